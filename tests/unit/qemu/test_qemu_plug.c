@@ -211,6 +211,7 @@ static void test_files_are_handed_over(void **state)
 static void test_a_key_is_handed_over(void **state)
 {
 	static const char uri[] = "rbd:vms/web1.raw:id=gantry:conf=/run/gantry/ceph/fast.conf";
+	static const char keyring[] = "[client.x]\n\tkey = AQ==\n";
 	const struct qemu_args_disk targets[] = {{uri}};
 	struct qemu_args_host lowly = {.accel = "kvm", .qemu_version = 0x070216, .disks = targets, .uid = 700000};
 	char folder[64], path[96];
@@ -230,7 +231,7 @@ static void test_a_key_is_handed_over(void **state)
 
 	temp_folder_make(folder, sizeof(folder));
 	snprintf(path, sizeof(path), "%s/a.keyring", folder);
-	assert_int_equal(atomic_file_write(path, "[client.x]\n\tkey = AQ==\n", 25, 0600, &err), 0);
+	assert_int_equal(atomic_file_write(path, keyring, strlen(keyring), 0600, &err), 0);
 	snprintf(path, sizeof(path), "%s/a.conf", folder);
 	steps.v[1].key_of = path;
 	args = qemu_step_args(&steps.v[1]);
