@@ -160,6 +160,7 @@ class Host:
             "gantry-httpd": ("httpd",),
             "gantry-backup": ("backup/program",),
             "gantry-replica": ("replica",),
+            "gantry-xenstored": ("xenstore",),
         }
         links = {
             "fence_lab": str(TOOLS / "labkit" / "fence_lab"),

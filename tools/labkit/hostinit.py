@@ -128,6 +128,12 @@ class Init:
                     nice=COROSYNC_NICE,
                 ),
                 Service(
+                    "gantry-xenstored",
+                    [f"{HOST_BIN}/gantry-xenstored"],
+                    "/etc/gantry/host.yaml",
+                    f"{log}/gantry-xenstored.log",
+                ),
+                Service(
                     "gantry-agent",
                     [f"{HOST_BIN}/gantry-agent"],
                     "/etc/gantry/host.yaml",

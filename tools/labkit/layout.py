@@ -39,6 +39,7 @@ PROGRAMS = {
     "gantry-httpd": "httpd",
     "gantry-backup": "backup/program",
     "gantry-replica": "replica",
+    "gantry-xenstored": "xenstore",
     "gantry-backup-disk.so": "backup/program",  # beside it
 }
 

@@ -1,0 +1,15 @@
+# The programs here need nothing but libc.
+lib_xenstore_wire = static_library('xenstore_wire', ['wire.c', 'envelope.c'], dependencies : [dep_base])
+dep_xenstore_wire = declare_dependency(link_with : lib_xenstore_wire, dependencies : [dep_base])
+lib_xenstore_service = static_library('xenstore_service', ['service.c'], dependencies : [dep_base])
+dep_xenstore_service = declare_dependency(link_with : lib_xenstore_service, dependencies : [dep_xenstore_wire])
+
+# The store is pure.
+lib_xenstore_core = static_library('xenstore_core', ['core/cells.c', 'core/domains.c', 'core/nodes.c',
+  'core/requests.c', 'core/xenstore.c', 'core/transactions.c', 'core/tree.c', 'core/watches.c'],
+  dependencies : [dep_xenstore_wire])
+dep_xenstore_core = declare_dependency(link_with : lib_xenstore_core, dependencies : [dep_xenstore_wire])
+
+gantry_xenstored = executable('gantry-xenstored', ['daemon/main_xenstored.c', 'daemon/xenstored_server.c'],
+  dependencies : [dep_xenstore_core, dep_xenstore_service], install : true, install_dir : get_option('sbindir'))
+install_data('../systemd/gantry-xenstored.service', install_dir : get_option('prefix') / 'lib/systemd/system')
