@@ -5,7 +5,7 @@
  * has each byte of its contents as two of the sixteen bytes below that mark. No part of it is a valid plain header, and
  * a reader finds the next envelope from any position. The contents are a session number and one message.
  *
- * The guest opens a session with ENVELOPE_HELLO and a new number, and sends nothing else until the host has echoed it.
+ * The guest opens a session with ENVELOPE_HELLO and a new number, and repeats only that until the host has echoed it.
  * A session lives as long as the host's connection. The host answers envelopes of any other session with
  * ENVELOPE_UNKNOWN. */
 #pragma once
@@ -16,7 +16,7 @@
 
 /* Types of messages without a payload that exist only in envelopes. */
 enum {
-	ENVELOPE_HELLO = 0x10000, /* ends the watches and transactions of the former session */
+	ENVELOPE_HELLO = 0x10000, /* ends the former session; the echo has the domain's id as tx_id */
 	ENVELOPE_PING,		  /* has no answer while the session lives */
 	ENVELOPE_UNKNOWN,
 };

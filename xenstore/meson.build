@@ -13,3 +13,13 @@ dep_xenstore_core = declare_dependency(link_with : lib_xenstore_core, dependenci
 gantry_xenstored = executable('gantry-xenstored', ['daemon/main_xenstored.c', 'daemon/xenstored_server.c'],
   dependencies : [dep_xenstore_core, dep_xenstore_service], install : true, install_dir : get_option('sbindir'))
 install_data('../systemd/gantry-xenstored.service', install_dir : get_option('prefix') / 'lib/systemd/system')
+
+lib_xenstore_relay = static_library('xenstore_relay', ['guest/relay.c'], dependencies : [dep_xenstore_wire])
+dep_xenstore_relay = declare_dependency(link_with : lib_xenstore_relay, dependencies : [dep_xenstore_wire])
+gantry_guest = executable('gantry-guest', ['guest/main_guest.c', 'guest/duties.c'],
+  dependencies : [dep_xenstore_relay, dep_xenstore_service], install : true, install_dir : get_option('sbindir'))
+# All of it, for the lab's guest, which has no sanitizers.
+gantry_guest_sources = files('guest/main_guest.c', 'guest/duties.c', 'guest/relay.c', 'service.c', 'wire.c',
+  'envelope.c', '../lib/buf.c')
+install_data('../systemd/gantry-guest.service', install_dir : get_option('prefix') / 'lib/systemd/system')
+install_data('../systemd/60-gantry-guest.rules', install_dir : get_option('prefix') / 'lib/udev/rules.d')

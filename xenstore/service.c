@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <libgen.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -52,7 +53,7 @@ int service_connect(const char *path)
 	return open_socket(path, SOCK_STREAM, false);
 }
 
-int service_listen(const char *path)
+static int listen_at(const char *path)
 {
 	char *copy = str_dup(path);
 	int fd = service_connect(path);
@@ -85,7 +86,7 @@ int service_signals(void)
 	return signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
 }
 
-void service_ready(void)
+static void say_ready(void)
 {
 	const char *path = getenv("NOTIFY_SOCKET");
 	int fd = path ? open_socket(path, SOCK_DGRAM, false) : -1;
@@ -94,6 +95,19 @@ void service_ready(void)
 		return;
 	send(fd, "READY=1", strlen("READY=1"), 0);
 	close(fd);
+}
+
+int service_listen(const char *program, const char *path)
+{
+	int fd = listen_at(path);
+
+	if (fd >= 0)
+		say_ready();
+	else
+		fprintf(stderr, "%s: cannot listen on %s: %s; %s\n", program, path, strerror(-fd),
+			fd == -EADDRINUSE ? "stop the other XenStore daemon first"
+					  : "run it as root, or set XENSTORED_PATH to another place");
+	return fd;
 }
 
 uint64_t service_now_ms(void)

@@ -5,15 +5,13 @@
 
 /* Returns where Xen's clients look for the socket: by XENSTORED_PATH, XENSTORED_RUNDIR, or XS_SOCKET. Free it. */
 char *service_socket_path(void);
-/* Listens on a socket with mode 0600, without blocking. It creates the folder and replaces a dead server's socket.
- * Returns the descriptor or a negative errno: -EADDRINUSE if a server answers there. */
-int service_listen(const char *path);
+/* Listens on a socket with mode 0600, without blocking, and tells systemd that the program is ready. It creates the
+ * folder and replaces a dead server's socket. Returns the descriptor, or a negative errno after printing why. */
+int service_listen(const char *program, const char *path);
 /* Connects without waiting. Returns a descriptor that does not block, or a negative errno. */
 int service_connect(const char *path);
 /* Ignores SIGPIPE, and returns a descriptor that becomes readable with SIGTERM or SIGINT. */
 int service_signals(void);
-/* Tells systemd, if it asks for that, that the socket is there. */
-void service_ready(void);
 /* Reads the monotonic clock. */
 uint64_t service_now_ms(void);
 /* Returns a number that differs from start to start, without waiting for entropy. */

@@ -8,12 +8,15 @@ guestwork = executable('guestwork',
   include_directories : root_inc, dependencies : dep_threads, c_args : '-O2', link_args : '-static',
   override_options : ['b_sanitize=none', 'b_pie=false'])
 
+guest_relay = executable('lab-gantry-guest', gantry_guest_sources, include_directories : root_inc,
+  override_options : ['b_sanitize=none'])
+
 mkinitramfs = find_program('guest/mkinitramfs')
 if run_command(mkinitramfs, '--check', check : false).returncode() == 0
   custom_target('lab-guest',
     output : ['guest.vmlinuz', 'guest.initrd'],
-    command : [mkinitramfs, guestwork, '@OUTPUT0@', '@OUTPUT1@'],
-    build_by_default : true)
+    command : [mkinitramfs, guestwork, guest_relay, '@OUTPUT0@', '@OUTPUT1@'],
+    depend_files : 'guest/xenstore-start', build_by_default : true)
 else
   warning('no lab guest: ' + run_command(mkinitramfs, '--check', check : false).stdout().strip())
 endif

@@ -194,7 +194,7 @@ test('style', find_program('../../tools/check-style'), args : [meson.project_sou
   timeout : 120)
 pure_libraries = [lib_base, lib_words, lib_cluster, lib_agent_core, lib_migrate_sums, lib_rfb_words,
   lib_clusterd_core, lib_spec_rules,
-  lib_replica_core, lib_xenstore_wire, lib_xenstore_core]
+  lib_replica_core, lib_xenstore_wire, lib_xenstore_core, lib_xenstore_relay]
 test('apparmor', find_program('sh'), suite : 'tree', args : ['-c', '''PATH=$PATH:/usr/sbin:/sbin
 command -v apparmor_parser > /dev/null || { echo "apparmor_parser is missing: tools/setup installs it"; exit 77; }
 exec apparmor_parser --skip-kernel-load --skip-cache "$0"''', files('../../qemu/gantry-qemu')])

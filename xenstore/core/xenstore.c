@@ -103,7 +103,7 @@ static void send_signal(struct store *store, struct store_client *client, uint32
 {
 	size_t start = client->out.len;
 
-	xs_append(&client->out, (struct xs_header){.type = type}, NULL);
+	xs_append(&client->out, (struct xs_header){.type = type, .tx_id = client->domid}, NULL);
 	envelope_wrap(&client->out, start, session);
 	serve_later(store, client);
 }
@@ -116,7 +116,8 @@ static size_t take_envelope(struct store *store, struct store_client *client, co
 	if (!envelope.session)
 		return taken;
 	if (envelope.message.header.type == ENVELOPE_HELLO) {
-		store__reset(store, client);
+		if (envelope.session != client->session)
+			store__reset(store, client);
 		client->session = envelope.session;
 		send_signal(store, client, ENVELOPE_HELLO, envelope.session);
 	} else if (envelope.session != client->session) {

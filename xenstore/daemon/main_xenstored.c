@@ -3,7 +3,6 @@
 #include "xenstore/service.h"
 #include "xenstore/wire.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,16 +26,11 @@ static void raise_file_limit(void)
 
 static int serve(const char *path)
 {
-	int signals = service_signals(), rc = service_listen(path);
+	int signals = service_signals(), rc = service_listen("gantry-xenstored", path);
 
-	if (rc < 0) {
-		fprintf(stderr, "gantry-xenstored: cannot listen on %s: %s; %s\n", path, strerror(-rc),
-			rc == -EADDRINUSE ? "stop the other XenStore daemon first"
-					  : "run it as root, or set XENSTORED_PATH to another place");
+	if (rc < 0)
 		return 1;
-	}
 	raise_file_limit();
-	service_ready();
 	rc = xenstored_serve(rc, signals);
 	unlink(path);
 	if (rc < 0)
