@@ -18,6 +18,7 @@ fuzz_targets = {
   'qmp' : [dep_hypervisor],
   'rfb' : [dep_rfb],
   'rpc_tls' : [dep_rpc],
+  'xenstore' : [dep_xenstore_core, dep_xenstore_relay],
   'xlcfg' : [dep_spec],
   'xm' : [dep_spec],
   'xva' : [dep_libvirt_xml],

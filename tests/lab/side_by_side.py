@@ -63,6 +63,9 @@ SECONDS = {
     "test_agent_storage": 20,
     "test_side_by_side": 10,
     "test_own_kernel": 10,
+    "test_xenstore_relay": 10,
+    "test_xenstore_protocol": 10,
+    "test_xenstore_rights": 10,
     "test_migration_soak": 1,
     "test_failover_watch": 1,
 }

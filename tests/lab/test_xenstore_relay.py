@@ -264,6 +264,7 @@ def type_until(qemu, line, expected):
         seen += more
 
 
+@pytest.mark.long
 def test_a_real_guest_outlives_its_host_daemon(server, qemu):
     host = fill_store(server, 3)
     type_until(qemu, "", "gw> ")

@@ -180,6 +180,7 @@ unit_tests = {
   'sim/test_sim_agent': [dep_sim_agent, dep_pbjson],
   'sim/test_sim_group': [dep_sim_group],
   'sim/test_sim_post_copy': [dep_sim_agent, dep_pbjson],
+  'xenstore/test_xenstore_core': [dep_xenstore_core],
 }
 
 foreach path, deps : unit_tests

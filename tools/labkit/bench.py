@@ -26,6 +26,7 @@
     (bench_rights.py)
     tools/bench backup    [--json FILE] [--runs N] [--size GIB]   backups of a Debian beside restic, borg and cp
     (bench_backup.py)
+    tools/bench xenstore  [--json FILE] [--runs N]   gantry-xenstored beside Xen's xenstored (bench_xenstore.py)
 """
 
 import argparse
@@ -51,6 +52,7 @@ from .bench_network import bench_network
 from .bench_rights import bench_rights
 from .bench_sim import OLD, bench_sim
 from .bench_storage import bench_storage
+from .bench_xenstore import bench_xenstore
 from .cluster import Cluster, wait_until
 from .layout import TREE
 
@@ -187,6 +189,10 @@ def backups(options):
     return bench_backup(options.build, options.runs, options.size)
 
 
+def xenstores(options):
+    return bench_xenstore(options.build, options.runs)
+
+
 BENCHES = {
     "migration": (migrations, 7),
     "failover": (failovers, 5),
@@ -202,6 +208,7 @@ BENCHES = {
     "network": (networks, 3),
     "rights": (rights, 5),
     "backup": (backups, 3),
+    "xenstore": (xenstores, 5),
 }
 
 
