@@ -117,6 +117,8 @@ static const struct row {
 		{2, "$1 failed while deleting the volume, which the cluster has removed; if its file is still there "
 		    "when the host is back, delete it, or take it over with 'clusterctl vol adopt $2'"},
 	[CODE(COPY_OLD)] = {3, "the copy of volume $1/$2 on $3 is old now"},
+	[CODE(COPIES_AWAITED)] = {1, "waiting until $1 has current copies of its volumes"},
+	[CODE(COPY_STUCK)] = {4, "$3 does not get a current copy of volume $1/$2: $4"},
 	[CODE(SNAPSHOT_GONE)] = {0, "the snapshot no longer exists"},
 	[CODE(REVERT_REFUSED)] =
 		{2, "snapshot $2 no longer fits the domain: 'clusterctl snapshot revert $1 $2' tells why"},

@@ -15,7 +15,7 @@
 #define PATH_MAINTENANCE_STATE "/var/lib/gantry/maintenance" /* output of the last maintenance run */
 #define PATH_POOLS "/var/lib/gantry/pools"		     /* POOL/: small files of pools whose volumes are devices */
 #define PATH_UEFI "/var/lib/gantry/uefi"	   /* UUID.uefi: UEFI variable stores of domains without a volume */
-#define PATH_COPIES_STATE "/var/lib/gantry/copies" /* POOL/VOLUME.ID: where both copies may differ */
+#define PATH_COPIES_STATE "/var/lib/gantry/copies" /* POOL/VOLUME: where both copies may differ */
 #define PATH_SCRATCH "/var/lib/gantry/scratch"	   /* what guests overwrite during a backup: files without a name */
 #define PATH_CORES "/var/lib/gantry/cores" /* memory of guests that ended with coredump-*; host.yaml can change it */
 #define PATH_RUN "/run/gantry"

@@ -628,6 +628,14 @@ unsigned core_waits(const struct core *c)
 	return longest;
 }
 
+unsigned core_flush_waits(const struct core *c)
+{
+	for (const struct request *r = c->first; r; r = r->next)
+		if (is_applied(c, r) && !is_complete(c, r))
+			return r->ticks;
+	return 0;
+}
+
 bool core_is_idle(const struct core *c)
 {
 	return !c->first && c->writing_from == c->writing_to && c->dirty_from == c->dirty_to;

@@ -41,6 +41,8 @@ struct request {
 	void *client; /* who gets the answer; NULL: nobody any more, or the core itself */
 	uint64_t tag; /* the client's */
 	bool peer;
+	bool digests;	 /* a read of the peer: it only wants the digests of the blocks */
+	unsigned pieces; /* REQUEST_COPY: writes that the other side has not answered; 0: it is still compared */
 	/* The core's. */
 	uint64_t id;
 	int rc;
@@ -107,5 +109,7 @@ uint64_t core_unsent_bytes(const struct core *c);
 struct request *core_find_remote(const struct core *c, uint64_t id);
 /* Returns for how many seconds the other side has been working on its oldest request. */
 unsigned core_waits(const struct core *c);
+/* Returns for how many ticks a guest's flush has been there that waits for a permission, or until both are equal. */
+unsigned core_flush_waits(const struct core *c);
 /* Returns whether there are no requests, and nothing has to be written to the map. */
 bool core_is_idle(const struct core *c);

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -32,6 +33,7 @@ struct disk {
 struct map_header {
 	char magic[32];
 	uint64_t size, part_bytes; /* of the volume, in this host's byte order */
+	char pair[32];
 };
 
 struct job {
@@ -241,12 +243,13 @@ static int create_map(struct disk *d, const char *path, const struct map_header 
 	return rc ?: sync_folder(path);
 }
 
-static int read_map(struct disk *d, const char *path, unsigned wait_s, struct err *err)
+static int read_map(struct disk *d, const char *path, const char *pair, unsigned wait_s, struct err *err)
 {
 	struct map_header header = {.magic = MAGIC, .size = d->size, .part_bytes = PART_BYTES}, found;
 	size_t len = core_map_bytes(d->size);
 	int rc;
 
+	snprintf(header.pair, sizeof(header.pair), "%s", pair);
 	d->map = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (d->map < 0)
 		return err_set(err, errno, "cannot open the map %s: %s", path, strerror(errno));
@@ -296,7 +299,8 @@ static void close_disk(struct disk *d)
 	free(d);
 }
 
-int disk_open(uv_loop_t *loop, const char *image, const char *map, unsigned wait_s, struct disk **ret, struct err *err)
+int disk_open(uv_loop_t *loop, const char *image, const char *map, const char *pair, unsigned wait_s, struct disk **ret,
+	      struct err *err)
 {
 	struct disk *d = mem_alloc(sizeof(*d));
 	int rc;
@@ -305,7 +309,7 @@ int disk_open(uv_loop_t *loop, const char *image, const char *map, unsigned wait
 	d->map = -1;
 	rc = open_image(d, image, err);
 	if (rc == 0)
-		rc = read_map(d, map, wait_s, err);
+		rc = read_map(d, map, pair, wait_s, err);
 	if (rc < 0)
 		close_disk(d);
 	else

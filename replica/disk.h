@@ -7,9 +7,10 @@
 #include "replica/core.h"
 
 struct disk;
-/* Locks the map, for which it waits at most wait_s seconds. A map that is missing or unusable is created with every
- * part. */
-int disk_open(uv_loop_t *loop, const char *image, const char *map, unsigned wait_s, struct disk **ret, struct err *err);
+/* Locks the map, for which it waits at most wait_s seconds. A map that is missing, unusable or of another pair of
+ * copies is created with every part. */
+int disk_open(uv_loop_t *loop, const char *image, const char *map, const char *pair, unsigned wait_s, struct disk **ret,
+	      struct err *err);
 uint64_t disk_size(const struct disk *d);
 uint32_t disk_block_bytes(const struct disk *d); /* unit of offsets and lengths */
 const uint8_t *disk_map(const struct disk *d);	 /* as read by disk_open() */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "lib/buf.h"
 #include "lib/cleanup.h"
@@ -16,6 +17,8 @@
 #include "replica/disk.h"
 
 #define CONNECT_MS 4000
+#define SOON_MS 40
+#define SOON_TRIES 50		 /* after an order, which the back may get a little later */
 #define QUEUE_BYTES (320u << 20) /* more than all clients of a front can have under way */
 #define KINDS (1u << FRAME_COPY)
 
@@ -25,12 +28,18 @@ struct __attribute__((packed)) head {
 	uint64_t id, offset;
 };
 enum { KIND_ARE_YOU_THERE = 100 };
-enum { FLAG_DURABLE = 1, FLAG_SOLID = 2 };
+enum { FLAG_DURABLE = 1, FLAG_SOLID = 2, FLAG_DIGESTS = 4 };
+
+/* Of a part that may differ, the front only sends the blocks whose digests do. */
+#define BLOCK_BYTES 4096u
+#define BLOCKS (PART_BYTES / BLOCK_BYTES)
+typedef XXH128_canonical_t digest_t;
 
 struct link {
 	uv_loop_t *loop;
 	char *pki, *volume;
 	uint64_t size;
+	uint64_t seed; /* of the digests: the random number of the front, which no guest knows */
 	struct core *core;
 	struct tls_context *tls;
 	Gantry__ReplicaConnect *connect; /* NULL: not a front */
@@ -38,7 +47,8 @@ struct link {
 	struct rpc_listener *listener;
 	struct rpc_conn *conn; /* the other side; NULL: none */
 	bool open;	       /* front: the back has answered */
-	unsigned silent_s;
+	unsigned silent_s, soon_tries;
+	uv_timer_t soon;
 	char reason[ERR_TEXT_MAX];
 };
 
@@ -47,7 +57,8 @@ static void send_head(struct link *l, const struct request *r, uint32_t kind, co
 	struct head head = {.kind = htobe32(kind)};
 
 	if (r) {
-		head.flags = htobe32((r->durable ? FLAG_DURABLE : 0) | (r->solid ? FLAG_SOLID : 0));
+		head.flags = htobe32((r->durable ? FLAG_DURABLE : 0) | (r->solid ? FLAG_SOLID : 0) |
+				     (r->digests ? FLAG_DIGESTS : 0));
 		head.len = htobe32(r->len);
 		head.rc = htobe32((uint32_t)-r->rc);
 		head.id = htobe64(r->peer ? r->tag : r->id);
@@ -102,9 +113,32 @@ static struct core_hello core_words(const Gantry__CopyHello *hello)
 	return (struct core_hello){.instance = hello->instance, .last = hello->last, .same = hello->same};
 }
 
+/* Fills in the digests of the request's data, and returns their number. */
+static size_t digest_blocks(const struct link *l, const struct request *r, digest_t ret[BLOCKS])
+{
+	size_t n = 0;
+
+	for (size_t at = 0; at < r->len; at += BLOCK_BYTES) {
+		size_t len = r->len - at < BLOCK_BYTES ? r->len - at : BLOCK_BYTES;
+
+		XXH128_canonicalFromHash(&ret[n++], XXH3_128bits_withSeed((uint8_t *)r->data + at, len, l->seed));
+	}
+	return n;
+}
+
 /* ---- the front ---- */
 
-/* The front tries again at the next tick. */
+static void try_to_connect(struct link *l);
+
+static void on_soon(uv_timer_t *timer)
+{
+	struct link *l = timer->data;
+
+	if (l->connect && !l->conn)
+		try_to_connect(l);
+}
+
+/* The front tries again at the next tick, if not sooner. */
 static void lose(struct link *l, const char *why)
 {
 	struct rpc_conn *conn = TAKE_PTR(l->conn);
@@ -115,6 +149,10 @@ static void lose(struct link *l, const char *why)
 	l->open = false;
 	if (conn)
 		rpc_conn_turn_away(conn, "the front has ended the connection");
+	if (l->soon_tries) {
+		l->soon_tries--;
+		uv_timer_start(&l->soon, on_soon, SOON_MS, 0);
+	}
 	core_link_down(l->core);
 }
 
@@ -123,8 +161,33 @@ static void on_back_open(struct rpc_conn *conn, void *data)
 	struct link *l = data;
 	struct core_hello hello = core_hello(l->core);
 
-	if (conn == l->conn)
-		send_hello(l, &hello, NULL, 0);
+	if (conn != l->conn)
+		return;
+	l->seed = hello.instance;
+	send_hello(l, &hello, NULL, 0);
+}
+
+/* Sends each run of blocks that differ as a write. If the back could not read its part, all of them do. */
+static void send_differences(struct link *l, struct request *r, const uint8_t *theirs, size_t len)
+{
+	digest_t ours[BLOCKS];
+	size_t n = digest_blocks(l, r, ours), from = 0;
+
+	for (size_t i = 0; i <= n; i++) {
+		struct request piece = {.id = r->id, .offset = r->offset + from * BLOCK_BYTES};
+
+		if (i < n &&
+		    (len != n * sizeof(digest_t) || memcmp(&ours[i], theirs + i * sizeof(digest_t), sizeof(digest_t))))
+			continue;
+		if (from < i) {
+			piece.len = (uint32_t)((i < n ? i * BLOCK_BYTES : r->len) - from * BLOCK_BYTES);
+			send_head(l, &piece, REQUEST_WRITE, (uint8_t *)r->data + from * BLOCK_BYTES, piece.len);
+			r->pieces++;
+		}
+		from = i + 1;
+	}
+	if (!r->pieces)
+		core_remote_done(l->core, r, 0);
 }
 
 static void take_answer(struct link *l, const struct head *head, const uint8_t *data, size_t len)
@@ -135,6 +198,10 @@ static void take_answer(struct link *l, const struct head *head, const uint8_t *
 
 	if (!r || be32toh(head->kind) == KIND_ARE_YOU_THERE)
 		return;
+	if (r->kind == REQUEST_COPY && r->data && !r->pieces) {
+		send_differences(l, r, data, len);
+		return;
+	}
 	if (r->kind == REQUEST_READ && rc == 0 && len != r->len)
 		rc = -EPROTO;
 	if (rc < 0 && r->kind != REQUEST_READ) {
@@ -145,7 +212,8 @@ static void take_answer(struct link *l, const struct head *head, const uint8_t *
 	}
 	if (r->kind == REQUEST_READ && rc == 0)
 		memcpy(r->data, data, len);
-	core_remote_done(l->core, r, rc);
+	if (!r->pieces || !--r->pieces)
+		core_remote_done(l->core, r, rc);
 }
 
 static void on_back_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -176,6 +244,7 @@ static void on_back_frame(struct rpc_conn *conn, const struct frame *frame, void
 	} else {
 		words = core_words(hello);
 		l->open = true;
+		l->soon_tries = 0;
 		l->reason[0] = '\0';
 		log_notice("connected to host %s", l->connect->host);
 		core_link_up(l->core, &words, hello->map.data);
@@ -221,13 +290,15 @@ static void try_to_connect(struct link *l)
 		rpc_conn_set_limits(l->conn, LIMIT_FRAME_BYTES, QUEUE_BYTES);
 }
 
-void link_send(struct link *l, const struct request *r)
+void link_send(struct link *l, struct request *r)
 {
-	bool has_data = (r->kind == REQUEST_WRITE || r->kind == REQUEST_COPY) && r->data;
+	bool has_data = r->kind == REQUEST_WRITE && r->data;
 	uint32_t kind = r->kind;
 
+	r->pieces = 0;
+	r->digests = kind == REQUEST_COPY && r->data;
 	if (kind == REQUEST_COPY)
-		kind = r->data ? REQUEST_WRITE : REQUEST_ZERO;
+		kind = r->data ? REQUEST_READ : REQUEST_ZERO;
 	if (kind == REQUEST_TRIM)
 		kind = REQUEST_ZERO;
 	send_head(l, r, kind, has_data ? r->data : NULL, has_data ? r->len : 0);
@@ -265,6 +336,7 @@ static struct request *read_request(const struct link *l, const struct head *hea
 	r->kind = (enum request_kind)be32toh(head->kind);
 	r->durable = be32toh(head->flags) & FLAG_DURABLE;
 	r->solid = be32toh(head->flags) & FLAG_SOLID;
+	r->digests = be32toh(head->flags) & FLAG_DIGESTS;
 	r->len = be32toh(head->len);
 	r->tag = be64toh(head->id);
 	r->offset = be64toh(head->offset);
@@ -306,6 +378,7 @@ static void greet(struct link *l, struct rpc_conn *conn, const uint8_t *data, si
 	l->reason[0] = '\0';
 	words = mem_alloc(sizeof(*words));
 	*words = core_words(hello);
+	l->seed = hello->instance;
 	gantry__copy_hello__free_unpacked(hello, NULL);
 	r = mem_alloc(sizeof(*r));
 	r->kind = REQUEST_HELLO;
@@ -366,10 +439,15 @@ void link_answer(struct link *l, struct request *r)
 {
 	bool has_data = r->kind == REQUEST_READ && r->rc == 0;
 	struct core_hello answer;
+	digest_t digests[BLOCKS];
 	uint8_t *map;
 
 	if (r->client != l->conn || !l->serve)
 		return;
+	if (has_data && r->digests) {
+		send_head(l, r, r->kind, digests, digest_blocks(l, r, digests) * sizeof(digest_t));
+		return;
+	}
 	if (r->kind != REQUEST_HELLO) {
 		send_head(l, r, r->kind, has_data ? r->data : NULL, has_data ? r->len : 0);
 		return;
@@ -408,35 +486,46 @@ void link_connect(struct link *l, const Gantry__ReplicaConnect *order)
 		return;
 	link_end(l);
 	core_lead(l->core);
-	if (!order->host[0])
+	if (!order->host[0]) {
+		snprintf(l->reason, sizeof(l->reason), "its host is not online");
+		core_link_down(l->core);
 		return;
+	}
+	l->soon_tries = SOON_TRIES;
 	l->connect = pb_clone(order);
 	try_to_connect(l);
 }
 
+/* If this fails, each tick tries again: the address may not be up yet. */
+static int listen_to_front(struct link *l, struct err *err)
+{
+	const Gantry__ReplicaServe *order = l->serve;
+	int rc = load_tls(l, err);
+
+	if (rc == 0)
+		rc = rpc_listen_tls(l->loop, order->address, (int)order->port, l->tls, true, KINDS, on_front, l,
+				    &l->listener, err);
+	snprintf(l->reason, sizeof(l->reason), "%s", rc < 0 ? err->text : "");
+	return rc;
+}
+
 int link_serve(struct link *l, const Gantry__ReplicaServe *order, struct err *err)
 {
-	int rc;
-
 	if (l->serve && pb_equal(l->serve, order))
 		return 0;
 	link_end(l);
 	core_serve(l->core);
-	rc = load_tls(l, err);
-	if (rc == 0)
-		rc = rpc_listen_tls(l->loop, order->address, (int)order->port, l->tls, true, KINDS, on_front, l,
-				    &l->listener, err);
-	if (rc < 0)
-		snprintf(l->reason, sizeof(l->reason), "%s", err->text);
-	else
-		l->serve = pb_clone(order);
-	return rc;
+	l->serve = pb_clone(order);
+	return listen_to_front(l, err);
 }
 
 void link_tick(struct link *l)
 {
 	char why[128];
+	struct err err;
 
+	if (l->serve && !l->listener)
+		(void)listen_to_front(l, &err);
 	if (!l->connect)
 		return;
 	if (!l->conn) {
@@ -466,6 +555,8 @@ struct link *link_new(uv_loop_t *loop, const char *pki, const char *volume, uint
 	l->volume = str_dup(volume);
 	l->size = size;
 	l->core = core;
+	uv_timer_init(loop, &l->soon);
+	l->soon.data = l;
 	return l;
 }
 

@@ -19,7 +19,7 @@ void link_connect(struct link *l, const Gantry__ReplicaConnect *order);
 int link_serve(struct link *l, const Gantry__ReplicaServe *order, struct err *err);
 void link_end(struct link *l); /* is neither */
 /* Sends a request to the back. */
-void link_send(struct link *l, const struct request *r);
+void link_send(struct link *l, struct request *r);
 /* A request of the front is done. */
 void link_answer(struct link *l, struct request *r);
 void link_tick(struct link *l); /* once a second */

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/random.h>
 #include <time.h>
+#include <unistd.h>
 #include <uv.h>
 
 #include "lib/buf.h"
@@ -36,6 +37,8 @@ static struct replica {
 	struct rpc_conn *agents[AGENTS_MAX];
 	uv_timer_t tick;
 	uv_signal_t term;
+	uv_prepare_t ending;
+	const char *pair;
 	unsigned end_ticks; /* 0: not ending */
 	char disk_error[ERR_TEXT_MAX];
 } replica;
@@ -63,7 +66,9 @@ static void report_to(struct rpc_conn *agent)
 	report.port = (uint32_t)link_port(replica.link);
 	report.round = core_round(replica.core);
 	report.disk_error = replica.disk_error;
-	report.needs_old = (state == CORE_LOST || state == CORE_CATCHING_UP) && !core_permitted(replica.core);
+	report.needs_old = !core_permitted(replica.core) &&
+			   (state == CORE_LOST || (state == CORE_CATCHING_UP && core_flush_waits(replica.core) > 1));
+	report.pair = (char *)replica.pair;
 	rpc_send_message(agent, FRAME_REPLICA, &report.base);
 }
 
@@ -146,12 +151,21 @@ static void on_gone(void *data, const void *client)
 
 /* ---- the agent ---- */
 
+/* A guest waits for the next process. */
+static void end_if_idle(uv_prepare_t *handle)
+{
+	if (core_is_idle(replica.core))
+		uv_stop(replica.loop);
+}
+
 static void end(void)
 {
 	if (replica.end_ticks)
 		return;
 	replica.end_ticks = 1;
 	core_settle(replica.core);
+	uv_prepare_init(replica.loop, &replica.ending);
+	uv_prepare_start(&replica.ending, end_if_idle);
 }
 
 static void obey(const Gantry__ReplicaOrder *order)
@@ -227,7 +241,7 @@ static void on_tick(uv_timer_t *timer)
 	core_tick(replica.core);
 	link_tick(replica.link);
 	report();
-	if (replica.end_ticks && (core_is_idle(replica.core) || replica.end_ticks++ > END_TICKS))
+	if (replica.end_ticks && replica.end_ticks++ > END_TICKS)
 		uv_stop(replica.loop);
 }
 
@@ -244,7 +258,7 @@ static int start(const struct replica_paths *paths, const char *pki, struct err 
 	uint64_t instance, size;
 	int rc;
 
-	rc = disk_open(replica.loop, paths->image, paths->map, REPLICA_LOCK_S, &replica.disk, err);
+	rc = disk_open(replica.loop, paths->image, paths->map, paths->pair, REPLICA_LOCK_S, &replica.disk, err);
 	if (rc < 0)
 		return rc;
 	size = disk_size(replica.disk);
@@ -267,13 +281,10 @@ static int start(const struct replica_paths *paths, const char *pki, struct err 
 static bool read_options(int argc, char **argv, struct replica_paths *paths, const char **pki)
 {
 	static const struct option options[] = {
-		{"image", required_argument, NULL, 'i'},
-		{"map", required_argument, NULL, 'm'},
-		{"volume", required_argument, NULL, 'v'},
-		{"control", required_argument, NULL, 'c'},
-		{"disk", required_argument, NULL, 'd'},
-		{"pki", required_argument, NULL, 'p'},
-		{NULL, 0, NULL, 0},
+		{"image", required_argument, NULL, 'i'},  {"map", required_argument, NULL, 'm'},
+		{"volume", required_argument, NULL, 'v'}, {"control", required_argument, NULL, 'c'},
+		{"disk", required_argument, NULL, 'd'},	  {"pair", required_argument, NULL, 'n'},
+		{"pki", required_argument, NULL, 'p'},	  {NULL, 0, NULL, 0},
 	};
 	int option;
 
@@ -283,6 +294,7 @@ static bool read_options(int argc, char **argv, struct replica_paths *paths, con
 				    : option == 'v' ? &paths->volume
 				    : option == 'c' ? &paths->control
 				    : option == 'd' ? &paths->disk
+				    : option == 'n' ? &paths->pair
 				    : option == 'p' ? pki
 						    : NULL;
 
@@ -290,7 +302,8 @@ static bool read_options(int argc, char **argv, struct replica_paths *paths, con
 			return false;
 		*into = optarg;
 	}
-	return optind == argc && paths->image && paths->map && paths->volume && paths->control && paths->disk;
+	return optind == argc && paths->image && paths->map && paths->volume && paths->control && paths->disk &&
+	       paths->pair;
 }
 
 int main(int argc, char **argv)
@@ -307,6 +320,7 @@ int main(int argc, char **argv)
 	setenv("UV_THREADPOOL_SIZE", DISK_THREADS, 1);
 	log_open(REPLICA_PROGRAM, 0, NULL);
 	replica.loop = uv_default_loop();
+	replica.pair = paths.pair;
 	if (start(&paths, pki, &err) < 0) {
 		log_error("%s", err.text);
 		return 1;
@@ -317,6 +331,9 @@ int main(int argc, char **argv)
 	uv_signal_start(&replica.term, on_term, SIGTERM);
 	uv_run(replica.loop, UV_RUN_DEFAULT);
 	link_end(replica.link);
+	/* While the map is locked, they are not those of the next process. */
+	unlink(paths.control);
+	unlink(paths.disk);
 	log_notice("ended");
 	log_close();
 	return 0;

@@ -5,8 +5,9 @@
 
 char **replica_arguments(const struct replica_paths *paths)
 {
-	const char *const all[] = {REPLICA_PROGRAM, "--image",	 paths->image,	 "--map",  paths->map, "--volume",
-				   paths->volume,   "--control", paths->control, "--disk", paths->disk};
+	const char *const all[] = {REPLICA_PROGRAM, "--image",	   paths->image, "--map",	 paths->map,
+				   "--volume",	    paths->volume, "--control",	 paths->control, "--disk",
+				   paths->disk,	    "--pair",	   paths->pair};
 	size_t n = sizeof(all) / sizeof(all[0]);
 	char **ret = mem_alloc((n + 1) * sizeof(*ret));
 

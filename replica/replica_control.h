@@ -1,10 +1,11 @@
 /* How the agent starts gantry-replica, which keeps a volume on two hosts, and talks to it.
  *
- *     gantry-replica --image PATH --map PATH --volume POOL/NAME --control SOCKET --disk SOCKET
+ *     gantry-replica --image PATH --map PATH --volume POOL/NAME --control SOCKET --disk SOCKET --pair ID
  *
  * image: the volume's file or device, raw. It must exist and keep its size.
  * map: a small file that says where the two copies may differ. It belongs to the image: it is created with it, moved
  *   with it and deleted with it. Without it the copies are compared as if they differed everywhere.
+ * pair: names the two copies. A map that was written for another pair is not used.
  * control: for one or more agents: ReplicaOrders to the process, ReplicaReports from it (proto/replica.proto).
  * disk: an NBD server for QEMU; the socket is this user's alone, and can be given to QEMU's.
  *
@@ -34,7 +35,7 @@
 #define REPLICA_LOCK_S 10
 
 struct replica_paths {
-	const char *image, *map, *volume, *control, *disk;
+	const char *image, *map, *volume, *control, *disk, *pair;
 };
 /* Returns the arguments for the program, NULL-terminated. Owner: caller, each of them and the array (free). */
 char **replica_arguments(const struct replica_paths *paths);

@@ -14,14 +14,24 @@
 
 struct copy_memory {
 	uint64_t round, index; /* the loss that the last request OLD is about; the copy's index when it was made */
+	struct {
+		uint64_t id, generation, until_ms;
+	} meeting; /* the other host learns of a new generation at another moment, and is not lost for that */
+	struct {
+		uint64_t since_ms, round, remaining_bytes; /* 0: no migration waits */
+	} progress;
 };
+
+#define COPY_MEETING_MS 2000
+#define COPY_STUCK_MS 30000 /* without progress; then a migration does not wait for the other copy any longer */
 
 struct copy_step {
 	enum { COPY_NOTHING, COPY_GO_ALONE, COPY_CONNECT, COPY_SERVE } order;
 	bool asks; /* requests `state` from the cluster */
 	Gantry__CopyState state;
+	bool stuck; /* CopyReport.stuck */
 };
 
 /* v: in a pool with copies; it may have only one for now. said: the newest report of its gantry-replica. */
 struct copy_step copy_rule(const Gantry__Volume *v, const char *host, const Gantry__ReplicaReport *said,
-			   struct copy_memory *memory);
+			   uint64_t now_ms, struct copy_memory *memory);

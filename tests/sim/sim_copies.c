@@ -31,7 +31,7 @@ struct place {
 	/* what the agent's goals say */
 	bool listed, first;
 	Gantry__CopyState state;
-	uint64_t index;
+	uint64_t index, pair;
 	struct sim_host *other; /* NULL: there is no other copy */
 };
 struct sim_copied {
@@ -318,6 +318,18 @@ void copies_guest_runs(struct sim *s, const struct sim_vm *vm)
 
 /* ---- the agent ---- */
 
+/* The program is started again, and knows nothing about the new copy. Only its own word makes that current. */
+static void begin_pair(struct sim *s, struct sim_copied *v, const struct sim_host *h, struct place *p)
+{
+	bool waits = p->front == FRONT_LOST;
+
+	if (!p->first || p->front == FRONT_NONE || p->state == STATE_OF_COPY(CURRENT))
+		return;
+	set_front(s, v, h, p, FRONT_ALONE);
+	if (waits)
+		acknowledge(s, v, p->waiting);
+}
+
 void copies_take_goals(struct sim *s, const struct sim_host *h, const Gantry__AgentGoals *goals)
 {
 	for (size_t i = 0; s->copies && i < s->copies->n; i++)
@@ -331,6 +343,9 @@ void copies_take_goals(struct sim *s, const struct sim_host *h, const Gantry__Ag
 		p->state = goal->copy ? goal->copy->state : STATE_OF_COPY(NEW);
 		p->index = goal->copy ? goal->copy->index : 0;
 		p->other = !goal->copy ? NULL : sim_host_by_name(s, p->first ? goal->copy->host : goal->host);
+		if (goal->copy && goal->copy->id != p->pair && p->pair)
+			begin_pair(s, copied(s, goal->name), h, p);
+		p->pair = goal->copy ? goal->copy->id : p->pair;
 	}
 }
 

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,6 +21,8 @@
 #include "replica/replica_control.h"
 
 #define AGAIN_MS 1000
+#define STARTS_MS 2000 /* until a gantry-replica that does not listen is started again */
+#define CONTROL ".control"
 
 struct volume_copy {
 	struct volume_copy *next;
@@ -36,7 +39,7 @@ struct volume_copy {
 	Gantry__ReplicaOrder *ordered; /* the last one on this connection; NULL: none */
 	struct copy_memory memory;
 	struct copy_step step;
-	uint64_t again_ms;
+	uint64_t again_ms; /* not before this is a gantry-replica started */
 };
 
 static void forget_connection(struct volume_copy *c)
@@ -56,16 +59,15 @@ static void copy_free(struct volume_copy *c)
 	free(c);
 }
 
-/* Returns the number of the pair of copies; 0: there is only one. */
-static uint64_t pair_of(const Gantry__Volume *v)
+/* Returns the number of the pair of copies; "0": there is only one. Owner: caller. */
+static char *pair_of(const Gantry__Volume *v)
 {
-	return v->copy ? v->copy->id : 0;
+	return str_printf("%" PRIu64, v->copy ? v->copy->id : 0);
 }
 
 static char *copy_control(const struct volume_copy *c)
 {
-	return str_printf(PATH_COPIES "/%s/%s.%" PRIu64 ".control", c->volume->pool, c->volume->name,
-			  pair_of(c->volume));
+	return str_printf(PATH_COPIES "/%s" CONTROL, c->name);
 }
 
 /* The same on both hosts. */
@@ -130,6 +132,8 @@ static void copy_on_close(struct rpc_conn *conn, int rc, const struct err *err, 
 	c->conn = NULL;
 	c->refused = rc == -ECONNREFUSED;
 	c->ends = false;
+	if (c->said)
+		c->again_ms = 0; /* it has worked, and a guest may wait for the next one */
 	forget_connection(c);
 	if (!c->wanted && !c->opens)
 		copy_free(c);
@@ -185,7 +189,7 @@ static Gantry__Disk copy_disk(const struct volume_copy *c)
 static int copy_start(const struct volume_copy *c, const char *control, struct err *err)
 {
 	_cleanup_free_ char *folder = str_printf(PATH_COPIES_STATE "/%s", c->volume->pool);
-	_cleanup_free_ char *map = str_printf("%s/%s.%" PRIu64, folder, c->volume->name, pair_of(c->volume));
+	_cleanup_free_ char *map = str_printf("%s/%s", folder, c->volume->name), *pair = pair_of(c->volume);
 	_cleanup_free_ char *sockets = str_printf(PATH_COPIES "/%s", c->volume->pool), *image = NULL;
 	_cleanup_free_ char *disk = volume_copy_socket(c->volume->pool, c->volume->name);
 	const Gantry__Disk as_disk = copy_disk(c);
@@ -201,7 +205,8 @@ static int copy_start(const struct volume_copy *c, const char *control, struct e
 							     .map = map,
 							     .volume = c->name,
 							     .control = control,
-							     .disk = disk},
+							     .disk = disk,
+							     .pair = pair},
 				     err);
 }
 
@@ -226,6 +231,7 @@ static void copy_on_open(void *data, int rc, const struct err *err)
 	if (rc < 0 && (!c->trouble || strcmp(c->trouble, err->text) != 0))
 		log_error("volume %s: %s", c->name, err->text);
 	str_set(&c->trouble, rc < 0 ? err->text : NULL);
+	c->again_ms = host_now_ms(&c->agent->host) + (rc < 0 ? AGAIN_MS : STARTS_MS);
 	host_wake(&c->agent->host);
 }
 
@@ -237,12 +243,14 @@ static void copy_reach(struct volume_copy *c)
 	Gantry__Disk disk = copy_disk(c), *disks = &disk;
 	struct err err;
 
-	c->again_ms = host_now_ms(&c->agent->host) + AGAIN_MS;
 	if (!c->refused && access(control, F_OK) == 0 &&
 	    replica_connect(c->agent->host.loop, control, &callbacks, c, &c->conn, &err) == 0)
 		return;
 	c->conn = NULL;
 	c->refused = false;
+	if (host_now_ms(&c->agent->host) < c->again_ms)
+		return;
+	c->again_ms = host_now_ms(&c->agent->host) + AGAIN_MS;
 	spec.disks = &disks;
 	spec.n_disks = 1;
 	c->opens = storage_check_volumes(c->agent->host.storage, &spec, copy_on_open, c, &err) == 0;
@@ -267,28 +275,31 @@ static void copy_tell(struct volume_copy *c, Gantry__ReplicaOrder__BodyCase body
 	rpc_send_message(c->conn, FRAME_REPLICA, &order.base);
 }
 
-static const char *copy_address(const struct volume_copy *c, const char *host)
+/* Returns the host of the second copy, or NULL if it is not online. */
+static const Gantry__PeerHost *copy_peer(const struct volume_copy *c)
 {
 	const Gantry__AgentGoals *goals = c->agent->host.goals;
 
-	for (size_t i = 0; i < goals->n_peers; i++)
-		if (strcmp(goals->peers[i]->name, host) == 0)
-			return goals->peers[i]->migration_address[0] ? goals->peers[i]->migration_address
-								     : goals->peers[i]->address;
-	return "";
+	for (size_t i = 0; c->volume->copy && i < goals->n_peers; i++)
+		if (strcmp(goals->peers[i]->name, c->volume->copy->host) == 0)
+			return goals->peers[i]->away ? NULL : goals->peers[i];
+	return NULL;
 }
 
+/* The cluster notices a lost host sooner than a connection does. */
 static void copy_connect(struct volume_copy *c)
 {
 	Gantry__ReplicaConnect connect = GANTRY__REPLICA_CONNECT__INIT;
+	const Gantry__PeerHost *peer = copy_peer(c);
 
-	connect.host = c->volume->copy->host;
-	connect.address = (char *)copy_address(c, connect.host);
-	connect.port = copy_port(c);
-	connect.generation = c->volume->copy->generation;
-	connect.volume = c->name;
-	if (*connect.address)
-		copy_tell(c, GANTRY__REPLICA_ORDER__BODY_CONNECT, &connect);
+	if (peer) {
+		connect.host = peer->name;
+		connect.address = peer->migration_address[0] ? peer->migration_address : peer->address;
+		connect.port = copy_port(c);
+		connect.generation = c->volume->copy->generation;
+		connect.volume = c->name;
+	}
+	copy_tell(c, GANTRY__REPLICA_ORDER__BODY_CONNECT, &connect);
 }
 
 static void copy_serve(struct volume_copy *c)
@@ -321,17 +332,32 @@ static void copy_end(struct volume_copy *c)
 
 /* ---- once per pass ---- */
 
+static bool is_being_made(const struct volume_copy *c)
+{
+	const Gantry__VolumeCopy *copy = c->volume->copy;
+
+	return copy && copy->state == GANTRY__COPY_STATE__COPY_STATE_NEW &&
+	       strcmp(copy->host, c->agent->host.conf.name) == 0;
+}
+
 static void copy_tend(struct volume_copy *c)
 {
+	_cleanup_free_ char *pair = pair_of(c->volume);
+
 	c->step = (struct copy_step){0};
 	if (c->ends || (c->conn && !c->said))
 		return;
 	if (!c->conn) {
-		if (!c->opens && host_now_ms(&c->agent->host) >= c->again_ms)
+		if (!c->opens && !is_being_made(c))
 			copy_reach(c);
 		return;
 	}
-	c->step = copy_rule(c->volume, c->agent->host.conf.name, c->said, &c->memory);
+	/* What it knows about the other copy is about a former one. */
+	if (strcmp(c->said->pair, pair) != 0) {
+		copy_end(c);
+		return;
+	}
+	c->step = copy_rule(c->volume, c->agent->host.conf.name, c->said, host_now_ms(&c->agent->host), &c->memory);
 	if (c->step.order == COPY_GO_ALONE)
 		copy_go_alone(c);
 	else if (c->step.order == COPY_CONNECT)
@@ -377,9 +403,6 @@ static void copies_take_goals(struct agent *a)
 			c->next = a->copies;
 			a->copies = c;
 		} else {
-			/* Another pair of copies has another map. */
-			if (c->conn && pair_of(c->volume) != pair_of(v))
-				copy_end(c);
 			gantry__volume__free_unpacked(c->volume, NULL);
 		}
 		c->volume = pb_clone(v);
@@ -395,13 +418,69 @@ static void copies_take_goals(struct agent *a)
 	}
 }
 
+static size_t count_copies(const struct agent *a)
+{
+	size_t n = 0;
+
+	for (const struct volume_copy *c = a->copies; c; c = c->next)
+		n++;
+	return n;
+}
+
+static void stray_on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+{
+	Gantry__ReplicaOrder order = GANTRY__REPLICA_ORDER__INIT;
+	Gantry__ReplicaEnd end = GANTRY__REPLICA_END__INIT;
+
+	order.body_case = GANTRY__REPLICA_ORDER__BODY_END;
+	order.end = &end;
+	rpc_send_message(conn, FRAME_REPLICA, &order.base);
+}
+
+static void stray_on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+{
+}
+
+static bool is_control_of_copy(const struct agent *a, const char *path)
+{
+	for (const struct volume_copy *c = a->copies; c; c = c->next) {
+		_cleanup_free_ char *control = copy_control(c);
+
+		if (strcmp(control, path) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Ends the processes of copies that the host lost while no agent ran, or none was connected to them. They would keep
+ * their images open. */
+static void end_strays(struct agent *a)
+{
+	static const struct rpc_callbacks callbacks = {.on_frame = stray_on_frame, .on_close = stray_on_close};
+	struct rpc_conn *conn;
+	struct err err;
+	glob_t found;
+
+	if (glob(PATH_COPIES "/*/*" CONTROL, 0, NULL, &found) != 0)
+		return;
+	for (size_t i = 0; i < found.gl_pathc; i++)
+		if (!is_control_of_copy(a, found.gl_pathv[i]))
+			(void)replica_connect(a->host.loop, found.gl_pathv[i], &callbacks, NULL, &conn, &err);
+	globfree(&found);
+}
+
 void volume_copies_update(struct agent *a)
 {
 	if (!a->host.goals)
 		return;
 	if (a->copies_goals != a->host.goals_count) {
+		size_t before = count_copies(a);
+		bool first = !a->copies_goals;
+
 		a->copies_goals = a->host.goals_count;
 		copies_take_goals(a);
+		if (first || count_copies(a) < before)
+			end_strays(a);
 	}
 	for (struct volume_copy *c = a->copies; c; c = c->next)
 		copy_tend(c);
@@ -428,6 +507,7 @@ void volume_copies_report(const struct agent *a, Gantry__AgentReport *report, bo
 		pb_set_string(&r->pool, c->volume->pool);
 		pb_set_string(&r->volume, c->volume->name);
 		r->state = c->step.state;
+		r->stuck = c->step.stuck;
 		r->index = c->step.asks ? c->volume->copy->index : 0;
 		pb_set_string(&r->reason, c->said->reason);
 		r->remaining_bytes = c->said->remaining_bytes;

@@ -70,9 +70,9 @@ static const Gantry__Host *target(struct planner *planner, const Gantry__Domain 
 {
 	const struct target_rule rule = {.domain = d, .tries = tries};
 
-	return planner_choose(
+	return planner_choose_move(
 		planner, d,
-		&(struct planner_request){
+		(struct planner_request){
 			.host = host, .keeps_reserve = true, .constraint = no_target, .constraint_data = &rule},
 		ret_why);
 }

@@ -226,14 +226,6 @@ static enum sched_policy policy_of(const struct model *m)
 
 /* ---- what is used -------------------------------------------------------------------- */
 
-const Gantry__HostSoft *planner_load_of(const struct planner_loads *loads, const Gantry__Host *h)
-{
-	for (size_t i = 0; i < loads->n; i++)
-		if (loads->hosts[i]->node_id == h->node_id)
-			return loads->hosts[i];
-	return NULL;
-}
-
 static void measure_host(struct planner *p, size_t i, const Gantry__HostSoft *soft)
 {
 	struct sched_host *h = &p->hosts[i];
@@ -382,11 +374,12 @@ static const char *constraint(const struct model *m, const Gantry__Domain *d, co
 			      const struct planner_request *request, char *buf)
 {
 	Gantry__Host awake;
+	const Gantry__Host *on = placement_awake(h, &awake); /* asleep: its mode is the reason */
 	const char *why = excluded(request, h->name);
 
 	if (!why)
-		why = placement_hindrance(m, placement_awake(h, &awake), d->spec, buf,
-					  WHY_MAX); /* asleep: its mode is the reason */
+		why = request->copies_follow ? placement_move_hindrance(m, on, d->spec, buf, WHY_MAX)
+					     : placement_hindrance(m, on, d->spec, buf, WHY_MAX);
 	if (!why && request->image)
 		why = placement_image_obstacle(m, request->image, d->spec, h, buf, WHY_MAX);
 	if (!why && request->live)
@@ -595,6 +588,15 @@ const Gantry__Host *planner_choose(struct planner *p, const Gantry__Domain *d, c
 		describe_best(p, d, h, request, ret_reason);
 	}
 	return h;
+}
+
+const Gantry__Host *planner_choose_move(struct planner *p, const Gantry__Domain *d, struct planner_request request,
+					struct buf *ret_reason)
+{
+	request.copies_follow = true;
+	request.prefer = model_copies_host(p->m, d->spec);
+	request.prefer_why = "it has the other copies of the domain's volumes";
+	return planner_choose(p, d, &request, ret_reason);
 }
 
 bool planner_lacks_only_room(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h,

@@ -32,6 +32,7 @@ struct planner_request {
 	bool roomless;	    /* as if every host had room */
 	bool to_cordoned;   /* a user wants it there although the host is cordoned */
 	bool live;	    /* a migration: the guest keeps running */
+	bool copies_follow; /* a migration: the second copies of its volumes may go to another host first */
 	bool keeps_reserve; /* prefer a host that leaves the reserve intact */
 	/* Returns another reason against a host, for the user and possibly in buf, or NULL. */
 	const char *(*constraint)(const void *data, const struct model *m, const Gantry__Host *h, char *buf,
@@ -62,6 +63,9 @@ size_t planner_breaches(const struct planner *p);
  * why none; NULL: no text, which is much faster. */
 const Gantry__Host *planner_choose(struct planner *p, const Gantry__Domain *d, const struct planner_request *request,
 				   struct buf *ret_reason);
+/* The same for a migration. The host of the domain's second copies is preferred; to another one they go first. */
+const Gantry__Host *planner_choose_move(struct planner *p, const Gantry__Domain *d, struct planner_request request,
+					struct buf *ret_reason);
 /* The same for a migration without a named destination. avoid: a host that is excluded, or "". */
 const Gantry__Host *planner_destination(struct planner *p, const Gantry__Domain *d, const char *avoid,
 					struct buf *ret_reason);

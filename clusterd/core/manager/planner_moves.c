@@ -5,6 +5,14 @@
 
 #define MEASURED_S 600 /* the longest average is complete then */
 
+const Gantry__HostSoft *planner_load_of(const struct planner_loads *loads, const Gantry__Host *h)
+{
+	for (size_t i = 0; i < loads->n; i++)
+		if (loads->hosts[i]->node_id == h->node_id)
+			return loads->hosts[i];
+	return NULL;
+}
+
 bool planner_is_measured(const struct model *m, const struct planner_loads *loads)
 {
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
@@ -32,7 +40,7 @@ const Gantry__Host *planner_destination(struct planner *p, const Gantry__Domain 
 	const struct planner_request request = {
 		.exclude = {avoid}, .exclude_why = {"it has just come from there"}, .live = true};
 
-	return planner_choose(p, d, &request, ret_reason);
+	return planner_choose_move(p, d, request, ret_reason);
 }
 
 bool planner_complete(struct planner *p, const Gantry__Domain *d, Gantry__CmdMigrateStart *c, struct buf *ret_refusal)

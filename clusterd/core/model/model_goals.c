@@ -164,6 +164,7 @@ Gantry__AgentGoals *model_goals_view(const struct model *m, const char *host, ui
 		peer->name = h->name;
 		peer->address = h->address;
 		peer->migration_address = h->migration_address;
+		peer->away = h->state != HOST(ONLINE);
 		PB_APPEND(goals, peers, peer);
 	}
 	return goals;

@@ -11,17 +11,20 @@ static Gantry__VolumeCopy copy = GANTRY__VOLUME_COPY__INIT;
 static Gantry__Volume volume = GANTRY__VOLUME__INIT;
 static Gantry__ReplicaReport said = GANTRY__REPLICA_REPORT__INIT;
 static struct copy_memory memory;
+static uint64_t now_ms = 1;
 
 static int set_up(void **state)
 {
 	copy.host = "hostB";
 	copy.state = GANTRY__COPY_STATE__COPY_STATE_CURRENT;
 	copy.index = 10;
+	copy.generation = 0;
 	volume.host = "hostA";
 	volume.copy = &copy;
 	volume.unwritten = false;
 	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_EQUAL;
 	said.round = 1;
+	said.needs_old = copy.awaited = false;
 	memory = (struct copy_memory){0};
 	return 0;
 }
@@ -34,7 +37,7 @@ static void log_says(Gantry__CopyState state, uint64_t index)
 
 static void expect(int order, bool asks, Gantry__CopyState state)
 {
-	struct copy_step step = copy_rule(&volume, "hostA", &said, &memory);
+	struct copy_step step = copy_rule(&volume, "hostA", &said, now_ms, &memory);
 
 	assert_int_equal(step.order, order);
 	assert_int_equal(step.asks, asks);
@@ -111,6 +114,44 @@ static void test_nobody_waits_for_a_copy_that_does_not_exist(void **state)
 	expect(COPY_NOTHING, true, OLD);
 }
 
+static void test_a_guest_does_not_wait_until_the_copies_are_compared(void **state)
+{
+	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP;
+	expect(COPY_CONNECT, false, 0);
+	said.needs_old = true;
+	expect(COPY_NOTHING, true, OLD);
+	log_says(OLD, 11);
+	expect(COPY_GO_ALONE, false, 0);
+}
+
+static void test_a_migration_waits_for_a_copy_as_long_as_it_makes_progress(void **state)
+{
+	log_says(OLD, 10);
+	copy.awaited = true;
+	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP;
+	for (said.remaining_bytes = 5; said.remaining_bytes > 1; said.remaining_bytes--) {
+		expect(COPY_CONNECT, false, 0);
+		now_ms += COPY_STUCK_MS;
+	}
+	/* A connection that breaks again and again is no progress. */
+	said.round++;
+	now_ms++;
+	expect(COPY_NOTHING, true, OLD);
+	assert_true(copy_rule(&volume, "hostA", &said, now_ms, &memory).stuck);
+	copy.awaited = false;
+	expect(COPY_CONNECT, false, 0);
+}
+
+/* Otherwise each start and each migration would leave the volume with one current copy for a moment. */
+static void test_the_other_host_has_time_to_learn_of_a_new_generation(void **state)
+{
+	copy.generation = 2;
+	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_LOST;
+	expect(COPY_CONNECT, false, 0);
+	now_ms += COPY_MEETING_MS;
+	expect(COPY_NOTHING, true, OLD);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -120,6 +161,9 @@ int main(void)
 		cmocka_unit_test_setup(test_a_start_waits_for_the_other_copy_if_it_is_current, set_up),
 		cmocka_unit_test_setup(test_the_host_with_the_other_copy_serves_it, set_up),
 		cmocka_unit_test_setup(test_nobody_waits_for_a_copy_that_does_not_exist, set_up),
+		cmocka_unit_test_setup(test_a_guest_does_not_wait_until_the_copies_are_compared, set_up),
+		cmocka_unit_test_setup(test_a_migration_waits_for_a_copy_as_long_as_it_makes_progress, set_up),
+		cmocka_unit_test_setup(test_the_other_host_has_time_to_learn_of_a_new_generation, set_up),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -35,7 +35,7 @@
 #define WAIT_S 60 /* for what should take much less */
 
 struct side {
-	const char *host;
+	const char *host, *pair; /* NULL: the first one */
 	char folder[64], image[96], map[96], control[96], disk[96], log[96];
 	pid_t pid;
 	int agent; /* socket */
@@ -146,7 +146,8 @@ static inline void permit(struct side *s)
 
 static struct {
 	int listener, port;
-	atomic_int to_port; /* 0: cut */
+	atomic_int to_port;  /* 0: cut */
+	atomic_size_t bytes; /* in both directions */
 	pthread_t thread;
 } network;
 
@@ -174,6 +175,7 @@ static inline bool relay_some(int from, int to)
 			return false;
 		at += sent;
 	}
+	atomic_fetch_add(&network.bytes, n > 0 ? (size_t)n : 0);
 	return n > 0;
 }
 
@@ -249,7 +251,8 @@ static inline void side_files(struct side *s, uint64_t size)
 
 static inline void side_start(struct side *s)
 {
-	char **argv = replica_arguments(&(struct replica_paths){s->image, s->map, VOLUME, s->control, s->disk});
+	char **argv = replica_arguments(
+		&(struct replica_paths){s->image, s->map, VOLUME, s->control, s->disk, s->pair ?: "1"});
 	size_t n = 0;
 
 	while (argv[n])

@@ -140,6 +140,49 @@ static void test_network_is_cut(void **state)
 	nbd_close(nbd);
 }
 
+/* Every part of the volume changes, but only a hundredth of its blocks. */
+static void test_only_blocks_that_differ_are_sent(void **state)
+{
+	struct nbd_handle *nbd = guest(&a);
+	int port;
+
+	for (uint64_t at = 0; at < SIZE; at += 1 << 20)
+		guest_write(nbd, 'x', 1 << 20, at);
+	port = atomic_exchange(&network.to_port, 0);
+	wait_state(&a, STATE(LOST));
+	permit(&a);
+	for (uint64_t at = 0; at < SIZE; at += 100 * BLOCK)
+		guest_write(nbd, 'y', BLOCK, at);
+	guest_write(nbd, 'z', 2 * BLOCK, SIZE - 2 * BLOCK);
+	atomic_store(&network.bytes, 0);
+	atomic_store(&network.to_port, port);
+	wait_state(&a, STATE(EQUAL));
+	assert_in_range(atomic_load(&network.bytes), SIZE / 100, SIZE * 3 / 100);
+	assert_same_images();
+	nbd_close(nbd);
+}
+
+/* Both maps say that nothing differs, but about other copies. */
+static void test_the_map_of_another_pair_is_not_used(void **state)
+{
+	struct nbd_handle *nbd = guest(&a);
+
+	guest_write(nbd, 'x', BLOCK, 5 << 20);
+	nbd_close(nbd);
+	side_end(&a, 0);
+	side_end(&b, 0);
+	assert_int_equal(truncate(b.image, 0) | truncate(b.image, SIZE), 0);
+	a.pair = b.pair = "2";
+	side_start(&a);
+	side_start(&b);
+	assert_string_equal(a.report->pair, "2");
+	a.pair = b.pair = NULL;
+	serve(&b, &a);
+	lead(&a, &b);
+	wait_state(&a, STATE(EQUAL));
+	assert_same_images();
+}
+
 static void set_file_limit(const struct side *s, rlim_t bytes)
 {
 	struct rlimit limit = {.rlim_cur = bytes, .rlim_max = RLIM_INFINITY};
@@ -309,6 +352,8 @@ int main(int argc, char **argv)
 		TEST(test_back_is_killed),
 		TEST(test_back_is_frozen),
 		TEST(test_network_is_cut),
+		TEST(test_only_blocks_that_differ_are_sent),
+		TEST(test_the_map_of_another_pair_is_not_used),
 		TEST(test_back_without_space),
 		TEST(test_front_without_space),
 		TEST(test_front_is_killed),

@@ -91,8 +91,9 @@ const char *placement_host_hindrance(const Gantry__Host *h, char *buf, size_t si
 	return buf;
 }
 
-const char *placement_hindrance(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf,
-				size_t size)
+/* moves: the domain runs, so the second copies of its volumes can go to the host. */
+static const char *hindrance_of(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
+				bool moves, char *buf, size_t size)
 {
 	const Gantry__Volume *elsewhere = model__volume_elsewhere(m, spec, h->name);
 	const Gantry__Volume *grows = model__volume_resizing(m, spec);
@@ -111,7 +112,9 @@ const char *placement_hindrance(const struct model *m, const Gantry__Host *h, co
 		return buf;
 	else if (grows)
 		snprintf(buf, size, "its volume %s/%s is being resized by %s", grows->pool, grows->name, grows->host);
-	else if (elsewhere)
+	else if (elsewhere && moves && model__volume_stays(m, spec, h, buf, size))
+		return buf;
+	else if (elsewhere && !moves)
 		model__volume_say_where(elsewhere, h->name, buf, size);
 	else if (lost)
 		snprintf(buf, size, "it cannot reach pool %s", lost);
@@ -121,6 +124,18 @@ const char *placement_hindrance(const struct model *m, const Gantry__Host *h, co
 	else
 		return NULL;
 	return buf;
+}
+
+const char *placement_hindrance(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf,
+				size_t size)
+{
+	return hindrance_of(m, h, spec, false, buf, size);
+}
+
+const char *placement_move_hindrance(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
+				     char *buf, size_t size)
+{
+	return hindrance_of(m, h, spec, true, buf, size);
 }
 
 void placement_say_memory(const Gantry__Host *h, const Gantry__DomainSpec *spec, uint64_t free_bytes, char *buf,

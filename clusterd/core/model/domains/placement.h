@@ -25,6 +25,9 @@ const char *placement_cordon(const Gantry__Host *h, char *buf, size_t size);
 /* Like placement_obstacle(), but ignores missing room. */
 const char *placement_hindrance(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf,
 				size_t size);
+/* The same for a migration, before which the second copies of the domain's volumes can go to the host. */
+const char *placement_move_hindrance(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
+				     char *buf, size_t size);
 /* Returns the host as it will be when it is awake, in *room, which borrows its contents; or h if it is not asleep. */
 const Gantry__Host *placement_awake(const Gantry__Host *h, Gantry__Host *room);
 /* Returns why the host cannot run any domain, or NULL. */

@@ -290,6 +290,7 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 	model__event(a, INFO, "host", h->name, "host-removed", "%s is not a member any more", h->name);
 	if (model__speaks(a, LEVEL_0_2)) {
 		h->state = HOST(DEAD); /* for those that are notified now */
+		model__copies_fall_back(a, h->name);
 		storage_lost(a, h->name);
 		awaited_no_more(a, h);
 		model__rules_forget(a, NULL, h->name);

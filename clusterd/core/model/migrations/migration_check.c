@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "cluster/pool_kind.h"
 #include "cluster/guest_defaults.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
@@ -142,14 +143,13 @@ static bool check_destination(const Gantry__Domain *d, const Gantry__Host *h, co
 static void check_volumes(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
 			  struct migration_findings *f)
 {
-	const Gantry__Volume *v = model__volume_elsewhere(m, d->spec, h->name);
+	char where[256] = "";
+	const Gantry__Volume *v = model__volume_stays(m, d->spec, h, where, sizeof(where));
+	const Gantry__Volume *follows = model__volume_elsewhere(m, d->spec, h->name);
 	const Gantry__Volume *grows = model__volume_resizing(m, d->spec);
 	const Gantry__Volume *fills = model__volume_filling(m, d->spec);
 	const char *lost = placement_lost_pool(m, h, d->spec);
-	char where[256] = "";
 
-	if (v)
-		model__volume_say_where(v, h->name, where, sizeof(where));
 	if (grows)
 		not_now(f, "volumes", "volume '%s/%s' is being resized by task %llu: wait for it", grows->pool,
 			grows->name, (unsigned long long)grows->task_id);
@@ -157,7 +157,7 @@ static void check_volumes(const struct model *m, const Gantry__Domain *d, const 
 		not_now(f, "volumes",
 			"volume '%s/%s' is still being restored while the domain runs: wait for task %llu", fills->pool,
 			fills->name, (unsigned long long)fills->fill_task);
-	else if (v && v->copy)
+	else if (v && pool_has_copies(model_pool(m, v->pool)))
 		fail(f, "volumes", "%s: %s", h->name, where);
 	else if (v)
 		fail(f, "volumes",
@@ -165,6 +165,13 @@ static void check_volumes(const struct model *m, const Gantry__Domain *d, const 
 		     v->name, v->host, d->spec->name, h->name);
 	else if (lost)
 		fail(f, "volumes", "%s cannot reach pool '%s' now: 'clusterctl pool list' says why", h->name, lost);
+	else if (follows && follows->copy && model_is(follows->copy->host, h->name))
+		warn(f, "volumes", "the migration waits until the copy of volume '%s/%s' on %s is current",
+		     follows->pool, follows->name, h->name);
+	else if (follows)
+		warn(f, "volumes",
+		     "volume '%s/%s' is copied to %s first; until that is complete, only %s has its present content",
+		     follows->pool, follows->name, h->name, follows->host);
 	else
 		ok(f, "volumes", "%s reaches all of its volumes", h->name);
 }

@@ -5,6 +5,7 @@
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
+#include "clusterd/core/model/volumes/volumes_internal.h"
 
 #define TOKEN_BYTES_MIN 16
 
@@ -102,6 +103,7 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 	a->result->task_id = task->id;
 	if (arrives)
 		model__disks_begin(a, d, task, arrives);
+	model__copies_follow(a, d, task);
 	if (*c->why)
 		pb_set_string(&a->result->text, c->why);
 	if (c->balance) {
@@ -279,6 +281,7 @@ void model__migration_ended(struct model_apply *a, Gantry__Task *task, Gantry__D
 	count_migration(a->s, task);
 	a->migrations_changed = true;
 	model__disks_ended(a, task);
+	model__copies_awaited_no_more(a, task);
 }
 
 int model__task_done(struct model_apply *a, const Gantry__CmdTaskDone *c)

@@ -10,6 +10,7 @@
 #include "cluster/migration_defaults.h"
 #include "cluster/settings.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
+#include "clusterd/core/model/volumes/volumes_internal.h"
 
 struct load {
 	unsigned moves, waiting;
@@ -42,6 +43,7 @@ static void begin(struct model_apply *a, Gantry__Task *task)
 
 	task->stage = STAGE(PRE_MIGRATION);
 	KEEP_WHY(task, NULL);
+	model__copies_awaited_no_more(a, task);
 	/* The command that ended another migration may not concern the hosts of this one. */
 	if (own && (model_is(own, task->source) || model_is(own, task->destination)))
 		model__touch(a);
@@ -91,7 +93,8 @@ void model__migrations_next(struct model_apply *a)
 		Gantry__Task *task = a->s->tasks[i];
 		struct load *source, *destination;
 
-		if (!model__migration_waits(task) || !model__disks_are_made(a->m, task))
+		if (!model__migration_waits(task) || !model__disks_are_made(a->m, task) ||
+		    !model__copies_have_followed(a, task))
 			continue;
 		source = load_of(a->s, loads, task->source);
 		destination = load_of(a->s, loads, task->destination);

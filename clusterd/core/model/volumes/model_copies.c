@@ -63,7 +63,7 @@ void model__volume_say_where(const Gantry__Volume *v, const char *host, char *bu
 			 v->pool, v->name, minutes / 60, minutes % 60, v->host);
 }
 
-static const Gantry__LeftCopy *left_copy(const struct model *m, const char *pool, const char *name, const char *host)
+const Gantry__LeftCopy *model__copy_left(const struct model *m, const char *pool, const char *name, const char *host)
 {
 	for (size_t i = 0; i < m->state->n_left_copies; i++) {
 		const Gantry__LeftCopy *left = m->state->left_copies[i];
@@ -78,7 +78,7 @@ int model__copy_check_new(struct model_apply *a, const Gantry__Volume *v)
 {
 	const Gantry__Pool *p = model_pool(a->m, v->pool);
 
-	if (left_copy(a->m, v->pool, v->name, v->host))
+	if (model__copy_left(a->m, v->pool, v->name, v->host))
 		return model__refuse(a, STATUS(RETRY),
 				     "volume '%s/%s': %s is still deleting a copy of an earlier volume of that name: "
 				     "try again in a moment",
@@ -125,13 +125,13 @@ static const char *rack_of(const Gantry__Host *h)
 static bool can_have_copy(const struct model *m, const Gantry__Host *h, const Gantry__Volume *v)
 {
 	return model_can_work(h) && !model_is_cordoned(h) && !model_is(h->name, v->host) &&
-	       !pb_string_among(h->lost_pools, h->n_lost_pools, v->pool) &&
-	       !pb_string_among(h->full_pools, h->n_full_pools, v->pool) && !left_copy(m, v->pool, v->name, h->name);
+	       !pb_string_among(h->lost_pools, h->n_lost_pools, v->pool) && !model__copy_no_room(m, v, h);
 }
 
 struct choice {
 	const Gantry__Host *host;
-	size_t beside; /* copies of the domain's other volumes, without which it could not start there */
+	size_t beside;	 /* copies of the domain's other volumes, without which it could not start there */
+	bool has_former; /* a kept copy, which only lacks what has changed */
 	bool other_rack;
 	uint64_t used_bytes; /* by volumes of this pool */
 };
@@ -140,6 +140,8 @@ static bool is_better(const struct choice *a, const struct choice *b)
 {
 	if (!b->host || a->beside != b->beside)
 		return !b->host || a->beside > b->beside;
+	if (a->has_former != b->has_former)
+		return a->has_former;
 	return a->other_rack != b->other_rack ? a->other_rack : a->used_bytes < b->used_bytes;
 }
 
@@ -162,6 +164,7 @@ const char *model_copy_host(const struct model *m, const Gantry__Volume *v, cons
 
 		if (!can_have_copy(m, c.host, v))
 			continue;
+		c.has_former = model__copy_left(m, v->pool, v->name, c.host->name) != NULL;
 		c.other_rack = !model_is(rack_of(c.host), rack);
 		for (size_t k = 0; k < m->state->n_volumes; k++) {
 			const Gantry__Volume *other = m->state->volumes[k];
@@ -207,6 +210,7 @@ static void copy_begin(struct model_apply *a, Gantry__Volume *v, const char *hos
 
 	pb_set_string(&copy->host, host);
 	copy->state = COPY(NEW);
+	copy->partial = true;
 	copy->since_ms = a->cmd->time_ms;
 	copy->index = a->index;
 	copy->id = new_id(a, v, host);
@@ -230,7 +234,7 @@ void model__copy_create(struct model_apply *a, Gantry__Volume *v)
 		copy_begin(a, v, host);
 }
 
-void model__copy_leave(struct model_apply *a, Gantry__Volume *v)
+static void leave(struct model_apply *a, Gantry__Volume *v, bool kept)
 {
 	Gantry__LeftCopy *left;
 
@@ -241,10 +245,39 @@ void model__copy_leave(struct model_apply *a, Gantry__Volume *v)
 	pb_set_string(&left->volume, v->name);
 	pb_set_string(&left->host, v->copy->host);
 	left->id = a->s->next_task_id++;
+	left->kept = kept;
 	PB_APPEND(a->s, left_copies, left);
 	gantry__volume_copy__free_unpacked(v->copy, NULL);
 	v->copy = NULL;
 	model__touch(a);
+}
+
+void model__copy_leave(struct model_apply *a, Gantry__Volume *v)
+{
+	model__copy_keep_no_more(a, v);
+	leave(a, v, false);
+}
+
+void model__copy_replace(struct model_apply *a, Gantry__Volume *v, const char *host)
+{
+	bool whole = v->copy && !v->copy->partial, is_there = false;
+
+	model__event(a, INFO, "volume", v->name, "copy-placed", "%s gets a copy of %s/%s%s%s", host, v->pool, v->name,
+		     v->copy ? " instead of " : "", v->copy ? v->copy->host : "");
+	for (size_t i = 0; i < a->s->n_left_copies && !is_there; i++) {
+		is_there = a->s->left_copies[i] == model__copy_left(a->m, v->pool, v->name, host);
+		if (is_there)
+			PB_REMOVE(a->s, left_copies, i);
+	}
+	if (whole)
+		model__copy_keep_no_more(a, v);
+	leave(a, v, whole);
+	copy_begin(a, v, host);
+	if (!is_there)
+		return;
+	v->copy->state = COPY(OLD);
+	v->copy->partial = false;
+	pb_set_string(&v->copy->reason, "it was to be replaced");
 }
 
 int model__copy_place(struct model_apply *a, const Gantry__CmdCopyPlace *c)
@@ -264,10 +297,7 @@ int model__copy_place(struct model_apply *a, const Gantry__CmdCopyPlace *c)
 		if (model_domain_migration(a->m, a->s->domains[i]) && derived_disk_of(a->s->domains[i]->spec, v))
 			return model__refuse(a, STATUS(RETRY), "volume '%s/%s': domain '%s' is being migrated", c->pool,
 					     c->volume, a->s->domains[i]->spec->name);
-	model__copy_leave(a, v);
-	copy_begin(a, v, h->name);
-	model__event(a, INFO, "volume", v->name, "copy-placed", "%s creates a copy of %s/%s%s%s", h->name, v->pool,
-		     v->name, *c->instead_of ? " instead of " : "", c->instead_of);
+	model__copy_replace(a, v, h->name);
 	return 0;
 }
 
@@ -278,20 +308,22 @@ static void set_state(struct model_apply *a, Gantry__VolumeCopy *copy, Gantry__C
 	if (copy->state != state)
 		copy->since_ms = a->cmd->time_ms;
 	copy->state = state;
+	copy->partial = copy->partial && state != COPY(CURRENT);
 	copy->index = a->index;
 	pb_set_string(&copy->reason, reason);
 	model__touch(a);
 }
 
-/* The destination of a migration would continue the guest with an old disk. */
+/* The destination of a migration would continue the guest with an old disk. One that has not begun waits. */
 static void end_migrations(struct model_apply *a, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
 		Gantry__Task *task = model_domain_migration(a->m, d);
 
-		if (!task || task->committed || !model_is(task->destination, v->copy->host) ||
-		    !derived_disk_of(d->spec, v) || MUTANT(migrates_to_old_copy))
+		if (!task || task->committed || model__migration_waits(task) ||
+		    !model_is(task->destination, v->copy->host) || !derived_disk_of(d->spec, v) ||
+		    MUTANT(migrates_to_old_copy))
 			continue;
 		model__event(a, ERROR, "domain", d->spec->name, "migration-failed",
 			     "task %" PRIu64 ", %s to %s: the copy of volume %s/%s there is old now", task->id,
@@ -324,6 +356,10 @@ int model__copy_state(struct model_apply *a, const Gantry__CmdCopyState *c)
 	set_state(a, copy, c->state, c->state == COPY(OLD) ? c->reason : NULL);
 	if (c->state == COPY(OLD))
 		end_migrations(a, v);
+	if (c->state == COPY(OLD) && c->stuck)
+		model__copy_stuck(a, v, c->reason);
+	else
+		model__copy_changed(a, v);
 	return 0;
 }
 
@@ -485,7 +521,7 @@ void model__goals_of_copies(const struct model *m, Gantry__AgentGoals *goals, co
 	for (size_t i = 0; i < m->state->n_left_copies; i++) {
 		const Gantry__LeftCopy *left = m->state->left_copies[i];
 
-		if (model_is(left->host, host))
+		if (model_is(left->host, host) && !left->kept)
 			add_goal(goals, left->pool, left->volume, host, left->id, NULL);
 	}
 	for (size_t i = 0; i < m->state->n_volumes; i++) {
@@ -507,7 +543,7 @@ static bool is_new_copy(const Gantry__Volume *v, const char *host, uint64_t id)
 
 bool model__copy_is_in_work(const struct model *m, const char *pool, const char *name, const char *host, uint64_t id)
 {
-	const Gantry__LeftCopy *left = left_copy(m, pool, name, host);
+	const Gantry__LeftCopy *left = model__copy_left(m, pool, name, host);
 
 	return (left && left->id == id) || is_new_copy(model_volume(m, pool, name), host, id);
 }
@@ -517,6 +553,7 @@ static void copy_made(struct model_apply *a, Gantry__Volume *v, const Gantry__Cm
 	if (c->ok) {
 		set_state(a, v->copy, v->unwritten || MUTANT(new_copy_current) ? COPY(CURRENT) : COPY(OLD),
 			  v->unwritten ? NULL : "it is new");
+		model__copy_changed(a, v);
 		return;
 	}
 	model__event(a, ERROR, "volume", v->name, "copy-failed", "%s could not create its copy of %s/%s: %s", c->host,
@@ -524,6 +561,7 @@ static void copy_made(struct model_apply *a, Gantry__Volume *v, const Gantry__Cm
 	gantry__volume_copy__free_unpacked(v->copy, NULL);
 	v->copy = NULL;
 	model__touch(a);
+	model__copy_stuck(a, v, c->reason);
 }
 
 int model__copy_report(struct model_apply *a, const Gantry__CmdVolumeReport *c)
@@ -558,6 +596,7 @@ Gantry__CmdCopyState *model__copy_asked(const struct model *m, const char *host,
 	pb_set_string(&c->host, host);
 	pb_set_string(&c->reason, reported->reason);
 	c->state = reported->state;
+	c->stuck = reported->stuck;
 	c->index = reported->index;
 	return c;
 }

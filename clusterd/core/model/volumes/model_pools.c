@@ -147,6 +147,12 @@ static void forget(struct model_apply *a, Gantry__Volume *v)
 	if (v->copy)
 		gantry__volume_copy__free_unpacked(v->copy, NULL);
 	v->copy = NULL;
+	for (size_t i = a->s->n_left_copies; i-- > 0;) {
+		const Gantry__LeftCopy *left = a->s->left_copies[i];
+
+		if (left->kept && model_is(left->pool, v->pool) && model_is(left->volume, v->name))
+			PB_REMOVE(a->s, left_copies, i);
+	}
 	model__volume_remove(a, v);
 }
 

@@ -252,8 +252,6 @@ static void test_a_migration_goes_to_the_other_copy(void **state)
 	start(&f);
 	fixture_ok(&f, "{'domain_start': {'domain': 'db1'}}");
 	place(&f, "hostA", 1);
-	fixture_refused(&f, STATUS(CONSTRAINT), "only on hostA and hostB",
-			"{'migrate_start': {'domain': 'db1', 'destination': 'hostC'}}");
 	task = migrate(&f, "hostB");
 	fixture_okf(&f, "{'migrate_commit': {'task_id': %llu, 'generation': 2}}", (unsigned long long)task->id);
 	copy_is(&f, "hostB", "hostA", COPY(CURRENT));
@@ -263,6 +261,98 @@ static void test_a_migration_goes_to_the_other_copy(void **state)
 	assert_true(ask(&f, "hostB", COPY(OLD), db1(&f)->copy->index, 0));
 	assert_int_equal(model_task(&f.m, task->id)->state, TASK(FAILED));
 	assert_string_equal(model_domain(&f.m, "db1")->host, "hostB");
+	fixture_end(&f);
+}
+
+static void runs_on_a(struct fixture *f)
+{
+	start(f);
+	fixture_ok(f, "{'domain_start': {'domain': 'db1'}}");
+	place(f, "hostA", 1);
+}
+
+static bool waits(struct fixture *f, uint64_t id)
+{
+	const Gantry__Task *task = model_task(&f->m, id);
+
+	assert_int_equal(task->state, TASK(RUNNING));
+	return task->stage == GANTRY__MIGRATION_STAGE__STAGE_NONE;
+}
+
+static void test_a_migration_to_a_third_host_waits_for_a_copy_there(void **state)
+{
+	struct fixture f;
+	uint64_t id;
+
+	runs_on_a(&f);
+	id = migrate(&f, "hostC")->id;
+	copy_is(&f, "hostA", "hostC", COPY(NEW));
+	assert_true(waits(&f, id));
+	work(&f, "hostC", true);
+	assert_true(ask(&f, "hostA", COPY(OLD), db1(&f)->copy->index, 0));
+	assert_true(waits(&f, id));
+	/* hostB deletes its copy only when hostC has a complete one. */
+	assert_int_equal(work_of(&f, "hostB"), 0);
+	assert_true(ask(&f, "hostA", COPY(CURRENT), db1(&f)->copy->index, 0));
+	assert_false(waits(&f, id));
+	assert_int_equal(work_of(&f, "hostB"), 1);
+	fixture_okf(&f, "{'migrate_commit': {'task_id': %llu, 'generation': 2}}", (unsigned long long)id);
+	copy_is(&f, "hostC", "hostA", COPY(CURRENT));
+	fixture_end(&f);
+}
+
+static void test_a_migration_waits_for_a_copy_that_catches_up(void **state)
+{
+	struct fixture f;
+	uint64_t id;
+
+	runs_on_a(&f);
+	assert_true(ask(&f, "hostA", COPY(OLD), db1(&f)->copy->index, 0));
+	id = migrate(&f, "hostB")->id;
+	assert_true(waits(&f, id) && db1(&f)->copy->awaited);
+	assert_true(ask(&f, "hostA", COPY(CURRENT), db1(&f)->copy->index, 0));
+	assert_false(waits(&f, id) || db1(&f)->copy->awaited);
+	fixture_end(&f);
+}
+
+static void test_the_copy_goes_back_if_the_migration_does_not_begin(void **state)
+{
+	for (int how = 0; how < 4; how++) {
+		struct fixture f;
+		uint64_t id;
+
+		runs_on_a(&f);
+		id = migrate(&f, "hostC")->id;
+		work(&f, "hostC", how != 0);
+		if (how == 1)
+			fixture_okf(&f, "{'task_cancel': {'task_id': %llu}}", (unsigned long long)id);
+		else if (how == 2)
+			dies(&f, "hostC");
+		else if (how == 3)
+			fixture_okf(&f,
+				    "{'copy_state': {'pool': 'ssd', 'volume': 'db1', 'host': 'hostA', 'state': 'old', "
+				    "'stuck': true, 'index': %llu}}",
+				    (unsigned long long)db1(&f)->copy->index);
+		assert_int_equal(model_task(&f.m, id)->state, how == 1 ? TASK(CANCELLED) : TASK(FAILED));
+		copy_is(&f, "hostA", "hostB", COPY(OLD));
+		assert_int_equal(work_of(&f, "hostB"), 0);
+		assert_int_equal(work_of(&f, "hostC"), how != 0);
+		fixture_end(&f);
+	}
+}
+
+static void test_a_copy_that_was_never_complete_is_not_what_remains_of_a_volume(void **state)
+{
+	struct fixture f;
+
+	runs_on_a(&f);
+	migrate(&f, "hostC");
+	work(&f, "hostC", true);
+	dies(&f, "hostA");
+	fixture_ok(&f, "{'host_remove': {'name': 'hostA', 'node_id': 1, 'lost': true}}");
+	assert_string_equal(db1(&f)->host, "hostB");
+	assert_int_equal(work_of(&f, "hostB"), 0);
+	assert_int_equal(work_of(&f, "hostC"), 1);
 	fixture_end(&f);
 }
 
@@ -280,6 +370,8 @@ static void test_another_host_gets_the_copy_of_one_that_is_gone(void **state)
 	work(&f, "hostC", true);
 	/* It exists, and has nothing yet. */
 	copy_is(&f, "hostA", "hostC", COPY(OLD));
+	assert_int_equal(work_of(&f, "hostB"), 0);
+	assert_true(ask(&f, "hostA", COPY(CURRENT), db1(&f)->copy->index, 0));
 	assert_int_equal(work_of(&f, "hostB"), 1);
 	fixture_ok(&f, "{'host_remove': {'name': 'hostB', 'node_id': 2, 'lost': true}}");
 	assert_int_equal(f.m.state->n_left_copies, 0);
@@ -349,6 +441,10 @@ int main(void)
 		cmocka_unit_test(test_a_domain_restarts_from_the_copy_of_a_dead_host),
 		cmocka_unit_test(test_copies_change_sides_when_their_domain_stops_and_starts_elsewhere),
 		cmocka_unit_test(test_a_migration_goes_to_the_other_copy),
+		cmocka_unit_test(test_a_migration_to_a_third_host_waits_for_a_copy_there),
+		cmocka_unit_test(test_a_migration_waits_for_a_copy_that_catches_up),
+		cmocka_unit_test(test_the_copy_goes_back_if_the_migration_does_not_begin),
+		cmocka_unit_test(test_a_copy_that_was_never_complete_is_not_what_remains_of_a_volume),
 		cmocka_unit_test(test_another_host_gets_the_copy_of_one_that_is_gone),
 		cmocka_unit_test(test_the_last_copy_of_a_removed_host_is_used_even_if_it_is_old),
 		cmocka_unit_test(test_a_host_that_cannot_create_its_copy_has_none),
