@@ -1,15 +1,25 @@
 """Volumes that exist on two hosts: no guest loses a write that it was told is complete, whichever host dies."""
 
-import subprocess
 import time
 
 import pytest
 
 from conftest import make_lab
-from failover import Watch, disklog, look, qemus, quorate_host, whole_again
+from copied_disks import (
+    FOLDER,
+    acknowledged,
+    add_guest,
+    assert_both_have_all,
+    assert_nothing_lost,
+    copy,
+    image,
+    roles,
+    volume,
+    wait_copy,
+    wait_writes,
+)
+from failover import Watch, look, qemus, whole_again
 from labkit.cluster import POOL, Cluster, wait_until
-
-FOLDER = "/var/lib/gantry/own"
 
 
 class CopiesWatch(Watch):
@@ -25,50 +35,31 @@ def cluster():
         for host in lab.hosts:
             lab.exec(host, ["mkdir", "-p", FOLDER])
         cluster.ctl("pool", "add", POOL, f"dir:{FOLDER}", "--copies", "2")
-        cluster.add_guest("shop", memory=128, mb=8, rate=1, volume_mib=64, extra="gw.disk_ms=5")
+        add_guest(cluster)
         yield cluster
 
 
 @pytest.fixture(autouse=True)
 def whole(cluster):
     whole_again(cluster)
-    wait_until("both copies are equal", lambda: copy(cluster)["state"] == "current", 90)
+    wait_copy(cluster, "current")
+    wait_writes(cluster)
 
 
-def volume(cluster):
-    return next(v for v in cluster.json("vol", "list", host=quorate_host(cluster)) if v["name"] == "shop")
+def both_have_all(cluster, since):
+    assert_both_have_all(cluster, lambda host: image(cluster, host), since)
 
 
-def copy(cluster):
-    return volume(cluster)["copy"]
-
-
-def last_tick(cluster):
-    return cluster.lab.observer.wait_tick(cluster.guests["shop"], since=time.monotonic(), timeout=60)
-
-
-def image(cluster, host):
-    return cluster.lab.host_path(host, f"{FOLDER}/shop.raw")
-
-
-def hosts(cluster):
-    """Of the guest, of the other copy, and the third one."""
-    home, second = volume(cluster)["host"], copy(cluster)["host"]
-    return home, second, next(host for host in cluster.lab.hosts if host not in (home, second))
-
-
-def has_all(cluster, host, records):
-    log = disklog.check_volume(image(cluster, host))
-    assert log["ok"] and log["records"] >= records, (log, records)
+def replicas(cluster, host):
+    return cluster.lab.exec(host, ["pgrep", "-x", "gantry-replica"], check=False).stdout.split()
 
 
 def test_gantry_replica_is_killed_and_the_guest_goes_on(cluster):
-    home, second, _ = hosts(cluster)
+    home, second, _ = roles(cluster)
     watch = CopiesWatch(cluster)
     for host in (home, second):
-        before = last_tick(cluster)
         cluster.lab.exec(host, ["pkill", "-KILL", "-x", "gantry-replica"])
-        wait_until("the guest writes", lambda b=before: last_tick(cluster).disk_records > b.disk_records + 10, 60)
+        wait_writes(cluster)
     socket = cluster.lab.exec(home, ["stat", "-c", "%a %u", f"/run/gantry/copies/{POOL}/shop.disk"]).stdout.split()
     (pid,) = qemus(cluster, "shop")[home]
     user = cluster.lab.exec(home, ["stat", "-c", "%u", f"/proc/{pid}"]).stdout.strip()
@@ -77,22 +68,20 @@ def test_gantry_replica_is_killed_and_the_guest_goes_on(cluster):
 
 
 def test_the_host_dies_and_nothing_is_lost(cluster):
-    home, second, _ = hosts(cluster)
+    home, second, _ = roles(cluster)
     watch = CopiesWatch(cluster)
-    tick = last_tick(cluster)
     cluster.lab.kill(home)
     print(f"it runs again after {watch.wait_elsewhere('shop'):.2f} s")
     assert look(cluster, "shop")["host"] == second
     watch.check(started={"shop": 1}, on={"shop": second})
-    has_all(cluster, second, tick.disk_records)
+    assert_nothing_lost(acknowledged(cluster, watch.began - 1), image(cluster, second))
 
 
 def test_the_other_host_dies_and_the_guest_goes_on(cluster):
-    home, second, third = hosts(cluster)
+    began, (home, second, third) = time.monotonic(), roles(cluster)
     cluster.lab.kill(second)
-    wait_until("the log calls its copy old", lambda: copy(cluster)["state"] == "old", 30)
-    before = last_tick(cluster)
-    wait_until("the guest writes", lambda: last_tick(cluster).disk_records > before.disk_records + 10, 60)
+    wait_copy(cluster, "old")
+    wait_writes(cluster)
     # Whoever dies next: the old copy is never started.
     cluster.lab.kill(home)
     cluster.lab.on(second)
@@ -100,50 +89,75 @@ def test_the_other_host_dies_and_the_guest_goes_on(cluster):
     assert "old" in look(cluster, "shop", third)["reason"]
     cluster.lab.on(home)
     cluster.wait_state("shop", "running", 90, home)
-    has_all(cluster, home, before.disk_records + 10)
+    both_have_all(cluster, began)
 
 
 def test_a_host_that_returns_gets_what_it_lacks(cluster):
-    home, second, _ = hosts(cluster)
+    began, second = time.monotonic(), roles(cluster)[1]
     cluster.lab.kill(second)
-    wait_until("the log calls its copy old", lambda: copy(cluster)["state"] == "old", 30)
+    wait_copy(cluster, "old")
     cluster.switch_on(second)
-    wait_until("both copies are equal", lambda: copy(cluster)["state"] == "current", 60)
-    cluster.ctl("destroy", "shop")
-    images = [image(cluster, home), image(cluster, second)]
-    subprocess.run(["qemu-img", "compare", "-f", "raw", "-F", "raw", *images], check=True)
-    cluster.ctl("start", "shop")
+    both_have_all(cluster, began)
 
 
 def test_the_domain_migrates_to_its_other_copy_and_back(cluster):
-    home, second, _ = hosts(cluster)
+    home, second, _ = roles(cluster)
     watch = CopiesWatch(cluster)
     for there in (second, home):
         cluster.ctl("migrate", "shop", there)
-        wait_until("both copies are equal", lambda: copy(cluster)["state"] == "current", 60)
+        wait_copy(cluster, "current")
         assert volume(cluster)["host"] == there
     watch.check(on={"shop": home})
 
 
+def test_the_domain_migrates_to_a_third_host(cluster):
+    home, second, third = roles(cluster)
+    watch = CopiesWatch(cluster)
+    assert f"is copied to {third} first" in cluster.ctl("migrate", "shop", third, "--dry-run").stdout
+    # Its gantry-replica has to end, although no agent hears of the change.
+    cluster.lab.service(second, "stop", "gantry-agent")
+    cluster.ctl("migrate", "shop", third, host=home)
+    cluster.lab.service(second, "start", "gantry-agent")
+    assert roles(cluster) == (third, home, second)
+    watch.check(on={"shop": third})
+    both_have_all(cluster, watch.began)
+    wait_until("the former copy is deleted", lambda: not image(cluster, second).exists(), 60)
+    wait_until("its gantry-replica has ended", lambda: not replicas(cluster, second), 60)
+
+
+@pytest.mark.long
+def test_a_drain_prefers_the_host_of_the_copy_and_takes_another_one_if_it_must(cluster):
+    home, second, third = roles(cluster)
+    watch = CopiesWatch(cluster)
+    assert second in cluster.ctl("plan", "drain", home).stdout
+    cluster.ctl("host", "cordon", second)
+    cluster.ctl("host", "drain", home)
+    watch.check(on={"shop": third})
+    cluster.ctl("host", "uncordon", second)
+    cluster.ctl("host", "return", home)
+    cluster.wait_state("shop", "running", 90, home)
+    watch.check(on={"shop": home})
+    both_have_all(cluster, watch.began)
+
+
 def test_a_frozen_host_delays_the_guest_but_loses_nothing(cluster):
-    home, second, _ = hosts(cluster)
+    home, second, _ = roles(cluster)
     watch = CopiesWatch(cluster)
     cluster.lab.freeze(second)
-    wait_until("the log calls its copy old", lambda: copy(cluster)["state"] == "old", 60)
-    before = last_tick(cluster)
-    wait_until("the guest writes", lambda: last_tick(cluster).disk_records > before.disk_records + 10, 60)
+    wait_copy(cluster, "old")
+    wait_writes(cluster)
     watch.check(on={"shop": home})
 
 
+@pytest.mark.long
 def test_another_host_gets_the_copy_of_one_that_is_away(cluster):
-    home, second, third = hosts(cluster)
+    home, second, third = roles(cluster)
     watch = CopiesWatch(cluster)
     cluster.ctl("cluster", "set", "copies-replace=30")
     cluster.lab.kill(second)
     moved = {"host": third, "state": "current"}
     wait_until("the third host has a copy", lambda: moved.items() <= copy(cluster).items(), 120)
-    before = last_tick(cluster)
-    wait_until("the guest writes", lambda: last_tick(cluster).disk_records > before.disk_records + 10, 60)
+    wait_writes(cluster)
     watch.check(on={"shop": home})
     cluster.switch_on(second)
     wait_until("the old copy is deleted", lambda: not image(cluster, second).exists(), 60)
