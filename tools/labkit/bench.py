@@ -27,6 +27,8 @@
     tools/bench backup    [--json FILE] [--runs N] [--size GIB]   backups of a Debian beside restic, borg and cp
     (bench_backup.py)
     tools/bench xenstore  [--json FILE] [--runs N]   gantry-xenstored beside Xen's xenstored (bench_xenstore.py)
+    tools/bench copies    [--json FILE] [--runs N]   a volume on two hosts beside a local disk, the network and NFS
+                          [--peers]              and beside DRBD, in virtual machines (bench_copies.py)
 """
 
 import argparse
@@ -45,6 +47,7 @@ from .bench_balance import bench_balance
 from .bench_domains import DOMAINS, bench_domains
 from .bench_clone import bench_clone
 from .bench_channel import bench_channel
+from .bench_copies import bench_copies
 from .bench_drain import bench_drain
 from .bench_log import bench_log
 from .bench_migration import Qmp, bench_migration
@@ -193,6 +196,10 @@ def xenstores(options):
     return bench_xenstore(options.build, options.runs)
 
 
+def copies(options):
+    return bench_copies(options.build, options.runs, options.peers)
+
+
 BENCHES = {
     "migration": (migrations, 7),
     "failover": (failovers, 5),
@@ -209,6 +216,7 @@ BENCHES = {
     "rights": (rights, 5),
     "backup": (backups, 3),
     "xenstore": (xenstores, 5),
+    "copies": (copies, 3),
 }
 
 
@@ -240,7 +248,7 @@ def main():
         help="migration: of guests whose memory is mostly zeros: as booted, in the balloon, paused",
     )
     parser.add_argument(
-        "--peers", action="store_true", help="migration: measure libvirt too (tools/setup peers installs it)"
+        "--peers", action="store_true", help="migration: measure libvirt too (tools/setup peers); copies: DRBD"
     )
     parser.add_argument(
         "--linux",
@@ -258,8 +266,8 @@ def main():
     )
     parser.add_argument("--seconds", type=float, default=5, help="log: of each measurement")
     options = parser.parse_args()
-    if options.peers and (options.what != "migration" or options.rate):
-        parser.error("--peers goes with migration, and without --rate: libvirt's pre-copy would not come to an end")
+    if options.peers and (options.what not in ("migration", "copies") or options.rate):
+        parser.error("--peers goes with migration or copies, and without --rate: libvirt's pre-copy would not end")
     bench, runs = BENCHES[options.what]
     options.runs = options.runs or runs
     result = bench(options)
