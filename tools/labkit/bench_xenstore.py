@@ -46,7 +46,6 @@ TREE = """
 def fill(server, domids):
     host = server.client()
     for domid in domids:
-        assert host.ask(xs.INTRODUCE, domid, 1, 1) == "OK"
         requests = []
         for part in TREE.format(n=domid, uuid=uuid.uuid4()).split(";"):
             folder, perms, *nodes = part.split()
@@ -55,6 +54,8 @@ def fill(server, domids):
             requests += [xs.pack(xs.WRITE, f"{folder}/{node}".replace("=", "\0").encode()) for node in nodes]
         host.socket.sendall(b"".join(requests))
         assert all(host.answer().payload == b"OK\0" for _ in requests)
+    for domid in domids:  # last, because each introduced domain slows down Xen's daemon
+        assert host.ask(xs.INTRODUCE, domid, 1, 1) == "OK"
     host.close()
 
 
