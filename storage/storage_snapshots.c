@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/ceph_place.h"
 #include "cluster/pool_kind.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
@@ -112,26 +113,36 @@ static void on_image(void *data, const struct subprocess_result *result)
 		finish(s, -EIO); /* other volumes may be reverted already */
 }
 
+/* Returns an image of Ceph as --image-opts wants it; NULL: it is none. Its format is named, as its guest could write
+ * the header of another one. Owner: caller. */
+static char *ceph_options(const char *uri)
+{
+	struct ceph_address at;
+
+	if (!ceph_address_parse(uri, &at))
+		return NULL;
+	return str_printf("driver=raw,file.driver=rbd,file.pool=%.*s,file.image=%.*s,file.user=%.*s,file.conf=%s",
+			  at.pool_len, at.pool, at.image_len, at.image, at.user_len, at.user, at.conf);
+}
+
 static int run_image(struct storage_snapshot *s)
 {
 	static const char *const options[] = {
 		[STEP_DROP] = "-d", [STEP_TAKE] = "-c", [STEP_LOOK] = "-l", [STEP_APPLY] = "-a"};
 	enum step step = steps_of[s->op][s->step];
-	bool raw = disk_of(s)->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
-	const char *how_opened = raw ? "--image-opts" : NULL;
-	_cleanup_free_ char *uri = NULL, *image = NULL;
+	_cleanup_free_ char *uri = NULL;
 	int rc = storage_disk_uri(s->storage, disk_of(s), &uri, &s->err);
 	if (rc < 0)
 		return rc;
-	/* The guest of a raw image could write the header of another format. */
-	image = str_printf("%s%s", raw ? "driver=raw,file.filename=" : "", uri);
+	_cleanup_free_ char *in_ceph = ceph_options(uri);
+	const char *how_opened = in_ceph ? "--image-opts" : NULL;
 	/* qemu-img must not go on writing when the daemon is gone: the next agent, or another host, starts again. */
 	const char *argv[] = {"setpriv",
 			      "--pdeathsig",
 			      "KILL",
 			      "qemu-img",
 			      "snapshot",
-			      image,
+			      in_ceph ?: uri,
 			      options[step],
 			      step == STEP_LOOK ? how_opened : s->tag,
 			      step == STEP_LOOK ? NULL : how_opened,
