@@ -7,6 +7,7 @@
 #include "lib/buf.h"
 
 #define MONITORS_MAX 9
+#define USUAL_PORT ":6789"
 #define USER_CHARS_MAX 64
 #define KEY_CHARS_MIN 16
 #define KEY_CHARS_MAX 128
@@ -52,11 +53,30 @@ bool ceph_account_ok(const char *user, const char *key)
 	       len % 4 == 0 && len - digits <= 2 && strspn(key + digits, "=") == len - digits;
 }
 
+/* The length of the first monitor of a list, without a port that it would have anyway. */
+static size_t monitor_chars(const char *list)
+{
+	size_t len = strcspn(list, ","), port = strlen(USUAL_PORT);
+
+	return len > port && strncmp(list + len - port, USUAL_PORT, port) == 0 ? len - port : len;
+}
+
+static bool same_monitor(const char *a, const char *b)
+{
+	return monitor_chars(a) == monitor_chars(b) && strncmp(a, b, monitor_chars(a)) == 0;
+}
+
 bool ceph_place_same_pool(const char *a, const char *b)
 {
 	size_t len = strcspn(a, "@");
 
-	return len == strcspn(b, "@") && strncmp(a, b, len) == 0;
+	if (a[len] != '@' || strncmp(a, b, len + 1) != 0)
+		return false;
+	for (const char *one = a + len; one; one = strchr(one + 1, ','))
+		for (const char *other = b + len; other; other = strchr(other + 1, ','))
+			if (same_monitor(one + 1, other + 1))
+				return true;
+	return false;
 }
 
 #define ID ":id="

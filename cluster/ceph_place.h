@@ -19,7 +19,7 @@ bool ceph_place_ok(const char *text);
 /* Whether this is a user's name, without "client.", and its key as Ceph prints it. They are written into files for
  * librados. */
 bool ceph_account_ok(const char *user, const char *key);
-/* Whether both texts mean the same pool: their monitors may differ. */
+/* Whether both texts mean the same pool: it has the same name, and they have a monitor in common. */
 bool ceph_place_same_pool(const char *a, const char *b);
 
 /* The address of an image, as qemu-img reads it: "rbd:POOL/IMAGE:id=USER:conf=PATH". Owner: caller. */

@@ -136,6 +136,8 @@ static void test_a_ceph_pool_has_plain_words(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
 		assert_false(ceph_place_ok(texts[i]));
 	assert_true(ceph_place_same_pool("vms@10.0.0.9", "vms@10.0.0.8,10.0.0.9"));
+	assert_true(ceph_place_same_pool("vms@10.0.0.7,10.0.0.9:6789", "vms@10.0.0.9"));
+	assert_false(ceph_place_same_pool("vms@10.0.0.9", "vms@10.0.0.99,10.0.0.9:6790"));
 	assert_false(ceph_place_same_pool("vms@10.0.0.9", "vm@10.0.0.9"));
 }
 

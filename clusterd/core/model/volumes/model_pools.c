@@ -1,5 +1,6 @@
 /* Further commands for pools and volumes: marks of directories (storage/pool_mark.h), void leases, and storage that is
  * permanently lost. */
+#include "cluster/ceph_place.h"
 #include "cluster/iscsi_lun.h"
 #include "cluster/pool_kind.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
@@ -259,6 +260,9 @@ static int pool_check_others(struct model_apply *a, const Gantry__Pool *p)
 		if ((!model_empty(p->wwid) && model_is(other->wwid, p->wwid)) || iscsi_lun_same(other->lun, p->lun))
 			return model__refuse(a, STATUS(EXISTS), "pool '%s': pool '%s' is on that disk already", p->name,
 					     other->name);
+		if (p->type == GANTRY__POOL_TYPE__POOL_TYPE_CEPH && ceph_place_same_pool(p->target, other->target))
+			return model__refuse(a, STATUS(EXISTS), "pool '%s': pool '%s' is that pool of Ceph already",
+					     p->name, other->name);
 		if (of_group && model_is(other->target, p->target))
 			return model__refuse(a, STATUS(EXISTS),
 					     "pool '%s': pool '%s' has the volume group %s already; volume groups of "

@@ -229,6 +229,10 @@ static void test_a_ceph_pool_needs_its_key(void **state)
 			"{'pool_add': {'pool': {'name': 'x', 'type': 'nfs', 'target': 'nfs://a/b', " KEY "}}}");
 	fixture_ok(&f, "{'pool_add': {'pool': {" CEPH ", " KEY "}}}");
 	assert_true(model_pool(&f.m, "ceph")->shared);
+	fixture_refused(
+		&f, GANTRY__STATUS__STATUS_EXISTS, "pool 'ceph' is that pool",
+		"{'pool_add': {'pool': {'name': 'x', 'type': 'ceph', 'target': 'rbd:vms@10.79.0.253,10.79.0.254', "
+		"'ceph_user': 'other', " KEY "}}}");
 	fixture_end(&f);
 }
 
