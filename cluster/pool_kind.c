@@ -95,6 +95,11 @@ bool pool_kind_can_change(const Gantry__Pool *pool)
 	return pool->lun[0] == '\0' && pool->type != TYPE(CEPH);
 }
 
+bool pool_kind_size_varies(const Gantry__Pool *pool)
+{
+	return pool->type == TYPE(CEPH);
+}
+
 bool pool_kind_account_ok(const Gantry__Pool *pool)
 {
 	return pool->type == TYPE(CEPH) ? ceph_account_ok(pool->ceph_user, pool->ceph_key)

@@ -48,6 +48,9 @@ bool pool_kind_has_snapshots(const Gantry__Pool *pool, Gantry__DiskFormat format
 /* Whether type and target of the pool can be changed. Not on a disk of a SAN or in a Ceph cluster: these have a secret
  * that cannot be read back, and a disk also an identity that a host has found. */
 bool pool_kind_can_change(const Gantry__Pool *pool);
+/* Whether the size of the pool is an estimate that changes as guests write: hosts that ask at different times report
+ * different sizes. */
+bool pool_kind_size_varies(const Gantry__Pool *pool);
 /* Whether the pool has the user and key that its kind needs, and no others. */
 bool pool_kind_account_ok(const Gantry__Pool *pool);
 /* Copies to `pool`, which was just read from what a user wrote, what users do not write: what hosts have found for the

@@ -203,11 +203,14 @@ static void check_pool_room(const struct verify_input *in, const Gantry__Pool *p
 	uint64_t promised = pool_promised_bytes(in->m->model, pool->name);
 	_cleanup_free_ char *free_text = units_format_bytes(report->free_bytes);
 	_cleanup_free_ char *size = units_format_bytes(report->capacity_bytes), *all = units_format_bytes(promised);
+	/* Ceph's own warning explains a pool that is nearly full although most of its disks have room. */
+	const char *why = pool_kind_size_varies(pool) ? report->reason : "";
 
 	if (pool_nearly_full(report, false))
 		add(f, WARNING, "pool-full", str_printf("pool %s", pool->name),
 		    str_dup("delete volumes, or enlarge the pool; guests are paused when it is full"),
-		    "only %s of its %s are free, but its volumes can grow to %s", free_text, size, all);
+		    "%s%sonly %s of its %s are free, but its volumes can grow to %s", why, *why ? ": " : "", free_text,
+		    size, all);
 }
 
 static void check_pool(const struct verify_input *in, const Gantry__Pool *pool, struct findings *f)
@@ -223,7 +226,7 @@ static void check_pool(const struct verify_input *in, const Gantry__Pool *pool, 
 		check_pool_on(in, pool, h, f);
 		if (!pool->shared || !report || !report->ok || report->capacity_bytes == 0)
 			continue;
-		if (first && report->capacity_bytes != capacity)
+		if (first && report->capacity_bytes != capacity && !pool_kind_size_varies(pool))
 			add(f, WARNING, "pool-differs", str_printf("pool %s", pool->name),
 			    str_printf("compare what is mounted at %s on both hosts", pool->target),
 			    "%s and %s report different sizes: they may use different storage", first->name, h->name);

@@ -247,7 +247,7 @@ void pool_compare(const Gantry__ClusterModel *s, const Gantry__Pool *pool, const
 		check_locks(&said[i], out);
 		check_mount(pool, &said[i], out);
 		check_volumes(s, pool, &said[i], out);
-		if (first && pool->shared)
+		if (first && pool->shared && !pool_kind_size_varies(pool))
 			compare_hosts(first, &said[i], out);
 		if (!first || !pool->shared)
 			check_strays(s, pool, &said[i], out);

@@ -497,6 +497,21 @@ static void test_a_pool_that_fills(void **state)
 	expect(w, "warning pool-full pool vms: only 100 MiB of its 1 GiB are free, but its volumes can grow to 0 B\n");
 }
 
+static void test_a_ceph_pool_that_fills_has_the_same_size_nowhere(void **state)
+{
+	struct world *w = *state;
+
+	w->m->model->pools[0]->type = GANTRY__POOL_TYPE__POOL_TYPE_CEPH;
+	for (size_t i = 0; i < 3; i++)
+		w->m->soft[i]->pools[0]->capacity_bytes -= i * 4096;
+	expect(w, "");
+	w->m->soft[0]->pools[0]->free_bytes = 50 << 20;
+	pb_set_string(&w->m->soft[0]->pools[0]->reason, "Ceph is nearly full (1 nearfull osd(s))");
+	expect(w, "warning pool-full pool vms: Ceph is nearly full (1 nearfull osd(s)): only 50 MiB of its 1 GiB are "
+		  "free, "
+		  "but its volumes can grow to 0 B\n");
+}
+
 static void test_pools(void **state)
 {
 	struct world *w = *state;
@@ -684,6 +699,7 @@ int main(void)
 		T(test_what_can_be_fenced),
 		T(test_pools),
 		T(test_a_pool_that_fills),
+		T(test_a_ceph_pool_that_fills_has_the_same_size_nowhere),
 		T(test_what_a_host_finds_wrong_with_itself),
 		T(test_domains),
 		T(test_the_cluster),

@@ -104,6 +104,20 @@ static void test_nothing_is_wrong(void **state)
 	expect(*state, "");
 }
 
+static void test_the_size_of_a_ceph_pool_differs_by_the_time(void **state)
+{
+	struct world *w = *state;
+
+	w->pool->type = GANTRY__POOL_TYPE__POOL_TYPE_NFS;
+	for (size_t i = 0; i < N; i++)
+		gantry__pool_device__free_unpacked(w->reports[i]->facts->devices[--w->reports[i]->facts->n_devices],
+						   NULL);
+	w->reports[1]->capacity_bytes = 4096;
+	expect(w, "other-store host hostB; ");
+	w->pool->type = GANTRY__POOL_TYPE__POOL_TYPE_CEPH;
+	expect(w, "");
+}
+
 static void test_a_host_that_cannot_use_it(void **state)
 {
 	struct world *w = *state;
@@ -208,6 +222,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_nothing_is_wrong, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_the_size_of_a_ceph_pool_differs_by_the_time, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_host_that_cannot_use_it, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_the_target_of_a_lost_pool_is_named, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_another_disk_or_size, set_up, tear_down),
