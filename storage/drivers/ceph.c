@@ -395,7 +395,7 @@ static int check_room(struct ceph *c, uint64_t bytes, struct err *err)
 	if (rc < 0 || !room.known)
 		return rc;
 	if (room.nearly_full)
-		return err_set(err, ENOSPC, "%s; its writes would hang when it is full: delete something, or add disks",
+		return err_set(err, ENOSPC, "%s; guests hang when it is full: delete something, or add disks",
 			       room.warning);
 	return bytes > room.free_bytes
 		       ? err_set(err, ENOSPC, "it needs %" PRIu64 " MiB, and the pool has %" PRIu64 " MiB free",

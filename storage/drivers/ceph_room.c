@@ -3,8 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "lib/cleanup.h"
-
 static uint64_t number(const json_t *object, const char *key)
 {
 	json_int_t n = json_integer_value(json_object_get(object, key));
@@ -26,20 +24,12 @@ static const json_t *pool_stats(const json_t *df, const char *name)
 	return NULL;
 }
 
-/* Returns what Ceph says about its fullness; NULL: nothing. Borrowed. */
-static const char *fullness(const json_t *health)
+/* Returns the message of a health check that has failed; NULL: it has not. Borrowed. */
+static const char *complaint(const json_t *health, const char *name)
 {
-	static const char *const checks[] = {"OSD_FULL", "POOL_FULL", "OSD_BACKFILLFULL", "OSD_NEARFULL",
-					     "POOL_NEAR_FULL"};
+	const json_t *check = json_object_get(json_object_get(health, "checks"), name);
 
-	for (size_t i = 0; i < ARRAY_SIZE(checks); i++) {
-		const json_t *check = json_object_get(json_object_get(health, "checks"), checks[i]);
-		const char *text = json_string_value(json_object_get(json_object_get(check, "summary"), "message"));
-
-		if (text)
-			return text;
-	}
-	return NULL;
+	return json_string_value(json_object_get(json_object_get(check, "summary"), "message"));
 }
 
 static uint64_t smaller(uint64_t a, uint64_t b)
@@ -52,7 +42,9 @@ void ceph_room_read(const json_t *df, const json_t *health, const char *pool, st
 	const json_t *all = json_object_get(df, "stats"), *its = pool_stats(df, pool);
 	uint64_t raw = number(all, "total_bytes"), raw_free = number(all, "total_avail_bytes");
 	uint64_t stored = number(its, "stored"), quota = number(its, "quota_bytes");
-	const char *full = fullness(health);
+	/* Not POOL_FULL: it is also about the quotas of other pools. */
+	const char *full = complaint(health, "OSD_FULL");
+	const char *filling = full ?: complaint(health, "OSD_BACKFILLFULL") ?: complaint(health, "OSD_NEARFULL");
 
 	*ret = (struct ceph_room){.known = raw > 0 && its, .free_bytes = number(its, "max_avail")};
 	/* Other pools are on the same disks: the whole is to what is free here as it is for the disks. */
@@ -67,9 +59,9 @@ void ceph_room_read(const json_t *df, const json_t *health, const char *pool, st
 	if (!ret->known)
 		snprintf(ret->warning, sizeof(ret->warning),
 			 "Ceph has no active manager, and does not know how much room it has: start ceph-mgr");
-	if (!full)
+	if (!filling)
 		return;
 	ret->nearly_full = true;
 	ret->free_bytes = smaller(ret->free_bytes, ret->total_bytes / 20);
-	snprintf(ret->warning, sizeof(ret->warning), "Ceph is nearly full (%.100s)", full);
+	snprintf(ret->warning, sizeof(ret->warning), "Ceph is %s (%.100s)", full ? "full" : "nearly full", filling);
 }

@@ -56,15 +56,29 @@ static void test_other_pools_on_the_same_disks_count(void **state)
 	assert_true(nearly_full(&room));
 }
 
+static struct ceph_room half_full_with(const char *check, const char *message)
+{
+	return room_of(df_of(3000, 1500, 10, 500, 0),
+		       json_pack("{s:{s:{s:{s:s}}}}", "checks", check, "summary", "message", message));
+}
+
+static void test_the_quota_of_another_pool_is_no_limit(void **state)
+{
+	struct ceph_room room = half_full_with("POOL_FULL", "1 pool(s) full");
+
+	assert_false(room.nearly_full);
+	assert_false(nearly_full(&room));
+}
+
 static void test_one_full_disk_is_enough(void **state)
 {
-	json_t *health = json_pack("{s:s, s:{s:{s:s, s:{s:s}}}}", "status", "HEALTH_WARN", "checks", "OSD_NEARFULL",
-				   "severity", "HEALTH_WARN", "summary", "message", "1 nearfull osd(s)");
-	struct ceph_room room = room_of(df_of(3000, 1500, 10, 500, 0), health);
+	struct ceph_room room = half_full_with("OSD_NEARFULL", "1 nearfull osd(s)");
 
 	assert_true(room.nearly_full);
 	assert_true(nearly_full(&room));
-	assert_non_null(strstr(room.warning, "1 nearfull osd(s)"));
+	assert_string_equal(room.warning, "Ceph is nearly full (1 nearfull osd(s))");
+	room = half_full_with("OSD_FULL", "1 full osd(s)");
+	assert_string_equal(room.warning, "Ceph is full (1 full osd(s))");
 }
 
 static void test_a_quota_is_a_limit(void **state)
@@ -102,6 +116,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_other_pools_on_the_same_disks_count),
 		cmocka_unit_test(test_one_full_disk_is_enough),
+		cmocka_unit_test(test_the_quota_of_another_pool_is_no_limit),
 		cmocka_unit_test(test_a_quota_is_a_limit),
 		cmocka_unit_test(test_a_full_pool_has_a_size),
 		cmocka_unit_test(test_without_a_manager_nobody_counts),
