@@ -10,7 +10,6 @@
 #include "proto/pb.h"
 #include "storage/volume.h"
 
-#define FOLDER ".gantry-pool"
 #define MARK_BYTES (2 * (LIMIT_NAME_CHARS + 1))
 
 bool pool_mark_is_for(const Gantry__Pool *pool)
@@ -41,7 +40,7 @@ static int mark_read(struct pool_fs *fs, const char *mark, struct mark *ret, str
 	const char *pool, *cluster, *end;
 	int rc;
 
-	ret->file = str_printf(FOLDER "/%.*s", (int)strcspn(mark, "/"), mark);
+	ret->file = str_printf(POOL_MARK_FOLDER "/%.*s", (int)strcspn(mark, "/"), mark);
 	rc = pool_fs_read(fs, ret->file, MARK_BYTES, &text, err);
 	pool = rc == 0 && text.len ? buf_str(&text) : "";
 	cluster = strchr(pool, '\n');
@@ -62,7 +61,7 @@ static int mark_write(struct pool_fs *fs, const char *file, bool damaged, const 
 		      struct err *err)
 {
 	_cleanup_free_ char *text = str_printf("%s\n%s\n", pool, cluster);
-	int rc = damaged ? pool_fs_remove(fs, file, err) : pool_fs_mkdir(fs, FOLDER, err);
+	int rc = damaged ? pool_fs_remove(fs, file, err) : pool_fs_mkdir(fs, POOL_MARK_FOLDER, err);
 
 	if (rc == 0 || rc == -EEXIST || rc == -ENOENT)
 		rc = pool_fs_create(fs, file, text, strlen(text), err);
@@ -93,7 +92,7 @@ int pool_mark_others(struct pool_fs *fs, const char *mark, char ***ret, size_t *
 {
 	size_t n = 0, len = strcspn(mark, "/");
 	char **names = NULL;
-	int rc = pool_fs_list(fs, FOLDER, &names, &n, err);
+	int rc = pool_fs_list(fs, POOL_MARK_FOLDER, &names, &n, err);
 
 	if (rc == -ENOENT)
 		return 0;
@@ -194,6 +193,7 @@ int pool_mark_check_others(struct pool_fs *fs, const Gantry__PoolCheck *asked, s
 				     "images or backups: --share-with %s. If that cluster is gone for good, remove the "
 				     "folder "
 				     "%s there first",
-				     asked->pool->name, s->others[i], asked->pool->target, s->others[i], FOLDER);
+				     asked->pool->name, s->others[i], asked->pool->target, s->others[i],
+				     POOL_MARK_FOLDER);
 	return rc;
 }

@@ -7,6 +7,8 @@
 #include "proto/agent.pb-c.h"
 #include "storage/pool_fs.h"
 
+#define POOL_MARK_FOLDER ".gantry-pool"
+
 /* The cluster and its volumes, from the goals. {0}: not known yet. */
 struct pool_known {
 	char *cluster_uuid, *cluster_name;

@@ -17,6 +17,7 @@
 #include "lib/paths.h"
 #include "proto/pb.h"
 #include "storage/drivers/ceph.h"
+#include "storage/pool_mark.h"
 #include "storage/run_command.h"
 #include "storage/volume.h"
 
@@ -372,10 +373,21 @@ static int read_room(struct ceph *c, struct ceph_room *ret, struct err *err)
 	return rc;
 }
 
+/* The monitors also answer while no OSD does. Then only hosts with guests would miss the pool, and the cluster would
+ * end their domains to start them on the others. So each host asks for the object that it needs to open the pool. */
+static int check_osd(struct ceph *c, struct err *err)
+{
+	struct buf nothing = {0};
+	int rc = ceph__record_get(c, POOL_MARK_FOLDER, "-", 0, &nothing, NULL);
+
+	buf_free(&nothing);
+	return rc < 0 && rc != -ENOENT ? ceph__error(err, rc, "reach its OSDs") : 0;
+}
+
 static int ceph_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
 {
 	struct ceph *c = ceph(fs);
-	int rc = read_room(c, &c->room_now, err);
+	int rc = check_osd(c, err) ?: read_room(c, &c->room_now, err);
 
 	if (rc < 0)
 		return rc;
