@@ -1,5 +1,5 @@
 /* A pool in a real Ceph cluster: GANTRY_TEST_CEPH=rbd:POOL@MONITOR names it, GANTRY_TEST_CEPH_KEY the file with the
- * keyring of the user `gantry`. Without them nothing is tested. tests/lab/test_agent_ceph.py runs this. The pool
+ * keyring of the user `gantry`. Without them nothing is tested. tests/lab/test_ceph.py runs this. The pool
  * has to be empty. */
 #include <errno.h>
 #include <setjmp.h>
