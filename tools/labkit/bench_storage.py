@@ -74,16 +74,21 @@ def ask(guest, command, answer):
     return next(line for line in guest.stdout if answer in line)
 
 
-def qemu_by_hand(cluster, device, form):
-    """As who knows QEMU would start it for such a disk, in a control group of its own as systemd gives it."""
+def bare_qemu(cluster, file, form):
+    """As who knows QEMU would start it for a disk. file: the options of the driver that reaches it."""
     kernel, _ = cluster.lab.guest_files(True)
     common = "cache.direct=on,discard=unmap"
     argv = ["qemu-system-x86_64", "-accel", "tcg", "-M", "q35", "-m", "32", "-display", "none", "-nodefaults"]
     argv += ["-smp", "1,maxcpus=2"]  # vm_host.py says why
     argv += ["-kernel", str(kernel), "-append", f"gw.mb=4 gw.rate=0 {DISK_EXTRA}", "-serial", "stdio"]
-    argv += ["-blockdev", f"driver=host_device,filename={device},aio=native,node-name=file,{common}"]
+    argv += ["-blockdev", f"{file},node-name=file,{common}"]
     argv += ["-blockdev", f"driver={form},file=file,node-name=disk,{common}"]
-    argv += ["-device", "virtio-blk-pci,drive=disk"]
+    return [*argv, "-device", "virtio-blk-pci,drive=disk"]
+
+
+def qemu_by_hand(cluster, device, form):
+    """In a control group of its own, as systemd gives it."""
+    argv = bare_qemu(cluster, f"driver=host_device,filename={device},aio=native", form)
     group = "/sys/fs/cgroup/by-hand"
     return ["sh", "-c", f'mkdir -p {group} && echo $$ > {group}/cgroup.procs && exec "$@"', "sh", *argv]
 
@@ -95,27 +100,30 @@ def requests(guest):
     return [int(said[way]) for way in WAYS]
 
 
-def disk(cluster, form, runs):
-    """How fast a guest's requests are to those of a guest by hand at that moment, in each way."""
+def in_turn(cluster, name, argv, rounds, label):
+    """How fast the requests of a domain are to those of the QEMU `argv` at that moment, in each way; and all times."""
     pairs = []
-    with contextlib.ExitStack() as stack:
-        device = stack.enter_context(volume_by_hand(cluster, DISK_MIB + 16))
-        if form == "qcow2":
-            cluster.lab.exec(HOST, ["qemu-img", "create", "-q", "-f", form, device, f"{DISK_MIB}M"])
-        stack.enter_context(domain(cluster, "disk", f"{DISK_MIB}M", form, extra=DISK_EXTRA, address=SILENT))
-        by_hand = stack.enter_context(console(cluster, qemu_by_hand(cluster, device, form)))
+    with console(cluster, argv) as by_hand:
         next(line for line in by_hand.stdout if "READY" in line)
-        cluster.console("disk", "status", "STATUS", timeout=60)
-        ours = stack.enter_context(console(cluster, ["clusterctl", "console", "disk"]))
-        for guest in (ours, by_hand):  # a block that was never written costs less
-            ask(guest, "fill", "DISK filled")
-        for number in range(runs * DISK_ROUNDS):  # whoever is first has no advantage of it
-            order = (ours, by_hand) if number % 2 else (by_hand, ours)
-            took = {guest: requests(guest) for guest in order}
-            pairs.append((took[ours], took[by_hand]))
-            print(f"{form}, {', '.join(WAYS)}: {took[ours]} us, by hand {took[by_hand]} us", flush=True)
+        cluster.console(name, "status", "STATUS", timeout=60)
+        with console(cluster, ["clusterctl", "console", name]) as ours:
+            for guest in (ours, by_hand):  # a block that was never written costs less
+                ask(guest, "fill", "DISK filled")
+            for number in range(rounds):  # whoever is first has no advantage of it
+                order = (ours, by_hand) if number % 2 else (by_hand, ours)
+                took = {guest: requests(guest) for guest in order}
+                pairs.append((took[ours], took[by_hand]))
+                print(f"{label}, {', '.join(WAYS)}: {took[ours]} us, by hand {took[by_hand]} us", flush=True)
     ratios = [[theirs / own for own, theirs in zip(*pair)] for pair in pairs]
     return {way: round(middle(those), 3) for way, those in zip(WAYS, zip(*ratios))}, pairs
+
+
+def disk(cluster, form, runs):
+    with volume_by_hand(cluster, DISK_MIB + 16) as device:
+        if form == "qcow2":
+            cluster.lab.exec(HOST, ["qemu-img", "create", "-q", "-f", form, device, f"{DISK_MIB}M"])
+        with domain(cluster, "disk", f"{DISK_MIB}M", form, extra=DISK_EXTRA, address=SILENT):
+            return in_turn(cluster, "disk", qemu_by_hand(cluster, device, form), runs * DISK_ROUNDS, form)
 
 
 def read_log(cluster, name, host=HOST):
