@@ -29,6 +29,7 @@
     tools/bench xenstore  [--json FILE] [--runs N]   gantry-xenstored beside Xen's xenstored (bench_xenstore.py)
     tools/bench copies    [--json FILE] [--runs N]   a volume on two hosts beside a local disk, the network and NFS
                           [--peers]              and beside DRBD, in virtual machines (bench_copies.py)
+    and a volume in Ceph beside QEMU by hand (bench_ceph.py)
 """
 
 import argparse
@@ -46,6 +47,7 @@ from .bench_backup import DISK_GIB, bench_backup
 from .bench_balance import bench_balance
 from .bench_domains import DOMAINS, bench_domains
 from .bench_clone import bench_clone
+from .bench_ceph import bench_ceph
 from .bench_channel import bench_channel
 from .bench_copies import bench_copies
 from .bench_drain import bench_drain
@@ -197,7 +199,9 @@ def xenstores(options):
 
 
 def copies(options):
-    return bench_copies(options.build, options.runs, options.peers)
+    result = bench_copies(options.build, options.runs, options.peers)
+    rbd = bench_ceph(options.build, options.runs)
+    return {**result, "rbd": rbd, "figures": {**result.get("figures", {}), "rbd.write_to_qemu": rbd["write_to_qemu"]}}
 
 
 BENCHES = {
