@@ -50,7 +50,7 @@ class OwnDisks:
     def as_volume_groups(self):
         """Each disk is a volume group (lvm_stand_in.py); yields its name. When it is full, its volumes fail."""
         group, program = Path(f"/dev/copies{os.getpid()}"), self.folder / "lvm"
-        self.suffix = "volume"
+        self.suffix = "raw.volume"
         program.write_text(f'#!/bin/sh\nexec {STAND_IN} {FOLDER} "$@"\n')
         program.chmod(0o755)
         self.in_hub("mount", "--bind", program, "/usr/sbin/lvm")
@@ -65,6 +65,13 @@ class OwnDisks:
             for host in self.lab.hosts:
                 for link in self.path(host, "devices").iterdir():
                     subprocess.run(["losetup", "-d", os.readlink(link)], check=False)
+
+    def make_thin(self, cluster):
+        """A full disk does no harm to an image that has all of its blocks."""
+        cluster.ctl("pause", GUEST)
+        for host in roles(cluster)[:2]:
+            subprocess.run(["fallocate", "--dig-holes", self.image(host)], check=True)
+        cluster.ctl("unpause", GUEST)
 
     def fill(self, host):
         with contextlib.suppress(OSError), self.path(host, "filler").open("wb", buffering=0) as filler:

@@ -71,6 +71,8 @@ def tell(cluster, story, seed):
     draw = random.Random(f"{story} {seed}")
     copied_disks.wait_copy(cluster, "current")
     copied_disks.wait_writes(cluster)
+    if any(fault == "fill" for fault, _ in story):
+        cluster.disks.make_thin(cluster)
     hosts, began, cures = dict(zip(ROLES, copied_disks.roles(cluster))), time.monotonic() - 1, []
     for fault, role in story:
         pause = draw.choice(PAUSES_S)
@@ -99,6 +101,7 @@ def test_two_faults(cluster, story):
 def test_a_migration_fails_if_its_destination_cannot_write_the_copy(cluster):
     copied_disks.wait_copy(cluster, "current")
     began, (home, second, _) = time.monotonic(), copied_disks.roles(cluster)
+    cluster.disks.make_thin(cluster)
     cluster.disks.fill(second)
     copied_disks.wait_copy(cluster, "old")
     failed = cluster.ctl("migrate", GUEST, second, check=False)
