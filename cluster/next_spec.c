@@ -54,7 +54,7 @@ void next_spec_drop_choices(const Gantry__Domain *d, Gantry__DomainSpec *spec)
 {
 	if (d->cpu_by_cluster)
 		pb_set_string(&spec->cpu_model, NULL);
-	spec->spare_vcpu = false;
+	spec->spare_vcpu = spec->xenstore_port = false;
 }
 
 Gantry__DomainSpec *next_spec_of(const Gantry__Domain *d)

@@ -238,6 +238,7 @@ int cmd_help(struct invocation *inv);
 /* cmd_edit.c, cmd_guest_command.c, cmd_top.c, cmd_vnc.c */
 int cmd_rename(struct invocation *inv);
 int cmd_edit(struct invocation *inv);
+int cmd_set_data(struct invocation *inv);
 int cmd_autostart(struct invocation *inv);
 int cmd_uptime(struct invocation *inv);
 int cmd_top(struct invocation *inv);

@@ -65,6 +65,7 @@ const struct route routes[] = {
 	{"POST",   "domains/{}/sched",          "domain_sched",     {"domain"},         NULL, "sched"},
 	{"POST",   "domains/{}/ha",             "ha_set",           {"domain"},         NULL, "ha set",
 	 .patch = &patch_domain},
+	{"POST",   "domains/{}/data",           "data_set",         {"domain"},         NULL, "set-data"},
 	{"POST",   "domains/{}/labels",         "label_set",        {"domain"},         NULL, "rule label"},
 	{"POST",   "domains/{}/save",           "domain_save",      {"domain"},         NULL, "save"},
 	{"POST",   "domains/{}/restore",        "domain_restore",   {"image"},          NULL, "restore"},

@@ -75,6 +75,11 @@
 #define LIMIT_CLONES 200			    /* domains that one command creates */
 #define LIMIT_DOMAIN_DISKS 64
 #define LIMIT_DOMAIN_NICS 16
+#define LIMIT_DATA_BYTES (16u << 10) /* keys and values of a domain's XenStore that the cluster keeps */
+#define LIMIT_DATA_NODES 256
+#define LIMIT_DATA_KEY_CHARS 1024
+#define LIMIT_DATA_VALUE_BYTES 2048	   /* of `set-data` */
+#define LIMIT_DATA_REPORT_BYTES (1u << 20) /* of all domains in one report of an agent; the others follow */
 #define LIMIT_QMP_LINE_BYTES (16u << 20)
 #define LIMIT_QMP_PENDING 256			  /* unanswered commands to one QEMU */
 #define LIMIT_QGA_LINE_BYTES 4096		  /* line from a guest agent; the rest is dropped */

@@ -341,6 +341,19 @@ static void add_common_devices(struct qemu_args *a)
 	add_alone(a, QEMU_SLOT_WATCHDOG, json_pack("{s:s, s:s}", "driver", "i6300esb", "id", "watchdog"));
 }
 
+/* Comes after the guest agent's port, whose number on the bus must not change. */
+static void add_xenstore_port(struct qemu_args *a)
+{
+	_cleanup_free_ char *run = qemu_args__escape(a->host->run_dir);
+
+	if (!a->spec->xenstore_port)
+		return;
+	qemu_args__add(a, "-chardev", "socket,id=xenstore,path=%s/" QEMU_XENSTORE_SOCKET ",server=on,wait=off", run);
+	qemu_args__add_json(a, "-device",
+			    json_pack("{s:s, s:s, s:s, s:s, s:s}", "driver", "virtserialport", "id", "xenstore", "bus",
+				      "serial.0", "chardev", "xenstore", "name", "org.gantry.xenstore.0"));
+}
+
 static void add_identity(struct qemu_args *a)
 {
 	_cleanup_free_ char *name = qemu_args__escape(a->spec->name);
@@ -379,6 +392,7 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
 		rc = add_firmware_and_kernel(&a);
 	add_control(&a);
 	add_common_devices(&a);
+	add_xenstore_port(&a);
 	if (rc == 0)
 		rc = qemu_args__display(&a);
 	if (rc == 0)

@@ -13,6 +13,8 @@
 
 /* IDs of the guest agent's port in QMP's answers and events: its chardev (RUN_DIR/agent.sock) and its device. */
 #define QEMU_GUEST_AGENT_ID "agent"
+/* In RUN_DIR: the host's end of the guest's port to XenStore. */
+#define QEMU_XENSTORE_SOCKET "xenstore.sock"
 
 /* Debian's OVMF (package ovmf): the firmware, the template of its variables, and the size of that file. */
 #define QEMU_UEFI_CODE "/usr/share/OVMF/OVMF_CODE_4M.fd"

@@ -19,6 +19,7 @@
 #include "lib/cleanup_fd.h"
 #include "lib/limits.h"
 #include "qemu/pidfile.h"
+#include "qemu/qemu_args.h"
 #include "qemu/qemu_process.h"
 
 #define QMP_READY_TIMEOUT_MS 30000 /* preallocation of much memory comes before the first QMP greeting */
@@ -32,7 +33,8 @@
 
 enum session { SESSION_MAIN, SESSION_OOB, SESSION_COUNT };
 static const char *const session_file[] = {"qmp.sock", "oob.sock"};
-static const char *const run_files[] = {"pid", "qmp.sock", "oob.sock", "console.sock", "agent.sock"};
+static const char *const run_files[] = {"pid",		"qmp.sock",   "oob.sock",
+					"console.sock", "agent.sock", QEMU_XENSTORE_SOCKET};
 
 struct session_slot {
 	struct qemu_process *owner;

@@ -192,7 +192,8 @@ void spec_field_set(Gantry__DomainSpec *spec, const struct spec_field *f, int64_
 uint32_t spec_level(const Gantry__DomainSpec *spec)
 {
 	static const Gantry__DomainSpec nothing = GANTRY__DOMAIN_SPEC__INIT;
-	uint32_t level = LEVEL_OLDEST;
+	/* The image of a saved domain has the port, which no key stands for. */
+	uint32_t level = spec && spec->xenstore_port ? LEVEL_0_2 : LEVEL_OLDEST;
 
 	for (const struct spec_field *f = spec_fields; spec && f->key; f++)
 		if (f->level > level && !pb_field_equal(spec, &nothing, descriptor_of(f)))

@@ -115,3 +115,12 @@ int vdev_compare(const struct vdev *a, const struct vdev *b)
 		return a->partition < b->partition ? -1 : 1;
 	return (int)a->family - (int)b->family;
 }
+
+uint32_t vdev_number(const struct vdev *v)
+{
+	if (v->family == VDEV_HD && v->disk < 4 && v->partition < 64)
+		return (v->disk < 2 ? 3u : 22u) << 8 | (v->disk & 1) << 6 | v->partition;
+	if (v->disk < 16 && v->partition < 16)
+		return (v->family == VDEV_SD ? 8u : 202u) << 8 | v->disk << 4 | v->partition;
+	return 1u << 28 | v->disk << 8 | v->partition;
+}

@@ -25,6 +25,8 @@ const struct stable_object stable_objects[STABLE_KINDS] = {
 			    {"created_ms"},
 			    {"up_since_ms"},
 			    {"task", "task_id"},
+			    {"data"},
+			    {"data_cut"},
 			    {"backups", NULL, STABLE_BACKUPS}}},
 	[STABLE_HOST] = {"Hosts",
 			 {{"name"},

@@ -24,6 +24,27 @@ json_t *view_pending_json(const Gantry__Domain *d)
 	return pending;
 }
 
+/* Keys are spelt as `set-data` takes them. Of a value that is no text, unprintable bytes are written as \xNN. */
+static json_t *data_json(const Gantry__DomainData *data)
+{
+	json_t *json = json_object();
+
+	for (size_t i = 0; data && i < data->n_nodes; i++) {
+		const Gantry__DataNode *node = data->nodes[i];
+		struct buf key = {0}, value = {0};
+		bool in_data = !strncmp(node->key, "data/", strlen("data/"));
+
+		buf_printf(&key, in_data ? "%s" : "/%s", node->key + (in_data ? strlen("data/") : 0));
+		buf_printf(&value, "%s", node->value);
+		for (const uint8_t *p = node->binary.data; p && p < node->binary.data + node->binary.len; p++)
+			buf_printf(&value, *p >= ' ' && *p <= '~' && *p != '\\' ? "%c" : "\\x%02x", *p);
+		json_object_set_new(json, buf_str(&key), json_string(buf_str(&value)));
+		buf_free(&key);
+		buf_free(&value);
+	}
+	return json;
+}
+
 json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, bool whole)
 {
 	const Gantry__DomainReport *report = m ? view_domain_report(m, d) : NULL;
@@ -38,6 +59,8 @@ json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, boo
 		return json;
 	if (m)
 		json_object_set_new(json, "state", json_string(view_state_word(m, d)));
+	json_object_set_new(json, "data", data_json(d->data));
+	json_object_set_new(json, "data_cut", json_boolean(d->data && d->data->cut));
 	return stable_json(STABLE_DOMAIN, json);
 }
 

@@ -277,6 +277,21 @@ int cmd_edit(struct invocation *inv)
 	return inv->n_args > 1 && !strchr(inv->args[1], '=') ? edit_by_file(inv) : edit_by_hand(inv);
 }
 
+int cmd_set_data(struct invocation *inv)
+{
+	Gantry__CmdDataSet body = GANTRY__CMD_DATA_SET__INIT;
+
+	body.remove = invocation_option(inv, "remove") != NULL;
+	if (inv->n_args != (body.remove ? 2 : 3))
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      body.remove ? "--remove takes a key, but no value"
+						  : "the value is missing: give '' for an empty one, or --remove");
+	body.domain = (char *)inv->args[0];
+	body.key = (char *)inv->args[1];
+	body.value = (char *)(body.remove ? "" : inv->args[2]);
+	return task_run(inv, &body.base, NULL);
+}
+
 int cmd_autostart(struct invocation *inv)
 {
 	bool on = strcmp(inv->args[1], "on") == 0;

@@ -543,6 +543,18 @@ const struct command commands_domain[] = {
 	 .summary = "Print the QEMU command line of a domain",
 	 .details = "One line, quoted for a shell. Values that the host chooses at the start, such as tap names, are "
 		    "examples."},
+	{.name = "set-data",
+	 .arguments = "DOMAIN KEY [VALUE]",
+	 .min_args = 2,
+	 .max_args = 3,
+	 .kinds = {ARG_DOMAIN, ARG_TEXT, ARG_TEXT},
+	 .run = cmd_set_data,
+	 .summary = "Set or remove a key that the guest reads from XenStore",
+	 .details =
+		 "The guest finds KEY below data/, on every host, and may change it. A KEY that begins with / is "
+		 "below the domain's own folder:\nthe guest can only read /vm-data/role. 'clusterctl show' lists the "
+		 "keys, also those that the guest has written.\n\n  clusterctl set-data web1 role frontend",
+	 .options = {{"remove", 0, NULL, "remove the key, and all below it", ARG_NONE}}},
 	/* Changes to a domain that is there (cmd_change.c). */
 	{.name = "mem-set",
 	 .xl = "mem-set",

@@ -17,6 +17,7 @@ clusterd_core_sources = files(
   'model/cluster/model_recovery.c', 'model/cluster/model_settings.c',
   'model/domains/domain_owner.c', 'model/domains/domain_state.c', 'model/domains/model_change.c',
   'model/domains/model_clone.c', 'model/domains/model_create.c', 'model/domains/model_domains.c',
+  'model/domains/model_data.c',
   'model/domains/model_edit.c', 'model/domains/model_ha.c', 'model/domains/model_resources.c',
   'model/domains/model_rules.c', 'model/domains/placement.c',
   'model/hosts/cpu_baseline.c', 'model/hosts/host_mode.c', 'model/hosts/host_use.c', 'model/hosts/model_disk_fence.c',

@@ -144,6 +144,12 @@ change, the domain stays as it was.
 *template delete* _NAME_
 	Delete a template. Refused while volumes depend on it. Its own volumes stay.
 
+*set-data* _DOMAIN_ _KEY_ [_VALUE_]
+	Set a key in the domain's own part of XenStore, whether it runs or not. The guest finds it as _data/KEY_ on
+	every host, and may change it. A _KEY_ that begins with _/_ is below _/local/domain/ID_: the guest can only read
+	_/vm-data/role_. *--remove* removes the key and all below it. *show* lists the keys, also those that the guest
+	has written.
+
 *vcpu-list* [_DOMAIN_]
 	List vCPUs in xl's columns: the host CPU that each last ran on, its state (_r_ running, _b_ idle, _p_
 	offline or paused), its CPU time and its affinity.

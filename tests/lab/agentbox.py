@@ -542,6 +542,7 @@ def spec(n, **more):
         "vcpus": 1,
         "max_vcpus": 1,
         "spare_vcpu": True,
+        "xenstore_port": True,
         "machine": "pc-q35-7.2",
         "boot_order": "c",
     }

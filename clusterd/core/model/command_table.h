@@ -111,6 +111,12 @@
 	    is_own(a, c->host) ? CONCERNS_HOST : UUID(c->uuid), "reporting a domain's state") \
 	ROW(GUEST_RESTARTED,  guest_restarted,  BY_HOST,             LEVEL_0_2,  NONE, \
 	    "reporting that a guest restarted") \
+	ROW(DATA_SET,         data_set,         BY_USER,             LEVEL_0_2,  NAMED(c->domain), \
+	    "setting a domain's data") \
+	ROW(DATA_REPORT,      data_report,      BY_HOST,             LEVEL_0_2,  UUID(c->uuid), \
+	    "reporting a domain's data") \
+	ROW(DATA_REQUEST,     data_request,     BY_HOST,             LEVEL_0_2,  ANY, \
+	    "changing a domain through XenStore") \
 	/* tasks, migrations */ \
 	ROW(MIGRATE_START,    migrate_start,    BY_USER | BY_LEADER, \
 	    NEW_IF(*c->why || c->balance || c->at_once || \

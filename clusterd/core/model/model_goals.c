@@ -18,6 +18,8 @@ void model__goal_of_domain(const struct model *m, const Gantry__Domain *d, Gantr
 	g->change_task = d->change ? d->task_id : 0;
 	g->change_force = d->change && d->task_id && model_task(m, d->task_id)->force;
 	g->generation = d->generation;
+	g->domid = d->id;
+	g->data = d->data;
 	g->goal = model_empty(d->evicted) ? d->goal : GOAL(STOPPED);
 	/* Fencing itself is an automatic action, too. */
 	g->ha = d->ha && !model_disarmed(m);
@@ -74,6 +76,7 @@ static void goal_of_migration(const struct model *m, Gantry__AgentGoals *goals, 
 	g->task = (Gantry__Task *)task;
 	g->incoming = incoming;
 	g->spec = d->spec;
+	g->domid = d->id;
 	g->peer_host = (char *)peer_name;
 	g->peer_address = !peer ? (char *)"" : *peer->migration_address ? peer->migration_address : peer->address;
 	g->other_address = peer && *peer->migration_address ? peer->address : (char *)"";

@@ -598,6 +598,18 @@ static void report_maintenance(struct findings *f)
 		add(f, GANTRY__COMMAND__BODY_ROLL_REPORT)->roll_report = c;
 }
 
+static void report_data(struct findings *f)
+{
+	const Gantry__AgentReport *r = f->report;
+
+	for (size_t i = 0; i < r->n_data_reports; i++)
+		if (model__data_report_is_due(f->m, r->data_reports[i]))
+			add(f, GANTRY__COMMAND__BODY_DATA_REPORT)->data_report = pb_clone(r->data_reports[i]);
+	for (size_t i = 0; i < r->n_data_requests; i++)
+		if (model__data_request_is_due(f->m, r->data_requests[i]))
+			add(f, GANTRY__COMMAND__BODY_DATA_REQUEST)->data_request = pb_clone(r->data_requests[i]);
+}
+
 void model_commands_for_report(const struct model *m, const char *host, const Gantry__AgentReport *report,
 			       Gantry__Command ***ret, size_t *ret_n)
 {
@@ -627,6 +639,7 @@ void model_commands_for_report(const struct model *m, const char *host, const Ga
 		report_pool(&f, report->pools[i]);
 	report_host(&f);
 	report_maintenance(&f);
+	report_data(&f);
 	*ret = f.commands;
 	*ret_n = f.n;
 }

@@ -277,6 +277,23 @@ static void test_a_single_vcpu_under_tcg(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
+/* A guest that comes from release 0.1 has no such port, and the guest agent's port keeps its number. */
+static void test_the_port_to_xenstore(void **state)
+{
+	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV);
+	struct qemu_args_host host = host_tcg(NULL, NULL);
+	char *text = joined(s, &host);
+
+	assert_null(strstr(text, "xenstore"));
+	free(text);
+	s->xenstore_port = true;
+	text = joined(s, &host);
+	HAS(text, "socket,id=xenstore,path=/run/g/u/xenstore.sock,server=on,wait=off");
+	HAS(strstr(text, "org.qemu.guest_agent.0"), "\"name\":\"org.gantry.xenstore.0\"");
+	free(text);
+	gantry__domain_spec__free_unpacked(s, NULL);
+}
+
 static void test_clock_and_parts(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM);
@@ -681,6 +698,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_clock_and_parts),
+		cmocka_unit_test(test_the_port_to_xenstore),
 		cmocka_unit_test(test_a_single_vcpu_under_tcg),
 		cmocka_unit_test(test_kernel_or_loader),
 		cmocka_unit_test(test_every_domain),

@@ -65,6 +65,7 @@
 	ROW(DOMAIN_EDIT,      domain_edit,      CHANGE,   DOMAIN(c->domain), .like = c->domain, SPEC(c->spec), \
 	    .of_cluster = c->n_labels > 0) \
 	ROW(DOMAIN_CHANGE,    domain_change,    CHANGE,   DOMAIN(c->domain), .disk = disk_of(c), .nic = nic_of(c)) \
+	ROW(DATA_SET,         data_set,         CHANGE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_PIN,       domain_pin,       CHANGE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_SCHED,     domain_sched,     CHANGE,   DOMAIN(c->domain)) \
 	ROW(MIGRATE_START,    migrate_start,    MIGRATE,  DOMAIN(c->domain), \

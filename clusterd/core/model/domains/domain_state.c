@@ -373,7 +373,7 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 		model__change_boot(a, d);
 		/* The virtual hardware stays the same from a start on, also after a migration or a restore. */
 		if (!model_image_to_restore(a->m, d))
-			d->spec->spare_vcpu = model__speaks(a, LEVEL_0_2);
+			d->spec->spare_vcpu = d->spec->xenstore_port = model__speaks(a, LEVEL_0_2);
 	}
 	model__domain_move(a, d, DOM(STARTING), h->name, c->generation, SAID(a, c->reason));
 	model__event(a, INFO, "domain", d->spec->name, "domain-placed",

@@ -94,7 +94,8 @@ static void put_changes(struct model_apply *a, Gantry__Domain *d, Gantry__Domain
 		const ProtobufCFieldDescriptor *f = &kind->fields[i];
 		bool chosen = d->cpu_by_cluster && model_is(f->name, "cpu_model") && model_empty(next->cpu_model);
 
-		if (chosen || model_is(f->name, "spare_vcpu") || pb_field_equal(d->spec, next, f))
+		chosen = chosen || model_is(f->name, "spare_vcpu") || model_is(f->name, "xenstore_port");
+		if (chosen || pb_field_equal(d->spec, next, f))
 			continue;
 		/* Agents of release 0.1 would remove and add the card to change its address. */
 		if (!waits || (next_spec_is_wish(f, d->spec, next) &&

@@ -75,6 +75,9 @@ void model__image_wanted(struct model_apply *a, Gantry__Domain *d, Gantry__Task 
 		pb_set_string(&d->spec->cpu_model, image->cpu_model);
 		d->cpu_by_cluster = true;
 	}
+	/* The domain may have booted with newer hardware since. */
+	d->spec->spare_vcpu = image->spare_vcpu;
+	d->spec->xenstore_port = image->xenstore_port;
 	/* With --force, earlier runs do not matter. */
 	image->state = IMAGE(READY);
 	image->used_generation = 0;
@@ -153,6 +156,8 @@ static Gantry__SavedImage *image_found(const Gantry__CmdDomainRestore *c)
 	image = pb_clone(found);
 	image->state = IMAGE(USED);
 	image->disks_safe = image->domain_stays = false;
+	image->spare_vcpu = c->spec && c->spec->spare_vcpu;
+	image->xenstore_port = c->spec && c->spec->xenstore_port;
 	return image;
 }
 

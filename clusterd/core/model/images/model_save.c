@@ -104,6 +104,8 @@ void model__image_begin(struct model_apply *a, const Gantry__Domain *d, Gantry__
 	pb_set_string(&image->domain_uuid, d->spec->uuid);
 	pb_set_string(&image->domain_name, d->spec->name);
 	pb_set_string(&image->cpu_model, d->cpu_by_cluster ? d->spec->cpu_model : NULL);
+	image->spare_vcpu = d->spec->spare_vcpu && model__speaks(a, LEVEL_0_2);
+	image->xenstore_port = d->spec->xenstore_port;
 	model__image_insert(a, image);
 }
 

@@ -125,6 +125,7 @@ static const struct row rows[] = {
 	{"domain_change",    CHANGE("'attach_nic': {'bridge': 'lan', 'script': '/bin/sh'}"), NOTHING, "change cluster",
 	 CLUSTERS},
 	{"domain_pin",       "{'domain': '@'}",                          DOMAIN,  "change", OWNER},
+	{"data_set",         "{'domain': '@', 'key': 'k'}",              DOMAIN,  "change", OWNER},
 	{"domain_sched",     "{'domain': '@'}",                          DOMAIN,  "change", OWNER},
 	{"migrate_start",    "{'domain': '@'}",                          DOMAIN,  "migrate", OWNER},
 	{"migrate_start",    "{'domain': 'mine', 'options': {'storage': '@'}}", POOL, "migrate storage", OWNER},
