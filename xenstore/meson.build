@@ -23,3 +23,7 @@ gantry_guest_sources = files('guest/main_guest.c', 'guest/duties.c', 'guest/rela
   'envelope.c', '../lib/buf.c')
 install_data('../systemd/gantry-guest.service', install_dir : get_option('prefix') / 'lib/systemd/system')
 install_data('../systemd/60-gantry-guest.rules', install_dir : get_option('prefix') / 'lib/udev/rules.d')
+
+# The agent's client; only it needs libuv.
+lib_xenstore_client = static_library('xenstore_client', ['xs_client.c'], dependencies : [dep_xenstore_wire, dep_uv])
+dep_xenstore_client = declare_dependency(link_with : lib_xenstore_client, dependencies : [dep_xenstore_wire, dep_uv])

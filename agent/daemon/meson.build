@@ -3,6 +3,7 @@ agent_sources = [
   'domain/client.c', 'domain/domain.c', 'domain/domain_event.c', 'domain/domain_firmware.c',
   'domain/domain_launch.c', 'domain/domain_leases.c', 'domain/domain_ports.c', 'domain/domain_record.c',
   'domain/domain_discs.c', 'domain/domain_resources.c', 'domain/domain_seed.c', 'domain/ended_record.c',
+  'domain/domain_store.c', 'domain/store_data.c', 'domain/store_requests.c', 'domain/store_scan.c',
   'domain/volume_backup.c',
   'guest/arrival_check.c', 'guest/console.c', 'guest/core_file.c', 'guest/domain_change.c',
   'guest/domain_change_guest.c', 'guest/domain_image.c', 'guest/domain_io.c', 'guest/domain_last.c',
@@ -11,7 +12,7 @@ agent_sources = [
   'guest/domain_growth.c', 'guest/domain_fill.c',
   'guest/domain_restore.c', 'guest/domain_save.c', 'guest/domain_snapshot.c', 'guest/guest_agent.c',
   'guest/guest_begin.c', 'guest/guest_disks.c', 'guest/guest_thaw.c', 'guest/guest_command.c', 'guest/image_io.c',
-  'guest/vnc_relay.c',
+  'guest/store_shutdown.c', 'guest/vnc_relay.c',
   'migration/guest_measure.c', 'migration/migration_facts.c', 'migration/migration_host.c',
   'host/agent_clients.c', 'host/agent_goals.c', 'host/agent_pass.c', 'host/agent_state.c', 'host/boot_mark.c',
   'host/disk_keys.c', 'host/domain_actions.c', 'host/domain_adopt.c', 'host/domain_qemu.c', 'host/goals_record.c',
@@ -22,5 +23,5 @@ agent_sources = [
 ]
 executable('gantry-agent', ['host/main_agent.c'] + agent_sources, include_directories : root_inc,
   dependencies : [dep_agent_core, dep_migrate, dep_hypervisor, dep_storage, dep_network, dep_rpc, dep_backup_program,
-    dep_replica_control, dep_daemon, dep_systemd, dep_uv, dep_jansson],
+    dep_replica_control, dep_xenstore_client, dep_daemon, dep_systemd, dep_uv, dep_jansson],
   install : true, install_dir : get_option('sbindir'))

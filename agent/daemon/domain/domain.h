@@ -29,6 +29,7 @@ struct domain_backup;
 struct domain_change;
 struct domain_mirror;
 struct host_resources;
+struct host_store;
 struct migration;
 struct restore;
 struct save;
@@ -58,6 +59,7 @@ struct save;
 	PART(guest_agent)                                                                                              \
 	PART(guest_disks)                                                                                              \
 	PART(guest_measure)                                                                                            \
+	PART(store_shutdown)                                                                                           \
 	PART(reporter)
 
 #define DOMAIN_PART_ID(name) PART_##name,
@@ -154,6 +156,7 @@ struct host {
 	char *accel_error;
 	bool no_profile_logged;		  /* domain_launch.c: the missing AppArmor profile was logged */
 	struct host_resources *resources; /* domain_resources.h */
+	struct host_store *store;	  /* domain_store.h */
 	struct storage *storage;
 	struct tls_context *tls; /* NULL until the host has its certificate */
 

@@ -5,6 +5,7 @@
 
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_ports.h"
+#include "agent/daemon/domain/domain_store.h"
 #include "agent/daemon/guest/domain_backup.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/domain_last.h"
@@ -137,6 +138,7 @@ void agent_pass(struct agent *a)
 	volume_copies_update(a);
 	for (struct domain *d = a->host.domains; d; d = d->next)
 		agent_pass_domain(d);
+	domain_store_update(&a->host);
 	guest_measure_tick(&a->host);
 	disk_keys_update(a);
 	volume_task_update(a);

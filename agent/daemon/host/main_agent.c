@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_resources.h"
+#include "agent/daemon/domain/domain_store.h"
 #include "agent/daemon/guest/guest_thaw.h"
 #include "agent/daemon/host/agent_clients.h"
 #include "agent/daemon/host/agent_pass.h"
@@ -185,6 +186,7 @@ static int main_prepare(struct agent *a, const char *config, struct err *err)
 		a->host.act = domain_actions_do;
 		a->host.qemu_callbacks = &domain_qemu_callbacks;
 		domain_resources_init(&a->host);
+		domain_store_init(&a->host);
 	}
 	return rc;
 }

@@ -9,6 +9,7 @@
 #include "agent/core/domain_word.h"
 #include "agent/daemon/domain/client.h"
 #include "agent/daemon/domain/domain_resources.h"
+#include "agent/daemon/domain/domain_store.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/domain_backup.h"
 #include "agent/daemon/guest/domain_fill.h"
@@ -238,6 +239,7 @@ static Gantry__AgentReport *reporter_build(const struct agent *a, bool changing)
 	domain_save_report(&a->host, report, changing);
 	domain_mirror_report_progress(&a->host, report, changing);
 	domain_fill_report(&a->host, report, changing);
+	domain_store_report(&a->host, report);
 	image_task_report(a, report);
 	maintenance_report(a, report);
 	reporter_pools(a, report, changing);

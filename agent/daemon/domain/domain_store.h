@@ -1,0 +1,23 @@
+/* The domains in the host's XenStore (docs/admin/xenstore.md). Each has its tree from the begin of its start until
+ * nothing of it is left, also as the copy of an incoming migration. No domain waits for the store: without a daemon
+ * nothing happens here, and a new daemon gets everything again. */
+#pragma once
+
+#include "agent/daemon/domain/domain.h"
+#include "xenstore/xs_client.h"
+
+void domain_store_init(struct host *h);
+/* Called once per pass, after the domains. */
+void domain_store_update(struct host *h);
+/* Adds what the cluster has to learn: the domains' own parts, and the changes that were requested. */
+void domain_store_report(const struct host *h, Gantry__AgentReport *report);
+
+/* Returns the agent's connection. Never NULL. */
+struct xs_client *domain_store_client(const struct host *h);
+/* Returns the domain's id, as `clusterctl list` shows it; 0: the goals do not tell. */
+uint32_t domain_store_domid(const struct domain *d);
+/* Returns whether the tree of d->spec is in the store, or ahead of any request that is made now. The folders of its
+ * devices are xen_tree_backend(). */
+bool domain_store_has_tree(const struct domain *d);
+/* Returns what control/shutdown has had for some seconds, and empties it; NULL: nothing. Owner: caller. */
+char *domain_store_take_shutdown(struct domain *d);

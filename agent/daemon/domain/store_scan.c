@@ -1,0 +1,234 @@
+#include "agent/daemon/domain/store_scan.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/domain_data.h"
+#include "lib/cleanup.h"
+#include "lib/limits.h"
+#include "proto/pb.h"
+
+#define VISITS_MAX (2 * LIMIT_DATA_NODES) /* folders that are left out count, too */
+
+/* A node that has to be read. */
+struct visit {
+	struct visit *next;
+	char *key;	 /* "": /local/domain/ID itself */
+	char *inherited; /* the permissions that it has if nobody has changed them */
+	bool given;	 /* every domain has it */
+};
+
+struct scan {
+	struct xs_client *client;
+	const struct store_scan_callbacks *cb;
+	void *data;
+	uint32_t domid, max_vcpus, tx;
+	uint32_t vcpus_read;
+	bool vcpus_invalid, failed;
+	struct store_found found;
+	struct visit *now, *stack;
+	unsigned visits;
+	size_t bytes;
+	Gantry__DataNode *node; /* of `now` */
+};
+
+static char *path_of(const struct scan *s, const char *key)
+{
+	return str_printf("/local/domain/%u%s%s", s->domid, *key ? "/" : "", key);
+}
+
+static void ask(struct scan *s, __typeof__(xs_client_read) *request, const char *key, xs_reply_cb cb)
+{
+	_cleanup_free_ char *path = path_of(s, key);
+
+	s->found.requests++;
+	request(s->client, s->tx, path, cb, s);
+}
+
+/* ---- keys that request something ---- */
+
+static void on_shutdown(void *data, int rc, const char *answer, size_t len)
+{
+	struct scan *s = data;
+
+	snprintf(s->found.shutdown, sizeof(s->found.shutdown), "%s", answer);
+}
+
+static void on_memory(void *data, int rc, const char *answer, size_t len)
+{
+	struct scan *s = data;
+	uint64_t kib;
+
+	if (str_take_number(&answer, &kib) && !*answer && kib <= LIMIT_DOMAIN_MEMORY_BYTES >> 10)
+		s->found.memory_kib = kib;
+}
+
+static void on_vcpu(void *data, int rc, const char *answer, size_t len)
+{
+	struct scan *s = data;
+
+	if (!strcmp(answer, "online") && s->found.vcpus == s->vcpus_read)
+		s->found.vcpus++;
+	else if (strcmp(answer, "offline") != 0)
+		s->vcpus_invalid = true;
+	s->vcpus_read++;
+}
+
+/* ---- the own part ---- */
+
+static void push(struct scan *s, char *key, const char *inherited, bool given)
+{
+	struct visit *v = mem_alloc(sizeof(*v));
+
+	*v = (struct visit){.next = s->stack, .key = key, .inherited = str_dup(inherited), .given = given};
+	s->stack = v;
+}
+
+static struct visit *visit_free(struct visit *v)
+{
+	struct visit *next = v->next;
+
+	free(v->key);
+	free(v->inherited);
+	free(v);
+	return next;
+}
+
+static bool is_guest_folder(const char *name)
+{
+	for (const char *const *folder = domain_data_guest_folders; *folder; folder++)
+		if (!strcmp(*folder, name))
+			return true;
+	return false;
+}
+
+/* The guest's folders are read last, so that they cannot crowd out those that only its administrator writes. */
+static void push_top(struct scan *s, const char *names, size_t len, const char *permissions)
+{
+	_cleanup_free_ char *own = str_printf("n%u", s->domid);
+	size_t n = 0;
+
+	while (domain_data_guest_folders[n])
+		n++;
+	while (n--)
+		push(s, str_dup(domain_data_guest_folders[n]), own, true);
+	for (const char *name = names; name < names + len; name += strlen(name) + 1)
+		if (!is_guest_folder(name) && !domain_data_key_fault(name))
+			push(s, str_dup(name), permissions, false);
+}
+
+/* Returns false if there is no room for the node. */
+static bool keep(struct scan *s, bool has_children)
+{
+	Gantry__DataNode *node = s->node;
+
+	if (!strcmp(node->permissions, s->now->inherited))
+		pb_set_string(&node->permissions, NULL);
+	if (!domain_data_value(node).len && !*node->permissions && (has_children || s->now->given))
+		return true;
+	s->bytes += domain_data_node_bytes(node);
+	if (s->bytes > LIMIT_DATA_BYTES || s->found.data->n_nodes == LIMIT_DATA_NODES ||
+	    domain_data_key_fault(node->key) || strlen(node->permissions) > DOMAIN_DATA_PERMISSIONS_CHARS)
+		return false;
+	domain_data_put(s->found.data, TAKE_PTR(s->node));
+	return true;
+}
+
+static void on_value(void *data, int rc, const char *answer, size_t len)
+{
+	struct scan *s = data;
+
+	s->node = domain_data_node_new(s->now->key, answer, len);
+}
+
+static void on_permissions(void *data, int rc, const char *answer, size_t len)
+{
+	struct scan *s = data;
+
+	pb_set_string(&s->node->permissions, answer);
+}
+
+static void go_on(struct scan *s);
+
+static void on_children(void *data, int rc, const char *names, size_t len)
+{
+	struct scan *s = data;
+	_cleanup_free_ char *permissions = str_dup(s->node->permissions);
+
+	if (rc < 0)
+		s->failed = rc != -ENOENT || !*s->now->key;
+	else if (!*s->now->key)
+		push_top(s, names, len, permissions);
+	else if (!keep(s, len > 0))
+		s->found.data->cut = true;
+	else
+		for (const char *name = names; name < names + len; name += strlen(name) + 1)
+			push(s, str_printf("%s/%s", s->now->key, name), permissions, false);
+	if (s->node)
+		gantry__data_node__free_unpacked(TAKE_PTR(s->node), NULL);
+	visit_free(TAKE_PTR(s->now));
+	go_on(s);
+}
+
+static void finish(struct scan *s)
+{
+	if (s->tx && xs_client_is_connected(s->client))
+		xs_client_end(s->client, s->tx, false, NULL, NULL);
+	if (s->vcpus_invalid)
+		s->found.vcpus = 0;
+	s->cb->done(s->data, s->failed ? NULL : &s->found);
+	while (s->stack)
+		s->stack = visit_free(s->stack);
+	if (s->found.data)
+		gantry__domain_data__free_unpacked(s->found.data, NULL);
+	free(s);
+}
+
+static void go_on(struct scan *s)
+{
+	if (s->stack && s->visits++ == VISITS_MAX)
+		s->found.data->cut = true;
+	if (s->failed || s->found.data->cut || !s->stack) {
+		finish(s);
+		return;
+	}
+	s->now = s->stack;
+	s->stack = s->now->next;
+	ask(s, xs_client_read, s->now->key, on_value);
+	ask(s, xs_client_get_permissions, s->now->key, on_permissions);
+	ask(s, xs_client_directory, s->now->key, on_children);
+}
+
+static void on_begun(void *data, int rc, const char *answer, size_t len)
+{
+	struct scan *s = data;
+
+	s->tx = (uint32_t)strtoul(answer, NULL, 10);
+	s->failed = rc < 0;
+	if (s->failed) {
+		finish(s);
+		return;
+	}
+	s->cb->begun(s->data);
+	ask(s, xs_client_read, "control/shutdown", on_shutdown);
+	ask(s, xs_client_read, "memory/target", on_memory);
+	for (uint32_t i = 0; i < s->max_vcpus; i++) {
+		_cleanup_free_ char *key = str_printf("cpu/%u/availability", i);
+
+		ask(s, xs_client_read, key, on_vcpu);
+	}
+	push(s, str_dup(""), "", true);
+	go_on(s);
+}
+
+void store_scan(struct xs_client *c, uint32_t domid, uint32_t max_vcpus, const struct store_scan_callbacks *cb,
+		void *data)
+{
+	struct scan *s = mem_alloc(sizeof(*s));
+
+	*s = (struct scan){.client = c, .cb = cb, .data = data, .domid = domid, .max_vcpus = max_vcpus};
+	s->found.data = PB_NEW(Gantry__DomainData, gantry__domain_data__init);
+	xs_client_begin(c, on_begun, s);
+}

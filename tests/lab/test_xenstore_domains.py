@@ -1,0 +1,239 @@
+"""Tests the domains' trees in their hosts' XenStore, with Xen's own clients on the hosts and in the guest."""
+
+import time
+
+import pytest
+
+from labkit.cluster import POOL, wait_until
+
+NAME = "web1"
+MEMORY_KIB = 192 << 10
+
+
+class Domain:
+    """A guest, and its folder in the store of the host that runs it."""
+
+    def __init__(self, cluster, name):
+        self.cluster, self.name = cluster, name
+        self.id = cluster.domain(name)["id"]
+        self.home = f"/local/domain/{self.id}"
+
+    def shown(self):
+        return self.cluster.json("show", self.name)
+
+    def host(self):
+        return self.cluster.domain(self.name)["host"]
+
+    def other_host(self):
+        return "hostB" if self.host() == "hostA" else "hostA"
+
+    def xs(self, verb, key, *more, host=None, check=True):
+        path = key if key.startswith("/") else f"{self.home}/{key}"
+        return self.cluster.lab.exec(host or self.host(), [f"xenstore-{verb}", path, *more], check=check)
+
+    def read(self, key, host=None):
+        """None if the key is missing, or the store."""
+        done = self.xs("read", key, host=host, check=False)
+        return done.stdout.rstrip("\n") if done.returncode == 0 else None
+
+    def wait(self, key, value, host=None):
+        host = host or self.host()
+        wait_until(f"{key} is {value!r} on {host}", lambda: self.read(key, host) == value, 60)
+
+    def wait_data(self, key, value):
+        wait_until(f"the cluster has {key} = {value!r}", lambda: self.shown()["data"].get(key) == value, 60, 0.3)
+
+    def inside(self, command):
+        """Runs a command in the guest; returns its output as one line."""
+        line = self.cluster.console(self.name, f'echo RE""SULT $({command} 2>&1)', "RESULT", timeout=90, again=30)
+        return line.partition("RESULT")[2].strip()
+
+    def check_watch(self):
+        """The watch that the guest has set at its start still fires."""
+        key = f"data/ping/{time.monotonic_ns()}"
+
+        def has_fired():
+            self.xs("write", key, "")
+            return key in self.inside(f"grep {key} /tmp/pings")
+
+        wait_until("the guest's watch fires", has_fired, 90)
+
+    def pyxs(self, expression):
+        program = f"import pyxs\nwith pyxs.Client(unix_socket_path='/run/xenstored/socket') as c: print({expression})"
+        return self.cluster.lab.exec(self.host(), ["/usr/bin/python3", "-c", program]).stdout.strip()
+
+
+@pytest.fixture(scope="module")
+def web(cluster):
+    cluster.add_guest(NAME, host="hostA", memory=MEMORY_KIB >> 10, mb=8, more=["maxvcpus = 2"])
+    domain = Domain(cluster, NAME)
+    cluster.console(NAME, "xenstore-start", "XENSTORE ready", timeout=90, again=30)
+    domain.inside("xenstore-watch data/ping >/tmp/pings 2>&1 & true")
+    return domain
+
+
+def test_the_tree_describes_the_domain(cluster, web):
+    shown = web.shown()
+    assert web.read("name") == NAME and web.read("domid") == cluster.ctl("domid", NAME).stdout.strip()
+    assert web.read(web.read("vm") + "/uuid") == shown["uuid"]
+    assert web.read("memory/target") == str(MEMORY_KIB)
+    assert [web.read(f"cpu/{n}/availability") for n in (0, 1)] == ["online", "offline"]
+    assert web.read(web.read("device/vbd/51712/backend") + "/params") == f"{POOL}/{NAME}"
+    assert web.read("/local/domain/0/name") == "Domain-0" and web.read(f"/libxl/{web.id}/type") == "pv"
+    assert web.pyxs(f"c.get_perms(b'{web.home}/name'), c.get_perms(b'{web.home}/data')") == (
+        f"[b'n0', b'r{web.id}'] [b'n{web.id}']"
+    )
+    assert web.pyxs(f"c.is_domain_introduced({web.id})") == "True"
+    assert web.read("name", host=web.other_host()) is None
+
+    cluster.ctl("network-attach", NAME)
+    web.wait(f"/local/domain/0/backend/vif/{web.id}/1/state", "4")
+    cluster.ctl("network-detach", NAME, "1")
+    web.wait(f"/local/domain/0/backend/vif/{web.id}/1", None)
+    assert web.read("device/vif/1") is None
+
+
+def test_writes_change_the_domain(cluster, web):
+    web.xs("write", "memory/target", str(160 << 10))
+    wait_until("the cluster has the memory", lambda: web.shown()["memory_bytes"] == 160 << 20, 60, 0.3)
+    web.xs("write", "cpu/1/availability", "online")
+    wait_until("the cluster has the vCPU", lambda: web.shown()["vcpus"] == 2, 60, 0.3)
+
+    web.xs("write", "memory/target", str(4 << 20))
+    web.wait("memory/target", str(160 << 10))
+    assert "can have at most" in cluster.events("domain-change-failed")[-1]["text"]
+    cluster.ctl("mem-set", NAME, str(MEMORY_KIB >> 10))
+    web.wait("memory/target", str(MEMORY_KIB))
+
+
+def test_data_goes_both_ways(cluster, web):
+    cluster.ctl("set-data", NAME, "db/host", "db1", host=web.other_host())
+    web.wait("data/db/host", "db1")
+    assert web.inside("xenstore-read data/db/host; xenstore-write data/db/user me") == "db1"
+    web.wait_data("db/user", "me")
+    web.wait_data("/attr/vif/0/ipv4/0", cluster.guests[NAME])
+    cluster.ctl("set-data", "--remove", NAME, "db")
+    web.wait("data/db", None)
+    assert not [key for key in web.shown()["data"] if key.startswith("db")]
+
+
+def test_a_guest_gains_nothing(cluster, web):
+    cluster.ctl("set-data", NAME, "/vm-data/site", "north")
+    web.wait("vm-data/site", "north")
+    keys = "memory/target cpu/0/availability name vm-data/site new /local/domain/0/name"
+    assert web.inside(f"for k in {keys}; do xenstore-write $k 1 2>/dev/null || echo no; done") == "no no no no no no"
+    assert web.inside(f"xenstore-read vm-data/site; xenstore-exists /libxl/{web.id} || echo no") == "north no"
+    web.inside("xenstore-write control/shutdown suspend")
+    web.wait("control/shutdown", "")
+    assert web.shown()["state"] == "running"
+
+
+def test_a_migration_takes_the_last_write_along(cluster, web):
+    source, destination = web.host(), web.other_host()
+    web.xs("write", "data/fixed", "a\\x00b")
+    web.xs("chmod", "data/fixed", "n0", f"r{web.id}")
+    # These use up the reports that the domain may send at once, so only the last report can carry the last write.
+    for n in range(12):
+        web.xs("write", "data/count", str(n))
+        time.sleep(0.15)
+    cluster.ctl("migrate", NAME, destination)
+    assert web.inside("xenstore-read data/count") == "11"
+    web.check_watch()
+    assert web.pyxs(f"c.get_perms(b'{web.home}/data/fixed'), c.read(b'{web.home}/data/fixed')") == (
+        f"[b'n0', b'r{web.id}'] b'a\\x00b'"
+    )
+    web.wait("name", None, host=source)
+    left = cluster.lab.exec(source, ["xenstore-ls", "-f", "/"]).stdout
+    assert f"/{web.id} " not in left and web.shown()["uuid"] not in left, left
+
+
+def test_data_survives_the_agent_and_the_daemon(cluster, web):
+    host = web.host()
+    cluster.lab.service(host, "stop", "gantry-agent")
+    web.xs("write", "data/local", "1", host=host)
+    cluster.ctl("set-data", NAME, "/vm-data/remote", "2")
+    cluster.lab.service(host, "start", "gantry-agent")
+    web.wait("vm-data/remote", "2")
+    web.wait_data("local", "1")
+
+    cluster.lab.service(host, "stop", "gantry-xenstored")
+    cluster.ctl("set-data", NAME, "/vm-data/remote", "3")
+    cluster.lab.service(host, "start", "gantry-xenstored")
+    web.wait("vm-data/remote", "3")
+    assert web.read("data/local") == "1" and web.read("name") == NAME
+    web.check_watch()
+
+
+def test_data_survives_save_and_restore(cluster, web):
+    source, destination = web.host(), web.other_host()
+    web.inside("xenstore-write data/saved yes")
+    cluster.ctl("save", NAME)
+    web.wait("name", None, host=source)
+    cluster.ctl("restore", NAME, "--host", destination)
+    assert web.inside("xenstore-read data/saved") == "yes"
+    web.check_watch()
+
+
+def test_a_guest_without_gantry_guest_is_shut_down(cluster):
+    cluster.add_guest("plain", host="hostC", memory=128, mb=8, disk=False)
+    plain = Domain(cluster, "plain")
+    plain.xs("write", "data/last", "words")
+    plain.xs("write", "control/shutdown", "poweroff")
+    cluster.wait_state("plain", "stopped", 90)
+    plain.wait("name", None, host="hostC")
+    plain.wait_data("last", "words")
+
+
+@pytest.mark.long
+def test_a_guest_without_gantry_guest_is_rebooted(cluster):
+    cluster.add_guest("again", host="hostC", memory=128, mb=8, disk=False)
+    again = Domain(cluster, "again")
+    again.inside("echo >/tmp/first-boot")
+    again.xs("write", "control/shutdown", "reboot")
+    again.wait("control/shutdown", "")
+    wait_until("it has booted again", lambda: "No such file" in again.inside("ls /tmp/first-boot"), 120)
+    cluster.ctl("destroy", "again")
+
+
+@pytest.mark.long
+def test_a_flood_stays_out_of_the_log(cluster, web):
+    def index():
+        return int(cluster.whole_json("cluster", "status")["applied_index"])
+
+    flood = "c.write(b'%s/drivers/%d' % (home, n % 900), b'%0999d' % n)"
+    home = web.home.encode()
+    began, before = time.monotonic(), index()
+    web.pyxs(f"len([{flood} for home in [{home}] for n in range(10000)])")
+    wait_until("the cluster knows that it is cut", lambda: web.shown()["data_cut"], 60, 0.3)
+    assert index() - before <= 10 + (time.monotonic() - began) / 2
+    data = web.shown()["data"]
+    assert sum(map(len, data.values())) <= 16 << 10 and data["/vm-data/site"] == "north"
+    web.xs("rm", "drivers")
+    wait_until("all fits again", lambda: not web.shown()["data_cut"], 60, 0.3)
+
+
+@pytest.mark.long
+def test_a_hung_daemon_stops_no_domain(cluster, web):
+    host = web.other_host()
+    cluster.ctl("set-data", NAME, "hung", "no")
+    cluster.lab.service(host, "pause", "gantry-xenstored")
+    try:
+        cluster.ctl("migrate", NAME, host)
+        log = cluster.lab.host_path(host, "/var/log/gantry/gantry-agent.log")
+        lost = log.read_text().count("XenStore is lost")
+        wait_until("the agent gives up", lambda: log.read_text().count("XenStore is lost") > lost, 90)
+    finally:
+        cluster.lab.service(host, "cont", "gantry-xenstored")
+    web.wait("data/hung", "no")
+    assert web.read("name") == NAME and cluster.lab.services(host)["gantry-agent"]["hangs"] == 0
+
+
+@pytest.mark.long
+def test_data_survives_a_failover(cluster, web):
+    home = web.host()
+    web.xs("write", "data/before", "failure")
+    web.wait_data("before", "failure")
+    cluster.lab.kill(home)
+    wait_until("it runs elsewhere", lambda: (cluster.domain(NAME) or {}).get("host", "") not in ("", home), 90)
+    web.wait("data/before", "failure")
+    cluster.switch_on(home)
