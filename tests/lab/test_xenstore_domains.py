@@ -1,5 +1,6 @@
 """Tests the domains' trees in their hosts' XenStore, with Xen's own clients on the hosts and in the guest."""
 
+import json
 import time
 
 import pytest
@@ -19,7 +20,7 @@ class Domain:
         self.home = f"/local/domain/{self.id}"
 
     def shown(self):
-        return self.cluster.json("show", self.name)
+        return json.loads(self.cluster.ctl("show", self.name, "-o", "json").stdout)
 
     def host(self):
         return self.cluster.domain(self.name)["host"]
@@ -45,8 +46,9 @@ class Domain:
 
     def inside(self, command):
         """Runs a command in the guest; returns its output as one line."""
-        line = self.cluster.console(self.name, f'echo RE""SULT $({command} 2>&1)', "RESULT", timeout=90, again=30)
-        return line.partition("RESULT")[2].strip()
+        mark = time.monotonic_ns()  # the console repeats its history
+        line = self.cluster.console(self.name, f'echo R""{mark} $({command} 2>&1)', f"R{mark}", timeout=90, again=30)
+        return line.partition(f"R{mark}")[2].strip()
 
     def check_watch(self):
         """The watch that the guest has set at its start still fires."""
@@ -198,7 +200,7 @@ def test_a_guest_without_gantry_guest_is_rebooted(cluster):
 @pytest.mark.long
 def test_a_flood_stays_out_of_the_log(cluster, web):
     def index():
-        return int(cluster.whole_json("cluster", "status")["applied_index"])
+        return int(cluster.json("cluster", "status")["applied_index"])
 
     flood = "c.write(b'%s/drivers/%d' % (home, n % 900), b'%0999d' % n)"
     home = web.home.encode()

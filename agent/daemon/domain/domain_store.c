@@ -359,18 +359,27 @@ void domain_store_init(struct host *h)
 
 /* ---- for other parts of the agent ---- */
 
+static void report_data(const struct host *h, Gantry__AgentReport *report, bool old, size_t *bytes)
+{
+	for (const struct stay *s = h->store->stays; s && *bytes < LIMIT_DATA_REPORT_BYTES; s = s->next) {
+		if (!s->report || !(s->report->last || s->report_is_news) ||
+		    old != (s->over_ms && host_now_ms(h) >= s->over_ms + AWAIT_MS))
+			continue;
+		*bytes += gantry__cmd_data_report__get_packed_size(s->report);
+		PB_APPEND(report, data_reports, pb_clone(s->report));
+	}
+}
+
 void domain_store_report(const struct host *h, Gantry__AgentReport *report)
 {
 	size_t bytes = 0;
 
-	for (const struct stay *s = h->store->stays; s; s = s->next) {
+	for (const struct stay *s = h->store->stays; s; s = s->next)
 		if (s->request && !s->over_ms)
 			PB_APPEND(report, data_requests, pb_clone(s->request));
-		if (!s->report || !(s->report->last || s->report_is_news) || bytes >= LIMIT_DATA_REPORT_BYTES)
-			continue;
-		bytes += gantry__cmd_data_report__get_packed_size(s->report);
-		PB_APPEND(report, data_reports, pb_clone(s->report));
-	}
+	/* Last reports that are only repeated get the room that is left. */
+	report_data(h, report, false, &bytes);
+	report_data(h, report, true, &bytes);
 }
 
 struct xs_client *domain_store_client(const struct host *h)

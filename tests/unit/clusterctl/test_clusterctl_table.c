@@ -33,7 +33,7 @@ static void test_prefixes(void **state)
 		{{"p"}, "error: 'p' is ambiguous: pause, pool, plan, promise"},
 		{{"s"},
 		 "error: 's' is ambiguous: start, show, shutdown, sched, save, snapshot, sysrq, send-key, screenshot, "
-		 "showcmd"},
+		 "showcmd, set-data"},
 		{{"sh"}, "error: 'sh' is ambiguous: show, shutdown, showcmd"},
 		{{"vol", "cr"}, "vol create"},
 		{{"volume", "cr"}, "vol create"},

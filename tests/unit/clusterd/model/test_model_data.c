@@ -19,6 +19,16 @@
 #define REQUEST(rest) "{'data_request': " DATA(1, rest) "}"
 #define NODE(key, value) "{'key': '" key "', 'value': '" value "'}"
 
+/* The text has ' for ". */
+static json_t *parse(const char *text)
+{
+	_cleanup_free_ char *json = str_dup(text);
+
+	for (char *quote = json; (quote = strchr(quote, '\''));)
+		*quote = '"';
+	return fixture_json(json);
+}
+
 static void place(struct fixture *f, const char *host, unsigned generation)
 {
 	_cleanup_free_ char *assign =
@@ -59,7 +69,7 @@ static void destroy(struct fixture *f)
 /* As `show` has it. */
 static void assert_data(struct fixture *f, const char *wanted)
 {
-	json_t *shown = view_domain_json(NULL, model_domain(&f->m, "web"), false), *expected = fixture_json(wanted);
+	json_t *shown = view_domain_json(NULL, model_domain(&f->m, "web"), false), *expected = parse(wanted);
 
 	if (!json_equal(json_object_get(shown, "data"), expected))
 		fail_msg("%s, not %s", json_dumps(json_object_get(shown, "data"), 0), wanted);
@@ -71,7 +81,7 @@ static void assert_data(struct fixture *f, const char *wanted)
 static bool is_proposed(struct fixture *f, const char *field, const char *item)
 {
 	_cleanup_free_ char *text = str_printf("{'%s': [%s]}", field, item);
-	json_t *json = fixture_json(text);
+	json_t *json = parse(text);
 	Gantry__AgentReport *report = fixture_message(json, &gantry__agent_report__descriptor);
 	Gantry__Command **commands;
 	bool found = false;
@@ -112,7 +122,7 @@ static void test_keys_are_set_and_removed(void **state)
 static int set_long(struct fixture *f, unsigned key, int len)
 {
 	_cleanup_free_ char *text = str_printf(SET("'key': 'k%u', 'value': '%*s'"), key, len, "");
-	json_t *json = fixture_json(text);
+	json_t *json = parse(text);
 	int status = fixture_apply_json(f, json);
 
 	json_decref(json);
