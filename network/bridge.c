@@ -246,7 +246,7 @@ uint32_t address_mtu(const char *ip)
 }
 
 /* Creates (or finds) the persistent tap. -EBUSY: a process has it open. */
-static int tap_make(const char *ifname, struct err *err)
+static int tap_make(const char *ifname, uint32_t owner, struct err *err)
 {
 	_cleanup_close_ int fd = open("/dev/net/tun", O_RDWR | O_CLOEXEC);
 	/* The same flags as QEMU's: others would be refused for an existing tap. */
@@ -262,6 +262,8 @@ static int tap_make(const char *ifname, struct err *err)
 	}
 	if (ioctl(fd, TUNSETPERSIST, 1) < 0)
 		return err_set(err, errno, "tap '%s' cannot be made persistent: %s", ifname, strerror(errno));
+	if (owner && ioctl(fd, TUNSETOWNER, (unsigned long)owner) < 0)
+		return err_set(err, errno, "tap '%s' cannot be given to user %u: %s", ifname, owner, strerror(errno));
 	return 0;
 }
 
@@ -319,13 +321,18 @@ int tap_create(const char *ifname, const char *bridge, uint32_t mtu, struct err 
 	int rc = link_name_check(ifname, err);
 
 	if (!rc)
-		rc = tap_make(ifname, err);
+		rc = tap_make(ifname, 0, err);
 	if (rc)
 		return rc;
 	rc = tap_join(ifname, bridge, mtu, err);
 	if (rc)
 		tap_delete(ifname, NULL);
 	return rc;
+}
+
+int tap_give(const char *ifname, uint32_t uid, struct err *err)
+{
+	return tap_make(ifname, uid, err);
 }
 
 int tap_delete(const char *ifname, struct err *err)

@@ -25,6 +25,8 @@ uint32_t address_mtu(const char *ip);
  * with fe, so that the bridge's does not change with it. An existing tap of that name that nobody uses is reused; one
  * in use is -EBUSY. QEMU opens it by name (script=no). */
 int tap_create(const char *ifname, const char *bridge, uint32_t mtu, struct err *err);
+/* Lets this user open a tap that nobody has open. Some kernels let only root open a tap without an owner. */
+int tap_give(const char *ifname, uint32_t uid, struct err *err);
 /* A missing tap is success; an interface that is no tap is -EINVAL and stays. */
 int tap_delete(const char *ifname, struct err *err);
 /* Lists all taps whose name begins with prefix, in order to remove those that no domain uses. Owner: caller frees array

@@ -315,6 +315,8 @@ static int plan_nic_in(struct domain *d, struct domain_change *c, struct err *er
 		rc = qemu_unplug_nic(c->want, c->diff.at, &c->undo, err);
 	if (rc == 0)
 		rc = domain_port_add(d, c->want, c->diff.at, &c->tap, err);
+	if (rc == 0 && d->uid != 0)
+		rc = tap_give(c->tap, d->uid, err);
 	if (rc < 0)
 		return rc;
 	while (d->taps && d->taps[n] && strcmp(d->taps[n], name) != 0)
