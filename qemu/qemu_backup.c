@@ -14,8 +14,8 @@
 #define MOMENT "backup-" /* also the ID of the export, and how the names of bitmaps begin */
 
 #define FDSET_FIRST 2000000 /* above those of qemu_plug.c */
-/* What one bit of a bitmap stands for: the size of a repository's chunks, which are read whole. Bits are costly in a
- * migration (engine_converge.c). */
+/* What one bit of a bitmap stands for: two chunks of a repository. Bits are costly in a migration
+ * (engine_converge.c). */
 #define BIT_BYTES (2 << 20)
 
 /* The name of a bitmap: backup-REPOSITORY-TIME_MS-SIZE. The size is that of the disk: after a resize nobody knows which
