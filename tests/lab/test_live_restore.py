@@ -56,13 +56,11 @@ class Restore:
         self.process = cluster.start_ctl("restore", "--backup", "shop@last", "--as", name, "--live", *place)
         cluster.wait_state(name, "running", timeout=120)
         self.servers("-STOP")
-        self.folder = cluster.lab.host_path(self.host, OWN) if pool == "own" else cluster.lab.store_path("")
+        folder = cluster.lab.host_path(self.host, OWN) if pool == "own" else cluster.lab.store_path("")
+        self.volume = cluster.domain(name)["spec"]["disks"][0]["volume"]  # its old name, where that is free
+        self.path = folder / f"{self.volume}.qcow2"
         assert "backing-filename" in self.image(), "the disk was complete too early"
         self.task = next(t["id"] for t in cluster.json("task", "list") if t["state"] == "running")
-
-    @property
-    def path(self):
-        return self.folder / f"{self.name}-xvda.qcow2"
 
     @property
     def host(self):
@@ -70,7 +68,7 @@ class Restore:
 
     def image(self):
         command = ["qemu-img", "info", "-U", "--output=json", self.path]
-        return json.loads(subprocess.run(command, check=True, capture_output=True).stdout)
+        return json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
 
     def servers(self, signal):
         self.cluster.lab.exec(self.host, ["pkill", signal, "nbdkit"])
@@ -120,7 +118,7 @@ class Restore:
         part = f'json:{{"driver": "raw", "offset": {DATA_AT_MIB << 20}, "file": {read}}}'
         subprocess.run(["qemu-img", "compare", "-q", "-f", "raw", data, part], check=True)
         self.cluster.ctl("undefine", self.name)
-        self.cluster.ctl("vol", "delete", f"{self.pool}/{self.name}-xvda")
+        self.cluster.ctl("vol", "delete", f"{self.pool}/{self.volume}")
 
 
 def test_the_guest_runs_before_its_disk_is_complete(cluster):
@@ -199,11 +197,16 @@ def test_all_disks_are_restored(cluster):
         cluster.ctl("block-detach", "shop", "xvdb")
 
 
-@pytest.mark.long  # has not passed yet
-def test_the_repository_is_on_nfs_which_goes_away(cluster):
+@pytest.fixture(scope="module")
+def far(cluster):
+    """A second repository, on NFS, with a copy of the backup."""
     cluster.lab.store_path("far").mkdir()
     cluster.ctl("repo", "add", "far", f"nfs://{STORE}/pool/far", "--key-file", "/etc/gantry/far.key", host="hostA")
     cluster.ctl("repo", "copy", "nas", "far", timeout=300)
+
+
+@pytest.mark.long
+def test_the_repository_is_on_nfs_which_goes_away(cluster, far):
     for host in cluster.lab.hosts:
         cluster.lab.exec(host, ["mkdir", "-p", OWN])
     cluster.ctl("pool", "add", "own", f"dir:{OWN}")
@@ -215,8 +218,8 @@ def test_the_repository_is_on_nfs_which_goes_away(cluster):
     restore.check()
 
 
-@pytest.mark.long  # has not passed yet
-def test_a_damaged_backup_is_read_from_its_copy(cluster):
+@pytest.mark.long
+def test_a_damaged_backup_is_read_from_its_copy(cluster, far):
     cluster.ctl("repo", "copy", "nas", "far", "--every", "31d")
     chunks = cluster.backup / "chunks"
     restore = Restore(cluster, "mended")
