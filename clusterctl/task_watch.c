@@ -18,7 +18,8 @@ struct watcher {
 	const uint64_t *ids;
 	size_t n, left;
 	struct followed *tasks;
-	uint64_t deadline_ms, heard_ms;
+	uint64_t deadline_ms;
+	uint64_t heard_ms; /* the end of the last connection that brought news */
 	task_news_cb cb;
 	void *data;
 };
@@ -67,6 +68,7 @@ static void take_news(struct watcher *w, const Gantry__CtlMessage *message)
 static int watch_connected(struct watcher *w, struct err *err)
 {
 	int rc = ctl_connect(w->c, err);
+	bool heard = false;
 
 	for (size_t i = 0; i < w->n; i++)
 		w->tasks[i].watch = 0;
@@ -77,11 +79,13 @@ static int watch_connected(struct watcher *w, struct err *err)
 			rc = ctl_receive(w->c, CTL_ANY_ID, w->deadline_ms, &message, err);
 		if (rc < 0)
 			break;
-		w->heard_ms = ctl_now_ms();
+		heard = true;
 		if (message->body_case == GANTRY__CTL_MESSAGE__BODY_TASK && message->task->task)
 			take_news(w, message);
 		gantry__ctl_message__free_unpacked(message, NULL);
 	}
+	if (heard && rc != -EREMOTEIO)
+		w->heard_ms = ctl_now_ms();
 	return rc;
 }
 
@@ -94,9 +98,12 @@ int task_watch(struct invocation *inv, const uint64_t *ids, size_t n, task_news_
 		return rc;
 	w.deadline_ms = inv->timeout_s ? ctl_now_ms() + inv->timeout_s * 1000ull : 0;
 	w.tasks = mem_alloc((n + 1) * sizeof(*w.tasks));
-	for (;;) {
+	for (bool again = false;; again = true) {
 		rc = watch_connected(&w, &inv->err);
-		if (rc == 0 || rc == -EINTR || rc == -ETIMEDOUT || rc == -EREMOTEIO ||
+		/* A clusterd that was restarted learns of the newest tasks only when it is back in the quorum. */
+		bool behind = again && inv->err.status == STATUS(NO_SUCH);
+
+		if (rc == 0 || rc == -EINTR || rc == -ETIMEDOUT || (rc == -EREMOTEIO && !behind) ||
 		    ctl_now_ms() - w.heard_ms >= CTL_RECONNECT_MS)
 			break;
 		rc = ctl_pause(w.c, CTL_RETRY_PAUSE_MS, &inv->err);

@@ -34,6 +34,7 @@ enum act {
 	TASK_RUNS,
 	TASK_DONE,
 	TASK_FAILED,
+	TASK_UNKNOWN,
 	STEPS_OK,
 	STEPS_FAILED,
 	STEPS_CUT,
@@ -242,6 +243,9 @@ static bool act_on(struct fake *f, const Gantry__CtlMessage *m)
 		return true;
 	case TASK_FAILED:
 		send_task(f, m->id, GANTRY__TASK_STATE__TASK_STATE_FAILED);
+		return true;
+	case TASK_UNKNOWN:
+		send_error(f, m->id, GANTRY__STATUS__STATUS_NO_SUCH, "no task 5");
 		return true;
 	default:
 		return act_on_ha(f, m, act);
@@ -496,6 +500,18 @@ static void test_task_is_watched_over_a_lost_connection(void **state)
 	assert_int_equal(requests, 2);
 }
 
+static void test_a_restarted_clusterd_gets_time_to_learn_of_the_task(void **state)
+{
+	static const enum act restarted[] = {TASK_RUNS, HANG_UP, TASK_UNKNOWN, TASK_DONE, END};
+	static const enum act mistyped[] = {TASK_UNKNOWN, TASK_DONE, END};
+	struct invocation inv;
+	size_t requests;
+
+	assert_int_equal(wait_task(restarted, 0, &inv, &requests), 0);
+	assert_int_equal(wait_task(mistyped, 0, &inv, &requests), -EREMOTEIO);
+	assert_int_equal(requests, 1);
+}
+
 static void test_failed_task_says_why(void **state)
 {
 	static const enum act script[] = {TASK_FAILED, END};
@@ -617,6 +633,7 @@ int main(void)
 		cmocka_unit_test(test_no_daemon),
 		cmocka_unit_test(test_restarting_daemon_is_waited_for),
 		cmocka_unit_test(test_task_is_watched_over_a_lost_connection),
+		cmocka_unit_test(test_a_restarted_clusterd_gets_time_to_learn_of_the_task),
 		cmocka_unit_test(test_failed_task_says_why),
 		cmocka_unit_test(test_task_wait_has_an_end),
 		cmocka_unit_test(test_ctrl_c_leaves_the_task),
