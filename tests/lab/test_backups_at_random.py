@@ -30,12 +30,13 @@ RATE = "16M"  # of the backups of a host: one takes 4 s, however fast the machin
 GUESTS = {"web": 0, "db": 0, "far": 1}  # name -> its cluster
 MOVING = ["web", "db"]
 WORKS = {"delete": GUESTS, "verify": GUESTS, "sweep": GUESTS, "copy": MOVING, "restore": MOVING, "migrate": MOVING}
-FAULTS = ["nothing", "gantry-backup dies", "agent dies", "leader's clusterd dies", "store is away"]
+FAULTS = ["nothing", "host dies", "host is cut off", "store is away", "store hangs"]
+FAULTS += [f"{who} {how}" for who in ("gantry-backup", "agent", "leader's clusterd") for how in ("dies", "hangs")]
 
 # Number i is written to place i % PLACES: the numbers on a disk are of one moment, or some are missing.
 COUNT = (
-    f"(i=0; while :; do i=$((i+1)); printf %08d $i | dd of=/dev/vda bs=512 seek=$((i%{PLACES}*8192+2048)) "
-    "oflag=direct conv=sync 2>/dev/null; sleep 0.2; done) & echo COUNTS"
+    f"(mkdir /counts && while :; do i=$((i+1)); printf %08d $i | dd of=/dev/vda bs=512 seek=$((i%{PLACES}*8192+2048)) "
+    "oflag=direct conv=sync; sleep 0.2; done) 2>/dev/null & echo COUNTS"
 )
 
 
@@ -69,7 +70,7 @@ class Round:
     fault: str
     struck: str  # the domain whose host it strikes
     after_s: float
-    away_s: int  # the store; programs give up after 10 s
+    away_s: int  # of what is away or hangs; programs give up after 10 s
 
 
 def draw_round(seed, number):
@@ -108,7 +109,13 @@ class World:
             self.clusters[at].add_guest(guest, address=address, wait=False, **options)
         for guest, at in GUESTS.items():  # they boot side by side
             assert lab.observer.wait_tick(self.clusters[at].guests[guest], timeout=180), f"{guest} sends no tick"
-            self.clusters[at].console(guest, COUNT, "COUNTS", again=60, timeout=60)
+            self.count(guest)
+
+    def count(self, guest):
+        """A guest that has just booted goes on with the next number; any other one is left alone."""
+        cluster = self.clusters[GUESTS[guest]]
+        cluster.console(guest, "status", "STATUS", timeout=90)  # while it boots, it loses a part of what is typed
+        cluster.console(guest, f"i={self.number(guest)}; {COUNT}", "COUNTS", again=60, timeout=60)
 
     def ctl(self, guest, *words):
         """(the command, its exit status, its last words). It may ask a host that is struck."""
@@ -165,16 +172,31 @@ class World:
         members = cluster.json("cluster", "status")["members"]
         leader = next(member["name"] for member in members if member.get("leader"))
         time.sleep(after_s)
-        if fault == "gantry-backup dies":
-            self.lab.exec(host, ["pkill", "-KILL", "-x", "gantry-backup"], check=False)
-        elif fault == "agent dies":
-            self.lab.service(host, "kill", "gantry-agent")
-        elif fault == "leader's clusterd dies":
-            self.lab.service(leader, "kill", "clusterd")
-        elif fault == "store is away":
-            self.lab.store("kill")
+        lab = self.lab
+
+        def signal_backups(name):
+            lab.exec(host, ["pkill", name, "-x", "gantry-backup"], check=False)
+
+        def signal_store(name):
+            lab.spawn_in_hub(["pkill", name, "-x", "ganesha.nfsd"]).wait()
+
+        begin, end = {
+            "nothing": (lambda: None, None),
+            "host dies": (lambda: lab.kill(host), None),
+            "host is cut off": (lambda: lab.cut(host), lab.heal),
+            "store is away": (lambda: lab.store("kill"), lambda: lab.store("start")),
+            "store hangs": (lambda: signal_store("-STOP"), lambda: signal_store("-CONT")),
+            "gantry-backup dies": (lambda: signal_backups("-KILL"), None),
+            "gantry-backup hangs": (lambda: signal_backups("-STOP"), lambda: signal_backups("-CONT")),
+            "agent dies": (lambda: lab.service(host, "kill", "gantry-agent"), None),
+            "agent hangs": (lambda: lab.service(host, "pause", "gantry-agent"), None),  # until its watchdog ends it
+            "leader's clusterd dies": (lambda: lab.service(leader, "kill", "clusterd"), None),
+            "leader's clusterd hangs": (lambda: lab.service(leader, "pause", "clusterd"), None),
+        }[fault]
+        begin()
+        if end:
             time.sleep(away_s)
-            self.lab.store("start")
+            end()
         return []
 
     # ---- and what must be true after it
@@ -183,6 +205,11 @@ class World:
         for cluster in self.clusters:
             cluster.switch_on()
             wait_until("no task is left", lambda c=cluster: not c.json("task", "list", "--running"), 120)
+        for guest, at in GUESTS.items():  # their host may have lost its power
+            if self.clusters[at].domain(guest)["state"] != "running":
+                self.clusters[at].ctl("start", guest, check=False)
+            self.clusters[at].wait_state(guest, "running", timeout=120)
+            self.count(guest)
         cluster = self.clusters[0]
         if cluster.domain("copy"):
             volume = cluster.domain("copy")["spec"]["disks"][0]["volume"]
