@@ -16,6 +16,7 @@
 #define PATH_POOLS "/var/lib/gantry/pools"		     /* POOL/: small files of pools whose volumes are devices */
 #define PATH_UEFI "/var/lib/gantry/uefi"	   /* UUID.uefi: UEFI variable stores of domains without a volume */
 #define PATH_COPIES_STATE "/var/lib/gantry/copies" /* POOL/VOLUME: where both copies may differ */
+#define PATH_PERIODIC "/var/lib/gantry/periodic"   /* UUID.ID/: the journal of a periodic copy, and its last round */
 #define PATH_SCRATCH "/var/lib/gantry/scratch"	   /* what guests overwrite during a backup: files without a name */
 #define PATH_CORES "/var/lib/gantry/cores" /* memory of guests that ended with coredump-*; host.yaml can change it */
 #define PATH_RUN "/run/gantry"
@@ -37,3 +38,6 @@
 /* gantry-replica: a port for each volume that exists on two hosts. Below those that the kernel gives to clients. */
 #define PORT_COPIES 20000
 #define PORT_COPIES_N 10000
+/* gantry-backup: the host with the periodic copy of a domain listens on one of these (DomainCopy.port). */
+#define PORT_PERIODIC 30000
+#define PORT_PERIODIC_N 2000

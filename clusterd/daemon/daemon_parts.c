@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "clusterd/core/manager/whatif.h"
 #include "clusterd/core/model/level.h"
@@ -75,7 +76,8 @@ static void ops_recover(void *data, char *const *hosts, size_t n, proposal_cb cb
 
 static int ops_what_if(void *data, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err)
 {
-	return whatif_fail(cluster_node_model(((struct daemon_parts *)data)->node), failed, n, ret, err);
+	return whatif_fail_at(cluster_node_model(((struct daemon_parts *)data)->node), (uint64_t)time(NULL) * 1000,
+			      failed, n, ret, err);
 }
 
 static bool listed(const uint32_t *list, size_t n, uint32_t node_id)

@@ -137,6 +137,7 @@ unit_tests = {
   'clusterd/model/test_model_data': [dep_scenarios, dep_cluster_view],
   'clusterd/model/test_model_pools': [dep_clusterctl, dep_clusterd_core],
   'clusterd/model/test_model_copies': [dep_clusterctl, dep_clusterd_core],
+  'clusterd/model/test_model_periodic': [dep_pbjson, dep_clusterd_core],
   'clusterd/model/test_model_random': [dep_scenarios],
   'clusterd/model/test_model_remedies': [dep_scenarios],
   'clusterd/model/test_model_scenarios': [dep_scenarios],

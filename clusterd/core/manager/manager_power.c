@@ -323,7 +323,8 @@ static bool has_ties(const struct model *m, const Gantry__Host *h)
 	for (size_t i = 0; !ties && i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		ties = (!model_empty(d->home) && model_is(d->home, h->name)) ||
+		ties = (d->copy && model_is(d->copy->host, h->name)) ||
+		       (!model_empty(d->home) && model_is(d->home, h->name)) ||
 		       (!*d->host && model_is(d->last_host, h->name) &&
 			(d->ended_by_host || manager__has_own_files(d->spec)));
 	}

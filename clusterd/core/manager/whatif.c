@@ -6,13 +6,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cluster/periodic_copy.h"
 #include "cluster/reason.h"
 #include "cluster/settings.h"
+#include "cluster/units.h"
 #include "clusterd/core/manager/manager.h"
 #include "clusterd/core/model/domains/domains_internal.h"
+#include "lib/cleanup.h"
 #include "lib/deadlines.h"
 
 #define FATE(x) GANTRY__PLAN_FATE__PLAN_FATE_##x
+#define NAMES_SAID 5
 #define STEPS_MAX 200
 #define STEP_MS 700000 /* between two steps: longer than every pause */
 
@@ -310,7 +314,77 @@ static const char *unknown(const struct model *m, char *const *failed, size_t n)
 	return NULL;
 }
 
+/* Gives the periodic copies their present age on the clock of the simulation. */
+static void keep_ages(struct future *f, uint64_t wall_ms)
+{
+	for (size_t i = 0; i < f->m.state->n_domains; i++) {
+		Gantry__Domain *d = f->m.state->domains[i];
+
+		if (d->copy && d->copy->time_ms && *d->host && !d->disks_only) {
+			uint64_t lacks = periodic_lacks_ms(d, wall_ms);
+
+			d->copy->time_ms = lacks < f->now_ms ? f->now_ms - lacks : 1;
+		}
+	}
+}
+
+static void add_losses(const struct model *m, const struct future *f, uint64_t wall_ms, Gantry__CtlPlan *plan)
+{
+	for (size_t i = 0; i < m->state->n_domains; i++) {
+		const Gantry__Domain *was = m->state->domains[i], *is = f->m.state->domains[i];
+
+		if (!was->copy || !is->copy || !model_is(was->copy->host, is->copy->from))
+			continue;
+		_cleanup_free_ char *lost = units_format_ms(periodic_lacks_ms(was, wall_ms));
+		note(plan, "%s would start from its copy on %s and lose the last %s", was->spec->name, was->copy->host,
+		     lost);
+	}
+}
+
+/* Returns the one host that would still have the domain's disks, if it is one of two now; or NULL. */
+static const char *last_host_of(const struct model *m, const Gantry__Domain *d, char *const *failed, size_t n)
+{
+	const char *first = d->copy ? d->copy->from : NULL, *second = d->copy ? d->copy->host : NULL;
+
+	if (d->copy)
+		return pb_string_among(failed, n, second) && !pb_string_among(failed, n, first) ? first : NULL;
+	for (size_t i = 0; i < d->spec->n_disks; i++) {
+		const Gantry__Disk *disk = d->spec->disks[i];
+		const Gantry__Volume *v = *disk->volume ? model_volume(m, disk->pool, disk->volume) : NULL;
+
+		if (v && v->copy && v->copy->state == COPY(CURRENT) &&
+		    pb_string_among(failed, n, v->host) != pb_string_among(failed, n, v->copy->host))
+			return pb_string_among(failed, n, v->host) ? v->copy->host : v->host;
+	}
+	return NULL;
+}
+
+static void add_last_copies(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
+{
+	struct buf names = {0};
+	size_t count = 0;
+
+	for (size_t i = 0; i < m->state->n_domains; i++) {
+		const Gantry__Domain *d = m->state->domains[i];
+		const char *host = last_host_of(m, d, failed, n);
+
+		if (host && count++ < NAMES_SAID)
+			buf_printf(&names, "%s%s (on %s)", names.len ? ", " : "", d->spec->name, host);
+	}
+	if (count > NAMES_SAID)
+		buf_printf(&names, " and %zu more", count - NAMES_SAID);
+	if (count)
+		note(plan, "one copy of the disks would be left of %s", buf_str(&names));
+	buf_free(&names);
+}
+
 int whatif_fail(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err)
+{
+	return whatif_fail_at(m, 0, failed, n, ret, err);
+}
+
+int whatif_fail_at(const struct model *m, uint64_t wall_ms, char *const *failed, size_t n, Gantry__CtlPlan **ret,
+		   struct err *err)
 {
 	const char *nobody = unknown(m, failed, n);
 	struct future f = {.m = {.state = NULL}};
@@ -333,10 +407,13 @@ int whatif_fail(const struct model *m, char *const *failed, size_t n, Gantry__Ct
 	/* Simulates with automatic action on; the answer mentions that it is off. */
 	if (f.m.state->ha)
 		f.m.state->ha->disarmed = false;
+	keep_ages(&f, wall_ms);
 	run(&f, failed, n);
 	add_moves(m, &f, plan);
 	add_fences(m, failed, n, plan);
 	add_quorum(m, failed, n, plan);
+	add_losses(m, &f, wall_ms, plan);
+	add_last_copies(m, failed, n, plan);
 	for (size_t i = 0; i < m->state->n_domains; i++)
 		free(f.why[i]);
 	free(f.why);

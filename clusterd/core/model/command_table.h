@@ -84,6 +84,12 @@
 	    "reporting on the other copy of a volume") \
 	ROW(COPY_PLACE,       copy_place,       BY_LEADER,           LEVEL_0_2,  ANY, \
 	    "choosing a host for the copy of a volume") \
+	ROW(DOMAIN_COPY_SET,  domain_copy_set,  BY_USER,             LEVEL_0_2,  ANY, \
+	    "copying a domain to another host") \
+	ROW(DOMAIN_COPY_END,  domain_copy_end,  BY_USER,             LEVEL_0_2,  ANY,  "ending a domain's copy") \
+	ROW(DOMAIN_COPY_USE,  domain_copy_use,  BY_USER,             LEVEL_0_2,  ANY,  "using a domain's copy") \
+	ROW(DOMAIN_COPY_REPORT, domain_copy_report, BY_HOST,         LEVEL_0_2,  ANY, \
+	    "reporting on a domain's copy") \
 	/* domains */ \
 	ROW(DOMAIN_CREATE,    domain_create,    BY_USER, \
 	    with_specs(NEW_IF(c->to_cordoned), &c->spec, 1), NONE, "creating a domain") \

@@ -9,6 +9,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
+#include "clusterd/core/model/volumes/periodic.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
 void model__goal_of_domain(const struct model *m, const Gantry__Domain *d, Gantry__DomainGoal *g)
@@ -116,6 +117,7 @@ static void goals_of_storage(const struct model *m, Gantry__AgentGoals *goals, c
 		PB_APPEND(goals, volumes, g);
 	}
 	model__goals_of_copies(m, goals, host);
+	model__goals_of_periodic(m, goals, host);
 }
 
 static void goals_of_images(const struct model *m, Gantry__AgentGoals *goals, const char *host)
@@ -190,6 +192,7 @@ void model_goals_view_free(Gantry__AgentGoals *view)
 	free_list(view->volumes, view->n_volumes);
 	free_list(view->peers, view->n_peers);
 	free_list(view->leases, view->n_leases);
+	free_list(view->domain_copies, view->n_domain_copies);
 	free(view->pools);
 	free(view->repositories);
 	free(view->known_volumes);

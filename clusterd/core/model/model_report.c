@@ -5,6 +5,7 @@
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/volumes/periodic.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
 /* The commands that a report requires. */
@@ -488,6 +489,14 @@ static void report_restarts(struct findings *f, const Gantry__Domain *d, const G
 	c->at_ms = reported->guest_restarts_ms;
 }
 
+static void report_round(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+{
+	Gantry__CmdDomainCopyReport *c = model__periodic_asked(f->m, d, reported);
+
+	if (c)
+		add(f, GANTRY__COMMAND__BODY_DOMAIN_COPY_REPORT)->domain_copy_report = c;
+}
+
 static bool has_ended(Gantry__DomainState state)
 {
 	return state == DOM(STOPPED) || state == DOM(CRASHED) || state == DOM(FAILED);
@@ -513,6 +522,7 @@ static void report_domain(struct findings *f, const Gantry__Domain *d, bool migr
 	report_backup(f, d, reported);
 	report_move(f, d, reported);
 	report_restarts(f, d, reported);
+	report_round(f, d, reported);
 	switch (reported->state) {
 	case DOM(STARTING):
 	case DOM(RUNNING):
@@ -535,6 +545,8 @@ static void report_domain(struct findings *f, const Gantry__Domain *d, bool migr
 static bool is_awaited(const struct findings *f, const Gantry__Volume *v, const Gantry__VolumeReport *reported)
 {
 	if (model__copy_is_in_work(f->m, reported->pool, reported->name, f->host, reported->task_id))
+		return true;
+	if (model__periodic_creating(f->m, f->host, reported->task_id))
 		return true;
 	if (!v || model__volume_fills(v))
 		return v && v->fill_task == reported->task_id;

@@ -50,6 +50,10 @@
 	ROW(VOLUME_MOVE,      volume_move,      STORAGE,  CLUSTER) \
 	ROW(VOLUME_RESIZE,    volume_resize,    STORAGE,  POOL(c->pool)) \
 	ROW(VOLUME_EXPORT,    volume_export,    CLUSTER,  CLUSTER) \
+	/* a copy takes room on another host, and decides how much a failure may cost */ \
+	ROW(DOMAIN_COPY_SET,  domain_copy_set,  STORAGE,  CLUSTER, NAMES(c->domain)) \
+	ROW(DOMAIN_COPY_END,  domain_copy_end,  STORAGE,  CLUSTER, NAMES(c->domain)) \
+	ROW(DOMAIN_COPY_USE,  domain_copy_use,  CLUSTER,  CLUSTER, NAMES(c->domain)) \
 	ROW(DOMAIN_CREATE,    domain_create,    CREATE,   .made = c->spec, SPEC(c->spec), \
 	    .against_hosts = c->to_cordoned || c->break_reserve) \
 	ROW(DOMAIN_CLONE,     domain_clone,     CREATE,   CLUSTER, NAMES(c->source), .like = c->source, \

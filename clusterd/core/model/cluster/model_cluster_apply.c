@@ -25,6 +25,10 @@ static int carry_out(struct model_apply *a, const Gantry__ClusterChange *c)
 		return model__fence_set(a, c->fence_set);
 	case CHANGE(HA_SET):
 		return model__ha_set(a, c->ha_set);
+	case CHANGE(DOMAIN_COPY_SET):
+		return model__domain_copy_set(a, c->domain_copy_set);
+	case CHANGE(DOMAIN_COPY_END):
+		return model__domain_copy_end(a, c->domain_copy_end);
 	case CHANGE(RULE_ADD):
 		return model__rule_add(a, c->rule_add);
 	case CHANGE(RULE_DELETE):
@@ -116,6 +120,9 @@ void model__note_revision(struct model_apply *a)
 	case GANTRY__COMMAND__BODY_LABEL_SET:
 	case GANTRY__COMMAND__BODY_FENCE_SET:
 	case GANTRY__COMMAND__BODY_HA_SET:
+	case GANTRY__COMMAND__BODY_DOMAIN_COPY_SET:
+	case GANTRY__COMMAND__BODY_DOMAIN_COPY_END:
+	case GANTRY__COMMAND__BODY_DOMAIN_COPY_USE:
 	case GANTRY__COMMAND__BODY_RULE_ADD:
 	case GANTRY__COMMAND__BODY_RULE_DELETE:
 	case GANTRY__COMMAND__BODY_REPOSITORY_ADD:

@@ -5,6 +5,7 @@
 
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
+#include "clusterd/core/model/volumes/periodic.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
 #define TO(x) (1u << DOM(x))
@@ -35,6 +36,7 @@ void model__domain_move(struct model_apply *a, Gantry__Domain *d, Gantry__Domain
 	assert(owned == (*host != '\0'));
 	assert(generation == d->generation || (generation == d->generation + 1 && *host));
 	assert(!new_owner || generation == d->generation + 1);
+	model__periodic_moves(a, d, to, host);
 	if (!model_is(host, d->host) && !d->disks_only) {
 		model__use_remove(a->m, d->host, d->spec, true);
 		model__use_add(a->m, host, d->spec, true);

@@ -5,6 +5,7 @@
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/volumes/periodic.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "lib/cleanup.h"
@@ -217,6 +218,7 @@ int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c
 void model__domain_forget(struct model_apply *a, const Gantry__Domain *d)
 {
 	model__firmware_drop(a, d);
+	model__periodic_end(a, model_domain_by_uuid(a->m, d->spec->uuid));
 	model__rules_forget(a, d->spec->name, NULL);
 	PB_REMOVE(a->s, domains, model_domain_position(a->m, d->id));
 	model__index_forget(a->m);

@@ -7,6 +7,7 @@
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/volumes/periodic.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
 
@@ -113,6 +114,8 @@ static const char *hindrance_of(const struct model *m, const Gantry__Host *h, co
 	else if (grows)
 		snprintf(buf, size, "its volume %s/%s is being resized by %s", grows->pool, grows->name, grows->host);
 	else if (elsewhere && moves && model__volume_stays(m, spec, h, buf, size))
+		return buf;
+	else if (elsewhere && !moves && model__periodic_say_why_not(m, spec, h->name, buf, size))
 		return buf;
 	else if (elsewhere && !moves)
 		model__volume_say_where(elsewhere, h->name, buf, size);

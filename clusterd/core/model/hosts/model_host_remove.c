@@ -5,6 +5,7 @@
 
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
+#include "clusterd/core/model/volumes/periodic.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
 #define SNAP(x) GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_##x
@@ -284,12 +285,15 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' is the last one of the cluster", c->name);
 	rc = check_tasks(a, h);
 	if (!rc)
+		rc = model__periodic_check_remove(a, h->name);
+	if (!rc)
 		rc = check_alone(a, h, c->lost);
 	if (rc)
 		return rc;
 	model__event(a, INFO, "host", h->name, "host-removed", "%s is not a member any more", h->name);
 	if (model__speaks(a, LEVEL_0_2)) {
 		h->state = HOST(DEAD); /* for those that are notified now */
+		model__periodic_without(a, h->name);
 		model__copies_fall_back(a, h->name);
 		storage_lost(a, h->name);
 		awaited_no_more(a, h);

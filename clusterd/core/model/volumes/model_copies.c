@@ -516,13 +516,25 @@ static void add_goal(Gantry__AgentGoals *goals, const char *pool, const char *na
 	PB_APPEND(goals, volumes, &g->goal);
 }
 
+static void add_left_goal(Gantry__AgentGoals *goals, const Gantry__LeftCopy *left)
+{
+	Gantry__Volume *v;
+
+	add_goal(goals, left->pool, left->volume, left->host, left->id, NULL);
+	v = goals->volumes[goals->n_volumes - 1]->volume;
+	if (left->qcow2)
+		v->format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
+	v->half = left->half_of != 0;
+	v->half_of = left->half_of;
+}
+
 void model__goals_of_copies(const struct model *m, Gantry__AgentGoals *goals, const char *host)
 {
 	for (size_t i = 0; i < m->state->n_left_copies; i++) {
 		const Gantry__LeftCopy *left = m->state->left_copies[i];
 
 		if (model_is(left->host, host) && !left->kept)
-			add_goal(goals, left->pool, left->volume, host, left->id, NULL);
+			add_left_goal(goals, left);
 	}
 	for (size_t i = 0; i < m->state->n_volumes; i++) {
 		Gantry__Volume *v = m->state->volumes[i];

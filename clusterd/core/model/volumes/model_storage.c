@@ -10,6 +10,7 @@
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/volumes/periodic.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/uuid.h"
 
@@ -232,7 +233,9 @@ const Gantry__Volume *model__volume_elsewhere(const struct model *m, const Gantr
 		const Gantry__Pool *p = *disk->volume ? model_pool(m, disk->pool) : NULL;
 		const Gantry__Volume *v = p && !p->shared ? model_volume(m, disk->pool, disk->volume) : NULL;
 
-		if (v && !(host && model_volume_is_on(v, host)))
+		if (!v || (host && model_volume_is_on(v, host)))
+			continue;
+		if (!host || !disk_writes(disk) || !model__periodic_may_start(m, spec, host))
 			return v;
 	}
 	return NULL;
@@ -506,6 +509,7 @@ void model__volume_remove(struct model_apply *a, const Gantry__Volume *v)
 	for (size_t i = 0; i < a->s->n_volumes; i++) {
 		if (a->s->volumes[i] == v) {
 			model__copy_leave(a, a->s->volumes[i]);
+			model__periodic_volume_gone(a, v);
 			PB_REMOVE(a->s, volumes, i);
 			return;
 		}
@@ -529,10 +533,13 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 {
 	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
 	Gantry__Task *task = v ? model_task(a->m, v->task_id) : NULL;
+	Gantry__Domain *copied = model__periodic_creating(a->m, c->host, c->task_id);
 	const struct why *why;
 	const char *did;
 	bool creating;
 
+	if (copied)
+		return model__periodic_volume_report(a, copied, c);
 	if (model__copy_is_in_work(a->m, c->pool, c->name, c->host, c->task_id))
 		return model__copy_report(a, c);
 	if (v && model__volume_fills(v) && v->fill_task == c->task_id)

@@ -1,0 +1,35 @@
+/* Periodic copies of domains (model_periodic.c, model_periodic_goals.c). Shared within the model. */
+#pragma once
+
+#include "clusterd/core/model/model_internal.h"
+
+/* ---- model_periodic.c */
+/* Returns whether the copy has exactly the volumes that the domain writes, from the host that has them now. */
+bool model__periodic_fits(const struct model *m, const Gantry__Domain *d);
+/* Returns whether the domain may start from its copy on this host without an administrator. */
+bool model__periodic_may_start(const struct model *m, const Gantry__DomainSpec *spec, const char *host);
+/* Returns whether the host has a copy of the domain's disks, and then says why the domain cannot start from it. */
+bool model__periodic_say_why_not(const struct model *m, const Gantry__DomainSpec *spec, const char *host, char *buf,
+				 size_t size);
+/* The domain gets this host as its owner, or none (""). Call it before the domain is changed. */
+void model__periodic_moves(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host);
+/* Ends the domain's copy, if it has one. Its host deletes the volumes. */
+void model__periodic_end(struct model_apply *a, Gantry__Domain *d);
+/* Refuses to end a copy that may be the last one of the domain's disks. remedy: how to do it nevertheless. */
+int model__periodic_check_end(struct model_apply *a, const Gantry__Domain *d, const char *remedy);
+/* The volume is deleted, so its copy is, too. */
+void model__periodic_volume_gone(struct model_apply *a, const Gantry__Volume *v);
+/* Refuses to remove a host while a domain could still be saved by its copy. */
+int model__periodic_check_remove(struct model_apply *a, const char *host);
+/* The host is removed. */
+void model__periodic_without(struct model_apply *a, const char *host);
+
+/* ---- model_periodic_goals.c */
+void model__goals_of_periodic(const struct model *m, Gantry__AgentGoals *goals, const char *host);
+/* Returns the domain for whose copy the host creates a volume under this number, or NULL. */
+Gantry__Domain *model__periodic_creating(const struct model *m, const char *host, uint64_t task_id);
+/* Handles the VOLUME_REPORT for it. */
+int model__periodic_volume_report(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdVolumeReport *c);
+/* Returns the command that the report of the domain's host asks for, or NULL. The caller owns it. */
+Gantry__CmdDomainCopyReport *model__periodic_asked(const struct model *m, const Gantry__Domain *d,
+						   const Gantry__DomainReport *reported);
