@@ -53,10 +53,24 @@ static int check_sources(const Gantry__BackupJob *job, struct err *err)
 	return 0;
 }
 
+static int check_round(const Gantry__BackupJob *job, struct err *err)
+{
+	if (job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_SEND)
+		return check_backup(job, err) ?: check_sources(job, err);
+	if (job->verb != GANTRY__BACKUP_VERB__BACKUP_VERB_RECEIVE &&
+	    job->verb != GANTRY__BACKUP_VERB__BACKUP_VERB_FINISH)
+		return err_set(err, EINVAL, "operation %d is none of a periodic copy", job->verb);
+	if (job->round->folder[0] != '/' || job->round->n_volumes > LIMIT_DOMAIN_DISKS)
+		return err_set(err, EINVAL, "the job has no folder, or more than %d volumes", LIMIT_DOMAIN_DISKS);
+	return 0;
+}
+
 static int job_check(const Gantry__BackupJob *job, struct err *err)
 {
 	int rc = 0;
 
+	if (job->round)
+		return check_round(job, err);
 	if (!job->repository)
 		return err_set(err, EINVAL, "the job names no repository");
 	if (strlen(job->run) > LIMIT_NAME_CHARS)

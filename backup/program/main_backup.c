@@ -8,9 +8,11 @@
 #include <unistd.h>
 
 #include "backup/program/job.h"
+#include "backup/program/round.h"
 #include "backup/program/verbs.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
+#include "lib/fault.h"
 #include "proto/pb.h"
 
 static int probe(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
@@ -102,6 +104,20 @@ static int run(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct er
 	return rc;
 }
 
+/* A round can be interrupted anywhere, and a failover waits for the end of the receiver. */
+static void end_now(void)
+{
+	_exit(1);
+}
+
+static int run_round(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
+{
+	if (job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_SEND)
+		return round_send(job, last, err);
+	return job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_RECEIVE ? round_receive(job, last, err)
+								     : round_finish(job, last, err);
+}
+
 int main(int argc, char **argv)
 {
 	Gantry__BackupStep *last = PB_NEW(Gantry__BackupStep, gantry__backup_step__init);
@@ -114,10 +130,11 @@ int main(int argc, char **argv)
 		return 64;
 	}
 	signal(SIGPIPE, SIG_IGN);
+	fault_init();
 	rc = job_read(STDIN_FILENO, &job, &err);
 	if (!rc) {
-		job_watch(NULL, NULL);
-		rc = run(job, last, &err);
+		job_watch(NULL, job->round ? end_now : NULL);
+		rc = job->round ? run_round(job, last, &err) : run(job, last, &err);
 	}
 	last->ended = true;
 	if (rc)

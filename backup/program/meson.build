@@ -3,10 +3,11 @@ backup_plugins = get_option('libdir') / 'gantry'
 lib_backup_job = static_library('backup_job', ['job.c'], include_directories : root_inc, dependencies : [dep_cluster,
   dep_threads])
 executable('gantry-backup', ['main_backup.c', 'backup_copy.c', 'backup_create.c', 'backup_files.c', 'backup_serve.c',
-    'backup_verify.c', 'backup_write.c', 'crew.c', 'disk_source.c', 'guestfish.c'], include_directories : root_inc,
+    'backup_verify.c', 'backup_write.c', 'crew.c', 'disk_source.c', 'guestfish.c', 'round_link.c', 'round_receive.c',
+    'round_send.c', 'round_store.c'], include_directories : root_inc,
   link_with : lib_backup_job,
   c_args : '-DBACKUP_PLUGIN_FOLDER="' + get_option('prefix') / backup_plugins + '"',
-  dependencies : [dep_backup, dep_nbd, dep_threads], install : true, install_dir : get_option('sbindir'))
+  dependencies : [dep_backup, dep_nbd, dep_rpc, dep_threads], install : true, install_dir : get_option('sbindir'))
 lib_disk_reader = static_library('disk_reader', ['disk_reader.c'], include_directories : root_inc,
   dependencies : [dep_backup, dep_threads])
 dep_disk_reader = declare_dependency(link_with : lib_disk_reader, dependencies : [dep_backup, dep_threads])

@@ -55,6 +55,8 @@ struct save;
 	PART(domain_backup)                                                                                            \
 	PART(domain_change)                                                                                            \
 	/* These may come in any order. */                                                                             \
+	PART(copy_receivers)                                                                                           \
+	PART(domain_round)                                                                                             \
 	PART(core_file)                                                                                                \
 	PART(guest_agent)                                                                                              \
 	PART(guest_disks)                                                                                              \

@@ -25,6 +25,7 @@
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/guest/domain_io.h"
+#include "agent/daemon/guest/domain_round.h"
 #include "agent/daemon/guest/guest_agent.h"
 #include "cluster/firmware_store.h"
 #include "lib/atomic_file.h"
@@ -56,7 +57,7 @@ bool domain_backup_holds(const struct domain *d)
 bool domain_backups_active(const struct host *h)
 {
 	for (const struct domain *d = h->domains; d; d = d->next)
-		if (d->backup && d->backup->phase != BACKUP_ENDED)
+		if (d->backup && d->backup->phase != BACKUP_ENDED && !domain_backup__is_round(d->backup))
 			return true;
 	return false;
 }
@@ -101,7 +102,10 @@ void domain_backup__fail(struct domain *d, const char *reason)
 	if (b->phase >= BACKUP_TIDY)
 		return;
 	err_set(&b->err, EIO, "%s", reason);
-	log_error("domain %s: task %" PRIu64 ": its backup failed: %s", d->name, b->task_id, reason);
+	if (domain_backup__is_round(b))
+		domain_round_ended(d, b->job, NULL, domain_round_is_wanted(d, b->job) ? reason : NULL);
+	else
+		log_error("domain %s: task %" PRIu64 ": its backup failed: %s", d->name, b->task_id, reason);
 	guest_agent_thaw(d);
 	if (b->program)
 		backup_program_end(b->program);
@@ -127,9 +131,10 @@ static void backup_switched(struct domain *d)
 	struct domain_backup *b = d->backup;
 
 	guest_agent_thaw(d);
-	log_notice("domain %s: task %" PRIu64 ": the moment of its backup took %" PRIu64 " ms%s", d->name, b->task_id,
-		   host_now_ms(d->host) - b->paused_ms,
-		   b->job->backup->guest_frozen ? ", with frozen file systems" : "");
+	if (!domain_backup__is_round(b))
+		log_notice("domain %s: task %" PRIu64 ": the moment of its backup took %" PRIu64 " ms%s", d->name,
+			   b->task_id, host_now_ms(d->host) - b->paused_ms,
+			   b->job->backup->guest_frozen ? ", with frozen file systems" : "");
 	fault_point("backup.switched");
 	domain_backup__next(d, BACKUP_EXPORT);
 }
@@ -302,7 +307,8 @@ static void backup_freeze(struct domain *d)
 
 	if (b->paused_ms == 0) {
 		b->paused_ms = host_now_ms(d->host);
-		if (d->life.actual == ACTUAL_RUNNING)
+		/* A failover is like a power cut in any case. */
+		if (d->life.actual == ACTUAL_RUNNING && !domain_backup__is_round(b))
 			guest_agent_freeze(d);
 	}
 	freeze = guest_agent_freeze_is(d);
@@ -377,6 +383,8 @@ static void backup_export_disk(struct domain *d, size_t i)
 	_cleanup_free_ char *path = backup_socket_path(d),
 			    *base = qemu_backup_bitmap(d->spec, i, b->moment.repository, b->job->base_ms, b->nodes);
 
+	if (domain_backup__is_round(b) && d->spec->disks[i]->readonly)
+		return;
 	domain_backup__add_disk(d, i, qemu_backup_size(d->spec, i, b->nodes), path, base);
 	backup_send(d, qemu_backup_export(d->spec, i, base));
 }
@@ -429,8 +437,12 @@ static void backup_on_end(void *data, int rc, const Gantry__BackupStep *last, co
 	for (size_t i = 0; i < b->result->n_disks; i++)
 		pb_set_bytes(&b->result->disks[i]->index, NULL, 0);
 	pb_set_bytes(&b->result->firmware, NULL, 0);
-	log_notice("domain %s: task %" PRIu64 ": its backup is complete: %" PRIu64 " MiB read, %" PRIu64 " MiB stored",
-		   d->name, b->task_id, b->result->read_bytes >> 20, b->result->stored_bytes >> 20);
+	if (domain_backup__is_round(b))
+		domain_round_ended(d, b->job, b->result, NULL);
+	else
+		log_notice("domain %s: task %" PRIu64 ": its backup is complete: %" PRIu64 " MiB read, %" PRIu64
+			   " MiB stored",
+			   d->name, b->task_id, b->result->read_bytes >> 20, b->result->stored_bytes >> 20);
 	fault_point("backup.complete");
 	domain_backup__next(d, BACKUP_TIDY);
 }
@@ -526,67 +538,43 @@ static void backup_on_devices(void *data, int rc, json_t *ret, const struct err 
 
 /* ---- beginning ---- */
 
-static const Gantry__Repository *backup_repository(const struct domain *d, const char *name)
+/* job: taken over; NULL: the caller fails. */
+static void backup_new(struct domain *d, uint64_t task_id, Gantry__BackupJob *job)
 {
-	const Gantry__AgentGoals *goals = d->host->goals;
-
-	for (size_t i = 0; i < goals->n_repositories; i++)
-		if (strcmp(goals->repositories[i]->name, name) == 0)
-			return goals->repositories[i];
-	return NULL;
-}
-
-static Gantry__BackupJob *backup_job(const struct domain *d, const Gantry__DomainGoal *goal,
-				     const Gantry__Repository *repository)
-{
-	const Gantry__AgentGoals *goals = d->host->goals;
-	Gantry__BackupJob *job = PB_NEW(Gantry__BackupJob, gantry__backup_job__init);
-	Gantry__Backup *backup = PB_NEW(Gantry__Backup, gantry__backup__init);
-	_cleanup_free_ char *run =
-		str_printf("%s task %" PRIu64 " %s", goals->cluster_uuid, goal->backup->id, d->host->conf.name);
-
-	job->verb = GANTRY__BACKUP_VERB__BACKUP_VERB_CREATE;
-	job->repository = pb_clone(repository);
-	job->backup = backup;
-	job->bandwidth_bytes_per_s = goal->backup->bandwidth_bytes_per_s;
-	pb_set_string(&job->run, run);
-	pb_set_string(&backup->domain_uuid, d->uuid);
-	pb_set_string(&backup->domain_name, goal->spec->name);
-	pb_set_string(&backup->cluster_uuid, goals->cluster_uuid);
-	pb_set_string(&backup->cluster_name, goals->cluster_name);
-	pb_set_string(&backup->host, d->host->conf.name);
-	pb_set_string(&backup->plan, goal->backup->plan);
-	backup->spec = pb_clone(goal->spec);
-	backup->policy = goal->ha && goal->policy ? pb_clone(goal->policy) : NULL;
-	pb_strings_set(&backup->labels, &backup->n_labels, goal->labels, goal->n_labels);
-	return job;
-}
-
-void domain_backup__begin(struct domain *d, const Gantry__DomainGoal *goal)
-{
-	const Gantry__Repository *repository = backup_repository(d, goal->backup->repository);
 	struct domain_backup *b = d->backup = mem_alloc(sizeof(*b));
 	struct err err;
 
-	b->domain = d;
-	b->task_id = goal->backup->id;
-	b->began_ms = host_now_ms(d->host);
-	b->phase = BACKUP_LOOK;
+	*b = (struct domain_backup){
+		.domain = d, .task_id = task_id, .job = job, .began_ms = host_now_ms(d->host), .phase = BACKUP_LOOK};
 	host_wake(d->host);
-	if (!repository) {
-		_cleanup_free_ char *why =
-			str_printf("this host does not know repository '%s'", goal->backup->repository);
-		domain_backup__fail(d, why);
+	if (!job)
 		return;
-	}
-	b->job = backup_job(d, goal, repository);
-	b->moment.repository = b->job->repository->id;
-	log_notice("domain %s: task %" PRIu64 " writes a backup to repository '%s'", d->name, b->task_id,
-		   repository->name);
+	b->moment.repository = job->round ? DOMAIN_ROUND_BITMAPS : job->repository->id;
 	if (path_make_dirs(PATH_SCRATCH, 0700, &err) < 0)
 		domain_backup__fail(d, err.text);
 	else
 		backup_has_room(d);
+}
+
+void domain_backup__begin(struct domain *d, const Gantry__DomainGoal *goal)
+{
+	Gantry__BackupJob *job = domain_backup__job(d, goal);
+	_cleanup_free_ char *why = str_printf("this host does not know repository '%s'", goal->backup->repository);
+
+	if (job)
+		log_notice("domain %s: task %" PRIu64 " writes a backup to repository '%s'", d->name, goal->backup->id,
+			   job->repository->name);
+	backup_new(d, goal->backup->id, job);
+	if (!job)
+		domain_backup__fail(d, why);
+}
+
+static void backup_begin_round(struct domain *d)
+{
+	Gantry__BackupJob *job = domain_round_begin(d);
+
+	if (job)
+		backup_new(d, 0, job);
 }
 
 /* A QEMU that was found may have the filters of a backup whose agent is gone; one whose migration has failed has
@@ -661,7 +649,8 @@ static void tend(struct domain *d)
 		domain_backup__tend_disks(d);
 		return;
 	}
-	if (b && b->phase < BACKUP_TIDY && (!wanted || task->id != b->task_id))
+	if (b && b->phase < BACKUP_TIDY &&
+	    (domain_backup__is_round(b) ? !domain_round_is_wanted(d, b->job) : !wanted || task->id != b->task_id))
 		domain_backup__fail(d, "it was cancelled");
 	if (b && b->phase == BACKUP_ENDED && !b->program && (!task || task->id != b->task_id)) {
 		domain_backup__forget(d);
@@ -680,6 +669,8 @@ static void tend(struct domain *d)
 		backup_look_back(d, NULL);
 	else if (!b && wanted && backup_may_begin(d) && domain_backup__has_bandwidth(d, task->bandwidth_bytes_per_s))
 		domain_backup__begin(d, goal);
+	else if (!b && backup_may_begin(d))
+		backup_begin_round(d);
 }
 
 /* ---- reports ---- */
@@ -707,7 +698,7 @@ void domain_backup_report_progress(const struct domain *d, Gantry__DomainReport 
 	const struct domain_backup *b = d->backup;
 	Gantry__MigrationProgress *p;
 
-	if (!b || b->phase != BACKUP_READ)
+	if (!b || b->phase != BACKUP_READ || domain_backup__is_round(b))
 		return;
 	p = r->backup_progress = PB_NEW(Gantry__MigrationProgress, gantry__migration_progress__init);
 	p->task_id = b->task_id;

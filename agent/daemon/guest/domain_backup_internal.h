@@ -22,7 +22,7 @@ enum backup_phase {
 struct domain_backup {
 	struct domain *domain; /* NULL: it has forgotten this backup, which only waits for gantry-backup */
 	enum backup_phase phase;
-	uint64_t task_id; /* 0: only removes what an earlier agent left */
+	uint64_t task_id; /* 0: a round, or only removes what an earlier agent left */
 	Gantry__BackupJob *job;
 	struct qemu_backup moment;
 	json_t *nodes;	  /* of LOOK */
@@ -37,6 +37,13 @@ struct domain_backup {
 	struct err err;
 };
 
+/* Whether it is a round of a periodic copy (domain_round.h). */
+static inline bool domain_backup__is_round(const struct domain_backup *b)
+{
+	return b->job && b->job->round;
+}
+/* domain_backup_job.c. Returns NULL if this host does not know the repository. Owner: caller. */
+Gantry__BackupJob *domain_backup__job(const struct domain *d, const Gantry__DomainGoal *goal);
 /* Fails at once if this host cannot make the backup; see its phase. */
 void domain_backup__begin(struct domain *d, const Gantry__DomainGoal *goal);
 void domain_backup__next(struct domain *d, enum backup_phase phase);

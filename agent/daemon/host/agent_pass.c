@@ -12,6 +12,7 @@
 #include "agent/daemon/guest/domain_mirror.h"
 #include "agent/daemon/guest/guest_command.h"
 #include "agent/daemon/host/agent_clients.h"
+#include "agent/daemon/host/copy_receivers.h"
 #include "agent/daemon/host/disk_keys.h"
 #include "agent/daemon/host/domain_qemu.h"
 #include "agent/daemon/host/goals_record.h"
@@ -39,7 +40,8 @@ static void agent_pass_life(struct domain *d)
 		.now_ms = host_now_ms(&a->host),
 		.name = a->host.conf.name,
 		.knows_goals = a->host.goals != NULL,
-		.may_start = a->host.accel_known && (!goal || d->qemu || volume_copies_serve(a, goal->spec)),
+		.may_start = a->host.accel_known && (!goal || d->qemu || volume_copies_serve(a, goal->spec)) &&
+			     (d->qemu || !copy_receivers_hindrance(a, d->uuid)),
 		.fenced = a->fenced,
 		.guarded = a->selffence.strict,
 		.answers = domain_qmp(d) != NULL,
@@ -136,6 +138,7 @@ void agent_pass(struct agent *a)
 	migration_host_update(&a->host);
 	agent_clients_retry_channels(a);
 	volume_copies_update(a);
+	copy_receivers_update(a);
 	for (struct domain *d = a->host.domains; d; d = d->next)
 		agent_pass_domain(d);
 	domain_store_update(&a->host);

@@ -9,6 +9,7 @@
 #include "agent/daemon/host/boot_mark.h"
 #include "proto/rpc.h"
 
+struct copy_receiver;
 struct disk_key;
 struct goals_writer;
 struct host_networks;
@@ -53,8 +54,10 @@ struct agent {
 	struct disk_key *disk_keys; /* disk_keys.h */
 
 	struct volume_task *volumes;
-	struct volume_copy *copies; /* volume_copies.h */
-	uint64_t copies_goals;	    /* host.goals_count when they were compared */
+	struct volume_copy *copies;	 /* volume_copies.h */
+	uint64_t copies_goals;		 /* host.goals_count when they were compared */
+	struct copy_receiver *receivers; /* copy_receivers.h */
+	bool receivers_swept;
 	struct image_removal *removals;
 	unsigned n_questions; /* image_task.h */
 	struct reporter *reporter;

@@ -330,7 +330,7 @@ static void volume_task_resize(struct volume_task *t)
 		const Gantry__Disk *disk = domain_has_qemu(d) ? volume_task_disk(t, d->spec) : NULL;
 		if (!disk)
 			continue;
-		awaited = !d->qmp_ready || !domain_qmp(d) || domain_lacks_disks(d);
+		awaited = !d->qmp_ready || !domain_qmp(d) || domain_lacks_disks(d) || d->backup;
 		str_set(&t->domain, d->uuid);
 		str_set(&t->vdev, disk->vdev);
 	}
