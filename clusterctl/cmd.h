@@ -303,6 +303,8 @@ int restore_backup_run(struct invocation *inv, const char *what);
 /* cmd_backup_plan.c */
 int cmd_backup_plan(struct invocation *inv);
 int cmd_backup_plans(struct invocation *inv);
+/* cmd_copy.c */
+int cmd_copy(struct invocation *inv);
 /* cmd_promise.c */
 int cmd_promise(struct invocation *inv);
 int cmd_completion(struct invocation *inv);

@@ -257,7 +257,7 @@ static void check_disks(const struct verify_input *in, const Gantry__Domain *d, 
 		const Gantry__Pool *pool = pool_named(in->m->model, disk->pool);
 		if (disk->empty)
 			continue;
-		if (pool && !pool->shared && !pool_has_copies(pool))
+		if (pool && !pool->shared && !pool_has_copies(pool) && !(d->copy && derived_is_written(disk)))
 			add(f, WARNING, "one-host-only", str_printf("domain %s", d->spec->name),
 			    disk->cdrom ? str_printf("run 'clusterctl cd-eject %s %s', or store the ISO image in a "
 						     "shared pool ('clusterctl image add')",

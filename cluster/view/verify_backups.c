@@ -1,12 +1,14 @@
 /* The part of `cluster verify` about backups: domains that no plan has, plans that do not do their work, old
- * copies of repositories, and promises that would not be kept. */
+ * copies of repositories and of domains, and promises that would not be kept. */
 #include <string.h>
 
 #include "cluster/backup_plan.h"
 #include "cluster/derived.h"
+#include "cluster/periodic_copy.h"
 #include "cluster/promise.h"
 #include "cluster/units.h"
 #include "cluster/view/cluster_verify.h"
+#include "cluster/view/periodic_view.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
 
@@ -99,6 +101,26 @@ static void check_copy(const Gantry__Repository *r, uint64_t now, struct finding
 		     copy->reason);
 }
 
+static void check_periodic(const Gantry__Domain *d, uint64_t now, struct findings *out)
+{
+	const Gantry__DomainCopy *c = d->copy;
+	uint64_t limit_ms = (c->may_lose_s ?: (RUNS + 1) * (uint64_t)c->every_s) * 1000;
+	_cleanup_free_ char *text = periodic_view_text(d, now), *every = units_format_seconds(2 * (uint64_t)c->every_s);
+
+	if (!c->time_ms || *c->reason || periodic_lacks_ms(d, now) > limit_ms)
+		findings_add(
+			out, WARNING, c->time_ms ? "copy-old" : "one-copy", str_printf("domain %s", d->spec->name),
+			*d->host ? str_printf("see that %s is online and has room; the copy is then updated", c->host)
+				 : str_printf("start %s: only running domains are copied", d->spec->name),
+			"%s", text);
+	else if (d->ha && !c->may_lose_s)
+		findings_add(
+			out, WARNING, "copy-not-used", str_printf("domain %s", d->spec->name),
+			str_printf("allow a loss, such as 'clusterctl copy %s --may-lose %s'", d->spec->name, every),
+			"if %s fails, it waits for that host or for an administrator, although %s has a copy", c->from,
+			c->host);
+}
+
 void verify_backups(const struct verify_input *in, struct findings *out)
 {
 	const Gantry__ClusterModel *s = in->m->model;
@@ -129,4 +151,7 @@ void verify_backups(const struct verify_input *in, struct findings *out)
 			     buf_str(&names));
 	buf_free(&names);
 	check_promises(s, now, out);
+	for (size_t i = 0; i < s->n_domains; i++)
+		if (s->domains[i]->copy)
+			check_periodic(s->domains[i], now, out);
 }

@@ -205,6 +205,15 @@ static json_t *policy_json(const Gantry__Domain *d)
 	return json;
 }
 
+static json_t *copy_json(const Gantry__DomainCopy *c)
+{
+	json_t *json = json_pack("{s:s, s:o}", "to", c->host, "every", value_json(units_format_seconds(c->every_s)));
+
+	if (c->may_lose_s)
+		json_object_set_new(json, "may-lose", value_json(units_format_seconds(c->may_lose_s)));
+	return json;
+}
+
 static json_t *domains_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
@@ -216,6 +225,8 @@ static json_t *domains_json(const Gantry__ClusterModel *m)
 		/* Domains that were created with --no-ha do not use their policy. */
 		if (d->ha)
 			json_object_set_new(domain, "ha", policy_json(d));
+		if (d->copy)
+			json_object_set_new(domain, "copy", copy_json(d->copy));
 		json_object_set_new(json, d->spec->name, domain);
 	}
 	return json;

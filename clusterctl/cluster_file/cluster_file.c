@@ -653,9 +653,9 @@ int cluster_file_read(const struct cluster_file *file, const Gantry__ClusterMode
 
 const char *cluster_file_key(size_t i)
 {
-	static const struct file_section *const all[] = {&file_whole,	   &file_pool,	 &file_rule,
-							 &file_repository, &file_plan,	 &file_promise,
-							 &file_host,	   &file_device, &file_domain};
+	static const struct file_section *const all[] = {&file_whole,  &file_pool,    &file_rule, &file_repository,
+							 &file_plan,   &file_promise, &file_copy, &file_host,
+							 &file_device, &file_domain};
 
 	for (size_t s = 0; s < ARRAY_SIZE(all); s++)
 		for (const struct file_key *k = all[s]->keys; k->name; k++)

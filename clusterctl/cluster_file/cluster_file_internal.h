@@ -24,7 +24,8 @@ struct file_section {
 	const char *what;		     /* "a pool" */
 	struct file_key keys[FILE_KEYS_MAX]; /* up to one without a name */
 };
-extern const struct file_section file_host, file_domain, file_device, file_repository, file_plan, file_promise;
+extern const struct file_section file_host, file_domain, file_device, file_repository, file_plan, file_promise,
+	file_copy;
 
 struct cluster_plan_place file_place(const yaml_node_t *at);
 /* Reads KEY: VALUE lines, each with the function of its key. Refuses unknown keys and suggests a known one. */
@@ -54,6 +55,9 @@ int file_find_host(struct reading *r, const yaml_node_t *at, const char *name, c
 /* cluster_file_members.c */
 int file_read_hosts(struct reading *r, void *into, const yaml_node_t *value);
 int file_read_domains(struct reading *r, void *into, const yaml_node_t *value);
+
+/* cluster_file_copy.c */
+int file_read_copy(struct reading *r, const Gantry__Domain *d, const yaml_node_t *value);
 
 /* cluster_file_backups.c */
 int file_read_repositories(struct reading *r, void *into, const yaml_node_t *value);

@@ -2,11 +2,13 @@
  * file predicts the result, sends the request and shows the progress. */
 #include <errno.h>
 #include <string.h>
+#include <time.h>
 
 #include "cluster/derived.h"
 #include "cluster/ha_defaults.h"
 #include "cluster/units.h"
 #include "cluster/view/host_view.h"
+#include "cluster/view/periodic_view.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/commands/cmd_host_drain.h"
 #include "clusterctl/ctl_client.h"
@@ -49,12 +51,22 @@ int host_drain_predict_stops(struct invocation *inv, const char *host, bool name
 	return 0;
 }
 
+static void say_copies(const Gantry__CtlModel *m, const char *host)
+{
+	struct buf lines = {0};
+
+	periodic_view_without(m, host, (uint64_t)time(NULL) * 1000, &lines);
+	fputs(buf_str(&lines), stderr);
+	buf_free(&lines);
+}
+
 /* One query covers all domains. Checking each one like a migration would delay the drain of a large host by minutes. */
 int host_drain_predict(struct invocation *inv, const Gantry__CtlModel *m, const char *host,
 		       const Gantry__HostDrain *how)
 {
 	size_t n = 0;
 
+	say_copies(m, host);
 	if (!how->no_move)
 		return host_drain_predict_stops(inv, host, false, how->no_save, &n);
 	for (size_t i = 0; i < m->model->n_domains; i++) {

@@ -187,4 +187,22 @@ const struct command commands_storage[] = {
 	 .details = "For storage that never returns; 'pool delete' needs an empty pool. Without --yes the command only "
 		    "lists what would be lost.",
 	 .options = {{"yes", 0, NULL, "confirm that all of it is lost", ARG_NONE}}},
+	{.name = "copy",
+	 .arguments = "[DOMAIN]",
+	 .max_args = 1,
+	 .kinds = {ARG_DOMAIN},
+	 .run = cmd_copy,
+	 .summary = "Copy a domain's local disks to another host periodically",
+	 .details =
+		 "Each round sends what has changed, of all disks at one moment. If the domain's host is proven dead, "
+		 "the domain starts from the copy if --may-lose allows its age; otherwise it waits for its host. "
+		 "Without options: shows the copies and their age.\n\n  clusterctl copy db1 --to hostC --every 5m "
+		 "--may-lose 10m\n  clusterctl copy db1 --accept-loss\n  clusterctl copy db1 --end",
+	 .options = {{"to", 0, "HOST", "the host that keeps the copy, in the same pools", ARG_HOST},
+		     {"every", 0, "TIME", "the time between two rounds; default: 15m", ARG_TEXT},
+		     {"may-lose", 0, "TIME", "a failover may lose the work of this time; default: 0, it waits",
+		      ARG_TEXT},
+		     {"accept-loss", 0, NULL, "its host is dead: continue from the copy, however old it is", ARG_NONE},
+		     {"end", 0, NULL, "stop copying, and delete the copy", ARG_NONE},
+		     {"force", 0, NULL, "with --end: even if the domain's own host is not online", ARG_NONE}}},
 	{.name = NULL}};

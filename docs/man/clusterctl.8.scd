@@ -452,6 +452,22 @@ If both a _DOMAIN_ and a _FILE_ are possible, an argument with _/_ or _._ is a f
 	end. If a host or daemon fails in the meantime, the domain still has one complete disk. *task cancel*
 	cancels the move.
 
+*copy* _DOMAIN_ *--to* _HOST_ [*--every* _TIME_] [*--may-lose* _TIME_]
+	Copy the local disks of a running domain to another host periodically, by default every _15m_. Each round sends
+	what has changed, of all disks at one moment. If the domain's host is proven dead, the domain starts from the
+	copy if that loses at most the work of *--may-lose*; otherwise it waits for its host. Options that are left out
+	stay as they are.
+
+*copy* [_DOMAIN_]
+	List the periodic copies and their age.
+
+*copy* _DOMAIN_ *--accept-loss*
+	Make the copy the domain's disks, however old it is. The domain's host must be proven dead. When it returns,
+	its disks are overwritten and become the copy.
+
+*copy* _DOMAIN_ *--end* [*--force*]
+	Stop copying, and delete the copy. *--force* is needed while the domain's own host is not online.
+
 # HOSTS
 
 *cluster init* _NAME_ [*--address* _IP_] [*--migration-address* _IP_] [*--host-name* _NAME_] [*--bridge* _BRIDGE_] [*--uplink* _INTERFACE_] [*--watchdog* _DEVICE_] [*--accel* _MODE_] [*--token* _MS_] [*--no-start*] [*--force*]

@@ -212,6 +212,14 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 	*parameters*: NAME: VALUE
 		Parameters of the agent. The file contains no passwords: _kept_ keeps the current one, _ask_ asks at
 		the terminal, _file:/PATH_ reads it from a file.
+	*copy*: the periodic copy, for domains
+		As in *clusterctl copy*, with the next three keys. If it is empty, the copy ends and is deleted.
+	*to*: a host
+		The host of the copy. Required. If a failover has moved the disks there, the copy stays where it is.
+	*every*: a time
+		The time between two rounds. Required.
+	*may-lose*: a time
+		What a failover may lose. Default: 0, so the domain waits for its host.
 	*ha*: the HA policy, for domains
 		As in *clusterctl ha set*:
 
