@@ -45,7 +45,7 @@ def ctl(cluster, *arguments, **more):
 
 
 def copy(cluster):
-    (only,) = cluster.json("copy", host=quorate_host(cluster))
+    (only,) = cluster.json("copy", "db", host=quorate_host(cluster))
     return only
 
 
@@ -215,3 +215,42 @@ def test_an_ended_copy_is_deleted(cluster):
     wait_until("nothing is left", lambda: not [*folder.glob("d*"), *files(cluster, was["to"])], 60)
     writes_on(cluster)
     ctl(cluster, "copy", "db", "--to", was["to"], "--every", "5s", "--may-lose", "10m")
+
+
+@pytest.mark.long
+def test_backups_and_migrations_work_between_rounds(cluster):
+    home, there = copy(cluster)["from"], copy(cluster)["to"]
+    cluster.lab.exec(home, ["mkdir", "-p", "/var/lib/gantry/repo"])
+    cluster.ctl("repo", "add", "own", "dir:/var/lib/gantry/repo", "--key-file", "/run/own.key", host=home)
+    cluster.ctl("backup", "create", "db", host=home)
+    assert next_round(cluster)["read_bytes"] <= 4 * MIB, "the backup has cost the copy its bitmap"
+    ctl(cluster, "migrate", "db", there, "--storage", POOL)
+    wait_until("the direction has turned", lambda: copy(cluster)["to"] == home, 60)
+    records = last_tick(cluster).disk_records
+    next_round(cluster)
+    moved = image(cluster, home, "db.1.raw")
+    wait_until("it has the records", lambda: disklog.check_volume(moved)["records"] >= records, 30)
+    ctl(cluster, "migrate", "db", home, "--storage", POOL)
+    wait_until("the direction has turned again", lambda: copy(cluster)["to"] == there, 60)
+    next_round(cluster)
+    has_data(cluster, there)
+
+
+@pytest.mark.long
+def test_uefi_variables_are_copied(cluster):
+    home, there = copy(cluster)["from"], copy(cluster)["to"]
+    cluster.ctl("vol", "create", f"{POOL}/efi", "8M", host=home)
+    config = f"name = 'efi'\ntype = 'hvm'\nmemory = 128\nfirmware = 'uefi'\ndisk = ['{POOL}/efi,qcow2,xvda,rw']\n"
+    cluster.put_file(home, "/run/efi.cfg", config)
+    cluster.ctl("create", "/run/efi.cfg", "--paused", host=home)
+    store = f"{look(cluster, 'efi')['spec']['uuid']}.uefi"
+    with open(image(cluster, home, store), "r+b") as variables:
+        variables.seek(-16, 2)
+        variables.write(b"only on its host")
+    ctl(cluster, "copy", "efi", "--to", there, "--every", "5s", "--may-lose", "10m")
+    wait_until("it has a copy", lambda: cluster.json("copy", "efi")[0]["complete"], 120)
+    cluster.lab.kill(home)
+    started = {"state": "paused", "host": there}
+    wait_until("efi is there", lambda: started.items() <= (look(cluster, "efi") or {}).items(), 90)
+    assert image(cluster, there, store).read_bytes().endswith(b"only on its host")
+    ctl(cluster, "destroy", "efi")
