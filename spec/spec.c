@@ -16,6 +16,7 @@
 #include "proto/pb.h"
 #include "spec/cloud_init.h"
 #include "spec/fields.h"
+#include "spec/hotplug_script.h"
 #include "spec/vdev.h"
 
 #define MIB (1024ull * 1024)
@@ -249,6 +250,19 @@ static int check_boot(struct check *c)
 	return 0;
 }
 
+static int check_scripted_disk(struct check *c, const Gantry__Disk *disk)
+{
+	if (disk->pool[0] != '\0' || disk->cdrom)
+		return fail(c, "disk %s: a %s cannot have a script: remove script=", disk->vdev,
+			    disk->cdrom ? "cdrom" : "volume of a pool");
+	if (!hotplug_script_takes_target(disk->path))
+		return fail(c,
+			    "disk %s: its script cannot be given '%.120s': a target may have letters, digits, spaces "
+			    "and " HOTPLUG_TARGET_MARKS ", and no part of it may begin with '-'",
+			    disk->vdev, disk->path);
+	return 0;
+}
+
 static int check_disk(struct check *c, const Gantry__Disk *disk)
 {
 	struct vdev vdev;
@@ -263,14 +277,15 @@ static int check_disk(struct check *c, const Gantry__Disk *disk)
 		return fail(c, "disk %s: '%.60s/%.60s' is not a volume name", disk->vdev, disk->pool, disk->volume);
 	if (has_control(disk->path))
 		return fail(c, "disk %s: its target has a line break or another control character", disk->vdev);
-	if (disk->path[0] != '\0' && disk->path[0] != '/' && !strchr(disk->path, ':') && disk->script[0] == '\0')
+	if (disk->script[0] != '\0')
+		return check_scripted_disk(c, disk);
+	if (disk->path[0] != '\0' && disk->path[0] != '/' && !strchr(disk->path, ':'))
 		return fail(c, "disk %s: '%.120s' is not an absolute path", disk->vdev, disk->path);
 	if (disk->path[0] != '\0' && disk->path[0] != '/')
-		return fail(
-			c,
-			"disk %s: '%.120s' is not a file or device: hosts run no block scripts and do not connect to "
-			"iscsi, nbd, drbd or rbd; use the host's device (/dev/...), or put the image into a pool",
-			disk->vdev, disk->path);
+		return fail(c,
+			    "disk %s: '%.120s' is not a file or device: use the host's device (/dev/...), name a "
+			    "script that provides one (script=), or put the image into a pool",
+			    disk->vdev, disk->path);
 	return 0;
 }
 

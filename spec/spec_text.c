@@ -13,6 +13,7 @@
 #include "lib/limits.h"
 #include "lib/uuid.h"
 #include "proto/model.pb-c.h"
+#include "spec/hotplug_script.h"
 
 #define DIGITS "0123456789"
 #define ALNUM "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" DIGITS
@@ -164,4 +165,5 @@ const struct text_form form_any = {is_any, "a text"},
 		       form_mac = {is_mac, "a MAC address"},
 		       form_listen = {is_listen_address, "an IP address or localhost"},
 		       form_addresses = {spec_text_is_addresses, "IPv4 or IPv6 addresses, separated by spaces"},
+		       form_script = {hotplug_script_is_valid, "the name of a file in " HOTPLUG_SCRIPTS},
 		       form_vlan = {is_vlan, "made of V[p|u], A-B[u] or V+OFFSETxCOUNT[u], joined by '/'"};

@@ -128,12 +128,19 @@ static void nic_front(struct builder *b, size_t i, uint32_t device)
 	put(b, "mac", b->spec->nics[i]->mac);
 }
 
+static const char *nic_script(const struct builder *b, size_t i)
+{
+	return b->facts->nics[i].without_script ? "" : b->spec->nics[i]->script;
+}
+
 static void nic_back(struct builder *b, size_t i)
 {
 	nic_front(b, i, b->facts->nics[i].handle);
 	put(b, "type", "vif");
 	put(b, "bridge", b->facts->nics[i].bridge);
-	put(b, "vifname", b->facts->nics[i].tap);
+	/* A script would rename the tap, which has its name already. */
+	if (!*nic_script(b, i))
+		put(b, "vifname", b->facts->nics[i].tap);
 	put_unless_empty(b, "ip", b->spec->nics[i]->ip);
 	put_unless_empty(b, "gatewaydev", b->spec->nics[i]->gatewaydev);
 	if (b->spec->nics[i]->mtu)
@@ -149,7 +156,7 @@ static void add_devices(struct builder *b)
 		if (vdev_parse(spec->disks[i]->vdev, &vdev) == 0)
 			add_device(b, "vbd", vdev_number(&vdev), i, disk_front, disk_back, spec->disks[i]->script);
 	for (size_t i = 0; i < spec->n_nics && i < LIMIT_DOMAIN_NICS; i++)
-		add_device(b, "vif", b->facts->nics[i].handle, i, nic_front, nic_back, spec->nics[i]->script);
+		add_device(b, "vif", b->facts->nics[i].handle, i, nic_front, nic_back, nic_script(b, i));
 }
 
 /* ---- the domain ---- */

@@ -23,7 +23,8 @@ struct xen_facts {
 	struct {
 		unsigned handle; /* from 0 on */
 		char tap[16], bridge[16];
-	} nics[LIMIT_DOMAIN_NICS]; /* in the order of the spec */
+		bool without_script; /* it has one, but the agent connects it */
+	} nics[LIMIT_DOMAIN_NICS];   /* in the order of the spec */
 };
 
 struct xen_node {

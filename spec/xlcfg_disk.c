@@ -117,7 +117,6 @@ static int set_backendtype(struct disk_state *s, const char *value)
 
 static int set_script(struct disk_state *s, const char *value)
 {
-	note(s, "block scripts are not run: the target must be a device on the host");
 	return set_string(s, "script", &s->script, value, strlen(value));
 }
 

@@ -189,12 +189,8 @@ static int take_parameter(struct nic_state *s, char *word)
 			continue;
 		if (strcmp(word, "backend") == 0 && strcmp(value, "0") != 0 && strcmp(value, "Domain-0") != 0)
 			note(s, word, "has no effect: each host serves its own network cards");
-		if (texts[i].field == &nic->gatewaydev)
-			note(s, word, "has no effect on this platform");
 		if (strcmp(word, "ip") == 0 && !spec_text_is_addresses(value))
 			return fail(s->err, "ip '%.60s' must be IPv4 or IPv6 addresses, separated by spaces", value);
-		if (strcmp(word, "script") == 0 && strcmp(value, "vif-bridge") != 0)
-			note(s, word, "has no effect: scripts are not run; the network card is added to its bridge");
 		pb_set_string(texts[i].field, value);
 		return 0;
 	}

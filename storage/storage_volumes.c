@@ -39,6 +39,9 @@ int storage_disk_uri(struct storage *st, const Gantry__Disk *disk, char **ret, s
 	Gantry__Volume *v;
 	int rc;
 
+	if (*disk->script)
+		return err_set(err, ENOTSUP, "disk %s: its script provides it only while the domain runs: start that",
+			       disk->vdev);
 	if (!*disk->pool) {
 		*ret = str_dup(disk->path);
 		return 0;

@@ -4,6 +4,7 @@ agent_sources = [
   'domain/domain_launch.c', 'domain/domain_leases.c', 'domain/domain_ports.c', 'domain/domain_record.c',
   'domain/domain_discs.c', 'domain/domain_resources.c', 'domain/domain_seed.c', 'domain/ended_record.c',
   'domain/domain_store.c', 'domain/store_data.c', 'domain/store_requests.c', 'domain/store_scan.c',
+  'domain/domain_hotplug.c', 'domain/domain_plugs.c',
   'domain/volume_backup.c',
   'guest/arrival_check.c', 'guest/console.c', 'guest/core_file.c', 'guest/domain_change.c',
   'guest/domain_change_guest.c', 'guest/domain_image.c', 'guest/domain_io.c', 'guest/domain_last.c',

@@ -48,7 +48,8 @@ static bool lacks_file(const Gantry__DomainSpec *spec, char *buf, size_t size)
 	}
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
-		if (disk->pool[0] != '\0' || disk->path[0] != '/' || access(disk->path, R_OK) == 0)
+		if (disk->pool[0] != '\0' || disk->path[0] != '/' || disk->script[0] != '\0' ||
+		    access(disk->path, R_OK) == 0)
 			continue;
 		snprintf(buf, size, "disk %s, %s: %s", disk->vdev, disk->path, strerror(errno));
 		return true;

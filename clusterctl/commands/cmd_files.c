@@ -99,6 +99,8 @@ static char *disk_uri(const Gantry__CtlModel *model, const Gantry__Disk *disk)
 
 	if (disk->empty)
 		return NULL;
+	if (disk->script[0] != '\0')
+		return str_printf("/dev/from-script/%s", disk->vdev);
 	if (disk->pool[0] == '\0')
 		return str_dup(disk->path);
 	for (size_t i = 0; model && i < model->model->n_pools; i++) {

@@ -41,8 +41,23 @@ disk = [ 'vms/web1,qcow2,xvda,rw' ]
 ```
 
 A target that begins with / is a file or device of the host. Others are below /dev, as with *xl*, and so is
-*phy:vg/lv*; *file:a.img* is relative to the directory where *create* runs. Block scripts are not supported:
-*iscsi:*, *nbd:*, *drbd:* and *rbd:* are errors.
+*phy:vg/lv*; *file:a.img* is relative to the directory where *create* runs. *rbd:* is an error.
+
+# HOTPLUG SCRIPTS
+
+*script=*_NAME_ in a *disk* or *vif* has the host run /etc/xen/scripts/_NAME_ as root, as *xl* does: before the guest
+gets the device, and after it has lost it. *iscsi:* and *drbd:* before a target stand for *block-iscsi* and
+*block-drbd*.
+
+```
+disk = [ 'script=block-drbd,vdev=xvda,target=web1' ]
+vif = [ 'script=vif-route,ip=192.0.2.7,gatewaydev=eth0' ]
+```
+
+The script must be on every host that may run the domain, belong to root, and be writable by nobody else. Naming one
+needs the right *cluster*. A script that fails, or takes more than 40 seconds, fails the start, migration or hot plug.
+A target may have letters, digits, spaces and / . \_ - : , = @ +, and no part of it may begin with -. A cdrom or a
+volume of a pool cannot have a script. A host without *vif-bridge* or *vif-openvswitch* connects such a card itself.
 
 # WHEN A GUEST ENDS
 

@@ -234,6 +234,8 @@ def test_what_is_the_hosts_own_needs_the_right_cluster(cluster):
         {"disks": [{"vdev": "xvda", "path": PATH, "format": "raw"}]},
         {"disks": [{"vdev": "hdc", "path": PATH, "cdrom": True, "readonly": True}]},
         {"disks": [{**volume("v"), "script": PATH}]},
+        {"disks": [{"vdev": "xvda", "path": "r0", "script": "block-drbd"}]},
+        {"nics": [{**nic, "bridge": "lan", "script": "vif-route"}]},
         {"kernel": PATH},
         {"kernel": PATH, "ramdisk": PATH},
         {"firmware": PATH},

@@ -47,6 +47,7 @@ struct save;
 	PART(domain_fill) /* before domain_io, because it knows why a disk cannot be read */                           \
 	PART(domain_io)                                                                                                \
 	PART(domain_growth) /* after domain_io, whose error it resolves once there is room */                          \
+	PART(domain_hotplug)                                                                                           \
 	PART(domain_qemu)                                                                                              \
 	PART(arrival_check)                                                                                            \
 	PART(domain_ready)                                                                                             \
@@ -58,6 +59,7 @@ struct save;
 	PART(copy_receivers)                                                                                           \
 	PART(domain_round)                                                                                             \
 	PART(core_file)                                                                                                \
+	PART(domain_plugs)                                                                                             \
 	PART(guest_agent)                                                                                              \
 	PART(guest_disks)                                                                                              \
 	PART(guest_measure)                                                                                            \

@@ -11,6 +11,8 @@
 #include "agent/daemon/domain/domain_discs.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_firmware.h"
+#include "agent/daemon/domain/domain_hotplug.h"
+#include "agent/daemon/domain/domain_plugs.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/domain_resources.h"
@@ -47,7 +49,9 @@ int domain_launch_check_disk(const struct domain *d, const Gantry__Disk *disk, s
 
 	if (disk->pool[0] != '\0' || disk->path[0] == '\0' || disk->empty)
 		return 0;
-	rc = disk->path[0] == '/' ? check_file(d, "disk", disk->path, writes ? R_OK | W_OK : R_OK, err) : 0;
+	rc = disk->path[0] == '/' && !*disk->script
+		     ? check_file(d, "disk", disk->path, writes ? R_OK | W_OK : R_OK, err)
+		     : 0;
 	if (rc < 0)
 		return rc;
 	for (const struct domain *other = d->host->domains; other; other = other->next) {
@@ -123,7 +127,9 @@ static int args(struct domain *d, const char *accel, const char *run_dir, char *
 		const Gantry__Disk *disk = d->spec->disks[i];
 		if (host_fill_goal(d->host, disk))
 			disks[i].filled = filled[i] = qemu_fill_socket(run_dir, disk);
-		if (disk->pool[0] != '\0' && !disk->empty)
+		if (*disk->script)
+			uris[i] = domain_plugs_device(d, disk->vdev);
+		else if (disk->pool[0] != '\0' && !disk->empty)
 			rc = domain_disk_uri(d, disk, &uris[i], err);
 		else
 			uris[i] = str_dup(disk->path);
@@ -169,7 +175,7 @@ static bool post_copy_for_all(void)
 
 bool domain_launch_disk_needs_root(const struct domain *d, const Gantry__Disk *disk)
 {
-	if (disk->empty)
+	if (disk->empty || *disk->script)
 		return false;
 	return disk->pool[0] != '\0' ? !storage_takes_any_port(d->host->storage, disk->pool) : disk->path[0] != '/';
 }
@@ -222,8 +228,6 @@ static int make(struct domain *d, struct err *err)
 	d->uid = uid(d);
 	domain_resources_place(d);
 	if (rc == 0)
-		rc = taps(d, err);
-	if (rc == 0)
 		rc = domain_record_make_dir(d->uuid, d->uid, err);
 	if (rc == 0)
 		rc = domain_record_write(d, err);
@@ -246,17 +250,54 @@ static void answer(struct domain *d, enum life_event_kind kind, int rc, const st
 	domain_event(d, (struct life_event){.kind = kind, .rc = rc, .text = rc < 0 ? err->text : ""}, NULL);
 }
 
-static void on_provided(void *data, int rc, const struct err *err)
+static void on_plugged(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct err local;
 
+	if (d->life.actual != ACTUAL_STARTING)
+		return;
+	if (rc < 0)
+		err_set(&local, -rc, "domain '%s': %s", d->name, err->text);
+	answer(d, LIFE_LAUNCHED, rc < 0 ? rc : make(d, &local), &local);
+}
+
+static int want_plugs(struct domain *d, struct err *err)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < d->spec->n_disks; i++)
+		if (*d->spec->disks[i]->script)
+			rc = domain_plugs_want_disk(d, d->spec, i, err);
+	if (rc < 0)
+		return err_prefix(err, rc, "domain '%s'", d->name);
+	rc = taps(d, err);
+	/* If the agent is killed while a script runs, the next one finds the domain. */
+	if (rc == 0 && domain_plugs(d))
+		rc = domain_record_make_dir(d->uuid, 0, err);
+	return rc == 0 && domain_plugs(d) ? domain_record_write(d, err) : rc;
+}
+
+/* Creates the taps, and has scripts provide their devices. */
+static void plug(struct domain *d)
+{
+	struct err err;
+	int rc = want_plugs(d, &err);
+
+	if (rc < 0)
+		answer(d, LIFE_LAUNCHED, rc, &err);
+	else if (!domain_hotplug_run(d, on_plugged))
+		on_plugged(d, 0, NULL);
+}
+
+static void on_provided(void *data, int rc, const struct err *err)
+{
+	struct domain *d = data;
+
 	d->life.pending--;
-	if (rc == 0 && d->life.actual == ACTUAL_STARTING) {
-		rc = make(d, &local);
-		err = &local;
-	}
-	if (d->life.actual == ACTUAL_STARTING)
+	if (rc == 0 && d->life.actual == ACTUAL_STARTING)
+		plug(d);
+	else if (d->life.actual == ACTUAL_STARTING)
 		answer(d, LIFE_LAUNCHED, rc, err);
 	host_wake(d->host);
 }
@@ -292,14 +333,12 @@ static void on_seed(void *data, int rc, const struct err *err)
 
 void domain_launch(struct domain *d)
 {
-	struct err err;
-
 	if (d->spec->cloud_init)
 		provide(d, domain_seed_provide, on_seed);
 	else if (firmware_has_store(d->spec))
 		provide(d, domain_firmware_provide, on_provided);
 	else
-		answer(d, LIFE_LAUNCHED, make(d, &err), &err);
+		plug(d);
 }
 
 void domain_launch_remove(struct domain *d)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/daemon/domain/domain_plugs.h"
 #include "cluster/network_kind.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
@@ -13,11 +14,16 @@
 #include "network/ovs.h"
 #include "network/port_guard.h"
 #include "qemu/qemu_args.h"
+#include "spec/hotplug_script.h"
 
 #define TEND_EVERY_MS 5000
 
 char *domain_port_name(const struct domain *d, const Gantry__DomainSpec *spec, size_t nic)
 {
+	char *scripted = domain_plugs_tap(d, spec, nic);
+
+	if (scripted)
+		return scripted;
 	return spec->nics[nic]->ifname[0] != '\0' ? str_dup(spec->nics[nic]->ifname)
 						  : tap_name(d->uuid, qemu_args_nic_number(spec, nic));
 }
@@ -75,18 +81,20 @@ int domain_port_add(struct domain *d, const Gantry__DomainSpec *spec, size_t nic
 	const struct net_place place = {.host = conf->name, .bridge = conf->bridge, .uplink = conf->uplink};
 	char on[NETWORK_IFNAME_BYTES], bridge[NETWORK_IFNAME_BYTES];
 	const Gantry__Network network = network_of(d->host, spec->nics[nic], on);
-	_cleanup_free_ char *name = domain_port_name(d, spec, nic);
+	_cleanup_free_ char *name = domain_port_name(d, spec, nic), *scripted = domain_plugs_tap(d, spec, nic);
 	int rc = 0;
 
 	network_bridge_name(&network, bridge);
 	if (network.type != GANTRY__NETWORK_TYPE__NETWORK_TYPE_BRIDGE)
 		rc = network_up(&network, &place, err);
-	else
+	else if (!scripted || link_mtu(bridge) == 0 || bridge_exists(bridge)) /* a script may know other kinds */
 		rc = bridge_ensure(bridge, strcmp(bridge, conf->bridge) == 0 ? conf->uplink : NULL, err);
 	if (rc == 0 && network_is_ovs(&network))
 		rc = check_ovs(&network, spec->nics[nic], err);
+	if (rc == 0 && scripted)
+		rc = domain_plugs_want_nic(d, spec, nic, name, bridge, err);
 	if (rc == 0)
-		rc = tap_create(name, network_is_ovs(&network) ? NULL : bridge, spec->nics[nic]->mtu, err);
+		rc = tap_create(name, scripted || network_is_ovs(&network) ? NULL : bridge, spec->nics[nic]->mtu, err);
 	if (rc < 0)
 		return rc;
 	*ret_name = TAKE_PTR(name);
@@ -113,7 +121,7 @@ static const Gantry__Nic *card_of(const struct domain *d, const char *tap)
 struct port_list {
 	struct port_guard *ports;
 	struct ovs_port *ovs; /* in Open vSwitch */
-	size_t n;
+	size_t n, n_ovs;
 };
 
 static void list_add(struct port_list *list, const char *tap, const Gantry__Nic *nic)
@@ -146,8 +154,8 @@ static void list_add_ovs(struct port_list *list, const struct host *h, const cha
 	const Gantry__Network network = network_of(h, nic, name);
 	struct ovs_port *port;
 
-	list->ovs = mem_realloc(list->ovs, (list->n + 1) * sizeof(*list->ovs));
-	port = &list->ovs[list->n];
+	list->ovs = mem_realloc(list->ovs, (list->n_ovs + 1) * sizeof(*list->ovs));
+	port = &list->ovs[list->n_ovs++];
 	*port = (struct ovs_port){.tap = tap, .vlan = network.vlan, .trunk = network.trunk};
 	memcpy(port->bridge, name, sizeof(name));
 	list_add(list, tap, nic);
@@ -163,7 +171,11 @@ int domain_ports_guard(struct host *h, struct err *err)
 		for (char **tap = d->taps; tap && *tap; tap++) {
 			const Gantry__Nic *nic = card_of(d, *tap);
 
-			if (nic && host_bridge_of(h, nic, bridge))
+			/* The rules for Open vSwitch hold for any tap, wherever a script has put it. */
+			if (nic && domain_plugs_find(d, nic->mac) &&
+			    strcmp(hotplug_script_name(nic->script), "vif-bridge") != 0)
+				list_add(&in_ovs, *tap, nic);
+			else if (nic && host_bridge_of(h, nic, bridge))
 				list_add(&in_bridges, *tap, nic);
 			else if (nic)
 				list_add_ovs(&in_ovs, h, *tap, nic);
@@ -175,7 +187,7 @@ int domain_ports_guard(struct host *h, struct err *err)
 	/* The port is added after its rules: what a guest sends before that goes nowhere. */
 	if (rc == 0) {
 		h->ovs = h->ovs ? h->ovs : ovs_ports_new(h->loop);
-		ovs_ports_set(h->ovs, in_ovs.ovs, in_ovs.n);
+		ovs_ports_set(h->ovs, in_ovs.ovs, in_ovs.n_ovs);
 	}
 	free(in_bridges.ports);
 	free(in_ovs.ports);

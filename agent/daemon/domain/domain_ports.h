@@ -9,7 +9,8 @@ char *domain_port_name(const struct domain *d, const Gantry__DomainSpec *spec, s
 /* Finds the bridge for a vif's bridge= and vlan= on this host: that of a cluster network, or one of the host's own.
  * False: an Open vSwitch bridge, in which the host itself receives nothing from the guests' VLANs. */
 bool host_bridge_of(const struct host *h, const Gantry__Nic *nic, char ret[16]);
-/* Creates the tap, and the network if it is missing. *ret_name: owner: caller. */
+/* Creates the tap, and the network if it is missing. A NIC with a script gets a plug, and its tap is in no bridge yet.
+ * *ret_name: owner: caller. */
 int domain_port_add(struct domain *d, const Gantry__DomainSpec *spec, size_t nic, char **ret_name, struct err *err);
 /* Updates the rules for the taps of all domains. */
 int domain_ports_guard(struct host *h, struct err *err);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/daemon/domain/domain_plugs.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/store_internal.h"
 #include "lib/cleanup.h"
@@ -158,7 +159,9 @@ static void facts_of(const struct stay *s, const struct domain *d, struct xen_fa
 	f->start_ms = d->running_since_ms;
 	for (size_t i = 0; i < d->spec->n_nics && i < LIMIT_DOMAIN_NICS; i++) {
 		_cleanup_free_ char *tap = domain_port_name(d, d->spec, i);
+		_cleanup_free_ char *scripted = domain_plugs_tap(d, d->spec, i);
 
+		f->nics[i].without_script = !scripted;
 		f->nics[i].handle = qemu_args_nic_number(d->spec, i);
 		snprintf(f->nics[i].tap, sizeof(f->nics[i].tap), "%s", tap);
 		host_bridge_of(d->host, d->spec->nics[i], f->nics[i].bridge);

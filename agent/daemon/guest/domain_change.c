@@ -10,7 +10,9 @@
 #include "agent/core/domain_diff.h"
 #include "agent/daemon/domain/domain_discs.h"
 #include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_hotplug.h"
 #include "agent/daemon/domain/domain_launch.h"
+#include "agent/daemon/domain/domain_plugs.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/guest/domain_change_internal.h"
@@ -160,6 +162,32 @@ static bool release_lease(struct domain *d)
 	return false;
 }
 
+/* ---- scripts ---- */
+
+static void unplugged(void *data, int rc, const struct err *err)
+{
+	struct domain *d = data;
+
+	d->change->asked = false;
+}
+
+/* QEMU no longer uses the device, or has never got it. Returns true if no script has to remove it. */
+static bool unplug(struct domain *d)
+{
+	struct domain_change *c = d->change;
+	const Gantry__DomainSpec *spec = c->failed ? c->want : d->spec;
+
+	if (c->diff.op == (c->failed ? DIFF_DISK_IN : DIFF_DISK_OUT))
+		domain_plugs_drop(d, spec->disks[c->diff.at]->vdev);
+	else if (c->diff.op == (c->failed ? DIFF_NIC_IN : DIFF_NIC_OUT))
+		domain_plugs_drop(d, spec->nics[c->diff.at]->mac);
+	c->asked = domain_hotplug_run(d, unplugged);
+	/* QEMU's part is over. */
+	if (c->asked)
+		c->until_ms = UINT64_MAX - CHANGE_SILENT_MS;
+	return !c->asked;
+}
+
 /* ---- QEMU's steps ---- */
 
 void domain_change_fail(struct domain *d, const char *reason)
@@ -248,7 +276,7 @@ static void go_on(struct domain *d)
 	if (!c->failed && host_now_ms(d->host) >= c->until_ms + CHANGE_SILENT_MS)
 		domain_change_fail(d, "QEMU does not answer");
 	if (c->failed) {
-		if (next_step(d, &c->undo) && (c->diff.op == DIFF_DISK_OUT || release_lease(d)))
+		if (next_step(d, &c->undo) && (c->diff.op == DIFF_DISK_OUT || release_lease(d)) && unplug(d))
 			change_given_up(d);
 		return;
 	}
@@ -259,7 +287,7 @@ static void go_on(struct domain *d)
 		if (domain_change_vcpus(d))
 			change_done(d);
 	} else if (domain_change_disk_free(d) && next_step(d, &c->steps) &&
-		   (c->diff.op != DIFF_DISK_OUT || release_lease(d))) {
+		   (c->diff.op != DIFF_DISK_OUT || release_lease(d)) && unplug(d)) {
 		change_done(d);
 	}
 }
@@ -280,6 +308,8 @@ static int plan_disk(struct domain *d, const Gantry__DomainSpec *spec, size_t at
 			     "its server accepts only root (ports below 1024), and this QEMU runs as user %" PRIu32
 			     ": change it while the domain is stopped, or export with 'insecure'",
 			     d->uid);
+	else if (*disk->script)
+		uri = domain_plugs_device(d, disk->vdev);
 	else if (disk->pool[0] != '\0' && !disk->empty)
 		rc = domain_disk_uri(d, disk, &uri, err);
 	else
@@ -299,6 +329,39 @@ static size_t place_of(const Gantry__DomainSpec *spec, const char *vdev)
 	while (i < spec->n_disks && strcmp(spec->disks[i]->vdev, vdev) != 0)
 		i++;
 	return i;
+}
+
+/* The device's script has run, or it has none that has to. */
+static void plugged(void *data, int rc, const struct err *err)
+{
+	struct domain *d = data;
+	struct domain_change *c = d->change;
+	struct err local;
+
+	c->asked = false;
+	c->until_ms = host_now_ms(d->host) + CHANGE_GUEST_MS;
+	if (rc == 0 && c->diff.op == DIFF_DISK_IN) {
+		rc = plan_disk(d, c->want, c->diff.at, &c->steps, &local);
+		err = &local;
+	}
+	if (rc < 0) {
+		qemu_steps_clear(&c->undo);
+		domain_change_fail(d, err->text);
+	}
+}
+
+static int plan_scripted_disk_in(struct domain *d, struct domain_change *c, struct err *err)
+{
+	int rc = qemu_unplug_disk(c->want, c->diff.at, &c->undo, err);
+
+	if (rc == 0)
+		rc = domain_plugs_want_disk(d, c->want, c->diff.at, err);
+	if (rc < 0)
+		return rc;
+	c->asked = domain_hotplug_run(d, plugged);
+	if (!c->asked)
+		plugged(d, 0, NULL);
+	return 0;
 }
 
 static int plan_nic_in(struct domain *d, struct domain_change *c, struct err *err)
@@ -328,7 +391,9 @@ static int plan_nic_in(struct domain *d, struct domain_change *c, struct err *er
 	}
 	/* If the agent is killed now, the next one finds the change in the record. */
 	domain_record_update(d);
-	return domain_ports_guard(d->host, err);
+	rc = domain_ports_guard(d->host, err);
+	c->asked = rc == 0 && domain_hotplug_run(d, plugged);
+	return rc;
 }
 
 static int plan_nic_out(struct domain *d, struct domain_change *c, struct err *err)
@@ -356,6 +421,8 @@ static int plan_disk_in(struct domain *d, struct domain_change *c, struct err *e
 	const Gantry__Disk *disk = c->want->disks[c->diff.at];
 	int rc = domain_launch_check_disk(d, disk, err);
 
+	if (rc == 0 && *disk->script)
+		return plan_scripted_disk_in(d, c, err);
 	if (rc == 0)
 		rc = plan_disk(d, c->want, c->diff.at, &c->steps, err);
 	if (rc == 0)

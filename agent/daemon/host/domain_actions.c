@@ -4,8 +4,10 @@
 #include <string.h>
 
 #include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_hotplug.h"
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/domain_leases.h"
+#include "agent/daemon/domain/domain_plugs.h"
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/ended_record.h"
 #include "agent/daemon/guest/console.h"
@@ -229,14 +231,32 @@ static void do_remove(struct domain *d)
 
 /* ---- the table ---- */
 
-static void do_release(struct domain *d)
+static void release(void *d, int rc, const struct err *err)
 {
 	domain_leases_release(d, false);
 }
 
-static void do_drop(struct domain *d)
+static void drop(void *d, int rc, const struct err *err)
 {
 	domain_leases_release(d, true);
+}
+
+/* Scripts remove their devices before the end is reported: the next host may need them. */
+static void unplug(struct domain *d, storage_cb then)
+{
+	domain_plugs_drop(d, NULL);
+	if (!domain_hotplug_run(d, then))
+		then(d, 0, NULL);
+}
+
+static void do_release(struct domain *d)
+{
+	unplug(d, release);
+}
+
+static void do_drop(struct domain *d)
+{
+	unplug(d, drop);
 }
 
 static int do_tell_reserved(struct domain *d, const struct life_event *e, struct err *err)

@@ -13,6 +13,7 @@
 
 #include "agent/core/goals_check.h"
 #include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_plugs.h"
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/ended_record.h"
 #include "agent/daemon/guest/console.h"
@@ -92,6 +93,7 @@ static void domain_adopt_one(struct agent *a, const char *uuid, unsigned *found)
 	d->mirrored_task = note.mirrored_task;
 	d->running_since_ms = note.running_since_ms;
 	d->taps = TAKE_PTR(note.taps);
+	domain_plugs_adopt(d);
 	d->life.generation = note.generation;
 	d->life.ha = note.ha;
 	d->life.left = note.left;

@@ -107,8 +107,10 @@ static int check_here(struct model_apply *a, const struct wanted *w, const Gantr
 
 static int want_disk(struct model_apply *a, struct wanted *w, const Gantry__Disk *disk)
 {
+	bool scripted = *disk->script && model__speaks(a, LEVEL_0_2);
+
 	if (model_empty(disk->vdev) ||
-	    (model_empty(disk->volume) && *disk->path != '/' && strncmp(disk->path, "nfs://", 6) != 0))
+	    (model_empty(disk->volume) && !scripted && *disk->path != '/' && strncmp(disk->path, "nfs://", 6) != 0))
 		return model__refuse(
 			a, STATUS(BAD_DATA),
 			"domain '%s': a disk needs a name for the guest (xvdb) and a target (POOL/VOLUME, or a path)",

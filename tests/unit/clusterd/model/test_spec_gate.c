@@ -15,6 +15,7 @@
 #define SPEC(n, more) "{'name': 'vm" n "', 'uuid': '" UUID(n) "', " SIZES more "}"
 #define VM1 "'domain': '" UUID("1") "'"
 #define NIC(more) ", 'nics': [{'mac': '00:16:3e:00:00:02'" more "}]"
+#define DISK(script, target) ", 'disks': [{'vdev': 'xvda', 'script': '" script "', 'path': '" target "'}]"
 
 /* Each way by which a specification comes in, with %s for what is wrong in it. */
 static const char *const ways[] = {
@@ -42,6 +43,20 @@ static void test_no_way_leads_past_the_check(void **state)
 		NIC(", 'bridge': 'br0;x'"),
 		NIC(", 'ip': '10.0.0.1 x'"),
 		", 'nics': [{'mac': 'x}'}]",
+		NIC(", 'script': '/bin/sh'"),
+		NIC(", 'script': '../../../bin/sh'"),
+		NIC(", 'script': '/etc/xen/scripts/../../../bin/sh'"),
+		NIC(", 'script': '/etc/xen/scripts/'"),
+		NIC(", 'script': '..'"),
+		NIC(", 'script': 'vif-route a=b'"),
+		DISK("/tmp/block", "r0"),
+		DISK("block", "a;b"),
+		DISK("block", "$(b)"),
+		DISK("block", "/dev/*"),
+		DISK("block", "-d"),
+		DISK("block", "dummy:-d"),
+		", 'disks': [{'vdev': 'hdc', 'script': 'block', 'path': '/a.iso', 'cdrom': true}]",
+		", 'disks': [{'vdev': 'xvda', 'script': 'block', 'pool': 'vms', 'volume': 'a'}]",
 	};
 	struct fixture f;
 
@@ -50,7 +65,9 @@ static void test_no_way_leads_past_the_check(void **state)
 		for (size_t i = 0; i < ARRAY_SIZE(faults); i++) {
 			_cleanup_free_ char *text = str_printf(ways[way], faults[i]);
 
-			fixture_refused(&f, STATUS(BAD_DATA), "domain 'vm", text);
+			/* A clone gets the disks of its source, whatever the command has. */
+			if (!strstr(text, "domain_clone") || !strstr(text, "'disks'"))
+				fixture_refused(&f, STATUS(BAD_DATA), "domain 'vm", text);
 		}
 	fixture_end(&f);
 }
@@ -73,6 +90,26 @@ static void test_attached_devices_are_checked_too(void **state)
 	fixture_refused(&f, STATUS(BAD_DATA), "the limit is", disk);
 	fixture_refused(&f, STATUS(BAD_DATA), "mac",
 			"{'domain_change': {'domain': 'vm1', 'attach_nic': {'mac': 'x}\\\\n#'}}}");
+	fixture_end(&f);
+}
+
+static void test_only_a_script_takes_a_target_that_is_no_path(void **state)
+{
+	static const char *const attach = "{'domain_change': {" VM1 ", 'attach_disk': {'vdev': 'xvdb', 'script': "
+					  "'/etc/xen/scripts/block-iscsi', 'path': 'iqn=iqn.2001-04.a:b,portal=c'}}}";
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'domain_create': {'spec': " SPEC("2", DISK("block-drbd", "r0")) "}}");
+	fixture_refused(&f, STATUS(BAD_DATA), "not an absolute path",
+			"{'domain_create': {'spec': " SPEC("3", DISK("", "r1")) "}}");
+	fixture_refused(&f, STATUS(BAD_DATA), "cannot be given",
+			"{'domain_change': {" VM1
+			", 'attach_disk': {'vdev': 'xvdb', 'script': 'block', 'path': 'a|b'}}}");
+	f.m.state->format = LEVEL_0_1;
+	fixture_refused(&f, STATUS(BAD_DATA), "needs a name", attach);
+	f.m.state->format = LEVEL_0_2;
+	fixture_ok(&f, attach);
 	fixture_end(&f);
 }
 
@@ -132,6 +169,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_no_way_leads_past_the_check),
 		cmocka_unit_test(test_attached_devices_are_checked_too),
+		cmocka_unit_test(test_only_a_script_takes_a_target_that_is_no_path),
 		cmocka_unit_test(test_only_machines_and_processors_that_a_host_knows),
 		cmocka_unit_test(test_a_name_that_a_domain_has_keeps_nobody_from_editing_it),
 		cmocka_unit_test(test_release_0_1_looked_at_less),
