@@ -192,7 +192,8 @@ def test_open_vswitch_keeps_vlans_apart(cluster):
     guests = {"red1": ("hostA", "red"), "red2": ("hostB", "red"), "blue1": ("hostB", "ovs0,script=vif-openvswitch")}
     for number, (name, (host, where)) in enumerate(guests.items(), 1):
         cluster.add_guest(name, host=host, memory=160, mb=16, more=[f"vif = ['', 'bridge={where}']"])
-        assert can(cluster, name, f"ip addr add 10.9.0.{number}/24 dev eth1 && ip link set eth1 up")
+        up = f"ip addr add 10.9.0.{number}/24 dev eth1 && ip link set eth1 up"
+        assert can(cluster, name, f"ip addr flush dev eth1; {up}")  # a slow guest gets it twice
     wait_until("they reach each other", lambda: reaches(cluster, "red2", "10.9.0.1"), 10, 1)
     assert not reaches(cluster, "blue1", "10.9.0.1")
     assert "has no network red" in cluster.ctl("migrate", "red1", "hostC", check=False).stderr
