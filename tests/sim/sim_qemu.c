@@ -236,6 +236,8 @@ void vm_is_activated(struct sim *s, struct sim_vm *vm)
 	vm->activated = true;
 	if (vm->q.phase != QEMU_RUNNING)
 		vm->q.phase = QEMU_PAUSED;
+	/* gantry-replica also works for a guest that stays paused. */
+	copies_guest_runs(s, vm);
 }
 
 void vm_feeder_gone(struct sim *s, struct sim_host *h)
