@@ -74,6 +74,10 @@ foreach name, args : {
   '--faults', 'hostile', '--post-copy', '0', '--volumes', '--drains', '--disaster'],
   'a-host-is-given-up-while-it-sleeps': ['--seed', '442584974', '--hosts', '9', '--domains', '27', '--minutes', '3',
   '--faults', 'calm', '--post-copy', '0', '--volumes', '--power', '--disaster'],
+  'a-paused-domain-leaves-the-hosts-of-its-copies': ['--seed', '845670933', '--hosts', '7', '--domains', '14',
+  '--minutes', '2', '--faults', 'rough', '--post-copy', '2', '--volumes', '--drains', '--backups', '--copies'],
+  'a-backup-waits-as-the-only-host-left-is-cordoned': ['--seed', '845671098', '--hosts', '3', '--domains', '3',
+  '--minutes', '5', '--faults', 'rough', '--post-copy', '2', '--backups', '--copies', '--disaster'],
   # They are older than post-copy.
   'an-end-that-was-reported-is-forgotten': ['--seed', '450', '--minutes', '4', '--hosts', '3', '--domains', '8',
   '--post-copy', '0'],

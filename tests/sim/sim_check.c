@@ -490,14 +490,15 @@ void check_acknowledged(struct sim *s, const char *client, uint64_t seq, uint64_
 /* ---- the end ------------------------------------------------------------------------------------ */
 
 /* A start that has lost its host goes on as a failover does, and may find no room: every host that is left is cordoned,
- * say. Whether there is none, check_domains_settled() sees. */
+ * say. So does the backup of a stopped domain. Whether there is none, check_domains_settled() sees. */
 static bool waits_for_room(const Gantry__ClusterModel *m, const Gantry__Task *task)
 {
 	const Gantry__Domain *d = model_domain(&(struct model){.state = (Gantry__ClusterModel *)m}, task->domain_name);
+	bool needs_host =
+		task->kind == GANTRY__TASK_KIND__TASK_KIND_START || task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP;
 
 	return task->kind == GANTRY__TASK_KIND__TASK_KIND_FAILOVER ||
-	       (task->kind == GANTRY__TASK_KIND__TASK_KIND_START && d &&
-		d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING);
+	       (needs_host && d && d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING);
 }
 
 /* Clones that start wait as any domain does. */
