@@ -78,6 +78,8 @@ foreach name, args : {
   '--minutes', '2', '--faults', 'rough', '--post-copy', '2', '--volumes', '--drains', '--backups', '--copies'],
   'a-backup-waits-as-the-only-host-left-is-cordoned': ['--seed', '845671098', '--hosts', '3', '--domains', '3',
   '--minutes', '5', '--faults', 'rough', '--post-copy', '2', '--backups', '--copies', '--disaster'],
+  'a-paused-domain-with-copies-is-started-again': ['--seed', '625813590', '--hosts', '4', '--domains', '16',
+  '--minutes', '4', '--faults', 'rough', '--post-copy', '2', '--volumes', '--drains', '--backups', '--copies'],
   # They are older than post-copy.
   'an-end-that-was-reported-is-forgotten': ['--seed', '450', '--minutes', '4', '--hosts', '3', '--domains', '8',
   '--post-copy', '0'],

@@ -370,6 +370,8 @@ bool store_is_held_by(struct sim_volume *v, const char *host, uint64_t generatio
 struct sim_copied *copies_of(struct sim *s, const Gantry__DomainSpec *spec);
 /* Makes or deletes the copy of this host; 0 or a negative errno. */
 int copies_make(struct sim *s, const struct sim_host *h, const char *name, bool deleting);
+/* gantry-replica also works for a guest that has started or arrived and stays paused. */
+void copies_guest_is_here(struct sim *s, const struct sim_vm *vm);
 void copies_guest_runs(struct sim *s, const struct sim_vm *vm);
 void copies_take_goals(struct sim *s, const struct sim_host *h, const Gantry__AgentGoals *goals);
 void copies_report(struct sim *s, const struct sim_host *h, Gantry__AgentReport *report);

@@ -511,6 +511,18 @@ static bool waits_for_clones(const Gantry__ClusterModel *m, const Gantry__Task *
 	return false;
 }
 
+/* A live restore whose guest has shut down continues with the domain's next start. */
+static bool waits_for_start(const Gantry__ClusterModel *m, const Gantry__Task *task)
+{
+	const Gantry__Domain *d = model_domain(&(struct model){.state = (Gantry__ClusterModel *)m}, task->domain_name);
+
+	for (size_t i = 0; d && i < m->n_volumes; i++)
+		if (m->volumes[i]->fill_task == task->id &&
+		    m->volumes[i]->state == GANTRY__VOLUME_STATE__VOLUME_STATE_READY)
+			return d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED && d->generation > 0;
+	return false;
+}
+
 /* Nobody begins one, or lets one go on, after the last fault. */
 static void check_roll(struct sim *s, const Gantry__ClusterModel *m)
 {
@@ -540,7 +552,7 @@ static void check_hosts(struct sim *s, const Gantry__ClusterModel *m)
 		sim_violation(s, "liveness", "%zu of %zu hosts vote long after the last fault", m->n_voters, voters);
 	for (size_t i = 0; i < m->n_tasks; i++)
 		if (m->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING && !waits_for_room(m, m->tasks[i]) &&
-		    !waits_for_clones(m, m->tasks[i]))
+		    !waits_for_clones(m, m->tasks[i]) && !waits_for_start(m, m->tasks[i]))
 			sim_violation(s, "liveness", "task %lu (kind %d, %s) hangs", m->tasks[i]->id, m->tasks[i]->kind,
 				      m->tasks[i]->domain_name);
 }

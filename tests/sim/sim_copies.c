@@ -294,7 +294,7 @@ static void works(struct sim *s, struct sim_host *h, uint64_t serial, void *data
 	sim_after(s, WRITES_EVERY_US, h, LIFE_POWER, works, serial, v, NULL);
 }
 
-void copies_guest_runs(struct sim *s, const struct sim_vm *vm)
+void copies_guest_is_here(struct sim *s, const struct sim_vm *vm)
 {
 	struct sim_copied *v = vm->shape.copied;
 	struct sim_host *h = vm->q.host;
@@ -302,9 +302,6 @@ void copies_guest_runs(struct sim *s, const struct sim_vm *vm)
 
 	if (!v)
 		return;
-	if (!p->exists || p->whole < v->acknowledged)
-		sim_violation(s, "old-copy", "%s runs on %s, whose copy of %s has write %lu; %lu was acknowledged",
-			      vm->q.name, h->name, v->name, p->whole, v->acknowledged);
 	if (p->vm == vm->q.serial && p->front != FRONT_NONE)
 		return;
 	p->vm = vm->q.serial;
@@ -314,6 +311,18 @@ void copies_guest_runs(struct sim *s, const struct sim_vm *vm)
 	else
 		set_front(s, v, h, p, FRONT_TOGETHER);
 	sim_after(s, WRITES_EVERY_US, h, LIFE_POWER, works, p->vm, v, NULL);
+}
+
+void copies_guest_runs(struct sim *s, const struct sim_vm *vm)
+{
+	const struct sim_copied *v = vm->shape.copied;
+	const struct sim_host *h = vm->q.host;
+	const struct place *p = v ? &v->at[h->id] : NULL;
+
+	if (p && (!p->exists || p->whole < v->acknowledged))
+		sim_violation(s, "old-copy", "%s runs on %s, whose copy of %s has write %lu; %lu was acknowledged",
+			      vm->q.name, h->name, v->name, p->whole, v->acknowledged);
+	copies_guest_is_here(s, vm);
 }
 
 /* ---- the agent ---- */
