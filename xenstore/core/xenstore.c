@@ -27,6 +27,7 @@ struct store *xenstore_new(uint64_t seed)
 void xenstore_free(struct store *store)
 {
 	assert(!store->clients && store->forest.cells.used == store->tree.bytes);
+	tree_drop(&store->tree);
 	cells_free(&store->forest.cells);
 	buf_free(&store->domains);
 	buf_free(&store->watches);

@@ -1,6 +1,7 @@
 /* The store without sockets: transactions at random against a plain model, turns, and what snapshots may cost.
  * tests/lab/test_xenstore_*.py have the protocol. */
 #include "lib/cleanup.h"
+#include "xenstore/core/cells.h"
 #include "xenstore/core/xenstore.h"
 #include "xenstore/wire.h"
 #include "xenstore/xenstore_limits.h"
@@ -291,12 +292,32 @@ static void test_guests_that_hoard_snapshots_lose_them(void **state)
 	close_all(clients, ARRAY_SIZE(clients));
 }
 
+static void test_values_of_changing_sizes_leave_no_memory_behind(void **state)
+{
+	enum { AT_ONCE = 1000 };
+	struct cells cells = {0};
+	uint32_t handles[AT_ONCE];
+
+	for (size_t size = 32; size <= 4096; size += size / 4) {
+		for (size_t i = 0; i < AT_ONCE; i++)
+			memset(cells_at(&cells, handles[i] = cells_take(&cells, size)), (int)(i % 256), size);
+		for (size_t i = 0; i < AT_ONCE; i++) {
+			assert_int_equal(((uint8_t *)cells_at(&cells, handles[i]))[size - 1], i % 256);
+			cells_give(&cells, handles[i], size);
+		}
+	}
+	assert_true((cells.n_chunks * sizeof(uint32_t) << CELLS_CHUNK_BITS) < 1u << 20);
+	assert_int_equal(cells.n_large, AT_ONCE);
+	cells_free(&cells);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_transactions_at_random_agree_with_a_plain_model),
 		cmocka_unit_test(test_a_guest_has_short_turns_and_a_small_backlog),
 		cmocka_unit_test(test_guests_that_hoard_snapshots_lose_them),
+		cmocka_unit_test(test_values_of_changing_sizes_leave_no_memory_behind),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
