@@ -7,11 +7,13 @@ import pytest
 import pyxs
 from labkit import xenstore_raw as xs
 from labkit.cluster import wait_until
-from xenstore_fixtures import host, other, server  # noqa: F401
+from xenstore_fixtures import host, only_plain, other, server, speaks  # noqa: F401
+from xenstore_library import LibraryClient
 
 # ---- connection and messages
 
 
+@only_plain
 def test_the_socket_is_for_root_and_has_one_server(server, host):
     assert server.path.stat().st_mode & 0o777 == 0o600
     second = subprocess.run(server.argv, env=server.environment, capture_output=True, text=True, timeout=60)
@@ -19,6 +21,7 @@ def test_the_socket_is_for_root_and_has_one_server(server, host):
     assert host.ask(xs.DIRECTORY, "/tool") == "xenstored"
 
 
+@only_plain
 def test_requests_come_in_pieces_and_many_at_once(host):
     for byte in xs.pack(xs.WRITE, b"/a\0x", 77):
         host.socket.sendall(bytes([byte]))
@@ -27,18 +30,27 @@ def test_requests_come_in_pieces_and_many_at_once(host):
     assert [host.receive() for _ in range(20000)] == [(xs.READ, i, 0, b"x") for i in range(20000)]
 
 
+@only_plain
 def test_a_client_need_not_wait_for_its_answers(host, other):
     other.socket.sendall(b"".join(xs.pack(xs.WRITE, b"/a\0%d" % i) for i in range(1000)))
     other.close()
     wait_until("the last one is written", lambda: host.read("/a") == "999", 60, 0.01)
 
 
+@only_plain
 def test_a_payload_over_4096_cuts_the_connection(host, other):
     host.socket.sendall(xs.HEADER.pack(xs.WRITE, 1, 0, 4097))
     assert host.receive() is None
     value = bytes(range(256)) * 16
     assert other.raw(xs.WRITE, b"/a\0" + value[3:]) == b"OK\0"
     assert other.raw(xs.READ, b"/a\0") == value[3:]
+
+
+def test_libxenstore_sends_up_to_4096_bytes(server):
+    client, value = LibraryClient(server.path), bytes(range(256)) * 16
+    assert client.raw(xs.WRITE, b"/a\0" + value[3:]) == b"OK\0"
+    assert client.raw(xs.WRITE, b"/a\0" + value[2:]) == b"E2BIG\0"
+    assert client.raw(xs.READ, b"/a\0") == value[3:]
 
 
 ANSWERS = [  # to a store with /a = "v", /a/b and /a/c, and the domains 3 and 4
@@ -54,33 +66,22 @@ ANSWERS = [  # to a store with /a = "v", /a/b and /a/c, and the domains 3 and 4
     (xs.READ, b"/\0", b""),
     (xs.GET_PERMS, b"/a\0", b"n0\0"),
     (xs.START, b"\0", b"1\0"),
-    (xs.START, b"", b"2\0"),
     (xs.INTRODUCE, b"3\0000\0000\0", b"OK\0"),
-    (xs.INTRODUCE, b"5\0000\0", b"EINVAL\0"),
     (xs.RELEASE, b"0\0", b"EINVAL\0"),
     (xs.RELEASE, b"9\0", b"ENOENT\0"),
     (xs.GET_DOMAIN_PATH, b"7\0", b"/local/domain/7\0"),
-    (xs.GET_DOMAIN_PATH, b"x\0", b"EINVAL\0"),
     *((xs.IS_INTRODUCED, xs.strings(domid), b"T\0") for domid in (0, 3, 32752)),
     (xs.IS_INTRODUCED, b"9\0", b"F\0"),
     (xs.RESUME, b"3\0", b"OK\0"),
     (xs.SET_TARGET, b"3\0004\0", b"OK\0"),
-    (xs.RESET_WATCHES, b"\0", b"OK\0"),
-    (xs.RESET_WATCHES, b"", b"OK\0"),
-    *((kind, b"/a\0", b"ENOSYS\0") for kind in (15, 16, 20, 23, 0xB0A0, 0x10000, 2**32 - 1)),
     *((kind, b"/none\0", b"ENOENT\0") for kind in (xs.READ, xs.DIRECTORY, xs.GET_PERMS)),
     (xs.SET_PERMS, b"/none\0n0\0", b"ENOENT\0"),
-    *((kind, bad, b"EINVAL\0") for kind in (xs.READ, xs.WRITE, xs.WATCH) for bad in (b"", b"/a")),
-    (xs.READ, b"/a\0more\0", b"EINVAL\0"),
-    (xs.WATCH, b"/a\0", b"EINVAL\0"),
     (xs.UNWATCH, b"/a\0t\0", b"ENOENT\0"),
-    (xs.DIRECTORY_PART, b"/a\0", b"EINVAL\0"),
     (xs.RM, b"/a/none\0", b"OK\0"),
     (xs.RM, b"/none/none\0", b"ENOENT\0"),
     (xs.RM, b"/\0", b"EINVAL\0"),
     (xs.END, b"T\0", b"ENOENT\0"),
-    *((xs.SET_PERMS, b"/a\0" + bad, b"EINVAL\0") for bad in (b"", b"\0", b"x3\0", b"rw3\0", b"N3\0", b"n3 \0", b"n\0")),
-    (xs.SET_PERMS, b"/a\0n0\0r99\0w4\0b3", b"OK\0"),
+    (xs.SET_PERMS, b"/a\0n0\0r99\0w4\0b3\0", b"OK\0"),
     (xs.GET_PERMS, b"/a\0", b"n0\0r99\0w4\0b3\0"),
     *((xs.WRITE, xs.strings(bad), b"EINVAL\0") for bad in ("/a.b", "/a:b", "/a+b", "/a b", "/ä", "/a//b", "/a/", "")),
     (xs.WRITE, b"/AZ/az-09_@\0", b"OK\0"),
@@ -96,14 +97,30 @@ ANSWERS = [  # to a store with /a = "v", /a/b and /a/c, and the domains 3 and 4
     (xs.WRITE, b"/\0root", b"OK\0"),
     (xs.READ, b"/\0", b"root"),
 ]
+ANSWERS_TO_PLAIN = [  # after those; no real client sends these requests
+    (xs.START, b"", b"2\0"),
+    (xs.INTRODUCE, b"5\0000\0", b"EINVAL\0"),
+    (xs.GET_DOMAIN_PATH, b"x\0", b"EINVAL\0"),
+    (xs.RESET_WATCHES, b"\0", b"OK\0"),
+    (xs.RESET_WATCHES, b"", b"OK\0"),
+    *((kind, b"/a\0", b"ENOSYS\0") for kind in (15, 16, 20, 23, 0xB0A0, 0x10000, 2**32 - 1)),
+    *((kind, bad, b"EINVAL\0") for kind in (xs.READ, xs.WRITE, xs.WATCH) for bad in (b"", b"/a")),
+    (xs.READ, b"/a\0more\0", b"EINVAL\0"),
+    (xs.WATCH, b"/a\0", b"EINVAL\0"),
+    (xs.DIRECTORY_PART, b"/a\0", b"EINVAL\0"),
+    *((xs.SET_PERMS, b"/a\0" + bad, b"EINVAL\0") for bad in (b"", b"\0", b"x3\0", b"rw3\0", b"N3\0", b"n3 \0", b"n\0")),
+    (xs.SET_PERMS, b"/a\0n0\0b3", b"OK\0"),
+    (xs.GET_PERMS, b"/a\0", b"n0\0b3\0"),
+    (xs.END, b"X\0", b"EINVAL\0"),
+]
 
 
-def test_each_request_has_its_answer(host):
+def test_each_request_has_its_answer(host, speaks):
     for path, value in (("/a/c", ""), ("/a/b", ""), ("/a", "v")):
         host.write(path, value)
     for domid in (3, 4):
         host.ask(xs.INTRODUCE, domid, 0, 0)
-    for kind, payload, answer in ANSWERS:
+    for kind, payload, answer in ANSWERS + (ANSWERS_TO_PLAIN if speaks == "plain" else []):
         assert host.raw(kind, payload) == answer, (kind, payload)
 
 
@@ -116,6 +133,7 @@ def part(host, path, offset):
 
 
 @pytest.mark.parametrize("count, length", [(111, 36), (300, 36), (4, 2040), (1024, 4)])
+@only_plain
 def test_a_long_listing_comes_in_parts(server, host, count, length):
     names = [f"{i:0{length}}" for i in range(count)]
     for name in names:
@@ -132,6 +150,7 @@ def test_a_long_listing_comes_in_parts(server, host, count, length):
     assert error.value.args[0] == errno.E2BIG
 
 
+@only_plain
 def test_the_generation_of_a_listing(host):
     host.write("/a/x")
     for change, changes in ("write /a/x", False), ("write /a/y", True), ("rm /a/y", True), ("write /a", True):
@@ -192,10 +211,22 @@ def test_a_transaction_is_a_snapshot_of_its_own_connection(host, other):
     other.write("/a", 2)
     host.write("/b", 3, tx)
     assert (host.read("/a", tx), host.read("/b", tx), host.read("/b")) == ("1", "3", "ENOENT")
-    assert (host.ask(xs.START, "", tx=tx), host.ask(xs.END, "X", tx=tx)) == ("EBUSY", "EINVAL")
     assert (host.ask(xs.END, "F", tx=tx), host.read("/b")) == ("OK", "ENOENT")
 
 
+@only_plain
+def test_a_transaction_outlasts_bad_requests(host):
+    tx = host.start()
+    assert (host.ask(xs.START, "", tx=tx), host.ask(xs.END, "X", tx=tx), host.commit(tx)) == ("EBUSY", "EINVAL", "OK")
+
+
+def test_a_closed_connection_writes_nothing(host, other):
+    assert other.write("/a", 1, other.start()) == "OK"
+    other.close()
+    assert host.read("/a") == "ENOENT"
+
+
+@only_plain
 def test_reset_and_close_end_watches_and_transactions(host, other):
     for client in (host, other):
         client.watch("/")
@@ -271,6 +302,7 @@ def test_an_event_always_fits_into_a_message(host):
     assert host.events() == ["/a"]
 
 
+@only_plain
 def test_unread_events_are_kept(host, other):
     host.watch("/a")
     other.socket.sendall(b"".join(xs.pack(xs.WRITE, b"/a/%d\0" % i) for i in range(20000)))
@@ -282,6 +314,7 @@ def test_unread_events_are_kept(host, other):
 # ---- Debian's clients
 
 
+@only_plain
 def test_xenstore_utils(server, host):
     def says(*arguments):
         done = server.tool(*arguments)
@@ -311,6 +344,7 @@ def test_clients_and_server_agree_on_the_run_folder(server, monkeypatch):
     assert second.tool("list", "/").stdout == "tool\n" and second.stop() == 0
 
 
+@only_plain
 def test_pyxs(server, other):
     with pyxs.Client(unix_socket_path=str(server.path)) as client:
         client[b"/a/b"] = b"1"

@@ -13,7 +13,12 @@ import pyxs
 from labkit import xenstore_raw as xs
 from labkit.cluster import wait_until
 from labkit.layout import build_folder
-from xenstore_fixtures import host, server  # noqa: F401
+from xenstore_fixtures import server  # noqa: F401
+
+
+@pytest.fixture
+def host(server):
+    return server.client()
 
 
 class Cable(threading.Thread):

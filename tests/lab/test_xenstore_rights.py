@@ -1,11 +1,11 @@
-"""Guests of gantry-xenstored, played by plain messages on their ports: rights, quotas, their end, and misbehaviour."""
+"""Guests of gantry-xenstored, played on their ports: rights, quotas, their end, and misbehaviour."""
 
 import contextlib
 import threading
 
 import pytest
 from labkit import xenstore_raw as xs
-from xenstore_fixtures import guest, guest_of, host, other, server  # noqa: F401
+from xenstore_fixtures import guest, guest_of, host, only_plain, other, server, speaks  # noqa: F401
 
 
 def make(host, path, *perms):
@@ -44,8 +44,9 @@ def test_a_right_that_is_taken_away_stops_an_open_transaction(host, guest):
 
 
 def test_requests_of_the_host_are_refused(guest):
-    for kind in (xs.INTRODUCE, xs.RELEASE, xs.RESUME, xs.SET_TARGET, xs.IS_INTRODUCED, xs.CONTROL):
+    for kind in (xs.RELEASE, xs.RESUME, xs.IS_INTRODUCED, xs.CONTROL):
         assert guest.ask(kind, 3) == "EACCES"
+    assert guest.ask(xs.INTRODUCE, 4, 0, 0) == guest.ask(xs.SET_TARGET, 3, 3) == "EACCES"
     assert guest.ask(xs.SET_PERMS, "@releaseDomain", "n0", "r3") == "EACCES"
     assert guest.ask(xs.GET_DOMAIN_PATH, 4) == "/local/domain/4"
 
@@ -76,7 +77,7 @@ def test_a_device_model_has_the_rights_of_its_target_while_that_lives(host, gues
     assert guest.read("/next") == "EACCES"
 
 
-def test_the_end_of_a_domain(host, guest):
+def test_the_end_of_a_domain(host, guest, speaks):
     make(host, "/x/its", "n3")
     make(host, "/x/its/below", "n0")
     make(host, "/x/shared", "n0", "r3", "b4")
@@ -87,7 +88,9 @@ def test_the_end_of_a_domain(host, guest):
         assert host.ask(kind, *words, 3) == "OK" and host.events() == ["@releaseDomain"] * events
     assert host.ask(xs.CONTROL, "shutdown", 3) == "OK" and host.events() == ["@releaseDomain"]
     assert host.ask(xs.RELEASE, 3) == "OK" and host.events() == ["/x/its", "@releaseDomain"]
-    assert guest.receive() is None and host.ask(xs.IS_INTRODUCED, 3) == "F"
+    assert host.ask(xs.IS_INTRODUCED, 3) == "F"
+    if speaks == "plain":
+        assert guest.receive() is None
     assert (host.ask(xs.DIRECTORY, "/x"), host.ask(xs.DIRECTORY, "/local/domain/3")) == ("shared", "")
     assert [host.ask(xs.GET_PERMS, path) for path in ("/", "/x/shared", "/local/domain/3")] == ["n0", "n0 b4", "n0"]
     host.ask(xs.INTRODUCE, 3, 0, 0)
@@ -97,6 +100,7 @@ def test_the_end_of_a_domain(host, guest):
 # ---- the port
 
 
+@only_plain
 def test_attach_waits_for_the_socket_and_then_changes_nothing(server, host):
     xs.add_domain(host, 3, server.folder / "late")
     guest = xs.Port(server.folder / "late").accept()
@@ -105,12 +109,14 @@ def test_attach_waits_for_the_socket_and_then_changes_nothing(server, host):
     assert guest.write("data/x") == "OK" and guest.events() == ["data/x"]
 
 
+@only_plain
 def test_a_port_belongs_to_one_domain(host, guest):
     xs.add_domain(host, 4, guest.port.path)
     assert guest.receive() is None
     assert guest.port.accept().write("data/x", 1) == "OK" and host.read("/local/domain/4/data/x") == "1"
 
 
+@only_plain
 def test_the_port_recovers_from_garbage(host, guest):
     guest.socket.sendall(b"garbage " * 4)
     assert guest.receive() is None
@@ -136,6 +142,8 @@ def test_the_quota_of_nodes(host, guest):
 
 def test_the_other_quotas(host, guest):
     assert [guest.write("data/a", "v" * n) for n in (2048, 2049)] == ["OK", "ENOSPC"]
+    # Unlike in Xen's C daemon, the names of its children do not count for a node's size.
+    assert {guest.write(f"data/a/{i:0100}") for i in range(30)} == {guest.write("data/a", "v" * 2048)} == {"OK"}
     assert [guest.ask(xs.SET_PERMS, "data", *["n3"] * n) for n in (5, 6)] == ["OK", "ENOSPC"]
     assert [guest.ask(xs.WATCH, "none", i) for i in range(129)] == ["OK"] * 128 + ["E2BIG"]
     assert [guest.ask(xs.START, "") for _ in range(1000)] == [str(i + 1) for i in range(10)] + ["ENOSPC"] * 990
@@ -174,6 +182,7 @@ def flood(guest, request):
         guest.socket.settimeout(xs.TIMEOUT_S)
 
 
+@only_plain
 def test_a_guest_that_never_reads_is_not_read(host, guest, guest_of):
     guest.write("data/a", "v" * 2048)
     with flood(guest, xs.pack(xs.READ, b"data/a\0")) as blocked:
@@ -182,6 +191,7 @@ def test_a_guest_that_never_reads_is_not_read(host, guest, guest_of):
     assert guest.receive().payload == b"v" * 2048
 
 
+@only_plain
 def test_events_for_a_guest_that_does_not_read_are_merged(host, guest):
     guest.watch("data", "t" * 3000)
     for _ in range(1000):
@@ -192,6 +202,7 @@ def test_events_for_a_guest_that_does_not_read_are_merged(host, guest):
     assert 80 < len(seen) < 500 and guest.events() == []
 
 
+@only_plain
 def test_a_flood_does_not_cost_a_slow_watcher_of_the_host_its_events(host, guest, guest_of):
     quiet = guest_of(4)
     host.watch("/local/domain", "t" * 3000)

@@ -4,6 +4,16 @@ import tempfile
 
 import pytest
 from labkit.xenstore_raw import Port, Server, add_domain
+from xenstore_library import LibraryClient
+
+# For tests of what no real client sends; xenstore_library.py has the list.
+only_plain = pytest.mark.parametrize("speaks", ["plain"])
+
+
+@pytest.fixture(params=["plain", "libxenstore"])
+def speaks(request):
+    """A test with clients runs twice: with plain messages, and through Debian's library."""
+    return request.param
 
 
 @pytest.fixture
@@ -15,24 +25,28 @@ def server():
         assert server.stop() == 0
 
 
-@pytest.fixture
-def host(server):
-    return server.client()
+def connect(server, speaks):
+    return server.client() if speaks == "plain" else LibraryClient(server.path)
 
 
 @pytest.fixture
-def other(server):
-    return server.client()
+def host(server, speaks):
+    return connect(server, speaks)
 
 
 @pytest.fixture
-def guest_of(server, host):
+def other(server, speaks):
+    return connect(server, speaks)
+
+
+@pytest.fixture
+def guest_of(server, host, speaks):
     """Adds a domain, and returns the client at its port."""
 
     def add(domid):
         port = Port(server.folder / f"port{domid}")
         add_domain(host, domid, port.path)
-        client = port.accept()
+        client = port.accept() if speaks == "plain" else LibraryClient.on_port(port)
         client.port = port
         return client
 
