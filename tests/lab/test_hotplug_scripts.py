@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.cluster import wait_until
+from labkit.cluster import POOL, wait_until
 
 XEN = Path("/opt/xen-scripts")
 SCRIPTS = "/etc/xen/scripts"
@@ -46,15 +46,19 @@ class Image:
         wait_until(f"{self.path} has {n} loop devices", lambda: len(self.loops()) == n, 60)
 
 
+def give_scripts(cluster, host):
+    for folder in (SCRIPTS, "/var/log/xen"):
+        cluster.lab.exec(host, ["mount", "--mkdir", "-t", "tmpfs", "-o", "mode=755", "none", folder])
+    cluster.lab.exec(host, ["cp", "-rT", str(XEN), SCRIPTS])
+    cluster.put_file(host, f"{SCRIPTS}/own", OWN)
+    cluster.lab.exec(host, ["chmod", "755", f"{SCRIPTS}/own"])
+
+
 @pytest.fixture(scope="module")
 def image(cluster, tmp_path_factory):
     """Gives two hosts the scripts, and makes images. Loop devices belong to the machine, and outlast a lab."""
     for host in HOSTS:
-        for folder in (SCRIPTS, "/var/log/xen"):
-            cluster.lab.exec(host, ["mount", "--mkdir", "-t", "tmpfs", "-o", "mode=755", "none", folder])
-        cluster.lab.exec(host, ["cp", "-rT", str(XEN), SCRIPTS])
-        cluster.put_file(host, f"{SCRIPTS}/own", OWN)
-        cluster.lab.exec(host, ["chmod", "755", f"{SCRIPTS}/own"])
+        give_scripts(cluster, host)
     folder, images = tmp_path_factory.mktemp("images"), []
 
     def make(name):
@@ -198,6 +202,55 @@ def test_a_script_that_hangs_is_killed_and_holds_nothing_up(cluster, root, image
     assert cluster.lab.services("hostA")["gantry-agent"]["hangs"] == 0 and ticks(cluster, "web")
 
 
+def has_its_devices(cluster, name, disk):
+    statuses = [node(cluster, name, kind, device, "hotplug-status") for kind, device in (("vbd", XVDA), ("vif", 0))]
+    return statuses == ["connected"] * 2 and node(cluster, name, "vbd", XVDA, "physical-device-path") in disk.loops()
+
+
+@pytest.mark.long
+def test_a_save_removes_the_devices_and_a_restore_adds_them(cluster, root):
+    cluster.ctl("save", "web", f"{POOL}/web-saved")
+    root.wait_loops(0)
+    wait_until("the tap is gone", lambda: not sh(cluster, "hostA", "ls /sys/class/net | grep ^vif"), 60)
+    assert f"script {SCRIPTS}/block-dummy on host 'hostC'" in refusal(cluster, "restore", "web", "--host", "hostC")
+    cluster.ctl("restore", "web", "--host", "hostB")
+    assert ticks(cluster, "web") and has_its_devices(cluster, "web", root) and len(root.loops()) == 1
+
+
+@pytest.mark.long
+def test_block_nbd_gets_no_server(cluster, root):
+    """It wants the server as arguments, which xl does not give either. The stand-in for nbd-client notes its own."""
+    host = cluster.domain("web")["host"]
+    sh(cluster, host, "mount -t tmpfs none /usr/local/bin")
+    cluster.put_file(host, "/usr/local/bin/nbd-client", '#!/bin/sh\necho "$@" >> /run/nbd\nexit 1\n')
+    sh(cluster, host, "chmod 755 /usr/local/bin/nbd-client")
+    text = refusal(cluster, "block-attach", "web", "script=block-nbd,vdev=xvdb,target=192.0.2.1 10809")
+    calls = sh(cluster, host, "cat /run/nbd; umount /usr/local/bin")
+    assert "block-nbd add' failed" in text and calls.startswith("/dev/nbd") and "192.0.2.1" not in calls
+
+
 def test_the_end_of_a_domain_removes_its_devices(cluster, root):
     cluster.ctl("destroy", "web")
     assert not root.loops()
+
+
+@pytest.mark.long
+def test_a_failover_adds_the_devices_on_a_host_that_has_the_scripts(cluster, image):
+    """The lost host's loop device stays, because it belongs to the machine."""
+    disk = image("ha")
+    more = [f"disk = ['script=block-dummy,vdev=xvda,target=dummy:{disk.path}']", "vif = ['script=vif-bridge']"]
+    cluster.add_guest("ha", host="hostA", disk=False, mb=8, more=more)
+    cluster.add_guest("ballast", host="hostB", memory=512, mb=4, bare=True, disk=False)  # hostC is tried first
+    cluster.lab.kill("hostA")
+
+    def runs_on_b():
+        domain = cluster.domain("ha") or {}
+        return (domain.get("host"), domain.get("state")) == ("hostB", "running")
+
+    wait_until("it runs on hostB", runs_on_b, 120, 0.3)
+    assert ticks(cluster, "ha") and has_its_devices(cluster, "ha", disk)
+    for name in ("ha", "ballast"):
+        cluster.ctl("destroy", name)
+    disk.wait_loops(1)
+    cluster.switch_on("hostA")
+    give_scripts(cluster, "hostA")
