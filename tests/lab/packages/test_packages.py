@@ -46,6 +46,17 @@ def home(cluster):
     return cluster.domain("web1")["host"]
 
 
+def wait_in_xenstore(cluster):
+    """Until the store of its host has web1, and the daemon has reached the port of its QEMU from within its sandbox."""
+    domain = cluster.domain("web1")
+    look = f"xenstore-read /local/domain/{domain['id']}/name; grep -c ' 03 .*/xenstore.sock$' /proc/net/unix"
+
+    def is_there():
+        return cluster.lab.exec(domain["host"], ["sh", "-c", look], check=False).stdout == "web1\n1\n"
+
+    wait_until(f"XenStore on {domain['host']} has web1 and its port", is_there, 120, 1)
+
+
 @pytest.fixture(scope="module")
 def cluster():
     with SystemdLab(f"test-packages-{os.getpid()}", with_parent=os.getpid()) as lab:
@@ -59,11 +70,22 @@ def cluster():
         yield cluster
 
 
+def test_xenstore_comes_with_the_agent_and_comes_back(cluster):
+    host = home(cluster)
+    assert cluster.lab.exec(host, ["systemctl", "is-active", "gantry-xenstored"], check=False).stdout == "active\n"
+    wait_in_xenstore(cluster)
+    cluster.lab.exec(host, ["systemctl", "kill", "--signal=KILL", "gantry-xenstored"])
+    restarts = ["systemctl", "show", "-P", "NRestarts", "gantry-xenstored"]
+    wait_until("systemd restarts it", lambda: cluster.lab.exec(host, restarts).stdout != "0\n", 120, 1)
+    wait_in_xenstore(cluster)
+
+
 def test_a_domain_moves_between_them(cluster):
     assert profile(cluster) == "gantry-qemu (enforce)\n"
     cluster.ctl("migrate", "web1", "hostC", timeout=180)
     assert home(cluster) == "hostC" and is_alive(cluster)
     assert profile(cluster) == "gantry-qemu (enforce)\n"
+    wait_in_xenstore(cluster)
 
 
 def test_https_is_served_without_root(cluster):
