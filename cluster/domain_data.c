@@ -13,6 +13,14 @@ const char *const domain_data_guest_folders[] = {"data", "attr", "drivers", "fea
 
 static const Gantry__DomainData nothing = GANTRY__DOMAIN_DATA__INIT;
 
+bool domain_data_is_guest_folder(const char *key)
+{
+	for (const char *const *folder = domain_data_guest_folders; *folder; folder++)
+		if (!strcmp(*folder, key))
+			return true;
+	return false;
+}
+
 static bool is_within(const char *key, const char *folder)
 {
 	size_t len = strlen(folder);

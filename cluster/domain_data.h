@@ -15,6 +15,8 @@
 
 /* The folders that every guest owns; NULL-terminated. */
 extern const char *const domain_data_guest_folders[];
+/* Returns whether the key is one of them. */
+bool domain_data_is_guest_folder(const char *key);
 
 /* Returns why the key, which is relative to /local/domain/ID, cannot be one of the own part; NULL: it can. */
 const char *domain_data_key_fault(const char *key);

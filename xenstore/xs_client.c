@@ -11,7 +11,6 @@
 
 #define TICK_MS 250 /* between attempts to connect */
 #define READ_BYTES (64u << 10)
-#define LISTING_BYTES (1u << 20)
 
 struct request {
 	struct request *next;
@@ -279,7 +278,7 @@ static void on_part(void *data, int rc, const char *answer, size_t len)
 	size_t skip = strlen(answer) + 1;
 	bool is_last = len > skip && !answer[len - 2];
 
-	if (rc < 0 || len <= skip || l->names.len > LISTING_BYTES) {
+	if (rc < 0 || len <= skip || l->names.len > XS_CLIENT_LISTING_BYTES) {
 		listing_end(l, rc < 0 ? rc : -E2BIG, "", 0);
 		return;
 	}
@@ -396,6 +395,13 @@ void xs_client_introduce(struct xs_client *c, uint32_t domid, xs_reply_cb cb, vo
 	_cleanup_free_ char *id = str_printf("%u", domid);
 
 	send_words(c, XS_INTRODUCE, 0, id, "0 0", cb, data);
+}
+
+void xs_client_shutdown(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data)
+{
+	_cleanup_free_ char *id = str_printf("%u", domid);
+
+	send_words(c, XS_CONTROL, 0, "shutdown", id, cb, data);
 }
 
 void xs_client_release(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data)

@@ -12,6 +12,7 @@
 #include <uv.h>
 
 #define XS_CLIENT_SILENT_MS 20000
+#define XS_CLIENT_LISTING_BYTES (1u << 20)
 
 struct xs_client;
 struct xs_client_watch;
@@ -31,7 +32,7 @@ void xs_client_write(struct xs_client *c, uint32_t tx, const char *path, const v
 void xs_client_mkdir(struct xs_client *c, uint32_t tx, const char *path, xs_reply_cb cb, void *data);
 void xs_client_rm(struct xs_client *c, uint32_t tx, const char *path, xs_reply_cb cb, void *data);
 /* The answer has the name of each child with a NUL after it. A long list is fetched in parts, so its callback may come
- * after those of later requests. */
+ * after those of later requests. -E2BIG: it is longer than XS_CLIENT_LISTING_BYTES. */
 void xs_client_directory(struct xs_client *c, uint32_t tx, const char *path, xs_reply_cb cb, void *data);
 /* Permissions are separated by blanks: "n0 r3". */
 void xs_client_get_permissions(struct xs_client *c, uint32_t tx, const char *path, xs_reply_cb cb, void *data);
@@ -49,6 +50,8 @@ struct xs_client_watch *xs_client_watch(struct xs_client *c, const char *path, x
 void xs_client_unwatch(struct xs_client *c, struct xs_client_watch *w);
 
 void xs_client_introduce(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data);
+/* Tells those who watch @releaseDomain that the domain has shut down. */
+void xs_client_shutdown(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data);
 void xs_client_release(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data);
 /* Has gantry-xenstored connect to this unix socket, and treat it as the domain. */
 void xs_client_attach(struct xs_client *c, uint32_t domid, const char *socket, xs_reply_cb cb, void *data);

@@ -1,6 +1,8 @@
 """Tests the domains' trees in their hosts' XenStore, with Xen's own clients on the hosts and in the guest."""
 
+import contextlib
 import json
+import subprocess
 import time
 
 import pytest
@@ -9,6 +11,15 @@ from labkit.cluster import POOL, wait_until
 
 NAME = "web1"
 MEMORY_KIB = 192 << 10
+# Writes argv[1], with %d for a number below argv[2], and waits for the answers only at the end.
+WRITE_MANY = """
+import socket, struct, sys
+store = socket.socket(socket.AF_UNIX)
+store.connect("/run/xenstored/socket")
+paths = [(sys.argv[1] % (n % 900)).encode() + bytes(1) for n in range(int(sys.argv[2]))]
+store.sendall(b"".join(struct.pack("=4I", 11, 0, 0, len(path)) + path for path in paths))
+assert store.makefile("rb").read(19 * len(paths)).count(b"OK") == len(paths)
+"""
 
 
 class Domain:
@@ -60,9 +71,40 @@ class Domain:
 
         wait_until("the guest's watch fires", has_fired, 90)
 
+    def write_many(self, pattern, count, host):
+        self.cluster.lab.exec(host, ["/usr/bin/python3", "-c", WRITE_MANY, f"{self.home}/{pattern}", str(count)])
+
     def pyxs(self, expression):
         program = f"import pyxs\nwith pyxs.Client(unix_socket_path='/run/xenstored/socket') as c: print({expression})"
         return self.cluster.lab.exec(self.host(), ["/usr/bin/python3", "-c", program]).stdout.strip()
+
+
+@contextlib.contextmanager
+def paused(cluster, host, service):
+    cluster.lab.service(host, "pause", service)
+    try:
+        yield
+    finally:
+        cluster.lab.service(host, "cont", service)
+
+
+@pytest.fixture
+def small(cluster):
+    """Starts domains without an operating system on hostC. The cluster has their data/key = 0."""
+    names = []
+
+    def add():
+        names.append(f"small{len(cluster.guests)}")
+        cluster.add_guest(names[-1], host="hostC", wait=False, memory=64, mb=4, rate=1, bare=True, disk=False)
+        domain = Domain(cluster, names[-1])
+        domain.wait("data", "")
+        domain.xs("write", "data/key", "0")
+        domain.wait_data("key", "0")
+        return domain
+
+    yield add
+    for name in names:
+        cluster.ctl("destroy", name)
 
 
 @pytest.fixture(scope="module")
@@ -128,6 +170,9 @@ def test_a_guest_gains_nothing(cluster, web):
     web.inside("xenstore-write control/shutdown suspend")
     web.wait("control/shutdown", "")
     assert web.shown()["state"] == "running"
+    web.xs("write", "data/escape", "\\x1b[2J")
+    web.wait_data("escape", "\x1b[2J")
+    assert "\x1b" not in cluster.ctl("show", NAME).stdout
 
 
 def test_a_migration_takes_the_last_write_along(cluster, web):
@@ -180,10 +225,60 @@ def test_a_guest_without_gantry_guest_is_shut_down(cluster):
     cluster.add_guest("plain", host="hostC", memory=128, mb=8, disk=False)
     plain = Domain(cluster, "plain")
     plain.xs("write", "data/last", "words")
+    watch = cluster.lab.spawn("hostC", ["xenstore-watch", "-n", "3", "@releaseDomain"], stdout=subprocess.PIPE)
+    assert watch.stdout.readline() == b"@releaseDomain\n"
     plain.xs("write", "control/shutdown", "poweroff")
     cluster.wait_state("plain", "stopped", 90)
     plain.wait("name", None, host="hostC")
     plain.wait_data("last", "words")
+    assert watch.communicate(timeout=60)[0] == b"@releaseDomain\n" * 2  # it has shut down; it is gone
+
+
+def test_a_folder_too_long_to_list_is_cut_like_any_other(small):
+    domain = small()
+    domain.write_many("drivers/%02000d", 900, "hostC")
+    domain.xs("write", "data/key", "1")
+    wait_until("the cluster knows that it is cut", lambda: domain.shown()["data_cut"], 60, 0.3)
+    domain.wait_data("key", "1")
+
+
+@pytest.mark.long
+def test_a_last_report_that_comes_after_the_next_start_reaches_the_guest(cluster, small):
+    domain = small()
+    with contextlib.ExitStack() as stack:
+        with paused(cluster, "hostC", "gantry-agent"):
+            domain.xs("write", "data/last", "words", host="hostC")
+            domain.xs("rm", "data/key", host="hostC")
+            stack.enter_context(paused(cluster, "hostC", "gantry-xenstored"))
+        cluster.ctl("destroy", domain.name)
+        cluster.ctl("start", domain.name, "--host", "hostB")
+        domain.wait("data/key", "0")
+    domain.wait("data/last", "words")
+    assert domain.read("data/key") is None
+    domain.xs("write", "data/next", "1")
+    domain.wait_data("next", "1")
+    assert domain.shown()["data"] == {"last": "words", "next": "1"}
+
+
+@pytest.mark.long
+def test_a_write_that_is_taken_back_before_its_report_arrives(cluster, small):
+    domain = small()
+    with paused(cluster, "hostC", "clusterd"):
+        for value in ("1", "0"):
+            domain.xs("write", "data/key", value, host="hostC")
+            time.sleep(1)  # for the agent's scan
+    time.sleep(1)  # for the first report
+    domain.wait_data("key", "0")
+
+
+@pytest.mark.long
+def test_the_agent_reads_again_after_it_has_missed_events(cluster, small):
+    """The events of one domain fill the 16 MiB that the daemon keeps for the agent."""
+    loud, quiet = small(), small()
+    with paused(cluster, "hostC", "gantry-agent"):
+        loud.write_many("control/%02000d", 10000, "hostC")
+        quiet.xs("write", "data/key", "1", host="hostC")
+    quiet.wait_data("key", "1")
 
 
 @pytest.mark.long
@@ -218,14 +313,11 @@ def test_a_flood_stays_out_of_the_log(cluster, web):
 def test_a_hung_daemon_stops_no_domain(cluster, web):
     host = web.other_host()
     cluster.ctl("set-data", NAME, "hung", "no")
-    cluster.lab.service(host, "pause", "gantry-xenstored")
-    try:
+    with paused(cluster, host, "gantry-xenstored"):
         cluster.ctl("migrate", NAME, host)
         log = cluster.lab.host_path(host, "/var/log/gantry/gantry-agent.log")
         lost = log.read_text().count("XenStore is lost")
         wait_until("the agent gives up", lambda: log.read_text().count("XenStore is lost") > lost, 90)
-    finally:
-        cluster.lab.service(host, "cont", "gantry-xenstored")
     web.wait("data/hung", "no")
     assert web.read("name") == NAME and cluster.lab.services(host)["gantry-agent"]["hangs"] == 0
 

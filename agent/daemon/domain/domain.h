@@ -60,6 +60,7 @@ struct save;
 	PART(domain_round)                                                                                             \
 	PART(core_file)                                                                                                \
 	PART(domain_plugs)                                                                                             \
+	PART(domain_store)                                                                                             \
 	PART(guest_agent)                                                                                              \
 	PART(guest_disks)                                                                                              \
 	PART(guest_measure)                                                                                            \

@@ -47,13 +47,28 @@ void store__mark(struct stay *s)
 
 /* ---- stays ---- */
 
-/* Returns the one that has the domain's folders now. */
-static struct stay *stay_of(const struct host *h, const char *uuid)
+/* The stay that has the domain's folders now, once a pass has found it. This saves each pass a search. */
+DOMAIN_PART_DATA(struct stay *, link_of, domain_store)
+
+static void forget(struct domain *d)
+{
+	if (*link_of(d))
+		TAKE_PTR(*link_of(d))->domain = NULL;
+}
+
+const struct domain_part domain_store_part = {.size = sizeof(struct stay *), .forget = forget};
+
+static struct stay *stay_find(const struct host *h, const char *uuid)
 {
 	for (struct stay *s = h->store->stays; s; s = s->next)
 		if (!s->removed && !strcmp(s->uuid, uuid))
 			return s;
 	return NULL;
+}
+
+static struct stay *stay_of(const struct domain *d)
+{
+	return *link_of(d) ? *link_of(d) : stay_find(d->host, d->uuid);
 }
 
 static struct stay *stay_new(struct host *h, const char *uuid, uint32_t domid, uint64_t generation)
@@ -69,6 +84,7 @@ static void stay_forget_store(struct stay *s)
 {
 	xs_client_unwatch(s->host->store->client, s->store.watch);
 	xen_tree_free(&s->store.tree);
+	protobuf_c_message_free_unpacked((ProtobufCMessage *)s->store.given, NULL);
 	s->store = (struct stay_in_store){0};
 	s->values_are_new = false;
 	s->shutdown_ms = 0;
@@ -106,7 +122,7 @@ static void stay_begin(struct domain *d)
 	uint32_t domid;
 	uint64_t awaited;
 
-	if (d->life.actual == ACTUAL_ABSENT || d->life.run.end != END_NONE || !d->spec || stay_of(d->host, d->uuid))
+	if (d->life.actual == ACTUAL_ABSENT || d->life.run.end != END_NONE || !d->spec || stay_of(d))
 		return;
 	/* Only its disks are worked on. */
 	if (!d->qemu && goal && (goal->snapshot_work || goal->backup))
@@ -222,6 +238,8 @@ static void wipe(struct stay *s)
 	/* Last, because those who watch @releaseDomain look which domain is gone. */
 	xs_client_release(s->host->store->client, s->domid, NULL, NULL);
 	s->removed = true;
+	if (s->domain)
+		forget(s->domain);
 	host_wake(s->host);
 }
 
@@ -238,14 +256,28 @@ static void attach(struct stay *s, const struct domain *d)
 	s->store.attached = true;
 }
 
+/* Returns NULL if nothing of the stay's generation is left. */
+static const struct domain *domain_of(struct stay *s)
+{
+	struct domain *d = s->domain ? s->domain : host_find_domain(s->host, s->uuid);
+
+	if (!d)
+		return NULL;
+	s->domain = d;
+	*link_of(d) = s;
+	return d->spec && d->life.actual != ACTUAL_ABSENT && d->life.generation == s->generation ? d : NULL;
+}
+
 /* d: NULL if nothing of this generation is left. */
 static void tend(struct stay *s, const struct domain *d)
 {
 	bool owned = d && d->life.goal && d->life.goal->generation == s->generation;
 	uint64_t now = host_now_ms(s->host);
 
-	if (!s->over_ms && (!d || d->life.actual == ACTUAL_ENDED || (!owned && (s->store.has_data || s->latest))))
+	if (!s->over_ms && (!d || d->life.actual == ACTUAL_ENDED || (!owned && (s->store.has_data || s->latest)))) {
 		s->over_ms = now;
+		xs_client_shutdown(s->host->store->client, s->domid, NULL, NULL);
+	}
 	if (s->store.scanning)
 		return;
 	if (s->over_ms && !store__data_close(s))
@@ -275,12 +307,9 @@ void domain_store_update(struct host *h)
 		stay_begin(d);
 	for (struct stay **p = &h->store->stays; *p;) {
 		struct stay *s = *p;
-		const struct domain *d = s->removed ? NULL : host_find_domain(h, s->uuid);
 
 		if (!s->removed)
-			tend(s, d && d->spec && d->life.actual != ACTUAL_ABSENT && d->life.generation == s->generation
-					? d
-					: NULL);
+			tend(s, domain_of(s));
 		if (s->removed && (!s->report || host_now_ms(h) >= s->over_ms + LINGER_MS)) {
 			*p = s->next;
 			stay_free(s);
@@ -317,7 +346,7 @@ static void on_mark(void *data, int rc, const char *answer, size_t len)
 
 	if (sscanf(answer, "%u %36s %" SCNu64 " %u %" SCNu64, &domid, uuid, &generation, &has_data, &written) == 5 &&
 	    domid && uuid_is(uuid)) {
-		struct stay *s = stay_of(h, uuid);
+		struct stay *s = stay_find(h, uuid);
 
 		if (!s)
 			s = stay_new(h, uuid, domid, generation);
@@ -393,7 +422,7 @@ struct xs_client *domain_store_client(const struct host *h)
 uint32_t domain_store_domid(const struct domain *d)
 {
 	const Gantry__MigrationGoal *migration = host_migration_goal(d->host, d->uuid);
-	const struct stay *s = stay_of(d->host, d->uuid);
+	const struct stay *s = stay_of(d);
 
 	if (s && s->generation == d->life.generation)
 		return s->domid;
@@ -402,14 +431,14 @@ uint32_t domain_store_domid(const struct domain *d)
 
 bool domain_store_has_tree(const struct domain *d)
 {
-	const struct stay *s = stay_of(d->host, d->uuid);
+	const struct stay *s = stay_of(d);
 
 	return s && s->generation == d->life.generation && s->store.tree.n > 0;
 }
 
 char *domain_store_take_shutdown(struct domain *d)
 {
-	struct stay *s = stay_of(d->host, d->uuid);
+	struct stay *s = stay_of(d);
 
 	return s && !s->over_ms ? store__take_shutdown(s) : NULL;
 }

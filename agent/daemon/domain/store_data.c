@@ -32,6 +32,13 @@ static void put(struct stay *s, const Gantry__DataNode *node, bool with_permissi
 		xs_client_set_permissions(c, 0, path, node->permissions, store__written, s->host);
 }
 
+static void rm(struct stay *s, const char *key)
+{
+	_cleanup_free_ char *path = str_printf("/local/domain/%u/%s", s->domid, key);
+
+	xs_client_rm(s->host->store->client, 0, path, store__written, s->host);
+}
+
 static void put_all(struct stay *s, const Gantry__DomainData *known)
 {
 	/* After a restart of the daemon, the last scan may be newer than what the cluster has. */
@@ -42,6 +49,8 @@ static void put_all(struct stay *s, const Gantry__DomainData *known)
 		put(s, data->nodes[i], true);
 	if (merged)
 		gantry__domain_data__free_unpacked(merged, NULL);
+	else if (!s->store.given)
+		s->store.given = known ? pb_clone(known) : PB_NEW(Gantry__DomainData, gantry__domain_data__init);
 }
 
 static void put_writes(struct stay *s, const Gantry__DomainData *known)
@@ -49,15 +58,40 @@ static void put_writes(struct stay *s, const Gantry__DomainData *known)
 	for (size_t i = 0; i < known->n_writes; i++) {
 		const Gantry__DataWrite *write = known->writes[i];
 		const Gantry__DataNode *node = domain_data_find(known, write->key);
-		_cleanup_free_ char *path = str_printf("/local/domain/%u/%s", s->domid, write->key);
 
 		if (write->number <= s->store.written)
 			continue;
 		if (write->remove)
-			xs_client_rm(s->host->store->client, 0, path, store__written, s->host);
+			rm(s, write->key);
 		else if (node)
 			put(s, node, false);
 	}
+}
+
+/* Returns whether the previous host's last report has come after the own part was written. A start does not wait for
+ * it, and a guest that continues only for a while. */
+static bool is_late(const struct stay *s, const Gantry__DomainData *known)
+{
+	return s->store.given && known && known->generation < s->generation &&
+	       known->closed_generation > s->store.given->closed_generation;
+}
+
+static void put_late(struct stay *s, const Gantry__DomainData *known)
+{
+	const Gantry__DomainData *given = s->store.given;
+
+	for (size_t i = 0; i < given->n_nodes; i++)
+		if (!domain_data_find(known, given->nodes[i]->key) &&
+		    !domain_data_is_guest_folder(given->nodes[i]->key))
+			rm(s, given->nodes[i]->key);
+	for (size_t i = 0; i < known->n_nodes; i++)
+		put(s, known->nodes[i], true);
+	/* What was read before would undo that report. */
+	protobuf_c_message_free_unpacked((ProtobufCMessage *)TAKE_PTR(s->latest), NULL);
+	protobuf_c_message_free_unpacked((ProtobufCMessage *)TAKE_PTR(s->report), NULL);
+	s->unsent_ms = 0;
+	s->store.given->closed_generation = known->closed_generation;
+	s->store.seen = false;
 }
 
 /* ---- out of the store ---- */
@@ -136,6 +170,11 @@ void store__data_tend(struct stay *s, const struct domain *d)
 		s->store.seen = false;
 		store__mark(s);
 	}
+	if (is_late(s, known))
+		put_late(s, known);
+	/* After either report the cluster takes none of an earlier host. */
+	if (known && (known->generation == s->generation || known->closed_generation + 1 == s->generation))
+		protobuf_c_message_free_unpacked((ProtobufCMessage *)TAKE_PTR(s->store.given), NULL);
 	if (!s->store.seen && now >= s->scan_ms)
 		scan(s, d->spec->max_vcpus);
 }
@@ -170,9 +209,9 @@ bool store__data_close(struct stay *s)
 
 static bool is_news(const struct stay *s, const Gantry__DomainData *data)
 {
-	const Gantry__DomainGoal *goal = host_goal(s->host, s->uuid);
+	const Gantry__DomainGoal *goal = s->domain ? s->domain->life.goal : NULL;
 
-	return goal && domain_data_is_news(goal->data, data);
+	return goal && !is_late(s, goal->data) && domain_data_is_news(goal->data, data);
 }
 
 /* A token bucket: *at_ms is when the next use is allowed. */
@@ -205,8 +244,8 @@ void store__data_send(struct host *h)
 {
 	send_oldest(h);
 	for (struct stay *s = h->store->stays; s; s = s->next) {
-		/* Only a new report can be news again. */
-		if (!s->report || s->report_goals == h->goals_count || (s->report_goals && !s->report_is_news))
+		/* A report becomes news if an earlier one was still on its way. */
+		if (!s->report || s->report->last || s->report_goals == h->goals_count)
 			continue;
 		s->report_goals = h->goals_count;
 		s->report_is_news = is_news(s, s->report->data);

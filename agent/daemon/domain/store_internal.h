@@ -10,6 +10,7 @@
 struct stay {
 	struct stay *next;
 	struct host *host;
+	struct domain *domain; /* of any generation; NULL: the agent has none, or the stay is removed */
 	char *uuid;
 	uint32_t domid;
 	uint64_t generation;
@@ -18,10 +19,11 @@ struct stay {
 
 	/* What the store has. All of this is forgotten with the connection. */
 	struct stay_in_store {
-		bool found;	      /* the tree was there before the connection */
-		struct xen_tree tree; /* as it was written */
-		bool has_data;	      /* the own part was written */
-		uint64_t written;     /* DomainData.written */
+		bool found;		   /* the tree was there before the connection */
+		struct xen_tree tree;	   /* as it was written */
+		bool has_data;		   /* the own part was written */
+		uint64_t written;	   /* DomainData.written */
+		Gantry__DomainData *given; /* what was written first, while an earlier host may still report; or NULL */
 		struct xs_client_watch *watch;
 		bool scanning;
 		bool armed; /* events of the watch are news */

@@ -9,6 +9,7 @@
 #include "lib/cleanup.h"
 #include "lib/limits.h"
 #include "proto/pb.h"
+#include "xenstore/wire.h"
 
 #define VISITS_MAX (2 * LIMIT_DATA_NODES) /* folders that are left out count, too */
 
@@ -96,14 +97,6 @@ static struct visit *visit_free(struct visit *v)
 	return next;
 }
 
-static bool is_guest_folder(const char *name)
-{
-	for (const char *const *folder = domain_data_guest_folders; *folder; folder++)
-		if (!strcmp(*folder, name))
-			return true;
-	return false;
-}
-
 /* The guest's folders are read last, so that they cannot crowd out those that only its administrator writes. */
 static void push_top(struct scan *s, const char *names, size_t len, const char *permissions)
 {
@@ -115,7 +108,7 @@ static void push_top(struct scan *s, const char *names, size_t len, const char *
 	while (n--)
 		push(s, str_dup(domain_data_guest_folders[n]), own, true);
 	for (const char *name = names; name < names + len; name += strlen(name) + 1)
-		if (!is_guest_folder(name) && !domain_data_key_fault(name))
+		if (!domain_data_is_guest_folder(name) && !domain_data_key_fault(name))
 			push(s, str_dup(name), permissions, false);
 }
 
@@ -157,7 +150,10 @@ static void on_children(void *data, int rc, const char *names, size_t len)
 	struct scan *s = data;
 	_cleanup_free_ char *permissions = str_dup(s->node->permissions);
 
-	if (rc < 0)
+	s->found.requests += (unsigned)((rc == -E2BIG ? XS_CLIENT_LISTING_BYTES : len) / XS_PAYLOAD_MAX);
+	if (rc == -E2BIG)
+		s->found.data->cut = true;
+	else if (rc < 0)
 		s->failed = rc != -ENOENT || !*s->now->key;
 	else if (!*s->now->key)
 		push_top(s, names, len, permissions);

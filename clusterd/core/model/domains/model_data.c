@@ -55,9 +55,8 @@ int model__data_set(struct model_apply *a, const Gantry__CmdDataSet *c)
 
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
-	for (const char *const *folder = domain_data_guest_folders; *folder && !fault; folder++)
-		if (model_is(key, *folder))
-			fault = "every guest has this folder; name a key in it";
+	if (domain_data_is_guest_folder(key))
+		fault = "every guest has this folder; name a key in it";
 	if (fault)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': '%s' cannot be a key: %s", d->spec->name,
 				     strlen(c->key) <= LIMIT_NAME_CHARS ? c->key : "...", fault);
