@@ -44,6 +44,11 @@ static void on_signal(uv_signal_t *handle, int signum)
 	ctl_client_interrupt(handle->data);
 }
 
+void ctl_client_set_timeout(struct ctl_client *c, uint32_t timeout_ms)
+{
+	c->options.timeout_ms = timeout_ms;
+}
+
 void ctl_client_interrupt(struct ctl_client *c)
 {
 	c->interrupted = true;

@@ -33,6 +33,8 @@ struct ctl_client;
 int ctl_client_new(const struct ctl_options *options, struct ctl_client **ret, struct err *err);
 void ctl_client_free(struct ctl_client *c);
 uv_loop_t *ctl_client_loop(struct ctl_client *c);
+/* Replaces the options' timeout_ms for all later calls. */
+void ctl_client_set_timeout(struct ctl_client *c, uint32_t timeout_ms);
 /* Ends the current call and all later ones with -EINTR. */
 void ctl_client_interrupt(struct ctl_client *c);
 

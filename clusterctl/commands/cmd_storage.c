@@ -218,13 +218,10 @@ int cmd_vol_list(struct invocation *inv)
 
 int cmd_pool_client(struct invocation *inv, struct ctl_client **ret)
 {
-	uint32_t given_s = inv->timeout_s;
-	int rc;
+	int rc = invocation_client(inv, ret);
 
-	if (given_s == 0)
-		inv->timeout_s = POOL_ANSWER_S;
-	rc = invocation_client(inv, ret);
-	inv->timeout_s = given_s;
+	if (rc == 0 && inv->timeout_s == 0)
+		ctl_client_set_timeout(*ret, POOL_ANSWER_S * 1000);
 	return rc;
 }
 

@@ -31,6 +31,7 @@ enum act {
 	OVERTAKEN,
 	RETRY_ERROR,
 	SILENCE,
+	SLOW_ANSWER,
 	TASK_RUNS,
 	TASK_DONE,
 	TASK_FAILED,
@@ -233,6 +234,10 @@ static bool act_on(struct fake *f, const Gantry__CtlMessage *m)
 	case RETRY_ERROR:
 		send_error(f, m->id, GANTRY__STATUS__STATUS_RETRY, "syncing");
 		return true;
+	case SLOW_ANSWER:
+		usleep(200000);
+		send_result(f, m->id, GANTRY__STATUS__STATUS_OK, "", false);
+		return true;
 	case SILENCE:
 		return true;
 	case TASK_RUNS:
@@ -421,6 +426,24 @@ static void test_silence_is_a_timeout(void **state)
 	assert_int_equal(propose(&f, 300, &err), -ETIMEDOUT);
 	fake_stop(&f);
 	assert_int_equal(err.status, GANTRY__STATUS__STATUS_TIMEOUT);
+}
+
+/* 'pool add' reads the model before it logs in to a SAN. */
+static void test_storage_gets_more_time_on_a_connection_that_exists(void **state)
+{
+	static const enum act script[] = {SLOW_ANSWER, END};
+	Gantry__CmdDomainUndefine body = GANTRY__CMD_DOMAIN_UNDEFINE__INIT;
+	struct invocation inv = {0};
+	struct ctl_client *c;
+	struct fake f;
+
+	fake_start(&f, script);
+	struct ctl_options options = {.socket = f.path, .timeout_ms = 50};
+	assert_int_equal(ctl_client_new(&options, &inv.client, &inv.err), 0);
+	assert_int_equal(cmd_pool_client(&inv, &c), 0);
+	assert_int_equal(ctl_propose(c, &body.base, NULL, &inv.err), 0);
+	ctl_client_free(c);
+	fake_stop(&f);
 }
 
 static void test_no_daemon(void **state)
@@ -630,6 +653,7 @@ int main(void)
 		cmocka_unit_test(test_settings_are_written_again_on_top_of_those_of_others),
 		cmocka_unit_test(test_retries_end_at_the_timeout),
 		cmocka_unit_test(test_silence_is_a_timeout),
+		cmocka_unit_test(test_storage_gets_more_time_on_a_connection_that_exists),
 		cmocka_unit_test(test_no_daemon),
 		cmocka_unit_test(test_restarting_daemon_is_waited_for),
 		cmocka_unit_test(test_task_is_watched_over_a_lost_connection),
