@@ -35,7 +35,7 @@ def pytest_addoption(parser):
 
 
 def pytest_configure(config):
-    config.addinivalue_line("markers", "long: takes long; run with --long, not in CI's 25 minutes")
+    config.addinivalue_line("markers", "long: takes long; run with --long, not in CI")
     config.addinivalue_line(
         "markers",
         "alone: measures short times, or changes what all labs share; no scenario of another file runs beside it",

@@ -58,15 +58,17 @@ def wait_in_xenstore(cluster):
 
 
 @pytest.fixture(scope="module")
-def cluster():
-    with SystemdLab(f"test-packages-{os.getpid()}", with_parent=os.getpid()) as lab:
+def cluster(request):
+    """The short form has one emulated host for each of CI's two cores."""
+    hosts = 3 if request.config.getoption("--long") else 2
+    with SystemdLab(f"test-packages-{os.getpid()}", hosts=hosts, with_parent=os.getpid()) as lab:
         with ThreadPoolExecutor(2) as pool:
             list(pool.map(lambda host: lab.install_packages(host, packages()), lab.hosts))
         began = time.monotonic()
         cluster = Cluster(lab)
         cluster.create_all()
         cluster.add_guest("web1", host="hostB", memory=64, mb=4, rate=1, bare=True, disk=False)
-        print(f"from the installed packages to a domain on three hosts: {time.monotonic() - began:.0f} s")
+        print(f"from the installed packages to a domain on {hosts} hosts: {time.monotonic() - began:.0f} s")
         yield cluster
 
 
@@ -82,8 +84,8 @@ def test_xenstore_comes_with_the_agent_and_comes_back(cluster):
 
 def test_a_domain_moves_between_them(cluster):
     assert profile(cluster) == "gantry-qemu (enforce)\n"
-    cluster.ctl("migrate", "web1", "hostC", timeout=180)
-    assert home(cluster) == "hostC" and is_alive(cluster)
+    cluster.ctl("migrate", "web1", "hostA", timeout=180)
+    assert home(cluster) == "hostA" and is_alive(cluster)
     assert profile(cluster) == "gantry-qemu (enforce)\n"
     wait_in_xenstore(cluster)
 

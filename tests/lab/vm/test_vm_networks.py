@@ -45,7 +45,7 @@ def office(cluster):
     wait_until("what was made for it is gone", lambda: "gbr0v42" not in links() and "gbr0.42" not in links(), 30, 1)
 
 
-@pytest.mark.parametrize("vif", ["bridge=office", "vlan=42p"])
+@pytest.mark.parametrize("vif", ["bridge=office", pytest.param("vlan=42p", marks=pytest.mark.long)])
 def test_a_domain_in_a_vlan(cluster, office, vif):
     run_guest(cluster, THERE, vif, "10.90.0.2", "10.90.0.1")
     wait_known(cluster, HERE, office, "10.90.0.2")
@@ -53,6 +53,7 @@ def test_a_domain_in_a_vlan(cluster, office, vif):
     end_guest(cluster)
 
 
+@pytest.mark.long
 def test_a_domain_reaches_the_gateway_of_a_routed_network(cluster):
     cluster.ctl("net", "add", "far", "routed:10.6.0.0/24")
     wait_until("the hosts have it, joined", lambda: in_order(cluster, "far"), 60, 1)
@@ -82,6 +83,7 @@ def red(cluster):
         stop_ovs(cluster.lab, host)
 
 
+@pytest.mark.long
 def test_a_domain_in_open_vswitch_has_its_own_address_only(cluster, red):
     """Rules of nftables see its frames before Open vSwitch does."""
     count = f"/sys/class/net/{red}/statistics/rx_packets"
