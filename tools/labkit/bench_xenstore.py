@@ -1,8 +1,8 @@
 """tools/bench xenstore: gantry-xenstored beside Xen's xenstored, in turn.
 
 The speeds are those of one client that waits for each answer (tests/bench/xenstore_load.c): with one domain in the
-store, and under `with_1000_domains` with all. The memory is the resident set with 1000 introduced domains, each with
-the nodes that xl writes for one disk and one network card.
+store, and under `with_30_domains` and `with_1000_domains` with more. The memory is the resident set with 1000
+introduced domains, each with the nodes that xl writes for one disk and one network card.
 
 Xen's daemon is unpacked from Debian's packages into the build folder, never installed, and runs with a stand-in for
 the hypervisor (tests/bench/no_hypervisor.c). Without those packages the result has no ratios.
@@ -17,7 +17,7 @@ from pathlib import Path
 
 from . import xenstore_raw as xs
 
-DOMAINS, SECONDS = 1000, 1
+USUAL, DOMAINS, SECONDS = 30, 1000, 1
 SPEEDS = {"reads_per_s": "reads", "transactions_per_s": "transactions", "watch_us": "watch"}
 MEMORY = f"memory_mib_{DOMAINS}_domains"
 XEN_PACKAGES = """xen-utils-4.17 libxenmisc4.17 libxenevtchn1 libxengnttab1 libxencall1 libxentoollog1
@@ -114,7 +114,10 @@ def bench_xenstore(build, runs):
         for server in servers.values():
             fill(server, [1])
         found = speeds(build, servers, runs)
+        for server in servers.values():
+            fill(server, range(2, USUAL + 1))
+        more = {f"with_{USUAL}_domains": summary(speeds(build, servers, runs))}
         for who, server in servers.items():
-            fill(server, range(2, DOMAINS + 1))
+            fill(server, range(USUAL + 1, DOMAINS + 1))
             found[who][MEMORY] = [round(server.memory_mib(), 2)]
-        return {**summary(found), f"with_{DOMAINS}_domains": summary(speeds(build, servers, runs))}
+        return {**summary(found), **more, f"with_{DOMAINS}_domains": summary(speeds(build, servers, runs))}

@@ -16,6 +16,8 @@ enum {
 	HOST_READ_BYTES = 65536,
 	GUEST_READ_BYTES = 4096,
 	EVENTS_AT_ONCE = 64,
+	POLL_US = 100,
+	POLL_PAUSE_US = 2000,
 };
 
 /* A client of the socket, or a guest's port. The link of a port outlives its connections. */
@@ -37,7 +39,9 @@ struct server {
 	struct link *links, *waiting;
 	struct link listener, signals;
 	int epoll;
+	uint64_t poll_from_us;
 	bool some_gone;
+	bool in_demand; /* the last request came from the host, within POLL_US */
 };
 
 static void step(struct server *server, struct link *link, enum store_event_kind kind, const void *data, size_t size)
@@ -268,6 +272,26 @@ static void free_gone(struct server *server)
 	}
 }
 
+/* A client that waits for each answer sends its next request within microseconds, and waking this process takes longer
+ * than serving it. So the process polls before it sleeps, as QEMU's I/O threads do, but only while the host's own
+ * clients ask at that pace. Polling in vain may have kept the client from this processor, so a pause follows. */
+static int wait_for_events(struct server *server, struct epoll_event *events, int timeout_ms)
+{
+	uint64_t now_us = service_now_us(), until_us = now_us + POLL_US;
+	int n = 0;
+
+	if (server->in_demand && timeout_ms && now_us >= server->poll_from_us) {
+		while (!n && service_now_us() < until_us)
+			n = epoll_wait(server->epoll, events, EVENTS_AT_ONCE, 0);
+		if (!n)
+			server->poll_from_us = until_us + POLL_PAUSE_US;
+	}
+	if (!n)
+		n = epoll_wait(server->epoll, events, EVENTS_AT_ONCE, timeout_ms);
+	server->in_demand = n > 0 && !((struct link *)events[0].data.ptr)->domid && service_now_us() < until_us;
+	return n;
+}
+
 static int run(struct server *server)
 {
 	for (;;) {
@@ -276,7 +300,7 @@ static int run(struct server *server)
 
 		if (server->some_gone)
 			free_gone(server);
-		n = epoll_wait(server->epoll, events, EVENTS_AT_ONCE, timeout_ms);
+		n = wait_for_events(server, events, timeout_ms);
 		if (n < 0 && errno != EINTR)
 			return -errno;
 		for (int i = 0; i < n; i++) {
