@@ -315,6 +315,14 @@ void subprocess_cancel(struct subprocess *sp)
 	uv_timer_start(&sp->timer, subprocess_on_timer, SUBPROCESS_STUCK_MS, 0);
 }
 
+void subprocess_tell(struct subprocess *sp, uint8_t byte)
+{
+	uv_buf_t one = uv_buf_init((char *)&byte, 1);
+
+	if (sp->stage == SP_RUNNING && !uv_is_closing((uv_handle_t *)&sp->in.pipe))
+		(void)uv_try_write((uv_stream_t *)&sp->in.pipe, &one, 1);
+}
+
 void subprocess_end(struct subprocess *sp)
 {
 	if (sp->stage != SP_RUNNING || sp->rc < 0)

@@ -43,6 +43,8 @@ const char *subprocess_end_text(const struct subprocess_result *result, char *bu
 int subprocess_check(const struct subprocess_result *result, const char *program, struct err *err);
 /* Stops reading its output, which makes it wait when the pipe is full, or goes on. For said(). */
 void subprocess_pause(struct subprocess *sp, bool pause);
+/* Sends one more byte to a program with stdin_stays. The byte is dropped if the program does not read its input. */
+void subprocess_tell(struct subprocess *sp, uint8_t byte);
 /* Kills it; cb is still called once (rc -ECANCELED). */
 void subprocess_cancel(struct subprocess *sp);
 /* The same for a program with stdin_stays, but first it gets the end of its input, and some seconds to tidy up. */

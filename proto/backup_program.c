@@ -118,3 +118,10 @@ void backup_program_pause(struct backup_program *p, bool pause)
 {
 	subprocess_pause(p->process, pause);
 }
+
+void backup_program_rest(struct backup_program *p, uint32_t ms)
+{
+	uint32_t units = (ms + BACKUP_REST_UNIT_MS - 1) / BACKUP_REST_UNIT_MS;
+
+	subprocess_tell(p->process, units < UINT8_MAX ? (uint8_t)units : UINT8_MAX);
+}

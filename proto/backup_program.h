@@ -24,5 +24,8 @@ int backup_program_start(uv_loop_t *loop, const Gantry__BackupJob *job,
 			 struct err *err);
 /* Stops reading its steps until the last ones were used, or goes on. */
 void backup_program_pause(struct backup_program *p, bool pause);
+/* Asks it to read no disk for so long, at most 255 units: a byte on its input is the number of units. */
+void backup_program_rest(struct backup_program *p, uint32_t ms);
+#define BACKUP_REST_UNIT_MS 50
 /* Ends it. on_end() follows when it has tidied up, after some seconds at the latest. */
 void backup_program_end(struct backup_program *p);

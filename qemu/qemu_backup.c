@@ -255,6 +255,19 @@ json_t *qemu_backup_export(const Gantry__DomainSpec *spec, size_t i, const char 
 	return list;
 }
 
+uint64_t qemu_backup_requests(json_t *devices)
+{
+	static const char *const kinds[] = {"rd_operations", "wr_operations", "flush_operations"};
+	uint64_t sum = 0;
+	json_t *one;
+	size_t i;
+
+	json_array_foreach (devices, i, one)
+		for (size_t k = 0; k < sizeof(kinds) / sizeof(*kinds); k++)
+			sum += (uint64_t)json_integer_value(json_object_get(json_object_get(one, "stats"), kinds[k]));
+	return sum;
+}
+
 /* ---- the end of a run ---- */
 
 /* A repository has one bitmap of the disk, but during a run two. */

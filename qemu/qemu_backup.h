@@ -57,3 +57,6 @@ uint64_t qemu_backup_base(const Gantry__DomainSpec *spec, const char *repository
 /* Returns the name of the bitmap of disk i since base_ms, or NULL: everything has to be read. Owner: caller. */
 char *qemu_backup_bitmap(const Gantry__DomainSpec *spec, size_t i, const char *repository, uint64_t base_ms,
 			 json_t *nodes);
+/* Returns how many requests of the guest its disks have completed. devices: the answer to query-blockstats, which
+ * does not have the exports. */
+uint64_t qemu_backup_requests(json_t *devices);

@@ -38,14 +38,6 @@ struct crew_thread {
 	pthread_t id;
 };
 
-static uint64_t now_ns(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return (uint64_t)t.tv_sec * SECOND_NS + (uint64_t)t.tv_nsec;
-}
-
 int crew_new(struct repo *repo, struct repo *other, uint64_t bandwidth, struct crew **ret, struct err *err)
 {
 	struct crew *crew = mem_alloc(sizeof(*crew));
@@ -55,7 +47,7 @@ int crew_new(struct repo *repo, struct repo *other, uint64_t bandwidth, struct c
 	crew->repo = repo;
 	crew->other = other;
 	crew->bandwidth = bandwidth;
-	crew->renewed_ns = now_ns();
+	crew->renewed_ns = job_now_ns();
 	pthread_mutex_init(&crew->lock, NULL);
 	pthread_condattr_init(&clock);
 	pthread_condattr_setclock(&clock, CLOCK_MONOTONIC);
@@ -122,7 +114,7 @@ static void *hand_main(void *data)
 void crew_share_processors(struct crew *crew)
 {
 	processors_share();
-	crew->shared_ns = now_ns();
+	crew->shared_ns = job_now_ns();
 }
 
 /* Each second. */
@@ -135,14 +127,14 @@ static void tick(struct crew *crew)
 	step.done_bytes = atomic_load(&crew->done);
 	step.total_bytes = atomic_load(&crew->total);
 	job_report(&step);
-	if (crew->shared_ns && now_ns() - crew->shared_ns >= SHARE_S * SECOND_NS)
+	if (crew->shared_ns && job_now_ns() - crew->shared_ns >= SHARE_S * SECOND_NS)
 		crew_share_processors(crew);
-	if (now_ns() - crew->renewed_ns < JOB_TICK_MS * (SECOND_NS / 1000))
+	if (job_now_ns() - crew->renewed_ns < JOB_TICK_MS * (SECOND_NS / 1000))
 		return;
 	rc = repo_run_renew(crew->repo, &err);
 	if (!rc && crew->other)
 		rc = repo_run_renew(crew->other, &err);
-	crew->renewed_ns = now_ns();
+	crew->renewed_ns = job_now_ns();
 	if (rc)
 		fail(crew, rc, &err);
 }
@@ -151,7 +143,7 @@ static void wait_for_hands(struct crew *crew)
 {
 	pthread_mutex_lock(&crew->lock);
 	while (crew->busy) {
-		uint64_t until = now_ns() + SECOND_NS;
+		uint64_t until = job_now_ns() + SECOND_NS;
 		struct timespec t = {(time_t)(until / SECOND_NS), (long)(until % SECOND_NS)};
 
 		while (crew->busy && pthread_cond_timedwait(&crew->idle, &crew->lock, &t) == 0)
@@ -187,20 +179,28 @@ int crew_run(struct crew *crew, uint64_t n, crew_work work, void *data, struct e
 	return crew->rc;
 }
 
-void crew_pace(struct crew *crew, uint64_t len)
+/* Returns when the bandwidth limit allows len more bytes. */
+static uint64_t reserve(struct crew *crew, uint64_t len)
 {
-	uint64_t now = now_ns(), start;
+	uint64_t now = job_now_ns(), start;
 
-	if (!crew->bandwidth)
-		return;
 	pthread_mutex_lock(&crew->lock);
 	start = crew->free_ns > now ? crew->free_ns : now;
 	crew->free_ns = start + (uint64_t)((double)len * SECOND_NS / (double)crew->bandwidth);
 	pthread_mutex_unlock(&crew->lock);
-	while ((now = now_ns()) < start && !job_cancelled() && !atomic_load(&crew->stop)) {
-		uint64_t ns = start - now < PACE_NS ? start - now : PACE_NS;
+	return start;
+}
 
-		nanosleep(&(struct timespec){.tv_nsec = (long)ns}, NULL);
+void crew_pace(struct crew *crew, uint64_t len)
+{
+	uint64_t start = crew->bandwidth ? reserve(crew, len) : 0;
+
+	while (!job_cancelled() && !atomic_load(&crew->stop)) {
+		uint64_t now = job_now_ns(), rest = job_rests_until_ns(), until = rest > start ? rest : start;
+
+		if (until <= now)
+			return;
+		nanosleep(&(struct timespec){.tv_nsec = (long)(until - now < PACE_NS ? until - now : PACE_NS)}, NULL);
 	}
 }
 

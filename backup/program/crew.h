@@ -30,7 +30,7 @@ void crew_share_processors(struct crew *crew);
 /* Calls work() for the chunks 0 to n - 1, about in this order, until one fails or the job is cancelled. Returns the
  * first error. */
 int crew_run(struct crew *crew, uint64_t n, crew_work work, void *data, struct err *err);
-/* Waits as long as the bandwidth limit demands before the next len bytes are read. For work(). */
+/* Waits as long as the bandwidth limit and the agent demand before the next len bytes are read. For work(). */
 void crew_pace(struct crew *crew, uint64_t len);
 /* Counts for the progress; from any thread. */
 void crew_expect(struct crew *crew, int64_t bytes);

@@ -8,16 +8,19 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/un.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "lib/buf.h"
 #include "lib/cleanup_fd.h"
 #include "lib/limits.h"
 #include "lib/uuid.h"
+#include "proto/backup_program.h"
 #include "proto/frame.h"
 #include "proto/pb.h"
 
 static atomic_bool cancelled;
+static atomic_uint_fast64_t rest_until_ns;
 static void (*on_tick)(void), (*on_end)(void);
 
 static int check_backup(const Gantry__BackupJob *job, struct err *err)
@@ -184,18 +187,34 @@ void job_report(const Gantry__BackupStep *step)
 	pthread_mutex_unlock(&one);
 }
 
+uint64_t job_now_ns(void)
+{
+	struct timespec t;
+
+	clock_gettime(CLOCK_MONOTONIC, &t);
+	return (uint64_t)t.tv_sec * 1000000000 + (uint64_t)t.tv_nsec;
+}
+
+uint64_t job_rests_until_ns(void)
+{
+	return atomic_load(&rest_until_ns);
+}
+
 static void *watch(void *unused)
 {
 	struct pollfd in = {.fd = STDIN_FILENO, .events = POLLIN};
-	char byte[64];
+	uint8_t units;
 
 	for (;;) {
 		int n = poll(&in, 1, JOB_TICK_MS);
 
 		if (n == 0 && on_tick)
 			on_tick();
-		if (n > 0 && read(STDIN_FILENO, byte, sizeof(byte)) <= 0)
+		if (n <= 0)
+			continue;
+		if (read(STDIN_FILENO, &units, 1) <= 0)
 			break;
+		atomic_store(&rest_until_ns, job_now_ns() + units * (BACKUP_REST_UNIT_MS * 1000000ull));
 	}
 	alarm(JOB_END_S);
 	atomic_store(&cancelled, true);

@@ -85,7 +85,8 @@ def main():
         file.write(job)
     say("done_bytes: 1000 total_bytes: 9000")
     if does == "hang":
-        sys.stdin.buffer.read()
+        while sys.stdin.buffer.read(1):
+            open(f"{COPIES}/asked-to-rest", "w").close()
         sys.exit(1)
     for disk, source in zip(disks, sources):
         copy(source, f"{time_ms}-{disk}")

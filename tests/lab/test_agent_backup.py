@@ -223,6 +223,8 @@ def test_the_guest_goes_on_whatever_the_repository_does(guest):
     wait_until("its progress", lambda: (guest.poke.domain(DOM).get("backup_progress") or {}).get("total_bytes"))
     for _ in range(3):
         guest.must_write()
+    asked = guest.box.path("/run/copies/asked-to-rest")
+    wait_until("the backup has to rest for a guest that writes", lambda: os.path.exists(asked), 60)
     guest.write_far()
     # Cancelled: QEMU is soon free for other work.
     guest.poke.push(domains=[goal(guest.spec)])

@@ -271,6 +271,26 @@ def test_it_ends_when_nobody_wants_the_job_any_more(world):
     assert not list((world.place / "runs").glob("*")), "sweeps would wait for it"
 
 
+def test_it_reads_nothing_while_it_has_to_rest(world):
+    with world.exported() as source:
+        job = world.job(source, FIRST)
+        process = BackupProcess(
+            world.build, "CREATE", repository=world.repository, run="test", bandwidth_bytes_per_s=2 * MIB, **job
+        )
+        assert process.step()
+        done = []
+        while len(done) < 3 or done[-3] != done[-1]:  # a step comes each second
+            process.process.stdin.write(bytes([255]))
+            process.process.stdin.flush()
+            step = process.step()
+            assert "ended" not in step
+            done.append(step.get("done_bytes"))
+        process.process.stdin.write(bytes([0]))
+        process.process.stdin.flush()
+        process.wait()
+    assert same(world.restored(FIRST), world.copy("now"))
+
+
 class NbdClient:
     """Reads one byte after another, as QEMU's client would see the answers."""
 

@@ -104,6 +104,7 @@ unit_tests = {
   'backup/test_store_s3': [dep_backup, dep_s3_server, dep_rpc, dep_daemon, dep_threads],
   'agent/test_agent_rules': [dep_agent_core],
   'agent/test_copy_rule': [dep_agent_core],
+  'agent/test_backup_pace': [dep_agent_core],
   'agent/test_disk_growth': [dep_agent_core],
   'agent/test_disk_keys': [dep_agent_core, dep_rpc, dep_daemon, dep_uv, dep_jansson],
   'agent/test_domain_diff': [dep_agent_core],

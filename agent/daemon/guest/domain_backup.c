@@ -416,6 +416,31 @@ static void backup_on_step(void *data, const Gantry__BackupStep *step)
 	b->total_bytes = step->total_bytes;
 }
 
+static void backup_on_requests(void *data, int rc, json_t *ret, const struct err *err)
+{
+	struct domain *d = data;
+	struct domain_backup *b = d->backup;
+	uint64_t now_ms = host_now_ms(d->host);
+	uint32_t rest_ms = 0;
+
+	if (!backup_answered(d) || b->phase != BACKUP_READ)
+		return;
+	if (rc == 0 && b->program)
+		rest_ms = backup_pace_look(&b->pace, qemu_backup_requests(ret), now_ms);
+	if (rest_ms)
+		backup_program_rest(b->program, rest_ms);
+	b->look_ms = now_ms + (rest_ms ? rest_ms : BACKUP_PACE_WORK_MS);
+}
+
+/* A round of a periodic copy never rests: it has to keep its interval. */
+static void backup_watch(struct domain *d)
+{
+	struct domain_backup *b = d->backup;
+
+	if (backup_has_room(d) && b->total_bytes && !domain_backup__is_round(b) && host_now_ms(d->host) >= b->look_ms)
+		backup_ask(d, "query-blockstats", NULL, backup_on_requests);
+}
+
 static void backup_on_end(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct domain_backup *b = data;
@@ -607,7 +632,7 @@ static void backup_go_on(struct domain *d)
 		backup_export(d);
 		break;
 	case BACKUP_READ:
-		backup_has_room(d);
+		backup_watch(d);
 		break;
 	case BACKUP_TIDY:
 		backup_ask_nodes(d, backup_on_left);

@@ -2,6 +2,7 @@
  * stopped one. */
 #pragma once
 
+#include "agent/core/backup_pace.h"
 #include "agent/daemon/guest/domain_backup.h"
 #include "lib/subprocess.h"
 #include "proto/backup_program.h"
@@ -28,8 +29,9 @@ struct domain_backup {
 	json_t *nodes;	  /* of LOOK */
 	size_t at;	  /* PREPARE, EXPORT: the next disk */
 	unsigned answers; /* commands that QEMU has not answered yet */
-	uint64_t began_ms, paused_ms, again_ms, tidy_ms;
+	uint64_t began_ms, paused_ms, again_ms, look_ms, tidy_ms;
 	struct backup_program *program;
+	struct backup_pace pace;   /* READ */
 	struct subprocess *server; /* OPEN to TIDY */
 	bool on_disks, closing;
 	uint64_t done_bytes, total_bytes;
