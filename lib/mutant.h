@@ -91,6 +91,7 @@
 	X(equal_too_early, "both sides count as equal before everything was sent")                                     \
 	X(touched_cleared, "the map loses parts that were written during the flush")                                   \
 	X(flush_not_held, "a flush is complete although the other side still lacks something")                         \
+	X(flush_spared, "a flush does nothing although a write before it was not durable")                             \
 	X(ranges_not_locked, "overlapping writes run at the same time")                                                \
 	X(orphans_forgotten, "a new client or front does not wait for what a former one has begun")
 

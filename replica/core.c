@@ -36,6 +36,10 @@ struct core {
 	struct request *first, **end, *settling;
 	uint64_t next_id, instance, last;
 	unsigned links, settling_link, idle_ticks;
+	/* Counts what needs a flush: complete writes that were not durable, and new links. `flushed` is its value when
+	 * the last flush arrived that both sides have completed. */
+	uint64_t unflushed, flushed;
+	unsigned writes, writes_before; /* of clients, since their last flush, and between the last two */
 	bool serving, lost, link, equal, permitted;
 	uint64_t round, equal_round;
 	enum core_state state;
@@ -202,20 +206,20 @@ static bool may_run_there(const struct core *c, const struct request *r)
 	return r->local != SIDE_TO_DO;
 }
 
+/* The other side gets a request first, because it takes longer there. */
 static void run(struct core *c, struct request *r)
 {
-	if (r->local == SIDE_TO_DO && may_run_here(c, r)) {
-		r->local = SIDE_RUNS;
-		if (r->kind == REQUEST_HELLO)
-			r->local = SIDE_DONE;
-		else
-			c->io->local(c->data, r);
-	}
+	bool begins = r->local == SIDE_TO_DO && may_run_here(c, r);
+
+	if (begins)
+		r->local = r->kind == REQUEST_HELLO ? SIDE_DONE : SIDE_RUNS;
 	if (r->remote == SIDE_TO_DO && may_run_there(c, r)) {
 		r->remote = SIDE_RUNS;
 		r->ticks = 0;
 		c->io->remote(c->data, r);
 	}
+	if (begins && r->local == SIDE_RUNS)
+		c->io->local(c->data, r);
 }
 
 /* A flush promises that its data survive the loss of either host. */
@@ -325,6 +329,32 @@ static void copied(struct core *c, const struct request *r)
 
 /* ---- steps ---- */
 
+/* A database flushes after each write of its log. If such a write is durable at once, the flush has nothing to do, and
+ * the guest waits for the other host once instead of twice. */
+static void spare_flush(struct core *c, struct request *r)
+{
+	if (r->kind == REQUEST_WRITE && c->equal && c->writes == 0 && c->writes_before == 1)
+		r->durable = true;
+	c->writes += writes(r) && c->writes < 2;
+	if (r->kind != REQUEST_FLUSH)
+		return;
+	c->writes_before = c->writes;
+	c->writes = 0;
+	r->unflushed = c->unflushed;
+	if (c->equal && c->flushed == c->unflushed)
+		r->local = r->remote = SIDE_DONE;
+}
+
+static void count_unflushed(struct core *c, const struct request *r)
+{
+	bool both = r->rc == 0 && r->local == SIDE_DONE && r->remote == SIDE_DONE;
+
+	if (writes(r) && !(both && r->kind == REQUEST_WRITE && (r->durable || MUTANT(flush_spared))))
+		c->unflushed++;
+	else if (both && r->kind == REQUEST_FLUSH && r->unflushed > c->flushed)
+		c->flushed = r->unflushed;
+}
+
 static void finish(struct core *c, struct request **at)
 {
 	struct request *r = *at;
@@ -332,6 +362,7 @@ static void finish(struct core *c, struct request **at)
 	*at = r->next;
 	if (c->end == &r->next)
 		c->end = at;
+	count_unflushed(c, r);
 	if (r == c->settling)
 		settled(c, r);
 	else if (r->kind == REQUEST_COPY)
@@ -387,6 +418,8 @@ void core_add(struct core *c, struct request *r)
 	append(c, r);
 	if (writes(r))
 		c->idle_ticks = 0;
+	if (!r->peer)
+		spare_flush(c, r);
 	if (r->kind == REQUEST_CLEAR) {
 		for (size_t p = 0; p < c->n_parts; p++) {
 			unmark(c, p);
@@ -485,6 +518,7 @@ void core_link_up(struct core *c, const struct core_hello *back, const uint8_t *
 	c->last = back->instance;
 	c->link = true;
 	c->links++;
+	c->unflushed++;
 	for (size_t p = 0; p < c->n_parts; p++)
 		if ((!back->same && c->parts[p] & PART_IN_MAP) ||
 		    (map[p / 8] >> p % 8 & 1 && !MUTANT(other_map_ignored)))

@@ -45,6 +45,7 @@ struct request {
 	unsigned pieces; /* REQUEST_COPY: writes that the other side has not answered; 0: it is still compared */
 	/* The core's. */
 	uint64_t id;
+	uint64_t unflushed; /* REQUEST_FLUSH: what it covers */
 	int rc;
 	bool orphan; /* its client is gone */
 	enum side_progress local, remote;

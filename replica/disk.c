@@ -3,11 +3,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <linux/aio_abi.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -21,6 +24,7 @@
 #define MAGIC "Gantry replica map 1\n"
 #define LOCK_LOOK_US 50000
 #define ZEROS_BYTES (256u << 10)
+#define AIO_REQUESTS 64
 
 struct disk {
 	uv_loop_t *loop;
@@ -28,6 +32,9 @@ struct disk {
 	uint64_t size;
 	uint32_t block;
 	uint8_t *bits;
+	aio_context_t aio; /* 0: all requests go to the thread pool */
+	int completions;   /* an eventfd of it */
+	uv_poll_t poll;
 };
 
 struct map_header {
@@ -160,6 +167,8 @@ static void on_work(uv_work_t *work)
 		job->rc = -errno;
 }
 
+/* ---- in the loop ---- */
+
 static void on_worked(uv_work_t *work, int status)
 {
 	struct job *job = work->data;
@@ -179,6 +188,56 @@ static void start(struct job *job)
 		abort();
 }
 
+/* Gives a read or write to the kernel, which spares it two changes of threads. What the kernel cannot begin without
+ * waiting, such as a write into a hole, it refuses: now, or later with EAGAIN. */
+static bool submit(struct job *job)
+{
+	const struct disk *d = job->disk;
+	struct request *r = job->request;
+	bool write = r->kind == REQUEST_WRITE;
+
+	if (!d->aio || (!write && r->kind != REQUEST_READ))
+		return false;
+	if (!r->data)
+		r->data = disk_buffer(r->len);
+	struct iocb block = {.aio_data = (uintptr_t)job,
+			     .aio_rw_flags = RWF_NOWAIT | (write && r->durable ? RWF_DSYNC : 0),
+			     .aio_lio_opcode = write ? IOCB_CMD_PWRITE : IOCB_CMD_PREAD,
+			     .aio_fildes = (uint32_t)d->image,
+			     .aio_buf = (uintptr_t)r->data,
+			     .aio_nbytes = r->len,
+			     .aio_offset = (int64_t)r->offset,
+			     .aio_flags = IOCB_FLAG_RESFD,
+			     .aio_resfd = (uint32_t)d->completions};
+	return syscall(SYS_io_submit, d->aio, 1, &(struct iocb *){&block}) == 1;
+}
+
+static void on_completed(struct job *job, int64_t result)
+{
+	if (result == -EAGAIN || result == -EOPNOTSUPP || (result >= 0 && result < job->request->len)) {
+		start(job);
+		return;
+	}
+	job->rc = result < 0 ? (int)result : 0;
+	job->work.data = job;
+	on_worked(&job->work, 0);
+}
+
+static void on_completions(uv_poll_t *poll, int status, int events)
+{
+	const struct disk *d = poll->data;
+	struct io_event done[AIO_REQUESTS];
+	eventfd_t count;
+	long n;
+
+	eventfd_read(d->completions, &count);
+	do {
+		n = syscall(SYS_io_getevents, d->aio, 0, AIO_REQUESTS, done, &(struct timespec){0});
+		for (long i = 0; i < n; i++)
+			on_completed((struct job *)(uintptr_t)done[i].data, done[i].res);
+	} while (n == AIO_REQUESTS || (n < 0 && errno == EINTR));
+}
+
 void disk_run(struct disk *d, struct request *r, void (*done)(void *data, struct request *r, int rc), void *data)
 {
 	struct job *job = mem_alloc(sizeof(*job));
@@ -187,7 +246,8 @@ void disk_run(struct disk *d, struct request *r, void (*done)(void *data, struct
 	job->request = r;
 	job->done.request = done;
 	job->data = data;
-	start(job);
+	if (!submit(job))
+		start(job);
 }
 
 void disk_write_map(struct disk *d, const uint8_t *map, size_t from, size_t len, void (*done)(void *data, int rc),
@@ -289,6 +349,20 @@ static int open_image(struct disk *d, const char *path, struct err *err)
 	return 0;
 }
 
+/* Only direct I/O is asynchronous. A killed process keeps the lock on the map until its requests are complete. */
+static void open_aio(struct disk *d)
+{
+	_cleanup_close_ int fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+
+	if (fd < 0 || !(fcntl(d->image, F_GETFL) & O_DIRECT) || syscall(SYS_io_setup, AIO_REQUESTS, &d->aio) < 0)
+		return;
+	d->completions = TAKE_FD(fd);
+	d->poll.data = d;
+	if (uv_poll_init(d->loop, &d->poll, d->completions) < 0 ||
+	    uv_poll_start(&d->poll, UV_READABLE, on_completions) < 0)
+		abort();
+}
+
 static void close_disk(struct disk *d)
 {
 	if (d->image >= 0)
@@ -310,11 +384,13 @@ int disk_open(uv_loop_t *loop, const char *image, const char *map, const char *p
 	rc = open_image(d, image, err);
 	if (rc == 0)
 		rc = read_map(d, map, pair, wait_s, err);
-	if (rc < 0)
+	if (rc < 0) {
 		close_disk(d);
-	else
-		*ret = d;
-	return rc;
+		return rc;
+	}
+	open_aio(d);
+	*ret = d;
+	return 0;
 }
 
 uint64_t disk_size(const struct disk *d)

@@ -1,4 +1,5 @@
-/* The image of a volume on this host, and the file with its map. Both are used in libuv's thread pool. */
+/* The image of a volume on this host, and the file with its map. Reads and writes use the kernel's asynchronous I/O
+ * where they can, and everything else libuv's thread pool. */
 #pragma once
 
 #include <uv.h>

@@ -53,7 +53,7 @@ static uint8_t next[BLOCKS], completed[BLOCKS], flushed[BLOCKS];
 static uint8_t seen[BLOCKS], own[BLOCKS];
 static bool has_read[BLOCKS];
 static uint8_t before_flush[QUEUE][BLOCKS]; /* of the guest, by tag: what was complete */
-static unsigned n_flushes, n_begun;
+static unsigned n_flushes, n_begun, n_local;
 /* What a disk had when it began to flush; by request's data. */
 static struct {
 	uint8_t cache[BLOCKS];
@@ -137,6 +137,7 @@ static void io_local(void *data, struct request *r)
 	}
 	assert_true(h->n_runs < QUEUE);
 	h->runs[h->n_runs++] = r;
+	n_local++;
 }
 
 static void send_message(bool reply, const struct request *r)
@@ -519,7 +520,7 @@ static bool step(const char **history)
 }
 
 /* new_copy: the other host's one has just been created. */
-static void run_history(const char *history, bool new_copy)
+static void begin_history(bool new_copy)
 {
 	const char *none = "";
 
@@ -546,6 +547,11 @@ static void run_history(const char *history, bool new_copy)
 	while (!new_copy && step(&none))
 		;
 	choices.first_only = false;
+}
+
+static void run_history(const char *history, bool new_copy)
+{
+	begin_history(new_copy);
 	while (!violation[0] && step(&history))
 		;
 	/* The network works again, and nothing else happens. */
@@ -562,8 +568,8 @@ static void run_history(const char *history, bool new_copy)
 	core_free(hosts[1].core);
 }
 
-static const char *const histories[] = {"ab",  "aaa", "abf", "Aaf", "axf",  "apf", "ak",
-					"aFb", "adf", "axd", "am",  "aFaf", "xal", "aAx"};
+static const char *const histories[] = {"ab",  "aaa", "abf", "Aaf",  "axf", "apf", "ak",  "aFb",
+					"adf", "axd", "am",  "aFaf", "xal", "aAx", "afaf"};
 
 /* Returns how many orders there were until one was a violation, or there are no more, or max. */
 static unsigned long try_all(const char *history, bool new_copy, unsigned long max)
@@ -595,6 +601,35 @@ static void test_every_order_with_a_new_copy(void **state)
 	try_all("a", true, ORDERS_MAX);
 	if (violation[0])
 		fail_msg("%s: %s", violation, trace);
+}
+
+/* Returns how many requests the two disks get for these events, one after the other. */
+static unsigned disk_requests(const char *history)
+{
+	const char *none = "";
+	unsigned before = n_local;
+
+	for (; *history; history++) {
+		event(*history);
+		deliver();
+		while (step(&none))
+			;
+	}
+	return n_local - before;
+}
+
+static void test_a_guest_that_flushes_each_write_waits_for_the_disks_once(void **state)
+{
+	begin_history(false);
+	choices.first_only = true;
+	assert_int_equal(disk_requests("af"), 4);
+	assert_int_equal(disk_requests("afbfaf"), 6);
+	assert_int_equal(disk_requests("abf"), 6);
+	assert_int_equal(disk_requests("af"), 4);
+	choices.first_only = false;
+	assert_string_equal(violation, "");
+	core_free(hosts[0].core);
+	core_free(hosts[1].core);
 }
 
 /* A history and an order of its steps, both from the seed. */
@@ -651,6 +686,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_every_order_of_small_histories),
 		cmocka_unit_test(test_every_order_with_a_new_copy),
+		cmocka_unit_test(test_a_guest_that_flushes_each_write_waits_for_the_disks_once),
 		cmocka_unit_test(test_random_histories),
 		cmocka_unit_test(test_planted_bugs_are_found),
 	};

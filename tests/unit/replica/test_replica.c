@@ -79,6 +79,33 @@ static void test_all_requests_reach_both(void **state)
 	assert_same_images();
 }
 
+/* The requests arrive in pieces that end anywhere, and the answers are more than the socket takes at once. */
+static void test_requests_are_sent_without_waiting(void **state)
+{
+	enum { BYTES = 4 << 20, READ_BYTES = 1 << 20 };
+	char *written = mem_alloc(BYTES), *read = mem_alloc(BYTES);
+	struct nbd_handle *nbd = guest(&a);
+
+	for (size_t i = 0; i < BYTES; i++)
+		written[i] = (char)(i % 251);
+	for (size_t at = 0, len, n = 0; at < BYTES; at += len) {
+		len = (n++ % 4 + 1) * BLOCK;
+		len = len < BYTES - at ? len : BYTES - at;
+		assert_true(nbd_aio_pwrite(nbd, written + at, len, at, NBD_NULL_COMPLETION, 0) > 0);
+	}
+	while (nbd_aio_in_flight(nbd))
+		assert_int_equal(nbd_poll(nbd, 60000), 1);
+	for (size_t at = 0; at < BYTES; at += READ_BYTES)
+		assert_true(nbd_aio_pread(nbd, read + at, READ_BYTES, at, NBD_NULL_COMPLETION, 0) > 0);
+	while (nbd_aio_in_flight(nbd))
+		assert_int_equal(nbd_poll(nbd, 60000), 1);
+	assert_int_equal(memcmp(read, written, BYTES), 0);
+	assert_same_images();
+	nbd_close(nbd);
+	free(written);
+	free(read);
+}
+
 static void test_back_is_killed(void **state)
 {
 	static char block[BLOCK] = "written alone";
@@ -349,6 +376,7 @@ int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(test_all_requests_reach_both),
+		TEST(test_requests_are_sent_without_waiting),
 		TEST(test_back_is_killed),
 		TEST(test_back_is_frozen),
 		TEST(test_network_is_cut),
