@@ -28,7 +28,8 @@
     (bench_backup.py)
     tools/bench xenstore  [--json FILE] [--runs N]   gantry-xenstored beside Xen's xenstored (bench_xenstore.py)
     tools/bench copies    [--json FILE] [--runs N]   a volume on two hosts beside a local disk, the network and NFS
-    (bench_copies.py), and a volume in Ceph beside QEMU by hand (bench_ceph.py)
+                          [--peers]              and beside DRBD, in virtual machines (bench_copies.py)
+    and a volume in Ceph beside QEMU by hand (bench_ceph.py)
 """
 
 import argparse
@@ -198,7 +199,7 @@ def xenstores(options):
 
 
 def copies(options):
-    result = bench_copies(options.build, options.runs)
+    result = bench_copies(options.build, options.runs, options.peers)
     rbd = bench_ceph(options.build, options.runs)
     return {**result, "rbd": rbd, "figures": {**result.get("figures", {}), "rbd.write_to_qemu": rbd["write_to_qemu"]}}
 
@@ -251,7 +252,7 @@ def main():
         help="migration: of guests whose memory is mostly zeros: as booted, in the balloon, paused",
     )
     parser.add_argument(
-        "--peers", action="store_true", help="migration: measure libvirt too (tools/setup peers installs it)"
+        "--peers", action="store_true", help="migration: measure libvirt too (tools/setup peers); copies: DRBD"
     )
     parser.add_argument(
         "--linux",
@@ -269,8 +270,8 @@ def main():
     )
     parser.add_argument("--seconds", type=float, default=5, help="log: of each measurement")
     options = parser.parse_args()
-    if options.peers and (options.what != "migration" or options.rate):
-        parser.error("--peers goes with migration, and without --rate: libvirt's pre-copy would not come to an end")
+    if options.peers and (options.what not in ("migration", "copies") or options.rate):
+        parser.error("--peers goes with migration or copies, and without --rate: libvirt's pre-copy would not end")
     bench, runs = BENCHES[options.what]
     options.runs = options.runs or runs
     result = bench(options)

@@ -1,4 +1,4 @@
-"""tools/bench copies: a volume on two hosts, beside one host's own disk, the network and NFS.
+"""tools/bench copies: a volume on two hosts, beside one host's own disk, the network, NFS and DRBD.
 
 The writes come from `qemu-img bench`, which is QEMU's block layer without a guest: an emulated guest is so slow that
 it would hide the difference. It uses the socket that a domain's QEMU would get.
@@ -13,17 +13,19 @@ from . import Lab
 from .bench_log import middle
 from .cluster import POOL, Cluster, wait_until
 from .layout import PYTHON, host_address
+from .vm_lab import VmLab
 
 COPIES, FOLDER = "safe", "/var/lib/gantry/own"
 VOLUME = f"nbd+unix:///?socket=/run/gantry/copies/{COPIES}/bench.disk"
-MIB = 256
-ROUNDS = 4  # of the latency, for each run
+MIB, VM_MIB = 256, 16
+ROUNDS = 8  # of the latency, for each run
 LINK = "1gbit"
 WANTED = {
     "write_latency_to_local": ("at most", 2.5),
     "rate_to_wire": ("at least", 0.8),
     "failover_above_nfs_s": ("at most", 0.3),
     "resync_share": ("at most", 0.03),
+    "write_latency_to_drbd": ("at most", 1),
 }
 RECEIVER = """import socket
 server = socket.create_server(("", 5201))
@@ -144,7 +146,7 @@ def failovers(cluster, runs):
     return seconds["on-copies"], seconds["on-nfs"]
 
 
-def measure(build, runs):
+def in_namespaces(build, runs):
     with Lab(f"bench-copies-{os.getpid()}", hosts=3, build=build, with_parent=os.getpid()) as lab:
         cluster, local = Cluster(lab, print), "/var/lib/gantry/local.raw"
         cluster.create_all()
@@ -172,9 +174,58 @@ def measure(build, runs):
     }
 
 
-def bench_copies(build, runs):
-    result = measure(build, runs)
+# ---- beside DRBD
+
+
+def set_up_drbd(lab, home):
+    """Protocol C with its defaults, on a logical volume of the same group."""
+    sides = "".join(f"on {host} {{ address {host_address(host)}:7788; }}\n" for host in lab.hosts)
+    conf = "global { usage-count no; }\nresource r0 { net { protocol C; }\n"
+    conf += f"device /dev/drbd0; disk /dev/vg0/drbd; meta-disk internal;\n{sides}}}\n"
+    for host in lab.hosts:
+        lab.exec(host, ["tee", "/etc/drbd.conf"], input=conf)
+        lab.exec(host, ["lvcreate", "-y", "-L", f"{2 * VM_MIB}m", "-n", "drbd", "vg0"], timeout=300)
+        lab.exec(host, ["sh", "-c", "modprobe drbd && drbdadm create-md --force r0 && drbdadm up r0"], timeout=300)
+
+    def says(words):
+        return lambda: words in lab.exec(home, ["cat", "/proc/drbd"]).stdout
+
+    wait_until("DRBD is connected", says("cs:Connected"), 120, 1)
+    lab.exec(home, ["sh", "-c", "drbdadm new-current-uuid --clear-bitmap r0/0 && drbdadm primary r0"], timeout=300)
+    wait_until("both sides of DRBD are equal", says("UpToDate/UpToDate C"), 120, 1)
+    return "/dev/drbd0"
+
+
+def beside_drbd(build, runs):
+    """On two virtual machines with LVM. They are emulated, so their processors are slow and their disks are not."""
+    with VmLab(f"bench-drbd-{os.getpid()}", hosts=2, build=build, with_parent=os.getpid()) as lab:
+        cluster = Cluster(lab, print)
+        cluster.create_all(pool=False, fence=False)
+        for host in lab.hosts:
+            group = "truncate -s 512M /srv/vg0 && vgcreate vg0 $(losetup -f --show --direct-io=on /srv/vg0)"
+            lab.exec(host, ["sh", "-c", group], timeout=300)
+        cluster.ctl("pool", "add", COPIES, "lvm:vg0", "--copies", "2", timeout=300)
+        home, _ = add_volume(cluster, VM_MIB)
+        lab.exec(home, ["lvcreate", "-y", "-L", f"{VM_MIB}m", "-n", "local", "vg0"], timeout=300)
+        targets = {"local": "/dev/vg0/local", "drbd": set_up_drbd(lab, home), "copies": VOLUME}
+        for target in targets.values():
+            fill(lab, home, target, VM_MIB)
+        ms = latencies(lab, home, targets, runs * 2, 200)
+    return {
+        "write_latency_to_drbd": ratio(ms["copies"], ms["drbd"]),
+        "vm": {
+            "write_ms": {name: middle(those) for name, those in ms.items()},
+            "write_latency_to_local": ratio(ms["copies"], ms["local"]),
+            "drbd_latency_to_local": ratio(ms["drbd"], ms["local"]),
+            "runs": ms,
+        },
+    }
+
+
+def bench_copies(build, runs, peers):
+    result = {**in_namespaces(build, runs), **(beside_drbd(build, runs) if peers else {})}
     for name, (way, limit) in WANTED.items():
-        reached = result[name] <= limit if way == "at most" else result[name] >= limit
-        print(f"copies.{name}: {result[name]} ({way} {limit}: {'reached' if reached else 'NOT reached'})")
+        if name in result:
+            reached = result[name] <= limit if way == "at most" else result[name] >= limit
+            print(f"copies.{name}: {result[name]} ({way} {limit}: {'reached' if reached else 'NOT reached'})")
     return result
