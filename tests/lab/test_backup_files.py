@@ -67,6 +67,7 @@ def read(cluster, *words, **more):
     return cluster.ctl("backup", "files", "web1@last", *words, timeout=TIMEOUT_S, **more)
 
 
+@pytest.mark.long
 def test_file_systems_are_listed(cluster):
     lines = [line.split() for line in read(cluster).stdout.splitlines()[1:]]
     assert lines == [["xvda1", "ext4"], ["xvda2", "btrfs"], ["xvda3", "ntfs"], ["vg/data", "xfs"]]

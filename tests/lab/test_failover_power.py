@@ -88,6 +88,7 @@ def test_all_lose_power_and_start_in_another_order(cluster):
     watch.check(started=dict.fromkeys(HOMES, 1))
 
 
+@pytest.mark.long
 def test_a_cold_start_with_one_host_missing(cluster):
     """It may yet come, so it is given time to boot; then it is proven dead, and its domains run elsewhere."""
     watch = Watch(cluster)
@@ -105,6 +106,7 @@ def test_a_cold_start_with_one_host_missing(cluster):
     assert offs and offs[0] > 20, f"hostB was fenced after {offs} s: it had no time to boot"
 
 
+@pytest.mark.long
 def test_two_of_three_are_gone_for_good(cluster):
     """The last one here: a person lets hostA go on alone. hostB returns with its old log, takes no part, and joins
     anew."""

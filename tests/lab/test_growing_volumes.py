@@ -138,6 +138,7 @@ def test_it_moves_to_a_pool_of_files_and_back(cluster, group):
     cluster.ctl("vol", "delete", f"{POOL}/mover")
 
 
+@pytest.mark.long
 def test_clones_of_a_template_grow_by_themselves(cluster, group):
     """Each has what the template had, and what it writes is its own."""
     content = os.urandom(100 << 20)
@@ -174,6 +175,7 @@ def test_clones_of_a_template_grow_by_themselves(cluster, group):
     cluster.ctl("vol", "delete", "san/old")
 
 
+@pytest.mark.long
 def test_uefi_variables_go_there_too(cluster, group):
     """In a group they are a device of their own."""
     name = uefi_guest.create(cluster, "efi3")

@@ -132,6 +132,7 @@ def test_the_guest_runs_before_its_disk_is_complete(cluster):
     restore.check()
 
 
+@pytest.mark.long
 def test_the_guest_waits_for_a_repository_that_is_away(cluster):
     """QEMU 7.2 would give it garbage if a request failed."""
     restore = Restore(cluster, "patient")
@@ -157,6 +158,7 @@ def test_the_guest_waits_for_a_repository_that_is_away(cluster):
     restore.check()
 
 
+@pytest.mark.long
 def test_a_guest_that_waits_for_its_backup_does_not_count_as_hung(cluster):
     """It is restarted for its silence only when the repository is back."""
     restore = Restore(cluster, "mute")
@@ -176,6 +178,7 @@ def test_a_guest_that_waits_for_its_backup_does_not_count_as_hung(cluster):
     restore.check()
 
 
+@pytest.mark.long
 def test_all_disks_are_restored(cluster):
     """The second disk loses its server alone."""
     second = cluster.lab.store_path("second.qcow2")

@@ -57,6 +57,7 @@ def test_a_bucket_without_locks_is_refused(tmp_path, bucket):
         world.run("PROBE")
 
 
+@pytest.mark.long
 def test_what_a_thief_deletes_and_overwrites_comes_back(tmp_path, bucket):
     world = in_bucket(tmp_path, bucket, "locked", lock_days=30)
     world.run("PROBE")

@@ -234,6 +234,7 @@ def test_of_two_halves_one_survives(cluster, cut):
         cluster.ctl("pool", "delete", name)
 
 
+@pytest.mark.long
 def test_one_that_wakes_alone_waits_for_a_person(cluster):
     """All power is lost, one host comes back: it may have slept through what the other did, and says so."""
     cluster.ctl("pool", "add", "before-dark", "dir:/srv")
@@ -378,6 +379,7 @@ def test_the_half_with_the_devices_vote_survives(cluster, device, cut):
     assert status(cluster, left)["log_state"] == "normal", "the device's vote is no host that is unknown"
 
 
+@pytest.mark.long
 def test_without_the_devices_vote_nobody_goes_on(cluster, device):
     device.attend()
     move_to(cluster, "hostB")
