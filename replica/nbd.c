@@ -16,7 +16,6 @@
 #define CLIENTS_MAX 8
 #define DATA_BYTES PART_BYTES /* of one request */
 #define OPTION_BYTES 4096
-#define AHEAD_BYTES (8192 + 512) /* a request with a page of a database */
 
 #define MAGIC_HELLO 0x4e42444d41474943ull  /* NBDMAGIC */
 #define MAGIC_OPTION 0x49484156454f5054ull /* IHAVEOPT */
@@ -76,7 +75,6 @@ struct nbd {
 	unsigned n_clients;
 	const struct nbd_callbacks *cb;
 	void *data;
-	uint8_t ahead[AHEAD_BYTES]; /* only during on_read() */
 };
 
 /* ---- output ---- */
@@ -98,22 +96,12 @@ static void on_written(uv_write_t *write, int status)
 /* Takes the body. A client that cannot be written to is found by reading. */
 static void put(struct client *c, const void *head, size_t len, void *body, size_t body_len)
 {
-	uv_buf_t bufs[2] = {uv_buf_init((char *)(uintptr_t)head, (unsigned)len), uv_buf_init(body, (unsigned)body_len)};
-	int rc = uv_try_write((uv_stream_t *)&c->pipe, bufs, body_len ? 2 : 1);
-	size_t sent = rc > 0 ? (size_t)rc : 0, of_head = sent < len ? sent : len;
-	struct output *o;
+	struct output *o = mem_alloc(sizeof(*o));
+	uv_buf_t bufs[2] = {uv_buf_init((char *)o->head, (unsigned)len), uv_buf_init(body, (unsigned)body_len)};
 
-	if (sent == len + body_len) {
-		free(body);
-		return;
-	}
-	o = mem_alloc(sizeof(*o));
 	memcpy(o->head, head, len);
 	o->body = body;
 	o->write.data = o;
-	bufs[0] = uv_buf_init((char *)o->head + of_head, (unsigned)(len - of_head));
-	if (body_len)
-		bufs[1] = uv_buf_init((char *)body + (sent - of_head), (unsigned)(body_len - (sent - of_head)));
 	if (uv_write(&o->write, (uv_stream_t *)&c->pipe, bufs, body_len ? 2 : 1, on_written) < 0)
 		on_written(&o->write, 0);
 }
@@ -231,7 +219,7 @@ static int take_option_head(struct client *c)
 static void submit(struct client *c, struct request *r)
 {
 	c->requests++;
-	if (c->requests >= REQUESTS_MAX) {
+	if (c->requests == REQUESTS_MAX) {
 		uv_read_stop((uv_stream_t *)&c->pipe);
 		c->paused = true;
 	}
@@ -339,7 +327,7 @@ void nbd_answer(struct request *r)
 	put(c, &head, sizeof(head), has_data ? r->data : NULL, has_data ? r->len : 0);
 	r->data = NULL;
 	c->requests--;
-	if (c->paused && c->requests < REQUESTS_MAX) {
+	if (c->paused) {
 		c->paused = false;
 		uv_read_start((uv_stream_t *)&c->pipe, on_room, on_read);
 	}
@@ -371,39 +359,23 @@ static int take(struct client *c)
 	return -EPROTO;
 }
 
-static uint8_t *next_byte(struct client *c)
-{
-	return (c->stage == STAGE_DATA ? (uint8_t *)c->request->data : c->head) + c->have;
-}
-
-/* Long data are read into their place. All else is read ahead, so that a small write needs one system call. */
+/* Only what is expected next is read, so that data get into their place without a copy. */
 static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 {
 	struct client *c = handle->data;
+	uint8_t *to = c->stage == STAGE_DATA ? c->request->data : c->head;
 
-	if (c->want - c->have >= AHEAD_BYTES)
-		*ret = uv_buf_init((char *)next_byte(c), (unsigned)(c->want - c->have));
-	else
-		*ret = uv_buf_init((char *)c->nbd->ahead, AHEAD_BYTES);
+	*ret = uv_buf_init((char *)to + c->have, (unsigned)(c->want - c->have));
 }
 
 static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 {
 	struct client *c = stream->data;
-	size_t at = 0;
 
-	if (n < 0)
+	if (n > 0)
+		c->have += (size_t)n;
+	if (n < 0 || (c->have == c->want && take(c) < 0))
 		drop(c);
-	while (!uv_is_closing((uv_handle_t *)stream) && at < (size_t)n) {
-		size_t part = c->want - c->have < (size_t)n - at ? c->want - c->have : (size_t)n - at;
-
-		if ((uint8_t *)buf->base == c->nbd->ahead)
-			memcpy(next_byte(c), buf->base + at, part);
-		at += part;
-		c->have += part;
-		if (c->have == c->want && take(c) < 0)
-			drop(c);
-	}
 }
 
 static void on_connection(uv_stream_t *stream, int status)
