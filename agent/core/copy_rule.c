@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "lib/mutant.h"
+
 static struct copy_step ask(Gantry__CopyState state)
 {
 	return (struct copy_step){.asks = true, .state = state};
@@ -17,13 +19,14 @@ static struct copy_step lost(const Gantry__Volume *v, uint64_t round, struct cop
 {
 	const Gantry__VolumeCopy *copy = v->copy;
 
-	if (is_only_copy(v))
+	if (is_only_copy(v) || MUTANT(copy_alone_unasked))
 		return (struct copy_step){.order = COPY_GO_ALONE};
 	if (memory->round != round) {
 		memory->round = round;
 		memory->index = copy->index;
 	}
-	if (copy->index > memory->index && copy->state == GANTRY__COPY_STATE__COPY_STATE_OLD)
+	if ((copy->index > memory->index || MUTANT(copy_alone_by_old_word)) &&
+	    copy->state == GANTRY__COPY_STATE__COPY_STATE_OLD)
 		return (struct copy_step){.order = COPY_GO_ALONE};
 	memory->index = copy->index;
 	return ask(GANTRY__COPY_STATE__COPY_STATE_OLD);

@@ -78,6 +78,10 @@ foreach name, args : {
   '--minutes', '2', '--faults', 'rough', '--post-copy', '2', '--volumes', '--drains', '--backups', '--copies'],
   'a-backup-waits-as-the-only-host-left-is-cordoned': ['--seed', '845671098', '--hosts', '3', '--domains', '3',
   '--minutes', '5', '--faults', 'rough', '--post-copy', '2', '--backups', '--copies', '--disaster'],
+  'the-source-of-a-migration-starts-the-domain-again-with-its-copy': ['--seed', '766400714', '--hosts', '7',
+    '--domains', '7', '--minutes', '2', '--post-copy', '1', '--backups', '--copies'],
+  'a-roll-over-full-hosts-takes-long': ['--seed', '766400755', '--hosts', '4', '--domains', '16', '--minutes', '2',
+    '--post-copy', '1', '--volumes', '--drains'],
   'a-paused-domain-with-copies-is-started-again': ['--seed', '625813590', '--hosts', '4', '--domains', '16',
   '--minutes', '4', '--faults', 'rough', '--post-copy', '2', '--volumes', '--drains', '--backups', '--copies'],
   # They are older than post-copy.

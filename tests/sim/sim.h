@@ -442,6 +442,8 @@ void check_member_began(struct sim *s, struct sim_host *h); /* a clusterd proces
 /* A person lets the rest of the cluster go on: where its log parts from what was known, it is the truth from then on.
  */
 void checks_recovering(struct sim *s);
+/* Returns a number that grows with each step of the rolling maintenance; 0: none is running. */
+uint64_t check_roll_progress(const struct sim *s);
 void check_settled(struct sim *s);
 
 /* ---- sim_check_domains.c ------------------------------------------------------------------------------ */

@@ -351,6 +351,7 @@ static void pass(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 	a->pass_soon = false;
 	fence(s, a);
 	migrations_update(s, a);
+	copies_update(s, h);
 	for (struct sim_domain *d = a->domains; d; d = d->next) {
 		if (!d->dirty)
 			continue;
@@ -399,6 +400,7 @@ static void tick(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 	if (!h->agent->fenced || h->agent->disarmed)
 		watchdog_feed(s, h, h->agent->selffence.ever_quorate);
 	past_comes_back(s, a);
+	copies_update(s, h);
 	report_if_due(s, a, true);
 	agent_after(s, a, migrations_active(a) ? TICK_MIGRATING_US : TICK_US, tick, 0, NULL);
 }

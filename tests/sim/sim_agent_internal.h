@@ -370,10 +370,10 @@ bool store_is_held_by(struct sim_volume *v, const char *host, uint64_t generatio
 struct sim_copied *copies_of(struct sim *s, const Gantry__DomainSpec *spec);
 /* Makes or deletes the copy of this host; 0 or a negative errno. */
 int copies_make(struct sim *s, const struct sim_host *h, const char *name, bool deleting);
-/* gantry-replica also works for a guest that has started or arrived and stays paused. */
-void copies_guest_is_here(struct sim *s, const struct sim_vm *vm);
 void copies_guest_runs(struct sim *s, const struct sim_vm *vm);
-void copies_take_goals(struct sim *s, const struct sim_host *h, const Gantry__AgentGoals *goals);
+void copies_take_goals(struct sim *s, struct sim_host *h, const Gantry__AgentGoals *goals);
+/* Gives each gantry-replica of the host its order. */
+void copies_update(struct sim *s, struct sim_host *h);
 void copies_report(struct sim *s, const struct sim_host *h, Gantry__AgentReport *report);
 
 /* ---- checkers (sim_check_domains.c) */

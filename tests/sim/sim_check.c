@@ -523,6 +523,18 @@ static bool waits_for_start(const Gantry__ClusterModel *m, const Gantry__Task *t
 	return false;
 }
 
+uint64_t check_roll_progress(const struct sim *s)
+{
+	for (unsigned i = 1; i <= s->o.hosts; i++) {
+		const struct node *n = s->host[i].given_up ? NULL : host_node(&s->host[i]);
+		const Gantry__Roll *roll = n && node_is_current(n) ? node_model(n)->state->roll : NULL;
+
+		if (roll && !roll->paused && roll->step < GANTRY__ROLL_STEP__ROLL_STEP_DONE)
+			return 1 + roll->at * GANTRY__ROLL_STEP__ROLL_STEP_DONE + roll->step;
+	}
+	return 0;
+}
+
 /* Nobody begins one, or lets one go on, after the last fault. */
 static void check_roll(struct sim *s, const Gantry__ClusterModel *m)
 {

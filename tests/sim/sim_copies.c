@@ -1,6 +1,7 @@
 /* Volumes that are on two hosts (--copies): the programs that write both, and what is on each disk. A guest writes all
  * the time; the writes are numbered. A copy is whole up to a number: it has that write and all that were acknowledged
- * before it. Checked are the one rule (clusterd/core/model/volumes/model_copies.c) and what it is for:
+ * before it. The agent's rule (agent/core/copy_rule.c) and the model (model_copies.c) are the shipped code. Checked are
+ * the one rule and what it is for:
  *
  *   old-copy     no guest runs with a copy that lacks an acknowledged write
  *   copies       an acknowledged write is on every copy that the log calls current */
@@ -8,31 +9,45 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "agent/core/copy_rule.h"
 #include "cluster/pool_kind.h"
 #include "lib/mutant.h"
 #include "tests/sim/sim_agent_internal.h"
 
 #define STATE_OF_COPY(x) GANTRY__COPY_STATE__COPY_STATE_##x
+#define REPLICA(x) GANTRY__REPLICA_STATE__REPLICA_STATE_##x
 #define WRITES_EVERY_US (100 * MS)
+#define SILENT_US (5 * SECOND) /* until the other side is lost */
+#define KILLED_EVERY 2000      /* steps of a gantry-replica, on average */
 #define CATCH_UP_STEPS 50
 
-enum front { FRONT_NONE, FRONT_TOGETHER, FRONT_LOST, FRONT_ALONE, FRONT_CATCHING_UP };
+/* A gantry-replica, with the states of replica/core.c. Each write of the guest is followed by a flush. */
+struct replica {
+	uint64_t serial, life; /* of the process, 0: none; of its host's power */
+	uint64_t pair;
+	bool serving, lost, link, equal, permitted;
+	Gantry__ReplicaState state;
+	struct sim_host *other; /* by the last order; NULL: it has no other side */
+	uint64_t generation;
+	uint64_t link_serial, heard_us; /* the process that it is connected to */
+	uint64_t left;			/* steps until the other copy has everything */
+	uint64_t waiting, waiting_us;	/* the write that is under way; 0: none */
+};
 
 /* A copy, or the place for one, on a host. */
 struct place {
 	/* on its disk */
 	bool exists;
 	uint64_t whole;
-	/* the program that writes it, while a guest has it */
-	enum front front;
-	uint64_t vm, waiting; /* the QEMU; the write that waits for the other copy */
-	uint64_t asked;	      /* the newest VolumeCopy.index for which it has asked for a state */
-	uint64_t left;	      /* until the other copy has everything */
-	/* what the agent's goals say */
-	bool listed, first;
-	Gantry__CopyState state;
-	uint64_t index, pair;
-	struct sim_host *other; /* NULL: there is no other copy */
+	struct replica replica;
+	uint64_t round; /* also grows from one process to the next */
+	uint64_t vm;	/* the QEMU that ran with it last */
+	/* in the agent */
+	uint64_t agent_life;
+	Gantry__Volume *goal; /* NULL: none */
+	bool other_away;
+	struct copy_memory memory;
+	struct copy_step step;
 };
 struct sim_copied {
 	char name[32];
@@ -63,10 +78,20 @@ static struct sim_copied *copied(struct sim *s, const char *name)
 	return v;
 }
 
+static void forget_goal(struct place *p)
+{
+	if (p->goal)
+		gantry__volume__free_unpacked(p->goal, NULL);
+	p->goal = NULL;
+}
+
 void copies_free(struct sim *s)
 {
-	for (size_t i = 0; s->copies && i < s->copies->n; i++)
+	for (size_t i = 0; s->copies && i < s->copies->n; i++) {
+		for (size_t k = 0; k <= SIM_HOSTS_MAX; k++)
+			forget_goal(&s->copies->list[i]->at[k]);
 		free(s->copies->list[i]);
+	}
 	free(s->copies);
 }
 
@@ -177,16 +202,73 @@ void copies_settled(struct sim *s, const Gantry__ClusterModel *m)
 	}
 }
 
-/* ---- the program beside QEMU ---- */
+/* ---- gantry-replica ---- */
 
-static bool reaches(const struct sim *s, const struct sim_copied *v, const struct sim_host *h)
+static bool is_alive(const struct sim_host *h, const struct replica *r)
 {
-	const struct sim_host *other = v->at[h->id].other;
-	const struct place *there = other ? &v->at[other->id] : NULL;
+	return r->serial && h->powered && r->life == h->life[LIFE_POWER];
+}
 
-	/* It receives only from the host that its own goals name. */
-	return there && there->exists && other->powered && !other->frozen && there->listed && !there->first &&
-	       there->other == h && net_reaches(s, h, other) && net_reaches(s, other, h);
+/* Gives each new state a round, and tells the agent. */
+static void note_state(struct sim *s, struct sim_copied *v, struct sim_host *h)
+{
+	static const char *const words[] = {
+		[REPLICA(NEW)] = "waits for an order",	 [REPLICA(LOST)] = "waits for the other copy",
+		[REPLICA(ALONE)] = "continues alone",	 [REPLICA(CATCHING_UP)] = "sends what the other copy lacks",
+		[REPLICA(EQUAL)] = "writes both copies", [REPLICA(SERVING)] = "is written by the other host"};
+	struct place *p = &v->at[h->id];
+	struct replica *r = &p->replica;
+	Gantry__ReplicaState state = r->serving	    ? REPLICA(SERVING)
+				     : r->link	    ? (r->equal ? REPLICA(EQUAL) : REPLICA(CATCHING_UP))
+				     : r->permitted ? REPLICA(ALONE)
+				     : r->lost	    ? REPLICA(LOST)
+						    : REPLICA(NEW);
+
+	if (state == r->state)
+		return;
+	r->state = state;
+	p->round++;
+	sim_trace(s, "%s: %s: %s", h->name, v->name, words[state]);
+	if (agent_is_running(h))
+		agent_wake(s, h->agent);
+}
+
+static void cut(struct replica *r, bool lost)
+{
+	r->link = r->equal = false;
+	r->lost |= lost;
+}
+
+/* Connects, compares the copies, or notices that the other side is gone. Returns the other copy if it gets writes. */
+static struct place *tend_link(struct sim *s, struct sim_copied *v, const struct sim_host *h)
+{
+	struct place *p = &v->at[h->id], *there = &v->at[p->replica.other->id];
+	struct replica *r = &p->replica;
+	const struct replica *back = &there->replica;
+	bool answers =
+		r->other->powered && !r->other->frozen && net_reaches(s, h, r->other) && net_reaches(s, r->other, h);
+	bool accepts = is_alive(r->other, back) && back->serving && back->other == h && back->pair == r->pair &&
+		       back->generation == r->generation && (!r->link || r->link_serial == back->serial);
+
+	if (!answers && r->link && s->now_us - r->heard_us < SILENT_US)
+		return NULL;
+	if (!answers || !accepts) {
+		cut(r, true);
+		return NULL;
+	}
+	r->heard_us = s->now_us;
+	if (!r->link) {
+		r->link = true;
+		r->link_serial = back->serial;
+		r->left = there->whole == p->whole ? 0 : 1 + sim_random(s, CATCH_UP_STEPS);
+	}
+	if (!r->equal && (!r->left || !--r->left || MUTANT(copy_equal_too_early))) {
+		if (!MUTANT(copy_equal_too_early))
+			there->whole = p->whole;
+		r->equal = true;
+		r->permitted = false;
+	}
+	return there;
 }
 
 static void store(const struct sim_copied *v, struct place *p, uint64_t write)
@@ -196,185 +278,182 @@ static void store(const struct sim_copied *v, struct place *p, uint64_t write)
 		p->whole = write;
 }
 
-static void acknowledge(struct sim *s, struct sim_copied *v, uint64_t write)
+/* there: see tend_link(). */
+static void guest_writes(struct sim *s, struct sim_copied *v, struct place *p, struct place *there)
 {
-	v->acknowledged = write;
+	struct replica *r = &p->replica;
+
+	if (!r->waiting) {
+		r->waiting = ++v->last;
+		r->waiting_us = s->now_us;
+	}
+	if (r->serving || (!r->link && !r->permitted))
+		return;
+	store(v, p, r->waiting);
+	if (there)
+		store(v, there, r->waiting);
+	if ((r->link && !there && !MUTANT(copy_ack_one)) || (!r->equal && !r->permitted))
+		return;
+	v->acknowledged = r->waiting;
+	r->waiting = 0;
 	check(s, v);
 }
 
-static void set_front(struct sim *s, const struct sim_copied *v, const struct sim_host *h, struct place *p,
-		      enum front to)
-{
-	static const char *const words[] = {"ends", "writes both copies", "waits for the other copy", "continues alone",
-					    "sends what the other copy lacks"};
-
-	if (p->front != to)
-		sim_trace(s, "%s: %s: %s", h->name, v->name, words[to]);
-	p->front = to;
-}
-
-static void lose(struct sim *s, const struct sim_copied *v, const struct sim_host *h, struct place *p)
-{
-	p->waiting = v->last;
-	p->asked = p->asked < p->index ? p->index : p->asked;
-	set_front(s, v, h, p, FRONT_LOST);
-}
-
-/* The log calls the other copy old, in answer to what was asked last. */
-static bool may_go_alone(const struct place *p)
-{
-	if (MUTANT(copy_alone_unasked) || !p->other)
-		return true;
-	return p->state != STATE_OF_COPY(CURRENT) && (p->index > p->asked || MUTANT(copy_alone_by_old_word));
-}
-
-static void catch_up(struct sim *s, struct sim_copied *v, const struct sim_host *h, struct place *p)
-{
-	if (p->left-- && !MUTANT(copy_equal_too_early))
-		return;
-	if (!MUTANT(copy_equal_too_early))
-		v->at[p->other->id].whole = p->whole;
-	set_front(s, v, h, p, FRONT_TOGETHER);
-}
-
-static void wait_on(struct sim *s, struct sim_copied *v, const struct sim_host *h, struct place *p, bool reached)
-{
-	if (may_go_alone(p))
-		set_front(s, v, h, p, FRONT_ALONE);
-	else if (reached)
-		set_front(s, v, h, p, FRONT_TOGETHER);
-	else
-		return;
-	if (p->front == FRONT_TOGETHER)
-		store(v, &v->at[p->other->id], p->waiting);
-	acknowledge(s, v, p->waiting);
-}
-
-static void step(struct sim *s, struct sim_copied *v, const struct sim_host *h, bool writes)
-{
-	struct place *p = &v->at[h->id];
-	bool reached = reaches(s, v, h);
-
-	if (p->front == FRONT_LOST) {
-		wait_on(s, v, h, p, reached);
-		return;
-	}
-	if (p->front == FRONT_ALONE && reached && p->state != STATE_OF_COPY(NEW)) {
-		p->left = sim_random(s, CATCH_UP_STEPS);
-		set_front(s, v, h, p, FRONT_CATCHING_UP);
-	} else if (p->front == FRONT_CATCHING_UP && !reached) {
-		set_front(s, v, h, p, FRONT_ALONE);
-	}
-	if (p->front == FRONT_CATCHING_UP)
-		catch_up(s, v, h, p);
-	if (!writes)
-		return;
-	store(v, p, ++v->last);
-	if (p->front == FRONT_TOGETHER && !reached && !MUTANT(copy_ack_one)) {
-		lose(s, v, h, p);
-		return;
-	}
-	if (p->front != FRONT_ALONE && reached)
-		store(v, &v->at[p->other->id], v->last);
-	acknowledge(s, v, v->last);
-}
-
-static void works(struct sim *s, struct sim_host *h, uint64_t serial, void *data)
+static void replica_works(struct sim *s, struct sim_host *h, uint64_t serial, void *data)
 {
 	struct sim_copied *v = data;
-	const struct sim_vm *vm = vm_find(h, serial);
+	struct place *p = &v->at[h->id], *there = NULL;
+	struct replica *r = &p->replica;
+	const struct sim_vm *vm = vm_find(h, p->vm);
 
-	if (v->at[h->id].vm != serial)
+	if (r->serial != serial)
 		return;
-	if (!vm) {
-		set_front(s, v, h, &v->at[h->id], FRONT_NONE);
+	if (!s->quiet && !sim_random(s, KILLED_EVERY)) {
+		sim_trace(s, "%s: %s: gantry-replica is killed", h->name, v->name);
+		r->serial = 0;
 		return;
 	}
-	step(s, v, h, vm->q.phase == QEMU_RUNNING);
-	sim_after(s, WRITES_EVERY_US, h, LIFE_POWER, works, serial, v, NULL);
-}
-
-void copies_guest_is_here(struct sim *s, const struct sim_vm *vm)
-{
-	struct sim_copied *v = vm->shape.copied;
-	struct sim_host *h = vm->q.host;
-	struct place *p = v ? &v->at[h->id] : NULL;
-
-	if (!v)
-		return;
-	if (p->vm == vm->q.serial && p->front != FRONT_NONE)
-		return;
-	p->vm = vm->q.serial;
-	p->front = FRONT_NONE;
-	if (!p->other || p->state != STATE_OF_COPY(CURRENT))
-		set_front(s, v, h, p, FRONT_ALONE);
+	if (!r->serving && r->other)
+		there = tend_link(s, v, h);
+	if (vm && vm->q.phase == QEMU_RUNNING)
+		guest_writes(s, v, p, there);
 	else
-		set_front(s, v, h, p, FRONT_TOGETHER);
-	sim_after(s, WRITES_EVERY_US, h, LIFE_POWER, works, p->vm, v, NULL);
+		r->waiting = 0;
+	note_state(s, v, h);
+	sim_after(s, WRITES_EVERY_US, h, LIFE_POWER, replica_works, serial, v, NULL);
 }
 
 void copies_guest_runs(struct sim *s, const struct sim_vm *vm)
 {
-	const struct sim_copied *v = vm->shape.copied;
+	struct sim_copied *v = vm->shape.copied;
 	const struct sim_host *h = vm->q.host;
-	const struct place *p = v ? &v->at[h->id] : NULL;
+	struct place *p = v ? &v->at[h->id] : NULL;
 
-	if (p && (!p->exists || p->whole < v->acknowledged))
+	if (!p)
+		return;
+	if (!p->exists || p->whole < v->acknowledged)
 		sim_violation(s, "old-copy", "%s runs on %s, whose copy of %s has write %lu; %lu was acknowledged",
 			      vm->q.name, h->name, v->name, p->whole, v->acknowledged);
-	copies_guest_is_here(s, vm);
+	p->vm = vm->q.serial;
 }
 
-/* ---- the agent ---- */
+/* ---- the agent, as in agent/daemon/host/volume_copies.c ---- */
 
-/* The program is started again, and knows nothing about the new copy. Only its own word makes that current. */
-static void begin_pair(struct sim *s, struct sim_copied *v, const struct sim_host *h, struct place *p)
+static void give_order(struct sim *s, struct place *p)
 {
-	bool waits = p->front == FRONT_LOST;
+	const Gantry__VolumeCopy *copy = p->goal->copy;
+	struct replica *r = &p->replica;
+	bool serve = p->step.order == COPY_SERVE;
+	struct sim_host *other;
 
-	if (!p->first || p->front == FRONT_NONE || p->state == STATE_OF_COPY(CURRENT))
+	if (p->step.order == COPY_GO_ALONE) {
+		r->other = r->serving ? NULL : r->other;
+		r->serving = false;
+		r->permitted = true;
+	}
+	if (!serve && p->step.order != COPY_CONNECT)
 		return;
-	set_front(s, v, h, p, FRONT_ALONE);
-	if (waits)
-		acknowledge(s, v, p->waiting);
+	other = serve ? sim_host_by_name(s, p->goal->host) : p->other_away ? NULL : sim_host_by_name(s, copy->host);
+	if (other && r->serving == serve && r->other == other && r->generation == copy->generation)
+		return;
+	cut(r, !other);
+	r->serving = serve;
+	r->other = other;
+	r->generation = copy->generation;
+	if (serve)
+		r->lost = r->permitted = false;
 }
 
-void copies_take_goals(struct sim *s, const struct sim_host *h, const Gantry__AgentGoals *goals)
+static void tend(struct sim *s, struct sim_copied *v, struct sim_host *h)
+{
+	struct place *p = &v->at[h->id];
+	struct replica *r = &p->replica;
+	Gantry__ReplicaReport said = GANTRY__REPLICA_REPORT__INIT;
+	const Gantry__VolumeCopy *copy = p->goal->copy;
+	uint64_t pair = copy ? copy->id : 0;
+	struct copy_step before = p->step;
+
+	p->step = (struct copy_step){0};
+	if (!p->exists || (copy && copy->state == STATE_OF_COPY(NEW) && !strcmp(copy->host, h->name)))
+		return;
+	if (!is_alive(h, r) || r->pair != pair) {
+		*r = (struct replica){.serial = ++p->round, .life = h->life[LIFE_POWER], .pair = pair};
+		sim_after(s, MS, h, LIFE_POWER, replica_works, r->serial, v, NULL);
+	}
+	said.state = r->state;
+	said.round = p->round;
+	said.remaining_bytes = r->link ? r->left : 0;
+	said.needs_old = !r->permitted &&
+			 (r->state == REPLICA(LOST) ||
+			  (r->state == REPLICA(CATCHING_UP) && r->waiting && s->now_us - r->waiting_us > SECOND));
+	p->step = copy_rule(p->goal, h->name, &said, sim_clock_ms(s, h), &p->memory);
+	h->agent->report_now |= p->step.asks && (!before.asks || before.state != p->step.state);
+	give_order(s, p);
+	note_state(s, v, h);
+}
+
+/* Returns the place if the agent that runs now has a goal for it. */
+static struct place *wanted(struct sim_copied *v, const struct sim_host *h)
+{
+	struct place *p = &v->at[h->id];
+
+	return p->goal && p->agent_life == h->life[LIFE_AGENT] ? p : NULL;
+}
+
+void copies_update(struct sim *s, struct sim_host *h)
 {
 	for (size_t i = 0; s->copies && i < s->copies->n; i++)
-		s->copies->list[i]->at[h->id].listed = false;
+		if (wanted(s->copies->list[i], h))
+			tend(s, s->copies->list[i], h);
+}
+
+static bool is_away(const Gantry__AgentGoals *goals, const char *host)
+{
+	for (size_t i = 0; i < goals->n_peers; i++)
+		if (!strcmp(goals->peers[i]->name, host))
+			return goals->peers[i]->away;
+	return true;
+}
+
+void copies_take_goals(struct sim *s, struct sim_host *h, const Gantry__AgentGoals *goals)
+{
+	for (size_t i = 0; s->copies && i < s->copies->n; i++)
+		forget_goal(&s->copies->list[i]->at[h->id]);
 	for (size_t i = 0; i < goals->n_copies; i++) {
 		const Gantry__Volume *goal = goals->copies[i];
 		struct place *p = &copied(s, goal->name)->at[h->id];
 
-		p->listed = true;
-		p->first = !strcmp(goal->host, h->name);
-		p->state = goal->copy ? goal->copy->state : STATE_OF_COPY(NEW);
-		p->index = goal->copy ? goal->copy->index : 0;
-		p->other = !goal->copy ? NULL : sim_host_by_name(s, p->first ? goal->copy->host : goal->host);
-		if (goal->copy && goal->copy->id != p->pair && p->pair)
-			begin_pair(s, copied(s, goal->name), h, p);
-		p->pair = goal->copy ? goal->copy->id : p->pair;
+		if (p->agent_life != h->life[LIFE_AGENT])
+			p->memory = (struct copy_memory){0};
+		p->agent_life = h->life[LIFE_AGENT];
+		p->goal = pb_clone(goal);
+		p->other_away = goal->copy && is_away(goals, goal->copy->host);
 	}
+	for (size_t i = 0; s->copies && i < s->copies->n; i++) {
+		struct place *p = &s->copies->list[i]->at[h->id];
+
+		if (p->goal)
+			continue;
+		p->replica.serial = 0;
+		p->memory = (struct copy_memory){0};
+	}
+	copies_update(s, h);
 }
 
 void copies_report(struct sim *s, const struct sim_host *h, Gantry__AgentReport *report)
 {
 	for (size_t i = 0; s->copies && i < s->copies->n; i++) {
-		struct sim_copied *v = s->copies->list[i];
-		struct place *p = &v->at[h->id];
-		bool equal = p->front == FRONT_TOGETHER && p->state == STATE_OF_COPY(OLD);
+		const struct place *p = wanted(s->copies->list[i], h);
 		Gantry__CopyReport *r;
 
-		if (!p->first || !p->index || !vm_find(h, p->vm) || (!equal && p->front != FRONT_LOST))
+		if (!p || !p->step.asks)
 			continue;
 		r = PB_NEW(Gantry__CopyReport, gantry__copy_report__init);
 		pb_set_string(&r->pool, SIM_COPIES_POOL);
-		pb_set_string(&r->volume, v->name);
-		r->state = equal ? STATE_OF_COPY(CURRENT) : STATE_OF_COPY(OLD);
-		r->index = p->index;
-		if (equal)
-			p->asked = p->index;
+		pb_set_string(&r->volume, p->goal->name);
+		r->state = p->step.state;
+		r->stuck = p->step.stuck;
+		r->index = p->goal->copy->index;
 		PB_APPEND(report, copies, r);
 	}
 }

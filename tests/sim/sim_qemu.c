@@ -156,8 +156,6 @@ static void is_up(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		sim_after(s, vm->answers_from_us - s->now_us, h, LIFE_POWER, is_up, arg, NULL, NULL);
 		return;
 	}
-	if (vm->q.phase == QEMU_STARTING && !vm->copy)
-		copies_guest_is_here(s, vm);
 	if (vm->q.phase == QEMU_STARTING)
 		vm->q.phase = vm->copy ? QEMU_INCOMING : QEMU_PAUSED;
 	if (agent_is_running(h))
@@ -238,7 +236,6 @@ void vm_is_activated(struct sim *s, struct sim_vm *vm)
 	vm->activated = true;
 	if (vm->q.phase != QEMU_RUNNING)
 		vm->q.phase = QEMU_PAUSED;
-	copies_guest_is_here(s, vm);
 }
 
 void vm_feeder_gone(struct sim *s, struct sim_host *h)

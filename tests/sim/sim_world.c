@@ -54,6 +54,16 @@ static void world_free(struct sim *s)
 	free(s);
 }
 
+/* A roll over many full hosts takes longer than everything else. It only hangs if it makes no step. */
+static void finish_roll(struct sim *s)
+{
+	for (uint64_t before = 0, now; !s->r->violation[0] && (now = check_roll_progress(s)) > before; before = now) {
+		sim_run_until(s, s->now_us + SETTLE_US / 2);
+		if (!check_roll_progress(s))
+			sim_run_until(s, s->now_us + SETTLE_US / 2);
+	}
+}
+
 void sim_run(const struct sim_options *o, struct sim_result *r)
 {
 	struct sim *s = mem_alloc(sizeof(*s));
@@ -89,6 +99,7 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 		sim_run_until(s, end + SETTLE_US / 2);
 		users_stop(s);
 		sim_run_until(s, end + SETTLE_US);
+		finish_roll(s);
 		if (!r->violation[0])
 			check_settled(s);
 		if (!r->violation[0])
