@@ -43,9 +43,17 @@ def make_cluster(lab, guests):
     return cluster
 
 
-def whole_again(cluster):
-    """Every fault is taken back: all hosts online, every guest runs and ticks."""
+def whole_again(cluster, end_quarantine=False):
+    """Every fault is taken back: all hosts online, every guest runs and ticks. end_quarantine: for a test that kills
+    one host after the other under a guest, which the cluster then takes for the cause."""
     lab = cluster.lab
+
+    def runs(guest):
+        domain = look(cluster, guest) or {}
+        if end_quarantine and domain.get("quarantined"):
+            cluster.ctl("start", guest, host=quorate_host(cluster))
+        return domain.get("state") == "running"
+
     for line in ("delay 0", "fail off", "lie off"):
         lab.power(line)
     lab.heal()
@@ -59,7 +67,7 @@ def whole_again(cluster):
             f"{host} reaches the store", lambda: not cluster.host(host, quorate_host(cluster)).get("lost_pools"), 60
         )
     for guest, address in cluster.guests.items():
-        wait_until(f"{guest} runs", lambda: (look(cluster, guest) or {}).get("state") == "running", 90)
+        wait_until(f"{guest} runs", lambda: runs(guest), 90)
         assert lab.observer.wait_tick(address, timeout=60), f"{guest} is silent"
 
 

@@ -85,7 +85,7 @@ def tell(cluster, story, seed):
     for cure in draw.sample(cures, len(cures)):
         cure()
         time.sleep(draw.choice(PAUSES_S[:3]))
-    whole_again(cluster)
+    whole_again(cluster, end_quarantine=True)
     wait_until("no task works on the domain", lambda: not int(cluster.domain(GUEST).get("task_id", 0)), 90)
     copied_disks.assert_both_have_all(cluster, cluster.disks.image, began)
 
