@@ -8,6 +8,9 @@ guestwork = executable('guestwork',
   include_directories : root_inc, dependencies : dep_threads, c_args : '-O2', link_args : '-static',
   override_options : ['b_sanitize=none', 'b_pie=false'])
 
+executable('ioload', 'guest/ioload.c', dependencies : dep_threads, c_args : '-O2', link_args : '-static',
+  override_options : ['b_sanitize=none', 'b_pie=false'])
+
 guest_relay = executable('lab-gantry-guest', gantry_guest_sources, include_directories : root_inc,
   override_options : ['b_sanitize=none'])
 

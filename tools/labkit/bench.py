@@ -30,6 +30,8 @@
     tools/bench copies    [--json FILE] [--runs N]   a volume on two hosts beside a local disk, the network and NFS
                           [--peers]              and beside DRBD, in virtual machines (bench_copies.py)
     and a volume in Ceph beside QEMU by hand (bench_ceph.py)
+    tools/bench io        [--json FILE] [--runs N] [--seconds S] [--folder DIR]   a guest's disks and network card
+    beside QEMU with libvirt's arguments; with KVM if this machine has it (bench_io.py)
 """
 
 import argparse
@@ -51,6 +53,7 @@ from .bench_ceph import bench_ceph
 from .bench_channel import bench_channel
 from .bench_copies import bench_copies
 from .bench_drain import bench_drain
+from .bench_io import bench_io
 from .bench_log import bench_log
 from .bench_migration import Qmp, bench_migration
 from .bench_network import bench_network
@@ -204,6 +207,10 @@ def copies(options):
     return {**result, "rbd": rbd, "figures": {**result.get("figures", {}), "rbd.write_to_qemu": rbd["write_to_qemu"]}}
 
 
+def ios(options):
+    return bench_io(options.build, options.runs, options.seconds, options.folder)
+
+
 BENCHES = {
     "migration": (migrations, 7),
     "failover": (failovers, 5),
@@ -221,6 +228,7 @@ BENCHES = {
     "backup": (backups, 3),
     "xenstore": (xenstores, 5),
     "copies": (copies, 3),
+    "io": (ios, 5),
 }
 
 
@@ -268,7 +276,8 @@ def main():
     parser.add_argument(
         "--size", type=int, metavar="GIB", default=DISK_GIB, help="backup: GiB of the disk that are used; default: all"
     )
-    parser.add_argument("--seconds", type=float, default=5, help="log: of each measurement")
+    parser.add_argument("--seconds", type=float, default=5, help="log, io: of each measurement")
+    parser.add_argument("--folder", metavar="DIR", default="/var/tmp", help="io: for the disks; default: %(default)s")
     options = parser.parse_args()
     if options.peers and (options.what not in ("migration", "copies") or options.rate):
         parser.error("--peers goes with migration or copies, and without --rate: libvirt's pre-copy would not end")

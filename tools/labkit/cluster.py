@@ -41,10 +41,11 @@ def wait_until(what, condition, timeout, interval=0.1):
 
 
 class Cluster:
-    def __init__(self, lab, say=lambda text: None, name="demo", hosts=None):
+    def __init__(self, lab, say=lambda text: None, name="demo", hosts=None, accel="tcg"):
         """hosts: only these of the lab; others may form another cluster."""
         self.lab = lab
         self.name = name
+        self.accel = accel
         self.hosts = hosts or lab.hosts
         self.say = say
         self.guests = {}  # name -> the guest's address
@@ -116,7 +117,7 @@ class Cluster:
             "--uplink",
             "eth1",
             "--accel",
-            "tcg",
+            self.accel,
             "--token",
             self.lab.token,
             host=first,
@@ -140,7 +141,7 @@ class Cluster:
             "--uplink",
             "eth1",
             "--accel",
-            "tcg",
+            self.accel,
             host=host,
         )
         self.wait_online(host)
