@@ -77,6 +77,9 @@ static inline const Gantry__PoolReport *derived_pool_report(const Gantry__HostSo
 /* Returns what a drain tries first with a domain of this specification: never HOST_STOP_DEFAULT. */
 static inline Gantry__HostStop derived_host_stop(const Gantry__ClusterModel *m, const Gantry__DomainSpec *spec)
 {
+	/* With shared folders it can be neither migrated nor saved. */
+	if (spec->n_shares)
+		return GANTRY__HOST_STOP__HOST_STOP_SHUTDOWN;
 	return spec->on_host_stop ?: (Gantry__HostStop)SETTING(m, ON_HOST_STOP);
 }
 

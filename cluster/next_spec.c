@@ -28,6 +28,23 @@ static bool same_cards(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
 	return same;
 }
 
+bool next_spec_same_disk(const Gantry__Disk *a, const Gantry__Disk *b)
+{
+	Gantry__Disk one = *a;
+
+	one.limits = b->limits;
+	return pb_equal(&one, b);
+}
+
+static bool same_disks(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
+{
+	bool same = a->n_disks == b->n_disks;
+
+	for (size_t i = 0; same && i < a->n_disks; i++)
+		same = next_spec_same_disk(a->disks[i], b->disks[i]);
+	return same;
+}
+
 bool next_spec_is_wish(const ProtobufCFieldDescriptor *f, const Gantry__DomainSpec *spec,
 		       const Gantry__DomainSpec *next)
 {
@@ -36,6 +53,8 @@ bool next_spec_is_wish(const ProtobufCFieldDescriptor *f, const Gantry__DomainSp
 	for (size_t i = 0; i < sizeof(wishes) / sizeof(wishes[0]); i++)
 		if (!strcmp(f->name, wishes[i]))
 			return true;
+	if (!strcmp(f->name, "disks"))
+		return same_disks(spec, next);
 	return !strcmp(f->name, "nics") && same_cards(spec, next);
 }
 
@@ -55,6 +74,7 @@ void next_spec_drop_choices(const Gantry__Domain *d, Gantry__DomainSpec *spec)
 	if (d->cpu_by_cluster)
 		pb_set_string(&spec->cpu_model, NULL);
 	spec->spare_vcpu = spec->xenstore_port = false;
+	spec->nic_queues = 0;
 }
 
 Gantry__DomainSpec *next_spec_of(const Gantry__Domain *d)

@@ -9,6 +9,8 @@
 const ProtobufCFieldDescriptor *next_spec_field(const char *name);
 /* Whether two NICs are the same for QEMU. Their limits (ip, rate) may differ: the host enforces them. */
 bool next_spec_same_card(const Gantry__Nic *a, const Gantry__Nic *b);
+/* Whether two disks are the same but for their limits, which can change while the guest runs. */
+bool next_spec_same_disk(const Gantry__Disk *a, const Gantry__Disk *b);
 /* Whether the two differ in this field only in ways that do not matter to QEMU. Such changes are possible at any time,
  * also while the domain runs or is saved. */
 bool next_spec_is_wish(const ProtobufCFieldDescriptor *f, const Gantry__DomainSpec *spec,

@@ -78,6 +78,7 @@ static const struct row {
 	[CODE(VCPUS_CHANGED)] = {2, "$1 has $2 vCPU$+"},
 	[CODE(DISK_ATTACHED)] = {4, "$1 has disk $2 ($3/$4)"},
 	[CODE(FILE_ATTACHED)] = {3, "$1 has disk $2 ($3)"},
+	[CODE(DISK_LIMITED)] = {3, "$1 has these limits on disk $2: $3"},
 	[CODE(DISK_DETACHED)] = {2, "$1 no longer has disk $2", "$1 has no disk $2 any more"},
 	[CODE(DISC_INSERTED)] = {2, "$1 has another ISO image in drive $2", "$1 has another disc in $2"},
 	[CODE(DISC_EJECTED)] = {2, "$1 has no ISO image in drive $2", "$1 has no disc in $2"},

@@ -193,6 +193,7 @@ int cmd_mem_max(struct invocation *inv);
 int cmd_vcpu_set(struct invocation *inv);
 int cmd_block_attach(struct invocation *inv);
 int cmd_block_detach(struct invocation *inv);
+int cmd_block_limit(struct invocation *inv);
 int cmd_block_list(struct invocation *inv);
 int cmd_network_attach(struct invocation *inv);
 int cmd_network_detach(struct invocation *inv);

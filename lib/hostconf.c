@@ -21,6 +21,7 @@
 #define HOSTCONF_NUMBER(key) CYAML_FIELD_UINT(#key, CYAML_FLAG_OPTIONAL, struct hostconf, key)
 
 static const cyaml_schema_value_t hostconf_prefix = {CYAML_VALUE_STRING(CYAML_FLAG_POINTER, char, 1, 63)};
+static const cyaml_schema_value_t hostconf_folder = {CYAML_VALUE_STRING(CYAML_FLAG_POINTER, char, 1, 255)};
 static const cyaml_schema_field_t hostconf_fields[] = {
 	HOSTCONF_TEXT(name, 0, 1),
 	HOSTCONF_TEXT(address, 0, 1),
@@ -40,6 +41,11 @@ static const cyaml_schema_field_t hostconf_fields[] = {
 	HOSTCONF_TEXT(migration_address, CYAML_FLAG_OPTIONAL, 0),
 	CYAML_FIELD_SEQUENCE("migration_hosts_allow", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct hostconf,
 			     migration_hosts_allow, &hostconf_prefix, 0, LIMIT_HOSTS_ALLOW),
+	HOSTCONF_TEXT(io_threads, CYAML_FLAG_OPTIONAL, 1),
+	HOSTCONF_TEXT(io_uring, CYAML_FLAG_OPTIONAL, 1),
+	HOSTCONF_TEXT(vhost_net, CYAML_FLAG_OPTIONAL, 1),
+	CYAML_FIELD_SEQUENCE("share_folders", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct hostconf, share_folders,
+			     &hostconf_folder, 0, LIMIT_SHARE_FOLDERS),
 	CYAML_FIELD_END,
 };
 static const cyaml_schema_value_t hostconf_schema = {
@@ -134,6 +140,36 @@ static const char *hostconf_bad_prefix(const struct hostconf *conf)
 	return NULL;
 }
 
+static int hostconf_bad_value(const char *path, const char *text, const char *key, const char *value,
+			      const char *wanted, struct err *err)
+{
+	return err_set(err, EINVAL, "%s line %u: %s: '%s' is not %s", path, hostconf_line_of(text, key), key, value,
+		       wanted);
+}
+
+static bool hostconf_switch_ok(const char *value)
+{
+	return strcmp(value, "auto") == 0 || strcmp(value, "off") == 0;
+}
+
+static int hostconf_check_io(const struct hostconf *conf, const char *path, const char *text, struct err *err)
+{
+	if (!hostconf_switch_ok(conf->io_threads))
+		return hostconf_bad_value(path, text, "io_threads", conf->io_threads, "auto or off", err);
+	if (!hostconf_switch_ok(conf->io_uring))
+		return hostconf_bad_value(path, text, "io_uring", conf->io_uring, "auto or off", err);
+	if (!hostconf_switch_ok(conf->vhost_net) && strcmp(conf->vhost_net, "on") != 0)
+		return hostconf_bad_value(path, text, "vhost_net", conf->vhost_net, "auto, on or off", err);
+	for (unsigned i = 0; i < conf->share_folders_count; i++) {
+		const char *folder = conf->share_folders[i];
+
+		if (*folder != '/' || folder[strspn(folder, "/")] == '\0')
+			return hostconf_bad_value(path, text, "share_folders", folder,
+						  "the absolute path of a folder other than /", err);
+	}
+	return 0;
+}
+
 static int hostconf_check(const struct hostconf *conf, const char *path, const char *text, struct err *err)
 {
 	const char *key = NULL, *value = NULL, *wanted = NULL;
@@ -174,10 +210,9 @@ static int hostconf_check(const struct hostconf *conf, const char *path, const c
 		key = "migration_hosts_allow", value = hostconf_bad_prefix(conf),
 		wanted = "an IP address or a prefix such as 10.1.0.0/16";
 	} else {
-		return 0;
+		return hostconf_check_io(conf, path, text, err);
 	}
-	return err_set(err, EINVAL, "%s line %u: %s: '%s' is not %s", path, hostconf_line_of(text, key), key, value,
-		       wanted);
+	return hostconf_bad_value(path, text, key, value, wanted, err);
 }
 
 static void hostconf_default(char **field, const char *value)
@@ -200,6 +235,9 @@ static void hostconf_set_defaults(struct hostconf *conf, const char *text)
 	hostconf_default(&conf->watchdog, "");
 	hostconf_default(&conf->migration_address, "");
 	hostconf_default(&conf->ksm, "");
+	hostconf_default(&conf->io_threads, "auto");
+	hostconf_default(&conf->io_uring, "auto");
+	hostconf_default(&conf->vhost_net, "auto");
 	hostconf_default(&conf->core_folder, PATH_CORES);
 	if (!hostconf_line_of(text, "core_limit_mib"))
 		conf->core_limit_mib = HOSTCONF_DEFAULT_CORES_MIB;
@@ -244,9 +282,9 @@ out:
 }
 
 /* Writes a double-quoted YAML scalar, which can hold any text. */
-static void hostconf_write_text(struct buf *out, const char *comment, const char *key, const char *value)
+static void hostconf_write_quoted(struct buf *out, const char *value)
 {
-	buf_printf(out, "# %s\n%s: \"", comment, key);
+	buf_printf(out, "\"");
 	for (const char *c = value; *c; c++) {
 		if (*c == '"' || *c == '\\')
 			buf_printf(out, "\\%c", *c);
@@ -256,6 +294,12 @@ static void hostconf_write_text(struct buf *out, const char *comment, const char
 			buf_append(out, c, 1);
 	}
 	buf_printf(out, "\"\n");
+}
+
+static void hostconf_write_text(struct buf *out, const char *comment, const char *key, const char *value)
+{
+	buf_printf(out, "# %s\n%s: ", comment, key);
+	hostconf_write_quoted(out, value);
 }
 
 static void hostconf_write_number(struct buf *out, const char *comment, const char *key, uint32_t value)
@@ -273,6 +317,30 @@ static void hostconf_write_allowed(struct buf *out, const struct hostconf *conf)
 		buf_printf(out, "%s\"%s\"", i ? ", " : "migration_hosts_allow: [", conf->migration_hosts_allow[i]);
 	if (conf->migration_hosts_allow_count)
 		buf_printf(out, "]\n");
+}
+
+/* Defaults are only comments: release 0.1 refuses keys that it does not know. */
+static void hostconf_write_switch(struct buf *out, const char *comment, const char *key, const char *value)
+{
+	bool is_default = !value || strcmp(value, "auto") == 0;
+
+	buf_printf(out, "# %s\n%s%s: \"%s\"\n", comment, is_default ? "#" : "", key, is_default ? "auto" : value);
+}
+
+static void hostconf_write_io(struct buf *out, const struct hostconf *conf)
+{
+	hostconf_write_switch(out, "auto: domains with gantry_io_threads get a thread for each disk. Or off.",
+			      "io_threads", conf->io_threads);
+	hostconf_write_switch(out, "auto: QEMU uses io_uring for files on local ext4 and XFS. Or off.", "io_uring",
+			      conf->io_uring);
+	hostconf_write_switch(out, "auto: with KVM the kernel copies the frames of virtio cards. Or on, or off.",
+			      "vhost_net", conf->vhost_net);
+	buf_printf(out, "# Domains may share the folders below these (docs/admin/shares.md). Default: none.\n%s",
+		   conf->share_folders_count ? "share_folders:\n" : "#share_folders: [/srv/shares]\n");
+	for (unsigned i = 0; i < conf->share_folders_count; i++) {
+		buf_printf(out, "  - ");
+		hostconf_write_quoted(out, conf->share_folders[i]);
+	}
 }
 
 int hostconf_write(const char *path, const struct hostconf *conf, struct err *err)
@@ -321,6 +389,7 @@ int hostconf_write(const char *path, const struct hostconf *conf, struct err *er
 	hostconf_write_number(&out, "Maximum size in MiB of all these files; 0: none are written.", "core_limit_mib",
 			      conf->core_folder ? conf->core_limit_mib : HOSTCONF_DEFAULT_CORES_MIB);
 	hostconf_write_allowed(&out, conf);
+	hostconf_write_io(&out, conf);
 	rc = atomic_file_write(path, out.data, out.len, 0644, err);
 	buf_free(&out);
 	return rc;
@@ -337,6 +406,12 @@ void hostconf_free(struct hostconf *conf)
 	free(conf->accel);
 	free(conf->qemu_binary);
 	free(conf->ksm);
+	free(conf->io_threads);
+	free(conf->io_uring);
+	free(conf->vhost_net);
+	for (unsigned i = 0; i < conf->share_folders_count; i++)
+		free(conf->share_folders[i]);
+	free(conf->share_folders);
 	free(conf->watchdog);
 	free(conf->core_folder);
 	free(conf->migration_address);

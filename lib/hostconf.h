@@ -32,6 +32,10 @@ struct hostconf {
 	char **migration_hosts_allow; /* addresses and prefixes that may connect to the agent; none (default): the
 					 cluster's hosts */
 	unsigned migration_hosts_allow_count;
+	char *io_threads, *io_uring; /* auto (default), off */
+	char *vhost_net;	     /* auto (default): with KVM; on: also without; off */
+	char **share_folders;	     /* domains may share what is below these; none (default): nothing */
+	unsigned share_folders_count;
 };
 int hostconf_read(const char *path, struct hostconf *ret, struct err *err);
 /* Writes a commented file for `cluster init`; durable (fsync, rename). */

@@ -75,7 +75,13 @@
 #define LIMIT_CLONES 200			    /* domains that one command creates */
 #define LIMIT_DOMAIN_DISKS 64
 #define LIMIT_DOMAIN_NICS 16
-#define LIMIT_DATA_BYTES (16u << 10) /* keys and values of a domain's XenStore that the cluster keeps */
+#define LIMIT_NIC_QUEUES 8
+#define LIMIT_DOMAIN_SHARES 7		 /* the free functions of one PCI slot */
+#define LIMIT_SHARE_TAG_CHARS 35	 /* virtio-fs has 36 bytes for it */
+#define LIMIT_SHARE_FOLDERS 64		 /* entries of share_folders in host.yaml */
+#define LIMIT_DISK_RATE 1000000000000ull /* of a limit or a burst, in bytes or operations a second */
+#define LIMIT_DISK_BURST_S 1000		 /* times the rate, it is the most that QEMU takes */
+#define LIMIT_DATA_BYTES (16u << 10)	 /* keys and values of a domain's XenStore that the cluster keeps */
 #define LIMIT_DATA_NODES 256
 #define LIMIT_DATA_KEY_CHARS 1024
 #define LIMIT_DATA_VALUE_BYTES 2048	   /* of `set-data` */

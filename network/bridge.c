@@ -245,25 +245,52 @@ uint32_t address_mtu(const char *ip)
 	return mtu;
 }
 
-/* Creates (or finds) the persistent tap. -EBUSY: a process has it open. */
-static int tap_make(const char *ifname, uint32_t owner, struct err *err)
+int tap_open(const char *ifname, unsigned queues, struct err *err)
 {
-	_cleanup_close_ int fd = open("/dev/net/tun", O_RDWR | O_CLOEXEC);
+	int rc, fd = open("/dev/net/tun", O_RDWR | O_CLOEXEC);
 	/* The same flags as QEMU's: others would be refused for an existing tap. */
-	struct ifreq request = {.ifr_flags = IFF_TAP | IFF_NO_PI | IFF_VNET_HDR};
+	struct ifreq request = {.ifr_flags = IFF_TAP | IFF_NO_PI | IFF_VNET_HDR | (queues > 1 ? IFF_MULTI_QUEUE : 0)};
 
 	if (fd < 0)
 		return err_set(err, errno, "/dev/net/tun: %s; does the kernel have the module 'tun'?", strerror(errno));
 	snprintf(request.ifr_name, sizeof(request.ifr_name), "%s", ifname);
-	if (ioctl(fd, TUNSETIFF, &request) < 0) {
-		if (errno == EBUSY)
-			return err_set(err, EBUSY, "tap '%s' is in use by another process", ifname);
-		return err_set(err, errno, "tap '%s': %s", ifname, strerror(errno));
-	}
+	if (ioctl(fd, TUNSETIFF, &request) == 0)
+		return fd;
+	rc = err_set(err, errno, "tap '%s': %s", ifname, strerror(errno));
+	close(fd);
+	return rc;
+}
+
+/* A tap has a carrier while it is open. The kernel would let us open one with several queues all the same. */
+static bool tap_is_open(const char *ifname)
+{
+	struct rtnl_link *tap = NULL;
+	struct nl_sock *sock = NULL;
+	bool open = link_socket(&sock, NULL) == 0 && rtnl_link_get_kernel(sock, 0, ifname, &tap) == 0 && is_tap(tap) &&
+		    rtnl_link_get_carrier(tap);
+
+	rtnl_link_put(tap);
+	nl_socket_free(sock);
+	return open;
+}
+
+/* Creates (or finds) the persistent tap. -EBUSY: a process has it open. */
+static int tap_make(const char *ifname, unsigned queues, uint32_t owner, struct err *err)
+{
+	_cleanup_close_ int fd = tap_is_open(ifname) ? -EBUSY : tap_open(ifname, queues, err);
+
+	/* One that was left may be of the other kind. */
+	if (fd == -EINVAL && tap_delete(ifname, NULL) == 0)
+		fd = tap_open(ifname, queues, err);
+	if (fd == -EBUSY)
+		return err_set(err, EBUSY, "tap '%s' is in use by another process", ifname);
+	if (fd < 0)
+		return fd;
+	/* Without an owner, any user of the host could open one more queue, and read the guest's frames. */
+	if ((owner || queues > 1) && ioctl(fd, TUNSETOWNER, (unsigned long)owner) < 0)
+		return err_set(err, errno, "tap '%s' cannot be given to user %u: %s", ifname, owner, strerror(errno));
 	if (ioctl(fd, TUNSETPERSIST, 1) < 0)
 		return err_set(err, errno, "tap '%s' cannot be made persistent: %s", ifname, strerror(errno));
-	if (owner && ioctl(fd, TUNSETOWNER, (unsigned long)owner) < 0)
-		return err_set(err, errno, "tap '%s' cannot be given to user %u: %s", ifname, owner, strerror(errno));
 	return 0;
 }
 
@@ -316,12 +343,12 @@ static int tap_join(const char *ifname, const char *bridge_name, uint32_t mtu, s
 	return rc;
 }
 
-int tap_create(const char *ifname, const char *bridge, uint32_t mtu, struct err *err)
+int tap_create(const char *ifname, const char *bridge, uint32_t mtu, unsigned queues, struct err *err)
 {
 	int rc = link_name_check(ifname, err);
 
 	if (!rc)
-		rc = tap_make(ifname, 0, err);
+		rc = tap_make(ifname, queues, 0, err);
 	if (rc)
 		return rc;
 	rc = tap_join(ifname, bridge, mtu, err);
@@ -330,9 +357,9 @@ int tap_create(const char *ifname, const char *bridge, uint32_t mtu, struct err 
 	return rc;
 }
 
-int tap_give(const char *ifname, uint32_t uid, struct err *err)
+int tap_give(const char *ifname, unsigned queues, uint32_t uid, struct err *err)
 {
-	return tap_make(ifname, uid, err);
+	return tap_make(ifname, queues, uid, err);
 }
 
 int tap_delete(const char *ifname, struct err *err)

@@ -23,10 +23,12 @@ bool link_is_up(const char *ifname);
 uint32_t address_mtu(const char *ip);
 /* Creates a persistent tap in the bridge (NULL: in none), and sets it up; mtu 0: the bridge's. Its MAC address begins
  * with fe, so that the bridge's does not change with it. An existing tap of that name that nobody uses is reused; one
- * in use is -EBUSY. QEMU opens it by name (script=no). */
-int tap_create(const char *ifname, const char *bridge, uint32_t mtu, struct err *err);
+ * in use is -EBUSY. QEMU opens it by name (script=no), once for each of its queues. */
+int tap_create(const char *ifname, const char *bridge, uint32_t mtu, unsigned queues, struct err *err);
+/* Opens one queue of a tap that has so many. Returns the descriptor. */
+int tap_open(const char *ifname, unsigned queues, struct err *err);
 /* Lets this user open a tap that nobody has open. Some kernels let only root open a tap without an owner. */
-int tap_give(const char *ifname, uint32_t uid, struct err *err);
+int tap_give(const char *ifname, unsigned queues, uint32_t uid, struct err *err);
 /* A missing tap is success; an interface that is no tap is -EINVAL and stays. */
 int tap_delete(const char *ifname, struct err *err);
 /* Lists all taps whose name begins with prefix, in order to remove those that no domain uses. Owner: caller frees array

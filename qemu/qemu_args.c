@@ -174,23 +174,29 @@ static void add_clock(struct qemu_args *a)
 	qemu_args__add(a, "-rtc", "base=%s,driftfix=slew", date[0] ? date : spec->localtime ? "localtime" : "utc");
 }
 
-/* The backend has the name of the machine's ordinary memory, so that a migration treats them as the same block. */
-static int add_huge_pages(struct qemu_args *a)
+/* The backend has the name of the machine's ordinary memory, so that a migration treats them as the same block. Huge
+ * pages need one, and so does virtiofsd, which maps the guest's memory. */
+static int add_memory_backend(struct qemu_args *a)
 {
 	const Gantry__DomainSpec *spec = a->spec;
 	uint64_t bytes = qemu_args_ram_bytes(spec, a->host->accel, a->host->qemu_version),
 		 page = huge_page_bytes(spec->huge_pages);
+	json_t *backend;
 
-	if (!spec->huge_pages)
+	if (!spec->huge_pages && !spec->n_shares)
 		return 0;
-	if (page == 0 || is_unsafe(a->host->accel, a->host->qemu_version) || bytes % page != 0)
+	if (spec->huge_pages && (page == 0 || is_unsafe(a->host->accel, a->host->qemu_version) || bytes % page != 0))
 		return err_set_status(
 			a->err, EINVAL, GANTRY__STATUS__STATUS_CONSTRAINT,
 			"domain '%s': huge pages need KVM or QEMU 9 here, and memory that is a multiple of their size",
 			spec->name);
-	qemu_args__add_json(a, "-object",
-			    json_pack("{s:s, s:s, s:I, s:b, s:I}", "qom-type", "memory-backend-memfd", "id", RAM_ID,
-				      "size", (json_int_t)bytes, "hugetlb", 1, "hugetlbsize", (json_int_t)page));
+	backend = json_pack("{s:s, s:s, s:I}", "qom-type", "memory-backend-memfd", "id", RAM_ID, "size",
+			    (json_int_t)bytes);
+	if (spec->huge_pages)
+		json_object_update_new(backend, json_pack("{s:b, s:I}", "hugetlb", 1, "hugetlbsize", (json_int_t)page));
+	if (spec->n_shares)
+		json_object_set_new(backend, "share", json_true());
+	qemu_args__add_json(a, "-object", backend);
 	return 0;
 }
 
@@ -225,7 +231,8 @@ static int add_machine(struct qemu_args *a)
 	qemu_args__add(a, "-machine", "%s,vmport=off,dump-guest-core=off%s%s%s%s%s", machine,
 		       spec->no_acpi ? ",acpi=off" : "", spec->no_hpet ? ",hpet=off" : "",
 		       is_uefi(spec) ? ",pflash0=uefi-code,pflash1=" QEMU_UEFI_NODE : "",
-		       spec->no_mem_merge ? ",mem-merge=off" : "", spec->huge_pages ? ",memory-backend=" RAM_ID : "");
+		       spec->no_mem_merge ? ",mem-merge=off" : "",
+		       spec->huge_pages || spec->n_shares ? ",memory-backend=" RAM_ID : "");
 	qemu_args__add(a, "-accel", "%s", a->host->accel);
 	/* enforce: a host that lacks a feature fails at the start, not in the guest after a migration. */
 	qemu_args__add(a, "-cpu", "%s,enforce%s", model, kvm && spec->viridian ? VIRIDIAN : "");
@@ -327,10 +334,14 @@ static void add_alone(struct qemu_args *a, int slot, json_t *device)
 
 static void add_common_devices(struct qemu_args *a)
 {
+	json_t *balloon =
+		json_pack("{s:s, s:s, s:b}", "driver", "virtio-balloon-pci", "id", "balloon", "deflate-on-oom", 1);
+
+	if (a->spec->n_shares)
+		json_object_set_new(balloon, "multifunction", json_true());
 	if (a->q35)
 		add_alone(a, QEMU_SLOT_BRIDGE, json_pack("{s:s, s:s}", "driver", "pcie-pci-bridge", "id", PLUG_BUS));
-	add_alone(a, QEMU_SLOT_BALLOON,
-		  json_pack("{s:s, s:s, s:b}", "driver", "virtio-balloon-pci", "id", "balloon", "deflate-on-oom", 1));
+	add_alone(a, QEMU_SLOT_BALLOON, balloon);
 	qemu_args__add_json(a, "-device", json_pack("{s:s}", "driver", "pvpanic"));
 	add_alone(a, QEMU_SLOT_SERIAL, json_pack("{s:s, s:s}", "driver", "virtio-serial-pci", "id", "serial"));
 	qemu_args__add_json(a, "-device",
@@ -387,7 +398,7 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
 	add_identity(&a);
 	rc = add_machine(&a);
 	if (rc == 0)
-		rc = add_huge_pages(&a);
+		rc = add_memory_backend(&a);
 	if (rc == 0)
 		rc = add_firmware_and_kernel(&a);
 	add_control(&a);
@@ -397,6 +408,8 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
 		rc = qemu_args__display(&a);
 	if (rc == 0)
 		rc = qemu_args__disks(&a);
+	if (rc == 0)
+		rc = qemu_args__shares(&a);
 	if (rc == 0)
 		rc = qemu_args__nics(&a);
 	if (rc == 0)

@@ -27,12 +27,17 @@
 /* Begins the uri of a disk that a server on this host has: an absolute path follows. */
 #define QEMU_SOCKET_URI "nbd+unix://"
 
+#define QEMU_VHOST_NET "/dev/vhost-net"
+
 struct qemu_args_disk {
 	const char *uri;    /* path, device or nfs://..., resolved by storage; NULL: an empty drive */
 	const char *filled; /* it is filled from this socket (qemu_fill.h); NULL: it is complete */
+	bool thread;	    /* a virtio disk gets an I/O thread; see "I/O threads" in docs/internals/agent.md */
+	bool io_uring;	    /* if it is a file */
 };
 struct qemu_args_nic {
 	const char *ifname; /* an existing tap; NULL if the domain is isolated */
+	bool vhost;	    /* the host has vhost-net, if the card can use it */
 };
 
 struct qemu_args_host {
@@ -56,5 +61,10 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
 void strv_free(char **v);
 /* Returns the number of a NIC, which stays the same as long as it exists. Its tap, device and PCI slot depend on it. */
 unsigned qemu_args_nic_number(const Gantry__DomainSpec *spec, size_t i);
+/* Returns the number of queues of NIC i, and so of its tap. */
+unsigned qemu_args_nic_queues(const Gantry__DomainSpec *spec, size_t i);
+/* Returns the path of a file that belongs to share i. A virtiofsd listens at the one that ends in ".sock". Owner:
+ * caller. */
+char *qemu_args_share_path(const char *run_dir, size_t i, const char *ending);
 /* Returns the RAM size that QEMU gets for this spec on this host. Both sides of a migration have to agree. */
 uint64_t qemu_args_ram_bytes(const Gantry__DomainSpec *spec, const char *accel, uint32_t qemu_version);

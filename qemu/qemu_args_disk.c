@@ -196,6 +196,8 @@ int qemu_args__blockdevs(struct qemu_args *a, size_t i)
 	 * kernel allocates space. */
 	if (!strcmp(json_string_value(json_object_get(below, "driver")), "host_device"))
 		json_object_set_new(below, "aio", json_string("native"));
+	else if (from->io_uring && json_object_get(below, "filename"))
+		json_object_set_new(below, "aio", json_string("io_uring"));
 	set_common(below, disk);
 	above = qemu_args__format_node(disk);
 	if (from->filled) {
@@ -265,6 +267,17 @@ static size_t boot_place(const Gantry__DomainSpec *spec, size_t i, const struct 
 	return before;
 }
 
+static void add_queues(struct qemu_args *a, size_t i, json_t *device)
+{
+	_cleanup_free_ char *id = str_printf("io-%s", a->spec->disks[i]->vdev);
+
+	json_object_set_new(device, "num-queues", json_integer(queues_of(a->spec)));
+	if (!a->host->disks[i].thread)
+		return;
+	qemu_args__add_json(a, "-object", json_pack("{s:s, s:s}", "qom-type", "iothread", "id", id));
+	json_object_set_new(device, "iothread", json_string(id));
+}
+
 int qemu_args__disk(struct qemu_args *a, size_t i)
 {
 	const Gantry__Disk *disk = a->spec->disks[i];
@@ -301,7 +314,7 @@ int qemu_args__disk(struct qemu_args *a, size_t i)
 		json_object_set_new(device, "werror", json_string("stop"));
 	}
 	if (qemu_args__disk_is_virtio(a->spec, disk))
-		json_object_set_new(device, "num-queues", json_integer(queues_of(a->spec)));
+		add_queues(a, i, device);
 	if (!disk->cdrom)
 		json_object_set_new(device, "serial", json_string(disk->vdev));
 	bootindex = qemu_args__bootindex(a->spec, disk->cdrom ? 'd' : 'c', boot_place(a->spec, i, &vdev));

@@ -75,5 +75,6 @@ bool qemu_args__disks_have_slots(const Gantry__DomainSpec *spec);
 bool qemu_args__nics_have_slots(const Gantry__DomainSpec *spec);
 bool qemu_args__disk_is_virtio(const Gantry__DomainSpec *spec, const Gantry__Disk *disk);
 int qemu_args__disks(struct qemu_args *a);
+int qemu_args__shares(struct qemu_args *a);
 int qemu_args__nics(struct qemu_args *a);
 int qemu_args__display(struct qemu_args *a);

@@ -5,6 +5,7 @@
 
 #include "lib/buf.h"
 #include "lib/cleanup.h"
+#include "lib/limits.h"
 #include "proto/model.pb-c.h"
 #include "qemu/qemu_args_internal.h"
 #include "spec/spec.h"
@@ -67,6 +68,40 @@ bool qemu_args__nics_have_slots(const Gantry__DomainSpec *spec)
 	return true;
 }
 
+/* Whether it is a virtio card that was booted with queues. */
+static bool has_queues(const Gantry__DomainSpec *spec, size_t i)
+{
+	const struct word_pair *model =
+		find_word(nic_models, ARRAY_SIZE(nic_models), spec_nic_model(spec, spec->nics[i]));
+
+	return model && !strcmp(model->device, "virtio-net-pci") && spec->nic_queues > 0 && !spec->isolated;
+}
+
+unsigned qemu_args_nic_queues(const Gantry__DomainSpec *spec, size_t i)
+{
+	return !has_queues(spec, i) ? 1 : spec->nic_queues < LIMIT_NIC_QUEUES ? spec->nic_queues : LIMIT_NIC_QUEUES;
+}
+
+static json_t *tap_of(const struct qemu_args *a, size_t i, const char *id, json_t *device)
+{
+	json_t *tap = json_pack("{s:s, s:s, s:s, s:s, s:s}", "type", "tap", "id", id, "ifname", a->host->nics[i].ifname,
+				"script", "no", "downscript", "no");
+	int queues = (int)qemu_args_nic_queues(a->spec, i);
+
+	if (!has_queues(a->spec, i))
+		return tap;
+	/* QEMU offers this feature, but vhost-net of Linux 6.1 does not: a guest that uses it could not move there. */
+	json_object_set_new(device, "queue_reset", json_false());
+	if (a->host->nics[i].vhost)
+		json_object_set_new(tap, "vhost", json_true());
+	if (queues > 1) {
+		/* An interrupt for each direction of each queue, for the control queue, and for the configuration. */
+		json_object_update_new(device, json_pack("{s:b, s:i}", "mq", 1, "vectors", 2 * queues + 2));
+		json_object_set_new(tap, "queues", json_integer(queues));
+	}
+	return tap;
+}
+
 int qemu_args__nic(struct qemu_args *a, size_t i)
 {
 	const Gantry__Nic *nic = a->spec->nics[i];
@@ -101,9 +136,7 @@ int qemu_args__nic(struct qemu_args *a, size_t i)
 	if (nic->mtu && !strcmp(model->device, "virtio-net-pci"))
 		json_object_set_new(device, "host_mtu", json_integer(nic->mtu));
 	if (ifname)
-		qemu_args__add_json(a, "-netdev",
-				    json_pack("{s:s, s:s, s:s, s:s, s:s}", "type", "tap", "id", netdev, "ifname",
-					      ifname, "script", "no", "downscript", "no"));
+		qemu_args__add_json(a, "-netdev", tap_of(a, i, netdev, device));
 	else /* a hub of QEMU with no other port */
 		qemu_args__add_json(
 			a, "-netdev",

@@ -9,8 +9,10 @@
 #include "lib/atomic_file.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
+#include "lib/limits.h"
 #include "proto/model.pb-c.h"
 #include "qemu/qemu_args_internal.h"
+#include "qemu/qemu_limits.h"
 
 #define FDSET_FIRST 1000 /* QEMU's own numbers begin at 0 */
 #define FDSETS 1000000
@@ -80,6 +82,40 @@ static void add_with_key(json_t *node, struct qemu_steps *ret)
 	qemu_steps_add(ret, QEMU_STEP_TRY, "object-del", json_pack("{s:s}", "id", id));
 }
 
+static const char *const queue_keys[] = {"fds", "vhostfds"};
+static_assert(QEMU_STEPS_MAX >= 2 * LIMIT_NIC_QUEUES + 2, "a card has two files for each queue");
+
+static json_t *queue_file(const char *netdev, size_t kind, unsigned queue)
+{
+	return json_pack("{s:o}", "fdname", json_sprintf("%s-%s%u", netdev, queue_keys[kind], queue));
+}
+
+/* Only root can open vhost-net. QEMU takes its descriptors only together with those of the tap's queues. */
+static void add_handed_tap(json_t *tap, const char *ifname, struct qemu_steps *ret)
+{
+	const char *id = json_string_value(json_object_get(tap, "id"));
+	json_int_t queues = json_integer_value(json_object_get(tap, "queues"));
+	json_t *handed = json_pack("{s:s, s:s, s:b}", "type", "tap", "id", id, "vhost", 1);
+
+	for (size_t kind = 0; kind < ARRAY_SIZE(queue_keys); kind++) {
+		struct buf names = {0};
+
+		for (unsigned q = 0; q == 0 || q < queues; q++) {
+			json_t *file = queue_file(id, kind, q);
+
+			buf_printf(&names, "%s%s", q ? ":" : "", json_string_value(json_object_get(file, "fdname")));
+			qemu_steps_add(ret, QEMU_STEP_DO, "getfd", file);
+			ret->v[ret->n - 1].opens = kind ? QEMU_VHOST_NET : ifname;
+			ret->v[ret->n - 1].writes = true;
+			ret->v[ret->n - 1].tap = !kind;
+		}
+		json_object_set_new(handed, queue_keys[kind], json_string(buf_str(&names)));
+		buf_free(&names);
+	}
+	qemu_steps_add(ret, QEMU_STEP_DO, "netdev_add", handed);
+	json_decref(tap);
+}
+
 json_t *qemu_step_args(const struct qemu_step *step)
 {
 	_cleanup_free_ char *path = step->key_of ? ceph_keyring_path(step->key_of) : NULL;
@@ -99,14 +135,15 @@ json_t *qemu_step_args(const struct qemu_step *step)
 	return args;
 }
 
-/* Turns options of the command line into QMP commands, which take the same JSON. */
-static int take_arguments(struct qemu_args *a, struct qemu_steps *ret)
+/* Turns options of the command line into QMP commands, which take the same JSON. ifname: the tap of a card. */
+static int take_arguments(struct qemu_args *a, const char *ifname, struct qemu_steps *ret)
 {
 	static const struct {
 		const char *option, *command;
 	} commands[] = {
 		{"-blockdev", "blockdev-add"},
 		{"-netdev", "netdev_add"},
+		{"-object", "object-add"},
 		{"-device", "device_add"},
 	};
 
@@ -119,6 +156,10 @@ static int take_arguments(struct qemu_args *a, struct qemu_steps *ret)
 				add_handed_file(json, ret);
 			else if (a->host->uid != 0 && json_object_get(json, "conf"))
 				add_with_key(json, ret);
+			else if (a->host->uid != 0 && json_object_get(json, "vhost"))
+				add_handed_tap(json, ifname, ret);
+			else if (json_object_get(json, "qom-type")) /* an I/O thread stays when its disk goes */
+				qemu_steps_add(ret, QEMU_STEP_TRY, commands[k].command, json);
 			else
 				qemu_steps_add(ret, QEMU_STEP_DO, commands[k].command, json);
 		}
@@ -142,7 +183,7 @@ int qemu_plug_nodes(const Gantry__DomainSpec *spec, size_t i, const struct qemu_
 	int rc = qemu_args__blockdevs(&a, i);
 
 	if (rc == 0)
-		rc = take_arguments(&a, ret);
+		rc = take_arguments(&a, NULL, ret);
 	strv_free(a.v);
 	return rc;
 }
@@ -154,7 +195,7 @@ int qemu_plug_uefi_vars(const Gantry__DomainSpec *spec, const struct qemu_args_h
 	int rc = qemu_args__uefi_vars(&a, host->uefi_vars);
 
 	if (rc == 0)
-		rc = take_arguments(&a, ret);
+		rc = take_arguments(&a, NULL, ret);
 	strv_free(a.v);
 	return rc;
 }
@@ -182,9 +223,16 @@ int qemu_plug_disk(const Gantry__DomainSpec *spec, size_t i, const struct qemu_a
 	if (rc == 0)
 		rc = qemu_args__disk(&a, i);
 	if (rc == 0)
-		rc = take_arguments(&a, ret);
+		rc = take_arguments(&a, NULL, ret);
+	if (rc == 0 && spec->disks[i]->limits)
+		qemu_plug_limits(spec, i, ret);
 	strv_free(a.v);
 	return rc;
+}
+
+void qemu_plug_limits(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret)
+{
+	qemu_steps_add(ret, QEMU_STEP_DO, QEMU_LIMITS_COMMAND, qemu_limits(spec, spec->disks[i]));
 }
 
 static void drop_nodes(const Gantry__Disk *disk, struct qemu_steps *ret)
@@ -228,7 +276,7 @@ int qemu_plug_nic(const Gantry__DomainSpec *spec, size_t i, const struct qemu_ar
 	if (rc == 0)
 		rc = qemu_args__nic(&a, i);
 	if (rc == 0)
-		rc = take_arguments(&a, ret);
+		rc = take_arguments(&a, host->nics ? host->nics[i].ifname : NULL, ret);
 	strv_free(a.v);
 	return rc;
 }
@@ -248,6 +296,15 @@ int qemu_unplug_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps 
 	return 0;
 }
 
+void qemu_plug_forget_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret)
+{
+	_cleanup_free_ char *id = str_printf("net%u", qemu_args_nic_number(spec, i));
+
+	for (size_t kind = 0; kind < ARRAY_SIZE(queue_keys); kind++)
+		for (unsigned q = 0; q < qemu_args_nic_queues(spec, i); q++)
+			qemu_steps_add(ret, QEMU_STEP_TRY, "closefd", queue_file(id, kind, q));
+}
+
 int qemu_change_medium(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host,
 		       struct qemu_steps *ret, struct err *err)
 {
@@ -265,7 +322,7 @@ int qemu_change_medium(const Gantry__DomainSpec *spec, size_t i, const struct qe
 	if (qemu_args__has_medium(disk)) {
 		rc = qemu_args__blockdevs(&a, i);
 		if (rc == 0)
-			rc = take_arguments(&a, ret);
+			rc = take_arguments(&a, NULL, ret);
 		qemu_steps_add(ret, QEMU_STEP_DO, "blockdev-insert-medium",
 			       json_pack("{s:s, s:s}", "id", id, "node-name", node));
 	}

@@ -18,7 +18,8 @@ enum qemu_step_kind {
 	QEMU_STEP_TRAY, /* repeated together with the step before, which opens the tray, while that is locked */
 };
 /* opens: a file that QEMU cannot open itself and gets with the command (in args), or NULL; writes: whether it is opened
- * for writing. key_of: the file of a Ceph user, whose key qemu_step_args() adds; NULL: none. */
+ * for writing. key_of: the file of a Ceph user, whose key qemu_step_args() adds; NULL: none. tap: `opens` names a tap,
+ * of which QEMU gets a queue. */
 struct qemu_step {
 	const char *command;
 	json_t *args;
@@ -26,6 +27,7 @@ struct qemu_step {
 	const char *opens;
 	bool writes;
 	const char *key_of;
+	bool tap;
 };
 struct qemu_steps {
 	struct qemu_step v[QEMU_STEPS_MAX];
@@ -35,14 +37,19 @@ struct qemu_steps {
 /* Returns the arguments of a step that passes no file. Owner: caller. */
 json_t *qemu_step_args(const struct qemu_step *step);
 
-/* These functions fill *ret, which has to be empty, or fail with -EINVAL and status 113. i: index in spec. */
+/* These functions fill *ret, which has to be empty, or fail with -EINVAL and status 113. i: index in spec. The steps of
+ * a card borrow the name of its tap. */
 int qemu_plug_disk(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
 		   struct err *err);
 int qemu_plug_nic(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
 		  struct err *err);
+/* Gives disk i the limits that it has in spec. */
+void qemu_plug_limits(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret);
 /* Also reverts an addition that failed. */
 int qemu_unplug_disk(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err);
 int qemu_unplug_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err);
+/* Closes the files that an addition has passed to QEMU before it failed. */
+void qemu_plug_forget_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret);
 /* Replaces the medium in the drive of disk i by the one in spec. */
 int qemu_change_medium(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host,
 		       struct qemu_steps *ret, struct err *err);

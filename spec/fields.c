@@ -62,6 +62,8 @@ const struct spec_field spec_fields[] = {
 	{"vga", FIELD(vga), "graphics card: std, cirrus, qxl, virtio or none", HVM | COMPOSED,
 	 TEXT(LIMIT_WORD_CHARS, form_vga)},
 	{"disk", FIELD(disks), "disks and CD-ROM drives", COMPOSED},
+	{"share", FIELD(shares), "folders of the host that the guest mounts with virtiofs", COMPOSED,
+	 .level = LEVEL_0_2},
 	{"vif", FIELD(nics), "network cards", COMPOSED},
 	{"vfb", FIELD(displays), "screen, shown over VNC", COMPOSED},
 	{"videoram", FIELD(video_memory_mib), "video memory in MiB", RANGE(0, 4096)},
@@ -84,6 +86,8 @@ const struct spec_field spec_fields[] = {
 	{"gantry_autostart", FIELD(autostart), "start the domain again when its host is back, even without HA"},
 	{"gantry_hugepages", FIELD(huge_pages), "size of the huge pages that back the memory", .words = page_sizes},
 	{"gantry_mem_merge", FIELD(no_mem_merge), "do not merge memory pages with those of other domains (KSM)", ON},
+	{"gantry_io_threads", FIELD(io_threads),
+	 "give each virtio disk a thread; its disks cannot be copied while it runs", .level = LEVEL_0_2},
 	{"gantry_isolated", FIELD(isolated), "connect its network cards to nothing", .level = LEVEL_0_2},
 	{"gantry_cloud_init", FIELD(cloud_init), "data for the guest's cloud-init", COMPOSED, .level = LEVEL_0_2},
 	{NULL},
@@ -109,6 +113,8 @@ static const struct {
 	PART(Disk, disk, backend, "disk: backend", LIMIT_WORD_CHARS, form_line),
 	PART(Disk, disk, backendtype, "disk: backendtype", LIMIT_WORD_CHARS, form_word),
 	PART(Disk, disk, script, "disk: script", LIMIT_PATH_CHARS, form_script),
+	PART(Share, share, tag, "share: tag", LIMIT_SHARE_TAG_CHARS, form_word),
+	PART(Share, share, path, "share: path", LIMIT_PATH_CHARS, form_path),
 	PART(Nic, nic, mac, "vif: mac", 17, form_mac),
 	PART(Nic, nic, bridge, "vif: bridge", INTERFACE_CHARS, form_interface),
 	PART(Nic, nic, model, "vif: model", LIMIT_WORD_CHARS, form_word),
@@ -192,12 +198,15 @@ void spec_field_set(Gantry__DomainSpec *spec, const struct spec_field *f, int64_
 uint32_t spec_level(const Gantry__DomainSpec *spec)
 {
 	static const Gantry__DomainSpec nothing = GANTRY__DOMAIN_SPEC__INIT;
-	/* The image of a saved domain has the port, which no key stands for. */
-	uint32_t level = spec && spec->xenstore_port ? LEVEL_0_2 : LEVEL_OLDEST;
+	/* The image of a saved domain has the port and the queues, which no key stands for. */
+	uint32_t level = spec && (spec->xenstore_port || spec->nic_queues) ? LEVEL_0_2 : LEVEL_OLDEST;
 
 	for (const struct spec_field *f = spec_fields; spec && f->key; f++)
 		if (f->level > level && !pb_field_equal(spec, &nothing, descriptor_of(f)))
 			level = f->level;
+	for (size_t i = 0; spec && i < spec->n_disks; i++)
+		if (spec->disks[i]->limits && level < LEVEL_0_2)
+			level = LEVEL_0_2;
 	return level;
 }
 

@@ -15,8 +15,10 @@
 #include "proto/model.pb-c.h"
 #include "proto/pb.h"
 #include "spec/cloud_init.h"
+#include "spec/disk_limits.h"
 #include "spec/fields.h"
 #include "spec/hotplug_script.h"
+#include "spec/shares.h"
 #include "spec/vdev.h"
 
 #define MIB (1024ull * 1024)
@@ -81,6 +83,13 @@ const char *spec_nic_model(const Gantry__DomainSpec *spec, const Gantry__Nic *ni
 	if (nic->model[0] != '\0')
 		return nic->model;
 	return spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM ? "e1000e" : "virtio";
+}
+
+uint32_t spec_queues_at_boot(const Gantry__DomainSpec *spec)
+{
+	uint32_t vcpus = spec->max_vcpus > spec->vcpus ? spec->max_vcpus : spec->vcpus;
+
+	return vcpus < LIMIT_NIC_QUEUES ? vcpus : LIMIT_NIC_QUEUES;
 }
 
 void spec_choose_cards(Gantry__DomainSpec *spec, const char *model)
@@ -362,6 +371,21 @@ static int check_nics(struct check *c)
 	return 0;
 }
 
+static int check_io(struct check *c)
+{
+	const Gantry__DomainSpec *spec = c->spec;
+	struct err why;
+
+	for (c->place.item = 0; c->place.item < spec->n_disks; c->place.item++)
+		if (disk_limits_check(spec->disks[c->place.item], &why) < 0)
+			return fail(c, "disk %s: %s", spec->disks[c->place.item]->vdev, why.text);
+	for (c->place.item = 0; c->place.item < spec->n_shares; c->place.item++)
+		if (shares_check(spec, c->place.item, &why) < 0)
+			return fail(c, "%s", why.text);
+	c->place.item = 0;
+	return spec->nic_queues > LIMIT_NIC_QUEUES ? fail(c, "vif: more than %d queues", LIMIT_NIC_QUEUES) : 0;
+}
+
 static int check_cloud_init(struct check *c)
 {
 	struct err why;
@@ -426,9 +450,9 @@ static int check_whole(struct check *c)
 static int find_fault(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *was, struct spec_place *ret,
 		      struct err *err)
 {
-	static int (*const parts[])(struct check *) = {check_identity, check_sizes, check_boot,
-						       check_disks,    check_nics,  check_cloud_init,
-						       check_whole,    check_texts, check_numbers};
+	static int (*const parts[])(struct check *) = {check_identity, check_sizes,	 check_boot,  check_disks,
+						       check_nics,     check_cloud_init, check_whole, check_texts,
+						       check_numbers,  check_io};
 	struct check c = {.spec = spec, .was = was, .err = err};
 	int rc = 0;
 

@@ -40,3 +40,9 @@ bool spec_boots_kernel(const Gantry__DomainSpec *spec);
 /* Returns the kernel's command line with the names of disks and console on QEMU: in a pv or pvh domain root=/dev/xvda1
  * becomes root=/dev/vda1, and console=hvc0 or no console becomes console=ttyS0. Owner: caller. */
 char *spec_guest_cmdline(const Gantry__DomainSpec *spec);
+/* Returns nic_queues for a boot: one for each vCPU that the guest can get, at most LIMIT_NIC_QUEUES. */
+uint32_t spec_queues_at_boot(const Gantry__DomainSpec *spec);
+/* Why the disks of a running domain with io_threads must not be exported or mirrored (docs/internals/agent.md). */
+#define SPEC_THREADS_KEEP_DISKS                                                                                        \
+	"it has I/O threads, with which QEMU can crash when disks are copied: shut it down first, or restart it with " \
+	"gantry_io_threads=0"

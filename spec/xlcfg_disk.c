@@ -11,6 +11,7 @@
 #include "lib/cleanup.h"
 #include "proto/model.pb-c.h"
 #include "proto/pb.h"
+#include "spec/disk_limits.h"
 #include "spec/vdev.h"
 #include "spec/xlcfg.h"
 #include "spec/xlcfg_reader.h"
@@ -21,6 +22,7 @@ struct disk_state {
 	char *target, *vdev, *script, *backend, *backendtype;
 	bool have_format, have_access; /* have_access: by place */
 	Gantry__DiskFormat format;
+	Gantry__DiskLimits *limits;
 	bool readonly, cdrom, have_discard, discard, direct_io_safe;
 	bool had_prefix; /* an outdated prefix: then the format slot is skipped, and the target is a path */
 	bool is_device;	 /* the prefix was phy: */
@@ -120,6 +122,13 @@ static int set_script(struct disk_state *s, const char *value)
 	return set_string(s, "script", &s->script, value, strlen(value));
 }
 
+static int set_limit(struct disk_state *s, const char *key, const char *value)
+{
+	struct err why;
+
+	return disk_limits_set(&s->limits, key, value, &why) < 0 ? fail(s, "%s", why.text) : 0;
+}
+
 /* key=value up to the comma. */
 static int take_keyed(struct disk_state *s, const char *key, const char *value)
 {
@@ -136,6 +145,8 @@ static int take_keyed(struct disk_state *s, const char *key, const char *value)
 		return set_backendtype(s, value);
 	if (strcmp(key, "script") == 0)
 		return set_script(s, value);
+	if (disk_limits_is_key(key))
+		return set_limit(s, key, value);
 	if (strcmp(key, "vdev") == 0)
 		return set_string(s, "vdev", &s->vdev, value, strlen(value));
 	if (strcmp(key, "backend") == 0) {
@@ -346,6 +357,7 @@ static int disk_finish(struct disk_state *s, Gantry__Disk **ret)
 	disk->discard =
 		s->have_discard ? s->discard : !disk->readonly; /* xl-disk-configuration(5): by default the guest may */
 	disk->direct_io_safe = s->direct_io_safe;
+	disk->limits = TAKE_PTR(s->limits);
 	disk->empty = !has_target;
 	disk->format = has_target ? s->format : GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
 	if (has_target)
@@ -372,6 +384,7 @@ int xlcfg_disk_parse(const char *text, Gantry__Disk **ret, size_t *ret_offset, x
 	}
 	if (rc < 0 && ret_offset)
 		*ret_offset = (size_t)(s.at - text);
+	free(s.limits);
 	free(s.target);
 	free(s.vdev);
 	free(s.script);
@@ -411,5 +424,9 @@ int xlcfg__read_disks(struct xlcfg_reader *r)
 		}
 		PB_APPEND(r->spec, disks, disk);
 	}
+	if (rc == 0 && r->spec->io_threads)
+		xlcfg__warn(r, &xlcfg__find(r, "gantry_io_threads")->pos,
+			    "with I/O threads the domain cannot be backed up or copied while it runs, nor can its "
+			    "volumes move");
 	return rc;
 }

@@ -53,5 +53,6 @@ int xlcfg__read_display(struct xlcfg_reader *r);
 /* After the display, on which it depends. */
 int xlcfg__read_usb(struct xlcfg_reader *r);
 int xlcfg__read_disks(struct xlcfg_reader *r);
+int xlcfg__read_shares(struct xlcfg_reader *r);
 int xlcfg__read_nics(struct xlcfg_reader *r);
 int xlcfg__read_cloud_init(struct xlcfg_reader *r);

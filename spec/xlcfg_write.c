@@ -7,6 +7,7 @@
 #include "lib/buf.h"
 #include "lib/cleanup.h"
 #include "spec/cloud_init.h"
+#include "spec/disk_limits.h"
 #include "spec/fields.h"
 #include "spec/spec.h"
 #include "spec/xlcfg.h"
@@ -100,6 +101,8 @@ static char *disk_text(const Gantry__Disk *d)
 	add_pair(&out, "backend", d->backend);
 	add_pair(&out, "backendtype", d->backendtype);
 	add_pair(&out, "script", d->script);
+	_cleanup_free_ char *limits = disk_limits_text(d->limits);
+	buf_printf(&out, "%s%s", *limits ? "," : "", limits);
 	/* The target is last because it may contain commas. The reader drops one comma at the end. */
 	const char *path = d->path;
 	if (d->pool[0] != '\0')
@@ -159,6 +162,14 @@ static void put_disks(struct buf *out, const Gantry__DomainSpec *s)
 {
 	for (size_t i = 0; i < s->n_disks; i++)
 		put_item(out, "disk", i, s->n_disks, disk_text(s->disks[i]));
+}
+
+static void put_shares(struct buf *out, const Gantry__DomainSpec *s)
+{
+	for (size_t i = 0; i < s->n_shares; i++)
+		put_item(out, "share", i, s->n_shares,
+			 str_printf("tag=%s,path=%s,access=%s", s->shares[i]->tag, s->shares[i]->path,
+				    s->shares[i]->readonly ? "ro" : "rw"));
 }
 
 static void put_nics(struct buf *out, const Gantry__DomainSpec *s)
@@ -223,8 +234,9 @@ static const struct {
 	const char *key;
 	void (*put)(struct buf *out, const Gantry__DomainSpec *s);
 } composed[] = {
-	{"type", put_type},  {"cpus", put_cpus}, {"cpus_soft", put_cpus_soft}, {"vga", put_vga},
-	{"disk", put_disks}, {"vif", put_nics},	 {"vfb", put_displays},	       {"gantry_cloud_init", put_cloud_init},
+	{"type", put_type},    {"cpus", put_cpus}, {"cpus_soft", put_cpus_soft}, {"vga", put_vga},
+	{"disk", put_disks},   {"vif", put_nics},  {"vfb", put_displays},	 {"gantry_cloud_init", put_cloud_init},
+	{"share", put_shares},
 };
 
 static void put_field(struct buf *out, const Gantry__DomainSpec *s, const struct spec_field *f)

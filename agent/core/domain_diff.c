@@ -32,7 +32,7 @@ static size_t disk_out(const Gantry__DomainSpec *have, const Gantry__DomainSpec 
 		const Gantry__Disk *other = disk_named(want, have->disks[i]->vdev);
 		bool drive = have->disks[i]->cdrom && other && other->cdrom;
 
-		if (!drive && (!other || !pb_equal(have->disks[i], other)))
+		if (!drive && (!other || !next_spec_same_disk(have->disks[i], other)))
 			return i;
 	}
 	return NOWHERE;
@@ -52,6 +52,17 @@ static size_t medium(const Gantry__DomainSpec *have, const Gantry__DomainSpec *w
 		const Gantry__Disk *other = disk_named(have, want->disks[i]->vdev);
 
 		if (other && other->cdrom && want->disks[i]->cdrom && !pb_equal(other, want->disks[i]))
+			return i;
+	}
+	return NOWHERE;
+}
+
+static size_t limits(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+{
+	for (size_t i = 0; i < want->n_disks; i++) {
+		const Gantry__Disk *other = disk_named(have, want->disks[i]->vdev);
+
+		if (other && next_spec_same_disk(other, want->disks[i]) && !pb_equal(other, want->disks[i]))
 			return i;
 	}
 	return NOWHERE;
@@ -106,10 +117,15 @@ static const struct {
 	size_t (*find)(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want);
 	const char *word;
 } table[] = {
-	{DIFF_DISK_OUT, disk_out, "detach disk %s"},	  {DIFF_NIC_OUT, nic_out, "detach NIC %s"},
-	{DIFF_MEDIUM, medium, "change the medium in %s"}, {DIFF_DISK_IN, disk_in, "attach disk %s"},
-	{DIFF_NIC_IN, nic_in, "attach NIC %s"},		  {DIFF_MEMORY, memory, "change its memory%s"},
-	{DIFF_VCPUS, vcpus, "change its vCPUs%s"},	  {DIFF_WORDS, words, "use its new specification%s"},
+	{DIFF_DISK_OUT, disk_out, "detach disk %s"},
+	{DIFF_NIC_OUT, nic_out, "detach NIC %s"},
+	{DIFF_MEDIUM, medium, "change the medium in %s"},
+	{DIFF_DISK_IN, disk_in, "attach disk %s"},
+	{DIFF_NIC_IN, nic_in, "attach NIC %s"},
+	{DIFF_MEMORY, memory, "change its memory%s"},
+	{DIFF_VCPUS, vcpus, "change its vCPUs%s"},
+	{DIFF_LIMITS, limits, "change the limits of disk %s"},
+	{DIFF_WORDS, words, "use its new specification%s"},
 };
 
 struct domain_diff domain_diff(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
@@ -145,6 +161,7 @@ void domain_diff_close(Gantry__DomainSpec *have, const Gantry__DomainSpec *want,
 		PB_REMOVE(have, nics, diff->at);
 		break;
 	case DIFF_MEDIUM:
+	case DIFF_LIMITS:
 		for (size_t i = 0; i < have->n_disks; i++) {
 			if (strcmp(have->disks[i]->vdev, want->disks[diff->at]->vdev) != 0)
 				continue;
@@ -180,7 +197,7 @@ const char *domain_diff_word(const Gantry__DomainSpec *have, const Gantry__Domai
 		name = have->disks[diff->at]->vdev;
 	else if (diff->op == DIFF_NIC_OUT)
 		name = have->nics[diff->at]->mac;
-	else if (diff->op == DIFF_DISK_IN || diff->op == DIFF_MEDIUM)
+	else if (diff->op == DIFF_DISK_IN || diff->op == DIFF_MEDIUM || diff->op == DIFF_LIMITS)
 		name = want->disks[diff->at]->vdev;
 	else if (diff->op == DIFF_NIC_IN)
 		name = want->nics[diff->at]->mac;

@@ -16,7 +16,8 @@ enum domain_diff_op {
 	DIFF_NIC_IN,   /* at: index in `want` */
 	DIFF_MEMORY,
 	DIFF_VCPUS,
-	DIFF_WORDS, /* a change that QEMU does not see */
+	DIFF_LIMITS, /* at: index in `want` */
+	DIFF_WORDS,  /* a change that QEMU does not see */
 };
 struct domain_diff {
 	enum domain_diff_op op;

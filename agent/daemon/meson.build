@@ -3,6 +3,7 @@ agent_sources = [
   'domain/client.c', 'domain/domain.c', 'domain/domain_event.c', 'domain/domain_firmware.c',
   'domain/domain_launch.c', 'domain/domain_leases.c', 'domain/domain_ports.c', 'domain/domain_record.c',
   'domain/domain_discs.c', 'domain/domain_resources.c', 'domain/domain_seed.c', 'domain/ended_record.c',
+  'domain/domain_shares.c', 'domain/domain_speed.c',
   'domain/domain_store.c', 'domain/store_data.c', 'domain/store_requests.c', 'domain/store_scan.c',
   'domain/domain_hotplug.c', 'domain/domain_plugs.c',
   'domain/volume_backup.c',

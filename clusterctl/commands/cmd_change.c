@@ -13,6 +13,7 @@
 #include "lib/limits.h"
 #include "proto/pb.h"
 #include "proto/pbjson.h"
+#include "spec/disk_limits.h"
 #include "spec/spec.h"
 #include "spec/vdev.h"
 #include "spec/xlcfg_vif.h"
@@ -190,6 +191,36 @@ int cmd_block_detach(struct invocation *inv)
 	return rc < 0 ? rc : change(inv, &body);
 }
 
+static int read_limits(struct invocation *inv, Gantry__DiskLimits **ret)
+{
+	_cleanup_free_ char *text = join(inv, 2);
+	int rc = 0;
+
+	for (char *rest = strcmp(text, "none") == 0 ? NULL : text; rc == 0 && rest;) {
+		char *value = strsep(&rest, ","), *key = strsep(&value, "=");
+
+		rc = disk_limits_set(ret, key, value ? value : "", &inv->err);
+	}
+	return rc < 0 ? bad_spec(inv, "disk", inv->args[1]) : 0;
+}
+
+int cmd_block_limit(struct invocation *inv)
+{
+	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
+	Gantry__Disk disk = GANTRY__DISK__INIT;
+	_cleanup_free_ char *vdev = NULL;
+	int rc = read_limits(inv, &disk.limits);
+
+	if (rc == 0)
+		rc = disk_name(inv, inv->args[1], &vdev);
+	disk.vdev = vdev;
+	body.what_case = WHAT(LIMIT_DISK);
+	body.limit_disk = &disk;
+	rc = rc < 0 ? rc : change(inv, &body);
+	free(disk.limits);
+	return rc;
+}
+
 int cmd_cd_insert(struct invocation *inv)
 {
 	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
@@ -286,6 +317,7 @@ static void add_disk(struct output_table *t, const Gantry__Disk *disk)
 		str_dup(disk->cdrom	 ? "cdrom"
 			: disk->readonly ? "ro"
 					 : "rw"),
+		disk->limits ? disk_limits_text(disk->limits) : str_dup("-"),
 	};
 
 	output_table_row(t, cells, pbjson_from_message(&disk->base, true));
@@ -294,7 +326,7 @@ static void add_disk(struct output_table *t, const Gantry__Disk *disk)
 int cmd_block_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {
-		{"Vdev", false}, {"Target", false}, {"Format", false}, {"Access", false}};
+		{"Vdev", false}, {"Target", false}, {"Format", false}, {"Access", false}, {"Limits", false}};
 	const Gantry__Domain *d;
 	Gantry__CtlModel *m = NULL;
 	int rc = domain_named(inv, &m, &d);

@@ -606,6 +606,18 @@ const struct command commands_domain[] = {
 	 .details =
 		 "Unmount it in the guest first. If the QEMU guest agent runs in the guest, mounted disks are refused.",
 	 .options = {{"force", 0, NULL, "detach it even if the guest has it mounted", ARG_NONE}}},
+	{.name = "block-limit",
+	 .arguments = "DOMAIN VDEV LIMIT=VALUE...|none",
+	 .min_args = 3,
+	 .max_args = MANY,
+	 .kinds = {ARG_DOMAIN, ARG_DISK, ARG_TEXT},
+	 .run = cmd_block_limit,
+	 .summary = "Limit a disk's bytes and operations a second",
+	 .details =
+		 "The limits are bps and iops, or read-bps, write-bps, read-iops and write-iops. LIMIT-burst allows a "
+		 "higher rate\nfor burst-seconds (default: 1) after a quieter time. Limits that you do not name are "
+		 "removed; 'block-list'\nshows them.\n\n  clusterctl block-limit web1 xvda bps=50M iops=500 "
+		 "iops-burst=2000 burst-seconds=30\n  clusterctl block-limit web1 xvda none"},
 	{.name = "block-list",
 	 .xl = "block-list",
 	 .arguments = "DOMAIN",

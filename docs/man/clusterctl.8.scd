@@ -313,6 +313,11 @@ change, the domain stays as it was.
 	a device name it gets the next free one. Unmount a disk in the guest before you detach it. If the QEMU guest
 	agent runs in the guest, mounted disks are refused, unless *--force* is given.
 
+*block-limit* _DOMAIN_ _VDEV_ _LIMIT_=_VALUE_...|*none*
+	Limit the bytes and operations a second of a disk, at once: *bps* and *iops*, or *read-bps*, *write-bps*,
+	*read-iops* and *write-iops*. Each with *-burst* after its name allows a higher rate for *burst-seconds*
+	(default: 1). Limits that are not named are removed.
+
 *network-attach* _DOMAIN_ [_KEY=VALUE_...], *network-detach* _DOMAIN_ _IDX_|_MAC_, *network-list* _DOMAIN_
 	Attach, detach and list network cards. The keys are those of _vif_.
 

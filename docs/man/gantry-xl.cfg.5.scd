@@ -99,6 +99,17 @@ apply, unless the file has *type*, which only *xl* knows.
 *gantry_mem_merge*=0
 	Exclude the memory from kernel samepage merging (KSM).
 
+*gantry_io_threads*=1
+	Give each virtio disk a thread of its own in QEMU. While the domain runs, it cannot be backed up or copied, and
+	its volumes cannot move.
+
+*share*=["tag=_NAME_,path=_FOLDER_[,access=ro]", ...]
+	Folders of the host that the guest mounts with virtiofs. They must be below _share_folders_ of the host
+	(*gantry-agent*(8)). The domain cannot be migrated or saved.
+
+*disk*=["...,_LIMIT_=_VALUE_", ...]
+	Limits of a disk, as *clusterctl block-limit* takes them: _vms/web1,raw,xvda,rw,iops=500,bps=50M_.
+
 *gantry_isolated*=1
 	Connect the network cards to nothing, for example to try a restored backup while the original runs.
 

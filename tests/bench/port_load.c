@@ -80,7 +80,7 @@ static void attach(size_t i)
 	char *text;
 
 	must(bridge_ensure(BRIDGE, NULL, &err), &err);
-	must(tap_create(ports[i].ifname, BRIDGE, 0, &err), &err);
+	must(tap_create(ports[i].ifname, BRIDGE, 0, 1, &err), &err);
 	text = port_guard_text(ports, i + 1, GUARD_BRIDGE);
 	must(nft_table_set(&table, text, &err), &err);
 	free(text);

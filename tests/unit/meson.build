@@ -63,6 +63,7 @@ unit_tests = {
   'spec/test_xlcfg_corpus': [dep_clusterctl, dep_xlcfg_corpus],
   'spec/test_xm': [dep_spec],
   'qemu/test_qemu_args': [dep_hypervisor],
+  'qemu/test_qemu_io': [dep_hypervisor],
   'qemu/test_qemu_backup': [dep_qemu_args],
   'qemu/test_qemu_facts': [dep_hypervisor],
   'qemu/test_qemu_plug': [dep_hypervisor],

@@ -48,6 +48,7 @@ struct save;
 	PART(domain_io)                                                                                                \
 	PART(domain_growth) /* after domain_io, whose error it resolves once there is room */                          \
 	PART(domain_hotplug)                                                                                           \
+	PART(domain_shares)                                                                                            \
 	PART(domain_qemu)                                                                                              \
 	PART(arrival_check)                                                                                            \
 	PART(domain_ready)                                                                                             \

@@ -17,6 +17,8 @@
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/domain_resources.h"
 #include "agent/daemon/domain/domain_seed.h"
+#include "agent/daemon/domain/domain_shares.h"
+#include "agent/daemon/domain/domain_speed.h"
 #include "cluster/firmware_store.h"
 #include "lib/atomic_file.h"
 #include "lib/buf.h"
@@ -134,9 +136,11 @@ static int args(struct domain *d, const char *accel, const char *run_dir, char *
 		else
 			uris[i] = str_dup(disk->path);
 		disks[i].uri = uris[i];
+		domain_speed_disk(d, disk, &disks[i]);
 	}
 	for (size_t i = 0; i < n_nics && !d->spec->isolated; i++)
-		nics[i].ifname = d->taps[i];
+		nics[i] = (struct qemu_args_nic){.ifname = d->taps[i],
+						 .vhost = i ? nics[0].vhost : domain_speed_vhost(d)};
 	if (rc == 0)
 		rc = qemu_args_build(d->spec,
 				     &(struct qemu_args_host){
@@ -237,6 +241,8 @@ static int make(struct domain *d, struct err *err)
 		rc = console_log(d, err);
 	if (rc == 0)
 		rc = args(d, accel, run_dir, &argv, err);
+	if (rc == 0)
+		rc = domain_shares_start(d, err);
 	if (rc == 0)
 		rc = qemu_process_start(d->host->loop, argv, run_dir, log_path, d->host->qemu_callbacks, d, &d->qemu,
 					err);
@@ -350,6 +356,7 @@ void domain_launch_remove(struct domain *d)
 			log_warning("domain %s: %s", d->name, err.text);
 	strv_free(d->taps);
 	d->taps = NULL;
+	domain_shares_end(d);
 	domain_record_remove_dir(d->uuid);
 }
 

@@ -94,7 +94,8 @@ int domain_port_add(struct domain *d, const Gantry__DomainSpec *spec, size_t nic
 	if (rc == 0 && scripted)
 		rc = domain_plugs_want_nic(d, spec, nic, name, bridge, err);
 	if (rc == 0)
-		rc = tap_create(name, scripted || network_is_ovs(&network) ? NULL : bridge, spec->nics[nic]->mtu, err);
+		rc = tap_create(name, scripted || network_is_ovs(&network) ? NULL : bridge, spec->nics[nic]->mtu,
+				qemu_args_nic_queues(spec, nic), err);
 	if (rc < 0)
 		return rc;
 	*ret_name = TAKE_PTR(name);

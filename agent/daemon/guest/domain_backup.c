@@ -39,6 +39,7 @@
 #include "lib/unix_clients.h"
 #include "proto/pb.h"
 #include "qemu/qemu_args.h"
+#include "spec/spec.h"
 
 #define FREEZE_MS 10000
 #define TIDY_AGAIN_MS 50
@@ -620,7 +621,10 @@ static void backup_go_on(struct domain *d)
 {
 	switch (d->backup->phase) {
 	case BACKUP_LOOK:
-		backup_ask_nodes(d, backup_on_look);
+		if (d->spec->io_threads)
+			domain_backup__fail(d, SPEC_THREADS_KEEP_DISKS);
+		else
+			backup_ask_nodes(d, backup_on_look);
 		break;
 	case BACKUP_PREPARE:
 		backup_prepare(d);

@@ -15,6 +15,7 @@
 #include "agent/daemon/domain/domain_plugs.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/domain_record.h"
+#include "agent/daemon/domain/domain_speed.h"
 #include "agent/daemon/guest/domain_change_internal.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "lib/buf.h"
@@ -56,6 +57,7 @@ static void change_free(struct domain_change *c)
 	qemu_steps_clear(&c->undo);
 	gantry__domain_spec__free_unpacked(c->want, NULL);
 	free(c->tap);
+	free(c->tap_name);
 	free(c);
 }
 
@@ -242,8 +244,10 @@ static void step_answered(void *data, int rc, json_t *ret, const struct err *err
 /* The file is opened by the agent, with its rights. */
 static int ask_with_file(struct domain *d, const struct qemu_step *step)
 {
-	_cleanup_close_ int fd = open(step->opens, (step->writes ? O_RDWR : O_RDONLY) | O_CLOEXEC);
-	_cleanup_free_ char *why = fd < 0 ? str_printf("%s: %s", step->opens, strerror(errno)) : NULL;
+	const struct domain_change *c = d->change;
+	_cleanup_close_ int fd = step->tap ? tap_open(step->opens, qemu_args_nic_queues(c->want, c->diff.at), NULL)
+					   : open(step->opens, (step->writes ? O_RDWR : O_RDONLY) | O_CLOEXEC);
+	_cleanup_free_ char *why = fd < 0 ? str_printf("%s: %s", step->opens, strerror(step->tap ? -fd : errno)) : NULL;
 
 	if (fd >= 0)
 		return domain_ask_with_fd(d, step->command, json_incref(step->args), fd, step_answered);
@@ -315,6 +319,7 @@ static int plan_disk(struct domain *d, const Gantry__DomainSpec *spec, size_t at
 	else
 		uri = str_dup(disk->path);
 	disks[at].uri = uri;
+	domain_speed_disk(d, disk, &disks[at]);
 	if (rc == 0)
 		rc = disk->cdrom ? qemu_change_medium(spec, at, &host, ret, err)
 				 : qemu_plug_disk(spec, at, &host, ret, err);
@@ -367,19 +372,20 @@ static int plan_scripted_disk_in(struct domain *d, struct domain_change *c, stru
 static int plan_nic_in(struct domain *d, struct domain_change *c, struct err *err)
 {
 	struct qemu_args_nic *nics = mem_alloc((c->want->n_nics + 1) * sizeof(*nics));
-	const struct qemu_args_host host = {.nics = nics};
-	_cleanup_free_ char *name = domain_port_name(d, c->want, c->diff.at);
+	const struct qemu_args_host host = {.nics = nics, .uid = d->uid};
+	const char *name = c->tap_name = domain_port_name(d, c->want, c->diff.at);
 	size_t n = 0;
 
-	nics[c->diff.at].ifname = name;
+	nics[c->diff.at] = (struct qemu_args_nic){.ifname = name, .vhost = domain_speed_vhost(d)};
 	int rc = qemu_plug_nic(c->want, c->diff.at, &host, &c->steps, err);
 	free(nics);
 	if (rc == 0)
 		rc = qemu_unplug_nic(c->want, c->diff.at, &c->undo, err);
+	qemu_plug_forget_nic(c->want, c->diff.at, &c->undo);
 	if (rc == 0)
 		rc = domain_port_add(d, c->want, c->diff.at, &c->tap, err);
 	if (rc == 0 && d->uid != 0)
-		rc = tap_give(c->tap, d->uid, err);
+		rc = tap_give(c->tap, qemu_args_nic_queues(c->want, c->diff.at), d->uid, err);
 	if (rc < 0)
 		return rc;
 	while (d->taps && d->taps[n] && strcmp(d->taps[n], name) != 0)
@@ -454,6 +460,9 @@ static int plan(struct domain *d, struct domain_change *c, struct err *err)
 		return rc < 0 ? rc
 			      : plan_disk(d, d->spec, place_of(d->spec, c->want->disks[c->diff.at]->vdev), &c->undo,
 					  err);
+	case DIFF_LIMITS:
+		qemu_plug_limits(c->want, c->diff.at, &c->steps);
+		return 0;
 	case DIFF_NIC_OUT:
 		return plan_nic_out(d, c, err);
 	case DIFF_NIC_IN:

@@ -23,6 +23,7 @@ struct domain_change {
 	uint64_t again_ms, until_ms;
 	uint64_t look_until_ms; /* until when the guest may say whether it uses the disk; 0: it is not asked */
 	char *tap;
+	char *tap_name; /* of a card that is attached, also before its tap exists; the steps refer to it */
 	struct err err;
 };
 

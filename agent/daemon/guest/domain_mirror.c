@@ -27,6 +27,7 @@
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/domain/domain_record.h"
+#include "agent/daemon/domain/domain_speed.h"
 #include "cluster/firmware_store.h"
 #include "cluster/pool_kind.h"
 #include "lib/buf.h"
@@ -36,6 +37,7 @@
 #include "lib/log.h"
 #include "proto/pb.h"
 #include "qemu/qemu_mirror.h"
+#include "spec/spec.h"
 
 #define AGAIN_MS 200
 #define LOOK_EVERY_MS 200 /* while copying */
@@ -283,6 +285,7 @@ static int mirror_plan(struct domain *d, bool copy, bool detached, struct err *e
 		disks[at].uri = uri;
 		pb_set_string(&spec->disks[at]->pool, m->to->pool);
 		spec->disks[at]->format = m->to->format;
+		domain_speed_disk(d, spec->disks[at], &disks[at]);
 		rc = copy ? qemu_mirror_begin(spec, at, &host, m->speed, &m->steps, err)
 			  : qemu_mirror_switch(spec, at, &host, detached, &m->steps, err);
 	}
@@ -583,7 +586,10 @@ static void mirror_go_on(struct domain *d, const Gantry__DomainGoal *goal)
 		mirror_lease(d);
 		break;
 	case PHASE_LOOK:
-		mirror_ask(d, "query-jobs", NULL, mirror_on_look);
+		if (d->spec->io_threads)
+			mirror_fail(d, SPEC_THREADS_KEEP_DISKS);
+		else
+			mirror_ask(d, "query-jobs", NULL, mirror_on_look);
 		break;
 	case PHASE_OPEN:
 		if (mirror_steps_done(d)) {

@@ -7,6 +7,7 @@
 #include "lib/buf.h"
 #include "lib/cleanup.h"
 #include "lib/log.h"
+#include "qemu/qemu_limits.h"
 
 static void vnc_is(void *data, int rc, json_t *ret, const struct err *err)
 {
@@ -50,11 +51,19 @@ static void set_passwords(struct domain *d)
 	}
 }
 
+static void set_limits(struct domain *d)
+{
+	for (size_t i = 0; i < d->spec->n_disks; i++)
+		if (d->spec->disks[i]->limits)
+			domain_ask(d, QEMU_LIMITS_COMMAND, qemu_limits(d->spec, d->spec->disks[i]), domain_minor_done);
+}
+
 void guest_begin_prepare(struct domain *d)
 {
 	if (!d->life.run.copy)
 		console_attach(d, false);
 	set_passwords(d);
+	set_limits(d);
 	if (d->leases)
 		storage_leases_opened(d->leases);
 	if (!d->life.run.copy)

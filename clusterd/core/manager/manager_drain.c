@@ -443,7 +443,9 @@ static void add_stop(const struct model *m, const Gantry__Host *h, const Gantry_
 	char why[ERR_TEXT_MAX];
 
 	snprintf(why, sizeof(why), "%s",
-		 h->drain && h->drain->no_move ? "it stays with its host" : "on_host_stop says so");
+		 d->spec->n_shares		 ? "it shares folders of its host"
+		 : h->drain && h->drain->no_move ? "it stays with its host"
+						 : "on_host_stop says so");
 	for (size_t i = 0; i < planned->n_blocked; i++)
 		if (model_is(planned->blocked[i]->domain, d->spec->name))
 			snprintf(why, sizeof(why), "it cannot move: %s", planned->blocked[i]->why);

@@ -135,8 +135,8 @@ static bool stays(const struct model *m, const Gantry__Domain *d, const struct s
 {
 	const Gantry__Setting *never = settings_list(m->state, GANTRY__SETTING_KEY__SETTING_BALANCE_NEVER);
 
-	return (d->state != DOM(RUNNING) && d->state != DOM(PAUSED)) || d->spec->nomigrate || model_domain_task(m, d) ||
-	       model__volume_filling(m, d->spec) ||
+	return (d->state != DOM(RUNNING) && d->state != DOM(PAUSED)) || d->spec->nomigrate || d->spec->n_shares ||
+	       model_domain_task(m, d) || model__volume_filling(m, d->spec) ||
 	       (never && sched_is_named(s, (const char *const *)never->words, never->n_words)) ||
 	       is_off_hours(m, s, wall_ms);
 }

@@ -56,7 +56,7 @@ static uint64_t mix_disks(const struct model *m, const Gantry__DomainSpec *spec,
 static uint64_t mark_of(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec;
-	uint64_t h = 0xcbf29ce484222325u ^ spec->huge_pages << 2 ^ (uint64_t)spec->nomigrate << 1 ^
+	uint64_t h = 0xcbf29ce484222325u ^ spec->huge_pages << 2 ^ (uint64_t)(spec->nomigrate || spec->n_shares) << 1 ^
 		     (spec->memory_bytes % MEMORY_STEP == 0);
 
 	h = mix(mix(mix(mix(h, d->host), spec->accel), spec->cpu_model), spec->machine);

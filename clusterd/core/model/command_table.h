@@ -107,7 +107,8 @@
 	ROW(DOMAIN_RENAME,    domain_rename,    BY_USER,             LEVEL_0_1,  ANY,  "renaming a domain") \
 	ROW(DOMAIN_EDIT,      domain_edit,      BY_USER, \
 	    with_specs(NEW_IF(*c->tag || c->policy || c->n_labels), &c->spec, 1), ANY, "editing a domain") \
-	ROW(DOMAIN_CHANGE,    domain_change,    BY_USER,             LEVEL_0_1,  ANY,  "changing a domain") \
+	ROW(DOMAIN_CHANGE,    domain_change,    BY_USER,             NEW_IF(model__sets_limits(c)), ANY, \
+	    "changing a domain") \
 	ROW(DOMAIN_CHANGED,   domain_changed,   BY_HOST,             LEVEL_0_1,  ANY, \
 	    "reporting a domain's change") \
 	ROW(DOMAIN_PIN,       domain_pin,       BY_USER,             LEVEL_0_1,  ANY,  "pinning a domain's vCPUs") \

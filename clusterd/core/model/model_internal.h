@@ -193,6 +193,10 @@ const char *model__task_doing(const Gantry__Task *task, char *buf, size_t size);
 const char *model__way_on(const struct model_apply *a, const Gantry__Domain *d, char ret[MODEL_WAY_ON_MAX]);
 /* Refuses because another task works on the domain. */
 int model__in_hand(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task);
+/* Refuses to copy the disks of a domain that runs with I/O threads. d may be NULL. */
+int model__threads_keep_disks(struct model_apply *a, const Gantry__Domain *d);
+/* Whether the change has limits of a disk, which release 0.1 does not know. */
+bool model__sets_limits(const Gantry__CmdDomainChange *c);
 
 /* NULL: no task; all facts are 0. */
 const struct task_facts *model_task_facts(const Gantry__Task *task);

@@ -4,6 +4,7 @@
 
 #include "clusterd/core/model/model_internal.h"
 #include "clusterd/core/model/task_kinds.h"
+#include "spec/spec.h"
 
 #define FACTS(...)                                                                                                     \
 	{                                                                                                              \
@@ -135,6 +136,13 @@ int model__in_hand(struct model_apply *a, const Gantry__Domain *d, const Gantry_
 				     d->spec->name, doing, (unsigned long long)task->id, d->spec->name);
 	return model__refuse(a, STATUS(RETRY), "domain '%s' is %s: wait for it ('clusterctl task watch %llu')%s",
 			     d->spec->name, doing, (unsigned long long)task->id, model__way_on(a, d, way_on));
+}
+
+int model__threads_keep_disks(struct model_apply *a, const Gantry__Domain *d)
+{
+	if (!d || !d->spec->io_threads || !*d->host || d->disks_only)
+		return 0;
+	return model__refuse(a, STATUS(CONSTRAINT), "domain '%s': " SPEC_THREADS_KEEP_DISKS, d->spec->name);
 }
 
 int model__no_task(struct model_apply *a, uint64_t id)

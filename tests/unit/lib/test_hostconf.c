@@ -116,6 +116,8 @@ static void test_errors_name_the_line(void **state)
 		 "line 3: watchdog_timeout_s: '4' is not 5 to 10"},
 		{"name: a\naddress: 10.0.0.1\nmigration_address: eth1\n",
 		 "line 3: migration_address: 'eth1' is not an IP address"},
+		{"name: a\naddress: 10.0.0.1\nvhost_net: yes\n", "line 3: vhost_net: 'yes' is not"},
+		{"name: a\naddress: 10.0.0.1\nshare_folders: [/srv, /]\n", "line 3: share_folders: '/' is not"},
 		{"name: a\naddress: 10.0.0.1\nmigration_hosts_allow:\n- 10.0.0.2\n- 10.1.0.0/33\n",
 		 "line 3: migration_hosts_allow: '10.1.0.0/33' is not"},
 		{"name: \"a\naddress: 10.0.0.1\n", ""},

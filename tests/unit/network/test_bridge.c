@@ -89,8 +89,8 @@ static void test_tap_lives_and_dies(void **state)
 {
 	struct err err = {0};
 
-	assert_int_equal(tap_create("vif1.0", "gbr0", 0, &err), 0);
-	assert_int_equal(tap_create("vif1.0", "gbr0", 1400, &err), 0);
+	assert_int_equal(tap_create("vif1.0", "gbr0", 0, 1, &err), 0);
+	assert_int_equal(tap_create("vif1.0", "gbr0", 1400, 1, &err), 0);
 	assert_true(there("vif1.0"));
 	assert_int_equal(tap_delete("vif1.0", &err), 0);
 	assert_false(there("vif1.0"));
@@ -101,9 +101,27 @@ static void test_tap_without_its_bridge_leaves_nothing(void **state)
 {
 	struct err err = {0};
 
-	assert_int_equal(tap_create("vif2.0", "nobridge", 0, &err), -ENODEV);
+	assert_int_equal(tap_create("vif2.0", "nobridge", 0, 1, &err), -ENODEV);
 	assert_non_null(strstr(err.text, "nobridge"));
 	assert_false(there("vif2.0"));
+}
+
+static void test_tap_with_queues(void **state)
+{
+	struct err err = {0};
+	int one, other;
+
+	/* One with a single queue was left. */
+	assert_int_equal(tap_create("vif4.0", "gbr0", 0, 1, &err), 0);
+	assert_int_equal(tap_create("vif4.0", "gbr0", 0, 2, &err), 0);
+	one = tap_open("vif4.0", 2, &err);
+	other = tap_open("vif4.0", 2, &err);
+	assert_true(one >= 0 && other >= 0);
+	assert_int_equal(tap_create("vif4.0", "gbr0", 0, 2, &err), -EBUSY);
+	assert_int_equal(tap_create("vif4.0", "gbr0", 0, 1, &err), -EBUSY);
+	close(one);
+	close(other);
+	assert_int_equal(tap_delete("vif4.0", &err), 0);
 }
 
 static void test_tap_in_use_is_refused(void **state)
@@ -113,10 +131,10 @@ static void test_tap_in_use_is_refused(void **state)
 	int fd = open("/dev/net/tun", O_RDWR);
 
 	assert_true(fd >= 0);
-	assert_int_equal(tap_create("vif3.0", "gbr0", 0, &err), 0);
+	assert_int_equal(tap_create("vif3.0", "gbr0", 0, 1, &err), 0);
 	strcpy(request.ifr_name, "vif3.0");
 	assert_int_equal(ioctl(fd, TUNSETIFF, &request), 0);
-	assert_int_equal(tap_create("vif3.0", "gbr0", 0, &err), -EBUSY);
+	assert_int_equal(tap_create("vif3.0", "gbr0", 0, 1, &err), -EBUSY);
 	assert_true(there("vif3.0"));
 	close(fd);
 	assert_int_equal(tap_delete("vif3.0", &err), 0);
@@ -173,7 +191,7 @@ static void test_what_is_behind_a_bridge(void **state)
 
 	assert_false(bridge_leads_out("gbr5"));
 	assert_int_equal(bridge_ensure("gbr5", NULL, &err), 0);
-	assert_int_equal(tap_create("vif5.0", "gbr5", 0, &err), 0);
+	assert_int_equal(tap_create("vif5.0", "gbr5", 0, 1, &err), 0);
 	assert_false(bridge_leads_out("gbr5"));
 	/* The host may route for them. */
 	assert_int_equal(nl_connect(sock, NETLINK_ROUTE), 0);
@@ -202,7 +220,7 @@ static void test_taps_do_not_change_the_address_of_the_bridge(void **state)
 	address_of("gbr2", before);
 	for (int i = 0; i < 12; i++) {
 		snprintf(name, sizeof(name), "vif9.%d", i);
-		assert_int_equal(tap_create(name, "gbr2", 0, &err), 0);
+		assert_int_equal(tap_create(name, "gbr2", 0, 1, &err), 0);
 		address_of(name, tap);
 		assert_int_equal(tap[0], 0xfe);
 		address_of("gbr2", after);
@@ -223,7 +241,7 @@ static void test_only_taps_are_listed_and_deleted(void **state)
 	assert_int_equal(tap_delete("vifbr", &err), -EINVAL);
 	assert_int_equal(tap_delete("lo", &err), -EINVAL);
 	assert_true(bridge_exists("vifbr"));
-	assert_true(tap_create("vifbr", "gbr0", 0, &err) < 0);
+	assert_true(tap_create("vifbr", "gbr0", 0, 1, &err) < 0);
 	assert_true(bridge_exists("vifbr"));
 }
 
@@ -330,7 +348,7 @@ static void test_what_others_have_made_stays(void **state)
 	network.vlan = 42;
 	assert_int_equal(system("ip link add gbr7.42 type bridge"), 0);
 	assert_int_equal(bridge_ensure("gbr7v42", NULL, &err), 0);
-	assert_int_equal(tap_create("vif7.0", "gbr7v42", 0, &err), 0);
+	assert_int_equal(tap_create("vif7.0", "gbr7v42", 0, 1, &err), 0);
 	/* A domain is in that VLAN by its vif's own vlan=42p. */
 	assert_int_equal(network_down(&network, &err), 0);
 	assert_true(bridge_exists("gbr7v42"));
@@ -350,6 +368,7 @@ int main(void)
 		cmocka_unit_test(test_tap_lives_and_dies),
 		cmocka_unit_test(test_tap_without_its_bridge_leaves_nothing),
 		cmocka_unit_test(test_tap_in_use_is_refused),
+		cmocka_unit_test(test_tap_with_queues),
 		cmocka_unit_test(test_uplink_is_part_of_one_bridge),
 		cmocka_unit_test(test_what_is_behind_a_bridge),
 		cmocka_unit_test(test_taps_do_not_change_the_address_of_the_bridge),

@@ -51,7 +51,7 @@ static int enter_namespace(void **state)
 		exit(77);
 	}
 	assert_int_equal(bridge_ensure("gbr0", NULL, &err), 0);
-	assert_int_equal(tap_create("vif7.0", "gbr0", 0, &err), 0);
+	assert_int_equal(tap_create("vif7.0", "gbr0", 0, 1, &err), 0);
 	tap = open("/dev/net/tun", O_RDWR | O_CLOEXEC | O_NONBLOCK);
 	assert_int_equal(ioctl(tap, TUNSETIFF, &request), 0);
 	heard = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -173,7 +173,7 @@ static int take_the_other_family(void **state)
 	struct err err = {0};
 
 	family = GUARD_NETDEV;
-	return tap_create("vif8.0", "gbr0", 0, &err);
+	return tap_create("vif8.0", "gbr0", 0, 1, &err);
 }
 
 /* The old rules do not see it. */
@@ -184,7 +184,7 @@ static void test_a_tap_that_is_made_anew_needs_other_rules(void **state)
 
 	close(tap);
 	assert_int_equal(tap_delete("vif7.0", &err), 0);
-	assert_int_equal(tap_create("vif7.0", "gbr0", 0, &err), 0);
+	assert_int_equal(tap_create("vif7.0", "gbr0", 0, 1, &err), 0);
 	after = port_guard_text(&port, 1, GUARD_NETDEV);
 	assert_string_not_equal(before, after);
 }
@@ -235,7 +235,7 @@ static void advertise_router(const char *ip)
 	int guest = tap;
 	bool heard_it = false;
 
-	assert_int_equal(tap_create("vif9.0", "gbr0", 0, &err), 0);
+	assert_int_equal(tap_create("vif9.0", "gbr0", 0, 1, &err), 0);
 	tap = open("/dev/net/tun", O_RDWR | O_CLOEXEC | O_NONBLOCK);
 	assert_int_equal(ioctl(tap, TUNSETIFF, &request), 0);
 	for (int tries = 0; tries < 100 && !heard_it; tries++)

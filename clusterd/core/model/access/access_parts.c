@@ -34,6 +34,7 @@ static bool same_disk(const Gantry__Disk *a, const Gantry__Disk *b)
 
 	one.vdev = b->vdev;
 	one.discard = b->discard;
+	one.limits = b->limits;
 	one.direct_io_safe = b->direct_io_safe;
 	return pb_equal(&one, b);
 }
@@ -55,6 +56,17 @@ static int check_disk(const struct parts *p, const Gantry__Disk *disk)
 		return check_host_file(p, *disk->path ? "the file" : "the program",
 				       *disk->path ? disk->path : disk->script);
 	return *disk->pool ? access__check_pool(p->m, p->user, p->right, disk->pool, p->err) : 0;
+}
+
+/* ---- shared folders ------------------------------------------------------------- */
+
+static int check_share(const struct parts *p, const Gantry__Share *share)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
+		for (size_t k = 0; p->had[i] && k < p->had[i]->n_shares; k++)
+			if (pb_equal(share, p->had[i]->shares[k]))
+				return 0;
+	return check_host_file(p, "the folder", share->path);
 }
 
 /* ---- network cards -------------------------------------------------------------- */
@@ -191,6 +203,8 @@ int access__check_parts(const struct model *m, const Gantry__User *user, enum ri
 			rc = check_files(&p, spec);
 		for (size_t k = 0; !rc && k < spec->n_disks; k++)
 			rc = check_disk(&p, spec->disks[k]);
+		for (size_t k = 0; !rc && k < spec->n_shares; k++)
+			rc = check_share(&p, spec->shares[k]);
 		for (size_t k = 0; !rc && k < spec->n_nics; k++)
 			rc = check_nic(&p, spec->nics[k]);
 	}

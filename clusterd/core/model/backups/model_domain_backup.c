@@ -71,6 +71,9 @@ int model__backup_create(struct model_apply *a, const Gantry__CmdBackupCreate *c
 	if (!rc && !derived_written_disk(d->spec))
 		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s' writes to no disk: there is nothing to back up",
 				   d->spec->name);
+	/* The run of a plan fails on the host, so that the failure is on record. */
+	if (!rc && !*c->plan)
+		rc = model__threads_keep_disks(a, d);
 	if (!rc)
 		rc = model__disk_work_check(a, d);
 	if (rc)

@@ -51,6 +51,9 @@ static void make_trial(Gantry__DomainSpec *spec)
 {
 	leave_networks(spec);
 	leave_screen(spec);
+	/* It must not write to the folders of the real one. */
+	while (spec->n_shares)
+		PB_REMOVE(spec, shares, 0);
 	spec->nomigrate = true;
 	spec->autostart = false;
 	spec->on_host_stop = GANTRY__HOST_STOP__HOST_STOP_SHUTDOWN;

@@ -8,6 +8,7 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "spec/spec.h"
 
 void model__domain_leave(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const struct why *why,
 			 const char *proof)
@@ -374,6 +375,8 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 		/* The virtual hardware stays the same from a start on, also after a migration or a restore. */
 		if (!model_image_to_restore(a->m, d))
 			d->spec->spare_vcpu = d->spec->xenstore_port = model__speaks(a, LEVEL_0_2);
+		if (!model_image_to_restore(a->m, d))
+			d->spec->nic_queues = model__speaks(a, LEVEL_0_2) ? spec_queues_at_boot(d->spec) : 0;
 	}
 	model__domain_move(a, d, DOM(STARTING), h->name, c->generation, SAID(a, c->reason));
 	model__event(a, INFO, "domain", d->spec->name, "domain-placed",

@@ -15,6 +15,8 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
+#include "lib/cleanup.h"
+#include "spec/disk_limits.h"
 
 #define MIB(bytes) ((unsigned long long)(bytes) >> 20)
 #define WHAT(x) GANTRY__CMD_DOMAIN_CHANGE__WHAT_##x
@@ -140,13 +142,18 @@ static int want_disk(struct model_apply *a, struct wanted *w, const Gantry__Disk
 	return model__volumes_check(a, w->spec);
 }
 
+static int refuse_no_disk(struct model_apply *a, const struct wanted *w, const char *vdev)
+{
+	return model__refuse(a, STATUS(NO_SUCH), "domain '%s' has no disk '%s'; see 'clusterctl block-list %s'",
+			     w->spec->name, vdev, w->spec->name);
+}
+
 static int want_no_disk(struct model_apply *a, struct wanted *w, const char *vdev)
 {
 	size_t i = disk_place(w->spec, vdev);
 
 	if (i == w->spec->n_disks)
-		return model__refuse(a, STATUS(NO_SUCH), "domain '%s' has no disk '%s'; see 'clusterctl block-list %s'",
-				     w->spec->name, vdev, w->spec->name);
+		return refuse_no_disk(a, w, vdev);
 	if (w->spec->disks[i]->cdrom)
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
@@ -158,6 +165,26 @@ static int want_no_disk(struct model_apply *a, struct wanted *w, const char *vde
 	PB_REMOVE(w->spec, disks, i);
 	w->what = WHY(a, DISK_DETACHED, w->spec->name, vdev);
 	return 0;
+}
+
+static int want_limits(struct model_apply *a, struct wanted *w, const Gantry__Disk *asked)
+{
+	size_t i = disk_place(w->spec, asked->vdev);
+	_cleanup_free_ char *text = disk_limits_text(asked->limits);
+
+	if (i == w->spec->n_disks)
+		return refuse_no_disk(a, w, asked->vdev);
+	if (w->spec->disks[i]->limits)
+		gantry__disk_limits__free_unpacked(w->spec->disks[i]->limits, NULL);
+	w->spec->disks[i]->limits = asked->limits ? pb_clone(asked->limits) : NULL;
+	w->what = WHY(a, DISK_LIMITED, w->spec->name, asked->vdev, *text ? text : "none");
+	return 0;
+}
+
+bool model__sets_limits(const Gantry__CmdDomainChange *c)
+{
+	return c->what_case == WHAT(LIMIT_DISK) || (c->what_case == WHAT(ATTACH_DISK) && c->attach_disk->limits) ||
+	       (c->what_case == WHAT(MEDIUM) && c->medium->limits);
 }
 
 static int want_medium(struct model_apply *a, struct wanted *w, const Gantry__Disk *medium)
@@ -294,6 +321,8 @@ static int want(struct model_apply *a, struct wanted *w, const Gantry__CmdDomain
 		return want_nic(a, w, c->attach_nic);
 	case WHAT(DETACH_NIC):
 		return want_no_nic(a, w, c->detach_nic);
+	case WHAT(LIMIT_DISK):
+		return want_limits(a, w, c->limit_disk);
 	case WHAT(MEDIUM):
 		return want_medium(a, w, c->medium);
 	default:

@@ -95,6 +95,7 @@ static void put_changes(struct model_apply *a, Gantry__Domain *d, Gantry__Domain
 		bool chosen = d->cpu_by_cluster && model_is(f->name, "cpu_model") && model_empty(next->cpu_model);
 
 		chosen = chosen || model_is(f->name, "spare_vcpu") || model_is(f->name, "xenstore_port");
+		chosen = chosen || model_is(f->name, "nic_queues");
 		if (chosen || pb_field_equal(d->spec, next, f))
 			continue;
 		/* Agents of release 0.1 would remove and add the card to change its address. */
@@ -179,6 +180,11 @@ int model__domain_edit(struct model_apply *a, const Gantry__CmdDomainEdit *c)
 		return rc;
 	next = next_spec_of(d);
 	rc = take_changes(a, c, next, &changed);
+	if (!rc && next->io_threads && d->copy)
+		rc = model__refuse(
+			a, STATUS(CONSTRAINT),
+			"domain '%s' has a periodic copy, which does not work with gantry_io_threads: end that first",
+			d->spec->name);
 	if (!rc)
 		rc = model__spec_check(a, next, d);
 	if (!rc)

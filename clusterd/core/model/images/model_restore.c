@@ -78,6 +78,7 @@ void model__image_wanted(struct model_apply *a, Gantry__Domain *d, Gantry__Task 
 	/* The domain may have booted with newer hardware since. */
 	d->spec->spare_vcpu = image->spare_vcpu;
 	d->spec->xenstore_port = image->xenstore_port;
+	d->spec->nic_queues = image->nic_queues;
 	/* With --force, earlier runs do not matter. */
 	image->state = IMAGE(READY);
 	image->used_generation = 0;
@@ -158,6 +159,7 @@ static Gantry__SavedImage *image_found(const Gantry__CmdDomainRestore *c)
 	image->disks_safe = image->domain_stays = false;
 	image->spare_vcpu = c->spec && c->spec->spare_vcpu;
 	image->xenstore_port = c->spec && c->spec->xenstore_port;
+	image->nic_queues = c->spec ? c->spec->nic_queues : 0;
 	return image;
 }
 

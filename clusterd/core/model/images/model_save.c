@@ -11,6 +11,7 @@
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "spec/shares.h"
 
 #define PATH_CHARS_MAX 1024
 
@@ -61,6 +62,11 @@ static int save_choose_place(struct model_apply *a, const Gantry__CmdDomainSave 
 	size_t len = strlen(c->path);
 	char *place;
 
+	if (d->spec->n_shares)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s': its memory cannot be saved: " SHARES_KEEP_IT
+				     "; shut it down, or take a snapshot without its memory",
+				     d->spec->name);
 	if (len && (*c->path != '/' || c->path[len - 1] == '/' || len > PATH_CHARS_MAX))
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': '%.200s' is no absolute path of a file",
 				     d->spec->name, c->path);
@@ -106,6 +112,7 @@ void model__image_begin(struct model_apply *a, const Gantry__Domain *d, Gantry__
 	pb_set_string(&image->cpu_model, d->cpu_by_cluster ? d->spec->cpu_model : NULL);
 	image->spare_vcpu = d->spec->spare_vcpu && model__speaks(a, LEVEL_0_2);
 	image->xenstore_port = d->spec->xenstore_port;
+	image->nic_queues = d->spec->nic_queues;
 	model__image_insert(a, image);
 }
 

@@ -11,6 +11,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "spec/shares.h"
 
 #define MIB(bytes) ((unsigned long long)(bytes) >> 20)
 #define OK GANTRY__CHECK_RESULT__CHECK_OK
@@ -90,6 +91,8 @@ static void check_nomigrate(const Gantry__Domain *d, struct migration_findings *
 {
 	if (d->spec->nomigrate)
 		fail(f, "nomigrate", "its configuration forbids it (nomigrate)");
+	else if (d->spec->n_shares)
+		fail(f, "nomigrate", SHARES_KEEP_IT ": shut it down and start it there");
 	else
 		ok(f, "nomigrate", "its configuration allows it");
 }

@@ -116,7 +116,7 @@ static int plan_disk(struct model_apply *a, Gantry__DomainSpec *spec, size_t i, 
 int model__disks_plan(struct model_apply *a, const Gantry__Domain *d, const char *pool, Gantry__DomainSpec **ret)
 {
 	Gantry__DomainSpec *spec = pb_clone(d->spec);
-	int rc = check_pool(a, d, pool), n = 0;
+	int rc = check_pool(a, d, pool) ?: model__threads_keep_disks(a, d), n = 0;
 
 	for (size_t i = 0; !rc && i < spec->n_disks; i++) {
 		if (!*spec->disks[i]->volume || is_shared_disc(a->m, spec->disks[i]))

@@ -431,6 +431,11 @@ int model__domain_copy_set(struct model_apply *a, const Gantry__CmdDomainCopySet
 	if (!home || d->is_template)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' cannot be copied: %s", d->spec->name,
 				     d->is_template ? "it is a template, and never runs" : why.text);
+	if (d->spec->io_threads || (d->next_spec && d->next_spec->io_threads))
+		return model__refuse(
+			a, STATUS(CONSTRAINT),
+			"domain '%s' cannot be copied with I/O threads: restart it with gantry_io_threads=0",
+			d->spec->name);
 	rc = check_times(a, d, c) ?: check_host(a, d, c->host, home);
 	if (rc)
 		return rc;

@@ -181,7 +181,7 @@ int model__volume_move(struct model_apply *a, const Gantry__CmdVolumeMove *c)
 	int rc = find_volume(a, c, &old);
 
 	if (!rc)
-		rc = find_user(a, old, &d);
+		rc = find_user(a, old, &d) ?: model__threads_keep_disks(a, d);
 	if (!rc && d)
 		rc = check_domain(a, d, old, c->to);
 	if (!rc && d && *d->host)

@@ -66,6 +66,7 @@ static void test_a_saved_machine_stays_as_it_was(void **state)
 	f.m.state->format = LEVEL_0_1;
 	run_web(&f);
 	assert_false(model_domain(&f.m, "web")->spec->spare_vcpu);
+	assert_int_equal(model_domain(&f.m, "web")->spec->nic_queues, 0);
 	fixture_ok(&f, "{'domain_save': {'domain': 'web'}}");
 	char text[160];
 	snprintf(text, sizeof(text),
@@ -77,11 +78,13 @@ static void test_a_saved_machine_stays_as_it_was(void **state)
 	fixture_ok(&f, "{'domain_restore': {'image': 'web', 'host': 'hostA'}}");
 	fixture_ok(&f, "{'domain_place': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 2}}");
 	assert_false(model_domain(&f.m, "web")->spec->spare_vcpu);
+	assert_int_equal(model_domain(&f.m, "web")->spec->nic_queues, 0);
 	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'how': 'destroy'}}");
 	fixture_ok(&f, "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 2}}");
 	fixture_ok(&f, "{'domain_start': {'domain': 'web', 'host': 'hostA', 'discard': true}}");
 	fixture_ok(&f, "{'domain_place': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 3}}");
 	assert_true(model_domain(&f.m, "web")->spec->spare_vcpu);
+	assert_int_equal(model_domain(&f.m, "web")->spec->nic_queues, 2);
 	fixture_end(&f);
 }
 

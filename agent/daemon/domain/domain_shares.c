@@ -1,0 +1,263 @@
+#include "agent/daemon/domain/domain_shares.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/openat2.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/syscall.h>
+#include <sys/un.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "lib/buf.h"
+#include "lib/cleanup.h"
+#include "lib/cleanup_fd.h"
+#include "lib/limits.h"
+#include "lib/log.h"
+#include "qemu/pidfile.h"
+#include "qemu/qemu_args.h"
+#include "spec/shares.h"
+
+#define LOOK_EVERY_MS 2000
+
+/* ---- which folders ---- */
+
+/* A guest's root can make programs that are setuid root. Other users of the host must not be able to run them. */
+static bool is_closed(int allowed, int folder)
+{
+	struct statvfs fs;
+	struct stat st;
+
+	return (fstat(allowed, &st) == 0 && st.st_uid == 0 && !(st.st_mode & (S_IXGRP | S_IXOTH))) ||
+	       (fstatvfs(folder, &fs) == 0 && (fs.f_flag & ST_NOSUID));
+}
+
+/* Follows no link: the guest of a folder above may have made it. Returns a descriptor. */
+static int open_below(const char *allowed, const char *rest, bool readonly, struct err *err)
+{
+	struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
+			       .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS};
+	_cleanup_close_ int above = open(allowed, (int)how.flags);
+	int fd = above < 0 ? -1 : (int)syscall(SYS_openat2, above, rest, &how, sizeof(how));
+
+	if (fd < 0 && errno == ELOOP)
+		return err_set(err, EACCES, "its path has a symbolic link below %s: name the folder itself", allowed);
+	if (fd < 0)
+		return err_set(err, errno, "%s; it must exist on every host that may run the domain", strerror(errno));
+	if (readonly || is_closed(above, fd))
+		return fd;
+	close(fd);
+	return err_set(err, EACCES,
+		       "other users of the host could run what the guest makes setuid root there: 'chown root %s; "
+		       "chmod 700 %s', mount it with nosuid, or share it with access=ro",
+		       allowed, allowed);
+}
+
+static int open_folder(const struct hostconf *conf, const Gantry__Share *share, struct err *err)
+{
+	for (unsigned i = 0; i < conf->share_folders_count; i++) {
+		const char *rest = shares_below(conf->share_folders[i], share->path);
+
+		if (rest)
+			return open_below(conf->share_folders[i], rest, share->readonly, err);
+	}
+	return err_set(err, EACCES,
+		       "it is not below one of share_folders in the host's host.yaml: add a folder above it there, and "
+		       "restart gantry-agent");
+}
+
+/* ---- the process ---- */
+
+struct server {
+	const char *argv[8];
+	const char *place; /* where the folder is mounted, for this process only */
+	bool readonly;
+	int folder, socket, log;
+};
+
+/* Between fork() and exec(): only system calls. virtiofsd of QEMU 7.2 has no read-only mode, so the mount has it. It
+ * confines itself to that mount, with namespaces and seccomp. Returns only if it fails. */
+static void become_server(const struct server *s)
+{
+	struct mount_attr limits = {.attr_set = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV |
+						(s->readonly ? MOUNT_ATTR_RDONLY : 0)};
+	sigset_t none;
+
+	sigemptyset(&none);
+	if (setsid() < 0 || sigprocmask(SIG_SETMASK, &none, NULL) < 0 || fchdir(s->folder) < 0 ||
+	    unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) < 0 ||
+	    mount(".", s->place, NULL, MS_BIND, NULL) < 0 ||
+	    mount_setattr(AT_FDCWD, s->place, 0, &limits, sizeof(limits)) < 0 || chdir("/") < 0 ||
+	    dup2(s->socket, STDIN_FILENO) < 0 || dup2(s->log, STDOUT_FILENO) < 0 || dup2(s->log, STDERR_FILENO) < 0 ||
+	    close_range(STDERR_FILENO + 1, ~0u, CLOSE_RANGE_CLOEXEC) < 0)
+		return;
+	execve(s->argv[0], (char **)s->argv, (char *[]){NULL});
+}
+
+/* The server is a grandchild, so that nobody has to wait for its end. The pipe gets its pid, and errno if it fails. */
+static int spawn(const struct server *s, pid_t *ret)
+{
+	int ends[2], said[2] = {0, 0};
+	pid_t child;
+
+	if (pipe2(ends, O_CLOEXEC) < 0)
+		return -errno;
+	child = fork();
+	if (child == 0) {
+		if (_Fork() != 0)
+			_exit(0);
+		said[0] = getpid();
+		if (write(ends[1], &said[0], sizeof(int)) > 0)
+			become_server(s);
+		said[1] = errno;
+		_exit(write(ends[1], &said[1], sizeof(int)) > 0 ? 1 : 2);
+	}
+	close(ends[1]);
+	for (size_t i = 0; i < ARRAY_SIZE(said); i++)
+		(void)!TEMP_FAILURE_RETRY(read(ends[0], &said[i], sizeof(int)));
+	close(ends[0]);
+	if (child > 0)
+		TEMP_FAILURE_RETRY(waitpid(child, NULL, 0));
+	*ret = said[0];
+	return said[0] == 0 ? -EAGAIN : -said[1];
+}
+
+/* It listens before the server runs, so that QEMU need not wait. Only root can connect. */
+static int listen_at(const char *path)
+{
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	snprintf(address.sun_path, sizeof(address.sun_path), "%s", path);
+	unlink(path);
+	if (fd < 0 || (fchmod(fd, 0600) == 0 && bind(fd, (struct sockaddr *)&address, sizeof(address)) == 0 &&
+		       listen(fd, 1) == 0))
+		return fd;
+	close(fd);
+	return -1;
+}
+
+static char *path_of(const struct domain *d, size_t i, const char *ending)
+{
+	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid);
+
+	return qemu_args_share_path(run_dir, i, ending);
+}
+
+static int start_one(const struct domain *d, size_t i, struct err *err)
+{
+	/* Debian 12 has it with QEMU, later releases have a package of its own. */
+	static const char *const own = "/usr/libexec/virtiofsd", *const of_qemu = "/usr/lib/qemu/virtiofsd";
+	_cleanup_free_ char *place = path_of(d, i, ""), *socket_path = path_of(d, i, ".sock"),
+			    *pid_path = path_of(d, i, ".pid"), *log_path = domain_log_path(d->name),
+			    *source = str_printf("source=%s", place);
+	_cleanup_close_ int folder = open_folder(&d->host->conf, d->spec->shares[i], err), socket = -1, log = -1;
+	pid_t pid = 0;
+
+	if (folder < 0)
+		return folder;
+	if ((mkdir(place, 0700) < 0 && errno != EEXIST) || (socket = listen_at(socket_path)) < 0 ||
+	    (log = open(log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640)) < 0)
+		return err_set(err, errno, "cannot prepare for virtiofsd: %s", strerror(errno));
+	const struct server server = {
+		.argv = {access(of_qemu, X_OK) == 0 ? of_qemu : own, "--fd=0", "-o", source, "-o",
+			 "modcaps=-mknod:-setfcap"},
+		.place = place,
+		.readonly = d->spec->shares[i]->readonly,
+		.folder = folder,
+		.socket = socket,
+		.log = log,
+	};
+	int rc = spawn(&server, &pid);
+	if (rc < 0)
+		return err_set(err, -rc, "cannot start %s: %s", server.argv[0], strerror(-rc));
+	rc = pidfile_write(pid_path, pid, err);
+	if (rc < 0)
+		kill(pid, SIGKILL);
+	return rc;
+}
+
+int domain_shares_start(struct domain *d, struct err *err)
+{
+	for (size_t i = 0; i < d->spec->n_shares; i++) {
+		int rc = shares_check(d->spec, i, err);
+
+		if (rc == 0)
+			rc = start_one(d, i, err);
+		if (rc < 0)
+			return err_prefix(err, rc, "domain '%s': share '%.200s' on host '%s'", d->name,
+					  d->spec->shares[i]->path, d->host->conf.name);
+	}
+	return 0;
+}
+
+/* Returns a pidfd, or -1 if it does not run. */
+static int find(const struct domain *d, size_t i)
+{
+	_cleanup_free_ char *path = path_of(d, i, ".pid");
+	int pidfd;
+	pid_t pid;
+
+	return pidfile_find(path, &pid, &pidfd, NULL) == 0 ? pidfd : -1;
+}
+
+void domain_shares_end(const struct domain *d)
+{
+	for (size_t i = 0; d->spec && i < d->spec->n_shares; i++) {
+		_cleanup_free_ char *place = path_of(d, i, "");
+		_cleanup_close_ int pidfd = find(d, i);
+
+		if (pidfd >= 0)
+			syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, NULL, 0);
+		rmdir(place);
+	}
+}
+
+/* ---- while the guest runs ---- */
+
+struct shares {
+	uint64_t look_ms;
+	char *lost;
+};
+
+DOMAIN_PART_DATA(struct shares, shares_of, domain_shares)
+
+/* A new virtiofsd would not know the guest's open files. */
+static void tend(struct domain *d)
+{
+	struct shares *s = shares_of(d);
+
+	if (d->life.actual != ACTUAL_RUNNING || s->lost || host_now_ms(d->host) < s->look_ms)
+		return;
+	s->look_ms = host_now_ms(d->host) + LOOK_EVERY_MS;
+	for (size_t i = 0; !s->lost && i < d->spec->n_shares; i++) {
+		_cleanup_close_ int pidfd = find(d, i);
+
+		if (pidfd < 0)
+			s->lost = str_printf("virtiofsd of share %s has ended, and the guest waits for it in vain: "
+					     "shut the domain down and start it again",
+					     d->spec->shares[i]->tag);
+	}
+	if (s->lost)
+		log_error("domain %s: %s", d->name, s->lost);
+}
+
+static const char *reason(const struct domain *d)
+{
+	return shares_of(d)->lost;
+}
+
+static void forget(struct domain *d)
+{
+	free(shares_of(d)->lost);
+}
+
+const struct domain_part domain_shares_part = {
+	.size = sizeof(struct shares), .tend = tend, .reason = reason, .forget = forget};

@@ -1,0 +1,10 @@
+/* Serves a domain's shared folders (docs/admin/shares.md): a virtiofsd for each, which outlives the agent as QEMU does,
+ * and ends with QEMU. It sees only its folder, which has to be below one of share_folders in host.yaml. */
+#pragma once
+
+#include "agent/daemon/domain/domain.h"
+
+/* Starts them before QEMU; the run folder has to exist. */
+int domain_shares_start(struct domain *d, struct err *err);
+/* Ends those that are left, because QEMU never connected to them. */
+void domain_shares_end(const struct domain *d);

@@ -1,0 +1,11 @@
+/* How this host carries out the I/O of its guests (docs/admin/performance.md). No guest sees these choices, so each
+ * side of a migration makes its own. */
+#pragma once
+
+#include "agent/daemon/domain/domain.h"
+#include "qemu/qemu_args.h"
+
+/* Chooses for a disk whose uri and `filled` are set. */
+void domain_speed_disk(const struct domain *d, const Gantry__Disk *disk, struct qemu_args_disk *choice);
+/* Whether the domain's virtio cards get vhost-net. */
+bool domain_speed_vhost(const struct domain *d);
