@@ -19,7 +19,7 @@
 static const struct network_kind {
 	const char *said;
 	Gantry__NetworkType type;
-	enum { OF_BRIDGE, OF_VLAN, OF_OVS, OF_SUBNET, OF_NOTHING } of;
+	enum { OF_BRIDGE, OF_VLAN, OF_OVS, OF_CARD, OF_SUBNET, OF_NOTHING } of;
 } kinds[] = {
 	{"bridge:", TYPE(BRIDGE), OF_BRIDGE},
 	{"vlan:", TYPE(VLAN), OF_VLAN},
@@ -28,6 +28,7 @@ static const struct network_kind {
 	{"isolated:", TYPE(ISOLATED), OF_SUBNET},
 	{"isolated", TYPE(ISOLATED), OF_NOTHING},
 	{"ovs:", TYPE(OVS), OF_OVS},
+	{"sriov:", TYPE(SRIOV), OF_CARD},
 };
 
 uint32_t vlan_without_tags(const char *vlan)
@@ -117,6 +118,9 @@ bool network_kind_ok(const Gantry__Network *n)
 	case TYPE(OVS):
 		return is_ifname(n->bridge, NETWORK_IFNAME_BYTES - 1) && !strchr(n->bridge, ',') &&
 		       n->vlan <= VLAN_MAX && (!n->vlan || !*n->trunk) && is_trunk(n->trunk);
+	case TYPE(SRIOV):
+		return is_ifname(n->bridge, NETWORK_IFNAME_BYTES - 1) && !strchr(n->bridge, ',') && *n->bridge != '-' &&
+		       n->vlan <= VLAN_MAX && !*n->trunk && !*n->subnet;
 	case TYPE(ISOLATED):
 		return !*n->subnet || subnet_parse(n->subnet, &subnet);
 	case TYPE(NAT):
@@ -136,6 +140,9 @@ static int refuse(const char *text, const struct network_kind *kind, struct err 
 		[OF_OVS] = "behind 'ovs:' stands a bridge of Open vSwitch that the hosts have, such as br1, and "
 			   "',vlan=42' "
 			   "for domains in one VLAN or ',trunk=1-10:20' for tags of these",
+		[OF_CARD] =
+			"behind 'sriov:' stands a network card of the hosts that has virtual functions, such as eno2, "
+			"and ',vlan=42' for domains in a VLAN",
 		[OF_SUBNET] = "its subnet is one of IPv4 such as 10.5.0.0/24, from /8 to /29",
 		[OF_NOTHING] = "",
 	};
@@ -145,7 +152,7 @@ static int refuse(const char *text, const struct network_kind *kind, struct err 
 				      wanted[kind->of]);
 	return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_USAGE,
 			      "'%.100s' must be bridge:BRIDGE, vlan:BRIDGE.VLAN, ovs:BRIDGE[,vlan=VLAN|,trunk=VLANS], "
-			      "nat:SUBNET, routed:SUBNET, or isolated[:SUBNET]",
+			      "sriov:CARD[,vlan=VLAN], nat:SUBNET, routed:SUBNET, or isolated[:SUBNET]",
 			      text);
 }
 
@@ -184,7 +191,7 @@ int network_kind_parse(const char *text, Gantry__Network *network, struct err *e
 	rest = text + strlen(kind->said);
 	dot = strrchr(rest, '.');
 	network->type = kind->type;
-	if (kind->of == OF_OVS) {
+	if (kind->of == OF_OVS || kind->of == OF_CARD) {
 		if (!parse_ovs(rest, network))
 			return refuse(text, kind, err);
 	} else if (kind->of == OF_SUBNET) {
@@ -213,6 +220,8 @@ char *network_kind_text(const Gantry__Network *n)
 		return *n->trunk ? str_printf("ovs:%s,trunk=%s", n->bridge, n->trunk)
 		       : n->vlan ? str_printf("ovs:%s,vlan=%u", n->bridge, n->vlan)
 				 : str_printf("ovs:%s", n->bridge);
+	case TYPE(SRIOV):
+		return n->vlan ? str_printf("sriov:%s,vlan=%u", n->bridge, n->vlan) : str_printf("sriov:%s", n->bridge);
 	case TYPE(NAT):
 		return str_printf("nat:%s", n->subnet);
 	case TYPE(ROUTED):
@@ -224,7 +233,7 @@ char *network_kind_text(const Gantry__Network *n)
 
 void network_bridge_name(const Gantry__Network *n, char ret[NETWORK_IFNAME_BYTES])
 {
-	if (n->type == TYPE(BRIDGE) || n->type == TYPE(OVS))
+	if (n->type == TYPE(BRIDGE) || n->type == TYPE(OVS) || n->type == TYPE(SRIOV))
 		snprintf(ret, NETWORK_IFNAME_BYTES, "%s", n->bridge);
 	else if (n->type == TYPE(VLAN))
 		snprintf(ret, NETWORK_IFNAME_BYTES, "%.10sv%u", n->bridge, n->vlan);
@@ -234,7 +243,12 @@ void network_bridge_name(const Gantry__Network *n, char ret[NETWORK_IFNAME_BYTES
 
 bool network_is_overlay(const Gantry__Network *n)
 {
-	return n->type != TYPE(BRIDGE) && n->type != TYPE(VLAN) && n->type != TYPE(OVS);
+	return n->type != TYPE(BRIDGE) && n->type != TYPE(VLAN) && n->type != TYPE(OVS) && n->type != TYPE(SRIOV);
+}
+
+bool network_is_sriov(const Gantry__Network *n)
+{
+	return n->type == TYPE(SRIOV);
 }
 
 bool network_is_ovs(const Gantry__Network *n)

@@ -15,10 +15,12 @@
 bool network_is_overlay(const Gantry__Network *network);
 /* Whether its bridges are those of Open vSwitch. */
 bool network_is_ovs(const Gantry__Network *network);
+/* Whether its domains get virtual functions of a network card, and no port of a bridge. */
+bool network_is_sriov(const Gantry__Network *network);
 
 /* "bridge:br0", "vlan:br0.42", "ovs:br1", "ovs:br1,vlan=42", "ovs:br1,trunk=1-10:20", "nat:10.5.0.0/24",
- * "routed:10.6.0.0/24", "isolated", "isolated:10.7.0.0/24". Fills in type, bridge, vlan, trunk, subnet (owner: caller).
- * -EINVAL: the text says what is invalid. */
+ * "routed:10.6.0.0/24", "isolated", "isolated:10.7.0.0/24", "sriov:eno2", "sriov:eno2,vlan=42". Fills in type, bridge,
+ * vlan, trunk, subnet (owner: caller). -EINVAL: the text says what is invalid. */
 int network_kind_parse(const char *text, Gantry__Network *network, struct err *err);
 /* Returns that text for a network. Owner: caller. */
 char *network_kind_text(const Gantry__Network *network);

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "cluster/device_kind.h"
 #include "proto/pb.h"
 
 const ProtobufCFieldDescriptor *next_spec_field(const char *name)
@@ -75,6 +76,8 @@ void next_spec_drop_choices(const Gantry__Domain *d, Gantry__DomainSpec *spec)
 		pb_set_string(&spec->cpu_model, NULL);
 	spec->spare_vcpu = spec->xenstore_port = false;
 	spec->nic_queues = 0;
+	spec->device_ports = 0;
+	device_drop_held(spec);
 }
 
 Gantry__DomainSpec *next_spec_of(const Gantry__Domain *d)

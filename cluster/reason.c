@@ -84,6 +84,8 @@ static const struct row {
 	[CODE(DISC_EJECTED)] = {2, "$1 has no ISO image in drive $2", "$1 has no disc in $2"},
 	[CODE(NIC_ATTACHED)] = {3, "$1 has NIC $2 ($3)"},
 	[CODE(NIC_DETACHED)] = {3, "$1 no longer has NIC $2 ($3)", "$1 has no NIC $2 ($3) any more"},
+	[CODE(DEVICE_ATTACHED)] = {2, "$1 has the device $2"},
+	[CODE(DEVICE_DETACHED)] = {2, "$1 no longer has the device $2"},
 	[CODE(ALREADY_SO)] = {0, "it already was in that state"},
 	[CODE(RAN_NOWHERE)] = {0, "it was not running"},
 	[CODE(CANCELLED)] = {0, "it was cancelled"},

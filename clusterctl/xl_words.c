@@ -5,7 +5,6 @@
 #include "lib/cleanup.h"
 
 #define POLICY "Xen security policies are not available; QEMU processes are confined on every host"
-#define HANDED "PCI and USB passthrough are not available, because such domains could not migrate"
 #define NONE_SUCH "not available"
 
 static const struct {
@@ -35,8 +34,9 @@ static const struct {
 	{"claims", "memory is reserved when a domain is placed: see 'clusterctl host list'"},
 	{"channel-list", "domains have only the channel of the guest agent"},
 	{"devd", "the service gantry-agent does this"},
-	{"pci-*", HANDED},
-	{"usb*", HANDED},
+	{"pci-assignable-*",
+	 "not needed: a device is taken from the host when a domain gets it; 'clusterctl device list HOST' shows them"},
+	{"usbctrl-*", "not needed: each device of 'clusterctl usbdev-attach' brings its own controller"},
 	{"vtpm-*", NONE_SUCH},
 	{"vdispl-*", NONE_SUCH},
 	{"vkb-*", NONE_SUCH},

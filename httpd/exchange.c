@@ -164,6 +164,7 @@ void exchange__ask_model(struct exchange *x, unsigned kinds, void (*use)(struct 
 		if (kinds & 1u << kind)
 			r->kinds[r->n_kinds++] = (Gantry__ModelKind)kind;
 	r->events = kinds & KIND(EVENT);
+	r->host_facts = c && c->host_facts;
 	if (domain && x->match.n_names == 1)
 		pb_string_append(&r->domains, &r->n_domains, x->match.names[0]);
 	x->question = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);

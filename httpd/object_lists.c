@@ -3,6 +3,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "cluster/view/device_view.h"
 #include "cluster/view/promise_view.h"
 #include "cluster/view/view_json.h"
 #include "httpd/domain_patch.h"
@@ -50,6 +51,15 @@ static json_t *in_full(const Gantry__CtlModel *m, const Gantry__Domain *d)
 	return json;
 }
 
+static json_t *devices_of_host(const Gantry__ClusterModel *s, const Gantry__Host *h)
+{
+	json_t *devices = json_array();
+
+	for (size_t i = 0; h->facts && i < h->facts->n_devices; i++)
+		json_array_append_new(devices, device_view_of_host(s, h, h->facts->devices[i]));
+	return json_pack("{s:s, s:o}", "name", h->name, "devices", devices);
+}
+
 LIST(list_domains_in_full, domains, !x->is_template, in_full(m, x))
 LIST(list_templates_in_full, domains, x->is_template, in_full(m, x))
 LIST(list_domains, domains, !x->is_template, view_domain_json(m, x, false))
@@ -64,3 +74,5 @@ LIST(list_rules, rules, true, view_rule_json(x))
 LIST(list_repositories, repositories, true, pbjson_from_message(&x->base, true))
 LIST(list_backup_plans, plans, true, pbjson_from_message(&x->base, true))
 LIST(list_promises, promises, true, view_promise_json(m->model, x, (uint64_t)time(NULL) * 1000))
+LIST(list_devices, devices, true, device_view(m->model, x))
+LIST(list_host_devices, hosts, true, devices_of_host(m->model, x))

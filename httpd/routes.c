@@ -31,6 +31,8 @@ const struct collection collections[] = {
 	{"rules", KIND(SETTINGS), list_rules, {"name"}, STABLE_KINDS, &gantry__placement_rule__descriptor},
 	{"repositories", KIND(SETTINGS), list_repositories, {"name"}, STABLE_KINDS, &gantry__repository__descriptor},
 	{"backup-plans", KIND(SETTINGS), list_backup_plans, {"name"}, STABLE_KINDS, &gantry__backup_plan__descriptor},
+	{"devices", KIND(HOST) | KIND(DOMAIN), list_devices, {"name"}, STABLE_KINDS, .host_facts = true},
+	{"host-devices", KIND(HOST) | KIND(DOMAIN), list_host_devices, {"name"}, STABLE_KINDS, .host_facts = true},
 	{"promises", KIND(SETTINGS) | KIND(DOMAIN), list_promises, {"who"}, STABLE_KINDS},
 	{NULL},
 };
@@ -112,6 +114,8 @@ const struct route routes[] = {
 	{"PATCH",  "networks/{}",               "cluster_apply",    {0},                NULL, NULL,
 	 .patch = &patch_network},
 	{"DELETE", "networks/{}",               "network_remove",   {"name"},           NULL, "net delete"},
+	{"POST",   "devices",                   "device_add",       {0},                NULL, "device add"},
+	{"DELETE", "devices/{}",                "device_remove",    {"name"},           NULL, "device delete"},
 	{"POST",   "backup-plans",              "backup_plan_set",  {0},                NULL, "backup plan"},
 	{"DELETE", "backup-plans/{}",           "backup_plan_delete", {"name"},         NULL, "backup plan"},
 	{"POST",   "promises",                  "promise_set",      {0},                NULL, "promise"},

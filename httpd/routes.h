@@ -23,6 +23,7 @@ struct collection {
 	enum stable_kind stable; /* describes the objects; STABLE_KINDS: `message` does */
 	const ProtobufCMessageDescriptor *message;
 	json_t *(*in_full)(const Gantry__CtlModel *m); /* for a single object; NULL: items */
+	bool host_facts;			       /* Host.facts are needed */
 };
 
 /* A command to the cluster, or a question. */

@@ -40,6 +40,10 @@
 #define LIMIT_VOLUMES_0_1 16384
 #define LIMIT_POOLS 256
 #define LIMIT_NETWORKS 256
+#define LIMIT_DEVICE_NAMES 48 /* devices with a name in the cluster */
+#define LIMIT_SRIOV_NETWORKS 16
+#define LIMIT_HOST_DEVICES 1024 /* that one host reports */
+#define LIMIT_DOMAIN_DEVICES 14 /* devices of its host that a domain has, including virtual functions */
 #define LIMIT_REPOSITORIES 64
 #define LIMIT_BACKUP_PLANS 256
 #define LIMIT_PROMISES 256

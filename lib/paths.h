@@ -25,6 +25,7 @@
 #define PATH_DOMAINS "/run/gantry/domains" /* UUID/: pid, qmp.sock, oob.sock, console.sock, state.json */
 #define PATH_COPIES "/run/gantry/copies"   /* POOL/: VOLUME.control, VOLUME.disk: sockets of gantry-replica */
 #define PATH_ENDED "/run/gantry/ended"	   /* UUID: how the last generation ended */
+#define PATH_DEVICES "/run/gantry/devices" /* ADDRESS: a device that was taken from the host for a domain */
 #define PATH_LOG "/var/log/gantry"	   /* qemu-NAME.log, console-NAME.log */
 #define PATH_WEB "/usr/share/gantry/web"   /* static files of the web console */
 #define PATH_SYS "/sys"

@@ -329,6 +329,8 @@ static void add_control(struct qemu_args *a)
 static void add_alone(struct qemu_args *a, int slot, json_t *device)
 {
 	qemu_args__put_pci(a, device, slot, 1, 0, 1);
+	if (qemu_args__has_ports_in(a, slot))
+		json_object_set_new(device, "multifunction", json_true());
 	qemu_args__add_json(a, "-device", device);
 }
 
@@ -412,6 +414,8 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
 		rc = qemu_args__shares(&a);
 	if (rc == 0)
 		rc = qemu_args__nics(&a);
+	if (rc == 0)
+		rc = qemu_args__devices(&a);
 	if (rc == 0)
 		rc = qemu_args__check_texts(&a);
 	if (rc < 0) {

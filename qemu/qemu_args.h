@@ -13,6 +13,8 @@
 
 /* IDs of the guest agent's port in QMP's answers and events: its chardev (RUN_DIR/agent.sock) and its device. */
 #define QEMU_GUEST_AGENT_ID "agent"
+/* Begins the ID of a device of the host; HeldDevice.slot, "-" and its function follow. */
+#define QEMU_DEVICE_ID "hostdev"
 /* In RUN_DIR: the host's end of the guest's port to XenStore. */
 #define QEMU_XENSTORE_SOCKET "xenstore.sock"
 

@@ -14,7 +14,8 @@
 #define QEMU_SLOT_USB 0x5
 #define QEMU_SLOT_SERIAL 0x6
 #define QEMU_SLOT_WATCHDOG 0x7
-#define QEMU_SLOT_NICS 0x8 /* to 0xf */
+#define QEMU_SLOT_DEVICES 0x1 /* to 0x7 on the bus of the disks: devices of the host that come while the guest runs */
+#define QEMU_SLOT_NICS 0x8    /* to 0xf */
 #define QEMU_NIC_SLOTS 8
 #define QEMU_SLOT_DISKS 0x10 /* to 0x1e */
 #define QEMU_DISK_SLOTS 15
@@ -78,3 +79,11 @@ int qemu_args__disks(struct qemu_args *a);
 int qemu_args__shares(struct qemu_args *a);
 int qemu_args__nics(struct qemu_args *a);
 int qemu_args__display(struct qemu_args *a);
+
+/* Adds the devices of the host, and their ports. These are further functions in the slots of other devices, because the
+ * root bus has no free slot. */
+int qemu_args__devices(struct qemu_args *a);
+bool qemu_args__has_ports_in(const struct qemu_args *a, int slot);
+int qemu_args__device(struct qemu_args *a, const Gantry__HeldDevice *held);
+/* Owner: caller. */
+char *qemu_args__device_id(const Gantry__HeldDevice *held, size_t function);

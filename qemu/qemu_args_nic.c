@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/device_kind.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
 #include "lib/limits.h"
@@ -150,7 +151,7 @@ int qemu_args__nics(struct qemu_args *a)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < a->spec->n_nics; i++)
-		rc = qemu_args__nic(a, i);
+		rc = device_of_nic(a->spec, a->spec->nics[i]->mac) ? 0 : qemu_args__nic(a, i);
 	return rc;
 }
 

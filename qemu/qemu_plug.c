@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cluster/ceph_place.h"
+#include "cluster/device_kind.h"
 #include "lib/atomic_file.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
@@ -303,6 +304,27 @@ void qemu_plug_forget_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_
 	for (size_t kind = 0; kind < ARRAY_SIZE(queue_keys); kind++)
 		for (unsigned q = 0; q < qemu_args_nic_queues(spec, i); q++)
 			qemu_steps_add(ret, QEMU_STEP_TRY, "closefd", queue_file(id, kind, q));
+}
+
+int qemu_plug_device(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err)
+{
+	struct qemu_args a = begin(spec, &(struct qemu_args_host){0}, err);
+	int rc = qemu_args__device(&a, spec->held[i]);
+
+	if (rc == 0)
+		rc = take_arguments(&a, NULL, ret);
+	strv_free(a.v);
+	return rc;
+}
+
+/* The guest releases the whole slot with function 0. If that never came, QEMU removes the others at once. */
+void qemu_unplug_device(const Gantry__HeldDevice *held, struct qemu_steps *ret)
+{
+	for (size_t i = 0; i < held->n_addresses && i < DEVICE_FUNCTIONS; i++) {
+		_cleanup_free_ char *id = qemu_args__device_id(held, i);
+
+		qemu_steps_add(ret, QEMU_STEP_GONE, "device_del", json_pack("{s:s}", "id", id));
+	}
 }
 
 int qemu_change_medium(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host,

@@ -50,6 +50,9 @@ int qemu_unplug_disk(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps
 int qemu_unplug_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err);
 /* Closes the files that an addition has passed to QEMU before it failed. */
 void qemu_plug_forget_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret);
+/* The same for a device of the host, spec->held[i]. */
+int qemu_plug_device(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err);
+void qemu_unplug_device(const Gantry__HeldDevice *held, struct qemu_steps *ret);
 /* Replaces the medium in the drive of disk i by the one in spec. */
 int qemu_change_medium(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host,
 		       struct qemu_steps *ret, struct err *err);

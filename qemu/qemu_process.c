@@ -57,6 +57,7 @@ struct qemu_process {
 	uv_timer_t retry;
 	int open_handles; /* poll, retry and living sessions: the last one frees */
 	uint32_t qmp_timeout_ms;
+	uint64_t patient_until_ms; /* a silent QEMU is not reported before; 0 once it has answered */
 	struct err trouble;
 };
 
@@ -86,7 +87,7 @@ static void on_retry(uv_timer_t *timer)
 
 	if (qp->exited || qp->released)
 		return;
-	if (!qp->trouble_told) {
+	if (!qp->trouble_told && uv_now(qp->loop) >= qp->patient_until_ms) {
 		qp->trouble_told = true;
 		if (qp->cb.on_error)
 			qp->cb.on_error(qp->data, qp, &qp->trouble);
@@ -117,6 +118,7 @@ static void on_qmp_ready(void *data, struct qmp *qmp)
 		return;
 	keep_oob(qp);
 	qp->trouble_told = false;
+	qp->patient_until_ms = 0;
 	qp->qmp_timeout_ms = QMP_AGAIN_TIMEOUT_MS;
 	if (qp->cb.on_ready)
 		qp->cb.on_ready(qp->data, qp);
@@ -452,6 +454,11 @@ int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_pat
 	process_supervise(qp);
 	*ret = qp;
 	return 0;
+}
+
+void qemu_process_allow_ms(struct qemu_process *qp, uint64_t ms)
+{
+	qp->patient_until_ms = uv_now(qp->loop) + ms;
 }
 
 struct qmp *qemu_process_qmp(struct qemu_process *qp)

@@ -31,6 +31,8 @@ int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, 
 /* Finds a running QEMU by run_dir/pid; see pidfile.h. -ESRCH: there is none. */
 int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_path,
 		       const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err);
+/* Gives a QEMU that has just been started at least this long to answer. */
+void qemu_process_allow_ms(struct qemu_process *qp, uint64_t ms);
 struct qmp *qemu_process_qmp(struct qemu_process *qp); /* NULL until ready, and while a session is lost */
 /* Returns the out-of-band session, or NULL until it is up. It may work while the other one is frozen. QEMU keeps a copy
  * of our end, so that a restarted agent can continue the session: a frozen QEMU does not negotiate a new one. */

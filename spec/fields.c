@@ -65,6 +65,12 @@ const struct spec_field spec_fields[] = {
 	{"share", FIELD(shares), "folders of the host that the guest mounts with virtiofs", COMPOSED,
 	 .level = LEVEL_0_2},
 	{"vif", FIELD(nics), "network cards", COMPOSED},
+	{"pci", FIELD(pci), "PCI devices of the host: names of the cluster's devices, or addresses", COMPOSED,
+	 TEXT(LIMIT_WORD_CHARS, form_pci), .level = LEVEL_0_2},
+	{"usbdev", FIELD(usb), "USB devices of the host: names of the cluster's devices, or addresses", COMPOSED,
+	 TEXT(LIMIT_WORD_CHARS, form_usb), .level = LEVEL_0_2},
+	{"gantry_device_host", FIELD(device_host), "the host that addresses in pci and usbdev refer to",
+	 TEXT(LIMIT_HOST_NAME_CHARS, form_line), .level = LEVEL_0_2},
 	{"vfb", FIELD(displays), "screen, shown over VNC", COMPOSED},
 	{"videoram", FIELD(video_memory_mib), "video memory in MiB", RANGE(0, 4096)},
 	{"on_poweroff", FIELD(on_poweroff), "action when the guest shuts down", .words = actions},
@@ -199,7 +205,9 @@ uint32_t spec_level(const Gantry__DomainSpec *spec)
 {
 	static const Gantry__DomainSpec nothing = GANTRY__DOMAIN_SPEC__INIT;
 	/* The image of a saved domain has the port and the queues, which no key stands for. */
-	uint32_t level = spec && (spec->xenstore_port || spec->nic_queues) ? LEVEL_0_2 : LEVEL_OLDEST;
+	uint32_t level = spec && (spec->xenstore_port || spec->nic_queues || spec->device_ports || spec->n_held)
+				 ? LEVEL_0_2
+				 : LEVEL_OLDEST;
 
 	for (const struct spec_field *f = spec_fields; spec && f->key; f++)
 		if (f->level > level && !pb_field_equal(spec, &nothing, descriptor_of(f)))

@@ -7,7 +7,7 @@ dep_spec_rules = declare_dependency(link_with : lib_spec_rules, dependencies : d
 
 # ---- spec: xl.cfg -> DomainSpec: pure.
 lib_spec = static_library('spec', ['boot_disk.c', 'xlcfg.c', 'xlcfg_disk.c', 'xlcfg_display.c',
-  'xlcfg_cloud_init.c', 'xlcfg_domain.c', 'xlcfg_share.c',
+  'xlcfg_cloud_init.c', 'xlcfg_devices.c', 'xlcfg_domain.c', 'xlcfg_share.c',
   'xlcfg_file.c', 'xlcfg_keys.c', 'xlcfg_lex.c', 'xlcfg_reader.c', 'xlcfg_vif.c', 'xlcfg_warnings.c',
   'xlcfg_write.c', 'xm_settings.c'],
   include_directories : root_inc, dependencies : dep_spec_rules)

@@ -442,6 +442,8 @@ static int check_whole(struct check *c)
 		return fail(c, "cpus: more than %d entries", LIMIT_DOMAIN_VCPUS);
 	if (spec->n_displays > LIMIT_DOMAIN_DISPLAYS)
 		return fail(c, "vfb: more than %d screens", LIMIT_DOMAIN_DISPLAYS);
+	if (spec->n_pci + spec->n_usb > LIMIT_DOMAIN_DEVICES)
+		return fail(c, "pci: more than %d devices, together with those of usbdev", LIMIT_DOMAIN_DEVICES);
 	if (size > LIMIT_SPEC_BYTES)
 		return fail(c, "specification: it has %zu bytes, the limit is %u", size, LIMIT_SPEC_BYTES);
 	return 0;

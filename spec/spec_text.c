@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/device_kind.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
 #include "lib/cpu_mask.h"
@@ -167,3 +168,16 @@ const struct text_form form_any = {is_any, "a text"},
 		       form_addresses = {spec_text_is_addresses, "IPv4 or IPv6 addresses, separated by spaces"},
 		       form_script = {hotplug_script_is_valid, "the name of a file in " HOTPLUG_SCRIPTS},
 		       form_vlan = {is_vlan, "made of V[p|u], A-B[u] or V+OFFSETxCOUNT[u], joined by '/'"};
+
+static bool is_pci(const char *text)
+{
+	return device_item_ok(DEVICE(PCI), text);
+}
+
+static bool is_usb(const char *text)
+{
+	return device_item_ok(DEVICE(USB), text);
+}
+
+const struct text_form form_pci = {is_pci, "the name of a device, or an address such as 0000:03:00.0"};
+const struct text_form form_usb = {is_usb, "the name of a device, hostbus=N,hostaddr=N, or an ID such as 046d:c52b"};

@@ -9,7 +9,8 @@ struct text_form {
 };
 
 extern const struct text_form form_any, form_line, form_word, form_path, form_firmware, form_vga, form_cpu,
-	form_cpu_set, form_uuid, form_interface, form_mac, form_listen, form_addresses, form_vlan, form_script;
+	form_cpu_set, form_uuid, form_interface, form_mac, form_listen, form_addresses, form_vlan, form_script,
+	form_pci, form_usb;
 
 /* Returns whether the text is a list of IPv4 and IPv6 addresses without prefixes, separated by blanks. It may be empty.
  */

@@ -333,13 +333,5 @@ static int read_viridian(struct xlcfg_reader *r)
 
 int xlcfg__read_parts(struct xlcfg_reader *r)
 {
-	const struct xlcfg_setting *usb = xlcfg__find(r, "usbdevice");
-	int rc = is_hvm(r) ? read_viridian(r) : 0;
-
-	/* A domain with a screen always has a tablet. */
-	for (size_t i = 0; rc == 0 && is_hvm(r) && usb && i < usb->n_items; i++)
-		if (usb->items[i].text && usb->items[i].text[0] != '\0' && strcmp(usb->items[i].text, "tablet") != 0)
-			xlcfg__warn(r, &usb->items[i].pos,
-				    "usbdevice '%.60s' has no effect: only a tablet is supported", usb->items[i].text);
-	return rc;
+	return is_hvm(r) ? read_viridian(r) : 0;
 }

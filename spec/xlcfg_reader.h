@@ -47,7 +47,7 @@ int xlcfg__read_fields(struct xlcfg_reader *r);
 int xlcfg__complete_sizes(struct xlcfg_reader *r);
 int xlcfg__read_cpus(struct xlcfg_reader *r);
 int xlcfg__read_boot(struct xlcfg_reader *r);
-/* viridian and usbdevice. */
+/* viridian. */
 int xlcfg__read_parts(struct xlcfg_reader *r);
 int xlcfg__read_display(struct xlcfg_reader *r);
 /* After the display, on which it depends. */
@@ -56,3 +56,5 @@ int xlcfg__read_disks(struct xlcfg_reader *r);
 int xlcfg__read_shares(struct xlcfg_reader *r);
 int xlcfg__read_nics(struct xlcfg_reader *r);
 int xlcfg__read_cloud_init(struct xlcfg_reader *r);
+/* pci, usbdev, usbctrl and usbdevice. */
+int xlcfg__read_devices(struct xlcfg_reader *r);

@@ -178,6 +178,18 @@ static void put_nics(struct buf *out, const Gantry__DomainSpec *s)
 		put_item(out, "vif", i, s->n_nics, nic_text(s, s->nics[i]));
 }
 
+static void put_pci(struct buf *out, const Gantry__DomainSpec *s)
+{
+	for (size_t i = 0; i < s->n_pci; i++)
+		put_item(out, "pci", i, s->n_pci, str_dup(s->pci[i]));
+}
+
+static void put_usb(struct buf *out, const Gantry__DomainSpec *s)
+{
+	for (size_t i = 0; i < s->n_usb; i++)
+		put_item(out, "usbdev", i, s->n_usb, str_dup(s->usb[i]));
+}
+
 /* vnc is always written: by default a full PC has a screen. */
 static void put_displays(struct buf *out, const Gantry__DomainSpec *s)
 {
@@ -236,7 +248,7 @@ static const struct {
 } composed[] = {
 	{"type", put_type},    {"cpus", put_cpus}, {"cpus_soft", put_cpus_soft}, {"vga", put_vga},
 	{"disk", put_disks},   {"vif", put_nics},  {"vfb", put_displays},	 {"gantry_cloud_init", put_cloud_init},
-	{"share", put_shares},
+	{"share", put_shares}, {"pci", put_pci},   {"usbdev", put_usb},
 };
 
 static void put_field(struct buf *out, const Gantry__DomainSpec *s, const struct spec_field *f)

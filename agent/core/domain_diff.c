@@ -96,6 +96,25 @@ static size_t nic_in(const Gantry__DomainSpec *have, const Gantry__DomainSpec *w
 	return NOWHERE;
 }
 
+/* Returns the first device of the host that only `one` has. */
+static size_t device_only(const Gantry__DomainSpec *one, const Gantry__DomainSpec *other)
+{
+	for (size_t i = 0; i < one->n_held; i++) {
+		size_t k = 0;
+
+		while (k < other->n_held && !pb_equal(one->held[i], other->held[k]))
+			k++;
+		if (k == other->n_held)
+			return i;
+	}
+	return NOWHERE;
+}
+
+static size_t device_in(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+{
+	return device_only(want, have);
+}
+
 static size_t memory(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
 	return have->memory_bytes != want->memory_bytes ? 0 : NOWHERE;
@@ -111,12 +130,15 @@ static size_t words(const Gantry__DomainSpec *have, const Gantry__DomainSpec *wa
 	return pb_equal(have, want) ? NOWHERE : 0;
 }
 
-/* Removals come before additions, because they make room. */
+/* Removals come before additions, because they make room. A NIC that is a device of the host is not left for the
+ * rows of NICs. */
 static const struct {
 	enum domain_diff_op op;
 	size_t (*find)(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want);
 	const char *word;
 } table[] = {
+	{DIFF_DEVICE_OUT, device_only, "detach device %s"},
+	{DIFF_DEVICE_IN, device_in, "attach device %s"},
 	{DIFF_DISK_OUT, disk_out, "detach disk %s"},
 	{DIFF_NIC_OUT, nic_out, "detach NIC %s"},
 	{DIFF_MEDIUM, medium, "change the medium in %s"},
@@ -150,9 +172,32 @@ static void take_numbers(Gantry__DomainSpec *have, const Gantry__DomainSpec *wan
 	}
 }
 
+static void close_device(Gantry__DomainSpec *have, const Gantry__DomainSpec *want, const struct domain_diff *diff)
+{
+	bool in = diff->op == DIFF_DEVICE_IN;
+	const Gantry__HeldDevice *held = (in ? want : have)->held[diff->at];
+	const Gantry__Nic *nic = *held->card ? nic_with(in ? want : have, held->item) : NULL;
+
+	if (nic)
+		take_numbers(have, want);
+	if (in && nic)
+		PB_APPEND(have, nics, pb_clone(nic));
+	for (size_t i = have->n_nics; !in && i-- > 0;)
+		if (have->nics[i] == nic)
+			PB_REMOVE(have, nics, i);
+	if (in)
+		PB_APPEND(have, held, pb_clone(held));
+	else
+		PB_REMOVE(have, held, diff->at);
+}
+
 void domain_diff_close(Gantry__DomainSpec *have, const Gantry__DomainSpec *want, const struct domain_diff *diff)
 {
 	switch (diff->op) {
+	case DIFF_DEVICE_OUT:
+	case DIFF_DEVICE_IN:
+		close_device(have, want, diff);
+		break;
 	case DIFF_DISK_OUT:
 		PB_REMOVE(have, disks, diff->at);
 		break;
@@ -201,6 +246,8 @@ const char *domain_diff_word(const Gantry__DomainSpec *have, const Gantry__Domai
 		name = want->disks[diff->at]->vdev;
 	else if (diff->op == DIFF_NIC_IN)
 		name = want->nics[diff->at]->mac;
+	else if (diff->op == DIFF_DEVICE_OUT || diff->op == DIFF_DEVICE_IN)
+		name = (diff->op == DIFF_DEVICE_IN ? want : have)->held[diff->at]->item;
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++)
 		if (table[i].op == diff->op)
 			word = table[i].word;

@@ -9,11 +9,13 @@
 
 enum domain_diff_op {
 	DIFF_NONE,
-	DIFF_DISK_OUT, /* at: index in `have` */
-	DIFF_NIC_OUT,  /* at: index in `have` */
-	DIFF_MEDIUM,   /* at: index in `want`; the drive stays */
-	DIFF_DISK_IN,  /* at: index in `want` */
-	DIFF_NIC_IN,   /* at: index in `want` */
+	DIFF_DEVICE_OUT, /* at: index in `have`; with a virtual function its NIC goes, too */
+	DIFF_DEVICE_IN,	 /* at: index in `want` */
+	DIFF_DISK_OUT,	 /* at: index in `have` */
+	DIFF_NIC_OUT,	 /* at: index in `have` */
+	DIFF_MEDIUM,	 /* at: index in `want`; the drive stays */
+	DIFF_DISK_IN,	 /* at: index in `want` */
+	DIFF_NIC_IN,	 /* at: index in `want` */
 	DIFF_MEMORY,
 	DIFF_VCPUS,
 	DIFF_LIMITS, /* at: index in `want` */

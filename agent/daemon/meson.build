@@ -5,7 +5,7 @@ agent_sources = [
   'domain/domain_discs.c', 'domain/domain_resources.c', 'domain/domain_seed.c', 'domain/ended_record.c',
   'domain/domain_shares.c', 'domain/domain_speed.c',
   'domain/domain_store.c', 'domain/store_data.c', 'domain/store_requests.c', 'domain/store_scan.c',
-  'domain/domain_hotplug.c', 'domain/domain_plugs.c',
+  'domain/domain_devices.c', 'domain/domain_hotplug.c', 'domain/domain_plugs.c',
   'domain/volume_backup.c',
   'guest/arrival_check.c', 'guest/console.c', 'guest/core_file.c', 'guest/domain_change.c',
   'guest/domain_change_guest.c', 'guest/domain_image.c', 'guest/domain_io.c', 'guest/domain_last.c',
@@ -25,5 +25,5 @@ agent_sources = [
 ]
 executable('gantry-agent', ['host/main_agent.c'] + agent_sources, include_directories : root_inc,
   dependencies : [dep_agent_core, dep_migrate, dep_hypervisor, dep_storage, dep_network, dep_rpc, dep_backup_program,
-    dep_replica_control, dep_xenstore_client, dep_daemon, dep_systemd, dep_uv, dep_jansson],
+    dep_devices, dep_replica_control, dep_xenstore_client, dep_daemon, dep_systemd, dep_uv, dep_jansson],
   install : true, install_dir : get_option('sbindir'))

@@ -62,6 +62,15 @@ static json_t *pools_json(const Gantry__ClusterModel *m)
 	return json;
 }
 
+static json_t *devices_of_cluster_json(const Gantry__ClusterModel *m)
+{
+	json_t *json = json_object();
+
+	for (size_t i = 0; i < m->n_devices; i++)
+		json_object_set_new(json, m->devices[i]->name, json_string(m->devices[i]->match));
+	return json;
+}
+
 static json_t *networks_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
@@ -241,6 +250,7 @@ json_t *cluster_file_write(const Gantry__ClusterModel *m)
 	json_object_set_new(json, "settings", settings_json(m));
 	json_object_set_new(json, "pools", pools_json(m));
 	json_object_set_new(json, "networks", networks_json(m));
+	json_object_set_new(json, "devices", devices_of_cluster_json(m));
 	json_object_set_new(json, "rules", rules_json(m));
 	json_object_set_new(json, "repositories", repositories_json(m));
 	json_object_set_new(json, "backup-plans", plans_json(m));

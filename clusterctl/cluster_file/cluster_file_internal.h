@@ -5,7 +5,7 @@
 #include "lib/buf.h"
 #include "spec/yaml_tree.h"
 
-#define FILE_KEYS_MAX 12
+#define FILE_KEYS_MAX 13
 
 struct reading {
 	struct yaml_tree tree;
@@ -58,6 +58,9 @@ int file_read_domains(struct reading *r, void *into, const yaml_node_t *value);
 
 /* cluster_file_copy.c */
 int file_read_copy(struct reading *r, const Gantry__Domain *d, const yaml_node_t *value);
+
+/* cluster_file_devices.c */
+int file_read_devices(struct reading *r, void *into, const yaml_node_t *value);
 
 /* cluster_file_backups.c */
 int file_read_repositories(struct reading *r, void *into, const yaml_node_t *value);

@@ -126,6 +126,8 @@ static char *grant_text(const Gantry__CtlModel *m, const Gantry__Grant *g)
 		return str_printf("%s on pool %s", g->role, g->pool);
 	if (g->network[0] != '\0')
 		return str_printf("%s on network %s", g->role, g->network);
+	if (g->device[0] != '\0')
+		return str_printf("%s on device %s", g->role, g->device);
 	return g->label[0] != '\0' ? str_printf("%s on %s", g->role, g->label) : str_dup(g->role);
 }
 
@@ -238,6 +240,8 @@ int cmd_grant(struct invocation *inv)
 		grant.label = (char *)label;
 	if (network)
 		grant.network = (char *)network;
+	if (invocation_option(inv, "device"))
+		grant.device = (char *)invocation_option(inv, "device");
 	if (domain)
 		body.domain = (char *)domain;
 	body.user = (char *)inv->args[0];

@@ -44,7 +44,12 @@ int host_drain_predict_stops(struct invocation *inv, const char *host, bool name
 
 		if (strcmp(s->action, "migrate") == 0)
 			continue;
-		say_stop(s->domain, name_host ? host : "", strcmp(s->action, "save") == 0 && !no_save, s->reason);
+		if (strcmp(s->action, "restart") == 0)
+			fprintf(stderr, "%s will be shut down on %s and started on %s, because %s\n", s->domain, host,
+				s->to, s->reason);
+		else
+			say_stop(s->domain, name_host ? host : "", strcmp(s->action, "save") == 0 && !no_save,
+				 s->reason);
 		++*ret_n;
 	}
 	gantry__ctl_planned__free_unpacked(plan, NULL);
@@ -74,7 +79,9 @@ int host_drain_predict(struct invocation *inv, const Gantry__CtlModel *m, const 
 
 		if (strcmp(d->host, host) == 0)
 			say_stop(d->spec->name, "",
-				 !how->no_save && derived_host_stop(m->model, d->spec) != STOP(SHUTDOWN), "");
+				 !how->no_save && !d->spec->n_held &&
+					 derived_host_stop(m->model, d->spec) != STOP(SHUTDOWN),
+				 "");
 	}
 	return 0;
 }

@@ -16,6 +16,7 @@
 	{"domain", 0, "DOMAIN", "only on this domain", ARG_DOMAIN},                                                    \
 		{"pool", 0, "POOL", "on this pool, its volumes, and domains with all of their disks in it", ARG_POOL}, \
 		{"label", 0, "KEY=VALUE", "on all domains with this label", ARG_TEXT},                                 \
+		{"device", 0, "DEVICE", "on this device; the right 'devices' allows giving it to domains", ARG_TEXT},  \
 	{                                                                                                              \
 		"network", 0, "NETWORK", "on this network; the right 'network' allows connecting domains to it",       \
 			ARG_TEXT                                                                                       \

@@ -40,7 +40,8 @@ const struct command commands_cluster[] = {
 	 .run = cmd_net_add,
 	 .summary = "Create a network for domains, on every host",
 	 .details = "KIND is bridge:BRIDGE, an existing bridge of the hosts; vlan:BRIDGE.VLAN, a VLAN on it; "
-		    "ovs:BRIDGE[,vlan=VLAN|,trunk=1-10:20], an Open vSwitch bridge; nat:SUBNET, whose domains reach "
+		    "ovs:BRIDGE[,vlan=VLAN|,trunk=1-10:20], an Open vSwitch bridge; sriov:CARD[,vlan=VLAN], whose "
+		    "domains get virtual functions of a network card; nat:SUBNET, whose domains reach "
 		    "other networks through the address of a host; routed:SUBNET, which the other networks have a "
 		    "route to; or isolated[:SUBNET]. In a SUBNET, such as 10.5.0.0/24, the cluster assigns the "
 		    "addresses. Domains use the network with bridge=NAME in their vif."},

@@ -28,6 +28,7 @@ struct domain;
 struct domain_backup;
 struct domain_change;
 struct domain_mirror;
+struct host_devices;
 struct host_resources;
 struct host_store;
 struct migration;
@@ -58,6 +59,7 @@ struct save;
 	PART(domain_change)                                                                                            \
 	/* These may come in any order. */                                                                             \
 	PART(copy_receivers)                                                                                           \
+	PART(domain_devices)                                                                                           \
 	PART(domain_round)                                                                                             \
 	PART(core_file)                                                                                                \
 	PART(domain_plugs)                                                                                             \
@@ -163,6 +165,7 @@ struct host {
 	bool no_profile_logged;		  /* domain_launch.c: the missing AppArmor profile was logged */
 	struct host_resources *resources; /* domain_resources.h */
 	struct host_store *store;	  /* domain_store.h */
+	struct host_devices *devices;	  /* domain_devices.h */
 	struct storage *storage;
 	struct tls_context *tls; /* NULL until the host has its certificate */
 

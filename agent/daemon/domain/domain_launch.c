@@ -8,6 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_discs.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_firmware.h"
@@ -19,6 +20,7 @@
 #include "agent/daemon/domain/domain_seed.h"
 #include "agent/daemon/domain/domain_shares.h"
 #include "agent/daemon/domain/domain_speed.h"
+#include "cluster/device_kind.h"
 #include "cluster/firmware_store.h"
 #include "lib/atomic_file.h"
 #include "lib/buf.h"
@@ -89,8 +91,9 @@ static int taps(struct domain *d, struct err *err)
 	int rc = 0;
 
 	d->taps = mem_alloc((d->spec->n_nics + 1) * sizeof(char *));
-	for (size_t i = 0; i < d->spec->n_nics && !d->spec->isolated && rc == 0; i++)
-		rc = domain_port_add(d, d->spec, i, &d->taps[i], err);
+	for (size_t i = 0, n = 0; i < d->spec->n_nics && !d->spec->isolated && rc == 0; i++)
+		if (!device_of_nic(d->spec, d->spec->nics[i]->mac))
+			rc = domain_port_add(d, d->spec, i, &d->taps[n++], err);
 	if (rc == 0)
 		rc = domain_ports_guard(d->host, err);
 	return rc < 0 ? err_prefix(err, rc, "domain '%s'", d->name) : 0;
@@ -138,9 +141,13 @@ static int args(struct domain *d, const char *accel, const char *run_dir, char *
 		disks[i].uri = uris[i];
 		domain_speed_disk(d, disk, &disks[i]);
 	}
-	for (size_t i = 0; i < n_nics && !d->spec->isolated; i++)
-		nics[i] = (struct qemu_args_nic){.ifname = d->taps[i],
-						 .vhost = i ? nics[0].vhost : domain_speed_vhost(d)};
+	for (size_t i = 0, n = 0, last = 0; i < n_nics && !d->spec->isolated; i++) {
+		if (device_of_nic(d->spec, d->spec->nics[i]->mac))
+			continue;
+		nics[i].vhost = n ? nics[last].vhost : domain_speed_vhost(d);
+		nics[i].ifname = d->taps[n++];
+		last = i;
+	}
 	if (rc == 0)
 		rc = qemu_args_build(d->spec,
 				     &(struct qemu_args_host){
@@ -206,7 +213,8 @@ static uint32_t uid(const struct domain *d)
 		place = (place + 1) % LIMIT_QEMU_UIDS;
 		taken = false;
 		for (const struct domain *other = d->host->domains; other; other = other->next)
-			taken |= other != d && other->qemu && other->uid == first + place;
+			taken |= other != d && (other->qemu || other->life.actual == ACTUAL_STARTING) &&
+				 other->uid == first + place;
 	}
 	return first != 0 ? first + place : 0;
 }
@@ -229,7 +237,8 @@ static int make(struct domain *d, struct err *err)
 	char **argv = NULL;
 	int rc = host_accel_for(d->host, d->spec, &accel, err);
 
-	d->uid = uid(d);
+	if (!d->spec->n_held)
+		d->uid = uid(d);
 	domain_resources_place(d);
 	if (rc == 0)
 		rc = domain_record_make_dir(d->uuid, d->uid, err);
@@ -247,6 +256,10 @@ static int make(struct domain *d, struct err *err)
 		rc = qemu_process_start(d->host->loop, argv, run_dir, log_path, d->host->qemu_callbacks, d, &d->qemu,
 					err);
 	domain_resources_placed(d);
+	if (rc == 0 && d->spec->n_held) {
+		domain_devices_allow_locking(d);
+		qemu_process_allow_ms(d->qemu, domain_devices_open_ms(d));
+	}
 	strv_free(argv);
 	return rc;
 }
@@ -256,7 +269,7 @@ static void answer(struct domain *d, enum life_event_kind kind, int rc, const st
 	domain_event(d, (struct life_event){.kind = kind, .rc = rc, .text = rc < 0 ? err->text : ""}, NULL);
 }
 
-static void on_plugged(void *data, int rc, const struct err *err)
+static void on_ready(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct err local;
@@ -266,6 +279,19 @@ static void on_plugged(void *data, int rc, const struct err *err)
 	if (rc < 0)
 		err_set(&local, -rc, "domain '%s': %s", d->name, err->text);
 	answer(d, LIFE_LAUNCHED, rc < 0 ? rc : make(d, &local), &local);
+}
+
+/* The devices of the host are given to the user of its QEMU. */
+static void on_plugged(void *data, int rc, const struct err *err)
+{
+	struct domain *d = data;
+
+	if (rc < 0 || d->life.actual != ACTUAL_STARTING || !d->spec->n_held) {
+		on_ready(d, rc, err);
+		return;
+	}
+	d->uid = uid(d);
+	domain_devices_take(d, d->spec, on_ready);
 }
 
 static int want_plugs(struct domain *d, struct err *err)

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "agent/core/domain_diff.h"
+#include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_discs.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_hotplug.h"
@@ -92,6 +93,8 @@ static void change_done(struct domain *d)
 
 	if (c->diff.op == DIFF_NIC_OUT)
 		drop_tap(d, c->tap);
+	if (c->diff.op == DIFF_DEVICE_OUT)
+		domain_devices_look(d->host);
 	domain_diff_close(d->spec, c->want, &c->diff);
 	log_notice("domain %s: changed by '%s'", d->name, c->word);
 	d->change = NULL;
@@ -336,7 +339,7 @@ static size_t place_of(const Gantry__DomainSpec *spec, const char *vdev)
 	return i;
 }
 
-/* The device's script has run, or it has none that has to. */
+/* The device's script has run, or it has none that has to; or a device was taken from the host. */
 static void plugged(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
@@ -344,7 +347,8 @@ static void plugged(void *data, int rc, const struct err *err)
 	struct err local;
 
 	c->asked = false;
-	c->until_ms = host_now_ms(d->host) + CHANGE_GUEST_MS;
+	c->until_ms =
+		host_now_ms(d->host) + (c->diff.op == DIFF_DEVICE_IN ? domain_devices_open_ms(d) : CHANGE_GUEST_MS);
 	if (rc == 0 && c->diff.op == DIFF_DISK_IN) {
 		rc = plan_disk(d, c->want, c->diff.at, &c->steps, &local);
 		err = &local;
@@ -443,11 +447,32 @@ static int plan_disk_in(struct domain *d, struct domain_change *c, struct err *e
 	return rc;
 }
 
+static int plan_device_in(struct domain *d, struct domain_change *c, struct err *err)
+{
+	Gantry__DomainSpec only = GANTRY__DOMAIN_SPEC__INIT;
+	int rc = qemu_plug_device(c->want, c->diff.at, &c->steps, err);
+
+	if (rc < 0)
+		return rc;
+	qemu_unplug_device(c->want->held[c->diff.at], &c->undo);
+	only.held = c->want->held + c->diff.at;
+	only.n_held = 1;
+	c->asked = true;
+	domain_devices_allow_locking(d);
+	domain_devices_take(d, &only, plugged);
+	return 0;
+}
+
 static int plan(struct domain *d, struct domain_change *c, struct err *err)
 {
 	int rc;
 
 	switch (c->diff.op) {
+	case DIFF_DEVICE_OUT:
+		qemu_unplug_device(d->spec->held[c->diff.at], &c->steps);
+		return 0;
+	case DIFF_DEVICE_IN:
+		return plan_device_in(d, c, err);
 	case DIFF_DISK_OUT:
 		c->leased = storage_disk_needs_lease(d->spec->disks[c->diff.at]);
 		return qemu_unplug_disk(d->spec, c->diff.at, &c->steps, err);
@@ -566,11 +591,28 @@ static void report(const struct domain *d, Gantry__DomainReport *report)
 		pb_set_string(&report->change_reason, past->reason);
 }
 
+static void device_deleted(struct domain *d, const char *id)
+{
+	for (size_t i = 0; i < d->spec->n_held; i++) {
+		_cleanup_free_ char *own = str_printf(QEMU_DEVICE_ID "%u-0", d->spec->held[i]->slot);
+
+		if (strcmp(id, own) != 0)
+			continue;
+		log_warning("domain %s: the guest released device %s unasked or too late: it is attached again",
+			    d->name, d->spec->held[i]->item);
+		domain_diff_close(d->spec, d->spec, &(struct domain_diff){DIFF_DEVICE_OUT, i});
+		domain_change_look(d);
+		return;
+	}
+}
+
 /* A device that was removed without a request is given back to the guest. */
 static void on_deleted(struct domain *d, json_t *event_data)
 {
 	const char *device = json_string_value(json_object_get(event_data, "device"));
 
+	if (device && !d->change && d->spec)
+		device_deleted(d, device);
 	if (!device || d->change || !d->spec || strncmp(device, "vdev-", 5) != 0)
 		return;
 	size_t i = place_of(d->spec, device + 5);

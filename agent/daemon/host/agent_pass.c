@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/domain_store.h"
@@ -142,6 +143,7 @@ void agent_pass(struct agent *a)
 	for (struct domain *d = a->host.domains; d; d = d->next)
 		agent_pass_domain(d);
 	domain_store_update(&a->host);
+	domain_devices_update(&a->host);
 	guest_measure_tick(&a->host);
 	disk_keys_update(a);
 	volume_task_update(a);

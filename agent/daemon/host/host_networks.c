@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/domain_devices.h"
 #include "cluster/network_kind.h"
 #include "lib/atomic_file.h"
 #include "lib/buf.h"
@@ -236,7 +237,7 @@ static void tend(struct made *m, const Gantry__Network *n)
 	for (size_t i = 0; i < goals->n_peers; i++)
 		peers[place.n_peers++] = goals->peers[i]->address;
 	place.peers = peers;
-	rc = network_up(n, &place, &err);
+	rc = network_is_sriov(n) ? domain_devices_check_card(n->bridge, &err) : network_up(n, &place, &err);
 	free(peers);
 	if (rc < 0 && (!m->error || strcmp(m->error, err.text) != 0))
 		log_error("network %s: %s", n->name, err.text);
@@ -261,7 +262,7 @@ static void take_away(struct agent *a)
 			at = &m->next;
 			continue;
 		}
-		if (network_down(m->network, &err) < 0)
+		if (!network_is_sriov(m->network) && network_down(m->network, &err) < 0)
 			log_warning("network %s: %s", m->network->name, err.text);
 		*at = m->next;
 		gantry__network__free_unpacked(m->network, NULL);

@@ -8,6 +8,7 @@
 
 #include "agent/core/domain_word.h"
 #include "agent/daemon/domain/client.h"
+#include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_resources.h"
 #include "agent/daemon/domain/domain_store.h"
 #include "agent/daemon/guest/domain_io.h"
@@ -264,6 +265,12 @@ static Gantry__HostLoad *reporter_load(struct reporter *r)
 	return load;
 }
 
+/* Facts without the devices would tell the cluster that the host has none. */
+static bool has_new_facts(const struct agent *a)
+{
+	return a->facts && domain_devices_listed(&a->host) && (!a->facts_reported || domain_devices_changed(&a->host));
+}
+
 static void reporter_send(struct reporter *r)
 {
 	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
@@ -271,9 +278,11 @@ static void reporter_send(struct reporter *r)
 	message.body_case = GANTRY__AGENT_MESSAGE__BODY_REPORT;
 	message.report = reporter_build(r->agent, true);
 	message.report->load = reporter_load(r);
-	if (r->agent->facts && !r->agent->facts_reported)
+	if (has_new_facts(r->agent)) {
 		message.report->host->facts = pb_clone(r->agent->facts);
-	r->agent->facts_reported = r->agent->facts != NULL;
+		domain_devices_report(&r->agent->host, message.report->host->facts);
+		r->agent->facts_reported = true;
+	}
 	client_broadcast(&r->agent->host, &message);
 	gantry__agent_report__free_unpacked(message.report, NULL);
 	r->sent_ms = host_now_ms(&r->agent->host);
@@ -285,7 +294,7 @@ void reporter_update(struct reporter *r)
 	uint64_t now = host_now_ms(&r->agent->host);
 	bool moving = migration_host_active(&r->agent->host) || domain_save_active(&r->agent->host) ||
 		      domain_mirror_active(&r->agent->host) || domain_backups_active(&r->agent->host);
-	bool due = r->now || (r->agent->facts && !r->agent->facts_reported) ||
+	bool due = r->now || has_new_facts(r->agent) ||
 		   now - r->sent_ms >= (moving ? REPORT_MIGRATING_MS : REPORT_EVERY_MS);
 	struct buf packed = {0};
 

@@ -73,9 +73,8 @@ static void propose_place(struct manager *mgr, const Gantry__Domain *d, const Ga
 	pb_set_string(&c->domain_place->proof, d->previous_proof);
 }
 
-/* lost_pool: the reason, or NULL. */
-static void propose_evict(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
-			  bool shutdown)
+void manager__evict(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
+		    bool shutdown)
 {
 	Gantry__Command *c;
 
@@ -338,7 +337,7 @@ static bool make_way(struct manager *mgr, const struct model *m, const Gantry__D
 		 "it gives way to %s, which has a higher priority (%u) and finds no room elsewhere", d->spec->name,
 		 d->policy->priority);
 	for (size_t i = 0; i < best.n; i++)
-		propose_evict(mgr, best.victims[i], reason, NULL, true);
+		manager__evict(mgr, best.victims[i], reason, NULL, true);
 	/* Reserves the freed room for it. */
 	planner_promise(manager__planner(mgr, m), d, best.host);
 	snprintf(reason, sizeof(reason), "room is being made for it%s%s", manager__is_large(m) ? "" : " on ",
@@ -353,11 +352,12 @@ static void hurry_evictions(struct manager *mgr, const struct model *m)
 	for (size_t i = leaders(m, 0); i < m->state->n_domains; i = leaders(m, i + 1)) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (model_empty(d->evicted) || d->goal == GOAL(STOPPED) || d->state != DOM(STOPPING))
+		if (model_empty(d->evicted) || d->goal == GOAL(STOPPED) || d->state != DOM(STOPPING) ||
+		    manager__drain_evicts(m, d))
 			continue;
 		if (mgr->now_ms - manager__since(mgr, "evicted", d->spec->uuid, d->generation) >= EVICT_PATIENCE_MS &&
 		    model_is(d->stop_how, "shutdown"))
-			propose_evict(mgr, d, d->evicted, NULL, false);
+			manager__evict(mgr, d, d->evicted, NULL, false);
 	}
 }
 
@@ -412,7 +412,7 @@ static void leave_lost_pools(struct manager *mgr, const struct model *m)
 		    !usable_elsewhere(mgr, m, d))
 			continue;
 		snprintf(reason, sizeof(reason), "%s cannot reach pool %s, and other hosts can", h->name, lost);
-		propose_evict(mgr, d, reason, model_level(m) >= LEVEL_0_2 ? lost : NULL, false);
+		manager__evict(mgr, d, reason, model_level(m) >= LEVEL_0_2 ? lost : NULL, false);
 	}
 }
 

@@ -1,6 +1,7 @@
 /* Drains hosts (HostMode DRAINING). Domains are migrated first. Those that cannot be are saved or shut down, in the
  * reverse of their start order, and wait for their host. The drain's tasks in the model show what was tried, so the
- * next leader continues; only the time that a guest was waited for starts again.
+ * next leader continues; only the time that a guest was waited for starts again. A domain with devices of its host is
+ * shut down, and starts on another host if that has free ones.
  *
  * When a host is active again, the domains that left it for a drain (Domain.home) return. */
 #include <limits.h>
@@ -167,6 +168,8 @@ static bool move_away(struct manager *mgr, const struct model *m, const Gantry__
 
 		if (!model_is(d->host, h->name) || !can_be_asked(m, d) || !shall_move(m, h->drain, d))
 			continue;
+		if (d->spec->n_held && !h->drain->move_only)
+			continue;
 		to = drain_target(mgr, m, d, &why);
 		if (to)
 			propose_move(mgr, m, d, to, at_once, true, buf_str(&why));
@@ -236,7 +239,7 @@ static void propose_save(struct manager *mgr, const struct model *m, const Gantr
 static bool may_save(const struct model *m, const Gantry__Host *h, const Gantry__Domain *d)
 {
 	if ((h->drain && h->drain->no_save) || derived_host_stop(m->state, d->spec) == STOP(SHUTDOWN) ||
-	    m->state->n_images >= LIMIT_IMAGES || model__volume_filling(m, d->spec))
+	    d->spec->n_held || m->state->n_images >= LIMIT_IMAGES || model__volume_filling(m, d->spec))
 		return false;
 	for (size_t i = m->state->n_tasks; h->drain && i-- > 0 && m->state->tasks[i]->id >= h->drain->first_task_id;) {
 		const Gantry__Task *task = m->state->tasks[i];
@@ -248,9 +251,48 @@ static bool may_save(const struct model *m, const Gantry__Host *h, const Gantry_
 	return true;
 }
 
+/* Returns the host on which a domain with devices can start after its shutdown, and reserves the room; or NULL. */
+static const Gantry__Host *restart_target(const struct model *m, struct planner *planner, const Gantry__Host *h,
+					  const Gantry__Domain *d, struct buf *ret_why)
+{
+	const Gantry__Host *to = NULL;
+
+	if (!d->spec->n_held || !shall_move(m, h->drain, d))
+		return NULL;
+	if (manager__is_off(m))
+		buf_printf(ret_why, "automatic action is off ('clusterctl ha arm')");
+	else
+		to = planner_choose(planner, d, &(struct planner_request){.keeps_reserve = true}, ret_why);
+	if (to)
+		planner_promise(planner, d, to);
+	return to;
+}
+
+/* Returns true if the domain is shut down to start elsewhere. */
+static bool restart_elsewhere(struct manager *mgr, const struct model *m, const Gantry__Host *h,
+			      const Gantry__Domain *d)
+{
+	char reason[LIMIT_NAME_CHARS + 80];
+	struct buf why = {0};
+	bool can = d->spec->n_held && restart_target(m, manager__planner(mgr, m), h, d, &why);
+
+	buf_free(&why);
+	snprintf(reason, sizeof(reason), "%s is being drained, and a domain with devices cannot migrate", h->name);
+	if (can && model_empty(d->evicted))
+		manager__evict(mgr, d, reason, NULL, true);
+	return can;
+}
+
 static uint64_t waited(struct manager *mgr, const Gantry__Domain *d, const char *what)
 {
 	return mgr->now_ms - manager__since(mgr, what, d->spec->uuid, d->generation);
+}
+
+bool manager__drain_evicts(const struct model *m, const Gantry__Domain *d)
+{
+	const Gantry__Host *h = d->spec->n_held && !model_empty(d->evicted) ? model_host(m, d->host) : NULL;
+
+	return h && h->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING && !h->drain->move_only;
 }
 
 /* Destroys a domain that takes too long to shut down. */
@@ -262,6 +304,9 @@ static void hurry(struct manager *mgr, const struct model *m, const Gantry__Host
 
 	if (d->state != DOM(STOPPING) && task && task->kind == KIND(SAVE) && waited(mgr, d, "drain-save") >= save_ms)
 		propose_stop(mgr, d, "shutdown", "saving it takes too long");
+	if (manager__drain_evicts(m, d) && model_is(d->stop_how, "shutdown") &&
+	    waited(mgr, d, "drain-stop") >= shutdown_ms)
+		manager__evict(mgr, d, d->evicted, NULL, false);
 	if (d->state != DOM(STOPPING) || !d->ended_by_host)
 		return;
 	if (model_is(d->stop_how, "shutdown") && waited(mgr, d, "drain-stop") >= shutdown_ms)
@@ -284,6 +329,10 @@ static void stop_rest(struct manager *mgr, const struct model *m, const Gantry__
 			order = order_of(d);
 		saving += task && task->kind == KIND(SAVE);
 	}
+	/* Those that are shutting down already have the first claim to the devices of other hosts. */
+	for (size_t i = 0; i < m->state->n_domains; i++)
+		if (model_is(m->state->domains[i]->host, h->name) && !model_empty(m->state->domains[i]->evicted))
+			restart_elsewhere(mgr, m, h, m->state->domains[i]);
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
@@ -291,6 +340,8 @@ static void stop_rest(struct manager *mgr, const struct model *m, const Gantry__
 			continue;
 		if (!can_be_asked(m, d)) {
 			hurry(mgr, m, h, d);
+		} else if (restart_elsewhere(mgr, m, h, d)) {
+			continue;
 		} else if (!may_save(m, h, d)) {
 			propose_stop(mgr, d, "shutdown", "its host is being drained");
 		} else if (saving < SAVES_AT_ONCE) {
@@ -437,9 +488,11 @@ static bool has_step(const Gantry__CtlPlanned *planned, const Gantry__Domain *d)
 	return false;
 }
 
-static void add_stop(const struct model *m, const Gantry__Host *h, const Gantry__Domain *d, size_t after,
-		     Gantry__CtlPlanned *planned)
+static void add_stop(const struct model *m, struct planner *planner, const Gantry__Host *h, const Gantry__Domain *d,
+		     size_t after, Gantry__CtlPlanned *planned)
 {
+	struct buf elsewhere = {0};
+	const Gantry__Host *to = restart_target(m, planner, h, d, &elsewhere);
 	char why[ERR_TEXT_MAX];
 
 	snprintf(why, sizeof(why), "%s",
@@ -449,7 +502,11 @@ static void add_stop(const struct model *m, const Gantry__Host *h, const Gantry_
 	for (size_t i = 0; i < planned->n_blocked; i++)
 		if (model_is(planned->blocked[i]->domain, d->spec->name))
 			snprintf(why, sizeof(why), "it cannot move: %s", planned->blocked[i]->why);
-	add_step(planned, may_save(m, h, d) ? "save" : "shutdown", d, "", after, why);
+	if (elsewhere.len)
+		snprintf(why, sizeof(why), "it has a device of its host (%s) and cannot migrate%s%s",
+			 d->spec->held[0]->item, to ? "" : ", nor start elsewhere: ", to ? "" : buf_str(&elsewhere));
+	add_step(planned, to ? "restart" : may_save(m, h, d) ? "save" : "shutdown", d, to ? to->name : "", after, why);
+	buf_free(&elsewhere);
 }
 
 void manager_drain_predict(const struct model *m, struct planner *planner, const Gantry__Host *h,
@@ -458,7 +515,8 @@ void manager_drain_predict(const struct model *m, struct planner *planner, const
 	unsigned next = UINT_MAX;
 
 	for (size_t i = 0; i < m->state->n_domains; i++)
-		if (model_is(m->state->domains[i]->host, h->name) && shall_move(m, h->drain, m->state->domains[i]))
+		if (model_is(m->state->domains[i]->host, h->name) && shall_move(m, h->drain, m->state->domains[i]) &&
+		    (!m->state->domains[i]->spec->n_held || (h->drain && h->drain->move_only)))
 			add_move(m, planner, m->state->domains[i], NULL, planned);
 	if (h->drain && h->drain->move_only)
 		return;
@@ -473,7 +531,7 @@ void manager_drain_predict(const struct model *m, struct planner *planner, const
 			if (!model_is(d->host, h->name) || has_step(planned, d))
 				continue;
 			if (order_of(d) == order)
-				add_stop(m, h, d, after, planned);
+				add_stop(m, planner, h, d, after, planned);
 			else if (order_of(d) < order && order_of(d) > next)
 				next = order_of(d);
 		}

@@ -163,6 +163,9 @@ void manager__decide_networks(struct manager *mgr, const struct model *m);
 void manager__decide_domains(struct manager *mgr, const struct model *m);
 /* Tells the new planner of a step which starts have been proposed but not applied yet. */
 void manager__promise_places(struct manager *mgr, const struct model *m);
+/* Proposes to end the domain on its host; it starts again where it can. lost_pool: the reason, or NULL. */
+void manager__evict(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
+		    bool shutdown);
 /* Returns whether the domain uses a file or device outside of all pools. Only its last host may have it. */
 bool manager__has_own_files(const Gantry__DomainSpec *spec);
 
@@ -173,6 +176,8 @@ bool manager__is_quiet(const struct manager *mgr, const struct model *m);
 
 /* ---- manager_drain.c */
 void manager__decide_drains(struct manager *mgr, const struct model *m);
+/* Returns whether a drain is shutting the domain down to start it elsewhere, and decides how long that may take. */
+bool manager__drain_evicts(const struct model *m, const Gantry__Domain *d);
 /* Returns whether the drain has moved all domains that can move. ret_who: the others, and why they stay. */
 bool manager__drain_stays(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *ret_who);
 /* Returns where the domain could move if its host were drained now, or NULL and the reason. */

@@ -10,6 +10,8 @@
 #include "cluster/ha_defaults.h"
 #include "cluster/settings.h"
 #include "clusterd/core/manager/planner_constraints.h"
+#include "clusterd/core/manager/planner_devices.h"
+#include "clusterd/core/model/domains/device_choice.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/domains/placement.h"
@@ -37,6 +39,7 @@ struct planner {
 	uint64_t memory[LIMIT_HOSTS][SCHED_PAGES_KINDS]; /* promised but not in the model yet */
 	uint32_t vcpus[LIMIT_HOSTS];
 	struct planner_constraints *all_constraints; /* NULL: not needed yet */
+	uint8_t *devices;			     /* planner_devices.h */
 	/* of the current question */
 	struct sched_constraint constraints[LIMIT_HOSTS];
 	char why[LIMIT_HOSTS][WHY_MAX];
@@ -112,35 +115,6 @@ static void set_hosts(const struct model *m, const Gantry__Domain *d, struct sch
 	}
 }
 
-/* Returns whether the domain should not be moved at this hour (UTC). */
-static bool is_off_hours(const struct model *m, const struct sched_domain *s, uint64_t wall_ms)
-{
-	const Gantry__Setting *hours = settings_list(m->state, GANTRY__SETTING_KEY__SETTING_BALANCE_HOURS);
-	uint32_t now = (uint32_t)(wall_ms / 3600000 % 24);
-	bool named = false, in = false;
-
-	for (size_t i = 0; hours && i < hours->n_words; i++) {
-		uint32_t from = hours->hours[2 * i], to = hours->hours[2 * i + 1];
-
-		if (!sched_is_named(s, (const char *const *)&hours->words[i], 1))
-			continue;
-		named = true;
-		in = in || (from < to ? now >= from && now < to : now >= from || now < to);
-	}
-	return named && !in;
-}
-
-/* Balancing considers only domains that can and may be moved now. */
-static bool stays(const struct model *m, const Gantry__Domain *d, const struct sched_domain *s, uint64_t wall_ms)
-{
-	const Gantry__Setting *never = settings_list(m->state, GANTRY__SETTING_KEY__SETTING_BALANCE_NEVER);
-
-	return (d->state != DOM(RUNNING) && d->state != DOM(PAUSED)) || d->spec->nomigrate || d->spec->n_shares ||
-	       model_domain_task(m, d) || model__volume_filling(m, d->spec) ||
-	       (never && sched_is_named(s, (const char *const *)never->words, never->n_words)) ||
-	       is_off_hours(m, s, wall_ms);
-}
-
 static void add_domain(struct planner *p, size_t i, const Gantry__Domain *d, uint64_t wall_ms)
 {
 	const Gantry__DomainSpec *spec = d->spec, *next = *d->host && d->change ? d->change : spec;
@@ -161,7 +135,7 @@ static void add_domain(struct planner *p, size_t i, const Gantry__Domain *d, uin
 		.wanted = i < p->m->state->n_domains && model_domain_wants_place(d),
 	};
 	if (i < p->m->state->n_domains) {
-		s->stays = stays(p->m, d, s, wall_ms);
+		s->stays = planner_constraints_stays(p->m, d, s, wall_ms);
 		/* A host that only works on its disks does not run it. */
 		if (!d->disks_only)
 			set_hosts(p->m, d, s);
@@ -314,6 +288,7 @@ static struct planner *make(const struct model *m, uint64_t absent, const struct
 		.policy = policy_of(m),
 		.reserve_hosts = (uint32_t)SETTING(m->state, RESERVE_HOSTS),
 	};
+	p->devices = planner_devices_add(m, more->newcomer, &p->cluster, p->hosts, p->domains);
 	add_rules(p, more->rule);
 	if (more->loads)
 		measure(p, more->loads, more->wall_ms);
@@ -350,6 +325,7 @@ struct planner *planner_free(struct planner *p)
 	planner_constraints_free(p->all_constraints);
 	free(p->domains);
 	free(p->rules);
+	free(p->devices);
 	free(p);
 	return NULL;
 }
@@ -380,6 +356,8 @@ static const char *constraint(const struct model *m, const Gantry__Domain *d, co
 	if (!why)
 		why = request->copies_follow ? placement_move_hindrance(m, on, d->spec, buf, WHY_MAX)
 					     : placement_hindrance(m, on, d->spec, buf, WHY_MAX);
+	if (!why && !request->disks_only)
+		why = devices_obstacle(m, on, d->spec, buf, WHY_MAX);
 	if (!why && request->image)
 		why = placement_image_obstacle(m, request->image, d->spec, h, buf, WHY_MAX);
 	if (!why && request->live)
@@ -456,6 +434,7 @@ static struct sched_domain question_open(struct planner *p, const Gantry__Domain
 	s->disks_only = request->disks_only;
 	if (request->disks_only || request->roomless)
 		s->memory_bytes = s->vcpus = 0;
+	s->n_devices = request->disks_only ? 0 : s->n_devices;
 	if (request->to_cordoned)
 		open_cordoned(p, true);
 	s->n_constraints = find_constraints(p, d, request, all ? UINT64_MAX : without_constraints(p, i, request));

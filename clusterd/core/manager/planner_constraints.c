@@ -3,9 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/settings.h"
+#include "clusterd/core/model/domains/device_choice.h"
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/domains/placement.h"
+#include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/buf.h"
 
 #define WHY_MAX 256
@@ -60,7 +63,7 @@ static uint64_t mark_of(const struct model *m, const Gantry__Domain *d)
 		     (spec->memory_bytes % MEMORY_STEP == 0);
 
 	h = mix(mix(mix(mix(h, d->host), spec->accel), spec->cpu_model), spec->machine);
-	if (!*d->host && model_image_saved(m, d))
+	if ((!*d->host && model_image_saved(m, d)) || devices_needed(m, spec))
 		h = mix(h, spec->uuid);
 	return mix_disks(m, spec, h);
 }
@@ -158,4 +161,35 @@ struct planner_constraints *planner_constraints_free(struct planner_constraints 
 	free(all->kinds);
 	free(all);
 	return NULL;
+}
+
+/* ---- domains that stay ------------------------------------------------------------------- */
+
+/* Returns whether the domain should not be moved at this hour (UTC). */
+static bool is_off_hours(const struct model *m, const struct sched_domain *s, uint64_t wall_ms)
+{
+	const Gantry__Setting *hours = settings_list(m->state, GANTRY__SETTING_KEY__SETTING_BALANCE_HOURS);
+	uint32_t now = (uint32_t)(wall_ms / 3600000 % 24);
+	bool named = false, in = false;
+
+	for (size_t i = 0; hours && i < hours->n_words; i++) {
+		uint32_t from = hours->hours[2 * i], to = hours->hours[2 * i + 1];
+
+		if (!sched_is_named(s, (const char *const *)&hours->words[i], 1))
+			continue;
+		named = true;
+		in = in || (from < to ? now >= from && now < to : now >= from || now < to);
+	}
+	return named && !in;
+}
+
+bool planner_constraints_stays(const struct model *m, const Gantry__Domain *d, const struct sched_domain *s,
+			       uint64_t wall_ms)
+{
+	const Gantry__Setting *never = settings_list(m->state, GANTRY__SETTING_KEY__SETTING_BALANCE_NEVER);
+
+	return (d->state != DOM(RUNNING) && d->state != DOM(PAUSED)) || d->spec->nomigrate || d->spec->n_held ||
+	       d->spec->n_shares || model_domain_task(m, d) || model__volume_filling(m, d->spec) ||
+	       (never && sched_is_named(s, (const char *const *)never->words, never->n_words)) ||
+	       is_off_hours(m, s, wall_ms);
 }

@@ -10,3 +10,6 @@ struct planner_constraints;
 /* Sets `bars` and `n_bars` of all domains, which are as many as in the model; they live as long as what is returned. */
 struct planner_constraints *planner_constraints_find(const struct model *m, struct sched_domain *domains);
 struct planner_constraints *planner_constraints_free(struct planner_constraints *constraints);
+/* Returns whether balancing leaves the domain where it is: it considers only those that can and may be moved now. */
+bool planner_constraints_stays(const struct model *m, const Gantry__Domain *d, const struct sched_domain *s,
+			       uint64_t wall_ms);

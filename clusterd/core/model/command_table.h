@@ -65,6 +65,8 @@
 	ROW(NETWORK_ADD,      network_add,      BY_USER,             LEVEL_0_2,  ANY,  "adding a network") \
 	ROW(NETWORK_REMOVE,   network_remove,   BY_USER,             LEVEL_0_2,  ANY,  "removing a network") \
 	ROW(NETWORK_GATEWAY,  network_gateway,  BY_LEADER,           LEVEL_0_2,  ANY,  "choosing a network's gateway") \
+	ROW(DEVICE_ADD,       device_add,       BY_USER,             LEVEL_0_2,  NONE, "naming a device") \
+	ROW(DEVICE_REMOVE,    device_remove,    BY_USER,             LEVEL_0_2,  NONE, "removing a device's name") \
 	/* a copy is made where its source is */ \
 	ROW(VOLUME_CREATE,    volume_create,    BY_USER, \
 	    NEW_IF(c->volume && (c->volume->file || c->volume->backup || *c->volume->copy_from)), \
@@ -107,7 +109,8 @@
 	ROW(DOMAIN_RENAME,    domain_rename,    BY_USER,             LEVEL_0_1,  ANY,  "renaming a domain") \
 	ROW(DOMAIN_EDIT,      domain_edit,      BY_USER, \
 	    with_specs(NEW_IF(*c->tag || c->policy || c->n_labels), &c->spec, 1), ANY, "editing a domain") \
-	ROW(DOMAIN_CHANGE,    domain_change,    BY_USER,             NEW_IF(model__sets_limits(c)), ANY, \
+	ROW(DOMAIN_CHANGE,    domain_change,    BY_USER, \
+	    NEW_IF(model__sets_limits(c) || c->what_case >= GANTRY__CMD_DOMAIN_CHANGE__WHAT_ATTACH_PCI), ANY, \
 	    "changing a domain") \
 	ROW(DOMAIN_CHANGED,   domain_changed,   BY_HOST,             LEVEL_0_1,  ANY, \
 	    "reporting a domain's change") \

@@ -112,9 +112,16 @@ static bool guards_again(const struct findings *f, const Gantry__Host *h)
 	       f->report->goals_index >= f->m->state->ha->armed_index;
 }
 
-static bool has_new_facts(const Gantry__Host *h, const Gantry__Host *reported)
+static bool has_new_facts(const struct model *m, const Gantry__Host *h, const Gantry__Host *reported)
 {
-	return reported->facts && (!h->facts || !pb_equal(h->facts, reported->facts));
+	Gantry__HostFacts known;
+
+	if (!reported->facts || !h->facts)
+		return reported->facts;
+	known = *reported->facts;
+	if (model_level(m) < LEVEL_0_2)
+		known.n_devices = 0;
+	return !pb_equal(h->facts, &known);
 }
 
 /* Returns the level that both of the host's daemons support; 0: the agent has not reported one. */
@@ -140,7 +147,7 @@ static void report_host(struct findings *f)
 	    h->huge_2m_bytes == reported->huge_2m_bytes && h->huge_1g_bytes == reported->huge_1g_bytes &&
 	    h->cpus == reported->cpus && model_is(h->qemu_version, reported->qemu_version) &&
 	    model_is(h->accel, reported->accel) && model_is(h->agent_version, reported->agent_version) &&
-	    model_is(h->default_bridge, reported->default_bridge) && !has_new_facts(h, reported) &&
+	    model_is(h->default_bridge, reported->default_bridge) && !has_new_facts(f->m, h, reported) &&
 	    ((h->level == level_here(f) && model_is(h->boot, reported->boot)) || model_level(f->m) < LEVEL_0_2))
 		return;
 	c = add(f, GANTRY__COMMAND__BODY_HOST_INFO);
@@ -148,7 +155,7 @@ static void report_host(struct findings *f)
 	c->host_info->host = pb_clone(reported);
 	c->host_info->host->agent_connected = ready;
 	c->host_info->host->level = level_here(f);
-	if (reported->facts && !has_new_facts(h, reported)) {
+	if (reported->facts && !has_new_facts(f->m, h, reported)) {
 		gantry__host_facts__free_unpacked(c->host_info->host->facts, NULL);
 		c->host_info->host->facts = NULL;
 	}

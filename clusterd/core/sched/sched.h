@@ -22,6 +22,7 @@
 
 #define SCHED_HOSTS_MAX 64     /* a set of hosts is one word: bit i is host i */
 #define SCHED_RESERVE_MAX 3    /* lost hosts that the reserve can cover */
+#define SCHED_DEVICE_KINDS 64  /* devices of one kind can replace each other */
 #define SCHED_TEXT_MAX 200     /* of a reason; longer ones are cut */
 #define SCHED_NOWHERE (-1)     /* no host */
 #define SCHED_NEVER UINT32_MAX /* seconds since something that has not happened */
@@ -45,8 +46,9 @@ struct sched_host {
 	const char *mode_why; /* why it receives no domains, for the user; NULL: the mode's name is sufficient */
 	uint64_t memory_bytes[SCHED_PAGES_KINDS]; /* available to domains */
 	uint32_t cpus;
-	uint32_t vcpus_max; /* that may be promised to domains */
-	double load_1m;	    /* processors in use, by any process; averages over 1 and 10 minutes */
+	uint32_t vcpus_max;		      /* that may be promised to domains */
+	uint16_t devices[SCHED_DEVICE_KINDS]; /* available to domains */
+	double load_1m;			      /* processors in use, by any process; averages over 1 and 10 minutes */
 	double load_10m;
 	double pressure; /* share of time in which a process waited for a processor (PSI), 0 to 1; 0: unknown */
 };
@@ -63,6 +65,8 @@ struct sched_domain {
 	uint64_t memory_bytes;
 	enum sched_pages pages;
 	uint32_t vcpus;
+	const uint8_t *devices; /* the kind of each one that it needs */
+	size_t n_devices;
 	double load_1m; /* processors in use */
 	double load_10m;
 	double dirty_bytes_per_s; /* memory that the guest writes */
@@ -101,6 +105,7 @@ struct sched_cluster {
 	size_t n_domains;
 	const struct sched_rule *rules;
 	size_t n_rules;
+	const char *device_names[SCHED_DEVICE_KINDS];
 	uint32_t reserve_hosts;	  /* losses after which every HA domain must be able to restart; 0: none */
 	enum sched_policy policy; /* new domains go to the emptiest host, too; with SCHED_PACK to the fullest */
 };

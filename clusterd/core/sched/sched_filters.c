@@ -62,6 +62,26 @@ static bool by_vcpus(const struct sched *s, uint32_t d, int h, char *why, size_t
 	return true;
 }
 
+static bool by_devices(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+{
+	const struct sched_domain *domain = &s->c->domains[d];
+
+	for (size_t i = 0; i < domain->n_devices; i++) {
+		unsigned kind = domain->devices[i], all = s->c->hosts[h].devices[kind], used = s->use[h].devices[kind],
+			 needed = 0;
+
+		for (size_t k = 0; k < domain->n_devices; k++)
+			needed += domain->devices[k] == kind;
+		if (used + needed <= all)
+			continue;
+		if (why)
+			snprintf(why, size, "needs %u of '%s', %u of %u are free", needed, s->c->device_names[kind],
+				 used < all ? all - used : 0, all);
+		return true;
+	}
+	return false;
+}
+
 /* Constraints of the caller: pools, local ISO images, devices. */
 static bool by_constraints(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
@@ -93,7 +113,7 @@ static const struct {
 	const char *name;
 	filter_fn *forbids;
 } filters[] = {
-	{"here", by_presence}, {"mode", by_mode},   {"place", by_constraints},
+	{"here", by_presence}, {"mode", by_mode},   {"place", by_constraints}, {"devices", by_devices},
 	{"memory", by_memory}, {"vcpus", by_vcpus}, {"rules", by_rules},
 };
 

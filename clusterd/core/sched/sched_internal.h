@@ -11,6 +11,7 @@
 struct sched__use {
 	uint64_t memory[SCHED_PAGES_KINDS];
 	uint32_t vcpus;
+	uint16_t devices[SCHED_DEVICE_KINDS];
 	double load, load_1m; /* over 10 minutes and 1, including other processes of the host */
 };
 struct sched__rule {

@@ -13,6 +13,8 @@ static void count(struct sched *s, uint32_t d, int h, int sign)
 	use->vcpus += (uint32_t)sign * domain->vcpus;
 	use->load += sign * domain->load_10m;
 	use->load_1m += sign * domain->load_1m;
+	for (size_t i = 0; i < domain->n_devices; i++)
+		use->devices[domain->devices[i]] = (uint16_t)(use->devices[domain->devices[i]] + sign);
 	for (uint32_t i = s->rules_first[d]; i < s->rules_first[d + 1]; i++) {
 		struct sched__rule *r = &s->rules[s->rules_of[i]];
 

@@ -30,7 +30,7 @@ static void test_prefixes(void **state)
 		{{"mig"}, "migrate"},
 		{{"pause"}, "pause"},
 		{{"pa"}, "pause"},
-		{{"p"}, "error: 'p' is ambiguous: pause, pool, plan, promise"},
+		{{"p"}, "error: 'p' is ambiguous: pause, pool, plan, pci-attach, pci-detach, pci-list, promise"},
 		{{"s"},
 		 "error: 's' is ambiguous: start, show, shutdown, sched, save, snapshot, sysrq, send-key, screenshot, "
 		 "showcmd, set-data"},
@@ -112,7 +112,7 @@ static void test_an_xl_users_session(void **state)
 		{"button-press web1 power", "trigger"},
 		{"help --long", "help"},
 		{"cpupool-list", "error: unknown command 'cpupool-list': CPU pools are not available"},
-		{"pci-list web1", "error: unknown command 'pci-list': PCI and USB passthrough"},
+		{"usbctrl-attach web1", "error: unknown command 'usbctrl-attach': not needed"},
 		{"rename web1 web2", "rename"},
 		{"trigger web1 nmi", "trigger"},
 		{"sysrq web1 s", "sysrq"},

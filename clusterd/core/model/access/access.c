@@ -12,7 +12,7 @@ static const char *const words[RIGHTS] = {
 	[RIGHT_CONSOLE] = "console", [RIGHT_OPERATE] = "operate",   [RIGHT_MIGRATE] = "migrate",
 	[RIGHT_CHANGE] = "change",   [RIGHT_SNAPSHOT] = "snapshot", [RIGHT_CREATE] = "create",
 	[RIGHT_STORAGE] = "storage", [RIGHT_NETWORK] = "network",   [RIGHT_HOSTS] = "hosts",
-	[RIGHT_CLUSTER] = "cluster", [RIGHT_ACCESS] = "access",
+	[RIGHT_CLUSTER] = "cluster", [RIGHT_ACCESS] = "access",	    [RIGHT_DEVICES] = "devices",
 };
 
 #define SET(right) (1u << RIGHT_##right)
@@ -89,7 +89,7 @@ const Gantry__User *access_by_token(const struct model *m, const char *hash, uin
 
 static bool is_everywhere(const Gantry__Grant *g)
 {
-	return !*g->domain_uuid && !*g->pool && !*g->label && !*g->network;
+	return !*g->domain_uuid && !*g->pool && !*g->label && !*g->network && !*g->device;
 }
 
 /* Returns whether the disk is in the pool. Files and programs of a host belong to the cluster instead. */
@@ -123,6 +123,8 @@ static bool covers(const Gantry__Grant *g, const struct access_part *p)
 		return model_is(g->pool, p->pool);
 	if (p->network)
 		return model_is(g->network, p->network);
+	if (p->device)
+		return model_is(g->device, p->device);
 	return p->made && *g->pool && disks_in(p->made, g->pool);
 }
 

@@ -1,5 +1,5 @@
-/* Access control: users have roles, everywhere or on a pool, label, domain or network; a role is a list of rights; each
- * command and each query needs one of them. Root on a host may do everything.
+/* Access control: users have roles, everywhere or on a pool, label, domain, network or device; a role is a list of
+ * rights; each command and each query needs one of them. Root on a host may do everything.
  *
  * Users who may not see an object get the same answers as if it did not exist. Pure. */
 #pragma once
@@ -22,6 +22,7 @@ enum right {
 	RIGHT_CREATE,	/* create and delete domains */
 	RIGHT_STORAGE,	/* volumes */
 	RIGHT_NETWORK,	/* connect network cards to the cluster's networks */
+	RIGHT_DEVICES,	/* give devices of the cluster to domains */
 	RIGHT_HOSTS,	/* maintenance, fencing; use of what the hosts' administrators reserve */
 	RIGHT_CLUSTER,	/* pools, networks, rules, settings; files, devices and bridges of the hosts */
 	RIGHT_ACCESS, /* users, roles, tokens: includes all other rights, because its users can grant them to themselves
@@ -44,6 +45,7 @@ struct access_object {
 	const char *like;
 	const Gantry__Disk *disk;
 	const Gantry__Nic *nic;
+	const char *device;  /* an item of `pci` or `usb` */
 	const char *storage; /* a pool in which volumes are created or read: needs 'storage' there */
 	/* New volumes: need 'storage' on their pools. One with a part of a backup needs 'snapshot' on the domain that
 	 * was backed up, or on the cluster if that no longer exists. */

@@ -41,6 +41,8 @@
 	ROW(POOL_REMOVE,      pool_remove,      CLUSTER,  CLUSTER) \
 	ROW(NETWORK_ADD,      network_add,      CLUSTER,  CLUSTER) \
 	ROW(NETWORK_REMOVE,   network_remove,   CLUSTER,  CLUSTER) \
+	ROW(DEVICE_ADD,       device_add,       CLUSTER,  CLUSTER) \
+	ROW(DEVICE_REMOVE,    device_remove,    CLUSTER,  CLUSTER) \
 	ROW(VOLUME_CREATE,    volume_create,    STORAGE,  POOL(c->volume ? c->volume->pool : NULL), \
 	    .storage = c->volume ? c->volume->copy_from : NULL, \
 	    .volumes = &c->volume, .n_volumes = c->volume ? 1 : 0, \
@@ -68,7 +70,8 @@
 	/* labels decide who may do what */ \
 	ROW(DOMAIN_EDIT,      domain_edit,      CHANGE,   DOMAIN(c->domain), .like = c->domain, SPEC(c->spec), \
 	    .of_cluster = c->n_labels > 0) \
-	ROW(DOMAIN_CHANGE,    domain_change,    CHANGE,   DOMAIN(c->domain), .disk = disk_of(c), .nic = nic_of(c)) \
+	ROW(DOMAIN_CHANGE,    domain_change,    CHANGE,   DOMAIN(c->domain), .disk = disk_of(c), .nic = nic_of(c), \
+	    .device = device_of(c)) \
 	ROW(DATA_SET,         data_set,         CHANGE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_PIN,       domain_pin,       CHANGE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_SCHED,     domain_sched,     CHANGE,   DOMAIN(c->domain)) \
@@ -110,6 +113,13 @@ static const Gantry__Disk *disk_of(const Gantry__CmdDomainChange *c)
 static const Gantry__Nic *nic_of(const Gantry__CmdDomainChange *c)
 {
 	return c->what_case == GANTRY__CMD_DOMAIN_CHANGE__WHAT_ATTACH_NIC ? c->attach_nic : NULL;
+}
+
+static const char *device_of(const Gantry__CmdDomainChange *c)
+{
+	if (c->what_case == GANTRY__CMD_DOMAIN_CHANGE__WHAT_ATTACH_PCI)
+		return c->attach_pci;
+	return c->what_case == GANTRY__CMD_DOMAIN_CHANGE__WHAT_ATTACH_USB ? c->attach_usb : NULL;
 }
 
 #define CASE(BODY, field, right_, ...)                                                                                 \

@@ -6,7 +6,7 @@
 /* An object on which a user has a right. Only one field is set; with none it is the cluster. */
 struct access_part {
 	const Gantry__Domain *domain;
-	const char *pool, *network;
+	const char *pool, *network, *device;
 	const Gantry__DomainSpec *made; /* on the pools of its disks */
 };
 

@@ -3,6 +3,8 @@
  * checked again. */
 #include <errno.h>
 
+#include "cluster/device_kind.h"
+#include "cluster/next_spec.h"
 #include "clusterd/core/model/access/access_internal.h"
 #include "lib/cleanup.h"
 
@@ -129,6 +131,53 @@ static int check_nic(const struct parts *p, const Gantry__Nic *nic)
 	return check_network(p, nic->bridge);
 }
 
+/* ---- devices of the hosts --------------------------------------------------------- */
+
+/* An address can name anything that a host has, such as a disk with the data of others. */
+static int check_device(const struct parts *p, const char *item)
+{
+	const struct access_part device = {.device = item};
+
+	if (!device_is_name(item))
+		return check_host_file(p, "the device", item);
+	if (access__may(p->m, p->user, RIGHT_CLUSTER, &(struct access_part){0}) ||
+	    access__may(p->m, p->user, RIGHT_DEVICES, &device))
+		return 0;
+	return access__refuse(p->user, RIGHT_DEVICES, "device", item, p->err);
+}
+
+static size_t count_device(const Gantry__DomainSpec *spec, const char *item)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < spec->n_pci + spec->n_usb; i++)
+		n += model_is(i < spec->n_pci ? spec->pci[i] : spec->usb[i - spec->n_pci], item);
+	return n;
+}
+
+/* like: the domain that is edited or cloned. Only what it would have at its next start counts, and not for a clone,
+ * which would get further devices. The same address on another host is another device. */
+static int check_devices(const struct parts *p, const Gantry__DomainSpec *spec, const Gantry__Domain *like)
+{
+	Gantry__DomainSpec *had = like && model_is(like->spec->uuid, spec->uuid) ? next_spec_of(like) : NULL;
+	int rc = 0;
+
+	if (spec->n_pci + spec->n_usb > LIMIT_DOMAIN_DEVICES)
+		rc = err_set_status(p->err, EINVAL, STATUS(BAD_DATA), "a domain can have at most %d devices",
+				    LIMIT_DOMAIN_DEVICES);
+	for (size_t i = 0; !rc && i < spec->n_pci + spec->n_usb; i++) {
+		const char *item = i < spec->n_pci ? spec->pci[i] : spec->usb[i - spec->n_pci];
+
+		if (!had || count_device(had, item) < count_device(spec, item))
+			rc = check_device(p, item);
+	}
+	/* An edit changes single fields, so this one may reach addresses that `spec` does not show. */
+	if (!rc && had && *spec->device_host && !model_is(had->device_host, spec->device_host))
+		rc = check_host_file(p, "the choice of devices on", spec->device_host);
+	gantry__domain_spec__free_unpacked(had, NULL);
+	return rc;
+}
+
 /* ---- specifications --------------------------------------------------------------- */
 
 static bool had_text(const struct parts *p, size_t offset, const char *text)
@@ -195,12 +244,16 @@ int access__check_parts(const struct model *m, const Gantry__User *user, enum ri
 
 	if (!rc && on->nic)
 		rc = check_nic(&p, on->nic);
+	if (!rc && on->device)
+		rc = check_device(&p, on->device);
 	for (size_t i = 0; !rc && i < on->n_specs; i++) {
 		const Gantry__DomainSpec *spec = on->specs[i];
 
 		rc = check_uuid(&p, spec->uuid);
 		if (!rc)
 			rc = check_files(&p, spec);
+		if (!rc)
+			rc = check_devices(&p, spec, like);
 		for (size_t k = 0; !rc && k < spec->n_disks; k++)
 			rc = check_disk(&p, spec->disks[k]);
 		for (size_t k = 0; !rc && k < spec->n_shares; k++)

@@ -1,6 +1,7 @@
 /* The commands for users, roles and tokens. */
 #include <string.h>
 
+#include "cluster/device_kind.h"
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/model_internal.h"
 
@@ -162,7 +163,7 @@ static int check_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 		return no_user(a, c->user);
 	if (!g || !access_role(a->m, g->role))
 		return model__refuse(a, STATUS(NO_SUCH), "no role '%s'; see 'clusterctl role list'", g ? g->role : "");
-	if (!!*c->domain + !!*g->pool + !!*g->label + !!*g->network > 1 || *g->domain_uuid)
+	if (!!*c->domain + !!*g->pool + !!*g->label + !!*g->network + !!*g->device > 1 || *g->domain_uuid)
 		return model__refuse(a, STATUS(BAD_DATA), "a role is granted on one thing at a time");
 	if (*c->domain && !model_domain(a->m, c->domain))
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
@@ -170,6 +171,8 @@ static int check_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 		return model__refuse(a, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'", g->pool);
 	if (*g->network && !c->take && !model_network(a->m, g->network))
 		return model__refuse(a, STATUS(NO_SUCH), "no network '%s'; see 'clusterctl net list'", g->network);
+	if (*g->device && !c->take && !device_named(a->s, g->device))
+		return model__refuse(a, STATUS(NO_SUCH), "no device '%s'; see 'clusterctl device list'", g->device);
 	return 0;
 }
 

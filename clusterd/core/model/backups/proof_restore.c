@@ -54,6 +54,9 @@ static void make_trial(Gantry__DomainSpec *spec)
 	/* It must not write to the folders of the real one. */
 	while (spec->n_shares)
 		PB_REMOVE(spec, shares, 0);
+	/* The devices belong to the domain itself. */
+	pb_strings_set(&spec->pci, &spec->n_pci, NULL, 0);
+	pb_strings_set(&spec->usb, &spec->n_usb, NULL, 0);
 	spec->nomigrate = true;
 	spec->autostart = false;
 	spec->on_host_stop = GANTRY__HOST_STOP__HOST_STOP_SHUTDOWN;

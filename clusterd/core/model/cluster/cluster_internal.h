@@ -11,6 +11,19 @@ int model__nic_check(struct model_apply *a, const Gantry__DomainSpec *spec, size
 void model__addresses_give(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__DomainSpec *was);
 void model__goals_of_networks(const struct model *m, Gantry__AgentGoals *goals, const char *host);
 
+/* ---- model_devices.c */
+/* Checks what does not depend on the devices that the hosts have now. self: the domain that gets it, or NULL. */
+int model__devices_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
+/* Returns the host that the addresses in the specification refer to: the one that it names, the one that `self` has or
+ * runs on, `wanted`, or the one that was given the command. "": it has no addresses. */
+const char *model__device_host(const struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self,
+			       const char *wanted);
+void model__device_host_set(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__Domain *self);
+/* Completes the changed specification of a domain: if that runs, it gets free devices of its host. */
+int model__devices_change(struct model_apply *a, const Gantry__Domain *d, Gantry__DomainSpec *spec);
+/* Refuses to save the memory of a domain that has devices. */
+int model__devices_keep_memory(struct model_apply *a, const Gantry__Domain *d);
+
 /* ---- model_cluster_apply.c */
 /* Called after each successful command. */
 void model__note_revision(struct model_apply *a);

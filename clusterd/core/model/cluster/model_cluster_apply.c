@@ -19,6 +19,10 @@ static int carry_out(struct model_apply *a, const Gantry__ClusterChange *c)
 		return model__network_add(a, c->network_add);
 	case CHANGE(NETWORK_REMOVE):
 		return model__network_remove(a, c->network_remove);
+	case CHANGE(DEVICE_ADD):
+		return model__device_add(a, c->device_add);
+	case CHANGE(DEVICE_REMOVE):
+		return model__device_remove(a, c->device_remove);
 	case CHANGE(LABEL_SET):
 		return model__label_set(a, c->label_set);
 	case CHANGE(FENCE_SET):
@@ -117,6 +121,8 @@ void model__note_revision(struct model_apply *a)
 	case GANTRY__COMMAND__BODY_POOL_REMOVE:
 	case GANTRY__COMMAND__BODY_NETWORK_ADD:
 	case GANTRY__COMMAND__BODY_NETWORK_REMOVE:
+	case GANTRY__COMMAND__BODY_DEVICE_ADD:
+	case GANTRY__COMMAND__BODY_DEVICE_REMOVE:
 	case GANTRY__COMMAND__BODY_LABEL_SET:
 	case GANTRY__COMMAND__BODY_FENCE_SET:
 	case GANTRY__COMMAND__BODY_HA_SET:

@@ -60,6 +60,24 @@ static int check_others(struct model_apply *a, const Gantry__Network *n)
 	return 0;
 }
 
+/* Domains that name a bridge of the hosts would get a virtual function in its place. */
+static int check_sriov(struct model_apply *a, const Gantry__Network *n)
+{
+	const Gantry__Domain *d = domain_in(a->m, n->name);
+	size_t others = 0;
+
+	for (size_t i = 0; i < a->s->n_networks; i++)
+		others += network_is_sriov(a->s->networks[i]);
+	if (others >= LIMIT_SRIOV_NETWORKS)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "network '%s': the cluster has %d SR-IOV networks already, which is the limit",
+				     n->name, LIMIT_SRIOV_NETWORKS);
+	return d ? model__refuse(a, STATUS(CONSTRAINT),
+				 "network '%s': domain '%s' is in a bridge of this name: take another name", n->name,
+				 d->spec->name)
+		 : 0;
+}
+
 /* Returns the lowest free number. Hosts remove the devices of a deleted network first. */
 static uint32_t free_number(const struct model *m)
 {
@@ -91,7 +109,7 @@ int model__network_add(struct model_apply *a, const Gantry__CmdNetworkAdd *c)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "network '%s': the cluster has %d networks already, which is the limit",
 				     c->network->name, LIMIT_NETWORKS);
-	rc = check_others(a, c->network);
+	rc = network_is_sriov(c->network) ? check_sriov(a, c->network) : check_others(a, c->network);
 	if (rc)
 		return rc;
 	n = pb_clone(c->network);

@@ -1,6 +1,7 @@
 #include <assert.h>
 #include <stdio.h>
 
+#include "clusterd/core/model/domains/device_choice.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
@@ -19,6 +20,7 @@ void model__domain_leave(struct model_apply *a, Gantry__Domain *d, Gantry__Domai
 	assert(*d->host);
 	model__copies_release(a, d->spec, to == DOM(STOPPED) && h && h->state != HOST(DEAD));
 	cpu_baseline_release(d);
+	device_drop_held(d->spec);
 	if (memory)
 		model__task_end(a, memory, TASK(CANCELLED), WHY(a, DOMAIN_STOPPED));
 	pb_set_string(&d->previous_host, d->host);
@@ -172,8 +174,8 @@ static void ended_evicted(struct model_apply *a, Gantry__Domain *d, const char *
 {
 	const struct why *why = d->why ? WHY_OF(a, d) : SAID(a, d->evicted);
 
-	/* The leader evicts HA domains only; this one has lost its memory (model_migrate.c). */
-	if (!d->ha) {
+	/* The leader evicts only HA domains and those with devices; this one has lost its memory (model_migrate.c). */
+	if (!d->ha && !d->spec->n_held) {
 		end_for_good(a, d, DOM(CRASHED), why, proof);
 		model__event(a, ERROR, "domain", d->spec->name, "domain-crashed", "%s; it is not HA: start it by hand",
 			     why->words);
@@ -368,6 +370,7 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 	if (*c->proof)
 		pb_set_string(&d->previous_proof, c->proof);
 	d->disks_only = disks_only;
+	device_drop_held(d->spec);
 	if (!disks_only) {
 		model__backups_outdated(d);
 		cpu_baseline_fix(a->m, d, h);
@@ -377,6 +380,7 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 			d->spec->spare_vcpu = d->spec->xenstore_port = model__speaks(a, LEVEL_0_2);
 		if (!model_image_to_restore(a->m, d))
 			d->spec->nic_queues = model__speaks(a, LEVEL_0_2) ? spec_queues_at_boot(d->spec) : 0;
+		devices_assign(a->m, h, d->spec, !model_image_to_restore(a->m, d), text, sizeof(text));
 	}
 	model__domain_move(a, d, DOM(STARTING), h->name, c->generation, SAID(a, c->reason));
 	model__event(a, INFO, "domain", d->spec->name, "domain-placed",

@@ -306,6 +306,31 @@ static int want_no_nic(struct model_apply *a, struct wanted *w, const char *name
 	return 0;
 }
 
+/* ---- devices of the host ---------------------------------------------------------- */
+
+static int want_device(struct model_apply *a, struct wanted *w, char ***items, size_t *n, const char *item)
+{
+	pb_string_append(items, n, item);
+	w->what = WHY(a, DEVICE_ATTACHED, w->spec->name, item);
+	return 0;
+}
+
+static int want_no_device(struct model_apply *a, struct wanted *w, char ***items, size_t *n, const char *item)
+{
+	size_t i = *n;
+
+	while (i && !model_is((*items)[i - 1], item))
+		i--;
+	if (!i)
+		return model__refuse(a, STATUS(NO_SUCH),
+				     "domain '%s' has no device '%.64s'; see 'clusterctl %s-list %s'", w->spec->name,
+				     item, items == &w->spec->pci ? "pci" : "usb", w->spec->name);
+	free((*items)[i - 1]);
+	pb_array_remove(items, n, i - 1);
+	w->what = WHY(a, DEVICE_DETACHED, w->spec->name, item);
+	return 0;
+}
+
 static int want(struct model_apply *a, struct wanted *w, const Gantry__CmdDomainChange *c)
 {
 	switch (c->what_case) {
@@ -323,6 +348,14 @@ static int want(struct model_apply *a, struct wanted *w, const Gantry__CmdDomain
 		return want_no_nic(a, w, c->detach_nic);
 	case WHAT(LIMIT_DISK):
 		return want_limits(a, w, c->limit_disk);
+	case WHAT(ATTACH_PCI):
+		return want_device(a, w, &w->spec->pci, &w->spec->n_pci, c->attach_pci);
+	case WHAT(DETACH_PCI):
+		return want_no_device(a, w, &w->spec->pci, &w->spec->n_pci, c->detach_pci);
+	case WHAT(ATTACH_USB):
+		return want_device(a, w, &w->spec->usb, &w->spec->n_usb, c->attach_usb);
+	case WHAT(DETACH_USB):
+		return want_no_device(a, w, &w->spec->usb, &w->spec->n_usb, c->detach_usb);
 	case WHAT(MEDIUM):
 		return want_medium(a, w, c->medium);
 	default:
@@ -362,8 +395,13 @@ static int check_room(struct model_apply *a, const struct wanted *w)
 
 static int max_memory(struct model_apply *a, Gantry__Domain *d, uint64_t bytes)
 {
+	Gantry__DomainSpec next = *d->spec;
+
+	next.max_memory_bytes = bytes;
 	if (d->spec->huge_pages)
 		return refuse_huge(a, d->spec);
+	if (model__devices_check(a, &next, NULL))
+		return (int)a->result->status;
 	if (bytes < d->spec->memory_bytes || bytes > LIMIT_DOMAIN_MEMORY_BYTES)
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
@@ -432,6 +470,8 @@ int model__domain_change(struct model_apply *a, const Gantry__CmdDomainChange *c
 		rc = model__spec_form_check(a, w.spec, d);
 	if (!rc)
 		rc = check_room(a, &w);
+	if (!rc)
+		rc = model__devices_change(a, d, w.spec);
 	if (!rc)
 		model__addresses_give(a, w.spec, NULL);
 	if (rc) {

@@ -1,6 +1,7 @@
 /* Creates domains and checks specifications. */
 #include <stdio.h>
 
+#include "cluster/device_kind.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
@@ -134,7 +135,7 @@ int model__spec_form_check(struct model_apply *a, const Gantry__DomainSpec *spec
 		return 0;
 	if (spec_check_edited(spec, self ? self->spec : NULL, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
-	return check_known(a, spec, self);
+	return model__devices_check(a, spec, self) ? (int)a->result->status : check_known(a, spec, self);
 }
 
 int model__spec_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
@@ -182,6 +183,9 @@ Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpe
 		d->spec->max_vcpus = d->spec->vcpus;
 	model__volumes_take_formats(a->m, d->spec);
 	model__addresses_give(a, d->spec, NULL);
+	model__device_host_set(a, d->spec, NULL);
+	device_drop_held(d->spec);
+	d->spec->device_ports = 0;
 	d->id = a->s->next_domain_id++;
 	d->ha = ha;
 	model__policy_default(d);
@@ -195,17 +199,20 @@ Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpe
 
 int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c)
 {
+	Gantry__DomainSpec spec;
 	Gantry__Domain *d;
 	int rc = model__spec_check(a, c->spec, NULL);
 
 	if (!rc && *c->host && !model_host(a->m, c->host))
 		rc = model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'; see 'clusterctl host list'",
 				   c->spec->name, c->host);
-	if (!rc && c->start)
-		rc = model__start_check(a, c->spec, c->host, c->to_cordoned);
 	if (rc)
 		return rc;
-	d = model__domain_add(a, c->spec, !c->no_ha);
+	spec = *c->spec;
+	spec.device_host = (char *)model__device_host(a, c->spec, NULL, c->host);
+	if (c->start && model__start_check(a, &spec, c->host, c->to_cordoned))
+		return (int)a->result->status;
+	d = model__domain_add(a, &spec, !c->no_ha);
 	d->generation = model__generation_of_void(a->m, d->spec);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	if (c->start)

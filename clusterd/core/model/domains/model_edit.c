@@ -95,7 +95,8 @@ static void put_changes(struct model_apply *a, Gantry__Domain *d, Gantry__Domain
 		bool chosen = d->cpu_by_cluster && model_is(f->name, "cpu_model") && model_empty(next->cpu_model);
 
 		chosen = chosen || model_is(f->name, "spare_vcpu") || model_is(f->name, "xenstore_port");
-		chosen = chosen || model_is(f->name, "nic_queues");
+		chosen = chosen || model_is(f->name, "nic_queues") || model_is(f->name, "held") ||
+			 model_is(f->name, "device_ports");
 		if (chosen || pb_field_equal(d->spec, next, f))
 			continue;
 		/* Agents of release 0.1 would remove and add the card to change its address. */
@@ -193,6 +194,7 @@ int model__domain_edit(struct model_apply *a, const Gantry__CmdDomainEdit *c)
 		if (model__speaks(a, LEVEL_0_2))
 			keep_numbers(d->spec, next);
 		model__addresses_give(a, next, d->spec);
+		model__device_host_set(a, next, d);
 		put_changes(a, d, next, &now, &later);
 	}
 	if (!rc) {

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "clusterd/core/model/domains/device_choice.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
@@ -125,7 +126,7 @@ static const char *hindrance_of(const struct model *m, const Gantry__Host *h, co
 		snprintf(buf, size, "it has no network %s now ('clusterctl net show %s' says why)",
 			 placement_lost_network(h, spec), placement_lost_network(h, spec));
 	else
-		return NULL;
+		return devices_hindrance(m, h, spec, buf, size);
 	return buf;
 }
 
@@ -174,7 +175,7 @@ const char *placement_obstacle(const struct model *m, const Gantry__Host *h, con
 	else if (spec->vcpus > vcpus)
 		snprintf(buf, size, "needs %u vCPUs, %u of %u are taken", spec->vcpus, all - vcpus, all);
 	else
-		return NULL;
+		return devices_obstacle(m, h, spec, buf, size);
 	return buf;
 }
 

@@ -559,6 +559,8 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 	if (c->host->facts) {
 		gantry__host_facts__free_unpacked(h->facts, NULL);
 		h->facts = pb_clone(c->host->facts);
+		while (h->facts->n_devices > (model__speaks(a, LEVEL_0_2) ? LIMIT_HOST_DEVICES : 0))
+			PB_REMOVE(h->facts, devices, h->facts->n_devices - 1);
 	}
 	if (model__speaks(a, LEVEL_0_2)) {
 		h->level = c->host->level;

@@ -79,6 +79,7 @@ void model__image_wanted(struct model_apply *a, Gantry__Domain *d, Gantry__Task 
 	d->spec->spare_vcpu = image->spare_vcpu;
 	d->spec->xenstore_port = image->xenstore_port;
 	d->spec->nic_queues = image->nic_queues;
+	d->spec->device_ports = image->device_ports;
 	/* With --force, earlier runs do not matter. */
 	image->state = IMAGE(READY);
 	image->used_generation = 0;
@@ -160,6 +161,7 @@ static Gantry__SavedImage *image_found(const Gantry__CmdDomainRestore *c)
 	image->spare_vcpu = c->spec && c->spec->spare_vcpu;
 	image->xenstore_port = c->spec && c->spec->xenstore_port;
 	image->nic_queues = c->spec ? c->spec->nic_queues : 0;
+	image->device_ports = c->spec && c->spec->device_ports <= LIMIT_DOMAIN_DEVICES ? c->spec->device_ports : 0;
 	return image;
 }
 

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "cluster/derived.h"
+#include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
@@ -34,7 +35,8 @@ static int save_check_domain(struct model_apply *a, const Gantry__CmdDomainSave 
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s': its host %s cannot save it now: see 'clusterctl host show %s'",
 				     d->spec->name, d->host, d->host);
-	if (model__volumes_at_rest(a, d->spec) || model__volume_is_filled(a, model__volume_filling(a->m, d->spec)))
+	if (model__devices_keep_memory(a, d) || model__volumes_at_rest(a, d->spec) ||
+	    model__volume_is_filled(a, model__volume_filling(a->m, d->spec)))
 		return (int)a->result->status;
 	if (c->stays && disk)
 		return model__refuse(
@@ -113,6 +115,7 @@ void model__image_begin(struct model_apply *a, const Gantry__Domain *d, Gantry__
 	image->spare_vcpu = d->spec->spare_vcpu && model__speaks(a, LEVEL_0_2);
 	image->xenstore_port = d->spec->xenstore_port;
 	image->nic_queues = d->spec->nic_queues;
+	image->device_ports = d->spec->device_ports;
 	model__image_insert(a, image);
 }
 

@@ -12,9 +12,11 @@
 #include <stdlib.h>
 
 #include "cluster/derived.h"
+#include "cluster/device_kind.h"
 #include "cluster/next_spec.h"
 #include "cluster/pool_kind.h"
 #include "clusterd/core/model/backups/backups_internal.h"
+#include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
@@ -257,6 +259,8 @@ static int create_check(struct model_apply *a, const Gantry__CmdSnapshotCreate *
 		rc = model__refuse(a, STATUS(CONSTRAINT),
 				   "domain '%s' is %s and has no memory to be kept: without --memory its disks are",
 				   d->spec->name, model__domain_state_string(d->state));
+	if (!rc && c->memory)
+		rc = model__devices_keep_memory(a, d);
 	if (!rc)
 		rc = check_disks(a, d->spec, c->memory);
 	return rc ? rc : model__disk_work_check(a, d);
@@ -285,6 +289,7 @@ static Gantry__Snapshot *snapshot_new(struct model_apply *a, const Gantry__Domai
 	s->state = SNAP(CREATING);
 	s->created_ms = a->cmd->time_ms;
 	s->spec = pb_clone(d->spec);
+	device_drop_held(s->spec);
 	return s;
 }
 

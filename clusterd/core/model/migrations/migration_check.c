@@ -97,9 +97,18 @@ static void check_nomigrate(const Gantry__Domain *d, struct migration_findings *
 		ok(f, "nomigrate", "its configuration allows it");
 }
 
-/* Checks disk formats that QEMU cannot migrate. Only QEMU knows about other devices (migration_check_agents). */
+/* Checks devices of the host, and disk formats that QEMU cannot migrate. Only QEMU knows about other devices
+ * (migration_check_agents). */
 static void check_devices(const Gantry__Domain *d, struct migration_findings *f)
 {
+	if (d->spec->n_held) {
+		fail(f, "devices",
+		     "it has a device of %s (%s), whose state cannot move: detach it first, or shut the domain down "
+		     "and "
+		     "start it on the other host",
+		     d->host, d->spec->held[0]->item);
+		return;
+	}
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
 		bool qcow = disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW,

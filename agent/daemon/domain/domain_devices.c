@@ -1,0 +1,225 @@
+#include "agent/daemon/domain/domain_devices.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/resource.h>
+
+#include "cluster/network_kind.h"
+#include "devices/host_devices.h"
+#include "lib/buf.h"
+#include "lib/cleanup.h"
+#include "lib/log.h"
+#include "proto/pb.h"
+#include "storage/run_command.h"
+
+#define LOOK_EVERY_MS 5000
+#define COMMAND_MS 60000
+#define OPEN_MS 180000
+#define OPEN_MS_PER_GIB 2000
+
+/* Copies, because the domains may change while the thread works. */
+struct owners {
+	struct device_owner *v;
+	size_t n;
+};
+
+struct job {
+	struct job *next;
+	uv_work_t work;
+	struct host *host;
+	struct domain *domain; /* for which `take` is; NULL: none */
+	storage_cb cb;
+	struct owners take, keep;
+	bool gives_back;
+	char **cards; /* of the SR-IOV networks */
+	size_t n_cards;
+	int rc;
+	struct err err, trouble;
+	Gantry__HostFacts *found;
+};
+
+struct host_devices {
+	struct job *waiting;
+	bool busy, changed;
+	uint64_t look_ms;
+	Gantry__HostFacts *found; /* NULL: not listed yet */
+	char *trouble;		  /* that was logged last */
+};
+
+static int run(const char *const *argv, struct err *err)
+{
+	struct err ignored;
+
+	return command_line(argv, COMMAND_MS, NULL, NULL, err ? err : &ignored);
+}
+
+static const struct device_tree tree = {.root = "", .run = run};
+
+static struct host_devices *state_of(struct host *h)
+{
+	if (!h->devices)
+		h->devices = mem_alloc(sizeof(*h->devices));
+	return h->devices;
+}
+
+static void owners_add(struct owners *all, const struct domain *d, const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; spec && i < spec->n_held; i++) {
+		if (!spec->held[i]->n_addresses)
+			continue;
+		all->v = mem_realloc(all->v, (all->n + 1) * sizeof(*all->v));
+		all->v[all->n++] = (struct device_owner){str_dup(d->uuid), d->uid, pb_clone(spec->held[i])};
+	}
+}
+
+static void owners_free(struct owners *all)
+{
+	for (size_t i = 0; i < all->n; i++) {
+		free((char *)all->v[i].uuid);
+		gantry__held_device__free_unpacked((Gantry__HeldDevice *)all->v[i].held, NULL);
+	}
+	free(all->v);
+}
+
+/* ---- a job ---- */
+
+static void work(uv_work_t *w)
+{
+	struct job *j = w->data;
+
+	if (j->gives_back)
+		host_devices_give_back(&tree, j->keep.v, j->keep.n, &j->trouble);
+	for (size_t i = 0; i < j->keep.n; i++)
+		host_devices_follow(&tree, &j->keep.v[i]);
+	for (size_t i = 0; i < j->n_cards; i++)
+		host_devices_split_card(&tree, j->cards[i], &j->trouble);
+	for (size_t i = 0; j->rc == 0 && i < j->take.n; i++)
+		j->rc = host_devices_take(&tree, &j->take.v[i], &j->err);
+	j->found = host_devices_scan(&tree);
+}
+
+static void worked(uv_work_t *w, int status)
+{
+	struct job *j = w->data;
+	struct host_devices *s = j->host->devices;
+
+	s->busy = false;
+	if (*j->trouble.text && (!s->trouble || strcmp(s->trouble, j->trouble.text)))
+		log_error("%s", j->trouble.text);
+	str_set(&s->trouble, j->trouble.text);
+	s->changed |= !s->found || !pb_equal(s->found, j->found);
+	gantry__host_facts__free_unpacked(s->found, NULL);
+	s->found = j->found;
+	if (j->domain) {
+		j->domain->life.pending--;
+		j->cb(j->domain, j->rc, &j->err);
+	}
+	if (j->domain || s->changed || s->waiting || !s->look_ms)
+		host_wake(j->host);
+	owners_free(&j->take);
+	owners_free(&j->keep);
+	pb_strings_set(&j->cards, &j->n_cards, NULL, 0);
+	free(j->cards);
+	free(j);
+}
+
+/* The goal counts, too: an agent that was killed while it attached a device has not recorded that. For the same reason
+ * nothing is given back before there are goals. */
+static void begin(struct host *h, struct job *j)
+{
+	for (const struct domain *d = h->domains; d; d = d->next) {
+		if (!d->qemu && d->life.actual != ACTUAL_STARTING)
+			continue;
+		owners_add(&j->keep, d, d->spec);
+		if (d->life.goal && d->life.goal->generation == d->life.generation)
+			owners_add(&j->keep, d, d->life.goal->spec);
+	}
+	for (size_t i = 0; h->goals && i < h->goals->n_networks; i++)
+		if (network_is_sriov(h->goals->networks[i]))
+			pb_string_append(&j->cards, &j->n_cards, h->goals->networks[i]->bridge);
+	j->gives_back = h->goals;
+	j->host = h;
+	j->work.data = j;
+	h->devices->busy = true;
+	h->devices->look_ms = host_now_ms(h) + LOOK_EVERY_MS;
+	uv_queue_work(h->loop, &j->work, work, worked);
+}
+
+void domain_devices_update(struct host *h)
+{
+	struct host_devices *s = state_of(h);
+	struct job *j = s->waiting;
+
+	if (s->busy || (!j && host_now_ms(h) < s->look_ms))
+		return;
+	if (j)
+		s->waiting = j->next;
+	begin(h, j ? j : mem_alloc(sizeof(*j)));
+}
+
+void domain_devices_take(struct domain *d, const Gantry__DomainSpec *spec, storage_cb cb)
+{
+	struct job *j = mem_alloc(sizeof(*j)), **end = &state_of(d->host)->waiting;
+
+	j->domain = d;
+	j->cb = cb;
+	owners_add(&j->take, d, spec);
+	while (*end)
+		end = &(*end)->next;
+	*end = j;
+	d->life.pending++;
+	host_wake(d->host);
+}
+
+void domain_devices_look(struct host *h)
+{
+	state_of(h)->look_ms = 0;
+}
+
+/* ---- the rest ---- */
+
+/* The service has no limit (LimitMEMLOCK); an agent that was started otherwise may have one. */
+void domain_devices_allow_locking(const struct domain *d)
+{
+	const struct rlimit none = {RLIM_INFINITY, RLIM_INFINITY};
+
+	if (domain_has_qemu(d))
+		prlimit(qemu_process_pid(d->qemu), RLIMIT_MEMLOCK, &none, NULL);
+}
+
+uint64_t domain_devices_open_ms(const struct domain *d)
+{
+	return OPEN_MS + (d->spec->memory_bytes >> 30) * OPEN_MS_PER_GIB;
+}
+
+bool domain_devices_listed(const struct host *h)
+{
+	return h->devices && h->devices->found;
+}
+
+bool domain_devices_changed(const struct host *h)
+{
+	return h->devices && h->devices->changed;
+}
+
+void domain_devices_report(struct host *h, Gantry__HostFacts *facts)
+{
+	struct host_devices *s = state_of(h);
+
+	s->changed = false;
+	for (size_t i = 0; s->found && i < s->found->n_devices; i++)
+		PB_APPEND(facts, devices, pb_clone(s->found->devices[i]));
+}
+
+int domain_devices_check_card(const char *card, struct err *err)
+{
+	return host_devices_check_card(&tree, card, err);
+}
+
+static void forget(struct domain *d)
+{
+	if (d->spec && d->spec->n_held)
+		domain_devices_look(d->host);
+}
+
+const struct domain_part domain_devices_part = {.forget = forget};

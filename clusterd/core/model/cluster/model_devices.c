@@ -1,0 +1,147 @@
+/* The cluster's names for devices of the hosts, and the checks of domains that have devices. */
+#include <string.h>
+
+#include "clusterd/core/model/cluster/cluster_internal.h"
+#include "clusterd/core/model/domains/device_choice.h"
+
+#define WHY_MAX 256
+
+static bool names(const Gantry__DomainSpec *spec, const char *name)
+{
+	return spec && (pb_string_among(spec->pci, spec->n_pci, name) || pb_string_among(spec->usb, spec->n_usb, name));
+}
+
+static int check_unused(struct model_apply *a, const char *name)
+{
+	for (size_t i = 0; i < a->s->n_domains; i++) {
+		const Gantry__Domain *d = a->s->domains[i];
+
+		if (names(d->spec, name) || names(d->change, name) || names(d->next_spec, name))
+			return model__refuse(
+				a, STATUS(CONSTRAINT),
+				"device '%s': domain '%s' has it: detach it first ('clusterctl pci-detach', "
+				"'clusterctl usbdev-detach')",
+				name, d->spec->name);
+	}
+	return 0;
+}
+
+static size_t place_of(const struct model_apply *a, const char *name)
+{
+	size_t at = 0;
+
+	while (at < a->s->n_devices && strcmp(a->s->devices[at]->name, name) < 0)
+		at++;
+	return at;
+}
+
+int model__device_add(struct model_apply *a, const Gantry__CmdDeviceAdd *c)
+{
+	const Gantry__Device *was = c->device ? device_named(a->s, c->device->name) : NULL;
+	struct device_match match, before;
+	struct err err;
+
+	if (!c->device || !device_is_name(c->device->name))
+		return model__refuse(a, STATUS(BAD_DATA),
+				     "a device needs a name of a letter, then letters, digits and . _ -, at most %d "
+				     "characters",
+				     LIMIT_WORD_CHARS);
+	if (device_match_parse(c->device->match, &match, &err) < 0)
+		return model__refuse(a, STATUS(BAD_DATA), "device '%s': %s", c->device->name, err.text);
+	if (*match.host && !model_host(a->m, match.host))
+		return model__refuse(a, STATUS(NO_SUCH), "device '%s': no host '%s'; see 'clusterctl host list'",
+				     c->device->name, match.host);
+	if (was && !c->change)
+		return model__refuse(a, STATUS(EXISTS), "device '%s' exists already (%s); --change replaces it",
+				     was->name, was->match);
+	if (!was && a->s->n_devices >= LIMIT_DEVICE_NAMES)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "device '%s': the cluster has %d devices already, which is the limit",
+				     c->device->name, LIMIT_DEVICE_NAMES);
+	/* Domains have it either in `pci` or in `usb`. */
+	if (was && device_match_parse(was->match, &before, NULL) == 0 &&
+	    (before.kind == DEVICE(USB)) != (match.kind == DEVICE(USB)) && check_unused(a, was->name))
+		return (int)a->result->status;
+	model__event(a, INFO, "device", c->device->name, "device-added", "device %s stands for %s", c->device->name,
+		     c->device->match);
+	size_t at = place_of(a, c->device->name);
+
+	if (was)
+		PB_REMOVE(a->s, devices, at);
+	PB_INSERT(a->s, devices, at, pb_clone(c->device));
+	return 0;
+}
+
+int model__device_remove(struct model_apply *a, const Gantry__CmdDeviceRemove *c)
+{
+	size_t at = place_of(a, c->name);
+
+	if (!device_named(a->s, c->name))
+		return model__refuse(a, STATUS(NO_SUCH), "no device '%s'; see 'clusterctl device list'", c->name);
+	if (check_unused(a, c->name))
+		return (int)a->result->status;
+	model__event(a, INFO, "device", c->name, "device-removed", "device %s was removed", c->name);
+	PB_REMOVE(a->s, devices, at);
+	return 0;
+}
+
+int model__devices_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
+{
+	Gantry__DomainSpec next = *spec;
+	char text[WHY_MAX];
+
+	if (self && self->next_max_memory_bytes > next.max_memory_bytes)
+		next.max_memory_bytes = self->next_max_memory_bytes;
+	if (devices_fault(a->m, &next, text, sizeof(text)))
+		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s': %s", spec->name, text);
+	return 0;
+}
+
+const char *model__device_host(const struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self,
+			       const char *wanted)
+{
+	const Gantry__Host *proposer = model_host_by_node(a->m, a->cmd->proposer);
+
+	if (!device_has_addresses(spec))
+		return "";
+	if (*spec->device_host)
+		return spec->device_host;
+	if (self && self->next_spec && *self->next_spec->device_host)
+		return self->next_spec->device_host;
+	if (self && *self->spec->device_host)
+		return self->spec->device_host;
+	if (self && *self->host)
+		return self->host;
+	return *wanted ? wanted : proposer ? proposer->name : "";
+}
+
+void model__device_host_set(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__Domain *self)
+{
+	const char *host = model__device_host(a, spec, self, "");
+
+	if (host != spec->device_host)
+		pb_set_string(&spec->device_host, host);
+}
+
+int model__devices_change(struct model_apply *a, const Gantry__Domain *d, Gantry__DomainSpec *spec)
+{
+	const Gantry__Host *h = *d->host ? model_host(a->m, d->host) : NULL;
+	char text[WHY_MAX];
+	const char *why;
+
+	if (h)
+		pb_set_string(&spec->device_host, h->name);
+	model__device_host_set(a, spec, d);
+	why = h ? devices_assign(a->m, h, spec, false, text, sizeof(text)) : NULL;
+	return why ? model__refuse(a, STATUS(CONSTRAINT), "domain '%s' runs on %s: %s", spec->name, h->name, why) : 0;
+}
+
+int model__devices_keep_memory(struct model_apply *a, const Gantry__Domain *d)
+{
+	if (!d->spec->n_held)
+		return 0;
+	return model__refuse(a, STATUS(CONSTRAINT),
+			     "domain '%s' has a device of %s (%s), whose state cannot be saved with its memory: detach "
+			     "it first, or shut the domain down",
+			     d->spec->name, d->host, d->spec->held[0]->item);
+}

@@ -1,0 +1,325 @@
+/* Devices of the hosts in the model and the planner, and what QEMU and the agent get of them. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include "agent/core/domain_diff.h"
+#include "cluster/device_kind.h"
+#include "clusterd/core/manager/manager.h"
+#include "clusterd/core/manager/whatif.h"
+#include "clusterd/core/model/access/access.h"
+#include "lib/cleanup.h"
+#include "qemu/qemu_plug.h"
+#include "tests/unit/model_fixture.h"
+
+#define UUID "aaaaaaaa-0000-4000-8000-00000000000"
+#define CARD(address, group) "{'address': '0000:" address "', 'id': '10de:2204', 'group': '" group "'}"
+#define SOUND "{'address': '0000:03:00.1', 'id': '10de:1aef', 'group': '1'}"
+#define FUNCTION(n) "{'address': '0000:08:10." n "', 'id': '8086:1520', 'group': '2" n "', 'card': 'eno2'}"
+#define PARTS "{'kind': 'mdev', 'address': '0000:03:00.0', 'id': '10de:2204', 'mdev_type': 'half', 'instances': 2}"
+#define GPU "'pci': ['gpu']"
+
+static void has(struct fixture *f, const char *host, const char *devices)
+{
+	fixture_okf(f,
+		    "{'host_info': {'host': {'name': '%s', 'memory_bytes': 8589934592, 'cpus': 4, 'accel': 'tcg', "
+		    "'qemu_version': '7.2', 'agent_connected': true, 'facts': {'devices': [%s]}}}}",
+		    host, devices);
+}
+
+/* hostA has two graphics cards, the first with sound; hostB has one; hostC needs its own. */
+static int setup(void **state)
+{
+	struct fixture *f = *state = mem_alloc(sizeof(*f));
+
+	fixture_start(f);
+	fixture_three_hosts(f);
+	has(f, "hostA", CARD("03:00.0", "1") "," SOUND "," CARD("04:00.0", "2") "," FUNCTION("0"));
+	has(f, "hostB", CARD("03:00.0", "1") "," PARTS);
+	has(f, "hostC",
+	    "{'address': '0000:03:00.0', 'id': '10de:2204', 'group': '1', 'obstacle': 'it is the console'}");
+	fixture_ok(f, "{'device_add': {'device': {'name': 'gpu', 'match': 'pci:10de:2204'}}}");
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	fixture_end(*state);
+	free(*state);
+	return 0;
+}
+
+/* Returns the command that creates and starts domain dN. Valid until the next call. */
+static const char *creation(int n, const char *host, const char *more)
+{
+	static char text[600];
+
+	snprintf(text, sizeof(text),
+		 "{'proposer': 2, 'domain_create': {'spec': {'name': 'd%d', 'uuid': '" UUID "%d', 'memory_bytes': "
+		 "134217728, 'vcpus': 1, %s}, 'start': true, 'host': '%s'}}",
+		 n, n, more, host);
+	return text;
+}
+
+static const Gantry__Domain *run(struct fixture *f, int n, const char *host, const char *more)
+{
+	fixture_ok(f, creation(n, host, more));
+	fixture_okf(f, "{'domain_place': {'uuid': '" UUID "%d', 'host': '%s', 'generation': 1}}", n, host);
+	fixture_okf(f, "{'domain_report': {'uuid': '" UUID "%d', 'host': '%s', 'generation': 1, 'state': 'running'}}",
+		    n, host);
+	return f->m.state->domains[f->m.state->n_domains - 1];
+}
+
+static void refused(struct fixture *f, const char *words, const char *command)
+{
+	fixture_refused(f, STATUS(CONSTRAINT), words, command);
+}
+
+static void test_items_are_read_as_xl_does(void **state)
+{
+	static const char *const rows[][3] = {
+		{"pci", "3:0.1", "0000:03:00.1"},
+		{"pci", "0000:0A:00", "0000:0a:00.*"},
+		{"pci", "03:00.0@7,permissive=1", "0000:03:00.0"},
+		{"pci", "bdf=10000:03:00.*,seize=1", "10000:03:00.*"},
+		{"pci", "gpu", "gpu"},
+		{"pci", "03:20.0"},
+		{"pci", "03:00.8"},
+		{"pci", "../03:00.0"},
+		{"pci", "seize=1"},
+		{"pci", ""},
+		{"usb", "hostbus=1, hostaddr=0x10,controller=0,port=1", "hostbus=1,hostaddr=16"},
+		{"usb", "46D:c52b", "046d:c52b"},
+		{"usb", "hostbus=1"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		Gantry__DeviceKind kind = *rows[i][0] == 'p' ? DEVICE(PCI) : DEVICE(USB);
+		char item[DEVICE_TEXT_BYTES];
+		const char *ignored;
+
+		assert_int_equal(device_item_parse(kind, rows[i][1], item, &ignored, NULL) == 0, rows[i][2] != NULL);
+		if (!rows[i][2])
+			continue;
+		assert_string_equal(item, rows[i][2]);
+		assert_true(device_item_ok(kind, item));
+	}
+}
+
+static void test_a_name_gives_a_whole_group_to_one_domain(void **state)
+{
+	struct fixture *f = *state;
+	const Gantry__Domain *d = run(f, 1, "hostA", GPU);
+
+	assert_int_equal(d->spec->held[0]->n_addresses, 2);
+	assert_string_equal(run(f, 2, "hostA", GPU)->spec->held[0]->addresses[0], "0000:04:00.0");
+	refused(f, "no free device 'gpu'", creation(3, "hostA", GPU));
+	refused(f, "domain 'd1' has it", creation(3, "hostA", "'pci': ['0000:03:00.1']"));
+	refused(f, "it is the console", creation(3, "hostC", GPU));
+	refused(f, "no further device", creation(3, "hostB", "'pci': ['gpu', 'gpu']"));
+	fixture_ok(f, "{'domain_goal': {'domain': 'd1', 'goal': 'stopped', 'how': 'destroy'}}");
+	refused(f, "no free device 'gpu'", creation(3, "hostA", GPU));
+	fixture_ok(f, "{'domain_report': {'uuid': '" UUID "1', 'host': 'hostA', 'generation': 1, 'state': 'stopped'}}");
+	assert_int_equal(d->spec->n_held, 0);
+	assert_int_equal(run(f, 3, "hostA", "'pci': ['0000:03:00.0', '0000:03:00.1']")->spec->n_held, 2);
+}
+
+static void test_names_with_a_device_in_common_are_both_met(void **state)
+{
+	fixture_ok(*state, "{'device_add': {'device': {'name': 'first', 'match': 'pci:10de:2204,address=03:00.0'}}}");
+	assert_string_equal(run(*state, 1, "hostA", "'pci': ['gpu', 'first']")->spec->held[0]->addresses[0],
+			    "0000:04:00.0");
+}
+
+static void test_an_address_belongs_to_one_host(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_ok(f, creation(1, "", "'pci': ['0000:03:00.*']"));
+	assert_string_equal(model_domain(&f->m, "d1")->spec->device_host, "hostB");
+	refused(f, "is one of hostB", "{'domain_place': {'uuid': '" UUID "1', 'host': 'hostA', 'generation': 1}}");
+}
+
+static void test_what_cannot_work_is_refused(void **state)
+{
+	struct fixture *f = *state;
+
+	refused(f, "has no device 'tpu'", creation(1, "", "'pci': ['tpu']"));
+	refused(f, "belongs into pci", creation(1, "", "'usb': ['gpu']"));
+	refused(f, "must be equal", creation(1, "", GPU ", 'max_memory_bytes': 268435456"));
+	fixture_refused(f, STATUS(BAD_DATA), "pci: ", creation(1, "", "'pci': ['../../x']"));
+	fixture_refused(f, STATUS(BAD_DATA),
+			"must be pci:", "{'device_add': {'device': {'name': 'x', 'match': 'mdev:../x'}}}");
+	run(f, 1, "hostA", GPU);
+	refused(f, "must be equal", "{'domain_change': {'domain': 'd1', 'memory_bytes': 67108864}}");
+	refused(f, "must be equal", "{'domain_change': {'domain': 'd1', 'max_memory_bytes': 268435456}}");
+	refused(f, "whose state cannot move", "{'migrate_start': {'domain': 'd1', 'destination': 'hostB'}}");
+	refused(f, "cannot be saved", "{'domain_save': {'domain': 'd1', 'path': '/x'}}");
+	refused(f, "cannot be saved", "{'snapshot_create': {'domain': 'd1', 'name': 's', 'memory': true}}");
+	refused(f, "domain 'd1' has it", "{'device_remove': {'name': 'gpu'}}");
+}
+
+static void test_mediated_devices_are_counted_and_exclude_their_card(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_ok(f, "{'device_add': {'device': {'name': 'vgpu', 'match': 'mdev:half'}}}");
+	run(f, 1, "hostB", "'pci': ['vgpu']");
+	refused(f, "no free device 'gpu'", creation(2, "hostB", GPU));
+	run(f, 2, "hostB", "'pci': ['vgpu']");
+	refused(f, "no free device 'vgpu'", creation(3, "", "'pci': ['vgpu']"));
+}
+
+static void test_a_card_in_an_sriov_network_is_a_virtual_function(void **state)
+{
+	struct fixture *f = *state;
+	const Gantry__Domain *d = run(f, 1, "hostA", "'nics': []");
+	Gantry__DomainSpec *have = pb_clone(d->spec);
+	struct domain_diff diff;
+
+	fixture_ok(f, "{'network_add': {'network': {'name': 'fast', 'type': 'sriov', 'bridge': 'eno2', 'vlan': 42}}}");
+	refused(f, "ip= of a vif has no effect",
+		"{'domain_change': {'domain': 'd1', 'attach_nic': {'mac': '00:16:3e:00:00:01', 'bridge': 'fast', 'ip': "
+		"'10.0.0.1'}}}");
+	fixture_ok(f,
+		   "{'domain_change': {'domain': 'd1', 'attach_nic': {'mac': '00:16:3e:00:00:01', 'bridge': 'fast'}}}");
+	assert_int_equal(device_of_nic(d->change, "00:16:3e:00:00:01")->vlan, 42);
+	refused(f, "no free virtual function for network 'fast'",
+		creation(2, "", "'nics': [{'mac': '00:16:3e:00:00:02', 'bridge': 'fast'}]"));
+	/* The agent neither creates nor removes a tap for it. */
+	diff = domain_diff(have, d->change);
+	assert_int_equal(diff.op, DIFF_DEVICE_IN);
+	domain_diff_close(have, d->change, &diff);
+	assert_int_equal(domain_diff(have, d->change).op, DIFF_NONE);
+	diff = domain_diff(have, d->spec);
+	assert_int_equal(diff.op, DIFF_DEVICE_OUT);
+	domain_diff_close(have, d->spec, &diff);
+	assert_int_equal(domain_diff(have, d->spec).op, DIFF_NONE);
+	gantry__domain_spec__free_unpacked(have, NULL);
+}
+
+static void test_a_device_that_comes_later_is_reserved_and_gets_a_slot(void **state)
+{
+	struct fixture *f = *state;
+	const Gantry__Domain *d = run(f, 1, "hostA", "'pci': ['0000:04:00.0']");
+	struct qemu_steps steps = {0};
+
+	fixture_ok(f, "{'domain_change': {'domain': 'd1', 'attach_pci': 'gpu'}}");
+	refused(f, "no free device 'gpu'", creation(2, "hostA", GPU));
+	assert_int_equal(qemu_plug_device(d->change, 1, &steps, NULL), 0);
+	assert_int_equal(steps.n, 2);
+	assert_string_equal(json_string_value(json_object_get(steps.v[1].args, "addr")), "1.0");
+	assert_string_equal(json_string_value(json_object_get(steps.v[1].args, "sysfsdev")),
+			    "/sys/bus/pci/devices/0000:03:00.0");
+	qemu_steps_clear(&steps);
+	fixture_okf(f, "{'domain_changed': {'task_id': %d, 'host': 'hostA', 'reason': 'no'}}", (int)d->task_id);
+	run(f, 2, "hostA", GPU);
+}
+
+static void test_a_failover_and_a_drain_count_the_free_devices(void **state)
+{
+	struct fixture *f = *state;
+	Gantry__CtlPlanned *planned = PB_NEW(Gantry__CtlPlanned, gantry__ctl_planned__init);
+	struct planner *planner;
+	Gantry__CtlPlan *plan;
+
+	run(f, 1, "hostA", GPU);
+	run(f, 2, "hostA", GPU);
+	assert_int_equal(whatif_fail(&f->m, (char *[]){"hostA"}, 1, &plan, NULL), 0);
+	assert_int_equal(plan->n_moves, 2);
+	assert_string_equal(plan->moves[0]->to, "hostB");
+	assert_string_equal(plan->moves[1]->to, "");
+	gantry__ctl_plan__free_unpacked(plan, NULL);
+
+	planner = planner_new(&f->m, 0);
+	manager_drain_predict(&f->m, planner, model_host(&f->m, "hostA"), planned);
+	assert_string_equal(planned->steps[0]->action, "restart");
+	assert_string_equal(planned->steps[0]->to, "hostB");
+	assert_string_equal(planned->steps[1]->action, "shutdown");
+	assert_non_null(strstr(planned->steps[1]->reason, "hostB: needs 1 of 'gpu', 0 of 1 are free"));
+	gantry__ctl_planned__free_unpacked(planned, NULL);
+	planner_free(planner);
+}
+
+static void test_rules_and_the_reserve_count_them(void **state)
+{
+	struct fixture *f = *state;
+	struct planner *planner;
+	struct buf why = {0};
+
+	assert_int_equal(fixture_set(f, "reserve-hosts", "1"), 0);
+	run(f, 1, "hostA", GPU);
+	fixture_ok(f, creation(2, "", GPU));
+	fixture_ok(f, "{'domain_goal': {'domain': 'd2', 'goal': 'stopped', 'how': 'destroy'}}");
+	planner = planner_new(&f->m, 0);
+	assert_true(planner_breaks_reserve(planner, model_domain(&f->m, "d2"), "hostA", &why));
+	planner_free(planner);
+	fixture_ok(f, "{'rule_add': {'rule': {'name': 'r', 'kind': 'apart', 'who': ['d1', 'd2']}}}");
+	planner = planner_new(&f->m, 0);
+	assert_string_equal(
+		planner_choose(planner, model_domain(&f->m, "d2"), &(struct planner_request){0}, NULL)->name, "hostB");
+	planner_free(planner);
+	buf_free(&why);
+}
+
+/* Returns whether the administrator of d1 may give it these fields. */
+static bool may_edit(struct fixture *f, const char *fields)
+{
+	_cleanup_free_ char *text =
+		str_printf("{'domain_edit': {'domain': 'd1', 'spec': {'uuid': '" UUID "1', %s}}}", fields);
+
+	for (char *c = strchr(text, '\''); c; c = strchr(c, '\''))
+		*c = '"';
+	json_t *json = fixture_json(text);
+	Gantry__Command *command = fixture_message(json, &gantry__command__descriptor);
+	int rc = access_check_command(&f->m, access_user(&f->m, "otto"), command, &(struct err){0});
+
+	json_decref(json);
+	gantry__command__free_unpacked(command, NULL);
+	return rc == 0;
+}
+
+static void test_a_thief_gets_no_device(void **state)
+{
+	struct fixture *f = *state;
+	const char *forged = "'held': [{'item': 'x', 'addresses': ['0000:04:00.0']}], 'device_ports': 99";
+
+	run(f, 1, "hostA", "'pci': ['gpu', '0000:08:10.0']");
+	fixture_ok(f, "{'user_set': {'name': 'otto', 'is_new': true}}");
+	fixture_ok(f, "{'grant_set': {'user': 'otto', 'domain': 'd1', 'grant': {'role': 'admin'}}}");
+	assert_true(may_edit(f, "'pci': ['gpu', '0000:08:10.0'], 'device_host': 'hostA'"));
+	assert_false(may_edit(f, "'pci': ['gpu', 'gpu']"));
+	assert_false(may_edit(f, "'device_host': 'hostB'"));
+	fixture_ok(f, "{'grant_set': {'user': 'otto', 'grant': {'role': 'admin', 'device': 'gpu'}}}");
+	assert_true(may_edit(f, "'pci': ['gpu', 'gpu']"));
+	assert_false(may_edit(f, "'pci': ['0000:04:00.0']"));
+	assert_false(may_edit(f, "'usb': ['hostbus=1,hostaddr=2']"));
+	/* Only the cluster says what a domain holds. */
+	assert_int_equal(run(f, 2, "hostA", forged)->spec->n_held, 0);
+	fixture_okf(f, "{'domain_edit': {'domain': 'd2', 'seen': {}, 'spec': {%s}}}", forged);
+	assert_int_equal(model_domain(&f->m, "d2")->spec->n_held + model_domain(&f->m, "d2")->n_pending, 0);
+	assert_int_equal(model_domain(&f->m, "d2")->spec->device_ports, 0);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+	static const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_items_are_read_as_xl_does),
+		TEST(test_a_name_gives_a_whole_group_to_one_domain),
+		TEST(test_names_with_a_device_in_common_are_both_met),
+		TEST(test_an_address_belongs_to_one_host),
+		TEST(test_what_cannot_work_is_refused),
+		TEST(test_mediated_devices_are_counted_and_exclude_their_card),
+		TEST(test_a_card_in_an_sriov_network_is_a_virtual_function),
+		TEST(test_a_device_that_comes_later_is_reserved_and_gets_a_slot),
+		TEST(test_a_failover_and_a_drain_count_the_free_devices),
+		TEST(test_rules_and_the_reserve_count_them),
+		TEST(test_a_thief_gets_no_device),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
