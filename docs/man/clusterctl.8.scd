@@ -321,6 +321,12 @@ change, the domain stays as it was.
 *network-attach* _DOMAIN_ [_KEY=VALUE_...], *network-detach* _DOMAIN_ _IDX_|_MAC_, *network-list* _DOMAIN_
 	Attach, detach and list network cards. The keys are those of _vif_.
 
+*pci-attach* _DOMAIN_ _NAME_|_ADDRESS_, *pci-detach* _DOMAIN_ _NAME_|_ADDRESS_, *pci-list* _DOMAIN_
+	Attach, detach and list PCI devices and mediated devices of the host. _NAME_ is one of *device list*.
+
+*usbdev-attach* _DOMAIN_ _NAME_|_ADDRESS_..., *usbdev-detach* _DOMAIN_ _NAME_|_ADDRESS_..., *usb-list* _DOMAIN_
+	The same for USB devices. _ADDRESS_ is *hostbus=*_N_ *hostaddr=*_N_, or _VENDOR:PRODUCT_.
+
 *cd-insert* _DOMAIN_ _VDEV_ _TARGET_, *cd-eject* _DOMAIN_ _VDEV_
 	Change the ISO image in a CD-ROM drive. _TARGET_ is _POOL/VOLUME_, or a path that exists on every host.
 
@@ -381,7 +387,8 @@ If both a _DOMAIN_ and a _FILE_ are possible, an argument with _/_ or _._ is a f
 
 *net add* _NAME_ _KIND_, *net list*, *net show* _NAME_, *net delete* _NAME_
 	_KIND_ is *bridge:BRIDGE*, an existing bridge of the hosts; *vlan:BRIDGE.VLAN*, a VLAN on it;
-	*ovs:BRIDGE*[*,vlan=VLAN*|*,trunk=1-10:20*], an Open vSwitch bridge; *nat:SUBNET*, whose domains reach other
+	*ovs:BRIDGE*[*,vlan=VLAN*|*,trunk=1-10:20*], an Open vSwitch bridge; *sriov:CARD*[*,vlan=VLAN*], whose
+	domains get virtual functions of a network card; *nat:SUBNET*, whose domains reach other
 	networks through the address of a host; *routed:SUBNET*, which other networks have a route to; or
 	*isolated*[*:SUBNET*]. Domains use the network with _bridge=NAME_ in a vif, and get an address of the
 	subnet.
@@ -391,6 +398,18 @@ If both a _DOMAIN_ and a _FILE_ are possible, an argument with _/_ or _._ is a f
 	bridges. Lists each difference with its remedy: missing or disconnected bridges, frames that exceed the MTU
 	between hosts, duplicate addresses, gateways whose firewall does not forward. The status is 1 if there are
 	any.
+
+# DEVICES
+
+*device list* [_HOST_]
+	List the cluster's devices, and how many are free on each host. With _HOST_: its PCI, USB and mediated devices
+	with IOMMU group, driver and domain, and why it keeps some of them for itself.
+
+*device add* _NAME_ _MATCH_ [*--change*], *device delete* _NAME_
+	Give a name to devices that can replace each other. _MATCH_ is *pci:VENDOR:PRODUCT*,
+	*usb:VENDOR:PRODUCT*[*,serial=TEXT*] or *mdev:TYPE*; *,host=HOST* and *,address=ADDRESS* narrow it. A domain
+	with the name in *pci* or *usbdev* starts on a host that has a free one. It cannot migrate or be saved; a drain
+	shuts it down and starts it on another host. *--change* replaces an existing name.
 
 # STORAGE
 
@@ -723,10 +742,10 @@ variable _GANTRY_TOKEN_ for *clusterctl* on a host, and have the rights of their
 *user passwd* _USER_ [*--password-file* _FILE_|*--pam*]
 	Change a user's password. This ends all sessions of the old password; API tokens stay valid.
 
-*grant* _USER_ _ROLE_ [*--domain* _DOMAIN_|*--pool* _POOL_|*--label* _KEY=VALUE_|*--network* _NETWORK_], *revoke* _USER_ _ROLE_ [...]
+*grant* _USER_ _ROLE_ [*--domain* _DOMAIN_|*--pool* _POOL_|*--label* _KEY=VALUE_|*--network* _NETWORK_|*--device* _DEVICE_], *revoke* _USER_ _ROLE_ [...]
 	Grant or revoke a role: on everything; on one domain; on a pool with its volumes and the domains whose disks
-	are all in it; on the domains with a label; or on a network, to connect domains to it. Users only see
-	objects that they have rights to.
+	are all in it; on the domains with a label; on a network, to connect domains to it; or on a device, to give it
+	to domains. Users only see objects that they have rights to.
 
 *role list*, *role add* _ROLE_ _RIGHT_..., *role delete* _ROLE_
 	List the roles and their rights; create or delete a role. *viewer*, *operator*, *admin* and *scraper*, which

@@ -42,7 +42,7 @@ domains:
 ```
 
 Anything that the file does not mention stays unchanged: sections, settings, hosts, domains, and parts of an HA
-policy. Lists are complete: pools, networks, rules, repositories, backup plans, promises, labels and fence
+policy. Lists are complete: pools, networks, devices, rules, repositories, backup plans, promises, labels and fence
 devices that are missing from their list are removed, which needs *--yes*. The file neither creates nor removes
 hosts and domains.
 
@@ -68,6 +68,9 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 *networks*
 	Networks by name, with their kinds: _lan: nat:10.5.0.0/24_. A network can only change while no domain uses
 	it.
+
+*devices*
+	Names for devices of the hosts, with what they stand for: _gpu: pci:10de:2204_.
 
 *rules*
 	Rules for domains and hosts, by name.

@@ -110,6 +110,10 @@ apply, unless the file has *type*, which only *xl* knows.
 *disk*=["...,_LIMIT_=_VALUE_", ...]
 	Limits of a disk, as *clusterctl block-limit* takes them: _vms/web1,raw,xvda,rw,iops=500,bps=50M_.
 
+*gantry_device_host*="HOST"
+	The host that addresses in *pci* and *usbdev* refer to; the domain runs only there. Default: the host on which
+	it is created. These keys also take the names of *clusterctl device list*, which any host may provide.
+
 *gantry_isolated*=1
 	Connect the network cards to nothing, for example to try a restored backup while the original runs.
 
