@@ -96,12 +96,23 @@ static void on_written(uv_write_t *write, int status)
 /* Takes the body. A client that cannot be written to is found by reading. */
 static void put(struct client *c, const void *head, size_t len, void *body, size_t body_len)
 {
-	struct output *o = mem_alloc(sizeof(*o));
-	uv_buf_t bufs[2] = {uv_buf_init((char *)o->head, (unsigned)len), uv_buf_init(body, (unsigned)body_len)};
+	uv_buf_t bufs[2] = {uv_buf_init((char *)(uintptr_t)head, (unsigned)len), uv_buf_init(body, (unsigned)body_len)};
+	/* uv_write() costs a turn of the loop and an epoll_ctl(), even if the socket takes everything. */
+	int rc = uv_try_write((uv_stream_t *)&c->pipe, bufs, 2);
+	size_t sent = rc > 0 ? (size_t)rc : 0, of_head = sent < len ? sent : len, of_body = sent - of_head;
+	struct output *o;
 
+	if (sent == len + body_len) {
+		free(body);
+		return;
+	}
+	o = mem_alloc(sizeof(*o));
 	memcpy(o->head, head, len);
 	o->body = body;
 	o->write.data = o;
+	bufs[0] = uv_buf_init((char *)o->head + of_head, (unsigned)(len - of_head));
+	if (body)
+		bufs[1] = uv_buf_init((char *)body + of_body, (unsigned)(body_len - of_body));
 	if (uv_write(&o->write, (uv_stream_t *)&c->pipe, bufs, body_len ? 2 : 1, on_written) < 0)
 		on_written(&o->write, 0);
 }
