@@ -600,7 +600,7 @@ static json_t *read_body(const struct exchange_request *request, struct err *err
 static int not_found(const struct exchange *x, const struct exchange_request *request, struct err *err)
 {
 	if (x->match.other_method)
-		return err_set_status(err, EINVAL, STATUS(USAGE),
+		return err_set_status(err, EOPNOTSUPP, STATUS(USAGE),
 				      "%s is not supported for %.100s; see " ROUTE_PREFIX "openapi.json",
 				      request->method, request->path);
 	return err_set_status(err, ENOENT, STATUS(NO_SUCH),
@@ -634,8 +634,13 @@ static int ask_route(struct exchange *x, const struct exchange_request *request,
 }
 
 /* A misspelt dry run must not be carried out. */
-static int check_dry_run(const char *text, struct err *err)
+static int check_query(const struct exchange_request *request, struct err *err)
 {
+	const char *text = request->dry_run;
+
+	if (request->wait[strspn(request->wait, "0123456789")] != '\0')
+		return err_set_status(err, EINVAL, STATUS(USAGE), "wait must be a number of seconds, not '%s'",
+				      request->wait);
 	if (!*text || strcmp(text, "true") == 0 || strcmp(text, "false") == 0)
 		return 0;
 	return err_set_status(err, EINVAL, STATUS(USAGE), "dry_run must be true or false, not '%s'", text);
@@ -645,7 +650,7 @@ static int check_dry_run(const char *text, struct err *err)
 static int prepare(struct exchange *x, const struct exchange_request *request, struct err *err)
 {
 	bool get = strcmp(request->method, "GET") == 0;
-	int rc = check_dry_run(request->dry_run, err);
+	int rc = check_query(request, err);
 
 	if (rc == 0 && request->body_len)
 		x->body = read_body(request, err);
@@ -663,8 +668,10 @@ static int prepare(struct exchange *x, const struct exchange_request *request, s
 	} else if (!route_find(request->method, request->path, &x->match)) {
 		rc = not_found(x, request, err);
 	} else if (x->match.collection) {
-		item_filter_set(&x->filter, x->match.collection->keys, x->match.names, x->match.n_names,
-				request->fields, request->after, request->limit);
+		const struct item_query query = {request->fields, request->after, request->limit, request->order};
+
+		rc = item_filter_set(&x->filter, x->match.collection->keys, x->match.names, x->match.n_names, &query,
+				     err);
 		exchange__ask_model(x, x->match.collection->kinds, answer_items);
 	} else {
 		rc = ask_route(x, request, err);
@@ -683,6 +690,7 @@ struct exchange *exchange_begin(uv_loop_t *loop, const char *socket, const struc
 	static const struct rpc_callbacks rpc = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
 	struct exchange *x = mem_alloc(sizeof(*x));
 	struct err err = {0};
+	int rc;
 
 	x->callbacks = *callbacks;
 	x->data = data;
@@ -700,8 +708,9 @@ struct exchange *exchange_begin(uv_loop_t *loop, const char *socket, const struc
 		exchange__answer_json(x, 200, openapi_document());
 		return x;
 	}
-	if (prepare(x, request, &err) < 0) {
-		exchange__answer_problem(x, (Gantry__Status)err.status, false, err.text);
+	rc = prepare(x, request, &err);
+	if (rc < 0) {
+		answer_code(x, rc == -EOPNOTSUPP ? 405 : problem_code(err.status, false), err.status, err.text);
 		return x;
 	}
 	if (rpc_connect_unix(loop, socket, 1u << FRAME_CTL, &rpc, x, &x->conn, &err) < 0) {

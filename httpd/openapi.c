@@ -15,6 +15,11 @@
 
 static json_t *message_schema(json_t *schemas, const ProtobufCMessageDescriptor *d);
 
+static json_t *reference(const char *name)
+{
+	return json_pack("{s:o}", "$ref", json_sprintf("#/components/schemas/%s", name));
+}
+
 static json_t *enum_schema(const ProtobufCEnumDescriptor *d)
 {
 	json_t *words = json_array();
@@ -76,17 +81,110 @@ static json_t *message_schema(json_t *schemas, const ProtobufCMessageDescriptor 
 				    json_pack("{s:s, s:o, s:b}", "type", "object", "properties", properties,
 					      "additionalProperties", 0));
 	}
-	return json_pack("{s:o}", "$ref", json_sprintf("#/components/schemas/%s", d->short_name));
+	return reference(d->short_name);
 }
 
-/* The keys that docs/admin/json.md promises. */
-static json_t *stable_schema(enum stable_kind kind)
-{
-	json_t *properties = json_object();
+/* ---- the objects of docs/admin/json.md ------------------------------------------ */
 
-	for (const struct stable_key *k = stable_objects[kind].keys; k->key; k++)
-		json_object_set_new(properties, k->key, json_object());
-	return json_pack("{s:s, s:o}", "type", "object", "properties", properties);
+/* The message from which each is made. */
+static const struct {
+	const char *name;
+	const ProtobufCMessageDescriptor *message;
+} views[STABLE_KINDS] = {
+	[STABLE_DOMAIN] = {"DomainView", &gantry__domain__descriptor},
+	[STABLE_HOST] = {"HostView", &gantry__host__descriptor},
+	[STABLE_TASK] = {"TaskView", &gantry__task__descriptor},
+	[STABLE_CLONE] = {"CloneView", &gantry__clone__descriptor},
+	[STABLE_BACKUPS] = {"BackupsView", &gantry__backup_record__descriptor},
+	[STABLE_PERIODIC] = {"CopyView", &gantry__domain_copy__descriptor},
+	[STABLE_PROGRESS] = {"ProgressView", &gantry__migration_progress__descriptor},
+	[STABLE_FIGURES] = {"FiguresView", &gantry__migration_figures__descriptor},
+	[STABLE_PREDICTION] = {"PredictionView", &gantry__migration_prediction__descriptor},
+	[STABLE_EVENT] = {"EventView", &gantry__event__descriptor},
+	[STABLE_VOLUME] = {"VolumeView", &gantry__volume__descriptor},
+	[STABLE_POOL] = {"PoolView", &gantry__pool__descriptor},
+	[STABLE_POOL_HOST] = {"PoolHostView", &gantry__pool_report__descriptor},
+	[STABLE_NETWORK] = {"NetworkView", &gantry__network__descriptor},
+	[STABLE_NETWORK_HOST] = {"NetworkHostView", &gantry__network_report__descriptor},
+	[STABLE_NETWORK_MEMBER] = {"NetworkMemberView", &gantry__nic__descriptor},
+};
+
+/* The keys that cluster/view/view_json.c computes, and their types; "[]": a list of the key's objects, or of texts. */
+static const struct {
+	enum stable_kind kind;
+	const char *key, *type;
+} computed[] = {
+	{STABLE_DOMAIN, "name", "string"},
+	{STABLE_DOMAIN, "state", "string"},
+	{STABLE_DOMAIN, "cpu_time_ns", "integer"},
+	{STABLE_DOMAIN, "vnc", "string"},
+	{STABLE_DOMAIN, "data", "object"},
+	{STABLE_DOMAIN, "data_cut", "boolean"},
+	{STABLE_HOST, "leader", "boolean"},
+	{STABLE_HOST, "memory_free_bytes", "integer"},
+	{STABLE_HOST, "cpus_busy", "number"},
+	{STABLE_HOST, "domains", "integer"},
+	{STABLE_TASK, "stage", "string"},
+	{STABLE_TASK, "progress", "object"},
+	{STABLE_VOLUME, "used_by", "[]"},
+	{STABLE_POOL, "promised_bytes", "integer"},
+	{STABLE_POOL, "hosts", "[]"},
+	{STABLE_POOL_HOST, "host", "string"},
+	{STABLE_NETWORK, "kind", "string"},
+	{STABLE_NETWORK, "hosts", "[]"},
+	{STABLE_NETWORK, "members", "[]"},
+	{STABLE_NETWORK_HOST, "host", "string"},
+	{STABLE_NETWORK_MEMBER, "domain", "string"},
+};
+
+static const char *computed_type(enum stable_kind kind, const char *key)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(computed); i++)
+		if (computed[i].kind == kind && strcmp(computed[i].key, key) == 0)
+			return computed[i].type;
+	return NULL;
+}
+
+/* Returns the field at a path such as "spec.vcpus", or NULL. */
+static const ProtobufCFieldDescriptor *field_at(const ProtobufCMessageDescriptor *d, const char *path)
+{
+	int len = (int)strcspn(path, ".");
+	_cleanup_free_ char *name = str_printf("%.*s", len, path);
+	const ProtobufCFieldDescriptor *f = protobuf_c_message_descriptor_get_field_by_name(d, name);
+
+	return f && path[len] ? field_at(f->descriptor, path + len + 1) : f;
+}
+
+static json_t *view_schema(json_t *schemas, enum stable_kind kind);
+
+/* Returns NULL if neither table has the key. */
+static json_t *key_schema(json_t *schemas, enum stable_kind kind, const struct stable_key *k)
+{
+	const char *type = computed_type(kind, k->key);
+	const ProtobufCFieldDescriptor *f = type ? NULL : field_at(views[kind].message, k->from ? k->from : k->key);
+	bool list = f ? f->label == PROTOBUF_C_LABEL_REPEATED : type && strcmp(type, "[]") == 0;
+	json_t *value = k->inner != STABLE_DOMAIN ? view_schema(schemas, k->inner)
+			: f			  ? value_schema(schemas, f)
+						  : json_pack("{s:s}", "type", list ? "string" : type);
+
+	if (list)
+		value = json_pack("{s:s, s:o}", "type", "array", "items", value);
+	return json_pack("{s:[o, {s:s}]}", "anyOf", value, "type", "null");
+}
+
+static json_t *view_schema(json_t *schemas, enum stable_kind kind)
+{
+	json_t *properties;
+
+	if (!json_object_get(schemas, views[kind].name)) {
+		properties = json_object();
+		for (const struct stable_key *k = stable_objects[kind].keys; k->key; k++)
+			json_object_set_new(properties, k->key, key_schema(schemas, kind, k));
+		json_object_set_new(schemas, views[kind].name,
+				    json_pack("{s:s, s:s, s:o}", "type", "object", "description",
+					      stable_objects[kind].title, "properties", properties));
+	}
+	return reference(views[kind].name);
 }
 
 /* ---- paths ------------------------------------------------------------------- */
@@ -98,10 +196,16 @@ static json_t *answers(const char *status, const char *text, json_t *schema)
 			 "content", "application/problem+json", "schema", "$ref", "#/components/schemas/Problem");
 }
 
-static json_t *parameter(const char *name, const char *in)
+static json_t *path_parameter(const char *name)
 {
-	return json_pack("{s:s, s:s, s:b, s:{s:s}}", "name", name, "in", in, "required", strcmp(in, "path") == 0,
-			 "schema", "type", "string");
+	return json_pack("{s:s, s:s, s:b, s:{s:s}}", "name", name, "in", "path", "required", 1, "schema", "type",
+			 "string");
+}
+
+static json_t *query(const char *name, const char *type, const char *description)
+{
+	return json_pack("{s:s, s:s, s:s, s:{s:s}}", "name", name, "in", "query", "description", description, "schema",
+			 "type", type);
 }
 
 /* Replaces each {} in a path such as "domains/{}/start" by the next of the names, or (NULL) by one made of the word
@@ -126,7 +230,7 @@ static char *path_text(const char *pattern, const char *const *names, json_t *pa
 			else
 				snprintf(name, sizeof(name), "%.*s", (int)strlen(before) - 1, before);
 			buf_printf(&text, "/{%s}", name);
-			json_array_append_new(parameters, parameter(name, "path"));
+			json_array_append_new(parameters, path_parameter(name));
 		} else {
 			buf_printf(&text, "/%s", name);
 		}
@@ -138,12 +242,37 @@ static char *path_text(const char *pattern, const char *const *names, json_t *pa
 	return out;
 }
 
+/* "post" and "/domains/{domain}/next-host" give "post_domain_next_host". */
+static json_t *operation_id(const char *method, const char *path)
+{
+	struct buf id = {0};
+	json_t *json;
+
+	buf_printf(&id, "%s", method);
+	for (const char *p = path + 1; *p != '\0'; p += strspn(p, "/")) {
+		size_t len = strcspn(p, "/");
+		bool names_one = p[len] == '/' && p[len + 1] == '{';
+
+		if (*p != '{' && names_one && len > 3 && strncmp(p + len - 3, "ies", 3) == 0)
+			buf_printf(&id, "_%.*sy", (int)len - 3, p);
+		else if (*p != '{')
+			buf_printf(&id, "_%.*s", (int)len - names_one, p);
+		p += len;
+	}
+	for (char *dash; (dash = memchr(id.data, '-', id.len));)
+		*dash = '_';
+	json = json_string(buf_str(&id));
+	buf_free(&id);
+	return json;
+}
+
 static void add_operation(json_t *paths, const char *path, const char *method, json_t *operation)
 {
 	char lower[8] = {0};
 
 	for (size_t i = 0; i < sizeof(lower) - 1 && method[i] != '\0'; i++)
 		lower[i] = (char)(method[i] | 0x20);
+	json_object_set_new(operation, "operationId", operation_id(lower, path));
 	if (!json_object_get(paths, path))
 		json_object_set_new(paths, path, json_object());
 	json_object_set_new(json_object_get(paths, path), lower, operation);
@@ -198,6 +327,26 @@ static json_t *body_schema(json_t *schemas, const struct route *r)
 				   "the text of an xl.cfg, in place of spec");
 }
 
+/* A command is answered with its result, or after `wait` with its task. */
+static json_t *answer_schema(json_t *schemas, const struct route *r)
+{
+	static const struct {
+		const char *question;
+		const ProtobufCMessageDescriptor *answer;
+	} answered[] = {{"domain_act", &gantry__domain_acted__descriptor},
+			{"migrate_check", &gantry__ctl_migrate_checked__descriptor},
+			{"what_if", &gantry__ctl_plan__descriptor},
+			{"plan_ask", &gantry__ctl_planned__descriptor},
+			{"cpu_baseline", &gantry__ctl_cpu_baseline_is__descriptor}};
+
+	if (!r->question)
+		return json_pack("{s:[o, o]}", "anyOf", reference("Result"), view_schema(schemas, STABLE_TASK));
+	for (size_t i = 0; i < ARRAY_SIZE(answered); i++)
+		if (strcmp(r->target, answered[i].question) == 0)
+			return message_schema(schemas, answered[i].answer);
+	return json_object();
+}
+
 static void add_route(json_t *paths, json_t *schemas, const struct route *r)
 {
 	json_t *parameters = json_array(), *operation;
@@ -205,11 +354,12 @@ static void add_route(json_t *paths, json_t *schemas, const struct route *r)
 		path_text(r->path, strcmp(r->target, "repository_ask") == 0 ? r->names : NULL, parameters);
 
 	if (!r->question)
-		json_array_append_new(parameters, parameter("wait", "query"));
+		json_array_append_new(parameters, query("wait", "integer", "seconds to wait for the end of the task"));
 	if (route_dry(r) || strcmp(r->target, "domain_create") == 0)
-		json_array_append_new(parameters, parameter("dry_run", "query"));
-	operation = json_pack("{s:o, s:o}", "parameters", parameters, "responses",
-			      answers(r->question ? "200" : "2XX", "done, or started as a task", json_object()));
+		json_array_append_new(parameters, query("dry_run", "boolean", "only show what would happen"));
+	operation = json_pack(
+		"{s:o, s:o}", "parameters", parameters, "responses",
+		answers(r->question ? "200" : "2XX", "done, or started as a task", answer_schema(schemas, r)));
 	if (r->clusterctl)
 		json_object_set_new(operation, "summary", json_sprintf("clusterctl %s", r->clusterctl));
 	if (strcmp(r->method, "GET") != 0 && strcmp(r->method, "DELETE") != 0)
@@ -225,19 +375,22 @@ static void add_collection(json_t *paths, json_t *schemas, const struct collecti
 	_cleanup_free_ char *pattern = str_printf(strchr(c->keys[0], '/') ? "%s/{}/{}" : "%s/{}", c->name);
 	_cleanup_free_ char *list = path_text(c->name, NULL, of_list), *one = path_text(pattern, NULL, of_one);
 
-	item = c->stable != STABLE_KINDS ? stable_schema(c->stable)
+	item = c->stable != STABLE_KINDS ? view_schema(schemas, c->stable)
 	       : c->message		 ? message_schema(schemas, c->message)
 					 : json_pack("{s:s}", "type", "object");
-	json_array_append_new(of_list, parameter("fields", "query"));
-	json_array_append_new(of_list, parameter("limit", "query"));
-	json_array_append_new(of_list, parameter("after", "query"));
-	json_array_append_new(of_one, parameter("fields", "query"));
+	json_array_append_new(of_list, query("fields", "string", "only these, separated by commas"));
+	json_array_append_new(of_list, query("limit", "integer", "at most so many, sorted by name or id"));
+	json_array_append_new(of_list, query("after", "string", "the last name or id of the page before"));
+	json_array_append_new(of_list, query("order", "string", "asc or desc"));
+	json_array_append_new(of_one, query("fields", "string", "only these, separated by commas"));
 	add_operation(
 		paths, list, "GET",
-		json_pack("{s:o, s:o}", "parameters", of_list, "responses",
+		json_pack("{s:o, s:o, s:o}", "summary", json_sprintf("The %s that the client may see", c->name),
+			  "parameters", of_list, "responses",
 			  answers("200", "all of them", json_pack("{s:s, s:O}", "type", "array", "items", item))));
 	add_operation(paths, one, "GET",
-		      json_pack("{s:o, s:o}", "parameters", of_one, "responses", answers("200", "one", item)));
+		      json_pack("{s:o, s:o, s:o}", "summary", json_sprintf("One of the %s", c->name), "parameters",
+				of_one, "responses", answers("200", "one", item)));
 }
 
 json_t *openapi_document(void)
@@ -247,6 +400,10 @@ json_t *openapi_document(void)
 		json_pack("{s:{s:s, s:{s:{s:s}, s:{s:s}, s:{s:s}}}}", "Problem", "type", "object", "properties",
 			  "title", "type", "string", "status", "type", "integer", "detail", "type", "string");
 
+	json_object_set_new(schemas, "Result",
+			    json_pack("{s:s, s:{s:{s:s}, s:{s:s}, s:{s:s}, s:{s:s, s:{s:s}}}}", "type", "object",
+				      "properties", "task", "type", "integer", "uuid", "type", "string", "text", "type",
+				      "string", "warnings", "type", "array", "items", "type", "string"));
 	for (const struct collection *c = collections; c->name; c++)
 		add_collection(paths, schemas, c);
 	for (const struct route *r = routes; r->method; r++)

@@ -41,6 +41,8 @@ static const char *title_of(int code)
 		return "permission denied";
 	case 404:
 		return "not found";
+	case 405:
+		return "method not allowed";
 	case 409:
 		return "not possible now";
 	case 412:

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -17,6 +18,10 @@
 #include "proto/credential.h"
 #include "proto/ctl_send.h"
 
+#define FIELDS_CHARS 512 /* of a parameter with its name */
+#define AFTER_CHARS 256
+#define WORD_CHARS 32
+#define NAME_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
 #define PART_BYTES 32768
 #define NO_GROUP 65534
 #define TLS_RECORD_BYTES 16384 /* the most; what is not read at once the library reports only when more arrives */
@@ -226,15 +231,46 @@ static int write_part(struct http_session *s)
 
 /* ---- requests -------------------------------------------------------------------- */
 
+/* Refuses a parameter that no request has, or whose value is too long: a misspelt "dry-run" would be carried out.
+ * Returns whether all are known. */
+static bool admit_query(struct http_session *s)
+{
+	static const struct {
+		const char *name;
+		size_t size;
+	} known[] = {{"fields=", FIELDS_CHARS}, {"after=", AFTER_CHARS}, {"limit=", WORD_CHARS},
+		     {"order=", WORD_CHARS},	{"wait=", WORD_CHARS},	 {"dry_run=", WORD_CHARS}};
+
+	for (int n = 0, len; (len = lws_hdr_fragment_length(s->wsi, WSI_TOKEN_HTTP_URI_ARGS, n)) > 0; n++) {
+		_cleanup_free_ char *one = mem_alloc((size_t)len + 2), *text = NULL;
+		size_t i = 0;
+
+		lws_hdr_copy_fragment(s->wsi, one, len + 2, WSI_TOKEN_HTTP_URI_ARGS, n);
+		while (i < ARRAY_SIZE(known) && strncmp(one, known[i].name, strlen(known[i].name)) != 0)
+			i++;
+		if (i < ARRAY_SIZE(known) && (size_t)len + 1 < known[i].size)
+			continue;
+		text = str_printf("the parameter '%.*s' %s", (int)MIN(strspn(one, NAME_LETTERS), 40), one,
+				  i < ARRAY_SIZE(known) ? "is too long"
+							: "is unknown or has no value; see " ROUTE_PREFIX
+							  "openapi.json");
+		say(s, 400, STATUS(USAGE), text);
+		return false;
+	}
+	return true;
+}
+
 static void begin_exchange(struct http_session *s, const char *method, const char *path, bool is_login)
 {
 	static const struct exchange_callbacks callbacks = {
 		.on_answer = on_answer, .on_part = on_part, .on_end = on_end};
-	char fields[512], after[256], limit[16], wait[16], dry[16], seen[64], tag[64], peer[48], last[24] = "";
+	char fields[FIELDS_CHARS], after[AFTER_CHARS], limit[WORD_CHARS], order[WORD_CHARS], wait[WORD_CHARS];
+	char dry[WORD_CHARS], seen[64], tag[64], peer[48], last[24] = "";
 
 	server__argument(s->wsi, "fields=", fields, sizeof(fields));
 	server__argument(s->wsi, "after=", after, sizeof(after));
 	server__argument(s->wsi, "limit=", limit, sizeof(limit));
+	server__argument(s->wsi, "order=", order, sizeof(order));
 	server__argument(s->wsi, "wait=", wait, sizeof(wait));
 	server__argument(s->wsi, "dry_run=", dry, sizeof(dry));
 	if_match(s->wsi, seen, sizeof(seen));
@@ -251,6 +287,7 @@ static void begin_exchange(struct http_session *s, const char *method, const cha
 						 .fields = fields,
 						 .after = after,
 						 .limit = limit,
+						 .order = order,
 						 .wait = wait,
 						 .dry_run = dry,
 						 .if_match = seen,
@@ -293,7 +330,7 @@ static void begin(struct http_session *s, const char *uri)
 		return;
 	if (cookie && strcmp(method, "GET") != 0 && !server__same_origin(s->wsi))
 		say(s, 403, STATUS(PERMISSION), "the request came from a page of another server");
-	else
+	else if (admit_query(s))
 		begin_exchange(s, method, path, strcmp(path, "login") == 0);
 }
 

@@ -35,12 +35,16 @@ static void try_message(const struct route_match *match, const char *body)
 
 static void try_filter(const struct route_match *match, const char *text)
 {
+	const struct item_query queries[] = {
+		{text, "", "", ""}, {"", text, "", "desc"}, {"", "", text, ""}, {"", "", "", text}};
 	struct item_filter f;
 	struct err err = {0};
 
-	item_filter_set(&f, match->collection->keys, match->names, match->n_names, text, text, text);
-	json_decref(item_filter_apply(&f, json_pack("[{s:s, s:i}]", "name", "a", "id", 1), &err));
-	item_filter_clear(&f);
+	for (size_t i = 0; i < ARRAY_SIZE(queries); i++) {
+		if (item_filter_set(&f, match->collection->keys, match->names, match->n_names, &queries[i], &err) == 0)
+			json_decref(item_filter_apply(&f, json_pack("[{s:s, s:i}]", "name", "a", "id", 1), &err));
+		item_filter_clear(&f);
+	}
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

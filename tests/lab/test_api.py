@@ -409,8 +409,24 @@ def test_metrics_with_a_token_for_nothing_else(cluster, users):
     assert scraper.get("domains") == []
 
 
+TYPES = {"string": str, "integer": int, "number": (int, float), "boolean": bool, "null": type(None), "array": list}
+
+
+def fits(value, schema, schemas):
+    if "$ref" in schema:
+        return fits(value, schemas[schema["$ref"].split("/")[-1]], schemas)
+    if "anyOf" in schema:
+        return any(fits(value, one, schemas) for one in schema["anyOf"])
+    if not isinstance(value, TYPES.get(schema["type"], dict)) or value not in schema.get("enum", [value]):
+        return False
+    if "properties" in schema:
+        known = schema["properties"]
+        return all(key in known and fits(inner, known[key], schemas) for key, inner in value.items())
+    return "items" not in schema or all(fits(item, schema["items"], schemas) for item in value)
+
+
 def test_the_server_is_as_described(users):
-    """Each GET of the description answers, and with the fields that it names."""
+    """Each GET of the description answers, and with the fields and types that it names."""
     boss, _ = users
     document = boss.get("openapi.json")
     assert document["openapi"] == "3.1.0"
@@ -420,5 +436,17 @@ def test_the_server_is_as_described(users):
         answer = boss.get(path.lstrip("/"))
         schema = operations["get"]["responses"]["200"]["content"]["application/json"]["schema"]
         for item in answer if schema.get("type") == "array" else []:
-            fields = schema["items"].get("properties", item)
-            assert set(item) <= set(fields), path
+            assert fits(item, schema["items"], document["components"]["schemas"]), (path, item)
+
+
+def test_what_is_not_understood_is_refused(users):
+    boss, _ = users
+    for query in ("limit=x", "limit=0", "fields=nope", "limt=1", "order=up", f"fields={'name,' * 120}name"):
+        assert boss.ask("GET", f"domains?{query}")[0] == 400, query
+    for query in ("dry-run=true", "dry_run", "wait=soon"):
+        assert boss.ask("POST", f"domains/web1/destroy?{query}")[0] == 400, query
+    assert boss.get("domains/web1")["state"] == "running"
+    assert boss.ask("PUT", "domains/web1", {"name": "x"})[0] == 405
+    newest, before = (event["id"] for event in boss.get("events?order=desc&limit=2"))
+    assert newest > before > boss.get("events?limit=1")[0]["id"]
+    assert "web1" in [domain["name"] for domain in boss.get("domains?after=was-deleted")]

@@ -17,6 +17,7 @@
 #include "httpd/openapi.h"
 #include "httpd/problem.h"
 #include "httpd/routes.h"
+#include "lib/cleanup.h"
 #include "httpd/visitors.h"
 #include "lib/buf.h"
 #include "lib/limits.h"
@@ -231,20 +232,22 @@ static void test_an_xl_file_makes_a_domain(void **state)
 	json_decref(warnings);
 }
 
-static json_t *filtered(const char *name, const char *fields, const char *after, const char *limit)
+/* Returns the answer, or the status of the error. */
+static json_t *filtered(const char *key, const char *name, struct item_query query)
 {
-	static const char *const keys[3] = {"name", "id"};
+	const char *const keys[3] = {key, "id"};
 	char *names[] = {(char *)name};
 	struct item_filter f;
 	struct err err = {0};
+	json_t *out = NULL;
 
-	item_filter_set(&f, keys, names, name != NULL, fields, after, limit);
-	json_t *out = item_filter_apply(&f,
-					json_pack("[{s:s,s:i}, {s:s,s:i}, {s:s,s:i}]", "name", "a", "id", 1, "name",
-						  "b", "id", 2, "name", "c", "id", 3),
+	if (item_filter_set(&f, keys, names, name != NULL, &query, &err) == 0)
+		out = item_filter_apply(&f,
+					json_pack("[{s:s,s:i}, {s:s,s:i}, {s:s,s:i}]", "name", "c", "id", 2, "name",
+						  "a", "id", 9, "name", "e", "id", 10),
 					&err);
 	item_filter_clear(&f);
-	return out;
+	return out ? out : json_pack("[i]", problem_code(err.status, false));
 }
 
 static void expect(json_t *got, const char *want)
@@ -256,14 +259,64 @@ static void expect(json_t *got, const char *want)
 	json_decref(got);
 }
 
+#define QUERY(fields, after, limit, order) ((struct item_query){fields, after, limit, order})
+
 static void test_parts_of_a_list(void **state)
 {
-	expect(filtered(NULL, "id", "", ""), "[{\"id\":1},{\"id\":2},{\"id\":3}]");
-	expect(filtered(NULL, "name", "a", "1"), "[{\"name\":\"b\"}]");
-	expect(filtered(NULL, "name", "c", "1"), "[]");
-	expect(filtered("3", "", "", ""), "{\"name\":\"c\",\"id\":3}");
-	assert_null(filtered("d", "", "", ""));
-	assert_null(filtered(NULL, "", "d", ""));
+	expect(filtered("name", NULL, QUERY("id", "", "", "")), "[{\"id\":2},{\"id\":9},{\"id\":10}]");
+	expect(filtered("name", NULL, QUERY("name", "a", "1", "")), "[{\"name\":\"c\"}]");
+	expect(filtered("name", NULL, QUERY("name", "e", "1", "")), "[]");
+	expect(filtered("name", "10", QUERY("", "", "", "")), "{\"name\":\"e\",\"id\":10}");
+	expect(filtered("name", "d", QUERY("", "", "", "")), "[404]");
+}
+
+static void test_a_page_follows_an_object_that_was_deleted(void **state)
+{
+	expect(filtered("name", NULL, QUERY("name", "d", "", "")), "[{\"name\":\"e\"}]");
+	expect(filtered("id", NULL, QUERY("id", "3", "", "")), "[{\"id\":9},{\"id\":10}]");
+	expect(filtered("id", NULL, QUERY("id", "", "2", "desc")), "[{\"id\":10},{\"id\":9}]");
+	expect(filtered("id", NULL, QUERY("id", "8", "", "desc")), "[{\"id\":2}]");
+}
+
+static void test_a_query_that_is_not_understood_is_refused(void **state)
+{
+	const struct item_query wrong[] = {{"", "", "x", ""},  {"", "", "0", ""},	{"", "", "-1", ""},
+					   {"", "", "", "up"}, {"id,nope", "", "", ""}, {"", "web1", "", ""}};
+
+	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++)
+		expect(filtered("id", NULL, wrong[i]), "[400]");
+}
+
+static void test_the_description_has_the_type_of_each_key_and_an_id_for_each_operation(void **state)
+{
+	json_t *doc = openapi_document(), *ids = json_object(), *path, *operation, *schema;
+	const char *name, *method;
+	size_t views = 0;
+
+	json_object_foreach (json_object_get(doc, "paths"), name, path)
+		json_object_foreach (path, method, operation) {
+			const char *id = json_string_value(json_object_get(operation, "operationId"));
+
+			if (json_object_get(ids, id))
+				fail_msg("two operations are called %s", id);
+			json_object_set_new(ids, id, json_true());
+		}
+	assert_non_null(json_object_get(ids, "post_domain_next_host"));
+	assert_non_null(json_object_get(ids, "get_repository_backups"));
+	json_object_foreach (json_object_get(json_object_get(doc, "components"), "schemas"), name, schema)
+		for (enum stable_kind kind = 0; kind < STABLE_KINDS; kind++) {
+			const char *title = json_string_value(json_object_get(schema, "description"));
+
+			if (!title || strcmp(title, stable_objects[kind].title) != 0)
+				continue;
+			views++;
+			for (const struct stable_key *k = stable_objects[kind].keys; k->key; k++)
+				if (!json_object_get(json_object_get(schema, "properties"), k->key))
+					fail_msg("%s has no type for '%s'", name, k->key);
+		}
+	assert_true(views >= 16);
+	json_decref(ids);
+	json_decref(doc);
 }
 
 static void test_the_description_has_every_path(void **state)
@@ -367,6 +420,9 @@ int main(void)
 		cmocka_unit_test(test_paths),
 		cmocka_unit_test(test_body_and_path_make_the_message),
 		cmocka_unit_test(test_parts_of_a_list),
+		cmocka_unit_test(test_a_page_follows_an_object_that_was_deleted),
+		cmocka_unit_test(test_a_query_that_is_not_understood_is_refused),
+		cmocka_unit_test(test_the_description_has_the_type_of_each_key_and_an_id_for_each_operation),
 		cmocka_unit_test(test_the_description_has_every_path),
 		cmocka_unit_test(test_other_cookies_of_the_host_do_not_matter),
 		cmocka_unit_test(test_strangers_bodies_leave_room_for_users),
