@@ -119,6 +119,21 @@ static void session_clear(struct http_session *s)
 	*s = (struct http_session){.server = s->server, .wsi = s->wsi};
 }
 
+/* While a request without a body waits for its answer, the library reads nothing, but it would wake up all the time
+ * for a client that has gone. The next write notices that client. */
+static void rest(struct http_session *s)
+{
+	lws_rx_flow_control(s->wsi, 0);
+}
+
+/* The library does not write to a connection that rests. */
+static void want_write(struct http_session *s)
+{
+	lws_rx_flow_control(s->wsi, LWS_RXFLOW_REASON_APPLIES_ENABLE | LWS_RXFLOW_REASON_USER_BOOL |
+					    LWS_RXFLOW_REASON_FLAG_PROCESS_NOW);
+	lws_callback_on_writable(s->wsi);
+}
+
 /* Answers with an error of this server itself. */
 static void say(struct http_session *s, int code, Gantry__Status status, const char *text)
 {
@@ -126,7 +141,7 @@ static void say(struct http_session *s, int code, Gantry__Status status, const c
 	s->answer.status = code;
 	s->answer.type = "application/problem+json";
 	s->ready = true;
-	lws_callback_on_writable(s->wsi);
+	want_write(s);
 }
 
 static void on_answer(void *data, struct exchange_answer *answer)
@@ -142,7 +157,7 @@ static void on_answer(void *data, struct exchange_answer *answer)
 	s->ready = true;
 	if (s->answer.accepted)
 		server__accepted(s);
-	lws_callback_on_writable(s->wsi);
+	want_write(s);
 }
 
 static void on_part(void *data, const void *part, size_t len)
@@ -156,7 +171,7 @@ static void on_part(void *data, const void *part, size_t len)
 	buf_append(&s->out, part, len);
 	if (s->out.len - s->sent > STREAM_QUEUE_BYTES)
 		s->ended = true;
-	lws_callback_on_writable(s->wsi);
+	want_write(s);
 }
 
 static void on_end(void *data)
@@ -165,7 +180,7 @@ static void on_end(void *data)
 
 	s->exchange = NULL;
 	s->close_after = true;
-	lws_callback_on_writable(s->wsi);
+	want_write(s);
 }
 
 static int add(struct lws *wsi, const char *name, const char *value, unsigned char **p, unsigned char *end)
@@ -196,7 +211,7 @@ static int write_headers(struct http_session *s)
 		lws_http_headers_detach(s->wsi);
 	if (!s->is_stream && s->out.len == 0)
 		return s->close_after || lws_http_transaction_completed(s->wsi) ? -1 : 0;
-	lws_callback_on_writable(s->wsi);
+	want_write(s);
 	return 0;
 }
 
@@ -210,8 +225,10 @@ static int write_part(struct http_session *s)
 		return s->ended ? -1 : 0;
 	if (!s->headers_sent)
 		return write_headers(s);
-	if (s->is_stream && (len == 0 || s->ended))
+	if (s->is_stream && (len == 0 || s->ended)) {
+		rest(s);
 		return s->ended || s->close_after ? -1 : 0;
+	}
 	len = len < PART_BYTES ? len : PART_BYTES;
 	last = !s->is_stream && s->sent + len == s->out.len;
 	memcpy(part + LWS_PRE, s->out.data + s->sent, len);
@@ -224,8 +241,8 @@ static int write_part(struct http_session *s)
 		return s->close_after || lws_http_transaction_completed(s->wsi) ? -1 : 0;
 	if (s->sent == s->out.len)
 		s->out.len = s->sent = 0;
-	if (s->out.len > 0 || s->close_after)
-		lws_callback_on_writable(s->wsi);
+	if (s->out.len > 0 || s->close_after || s->is_stream)
+		want_write(s);
 	return 0;
 }
 
@@ -436,6 +453,7 @@ static int on_request(struct http_session *s, const char *uri)
 		/* With other methods the library would keep waiting for a body. */
 		s->close_after =
 			!*length && strcmp(method_of(s->wsi), "GET") != 0 && strcmp(method_of(s->wsi), "DELETE") != 0;
+		rest(s);
 		begin(s, uri);
 	}
 	return 0;

@@ -450,3 +450,25 @@ def test_what_is_not_understood_is_refused(users):
     newest, before = (event["id"] for event in boss.get("events?order=desc&limit=2"))
     assert newest > before > boss.get("events?limit=1")[0]["id"]
     assert "web1" in [domain["name"] for domain in boss.get("domains?after=was-deleted")]
+
+
+# token: leaves a stream as a browser does, and prints the clock ticks that the server uses in the next second.
+LEAVER = """
+import socket, ssl, subprocess, sys, time
+tls = ssl.create_default_context(cafile="/etc/gantry/pki/ca.crt")
+tls.check_hostname = False
+server = tls.wrap_socket(socket.create_connection(("127.0.0.1", 8443)))
+server.sendall(f"GET /api/v1/stream HTTP/1.1\\r\\nHost: x\\r\\nAuthorization: Bearer {sys.argv[1]}\\r\\n\\r\\n".encode())
+server.recv(100)
+time.sleep(0.5)
+server.shutdown(socket.SHUT_WR)
+stat = f"/proc/{int(subprocess.check_output(['pgrep', '-x', 'gantry-httpd']))}/stat"
+ticks = lambda: sum(map(int, open(stat).read().split()[13:15]))
+before = ticks()
+time.sleep(1)
+print(ticks() - before)
+"""
+
+
+def test_the_server_rests_when_the_client_of_a_stream_has_gone(cluster, users):
+    assert int(cluster.lab.exec("hostB", [layout.PYTHON, "-c", LEAVER, users[0].token]).stdout) < 5
