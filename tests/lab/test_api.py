@@ -458,7 +458,8 @@ import socket, ssl, subprocess, sys, time
 tls = ssl.create_default_context(cafile="/etc/gantry/pki/ca.crt")
 tls.check_hostname = False
 server = tls.wrap_socket(socket.create_connection(("127.0.0.1", 8443)))
-server.sendall(f"GET /api/v1/stream HTTP/1.1\\r\\nHost: x\\r\\nAuthorization: Bearer {sys.argv[1]}\\r\\n\\r\\n".encode())
+lines = ["GET /api/v1/stream HTTP/1.1", "Host: x", f"Authorization: Bearer {sys.argv[1]}", "", ""]
+server.sendall("\\r\\n".join(lines).encode())
 server.recv(100)
 time.sleep(0.5)
 server.shutdown(socket.SHUT_WR)

@@ -28,9 +28,9 @@ async function ask(path: string, request: RequestInit): Promise<Response> {
 }
 
 /** Returns the identical object while nothing has changed. */
-export async function get<T>(path: string): Promise<T> {
+export async function get<T>(path: string, signal?: AbortSignal): Promise<T> {
   const before = known.get(path);
-  const answer = await ask(path, { headers: before ? { "If-None-Match": before.tag } : {} });
+  const answer = await ask(path, { headers: before ? { "If-None-Match": before.tag } : {}, signal });
   if (before && answer.status === 304) return before.value as T;
   const value = await answer.json();
   const tag = answer.headers.get("ETag");

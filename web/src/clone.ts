@@ -21,7 +21,7 @@ export function namesOf(text: string): string[] {
   );
 }
 
-function newMac(): string {
+export function newMac(): string {
   const [a, b, c] = crypto.getRandomValues(new Uint8Array(3));
   return ["00", "16", "3e", ...[a! & 0x7f, b!, c!].map((byte) => byte.toString(16).padStart(2, "0"))].join(":");
 }

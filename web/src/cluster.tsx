@@ -4,7 +4,8 @@ import { drag, dragged } from "./drag";
 import { bytes, clock, count } from "./format";
 import { CheckLine, MoveDialog, moving } from "./move";
 import { Bar, Command, State } from "./parts";
-import { domains, events, findings, hosts, running, tasks } from "./store";
+import { connected, domains, events, findings, hosts, running, tasks } from "./store";
+import { CancelTask } from "./taskprogress";
 import type { ClusterEvent, Domain, Host, Task } from "./types";
 
 const SHOWN = 200; // domains per host; the list shows all
@@ -23,10 +24,18 @@ function Summary() {
   const memory = sum(online.map((host) => host.memory_bytes));
   const used = memory - sum(online.map((host) => host.memory_free_bytes));
   const wrong = findings.value.filter((finding) => finding.severity !== "info").length;
+  const missing = hosts.value.filter((host) => host.state !== "online" && host.state !== "joining");
+  const headline = !connected.value
+    ? "State unknown"
+    : wrong
+      ? count(wrong, "problem")
+      : missing.length > 0
+        ? `${count(missing.length, "host")} not online`
+        : "No problems";
   const reserve = !findings.value.some((finding) => NO_RESERVE.includes(finding.kind));
   return (
     <header class="summary">
-      <h1>{wrong ? count(wrong, "problem") : "No problems"}</h1>
+      <h1>{headline}</h1>
       <dl class="figures">
         <div>
           <dt>Hosts online</dt>
@@ -231,6 +240,7 @@ function Tasks() {
             ) : (
               <span class="muted">{task.stage}</span>
             )}
+            <CancelTask id={task.id} />
           </li>
         ))}
       </ul>

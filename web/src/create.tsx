@@ -1,18 +1,17 @@
-// Creates domains from a template or an xl.cfg file.
+// Creates domains from a template, from an ISO image, or from an xl.cfg file.
 import { useEffect, useState } from "preact/hooks";
 import { command } from "./actions";
 import { get, pathOf, post } from "./api";
 import { cloneSpec, namesOf } from "./clone";
+import { useFields } from "./form";
 import { bytes } from "./format";
+import { discField, networkField } from "./hardware";
+import { configOf, formatIn } from "./newdomain";
 import { act, Button, Command } from "./parts";
-import type { Spec } from "./types";
+import { useList } from "./store";
+import type { Network, Pool, Spec, Template, Volume } from "./types";
+import { poolField, sizeField, withNewVolume } from "./volumes";
 import { XlFileForm } from "./xlfile";
-
-interface Template {
-  name: string;
-  memory_bytes: number;
-  vcpus: number;
-}
 
 const MIB = 2 ** 20;
 
@@ -60,7 +59,10 @@ function TemplateForm() {
   if (templates?.length === 0)
     return (
       <div class="empty">
-        <p>There are no templates yet. Create one from a disk image or a stopped domain:</p>
+        <p>
+          There are no templates yet. <a href="#/create/iso">Install a domain from an ISO image</a> and convert it, or
+          create one from a disk image:
+        </p>
         <Command text="clusterctl template create debian --from debian-12.qcow2 --pool vms" />
       </div>
     );
@@ -114,22 +116,76 @@ function TemplateForm() {
   );
 }
 
+function IsoForm() {
+  const pools = useList<Pool>("pools");
+  const networks = networkField(useList<Network>("networks"));
+  const [wish, inputs] = useFields([
+    { name: "name", label: "Name" },
+    discField(useList<Volume>("volumes")),
+    {
+      name: "os",
+      label: "Operating system",
+      optional: true,
+      options: [
+        ["", "Linux or other"],
+        ["windows", "Windows: Secure Boot, TPM 2.0, a drive for virtio drivers"],
+      ],
+    },
+    { name: "memory", label: "Memory (MiB)", type: "number", initial: "4096" },
+    { name: "vcpus", label: "vCPUs", type: "number", initial: "2" },
+    poolField(pools, "Pool of the new disk"),
+    sizeField,
+    { ...networks, options: [...networks.options!, ["-", "None"]] },
+  ]);
+  const name = wish.name || "NAME";
+  const disk = command("vol", "create", `${wish.pool}/${name}-xvda`, `${wish.size}G`);
+  const line = `${disk} && ${command("create", `${name}.cfg`)}`;
+
+  async function submit(event: Event) {
+    event.preventDefault();
+    const pool = pools.find((one) => one.name === wish.pool);
+    const config = configOf(wish, formatIn(pool));
+    const done = await act(`Create ${name}`, line, async () => {
+      await post("domains?dry_run=true", { config });
+      await withNewVolume(pool, `${name}-xvda`, wish.size!, () => post("domains?wait=600", { config, start: true }));
+    });
+    if (done) location.hash = `#/domain/${encodeURIComponent(name)}/screen`;
+  }
+
+  return (
+    <form class="panel create" onSubmit={submit}>
+      {inputs}
+      <Command text={line} />
+      <footer>
+        <Button type="submit" kind="primary">
+          Create and start
+        </Button>
+      </footer>
+    </form>
+  );
+}
+
+const sources = [
+  { path: "", title: "From a template", form: TemplateForm },
+  { path: "iso", title: "From an ISO image", form: IsoForm },
+  { path: "file", title: "From an xl.cfg file", form: XlFileForm },
+];
+
 export function CreatePage({ find }: { find?: string }) {
-  const file = find === "file";
+  const chosen = sources.find((source) => source.path === find) ?? sources[0]!;
   return (
     <>
       <header class="title">
         <h1>New domain</h1>
       </header>
       <nav class="tabs" aria-label="Source">
-        <a href="#/create" aria-current={file ? undefined : "page"}>
-          From a template
-        </a>
-        <a href="#/create/file" aria-current={file ? "page" : undefined}>
-          From an xl.cfg file
-        </a>
+        {sources.map((source) => (
+          <a href={`#/create/${source.path}`} aria-current={source === chosen ? "page" : undefined}>
+            {source.title}
+          </a>
+        ))}
       </nav>
-      {file ? <XlFileForm /> : <TemplateForm />}
+      <chosen.form />
     </>
   );
 }

@@ -7,12 +7,14 @@ import { Console } from "./console";
 import { DomainBackups } from "./domainbackups";
 import { EditDialog } from "./edit";
 import { bytes, clock, duration } from "./format";
+import { Hardware } from "./hardware";
+import { Life, Resize } from "./life";
 import { Figure, MoveDialog, moving } from "./move";
 import { act, Button, Confirm, State } from "./parts";
 import { Screen } from "./screen";
 import { Snapshots } from "./snapshots";
 import { domainByName, events, tasks } from "./store";
-import type { Disk, Domain } from "./types";
+import type { Domain } from "./types";
 
 export function runAction(action: Action, name: string) {
   return act(`${action.label}: ${name}`, command(action.name, name), () =>
@@ -48,6 +50,8 @@ function Actions({ domain }: { domain: Domain }) {
       <Button command={command("edit", domain.name)} onClick={() => setChanging(true)}>
         Edit…
       </Button>
+      {domain.state === "running" && <Resize domain={domain} />}
+      {domain.host === "" && domain.state !== "waiting" && <Life domain={domain} />}
       {changing && <EditDialog name={domain.name} runs={domain.host !== ""} onClose={() => setChanging(false)} />}
       {asked && (
         <Confirm
@@ -66,43 +70,18 @@ function Actions({ domain }: { domain: Domain }) {
 
 // ---- tabs
 
-function diskPlace(disk: Disk): string {
-  return disk.volume ? `${disk.pool}/${disk.volume}` : disk.path || "empty";
-}
-
-function Devices({ domain }: { domain: Domain }) {
-  const disks = domain.spec?.disks ?? [];
-  const nics = domain.spec?.nics ?? [];
-  return (
-    <section class="panel" aria-label="Disks and network cards">
-      <h2>Disks</h2>
-      <table>
-        <tbody>
-          {disks.map((disk) => (
-            <tr key={disk.vdev}>
-              <th scope="row">{disk.vdev}</th>
-              <td>{diskPlace(disk)}</td>
-              <td class="muted">{disk.cdrom ? "CD-ROM" : disk.readonly ? "read-only" : ""}</td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-      {disks.length === 0 && <p class="muted">None</p>}
-      <h2>Network cards</h2>
-      <table>
-        <tbody>
-          {nics.map((nic) => (
-            <tr key={nic.mac}>
-              <th scope="row">{nic.bridge || "default bridge"}</th>
-              <td>{nic.mac}</td>
-              <td class="muted">{nic.ip}</td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-      {nics.length === 0 && <p class="muted">None</p>}
-    </section>
-  );
+/** What was changed for the next start. */
+function Pending({ domain }: { domain: Domain }) {
+  const text = ([key, value]: [string, unknown]) => {
+    const name = key.replace(/_bytes$/, "").replaceAll("_", " ");
+    return key.endsWith("_bytes")
+      ? `${name} ${bytes(Number(value))}`
+      : typeof value === "object"
+        ? name
+        : `${name} ${value}`;
+  };
+  const changes = Object.entries(domain.pending ?? {});
+  return changes.length > 0 ? <p class="state busy">From its next start: {changes.map(text).join(", ")}</p> : null;
 }
 
 function Overview({ domain }: { domain: Domain }) {
@@ -120,9 +99,10 @@ function Overview({ domain }: { domain: Domain }) {
         <Figure name="After a host failure" value={domain.ha ? "restarts" : "stays down"} />
         <Figure name="Created" value={clock(domain.created_ms)} />
       </dl>
-      <div class="two">
-        <Devices domain={domain} />
-        <Snapshots domain={domain.name} list={domain.snapshots ?? []} />
+      <Pending domain={domain} />
+      <div class="two even">
+        <Hardware domain={domain} />
+        <Snapshots domain={domain.name} runs={domain.host !== ""} list={domain.snapshots ?? []} />
       </div>
       <section class="panel" aria-label="History">
         <h2>History</h2>
@@ -145,10 +125,10 @@ export function DomainPage({ name, tab = "" }: { name: string; tab?: string }) {
   const [whole, setWhole] = useState<Domain>();
   useEffect(
     () => void get<Domain>(pathOf("domains", name)).then(setWhole, () => setWhole(undefined)),
-    [name, tasks.value],
+    [name, tasks.value, events.value],
   );
   if (!known) return <p class="empty">Domain {name} does not exist.</p>;
-  const domain = { ...known, spec: whole?.spec, snapshots: whole?.snapshots };
+  const domain = { ...known, spec: whole?.spec, snapshots: whole?.snapshots, pending: whole?.pending };
   return (
     <>
       <header class="title">
@@ -170,6 +150,10 @@ export function DomainPage({ name, tab = "" }: { name: string; tab?: string }) {
       </nav>
       {tab === "console" ? (
         <Console domain={name} />
+      ) : tab === "screen" && whole && !whole.spec?.displays?.some((one) => one.vnc) && !whole.pending?.displays ? (
+        <p class="empty">
+          {name} has no screen. To give it one at its next start: <code>{command("edit", name, "vnc=1")}</code>
+        </p>
       ) : tab === "screen" ? (
         <Screen domain={name} />
       ) : tab === "backups" ? (

@@ -5,7 +5,7 @@ import { actions, command, possible, type Action } from "./actions";
 import { pathOf, post } from "./api";
 import { bytes, count, duration } from "./format";
 import { Button, Command, Dialog, State } from "./parts";
-import { search } from "./search";
+import { search, searchFault } from "./search";
 import { domains, refresh } from "./store";
 import type { Domain } from "./types";
 
@@ -119,6 +119,9 @@ function Bulk({ chosen, clear }: { chosen: Domain[]; clear: () => void }) {
       {asked && (
         <Dialog title={`${asked.label}: ${count(able(asked).length, "domain")}`} onClose={() => setAsked(undefined)}>
           <p>{asked.warning ?? "The action runs on a few domains at a time."}</p>
+          <p class="names" tabIndex={0}>
+            {able(asked).join(", ")}
+          </p>
           <Command
             text={able(asked)
               .map((name) => command(asked.name, name))
@@ -194,6 +197,8 @@ export function DomainsPage({ find = "" }: { find?: string }) {
     () => sorted(domains.value.filter(search(words)), order.column, order.down),
     [domains.value, words, order],
   );
+  // No action concerns a domain that the list does not have.
+  const selected = list.filter((domain) => chosen.has(domain.name));
   const rows = Math.ceil(innerHeight / ROW_PX) + 2 * SPARE_ROWS;
   const first = Math.max(0, Math.min(scrolledTo, list.length - rows));
   const shown = list.slice(first, first + rows);
@@ -230,11 +235,13 @@ export function DomainsPage({ find = "" }: { find?: string }) {
         aria-label="Search"
         placeholder="web*  host:hostB  state:running  @tier=db  memory>4G  NOT ha:yes"
         value={words}
-        onInput={(event) => setWords(event.currentTarget.value)}
+        onInput={(event) => {
+          const matches = search(event.currentTarget.value);
+          setWords(event.currentTarget.value);
+          setChosen(new Set(selected.filter(matches).map((domain) => domain.name)));
+        }}
       />
-      {chosen.size > 0 && (
-        <Bulk chosen={domains.value.filter((d) => chosen.has(d.name))} clear={() => setChosen(new Set())} />
-      )}
+      {selected.length > 0 && <Bulk chosen={selected} clear={() => setChosen(new Set())} />}
       <div class="panel list" ref={view} onScroll={scrolled} tabIndex={0}>
         <table aria-rowcount={list.length + 1}>
           <thead>
@@ -243,7 +250,7 @@ export function DomainsPage({ find = "" }: { find?: string }) {
                 <input
                   type="checkbox"
                   aria-label="Select all"
-                  checked={chosen.size > 0 && chosen.size === list.length}
+                  checked={selected.length > 0 && selected.length === list.length}
                   onChange={(event) =>
                     setChosen(new Set(event.currentTarget.checked ? list.map((domain) => domain.name) : []))
                   }
@@ -288,7 +295,9 @@ export function DomainsPage({ find = "" }: { find?: string }) {
             />
           </tbody>
         </table>
-        {list.length === 0 && <p class="empty">{words ? "No domain matches." : "There are no domains yet."}</p>}
+        {list.length === 0 && (
+          <p class="empty">{words ? (searchFault(words) ?? "No domain matches.") : "There are no domains yet."}</p>
+        )}
       </div>
       <Results />
     </>

@@ -9,12 +9,17 @@ import { Console } from "./console";
 import { CreatePage } from "./create";
 import { DomainPage } from "./domain";
 import { DomainsPage } from "./domains";
+import { HostsPage } from "./hosts";
 import { LoginPage } from "./login";
 import { MaintenancePage } from "./maintenance";
 import { moving } from "./move";
-import { CommandLine, Notes } from "./parts";
+import { NetworksPage } from "./networks";
+import { Outage } from "./outage";
+import { CommandLine, dropFailures, Notes } from "./parts";
 import { Screen } from "./screen";
+import { StoragePage } from "./storage";
 import { begin, connected, logout, session } from "./store";
+import { TasksPage } from "./tasks";
 import { flipTheme, setTheme } from "./theme";
 import { TimelinePage } from "./timeline";
 import { WhatIfPage } from "./whatif";
@@ -24,6 +29,7 @@ const route = signal(location.hash);
 addEventListener("hashchange", () => {
   route.value = location.hash;
   moving.value = null;
+  dropFailures();
   document.querySelector<HTMLElement>("main")?.focus({ preventScroll: true });
 });
 
@@ -38,9 +44,13 @@ const pages: {
 }[] = [
   { path: "", title: "Cluster", page: ClusterPage },
   { path: "domains", title: "Domains", page: DomainsPage },
+  { path: "hosts", title: "Hosts", page: HostsPage },
+  { path: "storage", title: "Storage", page: StoragePage },
+  { path: "networks", title: "Networks", page: NetworksPage },
   { path: "backups", title: "Backups", page: BackupsPage },
   { path: "maintenance", title: "Maintenance", page: MaintenancePage },
   { path: "whatif", title: "What if", page: WhatIfPage },
+  { path: "tasks", title: "Tasks", page: TasksPage },
   { path: "timeline", title: "Timeline", page: TimelinePage },
   { path: "create", page: CreatePage },
 ];
@@ -86,7 +96,6 @@ function Frame() {
               </a>
             ))}
         </nav>
-        {!connected.value && <span class="state bad">no connection</span>}
         <button class="plain" onClick={flipTheme} aria-label="Switch between light and dark">
           ◐
         </button>
@@ -94,7 +103,8 @@ function Frame() {
           Log out
         </button>
       </header>
-      <main tabIndex={-1}>
+      {!connected.value && <Outage />}
+      <main tabIndex={-1} class={connected.value ? "" : "old"}>
         <Page />
       </main>
       <Notes />

@@ -2,12 +2,13 @@
 import { signal } from "@preact/signals";
 import { useEffect, useState } from "preact/hooks";
 import { command } from "./actions";
-import { get, pathOf, post, Problem } from "./api";
+import { pathOf, post, Problem } from "./api";
 import { bytes, count, duration } from "./format";
 import { Button, Command, Dialog, State } from "./parts";
 import { Plot } from "./plot";
 import { domainByName, hosts } from "./store";
-import type { MoveCheck, Task } from "./types";
+import { CancelTask, useTask } from "./taskprogress";
+import type { MoveCheck } from "./types";
 
 // ---- the check
 
@@ -103,47 +104,6 @@ export function Figure({ name, value }: { name: string; value: string }) {
 
 // ---- the progress
 
-const LOOK_MS = 250;
-
-interface Sample {
-  at: number;
-  remaining: number;
-  dirtied: number;
-  sent: number;
-}
-
-/** Follows a task until it has ended, with samples of its progress. */
-export function useTask(id: number): [Task | undefined, Sample[]] {
-  const [task, setTask] = useState<Task>();
-  const [samples, setSamples] = useState<Sample[]>([]);
-  useEffect(() => {
-    let timer = 0;
-    async function look() {
-      const now = await get<Task>(`tasks/${id}`).catch(() => undefined);
-      if (timer < 0) return;
-      const p = now?.progress;
-      if (now) setTask(now);
-      if (p && p.total_bytes)
-        setSamples((known) => [
-          ...known,
-          {
-            at: p.elapsed_ms / 1000,
-            remaining: p.remaining_bytes,
-            dirtied: p.dirty_rate_bytes_per_s,
-            sent: p.throughput_bytes_per_s,
-          },
-        ]);
-      if (!now || now.state === "running") timer = window.setTimeout(look, LOOK_MS);
-    }
-    look();
-    return () => {
-      clearTimeout(timer);
-      timer = -1;
-    };
-  }, [id]);
-  return [task, samples];
-}
-
 export function Migration({ id }: { id: number }) {
   const [task, samples] = useTask(id);
   if (!task) return <p class="muted">Starting…</p>;
@@ -190,13 +150,18 @@ export function Migration({ id }: { id: number }) {
         <Figure name="Time" value={duration(figures?.total_ms ?? progress?.elapsed_ms ?? 0)} />
         <Figure name="Downtime" value={duration(figures?.downtime_ms ?? progress?.downtime_ms ?? 0)} />
       </dl>
+      {task.state === "running" && (
+        <footer>
+          <CancelTask id={id} />
+        </footer>
+      )}
     </div>
   );
 }
 
 // ---- the dialog
 
-/** The domain in the dialog. host: empty until one is selected. task: of a running migration. */
+/** The domain in the dialog. host: empty if the cluster chooses. task: of a running migration. */
 export const moving = signal<{
   domain: string;
   host: string;
@@ -204,19 +169,19 @@ export const moving = signal<{
 } | null>(null);
 
 function Destinations({ from, host }: { from: string; host: string }) {
+  const choose = (other: string) => (moving.value = { ...moving.value!, host: other });
   return (
     <fieldset class="choice">
       <legend>Destination</legend>
+      <label>
+        <input type="radio" name="host" checked={!host} onChange={() => choose("")} />
+        The best host
+      </label>
       {hosts.value
         .filter((other) => other.name !== from && other.state === "online")
         .map((other) => (
           <label key={other.name}>
-            <input
-              type="radio"
-              name="host"
-              checked={other.name === host}
-              onChange={() => (moving.value = { ...moving.value!, host: other.name })}
-            />
+            <input type="radio" name="host" checked={other.name === host} onChange={() => choose(other.name)} />
             {other.name}
             <span class="muted">{bytes(other.memory_free_bytes)} free</span>
           </label>
@@ -242,11 +207,11 @@ function Before({ domain, host }: { domain: string; host: string }) {
   return (
     <>
       <Destinations from={domainByName.value.get(domain)?.host ?? ""} host={host} />
-      {host && <CheckResult checked={refused ?? checked} />}
+      {(host || refused) && <CheckResult checked={refused ?? checked} />}
       <Command text={command("migrate", domain, ...(host ? [host] : []))} />
       <footer>
         <Button onClick={() => (moving.value = null)}>Cancel</Button>
-        <Button kind="primary" disabled={!host || !!impossible} onClick={begin}>
+        <Button kind="primary" disabled={!!impossible} onClick={begin}>
           Migrate
         </Button>
       </footer>

@@ -2,7 +2,8 @@
 import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
-import { refresh } from "./store";
+import { domainByName, refresh } from "./store";
+import type { OnHost } from "./types";
 
 // ---- notifications about actions and their results
 
@@ -25,9 +26,15 @@ function dropNote(id: number) {
   notes.value = notes.value.filter((note) => note.id !== id);
 }
 
+/** An error is about what the user did last: it ends with the next action, and with the page. */
+export function dropFailures() {
+  notes.value = notes.value.filter((note) => note.state !== "failed");
+}
+
 /** Carries out an action and shows the result. Returns whether it succeeded. */
 export async function act(text: string, command: string, request: () => Promise<unknown>): Promise<boolean> {
   const id = ++lastNote;
+  dropFailures();
   notes.value = [...notes.value.slice(-3), { id, text, command, state: "busy" }];
   try {
     await request();
@@ -154,6 +161,56 @@ export function Bar({ share, label }: { share: number; label: string }) {
     <span class={`bar ${percent > 90 ? "full" : ""}`} role="img" aria-label={label} title={label}>
       <span style={{ width: `${percent}%` }} />
     </span>
+  );
+}
+
+// ---- tables
+
+/** columns: their titles; the one with the buttons has none. */
+export function Table({ columns, children }: { columns: string[]; children: ComponentChildren }) {
+  return (
+    <table class="rows">
+      <thead>
+        <tr>
+          {columns.map((title) => (
+            <th scope="col">{title || <span class="hidden">Actions</span>}</th>
+          ))}
+        </tr>
+      </thead>
+      <tbody>{children}</tbody>
+    </table>
+  );
+}
+
+/** The hosts that cannot use a pool or a network, with their reasons. */
+export function Troubles({ hosts }: { hosts: OnHost[] }) {
+  const wrong = hosts.filter((at) => !at.ok);
+  if (wrong.length === 0) return <State state={hosts.length > 0 ? "ok" : "unknown"} />;
+  return (
+    <>
+      {wrong.map((at) => (
+        <p class="state bad">
+          {at.host}: {at.reason}
+        </p>
+      ))}
+    </>
+  );
+}
+
+const LINKS = 8;
+
+export function DomainLinks({ names }: { names: string[] }) {
+  const each = [...new Set(names)];
+  return (
+    <>
+      {each.slice(0, LINKS).map((name, i) => (
+        <>
+          {i > 0 && ", "}
+          {domainByName.value.has(name) ? <a href={`#/domain/${encodeURIComponent(name)}`}>{name}</a> : name}
+        </>
+      ))}
+      {each.length > LINKS && ` and ${each.length - LINKS} more`}
+    </>
   );
 }
 

@@ -1,4 +1,5 @@
-// The syntax of the search fields: all words have to match. `web` is part of the name (web*: its beginning),
+// The syntax of the search fields: all words have to match. `web` is part of the name (web*: its beginning) or
+// a whole state, host or label,
 // `host:hostB`, `state:running`, `ha:no` compare a field, `label:tier=web` or `@tier=web` a label, `memory>4G` and
 // `vcpus<2` numbers; NOT or a minus negates the next word.
 import type { Domain } from "./types";
@@ -52,14 +53,25 @@ function wordTest(word: string): Test {
       return (d) => d.ha === /^(y|true|on)/i.test(value);
     case "uuid":
       return (d) => text(d.uuid);
+    case "name":
+      return (d) => text(d.name);
+    case "":
+      return (d) => text(d.name) || [d.state, d.host, ...(d.labels ?? [])].includes(word);
     default:
-      return colon > 0 ? () => false : (d) => text(d.name);
+      return () => false;
   }
 }
 
 function labelTest(label: string): Test {
   const text = textTest(label);
   return (d) => (d.labels ?? []).some(text);
+}
+
+/** Returns why a search text cannot find anything. */
+export function searchFault(line: string): string | undefined {
+  const fields = ["name", "host", "state", "label", "ha", "uuid"];
+  const wrong = [...line.matchAll(/(?:^|\s)-?(\w+):/g)].find(([, field]) => !fields.includes(field!.toLowerCase()));
+  return wrong && `There is no field '${wrong[1]}'. Use ${fields.join(", ")}.`;
 }
 
 /** Returns a filter for a search text; an empty one matches everything. */

@@ -6,15 +6,17 @@ import { clock } from "./format";
 import { act, Button, Confirm } from "./parts";
 import type { Snapshot } from "./types";
 
-export function Snapshots({ domain, list }: { domain: string; list: Snapshot[] }) {
+export function Snapshots({ domain, runs, list }: { domain: string; runs: boolean; list: Snapshot[] }) {
   const [back, setBack] = useState<Snapshot>();
   const [name, setName] = useState("");
+  const [memory, setMemory] = useState(false);
+  const line = command("snapshot", "create", domain, name || "NAME", ...(runs && memory ? ["--memory"] : []));
   const path = pathOf("domains", domain, "snapshots");
 
   async function create(event: Event) {
     event.preventDefault();
-    const done = await act(`Create snapshot ${name} of ${domain}`, command("snapshot", "create", domain, name), () =>
-      post(`${path}?wait=600`, { name }),
+    const done = await act(`Create snapshot ${name} of ${domain}`, line, () =>
+      post(`${path}?wait=600`, { name, memory: runs && memory }),
     );
     if (done) setName("");
   }
@@ -63,7 +65,13 @@ export function Snapshots({ domain, list }: { domain: string; list: Snapshot[] }
           required
           onInput={(event) => setName(event.currentTarget.value)}
         />
-        <Button type="submit" command={command("snapshot", "create", domain, name || "NAME")}>
+        {runs && (
+          <label class="check">
+            <input type="checkbox" checked={memory} onChange={(event) => setMemory(event.currentTarget.checked)} />
+            Memory
+          </label>
+        )}
+        <Button type="submit" command={line}>
           Create snapshot
         </Button>
       </form>

@@ -1,6 +1,7 @@
 // The data of all pages: lists of the cluster's objects. They are read again after each event; loads and progress,
 // which change without events, every few seconds.
 import { batch, computed, signal } from "@preact/signals";
+import { useEffect, useState } from "preact/hooks";
 import { get, post, Problem, stream } from "./api";
 import type { ClusterEvent, Domain, Finding, Host, Status, Task } from "./types";
 
@@ -21,50 +22,106 @@ export const running = computed(() => tasks.value.filter((task) => task.state ==
 const QUIET_MS = 250;
 const LOADS_MS = 3000;
 const FINDINGS_MS = 15_000;
+/** A verification that takes longer is only repeated for events that tell of trouble or of hosts. */
+const CHEAP_MS = 300;
+/** A dead host does not refuse requests: it does not answer. */
+const SILENT_MS = 8000;
+const GIVE_UP_MS = 30_000;
 const EVENTS_KEPT = 2000;
 let source: EventSource | undefined;
 let heard = ""; // the last event's id
 let timer = 0;
 let news: ClusterEvent[] = [];
 let waiting = false;
-let verified = 0;
+let verified = { at: 0, took_ms: 0 };
+let answered = 0;
+let reading: Promise<void> | undefined;
+/** Whether the domains have to be read: loads and progress change without them. */
+let changed = false;
+
+/** The time of the last answer of the server. */
+export const answeredAt = () => answered;
 
 /** Reads something that users with a role on only a part of the cluster may be unable to see. */
-async function ifAllowed<T>(path: string, otherwise: T): Promise<T> {
+async function ifAllowed<T>(path: string, otherwise: T, abort?: AbortSignal): Promise<T> {
   try {
-    return await get<T>(path);
+    return await get<T>(path, abort);
   } catch (error) {
     if (error instanceof Problem && (error.status === 403 || error.status === 404)) return otherwise;
     throw error;
   }
 }
 
-async function read(withDomains: boolean) {
-  const [h, t, d] = await Promise.all([
-    get<Host[]>("hosts"),
-    get<Task[]>("tasks"),
-    withDomains ? get<Domain[]>("domains") : domains.value,
+async function verify(fresh: ClusterEvent[], abort: AbortSignal): Promise<Finding[]> {
+  const began = Date.now();
+  const matters = (event: ClusterEvent) =>
+    verified.took_ms < CHEAP_MS || event.severity !== "info" || event.kind.startsWith("host-");
+  if (began - verified.at < FINDINGS_MS && !fresh.some(matters)) return findings.value;
+  const answer = await ifAllowed<{ findings: Finding[] }>("cluster/verify", { findings: [] }, abort);
+  verified = { at: began, took_ms: Date.now() - began };
+  return answer.findings;
+}
+
+/** Events are shown together with the lists and problems that were read after them. */
+async function read() {
+  const abort = AbortSignal.timeout(GIVE_UP_MS);
+  const fresh = [...news];
+  const withDomains = changed || fresh.length > 0 || !connected.value;
+  const silence = setTimeout(() => (connected.value = false), SILENT_MS);
+  changed = false;
+  const [h, t, d, f] = await Promise.all([
+    get<Host[]>("hosts", abort).finally(() => clearTimeout(silence)),
+    get<Task[]>("tasks", abort),
+    withDomains ? get<Domain[]>("domains", abort) : domains.value,
+    verify(fresh, abort),
   ]);
+  answered = Date.now();
+  news = news.slice(fresh.length);
   batch(() => {
     hosts.value = h;
     tasks.value = t;
     domains.value = d;
-    if (news.length > 0) events.value = [...events.value, ...news].slice(-EVENTS_KEPT);
-    news = [];
+    findings.value = f;
+    if (fresh.length > 0) events.value = [...events.value, ...fresh].slice(-EVENTS_KEPT);
     connected.value = true;
   });
-  if (Date.now() - verified < FINDINGS_MS) return;
-  verified = Date.now();
-  findings.value = (await ifAllowed<{ findings: Finding[] }>("cluster/verify", { findings: [] })).findings;
 }
 
-export async function refresh(withDomains = true): Promise<void> {
+async function readWhileChanged() {
   try {
-    await read(withDomains);
+    do await read();
+    while (changed);
   } catch (error) {
     if (error instanceof Problem && error.status === 401) leave();
     else connected.value = false;
   }
+  reading = undefined;
+}
+
+/** One reading runs at a time, so that a late answer cannot replace a newer one. */
+export function refresh(withDomains = true): Promise<void> {
+  changed ||= withDomains;
+  return (reading ??= readWhileChanged());
+}
+
+/** Returns a list that only some pages need. It is read again after each event, and now and then. */
+export function useList<T>(path: string): T[] {
+  const [list, setList] = useState<T[]>([]);
+  useEffect(() => {
+    let stale = false;
+    const load = () =>
+      ifAllowed<T[]>(path, []).then(
+        (answer) => stale || setList(answer),
+        () => {},
+      );
+    const again = window.setInterval(() => document.hidden || !connected.value || load(), FINDINGS_MS);
+    load();
+    return () => {
+      stale = true;
+      clearInterval(again);
+    };
+  }, [path, events.value, tasks.value]);
+  return list;
 }
 
 /** Handles several successive events with one refresh. */
@@ -85,13 +142,14 @@ function hear(message: MessageEvent) {
  */
 function listen() {
   const wanted = !!session.value && !document.hidden && !location.hash.startsWith("#/window/");
-  if (wanted === !!source) return;
+  // After an error of the server, the browser does not connect again by itself.
+  if (wanted === (!!source && source.readyState !== source.CLOSED)) return;
   source?.close();
   source = undefined;
   if (!wanted) return;
   source = stream(heard);
   source.onmessage = hear;
-  source.onerror = () => (connected.value = false);
+  source.onerror = () => refresh(false);
   source.addEventListener("end", (event) => {
     ended.value = JSON.parse((event as MessageEvent).data).detail;
     refresh();
@@ -103,7 +161,9 @@ document.addEventListener("visibilitychange", listen);
 function leave() {
   clearInterval(timer);
   events.value = [];
+  news = [];
   heard = "";
+  verified = { at: 0, took_ms: 0 };
   session.value = null;
   listen();
 }
@@ -119,7 +179,7 @@ export async function begin() {
     return;
   }
   listen();
-  timer = window.setInterval(() => document.hidden || refresh(false), LOADS_MS);
+  timer = window.setInterval(() => document.hidden || refresh(false).then(listen), LOADS_MS);
 }
 
 export async function login(user: string, password: string) {

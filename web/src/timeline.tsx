@@ -7,9 +7,15 @@ import { incidents, type Incident } from "./incidents";
 import { Command, State } from "./parts";
 import { events } from "./store";
 
-function outcome(incident: Incident): string {
-  if (incident.restarted.length === 0) return "No domain had to restart.";
-  return `${count(incident.restarted.length, "domain")} restarted within ${duration(incident.restored_ms)}.`;
+function outcome({ lost, restarted, restored_ms }: Incident): string {
+  const down = lost.filter((name) => !restarted.includes(name));
+  if (lost.length === 0) return "No domain was lost.";
+  return [
+    restarted.length > 0 && `${count(restarted.length, "domain")} restarted within ${duration(restored_ms)}.`,
+    down.length > 0 && `Not restarted: ${down.join(", ")}.`,
+  ]
+    .filter(Boolean)
+    .join(" ");
 }
 
 function IncidentSteps({ incident, open }: { incident: Incident; open: boolean }) {

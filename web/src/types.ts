@@ -33,6 +33,7 @@ export interface Domain {
   /** Only in answers about a single domain. */
   spec?: Spec;
   snapshots?: Snapshot[];
+  pending?: Record<string, unknown>;
 }
 
 /** The last backups of a domain in one repository, by one plan; without a plan by users. */
@@ -123,6 +124,7 @@ export interface Spec {
   vcpus: number;
   max_vcpus: number;
   boot_order?: string;
+  displays?: { vnc?: boolean }[];
   disks?: Disk[];
   nics?: Nic[];
   cloud_init?: { instance_id?: string; hostname?: string; address?: string; gateway?: string; ssh_keys?: string[] };
@@ -161,6 +163,52 @@ export interface Host {
   domains: number;
   accel: string;
   version: string;
+  qemu_version: string;
+  labels: string[] | null;
+}
+
+/** Whether a host can use a pool or a network. */
+export interface OnHost {
+  host: string;
+  ok: boolean;
+  reason: string;
+}
+
+export interface Pool {
+  name: string;
+  target: string;
+  shared: boolean;
+  copies: number;
+  promised_bytes: number;
+  hosts: (OnHost & { capacity_bytes: number; free_bytes: number })[];
+}
+
+export interface Volume {
+  pool: string;
+  name: string;
+  format: string;
+  size_bytes: number;
+  state: string;
+  reason: string;
+  copy_host: string | null;
+  copy_state: string | null;
+  used_by: string[];
+}
+
+export interface Network {
+  name: string;
+  kind: string;
+  gateway: string;
+  hosts: OnHost[];
+  members: { domain: string }[];
+}
+
+export interface Template {
+  name: string;
+  memory_bytes: number;
+  vcpus: number;
+  volumes: string[];
+  used_by: string[];
 }
 
 export interface Progress {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { search } from "../src/search";
+import { search, searchFault } from "../src/search";
 import type { Domain } from "../src/types";
 
 const domain = (name: string, more: Partial<Domain> = {}) =>
@@ -48,4 +48,13 @@ test("numbers are compared, with units", () => {
 test("a field that does not exist finds nothing, and signs are only signs", () => {
   assert.equal(found("colour:red"), "");
   assert.equal(found("web.*"), "");
+});
+
+test("a plain word also finds a whole state, host or label, and a wrong field is named", () => {
+  assert.equal(found("paused"), "web2");
+  assert.equal(found("hostB"), "web2");
+  assert.equal(found("env=prod"), "web1");
+  assert.equal(found("name:db"), "db1");
+  assert.match(searchFault("web -nonsense:3")!, /no field 'nonsense'/);
+  assert.equal(searchFault("host:hostB"), undefined);
 });

@@ -11,13 +11,18 @@ from selenium.common.exceptions import StaleElementReferenceException
 from selenium.webdriver import ActionChains
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
+from selenium.webdriver.common.keys import Keys
+from selenium.webdriver.support.select import Select
 
 from labkit.cluster import wait_until
 from labkit.layout import host_address
 
-ADDRESS = f"https://{host_address('hostA')}:8443/"
 PASSWORD = "not-a-secret"
 CLONE_NEWNET = 0x40000000
+
+
+def address_of(host):
+    return f"https://{host_address(host)}:8443/"
 
 
 def enter_network(namespace):
@@ -62,8 +67,28 @@ class Page:
     def type(self, css, text):
         self.find(css).send_keys(text)
 
-    def go(self, place):
-        self.driver.get(ADDRESS + place)
+    def fill(self, **values):
+        """Types into the fields of the dialog or page with these names, or selects their options."""
+        for name, value in values.items():
+            field = self.find(f"[name={name}]")
+            if field.tag_name == "select":
+                option = f"[value='{value}']"
+                wait_until(f"{value} is offered", lambda: field.find_elements(By.CSS_SELECTOR, option), 30)
+                Select(field).select_by_value(value)
+            else:
+                field.send_keys(Keys.CONTROL, "a", Keys.NULL, value)
+
+    def ask(self, css, opener, **values):
+        """Opens a dialog by a button, fills it in, confirms it, and waits until the action has closed it."""
+        self.driver.execute_script("arguments[0].focus()", self.find(css, opener))
+        ActionChains(self.driver).send_keys(Keys.ENTER).perform()
+        self.fill(**values)
+        self.click("dialog button[type=submit]")
+        wait_until(f"'{opener}' has ended", lambda: self.look("dialog .refused") or not self.look("dialog"), 90)
+        assert not self.look("dialog .refused"), self.find("dialog .refused").text
+
+    def go(self, place, host="hostA"):
+        self.driver.get(address_of(host) + place)
 
     def hold(self, css, over):
         """Takes something into the hand and carries it over another; drop() lets go."""
@@ -73,9 +98,9 @@ class Page:
     def drop(self):
         ActionChains(self.driver).release().perform()
 
-    def log_in(self, user, password=PASSWORD):
+    def log_in(self, user, password=PASSWORD, host="hostA"):
+        self.go("", host)
         self.driver.delete_all_cookies()
-        self.go("")
         self.driver.refresh()
         self.type("[name=user]", user)
         self.type("[name=password]", password)

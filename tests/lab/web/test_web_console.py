@@ -4,6 +4,7 @@ host."""
 from selenium.webdriver.common.by import By
 
 from labkit.cluster import STORE, wait_until
+from labkit.layout import host_address
 
 
 def test_who_logs_in_sees_the_cluster(cluster, page):
@@ -226,13 +227,116 @@ def test_a_promise_is_made_and_a_repository_copied(cluster, page):
     wait_until("it is removed", lambda: not page.look("[data-repository=far]"), 30)
 
 
-def test_the_timeline_of_a_lost_host(cluster, page):
+def test_an_action_on_many_names_each_and_concerns_only_those_in_the_list(cluster, page):
+    names = [f"a-long-name-for-the-application-{n}" for n in range(3)]
+    cluster.ctl("clone", "linux", "a-long-name-for-the-application-[0-2]", "--no-start")
     page.log_in("boss")
+    page.go("#/domains")
+    page.find("th", names[-1])
+    page.click("[aria-label='Select web1']")
+    page.type("input[type=search]", "a-long")
+    wait_until("web1 is not selected", lambda: not page.look("[role=toolbar]"), 30)
+    page.click("[aria-label='Select all']")
+    page.click("[role=toolbar] button", "Start")
+    assert page.find("dialog .names").text == ", ".join(names)
+    dialog = page.find("dialog")
+    assert dialog.get_property("scrollWidth") <= dialog.get_property("clientWidth")
+    for name in names:
+        cluster.ctl("undefine", name)
+
+
+def test_the_whole_life_of_a_domain(cluster, page):
+    def disks(name):
+        return {disk["vdev"]: disk.get("volume", "") for disk in cluster.domain(name)["spec"]["disks"]}
+
+    def volumes():
+        return {volume["name"]: int(volume["size_bytes"]) >> 30 for volume in cluster.json("vol", "list")}
+
+    cluster.ctl("vol", "create", "vms/setup.iso", "1M", "--format", "raw")
+    page.log_in("boss")
+    page.go("#/networks")
+    page.ask("button", "New network", name="lan", type="isolated", subnet="10.77.0.0/24")
+    page.go("#/create/iso")
+    page.fill(name="life", disc="vms/setup.iso", memory="64", vcpus="1", pool="vms", size="1", network="lan")
+    page.click("button", "Create and start")
+    page.find(".remote .state", "connected", timeout=60)
+    assert disks("life") == {"xvda": "life-xvda", "hdc": "setup.iso"}
+
+    page.click(".tabs a", "Overview")
+    page.ask("[data-disk=hdc] button", "Change", disc="")
+    page.find("[data-disk=hdc]", "empty")
+    cluster.ctl("edit", "life", "memory=96")
+    page.find(".state", "From its next start: memory 96 MiB")
+    cluster.ctl("destroy", "life")
+    page.ask("button", "Add disk", pool="vms", size="2")
+    page.ask("[data-disk=xvdb] button", "Grow", size="1")
+    page.find("[data-disk=xvdb]", "3 GiB")
+    page.ask("[data-disk=xvdb] button", "Detach")
+    page.ask("[data-card] button", "Remove")
+    page.ask("button", "Add card", network="lan")
+    page.ask("button", "Rename", name="renamed")
+    page.find("h1", "renamed")
+    assert disks("renamed") == {"xvda": "life-xvda", "hdc": ""}
+    assert [nic["bridge"] for nic in cluster.domain("renamed")["spec"]["nics"]] == ["lan"]
+
+    page.ask("button", "Clone", name="twin")
+    page.find("h1", "twin")
+    page.ask("button", "Convert", name="model")
+    page.go("#/networks")
+    page.click("[data-network=lan] a", "renamed")
+    page.click(".title button", "Delete")
+    page.click("dialog label", "Also delete vms/life-xvda")
+    page.click("dialog button.danger")
+    wait_until("its disk is deleted", lambda: "life-xvda" not in volumes(), 60)
+    assert volumes()["life-xvdb"] == 3
+    page.go("#/storage")
+    page.find("[data-pool=vms] .good")
+    page.ask("[data-volume='vms/life-xvdb'] button", "Delete")
+    page.ask("[data-template=model] button", "Delete")
+    assert "life-xvdb" not in volumes() and "model" not in cluster.ctl("template", "list").stdout
+
+
+def test_a_running_domain_is_resized_and_its_migration_cancelled(cluster, page):
+    cluster.ctl("cluster", "set", "migration-bandwidth=1M")
+    source = cluster.domain("web1")["host"]
+    page.log_in("boss")
+    page.go("#/domain/web1/screen")
+    page.find(".empty", "has no screen")
+    page.click(".tabs a", "Overview")
+    page.click("button", "Resize")
+    page.fill(memory="4096")
+    page.click("dialog button.primary")
+    page.find("dialog .refused", "can have at most")
+    page.fill(memory="120")
+    page.click("dialog button.primary")
+    page.find(".figures dd", "120 MiB of 128 MiB", timeout=60)
+    wait_until("the dialog is closed", lambda: not page.look("dialog"), 30)
+    page.click("button", "Migrate")
+    page.click("dialog button.primary", "Migrate")
+    page.find(".migration[data-state=running]")
+    page.go("#/tasks")
+    page.click("[data-task] button", "Cancel task")
+    page.find("[data-task] .state", "cancelled")
+    cluster.ctl("cluster", "set", "migration-bandwidth=0")
+    assert cluster.domain("web1")["host"] == source
+
+
+def test_a_page_whose_host_fails_says_so_and_another_host_tells_the_story(cluster, page):
     if cluster.domain("web1")["host"] == "hostA":  # where the browser is
         cluster.ctl("migrate", "web1", "hostB")
     lost = cluster.domain("web1")["host"]
-    page.go("#/timeline")
+    page.log_in("boss")  # the session on the host that the page will continue with
+    page.log_in("boss", host=lost)
+    page.find("[data-domain=web1]")
     cluster.lab.kill(lost)
+    page.find(".outage", f"No connection to {lost} since")
+    page.find("h1", "State unknown")
+    wait_until("it continues on hostA", lambda: host_address("hostA") in page.driver.current_url, 60)
+    page.find(f"[data-host={lost}] h2", "dead", timeout=60)
+    assert "No problems" not in page.find("h1").text
+    page.go("#/hosts")
+    page.find(f"[data-host={lost}] .state", "dead")
+    page.go("#/timeline")
     incident = page.find("details.incident", f"{lost} failed", timeout=60)
     wait_until("web1 runs again", lambda: "1 domain restarted within" in incident.text, 90)
     steps = [step.text for step in incident.find_elements(By.CSS_SELECTOR, ".steps li")]

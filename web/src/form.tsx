@@ -1,0 +1,135 @@
+// A button that opens a dialog with a few fields, and carries out one action with their values.
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+import { act, Button, Command, Dialog } from "./parts";
+
+export type Values = Record<string, string>;
+
+export interface Field {
+  name: string;
+  label: string;
+  /** A checkbox has the value "on" or "". */
+  type?: "number" | "checkbox";
+  /** Values and their texts. */
+  options?: string[][];
+  initial?: string;
+  optional?: boolean;
+  /** Whether the field is needed with these values. */
+  when?: (values: Values) => boolean;
+}
+
+function Input({ field, value, set }: { field: Field; value: string; set: (value: string) => void }) {
+  const { name, label, type, options } = field;
+  if (type === "checkbox")
+    return (
+      <label class="check">
+        <input type={type} name={name} checked={!!value} onChange={(e) => set(e.currentTarget.checked ? "on" : "")} />
+        {label}
+      </label>
+    );
+  return (
+    <label>
+      {label}
+      {options ? (
+        <select name={name} value={value} required={!field.optional} onChange={(e) => set(e.currentTarget.value)}>
+          {options.map(([option, text]) => (
+            <option value={option}>{text ?? option}</option>
+          ))}
+        </select>
+      ) : (
+        <input
+          name={name}
+          type={type}
+          min={type && 1}
+          required={!field.optional}
+          value={value}
+          onInput={(e) => set(e.currentTarget.value)}
+        />
+      )}
+    </label>
+  );
+}
+
+/** Returns the values of the fields, and their inputs. */
+export function useFields(fields: Field[]): [Values, ComponentChildren] {
+  const [typed, setTyped] = useState<Values>({});
+  const values = Object.fromEntries(
+    fields.map((field) => [field.name, typed[field.name] ?? field.initial ?? field.options?.[0]?.[0] ?? ""]),
+  );
+  const inputs = fields
+    .filter((field) => field.when?.(values) ?? true)
+    .map((field) => (
+      <Input
+        key={field.name}
+        field={field}
+        value={values[field.name]!}
+        set={(value) => setTyped({ ...typed, [field.name]: value })}
+      />
+    ));
+  return [values, inputs];
+}
+
+interface AskProps {
+  /** Of the button that confirms; the one that opens the dialog has `opener`, or this with dots. */
+  label: string;
+  opener?: string;
+  title: string;
+  text?: (values: Values) => string;
+  fields?: Field[];
+  danger?: boolean;
+  plain?: boolean;
+  command: (values: Values) => string;
+  run: (values: Values) => Promise<unknown>;
+}
+
+function AskDialog({ label, title, text, fields = [], danger, command, run, onClose }: AskProps & Closes) {
+  const [values, inputs] = useFields(fields);
+  const [busy, setBusy] = useState(false);
+  const [refusal, setRefusal] = useState("");
+
+  async function submit(event: Event) {
+    event.preventDefault();
+    setBusy(true);
+    const request = run(values);
+    request.catch((error) => setRefusal(error.message));
+    if (await act(title, command(values), () => request)) onClose();
+    setBusy(false);
+  }
+
+  return (
+    <Dialog title={title} onClose={onClose}>
+      <form onSubmit={submit}>
+        {text && <p>{text(values)}</p>}
+        {inputs}
+        {refusal && !busy && (
+          <p class="refused" role="alert">
+            {refusal}
+          </p>
+        )}
+        <Command text={command(values)} />
+        <footer>
+          <Button onClick={onClose}>{busy ? "Close" : "Cancel"}</Button>
+          <Button type="submit" kind={danger ? "danger" : "primary"} disabled={busy}>
+            {label}
+          </Button>
+        </footer>
+      </form>
+    </Dialog>
+  );
+}
+
+interface Closes {
+  onClose: () => void;
+}
+
+export function Ask(props: AskProps) {
+  const [open, setOpen] = useState(false);
+  return (
+    <>
+      <Button kind={props.plain ? "plain" : undefined} title={props.title} onClick={() => setOpen(true)}>
+        {props.opener ?? props.label}…
+      </Button>
+      {open && <AskDialog {...props} onClose={() => setOpen(false)} />}
+    </>
+  );
+}

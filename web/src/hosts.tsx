@@ -1,0 +1,58 @@
+// The hosts side by side: state, load, versions, and what is wrong with each.
+import { command } from "./actions";
+import { bytes, count } from "./format";
+import { Bar, Command, State, Table } from "./parts";
+import { findings, hosts } from "./store";
+import type { Host } from "./types";
+
+function HostRow({ host }: { host: Host }) {
+  const online = host.state === "online";
+  const used = host.memory_bytes - host.memory_free_bytes;
+  const problems = findings.value.filter((finding) => finding.subject === `host ${host.name}`);
+  return (
+    <tr data-host={host.name}>
+      <th scope="row">
+        {host.name} <span class="muted">{host.address}</span>
+      </th>
+      <td>
+        <State state={host.state} />{" "}
+        <span class="muted">
+          {[host.leader && "leader", host.mode !== "active" && host.mode].filter(Boolean).join(", ")}
+        </span>
+        {[host.reason, ...problems.map((finding) => finding.text)].filter(Boolean).map((text) => (
+          <p class="muted">{text}</p>
+        ))}
+      </td>
+      <td>
+        {online && `${bytes(used)} of ${bytes(host.memory_bytes)}`}
+        {online && <Bar share={used / host.memory_bytes} label={`Memory in use on ${host.name}`} />}
+      </td>
+      <td>{online && `${(host.cpus_busy ?? 0).toFixed(1)} of ${host.cpus} CPUs`}</td>
+      <td>
+        <a href={`#/domains/${encodeURIComponent(`host:${host.name}`)}`}>{count(host.domains, "domain")}</a>
+      </td>
+      <td>
+        Gantry {host.version}, QEMU {host.qemu_version} <span class="muted">{host.accel}</span>
+      </td>
+      <td>{(host.labels ?? []).join(" ")}</td>
+    </tr>
+  );
+}
+
+export function HostsPage() {
+  return (
+    <>
+      <header class="title">
+        <h1>Hosts</h1>
+      </header>
+      <section class="panel" aria-label="Hosts">
+        <Table columns={["Host", "State", "Memory", "Load", "Domains", "Versions", "Labels"]}>
+          {hosts.value.map((host) => (
+            <HostRow key={host.name} host={host} />
+          ))}
+        </Table>
+        <Command text={command("host", "list")} />
+      </section>
+    </>
+  );
+}

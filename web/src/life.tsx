@@ -1,0 +1,122 @@
+// Resizes, clones, renames and deletes a domain, or makes a template of it.
+import { command } from "./actions";
+import { get, pathOf, post } from "./api";
+import { cloneSpec, namesOf } from "./clone";
+import { Ask } from "./form";
+import { bytes } from "./format";
+import { change } from "./hardware";
+import { volumeName } from "./newdomain";
+import { useList } from "./store";
+import type { Domain, Volume } from "./types";
+import { deleteVolume } from "./volumes";
+
+const MIB = 2 ** 20;
+
+const pathTo = (domain: Domain, ...more: string[]) => `${pathOf("domains", domain.name, ...more)}?wait=600`;
+const show = (name: string) => (location.hash = `#/domain/${encodeURIComponent(name)}`);
+
+/** Changes what a running guest can take at once. */
+export function Resize({ domain }: { domain: Domain }) {
+  const was = { memory: String(domain.memory_bytes / MIB), vcpus: String(domain.vcpus) };
+  return (
+    <Ask
+      label="Resize"
+      title={`Resize ${domain.name} now`}
+      text={() =>
+        `While it runs it can have up to ${bytes(domain.max_memory_bytes)} and ${domain.max_vcpus} vCPUs. ` +
+        "For more, use Edit and restart it."
+      }
+      fields={[
+        { name: "memory", label: "Memory (MiB)", type: "number", initial: was.memory },
+        { name: "vcpus", label: "vCPUs", type: "number", initial: was.vcpus },
+      ]}
+      command={({ memory, vcpus }) =>
+        `${command("mem-set", domain.name, `${memory}M`)} && ${command("vcpu-set", domain.name, vcpus!)}`
+      }
+      run={async ({ memory, vcpus }) => {
+        if (memory !== was.memory) await change(domain.name, { memory_bytes: Number(memory) * MIB });
+        if (vcpus !== was.vcpus) await change(domain.name, { vcpus: Number(vcpus) });
+      }}
+    />
+  );
+}
+
+/** The volumes that only this domain has, and that it writes to. */
+function ownVolumes(domain: Domain, volumes: Volume[]): Volume[] {
+  const written = (domain.spec?.disks ?? []).filter((disk) => !disk.cdrom && !disk.readonly);
+  return volumes.filter(
+    (volume) =>
+      volume.used_by.every((user) => user === domain.name) &&
+      written.some((disk) => disk.pool === volume.pool && disk.volume === volume.name),
+  );
+}
+
+function Delete({ domain }: { domain: Domain }) {
+  const own = ownVolumes(domain, useList<Volume>("volumes"));
+  const names = own.map(volumeName);
+  return (
+    <Ask
+      danger
+      label="Delete"
+      title={`Delete ${domain.name}`}
+      text={({ volumes }) =>
+        volumes ? "The domain and all data on these volumes are lost." : "The domain is deleted; its volumes stay."
+      }
+      fields={own.length > 0 ? [{ name: "volumes", type: "checkbox", label: `Also delete ${names.join(", ")}` }] : []}
+      command={({ volumes }) =>
+        [command("undefine", domain.name), ...(volumes ? names : []).map((one) => command("vol", "delete", one))].join(
+          " && ",
+        )
+      }
+      run={async ({ volumes }) => {
+        await post(pathTo(domain), {}, "DELETE");
+        location.hash = "#/domains";
+        for (const volume of volumes ? own : []) await deleteVolume(volume);
+      }}
+    />
+  );
+}
+
+/** For a domain that is on no host. */
+export function Life({ domain }: { domain: Domain }) {
+  const name = (label: string, initial: string) => [{ name: "name", label, initial }];
+  return (
+    <>
+      <Ask
+        label="Clone"
+        title={`Clone ${domain.name}`}
+        fields={name("Name; web[1-20] creates twenty domains", `${domain.name}-2`)}
+        command={(wish) => command("clone", domain.name, wish.name!, "--full", "--no-start")}
+        run={async (wish) => {
+          const { spec } = await get<Domain>(pathOf("domains", domain.name));
+          const clones = namesOf(wish.name!).map((one) => cloneSpec(spec!, one, {}));
+          await post(pathTo(domain, "clone"), { clones, full: true });
+          if (clones.length === 1) show(wish.name!);
+        }}
+      />
+      <Ask
+        label="Convert"
+        opener="Convert to template"
+        title={`Convert ${domain.name} to a template`}
+        text={() => "A template cannot be started or changed. New domains begin with its disks."}
+        fields={name("Name of the template", domain.name)}
+        command={(wish) => command("template", "create", wish.name!, "--from", domain.name)}
+        run={async (wish) => {
+          await post(pathTo(domain, "template"), { name: wish.name });
+          location.hash = "#/create";
+        }}
+      />
+      <Ask
+        label="Rename"
+        title={`Rename ${domain.name}`}
+        fields={name("New name", domain.name)}
+        command={(wish) => command("rename", domain.name, wish.name!)}
+        run={async (wish) => {
+          await post(pathTo(domain, "rename"), { name: wish.name });
+          show(wish.name!);
+        }}
+      />
+      <Delete domain={domain} />
+    </>
+  );
+}
