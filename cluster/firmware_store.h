@@ -1,13 +1,35 @@
-/* Where the UEFI variables of a domain are: in the pool of its first volume, else on its host. One rule for the
- * cluster's model and the agents. Pure. */
+/* The firmware store of a domain: a file with its UEFI variables and, behind them, the state of its TPM. It is in the
+ * pool of the domain's first volume, else on its host. One rule for the cluster's model and the agents. Pure. */
 #pragma once
 
 #include <stdbool.h>
 #include <string.h>
 
+#include "lib/buf.h"
 #include "proto/model.pb-c.h"
 
 #define FIRMWARE_STORE_END ".uefi" /* the file is named after the domain's UUID */
+#define FIRMWARE_VARS_BYTES 540672 /* the flash chip of OVMF's 4M build */
+/* Two slots for the TPM's state, which libtpms keeps below 200 KiB. The whole store fits into a logical volume of
+ * 1 MiB. */
+#define FIRMWARE_TPM_SLOT_BYTES (61 * 4096)
+#define FIRMWARE_STORE_BYTES (FIRMWARE_VARS_BYTES + 2 * FIRMWARE_TPM_SLOT_BYTES)
+#define FIRMWARE_TPM_KEY_BYTES 32
+
+/* Returns whether a store can have this length. It gets the greater one when a TPM first writes to it. */
+static inline bool firmware_store_is_length(size_t len)
+{
+	return len == FIRMWARE_VARS_BYTES || len == FIRMWARE_STORE_BYTES;
+}
+
+/* Returns the file name of the store's copy that belongs to a snapshot. tag: "gantry-NUMBER-NAME"; the name is left
+ * out, because not all pools take its characters. Owner: caller. */
+static inline char *firmware_store_of_snapshot(const char *uuid, const char *tag)
+{
+	const char *number = tag + strcspn(tag, "0123456789");
+
+	return str_printf("%s.%.*s" FIRMWARE_STORE_END, uuid, (int)strspn(number, "0123456789"), number);
+}
 
 static inline bool firmware_has_store(const Gantry__DomainSpec *spec)
 {

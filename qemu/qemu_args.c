@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "cluster/firmware_store.h"
 #include "cluster/guest_defaults.h"
 #include "cluster/huge_pages.h"
 #include "lib/buf.h"
@@ -15,6 +16,7 @@
 #include "proto/model.pb-c.h"
 #include "qemu/guest_end.h"
 #include "qemu/qemu_args_internal.h"
+#include "spec/cpu_topology.h"
 #include "spec/spec.h"
 
 #define KIB UINT64_C(1024)
@@ -200,19 +202,25 @@ static int add_memory_backend(struct qemu_args *a)
 	return 0;
 }
 
-static bool is_uefi(const Gantry__DomainSpec *spec)
-{
-	return !strcmp(spec->firmware, "uefi") || !strcmp(spec->firmware, "ovmf");
-}
-
 /* With a maximum of one vCPU, QEMU's emulator drops barriers and locked instructions. The guest's driver and the device
  * then sometimes miss each other's notifications, and a network card or disk hangs
  * (findings/qemu-one-vcpu-no-barriers.sh). */
-static uint32_t max_vcpus(const struct qemu_args *a)
+static bool has_spare_vcpu(const struct qemu_args *a)
 {
-	bool alone = a->spec->max_vcpus == 1 && !strcmp(a->host->accel, "tcg");
+	return a->spec->max_vcpus == 1 && !strcmp(a->host->accel, "tcg") && a->spec->spare_vcpu;
+}
 
-	return alone && a->spec->spare_vcpu ? 2 : a->spec->max_vcpus;
+static int add_vcpus(struct qemu_args *a)
+{
+	struct cpu_topology t;
+
+	if (cpu_topology_of(a->spec, &t, a->err) < 0)
+		return err_prefix(a->err, -EINVAL, "domain '%s'", a->spec->name);
+	if (has_spare_vcpu(a))
+		t.sockets = 2;
+	qemu_args__add(a, "-smp", "cpus=%u,maxcpus=%u,sockets=%u,cores=%u,threads=%u", a->spec->vcpus,
+		       t.sockets * t.cores * t.threads, t.sockets, t.cores, t.threads);
+	return 0;
 }
 
 static int add_machine(struct qemu_args *a)
@@ -230,14 +238,13 @@ static int add_machine(struct qemu_args *a)
 		return rc;
 	qemu_args__add(a, "-machine", "%s,vmport=off,dump-guest-core=off%s%s%s%s%s", machine,
 		       spec->no_acpi ? ",acpi=off" : "", spec->no_hpet ? ",hpet=off" : "",
-		       is_uefi(spec) ? ",pflash0=uefi-code,pflash1=" QEMU_UEFI_NODE : "",
+		       firmware_has_store(spec) ? ",pflash0=uefi-code,pflash1=" QEMU_UEFI_NODE : "",
 		       spec->no_mem_merge ? ",mem-merge=off" : "",
 		       spec->huge_pages || spec->n_shares ? ",memory-backend=" RAM_ID : "");
 	qemu_args__add(a, "-accel", "%s", a->host->accel);
 	/* enforce: a host that lacks a feature fails at the start, not in the guest after a migration. */
 	qemu_args__add(a, "-cpu", "%s,enforce%s", model, kvm && spec->viridian ? VIRIDIAN : "");
-	qemu_args__add(a, "-smp", "cpus=%u,maxcpus=%u,sockets=%u,cores=1,threads=1", spec->vcpus, max_vcpus(a),
-		       max_vcpus(a));
+	rc = add_vcpus(a);
 	qemu_args__add(a, "-m", "%" PRIu64 "K", qemu_args_ram_bytes(spec, a->host->accel, a->host->qemu_version) / KIB);
 	add_clock(a);
 	/* QEMU handles a guest's reboot unless it ends the domain. A panic ends QEMU and is reported by an event. If
@@ -245,40 +252,7 @@ static int add_machine(struct qemu_args *a)
 	qemu_args__add(a, "-action", "reboot=%s,shutdown=%s,panic=%s,watchdog=pause",
 		       guest_end_by_reboot(spec) ? "shutdown" : "reset", guest_end_is_held(spec) ? "pause" : "poweroff",
 		       guest_end_is_held(spec) ? "pause" : "shutdown");
-	return 0;
-}
-
-int qemu_args__uefi_vars(struct qemu_args *a, const char *uri)
-{
-	json_t *vars = qemu_args__file_node(a, uri);
-	bool device;
-
-	if (!vars)
-		return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
-				      "domain '%s': the path of its UEFI variable store is invalid: '%s'",
-				      a->spec->name, uri);
-	device = !strcmp(json_string_value(json_object_get(vars, "driver")), "host_device");
-	json_object_set_new(vars, "node-name", json_string(device ? QEMU_UEFI_NODE "-file" : QEMU_UEFI_NODE));
-	/* As with disks: the next host must read what this one wrote. */
-	json_object_set_new(vars, "cache", json_pack("{s:b, s:b}", "direct", 1, "no-flush", 0));
-	qemu_args__add_json(a, "-blockdev", vars);
-	/* The device is larger than the flash chip, and QEMU requires the same size. */
-	if (device)
-		qemu_args__add_json(a, "-blockdev",
-				    json_pack("{s:s, s:s, s:i, s:s}", "driver", "raw", "node-name", QEMU_UEFI_NODE,
-					      "size", QEMU_UEFI_VARS_BYTES, "file", QEMU_UEFI_NODE "-file"));
-	return 0;
-}
-
-/* Adds two flash chips, as on the board of a PC: the firmware and its variables. */
-static int add_uefi(struct qemu_args *a)
-{
-	_cleanup_free_ char *shown = str_printf("%s/uefi-vars", a->host->run_dir);
-
-	qemu_args__add_json(a, "-blockdev",
-			    json_pack("{s:s, s:s, s:s, s:b}", "driver", "file", "filename", QEMU_UEFI_CODE, "node-name",
-				      "uefi-code", "read-only", 1));
-	return qemu_args__uefi_vars(a, a->host->uefi_vars ? a->host->uefi_vars : shown);
+	return rc;
 }
 
 static int add_firmware_and_kernel(struct qemu_args *a)
@@ -286,13 +260,13 @@ static int add_firmware_and_kernel(struct qemu_args *a)
 	const Gantry__DomainSpec *spec = a->spec;
 	const char *fw = spec->firmware;
 
-	int rc = is_uefi(spec) ? add_uefi(a) : 0;
+	int rc = firmware_has_store(spec) ? qemu_args__uefi(a) : 0;
 
 	if (rc < 0)
 		return rc;
 	if (*fw == '/')
 		qemu_args__add(a, "-bios", "%s", fw);
-	else if (*fw && !is_uefi(spec) && strcmp(fw, "bios") && strcmp(fw, "seabios"))
+	else if (*fw && !firmware_has_store(spec) && strcmp(fw, "bios") && strcmp(fw, "seabios"))
 		return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 				      "domain '%s': firmware '%s' is unknown: use bios, uefi or an absolute path",
 				      spec->name, fw);
@@ -394,6 +368,8 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
 	int rc;
 
 	a.q35 = !*spec->machine || strstr(spec->machine, "q35");
+	if (spec->secure_boot || spec->tpm)
+		qemu_args__add(&a, QEMU_FIRMWARE_PROGRAM, "%s", host->run_dir);
 	if (host->profile)
 		qemu_args__add(&a, QEMU_PROFILE_PROGRAM, "--profile=%s", host->profile);
 	push(&a, str_dup(host->binary));

@@ -18,10 +18,17 @@
 /* In RUN_DIR: the host's end of the guest's port to XenStore. */
 #define QEMU_XENSTORE_SOCKET "xenstore.sock"
 
-/* Debian's OVMF (package ovmf): the firmware, the template of its variables, and the size of that file. */
+/* Debian's OVMF (package ovmf): the firmware, its build for Secure Boot, and the template of its variables. */
 #define QEMU_UEFI_CODE "/usr/share/OVMF/OVMF_CODE_4M.fd"
+#define QEMU_UEFI_SECURE_CODE "/usr/share/OVMF/OVMF_CODE_4M.secboot.fd"
 #define QEMU_UEFI_VARS "/usr/share/OVMF/OVMF_VARS_4M.fd"
-#define QEMU_UEFI_VARS_BYTES 540672
+
+/* Comes before the QEMU of a domain with Secure Boot or a TPM (firmware/README.md). It reads this file in RUN_DIR,
+ * keeps the TPM's files in that folder, and hands QEMU the TPM's socket as this descriptor. */
+#define QEMU_FIRMWARE_PROGRAM "gantry-firmware"
+#define QEMU_FIRMWARE_JOB "firmware.json"
+#define QEMU_TPM_FOLDER "tpm"
+#define QEMU_TPM_FD 3
 
 /* Starts a program under an AppArmor profile (Debian's package apparmor). */
 #define QEMU_PROFILE_PROGRAM "/usr/bin/aa-exec"
@@ -70,3 +77,6 @@ unsigned qemu_args_nic_queues(const Gantry__DomainSpec *spec, size_t i);
 char *qemu_args_share_path(const char *run_dir, size_t i, const char *ending);
 /* Returns the RAM size that QEMU gets for this spec on this host. Both sides of a migration have to agree. */
 uint64_t qemu_args_ram_bytes(const Gantry__DomainSpec *spec, const char *accel, uint32_t qemu_version);
+/* Returns the name by which qemu-img and qemu-io open the firmware store at uri while a QEMU has it open; NULL: the uri
+ * is invalid. Owner: caller. */
+char *qemu_args_store_name(const char *uri);

@@ -57,6 +57,8 @@ bool qemu_args__is_nfs(const char *uri);
 /* The node of the UEFI variables, and the one below it. */
 #define QEMU_UEFI_NODE "uefi-vars"
 int qemu_args__uefi_vars(struct qemu_args *a, const char *uri);
+/* Adds the firmware with its variables, Secure Boot and the TPM. */
+int qemu_args__uefi(struct qemu_args *a);
 
 /* Disks and NICs can be added and removed while the guest runs. Each has its own slot, given by its name or number, so
  * that both sides of a migration agree. On q35 they are on a bus behind a bridge: PCIe needs a port for each slot, and

@@ -6,6 +6,7 @@
 
 #include "proto/pb.h"
 #include "spec/cloud_init.h"
+#include "spec/guest_os.h"
 #include "spec/spec.h"
 #include "spec/yaml_tree.h"
 
@@ -75,6 +76,12 @@ int domain_finish(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like, stru
 		return err_set(err, EIO, "the system has no random numbers for the uuid");
 	if (like)
 		take_identity(spec, like);
+	/* A specification that is not from a file, and only names its system. */
+	if (spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS && spec->firmware[0] == '\0') {
+		spec->type = GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
+		pb_set_string(&spec->firmware, "uefi");
+		guest_os_windows(spec);
+	}
 	spec_choose_cards(spec, "virtio");
 	spec_complete(spec, random);
 	if (like)

@@ -20,6 +20,7 @@ static const char *const types[] = {"hvm", "pv", "pvh", NULL};
 static const char *const actions[] = {"",	  "destroy",	      "restart",	  "rename-restart",
 				      "preserve", "coredump-destroy", "coredump-restart", "soft-reset",
 				      NULL};
+static const char *const systems[] = {"other", "windows", NULL};
 static const char *const host_stops[] = {"", "migrate", "save", "shutdown", NULL};
 static const char *const page_sizes[] = {"0", "2M", "1G", "1", NULL}; /* 1: the usual ones, 2M */
 
@@ -35,11 +36,17 @@ const struct spec_field spec_fields[] = {
 	{"name", FIELD(name), "name of the domain", TEXT(LIMIT_NAME_CHARS, form_line)},
 	{"uuid", FIELD(uuid), "unique ID of the domain", TEXT(36, form_uuid)},
 	{"type", FIELD(type), "hvm: a full PC; pv and pvh: a paravirtual guest", COMPOSED, .words = types},
+	{"os", FIELD(os), "the guest's operating system; windows sets what it needs", COMPOSED, .words = systems,
+	 .level = LEVEL_0_2},
 	{"memory", FIELD(memory_bytes), "memory at boot", RANGE(0, LIMIT_DOMAIN_MEMORY_BYTES / MIB)},
 	{"maxmem", FIELD(max_memory_bytes), "most memory while the guest runs",
 	 RANGE(0, LIMIT_DOMAIN_MEMORY_BYTES / MIB)},
 	{"vcpus", FIELD(vcpus), "vCPUs at boot", RANGE(0, LIMIT_DOMAIN_VCPUS)},
 	{"maxvcpus", FIELD(max_vcpus), "most vCPUs while the guest runs", RANGE(0, LIMIT_DOMAIN_VCPUS)},
+	{"sockets", FIELD(sockets), "CPU sockets that the guest sees", RANGE(0, LIMIT_DOMAIN_VCPUS),
+	 .level = LEVEL_0_2},
+	{"cores", FIELD(cores), "cores of each socket", RANGE(0, LIMIT_DOMAIN_VCPUS), .level = LEVEL_0_2},
+	{"threads", FIELD(threads), "threads of each core", RANGE(0, LIMIT_DOMAIN_VCPUS), .level = LEVEL_0_2},
 	{"cpus", FIELD(cpus), "host CPUs that the vCPUs are pinned to", COMPOSED,
 	 TEXT(LIMIT_CPU_MASK_CHARS, form_cpu_set)},
 	{"cpus_soft", FIELD(cpus_soft), "host CPUs that the vCPUs prefer", COMPOSED,
@@ -56,6 +63,10 @@ const struct spec_field spec_fields[] = {
 	{"firmware", FIELD(firmware), "bios, uefi or a path on the hosts", HVM | COMPOSED,
 	 TEXT(LIMIT_PATH_CHARS, form_firmware)},
 	{"gantry_uefi_vars", FIELD(uefi_vars), "initial UEFI variables, a path on the hosts", HVM, PATH},
+	{"secure_boot", FIELD(secure_boot), "the UEFI firmware starts only signed programs", HVM, .level = LEVEL_0_2},
+	{"gantry_enroll_keys", FIELD(enroll_keys), "add Microsoft's keys also to the variables of gantry_uefi_vars",
+	 HVM, .level = LEVEL_0_2},
+	{"tpm", FIELD(tpm), "a TPM 2.0; needs UEFI", HVM, .level = LEVEL_0_2},
 	{"acpi", FIELD(no_acpi), "no ACPI", HVM | ON},
 	{"hpet", FIELD(no_hpet), "no HPET timer", HVM | ON},
 	{"viridian", FIELD(viridian), "Hyper-V enlightenments for Windows guests; KVM only", HVM | COMPOSED},

@@ -258,9 +258,9 @@ int libvirt__read_devices(struct xmlfile_reader *r, const xmlNode *devices)
 		int (*read)(struct xmlfile_reader *r, const xmlNode *node);
 	} readers[] = {
 		{"disk", read_disk}, {"interface", read_interface}, {"graphics", read_graphics}, {"video", read_video}};
-	/* Every domain has these or an equivalent. */
-	static const char *const there[] = {"emulator",	  "controller", "serial",   "console", "input",
-					    "memballoon", "panic",	"watchdog", "channel", "audio"};
+	/* Every domain has these or an equivalent; the TPM is read with the firmware. */
+	static const char *const there[] = {"emulator", "controller", "serial",	 "console", "input", "memballoon",
+					    "panic",	"watchdog",   "channel", "audio",   "tpm"};
 	int rc = 0;
 
 	for (const xmlNode *c = devices ? devices->children : NULL; c && rc == 0; c = c->next) {

@@ -9,6 +9,7 @@
 #include "cluster/network_kind.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
+#include "spec/cpu_topology.h"
 #include "spec/libvirt_metadata.h"
 #include "spec/libvirt_xml.h"
 #include "spec/spec.h"
@@ -100,6 +101,8 @@ static void add_os(xmlNode *domain, const Gantry__DomainSpec *s)
 		set(os, "firmware", "efi");
 	else if (s->firmware[0] == '/')
 		add_text(os, "loader", s->firmware);
+	if (s->secure_boot)
+		set(add(os, "loader", NULL), "secure", "yes");
 	if (uefi && s->uefi_vars[0] != '\0')
 		set(add(os, "nvram", NULL), "template", "%s", s->uefi_vars);
 	add_text(os, "kernel", s->kernel);
@@ -107,6 +110,26 @@ static void add_os(xmlNode *domain, const Gantry__DomainSpec *s)
 	add_text(os, "cmdline", s->cmdline);
 	for (const char *p = s->boot_order; *p != '\0'; p++)
 		set(add(os, "boot", NULL), "dev", "%s", *p == 'c' ? "hd" : *p == 'd' ? "cdrom" : "network");
+}
+
+static void add_cpu(xmlNode *domain, const Gantry__DomainSpec *s)
+{
+	struct cpu_topology t;
+	bool has_layout = cpu_topology_of(s, &t, NULL) == 0 && t.cores * t.threads > 1;
+	xmlNode *cpu = has_layout || s->cpu_model[0] != '\0' ? add(domain, "cpu", NULL) : NULL;
+
+	if (strcmp(s->cpu_model, "host") == 0 || strcmp(s->cpu_model, "max") == 0) {
+		set(cpu, "mode", "%s", s->cpu_model[0] == 'h' ? "host-passthrough" : "maximum");
+	} else if (s->cpu_model[0] != '\0') {
+		set(cpu, "mode", "custom");
+		add_text(cpu, "model", s->cpu_model);
+	}
+	if (has_layout) {
+		xmlNode *topology = add(cpu, "topology", NULL);
+		set(topology, "sockets", "%u", t.sockets);
+		set(topology, "cores", "%u", t.cores);
+		set(topology, "threads", "%u", t.threads);
+	}
 }
 
 static void add_machine(xmlNode *domain, const Gantry__DomainSpec *s)
@@ -119,18 +142,14 @@ static void add_machine(xmlNode *domain, const Gantry__DomainSpec *s)
 	if (!s->no_acpi)
 		add(features, "acpi", NULL);
 	add(features, "apic", NULL);
+	if (s->secure_boot)
+		set(add(features, "smm", NULL), "state", "on");
 	if (s->viridian) {
 		xmlNode *hyperv = add(features, "hyperv", NULL);
 		set(add(hyperv, "relaxed", NULL), "state", "on");
 		set(add(hyperv, "vapic", NULL), "state", "on");
 	}
-	if (strcmp(s->cpu_model, "host") == 0 || strcmp(s->cpu_model, "max") == 0) {
-		set(add(domain, "cpu", NULL), "mode", "%s", s->cpu_model[0] == 'h' ? "host-passthrough" : "maximum");
-	} else if (s->cpu_model[0] != '\0') {
-		xmlNode *cpu = add(domain, "cpu", NULL);
-		set(cpu, "mode", "custom");
-		add_text(cpu, "model", s->cpu_model);
-	}
+	add_cpu(domain, s);
 	xmlNode *clock = add(domain, "clock", NULL);
 	set(clock, "offset", "%s", s->rtc_offset_s ? "variable" : s->localtime ? "localtime" : "utc");
 	if (s->rtc_offset_s != 0) {
@@ -271,6 +290,8 @@ static char *write_domain(const Gantry__DomainSpec *s, const char *rest)
 		add_nic(devices, s->nics[i]);
 	set(add(devices, "serial", NULL), "type", "pty");
 	add_screen(devices, s);
+	if (s->tpm)
+		set(add(add(devices, "tpm", NULL), "backend", NULL), "type", "emulator");
 	xmlDocDumpFormatMemoryEnc(doc, &text, &len, "UTF-8", 1);
 	char *result = str_dup(text ? (const char *)text : "");
 	xmlFree(text);

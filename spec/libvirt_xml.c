@@ -141,8 +141,6 @@ static void read_firmware(struct xmlfile_reader *r, const xmlNode *os)
 		pb_set_string(&r->spec->firmware, "uefi");
 	else if (code[0] == '/' && !strstr(code, "hvmloader"))
 		pb_set_string(&r->spec->firmware, code);
-	if (strcmp(xmlfile__attribute(loader, "secure"), "yes") == 0)
-		xmlfile__warn(r, loader, "secure boot is not supported");
 	if (is_uefi && (store[0] != '\0' || template[0] != '\0'))
 		pb_set_string(&r->spec->uefi_vars, store[0] != '\0' ? store : template);
 }
@@ -220,8 +218,50 @@ static void read_cpu(struct xmlfile_reader *r, const xmlNode *cpu)
 		pb_set_string(&r->spec->cpu_model, name);
 	}
 	for (const xmlNode *c = cpu ? cpu->children : NULL; c; c = c->next)
-		if (xmlfile__is(c, "feature") || xmlfile__is(c, "numa") || xmlfile__is(c, "topology"))
+		if (xmlfile__is(c, "feature") || xmlfile__is(c, "numa"))
 			xmlfile__warn(r, c, "<cpu>: <%s> is ignored", c->name);
+}
+
+static void read_topology(struct xmlfile_reader *r, const xmlNode *topology)
+{
+	uint64_t sockets, threads;
+
+	if (!xmlfile__number(xmlfile__attribute(topology, "sockets"), &sockets) ||
+	    !xmlfile__number(xmlfile__attribute(topology, "threads"), &threads))
+		return;
+	if (sockets == 0 || threads == 0 || sockets > LIMIT_DOMAIN_VCPUS || threads > LIMIT_DOMAIN_VCPUS ||
+	    r->spec->max_vcpus % (sockets * threads) != 0) {
+		xmlfile__warn(r, topology, "<topology> does not fit <vcpu>, and is ignored");
+		return;
+	}
+	r->spec->sockets = (uint32_t)sockets;
+	r->spec->threads = threads > 1 ? (uint32_t)threads : 0;
+}
+
+/* virt-manager notes the system. Hyper-V's interfaces also tell, unless the file is one of our own exports, which
+ * have no <emulator>. */
+static bool is_windows(const struct xmlfile_reader *r, const xmlNode *domain)
+{
+	const xmlNode *noted = xmlfile__child(xmlfile__child(xmlfile__child(domain, "metadata"), "libosinfo"), "os");
+
+	return noted ? strstr(xmlfile__attribute(noted, "id"), "microsoft.com/win") != NULL
+		     : r->spec->viridian && xmlfile__child(xmlfile__child(domain, "devices"), "emulator");
+}
+
+static void read_system(struct xmlfile_reader *r, const xmlNode *domain)
+{
+	const xmlNode *loader = xmlfile__child(xmlfile__child(domain, "os"), "loader");
+	bool localtime = r->spec->localtime;
+
+	xmlfile__import_os(
+		r, domain,
+		&(struct guest_os_import){.windows = r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM &&
+						     is_windows(r, domain),
+					  .secure_boot = strcmp(xmlfile__attribute(loader, "secure"), "yes") == 0,
+					  .tpm = xmlfile__child(xmlfile__child(domain, "devices"), "tpm")});
+	/* A Windows can be set to a clock in UTC. */
+	if (xmlfile__child(domain, "clock"))
+		r->spec->localtime = localtime;
 }
 
 static void read_features(struct xmlfile_reader *r, const xmlNode *domain)
@@ -311,6 +351,7 @@ static int read_domain(struct xmlfile_reader *r, const xmlNode *domain)
 		return rc;
 	read_os(r, domain);
 	read_cpu(r, xmlfile__child(domain, "cpu"));
+	read_topology(r, xmlfile__child(xmlfile__child(domain, "cpu"), "topology"));
 	read_clock(r, xmlfile__child(domain, "clock"));
 	read_features(r, domain);
 	read_ends(r, domain);
@@ -325,6 +366,8 @@ static int read_domain(struct xmlfile_reader *r, const xmlNode *domain)
 			order[n++] = r->boot[i];
 	if (n > 0)
 		pb_set_string(&r->spec->boot_order, order);
+	if (rc == 0)
+		read_system(r, domain);
 	return rc == 0 ? libvirt__apply_metadata(r, domain) : rc;
 }
 

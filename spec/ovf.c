@@ -38,6 +38,8 @@ struct place {
 };
 
 struct ovf {
+	uint64_t cores; /* of a socket; 0: not given */
+	bool tpm;
 	struct xmlfile_reader r;
 	const xmlNode *envelope;
 	const char *configuration; /* the chosen deployment; "": there is only one */
@@ -324,6 +326,7 @@ static int read_item(struct ovf *o, const xmlNode *hardware, const xmlNode *item
 		return type == CD || type == DVD ? read_disc(o, item) : 0;
 	switch (type) {
 	case CPU:
+		number_of(item, "CoresPerSocket", &o->cores);
 		return read_cpus(o, item);
 	case MEMORY:
 		return read_memory(o, item);
@@ -342,8 +345,12 @@ static int read_item(struct ovf *o, const xmlNode *hardware, const xmlNode *item
 	default:
 		break;
 	}
-	_cleanup_free_ char *name = xmlfile__text(xmlfile__child(item, "ElementName"));
-	xmlfile__warn(&o->r, item, "'%.60s' (resource %u) is not imported", name, (unsigned)type);
+	_cleanup_free_ char *name = xmlfile__text(xmlfile__child(item, "ElementName")),
+			    *kind = xmlfile__text(xmlfile__child(item, "ResourceSubType"));
+	if (strcmp(kind, "vmware.vtpm") == 0)
+		o->tpm = true;
+	else
+		xmlfile__warn(&o->r, item, "'%.60s' (resource %u) is not imported", name, (unsigned)type);
 	return 0;
 }
 
@@ -363,16 +370,39 @@ static int read_items(struct ovf *o, const xmlNode *hardware, bool discs)
 	return rc;
 }
 
-/* VMware has a setting for it, VirtualBox an element in its own section. */
-static bool is_uefi(const xmlNode *system, const xmlNode *hardware)
+static bool has_config(const xmlNode *hardware, const char *key, const char *value)
+{
+	for (const xmlNode *c = hardware->children; c; c = c->next)
+		if (xmlfile__is(c, "Config") && strcmp(xmlfile__attribute(c, "key"), key) == 0 &&
+		    strcmp(xmlfile__attribute(c, "value"), value) == 0)
+			return true;
+	return false;
+}
+
+/* The section names the system in an attribute (VMware), or in its texts. "darwin" is no Windows. */
+static bool is_windows(const xmlNode *system)
+{
+	const xmlNode *section = xmlfile__child(system, "OperatingSystemSection");
+	_cleanup_free_ char *text = xmlfile__text(section);
+
+	return strncmp(xmlfile__attribute(section, "osType"), "win", 3) == 0 || strstr(text, "Windows");
+}
+
+/* VMware has settings for these, VirtualBox elements in its own section. */
+static void read_firmware(struct ovf *o, const xmlNode *system, const xmlNode *hardware)
 {
 	const xmlNode *own = xmlfile__child(xmlfile__child(system, "Machine"), "Hardware");
+	const char *tpm = xmlfile__attribute(xmlfile__child(own, "TrustedPlatformModule"), "type");
 
-	for (const xmlNode *c = hardware->children; c; c = c->next)
-		if (xmlfile__is(c, "Config") && strcmp(xmlfile__attribute(c, "key"), "firmware") == 0 &&
-		    strcmp(xmlfile__attribute(c, "value"), "efi") == 0)
-			return true;
-	return strncmp(xmlfile__attribute(xmlfile__child(own, "Firmware"), "type"), "EFI", 3) == 0;
+	if (has_config(hardware, "firmware", "efi") ||
+	    strncmp(xmlfile__attribute(xmlfile__child(own, "Firmware"), "type"), "EFI", 3) == 0)
+		pb_set_string(&o->r.spec->firmware, "uefi");
+	xmlfile__set_cores(&o->r, o->cores);
+	xmlfile__import_os(&o->r, system,
+			   &(struct guest_os_import){
+				   .windows = is_windows(system),
+				   .secure_boot = has_config(hardware, "bootOptions.efiSecureBootEnabled", "true"),
+				   .tpm = o->tpm || tpm[0] == 'v'});
 }
 
 static void note_bios_order(struct ovf *o, const xmlNode *hardware)
@@ -404,8 +434,7 @@ static int read_system(struct ovf *o, const xmlNode *system)
 		rc = xmlfile__fail(&o->r, hardware, "the machine has no %s",
 				   o->r.spec->vcpus == 0 ? "processors" : "memory");
 	note_bios_order(o, hardware);
-	if (is_uefi(system, hardware))
-		pb_set_string(&o->r.spec->firmware, "uefi");
+	read_firmware(o, system, hardware);
 	if (xmlfile__child(xmlfile__child(system, "ProductSection"), "Property"))
 		xmlfile__warn(&o->r, system, "<ProductSection>: the guest does not get its properties");
 	return rc;

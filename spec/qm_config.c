@@ -14,6 +14,7 @@
 #include "proto/pb.h"
 #include "spec/boot_disk.h"
 #include "spec/foreign_text.h"
+#include "spec/guest_os.h"
 #include "spec/xlcfg_lex.h"
 
 #define MIB (1024ull * 1024)
@@ -41,6 +42,7 @@ struct reader {
 	const char *keys[LIMIT_DOMAIN_DISKS]; /* of the disks of the spec */
 	size_t n_drives;
 	uint64_t cores, sockets, vcpus;
+	struct guest_os_import was;
 	struct xlcfg_warnings *warnings;
 	struct err *err;
 };
@@ -306,14 +308,6 @@ static int take_cloud_init(struct reader *r, const char *key, const char *value)
 
 /* ---- the machine ---- */
 
-static void take_os(struct reader *r, const char *value)
-{
-	bool windows = value[0] == 'w';
-
-	r->spec->viridian = windows;
-	r->spec->localtime = windows;
-}
-
 static void take_identity(struct reader *r, const char *value)
 {
 	_cleanup_free_ char *uuid = part(value, "uuid");
@@ -367,12 +361,16 @@ static int take(struct reader *r, const char *key, const char *value)
 			return take_cloud_init(r, key, value);
 	if (is_numbered && letters == 3 && strncmp(key, "net", 3) == 0)
 		return take_card(r, key, value);
+	if (strcmp(key, "efidisk0") == 0)
+		r->was.secure_boot = strstr(value, "pre-enrolled-keys=1");
 	if (strcmp(key, "boot") == 0)
 		r->boot = value;
 	else if (strcmp(key, "bootdisk") == 0)
 		r->boot_disk = value;
 	else if (strcmp(key, "ostype") == 0)
-		take_os(r, value);
+		r->was.windows = value[0] == 'w';
+	else if (strcmp(key, "tpmstate0") == 0)
+		r->was.tpm = true;
 	else if (strcmp(key, "smbios1") == 0)
 		take_identity(r, value);
 	else if (strcmp(key, "bios") == 0)
@@ -474,6 +472,11 @@ static int finish(struct reader *r)
 		r->spec->memory_bytes = 512 * MIB; /* as Proxmox */
 	r->spec->max_vcpus = (uint32_t)most;
 	r->spec->vcpus = (uint32_t)(r->vcpus != 0 && r->vcpus < most ? r->vcpus : most);
+	if (r->cores > 1 || r->sockets > 1)
+		r->spec->sockets = (uint32_t)(r->sockets ?: 1);
+	const char *warning = guest_os_import(r->spec, &r->was);
+	if (warning)
+		warn(r, "%s", warning);
 	return 0;
 }
 

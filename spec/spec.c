@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/firmware_store.h"
 #include "cluster/huge_pages.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
@@ -15,6 +16,7 @@
 #include "proto/model.pb-c.h"
 #include "proto/pb.h"
 #include "spec/cloud_init.h"
+#include "spec/cpu_topology.h"
 #include "spec/disk_limits.h"
 #include "spec/fields.h"
 #include "spec/hotplug_script.h"
@@ -259,6 +261,31 @@ static int check_boot(struct check *c)
 	return 0;
 }
 
+static int check_topology(struct check *c)
+{
+	struct cpu_topology layout;
+	struct err why;
+
+	return cpu_topology_of(c->spec, &layout, &why) < 0 ? fail(c, "%s", why.text) : 0;
+}
+
+static int check_firmware(struct check *c)
+{
+	const Gantry__DomainSpec *spec = c->spec;
+
+	if (spec->os != GANTRY__GUEST_OS__GUEST_OS_OTHER && spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM)
+		return fail(c, "os: Windows needs type = \"hvm\"");
+	if ((spec->secure_boot || spec->tpm) && !firmware_has_store(spec))
+		return fail(c, "%s: needs firmware = \"uefi\"", spec->tpm ? "tpm" : "secure_boot");
+	if (spec->secure_boot && spec->machine[0] != '\0' && !strstr(spec->machine, "q35"))
+		return fail(c, "secure_boot: needs a q35 machine, and gantry_machine is '%.60s'", spec->machine);
+	if (spec->tpm && spec->no_acpi)
+		return fail(c, "tpm: the guest finds it by ACPI: remove acpi = 0");
+	if (spec->tpm_key.len != 0 && spec->tpm_key.len != FIRMWARE_TPM_KEY_BYTES)
+		return fail(c, "tpm: its key has %zu bytes instead of %d", spec->tpm_key.len, FIRMWARE_TPM_KEY_BYTES);
+	return 0;
+}
+
 static int check_scripted_disk(struct check *c, const Gantry__Disk *disk)
 {
 	if (disk->pool[0] != '\0' || disk->cdrom)
@@ -452,9 +479,9 @@ static int check_whole(struct check *c)
 static int find_fault(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *was, struct spec_place *ret,
 		      struct err *err)
 {
-	static int (*const parts[])(struct check *) = {check_identity, check_sizes,	 check_boot,  check_disks,
-						       check_nics,     check_cloud_init, check_whole, check_texts,
-						       check_numbers,  check_io};
+	static int (*const parts[])(struct check *) = {
+		check_identity, check_sizes, check_boot,    check_disks, check_nics,	 check_cloud_init,
+		check_whole,	check_texts, check_numbers, check_io,	 check_topology, check_firmware};
 	struct check c = {.spec = spec, .was = was, .err = err};
 	int rc = 0;
 

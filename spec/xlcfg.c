@@ -91,9 +91,10 @@ static int check_spec(struct xlcfg_reader *r)
 static int read_all(struct xlcfg_reader *r)
 {
 	static int (*const parts[])(struct xlcfg_reader *) = {
-		xlcfg__read_type, xlcfg__check_keys,	  xlcfg__read_fields,  xlcfg__complete_sizes, xlcfg__read_cpus,
-		xlcfg__read_boot, xlcfg__read_parts,	  xlcfg__read_display, xlcfg__read_usb,	      xlcfg__read_disks,
-		xlcfg__read_nics, xlcfg__read_cloud_init, xlcfg__read_shares,  xlcfg__read_devices,
+		xlcfg__read_type,   xlcfg__check_keys,	 xlcfg__read_fields, xlcfg__complete_sizes,
+		xlcfg__read_cpus,   xlcfg__read_boot,	 xlcfg__read_parts,  xlcfg__read_display,
+		xlcfg__read_usb,    xlcfg__read_disks,	 xlcfg__read_nics,   xlcfg__read_cloud_init,
+		xlcfg__read_shares, xlcfg__read_devices, xlcfg__complete_os,
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {

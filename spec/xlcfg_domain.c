@@ -9,7 +9,9 @@
 #include "lib/cpu_mask.h"
 #include "proto/model.pb-c.h"
 #include "proto/pb.h"
+#include "spec/cpu_topology.h"
 #include "spec/fields.h"
+#include "spec/guest_os.h"
 #include "spec/spec.h"
 #include "spec/xlcfg_reader.h"
 
@@ -25,14 +27,17 @@ static int fail_at_key(struct xlcfg_reader *r, const char *key, const char *text
 	return xlcfg__fail_at(&xlcfg__find(r, key)->pos, r->err, "%s", text);
 }
 
-/* Reads type, or the older builder. The default is pv, as in xl. */
+/* Reads os, and type or the older builder. The default is pv, as in xl, but hvm for Windows. */
 int xlcfg__read_type(struct xlcfg_reader *r)
 {
 	static const char *const builders[] = {"hvm", "generic", "linux", NULL};
 	const char *const *types = spec_field_find("type")->words;
 	int64_t type = -1, builder = -1;
+	int64_t os = GANTRY__GUEST_OS__GUEST_OS_OTHER;
 	int rc = xlcfg__read_word(r, "type", types, &type);
 
+	if (rc == 0)
+		rc = xlcfg__read_word(r, "os", spec_field_find("os")->words, &os);
 	if (rc == 0)
 		rc = xlcfg__read_word(r, "builder", builders, &builder);
 	if (rc < 0)
@@ -48,6 +53,9 @@ int xlcfg__read_type(struct xlcfg_reader *r)
 			    types[meant]);
 		type = meant;
 	}
+	r->spec->os = (Gantry__GuestOs)os;
+	if (type < 0 && os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS)
+		type = GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
 	r->spec->type = type >= 0 ? (Gantry__DomainType)type : GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV;
 	return 0;
 }
@@ -115,7 +123,7 @@ int xlcfg__complete_sizes(struct xlcfg_reader *r)
 	if (s->max_memory_bytes == 0)
 		s->max_memory_bytes = s->memory_bytes;
 	if (s->vcpus == 0)
-		s->vcpus = 1;
+		s->vcpus = s->max_vcpus == 0 ? cpu_topology_least(s) : 1;
 	if (s->max_vcpus == 0)
 		s->max_vcpus = s->vcpus;
 	return 0;
@@ -297,6 +305,8 @@ int xlcfg__read_boot(struct xlcfg_reader *r)
 	if (rc == 0 && is_hvm(r)) {
 		drop_hvmloader(r);
 		rc = read_pc_firmware(r);
+		if (r->spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS && r->spec->firmware[0] == '\0')
+			pb_set_string(&r->spec->firmware, "uefi");
 		if (rc == 0)
 			rc = read_boot_order(r);
 		if (rc == 0 && r->spec->uefi_vars[0] != '\0' &&
@@ -334,4 +344,14 @@ static int read_viridian(struct xlcfg_reader *r)
 int xlcfg__read_parts(struct xlcfg_reader *r)
 {
 	return is_hvm(r) ? read_viridian(r) : 0;
+}
+
+/* Keys of the file come before what the operating system asks for. */
+int xlcfg__complete_os(struct xlcfg_reader *r)
+{
+	for (const struct spec_field *f = spec_fields; f->key; f++)
+		if (guest_os_sets(r->spec, f) && !xlcfg__find(r, f->key))
+			spec_field_set(r->spec, f, 1);
+	guest_os_add_drive(r->spec);
+	return 0;
 }

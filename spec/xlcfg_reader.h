@@ -58,3 +58,5 @@ int xlcfg__read_nics(struct xlcfg_reader *r);
 int xlcfg__read_cloud_init(struct xlcfg_reader *r);
 /* pci, usbdev, usbctrl and usbdevice. */
 int xlcfg__read_devices(struct xlcfg_reader *r);
+/* After the firmware and the disks. */
+int xlcfg__complete_os(struct xlcfg_reader *r);

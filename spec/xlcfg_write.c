@@ -9,6 +9,7 @@
 #include "spec/cloud_init.h"
 #include "spec/disk_limits.h"
 #include "spec/fields.h"
+#include "spec/guest_os.h"
 #include "spec/spec.h"
 #include "spec/xlcfg.h"
 
@@ -263,7 +264,7 @@ static void put_field(struct buf *out, const Gantry__DomainSpec *s, const struct
 		}
 	if (!spec_field_get(s, f, &value)) {
 		put_text(out, f->key, *(char *const *)((const char *)s + f->offset));
-	} else if (value == (f->flags & FIELD_ON ? 1 : 0)) { /* as without the key */
+	} else if (value == (f->flags & FIELD_ON || guest_os_sets(s, f) ? 1 : 0)) { /* as without the key */
 		return;
 	} else if (word) {
 		while (*word && value--)

@@ -175,3 +175,19 @@ void xmlfile__set_mac(Gantry__Nic *nic, const char *text)
 	if (strlen(mac) == 17 && strspn(mac, "0123456789abcdef:") == 17)
 		pb_set_string(&nic->mac, mac);
 }
+
+void xmlfile__import_os(struct xmlfile_reader *r, const xmlNode *node, const struct guest_os_import *was)
+{
+	const char *warning = guest_os_import(r->spec, was);
+
+	if (warning)
+		xmlfile__warn(r, node, "%s", warning);
+}
+
+void xmlfile__set_cores(struct xmlfile_reader *r, uint64_t cores)
+{
+	uint32_t most = r->spec->max_vcpus ?: r->spec->vcpus;
+
+	if (cores > 1 && cores <= most && most % cores == 0)
+		r->spec->sockets = most / (uint32_t)cores;
+}

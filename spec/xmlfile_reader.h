@@ -7,6 +7,7 @@
 
 #include "lib/err.h"
 #include "proto/domain.pb-c.h"
+#include "spec/guest_os.h"
 #include "spec/xlcfg_warnings.h"
 
 /* Parses a document. Fetches nothing and expands no entities; refuses a DTD, more than LIMIT_XLCFG_BYTES, and text that
@@ -47,3 +48,7 @@ bool xmlfile__add_drive(struct xmlfile_reader *r, const xmlNode *node);
 void xmlfile__set_mac(Gantry__Nic *nic, const char *text);
 int xmlfile__fail(struct xmlfile_reader *r, const xmlNode *node, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
+/* Calls guest_os_import(), and warns at this node. */
+void xmlfile__import_os(struct xmlfile_reader *r, const xmlNode *node, const struct guest_os_import *was);
+/* Sets the cores of a socket, if they are several and fit the vCPUs. */
+void xmlfile__set_cores(struct xmlfile_reader *r, uint64_t cores);

@@ -259,7 +259,6 @@ static int read_sizes(struct xva *x, const xmlNode *vm)
 
 static void note_the_rest(struct xva *x, const xmlNode *vm)
 {
-	static const char *const lists[][2] = {{"VTPMs", "the TPM with its data"}, {"VGPUs", "the graphics card"}};
 	_cleanup_free_ char *policy = text_of(vm, "HVM_boot_policy"), *power = text_of(vm, "power_state"),
 			    *ha = text_of(vm, "ha_restart_priority"), *pci = text_of(field(vm, "other_config"), "pci");
 
@@ -269,13 +268,27 @@ static void note_the_rest(struct xva *x, const xmlNode *vm)
 			      "of its first disk");
 	if (strcmp(power, "Halted") != 0 && power[0] != '\0')
 		xmlfile__warn(&x->r, vm, "the VM was %.20s: it boots as after a power failure", power);
-	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
-		if (list_of(field(vm, lists[i][0])))
-			xmlfile__warn(&x->r, vm, "%s is not imported", lists[i][1]);
+	if (list_of(field(vm, "VGPUs")))
+		xmlfile__warn(&x->r, vm, "the graphics card is not imported");
 	if (pci[0] != '\0')
 		xmlfile__warn(&x->r, vm, "passed-through devices are not imported");
 	if (ha[0] != '\0')
 		xmlfile__warn(&x->r, vm, "the HA restart priority is not imported: see 'clusterctl ha set'");
+}
+
+/* XenServer's templates for Linux set viridian, too. Only those for Windows set device_id to 0002. */
+static void read_platform(struct xva *x, const xmlNode *vm)
+{
+	const xmlNode *platform = field(vm, "platform");
+	_cleanup_free_ char *template = text_of(field(vm, "other_config"), "base_template_name"),
+			    *device = text_of(platform, "device_id");
+
+	xmlfile__set_cores(&x->r, number_of(platform, "cores-per-socket"));
+	xmlfile__import_os(
+		&x->r, vm,
+		&(struct guest_os_import){.windows = strstr(template, "Windows") || strcmp(device, "0002") == 0,
+					  .secure_boot = is_set(platform, "secureboot"),
+					  .tpm = list_of(field(vm, "VTPMs"))});
 }
 
 static int read_machine(struct xva *x, const xmlNode *vm, const struct object *machine)
@@ -293,6 +306,7 @@ static int read_machine(struct xva *x, const xmlNode *vm, const struct object *m
 		rc = read_disks(x, machine);
 	if (rc == 0) {
 		read_cards(x, machine);
+		read_platform(x, vm);
 		note_the_rest(x, vm);
 	}
 	return rc;

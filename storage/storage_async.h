@@ -6,6 +6,7 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "lib/buf.h"
 #include "lib/err.h"
 #include "proto/agent.pb-c.h"
 #include "proto/model.pb-c.h"
@@ -90,13 +91,17 @@ int storage_file_provide(struct storage *st, const char *pool, const char *name,
 /* Creates such a file for a domain that does not run, and replaces what has its name. */
 int storage_file_put(struct storage *st, const char *pool, const char *name, const void *content, size_t len,
 		     storage_cb cb, void *data, struct err *err);
-/* Reads such a file of `len` bytes. in_use: QEMU has it open on this host. -ENOENT */
-typedef void (*storage_read_cb)(void *data, int rc, const void *content, const struct err *err);
+/* Reads such a file of `len` bytes; a firmware store may have its shorter length. in_use: QEMU has it open on this
+ * host. -ENOENT */
+typedef void (*storage_read_cb)(void *data, int rc, const struct buf *content, const struct err *err);
 int storage_file_read(struct storage *st, const char *pool, const char *name, size_t len, bool in_use,
 		      storage_read_cb cb, void *data, struct err *err);
-/* Copies such a file of `len` bytes to another pool, and replaces what has its name there. in_use: QEMU has it open on
- * this host without writing, and will open the copy. -ENOENT: it does not exist. */
-int storage_file_copy(struct storage *st, const char *from, const char *to, const char *name, size_t len, bool in_use,
+struct storage_file {
+	const char *pool, *name;
+	bool in_use; /* QEMU has it open on this host without writing; of a copy: QEMU will open it */
+};
+/* Copies such a file, and replaces what has the copy's name. -ENOENT: it does not exist. */
+int storage_file_copy(struct storage *st, const struct storage_file *from, const struct storage_file *to, size_t len,
 		      storage_cb cb, void *data, struct err *err);
 /* Returns what QEMU opens for it; NULL: no such pool. Owner: caller. */
 char *storage_file_uri(const struct storage *st, const char *pool, const char *name);

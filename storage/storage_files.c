@@ -1,10 +1,11 @@
-/* Small files of the cluster beside the volumes of a pool: the UEFI variables of a domain. */
+/* Small files of the cluster beside the volumes of a pool: the firmware stores of domains. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/firmware_store.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
 #include "lib/cleanup_fd.h"
@@ -127,8 +128,9 @@ char *storage_file_uri(const struct storage *st, const char *pool, const char *n
 struct copy {
 	struct pool_handle *from, *to;
 	storage_read_cb read; /* without `to` */
-	bool in_use;
-	char *path; /* its path, if QEMU has it open and it is in a folder of this host; else NULL */
+	char *to_name;
+	bool in_use; /* the copy is for a QEMU */
+	char *path;  /* its path, if QEMU has it open and it is in a folder of this host; else NULL */
 	size_t len;
 	struct buf content;
 	storage_cb cb;
@@ -141,6 +143,7 @@ static void copy_free(struct copy *c)
 	storage__pool_unref(c->to);
 	buf_free(&c->content);
 	free(c->path);
+	free(c->to_name);
 	free(c);
 }
 
@@ -168,7 +171,7 @@ static int copy_read_work(struct pool_fs *fs, struct storage_op *op)
 	int rc = c->path ? read_open_file(c, &c->content, &op->err)
 			 : pool_fs_read(fs, op->text, c->len, &c->content, &op->err);
 
-	return rc == 0 && c->content.len != c->len
+	return rc == 0 && c->content.len != c->len && !firmware_store_is_length(c->content.len)
 		       ? err_set(&op->err, EBADMSG, "%s has %zu bytes instead of %zu", op->text, c->content.len, c->len)
 		       : rc;
 }
@@ -178,7 +181,7 @@ static int copy_write_work(struct pool_fs *fs, struct storage_op *op)
 	const struct copy *c = op->data;
 
 	pool_fs_remove(fs, op->text, NULL);
-	return put_file(fs, op, c->content.data, c->len, c->in_use);
+	return put_file(fs, op, c->content.data, c->content.len, c->in_use);
 }
 
 static void copy_written(struct storage_op *op)
@@ -201,11 +204,11 @@ static void copy_read(struct storage_op *op)
 	int rc;
 
 	if (!c->to) {
-		c->read(c->data, op->rc, c->content.data, op->rc < 0 ? &op->err : NULL);
+		c->read(c->data, op->rc, &c->content, op->rc < 0 ? &op->err : NULL);
 		copy_free(c);
 		return;
 	}
-	rc = op->rc < 0 ? op->rc : copy_queue(c, c->to, copy_write_work, copy_written, op->text, &op->err);
+	rc = op->rc < 0 ? op->rc : copy_queue(c, c->to, copy_write_work, copy_written, c->to_name, &op->err);
 
 	if (rc < 0)
 		copy_end(c, rc, &op->err);
@@ -219,7 +222,6 @@ static struct copy *copy_new(struct storage *st, const char *from, const char *n
 	if (uri && *uri == '/')
 		c->path = TAKE_PTR(uri);
 	free(uri);
-	c->in_use = in_use;
 	c->len = len;
 	return c;
 }
@@ -243,15 +245,17 @@ int storage_file_read(struct storage *st, const char *pool, const char *name, si
 	return copy_begin(c, name, storage__pool_ref(st, pool, &c->from, err), err);
 }
 
-int storage_file_copy(struct storage *st, const char *from, const char *to, const char *name, size_t len, bool in_use,
+int storage_file_copy(struct storage *st, const struct storage_file *from, const struct storage_file *to, size_t len,
 		      storage_cb cb, void *data, struct err *err)
 {
-	struct copy *c = copy_new(st, from, name, len, in_use);
-	int rc = storage__pool_ref(st, from, &c->from, err);
+	struct copy *c = copy_new(st, from->pool, from->name, len, from->in_use);
+	int rc = storage__pool_ref(st, from->pool, &c->from, err);
 
+	c->to_name = str_dup(to->name);
+	c->in_use = to->in_use;
 	c->cb = cb;
 	c->data = data;
 	if (rc == 0)
-		rc = storage__pool_ref(st, to, &c->to, err);
-	return copy_begin(c, name, rc, err);
+		rc = storage__pool_ref(st, to->pool, &c->to, err);
+	return copy_begin(c, from->name, rc, err);
 }

@@ -12,6 +12,7 @@ agent_sources = [
   'guest/domain_ready.c',
   'guest/domain_backup.c', 'guest/domain_backup_disks.c', 'guest/domain_mirror.c', 'guest/domain_mirror_report.c',
   'guest/domain_growth.c', 'guest/domain_fill.c', 'guest/domain_round.c', 'guest/domain_backup_job.c',
+  'guest/domain_backup_firmware.c',
   'guest/domain_restore.c', 'guest/domain_save.c', 'guest/domain_snapshot.c', 'guest/guest_agent.c',
   'guest/guest_begin.c', 'guest/guest_disks.c', 'guest/guest_thaw.c', 'guest/guest_command.c', 'guest/image_io.c',
   'guest/store_shutdown.c', 'guest/vnc_relay.c',

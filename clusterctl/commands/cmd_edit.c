@@ -1,4 +1,4 @@
-/* rename, edit, autostart, uptime. */
+/* rename, edit, autostart, enroll-keys, uptime. */
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
@@ -306,6 +306,36 @@ int cmd_autostart(struct invocation *inv)
 	spec = pb_clone(seen);
 	spec->autostart = on;
 	rc = propose(inv, seen->uuid, seen, spec);
+	gantry__domain_spec__free_unpacked(seen, NULL);
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	return rc;
+}
+
+#define BITLOCKER_ASKS                                                                                                 \
+	"BitLocker will then ask for its recovery key, unless you first run 'manage-bde -protectors -disable C:' in "  \
+	"the guest"
+
+int cmd_enroll_keys(struct invocation *inv)
+{
+	Gantry__DomainSpec *seen = NULL, *spec;
+	int rc = cmd_next_spec(inv, &seen);
+
+	if (rc < 0)
+		return rc;
+	spec = pb_clone(seen);
+	spec->secure_boot = true;
+	spec->enroll_keys = spec->uefi_vars[0] != '\0';
+	rc = spec_check_edited(spec, seen, &inv->err);
+	if (rc == 0 && !pb_equal(spec, seen) && !invocation_option(inv, "yes"))
+		rc = err_set_status(
+			&inv->err, EPERM, STATUS(NEEDS_FORCE),
+			"domain '%s' would boot with Secure Boot and Microsoft's keys of 2011 and 2023 from "
+			"its next start on. " BITLOCKER_ASKS "; confirm with --yes",
+			seen->name);
+	if (rc == 0 && !pb_equal(spec, seen) && !inv->quiet)
+		fprintf(stderr, "clusterctl: the keys are enrolled at the next start. " BITLOCKER_ASKS "\n");
+	if (rc == 0)
+		rc = propose(inv, seen->uuid, seen, spec);
 	gantry__domain_spec__free_unpacked(seen, NULL);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;

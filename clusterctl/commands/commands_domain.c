@@ -437,6 +437,18 @@ const struct command commands_domain[] = {
 	 .summary = "Set whether a domain without HA starts when its host boots",
 	 .details = "HA domains are always restarted, on another host if necessary. A domain that a user or its guest "
 		    "has shut down stays off."},
+	{.name = "enroll-keys",
+	 .arguments = "DOMAIN",
+	 .min_args = 1,
+	 .max_args = 1,
+	 .kinds = {ARG_DOMAIN},
+	 .options = {{"yes", 0, NULL, "confirm that BitLocker is suspended, or that you have its recovery key",
+		      ARG_NONE}},
+	 .run = cmd_enroll_keys,
+	 .summary = "Give an older UEFI domain Secure Boot with Microsoft's keys of 2011 and 2023",
+	 .details =
+		 "The keys are added at the domain's next start; its own keys and boot entries stay. BitLocker then "
+		 "asks for its recovery key, unless it was suspended in the guest: manage-bde -protectors -disable C:"},
 	{.name = "trigger",
 	 .xl = "trigger",
 	 .arguments = "DOMAIN nmi|reset|power|sleep|s3resume",

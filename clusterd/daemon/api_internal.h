@@ -24,9 +24,11 @@
  *   api_migrate_check.c  checks a migration; the CPU model of guests */
 #pragma once
 
+#include "cluster/firmware_store.h"
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/daemon/api.h"
 #include "clusterd/daemon/join_tokens.h"
+#include "lib/uuid.h"
 #include "proto/credential.h"
 #include "proto/rpc.h"
 
@@ -90,6 +92,14 @@ struct api_client {
 	struct buf backup; /* the backup that the client is fetching */
 };
 
+/* The TPM key of a backup that was shown to a client without its secrets. */
+#define HIDDEN_TPM_KEYS 64
+struct hidden_tpm_key {
+	char uuid[UUID_CHARS + 1];
+	uint64_t time_ms;
+	uint8_t key[FIRMWARE_TPM_KEY_BYTES];
+};
+
 struct api {
 	uv_loop_t *loop;
 	struct api_config config;
@@ -99,6 +109,8 @@ struct api {
 	struct tls_context *tls;
 	struct api_client *clients;
 	struct join_tokens tokens;
+	struct hidden_tpm_key tpm_keys[HIDDEN_TPM_KEYS]; /* api_tpm_keys.c; the oldest is replaced */
+	size_t n_tpm_keys;
 	bool join_running;
 	struct api_fence_test *fence_tests;
 	struct api_check *checks; /* running checks of migrations */
@@ -113,6 +125,12 @@ struct api {
 	void (*on_closed)(void *data);
 	void *closed_data;
 };
+
+/* ---- api_tpm_keys.c */
+/* Notes the key for a restore that this client may ask for next. */
+void api__tpm_key_note(struct api *api, const Gantry__Backup *backup);
+/* Gives the specifications in a command the keys of their TPMs. -EIO: there are no random numbers. */
+int api__tpm_keys_fill(struct api *api, Gantry__Command *command);
 
 /* ---- api.c */
 /* Sends a message without the secrets in it (proto/secrets.h). */

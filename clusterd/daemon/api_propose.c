@@ -55,6 +55,10 @@ static bool complete(struct api_client *client, uint64_t id, Gantry__Command *co
 	const struct model *model = api->ops.model(api->data);
 	struct err err = {0};
 
+	if (api__tpm_keys_fill(api, command) < 0) {
+		api__error(client, id, STATUS(FAILED), "no random numbers for the key of a TPM: %s", strerror(errno));
+		return false;
+	}
 	switch (command->body_case) {
 	case GANTRY__COMMAND__BODY_MIGRATE_START:
 		if (fill_token(&command->migrate_start->token) == 0)

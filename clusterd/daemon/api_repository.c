@@ -28,6 +28,8 @@ static void pass_on(struct api_repository *q, const Gantry__BackupStep *step)
 
 	answer.body_case = GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP;
 	answer.backup_step = (Gantry__BackupStep *)step;
+	if (!q->whole && q->verb == VERB(SHOW) && step->backup)
+		api__tpm_key_note(q->api, step->backup);
 	if (q->whole)
 		api__send_whole(q->client, q->id, &answer);
 	else

@@ -342,6 +342,10 @@ change, the domain stays as it was.
 	Set whether a domain without HA starts when its host boots. HA domains are always restarted, on another host
 	if necessary.
 
+*enroll-keys* _DOMAIN_ [*--yes*]
+	Give an older UEFI domain Secure Boot with Microsoft's keys of 2011 and 2023, at its next start. Its own keys
+	and boot entries stay. BitLocker then asks for its recovery key, unless it was suspended in the guest.
+
 *trigger* _DOMAIN_ nmi|reset|power|sleep|s3resume
 	Press a button of the domain, or send it a non-maskable interrupt.
 

@@ -131,6 +131,24 @@ apply, unless the file has *type*, which only *xl* knows.
 *gantry_uefi_vars*="FILE"
 	The initial contents of the domain's UEFI variable store: a file on the hosts. Default: the firmware's own.
 
+*gantry_enroll_keys*=1
+	With *secure_boot*, adds Microsoft's keys to those variables too. *clusterctl enroll-keys* sets it.
+
+*os*="windows"
+	Sets *type="hvm"*, *firmware="uefi"*, *secure_boot*, *tpm*, *viridian* and *localtime*, unless the file has
+	these keys. The vCPUs are cores of one socket, and an empty CD-ROM drive *hdd* is added for the virtio drivers.
+
+*secure_boot*=1
+	The UEFI firmware starts only signed programs. Without *gantry_uefi_vars* it gets Microsoft's keys of 2011 and
+	2023.
+
+*tpm*=1
+	A TPM 2.0. It needs UEFI, and a volume in a pool, beside which its state is kept.
+
+*sockets*=N, *cores*=N, *threads*=N
+	The layout of the vCPUs; the product is *maxvcpus*. Missing ones follow from the others. Default: each vCPU is
+	a socket.
+
 # SEE ALSO
 
 *clusterctl*(8)

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/firmware_store.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
 #include "lib/cleanup_fd.h"
@@ -146,6 +147,10 @@ static int file_read(struct pool_fs *fs, const char *name, size_t max, struct bu
 	size_t got = 0;
 	int rc = stream_open(fs, name, false, err);
 
+	/* A TPM writes behind the length that its store was created with. */
+	if (rc == 0 && volume_file_is(name, &FIRMWARE_STORE_END[1]) && files(fs)->length == FIRMWARE_VARS_BYTES &&
+	    files(fs)->room >= FIRMWARE_STORE_BYTES)
+		files(fs)->length = FIRMWARE_STORE_BYTES;
 	for (uint64_t at = 0; rc == 0 && at < max; at += got) {
 		rc = stream_read(fs, at, buf_reserve(ret, max - at), max - at, &got, err);
 		if (rc < 0 || got == 0)

@@ -159,6 +159,7 @@ class Host:
             "clusterctl": ("clusterctl",),
             "gantry-httpd": ("httpd",),
             "gantry-backup": ("backup/program",),
+            "gantry-firmware": ("firmware",),
             "gantry-replica": ("replica",),
             "gantry-xenstored": ("xenstore",),
         }

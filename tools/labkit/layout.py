@@ -38,6 +38,7 @@ PROGRAMS = {
     "clusterctl": "clusterctl",
     "gantry-httpd": "httpd",
     "gantry-backup": "backup/program",
+    "gantry-firmware": "firmware",
     "gantry-replica": "replica",
     "gantry-xenstored": "xenstore",
     "gantry-backup-disk.so": "backup/program",  # beside it

@@ -123,6 +123,8 @@ export interface Spec {
   max_memory_bytes: number;
   vcpus: number;
   max_vcpus: number;
+  secure_boot?: boolean;
+  tpm?: boolean;
   boot_order?: string;
   displays?: { vnc?: boolean }[];
   disks?: Disk[];

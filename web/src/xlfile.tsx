@@ -4,13 +4,15 @@ import { command } from "./actions";
 import { post } from "./api";
 import { bytes } from "./format";
 import { act, Button, Command } from "./parts";
-import type { Spec } from "./types";
+import type { Disk, Spec } from "./types";
 
 interface Checked {
   spec?: Spec;
   warnings?: string[];
   refusal?: string;
 }
+
+const diskName = (disk: Disk) => (disk.volume ? `${disk.pool}/${disk.volume}` : disk.path || "an empty drive");
 
 function Outcome({ spec, warnings = [], refusal }: Checked) {
   return (
@@ -19,7 +21,9 @@ function Outcome({ spec, warnings = [], refusal }: Checked) {
       {spec && (
         <p class="state good">
           {spec.name}: {bytes(spec.memory_bytes)}, {spec.vcpus} vCPU{spec.vcpus === 1 ? "" : "s"},{" "}
-          {spec.disks?.map((disk) => (disk.volume ? `${disk.pool}/${disk.volume}` : disk.path)).join(", ") || "no disk"}
+          {spec.disks?.map(diskName).join(", ") || "no disk"}
+          {spec.secure_boot && ", Secure Boot"}
+          {spec.tpm && ", TPM"}
         </p>
       )}
       {warnings.map((warning) => (
@@ -30,14 +34,17 @@ function Outcome({ spec, warnings = [], refusal }: Checked) {
 }
 
 export function XlFileForm() {
-  const [config, setConfig] = useState("");
+  const [text, setText] = useState("");
   const [file, setFile] = useState("web1.cfg");
+  const [windows, setWindows] = useState(false);
   const [checked, setChecked] = useState<Checked>();
+  const config = windows ? `${text}\nos = "windows"\n` : text;
+  const words = windows ? [file, "os=windows"] : [file];
 
   async function take(given?: File) {
     if (!given) return;
     setFile(given.name);
-    setConfig(await given.text());
+    setText(await given.text());
     setChecked(undefined);
   }
 
@@ -48,7 +55,7 @@ export function XlFileForm() {
   async function submit(event: Event) {
     event.preventDefault();
     let name = "";
-    const done = await act(`Create a domain from ${file}`, command("create", file), async () => {
+    const done = await act(`Create a domain from ${file}`, command("create", ...words), async () => {
       name = (await post<Checked>("domains?dry_run=true", { config })).spec!.name;
       await post("domains?wait=600", { config, start: true });
     });
@@ -74,9 +81,9 @@ export function XlFileForm() {
           required
           spellcheck={false}
           placeholder={'name = "web1"\ntype = "hvm"\nmemory = 2048\ndisk = ["vms/web1,raw,xvda,rw"]'}
-          value={config}
+          value={text}
           onInput={(event) => {
-            setConfig(event.currentTarget.value);
+            setText(event.currentTarget.value);
             setChecked(undefined);
           }}
         />
@@ -85,13 +92,32 @@ export function XlFileForm() {
         Or select a file
         <input type="file" onChange={(event) => take(event.currentTarget.files?.[0])} />
       </label>
+      <fieldset class="choice">
+        <legend>Operating system</legend>
+        {[false, true].map((choice) => (
+          <label key={String(choice)}>
+            <input
+              type="radio"
+              name="os"
+              value={choice ? "windows" : "file"}
+              checked={windows === choice}
+              onChange={() => {
+                setWindows(choice);
+                setChecked(undefined);
+              }}
+            />
+            {choice ? "Windows" : "As in the file"}
+            {choice && <span class="muted">Secure Boot, TPM 2.0, one socket, a drive for virtio drivers</span>}
+          </label>
+        ))}
+      </fieldset>
       {checked && <Outcome {...checked} />}
-      <Command text={command("create", file)} />
+      <Command text={command("create", ...words)} />
       <footer>
-        <Button disabled={!config} command={command("create", "--dry-run", file)} onClick={check}>
+        <Button disabled={!text} command={command("create", "--dry-run", ...words)} onClick={check}>
           Check
         </Button>
-        <Button type="submit" kind="primary" disabled={!config}>
+        <Button type="submit" kind="primary" disabled={!text}>
           Create and start
         </Button>
       </footer>

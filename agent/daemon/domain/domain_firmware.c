@@ -1,6 +1,7 @@
 #include "agent/daemon/domain/domain_firmware.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -50,22 +51,73 @@ int domain_firmware_copy(struct domain *d, const char *from, const char *to, sto
 {
 	_cleanup_free_ char *name = domain_firmware_name(d);
 
-	return storage_file_copy(d->host->storage, from, to, name, QEMU_UEFI_VARS_BYTES, true, cb, data, err);
+	return storage_file_copy(d->host->storage, &(struct storage_file){from, name, true},
+				 &(struct storage_file){to, name, true}, FIRMWARE_STORE_BYTES, cb, data, err);
+}
+
+int domain_firmware_keep(struct domain *d, const char *tag, const struct buf *content, storage_cb cb, void *data,
+			 struct err *err)
+{
+	_cleanup_free_ char *kept = firmware_store_of_snapshot(d->uuid, tag);
+
+	return storage_file_put(d->host->storage, firmware_store_pool(d->spec), kept, content->data, content->len, cb,
+				data, err);
+}
+
+int domain_firmware_revert(struct domain *d, const char *tag, storage_cb cb, void *data, struct err *err)
+{
+	_cleanup_free_ char *name = domain_firmware_name(d), *kept = firmware_store_of_snapshot(d->uuid, tag);
+	const char *pool = firmware_store_pool(d->spec);
+
+	return storage_file_copy(d->host->storage, &(struct storage_file){pool, kept, false},
+				 &(struct storage_file){pool, name, true}, FIRMWARE_STORE_BYTES, cb, data, err);
+}
+
+json_t *domain_firmware_tpm_key(const struct domain *d)
+{
+	char digits[2 * FIRMWARE_TPM_KEY_BYTES + 1] = "";
+
+	for (size_t i = 0; i < d->spec->tpm_key.len && i < FIRMWARE_TPM_KEY_BYTES; i++)
+		snprintf(digits + 2 * i, 3, "%02x", d->spec->tpm_key.data[i]);
+	return json_string(digits);
+}
+
+int domain_firmware_write_job(const struct domain *d, struct err *err)
+{
+	const Gantry__DomainSpec *spec = d->spec;
+	bool boots = !d->life.run.copy && !d->life.run.from_image;
+
+	if (!spec->secure_boot && !spec->tpm)
+		return 0;
+	_cleanup_free_ char *path = str_printf(PATH_DOMAINS "/%s/" QEMU_FIRMWARE_JOB, d->uuid);
+	_cleanup_free_ char *uri = domain_firmware_uri(d), *store = uri ? qemu_args_store_name(uri) : NULL;
+	if (!store)
+		return err_set(err, ENOENT, "domain '%s': the pool of its UEFI variables is not available", d->name);
+	if (spec->tpm && spec->tpm_key.len != FIRMWARE_TPM_KEY_BYTES)
+		return err_set(err, EINVAL, "domain '%s': the cluster has sent no key for its TPM", d->name);
+	json_t *job =
+		json_pack("{s:s, s:o, s:I, s:b, s:b}", "store", store, "tpm_key",
+			  spec->tpm ? domain_firmware_tpm_key(d) : json_string(""), "uid", (json_int_t)d->uid, "boots",
+			  boots, "enroll", spec->secure_boot && (spec->enroll_keys || spec->uefi_vars[0] == '\0'));
+	_cleanup_free_ char *text = json_dumps(job, 0);
+	json_decref(job);
+	return atomic_file_write(path, text, strlen(text), 0600, err);
 }
 
 static int domain_firmware_template(const struct domain *d, struct buf *ret, struct err *err)
 {
 	const char *path = d->spec->uefi_vars[0] != '\0' ? d->spec->uefi_vars : QEMU_UEFI_VARS;
-	int rc = access(QEMU_UEFI_CODE, R_OK) < 0 ? -errno : atomic_file_read(path, LIMIT_UEFI_VARS_BYTES, ret, err);
+	const char *code = d->spec->secure_boot ? QEMU_UEFI_SECURE_CODE : QEMU_UEFI_CODE;
+	int rc = access(code, R_OK) < 0 ? -errno : atomic_file_read(path, LIMIT_UEFI_VARS_BYTES, ret, err);
 
 	if (rc == -ENOENT || rc == -EACCES)
-		return err_set(err, -rc, "UEFI needs %s and %s on host '%s'; the package is called ovmf",
-			       QEMU_UEFI_CODE, path, d->host->conf.name);
-	if (rc == 0 && ret->len != QEMU_UEFI_VARS_BYTES)
+		return err_set(err, -rc, "UEFI needs %s and %s on host '%s'; the package is called ovmf", code, path,
+			       d->host->conf.name);
+	if (rc == 0 && ret->len != FIRMWARE_VARS_BYTES)
 		return err_set(err, EINVAL,
 			       "the UEFI variables in %s have %zu bytes, but this firmware requires %d: use a 4M file "
 			       "such as %s",
-			       path, ret->len, QEMU_UEFI_VARS_BYTES, QEMU_UEFI_VARS);
+			       path, ret->len, FIRMWARE_VARS_BYTES, QEMU_UEFI_VARS);
 	return rc;
 }
 
@@ -82,7 +134,7 @@ static void domain_firmware_made(uv_timer_t *timer)
 	struct local_store *store = timer->data;
 
 	if (store->read)
-		store->read(store->data, store->rc, store->content.data, store->rc < 0 ? &store->err : NULL);
+		store->read(store->data, store->rc, &store->content, store->rc < 0 ? &store->err : NULL);
 	else
 		store->cb(store->data, 0, NULL);
 	uv_close((uv_handle_t *)timer, domain_firmware_closed);
@@ -137,12 +189,12 @@ int domain_firmware_read(struct domain *d, storage_read_cb cb, void *data, struc
 	struct local_store *store;
 
 	if (pool[0] != '\0')
-		return storage_file_read(d->host->storage, pool, name, QEMU_UEFI_VARS_BYTES, domain_has_qemu(d), cb,
+		return storage_file_read(d->host->storage, pool, name, FIRMWARE_STORE_BYTES, domain_has_qemu(d), cb,
 					 data, err);
 	store = domain_firmware_later(d, data);
 	store->read = cb;
-	store->rc = atomic_file_read(path, QEMU_UEFI_VARS_BYTES, &store->content, &store->err);
-	if (store->rc == 0 && store->content.len != QEMU_UEFI_VARS_BYTES)
+	store->rc = atomic_file_read(path, FIRMWARE_STORE_BYTES, &store->content, &store->err);
+	if (store->rc == 0 && !firmware_store_is_length(store->content.len))
 		store->rc = err_set(&store->err, EBADMSG, "%s is damaged", path);
 	return 0;
 }

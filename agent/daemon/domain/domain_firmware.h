@@ -1,7 +1,7 @@
 /* The UEFI variable store of a domain: what its firmware remembers, such as the boot order. It is a file UUID.uefi
  * beside the domain's first volume, or on this host if the domain has no volume. It is created before the first start,
  * from the file that the spec names or from OVMF's empty one. A migration transfers the content with the guest's
- * memory, and QEMU writes the file again. */
+ * memory, and QEMU writes the file again. The state of a TPM is in the same file; gantry-firmware writes it. */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
@@ -13,8 +13,17 @@ int domain_firmware_provide(struct domain *d, storage_cb cb, void *data, struct 
 char *domain_firmware_uri(const struct domain *d);
 /* Returns the path that the store would have in this pool. */
 char *domain_firmware_uri_in(const struct domain *d, const char *pool);
-/* Reads the store, which QEMU may have open. content: QEMU_UEFI_VARS_BYTES. -ENOENT: the domain has never run. */
+/* Reads the store, which QEMU may have open. -ENOENT: the domain has never run. */
 int domain_firmware_read(struct domain *d, storage_read_cb cb, void *data, struct err *err);
 /* Moves the store from one pool to another while the guest is paused; an existing file is replaced. */
 int domain_firmware_copy(struct domain *d, const char *from, const char *to, storage_cb cb, void *data,
 			 struct err *err);
+/* Writes what domain_firmware_read() has read as the copy of a snapshot. The store is in a pool. */
+int domain_firmware_keep(struct domain *d, const char *tag, const struct buf *content, storage_cb cb, void *data,
+			 struct err *err);
+/* Replaces the store by that copy before a start. -ENOENT: the snapshot has none. */
+int domain_firmware_revert(struct domain *d, const char *tag, storage_cb cb, void *data, struct err *err);
+/* Writes the job of gantry-firmware, if the domain needs one: before the start, and when the store has moved. */
+int domain_firmware_write_job(const struct domain *d, struct err *err);
+/* Returns the key of its TPM in hexadecimal digits. Owner: caller. */
+json_t *domain_firmware_tpm_key(const struct domain *d);

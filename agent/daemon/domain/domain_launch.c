@@ -245,6 +245,8 @@ static int make(struct domain *d, struct err *err)
 	if (rc == 0)
 		rc = domain_record_write(d, err);
 	if (rc == 0)
+		rc = domain_firmware_write_job(d, err);
+	if (rc == 0)
 		rc = path_make_dirs(PATH_LOG, 0755, err);
 	if (rc == 0)
 		rc = console_log(d, err);

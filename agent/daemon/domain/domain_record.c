@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/domain_firmware.h"
 #include "lib/atomic_file.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
@@ -37,10 +38,10 @@ int domain_record_make_dir(const char *uuid, uint32_t uid, struct err *err)
 	return 0;
 }
 
-/* Removes what QEMU left in its own folder. */
-static void domain_record_empty(int run_dir)
+/* Removes the folder of QEMU or swtpm, with what they left in it. */
+static void domain_record_empty(int run_dir, const char *folder)
 {
-	int fd = openat(run_dir, QEMU_OWN_FOLDER, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	int fd = openat(run_dir, folder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
 	struct dirent *e;
 
@@ -48,7 +49,7 @@ static void domain_record_empty(int run_dir)
 		unlinkat(dirfd(dir), e->d_name, 0);
 	if (dir)
 		closedir(dir);
-	unlinkat(run_dir, QEMU_OWN_FOLDER, AT_REMOVEDIR);
+	unlinkat(run_dir, folder, AT_REMOVEDIR);
 }
 
 void domain_record_remove_dir(const char *uuid)
@@ -59,7 +60,8 @@ void domain_record_remove_dir(const char *uuid)
 
 	if (!dir)
 		return;
-	domain_record_empty(dirfd(dir));
+	domain_record_empty(dirfd(dir), QEMU_OWN_FOLDER);
+	domain_record_empty(dirfd(dir), QEMU_TPM_FOLDER);
 	while ((e = readdir(dir)))
 		if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0)
 			unlinkat(dirfd(dir), e->d_name, 0);
@@ -81,6 +83,9 @@ int domain_record_write(const struct domain *d, struct err *err)
 			 d->life.run.post_copy, "uid", (json_int_t)d->uid, "nodes", (json_int_t)d->nodes,
 			 "running_since_ms", (json_int_t)d->running_since_ms, "taps", taps, "spec",
 			 pbjson_from_message(&d->spec->base, false));
+	/* pbjson reads bytes, but does not write them. */
+	if (note && d->spec->tpm_key.len > 0)
+		json_object_set_new(json_object_get(note, "spec"), "tpm_key", domain_firmware_tpm_key(d));
 	if (note && d->mirrored_task != 0)
 		json_object_set_new(note, "mirrored_task", json_integer((json_int_t)d->mirrored_task));
 	if (!note)

@@ -23,11 +23,9 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_event.h"
-#include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/domain_round.h"
 #include "agent/daemon/guest/guest_agent.h"
-#include "cluster/firmware_store.h"
 #include "lib/atomic_file.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
@@ -315,6 +313,8 @@ static void backup_freeze(struct domain *d)
 	freeze = guest_agent_freeze_is(d);
 	if (freeze == GUEST_FREEZE_ASKED && host_now_ms(d->host) - b->paused_ms < FREEZE_MS)
 		return;
+	if (!domain_backup__has_firmware(d))
+		return;
 	b->job->backup->guest_frozen = freeze == GUEST_FREEZE_DONE;
 	fault_point("backup.frozen");
 	backup_switch(d);
@@ -473,7 +473,7 @@ static void backup_on_end(void *data, int rc, const Gantry__BackupStep *last, co
 	domain_backup__next(d, BACKUP_TIDY);
 }
 
-static void backup_start_program(struct domain *d)
+void domain_backup__start_program(struct domain *d)
 {
 	static const struct backup_program_callbacks callbacks = {.on_step = backup_on_step, .on_end = backup_on_end};
 	struct domain_backup *b = d->backup;
@@ -481,38 +481,6 @@ static void backup_start_program(struct domain *d)
 
 	if (backup_program_start(d->host->loop, b->job, &callbacks, b, &b->program, &err) < 0)
 		domain_backup__fail(d, err.text);
-}
-
-static void backup_on_firmware(void *data, int rc, const void *content, const struct err *err)
-{
-	struct domain *d = data;
-
-	d->life.pending--;
-	host_wake(d->host);
-	if (!d->backup || d->backup->phase != BACKUP_READ)
-		return;
-	if (rc == 0)
-		pb_set_bytes(&d->backup->job->backup->firmware, content, QEMU_UEFI_VARS_BYTES);
-	if (rc == 0 || rc == -ENOENT)
-		backup_start_program(d);
-	else
-		domain_backup__fail(d, err->text);
-}
-
-void domain_backup__read(struct domain *d)
-{
-	struct err err;
-
-	domain_backup__next(d, BACKUP_READ);
-	if (!firmware_has_store(d->spec)) {
-		backup_start_program(d);
-		return;
-	}
-	d->life.pending++;
-	if (domain_firmware_read(d, backup_on_firmware, d, &err) == 0)
-		return;
-	d->life.pending--;
-	domain_backup__fail(d, err.text);
 }
 
 /* ---- TIDY ---- */
@@ -557,8 +525,8 @@ static void backup_on_devices(void *data, int rc, json_t *ret, const struct err 
 	}
 	part_of(d)->looked = true;
 	domain_backup__next(d, BACKUP_ENDED);
-	/* No earlier agent has left anything. */
-	if (!b->job && b->tidy_ms == 0)
+	/* No earlier agent has left anything, or the next pass begins anew. */
+	if ((!b->job && b->tidy_ms == 0) || (b->again && !b->program))
 		domain_backup__forget(d);
 }
 

@@ -34,6 +34,8 @@ struct domain_backup {
 	struct backup_pace pace;   /* READ */
 	struct subprocess *server; /* OPEN to TIDY */
 	bool on_disks, closing;
+	bool firmware_read; /* FREEZE: the firmware store was read before the moment */
+	bool again;	    /* it has changed since: the backup begins anew after TIDY */
 	uint64_t done_bytes, total_bytes;
 	Gantry__Backup *result; /* NULL: it failed */
 	struct err err;
@@ -55,12 +57,16 @@ void domain_backup__fail(struct domain *d, const char *reason);
 size_t domain_backup__disk_from(const struct domain *d, size_t i);
 /* gantry-backup will read disk i there. base: see qemu_backup_export() */
 void domain_backup__add_disk(struct domain *d, size_t i, uint64_t size, const char *socket, const char *base);
-/* Starts gantry-backup. */
-void domain_backup__read(struct domain *d);
+void domain_backup__start_program(struct domain *d);
 void domain_backup__forget(struct domain *d);
 /* Whether the backups of other domains leave so much of the host's limit. Users can begin more than the limit was
  * divided by. */
 bool domain_backup__has_bandwidth(const struct domain *d, uint64_t wanted);
+
+/* domain_backup_firmware.c. Reads the firmware store just before the moment. Returns false until that is done. */
+bool domain_backup__has_firmware(struct domain *d);
+/* Reads the firmware store after the moment, and starts gantry-backup. */
+void domain_backup__read(struct domain *d);
 
 /* domain_backup_disks.c; once per pass, while the domain starts or has to end. */
 void domain_backup__tend_disks(struct domain *d);

@@ -8,6 +8,7 @@
 #include "agent/daemon/guest/guest_agent.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
+#include "lib/limits.h"
 #include "lib/log.h"
 #include "qemu/qemu_args.h"
 
@@ -88,9 +89,16 @@ bool domain_change_balloon(struct domain *d)
 
 /* ---- vCPUs ---- */
 
-static json_int_t socket_of(json_t *cpu)
+static json_int_t id_of(json_t *cpu, const char *name)
 {
-	return json_integer_value(json_object_get(json_object_get(cpu, "props"), "socket-id"));
+	return json_integer_value(json_object_get(json_object_get(cpu, "props"), name));
+}
+
+/* Returns a number that sorts vCPUs as QEMU creates them at a start: by socket, core and thread. */
+static json_int_t place_of(json_t *cpu)
+{
+	return (id_of(cpu, "socket-id") * LIMIT_DOMAIN_VCPUS + id_of(cpu, "core-id")) * LIMIT_DOMAIN_VCPUS +
+	       id_of(cpu, "thread-id");
 }
 
 /* The next vCPU to add is the lowest missing one, the next to remove the highest: both sides of a migration have the
@@ -105,7 +113,7 @@ static json_t *next_cpu(json_t *cpus, bool more)
 
 		if (there == more)
 			continue;
-		if (!best || (more ? socket_of(cpu) < socket_of(best) : socket_of(cpu) > socket_of(best)))
+		if (!best || (more ? place_of(cpu) < place_of(best) : place_of(cpu) > place_of(best)))
 			best = cpu;
 	}
 	return best;
@@ -139,7 +147,7 @@ static void tell_cpu(struct domain *d, json_t *cpu, bool more)
 	json_t *args;
 
 	if (more) {
-		_cleanup_free_ char *id = str_printf("vcpu%" PRIu64, (uint64_t)socket_of(cpu));
+		_cleanup_free_ char *id = str_printf("vcpu%" PRIu64, (uint64_t)place_of(cpu));
 		args = json_copy(json_object_get(cpu, "props"));
 		json_object_set(args, "driver", json_object_get(cpu, "type"));
 		json_object_set_new(args, "id", json_string(id));
@@ -193,6 +201,10 @@ int domain_change_check_vcpus(const struct domain *d, struct err *err)
 	if (d->change->want->vcpus < d->spec->vcpus && strcmp(accel, "tcg") == 0)
 		return err_set(err, ENOTSUP,
 			       "without KVM a vCPU cannot be removed from a running guest; stop the domain first");
+	/* The firmware takes part in this, in system management mode, and with TCG the guest then hangs. */
+	if (d->change->want->vcpus > d->spec->vcpus && d->spec->secure_boot && strcmp(accel, "tcg") == 0)
+		return err_set(err, ENOTSUP,
+			       "without KVM a vCPU cannot be added to a guest with Secure Boot; stop the domain first");
 	return 0;
 }
 

@@ -508,10 +508,13 @@ static void mirror_on_drive(void *data, int rc, json_t *ret, const struct err *e
 static void mirror_switched(struct domain *d)
 {
 	size_t at = mirror_place(d->spec, d->mirror->to->vdev);
+	struct err err;
 
 	fault_point("move.switched");
 	pb_set_string(&d->spec->disks[at]->pool, d->mirror->to->pool);
 	d->spec->disks[at]->format = d->mirror->to->format;
+	if (d->mirror->firmware && domain_firmware_write_job(d, &err) < 0)
+		log_error("domain %s: its TPM cannot follow the disk: %s", d->name, err.text);
 	mirror_goes_on(d);
 	mirror_next(d, PHASE_FORGET);
 }

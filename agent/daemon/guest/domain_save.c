@@ -267,6 +267,7 @@ static char *domain_save_mark(const struct domain *d, uint64_t task_id)
 static void domain_save_create(struct domain *d, const Gantry__Pool *pool)
 {
 	Gantry__ImageHeader header = GANTRY__IMAGE_HEADER__INIT;
+	Gantry__DomainSpec spec = *d->spec;
 	struct save *s = d->save;
 	_cleanup_free_ char *version =
 		str_printf("%u.%u.%u", d->host->accel.qemu_version >> 16, d->host->accel.qemu_version >> 8 & 0xff,
@@ -274,7 +275,9 @@ static void domain_save_create(struct domain *d, const Gantry__Pool *pool)
 	const char *accel = "";
 
 	(void)host_accel_for(d->host, d->spec, &accel, NULL);
-	header.spec = d->spec;
+	/* The image is in the same pool as the TPM's state. */
+	spec.tpm_key = (ProtobufCBinaryData){0};
+	header.spec = &spec;
 	header.generation = d->life.generation;
 	header.cluster_uuid = d->host->goals->cluster_uuid;
 	header.task_id = s->image->task_id;

@@ -2,14 +2,19 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/domain/domain_launch.h"
+#include "agent/daemon/domain/firmware_moment.h"
 #include "agent/daemon/guest/domain_growth.h"
+#include "cluster/firmware_store.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
 #include "lib/fault.h"
+#include "lib/limits.h"
 #include "lib/log.h"
 #include "proto/pb.h"
 
@@ -20,8 +25,9 @@ struct snapshot {
 	Gantry__SnapshotWork work; /* NONE: no work */
 	bool live;		   /* done by QEMU */
 	bool done;
-	struct storage_snapshot *disks; /* qemu-img is running */
-	unsigned answers;		/* commands that QEMU has not answered yet */
+	char tag[LIMIT_NAME_CHARS + 32]; /* before a start */
+	struct storage_snapshot *disks;	 /* qemu-img is running */
+	unsigned answers;		 /* commands that QEMU has not answered yet */
 	int rc;
 	struct err err;
 };
@@ -58,10 +64,10 @@ static void on_dropped(void *data, int rc, json_t *ret, const struct err *err)
 	host_wake(d->host);
 }
 
-int domain_snapshot_take(struct domain *d, const char *tag, qmp_reply_cb cb)
+static int take_disks(struct domain *d, const char *tag, qmp_reply_cb cb, void *data)
 {
 	json_t *actions = json_array();
-	int rc = 0;
+	int rc = domain_qmp(d) ? 0 : -ENOTCONN;
 
 	/* QEMU handles one command after the other. */
 	for (size_t i = 0; rc == 0 && i < d->spec->n_disks; i++) {
@@ -76,7 +82,82 @@ int domain_snapshot_take(struct domain *d, const char *tag, qmp_reply_cb cb)
 		json_decref(actions);
 		return rc;
 	}
-	return domain_ask(d, "transaction", json_pack("{s:o}", "actions", actions), cb);
+	return qmp_execute(domain_qmp(d), "transaction", json_pack("{s:o}", "actions", actions), cb, data);
+}
+
+/* The disks together with the firmware store (firmware_moment.h). It counts as one pending operation. */
+struct taking {
+	struct domain *domain;
+	char *tag;
+	qmp_reply_cb cb;
+	struct buf before;
+	int tries;
+};
+
+static void taking_end(void *data, int rc, const struct err *err)
+{
+	struct taking *t = data;
+
+	t->cb(t->domain, rc, NULL, err);
+	buf_free(&t->before);
+	free(t->tag);
+	free(t);
+}
+
+static void taking_on_store(void *data, int rc, const struct buf *content, const struct err *err);
+
+static void taking_on_disks(void *data, int rc, json_t *ret, const struct err *err)
+{
+	struct taking *t = data;
+	struct err why;
+
+	if (rc < 0)
+		taking_end(t, rc, err);
+	else if ((rc = domain_firmware_read(t->domain, taking_on_store, t, &why)) < 0)
+		taking_end(t, rc, &why);
+}
+
+static void taking_on_store(void *data, int rc, const struct buf *content, const struct err *err)
+{
+	struct taking *t = data;
+	struct err why;
+
+	if (rc < 0) {
+		taking_end(t, rc, err);
+		return;
+	}
+	if (firmware_moment_holds(t->before.data, t->before.len, content)) {
+		rc = domain_firmware_keep(t->domain, t->tag, content, taking_end, t, &why);
+	} else if (t->tries++ == FIRMWARE_MOMENT_TRIES) {
+		rc = err_set(&why, EBUSY, FIRMWARE_MOMENT_FAILED);
+	} else {
+		t->before.len = 0;
+		buf_append(&t->before, content->data, content->len);
+		if (take_disks(t->domain, t->tag, taking_on_disks, t) < 0)
+			rc = err_set(&why, ENOTCONN, "QEMU does not answer");
+	}
+	if (rc < 0)
+		taking_end(t, rc, &why);
+}
+
+int domain_snapshot_take(struct domain *d, const char *tag, qmp_reply_cb cb)
+{
+	struct taking *t;
+	int rc;
+
+	if (*firmware_store_pool(d->spec)) {
+		t = mem_alloc(sizeof(*t));
+		*t = (struct taking){.domain = d, .tag = str_dup(tag), .cb = cb};
+		rc = domain_firmware_read(d, taking_on_store, t, NULL);
+		if (rc < 0) {
+			free(t->tag);
+			free(t);
+		}
+	} else {
+		rc = take_disks(d, tag, cb, d);
+	}
+	d->life.pending += rc == 0;
+	return rc;
 }
 
 static void on_answer(void *data, int rc, json_t *ret, const struct err *err)
@@ -123,14 +204,13 @@ static void work_live(struct domain *d, const Gantry__DomainGoal *goal)
 
 /* ---- before a start ---- */
 
-static void on_disks(void *data, int rc, const struct err *err)
+static void on_all(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct snapshot *s = snapshot_of(d);
 
 	d->life.pending--;
 	host_wake(d->host);
-	s->disks = NULL;
 	fault_point("snapshot.disks");
 	/* One disk lacks the snapshot, and none was reverted: no other host could do better. */
 	s->rc = rc == -ENOENT && s->work == WORK(REVERT) ? rc : 0;
@@ -139,6 +219,40 @@ static void on_disks(void *data, int rc, const struct err *err)
 		s->err = *err;
 	if (!s->done && d->life.actual != ACTUAL_STOPPING)
 		domain_start_failed(d, rc, err);
+}
+
+/* A domain that had never run has no store, and a snapshot of release 0.1 no copy of it. */
+static void on_store(void *data, int rc, const struct err *err)
+{
+	on_all(data, rc == -ENOENT ? 0 : rc, err);
+}
+
+static void on_store_read(void *data, int rc, const struct buf *content, const struct err *err)
+{
+	struct domain *d = data;
+	struct err why;
+
+	if (rc < 0)
+		on_store(d, rc, err);
+	else if (domain_firmware_keep(d, snapshot_of(d)->tag, content, on_all, d, &why) < 0)
+		on_all(d, -EIO, &why);
+}
+
+/* The firmware store follows the disks. The cluster has the copy of a deleted snapshot deleted. */
+static void on_disks(void *data, int rc, const struct err *err)
+{
+	struct domain *d = data;
+	struct snapshot *s = snapshot_of(d);
+	struct err why;
+
+	s->disks = NULL;
+	if (rc < 0 || s->work == WORK(DELETE) || !*firmware_store_pool(d->spec))
+		on_all(d, rc, err);
+	else if (d->life.actual != ACTUAL_STARTING)
+		on_all(d, err_set(&why, ECANCELED, "it was cancelled"), &why);
+	else if ((s->work == WORK(CREATE) ? domain_firmware_read(d, on_store_read, d, &why)
+					  : domain_firmware_revert(d, s->tag, on_store, d, &why)) < 0)
+		on_all(d, -EIO, &why);
 }
 
 bool domain_snapshot_first(struct domain *d)
@@ -155,6 +269,7 @@ bool domain_snapshot_first(struct domain *d)
 	forget(d);
 	begin(d, goal, false);
 	s = snapshot_of(d);
+	snprintf(s->tag, sizeof(s->tag), "%s", goal->snapshot_tag);
 	d->life.pending++;
 	s->rc = storage_snapshot_begin(d->host->storage, d->spec, ops[s->work], goal->snapshot_tag, on_disks, d,
 				       &s->disks, &s->err);

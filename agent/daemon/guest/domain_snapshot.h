@@ -9,6 +9,6 @@
 /* At a start that has its leases. Returns true if there is work: the start continues (domain_launch) when that is done
  * and recorded. */
 bool domain_snapshot_first(struct domain *d);
-/* Takes a snapshot of all disks of a running or paused QEMU at once; one with the same tag is replaced. cb as for
- * domain_ask(). */
+/* Takes a snapshot of all disks of a running or paused QEMU at once, with a copy of the firmware store; one with the
+ * same tag is replaced. cb as for domain_ask(). */
 int domain_snapshot_take(struct domain *d, const char *tag, qmp_reply_cb cb);

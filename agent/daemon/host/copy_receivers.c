@@ -14,7 +14,6 @@
 #include "lib/paths.h"
 #include "proto/backup_program.h"
 #include "proto/pb.h"
-#include "qemu/qemu_args.h"
 
 #define AGAIN_MS 1000
 #define ROLE(x) GANTRY__COPY_ROLE__COPY_ROLE_##x
@@ -75,7 +74,7 @@ static void on_end(void *data, int rc, const Gantry__BackupStep *last, const str
 	struct err why;
 
 	r->program = NULL;
-	if (firmware && firmware->len == QEMU_UEFI_VARS_BYTES && *r->goal->firmware_pool) {
+	if (firmware && firmware_store_is_length(firmware->len) && *r->goal->firmware_pool) {
 		rc = storage_file_put(r->agent->host.storage, r->goal->firmware_pool, name, firmware->data,
 				      firmware->len, try_ended, r, &why);
 		if (rc == 0)

@@ -14,7 +14,6 @@
 #include "lib/fault.h"
 #include "lib/log.h"
 #include "proto/pb.h"
-#include "qemu/qemu_args.h"
 #include "storage/volume.h"
 
 #define AGAIN_MS 1000
@@ -207,7 +206,7 @@ static void volume_task_on_backup(void *data, int rc, const Gantry__BackupStep *
 	struct err why;
 
 	t->server = NULL;
-	if (firmware && firmware->len == QEMU_UEFI_VARS_BYTES) {
+	if (firmware && firmware_store_is_length(firmware->len)) {
 		rc = storage_file_put(t->agent->host.storage, t->volume->pool, name, firmware->data, firmware->len,
 				      volume_task_firmware_restored, t, &why);
 		err = &why;
@@ -262,8 +261,9 @@ static void volume_task_create(struct volume_task *t)
 		volume_task_make(t);
 		return;
 	}
-	rc = storage_file_copy(t->agent->host.storage, v->copy_from, v->pool, name, QEMU_UEFI_VARS_BYTES, false,
-			       volume_task_firmware_copied, t, &err);
+	rc = storage_file_copy(t->agent->host.storage, &(struct storage_file){v->copy_from, name},
+			       &(struct storage_file){v->pool, name}, FIRMWARE_STORE_BYTES, volume_task_firmware_copied,
+			       t, &err);
 	if (rc < 0)
 		volume_task_done(t, rc, &err);
 }

@@ -124,13 +124,37 @@ static void test_uefi_remembers(void **state)
 	host.uefi_vars = "nfs://10.0.0.1/vms/u.uefi";
 	char *text = joined(s, &host);
 	HAS(text, ",pflash0=uefi-code,pflash1=uefi-vars");
-	HAS(text, "\"host\":\"10.0.0.1\"},\"path\":\"/vms/u.uefi\",\"node-name\":\"uefi-vars\"");
+	HAS(text, "\"host\":\"10.0.0.1\"},\"path\":\"/vms/u.uefi\"");
+	HAS_NOT(text, "tpm");
+	HAS_NOT(text, "smm");
 	HAS_NOT(text, "-bios");
 	free(text);
 	host.uefi_vars = "/dev/san/u.uefi";
 	text = joined(s, &host);
-	HAS(text, "\"driver\":\"host_device\",\"filename\":\"/dev/san/u.uefi\",\"node-name\":\"uefi-vars-file\"");
+	HAS(text, "\"driver\":\"host_device\",\"filename\":\"/dev/san/u.uefi\"");
 	HAS(text, "\"node-name\":\"uefi-vars\",\"size\":540672,\"file\":\"uefi-vars-file\"");
+	free(text);
+	gantry__domain_spec__free_unpacked(s, NULL);
+}
+
+static void test_windows(void **state)
+{
+	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM);
+	struct qemu_args_host host = host_tcg(NULL, NULL);
+
+	pb_set_string(&s->firmware, "uefi");
+	s->os = GANTRY__GUEST_OS__GUEST_OS_WINDOWS;
+	s->secure_boot = s->tpm = true;
+	s->max_vcpus = 8;
+	s->threads = 2;
+	host.profile = "gantry-qemu";
+	char *text = joined(s, &host);
+	/* The profile would keep it from the pool's tools. */
+	HAS(text, "gantry-firmware /run/g/u /usr/bin/aa-exec ");
+	HAS(text, "-smp cpus=1,maxcpus=8,sockets=1,cores=4,threads=2 ");
+	HAS(text, "OVMF_CODE_4M.secboot.fd");
+	HAS(text, "-machine smm=on -global driver=cfi.pflash01,property=secure,value=on ");
+	HAS(text, "-chardev socket,id=swtpm,fd=3 -tpmdev emulator,");
 	free(text);
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
@@ -705,6 +729,7 @@ int main(void)
 		cmocka_unit_test(test_ends_of_a_guest),
 		cmocka_unit_test(test_few_rights),
 		cmocka_unit_test(test_uefi_remembers),
+		cmocka_unit_test(test_windows),
 		cmocka_unit_test(test_a_disc_for_cloud_init),
 		cmocka_unit_test(test_memory_under_tcg),
 		cmocka_unit_test(test_pages_of_the_memory),

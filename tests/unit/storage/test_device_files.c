@@ -14,6 +14,7 @@
 
 #include <cmocka.h>
 
+#include "cluster/firmware_store.h"
 #include "proto/pb.h"
 #include "storage/drivers/drivers_internal.h"
 #include "storage/lease.h"
@@ -30,6 +31,7 @@
 static char folder[64];
 static struct err err;
 static unsigned grown, released;
+static uint64_t least_bytes; /* of a new device */
 static bool active_elsewhere;
 static struct {
 	char name[32];
@@ -59,6 +61,7 @@ static int fake_make(struct pool_fs *fs, const char *name, uint64_t bytes, uint6
 	snprintf(made.name, sizeof(made.name), "%s", name);
 	made.task = task;
 	made.bytes = bytes;
+	bytes = bytes < least_bytes ? least_bytes : bytes;
 	return set_size(name, bytes < FIRST_BYTES ? bytes : FIRST_BYTES, O_CREAT | O_EXCL);
 }
 
@@ -213,6 +216,28 @@ static void test_a_small_file_is_as_long_as_it_was_written(void **state)
 	assert_string_equal(buf_str(&b), "boot order");
 	assert_int_equal(released, 2);
 	buf_free(&b);
+	pool_fs_close(fs);
+}
+
+static void test_a_firmware_store_is_read_with_its_tpm(void **state)
+{
+	struct pool_fs *fs = open_pool();
+	char *vars = mem_alloc(FIRMWARE_VARS_BYTES), *path = path_of("vm.uefi");
+	struct buf b = {0};
+
+	/* Logical volumes consist of whole extents. */
+	least_bytes = 1 << 20;
+	assert_int_equal(pool_fs_create(fs, "vm.uefi", vars, FIRMWARE_VARS_BYTES, &err), 0);
+	least_bytes = 0;
+	int fd = open(path, O_WRONLY | O_CLOEXEC);
+	assert_int_equal(pwrite(fd, "tpm", 3, FIRMWARE_STORE_BYTES - 3), 3);
+	close(fd);
+	assert_int_equal(pool_fs_read(fs, "vm.uefi", FIRMWARE_STORE_BYTES, &b, &err), 0);
+	assert_int_equal(b.len, FIRMWARE_STORE_BYTES);
+	assert_memory_equal(b.data + b.len - 3, "tpm", 3);
+	buf_free(&b);
+	free(vars);
+	free(path);
 	pool_fs_close(fs);
 }
 
@@ -421,6 +446,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		WITH_FOLDER(test_a_small_file_is_as_long_as_it_was_written),
+		WITH_FOLDER(test_a_firmware_store_is_read_with_its_tpm),
 		WITH_FOLDER(test_a_stream_makes_its_device_grow),
 		WITH_FOLDER(test_what_was_never_synced_is_no_file),
 		WITH_FOLDER(test_a_volume_that_was_made_and_not_told_of_is_no_stranger),

@@ -469,6 +469,8 @@ int model__domain_change(struct model_apply *a, const Gantry__CmdDomainChange *c
 	if (!rc)
 		rc = model__spec_form_check(a, w.spec, d);
 	if (!rc)
+		rc = model__tpm_check(a, w.spec, d);
+	if (!rc)
 		rc = check_room(a, &w);
 	if (!rc)
 		rc = model__devices_change(a, d, w.spec);

@@ -264,6 +264,7 @@ int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spe
 	Gantry__DomainSpec shared = *spec;
 	int rc;
 
+	shared.tpm = false; /* it depends on the disks that are left out here */
 	shared.n_disks = 0;
 	shared.disks = mem_alloc((spec->n_disks + 1) * sizeof(*shared.disks));
 	for (size_t i = 0; i < spec->n_disks; i++)
@@ -271,7 +272,7 @@ int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spe
 			shared.disks[shared.n_disks++] = spec->disks[i];
 	rc = model__spec_check(a, &shared, NULL);
 	free(shared.disks);
-	return rc;
+	return rc ? rc : model__tpm_check(a, spec, NULL);
 }
 
 /* Returns how many of them, from the first one on, fit on this host in addition to its own domains. */

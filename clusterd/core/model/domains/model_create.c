@@ -150,6 +150,8 @@ int model__spec_check(struct model_apply *a, const Gantry__DomainSpec *spec, con
 	if (!rc)
 		rc = model__volumes_check(a, spec);
 	if (!rc)
+		rc = model__tpm_check(a, spec, self);
+	if (!rc)
 		rc = check_user_data(a, spec, self);
 	return rc ? rc : check_size(a, spec);
 }
@@ -201,8 +203,11 @@ int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c
 {
 	Gantry__DomainSpec spec;
 	Gantry__Domain *d;
-	int rc = model__spec_check(a, c->spec, NULL);
+	int rc;
 
+	if (c->spec)
+		model__tpm_key_keep(a->m, c->spec);
+	rc = model__spec_check(a, c->spec, NULL);
 	if (!rc && *c->host && !model_host(a->m, c->host))
 		rc = model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'; see 'clusterctl host list'",
 				   c->spec->name, c->host);

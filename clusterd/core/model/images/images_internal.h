@@ -59,6 +59,13 @@ void model__firmware_drop(struct model_apply *a, const Gantry__Domain *d);
 void model__firmware_drop_in(struct model_apply *a, const Gantry__Domain *d, const char *pool, const char *host);
 bool model__firmware_is_dropped(const struct model_apply *a, const Gantry__Domain *d, const char *pool);
 void model__firmware_keep(struct model_apply *a, const char *uuid);
+/* Deletes the copy of the store that belongs to the snapshot. */
+void model__firmware_drop_snapshot(struct model_apply *a, const Gantry__Snapshot *s);
+/* Gives a new domain the TPM key of an earlier one with its uuid, if the store or a saved image of that still exists.
+ */
+void model__tpm_key_keep(const struct model *m, Gantry__DomainSpec *spec);
+/* Refuses a specification whose TPM would lose its state. self: the domain that it changes, or NULL. */
+int model__tpm_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
 
 /* ---- model_snapshot.c */
 /* For all tasks that work on a domain's disks. Finds a domain on which no task works. */

@@ -4,7 +4,9 @@
 #include <stdlib.h>
 
 #include "cluster/firmware_store.h"
+#include "cluster/pool_kind.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "lib/cleanup.h"
 #include "lib/paths.h"
 
 /* Returns whether a saved image needs these variables. */
@@ -17,17 +19,16 @@ static bool has_image(const struct model_apply *a, const char *uuid)
 	return false;
 }
 
-void model__firmware_drop_in(struct model_apply *a, const Gantry__Domain *d, const char *pool, const char *host)
+static void drop_file(struct model_apply *a, const Gantry__Domain *d, const char *pool, const char *name,
+		      const char *host)
 {
 	Gantry__SavedImage *store;
-	char *name, *place, *path;
+	char *place, *path;
 
 	/* A domain that never ran has none. */
-	if (!firmware_has_store(d->spec) || model_empty(d->last_host) || !model_host(a->m, host) ||
-	    a->s->n_images >= LIMIT_IMAGES)
+	if (model_empty(d->last_host) || !model_host(a->m, host) || a->s->n_images >= LIMIT_IMAGES)
 		return;
 	store = PB_NEW(Gantry__SavedImage, gantry__saved_image__init);
-	name = str_printf("%s" FIRMWARE_STORE_END, d->spec->uuid);
 	path = str_printf(PATH_UEFI "/%s", name);
 	place = *pool ? str_printf("%s/%s", pool, name) : str_printf("%s:%s", host, path);
 	pb_set_string(&store->place, place);
@@ -37,7 +38,7 @@ void model__firmware_drop_in(struct model_apply *a, const Gantry__Domain *d, con
 	pb_set_string(&store->host, host);
 	pb_set_string(&store->domain_uuid, d->spec->uuid);
 	pb_set_string(&store->domain_name, d->spec->name);
-	free(name);
+	pb_set_bytes(&store->tpm_key, d->spec->tpm_key.data, d->spec->tpm_key.len);
 	free(path);
 	free(place);
 	store->firmware = true;
@@ -46,6 +47,32 @@ void model__firmware_drop_in(struct model_apply *a, const Gantry__Domain *d, con
 	store->state = GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING;
 	model__image_insert(a, store);
 	model__touch(a);
+}
+
+void model__firmware_drop_in(struct model_apply *a, const Gantry__Domain *d, const char *pool, const char *host)
+{
+	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, d->spec->uuid);
+
+	if (firmware_has_store(d->spec))
+		drop_file(a, d, pool, name, host);
+}
+
+void model__firmware_drop_snapshot(struct model_apply *a, const Gantry__Snapshot *s)
+{
+	const Gantry__Domain *d = model_domain_by_uuid(a->m, s->domain_uuid);
+	const char *pool = firmware_store_pool(s->spec);
+	_cleanup_free_ char *name = firmware_store_of_snapshot(s->domain_uuid, s->tag);
+
+	if (d && *pool && model__speaks(a, LEVEL_0_2))
+		drop_file(a, d, pool, name, *d->host ? d->host : d->last_host);
+}
+
+/* Returns whether it is the store itself that is being deleted, and not the copy of a snapshot. */
+static bool is_store_of(const Gantry__SavedImage *image, const char *uuid)
+{
+	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, uuid);
+
+	return image->firmware && model_is(image->domain_uuid, uuid) && (!*image->pool || model_is(image->name, name));
 }
 
 void model__firmware_drop(struct model_apply *a, const Gantry__Domain *d)
@@ -57,8 +84,7 @@ void model__firmware_drop(struct model_apply *a, const Gantry__Domain *d)
 bool model__firmware_is_dropped(const struct model_apply *a, const Gantry__Domain *d, const char *pool)
 {
 	for (size_t i = 0; i < a->s->n_images; i++)
-		if (a->s->images[i]->firmware && model_is(a->s->images[i]->pool, pool) &&
-		    model_is(a->s->images[i]->domain_uuid, d->spec->uuid))
+		if (is_store_of(a->s->images[i], d->spec->uuid) && model_is(a->s->images[i]->pool, pool))
 			return true;
 	return false;
 }
@@ -66,6 +92,47 @@ bool model__firmware_is_dropped(const struct model_apply *a, const Gantry__Domai
 void model__firmware_keep(struct model_apply *a, const char *uuid)
 {
 	for (size_t i = a->s->n_images; i-- > 0;)
-		if (a->s->images[i]->firmware && model_is(a->s->images[i]->domain_uuid, uuid))
+		if (is_store_of(a->s->images[i], uuid))
 			PB_REMOVE(a->s, images, i);
+}
+
+void model__tpm_key_keep(const struct model *m, Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < m->state->n_images; i++) {
+		const Gantry__SavedImage *image = m->state->images[i];
+
+		if (image->tpm_key.len && model_is(image->domain_uuid, spec->uuid))
+			pb_set_bytes(&spec->tpm_key, image->tpm_key.data, image->tpm_key.len);
+	}
+}
+
+int model__tpm_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
+{
+	const char *pool = firmware_store_pool(spec), *was = self ? firmware_store_pool(self->spec) : "";
+
+	if (!spec->tpm)
+		return 0;
+	if (!spec->tpm_key.len)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s': the cluster does not have the key of its TPM: restore the domain "
+				     "from a backup",
+				     spec->name);
+	if (!*pool)
+		return model__refuse(
+			a, STATUS(CONSTRAINT),
+			"domain '%s': the state of its TPM is kept beside its first volume, and no disk is "
+			"a volume of a pool: use one (POOL/VOLUME), or set tpm = 0",
+			spec->name);
+	if (pool_has_copies(model_pool(a->m, pool)))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s': pool '%s' would have the state of its TPM on only one host: list a "
+				     "volume of a shared pool as its first disk, or set tpm = 0",
+				     spec->name, pool);
+	if (*was && self->spec->tpm && !model_empty(self->last_host) && !model_is(pool, was))
+		return model__refuse(
+			a, STATUS(CONSTRAINT),
+			"domain '%s' would lose its TPM, whose state is in pool '%s': keep a volume of that "
+			"pool as its first disk; 'clusterctl vol move' moves both",
+			spec->name, was);
+	return 0;
 }

@@ -158,6 +158,7 @@ static Gantry__SavedImage *image_found(const Gantry__CmdDomainRestore *c)
 	image = pb_clone(found);
 	image->state = IMAGE(USED);
 	image->disks_safe = image->domain_stays = false;
+	pb_set_bytes(&image->tpm_key, NULL, 0);
 	image->spare_vcpu = c->spec && c->spec->spare_vcpu;
 	image->xenstore_port = c->spec && c->spec->xenstore_port;
 	image->nic_queues = c->spec ? c->spec->nic_queues : 0;

@@ -116,6 +116,7 @@ void model__image_begin(struct model_apply *a, const Gantry__Domain *d, Gantry__
 	image->xenstore_port = d->spec->xenstore_port;
 	image->nic_queues = d->spec->nic_queues;
 	image->device_ports = d->spec->device_ports;
+	pb_set_bytes(&image->tpm_key, d->spec->tpm_key.data, d->spec->tpm_key.len);
 	model__image_insert(a, image);
 }
 

@@ -13,6 +13,7 @@
 
 #include "cluster/derived.h"
 #include "cluster/device_kind.h"
+#include "cluster/firmware_store.h"
 #include "cluster/next_spec.h"
 #include "cluster/pool_kind.h"
 #include "clusterd/core/model/backups/backups_internal.h"
@@ -39,6 +40,7 @@ static void snapshot_forget(struct model_apply *a, const Gantry__Snapshot *s)
 	size_t i = 0;
 
 	model__image_discard(a, s->image);
+	model__firmware_drop_snapshot(a, s);
 	while (a->s->snapshots[i] != s)
 		i++;
 	PB_REMOVE(a->s, snapshots, i);
@@ -359,6 +361,11 @@ static Gantry__DomainSpec *spec_then(const Gantry__Domain *d, const Gantry__Snap
 	Gantry__DomainSpec *spec = pb_clone(model_empty(s->image) ? d->spec : s->spec);
 
 	next_spec_take_wishes(spec, d->spec);
+	/* What the TPM has sealed opens only with the keys of that time. */
+	if (firmware_has_store(spec)) {
+		spec->secure_boot = s->spec->secure_boot;
+		spec->enroll_keys = s->spec->enroll_keys;
+	}
 	return spec;
 }
 

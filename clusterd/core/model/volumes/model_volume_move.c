@@ -14,6 +14,7 @@
 
 #include "cluster/derived.h"
 #include "cluster/firmware_store.h"
+#include "cluster/pool_kind.h"
 #include "cluster/next_spec.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
@@ -90,6 +91,11 @@ static int check_beside(struct model_apply *a, const Gantry__Domain *d, const Ga
 				"volume '%s/%s' has the snapshot '%s' of domain '%s', which would not move "
 				"with it: delete it first ('clusterctl snapshot delete %s %s')",
 				v->pool, v->name, a->s->snapshots[i]->name, name, name, a->s->snapshots[i]->name);
+	if (has_firmware(d, v) && d->spec->tpm && pool_has_copies(model_pool(a->m, to)))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "volume '%s/%s': the TPM of domain '%s' is beside it, and pool '%s' would have "
+				     "that on only one host: keep this volume in a pool without copies",
+				     v->pool, v->name, d->spec->name, to);
 	/* The UEFI variables move, too. */
 	if (has_firmware(d, v) && model__firmware_is_dropped(a, d, to))
 		return model__refuse(a, STATUS(RETRY),

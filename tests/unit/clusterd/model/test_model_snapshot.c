@@ -346,6 +346,55 @@ static void test_other_disks(void **state)
 	fixture_end(&f);
 }
 
+#define KEY "'tpm_key': '3031323334353637383961626364656630313233343536373839616263646566'"
+#define WITH_TPM(rest)                                                                                                 \
+	"{'domain_create': {'spec': {'name': 'web', 'uuid': '" WEB "', 'memory_bytes': 1073741824, 'vcpus': 1, "       \
+	"'firmware': 'uefi', 'tpm': true, " rest "}}}"
+#define FIRST_DISK "'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'web', 'format': 'qcow2'}]"
+
+static void test_with_a_tpm(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'domain_undefine': {'domain': 'web'}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "key of its TPM", WITH_TPM(FIRST_DISK));
+	fixture_refused(&f, STATUS(CONSTRAINT), "no disk is a volume", WITH_TPM(KEY));
+	fixture_ok(&f, WITH_TPM(KEY ", " FIRST_DISK));
+	run(&f, "hostA");
+	fixture_ok(&f, CREATE);
+	disks(&f, true);
+	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
+	says(&f, "stopped");
+
+	fixture_ok(&f, "{'pool_add': {'pool': {'name': 'far', 'type': 'nfs', 'target': 'nfs://10.0.0.9/far'}}}");
+	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'far', 'name': 'x', 'size_bytes': 1048576, 'host': "
+		       "'hostA'}}}");
+	fixture_okf(&f, "{'volume_report': {'pool': 'far', 'name': 'x', 'host': 'hostA', 'task_id': %llu, 'ok': true}}",
+		    (unsigned long long)f.result->task_id);
+	fixture_refused(&f, STATUS(CONSTRAINT), "would lose its TPM",
+			"{'domain_edit': {'domain': 'web', 'seen': {" FIRST_DISK
+			"}, 'spec': {'disks': [{'vdev': 'xvda', "
+			"'pool': 'far', 'volume': 'x'}]}}}");
+
+	/* Keys that were enrolled later would keep the snapshot's disk locked. */
+	fixture_ok(&f, "{'domain_edit': {'domain': 'web', 'seen': {}, 'spec': {'secure_boot': true}}}");
+	fixture_ok(&f, REVERT);
+	assert_false(web(&f)->spec->secure_boot);
+	place(&f, "hostA");
+	disks(&f, true);
+	says(&f, "stopped");
+
+	/* A domain that is defined again before its store is deleted keeps it, but not the snapshot's copy. */
+	fixture_ok(&f, "{'domain_undefine': {'domain': 'web'}}");
+	assert_int_equal(f.m.state->n_images, 2);
+	fixture_ok(&f, WITH_TPM(FIRST_DISK));
+	assert_memory_equal(web(&f)->spec->tpm_key.data, "0123456789abcdef0123456789abcdef", 32);
+	assert_int_equal(f.m.state->n_images, 1);
+	assert_string_not_equal(f.m.state->images[0]->name, WEB ".uefi");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -356,6 +405,7 @@ int main(void)
 		cmocka_unit_test(test_a_snapshot_that_is_not_there),
 		cmocka_unit_test(test_with_memory),
 		cmocka_unit_test(test_other_disks),
+		cmocka_unit_test(test_with_a_tpm),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

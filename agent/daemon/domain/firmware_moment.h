@@ -1,0 +1,16 @@
+/* Gets a domain's firmware store as it was at the moment of a snapshot or backup of its disks. The guest may run
+ * meanwhile, so the store is read before and after that moment: if nothing has changed, it belongs to the disks.
+ * Otherwise the caller begins again, which is rare, as a guest seldom changes its variables or its TPM. */
+#pragma once
+
+#include <string.h>
+
+#include "lib/buf.h"
+
+#define FIRMWARE_MOMENT_TRIES 8
+#define FIRMWARE_MOMENT_FAILED "the guest keeps changing its UEFI variables or its TPM: try again when it has booted"
+
+static inline bool firmware_moment_holds(const void *before, size_t len, const struct buf *after)
+{
+	return len == after->len && (len == 0 || memcmp(before, after->data, len) == 0);
+}
