@@ -17,7 +17,7 @@ from pathlib import Path
 
 from . import Lab
 from .cluster import Cluster
-from .io_guest import configure_host, load, qemu_arguments, read_load, write_initramfs
+from .io_guest import configure_host, configure_host, load, qemu_arguments, read_load, write_initramfs
 from .layout import PYTHON, LabError
 
 HOST, POOL, SINK, PORT = "hostA", "own", "10.80.0.254", 5201
@@ -163,6 +163,7 @@ def bench_io(build, runs, seconds, below):
         (folder / POOL).mkdir()
         write_initramfs(lab.build, folder / "initrd")
         cluster.create_all(pool=False, fence=False)
+        configure_host(cluster, lab.hosts[0], 'vhost_net: "auto"')
         cluster.ctl("pool", "add", POOL, f"dir:{folder / POOL}")
         lab.spawn_in_hub([PYTHON, "-c", RECEIVER])
         guests = {
