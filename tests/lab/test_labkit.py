@@ -207,12 +207,12 @@ def test_freeze_and_thaw(lab):
     lab.freeze("hostC")
 
     # who has been sent SIGSTOP stops when it is given the processor; who had ended (Z) waits for its parent, which is
-    # frozen
+    # frozen; a shell waits (D) for a child that was stopped between vfork and exec
     def awake():
         return [
             line
             for line in lab.exec("hostC", ["ps", "-eo", "stat=,args="]).stdout.splitlines()
-            if line[0] not in "TZ" and "ps -eo" not in line
+            if line[0] not in "TZD" and "ps -eo" not in line
         ]
 
     wait_until("nothing moves", lambda: not awake())
