@@ -318,11 +318,11 @@ class Cluster:
 
 def console_talk(process, command, expect, timeout, again=5):
     """Types command (`again` after so many seconds) until a whole line with `expect` comes that is not its echo."""
-    seen, typed = b"", 0.0
+    seen, typed = b"", None
     deadline = time.monotonic() + patience(timeout)
     try:
         while time.monotonic() < deadline:
-            if time.monotonic() - typed > again:
+            if typed is None or time.monotonic() - typed > again:
                 seen, typed = b"", time.monotonic()
                 with contextlib.suppress(BrokenPipeError):  # it has ended: its last words follow
                     process.stdin.write(command.encode() + b"\n")
