@@ -7,12 +7,14 @@ import asyncio
 import contextlib
 import os
 import signal
+import socket
 import subprocess
 import time
 
 from .layout import GUEST_HUB_ADDRESS, HUB_ADDRESS, SYSTEM_PATH, TICK_PORT, LabError, host_number, link_names
 
 COMMAND_TIMEOUT_S = 20
+GANESHA_READY = b"NFS SERVER INITIALIZED"
 STORE_START_TIMEOUT_S = 20
 STORE_STOP_TIMEOUT_S = 10
 NFS_PORT = 2049
@@ -165,6 +167,11 @@ def may_go_without_io_flusher():
     return "" if "V4." in said else "allow_set_io_flusher_fail = true;"
 
 
+def listens(address, port):
+    with socket.socket() as probe:
+        return probe.connect_ex((address, port)) == 0
+
+
 class Store:
     """The NFS server: rpcbind and nfs-ganesha, exporting the state folder's store/ as /pool."""
 
@@ -196,8 +203,10 @@ class Store:
         folder = self.state / "nfs"
         if self.rpcbind is None or self.rpcbind.returncode is not None:
             self.rpcbind = await spawn(["rpcbind", "-w", "-f"], folder / "rpcbind.log")
-            await self.wait_port(self.rpcbind, "rpcbind", "127.0.0.1", 111, folder / "rpcbind.log")
+            await self.wait_ready(self.rpcbind, "rpcbind", lambda: listens("127.0.0.1", 111), folder / "rpcbind.log")
         log = folder / "ganesha.log"
+        log.touch()
+        starts = log.read_bytes().count(GANESHA_READY)
         self.ganesha = await spawn(
             [
                 "ganesha.nfsd",
@@ -211,22 +220,16 @@ class Store:
             ],
             folder / "ganesha.out",
         )
-        for port in (NFS_PORT, MOUNT_PORT):
-            await self.wait_port(self.ganesha, "nfs-ganesha", HUB_ADDRESS, port, log)
+        # Its ports are open before rpcbind knows them, and clients ask rpcbind.
+        await self.wait_ready(self.ganesha, "nfs-ganesha", lambda: log.read_bytes().count(GANESHA_READY) > starts, log)
 
-    async def wait_port(self, process, what, address, port, log):
+    async def wait_ready(self, process, what, ready, log):
         deadline = time.monotonic() + STORE_START_TIMEOUT_S
-        while True:
-            try:
-                _, writer = await asyncio.open_connection(address, port)
-                writer.close()
-                return
-            except OSError:
-                pass
+        while not ready():
             if process.returncode is not None:
                 raise LabError(f"{what} ended with {process.returncode} at its start; see {log}")
             if time.monotonic() > deadline:
-                raise LabError(f"{what} does not listen on port {port} after {STORE_START_TIMEOUT_S} s; see {log}")
+                raise LabError(f"{what} is not ready after {STORE_START_TIMEOUT_S} s; see {log}")
             await asyncio.sleep(0.02)
 
     async def stop(self, signum=signal.SIGTERM):
