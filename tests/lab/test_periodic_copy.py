@@ -91,7 +91,8 @@ def runs_from_copy(cluster, host, records):
     wait_until(f"db runs on {host}", lambda: there.items() <= (look(cluster, "db") or {}).items(), 90)
     writes_on(cluster)
     boot = last_tick(cluster).boot
-    assert writers(image(cluster, host))[-1] == boot
+    # Its count of records also jumps when it has only read the log.
+    wait_until("this boot writes to the copy", lambda: writers(image(cluster, host))[-1] == boot, 60)
     with open(image(cluster, host), "rb") as raw:
         boots = [record[0] for block in iter(lambda: raw.read(512), b"") if (record := disklog.read_record(block))]
     assert boots.index(boot) >= records, "records of the copy are lost"

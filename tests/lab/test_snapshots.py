@@ -6,8 +6,9 @@ import time
 import pytest
 
 from labkit.cluster import wait_until
+from labkit.io_guest import shell
 
-FAULT = "/run/gantry/fault"
+FAULT, CONTINUE = "/run/gantry/fault", "/run/gantry/fault-continue"
 
 
 @pytest.fixture(scope="module")
@@ -77,13 +78,22 @@ def test_back_with_memory_on_another_host(cluster, guest):
 
 def test_a_disk_that_grows_on_the_way(cluster, guest):
     """Its file gets new clusters after the new host has opened it: QEMU's nfs driver would read zeros there."""
-    for there in ("hostC", "hostB", "hostC"):  # on a busy machine it may write too little meanwhile
-        first = writes_on(cluster, guest)
-        cluster.ctl("migrate", guest, there, "--bandwidth", "12M")
-        if tick(cluster, guest).disk_records > first.disk_records + 128:
-            break
-    else:
-        raise AssertionError("the file had no reason to grow")
+    first, file = writes_on(cluster, guest), cluster.lab.store_path(f"{guest}.qcow2")
+    there = "hostC" if cluster.domain(guest)["host"] != "hostC" else "hostB"
+    far = "bs=64k count=64"  # at 48 MiB, where the guest's log does not get
+    written = shell(cluster, guest, f"dd if=/dev/urandom of=/tmp/far {far} 2> /dev/null; md5sum < /tmp/far")
+    cluster.put_file(there, FAULT, "migrate.destination.pre-copy=pause\n")
+    migrate = cluster.start_ctl("migrate", guest, there, host=cluster.domain(guest)["host"])
+    wait_until("it is open there", lambda: cluster.lab.exec(there, ["test", "-e", FAULT], check=False).returncode, 60)
+    blocks = file.stat().st_blocks
+    write = f"dd of=/dev/vda {far} seek=768 oflag=direct conv=fsync"
+    shell(cluster, guest, f"{write} if=/tmp/far")
+    assert file.stat().st_blocks > blocks, "the file has no new clusters"
+    cluster.put_file(there, CONTINUE, "")
+    assert migrate.wait(120) == 0, migrate.stderr.read()
+    cluster.lab.exec(there, ["rm", "-f", CONTINUE])
+    assert shell(cluster, guest, f"dd if=/dev/vda {far} skip=768 iflag=direct 2> /dev/null | md5sum") == written
+    shell(cluster, guest, f"{write} if=/dev/zero")
     writes_on(cluster, guest)
     is_sound(cluster, guest, first.time)
 
@@ -110,6 +120,7 @@ def test_a_paused_guest_that_has_moved_takes_further_work(cluster, guest):
 
 
 def test_disks_alone(cluster, guest):
+    have(cluster, guest, "before-upgrade")
     began = time.monotonic()
     cluster.ctl("snapshot", "create", guest, "disks")
     old = writes_on(cluster, guest)
