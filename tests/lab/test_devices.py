@@ -24,6 +24,7 @@ put /sys/bus/usb/new idVendor=0529 idProduct=0001 devnum=4 authorized=1 product=
 put /sys/bus/pci/new vendor=0x10de device=0x2204 class=0x030000 driver_override= reset=
 ln -s /sys/bus/groups/7 /sys/bus/pci/new/iommu_group
 cd /sys/bus; mkdir usb/devices pci/devices; mv usb/new usb/devices/1-2; mv pci/new pci/devices/0000:03:00.0
+put /run seqnum=1; mount --bind /run/seqnum /sys/kernel/uevent_seqnum
 """
 
 
@@ -55,7 +56,7 @@ def devices(cluster):
     cluster.ctl("device", "add", "dongle", DONGLE)
     cluster.ctl("device", "add", "gpu", "pci:10de:2204")
     both = "hostA: 1 of 1 free; hostB: 1 of 1 free"
-    wait_until("both are listed", lambda: cluster.ctl("device", "list").stdout.count(both) == 2, 60)
+    wait_until("both are listed", lambda: cluster.ctl("device", "list").stdout.count(both) == 2, 30)
 
 
 def test_a_domain_runs_where_its_device_is_free(cluster):

@@ -6,13 +6,18 @@
 
 #include "cluster/network_kind.h"
 #include "devices/host_devices.h"
+#include "lib/atomic_file.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
 #include "lib/log.h"
 #include "proto/pb.h"
 #include "storage/run_command.h"
 
-#define LOOK_EVERY_MS 5000
+/* The kernel counts its events, so new devices are seen within seconds. Mounts and links make no event. */
+#define UEVENT_COUNT "/sys/kernel/uevent_seqnum"
+#define UEVENT_COUNT_BYTES 32
+#define COUNT_EVERY_MS 5000
+#define LOOK_EVERY_MS 60000
 #define COMMAND_MS 60000
 #define OPEN_MS 180000
 #define OPEN_MS_PER_GIB 2000
@@ -41,7 +46,8 @@ struct job {
 struct host_devices {
 	struct job *waiting;
 	bool busy, changed;
-	uint64_t look_ms;
+	uint64_t look_ms, count_ms, events;
+	ssize_t networks; /* in the goals; -1: no goals yet */
 	Gantry__HostFacts *found; /* NULL: not listed yet */
 	char *trouble;		  /* that was logged last */
 };
@@ -145,11 +151,31 @@ static void begin(struct host *h, struct job *j)
 	uv_queue_work(h->loop, &j->work, work, worked);
 }
 
+/* The first goals say what can be given back, and a new network may need virtual functions. */
+static void notice_changes(const struct host *h, struct host_devices *s)
+{
+	ssize_t networks = h->goals ? (ssize_t)h->goals->n_networks : -1;
+	uint64_t events = s->events;
+	struct buf text = {0};
+
+	if (host_now_ms(h) >= s->count_ms) {
+		s->count_ms = host_now_ms(h) + COUNT_EVERY_MS;
+		if (atomic_file_read(UEVENT_COUNT, UEVENT_COUNT_BYTES, &text, NULL) == 0)
+			events = strtoull(buf_str(&text), NULL, 10);
+		buf_free(&text);
+	}
+	if (events != s->events || networks != s->networks)
+		s->look_ms = 0;
+	s->events = events;
+	s->networks = networks;
+}
+
 void domain_devices_update(struct host *h)
 {
 	struct host_devices *s = state_of(h);
 	struct job *j = s->waiting;
 
+	notice_changes(h, s);
 	if (s->busy || (!j && host_now_ms(h) < s->look_ms))
 		return;
 	if (j)
