@@ -47,7 +47,7 @@ struct host_devices {
 	struct job *waiting;
 	bool busy, changed;
 	uint64_t look_ms, count_ms, events;
-	ssize_t networks; /* in the goals; -1: no goals yet */
+	ssize_t networks;	  /* in the goals; -1: no goals yet */
 	Gantry__HostFacts *found; /* NULL: not listed yet */
 	char *trouble;		  /* that was logged last */
 };
