@@ -10,7 +10,6 @@
 
 #include "backup/disk_index.h"
 #include "backup/name_set.h"
-#include "backup/processors.h"
 #include "backup/program/crew.h"
 #include "backup/program/disk_source.h"
 #include "backup/program/verbs.h"
@@ -127,12 +126,8 @@ static int copy_chunk(void *data, struct crew_hand *hand, uint64_t chunk, struct
 		return 0;
 	crew_pace(d->crew, len);
 	rc = d->nbd[hand->number] ? 0 : disk_source_open(d->source, &d->nbd[hand->number], err);
-	if (!rc) {
-		/* QEMU has work with it, too. */
-		processors_enter();
+	if (!rc)
 		rc = disk_source_read(d->nbd[hand->number], hand->buffer, len, chunk * d->chunk_bytes, err);
-		processors_leave();
-	}
 	if (!rc)
 		rc = repo_put(hand->repo, hand->buffer, len, &name, &stored, err);
 	if (rc)
