@@ -39,6 +39,8 @@ static int open_volume(struct volume *v, const char *path, struct err *err)
 	if (v->fd < 0 || fstat(v->fd, &st) < 0)
 		return write_failed(err);
 	v->is_device = S_ISBLK(st.st_mode);
+	/* Past the page cache if the file system can: QEMU will not read the volume from there. */
+	(void)fcntl(v->fd, F_SETFL, O_DIRECT);
 	if (!v->is_device)
 		return ftruncate(v->fd, (off_t)v->size) < 0 ? write_failed(err) : 0;
 	end = lseek(v->fd, 0, SEEK_END);
@@ -52,6 +54,9 @@ static int write_all(const struct volume *v, const uint8_t *data, size_t len, ui
 	for (size_t done = 0; done < len;) {
 		ssize_t n = pwrite(v->fd, data + done, len - done, (off_t)(offset + done));
 
+		/* Direct I/O refuses a last block that is smaller than those of the device. */
+		if (n < 0 && errno == EINVAL && fcntl(v->fd, F_SETFL, 0) == 0)
+			n = pwrite(v->fd, data + done, len - done, (off_t)(offset + done));
 		if (n < 0 && errno != EINTR)
 			return write_failed(err);
 		done += n > 0 ? (size_t)n : 0;
@@ -64,22 +69,44 @@ static size_t block_len(size_t left)
 	return left < BLOCK ? left : BLOCK;
 }
 
-/* Leaves out blocks of zeros, so that a file takes no more room than the guest's data. */
+/* Frees blocks of zeros, so that a file takes no more room than the guest's data. They read as zeros in any case. */
 static int write_data(const struct volume *v, const uint8_t *data, size_t len, uint64_t offset, struct err *err)
 {
 	int rc = 0;
 
 	for (size_t at = 0, end; at < len && !rc; at = end) {
-		for (end = at; end < len && (v->is_device || !mem_is_zero(data + end, block_len(len - end)));)
-			end += block_len(len - end);
-		if (end > at)
-			rc = write_all(v, data + at, end - at, offset + at, err);
+		bool zeros = !v->is_device && mem_is_zero(data + at, block_len(len - at));
+
+		for (end = at + block_len(len - at); end < len; end += block_len(len - end))
+			if (!v->is_device && mem_is_zero(data + end, block_len(len - end)) != zeros)
+				break;
+		if (zeros)
+			(void)fallocate(v->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)(offset + at),
+					(off_t)(end - at));
 		else
-			end += block_len(len - end);
+			rc = write_all(v, data + at, end - at, offset + at, err);
 	}
-	/* The disk writes this while the next chunks are read. fsync() reports its errors. */
-	(void)sync_file_range(v->fd, (off_t)offset, (off_t)len, SYNC_FILE_RANGE_WRITE);
 	return rc;
+}
+
+/* Allocates the chunks that have data: ext4 takes direct writes into holes only one at a time. Errors are left to the
+ * writes. */
+static void allocate(const struct volume *v)
+{
+	uint64_t n = disk_index_chunks(v->index), from = 0;
+	struct chunk_name name;
+
+	for (uint64_t c = 0; c <= n; c++) {
+		uint64_t begin = from * v->chunk_bytes, end = c < n ? c * v->chunk_bytes : v->size;
+
+		if (c < n && disk_index_get(v->index, v->repo, c, &name, NULL) != 0)
+			return;
+		if (c < n && !chunk_name_is_zero(&name))
+			continue;
+		if (from < c && fallocate(v->fd, 0, (off_t)begin, (off_t)(end - begin)) < 0)
+			return;
+		from = c + 1;
+	}
 }
 
 /* Frees the blocks of a thin volume; other devices write zeros. */
@@ -128,6 +155,8 @@ int backup_write(const Gantry__BackupJob *job, struct repo *repo, Gantry__Backup
 		v.size = b->disks[job->disk]->size_bytes;
 		rc = open_volume(&v, job->path, err);
 	}
+	if (!rc && !v.is_device)
+		allocate(&v);
 	if (!rc)
 		rc = crew_new(repo, NULL, 0, &v.crew, err);
 	if (!rc)

@@ -11,6 +11,7 @@
 
 #define SECOND_NS 1000000000ull
 #define SHARE_S 5
+#define ALIGN_BYTES 4096
 #define PACE_NS 100000000ull /* longest sleep, after which a cancelled job is noticed */
 
 struct crew {
@@ -54,7 +55,8 @@ int crew_new(struct repo *repo, struct repo *other, uint64_t bandwidth, struct c
 	pthread_cond_init(&crew->idle, &clock);
 	for (unsigned i = 0; i < CREW_HANDS && !rc; i++) {
 		crew->hands[i].number = i;
-		crew->hands[i].buffer = mem_alloc(repo_mark(repo)->chunk_bytes);
+		if (posix_memalign((void **)&crew->hands[i].buffer, ALIGN_BYTES, repo_mark(repo)->chunk_bytes) != 0)
+			abort();
 		rc = repo_share(repo, &crew->hands[i].repo, err);
 		if (!rc && other)
 			rc = repo_share(other, &crew->hands[i].other, err);

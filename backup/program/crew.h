@@ -14,7 +14,7 @@
 struct crew_hand {
 	struct repo *repo;
 	struct repo *other; /* of a copy: the repository that it writes; otherwise NULL */
-	uint8_t *buffer;    /* of chunk_bytes */
+	uint8_t *buffer;    /* of chunk_bytes, aligned for direct I/O */
 	unsigned number;    /* 0 to CREW_HANDS - 1 */
 };
 typedef int (*crew_work)(void *data, struct crew_hand *hand, uint64_t chunk, struct err *err);
