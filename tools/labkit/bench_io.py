@@ -17,7 +17,7 @@ from pathlib import Path
 
 from . import Lab
 from .cluster import Cluster
-from .io_guest import configure_host, configure_host, load, qemu_arguments, read_load, write_initramfs
+from .io_guest import configure_host, load, qemu_arguments, read_load, write_initramfs
 from .layout import PYTHON, LabError
 
 HOST, POOL, SINK, PORT = "hostA", "own", "10.80.0.254", 5201

@@ -7,6 +7,7 @@ over 9p, below a disk of its own that keeps what the host writes. So whatever is
 import asyncio
 import contextlib
 import gzip
+import json
 import os
 import shutil
 import signal
@@ -32,6 +33,7 @@ from .layout import (
 )
 
 FLAVOUR = "amd64"
+HARDWARE = "hardware.json"  # in the state folder of a host: further arguments of its QEMU
 DISK_MIB = 4096  # sparse
 BRIDGES = ("br-lab", "br-guest", "br-control")
 MODULES = ["virtio_pci", "virtio_blk", "virtio_net", "9pnet_virtio", "9p", "overlay", "ext4", "crc32c_generic"]
@@ -151,10 +153,12 @@ class VmHost(Host):
         # With room for one CPU only, QEMU's emulator makes no barriers, and the guest's network then stops for ever.
         argv += ["-smp", "1,maxcpus=2"]
         argv += ["-m", f"{self.memory_mib}M", "-nodefaults", "-no-user-config", "-display", "none"]
+        argv += json.loads((self.state / HARDWARE).read_text())  # first: an IOMMU has to precede other devices
         argv += ["-serial", f"file:{self.state / 'console.log'}"]
         argv += ["-qmp", f"unix:{self.state / 'qmp.sock'},server,wait=off"]
         argv += ["-kernel", str(self.files / "vm.kernel"), "-initrd", str(self.files / "vm.initrd")]
-        argv += ["-append", "console=ttyS0 quiet panic=1 net.ifnames=0 mitigations=off"]
+        # Linux distrusts the TSC of an AMD processor with room for two CPUs, and would read the emulated HPET instead.
+        argv += ["-append", "console=ttyS0 quiet panic=1 net.ifnames=0 mitigations=off tsc=reliable"]
         argv += ["-drive", f"file={self.state / 'disk.img'},format=raw,if=virtio,cache=unsafe,discard=unmap"]
         argv += ["-virtfs", "local,path=/,mount_tag=machine,security_model=none,readonly=on,multidevs=remap"]
         argv += ["-virtfs", f"local,path={self.state},mount_tag=state,security_model=none,multidevs=remap"]

@@ -26,8 +26,10 @@ from .layout import (
     control_address,
     copy_programs,
     service_environment,
+    write_json,
 )
 from .linux import patience
+from .vm_host import HARDWARE
 
 MEMORY_MIB = 640
 BOOT_TIMEOUT_S = 120
@@ -46,12 +48,18 @@ class VmLab(Lab):
         super().up()
         self.say(f"hub, store and power controller are up ({time.monotonic() - began:.1f} s)")
         try:
+            for host in self.hosts:
+                write_json(self.host_state(host) / HARDWARE, self.hardware(host))
             with ThreadPoolExecutor(BOOTS_AT_ONCE) as pool:
                 list(pool.map(self.on, self.hosts))
         except BaseException:
             self.down()
             raise
         return self
+
+    def hardware(self, host):
+        """Further arguments of a host's QEMU, for labs whose hosts have more devices."""
+        return []
 
     def on(self, host):
         """Power, and then its boot to the end."""
