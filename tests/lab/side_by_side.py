@@ -54,6 +54,7 @@ SECONDS = {
     "test_agent_alone": 70,
     "test_resources": 70,
     "test_log": 60,
+    "test_python": 60,
     "test_ceph": 50,
     "test_agent_migration": 60,
     "test_bad_luck": 60,

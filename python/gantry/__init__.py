@@ -1,0 +1,38 @@
+"""The HTTPS API of a Gantry cluster.
+
+    cluster = gantry.Cluster(["hostA", "hostB", "hostC"], token, ca="ca.crt")
+    for domain in cluster.list("domains"):
+        if domain["host"] == "hostB":
+            cluster.post(f"domains/{domain['name']}/migrate", {"destination": "hostC"})
+
+Paths and objects are those of /api/v1/openapi.json.
+"""
+
+from gantry.client import Cluster, Object
+from gantry.errors import (
+    BadRequest,
+    Changed,
+    Conflict,
+    Denied,
+    Error,
+    NotFound,
+    OutcomeUnknown,
+    TaskFailed,
+    TaskTimeout,
+    Unavailable,
+)
+
+__all__ = [
+    "BadRequest",
+    "Changed",
+    "Cluster",
+    "Conflict",
+    "Denied",
+    "Error",
+    "NotFound",
+    "Object",
+    "OutcomeUnknown",
+    "TaskFailed",
+    "TaskTimeout",
+    "Unavailable",
+]

@@ -1,0 +1,192 @@
+"""A cluster as its users see it: objects, lists, changes, tasks and events."""
+
+import json
+import os
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing
+from typing import Any
+from urllib.parse import quote, urlencode
+
+from gantry.errors import Error, NotFound, OutcomeUnknown, TaskFailed, TaskTimeout, Unavailable, error_of
+from gantry.transport import BROKEN, ROUND_PAUSE_S, Transport
+
+HOSTS_CA = "/etc/gantry/pki/ca.crt"
+POLL_FIRST_S = 0.05
+POLL_MAX_S = 1.0
+# The fields by which a list is sorted, if that is not the name.
+SORTED_BY = {"volumes": ("pool", "name"), "tasks": ("id",), "events": ("id",), "promises": ("who",)}
+
+
+class Object(dict[str, Any]):
+    """What get() returns: a dict that remembers which version of the object it is, for patch()."""
+
+    etag = ""
+
+
+def _target(path: str, **query: object) -> str:
+    given = {key: value for key, value in query.items() if value is not None}
+    return quote(path) + (f"?{urlencode(given, safe=',/', quote_via=quote)}" if given else "")
+
+
+class Cluster:
+    """The API of one cluster. A path is what follows /api/v1/, such as "domains/web1". All errors are gantry.Error.
+
+    hosts: names or addresses, with :PORT if it is not 8443; default: $GANTRY_HOSTS, separated by commas.
+    token: from 'clusterctl token create'; default: $GANTRY_TOKEN.
+    ca: the file of the cluster's CA; default: $GANTRY_CA, or its place on a host.
+    retry_s: how long a request tries the hosts again if none of them answers.
+    """
+
+    def __init__(
+        self, hosts: Sequence[str] | None = None, token: str | None = None, ca: str | None = None, retry_s: float = 30
+    ):
+        hosts = hosts or os.environ.get("GANTRY_HOSTS", "")
+        if isinstance(hosts, str):
+            hosts = hosts.replace(",", " ").split()
+        token = (token or os.environ.get("GANTRY_TOKEN") or "").strip()
+        if not hosts:
+            raise Error("the cluster's hosts are missing: name them, or set GANTRY_HOSTS=hostA,hostB,hostC")
+        if not token:
+            raise Error("the token is missing: pass it, or set GANTRY_TOKEN; 'clusterctl token create' makes one")
+        self._transport = Transport(hosts, token, ca or os.environ.get("GANTRY_CA") or HOSTS_CA, retry_s)
+
+    @property
+    def host(self) -> str:
+        """The host that has answered last. The next request goes there first."""
+        return self._transport.host
+
+    def get(self, path: str) -> Object:
+        """Returns one object. Raises NotFound if there is none."""
+        body, etag = self._transport.read(_target(path))
+        if not isinstance(body, dict):
+            raise Error(f"'{path}' is a list: use list()")
+        found = Object(body)
+        found.etag = etag
+        return found
+
+    def find(self, path: str) -> Object | None:
+        """Like get(), but returns None if there is no such object."""
+        try:
+            return self.get(path)
+        except NotFound:
+            return None
+
+    def list(
+        self, kind: str, fields: Iterable[str] = (), *, reverse: bool = False, page_size: int = 1000
+    ) -> Iterator[dict[str, Any]]:
+        """Yields all objects of a kind, such as "domains", sorted by name or id. Reads a page when it needs it.
+
+        fields: only these, and those by which the list is sorted. reverse: the last one first.
+        """
+        keys = SORTED_BY.get(kind, ("name",))
+        chosen = ",".join(dict.fromkeys([*keys, *fields])) if fields else None
+        order, after = "desc" if reverse else None, None
+        while True:
+            page, _ = self._transport.read(_target(kind, fields=chosen, limit=page_size, order=order, after=after))
+            if isinstance(page, dict):
+                raise Error(f"'{kind}' is one object: use get()")
+            yield from page
+            if len(page) < page_size:
+                return
+            after = "/".join(str(page[-1][key]) for key in keys)
+
+    def post(
+        self, path: str, body: Mapping[str, Any] | None = None, *, wait: bool = True, dry_run: bool = False
+    ) -> dict[str, Any]:
+        """Creates an object or acts on one. If that begins a task, waits for it and returns it, like wait().
+
+        wait=False: returns at once, with the task's number under "task". dry_run: returns what would happen.
+        """
+        return self._change("POST", _target(path, dry_run="true" if dry_run else None), body, wait)
+
+    def put(self, path: str, body: Mapping[str, Any], *, wait: bool = True) -> dict[str, Any]:
+        """Sets a part of an object, such as "domains/db1/copy". Waits like post()."""
+        return self._change("PUT", _target(path), body, wait)
+
+    def patch(self, path: str, changes: Mapping[str, Any], *, seen: Object | None = None) -> dict[str, Any]:
+        """Changes only the given fields.
+
+        seen: the object from get(). Raises Changed if somebody else has changed it since.
+        """
+        return self._change("PATCH", _target(path), changes, True, seen.etag if seen else "")
+
+    def delete(self, path: str, *, wait: bool = True) -> dict[str, Any]:
+        """Deletes an object. Waits like post()."""
+        return self._change("DELETE", _target(path), None, wait)
+
+    def wait(
+        self, task_id: int, timeout_s: float | None = None, progress: Callable[[Object], object] | None = None
+    ) -> Object:
+        """Waits until a task is done and returns it. Raises TaskFailed, or TaskTimeout after timeout_s.
+
+        progress: is called with the task while it runs, about once a second.
+        """
+        began, pause_s = time.monotonic(), POLL_FIRST_S
+        while (task := self.get(f"tasks/{task_id}"))["state"] == "running":
+            if progress:
+                progress(task)
+            if timeout_s is not None and time.monotonic() - began >= timeout_s:
+                raise TaskTimeout(task, timeout_s)
+            time.sleep(pause_s)
+            pause_s = min(2 * pause_s, POLL_MAX_S)
+        if task["state"] != "done":
+            raise TaskFailed(task)
+        return task
+
+    def events(self, after: int | None = None) -> Iterator[dict[str, Any]]:
+        """Yields the events as they happen, without end, each once and in order, also when a host fails.
+
+        after: the id of the last event that the caller knows; 0: all stored ones; default: from this call on.
+        """
+        if after is None:
+            after = next(self.list("events", ["id"], reverse=True, page_size=1), {"id": 0})["id"]
+        return self._follow(after)
+
+    def _follow(self, after: int) -> Iterator[dict[str, Any]]:
+        while True:
+            link, answer = self._transport.stream(_target("stream", after=after))
+            with closing(link), answer:
+                try:
+                    for event in _events_of(answer):
+                        after = event["id"]
+                        yield event
+                except BROKEN:
+                    pass
+            time.sleep(ROUND_PAUSE_S)
+
+    def _change(self, method: str, target: str, body: Any, wait: bool, etag: str = "") -> dict[str, Any]:
+        # The server's ?wait= would tie the answer to one host for as long as the task runs.
+        answer: dict[str, Any]
+        answer, status = self._transport.change(method, target, body, etag)
+        if status != 202 or not wait:
+            return answer
+        try:
+            task = self.wait(answer["task"])
+        except Unavailable as why:
+            raise OutcomeUnknown(f"task {answer['task']} has begun, but {why}") from why
+        if "warnings" in answer:
+            task["warnings"] = answer["warnings"]
+        return task
+
+
+def _events_of(lines: Iterable[bytes]) -> Iterator[dict[str, Any]]:
+    """Yields the events of a stream as long as it is sure that the host is in the cluster.
+
+    A host without quorum sends only heartbeats. So a heartbeat ends the stream, and the next one is opened at a host
+    that has the quorum.
+    """
+    ends = False
+    for line in lines:
+        if line.startswith(b":") or not line.endswith(b"\n"):
+            return
+        if line.startswith(b"event: end"):
+            ends = True
+        elif line.startswith(b"data: "):
+            data = json.loads(line.removeprefix(b"data: "))
+            if not ends:
+                yield data
+            elif data["status"] < 500:
+                raise error_of(data)
+            else:
+                return

@@ -1,0 +1,158 @@
+"""Brings a request to a host that answers for the cluster: TLS, the choice of the host, what may be sent again."""
+
+import http.client
+import json
+import re
+import ssl
+import time
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from typing import Any, TypeVar
+from urllib.parse import urlsplit
+
+from gantry.errors import Denied, Error, OutcomeUnknown, Unavailable, error_of
+
+PORT = 8443
+PREFIX = "/api/v1/"
+CONNECT_S = 5
+ANSWER_S = 45  # gantry-httpd gives clusterd 30 s, and sends a stream's heartbeat every 15 s
+ROUND_PAUSE_S = 1
+BROKEN = (OSError, http.client.HTTPException)
+UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+
+T = TypeVar("T")
+
+
+def tls_context(ca: str) -> ssl.SSLContext:
+    """Trusts only the certificates in the file ca.
+
+    A cluster's own CA, whose organization is the cluster's UUID, signs only its hosts, and each of them may answer.
+    Their certificates have no addresses, so the name is not compared. Any other CA also signs strangers: it is.
+    """
+    try:
+        context = ssl.create_default_context(cafile=ca)
+    except OSError as why:
+        raise Error(f"cannot read the CA '{ca}': {why.strerror}; copy /etc/gantry/pki/ca.crt from a host") from None
+    trusted: list[Any] = context.get_ca_certs()
+    subject = dict(part[0] for part in trusted[0]["subject"]) if len(trusted) == 1 else {}
+    context.check_hostname = not UUID.fullmatch(subject.get("organizationName", ""))
+    return context
+
+
+def address_of(host: str) -> tuple[str, int]:
+    """Splits NAME, NAME:PORT, an IPv6 address or [ADDRESS]:PORT."""
+    try:
+        url = urlsplit(f"//[{host}]" if host.count(":") > 1 and "[" not in host else f"//{host}")
+        if url.hostname and not url.path:
+            return url.hostname, url.port or PORT
+    except ValueError:
+        pass
+    raise Error(f"'{host}' is not a host: use a name or an address, such as hostA or 192.0.2.1:{PORT}")
+
+
+def read_json(answer: http.client.HTTPResponse) -> Any:
+    """Returns the body. Raises the error that the answer reports."""
+    body = answer.read()
+    kind = answer.headers.get_content_type()
+    if kind == "application/problem+json":
+        raise error_of(json.loads(body))
+    if kind != "application/json":
+        raise Error(f"the answer is {kind}, not JSON: {answer.status} {answer.reason}", answer.status)
+    return json.loads(body)
+
+
+class Transport:
+    """Stays with one host as long as it answers. Each request has its own connection, so threads can share this."""
+
+    def __init__(self, hosts: Sequence[str], token: str, ca: str, retry_s: float):
+        self._addresses = {host: address_of(host) for host in hosts}
+        self._headers = {"Authorization": f"Bearer {token}"}
+        self._tls = tls_context(ca)
+        self._retry_s = retry_s
+        self.host = hosts[0]
+
+    def read(self, target: str) -> tuple[Any, str]:
+        """GET. Returns the body and its ETag. If a host fails, the next one is asked."""
+
+        def ask(link: http.client.HTTPSConnection) -> tuple[Any, str]:
+            with closing(link):
+                answer = self._send(link, "GET", target)
+                return read_json(answer), answer.headers.get("ETag", "")
+
+        return self._at_any_host(ask)
+
+    def change(self, method: str, target: str, body: Any, etag: str = "") -> tuple[Any, int]:
+        """Sends a change at most once: a second reboot or clone is not the same as one. Returns body and status."""
+        with closing(self._at_any_host(lambda link: link)) as link:
+            try:
+                answer = self._send(link, method, target, body, etag)
+                return read_json(answer), answer.status
+            except BROKEN as why:
+                raise OutcomeUnknown(
+                    f"{method} {target}: {link.host} has not answered ({why}): the cluster may have made the change; "
+                    "look before you send it again"
+                ) from why
+
+    def stream(self, target: str) -> tuple[http.client.HTTPSConnection, http.client.HTTPResponse]:
+        """GET of server-sent events. The caller closes the connection and the answer."""
+
+        def ask(link: http.client.HTTPSConnection) -> tuple[http.client.HTTPSConnection, http.client.HTTPResponse]:
+            answer = self._send(link, "GET", target)
+            if answer.status != 200:
+                read_json(answer)
+            return link, answer
+
+        return self._at_any_host(ask)
+
+    def _send(
+        self, link: http.client.HTTPSConnection, method: str, target: str, body: Any = None, etag: str = ""
+    ) -> http.client.HTTPResponse:
+        headers = dict(self._headers)
+        if etag:
+            headers["If-Match"] = etag
+        if body is not None:
+            headers["Content-Type"] = "application/json"
+        link.request(method, PREFIX + target, None if body is None else json.dumps(body).encode(), headers)
+        return link.getresponse()
+
+    def _prepare(self, link: http.client.HTTPSConnection) -> None:
+        """Connects, and makes sure that the host has the quorum: without it a host answers with what it knew last."""
+        link.connect()
+        link.timeout = ANSWER_S
+        link.sock.settimeout(ANSWER_S)
+        try:
+            if not read_json(self._send(link, "GET", "cluster"))["quorate"]:
+                raise Unavailable("it has no quorum")
+        except Denied as denied:
+            if denied.status != 403:  # a user who may see only some domains cannot ask
+                raise
+
+    def _at_any_host(self, use: Callable[[http.client.HTTPSConnection], T]) -> T:
+        """Calls use() with a connection to one host after the other, until it succeeds or retry_s is over."""
+        deadline = time.monotonic() + self._retry_s
+        hosts = list(self._addresses)
+        first = hosts.index(self.host)
+        while True:
+            failures: dict[str, Exception] = {}
+            for host in hosts[first:] + hosts[:first]:
+                link = http.client.HTTPSConnection(*self._addresses[host], timeout=CONNECT_S, context=self._tls)
+                try:
+                    self._prepare(link)
+                    result = use(link)
+                except (*BROKEN, Unavailable, OutcomeUnknown) as why:
+                    link.close()
+                    failures[host] = why
+                except Error:
+                    link.close()
+                    raise
+                else:
+                    self.host = host
+                    return result
+            reasons = "; ".join(f"{host}: {why}" for host, why in failures.items())
+            if all(isinstance(why, ssl.SSLCertVerificationError) for why in failures.values()):
+                raise Unavailable(f"no host has a certificate of this CA ({reasons}): use the cluster's ca.crt")
+            if time.monotonic() >= deadline:
+                raise Unavailable(
+                    f"no host answers for the cluster ({reasons}): see 'clusterctl cluster status' on a host"
+                )
+            time.sleep(ROUND_PAUSE_S)

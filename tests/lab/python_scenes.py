@@ -1,0 +1,136 @@
+"""The scenes of test_python.py. They run in a host of the lab, whose network is its own: python_scenes.py NAME.
+
+A scene asks for what only the lab can do by a line "lab: ..." and waits for a line in return.
+"""
+
+import os
+import select
+import socket
+import subprocess
+import sys
+import threading
+from contextlib import contextmanager
+
+import gantry
+
+
+@contextmanager
+def raises(kind, text):
+    try:
+        yield
+    except kind as error:
+        assert text in str(error), error
+    else:
+        raise AssertionError(f"no {kind.__name__}")
+
+
+def lab(request):
+    print(f"lab: {request}", flush=True)
+    assert sys.stdin.readline()
+
+
+def pages():
+    cluster = gantry.Cluster()
+    for name in "edcba":
+        task = cluster.post("volumes", {"volume": {"pool": "vms", "name": name, "size_bytes": 1 << 20}})
+        assert (task["state"], task["volume"]) == ("done", f"vms/{name}")
+    seen = []
+    for volume in cluster.list("volumes", ["state"], page_size=2):
+        seen.append(volume)
+        cluster.delete(f"volumes/vms/{volume['name']}")  # also the one after which the next page begins
+    assert seen == [{"pool": "vms", "name": name, "state": "ready"} for name in "abcde"], seen
+    assert cluster.find("volumes/vms/e") is None
+    assert [task["id"] for task in cluster.list("tasks", reverse=True, page_size=4)][:10] == [
+        task["id"] + 5 - n for n in range(10)]
+
+
+def errors():
+    cluster = gantry.Cluster()
+    with raises(gantry.NotFound, "no domain 'no such?'; see 'clusterctl list'"):
+        cluster.post("domains/no such?/start")
+    with raises(gantry.BadRequest, "colour"):
+        cluster.patch("pools/vms", {"colour": "red"})
+    with raises(gantry.Denied, "token"):
+        gantry.Cluster(token="wrong").get("cluster")
+    assert list(gantry.Cluster(token=os.environ["NARROW_TOKEN"]).list("hosts")) == []
+
+    cluster.post("networks", {"network": {"name": "quiet", "type": "isolated"}})
+    seen = cluster.get("networks/quiet")
+    cluster.patch("networks/quiet", {"kind": "isolated:10.7.0.0/24"}, seen=seen)
+    with raises(gantry.Changed, "read it again"):
+        cluster.patch("networks/quiet", {"kind": "isolated:10.8.0.0/24"}, seen=seen)
+    cluster.delete("networks/quiet")
+
+    config = 'name = "broken"\nmemory = 64\nkernel = "/nowhere"\n'
+    with raises(gantry.TaskFailed, "/nowhere"):
+        cluster.post("domains", {"config": config, "start": True, "no_ha": True})
+    cluster.delete("domains/broken")
+
+    cluster.post("domains", {"config": 'name = "deaf"\nmemory = 64\ntype = "hvm"\n', "start": True})
+    number, reports = cluster.post("domains/deaf/shutdown", wait=False)["task"], []
+    with raises(gantry.TaskTimeout, f"clusterctl task watch {number}"):
+        cluster.wait(number, timeout_s=0, progress=reports.append)
+    assert [task["state"] for task in reports] == ["running"]
+    cluster.post("domains/deaf/destroy")
+    cluster.delete("domains/deaf")
+
+
+def lost_answer():
+    """A relay to hostB breaks the connection instead of passing on the answer to a change."""
+    direct, listener = gantry.Cluster(["hostB"]), socket.create_server(("127.0.0.1", 0))
+
+    def relay():
+        with listener, listener.accept()[0] as client, socket.create_connection(("hostB", 8443)) as server:
+            while True:
+                source = select.select([client, server], [], [])[0][0]
+                data = source.recv(1 << 16)
+                if source is server and direct.find("networks/once"):
+                    return
+                (client if source is server else server).sendall(data)
+
+    cluster = gantry.Cluster([f"127.0.0.1:{listener.getsockname()[1]}", "hostB"])
+    threading.Thread(target=relay, daemon=True).start()
+    with raises(gantry.OutcomeUnknown, "may have made the change"):  # a second try would be a Conflict
+        cluster.post("networks", {"network": {"name": "once", "type": "isolated"}})
+    cluster.delete("networks/once")
+
+
+def certificates():
+    for host in ("hostB", "10.79.0.2:8443"):
+        assert gantry.Cluster([host]).get("cluster")["host"] == "hostB"
+    # The CA of another cluster, and then the right one among others: these could sign strangers.
+    subprocess.run(
+        ["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-keyout", "/run/other.key", "-out",
+         "/run/other.crt", "-subj", "/O=00000000-0000-0000-0000-000000000000/CN=demo"],
+        check=True, capture_output=True)
+    with raises(gantry.Unavailable, "no host has a certificate of this CA"):
+        gantry.Cluster(ca="/run/other.crt").get("cluster")
+    with open("/run/other.crt", "a") as both, open("/etc/gantry/pki/ca.crt") as own:
+        both.write(own.read())
+    assert gantry.Cluster(["hostB"], ca="/run/other.crt").get("cluster")["host"] == "hostB"
+    with raises(gantry.Unavailable, "mismatch"):
+        gantry.Cluster(["10.79.0.2"], ca="/run/other.crt").get("cluster")
+
+
+def host_dies():
+    cluster = gantry.Cluster(["hostC", "hostB"])
+    events = cluster.events()
+    cluster.post("networks", {"network": {"name": "before", "type": "isolated"}})
+    seen = [next(events)]
+    assert cluster.host == "hostC"
+    lab("kill hostC")
+    cluster.post("networks", {"network": {"name": "after", "type": "isolated"}})
+    assert cluster.host == "hostB"
+    while seen[-1]["subject"] != "network after":
+        seen.append(next(events))
+    stored = [event for event in cluster.list("events") if seen[0]["id"] <= event["id"] <= seen[-1]["id"]]
+    assert seen == stored
+
+
+def no_quorum():
+    with raises(gantry.Unavailable, "hostA: it has no quorum"):
+        list(gantry.Cluster(["hostA"], retry_s=0).list("hosts"))
+
+
+if __name__ == "__main__":
+    globals()[sys.argv[1]]()
