@@ -1,5 +1,6 @@
 // Clones of a template, like those of `clusterctl clone`: each has its own UUID, MAC addresses and name. The cluster
 // creates the disks.
+import { MIB } from "./format";
 import type { Spec } from "./types";
 
 export interface Wish {
@@ -8,7 +9,6 @@ export interface Wish {
   ssh_keys?: string[];
 }
 
-const MIB = 2 ** 20;
 
 /** Expands "web[1-3]" to web1, web2, web3; in "web[08-10]" all numbers have the same width. Others stay one name. */
 export function namesOf(text: string): string[] {

@@ -4,7 +4,7 @@ import { command } from "./actions";
 import { get, pathOf, post } from "./api";
 import { cloneSpec, namesOf } from "./clone";
 import { useFields } from "./form";
-import { bytes } from "./format";
+import { bytes, MIB } from "./format";
 import { discField, networkField } from "./hardware";
 import { configOf, formatIn } from "./newdomain";
 import { act, Button, Command } from "./parts";
@@ -12,8 +12,6 @@ import { useList } from "./store";
 import type { Network, Pool, Spec, Template, Volume } from "./types";
 import { poolField, sizeField, withNewVolume } from "./volumes";
 import { XlFileForm } from "./xlfile";
-
-const MIB = 2 ** 20;
 
 function TemplateForm() {
   const [templates, setTemplates] = useState<Template[]>();

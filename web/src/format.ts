@@ -1,4 +1,8 @@
-// Formats sizes, durations and times.
+// Formats sizes, durations, times, and the names of disks.
+import type { Disk } from "./types";
+
+export const MIB = 2 ** 20;
+export const GIB = 2 ** 30;
 
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
 
@@ -34,4 +38,9 @@ export function clock(ms: number, now = Date.now()): string {
 /** "1 host", "3 hosts". */
 export function count(n: number, thing: string): string {
   return `${n.toLocaleString("en-GB").replaceAll(",", "\u202f")} ${thing}${n === 1 ? "" : "s"}`;
+}
+
+/** "vms/web1", a path on the host, or "empty" for a drive without a disc. */
+export function diskName(disk: Disk): string {
+  return disk.volume ? `${disk.pool}/${disk.volume}` : disk.path || "empty";
 }

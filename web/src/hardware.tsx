@@ -3,7 +3,7 @@ import { command } from "./actions";
 import { pathOf, post } from "./api";
 import { newMac } from "./clone";
 import { Ask, type Field } from "./form";
-import { bytes } from "./format";
+import { bytes, diskName } from "./format";
 import { formatIn, freeVdev, isDisc, volumeName } from "./newdomain";
 import { useList } from "./store";
 import type { Disk, Domain, Network, Pool, Volume } from "./types";
@@ -83,7 +83,7 @@ function DiskRow({ domain, disk, pools, volumes }: { domain: string; disk: Disk;
   return (
     <tr data-disk={disk.vdev}>
       <th scope="row">{disk.vdev}</th>
-      <td>{disk.volume ? `${disk.pool}/${disk.volume}` : disk.path || "empty"}</td>
+      <td>{diskName(disk)}</td>
       <td class="muted">
         {disk.cdrom
           ? "CD-ROM"

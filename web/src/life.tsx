@@ -3,14 +3,12 @@ import { command } from "./actions";
 import { get, pathOf, post } from "./api";
 import { cloneSpec, namesOf } from "./clone";
 import { Ask } from "./form";
-import { bytes } from "./format";
+import { bytes, MIB } from "./format";
 import { change } from "./hardware";
 import { volumeName } from "./newdomain";
 import { useList } from "./store";
 import type { Domain, Volume } from "./types";
 import { deleteVolume } from "./volumes";
-
-const MIB = 2 ** 20;
 
 const pathTo = (domain: Domain, ...more: string[]) => `${pathOf("domains", domain.name, ...more)}?wait=600`;
 const show = (name: string) => (location.hash = `#/domain/${encodeURIComponent(name)}`);

@@ -1,8 +1,6 @@
 // What the forms for new domains and disks send: an xl.cfg, names of volumes and of disks.
 import type { Disk, Pool, Volume } from "./types";
 
-export const GIB = 2 ** 30;
-
 export const volumeName = (volume: { pool: string; name: string }) => `${volume.pool}/${volume.name}`;
 
 /** `clusterctl image add` keeps an ISO image as a volume with the name of its file. */

@@ -1,8 +1,7 @@
 // A domain's configuration in the form of its page, and the differences after editing.
 import { command } from "./actions";
+import { MIB } from "./format";
 import type { Policy, Spec } from "./types";
-
-const MIB = 2 ** 20;
 
 export interface Setup {
   name: string;

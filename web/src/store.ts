@@ -1,7 +1,7 @@
 // The data of all pages: lists of the cluster's objects. They are read again after each event; loads and progress,
 // which change without events, every few seconds.
-import { batch, computed, signal } from "@preact/signals";
-import { useEffect, useState } from "preact/hooks";
+import { batch, computed, effect, signal, type Signal } from "@preact/signals";
+import { useEffect } from "preact/hooks";
 import { get, post, Problem, stream } from "./api";
 import type { ClusterEvent, Domain, Finding, Host, Status, Task } from "./types";
 
@@ -104,14 +104,17 @@ export function refresh(withDomains = true): Promise<void> {
   return (reading ??= readWhileChanged());
 }
 
-/** Returns a list that only some pages need. It is read again after each event, and now and then. */
-export function useList<T>(path: string): T[] {
-  const [list, setList] = useState<T[]>([]);
-  useEffect(() => {
+/** The lists that only some pages need, by path, with the number of components that show each. */
+const lists = new Map<string, { items: Signal<unknown[]>; users: number; stop?: () => void }>();
+
+/** Reads a list after each event, and now and then. Returns the function that ends this. */
+function watch(path: string, items: Signal<unknown[]>): () => void {
+  return effect(() => {
+    void [events.value, tasks.value];
     let stale = false;
     const load = () =>
-      ifAllowed<T[]>(path, []).then(
-        (answer) => stale || setList(answer),
+      ifAllowed<unknown[]>(path, []).then(
+        (answer) => stale || (items.value = answer),
         () => {},
       );
     const again = window.setInterval(() => document.hidden || !connected.value || load(), FINDINGS_MS);
@@ -120,8 +123,22 @@ export function useList<T>(path: string): T[] {
       stale = true;
       clearInterval(again);
     };
-  }, [path, events.value, tasks.value]);
-  return list;
+  });
+}
+
+/** Returns a list that only some pages need. Components that show the same list share its requests. */
+export function useList<T>(path: string): T[] {
+  if (!lists.has(path)) lists.set(path, { items: signal([]), users: 0 });
+  const list = lists.get(path)!;
+  useEffect(() => {
+    if (list.users++ === 0) list.stop = watch(path, list.items);
+    return () => {
+      if (--list.users > 0) return;
+      list.stop!();
+      list.items.value = [];
+    };
+  }, [path]);
+  return list.items.value as T[];
 }
 
 /** Handles several successive events with one refresh. */

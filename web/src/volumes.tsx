@@ -2,8 +2,8 @@
 import { command } from "./actions";
 import { pathOf, post } from "./api";
 import { Ask, type Field } from "./form";
-import { bytes } from "./format";
-import { formatIn, GIB, volumeName } from "./newdomain";
+import { bytes, GIB } from "./format";
+import { formatIn, volumeName } from "./newdomain";
 import type { Pool, Volume } from "./types";
 
 const pathTo = (volume: { pool: string; name: string }, ...more: string[]) =>

@@ -2,17 +2,15 @@
 import { useState } from "preact/hooks";
 import { command } from "./actions";
 import { post } from "./api";
-import { bytes } from "./format";
+import { bytes, diskName } from "./format";
 import { act, Button, Command } from "./parts";
-import type { Disk, Spec } from "./types";
+import type { Spec } from "./types";
 
 interface Checked {
   spec?: Spec;
   warnings?: string[];
   refusal?: string;
 }
-
-const diskName = (disk: Disk) => (disk.volume ? `${disk.pool}/${disk.volume}` : disk.path || "an empty drive");
 
 function Outcome({ spec, warnings = [], refusal }: Checked) {
   return (
