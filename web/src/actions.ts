@@ -54,6 +54,9 @@ export function quote(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
+/** Splits what a user has typed as a list. */
+export const wordsOf = (text: string) => text.split(/[\s,]+/).filter(Boolean);
+
 export function command(...words: string[]): string {
   return ["clusterctl", ...words.map(quote)].join(" ");
 }

@@ -7,7 +7,7 @@ import { clock, count, duration } from "./format";
 import { act, Button, Command, Confirm, Dialog, State } from "./parts";
 import { Promises } from "./promises";
 import { Repositories } from "./repositories";
-import { domains, events } from "./store";
+import { domains, events, seesCluster } from "./store";
 import type { BackupPlan, BackupPromise, Repository } from "./types";
 
 const SHOWN = 200;
@@ -231,10 +231,10 @@ export function BackupsPage() {
       <header class="title">
         <h1>Backups</h1>
       </header>
-      <Plans plans={plans} repositories={repositories} />
+      {seesCluster.value && <Plans plans={plans} repositories={repositories} />}
       <DomainRows plans={plans} />
-      <Promises list={promises} />
-      <Repositories list={repositories} />
+      {seesCluster.value && <Promises list={promises} />}
+      {seesCluster.value && <Repositories list={repositories} />}
     </>
   );
 }

@@ -9,7 +9,6 @@ export interface Wish {
   ssh_keys?: string[];
 }
 
-
 /** Expands "web[1-3]" to web1, web2, web3; in "web[08-10]" all numbers have the same width. Others stay one name. */
 export function namesOf(text: string): string[] {
   const [, before, first, last, behind] = /^([^[]*)\[(\d+)-(\d+)\](.*)$/.exec(text) ?? [];

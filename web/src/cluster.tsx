@@ -4,7 +4,7 @@ import { drag, dragged } from "./drag";
 import { bytes, clock, count } from "./format";
 import { CheckLine, MoveDialog, moving } from "./move";
 import { Bar, Command, State } from "./parts";
-import { connected, domains, events, findings, hosts, running, tasks } from "./store";
+import { connected, domains, events, findings, hosts, running, seesCluster, tasks, user } from "./store";
 import { CancelTask } from "./taskprogress";
 import type { ClusterEvent, Domain, Host, Task } from "./types";
 
@@ -18,7 +18,18 @@ function sum(numbers: number[]): number {
 }
 
 function Summary() {
-  if (hosts.value.length === 0) return <h1>Your domains</h1>; // no right to see the hosts
+  if (!seesCluster.value)
+    return (
+      <>
+        <h1>Your domains</h1>
+        {domains.value.length === 0 && (
+          <p class="empty">
+            You cannot see any domain. If you have no role yet, ask your administrator for one:{" "}
+            <code>{command("grant", user.value || "USER", "ROLE")}</code>
+          </p>
+        )}
+      </>
+    );
   const online = hosts.value.filter((host) => host.state === "online");
   const up = domains.value.filter((domain) => domain.state === "running").length;
   const memory = sum(online.map((host) => host.memory_bytes));

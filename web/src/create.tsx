@@ -8,7 +8,7 @@ import { bytes, MIB } from "./format";
 import { discField, networkField } from "./hardware";
 import { configOf, formatIn } from "./newdomain";
 import { act, Button, Command } from "./parts";
-import { useList } from "./store";
+import { seesCluster, useList } from "./store";
 import type { Network, Pool, Spec, Template, Volume } from "./types";
 import { poolField, sizeField, withNewVolume } from "./volumes";
 import { XlFileForm } from "./xlfile";
@@ -170,14 +170,16 @@ const sources = [
 ];
 
 export function CreatePage({ find }: { find?: string }) {
-  const chosen = sources.find((source) => source.path === find) ?? sources[0]!;
+  // Cloning a template needs a role on the whole cluster.
+  const offered = sources.filter((source) => seesCluster.value || source.form !== TemplateForm);
+  const chosen = offered.find((source) => source.path === find) ?? offered[0]!;
   return (
     <>
       <header class="title">
         <h1>New domain</h1>
       </header>
       <nav class="tabs" aria-label="Source">
-        {sources.map((source) => (
+        {offered.map((source) => (
           <a href={`#/create/${source.path}`} aria-current={source === chosen ? "page" : undefined}>
             {source.title}
           </a>

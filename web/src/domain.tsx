@@ -8,7 +8,7 @@ import { DomainBackups } from "./domainbackups";
 import { EditDialog } from "./edit";
 import { bytes, clock, duration } from "./format";
 import { Hardware } from "./hardware";
-import { Life, Resize } from "./life";
+import { Export, Life, Resize } from "./life";
 import { Figure, MoveDialog, moving } from "./move";
 import { act, Button, Confirm, State } from "./parts";
 import { Screen } from "./screen";
@@ -51,6 +51,7 @@ function Actions({ domain }: { domain: Domain }) {
         Edit…
       </Button>
       {domain.state === "running" && <Resize domain={domain} />}
+      <Export domain={domain} />
       {domain.host === "" && domain.state !== "waiting" && <Life domain={domain} />}
       {changing && <EditDialog name={domain.name} runs={domain.host !== ""} onClose={() => setChanging(false)} />}
       {asked && (

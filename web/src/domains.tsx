@@ -1,17 +1,14 @@
 // The list of all domains, with search and actions on several domains; scrolls smoothly with ten thousand.
-import { signal } from "@preact/signals";
 import { useMemo, useRef, useState } from "preact/hooks";
-import { actions, command, possible, type Action } from "./actions";
-import { pathOf, post } from "./api";
-import { bytes, count, duration } from "./format";
-import { Button, Command, Dialog, State } from "./parts";
+import { Bulk, Results } from "./bulk";
+import { bytes, duration } from "./format";
+import { State } from "./parts";
 import { search, searchFault } from "./search";
-import { domains, refresh } from "./store";
-import type { Domain } from "./types";
+import { domains, seesCluster, useList } from "./store";
+import type { Domain, Pool } from "./types";
 
 const ROW_PX = 34;
 const SPARE_ROWS = 10;
-const AT_ONCE = 6;
 
 interface Column {
   title: string;
@@ -37,113 +34,6 @@ const columns: Column[] = [
   { title: "Labels", value: (d) => (d.labels ?? []).join(" ") },
 ];
 const nameColumn: Column = { title: "Name", value: (d) => d.name };
-
-// ---- actions on several domains
-
-interface Result {
-  name: string;
-  state: "waiting" | "done" | "failed";
-  text: string;
-}
-
-const results = signal<{ action: Action; list: Result[] } | null>(null);
-
-async function runAll(action: Action, names: string[]) {
-  const list: Result[] = names.map((name) => ({
-    name,
-    state: "waiting",
-    text: "",
-  }));
-  const tell = () => (results.value = { action, list: [...list] });
-  let next = 0;
-  async function work() {
-    for (let item = list[next++]; item; item = list[next++]) {
-      try {
-        await post(`${pathOf("domains", item.name, action.name)}?wait=600`);
-        item.state = "done";
-      } catch (error) {
-        Object.assign(item, {
-          state: "failed",
-          text: (error as Error).message,
-        });
-      }
-      tell();
-    }
-  }
-  tell();
-  await Promise.all(Array.from({ length: AT_ONCE }, work));
-  refresh();
-}
-
-function Results() {
-  const now = results.value;
-  if (!now) return null;
-  const done = now.list.filter((item) => item.state === "done").length;
-  const failed = now.list.filter((item) => item.state === "failed");
-  return (
-    <Dialog
-      wide
-      title={`${now.action.label}: ${done} of ${now.list.length} done`}
-      onClose={() => (results.value = null)}
-    >
-      {failed.length > 0 && <p class="refused">{count(failed.length, "domain")} refused</p>}
-      <ul class="results" aria-live="polite">
-        {[...failed, ...now.list.filter((item) => item.state !== "failed")].slice(0, 200).map((item) => (
-          <li key={item.name}>
-            <State state={item.state} quiet />
-            <b>{item.name}</b>
-            <span class="muted">{item.text || item.state}</span>
-          </li>
-        ))}
-      </ul>
-    </Dialog>
-  );
-}
-
-function Bulk({ chosen, clear }: { chosen: Domain[]; clear: () => void }) {
-  const [asked, setAsked] = useState<Action>();
-  const able = (action: Action) => chosen.filter((domain) => possible(action, domain)).map((domain) => domain.name);
-  return (
-    <div class="actions" role="toolbar" aria-label="Actions for the selected domains">
-      <span>{count(chosen.length, "domain")}</span>
-      {actions
-        .filter((action) => able(action).length > 0)
-        .map((action) => (
-          <Button key={action.name} command={command(action.name, ...able(action))} onClick={() => setAsked(action)}>
-            {action.label}
-          </Button>
-        ))}
-      <Button kind="plain" onClick={clear}>
-        Clear
-      </Button>
-      {asked && (
-        <Dialog title={`${asked.label}: ${count(able(asked).length, "domain")}`} onClose={() => setAsked(undefined)}>
-          <p>{asked.warning ?? "The action runs on a few domains at a time."}</p>
-          <p class="names" tabIndex={0}>
-            {able(asked).join(", ")}
-          </p>
-          <Command
-            text={able(asked)
-              .map((name) => command(asked.name, name))
-              .join("; ")}
-          />
-          <footer>
-            <Button onClick={() => setAsked(undefined)}>Cancel</Button>
-            <Button
-              kind={asked.name === "destroy" ? "danger" : "primary"}
-              onClick={() => {
-                runAll(asked, able(asked));
-                setAsked(undefined);
-              }}
-            >
-              {asked.label}
-            </Button>
-          </footer>
-        </Dialog>
-      )}
-    </div>
-  );
-}
 
 // ---- the list
 
@@ -192,6 +82,7 @@ export function DomainsPage({ find = "" }: { find?: string }) {
   const [order, setOrder] = useState({ column: nameColumn, down: false });
   const [chosen, setChosen] = useState<ReadonlySet<string>>(new Set());
   const [scrolledTo, setScrolledTo] = useState(0);
+  const pools = useList<Pool>("pools");
   const view = useRef<HTMLDivElement>(null);
   const list = useMemo(
     () => sorted(domains.value.filter(search(words)), order.column, order.down),
@@ -225,9 +116,11 @@ export function DomainsPage({ find = "" }: { find?: string }) {
           {list.length === domains.value.length ? list.length : `${list.length} of ${domains.value.length}`}
         </span>
         <div class="actions">
-          <a class="button" href="#/create">
-            New domain…
-          </a>
+          {(seesCluster.value || pools.length > 0) && (
+            <a class="button" href="#/create">
+              New domain…
+            </a>
+          )}
         </div>
       </header>
       <input

@@ -9,10 +9,11 @@ export interface Field {
   name: string;
   label: string;
   /** A checkbox has the value "on" or "". */
-  type?: "number" | "checkbox";
+  type?: "number" | "checkbox" | "password";
   /** Values and their texts. */
   options?: string[][];
   initial?: string;
+  example?: string;
   optional?: boolean;
   /** Whether the field is needed with these values. */
   when?: (values: Values) => boolean;
@@ -40,7 +41,9 @@ function Input({ field, value, set }: { field: Field; value: string; set: (value
         <input
           name={name}
           type={type}
-          min={type && 1}
+          min={type === "number" ? 1 : undefined}
+          autocomplete={type === "password" ? "new-password" : "off"}
+          placeholder={field.example}
           required={!field.optional}
           value={value}
           onInput={(e) => set(e.currentTarget.value)}
@@ -49,6 +52,13 @@ function Input({ field, value, set }: { field: Field; value: string; set: (value
     </label>
   );
 }
+
+/** For domains and hosts. */
+export const labelsField: Field = {
+  name: "labels",
+  label: "Labels to set; KEY= removes one",
+  example: "tier=db rack=",
+};
 
 /** Returns the values of the fields, and their inputs. */
 export function useFields(fields: Field[]): [Values, ComponentChildren] {

@@ -1,5 +1,8 @@
-// The hosts side by side: state, load, versions, and what is wrong with each.
-import { command } from "./actions";
+// The hosts side by side: state, load, versions, what is wrong with each, and its labels and fencing.
+import { command, wordsOf } from "./actions";
+import { pathOf, post } from "./api";
+import { Fencing } from "./fencing";
+import { Ask, labelsField } from "./form";
 import { bytes, count } from "./format";
 import { Bar, Command, State, Table } from "./parts";
 import { findings, hosts } from "./store";
@@ -35,6 +38,18 @@ function HostRow({ host }: { host: Host }) {
         Gantry {host.version}, QEMU {host.qemu_version} <span class="muted">{host.accel}</span>
       </td>
       <td>{(host.labels ?? []).join(" ")}</td>
+      <td class="actions">
+        <Ask
+          plain
+          label="Save"
+          opener="Labels"
+          title={`Set labels of ${host.name}`}
+          fields={[labelsField]}
+          command={({ labels }) => command("host", "label", host.name, ...wordsOf(labels!))}
+          run={({ labels }) => post(pathOf("hosts", host.name, "labels"), { labels: wordsOf(labels!) })}
+        />
+        <Fencing host={host} />
+      </td>
     </tr>
   );
 }
@@ -46,7 +61,7 @@ export function HostsPage() {
         <h1>Hosts</h1>
       </header>
       <section class="panel" aria-label="Hosts">
-        <Table columns={["Host", "State", "Memory", "Load", "Domains", "Versions", "Labels"]}>
+        <Table columns={["Host", "State", "Memory", "Load", "Domains", "Versions", "Labels", ""]}>
           {hosts.value.map((host) => (
             <HostRow key={host.name} host={host} />
           ))}

@@ -1,12 +1,12 @@
-// Resizes, clones, renames and deletes a domain, or makes a template of it.
-import { command } from "./actions";
+// Resizes, exports, clones, renames and deletes a domain, or makes a template of it.
+import { command, quote } from "./actions";
 import { get, pathOf, post } from "./api";
 import { cloneSpec, namesOf } from "./clone";
 import { Ask } from "./form";
 import { bytes, MIB } from "./format";
 import { change } from "./hardware";
 import { volumeName } from "./newdomain";
-import { useList } from "./store";
+import { seesCluster, useList } from "./store";
 import type { Domain, Volume } from "./types";
 import { deleteVolume } from "./volumes";
 
@@ -34,6 +34,28 @@ export function Resize({ domain }: { domain: Domain }) {
       run={async ({ memory, vcpus }) => {
         if (memory !== was.memory) await change(domain.name, { memory_bytes: Number(memory) * MIB });
         if (vcpus !== was.vcpus) await change(domain.name, { vcpus: Number(vcpus) });
+      }}
+    />
+  );
+}
+
+/** Saves the domain's configuration as a file that `clusterctl create` accepts. */
+export function Export({ domain }: { domain: Domain }) {
+  const file = `${domain.name}.json`;
+  return (
+    <Ask
+      label="Export"
+      title={`Export the configuration of ${domain.name}`}
+      text={() =>
+        `The browser saves ${file}, which 'clusterctl create' accepts. It has neither the disks nor the VNC password.`
+      }
+      command={() => `${command("export", domain.name, "--format", "json")} > ${quote(file)}`}
+      run={async () => {
+        const { spec } = await get<Domain>(pathOf("domains", domain.name));
+        const link = document.createElement("a");
+        link.href = `data:application/json,${encodeURIComponent(`${JSON.stringify(spec, null, 2)}\n`)}`;
+        link.download = file;
+        link.click();
       }}
     />
   );
@@ -75,9 +97,10 @@ function Delete({ domain }: { domain: Domain }) {
   );
 }
 
-/** For a domain that is on no host. */
-export function Life({ domain }: { domain: Domain }) {
-  const name = (label: string, initial: string) => [{ name: "name", label, initial }];
+const name = (label: string, initial: string) => [{ name: "name", label, initial }];
+
+/** Both need the right `create` on the whole cluster. */
+function Copies({ domain }: { domain: Domain }) {
   return (
     <>
       <Ask
@@ -104,6 +127,15 @@ export function Life({ domain }: { domain: Domain }) {
           location.hash = "#/create";
         }}
       />
+    </>
+  );
+}
+
+/** For a domain that is on no host. */
+export function Life({ domain }: { domain: Domain }) {
+  return (
+    <>
+      {seesCluster.value && <Copies domain={domain} />}
       <Ask
         label="Rename"
         title={`Rename ${domain.name}`}

@@ -16,9 +16,10 @@ import { moving } from "./move";
 import { NetworksPage } from "./networks";
 import { Outage } from "./outage";
 import { CommandLine, dropFailures, Notes } from "./parts";
+import { RulesPage } from "./rules";
 import { Screen } from "./screen";
 import { StoragePage } from "./storage";
-import { begin, connected, logout, session } from "./store";
+import { begin, connected, logout, seesCluster, session, user } from "./store";
 import { TasksPage } from "./tasks";
 import { flipTheme, setTheme } from "./theme";
 import { TimelinePage } from "./timeline";
@@ -41,15 +42,18 @@ const pages: {
   path: string;
   title?: string;
   page: (props: PageProps) => ComponentChildren;
+  /** It shows nothing to users whose roles are only on some domains or pools. */
+  ofCluster?: boolean;
 }[] = [
   { path: "", title: "Cluster", page: ClusterPage },
   { path: "domains", title: "Domains", page: DomainsPage },
-  { path: "hosts", title: "Hosts", page: HostsPage },
+  { path: "hosts", title: "Hosts", page: HostsPage, ofCluster: true },
   { path: "storage", title: "Storage", page: StoragePage },
-  { path: "networks", title: "Networks", page: NetworksPage },
+  { path: "networks", title: "Networks", page: NetworksPage, ofCluster: true },
+  { path: "rules", title: "Rules", page: RulesPage, ofCluster: true },
   { path: "backups", title: "Backups", page: BackupsPage },
-  { path: "maintenance", title: "Maintenance", page: MaintenancePage },
-  { path: "whatif", title: "What if", page: WhatIfPage },
+  { path: "maintenance", title: "Maintenance", page: MaintenancePage, ofCluster: true },
+  { path: "whatif", title: "What if", page: WhatIfPage, ofCluster: true },
   { path: "tasks", title: "Tasks", page: TasksPage },
   { path: "timeline", title: "Timeline", page: TimelinePage },
   { path: "create", page: CreatePage },
@@ -68,6 +72,10 @@ function Page() {
   const [path = "", name = "", tab = ""] = words();
   if (path === "domain" && name) return <DomainPage key={name} name={name} tab={tab} />;
   const found = pages.find((page) => page.path === path) ?? pages[0]!;
+  if (found.ofCluster && !seesCluster.value)
+    return (
+      <p class="empty">The page {found.title} needs a role on the whole cluster. Ask your administrator for one.</p>
+    );
   return <found.page key={route.value} find={name} />;
 }
 
@@ -89,7 +97,7 @@ function Frame() {
         </a>
         <nav aria-label="Pages">
           {pages
-            .filter((page) => page.title)
+            .filter((page) => page.title && (seesCluster.value || !page.ofCluster))
             .map((page) => (
               <a href={`#/${page.path}`} aria-current={page.path === current ? "page" : undefined}>
                 {page.title}
@@ -99,6 +107,7 @@ function Frame() {
         <button class="plain" onClick={flipTheme} aria-label="Switch between light and dark">
           ◐
         </button>
+        <b class="user">{user.value}</b>
         <button class="plain" onClick={logout}>
           Log out
         </button>

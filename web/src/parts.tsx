@@ -126,7 +126,7 @@ export function OwnWindow({ domain, what }: { domain: string; what: string }) {
 export function Command({ text }: { text: string }) {
   return (
     <span class="command">
-      <code>{text}</code>
+      <code tabIndex={0}>{text}</code>
       <button class="plain" aria-label={`Copy: ${text}`} onClick={() => navigator.clipboard?.writeText(text)}>
         Copy
       </button>

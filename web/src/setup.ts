@@ -1,5 +1,5 @@
 // A domain's configuration in the form of its page, and the differences after editing.
-import { command } from "./actions";
+import { command, wordsOf } from "./actions";
 import { MIB } from "./format";
 import type { Policy, Spec } from "./types";
 
@@ -33,8 +33,6 @@ export function wishOf({ spec, policy, labels }: Setup): Wish {
   };
 }
 
-const words = (text: string) => text.split(/[\s,]+/).filter(Boolean);
-
 /** Only the differences, so that changes by others to the rest are kept. */
 export function patchOf(was: Wish, wish: Wish) {
   const differs = (key: keyof Wish) => wish[key] !== was[key];
@@ -47,7 +45,7 @@ export function patchOf(was: Wish, wish: Wish) {
   return {
     ...(Object.keys(spec).length && { spec }),
     ...(Object.keys(policy).length && { policy }),
-    ...(differs("labels") && { labels: words(wish.labels) }),
+    ...(differs("labels") && { labels: wordsOf(wish.labels) }),
   };
 }
 
@@ -62,7 +60,7 @@ export function commandsOf(name: string, was: Wish, wish: Wish): string {
   if (policy)
     lines.push(command("ha", "set", name, ...Object.entries(policy).flatMap(([key, n]) => [`--${key}`, String(n)])));
   if (labels) {
-    const gone = words(was.labels).filter((label) => !labels.includes(label));
+    const gone = wordsOf(was.labels).filter((label) => !labels.includes(label));
     const keys = labels.map((label) => label.split("=")[0]);
     const emptied = gone.map((label) => label.split("=")[0]).filter((key) => !keys.includes(key));
     lines.push(command("rule", "label", name, ...labels, ...emptied.map((key) => `${key}=`)));

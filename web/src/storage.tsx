@@ -1,12 +1,13 @@
 // Pools with their space and their problems, volumes, and templates.
 import { useState } from "preact/hooks";
 import { command } from "./actions";
+import { AddPool } from "./addpool";
 import { pathOf, post } from "./api";
 import { Ask } from "./form";
 import { bytes, count } from "./format";
 import { volumeName } from "./newdomain";
 import { Bar, Command, DomainLinks, State, Table, Troubles } from "./parts";
-import { useList } from "./store";
+import { seesCluster, useList } from "./store";
 import type { Pool, Template, Volume } from "./types";
 import { createVolume, deleteVolume, freeIn, poolField, sizeField, VolumeActions } from "./volumes";
 
@@ -33,6 +34,19 @@ function PoolRow({ pool }: { pool: Pool }) {
       <td>{bytes(pool.promised_bytes)}</td>
       <td>
         <Troubles hosts={pool.hosts} />
+      </td>
+      <td class="actions">
+        {seesCluster.value && pool.promised_bytes === 0 && (
+          <Ask
+            plain
+            danger
+            label="Remove"
+            title={`Remove pool ${pool.name}`}
+            text={() => "The cluster stops using the pool. The data in it stay."}
+            command={() => command("pool", "delete", pool.name)}
+            run={() => post(pathOf("pools", pool.name), {}, "DELETE")}
+          />
+        )}
       </td>
     </tr>
   );
@@ -155,15 +169,20 @@ export function StoragePage() {
         <h1>Storage</h1>
       </header>
       <section class="panel" aria-label="Pools">
-        <h2>Pools</h2>
-        <Table columns={["Pool", "Place", "Free", "Promised to volumes", "State"]}>
+        <header class="title">
+          <h2>Pools</h2>
+          <div class="actions">{seesCluster.value && <AddPool />}</div>
+        </header>
+        <Table columns={["Pool", "Place", "Free", "Promised to volumes", "State", ""]}>
           {pools.map((pool) => (
             <PoolRow key={pool.name} pool={pool} />
           ))}
         </Table>
-        <Command text={command("pool", "add", "NAME", "nfs://ADDRESS/EXPORT")} />
+        {pools.length === 0 && (
+          <p class="muted">{seesCluster.value ? "There are no pools yet." : "You have no role on any pool."}</p>
+        )}
       </section>
-      <Volumes pools={pools} />
+      {pools.length > 0 && <Volumes pools={pools} />}
       <Templates />
     </>
   );

@@ -9,6 +9,8 @@ import type { ClusterEvent, Domain, Finding, Host, Status, Task } from "./types"
 export const session = signal<Status | null | undefined>(undefined);
 /** Why the server ended the session. */
 export const ended = signal("");
+/** The name that was typed at the login in this browser: the API does not tell whose a session is. */
+export const user = signal(localStorage.getItem("user") ?? "");
 export const connected = signal(true);
 export const hosts = signal<Host[]>([]);
 export const domains = signal<Domain[]>([]);
@@ -17,6 +19,8 @@ export const events = signal<ClusterEvent[]>([]);
 export const findings = signal<Finding[]>([]);
 
 export const domainByName = computed(() => new Map(domains.value.map((domain) => [domain.name, domain])));
+/** Whether the user has a role on the whole cluster: others do not see its hosts. */
+export const seesCluster = computed(() => hosts.value.length > 0);
 export const running = computed(() => tasks.value.filter((task) => task.state === "running"));
 
 const QUIET_MS = 250;
@@ -174,6 +178,8 @@ function listen() {
 }
 
 document.addEventListener("visibilitychange", listen);
+// All windows have the same cookie, so a login in one of them changes the user of the others.
+addEventListener("storage", () => (user.value = localStorage.getItem("user") ?? ""));
 
 function leave() {
   clearInterval(timer);
@@ -199,14 +205,17 @@ export async function begin() {
   timer = window.setInterval(() => document.hidden || refresh(false).then(listen), LOADS_MS);
 }
 
-export async function login(user: string, password: string) {
-  await post("login", { user, password });
+export async function login(name: string, password: string) {
+  await post("login", { user: name, password });
+  localStorage.setItem("user", name);
+  user.value = name;
   ended.value = "";
   await begin();
 }
 
 export async function logout() {
   await post("logout");
+  localStorage.removeItem("user");
   ended.value = "";
   leave();
 }

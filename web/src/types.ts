@@ -205,6 +205,15 @@ export interface Network {
   members: { domain: string }[];
 }
 
+export interface Rule {
+  name: string;
+  kind: string;
+  soft: boolean;
+  who: string[];
+  hosts: string[];
+  across: string;
+}
+
 export interface Template {
   name: string;
   memory_bytes: number;

@@ -4,6 +4,7 @@ import { pathOf, post } from "./api";
 import { Ask, type Field } from "./form";
 import { bytes, GIB } from "./format";
 import { formatIn, volumeName } from "./newdomain";
+import { seesCluster } from "./store";
 import type { Pool, Volume } from "./types";
 
 const pathTo = (volume: { pool: string; name: string }, ...more: string[]) =>
@@ -56,7 +57,7 @@ export function VolumeActions({ volume, pools }: { volume: Volume; pools: Pool[]
         command={({ size }) => command("vol", "resize", name, `+${size}G`)}
         run={({ size }) => post(pathTo(volume, "resize"), { more_bytes: Number(size) * GIB })}
       />
-      {others.length > 0 && (
+      {others.length > 0 && seesCluster.value && (
         <Ask
           plain
           label="Move"
