@@ -1,0 +1,225 @@
+"""Tests the pages with which an administrator sets a cluster up, and that everybody can use all pages."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from labkit.cluster import STORE, wait_until
+
+AXE = Path(__file__).resolve().parents[3] / "web/node_modules/axe-core/axe.min.js"
+RUN_AXE = """
+const [done] = arguments;
+axe.run({ resultTypes: ["violations"] }).then(({ violations }) => done(violations
+  .filter(({ impact }) => impact === "serious" || impact === "critical")
+  .flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html.slice(0, 120)}: ${node.failureSummary}`))),
+  (error) => done([String(error)]));
+"""
+
+
+@pytest.fixture(scope="module", autouse=True)
+def domains(cluster):
+    """db1 and db2 run, with nothing but their firmware; spare is stopped. There is a template and a network."""
+    cluster.ctl("net", "add", "lan", "isolated:10.77.0.0/24")
+    for name in ("db1", "db2", "spare", "mould"):
+        cluster.ctl("vol", "create", f"vms/{name}", "8M", "--format", "qcow2")
+        config = f"name = '{name}'\ntype = 'hvm'\nmemory = 32\nvnc = 1\ndisk = ['vms/{name},qcow2,xvda,rw']\n"
+        cluster.put_file("hostA", f"/run/{name}.cfg", config)
+        how = ["--host", "hostA"] if name.startswith("db") else ["--no-start"]
+        cluster.ctl("create", f"/run/{name}.cfg", *how, host="hostA")
+    cluster.ctl("template", "create", "linux", "--from", "mould")
+
+
+@pytest.fixture(autouse=True)
+def boss(page):
+    """Each test begins as the administrator."""
+    if not page.look(".user", "boss"):
+        page.log_in("boss")
+        page.find(".user", "boss")
+
+
+def on_many(page, action, **values):
+    """Runs an action on the selected domains; returns the text of its results."""
+    page.click("[role=toolbar] button", action)
+    page.fill(**values)
+    page.click("dialog button[type=submit]")
+    wait_until("each has a result", lambda: page.look(".results") and not page.look(".results", "waiting"), 120)
+    text = page.find("dialog").text
+    page.click("dialog [aria-label=Close]")
+    wait_until("the dialog is closed", lambda: not page.look("dialog"), 30)
+    return text
+
+
+def test_pools_are_added_and_removed(cluster, page):
+    cluster.lab.store_path("more").mkdir()
+    page.go("#/storage")
+    page.ask("button", "New pool", name="more", type="nfs", nfs=f"{STORE}/pool/more")
+    page.ask("button", "New pool", name="ssd", type="lvm", lvm="none")
+    page.ask("button", "New pool", name="local", type="dir", dir="/var/lib/gantry")
+    pools = {pool["name"]: (pool["target"], pool["shared"]) for pool in cluster.json("pool", "list")}
+    assert pools["more"] == (f"nfs://{STORE}/pool/more", True)
+    assert (pools["ssd"], pools["local"]) == (("/dev/none", False), ("/var/lib/gantry", False))
+    cluster.ctl("vol", "create", "more/first", "1M")
+    page.find("[data-volume='more/first']")
+    wait_until("a pool with a volume cannot be removed", lambda: not page.look("[data-pool=more] button"), 30)
+    page.ask("[data-volume='more/first'] button", "Delete")
+    for name in ("more", "ssd", "local"):
+        page.ask(f"[data-pool={name}] button", "Remove")
+    assert [pool["name"] for pool in cluster.json("pool", "list")] == ["vms"]
+
+
+def test_the_parts_of_a_page_share_their_requests(page):
+    def requests(path):
+        names = page.driver.execute_script("return performance.getEntriesByType('resource').map((one) => one.name)")
+        return sum(name.endswith(f"/api/v1/{path}") for name in names)
+
+    page.go("#/domain/spare")
+    page.driver.refresh()
+    page.find("[data-disk]", "8 MiB")
+    wait_until("volumes are read as often as pools", lambda: requests("volumes") == requests("pools") > 0, 30)
+
+
+def test_many_domains_are_labelled_snapshotted_migrated_and_deleted(cluster, page):
+    page.go("#/domains")
+    page.find("th", "spare")
+    page.click("[aria-label='Select all']")
+    assert "Delete: 1 of 1 done" in on_many(page, "Delete")
+    wait_until("it has left the list", lambda: not page.look("th", "spare"), 30)
+    assert "2 of 2 done" in on_many(page, "Set labels", labels="tier=db")
+    assert "2 of 2 done" in on_many(page, "Snapshot", name="before")
+    assert "It failed for 2 domains" in on_many(page, "Snapshot", name="before")
+    assert "2 of 2 done" in on_many(page, "Migrate", host="hostC")
+    for name in ("db1", "db2"):
+        assert (cluster.domain(name)["host"], cluster.domain(name)["labels"]) == ("hostC", ["tier=db"])
+        assert "before" in cluster.ctl("snapshot", "list", name).stdout
+
+
+def test_a_rule_shows_whether_it_is_kept(cluster, page):
+    page.go("#/rules")
+    page.ask("button", "New rule", name="away", who="db1", kind="not-hosts", hosts="hostB")
+    page.find("[data-rule=away]", "Not on these hosts: hostB")
+    page.find("[data-rule=away] .good")
+    page.ask("button", "New rule", name="dbs", who="@tier=db", kind="apart")
+    page.find("[data-rule=dbs] .bad", "broken")
+    cluster.ctl("migrate", "db1", "hostA")
+    page.find("[data-rule=dbs] .good")
+    page.ask("[data-rule=dbs] button", "Delete")
+    assert [rule["name"] for rule in cluster.json("rule", "list")] == ["away"]
+
+
+def test_an_exported_configuration_creates_the_same_domain(cluster, page, tmp_path):
+    page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
+    page.go("#/domain/db1")
+    page.ask("button", "Export")
+    saved = tmp_path / "db1.json"
+    wait_until("the file is saved", lambda: saved.exists() and saved.stat().st_size, 30)
+    cluster.put_file("hostA", "/run/db1.json", saved.read_text())
+    again = cluster.ctl("create", "--dry-run", "/run/db1.json", host="hostA").stdout
+    assert json.loads(again) == json.loads(cluster.ctl("export", "db1", "--format", "json").stdout)
+
+
+def test_a_user_is_named_and_not_offered_what_needs_a_role_on_the_cluster(cluster, page):
+    cluster.ctl("user", "add", "dora", "--password-file", "/run/password", host="hostA")
+    page.log_in("dora")
+    page.find(".empty", "If you have no role yet")
+    cluster.ctl("grant", "dora", "operator", "--domain", "db1")
+    page.driver.refresh()
+    page.find("[data-domain=db1]")
+    assert page.find(".user").text == "dora"
+    assert page.look(".top nav a", "Tasks") and not page.look(".top nav a", "Maintenance")
+    page.go("#/maintenance")
+    page.find(".empty", "needs a role on the whole cluster")
+    page.go("#/domains")
+    page.click("[aria-label='Select db1']")
+    page.find("[role=toolbar] button", "Migrate")
+    assert not page.look("a", "New domain") and not page.look("button", "Set labels")
+    for place, shown in (("storage", "You have no role on any pool"), ("backups", "db1")):
+        page.go(f"#/{place}")
+        page.find("main", shown)
+        assert not page.look("main button", "New") and not page.look("main button", "Add")
+
+
+@pytest.mark.long
+def test_a_host_that_cannot_be_fenced_is_confirmed_to_be_off(cluster, page):
+    cluster.ctl("fence", "remove", "hostB")
+    page.go("#/hosts")
+    cluster.lab.kill("hostB")
+    page.find("[data-host=hostB] button", "Confirm off", timeout=90).click()
+    page.fill(host="hostC")
+    page.click("dialog button[type=submit]")
+    page.find("dialog .refused", "Nothing was confirmed")
+    page.fill(host="hostB")
+    page.click("dialog button[type=submit]")
+    page.find("[data-host=hostB] .state", "dead")
+    cluster.switch_on("hostB")
+
+
+def test_a_host_is_labelled_and_fenced_by_a_new_device(cluster, page):
+    row = "[data-host=hostB]"
+    cluster.ctl("fence", "remove", "hostB")
+    page.go("#/hosts")
+    page.ask(f"{row} button", "Labels", labels="rack=r2")
+    page.find(row, "rack=r2")
+    page.ask(f"{row} button", "Fence device", agent="fence_lab", params=f"ip={STORE} ipport=6230", password="hush")
+    devices = cluster.ctl("fence", "list").stdout
+    assert "password=***" in devices and "hush" not in devices + page.driver.page_source
+    page.ask(f"{row} button", "Fence now", reason="its controller hangs")
+    page.find(f"{row} .state", "dead", timeout=90)
+    assert "its controller hangs" in cluster.ctl("fence", "history", "hostB").stdout
+    # It stays off: the next test sees the pages with problems and an incident.
+
+
+@pytest.mark.parametrize("phone, desktop", [("light", "dark"), pytest.param("dark", "light", marks=pytest.mark.long)])
+def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
+    found = {}
+
+    def check(what):
+        if not page.driver.execute_script("return !!window.axe"):
+            page.driver.execute_script(AXE.read_text())
+        for width, height, theme in ((390, 844, phone), (1440, 900, desktop)):
+            size = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
+            page.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", size)
+            page.driver.execute_script("document.documentElement.dataset.theme = arguments[0]", theme)
+            for fault in page.driver.execute_async_script(RUN_AXE):
+                found.setdefault(fault, f"{what}, {width}, {theme}")
+            if page.driver.execute_script("return document.documentElement.scrollWidth > innerWidth"):
+                found[f"{what} is wider than {width} pixels"] = what
+
+    page.driver.set_script_timeout(120)
+    page.go("")
+    page.driver.delete_all_cookies()
+    page.driver.refresh()
+    page.find("[name=user]")
+    check("login")
+    page.log_in("boss")
+    pages = {
+        "": "[data-domain=db1]",
+        "domains": "[aria-label='Select db1']",
+        "hosts": "[data-host=hostA]",
+        "storage": "[data-volume]",
+        "networks": "[data-network]",
+        "backups": "[data-backup=db1]",
+        "maintenance": ".hosts th",
+        "whatif": "[aria-pressed]",
+        "tasks": "[data-task]",
+        "timeline": ".events li",
+        "create": "[name=template]",
+        "create/iso": "[name=disc]",
+        "create/file": "[name=config]",
+        "domain/db1": "[data-disk]",
+        "domain/db1/console": ".xterm-rows",
+        "domain/db1/screen": ".screen canvas",
+        "domain/db1/backups": ".tabs [aria-current][href$=backups]",
+        "rules": "[data-rule]",
+    }
+    page.find(".top nav")
+    menu = page.driver.execute_script("return [...document.querySelectorAll('.top nav a')].map((a) => a.hash.slice(2))")
+    assert set(menu) <= set(pages)
+    for place, shown in pages.items():
+        page.go(f"#/{place}")
+        page.find(shown)
+        check(f"#/{place}")
+    page.click("button", "New rule")
+    page.find("dialog [name=who]")
+    check("a dialog")
+    assert not found, "\n".join(f"{where}: {fault}" for fault, where in found.items())
