@@ -1,7 +1,7 @@
 // The data of all pages: lists of the cluster's objects. They are read again after each event; loads and progress,
 // which change without events, every few seconds.
-import { batch, computed, signal } from "@preact/signals";
-import { useEffect, useState } from "preact/hooks";
+import { batch, computed, effect, signal, type Signal } from "@preact/signals";
+import { useEffect } from "preact/hooks";
 import { get, post, Problem, stream } from "./api";
 import type { ClusterEvent, Domain, Finding, Host, Status, Task } from "./types";
 
@@ -9,6 +9,8 @@ import type { ClusterEvent, Domain, Finding, Host, Status, Task } from "./types"
 export const session = signal<Status | null | undefined>(undefined);
 /** Why the server ended the session. */
 export const ended = signal("");
+/** The name that was typed at the login in this browser: the API does not tell whose a session is. */
+export const user = signal(localStorage.getItem("user") ?? "");
 export const connected = signal(true);
 export const hosts = signal<Host[]>([]);
 export const domains = signal<Domain[]>([]);
@@ -17,6 +19,8 @@ export const events = signal<ClusterEvent[]>([]);
 export const findings = signal<Finding[]>([]);
 
 export const domainByName = computed(() => new Map(domains.value.map((domain) => [domain.name, domain])));
+/** Whether the user has a role on the whole cluster: others do not see its hosts. */
+export const seesCluster = computed(() => hosts.value.length > 0);
 export const running = computed(() => tasks.value.filter((task) => task.state === "running"));
 
 const QUIET_MS = 250;
@@ -104,14 +108,17 @@ export function refresh(withDomains = true): Promise<void> {
   return (reading ??= readWhileChanged());
 }
 
-/** Returns a list that only some pages need. It is read again after each event, and now and then. */
-export function useList<T>(path: string): T[] {
-  const [list, setList] = useState<T[]>([]);
-  useEffect(() => {
+/** The lists that only some pages need, by path, with the number of components that show each. */
+const lists = new Map<string, { items: Signal<unknown[]>; users: number; stop?: () => void }>();
+
+/** Reads a list after each event, and now and then. Returns the function that ends this. */
+function watch(path: string, items: Signal<unknown[]>): () => void {
+  return effect(() => {
+    void [events.value, tasks.value];
     let stale = false;
     const load = () =>
-      ifAllowed<T[]>(path, []).then(
-        (answer) => stale || setList(answer),
+      ifAllowed<unknown[]>(path, []).then(
+        (answer) => stale || (items.value = answer),
         () => {},
       );
     const again = window.setInterval(() => document.hidden || !connected.value || load(), FINDINGS_MS);
@@ -120,8 +127,22 @@ export function useList<T>(path: string): T[] {
       stale = true;
       clearInterval(again);
     };
-  }, [path, events.value, tasks.value]);
-  return list;
+  });
+}
+
+/** Returns a list that only some pages need. Components that show the same list share its requests. */
+export function useList<T>(path: string): T[] {
+  if (!lists.has(path)) lists.set(path, { items: signal([]), users: 0 });
+  const list = lists.get(path)!;
+  useEffect(() => {
+    if (list.users++ === 0) list.stop = watch(path, list.items);
+    return () => {
+      if (--list.users > 0) return;
+      list.stop!();
+      list.items.value = [];
+    };
+  }, [path]);
+  return list.items.value as T[];
 }
 
 /** Handles several successive events with one refresh. */
@@ -157,6 +178,8 @@ function listen() {
 }
 
 document.addEventListener("visibilitychange", listen);
+// All windows have the same cookie, so a login in one of them changes the user of the others.
+addEventListener("storage", () => (user.value = localStorage.getItem("user") ?? ""));
 
 function leave() {
   clearInterval(timer);
@@ -182,14 +205,17 @@ export async function begin() {
   timer = window.setInterval(() => document.hidden || refresh(false).then(listen), LOADS_MS);
 }
 
-export async function login(user: string, password: string) {
-  await post("login", { user, password });
+export async function login(name: string, password: string) {
+  await post("login", { user: name, password });
+  localStorage.setItem("user", name);
+  user.value = name;
   ended.value = "";
   await begin();
 }
 
 export async function logout() {
   await post("logout");
+  localStorage.removeItem("user");
   ended.value = "";
   leave();
 }
