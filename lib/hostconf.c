@@ -237,7 +237,7 @@ static void hostconf_set_defaults(struct hostconf *conf, const char *text)
 	hostconf_default(&conf->ksm, "");
 	hostconf_default(&conf->io_threads, "auto");
 	hostconf_default(&conf->io_uring, "auto");
-	hostconf_default(&conf->vhost_net, "off");
+	hostconf_default(&conf->vhost_net, "auto");
 	hostconf_default(&conf->core_folder, PATH_CORES);
 	if (!hostconf_line_of(text, "core_limit_mib"))
 		conf->core_limit_mib = HOSTCONF_DEFAULT_CORES_MIB;
@@ -320,22 +320,21 @@ static void hostconf_write_allowed(struct buf *out, const struct hostconf *conf)
 }
 
 /* Defaults are only comments: release 0.1 refuses keys that it does not know. */
-static void hostconf_write_switch(struct buf *out, const char *comment, const char *key, const char *value,
-				  const char *usual)
+static void hostconf_write_switch(struct buf *out, const char *comment, const char *key, const char *value)
 {
-	bool is_default = !value || strcmp(value, usual) == 0;
+	bool is_default = !value || strcmp(value, "auto") == 0;
 
-	buf_printf(out, "# %s\n%s%s: \"%s\"\n", comment, is_default ? "#" : "", key, is_default ? usual : value);
+	buf_printf(out, "# %s\n%s%s: \"%s\"\n", comment, is_default ? "#" : "", key, is_default ? "auto" : value);
 }
 
 static void hostconf_write_io(struct buf *out, const struct hostconf *conf)
 {
 	hostconf_write_switch(out, "auto: domains with gantry_io_threads get a thread for each disk. Or off.",
-			      "io_threads", conf->io_threads, "auto");
+			      "io_threads", conf->io_threads);
 	hostconf_write_switch(out, "auto: QEMU uses io_uring for files on local ext4 and XFS. Or off.", "io_uring",
-			      conf->io_uring, "auto");
+			      conf->io_uring);
 	hostconf_write_switch(out, "auto: with KVM the kernel copies the frames of virtio cards. Or on, or off.",
-			      "vhost_net", conf->vhost_net, "off");
+			      "vhost_net", conf->vhost_net);
 	buf_printf(out, "# Domains may share the folders below these (docs/admin/shares.md). Default: none.\n%s",
 		   conf->share_folders_count ? "share_folders:\n" : "#share_folders: [/srv/shares]\n");
 	for (unsigned i = 0; i < conf->share_folders_count; i++) {

@@ -33,7 +33,7 @@ struct hostconf {
 					 cluster's hosts */
 	unsigned migration_hosts_allow_count;
 	char *io_threads, *io_uring; /* auto (default), off */
-	char *vhost_net;	     /* off (default); auto: with KVM; on: also without */
+	char *vhost_net;	     /* auto (default): with KVM; on: also without; off */
 	char **share_folders;	     /* domains may share what is below these; none (default): nothing */
 	unsigned share_folders_count;
 };

@@ -24,9 +24,9 @@ agent is stopped, the watchdog stays armed, and the agent has to be back within 
 
 *ksm: on* or *off* in _host.yaml_ enables or disables kernel samepage merging when the agent starts.
 
-*io_threads: off* and *io_uring: off* keep the QEMUs that start on this host from using these; the default is *auto*.
-*vhost_net: auto* uses vhost-net with KVM, and *on* also without; the default is *off*. _share_folders_ lists the folders below which
-domains may share folders with their guests; by default there are none.
+*io_threads: off*, *io_uring: off* and *vhost_net: off* keep the QEMUs that start on this host from using these; the
+default is *auto*. That uses vhost-net only with KVM; *vhost_net: on* also without. _share_folders_ lists the folders
+below which domains may share folders with their guests; by default there are none.
 
 The agent accepts migrations on TCP port 8002 of the host's address, and of _migration_address_ in _host.yaml_. Only
 hosts of the cluster can connect, or those in _migration_hosts_allow_: IP addresses, and prefixes such as

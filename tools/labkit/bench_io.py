@@ -163,7 +163,6 @@ def bench_io(build, runs, seconds, below):
         (folder / POOL).mkdir()
         write_initramfs(lab.build, folder / "initrd")
         cluster.create_all(pool=False, fence=False)
-        configure_host(cluster, lab.hosts[0], 'vhost_net: "auto"')
         cluster.ctl("pool", "add", POOL, f"dir:{folder / POOL}")
         lab.spawn_in_hub([PYTHON, "-c", RECEIVER])
         guests = {
