@@ -57,3 +57,9 @@ def configure_host(cluster, host, *lines):
     cluster.lab.exec(host, ["tee", "-a", "/etc/gantry/host.yaml"], input="".join(f"{line}\n" for line in lines))
     cluster.lab.service(host, "restart", "gantry-agent")
     cluster.wait_online(host)
+
+
+def vhost_threads(cluster, host):
+    """Returns how many queues of network cards the host's kernel serves."""
+    names = cluster.lab.exec(host, ["ps", "-eL", "-o", "comm="]).stdout.split()
+    return sum(name.startswith("vhost-") for name in names)

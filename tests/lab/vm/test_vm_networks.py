@@ -1,5 +1,5 @@
-"""Tests networks that need a real kernel: VLANs, which labs of namespaces lack, and a routed network between two
-hosts."""
+"""Tests networks that need a real kernel: VLANs and vhost-net, which labs of namespaces lack, and a routed network
+between two hosts."""
 
 import time
 
@@ -7,6 +7,7 @@ import pytest
 from ovs_by_hand import start_ovs, stop_ovs
 
 from labkit.cluster import wait_until
+from labkit.io_guest import configure_host, vhost_threads
 
 HERE, THERE = "hostA", "hostB"
 
@@ -63,6 +64,31 @@ def test_a_domain_reaches_the_gateway_of_a_routed_network(cluster):
     wait_known(cluster, gateway, bridge, "10.6.0.5")
     end_guest(cluster)
     cluster.ctl("net", "delete", "far")
+
+
+@pytest.fixture
+def vhost(cluster):
+    """HERE uses vhost-net although it has no KVM."""
+    cluster.lab.exec(HERE, ["modprobe", "vhost_net"])
+    configure_host(cluster, HERE, 'vhost_net: "on"')
+    yield
+    cluster.lab.exec(HERE, ["sed", "-i", "/^vhost_net/d", "/etc/gantry/host.yaml"])
+    configure_host(cluster, HERE)
+
+
+@pytest.mark.long
+def test_a_domain_moves_to_a_host_without_vhost_net_and_back(cluster, vhost):
+    run_guest(cluster, HERE, "", "10.80.0.52", "10.80.0.254")
+    boots = set()
+    for host in (HERE, THERE, HERE):
+        if boots:
+            cluster.ctl("migrate", "speaks", host, timeout=300)
+        tick = cluster.lab.observer.wait_tick("10.80.0.52", since=time.monotonic(), timeout=120)
+        assert tick and not tick.verify_errors, f"on {host}: {tick}"
+        assert vhost_threads(cluster, host) == (host == HERE)
+        boots.add(tick.boot)
+    assert len(boots) == 1
+    end_guest(cluster)
 
 
 @pytest.fixture
