@@ -74,6 +74,15 @@ def test_commit_moves_the_guest_and_back(pair, dom):
     assert min(there, back) < patience(300), "one may have met a busy moment of this machine, but not both"
 
 
+def test_the_console_opens_before_the_guest_has_arrived(pair, dom):
+    """`clusterctl console` right after `migrate` may be here before QEMU has answered `cont`."""
+    ready(pair, dom)
+    console = Poke(pair.b, "test")
+    console.send({"console_open": {"domain": "dom1", "read_only": True}})
+    commit_to_running(pair, dom, pair.a, TASK, 2)
+    wait_until("signs of life", lambda: "..." in console.console, 15)
+
+
 # Opens the console of dom1 at another host's agent, as a clusterd does; prints the answer's kind and its bytes.
 OPEN_CONSOLE = """
 import socket, ssl, sys

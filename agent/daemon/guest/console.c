@@ -177,6 +177,10 @@ int console_open(struct client *c, const Gantry__ConsoleOpen *open, struct err *
 	if (c->console)
 		return err_set(err, EBUSY, "this connection already watches the console of '%s'",
 			       c->console->domain->name);
+	/* The cluster sends users here from COMMIT on, and that is before the guest's arrival attaches its console. */
+	if (domain_has_qemu(d) &&
+	    (d->life.actual == ACTUAL_COMPLETE || (d->life.actual == ACTUAL_STARTING && d->life.run.activating)))
+		console_attach(d, false);
 	if (!d || !d->console)
 		return err_set(err, ENOENT, "domain '%s' does not run on host '%s'", open->domain, c->host->conf.name);
 	if (!open->read_only && writer_of(d->console))
