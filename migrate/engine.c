@@ -378,6 +378,7 @@ static void on_tick(uv_timer_t *tick)
 	if (en->state >= ENGINE_FAILED)
 		return;
 	if (!engine__is_incoming(en)) {
+		engine_channels__tick(en);
 		engine_disks__tick(en);
 		engine_converge__tick(en);
 	}

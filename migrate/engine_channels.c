@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <openssl/evp.h>
+#include <poll.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -12,6 +13,7 @@
 #include "migrate/qemu_channel.h"
 
 #define EXPORTER "EXPORTER-gantry-migration"
+#define DROPS_MAX 3
 
 /* ---- opening ---- */
 
@@ -103,18 +105,43 @@ bool engine_channels__has(const struct engine *en, uint32_t number)
 	       (number > LIMIT_MIGRATION_CHANNELS && number <= LIMIT_MIGRATION_CHANNELS + en->n_disks);
 }
 
-int engine_channels__connect(struct engine *en, struct err *err)
+static int connect_one(struct engine_channel *c, struct err *err)
 {
 	static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_close = on_close};
 
+	return engine_source__call(c->en, &callbacks, c, &c->conn, err);
+}
+
+int engine_channels__connect(struct engine *en, struct err *err)
+{
 	for (unsigned i = 0; i < en->n_channels + en->n_disks; i++) {
-		struct engine_channel *c = channel_at(en, i);
-		int rc = engine_source__call(en, &callbacks, c, &c->conn, err);
+		int rc = connect_one(channel_at(en, i), err);
 
 		if (rc < 0)
 			return rc;
 	}
 	return 0;
+}
+
+/* The hello of a data channel gets no answer. If the destination drops the connection, as it does with a handshake that
+ * takes too long on a busy host, only the socket shows it. */
+void engine_channels__tick(struct engine *en)
+{
+	for (unsigned i = 0; en->state == ENGINE_RESERVING && i < en->n_channels + en->n_disks; i++) {
+		struct engine_channel *c = channel_at(en, i);
+		struct pollfd closed = {.fd = c->net_fd, .events = POLLRDHUP};
+		struct err err = {0};
+
+		if (!c->open || poll(&closed, 1, 0) != 1)
+			continue;
+		close(c->net_fd);
+		c->net_fd = -1;
+		c->open = false;
+		if (++c->drops == DROPS_MAX)
+			not_opened(en, "it has closed each new connection; the log of its agent says why");
+		else if (connect_one(c, &err) < 0)
+			not_opened(en, err.text);
+	}
 }
 
 int engine_channels__take(struct engine *en, struct rpc_conn *conn, uint32_t n, struct err *err)

@@ -55,6 +55,7 @@ struct engine_channel {
 	struct rpc_conn *conn; /* source: while it is being opened */
 	int net_fd;	       /* after its hello, until it is in use */
 	bool open;
+	unsigned drops; /* source: how often the destination has closed it before its use */
 	uint8_t secret[CIPHER_SECRET_BYTES];
 	struct data_channel *data_channel;
 };
@@ -158,6 +159,8 @@ extern const struct rpc_callbacks engine__rpc_callbacks;
 /* ---- engine_channels.c ---- */
 /* Source: opens the connections; they are complete when the destination says RESERVED. */
 int engine_channels__connect(struct engine *en, struct err *err);
+/* Source, until RESERVED: opens those again that the destination has closed, or fails the migration. */
+void engine_channels__tick(struct engine *en);
 /* Destination: adds a connection whose hello was checked. Taken over on 0. */
 int engine_channels__take(struct engine *en, struct rpc_conn *conn, uint32_t number, struct err *err);
 bool engine_channels__are_open(const struct engine *en);

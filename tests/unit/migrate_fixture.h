@@ -58,6 +58,7 @@ struct pair {
 	struct rpc_listener *listener;
 	struct side source, destination;
 	char refusal[600];
+	unsigned drops; /* the destination closes this many data channels without a word */
 	/* behaviour */
 	int lease_rc, reserve_rc;
 	bool hold_hand_over; /* the leases' answer is given by the test */
@@ -293,7 +294,10 @@ static void pair_on_frame(struct rpc_conn *conn, const struct frame *frame, void
 
 	assert_non_null(m);
 	assert_int_equal(m->body_case, GANTRY__MIGRATION_MESSAGE__BODY_HELLO);
-	if (engine_destination_accept(p->destination.engine, conn, m->hello, &err) < 0) {
+	if (m->hello->channel && p->drops > 0) {
+		p->drops--;
+		rpc_conn_close(conn, NULL);
+	} else if (engine_destination_accept(p->destination.engine, conn, m->hello, &err) < 0) {
 		snprintf(p->refusal, sizeof(p->refusal), "%s", err.text);
 		rpc_conn_close(conn, err.text);
 	}

@@ -30,6 +30,30 @@ static void test_cut_while_reserving(void **state)
 	both_fail_then_abort(p, true);
 }
 
+static void test_dropped_data_channel_is_opened_again(void **state)
+{
+	struct pair *p = pair_open();
+
+	p->drops = 2;
+	pair_start(p);
+	RUN_UNTIL(p, p->destination.ready_reported && p->source.stage == GANTRY__MIGRATION_STAGE__STAGE_COMMITMENT);
+	assert_int_equal(p->drops, 0);
+	assert_same_memory(p);
+	pair_abort(p);
+	pair_close(p);
+}
+
+static void test_data_channel_that_is_always_dropped_is_named(void **state)
+{
+	struct pair *p = pair_open();
+
+	p->drops = 100;
+	side_make_engine(&p->source);
+	RUN_UNTIL(p, p->source.failed_reported);
+	assert_non_null(strstr(p->source.reason, "no data channel to host 'hostB': it has closed each"));
+	both_fail_then_abort(p, true);
+}
+
 static void test_cut_while_copying(void **state)
 {
 	struct pair *p = pair_open();
@@ -187,6 +211,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_cut_while_reserving),
+		cmocka_unit_test(test_dropped_data_channel_is_opened_again),
+		cmocka_unit_test(test_data_channel_that_is_always_dropped_is_named),
 		cmocka_unit_test(test_cut_while_copying),
 		cmocka_unit_test(test_cut_at_the_hand_over),
 		cmocka_unit_test(test_cut_before_the_answer),
