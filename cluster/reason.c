@@ -44,7 +44,7 @@ static const struct row {
 			       "there; if the domain is not the cause, start it ('clusterctl start $2')",
 			       "quarantine: $1 died in a row, each soon after it began to run there; if it is not to "
 			       "blame, start it ('clusterctl start $2')"},
-	[CODE(DESTROYED)] = {0, "it was destroyed"},
+	[CODE(DESTROYED)] = {0, "it was powered off", "it was destroyed"},
 	[CODE(POOL_LOST)] = {2, "$1 cannot reach pool $2, and other hosts can"},
 	[CODE(HOST_DRAINED)] = {1, "$1 was drained"},
 	[CODE(HOST_DRAINED_WAITS)] = {1, "$1 was drained: the domain starts when it is back"},
