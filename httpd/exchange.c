@@ -150,6 +150,14 @@ void exchange__send_question(struct exchange *x)
 	x->question->credential = (char *)protobuf_c_empty_string;
 }
 
+void exchange__send_next(struct exchange *x)
+{
+	gantry__ctl_message__free_unpacked(x->question, NULL);
+	x->question = x->next;
+	x->next = NULL;
+	exchange__send_question(x);
+}
+
 void exchange__ask_model(struct exchange *x, unsigned kinds, void (*use)(struct exchange *x))
 {
 	Gantry__CtlModelRequest *r = PB_NEW(Gantry__CtlModelRequest, gantry__ctl_model_request__init);
@@ -494,6 +502,9 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	case GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP:
 		exchange__on_backup_step(x, m->backup_step);
 		break;
+	case GANTRY__CTL_MESSAGE__BODY_POOL_CHECKED:
+		exchange__on_pool_checked(x, m->pool_checked);
+		break;
 	default:
 		on_other(x, m);
 	}
@@ -627,6 +638,8 @@ static int ask_route(struct exchange *x, const struct exchange_request *request,
 	}
 	if (exchange__is_about_backups(r) && !x->dry_run)
 		return exchange__ask_backups(x, err);
+	if (strcmp(r->target, "pool_add") == 0 && !x->dry_run)
+		return exchange__ask_pool(x, err);
 	if (strcmp(r->path, "cluster/verify") == 0)
 		x->verify = verify_steps_new();
 	return x->dry_run ? route_dry_message(&x->match, x->body, &x->question, err)

@@ -241,10 +241,7 @@ static void add_it(struct exchange *x, const Gantry__BackupStep *step)
 		pb_set_string(&r->id, step->mark->id);
 		r->lock_days = step->mark->lock_days;
 	}
-	gantry__ctl_message__free_unpacked(x->question, NULL);
-	x->question = x->next;
-	x->next = NULL;
-	exchange__send_question(x);
+	exchange__send_next(x);
 }
 
 void exchange__on_backup_step(struct exchange *x, const Gantry__BackupStep *step)

@@ -1,4 +1,4 @@
-/* Shared by exchange.c and exchange_backups.c. */
+/* Shared by exchange.c and the files exchange_*.c. */
 #pragma once
 
 #include <jansson.h>
@@ -30,7 +30,7 @@ struct exchange {
 	struct verify_steps *verify;
 	json_t *found;		  /* exchange_backups.c: what the repositories have answered */
 	size_t asked;		  /* the repository that answers, in `found` */
-	Gantry__CtlMessage *next; /* sent when the repository has answered */
+	Gantry__CtlMessage *next; /* sent when the repository or the pool has answered */
 	Gantry__Backup *backup;	  /* that is restored */
 	unsigned answer_ms;	  /* how long clusterd may take for an answer, or a part of it */
 	struct exchange_answer answer;
@@ -39,10 +39,18 @@ struct exchange {
 void exchange__answer_json(struct exchange *x, int status, json_t *json);
 void exchange__answer_problem(struct exchange *x, Gantry__Status status, bool nobody, const char *text);
 void exchange__send_question(struct exchange *x);
+/* Makes x->next the question, and sends it. */
+void exchange__send_next(struct exchange *x);
 /* Asks clusterd for these kinds of objects. `use` is called when all of them are there. */
 void exchange__ask_model(struct exchange *x, unsigned kinds, void (*use)(struct exchange *x));
 /* Gives clusterd x->answer_ms from now. */
 void exchange__wait(struct exchange *x);
+
+/* exchange_pools.c */
+
+/* Makes the first question of POST /pools. */
+int exchange__ask_pool(struct exchange *x, struct err *err);
+void exchange__on_pool_checked(struct exchange *x, const Gantry__PoolReport *report);
 
 /* exchange_backups.c */
 

@@ -130,6 +130,7 @@
 #define LIMIT_API_NAMES 256		  /* domains named in one such query */
 #define LIMIT_API_WATCHES 32		  /* watches per client */
 #define LIMIT_JOIN_TOKENS 64		  /* valid join tokens */
+#define LIMIT_POOL_CHECK_MS 180000	  /* enough to log in to a SAN and create a volume group */
 #define LIMIT_POOL_DEVICES 16		  /* devices of a new volume group */
 #define LIMIT_POOL_FACTS_NAMES 16384	  /* volumes that a host lists for `pool check` in one message */
 #define LIMIT_POOL_FOLDER_ENTRIES 65536	  /* files in one directory of a pool; more are an error */

@@ -18,7 +18,6 @@
 #include "proto/pb.h"
 #include "proto/pbjson.h"
 
-#define POOL_ANSWER_S 180 /* enough to log in to a SAN and create a volume group */
 #define SIZE_MEANT_BYTES (1u << 20)
 #define KEY_IS "key = " /* in a keyring */
 
@@ -221,7 +220,7 @@ int cmd_pool_client(struct invocation *inv, struct ctl_client **ret)
 	int rc = invocation_client(inv, ret);
 
 	if (rc == 0 && inv->timeout_s == 0)
-		ctl_client_set_timeout(*ret, POOL_ANSWER_S * 1000);
+		ctl_client_set_timeout(*ret, LIMIT_POOL_CHECK_MS);
 	return rc;
 }
 

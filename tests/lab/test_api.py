@@ -96,6 +96,25 @@ def test_who_may_not_see_or_do_it(users):
     assert Api(boss.cluster, "hostB", "").ask("GET", "domains")[0] == 401
 
 
+def test_the_storage_of_a_new_pool_is_tried(cluster, users):
+    boss, anna = users
+
+    def add(who, **pool):
+        status, answer = who.ask("POST", "pools", {"pool": {"name": "more", **pool}})
+        return status, answer.get("detail", "")
+
+    more = {"type": "nfs", "target": f"nfs://{STORE}/pool/more"}
+    status, why = add(boss, **more)
+    assert status == 409 and "the pool is not added" in why
+    status, why = add(boss, type="nfs", target="/srv")
+    assert status == 400 and "is no target" in why
+    assert boss.ask("POST", "pools", {})[0] == 400
+    cluster.lab.store_path("more").mkdir()
+    assert add(anna, **more)[0] == 403
+    assert add(boss, **more)[0] == 200
+    cluster.ctl("pool", "delete", "more")
+
+
 def test_a_domain_moves(cluster, users):
     boss, _ = users
     status, task = boss.ask("POST", "domains/web1/migrate?wait=100", {"destination": "hostC"})

@@ -73,6 +73,8 @@ Gantry__Domain *model_domain(const struct model *m, const char *name_uuid_or_id)
 /* Returns whether the domain's host ends it after DEADLINE_KILL_MS without a quorum. */
 bool model_ends_without_quorum(const struct model *m, const Gantry__Domain *d);
 Gantry__Pool *model_pool(const struct model *m, const char *name);
+/* Checks the fields of a pool that a user wants to add, before the log or an agent gets it. p may be NULL. -EINVAL. */
+int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct err *err);
 Gantry__Network *model_network(const struct model *m, const char *name);
 Gantry__Volume *model_volume(const struct model *m, const char *pool, const char *name);
 Gantry__Task *model_task(const struct model *m, uint64_t id);

@@ -54,16 +54,18 @@ def test_pools_are_added_and_removed(cluster, page):
     cluster.lab.store_path("more").mkdir()
     page.go("#/storage")
     page.ask("button", "New pool", name="more", type="nfs", nfs=f"{STORE}/pool/more")
-    page.ask("button", "New pool", name="ssd", type="lvm", lvm="none")
+    with pytest.raises(AssertionError, match="the pool is not added"):
+        page.ask("button", "New pool", name="ssd", type="lvm", lvm="none")
+    page.click("dialog [aria-label=Close]")
     page.ask("button", "New pool", name="local", type="dir", dir="/var/lib/gantry")
     pools = {pool["name"]: (pool["target"], pool["shared"]) for pool in cluster.json("pool", "list")}
     assert pools["more"] == (f"nfs://{STORE}/pool/more", True)
-    assert (pools["ssd"], pools["local"]) == (("/dev/none", False), ("/var/lib/gantry", False))
+    assert pools["local"] == ("/var/lib/gantry", False)
     cluster.ctl("vol", "create", "more/first", "1M")
     page.find("[data-volume='more/first']")
     wait_until("a pool with a volume cannot be removed", lambda: not page.look("[data-pool=more] button"), 30)
     page.ask("[data-volume='more/first'] button", "Delete")
-    for name in ("more", "ssd", "local"):
+    for name in ("more", "local"):
         page.ask(f"[data-pool={name}] button", "Remove")
     assert [pool["name"] for pool in cluster.json("pool", "list")] == ["vms"]
 

@@ -1,5 +1,7 @@
 /* Further commands for pools and volumes: marks of directories (storage/pool_mark.h), void leases, and storage that is
  * permanently lost. */
+#include <errno.h>
+
 #include "cluster/ceph_place.h"
 #include "cluster/iscsi_lun.h"
 #include "cluster/pool_kind.h"
@@ -272,6 +274,40 @@ static int pool_check_others(struct model_apply *a, const Gantry__Pool *p)
 	return 0;
 }
 
+int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct err *err)
+{
+	const struct pool_kind *kind = p ? pool_kind(p->type) : NULL;
+	bool strict = model_level(m) >= LEVEL_0_2;
+
+	if (!p || !model__name_ok(p->name))
+		return err_set(err, EINVAL,
+			       "a pool needs a name of letters, digits and . _ - + : @, at most %d characters",
+			       LIMIT_NAME_CHARS);
+	if (!kind || model_level(m) < kind->level)
+		return err_set(err, EINVAL, "pool '%s': an unknown type (%d)", p->name, p->type);
+	/* Release 0.1 checked only the beginning. */
+	if (strict ? !pool_kind_target_ok(kind, p->target)
+		   : strncmp(p->target, kind->stored, strlen(kind->stored)) != 0)
+		return err_set(err, EINVAL, "pool '%s': '%s' is no target of one like %s", p->name, p->target,
+			       kind->form);
+	if (strict && p->lun[0] != '\0' &&
+	    (kind->volumes != POOL_OF_DEVICES_OR_SAN || iscsi_lun_parse(p->lun, &(struct iscsi_lun){0}, NULL) < 0))
+		return err_set(err, EINVAL, "pool '%s': '%.200s' is no disk of a SAN", p->name, p->lun);
+	if (!iscsi_account_ok(p->chap_user, p->chap_secret) ||
+	    !iscsi_account_ok(p->chap_mutual_user, p->chap_mutual_secret) ||
+	    (p->chap_mutual_user[0] && !p->chap_user[0]))
+		return err_set(err, EINVAL,
+			       "pool '%s': a CHAP account has a user and a secret, without blanks; 'clusterctl pool "
+			       "add --chap-user' asks for the secret",
+			       p->name);
+	if (strict && !pool_kind_account_ok(p))
+		return err_set(err, EINVAL,
+			       "pool '%s': a pool of a Ceph cluster, and only that, has a user and its key: "
+			       "'clusterctl pool add --user USER --key-file FILE'",
+			       p->name);
+	return pool_kind_check_copies(p, err);
+}
+
 int model__pool_add(struct model_apply *a, const Gantry__CmdPoolAdd *c)
 {
 	Gantry__Pool *p;
@@ -280,38 +316,9 @@ int model__pool_add(struct model_apply *a, const Gantry__CmdPoolAdd *c)
 	size_t at = 0;
 	int rc;
 
-	if (!c->pool || !model__name_ok(c->pool->name))
-		return model__refuse(a, STATUS(BAD_DATA),
-				     "a pool needs a name of letters, digits and . _ - + : @, at most %d characters",
-				     LIMIT_NAME_CHARS);
-	kind = pool_kind(c->pool->type);
-	if (!kind || !model__speaks(a, kind->level))
-		return model__refuse(a, STATUS(BAD_DATA), "pool '%s': an unknown type (%d)", c->pool->name,
-				     c->pool->type);
-	/* Release 0.1 checked only the beginning. */
-	if (model__speaks(a, LEVEL_0_2) ? !pool_kind_target_ok(kind, c->pool->target)
-					: strncmp(c->pool->target, kind->stored, strlen(kind->stored)) != 0)
-		return model__refuse(a, STATUS(BAD_DATA), "pool '%s': '%s' is no target of one like %s", c->pool->name,
-				     c->pool->target, kind->form);
-	if (model__speaks(a, LEVEL_0_2) && c->pool->lun[0] != '\0' &&
-	    (kind->volumes != POOL_OF_DEVICES_OR_SAN ||
-	     iscsi_lun_parse(c->pool->lun, &(struct iscsi_lun){0}, NULL) < 0))
-		return model__refuse(a, STATUS(BAD_DATA), "pool '%s': '%.200s' is no disk of a SAN", c->pool->name,
-				     c->pool->lun);
-	if (!iscsi_account_ok(c->pool->chap_user, c->pool->chap_secret) ||
-	    !iscsi_account_ok(c->pool->chap_mutual_user, c->pool->chap_mutual_secret) ||
-	    (c->pool->chap_mutual_user[0] && !c->pool->chap_user[0]))
-		return model__refuse(a, STATUS(BAD_DATA),
-				     "pool '%s': a CHAP account has a user and a secret, without blanks; 'clusterctl "
-				     "pool add --chap-user' asks for the secret",
-				     c->pool->name);
-	if (pool_kind_check_copies(c->pool, &err) < 0)
+	if (model_check_new_pool(a->m, c->pool, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
-	if (model__speaks(a, LEVEL_0_2) && !pool_kind_account_ok(c->pool))
-		return model__refuse(a, STATUS(BAD_DATA),
-				     "pool '%s': a pool of a Ceph cluster, and only that, has a user and its key: "
-				     "'clusterctl pool add --user USER --key-file FILE'",
-				     c->pool->name);
+	kind = pool_kind(c->pool->type);
 	if (model_pool(a->m, c->pool->name))
 		return model__refuse(a, STATUS(EXISTS), "pool '%s' exists already", c->pool->name);
 	rc = model__speaks(a, LEVEL_0_2) ? pool_check_others(a, c->pool) : 0;
