@@ -173,6 +173,7 @@ void exchange__ask_model(struct exchange *x, unsigned kinds, void (*use)(struct 
 			r->kinds[r->n_kinds++] = (Gantry__ModelKind)kind;
 	r->events = kinds & KIND(EVENT);
 	r->host_facts = c && c->host_facts;
+	r->brief = c && c->brief;
 	if (domain && x->match.n_names == 1)
 		pb_string_append(&r->domains, &r->n_domains, x->match.names[0]);
 	x->question = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);

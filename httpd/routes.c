@@ -16,7 +16,7 @@ const struct collection collections[] = {
 	 {"name", "uuid", "id"},
 	 STABLE_DOMAIN,
 	 .in_full = list_domains_in_full},
-	{"hosts", KIND(HOST) | KIND(DOMAIN), list_hosts, {"name"}, STABLE_HOST},
+	{"hosts", KIND(HOST) | KIND(DOMAIN), list_hosts, {"name"}, STABLE_HOST, .brief = true},
 	{"volumes", KIND(VOLUME) | KIND(DOMAIN), list_volumes, {"pool/name"}, STABLE_VOLUME},
 	{"pools", KIND(HOST) | KIND(POOL) | KIND(VOLUME), list_pools, {"name"}, STABLE_POOL},
 	{"networks", KIND(HOST) | KIND(DOMAIN), list_networks, {"name"}, STABLE_NETWORK},

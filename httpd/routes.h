@@ -24,6 +24,7 @@ struct collection {
 	const ProtobufCMessageDescriptor *message;
 	json_t *(*in_full)(const Gantry__CtlModel *m); /* for a single object; NULL: items */
 	bool host_facts;			       /* Host.facts are needed */
+	bool brief;				       /* of domains only the names and hosts are needed */
 };
 
 /* A command to the cluster, or a question. */

@@ -218,6 +218,22 @@ json_t *pbjson_from_message(const ProtobufCMessage *message, bool all)
 	return object;
 }
 
+json_t *pbjson_from_path(const ProtobufCMessage *message, const char *path)
+{
+	const char *dot = strchr(path, '.');
+	_cleanup_free_ char *first = dot ? str_printf("%.*s", (int)(dot - path), path) : NULL;
+	const ProtobufCFieldDescriptor *f =
+		protobuf_c_message_descriptor_get_field_by_name(message->descriptor, dot ? first : path);
+
+	if (!f || !dot)
+		return f ? pbjson_field(message, f, true) : NULL;
+	if (f->type != PROTOBUF_C_TYPE_MESSAGE || f->label == PROTOBUF_C_LABEL_REPEATED ||
+	    (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF))
+		return NULL;
+	message = *(const ProtobufCMessage *const *)((const uint8_t *)message + f->offset);
+	return message ? pbjson_from_path(message, dot + 1) : NULL;
+}
+
 /* ---- JSON to message ---- */
 
 static int pbjson_get_integer(const json_t *json, int64_t min, uint64_t max, const char *name, uint64_t *ret,

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "proto/pbjson.h"
+
 const struct stable_object stable_objects[STABLE_KINDS] = {
 	[STABLE_DOMAIN] = {"Domains",
 			   {{"name"},
@@ -135,12 +137,10 @@ const struct stable_object stable_objects[STABLE_KINDS] = {
 /* Returns a nested value such as "report.vnc", or NULL. Borrowed. */
 static json_t *find(const json_t *object, const char *path)
 {
-	char name[64];
-
 	for (;;) {
 		size_t len = strcspn(path, ".");
-		snprintf(name, sizeof(name), "%.*s", (int)len, path);
-		json_t *at = json_object_get(object, name);
+		json_t *at = json_object_getn(object, path, len);
+
 		if (!at || path[len] == '\0')
 			return at;
 		object = at;
@@ -161,19 +161,27 @@ static json_t *inner_json(enum stable_kind kind, json_t *value)
 	return list;
 }
 
+json_t *stable_json_with(enum stable_kind kind, json_t *computed, const ProtobufCMessage *message)
+{
+	json_t *shown = json_is_object(computed) ? json_object() : json_null();
+
+	for (const struct stable_key *k = stable_objects[kind].keys; json_is_object(computed) && k->key; k++) {
+		const char *path = k->from ? k->from : k->key;
+		json_t *value = json_incref(find(computed, path));
+
+		if (!value && message)
+			value = pbjson_from_path(message, path);
+		if (value && k->inner != STABLE_DOMAIN)
+			json_object_set_new_nocheck(shown, k->key, inner_json(k->inner, value));
+		else
+			json_object_set_nocheck(shown, k->key, value ? value : json_null());
+		json_decref(value);
+	}
+	json_decref(computed);
+	return shown;
+}
+
 json_t *stable_json(enum stable_kind kind, json_t *whole)
 {
-	json_t *shown = json_is_object(whole) ? json_object() : json_null();
-
-	for (const struct stable_key *k = stable_objects[kind].keys; json_is_object(whole) && k->key; k++) {
-		json_t *value = find(whole, k->from ? k->from : k->key);
-		if (!value)
-			json_object_set_new(shown, k->key, json_null());
-		else if (k->inner != STABLE_DOMAIN)
-			json_object_set_new(shown, k->key, inner_json(k->inner, value));
-		else
-			json_object_set(shown, k->key, value);
-	}
-	json_decref(whole);
-	return shown;
+	return stable_json_with(kind, whole, NULL);
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <jansson.h>
+#include <protobuf-c/protobuf-c.h>
 
 enum stable_kind {
 	STABLE_DOMAIN,
@@ -40,3 +41,6 @@ extern const struct stable_object stable_objects[STABLE_KINDS];
 
 /* Returns all keys of this kind, with null for missing values. Takes `whole` over; NULL and null return null. */
 json_t *stable_json(enum stable_kind kind, json_t *whole);
+/* The same, but reads the values that `computed` lacks from the message. For long lists: it converts only the fields
+ * that are shown. */
+json_t *stable_json_with(enum stable_kind kind, json_t *computed, const ProtobufCMessage *message);

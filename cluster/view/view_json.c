@@ -48,10 +48,12 @@ static json_t *data_json(const Gantry__DomainData *data)
 json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, bool whole)
 {
 	const Gantry__DomainReport *report = m ? view_domain_report(m, d) : NULL;
-	json_t *json = pbjson_from_message(&d->base, true);
+	json_t *json = whole ? pbjson_from_message(&d->base, true) : json_object();
 
-	json_object_del(json, "next_spec");
-	json_object_set_new(json, "pending", d->next_spec ? view_pending_json(d) : json_object());
+	if (whole) {
+		json_object_del(json, "next_spec");
+		json_object_set_new(json, "pending", d->next_spec ? view_pending_json(d) : json_object());
+	}
 	json_object_set_new(json, "name", json_string(d->spec->name));
 	if (report)
 		json_object_set_new(json, "report", pbjson_from_message(&report->base, true));
@@ -61,7 +63,7 @@ json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, boo
 		json_object_set_new(json, "state", json_string(view_state_word(m, d)));
 	json_object_set_new(json, "data", data_json(d->data));
 	json_object_set_new(json, "data_cut", json_boolean(d->data && d->data->cut));
-	return stable_json(STABLE_DOMAIN, json);
+	return stable_json_with(STABLE_DOMAIN, json, &d->base);
 }
 
 json_t *view_host_json(const Gantry__CtlModel *m, const Gantry__Host *h, bool whole)
