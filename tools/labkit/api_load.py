@@ -1,7 +1,7 @@
 """Runs in a host for tools/bench api: creates domains, and prints the time of each kind of query in ms, the CPU usage
 of a scrape of /metrics, and the memory of gantry-httpd and clusterd for STREAMS idle event streams.
 
-api_load.py TOKEN DOMAINS RUNS
+api_load.py create TOKEN FIRST END | rate TOKEN | measure TOKEN RUNS
 """
 
 import http.client
@@ -13,9 +13,12 @@ import subprocess
 import sys
 import time
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 ONES = 20  # requests for one domain in a run
+RATE_ROUNDS = 100
+CREATORS = 8
 SCRAPES = 20
 STREAMS = 1000
 PROGRAMS = ("gantry-httpd", "clusterd")
@@ -97,12 +100,32 @@ def streams(token):
     return {f"{program}_streams_mib": [memory_mib(program) - was] for program, was in zip(PROGRAMS, before)}
 
 
-def main():
-    token, domains, runs = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
+def create(token, first, end):
+    """Creates the stopped domains with these numbers."""
+
+    def part(offset):
+        server = Server(token)
+        for number in range(first + offset, end, CREATORS):
+            server.ask("POST", "domains", {"spec": spec(number)})
+
+    with ThreadPoolExecutor(CREATORS) as pool:
+        list(pool.map(part, range(CREATORS)))
+    assert len(Server(token).ask("GET", "domains")) == end
+
+
+def rate(token):
+    """Returns the requests per second of a client that reads one domain and changes it."""
     server = Server(token)
-    for number in range(domains):
-        server.ask("POST", "domains", {"spec": spec(number)})
-    assert len(server.ask("GET", "domains")) == domains
+
+    def read_and_change():
+        server.ask("GET", "domains/d7")
+        server.ask("POST", "domains/d7/labels", {"labels": [f"run={uuid.uuid4()}"]})
+
+    return 2000 / ms(read_and_change, RATE_ROUNDS)
+
+
+def measure(token, runs):
+    server = Server(token)
     times = {"list_ms": [], "clusterctl_list_ms": [], "one_ms": [], "clusterctl_one_ms": [], "scrape_cpu_ms": []}
     for _ in range(runs):
         times["list_ms"].append(ms(lambda: server.ask("GET", "domains")))
@@ -110,7 +133,8 @@ def main():
         times["one_ms"].append(ms(lambda: server.ask("GET", "domains/d7"), ONES))
         times["clusterctl_one_ms"].append(ms(lambda: clusterctl("list", "d7")))
         times["scrape_cpu_ms"].append(scrape_ms(server))
-    print(json.dumps(times | streams(token)))
+    return times | streams(token)
 
 
-main()
+job = {"create": create, "rate": rate, "measure": measure}[sys.argv[1]]
+print(json.dumps(job(sys.argv[2], *map(int, sys.argv[3:]))))

@@ -2,9 +2,11 @@
 
 `GET /domains` beside `clusterctl list -o json`; and one domain asked for again and again over a kept connection, beside
 as many starts of clusterctl. In turn, on the same host; what a scrape of /metrics costs, too. Then the memory of a
-thousand idle streams of events, and the web console's pages in a browser.
+thousand idle streams of events, and the web console's pages in a browser, also with ten thousand domains.
+`api.rate_to_before` compares reads and changes per second with the build of 2026-12-22, which had no audit log.
 """
 
+import contextlib
 import json
 import os
 from pathlib import Path
@@ -12,11 +14,18 @@ from pathlib import Path
 from . import Lab
 from .bench_log import middle
 from .cluster import Cluster, wait_until
-from .layout import PYTHON
+from .layout import PYTHON, TREE
 
-DOMAINS = 1000
+DOMAINS, MANY_DOMAINS = 1000, 10000
 HOST = "hostA"
-LIST_TIMES, RATE_TIMES, STREAMS_MIB, USABLE_S, SCRAPE_MS = 2, 5, 30, 1, 50
+AT_LEAST = {"rate_to_clusterctl": 5, "api.rate_to_before": 1.0}
+AT_MOST = {
+    "list_to_clusterctl_1000": 2,
+    "web.usable_s_1000": 0.5,
+    "web.usable_s_10000": 1.5,
+    "scrape_cpu_ms": 50,
+    "gantry-httpd_streams_mib": 30,
+}
 PASSWORD = "not-a-secret"
 
 
@@ -25,32 +34,45 @@ def run_script(cluster, name, *arguments):
     return json.loads(cluster.lab.exec(HOST, [PYTHON, "-IB", script, *map(str, arguments)], timeout=600).stdout)
 
 
-def bench_api(build, runs):
-    with Lab(f"bench-api-{os.getpid()}", hosts=1, build=build, with_parent=os.getpid()) as lab:
+@contextlib.contextmanager
+def one_host(name, build):
+    """Yields a cluster with DOMAINS domains, and the token of an administrator."""
+    with Lab(f"bench-{name}-{os.getpid()}", hosts=1, build=build, with_parent=os.getpid()) as lab:
         cluster = Cluster(lab, print)
         cluster.create_all(pool=False, fence=False)
         cluster.ctl("user", "add", "bench", "--no-password")
         cluster.ctl("grant", "bench", "admin")
         token = cluster.ctl("token", "create", "bench", "--user", "bench").stdout.strip()
         wait_until("the server runs", lambda: lab.services(HOST)["gantry-httpd"]["pid"], 20)
+        run_script(cluster, "api_load.py", "create", token, 0, DOMAINS)
+        yield cluster, token
+
+
+def rates(cluster, token, runs):
+    """Returns the requests per second of this build and of the baseline, measured in turn."""
+    with one_host("before", TREE / "build-before") as before:
+        pairs = [[run_script(c, "api_load.py", "rate", t) for c, t in ((cluster, token), before)] for _ in range(runs)]
+    return {"rate": [now for now, _ in pairs], "rate_before": [before for _, before in pairs]}
+
+
+def bench_api(build, runs):
+    with one_host("api", build) as (cluster, token):
         cluster.put_file(HOST, "/run/password", PASSWORD + "\n")
         cluster.ctl("user", "add", "anna", "--password-file", "/run/password")
         cluster.ctl("grant", "anna", "viewer")
-        times = run_script(cluster, "api_load.py", token, DOMAINS, runs)
-        pages = run_script(cluster, "web_load.py", "anna", PASSWORD, runs)
+        times = run_script(cluster, "api_load.py", "measure", token, runs) | rates(cluster, token, runs)
+        pages = {DOMAINS: run_script(cluster, "web_load.py", "anna", PASSWORD, runs)}
+        run_script(cluster, "api_load.py", "create", token, DOMAINS, MANY_DOMAINS)
+        pages[MANY_DOMAINS] = run_script(cluster, "web_load.py", "anna", PASSWORD, runs)
     result = {name: middle(values, 2) for name, values in times.items()}
     result["list_to_clusterctl_1000"] = round(result["list_ms"] / result["clusterctl_list_ms"], 2)
     result["rate_to_clusterctl"] = round(result["clusterctl_one_ms"] / result["one_ms"], 1)
-    usable_s = round(max(map(middle, pages.values())), 2)
-    result["figures"] = {"web.usable_s_1000": usable_s}
-    result["runs"] = times | pages
-    rate = result["rate_to_clusterctl"]
-    print(f"rate_to_clusterctl: {rate} (at least {RATE_TIMES}: {'reached' if rate >= RATE_TIMES else 'NOT reached'})")
-    for name, value, most in (
-        ("list_to_clusterctl_1000", result["list_to_clusterctl_1000"], LIST_TIMES),
-        ("web.usable_s_1000", usable_s, USABLE_S),
-        ("scrape_cpu_ms", result["scrape_cpu_ms"], SCRAPE_MS),
-        ("gantry-httpd_streams_mib", result["gantry-httpd_streams_mib"], STREAMS_MIB),
-    ):
-        print(f"{name}: {value} (at most {most}: {'reached' if value <= most else 'NOT reached'})")
+    result["figures"] = {f"web.usable_s_{n}": round(max(map(middle, one.values())), 2) for n, one in pages.items()}
+    result["figures"]["api.rate_to_before"] = round(result["rate"] / result["rate_before"], 2)
+    result["runs"] = times | {f"{name}_{n}": values for n, one in pages.items() for name, values in one.items()}
+    values = result | result["figures"]
+    for name, least in AT_LEAST.items():
+        print(f"{name}: {values[name]} (at least {least}: {'reached' if values[name] >= least else 'NOT reached'})")
+    for name, most in AT_MOST.items():
+        print(f"{name}: {values[name]} (at most {most}: {'reached' if values[name] <= most else 'NOT reached'})")
     return result
