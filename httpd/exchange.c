@@ -404,7 +404,8 @@ static void on_logged_in(struct exchange *x, const Gantry__CtlLoggedIn *in)
 {
 	x->answer.set_token = str_dup(in->token);
 	x->answer.set_token_s = (unsigned)(in->valid_ms / 1000);
-	exchange__answer_json(x, 200, json_pack("{s:I}", "valid_s", (json_int_t)(in->valid_ms / 1000)));
+	exchange__answer_json(x, 200,
+			      json_pack("{s:I, s:s}", "valid_s", (json_int_t)(in->valid_ms / 1000), "user", in->user));
 }
 
 /* Sends events in the format of EventSource, which reconnects with the last id that it received. The events have no
@@ -446,7 +447,8 @@ static void on_other(struct exchange *x, const Gantry__CtlMessage *m)
 		exchange__answer_problem(x, STATUS(FAILED), false,
 					 "clusterd sent an answer that this gantry-httpd does not understand");
 	else
-		exchange__answer_json(x, 200, pbjson_from_message(&m->result->base, true));
+		exchange__answer_json(x, m->body_case == GANTRY__CTL_MESSAGE__BODY_FACTOR_NEEDED ? 401 : 200,
+				      pbjson_from_message(&m->result->base, true));
 }
 
 /* ---- the connection to clusterd ---------------------------------------------------- */

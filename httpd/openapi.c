@@ -336,11 +336,16 @@ static json_t *answer_schema(json_t *schemas, const struct route *r)
 	} answered[] = {{"domain_act", &gantry__domain_acted__descriptor},
 			{"migrate_check", &gantry__ctl_migrate_checked__descriptor},
 			{"what_if", &gantry__ctl_plan__descriptor},
+			{"oidc_ask", &gantry__ctl_oidc_is__descriptor},
 			{"plan_ask", &gantry__ctl_planned__descriptor},
 			{"cpu_baseline", &gantry__ctl_cpu_baseline_is__descriptor}};
 
 	if (!r->question)
 		return json_pack("{s:[o, o]}", "anyOf", reference("Result"), view_schema(schemas, STABLE_TASK));
+	if (strcmp(r->target, "factors") == 0)
+		return strstr(r->fixed, "'list'")    ? message_schema(schemas, &gantry__ctl_factors_are__descriptor)
+		       : strstr(r->fixed, "'offer'") ? message_schema(schemas, &gantry__ctl_factor_offer__descriptor)
+						     : reference("Result");
 	for (size_t i = 0; i < ARRAY_SIZE(answered); i++)
 		if (strcmp(r->target, answered[i].question) == 0)
 			return message_schema(schemas, answered[i].answer);

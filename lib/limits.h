@@ -158,6 +158,28 @@
 #define LIMIT_S3_LIST_BYTES (8u << 20) /* 1000 objects, whose keys have at most 1024 characters */
 #define LIMIT_S3_ERROR_BYTES (64u << 10)
 
+/* Second factors and OpenID Connect. */
+#define LIMIT_FACTORS 16 /* per user */
+#define LIMIT_FACTOR_NAME_CHARS 64
+#define LIMIT_FACTOR_SESSION_MS 900000 /* after a login, users can change their own factors for this long */
+#define LIMIT_TOTP_SECRET_CHARS 104    /* 64 bytes in base32 */
+#define LIMIT_TOTP_FAILURES 5	       /* wrong codes in a row; each further attempt has to wait */
+#define LIMIT_TOTP_PAUSE_MS 30000      /* the first pause; each further one is twice as long */
+#define LIMIT_TOTP_PAUSE_MAX_MS 3600000
+#define LIMIT_KEY_BYTES 1023	      /* the ID of a security key, and its public key */
+#define LIMIT_KEY_CHALLENGE_MS 300000 /* time to answer a challenge */
+#define LIMIT_ORIGIN_CHARS 280	      /* https://NAME:PORT */
+#define LIMIT_OIDC_WORD_CHARS 255     /* a subject, group, claim, label or client ID */
+#define LIMIT_OIDC_CA_BYTES (32u << 10)
+#define LIMIT_OIDC_ANSWER_BYTES (256u << 10) /* one answer of the provider */
+#define LIMIT_OIDC_REQUEST_MS 10000	     /* one request to the provider */
+#define LIMIT_OIDC_RUN_MS 25000		     /* all requests of one step of a login */
+#define LIMIT_OIDC_RUNS 16		     /* such steps at the same time */
+#define LIMIT_OIDC_STARTS 128		     /* steps that begin within LIMIT_OIDC_STARTS_MS */
+#define LIMIT_OIDC_ORIGIN_STARTS 30	     /* those of one address */
+#define LIMIT_OIDC_ORIGIN_RUNS 4	     /* steps of one address at the same time */
+#define LIMIT_OIDC_STARTS_MS 10000
+
 /* Clients without a valid token, of clusterd or over HTTPS. */
 #define LIMIT_RPC_ANONYMOUS_QUEUE_BYTES (128u << 10) /* unsent bytes per client */
 #define LIMIT_API_HTTPD 1152			     /* connections of gantry-httpd to clusterd */

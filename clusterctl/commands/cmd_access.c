@@ -150,6 +150,8 @@ int cmd_user_list(struct invocation *inv)
 			_cleanup_free_ char *grant = grant_text(m, u->grants[k]);
 
 			buf_printf(&text, "%s%s", k ? ", " : "", grant);
+			if (*u->grants[k]->group)
+				buf_printf(&text, " (group %s)", u->grants[k]->group);
 			json_array_append_new(roles, json_string(grant));
 		}
 		char *const cells[] = {str_dup(u->name), str_dup(pam ? "yes" : "-"),
@@ -229,10 +231,14 @@ int cmd_grant(struct invocation *inv)
 	Gantry__Grant grant = GANTRY__GRANT__INIT;
 	const char *domain = invocation_option(inv, "domain"), *pool = invocation_option(inv, "pool");
 	const char *label = invocation_option(inv, "label"), *network = invocation_option(inv, "network");
+	bool group = invocation_option(inv, "group") != NULL;
 	_cleanup_free_ char *done = NULL;
 
 	body.take = strcmp(inv->command->name, "revoke") == 0;
-	done = str_printf("user %s has the role %s%s", inv->args[0], inv->args[1], body.take ? " no more" : "");
+	done = str_printf("%s %s has the role %s%s", group ? "group" : "user", inv->args[0], inv->args[1],
+			  body.take ? " no more"
+			  : group   ? "; its members get it at their next login"
+				    : "");
 	grant.role = (char *)inv->args[1];
 	if (pool)
 		grant.pool = (char *)pool;
@@ -244,7 +250,7 @@ int cmd_grant(struct invocation *inv)
 		grant.device = (char *)invocation_option(inv, "device");
 	if (domain)
 		body.domain = (char *)domain;
-	body.user = (char *)inv->args[0];
+	*(group ? &body.group : &body.user) = (char *)inv->args[0];
 	body.grant = &grant;
 	return task_run(inv, &body.base, done);
 }

@@ -13,7 +13,8 @@
 		"pam", 0, NULL, "authenticate with PAM on the host where the user logs in", ARG_NONE                   \
 	}
 #define WHERE                                                                                                          \
-	{"domain", 0, "DOMAIN", "only on this domain", ARG_DOMAIN},                                                    \
+	{"group", 0, NULL, "USER is a group of the OpenID provider", ARG_NONE},                                        \
+		{"domain", 0, "DOMAIN", "only on this domain", ARG_DOMAIN},                                            \
 		{"pool", 0, "POOL", "on this pool, its volumes, and domains with all of their disks in it", ARG_POOL}, \
 		{"label", 0, "KEY=VALUE", "on all domains with this label", ARG_TEXT},                                 \
 		{"device", 0, "DEVICE", "on this device; the right 'devices' allows giving it to domains", ARG_TEXT},  \
@@ -50,6 +51,62 @@ const struct command commands_access[] = {
 	 .kinds = {ARG_TEXT},
 	 .run = cmd_user_delete,
 	 .summary = "Delete a user and all of the user's tokens"},
+	{.name = "mfa add",
+	 .arguments = "USER NAME",
+	 .min_args = 2,
+	 .max_args = 2,
+	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .run = cmd_mfa_add,
+	 .summary = "Give a user one-time codes (TOTP) as a second factor",
+	 .details = "Shows a secret for an authenticator app, and asks for the app's first code. From then on the user "
+		    "needs a code after the password. Users can add codes and security keys themselves in the web "
+		    "console.\n\n  clusterctl mfa add anna phone"},
+	{.name = "mfa list",
+	 .arguments = "USER",
+	 .min_args = 1,
+	 .max_args = 1,
+	 .kinds = {ARG_TEXT},
+	 .run = cmd_mfa_list,
+	 .summary = "List a user's second factors"},
+	{.name = "mfa delete",
+	 .arguments = "USER [NAME]",
+	 .min_args = 1,
+	 .max_args = 2,
+	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .run = cmd_mfa_delete,
+	 .summary = "Delete a second factor that a user has lost",
+	 .options = {{"all", 0, NULL, "delete all of them, and end the user's sessions", ARG_NONE}}},
+	{.name = "oidc set",
+	 .arguments = "ISSUER",
+	 .min_args = 1,
+	 .max_args = 1,
+	 .kinds = {ARG_TEXT},
+	 .run = cmd_oidc_set,
+	 .summary = "Let the users of an OpenID provider log in to the web console",
+	 .details = "Replaces all settings of the provider, and asks for the client's secret. Register "
+		    "https://HOST:8443/ of each host as a redirect URI there. Only members of groups with a role get "
+		    "in.\n\n  clusterctl oidc set https://login.example.com/realms/main --client-id gantry\n  "
+		    "clusterctl grant --group ops operator",
+	 .options = {{"client-id", 0, "ID", "the cluster's name at the provider (required)", ARG_TEXT},
+		     {"secret-file", 0, "FILE", "read the client's secret from FILE", ARG_FILE},
+		     {"public", 0, NULL, "the client has no secret", ARG_NONE},
+		     {"ca-file", 0, "FILE", "trust only these certificates for the provider", ARG_FILE},
+		     {"label", 0, "TEXT", "the provider's name on the login page", ARG_TEXT},
+		     {"scopes", 0, "WORDS", "scopes besides openid; default profile", ARG_TEXT},
+		     {"user-claim", 0, "CLAIM", "claim with the user's name; default preferred_username", ARG_TEXT},
+		     {"groups-claim", 0, "CLAIM", "claim with the user's groups; default groups", ARG_TEXT}}},
+	{.name = "oidc show",
+	 .arguments = "",
+	 .run = cmd_oidc_show,
+	 .summary = "Show the OpenID provider and the roles of its groups"},
+	{.name = "oidc test",
+	 .arguments = "",
+	 .run = cmd_oidc_test,
+	 .summary = "Check that this host can read the OpenID provider's keys"},
+	{.name = "oidc remove",
+	 .arguments = "",
+	 .run = cmd_oidc_remove,
+	 .summary = "Remove the OpenID provider and its users"},
 	{.name = "role add",
 	 .arguments = "ROLE RIGHT...",
 	 .min_args = 2,
@@ -72,7 +129,8 @@ const struct command commands_access[] = {
 	 .kinds = {ARG_TEXT, ARG_TEXT},
 	 .run = cmd_grant,
 	 .summary = "Grant a role to a user, on everything or on some objects",
-	 .details = "Users only see objects that they have rights to.\n\n  clusterctl grant prometheus scraper",
+	 .details = "Users only see objects that they have rights to.\n\n  clusterctl grant prometheus scraper\n  "
+		    "clusterctl grant --group ops operator",
 	 .options = {WHERE}},
 	{.name = "revoke",
 	 .arguments = "USER ROLE",

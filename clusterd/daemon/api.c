@@ -223,6 +223,18 @@ static void on_domain_act(struct api_client *client, Gantry__CtlMessage *m)
 		api__on_domain_act_more(client);
 }
 
+static void on_other(struct api_client *client, Gantry__CtlMessage *m)
+{
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_FACTORS)
+		api__on_factors(client, m->id, m->factors);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_OIDC_ASK)
+		api__on_oidc_ask(client, m->id, m->oidc_ask);
+	else
+		api__error(client, m->id, STATUS(USAGE),
+			   "clusterd %s does not support this request: clusterctl may be of a newer release",
+			   GANTRY_VERSION);
+}
+
 static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 {
 	switch (m->body_case) {
@@ -290,9 +302,7 @@ static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 		on_console(client, m);
 		break;
 	default:
-		api__error(client, m->id, STATUS(USAGE),
-			   "clusterd %s does not support this request: clusterctl may be of a newer release",
-			   GANTRY_VERSION);
+		on_other(client, m);
 	}
 }
 
@@ -491,6 +501,7 @@ static void on_timer_closed(uv_handle_t *handle)
 	tls_context_free(api->tls);
 	join_tokens_free(&api->tokens);
 	free(api->login_limit);
+	api__factors_free(api);
 	free(api);
 	on_closed(data);
 }
@@ -524,6 +535,7 @@ void api_close(struct api *api, void (*on_closed)(void *data), void *data)
 	api__fence_tests_close(api);
 	api__checks_close(api);
 	api__logins_close(api);
+	api__oidc_close(api);
 	for (struct api_client *c = api->clients; c; c = c->next) {
 		if (c->closing)
 			continue;

@@ -3,6 +3,8 @@
  *   api_access.c    which requests users other than root may send
  *   api_strangers.c limits for such users; ends what they have open when their token or right ends
  *   api_login.c     exchanges a password for a token
+ *   api_factors.c   second factors: one-time codes and security keys
+ *   api_oidc.c      logins at the OpenID provider
  *   api_propose.c   commands of clients: which are allowed, what clusterd adds to them
  *   api_clone.c     whether the pools have room for full clones
  *   api_read.c      status and model; secrets only of the requested domain
@@ -118,6 +120,8 @@ struct api {
 	uv_timer_t review;	  /* checks users' tokens and rights regularly */
 	struct api_login *logins; /* logins without an answer yet */
 	struct login_limit *login_limit;
+	struct api_factor_user *factor_users;
+	struct api_oidc_run *oidc_runs;
 	unsigned pending; /* consoles, requests to agents, logins and checks of hosts that have not ended */
 	uv_timer_t timer; /* used by api_ca_key.c; closed last */
 	struct rpc_conn *key_conn;
@@ -131,6 +135,22 @@ struct api {
 void api__tpm_key_note(struct api *api, const Gantry__Backup *backup);
 /* Gives the specifications in a command the keys of their TPMs. -EIO: there are no random numbers. */
 int api__tpm_keys_fill(struct api *api, Gantry__Command *command);
+
+/* ---- api_factors.c */
+void api__on_factors(struct api_client *client, uint64_t id, const Gantry__CtlFactors *c);
+/* Checks the second factor of a login whose password is right. use->name, borrowed from the model, stays "" if the user
+ * has none. -ENOKEY: the login has no code or key; -EACCES: it is wrong. */
+int api__check_factor(struct api *api, const Gantry__CtlLogin *login, Gantry__FactorUse *use, struct err *err);
+/* An api_request.then after -ENOKEY: sends the factors of the user r->name, and a challenge. */
+void api__ask_for_factor(struct api_request *r, const Gantry__CommandResult *result);
+void api__factors_free(struct api *api);
+
+/* ---- api_oidc.c */
+/* origin: the client's address, for the limits. */
+void api__on_oidc_login(struct api_client *client, uint64_t id, const Gantry__OidcLogin *asked, const char *origin);
+void api__on_oidc_ask(struct api_client *client, uint64_t id, const Gantry__CtlOidcAsk *ask);
+/* Ends all requests to the provider. */
+void api__oidc_close(struct api *api);
 
 /* ---- api.c */
 /* Sends a message without the secrets in it (proto/secrets.h). */
@@ -160,6 +180,9 @@ void api__admit(struct api_client *client);
 /* Stores the valid token with this hash as the client's. */
 void api__token_shown(struct api_client *client, const char *hash);
 void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogin *login);
+/* Proposes a session for an authenticated user, and sends its token. factor: the second factor that was used, or NULL.
+ */
+void api__begin_session(struct api_request *r, const char *user, Gantry__FactorUse *factor);
 /* Ends all logins that wait for PAM or for their refusal. */
 void api__logins_close(struct api *api);
 void api__watches_free(struct api_client *client);

@@ -1,6 +1,7 @@
 /* Exchanges a password for a token. Only one password of each origin is checked at a time, so that nobody can delay
  * the logins of others for long. Failures are limited (login_limit.h). */
 #include <crypt.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,6 +32,7 @@ struct api_login {
 	uv_timer_t refusal; /* until a refusal may be sent */
 	struct api_request *request;
 	char *user, *password, *hash;
+	Gantry__CtlLogin *asked; /* without the password */
 	char origin[LOGIN_ORIGIN_CHARS];
 	struct pam_check pam;
 	bool by_pam, checking, checked, ok;
@@ -60,13 +62,14 @@ static void send_token(struct api_request *r, const Gantry__CommandResult *resul
 		return;
 	}
 	in.token = r->secret;
+	in.user = r->name;
 	in.valid_ms = SESSION_MS;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_LOGGED_IN;
 	message.logged_in = &in;
 	api__send_whole(r->client, r->id, &message);
 }
 
-static void propose_session(struct api_login *l)
+void api__begin_session(struct api_request *r, const char *user, Gantry__FactorUse *factor)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdTokenAdd add = GANTRY__CMD_TOKEN_ADD__INIT;
@@ -74,22 +77,46 @@ static void propose_session(struct api_login *l)
 	char secret[CREDENTIAL_HEX + 1], hash[CREDENTIAL_HEX + 1], name[CREDENTIAL_LOGIN_CHARS];
 	struct err err = {0};
 
+	r->then = send_token;
+	r->name = str_dup(user);
 	if (credential_new(secret, &err) < 0) {
-		api__refuse(l->request, STATUS(FAILED), err.text);
+		api__refuse(r, STATUS(FAILED), err.text);
 		return;
 	}
 	credential_hash(secret, hash);
 	credential_login_name(secret, name);
 	token.name = name;
-	token.user = l->user;
+	token.user = r->name;
 	token.hash = hash;
 	token.session = true;
 	add.token = &token;
 	add.valid_ms = SESSION_MS;
+	add.factor = factor;
 	command.body_case = GANTRY__COMMAND__BODY_TOKEN_ADD;
 	command.token_add = &add;
-	l->request->secret = str_dup(secret);
-	api__propose(l->request, &command);
+	r->secret = str_dup(secret);
+	api__propose(r, &command);
+}
+
+/* The password is right. The login still counts as failed until the second factor is right, too. */
+static void propose_session(struct api_login *l)
+{
+	Gantry__FactorUse use = GANTRY__FACTOR_USE__INIT;
+	struct err err = {0};
+	int rc = api__check_factor(l->api, l->asked, &use, &err);
+
+	if (rc == 0) {
+		login_limit_succeeded(l->api->login_limit, l->origin, l->user);
+		api__begin_session(l->request, l->user, *use.name ? &use : NULL);
+		return;
+	}
+	if (rc == -ENOKEY) {
+		l->request->then = api__ask_for_factor;
+		l->request->name = str_dup(l->user);
+	} else {
+		log_warning("a login as '%.60s' with the right password was refused: %s", l->user, err.text);
+	}
+	api__refuse(l->request, STATUS(PERMISSION), err.text);
 }
 
 static void on_refusal_closed(uv_handle_t *timer)
@@ -102,6 +129,7 @@ static void on_refusal_closed(uv_handle_t *timer)
 	*at = l->next;
 	free(l->user);
 	free(l->hash);
+	gantry__ctl_login__free_unpacked(l->asked, NULL);
 	free(l);
 	api->pending--;
 	api__maybe_closed(api);
@@ -128,8 +156,6 @@ static void finish(struct api_login *l, const char *why)
 	free(l->password);
 	if (!l->ok)
 		log_warning("a login as '%.60s' was refused%s%s", l->user, *why ? ": " : "", why);
-	if (l->ok)
-		login_limit_succeeded(l->api->login_limit, l->origin, l->user);
 	check_next(l->api);
 	if (l->ok || l->api->closing || !uv_is_active((uv_handle_t *)&l->refusal))
 		answer(l);
@@ -230,13 +256,17 @@ void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogi
 	struct api_login *l;
 	unsigned n = 0;
 
+	origin_of(client, login->address, origin);
+	if (login->oidc) {
+		api__on_oidc_login(client, id, login->oidc, origin);
+		return;
+	}
 	for (l = api->logins; l; l = l->next)
 		n++;
 	if (n >= LIMIT_API_LOGINS_WAITING) {
 		api__error(client, id, STATUS(RETRY), "too many logins are in progress: try again in a moment");
 		return;
 	}
-	origin_of(client, login->address, origin);
 	if (!login_limit_begin(api->login_limit, origin, login->user, uv_now(api->loop))) {
 		refuse_many(client, id);
 		return;
@@ -251,7 +281,9 @@ void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogi
 	l->request = r;
 	l->user = str_dup(login->user);
 	l->password = str_dup(login->password);
-	l->hash = str_dup(user ? user->password_hash : "");
+	l->asked = pb_clone(login);
+	explicit_bzero(l->asked->password, strlen(l->asked->password));
+	l->hash = str_dup(user && !*user->oidc_subject ? user->password_hash : "");
 	l->by_pam = strcmp(l->hash, CREDENTIAL_BY_PAM) == 0;
 	memcpy(l->origin, origin, sizeof(l->origin));
 	l->next = api->logins;

@@ -11,6 +11,7 @@
 #include <uv.h>
 
 #include "clusterd/daemon/daemon_parts.h"
+#include "clusterd/daemon/oidc_client.h"
 #include "clusterd/daemon/pam_check.h"
 #include "lib/buf.h"
 #include "lib/hostconf.h"
@@ -182,6 +183,8 @@ int main(int argc, char **argv)
 
 	if (argc == 2 && strcmp(argv[1], PAM_CHECK_ARGUMENT) == 0)
 		return pam_check_main();
+	if (argc == 2 && strcmp(argv[1], OIDC_CLIENT_ARGUMENT) == 0)
+		oidc_client_main();
 	status = read_options(argc, argv, &config, &debug);
 	if (status >= 0)
 		return status;

@@ -751,6 +751,25 @@ variable _GANTRY_TOKEN_ for *clusterctl* on a host, and have the rights of their
 	are all in it; on the domains with a label; on a network, to connect domains to it; or on a device, to give it
 	to domains. Users only see objects that they have rights to.
 
+*grant* *--group* _GROUP_ _ROLE_ [...], *revoke* *--group* _GROUP_ _ROLE_ [...]
+	The same for a group of the OpenID provider. Members get a role at their next login, and lose it immediately.
+
+*mfa add* _USER_ _NAME_
+	Give a local user one-time codes (TOTP) as a second factor: show a secret for an authenticator app, and ask for
+	its first code. Users add codes and security keys for themselves in the web console.
+
+*mfa list* _USER_, *mfa delete* _USER_ _NAME_|*--all*
+	List a user's second factors; delete one. *--all* deletes all of them and ends the user's sessions.
+
+*oidc set* _ISSUER_ *--client-id* _ID_ [*--secret-file* _FILE_|*--public*] [*--ca-file* _FILE_] [*--label* _TEXT_] [*--scopes* _WORDS_] [*--user-claim* _CLAIM_] [*--groups-claim* _CLAIM_]
+	Let the users of an OpenID provider log in to the web console, if one of their groups has a role. The command
+	asks for the client's secret, and replaces all earlier settings. The defaults are the scope *profile* and the
+	claims *preferred_username* and *groups*. Another _ISSUER_ deletes the users of the previous one.
+
+*oidc show*, *oidc test*, *oidc remove*
+	Show the provider and the roles of its groups; check that this host can read its configuration and keys;
+	remove it with its users.
+
 *role list*, *role add* _ROLE_ _RIGHT_..., *role delete* _ROLE_
 	List the roles and their rights; create or delete a role. *viewer*, *operator*, *admin* and *scraper*, which
 	only reads metrics, always exist.

@@ -9,6 +9,7 @@ fuzz_targets = {
   'http_request' : [dep_httpd_words],
   'image' : [dep_migrate],
   'libvirt_xml' : [dep_libvirt_xml],
+  'login' : [dep_clusterd_daemon],
   'migration' : [dep_migrate],
   'ova_package' : [dep_clusterctl],
   'ovf' : [dep_libvirt_xml],

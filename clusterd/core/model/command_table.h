@@ -39,6 +39,12 @@
 	ROW(ROLE_ADD,         role_add,         BY_USER,             LEVEL_0_2,  NONE, "adding a role") \
 	ROW(ROLE_DELETE,      role_delete,      BY_USER,             LEVEL_0_2,  NONE, "deleting a role") \
 	ROW(GRANT_SET,        grant_set,        BY_USER,             LEVEL_0_2,  NONE, "granting a role") \
+	ROW(FACTOR_ADD,       factor_add,       BY_HOST,             LEVEL_0_2,  NONE, "adding a second factor") \
+	ROW(FACTOR_DELETE,    factor_delete,    BY_HOST,             LEVEL_0_2,  NONE, "deleting a second factor") \
+	ROW(OIDC_SET,         oidc_set,         BY_USER,             LEVEL_0_2,  NONE, "setting the OpenID provider") \
+	ROW(OIDC_REMOVE,      oidc_remove,      BY_USER,             LEVEL_0_2,  NONE, "removing the OpenID provider") \
+	ROW(OIDC_USER,        oidc_user,        BY_HOST,             LEVEL_0_2,  NONE, \
+	    "admitting a user of the OpenID provider") \
 	ROW(TOKEN_ADD,        token_add,        BY_USER,             LEVEL_0_2,  NONE, "making a token") \
 	ROW(TOKEN_DELETE,     token_delete,     BY_USER,             LEVEL_0_2,  NONE, "deleting a token") \
 	/* high availability */ \

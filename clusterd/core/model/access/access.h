@@ -64,6 +64,14 @@ const char *access_built_in(size_t i);
 unsigned access_role(const struct model *m, const char *name);
 
 const Gantry__User *access_user(const struct model *m, const char *name);
+/* Returns the OpenID provider, or NULL. */
+const Gantry__OidcProvider *access_oidc(const struct model *m);
+/* Returns the user whom the OpenID provider knows by this subject, or NULL. */
+const Gantry__User *access_oidc_user(const struct model *m, const char *subject);
+/* Returns whether this group of the OpenID provider has any role. */
+bool access_group_has_role(const struct model *m, const char *group);
+/* Returns whether the factor was not used with this counter or a later one yet. */
+bool access_factor_is_fresh(const Gantry__SecondFactor *factor, uint64_t counter);
 /* Returns the token with this hash, even if it has expired, or NULL. */
 const Gantry__Token *access_token(const struct model *m, const char *hash);
 /* Returns the user of the token with this hash, or NULL if it does not exist or has expired at now_ms (wall clock). */

@@ -30,6 +30,8 @@
 	ROW(ROLE_ADD,         role_add,         ACCESS,   CLUSTER) \
 	ROW(ROLE_DELETE,      role_delete,      ACCESS,   CLUSTER) \
 	ROW(GRANT_SET,        grant_set,        ACCESS,   CLUSTER, NAMES(c->domain)) \
+	ROW(OIDC_SET,         oidc_set,         ACCESS,   CLUSTER) \
+	ROW(OIDC_REMOVE,      oidc_remove,      ACCESS,   CLUSTER) \
 	ROW(TOKEN_ADD,        token_add,        ACCESS,   CLUSTER) \
 	ROW(TOKEN_DELETE,     token_delete,     ACCESS,   CLUSTER) \
 	ROW(FENCE_SET,        fence_set,        CLUSTER,  CLUSTER) \

@@ -16,6 +16,9 @@
 	ROW(MODEL_REQUEST,  model_request,  right_of_model(c),   CLUSTER) \
 	ROW(WATCH_EVENTS,   watch_events,   RIGHT_NONE,          CLUSTER) \
 	ROW(WATCH_TASK,     watch_task,     RIGHT_VIEW,          .task_id = c->task_id) \
+	/* users manage their own */ \
+	ROW(FACTORS,        factors,        *c->user ? RIGHT_ACCESS : RIGHT_NONE, CLUSTER) \
+	ROW(OIDC_ASK,       oidc_ask,       RIGHT_ACCESS,        CLUSTER) \
 	ROW(LOGIN,          login,          RIGHT_NONE,          CLUSTER) \
 	ROW(PRESENT,        present,        RIGHT_NONE,          CLUSTER) \
 	ROW(CONSOLE_OPEN,   console_open,   RIGHT_CONSOLE,       DOMAIN(c->domain)) \

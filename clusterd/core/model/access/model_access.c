@@ -3,12 +3,11 @@
 
 #include "cluster/device_kind.h"
 #include "clusterd/core/model/access/access.h"
-#include "clusterd/core/model/model_internal.h"
+#include "clusterd/core/model/access/access_internal.h"
 
 #define HASH_CHARS 64 /* SHA-256 */
 
-/* Call it only after all checks, because it changes the state. */
-static Gantry__Access *access_made(struct model_apply *a)
+Gantry__Access *access__made(struct model_apply *a)
 {
 	if (!a->s->access)
 		a->s->access = PB_NEW(Gantry__Access, gantry__access__init);
@@ -27,7 +26,7 @@ static Gantry__User *user_named(struct model_apply *a, const char *name)
 	return (Gantry__User *)access_user(a->m, name);
 }
 
-static int no_user(struct model_apply *a, const char *name)
+int access__no_user(struct model_apply *a, const char *name)
 {
 	return model__refuse(a, STATUS(NO_SUCH), "no user '%s'; see 'clusterctl user list'", name);
 }
@@ -64,7 +63,7 @@ static int add_user(struct model_apply *a, const Gantry__CmdUserSet *c)
 	u = PB_NEW(Gantry__User, gantry__user__init);
 	pb_set_string(&u->name, c->name);
 	pb_set_string(&u->password_hash, c->password_hash);
-	access = access_made(a);
+	access = access__made(a);
 	while (at < access->n_users && strcmp(access->users[at]->name, c->name) < 0)
 		at++;
 	PB_INSERT(access, users, at, u);
@@ -81,7 +80,9 @@ int model__user_set(struct model_apply *a, const Gantry__CmdUserSet *c)
 	if (c->is_new)
 		return add_user(a, c);
 	if (!u)
-		return no_user(a, c->name);
+		return access__no_user(a, c->name);
+	if (access__check_local(a, u, "a password"))
+		return a->result->status;
 	pb_set_string(&u->password_hash, c->password_hash);
 	end_tokens(a, c->name, true);
 	note(a, c->name, "user-password", "has another password; who was logged in as that user is not any more");
@@ -94,7 +95,7 @@ int model__user_delete(struct model_apply *a, const Gantry__CmdUserDelete *c)
 	const Gantry__User *u = user_named(a, c->name);
 
 	if (!u)
-		return no_user(a, c->name);
+		return access__no_user(a, c->name);
 	end_tokens(a, c->name, false);
 	for (size_t i = access->n_users; i-- > 0;)
 		if (access->users[i] == u)
@@ -121,7 +122,7 @@ int model__role_add(struct model_apply *a, const Gantry__CmdRoleAdd *c)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "role '%s': the cluster has %d roles already, which is the limit", r->name,
 				     LIMIT_USERS);
-	PB_APPEND(access_made(a), roles, pb_clone(r));
+	PB_APPEND(access__made(a), roles, pb_clone(r));
 	model__event(a, INFO, "role", r->name, "role-added", "role %s was added", r->name);
 	return 0;
 }
@@ -143,6 +144,12 @@ int model__role_delete(struct model_apply *a, const Gantry__CmdRoleDelete *c)
 	for (size_t i = 0; access && i < access->n_roles; i++) {
 		if (!model_is(access->roles[i]->name, c->name))
 			continue;
+		for (size_t k = 0; k < access->n_group_grants; k++)
+			if (model_is(access->group_grants[k]->role, c->name))
+				return model__refuse(
+					a, STATUS(CONSTRAINT),
+					"role '%s': group '%s' has it: 'clusterctl revoke --group' takes it away",
+					c->name, access->group_grants[k]->group);
 		if (u)
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "role '%s': user '%s' has it: 'clusterctl revoke' takes it away", c->name,
@@ -159,8 +166,10 @@ static int check_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 {
 	const Gantry__Grant *g = c->grant;
 
-	if (!user_named(a, c->user))
-		return no_user(a, c->user);
+	if ((*c->group && *c->user) || (g && *g->group))
+		return model__refuse(a, STATUS(BAD_DATA), "a role is granted either to a 'user' or to a 'group'");
+	if (!*c->group && !user_named(a, c->user))
+		return access__no_user(a, c->user);
 	if (!g || !access_role(a->m, g->role))
 		return model__refuse(a, STATUS(NO_SUCH), "no role '%s'; see 'clusterctl role list'", g ? g->role : "");
 	if (!!*c->domain + !!*g->pool + !!*g->label + !!*g->network + !!*g->device > 1 || *g->domain_uuid)
@@ -189,6 +198,8 @@ int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 	g = pb_clone(c->grant);
 	if (*c->domain)
 		pb_set_string(&g->domain_uuid, model_domain(a->m, c->domain)->spec->uuid);
+	if (*c->group)
+		return access__group_grant_set(a, c, g);
 	while (i < u->n_grants && !pb_equal(u->grants[i], g))
 		i++;
 	if (!c->take && i == u->n_grants && i < LIMIT_GRANTS) {
@@ -215,7 +226,7 @@ int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 /* Removes expired tokens, and the oldest sessions of a user who has too many. */
 static void make_room(struct model_apply *a, const char *user)
 {
-	Gantry__Access *access = access_made(a);
+	Gantry__Access *access = access__made(a);
 	size_t sessions = 1;
 
 	for (size_t i = access->n_tokens; i-- > 0;) {
@@ -237,7 +248,9 @@ static int check_token(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 	if (!t || !model__name_ok(t->name) || strlen(t->hash) != HASH_CHARS || !c->valid_ms)
 		return model__refuse(a, STATUS(BAD_DATA), "a token needs a name, a hash and a time");
 	if (!user_named(a, t->user))
-		return no_user(a, t->user);
+		return access__no_user(a, t->user);
+	if (t->session ? access__check_factor(a, c) : access__check_local(a, user_named(a, t->user), "API tokens"))
+		return a->result->status;
 	for (size_t i = 0; i < access->n_tokens; i++) {
 		if (access->tokens[i]->expires_ms <= a->cmd->time_ms)
 			continue;
@@ -259,6 +272,7 @@ int model__token_add(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 
 	if (rc)
 		return rc;
+	access__use_factor(a, c);
 	make_room(a, c->token->user);
 	t = pb_clone(c->token);
 	t->created_ms = a->cmd->time_ms;

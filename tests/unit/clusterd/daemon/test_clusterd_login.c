@@ -1,0 +1,345 @@
+/* Second factors and the OpenID provider at clusterd's socket, with a security key in software that can lie. */
+#include "tests/unit/clusterd_api_fixture.h"
+
+#include <cjose/base64.h>
+#include <liboath/oath.h>
+#include <openssl/sha.h>
+#include <openssl/x509.h>
+
+#include "clusterd/daemon/api_internal.h"
+#include "clusterd/daemon/oidc_client.h"
+#include "clusterd/daemon/totp.h"
+#include "clusterd/daemon/webauthn.h"
+#include "lib/cleanup.h"
+
+/* The secret of the examples in RFC 6238. */
+#define RFC_BYTES "12345678901234567890"
+#define RFC_SECRET "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ"
+#define ORIGIN "https://console.example.com:8443"
+
+/* ---- one-time codes */
+
+static void test_codes_are_those_of_the_rfc(void **state)
+{
+	assert_int_equal(totp_step_of(RFC_SECRET, "287082", 59000), 1);
+	assert_int_equal(totp_step_of(RFC_SECRET, "081 804", 1111111109000), 37037036);
+	assert_int_equal(totp_step_of(RFC_SECRET, "081804", 1111111139000), 37037036);
+	assert_int_equal(totp_step_of(RFC_SECRET, "081804", 1111111079000), 37037036);
+	assert_int_equal(totp_step_of(RFC_SECRET, "081804", 1111111140000), 0);
+	assert_int_equal(totp_step_of(RFC_SECRET, "081804", 1111111049000), 0);
+	assert_int_equal(totp_step_of(RFC_SECRET, "0818040", 1111111109000), 0);
+	assert_int_equal(totp_step_of(RFC_SECRET, "08180", 1111111109000), 0);
+	assert_false(totp_secret_ok("GEZDGNBV"));
+}
+
+/* Returns the code of so many steps from now; valid until the next call. */
+static char *code_in(int steps)
+{
+	static char code[7];
+
+	oath_hotp_generate(RFC_BYTES, strlen(RFC_BYTES), api__wall_ms() / 30000 + steps, 6, false,
+			   OATH_HOTP_DYNAMIC_TRUNCATION, code);
+	return code;
+}
+
+static void ask_factors(struct client *c, const char *credential, Gantry__CtlFactors *body)
+{
+	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
+
+	m.body_case = GANTRY__CTL_MESSAGE__BODY_FACTORS;
+	m.factors = body;
+	ask_as(c, credential, &m);
+}
+
+/* user: "" for the user of the credential. */
+static void add_codes(struct client *c, const char *credential, const char *user)
+{
+	Gantry__CtlFactors add = GANTRY__CTL_FACTORS__INIT;
+
+	add.verb = GANTRY__FACTOR_VERB__FACTOR_VERB_ADD;
+	add.user = (char *)user;
+	add.name = (char *)"phone";
+	add.totp_secret = (char *)RFC_SECRET;
+	add.code = code_in(0);
+	ask_factors(c, credential, &add);
+}
+
+/* Each login comes from another address, unless one is given. */
+static void log_in(struct client *c, const char *address, const char *code, Gantry__KeyResponse *key)
+{
+	static int n;
+	_cleanup_free_ char *other = str_printf("10.1.0.%d", ++n);
+	Gantry__CtlLogin login = GANTRY__CTL_LOGIN__INIT;
+
+	login.user = (char *)"anna";
+	login.password = (char *)"right horse";
+	login.address = address ? (char *)address : other;
+	login.code = (char *)code;
+	login.key = key;
+	ASK(c, 1, LOGIN, login, &login);
+}
+
+static void start_with_codes(struct client *c)
+{
+	add_anna("viewer");
+	open_unix(c);
+	add_codes(c, "", "anna");
+	assert_int_equal(result_of(c)->status, STATUS(OK));
+}
+
+static void test_guessing_codes_from_many_addresses_is_slow(void **state)
+{
+	struct client c;
+
+	start_with_codes(&c);
+	for (int i = 0; i < LIMIT_TOTP_FAILURES; i++) {
+		log_in(&c, NULL, "wrong", NULL);
+		EXPECT_ERROR(&c, PERMISSION, "the code is wrong");
+	}
+	log_in(&c, NULL, code_in(1), NULL);
+	EXPECT_ERROR(&c, PERMISSION, "too many wrong codes");
+	drop_client(&c);
+}
+
+static void test_the_password_alone_does_not_clear_the_failures_of_an_address(void **state)
+{
+	struct client c;
+
+	start_with_codes(&c);
+	for (int i = 0; i < LIMIT_LOGIN_FAILURES; i++) {
+		log_in(&c, "10.2.0.1", "", NULL);
+		assert_int_equal(answer(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_FACTOR_NEEDED);
+	}
+	log_in(&c, "10.2.0.1", "", NULL);
+	EXPECT_ERROR(&c, RETRY, "too many logins");
+	log_in(&c, NULL, code_in(1), NULL);
+	assert_int_equal(answer(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
+	drop_client(&c);
+}
+
+static void test_only_a_fresh_session_changes_the_own_factors(void **state)
+{
+	Gantry__Token *token;
+	struct client c;
+
+	add_anna("viewer");
+	token = w.model.state->access->tokens[0];
+	token->created_ms = api__wall_ms();
+	open_unix(&c);
+	add_codes(&c, SECRET, "");
+	EXPECT_ERROR(&c, PERMISSION, "log in again");
+	token->session = true;
+	token->created_ms -= LIMIT_FACTOR_SESSION_MS + 1000;
+	add_codes(&c, SECRET, "");
+	EXPECT_ERROR(&c, PERMISSION, "log in again");
+	add_codes(&c, SECRET, "anna");
+	EXPECT_ERROR(&c, PERMISSION, "the right 'access'");
+	add_codes(&c, "", "");
+	EXPECT_ERROR(&c, NO_SUCH, "no user");
+	token->created_ms = api__wall_ms();
+	add_codes(&c, SECRET, "");
+	assert_int_equal(result_of(&c)->status, STATUS(OK));
+	drop_client(&c);
+}
+
+/* ---- security keys */
+
+static void test_where_a_key_works(void **state)
+{
+	static const char *const cases[][3] = {
+		{ORIGIN, ORIGIN, "console.example.com"},
+		{"https://hosta.example.com:8443", "https://*.example.com:8443", "example.com"},
+		{"https://hosta.lan", "https://hosta.lan", "hosta.lan"},
+		{"https://hosta", "https://hosta", "hosta"},
+		{"https://hostab.example.com", "https://hostab.example.com", "hostab.example.com"},
+		{"https://*.example.com:8443"},
+		{"https://10.0.0.1:8443"},
+		{"https://[fd00::1]"},
+		{"https://hosta.example.com/x"},
+		{"http://hosta.example.com"},
+		{"https://"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		_cleanup_free_ char *origin = webauthn_origin(&w.model, cases[i][0]);
+		_cleanup_free_ char *rp_id = origin ? webauthn_rp_id(origin) : NULL;
+
+		assert_string_equal(origin ?: "", cases[i][1] ?: "");
+		assert_string_equal(rp_id ?: "", cases[i][2] ?: "");
+	}
+}
+
+/* What the key and the browser say. Fields that are not set have the honest value. */
+struct claim {
+	const char *refusal; /* NULL: it is accepted */
+	const char *type, *challenge, *origin, *rp_id;
+	bool untouched, framed, other_key;
+	uint8_t counter;
+};
+
+static Gantry__KeyResponse *respond(EVP_PKEY *key, const char *challenge, const struct claim *claim)
+{
+	Gantry__KeyResponse *r = PB_NEW(Gantry__KeyResponse, gantry__key_response__init);
+	const char *rp_id = claim->rp_id ?: "console.example.com";
+	uint8_t data[56 + SHA256_DIGEST_LENGTH] = {
+		[32] = 0x40 | !claim->untouched, [36] = claim->counter, [54] = 1, 'k'};
+	uint8_t signature[512], *der = NULL;
+	_cleanup_free_ char *encoded = NULL, *client = NULL;
+	EVP_MD_CTX *context = EVP_MD_CTX_new();
+	size_t len;
+
+	challenge = claim->challenge ?: challenge;
+	cjose_base64url_encode((const uint8_t *)challenge, strlen(challenge), &encoded, &len, NULL);
+	client = str_printf("{\"type\": \"%s\", \"challenge\": \"%s\", \"origin\": \"%s\", \"crossOrigin\": %s}",
+			    claim->type ?: "webauthn.get", encoded, claim->origin ?: ORIGIN,
+			    claim->framed ? "true" : "false");
+	SHA256((const uint8_t *)rp_id, strlen(rp_id), data);
+	SHA256((const uint8_t *)client, strlen(client), data + 56);
+	len = sizeof(signature);
+	EVP_DigestSignInit(context, NULL, EVP_PKEY_is_a(key, "ED25519") ? NULL : EVP_sha256(), NULL, key);
+	assert_int_equal(EVP_DigestSign(context, signature, &len, data, sizeof(data)), 1);
+	EVP_MD_CTX_free(context);
+	pb_set_bytes(&r->id, "k", 1);
+	pb_set_bytes(&r->client_data, client, strlen(client));
+	pb_set_bytes(&r->authenticator_data, data, 56);
+	pb_set_bytes(&r->signature, signature, len);
+	len = (size_t)i2d_PUBKEY(key, &der);
+	pb_set_bytes(&r->public_key, der, len);
+	OPENSSL_free(der);
+	return r;
+}
+
+static void add_key(struct client *c, EVP_PKEY *key)
+{
+	Gantry__CtlFactors body = GANTRY__CTL_FACTORS__INIT;
+
+	body.verb = GANTRY__FACTOR_VERB__FACTOR_VERB_OFFER;
+	body.user = (char *)"anna";
+	body.name = (char *)"key";
+	body.origin = (char *)ORIGIN;
+	ask_factors(c, "", &body);
+	body.verb = GANTRY__FACTOR_VERB__FACTOR_VERB_ADD;
+	body.key = respond(key, answer(c)->factor_offer->challenge,
+			   &(struct claim){.type = "webauthn.create", .counter = 3});
+	ask_factors(c, "", &body);
+	gantry__key_response__free_unpacked(body.key, NULL);
+}
+
+static void sign_in(struct client *c, EVP_PKEY *key, const struct claim *claim)
+{
+	Gantry__KeyResponse *r;
+
+	log_in(c, NULL, "", NULL);
+	r = respond(key, answer(c)->factor_needed->challenge, claim);
+	log_in(c, NULL, "", r);
+	if (claim->refusal) {
+		EXPECT_ERROR(c, PERMISSION, claim->refusal);
+	} else {
+		assert_int_equal(answer(c)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
+		log_in(c, NULL, "", r);
+		EXPECT_ERROR(c, PERMISSION, "used already");
+	}
+	gantry__key_response__free_unpacked(r, NULL);
+}
+
+static void test_a_key_signs_one_login_at_its_origin(void **state)
+{
+	static const struct claim claims[] = {
+		{"wrong type", .type = "webauthn.create", .counter = 4},
+		{"too old", .challenge = "guessed", .counter = 4},
+		{"another origin", .origin = "https://console.example.com:444", .counter = 4},
+		{"another origin", .origin = "https://hosta.console.example.com:8443", .counter = 4},
+		{"another origin", .framed = true, .counter = 4},
+		{"another site", .rp_id = "example.com", .counter = 4},
+		{"touched", .untouched = true, .counter = 4},
+		{"signature is wrong", .other_key = true, .counter = 4},
+		{"counter went back", .counter = 3},
+		{NULL, .counter = 4},
+		{"counter went back", .counter = 4},
+	};
+	EVP_PKEY *key = EVP_EC_gen("P-256"), *other = EVP_EC_gen("P-256");
+	struct client c;
+
+	add_anna("viewer");
+	open_unix(&c);
+	add_key(&c, key);
+	assert_int_equal(result_of(&c)->status, STATUS(OK));
+	for (size_t i = 0; i < ARRAY_SIZE(claims); i++)
+		sign_in(&c, claims[i].other_key ? other : key, &claims[i]);
+	EVP_PKEY_free(key);
+	EVP_PKEY_free(other);
+	drop_client(&c);
+}
+
+static void test_eddsa_and_rsa_keys_work_but_no_weak_ones(void **state)
+{
+	EVP_PKEY *keys[] = {EVP_RSA_gen(1024), EVP_RSA_gen(2048), EVP_PKEY_Q_keygen(NULL, NULL, "ED25519")};
+	struct client c;
+
+	add_anna("viewer");
+	open_unix(&c);
+	add_key(&c, keys[0]);
+	EXPECT_ERROR(&c, PERMISSION, "does not sign with");
+	for (size_t i = 1; i < ARRAY_SIZE(keys); i++) {
+		add_key(&c, keys[i]);
+		assert_int_equal(result_of(&c)->status, STATUS(OK));
+		sign_in(&c, keys[i], &(struct claim){.counter = 4});
+		PB_REMOVE(w.model.state->access->users[0], factors, 0);
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
+		EVP_PKEY_free(keys[i]);
+	drop_client(&c);
+}
+
+/* ---- the OpenID provider */
+
+/* The processes never answer (main()), and clusterd ends while they run (tear_down()). */
+static void test_a_provider_that_hangs_costs_few_processes_and_no_local_login(void **state)
+{
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdOidcSet set = GANTRY__CMD_OIDC_SET__INIT;
+	Gantry__OidcProvider provider = GANTRY__OIDC_PROVIDER__INIT;
+	Gantry__CtlLogin login = GANTRY__CTL_LOGIN__INIT;
+	Gantry__OidcLogin oidc = GANTRY__OIDC_LOGIN__INIT;
+	struct client c;
+
+	add_anna("viewer");
+	open_unix(&c);
+	login.oidc = &oidc;
+	login.address = (char *)"10.2.0.1";
+	oidc.redirect_uri = (char *)ORIGIN;
+	ASK(&c, 1, LOGIN, login, &login);
+	EXPECT_ERROR(&c, NO_SUCH, "no OpenID provider");
+	provider.issuer = provider.client_id = (char *)"https://idp";
+	set.provider = &provider;
+	command.body_case = GANTRY__COMMAND__BODY_OIDC_SET;
+	command.oidc_set = &set;
+	command_now(&command);
+	for (int i = 0; i <= LIMIT_OIDC_ORIGIN_RUNS; i++)
+		ASK(&c, 1, LOGIN, login, &login);
+	EXPECT_ERROR(&c, RETRY, "too many logins at the OpenID provider");
+	log_in(&c, login.address, "", NULL);
+	assert_int_equal(answer(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_LOGGED_IN);
+	drop_client(&c);
+}
+
+#define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(int argc, char **argv)
+{
+	static const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_codes_are_those_of_the_rfc),
+		T(test_guessing_codes_from_many_addresses_is_slow),
+		T(test_the_password_alone_does_not_clear_the_failures_of_an_address),
+		T(test_only_a_fresh_session_changes_the_own_factors),
+		T(test_where_a_key_works),
+		T(test_a_key_signs_one_login_at_its_origin),
+		T(test_eddsa_and_rsa_keys_work_but_no_weak_ones),
+		T(test_a_provider_that_hangs_costs_few_processes_and_no_local_login),
+	};
+
+	if (argc == 2 && strcmp(argv[1], OIDC_CLIENT_ARGUMENT) == 0)
+		return (int)sleep(LIMIT_OIDC_RUN_MS / 1000);
+	signal(SIGPIPE, SIG_IGN);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

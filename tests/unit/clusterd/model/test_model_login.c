@@ -1,0 +1,176 @@
+/* Second factors, the OpenID provider and its users in the model. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "clusterd/core/model/access/access.h"
+#include "lib/limits.h"
+#include "tests/unit/model_fixture.h"
+
+#define HASH "'hash': '0123456789012345678901234567890123456789012345678901234567890123'"
+#define SESSION(name, user, more)                                                                                      \
+	"{'token_add': {'token': {'name': '" name "', 'user': '" user "', 'session': true, " HASH                      \
+	"}, 'valid_ms': 99999" more "}}"
+#define WITH(name, counter) ", 'factor': {'name': '" name "', 'counter': " #counter "}"
+#define ADD(user, factor) "{'factor_add': {'user': '" user "', 'session': 'own', 'factor': {" factor "}}}"
+#define PROVIDER(issuer) "{'oidc_set': {'provider': {'issuer': '" issuer "', 'client_id': 'gantry'}}}"
+#define LOGIN(subject, name, groups)                                                                                   \
+	"{'oidc_user': {'issuer': 'https://idp', 'subject': '" subject "', " USER(name, groups) "}}"
+#define USER(name, groups) "'name': '" name "', 'groups': [" groups "]"
+
+static void start(struct fixture *f)
+{
+	fixture_start(f);
+	fixture_three_hosts(f);
+	fixture_ok(f, "{'user_set': {'name': 'anna', 'is_new': true}}");
+	fixture_ok(f, PROVIDER("https://idp"));
+	fixture_ok(f, "{'grant_set': {'group': 'ops', 'grant': {'role': 'operator'}}}");
+	fixture_ok(f, "{'grant_set': {'group': '/All Staff', 'grant': {'role': 'viewer'}}}");
+}
+
+static bool may(const struct fixture *f, const char *user, enum right right)
+{
+	return access_check(&f->m, access_user(&f->m, user), right, &(struct access_object){0}, NULL) == 0;
+}
+
+/* Two hosts may have verified the same code before either knows of the other. */
+static void test_only_the_first_use_of_a_code_gives_a_session(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, ADD("anna", "'name': 'phone', 'totp_secret': 'AAAA', 'counter': 7"));
+	fixture_refused(&f, STATUS(PERMISSION), "log in again", SESSION("a", "anna", ""));
+	fixture_refused(&f, STATUS(PERMISSION), "log in again", SESSION("a", "anna", WITH("other", 8)));
+	fixture_refused(&f, STATUS(PERMISSION), "just used", SESSION("a", "anna", WITH("phone", 7)));
+	fixture_ok(&f, SESSION("a", "anna", WITH("phone", 9)));
+	fixture_refused(&f, STATUS(PERMISSION), "just used", SESSION("b", "anna", WITH("phone", 9)));
+	fixture_refused(&f, STATUS(PERMISSION), "just used", SESSION("b", "anna", WITH("phone", 8)));
+	fixture_refused(&f, STATUS(EXISTS), "'phone' already", ADD("anna", "'name': 'again', 'totp_secret': 'AAAA'"));
+	fixture_end(&f);
+}
+
+static void test_a_key_need_not_count_but_must_not_count_backwards(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, ADD("anna", "'name': 'key', 'key_id': '01', 'public_key': '02', 'origin': 'https://a'"));
+	fixture_ok(&f, SESSION("a", "anna", WITH("key", 0)));
+	fixture_ok(&f, SESSION("b", "anna", WITH("key", 0)));
+	fixture_ok(&f, SESSION("c", "anna", WITH("key", 5)));
+	fixture_refused(&f, STATUS(PERMISSION), "just used", SESSION("d", "anna", WITH("key", 0)));
+	fixture_end(&f);
+}
+
+static void test_factors_are_checked_and_end_other_sessions(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_refused(&f, STATUS(BAD_DATA), "needs a secret", ADD("anna", "'name': 'x'"));
+	fixture_refused(&f, STATUS(BAD_DATA), "name of a second", ADD("anna", "'name': 'a/b', 'totp_secret': 'A'"));
+	fixture_refused(&f, STATUS(NO_SUCH), "no user", ADD("otto", "'name': 'x', 'totp_secret': 'A'"));
+	fixture_ok(&f, SESSION("own", "anna", ""));
+	fixture_ok(&f, SESSION("thief", "anna", ""));
+	for (int i = 0; i < LIMIT_FACTORS; i++)
+		fixture_okf(&f, ADD("anna", "'name': 'f%d', 'totp_secret': 'A%d'"), i, i);
+	fixture_refused(&f, STATUS(CONSTRAINT), "limit", ADD("anna", "'name': 'x', 'totp_secret': 'B'"));
+	fixture_ok(&f, "{'factor_delete': {'user': 'anna', 'name': 'f3'}}");
+	fixture_refused(&f, STATUS(NO_SUCH), "no second factor", "{'factor_delete': {'user': 'anna', 'name': 'f3'}}");
+	assert_int_equal(access_user(&f.m, "anna")->n_factors, LIMIT_FACTORS - 1);
+	assert_int_equal(f.m.state->access->n_tokens, 1);
+	assert_string_equal(f.m.state->access->tokens[0]->name, "own");
+	fixture_ok(&f, "{'factor_delete': {'user': 'anna'}}");
+	assert_int_equal(access_user(&f.m, "anna")->n_factors + f.m.state->access->n_tokens, 0);
+	fixture_end(&f);
+}
+
+static void test_each_login_replaces_the_roles_of_groups(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, LOGIN("1", "oidc:olga", "'guests'"));
+	assert_null(access_user(&f.m, "oidc:olga"));
+	fixture_ok(&f, LOGIN("1", "oidc:olga", "'ops', '/All Staff'"));
+	assert_true(may(&f, "oidc:olga", RIGHT_OPERATE));
+	fixture_ok(&f, LOGIN("1", "oidc:renamed", "'/All Staff'"));
+	assert_true(may(&f, "oidc:olga", RIGHT_VIEW) && !may(&f, "oidc:olga", RIGHT_OPERATE));
+	fixture_ok(&f, SESSION("a", "oidc:olga", ""));
+	fixture_ok(&f, "{'grant_set': {'group': '/All Staff', 'grant': {'role': 'viewer'}, 'take': true}}");
+	assert_false(may(&f, "oidc:olga", RIGHT_VIEW));
+	fixture_ok(&f, "{'grant_set': {'user': 'oidc:olga', 'grant': {'role': 'scraper'}}}");
+	fixture_ok(&f, LOGIN("1", "oidc:olga", ""));
+	assert_true(may(&f, "oidc:olga", RIGHT_METRICS));
+	fixture_ok(&f, "{'grant_set': {'user': 'oidc:olga', 'grant': {'role': 'scraper'}, 'take': true}}");
+	fixture_ok(&f, LOGIN("1", "oidc:olga", ""));
+	assert_null(access_user(&f.m, "oidc:olga"));
+	assert_int_equal(f.m.state->access->n_tokens, 0);
+	fixture_end(&f);
+}
+
+static void test_users_of_the_provider_depend_on_it(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, LOGIN("1", "oidc:olga", "'ops'"));
+	fixture_refused(&f, STATUS(PERMISSION), "somebody else", LOGIN("2", "oidc:olga", "'ops'"));
+	fixture_refused(&f, STATUS(PERMISSION), "somebody else", LOGIN("2", "anna", "'ops'"));
+	fixture_refused(&f, STATUS(PERMISSION), "subject", LOGIN("", "anna", "'ops'"));
+	fixture_refused(&f, STATUS(CONSTRAINT), "a password",
+			"{'user_set': {'name': 'oidc:olga', 'password_hash': 'x'}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "API tokens",
+			"{'token_add': {'token': {'name': 't', 'user': 'oidc:olga', " HASH "}, 'valid_ms': 1}}");
+	fixture_ok(&f, PROVIDER("https://idp"));
+	assert_non_null(access_oidc_user(&f.m, "1"));
+	fixture_ok(&f, PROVIDER("https://other"));
+	assert_null(access_oidc_user(&f.m, "1"));
+	fixture_refused(&f, STATUS(PERMISSION), "has changed", LOGIN("1", "oidc:olga", "'ops'"));
+	fixture_ok(&f, PROVIDER("https://idp"));
+	fixture_ok(&f, LOGIN("1", "oidc:olga", "'ops'"));
+	fixture_ok(&f, "{'oidc_remove': {}}");
+	assert_int_equal(f.m.state->access->n_users, 1);
+	fixture_end(&f);
+}
+
+static void test_bad_providers_and_grants_are_refused(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_refused(&f, STATUS(BAD_DATA), "issuer", PROVIDER("http://idp"));
+	fixture_refused(&f, STATUS(BAD_DATA), "issuer", PROVIDER("https://"));
+	fixture_refused(&f, STATUS(BAD_DATA), "issuer", PROVIDER("https://idp?a"));
+	fixture_refused(&f, STATUS(BAD_DATA), "client ID", "{'oidc_set': {'provider': {'issuer': 'https://a'}}}");
+	fixture_refused(&f, STATUS(BAD_DATA), "PEM",
+			"{'oidc_set': {'provider': {'issuer': 'https://a', 'client_id': 'a', 'ca': '00'}}}");
+	fixture_refused(&f, STATUS(BAD_DATA), "either",
+			"{'grant_set': {'user': 'anna', 'group': 'ops', 'grant': {'role': 'admin'}}}");
+	fixture_refused(&f, STATUS(BAD_DATA), "one line",
+			"{'grant_set': {'group': 'a\\nb', 'grant': {'role': 'admin'}}}");
+	fixture_refused(&f, STATUS(NO_SUCH), "does not have",
+			"{'grant_set': {'group': 'ops', 'grant': {'role': 'admin'}, 'take': true}}");
+	fixture_ok(&f, "{'role_add': {'role': {'name': 'desk', 'rights': ['view']}}}");
+	fixture_ok(&f, "{'grant_set': {'group': 'ops', 'grant': {'role': 'desk'}}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "group 'ops' has it", "{'role_delete': {'name': 'desk'}}");
+	fixture_end(&f);
+}
+
+int main(void)
+{
+	static const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_only_the_first_use_of_a_code_gives_a_session),
+		cmocka_unit_test(test_a_key_need_not_count_but_must_not_count_backwards),
+		cmocka_unit_test(test_factors_are_checked_and_end_other_sessions),
+		cmocka_unit_test(test_each_login_replaces_the_roles_of_groups),
+		cmocka_unit_test(test_users_of_the_provider_depend_on_it),
+		cmocka_unit_test(test_bad_providers_and_grants_are_refused),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
