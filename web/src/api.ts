@@ -6,6 +6,8 @@ export class Problem extends Error {
   constructor(
     readonly status: number,
     message: string,
+    /** The whole answer. */
+    readonly told: object = {},
   ) {
     super(message);
   }
@@ -24,7 +26,7 @@ async function ask(path: string, request: RequestInit): Promise<Response> {
   }
   if (answer.ok || answer.status === 304) return answer;
   const told = await answer.json().catch(() => ({}));
-  throw new Problem(answer.status, told.detail ?? `The server answered ${answer.status}.`);
+  throw new Problem(answer.status, told.detail ?? `The server answered ${answer.status}.`, told);
 }
 
 /** Returns the identical object while nothing has changed. */

@@ -18,6 +18,7 @@ import { Outage } from "./outage";
 import { CommandLine, dropFailures, Notes } from "./parts";
 import { RulesPage } from "./rules";
 import { Screen } from "./screen";
+import { SecondFactors } from "./secondfactors";
 import { StoragePage } from "./storage";
 import { begin, connected, logout, seesCluster, session, user } from "./store";
 import { TasksPage } from "./tasks";
@@ -57,6 +58,7 @@ const pages: {
   { path: "tasks", title: "Tasks", page: TasksPage },
   { path: "timeline", title: "Timeline", page: TimelinePage },
   { path: "create", page: CreatePage },
+  { path: "security", page: SecondFactors },
 ];
 
 const words = () => route.value.replace(/^#\/?/, "").split("/").map(decodeURIComponent);

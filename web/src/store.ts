@@ -205,8 +205,8 @@ export async function begin() {
   timer = window.setInterval(() => document.hidden || refresh(false).then(listen), LOADS_MS);
 }
 
-export async function login(name: string, password: string) {
-  await post("login", { user: name, password });
+export async function login(proof: object) {
+  const { user: name } = await post<{ user: string }>("login", proof);
   localStorage.setItem("user", name);
   user.value = name;
   ended.value = "";

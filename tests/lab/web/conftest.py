@@ -117,6 +117,11 @@ def page(cluster):
     options = webdriver.ChromeOptions()
     for word in ("headless=new", "no-sandbox", "disable-dev-shm-usage", "disable-gpu", "window-size=1440,900"):
         options.add_argument(f"--{word}")
+    # Security keys need DNS names, and a certificate without errors.
+    names = {"hosta": "hostA", "hostb": "hostB", "wiki": "hostA"}
+    rules = ", ".join(f"MAP {name}.lab.test {host_address(host)}" for name, host in names.items())
+    options.add_argument(f"--host-resolver-rules={rules}")
+    options.add_argument("--ignore-certificate-errors")
     options.accept_insecure_certs = True  # the cluster has a CA of its own
     with network_of(cluster.lab, "hostA"):
         driver = webdriver.Chrome(service=Service("/usr/bin/chromedriver"), options=options)

@@ -210,6 +210,7 @@ def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
         "domain/db1/console": ".xterm-rows",
         "domain/db1/screen": ".screen canvas",
         "domain/db1/backups": ".tabs [aria-current][href$=backups]",
+        "security": "[aria-label='Second factors']",
         "rules": "[data-rule]",
     }
     page.find(".top nav")
