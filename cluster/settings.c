@@ -75,6 +75,8 @@ static const struct row {
 	[KEY(COPIES_REPLACE)] = {"copies-replace", SECONDS, 30, 604800, 3600, LEVEL_0_2, NULL,
 				 "how long the second copy of a volume may be on a host that is off, before another "
 				 "host gets one instead"},
+	[KEY(NOTIFY_AFTER)] = {"notify-after", SECONDS, 1, 86400, 60, LEVEL_0_2, NULL,
+			       "how long a finding of 'cluster verify' has to last before a notification is sent"},
 };
 
 static const struct row *row_of(Gantry__SettingKey key)

@@ -21,7 +21,8 @@ const struct command_option command_globals[] = {
 const struct command *command_at(size_t i)
 {
 	static const struct command *const parts[] = {commands_domain, commands_storage, commands_cluster,
-						      commands_device, commands_access,	 commands_backup};
+						      commands_device, commands_access,	 commands_backup,
+						      commands_notify};
 
 	for (size_t part = 0; part < ARRAY_SIZE(parts); part++)
 		for (const struct command *c = parts[part]; c->name; c++)

@@ -34,6 +34,7 @@ const struct collection collections[] = {
 	{"devices", KIND(HOST) | KIND(DOMAIN), list_devices, {"name"}, STABLE_KINDS, .host_facts = true},
 	{"host-devices", KIND(HOST) | KIND(DOMAIN), list_host_devices, {"name"}, STABLE_KINDS, .host_facts = true},
 	{"promises", KIND(SETTINGS) | KIND(DOMAIN), list_promises, {"who"}, STABLE_KINDS},
+	{"notifications", KIND(SETTINGS), list_notify, {"name"}, STABLE_KINDS, &gantry__notify_target__descriptor},
 	{NULL},
 };
 
@@ -116,6 +117,10 @@ const struct route routes[] = {
 	{"DELETE", "networks/{}",               "network_remove",   {"name"},           NULL, "net delete"},
 	{"POST",   "devices",                   "device_add",       {0},                NULL, "device add"},
 	{"DELETE", "devices/{}",                "device_remove",    {"name"},           NULL, "device delete"},
+	{"POST",   "notifications",             "notify_add",       {0},                NULL, "notify add"},
+	{"DELETE", "notifications/{}",          "notify_delete",    {"name"},           NULL, "notify delete"},
+	{"POST",   "notifications/{}/test",     "notify_test",      {"name"},           NULL, "notify test",
+	 .question = true},
 	{"POST",   "backup-plans",              "backup_plan_set",  {0},                NULL, "backup plan"},
 	{"DELETE", "backup-plans/{}",           "backup_plan_delete", {"name"},         NULL, "backup plan"},
 	{"POST",   "promises",                  "promise_set",      {0},                NULL, "promise"},

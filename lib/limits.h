@@ -158,6 +158,21 @@
 #define LIMIT_S3_LIST_BYTES (8u << 20) /* 1000 objects, whose keys have at most 1024 characters */
 #define LIMIT_S3_ERROR_BYTES (64u << 10)
 
+/* Notifications. */
+#define LIMIT_NOTIFY_TARGETS 16
+#define LIMIT_NOTIFY_RECIPIENTS 16 /* of one target */
+#define LIMIT_NOTIFY_ADDRESS_CHARS 254
+#define LIMIT_NOTIFY_CA_BYTES (16u << 10)
+#define LIMIT_NOTIFY_OUTBOX 100 /* notices that wait for a server; then the oldest is dropped */
+#define LIMIT_NOTIFY_TITLE_CHARS 200
+#define LIMIT_NOTIFY_TEXT_BYTES (16u << 10)
+#define LIMIT_NOTIFY_OF_KIND 20 /* findings of one kind that are told one by one; the others are counted */
+#define LIMIT_NOTIFY_TOLD 4096	/* findings of all kinds */
+#define LIMIT_NOTIFY_VERIFY_BYTES (16u << 20) /* output of `cluster verify` */
+#define LIMIT_NOTIFY_VERIFY_MS 120000
+#define LIMIT_NOTIFY_SEND_MS 60000 /* of one attempt */
+#define LIMIT_NOTIFY_TEST_MS 20000 /* less than clients wait for an answer */
+
 /* Clients without a valid token, of clusterd or over HTTPS. */
 #define LIMIT_RPC_ANONYMOUS_QUEUE_BYTES (128u << 10) /* unsent bytes per client */
 #define LIMIT_API_HTTPD 1152			     /* connections of gantry-httpd to clusterd */

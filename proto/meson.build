@@ -40,3 +40,6 @@ dep_rpc = declare_dependency(link_with : lib_rpc, dependencies : [dep_words, dep
 lib_backup_program = static_library('backup_program', ['backup_program.c'],
   include_directories : root_inc, dependencies : [dep_words, dep_daemon])
 dep_backup_program = declare_dependency(link_with : lib_backup_program, dependencies : [dep_words, dep_daemon])
+lib_notify_program = static_library('notify_program', ['notify_program.c'],
+  include_directories : root_inc, dependencies : [dep_words, dep_daemon])
+dep_notify_program = declare_dependency(link_with : lib_notify_program, dependencies : [dep_words, dep_daemon])

@@ -190,6 +190,38 @@ static json_t *fence_json(const Gantry__Host *h)
 	return list;
 }
 
+static void set_if(json_t *json, const char *key, bool wanted, const char *text)
+{
+	if (wanted)
+		json_object_set_new(json, key, json_string(text));
+}
+
+/* Has no secrets to look at, so `kept` also stands for one that is not set. */
+static json_t *notifications_json(const Gantry__ClusterModel *m)
+{
+	json_t *json = json_object();
+
+	for (size_t i = 0; i < m->n_notify_targets; i++) {
+		const Gantry__NotifyTarget *t = m->notify_targets[i];
+		json_t *target = json_object();
+
+		if (t->n_to)
+			json_object_set_new(target, "mail", words_json(t->to, t->n_to));
+		set_if(target, "server", t->n_to, t->server);
+		set_if(target, "from", *t->from, t->from);
+		set_if(target, "user", *t->user, t->user);
+		set_if(target, "password", *t->user, CLUSTER_FILE_KEPT);
+		set_if(target, "no-tls", t->no_tls, "yes");
+		set_if(target, "url", !t->n_to, CLUSTER_FILE_KEPT);
+		set_if(target, "signing-key", !t->n_to, CLUSTER_FILE_KEPT);
+		set_if(target, "header", !t->n_to, CLUSTER_FILE_KEPT);
+		set_if(target, "ca", *t->ca, t->ca);
+		set_if(target, "for", true, t->errors_only ? "errors" : "all");
+		json_object_set_new(json, t->name, target);
+	}
+	return json;
+}
+
 static json_t *hosts_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
@@ -255,6 +287,7 @@ json_t *cluster_file_write(const Gantry__ClusterModel *m)
 	json_object_set_new(json, "repositories", repositories_json(m));
 	json_object_set_new(json, "backup-plans", plans_json(m));
 	json_object_set_new(json, "promises", promises_json(m));
+	json_object_set_new(json, "notifications", notifications_json(m));
 	json_object_set_new(json, "hosts", hosts_json(m));
 	json_object_set_new(json, "domains", domains_json(m));
 	return json;

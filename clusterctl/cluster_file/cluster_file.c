@@ -614,6 +614,7 @@ static const struct file_section file_whole = {"the file",
 						{"repositories", file_read_repositories},
 						{"backup-plans", file_read_plans},
 						{"promises", file_read_promises},
+						{"notifications", file_read_notifications},
 						{"hosts", file_read_hosts},
 						{"domains", file_read_domains}}};
 
@@ -654,9 +655,9 @@ int cluster_file_read(const struct cluster_file *file, const Gantry__ClusterMode
 
 const char *cluster_file_key(size_t i)
 {
-	static const struct file_section *const all[] = {&file_whole,  &file_pool,    &file_rule, &file_repository,
-							 &file_plan,   &file_promise, &file_copy, &file_host,
-							 &file_device, &file_domain};
+	static const struct file_section *const all[] = {&file_whole,  &file_pool,    &file_rule,  &file_repository,
+							 &file_plan,   &file_promise, &file_copy,  &file_host,
+							 &file_device, &file_domain,  &file_notify};
 
 	for (size_t s = 0; s < ARRAY_SIZE(all); s++)
 		for (const struct file_key *k = all[s]->keys; k->name; k++)

@@ -5,7 +5,7 @@
 #include "lib/buf.h"
 #include "spec/yaml_tree.h"
 
-#define FILE_KEYS_MAX 13
+#define FILE_KEYS_MAX 16
 
 struct reading {
 	struct yaml_tree tree;
@@ -25,7 +25,7 @@ struct file_section {
 	struct file_key keys[FILE_KEYS_MAX]; /* up to one without a name */
 };
 extern const struct file_section file_host, file_domain, file_device, file_repository, file_plan, file_promise,
-	file_copy;
+	file_copy, file_notify;
 
 struct cluster_plan_place file_place(const yaml_node_t *at);
 /* Reads KEY: VALUE lines, each with the function of its key. Refuses unknown keys and suggests a known one. */
@@ -61,6 +61,9 @@ int file_read_copy(struct reading *r, const Gantry__Domain *d, const yaml_node_t
 
 /* cluster_file_devices.c */
 int file_read_devices(struct reading *r, void *into, const yaml_node_t *value);
+
+/* cluster_file_notify.c */
+int file_read_notifications(struct reading *r, void *into, const yaml_node_t *value);
 
 /* cluster_file_backups.c */
 int file_read_repositories(struct reading *r, void *into, const yaml_node_t *value);

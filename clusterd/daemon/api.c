@@ -183,7 +183,7 @@ static void on_console(struct api_client *client, Gantry__CtlMessage *m)
 		api__on_console_close(client);
 }
 
-/* Handles requests that an agent answers. */
+/* Handles requests that an agent or another program answers. */
 static void on_question(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_IMAGE_READ)
@@ -192,6 +192,8 @@ static void on_question(struct api_client *client, Gantry__CtlMessage *m)
 		api__on_pool_check(client, m->id, m->pool_check);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_REPOSITORY_ASK)
 		api__on_repository_ask(client, m->id, m->repository_ask);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_NOTIFY_TEST)
+		api__on_notify_test(client, m->id, m->notify_test);
 	else
 		api__on_network_check(client, m->id, m->network_check);
 }
@@ -273,6 +275,7 @@ static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 	case GANTRY__CTL_MESSAGE__BODY_POOL_CHECK:
 	case GANTRY__CTL_MESSAGE__BODY_NETWORK_CHECK:
 	case GANTRY__CTL_MESSAGE__BODY_REPOSITORY_ASK:
+	case GANTRY__CTL_MESSAGE__BODY_NOTIFY_TEST:
 		on_question(client, m);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT:
@@ -308,6 +311,7 @@ static void client_free(struct api_client *client)
 	api__question_drop(client->pool);
 	api__question_drop(client->network);
 	api__repository_drop(client->repository);
+	api__notify_test_drop(client->notify_test);
 	api__fence_tests_client_gone(client);
 	api__checks_client_gone(client);
 	api__host_check_client_gone(client);

@@ -20,6 +20,7 @@
  *   api_recover.c   whether a host still belongs to the cluster; recovery without most hosts
  *   api_backup.c    the cluster's state and keys, for a backup
  *   api_fence.c     tests of fence devices
+ *   api_notify.c    tests of notification targets
  *   api_whatif.c    predicts host failures, and explains the planner's decisions
  *   api_migrate_check.c  checks a migration; the CPU model of guests */
 #pragma once
@@ -62,6 +63,7 @@ struct login_limit;
 struct api_fence_test;
 struct api_check;
 struct api_host_check;
+struct api_notify_test;
 struct api_question;
 struct api_repository;
 
@@ -89,6 +91,7 @@ struct api_client {
 	struct api_host_check *host_check;
 	struct api_question *image, *guest_command, *pool, *network;
 	struct api_repository *repository;
+	struct api_notify_test *notify_test;
 	struct buf backup; /* the backup that the client is fetching */
 };
 
@@ -194,6 +197,9 @@ void api__on_fence_test(struct api_client *client, uint64_t id, const Gantry__Ct
 void api__fence_test_step(uv_timer_t *timer);
 void api__fence_tests_client_gone(struct api_client *client);
 void api__fence_tests_close(struct api *api);
+void api__on_notify_test(struct api_client *client, uint64_t id, const Gantry__CtlNotifyTest *request);
+/* The client is gone. NULL is allowed. */
+void api__notify_test_drop(struct api_notify_test *t);
 void api__on_migrate_check(struct api_client *client, uint64_t id, const Gantry__CtlMigrateCheck *asked);
 void api__on_cpu_baseline(struct api_client *client, uint64_t id);
 void api__checks_client_gone(struct api_client *client);

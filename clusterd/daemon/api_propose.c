@@ -99,13 +99,13 @@ static bool complete(struct api_client *client, uint64_t id, Gantry__Command *co
 	}
 }
 
-/* Returns a text field that is too long, or NULL. Specifications have their own limits. All other texts stay in the
- * cluster's state as they are, some a thousand times. */
+/* Returns a text field that is too long, or NULL. Specifications and notification targets have their own limits. All
+ * other texts stay in the cluster's state as they are, some a thousand times. */
 static const ProtobufCFieldDescriptor *find_long_text(const ProtobufCMessage *m)
 {
 	const ProtobufCFieldDescriptor *found = NULL;
 
-	if (m->descriptor == &gantry__domain_spec__descriptor)
+	if (m->descriptor == &gantry__domain_spec__descriptor || m->descriptor == &gantry__notify_target__descriptor)
 		return NULL;
 	for (unsigned i = 0; !found && i < m->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];

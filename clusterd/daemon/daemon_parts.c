@@ -12,6 +12,7 @@
 #include "clusterd/daemon/backup_keeper.h"
 #include "clusterd/daemon/copy_keeper.h"
 #include "clusterd/daemon/cluster_node.h"
+#include "clusterd/daemon/notify_keeper.h"
 #include "clusterd/daemon/proof_keeper.h"
 #include "clusterd/daemon/quorum_link.h"
 #include "lib/log.h"
@@ -32,6 +33,7 @@ struct daemon_parts {
 	struct backup_keeper *keeper;
 	struct proof_keeper *proofs;
 	struct copy_keeper *copies;
+	struct notify_keeper *notices;
 	unsigned open_keepers;
 	uv_timer_t tls_retry;
 	bool logged_tls;
@@ -282,6 +284,7 @@ int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, struct daem
 	parts->quorum = quorum_link_new(loop, on_quorum_info, parts);
 	parts->keeper = backup_keeper_new(loop, parts->node);
 	parts->proofs = proof_keeper_new(loop, parts->node);
+	parts->notices = notify_keeper_new(loop, parts->node);
 	*ret = parts;
 	/* If this fails, the caller has to call daemon_parts_stop(). */
 	return start_api(parts, err);
@@ -298,6 +301,7 @@ static void part_stopped(void *data)
 	backup_keeper_free(parts->keeper);
 	copy_keeper_free(parts->copies);
 	proof_keeper_free(parts->proofs);
+	notify_keeper_free(parts->notices);
 	free(parts);
 	on_stopped(stopped_data);
 }
@@ -325,8 +329,9 @@ void daemon_parts_stop(struct daemon_parts *parts, void (*on_stopped)(void *data
 	api_close(parts->api, part_stopped, parts);
 	agent_link_close(parts->agent);
 	quorum_link_close(parts->quorum);
-	parts->open_keepers = 3;
+	parts->open_keepers = 4;
 	backup_keeper_close(parts->keeper, keeper_stopped, parts);
 	copy_keeper_close(parts->copies, keeper_stopped, parts);
 	proof_keeper_close(parts->proofs, keeper_stopped, parts);
+	notify_keeper_close(parts->notices, keeper_stopped, parts);
 }

@@ -7,11 +7,12 @@ clusterd_daemon_sources = ['agent_link.c', 'goals_sender.c', 'api.c', 'api_acces
   'api_question.c', 'api_guest_command.c', 'api_pool.c', 'api_network.c', 'api_repository.c',
   'api_tpm_keys.c', 'backup_keeper.c',
   'copy_keeper.c', 'keeper.c',
+  'api_notify.c', 'notify_keeper.c',
   'cluster_node.c', 'corosync_config.c', 'cpg_bundle.c', 'cpg_exits.c', 'cpg_link.c', 'cpg_view.c', 'daemon_parts.c',
   'fence_runner.c', 'join_tokens.c', 'member_links.c', 'metrics_only.c', 'model_page.c', 'pam_check.c',
   'place_asks.c', 'proof_keeper.c', 'quorum_link.c', 'soft_state.c', 'store.c']
 clusterd_daemon_deps = [dep_store_db, dep_backup_program, dep_fencing, dep_daemon, dep_rpc, dep_sqlite, dep_isal,
-  dep_corosync,
+  dep_corosync, dep_notify_program,
   dep_crypt, dep_pam,
   dependency('libcorosync_common')]
 

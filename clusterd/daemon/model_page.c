@@ -320,8 +320,9 @@ static Gantry__ClusterModel *copy_settings(const struct page *p)
 
 	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
 		*(size_t *)((char *)&settings + lists[i].n) = 0;
-	/* The stored answers to clients are internal. */
+	/* The stored answers to clients are internal, and so is the outbox. */
 	settings.n_requests = 0;
+	settings.notify = NULL;
 	copy = pb_clone(&settings);
 	secrets_hide(copy);
 	for (size_t i = 0; p->request->fence_secrets && i < state->n_repositories; i++) {
@@ -329,6 +330,10 @@ static Gantry__ClusterModel *copy_settings(const struct page *p)
 
 		pb_set_bytes(&copy->repositories[i]->key, r->key.data, r->key.len);
 		pb_set_string(&copy->repositories[i]->secret_key, r->secret_key);
+	}
+	for (size_t i = 0; p->request->fence_secrets && i < state->n_notify_targets; i++) {
+		gantry__notify_target__free_unpacked(copy->notify_targets[i], NULL);
+		copy->notify_targets[i] = pb_clone(state->notify_targets[i]);
 	}
 	return copy;
 }

@@ -762,6 +762,28 @@ variable _GANTRY_TOKEN_ for *clusterctl* on a host, and have the rights of their
 *token list*, *token delete* _NAME_
 	List the tokens and their expiry dates; revoke one immediately.
 
+# NOTIFICATIONS
+
+The cluster reports failed hosts with what became of their domains, failed backups, crashes, the loss of the quorum,
+and what *cluster verify* finds. Messages wait while a server is down.
+
+*notify add* _NAME_ _TARGET_ [*--for* all|errors] [*--ca-file* _FILE_] [*--change*] [_OPTION_...]
+	Add a target, or replace one with *--change*. _TARGET_ is *mail:*_ADDRESS_[,_ADDRESS_...], the URL of a
+	webhook, or *file:*_PATH_ with that URL in the file, where other users cannot see it. With *--ca-file* only
+	these certificates are trusted.
+
+	Mail needs *--server* _smtps://HOST[:PORT]_ (TLS) or _smtp://HOST[:PORT]_ (STARTTLS, unless *--no-tls* is
+	given). *--user* _USER_ and *--password-file* _FILE_ log in. *--from* _ADDRESS_ sets the sender.
+
+	A webhook gets JSON. *--signing-key-file* _FILE_ signs it with HMAC-SHA256. *--header-file* _FILE_ adds a
+	header such as _Authorization: Bearer TOKEN_.
+
+*notify list*, *notify delete* _NAME_
+	List the targets, with the number of waiting messages and why they cannot be delivered, or delete one.
+
+*notify test* _NAME_
+	Send a test message from this host, and print what the server answers.
+
 # TASKS AND EVENTS
 
 *task list* [*--running*], *task watch* _TASK_, *task cancel* _TASK_...

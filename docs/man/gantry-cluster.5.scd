@@ -81,6 +81,9 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 *promises*
 	What a loss may cost, by domain, _@LABEL_ or _@all_.
 
+*notifications*
+	Who is told about incidents and problems, by name.
+
 *hosts*, *domains*
 	By name.
 
@@ -143,6 +146,9 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 	*copies-replace*: a time
 		How long the second copy of a volume may be on a host that is off, before another host gets one
 		instead. Default: 3600s.
+	*notify-after*: a time
+		How long a finding of *cluster verify* has to last before a notification is sent. It counts as gone
+		after five times as long. Default: 60s.
 
 # POOLS
 
@@ -200,6 +206,20 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 	*back-in*: a time from 1m to 366d
 		Required for a promise: a restored domain is ready after this time. *at* says when restores are tried;
 		the default is 03:00.
+
+# NOTIFICATIONS
+
+The keys of a target, as in *clusterctl notify add*. Secrets are given as _kept_, _ask_ or _file:/PATH_.
+
+	*mail*: a list of addresses
+		With *server* (_smtps://HOST[:PORT]_ or _smtp://HOST[:PORT]_), and if needed *from*, *user*, the secret
+		*password*, and *no-tls* (yes or no).
+	*url*: a secret
+		Of a webhook, instead of *mail*. If needed with the secrets *signing-key* and *header*.
+	*ca*: certificates in PEM format
+		The only ones that are trusted. Default: those of the hosts.
+	*for*: all or errors
+		Default: all.
 
 # HOSTS AND DOMAINS
 

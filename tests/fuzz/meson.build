@@ -10,6 +10,7 @@ fuzz_targets = {
   'image' : [dep_migrate],
   'libvirt_xml' : [dep_libvirt_xml],
   'migration' : [dep_migrate],
+  'notify' : [dep_notify_message],
   'ova_package' : [dep_clusterctl],
   'ovf' : [dep_libvirt_xml],
   'pbjson' : [dep_pbjson],

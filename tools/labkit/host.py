@@ -160,6 +160,7 @@ class Host:
             "gantry-httpd": ("httpd",),
             "gantry-backup": ("backup/program",),
             "gantry-firmware": ("firmware",),
+            "gantry-notify": ("notify",),
             "gantry-replica": ("replica",),
             "gantry-xenstored": ("xenstore",),
         }

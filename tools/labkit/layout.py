@@ -39,6 +39,7 @@ PROGRAMS = {
     "gantry-httpd": "httpd",
     "gantry-backup": "backup/program",
     "gantry-firmware": "firmware",
+    "gantry-notify": "notify",
     "gantry-replica": "replica",
     "gantry-xenstored": "xenstore",
     "gantry-backup-disk.so": "backup/program",  # beside it

@@ -41,6 +41,12 @@
 	ROW(GRANT_SET,        grant_set,        BY_USER,             LEVEL_0_2,  NONE, "granting a role") \
 	ROW(TOKEN_ADD,        token_add,        BY_USER,             LEVEL_0_2,  NONE, "making a token") \
 	ROW(TOKEN_DELETE,     token_delete,     BY_USER,             LEVEL_0_2,  NONE, "deleting a token") \
+	/* notifications */ \
+	ROW(NOTIFY_ADD,       notify_add,       BY_USER,             LEVEL_0_2,  NONE, "adding a notification target") \
+	ROW(NOTIFY_DELETE,    notify_delete,    BY_USER,             LEVEL_0_2,  NONE, \
+	    "deleting a notification target") \
+	ROW(NOTIFY_QUEUE,     notify_queue,     BY_HOST,             LEVEL_0_2,  NONE, "queueing a notification") \
+	ROW(NOTIFY_SENT,      notify_sent,      BY_HOST,             LEVEL_0_2,  NONE, "reporting on a notification") \
 	/* high availability */ \
 	ROW(FENCE_SET,        fence_set,        BY_USER,             NEW_IF(model__sets_disk_fence(c)), ANY, \
 	    "setting a host's fence devices") \

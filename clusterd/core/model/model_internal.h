@@ -159,6 +159,13 @@ const struct why *model__why_was(struct model_apply *a, const char *text, const 
 void model__why_keep(const struct why *why, char **text, Gantry__Reason **reason);
 void model__whys_free(struct why *whys);
 
+/* ---- cluster/model_incident.c: they do nothing in a cluster without notification targets */
+/* The host is about to get another state. */
+void model__incident_host(struct model_apply *a, const Gantry__Host *h, Gantry__HostState to);
+/* The domain's host is proven dead. */
+void model__incident_domain_lost(struct model_apply *a, const Gantry__Domain *d);
+void model__incident_domain_runs(struct model_apply *a, const Gantry__Domain *d);
+
 /* ---- model_requests.c */
 /* Returns the answer that this request received when it was applied; NULL: it was not, or has no id. */
 const Gantry__CommandResult *model__request_find(struct model *m, const Gantry__Command *c);

@@ -43,6 +43,8 @@
 	ROW(NETWORK_REMOVE,   network_remove,   CLUSTER,  CLUSTER) \
 	ROW(DEVICE_ADD,       device_add,       CLUSTER,  CLUSTER) \
 	ROW(DEVICE_REMOVE,    device_remove,    CLUSTER,  CLUSTER) \
+	ROW(NOTIFY_ADD,       notify_add,       CLUSTER,  CLUSTER) \
+	ROW(NOTIFY_DELETE,    notify_delete,    CLUSTER,  CLUSTER) \
 	ROW(VOLUME_CREATE,    volume_create,    STORAGE,  POOL(c->volume ? c->volume->pool : NULL), \
 	    .storage = c->volume ? c->volume->copy_from : NULL, \
 	    .volumes = &c->volume, .n_volumes = c->volume ? 1 : 0, \

@@ -30,6 +30,7 @@
 	ROW(PLAN_ASK,       plan_ask,       RIGHT_VIEW,          CLUSTER) \
 	ROW(CPU_BASELINE,   cpu_baseline,   RIGHT_VIEW,          CLUSTER) \
 	ROW(FENCE_TEST,     fence_test,     RIGHT_HOSTS,         CLUSTER) \
+	ROW(NOTIFY_TEST,    notify_test,    RIGHT_CLUSTER,       CLUSTER) \
 	ROW(POOL_CHECK,     pool_check,     RIGHT_CLUSTER,       CLUSTER) \
 	ROW(REPOSITORY_ASK, repository_ask, right_of_backups(c),  DOMAIN(c->domain)) \
 	/* with it he has all that there is */ \

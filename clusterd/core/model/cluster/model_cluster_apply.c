@@ -23,6 +23,10 @@ static int carry_out(struct model_apply *a, const Gantry__ClusterChange *c)
 		return model__device_add(a, c->device_add);
 	case CHANGE(DEVICE_REMOVE):
 		return model__device_remove(a, c->device_remove);
+	case CHANGE(NOTIFY_ADD):
+		return model__notify_add(a, c->notify_add);
+	case CHANGE(NOTIFY_DELETE):
+		return model__notify_delete(a, c->notify_delete);
 	case CHANGE(LABEL_SET):
 		return model__label_set(a, c->label_set);
 	case CHANGE(FENCE_SET):
@@ -123,6 +127,8 @@ void model__note_revision(struct model_apply *a)
 	case GANTRY__COMMAND__BODY_NETWORK_REMOVE:
 	case GANTRY__COMMAND__BODY_DEVICE_ADD:
 	case GANTRY__COMMAND__BODY_DEVICE_REMOVE:
+	case GANTRY__COMMAND__BODY_NOTIFY_ADD:
+	case GANTRY__COMMAND__BODY_NOTIFY_DELETE:
 	case GANTRY__COMMAND__BODY_LABEL_SET:
 	case GANTRY__COMMAND__BODY_FENCE_SET:
 	case GANTRY__COMMAND__BODY_HA_SET:

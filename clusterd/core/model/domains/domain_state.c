@@ -299,6 +299,8 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 	/* The guest had ended and only its memory was kept. */
 	if (!model_empty(d->kept))
 		d->goal = GOAL(STOPPED);
+	if (d->goal != GOAL(STOPPED))
+		model__incident_domain_lost(a, d);
 	if (d->goal == GOAL(STOPPED)) {
 		ended_as_requested(a, d, why, proof);
 	} else if (d->ha && model__death_counted(a, d)) {
@@ -473,6 +475,7 @@ static void reported_alive(struct model_apply *a, Gantry__Domain *d, const Gantr
 		d->up_since_ms = a->cmd->time_ms;
 		pb_set_string(&d->failed_on, NULL);
 		model__event(a, INFO, "domain", name, "domain-started", "%s runs on %s", name, d->host);
+		model__incident_domain_runs(a, d);
 		model__image_started(a, d);
 		if (task && awaits_start(task)) {
 			pb_set_string(&task->destination, d->host);

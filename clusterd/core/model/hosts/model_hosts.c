@@ -291,6 +291,7 @@ static bool falls_asleep(const Gantry__Host *h, Gantry__HostState to)
 
 static void host_set_state(struct model_apply *a, Gantry__Host *h, Gantry__HostState to, const char *reason)
 {
+	model__incident_host(a, h, to);
 	h->state = to;
 	h->state_since_ms = a->cmd->time_ms;
 	KEEP_HOST_WHY(h, SAID(a, reason));

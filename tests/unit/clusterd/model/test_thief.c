@@ -177,6 +177,8 @@ static const struct row rows[] = {
 	 "create storage snapshot", CLUSTERS},
 	{"backup_plan_set",  "{'plan': {'name': 'p', 'who': ['@']}}",    DOMAIN,  "cluster", CLUSTERS},
 	{"backup_plan_delete", "{'name': 'p'}",                          NOTHING, "cluster", CLUSTERS},
+	{"notify_add",       "{'target': {'name': 'ops', 'url': 'https://x'}}", NOTHING, "cluster", CLUSTERS},
+	{"notify_delete",    "{'name': 'ops'}",                          NOTHING, "cluster", CLUSTERS},
 	{"promise_set",      "{'promise': {'who': '@'}}",                DOMAIN,  "cluster", CLUSTERS},
 	{"promise_delete",   "{'who': '@'}",                             DOMAIN,  "cluster", CLUSTERS},
 
@@ -202,6 +204,7 @@ static const struct row rows[] = {
 	{"plan_ask",         "{'question': 'start', 'name': '@'}",       DOMAIN,  "view", CLUSTERS},
 	{"cpu_baseline",     "{}",                                       NOTHING, "view", CLUSTERS},
 	{"fence_test",       "{'host': 'hostB'}",                        NOTHING, "hosts", CLUSTERS},
+	{"notify_test",      "{'name': 'ops'}",                          NOTHING, "cluster", CLUSTERS},
 	{"pool_check",       "{'pool': {'name': '@'}}",                  POOL,    "cluster", CLUSTERS},
 	{"repository_ask",   "{'verb': 'list', 'domain': '@'}",          DOMAIN,  "snapshot", OWNER},
 	{"repository_ask",   "{'verb': 'list'}",                         NOTHING, "snapshot", CLUSTERS},
@@ -227,10 +230,11 @@ static const struct row rows[] = {
 
 /* What clusterd says, and is never asked. */
 static const char *const answers[] = {
-	"ca_key_is", "result",		"status",	"model",	"task",		 "events",
-	"joined",    "token_is",	"error",	"plan",		"fence_tested",	 "migrate_checked",
-	"image_is",  "cpu_baseline_is", "domain_acted", "pool_checked", "network_facts", "planned",
-	"place",     "backup_part",	"host_checked", "logged_in",	"backup_step",	 NULL,
+	"ca_key_is",	"result",	   "status",	  "model",	     "task",
+	"events",	"joined",	   "token_is",	  "error",	     "plan",
+	"fence_tested", "migrate_checked", "image_is",	  "cpu_baseline_is", "domain_acted",
+	"pool_checked", "network_facts",   "planned",	  "place",	     "backup_part",
+	"host_checked", "logged_in",	   "backup_step", "notify_tested",   NULL,
 };
 
 /* ---- asking ---------------------------------------------------------------------- */

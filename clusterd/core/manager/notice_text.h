@@ -1,0 +1,15 @@
+/* The words of notifications. Pure. Owner of each notice: caller. */
+#pragma once
+
+#include <stdbool.h>
+
+#include "clusterd/core/model/model.h"
+
+/* Returns whether the event is worth a notification. States are not: `cluster verify` finds those. */
+bool notice_text_has_event(const Gantry__Event *e);
+/* Returns the notice about what the command has, and about the events that have not been told. */
+Gantry__Notice *notice_text(const struct model *m, const Gantry__CmdNotifyQueue *c);
+/* Returns the notice of a host that has no quorum. state: node_state_text(). */
+Gantry__Notice *notice_text_alone(const char *host, const char *state);
+/* Returns the notice of `clusterctl notify test`. */
+Gantry__Notice *notice_text_test(const char *host, const char *target);

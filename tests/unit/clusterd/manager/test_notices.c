@@ -1,0 +1,434 @@
+/* Notifications: when the leader tells what, and how the model keeps it until it is delivered. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "cluster/notify_target.h"
+#include "clusterd/core/manager/notices.h"
+#include "lib/cleanup.h"
+#include "lib/limits.h"
+#include "tests/unit/model_fixture.h"
+
+#define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
+#define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING
+#define MINUTE 60
+#define UUID "00000000-0000-4000-8000-%012d"
+
+struct world {
+	struct fixture f;
+	struct notices *leader;
+	Gantry__Findings *found; /* by `cluster verify` */
+	bool verify_fails;
+	unsigned told; /* notices since the last expect() */
+	Gantry__Notice *last;
+};
+
+static int setup(void **state)
+{
+	struct world *w = *state = mem_alloc(sizeof(*w));
+
+	fixture_start(&w->f);
+	fixture_three_hosts(&w->f);
+	fixture_ok(&w->f,
+		   "{'notify_add': {'target': {'name': 'ops', 'url': 'https://chat.example.org/hooks/secret'}}}");
+	w->leader = notices_new();
+	w->found = PB_NEW(Gantry__Findings, gantry__findings__init);
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	struct world *w = *state;
+
+	notices_free(w->leader);
+	gantry__findings__free_unpacked(w->found, NULL);
+	gantry__notice__free_unpacked(w->last, NULL);
+	fixture_end(&w->f);
+	free(w);
+	return 0;
+}
+
+static int queue(struct world *w, Gantry__CmdNotifyQueue *body)
+{
+	Gantry__Command c = GANTRY__COMMAND__INIT;
+
+	c.body_case = GANTRY__COMMAND__BODY_NOTIFY_QUEUE;
+	c.notify_queue = body;
+	return fixture_apply(&w->f, &c);
+}
+
+/* Does what notify_keeper.c does, once a second. */
+static void pass(struct world *w, unsigned seconds)
+{
+	while (seconds--) {
+		uint64_t now = w->f.time_ms += 1000;
+		Gantry__CmdNotifyQueue *c = notices_next(w->leader, &w->f.m, now);
+
+		if (c) {
+			assert_int_equal(queue(w, c), 0);
+			/* Another leader may have decided the same. */
+			assert_int_equal(queue(w, c), STATUS(RETRY));
+			assert_true(pb_texts_are_utf8(c->notice));
+			gantry__notice__free_unpacked(w->last, NULL);
+			w->last = pb_clone(c->notice);
+			w->told++;
+			gantry__cmd_notify_queue__free_unpacked(c, NULL);
+		}
+		if (notices_want_verify(w->leader, &w->f.m, now))
+			notices_verified(w->leader, &w->f.m, w->verify_fails ? NULL : w->found, now, now);
+	}
+}
+
+/* Exactly one notice comes in this time, with this title; NULL: none comes. */
+static void expect(struct world *w, unsigned seconds, const char *title)
+{
+	w->told = 0;
+	pass(w, seconds);
+	if (w->told != (title != NULL))
+		fail_msg("%u notices; the last one: %s", w->told, w->last ? w->last->title : "");
+	if (title)
+		assert_string_equal(w->last->title, title);
+}
+
+static void says(const struct world *w, const char *words)
+{
+	if (!strstr(w->last->text, words))
+		fail_msg("'%s' is not in:\n%s", words, w->last->text);
+}
+
+static void new_leader(struct world *w)
+{
+	notices_free(w->leader);
+	w->leader = notices_new();
+}
+
+static void finds(struct world *w, Gantry__EventSeverity severity, const char *kind, const char *subject,
+		  const char *text)
+{
+	Gantry__Finding f = GANTRY__FINDING__INIT;
+
+	f.severity = severity;
+	f.kind = (char *)kind;
+	f.subject = (char *)subject;
+	f.text = (char *)text;
+	f.remedy = (char *)"repair it";
+	PB_APPEND(w->found, findings, pb_clone(&f));
+}
+
+static void finds_nothing(struct world *w)
+{
+	while (w->found->n_findings)
+		PB_REMOVE(w->found, findings, 0);
+}
+
+static void runs(struct world *w, int i, const char *host, int generation)
+{
+	fixture_okf(&w->f, "{'domain_place': {'uuid': '" UUID "', 'host': '%s', 'generation': %d}}", i, host,
+		    generation);
+	fixture_okf(&w->f,
+		    "{'domain_report': {'uuid': '" UUID "', 'host': '%s', 'generation': %d, 'state': 'running'}}", i,
+		    host, generation);
+}
+
+/* Domain i is called webI and runs on hostA. */
+static void create(struct world *w, int i, bool ha)
+{
+	fixture_okf(&w->f,
+		    "{'domain_create': {'start': true, 'no_ha': %s, 'spec': {'name': 'web%d', 'uuid': '" UUID "', "
+		    "'memory_bytes': 16777216, 'max_memory_bytes': 16777216, 'vcpus': 1, 'max_vcpus': 1}}}",
+		    ha ? "false" : "true", i, i);
+	runs(w, i, "hostA", 1);
+}
+
+static void host_is(struct world *w, const char *host, const char *state)
+{
+	fixture_okf(&w->f, "{'host_state': {'name': '%s', 'state': '%s', 'incarnation': %d, 'proof': 'ipmi: off'}}",
+		    host, state, strcmp(state, "online") == 0 ? 2 : 1);
+}
+
+static void dies(struct world *w, const char *host)
+{
+	host_is(w, host, "lost");
+	host_is(w, host, "fencing");
+	host_is(w, host, "dead");
+}
+
+static void note(struct world *w, const char *kind, const char *text)
+{
+	fixture_okf(&w->f,
+		    "{'event_note': {'severity': 'error', 'subject': 'domain web1', 'kind': '%s', 'text': '%s'}}", kind,
+		    text);
+}
+
+/* ---- incidents */
+
+static void test_an_incident_is_one_notice_with_its_outcome_and_its_findings(void **state)
+{
+	struct world *w = *state;
+
+	create(w, 1, true);
+	create(w, 2, false);
+	host_is(w, "hostA", "lost");
+	host_is(w, "hostA", "fencing");
+	finds(w, ERROR, "host-not-online", "host hostA", "dead");
+	expect(w, 70, NULL); /* as with a watchdog */
+	host_is(w, "hostA", "dead");
+	new_leader(w);
+	expect(w, 5, NULL);
+	runs(w, 1, "hostB", 2);
+	expect(w, 3, "hostA was lost: 1 domain does not run, 1 domain runs again");
+	assert_int_equal(w->last->severity, ERROR);
+	says(w, "- hostA was lost at 00:00:01 UTC. It was fenced after 1 min 10 s (ipmi: off).\n");
+	says(w, "Domains that DO NOT RUN:\n- web2 is stopped: ");
+	says(w, "Domains that run again:\n- web1 on hostB, after 1 min 15 s\n");
+	says(w, "- ERROR host hostA: dead. Remedy: repair it\n");
+	new_leader(w);
+	expect(w, 60 * MINUTE, NULL);
+	host_is(w, "hostA", "online");
+	finds_nothing(w);
+	expect(w, 60 * MINUTE, "host hostA: dead");
+	assert_true(w->last->resolved && w->last->severity == ERROR);
+}
+
+static void test_an_incident_that_goes_on_is_told_and_so_is_its_end(void **state)
+{
+	struct world *w = *state;
+
+	create(w, 1, true);
+	host_is(w, "hostA", "lost");
+	note(w, "fence-failed", "no answer");
+	expect(w, 2 * MINUTE + 3, "hostA was lost, not fenced");
+	says(w, "NOT FENCED, so its domains (1) cannot restart");
+	says(w, "no answer");
+	says(w, "The incident is not over");
+	expect(w, 60 * MINUTE, NULL);
+	host_is(w, "hostA", "fencing");
+	host_is(w, "hostA", "dead");
+	expect(w, 33, "hostA was lost: 1 domain does not run");
+	says(w, "web1 is waiting for a host");
+	expect(w, 60 * MINUTE, NULL);
+	runs(w, 1, "hostB", 2);
+	expect(w, 3, "hostA was lost: 1 domain runs again");
+	assert_null(w->f.m.state->notify->incident);
+}
+
+static void test_hosts_that_fail_together_share_a_notice_even_if_verify_fails(void **state)
+{
+	struct world *w = *state;
+
+	w->verify_fails = true;
+	host_is(w, "hostB", "lost");
+	dies(w, "hostA");
+	expect(w, 10, NULL);
+	host_is(w, "hostB", "online");
+	expect(w, 3, "2 hosts were lost: no domain was affected");
+	says(w, "hostB was lost at 00:00:01 UTC. It was online again after 10.0 s.");
+}
+
+static void test_a_host_in_maintenance_may_go_off(void **state)
+{
+	struct world *w = *state;
+
+	model_host(&w->f.m, "hostC")->mode = GANTRY__HOST_MODE__HOST_MODE_CORDONED;
+	model_host(&w->f.m, "hostC")->mode_until_boot = true;
+	host_is(w, "hostC", "lost");
+	expect(w, 10 * MINUTE, NULL);
+}
+
+static void test_an_incident_may_cause_more_events_than_the_cluster_keeps(void **state)
+{
+	struct world *w = *state;
+
+	model_host(&w->f.m, "hostA")->cpus = model_host(&w->f.m, "hostB")->cpus = 64;
+	for (int i = 1; i <= 200; i++)
+		create(w, i, true);
+	dies(w, "hostA");
+	for (int i = 1; i <= 200; i++)
+		runs(w, i, "hostB", 2);
+	for (int i = 0; i < LIMIT_EVENTS_KEPT; i++)
+		note(w, "other", "noise");
+	expect(w, 3, "hostA was lost: 200 domains run again");
+	says(w, " more\n");
+}
+
+/* ---- findings */
+
+static void test_a_finding_that_flaps_is_told_once(void **state)
+{
+	struct world *w = *state;
+
+	finds(w, WARNING, "pool-full", "pool vms", "1 GiB is free");
+	expect(w, 40, NULL);
+	finds_nothing(w);
+	expect(w, 10 * MINUTE, NULL);
+	finds(w, WARNING, "pool-full", "pool vms", "2 GiB are free");
+	expect(w, 2 * MINUTE, "pool vms: 2 GiB are free");
+	assert_true(!w->last->resolved && w->last->severity == WARNING);
+	for (int i = 0; i < 5; i++) {
+		finds_nothing(w);
+		expect(w, 4 * MINUTE, NULL);
+		finds(w, WARNING, "pool-full", "pool vms", "3 GiB are free");
+		expect(w, 4 * MINUTE, NULL);
+	}
+	finds_nothing(w);
+	w->verify_fails = true;
+	expect(w, 60 * MINUTE, NULL);
+	w->verify_fails = false;
+	expect(w, 60 * MINUTE, "pool vms: 2 GiB are free");
+	assert_true(w->last->resolved);
+}
+
+static void test_a_second_finding_of_the_same_kind_and_subject_is_news(void **state)
+{
+	struct world *w = *state;
+
+	finds(w, ERROR, "pool-lost", "host hostA", "no pool a");
+	expect(w, 10 * MINUTE, "host hostA: no pool a");
+	finds(w, ERROR, "pool-lost", "host hostA", "no pool b");
+	expect(w, 10 * MINUTE, "host hostA: no pool a; no pool b");
+}
+
+static void test_many_findings_of_one_kind_hide_no_other_one(void **state)
+{
+	struct world *w = *state;
+
+	for (int i = 0; i < 500; i++) {
+		_cleanup_free_ char *subject = str_printf("domain web%d", i);
+
+		finds(w, WARNING, "one-copy", subject, "it has one copy");
+	}
+	finds(w, ERROR, "failed", "domain db", "failed:\r\nBcc: x \xc3");
+	expect(w, 10 * MINUTE, "domain db: failed:  Bcc: x ? (and 21 more)");
+	says(w, "others: there are more findings of the same kind");
+	assert_int_equal(w->f.m.state->notify->n_told, LIMIT_NOTIFY_OF_KIND + 2);
+}
+
+/* ---- events */
+
+static void test_failures_are_collected(void **state)
+{
+	struct world *w = *state;
+
+	note(w, "migration-failed", "its user has seen that");
+	expect(w, 10 * MINUTE, NULL);
+	note(w, "backup-failed", "no room");
+	expect(w, MINUTE + 2, "domain web1: no room");
+	for (int i = 0; i < 20; i++) {
+		note(w, "domain-crashed", "it has crashed");
+		expect(w, MINUTE, NULL);
+	}
+	expect(w, 60 * MINUTE, "domain web1: it has crashed");
+	says(w, "it has crashed (20 times)\n");
+	note(w, "backup-failed", "in a storm of events");
+	for (int i = 0; i < LIMIT_EVENTS_KEPT / 2; i++)
+		note(w, "other", "noise");
+	expect(w, 1, "domain web1: in a storm of events");
+}
+
+/* ---- the outbox */
+
+static void put(struct world *w, const char *severity)
+{
+	fixture_okf(&w->f, "{'notify_queue': {'notice': {'id': %d, 'severity': '%s'}}}",
+		    (int)w->f.m.state->notify->last_id + 1, severity);
+}
+
+static void test_a_notice_stays_until_each_target_has_it(void **state)
+{
+	struct world *w = *state;
+	const Gantry__ClusterModel *s = w->f.m.state;
+
+	put(w, "error");
+	fixture_ok(&w->f, "{'notify_add': {'target': {'name': 'boss', 'url': 'http://x', 'errors_only': true, "
+			  "'progress': {'dropped': 7}}}}");
+	put(w, "warning");
+	put(w, "error");
+	assert_int_equal(notify_target_next(s, notify_target_named(s, "boss"))->id, 3);
+	assert_int_equal(notify_target_named(s, "boss")->progress->dropped, 0);
+	fixture_ok(&w->f, "{'notify_sent': {'target': 'ops', 'id': 1, 'reason': 'refused'}}");
+	fixture_ok(&w->f, "{'notify_add': {'target': {'name': 'ops', 'url': 'http://y:81/z'}, 'change': true}}");
+	const Gantry__NotifyTarget *ops = notify_target_named(s, "ops");
+	assert_string_equal(ops->server, "http://y:81");
+	assert_true(ops->progress->failing_ms && ops->progress->waiting == 3);
+	for (int id = 1; id <= 3; id++) {
+		assert_int_equal(notify_target_next(s, ops)->id, id);
+		fixture_okf(&w->f, "{'notify_sent': {'target': 'ops', 'id': %d}}", id);
+	}
+	fixture_refused(&w->f, STATUS(RETRY), "outdated",
+			"{'notify_sent': {'target': 'ops', 'id': 3, 'reason': 'late'}}");
+	assert_true(!ops->progress->failing_ms && !notify_target_next(s, ops) && s->notify->n_outbox == 1);
+	fixture_ok(&w->f, "{'notify_delete': {'name': 'boss'}}");
+	assert_int_equal(s->notify->n_outbox, 0);
+	for (int i = 0; i < LIMIT_NOTIFY_OUTBOX + 2; i++)
+		put(w, "error");
+	assert_true(ops->progress->dropped == 2 && ops->progress->waiting == LIMIT_NOTIFY_OUTBOX);
+	assert_int_equal(notify_target_next(s, ops)->id, 6);
+}
+
+static void test_targets_are_checked_and_limited(void **state)
+{
+	struct world *w = *state;
+
+	fixture_refused(&w->f, STATUS(EXISTS), "--change",
+			"{'notify_add': {'target': {'name': 'ops', 'url': 'http://x'}}}");
+	fixture_refused(&w->f, STATUS(BAD_DATA), "a name",
+			"{'notify_add': {'target': {'name': 'a b', 'url': 'http://x'}}}");
+	fixture_refused(&w->f, STATUS(BAD_DATA), "a URL",
+			"{'notify_add': {'target': {'name': 'a', 'url': 'file:///x'}}}");
+	fixture_refused(&w->f, STATUS(NO_SUCH), "notify list", "{'notify_delete': {'name': 'zz'}}");
+	for (int i = 1; i < LIMIT_NOTIFY_TARGETS; i++)
+		fixture_okf(&w->f, "{'notify_add': {'target': {'name': 't%d', 'url': 'http://x'}}}", i);
+	fixture_refused(&w->f, STATUS(CONSTRAINT), "limit",
+			"{'notify_add': {'target': {'name': 'a', 'url': 'http://x'}}}");
+}
+
+static void test_a_cluster_without_targets_records_nothing(void **state)
+{
+	struct world *w = *state;
+
+	create(w, 1, true);
+	host_is(w, "hostA", "lost");
+	fixture_ok(&w->f, "{'notify_delete': {'name': 'ops'}}");
+	host_is(w, "hostA", "fencing");
+	host_is(w, "hostA", "dead");
+	assert_null(w->f.m.state->notify->incident);
+	expect(w, 10 * MINUTE, NULL);
+}
+
+static void test_backoff_and_who_speaks_without_quorum(void **state)
+{
+	static const uint32_t members[] = {4, 2};
+
+	assert_int_equal(notices_backoff_ms(1), 2000);
+	assert_int_equal(notices_backoff_ms(3), 8000);
+	assert_int_equal(notices_backoff_ms(100000), 300000);
+	assert_true(notices_speaks_alone(2, members, 2, NOTICES_ALONE_MS));
+	assert_false(notices_speaks_alone(2, members, 2, NOTICES_ALONE_MS - 1));
+	assert_false(notices_speaks_alone(4, members, 2, NOTICES_ALONE_MS));
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(test_an_incident_is_one_notice_with_its_outcome_and_its_findings),
+		TEST(test_an_incident_that_goes_on_is_told_and_so_is_its_end),
+		TEST(test_hosts_that_fail_together_share_a_notice_even_if_verify_fails),
+		TEST(test_a_host_in_maintenance_may_go_off),
+		TEST(test_an_incident_may_cause_more_events_than_the_cluster_keeps),
+		TEST(test_a_finding_that_flaps_is_told_once),
+		TEST(test_a_second_finding_of_the_same_kind_and_subject_is_news),
+		TEST(test_many_findings_of_one_kind_hide_no_other_one),
+		TEST(test_failures_are_collected),
+		TEST(test_a_notice_stays_until_each_target_has_it),
+		TEST(test_targets_are_checked_and_limited),
+		TEST(test_a_cluster_without_targets_records_nothing),
+		cmocka_unit_test(test_backoff_and_who_speaks_without_quorum),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
