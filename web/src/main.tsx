@@ -14,6 +14,7 @@ import { LoginPage } from "./login";
 import { MaintenancePage } from "./maintenance";
 import { moving } from "./move";
 import { NetworksPage } from "./networks";
+import { NotificationsPage } from "./notifications";
 import { Outage } from "./outage";
 import { CommandLine, dropFailures, Notes } from "./parts";
 import { RulesPage } from "./rules";
@@ -52,6 +53,7 @@ const pages: {
   { path: "networks", title: "Networks", page: NetworksPage, ofCluster: true },
   { path: "rules", title: "Rules", page: RulesPage, ofCluster: true },
   { path: "backups", title: "Backups", page: BackupsPage },
+  { path: "notifications", title: "Notifications", page: NotificationsPage, ofCluster: true },
   { path: "maintenance", title: "Maintenance", page: MaintenancePage, ofCluster: true },
   { path: "whatif", title: "What if", page: WhatIfPage, ofCluster: true },
   { path: "tasks", title: "Tasks", page: TasksPage },

@@ -68,6 +68,26 @@ def test_pools_are_added_and_removed(cluster, page):
     assert [pool["name"] for pool in cluster.json("pool", "list")] == ["vms"]
 
 
+MAIL = {"to": "a@x.org", "server": "smtps://[::1]:1"}
+WEBHOOK = {"kind": "webhook", "url": "https://[::1]:1/hush", "ca": "-----BEGIN CERTIFICATE-----\nAA"}
+
+
+@pytest.mark.parametrize(
+    "fields, server",
+    [(MAIL, "smtps://[::1]:1"), pytest.param(WEBHOOK, "https://[::1]:1", marks=pytest.mark.long)],
+    ids=["mail", "webhook"],
+)
+def test_a_notification_target_is_added_tested_and_deleted(cluster, page, fields, server):
+    page.go("#/notifications")
+    page.ask("button", "New target", name="ops", **fields)
+    assert "hush" not in page.find("[data-target=ops]", server).text
+    assert [target["ca"] for target in cluster.json("notify", "list")] == [fields.get("ca", "")]
+    page.click("[data-target=ops] button", "Test")
+    page.find("body", f"hostA cannot send to {server}: ")
+    page.ask("[data-target=ops] button", "Delete")
+    assert cluster.json("notify", "list") == []
+
+
 def test_the_parts_of_a_page_share_their_requests(page):
     def requests(path):
         names = page.driver.execute_script("return performance.getEntriesByType('resource').map((one) => one.name)")
@@ -199,6 +219,7 @@ def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
         "storage": "[data-volume]",
         "networks": "[data-network]",
         "backups": "[data-backup=db1]",
+        "notifications": "[aria-label='Notification targets']",
         "maintenance": ".hosts th",
         "whatif": "[aria-pressed]",
         "tasks": "[data-task]",
