@@ -11,6 +11,7 @@ fuzz_targets = {
   'libvirt_xml' : [dep_libvirt_xml],
   'login' : [dep_clusterd_daemon],
   'migration' : [dep_migrate],
+  'notify' : [dep_notify_message],
   'ova_package' : [dep_clusterctl],
   'ovf' : [dep_libvirt_xml],
   'pbjson' : [dep_pbjson],

@@ -180,6 +180,8 @@ static const struct row rows[] = {
 	 "create storage snapshot", CLUSTERS},
 	{"backup_plan_set",  "{'plan': {'name': 'p', 'who': ['@']}}",    DOMAIN,  "cluster", CLUSTERS},
 	{"backup_plan_delete", "{'name': 'p'}",                          NOTHING, "cluster", CLUSTERS},
+	{"notify_add",       "{'target': {'name': 'ops', 'url': 'https://x'}}", NOTHING, "cluster", CLUSTERS},
+	{"notify_delete",    "{'name': 'ops'}",                          NOTHING, "cluster", CLUSTERS},
 	{"promise_set",      "{'promise': {'who': '@'}}",                DOMAIN,  "cluster", CLUSTERS},
 	{"promise_delete",   "{'who': '@'}",                             DOMAIN,  "cluster", CLUSTERS},
 
@@ -209,6 +211,7 @@ static const struct row rows[] = {
 	{"plan_ask",         "{'question': 'start', 'name': '@'}",       DOMAIN,  "view", CLUSTERS},
 	{"cpu_baseline",     "{}",                                       NOTHING, "view", CLUSTERS},
 	{"fence_test",       "{'host': 'hostB'}",                        NOTHING, "hosts", CLUSTERS},
+	{"notify_test",      "{'name': 'ops'}",                          NOTHING, "cluster", CLUSTERS},
 	{"pool_check",       "{'pool': {'name': '@'}}",                  POOL,    "cluster", CLUSTERS},
 	{"repository_ask",   "{'verb': 'list', 'domain': '@'}",          DOMAIN,  "snapshot", OWNER},
 	{"repository_ask",   "{'verb': 'list'}",                         NOTHING, "snapshot", CLUSTERS},
@@ -262,6 +265,7 @@ static const char *const answers[] = {
 	"factor_needed",
 	"oidc_offer",
 	"oidc_is",
+	"notify_tested",
 	NULL,
 };
 
