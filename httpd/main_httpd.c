@@ -11,8 +11,6 @@
 #include "lib/log.h"
 #include "lib/paths.h"
 
-#define PORT 8443
-
 static const char usage[] = "Usage: gantry-httpd [OPTION]...\n"
 			    "The cluster over HTTPS: an interface for programs, metrics, the web console.\n"
 			    "\n"
@@ -82,8 +80,11 @@ static int read_options(int argc, char **argv, struct server_config *config, boo
 
 int main(int argc, char **argv)
 {
-	struct server_config config = {
-		.port = PORT, .cert = PATH_PKI_CERT, .key = PATH_PKI_KEY, .socket = PATH_CTL_SOCKET, .web = PATH_WEB};
+	struct server_config config = {.port = PORT_HTTPS,
+				       .cert = PATH_PKI_CERT,
+				       .key = PATH_PKI_KEY,
+				       .socket = PATH_CTL_SOCKET,
+				       .web = PATH_WEB};
 	struct server *server;
 	struct err err = {0};
 	bool debug = false;

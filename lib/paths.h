@@ -36,6 +36,7 @@
 #define PORT_COROSYNC 5405  /* UDP; corosync's own default */
 #define PORT_CTL 8001	    /* clusterd: API and join over TLS */
 #define PORT_MIGRATION 8002 /* agent: migration, as in xend */
+#define PORT_HTTPS 8443	    /* gantry-httpd: API and web console */
 /* gantry-replica: a port for each volume that exists on two hosts. Below those that the kernel gives to clients. */
 #define PORT_COPIES 20000
 #define PORT_COPIES_N 10000

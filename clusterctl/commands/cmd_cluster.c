@@ -283,6 +283,16 @@ static int set_up_first_host(struct invocation *inv, struct ctl_client *c)
 	return rc;
 }
 
+static void print_console(void)
+{
+	_cleanup_free_ char *address = own_address();
+	bool ipv6 = strchr(address, ':') != NULL;
+
+	printf("The web console is at https://%s%s%s:%d/. Create its first user:\n"
+	       "  clusterctl user add NAME\n  clusterctl grant NAME admin\n",
+	       ipv6 ? "[" : "", address, ipv6 ? "]" : "", PORT_HTTPS);
+}
+
 int cmd_cluster_init(struct invocation *inv)
 {
 	_cleanup_free_ char *token = NULL;
@@ -303,9 +313,12 @@ int cmd_cluster_init(struct invocation *inv)
 		rc = ask_token(inv, &token);
 	if (rc < 0)
 		return rc;
-	if (inv->format == OUTPUT_TABLE)
-		printf("Cluster '%s' is created, with this host as its first member.\n", inv->args[0]);
-	return print_token(inv, token);
+	if (inv->format != OUTPUT_TABLE)
+		return print_token(inv, token);
+	printf("Cluster '%s' is created, with this host as its first member.\n", inv->args[0]);
+	rc = print_token(inv, token);
+	print_console();
+	return rc;
 }
 
 /* ---- join */

@@ -500,8 +500,8 @@ If both a _DOMAIN_ and a _FILE_ are possible, an argument with _/_ or _._ is a f
 
 *cluster init* _NAME_ [*--address* _IP_] [*--migration-address* _IP_] [*--host-name* _NAME_] [*--bridge* _BRIDGE_] [*--uplink* _INTERFACE_] [*--watchdog* _DEVICE_] [*--accel* _MODE_] [*--token* _MS_] [*--no-start*] [*--force*]
 	Create a cluster with this host as its first member: write the CA and its keys, corosync's configuration and
-	_/etc/gantry/host.yaml_, start the services, and print the command that other hosts join with. If it was
-	interrupted, run it again.
+	_/etc/gantry/host.yaml_, start the services, and print the command that other hosts join with, the
+	address of the web console, and the commands that create its first user. If it was interrupted, run it again.
 
 	It first runs the checks of *cluster check-host*. Errors stop it before anything changes, unless *--force*
 	is given; warnings do not.
@@ -534,7 +534,7 @@ If both a _DOMAIN_ and a _FILE_ are possible, an argument with _/_ or _._ is a f
 	confirms it. For hosts whose network is configured in _/etc/network/interfaces_.
 
 *cluster token*
-	Create another token. It is valid for one host and 24 hours.
+	Create another token. It is valid for one host and 24 hours. Users need the right *access*.
 
 *cluster status*
 	Show the members, the quorum and the replicated log, as seen by the host that answers.

@@ -104,9 +104,10 @@ class Cluster:
             self.ctl("pool", "add", POOL, f"nfs://{STORE}/pool")
 
     def init(self):
+        """Returns what the command has printed."""
         first = self.hosts[0]
         self.say(f"clusterctl cluster init, on {first}")
-        self.ctl(
+        done = self.ctl(
             "cluster",
             "init",
             self.name,
@@ -123,6 +124,7 @@ class Cluster:
             host=first,
         )
         self.wait_online(first)
+        return done.stdout
 
     def join(self, host):
         first = self.hosts[0]
