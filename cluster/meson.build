@@ -1,13 +1,13 @@
 # What is true of the cluster's objects, whichever program asks: pure.
 lib_cluster = static_library('cluster', ['backup_plan.c', 'ceph_place.c', 'device_kind.c', 'domain_data.c',
   'domain_tag.c',
-  'iscsi_lun.c', 'network_kind.c', 'next_spec.c', 'pool_kind.c', 'promise.c',
+  'iscsi_lun.c', 'network_kind.c', 'next_spec.c', 'object_words.c', 'pool_kind.c', 'promise.c',
   'reason.c', 'repository_kind.c', 'settings.c', 'units.c'],
   include_directories : root_inc, dependencies : dep_words)
 dep_cluster = declare_dependency(link_with : lib_cluster, dependencies : dep_words)
 
 # The cluster as people and programs see it: clusterctl and gantry-httpd show it alike.
-lib_cluster_view = static_library('cluster_view', ['object_words.c',
+lib_cluster_view = static_library('cluster_view', [
   'view/cluster_verify.c', 'view/copy_view.c', 'view/device_view.c',
   'view/host_view.c', 'view/metrics_text.c', 'view/model_pages.c',
   'view/periodic_view.c',

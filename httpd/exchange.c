@@ -165,6 +165,7 @@ void exchange__ask_model(struct exchange *x, unsigned kinds, void (*use)(struct 
 			r->kinds[r->n_kinds++] = (Gantry__ModelKind)kind;
 	r->events = kinds & KIND(EVENT);
 	r->host_facts = c && c->host_facts;
+	r->access_lists = c && c->access_lists;
 	if (domain && x->match.n_names == 1)
 		pb_string_append(&r->domains, &r->n_domains, x->match.names[0]);
 	x->question = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
@@ -445,6 +446,10 @@ static void on_other(struct exchange *x, const Gantry__CtlMessage *m)
 	if (!f)
 		exchange__answer_problem(x, STATUS(FAILED), false,
 					 "clusterd sent an answer that this gantry-httpd does not understand");
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_FENCE_TESTED)
+		exchange__on_fence_tested(x, m->fence_tested);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_ME)
+		answer_tagged(x, "", pbjson_from_message(&m->me->base, true));
 	else
 		exchange__answer_json(x, 200, pbjson_from_message(&m->result->base, true));
 }
@@ -507,7 +512,7 @@ static void on_late(uv_timer_t *timer)
 
 void exchange__wait(struct exchange *x)
 {
-	uv_timer_start(&x->timer, on_late, x->answer_ms, 0);
+	uv_timer_start(&x->timer, on_late, route_answer_ms(x->match.route, x->answer_ms), 0);
 }
 
 static void on_heartbeat(uv_timer_t *timer)

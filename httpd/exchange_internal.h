@@ -28,7 +28,7 @@ struct exchange {
 	Gantry__CtlModel *model;	       /* the pages so far */
 	void (*use_model)(struct exchange *x); /* called when all pages are there */
 	struct verify_steps *verify;
-	json_t *found;		  /* exchange_backups.c: what the repositories have answered */
+	json_t *found;		  /* what the repositories, or the fence devices, have answered */
 	size_t asked;		  /* the repository that answers, in `found` */
 	Gantry__CtlMessage *next; /* sent when the repository has answered */
 	Gantry__Backup *backup;	  /* that is restored */
@@ -43,6 +43,11 @@ void exchange__send_question(struct exchange *x);
 void exchange__ask_model(struct exchange *x, unsigned kinds, void (*use)(struct exchange *x));
 /* Gives clusterd x->answer_ms from now. */
 void exchange__wait(struct exchange *x);
+
+/* exchange_fence.c */
+
+/* Collects the steps of a test of fence devices, and answers with all of them after the last one. */
+void exchange__on_fence_tested(struct exchange *x, const Gantry__CtlFenceTested *step);
 
 /* exchange_backups.c */
 

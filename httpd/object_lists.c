@@ -60,6 +60,31 @@ static json_t *devices_of_host(const Gantry__ClusterModel *s, const Gantry__Host
 	return json_pack("{s:s, s:o}", "name", h->name, "devices", devices);
 }
 
+static json_t *fence_devices_of(const Gantry__Host *h)
+{
+	Gantry__CmdFenceSet set = GANTRY__CMD_FENCE_SET__INIT;
+
+	set.host = h->name;
+	set.devices = h->fence;
+	set.n_devices = h->n_fence;
+	return pbjson_from_message(&set.base, true);
+}
+
+/* An older clusterd sends no lists. */
+#define ACCESS_LIST(name, field)                                                                                       \
+	json_t *name(const Gantry__CtlModel *m)                                                                        \
+	{                                                                                                              \
+		json_t *list = json_array();                                                                           \
+                                                                                                                       \
+		for (size_t i = 0; m->access_lists && i < m->access_lists->n_##field; i++)                             \
+			json_array_append_new(list, pbjson_from_message(&m->access_lists->field[i]->base, true));      \
+		return list;                                                                                           \
+	}
+
+ACCESS_LIST(list_users, users)
+ACCESS_LIST(list_roles, roles)
+ACCESS_LIST(list_tokens, tokens)
+LIST(list_fence_devices, hosts, true, fence_devices_of(x))
 LIST(list_domains_in_full, domains, !x->is_template, in_full(m, x))
 LIST(list_templates_in_full, domains, x->is_template, in_full(m, x))
 LIST(list_domains, domains, !x->is_template, view_domain_json(m, x, false))

@@ -19,6 +19,12 @@ json_t *list_repositories(const Gantry__CtlModel *m);
 json_t *list_backup_plans(const Gantry__CtlModel *m);
 json_t *list_promises(const Gantry__CtlModel *m);
 json_t *list_devices(const Gantry__CtlModel *m);
+/* These three need CtlModel.access_lists. */
+json_t *list_users(const Gantry__CtlModel *m);
+json_t *list_roles(const Gantry__CtlModel *m);
+json_t *list_tokens(const Gantry__CtlModel *m);
+/* For each host its name and its fence devices. Secret parameters have no value. */
+json_t *list_fence_devices(const Gantry__CtlModel *m);
 /* For each host its name and its devices. */
 json_t *list_host_devices(const Gantry__CtlModel *m);
 /* The same with specifications and snapshots. */

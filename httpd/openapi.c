@@ -332,9 +332,18 @@ static json_t *answer_schema(json_t *schemas, const struct route *r)
 {
 	static const struct {
 		const char *question;
-		const ProtobufCMessageDescriptor *answer;
+		const ProtobufCMessageDescriptor *answer; /* NULL: a Result */
 	} answered[] = {{"domain_act", &gantry__domain_acted__descriptor},
 			{"migrate_check", &gantry__ctl_migrate_checked__descriptor},
+			{"who_am_i", &gantry__ctl_me__descriptor},
+			{"setup_ask", &gantry__ctl_setup__descriptor},
+			{"user_add", NULL},
+			{"password_set", NULL},
+			{"own_password", NULL},
+			{"token_make", &gantry__ctl_token_made__descriptor},
+			{"own_token", &gantry__ctl_token_made__descriptor},
+			{"token", &gantry__ctl_token_is__descriptor},
+			{"fence_test", &gantry__fence_test_result__descriptor},
 			{"what_if", &gantry__ctl_plan__descriptor},
 			{"plan_ask", &gantry__ctl_planned__descriptor},
 			{"cpu_baseline", &gantry__ctl_cpu_baseline_is__descriptor}};
@@ -343,7 +352,7 @@ static json_t *answer_schema(json_t *schemas, const struct route *r)
 		return json_pack("{s:[o, o]}", "anyOf", reference("Result"), view_schema(schemas, STABLE_TASK));
 	for (size_t i = 0; i < ARRAY_SIZE(answered); i++)
 		if (strcmp(r->target, answered[i].question) == 0)
-			return message_schema(schemas, answered[i].answer);
+			return answered[i].answer ? message_schema(schemas, answered[i].answer) : reference("Result");
 	return json_object();
 }
 
@@ -360,6 +369,8 @@ static void add_route(json_t *paths, json_t *schemas, const struct route *r)
 	operation = json_pack(
 		"{s:o, s:o}", "parameters", parameters, "responses",
 		answers(r->question ? "200" : "2XX", "done, or started as a task", answer_schema(schemas, r)));
+	if (strcmp(r->path, ROUTE_SETUP) == 0)
+		json_object_set_new(operation, "security", json_array());
 	if (r->clusterctl)
 		json_object_set_new(operation, "summary", json_sprintf("clusterctl %s", r->clusterctl));
 	if (strcmp(r->method, "GET") != 0 && strcmp(r->method, "DELETE") != 0)

@@ -9,6 +9,8 @@
 #include "lib/cleanup.h"
 #include "proto/pbjson.h"
 
+#define FENCE_STEP_MS (3660 * 1000) /* a little longer than the longest time-out of a fence device */
+
 const struct collection collections[] = {
 	{"domains",
 	 KIND(HOST) | KIND(DOMAIN) | KIND(IMAGE),
@@ -31,6 +33,28 @@ const struct collection collections[] = {
 	{"rules", KIND(SETTINGS), list_rules, {"name"}, STABLE_KINDS, &gantry__placement_rule__descriptor},
 	{"repositories", KIND(SETTINGS), list_repositories, {"name"}, STABLE_KINDS, &gantry__repository__descriptor},
 	{"backup-plans", KIND(SETTINGS), list_backup_plans, {"name"}, STABLE_KINDS, &gantry__backup_plan__descriptor},
+	{"users",
+	 KIND(SETTINGS),
+	 list_users,
+	 {"name"},
+	 STABLE_KINDS,
+	 &gantry__user_info__descriptor,
+	 .access_lists = true},
+	{"roles",
+	 KIND(SETTINGS),
+	 list_roles,
+	 {"name"},
+	 STABLE_KINDS,
+	 &gantry__role_info__descriptor,
+	 .access_lists = true},
+	{"tokens",
+	 KIND(SETTINGS),
+	 list_tokens,
+	 {"name"},
+	 STABLE_KINDS,
+	 &gantry__token_info__descriptor,
+	 .access_lists = true},
+	{"fence-devices", KIND(HOST), list_fence_devices, {"host"}, STABLE_KINDS, &gantry__cmd_fence_set__descriptor},
 	{"devices", KIND(HOST) | KIND(DOMAIN), list_devices, {"name"}, STABLE_KINDS, .host_facts = true},
 	{"host-devices", KIND(HOST) | KIND(DOMAIN), list_host_devices, {"name"}, STABLE_KINDS, .host_facts = true},
 	{"promises", KIND(SETTINGS) | KIND(DOMAIN), list_promises, {"who"}, STABLE_KINDS},
@@ -97,6 +121,8 @@ const struct route routes[] = {
 	{"POST",   "hosts/{}/fence",            "fence_run",        {"host"},           NULL, "fence run"},
 	{"POST",   "hosts/{}/fence/confirm",    "fence_confirm",    {"host"},           NULL, "fence confirm"},
 	{"PUT",    "hosts/{}/fence/devices",    "fence_set",        {"host"},           NULL, "fence set"},
+	{"POST",   "hosts/{}/fence/test",       "fence_test",       {"host"},           NULL, "fence test",
+	 .question = true, .answer_ms = FENCE_STEP_MS},
 	{"POST",   "volumes",                   "volume_create",    {0},                NULL, "vol create"},
 	{"DELETE", "volumes/{}/{}",             "volume_delete",    {"pool", "name"},   NULL, "vol delete"},
 	{"POST",   "volumes/{}/{}/forget",      "volume_delete",    {"pool", "name"},   "{'forget': true}",
@@ -143,6 +169,8 @@ const struct route routes[] = {
 	{"PATCH",  "cluster",                   "cluster_set",      {0},                NULL, "cluster set",
 	 .patch = &patch_cluster},
 	{"POST",   "cluster/apply",             "cluster_apply",    {0},                NULL, "cluster apply"},
+	{"POST",   "cluster/join-token",        "token",            {0},                NULL, "cluster token",
+	 .question = true},
 	{"POST",   "cluster/roll",              "roll_start",       {0},                NULL, "cluster roll"},
 	{"POST",   "cluster/roll/control",      "roll_control",     {0},                NULL, "cluster roll"},
 	{"POST",   "cluster/ha",                "ha_arm",           {0},                NULL, "ha arm"},
@@ -150,10 +178,20 @@ const struct route routes[] = {
 	 .question = true},
 	{"POST",   "cluster/plan",              "plan_ask",         {0},                NULL, "plan start",
 	 .question = true},
+	{"GET",    ROUTE_SETUP,                 "setup_ask",        {0},                NULL, NULL, .question = true},
+	{"GET",    "me",                        "who_am_i",         {0},                NULL, NULL, .question = true},
+	{"PUT",    "me/password",               "own_password",     {0},                NULL, NULL, .question = true},
+	{"POST",   "me/tokens",                 "own_token",        {0},                NULL, NULL, .question = true},
+	{"POST",   "users",                     "user_add",         {0},                NULL, "user add",
+	 .question = true},
+	{"PUT",    "users/{}/password",         "password_set",     {"name"},           NULL, "user passwd",
+	 .question = true},
 	{"DELETE", "users/{}",                  "user_delete",      {"name"},           NULL, "user delete"},
 	{"POST",   "users/{}/grants",           "grant_set",        {"user"},           NULL, "grant"},
 	{"POST",   "roles",                     "role_add",         {0},                NULL, "role add"},
 	{"DELETE", "roles/{}",                  "role_delete",      {"name"},           NULL, "role delete"},
+	{"POST",   "tokens",                    "token_make",       {0},                NULL, "token create",
+	 .question = true},
 	{"DELETE", "tokens/{}",                 "token_delete",     {"name"},           NULL, "token delete"},
 	{NULL},
 };
@@ -175,9 +213,9 @@ const struct route routes_dry[] = {
 const struct route_missing routes_missing[] = {
 	{"cluster_init", "there is no server before the cluster exists"},
 	{"volume_export", "writes a file on a host, for a program there"},
-	{"user_set", "the password is hashed by the client, and never sent"},
+	{"user_set", "clusterd makes it from a request with the password"},
 	{"backup_restore", "gantry-httpd makes it from the backup that a request names"},
-	{"token_add", "the client creates the token, and sends only its hash"},
+	{"token_add", "clusterd makes it when it creates a token"},
 	{NULL},
 };
 
@@ -323,6 +361,11 @@ const struct object_patch *route_patch_of(const struct collection *c)
 		if (r->patch && strcmp(r->path, one) == 0)
 			return r->patch;
 	return NULL;
+}
+
+unsigned route_answer_ms(const struct route *r, unsigned usual_ms)
+{
+	return r && r->answer_ms ? r->answer_ms : usual_ms;
 }
 
 /* ---- dry runs ---------------------------------------------------------------------- */

@@ -13,6 +13,7 @@
 
 #define ROUTE_NAMES_MAX 3
 #define ROUTE_PREFIX "/api/v1/"
+#define ROUTE_SETUP "setup" /* the only route of the table that needs no token */
 
 /* A list of objects. GET returns all of them, or one. */
 struct collection {
@@ -24,6 +25,7 @@ struct collection {
 	const ProtobufCMessageDescriptor *message;
 	json_t *(*in_full)(const Gantry__CtlModel *m); /* for a single object; NULL: items */
 	bool host_facts;			       /* Host.facts are needed */
+	bool access_lists;			       /* CtlModel.access_lists are needed */
 };
 
 /* A command to the cluster, or a question. */
@@ -35,6 +37,7 @@ struct route {
 	const char *clusterctl;		    /* the command of clusterctl that does the same */
 	bool question;
 	const struct object_patch *patch; /* for PATCH; NULL: the body is the command */
+	unsigned answer_ms;		  /* how long clusterd may take for an answer, or a step; 0: as usual */
 };
 
 /* What ?dry_run=true asks in place of the route with the same method and path. */
@@ -65,6 +68,8 @@ void route_match_clear(struct route_match *match);
 int route_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err);
 /* Returns how PATCH changes these objects, or NULL if it cannot. */
 const struct object_patch *route_patch_of(const struct collection *c);
+/* Returns how long clusterd may take to answer the route. r may be NULL. */
+unsigned route_answer_ms(const struct route *r, unsigned usual_ms);
 /* Returns the route's dry run, or NULL. */
 const struct route *route_dry(const struct route *r);
 /* The same for the dry run of the route, with the route's body. -EINVAL also if it has no dry run. */

@@ -321,11 +321,17 @@ static const char *path_of(const char *uri)
 	return strcmp(uri, "/metrics") == 0 ? uri + 1 : uri + strlen(ROUTE_PREFIX);
 }
 
+/* Returns whether clusterd answers the path without a token. It gets none then, so none can count as accepted. */
+static bool precedes_login(const char *path)
+{
+	return strcmp(path, "login") == 0 || strcmp(path, ROUTE_SETUP) == 0;
+}
+
 /* Reads the token. Returns false, after an error was sent, if the path needs a token and there is no possible one. */
 static bool has_token(struct http_session *s, const char *path, bool *ret_cookie)
 {
 	server__token(s->wsi, s->token, ret_cookie);
-	if (strcmp(path, "login") == 0 || strcmp(path, "openapi.json") == 0 ||
+	if (precedes_login(path) || strcmp(path, "openapi.json") == 0 ||
 	    (strlen(s->token) == CREDENTIAL_HEX && strspn(s->token, "0123456789abcdef") == CREDENTIAL_HEX))
 		return true;
 	say(s, 401, STATUS(PERMISSION),
@@ -348,7 +354,7 @@ static void begin(struct http_session *s, const char *uri)
 	if (cookie && strcmp(method, "GET") != 0 && !server__same_origin(s->wsi))
 		say(s, 403, STATUS(PERMISSION), "the request came from a page of another server");
 	else if (admit_query(s))
-		begin_exchange(s, method, path, strcmp(path, "login") == 0);
+		begin_exchange(s, method, path, precedes_login(path));
 }
 
 static const char *type_of(const char *file)
@@ -394,7 +400,7 @@ static int serve_file(struct http_session *s, const char *uri)
 static bool admit_body(struct http_session *s, const char *uri, unsigned long long len)
 {
 	const char *path = path_of(uri);
-	bool is_login = strcmp(path, "login") == 0, cookie;
+	bool is_login = precedes_login(path), cookie;
 
 	s->begun = s->close_after = true;
 	if (!has_token(s, path, &cookie))

@@ -158,6 +158,13 @@
 #define LIMIT_S3_LIST_BYTES (8u << 20) /* 1000 objects, whose keys have at most 1024 characters */
 #define LIMIT_S3_ERROR_BYTES (64u << 10)
 
+/* Passwords and tokens */
+#define LIMIT_PASSWORD_BYTES 511 /* libxcrypt's maximum */
+#define LIMIT_API_PASSWORDS 8	 /* requests of one user whose passwords wait to be hashed */
+#define LIMIT_TOKEN_DAYS 3650	 /* lifetime of a token */
+#define LIMIT_OWN_TOKEN_DAYS 365 /* of one that users create for themselves */
+#define LIMIT_OWN_TOKENS 16	 /* users who have so many, not counting sessions, cannot create another one */
+
 /* Clients without a valid token, of clusterd or over HTTPS. */
 #define LIMIT_RPC_ANONYMOUS_QUEUE_BYTES (128u << 10) /* unsent bytes per client */
 #define LIMIT_API_HTTPD 1152			     /* connections of gantry-httpd to clusterd */

@@ -36,6 +36,10 @@ lib_rpc = static_library('rpc', ['rpc.c', 'rpc_write.c', 'rpc_connect.c', 'rpc_l
   include_directories : root_inc, dependencies : [dep_words, dep_uv, dep_openssl])
 dep_rpc = declare_dependency(link_with : lib_rpc, dependencies : [dep_words, dep_pbjson, dep_uv, dep_openssl])
 
+lib_password = static_library('password', ['password.c'],
+  include_directories : root_inc, dependencies : [dep_words, dep_crypt])
+dep_password = declare_dependency(link_with : lib_password, dependencies : [dep_words, dep_crypt])
+
 # Runs a program, so it needs more than messages do.
 lib_backup_program = static_library('backup_program', ['backup_program.c'],
   include_directories : root_inc, dependencies : [dep_words, dep_daemon])

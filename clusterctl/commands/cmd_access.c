@@ -1,5 +1,4 @@
 /* user, role, grant, revoke, token: access rights (docs/admin/rights.md). */
-#include <crypt.h>
 #include <errno.h>
 #include <string.h>
 
@@ -12,34 +11,12 @@
 #include "clusterd/core/model/access/access.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
+#include "lib/limits.h"
 #include "proto/credential.h"
+#include "proto/password.h"
 #include "proto/pb.h"
 
-#define DAY_MS (24ull * 3600 * 1000)
-#define PASSWORD_MIN_CHARS 8
-#define TOKEN_DAYS 90
-#define TOKEN_DAYS_MAX 3650
-
 /* ---- users */
-
-/* The prefix of yescrypt, which Debian also uses for passwords. It needs much memory and time, which slows down
- * guessing. */
-static int hash_password(const char *password, char **ret, struct err *err)
-{
-	_cleanup_free_ struct crypt_data *room = mem_alloc(sizeof(*room));
-	char setting[CRYPT_GENSALT_OUTPUT_SIZE];
-	const char *hash = NULL;
-
-	if (strlen(password) < PASSWORD_MIN_CHARS)
-		return err_set_status(err, EINVAL, STATUS(USAGE),
-				      "the password is too short: use at least %d characters", PASSWORD_MIN_CHARS);
-	if (crypt_gensalt_rn("$y$", 0, NULL, 0, setting, sizeof(setting)))
-		hash = crypt_rn(password, setting, room, sizeof(*room));
-	if (!hash)
-		return err_set(err, errno, "the password cannot be hashed: %s", strerror(errno));
-	*ret = str_dup(hash);
-	return 0;
-}
 
 static int ask_hash(struct invocation *inv, char **ret)
 {
@@ -49,7 +26,7 @@ static int ask_hash(struct invocation *inv, char **ret)
 	int rc = cmd_get_password(NULL, inv->args[0], how, &password, &inv->err);
 
 	if (rc == 0)
-		rc = hash_password(password, ret, &inv->err);
+		rc = password_hash(password, ret, &inv->err);
 	if (password)
 		explicit_bzero(password, strlen(password));
 	return rc;
@@ -257,9 +234,9 @@ int cmd_token_create(struct invocation *inv)
 	Gantry__Token token = GANTRY__TOKEN__INIT;
 	const char *user = invocation_option(inv, "user"), *text = invocation_option(inv, "days");
 	char secret[CREDENTIAL_HEX + 1], hash[CREDENTIAL_HEX + 1];
-	uint64_t days = TOKEN_DAYS;
+	uint64_t days = CREDENTIAL_DAYS;
 	struct ctl_client *c;
-	int rc = text ? units_parse_number("--days", text, 1, TOKEN_DAYS_MAX, &days, &inv->err) : 0;
+	int rc = text ? units_parse_number("--days", text, 1, LIMIT_TOKEN_DAYS, &days, &inv->err) : 0;
 
 	if (rc == 0 && !user)
 		rc = err_set_status(
@@ -276,7 +253,7 @@ int cmd_token_create(struct invocation *inv)
 	token.user = (char *)user;
 	token.hash = hash;
 	body.token = &token;
-	body.valid_ms = days * DAY_MS;
+	body.valid_ms = days * CREDENTIAL_DAY_MS;
 	rc = ctl_propose(c, &body.base, NULL, &inv->err);
 	if (rc == 0 && (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML))
 		return output_object(inv->format, json_pack("{s:s, s:s}", "name", token.name, "token", secret),

@@ -8,7 +8,7 @@ clusterd_core_sources = files(
   'model/model_report.c',
   'model/model_requests.c', 'model/tasks.c',
   'model/access/access.c', 'model/access/access_commands.c', 'model/access/access_parts.c',
-  'model/access/access_questions.c', 'model/access/model_access.c',
+  'model/access/access_questions.c', 'model/access/access_view.c', 'model/access/model_access.c',
   'model/backups/model_backup_plans.c', 'model/backups/model_backup_restore.c',
   'model/backups/model_domain_backup.c',
   'model/backups/model_promises.c', 'model/backups/model_proofs.c', 'model/backups/model_repositories.c',

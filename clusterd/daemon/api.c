@@ -364,7 +364,7 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		on_link(client, m->id);
 	else if (why)
 		api__error(client, m->id, STATUS(PERMISSION), "%s", why);
-	else if (api__may(client, m))
+	else if (api__may(client, m) && !api__on_users(client, m))
 		on_request(client, m);
 	gantry__ctl_message__free_unpacked(m, NULL);
 }

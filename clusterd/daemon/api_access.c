@@ -15,12 +15,14 @@ uint64_t api__wall_ms(void)
 	return (uint64_t)time(NULL) * 1000;
 }
 
-/* Returns whether the message needs no token: it is a login, or continues something that was permitted before. */
+/* Returns whether the message needs no token: it belongs to a login, or continues something that was permitted
+ * before. */
 static bool goes_on(const Gantry__CtlMessage *m)
 {
 	return m->body_case == GANTRY__CTL_MESSAGE__BODY_LOGIN ||
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA ||
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_CLOSE ||
+	       m->body_case == GANTRY__CTL_MESSAGE__BODY_SETUP_ASK ||
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT_MORE;
 }
 
@@ -68,6 +70,8 @@ bool api__may(struct api_client *client, Gantry__CtlMessage *m)
 {
 	const struct model *model = client->api->ops.model(client->api->data);
 
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE)
+		api__mark_fence_secrets(m->propose->command);
 	if (!may(client, model, m))
 		return false;
 	access_name_by_uuid(model, m);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/object_words.h"
 #include "clusterd/daemon/api_internal.h"
 #include "fencing/fence_agent.h"
 #include "lib/log.h"
@@ -326,6 +327,26 @@ void api__fence_test_step(uv_timer_t *timer)
 		look_whether_seen(t);
 	else
 		run_step(t);
+}
+
+/* ---- secrets */
+
+static void mark_secrets(const Gantry__CmdFenceSet *c)
+{
+	for (size_t i = 0; i < c->n_devices; i++)
+		for (size_t k = 0; k < c->devices[i]->n_params; k++)
+			c->devices[i]->params[k]->secret |= fence_param_is_secret(c->devices[i]->params[k]->key);
+}
+
+void api__mark_fence_secrets(Gantry__Command *command)
+{
+	if (command && command->body_case == GANTRY__COMMAND__BODY_FENCE_SET)
+		mark_secrets(command->fence_set);
+	if (!command || command->body_case != GANTRY__COMMAND__BODY_CLUSTER_APPLY)
+		return;
+	for (size_t i = 0; i < command->cluster_apply->n_changes; i++)
+		if (command->cluster_apply->changes[i]->body_case == GANTRY__CLUSTER_CHANGE__BODY_FENCE_SET)
+			mark_secrets(command->cluster_apply->changes[i]->fence_set);
 }
 
 /* ---- the request */

@@ -4,6 +4,7 @@
  *   api_strangers.c limits for such users; ends what they have open when their token or right ends
  *   api_login.c     exchanges a password for a token
  *   api_propose.c   commands of clients: which are allowed, what clusterd adds to them
+ *   api_users.c     who the client is; passwords and tokens for clients that cannot hash them
  *   api_clone.c     whether the pools have room for full clones
  *   api_read.c      status and model; secrets only of the requested domain
  *   api_watch.c     sends tasks and events whenever they change
@@ -60,6 +61,7 @@ struct api_console;
 struct api_login;
 struct login_limit;
 struct api_fence_test;
+struct api_hashing;
 struct api_check;
 struct api_host_check;
 struct api_question;
@@ -111,6 +113,7 @@ struct api {
 	struct join_tokens tokens;
 	struct hidden_tpm_key tpm_keys[HIDDEN_TPM_KEYS]; /* api_tpm_keys.c; the oldest is replaced */
 	size_t n_tpm_keys;
+	struct api_hashing *hashing; /* api_users.c; the first one is in the thread pool */
 	bool join_running;
 	struct api_fence_test *fence_tests;
 	struct api_check *checks; /* running checks of migrations */
@@ -165,6 +168,10 @@ void api__logins_close(struct api *api);
 void api__watches_free(struct api_client *client);
 /* Ends the client's watches and sends it the reason. */
 void api__watches_end(struct api_client *client, const char *why);
+/* Returns false if the request is not one of api_users.c. */
+bool api__on_users(struct api_client *client, const Gantry__CtlMessage *m);
+/* Marks the secret parameters of fence devices in a command, whether or not the client has. command may be NULL. */
+void api__mark_fence_secrets(Gantry__Command *command);
 /* command: NULL if the client sent none. */
 void api__on_propose(struct api_client *client, uint64_t id, Gantry__Command *command);
 /* Returns -ENOSPC with a text if the pools have no room for these clones. */

@@ -51,6 +51,7 @@ void api__on_token(struct api_client *client, uint64_t id)
 {
 	struct api *api = client->api;
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	const Gantry__Host *own = model_host(api->ops.model(api->data), api->config.host);
 	Gantry__CtlTokenIs body = GANTRY__CTL_TOKEN_IS__INIT;
 	char secret[JOIN_TOKEN_HEX + 1], fingerprint[65], token[JOIN_TOKEN_HEX + 67];
 	struct buf cert = {0}, key = {0};
@@ -68,7 +69,11 @@ void api__on_token(struct api_client *client, uint64_t id)
 		return;
 	}
 	snprintf(token, sizeof(token), "%s.%s", fingerprint, secret);
+	if (client->user)
+		log_notice("user %s has created a join token", client->user->name);
 	body.token = token;
+	body.address = own ? own->address : (char *)"";
+	body.valid_s = JOIN_TOKEN_HOURS * 3600;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_TOKEN_IS;
 	message.token_is = &body;
 	api__send(client, id, &message);

@@ -1,6 +1,5 @@
 /* Exchanges a password for a token. Only one password of each origin is checked at a time, so that nobody can delay
  * the logins of others for long. Failures are limited (login_limit.h). */
-#include <crypt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +12,7 @@
 #include "lib/limits.h"
 #include "lib/log.h"
 #include "proto/credential.h"
+#include "proto/password.h"
 #include "proto/pb.h"
 
 #define SESSION_MS (12ull * 3600 * 1000)
@@ -40,12 +40,8 @@ struct api_login {
 static void check_password(uv_work_t *work)
 {
 	struct api_login *l = work->data;
-	struct crypt_data *room = mem_alloc(sizeof(*room));
-	const char *got = crypt_rn(l->password, *l->hash ? l->hash : NOBODYS_HASH, room, sizeof(*room));
 
-	l->ok = *l->hash && got && strlen(got) == strlen(l->hash) && strcmp(got, l->hash) == 0;
-	explicit_bzero(room, sizeof(*room));
-	free(room);
+	l->ok = password_matches(l->password, *l->hash ? l->hash : NOBODYS_HASH) && *l->hash;
 }
 
 static void send_token(struct api_request *r, const Gantry__CommandResult *result)

@@ -1,6 +1,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "clusterd/core/model/access/access_view.h"
 #include "clusterd/daemon/api_internal.h"
 #include "clusterd/daemon/model_page.h"
 #include "lib/limits.h"
@@ -100,6 +101,8 @@ void api__on_model(struct api_client *client, uint64_t id, const Gantry__CtlMode
 		if (h && strcmp(h->name, api->config.host) == 0)
 			show_ended(body->model, soft->hosts[i].soft, h->name);
 	}
+	if (request->access_lists && !request->after)
+		body->access_lists = access_view_lists(api->ops.model(api->data), api__wall_ms());
 	pb_set_string(&body->host, api->config.host);
 	body->n_members = members_now(api, members);
 	body->members = mem_dup(members, body->n_members * sizeof(*members));

@@ -1,6 +1,6 @@
 # Everything but main(): the unit tests link it too.
 clusterd_daemon_sources = ['agent_link.c', 'goals_sender.c', 'api.c', 'api_access.c', 'api_backup.c', 'api_ca_key.c',
-  'api_console.c', 'api_image.c', 'api_fence.c',
+  'api_console.c', 'api_image.c', 'api_fence.c', 'api_users.c',
   'api_host_check.c', 'api_join.c', 'api_login.c', 'api_strangers.c', 'login_limit.c',
   'api_migrate_check.c', 'api_propose.c', 'api_read.c', 'api_recover.c',
   'api_clone.c', 'api_watch.c', 'api_whatif.c',
@@ -12,7 +12,7 @@ clusterd_daemon_sources = ['agent_link.c', 'goals_sender.c', 'api.c', 'api_acces
   'place_asks.c', 'proof_keeper.c', 'quorum_link.c', 'soft_state.c', 'store.c']
 clusterd_daemon_deps = [dep_store_db, dep_backup_program, dep_fencing, dep_daemon, dep_rpc, dep_sqlite, dep_isal,
   dep_corosync,
-  dep_crypt, dep_pam,
+  dep_password, dep_pam,
   dependency('libcorosync_common')]
 
 lib_clusterd_daemon = static_library('clusterd_daemon', clusterd_daemon_sources, include_directories : root_inc,

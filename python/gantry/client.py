@@ -15,7 +15,13 @@ HOSTS_CA = "/etc/gantry/pki/ca.crt"
 POLL_FIRST_S = 0.05
 POLL_MAX_S = 1.0
 # The fields by which a list is sorted, if that is not the name.
-SORTED_BY = {"volumes": ("pool", "name"), "tasks": ("id",), "events": ("id",), "promises": ("who",)}
+SORTED_BY = {
+    "volumes": ("pool", "name"),
+    "tasks": ("id",),
+    "events": ("id",),
+    "promises": ("who",),
+    "fence-devices": ("host",),
+}
 
 
 class Object(dict[str, Any]):

@@ -44,6 +44,18 @@ def pages():
         task["id"] + 5 - n for n in range(10)]
 
 
+def users():
+    cluster = gantry.Cluster()
+    cluster.post("users", {"name": "deploy"})
+    cluster.post("users/deploy/grants", {"grant": {"role": "operator", "pool": "vms"}})
+    token = cluster.post("tokens", {"name": "ci", "user": "deploy", "days": 7})["token"]
+    assert [user["name"] for user in cluster.list("users", page_size=2)] == ["anna", "boss", "deploy"]
+    assert gantry.Cluster(token=token).get("me")["more"][0]["names"] == ["vms"]
+    assert [host["host"] for host in cluster.list("fence-devices", page_size=2)] == ["hostA", "hostB", "hostC"]
+    cluster.delete("users/deploy")
+    assert cluster.find("tokens/ci") is None
+
+
 def errors():
     cluster = gantry.Cluster()
     with raises(gantry.NotFound, "no domain 'no such?'; see 'clusterctl list'"):

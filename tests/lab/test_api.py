@@ -96,6 +96,34 @@ def test_who_may_not_see_or_do_it(users):
     assert Api(boss.cluster, "hostB", "").ask("GET", "domains")[0] == 401
 
 
+def test_users_are_told_their_rights(users):
+    boss, anna = users
+    me = anna.get("me")
+    assert (me["user"]["name"], me["token"], me["rights"]) == ("anna", "anna-t", [])
+    assert me["more"] == [{"kind": "domain", "rights": ["metrics", "view"], "names": ["web1"]}]
+    assert [token["name"] for token in me["tokens"]] == ["anna-t"]
+    assert boss.get("me")["rights"] == boss.get("roles/admin")["rights"]
+    assert Api(boss.cluster, "hostB", "").get("setup") == {"has_users": True}
+    for method, path in (("GET", "users"), ("GET", "roles"), ("GET", "tokens"), ("POST", "users"), ("POST", "tokens"),
+                         ("PUT", "users/anna/password"), ("POST", "cluster/join-token"),
+                         ("POST", "hosts/hostA/fence/test")):
+        assert anna.ask(method, path, None if method == "GET" else {})[0] == 403, path
+    assert anna.get("fence-devices") == []
+
+
+def test_a_fence_device_keeps_its_secrets_and_is_tested(cluster, users):
+    boss, _ = users
+    devices = boss.get("fence-devices/hostA")["devices"]
+    with_password = [{**devices[0], "params": [*devices[0]["params"], {"key": "password", "value": "hush"}]}]
+    assert boss.ask("PUT", "hosts/hostA/fence/devices", {"devices": with_password})[0] == 200
+    assert boss.get("fence-devices/hostA")["devices"][0]["params"][-1] == {"key": "password", "secret": True}
+    status, result = boss.ask("POST", "hosts/hostA/fence/test", {})
+    assert status == 200 and result["ok"] and [step["text"] for step in result["steps"]] == ["on"], result
+    status, problem = boss.ask("POST", "hosts/hostA/fence/test", {"really": True})
+    assert status == 409 and "while it runs domains: web1" in problem["detail"]
+    assert boss.ask("PUT", "hosts/hostA/fence/devices", {"devices": devices})[0] == 200
+
+
 def test_a_domain_moves(cluster, users):
     boss, _ = users
     status, task = boss.ask("POST", "domains/web1/migrate?wait=100", {"destination": "hostC"})
@@ -437,6 +465,7 @@ def test_the_server_is_as_described(users):
         schema = operations["get"]["responses"]["200"]["content"]["application/json"]["schema"]
         for item in answer if schema.get("type") == "array" else []:
             assert fits(item, schema["items"], document["components"]["schemas"]), (path, item)
+        assert "$ref" not in schema or fits(answer, schema, document["components"]["schemas"]), (path, answer)
 
 
 def test_what_is_not_understood_is_refused(users):

@@ -128,12 +128,19 @@ static bool covers(const Gantry__Grant *g, const struct access_part *p)
 	return p->made && *g->pool && disks_in(p->made, g->pool);
 }
 
+unsigned access__rights(const struct model *m, const Gantry__User *user, unsigned wanted, const struct access_part *p)
+{
+	unsigned found = 0;
+
+	for (size_t i = 0; found != wanted && i < user->n_grants; i++)
+		if (covers(user->grants[i], p))
+			found |= access_role(m, user->grants[i]->role) & wanted;
+	return found;
+}
+
 bool access__may(const struct model *m, const Gantry__User *user, enum right right, const struct access_part *p)
 {
-	for (size_t i = 0; i < user->n_grants; i++)
-		if (covers(user->grants[i], p) && access_role(m, user->grants[i]->role) & 1u << right)
-			return true;
-	return false;
+	return access__rights(m, user, 1u << right, p) != 0;
 }
 
 /* ---- requests ---------------------------------------------------------------- */

@@ -11,6 +11,8 @@ struct access_part {
 };
 
 /* ---- access.c */
+/* Returns those of the wanted rights that the user has on the object. Both are sets of 1u << RIGHT_*. */
+unsigned access__rights(const struct model *m, const Gantry__User *user, unsigned wanted, const struct access_part *p);
 bool access__may(const struct model *m, const Gantry__User *user, enum right right, const struct access_part *p);
 /* Returns 0 or the refusal. */
 int access__check_pool(const struct model *m, const Gantry__User *user, enum right right, const char *name,

@@ -18,6 +18,16 @@
 	ROW(WATCH_TASK,     watch_task,     RIGHT_VIEW,          .task_id = c->task_id) \
 	ROW(LOGIN,          login,          RIGHT_NONE,          CLUSTER) \
 	ROW(PRESENT,        present,        RIGHT_NONE,          CLUSTER) \
+	ROW(SETUP_ASK,      setup_ask,      RIGHT_NONE,          CLUSTER) \
+	/* about the user who asks */ \
+	ROW(WHO_AM_I,       who_am_i,       RIGHT_NONE,          CLUSTER) \
+	ROW(OWN_PASSWORD,   own_password,   RIGHT_NONE,          CLUSTER) \
+	ROW(OWN_TOKEN,      own_token,      RIGHT_NONE,          CLUSTER) \
+	ROW(USER_ADD,       user_add,       RIGHT_ACCESS,        CLUSTER) \
+	ROW(PASSWORD_SET,   password_set,   RIGHT_ACCESS,        CLUSTER) \
+	ROW(TOKEN_MAKE,     token_make,     RIGHT_ACCESS,        CLUSTER) \
+	/* a host that joins gets the cluster's keys */ \
+	ROW(TOKEN,          token,          RIGHT_ACCESS,        CLUSTER) \
 	ROW(CONSOLE_OPEN,   console_open,   RIGHT_CONSOLE,       DOMAIN(c->domain)) \
 	/* of what was opened */ \
 	ROW(CONSOLE_DATA,   console_data,   RIGHT_NONE,          CLUSTER) \
@@ -41,7 +51,7 @@ static enum right right_of_model(const Gantry__CtlModelRequest *r)
 {
 	if (*r->secrets_of || r->fence_secrets)
 		return RIGHT_ROOT;
-	if (r->access)
+	if (r->access || r->access_lists)
 		return RIGHT_ACCESS;
 	return r->metrics ? RIGHT_METRICS : RIGHT_NONE;
 }

@@ -165,7 +165,7 @@ static int check_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 		return model__refuse(a, STATUS(NO_SUCH), "no role '%s'; see 'clusterctl role list'", g ? g->role : "");
 	if (!!*c->domain + !!*g->pool + !!*g->label + !!*g->network + !!*g->device > 1 || *g->domain_uuid)
 		return model__refuse(a, STATUS(BAD_DATA), "a role is granted on one thing at a time");
-	if (*c->domain && !model_domain(a->m, c->domain))
+	if (*c->domain && !c->take && !model_domain(a->m, c->domain))
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
 	if (*g->pool && !c->take && !model_pool(a->m, g->pool))
 		return model__refuse(a, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'", g->pool);
@@ -178,6 +178,7 @@ static int check_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 
 int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 {
+	const Gantry__Domain *d = *c->domain ? model_domain(a->m, c->domain) : NULL;
 	int rc = check_grant(a, c);
 	Gantry__User *u;
 	Gantry__Grant *g;
@@ -187,8 +188,8 @@ int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 		return rc;
 	u = user_named(a, c->user);
 	g = pb_clone(c->grant);
-	if (*c->domain)
-		pb_set_string(&g->domain_uuid, model_domain(a->m, c->domain)->spec->uuid);
+	/* A role on a deleted domain is revoked by the domain's uuid. */
+	pb_set_string(&g->domain_uuid, d ? d->spec->uuid : c->domain);
 	while (i < u->n_grants && !pb_equal(u->grants[i], g))
 		i++;
 	if (!c->take && i == u->n_grants && i < LIMIT_GRANTS) {

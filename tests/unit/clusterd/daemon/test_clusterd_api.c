@@ -489,11 +489,11 @@ static void test_a_token_has_its_users_rights(void **state)
 	propose_it.propose = &p;
 	ask_as(&c, SECRET, &propose_it);
 	EXPECT_ERROR(&c, PERMISSION, "the right 'cluster' on the cluster is missing");
-	/* Letting hosts in is root's alone, whatever a user's rights are. */
+	/* A host that joins gets the cluster's keys. */
 	token.body_case = GANTRY__CTL_MESSAGE__BODY_TOKEN;
 	token.token = &join;
 	ask_as(&c, SECRET, &token);
-	EXPECT_ERROR(&c, PERMISSION, "only root");
+	EXPECT_ERROR(&c, PERMISSION, "the right 'access' on the cluster is missing");
 	assert_int_equal(w.n_proposed, 0);
 	drop_client(&c);
 }

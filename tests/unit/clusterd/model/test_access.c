@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "clusterd/core/model/access/access.h"
+#include "clusterd/core/model/access/access_view.h"
 #include "clusterd/core/model/model_commands.h"
 #include "lib/cleanup.h"
 #include "tests/unit/model_fixture.h"
@@ -316,6 +317,78 @@ static void test_tokens_end(void **state)
 	fixture_end(&f);
 }
 
+static bool is_told(const Gantry__CtlMe *me, enum right right, const char *kind, const char *name)
+{
+	bool told = pb_string_among(me->rights, me->n_rights, right_word(right));
+
+	for (size_t i = 0; i < me->n_more; i++)
+		told |= strcmp(me->more[i]->kind, kind) == 0 &&
+			pb_string_among(me->more[i]->names, me->more[i]->n_names, name) &&
+			pb_string_among(me->more[i]->rights, me->more[i]->n_rights, right_word(right));
+	return told;
+}
+
+static void test_users_are_told_the_rights_that_the_checks_find(void **state)
+{
+	static const char *const grants[] = {"'grant': {'role': 'scraper'}",
+					     "'grant': {'role': 'operator', 'label': 'tier=db'}",
+					     "'grant': {'role': 'admin', 'pool': 'vms'}",
+					     "'grant': {'role': 'viewer'}",
+					     "'grant': {'role': 'admin'}, 'domain': 'db1'",
+					     "'grant': {'role': 'admin'}"};
+	static const struct access_object objects[] = {
+		{.domain = "web1"}, {.domain = "db1"}, {.pool = "vms"}, {.pool = "fast"}, {0}};
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'label_set': {'domain': 'db1', 'labels': ['tier=db']}}");
+	for (size_t i = 0; i < ARRAY_SIZE(grants); i++) {
+		_cleanup_free_ char *grant = str_printf("{'grant_set': {'user': 'anna', %s}}", grants[i]);
+		const Gantry__User *anna = access_user(&f.m, "anna");
+		Gantry__CtlMe *me;
+
+		fixture_ok(&f, grant);
+		me = access_view_me(&f.m, anna, f.time_ms);
+		for (const struct access_object *on = objects; on < objects + ARRAY_SIZE(objects); on++)
+			for (enum right right = 1; right < RIGHTS; right++)
+				if (is_told(me, right, on->pool ? "pool" : "domain", on->pool ?: on->domain ?: "") !=
+				    (access_check(&f.m, anna, right, on, NULL) == 0))
+					fail_msg("after %s: '%s' on object %td", grant, right_word(right),
+						 on - objects);
+		gantry__ctl_me__free_unpacked(me, NULL);
+	}
+	fixture_end(&f);
+}
+
+static void test_users_are_not_told_of_domains_that_they_may_not_see(void **state)
+{
+	Gantry__CtlMe *me;
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'label_set': {'domain': 'db1', 'labels': ['tier=db']}}");
+	fixture_ok(&f, "{'role_add': {'role': {'name': 'blind', 'rights': ['operate']}}}");
+	fixture_ok(&f, "{'grant_set': {'user': 'anna', 'grant': {'role': 'blind', 'label': 'tier=db'}}}");
+	me = access_view_me(&f.m, access_user(&f.m, "anna"), f.time_ms);
+	assert_int_equal(me->n_more, 0);
+	gantry__ctl_me__free_unpacked(me, NULL);
+	fixture_end(&f);
+}
+
+static void test_a_role_on_a_deleted_domain_can_be_revoked(void **state)
+{
+	_cleanup_free_ char *take = str_printf(
+		"{'grant_set': {'user': 'anna', 'grant': {'role': 'admin'}, 'domain': '%s', 'take': true}}", uuids[1]);
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, "{'grant_set': {'user': 'anna', 'grant': {'role': 'admin'}, 'domain': 'db1'}}");
+	fixture_ok(&f, "{'domain_undefine': {'domain': 'db1'}}");
+	fixture_ok(&f, take);
+	assert_int_equal(access_user(&f.m, "anna")->n_grants, 0);
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
@@ -328,6 +401,9 @@ int main(void)
 		cmocka_unit_test(test_a_role_on_a_label_and_on_a_domain),
 		cmocka_unit_test(test_a_refusal_names_no_domain_that_he_may_not_see),
 		cmocka_unit_test(test_who_may_change_a_domain_edits_it_and_gets_nothing_new_by_that),
+		cmocka_unit_test(test_users_are_told_the_rights_that_the_checks_find),
+		cmocka_unit_test(test_users_are_not_told_of_domains_that_they_may_not_see),
+		cmocka_unit_test(test_a_role_on_a_deleted_domain_can_be_revoked),
 		cmocka_unit_test(test_own_roles),
 		cmocka_unit_test(test_tokens_end),
 	};

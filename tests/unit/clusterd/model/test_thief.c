@@ -184,8 +184,16 @@ static const struct row rows[] = {
 	{"model_request",    "{'domains': ['@']}",                       DOMAIN,  "", OWNER}, /* he gets what he sees */
 	{"model_request",    "{'metrics': true}",                        NOTHING, "metrics", CLUSTERS},
 	{"model_request",    "{'access': true}",                         NOTHING, "access", CLUSTERS},
+	{"model_request",    "{'access_lists': true}",                   NOTHING, "access", CLUSTERS},
 	{"model_request",    "{'secrets_of': '@'}",                      DOMAIN,  "", ROOT},
 	{"model_request",    "{'fence_secrets': true}",                  NOTHING, "", ROOT},
+	{"setup_ask",        "{}",                                       NOTHING, "", OWNER},
+	{"who_am_i",         "{}",                                       NOTHING, "", OWNER},
+	{"own_password",     "{}",                                       NOTHING, "", OWNER}, /* test_clusterd_users */
+	{"own_token",        "{'name': 't'}",                            NOTHING, "", OWNER},
+	{"user_add",         "{'name': 'otto'}",                         NOTHING, "access", CLUSTERS},
+	{"password_set",     "{'name': 'thief'}",                        NOTHING, "access", CLUSTERS},
+	{"token_make",       "{'name': 't', 'user': 'thief'}",           NOTHING, "access", CLUSTERS},
 	{"watch_task",       "{'task_id': @}",                           TASK,    "view", OWNER},
 	{"watch_events",     "{}",                                       NOTHING, "", OWNER}, /* the same */
 	{"login",            "{'user': 'otto'}",                         NOTHING, "", OWNER},
@@ -214,7 +222,7 @@ static const struct row rows[] = {
 	{"backup",           "{}",                                       NOTHING, "access", CLUSTERS},
 	{"join",             "{}",                                       NOTHING, "", ROOT},
 	{"host_check",       "{}",                                       NOTHING, "", ROOT},
-	{"token",            "{}",                                       NOTHING, "", ROOT},
+	{"token",            "{}",                                       NOTHING, "access", CLUSTERS},
 	{"ca_key",           "{}",                                       NOTHING, "", ROOT},
 	{"image_read",       "{'image': 'fast/@'}",                      DOMAIN,  "", ROOT},
 	{"network_check",    "{'network': '@'}",                         NETWORK, "", ROOT},
@@ -230,7 +238,8 @@ static const char *const answers[] = {
 	"ca_key_is", "result",		"status",	"model",	"task",		 "events",
 	"joined",    "token_is",	"error",	"plan",		"fence_tested",	 "migrate_checked",
 	"image_is",  "cpu_baseline_is", "domain_acted", "pool_checked", "network_facts", "planned",
-	"place",     "backup_part",	"host_checked", "logged_in",	"backup_step",	 NULL,
+	"place",     "backup_part",	"host_checked", "logged_in",	"backup_step",	 "me",
+	"setup",     "token_made",	NULL,
 };
 
 /* ---- asking ---------------------------------------------------------------------- */
