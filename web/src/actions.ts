@@ -1,10 +1,13 @@
 // The actions on domains: the states that they are possible in, and the equivalent commands.
+import { may, type Right } from "./rights";
 import type { Domain } from "./types";
 
 export interface Action {
   name: string;
   label: string;
   states: string[];
+  /** Default: operate. */
+  right?: Right;
   /** Shown before an action that interrupts the guest or loses data. */
   warning?: string;
 }
@@ -34,6 +37,7 @@ export const actions: Action[] = [
   {
     name: "save",
     label: "Save",
+    right: "snapshot",
     states: UP,
     warning: "The domain's memory is saved to an image, and the domain stops until you start it.",
   },
@@ -45,8 +49,9 @@ export const actions: Action[] = [
   },
 ];
 
+/** Whether the state of the domain and the rights of the user allow the action. */
 export function possible(action: Action, domain: Domain): boolean {
-  return action.states.includes(domain.state);
+  return action.states.includes(domain.state) && may(action.right ?? "operate", { domain: domain.name });
 }
 
 /** Quotes a word for a shell if necessary. */

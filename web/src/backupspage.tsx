@@ -7,6 +7,7 @@ import { clock, count, duration } from "./format";
 import { act, Button, Command, Confirm, Dialog, State } from "./parts";
 import { Promises } from "./promises";
 import { Repositories } from "./repositories";
+import { may } from "./rights";
 import { domains, events, seesCluster } from "./store";
 import type { BackupPlan, BackupPromise, Repository } from "./types";
 
@@ -171,10 +172,16 @@ function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Rep
                 to {plan.repository}, keeps {keepText(plan) || "all"}
               </td>
               <td class="actions">
-                <Button kind="plain" command={planCommand(plan)} onClick={() => setEdited(plan)}>
+                <Button
+                  offered={may("cluster")}
+                  kind="plain"
+                  command={planCommand(plan)}
+                  onClick={() => setEdited(plan)}
+                >
                   Edit…
                 </Button>
                 <Button
+                  offered={may("cluster")}
                   kind="plain"
                   command={command("backup", "plan", plan.name, "--delete")}
                   onClick={() => setRemoved(plan)}
@@ -188,7 +195,12 @@ function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Rep
       </table>
       {plans.length === 0 && <p class="muted">No plans: domains are backed up only by hand.</p>}
       <div class="actions">
-        <Button command={command("backup", "plan")} disabled={!repositories.length} onClick={() => setEdited("new")}>
+        <Button
+          offered={may("cluster")}
+          command={command("backup", "plan")}
+          disabled={!repositories.length}
+          onClick={() => setEdited("new")}
+        >
           New plan…
         </Button>
       </div>

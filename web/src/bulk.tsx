@@ -6,7 +6,8 @@ import { pathOf, post } from "./api";
 import { labelsField, useFields, type Field, type Values } from "./form";
 import { count } from "./format";
 import { Button, Command, Dialog, State } from "./parts";
-import { hosts, refresh, seesCluster } from "./store";
+import { may } from "./rights";
+import { hosts, refresh } from "./store";
 import type { Domain } from "./types";
 
 /** Each takes one of the browser's six connections until its task ends, and the page needs some to stay current. */
@@ -48,7 +49,8 @@ function jobs(): Job[] {
       fields: [
         { name: "host", label: "Destination", optional: true, options: [["", "The best host for each"], ...online] },
       ],
-      concerns: (domain, { host }) => domain.state === "running" && domain.host !== host,
+      concerns: (domain, { host }) =>
+        domain.state === "running" && domain.host !== host && may("migrate", { domain: domain.name }),
       command: (name, { host }) => command("migrate", name, ...(host ? [host] : [])),
       run: (name, { host }) => post(pathTo(name, "migrate"), { destination: host }),
     },
@@ -56,7 +58,7 @@ function jobs(): Job[] {
       label: "Snapshot",
       text: "Each domain gets a snapshot of its disks. The snapshots are not taken at the same moment.",
       fields: [{ name: "name", label: "Name of the snapshots", example: "before-upgrade" }],
-      concerns: () => true,
+      concerns: (domain) => may("snapshot", { domain: domain.name }),
       command: (name, values) => command("snapshot", "create", name, values.name || "NAME"),
       run: (name, values) => post(pathTo(name, "snapshots"), { name: values.name }),
     },
@@ -64,7 +66,7 @@ function jobs(): Job[] {
       label: "Set labels",
       text: "Other labels stay. Rules, roles and backup plans can select domains by their labels.",
       fields: [labelsField],
-      concerns: () => seesCluster.value,
+      concerns: () => may("cluster"),
       command: (name, { labels }) => command("rule", "label", name, ...wordsOf(labels!)),
       run: (name, { labels }) => post(pathTo(name, "labels"), { labels: wordsOf(labels!) }),
     },
@@ -72,7 +74,7 @@ function jobs(): Job[] {
       label: "Delete",
       text: "The domains are deleted; their volumes stay.",
       danger: true,
-      concerns: (domain) => domain.host === "" && domain.state !== "waiting",
+      concerns: (domain) => domain.host === "" && domain.state !== "waiting" && may("create", { domain: domain.name }),
       command: (name) => command("undefine", name),
       run: (name) => post(pathTo(name), {}, "DELETE"),
     },

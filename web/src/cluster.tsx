@@ -4,7 +4,8 @@ import { drag, dragged } from "./drag";
 import { bytes, clock, count } from "./format";
 import { CheckLine, MoveDialog, moving } from "./move";
 import { Bar, Command, State } from "./parts";
-import { connected, domains, events, findings, hosts, running, seesCluster, tasks, user } from "./store";
+import { may } from "./rights";
+import { connected, domains, events, findings, hosts, running, seesCluster, tasks } from "./store";
 import { CancelTask } from "./taskprogress";
 import type { ClusterEvent, Domain, Host, Task } from "./types";
 
@@ -22,12 +23,7 @@ function Summary() {
     return (
       <>
         <h1>Your domains</h1>
-        {domains.value.length === 0 && (
-          <p class="empty">
-            You cannot see any domain. If you have no role yet, ask your administrator for one:{" "}
-            <code>{command("grant", user.value || "USER", "ROLE")}</code>
-          </p>
-        )}
+        {domains.value.length === 0 && <p class="empty">Your roles do not show you any domain.</p>}
       </>
     );
   const online = hosts.value.filter((host) => host.state === "online");
@@ -105,7 +101,7 @@ function share(task: Task): number {
 function DomainChip({ domain }: { domain: Domain }) {
   const task = domain.task ? running.value.find((candidate) => candidate.id === domain.task) : undefined;
   const move = (host: string) => (moving.value = { domain: domain.name, host });
-  const movable = domain.state === "running" && !task;
+  const movable = domain.state === "running" && !task && may("migrate", { domain: domain.name });
   return (
     <li>
       <a

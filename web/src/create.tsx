@@ -8,7 +8,8 @@ import { bytes, MIB } from "./format";
 import { discField, networkField } from "./hardware";
 import { configOf, formatIn } from "./newdomain";
 import { act, Button, Command } from "./parts";
-import { seesCluster, useList } from "./store";
+import { may, mayInAPool } from "./rights";
+import { useList } from "./store";
 import type { Network, Pool, Spec, Template, Volume } from "./types";
 import { poolField, sizeField, withNewVolume } from "./volumes";
 import { XlFileForm } from "./xlfile";
@@ -115,7 +116,7 @@ function TemplateForm() {
 }
 
 function IsoForm() {
-  const pools = useList<Pool>("pools");
+  const pools = useList<Pool>("pools").filter(({ name: pool }) => may("create", { pool }) && may("storage", { pool }));
   const networks = networkField(useList<Network>("networks"));
   const [wish, inputs] = useFields([
     { name: "name", label: "Name" },
@@ -164,14 +165,13 @@ function IsoForm() {
 }
 
 const sources = [
-  { path: "", title: "From a template", form: TemplateForm },
-  { path: "iso", title: "From an ISO image", form: IsoForm },
-  { path: "file", title: "From an xl.cfg file", form: XlFileForm },
+  { path: "", title: "From a template", form: TemplateForm, offered: () => may("create") },
+  { path: "iso", title: "From an ISO image", form: IsoForm, offered: () => mayInAPool("create", "storage") },
+  { path: "file", title: "From an xl.cfg file", form: XlFileForm, offered: () => true },
 ];
 
 export function CreatePage({ find }: { find?: string }) {
-  // Cloning a template needs a role on the whole cluster.
-  const offered = sources.filter((source) => seesCluster.value || source.form !== TemplateForm);
+  const offered = sources.filter((source) => source.offered());
   const chosen = offered.find((source) => source.path === find) ?? offered[0]!;
   return (
     <>

@@ -11,6 +11,7 @@ import { Hardware } from "./hardware";
 import { Export, Life, Resize } from "./life";
 import { Figure, MoveDialog, moving } from "./move";
 import { act, Button, Confirm, State } from "./parts";
+import { may, type Right } from "./rights";
 import { Screen } from "./screen";
 import { Snapshots } from "./snapshots";
 import { domainByName, events, tasks } from "./store";
@@ -41,13 +42,18 @@ function Actions({ domain }: { domain: Domain }) {
         ))}
       {domain.state === "running" && (
         <Button
+          offered={may("migrate", { domain: domain.name })}
           command={command("migrate", domain.name)}
           onClick={() => (moving.value = { domain: domain.name, host: "" })}
         >
           Migrate…
         </Button>
       )}
-      <Button command={command("edit", domain.name)} onClick={() => setChanging(true)}>
+      <Button
+        offered={may("change", { domain: domain.name })}
+        command={command("edit", domain.name)}
+        onClick={() => setChanging(true)}
+      >
         Edit…
       </Button>
       {domain.state === "running" && <Resize domain={domain} />}
@@ -114,14 +120,14 @@ function Overview({ domain }: { domain: Domain }) {
   );
 }
 
-const tabs = [
+const tabs: { path: string; title: string; right?: Right }[] = [
   { path: "", title: "Overview" },
-  { path: "console", title: "Console" },
-  { path: "screen", title: "Screen" },
-  { path: "backups", title: "Backups" },
+  { path: "console", title: "Console", right: "console" },
+  { path: "screen", title: "Screen", right: "console" },
+  { path: "backups", title: "Backups", right: "snapshot" },
 ];
 
-export function DomainPage({ name, tab = "" }: { name: string; tab?: string }) {
+export function DomainPage({ name, tab: wanted = "" }: { name: string; tab?: string }) {
   const known = domainByName.value.get(name);
   const [whole, setWhole] = useState<Domain>();
   useEffect(
@@ -130,6 +136,8 @@ export function DomainPage({ name, tab = "" }: { name: string; tab?: string }) {
   );
   if (!known) return <p class="empty">Domain {name} does not exist.</p>;
   const domain = { ...known, spec: whole?.spec, snapshots: whole?.snapshots, pending: whole?.pending };
+  const offered = tabs.filter(({ right }) => !right || may(right, { domain: name }));
+  const tab = offered.some(({ path }) => path === wanted) ? wanted : "";
   return (
     <>
       <header class="title">
@@ -140,7 +148,7 @@ export function DomainPage({ name, tab = "" }: { name: string; tab?: string }) {
       </header>
       {domain.reason && <p class="muted">{domain.reason}</p>}
       <nav class="tabs" aria-label={`Views of ${name}`}>
-        {tabs.map((part) => (
+        {offered.map((part) => (
           <a
             href={`#/domain/${encodeURIComponent(name)}${part.path && `/${part.path}`}`}
             aria-current={part.path === tab ? "page" : undefined}

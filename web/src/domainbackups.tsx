@@ -7,6 +7,7 @@ import { States } from "./calendar";
 import { bytes, clock } from "./format";
 import { act, Button, Confirm, State } from "./parts";
 import { RestoreDialog } from "./restore";
+import { may, mayInAPool } from "./rights";
 import { running } from "./store";
 import { TaskProgress } from "./taskprogress";
 import type { Backup, BackupsThere, Domain } from "./types";
@@ -35,6 +36,7 @@ function Row({ domain, backup, restore, changed }: RowProps) {
       <td class="muted">{backup.damage ?? `${bytes(size)}, ${bytes(backup.stored_bytes)} new`}</td>
       <td class="actions">
         <Button
+          offered={mayInAPool("create", "storage")}
           disabled={!!backup.damage}
           command={command("restore", "--backup", name, "--as", "NAME")}
           onClick={restore}
@@ -53,7 +55,7 @@ function Row({ domain, backup, restore, changed }: RowProps) {
         >
           Verify
         </Button>
-        <Button kind="plain" command={remove} onClick={() => setAsked(true)}>
+        <Button offered={may("storage", { domain })} kind="plain" command={remove} onClick={() => setAsked(true)}>
           Delete
         </Button>
         {asked && (

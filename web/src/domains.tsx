@@ -3,9 +3,10 @@ import { useMemo, useRef, useState } from "preact/hooks";
 import { Bulk, Results } from "./bulk";
 import { bytes, duration } from "./format";
 import { State } from "./parts";
+import { mayInAPool } from "./rights";
 import { search, searchFault } from "./search";
-import { domains, seesCluster, useList } from "./store";
-import type { Domain, Pool } from "./types";
+import { domains } from "./store";
+import type { Domain } from "./types";
 
 const ROW_PX = 34;
 const SPARE_ROWS = 10;
@@ -82,7 +83,6 @@ export function DomainsPage({ find = "" }: { find?: string }) {
   const [order, setOrder] = useState({ column: nameColumn, down: false });
   const [chosen, setChosen] = useState<ReadonlySet<string>>(new Set());
   const [scrolledTo, setScrolledTo] = useState(0);
-  const pools = useList<Pool>("pools");
   const view = useRef<HTMLDivElement>(null);
   const list = useMemo(
     () => sorted(domains.value.filter(search(words)), order.column, order.down),
@@ -116,7 +116,7 @@ export function DomainsPage({ find = "" }: { find?: string }) {
           {list.length === domains.value.length ? list.length : `${list.length} of ${domains.value.length}`}
         </span>
         <div class="actions">
-          {(seesCluster.value || pools.length > 0) && (
+          {mayInAPool("create") && (
             <a class="button" href="#/create">
               New domain…
             </a>

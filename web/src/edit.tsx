@@ -2,6 +2,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { getTagged, pathOf, Problem, send } from "./api";
 import { act, Button, Command, Dialog } from "./parts";
+import { may } from "./rights";
 import { commandsOf, patchOf, wishOf, type Setup, type Wish } from "./setup";
 
 const ORDERS = [
@@ -89,9 +90,11 @@ export function EditDialog({ name, runs, onClose }: { name: string; runs: boolea
             ))}
           </select>
         </Field>
-        <Field label="Labels" lost={had("labels")}>
-          {input("labels", { placeholder: "tier=db rack=1" })}
-        </Field>
+        {may("cluster") && (
+          <Field label="Labels" lost={had("labels")}>
+            {input("labels", { placeholder: "tier=db rack=1" })}
+          </Field>
+        )}
         <fieldset>
           <legend>High availability</legend>
           <Field label="Priority" lost={had("priority")}>

@@ -1,13 +1,14 @@
-// The fence devices that the form of a host describes.
+// The fence devices that the form of a host describes. The cluster decides which of their parameters are secret.
 import { command } from "./actions";
+import type { FenceDevice } from "./types";
 
-/** As fence_param_is_secret() of the cluster, which shows every value that is not marked as secret. */
-const isSecret = (key: string) => /pass|secret|token|community|private|priv_/i.test(key) && !key.includes("script");
+export const paramsText = ({ params }: FenceDevice) =>
+  params.map(({ key, value, secret }) => `${key}=${secret ? "***" : value}`).join(" ");
 
 function paramsOf({ params = "", password }: Record<string, string>) {
   return [...params.split(/\s+/).filter(Boolean), ...(password ? [`password=${password}`] : [])].map((word) => {
     const [, key = "", value = word] = /^([^=]+)=(.*)$/.exec(word) ?? [];
-    return { key, value, secret: !key || isSecret(key) };
+    return { key, value };
   });
 }
 
@@ -19,8 +20,8 @@ export function devicesOf(wish: Record<string, string>) {
   return [{ agent: wish.agent, level: 1, params }, ...(wish.watchdog ? [{ agent: "watchdog", level: 2 }] : [])];
 }
 
-/** The equivalent command, without the secrets. */
+/** The equivalent command, without the values: any of them may be a secret. */
 export function fenceCommand(host: string, wish: Record<string, string>): string {
-  const params = paramsOf(wish).map(({ key, value, secret }) => `${key || "KEY"}=${secret ? "..." : value}`);
+  const params = paramsOf(wish).map(({ key }) => `${key || "KEY"}=...`);
   return command("fence", "set", host, wish.agent || "AGENT", ...params, ...(wish.watchdog ? ["+", "watchdog"] : []));
 }

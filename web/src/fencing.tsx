@@ -3,20 +3,19 @@ import { command } from "./actions";
 import { pathOf, post } from "./api";
 import { devicesOf, fenceCommand } from "./fencedevices";
 import { Ask } from "./form";
+import { may } from "./rights";
 import { domains } from "./store";
 import type { Host } from "./types";
 
 function Devices({ host }: { host: string }) {
   return (
     <Ask
+      offered={may("cluster")}
       plain
       label="Replace"
       opener="Fence device"
       title={`Set the fence device of ${host}`}
-      text={() =>
-        `This replaces all fence devices of ${host}; '${command("fence", "list")}' shows them. ` +
-        `Test the new one with '${command("fence", "test", host)}'.`
-      }
+      text={() => `This replaces all fence devices of ${host}. Test the new one in the list below the hosts.`}
       fields={[
         { name: "agent", label: "Agent", initial: "fence_ipmilan" },
         { name: "params", label: "Parameters", example: "ip=192.0.2.102 username=admin lanplus=1", optional: true },
@@ -37,6 +36,7 @@ function Fence({ host }: { host: string }) {
   };
   return (
     <Ask
+      offered={may("hosts")}
       plain
       danger
       label="Fence"
@@ -53,6 +53,7 @@ function Fence({ host }: { host: string }) {
 function ConfirmOff({ host }: { host: string }) {
   return (
     <Ask
+      offered={may("hosts")}
       plain
       danger
       label="Confirm"

@@ -83,6 +83,8 @@ interface AskProps {
   /** Of the button that confirms; the one that opens the dialog has `opener`, or this with dots. */
   label: string;
   opener?: string;
+  /** As for a Button. */
+  offered?: boolean;
   title: string;
   text?: (values: Values) => string;
   fields?: Field[];
@@ -134,6 +136,7 @@ interface Closes {
 
 export function Ask(props: AskProps) {
   const [open, setOpen] = useState(false);
+  if (props.offered === false) return null;
   return (
     <>
       <Button kind={props.plain ? "plain" : undefined} title={props.title} onClick={() => setOpen(true)}>

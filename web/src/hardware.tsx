@@ -5,6 +5,7 @@ import { newMac } from "./clone";
 import { Ask, type Field } from "./form";
 import { bytes, diskName } from "./format";
 import { formatIn, freeVdev, isDisc, volumeName } from "./newdomain";
+import { grantedOn, may } from "./rights";
 import { useList } from "./store";
 import type { Disk, Domain, Network, Pool, Volume } from "./types";
 import { poolField, sizeField, VolumeActions, withNewVolume } from "./volumes";
@@ -18,22 +19,33 @@ export const discField = (volumes: Volume[]): Field => ({
   options: [...volumes.filter(isDisc).map((volume) => [volumeName(volume)]), ["", "None"]],
 });
 
+/** Offers the networks to which the user may connect a card. */
 export const networkField = (networks: Network[]): Field => ({
   name: "network",
   label: "Network",
   optional: true,
-  options: [...networks.map((network) => [network.name]), ["", "The hosts' default bridge"]],
+  options: may("network")
+    ? [...networks.map((network) => [network.name]), ["", "The hosts' default bridge"]]
+    : grantedOn("network", "network").map((name) => [name]),
 });
 
 function AddDisk({ domain, pools, volumes }: { domain: Domain; pools: Pool[]; volumes: Volume[] }) {
   const vdev = freeVdev(domain.spec?.disks ?? []);
   const name = `${domain.name}-${vdev}`;
-  const unused = volumes.filter((volume) => volume.used_by.length === 0 && volume.state === "ready" && !isDisc(volume));
+  const unused = volumes.filter(
+    (volume) =>
+      volume.used_by.length === 0 &&
+      volume.state === "ready" &&
+      !isDisc(volume) &&
+      may("change", { pool: volume.pool }),
+  );
+  const forNew = pools.filter(({ name: pool }) => may("change", { pool }) && may("storage", { pool }));
   const isNew = ({ volume }: Record<string, string>) => !volume;
   const attach = (pool: string, volume: string, format: string) =>
     change(domain.name, { attach_disk: { vdev, pool, volume, format, discard: true } });
   return (
     <Ask
+      offered={may("change", { domain: domain.name }) && forNew.length + unused.length > 0}
       label="Add"
       opener="Add disk"
       title={`Add disk ${vdev} to ${domain.name}`}
@@ -42,9 +54,12 @@ function AddDisk({ domain, pools, volumes }: { domain: Domain; pools: Pool[]; vo
           name: "volume",
           label: "Volume",
           optional: true,
-          options: [["", `New: ${name}`], ...unused.map((volume) => [volumeName(volume)])],
+          options: [
+            ...(forNew.length > 0 ? [["", `New: ${name}`]] : []),
+            ...unused.map((volume) => [volumeName(volume)]),
+          ],
         },
-        { ...poolField(pools), when: isNew },
+        { ...poolField(forNew), when: isNew },
         { ...sizeField, when: isNew },
       ]}
       command={({ volume, pool, size }) =>
@@ -64,6 +79,7 @@ function AddDisk({ domain, pools, volumes }: { domain: Domain; pools: Pool[]; vo
 function ChangeDisc({ domain, disk, volumes }: { domain: string; disk: Disk; volumes: Volume[] }) {
   return (
     <Ask
+      offered={may("change", { domain })}
       plain
       label="Change"
       title={`Change the disc in ${disk.vdev} of ${domain}`}
@@ -96,6 +112,7 @@ function DiskRow({ domain, disk, pools, volumes }: { domain: string; disk: Disk;
           <>
             {volume && <VolumeActions volume={volume} pools={pools} />}
             <Ask
+              offered={may("change", { domain })}
               plain
               danger
               label="Detach"
@@ -112,7 +129,7 @@ function DiskRow({ domain, disk, pools, volumes }: { domain: string; disk: Disk;
 }
 
 function Cards({ domain }: { domain: Domain }) {
-  const networks = useList<Network>("networks");
+  const networks = networkField(useList<Network>("networks"));
   const nics = domain.spec?.nics ?? [];
   return (
     <>
@@ -120,10 +137,11 @@ function Cards({ domain }: { domain: Domain }) {
         <h2>Network cards</h2>
         <div class="actions">
           <Ask
+            offered={may("change", { domain: domain.name }) && networks.options!.length > 0}
             label="Add"
             opener="Add card"
             title={`Add a network card to ${domain.name}`}
-            fields={[networkField(networks)]}
+            fields={[networks]}
             command={({ network }) => command("network-attach", domain.name, ...(network ? [`bridge=${network}`] : []))}
             run={({ network }) => change(domain.name, { attach_nic: { mac: newMac(), bridge: network } })}
           />
@@ -138,6 +156,7 @@ function Cards({ domain }: { domain: Domain }) {
               <td class="muted">{nic.ip}</td>
               <td class="actions">
                 <Ask
+                  offered={may("change", { domain: domain.name })}
                   plain
                   danger
                   label="Remove"

@@ -1,10 +1,13 @@
 // The hosts side by side: state, load, versions, what is wrong with each, and its labels and fencing.
 import { command, wordsOf } from "./actions";
+import { AddHost } from "./addhost";
 import { pathOf, post } from "./api";
+import { FenceList } from "./fencelist";
 import { Fencing } from "./fencing";
 import { Ask, labelsField } from "./form";
 import { bytes, count } from "./format";
 import { Bar, Command, State, Table } from "./parts";
+import { may } from "./rights";
 import { findings, hosts } from "./store";
 import type { Host } from "./types";
 
@@ -40,6 +43,7 @@ function HostRow({ host }: { host: Host }) {
       <td>{(host.labels ?? []).join(" ")}</td>
       <td class="actions">
         <Ask
+          offered={may("cluster")}
           plain
           label="Save"
           opener="Labels"
@@ -59,6 +63,9 @@ export function HostsPage() {
     <>
       <header class="title">
         <h1>Hosts</h1>
+        <div class="actions">
+          <AddHost />
+        </div>
       </header>
       <section class="panel" aria-label="Hosts">
         <Table columns={["Host", "State", "Memory", "Load", "Domains", "Versions", "Labels", ""]}>
@@ -68,6 +75,7 @@ export function HostsPage() {
         </Table>
         <Command text={command("host", "list")} />
       </section>
+      <FenceList />
     </>
   );
 }

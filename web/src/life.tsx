@@ -6,7 +6,8 @@ import { Ask } from "./form";
 import { bytes, MIB } from "./format";
 import { change } from "./hardware";
 import { volumeName } from "./newdomain";
-import { seesCluster, useList } from "./store";
+import { may } from "./rights";
+import { useList } from "./store";
 import type { Domain, Volume } from "./types";
 import { deleteVolume } from "./volumes";
 
@@ -18,6 +19,7 @@ export function Resize({ domain }: { domain: Domain }) {
   const was = { memory: String(domain.memory_bytes / MIB), vcpus: String(domain.vcpus) };
   return (
     <Ask
+      offered={may("change", { domain: domain.name })}
       label="Resize"
       title={`Resize ${domain.name} now`}
       text={() =>
@@ -61,11 +63,12 @@ export function Export({ domain }: { domain: Domain }) {
   );
 }
 
-/** The volumes that only this domain has, and that it writes to. */
+/** The volumes that only this domain has, that it writes to, and that the user may delete. */
 function ownVolumes(domain: Domain, volumes: Volume[]): Volume[] {
   const written = (domain.spec?.disks ?? []).filter((disk) => !disk.cdrom && !disk.readonly);
   return volumes.filter(
     (volume) =>
+      may("storage", { pool: volume.pool }) &&
       volume.used_by.every((user) => user === domain.name) &&
       written.some((disk) => disk.pool === volume.pool && disk.volume === volume.name),
   );
@@ -76,6 +79,7 @@ function Delete({ domain }: { domain: Domain }) {
   const names = own.map(volumeName);
   return (
     <Ask
+      offered={may("create", { domain: domain.name })}
       danger
       label="Delete"
       title={`Delete ${domain.name}`}
@@ -135,8 +139,9 @@ function Copies({ domain }: { domain: Domain }) {
 export function Life({ domain }: { domain: Domain }) {
   return (
     <>
-      {seesCluster.value && <Copies domain={domain} />}
+      {may("create") && <Copies domain={domain} />}
       <Ask
+        offered={may("change", { domain: domain.name })}
         label="Rename"
         title={`Rename ${domain.name}`}
         fields={name("New name", domain.name)}

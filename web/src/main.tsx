@@ -3,12 +3,14 @@ import { signal } from "@preact/signals";
 import { render, type ComponentChildren } from "preact";
 import { useEffect } from "preact/hooks";
 import "./console.css";
+import { AccountPage, NoRole } from "./account";
 import { BackupsPage } from "./backupspage";
 import { ClusterPage } from "./cluster";
 import { Console } from "./console";
 import { CreatePage } from "./create";
 import { DomainPage } from "./domain";
 import { DomainsPage } from "./domains";
+import { FirstUser } from "./firstuser";
 import { HostsPage } from "./hosts";
 import { LoginPage } from "./login";
 import { MaintenancePage } from "./maintenance";
@@ -16,13 +18,15 @@ import { moving } from "./move";
 import { NetworksPage } from "./networks";
 import { Outage } from "./outage";
 import { CommandLine, dropFailures, Notes } from "./parts";
+import { hasRole, may, mayInAPool, me } from "./rights";
 import { RulesPage } from "./rules";
 import { Screen } from "./screen";
 import { StoragePage } from "./storage";
-import { begin, connected, logout, seesCluster, session, user } from "./store";
+import { begin, connected, logout, seesCluster, session } from "./store";
 import { TasksPage } from "./tasks";
 import { flipTheme, setTheme } from "./theme";
 import { TimelinePage } from "./timeline";
+import { UsersPage } from "./users";
 import { WhatIfPage } from "./whatif";
 
 const route = signal(location.hash);
@@ -44,6 +48,8 @@ const pages: {
   page: (props: PageProps) => ComponentChildren;
   /** It shows nothing to users whose roles are only on some domains or pools. */
   ofCluster?: boolean;
+  /** Whether the user has the rights that all of the page needs. */
+  offered?: () => boolean;
 }[] = [
   { path: "", title: "Cluster", page: ClusterPage },
   { path: "domains", title: "Domains", page: DomainsPage },
@@ -54,9 +60,11 @@ const pages: {
   { path: "backups", title: "Backups", page: BackupsPage },
   { path: "maintenance", title: "Maintenance", page: MaintenancePage, ofCluster: true },
   { path: "whatif", title: "What if", page: WhatIfPage, ofCluster: true },
+  { path: "account", page: AccountPage },
+  { path: "users", title: "Users", page: UsersPage, offered: () => may("access") },
   { path: "tasks", title: "Tasks", page: TasksPage },
   { path: "timeline", title: "Timeline", page: TimelinePage },
-  { path: "create", page: CreatePage },
+  { path: "create", page: CreatePage, offered: () => mayInAPool("create") },
 ];
 
 const words = () => route.value.replace(/^#\/?/, "").split("/").map(decodeURIComponent);
@@ -72,6 +80,9 @@ function Page() {
   const [path = "", name = "", tab = ""] = words();
   if (path === "domain" && name) return <DomainPage key={name} name={name} tab={tab} />;
   const found = pages.find((page) => page.path === path) ?? pages[0]!;
+  if (found.title && !hasRole.value) return <NoRole />;
+  if (found.offered?.() === false)
+    return <p class="empty">Your roles do not allow you to use this page. Ask your administrator for another one.</p>;
   if (found.ofCluster && !seesCluster.value)
     return (
       <p class="empty">The page {found.title} needs a role on the whole cluster. Ask your administrator for one.</p>
@@ -98,6 +109,7 @@ function Frame() {
         <nav aria-label="Pages">
           {pages
             .filter((page) => page.title && (seesCluster.value || !page.ofCluster))
+            .filter((page) => hasRole.value && page.offered?.() !== false)
             .map((page) => (
               <a href={`#/${page.path}`} aria-current={page.path === current ? "page" : undefined}>
                 {page.title}
@@ -107,7 +119,9 @@ function Frame() {
         <button class="plain" onClick={flipTheme} aria-label="Switch between light and dark">
           ◐
         </button>
-        <b class="user">{user.value}</b>
+        <a class="user" href="#/account" title="Your account">
+          {me.value!.user.name}
+        </a>
         <button class="plain" onClick={logout}>
           Log out
         </button>
@@ -124,7 +138,13 @@ function Frame() {
 
 function App() {
   if (session.value === undefined) return null;
-  if (session.value === null) return <LoginPage />;
+  if (session.value === null)
+    return (
+      <>
+        <FirstUser />
+        <LoginPage />
+      </>
+    );
   return words()[0] === "window" ? <BareWindow /> : <Frame />;
 }
 

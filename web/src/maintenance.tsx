@@ -4,6 +4,7 @@ import { command } from "./actions";
 import { pathOf, post, Problem } from "./api";
 import { count } from "./format";
 import { act, Button, Command, Dialog, State } from "./parts";
+import { may } from "./rights";
 import { hosts } from "./store";
 import type { Host } from "./types";
 
@@ -76,6 +77,7 @@ function DrainDialog({ host, onClose }: { host: string; onClose: () => void }) {
 
 function HostRow({ host, drain }: { host: Host; drain: () => void }) {
   const does = (text: string, verb: string, mode: string) => ({
+    offered: may("hosts"),
     command: command("host", verb, host.name),
     onClick: () => act(text, command("host", verb, host.name), () => setMode(host.name, mode)),
   });
@@ -92,7 +94,7 @@ function HostRow({ host, drain }: { host: Host; drain: () => void }) {
         {host.mode === "active" && <Button {...does(`Cordon ${host.name}`, "cordon", "cordoned")}>Cordon</Button>}
         {host.mode === "cordoned" && <Button {...does(`Uncordon ${host.name}`, "uncordon", "active")}>Uncordon</Button>}
         {["active", "cordoned"].includes(host.mode) && (
-          <Button command={command("host", "maintenance", host.name)} onClick={drain}>
+          <Button offered={may("hosts")} command={command("host", "maintenance", host.name)} onClick={drain}>
             Maintenance…
           </Button>
         )}
@@ -165,7 +167,7 @@ export function MaintenancePage() {
           </tbody>
         </table>
       </section>
-      <Roll />
+      {may("hosts") && <Roll />}
       {drained && <DrainDialog host={drained} onClose={() => setDrained("")} />}
     </>
   );

@@ -3,6 +3,7 @@ import { command } from "./actions";
 import { pathOf, post } from "./api";
 import { Ask, type Field, type Values } from "./form";
 import { DomainLinks, Table, Troubles } from "./parts";
+import { may } from "./rights";
 import { useList } from "./store";
 import type { Network } from "./types";
 
@@ -29,6 +30,7 @@ const fields: Field[] = [
 function AddNetwork() {
   return (
     <Ask
+      offered={may("cluster")}
       label="Add"
       opener="New network"
       title="Add a network"
@@ -72,6 +74,7 @@ export function NetworksPage() {
               <td class="actions">
                 {members.length === 0 && (
                   <Ask
+                    offered={may("cluster")}
                     plain
                     danger
                     label="Delete"

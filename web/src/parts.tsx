@@ -90,6 +90,8 @@ export function CommandLine() {
 }
 
 interface ButtonProps {
+  /** false: there is no button, because the user may not do this (rights.ts). */
+  offered?: boolean;
   command?: string;
   kind?: "primary" | "danger" | "plain";
   disabled?: boolean;
@@ -99,7 +101,8 @@ interface ButtonProps {
   children: ComponentChildren;
 }
 
-export function Button({ command, kind, children, type = "button", ...rest }: ButtonProps) {
+export function Button({ offered = true, command, kind, children, type = "button", ...rest }: ButtonProps) {
+  if (!offered) return null;
   return (
     <button type={type} class={kind} data-command={command} aria-description={command} {...rest}>
       {children}

@@ -6,6 +6,7 @@ import { MOMENTS_PATTERN, promiseCommand, promiseOf, TIME_PATTERN, timeText } fr
 import type { PromiseWish } from "./backups";
 import { clock, count, duration } from "./format";
 import { act, Button, Command, Confirm, Dialog, State } from "./parts";
+import { may } from "./rights";
 import type { BackupPromise } from "./types";
 
 const SHOWN = 50;
@@ -89,10 +90,16 @@ export function Promises({ list }: { list: BackupPromise[] }) {
               </th>
               <td class="muted">{termsText(promise)}</td>
               <td class="actions">
-                <Button kind="plain" command={command("promise", promise.who)} onClick={() => setEdited(promise)}>
+                <Button
+                  offered={may("cluster")}
+                  kind="plain"
+                  command={command("promise", promise.who)}
+                  onClick={() => setEdited(promise)}
+                >
                   Edit…
                 </Button>
                 <Button
+                  offered={may("cluster")}
                   kind="plain"
                   command={command("promise", "delete", promise.who)}
                   onClick={() => setRemoved(promise.who)}
@@ -138,7 +145,7 @@ export function Promises({ list }: { list: BackupPromise[] }) {
         </p>
       )}
       <div class="actions">
-        <Button command={command("promise")} onClick={() => setEdited("new")}>
+        <Button offered={may("cluster")} command={command("promise")} onClick={() => setEdited("new")}>
           New promise…
         </Button>
       </div>

@@ -7,6 +7,7 @@ import type { RepositoryWish } from "./backups";
 import { duration } from "./format";
 import { act, Button, Command, Confirm, Dialog } from "./parts";
 import { DeletedDomains } from "./restore";
+import { may, mayInAPool } from "./rights";
 import { running } from "./store";
 import { TaskProgress } from "./taskprogress";
 import type { Repository } from "./types";
@@ -239,6 +240,7 @@ export function Repositories({ list }: { list: Repository[] }) {
               </td>
               <td class="actions">
                 <Button
+                  offered={may("snapshot") && mayInAPool("create", "storage")}
                   kind="plain"
                   command={command("backup", "list", "NAME", "--repo", repository.name)}
                   onClick={() => setOpen({ what: "deleted", repository })}
@@ -246,6 +248,7 @@ export function Repositories({ list }: { list: Repository[] }) {
                   Deleted domains…
                 </Button>
                 <Button
+                  offered={may("cluster")}
                   kind="plain"
                   disabled={list.length < 2}
                   title={list.length < 2 ? "Add another repository first" : undefined}
@@ -255,6 +258,7 @@ export function Repositories({ list }: { list: Repository[] }) {
                   Copy…
                 </Button>
                 <Button
+                  offered={may("cluster")}
                   kind="plain"
                   command={command("repo", "remove", repository.name)}
                   onClick={() => setOpen({ what: "remove", repository })}
@@ -268,7 +272,7 @@ export function Repositories({ list }: { list: Repository[] }) {
       </table>
       {list.length === 0 && <p class="muted">Backups need a repository.</p>}
       <div class="actions">
-        <Button command={command("repo", "add")} onClick={() => setOpen({ what: "add" })}>
+        <Button offered={may("cluster")} command={command("repo", "add")} onClick={() => setOpen({ what: "add" })}>
           Add a repository…
         </Button>
       </div>

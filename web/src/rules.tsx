@@ -4,6 +4,7 @@ import { command, wordsOf } from "./actions";
 import { pathOf, post } from "./api";
 import { Ask, type Field, type Values } from "./form";
 import { Command, DomainLinks, State, Table } from "./parts";
+import { may } from "./rights";
 import { domains, hosts, useList } from "./store";
 import type { Rule } from "./types";
 
@@ -87,6 +88,7 @@ function RuleRow({ rule, breaches }: { rule: Rule; breaches?: Breach[] }) {
       </td>
       <td class="actions">
         <Ask
+          offered={may("cluster")}
           plain
           danger
           label="Delete"
@@ -108,6 +110,7 @@ export function RulesPage() {
         <h1>Rules</h1>
         <div class="actions">
           <Ask
+            offered={may("cluster")}
             label="Add"
             opener="New rule"
             title="Add a rule"

@@ -4,6 +4,7 @@ import { command } from "./actions";
 import { pathOf, post } from "./api";
 import { clock } from "./format";
 import { act, Button, Confirm } from "./parts";
+import { may } from "./rights";
 import type { Snapshot } from "./types";
 
 export function Snapshots({ domain, runs, list }: { domain: string; runs: boolean; list: Snapshot[] }) {
@@ -12,6 +13,7 @@ export function Snapshots({ domain, runs, list }: { domain: string; runs: boolea
   const [memory, setMemory] = useState(false);
   const line = command("snapshot", "create", domain, name || "NAME", ...(runs && memory ? ["--memory"] : []));
   const path = pathOf("domains", domain, "snapshots");
+  const offered = may("snapshot", { domain });
 
   async function create(event: Event) {
     event.preventDefault();
@@ -35,6 +37,7 @@ export function Snapshots({ domain, runs, list }: { domain: string; runs: boolea
               <td class="muted">{clock(snapshot.created_ms)}</td>
               <td class="actions">
                 <Button
+                  offered={offered}
                   kind="plain"
                   command={command("snapshot", "revert", domain, snapshot.name)}
                   onClick={() => setBack(snapshot)}
@@ -42,6 +45,7 @@ export function Snapshots({ domain, runs, list }: { domain: string; runs: boolea
                   Revert
                 </Button>
                 <Button
+                  offered={offered}
                   kind="plain"
                   command={command("snapshot", "delete", domain, snapshot.name)}
                   onClick={() =>
@@ -57,24 +61,27 @@ export function Snapshots({ domain, runs, list }: { domain: string; runs: boolea
           ))}
         </tbody>
       </table>
-      <form class="inline" onSubmit={create}>
-        <input
-          aria-label="Name of the new snapshot"
-          placeholder="before-upgrade"
-          value={name}
-          required
-          onInput={(event) => setName(event.currentTarget.value)}
-        />
-        {runs && (
-          <label class="check">
-            <input type="checkbox" checked={memory} onChange={(event) => setMemory(event.currentTarget.checked)} />
-            Memory
-          </label>
-        )}
-        <Button type="submit" command={line}>
-          Create snapshot
-        </Button>
-      </form>
+      {!offered && list.length === 0 && <p class="muted">None</p>}
+      {offered && (
+        <form class="inline" onSubmit={create}>
+          <input
+            aria-label="Name of the new snapshot"
+            placeholder="before-upgrade"
+            value={name}
+            required
+            onInput={(event) => setName(event.currentTarget.value)}
+          />
+          {runs && (
+            <label class="check">
+              <input type="checkbox" checked={memory} onChange={(event) => setMemory(event.currentTarget.checked)} />
+              Memory
+            </label>
+          )}
+          <Button type="submit" command={line}>
+            Create snapshot
+          </Button>
+        </form>
+      )}
       {back && (
         <Confirm
           danger

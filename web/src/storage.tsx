@@ -7,6 +7,7 @@ import { Ask } from "./form";
 import { bytes, count } from "./format";
 import { volumeName } from "./newdomain";
 import { Bar, Command, DomainLinks, State, Table, Troubles } from "./parts";
+import { may } from "./rights";
 import { seesCluster, useList } from "./store";
 import type { Pool, Template, Volume } from "./types";
 import { createVolume, deleteVolume, freeIn, poolField, sizeField, VolumeActions } from "./volumes";
@@ -36,7 +37,7 @@ function PoolRow({ pool }: { pool: Pool }) {
         <Troubles hosts={pool.hosts} />
       </td>
       <td class="actions">
-        {seesCluster.value && pool.promised_bytes === 0 && (
+        {may("cluster") && pool.promised_bytes === 0 && (
           <Ask
             plain
             danger
@@ -75,6 +76,7 @@ function VolumeRow({ volume, pools }: { volume: Volume; pools: Pool[] }) {
         <VolumeActions volume={volume} pools={pools} />
         {volume.used_by.length === 0 && (
           <Ask
+            offered={may("storage", { pool: volume.pool })}
             plain
             danger
             label="Delete"
@@ -91,6 +93,7 @@ function VolumeRow({ volume, pools }: { volume: Volume; pools: Pool[] }) {
 
 function Volumes({ pools }: { pools: Pool[] }) {
   const [words, setWords] = useState("");
+  const writable = pools.filter((pool) => may("storage", { pool: pool.name }));
   const list = useList<Volume>("volumes").filter((volume) => `${volumeName(volume)} ${volume.used_by}`.includes(words));
   return (
     <section class="panel" aria-label="Volumes">
@@ -98,10 +101,11 @@ function Volumes({ pools }: { pools: Pool[] }) {
         <h2>Volumes</h2>
         <div class="actions">
           <Ask
+            offered={writable.length > 0}
             label="Create"
             opener="New volume"
             title="Create a volume"
-            fields={[{ name: "name", label: "Name" }, poolField(pools), sizeField]}
+            fields={[{ name: "name", label: "Name" }, poolField(writable), sizeField]}
             command={({ pool, name, size }) => command("vol", "create", `${pool}/${name || "NAME"}`, `${size}G`)}
             run={({ pool, name, size }) =>
               createVolume(
@@ -146,6 +150,7 @@ function Templates() {
             <td>{count(used_by.length, "volume")}</td>
             <td class="actions">
               <Ask
+                offered={may("create", { domain: name })}
                 plain
                 danger
                 label="Delete"
@@ -171,7 +176,7 @@ export function StoragePage() {
       <section class="panel" aria-label="Pools">
         <header class="title">
           <h2>Pools</h2>
-          <div class="actions">{seesCluster.value && <AddPool />}</div>
+          <div class="actions">{may("cluster") && <AddPool />}</div>
         </header>
         <Table columns={["Pool", "Place", "Free", "Promised to volumes", "State", ""]}>
           {pools.map((pool) => (

@@ -3,14 +3,13 @@
 import { batch, computed, effect, signal, type Signal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
 import { get, post, Problem, stream } from "./api";
-import type { ClusterEvent, Domain, Finding, Host, Status, Task } from "./types";
+import { me } from "./rights";
+import type { ClusterEvent, Domain, Finding, Host, Me, Status, Task } from "./types";
 
 /** undefined: not known yet; null: not logged in. */
 export const session = signal<Status | null | undefined>(undefined);
 /** Why the server ended the session. */
 export const ended = signal("");
-/** The name that was typed at the login in this browser: the API does not tell whose a session is. */
-export const user = signal(localStorage.getItem("user") ?? "");
 export const connected = signal(true);
 export const hosts = signal<Host[]>([]);
 export const domains = signal<Domain[]>([]);
@@ -73,7 +72,8 @@ async function read() {
   const withDomains = changed || fresh.length > 0 || !connected.value;
   const silence = setTimeout(() => (connected.value = false), SILENT_MS);
   changed = false;
-  const [h, t, d, f] = await Promise.all([
+  const [who, h, t, d, f] = await Promise.all([
+    get<Me>("me", abort),
     get<Host[]>("hosts", abort).finally(() => clearTimeout(silence)),
     get<Task[]>("tasks", abort),
     withDomains ? get<Domain[]>("domains", abort) : domains.value,
@@ -81,7 +81,10 @@ async function read() {
   ]);
   answered = Date.now();
   news = news.slice(fresh.length);
+  // Users who do not see the whole cluster get no event when their roles change.
+  changed ||= !withDomains && who !== me.value;
   batch(() => {
+    me.value = who;
     hosts.value = h;
     tasks.value = t;
     domains.value = d;
@@ -178,8 +181,6 @@ function listen() {
 }
 
 document.addEventListener("visibilitychange", listen);
-// All windows have the same cookie, so a login in one of them changes the user of the others.
-addEventListener("storage", () => (user.value = localStorage.getItem("user") ?? ""));
 
 function leave() {
   clearInterval(timer);
@@ -196,6 +197,7 @@ export async function begin() {
   try {
     const status = await ifAllowed<Status>("cluster", { cluster_name: "Gantry", host: "", quorate: true });
     await refresh();
+    if (!me.value) throw new Error("the user is not known");
     session.value = status;
   } catch {
     session.value = null;
@@ -207,15 +209,12 @@ export async function begin() {
 
 export async function login(name: string, password: string) {
   await post("login", { user: name, password });
-  localStorage.setItem("user", name);
-  user.value = name;
   ended.value = "";
   await begin();
 }
 
 export async function logout() {
   await post("logout");
-  localStorage.removeItem("user");
   ended.value = "";
   leave();
 }

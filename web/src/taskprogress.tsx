@@ -4,6 +4,8 @@ import { command } from "./actions";
 import { get, post } from "./api";
 import { bytes } from "./format";
 import { act, Bar, Button, State } from "./parts";
+import { may } from "./rights";
+import { tasks } from "./store";
 import type { Task } from "./types";
 
 const LOOK_MS = 250;
@@ -49,8 +51,14 @@ export function useTask(id: number): [Task | undefined, Sample[]] {
 
 export function CancelTask({ id }: { id: number }) {
   const line = command("task", "cancel", String(id));
+  const task = tasks.value.find((one) => one.id === id);
+  const on = task?.domain ? { domain: task.domain } : { pool: task?.volume.split("/")[0] };
   return (
-    <Button command={line} onClick={() => act(`Cancel task ${id}`, line, () => post(`tasks/${id}/cancel`))}>
+    <Button
+      offered={may("operate", on)}
+      command={line}
+      onClick={() => act(`Cancel task ${id}`, line, () => post(`tasks/${id}/cancel`))}
+    >
       Cancel task
     </Button>
   );

@@ -9,6 +9,48 @@ export interface Status {
   quorate: boolean;
 }
 
+/** At most one of the objects is named; none: the role holds everywhere. */
+export interface Grant {
+  role: string;
+  domain: string;
+  pool: string;
+  label: string;
+  network: string;
+  device: string;
+}
+
+export interface User {
+  name: string;
+  has_password: boolean;
+  pam: boolean;
+  grants: Grant[];
+}
+
+export interface Role {
+  name: string;
+  rights: string[];
+  built_in: boolean;
+}
+
+export interface Token {
+  name: string;
+  user: string;
+  created_ms: number;
+  expires_ms: number;
+  login: boolean;
+}
+
+/** The user who is logged in. */
+export interface Me {
+  user: User;
+  /** On the whole cluster. */
+  rights: string[];
+  more: { kind: string; rights: string[]; names: string[] }[];
+  tokens: Token[];
+  /** The name of this session's token. */
+  token: string;
+}
+
 export interface Domain {
   name: string;
   id: number;
@@ -167,6 +209,23 @@ export interface Host {
   version: string;
   qemu_version: string;
   labels: string[] | null;
+}
+
+export interface FenceDevice {
+  agent: string;
+  level: number;
+  /** A secret one has no value. */
+  params: { key: string; value?: string; secret: boolean }[];
+}
+
+export interface FenceDevices {
+  host: string;
+  devices: FenceDevice[];
+}
+
+export interface FenceTest {
+  ok: boolean;
+  steps: { agent: string; level: number; ok: boolean; text: string; took_ms: number }[];
 }
 
 /** Whether a host can use a pool or a network. */

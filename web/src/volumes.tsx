@@ -4,7 +4,7 @@ import { pathOf, post } from "./api";
 import { Ask, type Field } from "./form";
 import { bytes, GIB } from "./format";
 import { formatIn, volumeName } from "./newdomain";
-import { seesCluster } from "./store";
+import { may } from "./rights";
 import type { Pool, Volume } from "./types";
 
 const pathTo = (volume: { pool: string; name: string }, ...more: string[]) =>
@@ -49,6 +49,7 @@ export function VolumeActions({ volume, pools }: { volume: Volume; pools: Pool[]
   return (
     <>
       <Ask
+        offered={may("storage", { pool: volume.pool })}
         plain
         label="Grow"
         title={`Grow ${name}`}
@@ -57,7 +58,7 @@ export function VolumeActions({ volume, pools }: { volume: Volume; pools: Pool[]
         command={({ size }) => command("vol", "resize", name, `+${size}G`)}
         run={({ size }) => post(pathTo(volume, "resize"), { more_bytes: Number(size) * GIB })}
       />
-      {others.length > 0 && seesCluster.value && (
+      {others.length > 0 && may("storage") && (
         <Ask
           plain
           label="Move"

@@ -4,16 +4,16 @@ import { devicesOf, fenceCommand } from "../src/fencedevices";
 
 const wish = { agent: "fence_apc_snmp", params: " ip=192.0.2.9  Community=a=b password_script=/x", password: "p w" };
 
-test("secrets are marked, and the watchdog is the second level", () => {
+test("the password is a parameter, and the watchdog is the second level", () => {
   assert.deepEqual(devicesOf({ ...wish, watchdog: "on" }), [
     {
       agent: "fence_apc_snmp",
       level: 1,
       params: [
-        { key: "ip", value: "192.0.2.9", secret: false },
-        { key: "Community", value: "a=b", secret: true },
-        { key: "password_script", value: "/x", secret: false },
-        { key: "password", value: "p w", secret: true },
+        { key: "ip", value: "192.0.2.9" },
+        { key: "Community", value: "a=b" },
+        { key: "password_script", value: "/x" },
+        { key: "password", value: "p w" },
       ],
     },
     { agent: "watchdog", level: 2 },
@@ -23,7 +23,7 @@ test("secrets are marked, and the watchdog is the second level", () => {
 test("the command shows no secret", () => {
   assert.equal(
     fenceCommand("hostB", wish),
-    "clusterctl fence set hostB fence_apc_snmp ip=192.0.2.9 Community=... password_script=/x password=...",
+    "clusterctl fence set hostB fence_apc_snmp ip=... Community=... password_script=... password=...",
   );
 });
 

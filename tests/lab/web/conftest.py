@@ -78,10 +78,14 @@ class Page:
             else:
                 field.send_keys(Keys.CONTROL, "a", Keys.NULL, value)
 
+    def press(self, css, text=""):
+        """With the keyboard, which also reaches a button below a notification."""
+        self.driver.execute_script("arguments[0].focus()", self.find(css, text))
+        ActionChains(self.driver).send_keys(Keys.ENTER).perform()
+
     def ask(self, css, opener, **values):
         """Opens a dialog by a button, fills it in, confirms it, and waits until the action has closed it."""
-        self.driver.execute_script("arguments[0].focus()", self.find(css, opener))
-        ActionChains(self.driver).send_keys(Keys.ENTER).perform()
+        self.press(css, opener)
         self.fill(**values)
         self.click("dialog button[type=submit]")
         wait_until(f"'{opener}' has ended", lambda: self.look("dialog .refused") or not self.look("dialog"), 90)
@@ -108,12 +112,7 @@ class Page:
 
 
 @pytest.fixture(scope="module")
-def page(cluster):
-    """A browser, and two users: boss may do everything, anna may only look."""
-    cluster.put_file("hostA", "/run/password", PASSWORD + "\n")
-    for user, role in (("boss", "admin"), ("anna", "viewer")):
-        cluster.ctl("user", "add", user, "--password-file", "/run/password", host="hostA")
-        cluster.ctl("grant", user, role)
+def browser(cluster):
     options = webdriver.ChromeOptions()
     for word in ("headless=new", "no-sandbox", "disable-dev-shm-usage", "disable-gpu", "window-size=1440,900"):
         options.add_argument(f"--{word}")
@@ -124,3 +123,13 @@ def page(cluster):
             yield Page(driver)
         finally:
             driver.quit()
+
+
+@pytest.fixture(scope="module")
+def page(cluster, browser):
+    """A browser, and two users: boss may do everything, anna may only look."""
+    cluster.put_file("hostA", "/run/password", PASSWORD + "\n")
+    for user, role in (("boss", "admin"), ("anna", "viewer")):
+        cluster.ctl("user", "add", user, "--password-file", "/run/password", host="hostA")
+        cluster.ctl("grant", user, role)
+    return browser

@@ -121,9 +121,9 @@ def test_an_exported_configuration_creates_the_same_domain(cluster, page, tmp_pa
 def test_a_user_is_named_and_not_offered_what_needs_a_role_on_the_cluster(cluster, page):
     cluster.ctl("user", "add", "dora", "--password-file", "/run/password", host="hostA")
     page.log_in("dora")
-    page.find(".empty", "If you have no role yet")
+    page.find(".empty", "you have no role yet")
+    assert not page.look(".top nav a")
     cluster.ctl("grant", "dora", "operator", "--domain", "db1")
-    page.driver.refresh()
     page.find("[data-domain=db1]")
     assert page.find(".user").text == "dora"
     assert page.look(".top nav a", "Tasks") and not page.look(".top nav a", "Maintenance")
@@ -137,6 +137,34 @@ def test_a_user_is_named_and_not_offered_what_needs_a_role_on_the_cluster(cluste
         page.go(f"#/{place}")
         page.find("main", shown)
         assert not page.look("main button", "New") and not page.look("main button", "Add")
+
+
+def test_a_viewer_is_offered_no_change_on_any_page(page):
+    """A button that changes something needs `offered` (web/src/rights.ts); add one that does not to `harmless`."""
+    harmless = {"Copy", "Export…"}
+    pages = {
+        "hosts": "[data-fence=hostA]",
+        "storage": "[data-template]",
+        "networks": "[data-network]",
+        "rules": "[data-rule]",
+        "backups": "[data-backup=db1]",
+        "maintenance": ".hosts th",
+        "tasks": "[data-task]",
+        "domain/db1/console": "[aria-label=Snapshots] th",
+        "users": ".empty",
+        "create": ".empty",
+    }
+    page.log_in("anna")
+    page.find(".user", "anna")
+    for place, shown in pages.items():
+        page.go(f"#/{place}")
+        page.find(shown)
+        buttons = "return [...document.querySelectorAll('main button')].map((button) => button.textContent)"
+        assert set(page.driver.execute_script(buttons)) <= harmless, place
+    page.go("#/domains")
+    page.click("[aria-label='Select all']")
+    assert page.find("[role=toolbar] button").text == "Clear"
+    assert not page.look("a", "New domain") and not page.look(".top nav a", "Users")
 
 
 @pytest.mark.long
@@ -195,7 +223,9 @@ def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
     pages = {
         "": "[data-domain=db1]",
         "domains": "[aria-label='Select db1']",
-        "hosts": "[data-host=hostA]",
+        "hosts": "[data-fence=hostA]",
+        "users": "[data-token]",
+        "account": "[data-token]",
         "storage": "[data-volume]",
         "networks": "[data-network]",
         "backups": "[data-backup=db1]",

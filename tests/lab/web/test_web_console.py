@@ -133,12 +133,11 @@ def test_a_domain_is_dragged_to_another_host_and_its_migration_drawn(cluster, pa
     page.find(f"[data-host={target}] [data-domain=web1]")
 
 
-def test_who_lacks_a_right_is_told_which(cluster, page):
+def test_who_lacks_a_right_is_not_offered_its_actions(page):
     page.log_in("anna")
     page.go("#/domain/web1")
-    page.click("button", "Pause")
-    assert "the right 'operate'" in page.find(".note.failed").text
-    assert cluster.domain("web1")["state"] == "running"
+    page.find("button", "Export")
+    assert not page.look("button", "Pause") and not page.look(".tabs a", "Console")
 
 
 def test_who_has_a_role_on_one_domain_sees_it_alone(cluster, page):

@@ -1,0 +1,146 @@
+"""Tests the first steps in a new cluster, and users, roles and tokens in the console."""
+
+import os
+import shlex
+
+import pytest
+from selenium.webdriver.common.keys import Keys
+from test_web_admin import AXE, RUN_AXE
+
+from labkit import Lab
+from labkit.cluster import STORE, Cluster, wait_until
+from labkit.layout import host_address
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    """Only hostA is in the cluster; hostB can join it."""
+    with Lab(f"test-web-users-{os.getpid()}", hosts=2, with_parent=os.getpid()) as lab:
+        cluster = Cluster(lab, hosts=["hostA"])
+        cluster.greeting = cluster.init()
+        yield cluster
+
+
+def faults(page):
+    page.driver.set_script_timeout(120)
+    page.driver.execute_script(AXE.read_text())
+    return page.driver.execute_async_script(RUN_AXE)
+
+
+def close_dialog(page):
+    page.click("dialog footer button", "Done")
+    wait_until("the dialog is closed", lambda: not page.look("dialog"), 30)
+
+
+def new_token(page, **values):
+    page.press("button", "New token")
+    page.fill(**values)
+    page.click("dialog button[type=submit]")
+    token = page.find("dialog[aria-label^=Token] .command code").text
+    wait_until("the form is closed", lambda: not page.look("dialog form"), 30)
+    close_dialog(page)
+    return token
+
+
+def as_token(cluster, token, *words):
+    return cluster.lab.exec("hostA", ["env", f"GANTRY_TOKEN={token}", "clusterctl", *words], check=False)
+
+
+def test_a_new_cluster_says_how_to_log_in(cluster, browser):
+    """It must be the first test: the fixture `page` creates users."""
+    address = f"https://{host_address('hostA')}:8443/"
+    assert address in cluster.greeting.splitlines()[-3]
+    wait_until("the server runs", lambda: cluster.lab.services("hostA")["gantry-httpd"]["pid"], 60)
+    wait_until("it answers", lambda: cluster.lab.exec("hostA", ["ss", "-Hltn", "sport = 8443"]).stdout, 60)
+    browser.driver.get(address)
+    commands = [line.strip() for line in cluster.greeting.splitlines()[-2:]]
+    assert all(command in browser.find(".first-user").text for command in commands)
+    assert not faults(browser)
+    cluster.put_file("hostA", "/run/first", "first password\n")
+    add, grant = (command.replace("NAME", "first").split()[1:] for command in commands)
+    cluster.ctl(*add, "--password-file", "/run/first")
+    cluster.ctl(*grant)
+    wait_until("the hint has gone", lambda: not browser.look(".first-user"), 30)
+    browser.log_in("first", "first password")
+    browser.find("[data-host=hostA]")
+
+
+def test_an_administrator_manages_users_roles_and_tokens(cluster, page):
+    row = "[data-user=otto]"
+    cluster.ctl("net", "add", "lan", "isolated:10.77.0.0/24")
+    page.log_in("boss")
+    page.click(".top nav a", "Users")
+    page.ask("button", "New user", name="otto", password="his password")
+    page.find(row, "no role")
+    page.press("button", "New role")
+    page.fill(name="helpdesk")
+    page.type("dialog [name=console]", Keys.SPACE)
+    assert not faults(page)
+    page.type("dialog [name=name]", Keys.ENTER)
+    page.find("[data-role=helpdesk]", "view, console")
+    page.ask(f"{row} button", "Grant", role="helpdesk")
+    page.ask(f"{row} button", "Grant", role="admin", scope="network", object="lan")
+    page.find(row, "helpdesk, admin on network lan")
+    assert not page.look("[data-role=helpdesk] button")
+
+    token = new_token(page, name="ci", user="otto")
+    assert "hostA" in as_token(cluster, token, "host", "list").stdout
+    page.ask(f"{row} button", "Revoke", grant="helpdesk")
+    assert "hostA" not in as_token(cluster, token, "host", "list").stdout
+    page.ask("[data-role=helpdesk] button", "Delete")
+    page.ask("[data-token=ci] button", "Revoke")
+    assert "this token is invalid" in as_token(cluster, token, "list").stderr
+
+    page.ask(f"{row} button", "Password", password="another password")
+    page.log_in("otto", "another password")
+    page.find(".empty", "Your roles do not show you any domain")
+    page.log_in("boss")
+    page.click(".top nav a", "Users")
+    page.ask(f"{row} button", "Delete")
+    assert "otto" not in cluster.ctl("user", "list").stdout
+
+
+def test_a_user_creates_a_token_and_changes_the_password(cluster, page):
+    cluster.put_file("hostA", "/run/old", "old password\n")
+    cluster.ctl("user", "add", "eva", "--password-file", "/run/old")
+    page.log_in("eva", "old password")
+    page.click(".user", "eva")
+    page.find("[aria-label='Your roles']", "you have no role yet")
+    token = new_token(page, name="laptop", password="old password")
+    page.find("[data-token='eva.laptop']")
+
+    page.press("button", "Change password")
+    page.fill(password="not the one", new_password="new password", again="new password")
+    page.click("dialog button[type=submit]")
+    page.find("dialog .refused", "your current password is wrong")
+    page.fill(password="old password")
+    page.click("dialog button[type=submit]")
+    page.find(".login .refused", "password was changed")
+    assert as_token(cluster, token, "list").returncode == 0
+
+    page.log_in("eva", "new password")
+    page.click(".user", "eva")
+    page.ask("[data-token='eva.laptop'] button", "Revoke")
+    assert as_token(cluster, token, "list").returncode != 0
+
+
+def test_a_host_joins_with_the_command_in_the_browser_and_its_fence_device_is_tested(cluster, page):
+    page.log_in("boss")
+    page.click(".top nav a", "Hosts")
+    page.press("button", "Add a host")
+    command = shlex.split(page.find("dialog .command code").text)
+    assert not faults(page)
+    of_the_lab = ["--address", host_address("hostB"), "--host-name", "hostB", "--uplink", "eth1", "--accel", "tcg"]
+    cluster.ctl(*command[1:], *of_the_lab, host="hostB")
+    page.find("dialog [role=status] .state", "online", timeout=90)
+    close_dialog(page)
+
+    page.find("[data-fence=hostB]", "None")
+    for port, state in ((6230, "good"), (1, "bad")):
+        params = f"ip={STORE} ipport={port} plug=hostB community=hush"
+        page.ask("[data-host=hostB] button", "Fence device", agent="fence_lab", params=params)
+        page.find("[data-fence=hostB]", f"ipport={port} plug=hostB community=***")
+        assert "hush" not in page.driver.page_source
+        page.press("[data-fence=hostB] button", "Test")
+        page.find(f"dialog .findings .{state}", timeout=120)
+        close_dialog(page)

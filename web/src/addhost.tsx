@@ -1,0 +1,62 @@
+// Creates a join token, and shows the command with which a new host joins the cluster.
+import { useEffect, useState } from "preact/hooks";
+import { command } from "./actions";
+import { post } from "./api";
+import { Button, Command, Dialog, State } from "./parts";
+import { may } from "./rights";
+import { hosts } from "./store";
+
+interface JoinToken {
+  token: string;
+  address: string;
+  valid_s: number;
+}
+
+function JoinDialog({ onClose }: { onClose: () => void }) {
+  const [made, setMade] = useState<JoinToken | Error>();
+  const [before] = useState(() => new Set(hosts.value.map((host) => host.name)));
+  useEffect(() => void post<JoinToken>("cluster/join-token").then(setMade, setMade), []);
+  return (
+    <Dialog wide title="Add a host" onClose={onClose}>
+      {!made && <p class="muted">Creating a token…</p>}
+      {made instanceof Error && <p class="refused">{made.message}</p>}
+      {made && !(made instanceof Error) && (
+        <>
+          <p>Install Gantry on the new host, and run this there as root:</p>
+          <Command text={command("cluster", "join", made.address, "--token", made.token)} />
+          <p class="muted">
+            Add <code>--bridge br0</code> to name the bridge for its guests.
+          </p>
+          <p class="muted">
+            The token is valid for one host and {made.valid_s / 3600} hours. Keep it secret: a host that joins gets the
+            keys of the cluster.
+          </p>
+        </>
+      )}
+      <div role="status">
+        {hosts.value
+          .filter((host) => !before.has(host.name))
+          .map((host) => (
+            <p key={host.name}>
+              {host.name} <State state={host.state} />
+            </p>
+          ))}
+      </div>
+      <footer>
+        <Button onClick={onClose}>Done</Button>
+      </footer>
+    </Dialog>
+  );
+}
+
+export function AddHost() {
+  const [open, setOpen] = useState(false);
+  return (
+    <>
+      <Button offered={may("access")} command={command("cluster", "token")} onClick={() => setOpen(true)}>
+        Add a host…
+      </Button>
+      {open && <JoinDialog onClose={() => setOpen(false)} />}
+    </>
+  );
+}

@@ -1,0 +1,29 @@
+// Tells the visitor of a new cluster how to create its first user.
+import { useEffect, useState } from "preact/hooks";
+import { command } from "./actions";
+import { get } from "./api";
+import { Command } from "./parts";
+
+const ASK_MS = 3000;
+
+export function FirstUser() {
+  const [needed, setNeeded] = useState(false);
+  useEffect(() => {
+    const ask = () =>
+      get<{ has_users: boolean }>("setup").then(
+        ({ has_users }) => setNeeded(!has_users),
+        () => {},
+      );
+    ask();
+    const again = needed ? window.setInterval(ask, ASK_MS) : 0;
+    return () => clearInterval(again);
+  }, [needed]);
+  if (!needed) return null;
+  return (
+    <aside class="panel first-user" aria-label="First user">
+      <p>This cluster has no user yet. Create the first one as root on any host, then log in here:</p>
+      <Command text={command("user", "add", "NAME")} />
+      <Command text={command("grant", "NAME", "admin")} />
+    </aside>
+  );
+}
