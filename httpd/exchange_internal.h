@@ -28,7 +28,7 @@ struct exchange {
 	Gantry__CtlModel *model;	       /* the pages so far */
 	void (*use_model)(struct exchange *x); /* called when all pages are there */
 	struct verify_steps *verify;
-	json_t *found;		  /* exchange_backups.c: what the repositories have answered */
+	json_t *found;		  /* what the repositories, or the fence devices, have answered */
 	size_t asked;		  /* the repository that answers, in `found` */
 	Gantry__CtlMessage *next; /* sent when the repository or the pool has answered */
 	Gantry__Backup *backup;	  /* that is restored */
@@ -51,6 +51,11 @@ void exchange__wait(struct exchange *x);
 /* Makes the first question of POST /pools. */
 int exchange__ask_pool(struct exchange *x, struct err *err);
 void exchange__on_pool_checked(struct exchange *x, const Gantry__PoolReport *report);
+
+/* exchange_fence.c */
+
+/* Collects the steps of a test of fence devices, and answers with all of them after the last one. */
+void exchange__on_fence_tested(struct exchange *x, const Gantry__CtlFenceTested *step);
 
 /* exchange_backups.c */
 

@@ -189,8 +189,16 @@ static const struct row rows[] = {
 	{"model_request",    "{'domains': ['@']}",                       DOMAIN,  "", OWNER}, /* he gets what he sees */
 	{"model_request",    "{'metrics': true}",                        NOTHING, "metrics", CLUSTERS},
 	{"model_request",    "{'access': true}",                         NOTHING, "access", CLUSTERS},
+	{"model_request",    "{'access_lists': true}",                   NOTHING, "access", CLUSTERS},
 	{"model_request",    "{'secrets_of': '@'}",                      DOMAIN,  "", ROOT},
 	{"model_request",    "{'fence_secrets': true}",                  NOTHING, "", ROOT},
+	{"setup_ask",        "{}",                                       NOTHING, "", OWNER},
+	{"who_am_i",         "{}",                                       NOTHING, "", OWNER},
+	{"own_password",     "{}",                                       NOTHING, "", OWNER}, /* test_clusterd_users */
+	{"own_token",        "{'name': 't'}",                            NOTHING, "", OWNER},
+	{"user_add",         "{'name': 'otto'}",                         NOTHING, "access", CLUSTERS},
+	{"password_set",     "{'name': 'thief'}",                        NOTHING, "access", CLUSTERS},
+	{"token_make",       "{'name': 't', 'user': 'thief'}",           NOTHING, "access", CLUSTERS},
 	{"watch_task",       "{'task_id': @}",                           TASK,    "view", OWNER},
 	{"watch_events",     "{}",                                       NOTHING, "", OWNER}, /* the same */
 	{"factors",          "{'verb': 'add'}",                          NOTHING, "", OWNER}, /* his own */
@@ -224,7 +232,7 @@ static const struct row rows[] = {
 	{"backup",           "{}",                                       NOTHING, "access", CLUSTERS},
 	{"join",             "{}",                                       NOTHING, "", ROOT},
 	{"host_check",       "{}",                                       NOTHING, "", ROOT},
-	{"token",            "{}",                                       NOTHING, "", ROOT},
+	{"token",            "{}",                                       NOTHING, "access", CLUSTERS},
 	{"ca_key",           "{}",                                       NOTHING, "", ROOT},
 	{"image_read",       "{'image': 'fast/@'}",                      DOMAIN,  "", ROOT},
 	{"network_check",    "{'network': '@'}",                         NETWORK, "", ROOT},
@@ -266,6 +274,9 @@ static const char *const answers[] = {
 	"oidc_offer",
 	"oidc_is",
 	"notify_tested",
+	"me",
+	"setup",
+	"token_made",
 	NULL,
 };
 
