@@ -49,7 +49,8 @@ static bool same_disks(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
 bool next_spec_is_wish(const ProtobufCFieldDescriptor *f, const Gantry__DomainSpec *spec,
 		       const Gantry__DomainSpec *next)
 {
-	static const char *const wishes[] = {"name", "autostart", "on_host_stop", "nomigrate", "tpm_key"};
+	static const char *const wishes[] = {"name",	"autostart", "on_host_stop", "nomigrate",
+					     "tpm_key", "notes",     "protected"};
 
 	for (size_t i = 0; i < sizeof(wishes) / sizeof(wishes[0]); i++)
 		if (!strcmp(f->name, wishes[i]))

@@ -241,6 +241,8 @@ int cmd_rename(struct invocation *inv);
 int cmd_edit(struct invocation *inv);
 int cmd_set_data(struct invocation *inv);
 int cmd_autostart(struct invocation *inv);
+int cmd_protect(struct invocation *inv);
+int cmd_notes(struct invocation *inv);
 int cmd_enroll_keys(struct invocation *inv);
 int cmd_uptime(struct invocation *inv);
 int cmd_top(struct invocation *inv);

@@ -59,6 +59,7 @@
 #define LIMIT_KERNEL_CMDLINE_CHARS 2047 /* maximum of Linux on x86 */
 #define LIMIT_NIC_ADDRESSES_CHARS 512
 #define LIMIT_DOMAIN_DISPLAYS 4
+#define LIMIT_DOMAIN_NOTES_BYTES 4096
 #define LIMIT_XLCFG_BYTES (1u << 20)
 #define LIMIT_XLCFG_VALUE_BYTES (64u << 10) /* one value of an xl.cfg file; the longest is user-data */
 #define LIMIT_XLCFG_SETTINGS 1024	    /* different keys per file */

@@ -120,6 +120,7 @@ static void make_other(Gantry__DomainSpec *spec, const char *name)
 {
 	pb_set_string(&spec->name, name);
 	pb_set_string(&spec->uuid, NULL);
+	spec->protected_ = false;
 	for (size_t i = 0; i < spec->n_nics; i++) {
 		pb_set_string(&spec->nics[i]->mac, NULL);
 		pb_set_string(&spec->nics[i]->ip, NULL);

@@ -35,6 +35,10 @@ static const char *const page_sizes[] = {"0", "2M", "1G", "1", NULL}; /* 1: the 
 const struct spec_field spec_fields[] = {
 	{"name", FIELD(name), "name of the domain", TEXT(LIMIT_NAME_CHARS, form_line)},
 	{"uuid", FIELD(uuid), "unique ID of the domain", TEXT(36, form_uuid)},
+	{"gantry_notes", FIELD(notes), "notes for people", TEXT(LIMIT_DOMAIN_NOTES_BYTES, form_lines),
+	 .level = LEVEL_0_2},
+	{"gantry_protected", FIELD(protected_), "refuse to delete the domain and to detach its disks",
+	 .level = LEVEL_0_2},
 	{"type", FIELD(type), "hvm: a full PC; pv and pvh: a paravirtual guest", COMPOSED, .words = types},
 	{"os", FIELD(os), "the guest's operating system; windows sets what it needs", COMPOSED, .words = systems,
 	 .level = LEVEL_0_2},

@@ -36,6 +36,15 @@ static bool is_line(const char *text)
 	return true;
 }
 
+/* Terminals would carry out the other control characters, which include U+0080 to U+009F. */
+static bool is_lines(const char *text)
+{
+	for (const unsigned char *p = (const unsigned char *)text; *p; p++)
+		if ((*p < 0x20 && *p != '\n' && *p != '\t') || *p == 0x7f || (*p == 0xc2 && p[1] < 0xa0))
+			return false;
+	return true;
+}
+
 /* Any text is valid: it is only passed to QEMU, as one argument. */
 static bool is_any(const char *text)
 {
@@ -156,6 +165,7 @@ static bool is_vlan(const char *text)
 
 const struct text_form form_any = {is_any, "a text"},
 		       form_line = {is_line, "a text without line breaks and other control characters"},
+		       form_lines = {is_lines, "a text without control characters other than line feeds and tabs"},
 		       form_word = {is_word, "a word of letters, digits and . _ -"},
 		       form_path = {is_path, "an absolute path without control characters"},
 		       form_firmware = {is_firmware, "bios, uefi or an absolute path"},

@@ -126,8 +126,10 @@ static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
 	Gantry__CmdDomainClone body = GANTRY__CMD_DOMAIN_CLONE__INIT;
 	Gantry__DomainSpec *like = pb_clone(d->spec), *spec;
 	struct own_values own = {0};
-	int rc = take_settings(inv, like);
+	int rc;
 
+	like->protected_ = false;
+	rc = take_settings(inv, like);
 	if (rc == 0)
 		rc = name_range_expand(inv->args[1], &own.names, &own.n_names, &inv->err);
 	if (rc == 0)

@@ -1,4 +1,4 @@
-/* rename, edit, autostart, enroll-keys, uptime. */
+/* rename, edit, autostart, protect, notes, enroll-keys, uptime. */
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
@@ -292,7 +292,8 @@ int cmd_set_data(struct invocation *inv)
 	return task_run(inv, &body.base, NULL);
 }
 
-int cmd_autostart(struct invocation *inv)
+/* Sets the flag at this offset of the specification to "on" or "off". */
+static int set_flag(struct invocation *inv, size_t offset)
 {
 	bool on = strcmp(inv->args[1], "on") == 0;
 	Gantry__DomainSpec *seen = NULL, *spec;
@@ -304,8 +305,54 @@ int cmd_autostart(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	spec = pb_clone(seen);
-	spec->autostart = on;
+	*(protobuf_c_boolean *)((char *)spec + offset) = on;
 	rc = propose(inv, seen->uuid, seen, spec);
+	gantry__domain_spec__free_unpacked(seen, NULL);
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	return rc;
+}
+
+int cmd_autostart(struct invocation *inv)
+{
+	return set_flag(inv, offsetof(Gantry__DomainSpec, autostart));
+}
+
+int cmd_protect(struct invocation *inv)
+{
+	return set_flag(inv, offsetof(Gantry__DomainSpec, protected_));
+}
+
+static int print_notes(struct invocation *inv)
+{
+	Gantry__CtlModel *m = NULL;
+	const Gantry__Domain *d;
+	int rc = cmd_model_of_domain(inv, inv->args[0], &m);
+
+	if (rc < 0)
+		return rc;
+	rc = cmd_domain_named(inv, m, &d);
+	if (rc == 0 && inv->format != OUTPUT_TABLE)
+		rc = output_object(inv->format, json_pack("{s:s}", "notes", d->spec->notes), &inv->err);
+	else if (rc == 0 && d->spec->notes[0] != '\0')
+		puts(d->spec->notes);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+int cmd_notes(struct invocation *inv)
+{
+	Gantry__DomainSpec *seen = NULL, *spec;
+
+	if (inv->n_args == 1)
+		return print_notes(inv);
+	int rc = cmd_next_spec(inv, &seen);
+	if (rc < 0)
+		return rc;
+	spec = pb_clone(seen);
+	pb_set_string(&spec->notes, inv->args[1]);
+	rc = spec_check_edited(spec, seen, &inv->err);
+	if (rc == 0)
+		rc = propose(inv, seen->uuid, seen, spec);
 	gantry__domain_spec__free_unpacked(seen, NULL);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;

@@ -342,6 +342,13 @@ change, the domain stays as it was.
 	Set whether a domain without HA starts when its host boots. HA domains are always restarted, on another host
 	if necessary.
 
+*protect* _DOMAIN_ on|off
+	Protect a domain or template against deletion. It cannot be undefined, and its disks cannot be detached, so
+	their volumes cannot be deleted either. It can still be stopped, changed and reverted to a snapshot.
+
+*notes* _DOMAIN_ [_TEXT_]
+	Show or replace the notes of a domain. The text may have several lines; an empty one deletes the notes.
+
 *enroll-keys* _DOMAIN_ [*--yes*]
 	Give an older UEFI domain Secure Boot with Microsoft's keys of 2011 and 2023, at its next start. Its own keys
 	and boot entries stay. BitLocker then asks for its recovery key, unless it was suspended in the guest.

@@ -93,6 +93,12 @@ apply, unless the file has *type*, which only *xl* knows.
 *gantry_autostart*=1
 	Start the domain when its host boots, even if it is not HA.
 
+*gantry_notes*="TEXT"
+	Notes for people, at most 4096 bytes. \\n begins a new line.
+
+*gantry_protected*=1
+	Refuse to undefine the domain and to detach its disks.
+
 *gantry_hugepages*=1|"2M"|"1G"
 	Use huge pages of this size (1: 2M), which have to be reserved on the hosts. *maxmem* has to equal *memory*.
 

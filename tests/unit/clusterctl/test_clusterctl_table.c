@@ -30,7 +30,8 @@ static void test_prefixes(void **state)
 		{{"mig"}, "migrate"},
 		{{"pause"}, "pause"},
 		{{"pa"}, "pause"},
-		{{"p"}, "error: 'p' is ambiguous: pause, pool, plan, pci-attach, pci-detach, pci-list, promise"},
+		{{"p"},
+		 "error: 'p' is ambiguous: pause, protect, pool, plan, pci-attach, pci-detach, pci-list, promise"},
 		{{"s"},
 		 "error: 's' is ambiguous: start, show, shutdown, sched, save, snapshot, sysrq, send-key, screenshot, "
 		 "showcmd, set-data"},

@@ -59,6 +59,7 @@ static void make_trial(Gantry__DomainSpec *spec)
 	pb_strings_set(&spec->usb, &spec->n_usb, NULL, 0);
 	spec->nomigrate = true;
 	spec->autostart = false;
+	spec->protected_ = false;
 	spec->on_host_stop = GANTRY__HOST_STOP__HOST_STOP_SHUTDOWN;
 	spec->on_poweroff = spec->on_crash = spec->on_watchdog = DESTROY;
 }

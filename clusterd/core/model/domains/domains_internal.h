@@ -74,6 +74,8 @@ bool model__data_request_is_due(const struct model *m, const Gantry__CmdDataRequ
 /* Applies edits that waited for the domain to end, unless it still runs or its memory is saved. d->spec and its name
  * keep their addresses. */
 void model__pending_apply(struct model_apply *a, Gantry__Domain *d);
+/* Refuses to detach this disk if the domain is protected: its volume could be deleted next. */
+int model__protected_disk(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk);
 /* Records that the guest has ended in this way and is kept; "": it is not. */
 void model__domain_kept(struct model_apply *a, Gantry__Domain *d, const char *end);
 

@@ -159,6 +159,8 @@ static int want_no_disk(struct model_apply *a, struct wanted *w, const char *vde
 			a, STATUS(CONSTRAINT),
 			"domain '%s': %s is a CD-ROM drive, which stays; 'clusterctl cd-eject %s %s' ejects the image",
 			w->spec->name, vdev, w->spec->name, vdev);
+	if (model__protected_disk(a, w->spec, w->spec->disks[i]))
+		return (int)a->result->status;
 	if (*w->d->host &&
 	    model__volume_is_filled(a, model_volume(a->m, w->spec->disks[i]->pool, w->spec->disks[i]->volume)))
 		return (int)a->result->status;
@@ -517,6 +519,9 @@ int model__domain_changed(struct model_apply *a, const Gantry__CmdDomainChanged 
 	if (c->ok) {
 		Gantry__DomainSpec *spec = d->change;
 
+		/* These may have been edited while the host made the change. */
+		pb_set_string(&spec->notes, d->spec->notes);
+		spec->protected_ = d->spec->protected_;
 		d->change = NULL;
 		take_spec(a, d, spec);
 	}

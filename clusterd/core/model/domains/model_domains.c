@@ -21,6 +21,11 @@ int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefin
 
 	if (!d)
 		return no_domain(a, c->domain);
+	if (d->spec->protected_)
+		return model__refuse(
+			a, STATUS(CONSTRAINT),
+			"domain '%s' is protected against deletion: end that first ('clusterctl protect %s off')",
+			d->spec->name, d->spec->name);
 	task = model_domain_task(a->m, d);
 	if (task)
 		return model__in_hand(a, d, task);

@@ -71,6 +71,35 @@ static int take_changes(struct model_apply *a, const Gantry__CmdDomainEdit *c, G
 	return rc;
 }
 
+int model__protected_disk(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
+{
+	if (!spec->protected_ || disk->cdrom)
+		return 0;
+	return model__refuse(a, STATUS(CONSTRAINT),
+			     "domain '%s' is protected, so its disk %s cannot be detached: end that first ('clusterctl "
+			     "protect %s off')",
+			     spec->name, disk->vdev, spec->name);
+}
+
+static bool has_disk(const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
+{
+	for (size_t i = 0; i < spec->n_disks; i++)
+		if (!spec->disks[i]->cdrom && model_is(spec->disks[i]->pool, disk->pool) &&
+		    model_is(spec->disks[i]->volume, disk->volume) && model_is(spec->disks[i]->path, disk->path))
+			return true;
+	return false;
+}
+
+static int check_disks_stay(struct model_apply *a, const Gantry__DomainSpec *was, const Gantry__DomainSpec *next)
+{
+	int rc = 0;
+
+	for (size_t i = 0; !rc && i < was->n_disks; i++)
+		if (!has_disk(next, was->disks[i]))
+			rc = model__protected_disk(a, next, was->disks[i]);
+	return rc;
+}
+
 /* Domain files do not contain the numbers of cards: keeps those of existing ones. */
 static void keep_numbers(const Gantry__DomainSpec *was, Gantry__DomainSpec *next)
 {
@@ -186,6 +215,8 @@ int model__domain_edit(struct model_apply *a, const Gantry__CmdDomainEdit *c)
 			a, STATUS(CONSTRAINT),
 			"domain '%s' has a periodic copy, which does not work with gantry_io_threads: end that first",
 			d->spec->name);
+	if (!rc)
+		rc = check_disks_stay(a, d->spec, next);
 	if (!rc)
 		rc = model__spec_check(a, next, d);
 	if (!rc)

@@ -329,6 +329,55 @@ static void test_a_volume_has_its_own_format(void **state)
 	fixture_end(&f);
 }
 
+#define EDIT(seen, spec) "{'domain_edit': {'domain': 'web', 'seen': {" seen "}, 'spec': {" spec "}}}"
+#define WEB_DISK "{'vdev': 'xvda', 'pool': 'vms', 'volume': 'web'}"
+#define DRIVE "{'vdev': 'hdc', 'cdrom': true, 'empty': true, 'readonly': true}"
+
+static void test_a_protected_domain_keeps_itself_and_its_disks(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, EDIT("", "'protected': true"));
+	fixture_refused(&f, STATUS(CONSTRAINT), "protect web off", "{'domain_undefine': {'domain': 'web'}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "protect web off", CHANGE("web", "'detach_disk': 'xvda'"));
+	fixture_refused(&f, STATUS(CONSTRAINT), "protect web off",
+			EDIT("'disks': [" WEB_DISK ", " DRIVE "]",
+			     "'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'data'}]"));
+	fixture_refused(&f, STATUS(CONSTRAINT), "of domain 'web'", "{'volume_delete': {'pool': 'vms', 'name': 'web'}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "web",
+			"{'volume_delete': {'pool': 'vms', 'name': 'web', 'forget': true}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "domain", "{'pool_remove': {'name': 'vms', 'forget': true}}");
+	fixture_ok(&f, EDIT("'disks': [" WEB_DISK ", " DRIVE "]", "'disks': [" WEB_DISK "]"));
+	fixture_ok(&f, EDIT("'protected': true", ""));
+	fixture_ok(&f, "{'domain_undefine': {'domain': 'web'}}");
+	fixture_end(&f);
+}
+
+static void test_notes_and_protection_count_at_once_and_outlast_a_change(void **state)
+{
+	const Gantry__Domain *d;
+	struct fixture f;
+	uint64_t task;
+
+	start(&f);
+	run_web(&f);
+	fixture_ok(&f, CHANGE("web", DATA));
+	task = f.result->task_id;
+	fixture_ok(&f, EDIT("", "'protected': true, 'notes': 'one\\ntwo'"));
+	fixture_refused(&f, STATUS(BAD_DATA), "control characters",
+			EDIT("'notes': 'one\\ntwo'", "'notes': '\\u001b[2J'"));
+	fixture_refused(&f, STATUS(BAD_DATA), "control characters",
+			EDIT("'notes': 'one\\ntwo'", "'notes': '\\u009b2J'"));
+	answer(&f, task, true);
+	d = model_domain(&f.m, "web");
+	assert_int_equal(d->spec->n_disks, 3);
+	assert_int_equal(d->n_pending, 0);
+	assert_true(d->spec->protected_);
+	assert_string_equal(d->spec->notes, "one\ntwo");
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -341,6 +390,8 @@ int main(void)
 		cmocka_unit_test(test_the_end_of_the_domain_ends_it),
 		cmocka_unit_test(test_numbers_of_nics),
 		cmocka_unit_test(test_a_volume_has_its_own_format),
+		cmocka_unit_test(test_a_protected_domain_keeps_itself_and_its_disks),
+		cmocka_unit_test(test_notes_and_protection_count_at_once_and_outlast_a_change),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

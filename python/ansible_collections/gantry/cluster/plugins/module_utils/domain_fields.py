@@ -4,7 +4,8 @@ from ansible_collections.gantry.cluster.plugins.module_utils.converge import Ref
 
 SECRETS = ("password_hash", "user_data")  # of cloud-init: the API shows them as empty
 # The fields of the specification that have an option of their own.
-OWN_OPTIONS = {"memory_bytes": "memory", **{key: key for key in ("name", "vcpus", "disks", "nics", "cloud_init")}}
+PLAIN = ("vcpus", "notes", "protected")
+OWN_OPTIONS = {"memory_bytes": "memory", **{key: key for key in ("name", *PLAIN, "disks", "nics", "cloud_init")}}
 
 
 def covers(now, wanted):
@@ -94,7 +95,7 @@ def spec_after(now, params, is_new, overlays=()):
     if any("vnc_password" in display for display in others.get("displays") or []):
         raise Refused("spec: the API never shows vnc_password, so no task can compare it: use 'clusterctl edit'")
     memory = params["memory"] and size_bytes("memory", params["memory"])
-    spec = merged(now, {**others, "memory_bytes": memory, "vcpus": params["vcpus"]})
+    spec = merged(now, {**others, "memory_bytes": memory, **{key: params[key] for key in PLAIN}})
     spec["disks"] = disks_after(now["disks"], params["disks"] or [])
     spec["nics"] = nics_after(now["nics"], params["nics"] or [], overlays)
     cloud_init = named(params["cloud_init"] or {})

@@ -30,6 +30,10 @@ options:
   timeout: {description: The seconds to wait for a start or a stop., type: int, default: 300}
   memory: {description: The memory such as C(2G). A new domain needs it., type: str}
   vcpus: {description: The number of virtual processors., type: int}
+  notes: {description: Notes for people. An empty text deletes them., type: str}
+  protected:
+    description: The domain cannot be undefined, and its disks cannot be detached. C(state=absent) then fails.
+    type: bool
   disks:
     description: Disks and CD drives. Each is known by its I(vdev).
     type: list
@@ -117,6 +121,8 @@ OPTIONS = {
     "timeout": {"type": "int", "default": 300},
     "memory": TEXT,
     "vcpus": {"type": "int"},
+    "notes": TEXT,
+    "protected": FLAG,
     "disks": {"type": "list", "elements": "dict", "options": DISK},
     "nics": {"type": "list", "elements": "dict", "options": NIC, "required_if": [("state", "absent", ["mac"])]},
     "cloud_init": {"type": "dict", "options": CLOUD_INIT},
@@ -202,6 +208,8 @@ def converge(module, cluster):
     state = now["state"] if now else "stopped"
     action = action_for(state, params)
     if params["state"] == "absent":
+        if now and now["spec"]["protected"]:  # before its guest is shut down
+            raise Refused(f"domain '{now['name']}' is protected against deletion: set 'protected: false' first")
         if now and not module.check_mode:
             if action:
                 act(module, cluster, path, action)
