@@ -127,7 +127,12 @@ export function Command({ text }: { text: string }) {
   return (
     <span class="command">
       <code tabIndex={0}>{text}</code>
-      <button class="plain" aria-label={`Copy: ${text}`} onClick={() => navigator.clipboard?.writeText(text)}>
+      <button
+        type="button"
+        class="plain"
+        aria-label={`Copy: ${text}`}
+        onClick={() => navigator.clipboard?.writeText(text)}
+      >
         Copy
       </button>
     </span>
