@@ -19,6 +19,24 @@ static inline bool image_file_format_ok(const char *word)
 	return false;
 }
 
+/* An ISO image is a raw volume whose name ends with this. */
+#define IMAGE_DISC_SUFFIX ".iso"
+/* The identifier of the first descriptor of ISO 9660 and UDF. */
+#define IMAGE_DISC_MARK_AT 32769
+#define IMAGE_DISC_MARK_BYTES 5
+
+static inline bool image_is_disc_name(const char *name)
+{
+	size_t len = strlen(name), end = strlen(IMAGE_DISC_SUFFIX);
+
+	return len > end && strcmp(name + len - end, IMAGE_DISC_SUFFIX) == 0;
+}
+
+static inline bool image_is_disc_mark(const char mark[IMAGE_DISC_MARK_BYTES])
+{
+	return memcmp(mark, "CD001", IMAGE_DISC_MARK_BYTES) == 0 || memcmp(mark, "BEA01", IMAGE_DISC_MARK_BYTES) == 0;
+}
+
 /* Whether the path is "/proc/PID/fd/N", or a file in a folder that is open there: a user's program has opened it with
  * its own rights, so agents read and write nothing that the user could not. */
 static inline bool image_file_path_ok(const char *path)

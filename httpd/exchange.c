@@ -495,7 +495,8 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		exchange__on_backup_step(x, m->backup_step);
 		break;
 	default:
-		on_other(x, m);
+		if (!exchange__on_transfer(x, m))
+			on_other(x, m);
 	}
 	gantry__ctl_message__free_unpacked(m, NULL);
 }
@@ -652,6 +653,8 @@ static int prepare(struct exchange *x, const struct exchange_request *request, s
 	bool get = strcmp(request->method, "GET") == 0;
 	int rc = check_query(request, err);
 
+	if (rc == 0 && route_has_data(request->method, request->path))
+		return exchange__ask_data(x, request, err);
 	if (rc == 0 && request->body_len)
 		x->body = read_body(request, err);
 	if (rc < 0 || (request->body_len && !x->body))

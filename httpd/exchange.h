@@ -17,6 +17,7 @@ struct exchange_request {
 	const char *address; /* of the client */
 	const void *body;
 	size_t body_len;
+	uint64_t offset; /* in the file of a transfer: of the body, or of the part to answer with */
 	const char *fields, *after, *limit, *order, *wait, *dry_run; /* of the query */
 	const char *if_match, *if_none_match, *last_event_id;
 };
@@ -29,6 +30,10 @@ struct exchange_answer {
 	char *set_token;	     /* new value of the cookie; "": delete it; NULL: keep it. Owner: the exchange */
 	unsigned set_token_s;
 	bool accepted; /* clusterd has accepted the token */
+
+	/* If the body is a part of a download: its name and its whole size. */
+	char file[256];
+	uint64_t file_bytes;
 };
 
 struct exchange_callbacks {

@@ -1,4 +1,4 @@
-/* Shared by exchange.c and exchange_backups.c. */
+/* Shared by the files exchange*.c. */
 #pragma once
 
 #include <jansson.h>
@@ -43,6 +43,13 @@ void exchange__send_question(struct exchange *x);
 void exchange__ask_model(struct exchange *x, unsigned kinds, void (*use)(struct exchange *x));
 /* Gives clusterd x->answer_ms from now. */
 void exchange__wait(struct exchange *x);
+
+/* exchange_transfers.c */
+
+/* Makes the question for a request of which route_has_data() is true. */
+int exchange__ask_data(struct exchange *x, const struct exchange_request *request, struct err *err);
+/* Returns false if the message is not one that this file answers with. */
+bool exchange__on_transfer(struct exchange *x, const Gantry__CtlMessage *m);
 
 /* exchange_backups.c */
 

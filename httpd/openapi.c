@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/image_place.h"
 #include "cluster/settings.h"
 #include "httpd/object_patch.h"
 #include "httpd/routes.h"
@@ -301,6 +302,12 @@ static json_t *patch_schema(json_t *schemas, const struct object_patch *patch)
 	return json_pack("{s:s, s:o, s:b}", "type", "object", "properties", properties, "additionalProperties", 0);
 }
 
+/* Finishing an upload is a question that clusterd turns into a command. */
+static bool is_command(const struct route *r)
+{
+	return !r->question || strcmp(r->path, "transfers/{}/finish") == 0;
+}
+
 /* A domain can also be created from an xl.cfg (domain_config.h). */
 static json_t *body_schema(json_t *schemas, const struct route *r)
 {
@@ -319,6 +326,9 @@ static json_t *body_schema(json_t *schemas, const struct route *r)
 					 "live", "type", "boolean", "description",
 					 "start it at once, and restore its disks while it runs")
 			       : json_pack("{s:s}", "type", "object");
+	if (strcmp(r->target, "transfer_ask") == 0)
+		return json_pack("{s:s, s:{s:{s:s, s:s}}}", "type", "object", "properties", "format", "type", "string",
+				 "description", "of a disk image: " IMAGE_FILE_FORMATS "; all but raw are detected");
 	message = message_schema(schemas, route_target(r));
 	return strcmp(r->target, "domain_create") != 0
 		       ? message
@@ -337,14 +347,38 @@ static json_t *answer_schema(json_t *schemas, const struct route *r)
 			{"migrate_check", &gantry__ctl_migrate_checked__descriptor},
 			{"what_if", &gantry__ctl_plan__descriptor},
 			{"plan_ask", &gantry__ctl_planned__descriptor},
+			{"upload_begin", &gantry__transfer__descriptor},
+			{"export_begin", &gantry__transfer__descriptor},
+			{"transfer_ask", &gantry__transfer__descriptor},
 			{"cpu_baseline", &gantry__ctl_cpu_baseline_is__descriptor}};
 
-	if (!r->question)
+	if (strcmp(r->path, "transfers") == 0)
+		return json_pack("{s:s, s:o}", "type", "array", "items",
+				 message_schema(schemas, &gantry__transfer__descriptor));
+	if (is_command(r))
 		return json_pack("{s:[o, o]}", "anyOf", reference("Result"), view_schema(schemas, STABLE_TASK));
 	for (size_t i = 0; i < ARRAY_SIZE(answered); i++)
 		if (strcmp(r->target, answered[i].question) == 0)
 			return message_schema(schemas, answered[i].answer);
 	return json_object();
+}
+
+/* The data of a transfer are a file, of which a header can select a part. */
+static void describe_data(json_t *operation, bool upload)
+{
+	json_t *file = json_pack("{s:s, s:{s:{s:{s:s, s:s}}}}", "description", "the file, or a part of it", "content",
+				 "application/octet-stream", "schema", "type", "string", "format", "binary");
+	json_t *range = upload ? query("Content-Range", "string", "bytes FIRST-LAST/SIZE")
+			       : query("Range", "string", "bytes=FIRST-");
+
+	json_object_set_new(range, "in", json_string("header"));
+	json_array_append_new(json_object_get(operation, "parameters"), range);
+	if (upload) {
+		json_object_set_new(operation, "requestBody", file);
+	} else {
+		json_object_set(json_object_get(operation, "responses"), "200", file);
+		json_object_set_new(json_object_get(operation, "responses"), "206", file);
+	}
 }
 
 static void add_route(json_t *paths, json_t *schemas, const struct route *r)
@@ -353,19 +387,21 @@ static void add_route(json_t *paths, json_t *schemas, const struct route *r)
 	_cleanup_free_ char *path =
 		path_text(r->path, strcmp(r->target, "repository_ask") == 0 ? r->names : NULL, parameters);
 
-	if (!r->question)
+	if (is_command(r))
 		json_array_append_new(parameters, query("wait", "integer", "seconds to wait for the end of the task"));
 	if (route_dry(r) || strcmp(r->target, "domain_create") == 0)
 		json_array_append_new(parameters, query("dry_run", "boolean", "only show what would happen"));
 	operation = json_pack(
 		"{s:o, s:o}", "parameters", parameters, "responses",
-		answers(r->question ? "200" : "2XX", "done, or started as a task", answer_schema(schemas, r)));
+		answers(is_command(r) ? "2XX" : "200", "done, or started as a task", answer_schema(schemas, r)));
 	if (r->clusterctl)
 		json_object_set_new(operation, "summary", json_sprintf("clusterctl %s", r->clusterctl));
 	if (strcmp(r->method, "GET") != 0 && strcmp(r->method, "DELETE") != 0)
 		json_object_set_new(
 			operation, "requestBody",
 			json_pack("{s:{s:{s:o}}}", "content", "application/json", "schema", body_schema(schemas, r)));
+	if (strcmp(r->path, ROUTE_DATA) == 0)
+		describe_data(operation, strcmp(r->method, "PUT") == 0);
 	add_operation(paths, path, r->method, operation);
 }
 

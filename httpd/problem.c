@@ -49,6 +49,8 @@ static const char *title_of(int code)
 		return "changed in the meantime";
 	case 413:
 		return "too large";
+	case 416:
+		return "range not satisfiable";
 	case 429:
 		return "too many failures";
 	case 503:

@@ -104,6 +104,16 @@ const struct route routes[] = {
 	{"POST",   "volumes/{}/{}/adopt",       "volume_adopt",     {"pool", "name"},   NULL, "vol adopt"},
 	{"POST",   "volumes/{}/{}/move",        "volume_move",      {"pool", "name"},   NULL, "vol move"},
 	{"POST",   "volumes/{}/{}/resize",      "volume_resize",    {"pool", "name"},   NULL, "vol resize"},
+	{"POST",   "volumes/{}/{}/export",      "export_begin",     {"pool", "name"},   NULL, "vol export",
+	 .question = true},
+	{"POST",   "uploads",                   "upload_begin",     {0},                NULL, "vol import",
+	 .question = true},
+	{"GET",    "transfers",                 "transfer_ask",     {0},    "{'verb': 'list'}",   .question = true},
+	{"GET",    "transfers/{}",              "transfer_ask",     {"id"}, "{'verb': 'show'}",   .question = true},
+	{"DELETE", "transfers/{}",              "transfer_ask",     {"id"}, "{'verb': 'delete'}", .question = true},
+	{"PUT",    ROUTE_DATA,                  "transfer_ask",     {"id"}, "{'verb': 'write'}",  .question = true},
+	{"GET",    ROUTE_DATA,                  "transfer_ask",     {"id"}, "{'verb': 'read'}",   .question = true},
+	{"POST",   "transfers/{}/finish",       "transfer_ask",     {"id"}, "{'verb': 'finish'}", .question = true},
 	{"POST",   "pools",                     "pool_add",         {0},                NULL, "pool add"},
 	{"PATCH",  "pools/{}",                  "cluster_apply",    {0},                NULL, NULL,
 	 .patch = &patch_pool},
@@ -174,7 +184,7 @@ const struct route routes_dry[] = {
 
 const struct route_missing routes_missing[] = {
 	{"cluster_init", "there is no server before the cluster exists"},
-	{"volume_export", "writes a file on a host, for a program there"},
+	{"volume_export", "writes a file on a host; clusterd makes it from export_begin"},
 	{"user_set", "the password is hashed by the client, and never sent"},
 	{"backup_restore", "gantry-httpd makes it from the backup that a request names"},
 	{"token_add", "the client creates the token, and sends only its hash"},
@@ -271,6 +281,15 @@ bool route_find(const char *method, const char *path, struct route_match *match)
 		match->other_method = true;
 	}
 	return false;
+}
+
+bool route_has_data(const char *method, const char *path)
+{
+	struct route_match match = {0};
+	bool has = (strcmp(method, "GET") == 0 || strcmp(method, "PUT") == 0) && fits(ROUTE_DATA, path, &match);
+
+	route_match_clear(&match);
+	return has;
 }
 
 /* ---- messages ------------------------------------------------------------------ */

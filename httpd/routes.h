@@ -13,6 +13,7 @@
 
 #define ROUTE_NAMES_MAX 3
 #define ROUTE_PREFIX "/api/v1/"
+#define ROUTE_DATA "transfers/{}/data"
 
 /* A list of objects. GET returns all of them, or one. */
 struct collection {
@@ -60,6 +61,8 @@ struct route_match {
 /* Finds the route or collection. path: after the prefix, still encoded. Call route_match_clear() in any case. */
 bool route_find(const char *method, const char *path, struct route_match *match);
 void route_match_clear(struct route_match *match);
+/* Returns whether the request or its answer has a file of any size in place of JSON. */
+bool route_has_data(const char *method, const char *path);
 /* Makes the route's message from the client's JSON (NULL: no body). Owner of *ret: caller
  * (gantry__ctl_message__free_unpacked). -EINVAL: the body does not fit the message. */
 int route_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err);

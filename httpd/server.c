@@ -154,9 +154,11 @@ static void on_answer(void *data, struct exchange_answer *answer)
 	answer->body = (struct buf){0};
 	answer->set_token = NULL;
 	s->answer.body = (struct buf){0};
-	s->ready = true;
 	if (s->answer.accepted)
 		server__accepted(s);
+	if (!server__file_answered(s))
+		return;
+	s->ready = true;
 	want_write(s);
 }
 
@@ -193,7 +195,7 @@ static int add(struct lws *wsi, const char *name, const char *value, unsigned ch
 static int write_headers(struct http_session *s)
 {
 	unsigned char room[LWS_PRE + 4096], *start = room + LWS_PRE, *p = start, *end = room + sizeof(room) - 1;
-	lws_filepos_t len = s->is_stream ? LWS_ILLEGAL_HTTP_CONTENT_LEN : s->out.len;
+	lws_filepos_t len = s->is_stream ? LWS_ILLEGAL_HTTP_CONTENT_LEN : s->out.len + s->file.to_fetch;
 	char cookie[TOKEN_CHARS + 100] = "";
 
 	if (s->answer.set_token)
@@ -204,10 +206,13 @@ static int write_headers(struct http_session *s)
 	    add(s->wsi, "cache-control:", "no-store", &p, end) || add(s->wsi, "etag:", s->answer.etag, &p, end) ||
 	    add(s->wsi, "location:", s->answer.location, &p, end) || add(s->wsi, "set-cookie:", cookie, &p, end) ||
 	    add(s->wsi, "www-authenticate:", s->answer.status == 401 ? "Bearer" : "", &p, end) ||
+	    add(s->wsi, "content-range:", s->file.range, &p, end) ||
+	    add(s->wsi, "content-disposition:", s->file.disposition, &p, end) ||
+	    add(s->wsi, "accept-ranges:", *s->file.disposition ? "bytes" : "", &p, end) ||
 	    lws_finalize_write_http_header(s->wsi, start, &p, end))
 		return -1;
 	s->headers_sent = true;
-	if (s->is_stream) /* it may last for days */
+	if (s->is_stream || s->file.to_fetch > 0) /* it may last for days */
 		lws_http_headers_detach(s->wsi);
 	if (!s->is_stream && s->out.len == 0)
 		return s->close_after || lws_http_transaction_completed(s->wsi) ? -1 : 0;
@@ -221,7 +226,7 @@ static int write_part(struct http_session *s)
 	size_t len = s->out.len - s->sent;
 	bool last;
 
-	if (!s->ready)
+	if (!s->ready || (s->ended && !s->is_stream))
 		return s->ended ? -1 : 0;
 	if (!s->headers_sent)
 		return write_headers(s);
@@ -230,7 +235,7 @@ static int write_part(struct http_session *s)
 		return s->ended || s->close_after ? -1 : 0;
 	}
 	len = len < PART_BYTES ? len : PART_BYTES;
-	last = !s->is_stream && s->sent + len == s->out.len;
+	last = !s->is_stream && s->sent + len == s->out.len && s->file.to_fetch == 0;
 	memcpy(part + LWS_PRE, s->out.data + s->sent, len);
 	if (lws_write(s->wsi, part + LWS_PRE, len, last ? LWS_WRITE_HTTP_FINAL : LWS_WRITE_HTTP) < (int)len)
 		return -1;
@@ -241,7 +246,9 @@ static int write_part(struct http_session *s)
 		return s->close_after || lws_http_transaction_completed(s->wsi) ? -1 : 0;
 	if (s->sent == s->out.len)
 		s->out.len = s->sent = 0;
-	if (s->out.len > 0 || s->close_after || s->is_stream)
+	if (s->out.len == 0 && s->file.to_fetch > 0)
+		server__ask_part(s);
+	else if (s->out.len > 0 || s->close_after || s->is_stream)
 		want_write(s);
 	return 0;
 }
@@ -301,6 +308,7 @@ static void begin_exchange(struct http_session *s, const char *method, const cha
 						 .address = peer,
 						 .body = s->in.data,
 						 .body_len = s->in.len,
+						 .offset = s->file.offset,
 						 .fields = fields,
 						 .after = after,
 						 .limit = limit,
@@ -351,6 +359,17 @@ static void begin(struct http_session *s, const char *uri)
 		begin_exchange(s, method, path, strcmp(path, "login") == 0);
 }
 
+void server__ask_part(struct http_session *s)
+{
+	rest(s);
+	s->ready = false;
+	buf_free(&s->out);
+	if (s->begun)
+		begin_exchange(s, s->file.way == FILE_UP ? "PUT" : "GET", path_of(s->uri), false);
+	else
+		begin(s, s->uri);
+}
+
 static const char *type_of(const char *file)
 {
 	static const char *const types[][2] = {
@@ -389,27 +408,25 @@ static int serve_file(struct http_session *s, const char *uri)
 	return rc < 0 || (rc > 0 && lws_http_transaction_completed(s->wsi)) ? -1 : 0;
 }
 
-/* Returns whether to read the body; if not, an error was sent. No memory is used for clients without a possible token.
- */
-static bool admit_body(struct http_session *s, const char *uri, unsigned long long len)
+/* Prepares to read the body, or sends an error. No memory is used for clients without a possible token. */
+static void admit_body(struct http_session *s, const char *uri, unsigned long long len)
 {
 	const char *path = path_of(uri);
 	bool is_login = strcmp(path, "login") == 0, cookie;
 
 	s->begun = s->close_after = true;
 	if (!has_token(s, path, &cookie))
-		return false;
+		return;
 	if (len > (is_login ? LIMIT_HTTPD_LOGIN_BYTES : REQUEST_BODY_BYTES)) {
 		say(s, 413, STATUS(BAD_DATA), "the request is too large");
-		return false;
+		return;
 	}
 	if (!visitor_body_begin(&s->server->visitors, visitor_of(s), s->token, len)) {
 		say(s, 503, STATUS(RETRY), "too many large requests at the moment: try again");
-		return false;
+		return;
 	}
 	s->begun = s->close_after = false;
 	s->late_ms = uv_now(s->server->loop) + LIMIT_HTTPD_BODY_MS;
-	return true;
 }
 
 /* Returns the status code for a request whose headers are too long, or 0 if they are not. */
@@ -447,9 +464,15 @@ static int on_request(struct http_session *s, const char *uri)
 	if (strcmp(uri, "/metrics") != 0 && strncmp(uri, ROUTE_PREFIX, strlen(ROUTE_PREFIX)) != 0)
 		return serve_file(s, uri);
 	len = strtoull(length, NULL, 10);
-	if (len > 0 && admit_body(s, uri, len)) {
-		lws_strncpy(s->uri, uri, sizeof(s->uri)); /* answered when its body is complete */
-	} else if (len == 0) {
+	lws_strncpy(s->uri, uri, sizeof(s->uri));
+	if (!server__file_begin(s, method_of(s->wsi), path_of(s->uri), &len)) {
+		s->begun = s->close_after = true;
+		say(s, 400, STATUS(BAD_DATA),
+		    "data need a Content-Length, and to continue an upload a Content-Range of that length: bytes "
+		    "FIRST-LAST/SIZE");
+	} else if (len > 0) {
+		admit_body(s, uri, len); /* answered when its body is complete */
+	} else {
 		/* With other methods the library would keep waiting for a body. */
 		s->close_after =
 			!*length && strcmp(method_of(s->wsi), "GET") != 0 && strcmp(method_of(s->wsi), "DELETE") != 0;
@@ -462,11 +485,13 @@ static int on_request(struct http_session *s, const char *uri)
 static int on_body(struct http_session *s, const void *in, size_t len)
 {
 	/* The rest of a refused body is read and dropped until the answer is sent. */
-	if (s->begun)
+	if (s->begun && (s->file.way != FILE_UP || s->ready))
 		return 0;
 	if (s->in.len + len > REQUEST_BODY_BYTES || uv_now(s->server->loop) > s->late_ms)
 		return -1;
 	buf_append(&s->in, in, len);
+	if (s->file.way == FILE_UP)
+		server__file_received(s, len);
 	return 0;
 }
 

@@ -2,8 +2,8 @@
  * requests; the files of the web console come from a folder.
  *
  * Limits: REQUEST_HEADERS_BYTES for the headers of a request and as much for its cookies, REQUEST_BODY_BYTES for its
- * body; those of visitors.h. A client that reads nothing for SLOW_CLIENT_S is disconnected, and so is one with
- * STREAM_QUEUE_BYTES of a stream unread. */
+ * body unless that is an upload; those of visitors.h. A client that reads nothing for SLOW_CLIENT_S is disconnected,
+ * and so is one with STREAM_QUEUE_BYTES of a stream unread. */
 #pragma once
 
 #include <uv.h>

@@ -1,4 +1,4 @@
-/* What server.c (HTTP) and server_socket.c (websockets) share. */
+/* What server.c (HTTP), server_transfer.c (uploads, downloads) and server_socket.c (websockets) share. */
 #pragma once
 
 #include <libwebsockets.h>
@@ -18,6 +18,16 @@ struct server {
 	struct visitors visitors;
 };
 
+/* The file in a request or in its answer. One part at a time is in memory. */
+struct http_file {
+	enum { FILE_NONE, FILE_UP, FILE_DOWN } way;
+	uint64_t offset;		  /* of the next part */
+	uint64_t to_come;		  /* FILE_UP: bytes that the client has not sent yet */
+	uint64_t to_fetch;		  /* FILE_DOWN: bytes that clusterd has not sent yet */
+	uint64_t end;			  /* of the range that the client wants; 0: it wants the whole file */
+	char range[80], disposition[300]; /* headers of the answer; "": none */
+};
+
 /* The state of a connection. libwebsockets allocates it, zeroed. */
 struct http_session {
 	struct server *server;
@@ -31,6 +41,7 @@ struct http_session {
 	size_t sent;
 	struct exchange_answer answer;
 	bool begun, ready, headers_sent, is_stream, ended, close_after;
+	struct http_file file;
 	char token[TOKEN_CHARS];
 	/* websocket */
 	struct screen_relay *relay;
@@ -50,6 +61,18 @@ void server__token(struct lws *wsi, char ret[TOKEN_CHARS], bool *ret_cookie);
 void server__accepted(struct http_session *s);
 /* Returns whether the request comes from a page of this server, and not from another site open in the browser. */
 bool server__same_origin(struct lws *wsi);
+
+/* Asks clusterd about the next part of s->file, and does not read from the client meanwhile. */
+void server__ask_part(struct http_session *s);
+
+/* ---- server_transfer.c */
+/* Sets s->file for a request with a body of *len bytes, and reduces *len to what is in memory at a time. Returns false
+ * if its Content-Range is invalid. */
+bool server__file_begin(struct http_session *s, const char *method, const char *path, unsigned long long *len);
+/* len more bytes of an upload are in s->in. */
+void server__file_received(struct http_session *s, size_t len);
+/* s->answer and s->out have clusterd's answer about a part. Returns whether the client gets them. */
+bool server__file_answered(struct http_session *s);
 
 /* ---- server_socket.c */
 /* Handles a callback of libwebsockets. Returns nonzero to close the connection. */

@@ -149,6 +149,13 @@
 #define LIMIT_RFB_UPDATE_BYTES (64u << 20)   /* one screen update; 5120x2160 uncompressed pixels have 44 MB */
 #define LIMIT_RFB_TEXT_BYTES (1u << 20) /* clipboard contents for or from a VNC viewer; the same limit as in QEMU */
 
+/* Uploads and exports on one host. */
+#define LIMIT_TRANSFERS 64
+#define LIMIT_USER_TRANSFERS 16
+#define LIMIT_TRANSFER_PART_BYTES (1u << 20)	   /* in one message */
+#define LIMIT_TRANSFER_PARTS 32			   /* that wait for the host's disk */
+#define LIMIT_TRANSFER_IDLE_MS (12u * 3600 * 1000) /* one that nobody continues for this long is deleted */
+
 /* Repositories of backups. */
 #define LIMIT_REPO_MARK_BYTES 4096
 #define LIMIT_REPO_CHUNK_BYTES (64u << 20)

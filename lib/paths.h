@@ -18,6 +18,7 @@
 #define PATH_COPIES_STATE "/var/lib/gantry/copies" /* POOL/VOLUME: where both copies may differ */
 #define PATH_PERIODIC "/var/lib/gantry/periodic"   /* UUID.ID/: the journal of a periodic copy, and its last round */
 #define PATH_SCRATCH "/var/lib/gantry/scratch"	   /* what guests overwrite during a backup: files without a name */
+#define PATH_TRANSFERS "/var/lib/gantry/transfers" /* ID: an image that is uploaded or downloaded */
 #define PATH_CORES "/var/lib/gantry/cores" /* memory of guests that ended with coredump-*; host.yaml can change it */
 #define PATH_RUN "/run/gantry"
 #define PATH_CTL_SOCKET "/run/gantry/ctl.sock"

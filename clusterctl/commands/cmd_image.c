@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cluster/image_place.h"
 #include "cluster/units.h"
 #include "cluster/volume_name.h"
 #include "clusterctl/cmd.h"
@@ -17,19 +18,9 @@
 #include "proto/pb.h"
 #include "proto/pbjson.h"
 
-#define DISC_SUFFIX ".iso"
-#define DISC_MARK_AT 32769 /* of the first descriptor of ISO 9660 and UDF: "CD001", "BEA01" */
-
-static bool is_disc_name(const char *name)
-{
-	size_t len = strlen(name), end = strlen(DISC_SUFFIX);
-
-	return len > end && strcmp(name + len - end, DISC_SUFFIX) == 0;
-}
-
 static bool is_disc(const Gantry__Volume *v)
 {
-	return v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && is_disc_name(v->name);
+	return v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && image_is_disc_name(v->name);
 }
 
 /* ---- add ---- */
@@ -40,7 +31,7 @@ static int disc_name(struct invocation *inv, char **ret)
 	const char *given = invocation_option(inv, "name"), *slash = strrchr(inv->args[0], '/');
 	const char *name = given ? given : slash ? slash + 1 : inv->args[0];
 
-	*ret = str_printf("%s%s", name, is_disc_name(name) ? "" : DISC_SUFFIX);
+	*ret = str_printf("%s%s", name, image_is_disc_name(name) ? "" : IMAGE_DISC_SUFFIX);
 	return volume_name_ok(*ret) ? 0
 				    : err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
 						     "invalid volume name '%.60s': use " VOLUME_NAME_RULE
@@ -51,13 +42,12 @@ static int disc_name(struct invocation *inv, char **ret)
 static int check_disc(struct invocation *inv, int fd, char *ret_sum, uint64_t *ret_bytes)
 {
 	const char *file = inv->args[0];
-	char mark[5] = "";
+	char mark[IMAGE_DISC_MARK_BYTES] = "";
 	struct stat st;
 
 	if (fstat(fd, &st) < 0)
 		return err_set(&inv->err, errno, "cannot read %s: %s", file, strerror(errno));
-	if (pread(fd, mark, sizeof(mark), DISC_MARK_AT) != sizeof(mark) ||
-	    (memcmp(mark, "CD001", 5) != 0 && memcmp(mark, "BEA01", 5) != 0))
+	if (pread(fd, mark, sizeof(mark), IMAGE_DISC_MARK_AT) != sizeof(mark) || !image_is_disc_mark(mark))
 		return err_set_status(
 			&inv->err, EINVAL, STATUS(BAD_DATA),
 			"%s is not an ISO image (ISO 9660, UDF); to import a disk image use 'clusterctl vol import'",

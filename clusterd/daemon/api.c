@@ -105,7 +105,7 @@ static void request_free(struct api_request *r)
 	free(r);
 }
 
-static void answer_result(struct api_request *r, const Gantry__CommandResult *result)
+void api__answer_result(struct api_request *r, const Gantry__CommandResult *result)
 {
 	const struct model *model = r->api->ops.model(r->api->data);
 	const Gantry__User *user = r->user ? access_user(model, r->user) : NULL;
@@ -130,7 +130,7 @@ void api__on_result(void *data, const Gantry__CommandResult *result)
 	if (r->then)
 		r->then(r, result);
 	else if (r->client)
-		answer_result(r, result);
+		api__answer_result(r, result);
 	request_free(r);
 }
 
@@ -310,6 +310,7 @@ static void client_free(struct api_client *client)
 	api__repository_drop(client->repository);
 	api__fence_tests_client_gone(client);
 	api__checks_client_gone(client);
+	api__transfers_client_gone(client);
 	api__host_check_client_gone(client);
 	for (struct api_request *r = client->requests; r; r = r->next)
 		r->client = NULL;
@@ -364,7 +365,7 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		on_link(client, m->id);
 	else if (why)
 		api__error(client, m->id, STATUS(PERMISSION), "%s", why);
-	else if (api__may(client, m))
+	else if (api__may(client, m) && !api__on_transfer(client, m))
 		on_request(client, m);
 	gantry__ctl_message__free_unpacked(m, NULL);
 }
@@ -439,6 +440,7 @@ struct api *api_new(uv_loop_t *loop, const struct api_config *config, const stru
 	uv_timer_init(loop, &api->review);
 	api->timer.data = api->review.data = api;
 	api->login_limit = mem_alloc(sizeof(*api->login_limit));
+	api__transfers_start(api);
 	if (join_tokens_load(&api->tokens, config->tokens, &err) < 0)
 		log_warning("join tokens that were given out are not valid any more: %s", err.text);
 	return api;
@@ -473,6 +475,7 @@ int api_port(const struct api *api)
 
 void api_model_changed(struct api *api)
 {
+	api__transfers_review(api);
 	for (struct api_client *c = api->clients; c; c = c->next)
 		api__watches_review(c);
 }
@@ -490,6 +493,7 @@ static void on_timer_closed(uv_handle_t *handle)
 
 	tls_context_free(api->tls);
 	join_tokens_free(&api->tokens);
+	free(api->transfers);
 	free(api->login_limit);
 	free(api);
 	on_closed(data);
@@ -523,6 +527,7 @@ void api_close(struct api *api, void (*on_closed)(void *data), void *data)
 		rpc_listener_close(api->tls_listener);
 	api__fence_tests_close(api);
 	api__checks_close(api);
+	api__transfers_close(api);
 	api__logins_close(api);
 	for (struct api_client *c = api->clients; c; c = c->next) {
 		if (c->closing)

@@ -44,6 +44,9 @@ struct api_config {
 	int agent_port, port; /* of the other hosts' agents and clusterds */
 	const char *ca_cert, *ca_key;
 	const char *corosync_conf, *corosync_authkey;
+	const char *transfers;	   /* folder for the files of uploads and exports */
+	uint64_t transfer_idle_ms; /* LIMIT_TRANSFER_IDLE_MS; tests have less */
+
 	const char *tokens; /* file with the hashes of the join tokens that this host has created */
 	uid_t httpd_uid;    /* user of gantry-httpd, which may have more connections and reports its users' addresses */
 };

@@ -10,6 +10,7 @@
  *   api_console.c   relays a console to the agent of the domain's host
  *   api_question.c  requests to an agent
  *   api_image.c     the contents of a saved image
+ *   api_transfer.c  uploads and exports of volumes; spool.c has their files
  *   api_pool.c      whether a host can use a pool
  *   api_repository.c     what is in a repository of backups
  *   api_network.c   what a host finds at a network
@@ -64,6 +65,7 @@ struct api_check;
 struct api_host_check;
 struct api_question;
 struct api_repository;
+struct api_transfers;
 
 struct api_client {
 	struct api_client *next;
@@ -113,6 +115,7 @@ struct api {
 	size_t n_tpm_keys;
 	bool join_running;
 	struct api_fence_test *fence_tests;
+	struct api_transfers *transfers;
 	struct api_check *checks; /* running checks of migrations */
 	bool closing;
 	uv_timer_t review;	  /* checks users' tokens and rights regularly */
@@ -132,6 +135,18 @@ void api__tpm_key_note(struct api *api, const Gantry__Backup *backup);
 /* Gives the specifications in a command the keys of their TPMs. -EIO: there are no random numbers. */
 int api__tpm_keys_fill(struct api *api, Gantry__Command *command);
 
+/* ---- api_transfer.c */
+void api__transfers_start(struct api *api);
+/* Deletes all transfers. */
+void api__transfers_close(struct api *api);
+/* Returns false if the request is not about a transfer. */
+bool api__on_transfer(struct api_client *client, const Gantry__CtlMessage *m);
+/* If this is the command of a transfer, lets the transfer have its result. */
+void api__transfer_follow(struct api_request *r, const Gantry__Command *command);
+/* Continues with the transfers whose tasks have ended. */
+void api__transfers_review(struct api *api);
+void api__transfers_client_gone(struct api_client *client);
+
 /* ---- api.c */
 /* Sends a message without the secrets in it (proto/secrets.h). */
 void api__send(struct api_client *client, uint64_t id, Gantry__CtlMessage *message);
@@ -145,6 +160,8 @@ struct api_request *api__request_new(struct api_client *client, uint64_t id);
 void api__propose(struct api_request *r, Gantry__Command *command);
 /* Ends the request with this result, without proposing anything. */
 void api__refuse(struct api_request *r, Gantry__Status status, const char *text);
+/* Sends the result to the client, which has to be connected. */
+void api__answer_result(struct api_request *r, const Gantry__CommandResult *result);
 /* A proposal_cb for an api_request: sends the result to the client if it is still connected. */
 void api__on_result(void *data, const Gantry__CommandResult *result);
 /* Frees the API if it is closing and all its parts have ended. Call this when a part has ended. */

@@ -14,6 +14,7 @@
 #include "clusterd/daemon/cluster_node.h"
 #include "clusterd/daemon/proof_keeper.h"
 #include "clusterd/daemon/quorum_link.h"
+#include "lib/limits.h"
 #include "lib/log.h"
 #include "lib/paths.h"
 #include "proto/ctl_send.h"
@@ -248,6 +249,8 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 				    .ca_key = PATH_PKI_CA_KEY,
 				    .corosync_conf = PATH_COROSYNC_CONF,
 				    .corosync_authkey = PATH_COROSYNC_AUTHKEY,
+				    .transfers = PATH_TRANSFERS,
+				    .transfer_idle_ms = LIMIT_TRANSFER_IDLE_MS,
 				    .tokens = PATH_STATE "/join-tokens",
 				    .httpd_uid = ctl_httpd_uid()};
 	int rc;

@@ -4,6 +4,7 @@ clusterd_daemon_sources = ['agent_link.c', 'goals_sender.c', 'api.c', 'api_acces
   'api_host_check.c', 'api_join.c', 'api_login.c', 'api_strangers.c', 'login_limit.c',
   'api_migrate_check.c', 'api_propose.c', 'api_read.c', 'api_recover.c',
   'api_clone.c', 'api_watch.c', 'api_whatif.c',
+  'api_transfer.c', 'spool.c',
   'api_question.c', 'api_guest_command.c', 'api_pool.c', 'api_network.c', 'api_repository.c',
   'api_tpm_keys.c', 'backup_keeper.c',
   'copy_keeper.c', 'keeper.c',

@@ -44,6 +44,9 @@ _/etc/gantry/pki/_
 _/var/lib/gantry/clusterd.db_
 	The log and the state. Never copy it to another host.
 
+_/var/lib/gantry/transfers/_
+	Images that are uploaded or downloaded over HTTPS. clusterd deletes them when it starts and ends.
+
 _/run/gantry/ctl.sock_
 	The socket for clusterctl and gantry-httpd; users other than root need a token. Other hosts connect to TCP
 	port 8001, over TLS.

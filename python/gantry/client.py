@@ -1,13 +1,15 @@
 """A cluster as its users see it: objects, lists, changes, tasks and events."""
 
+import hashlib
 import json
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Any
 from urllib.parse import quote, urlencode
 
+from gantry import transfers
 from gantry.errors import Error, NotFound, OutcomeUnknown, TaskFailed, TaskTimeout, Unavailable, error_of
 from gantry.transport import BROKEN, ROUND_PAUSE_S, Transport
 
@@ -114,6 +116,64 @@ class Cluster:
     def delete(self, path: str, *, wait: bool = True) -> dict[str, Any]:
         """Deletes an object. Waits like post()."""
         return self._change("DELETE", _target(path), None, wait)
+
+    def upload(
+        self,
+        file: str | os.PathLike[str],
+        volume: str,
+        *,
+        format: str = "",
+        sha256: str = "",
+        progress: transfers.Progress | None = None,
+    ) -> Object:
+        """Creates the volume POOL/NAME from a disk image, or from an ISO image if NAME ends in .iso, and returns it.
+
+        Continues after a broken connection, and when it is called again with the same file at the same host.
+        format: needed for "raw", and "vpc" for a VHD of fixed size. sha256: that the file must have; by default it is
+        calculated here. progress: is called with the bytes that were sent and those of the file.
+        """
+        pool, _, name = volume.partition("/")
+        with open(file, "rb") as image:
+            size = image.seek(0, os.SEEK_END)
+            image.seek(0)
+            sha256 = sha256 or hashlib.file_digest(image, "sha256").hexdigest()
+            host, upload = self._begin("uploads", {"pool": pool, "name": name, "size_bytes": size, "sha256": sha256})
+            transfers.send(host, upload, image, progress)
+        path = f"transfers/{upload['id']}"
+        self.wait(upload["task"] or host.change("POST", f"{path}/finish", {"format": format})[0]["task"])
+        return self.get(f"volumes/{volume}")
+
+    def download(
+        self,
+        volume: str,
+        file: str | os.PathLike[str],
+        *,
+        format: str = "",
+        compress: bool = False,
+        progress: transfers.Progress | None = None,
+    ) -> None:
+        """Writes the volume POOL/NAME, which no running domain may write, to a new file.
+
+        format: "qcow2" or "raw"; the default is raw for an ISO image, else qcow2. progress: as for upload().
+        """
+        with open(file, "xb") as image:
+            try:
+                wish = {"format": format, "compress": compress}
+                host, export = self._begin(_target(f"volumes/{volume}/export"), wish)
+                try:
+                    self.wait(export["task"])
+                    transfers.fetch(host, export, image, progress)
+                finally:
+                    with suppress(Error):  # the host deletes it later
+                        host.change("DELETE", f"transfers/{export['id']}", None)
+            except BaseException:
+                os.unlink(file)
+                raise
+
+    def _begin(self, target: str, body: Mapping[str, Any]) -> tuple[Transport, dict[str, Any]]:
+        """Begins a transfer. Returns it, and the way to the only host that knows it."""
+        transfer, _ = self._transport.change("POST", target, body)
+        return self._transport.pinned(), transfer
 
     def wait(
         self, task_id: int, timeout_s: float | None = None, progress: Callable[[Object], object] | None = None

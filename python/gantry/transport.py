@@ -1,11 +1,12 @@
 """Brings a request to a host that answers for the cluster: TLS, the choice of the host, what may be sent again."""
 
+import copy
 import http.client
 import json
 import re
 import ssl
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing
 from typing import Any, TypeVar
 from urllib.parse import urlsplit
@@ -68,8 +69,14 @@ class Transport:
         self._addresses = {host: address_of(host) for host in hosts}
         self._headers = {"Authorization": f"Bearer {token}"}
         self._tls = tls_context(ca)
-        self._retry_s = retry_s
+        self.retry_s = retry_s
         self.host = hosts[0]
+
+    def pinned(self) -> "Transport":
+        """Returns a transport that asks only the host which has answered last."""
+        one = copy.copy(self)
+        one._addresses = {one.host: self._addresses[one.host]}
+        return one
 
     def read(self, target: str) -> tuple[Any, str]:
         """GET. Returns the body and its ETag. If a host fails, the next one is asked."""
@@ -93,12 +100,26 @@ class Transport:
                     "look before you send it again"
                 ) from why
 
-    def stream(self, target: str) -> tuple[http.client.HTTPSConnection, http.client.HTTPResponse]:
-        """GET of server-sent events. The caller closes the connection and the answer."""
+    def put_data(self, target: str, parts: Iterable[bytes], first: int, size: int) -> Any:
+        """PUT of a file of this size from the offset first on. Returns the body. Raises BROKEN."""
+        headers = {
+            "Content-Type": "application/octet-stream",
+            "Content-Length": str(size - first),
+            "Content-Range": f"bytes {first}-{size - 1}/{size}",
+        }
+        with closing(self._at_any_host(lambda link: link)) as link:
+            link.request("PUT", PREFIX + target, parts, {**self._headers, **headers})
+            return read_json(link.getresponse())
+
+    def stream(
+        self, target: str, headers: Mapping[str, str] | None = None
+    ) -> tuple[http.client.HTTPSConnection, http.client.HTTPResponse]:
+        """GET of server-sent events, or of a file. The caller closes the connection and the answer."""
 
         def ask(link: http.client.HTTPSConnection) -> tuple[http.client.HTTPSConnection, http.client.HTTPResponse]:
-            answer = self._send(link, "GET", target)
-            if answer.status != 200:
+            link.request("GET", PREFIX + target, None, {**self._headers, **(headers or {})})
+            answer = link.getresponse()
+            if answer.status not in (200, 206):
                 read_json(answer)
             return link, answer
 
@@ -129,7 +150,7 @@ class Transport:
 
     def _at_any_host(self, use: Callable[[http.client.HTTPSConnection], T]) -> T:
         """Calls use() with a connection to one host after the other, until it succeeds or retry_s is over."""
-        deadline = time.monotonic() + self._retry_s
+        deadline = time.monotonic() + self.retry_s
         hosts = list(self._addresses)
         first = hosts.index(self.host)
         while True:

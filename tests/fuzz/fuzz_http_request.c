@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "httpd/byte_range.h"
 #include "httpd/item_filter.h"
 #include "httpd/routes.h"
 #include "lib/buf.h"
@@ -47,6 +48,17 @@ static void try_filter(const struct route_match *match, const char *text)
 	}
 }
 
+/* The body stands for the header of a transfer. */
+static void try_range(const char *text)
+{
+	uint64_t first, end;
+
+	if (byte_range_wanted(text, &first, &end) && (first >= end || first >= INT64_MAX))
+		abort();
+	if (byte_range_sent(text, 10, &first) && first >= INT64_MAX - 9)
+		abort();
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	_cleanup_free_ char *text = mem_alloc(size + 1);
@@ -60,6 +72,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	path = text + strcspn(text, " ");
 	if (*path)
 		*path++ = '\0';
+	if (route_has_data(text, path))
+		try_range(body);
 	if (route_find(text, path, &match) && match.route)
 		try_message(&match, body);
 	else if (match.collection)

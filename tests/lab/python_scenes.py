@@ -3,13 +3,17 @@
 A scene asks for what only the lab can do by a line "lab: ..." and waits for a line in return.
 """
 
+import hashlib
 import os
 import select
 import socket
 import subprocess
 import sys
+import tempfile
 import threading
-from contextlib import contextmanager
+import time
+from contextlib import chdir, closing, contextmanager
+from pathlib import Path
 
 import gantry
 
@@ -42,6 +46,99 @@ def pages():
     assert cluster.find("volumes/vms/e") is None
     assert [task["id"] for task in cluster.list("tasks", reverse=True, page_size=4)][:10] == [
         task["id"] + 5 - n for n in range(10)]
+
+
+@contextmanager
+def in_a_folder():
+    with tempfile.TemporaryDirectory(dir="/var/lib/gantry") as folder, chdir(folder):
+        yield
+
+
+def qemu_img(*words):
+    subprocess.run(["qemu-img", *words], check=True, stdout=subprocess.DEVNULL)
+
+
+def images_survive_a_restart():
+    """gantry-httpd is killed in the middle of an upload, and of a download."""
+    cluster = gantry.Cluster()
+    sent, fetched = [], []
+
+    def on_sent(done, size):
+        sent.append(done)
+        if len(sent) == 3:
+            while next(cluster.list("transfers"))["done_bytes"] < 2 << 20:
+                time.sleep(0.05)
+            lab(f"restart {cluster.host}")
+
+    def on_fetched(done, size):
+        fetched.append(done)
+        if len(fetched) == 1:
+            lab(f"restart {cluster.host}")
+
+    with in_a_folder():
+        Path("disk.raw").write_bytes(os.urandom(24 << 20))
+        qemu_img("convert", "-f", "raw", "-O", "vmdk", "disk.raw", "disk.vmdk")
+        volume = cluster.upload("disk.vmdk", "vms/disk", progress=on_sent)
+        assert (volume["state"], volume["format"], volume["size_bytes"]) == ("ready", "qcow2", 24 << 20)
+        assert min(sent[3:]) > 2 << 20, "it has not begun again"
+        cluster.download("vms/disk", "back.qcow2", progress=on_fetched)
+        qemu_img("compare", "-f", "raw", "-F", "qcow2", "disk.raw", "back.qcow2")
+    assert list(cluster.list("transfers")) == []
+    cluster.delete("volumes/vms/disk")
+
+
+def a_disc_and_its_ranges():
+    cluster = gantry.Cluster()
+    disc = (os.urandom(32769) + b"CD001").ljust(3 << 20, b"x")
+    cluster.post("pools", {"pool": {"name": "own", "type": "dir", "target": "/var/lib/gantry"}})
+    with in_a_folder():
+        Path("a.iso").write_bytes(disc)
+        assert cluster.upload("a.iso", "own/a.iso")["format"] == "raw"
+    listed = subprocess.run(["clusterctl", "image", "list", "-o", "json"], capture_output=True, text=True).stdout
+    assert hashlib.sha256(disc).hexdigest() in listed
+    with raises(gantry.Conflict, "is on hostB alone"):
+        gantry.Cluster(["hostC"]).post("volumes/own/a.iso/export")
+    export = cluster.post("volumes/own/a.iso/export")
+    cluster.wait(export["task"])
+    path = f"transfers/{export['id']}"
+    for header, status, part in (("", 200, disc), ("bytes=7-2000000", 206, disc[7:2000001])):
+        link, answer = cluster._transport.stream(f"{path}/data", {"Range": header} if header else {})
+        with closing(link):
+            assert (answer.status, answer.headers.get_filename(), answer.read() == part) == (status, "a.iso", True)
+    with raises(gantry.Error, "behind the end"):
+        cluster._transport.stream(f"{path}/data", {"Range": f"bytes={len(disc)}-"})
+    with raises(gantry.NotFound, "no transfer"):
+        gantry.Cluster(token=os.environ["NARROW_TOKEN"])._transport.stream(f"{path}/data")
+    cluster.delete(path)
+    cluster.delete("volumes/own/a.iso")
+    cluster.delete("pools/own")
+
+
+def images_that_are_refused():
+    cluster, viewer = gantry.Cluster(), gantry.Cluster(token=os.environ["NARROW_TOKEN"])
+    with in_a_folder():
+        Path("base.raw").write_bytes(os.urandom(1 << 20))
+        qemu_img("create", "-f", "qcow2", "-b", os.path.abspath("base.raw"), "-F", "raw", "backed.qcow2")
+        qemu_img("create", "-f", "qcow2", "-o", "data_file=data.raw", "split.qcow2", "1M")
+        for name, why in (("backed", "it has a backing file"), ("split", "its data is in another file")):
+            with raises(gantry.TaskFailed, why):
+                cluster.upload(f"{name}.qcow2", "vms/bad")
+        with raises(gantry.BadRequest, "the file's SHA-256 is"):
+            cluster.upload("base.raw", "vms/base", sha256="0" * 64)
+        with raises(gantry.Denied, "'storage'"):
+            viewer.upload("base.raw", "vms/base")
+        with raises(gantry.Conflict, "pool 'vms' has room for"):
+            cluster.post("uploads", {"pool": "vms", "name": "base", "size_bytes": 1 << 60})
+        with raises(gantry.TaskFailed, "cannot be detected"):
+            cluster.upload("base.raw", "vms/base")
+        cluster.upload("base.raw", "vms/base", format="raw", progress=lambda *_: sys.exit("it is sent again"))
+        with raises(gantry.Denied, "'snapshot'"):
+            viewer.download("vms/base", "stolen")
+        assert not os.path.exists("stolen")
+    for transfer in cluster.list("transfers"):
+        cluster.delete(f"transfers/{transfer['id']}")
+    assert [volume["name"] for volume in cluster.list("volumes")] == ["base"]
+    cluster.delete("volumes/vms/base")
 
 
 def errors():

@@ -39,6 +39,10 @@ def play_scene(cluster, env, name):
             said += line
             if line.startswith("lab: kill "):
                 kill_and_wait(cluster, line.split()[-1])
+            elif line.startswith("lab: restart "):
+                for action in ("kill", "start"):
+                    cluster.lab.service(line.split()[-1], action, "gantry-httpd")
+            if line.startswith("lab: "):
                 print(file=scene.stdin, flush=True)
     assert scene.returncode == 0, said
 
@@ -100,6 +104,41 @@ def test_the_package_passes_the_type_check(tmp_path):
 @pytest.mark.parametrize("scene", ["pages", "errors", "lost_answer", "certificates"])
 def test_the_package(cluster, env, scene):
     play_scene(cluster, env, scene)
+
+
+@pytest.mark.parametrize("scene", ["images_survive_a_restart", "a_disc_and_its_ranges", "images_that_are_refused"])
+def test_uploads_and_downloads(cluster, env, scene):
+    play_scene(cluster, env, scene)
+    folder = cluster.lab.host_path("hostB", "/var/lib/gantry/transfers")
+    wait_until("no file is left", lambda: not list(folder.iterdir()), 30)
+
+
+def test_a_protected_domain_is_not_deleted(cluster, env):
+    cluster.ctl("vol", "create", "vms/db1", "1M")
+    config = "name = 'db1'\ntype = 'hvm'\nmemory = 32\ndisk = ['vms/db1,qcow2,xvda,rw']\ngantry_notes = 'a\\nb'\n"
+    cluster.put_file("hostA", "/run/db1.cfg", config)
+    cluster.ctl("create", "/run/db1.cfg", host="hostA")
+    assert cluster.ctl("notes", "db1").stdout == "a\nb\n"
+    outcomes, said = Playbook(
+        cluster, env,
+        ("domain", {"name": "db1", "protected": True, "notes": 'ask "Anna"'}),
+        ("domain", {"name": "db1", "state": "absent", "force": True}),
+    ).run()
+    assert outcomes == ["changed", "fatal"] and "is protected" in said, said
+    now = shown(cluster, "show", "db1")
+    assert (now["state"], now["pending"], now["spec"]["notes"]) == ("running", {}, 'ask "Anna"')
+    cluster.ctl("notes", "db1", "")
+    cluster.ctl("destroy", "db1")
+    cluster.ctl("clone", "db1", "db2", "--no-start")
+    cluster.ctl("undefine", "db2")
+    for command in (["undefine", "db1"], ["block-detach", "db1", "xvda"]):
+        assert "clusterctl protect db1 off" in cluster.ctl(*command, check=False).stderr
+    cluster.ctl("template", "create", "db1", "--from", "db1")
+    assert "is protected" in cluster.ctl("template", "delete", "db1", check=False).stderr
+    cluster.ctl("protect", "db1", "off")
+    cluster.ctl("template", "delete", "db1")
+    for name in ("db1", "db2"):
+        cluster.ctl("vol", "delete", f"vms/{name}")
 
 
 def test_a_playbook_creates_changes_and_removes(cluster, env):

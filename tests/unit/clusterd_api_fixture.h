@@ -272,7 +272,7 @@ __attribute__((unused)) static void note(struct client *c, uint64_t id, const ch
 
 /* ---- setting up */
 
-enum { P_SOCKET, P_AGENT, P_CA, P_CA_KEY, P_CONF, P_AUTHKEY, P_TOKENS, P_CERT, P_KEY };
+enum { P_SOCKET, P_AGENT, P_CA, P_CA_KEY, P_CONF, P_AUTHKEY, P_TOKENS, P_CERT, P_KEY, P_TRANSFERS };
 
 static struct tls_context *context_of(const char *host)
 {
@@ -380,13 +380,13 @@ __attribute__((unused)) static void ask_as(struct client *c, const char *credent
 static int set_up(void **state)
 {
 	static const char *const names[] = {"ctl.sock", "agent.sock",  "ca.crt", "ca.key", "corosync.conf",
-					    "authkey",	"join-tokens", "h.crt",	 "h.key"};
+					    "authkey",	"join-tokens", "h.crt",	 "h.key",  "transfers"};
 	struct api_config config;
 	struct err err = {0};
 
 	w = (struct world){0};
 	temp_folder_make(w.dir, sizeof(w.dir));
-	for (size_t i = 0; i < 9; i++)
+	for (size_t i = 0; i <= P_TRANSFERS; i++)
 		snprintf(w.path[i], sizeof(w.path[i]), "%s/%s", w.dir, names[i]);
 	uv_loop_init(&w.loop);
 	model_init(&w.model);
@@ -403,6 +403,8 @@ static int set_up(void **state)
 				     .ca_key = w.path[P_CA_KEY],
 				     .corosync_conf = w.path[P_CONF],
 				     .corosync_authkey = w.path[P_AUTHKEY],
+				     .transfers = w.path[P_TRANSFERS],
+				     .transfer_idle_ms = LIMIT_TRANSFER_IDLE_MS,
 				     .tokens = w.path[P_TOKENS],
 				     .httpd_uid = HTTPD_UID};
 	w.api = api_new(&w.loop, &config, &ops, NULL);

@@ -124,6 +124,7 @@ unit_tests = {
   'clusterd/daemon/test_clusterd_join': [dep_clusterd_daemon],
   'clusterd/daemon/test_clusterd_names': [dep_clusterd_daemon],
   'clusterd/daemon/test_clusterd_strangers': [dep_clusterd_daemon],
+  'clusterd/daemon/test_clusterd_transfer': [dep_clusterd_daemon],
   'clusterd/daemon/test_cpg_bundle': [dep_clusterd_daemon],
   'clusterd/daemon/test_cpg_view': [dep_clusterd_daemon],
   'clusterd/daemon/test_goals_sender': [dep_clusterd_daemon],

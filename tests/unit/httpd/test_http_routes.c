@@ -11,6 +11,7 @@
 
 #include "clusterctl/command.h"
 #include "clusterd/core/model/model_commands.h"
+#include "httpd/byte_range.h"
 #include "httpd/cookie.h"
 #include "httpd/domain_config.h"
 #include "httpd/item_filter.h"
@@ -81,6 +82,24 @@ static void test_routes_are_true(void **state)
 			fail_msg("%s: %s", r->clusterctl, err.text);
 		free(words);
 	}
+}
+
+static void test_ranges_of_transfers(void **state)
+{
+	static const char *const ignored[] = {
+		"", "bytes=-5", "bytes=5-4", "bytes=0-1,3-4", "bytes=5", "bytes=18446744073709551615-"};
+	uint64_t first = 0, end = 0;
+
+	assert_true(byte_range_wanted("bytes=5000000000-", &first, &end));
+	assert_true(first == 5000000000 && end == UINT64_MAX);
+	assert_true(byte_range_wanted("bytes=0-0", &first, &end));
+	assert_true(first == 0 && end == 1);
+	for (size_t i = 0; i < ARRAY_SIZE(ignored); i++)
+		assert_false(byte_range_wanted(ignored[i], &first, &end));
+	assert_true(byte_range_sent("bytes 10-19/*", 10, &first));
+	assert_int_equal(first, 10);
+	assert_false(byte_range_sent("bytes 10-19/20", 9, &first));
+	assert_false(byte_range_sent("bytes 10-19", 10, &first));
 }
 
 static bool has_option(const struct command *c, const char *name)
@@ -414,6 +433,7 @@ int main(void)
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_every_command_of_users_has_a_route_or_an_excuse),
 		cmocka_unit_test(test_routes_are_true),
+		cmocka_unit_test(test_ranges_of_transfers),
 		cmocka_unit_test(test_dry_runs_are_those_of_clusterctl),
 		cmocka_unit_test(test_a_dry_run_changes_nothing),
 		cmocka_unit_test(test_an_xl_file_makes_a_domain),

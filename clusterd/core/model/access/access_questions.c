@@ -32,6 +32,11 @@
 	ROW(FENCE_TEST,     fence_test,     RIGHT_HOSTS,         CLUSTER) \
 	ROW(POOL_CHECK,     pool_check,     RIGHT_CLUSTER,       CLUSTER) \
 	ROW(REPOSITORY_ASK, repository_ask, right_of_backups(c),  DOMAIN(c->domain)) \
+	ROW(UPLOAD_BEGIN,   upload_begin,   RIGHT_STORAGE,       .pool = c->pool) \
+	/* it shows the data of a guest, as the files of a backup do */ \
+	ROW(EXPORT_BEGIN,   export_begin,   RIGHT_SNAPSHOT,      .pool = c->pool, .storage = c->pool) \
+	/* of the user's own transfers, whose rights api_transfer.c checks again */ \
+	ROW(TRANSFER_ASK,   transfer_ask,   RIGHT_NONE,          CLUSTER) \
 	/* with it he has all that there is */ \
 	ROW(BACKUP,         backup,         RIGHT_ACCESS,        CLUSTER)
 /* clang-format on */

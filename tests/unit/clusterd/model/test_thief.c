@@ -211,6 +211,9 @@ static const struct row rows[] = {
 	{"repository_ask",   "{'verb': 'delete', 'domain': '@'}",        DOMAIN,  "storage", OWNER},
 	{"repository_ask",   "{'verb': 'sweep'}",                        NOTHING, "cluster", CLUSTERS},
 	{"repository_ask",   "{'verb': 'probe'}",                        NOTHING, "cluster", CLUSTERS},
+	{"upload_begin",     "{'pool': '@', 'name': 'a'}",               POOL,    "storage", OWNER},
+	{"export_begin",     "{'pool': '@', 'name': 'disk'}",            POOL,    "snapshot storage", OWNER},
+	{"transfer_ask",     "{}",                                       NOTHING, "", OWNER}, /* of his own */
 	{"backup",           "{}",                                       NOTHING, "access", CLUSTERS},
 	{"join",             "{}",                                       NOTHING, "", ROOT},
 	{"host_check",       "{}",                                       NOTHING, "", ROOT},
@@ -230,7 +233,8 @@ static const char *const answers[] = {
 	"ca_key_is", "result",		"status",	"model",	"task",		 "events",
 	"joined",    "token_is",	"error",	"plan",		"fence_tested",	 "migrate_checked",
 	"image_is",  "cpu_baseline_is", "domain_acted", "pool_checked", "network_facts", "planned",
-	"place",     "backup_part",	"host_checked", "logged_in",	"backup_step",	 NULL,
+	"place",     "backup_part",	"host_checked", "logged_in",	"backup_step",	 "transfer",
+	"transfers", "transfer_part",	NULL,
 };
 
 /* ---- asking ---------------------------------------------------------------------- */

@@ -1,0 +1,276 @@
+/* Uploads and exports at clusterd: whose they are, their limits, and that their files end with them. The lab has the
+ * tests with an agent. */
+#include "tests/unit/clusterd_api_fixture.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include "clusterd/daemon/api_internal.h"
+#include "lib/cleanup.h"
+#include "proto/pbjson.h"
+
+#define SHA256_OF_ABC "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
+#define ROOT ""
+
+static struct client c;
+
+/* The text has ' in place of ". */
+static void *message_of(const ProtobufCMessageDescriptor *kind, const char *format, va_list args)
+{
+	ProtobufCMessage *m = NULL;
+	struct err err = {0};
+	char text[512];
+	json_t *json;
+
+	vsnprintf(text, sizeof(text), format, args);
+	for (char *p = text; (p = strchr(p, '\''));)
+		*p = '"';
+	json = json_loads(text, 0, NULL);
+	if (pbjson_to_message(json, kind, &m, &err) < 0)
+		fail_msg("%s: %s", text, err.text);
+	json_decref(json);
+	return m;
+}
+
+__attribute__((format(printf, 1, 2))) static void happen(const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	Gantry__Command *command = message_of(&gantry__command__descriptor, format, args);
+	va_end(args);
+	command_now(command);
+	api_model_changed(w.api);
+	gantry__command__free_unpacked(command, NULL);
+}
+
+__attribute__((format(printf, 2, 3))) static void ask(const char *token, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	Gantry__CtlMessage *m = message_of(&gantry__ctl_message__descriptor, format, args);
+	va_end(args);
+	pb_set_string(&m->credential, token);
+	say(&c, 1, m);
+	gantry__ctl_message__free_unpacked(m, NULL);
+}
+
+static const Gantry__Transfer *transfer(void)
+{
+	const Gantry__CtlMessage *m = answer(&c);
+
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR)
+		fail_msg("%s", m->error->text);
+	assert_int_equal(m->body_case, GANTRY__CTL_MESSAGE__BODY_TRANSFER);
+	return m->transfer;
+}
+
+/* Begins an upload of three bytes. */
+static const char *upload(const char *token, const char *name, const char *sha256)
+{
+	ask(token, "{'upload_begin': {'pool': 'vms', 'name': '%s', 'size_bytes': 3, 'sha256': '%s'}}", name, sha256);
+	return transfer()->id;
+}
+
+static void act(const char *token, const char *verb, const char *id)
+{
+	ask(token, "{'transfer_ask': {'verb': '%s', 'id': '%s'}}", verb, id);
+}
+
+static void write_at(const char *token, const char *id, unsigned offset, const char *hex)
+{
+	ask(token, "{'transfer_ask': {'verb': 'write', 'id': '%s', 'offset': %u, 'data': '%s'}}", id, offset, hex);
+}
+
+static bool has_file(const char *id)
+{
+	_cleanup_free_ char *path = str_printf("%s/%s", w.path[P_TRANSFERS], id);
+
+	return access(path, F_OK) == 0;
+}
+
+static void end_task(const char *volume, bool ok)
+{
+	happen("{'volume_report': {'pool': 'vms', 'name': '%s', 'host': 'hostA', 'task_id': %llu, 'ok': %s}}", volume,
+	       (unsigned long long)model_volume(&w.model, "vms", volume)->task_id, ok ? "true" : "false");
+}
+
+static int begin(void **state)
+{
+	set_up(state);
+	model_host(&w.model, "hostA")->state = GANTRY__HOST_STATE__HOST_STATE_ONLINE;
+	model_host(&w.model, "hostA")->agent_connected = true;
+	happen("{'pool_add': {'pool': {'name': 'vms', 'type': 'dir', 'target': '/vms', 'shared': true}}}");
+	happen("{'role_add': {'role': {'name': 'keeper', 'rights': ['view', 'storage', 'snapshot']}}}");
+	add_anna("keeper");
+	open_unix(&c);
+	return 0;
+}
+
+static int end(void **state)
+{
+	drop_client(&c);
+	return tear_down(state);
+}
+
+static void test_an_upload_continues_and_outlasts_a_failed_import(void **state)
+{
+	const char *id = upload(SECRET, "disk", SHA256_OF_ABC);
+	struct buf content = {0};
+
+	write_at(SECRET, id, 0, "6162");
+	assert_int_equal(transfer()->done_bytes, 2);
+	assert_string_equal(upload(SECRET, "disk", SHA256_OF_ABC), id);
+	ask(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'disk', 'size_bytes': 3}}");
+	EXPECT_ERROR(&c, EXISTS, "another file");
+	act(SECRET, "finish", id);
+	EXPECT_ERROR(&c, CONSTRAINT, "2 of 3 bytes");
+	write_at(SECRET, id, 3, "");
+	EXPECT_ERROR(&c, CONSTRAINT, "continue there");
+	write_at(SECRET, id, 2, "6364");
+	EXPECT_ERROR(&c, BAD_DATA, "longer");
+	write_at(SECRET, id, 1, "ff63");
+	assert_int_equal(transfer()->done_bytes, 3);
+	for (int ok = 0; ok < 2; ok++) {
+		act(SECRET, "finish", id);
+		assert_int_equal(result_of(&c)->status, STATUS(OK));
+		assert_int_equal(atomic_file_read(model_volume(&w.model, "vms", "disk")->file->path, 9, &content, NULL),
+				 0);
+		assert_string_equal(buf_str(&content), "abc");
+		buf_free(&content);
+		/* The agent checks the file before it copies it. */
+		write_at(SECRET, id, 0, "00");
+		EXPECT_ERROR(&c, CONSTRAINT, "being imported");
+		end_task("disk", ok);
+	}
+	UNTIL(!has_file(id));
+}
+
+static void test_a_wrong_file_is_deleted_and_never_proposed(void **state)
+{
+	const char *sum = upload(SECRET, "disk", SHA256_OF_ABC), *disc = upload(SECRET, "a.iso", "");
+
+	write_at(SECRET, sum, 0, "616264");
+	transfer();
+	act(SECRET, "finish", sum);
+	EXPECT_ERROR(&c, BAD_DATA, "instead of " SHA256_OF_ABC);
+	write_at(SECRET, disc, 0, "616263");
+	transfer();
+	act(SECRET, "finish", disc);
+	EXPECT_ERROR(&c, BAD_DATA, "not an ISO image");
+	UNTIL(!has_file(sum) && !has_file(disc));
+	assert_int_equal(w.n_proposed, 0);
+}
+
+static void test_a_transfer_is_its_users_while_the_right_lasts(void **state)
+{
+	static const char *const verbs[] = {"show", "delete", "write", "finish", "read"};
+	const char *roots = upload(ROOT, "disk", ""), *annas = upload(SECRET, "disk", "");
+
+	for (size_t i = 0; i < ARRAY_SIZE(verbs); i++) {
+		act(SECRET, verbs[i], roots);
+		EXPECT_ERROR(&c, NO_SUCH, "no transfer");
+	}
+	act(SECRET, "list", "");
+	assert_int_equal(answer(&c)->transfers->n_transfers, 1);
+	act(ROOT, "list", "");
+	assert_int_equal(answer(&c)->transfers->n_transfers, 2);
+	write_at(ROOT, annas, 0, "61");
+	EXPECT_ERROR(&c, PERMISSION, "another user's");
+	happen("{'grant_set': {'user': 'anna', 'grant': {'role': 'keeper'}, 'take': true}}");
+	write_at(SECRET, annas, 0, "61");
+	EXPECT_ERROR(&c, NO_SUCH, "no pool");
+	act(ROOT, "delete", annas);
+	transfer();
+	UNTIL(!has_file(annas));
+	assert_true(has_file(roots));
+}
+
+static void test_what_does_not_fit_is_refused(void **state)
+{
+	ask(SECRET, "{'upload_begin': {'pool': 'vms', 'name': '../a', 'size_bytes': 3}}");
+	EXPECT_ERROR(&c, BAD_DATA, "invalid volume name");
+	ask(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'a', 'size_bytes': 3, 'sha256': 'abc'}}");
+	EXPECT_ERROR(&c, BAD_DATA, "invalid sha256");
+	ask(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'a', 'size_bytes': 4000000000000000000}}");
+	EXPECT_ERROR(&c, CONSTRAINT, "which has room for");
+	for (int i = 0; i < LIMIT_USER_TRANSFERS; i++) {
+		_cleanup_free_ char *name = str_printf("disk%d", i);
+
+		upload(SECRET, name, "");
+	}
+	ask(SECRET, "{'upload_begin': {'pool': 'vms', 'name': 'a', 'size_bytes': 3}}");
+	EXPECT_ERROR(&c, CONSTRAINT, "of yours, which is the limit");
+	upload(ROOT, "a", "");
+}
+
+static void test_what_is_abandoned_is_deleted(void **state)
+{
+	_cleanup_free_ char *path = str_printf("%s/" UUID, w.path[P_TRANSFERS]);
+	const char *id;
+
+	UNTIL(has_file("."));
+	close(creat(path, 0600));
+	w.api->config.transfer_idle_ms = 500;
+	id = upload(SECRET, "disk", "");
+	assert_false(has_file(UUID));
+	UNTIL(!has_file(id));
+	act(SECRET, "show", id);
+	EXPECT_ERROR(&c, NO_SUCH, "no transfer");
+}
+
+static void test_an_export_keeps_its_file_until_its_task_has_ended(void **state)
+{
+	const char *id;
+
+	happen("{'volume_create': {'volume': {'pool': 'vms', 'name': 'disk', 'size_bytes': 512, 'host': 'hostA'}}}");
+	ask(SECRET, "{'export_begin': {'pool': 'vms', 'name': 'disk'}}");
+	assert_non_null(strstr(result_of(&c)->text, "being made"));
+	end_task("disk", true);
+	ask(SECRET, "{'export_begin': {'pool': 'vms', 'name': 'disk'}}");
+	id = transfer()->id;
+	act(SECRET, "read", id);
+	EXPECT_ERROR(&c, CONSTRAINT, "being written");
+	act(SECRET, "delete", id);
+	transfer();
+	act(ROOT, "list", "");
+	assert_int_equal(answer(&c)->transfers->n_transfers, 0);
+	upload(SECRET, "other", ""); /* comes after a deletion */
+	assert_true(has_file(id));
+	end_task("disk", true);
+	UNTIL(!has_file(id));
+}
+
+/* clusterd ends its API before it gives up the commands that wait. */
+static void test_a_result_may_come_after_the_end(void **state)
+{
+	const Gantry__CommandResult result = GANTRY__COMMAND_RESULT__INIT;
+	const char *id;
+
+	begin(state);
+	id = upload(SECRET, "disk", "");
+	write_at(SECRET, id, 0, "616263");
+	transfer();
+	w.hold = true;
+	act(SECRET, "finish", id);
+	UNTIL(w.n_held == 1);
+	end(state);
+	w.held[0].cb(w.held[0].data, &result);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(test_an_upload_continues_and_outlasts_a_failed_import, begin, end),
+		cmocka_unit_test_setup_teardown(test_a_wrong_file_is_deleted_and_never_proposed, begin, end),
+		cmocka_unit_test_setup_teardown(test_a_transfer_is_its_users_while_the_right_lasts, begin, end),
+		cmocka_unit_test_setup_teardown(test_what_does_not_fit_is_refused, begin, end),
+		cmocka_unit_test_setup_teardown(test_what_is_abandoned_is_deleted, begin, end),
+		cmocka_unit_test_setup_teardown(test_an_export_keeps_its_file_until_its_task_has_ended, begin, end),
+		cmocka_unit_test(test_a_result_may_come_after_the_end),
+	};
+
+	signal(SIGPIPE, SIG_IGN);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
