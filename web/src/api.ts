@@ -52,6 +52,18 @@ export async function send<T>(path: string, body: unknown, method: string, more:
 /** Sends a change or a query. With ?wait=SECONDS in the path it waits for the end of the task. */
 export const post = <T>(path: string, body: unknown = {}, method = "POST"): Promise<T> => send(path, body, method);
 
+/** Sends a part of a file, which begins at this offset. */
+export async function putPart<T>(path: string, part: Blob, at: number, signal: AbortSignal): Promise<T> {
+  const headers = {
+    "Content-Type": "application/octet-stream",
+    "Content-Range": `bytes ${at}-${at + part.size - 1}/*`,
+  };
+  return (await ask(path, { method: "PUT", headers, body: part, signal })).json();
+}
+
+/** For a link. */
+export const addressOf = (path: string) => BASE + path;
+
 /** Sends a request that is answered by events until its end, which can take hours. Returns the data of the last one. */
 export async function follow<T>(path: string): Promise<T> {
   const reader = (await ask(path, { method: "POST" })).body!.pipeThrough(new TextDecoderStream()).getReader();

@@ -34,6 +34,7 @@ export function cloneSpec(like: Spec, name: string, wish: Wish): Spec {
     name,
     uuid,
     uefi_vars_of: like.uuid,
+    protected: false,
     memory_bytes: memory,
     max_memory_bytes: wish.memory_mib ? memory : like.max_memory_bytes,
     vcpus,

@@ -1,14 +1,15 @@
-// Creates domains from a template, from an ISO image, or from an xl.cfg file.
+// Creates domains from a template, from an ISO image, from a disk image, or from an xl.cfg file.
 import { useEffect, useState } from "preact/hooks";
 import { command } from "./actions";
 import { get, pathOf, post } from "./api";
 import { cloneSpec, namesOf } from "./clone";
-import { useFields } from "./form";
+import { useFields, type Field } from "./form";
 import { bytes, MIB } from "./format";
 import { discField, networkField } from "./hardware";
-import { configOf, formatIn } from "./newdomain";
+import { configOf, formatIn, isDisc, volumeName } from "./newdomain";
 import { act, Button, Command } from "./parts";
 import { seesCluster, useList } from "./store";
+import { Upload } from "./transfers";
 import type { Network, Pool, Spec, Template, Volume } from "./types";
 import { poolField, sizeField, withNewVolume } from "./volumes";
 import { XlFileForm } from "./xlfile";
@@ -114,12 +115,19 @@ function TemplateForm() {
   );
 }
 
-function IsoForm() {
+/** ofImage: an existing volume becomes its disk; else it gets a new disk, and an ISO image to install from. */
+function DiskForm({ ofImage }: { ofImage?: boolean }) {
   const pools = useList<Pool>("pools");
+  const volumes = useList<Volume>("volumes");
   const networks = networkField(useList<Network>("networks"));
+  const [uploaded, setUploaded] = useState<string>();
+  const unused = volumes.filter((volume) => !isDisc(volume) && volume.used_by.length === 0);
+  const source: Field = ofImage
+    ? { name: "image", label: "Volume that becomes its disk", options: unused.map((volume) => [volumeName(volume)]) }
+    : discField(volumes);
   const [wish, inputs] = useFields([
     { name: "name", label: "Name" },
-    discField(useList<Volume>("volumes")),
+    { ...source, initial: source.options!.find(([volume]) => volume === uploaded)?.[0] },
     {
       name: "os",
       label: "Operating system",
@@ -131,41 +139,48 @@ function IsoForm() {
     },
     { name: "memory", label: "Memory (MiB)", type: "number", initial: "4096" },
     { name: "vcpus", label: "vCPUs", type: "number", initial: "2" },
-    poolField(pools, "Pool of the new disk"),
-    sizeField,
+    ...(ofImage ? [] : [poolField(pools, "Pool of the new disk"), sizeField]),
     { ...networks, options: [...networks.options!, ["-", "None"]] },
   ]);
   const name = wish.name || "NAME";
-  const disk = command("vol", "create", `${wish.pool}/${name}-xvda`, `${wish.size}G`);
-  const line = `${disk} && ${command("create", `${name}.cfg`)}`;
+  const disk = ofImage ? [] : [command("vol", "create", `${wish.pool}/${name}-xvda`, `${wish.size}G`)];
+  const line = [...disk, command("create", `${name}.cfg`)].join(" && ");
 
   async function submit(event: Event) {
     event.preventDefault();
     const pool = pools.find((one) => one.name === wish.pool);
-    const config = configOf(wish, formatIn(pool));
+    const image = unused.find((volume) => volumeName(volume) === wish.image);
+    const config = configOf({ disc: "", ...wish }, image?.format ?? formatIn(pool));
+    const create = () => post("domains?wait=600", { config, start: true });
     const done = await act(`Create ${name}`, line, async () => {
       await post("domains?dry_run=true", { config });
-      await withNewVolume(pool, `${name}-xvda`, wish.size!, () => post("domains?wait=600", { config, start: true }));
+      await (ofImage ? create() : withNewVolume(pool, `${name}-xvda`, wish.size!, create));
     });
     if (done) location.hash = `#/domain/${encodeURIComponent(name)}/screen`;
   }
 
   return (
-    <form class="panel create" onSubmit={submit}>
-      {inputs}
-      <Command text={line} />
-      <footer>
-        <Button type="submit" kind="primary">
-          Create and start
-        </Button>
-      </footer>
-    </form>
+    <>
+      <div class="actions">
+        <Upload onDone={setUploaded} />
+      </div>
+      <form class="panel create" onSubmit={submit}>
+        {inputs}
+        <Command text={line} />
+        <footer>
+          <Button type="submit" kind="primary">
+            Create and start
+          </Button>
+        </footer>
+      </form>
+    </>
   );
 }
 
 const sources = [
   { path: "", title: "From a template", form: TemplateForm },
-  { path: "iso", title: "From an ISO image", form: IsoForm },
+  { path: "iso", title: "From an ISO image", form: () => <DiskForm /> },
+  { path: "image", title: "From a disk image", form: () => <DiskForm ofImage /> },
   { path: "file", title: "From an xl.cfg file", form: XlFileForm },
 ];
 

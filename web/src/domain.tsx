@@ -10,6 +10,7 @@ import { bytes, clock, duration } from "./format";
 import { Hardware } from "./hardware";
 import { Export, Life, Resize } from "./life";
 import { Figure, MoveDialog, moving } from "./move";
+import { Notes } from "./notes";
 import { act, Button, Confirm, State } from "./parts";
 import { Screen } from "./screen";
 import { Snapshots } from "./snapshots";
@@ -101,6 +102,7 @@ function Overview({ domain }: { domain: Domain }) {
         <Figure name="Created" value={clock(domain.created_ms)} />
       </dl>
       <Pending domain={domain} />
+      <Notes domain={domain} />
       <div class="two even">
         <Hardware domain={domain} />
         <Snapshots domain={domain.name} runs={domain.host !== ""} list={domain.snapshots ?? []} />

@@ -9,7 +9,7 @@ export interface Field {
   name: string;
   label: string;
   /** A checkbox has the value "on" or "". */
-  type?: "number" | "checkbox" | "password";
+  type?: "number" | "checkbox" | "password" | "lines";
   /** Values and their texts. */
   options?: string[][];
   initial?: string;
@@ -37,6 +37,14 @@ function Input({ field, value, set }: { field: Field; value: string; set: (value
             <option value={option}>{text ?? option}</option>
           ))}
         </select>
+      ) : type === "lines" ? (
+        <textarea
+          name={name}
+          rows={8}
+          required={!field.optional}
+          value={value}
+          onInput={(e) => set(e.currentTarget.value)}
+        />
       ) : (
         <input
           name={name}

@@ -7,6 +7,7 @@ import { bytes, MIB } from "./format";
 import { change } from "./hardware";
 import { volumeName } from "./newdomain";
 import { seesCluster, useList } from "./store";
+import { Download } from "./transfers";
 import type { Domain, Volume } from "./types";
 import { deleteVolume } from "./volumes";
 
@@ -133,6 +134,9 @@ function Copies({ domain }: { domain: Domain }) {
 
 /** For a domain that is on no host. */
 export function Life({ domain }: { domain: Domain }) {
+  const disks = (domain.spec?.disks ?? []).flatMap(({ pool, volume, cdrom }) =>
+    pool && volume && !cdrom ? [{ pool, name: volume }] : [],
+  );
   return (
     <>
       {seesCluster.value && <Copies domain={domain} />}
@@ -146,7 +150,10 @@ export function Life({ domain }: { domain: Domain }) {
           show(wish.name!);
         }}
       />
-      <Delete domain={domain} />
+      {disks.length > 0 && (
+        <Download opener="Download disks" title={`Download the disks of ${domain.name}`} volumes={disks} />
+      )}
+      {!domain.spec?.protected && <Delete domain={domain} />}
     </>
   );
 }

@@ -1,10 +1,18 @@
 // What the forms for new domains and disks send: an xl.cfg, names of volumes and of disks.
-import type { Disk, Pool, Volume } from "./types";
+import type { Disk, Pool } from "./types";
 
 export const volumeName = (volume: { pool: string; name: string }) => `${volume.pool}/${volume.name}`;
 
 /** `clusterctl image add` keeps an ISO image as a volume with the name of its file. */
-export const isDisc = (volume: Volume) => /\.iso$/i.test(volume.name);
+export const isDisc = (volume: { name: string }) => /\.iso$/i.test(volume.name);
+
+/** The name for a volume that is uploaded from a file of this name. */
+export const volumeOfFile = (file: string) =>
+  file
+    .replace(/\.iso$/i, ".iso")
+    .replace(/\.(qcow2|raw|img|vmdk|vhdx?|vdi)$/i, "")
+    .replace(/[^\w.-]+/g, "_")
+    .replace(/^[.-]+/, "");
 
 /** As `clusterctl vol create`. */
 export const formatIn = (pool?: Pool) => (pool?.copies === 2 ? "raw" : "qcow2");
@@ -20,7 +28,8 @@ const quoted = JSON.stringify;
 
 /** wish: the values of the form. The disk is the first to boot from: while it is empty, the disc is next. */
 export function configOf(wish: Record<string, string>, format: string): string {
-  const disks = [`${wish.pool}/${wish.name}-xvda,${format},xvda,rw`, `${wish.disc},${wish.disc && "raw"},hdc,cdrom`];
+  const volume = wish.image ?? `${wish.pool}/${wish.name}-xvda`;
+  const disks = [`${volume},${format},xvda,rw`, `${wish.disc},${wish.disc && "raw"},hdc,cdrom`];
   return [
     `name = ${quoted(wish.name)}`,
     'type = "hvm"',

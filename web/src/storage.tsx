@@ -6,8 +6,9 @@ import { pathOf, post } from "./api";
 import { Ask } from "./form";
 import { bytes, count } from "./format";
 import { volumeName } from "./newdomain";
-import { Bar, Command, DomainLinks, State, Table, Troubles } from "./parts";
+import { Bar, DomainLinks, State, Table, Troubles } from "./parts";
 import { seesCluster, useList } from "./store";
+import { Download, Transfers, Upload } from "./transfers";
 import type { Pool, Template, Volume } from "./types";
 import { createVolume, deleteVolume, freeIn, poolField, sizeField, VolumeActions } from "./volumes";
 
@@ -73,6 +74,7 @@ function VolumeRow({ volume, pools }: { volume: Volume; pools: Pool[] }) {
       </td>
       <td class="actions">
         <VolumeActions volume={volume} pools={pools} />
+        <Download title={`Download ${name}`} volumes={[volume]} />
         {volume.used_by.length === 0 && (
           <Ask
             plain
@@ -97,6 +99,7 @@ function Volumes({ pools }: { pools: Pool[] }) {
       <header class="title">
         <h2>Volumes</h2>
         <div class="actions">
+          <Upload />
           <Ask
             label="Create"
             opener="New volume"
@@ -126,8 +129,6 @@ function Volumes({ pools }: { pools: Pool[] }) {
         ))}
       </Table>
       {list.length > SHOWN && <p class="muted">and {list.length - SHOWN} more</p>}
-      <p class="muted">To add an ISO image, run this on a host:</p>
-      <Command text={command("image", "add", "FILE.iso", "--pool", pools[0]?.name ?? "POOL")} />
     </section>
   );
 }
@@ -182,6 +183,7 @@ export function StoragePage() {
           <p class="muted">{seesCluster.value ? "There are no pools yet." : "You have no role on any pool."}</p>
         )}
       </section>
+      <Transfers />
       {pools.length > 0 && <Volumes pools={pools} />}
       <Templates />
     </>

@@ -145,6 +145,16 @@ export function useList<T>(path: string): T[] {
   return list.items.value as T[];
 }
 
+/** Reads a list of useList() again, after a change that has no event. */
+export function reload(path: string) {
+  const list = lists.get(path);
+  if (list?.users)
+    get<unknown[]>(path).then(
+      (answer) => (list.items.value = answer),
+      () => {},
+    );
+}
+
 /** Handles several successive events with one refresh. */
 function hear(message: MessageEvent) {
   heard = message.lastEventId;

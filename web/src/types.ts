@@ -119,6 +119,8 @@ export interface Spec {
   name: string;
   uuid: string;
   uefi_vars_of?: string;
+  notes?: string;
+  protected?: boolean;
   memory_bytes: number;
   max_memory_bytes: number;
   vcpus: number;
@@ -234,6 +236,20 @@ export interface Progress {
   downtime_ms: number;
   post_copy: boolean;
   note: string;
+}
+
+export interface Transfer {
+  id: string;
+  state: "uploading" | "importing" | "exporting" | "ready";
+  host: string;
+  user: string;
+  pool: string;
+  name: string;
+  size_bytes: number;
+  done_bytes: number;
+  task: number;
+  reason: string;
+  file: string;
 }
 
 export interface Task {

@@ -1,6 +1,7 @@
 """Tests the pages with which an administrator sets a cluster up, and that everybody can use all pages."""
 
 import json
+import os
 from pathlib import Path
 
 import pytest
@@ -118,6 +119,73 @@ def test_an_exported_configuration_creates_the_same_domain(cluster, page, tmp_pa
     assert json.loads(again) == json.loads(cluster.ctl("export", "db1", "--format", "json").stdout)
 
 
+def test_an_uploaded_image_becomes_a_domain(cluster, page, tmp_path):
+    def choose(name):
+        page.click("button", "Upload an image")
+        page.type("[name=file]", str(tmp_path / name))
+        page.find("dialog .command", "vms/my_disk")
+        page.click("dialog button[type=submit]")
+
+    def limit(bytes_per_s):
+        conditions = {"offline": False, "latency": 0, "downloadThroughput": -1, "uploadThroughput": bytes_per_s}
+        page.driver.execute_cdp_cmd("Network.enable", {})
+        page.driver.execute_cdp_cmd("Network.emulateNetworkConditions", conditions)
+
+    content = os.urandom(9 << 20)
+    (tmp_path / "my disk.raw").write_bytes(content)
+    page.go("#/create/image")
+    limit(10_000)
+    choose("my disk.raw")
+    page.click("dialog button", "Cancel the upload")
+    page.find("dialog .refused", "cancelled")
+    page.click("dialog button", "Close")
+    folder = cluster.lab.host_path("hostA", "/var/lib/gantry/transfers")
+    wait_until("its file is deleted", lambda: not list(folder.iterdir()), 30)
+
+    choose("my disk.raw")
+    page.find("[data-progress]", "of 9 MiB uploaded")
+    cluster.lab.service("hostA", "kill", "gantry-httpd")
+    limit(-1)
+    cluster.lab.service("hostA", "start", "gantry-httpd")
+    wait_until("the upload has ended", lambda: not page.look("dialog"), 90)
+    page.find("[name=image]", "vms/my_disk")
+    page.fill(name="mine", memory="32", vcpus="1", network="-")
+    page.click("button", "Create and start")
+    page.find("h1", "mine")
+    cluster.ctl("destroy", "mine")
+    cluster.ctl("vol", "export", "vms/my_disk", "/var/lib/gantry/back", "--format", "raw", host="hostA")
+    assert cluster.lab.host_path("hostA", "/var/lib/gantry/back").read_bytes() == content
+    cluster.ctl("undefine", "mine")
+    cluster.ctl("vol", "delete", "vms/my_disk")
+
+
+@pytest.mark.long
+def test_a_domain_gets_notes_and_protection_and_its_disk_is_downloaded(cluster, page, tmp_path):
+    content, folder = os.urandom(3 << 20), cluster.lab.host_path("hostA", "/var/lib/gantry/transfers")
+    cluster.lab.host_path("hostA", "/var/lib/gantry/disk").write_bytes(content)
+    cluster.ctl("vol", "import", "vms/my_disk", "/var/lib/gantry/disk", "--format", "raw", host="hostA")
+    config = "name = 'mine'\ntype = 'hvm'\nmemory = 32\ndisk = ['vms/my_disk,qcow2,xvda,rw']\n"
+    cluster.put_file("hostA", "/run/mine.cfg", config)
+    cluster.ctl("create", "/run/mine.cfg", "--no-start", host="hostA")
+    page.go("#/domain/mine")
+    page.ask("button", "Write notes", notes="one\ntwo")
+    page.ask("button", "Protect")
+    page.find("[aria-label=Notes]", "protected against deletion")
+    page.find("button", "Download disks")
+    assert cluster.ctl("notes", "mine").stdout == "one\ntwo\n" and not page.look("[role=toolbar] button", "Delete")
+    page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
+    page.ask("button", "Download disks", format="raw")
+    saved = tmp_path / "my_disk.raw"
+    wait_until("the file is saved", lambda: saved.exists() and saved.stat().st_size == len(content), 60)
+    assert saved.read_bytes() == content
+    page.ask("button", "Unprotect")
+    page.ask("[role=toolbar] button", "Delete")
+    page.go("#/storage")
+    page.click("[data-transfer='vms/my_disk'] button", "Discard")
+    wait_until("the export is gone", lambda: not page.look("[data-transfer]") and not list(folder.iterdir()), 30)
+    page.ask("[data-volume='vms/my_disk'] button", "Delete")
+
+
 def test_a_user_is_named_and_not_offered_what_needs_a_role_on_the_cluster(cluster, page):
     cluster.ctl("user", "add", "dora", "--password-file", "/run/password", host="hostA")
     page.log_in("dora")
@@ -205,6 +273,7 @@ def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
         "timeline": ".events li",
         "create": "[name=template]",
         "create/iso": "[name=disc]",
+        "create/image": "[name=image]",
         "create/file": "[name=config]",
         "domain/db1": "[data-disk]",
         "domain/db1/console": ".xterm-rows",
