@@ -1,4 +1,4 @@
-/* Shared by exchange.c and the files exchange_*.c. */
+/* Shared by the files exchange*.c. */
 #pragma once
 
 #include <jansson.h>
@@ -56,6 +56,13 @@ void exchange__on_pool_checked(struct exchange *x, const Gantry__PoolReport *rep
 
 /* Collects the steps of a test of fence devices, and answers with all of them after the last one. */
 void exchange__on_fence_tested(struct exchange *x, const Gantry__CtlFenceTested *step);
+
+/* exchange_transfers.c */
+
+/* Makes the question for a request of which route_has_data() is true. */
+int exchange__ask_data(struct exchange *x, const struct exchange_request *request, struct err *err);
+/* Returns false if the message is not one that this file answers with. */
+bool exchange__on_transfer(struct exchange *x, const Gantry__CtlMessage *m);
 
 /* exchange_backups.c */
 

@@ -59,6 +59,7 @@
 #define LIMIT_KERNEL_CMDLINE_CHARS 2047 /* maximum of Linux on x86 */
 #define LIMIT_NIC_ADDRESSES_CHARS 512
 #define LIMIT_DOMAIN_DISPLAYS 4
+#define LIMIT_DOMAIN_NOTES_BYTES 4096
 #define LIMIT_XLCFG_BYTES (1u << 20)
 #define LIMIT_XLCFG_VALUE_BYTES (64u << 10) /* one value of an xl.cfg file; the longest is user-data */
 #define LIMIT_XLCFG_SETTINGS 1024	    /* different keys per file */
@@ -148,6 +149,13 @@
 #define LIMIT_CPG_BUNDLE_BYTES (64u << 10)   /* messages of one turn of the loop are combined up to this size */
 #define LIMIT_RFB_UPDATE_BYTES (64u << 20)   /* one screen update; 5120x2160 uncompressed pixels have 44 MB */
 #define LIMIT_RFB_TEXT_BYTES (1u << 20) /* clipboard contents for or from a VNC viewer; the same limit as in QEMU */
+
+/* Uploads and exports on one host. */
+#define LIMIT_TRANSFERS 64
+#define LIMIT_USER_TRANSFERS 16
+#define LIMIT_TRANSFER_PART_BYTES (1u << 20)	   /* in one message */
+#define LIMIT_TRANSFER_PARTS 32			   /* that wait for the host's disk */
+#define LIMIT_TRANSFER_IDLE_MS (12u * 3600 * 1000) /* one that nobody continues for this long is deleted */
 
 /* Repositories of backups. */
 #define LIMIT_REPO_MARK_BYTES 4096

@@ -5,6 +5,7 @@ clusterd_daemon_sources = ['agent_link.c', 'goals_sender.c', 'api.c', 'api_acces
   'api_factors.c', 'api_oidc.c', 'oidc_client.c', 'oidc_token.c', 'totp.c', 'webauthn.c',
   'api_migrate_check.c', 'api_propose.c', 'api_read.c', 'api_recover.c',
   'api_clone.c', 'api_watch.c', 'api_whatif.c',
+  'api_transfer.c', 'spool.c',
   'api_question.c', 'api_guest_command.c', 'api_pool.c', 'api_network.c', 'api_repository.c',
   'api_tpm_keys.c', 'backup_keeper.c',
   'copy_keeper.c', 'keeper.c',

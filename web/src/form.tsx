@@ -40,7 +40,7 @@ function Input({ field, value, set }: { field: Field; value: string; set: (value
       ) : type === "lines" ? (
         <textarea
           name={name}
-          rows={3}
+          rows={6}
           required={!field.optional}
           value={value}
           onInput={(e) => set(e.currentTarget.value)}

@@ -229,6 +229,9 @@ static const struct row rows[] = {
 	{"repository_ask",   "{'verb': 'delete', 'domain': '@'}",        DOMAIN,  "storage", OWNER},
 	{"repository_ask",   "{'verb': 'sweep'}",                        NOTHING, "cluster", CLUSTERS},
 	{"repository_ask",   "{'verb': 'probe'}",                        NOTHING, "cluster", CLUSTERS},
+	{"upload_begin",     "{'pool': '@', 'name': 'a'}",               POOL,    "storage", OWNER},
+	{"export_begin",     "{'pool': '@', 'name': 'disk'}",            POOL,    "snapshot storage", OWNER},
+	{"transfer_ask",     "{}",                                       NOTHING, "", OWNER}, /* of his own */
 	{"backup",           "{}",                                       NOTHING, "access", CLUSTERS},
 	{"join",             "{}",                                       NOTHING, "", ROOT},
 	{"host_check",       "{}",                                       NOTHING, "", ROOT},
@@ -277,6 +280,9 @@ static const char *const answers[] = {
 	"me",
 	"setup",
 	"token_made",
+	"transfer",
+	"transfers",
+	"transfer_part",
 	NULL,
 };
 
