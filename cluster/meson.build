@@ -8,6 +8,7 @@ dep_cluster = declare_dependency(link_with : lib_cluster, dependencies : dep_wor
 
 # The cluster as people and programs see it: clusterctl and gantry-httpd show it alike.
 lib_cluster_view = static_library('cluster_view', ['object_words.c',
+  'view/actor_view.c',
   'view/cluster_verify.c', 'view/copy_view.c', 'view/device_view.c',
   'view/host_view.c', 'view/metrics_text.c', 'view/model_pages.c',
   'view/periodic_view.c',

@@ -232,6 +232,7 @@ int cmd_fence_wait(struct invocation *inv);
 int cmd_fence_confirm(struct invocation *inv);
 int cmd_fence_history(struct invocation *inv);
 int cmd_events(struct invocation *inv);
+int cmd_audit(struct invocation *inv);
 int cmd_task_list(struct invocation *inv);
 int cmd_task_watch(struct invocation *inv);
 int cmd_task_cancel(struct invocation *inv);

@@ -48,6 +48,7 @@ static void maybe_free(struct exchange *x)
 	buf_free(&x->answer.body);
 	free(x->answer.set_token);
 	free(x->token);
+	free(x->address);
 	free(x->if_match);
 	free(x->if_none_match);
 	json_decref(x->body);
@@ -145,6 +146,7 @@ static void answer_tagged(struct exchange *x, const char *setup, json_t *json)
 
 void exchange__send_question(struct exchange *x)
 {
+	pb_set_string(&x->question->address, x->address);
 	x->question->credential = x->token;
 	ctl_send_message(x->conn, x->question);
 	x->question->credential = (char *)protobuf_c_empty_string;
@@ -695,6 +697,7 @@ struct exchange *exchange_begin(uv_loop_t *loop, const char *socket, const struc
 	x->callbacks = *callbacks;
 	x->data = data;
 	x->token = str_dup(request->token);
+	x->address = str_dup(request->address);
 	x->if_match = str_dup(request->if_match);
 	x->if_none_match = str_dup(request->if_none_match);
 	x->dry_run = strcmp(request->dry_run, "true") == 0;

@@ -17,7 +17,7 @@ struct exchange {
 	bool begun; /* a part of the stream was sent */
 	struct route_match match;
 	struct item_filter filter;
-	char *token, *if_match, *if_none_match;
+	char *token, *address, *if_match, *if_none_match;
 	json_t *body;	/* sent by the client; NULL: none */
 	unsigned tries; /* of a PATCH */
 	json_t *warnings;

@@ -101,6 +101,7 @@ static const struct {
 	[STABLE_FIGURES] = {"FiguresView", &gantry__migration_figures__descriptor},
 	[STABLE_PREDICTION] = {"PredictionView", &gantry__migration_prediction__descriptor},
 	[STABLE_EVENT] = {"EventView", &gantry__event__descriptor},
+	[STABLE_ACTOR] = {"ActorView", &gantry__actor__descriptor},
 	[STABLE_VOLUME] = {"VolumeView", &gantry__volume__descriptor},
 	[STABLE_POOL] = {"PoolView", &gantry__pool__descriptor},
 	[STABLE_POOL_HOST] = {"PoolHostView", &gantry__pool_report__descriptor},
@@ -335,6 +336,8 @@ static json_t *answer_schema(json_t *schemas, const struct route *r)
 		const ProtobufCMessageDescriptor *answer;
 	} answered[] = {{"domain_act", &gantry__domain_acted__descriptor},
 			{"migrate_check", &gantry__ctl_migrate_checked__descriptor},
+			{"audit_query", &gantry__audit_page__descriptor},
+			{"audit_verify", &gantry__audit_verified__descriptor},
 			{"what_if", &gantry__ctl_plan__descriptor},
 			{"plan_ask", &gantry__ctl_planned__descriptor},
 			{"cpu_baseline", &gantry__ctl_cpu_baseline_is__descriptor}};
@@ -355,6 +358,10 @@ static void add_route(json_t *paths, json_t *schemas, const struct route *r)
 
 	if (!r->question)
 		json_array_append_new(parameters, query("wait", "integer", "seconds to wait for the end of the task"));
+	for (unsigned i = 0; r->by_query && i < route_target(r)->n_fields; i++)
+		json_array_append_new(parameters,
+				      json_pack("{s:s, s:s, s:o}", "name", route_target(r)->fields[i].name, "in",
+						"query", "schema", value_schema(schemas, &route_target(r)->fields[i])));
 	if (route_dry(r) || strcmp(r->target, "domain_create") == 0)
 		json_array_append_new(parameters, query("dry_run", "boolean", "only show what would happen"));
 	operation = json_pack(

@@ -35,6 +35,7 @@ struct route {
 	const char *clusterctl;		    /* the command of clusterctl that does the same */
 	bool question;
 	const struct object_patch *patch; /* for PATCH; NULL: the body is the command */
+	bool by_query;			  /* the parameters of the query are the fields of its message */
 };
 
 /* What ?dry_run=true asks in place of the route with the same method and path. */

@@ -16,7 +16,7 @@ struct screen_relay {
 	uv_timer_t timer; /* reports from the loop that the connection failed */
 	unsigned handles;
 	bool open, over, vnc, read_only;
-	char *token, *domain;
+	char *token, *address, *domain;
 	struct buf early; /* input from before the connection was open */
 };
 
@@ -25,6 +25,7 @@ static void maybe_free(struct screen_relay *s)
 	if (--s->handles > 0)
 		return;
 	free(s->token);
+	free(s->address);
 	free(s->domain);
 	buf_free(&s->early);
 	free(s);
@@ -57,6 +58,7 @@ static void send_message(struct screen_relay *s, Gantry__CtlMessage *m)
 {
 	m->id = 1;
 	m->credential = s->token;
+	m->address = s->address;
 	ctl_send_message(s->conn, m);
 }
 
@@ -143,6 +145,7 @@ struct screen_relay *screen_relay_begin(uv_loop_t *loop, const char *socket, con
 	s->callbacks = *callbacks;
 	s->data = data;
 	s->token = str_dup(request->token);
+	s->address = str_dup(request->address);
 	s->domain = str_dup(request->domain);
 	s->vnc = request->vnc;
 	s->read_only = request->read_only;

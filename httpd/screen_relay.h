@@ -9,7 +9,8 @@ struct screen_relay;
 struct screen_request {
 	const char *token, *domain;
 	bool vnc;
-	bool read_only; /* of a console: only one client at a time may type */
+	bool read_only;	     /* of a console: only one client at a time may type */
+	const char *address; /* of the client */
 };
 
 struct screen_callbacks {

@@ -277,6 +277,43 @@ static bool admit_query(struct http_session *s)
 	return true;
 }
 
+static bool is_by_query(const char *method, const char *path)
+{
+	struct route_match match;
+	bool by_query = route_find(method, path, &match) && match.route && match.route->by_query;
+
+	route_match_clear(&match);
+	return by_query;
+}
+
+/* Makes the parameters of the query the body of the request, so that they are checked like its fields. Returns false,
+ * after an error was sent, if one has no value. */
+static bool query_as_body(struct http_session *s)
+{
+	json_t *body = json_object();
+	_cleanup_free_ char *text = NULL;
+	bool ok = true;
+
+	for (int n = 0, len; ok && (len = lws_hdr_fragment_length(s->wsi, WSI_TOKEN_HTTP_URI_ARGS, n)) > 0; n++) {
+		_cleanup_free_ char *name = mem_alloc((size_t)len + 2);
+		char *value;
+
+		lws_hdr_copy_fragment(s->wsi, name, len + 2, WSI_TOKEN_HTTP_URI_ARGS, n);
+		value = strchr(name, '=');
+		if (value)
+			*value++ = '\0';
+		ok = value && json_object_set_new(body, name, json_string(value)) == 0;
+	}
+	text = json_dumps(body, JSON_COMPACT);
+	json_decref(body);
+	s->in.len = 0;
+	if (ok)
+		buf_printf(&s->in, "%s", text);
+	else
+		say(s, 400, STATUS(USAGE), "each parameter needs a value, in UTF-8");
+	return ok;
+}
+
 static void begin_exchange(struct http_session *s, const char *method, const char *path, bool is_login)
 {
 	static const struct exchange_callbacks callbacks = {
@@ -347,7 +384,7 @@ static void begin(struct http_session *s, const char *uri)
 		return;
 	if (cookie && strcmp(method, "GET") != 0 && !server__same_origin(s->wsi))
 		say(s, 403, STATUS(PERMISSION), "the request came from a page of another server");
-	else if (admit_query(s))
+	else if (is_by_query(method, path) ? query_as_body(s) : admit_query(s))
 		begin_exchange(s, method, path, strcmp(path, "login") == 0);
 }
 

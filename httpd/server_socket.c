@@ -101,6 +101,7 @@ int server__on_socket(struct lws *wsi, enum lws_callback_reasons reason, struct 
 	static const struct screen_callbacks callbacks = {.on_data = on_data, .on_end = on_end};
 	struct server *server = lws_context_user(lws_get_context(wsi));
 	struct screen_request request;
+	char peer[48];
 
 	switch (reason) {
 	case LWS_CALLBACK_FILTER_PROTOCOL_CONNECTION:
@@ -108,7 +109,8 @@ int server__on_socket(struct lws *wsi, enum lws_callback_reasons reason, struct 
 	case LWS_CALLBACK_ESTABLISHED:
 		s->server = server;
 		s->wsi = wsi;
-		request = (struct screen_request){s->token, s->domain, s->vnc, s->read_only};
+		lws_get_peer_simple(wsi, peer, sizeof(peer));
+		request = (struct screen_request){s->token, s->domain, s->vnc, s->read_only, peer};
 		s->relay = screen_relay_begin(server->loop, server->config.socket, &request, &callbacks, s);
 		return 0;
 	case LWS_CALLBACK_RECEIVE:

@@ -148,6 +148,19 @@
 #define LIMIT_RFB_UPDATE_BYTES (64u << 20)   /* one screen update; 5120x2160 uncompressed pixels have 44 MB */
 #define LIMIT_RFB_TEXT_BYTES (1u << 20) /* clipboard contents for or from a VNC viewer; the same limit as in QEMU */
 
+/* The audit log. */
+#define LIMIT_AUDIT_LOG_DAYS 366	       /* older entries are deleted */
+#define LIMIT_AUDIT_LOG_BYTES (4ull << 30)     /* its file */
+#define LIMIT_AUDIT_LOG_FREE_BYTES (64u << 20) /* room that it leaves on the disk, for the replicated log */
+#define LIMIT_AUDIT_LOG_TEXT_CHARS 2048	       /* details of an entry; the rest is cut off */
+#define LIMIT_AUDIT_LOG_QUEUE 32768	       /* entries that wait for the disk; further ones are only counted */
+#define LIMIT_AUDIT_LOG_REFUSALS 100	       /* refusals of one kind in a row; further ones are only counted */
+#define LIMIT_AUDIT_LOG_REFUSAL_MS 300000      /* time until one more is recorded */
+#define LIMIT_AUDIT_LOG_PAGE 1000	       /* entries in one answer */
+#define LIMIT_AUDIT_LOG_SCAN 100000	       /* entries that are examined for one page */
+#define LIMIT_AUDIT_LOG_FAULTS 50	       /* that one host lists */
+#define LIMIT_AUDIT_LOG_QUESTIONS 64	       /* unanswered queries per clusterd */
+
 /* Repositories of backups. */
 #define LIMIT_REPO_MARK_BYTES 4096
 #define LIMIT_REPO_CHUNK_BYTES (64u << 20)

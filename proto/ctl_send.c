@@ -18,6 +18,7 @@ int ctl_send_message(struct rpc_conn *conn, const Gantry__CtlMessage *message)
 	if (*message->credential && packed.len > LIMIT_RPC_ANONYMOUS_FRAME_BYTES) {
 		first.id = message->id;
 		first.credential = message->credential;
+		first.address = message->address;
 		first.body_case = GANTRY__CTL_MESSAGE__BODY_PRESENT;
 		first.present = &present;
 		rc = rpc_send_message(conn, FRAME_CTL, &first.base);

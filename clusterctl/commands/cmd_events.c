@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "cluster/units.h"
+#include "cluster/view/actor_view.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/commands/event_filter.h"
 #include "clusterctl/ctl_client.h"
@@ -19,9 +20,11 @@ void cmd_print_event(const struct invocation *inv, const Gantry__Event *e)
 
 	if (inv->format == OUTPUT_TABLE || inv->format == OUTPUT_NAME) {
 		_cleanup_free_ char *time = cmd_time(e->time_ms);
+		_cleanup_free_ char *who = e->by ? actor_view_text(e->by) : NULL;
+		_cleanup_free_ char *by = who ? str_printf(" [%s]", who) : str_dup("");
 		_cleanup_free_ char *line =
-			str_printf("%s  %s: %s%s\n", time, e->subject,
-				   (size_t)e->severity < ARRAY_SIZE(marks) ? marks[e->severity] : "", e->text);
+			str_printf("%s  %s: %s%s%s\n", time, e->subject,
+				   (size_t)e->severity < ARRAY_SIZE(marks) ? marks[e->severity] : "", e->text, by);
 		struct buf text = {0};
 		text_wrap(&text, line, output_width());
 		fputs(buf_str(&text), stdout);

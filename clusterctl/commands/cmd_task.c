@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cluster/units.h"
+#include "cluster/view/actor_view.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/task_wait.h"
@@ -34,6 +35,7 @@ static void add_task(const struct invocation *inv, struct output_table *t, const
 		str_dup(j->source[0] ? j->source : "-"),
 		str_dup(j->destination[0] ? j->destination : "-"),
 		cmd_time(j->created_ms),
+		j->by ? actor_view_text(j->by) : str_dup("-"),
 		str_dup(j->reason),
 	};
 
@@ -42,9 +44,9 @@ static void add_task(const struct invocation *inv, struct output_table *t, const
 
 int cmd_task_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {{"Task", true},	 {"Kind", false},  {"Of", false},
-						       {"State", false}, {"From", false},  {"To", false},
-						       {"Began", false}, {"Reason", false}};
+	static const struct output_column columns[] = {{"Task", true},	 {"Kind", false}, {"Of", false},
+						       {"State", false}, {"From", false}, {"To", false},
+						       {"Began", false}, {"By", false},	  {"Reason", false}};
 	bool running = invocation_option(inv, "running") != NULL;
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_model_lists(inv, NEEDS(TASK), &m);

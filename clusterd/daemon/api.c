@@ -79,6 +79,7 @@ struct api_request *api__request_new(struct api_client *client, uint64_t id)
 	r->api = client->api;
 	r->client = client;
 	r->id = id;
+	r->by = client->message ? api__actor(client, client->message) : NULL;
 	r->next = client->requests;
 	client->requests = r;
 	client->n_requests++;
@@ -98,6 +99,7 @@ static void request_free(struct api_request *r)
 	if (r->joined)
 		gantry__ctl_joined__free_unpacked(r->joined, NULL);
 	free(r->user);
+	gantry__actor__free_unpacked(r->by, NULL);
 	buf_free(&r->command);
 	free(r->secret);
 	free(r->name);
@@ -127,6 +129,7 @@ void api__on_result(void *data, const Gantry__CommandResult *result)
 {
 	struct api_request *r = data;
 
+	api__audit_unlogged(r, result);
 	if (r->then)
 		r->then(r, result);
 	else if (r->client)
@@ -136,7 +139,14 @@ void api__on_result(void *data, const Gantry__CommandResult *result)
 
 void api__propose(struct api_request *r, Gantry__Command *command)
 {
-	r->api->ops.propose(r->api->data, command, api__on_result, r);
+	/* Whatever a client has put into `by` and `object` is replaced. */
+	Gantry__Command own = *command;
+
+	api__sign(r, &own);
+	if (!r->then)
+		pb_pack(&own, &r->command);
+	r->api->ops.propose(r->api->data, &own, api__on_result, r);
+	free(own.object);
 }
 
 void api__refuse(struct api_request *r, Gantry__Status status, const char *text)
@@ -171,6 +181,16 @@ static const char *refusal(struct api_client *client, const Gantry__CtlMessage *
 	if (model->state->n_hosts && !model_host(model, peer))
 		return "this certificate belongs to a host that is not a member of the cluster (any more)";
 	return NULL;
+}
+
+static void deny(struct api_client *client, const char *why)
+{
+	/* Hosts send these by themselves, also before the others know them. */
+	if (client->message->body_case != GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCH &&
+	    client->message->body_case != GANTRY__CTL_MESSAGE__BODY_CA_KEY &&
+	    client->message->body_case != GANTRY__CTL_MESSAGE__BODY_LINK)
+		api__audit(client, STATUS(PERMISSION), why);
+	api__error(client, client->message->id, STATUS(PERMISSION), "%s", why);
 }
 
 static void on_console(struct api_client *client, Gantry__CtlMessage *m)
@@ -360,12 +380,16 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		return;
 	}
 	why = refusal(client, m);
-	if (!why && m->body_case == GANTRY__CTL_MESSAGE__BODY_LINK)
+	if (!why && m->body_case == GANTRY__CTL_MESSAGE__BODY_LINK) {
 		on_link(client, m->id);
-	else if (why)
-		api__error(client, m->id, STATUS(PERMISSION), "%s", why);
-	else if (api__may(client, m))
-		on_request(client, m);
+	} else {
+		client->message = m;
+		if (why)
+			deny(client, why);
+		else if (api__may(client, m) && !api__on_audit(client, m))
+			on_request(client, m);
+		client->message = NULL;
+	}
 	gantry__ctl_message__free_unpacked(m, NULL);
 }
 

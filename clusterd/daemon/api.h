@@ -16,6 +16,8 @@
 #include "proto/tls.h"
 
 struct api;
+struct audit_log;
+struct audit_peers;
 struct rpc_conn;
 
 struct api_ops {
@@ -44,6 +46,8 @@ struct api_config {
 	int agent_port, port; /* of the other hosts' agents and clusterds */
 	const char *ca_cert, *ca_key;
 	const char *corosync_conf, *corosync_authkey;
+	struct audit_log *audit; /* NULL: nothing is recorded */
+	struct audit_peers *audit_peers;
 	const char *tokens; /* file with the hashes of the join tokens that this host has created */
 	uid_t httpd_uid;    /* user of gantry-httpd, which may have more connections and reports its users' addresses */
 };

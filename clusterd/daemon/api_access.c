@@ -51,6 +51,8 @@ static bool may(struct api_client *client, const struct model *model, const Gant
 	credential_hash(m->credential, hash);
 	client->user = access_by_token(model, hash, api__wall_ms());
 	if (!client->user) {
+		api__audit(client, STATUS(PERMISSION),
+			   *m->credential ? "the token is invalid or has expired" : "no token");
 		refuse_unauthenticated(client, m);
 		return false;
 	}
@@ -59,6 +61,7 @@ static bool may(struct api_client *client, const struct model *model, const Gant
 		return false; /* only registers the token */
 	if (access_check_question(model, client->user, m, &err) == 0)
 		return true;
+	api__audit_checked(client, &err);
 	api__error(client, m->id, (Gantry__Status)err.status, "%s", err.text);
 	return false;
 }
@@ -71,5 +74,6 @@ bool api__may(struct api_client *client, Gantry__CtlMessage *m)
 	if (!may(client, model, m))
 		return false;
 	access_name_by_uuid(model, m);
+	api__audit_checked(client, NULL);
 	return true;
 }

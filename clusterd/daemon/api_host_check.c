@@ -76,6 +76,7 @@ void api__on_host_check(struct api_client *client, uint64_t id, const Gantry__Ct
 	}
 	/* Without a valid token the client learns nothing, and nothing is sent to the address that it names. */
 	if (api__join_refusal(api, asked->join, &found.waited_for, &found.refusal) == -EACCES) {
+		api__audit(client, STATUS(PERMISSION), "the join token is not valid");
 		found.waited_for = false;
 		answer(client, id, &found, NULL);
 		return;

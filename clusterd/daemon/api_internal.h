@@ -3,6 +3,7 @@
  *   api_access.c    which requests users other than root may send
  *   api_strangers.c limits for such users; ends what they have open when their token or right ends
  *   api_login.c     exchanges a password for a token
+ *   api_audit.c     who has sent a request; entries and queries of the audit log
  *   api_propose.c   commands of clients: which are allowed, what clusterd adds to them
  *   api_clone.c     whether the pools have room for full clones
  *   api_read.c      status and model; secrets only of the requested domain
@@ -42,7 +43,8 @@ struct api_request {
 	uint64_t id;
 	void (*then)(struct api_request *r, const Gantry__CommandResult *result); /* NULL: answer with the result */
 	char *user;								  /* who sent the request; NULL: root */
-	struct buf command;							  /* the user's command, packed */
+	Gantry__Actor *by;
+	struct buf command;	       /* the user's command, packed */
 	Gantry__CtlJoined *joined;     /* join: the answer if the host is accepted */
 	char *secret, *name, *address; /* join: the token, and the host that uses it; login: the new token */
 };
@@ -70,10 +72,11 @@ struct api_client {
 	struct api *api;
 	struct rpc_conn *conn;
 	bool remote, closing;
-	bool stranger;		  /* a user of this host other than root and clusterd's own */
-	const Gantry__User *user; /* the user of the current request; NULL: root */
-	uid_t uid;		  /* of a client on the unix socket */
-	const char *refusal;	  /* why the connection is refused once it is open */
+	bool stranger;			   /* a user of this host other than root and clusterd's own */
+	const Gantry__User *user;	   /* the user of the current request; NULL: root */
+	uid_t uid;			   /* of a client on the unix socket */
+	const Gantry__CtlMessage *message; /* the current request; NULL between requests */
+	const char *refusal;		   /* why the connection is refused once it is open */
 	/* The last valid token that the client has sent. What the client has open ends with this token. */
 	char token[CREDENTIAL_HEX + 1]; /* its hash; "": none */
 	char *name;			/* the token's user */
@@ -111,6 +114,7 @@ struct api {
 	struct join_tokens tokens;
 	struct hidden_tpm_key tpm_keys[HIDDEN_TPM_KEYS]; /* api_tpm_keys.c; the oldest is replaced */
 	size_t n_tpm_keys;
+	size_t n_audit_questions;
 	bool join_running;
 	struct api_fence_test *fence_tests;
 	struct api_check *checks; /* running checks of migrations */
@@ -131,6 +135,24 @@ struct api {
 void api__tpm_key_note(struct api *api, const Gantry__Backup *backup);
 /* Gives the specifications in a command the keys of their TPMs. -EIO: there are no random numbers. */
 int api__tpm_keys_fill(struct api *api, Gantry__Command *command);
+
+/* ---- api_audit.c */
+/* Returns who has sent the message. Owner: caller. */
+Gantry__Actor *api__actor(const struct api_client *client, const Gantry__CtlMessage *m);
+/* Sets the command's `by`, which it borrows, and its `object`, which the caller frees. */
+void api__sign(const struct api_request *r, Gantry__Command *command);
+/* Records the client's current request. */
+void api__audit(struct api_client *client, Gantry__Status status, const char *why);
+/* Records it if it is worth an entry, after its rights were checked. refusal NULL: it is allowed. */
+void api__audit_checked(struct api_client *client, const struct err *refusal);
+/* Records a client's command if it has ended without reaching the replicated log. */
+void api__audit_unlogged(struct api_request *r, const Gantry__CommandResult *result);
+/* Records a refused login. from: api_request.by of the login. user: the name that the client gave; it is left out
+ * unless such a user exists, because it may be a password. why: for auditors, without secrets. A login that succeeds
+ * needs no call: api__propose() of its TOKEN_ADD records it. */
+void api__audit_login(struct api *api, const Gantry__Actor *from, const char *user, const char *why);
+/* Returns false if the request is not about the audit log. */
+bool api__on_audit(struct api_client *client, const Gantry__CtlMessage *m);
 
 /* ---- api.c */
 /* Sends a message without the secrets in it (proto/secrets.h). */

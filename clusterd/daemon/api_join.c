@@ -283,6 +283,8 @@ static void replaced(struct api_request *old, const Gantry__CommandResult *resul
 			api__error(old->client, old->id, result->status, "%s", result->text);
 		return;
 	}
+	gantry__actor__free_unpacked(r->by, NULL);
+	r->by = TAKE_PTR(old->by);
 	r->joined = TAKE_PTR(old->joined);
 	r->secret = TAKE_PTR(old->secret);
 	r->name = TAKE_PTR(old->name);
@@ -329,6 +331,8 @@ void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin 
 	}
 	joined = PB_NEW(Gantry__CtlJoined, gantry__ctl_joined__init);
 	rc = check_join(api, join, &err);
+	if (rc == -EACCES)
+		api__audit(client, STATUS(PERMISSION), "the join token is not valid");
 	if (rc == 0)
 		rc = prepare_answer(api, join, joined, &err);
 	r = rc == 0 ? api__request_new(client, id) : NULL;

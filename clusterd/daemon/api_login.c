@@ -128,6 +128,8 @@ static void finish(struct api_login *l, const char *why)
 	free(l->password);
 	if (!l->ok)
 		log_warning("a login as '%.60s' was refused%s%s", l->user, *why ? ": " : "", why);
+	if (!l->ok)
+		api__audit_login(l->api, l->request->by, l->user, *why ? why : "the password is wrong");
 	if (l->ok)
 		login_limit_succeeded(l->api->login_limit, l->origin, l->user);
 	check_next(l->api);

@@ -163,9 +163,7 @@ void api__on_propose(struct api_client *client, uint64_t id, Gantry__Command *co
 	r = api__request_new(client, id);
 	if (!r)
 		return;
-	if (client->user) {
+	if (client->user)
 		r->user = str_dup(client->user->name);
-		pb_pack(command, &r->command);
-	}
 	api__propose(r, command);
 }

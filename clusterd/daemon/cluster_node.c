@@ -9,6 +9,7 @@
 #include <sys/random.h>
 #include <time.h>
 
+#include "clusterd/daemon/audit_log.h"
 #include "clusterd/daemon/corosync_config.h"
 #include "clusterd/daemon/cpg_link.h"
 #include "clusterd/daemon/fence_runner.h"
@@ -33,6 +34,7 @@ struct cluster_node {
 	struct member_links *links;
 	struct fence_runner *fences;
 	struct place_asks *asks;
+	struct audit_log *audit;
 	struct corosync_config *corosync;
 	struct soft_state soft;
 	uint64_t loads_ms; /* when the core gets the hosts' loads next */
@@ -85,6 +87,9 @@ static void give(struct cluster_node *node, struct node_event *event)
 
 static void on_soft(struct cluster_node *node, const struct node_action *a)
 {
+	for (size_t i = 0; a->u.soft.kind != SOFT_KIND_HOST && i < node->n_listeners; i++)
+		if (node->listeners[i].on_gossip)
+			node->listeners[i].on_gossip(node->listeners[i].data, a->u.soft.sender, a->u.soft.kind);
 	if (a->u.soft.kind != SOFT_KIND_HOST ||
 	    !soft_state_put(&node->soft, a->u.soft.sender, a->u.soft.data, a->u.soft.len, uv_now(node->loop),
 			    cluster_node_wall_ms()))
@@ -223,6 +228,9 @@ static void act(void *data, const struct node_action *a)
 		on_soft(node, a);
 		break;
 	case NODE_ACTION_APPLIED:
+		if (!a->u.applied.installed)
+			audit_log_applied(node->audit, a->u.applied.index, a->u.applied.command, a->u.applied.len,
+					  a->u.applied.result);
 		break;
 	case NODE_ACTION_CHANGED:
 		on_changed(node, a->u.changed.model, a->u.changed.membership);
@@ -560,6 +568,7 @@ int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options
 	int rc;
 
 	node->loop = loop;
+	node->audit = options->audit;
 	node->address = str_dup(options->address);
 	node->corosync_path = str_dup(options->corosync_path);
 	node->core = node_new(&core);

@@ -16,8 +16,9 @@
 #include "clusterd/daemon/soft_state.h"
 #include "lib/err.h"
 
-#define CLUSTER_NODE_LISTENERS 4
+#define CLUSTER_NODE_LISTENERS 8
 
+struct audit_log;
 struct cluster_node;
 struct rpc_conn;
 
@@ -25,6 +26,7 @@ struct cluster_node_listener {
 	void (*on_model)(void *data);	   /* one or more commands were applied */
 	void (*on_membership)(void *data); /* phase, view, leader or synced members changed */
 	void (*on_soft)(void *data, uint32_t node_id);
+	void (*on_gossip)(void *data, uint32_t sender, uint32_t kind); /* of another kind than SOFT_KIND_HOST */
 	void (*on_goals)(void *data, const Gantry__AgentGoals *goals); /* for this host's agent */
 	void (*on_quorum)(void *data, bool quorate, uint64_t epoch);   /* for this host's agent */
 	void (*on_stopped)(void *data); /* this member has left the cluster until clusterd restarts */
@@ -36,6 +38,7 @@ struct cluster_node_options {
 	const char *address;
 	const char *db_path;
 	const char *corosync_path; /* corosync.conf */
+	struct audit_log *audit;   /* gets the applied commands; must outlive the node */
 };
 
 /* Opens the log and starts to join the group. Returns errors with a text, such as -EBADMSG for a corrupt log. */

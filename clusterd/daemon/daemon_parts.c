@@ -9,6 +9,7 @@
 #include "clusterd/core/model/level.h"
 #include "clusterd/daemon/agent_link.h"
 #include "clusterd/daemon/api.h"
+#include "clusterd/daemon/audit_peers.h"
 #include "clusterd/daemon/backup_keeper.h"
 #include "clusterd/daemon/copy_keeper.h"
 #include "clusterd/daemon/cluster_node.h"
@@ -29,6 +30,8 @@ struct daemon_parts {
 	struct agent_link *agent;
 	struct quorum_link *quorum;
 	struct api *api;
+	struct audit_log *audit;
+	struct audit_peers *audit_peers;
 	struct backup_keeper *keeper;
 	struct proof_keeper *proofs;
 	struct copy_keeper *copies;
@@ -244,6 +247,8 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 				    .agent_socket = PATH_AGENT_SOCKET,
 				    .agent_port = PORT_MIGRATION,
 				    .port = PORT_CTL,
+				    .audit = parts->audit,
+				    .audit_peers = parts->audit_peers,
 				    .ca_cert = PATH_PKI_CA,
 				    .ca_key = PATH_PKI_CA_KEY,
 				    .corosync_conf = PATH_COROSYNC_CONF,
@@ -267,16 +272,20 @@ int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, struct daem
 					       .address = conf->address,
 					       .db_path = PATH_CLUSTER_DB,
 					       .corosync_path = PATH_COROSYNC_CONF};
-	int rc = cluster_node_new(loop, &options, &parts->node, err);
+	const struct audit_log_options audit = {.host = conf->name, .path = PATH_AUDIT_DB, .syslog = PATH_SYSLOG};
+	int rc;
 
+	options.audit = parts->audit = audit_log_new(loop, &audit);
+	rc = cluster_node_new(loop, &options, &parts->node, err);
 	if (rc < 0) {
-		free(parts);
+		audit_log_close(parts->audit, free, parts);
 		return rc;
 	}
 	parts->loop = loop;
 	parts->conf = conf;
 	uv_timer_init(loop, &parts->tls_retry);
 	parts->tls_retry.data = parts;
+	parts->audit_peers = audit_peers_new(loop, parts->node, parts->audit);
 	parts->copies = copy_keeper_new(loop, parts->node);
 	parts->agent = agent_link_new(loop, PATH_AGENT_SOCKET, parts->node, parts->copies);
 	parts->quorum = quorum_link_new(loop, on_quorum_info, parts);
@@ -287,19 +296,27 @@ int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, struct daem
 	return start_api(parts, err);
 }
 
-static void part_stopped(void *data)
+static void all_stopped(void *data)
 {
 	struct daemon_parts *parts = data;
 	void (*on_stopped)(void *) = parts->on_stopped;
 	void *stopped_data = parts->stopped_data;
 
-	if (--parts->open_parts)
-		return;
+	audit_peers_free(parts->audit_peers);
 	backup_keeper_free(parts->keeper);
 	copy_keeper_free(parts->copies);
 	proof_keeper_free(parts->proofs);
 	free(parts);
 	on_stopped(stopped_data);
+}
+
+/* The audit log ends last, because the other parts still add entries. */
+static void part_stopped(void *data)
+{
+	struct daemon_parts *parts = data;
+
+	if (--parts->open_parts == 0)
+		audit_log_close(parts->audit, all_stopped, parts);
 }
 
 /* The keepers use the node until their jobs have ended. */
@@ -320,7 +337,8 @@ void daemon_parts_stop(struct daemon_parts *parts, void (*on_stopped)(void *data
 {
 	parts->on_stopped = on_stopped;
 	parts->stopped_data = data;
-	parts->open_parts = 3;
+	parts->open_parts = 4;
+	audit_peers_close(parts->audit_peers, part_stopped, parts);
 	uv_close((uv_handle_t *)&parts->tls_retry, on_timer_closed);
 	api_close(parts->api, part_stopped, parts);
 	agent_link_close(parts->agent);

@@ -1,5 +1,6 @@
 # Everything but main(): the unit tests link it too.
 clusterd_daemon_sources = ['agent_link.c', 'goals_sender.c', 'api.c', 'api_access.c', 'api_backup.c', 'api_ca_key.c',
+  'api_audit.c', 'audit_db.c', 'audit_db_read.c', 'audit_entry.c', 'audit_log.c', 'audit_peers.c', 'audit_syslog.c',
   'api_console.c', 'api_image.c', 'api_fence.c',
   'api_host_check.c', 'api_join.c', 'api_login.c', 'api_strangers.c', 'login_limit.c',
   'api_migrate_check.c', 'api_propose.c', 'api_read.c', 'api_recover.c',

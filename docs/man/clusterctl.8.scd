@@ -752,8 +752,8 @@ variable _GANTRY_TOKEN_ for *clusterctl* on a host, and have the rights of their
 	to domains. Users only see objects that they have rights to.
 
 *role list*, *role add* _ROLE_ _RIGHT_..., *role delete* _ROLE_
-	List the roles and their rights; create or delete a role. *viewer*, *operator*, *admin* and *scraper*, which
-	only reads metrics, always exist.
+	List the roles and their rights; create or delete a role. *viewer*, *auditor*, *operator*, *admin* and
+	*scraper*, which only reads metrics, always exist.
 
 *token create* _NAME_ *--user* _USER_ [*--days* _N_]
 	Create an API token for a user, and print it once. The cluster only stores its hash. It expires after 90
@@ -773,6 +773,17 @@ variable _GANTRY_TOKEN_ for *clusterctl* on a host, and have the rights of their
 	Print events, of the whole cluster or of certain domains, hosts and pools. *--since* is a duration (_30m_,
 	_2h_, _1d_) or a time (_07:30_, _'2026-11-21 07:30'_). *--lines* prints only the last ones. *--watch*
 	continues with new events. JSON: one event a line.
+
+*audit* [*-u*|*--user* _USER_] [*--object* _NAME_] [*--action* _WORD_] [*--refused*] \
+[*-s*|*--since* _TIME_] [*--until* _TIME_] [*-n*|*--lines* _N_] [*-l*|*--long*]
+	Show who did what: the commands, logins, consoles and refusals of all hosts, for a year. Without *--since* and
+	*--lines* it shows the last 50 entries. *--action* selects actions that begin with _WORD_. *--long* adds the
+	token and the details of each request. A warning says which entries may be missing. Needs the right *audit*.
+
+*audit* verify [*--hash* _HASH_] [*-s*|*--since* _TIME_]
+	Check the hashes in the audit logs of all hosts, and compare the logs. Exits with 1 if an entry was changed or
+	removed. *--hash* also checks that the entry with this hash, from syslog or an earlier run, still exists.
+	*--since* leaves out damage that hosts have noted before that time.
 
 *metrics* [*-f*|*--file* _FILE_]
 	Print metrics of hosts, pools, domains and migrations in the OpenMetrics text format, for Prometheus.

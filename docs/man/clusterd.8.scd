@@ -44,6 +44,9 @@ _/etc/gantry/pki/_
 _/var/lib/gantry/clusterd.db_
 	The log and the state. Never copy it to another host.
 
+_/var/lib/gantry/audit.db_
+	The audit log of all hosts; see *audit* in *clusterctl*(8).
+
 _/run/gantry/ctl.sock_
 	The socket for clusterctl and gantry-httpd; users other than root need a token. Other hosts connect to TCP
 	port 8001, over TLS.

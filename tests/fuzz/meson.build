@@ -3,6 +3,7 @@
 # libFuzzer, with coverage: CC=clang meson setup build-fuzz -Db_sanitize=address,undefined -Db_lundef=false
 #   -Dc_args=-fsanitize=fuzzer-no-link; ninja -C build-fuzz tests/fuzz/libfuzzer_NAME; run it with a folder of samples.
 fuzz_targets = {
+  'audit_entry' : [dep_clusterd_daemon, declare_dependency(sources : files('random_message.c'))],
   'cluster_file' : [dep_clusterctl],
   'commands' : [dep_clusterd_core, dep_qemu_args, declare_dependency(sources : files('random_message.c'))],
   'frame' : [dep_cluster],

@@ -159,7 +159,7 @@ enum node_action_type {
 	NODE_ACTION_GOALS,   /* to the agent */
 	NODE_ACTION_QUORUM,  /* to the agent, every DEADLINE_HEARTBEAT_MS */
 	NODE_ACTION_SOFT,    /* gossip received */
-	NODE_ACTION_APPLIED, /* a command was applied (only for the simulator's checkers) */
+	NODE_ACTION_APPLIED, /* a command was applied (for the audit log and the simulator's checkers) */
 	NODE_ACTION_CHANGED, /* the model or the membership has changed */
 	NODE_ACTION_STOPPED, /* leave the group and the agent until the process restarts */
 	NODE_ACTION_NOTE,    /* for the journal */

@@ -50,11 +50,37 @@ static void note_proposer(struct model_apply *a)
 		h->in_step = true;
 }
 
+/* Returns whether the event is about the domain or the volume of the task. */
+static bool is_about(const Gantry__Event *e, const Gantry__Task *task)
+{
+	const char *name = strchr(e->subject, ' ');
+
+	return name && (model_is(name + 1, task->domain_name) || model_is(name + 1, task->volume));
+}
+
+/* Names the user in the tasks and events that the command has created, from these ids on. If a host reports that a task
+ * is done, the events about its object belong to the user of the task. */
+static void note_actor(struct model_apply *a, uint64_t first_task, uint64_t first_event)
+{
+	const Gantry__ClusterModel *s = a->m->state;
+	const Gantry__Task *done = a->done_task && !a->cmd->by ? model_task(a->m, a->done_task) : NULL;
+	const Gantry__Actor *by = done ? done->by : a->cmd->by;
+
+	if (!by || !model__speaks(a, LEVEL_0_2))
+		return;
+	for (size_t i = s->n_tasks; !done && i > 0 && s->tasks[i - 1]->id >= first_task; i--)
+		s->tasks[i - 1]->by = pb_clone(by);
+	for (size_t i = s->n_events; i > 0 && s->events[i - 1]->id >= first_event; i--)
+		if (!done || is_about(s->events[i - 1], done))
+			s->events[i - 1]->by = pb_clone(by);
+}
+
 static int apply_checked(struct model_apply *a)
 {
 	const Gantry__Command *c = a->cmd;
 	const struct command_row *row = command_row(c->body_case);
 	uint32_t needed = command_level(c);
+	uint64_t first_task = a->s->next_task_id, first_event = a->s->next_event_id;
 	int rc;
 
 	if (c->epoch && c->epoch < a->epoch && !MUTANT(stale_epoch_obeyed))
@@ -74,6 +100,7 @@ static int apply_checked(struct model_apply *a)
 	rc = row->handle(a);
 	if (!rc) {
 		note_proposer(a);
+		note_actor(a, first_task, first_event);
 		model__note_revision(a);
 	}
 	if (!rc && a->migrations_changed)

@@ -66,6 +66,7 @@ struct model_apply {
 	Gantry__CommandResult *result;
 	bool migrations_changed; /* a migration or a limit has changed: others may begin */
 	bool clones_changed;	 /* something that a clone waits for has ended */
+	uint64_t done_task;	 /* the first task that this command has completed */
 	struct why **whys;	 /* all reasons created for this command */
 };
 

@@ -64,6 +64,8 @@ void model__task_end(struct model_apply *a, Gantry__Task *task, Gantry__TaskStat
 	assert(task->state == TASK(RUNNING) && state != TASK(RUNNING));
 	task->state = state;
 	task->ended_ms = a->cmd->time_ms;
+	if (state == TASK(DONE) && !a->done_task)
+		a->done_task = id;
 	KEEP_WHY(task, why);
 	/* The one-time token is no longer needed. */
 	pb_set_bytes(&task->token, NULL, 0);

@@ -13,6 +13,7 @@ static const char *const words[RIGHTS] = {
 	[RIGHT_CHANGE] = "change",   [RIGHT_SNAPSHOT] = "snapshot", [RIGHT_CREATE] = "create",
 	[RIGHT_STORAGE] = "storage", [RIGHT_NETWORK] = "network",   [RIGHT_HOSTS] = "hosts",
 	[RIGHT_CLUSTER] = "cluster", [RIGHT_ACCESS] = "access",	    [RIGHT_DEVICES] = "devices",
+	[RIGHT_AUDIT] = "audit",
 };
 
 #define SET(right) (1u << RIGHT_##right)
@@ -22,6 +23,7 @@ static const struct {
 } built_in[] = {
 	{"scraper", SET(METRICS)},
 	{"viewer", SET(METRICS) | SET(VIEW)},
+	{"auditor", SET(METRICS) | SET(VIEW) | SET(AUDIT)},
 	{"operator", SET(METRICS) | SET(VIEW) | SET(CONSOLE) | SET(OPERATE) | SET(MIGRATE) | SET(SNAPSHOT)},
 	{"admin", (1u << RIGHTS) - 1 - SET(NONE)},
 };

@@ -14,6 +14,7 @@ enum right {
 	RIGHT_NONE,
 	RIGHT_METRICS,	/* read the metrics */
 	RIGHT_VIEW,	/* see objects */
+	RIGHT_AUDIT,	/* read and verify the audit log */
 	RIGHT_CONSOLE,	/* use consoles and send keys */
 	RIGHT_OPERATE,	/* start, stop, pause, cancel */
 	RIGHT_MIGRATE,	/* migrate domains */

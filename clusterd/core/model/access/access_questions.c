@@ -29,6 +29,8 @@
 	ROW(WHAT_IF,        what_if,        RIGHT_VIEW,          CLUSTER) \
 	ROW(PLAN_ASK,       plan_ask,       RIGHT_VIEW,          CLUSTER) \
 	ROW(CPU_BASELINE,   cpu_baseline,   RIGHT_VIEW,          CLUSTER) \
+	ROW(AUDIT_QUERY,    audit_query,    RIGHT_AUDIT,         CLUSTER) \
+	ROW(AUDIT_VERIFY,   audit_verify,   RIGHT_AUDIT,         CLUSTER) \
 	ROW(FENCE_TEST,     fence_test,     RIGHT_HOSTS,         CLUSTER) \
 	ROW(POOL_CHECK,     pool_check,     RIGHT_CLUSTER,       CLUSTER) \
 	ROW(REPOSITORY_ASK, repository_ask, right_of_backups(c),  DOMAIN(c->domain)) \

@@ -201,6 +201,9 @@ static const struct row rows[] = {
 	{"what_if",          "{'failed': ['hostA']}",                    NOTHING, "view", CLUSTERS},
 	{"plan_ask",         "{'question': 'start', 'name': '@'}",       DOMAIN,  "view", CLUSTERS},
 	{"cpu_baseline",     "{}",                                       NOTHING, "view", CLUSTERS},
+	{"audit_query",      "{'object': '@'}",                          DOMAIN,  "audit", CLUSTERS},
+	{"audit_verify",     "{}",                                       NOTHING, "audit", CLUSTERS},
+	{"audit_fetch",      "{}",                                       NOTHING, "", ROOT},
 	{"fence_test",       "{'host': 'hostB'}",                        NOTHING, "hosts", CLUSTERS},
 	{"pool_check",       "{'pool': {'name': '@'}}",                  POOL,    "cluster", CLUSTERS},
 	{"repository_ask",   "{'verb': 'list', 'domain': '@'}",          DOMAIN,  "snapshot", OWNER},
@@ -227,10 +230,11 @@ static const struct row rows[] = {
 
 /* What clusterd says, and is never asked. */
 static const char *const answers[] = {
-	"ca_key_is", "result",		"status",	"model",	"task",		 "events",
-	"joined",    "token_is",	"error",	"plan",		"fence_tested",	 "migrate_checked",
-	"image_is",  "cpu_baseline_is", "domain_acted", "pool_checked", "network_facts", "planned",
-	"place",     "backup_part",	"host_checked", "logged_in",	"backup_step",	 NULL,
+	"ca_key_is",	  "result",	     "status",	     "model",	     "task",	      "events",
+	"joined",	  "token_is",	     "error",	     "plan",	     "fence_tested",  "migrate_checked",
+	"image_is",	  "cpu_baseline_is", "domain_acted", "pool_checked", "network_facts", "planned",
+	"place",	  "backup_part",     "host_checked", "logged_in",    "backup_step",   "audit_page",
+	"audit_verified", "audit_fetched",   NULL,
 };
 
 /* ---- asking ---------------------------------------------------------------------- */
