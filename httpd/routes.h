@@ -40,6 +40,7 @@ struct route {
 	bool question;
 	const struct object_patch *patch; /* for PATCH; NULL: the body is the command */
 	unsigned answer_ms;		  /* how long clusterd may take for an answer, or a step; 0: as usual */
+	bool by_query;			  /* the parameters of the query are the fields of its message */
 };
 
 /* What ?dry_run=true asks in place of the route with the same method and path. */

@@ -157,6 +157,19 @@
 #define LIMIT_TRANSFER_PARTS 32			   /* that wait for the host's disk */
 #define LIMIT_TRANSFER_IDLE_MS (12u * 3600 * 1000) /* one that nobody continues for this long is deleted */
 
+/* The audit log. */
+#define LIMIT_AUDIT_LOG_DAYS 366	       /* older entries are deleted */
+#define LIMIT_AUDIT_LOG_BYTES (4ull << 30)     /* its file */
+#define LIMIT_AUDIT_LOG_FREE_BYTES (64u << 20) /* room that it leaves on the disk, for the replicated log */
+#define LIMIT_AUDIT_LOG_TEXT_CHARS 2048	       /* details of an entry; the rest is cut off */
+#define LIMIT_AUDIT_LOG_QUEUE 32768	       /* entries that wait for the disk; further ones are only counted */
+#define LIMIT_AUDIT_LOG_REFUSALS 100	       /* refusals of one kind in a row; further ones are only counted */
+#define LIMIT_AUDIT_LOG_REFUSAL_MS 300000      /* time until one more is recorded */
+#define LIMIT_AUDIT_LOG_PAGE 1000	       /* entries in one answer */
+#define LIMIT_AUDIT_LOG_SCAN 100000	       /* entries that are examined for one page */
+#define LIMIT_AUDIT_LOG_FAULTS 50	       /* that one host lists */
+#define LIMIT_AUDIT_LOG_QUESTIONS 64	       /* unanswered queries per clusterd */
+
 /* Repositories of backups. */
 #define LIMIT_REPO_MARK_BYTES 4096
 #define LIMIT_REPO_CHUNK_BYTES (64u << 20)

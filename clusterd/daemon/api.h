@@ -16,6 +16,8 @@
 #include "proto/tls.h"
 
 struct api;
+struct audit_log;
+struct audit_peers;
 struct rpc_conn;
 
 struct api_ops {
@@ -47,6 +49,8 @@ struct api_config {
 	const char *transfers;	   /* folder for the files of uploads and exports */
 	uint64_t transfer_idle_ms; /* LIMIT_TRANSFER_IDLE_MS; tests have less */
 
+	struct audit_log *audit; /* NULL: nothing is recorded */
+	struct audit_peers *audit_peers;
 	const char *tokens; /* file with the hashes of the join tokens that this host has created */
 	uid_t httpd_uid;    /* user of gantry-httpd, which may have more connections and reports its users' addresses */
 };

@@ -152,6 +152,8 @@ static void finish(struct api_login *l, const char *why)
 	free(l->password);
 	if (!l->ok)
 		log_warning("a login as '%.60s' was refused%s%s", l->user, *why ? ": " : "", why);
+	if (!l->ok)
+		api__audit_login(l->api, l->request->by, l->user, *why ? why : "the password is wrong");
 	check_next(l->api);
 	if (l->ok || l->api->closing || !uv_is_active((uv_handle_t *)&l->refusal))
 		answer(l);

@@ -164,9 +164,7 @@ void api__on_propose(struct api_client *client, uint64_t id, Gantry__Command *co
 	if (!r)
 		return;
 	api__transfer_follow(r, command);
-	if (client->user) {
+	if (client->user)
 		r->user = str_dup(client->user->name);
-		pb_pack(command, &r->command);
-	}
 	api__propose(r, command);
 }

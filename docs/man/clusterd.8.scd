@@ -47,6 +47,9 @@ _/var/lib/gantry/clusterd.db_
 _/var/lib/gantry/transfers/_
 	Images that are uploaded or downloaded over HTTPS. clusterd deletes them when it starts and ends.
 
+_/var/lib/gantry/audit.db_
+	The audit log of all hosts; see *audit* in *clusterctl*(8).
+
 _/run/gantry/ctl.sock_
 	The socket for clusterctl and gantry-httpd; users other than root need a token. Other hosts connect to TCP
 	port 8001, over TLS.

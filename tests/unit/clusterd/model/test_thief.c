@@ -218,6 +218,9 @@ static const struct row rows[] = {
 	{"what_if",          "{'failed': ['hostA']}",                    NOTHING, "view", CLUSTERS},
 	{"plan_ask",         "{'question': 'start', 'name': '@'}",       DOMAIN,  "view", CLUSTERS},
 	{"cpu_baseline",     "{}",                                       NOTHING, "view", CLUSTERS},
+	{"audit_query",      "{'object': '@'}",                          DOMAIN,  "audit", CLUSTERS},
+	{"audit_verify",     "{}",                                       NOTHING, "audit", CLUSTERS},
+	{"audit_fetch",      "{}",                                       NOTHING, "", ROOT},
 	{"fence_test",       "{'host': 'hostB'}",                        NOTHING, "hosts", CLUSTERS},
 	{"notify_test",      "{'name': 'ops'}",                          NOTHING, "cluster", CLUSTERS},
 	{"pool_check",       "{'pool': {'name': '@'}}",                  POOL,    "cluster", CLUSTERS},
@@ -283,6 +286,9 @@ static const char *const answers[] = {
 	"transfer",
 	"transfers",
 	"transfer_part",
+	"audit_page",
+	"audit_verified",
+	"audit_fetched",
 	NULL,
 };
 
