@@ -2,7 +2,7 @@
 lib_cluster = static_library('cluster', ['backup_plan.c', 'ceph_place.c', 'device_kind.c', 'domain_data.c',
   'domain_tag.c',
   'iscsi_lun.c', 'network_kind.c', 'next_spec.c', 'pool_kind.c', 'promise.c',
-  'reason.c', 'repository_kind.c', 'settings.c', 'units.c'],
+  'reason.c', 'repository_kind.c', 'settings.c', 'units.c', 'usage.c'],
   include_directories : root_inc, dependencies : dep_words)
 dep_cluster = declare_dependency(link_with : lib_cluster, dependencies : dep_words)
 
@@ -12,6 +12,6 @@ lib_cluster_view = static_library('cluster_view', ['object_words.c',
   'view/host_view.c', 'view/metrics_text.c', 'view/model_pages.c',
   'view/periodic_view.c',
   'view/plan_view.c', 'view/pool_room.c', 'view/promise_view.c', 'view/stable_json.c', 'view/task_view.c',
-  'view/verify_backups.c', 'view/view_find.c', 'view/view_json.c'],
+  'view/usage_view.c', 'view/verify_backups.c', 'view/view_find.c', 'view/view_json.c'],
   include_directories : root_inc, dependencies : [dep_cluster, dep_pbjson])
 dep_cluster_view = declare_dependency(link_with : lib_cluster_view, dependencies : [dep_cluster, dep_pbjson])

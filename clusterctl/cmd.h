@@ -244,6 +244,7 @@ int cmd_autostart(struct invocation *inv);
 int cmd_enroll_keys(struct invocation *inv);
 int cmd_uptime(struct invocation *inv);
 int cmd_top(struct invocation *inv);
+int cmd_top_since(struct invocation *inv); /* cmd_usage.c */
 int cmd_reboot(struct invocation *inv);
 int cmd_trigger(struct invocation *inv);
 int cmd_sysrq(struct invocation *inv);

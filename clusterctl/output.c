@@ -198,7 +198,7 @@ void output_record(enum output_format format, json_t *item)
 		output_object(OUTPUT_YAML, item, NULL);
 		return;
 	}
-	json_dumpf(item, stdout, JSON_COMPACT | JSON_PRESERVE_ORDER);
+	json_dumpf(item, stdout, JSON_COMPACT | JSON_PRESERVE_ORDER | JSON_REAL_PRECISION(15));
 	putchar('\n');
 	json_decref(item);
 }

@@ -46,7 +46,7 @@ static int emit_leaf(yaml_emitter_t *emitter, const json_t *json)
 {
 	if (json_is_string(json))
 		return emit_scalar(emitter, json_string_value(json), true);
-	_cleanup_free_ char *text = json_dumps(json, JSON_ENCODE_ANY | JSON_COMPACT);
+	_cleanup_free_ char *text = json_dumps(json, JSON_ENCODE_ANY | JSON_COMPACT | JSON_REAL_PRECISION(15));
 	return text ? emit_scalar(emitter, text, false) : -ENOMEM;
 }
 

@@ -99,7 +99,7 @@ static void answer(struct exchange *x, int status, const char *type)
 
 void exchange__answer_json(struct exchange *x, int status, json_t *json)
 {
-	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY);
+	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15));
 
 	json_decref(json);
 	x->answer.body.len = 0;
@@ -485,6 +485,9 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	case GANTRY__CTL_MESSAGE__BODY_EVENTS:
 		on_events(x, m->events);
 		break;
+	case GANTRY__CTL_MESSAGE__BODY_USAGE:
+		exchange__on_usage(x, m->usage);
+		break;
 	case GANTRY__CTL_MESSAGE__BODY_LOGGED_IN:
 		on_logged_in(x, m->logged_in);
 		break;
@@ -625,6 +628,8 @@ static int ask_route(struct exchange *x, const struct exchange_request *request,
 		exchange__ask_model(x, KIND(HOST), create_domain);
 		return 0;
 	}
+	if (strcmp(r->target, "usage_ask") == 0)
+		return exchange__ask_usage(x, request->since, err);
 	if (exchange__is_about_backups(r) && !x->dry_run)
 		return exchange__ask_backups(x, err);
 	if (strcmp(r->path, "cluster/verify") == 0)

@@ -17,7 +17,7 @@ struct exchange_request {
 	const char *address; /* of the client */
 	const void *body;
 	size_t body_len;
-	const char *fields, *after, *limit, *order, *wait, *dry_run; /* of the query */
+	const char *fields, *after, *limit, *order, *since, *wait, *dry_run; /* of the query */
 	const char *if_match, *if_none_match, *last_event_id;
 };
 

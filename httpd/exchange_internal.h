@@ -1,4 +1,4 @@
-/* Shared by exchange.c and exchange_backups.c. */
+/* Shared by exchange.c and the exchange_*.c files. */
 #pragma once
 
 #include <jansson.h>
@@ -43,6 +43,12 @@ void exchange__send_question(struct exchange *x);
 void exchange__ask_model(struct exchange *x, unsigned kinds, void (*use)(struct exchange *x));
 /* Gives clusterd x->answer_ms from now. */
 void exchange__wait(struct exchange *x);
+
+/* exchange_usage.c */
+
+/* Makes the question of a route whose target is usage_ask. since: of the query. */
+int exchange__ask_usage(struct exchange *x, const char *since, struct err *err);
+void exchange__on_usage(struct exchange *x, const Gantry__CtlUsage *usage);
 
 /* exchange_backups.c */
 

@@ -5,7 +5,7 @@ lib_httpd_words = static_library('httpd_words', ['cluster_patch.c', 'cookie.c', 
   'visitors.c'], include_directories : root_inc, dependencies : [dep_cluster_view, dep_finish])
 dep_httpd_words = declare_dependency(link_with : lib_httpd_words, dependencies : [dep_cluster_view, dep_finish])
 lib_httpd = static_library('httpd', ['exchange.c', 'exchange_backups.c', 'screen_relay.c', 'server.c',
-  'server_socket.c'], include_directories : root_inc,
+  'exchange_usage.c', 'server_socket.c'], include_directories : root_inc,
   dependencies : [dep_httpd_words, dep_rpc, dep_daemon, dep_websockets])
 dep_httpd = declare_dependency(link_with : lib_httpd, dependencies : [dep_httpd_words, dep_rpc, dep_daemon])
 executable('gantry-httpd', 'main_httpd.c', include_directories : root_inc, link_with : lib_httpd,

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cluster/settings.h"
+#include "cluster/view/usage_view.h"
 #include "httpd/object_patch.h"
 #include "httpd/routes.h"
 #include "lib/buf.h"
@@ -118,6 +119,7 @@ static const struct {
 	{STABLE_DOMAIN, "state", "string"},
 	{STABLE_DOMAIN, "cpu_time_ns", "integer"},
 	{STABLE_DOMAIN, "vnc", "string"},
+	{STABLE_DOMAIN, "guest_addresses", "[]"},
 	{STABLE_DOMAIN, "data", "object"},
 	{STABLE_DOMAIN, "data_cut", "boolean"},
 	{STABLE_HOST, "leader", "boolean"},
@@ -185,6 +187,47 @@ static json_t *view_schema(json_t *schemas, enum stable_kind kind)
 					      stable_objects[kind].title, "properties", properties));
 	}
 	return reference(views[kind].name);
+}
+
+/* ---- the usage history ------------------------------------------------------- */
+
+static json_t *list_of(json_t *item)
+{
+	return json_pack("{s:s, s:o}", "type", "array", "items", item);
+}
+
+/* Adds a schema that has these properties and the figures: in a history lists of them. */
+static json_t *figures_schema(json_t *schemas, const char *name, json_t *properties, bool lists)
+{
+	for (const struct usage_figure *f = usage_figures; f->key; f++) {
+		json_t *value = json_pack("{s:[{s:s}, {s:s}]}", "anyOf", "type", "number", "type", "null");
+
+		value = lists ? list_of(value) : value;
+		json_object_set_new(value, "description", json_string(f->says));
+		json_object_set_new(properties, f->key, value);
+	}
+	json_object_set_new(schemas, name, json_pack("{s:s, s:o}", "type", "object", "properties", properties));
+	return reference(name);
+}
+
+static json_t *usage_schema(json_t *schemas, bool of_one)
+{
+	json_t *properties = json_pack("{s:{s:s, s:s}}", "note", "type", "string", "description",
+				       "why the answering host may lack measurements; usually empty");
+	json_t *totals;
+
+	json_object_set_new(properties, of_one ? "step_s" : "since_ms", json_pack("{s:s}", "type", "integer"));
+	if (of_one) {
+		json_object_set_new(properties, "time_ms", list_of(json_pack("{s:s}", "type", "integer")));
+		return figures_schema(schemas, "UsageHistory", properties, true);
+	}
+	totals =
+		list_of(figures_schema(schemas, "UsageTotal", json_pack("{s:{s:s}}", "name", "type", "string"), false));
+	json_object_set(properties, "hosts", totals);
+	json_object_set_new(properties, "domains", totals);
+	json_object_set_new(schemas, "UsageTotals",
+			    json_pack("{s:s, s:o}", "type", "object", "properties", properties));
+	return reference("UsageTotals");
 }
 
 /* ---- paths ------------------------------------------------------------------- */
@@ -341,6 +384,8 @@ static json_t *answer_schema(json_t *schemas, const struct route *r)
 
 	if (!r->question)
 		return json_pack("{s:[o, o]}", "anyOf", reference("Result"), view_schema(schemas, STABLE_TASK));
+	if (strcmp(r->target, "usage_ask") == 0)
+		return usage_schema(schemas, r->names[0] != NULL);
 	for (size_t i = 0; i < ARRAY_SIZE(answered); i++)
 		if (strcmp(r->target, answered[i].question) == 0)
 			return message_schema(schemas, answered[i].answer);
@@ -355,6 +400,8 @@ static void add_route(json_t *paths, json_t *schemas, const struct route *r)
 
 	if (!r->question)
 		json_array_append_new(parameters, query("wait", "integer", "seconds to wait for the end of the task"));
+	if (strcmp(r->target, "usage_ask") == 0)
+		json_array_append_new(parameters, query("since", "string", "how far back, up to 366d; default: 1h"));
 	if (route_dry(r) || strcmp(r->target, "domain_create") == 0)
 		json_array_append_new(parameters, query("dry_run", "boolean", "only show what would happen"));
 	operation = json_pack(

@@ -256,7 +256,8 @@ static bool admit_query(struct http_session *s)
 		const char *name;
 		size_t size;
 	} known[] = {{"fields=", FIELDS_CHARS}, {"after=", AFTER_CHARS}, {"limit=", WORD_CHARS},
-		     {"order=", WORD_CHARS},	{"wait=", WORD_CHARS},	 {"dry_run=", WORD_CHARS}};
+		     {"order=", WORD_CHARS},	{"wait=", WORD_CHARS},	 {"dry_run=", WORD_CHARS},
+		     {"since=", WORD_CHARS}};
 
 	for (int n = 0, len; (len = lws_hdr_fragment_length(s->wsi, WSI_TOKEN_HTTP_URI_ARGS, n)) > 0; n++) {
 		_cleanup_free_ char *one = mem_alloc((size_t)len + 2), *text = NULL;
@@ -282,12 +283,13 @@ static void begin_exchange(struct http_session *s, const char *method, const cha
 	static const struct exchange_callbacks callbacks = {
 		.on_answer = on_answer, .on_part = on_part, .on_end = on_end};
 	char fields[FIELDS_CHARS], after[AFTER_CHARS], limit[WORD_CHARS], order[WORD_CHARS], wait[WORD_CHARS];
-	char dry[WORD_CHARS], seen[64], tag[64], peer[48], last[24] = "";
+	char since[WORD_CHARS], dry[WORD_CHARS], seen[64], tag[64], peer[48], last[24] = "";
 
 	server__argument(s->wsi, "fields=", fields, sizeof(fields));
 	server__argument(s->wsi, "after=", after, sizeof(after));
 	server__argument(s->wsi, "limit=", limit, sizeof(limit));
 	server__argument(s->wsi, "order=", order, sizeof(order));
+	server__argument(s->wsi, "since=", since, sizeof(since));
 	server__argument(s->wsi, "wait=", wait, sizeof(wait));
 	server__argument(s->wsi, "dry_run=", dry, sizeof(dry));
 	if_match(s->wsi, seen, sizeof(seen));
@@ -305,6 +307,7 @@ static void begin_exchange(struct http_session *s, const char *method, const cha
 						 .after = after,
 						 .limit = limit,
 						 .order = order,
+						 .since = since,
 						 .wait = wait,
 						 .dry_run = dry,
 						 .if_match = seen,

@@ -94,6 +94,8 @@
 #define LIMIT_QMP_PENDING 256			  /* unanswered commands to one QEMU */
 #define LIMIT_QGA_LINE_BYTES 4096		  /* line from a guest agent; the rest is dropped */
 #define LIMIT_QGA_DISKS_BYTES (512u << 10)	  /* answer about the guest's file systems; longer ones are ignored */
+#define LIMIT_QGA_ADDRESSES_BYTES (256u << 10)	  /* the same about its network interfaces */
+#define LIMIT_GUEST_ADDRESSES 8			  /* IP addresses that are shown of a guest */
 #define LIMIT_MIGRATION_CHUNK_BYTES (1u << 20)	  /* guest state in one frame */
 #define LIMIT_MIGRATION_SOCKET_BYTES (512u << 10) /* buffer of each local socket in the migration stream */
 #define LIMIT_MIGRATION_CHANNELS 8		  /* data channels per migration */
@@ -147,6 +149,14 @@
 #define LIMIT_CPG_BUNDLE_BYTES (64u << 10)   /* messages of one turn of the loop are combined up to this size */
 #define LIMIT_RFB_UPDATE_BYTES (64u << 20)   /* one screen update; 5120x2160 uncompressed pixels have 44 MB */
 #define LIMIT_RFB_TEXT_BYTES (1u << 20) /* clipboard contents for or from a VNC viewer; the same limit as in QEMU */
+
+/* The usage history. */
+#define LIMIT_USAGE_FREE_BYTES (256u << 20) /* nothing is added while its disk has less room, which the log needs */
+#define LIMIT_USAGE_HELD 16384		    /* samples that an agent keeps for its clusterd; then it drops the oldest */
+#define LIMIT_USAGE_MESSAGE 2048	    /* samples in a message to other members; a pull completes the last step */
+#define LIMIT_USAGE_STEP (LIMIT_DOMAINS + LIMIT_HOSTS) /* samples of one step that a pull copies */
+#define LIMIT_USAGE_WRITES 256	 /* messages that wait for the disk; later ones are pulled again */
+#define LIMIT_USAGE_QUESTIONS 32 /* questions that wait for the disk */
 
 /* Repositories of backups. */
 #define LIMIT_REPO_MARK_BYTES 4096

@@ -5,6 +5,6 @@ lib_base = static_library('base', ['err.c', 'buf.c', 'corosync_conf.c', 'cpu_mas
 dep_base = declare_dependency(link_with : lib_base, include_directories : root_inc)
 
 lib_daemon = static_library('daemon', ['log.c', 'subprocess.c', 'hostconf.c', 'atomic_file.c', 'fault.c',
-  'cpu_load.c', 'path_probe.c', 'proc_stat.c', 'unix_clients.c'],
+  'cpu_load.c', 'path_probe.c', 'proc_stat.c', 'sys_usage.c', 'unix_clients.c'],
   include_directories : root_inc, dependencies : [dep_base, dep_qb, dep_uv, dep_cyaml, dep_systemd])
 dep_daemon = declare_dependency(link_with : lib_daemon, dependencies : [dep_base, dep_qb, dep_uv, dep_cyaml])

@@ -11,6 +11,7 @@
 #define PATH_PKI_KEY "/etc/gantry/pki/host.key"
 #define PATH_STATE "/var/lib/gantry"
 #define PATH_CLUSTER_DB "/var/lib/gantry/clusterd.db"
+#define PATH_USAGE_DB "/var/lib/gantry/usage.db"
 #define PATH_AGENT_STATE "/var/lib/gantry/agent"	     /* durable state of the agent */
 #define PATH_MAINTENANCE_STATE "/var/lib/gantry/maintenance" /* output of the last maintenance run */
 #define PATH_POOLS "/var/lib/gantry/pools"		     /* POOL/: small files of pools whose volumes are devices */

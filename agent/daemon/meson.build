@@ -21,7 +21,7 @@ agent_sources = [
   'host/disk_keys.c', 'host/domain_actions.c', 'host/domain_adopt.c', 'host/domain_qemu.c', 'host/goals_record.c',
   'host/copy_receivers.c', 'host/host_bridge.c', 'host/host_networks.c',
   'host/host_info.c', 'host/host_watchdog.c', 'host/image_task.c', 'host/maintenance.c', 'host/maintenance_run.c',
-  'host/network_task.c', 'host/pool_task.c', 'host/reporter.c',
+  'host/network_task.c', 'host/pool_task.c', 'host/reporter.c', 'host/usage_meter.c',
   'host/volume_copies.c', 'host/volume_task.c',
 ]
 executable('gantry-agent', ['host/main_agent.c'] + agent_sources, include_directories : root_inc,

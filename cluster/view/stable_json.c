@@ -21,6 +21,7 @@ const struct stable_object stable_objects[STABLE_KINDS] = {
 			    {"max_vcpus", "spec.max_vcpus"},
 			    {"cpu_time_ns", "report.cpu_time_ns"},
 			    {"vnc", "report.vnc"},
+			    {"guest_addresses", "report.guest_addresses"},
 			    {"starts"},
 			    {"created_ms"},
 			    {"up_since_ms"},

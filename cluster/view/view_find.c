@@ -67,7 +67,7 @@ const Gantry__Domain *view_domain(const Gantry__CtlModel *m, const char *name)
 const Gantry__DomainReport *view_domain_report(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
 	const Gantry__Host *host = view_host(m, d->host);
-	const Gantry__HostSoft *soft = host ? view_host_soft(m, host->node_id) : NULL;
+	const Gantry__HostSoft *soft = view_host_soft(m, host ? host->node_id : 0); /* 0: the user sees no hosts */
 
 	for (size_t i = 0; soft && i < soft->n_domains; i++)
 		if (strcmp(soft->domains[i]->uuid, d->spec->uuid) == 0 && soft->domains[i]->generation == d->generation)

@@ -74,6 +74,15 @@ static json_t *long_json(const struct invocation *inv, const Gantry__CtlModel *m
 	return json;
 }
 
+static char *addresses_text(const Gantry__DomainReport *report)
+{
+	struct buf text = {0};
+
+	for (size_t i = 0; report && i < report->n_guest_addresses; i++)
+		buf_printf(&text, "%s%s", i > 0 ? "," : "", report->guest_addresses[i]);
+	return text.len > 0 ? (char *)buf_str(&text) : str_dup("-");
+}
+
 /* The table ignores cells beyond its columns. */
 static void add_row(const struct invocation *inv, struct output_table *t, const Gantry__CtlModel *m,
 		    const Gantry__Domain *d)
@@ -92,6 +101,7 @@ static void add_row(const struct invocation *inv, struct output_table *t, const 
 		str_dup(d->host[0] ? d->host : "-"),
 		str_dup(view_state_word(m, d)),
 		verbose ? str_dup(d->spec->uuid) : NULL,
+		verbose ? addresses_text(report) : NULL,
 		verbose ? why ? TAKE_PTR(why) : str_dup(d->reason) : NULL,
 	};
 
@@ -159,9 +169,10 @@ static int ask_listed(struct invocation *inv, Gantry__CtlModel **ret)
 
 int cmd_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {
-		{"Name", false},   {"ID", true},    {"Mem", true},     {"VCPUs", true}, {"State", false},
-		{"Time(s)", true}, {"Host", false}, {"Status", false}, {"UUID", false}, {"Reason", false}};
+	static const struct output_column columns[] = {{"Name", false},	     {"ID", true},	{"Mem", true},
+						       {"VCPUs", true},	     {"State", false},	{"Time(s)", true},
+						       {"Host", false},	     {"Status", false}, {"UUID", false},
+						       {"Addresses", false}, {"Reason", false}};
 	bool verbose = invocation_option(inv, "verbose") != NULL;
 	Gantry__CtlModel *m = NULL;
 	int rc = ask_listed(inv, &m);
@@ -170,7 +181,7 @@ int cmd_list(struct invocation *inv)
 		return rc;
 	if (invocation_option(inv, "long") && !inv->format_given)
 		inv->format = OUTPUT_JSON;
-	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns) - (verbose ? 0 : 2));
+	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns) - (verbose ? 0 : 3));
 	rc = add_rows(inv, m, t);
 	if (rc == 0) {
 		rc = output_table_finish(t, &inv->err);

@@ -158,7 +158,7 @@ static int print_once(struct invocation *inv, bool clear)
 	return rc;
 }
 
-int cmd_top(struct invocation *inv)
+static int top_now(struct invocation *inv)
 {
 	const char *count_text = invocation_option(inv, "count"), *delay_text = invocation_option(inv, "delay");
 	bool live = !invocation_option(inv, "batch") && inv->format == OUTPUT_TABLE && isatty(STDOUT_FILENO) == 1;
@@ -176,4 +176,11 @@ int cmd_top(struct invocation *inv)
 		rc = ctl_pause(inv->client, (uint32_t)delay_s * 1000, &inv->err);
 	}
 	return rc == -EINTR ? 0 : rc;
+}
+
+int cmd_top(struct invocation *inv)
+{
+	bool past = invocation_option(inv, "since") || invocation_option(inv, "of-host") || inv->n_args > 0;
+
+	return past ? cmd_top_since(inv) : top_now(inv);
 }

@@ -61,7 +61,8 @@ const struct command commands_domain[] = {
 		    "down, c crashed, d dying.\nA saved domain, or one that waits for a host, has no letter: see "
 		    "Status, and the reasons below the list.",
 	 .options = {{"long", 'l', NULL, "all details, as JSON", ARG_NONE},
-		     {"verbose", 'v', NULL, "with UUIDs and the reason for each state", ARG_NONE}}},
+		     {"verbose", 'v', NULL, "with UUIDs, the guests' IP addresses and the reason for each state",
+		      ARG_NONE}}},
 	{.name = "domid",
 	 .xl = "domid",
 	 .arguments = "DOMAIN",
@@ -80,10 +81,18 @@ const struct command commands_domain[] = {
 	 .summary = "Print the name of the domain with an ID"},
 	{.name = "top",
 	 .xl = "top",
-	 .arguments = "",
+	 .arguments = "[DOMAIN]",
+	 .max_args = 1,
+	 .kinds = {ARG_DOMAIN},
 	 .run = cmd_top,
-	 .summary = "Show the CPU and memory usage of hosts and domains, updated continuously",
-	 .options = {{"batch", 'b', NULL, "print plain text, for a file or a pipe", ARG_NONE},
+	 .summary = "Show what hosts and domains use, now or in the past",
+	 .details = "Without arguments it shows CPU and memory, updated continuously. With --since it shows the "
+		    "averages of CPU, memory (MiB), disks and network (KiB/s) in that time. With DOMAIN or --of-host "
+		    "it shows the history of that one, by default for an hour.\n\n  clusterctl top --since 1d\n  "
+		    "clusterctl top web1 --since 7d",
+	 .options = {{"since", 0, "TIME", "how far back, such as 30m, 12h or 7d; at most 366d", ARG_TEXT},
+		     {"of-host", 0, "HOST", "show the history of HOST", ARG_HOST},
+		     {"batch", 'b', NULL, "print plain text, for a file or a pipe", ARG_NONE},
 		     {"count", 'n', "N", "number of updates; default: until Ctrl-C", ARG_TEXT},
 		     {"delay", 'd', "S", "seconds between updates; default 3", ARG_TEXT}}},
 	{.name = "uptime",

@@ -6,6 +6,7 @@
 
 #include "clusterd/daemon/copy_keeper.h"
 #include "clusterd/daemon/goals_sender.h"
+#include "clusterd/daemon/usage_sync.h"
 #include "lib/deadlines.h"
 #include "lib/limits.h"
 #include "lib/log.h"
@@ -24,6 +25,7 @@ struct agent_link {
 	struct quorum_info quorum;
 	struct goals_sender goals;
 	const struct copy_keeper *copies;
+	struct usage_sync *usage;
 };
 
 bool agent_link_is_connected(const struct agent_link *al)
@@ -228,6 +230,9 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	case GANTRY__AGENT_MESSAGE__BODY_REPORT:
 		take_report(al, m);
 		break;
+	case GANTRY__AGENT_MESSAGE__BODY_USAGE:
+		usage_sync_measured(al->usage, m->usage);
+		break;
 	case GANTRY__AGENT_MESSAGE__BODY_ERROR:
 		goals_sender_refused(&al->goals, m->error);
 		break;
@@ -306,7 +311,7 @@ static void on_stopped(void *data)
 }
 
 struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, struct cluster_node *node,
-				  const struct copy_keeper *copies)
+				  const struct copy_keeper *copies, struct usage_sync *usage)
 {
 	struct agent_link *al = mem_alloc(sizeof(*al));
 	struct cluster_node_listener listener = {
@@ -315,6 +320,7 @@ struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, stru
 	al->loop = loop;
 	al->node = node;
 	al->copies = copies;
+	al->usage = usage;
 	al->path = str_dup(socket_path);
 	al->left = node_is_stopped(cluster_node_core(node));
 	uv_timer_init(loop, &al->retry);

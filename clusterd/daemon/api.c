@@ -183,7 +183,7 @@ static void on_console(struct api_client *client, Gantry__CtlMessage *m)
 		api__on_console_close(client);
 }
 
-/* Handles requests that an agent answers. */
+/* Handles requests that an agent, a repository or a thread answers. */
 static void on_question(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_IMAGE_READ)
@@ -192,14 +192,18 @@ static void on_question(struct api_client *client, Gantry__CtlMessage *m)
 		api__on_pool_check(client, m->id, m->pool_check);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_REPOSITORY_ASK)
 		api__on_repository_ask(client, m->id, m->repository_ask);
-	else
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_NETWORK_CHECK)
 		api__on_network_check(client, m->id, m->network_check);
+	else
+		api__on_usage(client, m);
 }
 
 static void on_newcomer(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_JOIN)
 		api__on_join(client, m->id, m->join);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TOKEN)
+		api__on_token(client, m->id);
 	else
 		api__on_host_check(client, m->id, m->host_check);
 }
@@ -246,10 +250,8 @@ static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_JOIN:
 	case GANTRY__CTL_MESSAGE__BODY_HOST_CHECK:
-		on_newcomer(client, m);
-		break;
 	case GANTRY__CTL_MESSAGE__BODY_TOKEN:
-		api__on_token(client, m->id);
+		on_newcomer(client, m);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_CA_KEY:
 		api__on_ca_key(client, m->id);
@@ -271,6 +273,8 @@ static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_IMAGE_READ:
 	case GANTRY__CTL_MESSAGE__BODY_POOL_CHECK:
+	case GANTRY__CTL_MESSAGE__BODY_USAGE_ASK:
+	case GANTRY__CTL_MESSAGE__BODY_USAGE_PULL:
 	case GANTRY__CTL_MESSAGE__BODY_NETWORK_CHECK:
 	case GANTRY__CTL_MESSAGE__BODY_REPOSITORY_ASK:
 		on_question(client, m);
@@ -310,6 +314,7 @@ static void client_free(struct api_client *client)
 	api__repository_drop(client->repository);
 	api__fence_tests_client_gone(client);
 	api__checks_client_gone(client);
+	api__usage_client_gone(client);
 	api__host_check_client_gone(client);
 	for (struct api_request *r = client->requests; r; r = r->next)
 		r->client = NULL;

@@ -17,6 +17,7 @@
 
 struct api;
 struct rpc_conn;
+struct usage_store;
 
 struct api_ops {
 	const struct model *(*model)(void *data);
@@ -32,6 +33,8 @@ struct api_ops {
 	void (*recover)(void *data, char *const *hosts, size_t n, proposal_cb cb, void *cb_data);
 	/* See member_links_take(), which takes ownership of the connection. */
 	void (*take_link)(void *data, uint32_t node_id, struct rpc_conn *conn);
+	/* See usage_sync_note(). */
+	char *(*usage_note)(void *data);
 	/* See whatif_fail(). The caller frees *ret. */
 	int (*what_if)(void *data, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err);
 };
@@ -40,6 +43,7 @@ struct api_ops {
 struct api_config {
 	const char *host; /* name of this host */
 	bool no_kvm;	  /* virtual machines on this host do without */
+	struct usage_store *usage;
 	const char *agent_socket;
 	int agent_port, port; /* of the other hosts' agents and clusterds */
 	const char *ca_cert, *ca_key;

@@ -20,6 +20,7 @@
  *   api_recover.c   whether a host still belongs to the cluster; recovery without most hosts
  *   api_backup.c    the cluster's state and keys, for a backup
  *   api_fence.c     tests of fence devices
+ *   api_usage.c     the usage history
  *   api_whatif.c    predicts host failures, and explains the planner's decisions
  *   api_migrate_check.c  checks a migration; the CPU model of guests */
 #pragma once
@@ -64,6 +65,7 @@ struct api_check;
 struct api_host_check;
 struct api_question;
 struct api_repository;
+struct api_usage;
 
 struct api_client {
 	struct api_client *next;
@@ -114,6 +116,7 @@ struct api {
 	bool join_running;
 	struct api_fence_test *fence_tests;
 	struct api_check *checks; /* running checks of migrations */
+	struct api_usage *usage;  /* questions that wait for the usage history's file */
 	bool closing;
 	uv_timer_t review;	  /* checks users' tokens and rights regularly */
 	struct api_login *logins; /* logins without an answer yet */
@@ -190,6 +193,8 @@ void api__on_backup(struct api_client *client, uint64_t id, const Gantry__CtlBac
 void api__backup_drop(struct api_client *client);
 void api__on_what_if(struct api_client *client, uint64_t id, const Gantry__CtlWhatIf *request);
 void api__on_plan_ask(struct api_client *client, uint64_t id, const Gantry__CtlPlanAsk *request);
+void api__on_usage(struct api_client *client, const Gantry__CtlMessage *m);
+void api__usage_client_gone(struct api_client *client);
 void api__on_fence_test(struct api_client *client, uint64_t id, const Gantry__CtlFenceTest *request);
 void api__fence_test_step(uv_timer_t *timer);
 void api__fence_tests_client_gone(struct api_client *client);

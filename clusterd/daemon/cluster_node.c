@@ -85,6 +85,10 @@ static void give(struct cluster_node *node, struct node_event *event)
 
 static void on_soft(struct cluster_node *node, const struct node_action *a)
 {
+	for (size_t i = 0; a->u.soft.kind != SOFT_KIND_HOST && i < node->n_listeners; i++)
+		if (node->listeners[i].on_gossip)
+			node->listeners[i].on_gossip(node->listeners[i].data, a->u.soft.sender, a->u.soft.kind,
+						     a->u.soft.data, a->u.soft.len);
 	if (a->u.soft.kind != SOFT_KIND_HOST ||
 	    !soft_state_put(&node->soft, a->u.soft.sender, a->u.soft.data, a->u.soft.len, uv_now(node->loop),
 			    cluster_node_wall_ms()))

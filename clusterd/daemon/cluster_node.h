@@ -25,6 +25,8 @@ struct cluster_node_listener {
 	void (*on_model)(void *data);	   /* one or more commands were applied */
 	void (*on_membership)(void *data); /* phase, view, leader or synced members changed */
 	void (*on_soft)(void *data, uint32_t node_id);
+	/* Gossip of another kind than SOFT_KIND_HOST, including this member's own. */
+	void (*on_gossip)(void *data, uint32_t node_id, uint32_t kind, const uint8_t *bytes, size_t len);
 	void (*on_goals)(void *data, const Gantry__AgentGoals *goals); /* for this host's agent */
 	void (*on_quorum)(void *data, bool quorate, uint64_t epoch);   /* for this host's agent */
 	void (*on_stopped)(void *data); /* this member has left the cluster until clusterd restarts */

@@ -14,6 +14,8 @@
 #include "clusterd/daemon/cluster_node.h"
 #include "clusterd/daemon/proof_keeper.h"
 #include "clusterd/daemon/quorum_link.h"
+#include "clusterd/daemon/usage_sync.h"
+#include "lib/limits.h"
 #include "lib/log.h"
 #include "lib/paths.h"
 #include "proto/ctl_send.h"
@@ -28,6 +30,8 @@ struct daemon_parts {
 	struct cluster_node *node;
 	struct agent_link *agent;
 	struct quorum_link *quorum;
+	struct usage_store *usage_store;
+	struct usage_sync *usage;
 	struct api *api;
 	struct backup_keeper *keeper;
 	struct proof_keeper *proofs;
@@ -78,6 +82,11 @@ static int ops_what_if(void *data, char *const *failed, size_t n, Gantry__CtlPla
 {
 	return whatif_fail_at(cluster_node_model(((struct daemon_parts *)data)->node), (uint64_t)time(NULL) * 1000,
 			      failed, n, ret, err);
+}
+
+static char *ops_usage_note(void *data)
+{
+	return usage_sync_note(((struct daemon_parts *)data)->usage);
 }
 
 static bool listed(const uint32_t *list, size_t n, uint32_t node_id)
@@ -217,6 +226,17 @@ static void on_soft(void *data, uint32_t node_id)
 	api_soft_changed(((struct daemon_parts *)data)->api);
 }
 
+static void on_membership(void *data)
+{
+	usage_sync_follow_members(((struct daemon_parts *)data)->usage);
+}
+
+static void on_gossip(void *data, uint32_t node_id, uint32_t kind, const uint8_t *bytes, size_t len)
+{
+	if (kind == SOFT_KIND_USAGE)
+		usage_sync_heard(((struct daemon_parts *)data)->usage, node_id, bytes, len);
+}
+
 static void on_quorum_info(void *data, const struct quorum_info *info)
 {
 	struct daemon_parts *parts = data;
@@ -236,11 +256,17 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 					   .propose = ops_propose,
 					   .place_of = ops_place_of,
 					   .recover = ops_recover,
+					   .usage_note = ops_usage_note,
 					   .take_link = ops_take_link,
 					   .what_if = ops_what_if};
-	struct cluster_node_listener listener = {.on_model = on_model, .on_soft = on_soft, .data = parts};
+	struct cluster_node_listener listener = {.on_model = on_model,
+						 .on_membership = on_membership,
+						 .on_soft = on_soft,
+						 .on_gossip = on_gossip,
+						 .data = parts};
 	struct api_config config = {.host = parts->conf->name,
 				    .no_kvm = parts->conf->accel && strcmp(parts->conf->accel, "tcg") == 0,
+				    .usage = parts->usage_store,
 				    .agent_socket = PATH_AGENT_SOCKET,
 				    .agent_port = PORT_MIGRATION,
 				    .port = PORT_CTL,
@@ -278,7 +304,9 @@ int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, struct daem
 	uv_timer_init(loop, &parts->tls_retry);
 	parts->tls_retry.data = parts;
 	parts->copies = copy_keeper_new(loop, parts->node);
-	parts->agent = agent_link_new(loop, PATH_AGENT_SOCKET, parts->node, parts->copies);
+	parts->usage_store = usage_store_new(loop, PATH_USAGE_DB, LIMIT_USAGE_FREE_BYTES);
+	parts->usage = usage_sync_new(loop, parts->node, parts->usage_store);
+	parts->agent = agent_link_new(loop, PATH_AGENT_SOCKET, parts->node, parts->copies, parts->usage);
 	parts->quorum = quorum_link_new(loop, on_quorum_info, parts);
 	parts->keeper = backup_keeper_new(loop, parts->node);
 	parts->proofs = proof_keeper_new(loop, parts->node);
@@ -295,6 +323,8 @@ static void part_stopped(void *data)
 
 	if (--parts->open_parts)
 		return;
+	usage_sync_free(parts->usage);
+	usage_store_free(parts->usage_store);
 	backup_keeper_free(parts->keeper);
 	copy_keeper_free(parts->copies);
 	proof_keeper_free(parts->proofs);
@@ -311,6 +341,11 @@ static void keeper_stopped(void *data)
 		cluster_node_close(parts->node, part_stopped, parts);
 }
 
+static void usage_stopped(void *data)
+{
+	usage_store_close(((struct daemon_parts *)data)->usage_store, part_stopped, data);
+}
+
 static void on_timer_closed(uv_handle_t *handle)
 {
 	part_stopped(handle->data);
@@ -320,7 +355,8 @@ void daemon_parts_stop(struct daemon_parts *parts, void (*on_stopped)(void *data
 {
 	parts->on_stopped = on_stopped;
 	parts->stopped_data = data;
-	parts->open_parts = 3;
+	parts->open_parts = 4;
+	usage_sync_close(parts->usage, usage_stopped, parts);
 	uv_close((uv_handle_t *)&parts->tls_retry, on_timer_closed);
 	api_close(parts->api, part_stopped, parts);
 	agent_link_close(parts->agent);

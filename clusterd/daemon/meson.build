@@ -3,7 +3,7 @@ clusterd_daemon_sources = ['agent_link.c', 'goals_sender.c', 'api.c', 'api_acces
   'api_console.c', 'api_image.c', 'api_fence.c',
   'api_host_check.c', 'api_join.c', 'api_login.c', 'api_strangers.c', 'login_limit.c',
   'api_migrate_check.c', 'api_propose.c', 'api_read.c', 'api_recover.c',
-  'api_clone.c', 'api_watch.c', 'api_whatif.c',
+  'api_clone.c', 'api_usage.c', 'usage_store.c', 'usage_sync.c', 'api_watch.c', 'api_whatif.c',
   'api_question.c', 'api_guest_command.c', 'api_pool.c', 'api_network.c', 'api_repository.c',
   'api_tpm_keys.c', 'backup_keeper.c',
   'copy_keeper.c', 'keeper.c',
@@ -11,7 +11,7 @@ clusterd_daemon_sources = ['agent_link.c', 'goals_sender.c', 'api.c', 'api_acces
   'fence_runner.c', 'join_tokens.c', 'member_links.c', 'metrics_only.c', 'model_page.c', 'pam_check.c',
   'place_asks.c', 'proof_keeper.c', 'quorum_link.c', 'soft_state.c', 'store.c']
 clusterd_daemon_deps = [dep_store_db, dep_backup_program, dep_fencing, dep_daemon, dep_rpc, dep_sqlite, dep_isal,
-  dep_corosync,
+  dep_corosync, dep_usage_db,
   dep_crypt, dep_pam,
   dependency('libcorosync_common')]
 

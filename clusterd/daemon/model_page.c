@@ -227,6 +227,20 @@ static void *copy_item(const struct page *p, Gantry__ModelKind kind, const void 
 	return copy;
 }
 
+/* Users who may not see the hosts learn nothing about them from a report. */
+static Gantry__DomainReport *copy_report(const struct page *p, const Gantry__DomainReport *report)
+{
+	Gantry__DomainReport part = GANTRY__DOMAIN_REPORT__INIT;
+
+	part.uuid = report->uuid;
+	part.generation = report->generation;
+	part.cpu_time_ns = report->cpu_time_ns;
+	part.cpu_permille = report->cpu_permille;
+	part.guest_addresses = report->guest_addresses;
+	part.n_guest_addresses = report->n_guest_addresses;
+	return pb_clone(p->sees_all ? report : &part);
+}
+
 /* Adds what the domain's host reports about it. */
 static void add_reports(struct page *p, const Gantry__Domain *d)
 {
@@ -234,13 +248,13 @@ static void add_reports(struct page *p, const Gantry__Domain *d)
 	const Gantry__HostSoft *host_soft = host ? soft_state_host(p->soft, host->node_id) : NULL;
 
 	for (size_t i = 0; host_soft && i < p->out->n_soft; i++) {
-		if (p->out->soft[i]->node_id != host_soft->node_id)
+		if (p->sees_all && p->out->soft[i]->node_id != host_soft->node_id)
 			continue;
 		for (size_t k = 0; k < host_soft->n_domains; k++) {
 			if (strcmp(host_soft->domains[k]->uuid, d->spec->uuid) != 0)
 				continue;
 			p->bytes += protobuf_c_message_get_packed_size(&host_soft->domains[k]->base);
-			PB_APPEND(p->out->soft[i], domains, pb_clone(host_soft->domains[k]));
+			PB_APPEND(p->out->soft[i], domains, copy_report(p, host_soft->domains[k]));
 		}
 	}
 }
@@ -284,6 +298,9 @@ static void add_soft(struct page *p)
 {
 	bool first = !p->request->after;
 
+	/* Users who may not see the hosts get the reports on their domains in one HostSoft without a node id. */
+	if (!p->sees_all)
+		PB_APPEND(p->out, soft, PB_NEW(Gantry__HostSoft, gantry__host_soft__init));
 	for (size_t i = 0; p->sees_all && i < p->soft->n; i++) {
 		Gantry__HostSoft host_soft = *p->soft->hosts[i].soft;
 

@@ -81,8 +81,9 @@ change, the domain stays as it was.
 	host fails in the meantime and the domain is HA.
 
 *list* [*-l*|*--long*] [*-v*|*--verbose*] [_DOMAIN_...]
-	List domains in xl's columns, with their host and status. *--long* prints all details, *--verbose* UUIDs and
-	reasons. The letters are xl's: *r* running, *b* blocked (nearly idle), *p* paused, *s* shut down or shutting
+	List domains in xl's columns, with their host and status. *--long* prints all details, *--verbose* UUIDs,
+	the guests' IP addresses and reasons.
+	The letters are xl's: *r* running, *b* blocked (nearly idle), *p* paused, *s* shut down or shutting
 	down, *c* crashed, *d* dying. Reasons why domains wait or have failed follow on stderr.
 
 *domid* _DOMAIN_, *domname* _ID_
@@ -95,6 +96,11 @@ change, the domain stays as it was.
 *top* [*-b*|*--batch*] [*-n*|*--count* _N_] [*-d*|*--delay* _S_]
 	Show the CPU usage (in percent of one CPU) and memory of hosts and domains every 3 seconds until Ctrl-C.
 	*top -b -n 1* prints it once. JSON: an object with _hosts_ and _domains_ each time.
+
+*top* [_DOMAIN_|*--of-host* _HOST_] [*--since* _TIME_]
+	Show the past, up to 366d ago: CPU, memory (MiB), disks and network (KiB/s). With *--since* alone: the
+	averages of all hosts and domains in that time, the busiest first. With _DOMAIN_ or *--of-host*: the history of
+	that one, by default for an hour; a step without measurements has dashes.
 
 *uptime* [_DOMAIN_]
 	Show how long domains have been running. Migrations do not reset the uptime.

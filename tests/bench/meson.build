@@ -6,6 +6,7 @@ executable('channel_load', 'channel_load.c', include_directories : root_inc, dep
 executable('balance_load', 'balance_load.c', include_directories : root_inc, dependencies : dep_clusterd_core)
 executable('port_load', 'port_load.c', include_directories : root_inc, dependencies : [dep_network, dep_cluster])
 executable('rights_load', 'rights_load.c', include_directories : root_inc, dependencies : [dep_scenarios, dep_cmocka])
+executable('usage_load', 'usage_load.c', include_directories : root_inc, dependencies : dep_usage_db)
 executable('repo_load', 'repo_load.c', include_directories : root_inc, dependencies : dep_backup)
 executable('replica_load', 'replica_load.c', include_directories : root_inc,
   dependencies : [dep_replica_pair, dep_cmocka])

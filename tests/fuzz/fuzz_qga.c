@@ -3,8 +3,20 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "qemu/qga_addresses.h"
 #include "qemu/qga_disks.h"
 #include "qemu/qga_parser.h"
+
+static void read_addresses(const uint8_t *data, size_t size)
+{
+	Gantry__Nic nic = {.mac = (char *)"00:16:3e:00:00:01"}, *nics = &nic;
+	struct qga_addresses found = {0};
+
+	qga_addresses_read((const char *)data, size, &(Gantry__DomainSpec){.nics = &nics, .n_nics = 1}, &found);
+	for (size_t i = 0; i < found.n; i++)
+		if (i >= LIMIT_GUEST_ADDRESSES || found.text[i][strspn(found.text[i], "0123456789abcdef.:")] != '\0')
+			abort();
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -18,6 +30,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	    where[strcspn(where, "\n\r\x1b")] != '\0')
 		abort();
 	free(where);
+	read_addresses(data, size);
 
 	qga_parser_init(&p);
 	for (size_t at = 1; at < size; at += step) {

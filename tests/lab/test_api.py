@@ -425,6 +425,24 @@ def fits(value, schema, schemas):
     return "items" not in schema or all(fits(item, schema["items"], schemas) for item in value)
 
 
+def test_users_see_the_usage_and_the_addresses_of_their_domains_only(cluster, users):
+    boss, anna = users
+    schemas = boss.get("openapi.json")["components"]["schemas"]
+    wait_until("web1 was measured", lambda: any(anna.get("domains/web1/usage?since=1d")["measured_s"]), 90, 1)
+    assert fits(anna.get("domains/web1/usage"), schemas["UsageHistory"], schemas)
+    assert any(boss.get("hosts/hostA/usage?since=366d")["memory_used_bytes"])
+    hers, his = anna.get("cluster/usage?since=1d"), boss.get("cluster/usage?since=1d")
+    assert fits(his, schemas["UsageTotals"], schemas) and len(his["hosts"]) == 3
+    assert (hers["hosts"], [domain["name"] for domain in hers["domains"]]) == ([], ["web1"])
+    assert anna.ask("GET", "hosts/hostA/usage")[0] == 403
+    for path in ("domains/nobody/usage", "hosts/nowhere/usage"):
+        assert boss.ask("GET", path)[0] == 404
+    for since in ("367d", "0", "yesterday"):
+        assert boss.ask("GET", f"domains/web1/usage?since={since}")[0] == 400
+    wait_until("she has its address", lambda: anna.get("domains/web1")["guest_addresses"] == [cluster.guests["web1"]],
+               60, 1)
+
+
 def test_the_server_is_as_described(users):
     """Each GET of the description answers, and with the fields and types that it names."""
     boss, _ = users

@@ -1,5 +1,6 @@
 """Tests the main functions: a live migration, a host failure, killed daemons."""
 
+import json
 import subprocess
 import time
 
@@ -22,6 +23,14 @@ def no_fault(cluster, guest, since=None):
 
 def boots_since(cluster, guest, since):
     return {tick.boot for tick in cluster.lab.observer.ticks(cluster.guests[guest], since=since)}
+
+
+def usage(cluster, host, *what):
+    """The measured steps of the last hour that a host has, by their start in seconds."""
+    lists = cluster.json("top", *what, host=host)
+    steps = [{key: values[i] for key, values in lists.items() if isinstance(values, list)}
+             for i in range(len(lists["time_ms"]))]
+    return {step["time_ms"] // 1000: step for step in steps if step["measured_s"]}
 
 
 def test_every_host_says_the_same(cluster, guest):
@@ -160,6 +169,29 @@ def test_a_file_written_for_xen(cluster, guest):
     cluster.ctl("undefine", "xen1")
 
 
+def test_the_usage_history_goes_on_over_a_migration(cluster, guest):
+    """The guest ran on hostB, and has moved to hostC. hostA has only heard of it."""
+    tasks = json.loads(cluster.ctl("task", "list", "-o", "json").stdout)
+    task = next(task for task in tasks if (task["kind"], task["domain"]) == ("migrate", guest))
+    wait_until("hostC has measured a step", lambda: max(usage(cluster, "hostA", guest), default=0) * 1000
+               > task["ended_ms"], 90, 0.5)
+    steps = usage(cluster, "hostA", guest)
+    assert min(steps) * 1000 < task["created_ms"]
+    assert list(steps) == list(range(min(steps), max(steps) + 10, 10)), "there is a gap"
+    for key in ("cpu_percent", "disk_written_bytes_per_s", "disk_writes_per_s", "disk_write_latency_ms"):
+        assert any(step[key] for step in steps.values()), key
+    last = steps[max(steps)]
+    assert last["net_sent_bytes_per_s"] > last["net_received_bytes_per_s"], "it sends ticks, and gets no answers"
+    assert (last["cpus"], last["memory_bytes"]) == (1, 160 << 20) and 32 << 20 < last["memory_used_bytes"] < 2 << 30
+    totals = cluster.json("top", "--since", "1d")
+    assert guest in [domain["name"] for domain in totals["domains"]]
+    assert sorted(host["name"] for host in totals["hosts"]) == list(cluster.lab.hosts)
+    assert all(host["cpu_percent"] and host["memory_used_bytes"] for host in totals["hosts"]), totals
+    assert any(step["net_sent_bytes_per_s"] for step in usage(cluster, "hostA", "--of-host", "hostC").values())
+    assert guest in cluster.ctl("top", "--since", "366d").stdout
+    wait_until("its address is known", lambda: cluster.guests[guest] in cluster.ctl("list", "-v").stdout, 60)
+
+
 @pytest.mark.parametrize("host", ["hostC", "hostA"])
 def test_killed_daemons_leave_the_guest_running_and_managed(cluster, guest, host):
     """SIGKILL to clusterd and agent of the guest's host, then of another one."""
@@ -191,6 +223,7 @@ def test_corosync_killed_alone_is_healed(cluster, guest):
 def test_lost_host_comes_back_elsewhere_once(cluster, guest):
     home = cluster.domain(guest)["host"]
     starts = int(cluster.domain(guest)["starts"])
+    history = usage(cluster, home, guest)
     cluster.lab.kill(home)
     killed = time.monotonic()
     domain = wait_until(
@@ -205,7 +238,16 @@ def test_lost_host_comes_back_elsewhere_once(cluster, guest):
     assert "host-dead" in kinds
     no_fault(cluster, guest, since=killed + 0.5)
     assert "disk" in cluster.console(guest, "status", "STATUS", timeout=60)
+    other = next(host for host in cluster.lab.hosts if host != home)
+    assert history.keys() <= usage(cluster, other, guest).keys(), "the history has outlived the host"
+    assert usage(cluster, other, "--of-host", home)
+    cluster.lab.host_path(home, "/var/lib/gantry/usage.db").write_bytes(b"damaged" * 1000)
+    cluster.lab.host_path(home, "/var/lib/gantry/usage.db-wal").unlink(missing_ok=True)
+    history = usage(cluster, other, guest)
     cluster.switch_on(home)
+    wait_until("it has copied the history", lambda: not cluster.ctl("top", guest, host=home, check=False).stderr, 90,
+               0.5)
+    assert history.keys() <= usage(cluster, home, guest).keys()
 
 
 def test_no_quorum_is_said_at_once(cluster, guest):

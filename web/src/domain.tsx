@@ -15,6 +15,9 @@ import { Screen } from "./screen";
 import { Snapshots } from "./snapshots";
 import { domainByName, events, tasks } from "./store";
 import type { Domain } from "./types";
+import { cpuShare, percent, Usage, useUsage } from "./usage";
+
+const ADDRESSES_MS = 10_000; // no event tells that those of a guest have changed
 
 export function runAction(action: Action, name: string) {
   return act(`${action.label}: ${name}`, command(action.name, name), () =>
@@ -85,6 +88,12 @@ function Pending({ domain }: { domain: Domain }) {
   return changes.length > 0 ? <p class="state busy">From its next start: {changes.map(text).join(", ")}</p> : null;
 }
 
+function CpuNow({ name }: { name: string }) {
+  const usage = useUsage(pathOf("domains", name), "30s");
+  const now = usage && !(usage instanceof Error) ? cpuShare(usage, "cpu_percent").at(-1) : null;
+  return <Figure name="CPU usage" value={now == null ? "–" : percent(now)} />;
+}
+
 function Overview({ domain }: { domain: Domain }) {
   const history = events.value.filter((event) => event.subject === `domain ${domain.name}`);
   const ballooned = domain.max_memory_bytes > domain.memory_bytes;
@@ -96,6 +105,8 @@ function Overview({ domain }: { domain: Domain }) {
           value={bytes(domain.memory_bytes) + (ballooned ? ` of ${bytes(domain.max_memory_bytes)}` : "")}
         />
         <Figure name="vCPUs" value={String(domain.vcpus)} />
+        {domain.host && <CpuNow name={domain.name} />}
+        {!!domain.guest_addresses?.length && <Figure name="IP addresses" value={domain.guest_addresses.join(", ")} />}
         <Figure name="Uptime" value={domain.up_since_ms ? duration(Date.now() - domain.up_since_ms) : "–"} />
         <Figure name="After a host failure" value={domain.ha ? "restarts" : "stays down"} />
         <Figure name="Created" value={clock(domain.created_ms)} />
@@ -116,6 +127,7 @@ function Overview({ domain }: { domain: Domain }) {
 
 const tabs = [
   { path: "", title: "Overview" },
+  { path: "usage", title: "Usage" },
   { path: "console", title: "Console" },
   { path: "screen", title: "Screen" },
   { path: "backups", title: "Backups" },
@@ -124,12 +136,20 @@ const tabs = [
 export function DomainPage({ name, tab = "" }: { name: string; tab?: string }) {
   const known = domainByName.value.get(name);
   const [whole, setWhole] = useState<Domain>();
-  useEffect(
-    () => void get<Domain>(pathOf("domains", name)).then(setWhole, () => setWhole(undefined)),
-    [name, tasks.value, events.value],
-  );
+  useEffect(() => {
+    const read = () => get<Domain>(pathOf("domains", name)).then(setWhole, () => setWhole(undefined));
+    const timer = setInterval(read, ADDRESSES_MS);
+    read();
+    return () => clearInterval(timer);
+  }, [name, tasks.value, events.value]);
   if (!known) return <p class="empty">Domain {name} does not exist.</p>;
-  const domain = { ...known, spec: whole?.spec, snapshots: whole?.snapshots, pending: whole?.pending };
+  const domain = {
+    ...known,
+    spec: whole?.spec,
+    snapshots: whole?.snapshots,
+    pending: whole?.pending,
+    guest_addresses: whole?.guest_addresses,
+  };
   return (
     <>
       <header class="title">
@@ -157,6 +177,8 @@ export function DomainPage({ name, tab = "" }: { name: string; tab?: string }) {
         </p>
       ) : tab === "screen" ? (
         <Screen domain={name} />
+      ) : tab === "usage" ? (
+        <Usage path={pathOf("domains", name)} name={name} command={command("top", name)} />
       ) : tab === "backups" ? (
         <DomainBackups domain={domain} />
       ) : (

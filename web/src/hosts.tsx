@@ -7,6 +7,7 @@ import { bytes, count } from "./format";
 import { Bar, Command, State, Table } from "./parts";
 import { findings, hosts } from "./store";
 import type { Host } from "./types";
+import { Usage } from "./usage";
 
 function HostRow({ host }: { host: Host }) {
   const online = host.state === "online";
@@ -15,7 +16,7 @@ function HostRow({ host }: { host: Host }) {
   return (
     <tr data-host={host.name}>
       <th scope="row">
-        {host.name} <span class="muted">{host.address}</span>
+        <a href={`#/${pathOf("hosts", host.name)}`}>{host.name}</a> <span class="muted">{host.address}</span>
       </th>
       <td>
         <State state={host.state} />{" "}
@@ -54,20 +55,24 @@ function HostRow({ host }: { host: Host }) {
   );
 }
 
-export function HostsPage() {
+/** find: the name of a host, whose page then has its row and its usage. */
+export function HostsPage({ find }: { find?: string }) {
+  const shown = hosts.value.filter((host) => !find || host.name === find);
+  if (find && shown.length === 0) return <p class="empty">Host {find} does not exist.</p>;
   return (
     <>
       <header class="title">
-        <h1>Hosts</h1>
+        <h1>{find || "Hosts"}</h1>
       </header>
       <section class="panel" aria-label="Hosts">
         <Table columns={["Host", "State", "Memory", "Load", "Domains", "Versions", "Labels", ""]}>
-          {hosts.value.map((host) => (
+          {shown.map((host) => (
             <HostRow key={host.name} host={host} />
           ))}
         </Table>
         <Command text={command("host", "list")} />
       </section>
+      {find && <Usage path={pathOf("hosts", find)} name={find} command={command("top", "--of-host", find)} />}
     </>
   );
 }

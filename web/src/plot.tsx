@@ -1,10 +1,13 @@
 // Line charts over time, drawn by uPlot in the colours of the theme.
 import { useEffect, useRef } from "preact/hooks";
 import type uPlot from "uplot";
+import { clock } from "./format";
+import { themeChanges } from "./theme";
 
-interface Line {
+export interface Line {
   name: string;
-  values: number[];
+  /** null is a gap. */
+  values: (number | null)[];
   format: (n: number) => string;
   fill?: boolean;
   /** Uses the right axis. */
@@ -15,13 +18,34 @@ interface Props {
   label: string;
   x: number[];
   lines: Line[];
+  /** x has seconds since 1970, and the legend shows the values under the pointer. */
+  dates?: boolean;
+  /** The values are no bytes. */
+  decimal?: boolean;
 }
 
 const HEIGHT = 220;
 const STEPS = Array.from({ length: 50 }, (_, i) => 2 ** i); // bytes, as round numbers in binary units
 const COLOURS = ["--accent", "--warn", "--muted"];
 
-function options(lines: Line[], place: HTMLElement): uPlot.Options {
+const DAY_S = 86_400;
+
+function dateTicks(_: uPlot, ticks: number[], __: number, ___: number, distance: number): string[] {
+  const form: Intl.DateTimeFormatOptions =
+    distance < DAY_S ? { hour: "2-digit", minute: "2-digit" } : { day: "numeric", month: "short" };
+  const midnight = (time: Date) => time.getHours() + time.getMinutes() === 0;
+  return ticks
+    .map((tick) => new Date(tick * 1000))
+    .map((time) => time.toLocaleString("en-GB", midnight(time) ? { day: "numeric", month: "short" } : form));
+}
+
+/** Values between two gaps, which no line shows. */
+function lonely(plot: uPlot, line: number): number[] {
+  const values = [...plot.data[line]!];
+  return values.flatMap((value, i) => (value !== null && values[i - 1] == null && values[i + 1] == null ? [i] : []));
+}
+
+function options({ lines, dates = false, decimal }: Props, place: HTMLElement): uPlot.Options {
   const colour = (name: string) => {
     place.style.color = `var(${name})`;
     return getComputedStyle(place).color; // resolved, because a canvas does not know CSS variables
@@ -38,24 +62,27 @@ function options(lines: Line[], place: HTMLElement): uPlot.Options {
     width: place.clientWidth,
     height: HEIGHT,
     cursor: { drag: { x: false, y: false } },
-    legend: { live: false },
+    legend: { live: dates },
     scales: {
-      x: { time: false },
+      x: { time: dates },
       size: { range: (_, __, max) => [0, max * 1.05 || 1] },
       rate: { range: (_, __, max) => [0, max * 1.05 || 1] },
     },
     axes: [
-      { ...axis, values: (_, ticks) => ticks.map((tick) => `${tick} s`) },
+      dates
+        ? { ...axis, size: 30, space: 60, values: dateTicks }
+        : { ...axis, values: (_, ticks) => ticks.map((tick) => `${tick} s`) },
       {
         ...axis,
         scale: "size",
-        incrs: STEPS,
-        size: 64,
+        ...(decimal ? {} : { incrs: STEPS }),
+        size: dates ? 76 : 64,
         values: (_, ticks) => ticks.map(scaled("size")),
       },
       {
         ...axis,
         scale: "rate",
+        show: lines.some((line) => line.rate),
         incrs: STEPS,
         side: 1,
         size: 72,
@@ -64,20 +91,22 @@ function options(lines: Line[], place: HTMLElement): uPlot.Options {
       },
     ],
     series: [
-      {},
+      dates ? { label: "Time", value: (_, at) => (at == null ? "–" : clock(at * 1000)) } : {},
       ...lines.map((line, i) => ({
         label: line.name,
         scale: line.rate ? "rate" : "size",
         stroke: colour(COLOURS[i]!),
         width: line.fill ? 2 : 1.5,
-        points: { show: false },
+        points: { show: false, filter: lonely, fill: colour(COLOURS[i]!) },
+        value: (_: uPlot, n: number | null) => (n == null ? "–" : line.format(n)),
         ...(line.fill ? { fill: colour("--accent-soft") } : {}),
       })),
     ],
   };
 }
 
-export function Plot({ label, x, lines }: Props) {
+export function Plot(props: Props) {
+  const { label, x, lines } = props;
   const place = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>();
   const data = [x, ...lines.map((line) => line.values)] as uPlot.AlignedData;
@@ -94,16 +123,17 @@ export function Plot({ label, x, lines }: Props) {
     );
     import("uplot").then(({ default: UPlot }) => {
       if (gone || !place.current) return;
-      plot.current = new UPlot(options(lines, place.current), newest.current, place.current);
+      plot.current = new UPlot(options(props, place.current), newest.current, place.current);
       observer.observe(place.current);
     });
     return () => {
       gone = true;
       observer.disconnect();
       plot.current?.destroy();
+      plot.current = undefined;
     };
-  }, []);
-  useEffect(() => plot.current?.setData(data), [x.length]);
+  }, [themeChanges.value]);
+  useEffect(() => plot.current?.setData(data), [x.length, lines[0]?.values]);
 
   return <div ref={place} class="plot" role="img" aria-label={label} data-points={x.length} />;
 }

@@ -24,6 +24,7 @@ export interface Domain {
   vcpus: number;
   max_vcpus: number;
   cpu_time_ns: number;
+  guest_addresses?: string[] | null;
   starts: number;
   created_ms: number;
   up_since_ms: number;
@@ -34,6 +35,22 @@ export interface Domain {
   spec?: Spec;
   snapshots?: Snapshot[];
   pending?: Record<string, unknown>;
+}
+
+export type Figures =
+  | "measured_s"
+  | "cpus"
+  | `cpu_${"" | "peak_"}percent`
+  | `memory_${"" | "used_"}bytes`
+  | `disk_${"read_bytes" | "written_bytes" | "reads" | "writes"}_per_s`
+  | `disk_${"read" | "write"}_latency_ms`
+  | `net_${"received" | "sent"}_bytes_per_s`;
+
+/** Each list has an item for each step; null: not measured (docs/admin/usage.md). */
+export interface UsageHistory extends Record<Figures, (number | null)[]> {
+  step_s: number;
+  note: string;
+  time_ms: number[];
 }
 
 /** The last backups of a domain in one repository, by one plan; without a plan by users. */

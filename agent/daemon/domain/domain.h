@@ -68,6 +68,7 @@ struct save;
 	PART(guest_disks)                                                                                              \
 	PART(guest_measure)                                                                                            \
 	PART(store_shutdown)                                                                                           \
+	PART(usage_meter)                                                                                              \
 	PART(reporter)
 
 #define DOMAIN_PART_ID(name) PART_##name,

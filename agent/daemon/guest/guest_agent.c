@@ -8,13 +8,17 @@
 #include "lib/buf.h"
 #include "lib/cleanup.h"
 #include "lib/log.h"
+#include "proto/pb.h"
 #include "qemu/qemu_args.h"
+#include "qemu/qga_addresses.h"
 #include "qemu/qga_parser.h"
 
 #define CONNECT_AGAIN_MS 5000
 #define GUEST_AGENT_CHUNK_BYTES 4096
 #define GUEST_AGENT_READ_BYTES (64u << 10)
 #define THAW_AGAIN_MS 1000
+#define ADDRESSES_EVERY_MS 30000
+#define ADDRESSES_EARLY 12 /* the first questions come with each sign of life, while the guest sets its network up */
 
 struct guest_agent {
 	struct domain *domain; /* NULL after the domain has detached it; freed when the pipe is closed */
@@ -31,6 +35,15 @@ struct guest_agent {
 		enum qga_disk said;
 		char *where;
 	} disk;
+	/* Answers do not name their question. So this one is followed by a question for a sign of life, and all lines
+	 * up to that answer belong to it: its list is not one of file systems, and its error refuses no freeze. */
+	struct {
+		bool open;
+		struct buf line;
+		unsigned count;
+		uint64_t asked_ms;
+		struct qga_addresses said;
+	} addresses;
 	char chunk[GUEST_AGENT_CHUNK_BYTES];
 };
 
@@ -63,8 +76,11 @@ static void guest_agent_disk_forget(struct guest_agent *ga)
 
 static void guest_agent_on_closed(uv_handle_t *handle)
 {
-	guest_agent_disk_forget(handle->data);
-	free(handle->data);
+	struct guest_agent *ga = handle->data;
+
+	guest_agent_disk_forget(ga);
+	buf_free(&ga->addresses.line);
+	free(ga);
 }
 
 /* Lines are collected only while a question about a disk is open. */
@@ -111,6 +127,48 @@ static void freeze_heard(struct domain *d, enum qga_freeze said)
 	host_wake(d->host);
 }
 
+/* Returns whether the bytes complete a sign of life. */
+static bool life_feed(struct guest_agent *ga, const char *bytes, size_t n)
+{
+	struct domain *d = ga->domain;
+
+	if (ga->last_id == 0 || !qga_parser_feed(&ga->parser, bytes, n, ga->first_id, ga->last_id))
+		return false;
+	if (!guest_agent_watch(d)->heard) {
+		log_info("domain %s: its guest agent answers", d->name);
+		host_wake(d->host);
+	}
+	guest_watch_answered(guest_agent_watch(d), host_now_ms(d->host));
+	return true;
+}
+
+/* Takes the bytes up to the end of a line, and returns their number. */
+static size_t addresses_feed(struct guest_agent *ga, const char *bytes, size_t n)
+{
+	const char *end = memchr(bytes, '\n', n);
+	size_t part = end ? (size_t)(end - bytes) + 1 : n;
+	struct buf *line = &ga->addresses.line;
+
+	if (line->len <= LIMIT_QGA_ADDRESSES_BYTES)
+		buf_append(line, bytes, part);
+	ga->addresses.open = !life_feed(ga, bytes, part);
+	ga->parser.freeze = QGA_FREEZE_UNSAID;
+	if (end && line->len <= LIMIT_QGA_ADDRESSES_BYTES)
+		qga_addresses_read(buf_str(line), line->len - 1, ga->domain->spec, &ga->addresses.said);
+	if (end)
+		buf_free(line);
+	return part;
+}
+
+/* A guest whose agent has stopped, or that restarts, may get other addresses. */
+static void addresses_forget(struct guest_agent *ga)
+{
+	if (!ga)
+		return;
+	ga->addresses.said.n = 0;
+	ga->addresses.count = 0;
+}
+
 static void guest_agent_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 {
 	struct guest_agent *ga = handle->data;
@@ -122,6 +180,7 @@ static void guest_agent_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *
 {
 	struct guest_agent *ga = stream->data;
 	struct domain *d = ga->domain;
+	size_t used = 0;
 
 	if (!d || n == 0)
 		return;
@@ -131,14 +190,10 @@ static void guest_agent_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *
 		uv_read_stop(stream);
 		return;
 	}
-	guest_agent_disk_feed(ga, chunk->base, (size_t)n);
-	if (ga->last_id != 0 && qga_parser_feed(&ga->parser, chunk->base, (size_t)n, ga->first_id, ga->last_id)) {
-		if (!guest_agent_watch(d)->heard) {
-			log_info("domain %s: its guest agent answers", d->name);
-			host_wake(d->host);
-		}
-		guest_watch_answered(guest_agent_watch(d), host_now_ms(d->host));
-	}
+	while (ga->addresses.open && used < (size_t)n)
+		used += addresses_feed(ga, chunk->base + used, (size_t)n - used);
+	guest_agent_disk_feed(ga, chunk->base + used, (size_t)n - used);
+	life_feed(ga, chunk->base + used, (size_t)n - used);
 	freeze_heard(d, ga->parser.freeze);
 	ga->parser.freeze = QGA_FREEZE_UNSAID;
 	ga->budget -= (size_t)n < ga->budget ? (size_t)n : ga->budget;
@@ -164,8 +219,10 @@ static void guest_agent_port_is(struct domain *d, bool open)
 	if (!port_of(d)->agent)
 		return;
 	/* A guest that closes the port does not hang: its agent was stopped, or the guest shuts down. */
-	if (!open)
+	if (!open) {
 		guest_watch_reset(guest_agent_watch(d));
+		addresses_forget(port_of(d)->agent);
+	}
 	if (open && !port_of(d)->agent->open)
 		port_of(d)->agent->asked_at_ms = 0;
 	port_of(d)->agent->open = open;
@@ -219,9 +276,22 @@ static void guest_agent_attach(struct domain *d)
 	guest_agent_ask_port(d);
 }
 
+/* The agent must have answered everything before, or those answers would be taken for this one's. */
+static bool addresses_are_due(const struct guest_agent *ga, uint64_t now)
+{
+	const struct port *port = port_of(ga->domain);
+
+	if (!port->watch.heard || port->watch.unanswered != 0 || port->freeze.is != GUEST_FREEZE_NONE ||
+	    ga->addresses.open || (ga->disk.serial && ga->disk.said == QGA_DISK_UNSAID))
+		return false;
+	return ga->addresses.count < ADDRESSES_EARLY || now - ga->addresses.asked_ms >= ADDRESSES_EVERY_MS;
+}
+
 static void guest_agent_ask(struct guest_agent *ga, uint64_t now)
 {
-	char text[QGA_QUESTION_MAX];
+	bool addresses = addresses_are_due(ga, now);
+	char text[sizeof(QGA_ADDRESSES_QUESTION) + QGA_QUESTION_MAX] = QGA_ADDRESSES_QUESTION;
+	size_t at = addresses ? strlen(text) : 0, budget = GUEST_AGENT_READ_BYTES;
 	uv_buf_t buf;
 
 	/* The first number differs from those of the previous agent, whose answers may still arrive. */
@@ -229,11 +299,21 @@ static void guest_agent_ask(struct guest_agent *ga, uint64_t now)
 		ga->first_id = ga->last_id = (uint32_t)(uv_hrtime() / 1000000) % 1000000000 + 1;
 	else
 		ga->last_id++;
-	buf = uv_buf_init(text, (unsigned)qga_question(text, sizeof(text), ga->last_id));
+	buf = uv_buf_init(text, (unsigned)(at + qga_question(text + at, sizeof(text) - at, ga->last_id)));
 	if (uv_try_write((uv_stream_t *)&ga->pipe, &buf, 1) > 0)
 		guest_watch_asked(guest_agent_watch(ga->domain));
+	else
+		addresses = false;
+	if (addresses) {
+		ga->first_id = ga->last_id;
+		ga->addresses.open = true;
+		ga->addresses.count++;
+		ga->addresses.asked_ms = now;
+	}
+	if (ga->addresses.open)
+		budget += LIMIT_QGA_ADDRESSES_BYTES;
 	ga->asked_at_ms = now;
-	ga->budget = ga->budget > GUEST_AGENT_READ_BYTES ? ga->budget : GUEST_AGENT_READ_BYTES;
+	ga->budget = ga->budget > budget ? ga->budget : budget;
 	uv_read_start((uv_stream_t *)&ga->pipe, guest_agent_alloc, guest_agent_on_read);
 }
 
@@ -333,7 +413,16 @@ void guest_agent_tend(struct domain *d, uint32_t hung_s)
 static void on_reset(struct domain *d, json_t *event_data)
 {
 	guest_watch_reset(guest_agent_watch(d));
+	addresses_forget(port_of(d)->agent);
 	freeze_over(d);
+}
+
+static void report(const struct domain *d, Gantry__DomainReport *report)
+{
+	const struct guest_agent *ga = port_of(d)->agent;
+
+	for (size_t i = 0; ga && i < ga->addresses.said.n; i++)
+		pb_string_append(&report->guest_addresses, &report->n_guest_addresses, ga->addresses.said.text[i]);
 }
 
 static void forget(struct domain *d)
@@ -345,6 +434,7 @@ static void forget(struct domain *d)
 const struct domain_part guest_agent_part = {
 	.size = sizeof(struct port),
 	.events = (const struct qemu_event[]){{"VSERPORT_CHANGE", on_port}, {"RESET", on_reset}, {0}},
+	.report = report,
 	.forget = forget};
 
 /* ---- a disk that is to be detached */

@@ -24,6 +24,7 @@
 #include "agent/daemon/host/image_task.h"
 #include "agent/daemon/host/maintenance.h"
 #include "agent/daemon/host/reporter.h"
+#include "agent/daemon/host/usage_meter.h"
 #include "agent/daemon/host/volume_copies.h"
 #include "agent/daemon/host/volume_task.h"
 #include "agent/daemon/migration/guest_measure.h"
@@ -151,5 +152,6 @@ void agent_pass(struct agent *a)
 	maintenance_update(a);
 	guest_command_update(&a->host);
 	reporter_update(a->reporter);
+	usage_meter_update(a);
 	agent_forget_domains(a);
 }

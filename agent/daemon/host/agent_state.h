@@ -15,6 +15,7 @@ struct goals_writer;
 struct host_networks;
 struct image_removal;
 struct reporter;
+struct usage_meter;
 struct volume_copy;
 struct volume_task;
 
@@ -61,6 +62,7 @@ struct agent {
 	struct image_removal *removals;
 	unsigned n_questions; /* image_task.h */
 	struct reporter *reporter;
+	struct usage_meter *usage;
 	struct {
 		Gantry__MaintenanceReport *said; /* NULL: nothing yet */
 		uint64_t look_ms, rebooted;	 /* the goal for which the host was rebooted */

@@ -23,6 +23,7 @@
 #include "agent/daemon/host/host_watchdog.h"
 #include "agent/daemon/host/maintenance.h"
 #include "agent/daemon/host/reporter.h"
+#include "agent/daemon/host/usage_meter.h"
 #include "lib/atomic_file.h"
 #include "lib/buf.h"
 #include "lib/fault.h"
@@ -175,6 +176,7 @@ static int main_prepare(struct agent *a, const char *config, struct err *err)
 	selffence_init(&a->selffence, goals_record_quorum_load(now));
 	selffence_clusterd(&a->selffence, false, goals_record_boot_ms());
 	a->reporter = reporter_new(a);
+	a->usage = usage_meter_new();
 	agent_on_wake(a, agent_pass);
 	uv_timer_init(a->host.loop, &a->tick);
 	a->tick.data = a;

@@ -1,8 +1,10 @@
 /* What a host looks at to tell whether its guest lives: the guest agent's port, a TCP port, the watchdog. See
  * guestwork.h. */
+#include <arpa/inet.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <ifaddrs.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -85,6 +87,27 @@ static void agent_filesystems(int fd)
 	(void)!write(fd, answer, used);
 }
 
+/* One entry for each IPv4 address, including that of the loopback interface. */
+static void agent_interfaces(int fd)
+{
+	char answer[AGENT_LINE_BYTES] = "{\"return\": [", address[INET_ADDRSTRLEN];
+	size_t used = strlen(answer);
+	struct ifaddrs *all = NULL;
+
+	getifaddrs(&all);
+	for (struct ifaddrs *a = all; a && used < sizeof(answer) - 256; a = a->ifa_next) {
+		if (!a->ifa_addr || a->ifa_addr->sa_family != AF_INET)
+			continue;
+		inet_ntop(AF_INET, &((struct sockaddr_in *)a->ifa_addr)->sin_addr, address, sizeof(address));
+		used += (size_t)snprintf(answer + used, sizeof(answer) - used,
+					 "%s{\"name\": \"%s\", \"ip-addresses\": [{\"ip-address\": \"%s\"}]}",
+					 answer[used - 1] == '[' ? "" : ", ", a->ifa_name, address);
+	}
+	freeifaddrs(all);
+	used += (size_t)snprintf(answer + used, sizeof(answer) - used, "]}\n");
+	(void)!write(fd, answer, used);
+}
+
 /* Freezing takes as long as the record that is being written. */
 static bool agent_freezes(struct guest *guest, const char *line)
 {
@@ -105,6 +128,10 @@ static void agent_answer(struct guest *guest, int fd, const char *line)
 
 	if (strstr(line, "\"guest-get-fsinfo\"")) {
 		agent_filesystems(fd);
+		return;
+	}
+	if (strstr(line, "\"guest-network-get-interfaces\"")) {
+		agent_interfaces(fd);
 		return;
 	}
 	if (strstr(line, "\"guest-sync-delimited\"") && id)

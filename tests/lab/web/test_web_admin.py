@@ -139,6 +139,22 @@ def test_a_user_is_named_and_not_offered_what_needs_a_role_on_the_cluster(cluste
         assert not page.look("main button", "New") and not page.look("main button", "Add")
 
 
+def test_domains_and_hosts_have_graphs_of_their_usage(page):
+    def graphs(step_s):
+        return len(page.driver.find_elements("css selector", f"[data-step='{step_s}'] canvas"))
+
+    page.go("#/domain/db1")
+    page.find(".figures dd", " %", timeout=90)
+    page.click(".tabs a", "Usage")
+    wait_until("an hour has six graphs", lambda: graphs(10) == 6, 90)
+    page.click("[aria-label='Time range'] button", "Year")
+    wait_until("a year has six graphs", lambda: graphs(12 * 3600) == 6, 90)
+    page.find(".command", "clusterctl top db1 --since 366d")
+    page.go("#/hosts")
+    page.click("[data-host=hostA] th a")
+    page.find("[aria-label='Memory of hostA over time'] canvas", timeout=90)
+
+
 @pytest.mark.long
 def test_a_host_that_cannot_be_fenced_is_confirmed_to_be_off(cluster, page):
     cluster.ctl("fence", "remove", "hostB")
@@ -196,6 +212,7 @@ def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
         "": "[data-domain=db1]",
         "domains": "[aria-label='Select db1']",
         "hosts": "[data-host=hostA]",
+        "hosts/hostA": ".graphs canvas",
         "storage": "[data-volume]",
         "networks": "[data-network]",
         "backups": "[data-backup=db1]",
@@ -207,6 +224,7 @@ def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
         "create/iso": "[name=disc]",
         "create/file": "[name=config]",
         "domain/db1": "[data-disk]",
+        "domain/db1/usage": ".graphs canvas",
         "domain/db1/console": ".xterm-rows",
         "domain/db1/screen": ".screen canvas",
         "domain/db1/backups": ".tabs [aria-current][href$=backups]",

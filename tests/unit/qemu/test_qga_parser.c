@@ -6,7 +6,9 @@
 #include <cmocka.h>
 #include <string.h>
 
+#include "lib/buf.h"
 #include "lib/cleanup.h"
+#include "qemu/qga_addresses.h"
 #include "qemu/qga_disks.h"
 #include "qemu/qga_parser.h"
 
@@ -126,10 +128,56 @@ static void test_who_uses_a_disk(void **state)
 	}
 }
 
+/* interfaces: with ' for ". Returns the addresses, each with a space after it, or "no list". Owner: caller. */
+static char *addresses_of(const char *interfaces)
+{
+	_cleanup_free_ char *line = str_printf("{'return': %s}", interfaces);
+	Gantry__Nic nic = {.mac = (char *)"00:16:3e:00:00:0a"}, *nics = &nic;
+	struct qga_addresses found;
+	struct buf text = {0};
+
+	for (char *quote; (quote = strchr(line, '\''));)
+		*quote = '"';
+	if (!qga_addresses_read(line, strlen(line), &(Gantry__DomainSpec){.nics = &nics, .n_nics = 1}, &found))
+		return str_dup("no list");
+	for (size_t i = 0; i < found.n; i++)
+		buf_printf(&text, "%s ", found.text[i]);
+	return text.len > 0 ? (char *)buf_str(&text) : str_dup("");
+}
+
+static void test_addresses(void **state)
+{
+#define IP(text) "{'ip-address': '" text "'}, "
+#define CARD(mac, addresses) "{'hardware-address': '" mac "', 'ip-addresses': [" addresses "{}]}"
+	/* clang-format off */
+	static const char *const rows[][2] = {
+		{"[" CARD("02:42:00:00:00:01", IP("172.17.0.1")) ","
+		 CARD("00:16:3E:00:00:0A", IP("2001:DB8:0::5") IP("10.0.0.5") IP("10.0.0.5")) "]",
+		 "10.0.0.5 2001:db8::5 172.17.0.1 "},
+		{"[" CARD("", IP("127.0.0.1") IP("::1") IP("fe80::1") IP("fe80::1%4") IP("169.254.0.9") IP("0.0.0.0")
+			  IP("224.0.0.1") IP("ff02::1")) "]", ""},
+		{"[" CARD("", IP("<b>10.0.0.5</b>") IP("10.0.0.5\\u001b[2J") IP("10.0.0.256") IP("")) "]", ""},
+		{"[" CARD("", IP("1.0.0.1") IP("1.0.0.2") IP("1.0.0.3") IP("1.0.0.4") IP("1.0.0.5") IP("1.0.0.6")
+			  IP("1.0.0.7") IP("1.0.0.8") IP("1.0.0.9")) "]",
+		 "1.0.0.1 1.0.0.2 1.0.0.3 1.0.0.4 1.0.0.5 1.0.0.6 1.0.0.7 1.0.0.8 "},
+		{"[1, null, {'ip-addresses': 2}, {'hardware-address': 3, 'ip-addresses': [{'ip-address': 4}]}]", ""},
+		{"42", "no list"},
+		{"[", "no list"},
+	};
+	/* clang-format on */
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *found = addresses_of(rows[i][0]);
+
+		assert_string_equal(found, rows[i][1]);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_answers),
+		cmocka_unit_test(test_addresses),
 		cmocka_unit_test(test_frozen_file_systems),
 		cmocka_unit_test(test_a_flood_is_dropped),
 		cmocka_unit_test(test_the_question),

@@ -26,6 +26,8 @@
 	ROW(DOMAIN_ACT_MORE, domain_act_more, RIGHT_NONE,        CLUSTER) \
 	ROW(MIGRATE_CHECK,  migrate_check,  RIGHT_MIGRATE,       DOMAIN(c->domain), \
 	    .storage = c->options ? c->options->storage : NULL) \
+	/* totals: he gets what he may see */ \
+	ROW(USAGE_ASK,      usage_ask,      *c->domain || *c->host ? RIGHT_VIEW : RIGHT_NONE, DOMAIN(c->domain)) \
 	ROW(WHAT_IF,        what_if,        RIGHT_VIEW,          CLUSTER) \
 	ROW(PLAN_ASK,       plan_ask,       RIGHT_VIEW,          CLUSTER) \
 	ROW(CPU_BASELINE,   cpu_baseline,   RIGHT_VIEW,          CLUSTER) \

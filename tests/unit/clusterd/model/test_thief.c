@@ -198,6 +198,9 @@ static const struct row rows[] = {
 	{"domain_act_more",  "{}",                                       NOTHING, "", OWNER}, /* the same */
 	{"migrate_check",    "{'domain': '@'}",                          DOMAIN,  "migrate", OWNER},
 	{"migrate_check",    "{'domain': 'mine', 'options': {'storage': '@'}}", POOL, "migrate storage", OWNER},
+	{"usage_ask",        "{'domain': '@'}",                          DOMAIN,  "view", OWNER},
+	{"usage_ask",        "{'host': 'hostA'}",                        NOTHING, "view", CLUSTERS},
+	{"usage_ask",        "{}",                                       NOTHING, "", OWNER}, /* of what he sees */
 	{"what_if",          "{'failed': ['hostA']}",                    NOTHING, "view", CLUSTERS},
 	{"plan_ask",         "{'question': 'start', 'name': '@'}",       DOMAIN,  "view", CLUSTERS},
 	{"cpu_baseline",     "{}",                                       NOTHING, "view", CLUSTERS},
@@ -219,6 +222,7 @@ static const struct row rows[] = {
 	{"image_read",       "{'image': 'fast/@'}",                      DOMAIN,  "", ROOT},
 	{"network_check",    "{'network': '@'}",                         NETWORK, "", ROOT},
 	{"recover",          "{}",                                       NOTHING, "", ROOT},
+	{"usage_pull",       "{}",                                       NOTHING, "", ROOT},
 	{"place_ask",        "{}",                                       NOTHING, "", ROOT},
 	{"link",             "{}",                                       NOTHING, "", ROOT},
 	{NULL},
@@ -227,10 +231,19 @@ static const struct row rows[] = {
 
 /* What clusterd says, and is never asked. */
 static const char *const answers[] = {
-	"ca_key_is", "result",		"status",	"model",	"task",		 "events",
-	"joined",    "token_is",	"error",	"plan",		"fence_tested",	 "migrate_checked",
-	"image_is",  "cpu_baseline_is", "domain_acted", "pool_checked", "network_facts", "planned",
-	"place",     "backup_part",	"host_checked", "logged_in",	"backup_step",	 NULL,
+	"usage",	 "usage_pulled",
+	"ca_key_is",	 "result",
+	"status",	 "model",
+	"task",		 "events",
+	"joined",	 "token_is",
+	"error",	 "plan",
+	"fence_tested",	 "migrate_checked",
+	"image_is",	 "cpu_baseline_is",
+	"domain_acted",	 "pool_checked",
+	"network_facts", "planned",
+	"place",	 "backup_part",
+	"host_checked",	 "logged_in",
+	"backup_step",	 NULL,
 };
 
 /* ---- asking ---------------------------------------------------------------------- */

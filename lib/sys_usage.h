@@ -1,0 +1,25 @@
+/* Reads what the kernel has counted of memory, disks and network cards. What cannot be read counts as 0. None of these
+ * files blocks. */
+#pragma once
+
+#include <stdint.h>
+#include <sys/types.h>
+
+/* Totals since the devices appeared. */
+struct sys_disks {
+	uint64_t read_bytes, written_bytes, reads, writes, read_us, write_us;
+};
+struct sys_traffic {
+	uint64_t received_bytes, sent_bytes;
+};
+
+/* Adds up the disks that are hardware, so that a request counts once, whatever it passes through. sys: PATH_SYS. */
+struct sys_disks sys_usage_disks(const char *sys);
+/* Adds up the network cards that are hardware, and the interface `also` (may be NULL) if there is none. */
+struct sys_traffic sys_usage_cards(const char *sys, const char *also);
+/* Adds one network interface to *total. */
+void sys_usage_interface(const char *sys, const char *name, struct sys_traffic *total);
+/* Reads the host's memory, and how much of it the kernel cannot make available. */
+void sys_usage_memory(uint64_t *ret_bytes, uint64_t *ret_used_bytes);
+/* Returns the memory that a process occupies, including huge pages. */
+uint64_t sys_usage_process_bytes(pid_t pid);

@@ -1,0 +1,53 @@
+"""Runs in a host for tools/bench api: prints the times of queries of the usage history in ms, for each range.
+
+usage_queries.py TOKEN DOMAINS RUNS
+"""
+
+import http.client
+import json
+import os
+import ssl
+import sys
+import time
+
+FILE = "/var/lib/gantry/usage.db"
+RANGES = ("1h", "1d", "7d", "31d", "366d")
+
+
+def drop_cache():
+    fd = os.open(FILE, os.O_RDONLY)
+    os.fsync(fd)
+    os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+    os.close(fd)
+
+
+def main():
+    token, domains, runs = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
+    tls = ssl.create_default_context(cafile="/etc/gantry/pki/ca.crt")
+    tls.check_hostname = False
+    server = http.client.HTTPSConnection("127.0.0.1", 8443, context=tls)
+
+    def ask(path):
+        began = time.monotonic()
+        server.request("GET", f"/api/v1/{path}", headers={"Authorization": f"Bearer {token}"})
+        text = server.getresponse().read()
+        return (time.monotonic() - began) * 1000, json.loads(text)
+
+    def history(number, since):
+        took, answer = ask(f"domains/d{number % domains}/usage?since={since}")
+        assert answer["cpu_percent"].count(None) < len(answer["cpu_percent"]) / 4, answer
+        return took
+
+    times = {}
+    ask("cluster")  # connects
+    for since in RANGES:
+        drop_cache()
+        times[f"usage_cold_{since}_ms"] = [history(0, since)]
+        took, totals = ask(f"cluster/usage?since={since}")
+        assert len(totals["domains"]) == domains
+        times[f"usage_totals_{since}_ms"] = [took]
+        times[f"usage_{since}_ms"] = [history(1 + run * 37, since) for run in range(runs)]
+    print(json.dumps(times))
+
+
+main()
