@@ -247,6 +247,7 @@ int cmd_notes(struct invocation *inv);
 int cmd_enroll_keys(struct invocation *inv);
 int cmd_uptime(struct invocation *inv);
 int cmd_top(struct invocation *inv);
+int cmd_top_since(struct invocation *inv); /* cmd_usage.c */
 int cmd_reboot(struct invocation *inv);
 int cmd_trigger(struct invocation *inv);
 int cmd_sysrq(struct invocation *inv);

@@ -64,6 +64,12 @@ int exchange__ask_data(struct exchange *x, const struct exchange_request *reques
 /* Returns false if the message is not one that this file answers with. */
 bool exchange__on_transfer(struct exchange *x, const Gantry__CtlMessage *m);
 
+/* exchange_usage.c */
+
+/* Makes the question of a route whose target is usage_ask. since: of the query. */
+int exchange__ask_usage(struct exchange *x, const char *since, struct err *err);
+void exchange__on_usage(struct exchange *x, const Gantry__CtlUsage *usage);
+
 /* exchange_backups.c */
 
 /* Returns whether the route asks a repository, or adds one. */

@@ -13,6 +13,7 @@
 #define PATH_CLUSTER_DB "/var/lib/gantry/clusterd.db"
 #define PATH_AUDIT_DB "/var/lib/gantry/audit.db"
 #define PATH_SYSLOG "/dev/log"
+#define PATH_USAGE_DB "/var/lib/gantry/usage.db"
 #define PATH_AGENT_STATE "/var/lib/gantry/agent"	     /* durable state of the agent */
 #define PATH_MAINTENANCE_STATE "/var/lib/gantry/maintenance" /* output of the last maintenance run */
 #define PATH_POOLS "/var/lib/gantry/pools"		     /* POOL/: small files of pools whose volumes are devices */

@@ -338,7 +338,7 @@ static void on_tick(uv_timer_t *timer)
 		begin_round(p, true);
 }
 
-static void on_gossip(void *data, uint32_t sender, uint32_t kind)
+static void on_gossip(void *data, uint32_t sender, uint32_t kind, const uint8_t *bytes, size_t len)
 {
 	struct audit_peers *p = data;
 

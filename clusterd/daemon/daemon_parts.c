@@ -16,6 +16,7 @@
 #include "clusterd/daemon/notify_keeper.h"
 #include "clusterd/daemon/proof_keeper.h"
 #include "clusterd/daemon/quorum_link.h"
+#include "clusterd/daemon/usage_sync.h"
 #include "lib/limits.h"
 #include "lib/log.h"
 #include "lib/paths.h"
@@ -31,6 +32,8 @@ struct daemon_parts {
 	struct cluster_node *node;
 	struct agent_link *agent;
 	struct quorum_link *quorum;
+	struct usage_store *usage_store;
+	struct usage_sync *usage;
 	struct api *api;
 	struct audit_log *audit;
 	struct audit_peers *audit_peers;
@@ -84,6 +87,11 @@ static int ops_what_if(void *data, char *const *failed, size_t n, Gantry__CtlPla
 {
 	return whatif_fail_at(cluster_node_model(((struct daemon_parts *)data)->node), (uint64_t)time(NULL) * 1000,
 			      failed, n, ret, err);
+}
+
+static char *ops_usage_note(void *data)
+{
+	return usage_sync_note(((struct daemon_parts *)data)->usage);
 }
 
 static bool listed(const uint32_t *list, size_t n, uint32_t node_id)
@@ -223,6 +231,17 @@ static void on_soft(void *data, uint32_t node_id)
 	api_soft_changed(((struct daemon_parts *)data)->api);
 }
 
+static void on_membership(void *data)
+{
+	usage_sync_follow_members(((struct daemon_parts *)data)->usage);
+}
+
+static void on_gossip(void *data, uint32_t node_id, uint32_t kind, const uint8_t *bytes, size_t len)
+{
+	if (kind == SOFT_KIND_USAGE)
+		usage_sync_heard(((struct daemon_parts *)data)->usage, node_id, bytes, len);
+}
+
 static void on_quorum_info(void *data, const struct quorum_info *info)
 {
 	struct daemon_parts *parts = data;
@@ -242,11 +261,17 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 					   .propose = ops_propose,
 					   .place_of = ops_place_of,
 					   .recover = ops_recover,
+					   .usage_note = ops_usage_note,
 					   .take_link = ops_take_link,
 					   .what_if = ops_what_if};
-	struct cluster_node_listener listener = {.on_model = on_model, .on_soft = on_soft, .data = parts};
+	struct cluster_node_listener listener = {.on_model = on_model,
+						 .on_membership = on_membership,
+						 .on_soft = on_soft,
+						 .on_gossip = on_gossip,
+						 .data = parts};
 	struct api_config config = {.host = parts->conf->name,
 				    .no_kvm = parts->conf->accel && strcmp(parts->conf->accel, "tcg") == 0,
+				    .usage = parts->usage_store,
 				    .agent_socket = PATH_AGENT_SOCKET,
 				    .agent_port = PORT_MIGRATION,
 				    .port = PORT_CTL,
@@ -292,7 +317,9 @@ int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, struct daem
 	parts->tls_retry.data = parts;
 	parts->audit_peers = audit_peers_new(loop, parts->node, parts->audit);
 	parts->copies = copy_keeper_new(loop, parts->node);
-	parts->agent = agent_link_new(loop, PATH_AGENT_SOCKET, parts->node, parts->copies);
+	parts->usage_store = usage_store_new(loop, PATH_USAGE_DB, LIMIT_USAGE_FREE_BYTES);
+	parts->usage = usage_sync_new(loop, parts->node, parts->usage_store);
+	parts->agent = agent_link_new(loop, PATH_AGENT_SOCKET, parts->node, parts->copies, parts->usage);
 	parts->quorum = quorum_link_new(loop, on_quorum_info, parts);
 	parts->keeper = backup_keeper_new(loop, parts->node);
 	parts->proofs = proof_keeper_new(loop, parts->node);
@@ -309,6 +336,8 @@ static void all_stopped(void *data)
 	void *stopped_data = parts->stopped_data;
 
 	audit_peers_free(parts->audit_peers);
+	usage_sync_free(parts->usage);
+	usage_store_free(parts->usage_store);
 	backup_keeper_free(parts->keeper);
 	copy_keeper_free(parts->copies);
 	proof_keeper_free(parts->proofs);
@@ -335,6 +364,11 @@ static void keeper_stopped(void *data)
 		cluster_node_close(parts->node, part_stopped, parts);
 }
 
+static void usage_stopped(void *data)
+{
+	usage_store_close(((struct daemon_parts *)data)->usage_store, part_stopped, data);
+}
+
 static void on_timer_closed(uv_handle_t *handle)
 {
 	part_stopped(handle->data);
@@ -344,8 +378,9 @@ void daemon_parts_stop(struct daemon_parts *parts, void (*on_stopped)(void *data
 {
 	parts->on_stopped = on_stopped;
 	parts->stopped_data = data;
-	parts->open_parts = 4;
+	parts->open_parts = 5;
 	audit_peers_close(parts->audit_peers, part_stopped, parts);
+	usage_sync_close(parts->usage, usage_stopped, parts);
 	uv_close((uv_handle_t *)&parts->tls_retry, on_timer_closed);
 	api_close(parts->api, part_stopped, parts);
 	agent_link_close(parts->agent);

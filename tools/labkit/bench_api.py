@@ -4,11 +4,15 @@
 as many starts of clusterctl. In turn, on the same host; what a scrape of /metrics costs, too. Then the memory of a
 thousand idle streams of events, and the web console's pages in a browser, also with ten thousand domains.
 `api.rate_to_before` compares reads and changes per second with the build of 2026-12-22, which had no audit log.
+Each of the thousand domains also gets the usage history of a whole year: the size of that file, and the time for one
+domain's history over HTTPS, in the slowest range.
 """
 
 import contextlib
 import json
 import os
+import re
+import subprocess
 from pathlib import Path
 
 from . import Lab
@@ -23,6 +27,8 @@ AT_MOST = {
     "list_to_clusterctl_1000": 2,
     "web.usable_s_1000": 0.5,
     "web.usable_s_10000": 1.5,
+    "history.disk_mib_year_1000_domains": 500,
+    "history.query_ms": 50,
     "scrape_cpu_ms": 50,
     "gantry-httpd_streams_mib": 30,
 }
@@ -55,6 +61,28 @@ def rates(cluster, token, runs):
     return {"rate": [now for now, _ in pairs], "rate_before": [before for _, before in pairs]}
 
 
+def usage_history(cluster, build, token, runs):
+    """Returns the figures, and the times of all queries."""
+    path = cluster.lab.host_path(HOST, "/var/lib/gantry/usage.db")
+    domains = "".join(f"{domain['uuid']} {domain['created_ms']}\n" for domain in cluster.json("list"))
+    cluster.lab.service(HOST, "stop", "clusterd")
+    subprocess.run([Path(build) / "tests/bench/usage_load", path], input=domains, text=True, check=True)
+    cluster.lab.service(HOST, "start", "clusterd")
+    cluster.wait_quorate()
+    times = run_script(cluster, "usage_queries.py", token, DOMAINS, runs)
+    size = sum(file.stat().st_size for file in path.parent.glob(f"{path.name}*"))
+
+    def slowest(pattern):
+        return round(max(middle(values) for name, values in times.items() if re.fullmatch(pattern, name)), 1)
+
+    return {
+        "history.disk_mib_year_1000_domains": round(size / 2**20),
+        "history.query_ms": slowest(r"usage_\d+._ms"),
+        "history.query_cold_ms": slowest(r"usage_cold_.*"),
+        "history.totals_ms": slowest(r"usage_totals_.*"),
+    }, times
+
+
 def bench_api(build, runs):
     with one_host("api", build) as (cluster, token):
         cluster.put_file(HOST, "/run/password", PASSWORD + "\n")
@@ -62,6 +90,7 @@ def bench_api(build, runs):
         cluster.ctl("grant", "anna", "viewer")
         times = run_script(cluster, "api_load.py", "measure", token, runs) | rates(cluster, token, runs)
         pages = {DOMAINS: run_script(cluster, "web_load.py", "anna", PASSWORD, runs)}
+        history, queries = usage_history(cluster, build, token, runs)
         run_script(cluster, "api_load.py", "create", token, DOMAINS, MANY_DOMAINS)
         pages[MANY_DOMAINS] = run_script(cluster, "web_load.py", "anna", PASSWORD, runs)
     result = {name: middle(values, 2) for name, values in times.items()}
@@ -69,7 +98,9 @@ def bench_api(build, runs):
     result["rate_to_clusterctl"] = round(result["clusterctl_one_ms"] / result["one_ms"], 1)
     result["figures"] = {f"web.usable_s_{n}": round(max(map(middle, one.values())), 2) for n, one in pages.items()}
     result["figures"]["api.rate_to_before"] = round(result["rate"] / result["rate_before"], 2)
-    result["runs"] = times | {f"{name}_{n}": values for n, one in pages.items() for name, values in one.items()}
+    result["figures"] |= history
+    result["runs"] = times | queries
+    result["runs"] |= {f"{name}_{n}": values for n, one in pages.items() for name, values in one.items()}
     values = result | result["figures"]
     for name, least in AT_LEAST.items():
         print(f"{name}: {values[name]} (at least {least}: {'reached' if values[name] >= least else 'NOT reached'})")

@@ -10,6 +10,7 @@ import { Bar, Command, State, Table } from "./parts";
 import { may } from "./rights";
 import { findings, hosts } from "./store";
 import type { Host } from "./types";
+import { Usage } from "./usage";
 
 function HostRow({ host }: { host: Host }) {
   const online = host.state === "online";
@@ -18,7 +19,7 @@ function HostRow({ host }: { host: Host }) {
   return (
     <tr data-host={host.name}>
       <th scope="row">
-        {host.name} <span class="muted">{host.address}</span>
+        <a href={`#/${pathOf("hosts", host.name)}`}>{host.name}</a> <span class="muted">{host.address}</span>
       </th>
       <td>
         <State state={host.state} />{" "}
@@ -58,24 +59,28 @@ function HostRow({ host }: { host: Host }) {
   );
 }
 
-export function HostsPage() {
+/** find: the name of a host, whose page then has its row and its usage. */
+export function HostsPage({ find }: { find?: string }) {
+  const shown = hosts.value.filter((host) => !find || host.name === find);
+  if (find && shown.length === 0) return <p class="empty">Host {find} does not exist.</p>;
   return (
     <>
       <header class="title">
-        <h1>Hosts</h1>
+        <h1>{find || "Hosts"}</h1>
         <div class="actions">
           <AddHost />
         </div>
       </header>
       <section class="panel" aria-label="Hosts">
         <Table columns={["Host", "State", "Memory", "Load", "Domains", "Versions", "Labels", ""]}>
-          {hosts.value.map((host) => (
+          {shown.map((host) => (
             <HostRow key={host.name} host={host} />
           ))}
         </Table>
         <Command text={command("host", "list")} />
       </section>
-      <FenceList />
+      {!find && <FenceList />}
+      {find && <Usage path={pathOf("hosts", find)} name={find} command={command("top", "--of-host", find)} />}
     </>
   );
 }

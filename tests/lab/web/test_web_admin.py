@@ -257,6 +257,22 @@ def test_a_viewer_is_offered_no_change_on_any_page(page):
     assert not page.look("a", "New domain") and not page.look(".top nav a", "Users")
 
 
+def test_domains_and_hosts_have_graphs_of_their_usage(page):
+    def graphs(step_s):
+        return len(page.driver.find_elements("css selector", f"[data-step='{step_s}'] canvas"))
+
+    page.go("#/domain/db1")
+    page.find(".figures dd", " %", timeout=90)
+    page.click(".tabs a", "Usage")
+    wait_until("an hour has six graphs", lambda: graphs(10) == 6, 90)
+    page.click("[aria-label='Time range'] button", "Year")
+    wait_until("a year has six graphs", lambda: graphs(12 * 3600) == 6, 90)
+    page.find(".command", "clusterctl top db1 --since 366d")
+    page.go("#/hosts")
+    page.click("[data-host=hostA] th a")
+    page.find("[aria-label='Memory of hostA over time'] canvas", timeout=90)
+
+
 @pytest.mark.long
 def test_a_host_that_cannot_be_fenced_is_confirmed_to_be_off(cluster, page):
     cluster.ctl("fence", "remove", "hostB")
@@ -316,6 +332,7 @@ def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
         "hosts": "[data-fence=hostA]",
         "users": "[data-token]",
         "account": "[data-token]",
+        "hosts/hostA": ".graphs canvas",
         "storage": "[data-volume]",
         "networks": "[data-network]",
         "backups": "[data-backup=db1]",
@@ -329,6 +346,7 @@ def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
         "create/image": "[name=image]",
         "create/file": "[name=config]",
         "domain/db1": "[data-disk]",
+        "domain/db1/usage": ".graphs canvas",
         "domain/db1/console": ".xterm-rows",
         "domain/db1/screen": ".screen canvas",
         "domain/db1/backups": ".tabs [aria-current][href$=backups]",

@@ -215,6 +215,9 @@ static const struct row rows[] = {
 	{"domain_act_more",  "{}",                                       NOTHING, "", OWNER}, /* the same */
 	{"migrate_check",    "{'domain': '@'}",                          DOMAIN,  "migrate", OWNER},
 	{"migrate_check",    "{'domain': 'mine', 'options': {'storage': '@'}}", POOL, "migrate storage", OWNER},
+	{"usage_ask",        "{'domain': '@'}",                          DOMAIN,  "view", OWNER},
+	{"usage_ask",        "{'host': 'hostA'}",                        NOTHING, "view", CLUSTERS},
+	{"usage_ask",        "{}",                                       NOTHING, "", OWNER}, /* of what he sees */
 	{"what_if",          "{'failed': ['hostA']}",                    NOTHING, "view", CLUSTERS},
 	{"plan_ask",         "{'question': 'start', 'name': '@'}",       DOMAIN,  "view", CLUSTERS},
 	{"cpu_baseline",     "{}",                                       NOTHING, "view", CLUSTERS},
@@ -243,6 +246,7 @@ static const struct row rows[] = {
 	{"image_read",       "{'image': 'fast/@'}",                      DOMAIN,  "", ROOT},
 	{"network_check",    "{'network': '@'}",                         NETWORK, "", ROOT},
 	{"recover",          "{}",                                       NOTHING, "", ROOT},
+	{"usage_pull",       "{}",                                       NOTHING, "", ROOT},
 	{"place_ask",        "{}",                                       NOTHING, "", ROOT},
 	{"link",             "{}",                                       NOTHING, "", ROOT},
 	{NULL},
@@ -289,6 +293,8 @@ static const char *const answers[] = {
 	"audit_page",
 	"audit_verified",
 	"audit_fetched",
+	"usage",
+	"usage_pulled",
 	NULL,
 };
 
