@@ -188,12 +188,24 @@ static void hash_in_thread(uv_work_t *work)
 		h->rc = password_hash(new_password(h->asked), &h->hash, &h->err);
 }
 
-static void say_nothing(struct api_request *r, const Gantry__CommandResult *result)
+/* The token or the right may have ended while the request waited. */
+static int check_again(const struct api *api, const Gantry__CtlMessage *m, struct err *err)
 {
+	const struct model *model = api->ops.model(api->data);
+	char hash[CREDENTIAL_HEX + 1];
+	const Gantry__User *user;
+
+	if (api->closing)
+		return err_set_status(err, EAGAIN, STATUS(UNAVAILABLE), "clusterd is shutting down");
+	if (!*m->credential)
+		return 0; /* root */
+	credential_hash(m->credential, hash);
+	user = access_by_token(model, hash, api__wall_ms());
+	if (!user)
+		return err_set_status(err, EPERM, STATUS(PERMISSION), "your login or token has ended meanwhile");
+	return access_check_question(model, user, m, err);
 }
 
-/* The token or the right may have ended while the request waited, so api__may() is asked again. It sends
- * the refusal. */
 static void finish(struct api_hashing *h)
 {
 	struct api_request *r = h->request;
@@ -205,14 +217,12 @@ static void finish(struct api_hashing *h)
 		snprintf(origin, sizeof(origin), ORIGIN_FORMAT, r->user);
 		login_limit_succeeded(r->api->login_limit, origin, r->user);
 	}
-	if (h->rc < 0) {
+	if (h->rc == 0)
+		h->rc = check_again(r->api, h->asked, &h->err);
+	if (h->rc < 0)
 		api__refuse(r, err_status(&h->err, h->rc), h->err.text);
-	} else if (r->client && !r->client->closing && api__may(r->client, h->asked)) {
+	else
 		propose(r, h->asked, h->hash);
-	} else {
-		r->then = say_nothing;
-		api__refuse(r, STATUS(PERMISSION), "");
-	}
 }
 
 static void on_hashed(uv_work_t *work, int status)

@@ -179,6 +179,7 @@ static void test_a_client_may_leave_while_its_passwords_wait(void **state)
 	drop_client(&c);
 	UNTIL(!w.api->hashing);
 	assert_int_equal(w.api->pending, 0);
+	assert_true(has_password("otto", "long enough"));
 }
 
 static void test_the_server_marks_the_secrets_of_fence_devices(void **state)
