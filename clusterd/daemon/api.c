@@ -79,7 +79,7 @@ struct api_request *api__request_new(struct api_client *client, uint64_t id)
 	r->api = client->api;
 	r->client = client;
 	r->id = id;
-	r->by = client->message ? api__actor(client, client->message) : NULL;
+	r->by = api__actor(client, id);
 	r->next = client->requests;
 	client->requests = r;
 	client->n_requests++;

@@ -41,7 +41,7 @@ static char *own_address(const struct api_client *client)
 	return peer ? str_dup(peer) : str_printf("%.*s", port ? (int)(port - label) : 0, label);
 }
 
-Gantry__Actor *api__actor(const struct api_client *client, const Gantry__CtlMessage *m)
+static Gantry__Actor *actor_of(const struct api_client *client, const Gantry__CtlMessage *m)
 {
 	const struct model *model = client->api->ops.model(client->api->data);
 	Gantry__Actor *by = PB_NEW(Gantry__Actor, gantry__actor__init);
@@ -66,6 +66,19 @@ Gantry__Actor *api__actor(const struct api_client *client, const Gantry__CtlMess
 	pb_set_string(&by->address, https ? https : own);
 	pb_set_string(&by->host, client->api->config.host);
 	return by;
+}
+
+Gantry__Actor *api__actor(const struct api_client *client, uint64_t id)
+{
+	Gantry__Actor unknown = GANTRY__ACTOR__INIT;
+
+	if (client->message)
+		return actor_of(client, client->message);
+	for (const struct api_request *r = client->requests; r; r = r->next)
+		if (r->id == id)
+			return pb_clone(r->by);
+	unknown.host = (char *)client->api->config.host;
+	return pb_clone(&unknown);
 }
 
 void api__sign(const struct api_request *r, Gantry__Command *command)
@@ -93,7 +106,7 @@ static void record(struct api *api, Gantry__AuditEntry *e, Gantry__Status status
 void api__audit(struct api_client *client, Gantry__Status status, const char *why)
 {
 	const struct model *model = client->api->ops.model(client->api->data);
-	Gantry__Actor *by = api__actor(client, client->message);
+	Gantry__Actor *by = actor_of(client, client->message);
 	Gantry__AuditEntry *e = audit_entry_of_request(model, by, client->message, audit_log_now());
 
 	/* Strangers do not get to write texts into the log. */

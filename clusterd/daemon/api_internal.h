@@ -137,8 +137,9 @@ void api__tpm_key_note(struct api *api, const Gantry__Backup *backup);
 int api__tpm_keys_fill(struct api *api, Gantry__Command *command);
 
 /* ---- api_audit.c */
-/* Returns who has sent the message. Owner: caller. */
-Gantry__Actor *api__actor(const struct api_client *client, const Gantry__CtlMessage *m);
+/* Returns who has sent the request with this id: the current one, or an unanswered one that goes on with another
+ * proposal. Owner: caller. */
+Gantry__Actor *api__actor(const struct api_client *client, uint64_t id);
 /* Sets the command's `by`, which it borrows, and its `object`, which the caller frees. */
 void api__sign(const struct api_request *r, Gantry__Command *command);
 /* Records the client's current request. */

@@ -283,8 +283,6 @@ static void replaced(struct api_request *old, const Gantry__CommandResult *resul
 			api__error(old->client, old->id, result->status, "%s", result->text);
 		return;
 	}
-	gantry__actor__free_unpacked(r->by, NULL);
-	r->by = TAKE_PTR(old->by);
 	r->joined = TAKE_PTR(old->joined);
 	r->secret = TAKE_PTR(old->secret);
 	r->name = TAKE_PTR(old->name);

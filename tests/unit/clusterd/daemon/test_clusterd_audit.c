@@ -148,6 +148,23 @@ static void test_clients_cannot_forge_who_they_are(void **state)
 	check_actor(actor_of_forged_note(&c, ""), "root", "", "hostA", WAY(CLI));
 }
 
+static void test_a_second_proposal_of_a_request_has_the_same_actor(void **state)
+{
+	Gantry__Actor *by;
+	struct client c;
+
+	add_anna("admin");
+	w.hold = true;
+	open_as(&c, HTTPD_UID);
+	send_forged_note(&c, SECRET);
+	UNTIL(w.n_held == 1);
+	by = api__actor(w.api->clients, 1);
+	check_actor(by, "anna", "anna", "192.0.2.7", WAY(API));
+	gantry__actor__free_unpacked(by, NULL);
+	apply(&w.held[0].packed, w.held[0].cb, w.held[0].data);
+	drop_client(&c);
+}
+
 /* Hosts of release 0.1 would derive another state. */
 static void test_the_state_names_nobody_below_level_0_2(void **state)
 {
@@ -316,6 +333,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		AUDIT_TEST(test_clients_cannot_forge_who_they_are),
+		AUDIT_TEST(test_a_second_proposal_of_a_request_has_the_same_actor),
 		AUDIT_TEST(test_the_state_names_nobody_below_level_0_2),
 		AUDIT_TEST(test_refusals_are_recorded),
 		AUDIT_TEST(test_a_password_in_place_of_a_name_is_not_recorded),
