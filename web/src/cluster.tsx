@@ -1,4 +1,5 @@
 // The overview: problems, hosts with their domains, running tasks, recent events.
+import { byText } from "./actor";
 import { command } from "./actions";
 import { drag, dragged } from "./drag";
 import { bytes, clock, count } from "./format";
@@ -216,7 +217,9 @@ export function EventLines({ list }: { list: ClusterEvent[] }) {
         <li key={event.id}>
           <time dateTime={new Date(event.time_ms).toISOString()}>{clock(event.time_ms)}</time>
           <State state={event.severity} quiet />
-          <span>{event.text}</span>
+          <span>
+            {event.text} {event.by && <span class="muted">by {byText(event.by)}</span>}
+          </span>
         </li>
       ))}
     </ol>

@@ -3,6 +3,7 @@ import { signal } from "@preact/signals";
 import { render, type ComponentChildren } from "preact";
 import { useEffect } from "preact/hooks";
 import "./console.css";
+import { AuditPage } from "./audit";
 import { BackupsPage } from "./backupspage";
 import { ClusterPage } from "./cluster";
 import { Console } from "./console";
@@ -56,6 +57,7 @@ const pages: {
   { path: "whatif", title: "What if", page: WhatIfPage, ofCluster: true },
   { path: "tasks", title: "Tasks", page: TasksPage },
   { path: "timeline", title: "Timeline", page: TimelinePage },
+  { path: "audit", title: "Audit", page: AuditPage, ofCluster: true },
   { path: "create", page: CreatePage },
 ];
 

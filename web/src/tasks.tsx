@@ -1,5 +1,6 @@
 // The tasks of the cluster, the running ones first, then the newest.
 import { command } from "./actions";
+import { byText } from "./actor";
 import { clock, duration } from "./format";
 import { Command, State, Table } from "./parts";
 import { tasks } from "./store";
@@ -16,13 +17,14 @@ export function TasksPage() {
         <h1>Tasks</h1>
       </header>
       <section class="panel" aria-label="Tasks">
-        <Table columns={["Task", "Began", "Duration", "State", ""]}>
+        <Table columns={["Task", "By", "Began", "Duration", "State", ""]}>
           {list.map((task) => (
             <tr key={task.id} data-task={task.id}>
               <th scope="row">
                 <span class="muted">{task.id}</span> {task.kind} <b>{subjectOf(task)}</b>{" "}
                 {task.kind === "migrate" && `→ ${task.destination}`}
               </th>
+              <td>{task.by ? byText(task.by) : "–"}</td>
               <td>{clock(task.created_ms)}</td>
               <td>{duration(Math.max(0, (task.ended_ms || Date.now()) - task.created_ms))}</td>
               <td>

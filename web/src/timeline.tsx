@@ -1,6 +1,7 @@
 // The history: incidents step by step, then all events.
 import { useState } from "preact/hooks";
 import { command } from "./actions";
+import { byText } from "./actor";
 import { EventLines } from "./cluster";
 import { clock, count, duration } from "./format";
 import { incidents, type Incident } from "./incidents";
@@ -33,7 +34,9 @@ function IncidentSteps({ incident, open }: { incident: Incident; open: boolean }
           <li key={event.id}>
             <time>{event.time_ms > began ? `+${duration(event.time_ms - began)}` : "0"}</time>
             <State state={event.kind === "domain-started" ? "running" : event.severity} quiet />
-            <span>{event.text}</span>
+            <span>
+              {event.text} {event.by && <span class="muted">by {byText(event.by)}</span>}
+            </span>
           </li>
         ))}
       </ol>
@@ -44,7 +47,9 @@ function IncidentSteps({ incident, open }: { incident: Incident; open: boolean }
 export function TimelinePage() {
   const [words, setWords] = useState("");
   const wanted = words.toLowerCase();
-  const list = events.value.filter((event) => `${event.subject} ${event.text}`.toLowerCase().includes(wanted));
+  const list = events.value.filter((event) =>
+    `${event.subject} ${event.text} ${event.by?.user ?? ""}`.toLowerCase().includes(wanted),
+  );
   return (
     <>
       <header class="title">
@@ -57,7 +62,7 @@ export function TimelinePage() {
         <input
           type="search"
           aria-label="Search events"
-          placeholder="Name or word"
+          placeholder="Name, user or word"
           value={words}
           onInput={(event) => setWords(event.currentTarget.value)}
         />

@@ -236,6 +236,15 @@ export interface Progress {
   note: string;
 }
 
+/** Who has sent a request. */
+export interface Actor {
+  user: string;
+  token: string;
+  address: string;
+  via: string;
+  host: string;
+}
+
 export interface Task {
   id: number;
   kind: string;
@@ -249,6 +258,7 @@ export interface Task {
   destination: string;
   created_ms: number;
   ended_ms: number;
+  by?: Actor | null;
   figures: {
     total_ms: number;
     downtime_ms: number;
@@ -265,6 +275,7 @@ export interface ClusterEvent {
   subject: string;
   kind: string;
   text: string;
+  by?: Actor | null;
 }
 
 export interface Finding {

@@ -118,6 +118,31 @@ def test_an_exported_configuration_creates_the_same_domain(cluster, page, tmp_pa
     assert json.loads(again) == json.loads(cluster.ctl("export", "db1", "--format", "json").stdout)
 
 
+def test_tasks_history_and_the_audit_page_say_who_did_it(cluster, page):
+    cluster.put_file("hostA", "/run/who.cfg", "name = 'who'\ntype = 'hvm'\nmemory = 32\n")
+    cluster.ctl("create", "/run/who.cfg", host="hostA")
+    page.go("#/domain/who/console")
+    wait_until("the console is open", lambda: cluster.json("audit", "--action", "console_open", "--object", "who"), 60)
+    page.driver.execute_script("fetch('api/v1/domains/who/destroy', {method: 'POST'})")
+    boss = "boss (console, "
+    page.go("#/domain/who")
+    page.find("[aria-label=History] li", f"it was destroyed by {boss}")
+    page.go("#/timeline")
+    page.find(".events li", f"who is stopped: it was destroyed by {boss}")
+    page.go("#/tasks")
+    assert boss in page.find("[data-task]", "stop who").text
+    page.go("#/audit")
+    page.find("[data-action=domain_create]", "command line on hostA")
+    page.fill(user="boss", object="who")
+    wait_until("root's entries are gone", lambda: not page.look("[data-action=domain_create]"), 30)
+    page.find("[data-action=console_open]", "console, ")
+    page.click("[data-action=domain_destroy] summary")
+    page.find("[data-action=domain_destroy] code", '"how":"destroy"')
+    page.click("button", "Verify")
+    page.find("[role=status]", "No entry was changed or removed")
+    cluster.ctl("undefine", "who")
+
+
 def test_a_user_is_named_and_not_offered_what_needs_a_role_on_the_cluster(cluster, page):
     cluster.ctl("user", "add", "dora", "--password-file", "/run/password", host="hostA")
     page.log_in("dora")
@@ -203,6 +228,7 @@ def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
         "whatif": "[aria-pressed]",
         "tasks": "[data-task]",
         "timeline": ".events li",
+        "audit": "[data-action]",
         "create": "[name=template]",
         "create/iso": "[name=disc]",
         "create/file": "[name=config]",
