@@ -55,7 +55,7 @@ def test_tasks_events_and_the_audit_log_name_the_user(cluster, anna):
     stopped = anna.get("events?order=desc&limit=5")
     assert [event["by"] for event in stopped if event["kind"] == "domain-stopped"] == [by]
     who = f"anna, api {host_address('hostB')}"
-    assert f"it was destroyed [{who}]" in cluster.ctl("events", "web1", host="hostB").stdout
+    assert f"it was powered off [{who}]" in cluster.ctl("events", "web1", host="hostB").stdout
     tasks = cluster.ctl("task", "list", host="hostB").stdout
     assert who in tasks and "root, cli on hostA" in tasks
 

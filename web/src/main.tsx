@@ -4,6 +4,7 @@ import { render, type ComponentChildren } from "preact";
 import { useEffect } from "preact/hooks";
 import "./console.css";
 import { AccountPage, NoRole } from "./account";
+import { AuditPage } from "./audit";
 import { BackupsPage } from "./backupspage";
 import { ClusterPage } from "./cluster";
 import { Console } from "./console";
@@ -69,6 +70,7 @@ const pages: {
   { path: "timeline", title: "Timeline", page: TimelinePage },
   { path: "create", page: CreatePage, offered: () => mayInAPool("create") },
   { path: "security", page: SecondFactors },
+  { path: "audit", title: "Audit", page: AuditPage, offered: () => may("audit") },
 ];
 
 const words = () => route.value.replace(/^#\/?/, "").split("/").map(decodeURIComponent);

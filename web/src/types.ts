@@ -328,6 +328,15 @@ export interface Transfer {
   file: string;
 }
 
+/** Who has sent a request. */
+export interface Actor {
+  user: string;
+  token: string;
+  address: string;
+  via: string;
+  host: string;
+}
+
 export interface Task {
   id: number;
   kind: string;
@@ -341,6 +350,7 @@ export interface Task {
   destination: string;
   created_ms: number;
   ended_ms: number;
+  by?: Actor | null;
   figures: {
     total_ms: number;
     downtime_ms: number;
@@ -357,6 +367,7 @@ export interface ClusterEvent {
   subject: string;
   kind: string;
   text: string;
+  by?: Actor | null;
 }
 
 export interface Finding {

@@ -81,7 +81,7 @@ static void end_to_restart(struct model_apply *a, Gantry__Domain *d, const struc
 			     why->words);
 }
 
-/* Returns why the domain ended. Its agent reports only that it was destroyed, which is also the end of a save or of a
+/* Returns why the domain ended. Its agent reports only that it was powered off, which is also the end of a save or of a
  * shutdown that took too long. */
 static const struct why *why_ended(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task,
 				   const struct why *reported)
