@@ -5,7 +5,8 @@ as many starts of clusterctl. In turn, on the same host; what a scrape of /metri
 thousand idle streams of events, and the web console's pages in a browser, also with ten thousand domains.
 `api.rate_to_before` compares reads and changes per second with the build of 2026-12-22, which had no audit log.
 Each of the thousand domains also gets the usage history of a whole year: the size of that file, and the time for one
-domain's history over HTTPS, in the slowest range.
+domain's history over HTTPS, in the slowest range. `history.query_ms` has the file in the kernel's cache,
+`history.query_cold_ms` has not.
 """
 
 import contextlib
@@ -16,7 +17,7 @@ import subprocess
 from pathlib import Path
 
 from . import Lab
-from .bench_log import middle
+from .bench_log import STATE_DIR, middle
 from .cluster import Cluster, wait_until
 from .layout import PYTHON, TREE
 
@@ -64,7 +65,7 @@ def rates(cluster, token, runs):
 def usage_history(cluster, build, token, runs):
     """Returns the figures, and the times of all queries."""
     path = cluster.lab.host_path(HOST, "/var/lib/gantry/usage.db")
-    domains = "".join(f"{domain['uuid']} {domain['created_ms']}\n" for domain in cluster.json("list"))
+    domains = "".join(f"{d['spec']['uuid']} {d['created_ms']}\n" for d in cluster.json("list"))
     cluster.lab.service(HOST, "stop", "clusterd")
     subprocess.run([Path(build) / "tests/bench/usage_load", path], input=domains, text=True, check=True)
     cluster.lab.service(HOST, "start", "clusterd")
@@ -84,6 +85,7 @@ def usage_history(cluster, build, token, runs):
 
 
 def bench_api(build, runs):
+    os.environ.setdefault("GANTRY_LAB_DIR", STATE_DIR)
     with one_host("api", build) as (cluster, token):
         cluster.put_file(HOST, "/run/password", PASSWORD + "\n")
         cluster.ctl("user", "add", "anna", "--password-file", "/run/password")

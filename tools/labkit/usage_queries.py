@@ -1,4 +1,5 @@
-"""Runs in a host for tools/bench api: prints the times of queries of the usage history in ms, for each range.
+"""Runs in a host for tools/bench api: prints the times of queries of the usage history in ms, for each range: once
+without the kernel's cache, and then with the file in it, as on a host that has written it and has memory to spare.
 
 usage_queries.py TOKEN DOMAINS RUNS
 """
@@ -19,6 +20,12 @@ def drop_cache():
     os.fsync(fd)
     os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
     os.close(fd)
+
+
+def fill_cache():
+    with open(FILE, "rb") as file:
+        while file.read(1 << 20):
+            pass
 
 
 def main():
@@ -43,6 +50,8 @@ def main():
     for since in RANGES:
         drop_cache()
         times[f"usage_cold_{since}_ms"] = [history(0, since)]
+    fill_cache()
+    for since in RANGES:
         took, totals = ask(f"cluster/usage?since={since}")
         assert len(totals["domains"]) == domains
         times[f"usage_totals_{since}_ms"] = [took]
