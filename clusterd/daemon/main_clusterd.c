@@ -192,8 +192,9 @@ int main(int argc, char **argv)
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGXFSZ, SIG_IGN);
 	/* Writing to disk, connecting to corosync, leaving it and querying votequorum can hang, and must not block
-	 * each other. */
-	setenv("UV_THREADPOOL_SIZE", "8", 0);
+	 * each other. They take up to 4 threads, even if the audit log, the usage history, the transfers, a new
+	 * password and LIMIT_API_LOGINS logins have one each. */
+	setenv("UV_THREADPOOL_SIZE", "16", 0);
 	p = mem_alloc(sizeof(*p));
 	if (hostconf_read(config, &p->conf, &err) < 0) {
 		fprintf(stderr, "clusterd: %s\n", err.text);
