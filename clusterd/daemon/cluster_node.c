@@ -540,14 +540,19 @@ static uint32_t known_node_id(struct cluster_node *node, struct err *err)
 	return id;
 }
 
-static void cluster_node_free(struct cluster_node *node)
+/* Also cancels the fence agents that are running. */
+static void end_programs(struct cluster_node *node)
+{
+	corosync_config_free(TAKE_PTR(node->corosync));
+	fence_runner_free(TAKE_PTR(node->fences));
+}
+
+void cluster_node_free(struct cluster_node *node)
 {
 	node_free(node->core);
 	store_db_state_free(&node->disk);
 	store_db_close(node->db);
 	soft_state_free(&node->soft);
-	corosync_config_free(node->corosync);
-	fence_runner_free(node->fences);
 	free(node->address);
 	free(node->corosync_path);
 	free(node);
@@ -580,6 +585,7 @@ int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options
 	if (id)
 		rc = begin_log(node, id, err);
 	if (rc < 0) {
+		end_programs(node);
 		cluster_node_free(node);
 		return rc;
 	}
@@ -652,13 +658,11 @@ void cluster_node_votequorum(struct cluster_node *node, const struct quorum_info
 static void part_closed(void *data)
 {
 	struct cluster_node *node = data;
-	void (*on_closed)(void *) = node->on_closed;
-	void *closed_data = node->closed_data;
 
 	if (--node->open_parts)
 		return;
-	cluster_node_free(node);
-	on_closed(closed_data);
+	end_programs(node);
+	node->on_closed(node->closed_data);
 }
 
 static void on_store_closed(void *data)

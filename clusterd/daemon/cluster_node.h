@@ -4,7 +4,7 @@
  *
  *   corosync, disk, clients, agent, clock -> node_step() -> send | write | fence | answer | inform
  *
- * The caller closes it with cluster_node_close(), which frees it later. Everything runs on the loop. */
+ * The caller closes it with cluster_node_close(), and then frees it. Everything runs on the loop. */
 #pragma once
 
 #include <stdbool.h>
@@ -46,8 +46,11 @@ struct cluster_node_options {
 int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options, struct cluster_node **ret,
 		     struct err *err);
 void cluster_node_listen(struct cluster_node *node, const struct cluster_node_listener *listener);
-/* Leaves the group, completes pending writes, frees the node, and calls on_closed once. */
+/* Leaves the group, completes pending writes, and calls on_closed once. From now on the node ignores requests and calls
+ * neither listeners nor the callbacks of proposals, but its state can still be read. */
 void cluster_node_close(struct cluster_node *node, void (*on_closed)(void *data), void *data);
+/* Only after on_closed. */
+void cluster_node_free(struct cluster_node *node);
 
 /* ---- state: see node.h */
 const struct node *cluster_node_core(const struct cluster_node *node);

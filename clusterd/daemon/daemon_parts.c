@@ -41,7 +41,6 @@ struct daemon_parts {
 	struct proof_keeper *proofs;
 	struct copy_keeper *copies;
 	struct notify_keeper *notices;
-	unsigned open_keepers;
 	uv_timer_t tls_retry;
 	bool logged_tls;
 	size_t n_hosts;
@@ -342,6 +341,7 @@ static void all_stopped(void *data)
 	copy_keeper_free(parts->copies);
 	proof_keeper_free(parts->proofs);
 	notify_keeper_free(parts->notices);
+	cluster_node_free(parts->node);
 	free(parts);
 	on_stopped(stopped_data);
 }
@@ -353,15 +353,6 @@ static void part_stopped(void *data)
 
 	if (--parts->open_parts == 0)
 		audit_log_close(parts->audit, all_stopped, parts);
-}
-
-/* The keepers use the node until their jobs have ended. */
-static void keeper_stopped(void *data)
-{
-	struct daemon_parts *parts = data;
-
-	if (--parts->open_keepers == 0)
-		cluster_node_close(parts->node, part_stopped, parts);
 }
 
 static void usage_stopped(void *data)
@@ -378,16 +369,17 @@ void daemon_parts_stop(struct daemon_parts *parts, void (*on_stopped)(void *data
 {
 	parts->on_stopped = on_stopped;
 	parts->stopped_data = data;
-	parts->open_parts = 5;
+	parts->open_parts = 9;
 	audit_peers_close(parts->audit_peers, part_stopped, parts);
 	usage_sync_close(parts->usage, usage_stopped, parts);
 	uv_close((uv_handle_t *)&parts->tls_retry, on_timer_closed);
 	api_close(parts->api, part_stopped, parts);
 	agent_link_close(parts->agent);
 	quorum_link_close(parts->quorum);
-	parts->open_keepers = 4;
-	backup_keeper_close(parts->keeper, keeper_stopped, parts);
-	copy_keeper_close(parts->copies, keeper_stopped, parts);
-	proof_keeper_close(parts->proofs, keeper_stopped, parts);
-	notify_keeper_close(parts->notices, keeper_stopped, parts);
+	backup_keeper_close(parts->keeper, part_stopped, parts);
+	copy_keeper_close(parts->copies, part_stopped, parts);
+	proof_keeper_close(parts->proofs, part_stopped, parts);
+	notify_keeper_close(parts->notices, part_stopped, parts);
+	/* The parts end in any order. So the node calls none of them from now on, and is freed after the last one. */
+	cluster_node_close(parts->node, part_stopped, parts);
 }
