@@ -187,7 +187,9 @@ static const char *action_of_command(const Gantry__Command *c)
 	}
 }
 
-Gantry__AuditEntry *audit_entry_of_command(const Gantry__Command *command)
+/* Describing a command costs the loop ten times as much as reading it. So there are no details of one that is too large
+ * for the log, nor of one that a stranger has sent. */
+static Gantry__AuditEntry *entry_of_command(const Gantry__Command *command, bool of_stranger)
 {
 	const char *name, *action = action_of_command(command);
 	const ProtobufCMessage *body = body_of(&command->base, command->body_case, &name);
@@ -197,9 +199,14 @@ Gantry__AuditEntry *audit_entry_of_command(const Gantry__Command *command)
 	if (action && strncmp(action, "log", 3) == 0)
 		return e;
 	pb_set_string(&e->object, command->object);
-	if (body)
+	if (body && !of_stranger && protobuf_c_message_get_packed_size(body) <= LIMIT_CLOG_COMMAND_BYTES)
 		set_details(e, body);
 	return e;
+}
+
+Gantry__AuditEntry *audit_entry_of_command(const Gantry__Command *command)
+{
+	return entry_of_command(command, false);
 }
 
 /* ---- other requests */
@@ -262,7 +269,7 @@ Gantry__AuditEntry *audit_entry_of_request(const struct model *m, const Gantry__
 		command.by = (Gantry__Actor *)by;
 		command.object = object = audit_entry_object(m, &command);
 		command.time_ms = time_ms;
-		return audit_entry_of_command(&command);
+		return entry_of_command(&command, !*by->user);
 	}
 	e = audit_entry_new(by, action ? action : name, time_ms);
 	if (!action)

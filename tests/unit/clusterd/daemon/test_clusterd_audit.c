@@ -260,9 +260,11 @@ static void test_a_file_that_cannot_be_written_is_admitted(void **state)
 static void check_no_secret(const Gantry__CtlMessage *m, const char *action, const char *object)
 {
 	Gantry__Actor by = GANTRY__ACTOR__INIT;
-	Gantry__AuditEntry *e = audit_entry_of_request(&w.model, &by, m, 1);
 	struct buf packed = {0};
+	Gantry__AuditEntry *e;
 
+	by.user = (char *)"anna";
+	e = audit_entry_of_request(&w.model, &by, m, 1);
 	pb_pack(e, &packed);
 	assert_null(memmem(packed.data, packed.len, "hush", 4));
 	assert_string_equal(e->action, action);
@@ -304,6 +306,38 @@ static void test_entries_name_the_object_and_no_secret(void **state)
 	}
 }
 
+static bool note_has_details(const char *user, int text_bytes)
+{
+	_cleanup_free_ char *text = str_printf("%*s", text_bytes, "");
+	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlPropose p = GANTRY__CTL_PROPOSE__INIT;
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdEventNote n = GANTRY__CMD_EVENT_NOTE__INIT;
+	Gantry__Actor by = GANTRY__ACTOR__INIT;
+	Gantry__AuditEntry *e;
+	bool has;
+
+	by.user = (char *)user;
+	n.text = text;
+	command.body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
+	command.event_note = &n;
+	p.command = &command;
+	m.body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
+	m.propose = &p;
+	e = audit_entry_of_request(&w.model, &by, &m, 1);
+	assert_string_equal(e->action, "event_note");
+	has = *e->details;
+	gantry__audit_entry__free_unpacked(e, NULL);
+	return has;
+}
+
+static void test_commands_of_strangers_and_oversized_ones_are_not_described(void **state)
+{
+	assert_true(note_has_details("anna", LIMIT_CLOG_COMMAND_BYTES / 2));
+	assert_false(note_has_details("anna", LIMIT_CLOG_COMMAND_BYTES));
+	assert_false(note_has_details("", 1));
+}
+
 static void test_syslog_gets_each_entry_and_cannot_hold_the_log_up(void **state)
 {
 	int fd = socket(AF_UNIX, SOCK_DGRAM, 0);
@@ -340,6 +374,7 @@ int main(void)
 		AUDIT_TEST(test_a_flood_of_refusals_is_counted_and_hides_no_user),
 		AUDIT_TEST(test_a_file_that_cannot_be_written_is_admitted),
 		AUDIT_TEST(test_entries_name_the_object_and_no_secret),
+		AUDIT_TEST(test_commands_of_strangers_and_oversized_ones_are_not_described),
 		AUDIT_TEST(test_syslog_gets_each_entry_and_cannot_hold_the_log_up),
 	};
 
