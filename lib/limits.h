@@ -1,6 +1,8 @@
 /* All limits of the platform by name. Reaching one is an error with a clear message. */
 #pragma once
 
+#define LIMIT_UNPACKED_BYTES (16u << 20) /* memory of an unpacked message, besides so many times its size: */
+#define LIMIT_UNPACKED_TIMES 32
 #define LIMIT_FRAME_BYTES (4u << 20)	  /* payload of one frame; larger is refused and the peer dropped */
 #define LIMIT_RPC_QUEUE_BYTES (16u << 20) /* unsent bytes for a peer that does not read; then it is dropped */
 #define LIMIT_RPC_CLIENTS 256		  /* connections per listener */
@@ -95,7 +97,7 @@
 #define LIMIT_QMP_PENDING 256			  /* unanswered commands to one QEMU */
 #define LIMIT_QGA_LINE_BYTES 4096		  /* line from a guest agent; the rest is dropped */
 #define LIMIT_QGA_DISKS_BYTES (512u << 10)	  /* answer about the guest's file systems; longer ones are ignored */
-#define LIMIT_QGA_ADDRESSES_BYTES (256u << 10)	  /* the same about its network interfaces */
+#define LIMIT_QGA_ADDRESSES_BYTES (64u << 10)	  /* the same about its network interfaces */
 #define LIMIT_GUEST_ADDRESSES 8			  /* IP addresses that are shown of a guest */
 #define LIMIT_MIGRATION_CHUNK_BYTES (1u << 20)	  /* guest state in one frame */
 #define LIMIT_MIGRATION_SOCKET_BYTES (512u << 10) /* buffer of each local socket in the migration stream */
@@ -160,17 +162,17 @@
 #define LIMIT_TRANSFER_IDLE_MS (12u * 3600 * 1000) /* one that nobody continues for this long is deleted */
 
 /* The audit log. */
-#define LIMIT_AUDIT_LOG_DAYS 366	       /* older entries are deleted */
-#define LIMIT_AUDIT_LOG_BYTES (4ull << 30)     /* its file */
-#define LIMIT_AUDIT_LOG_FREE_BYTES (64u << 20) /* room that it leaves on the disk, for the replicated log */
-#define LIMIT_AUDIT_LOG_TEXT_CHARS 2048	       /* details of an entry; the rest is cut off */
-#define LIMIT_AUDIT_LOG_QUEUE 32768	       /* entries that wait for the disk; further ones are only counted */
-#define LIMIT_AUDIT_LOG_REFUSALS 100	       /* refusals of one kind in a row; further ones are only counted */
-#define LIMIT_AUDIT_LOG_REFUSAL_MS 300000      /* time until one more is recorded */
-#define LIMIT_AUDIT_LOG_PAGE 1000	       /* entries in one answer */
-#define LIMIT_AUDIT_LOG_SCAN 100000	       /* entries that are examined for one page */
-#define LIMIT_AUDIT_LOG_FAULTS 50	       /* that one host lists */
-#define LIMIT_AUDIT_LOG_QUESTIONS 64	       /* unanswered queries per clusterd */
+#define LIMIT_AUDIT_LOG_DAYS 366		/* older entries are deleted */
+#define LIMIT_AUDIT_LOG_BYTES (4ull << 30)	/* its file */
+#define LIMIT_AUDIT_LOG_FREE_BYTES (256u << 20) /* room that it leaves on the disk, for the replicated log */
+#define LIMIT_AUDIT_LOG_TEXT_CHARS 2048		/* details of an entry; the rest is cut off */
+#define LIMIT_AUDIT_LOG_QUEUE 32768		/* entries that wait for the disk; further ones are only counted */
+#define LIMIT_AUDIT_LOG_REFUSALS 100		/* refusals of one kind in a row; further ones are only counted */
+#define LIMIT_AUDIT_LOG_REFUSAL_MS 300000	/* time until one more is recorded */
+#define LIMIT_AUDIT_LOG_PAGE 1000		/* entries in one answer */
+#define LIMIT_AUDIT_LOG_SCAN 100000		/* entries that are examined for one page */
+#define LIMIT_AUDIT_LOG_FAULTS 50		/* that one host lists */
+#define LIMIT_AUDIT_LOG_QUESTIONS 64		/* unanswered queries per clusterd */
 
 /* The usage history. */
 #define LIMIT_USAGE_FREE_BYTES (256u << 20) /* nothing is added while its disk has less room, which the log needs */

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/limits.h"
+
 void pb_set_string(char **field, const char *value)
 {
 	/* Copies first, because value may be the old string or a part of it. */
@@ -338,9 +340,27 @@ bool pb_texts_are_utf8(const void *message)
 	return true;
 }
 
+static void *pb_alloc_within(void *budget, size_t size)
+{
+	size_t *left = budget;
+
+	if (size > *left)
+		return NULL;
+	*left -= size;
+	return malloc(size);
+}
+
+static void pb_release(void *budget, void *p)
+{
+	free(p);
+}
+
 void *pb_unpack(const ProtobufCMessageDescriptor *descriptor, size_t len, const uint8_t *data)
 {
-	ProtobufCMessage *m = protobuf_c_message_unpack(descriptor, NULL, len, data);
+	/* An empty part of two bytes can become a structure of several hundred. */
+	size_t budget = LIMIT_UNPACKED_BYTES + LIMIT_UNPACKED_TIMES * len;
+	ProtobufCAllocator allocator = {pb_alloc_within, pb_release, &budget};
+	ProtobufCMessage *m = protobuf_c_message_unpack(descriptor, &allocator, len, data);
 
 	if (m && !pb_texts_are_utf8(m)) {
 		protobuf_c_message_free_unpacked(m, NULL);

@@ -45,7 +45,8 @@ void pb_field_swap(void *a, void *b, const ProtobufCFieldDescriptor *f);
 void pb_pack(const void *message, struct buf *out);
 /* Returns whether all texts in the message are UTF-8. protobuf-c does not check this, but JSON needs it. */
 bool pb_texts_are_utf8(const void *message);
-/* Unpacks a message from outside. Returns NULL if it is invalid or contains text that is not UTF-8. Owner: caller. */
+/* Unpacks a message from outside. Returns NULL if it is invalid, contains text that is not UTF-8, or would take far
+ * more memory than its size suggests (LIMIT_UNPACKED_BYTES). Owner: caller. */
 void *pb_unpack(const ProtobufCMessageDescriptor *descriptor, size_t len, const uint8_t *data);
 /* Returns the size of a value of this type in its struct or array. */
 size_t pb_field_size(ProtobufCType type);

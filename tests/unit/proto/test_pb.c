@@ -10,6 +10,7 @@
 #include "lib/buf.h"
 #include "lib/cleanup.h"
 #include "lib/err.h"
+#include "lib/limits.h"
 #include "proto/agent.pb-c.h"
 #include "proto/ctl.pb-c.h"
 #include "proto/model.pb-c.h"
@@ -396,8 +397,10 @@ static void test_wishes_are_no_part_of_a_run(void **state)
 }
 
 /* Words that stand for something secret in a field's name. */
-static bool sounds_secret(const char *name)
+static bool sounds_secret(const ProtobufCMessage *m, const char *name)
 {
+	if (m->descriptor == &gantry__actor__descriptor) /* has only the name of a token */
+		return false;
 	return strstr(name, "password") || strstr(name, "passwd") || strstr(name, "token") || strstr(name, "secret");
 }
 
@@ -412,10 +415,10 @@ static void fill(ProtobufCMessage *m)
 		if (f->type == PROTOBUF_C_TYPE_BOOL && f->label != PROTOBUF_C_LABEL_REPEATED)
 			*(protobuf_c_boolean *)at = true;
 		if (f->type == PROTOBUF_C_TYPE_STRING && f->label != PROTOBUF_C_LABEL_REPEATED)
-			pb_set_string((char **)(void *)at, sounds_secret(f->name) ? "hunter2" : "plain");
+			pb_set_string((char **)(void *)at, sounds_secret(m, f->name) ? "hunter2" : "plain");
 		if (f->type == PROTOBUF_C_TYPE_BYTES)
-			pb_set_bytes((ProtobufCBinaryData *)(void *)at, sounds_secret(f->name) ? "hunter2" : "no word",
-				     8);
+			pb_set_bytes((ProtobufCBinaryData *)(void *)at,
+				     sounds_secret(m, f->name) ? "hunter2" : "no word", 8);
 		if (f->type != PROTOBUF_C_TYPE_MESSAGE)
 			continue;
 		inner = mem_alloc(((const ProtobufCMessageDescriptor *)f->descriptor)->sizeof_message);
@@ -584,10 +587,32 @@ static void test_an_error_that_was_cut_ends_with_a_whole_character(void **state)
 	}
 }
 
+static bool unpacks_with_empty_clones(size_t n)
+{
+	struct buf packed = {0};
+	Gantry__CmdDomainClone *read;
+
+	for (size_t i = 0; i < n; i++)
+		buf_append(&packed, "\x12\x00", 2);
+	read = pb_unpack(&gantry__cmd_domain_clone__descriptor, packed.len, packed.data);
+	buf_free(&packed);
+	if (!read)
+		return false;
+	gantry__cmd_domain_clone__free_unpacked(read, NULL);
+	return true;
+}
+
+static void test_a_small_message_cannot_take_much_memory(void **state)
+{
+	assert_true(unpacks_with_empty_clones(LIMIT_DOMAINS));
+	assert_false(unpacks_with_empty_clones(8 * LIMIT_DOMAINS));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_strings_and_bytes),
+		cmocka_unit_test(test_a_small_message_cannot_take_much_memory),
 		cmocka_unit_test(test_packs_like_protobuf_c),
 		cmocka_unit_test(test_arrays),
 		cmocka_unit_test(test_clone_and_equal),
