@@ -26,6 +26,7 @@ static Gantry__GrantInfo *grant_info(const struct model *m, const Gantry__Grant 
 	pb_set_string(&info->label, g->label);
 	pb_set_string(&info->network, g->network);
 	pb_set_string(&info->device, g->device);
+	pb_set_string(&info->group, g->group);
 	return info;
 }
 
@@ -36,6 +37,8 @@ static Gantry__UserInfo *user_info(const struct model *m, const Gantry__User *us
 	pb_set_string(&info->name, user->name);
 	info->pam = model_is(user->password_hash, CREDENTIAL_BY_PAM);
 	info->has_password = credential_is_password(user->password_hash);
+	info->oidc = *user->oidc_subject != '\0';
+	info->factors = (uint32_t)user->n_factors;
 	for (size_t i = 0; i < user->n_grants; i++)
 		PB_APPEND(info, grants, grant_info(m, user->grants[i]));
 	return info;
