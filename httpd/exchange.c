@@ -17,15 +17,13 @@
 #include "httpd/problem.h"
 #include "httpd/verify_steps.h"
 #include "lib/cleanup.h"
-#include "proto/credential.h"
 #include "proto/ctl_send.h"
 #include "proto/pb.h"
 #include "proto/pbjson.h"
 #include "proto/rpc.h"
 
 #define WAIT_MAX_S 600
-#define PATCH_TRIES 10 /* when others keep changing the same object */
-#define ALL_KINDS      /* except events */                                                                             \
+#define ALL_KINDS /* except events */                                                                                  \
 	(KIND(SETTINGS) | KIND(HOST) | KIND(POOL) | KIND(TASK) | KIND(DOMAIN) | KIND(IMAGE) | KIND(SNAPSHOT) |         \
 	 KIND(VOLUME))
 #define ANSWER_MS 30000
@@ -108,7 +106,7 @@ void exchange__answer_json(struct exchange *x, int status, json_t *json)
 	answer(x, status, JSON_TYPE);
 }
 
-static void answer_code(struct exchange *x, int code, Gantry__Status status, const char *text)
+void exchange__answer_code(struct exchange *x, int code, Gantry__Status status, const char *text)
 {
 	if (x->begun) {
 		/* In a stream the error is an event. */
@@ -127,7 +125,7 @@ static void answer_code(struct exchange *x, int code, Gantry__Status status, con
 
 void exchange__answer_problem(struct exchange *x, Gantry__Status status, bool nobody, const char *text)
 {
-	answer_code(x, problem_code(status, nobody), status, text);
+	exchange__answer_code(x, problem_code(status, nobody), status, text);
 }
 
 /* Answers with an ETag, or with 304 if the client already has this version. setup: the tag of the object's
@@ -224,70 +222,6 @@ static void answer_items(struct exchange *x)
 		exchange__answer_problem(x, (Gantry__Status)err.status, false, err.text);
 }
 
-/* Returns whether the object still has the tag that the client sent in If-Match; true without If-Match. */
-static bool matches(const struct exchange *x, const void *object)
-{
-	char tag[DOMAIN_TAG_CHARS];
-
-	x->match.route->patch->tag(object, tag);
-	return !*x->if_match || strcmp(x->if_match, "*") == 0 ||
-	       (x->if_match[0] == '"' && strncmp(x->if_match + 1, tag, DOMAIN_TAG_CHARS - 1) == 0);
-}
-
-static void answer_overtaken(struct exchange *x)
-{
-	_cleanup_free_ char *text =
-		str_printf("the %s has been changed in the meantime: read it again and repeat your change",
-			   x->match.route->patch->what);
-
-	answer_code(x, 412, STATUS(RETRY), text);
-}
-
-/* Changes the object that was read. clusterd refuses if it has changed since. */
-static void patch_object(struct exchange *x)
-{
-	const struct object_patch *patch = x->match.route->patch;
-	const void *object = patch->find(x->model->model, x->match.names[0]);
-	Gantry__CtlMessage *change;
-	struct err err = {0};
-
-	if (!object && x->match.n_names == 0) {
-		exchange__answer_problem(x, STATUS(PERMISSION), false,
-					 "the right 'view' on the cluster is missing; 'clusterctl grant' gives it");
-	} else if (!object) {
-		err_set(&err, ENOENT, "no %s '%s'; see 'clusterctl %s'", patch->what, x->match.names[0], patch->list);
-		exchange__answer_problem(x, STATUS(NO_SUCH), false, err.text);
-	} else if (!matches(x, object)) {
-		answer_overtaken(x);
-	} else if (patch->message_of(x->model->model, object, x->body, &change, &err) < 0) {
-		exchange__answer_problem(x, (Gantry__Status)err.status, false, err.text);
-	} else if (!change) {
-		exchange__answer_json(x, 200,
-				      json_pack("{s:o}", "text",
-						json_sprintf("%s is unchanged", x->match.n_names > 0 ? x->match.names[0]
-												     : "the cluster")));
-	} else {
-		gantry__ctl_message__free_unpacked(x->question, NULL);
-		x->question = change;
-		exchange__send_question(x);
-	}
-}
-
-/* Reads the object again and applies the PATCH to it, because another change came in between. If that changed this
- * object, a client that sent If-Match gets an error then. */
-static void patch_again(struct exchange *x)
-{
-	if (++x->tries == PATCH_TRIES) {
-		answer_overtaken(x);
-		return;
-	}
-	gantry__ctl_model__free_unpacked(x->model, NULL);
-	x->model = NULL;
-	gantry__ctl_message__free_unpacked(x->question, NULL);
-	exchange__ask_model(x, x->match.route->patch->kinds, patch_object);
-	exchange__send_question(x);
-}
-
 /* Adds the warnings that 'clusterctl create' would print. */
 static json_t *with_warnings(const struct exchange *x, json_t *json)
 {
@@ -371,10 +305,8 @@ static void on_result(struct exchange *x, const Gantry__CommandResult *result)
 {
 	json_t *json;
 
-	if (result && result->overtaken && x->use_model == patch_object) {
-		patch_again(x);
+	if (result && result->overtaken && exchange__patch_again(x))
 		return;
-	}
 	if (!result || result->status != STATUS(OK)) {
 		exchange__answer_problem(x, result ? result->status : STATUS(FAILED), false,
 					 result ? result->text : "clusterd sent no result");
@@ -410,33 +342,6 @@ static void on_task(struct exchange *x, const Gantry__CtlTask *now)
 		exchange__answer_json(x, 200, with_warnings(x, view_task_json(NULL, now->task, false)));
 	else
 		exchange__answer_problem(x, STATUS(FAILED), false, now->task->reason);
-}
-
-static void on_logged_in(struct exchange *x, const Gantry__CtlLoggedIn *in)
-{
-	x->answer.set_token = str_dup(in->token);
-	x->answer.set_token_s = (unsigned)(in->valid_ms / 1000);
-	exchange__answer_json(x, 200,
-			      json_pack("{s:I, s:s}", "valid_s", (json_int_t)(in->valid_ms / 1000), "user", in->user));
-}
-
-/* Sends events in the format of EventSource, which reconnects with the last id that it received. The events have no
- * names, so one listener receives all of them. */
-static void on_events(struct exchange *x, const Gantry__CtlEvents *events)
-{
-	struct buf part = {0};
-
-	for (size_t i = 0; i < events->n_events; i++) {
-		const Gantry__Event *e = events->events[i];
-		json_t *json = view_event_json(e, false);
-		_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
-
-		json_decref(json);
-		buf_printf(&part, "id: %" PRIu64 "\ndata: %s\n\n", e->id, text);
-	}
-	x->begun = true;
-	x->callbacks.on_part(x->data, part.len ? part.data : (const void *)"", part.len);
-	buf_free(&part);
 }
 
 static void on_status(struct exchange *x, const Gantry__CtlStatus *status)
@@ -488,8 +393,8 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	case GANTRY__CTL_MESSAGE__BODY_ERROR:
 		if (x->found && exchange__take_error(x, m->error))
 			break;
-		answer_code(x, m->error->too_many ? 429 : problem_code(m->error->status, m->error->nobody),
-			    m->error->status, m->error->text);
+		exchange__answer_code(x, m->error->too_many ? 429 : problem_code(m->error->status, m->error->nobody),
+				      m->error->status, m->error->text);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_MODEL:
 		on_model(x, m);
@@ -501,13 +406,13 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		on_task(x, m->task);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_EVENTS:
-		on_events(x, m->events);
+		exchange__on_events(x, m->events);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_USAGE:
 		exchange__on_usage(x, m->usage);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_LOGGED_IN:
-		on_logged_in(x, m->logged_in);
+		exchange__on_logged_in(x, m->logged_in);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_STATUS:
 		on_status(x, m->status);
@@ -567,51 +472,6 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 
 /* ---- questions --------------------------------------------------------------------- */
 
-static void ask_stream(struct exchange *x, const struct exchange_request *request)
-{
-	x->is_stream = true;
-	x->question = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
-	x->question->body_case = GANTRY__CTL_MESSAGE__BODY_WATCH_EVENTS;
-	x->question->watch_events = PB_NEW(Gantry__CtlWatchEvents, gantry__ctl_watch_events__init);
-	x->question->watch_events->after_id =
-		strtoull(*request->last_event_id ? request->last_event_id : request->after, NULL, 10);
-	x->question->watch_events->follow = true;
-}
-
-static int ask_login(struct exchange *x, const char *address, struct err *err)
-{
-	json_t *whole = json_pack("{s:O}", "login", x->body ? x->body : json_null());
-	ProtobufCMessage *message = NULL;
-	int rc = pbjson_to_message(whole, &gantry__ctl_message__descriptor, &message, err);
-
-	json_decref(whole);
-	x->question = (Gantry__CtlMessage *)message;
-	if (rc == 0 && !x->question->login)
-		rc = -EINVAL;
-	if (rc < 0)
-		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "a login needs 'user' and 'password'");
-	pb_set_string(&x->question->login->address, address);
-	return 0;
-}
-
-/* Ends the session of the client's token. */
-static void ask_logout(struct exchange *x)
-{
-	Gantry__CmdTokenDelete *end = PB_NEW(Gantry__CmdTokenDelete, gantry__cmd_token_delete__init);
-	Gantry__Command *command = PB_NEW(Gantry__Command, gantry__command__init);
-	char name[CREDENTIAL_LOGIN_CHARS];
-
-	credential_login_name(x->token, name);
-	pb_set_string(&end->name, name);
-	command->body_case = GANTRY__COMMAND__BODY_TOKEN_DELETE;
-	command->token_delete = end;
-	x->question = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
-	x->question->body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
-	x->question->propose = PB_NEW(Gantry__CtlPropose, gantry__ctl_propose__init);
-	x->question->propose->command = command;
-	x->answer.set_token = str_dup("");
-}
-
 static json_t *read_body(const struct exchange_request *request, struct err *err)
 {
 	json_error_t why;
@@ -638,7 +498,7 @@ static int ask_route(struct exchange *x, const struct exchange_request *request,
 
 	if (r->patch && !x->dry_run) {
 		x->body = x->body ? x->body : json_object();
-		exchange__ask_model(x, r->patch->kinds, patch_object);
+		exchange__ask_patch(x);
 		return 0;
 	}
 	if (*request->if_match)
@@ -691,11 +551,11 @@ static int prepare(struct exchange *x, const struct exchange_request *request, s
 		exchange__ask_model(x, ALL_KINDS, answer_metrics);
 		x->question->model_request->metrics = true;
 	} else if (get && strcmp(request->path, "stream") == 0) {
-		ask_stream(x, request);
+		exchange__ask_stream(x, request);
 	} else if (strcmp(request->method, "POST") == 0 && strcmp(request->path, "login") == 0) {
-		rc = ask_login(x, request->address, err);
+		rc = exchange__ask_login(x, request->address, err);
 	} else if (strcmp(request->method, "POST") == 0 && strcmp(request->path, "logout") == 0) {
-		ask_logout(x);
+		exchange__ask_logout(x);
 	} else if (!route_find(request->method, request->path, &x->match)) {
 		rc = not_found(x, request, err);
 	} else if (x->match.collection) {
@@ -742,7 +602,8 @@ struct exchange *exchange_begin(uv_loop_t *loop, const char *socket, const struc
 	}
 	rc = prepare(x, request, &err);
 	if (rc < 0) {
-		answer_code(x, rc == -EOPNOTSUPP ? 405 : problem_code(err.status, false), err.status, err.text);
+		exchange__answer_code(x, rc == -EOPNOTSUPP ? 405 : problem_code(err.status, false), err.status,
+				      err.text);
 		return x;
 	}
 	if (rpc_connect_unix(loop, socket, 1u << FRAME_CTL, &rpc, x, &x->conn, &err) < 0) {

@@ -38,6 +38,8 @@ struct exchange {
 
 void exchange__answer_json(struct exchange *x, int status, json_t *json);
 void exchange__answer_problem(struct exchange *x, Gantry__Status status, bool nobody, const char *text);
+/* The same with this HTTP status code. */
+void exchange__answer_code(struct exchange *x, int code, Gantry__Status status, const char *text);
 void exchange__send_question(struct exchange *x);
 /* Makes x->next the question, and sends it. */
 void exchange__send_next(struct exchange *x);
@@ -45,6 +47,26 @@ void exchange__send_next(struct exchange *x);
 void exchange__ask_model(struct exchange *x, unsigned kinds, void (*use)(struct exchange *x));
 /* Gives clusterd x->answer_ms from now. */
 void exchange__wait(struct exchange *x);
+
+/* exchange_patch.c */
+
+/* Makes the first question of a route with a patch. */
+void exchange__ask_patch(struct exchange *x);
+/* Reads the object again and applies the PATCH to it, because another change came in between. Returns false if the
+ * request is not a PATCH. */
+bool exchange__patch_again(struct exchange *x);
+
+/* exchange_login.c */
+
+int exchange__ask_login(struct exchange *x, const char *address, struct err *err);
+/* Ends the session of the client's token. */
+void exchange__ask_logout(struct exchange *x);
+void exchange__on_logged_in(struct exchange *x, const Gantry__CtlLoggedIn *in);
+
+/* exchange_events.c */
+
+void exchange__ask_stream(struct exchange *x, const struct exchange_request *request);
+void exchange__on_events(struct exchange *x, const Gantry__CtlEvents *events);
 
 /* exchange_pools.c */
 
