@@ -170,6 +170,7 @@ static void test_a_right_that_ends_during_the_hashing_counts(void **state)
 /* The sanitizers check that the requests outlive their client, and end before the API. */
 static void test_a_client_may_leave_while_its_passwords_wait(void **state)
 {
+	unsigned idle = w.api->pending;
 	struct client c;
 
 	log_in_anna(&c, "admin");
@@ -178,7 +179,7 @@ static void test_a_client_may_leave_while_its_passwords_wait(void **state)
 	until_it_is_hashed();
 	drop_client(&c);
 	UNTIL(!w.api->hashing);
-	assert_int_equal(w.api->pending, 0);
+	assert_int_equal(w.api->pending, idle);
 	assert_true(has_password("otto", "long enough"));
 }
 
