@@ -50,6 +50,9 @@ _/var/lib/gantry/transfers/_
 _/var/lib/gantry/audit.db_
 	The audit log of all hosts; see *audit* in *clusterctl*(8).
 
+_/var/lib/gantry/usage.db_
+	The usage history of all domains and hosts.
+
 _/run/gantry/ctl.sock_
 	The socket for clusterctl and gantry-httpd; users other than root need a token. Other hosts connect to TCP
 	port 8001, over TLS.
