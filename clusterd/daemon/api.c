@@ -66,7 +66,7 @@ void api__error(struct api_client *client, uint64_t id, Gantry__Status status, c
 
 /* ---- proposals of clients */
 
-struct api_request *api__request_new(struct api_client *client, uint64_t id)
+struct api_request *api__request_later(struct api_client *client, uint64_t id, const Gantry__Actor *by)
 {
 	struct api_request *r;
 
@@ -79,10 +79,19 @@ struct api_request *api__request_new(struct api_client *client, uint64_t id)
 	r->api = client->api;
 	r->client = client;
 	r->id = id;
-	r->by = api__actor(client, id);
+	r->by = pb_clone(by);
 	r->next = client->requests;
 	client->requests = r;
 	client->n_requests++;
+	return r;
+}
+
+struct api_request *api__request_new(struct api_client *client, uint64_t id)
+{
+	Gantry__Actor *by = api__actor(client);
+	struct api_request *r = api__request_later(client, id, by);
+
+	gantry__actor__free_unpacked(by, NULL);
 	return r;
 }
 
@@ -143,8 +152,7 @@ void api__propose(struct api_request *r, Gantry__Command *command)
 	Gantry__Command own = *command;
 
 	api__sign(r, &own);
-	if (!r->then)
-		pb_pack(&own, &r->command);
+	pb_pack(&own, &r->command);
 	r->api->ops.propose(r->api->data, &own, api__on_result, r);
 	free(own.object);
 }
@@ -187,6 +195,7 @@ static void deny(struct api_client *client, const char *why)
 {
 	/* Hosts send these by themselves, also before the others know them. */
 	if (client->message->body_case != GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCH &&
+	    client->message->body_case != GANTRY__CTL_MESSAGE__BODY_USAGE_PULL &&
 	    client->message->body_case != GANTRY__CTL_MESSAGE__BODY_CA_KEY &&
 	    client->message->body_case != GANTRY__CTL_MESSAGE__BODY_LINK)
 		api__audit(client, STATUS(PERMISSION), why);
@@ -265,7 +274,7 @@ static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 {
 	switch (m->body_case) {
 	case GANTRY__CTL_MESSAGE__BODY_PROPOSE:
-		api__on_propose(client, m->id, m->propose->command);
+		api__on_propose(client, m->id, NULL, m->propose->command);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_LOGIN:
 		api__on_login(client, m->id, m->login);

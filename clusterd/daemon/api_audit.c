@@ -41,8 +41,9 @@ static char *own_address(const struct api_client *client)
 	return peer ? str_dup(peer) : str_printf("%.*s", port ? (int)(port - label) : 0, label);
 }
 
-static Gantry__Actor *actor_of(const struct api_client *client, const Gantry__CtlMessage *m)
+Gantry__Actor *api__actor(const struct api_client *client)
 {
+	const Gantry__CtlMessage *m = client->message;
 	const struct model *model = client->api->ops.model(client->api->data);
 	Gantry__Actor *by = PB_NEW(Gantry__Actor, gantry__actor__init);
 	bool trusted = client->remote ? rpc_conn_peer(client->conn) != NULL : !client->stranger;
@@ -68,28 +69,10 @@ static Gantry__Actor *actor_of(const struct api_client *client, const Gantry__Ct
 	return by;
 }
 
-Gantry__Actor *api__actor(const struct api_client *client, uint64_t id)
-{
-	Gantry__Actor unknown = GANTRY__ACTOR__INIT;
-
-	if (client->message)
-		return actor_of(client, client->message);
-	for (const struct api_request *r = client->requests; r; r = r->next)
-		if (r->id == id)
-			return pb_clone(r->by);
-	unknown.host = (char *)client->api->config.host;
-	return pb_clone(&unknown);
-}
-
 void api__sign(const struct api_request *r, Gantry__Command *command)
 {
 	command->by = r->by;
 	command->object = audit_entry_object(r->api->ops.model(r->api->data), command);
-	/* A login has no user until it creates its session. */
-	if (!*r->by->user && command->body_case == GANTRY__COMMAND__BODY_TOKEN_ADD && command->token_add->token) {
-		pb_set_string(&r->by->user, command->token_add->token->user);
-		pb_set_string(&r->by->token, command->token_add->token->name);
-	}
 }
 
 /* ---- recording */
@@ -103,19 +86,35 @@ static void record(struct api *api, Gantry__AuditEntry *e, Gantry__Status status
 		gantry__audit_entry__free_unpacked(e, NULL);
 }
 
-void api__audit(struct api_client *client, Gantry__Status status, const char *why)
+void api__audit_later(struct api *api, const Gantry__Actor *by, const Gantry__CtlMessage *m, Gantry__Status status,
+		      const char *why)
 {
-	const struct model *model = client->api->ops.model(client->api->data);
-	Gantry__Actor *by = actor_of(client, client->message);
-	Gantry__AuditEntry *e = audit_entry_of_request(model, by, client->message, audit_log_now());
+	Gantry__AuditEntry *e = audit_entry_of_request(api__model(api), by, m, audit_log_now());
 
 	/* Strangers do not get to write texts into the log. */
 	if (!*by->user) {
 		pb_set_string(&e->object, NULL);
 		pb_set_string(&e->details, NULL);
 	}
-	record(client->api, e, status, why);
+	record(api, e, status, why);
+}
+
+void api__audit(struct api_client *client, Gantry__Status status, const char *why)
+{
+	Gantry__Actor *by = api__actor(client);
+
+	api__audit_later(client->api, by, client->message, status, why);
 	gantry__actor__free_unpacked(by, NULL);
+}
+
+void api__audit_as(struct api_client *client, const char *action, const char *object, Gantry__Status status,
+		   const char *why)
+{
+	Gantry__AuditEntry *e = audit_entry_new(NULL, action, audit_log_now());
+
+	e->by = api__actor(client);
+	pb_set_string(&e->object, object);
+	record(client->api, e, status, why);
 }
 
 void api__audit_checked(struct api_client *client, const struct err *refusal)
@@ -147,10 +146,11 @@ void api__audit_unlogged(struct api_request *r, const Gantry__CommandResult *res
 void api__audit_login(struct api *api, const Gantry__Actor *from, const char *user, const char *why)
 {
 	Gantry__AuditEntry *e = audit_entry_new(from, "login", audit_log_now());
-	bool known = access_user(api->ops.model(api->data), user) != NULL;
+	bool unknown = user && !access_user(api__model(api), user);
 
-	pb_set_string(&e->by->user, known ? user : NULL);
-	record(api, e, STATUS(PERMISSION), known ? why : "there is no such user");
+	if (user)
+		pb_set_string(&e->by->user, unknown ? NULL : user);
+	record(api, e, STATUS(PERMISSION), unknown ? "there is no such user" : why);
 }
 
 /* ---- queries */

@@ -21,11 +21,6 @@ struct api_factor_user {
 	uint32_t password; /* a hash of the password with which they were sent */
 };
 
-static const struct model *model_of(const struct api *api)
-{
-	return api->ops.model(api->data);
-}
-
 static void forget(struct api_factor_user **at)
 {
 	struct api_factor_user *u = *at;
@@ -46,7 +41,7 @@ static struct api_factor_user *remembered(struct api *api, const char *name)
 	struct api_factor_user **at = &api->factor_users;
 
 	while (*at && strcmp((*at)->name, name) != 0)
-		if (access_user(model_of(api), (*at)->name))
+		if (access_user(api__model(api), (*at)->name))
 			at = &(*at)->next;
 		else
 			forget(at);
@@ -100,7 +95,7 @@ static Gantry__FactorShown *shown(const Gantry__SecondFactor *f)
 
 void api__ask_for_factor(struct api_request *r, const Gantry__CommandResult *result)
 {
-	const Gantry__User *user = access_user(model_of(r->api), r->name);
+	const Gantry__User *user = access_user(api__model(r->api), r->name);
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	struct err err = {0};
 
@@ -164,7 +159,7 @@ static int check_key(struct api *api, const Gantry__User *user, const Gantry__Ke
 
 		if (f->key_id.len == 0 || !pb_same_bytes(&f->key_id, &key->id))
 			continue;
-		if (webauthn_verify(model_of(api), key, challenge, f, &counter, err) < 0)
+		if (webauthn_verify(api__model(api), key, challenge, f, &counter, err) < 0)
 			return -EACCES;
 		if (!access_factor_is_fresh(f, counter))
 			return err_set(
@@ -180,7 +175,7 @@ static int check_key(struct api *api, const Gantry__User *user, const Gantry__Ke
 
 int api__check_factor(struct api *api, const Gantry__CtlLogin *login, Gantry__FactorUse *use, struct err *err)
 {
-	const Gantry__User *user = access_user(model_of(api), login->user);
+	const Gantry__User *user = access_user(api__model(api), login->user);
 
 	if (!user || user->n_factors == 0)
 		return 0;
@@ -210,7 +205,7 @@ static void list(struct api_client *client, uint64_t id, const Gantry__User *use
 static int offer_key(struct api *api, const char *user, const char *page, Gantry__CtlFactorOffer *offer,
 		     struct err *err)
 {
-	_cleanup_free_ char *origin = webauthn_origin(model_of(api), page);
+	_cleanup_free_ char *origin = webauthn_origin(api__model(api), page);
 
 	if (!origin)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
@@ -224,7 +219,7 @@ static int offer(struct api_client *client, uint64_t id, const char *user, const
 	Gantry__CtlFactorOffer *body = PB_NEW(Gantry__CtlFactorOffer, gantry__ctl_factor_offer__init);
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	int rc = *c->origin ? offer_key(client->api, user, c->origin, body, err)
-			    : totp_offer(model_of(client->api)->state->cluster_name, user, body, err);
+			    : totp_offer(api__model(client->api)->state->cluster_name, user, body, err);
 
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_FACTOR_OFFER;
 	message.factor_offer = body;
@@ -259,7 +254,7 @@ static int register_totp(const Gantry__CtlFactors *c, Gantry__SecondFactor *f, s
 
 static int add(struct api_client *client, uint64_t id, char *user, const Gantry__CtlFactors *c, struct err *err)
 {
-	const struct model *m = model_of(client->api);
+	const struct model *m = api__model(client->api);
 	_cleanup_free_ char *challenge = c->key ? take_challenge(client->api, user) : NULL;
 	Gantry__CmdFactorAdd body = GANTRY__CMD_FACTOR_ADD__INIT;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
@@ -295,7 +290,7 @@ static void delete_factors(struct api_client *client, uint64_t id, char *user, c
 static int check_request(struct api_client *client, const Gantry__User *user, const Gantry__CtlFactors *c,
 			 struct err *err)
 {
-	const Gantry__Token *token = client->user ? access_token(model_of(client->api), client->token) : NULL;
+	const Gantry__Token *token = client->user ? access_token(api__model(client->api), client->token) : NULL;
 
 	if (!user)
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no user '%.*s'; see 'clusterctl user list'",
@@ -314,7 +309,7 @@ static int check_request(struct api_client *client, const Gantry__User *user, co
 
 void api__on_factors(struct api_client *client, uint64_t id, const Gantry__CtlFactors *c)
 {
-	const Gantry__User *user = *c->user ? access_user(model_of(client->api), c->user) : client->user;
+	const Gantry__User *user = *c->user ? access_user(api__model(client->api), c->user) : client->user;
 	struct err err = {0};
 	int rc = check_request(client, user, c, &err);
 
@@ -326,6 +321,8 @@ void api__on_factors(struct api_client *client, uint64_t id, const Gantry__CtlFa
 		delete_factors(client, id, user->name, c->name);
 	else if (rc == 0)
 		list(client, id, user);
+	if (rc < 0 && err_status(&err, rc) == STATUS(PERMISSION))
+		api__audit(client, STATUS(PERMISSION), err.text);
 	if (rc < 0)
 		api__error(client, id, (Gantry__Status)err_status(&err, rc), "%s", err.text);
 }

@@ -50,7 +50,7 @@ struct api_request {
 	void (*then)(struct api_request *r, const Gantry__CommandResult *result); /* NULL: answer with the result */
 	char *user;								  /* who sent the request; NULL: root */
 	Gantry__Actor *by;
-	struct buf command;	       /* the user's command, packed */
+	struct buf command;	       /* what was proposed, packed */
 	Gantry__CtlJoined *joined;     /* join: the answer if the host is accepted */
 	char *secret, *name, *address; /* join: the token, and the host that uses it; login: the new token */
 };
@@ -146,6 +146,11 @@ struct api {
 	void *closed_data;
 };
 
+static inline const struct model *api__model(const struct api *api)
+{
+	return api->ops.model(api->data);
+}
+
 /* ---- api_tpm_keys.c */
 /* Notes the key for a restore that this client may ask for next. */
 void api__tpm_key_note(struct api *api, const Gantry__Backup *backup);
@@ -181,20 +186,25 @@ void api__transfers_review(struct api *api);
 void api__transfers_client_gone(struct api_client *client);
 
 /* ---- api_audit.c */
-/* Returns who has sent the request with this id: the current one, or an unanswered one that goes on with another
- * proposal. Owner: caller. */
-Gantry__Actor *api__actor(const struct api_client *client, uint64_t id);
+/* Returns who has sent the client's current request. Work that goes on later has to keep this. Owner: caller. */
+Gantry__Actor *api__actor(const struct api_client *client);
 /* Sets the command's `by`, which it borrows, and its `object`, which the caller frees. */
 void api__sign(const struct api_request *r, Gantry__Command *command);
 /* Records the client's current request. */
 void api__audit(struct api_client *client, Gantry__Status status, const char *why);
-/* Records it if it is worth an entry, after its rights were checked. refusal NULL: it is allowed. */
+/* Records a request that was received earlier. */
+void api__audit_later(struct api *api, const Gantry__Actor *by, const Gantry__CtlMessage *m, Gantry__Status status,
+		      const char *why);
+/* Records the client's current request by these words, for a request that does not name its object. */
+void api__audit_as(struct api_client *client, const char *action, const char *object, Gantry__Status status,
+		   const char *why);
+/* Records the current request if it is worth an entry, after its rights were checked. refusal NULL: it is allowed. */
 void api__audit_checked(struct api_client *client, const struct err *refusal);
 /* Records a client's command if it has ended without reaching the replicated log. */
 void api__audit_unlogged(struct api_request *r, const Gantry__CommandResult *result);
 /* Records a refused login. from: api_request.by of the login. user: the name that the client gave; it is left out
- * unless such a user exists, because it may be a password. why: for auditors, without secrets. A login that succeeds
- * needs no call: api__propose() of its TOKEN_ADD records it. */
+ * unless such a user exists, because it may be a password; NULL: the user is that of `from`. why: for auditors, without
+ * secrets. A login that succeeds needs no call: the command of api__begin_session() records it. */
 void api__audit_login(struct api *api, const Gantry__Actor *from, const char *user, const char *why);
 /* Returns false if the request is not about the audit log. */
 bool api__on_audit(struct api_client *client, const Gantry__CtlMessage *m);
@@ -208,6 +218,8 @@ void api__error(struct api_client *client, uint64_t id, Gantry__Status status, c
 	__attribute__((format(printf, 4, 5)));
 /* Creates a request for a proposal. Returns NULL if the client has too many, after sending it an error. */
 struct api_request *api__request_new(struct api_client *client, uint64_t id);
+/* The same for a request that was received earlier. Copies `by`. */
+struct api_request *api__request_later(struct api_client *client, uint64_t id, const Gantry__Actor *by);
 /* Proposes the command, and sends the result to the client if it is still connected. */
 void api__propose(struct api_request *r, Gantry__Command *command);
 /* Ends the request with this result, without proposing anything. */
@@ -241,8 +253,8 @@ void api__watches_end(struct api_client *client, const char *why);
 bool api__on_users(struct api_client *client, const Gantry__CtlMessage *m);
 /* Marks the secret parameters of fence devices in a command, whether or not the client has. command may be NULL. */
 void api__mark_fence_secrets(Gantry__Command *command);
-/* command: NULL if the client sent none. */
-void api__on_propose(struct api_client *client, uint64_t id, Gantry__Command *command);
+/* by: who has asked for it earlier; NULL: it is the current request. command: NULL if the client sent none. */
+void api__on_propose(struct api_client *client, uint64_t id, const Gantry__Actor *by, Gantry__Command *command);
 /* Returns -ENOSPC with a text if the pools have no room for these clones. */
 int api__clone_room(const struct api *api, const Gantry__CmdDomainClone *c, struct err *err);
 void api__on_status(struct api_client *client, uint64_t id);

@@ -280,7 +280,7 @@ static void answer_again(struct api_request *r, const Gantry__CtlJoin *join)
 static void replaced(struct api_request *old, const Gantry__CommandResult *result)
 {
 	struct api_request *r =
-		result->status == STATUS(OK) && old->client ? api__request_new(old->client, old->id) : NULL;
+		result->status == STATUS(OK) && old->client ? api__request_later(old->client, old->id, old->by) : NULL;
 
 	if (!r) {
 		old->api->join_running = false;

@@ -81,6 +81,8 @@ void api__begin_session(struct api_request *r, const char *user, Gantry__FactorU
 	}
 	credential_hash(secret, hash);
 	credential_login_name(secret, name);
+	pb_set_string(&r->by->user, user);
+	pb_set_string(&r->by->token, name);
 	token.name = name;
 	token.user = r->name;
 	token.hash = hash;
@@ -111,6 +113,7 @@ static void propose_session(struct api_login *l)
 		l->request->name = str_dup(l->user);
 	} else {
 		log_warning("a login as '%.60s' with the right password was refused: %s", l->user, err.text);
+		api__audit_login(l->api, l->request->by, l->user, err.text);
 	}
 	api__refuse(l->request, STATUS(PERMISSION), err.text);
 }

@@ -23,11 +23,6 @@ struct api_oidc_run {
 	uint64_t began_ms;
 };
 
-static const struct model *model_of(const struct api *api)
-{
-	return api->ops.model(api->data);
-}
-
 static char *text_of(const json_t *object, const char *key)
 {
 	return (char *)(json_string_value(json_object_get(object, key)) ?: "");
@@ -51,7 +46,7 @@ static void answer(struct api_request *r, Gantry__CtlMessage *message)
 
 static void send_provider(struct api_client *client, uint64_t id, uint32_t keys)
 {
-	const Gantry__Access *access = model_of(client->api)->state->access;
+	const Gantry__Access *access = api__model(client->api)->state->access;
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlOidcIs is = GANTRY__CTL_OIDC_IS__INIT;
 
@@ -86,17 +81,34 @@ static void send_offer(struct api_request *r, const Gantry__OidcJob *job, const 
 /* r->secret: the subject; r->name: the user's name. The model has the user now, unless there is no role. */
 static void on_user(struct api_request *r, const Gantry__CommandResult *result)
 {
-	const Gantry__User *user = access_oidc_user(model_of(r->api), r->secret);
+	const Gantry__User *user = access_oidc_user(api__model(r->api), r->secret);
 	struct api_request *session;
 
-	if (result->status != STATUS(OK) || !r->client) {
+	if (result->status != STATUS(OK)) {
+		/* The command was in the replicated log, so the model has refused it. */
+		if (result->log_index)
+			api__audit_login(r->api, r->by, NULL, result->text);
 		send_error(r, result);
 	} else if (!user) {
-		api__error(r->client, r->id, STATUS(PERMISSION),
-			   "user '%s' is in no group that has a role here: ask an administrator", r->name);
-	} else if ((session = api__request_new(r->client, r->id))) {
+		_cleanup_free_ char *why = str_printf("user '%s' is in no group that has a role here", r->name);
+
+		api__audit_login(r->api, r->by, NULL, why);
+		if (r->client)
+			api__error(r->client, r->id, STATUS(PERMISSION), "%s: ask an administrator", why);
+	} else if (r->client && (session = api__request_later(r->client, r->id, r->by))) {
 		api__begin_session(session, user->name, NULL);
 	}
+}
+
+/* Returns the user that this is, or is about to become; otherwise NULL. The provider's name for a person may be that of
+ * somebody else here. */
+static const char *user_of(const struct model *m, const Gantry__CmdOidcUser *c)
+{
+	const Gantry__User *known = access_oidc_user(m, c->subject);
+
+	if (known)
+		return known->name;
+	return c->n_groups > 0 && !access_user(m, c->name) ? c->name : NULL;
 }
 
 /* Only groups with a role get into the log of commands. */
@@ -113,7 +125,7 @@ static void propose_user(struct api_request *r, const Gantry__OidcJob *job, cons
 	json_array_foreach (groups, i, one) {
 		const char *group = json_string_value(one) ?: "";
 
-		if (access_group_has_role(model_of(r->api), group) &&
+		if (access_group_has_role(api__model(r->api), group) &&
 		    !pb_string_among(user->groups, user->n_groups, group))
 			pb_string_append(&user->groups, &user->n_groups, group);
 	}
@@ -123,6 +135,7 @@ static void propose_user(struct api_request *r, const Gantry__OidcJob *job, cons
 		log_warning("no group of '%s' has a role; the OpenID provider has sent %.*s", user->name,
 			    GROUPS_LOGGED_CHARS, text ?: "none");
 	}
+	pb_set_string(&r->by->user, user_of(api__model(r->api), user));
 	r->secret = str_dup(user->subject);
 	r->name = str_dup(user->name);
 	r->then = on_user;
@@ -132,15 +145,24 @@ static void propose_user(struct api_request *r, const Gantry__OidcJob *job, cons
 	gantry__cmd_oidc_user__free_unpacked(user, NULL);
 }
 
+static void refuse(struct api_request *r, const Gantry__OidcJob *job, const json_t *said)
+{
+	bool refused = json_integer_value(json_object_get(said, "status")) == STATUS(PERMISSION);
+	const char *text = text_of(said, "error");
+	/* The provider's own words follow the colon, and may quote the code. Only the client gets them. */
+	const char *end = refused && job->login ? strstr(text, ": ") : NULL;
+	_cleanup_free_ char *why = str_printf("%.*s", (int)(end ? (size_t)(end - text) : strlen(text)), text);
+
+	log_warning("%s", why);
+	if (refused && job->login)
+		api__audit_login(r->api, r->by, NULL, why);
+	api__refuse(r, refused ? STATUS(PERMISSION) : STATUS(UNAVAILABLE), text);
+}
+
 static void use_answer(struct api_request *r, const Gantry__OidcJob *job, const json_t *said)
 {
 	if (json_object_get(said, "error")) {
-		log_warning("%s", text_of(said, "error"));
-		api__refuse(r,
-			    json_integer_value(json_object_get(said, "status")) == STATUS(PERMISSION)
-				    ? STATUS(PERMISSION)
-				    : STATUS(UNAVAILABLE),
-			    text_of(said, "error"));
+		refuse(r, job, said);
 	} else if (!job->login) {
 		if (r->client)
 			send_provider(r->client, r->id, (uint32_t)json_integer_value(json_object_get(said, "keys")));
@@ -268,7 +290,7 @@ void api__on_oidc_login(struct api_client *client, uint64_t id, const Gantry__Oi
 	if (!r)
 		return;
 	r->then = send_error;
-	job.provider = (Gantry__OidcProvider *)access_oidc(model_of(client->api));
+	job.provider = (Gantry__OidcProvider *)access_oidc(api__model(client->api));
 	job.login = &login;
 	if (!*login.code)
 		login.ticket = ticket;
@@ -298,6 +320,6 @@ void api__on_oidc_ask(struct api_client *client, uint64_t id, const Gantry__CtlO
 	if (!r)
 		return;
 	r->then = send_error;
-	job.provider = (Gantry__OidcProvider *)access_oidc(model_of(client->api));
+	job.provider = (Gantry__OidcProvider *)access_oidc(api__model(client->api));
 	start(r, &job, "administrators");
 }

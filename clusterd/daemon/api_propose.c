@@ -126,7 +126,7 @@ static const ProtobufCFieldDescriptor *find_long_text(const ProtobufCMessage *m)
 	return found;
 }
 
-void api__on_propose(struct api_client *client, uint64_t id, Gantry__Command *command)
+void api__on_propose(struct api_client *client, uint64_t id, const Gantry__Actor *by, Gantry__Command *command)
 {
 	const struct model *model = client->api->ops.model(client->api->data);
 	const char *only = command ? command_only_by(command, BY_USER) : NULL;
@@ -160,7 +160,7 @@ void api__on_propose(struct api_client *client, uint64_t id, Gantry__Command *co
 	command->epoch = 0;
 	if (!complete(client, id, command))
 		return;
-	r = api__request_new(client, id);
+	r = by ? api__request_later(client, id, by) : api__request_new(client, id);
 	if (!r)
 		return;
 	api__transfer_follow(r, command);

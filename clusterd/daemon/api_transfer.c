@@ -13,9 +13,9 @@
 
 #include "cluster/derived.h"
 #include "cluster/image_place.h"
-#include "cluster/volume_name.h"
 #include "clusterd/daemon/api_internal.h"
 #include "clusterd/daemon/spool.h"
+#include "clusterd/daemon/upload_check.h"
 #include "lib/cleanup.h"
 #include "lib/limits.h"
 #include "lib/log.h"
@@ -31,9 +31,10 @@ struct transfer {
 	Gantry__Transfer *shown;
 	Gantry__CtlUploadBegin *upload; /* NULL: it is an export */
 	Gantry__ImageFile *image;	/* for its command */
+	Gantry__Actor *by;		/* who has begun it */
 	struct spool_file *file;
 	char sha256[SPOOL_SHA256_CHARS + 1]; /* of a complete upload */
-	bool is_disc;
+	bool is_disc, was_read;
 	struct api_request *proposed; /* its command, until that has a result */
 	bool deleted;		      /* an export that nobody wants, but whose task still writes the file */
 	uint64_t used_ms;
@@ -90,6 +91,7 @@ static void drop(struct api *api, struct transfer *t)
 	gantry__transfer__free_unpacked(t->shown, NULL);
 	gantry__ctl_upload_begin__free_unpacked(t->upload, NULL);
 	gantry__image_file__free_unpacked(t->image, NULL);
+	gantry__actor__free_unpacked(t->by, NULL);
 	free(t);
 	if (!api->transfers->all)
 		uv_timer_stop(&api->transfers->timer);
@@ -137,6 +139,14 @@ static void refuse_unknown(struct api_client *client, uint64_t id, const char *t
 	api__error(client, id, STATUS(NO_SUCH),
 		   "%s has no transfer '%.40s': it has ended, or belongs to another host; begin it again",
 		   client->api->config.host, transfer);
+}
+
+/* Records the current request in the audit log. refusal NULL: it is allowed. */
+static void audit(struct api_client *client, const char *action, const struct transfer *t, const struct err *refusal)
+{
+	_cleanup_free_ char *volume = str_printf("%s/%s", t->shown->pool, t->shown->name);
+
+	api__audit_as(client, action, volume, refusal ? STATUS(PERMISSION) : STATUS(OK), refusal ? refusal->text : "");
 }
 
 /* ---- steps */
@@ -272,7 +282,8 @@ static void propose(struct api_client *client, uint64_t id, struct transfer *t, 
 	_cleanup_free_ char *name = str_dup(t->shown->id);
 	Gantry__Command *command = pb_clone(like);
 
-	api__on_propose(client, id, command);
+	/* An export is proposed when its file exists, which is after its request. */
+	api__on_propose(client, id, t->upload ? NULL : t->by, command);
 	gantry__command__free_unpacked(command, NULL);
 	t = find(client->api, name);
 	if (t && !is_busy(t))
@@ -317,6 +328,7 @@ static struct transfer *begin(struct api_client *client, uint64_t id, const char
 	}
 	uuid_make(random, uuid);
 	t = mem_alloc(sizeof(*t));
+	t->by = api__actor(client);
 	t->image = PB_NEW(Gantry__ImageFile, gantry__image_file__init);
 	t->shown = PB_NEW(Gantry__Transfer, gantry__transfer__init);
 	pb_set_string(&t->shown->id, uuid);
@@ -370,12 +382,13 @@ static void on_created(const struct step *s, struct transfer *t, const struct sp
 /* ---- uploads */
 
 /* The file counts with its whole size. The agent checks again when it knows the size of the disk in it. */
-static int check_pool_room(const struct api *api, const Gantry__Pool *p, uint64_t need, struct err *err)
+static int check_pool_room(const struct api *api, const Gantry__CtlUploadBegin *c, struct err *err)
 {
+	const Gantry__Pool *p = model_pool(api__model(api), c->pool);
 	const Gantry__Host *h = model_host(api->ops.model(api->data), api->config.host);
 	const Gantry__HostSoft *soft = h ? soft_state_host(api->ops.soft(api->data), h->node_id) : NULL;
 	const Gantry__PoolReport *report = soft ? derived_pool_report(soft, p) : NULL;
-	uint64_t room;
+	uint64_t need = c->size_bytes, room;
 
 	if (!report || !report->ok)
 		return 0;
@@ -390,38 +403,6 @@ static int check_pool_room(const struct api *api, const Gantry__Pool *p, uint64_
 					     need >> 20, p->name, room >> 20);
 }
 
-/* The model checks the volume only after the upload, which may take hours. */
-static int check_upload(const struct api *api, const Gantry__CtlUploadBegin *c, struct err *err)
-{
-	const struct model *m = api->ops.model(api->data);
-	const Gantry__Pool *p = model_pool(m, c->pool);
-	size_t digits = strspn(c->sha256, "0123456789abcdefABCDEF");
-
-	if (!p)
-		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no pool '%.60s'; see 'clusterctl pool list'",
-				      c->pool);
-	if (!volume_name_ok(c->name))
-		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
-				      "invalid volume name '%.60s': use " VOLUME_NAME_RULE ", at most %d characters",
-				      c->name, LIMIT_NAME_CHARS);
-	if (model_volume(m, c->pool, c->name))
-		return err_set_status(err, EEXIST, STATUS(EXISTS), "volume '%s/%s' exists already: take another name",
-				      c->pool, c->name);
-	if (c->size_bytes == 0)
-		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "the file is empty, or size_bytes is missing");
-	if (c->sha256[digits] != '\0' || (digits != 0 && digits != SPOOL_SHA256_CHARS))
-		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
-				      "invalid sha256 '%.70s': it has %d hexadecimal digits", c->sha256,
-				      SPOOL_SHA256_CHARS);
-	return check_pool_room(api, p, c->size_bytes, err);
-}
-
-static bool is_same_file(const Gantry__CtlUploadBegin *a, const Gantry__CtlUploadBegin *b)
-{
-	return a->size_bytes == b->size_bytes && a->modified_ms == b->modified_ms &&
-	       strcasecmp(a->sha256, b->sha256) == 0;
-}
-
 static void on_upload(struct api_client *client, uint64_t id, const Gantry__CtlUploadBegin *c)
 {
 	struct transfer *t = client->api->transfers->all;
@@ -432,11 +413,11 @@ static void on_upload(struct api_client *client, uint64_t id, const Gantry__CtlU
 		t = t->next;
 	/* The user has repaired a file that could not be imported. */
 	if (t && *t->sha256 && *t->shown->reason && t->shown->state == STATE(UPLOADING) &&
-	    !is_same_file(t->upload, c)) {
+	    !upload_is_same_file(t->upload, c)) {
 		drop(client->api, t);
 		t = NULL;
 	}
-	if (t && is_same_file(t->upload, c)) {
+	if (t && upload_is_same_file(t->upload, c)) {
 		t->used_ms = uv_now(client->api->loop);
 		show(client, id, t);
 	} else if (t) {
@@ -444,7 +425,7 @@ static void on_upload(struct api_client *client, uint64_t id, const Gantry__CtlU
 			       "you have begun it with another file or checksum: delete the transfer %s first",
 			       t->shown->id);
 		refuse(client, id, t, &err);
-	} else if (check_upload(client->api, c, &err) < 0) {
+	} else if (upload_check(api__model(client->api), c, &err) < 0 || check_pool_room(client->api, c, &err) < 0) {
 		api__error(client, id, (Gantry__Status)err.status, "%s", err.text);
 	} else if ((t = begin(client, id, c->pool, c->name, c->size_bytes))) {
 		t->upload = pb_clone(c);
@@ -613,12 +594,14 @@ static int check_state(const struct transfer *t, Gantry__TransferState needed, s
 					 : err_set_status(err, EBUSY, STATUS(CONSTRAINT), "%s", words[t->shown->state]);
 }
 
-static int check_use(const struct api_client *client, const struct transfer *t, const Gantry__CtlTransferAsk *c,
+static int check_use(struct api_client *client, const struct transfer *t, const Gantry__CtlTransferAsk *c,
 		     struct err *err)
 {
 	int rc = check_rights(client, t, err);
 
-	if (rc == 0)
+	if (rc < 0)
+		audit(client, t->upload ? "volume_upload" : "volume_download", t, err);
+	else
 		rc = check_state(t, c->verb == VERB(READ) ? STATE(READY) : STATE(UPLOADING), err);
 	if (rc == 0 && c->data.len > LIMIT_TRANSFER_PART_BYTES)
 		rc = err_set_status(err, EMSGSIZE, STATUS(BAD_DATA), "a part has at most %u bytes",
@@ -636,6 +619,10 @@ static void use(struct api_client *client, uint64_t id, struct transfer *t, cons
 		return;
 	}
 	t->used_ms = uv_now(api->loop);
+	/* One entry for each download, not for each of its parts. */
+	if (c->verb == VERB(READ) && (c->offset == 0 || !t->was_read))
+		audit(client, "volume_download", t, NULL);
+	t->was_read |= c->verb == VERB(READ);
 	if (c->verb == VERB(FINISH))
 		finish(client, id, t, c->format);
 	else if (c->verb == VERB(READ))
@@ -653,6 +640,7 @@ static void delete_transfer(struct api_client *client, uint64_t id, struct trans
 		refuse(client, id, t, &err);
 		return;
 	}
+	audit(client, "transfer_delete", t, NULL);
 	show(client, id, t);
 	t->deleted = true;
 	if (!is_busy(t))

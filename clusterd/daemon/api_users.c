@@ -219,6 +219,8 @@ static void finish(struct api_hashing *h)
 	}
 	if (h->rc == 0)
 		h->rc = check_again(r->api, h->asked, &h->err);
+	if (h->rc < 0 && err_status(&h->err, h->rc) == STATUS(PERMISSION))
+		api__audit_later(r->api, r->by, h->asked, STATUS(PERMISSION), h->err.text);
 	if (h->rc < 0)
 		api__refuse(r, err_status(&h->err, h->rc), h->err.text);
 	else
@@ -353,6 +355,8 @@ static void on_change(struct api_client *client, const Gantry__CtlMessage *m)
 	if (rc == 0 && current_password(m))
 		rc = check_own(client, &err);
 	if (rc < 0) {
+		if (err.status == STATUS(PERMISSION))
+			api__audit(client, STATUS(PERMISSION), err.text);
 		api__error(client, m->id, (Gantry__Status)err.status, "%s", err.text);
 		return;
 	}

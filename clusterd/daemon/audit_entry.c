@@ -110,6 +110,10 @@ char *audit_entry_object(const struct model *m, const Gantry__Command *command)
 	const Gantry__Task *task;
 	const char *action;
 
+	if (command->body_case == GANTRY__COMMAND__BODY_FACTOR_ADD)
+		return plain_text(command->factor_add->user, LIMIT_NAME_CHARS);
+	if (command->body_case == GANTRY__COMMAND__BODY_FACTOR_DELETE)
+		return plain_text(command->factor_delete->user, LIMIT_NAME_CHARS);
 	/* Its domain is only where the role applies. */
 	if (command->body_case != GANTRY__COMMAND__BODY_GRANT_SET)
 		access_of_command(command, &on);
@@ -121,19 +125,23 @@ char *audit_entry_object(const struct model *m, const Gantry__Command *command)
 
 /* ---- details */
 
-/* Removes the values of the parameters of fence devices: their sender may not have marked a password. */
-static void drop_parameters(json_t *json)
+/* Removes what may be a secret in a field that is not marked: the values of the parameters of fence devices, and a
+ * server's URL with a user or a path, which the model will refuse. */
+static void drop_unmarked(json_t *json)
 {
+	const char *scheme_end = strstr(json_string_value(json_object_get(json, "server")) ?: "", "://");
 	json_t *value;
 	const char *key;
 	size_t i;
 
+	if (scheme_end && strpbrk(scheme_end + strlen("://"), "@/?"))
+		json_object_del(json, "server");
 	json_array_foreach (json_object_get(json, "params"), i, value)
 		json_object_del(value, "value");
 	json_array_foreach (json, i, value)
-		drop_parameters(value);
+		drop_unmarked(value);
 	json_object_foreach (json, key, value)
-		drop_parameters(value);
+		drop_unmarked(value);
 }
 
 static void set_details(Gantry__AuditEntry *e, const ProtobufCMessage *body)
@@ -144,7 +152,7 @@ static void set_details(Gantry__AuditEntry *e, const ProtobufCMessage *body)
 
 	secrets_hide(shown);
 	json = pbjson_from_message(shown, false);
-	drop_parameters(json);
+	drop_unmarked(json);
 	/* What users type into a guest, or hand to it, is often a password. */
 	if (body->descriptor == &gantry__domain_act__descriptor)
 		json_object_del(json, "keys");
@@ -215,6 +223,12 @@ static char *action_of_request(const Gantry__CtlMessage *m)
 								m->domain_act->guest_command));
 	case GANTRY__CTL_MESSAGE__BODY_FENCE_TEST:
 		return str_dup("fence_test");
+	case GANTRY__CTL_MESSAGE__BODY_NOTIFY_TEST:
+		return str_dup("notify_test");
+	case GANTRY__CTL_MESSAGE__BODY_OIDC_ASK:
+		return m->oidc_ask->test ? str_dup("oidc_test") : NULL;
+	case GANTRY__CTL_MESSAGE__BODY_UPLOAD_BEGIN:
+		return str_dup("volume_upload");
 	case GANTRY__CTL_MESSAGE__BODY_RECOVER:
 		return str_dup("cluster_recover");
 	case GANTRY__CTL_MESSAGE__BODY_TOKEN:
@@ -241,6 +255,37 @@ static char *action_of_request(const Gantry__CtlMessage *m)
 	}
 }
 
+/* Returns the action of the command that clusterd makes of a request, or NULL. The request itself is only recorded if
+ * it is refused. */
+static const char *action_of_its_command(const Gantry__CtlMessage *m)
+{
+	switch (m->body_case) {
+	case GANTRY__CTL_MESSAGE__BODY_USER_ADD:
+	case GANTRY__CTL_MESSAGE__BODY_PASSWORD_SET:
+	case GANTRY__CTL_MESSAGE__BODY_OWN_PASSWORD:
+		return "user_set";
+	case GANTRY__CTL_MESSAGE__BODY_TOKEN_MAKE:
+	case GANTRY__CTL_MESSAGE__BODY_OWN_TOKEN:
+		return "token_add";
+	case GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN:
+		return "volume_export";
+	case GANTRY__CTL_MESSAGE__BODY_FACTORS:
+		if (m->factors->verb == GANTRY__FACTOR_VERB__FACTOR_VERB_LIST)
+			return NULL;
+		return m->factors->verb == GANTRY__FACTOR_VERB__FACTOR_VERB_DELETE ? "factor_delete" : "factor_add";
+	default:
+		return NULL;
+	}
+}
+
+static char *object_of_request(const struct model *m, const Gantry__Actor *by, const ProtobufCMessage *body)
+{
+	if (body->descriptor == &gantry__ctl_factors__descriptor ||
+	    body->descriptor == &gantry__ctl_own_password__descriptor)
+		return plain_text(*text_in(body, "user") ? text_in(body, "user") : by->user, LIMIT_NAME_CHARS);
+	return object_of(m, *text_in(body, "domain") ? text_in(body, "domain") : text_in(body, "secrets_of"), body);
+}
+
 bool audit_entry_is_due(const Gantry__CtlMessage *request)
 {
 	_cleanup_free_ char *action = action_of_request(request);
@@ -251,8 +296,8 @@ bool audit_entry_is_due(const Gantry__CtlMessage *request)
 Gantry__AuditEntry *audit_entry_of_request(const struct model *m, const Gantry__Actor *by,
 					   const Gantry__CtlMessage *request, uint64_t time_ms)
 {
-	_cleanup_free_ char *action = action_of_request(request), *object = NULL;
-	const char *name;
+	_cleanup_free_ char *due = action_of_request(request), *object = NULL;
+	const char *name, *action = due ? due : action_of_its_command(request);
 	const ProtobufCMessage *body = body_of(&request->base, request->body_case, &name);
 	Gantry__AuditEntry *e;
 
@@ -267,7 +312,7 @@ Gantry__AuditEntry *audit_entry_of_request(const struct model *m, const Gantry__
 	e = audit_entry_new(by, action ? action : name, time_ms);
 	if (!action)
 		return e;
-	object = object_of(m, *text_in(body, "domain") ? text_in(body, "domain") : text_in(body, "secrets_of"), body);
+	object = object_of_request(m, by, body);
 	pb_set_string(&e->object, object);
 	set_details(e, body);
 	return e;

@@ -3,7 +3,7 @@ clusterd_daemon_sources = ['agent_link.c', 'goals_sender.c', 'api.c', 'api_acces
   'api_audit.c', 'audit_db.c', 'audit_db_read.c', 'audit_entry.c', 'audit_log.c', 'audit_peers.c', 'audit_syslog.c',
   'api_console.c', 'api_image.c', 'api_fence.c', 'api_users.c',
   'api_host_check.c', 'api_join.c', 'api_login.c', 'api_strangers.c', 'login_limit.c',
-  'api_factors.c', 'api_oidc.c', 'oidc_client.c', 'oidc_token.c', 'totp.c', 'webauthn.c',
+  'api_factors.c', 'api_oidc.c', 'oidc_client.c', 'oidc_token.c', 'totp.c', 'upload_check.c', 'webauthn.c',
   'api_migrate_check.c', 'api_propose.c', 'api_read.c', 'api_recover.c',
   'api_clone.c', 'api_watch.c', 'api_whatif.c',
   'api_transfer.c', 'spool.c', 'api_usage.c', 'usage_store.c', 'usage_sync.c',

@@ -121,6 +121,7 @@ unit_tests = {
   'agent/test_resources': [dep_agent_core, dep_hypervisor, dep_scenarios],
   'agent/test_selffence': [dep_agent_core],
   'clusterd/daemon/test_audit_db': [dep_clusterd_daemon],
+  'clusterd/daemon/test_audit_requests': [dep_clusterd_daemon],
   'clusterd/daemon/test_clusterd_api': [dep_clusterd_daemon],
   'clusterd/daemon/test_clusterd_login': [dep_clusterd_daemon],
   'clusterd/daemon/test_oidc_token': [dep_clusterd_daemon],

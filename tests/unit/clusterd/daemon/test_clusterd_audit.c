@@ -1,98 +1,10 @@
 /* Who did it, according to clusterd's API, and what the audit log and syslog get. Needs root, to switch to other
  * users. */
-#include "tests/unit/clusterd_api_fixture.h"
+#include "tests/unit/clusterd_audit_fixture.h"
 
 #include <sys/socket.h>
-#include <sys/stat.h>
-#include <sys/un.h>
 
-#include "clusterd/daemon/api_internal.h"
 #include "clusterd/daemon/audit_entry.h"
-#include "clusterd/daemon/audit_log.h"
-#include "lib/cleanup.h"
-#include "proto/pbjson.h"
-
-#define WAY(x) GANTRY__WAY__WAY_##x
-#define REFUSED GANTRY__AUDIT_OUTCOME__AUDIT_OUTCOME_REFUSED
-
-static struct audit_log *audit;
-static Gantry__AuditPage *page;
-static char db_path[100];
-static struct sockaddr_un syslog_at = {.sun_family = AF_UNIX};
-
-static void open_log(void)
-{
-	const struct audit_log_options options = {.host = "hostA", .path = db_path, .syslog = syslog_at.sun_path};
-
-	w.api->config.audit = audit = audit_log_new(&w.loop, &options);
-}
-
-static void on_log_closed(void *data)
-{
-	w.api->config.audit = audit = NULL;
-}
-
-static void close_log(void)
-{
-	audit_log_close(audit, on_log_closed, NULL);
-	UNTIL(!audit);
-}
-
-static int set_up_audit(void **state)
-{
-	set_up(state);
-	chmod(getenv(TEMP_FOLDER_MARK), 0711);
-	chmod(w.dir, 0711);
-	snprintf(db_path, sizeof(db_path), "%s/audit.db", w.dir);
-	snprintf(syslog_at.sun_path, sizeof(syslog_at.sun_path), "%s/log", w.dir);
-	open_log();
-	return 0;
-}
-
-static int tear_down_audit(void **state)
-{
-	close_log();
-	gantry__audit_page__free_unpacked(TAKE_PTR(page), NULL);
-	return tear_down(state);
-}
-
-static int query(struct audit_db *db, void *data, struct err *err)
-{
-	Gantry__AuditQuery all = GANTRY__AUDIT_QUERY__INIT;
-
-	all.limit = LIMIT_AUDIT_LOG_PAGE;
-	return audit_db_query(db, &all, page, err);
-}
-
-static void on_queried(void *data, int rc, const struct err *err)
-{
-	*(int *)data = rc;
-}
-
-/* Fills `page`, the newest entry first. */
-static int read_log(void)
-{
-	int rc = 1;
-
-	gantry__audit_page__free_unpacked(page, NULL);
-	page = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
-	audit_log_job(audit, query, on_queried, &rc);
-	UNTIL(rc <= 0);
-	audit_log_missing(audit, &page->missing, &page->n_missing);
-	return rc;
-}
-
-static void open_as(struct client *c, uid_t uid)
-{
-	int rc;
-
-	*c = (struct client){0};
-	assert_int_equal(seteuid(uid), 0);
-	rc = rpc_connect_unix(&w.loop, w.path[P_SOCKET], 1u << FRAME_CTL, &client_callbacks, c, &c->conn, NULL);
-	assert_int_equal(seteuid(0), 0);
-	assert_int_equal(rc, 0);
-	UNTIL(c->open);
-}
 
 /* Sends a note that claims to be somebody else's, from 192.0.2.7. */
 static void send_forged_note(struct client *c, const char *credential)
@@ -113,16 +25,6 @@ static void send_forged_note(struct client *c, const char *credential)
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	m.propose = &p;
 	ask_as(c, credential, &m);
-}
-
-static void check_actor(const Gantry__Actor *by, const char *user, const char *token, const char *address, int via)
-{
-	assert_non_null(by);
-	assert_string_equal(by->user, user);
-	assert_string_equal(by->token, token);
-	assert_string_equal(by->address, address);
-	assert_int_equal(by->via, via);
-	assert_string_equal(by->host, "hostA");
 }
 
 static const Gantry__Actor *actor_of_forged_note(struct client *c, const char *credential)
@@ -146,23 +48,6 @@ static void test_clients_cannot_forge_who_they_are(void **state)
 	check_actor(actor_of_forged_note(&c, ""), "root", "", "", WAY(CLI));
 	open_tls(&c, w.host_a);
 	check_actor(actor_of_forged_note(&c, ""), "root", "", "hostA", WAY(CLI));
-}
-
-static void test_a_second_proposal_of_a_request_has_the_same_actor(void **state)
-{
-	Gantry__Actor *by;
-	struct client c;
-
-	add_anna("admin");
-	w.hold = true;
-	open_as(&c, HTTPD_UID);
-	send_forged_note(&c, SECRET);
-	UNTIL(w.n_held == 1);
-	by = api__actor(w.api->clients, 1);
-	check_actor(by, "anna", "anna", "192.0.2.7", WAY(API));
-	gantry__actor__free_unpacked(by, NULL);
-	apply(&w.held[0].packed, w.held[0].cb, w.held[0].data);
-	drop_client(&c);
 }
 
 /* Hosts of release 0.1 would derive another state. */
@@ -265,6 +150,7 @@ static void check_no_secret(const Gantry__CtlMessage *m, const char *action, con
 
 	pb_pack(e, &packed);
 	assert_null(memmem(packed.data, packed.len, "hush", 4));
+	assert_null(strstr(e->details, "68757368"));
 	assert_string_equal(e->action, action);
 	assert_string_equal(e->object, object);
 	buf_free(&packed);
@@ -285,22 +171,29 @@ static void test_entries_name_the_object_and_no_secret(void **state)
 		{"{'propose':{'command':{'grant_set':{'user':'anna','domain':'web1','take':true}}}}", "revoke", "anna"},
 		{"{'domain_act':{'domain':'web1','guest_command':'keys','keys':['hush']}}", "domain_keys", "web1"},
 		{"{'join':{'token':'hush'},'credential':'hush'}", "join", ""},
+		{"{'login':{'user':'hush','password':'hush','code':'hush','oidc':{'code':'hush'}}}", "login", ""},
+		{"{'user_add':{'name':'otto','password':'hush'}}", "user_set", "otto"},
+		{"{'password_set':{'name':'otto','password':'hush'}}", "user_set", "otto"},
+		{"{'own_password':{'password':'hush','new_password':'hush'}}", "user_set", ""},
+		{"{'own_token':{'name':'t','password':'hush'}}", "token_add", "t"},
+		{"{'factors':{'verb':'add','user':'otto','name':'a','totp_secret':'hush','code':'hush'}}", "factor_add",
+		 "otto"},
+		{"{'propose':{'command':{'factor_add':{'user':'otto','factor':{'name':'a','totp_secret':'hush'}}}}}",
+		 "factor_add", "otto"},
+		{"{'propose':{'command':{'factor_delete':{'user':'otto','name':'a'}}}}", "factor_delete", "otto"},
+		{"{'propose':{'command':{'oidc_set':{'provider':{'client_secret':'hush'}}}}}", "oidc_set", ""},
+		{"{'propose':{'command':{'notify_add':{'target':{'name':'ops','url':'hush','signing_key':'hush',"
+		 "'header':'hush','password':'hush','server':'smtp://me:hush@mail'}}}}}",
+		 "notify_add", "ops"},
+		{"{'notify_test':{'name':'ops'}}", "notify_test", "ops"},
+		{"{'transfer_ask':{'verb':'write','data':'68757368'}}", "transfer_ask", ""},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(requests); i++) {
-		_cleanup_free_ char *text = str_dup(requests[i][0]);
-		ProtobufCMessage *m;
-		struct err err;
-		json_t *json;
+		Gantry__CtlMessage *m = message_of(&gantry__ctl_message__descriptor, requests[i][0]);
 
-		for (char *quote; (quote = strchr(text, '\''));)
-			*quote = '"';
-		json = json_loads(text, 0, NULL);
-		if (pbjson_to_message(json, &gantry__ctl_message__descriptor, &m, &err) < 0)
-			fail_msg("%s: %s", text, err.text);
-		check_no_secret((Gantry__CtlMessage *)m, requests[i][1], requests[i][2]);
-		protobuf_c_message_free_unpacked(m, NULL);
-		json_decref(json);
+		check_no_secret(m, requests[i][1], requests[i][2]);
+		gantry__ctl_message__free_unpacked(m, NULL);
 	}
 }
 
@@ -327,13 +220,10 @@ static void test_syslog_gets_each_entry_and_cannot_hold_the_log_up(void **state)
 	close(fd);
 }
 
-#define AUDIT_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_audit, tear_down_audit)
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		AUDIT_TEST(test_clients_cannot_forge_who_they_are),
-		AUDIT_TEST(test_a_second_proposal_of_a_request_has_the_same_actor),
 		AUDIT_TEST(test_the_state_names_nobody_below_level_0_2),
 		AUDIT_TEST(test_refusals_are_recorded),
 		AUDIT_TEST(test_a_password_in_place_of_a_name_is_not_recorded),
