@@ -22,6 +22,11 @@ static json_t *reference(const char *name)
 	return json_pack("{s:o}", "$ref", json_sprintf("#/components/schemas/%s", name));
 }
 
+static json_t *or_null(json_t *schema)
+{
+	return json_pack("{s:[o, {s:s}]}", "anyOf", schema, "type", "null");
+}
+
 static json_t *enum_schema(const ProtobufCEnumDescriptor *d)
 {
 	json_t *words = json_array();
@@ -61,6 +66,8 @@ static json_t *field_schema(json_t *schemas, const ProtobufCMessageDescriptor *m
 
 	if (f->label == PROTOBUF_C_LABEL_REPEATED)
 		value = json_pack("{s:s, s:o}", "type", "array", "items", value);
+	else if (f->type == PROTOBUF_C_TYPE_MESSAGE)
+		value = or_null(value);
 	if (field && field->says)
 		json_object_set_new(value, "description", json_sprintf("%s (xl.cfg: %s)", field->says, field->key));
 	return value;
@@ -173,7 +180,7 @@ static json_t *key_schema(json_t *schemas, enum stable_kind kind, const struct s
 
 	if (list)
 		value = json_pack("{s:s, s:o}", "type", "array", "items", value);
-	return json_pack("{s:[o, {s:s}]}", "anyOf", value, "type", "null");
+	return or_null(value);
 }
 
 static json_t *view_schema(json_t *schemas, enum stable_kind kind)
