@@ -83,7 +83,9 @@ def test_queues_and_limits_go_to_a_host_without_threads_and_back(cluster):
     cluster.ctl("migrate", "fast", "hostA")
     assert "iothread" in "".join(qemu_arguments(cluster, "fast"))
     assert "1 packets received" in shell(cluster, "fast", "ping -c 1 -W 30 10.80.0.254")
-    assert not cluster.lab.observer.faults(cluster.guests["fast"])
+    ticks = cluster.lab.observer.ticks(cluster.guests["fast"])
+    assert ticks and not any(tick.verify_errors for tick in ticks)
+    assert len({tick.seq for tick in ticks}) == len(ticks), "two queues may reorder ticks, but none comes twice"
     remove(cluster, "fast")
 
 
