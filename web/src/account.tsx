@@ -1,4 +1,4 @@
-// The page of the user who is logged in: roles, password and tokens.
+// The page of the user who is logged in: roles, password, second factors and tokens.
 import { command } from "./actions";
 import { post } from "./api";
 import { Ask, type Field } from "./form";
@@ -47,7 +47,14 @@ export function AccountPage() {
     <>
       <header class="title">
         <h1>{user.name}</h1>
-        <div class="actions">{user.has_password && <ChangePassword user={user.name} />}</div>
+        <div class="actions">
+          {user.has_password && <ChangePassword user={user.name} />}
+          {!user.oidc && (
+            <a class="button" href="#/security">
+              Second factors
+            </a>
+          )}
+        </div>
       </header>
       <section class="panel" aria-label="Your roles">
         <h2>Your roles</h2>
@@ -71,7 +78,11 @@ export function AccountPage() {
         </header>
         <TokenTable tokens={tokens} />
         {!user.has_password && (
-          <p class="muted">The cluster does not store your password. Ask your administrator if you need a token.</p>
+          <p class="muted">
+            {user.oidc
+              ? "You log in at the OpenID provider. A program needs a local user: ask your administrator."
+              : "The cluster does not store your password. Ask your administrator if you need a token."}
+          </p>
         )}
       </section>
     </>

@@ -45,7 +45,6 @@ function poolOf(wish: Values) {
   return { pool: { name: wish.name, type, target: stored + place, shared, copies }, typed: typed + place };
 }
 
-/** The API does not try the pool first, as `clusterctl pool add` does: the list shows whether the hosts can use it. */
 export function AddPool() {
   return (
     <Ask
@@ -53,7 +52,7 @@ export function AddPool() {
       opener="New pool"
       title="Add a pool"
       text={() =>
-        "The storage must exist; the list then shows whether each host can use it. " +
+        "The storage must exist: the cluster tries it first. " +
         "Add NFSv4, SAN and Ceph pools with 'clusterctl pool add'."
       }
       fields={fields}

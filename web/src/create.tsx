@@ -181,7 +181,12 @@ function DiskForm({ ofImage }: { ofImage?: boolean }) {
 const sources = [
   { path: "", title: "From a template", form: TemplateForm, offered: () => may("create") },
   { path: "iso", title: "From an ISO image", form: () => <DiskForm />, offered: () => mayInAPool("create", "storage") },
-  { path: "image", title: "From a disk image", form: () => <DiskForm ofImage />, offered: () => mayInAPool("create", "storage") },
+  {
+    path: "image",
+    title: "From a disk image",
+    form: () => <DiskForm ofImage />,
+    offered: () => mayInAPool("create", "storage"),
+  },
   { path: "file", title: "From an xl.cfg file", form: XlFileForm, offered: () => true },
 ];
 

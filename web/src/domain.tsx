@@ -151,7 +151,13 @@ export function DomainPage({ name, tab: wanted = "" }: { name: string; tab?: str
     return () => clearInterval(timer);
   }, [name, tasks.value, events.value]);
   if (!known) return <p class="empty">Domain {name} does not exist.</p>;
-  const domain = { ...known, spec: whole?.spec, snapshots: whole?.snapshots, pending: whole?.pending, guest_addresses: whole?.guest_addresses };
+  const domain = {
+    ...known,
+    spec: whole?.spec,
+    snapshots: whole?.snapshots,
+    pending: whole?.pending,
+    guest_addresses: whole?.guest_addresses,
+  };
   const offered = tabs.filter(({ right }) => !right || may(right, { domain: name }));
   const tab = offered.some(({ path }) => path === wanted) ? wanted : "";
   return (

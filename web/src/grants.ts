@@ -6,10 +6,10 @@ export const SCOPES = ["domain", "label", "pool", "network", "device"] as const;
 
 const scopeOf = (grant: Partial<Grant>) => SCOPES.find((scope) => grant[scope]);
 
-/** "operator on pool vms" */
+/** "operator on pool vms", "viewer (group staff)" */
 export function grantText(grant: Grant): string {
   const scope = scopeOf(grant);
-  return scope ? `${grant.role} on ${scope} ${grant[scope]}` : grant.role;
+  return grant.role + (scope ? ` on ${scope} ${grant[scope]}` : "") + (grant.group ? ` (group ${grant.group})` : "");
 }
 
 export function grantCommand(verb: "grant" | "revoke", user: string, grant: Partial<Grant>): string {

@@ -64,13 +64,13 @@ const pages: {
   { path: "notifications", title: "Notifications", page: NotificationsPage, ofCluster: true },
   { path: "maintenance", title: "Maintenance", page: MaintenancePage, ofCluster: true },
   { path: "whatif", title: "What if", page: WhatIfPage, ofCluster: true },
-  { path: "account", page: AccountPage },
   { path: "users", title: "Users", page: UsersPage, offered: () => may("access") },
   { path: "tasks", title: "Tasks", page: TasksPage },
   { path: "timeline", title: "Timeline", page: TimelinePage },
-  { path: "create", page: CreatePage, offered: () => mayInAPool("create") },
-  { path: "security", page: SecondFactors },
   { path: "audit", title: "Audit", page: AuditPage, offered: () => may("audit") },
+  { path: "create", page: CreatePage, offered: () => mayInAPool("create") },
+  { path: "account", page: AccountPage },
+  { path: "security", page: SecondFactors },
 ];
 
 const words = () => route.value.replace(/^#\/?/, "").split("/").map(decodeURIComponent);

@@ -2,6 +2,7 @@
 import { command } from "./actions";
 import { pathOf, post } from "./api";
 import { Ask } from "./form";
+import { may } from "./rights";
 import type { Domain, Spec } from "./types";
 
 const change = (domain: Domain, spec: Partial<Spec>) => post(pathOf("domains", domain.name), { spec }, "PATCH");
@@ -9,6 +10,8 @@ const change = (domain: Domain, spec: Partial<Spec>) => post(pathOf("domains", d
 export function Notes({ domain }: { domain: Domain }) {
   if (!domain.spec) return null;
   const { notes = "", protected: on } = domain.spec;
+  const offered = may("change", { domain: domain.name });
+  if (!offered && !notes && !on) return null;
   return (
     <section class="panel" aria-label="Notes">
       <header class="title">
@@ -16,6 +19,7 @@ export function Notes({ domain }: { domain: Domain }) {
         {on && <span class="state good">protected against deletion</span>}
         <div class="actions">
           <Ask
+            offered={offered}
             label="Save"
             opener="Write notes"
             title={`Notes of ${domain.name}`}
@@ -32,6 +36,7 @@ export function Notes({ domain }: { domain: Domain }) {
             run={(values) => change(domain, { notes: values.notes })}
           />
           <Ask
+            offered={offered}
             label={on ? "Unprotect" : "Protect"}
             title={`${on ? "Unprotect" : "Protect"} ${domain.name}`}
             text={() =>

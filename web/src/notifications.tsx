@@ -5,6 +5,7 @@ import { pathOf, post } from "./api";
 import { Ask, type Field, type Values } from "./form";
 import { clock, count } from "./format";
 import { act, Button, Command, State, Table } from "./parts";
+import { may } from "./rights";
 import { useList } from "./store";
 
 interface Target {
@@ -111,10 +112,11 @@ function TargetRow({ target: { name, to, server, errors_only, progress } }: { ta
         <p role="status">{tested}</p>
       </td>
       <td class="actions">
-        <Button kind="plain" command={line} onClick={() => act(`Test of ${name}`, line, test)}>
+        <Button offered={may("cluster")} kind="plain" command={line} onClick={() => act(`Test of ${name}`, line, test)}>
           Test
         </Button>
         <Ask
+          offered={may("cluster")}
           plain
           danger
           label="Delete"
@@ -136,6 +138,7 @@ export function NotificationsPage() {
         <h1>Notifications</h1>
         <div class="actions">
           <Ask
+            offered={may("cluster")}
             label="Add"
             opener="New target"
             title="Add a notification target"

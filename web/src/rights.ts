@@ -8,6 +8,7 @@ import type { Me } from "./types";
 export const RIGHTS = {
   metrics: "read metrics",
   view: "see objects",
+  audit: "read the audit log",
   console: "use consoles and screens",
   operate: "start, stop and pause domains",
   migrate: "migrate domains",

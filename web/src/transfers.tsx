@@ -6,6 +6,7 @@ import { Ask, useFields } from "./form";
 import { bytes } from "./format";
 import { isDisc, volumeName, volumeOfFile } from "./newdomain";
 import { act, Bar, Button, Command, Dialog, Table } from "./parts";
+import { may, mayInAPool } from "./rights";
 import { useList } from "./store";
 import { dataOf, deleteTransfer, download, upload } from "./transfer";
 import type { Pool, Transfer } from "./types";
@@ -36,7 +37,7 @@ function UploadDialog({ onDone, onClose }: UploadProps & { onClose: () => void }
   const [refusal, setRefusal] = useState("");
   const abort = useRef<AbortController>();
   const [values, inputs] = useFields([
-    poolField(useList<Pool>("pools")),
+    poolField(useList<Pool>("pools").filter(({ name: pool }) => may("storage", { pool }))),
     { name: "volume", label: "Name; that of an ISO image ends in .iso", initial: volumeOfFile(file?.name ?? "") },
     {
       name: "format",
@@ -109,7 +110,9 @@ export function Upload({ onDone }: UploadProps) {
   const [open, setOpen] = useState(false);
   return (
     <>
-      <Button onClick={() => setOpen(true)}>Upload an image…</Button>
+      <Button offered={mayInAPool("storage")} onClick={() => setOpen(true)}>
+        Upload an image…
+      </Button>
       {open && <UploadDialog onDone={onDone} onClose={() => setOpen(false)} />}
     </>
   );
@@ -125,6 +128,7 @@ export function Download({ opener, title, volumes }: DownloadProps) {
   const discs = volumes.every(isDisc);
   return (
     <Ask
+      offered={volumes.every(({ pool }) => may("storage", { pool }) && may("snapshot", { pool }))}
       plain={!opener}
       label="Download"
       opener={opener}

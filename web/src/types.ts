@@ -17,12 +17,17 @@ export interface Grant {
   label: string;
   network: string;
   device: string;
+  /** Of the OpenID provider: the user has the role as a member of it. */
+  group?: string;
 }
 
 export interface User {
   name: string;
   has_password: boolean;
   pam: boolean;
+  oidc?: boolean;
+  /** The number of second factors. */
+  factors?: number;
   grants: Grant[];
 }
 

@@ -2,6 +2,7 @@
 import { command } from "./actions";
 import { pathOf, post } from "./api";
 import { Ask, type Field, type Values } from "./form";
+import { count } from "./format";
 import { grantBody, grantCommand, grantText, SCOPES } from "./grants";
 import { Command, Table } from "./parts";
 import { me, RIGHTS } from "./rights";
@@ -72,14 +73,18 @@ function GrantRole({ user, roles }: { user: string; roles: Role[] }) {
 }
 
 function UserRow({ user, roles }: { user: User; roles: Role[] }) {
-  const { name, grants } = user;
+  const { name, factors = 0 } = user;
+  const grants = user.grants.filter((grant) => !grant.group); // the others are revoked from their group
   const warning = name === me.value?.user.name ? " This is your own user: you may lock yourself out." : "";
   const chosen = ({ grant }: Values) => grants.find((one) => grantText(one) === grant) ?? grants[0]!;
   return (
     <tr data-user={name}>
       <th scope="row">{name}</th>
-      <td>{user.pam ? "PAM" : user.has_password ? "password" : "no password"}</td>
-      <td>{grants.map(grantText).join(", ") || <span class="muted">no role</span>}</td>
+      <td>
+        {user.oidc ? "OpenID" : user.pam ? "PAM" : user.has_password ? "password" : "no password"}
+        {factors > 0 && `, ${count(factors, "second factor")}`}
+      </td>
+      <td>{user.grants.map(grantText).join(", ") || <span class="muted">no role</span>}</td>
       <td class="actions">
         <GrantRole user={name} roles={roles} />
         <Ask
@@ -98,6 +103,7 @@ function UserRow({ user, roles }: { user: User; roles: Role[] }) {
         />
         <Ask
           plain
+          offered={!user.oidc}
           label="Set"
           opener="Password"
           title={`Set the password of ${name}`}
@@ -105,6 +111,17 @@ function UserRow({ user, roles }: { user: User; roles: Role[] }) {
           fields={loginFields()}
           command={(wish) => command("user", "passwd", name, ...loginOptions(wish))}
           run={(wish) => post(pathOf("users", name, "password"), loginBody(wish), "PUT")}
+        />
+        <Ask
+          plain
+          danger
+          offered={factors > 0}
+          label="Delete"
+          opener="Delete factors"
+          title={`Delete the second factors of ${name}`}
+          text={() => "For a user who has lost them all. The password is enough again, and all logins of the user end."}
+          command={() => command("mfa", "delete", name, "--all")}
+          run={() => post(pathOf("users", name, "factors"), {}, "DELETE")}
         />
         <Ask
           plain
@@ -207,7 +224,7 @@ export function UsersPage() {
                 {
                   name: "user",
                   label: "Acts as",
-                  options: [["", "Choose a user"], ...users.map((user) => [user.name])],
+                  options: [["", "Choose a user"], ...users.filter((user) => !user.oidc).map((user) => [user.name])],
                 },
               ]}
               command={({ name, user, days }) =>

@@ -16,6 +16,7 @@ axe.run({ resultTypes: ["violations"] }).then(({ violations }) => done(violation
   .flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html.slice(0, 120)}: ${node.failureSummary}`))),
   (error) => done([String(error)]));
 """
+TOO_WIDE = "return [...document.querySelectorAll('html, .top nav')].some((one) => one.scrollWidth > one.clientWidth)"
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -254,18 +255,26 @@ def test_a_user_is_named_and_not_offered_what_needs_a_role_on_the_cluster(cluste
         assert not page.look("main button", "New") and not page.look("main button", "Add")
 
 
-def test_a_viewer_is_offered_no_change_on_any_page(page):
+def test_a_viewer_is_offered_no_change_on_any_page(cluster, page):
     """A button that changes something needs `offered` (web/src/rights.ts); add one that does not to `harmless`."""
     harmless = {"Copy", "Export…"}
+    cluster.ctl("notify", "add", "quiet", "mail:a@x.org", "--server", "smtps://[::1]:1")
+    cluster.ctl("vol", "create", "vms/idle", "1M")
+    cluster.put_file("hostA", "/run/idle.cfg", "name = 'idle'\ntype = 'hvm'\ndisk = ['vms/idle,qcow2,xvda,rw']\n")
+    cluster.ctl("create", "/run/idle.cfg", "--no-start", host="hostA")
+    cluster.ctl("notes", "idle", "It is stopped.")
     pages = {
         "hosts": "[data-fence=hostA]",
-        "storage": "[data-template]",
+        "storage": "main:has([data-template]) [data-volume]",
         "networks": "[data-network]",
         "rules": "[data-rule]",
         "backups": "[data-backup=db1]",
         "maintenance": ".hosts th",
         "tasks": "[data-task]",
         "domain/db1/console": "[aria-label=Snapshots] th",
+        "domain/idle": "[aria-label=Notes]",
+        "notifications": "[data-target]",
+        "audit": ".empty",
         "users": ".empty",
         "create": ".empty",
     }
@@ -280,6 +289,7 @@ def test_a_viewer_is_offered_no_change_on_any_page(page):
     page.click("[aria-label='Select all']")
     assert page.find("[role=toolbar] button").text == "Clear"
     assert not page.look("a", "New domain") and not page.look(".top nav a", "Users")
+    cluster.ctl("notify", "delete", "quiet")
 
 
 def test_domains_and_hosts_have_graphs_of_their_usage(page):
@@ -341,7 +351,7 @@ def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
             page.driver.execute_script("document.documentElement.dataset.theme = arguments[0]", theme)
             for fault in page.driver.execute_async_script(RUN_AXE):
                 found.setdefault(fault, f"{what}, {width}, {theme}")
-            if page.driver.execute_script("return document.documentElement.scrollWidth > innerWidth"):
+            if page.driver.execute_script(TOO_WIDE):
                 found[f"{what} is wider than {width} pixels"] = what
 
     page.driver.set_script_timeout(120)

@@ -118,7 +118,8 @@ def test_a_code_works_once_in_the_whole_cluster(cluster, page):
 
 def test_a_user_adds_an_app_logs_in_with_it_and_deletes_it(cluster, page):
     add_user(cluster, "dora")
-    type_password(page, "dora", CONSOLE + "#/security")
+    type_password(page, "dora", CONSOLE + "#/account")
+    page.click("a", "Second factors")
     page.click("button", "Add authenticator app")
     secret = page.find("[data-secret]").text
     page.fill(code="12345")
@@ -159,7 +160,9 @@ def test_a_security_key_works_at_all_hosts_and_nowhere_else(cluster, page):
     type_password(page, "erik", CONSOLE)
     page.find("p", "does not work at this address")
     page.driver.remove_virtual_authenticator()
-    cluster.ctl("mfa", "delete", "erik", "yubi", host="hostA")
+    type_password(page, "boss", CONSOLE + "#/users")
+    page.find("[data-user=erik]", "password, 1 second factor")
+    page.ask("[data-user=erik] button", "Delete factors")
     assert ask("POST", "login", erik)[0] == 200
 
 
@@ -189,6 +192,12 @@ def test_a_user_of_the_provider_logs_in_with_the_browser(cluster, page, provider
     page.find("[name=user]")
     page.driver.get(back)
     page.find(".refused", "did not begin in this tab")
+
+    type_password(page, "boss", CONSOLE + "#/users")
+    row = page.find("[data-user='oidc:olga']", "operator (group ops)").text
+    assert "OpenID" in row and "Password" not in row and "Revoke" not in row
+    page.click("button", "New token")
+    assert "olga" not in page.find("dialog [name=user]", "boss").text
 
 
 def test_groups_decide_and_no_role_means_nothing(cluster, provider):
