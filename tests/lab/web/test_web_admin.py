@@ -255,14 +255,21 @@ def test_a_user_is_named_and_not_offered_what_needs_a_role_on_the_cluster(cluste
         assert not page.look("main button", "New") and not page.look("main button", "Add")
 
 
-def test_a_viewer_is_offered_no_change_on_any_page(cluster, page):
+@pytest.fixture(scope="module")
+def one_of_each(cluster):
+    """Gives rows to the lists that would be empty."""
+    cluster.ctl("notify", "add", "quiet", "mail:a@x.org", "--server", "smtps://[::1]:1")
+    cluster.ctl("vol", "create", "vms/idle", "1M", "--format", "qcow2")
+    config = "name = 'idle'\ntype = 'hvm'\nmemory = 32\ndisk = ['vms/idle,qcow2,xvda,rw']\ngantry_notes = 'Spare'\n"
+    cluster.put_file("hostA", "/run/idle.cfg", config)
+    cluster.ctl("create", "/run/idle.cfg", "--no-start", host="hostA")
+    cluster.ctl("snapshot", "create", "db1", "first")
+    cluster.ctl("rule", "add", "pair", "apart", "db1", "idle")
+
+
+def test_a_viewer_is_offered_no_change_on_any_page(page, one_of_each):
     """A button that changes something needs `offered` (web/src/rights.ts); add one that does not to `harmless`."""
     harmless = {"Copy", "Export…"}
-    cluster.ctl("notify", "add", "quiet", "mail:a@x.org", "--server", "smtps://[::1]:1")
-    cluster.ctl("vol", "create", "vms/idle", "1M")
-    cluster.put_file("hostA", "/run/idle.cfg", "name = 'idle'\ntype = 'hvm'\ndisk = ['vms/idle,qcow2,xvda,rw']\n")
-    cluster.ctl("create", "/run/idle.cfg", "--no-start", host="hostA")
-    cluster.ctl("notes", "idle", "It is stopped.")
     pages = {
         "hosts": "[data-fence=hostA]",
         "storage": "main:has([data-template]) [data-volume]",
@@ -289,7 +296,6 @@ def test_a_viewer_is_offered_no_change_on_any_page(cluster, page):
     page.click("[aria-label='Select all']")
     assert page.find("[role=toolbar] button").text == "Clear"
     assert not page.look("a", "New domain") and not page.look(".top nav a", "Users")
-    cluster.ctl("notify", "delete", "quiet")
 
 
 def test_domains_and_hosts_have_graphs_of_their_usage(page):
@@ -339,7 +345,7 @@ def test_a_host_is_labelled_and_fenced_by_a_new_device(cluster, page):
 
 
 @pytest.mark.parametrize("phone, desktop", [("light", "dark"), pytest.param("dark", "light", marks=pytest.mark.long)])
-def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
+def test_axe_finds_nothing_serious_on_any_page(page, one_of_each, phone, desktop):
     found = {}
 
     def check(what):
@@ -371,7 +377,7 @@ def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
         "storage": "[data-volume]",
         "networks": "[data-network]",
         "backups": "[data-backup=db1]",
-        "notifications": "[aria-label='Notification targets']",
+        "notifications": "[data-target]",
         "maintenance": ".hosts th",
         "whatif": "[aria-pressed]",
         "tasks": "[data-task]",
@@ -382,6 +388,7 @@ def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
         "create/image": "[name=image]",
         "create/file": "[name=config]",
         "domain/db1": "[data-disk]",
+        "domain/idle": "[aria-label=Notes] .lines",
         "domain/db1/usage": ".graphs canvas",
         "domain/db1/console": ".xterm-rows",
         "domain/db1/screen": ".screen canvas",
