@@ -3,6 +3,7 @@ import type { Terminal } from "@xterm/xterm";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { socketUrl } from "./api";
 import { Button, OwnWindow, State } from "./parts";
+import { Remote } from "./remote";
 import { SendText } from "./sendtext";
 import { keepStyles, withoutStyles } from "./styles";
 
@@ -89,7 +90,7 @@ export function Console({ domain }: { domain: string }) {
     };
   }, [domain, attempt]);
   return (
-    <section class="remote" aria-label={`Serial console of ${domain}`}>
+    <Remote label={`Serial console of ${domain}`}>
       <div class="actions">
         <State state={connection} />
         {connection === "watching" && (
@@ -102,6 +103,6 @@ export function Console({ domain }: { domain: string }) {
         <OwnWindow domain={domain} what="console" />
       </div>
       <div ref={place} class="tty" />
-    </section>
+    </Remote>
   );
 }

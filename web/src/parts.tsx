@@ -233,7 +233,12 @@ interface DialogProps {
 
 export function Dialog({ title, wide, onClose, children }: DialogProps) {
   const self = useRef<HTMLDialogElement>(null);
-  useEffect(() => self.current?.showModal(), []);
+  useEffect(() => {
+    const opener = document.activeElement as HTMLElement;
+    self.current?.showModal();
+    // The browser returns the focus when a dialog is closed, but not when it is removed.
+    return () => void setTimeout(() => document.activeElement === document.body && opener.focus());
+  }, []);
   return (
     <dialog ref={self} class={wide ? "wide" : ""} aria-label={title} onClose={onClose}>
       <header>

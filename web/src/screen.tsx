@@ -3,6 +3,7 @@ import type RFB from "@novnc/novnc";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { socketUrl } from "./api";
 import { Button, OwnWindow, State } from "./parts";
+import { Remote } from "./remote";
 import { SendText } from "./sendtext";
 
 const AGAIN_MS = 2000;
@@ -57,7 +58,7 @@ export function Screen({ domain }: { domain: string }) {
   const type = (text: string) =>
     [...text].forEach((character) => viewer.current?.current()?.sendKey(keysym(character), null));
   return (
-    <section class="remote" aria-label={`Screen of ${domain}`}>
+    <Remote label={`Screen of ${domain}`}>
       <div class="actions">
         <State state={open ? "connected" : "waiting"} />
         <Button onClick={() => viewer.current?.current()?.sendCtrlAltDel()}>Ctrl-Alt-Del</Button>
@@ -66,6 +67,6 @@ export function Screen({ domain }: { domain: string }) {
         <OwnWindow domain={domain} what="screen" />
       </div>
       <div ref={place} class="screen" />
-    </section>
+    </Remote>
   );
 }
