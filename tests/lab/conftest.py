@@ -32,6 +32,8 @@ def pytest_addoption(parser):
         help="only faults of this kind, one in every step; may be given again: soak_plan.py has them",
     )
     parser.addoption("--soak-logs", help="a folder for the lab's logs when a step fails")
+    parser.addoption("--all-ways", action="store_true", help="the console's jobs in all eight ways, not in two")
+    parser.addoption("--pictures", help="a folder in which the console's jobs save the pictures of the documentation")
 
 
 def pytest_configure(config):

@@ -1,0 +1,105 @@
+"""Operates the console with real input only, by mouse or by keyboard, and counts the clicks.
+
+Scripts only read the page. A key that activates something counts as a click. Typing does not count, nor does the way to
+a field or a button.
+"""
+
+from selenium.common.exceptions import ElementClickInterceptedException, StaleElementReferenceException
+from selenium.webdriver import ActionChains
+from selenium.webdriver.common.keys import Keys
+from selenium.webdriver.support.select import Select
+
+from labkit.cluster import wait_until
+
+MAX_KEYS = 150
+# Where an element is, seen from the focus.
+WHERE = """
+const [goal] = arguments, focus = document.activeElement;
+if (focus === goal) return "here";
+if (focus.closest(".tty, .screen")) return "in a guest";
+return focus.compareDocumentPosition(goal) & Node.DOCUMENT_POSITION_PRECEDING ? "before" : "after";
+"""
+
+
+class Hand:
+    def __init__(self, page):
+        self.page = page
+        self.clicks = 0
+
+    def keys(self, *keys, holding=None):
+        chain = ActionChains(self.page.driver)
+        chain = chain.key_down(holding).send_keys(*keys).key_up(holding) if holding else chain.send_keys(*keys)
+        chain.perform()
+
+    def on(self, css, text, action):
+        """Waits until the element can be used, and calls action(element)."""
+
+        def done():
+            element = self.page.look(css, text)
+            try:
+                return element and element.is_enabled() and (action(element) or True)
+            except (ElementClickInterceptedException, StaleElementReferenceException):
+                return False  # a notification covers it, or the page has changed
+
+        wait_until(f"{css} with '{text}' can be used", done, 60)
+
+    def click(self, css, text=""):
+        self.on(css, text, self.activate)
+        self.clicks += 1
+
+    def type(self, css, text):
+        self.on(css, "", self.enter)
+        self.keys("a", holding=Keys.CONTROL)
+        self.keys(text)
+
+    def fill(self, **values):
+        for name, text in values.items():
+            self.type(f"[name={name}]", text)
+
+    def select(self, name, value):
+        """One click opens the list, another one chooses."""
+        self.on(f"select[name={name}]:has([value='{value}'])", "", lambda field: self.choose(field, value))
+        self.clicks += 2
+
+    def choose_file(self, path):
+        """WebDriver replaces the system's dialog, which takes one click to open and one to leave."""
+        self.on("[type=file]", "", lambda field: (self.reach(field), field.send_keys(str(path))))
+        self.clicks += 2
+
+
+class Mouse(Hand):
+    def reach(self, element):
+        ActionChains(self.page.driver).move_to_element(element).perform()
+
+    def activate(self, element):
+        element.click()
+
+    enter = activate
+
+    def choose(self, field, value):
+        Select(field).select_by_value(value)
+
+
+class Keyboard(Hand):
+    def reach(self, element):
+        for _ in range(MAX_KEYS):
+            where = self.page.driver.execute_script(WHERE, element)
+            if where == "here":
+                return
+            if where == "in a guest":
+                self.keys("]", holding=Keys.CONTROL)
+            else:
+                self.keys(Keys.TAB, holding=Keys.SHIFT if where == "before" else None)
+        raise AssertionError(f"the keyboard does not reach {element.get_attribute('outerHTML')}")
+
+    enter = reach
+
+    def activate(self, element):
+        self.reach(element)
+        self.keys(Keys.SPACE if element.get_attribute("type") == "checkbox" else Keys.ENTER)
+
+    def choose(self, field, value):
+        self.reach(field)
+        values = [option.get_attribute("value") for option in Select(field).options]
+        steps = values.index(value) - values.index(field.get_attribute("value"))
+        self.keys(*[Keys.DOWN if steps > 0 else Keys.UP] * abs(steps))
