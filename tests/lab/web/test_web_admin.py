@@ -16,6 +16,7 @@ axe.run({ resultTypes: ["violations"] }).then(({ violations }) => done(violation
   .flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html.slice(0, 120)}: ${node.failureSummary}`))),
   (error) => done([String(error)]));
 """
+TOO_WIDE = "return [...document.querySelectorAll('html, .top nav')].some((one) => one.scrollWidth > one.clientWidth)"
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -254,18 +255,33 @@ def test_a_user_is_named_and_not_offered_what_needs_a_role_on_the_cluster(cluste
         assert not page.look("main button", "New") and not page.look("main button", "Add")
 
 
-def test_a_viewer_is_offered_no_change_on_any_page(page):
+@pytest.fixture(scope="module")
+def one_of_each(cluster):
+    """Gives rows to the lists that would be empty."""
+    cluster.ctl("notify", "add", "quiet", "mail:a@x.org", "--server", "smtps://[::1]:1")
+    cluster.ctl("vol", "create", "vms/idle", "1M", "--format", "qcow2")
+    config = "name = 'idle'\ntype = 'hvm'\nmemory = 32\ndisk = ['vms/idle,qcow2,xvda,rw']\ngantry_notes = 'Spare'\n"
+    cluster.put_file("hostA", "/run/idle.cfg", config)
+    cluster.ctl("create", "/run/idle.cfg", "--no-start", host="hostA")
+    cluster.ctl("snapshot", "create", "db1", "first")
+    cluster.ctl("rule", "add", "pair", "apart", "db1", "idle")
+
+
+def test_a_viewer_is_offered_no_change_on_any_page(page, one_of_each):
     """A button that changes something needs `offered` (web/src/rights.ts); add one that does not to `harmless`."""
     harmless = {"Copy", "Export…"}
     pages = {
         "hosts": "[data-fence=hostA]",
-        "storage": "[data-template]",
+        "storage": "main:has([data-template]) [data-volume]",
         "networks": "[data-network]",
         "rules": "[data-rule]",
         "backups": "[data-backup=db1]",
         "maintenance": ".hosts th",
         "tasks": "[data-task]",
         "domain/db1/console": "[aria-label=Snapshots] th",
+        "domain/idle": "[aria-label=Notes]",
+        "notifications": "[data-target]",
+        "audit": ".empty",
         "users": ".empty",
         "create": ".empty",
     }
@@ -329,7 +345,7 @@ def test_a_host_is_labelled_and_fenced_by_a_new_device(cluster, page):
 
 
 @pytest.mark.parametrize("phone, desktop", [("light", "dark"), pytest.param("dark", "light", marks=pytest.mark.long)])
-def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
+def test_axe_finds_nothing_serious_on_any_page(page, one_of_each, phone, desktop):
     found = {}
 
     def check(what):
@@ -341,7 +357,7 @@ def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
             page.driver.execute_script("document.documentElement.dataset.theme = arguments[0]", theme)
             for fault in page.driver.execute_async_script(RUN_AXE):
                 found.setdefault(fault, f"{what}, {width}, {theme}")
-            if page.driver.execute_script("return document.documentElement.scrollWidth > innerWidth"):
+            if page.driver.execute_script(TOO_WIDE):
                 found[f"{what} is wider than {width} pixels"] = what
 
     page.driver.set_script_timeout(120)
@@ -361,7 +377,7 @@ def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
         "storage": "[data-volume]",
         "networks": "[data-network]",
         "backups": "[data-backup=db1]",
-        "notifications": "[aria-label='Notification targets']",
+        "notifications": "[data-target]",
         "maintenance": ".hosts th",
         "whatif": "[aria-pressed]",
         "tasks": "[data-task]",
@@ -372,6 +388,7 @@ def test_axe_finds_nothing_serious_on_any_page(page, phone, desktop):
         "create/image": "[name=image]",
         "create/file": "[name=config]",
         "domain/db1": "[data-disk]",
+        "domain/idle": "[aria-label=Notes] .lines",
         "domain/db1/usage": ".graphs canvas",
         "domain/db1/console": ".xterm-rows",
         "domain/db1/screen": ".screen canvas",
