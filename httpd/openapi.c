@@ -277,6 +277,8 @@ static char *path_text(const char *pattern, const char *const *names, json_t *pa
 				snprintf(name, sizeof(name), "%s", *names++);
 			else if (strcmp(before, "volumes") == 0)
 				snprintf(name, sizeof(name), "pool");
+			else if (strcmp(before, "repositories") == 0)
+				snprintf(name, sizeof(name), "repository");
 			else if (strcmp(before, "pool") == 0)
 				snprintf(name, sizeof(name), "name");
 			else

@@ -83,6 +83,7 @@ struct api_request *api__request_later(struct api_client *client, uint64_t id, c
 	r->next = client->requests;
 	client->requests = r;
 	client->n_requests++;
+	LIST_INSERT_HEAD(&r->api->requests, r, of_api);
 	return r;
 }
 
@@ -105,6 +106,8 @@ static void request_free(struct api_request *r)
 		*at = r->next;
 		r->client->n_requests--;
 	}
+	if (r->api)
+		LIST_REMOVE(r, of_api);
 	if (r->joined)
 		gantry__ctl_joined__free_unpacked(r->joined, NULL);
 	free(r->user);
@@ -138,6 +141,11 @@ void api__on_result(void *data, const Gantry__CommandResult *result)
 {
 	struct api_request *r = data;
 
+	/* clusterd ends its API before it gives up the commands that wait. */
+	if (!r->api) {
+		request_free(r);
+		return;
+	}
 	api__audit_unlogged(r, result);
 	if (r->then)
 		r->then(r, result);
@@ -549,6 +557,8 @@ static void on_timer_closed(uv_handle_t *handle)
 	free(api->transfers);
 	free(api->login_limit);
 	api__factors_free(api);
+	for (struct api_request *r = LIST_FIRST(&api->requests); r; r = LIST_NEXT(r, of_api))
+		r->api = NULL;
 	free(api);
 	on_closed(data);
 }

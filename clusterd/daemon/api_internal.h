@@ -31,6 +31,8 @@
  *   api_migrate_check.c  checks a migration; the CPU model of guests */
 #pragma once
 
+#include <sys/queue.h>
+
 #include "cluster/firmware_store.h"
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/daemon/api.h"
@@ -43,6 +45,7 @@
 
 /* A proposal without a result yet. It may outlive its client. */
 struct api_request {
+	LIST_ENTRY(api_request) of_api;
 	struct api_request *next;
 	struct api *api;
 	struct api_client *client; /* NULL: disconnected */
@@ -127,6 +130,7 @@ struct api {
 	size_t n_tpm_keys;
 	struct api_hashing *hashing; /* api_users.c; the first one is in the thread pool */
 	size_t n_audit_questions;
+	LIST_HEAD(, api_request) requests; /* those that are left when the API ends get a NULL as their `api` */
 	bool join_running;
 	struct api_fence_test *fence_tests;
 	struct api_transfers *transfers;

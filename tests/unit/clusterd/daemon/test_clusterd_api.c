@@ -109,6 +109,7 @@ static void test_a_member_gets_the_cas_key(void **state)
 				    .agent_port = 1,
 				    .port = api_port(w.api),
 				    .ca_cert = w.path[P_CA],
+				    .transfers = w.path[P_TRANSFERS],
 				    .tokens = w.path[P_TOKENS]};
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdHostAdd add = GANTRY__CMD_HOST_ADD__INIT;

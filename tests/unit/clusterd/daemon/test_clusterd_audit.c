@@ -176,7 +176,7 @@ static void test_entries_name_the_object_and_no_secret(void **state)
 		{"{'login':{'user':'hush','password':'hush','code':'hush','oidc':{'code':'hush'}}}", "login", ""},
 		{"{'user_add':{'name':'otto','password':'hush'}}", "user_set", "otto"},
 		{"{'password_set':{'name':'otto','password':'hush'}}", "user_set", "otto"},
-		{"{'own_password':{'password':'hush','new_password':'hush'}}", "user_set", ""},
+		{"{'own_password':{'password':'hush','new_password':'hush'}}", "user_set", "anna"},
 		{"{'own_token':{'name':'t','password':'hush'}}", "token_add", "t"},
 		{"{'factors':{'verb':'add','user':'otto','name':'a','totp_secret':'hush','code':'hush'}}", "factor_add",
 		 "otto"},
