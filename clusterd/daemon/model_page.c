@@ -1,5 +1,6 @@
 #include "clusterd/daemon/model_page.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +10,7 @@
 #include "clusterd/daemon/metrics_only.h"
 #include "lib/cleanup.h"
 #include "lib/limits.h"
+#include "lib/uuid.h"
 #include "proto/pb.h"
 #include "proto/secrets.h"
 
@@ -76,9 +78,15 @@ static bool is_called(const Gantry__Domain *d, char *const *names, size_t n)
 static void find_named(struct page *p)
 {
 	const Gantry__ClusterModel *s = p->m->state;
+	const char *only = p->request->n_domains == 1 ? p->request->domains[0] : NULL;
+	/* A word that is neither an ID nor a uuid names at most one domain, which the model finds by its index. */
+	bool plain = only && !isdigit((unsigned char)*only) && !uuid_is(only);
+	size_t n = plain || !p->request->n_domains ? 0 : s->n_domains;
 
-	p->named = mem_alloc((s->n_domains + 1) * sizeof(*p->named));
-	for (size_t i = 0; p->request->n_domains && i < s->n_domains; i++)
+	p->named = mem_alloc((n + 1) * sizeof(*p->named));
+	if (plain && (p->named[0] = model_domain(p->m, only)))
+		p->n_named = 1;
+	for (size_t i = 0; i < n; i++)
 		if (is_called(s->domains[i], p->request->domains, p->request->n_domains))
 			p->named[p->n_named++] = s->domains[i];
 }
@@ -280,6 +288,10 @@ static bool add_list(struct page *p, const struct list *list)
 	void *const *items = *(void *const *const *)(model + list->items);
 	size_t n = *(const size_t *)(model + list->n);
 
+	if (list->kind == KIND(DOMAIN) && p->request->n_domains) {
+		items = (void *const *)p->named;
+		n = p->n_named;
+	}
 	for (size_t i = 0; i < n; i++) {
 		Gantry__ModelPlace at = place_of(list->kind, items[i]);
 
