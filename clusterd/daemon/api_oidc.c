@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "clusterd/daemon/api_internal.h"
+#include "clusterd/daemon/json_text.h"
 #include "clusterd/daemon/oidc_client.h"
 #include "lib/cleanup.h"
 #include "lib/limits.h"
@@ -22,11 +23,6 @@ struct api_oidc_run {
 	char *origin;
 	uint64_t began_ms;
 };
-
-static char *text_of(const json_t *object, const char *key)
-{
-	return (char *)(json_string_value(json_object_get(object, key)) ?: "");
-}
 
 /* ---- answers */
 
@@ -69,8 +65,8 @@ static void send_offer(struct api_request *r, const Gantry__OidcJob *job, const 
 	if (job->provider)
 		offer.label = job->provider->label;
 	if (said) {
-		offer.url = text_of(said, "url");
-		offer.state = text_of(said, "state");
+		offer.url = (char *)json_text(said, "url");
+		offer.state = (char *)json_text(said, "state");
 		offer.ticket = job->login->ticket;
 	}
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_OIDC_OFFER;
@@ -120,8 +116,8 @@ static void propose_user(struct api_request *r, const Gantry__OidcJob *job, cons
 	size_t i;
 
 	pb_set_string(&user->issuer, job->provider->issuer);
-	pb_set_string(&user->subject, text_of(said, "subject"));
-	pb_set_string(&user->name, text_of(said, "name"));
+	pb_set_string(&user->subject, json_text(said, "subject"));
+	pb_set_string(&user->name, json_text(said, "name"));
 	json_array_foreach (groups, i, one) {
 		const char *group = json_string_value(one) ?: "";
 
@@ -148,7 +144,7 @@ static void propose_user(struct api_request *r, const Gantry__OidcJob *job, cons
 static void refuse(struct api_request *r, const Gantry__OidcJob *job, const json_t *said)
 {
 	bool refused = json_integer_value(json_object_get(said, "status")) == STATUS(PERMISSION);
-	const char *text = text_of(said, "error");
+	const char *text = json_text(said, "error");
 	/* The provider's own words follow the colon, and may quote the code. Only the client gets them. */
 	const char *end = refused && job->login ? strstr(text, ": ") : NULL;
 	_cleanup_free_ char *why = str_printf("%.*s", (int)(end ? (size_t)(end - text) : strlen(text)), text);

@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "clusterd/daemon/json_text.h"
 #include "clusterd/daemon/oidc_token.h"
 #include "lib/cleanup.h"
 #include "lib/limits.h"
@@ -26,11 +27,6 @@ struct request {
 	const char *access_token; /* or NULL */
 	bool basic;		  /* with the client's ID and secret */
 };
-
-static const char *text_of(const json_t *object, const char *key)
-{
-	return json_string_value(json_object_get(object, key)) ?: "";
-}
 
 /* ---- HTTP */
 
@@ -110,9 +106,9 @@ static int fetch(const Gantry__OidcProvider *p, const struct request *r, json_t 
 			       r->url, *detail ? detail : curl_easy_strerror(code));
 	if (r->form && status >= 400 && status < 500)
 		return err_set(err, EACCES, "the OpenID provider refuses the code or the client (%ld %.40s): %.200s",
-			       status, text_of(*ret, "error"),
-			       *text_of(*ret, "error_description") ? text_of(*ret, "error_description")
-								   : "log in again");
+			       status, json_text(*ret, "error"),
+			       *json_text(*ret, "error_description") ? json_text(*ret, "error_description")
+								     : "log in again");
 	if (status != 200 || !json_is_object(*ret))
 		return err_set(err, EIO,
 			       "the OpenID provider answers at '%.200s' with status %ld instead of a JSON object",
@@ -131,19 +127,19 @@ static int discover(const Gantry__OidcProvider *p, json_t **ret, struct err *err
 		str_printf("%.*s/.well-known/openid-configuration", len - (p->issuer[len - 1] == '/'), p->issuer);
 	int rc = fetch(p, &(struct request){.url = url}, ret, err);
 
-	if (rc == 0 && strcmp(text_of(*ret, "issuer"), p->issuer) != 0)
+	if (rc == 0 && strcmp(json_text(*ret, "issuer"), p->issuer) != 0)
 		return err_set(err, EIO,
 			       "the OpenID provider calls itself '%.200s': give exactly this to 'clusterctl oidc set'",
-			       text_of(*ret, "issuer"));
+			       json_text(*ret, "issuer"));
 	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(needed); i++)
-		if (strncmp(text_of(*ret, needed[i]), "https://", strlen("https://")) != 0)
+		if (strncmp(json_text(*ret, needed[i]), "https://", strlen("https://")) != 0)
 			rc = err_set(err, EIO, "the OpenID provider has no %s with https", needed[i]);
 	return rc;
 }
 
 static int fetch_keys(const Gantry__OidcProvider *p, const json_t *config, json_t **ret, struct err *err)
 {
-	int rc = fetch(p, &(struct request){.url = text_of(config, "jwks_uri")}, ret, err);
+	int rc = fetch(p, &(struct request){.url = json_text(config, "jwks_uri")}, ret, err);
 
 	if (rc == 0 && oidc_token_keys(*ret) == 0)
 		return err_set(err, EIO, "the OpenID provider has no RSA or EC key: give it a signing key");
@@ -170,7 +166,7 @@ static json_t *begin(const Gantry__OidcJob *job, const json_t *config)
 			    *nonce = digest("nonce ", job->login->ticket);
 	_cleanup_free_ char *verifier = digest("verifier ", job->login->ticket), *challenge = digest("", verifier);
 	_cleanup_free_ char *scopes = str_printf("openid %s", job->provider->scopes), *url = NULL;
-	const char *endpoint = text_of(config, "authorization_endpoint");
+	const char *endpoint = json_text(config, "authorization_endpoint");
 	struct buf query = {0};
 
 	add_parameter(&query, "response_type", "code");
@@ -200,7 +196,7 @@ static bool takes_basic(const json_t *config)
 static int redeem(const Gantry__OidcJob *job, const json_t *config, json_t **ret, struct err *err)
 {
 	const Gantry__OidcProvider *p = job->provider;
-	struct request r = {.url = text_of(config, "token_endpoint"),
+	struct request r = {.url = json_text(config, "token_endpoint"),
 			    .basic = *p->client_secret && takes_basic(config)};
 	_cleanup_free_ char *verifier = digest("verifier ", job->login->ticket);
 	struct buf form = {0};
@@ -224,15 +220,15 @@ static int redeem(const Gantry__OidcJob *job, const json_t *config, json_t **ret
 static int complete(const Gantry__OidcProvider *p, const json_t *config, const json_t *tokens, json_t *claims,
 		    struct err *err)
 {
-	struct request r = {.url = text_of(config, "userinfo_endpoint"),
-			    .access_token = text_of(tokens, "access_token")};
+	struct request r = {.url = json_text(config, "userinfo_endpoint"),
+			    .access_token = json_text(tokens, "access_token")};
 	json_auto_t *more = NULL;
 	int rc;
 
 	if (!*r.url || (oidc_token_claim(claims, p->user_claim) && oidc_token_claim(claims, p->groups_claim)))
 		return 0;
 	rc = fetch(p, &r, &more, err);
-	if (rc == 0 && strcmp(text_of(more, "sub"), text_of(claims, "sub")) != 0)
+	if (rc == 0 && strcmp(json_text(more, "sub"), json_text(claims, "sub")) != 0)
 		return err_set(err, EACCES,
 			       "the OpenID provider's UserInfo is about another subject than its ID token");
 	if (rc == 0)
@@ -249,7 +245,7 @@ static int finish(const Gantry__OidcJob *job, const json_t *config, json_t **ret
 	if (rc == 0)
 		rc = fetch_keys(job->provider, config, &keys, err);
 	if (rc == 0)
-		rc = oidc_token_open(text_of(tokens, "id_token"), keys, &claims, err);
+		rc = oidc_token_open(json_text(tokens, "id_token"), keys, &claims, err);
 	if (rc == 0)
 		rc = oidc_token_check(claims, job->provider, nonce, time(NULL), err);
 	if (rc == 0)

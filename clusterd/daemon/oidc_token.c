@@ -5,24 +5,13 @@
 #include <errno.h>
 #include <string.h>
 
+#include "clusterd/daemon/json_text.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
 #include "lib/limits.h"
 
 #define CLOCKS_DIFFER_S 60
 #define USER_PREFIX "oidc:" /* keeps the names of local users free */
-
-static const char *text_of(const json_t *object, const char *key)
-{
-	const char *text = json_string_value(json_object_get(object, key));
-
-	return text ? text : "";
-}
-
-static bool has_text(const json_t *object, const char *key, const char *text)
-{
-	return strcmp(text_of(object, key), text) == 0;
-}
 
 /* ---- the signature */
 
@@ -41,8 +30,8 @@ static const char *key_type_of(const char *algorithm)
 
 static bool can_sign(const json_t *key)
 {
-	return (has_text(key, "kty", "RSA") || has_text(key, "kty", "EC")) &&
-	       (has_text(key, "use", "") || has_text(key, "use", "sig"));
+	return (json_text_is(key, "kty", "RSA") || json_text_is(key, "kty", "EC")) &&
+	       (json_text_is(key, "use", "") || json_text_is(key, "use", "sig"));
 }
 
 size_t oidc_token_keys(const json_t *jwks)
@@ -57,10 +46,11 @@ size_t oidc_token_keys(const json_t *jwks)
 
 static bool fits(const json_t *key, const json_t *header)
 {
-	const char *algorithm = text_of(header, "alg"), *id = text_of(header, "kid");
+	const char *algorithm = json_text(header, "alg"), *id = json_text(header, "kid");
 
-	return can_sign(key) && has_text(key, "kty", key_type_of(algorithm)) &&
-	       (has_text(key, "alg", "") || has_text(key, "alg", algorithm)) && (!*id || has_text(key, "kid", id));
+	return can_sign(key) && json_text_is(key, "kty", key_type_of(algorithm)) &&
+	       (json_text_is(key, "alg", "") || json_text_is(key, "alg", algorithm)) &&
+	       (!*id || json_text_is(key, "kid", id));
 }
 
 /* Returns the claims, or NULL if the key has not signed them. */
@@ -98,11 +88,11 @@ int oidc_token_open(const char *token, const json_t *jwks, json_t **ret_claims, 
 	size_t i;
 
 	*ret_claims = NULL;
-	if (!key_type_of(text_of(header, "alg")) || json_object_get(header, "crit") || json_object_get(header, "enc"))
+	if (!key_type_of(json_text(header, "alg")) || json_object_get(header, "crit") || json_object_get(header, "enc"))
 		rc = err_set(err, EACCES,
 			     "the ID token has the algorithm '%.20s': let the provider sign with RSA or ECDSA, and not "
 			     "encrypt",
-			     text_of(header, "alg"));
+			     json_text(header, "alg"));
 	json_array_foreach (json_object_get(jwks, "keys"), i, key)
 		if (rc == 0 && !*ret_claims && fits(key, header))
 			*ret_claims = open_with(token, key);
@@ -118,24 +108,24 @@ int oidc_token_open(const char *token, const json_t *jwks, json_t **ret_claims, 
 static bool is_for(const json_t *claims, const char *client)
 {
 	const json_t *audiences = json_object_get(claims, "aud"), *one;
-	bool found = has_text(claims, "aud", client);
+	bool found = json_text_is(claims, "aud", client);
 	size_t i;
 
 	json_array_foreach (audiences, i, one)
 		found |= json_is_string(one) && strcmp(json_string_value(one), client) == 0;
 	if (json_array_size(audiences) > 1 || json_object_get(claims, "azp"))
-		return found && has_text(claims, "azp", client);
+		return found && json_text_is(claims, "azp", client);
 	return found;
 }
 
 int oidc_token_check(const json_t *claims, const Gantry__OidcProvider *p, const char *nonce, int64_t now_s,
 		     struct err *err)
 {
-	if (!has_text(claims, "iss", p->issuer))
-		return err_set(err, EACCES, "the ID token is from another issuer, '%.200s'", text_of(claims, "iss"));
+	if (!json_text_is(claims, "iss", p->issuer))
+		return err_set(err, EACCES, "the ID token is from another issuer, '%.200s'", json_text(claims, "iss"));
 	if (!is_for(claims, p->client_id))
 		return err_set(err, EACCES, "the ID token is for another audience than the client '%s'", p->client_id);
-	if (!has_text(claims, "nonce", nonce))
+	if (!json_text_is(claims, "nonce", nonce))
 		return err_set(err, EACCES, "the ID token has the nonce of another login");
 	if (json_number_value(json_object_get(claims, "exp")) <= (double)(now_s - CLOCKS_DIFFER_S))
 		return err_set(err, EACCES,
@@ -143,7 +133,7 @@ int oidc_token_check(const json_t *claims, const Gantry__OidcProvider *p, const 
 	if (json_number_value(json_object_get(claims, "nbf")) > (double)(now_s + CLOCKS_DIFFER_S))
 		return err_set(err, EACCES,
 			       "the ID token is not valid yet: compare the clocks of the provider and this host");
-	if (!*text_of(claims, "sub") || strlen(text_of(claims, "sub")) > LIMIT_OIDC_WORD_CHARS)
+	if (!*json_text(claims, "sub") || strlen(json_text(claims, "sub")) > LIMIT_OIDC_WORD_CHARS)
 		return err_set(err, EACCES, "the ID token has no valid subject");
 	return 0;
 }
@@ -183,6 +173,6 @@ int oidc_token_user(const json_t *claims, const Gantry__OidcProvider *p, json_t 
 	json_array_foreach (claim, i, one)
 		if (json_is_string(one))
 			json_array_append(groups, one);
-	*ret = json_pack("{s:s, s:s, s:o}", "subject", text_of(claims, "sub"), "name", name, "groups", groups);
+	*ret = json_pack("{s:s, s:s, s:o}", "subject", json_text(claims, "sub"), "name", name, "groups", groups);
 	return 0;
 }

@@ -8,6 +8,7 @@
 #include <openssl/x509.h>
 #include <string.h>
 
+#include "clusterd/daemon/json_text.h"
 #include "lib/cleanup.h"
 #include "lib/limits.h"
 #include "proto/pb.h"
@@ -74,13 +75,6 @@ char *webauthn_rp_id(const char *origin)
 
 /* ---- responses */
 
-static bool has_text(const json_t *object, const char *key, const char *text)
-{
-	const char *value = json_string_value(json_object_get(object, key));
-
-	return value && strcmp(value, text) == 0;
-}
-
 /* Checks what the browser says about the page. Owner of *ret_origin, also after an error: caller. */
 static int check_client(const struct model *m, const ProtobufCBinaryData *data, const char *type, const char *challenge,
 			char **ret_origin, struct err *err)
@@ -92,11 +86,11 @@ static int check_client(const struct model *m, const ProtobufCBinaryData *data, 
 	int rc = 0;
 
 	*ret_origin = page ? webauthn_origin(m, page) : NULL;
-	if (!has_text(client, "type", type))
+	if (!json_text_is(client, "type", type))
 		rc = refuse(err, "its response is of the wrong type");
 	else if (!*challenge ||
 		 !cjose_base64url_encode((const uint8_t *)challenge, strlen(challenge), &encoded, &len, NULL) ||
-		 !has_text(client, "challenge", encoded))
+		 !json_text_is(client, "challenge", encoded))
 		rc = refuse(err, "its response is too old, or was used already: begin again");
 	else if (!*ret_origin || json_is_true(json_object_get(client, "crossOrigin")))
 		rc = refuse(err, "it was used on the page of another origin");
