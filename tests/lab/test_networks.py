@@ -20,6 +20,11 @@ def address(cluster, guest):
     return cluster.domain(guest)["spec"]["nics"][1]["ip"]
 
 
+def unused_address(cluster, guests, first):
+    """An address in `lan` that no guest has: theirs depend on their MAC addresses, which are drawn by chance."""
+    return min({f"10.5.0.{first + i}" for i in range(len(guests) + 1)} - {address(cluster, name) for name in guests})
+
+
 def can(cluster, guest, command):
     """Whether the guest itself succeeds. The mark tells the answer from the echo."""
     mark = f"end{next(marks)}"
@@ -58,8 +63,9 @@ def test_domains_reach_each_other_and_the_world_wherever_they_are(cluster, guest
 
 def test_a_guest_has_its_own_address_only(cluster, guests):
     one, two = guests
-    assert can(cluster, one, "ip addr add 10.5.0.254/32 dev eth1")
-    assert not can(cluster, one, f"ping -c 1 -W 2 -I 10.5.0.254 {address(cluster, two)}")
+    stolen = unused_address(cluster, guests, 250)
+    assert can(cluster, one, f"ip addr add {stolen}/32 dev eth1")
+    assert not can(cluster, one, f"ping -c 1 -W 2 -I {stolen} {address(cluster, two)}")
     assert reaches(cluster, one, address(cluster, two))
     home = cluster.domain(one)["host"]
     cluster.lab.exec(home, ["nft", "flush", "ruleset"])
@@ -69,7 +75,7 @@ def test_a_guest_has_its_own_address_only(cluster, guests):
 
 def test_a_card_gets_another_address_while_it_runs(cluster, guests):
     one, two = guests
-    old, new = address(cluster, one), "10.5.0.77"
+    old, new = address(cluster, one), unused_address(cluster, guests, 70)
     host = cluster.domain(one)["host"]
     editor = f"EDITOR=sed -i s/ip={old}/ip={new}/"
     cluster.lab.exec(host, ["env", "-u", "VISUAL", editor, "clusterctl", "edit", one])
