@@ -70,8 +70,12 @@ void exchange_drop(struct exchange *x)
 	if (!x || x->over)
 		return;
 	x->over = true;
-	if (x->conn)
+	if (x->conn && x->answer.accepted && !x->outstanding && !x->lasting) {
+		idle_conns_put(&x->upstream->idle, x->conn, x->token);
+		x->handles--;
+	} else if (x->conn) {
 		rpc_conn_close(x->conn, NULL);
+	}
 	uv_close((uv_handle_t *)&x->timer, on_timer_closed);
 }
 
@@ -144,6 +148,9 @@ static void answer_tagged(struct exchange *x, const char *setup, json_t *json)
 
 void exchange__send_question(struct exchange *x)
 {
+	x->outstanding = true;
+	x->lasting |= x->question->body_case != GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST &&
+		      x->question->body_case != GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	pb_set_string(&x->question->address, x->address);
 	x->question->credential = x->token;
 	ctl_send_message(x->conn, x->question);
@@ -382,6 +389,7 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 
 	if (!m)
 		return;
+	x->outstanding = x->repeatable = false;
 	x->answer.accepted = *x->token && (m->body_case != GANTRY__CTL_MESSAGE__BODY_ERROR || !m->error->nobody);
 	if (x->verify && m->body_case != GANTRY__CTL_MESSAGE__BODY_ERROR &&
 	    m->body_case != GANTRY__CTL_MESSAGE__BODY_MODEL) {
@@ -459,15 +467,43 @@ static void on_open(struct rpc_conn *conn, void *data)
 		uv_timer_start(&x->timer, on_heartbeat, HEARTBEAT_MS, HEARTBEAT_MS);
 }
 
+static void connect_upstream(struct exchange *x, struct rpc_conn *idle);
+
 static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct exchange *x = data;
+	bool waits = !x->over && !x->answered;
 
 	x->conn = NULL;
-	if (!x->over && !x->answered)
+	/* clusterd may have ended the connection while it was idle, for example with its token. */
+	if (waits && x->repeatable)
+		connect_upstream(x, NULL);
+	else if (waits)
 		exchange__answer_problem(x, STATUS(UNAVAILABLE), false,
 					 "clusterd on this host does not answer: try again, or use another host");
 	maybe_free(x);
+}
+
+/* Sends the first question on the idle connection, or (NULL) on a new one. */
+static void connect_upstream(struct exchange *x, struct rpc_conn *idle)
+{
+	static const struct rpc_callbacks rpc = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
+	struct err err = {0};
+
+	x->conn = idle;
+	x->repeatable &= idle != NULL;
+	if (!idle &&
+	    rpc_connect_unix(x->upstream->loop, x->upstream->socket, 1u << FRAME_CTL, &rpc, x, &x->conn, &err) < 0) {
+		exchange__answer_problem(x, STATUS(UNAVAILABLE), false,
+					 "clusterd does not run on this host: use another host");
+		return;
+	}
+	x->handles++;
+	exchange__wait(x);
+	if (!idle)
+		return;
+	rpc_conn_set_callbacks(idle, &rpc, x);
+	on_open(idle, x);
 }
 
 /* ---- questions --------------------------------------------------------------------- */
@@ -575,14 +611,14 @@ static bool is_description(const struct exchange_request *request)
 	return strcmp(request->method, "GET") == 0 && strcmp(request->path, "openapi.json") == 0;
 }
 
-struct exchange *exchange_begin(uv_loop_t *loop, const char *socket, const struct exchange_request *request,
+struct exchange *exchange_begin(struct exchange_upstream *upstream, const struct exchange_request *request,
 				const struct exchange_callbacks *callbacks, void *data)
 {
-	static const struct rpc_callbacks rpc = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
 	struct exchange *x = mem_alloc(sizeof(*x));
 	struct err err = {0};
 	int rc;
 
+	x->upstream = upstream;
 	x->callbacks = *callbacks;
 	x->data = data;
 	x->token = str_dup(request->token);
@@ -592,7 +628,7 @@ struct exchange *exchange_begin(uv_loop_t *loop, const char *socket, const struc
 	x->dry_run = strcmp(request->dry_run, "true") == 0;
 	x->wait_s = strtoull(request->wait, NULL, 10);
 	x->wait_s = x->wait_s > WAIT_MAX_S ? WAIT_MAX_S : x->wait_s;
-	uv_timer_init(loop, &x->timer);
+	uv_timer_init(upstream->loop, &x->timer);
 	x->timer.data = x;
 	x->handles = 1;
 	x->answer_ms = ANSWER_MS;
@@ -606,12 +642,7 @@ struct exchange *exchange_begin(uv_loop_t *loop, const char *socket, const struc
 				      err.text);
 		return x;
 	}
-	if (rpc_connect_unix(loop, socket, 1u << FRAME_CTL, &rpc, x, &x->conn, &err) < 0) {
-		exchange__answer_problem(x, STATUS(UNAVAILABLE), false,
-					 "clusterd does not run on this host: use another host");
-		return x;
-	}
-	x->handles++;
-	exchange__wait(x);
+	x->repeatable = strcmp(request->method, "GET") == 0;
+	connect_upstream(x, idle_conns_take(&upstream->idle, x->token));
 	return x;
 }

@@ -6,9 +6,17 @@
 #include <stdbool.h>
 #include <uv.h>
 
+#include "httpd/idle_conns.h"
 #include "lib/buf.h"
 
 struct exchange;
+
+/* How exchanges reach clusterd. It outlives them. */
+struct exchange_upstream {
+	uv_loop_t *loop;
+	const char *socket;
+	struct idle_conns idle;
+};
 
 /* All texts are borrowed for the duration of the call. "": not given. */
 struct exchange_request {
@@ -47,7 +55,7 @@ struct exchange_callbacks {
 
 /* Callbacks are called from the loop, never from within this function. Owner: caller, until on_answer or on_end
  * returns. */
-struct exchange *exchange_begin(uv_loop_t *loop, const char *socket, const struct exchange_request *request,
+struct exchange *exchange_begin(struct exchange_upstream *upstream, const struct exchange_request *request,
 				const struct exchange_callbacks *callbacks, void *data);
 /* Cancels the request: no callback is called after this. NULL is allowed. */
 void exchange_drop(struct exchange *x);

@@ -11,7 +11,11 @@ struct exchange {
 	struct exchange_callbacks callbacks;
 	void *data;
 	uv_timer_t timer;
+	struct exchange_upstream *upstream;
 	struct rpc_conn *conn;
+	bool repeatable;  /* it only reads, and conn has brought nothing since it was idle */
+	bool outstanding; /* a question has no answer yet */
+	bool lasting;	  /* a question may have more answers, or may have left something open in clusterd */
 	unsigned handles; /* still open */
 	bool over, answered, is_stream;
 	bool begun; /* a part of the stream was sent */

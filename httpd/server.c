@@ -360,7 +360,7 @@ static void begin_exchange(struct http_session *s, const char *method, const cha
 						 .last_event_id = last};
 	/* exchange.c has its own time-out for clusterd's answer. */
 	lws_set_timeout(s->wsi, NO_PENDING_TIMEOUT, 0);
-	s->exchange = exchange_begin(s->server->loop, s->server->config.socket, &request, &callbacks, s);
+	s->exchange = exchange_begin(&s->server->upstream, &request, &callbacks, s);
 	body_over(s);
 }
 
@@ -651,6 +651,7 @@ int server_start(uv_loop_t *loop, const struct server_config *config, struct ser
 
 	server->loop = loop;
 	server->config = *config;
+	server->upstream = (struct exchange_upstream){.loop = loop, .socket = config->socket};
 	lws_set_log_level(LLL_ERR | LLL_WARN, on_log);
 	server->context = lws_create_context(&info);
 	if (!server->context) {

@@ -16,6 +16,7 @@ struct server {
 	struct server_config config;
 	struct lws_context *context;
 	struct visitors visitors;
+	struct exchange_upstream upstream;
 };
 
 /* The file in a request or in its answer. One part at a time is in memory. */

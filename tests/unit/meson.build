@@ -195,6 +195,7 @@ unit_tests = {
   'httpd/test_domain_patch': [dep_httpd_words, dep_clusterd_core],
   'httpd/test_exchange_backups': [dep_httpd],
   'httpd/test_http_routes': [dep_httpd_words, dep_clusterctl, dep_clusterd_core],
+  'httpd/test_idle_conns': [dep_httpd],
   'httpd/test_settings_patch': [dep_httpd_words, dep_clusterd_core],
   'sim/test_conform_disk': [dep_conform_disk],
   'sim/test_conform_fence': [dep_conform_fence],

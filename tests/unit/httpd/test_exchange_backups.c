@@ -115,6 +115,7 @@ static char *request(const char *method, const char *path, const char *body, con
 	static const struct exchange_callbacks callbacks = {
 		.on_answer = on_answer, .on_part = on_part, .on_end = on_end};
 	struct talk t = {.next = turns};
+	struct exchange_upstream upstream = {.loop = &t.loop, .socket = t.path};
 	_cleanup_free_ char *text = quoted(body);
 	struct exchange_request r = {.method = method,
 				     .path = path,
@@ -136,9 +137,10 @@ static char *request(const char *method, const char *path, const char *body, con
 	unlink(t.path);
 	uv_loop_init(&t.loop);
 	assert_int_equal(rpc_listen_unix(&t.loop, t.path, 1u << FRAME_CTL, on_accept, &t, &t.listener, &err), 0);
-	exchange_begin(&t.loop, t.path, &r, &callbacks, &t);
+	exchange_begin(&upstream, &r, &callbacks, &t);
 	while (!t.is_over)
 		uv_run(&t.loop, UV_RUN_ONCE);
+	idle_conns_close(&upstream.idle);
 	rpc_listener_close(t.listener);
 	uv_run(&t.loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&t.loop), 0);
