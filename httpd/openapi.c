@@ -6,6 +6,7 @@
 #include "cluster/image_place.h"
 #include "cluster/settings.h"
 #include "cluster/view/usage_view.h"
+#include "httpd/answer_shapes.h"
 #include "httpd/object_patch.h"
 #include "httpd/routes.h"
 #include "lib/buf.h"
@@ -16,11 +17,6 @@
 /* ---- types ------------------------------------------------------------------- */
 
 static json_t *message_schema(json_t *schemas, const ProtobufCMessageDescriptor *d);
-
-static json_t *reference(const char *name)
-{
-	return json_pack("{s:o}", "$ref", json_sprintf("#/components/schemas/%s", name));
-}
 
 static json_t *or_null(json_t *schema)
 {
@@ -90,7 +86,7 @@ static json_t *message_schema(json_t *schemas, const ProtobufCMessageDescriptor 
 				    json_pack("{s:s, s:o, s:b}", "type", "object", "properties", properties,
 					      "additionalProperties", 0));
 	}
-	return reference(d->short_name);
+	return answer_shape(d->short_name);
 }
 
 /* ---- the objects of docs/admin/json.md ------------------------------------------ */
@@ -129,7 +125,7 @@ static const struct {
 	{STABLE_DOMAIN, "cpu_time_ns", "integer"},
 	{STABLE_DOMAIN, "vnc", "string"},
 	{STABLE_DOMAIN, "guest_addresses", "[]"},
-	{STABLE_DOMAIN, "data", "object"},
+	{STABLE_DOMAIN, "data", "{string}"},
 	{STABLE_DOMAIN, "data_cut", "boolean"},
 	{STABLE_HOST, "leader", "boolean"},
 	{STABLE_HOST, "memory_free_bytes", "integer"},
@@ -176,7 +172,7 @@ static json_t *key_schema(json_t *schemas, enum stable_kind kind, const struct s
 	bool list = f ? f->label == PROTOBUF_C_LABEL_REPEATED : type && strcmp(type, "[]") == 0;
 	json_t *value = k->inner != STABLE_DOMAIN ? view_schema(schemas, k->inner)
 			: f			  ? value_schema(schemas, f)
-						  : json_pack("{s:s}", "type", list ? "string" : type);
+						  : answer_shape(list ? "string" : type);
 
 	if (list)
 		value = json_pack("{s:s, s:o}", "type", "array", "items", value);
@@ -195,7 +191,7 @@ static json_t *view_schema(json_t *schemas, enum stable_kind kind)
 				    json_pack("{s:s, s:s, s:o}", "type", "object", "description",
 					      stable_objects[kind].title, "properties", properties));
 	}
-	return reference(views[kind].name);
+	return answer_shape(views[kind].name);
 }
 
 /* ---- the usage history ------------------------------------------------------- */
@@ -216,7 +212,7 @@ static json_t *figures_schema(json_t *schemas, const char *name, json_t *propert
 		json_object_set_new(properties, f->key, value);
 	}
 	json_object_set_new(schemas, name, json_pack("{s:s, s:o}", "type", "object", "properties", properties));
-	return reference(name);
+	return answer_shape(name);
 }
 
 static json_t *usage_schema(json_t *schemas, bool of_one)
@@ -236,7 +232,7 @@ static json_t *usage_schema(json_t *schemas, bool of_one)
 	json_object_set_new(properties, "domains", totals);
 	json_object_set_new(schemas, "UsageTotals",
 			    json_pack("{s:s, s:o}", "type", "object", "properties", properties));
-	return reference("UsageTotals");
+	return answer_shape("UsageTotals");
 }
 
 /* ---- paths ------------------------------------------------------------------- */
@@ -283,6 +279,9 @@ static char *path_text(const char *pattern, const char *const *names, json_t *pa
 				snprintf(name, sizeof(name), "name");
 			else
 				snprintf(name, sizeof(name), "%.*s", (int)strlen(before) - 1, before);
+			/* Generators make a variable of it. */
+			for (char *dash; (dash = strchr(name, '-'));)
+				*dash = '_';
 			buf_printf(&text, "/{%s}", name);
 			json_array_append_new(parameters, path_parameter(name));
 		} else {
@@ -355,10 +354,10 @@ static json_t *patch_schema(json_t *schemas, const struct object_patch *patch)
 	return json_pack("{s:s, s:o, s:b}", "type", "object", "properties", properties, "additionalProperties", 0);
 }
 
-/* Finishing an upload is a question that clusterd turns into a command. */
+/* Finishing an upload and restoring a backup begin with a question, and end with a command. */
 static bool is_command(const struct route *r)
 {
-	return !r->question || strcmp(r->path, "transfers/{}/finish") == 0;
+	return !r->question || strcmp(r->path, "transfers/{}/finish") == 0 || strstr(r->path, "/restore");
 }
 
 /* A domain can also be created from an xl.cfg (domain_config.h). */
@@ -410,6 +409,7 @@ static json_t *answer_schema(json_t *schemas, const struct route *r)
 			{"audit_query", &gantry__audit_page__descriptor},
 			{"audit_verify", &gantry__audit_verified__descriptor},
 			{"what_if", &gantry__ctl_plan__descriptor},
+			{"notify_test", &gantry__ctl_notify_tested__descriptor},
 			{"oidc_ask", &gantry__ctl_oidc_is__descriptor},
 			{"plan_ask", &gantry__ctl_planned__descriptor},
 			{"upload_begin", &gantry__transfer__descriptor},
@@ -417,20 +417,20 @@ static json_t *answer_schema(json_t *schemas, const struct route *r)
 			{"transfer_ask", &gantry__transfer__descriptor},
 			{"cpu_baseline", &gantry__ctl_cpu_baseline_is__descriptor}};
 
-	if (strcmp(r->path, "transfers") == 0)
-		return json_pack("{s:s, s:o}", "type", "array", "items",
-				 message_schema(schemas, &gantry__transfer__descriptor));
+	if (r->answer)
+		return answer_shape(r->answer);
 	if (is_command(r))
-		return json_pack("{s:[o, o]}", "anyOf", reference("Result"), view_schema(schemas, STABLE_TASK));
+		return json_pack("{s:[o, o]}", "anyOf", answer_shape("Result"), view_schema(schemas, STABLE_TASK));
 	if (strcmp(r->target, "factors") == 0)
 		return strstr(r->fixed, "'list'")    ? message_schema(schemas, &gantry__ctl_factors_are__descriptor)
 		       : strstr(r->fixed, "'offer'") ? message_schema(schemas, &gantry__ctl_factor_offer__descriptor)
-						     : reference("Result");
+						     : answer_shape("Result");
 	if (strcmp(r->target, "usage_ask") == 0)
 		return usage_schema(schemas, r->names[0] != NULL);
 	for (size_t i = 0; i < ARRAY_SIZE(answered); i++)
 		if (strcmp(r->target, answered[i].question) == 0)
-			return answered[i].answer ? message_schema(schemas, answered[i].answer) : reference("Result");
+			return answered[i].answer ? message_schema(schemas, answered[i].answer)
+						  : answer_shape("Result");
 	return json_object();
 }
 
@@ -481,6 +481,11 @@ static void add_route(json_t *paths, json_t *schemas, const struct route *r)
 			json_pack("{s:{s:{s:o}}}", "content", "application/json", "schema", body_schema(schemas, r)));
 	if (strcmp(r->path, ROUTE_DATA) == 0)
 		describe_data(operation, strcmp(r->method, "PUT") == 0);
+	if (strstr(r->path, "{}/verify"))
+		json_object_set_new(json_object_get(operation, "responses"), "200",
+				    json_pack("{s:s, s:{s:{s:o}}}", "description",
+					      "events with done_bytes and total_bytes; the last one lists the damage",
+					      "content", "text/event-stream", "schema", answer_shape("string")));
 	add_operation(paths, path, r->method, operation);
 }
 
@@ -492,7 +497,7 @@ static void add_collection(json_t *paths, json_t *schemas, const struct collecti
 
 	item = c->stable != STABLE_KINDS ? view_schema(schemas, c->stable)
 	       : c->message		 ? message_schema(schemas, c->message)
-					 : json_pack("{s:s}", "type", "object");
+					 : answer_shape(c->answer);
 	json_array_append_new(of_list, query("fields", "string", "only these, separated by commas"));
 	json_array_append_new(of_list, query("limit", "integer", "at most so many, sorted by name or id"));
 	json_array_append_new(of_list, query("after", "string", "the last name or id of the page before"));
@@ -503,6 +508,10 @@ static void add_collection(json_t *paths, json_t *schemas, const struct collecti
 		json_pack("{s:o, s:o, s:o}", "summary", json_sprintf("The %s that the client may see", c->name),
 			  "parameters", of_list, "responses",
 			  answers("200", "all of them", json_pack("{s:s, s:O}", "type", "array", "items", item))));
+	if (c->answer_in_full) {
+		json_decref(item);
+		item = answer_shape(c->answer_in_full);
+	}
 	add_operation(paths, one, "GET",
 		      json_pack("{s:o, s:o, s:o}", "summary", json_sprintf("One of the %s", c->name), "parameters",
 				of_one, "responses", answers("200", "one", item)));
@@ -510,19 +519,17 @@ static void add_collection(json_t *paths, json_t *schemas, const struct collecti
 
 json_t *openapi_document(void)
 {
-	json_t *paths = json_object();
-	json_t *schemas =
-		json_pack("{s:{s:s, s:{s:{s:s}, s:{s:s}, s:{s:s}}}}", "Problem", "type", "object", "properties",
-			  "title", "type", "string", "status", "type", "integer", "detail", "type", "string");
+	static const ProtobufCMessageDescriptor *const in_shapes[] = {&gantry__ctl_status__descriptor,
+								      &gantry__backup__descriptor};
+	json_t *paths = json_object(), *schemas = json_object();
 
-	json_object_set_new(schemas, "Result",
-			    json_pack("{s:s, s:{s:{s:s}, s:{s:s}, s:{s:s}, s:{s:s, s:{s:s}}}}", "type", "object",
-				      "properties", "task", "type", "integer", "uuid", "type", "string", "text", "type",
-				      "string", "warnings", "type", "array", "items", "type", "string"));
 	for (const struct collection *c = collections; c->name; c++)
 		add_collection(paths, schemas, c);
 	for (const struct route *r = routes; r->method; r++)
 		add_route(paths, schemas, r);
+	for (size_t i = 0; i < ARRAY_SIZE(in_shapes); i++)
+		json_decref(message_schema(schemas, in_shapes[i]));
+	answer_shapes_add(schemas);
 	return json_pack("{s:s, s:{s:s, s:s}, s:[{s:s}], s:[{s:[]}], s:o, s:{s:o, s:{s:{s:s, s:s}}}}", "openapi",
 			 "3.1.0", "info", "title", "Gantry", "version", GANTRY_VERSION, "servers", "url", "/api/v1",
 			 "security", "token", "paths", paths, "components", "schemas", schemas, "securitySchemes",

@@ -28,6 +28,8 @@ struct collection {
 	bool host_facts;			       /* Host.facts are needed */
 	bool brief;				       /* of domains only the names and hosts are needed */
 	bool access_lists;			       /* CtlModel.access_lists are needed */
+	const char *answer;			       /* answer_shape() of an object that has no `message` */
+	const char *answer_in_full;		       /* the same for `in_full` */
 };
 
 /* A command to the cluster, or a question. */
@@ -41,6 +43,7 @@ struct route {
 	const struct object_patch *patch; /* for PATCH; NULL: the body is the command */
 	unsigned answer_ms;		  /* how long clusterd may take for an answer, or a step; 0: as usual */
 	bool by_query;			  /* the parameters of the query are the fields of its message */
+	const char *answer;		  /* answer_shape(); NULL: it follows from `target` (openapi.c) */
 };
 
 /* What ?dry_run=true asks in place of the route with the same method and path. */

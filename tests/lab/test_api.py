@@ -495,14 +495,14 @@ def test_the_server_is_as_described(users):
     boss, _ = users
     document = boss.get("openapi.json")
     assert document["openapi"] == "3.1.0"
+    schemas = document["components"]["schemas"]
     for path, operations in document["paths"].items():
         if "get" not in operations or "{" in path:
             continue
         answer = boss.get(path.lstrip("/"))
         schema = operations["get"]["responses"]["200"]["content"]["application/json"]["schema"]
-        for item in answer if schema.get("type") == "array" else []:
-            assert fits(item, schema["items"], document["components"]["schemas"]), (path, item)
-        assert "$ref" not in schema or fits(answer, schema, document["components"]["schemas"]), (path, answer)
+        assert fits(answer, schema, schemas), (path, answer)
+    assert fits(boss.get("domains/web1"), schemas["DomainInFull"], schemas)
 
 
 def test_what_is_not_understood_is_refused(users):

@@ -338,6 +338,42 @@ static void test_the_description_has_the_type_of_each_key_and_an_id_for_each_ope
 	json_decref(doc);
 }
 
+/* Fails if a part of the document refers to a schema that it lacks, or leaves the type of a value open. */
+static void check_types(json_t *part, json_t *schemas, const char *where)
+{
+	const char *ref = json_string_value(json_object_get(part, "$ref")), *key;
+	const char *type = json_string_value(json_object_get(part, "type"));
+	json_t *schema = json_object_get(part, "schema"), *inner;
+	size_t i;
+
+	if (ref && !json_object_get(schemas, strrchr(ref, '/') + 1))
+		fail_msg("%s refers to %s, which is not described", where, ref);
+	if ((schema && json_object_size(schema) == 0) ||
+	    (type && strcmp(type, "object") == 0 && !json_object_get(part, "properties") &&
+	     !json_object_get(part, "additionalProperties")))
+		fail_msg("%s has a value without a type", where);
+	json_object_foreach (part, key, inner)
+		check_types(inner, schemas, where);
+	json_array_foreach (part, i, inner)
+		check_types(inner, schemas, where);
+}
+
+static void test_each_answer_has_a_type(void **state)
+{
+	json_t *doc = openapi_document(), *path, *operation, *schema;
+	json_t *schemas = json_object_get(json_object_get(doc, "components"), "schemas");
+	const char *name, *method;
+
+	json_object_foreach (json_object_get(doc, "paths"), name, path)
+		json_object_foreach (path, method, operation)
+			check_types(json_object_get(operation, "responses"), schemas, name);
+	json_object_foreach (schemas, name, schema) {
+		assert_true(json_is_object(schema));
+		check_types(schema, schemas, name);
+	}
+	json_decref(doc);
+}
+
 static void test_the_description_has_every_path(void **state)
 {
 	json_t *doc = openapi_document(), *paths = json_object_get(doc, "paths");
@@ -443,6 +479,7 @@ int main(void)
 		cmocka_unit_test(test_a_page_follows_an_object_that_was_deleted),
 		cmocka_unit_test(test_a_query_that_is_not_understood_is_refused),
 		cmocka_unit_test(test_the_description_has_the_type_of_each_key_and_an_id_for_each_operation),
+		cmocka_unit_test(test_each_answer_has_a_type),
 		cmocka_unit_test(test_the_description_has_every_path),
 		cmocka_unit_test(test_other_cookies_of_the_host_do_not_matter),
 		cmocka_unit_test(test_strangers_bodies_leave_room_for_users),

@@ -1,0 +1,10 @@
+/* The types of those answers that are neither a message nor an object of stable_json.h. Pure. */
+#pragma once
+
+#include <jansson.h>
+
+/* Returns the JSON Schema of a type, as a new reference. A type is "string", "integer", "number", "boolean" or the name
+ * of a schema; "[T]" is a list of T, "{T}" an object whose values are T, and "T?" is T or null. */
+json_t *answer_shape(const char *type);
+/* Adds the schemas of the named shapes. `schemas` already has those that they extend. */
+void answer_shapes_add(json_t *schemas);
