@@ -190,13 +190,14 @@ bool node_agent_ends_guests(const struct node *n, uint64_t *ret_ms)
 	uint64_t passed = n->now_ms - n->agent.quorate_ms;
 	bool any = false;
 
-	for (size_t i = 0; i < n->model.state->n_domains; i++)
-		any = any || (strcmp(n->model.state->domains[i]->host, n->host) == 0 &&
-			      model_ends_without_quorum(&n->model, n->model.state->domains[i]));
-	if (!any || node_is_current(n) || !n->agent.connected || !n->agent.quorate_ms)
+	if (node_is_current(n) || !n->agent.connected || !n->agent.quorate_ms)
 		return false;
-	*ret_ms = passed < DEADLINE_KILL_MS ? DEADLINE_KILL_MS - passed : 0;
-	return true;
+	for (size_t i = 0; i < n->model.state->n_domains && !any; i++)
+		any = strcmp(n->model.state->domains[i]->host, n->host) == 0 &&
+		      model_ends_without_quorum(&n->model, n->model.state->domains[i]);
+	if (any)
+		*ret_ms = passed < DEADLINE_KILL_MS ? DEADLINE_KILL_MS - passed : 0;
+	return any;
 }
 
 /* Most commands concern other hosts. */
