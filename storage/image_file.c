@@ -10,7 +10,7 @@
 #include "lib/buf.h"
 #include "lib/cleanup.h"
 #include "lib/cleanup_fd.h"
-#include "lib/subprocess.h"
+#include "storage/image_sandbox.h"
 
 #define LOOK_TIMEOUT_MS 60000
 #define CHECK_TIMEOUT_MS 600000
@@ -102,7 +102,7 @@ int image_file_check_whole(json_t *info, struct err *err)
 }
 
 /* A vmdk may be only a list of other files. */
-static int check_extents(const struct look *l, json_t *info, struct err *err)
+static int check_extents(json_t *info, struct err *err)
 {
 	json_t *extents = json_object_get(json_object_get(json_object_get(info, "format-specific"), "data"), "extents");
 	json_t *extent;
@@ -110,7 +110,7 @@ static int check_extents(const struct look *l, json_t *info, struct err *err)
 
 	json_array_foreach (extents, i, extent) {
 		const char *name = json_string_value(json_object_get(extent, "filename"));
-		if (!name || strcmp(name, l->path) != 0)
+		if (!name || strcmp(name, SANDBOX_IMAGE) != 0)
 			return several_files(err);
 	}
 	return 0;
@@ -135,7 +135,7 @@ static int judge(struct look *l, json_t *info)
 		return err_set(&l->err, ENOTSUP, "it is encrypted: decrypt it first ('qemu-img convert')");
 	rc = image_file_check_whole(info, &l->err);
 	if (rc == 0)
-		rc = check_extents(l, info, &l->err);
+		rc = check_extents(info, &l->err);
 	l->format = str_dup(format);
 	l->size_bytes = (uint64_t)size;
 	return rc;
@@ -159,18 +159,19 @@ static void on_info(void *data, const struct subprocess_result *result)
 	if (rc == 0)
 		rc = judge(l, info);
 	json_decref(info);
-	const char *argv[] = {"qemu-img", "check", "-q", "-f", l->format, l->path, NULL};
+	const char *argv[] = {"qemu-img", "check", "-q", "-f", l->format, SANDBOX_IMAGE, NULL};
 	if (rc == 0)
-		rc = subprocess_run(l->loop, &(struct subprocess_options){.argv = argv, .timeout_ms = CHECK_TIMEOUT_MS},
-				    on_check, l, NULL, &l->err);
+		rc = image_sandbox_run(l->loop,
+				       &(struct subprocess_options){.argv = argv, .timeout_ms = CHECK_TIMEOUT_MS},
+				       l->path, NULL, on_check, l, NULL, &l->err);
 	if (rc < 0)
 		finish(l, rc);
 }
 
 int image_file_look(uv_loop_t *loop, const Gantry__ImageFile *file, image_file_cb cb, void *data, struct err *err)
 {
-	const char *found[] = {"qemu-img", "info", "--output=json", file->path, NULL};
-	const char *said[] = {"qemu-img", "info", "--output=json", "-f", file->format, file->path, NULL};
+	const char *found[] = {"qemu-img", "info", "--output=json", SANDBOX_IMAGE, NULL};
+	const char *said[] = {"qemu-img", "info", "--output=json", "-f", file->format, SANDBOX_IMAGE, NULL};
 	struct look *l;
 	int rc;
 
@@ -182,9 +183,9 @@ int image_file_look(uv_loop_t *loop, const Gantry__ImageFile *file, image_file_c
 			   .raw_meant = strcmp(file->format, "raw") == 0,
 			   .cb = cb,
 			   .data = data};
-	rc = subprocess_run(
+	rc = image_sandbox_run(
 		loop, &(struct subprocess_options){.argv = *file->format ? said : found, .timeout_ms = LOOK_TIMEOUT_MS},
-		on_info, l, NULL, err);
+		l->path, NULL, on_info, l, NULL, err);
 	if (rc < 0) {
 		free(l->path);
 		free(l);

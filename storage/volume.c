@@ -19,6 +19,7 @@
 #include "proto/pb.h"
 #include "storage/driver.h"
 #include "storage/image_file.h"
+#include "storage/image_sandbox.h"
 #include "storage/pool_fs.h"
 #include "storage/qcow2_header.h"
 
@@ -471,7 +472,7 @@ static void copy_file_words(const struct volume_task *t, const char *volume, con
 			       reads ? format : t->file_format,
 			       "-O",
 			       reads ? file->format : format,
-			       reads ? volume : file->path,
+			       reads ? volume : SANDBOX_IMAGE,
 			       reads ? file->path : volume,
 			       compress,
 			       compress && is_vmdk ? "subformat=streamOptimized" : NULL,
@@ -539,7 +540,11 @@ static void run_image(struct volume_task *t)
 	else if (lacks)
 		link_words(t, base, half, size, words);
 
-	t->rc = subprocess_run(t->loop, &options, on_image, t, &t->qemu_img, &t->err);
+	if (t->volume->file && t->stage != STAGE_READ)
+		t->rc = image_sandbox_run(t->loop, &options, t->volume->file->path, half, on_image, t, &t->qemu_img,
+					  &t->err);
+	else
+		t->rc = subprocess_run(t->loop, &options, on_image, t, &t->qemu_img, &t->err);
 	if (t->rc == 0)
 		return;
 	err_prefix(&t->err, t->rc, "volume '%s/%s'", t->pool->name, t->volume->name);

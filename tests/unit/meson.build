@@ -83,6 +83,7 @@ unit_tests = {
   'storage/test_ceph': [dep_storage],
   'storage/test_ceph_room': [dep_storage, dep_jansson],
   'storage/test_device_files': [dep_storage],
+  'storage/test_image_sandbox': [dep_storage],
   'storage/test_lease': [dep_storage],
   'storage/test_lease_model': [dep_storage],
   'storage/test_nfs_kept': [dep_storage],

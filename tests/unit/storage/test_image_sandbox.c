@@ -1,0 +1,76 @@
+/* What a program in the sandbox of qemu-img can reach. A shell stands for it. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "lib/buf.h"
+#include "lib/cleanup.h"
+#include "storage/image_sandbox.h"
+
+#define NFS_VOLUME "nfs://192.0.2.1/pool/volume.raw"
+
+static char image[] = "/tmp/test-sandbox-image-XXXXXX", volume[] = "/tmp/test-sandbox-volume-XXXXXX";
+
+static void on_end(void *data, const struct subprocess_result *result)
+{
+	*(char **)data = str_printf("%s%s", result->out, result->err_out);
+}
+
+/* The script gets the volume's path as $0, and the image's as $1. */
+static void expect(const char *target, const char *script, const char *output)
+{
+	const char *argv[] = {"sh", "-c", script, volume, image, NULL};
+	_cleanup_free_ char *said = NULL;
+	struct err err = {0};
+	uv_loop_t loop;
+
+	uv_loop_init(&loop);
+	assert_int_equal(image_sandbox_run(&loop, &(struct subprocess_options){.argv = argv}, image, target, on_end,
+					   &said, NULL, &err),
+			 0);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	uv_loop_close(&loop);
+	assert_string_equal(said, output);
+}
+
+static void test_it_reads_the_image_and_writes_the_volume(void **state)
+{
+	expect(volume, "cat " SANDBOX_IMAGE " > $0", "");
+	expect(volume, "cat $0", "a disk");
+	expect(NFS_VOLUME, "cat " SANDBOX_IMAGE, "a disk");
+}
+
+static void test_it_sees_nothing_else_of_the_host(void **state)
+{
+	expect(NULL, "for f in $0 $1 /etc/passwd /run /var /sys /proc/9; do [ ! -e $f ] || echo $f; done", "");
+	expect(NULL, "for f in / /usr /proc/sys/vm/swappiness; do [ ! -w $f ] || echo $f; done", "");
+	expect(volume, "tail -n +2 /proc/net/route; ulimit -d", "4194304\n");
+}
+
+static void test_it_lacks_the_powers_of_root(void **state)
+{
+	if (geteuid() != 0)
+		skip();
+	expect(NFS_VOLUME, "grep CapPrm /proc/self/status", "CapPrm:\t0000000000000402\n");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_it_reads_the_image_and_writes_the_volume),
+		cmocka_unit_test(test_it_sees_nothing_else_of_the_host),
+		cmocka_unit_test(test_it_lacks_the_powers_of_root),
+	};
+	int failed = write(mkstemp(image), "a disk", 6) != 6 || mkstemp(volume) < 0 ||
+		     cmocka_run_group_tests(tests, NULL, NULL);
+
+	unlink(image);
+	unlink(volume);
+	return failed;
+}
