@@ -3,8 +3,9 @@ import { useEffect, useState } from "preact/hooks";
 import { command } from "./actions";
 import { get, pathOf, post } from "./api";
 import { health, keepText, KEEPS, MOMENTS_PATTERN, planCommand, planOf, when, wishOfPlan } from "./backups";
+import { Ask } from "./form";
 import { clock, count, duration } from "./format";
-import { act, Button, Command, Confirm, Dialog, State } from "./parts";
+import { act, Button, Command, Dialog, State } from "./parts";
 import { Promises } from "./promises";
 import { Repositories } from "./repositories";
 import { may } from "./rights";
@@ -156,8 +157,6 @@ function PlanDialog({ plan, repositories, onClose }: PlanProps) {
 
 function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Repository[] }) {
   const [edited, setEdited] = useState<BackupPlan | "new">();
-  const [removed, setRemoved] = useState<BackupPlan>();
-  const line = command("backup", "plan", removed?.name ?? "", "--delete");
   return (
     <section class="panel" aria-label="Plans">
       <h2>Plans</h2>
@@ -180,14 +179,16 @@ function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Rep
                 >
                   Edit…
                 </Button>
-                <Button
+                <Ask
                   offered={may("cluster")}
-                  kind="plain"
-                  command={command("backup", "plan", plan.name, "--delete")}
-                  onClick={() => setRemoved(plan)}
-                >
-                  Delete
-                </Button>
+                  plain
+                  danger
+                  label="Delete"
+                  title={`Delete plan ${plan.name}`}
+                  text={() => "Its domains are no longer backed up by it. The backups that it has made stay."}
+                  command={() => command("backup", "plan", plan.name, "--delete")}
+                  run={() => post(pathOf("backup-plans", plan.name), {}, "DELETE")}
+                />
               </td>
             </tr>
           ))}
@@ -209,19 +210,6 @@ function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Rep
           plan={edited === "new" ? undefined : edited}
           repositories={repositories}
           onClose={() => setEdited(undefined)}
-        />
-      )}
-      {removed && (
-        <Confirm
-          danger
-          title={`Delete plan ${removed.name}`}
-          text="Its domains are no longer backed up by it. The backups that it has made stay."
-          command={line}
-          label="Delete"
-          onConfirm={() =>
-            act(`Delete plan ${removed.name}`, line, () => post(pathOf("backup-plans", removed.name), {}, "DELETE"))
-          }
-          onClose={() => setRemoved(undefined)}
         />
       )}
     </section>

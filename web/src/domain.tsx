@@ -6,12 +6,13 @@ import { EventLines } from "./cluster";
 import { Console } from "./console";
 import { DomainBackups } from "./domainbackups";
 import { EditDialog } from "./edit";
+import { Ask } from "./form";
 import { bytes, clock, duration } from "./format";
 import { Hardware } from "./hardware";
 import { Export, Life, Resize } from "./life";
 import { Figure, MoveDialog, moving } from "./move";
 import { Notes } from "./notes";
-import { act, Button, Confirm, State } from "./parts";
+import { act, Button, State } from "./parts";
 import { may, type Right } from "./rights";
 import { Screen } from "./screen";
 import { Snapshots } from "./snapshots";
@@ -21,28 +22,27 @@ import { cpuShare, percent, Usage, useUsage } from "./usage";
 
 const ADDRESSES_MS = 10_000; // no event tells that those of a guest have changed
 
-export function runAction(action: Action, name: string) {
-  return act(`${action.label}: ${name}`, command(action.name, name), () =>
-    post(`${pathOf("domains", name, action.name)}?wait=600`),
+function ActionButton({ action: { name, label, warning }, domain }: { action: Action; domain: string }) {
+  const title = `${label}: ${domain}`;
+  const line = command(name, domain);
+  const run = () => post(`${pathOf("domains", domain, name)}?wait=600`);
+  return warning ? (
+    <Ask label={label} title={title} text={() => warning} danger={name === "destroy"} command={() => line} run={run} />
+  ) : (
+    <Button command={line} kind={name === "start" ? "primary" : undefined} onClick={() => act(title, line, run)}>
+      {label}
+    </Button>
   );
 }
 
 function Actions({ domain }: { domain: Domain }) {
-  const [asked, setAsked] = useState<Action>();
   const [changing, setChanging] = useState(false);
   return (
     <div class="actions" role="toolbar" aria-label={`Actions for ${domain.name}`}>
       {actions
         .filter((action) => possible(action, domain))
         .map((action) => (
-          <Button
-            key={action.name}
-            command={command(action.name, domain.name)}
-            kind={action.name === "start" ? "primary" : undefined}
-            onClick={() => (action.warning ? setAsked(action) : runAction(action, domain.name))}
-          >
-            {action.label}
-          </Button>
+          <ActionButton key={action.name} action={action} domain={domain.name} />
         ))}
       {domain.state === "running" && (
         <Button
@@ -64,17 +64,6 @@ function Actions({ domain }: { domain: Domain }) {
       <Export domain={domain} />
       {domain.host === "" && domain.state !== "waiting" && <Life domain={domain} />}
       {changing && <EditDialog name={domain.name} runs={domain.host !== ""} onClose={() => setChanging(false)} />}
-      {asked && (
-        <Confirm
-          title={`${asked.label}: ${domain.name}`}
-          text={asked.warning!}
-          command={command(asked.name, domain.name)}
-          label={asked.label}
-          danger={asked.name === "destroy"}
-          onConfirm={() => runAction(asked, domain.name)}
-          onClose={() => setAsked(undefined)}
-        />
-      )}
     </div>
   );
 }

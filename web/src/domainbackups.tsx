@@ -4,8 +4,9 @@ import { command } from "./actions";
 import { follow, get, pathOf, post } from "./api";
 import { backupName } from "./backups";
 import { States } from "./calendar";
+import { Ask } from "./form";
 import { bytes, clock } from "./format";
-import { act, Button, Confirm, State } from "./parts";
+import { act, Button, State } from "./parts";
 import { RestoreDialog } from "./restore";
 import { may, mayInAPool } from "./rights";
 import { running } from "./store";
@@ -20,10 +21,8 @@ interface RowProps {
 }
 
 function Row({ domain, backup, restore, changed }: RowProps) {
-  const [asked, setAsked] = useState(false);
   const name = backupName(domain, backup);
   const path = pathOf("domains", domain, "backups", backup.repository, String(backup.time_ms));
-  const remove = command("backup", "delete", name, "--repo", backup.repository);
   const verify = command("backup", "verify", name, "--repo", backup.repository);
   const size = backup.disks.reduce((sum, disk) => sum + disk.size_bytes, 0);
   return (
@@ -55,20 +54,16 @@ function Row({ domain, backup, restore, changed }: RowProps) {
         >
           Verify
         </Button>
-        <Button offered={may("storage", { domain })} kind="plain" command={remove} onClick={() => setAsked(true)}>
-          Delete
-        </Button>
-        {asked && (
-          <Confirm
-            danger
-            title={`Delete ${name}`}
-            text="The domain can no longer be restored to this state. Other backups stay complete."
-            command={remove}
-            label="Delete"
-            onConfirm={() => act(`Delete ${name}`, remove, () => post(path, {}, "DELETE")).then(changed)}
-            onClose={() => setAsked(false)}
-          />
-        )}
+        <Ask
+          offered={may("storage", { domain })}
+          plain
+          danger
+          label="Delete"
+          title={`Delete ${name}`}
+          text={() => "The domain can no longer be restored to this state. Other backups stay complete."}
+          command={() => command("backup", "delete", name, "--repo", backup.repository)}
+          run={() => post(path, {}, "DELETE").then(changed)}
+        />
       </td>
     </tr>
   );

@@ -147,7 +147,12 @@ export function Ask(props: AskProps) {
   if (props.offered === false) return null;
   return (
     <>
-      <Button kind={props.plain ? "plain" : undefined} title={props.title} onClick={() => setOpen(true)}>
+      <Button
+        kind={props.plain ? "plain" : undefined}
+        title={props.title}
+        command={props.fields ? undefined : props.command({})}
+        onClick={() => setOpen(true)}
+      >
         {props.opener ?? props.label}…
       </Button>
       {open && <AskDialog {...props} onClose={() => setOpen(false)} />}

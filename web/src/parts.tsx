@@ -251,34 +251,3 @@ export function Dialog({ title, wide, onClose, children }: DialogProps) {
     </dialog>
   );
 }
-
-interface ConfirmProps {
-  title: string;
-  text: string;
-  command: string;
-  label: string;
-  danger?: boolean;
-  onConfirm: () => void;
-  onClose: () => void;
-}
-
-export function Confirm({ title, text, command, label, danger, onConfirm, onClose }: ConfirmProps) {
-  return (
-    <Dialog title={title} onClose={onClose}>
-      <p>{text}</p>
-      <Command text={command} />
-      <footer>
-        <Button onClick={onClose}>Cancel</Button>
-        <Button
-          kind={danger ? "danger" : "primary"}
-          onClick={() => {
-            onClose();
-            onConfirm();
-          }}
-        >
-          {label}
-        </Button>
-      </footer>
-    </Dialog>
-  );
-}

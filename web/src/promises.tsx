@@ -4,8 +4,9 @@ import { command } from "./actions";
 import { pathOf, post } from "./api";
 import { MOMENTS_PATTERN, promiseCommand, promiseOf, TIME_PATTERN, timeText } from "./backups";
 import type { PromiseWish } from "./backups";
+import { Ask } from "./form";
 import { clock, count, duration } from "./format";
-import { act, Button, Command, Confirm, Dialog, State } from "./parts";
+import { act, Button, Command, Dialog, State } from "./parts";
 import { may } from "./rights";
 import type { BackupPromise } from "./types";
 
@@ -76,8 +77,6 @@ function proofText(one: BackupPromise["domains"][number]): string {
 
 export function Promises({ list }: { list: BackupPromise[] }) {
   const [edited, setEdited] = useState<BackupPromise | "new">();
-  const [removed, setRemoved] = useState("");
-  const line = command("promise", "delete", removed);
   return (
     <section class="panel" aria-label="Promises">
       <h2>Promises</h2>
@@ -98,14 +97,16 @@ export function Promises({ list }: { list: BackupPromise[] }) {
                 >
                   Edit…
                 </Button>
-                <Button
+                <Ask
                   offered={may("cluster")}
-                  kind="plain"
-                  command={command("promise", "delete", promise.who)}
-                  onClick={() => setRemoved(promise.who)}
-                >
-                  Delete
-                </Button>
+                  plain
+                  danger
+                  label="Delete"
+                  title={`Delete the promise for ${promise.who}`}
+                  text={() => "The cluster no longer tries whether its domains can be restored, and no longer warns."}
+                  command={() => command("promise", "delete", promise.who)}
+                  run={() => post(pathOf("promises", promise.who), {}, "DELETE")}
+                />
               </td>
             </tr>
             {[...promise.domains]
@@ -150,19 +151,6 @@ export function Promises({ list }: { list: BackupPromise[] }) {
         </Button>
       </div>
       {edited && <PromiseDialog promise={edited === "new" ? undefined : edited} onClose={() => setEdited(undefined)} />}
-      {removed && (
-        <Confirm
-          danger
-          title={`Delete the promise for ${removed}`}
-          text="The cluster no longer tries whether its domains can be restored, and no longer warns."
-          command={line}
-          label="Delete"
-          onConfirm={() =>
-            act(`Delete the promise for ${removed}`, line, () => post(pathOf("promises", removed), {}, "DELETE"))
-          }
-          onClose={() => setRemoved("")}
-        />
-      )}
     </section>
   );
 }

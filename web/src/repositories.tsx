@@ -4,8 +4,9 @@ import { command } from "./actions";
 import { pathOf, post, Problem } from "./api";
 import { newKey, PLACES, repositoryCommand, repositoryOf, secondsOf, TIME_PATTERN, timeText } from "./backups";
 import type { RepositoryWish } from "./backups";
+import { Ask } from "./form";
 import { duration } from "./format";
-import { act, Button, Command, Confirm, Dialog } from "./parts";
+import { act, Button, Command, Dialog } from "./parts";
 import { DeletedDomains } from "./restore";
 import { may, mayInAPool } from "./rights";
 import { running } from "./store";
@@ -214,10 +215,9 @@ function copyText({ copy }: Repository): string {
 }
 
 export function Repositories({ list }: { list: Repository[] }) {
-  const [open, setOpen] = useState<{ what: "add" | "copy" | "remove" | "deleted"; repository?: Repository }>();
+  const [open, setOpen] = useState<{ what: "add" | "copy" | "deleted"; repository?: Repository }>();
   const close = () => setOpen(undefined);
   const one = open?.repository;
-  const remove = command("repo", "remove", one?.name ?? "NAME");
   return (
     <section class="panel" aria-label="Repositories">
       <h2>Repositories</h2>
@@ -257,14 +257,18 @@ export function Repositories({ list }: { list: Repository[] }) {
                 >
                   Copy…
                 </Button>
-                <Button
+                <Ask
                   offered={may("cluster")}
-                  kind="plain"
-                  command={command("repo", "remove", repository.name)}
-                  onClick={() => setOpen({ what: "remove", repository })}
-                >
-                  Remove
-                </Button>
+                  plain
+                  danger
+                  label="Remove"
+                  title={`Remove repository ${repository.name}`}
+                  text={() =>
+                    "The cluster forgets its key. The backups in it stay; to read them, add it again with the same key."
+                  }
+                  command={() => command("repo", "remove", repository.name)}
+                  run={() => post(pathOf("repositories", repository.name), {}, "DELETE")}
+                />
               </td>
             </tr>
           ))}
@@ -282,19 +286,6 @@ export function Repositories({ list }: { list: Repository[] }) {
         <CopyDialog
           repository={one}
           others={list.map(({ name }) => name).filter((name) => name !== one.name)}
-          onClose={close}
-        />
-      )}
-      {one && open.what === "remove" && (
-        <Confirm
-          danger
-          title={`Remove repository ${one.name}`}
-          text="The cluster forgets its key. The backups in it stay; to read them, add it again with the same key."
-          command={remove}
-          label="Remove"
-          onConfirm={() =>
-            act(`Remove repository ${one.name}`, remove, () => post(pathOf("repositories", one.name), {}, "DELETE"))
-          }
           onClose={close}
         />
       )}

@@ -2,13 +2,13 @@
 import { useState } from "preact/hooks";
 import { command } from "./actions";
 import { pathOf, post } from "./api";
+import { Ask } from "./form";
 import { clock } from "./format";
-import { act, Button, Confirm } from "./parts";
+import { act, Button } from "./parts";
 import { may } from "./rights";
 import type { Snapshot } from "./types";
 
 export function Snapshots({ domain, runs, list }: { domain: string; runs: boolean; list: Snapshot[] }) {
-  const [back, setBack] = useState<Snapshot>();
   const [name, setName] = useState("");
   const [memory, setMemory] = useState(false);
   const line = command("snapshot", "create", domain, name || "NAME", ...(runs && memory ? ["--memory"] : []));
@@ -26,7 +26,7 @@ export function Snapshots({ domain, runs, list }: { domain: string; runs: boolea
   return (
     <section class="panel" aria-label="Snapshots">
       <h2>Snapshots</h2>
-      <table>
+      <table class="rows">
         <tbody>
           {list.map((snapshot) => (
             <tr key={snapshot.name}>
@@ -36,26 +36,26 @@ export function Snapshots({ domain, runs, list }: { domain: string; runs: boolea
               </td>
               <td class="muted">{clock(snapshot.created_ms)}</td>
               <td class="actions">
-                <Button
+                <Ask
                   offered={offered}
-                  kind="plain"
-                  command={command("snapshot", "revert", domain, snapshot.name)}
-                  onClick={() => setBack(snapshot)}
-                >
-                  Revert
-                </Button>
-                <Button
+                  plain
+                  danger
+                  label="Revert"
+                  title={`Revert ${domain} to ${snapshot.name}`}
+                  text={() => "All later changes to its disks are lost, and the memory of a running domain as well."}
+                  command={() => command("snapshot", "revert", domain, snapshot.name, "--force")}
+                  run={() => post(`${path}/${pathOf(snapshot.name, "revert")}?wait=600`, { force: true })}
+                />
+                <Ask
                   offered={offered}
-                  kind="plain"
-                  command={command("snapshot", "delete", domain, snapshot.name)}
-                  onClick={() =>
-                    act(`Delete snapshot ${snapshot.name}`, command("snapshot", "delete", domain, snapshot.name), () =>
-                      post(`${path}/${pathOf(snapshot.name)}?wait=600`, {}, "DELETE"),
-                    )
-                  }
-                >
-                  Delete
-                </Button>
+                  plain
+                  danger
+                  label="Delete"
+                  title={`Delete snapshot ${snapshot.name} of ${domain}`}
+                  text={() => "The domain can no longer be reverted to this state. Its current data stay."}
+                  command={() => command("snapshot", "delete", domain, snapshot.name)}
+                  run={() => post(`${path}/${pathOf(snapshot.name)}?wait=600`, {}, "DELETE")}
+                />
               </td>
             </tr>
           ))}
@@ -81,21 +81,6 @@ export function Snapshots({ domain, runs, list }: { domain: string; runs: boolea
             Create snapshot
           </Button>
         </form>
-      )}
-      {back && (
-        <Confirm
-          danger
-          title={`Revert to ${back.name}`}
-          text="All later changes to its disks are lost, and the memory of a running domain as well."
-          command={command("snapshot", "revert", domain, back.name, "--force")}
-          label="Revert"
-          onConfirm={() =>
-            act(`Revert ${domain} to ${back.name}`, command("snapshot", "revert", domain, back.name, "--force"), () =>
-              post(`${path}/${pathOf(back.name, "revert")}?wait=600`, { force: true }),
-            )
-          }
-          onClose={() => setBack(undefined)}
-        />
       )}
     </section>
   );
