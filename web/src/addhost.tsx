@@ -1,10 +1,11 @@
 // Creates a join token, and shows the command with which a new host joins the cluster.
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { command } from "./actions";
 import { post } from "./api";
+import { duration } from "./format";
 import { Button, Command, Dialog, State } from "./parts";
 import { may } from "./rights";
-import { hosts } from "./store";
+import { hosts, useAnswer } from "./store";
 
 interface JoinToken {
   token: string;
@@ -13,9 +14,8 @@ interface JoinToken {
 }
 
 function JoinDialog({ onClose }: { onClose: () => void }) {
-  const [made, setMade] = useState<JoinToken | Error>();
+  const made = useAnswer(() => post<JoinToken>("cluster/join-token"), []);
   const [before] = useState(() => new Set(hosts.value.map((host) => host.name)));
-  useEffect(() => void post<JoinToken>("cluster/join-token").then(setMade, setMade), []);
   return (
     <Dialog wide title="Add a host" onClose={onClose}>
       {!made && <p class="muted">Creating a token…</p>}
@@ -28,8 +28,8 @@ function JoinDialog({ onClose }: { onClose: () => void }) {
             Add <code>--bridge br0</code> to name the bridge for its guests.
           </p>
           <p class="muted">
-            The token is valid for one host and {made.valid_s / 3600} hours. Keep it secret: a host that joins gets the
-            keys of the cluster.
+            The token is valid for one host and {duration(made.valid_s * 1000)}. Keep it secret: a host that joins gets
+            the keys of the cluster.
           </p>
         </>
       )}

@@ -51,7 +51,7 @@ export async function send<T>(path: string, body: unknown, method: string, more:
   return (await ask(path, { method, headers, body: JSON.stringify(body) })).json();
 }
 
-/** Sends a change or a query. With ?wait=SECONDS in the path it waits for the end of the task. */
+/** Sends a change or a query. */
 export const post = <T>(path: string, body: unknown = {}, method = "POST"): Promise<T> => send(path, body, method);
 
 /** Sends a part of a file, which begins at this offset. */
@@ -85,6 +85,12 @@ export async function follow<T>(path: string): Promise<T> {
 
 /** Escapes names, which may contain any character. */
 export const pathOf = (...words: string[]) => words.map(encodeURIComponent).join("/");
+
+/** The path of a request whose answer waits for the end of its task. */
+export const awaited = (...words: string[]) => `${pathOf(...words)}?wait=600`;
+
+/** The address of a domain's page, or of one of its tabs. */
+export const pageOf = (domain: string, tab = "") => `#/${pathOf("domain", domain)}${tab && `/${tab}`}`;
 
 /** The websocket of a domain's "console" or "vnc". */
 export function socketUrl(domain: string, what: string): string {

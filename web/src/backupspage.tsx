@@ -1,7 +1,7 @@
 // The page of all backups: the last result of each domain, the plans, the promises and the repositories.
 import { useEffect, useState } from "preact/hooks";
 import { command } from "./actions";
-import { get, pathOf, post } from "./api";
+import { get, pageOf, pathOf, post } from "./api";
 import { health, keepText, KEEPS, MOMENTS_PATTERN, planCommand, planOf, when, wishOfPlan } from "./backups";
 import { Ask } from "./form";
 import { clock, count, duration } from "./format";
@@ -33,8 +33,7 @@ function DomainRows({ plans }: { plans: BackupPlan[] }) {
           {list.slice(0, SHOWN).map(({ domain, state, good_ms, text }) => (
             <tr key={domain.uuid} data-backup={domain.name}>
               <th scope="row">
-                <State state={state} quiet />{" "}
-                <a href={`#/domain/${encodeURIComponent(domain.name)}/backups`}>{domain.name}</a>
+                <State state={state} quiet /> <a href={pageOf(domain.name, "backups")}>{domain.name}</a>
               </th>
               <td title={good_ms ? clock(good_ms) : undefined}>
                 {good_ms ? `${duration(Math.max(0, Date.now() - good_ms))} ago` : "never"}

@@ -2,7 +2,7 @@
 import { signal } from "@preact/signals";
 import { useState } from "preact/hooks";
 import { actions, command, possible, wordsOf, type Action } from "./actions";
-import { pathOf, post } from "./api";
+import { awaited, post } from "./api";
 import { labelsField, useFields, type Field, type Values } from "./form";
 import { count } from "./format";
 import { Button, Command, Dialog, State } from "./parts";
@@ -28,15 +28,13 @@ interface Job {
 /** Has the number of the task if that has not ended within the time to wait. */
 type Answer = { task?: number };
 
-const pathTo = (name: string, ...more: string[]) => `${pathOf("domains", name, ...more)}?wait=600`;
-
 const jobOf = (action: Action): Job => ({
   label: action.label,
   text: action.warning ?? "The action runs on a few domains at a time.",
   danger: action.name === "destroy",
   concerns: (domain) => possible(action, domain),
   command: (name) => command(action.name, name),
-  run: (name) => post(pathTo(name, action.name)),
+  run: (name) => post(awaited("domains", name, action.name)),
 });
 
 function jobs(): Job[] {
@@ -52,7 +50,7 @@ function jobs(): Job[] {
       concerns: (domain, { host }) =>
         domain.state === "running" && domain.host !== host && may("migrate", { domain: domain.name }),
       command: (name, { host }) => command("migrate", name, ...(host ? [host] : [])),
-      run: (name, { host }) => post(pathTo(name, "migrate"), { destination: host }),
+      run: (name, { host }) => post(awaited("domains", name, "migrate"), { destination: host }),
     },
     {
       label: "Snapshot",
@@ -60,7 +58,7 @@ function jobs(): Job[] {
       fields: [{ name: "name", label: "Name of the snapshots", example: "before-upgrade" }],
       concerns: (domain) => may("snapshot", { domain: domain.name }),
       command: (name, values) => command("snapshot", "create", name, values.name || "NAME"),
-      run: (name, values) => post(pathTo(name, "snapshots"), { name: values.name }),
+      run: (name, values) => post(awaited("domains", name, "snapshots"), { name: values.name }),
     },
     {
       label: "Set labels",
@@ -68,7 +66,7 @@ function jobs(): Job[] {
       fields: [labelsField],
       concerns: () => may("cluster"),
       command: (name, { labels }) => command("rule", "label", name, ...wordsOf(labels!)),
-      run: (name, { labels }) => post(pathTo(name, "labels"), { labels: wordsOf(labels!) }),
+      run: (name, { labels }) => post(awaited("domains", name, "labels"), { labels: wordsOf(labels!) }),
     },
     {
       label: "Delete",
@@ -76,7 +74,7 @@ function jobs(): Job[] {
       danger: true,
       concerns: (domain) => domain.host === "" && domain.state !== "waiting" && may("create", { domain: domain.name }),
       command: (name) => command("undefine", name),
-      run: (name) => post(pathTo(name), {}, "DELETE"),
+      run: (name) => post(awaited("domains", name), {}, "DELETE"),
     },
   ];
 }

@@ -1,6 +1,7 @@
 // The overview: problems, hosts with their domains, running tasks, recent events.
 import { byText } from "./actor";
 import { command } from "./actions";
+import { pageOf } from "./api";
 import { drag, dragged } from "./drag";
 import { bytes, clock, count } from "./format";
 import { CheckLine, MoveDialog, moving } from "./move";
@@ -107,7 +108,7 @@ function DomainChip({ domain }: { domain: Domain }) {
     <li>
       <a
         class={`chip ${dragged.value?.domain === domain.name ? "held" : ""}`}
-        href={`#/domain/${encodeURIComponent(domain.name)}`}
+        href={pageOf(domain.name)}
         draggable={false}
         data-domain={domain.name}
         data-command={command("show", domain.name)}
@@ -206,6 +207,14 @@ function Columns() {
   );
 }
 
+export function EventText({ event }: { event: ClusterEvent }) {
+  return (
+    <span>
+      {event.text} {event.by && <span class="muted">by {byText(event.by)}</span>}
+    </span>
+  );
+}
+
 export function EventLines({ list }: { list: ClusterEvent[] }) {
   return (
     <ol class="events">
@@ -213,9 +222,7 @@ export function EventLines({ list }: { list: ClusterEvent[] }) {
         <li key={event.id}>
           <time dateTime={new Date(event.time_ms).toISOString()}>{clock(event.time_ms)}</time>
           <State state={event.severity} quiet />
-          <span>
-            {event.text} {event.by && <span class="muted">by {byText(event.by)}</span>}
-          </span>
+          <EventText event={event} />
         </li>
       ))}
     </ol>

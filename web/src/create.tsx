@@ -1,7 +1,7 @@
 // Creates domains from a template, from an ISO image, from a disk image, or from an xl.cfg file.
 import { useEffect, useState } from "preact/hooks";
 import { command } from "./actions";
-import { get, pathOf, post } from "./api";
+import { awaited, get, pageOf, pathOf, post } from "./api";
 import { cloneSpec, namesOf } from "./clone";
 import { useFields, type Field } from "./form";
 import { bytes, MIB } from "./format";
@@ -51,9 +51,9 @@ function TemplateForm() {
     const done = await act(`Create ${name}`, line, async () => {
       const { spec } = await get<{ spec: Spec }>(pathOf("templates", chosen!.name));
       const clones = names.map((one) => cloneSpec(spec, one, wish));
-      await post(`${pathOf("domains", chosen!.name, "clone")}?wait=600`, { clones, start: true });
+      await post(awaited("domains", chosen!.name, "clone"), { clones, start: true });
     });
-    if (done) location.hash = names.length > 1 ? "#/domains" : `#/domain/${encodeURIComponent(name)}`;
+    if (done) location.hash = names.length > 1 ? "#/domains" : pageOf(name);
   }
 
   if (templates?.length === 0)
@@ -152,12 +152,12 @@ function DiskForm({ ofImage }: { ofImage?: boolean }) {
     const pool = pools.find((one) => one.name === wish.pool);
     const image = unused.find((volume) => volumeName(volume) === wish.image);
     const config = configOf({ disc: "", ...wish }, image?.format ?? formatIn(pool));
-    const create = () => post("domains?wait=600", { config, start: true });
+    const create = () => post(awaited("domains"), { config, start: true });
     const done = await act(`Create ${name}`, line, async () => {
       await post("domains?dry_run=true", { config });
       await (ofImage ? create() : withNewVolume(pool, `${name}-xvda`, wish.size!, create));
     });
-    if (done) location.hash = `#/domain/${encodeURIComponent(name)}/screen`;
+    if (done) location.hash = pageOf(name, "screen");
   }
 
   return (

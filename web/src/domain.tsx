@@ -1,7 +1,7 @@
 // The page of a domain: details and actions.
 import { useEffect, useState } from "preact/hooks";
 import { actions, command, possible, type Action } from "./actions";
-import { get, pathOf, post } from "./api";
+import { awaited, get, pageOf, pathOf, post } from "./api";
 import { EventLines } from "./cluster";
 import { Console } from "./console";
 import { DomainBackups } from "./domainbackups";
@@ -25,7 +25,7 @@ const ADDRESSES_MS = 10_000; // no event tells that those of a guest have change
 function ActionButton({ action: { name, label, warning }, domain }: { action: Action; domain: string }) {
   const title = `${label}: ${domain}`;
   const line = command(name, domain);
-  const run = () => post(`${pathOf("domains", domain, name)}?wait=600`);
+  const run = () => post(awaited("domains", domain, name));
   return warning ? (
     <Ask label={label} title={title} text={() => warning} danger={name === "destroy"} command={() => line} run={run} />
   ) : (
@@ -160,10 +160,7 @@ export function DomainPage({ name, tab: wanted = "" }: { name: string; tab?: str
       {domain.reason && <p class="muted">{domain.reason}</p>}
       <nav class="tabs" aria-label={`Views of ${name}`}>
         {offered.map((part) => (
-          <a
-            href={`#/domain/${encodeURIComponent(name)}${part.path && `/${part.path}`}`}
-            aria-current={part.path === tab ? "page" : undefined}
-          >
+          <a href={pageOf(name, part.path)} aria-current={part.path === tab ? "page" : undefined}>
             {part.title}
           </a>
         ))}

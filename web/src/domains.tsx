@@ -1,5 +1,6 @@
 // The list of all domains, with search and actions on several domains; scrolls smoothly with ten thousand.
 import { useMemo, useRef, useState } from "preact/hooks";
+import { pageOf } from "./api";
 import { Bulk, Results } from "./bulk";
 import { bytes, duration } from "./format";
 import { State } from "./parts";
@@ -67,7 +68,7 @@ function Row({ domain, index, chosen, choose }: RowProps) {
         />
       </td>
       <th scope="row">
-        <a href={`#/domain/${encodeURIComponent(domain.name)}`}>{domain.name}</a>
+        <a href={pageOf(domain.name)}>{domain.name}</a>
       </th>
       {columns.map((column) => (
         <td key={column.title}>

@@ -1,17 +1,16 @@
 // Lists the fence devices of all hosts, and tests whether they answer (docs/admin/fencing.md).
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { command } from "./actions";
 import { pathOf, post } from "./api";
 import { paramsText } from "./fencedevices";
 import { duration } from "./format";
 import { Button, Command, Dialog, State, Table } from "./parts";
 import { may } from "./rights";
-import { useList } from "./store";
+import { useAnswer, useList } from "./store";
 import type { FenceDevices, FenceTest } from "./types";
 
 function TestDialog({ host, onClose }: { host: string; onClose: () => void }) {
-  const [result, setResult] = useState<FenceTest | Error>();
-  useEffect(() => void post<FenceTest>(pathOf("hosts", host, "fence", "test")).then(setResult, setResult), [host]);
+  const result = useAnswer(() => post<FenceTest>(pathOf("hosts", host, "fence", "test")), [host]);
   return (
     <Dialog wide title={`Test of the fence devices of ${host}`} onClose={onClose}>
       <div role="status">

@@ -1,7 +1,7 @@
 // A button that opens a dialog with a few fields, and carries out one action with their values.
 import type { ComponentChildren } from "preact";
-import { useState } from "preact/hooks";
-import { act, Button, Command, Dialog } from "./parts";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { act, Button, Command, Dialog, Refusal } from "./parts";
 
 export type Values = Record<string, string>;
 
@@ -87,6 +87,28 @@ export function useFields(fields: Field[]): [Values, ComponentChildren] {
   return [values, inputs];
 }
 
+/** Carries out the action of a dialog. `onDone` is only called while the dialog is open: another one may be by then. */
+export function useAction(onDone: () => void) {
+  const [state, setState] = useState({ busy: false, refusal: "" });
+  const open = useRef(true);
+  useEffect(() => () => void (open.current = false), []);
+
+  async function perform(title: string, command: string, run: () => Promise<unknown>) {
+    let refusal = "";
+    setState({ busy: true, refusal });
+    const done = await act(title, command, () =>
+      run().catch((error) => {
+        refusal = error.message;
+        throw error;
+      }),
+    );
+    setState({ busy: false, refusal });
+    if (done && open.current) onDone();
+  }
+
+  return { ...state, perform };
+}
+
 interface AskProps {
   /** Of the button that confirms; the one that opens the dialog has `opener`, or this with dots. */
   label: string;
@@ -104,16 +126,11 @@ interface AskProps {
 
 function AskDialog({ label, title, text, fields = [], danger, command, run, onClose }: AskProps & Closes) {
   const [values, inputs] = useFields(fields);
-  const [busy, setBusy] = useState(false);
-  const [refusal, setRefusal] = useState("");
+  const { busy, refusal, perform } = useAction(onClose);
 
-  async function submit(event: Event) {
+  function submit(event: Event) {
     event.preventDefault();
-    setBusy(true);
-    const request = run(values);
-    request.catch((error) => setRefusal(error.message));
-    if (await act(title, command(values), () => request)) onClose();
-    setBusy(false);
+    perform(title, command(values), () => run(values));
   }
 
   return (
@@ -121,11 +138,7 @@ function AskDialog({ label, title, text, fields = [], danger, command, run, onCl
       <form onSubmit={submit}>
         {text && <p>{text(values)}</p>}
         {inputs}
-        {refusal && !busy && (
-          <p class="refused" role="alert">
-            {refusal}
-          </p>
-        )}
+        <Refusal text={refusal} />
         <Command text={command(values)} />
         <footer>
           <Button onClick={onClose}>{busy ? "Close" : "Cancel"}</Button>

@@ -1,6 +1,6 @@
 // The disks, CD-ROM drives and network cards of a domain, and their changes. A running guest gets them at once.
 import { command } from "./actions";
-import { pathOf, post } from "./api";
+import { awaited, post } from "./api";
 import { newMac } from "./clone";
 import { Ask, type Field } from "./form";
 import { bytes, diskName } from "./format";
@@ -10,7 +10,7 @@ import { useList } from "./store";
 import type { Disk, Domain, Network, Pool, Volume } from "./types";
 import { poolField, sizeField, VolumeActions, withNewVolume } from "./volumes";
 
-export const change = (domain: string, what: object) => post(`${pathOf("domains", domain, "change")}?wait=600`, what);
+export const change = (domain: string, what: object) => post(awaited("domains", domain, "change"), what);
 
 export const discField = (volumes: Volume[]): Field => ({
   name: "disc",

@@ -1,6 +1,6 @@
 // Resizes, exports, clones, renames and deletes a domain, or makes a template of it.
 import { command, quote } from "./actions";
-import { get, pathOf, post } from "./api";
+import { awaited, get, pageOf, pathOf, post } from "./api";
 import { cloneSpec, namesOf } from "./clone";
 import { Ask } from "./form";
 import { bytes, MIB } from "./format";
@@ -12,8 +12,7 @@ import { Download } from "./transfers";
 import type { Domain, Volume } from "./types";
 import { deleteVolume } from "./volumes";
 
-const pathTo = (domain: Domain, ...more: string[]) => `${pathOf("domains", domain.name, ...more)}?wait=600`;
-const show = (name: string) => (location.hash = `#/domain/${encodeURIComponent(name)}`);
+const show = (name: string) => (location.hash = pageOf(name));
 
 /** Changes what a running guest can take at once. */
 export function Resize({ domain }: { domain: Domain }) {
@@ -94,7 +93,7 @@ function Delete({ domain }: { domain: Domain }) {
         )
       }
       run={async ({ volumes }) => {
-        await post(pathTo(domain), {}, "DELETE");
+        await post(awaited("domains", domain.name), {}, "DELETE");
         location.hash = "#/domains";
         for (const volume of volumes ? own : []) await deleteVolume(volume);
       }}
@@ -116,7 +115,7 @@ function Copies({ domain }: { domain: Domain }) {
         run={async (wish) => {
           const { spec } = await get<Domain>(pathOf("domains", domain.name));
           const clones = namesOf(wish.name!).map((one) => cloneSpec(spec!, one, {}));
-          await post(pathTo(domain, "clone"), { clones, full: true });
+          await post(awaited("domains", domain.name, "clone"), { clones, full: true });
           if (clones.length === 1) show(wish.name!);
         }}
       />
@@ -128,7 +127,7 @@ function Copies({ domain }: { domain: Domain }) {
         fields={name("Name of the template", domain.name)}
         command={(wish) => command("template", "create", wish.name!, "--from", domain.name)}
         run={async (wish) => {
-          await post(pathTo(domain, "template"), { name: wish.name });
+          await post(awaited("domains", domain.name, "template"), { name: wish.name });
           location.hash = "#/create";
         }}
       />
@@ -151,7 +150,7 @@ export function Life({ domain }: { domain: Domain }) {
         fields={name("New name", domain.name)}
         command={(wish) => command("rename", domain.name, wish.name!)}
         run={async (wish) => {
-          await post(pathTo(domain, "rename"), { name: wish.name });
+          await post(awaited("domains", domain.name, "rename"), { name: wish.name });
           show(wish.name!);
         }}
       />

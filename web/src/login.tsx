@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Problem } from "./api";
 import { leaveForProvider, providerLabel, returnFromProvider } from "./oidc";
-import { Button } from "./parts";
+import { Button, Refusal } from "./parts";
 import { keysHere, signWithKey, type Factor } from "./securitykey";
 import { ended, login } from "./store";
 
@@ -94,11 +94,7 @@ export function LoginPage() {
         {half && !hasCodes && keys.length === 0 && (
           <p>Your security key does not work at this address. Open {half.factors[0]!.origin.replace("*", "HOST")}.</p>
         )}
-        {(refused || (!half && ended.value)) && (
-          <p class="refused" role="alert">
-            {refused || ended.value}
-          </p>
-        )}
+        <Refusal text={refused || (half ? "" : ended.value)} />
         {(!half || hasCodes) && (
           <Button type="submit" kind="primary" disabled={busy}>
             Log in

@@ -1,11 +1,11 @@
 // Drains hosts for maintenance, a single one or all in turn.
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { command } from "./actions";
 import { pathOf, post, Problem } from "./api";
 import { count } from "./format";
 import { act, Button, Command, Dialog, State } from "./parts";
 import { may } from "./rights";
-import { hosts } from "./store";
+import { hosts, useAnswer } from "./store";
 import type { Host } from "./types";
 
 interface Drain {
@@ -49,8 +49,7 @@ function Prediction({ plan }: { plan: Drain }) {
 }
 
 function DrainDialog({ host, onClose }: { host: string; onClose: () => void }) {
-  const [plan, setPlan] = useState<Drain | Problem>();
-  useEffect(() => void post<Drain>("cluster/plan", { question: "drain", name: host }).then(setPlan, setPlan), [host]);
+  const plan = useAnswer(() => post<Drain>("cluster/plan", { question: "drain", name: host }), [host]);
   const line = command("host", "maintenance", host);
   return (
     <Dialog wide title={`Maintenance of ${host}`} onClose={onClose}>

@@ -1,12 +1,12 @@
 // Migrates a domain to another host: first the check, then the progress.
 import { signal } from "@preact/signals";
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { command } from "./actions";
 import { pathOf, post, Problem } from "./api";
 import { bytes, count, duration } from "./format";
 import { Button, Command, Dialog, State } from "./parts";
 import { Plot } from "./plot";
-import { domainByName, hosts } from "./store";
+import { domainByName, hosts, useAnswer } from "./store";
 import { CancelTask, useTask } from "./taskprogress";
 import type { MoveCheck } from "./types";
 
@@ -28,20 +28,8 @@ export function checkMove(domain: string, host: string): Promise<MoveCheck> {
 
 type Checked = MoveCheck | Problem | undefined;
 
-export function useCheck(domain: string, host: string): Checked {
-  const [checked, setChecked] = useState<Checked>();
-  useEffect(() => {
-    let stale = false;
-    setChecked(undefined);
-    if (host)
-      checkMove(domain, host).then(
-        (answer) => stale || setChecked(answer),
-        (problem) => stale || setChecked(problem),
-      );
-    return () => void (stale = true);
-  }, [domain, host]);
-  return checked;
-}
+const useCheck = (domain: string, host: string): Checked =>
+  useAnswer(() => (host ? checkMove(domain, host) : undefined), [domain, host]);
 
 const obstaclesOf = (check: MoveCheck) => check.findings.filter((finding) => finding.result !== "ok");
 

@@ -2,6 +2,7 @@
 import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
+import { pageOf, pathOf } from "./api";
 import { domainByName, refresh } from "./store";
 import type { OnHost } from "./types";
 
@@ -113,13 +114,12 @@ export function Button({ offered = true, command, kind, children, type = "button
 /** Opens the console or screen in a window of its own and closes it here; renders nothing in such a window. */
 export function OwnWindow({ domain, what }: { domain: string; what: string }) {
   if (location.hash.startsWith("#/window/")) return null;
-  const place = encodeURIComponent(domain);
   return (
     <a
       class="button"
       target="_blank"
-      href={`#/window/${place}/${what}`}
-      onClick={() => setTimeout(() => (location.hash = `#/domain/${place}`))}
+      href={`#/${pathOf("window", domain, what)}`}
+      onClick={() => setTimeout(() => (location.hash = pageOf(domain)))}
     >
       Open in new window
     </a>
@@ -140,6 +140,15 @@ export function Command({ text }: { text: string }) {
       </button>
     </span>
   );
+}
+
+/** Why the cluster has refused a request; nothing if there is no text. */
+export function Refusal({ text }: { text: string }) {
+  return text ? (
+    <p class="refused" role="alert">
+      {text}
+    </p>
+  ) : null;
 }
 
 // ---- states
@@ -214,7 +223,7 @@ export function DomainLinks({ names }: { names: string[] }) {
       {each.slice(0, LINKS).map((name, i) => (
         <>
           {i > 0 && ", "}
-          {domainByName.value.has(name) ? <a href={`#/domain/${encodeURIComponent(name)}`}>{name}</a> : name}
+          {domainByName.value.has(name) ? <a href={pageOf(name)}>{name}</a> : name}
         </>
       ))}
       {each.length > LINKS && ` and ${each.length - LINKS} more`}

@@ -1,7 +1,7 @@
 // Promises: what a loss may cost, and whether that is true.
 import { useState } from "preact/hooks";
 import { command } from "./actions";
-import { pathOf, post } from "./api";
+import { pageOf, pathOf, post } from "./api";
 import { MOMENTS_PATTERN, promiseCommand, promiseOf, TIME_PATTERN, timeText } from "./backups";
 import type { PromiseWish } from "./backups";
 import { Ask } from "./form";
@@ -116,7 +116,7 @@ export function Promises({ list }: { list: BackupPromise[] }) {
                 <tr key={one.domain} data-kept={one.kept}>
                   <td class="indented">
                     <State state={one.kept ? "ok" : "failed"} quiet />{" "}
-                    <a href={`#/domain/${encodeURIComponent(one.domain)}/backups`}>{one.domain}</a>
+                    <a href={pageOf(one.domain, "backups")}>{one.domain}</a>
                   </td>
                   <td colSpan={2} class={one.kept ? "muted" : "refused"}>
                     {proofText(one)}

@@ -6,7 +6,7 @@ import { newKey, PLACES, repositoryCommand, repositoryOf, secondsOf, TIME_PATTER
 import type { RepositoryWish } from "./backups";
 import { Ask } from "./form";
 import { duration } from "./format";
-import { act, Button, Command, Dialog } from "./parts";
+import { act, Button, Command, Dialog, Refusal } from "./parts";
 import { DeletedDomains } from "./restore";
 import { may, mayInAPool } from "./rights";
 import { running } from "./store";
@@ -106,11 +106,7 @@ function AddDialog({ onClose }: { onClose: () => void }) {
         <label class="check whole">
           <input type="checkbox" name="kept" required />I have a copy of the key outside of the cluster
         </label>
-        {state.refused && (
-          <p class="refused" role="alert">
-            {state.refused}
-          </p>
-        )}
+        <Refusal text={state.refused} />
         <Command text={repositoryCommand(wish)} />
         <footer>
           <Button onClick={onClose}>Cancel</Button>

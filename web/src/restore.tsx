@@ -1,14 +1,14 @@
 // Restores a backup as a domain: the form, then the progress.
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { command } from "./actions";
-import { get, pathOf, post, Problem } from "./api";
+import { get, pageOf, pathOf, post, Problem } from "./api";
 import { backupName } from "./backups";
 import { States } from "./calendar";
 import { clock } from "./format";
-import { Button, Command, Dialog, State } from "./parts";
-import { domains } from "./store";
+import { Button, Command, Dialog, Refusal, State } from "./parts";
+import { domains, useAnswer, useList } from "./store";
 import { TaskProgress } from "./taskprogress";
-import type { Backup } from "./types";
+import type { Backup, Pool } from "./types";
 
 interface RestoreProps {
   /** The path of the backup in the API. */
@@ -22,14 +22,13 @@ interface RestoreProps {
 
 export function RestoreDialog({ path, domain, backup, deleted, onClose }: RestoreProps) {
   const [name, setName] = useState(deleted ? "" : `${domain}-restored`);
-  const [pools, setPools] = useState<{ name: string }[]>([]);
+  const pools = useList<Pool>("pools");
   const [pool, setPool] = useState("");
   const [start, setStart] = useState(false);
   const [live, setLive] = useState(false);
   const [task, setTask] = useState(0);
   const [warnings, setWarnings] = useState<string[]>([]);
   const [refused, setRefused] = useState("");
-  useEffect(() => void get<{ name: string }[]>("pools").then(setPools, () => {}), []);
   const line = command(
     ...["restore", "--backup", backupName(domain, backup), "--repo", backup.repository],
     ...(name ? ["--as", name] : []),
@@ -66,7 +65,7 @@ export function RestoreDialog({ path, domain, backup, deleted, onClose }: Restor
         ))}
         <p class="muted">You can close this window; the restore continues.</p>
         <footer>
-          <a class="button" href={`#/domain/${pathOf(name || domain)}`}>
+          <a class="button" href={pageOf(name || domain)}>
             Show domain
           </a>
         </footer>
@@ -117,11 +116,7 @@ export function RestoreDialog({ path, domain, backup, deleted, onClose }: Restor
             ? "The domain gets its old UUID and MAC addresses."
             : "The new domain gets its own UUID and MAC addresses."}
         </p>
-        {refused && (
-          <p class="refused" role="alert">
-            {refused}
-          </p>
-        )}
+        <Refusal text={refused} />
         <Command text={line} />
         <footer>
           <Button onClick={onClose}>Cancel</Button>
@@ -136,11 +131,10 @@ export function RestoreDialog({ path, domain, backup, deleted, onClose }: Restor
 
 /** The backups of domains that no longer exist: first the domain, then the state. */
 export function DeletedDomains({ repository, onClose }: { repository: string; onClose: () => void }) {
-  const [list, setList] = useState<Backup[] | Error>();
   const [domain, setDomain] = useState("");
   const [chosen, setChosen] = useState<Backup>();
   const path = pathOf("repositories", repository, "backups");
-  useEffect(() => void get<Backup[]>(path).then(setList, setList), [path]);
+  const list = useAnswer(() => get<Backup[]>(path), [path]);
   if (chosen)
     return (
       <RestoreDialog

@@ -2,11 +2,11 @@
 import { useEffect, useState } from "preact/hooks";
 import { command } from "./actions";
 import { get, pathOf, post } from "./api";
-import { Ask, useFields } from "./form";
+import { Ask, useAction, useFields } from "./form";
 import { clock } from "./format";
-import { act, Button, Dialog, Table } from "./parts";
+import { Button, Dialog, Refusal, Table } from "./parts";
 import { createKey, type Factor } from "./securitykey";
-import { events } from "./store";
+import { events, useAnswer } from "./store";
 
 interface Mine {
   user: string;
@@ -39,20 +39,19 @@ function QrCode({ text }: { text: string }) {
 }
 
 function AddCodes({ user, onClose }: { user: string; onClose: () => void }) {
-  const [offer, setOffer] = useState<Offer>();
-  const [refusal, setRefusal] = useState("");
+  const answer = useAnswer(() => post<Offer>("me/factors/offer"), []);
+  const offer = answer instanceof Error ? undefined : answer;
+  const { busy, refusal, perform } = useAction(onClose);
   const [{ name, code }, inputs] = useFields([
     { name: "name", label: "Name", initial: "phone" },
     { name: "code", label: "Code that the app shows" },
   ]);
-  const refuse = (error: Error) => setRefusal(error.message);
-  useEffect(() => void post<Offer>("me/factors/offer").then(setOffer, refuse), []);
 
-  async function submit(event: Event) {
+  function submit(event: Event) {
     event.preventDefault();
-    const request = post("me/factors", { name, code, totp_secret: offer!.totp_secret });
-    request.catch(refuse);
-    if (await act("Add an authenticator app", command("mfa", "add", user, name!), () => request)) onClose();
+    perform("Add an authenticator app", command("mfa", "add", user, name!), () =>
+      post("me/factors", { name, code, totp_secret: offer!.totp_secret }),
+    );
   }
 
   return (
@@ -66,14 +65,10 @@ function AddCodes({ user, onClose }: { user: string; onClose: () => void }) {
             {inputs}
           </>
         )}
-        {refusal && (
-          <p class="refused" role="alert">
-            {refusal}
-          </p>
-        )}
+        <Refusal text={answer instanceof Error ? answer.message : refusal} />
         <footer>
           <Button onClick={onClose}>Cancel</Button>
-          <Button type="submit" kind="primary" disabled={!offer}>
+          <Button type="submit" kind="primary" disabled={!offer || busy}>
             Add
           </Button>
         </footer>

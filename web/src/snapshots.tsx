@@ -1,7 +1,7 @@
 // Creates, reverts to and deletes a domain's snapshots.
 import { useState } from "preact/hooks";
 import { command } from "./actions";
-import { pathOf, post } from "./api";
+import { awaited, post } from "./api";
 import { Ask } from "./form";
 import { clock } from "./format";
 import { act, Button } from "./parts";
@@ -12,13 +12,13 @@ export function Snapshots({ domain, runs, list }: { domain: string; runs: boolea
   const [name, setName] = useState("");
   const [memory, setMemory] = useState(false);
   const line = command("snapshot", "create", domain, name || "NAME", ...(runs && memory ? ["--memory"] : []));
-  const path = pathOf("domains", domain, "snapshots");
+  const path = (...more: string[]) => awaited("domains", domain, "snapshots", ...more);
   const offered = may("snapshot", { domain });
 
   async function create(event: Event) {
     event.preventDefault();
     const done = await act(`Create snapshot ${name} of ${domain}`, line, () =>
-      post(`${path}?wait=600`, { name, memory: runs && memory }),
+      post(path(), { name, memory: runs && memory }),
     );
     if (done) setName("");
   }
@@ -44,7 +44,7 @@ export function Snapshots({ domain, runs, list }: { domain: string; runs: boolea
                   title={`Revert ${domain} to ${snapshot.name}`}
                   text={() => "All later changes to its disks are lost, and the memory of a running domain as well."}
                   command={() => command("snapshot", "revert", domain, snapshot.name, "--force")}
-                  run={() => post(`${path}/${pathOf(snapshot.name, "revert")}?wait=600`, { force: true })}
+                  run={() => post(path(snapshot.name, "revert"), { force: true })}
                 />
                 <Ask
                   offered={offered}
@@ -54,7 +54,7 @@ export function Snapshots({ domain, runs, list }: { domain: string; runs: boolea
                   title={`Delete snapshot ${snapshot.name} of ${domain}`}
                   text={() => "The domain can no longer be reverted to this state. Its current data stay."}
                   command={() => command("snapshot", "delete", domain, snapshot.name)}
-                  run={() => post(`${path}/${pathOf(snapshot.name)}?wait=600`, {}, "DELETE")}
+                  run={() => post(path(snapshot.name), {}, "DELETE")}
                 />
               </td>
             </tr>

@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { command } from "./actions";
 import { AddPool } from "./addpool";
-import { pathOf, post } from "./api";
+import { awaited, pathOf, post } from "./api";
 import { Ask } from "./form";
 import { bytes, count } from "./format";
 import { volumeName } from "./newdomain";
@@ -157,7 +157,7 @@ function Templates() {
                 label="Delete"
                 title={`Delete template ${name}`}
                 command={() => command("template", "delete", name)}
-                run={() => post(`${pathOf("templates", name)}?wait=600`, {}, "DELETE")}
+                run={() => post(awaited("templates", name), {}, "DELETE")}
               />
             </td>
           </tr>

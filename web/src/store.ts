@@ -1,7 +1,7 @@
 // The data of all pages: lists of the cluster's objects. They are read again after each event; loads and progress,
 // which change without events, every few seconds.
 import { batch, computed, effect, signal, type Signal } from "@preact/signals";
-import { useEffect } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { get, post, Problem, stream } from "./api";
 import { me } from "./rights";
 import type { ClusterEvent, Domain, Finding, Host, Me, Status, Task } from "./types";
@@ -156,6 +156,22 @@ export function reload(path: string) {
       (answer) => (list.items.value = answer),
       () => {},
     );
+}
+
+/**
+ * Sends a request, and again when `inputs` change. Returns its answer or its error; undefined until there is one, or if
+ * `request` sends none.
+ */
+export function useAnswer<T>(request: () => Promise<T> | undefined, inputs: unknown[]): T | Problem | undefined {
+  const [answer, setAnswer] = useState<T | Problem>();
+  useEffect(() => {
+    let stale = false;
+    const show = (value: T | Problem) => stale || setAnswer(value);
+    setAnswer(undefined);
+    request()?.then(show, show);
+    return () => void (stale = true);
+  }, inputs);
+  return answer;
 }
 
 /** Handles several successive events with one refresh. */

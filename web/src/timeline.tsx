@@ -1,8 +1,7 @@
 // The history: incidents step by step, then all events.
 import { useState } from "preact/hooks";
 import { command } from "./actions";
-import { byText } from "./actor";
-import { EventLines } from "./cluster";
+import { EventLines, EventText } from "./cluster";
 import { clock, count, duration } from "./format";
 import { incidents, type Incident } from "./incidents";
 import { Command, State } from "./parts";
@@ -34,9 +33,7 @@ function IncidentSteps({ incident, open }: { incident: Incident; open: boolean }
           <li key={event.id}>
             <time>{event.time_ms > began ? `+${duration(event.time_ms - began)}` : "0"}</time>
             <State state={event.kind === "domain-started" ? "running" : event.severity} quiet />
-            <span>
-              {event.text} {event.by && <span class="muted">by {byText(event.by)}</span>}
-            </span>
+            <EventText event={event} />
           </li>
         ))}
       </ol>

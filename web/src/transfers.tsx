@@ -2,10 +2,10 @@
 import { useRef, useState } from "preact/hooks";
 import { command } from "./actions";
 import { addressOf } from "./api";
-import { Ask, useFields } from "./form";
+import { Ask, useAction, useFields } from "./form";
 import { bytes } from "./format";
 import { isDisc, volumeName, volumeOfFile } from "./newdomain";
-import { act, Bar, Button, Command, Dialog, Table } from "./parts";
+import { act, Bar, Button, Command, Dialog, Refusal, Table } from "./parts";
 import { may, mayInAPool } from "./rights";
 import { useList } from "./store";
 import { dataOf, deleteTransfer, download, upload } from "./transfer";
@@ -33,8 +33,7 @@ interface UploadProps {
 function UploadDialog({ onDone, onClose }: UploadProps & { onClose: () => void }) {
   const [file, setFile] = useState<File>();
   const [now, setNow] = useState<Transfer>();
-  const [busy, setBusy] = useState(false);
-  const [refusal, setRefusal] = useState("");
+  const { busy, refusal, perform } = useAction(onClose);
   const abort = useRef<AbortController>();
   const [values, inputs] = useFields([
     poolField(useList<Pool>("pools").filter(({ name: pool }) => may("storage", { pool }))),
@@ -58,19 +57,14 @@ function UploadDialog({ onDone, onClose }: UploadProps & { onClose: () => void }
     ? command("image", "add", file?.name ?? "FILE", "--pool", wish.pool, "--name", wish.name)
     : command("vol", "import", `${wish.pool}/${wish.name || "NAME"}`, file?.name ?? "FILE");
 
-  async function submit(event: Event) {
+  function submit(event: Event) {
     event.preventDefault();
     if (busy) return;
-    setBusy(true);
-    abort.current = new AbortController();
-    const request = upload(file!, wish, setNow, abort.current.signal);
-    request.catch((error) => setRefusal(error.message));
-    if (await act(`Upload ${file!.name}`, line, () => request)) {
+    const { signal } = (abort.current = new AbortController());
+    perform(`Upload ${file!.name}`, line, async () => {
+      await upload(file!, wish, setNow, signal).finally(() => setNow(undefined));
       onDone?.(volumeName(wish));
-      onClose();
-    }
-    setBusy(false);
-    setNow(undefined);
+    });
   }
 
   return (
@@ -86,11 +80,7 @@ function UploadDialog({ onDone, onClose }: UploadProps & { onClose: () => void }
             <Progress transfer={now} />
           </p>
         )}
-        {refusal && !busy && (
-          <p class="refused" role="alert">
-            {refusal}
-          </p>
-        )}
+        <Refusal text={refusal} />
         <Command text={line} />
         <footer>
           {now?.state === "uploading" && <Button onClick={() => abort.current!.abort()}>Cancel the upload</Button>}

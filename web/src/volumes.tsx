@@ -1,6 +1,6 @@
 // The actions on volumes, for the storage page and for the disks of a domain.
 import { command } from "./actions";
-import { pathOf, post } from "./api";
+import { awaited, post } from "./api";
 import { Ask, type Field } from "./form";
 import { bytes, GIB } from "./format";
 import { formatIn, volumeName } from "./newdomain";
@@ -8,10 +8,10 @@ import { may } from "./rights";
 import type { Pool, Volume } from "./types";
 
 const pathTo = (volume: { pool: string; name: string }, ...more: string[]) =>
-  `${pathOf("volumes", volume.pool, volume.name, ...more)}?wait=600`;
+  awaited("volumes", volume.pool, volume.name, ...more);
 
 export const createVolume = (pool: Pool | undefined, name: string, gib: string) =>
-  post("volumes?wait=600", {
+  post(awaited("volumes"), {
     volume: { pool: pool?.name, name, format: formatIn(pool), size_bytes: Number(gib) * GIB },
   });
 

@@ -1,10 +1,10 @@
 // Select hosts that fail, and see where their domains would restart. Nothing changes.
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { command } from "./actions";
 import { post, Problem } from "./api";
 import { count } from "./format";
 import { Command, State } from "./parts";
-import { domainByName, hosts } from "./store";
+import { domainByName, hosts, useAnswer } from "./store";
 
 interface Move {
   domain: string;
@@ -18,21 +18,6 @@ interface Plan {
   quorate: boolean;
   quorum_text: string;
   notes: string[];
-}
-
-function useWhatIf(failed: string[]): Plan | Problem | undefined {
-  const [plan, setPlan] = useState<Plan | Problem>();
-  useEffect(() => {
-    let stale = false;
-    setPlan(undefined);
-    if (failed.length > 0)
-      post<Plan>("cluster/whatif", { failed }).then(
-        (answer) => stale || setPlan(answer),
-        (problem) => stale || setPlan(problem),
-      );
-    return () => void (stale = true);
-  }, [failed.join()]);
-  return plan;
 }
 
 function Group({ title, moves }: { title: string; moves: Move[] }) {
@@ -86,7 +71,7 @@ function Outcome({ plan }: { plan: Plan }) {
 
 export function WhatIfPage() {
   const [failed, setFailed] = useState<string[]>([]);
-  const plan = useWhatIf(failed);
+  const plan = useAnswer(() => (failed.length > 0 ? post<Plan>("cluster/whatif", { failed }) : undefined), [failed]);
   const flip = (name: string) =>
     setFailed(failed.includes(name) ? failed.filter((other) => other !== name) : [...failed, name]);
   return (

@@ -1,7 +1,7 @@
 // Creates a domain from an xl.cfg file that is pasted, dropped or selected; the cluster can check it first.
 import { useState } from "preact/hooks";
 import { command } from "./actions";
-import { post } from "./api";
+import { awaited, pageOf, post } from "./api";
 import { bytes, diskName } from "./format";
 import { act, Button, Command } from "./parts";
 import type { Spec } from "./types";
@@ -55,9 +55,9 @@ export function XlFileForm() {
     let name = "";
     const done = await act(`Create a domain from ${file}`, command("create", ...words), async () => {
       name = (await post<Checked>("domains?dry_run=true", { config })).spec!.name;
-      await post("domains?wait=600", { config, start: true });
+      await post(awaited("domains"), { config, start: true });
     });
-    if (done) location.hash = `#/domain/${encodeURIComponent(name)}`;
+    if (done) location.hash = pageOf(name);
   }
 
   return (
