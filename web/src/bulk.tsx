@@ -164,12 +164,15 @@ function JobDialog({ job, chosen, onClose }: { job: Job; chosen: Domain[]; onClo
   );
 }
 
-/** The buttons for the actions that concern at least one of the chosen domains. */
-export function Bulk({ chosen, clear }: { chosen: Domain[]; clear: () => void }) {
+/** The actions that concern at least one of the chosen domains. Without `clear`, a search has chosen them. */
+export function Bulk({ chosen, clear }: { chosen: Domain[]; clear?: () => void }) {
   const [asked, setAsked] = useState<Job>();
+  const how = clear ? "selected" : "found";
   return (
-    <div class="actions" role="toolbar" aria-label="Actions for the selected domains">
-      <span>{count(chosen.length, "domain")}</span>
+    <div class="actions" role="toolbar" aria-label={`Actions for the domains ${how}`}>
+      <span>
+        {count(chosen.length, "domain")} {how}
+      </span>
       {jobs()
         .filter((job) => chosen.some((domain) => job.concerns(domain, {})))
         .map((job) => (
@@ -177,7 +180,7 @@ export function Bulk({ chosen, clear }: { chosen: Domain[]; clear: () => void })
             {job.label}…
           </Button>
         ))}
-      <Button kind="plain" onClick={clear}>
+      <Button offered={!!clear} kind="plain" onClick={clear}>
         Clear
       </Button>
       {asked && <JobDialog job={asked} chosen={chosen} onClose={() => setAsked(undefined)} />}

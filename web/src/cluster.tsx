@@ -1,7 +1,7 @@
 // The overview: problems, hosts with their domains, running tasks, recent events.
 import { byText } from "./actor";
 import { command } from "./actions";
-import { pageOf } from "./api";
+import { pageOf, pathOf } from "./api";
 import { drag, dragged } from "./drag";
 import { bytes, clock, count } from "./format";
 import { CheckLine, MoveDialog, moving } from "./move";
@@ -155,7 +155,7 @@ function HostColumn({ host, list }: { host: Host; list: Domain[] }) {
     <section class={`host ${over ? "over" : ""}`} data-host={host.name} aria-label={`Host ${host.name}`}>
       <header>
         <h2>
-          <State state={host.state} quiet /> {host.name}
+          <State state={host.state} quiet /> <a href={`#/${pathOf("hosts", host.name)}`}>{host.name}</a>
           <small>{hostWord(host)}</small>
         </h2>
         {host.state === "online" ? (

@@ -18,7 +18,7 @@ import { Screen } from "./screen";
 import { Snapshots } from "./snapshots";
 import { domainByName, events, tasks } from "./store";
 import type { Domain } from "./types";
-import { cpuShare, percent, Usage, useUsage } from "./usage";
+import { cpuShare, Graphs, percent, Usage, useUsage } from "./usage";
 
 const ADDRESSES_MS = 10_000; // no event tells that those of a guest have changed
 
@@ -84,14 +84,11 @@ function Pending({ domain }: { domain: Domain }) {
   return changes.length > 0 ? <p class="state busy">From its next start: {changes.map(text).join(", ")}</p> : null;
 }
 
-function CpuNow({ name }: { name: string }) {
-  const usage = useUsage(pathOf("domains", name), "30s");
-  const now = usage && !(usage instanceof Error) ? cpuShare(usage, "cpu_percent").at(-1) : null;
-  return <Figure name="CPU usage" value={now == null ? "–" : percent(now)} />;
-}
-
 function Overview({ domain }: { domain: Domain }) {
   const history = events.value.filter((event) => event.subject === `domain ${domain.name}`);
+  const answer = useUsage(pathOf("domains", domain.name), "1h");
+  const usage = answer instanceof Error ? undefined : answer;
+  const cpu = usage && cpuShare(usage, "cpu_percent").at(-1);
   const ballooned = domain.max_memory_bytes > domain.memory_bytes;
   return (
     <>
@@ -101,7 +98,7 @@ function Overview({ domain }: { domain: Domain }) {
           value={bytes(domain.memory_bytes) + (ballooned ? ` of ${bytes(domain.max_memory_bytes)}` : "")}
         />
         <Figure name="vCPUs" value={String(domain.vcpus)} />
-        {domain.host && <CpuNow name={domain.name} />}
+        {domain.host && <Figure name="CPU usage" value={cpu == null ? "–" : percent(cpu)} />}
         {!!domain.guest_addresses?.length && <Figure name="IP addresses" value={domain.guest_addresses.join(", ")} />}
         <Figure name="Uptime" value={domain.up_since_ms ? duration(Date.now() - domain.up_since_ms) : "–"} />
         <Figure name="After a host failure" value={domain.ha ? "restarts" : "stays down"} />
@@ -113,6 +110,7 @@ function Overview({ domain }: { domain: Domain }) {
         <Hardware domain={domain} />
         <Snapshots domain={domain.name} runs={domain.host !== ""} list={domain.snapshots ?? []} />
       </div>
+      {usage?.measured_s.some(Boolean) && <Graphs usage={usage} name={domain.name} first={3} />}
       <section class="panel" aria-label="History">
         <h2>History</h2>
         <EventLines list={history.slice(-12).reverse()} />

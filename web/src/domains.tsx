@@ -135,7 +135,11 @@ export function DomainsPage({ find = "" }: { find?: string }) {
           setChosen(new Set(selected.filter(matches).map((domain) => domain.name)));
         }}
       />
-      {selected.length > 0 && <Bulk chosen={selected} clear={() => setChosen(new Set())} />}
+      {selected.length > 0 ? (
+        <Bulk chosen={selected} clear={() => setChosen(new Set())} />
+      ) : (
+        words.trim() && list.length > 0 && <Bulk chosen={list} />
+      )}
       <div class="panel list" ref={view} onScroll={scrolled} tabIndex={0}>
         <table aria-rowcount={list.length + 1}>
           <thead>

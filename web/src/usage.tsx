@@ -60,17 +60,20 @@ export function useUsage(path: string, since: string): UsageHistory | Problem | 
   return usage;
 }
 
-function Graphs({ usage, name }: { usage: UsageHistory; name: string }) {
+/** first: only so many of the graphs. */
+export function Graphs({ usage, name, first }: { usage: UsageHistory; name: string; first?: number }) {
   const x = usage.time_ms.map((ms) => ms / 1000);
   if (!usage.measured_s.some(Boolean)) return <p class="empty">Nothing was measured of {name} in this time.</p>;
   return (
     <div class="graphs" key={usage.step_s} data-step={usage.step_s}>
-      {graphs(usage).map(({ title, lines, decimal }) => (
-        <section class="panel" aria-label={title}>
-          <h2>{title}</h2>
-          <Plot label={`${title} of ${name} over time`} x={x} lines={lines} decimal={decimal} dates />
-        </section>
-      ))}
+      {graphs(usage)
+        .slice(0, first)
+        .map(({ title, lines, decimal }) => (
+          <section class="panel" aria-label={title}>
+            <h2>{title}</h2>
+            <Plot label={`${title} of ${name} over time`} x={x} lines={lines} decimal={decimal} dates />
+          </section>
+        ))}
     </div>
   );
 }
