@@ -2,27 +2,7 @@
 import { command } from "./actions";
 import { post } from "./api";
 import { Ask, type Field, type Values } from "./form";
-
-/** typed, stored: what precedes the place on the command line, and in the cluster (cluster/pool_kind.c). */
-const kinds = [
-  {
-    type: "nfs",
-    title: "An NFSv3 export",
-    label: "Address and export",
-    example: "192.0.2.9/export/vm",
-    typed: "nfs://",
-    stored: "nfs://",
-  },
-  { type: "dir", title: "A directory of each host", label: "Path", example: "/srv/vm", typed: "dir:", stored: "" },
-  {
-    type: "lvm",
-    title: "A volume group of each host",
-    label: "Volume group",
-    example: "vg0",
-    typed: "lvm:",
-    stored: "/dev/",
-  },
-];
+import { kinds, poolOf } from "./poolkinds";
 
 const fields: Field[] = [
   { name: "name", label: "Name" },
@@ -36,14 +16,6 @@ const fields: Field[] = [
   { name: "shared", type: "checkbox", label: "All hosts see the same files there", when: ({ type }) => type === "dir" },
   { name: "copies", type: "checkbox", label: "Keep each volume on two hosts", when: ({ type }) => type === "lvm" },
 ];
-
-function poolOf(wish: Values) {
-  const { type, typed, stored } = kinds.find((kind) => kind.type === wish.type)!;
-  const place = wish[type]!.trim().replace(typed, "");
-  const shared = type === "dir" && !!wish.shared;
-  const copies = type === "lvm" && wish.copies ? 2 : 0;
-  return { pool: { name: wish.name, type, target: stored + place, shared, copies }, typed: typed + place };
-}
 
 export function AddPool() {
   return (

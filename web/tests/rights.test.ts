@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { actions, possible } from "../src/actions";
-import { grantedOn, hasRole, may, mayInAPool, me } from "../src/rights";
+import { grantedOn, hasRole, may, mayInAPool, me, RIGHTS } from "../src/rights";
 import type { Domain, Me } from "../src/types";
 
 function logIn(rights: string[], ...more: Me["more"]) {
@@ -38,4 +39,10 @@ test("saving a domain needs another right than stopping it", () => {
   assert.deepEqual(offered(), ["save"]);
   logIn([]);
   assert.ok(offered().length === 0 && !hasRole.value);
+});
+
+test("the form for a role has all rights of the cluster", () => {
+  const table = readFileSync("../clusterd/core/model/access/access.c", "utf8");
+  const rights = [...table.matchAll(/\[RIGHT_\w+\] = "(\w+)"/g)].map(([, name]) => name);
+  assert.deepEqual(Object.keys(RIGHTS).sort(), rights.sort());
 });
