@@ -14,7 +14,16 @@ import type { ClusterEvent, Domain, Host, Task } from "./types";
 const SHOWN = 200; // domains per host; the list shows all
 const EVENTS = 12;
 /** Findings of `cluster verify` which mean that a host failure would leave domains down. */
-const NO_RESERVE = ["no-room", "no-other-host", "one-host-only", "quorum-margin", "no-quorum", "disarmed"];
+const NO_RESERVE = [
+  "no-room",
+  "no-other-host",
+  "one-host-only",
+  "quorum-margin",
+  "no-quorum",
+  "disarmed",
+  "no-fence-device",
+  "fence-share",
+];
 
 function sum(numbers: number[]): number {
   return numbers.reduce((total, n) => total + n, 0);
@@ -69,7 +78,7 @@ function Summary() {
         </div>
         <div>
           <dt>If a host fails</dt>
-          <dd class={reserve ? "" : "bad"}>{reserve ? "all domains restart" : "some domains stay down"}</dd>
+          <dd class={reserve ? "" : "bad"}>{reserve ? "HA domains restart" : "some domains stay down"}</dd>
         </div>
       </dl>
     </header>
