@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { command } from "./actions";
 import { post } from "./api";
-import { duration } from "./format";
+import { count } from "./format";
 import { Button, Command, Dialog, State } from "./parts";
 import { may } from "./rights";
 import { hosts, useAnswer } from "./store";
@@ -28,8 +28,8 @@ function JoinDialog({ onClose }: { onClose: () => void }) {
             Add <code>--bridge br0</code> to name the bridge for its guests.
           </p>
           <p class="muted">
-            The token is valid for one host and {duration(made.valid_s * 1000)}. Keep it secret: a host that joins gets
-            the keys of the cluster.
+            The token is valid for one host and {count(made.valid_s / 3600, "hour")}. Keep it secret: a host that joins
+            gets the keys of the cluster.
           </p>
         </>
       )}

@@ -158,7 +158,19 @@ function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Rep
   const [edited, setEdited] = useState<BackupPlan | "new">();
   return (
     <section class="panel" aria-label="Plans">
-      <h2>Plans</h2>
+      <header class="title">
+        <h2>Plans</h2>
+        <div class="actions">
+          <Button
+            offered={may("cluster")}
+            command={command("backup", "plan")}
+            disabled={!repositories.length}
+            onClick={() => setEdited("new")}
+          >
+            New plan…
+          </Button>
+        </div>
+      </header>
       <table class="hosts">
         <tbody>
           {plans.map((plan) => (
@@ -194,16 +206,6 @@ function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Rep
         </tbody>
       </table>
       {plans.length === 0 && <p class="muted">No plans: domains are backed up only by hand.</p>}
-      <div class="actions">
-        <Button
-          offered={may("cluster")}
-          command={command("backup", "plan")}
-          disabled={!repositories.length}
-          onClick={() => setEdited("new")}
-        >
-          New plan…
-        </Button>
-      </div>
       {edited && (
         <PlanDialog
           plan={edited === "new" ? undefined : edited}

@@ -6,6 +6,9 @@ import { count } from "./format";
 import { Button } from "./parts";
 import type { Backup } from "./types";
 
+/** Without a leading zero: voice control needs the number that the button shows. */
+const dayText = (ms: number) => new Date(ms).toLocaleDateString("en-GB", { dateStyle: "long" });
+
 const WEEKDAYS = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 
 function Calendar({ list, day, choose }: { list: Backup[]; day: number; choose: (day: number) => void }) {
@@ -41,7 +44,7 @@ function Calendar({ list, day, choose }: { list: Backup[]; day: number; choose: 
                     class={`plain ${new Date(start).getMonth() === shown.getMonth() ? "" : "muted"}`}
                     disabled={backups.length === 0}
                     aria-pressed={start === day}
-                    aria-label={`${new Date(start).toLocaleDateString("en-GB")}: ${count(backups.length, "backup")}`}
+                    aria-label={`${dayText(start)}: ${count(backups.length, "backup")}`}
                     onClick={() => choose(start)}
                   >
                     {new Date(start).getDate()}

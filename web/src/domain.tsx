@@ -102,6 +102,7 @@ function Overview({ domain }: { domain: Domain }) {
         {!!domain.guest_addresses?.length && <Figure name="IP addresses" value={domain.guest_addresses.join(", ")} />}
         <Figure name="Uptime" value={domain.up_since_ms ? duration(Date.now() - domain.up_since_ms) : "–"} />
         <Figure name="After a host failure" value={domain.ha ? "restarts" : "stays down"} />
+        {!!domain.labels?.length && <Figure name="Labels" value={domain.labels.join(" ")} />}
         <Figure name="Created" value={clock(domain.created_ms)} />
       </dl>
       <Pending domain={domain} />

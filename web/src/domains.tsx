@@ -136,9 +136,9 @@ export function DomainsPage({ find = "" }: { find?: string }) {
         }}
       />
       {selected.length > 0 ? (
-        <Bulk chosen={selected} clear={() => setChosen(new Set())} />
+        <Bulk key="selected" chosen={selected} clear={() => setChosen(new Set())} />
       ) : (
-        words.trim() && list.length > 0 && <Bulk chosen={list} />
+        words.trim() && list.length > 0 && <Bulk key="found" chosen={list} />
       )}
       <div class="panel list" ref={view} onScroll={scrolled} tabIndex={0}>
         <table aria-rowcount={list.length + 1}>

@@ -94,7 +94,8 @@ function ChangeDisc({ domain, disk, volumes }: { domain: string; disk: Disk; vol
   );
 }
 
-function DiskRow({ domain, disk, pools, volumes }: { domain: string; disk: Disk; pools: Pool[]; volumes: Volume[] }) {
+function DiskRow({ owner, disk, pools, volumes }: { owner: Domain; disk: Disk; pools: Pool[]; volumes: Volume[] }) {
+  const domain = owner.name;
   const volume = volumes.find((one) => one.pool === disk.pool && one.name === disk.volume);
   return (
     <tr data-disk={disk.vdev}>
@@ -112,7 +113,7 @@ function DiskRow({ domain, disk, pools, volumes }: { domain: string; disk: Disk;
           <>
             {volume && <VolumeActions volume={volume} pools={pools} />}
             <Ask
-              offered={may("change", { domain })}
+              offered={may("change", { domain }) && !owner.spec?.protected}
               plain
               danger
               label="Detach"
@@ -190,7 +191,7 @@ export function Hardware({ domain }: { domain: Domain }) {
       <table class="rows">
         <tbody>
           {disks.map((disk) => (
-            <DiskRow key={disk.vdev} domain={domain.name} disk={disk} pools={pools} volumes={volumes} />
+            <DiskRow key={disk.vdev} owner={domain} disk={disk} pools={pools} volumes={volumes} />
           ))}
         </tbody>
       </table>

@@ -26,7 +26,7 @@ function HostRow({ host }: { host: Host }) {
         <span class="muted">
           {[host.leader && "leader", host.mode !== "active" && host.mode].filter(Boolean).join(", ")}
         </span>
-        {[host.reason, ...problems.map((finding) => finding.text)].filter(Boolean).map((text) => (
+        {[!online && host.reason, ...problems.map((finding) => finding.text)].filter(Boolean).map((text) => (
           <p class="muted">{text}</p>
         ))}
       </td>
@@ -67,9 +67,7 @@ export function HostsPage({ find }: { find?: string }) {
     <>
       <header class="title">
         <h1>{find || "Hosts"}</h1>
-        <div class="actions">
-          <AddHost />
-        </div>
+        <div class="actions">{!find && <AddHost />}</div>
       </header>
       <section class="panel" aria-label="Hosts">
         <Table columns={["Host", "State", "Memory", "Load", "Domains", "Versions", "Labels", ""]}>

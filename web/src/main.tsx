@@ -97,7 +97,8 @@ function Page() {
 }
 
 function Frame() {
-  const current = route.value.replace(/^#\/?/, "").split("/")[0];
+  const [path] = words();
+  const current = path === "domain" || path === "create" ? "domains" : path;
   return (
     <>
       <a

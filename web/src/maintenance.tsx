@@ -88,7 +88,7 @@ function HostRow({ host, drain }: { host: Host; drain: () => void }) {
         <State state={word} />
       </td>
       <td>{count(host.domains, "domain")}</td>
-      <td class="muted">{host.mode_reason || host.reason}</td>
+      <td class="muted">{host.state === "online" ? host.mode_reason : host.reason}</td>
       <td class="actions">
         {host.mode === "active" && <Button {...does(`Cordon ${host.name}`, "cordon", "cordoned")}>Cordon</Button>}
         {host.mode === "cordoned" && <Button {...does(`Uncordon ${host.name}`, "uncordon", "active")}>Uncordon</Button>}

@@ -245,6 +245,9 @@ export function Dialog({ title, wide, onClose, children }: DialogProps) {
   useEffect(() => {
     const opener = document.activeElement as HTMLElement;
     self.current?.showModal();
+    // Only into a text field: Enter in a list or a checkbox would confirm what the user has not read.
+    const first = self.current?.querySelector<HTMLInputElement>("input, select, textarea");
+    if (first && ["text", "number", "password", "textarea"].includes(first.type)) first.focus();
     // The browser returns the focus when a dialog is closed, but not when it is removed.
     return () => void setTimeout(() => document.activeElement === document.body && opener.focus());
   }, []);

@@ -79,7 +79,14 @@ export function Promises({ list }: { list: BackupPromise[] }) {
   const [edited, setEdited] = useState<BackupPromise | "new">();
   return (
     <section class="panel" aria-label="Promises">
-      <h2>Promises</h2>
+      <header class="title">
+        <h2>Promises</h2>
+        <div class="actions">
+          <Button offered={may("cluster")} command={command("promise")} onClick={() => setEdited("new")}>
+            New promise…
+          </Button>
+        </div>
+      </header>
       <table class="hosts">
         {list.map((promise) => (
           <tbody key={promise.who} data-promise={promise.who}>
@@ -145,11 +152,6 @@ export function Promises({ list }: { list: BackupPromise[] }) {
           No promises: say how much work a loss may cost, and the cluster tries each night whether that is true.
         </p>
       )}
-      <div class="actions">
-        <Button offered={may("cluster")} command={command("promise")} onClick={() => setEdited("new")}>
-          New promise…
-        </Button>
-      </div>
       {edited && <PromiseDialog promise={edited === "new" ? undefined : edited} onClose={() => setEdited(undefined)} />}
     </section>
   );

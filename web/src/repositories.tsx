@@ -216,8 +216,15 @@ export function Repositories({ list }: { list: Repository[] }) {
   const one = open?.repository;
   return (
     <section class="panel" aria-label="Repositories">
-      <h2>Repositories</h2>
-      <table>
+      <header class="title">
+        <h2>Repositories</h2>
+        <div class="actions">
+          <Button offered={may("cluster")} command={command("repo", "add")} onClick={() => setOpen({ what: "add" })}>
+            Add a repository…
+          </Button>
+        </div>
+      </header>
+      <table class="rows">
         <tbody>
           {list.map((repository) => (
             <tr key={repository.name} data-repository={repository.name}>
@@ -271,11 +278,6 @@ export function Repositories({ list }: { list: Repository[] }) {
         </tbody>
       </table>
       {list.length === 0 && <p class="muted">Backups need a repository.</p>}
-      <div class="actions">
-        <Button offered={may("cluster")} command={command("repo", "add")} onClick={() => setOpen({ what: "add" })}>
-          Add a repository…
-        </Button>
-      </div>
       {open?.what === "add" && <AddDialog onClose={close} />}
       {one && open.what === "deleted" && <DeletedDomains repository={one.name} onClose={close} />}
       {one && open.what === "copy" && (

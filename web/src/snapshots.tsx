@@ -25,7 +25,9 @@ export function Snapshots({ domain, runs, list }: { domain: string; runs: boolea
 
   return (
     <section class="panel" aria-label="Snapshots">
-      <h2>Snapshots</h2>
+      <header class="title">
+        <h2>Snapshots</h2>
+      </header>
       <table class="rows">
         <tbody>
           {list.map((snapshot) => (

@@ -27,13 +27,15 @@ function PoolRow({ pool }: { pool: Pool }) {
       <td>
         {fullest && (
           <>
-            {bytes(fullest.free_bytes)} of {bytes(fullest.capacity_bytes)}
+            {bytes(fullest.free_bytes)} free of {bytes(fullest.capacity_bytes)}
             {!pool.shared && <span class="muted"> on {fullest.host}</span>}
             <Bar share={1 - fullest.free_bytes / fullest.capacity_bytes} label={`Space in use in ${pool.name}`} />
           </>
         )}
       </td>
-      <td>{bytes(pool.promised_bytes)}</td>
+      <td>
+        {bytes(pool.promised_bytes)} <span class="muted">promised</span>
+      </td>
       <td>
         <Troubles hosts={pool.hosts} />
       </td>
@@ -179,7 +181,7 @@ export function StoragePage() {
           <h2>Pools</h2>
           <div class="actions">{may("cluster") && <AddPool />}</div>
         </header>
-        <Table columns={["Pool", "Place", "Free", "Promised to volumes", "State", ""]}>
+        <Table columns={["Pool", "Place", "Space", "Volumes", "State", ""]}>
           {pools.map((pool) => (
             <PoolRow key={pool.name} pool={pool} />
           ))}

@@ -53,13 +53,13 @@ export function NewToken({ path, fields, command }: NewTokenProps) {
 
 export function TokenTable({ tokens }: { tokens: Token[] }) {
   return (
-    <Table columns={["Token", "User", "Created", "Valid until", ""]}>
+    <Table columns={["Token", "User", "Created", "Valid", ""]}>
       {tokens.map(({ name, user, login, created_ms, expires_ms }) => (
         <tr key={name} data-token={name}>
           <th scope="row">{!login ? name : name === me.value?.token ? "This login" : "Login"}</th>
           <td>{user}</td>
           <td>{day(created_ms)}</td>
-          <td>{day(expires_ms)}</td>
+          <td>until {day(expires_ms)}</td>
           <td class="actions">
             <Ask
               plain

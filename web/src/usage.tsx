@@ -27,7 +27,7 @@ function graphs(usage: UsageHistory): { title: string; lines: Line[]; decimal?: 
   ];
   return [
     { title: "CPU", lines: usage.step_s > 10 ? cpu : cpu.slice(0, 1), decimal: true },
-    { title: "Memory", lines: pair(bytes, { Used: "memory_used_bytes", Size: "memory_bytes" }) },
+    { title: "Memory", lines: pair(bytes, { "Used on the host": "memory_used_bytes", Size: "memory_bytes" }) },
     { title: "Network", lines: pair(rate, { Received: "net_received_bytes_per_s", Sent: "net_sent_bytes_per_s" }) },
     {
       title: "Disk throughput",

@@ -174,7 +174,7 @@ function Roles({ roles, users }: { roles: Role[]; users: User[] }) {
               {name} {built_in && <span class="muted">built in</span>}
             </th>
             <td>{rights.length === all.length ? "all" : rights.join(", ")}</td>
-            <td>{holders(name).length}</td>
+            <td>{count(holders(name).length, "user")}</td>
             <td class="actions">
               <Ask
                 plain

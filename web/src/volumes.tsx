@@ -3,7 +3,7 @@ import { command } from "./actions";
 import { awaited, post } from "./api";
 import { Ask, type Field } from "./form";
 import { bytes, GIB } from "./format";
-import { formatIn, volumeName } from "./newdomain";
+import { formatIn, isDisc, volumeName } from "./newdomain";
 import { may } from "./rights";
 import type { Pool, Volume } from "./types";
 
@@ -49,7 +49,7 @@ export function VolumeActions({ volume, pools }: { volume: Volume; pools: Pool[]
   return (
     <>
       <Ask
-        offered={may("storage", { pool: volume.pool })}
+        offered={may("storage", { pool: volume.pool }) && !isDisc(volume)}
         plain
         label="Grow"
         title={`Grow ${name}`}
