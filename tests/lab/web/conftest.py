@@ -19,6 +19,11 @@ from labkit.layout import host_address
 
 PASSWORD = "not-a-secret"
 CLONE_NEWNET = 0x40000000
+# Leaves out what cannot have the text: WebDriver takes long to tell what an element shows.
+CANDIDATES = """
+const [css, text] = arguments, bare = (words) => words.replace(/\\s/g, "");
+return [...document.querySelectorAll(css)].filter((one) => bare(one.textContent).includes(bare(text)));
+"""
 
 
 def address_of(host):
@@ -53,8 +58,8 @@ class Page:
     def look(self, css, text=""):
         """The first that is shown and has the text; None."""
         try:
-            found = self.driver.find_elements(By.CSS_SELECTOR, css)
-            return next((one for one in found if one.is_displayed() and text in one.text), None)
+            found = self.driver.execute_script(CANDIDATES, css, text)
+            return next((one for one in found if one.is_displayed() and (not text or text in one.text)), None)
         except StaleElementReferenceException:  # the page went on meanwhile
             return None
 

@@ -19,6 +19,15 @@ if (focus === goal) return "here";
 if (focus.closest(".tty, .screen")) return "in a guest";
 return focus.compareDocumentPosition(goal) & Node.DOCUMENT_POSITION_PRECEDING ? "before" : "after";
 """
+# About how many times Tab is needed to get there; never so many that a guest would get one.
+DISTANCE = """
+const [goal] = arguments, focus = document.activeElement;
+const all = [...document.querySelectorAll("a, button:enabled, input, select, textarea, canvas, summary, [tabindex]")];
+const [from, to] = [all.indexOf(focus), all.indexOf(goal)].sort((a, b) => a - b);
+const between = all.slice(from + 1, to);
+if (from < 0 || between.some((one) => one.closest(".tty, .screen"))) return 1;
+return 1 + between.filter((one) => one.tabIndex >= 0 && one.type !== "radio").length;
+"""
 
 
 class Hand:
@@ -49,8 +58,8 @@ class Hand:
 
     def type(self, css, text):
         self.on(css, "", self.enter)
-        self.keys("a", holding=Keys.CONTROL)
-        self.keys(text)
+        chain = ActionChains(self.page.driver).key_down(Keys.CONTROL).send_keys("a").key_up(Keys.CONTROL)
+        chain.send_keys(text).perform()
 
     def fill(self, **values):
         for name, text in values.items():
@@ -82,14 +91,15 @@ class Mouse(Hand):
 
 class Keyboard(Hand):
     def reach(self, element):
-        for _ in range(MAX_KEYS):
+        for attempt in range(MAX_KEYS):
             where = self.page.driver.execute_script(WHERE, element)
             if where == "here":
                 return
             if where == "in a guest":
                 self.keys("]", holding=Keys.CONTROL)
             else:
-                self.keys(Keys.TAB, holding=Keys.SHIFT if where == "before" else None)
+                tabs = 1 if attempt > 1 else self.page.driver.execute_script(DISTANCE, element)
+                self.keys(Keys.TAB * tabs, holding=Keys.SHIFT if where == "before" else None)
         raise AssertionError(f"the keyboard does not reach {element.get_attribute('outerHTML')}")
 
     enter = reach

@@ -10,13 +10,23 @@ from labkit.cluster import STORE, wait_until
 
 AXE = Path(__file__).resolve().parents[3] / "web/node_modules/axe-core/axe.min.js"
 RUN_AXE = """
-const [done] = arguments;
-axe.run({ resultTypes: ["violations"] }).then(({ violations }) => done(violations
+const [done] = arguments, part = document.querySelector("dialog[open]") ?? document;
+axe.run(part, { resultTypes: ["violations"] }).then(({ violations }) => done(violations
   .filter(({ impact }) => impact === "serious" || impact === "critical")
   .flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html.slice(0, 120)}: ${node.failureSummary}`))),
   (error) => done([String(error)]));
 """
-TOO_WIDE = "return [...document.querySelectorAll('html, .top nav')].some((one) => one.scrollWidth > one.clientWidth)"
+TOO_WIDE = """
+return [...document.querySelectorAll("html, .top nav, dialog")].some((one) => one.scrollWidth > one.clientWidth);
+"""
+
+
+def faults(page):
+    """Returns the serious findings of axe-core in the open dialog, or else on the page."""
+    if not page.driver.execute_script("return !!window.axe"):
+        page.driver.set_script_timeout(120)
+        page.driver.execute_script(AXE.read_text())
+    return page.driver.execute_async_script(RUN_AXE)
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -349,18 +359,15 @@ def test_axe_finds_nothing_serious_on_any_page(page, one_of_each, phone, desktop
     found = {}
 
     def check(what):
-        if not page.driver.execute_script("return !!window.axe"):
-            page.driver.execute_script(AXE.read_text())
         for width, height, theme in ((390, 844, phone), (1440, 900, desktop)):
             size = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
             page.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", size)
             page.driver.execute_script("document.documentElement.dataset.theme = arguments[0]", theme)
-            for fault in page.driver.execute_async_script(RUN_AXE):
+            for fault in faults(page):
                 found.setdefault(fault, f"{what}, {width}, {theme}")
             if page.driver.execute_script(TOO_WIDE):
                 found[f"{what} is wider than {width} pixels"] = what
 
-    page.driver.set_script_timeout(120)
     page.go("")
     page.driver.delete_all_cookies()
     page.driver.refresh()

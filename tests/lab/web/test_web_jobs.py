@@ -1,43 +1,70 @@
 """Does an administrator's jobs in the console, checks their effects in the cluster, and counts the clicks.
 
     pytest tests/lab/web/test_web_jobs.py --long                                  two ways; each gets a lab
-    pytest tests/lab/web/test_web_jobs.py --long --all-ways -k mouse-390-dark     any of the eight
+    pytest tests/lab/web/test_web_jobs.py --long --all-ways -k mouse-390-light    any of the eight
     pytest tests/lab/web/test_web_jobs.py --long --pictures docs/pictures
+
+docs/admin/console-clicks.md has the counts, and those of Proxmox VE.
 """
 
 import contextlib
 import itertools
+import json
 import os
+import re
+import shlex
 import subprocess
 from pathlib import Path
 
 import pytest
 from hands import Keyboard, Mouse
-from test_web_admin import TOO_WIDE
+from test_web_admin import TOO_WIDE, faults
 
 from labkit import Lab
 from labkit.cluster import STORE, Cluster, wait_until
+from labkit.layout import host_address
 
 pytestmark = pytest.mark.long
 
-MANUAL = Path(__file__).resolve().parents[3] / "docs/admin/console.md"
+MANUAL = Path(__file__).resolve().parents[3] / "docs/admin/console-clicks.md"
 PASSWORD = "not-a-secret"
 HANDS = {"mouse": Mouse, "keyboard": Keyboard}
 HEIGHTS = {1440: 900, 390: 844}
 WAYS = [("mouse", 1440, "light"), ("keyboard", 390, "dark")]
 SUBMIT = "dialog button[type=submit]"
+IS_NEW_VIEW = """
+const view = document.querySelector("dialog[open], .login")?.textContent ?? location.hash;
+window.inspected ??= new Set();
+return !inspected.has(view) && !!inspected.add(view);
+"""
 
 
 def pytest_generate_tests(metafunc):
     ways = list(itertools.product(HANDS, HEIGHTS, ("light", "dark"))) if metafunc.config.option.all_ways else WAYS
-    metafunc.parametrize("way", ways, ids=lambda way: "-".join(map(str, way)), scope="module")
+    if "way" in metafunc.fixturenames:
+        metafunc.parametrize("way", ways, ids=lambda way: "-".join(map(str, way)), scope="module")
+
+
+def manual():
+    """Returns the rows of the tables by job: our clicks, those of Proxmox VE or None, and its path."""
+    rows = re.findall(r"^\| (.+?) \| (\d+) \| (\d+|–) \| (.*) \|$", MANUAL.read_text(), re.M)
+    return {title: (int(ours), None if theirs == "–" else int(theirs), path) for title, ours, theirs, path in rows}
+
+
+def test_the_manual_has_40_jobs_and_none_takes_more_clicks_than_in_proxmox():
+    compared = {title: row for title, row in manual().items() if row[1] is not None}
+    assert set(manual()) == set(re.findall(r' job\("(.+?)"', Path(__file__).read_text()))
+    assert len(compared) >= 40
+    for title, (ours, theirs, path) in compared.items():
+        steps = [] if path.startswith("(") else path.split(" › ")
+        assert ours <= theirs == sum(int(step.partition(" ×")[2] or 1) for step in steps), title
 
 
 @pytest.fixture(scope="module")
 def cluster(way):
-    """web1 runs Linux, and app1 to app3 only their firmware. There is a template and a network."""
-    with Lab(f"test-web-jobs-{os.getpid()}", hosts=3, with_parent=os.getpid()) as lab:
-        cluster = Cluster(lab)
+    """web1 runs Linux, and app1 to app3 only their firmware. There is a template and a network. hostD can join."""
+    with Lab(f"test-web-jobs-{os.getpid()}", hosts=4, with_parent=os.getpid()) as lab:
+        cluster = Cluster(lab, hosts=lab.hosts[:3])
         cluster.create_all()
         cluster.ctl("net", "add", "lan", "isolated:10.77.0.0/24")
         cluster.add_guest("web1", host="hostA", volume_format="qcow2", memory=128, mb=32, rate=2)
@@ -58,6 +85,18 @@ def names(cluster, *command):
     return [one["name"] for one in cluster.json(*command)]
 
 
+def spec_of(cluster, name):
+    return cluster.domain(name)["spec"]
+
+
+def volume(cluster, name):
+    return next((one for one in cluster.json("vol", "list") if one["name"] == name), None)
+
+
+def as_token(cluster, token, *words):
+    return cluster.lab.exec("hostA", ["env", f"GANTRY_TOKEN={token}", "clusterctl", *words], check=False)
+
+
 def put_on(cluster, host, *domains):
     for name in domains:
         if cluster.domain(name)["host"] != host:
@@ -68,34 +107,34 @@ def put_on(cluster, host, *domains):
 def hand(page, way):
     kind, width, theme = way
     size = {"width": width, "height": HEIGHTS[width], "deviceScaleFactor": 1, "mobile": False}
-    scheme = {"name": "prefers-color-scheme", "value": theme}
+    media = [{"name": "prefers-color-scheme", "value": theme}, {"name": "prefers-reduced-motion", "value": "reduce"}]
     page.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", size)
-    page.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": [scheme]})
+    page.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": media})
     page.log_in("boss")
     return HANDS[kind](page)
 
 
+def inspect(page):
+    """axe-core takes long, so it sees each page and each dialog only once."""
+    assert not page.driver.execute_script(TOO_WIDE)
+    if page.driver.execute_script(IS_NEW_VIEW):
+        assert not faults(page)
+
+
 @pytest.fixture
 def job(page, hand):
-    """`with job(...)` goes to the page Cluster, or to that of a domain, and counts the clicks from there.
-
-    proxmox: the clicks that Proxmox VE 8 needs, from memory. The manual has to show the console's number.
-    """
+    """`with job(TITLE)` goes to the page Cluster, counts the clicks from there, and inspects the page at the end."""
 
     @contextlib.contextmanager
-    def count(title, proxmox=None, domain=None):
+    def count(title):
         if page.look("dialog"):
             hand.click("dialog [aria-label=Close]")
         hand.click(".top nav a", "Cluster")
         page.find(".summary")
-        if domain:
-            hand.click(f"[data-domain={domain}]")
         hand.clicks = 0
         yield
-        assert not page.driver.execute_script(TOO_WIDE)
-        assert proxmox is None or hand.clicks <= proxmox
-        row = f"| {title}{' (*)' if domain else ''} | {hand.clicks} |"
-        assert row in MANUAL.read_text().splitlines(), f"{MANUAL.name} lacks {row}"
+        inspect(page)
+        assert hand.clicks == manual()[title][0], f"{MANUAL.name} has another count for '{title}'"
 
     return count
 
@@ -113,11 +152,38 @@ def picture(request, page, way):
     return save
 
 
+def confirm(hand, button=SUBMIT, text=""):
+    """Inspects the dialog, and confirms it."""
+    hand.page.find(button, text)
+    inspect(hand.page)
+    hand.click(button, text)
+
+
 def submit(hand):
     """Confirms the dialog, and waits until its action has succeeded."""
-    hand.click(SUBMIT)
-    wait_until("the action has ended", lambda: hand.page.look("dialog .refused") or not hand.page.look("dialog"), 90)
-    assert not hand.page.look("dialog .refused"), hand.page.find("dialog .refused").text
+    confirm(hand)
+    page = hand.page
+    wait_until("the action has ended", lambda: page.look("dialog .refused") or not page.look("dialog form"), 90)
+    assert not page.look("dialog .refused"), page.find("dialog .refused").text
+
+
+def ask(hand, css, opener, **values):
+    """Opens a dialog by a button, types the values, and submits it."""
+    hand.click(css, opener)
+    hand.fill(**values)
+    submit(hand)
+
+
+def open_domain(hand, name):
+    hand.click(f"[data-domain={name}]")
+    hand.page.find("[data-disk]", "iB")  # its details are read
+
+
+def open_page(hand, title):
+    hand.click(".top nav a", title)
+
+
+# ---- looking
 
 
 def test_log_in(page, hand, job):
@@ -125,48 +191,19 @@ def test_log_in(page, hand, job):
         hand.click("button", "Log out")
         hand.clicks = 0
         hand.fill(user="boss", password=PASSWORD)
-        hand.click("button", "Log in")
+        confirm(hand, "button", "Log in")
         page.find(".user", "boss")
 
 
 def test_see_whether_all_is_well(cluster, page, job, picture):
-    with job("see whether all is well", proxmox=1):
+    with job("see whether all is well"):
         page.find("h1", "No problems")
         picture("phone", 390)
         cluster.ctl("fence", "remove", "hostC")
         page.find("[aria-label=Problems]", "hostC")
-        assert "No problems" not in page.find("h1").text
+        summary = page.find(".summary").text
+        assert "No problems" not in summary and "some domains stay down" in summary
     cluster.ctl("fence", "set", "hostC", "fence_lab", f"ip={STORE}", "ipport=6230", "plug=hostC")
-
-
-def test_create_from_a_template(cluster, page, hand, job):
-    with job("create a domain from a template", proxmox=4):
-        hand.click(".top nav a", "Domains")
-        hand.click("a", "New domain")
-        hand.fill(name="mail")
-        hand.click("button", "Create and start")
-        page.find("h1", "mail", timeout=60)
-    cluster.wait_state("mail", "running")
-
-
-def test_install_from_an_iso_image(cluster, page, hand, job, tmp_path):
-    iso = tmp_path / "setup.iso"
-    subprocess.run(["xorriso", "-as", "mkisofs", "-quiet", "-o", iso, __file__], check=True)
-    with job("upload an ISO image and create a domain with it", proxmox=10):
-        hand.click(".top nav a", "Domains")
-        hand.click("a", "New domain")
-        hand.click(".tabs a", "From an ISO image")
-        hand.click("button", "Upload an image")
-        hand.choose_file(iso)
-        page.find("dialog .command", "--pool vms --name setup.iso")
-        submit(hand)
-        page.find("[name=disc]", "vms/setup.iso")
-        hand.fill(name="git", memory="32", vcpus="1", size="1")
-        hand.click("button", "Create and start")
-        page.find(".remote .state", "connected", timeout=60)
-    spec = cluster.wait_state("git", "running")["spec"]
-    assert [disk["volume"] for disk in spec["disks"]] == ["git-xvda", "setup.iso"]
-    assert [nic["bridge"] for nic in spec["nics"]] == ["lan"]
 
 
 def test_type_at_the_console(page, hand, job):
@@ -174,8 +211,8 @@ def test_type_at_the_console(page, hand, job):
         hand.keys("status\n")
         return page.look(".xterm-rows", "STATUS boot=")
 
-    with job("open the serial console", proxmox=2):
-        hand.click("[data-domain=web1]")
+    with job("open the serial console"):
+        open_domain(hand, "web1")
         hand.click(".tabs a", "Console")
         page.find(".remote .state", "connected")
         wait_until("the guest answers", answered, 60, 2)
@@ -187,184 +224,412 @@ def test_see_the_screen(page, hand, job):
     const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width || 1, canvas.height || 1);
     return data.some((value, i) => i % 4 < 3 && value > 0);
     """
-    with job("open the screen", proxmox=2):
-        hand.click("[data-domain=app1]")
+    with job("open the screen"):
+        open_domain(hand, "app1")
         hand.click(".tabs a", "Screen")
         page.find(".remote .state", "connected")
         wait_until("the firmware's text is there", lambda: page.driver.execute_script(has_text), 60)
 
 
-def test_add_a_disk_and_a_card(cluster, page, hand, job):
-    with job("add a disk", proxmox=4):
-        hand.click("[data-domain=web1]")
-        page.find("[data-disk=xvda]", "MiB")
-        hand.click("button", "Add disk")
-        hand.fill(size="1")
+def test_see_graphs_and_free_space(cluster, page, hand, job):
+    with job("see the graphs of a domain"):
+        open_domain(hand, "web1")
+        page.find("[aria-label='CPU of web1 over time'] canvas", timeout=90)
+        page.find(".figures dd", " %", timeout=90)
+    with job("see the graphs of a host"):
+        hand.click("[data-host=hostA] h2 a")
+        page.find("[aria-label='Memory of hostA over time'] canvas", timeout=90)
+    with job("see how full a pool is"):
+        open_page(hand, "Storage")
+        assert re.search(r"[\d.]+ \wiB free of [\d.]+ \wiB", page.find("[data-pool=vms]", " of ").text)
+
+
+def test_ask_what_if_a_host_fails(cluster, page, hand, job):
+    host = cluster.domain("app1")["host"]
+    with job("see what happens if a host fails"):
+        open_page(hand, "What if")
+        hand.click("[aria-label='Failed hosts'] button", host)
+        assert f"from {host}" in page.find(".host:not([aria-label='Stay down']) .chip", "app1").text
+
+
+# ---- domains
+
+
+def test_create_from_a_template(cluster, page, hand, job):
+    with job("create a domain from a template"):
+        open_page(hand, "Domains")
+        hand.click("a", "New domain")
+        hand.fill(name="mail")
+        confirm(hand, "button", "Create and start")
+        page.find("h1", "mail", timeout=60)
+    cluster.wait_state("mail", "running")
+
+
+def test_install_from_an_iso_image(cluster, page, hand, job, tmp_path):
+    iso = tmp_path / "setup.iso"
+    subprocess.run(["xorriso", "-as", "mkisofs", "-quiet", "-o", iso, __file__], check=True)
+    with job("upload an ISO image"):
+        open_page(hand, "Storage")
+        hand.click("button", "Upload an image")
+        hand.choose_file(iso)
+        page.find("dialog .command", "--pool vms --name setup.iso")
         submit(hand)
+        page.find("[data-volume='vms/setup.iso']")
+    assert int(volume(cluster, "setup.iso")["size_bytes"]) >= iso.stat().st_size
+    with job("create a domain with an ISO image"):
+        open_page(hand, "Domains")
+        hand.click("a", "New domain")
+        hand.click(".tabs a", "From an ISO image")
+        for field, offered in (("disc", "vms/setup.iso"), ("pool", "vms"), ("network", "lan")):
+            page.find(f"[name={field}]", offered)
+        hand.fill(name="git", memory="32", vcpus="1", size="1")
+        confirm(hand, "button", "Create and start")
+        page.find(".remote .state", "connected", timeout=60)
+    spec = cluster.wait_state("git", "running")["spec"]
+    assert [disk["volume"] for disk in spec["disks"]] == ["git-xvda", "setup.iso"]
+    assert [nic["bridge"] for nic in spec["nics"]] == ["lan"]
+    cluster.ctl("vol", "create", "vms/tools.iso", "1M", "--format", "raw")
+    with job("change the disc in a drive"):
+        open_domain(hand, "git")
+        hand.click("[data-disk=hdc] button", "Change")
+        hand.select("disc", "vms/tools.iso")
+        submit(hand)
+        page.find("[data-disk=hdc]", "vms/tools.iso")
+    assert spec_of(cluster, "git")["disks"][1]["volume"] == "tools.iso"
+
+
+def test_pause_resume_power_off_and_start(cluster, page, hand, job):
+    with job("pause a domain"):
+        open_domain(hand, "app3")
+        hand.click("[role=toolbar] button", "Pause")
+        cluster.wait_state("app3", "paused")
+    with job("resume a domain"):
+        open_domain(hand, "app3")
+        hand.click("[role=toolbar] button", "Resume")
+        cluster.wait_state("app3", "running")
+    with job("power a domain off"):
+        open_domain(hand, "app3")
+        ask(hand, "[role=toolbar] button", "Power off")
+        cluster.wait_state("app3", "stopped")
+    with job("see who has just stopped a domain"):
+        assert "by boss (console, " in page.find("[aria-label='Recent events'] li", "app3 is stopped").text
+    with job("start a domain"):
+        open_domain(hand, "app3")
+        hand.click("[role=toolbar] button", "Start")
+        cluster.wait_state("app3", "running")
+
+
+def test_change_the_hardware_of_a_running_domain(cluster, page, hand, job):
+    with job("add a disk"):
+        open_domain(hand, "web1")
+        ask(hand, "button", "Add disk", size="1")
         page.find("[data-disk=xvdb]", "1 GiB")
-    with job("add a network card", proxmox=4):
-        hand.click("[data-domain=web1]")
+    assert spec_of(cluster, "web1")["disks"][-1]["volume"] == "web1-xvdb"
+    with job("grow a disk"):
+        open_domain(hand, "web1")
+        ask(hand, "[data-disk=xvdb] button", "Grow", size="2")
+        page.find("[data-disk=xvdb]", "3 GiB")
+    assert int(volume(cluster, "web1-xvdb")["size_bytes"]) == 3 << 30
+    with job("detach a disk"):
+        open_domain(hand, "web1")
+        ask(hand, "[data-disk=xvdb] button", "Detach")
+    assert [disk["vdev"] for disk in spec_of(cluster, "web1")["disks"]] == ["xvda"] and volume(cluster, "web1-xvdb")
+    with job("delete a volume"):
+        open_page(hand, "Storage")
+        ask(hand, "[data-volume='vms/web1-xvdb'] button", "Delete")
+    assert not volume(cluster, "web1-xvdb")
+    with job("add a network card"):
+        open_domain(hand, "web1")
         hand.click("button", "Add card")
         page.find("dialog .command", "bridge=lan")
         submit(hand)
         page.find("[data-card]", "lan")
-    spec = cluster.domain("web1")["spec"]
-    assert (spec["disks"][-1]["volume"], spec["nics"][-1]["bridge"]) == ("web1-xvdb", "lan")
+    first, added = spec_of(cluster, "web1")["nics"]
+    assert added["bridge"] == "lan"
+    with job("remove a network card"):
+        open_domain(hand, "web1")
+        ask(hand, f"[data-card='{added['mac']}'] button", "Remove")
+    assert spec_of(cluster, "web1")["nics"] == [first]
+    with job("change the memory"):
+        open_domain(hand, "web1")
+        ask(hand, "button", "Resize", memory="120")
+        page.find(".figures dd", "120 MiB of 128 MiB")
+    assert int(spec_of(cluster, "web1")["memory_bytes"]) == 120 << 20
 
 
-def test_take_a_snapshot_and_revert_to_it(cluster, page, hand, job):
-    with job("take a snapshot with memory", proxmox=3):
-        hand.click("[data-domain=app1]")
+def test_describe_a_domain(cluster, page, hand, job, tmp_path):
+    define(cluster, "wiki")
+    with job("change the number of vCPUs"):
+        open_domain(hand, "wiki")
+        ask(hand, "button", "Edit", vcpus="2")
+    assert spec_of(cluster, "wiki")["vcpus"] == 2
+    with job("label a domain"):
+        open_domain(hand, "wiki")
+        ask(hand, "button", "Edit", labels="tier=web")
+    assert cluster.domain("wiki")["labels"] == ["tier=web"]
+    with job("write notes"):
+        open_domain(hand, "wiki")
+        ask(hand, "button", "Write notes", notes="Ask Eva")
+        page.find("[aria-label=Notes] .lines", "Ask Eva")
+    assert cluster.ctl("notes", "wiki").stdout == "Ask Eva\n"
+    with job("rename a domain"):
+        open_domain(hand, "wiki")
+        ask(hand, "button", "Rename", name="docs")
+        page.find("h1", "docs")
+    assert cluster.domain("docs") and not cluster.domain("wiki")
+    with job("protect a domain against deletion"):
+        open_domain(hand, "docs")
+        ask(hand, "button", "Protect")
+    assert "protected" in cluster.ctl("undefine", "docs", check=False).stderr
+    page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
+    with job("export the configuration of a domain"):
+        open_domain(hand, "docs")
+        ask(hand, "button", "Export")
+    saved = tmp_path / "docs.json"
+    wait_until("the file is saved", lambda: saved.exists() and saved.stat().st_size, 30)
+    assert json.loads(saved.read_text()).items() >= {"name": "docs", "vcpus": 2, "notes": "Ask Eva"}.items()
+
+
+def test_take_revert_to_and_delete_a_snapshot(cluster, page, hand, job):
+    with job("take a snapshot with memory"):
+        open_domain(hand, "app1")
         hand.type("[aria-label='Name of the new snapshot']", "before")
         hand.click("[aria-label=Snapshots] [type=checkbox]")
         hand.click("button", "Create snapshot")
         page.find("[aria-label=Snapshots] tr", "disks and memory", timeout=90)
     assert "before" in cluster.ctl("snapshot", "list", "app1").stdout
     cluster.ctl("destroy", "app1")
-    with job("revert to a snapshot", proxmox=2, domain="app1"):
-        hand.click("[aria-label=Snapshots] button", "Revert")
-        hand.click("dialog button.danger", "Revert")
-        cluster.wait_state("app1", "running")  # with the memory of the snapshot
+    with job("revert to a snapshot"):
+        open_domain(hand, "app1")
+        ask(hand, "[aria-label=Snapshots] button", "Revert")
+    cluster.wait_state("app1", "running")  # with the memory of the snapshot
+    with job("delete a snapshot"):
+        open_domain(hand, "app1")
+        ask(hand, "[aria-label=Snapshots] button", "Delete")
+    assert "before" not in cluster.ctl("snapshot", "list", "app1").stdout
 
 
-def test_clone_and_delete(cluster, page, hand, job):
+def test_clone_convert_and_delete(cluster, page, hand, job):
     define(cluster, "old")
-    with job("clone a stopped domain", proxmox=3):
-        hand.click("[data-domain=old]")
-        hand.click("button", "Clone")
-        hand.fill(name="twin")
-        submit(hand)
+    with job("clone a stopped domain"):
+        open_domain(hand, "old")
+        ask(hand, "button", "Clone", name="twin")
         page.find("h1", "twin")
-    assert cluster.domain("twin")["spec"]["disks"][0]["volume"] in set(names(cluster, "vol", "list")) - {"old"}
-    with job("delete a stopped domain with its volumes", proxmox=3, domain="old"):
+    assert spec_of(cluster, "twin")["disks"][0]["volume"] in set(names(cluster, "vol", "list")) - {"old"}
+    with job("convert a domain to a template"):
+        open_domain(hand, "twin")
+        ask(hand, "button", "Convert to template", name="model")
+        page.find(".choice label", "model")
+    assert "model" in cluster.ctl("template", "list").stdout
+    with job("delete a domain with its volumes"):
+        open_domain(hand, "old")
         hand.click("[role=toolbar] button", "Delete")
         hand.click("dialog [name=volumes]")
         submit(hand)
-        wait_until("its volume is deleted", lambda: "old" not in names(cluster, "vol", "list"), 60)
+        wait_until("its volume is deleted", lambda: not volume(cluster, "old"), 60)
     assert not cluster.domain("old")
 
 
-def test_migrate(cluster, page, hand, job, picture):
+def test_migrate_and_cancel(cluster, page, hand, job, picture):
     source = cluster.domain("web1")["host"]
+    cluster.ctl("cluster", "set", "migration-bandwidth=1M")
+    with cluster.start_ctl("migrate", "web1") as migration, job("cancel a task"):
+        hand.click("[aria-label='Running tasks'] button", "Cancel task")
+        assert "cancelled" in migration.communicate(timeout=300)[1]
+    assert cluster.wait_state("web1", "running")["host"] == source
     cluster.ctl("cluster", "set", "migration-bandwidth=24M")  # so that there is something to draw
-    with job("migrate a domain", proxmox=3):
-        hand.click("[data-domain=web1]")
+    with job("migrate a domain"):
+        open_domain(hand, "web1")
         hand.click("button", "Migrate")
-        hand.click("dialog button.primary", "Migrate")
+        confirm(hand, "dialog button.primary", "Migrate")
         page.find(".migration[data-state=done]", timeout=90)
         picture("migration")
     cluster.ctl("cluster", "set", "migration-bandwidth=0")
     assert cluster.wait_state("web1", "running")["host"] != source
 
 
-def test_maintain_a_host(cluster, page, hand, job):
-    row = ".hosts tr:nth-child(2)"
-    put_on(cluster, "hostB", "app2")
-    with job("drain a host for maintenance"):
-        hand.click(".top nav a", "Maintenance")
-        hand.click(f"{row} button", "Maintenance")
-        hand.click("dialog button", "Drain hostB")
-        page.find(f"{row} .state", "maintenance", timeout=120)
-    assert cluster.wait_state("app2", "running")["host"] != "hostB"
-    with job("end the maintenance"):
-        hand.click(".top nav a", "Maintenance")
-        hand.click(f"{row} button", "End maintenance")
-        cluster.wait_state("app2", "running", host="hostB")
-    wait_until("all domains are back", lambda: not cluster.json("task", "list", "--running"), 90)
-
-
-def test_ask_what_if_a_host_fails(cluster, page, hand, job):
-    host = cluster.domain("app1")["host"]
-    with job("see what happens if a host fails"):
-        hand.click(".top nav a", "What if")
-        hand.click("[aria-label='Failed hosts'] button", host)
-        assert f"from {host}" in page.find(".host:not([aria-label='Stay down']) .chip", "app1").text
-
-
-def test_pause_many(cluster, page, hand, job):
-    with job("pause many domains"):
-        hand.click(".top nav a", "Domains")
+def test_act_on_many(cluster, page, hand, job):
+    def on_apps(action):
+        open_page(hand, "Domains")
         hand.type("[type=search]", "app*")
-        page.find(".title [role=status]", "3 of")
-        hand.click("[aria-label='Select all']")
-        hand.click("[role=toolbar] button", "Pause")
-        hand.click(SUBMIT)
-        page.find("dialog", "3 of 3 done", timeout=60)
-    paused = [domain["name"] for domain in cluster.json("list") if domain["state"] == "paused"]
-    assert sorted(paused) == ["app1", "app2", "app3"]
-    for name in paused:
-        cluster.ctl("unpause", name)
+        page.find("[role=toolbar]", "3 domains found")
+        hand.click("[role=toolbar] button", action)
+        assert page.find("dialog .names").text == "app1, app2, app3"
+        confirm(hand)
+        page.find("dialog", "3 of 3 done", timeout=90)
+
+    def now(key):
+        return {domain["name"]: domain.get(key) for domain in cluster.json("list")}
+
+    before = now("host")
+    with job("migrate many domains"):
+        on_apps("Migrate")
+    assert sorted(name for name, host in now("host").items() if host != before[name]) == ["app1", "app2", "app3"]
+    before = now("state")
+    with job("stop many domains"):
+        on_apps("Power off")
+    assert now("state") == before | dict.fromkeys(["app1", "app2", "app3"], "stopped")
+    with job("start many domains"):
+        on_apps("Start")
+    assert now("state") == before
 
 
-def test_add_a_pool_and_a_network(cluster, page, hand, job):
+# ---- storage, networks, rules, backups
+
+
+def test_add_a_pool_and_move_a_disk_to_it(cluster, page, hand, job):
     cluster.lab.store_path("more").mkdir()
     with job("add a pool"):
-        hand.click(".top nav a", "Storage")
-        hand.click("button", "New pool")
-        hand.fill(name="more", nfs=f"{STORE}/pool/more")
-        submit(hand)
+        open_page(hand, "Storage")
+        ask(hand, "button", "New pool", name="more", nfs=f"{STORE}/pool/more")
         page.find("[data-pool=more] .good")
+    with job("move a disk to another pool"):
+        open_domain(hand, "web1")
+        ask(hand, "[data-disk=xvda] button", "Move")
+        page.find("[data-disk=xvda]", "more/web1")
+    assert cluster.wait_state("web1", "running")["spec"]["disks"][0]["pool"] == "more"
+
+
+def test_add_a_network_and_a_rule(cluster, page, hand, job):
     with job("add a network"):
-        hand.click(".top nav a", "Networks")
+        open_page(hand, "Networks")
         hand.click("button", "New network")
         hand.fill(name="test")
         hand.select("type", "isolated")
         submit(hand)
         page.find("[data-network=test]", "isolated")
-    assert "more" in names(cluster, "pool", "list") and "test" in names(cluster, "net", "list")
-
-
-def test_add_a_user(cluster, page, hand, job):
-    with job("create a user and grant a role"):
-        hand.click(".top nav a", "Users")
-        hand.click("button", "New user")
-        hand.fill(name="otto", password=PASSWORD)
-        submit(hand)
-        hand.click("[data-user=otto] button", "Grant")
-        hand.select("role", "operator")
-        submit(hand)
-        page.find("[data-user=otto]", "operator")
-    assert any("otto" in line and "operator" in line for line in cluster.ctl("user", "list").stdout.splitlines())
+    assert "test" in names(cluster, "net", "list")
+    with job("add a rule that keeps domains apart"):
+        open_page(hand, "Rules")
+        ask(hand, "button", "New rule", name="apps", who="app1 app2")
+        page.find("[data-rule=apps]", "On different hosts")
+    assert names(cluster, "rule", "list") == ["apps"]
+    cluster.ctl("rule", "delete", "apps")
 
 
 def test_back_up_and_restore(cluster, page, hand, job):
     cluster.lab.store_path("backup").mkdir()
     with job("add a repository for backups"):
-        hand.click(".top nav a", "Backups")
+        open_page(hand, "Backups")
         hand.click("button", "Add a repository")
         hand.fill(name="nas", place=f"{STORE}/pool/backup")
         hand.click("dialog [name=kept]")
         submit(hand)
         page.find("[data-repository=nas]")
     with job("back up a domain"):
-        hand.click("[data-domain=app1]")
+        open_domain(hand, "app1")
         hand.click(".tabs a", "Backups")
         hand.click("button", "Back up now")
         page.find(".backups button", "Restore", timeout=120)
+    assert len(cluster.json("backup", "list", "app1")) == 1
     with job("restore a domain"):
-        hand.click("[data-domain=app1]")
+        open_domain(hand, "app1")
         hand.click(".tabs a", "Backups")
         hand.click(".backups button", "Restore")
-        hand.click("dialog button.primary", "Restore")
+        confirm(hand)
         page.find("dialog .task-progress[data-state=done]", timeout=120)
     assert cluster.domain("app1-restored")["state"] == "stopped"
+    with job("schedule backups"):
+        open_page(hand, "Backups")
+        ask(hand, "button", "New plan", name="nightly")
+        page.find("[aria-label=Plans] th", "nightly")
+    assert names(cluster, "backup", "plans") == ["nightly"]
+    cluster.ctl("backup", "plan", "nightly", "--delete")  # else it could run during another job
 
 
-def test_see_graphs(page, hand, job):
-    with job("see the graphs of a domain"):
-        hand.click("[data-domain=web1]")
-        hand.click(".tabs a", "Usage")
-        page.find("[aria-label='Memory of web1 over time'] canvas", timeout=90)
+def test_add_a_notification_target(cluster, page, hand, job):
+    with job("add a mail address for notifications"):
+        open_page(hand, "Notifications")
+        ask(hand, "button", "New target", name="ops", to="ops@example.com", server="smtps://[::1]:1")
+        page.find("[data-target=ops]")
+    assert [target["to"] for target in cluster.json("notify", "list")] == [["ops@example.com"]]
+    cluster.ctl("notify", "delete", "ops")
 
 
-def test_find_who_did_it(cluster, page, hand, job):
-    token = cluster.ctl("token", "create", "script", "--user", "boss").stdout.strip()
-    cluster.lab.exec("hostA", ["env", f"GANTRY_TOKEN={token}", "clusterctl", "destroy", "app3"])
-    with job("find out who did something"):
-        hand.click(".top nav a", "Audit")
+# ---- users
+
+
+def test_manage_a_user(cluster, page, hand, job):
+    with job("create a user"):
+        open_page(hand, "Users")
+        ask(hand, "button", "New user", name="otto", password=PASSWORD)
+    token = cluster.ctl("token", "create", "otto", "--user", "otto").stdout.strip()
+    with job("create a role"):
+        open_page(hand, "Users")
+        hand.click("button", "New role")
+        hand.fill(name="helpdesk")
+        hand.click("dialog [name=console]")
+        submit(hand)
+        page.find("[data-role=helpdesk]", "view, console")
+    assert "web1" not in as_token(cluster, token, "list").stdout
+    with job("grant a role"):
+        open_page(hand, "Users")
+        hand.click("[data-user=otto] button", "Grant")
+        hand.select("role", "helpdesk")
+        submit(hand)
+        page.find("[data-user=otto]", "helpdesk")
+    assert "web1" in as_token(cluster, token, "list").stdout
+    with job("delete a user"):
+        open_page(hand, "Users")
+        ask(hand, "[data-user=otto] button", "Delete")
+    assert "this token is invalid" in as_token(cluster, token, "list").stderr
+
+
+def test_create_a_token_and_find_what_it_did(cluster, page, hand, job):
+    with job("create a token"):
+        hand.click(".user")
+        ask(hand, "button", "New token", name="script", password=PASSWORD)
+        token = page.find("dialog[aria-label^=Token] .command code").text
+    assert as_token(cluster, token, "destroy", "app3").returncode == 0
+    with job("find out who did something to a domain"):
+        open_page(hand, "Audit")
         hand.fill(object="app3")
-        entry = page.find("[data-action=domain_destroy]", "app3").text
-        assert "boss" in entry and "token script" in entry
+        assert "app3" in page.find("[data-action=domain_destroy]", "token boss.script").text
+
+
+def test_change_the_password(cluster, page, hand, job):
+    with job("change your password"):
+        hand.click(".user")
+        hand.click("button", "Change password")
+        hand.fill(password=PASSWORD, new_password="another one", again="another one")
+        confirm(hand)
+        page.find(".login .refused", "password was changed")
+    page.log_in("boss", "another one")
+    page.find(".user", "boss")
+    cluster.ctl("user", "passwd", "boss", "--password-file", "/run/password", host="hostA")
+    page.log_in("boss")
+
+
+# ---- hosts
+
+
+def test_maintain_a_host(cluster, page, hand, job):
+    row = ".hosts tr:nth-child(2)"
+    put_on(cluster, "hostB", "app2")
+    with job("drain a host for maintenance"):
+        open_page(hand, "Maintenance")
+        hand.click(f"{row} button", "Maintenance")
+        confirm(hand, "dialog button:enabled", "Drain hostB")
+        page.find(f"{row} .state", "maintenance", timeout=120)
+    assert cluster.wait_state("app2", "running")["host"] != "hostB"
+    with job("end the maintenance"):
+        open_page(hand, "Maintenance")
+        hand.click(f"{row} button", "End maintenance")
+        cluster.wait_state("app2", "running", host="hostB")
+    wait_until("all domains are back", lambda: not cluster.json("task", "list", "--running"), 90)
+
+
+def test_set_and_test_a_fence_device(cluster, page, hand, job):
+    cluster.ctl("fence", "remove", "hostB")
+    params = f"ip={STORE} ipport=6230 plug=hostB"
+    with job("set a fence device"):
+        open_page(hand, "Hosts")
+        ask(hand, "[data-host=hostB] button", "Fence device", agent="fence_lab", params=params)
+    assert params in cluster.ctl("fence", "list").stdout
+    with job("test a fence device"):
+        open_page(hand, "Hosts")
+        hand.click("[data-fence=hostB] button", "Test")
+        page.find("dialog .findings li:has(.good)", "fence_lab", timeout=120)
 
 
 def test_understand_a_failure(cluster, page, hand, job, picture):
@@ -376,8 +641,29 @@ def test_understand_a_failure(cluster, page, hand, job, picture):
         for name in lost:
             page.find(f"[data-host]:not([data-host=hostB]) [data-domain={name}] .good", timeout=90)
         picture("cluster")
-        hand.click(".top nav a", "Timeline")
+        open_page(hand, "Timeline")
         incident = page.find(".incident", "restarted within").text
         assert "hostB failed" in incident and f"{len(lost)} domain" in incident
         picture("timeline")
     assert all(cluster.domain(name)["state"] == "running" for name in lost)
+    cluster.switch_on("hostB")
+
+
+def test_add_a_host(cluster, page, hand, job):
+    of_the_lab = ["--address", host_address("hostD"), "--host-name", "hostD", "--uplink", "eth1", "--accel", "tcg"]
+    with job("get the token for a new host"):
+        open_page(hand, "Hosts")
+        hand.click("button", "Add a host")
+        command = shlex.split(page.find("dialog .command code").text)
+        cluster.ctl(*command[1:], *of_the_lab, host="hostD")
+        page.find("dialog [role=status] .state", "online", timeout=90)
+    assert "hostD" in names(cluster, "host", "list")
+
+
+def test_shut_down(cluster, page, hand, job):
+    """It must be the last test: the others need web1."""
+    cluster.console("web1", "status", "STATUS boot=", timeout=90)  # Linux has booted, and hears the power button
+    with job("shut a domain down"):
+        open_domain(hand, "web1")
+        ask(hand, "[role=toolbar] button", "Shut down")
+        cluster.wait_state("web1", "stopped")

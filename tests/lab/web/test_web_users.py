@@ -5,7 +5,7 @@ import shlex
 
 import pytest
 from selenium.webdriver.common.keys import Keys
-from test_web_admin import AXE, RUN_AXE
+from test_web_admin import faults
 
 from labkit import Lab
 from labkit.cluster import STORE, Cluster, wait_until
@@ -19,12 +19,6 @@ def cluster():
         cluster = Cluster(lab, hosts=["hostA"])
         cluster.greeting = cluster.init()
         yield cluster
-
-
-def faults(page):
-    page.driver.set_script_timeout(120)
-    page.driver.execute_script(AXE.read_text())
-    return page.driver.execute_async_script(RUN_AXE)
 
 
 def close_dialog(page):
