@@ -1,10 +1,11 @@
 // The page of all backups: the last result of each domain, the plans, the promises and the repositories.
 import { useEffect, useState } from "preact/hooks";
 import { command } from "./actions";
-import { get, pathOf, post } from "./api";
+import { get, pageOf, pathOf, post } from "./api";
 import { health, keepText, KEEPS, MOMENTS_PATTERN, planCommand, planOf, when, wishOfPlan } from "./backups";
+import { Ask } from "./form";
 import { clock, count, duration } from "./format";
-import { act, Button, Command, Confirm, Dialog, State } from "./parts";
+import { act, Button, Command, Dialog, State } from "./parts";
 import { Promises } from "./promises";
 import { Repositories } from "./repositories";
 import { may } from "./rights";
@@ -32,8 +33,7 @@ function DomainRows({ plans }: { plans: BackupPlan[] }) {
           {list.slice(0, SHOWN).map(({ domain, state, good_ms, text }) => (
             <tr key={domain.uuid} data-backup={domain.name}>
               <th scope="row">
-                <State state={state} quiet />{" "}
-                <a href={`#/domain/${encodeURIComponent(domain.name)}/backups`}>{domain.name}</a>
+                <State state={state} quiet /> <a href={pageOf(domain.name, "backups")}>{domain.name}</a>
               </th>
               <td title={good_ms ? clock(good_ms) : undefined}>
                 {good_ms ? `${duration(Math.max(0, Date.now() - good_ms))} ago` : "never"}
@@ -156,11 +156,21 @@ function PlanDialog({ plan, repositories, onClose }: PlanProps) {
 
 function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Repository[] }) {
   const [edited, setEdited] = useState<BackupPlan | "new">();
-  const [removed, setRemoved] = useState<BackupPlan>();
-  const line = command("backup", "plan", removed?.name ?? "", "--delete");
   return (
     <section class="panel" aria-label="Plans">
-      <h2>Plans</h2>
+      <header class="title">
+        <h2>Plans</h2>
+        <div class="actions">
+          <Button
+            offered={may("cluster")}
+            command={command("backup", "plan")}
+            disabled={!repositories.length}
+            onClick={() => setEdited("new")}
+          >
+            New plan…
+          </Button>
+        </div>
+      </header>
       <table class="hosts">
         <tbody>
           {plans.map((plan) => (
@@ -180,48 +190,27 @@ function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Rep
                 >
                   Edit…
                 </Button>
-                <Button
+                <Ask
                   offered={may("cluster")}
-                  kind="plain"
-                  command={command("backup", "plan", plan.name, "--delete")}
-                  onClick={() => setRemoved(plan)}
-                >
-                  Delete
-                </Button>
+                  plain
+                  danger
+                  label="Delete"
+                  title={`Delete plan ${plan.name}`}
+                  text={() => "Its domains are no longer backed up by it. The backups that it has made stay."}
+                  command={() => command("backup", "plan", plan.name, "--delete")}
+                  run={() => post(pathOf("backup-plans", plan.name), {}, "DELETE")}
+                />
               </td>
             </tr>
           ))}
         </tbody>
       </table>
       {plans.length === 0 && <p class="muted">No plans: domains are backed up only by hand.</p>}
-      <div class="actions">
-        <Button
-          offered={may("cluster")}
-          command={command("backup", "plan")}
-          disabled={!repositories.length}
-          onClick={() => setEdited("new")}
-        >
-          New plan…
-        </Button>
-      </div>
       {edited && (
         <PlanDialog
           plan={edited === "new" ? undefined : edited}
           repositories={repositories}
           onClose={() => setEdited(undefined)}
-        />
-      )}
-      {removed && (
-        <Confirm
-          danger
-          title={`Delete plan ${removed.name}`}
-          text="Its domains are no longer backed up by it. The backups that it has made stay."
-          command={line}
-          label="Delete"
-          onConfirm={() =>
-            act(`Delete plan ${removed.name}`, line, () => post(pathOf("backup-plans", removed.name), {}, "DELETE"))
-          }
-          onClose={() => setRemoved(undefined)}
         />
       )}
     </section>

@@ -1,6 +1,7 @@
 // The overview: problems, hosts with their domains, running tasks, recent events.
 import { byText } from "./actor";
 import { command } from "./actions";
+import { pageOf, pathOf } from "./api";
 import { drag, dragged } from "./drag";
 import { bytes, clock, count } from "./format";
 import { CheckLine, MoveDialog, moving } from "./move";
@@ -13,7 +14,16 @@ import type { ClusterEvent, Domain, Host, Task } from "./types";
 const SHOWN = 200; // domains per host; the list shows all
 const EVENTS = 12;
 /** Findings of `cluster verify` which mean that a host failure would leave domains down. */
-const NO_RESERVE = ["no-room", "no-other-host", "one-host-only", "quorum-margin", "no-quorum", "disarmed"];
+const NO_RESERVE = [
+  "no-room",
+  "no-other-host",
+  "one-host-only",
+  "quorum-margin",
+  "no-quorum",
+  "disarmed",
+  "no-fence-device",
+  "fence-share",
+];
 
 function sum(numbers: number[]): number {
   return numbers.reduce((total, n) => total + n, 0);
@@ -68,7 +78,7 @@ function Summary() {
         </div>
         <div>
           <dt>If a host fails</dt>
-          <dd class={reserve ? "" : "bad"}>{reserve ? "all domains restart" : "some domains stay down"}</dd>
+          <dd class={reserve ? "" : "bad"}>{reserve ? "HA domains restart" : "some domains stay down"}</dd>
         </div>
       </dl>
     </header>
@@ -107,7 +117,7 @@ function DomainChip({ domain }: { domain: Domain }) {
     <li>
       <a
         class={`chip ${dragged.value?.domain === domain.name ? "held" : ""}`}
-        href={`#/domain/${encodeURIComponent(domain.name)}`}
+        href={pageOf(domain.name)}
         draggable={false}
         data-domain={domain.name}
         data-command={command("show", domain.name)}
@@ -154,7 +164,7 @@ function HostColumn({ host, list }: { host: Host; list: Domain[] }) {
     <section class={`host ${over ? "over" : ""}`} data-host={host.name} aria-label={`Host ${host.name}`}>
       <header>
         <h2>
-          <State state={host.state} quiet /> {host.name}
+          <State state={host.state} quiet /> <a href={`#/${pathOf("hosts", host.name)}`}>{host.name}</a>
           <small>{hostWord(host)}</small>
         </h2>
         {host.state === "online" ? (
@@ -206,6 +216,14 @@ function Columns() {
   );
 }
 
+export function EventText({ event }: { event: ClusterEvent }) {
+  return (
+    <span>
+      {event.text} {event.by && <span class="muted">by {byText(event.by)}</span>}
+    </span>
+  );
+}
+
 export function EventLines({ list }: { list: ClusterEvent[] }) {
   return (
     <ol class="events">
@@ -213,9 +231,7 @@ export function EventLines({ list }: { list: ClusterEvent[] }) {
         <li key={event.id}>
           <time dateTime={new Date(event.time_ms).toISOString()}>{clock(event.time_ms)}</time>
           <State state={event.severity} quiet />
-          <span>
-            {event.text} {event.by && <span class="muted">by {byText(event.by)}</span>}
-          </span>
+          <EventText event={event} />
         </li>
       ))}
     </ol>

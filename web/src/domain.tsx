@@ -1,48 +1,48 @@
 // The page of a domain: details and actions.
 import { useEffect, useState } from "preact/hooks";
 import { actions, command, possible, type Action } from "./actions";
-import { get, pathOf, post } from "./api";
+import { awaited, get, pageOf, pathOf, post } from "./api";
 import { EventLines } from "./cluster";
 import { Console } from "./console";
 import { DomainBackups } from "./domainbackups";
 import { EditDialog } from "./edit";
+import { Ask } from "./form";
 import { bytes, clock, duration } from "./format";
 import { Hardware } from "./hardware";
 import { Export, Life, Resize } from "./life";
 import { Figure, MoveDialog, moving } from "./move";
 import { Notes } from "./notes";
-import { act, Button, Confirm, State } from "./parts";
+import { act, Button, State } from "./parts";
 import { may, type Right } from "./rights";
 import { Screen } from "./screen";
 import { Snapshots } from "./snapshots";
 import { domainByName, events, tasks } from "./store";
 import type { Domain } from "./types";
-import { cpuShare, percent, Usage, useUsage } from "./usage";
+import { cpuShare, Graphs, percent, Usage, useUsage } from "./usage";
 
 const ADDRESSES_MS = 10_000; // no event tells that those of a guest have changed
 
-export function runAction(action: Action, name: string) {
-  return act(`${action.label}: ${name}`, command(action.name, name), () =>
-    post(`${pathOf("domains", name, action.name)}?wait=600`),
+function ActionButton({ action: { name, label, warning }, domain }: { action: Action; domain: string }) {
+  const title = `${label}: ${domain}`;
+  const line = command(name, domain);
+  const run = () => post(awaited("domains", domain, name));
+  return warning ? (
+    <Ask label={label} title={title} text={() => warning} danger={name === "destroy"} command={() => line} run={run} />
+  ) : (
+    <Button command={line} kind={name === "start" ? "primary" : undefined} onClick={() => act(title, line, run)}>
+      {label}
+    </Button>
   );
 }
 
 function Actions({ domain }: { domain: Domain }) {
-  const [asked, setAsked] = useState<Action>();
   const [changing, setChanging] = useState(false);
   return (
     <div class="actions" role="toolbar" aria-label={`Actions for ${domain.name}`}>
       {actions
         .filter((action) => possible(action, domain))
         .map((action) => (
-          <Button
-            key={action.name}
-            command={command(action.name, domain.name)}
-            kind={action.name === "start" ? "primary" : undefined}
-            onClick={() => (action.warning ? setAsked(action) : runAction(action, domain.name))}
-          >
-            {action.label}
-          </Button>
+          <ActionButton key={action.name} action={action} domain={domain.name} />
         ))}
       {domain.state === "running" && (
         <Button
@@ -64,17 +64,6 @@ function Actions({ domain }: { domain: Domain }) {
       <Export domain={domain} />
       {domain.host === "" && domain.state !== "waiting" && <Life domain={domain} />}
       {changing && <EditDialog name={domain.name} runs={domain.host !== ""} onClose={() => setChanging(false)} />}
-      {asked && (
-        <Confirm
-          title={`${asked.label}: ${domain.name}`}
-          text={asked.warning!}
-          command={command(asked.name, domain.name)}
-          label={asked.label}
-          danger={asked.name === "destroy"}
-          onConfirm={() => runAction(asked, domain.name)}
-          onClose={() => setAsked(undefined)}
-        />
-      )}
     </div>
   );
 }
@@ -95,14 +84,11 @@ function Pending({ domain }: { domain: Domain }) {
   return changes.length > 0 ? <p class="state busy">From its next start: {changes.map(text).join(", ")}</p> : null;
 }
 
-function CpuNow({ name }: { name: string }) {
-  const usage = useUsage(pathOf("domains", name), "30s");
-  const now = usage && !(usage instanceof Error) ? cpuShare(usage, "cpu_percent").at(-1) : null;
-  return <Figure name="CPU usage" value={now == null ? "–" : percent(now)} />;
-}
-
 function Overview({ domain }: { domain: Domain }) {
   const history = events.value.filter((event) => event.subject === `domain ${domain.name}`);
+  const answer = useUsage(pathOf("domains", domain.name), "1h");
+  const usage = answer instanceof Error ? undefined : answer;
+  const cpu = usage && cpuShare(usage, "cpu_percent").at(-1);
   const ballooned = domain.max_memory_bytes > domain.memory_bytes;
   return (
     <>
@@ -112,10 +98,11 @@ function Overview({ domain }: { domain: Domain }) {
           value={bytes(domain.memory_bytes) + (ballooned ? ` of ${bytes(domain.max_memory_bytes)}` : "")}
         />
         <Figure name="vCPUs" value={String(domain.vcpus)} />
-        {domain.host && <CpuNow name={domain.name} />}
+        {domain.host && <Figure name="CPU usage" value={cpu == null ? "–" : percent(cpu)} />}
         {!!domain.guest_addresses?.length && <Figure name="IP addresses" value={domain.guest_addresses.join(", ")} />}
         <Figure name="Uptime" value={domain.up_since_ms ? duration(Date.now() - domain.up_since_ms) : "–"} />
         <Figure name="After a host failure" value={domain.ha ? "restarts" : "stays down"} />
+        {!!domain.labels?.length && <Figure name="Labels" value={domain.labels.join(" ")} />}
         <Figure name="Created" value={clock(domain.created_ms)} />
       </dl>
       <Pending domain={domain} />
@@ -124,6 +111,7 @@ function Overview({ domain }: { domain: Domain }) {
         <Hardware domain={domain} />
         <Snapshots domain={domain.name} runs={domain.host !== ""} list={domain.snapshots ?? []} />
       </div>
+      {usage?.measured_s.some(Boolean) && <Graphs usage={usage} name={domain.name} first={3} />}
       <section class="panel" aria-label="History">
         <h2>History</h2>
         <EventLines list={history.slice(-12).reverse()} />
@@ -171,10 +159,7 @@ export function DomainPage({ name, tab: wanted = "" }: { name: string; tab?: str
       {domain.reason && <p class="muted">{domain.reason}</p>}
       <nav class="tabs" aria-label={`Views of ${name}`}>
         {offered.map((part) => (
-          <a
-            href={`#/domain/${encodeURIComponent(name)}${part.path && `/${part.path}`}`}
-            aria-current={part.path === tab ? "page" : undefined}
-          >
+          <a href={pageOf(name, part.path)} aria-current={part.path === tab ? "page" : undefined}>
             {part.title}
           </a>
         ))}

@@ -1,6 +1,6 @@
 // The disks, CD-ROM drives and network cards of a domain, and their changes. A running guest gets them at once.
 import { command } from "./actions";
-import { pathOf, post } from "./api";
+import { awaited, post } from "./api";
 import { newMac } from "./clone";
 import { Ask, type Field } from "./form";
 import { bytes, diskName } from "./format";
@@ -10,7 +10,7 @@ import { useList } from "./store";
 import type { Disk, Domain, Network, Pool, Volume } from "./types";
 import { poolField, sizeField, VolumeActions, withNewVolume } from "./volumes";
 
-export const change = (domain: string, what: object) => post(`${pathOf("domains", domain, "change")}?wait=600`, what);
+export const change = (domain: string, what: object) => post(awaited("domains", domain, "change"), what);
 
 export const discField = (volumes: Volume[]): Field => ({
   name: "disc",
@@ -94,7 +94,8 @@ function ChangeDisc({ domain, disk, volumes }: { domain: string; disk: Disk; vol
   );
 }
 
-function DiskRow({ domain, disk, pools, volumes }: { domain: string; disk: Disk; pools: Pool[]; volumes: Volume[] }) {
+function DiskRow({ owner, disk, pools, volumes }: { owner: Domain; disk: Disk; pools: Pool[]; volumes: Volume[] }) {
+  const domain = owner.name;
   const volume = volumes.find((one) => one.pool === disk.pool && one.name === disk.volume);
   return (
     <tr data-disk={disk.vdev}>
@@ -112,7 +113,7 @@ function DiskRow({ domain, disk, pools, volumes }: { domain: string; disk: Disk;
           <>
             {volume && <VolumeActions volume={volume} pools={pools} />}
             <Ask
-              offered={may("change", { domain })}
+              offered={may("change", { domain }) && !owner.spec?.protected}
               plain
               danger
               label="Detach"
@@ -190,7 +191,7 @@ export function Hardware({ domain }: { domain: Domain }) {
       <table class="rows">
         <tbody>
           {disks.map((disk) => (
-            <DiskRow key={disk.vdev} domain={domain.name} disk={disk} pools={pools} volumes={volumes} />
+            <DiskRow key={disk.vdev} owner={domain} disk={disk} pools={pools} volumes={volumes} />
           ))}
         </tbody>
       </table>

@@ -1,11 +1,12 @@
 // Promises: what a loss may cost, and whether that is true.
 import { useState } from "preact/hooks";
 import { command } from "./actions";
-import { pathOf, post } from "./api";
+import { pageOf, pathOf, post } from "./api";
 import { MOMENTS_PATTERN, promiseCommand, promiseOf, TIME_PATTERN, timeText } from "./backups";
 import type { PromiseWish } from "./backups";
+import { Ask } from "./form";
 import { clock, count, duration } from "./format";
-import { act, Button, Command, Confirm, Dialog, State } from "./parts";
+import { act, Button, Command, Dialog, State } from "./parts";
 import { may } from "./rights";
 import type { BackupPromise } from "./types";
 
@@ -76,11 +77,16 @@ function proofText(one: BackupPromise["domains"][number]): string {
 
 export function Promises({ list }: { list: BackupPromise[] }) {
   const [edited, setEdited] = useState<BackupPromise | "new">();
-  const [removed, setRemoved] = useState("");
-  const line = command("promise", "delete", removed);
   return (
     <section class="panel" aria-label="Promises">
-      <h2>Promises</h2>
+      <header class="title">
+        <h2>Promises</h2>
+        <div class="actions">
+          <Button offered={may("cluster")} command={command("promise")} onClick={() => setEdited("new")}>
+            New promise…
+          </Button>
+        </div>
+      </header>
       <table class="hosts">
         {list.map((promise) => (
           <tbody key={promise.who} data-promise={promise.who}>
@@ -98,14 +104,16 @@ export function Promises({ list }: { list: BackupPromise[] }) {
                 >
                   Edit…
                 </Button>
-                <Button
+                <Ask
                   offered={may("cluster")}
-                  kind="plain"
-                  command={command("promise", "delete", promise.who)}
-                  onClick={() => setRemoved(promise.who)}
-                >
-                  Delete
-                </Button>
+                  plain
+                  danger
+                  label="Delete"
+                  title={`Delete the promise for ${promise.who}`}
+                  text={() => "The cluster no longer tries whether its domains can be restored, and no longer warns."}
+                  command={() => command("promise", "delete", promise.who)}
+                  run={() => post(pathOf("promises", promise.who), {}, "DELETE")}
+                />
               </td>
             </tr>
             {[...promise.domains]
@@ -115,7 +123,7 @@ export function Promises({ list }: { list: BackupPromise[] }) {
                 <tr key={one.domain} data-kept={one.kept}>
                   <td class="indented">
                     <State state={one.kept ? "ok" : "failed"} quiet />{" "}
-                    <a href={`#/domain/${encodeURIComponent(one.domain)}/backups`}>{one.domain}</a>
+                    <a href={pageOf(one.domain, "backups")}>{one.domain}</a>
                   </td>
                   <td colSpan={2} class={one.kept ? "muted" : "refused"}>
                     {proofText(one)}
@@ -144,25 +152,7 @@ export function Promises({ list }: { list: BackupPromise[] }) {
           No promises: say how much work a loss may cost, and the cluster tries each night whether that is true.
         </p>
       )}
-      <div class="actions">
-        <Button offered={may("cluster")} command={command("promise")} onClick={() => setEdited("new")}>
-          New promise…
-        </Button>
-      </div>
       {edited && <PromiseDialog promise={edited === "new" ? undefined : edited} onClose={() => setEdited(undefined)} />}
-      {removed && (
-        <Confirm
-          danger
-          title={`Delete the promise for ${removed}`}
-          text="The cluster no longer tries whether its domains can be restored, and no longer warns."
-          command={line}
-          label="Delete"
-          onConfirm={() =>
-            act(`Delete the promise for ${removed}`, line, () => post(pathOf("promises", removed), {}, "DELETE"))
-          }
-          onClose={() => setRemoved("")}
-        />
-      )}
     </section>
   );
 }

@@ -4,8 +4,9 @@ import { command } from "./actions";
 import { pathOf, post, Problem } from "./api";
 import { newKey, PLACES, repositoryCommand, repositoryOf, secondsOf, TIME_PATTERN, timeText } from "./backups";
 import type { RepositoryWish } from "./backups";
+import { Ask } from "./form";
 import { duration } from "./format";
-import { act, Button, Command, Confirm, Dialog } from "./parts";
+import { act, Button, Command, Dialog, Refusal } from "./parts";
 import { DeletedDomains } from "./restore";
 import { may, mayInAPool } from "./rights";
 import { running } from "./store";
@@ -105,11 +106,7 @@ function AddDialog({ onClose }: { onClose: () => void }) {
         <label class="check whole">
           <input type="checkbox" name="kept" required />I have a copy of the key outside of the cluster
         </label>
-        {state.refused && (
-          <p class="refused" role="alert">
-            {state.refused}
-          </p>
-        )}
+        <Refusal text={state.refused} />
         <Command text={repositoryCommand(wish)} />
         <footer>
           <Button onClick={onClose}>Cancel</Button>
@@ -214,14 +211,20 @@ function copyText({ copy }: Repository): string {
 }
 
 export function Repositories({ list }: { list: Repository[] }) {
-  const [open, setOpen] = useState<{ what: "add" | "copy" | "remove" | "deleted"; repository?: Repository }>();
+  const [open, setOpen] = useState<{ what: "add" | "copy" | "deleted"; repository?: Repository }>();
   const close = () => setOpen(undefined);
   const one = open?.repository;
-  const remove = command("repo", "remove", one?.name ?? "NAME");
   return (
     <section class="panel" aria-label="Repositories">
-      <h2>Repositories</h2>
-      <table>
+      <header class="title">
+        <h2>Repositories</h2>
+        <div class="actions">
+          <Button offered={may("cluster")} command={command("repo", "add")} onClick={() => setOpen({ what: "add" })}>
+            Add a repository…
+          </Button>
+        </div>
+      </header>
+      <table class="rows">
         <tbody>
           {list.map((repository) => (
             <tr key={repository.name} data-repository={repository.name}>
@@ -257,44 +260,30 @@ export function Repositories({ list }: { list: Repository[] }) {
                 >
                   Copy…
                 </Button>
-                <Button
+                <Ask
                   offered={may("cluster")}
-                  kind="plain"
-                  command={command("repo", "remove", repository.name)}
-                  onClick={() => setOpen({ what: "remove", repository })}
-                >
-                  Remove
-                </Button>
+                  plain
+                  danger
+                  label="Remove"
+                  title={`Remove repository ${repository.name}`}
+                  text={() =>
+                    "The cluster forgets its key. The backups in it stay; to read them, add it again with the same key."
+                  }
+                  command={() => command("repo", "remove", repository.name)}
+                  run={() => post(pathOf("repositories", repository.name), {}, "DELETE")}
+                />
               </td>
             </tr>
           ))}
         </tbody>
       </table>
       {list.length === 0 && <p class="muted">Backups need a repository.</p>}
-      <div class="actions">
-        <Button offered={may("cluster")} command={command("repo", "add")} onClick={() => setOpen({ what: "add" })}>
-          Add a repository…
-        </Button>
-      </div>
       {open?.what === "add" && <AddDialog onClose={close} />}
       {one && open.what === "deleted" && <DeletedDomains repository={one.name} onClose={close} />}
       {one && open.what === "copy" && (
         <CopyDialog
           repository={one}
           others={list.map(({ name }) => name).filter((name) => name !== one.name)}
-          onClose={close}
-        />
-      )}
-      {one && open.what === "remove" && (
-        <Confirm
-          danger
-          title={`Remove repository ${one.name}`}
-          text="The cluster forgets its key. The backups in it stay; to read them, add it again with the same key."
-          command={remove}
-          label="Remove"
-          onConfirm={() =>
-            act(`Remove repository ${one.name}`, remove, () => post(pathOf("repositories", one.name), {}, "DELETE"))
-          }
           onClose={close}
         />
       )}

@@ -1,17 +1,17 @@
 // The actions on volumes, for the storage page and for the disks of a domain.
 import { command } from "./actions";
-import { pathOf, post } from "./api";
+import { awaited, post } from "./api";
 import { Ask, type Field } from "./form";
 import { bytes, GIB } from "./format";
-import { formatIn, volumeName } from "./newdomain";
+import { formatIn, isDisc, volumeName } from "./newdomain";
 import { may } from "./rights";
 import type { Pool, Volume } from "./types";
 
 const pathTo = (volume: { pool: string; name: string }, ...more: string[]) =>
-  `${pathOf("volumes", volume.pool, volume.name, ...more)}?wait=600`;
+  awaited("volumes", volume.pool, volume.name, ...more);
 
 export const createVolume = (pool: Pool | undefined, name: string, gib: string) =>
-  post("volumes?wait=600", {
+  post(awaited("volumes"), {
     volume: { pool: pool?.name, name, format: formatIn(pool), size_bytes: Number(gib) * GIB },
   });
 
@@ -49,7 +49,7 @@ export function VolumeActions({ volume, pools }: { volume: Volume; pools: Pool[]
   return (
     <>
       <Ask
-        offered={may("storage", { pool: volume.pool })}
+        offered={may("storage", { pool: volume.pool }) && !isDisc(volume)}
         plain
         label="Grow"
         title={`Grow ${name}`}
