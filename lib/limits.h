@@ -42,6 +42,17 @@
 #define LIMIT_VOLUMES_0_1 16384
 #define LIMIT_POOLS 256
 #define LIMIT_NETWORKS 256
+#define LIMIT_FIREWALL_SETS 256
+#define LIMIT_FIREWALL_SET_RULES 256
+#define LIMIT_FIREWALL_RULES 4096 /* of all sets */
+#define LIMIT_FIREWALL_WHO 64	  /* names and labels that one set is used for */
+#define LIMIT_FIREWALL_GROUPS 256 /* different peers of all rules that name domains */
+#define LIMIT_FIREWALL_COMMENT_CHARS 128
+#define LIMIT_FIREWALL_MEMBERS 262144	  /* addresses in all groups; an address counts once for each of its groups */
+#define LIMIT_FIREWALL_CONNECTIONS 262144 /* that a host tracks; a new one replaces one that has long been idle */
+#define LIMIT_FIREWALL_FLOWS 1024	  /* allowed flows that a host keeps of a domain; and as many refused ones */
+#define LIMIT_FIREWALL_PAGE_FLOWS 8192	  /* flows, counters and domains after which a FirewallFacts ends */
+#define LIMIT_FIREWALL_SEEN_S 3600
 #define LIMIT_DEVICE_NAMES 48 /* devices with a name in the cluster */
 #define LIMIT_SRIOV_NETWORKS 16
 #define LIMIT_HOST_DEVICES 1024 /* that one host reports */
