@@ -53,7 +53,12 @@
 #define LIMIT_FIREWALL_FLOWS 1024	  /* allowed flows that a host keeps of a domain; and as many refused ones */
 #define LIMIT_FIREWALL_PAGE_FLOWS 8192	  /* flows, counters and domains after which a FirewallFacts ends */
 #define LIMIT_FIREWALL_SEEN_S 3600
-#define LIMIT_DEVICE_NAMES 48 /* devices with a name in the cluster */
+#define LIMIT_FIREWALL_BYTES (512u << 10) /* of all sets, packed: each reader of the cluster's settings gets them */
+#define LIMIT_FIREWALL_SHOWN_FLOWS 1000	  /* in the log of refusals, and in the answer to a dry run */
+#define LIMIT_FIREWALL_SHOWN_DOMAINS 4096 /* names in one status, of all sets together */
+#define LIMIT_FIREWALL_QUESTIONS 16	  /* that one clusterd asks the hosts about at the same time */
+#define LIMIT_FIREWALL_USER_QUESTIONS 4	  /* the same of one user */
+#define LIMIT_DEVICE_NAMES 48		  /* devices with a name in the cluster */
 #define LIMIT_SRIOV_NETWORKS 16
 #define LIMIT_HOST_DEVICES 1024 /* that one host reports */
 #define LIMIT_DOMAIN_DEVICES 14 /* devices of its host that a domain has, including virtual functions */

@@ -63,7 +63,7 @@ static void complete_macs(Gantry__DomainSpec *spec, const uint8_t random[64])
 		if (spec->nics[i]->mac[0] != '\0')
 			continue;
 		do
-			snprintf(mac, sizeof(mac), "00:16:3e:%02x:%02x:%02x", octets[0], octets[1], last++);
+			snprintf(mac, sizeof(mac), SPEC_MAC_PREFIX ":%02x:%02x:%02x", octets[0], octets[1], last++);
 		while (has_mac(spec, mac));
 		pb_set_string(&spec->nics[i]->mac, mac);
 	}

@@ -7,6 +7,8 @@
 #include "lib/err.h"
 #include "proto/domain.pb-c.h"
 
+#define SPEC_MAC_PREFIX "00:16:3e" /* of generated MAC addresses */
+
 /* Fills in what is missing: uuid, MACs (00:16:3e), machine, max_memory, max_vcpus, boot order, cloud-init's instance.
  * `random`: 64 random bytes from the caller. */
 void spec_complete(Gantry__DomainSpec *spec, const uint8_t random[64]);

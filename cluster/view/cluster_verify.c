@@ -628,4 +628,5 @@ void cluster_verify(const struct verify_input *in, struct findings *out)
 	check_plans(in, out);
 	verify_backups(in, out);
 	verify_notify(in, out);
+	verify_firewall(in, out);
 }

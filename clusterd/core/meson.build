@@ -16,6 +16,7 @@ clusterd_core_sources = files(
   'model/backups/proof_restore.c',
   'model/cluster/model_backup.c', 'model/cluster/model_cluster_apply.c', 'model/cluster/model_networks.c',
   'model/cluster/model_recovery.c', 'model/cluster/model_settings.c',
+  'model/cluster/model_firewall.c', 'model/cluster/model_firewall_goals.c',
   'model/cluster/model_incident.c', 'model/cluster/model_notify.c',
   'model/cluster/model_devices.c', 'model/domains/device_choice.c',
   'model/domains/domain_owner.c', 'model/domains/domain_state.c', 'model/domains/model_change.c',
@@ -44,6 +45,7 @@ clusterd_core_sources = files(
   'manager/manager_drain.c', 'manager/manager_hosts.c', 'manager/manager_pace.c',
   'manager/manager_networks.c', 'manager/manager_roll.c', 'manager/manager_volumes.c',
   'manager/notice_text.c', 'manager/notices.c',
+  'manager/firewall_flows.c', 'manager/firewall_status.c', 'manager/firewall_test.c',
   'manager/planner.c', 'manager/planner_constraints.c', 'manager/planner_devices.c',
   'manager/planner_moves.c', 'manager/whatif.c',
   # member

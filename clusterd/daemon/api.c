@@ -272,7 +272,7 @@ static void on_other(struct api_client *client, Gantry__CtlMessage *m)
 		api__on_factors(client, m->id, m->factors);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_OIDC_ASK)
 		api__on_oidc_ask(client, m->id, m->oidc_ask);
-	else
+	else if (!api__on_firewall(client, m))
 		api__error(client, m->id, STATUS(USAGE),
 			   "clusterd %s does not support this request: clusterctl may be of a newer release",
 			   GANTRY_VERSION);
@@ -363,6 +363,7 @@ static void client_free(struct api_client *client)
 	api__question_drop(client->network);
 	api__repository_drop(client->repository);
 	api__notify_test_drop(client->notify_test);
+	api__firewall_drop(client->firewall);
 	api__fence_tests_client_gone(client);
 	api__checks_client_gone(client);
 	api__transfers_client_gone(client);

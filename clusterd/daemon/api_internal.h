@@ -18,6 +18,7 @@
  *   api_pool.c      whether a host can use a pool
  *   api_repository.c     what is in a repository of backups
  *   api_network.c   what a host finds at a network
+ *   api_firewall.c  what the hosts' firewalls have seen; tests of connections
  *   api_guest_command.c  commands for a running guest
  *   api_join.c      adds hosts; join_tokens.c stores the tokens
  *   api_host_check.c     whether a host can join
@@ -71,6 +72,7 @@ struct api_console;
 struct api_login;
 struct login_limit;
 struct api_fence_test;
+struct api_firewall;
 struct api_hashing;
 struct api_check;
 struct api_host_check;
@@ -106,6 +108,7 @@ struct api_client {
 	struct api_question *image, *guest_command, *pool, *network;
 	struct api_repository *repository;
 	struct api_notify_test *notify_test;
+	struct api_firewall *firewall;
 	struct buf backup; /* the backup that the client is fetching */
 };
 
@@ -176,6 +179,12 @@ void api__on_oidc_login(struct api_client *client, uint64_t id, const Gantry__Oi
 void api__on_oidc_ask(struct api_client *client, uint64_t id, const Gantry__CtlOidcAsk *ask);
 /* Ends all requests to the provider. */
 void api__oidc_close(struct api *api);
+
+/* ---- api_firewall.c */
+/* Returns false if the request is not about the firewall. */
+bool api__on_firewall(struct api_client *client, const Gantry__CtlMessage *m);
+/* Ends a question without an answer. NULL is allowed. */
+void api__firewall_drop(struct api_firewall *q);
 
 /* ---- api_transfer.c */
 void api__transfers_start(struct api *api);

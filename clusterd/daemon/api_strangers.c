@@ -39,6 +39,7 @@ static void end_token(struct api_client *client, const char *why)
 	api__question_end(client->image, why);
 	api__question_end(client->pool, why);
 	api__question_end(client->network, why);
+	api__firewall_drop(client->firewall);
 	*client->token = '\0';
 	set_limits(client);
 	if (client->n_requests)

@@ -77,6 +77,12 @@
 	ROW(NETWORK_ADD,      network_add,      BY_USER,             LEVEL_0_2,  ANY,  "adding a network") \
 	ROW(NETWORK_REMOVE,   network_remove,   BY_USER,             LEVEL_0_2,  ANY,  "removing a network") \
 	ROW(NETWORK_GATEWAY,  network_gateway,  BY_LEADER,           LEVEL_0_2,  ANY,  "choosing a network's gateway") \
+	ROW(FIREWALL_ADD,     firewall_add,     BY_USER,             LEVEL_0_2,  ANY,  "adding a firewall rule") \
+	ROW(FIREWALL_REMOVE,  firewall_remove,  BY_USER,             LEVEL_0_2,  ANY,  "removing a firewall rule") \
+	ROW(FIREWALL_USE,     firewall_use,     BY_USER,             LEVEL_0_2,  ANY, \
+	    "choosing the domains of a rule set") \
+	ROW(FIREWALL_SET,     firewall_set,     BY_USER,             LEVEL_0_2,  ANY,  "replacing a rule set") \
+	ROW(FIREWALL_DELETE,  firewall_delete,  BY_USER,             LEVEL_0_2,  ANY,  "deleting a rule set") \
 	ROW(DEVICE_ADD,       device_add,       BY_USER,             LEVEL_0_2,  NONE, "naming a device") \
 	ROW(DEVICE_REMOVE,    device_remove,    BY_USER,             LEVEL_0_2,  NONE, "removing a device's name") \
 	/* a copy is made where its source is */ \

@@ -156,6 +156,7 @@ Gantry__AgentGoals *model_goals_view(const struct model *m, const char *host, ui
 	model__goals_of_repositories(m, goals);
 	model__goals_of_known_volumes(m, goals);
 	model__goals_of_networks(m, goals, host);
+	model__goals_of_firewall(m, goals);
 	model__goals_of_disk_fences(m, goals);
 	goals->maintenance = model__maintenance_goal(m, host);
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
@@ -199,6 +200,7 @@ void model_goals_view_free(Gantry__AgentGoals *view)
 	free(view->copies);
 	free(view->fills);
 	free(view->networks);
+	model__goals_of_firewall_free(view->firewall);
 	free(view->images_to_remove);
 	free(view->disk_fences);
 	free(view->maintenance);

@@ -43,6 +43,11 @@
 	ROW(POOL_REMOVE,      pool_remove,      CLUSTER,  CLUSTER) \
 	ROW(NETWORK_ADD,      network_add,      CLUSTER,  CLUSTER) \
 	ROW(NETWORK_REMOVE,   network_remove,   CLUSTER,  CLUSTER) \
+	ROW(FIREWALL_ADD,     firewall_add,     CLUSTER,  CLUSTER) \
+	ROW(FIREWALL_REMOVE,  firewall_remove,  CLUSTER,  CLUSTER) \
+	ROW(FIREWALL_USE,     firewall_use,     CLUSTER,  CLUSTER) \
+	ROW(FIREWALL_SET,     firewall_set,     CLUSTER,  CLUSTER) \
+	ROW(FIREWALL_DELETE,  firewall_delete,  CLUSTER,  CLUSTER) \
 	ROW(DEVICE_ADD,       device_add,       CLUSTER,  CLUSTER) \
 	ROW(DEVICE_REMOVE,    device_remove,    CLUSTER,  CLUSTER) \
 	ROW(NOTIFY_ADD,       notify_add,       CLUSTER,  CLUSTER) \

@@ -4,9 +4,12 @@
 #include <errno.h>
 
 #include "cluster/device_kind.h"
+#include "cluster/firewall.h"
+#include "cluster/network_kind.h"
 #include "cluster/next_spec.h"
 #include "clusterd/core/model/access/access_internal.h"
 #include "lib/cleanup.h"
+#include "spec/spec.h"
 
 struct parts {
 	const struct model *m;
@@ -111,6 +114,40 @@ static int check_network(const struct parts *p, const char *name)
 		     : check_host_file(p, "the bridge", name);
 }
 
+/* Returns what of a card lets its owner get around the firewall, or NULL. The addresses of a card count as its
+ * domain's in all rules that name domains, so he must not choose those of a router or of another guest. In its own
+ * subnets the cluster sees to that; other devices do not have MAC addresses of the kind that it generates. */
+static const char *evades_firewall(const struct model *m, const Gantry__Nic *nic)
+{
+	const Gantry__Network *n = model_network(m, nic->bridge);
+	bool used = false, groups = false;
+
+	for (size_t i = 0; i < m->state->n_firewall_sets; i++) {
+		const Gantry__FirewallSet *set = m->state->firewall_sets[i];
+
+		used = used || set->n_who;
+		for (size_t k = 0; set->n_who && !groups && k < set->n_rules; k++)
+			groups = firewall_is_domains(set->rules[k]->peer);
+	}
+	if (used && n && network_is_sriov(n))
+		return "the firewall cannot filter a card in an SR-IOV network";
+	if (groups && *nic->ip && !(n && *n->subnet))
+		return "the firewall trusts the ip= of a card in a network without a subnet of the cluster";
+	if (groups && *nic->mac && strncmp(nic->mac, SPEC_MAC_PREFIX, strlen(SPEC_MAC_PREFIX)) != 0)
+		return "the firewall trusts a card's mac=, and this one does not begin with " SPEC_MAC_PREFIX;
+	return NULL;
+}
+
+static int check_firewall(const struct parts *p, const Gantry__Nic *nic)
+{
+	const char *what = evades_firewall(p->m, nic);
+	struct err why = {0};
+
+	if (!what || access__check_cluster(p->m, p->user, RIGHT_CLUSTER, &why) == 0)
+		return 0;
+	return err_set_status(p->err, EACCES, STATUS(PERMISSION), "%s: %s", what, why.text);
+}
+
 static int check_nic(const struct parts *p, const Gantry__Nic *nic)
 {
 	const struct {
@@ -119,16 +156,16 @@ static int check_nic(const struct parts *p, const Gantry__Nic *nic)
 		   {"the device", nic->gatewaydev},
 		   {"the VLAN", nic->vlan},
 		   {"the interface", nic->ifname}};
+	int rc;
 
 	if (had_card(p, nic))
 		return 0;
 	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
 		if (*own[i].name)
 			return check_host_file(p, own[i].what, own[i].name);
-	/* The default bridge, which the hosts' administrators have configured. */
-	if (!*nic->bridge)
-		return access__check_cluster(p->m, p->user, RIGHT_NETWORK, p->err);
-	return check_network(p, nic->bridge);
+	/* Without a name it is the default bridge, which the hosts' administrators have configured. */
+	rc = *nic->bridge ? check_network(p, nic->bridge) : access__check_cluster(p->m, p->user, RIGHT_NETWORK, p->err);
+	return rc ? rc : check_firewall(p, nic);
 }
 
 /* ---- devices of the hosts --------------------------------------------------------- */

@@ -44,6 +44,10 @@
 	ROW(WHAT_IF,        what_if,        RIGHT_VIEW,          CLUSTER) \
 	ROW(PLAN_ASK,       plan_ask,       RIGHT_VIEW,          CLUSTER) \
 	ROW(CPU_BASELINE,   cpu_baseline,   RIGHT_VIEW,          CLUSTER) \
+	ROW(FIREWALL_STATUS, firewall_status, RIGHT_VIEW,        CLUSTER) \
+	ROW(FIREWALL_TEST,  firewall_test,  RIGHT_VIEW,          CLUSTER) \
+	ROW(FIREWALL_LOG,   firewall_log,   RIGHT_VIEW,          DOMAIN(c->domain)) \
+	ROW(FIREWALL_TRY,   firewall_try,   RIGHT_VIEW,          CLUSTER) \
 	ROW(AUDIT_QUERY,    audit_query,    RIGHT_AUDIT,         CLUSTER) \
 	ROW(AUDIT_VERIFY,   audit_verify,   RIGHT_AUDIT,         CLUSTER) \
 	ROW(FENCE_TEST,     fence_test,     RIGHT_HOSTS,         CLUSTER) \

@@ -11,6 +11,24 @@ int model__nic_check(struct model_apply *a, const Gantry__DomainSpec *spec, size
 void model__addresses_give(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__DomainSpec *was);
 void model__goals_of_networks(const struct model *m, Gantry__AgentGoals *goals, const char *host);
 
+/* ---- model_firewall.c */
+/* Refuses a new name that the rule sets would read as something else, if they have the domain's present one. */
+int model__firewall_name_check(struct model_apply *a, const Gantry__Domain *d, const char *name);
+void model__firewall_rename(struct model_apply *a, const char *old, const char *name);
+/* Removes a deleted domain from the rule sets, so that the next one with its name inherits nothing. */
+void model__firewall_forget(struct model_apply *a, const char *name);
+/* A domain's labels or cards have changed, or it is new or gone: all hosts may get other groups. */
+static inline void model__firewall_touch(struct model_apply *a)
+{
+	if (a->s->n_firewall_sets)
+		model__touch(a);
+}
+
+/* ---- model_firewall_goals.c */
+/* Call it when the goals have their domains and migrations. */
+void model__goals_of_firewall(const struct model *m, Gantry__AgentGoals *goals);
+void model__goals_of_firewall_free(Gantry__FirewallGoals *view);
+
 /* ---- model_devices.c */
 /* Checks what does not depend on the devices that the hosts have now. self: the domain that gets it, or NULL. */
 int model__devices_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);

@@ -19,6 +19,10 @@ static int carry_out(struct model_apply *a, const Gantry__ClusterChange *c)
 		return model__network_add(a, c->network_add);
 	case CHANGE(NETWORK_REMOVE):
 		return model__network_remove(a, c->network_remove);
+	case CHANGE(FIREWALL_SET):
+		return model__firewall_set(a, c->firewall_set);
+	case CHANGE(FIREWALL_DELETE):
+		return model__firewall_delete(a, c->firewall_delete);
 	case CHANGE(DEVICE_ADD):
 		return model__device_add(a, c->device_add);
 	case CHANGE(DEVICE_REMOVE):
@@ -125,6 +129,11 @@ void model__note_revision(struct model_apply *a)
 	case GANTRY__COMMAND__BODY_POOL_REMOVE:
 	case GANTRY__COMMAND__BODY_NETWORK_ADD:
 	case GANTRY__COMMAND__BODY_NETWORK_REMOVE:
+	case GANTRY__COMMAND__BODY_FIREWALL_ADD:
+	case GANTRY__COMMAND__BODY_FIREWALL_REMOVE:
+	case GANTRY__COMMAND__BODY_FIREWALL_USE:
+	case GANTRY__COMMAND__BODY_FIREWALL_SET:
+	case GANTRY__COMMAND__BODY_FIREWALL_DELETE:
 	case GANTRY__COMMAND__BODY_DEVICE_ADD:
 	case GANTRY__COMMAND__BODY_DEVICE_REMOVE:
 	case GANTRY__COMMAND__BODY_NOTIFY_ADD:

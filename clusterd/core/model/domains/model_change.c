@@ -503,6 +503,7 @@ void model__change_ended(struct model_apply *a, Gantry__Task *task, Gantry__Doma
 	gantry__domain_spec__free_unpacked(d->change, NULL);
 	d->change = NULL;
 	model__use_forget(a->m);
+	model__firewall_touch(a);
 }
 
 int model__domain_changed(struct model_apply *a, const Gantry__CmdDomainChanged *c)
@@ -522,6 +523,8 @@ int model__domain_changed(struct model_apply *a, const Gantry__CmdDomainChanged 
 		/* These may have been edited while the host made the change. */
 		pb_set_string(&spec->notes, d->spec->notes);
 		spec->protected_ = d->spec->protected_;
+		if (model__speaks(a, LEVEL_0_2))
+			pb_set_string(&spec->name, d->spec->name);
 		d->change = NULL;
 		take_spec(a, d, spec);
 	}

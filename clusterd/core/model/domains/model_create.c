@@ -194,6 +194,7 @@ Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpe
 	d->created_ms = d->state_since_ms = a->cmd->time_ms;
 	PB_APPEND(a->s, domains, d);
 	model__index_domain_added(a->m);
+	model__firewall_touch(a);
 	model__event(a, INFO, "domain", d->spec->name, "domain-created", "%s was created (%llu MiB, %u vCPU%s)",
 		     d->spec->name, MIB(d->spec->memory_bytes), d->spec->vcpus, d->ha ? ", HA" : "");
 	return d;
@@ -232,6 +233,7 @@ void model__domain_forget(struct model_apply *a, const Gantry__Domain *d)
 	model__firmware_drop(a, d);
 	model__periodic_end(a, model_domain_by_uuid(a->m, d->spec->uuid));
 	model__rules_forget(a, d->spec->name, NULL);
+	model__firewall_forget(a, d->spec->name);
 	PB_REMOVE(a->s, domains, model_domain_position(a->m, d->id));
 	model__index_forget(a->m);
 	a->clones_changed = true; /* the domain may have been a clone in progress */

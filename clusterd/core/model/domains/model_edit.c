@@ -31,6 +31,7 @@ void model__pending_apply(struct model_apply *a, Gantry__Domain *d)
 		if (f)
 			pb_field_swap(d->spec, d->next_spec, f);
 	}
+	model__firewall_touch(a);
 	pending_forget(d);
 }
 
@@ -52,6 +53,11 @@ static int take_changes(struct model_apply *a, const Gantry__CmdDomainEdit *c, G
 		if (model_is(f->name, "uuid"))
 			rc = model__refuse(a, STATUS(CONSTRAINT),
 					   "domain '%s': its uuid is what it is known by, and stays", next->name);
+		/* Rules refer to the name, and only follow a rename. */
+		else if (model_is(f->name, "name") && model__speaks(a, LEVEL_0_2))
+			rc = model__refuse(a, STATUS(CONSTRAINT),
+					   "domain '%s': an edit cannot change its name: use 'clusterctl rename'",
+					   next->name);
 		else if (!pb_field_equal(next, c->seen, f) && !model_empty(c->tag))
 			rc = model__refuse(a, STATUS(PERMISSION),
 					   "domain '%s': its %s %s a password, which only root of a host sees and "
@@ -253,6 +259,8 @@ int model__domain_rename(struct model_apply *a, const Gantry__CmdDomainRename *c
 			"domain '%s': '%.60s' is no name: letters, digits and . _ - + : @ are, at most %d characters",
 			d->spec->name, c->name, LIMIT_NAME_CHARS);
 	rc = model_is(d->spec->name, c->name) ? 0 : model__domain_name_check(a, c->name);
+	if (!rc)
+		rc = model__firewall_name_check(a, d, c->name);
 	if (rc)
 		return rc;
 	if (other && other != d && model_is(other->spec->name, c->name))
@@ -264,6 +272,7 @@ int model__domain_rename(struct model_apply *a, const Gantry__CmdDomainRename *c
 	pb_set_string(&d->spec->name, c->name);
 	model__index_forget(a->m);
 	model__rules_rename(a, old, c->name);
+	model__firewall_rename(a, old, c->name);
 	for (size_t i = 0; i < a->s->n_images; i++)
 		if (model_is(a->s->images[i]->domain_uuid, d->spec->uuid))
 			pb_set_string(&a->s->images[i]->domain_name, c->name);

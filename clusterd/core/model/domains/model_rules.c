@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "clusterd/core/model/backups/backups_internal.h"
+#include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 
 #define RULE(x) GANTRY__RULE_KIND__RULE_##x
@@ -194,5 +195,6 @@ int model__label_set(struct model_apply *a, const Gantry__CmdLabelSet *c)
 			set_label(&d->labels, &d->n_labels, c->labels[i]);
 		else
 			set_label(&h->labels, &h->n_labels, c->labels[i]);
+	model__firewall_touch(a);
 	return 0;
 }

@@ -18,6 +18,7 @@
 #include "cluster/pool_kind.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
+#include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
@@ -404,6 +405,7 @@ static void revert_begin(struct model_apply *a, Gantry__Domain *d, Gantry__Task 
 	gantry__domain_spec__free_unpacked(d->spec, NULL);
 	d->spec = spec;
 	model__use_forget(a->m);
+	model__firewall_touch(a);
 	task->on_disks = true;
 	if (!model_empty(s->image))
 		model__image_wanted(a, d, task, s->image);

@@ -1,0 +1,239 @@
+#include "clusterd/core/manager/firewall_flows.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "cluster/firewall_owners.h"
+#include "clusterd/core/model/model_internal.h"
+
+#define AT_ONCE 32 /* flows in one call */
+#define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
+
+struct firewall_flows {
+	Gantry__CtlFirewallFlows *out;
+	struct firewall_owners owners;
+	Gantry__ClusterModel *after; /* only the sets after the command; NULL: this is no dry run */
+	bool cut, incomplete;
+};
+
+static const Gantry__Domain *domain_by_id(const struct model *m, uint32_t id)
+{
+	size_t at = model_domain_position(m, id);
+
+	return at < m->state->n_domains ? m->state->domains[at] : NULL;
+}
+
+struct firewall_flows *firewall_flows_refused(const struct model *m, const Gantry__User *user)
+{
+	struct firewall_flows *f = mem_alloc(sizeof(*f));
+	size_t n = 0;
+
+	f->out = PB_NEW(Gantry__CtlFirewallFlows, gantry__ctl_firewall_flows__init);
+	f->owners = firewall_owners_of(m->state);
+	for (size_t i = 0; i < f->owners.n; i++)
+		if (access_sees(m, user, domain_by_id(m, f->owners.list[i].domain)))
+			f->owners.list[n++] = f->owners.list[i];
+	f->owners.n = n;
+	return f;
+}
+
+static bool is_of_firewall(const Gantry__Command *command)
+{
+	switch (command ? command->body_case : GANTRY__COMMAND__BODY__NOT_SET) {
+	case GANTRY__COMMAND__BODY_FIREWALL_ADD:
+	case GANTRY__COMMAND__BODY_FIREWALL_REMOVE:
+	case GANTRY__COMMAND__BODY_FIREWALL_USE:
+	case GANTRY__COMMAND__BODY_FIREWALL_SET:
+	case GANTRY__COMMAND__BODY_FIREWALL_DELETE:
+		return true;
+	default:
+		return false;
+	}
+}
+
+int firewall_flows_changed_by(const struct model *m, const Gantry__Command *command, struct firewall_flows **ret,
+			      struct err *err)
+{
+	Gantry__ClusterModel sets = GANTRY__CLUSTER_MODEL__INIT;
+	Gantry__Command body = GANTRY__COMMAND__INIT;
+	struct model after;
+	int rc;
+
+	if (!is_of_firewall(command))
+		return err_set_status(err, EINVAL, STATUS(USAGE), "only a change of a rule set can be tried on flows");
+	/* The header is the client's, and could name another request, whose stored result would be the answer. */
+	body.body_case = command->body_case;
+	body.firewall_add = command->firewall_add; /* a union: each body has this place */
+	rc = model_after(m, &body, &after, err);
+	if (rc < 0)
+		return rc;
+	sets.firewall_sets = after.state->firewall_sets;
+	sets.n_firewall_sets = after.state->n_firewall_sets;
+	*ret = firewall_flows_refused(m, NULL);
+	(*ret)->after = pb_clone(&sets);
+	model_free(&after);
+	return 0;
+}
+
+/* ---- judging ------------------------------------------------------------------- */
+
+#define PEERS_MAX 8 /* domains with the same address, which is a mistake that `cluster verify` reports */
+
+/* The domains that have one of the addresses of a flow's other side. */
+struct peers {
+	const Gantry__Domain *list[PEERS_MAX];
+	size_t n;
+};
+
+static void add_peers(struct peers *peers, const struct firewall_flows *f, const struct model *m, const char *address)
+{
+	const struct firewall_owner *owners = NULL;
+	size_t n = firewall_owners_find(&f->owners, address, &owners);
+
+	for (size_t i = 0; i < n && peers->n < PEERS_MAX; i++)
+		if ((peers->list[peers->n] = domain_by_id(m, owners[i].domain)))
+			peers->n++;
+}
+
+static bool peer_is(void *data, const char *word)
+{
+	const struct peers *peers = data;
+
+	for (size_t i = 0; i < peers->n; i++)
+		if (firewall_names(word, peers->list[i]))
+			return true;
+	return false;
+}
+
+struct sets {
+	const Gantry__FirewallSet *list[LIMIT_FIREWALL_SETS];
+	size_t n;
+};
+
+static bool allows(const struct sets *sets, const Gantry__FirewallFlow *flow, struct peers *peers)
+{
+	uint8_t ip[FIREWALL_IP_BYTES];
+	const struct firewall_packet packet = {
+		flow->direction, (uint8_t)flow->ip_protocol, (uint16_t)flow->port, ip, peer_is, peers};
+
+	/* No rule allows a frame that is not IP. */
+	if (!firewall_ip_parse(flow->peer_ip, ip))
+		return !firewall_closes(sets->list, sets->n, flow->direction);
+	return firewall_decide(sets->list, sets->n, &packet).allowed;
+}
+
+/* ---- the list ------------------------------------------------------------------ */
+
+static int by_flow(const void *a, const void *b)
+{
+	const Gantry__FirewallDomainFlow *x = *(Gantry__FirewallDomainFlow *const *)a,
+					 *y = *(Gantry__FirewallDomainFlow *const *)b;
+	int order = strcmp(x->domain, y->domain) ?: COMPARE(x->direction, y->direction);
+
+	order = order ?: strcmp(x->service, y->service) ?: strcmp(x->peer_ip, y->peer_ip);
+	order = order ?: strcmp(x->peer_mac, y->peer_mac) ?: COMPARE(x->refused, y->refused);
+	return order ?: COMPARE(x->spoofed, y->spoofed);
+}
+
+static int newest_first(const void *a, const void *b)
+{
+	return COMPARE((*(Gantry__FirewallDomainFlow *const *)b)->last_ms,
+		       (*(Gantry__FirewallDomainFlow *const *)a)->last_ms)
+		       ?: by_flow(a, b);
+}
+
+/* Adds up equal flows, sorts them, and drops the oldest ones beyond the limit. */
+static void tidy(struct firewall_flows *f)
+{
+	Gantry__CtlFirewallFlows *out = f->out;
+
+	if (!out->n_flows)
+		return;
+	qsort(out->flows, out->n_flows, sizeof(*out->flows), by_flow);
+	for (size_t i = out->n_flows - 1; i > 0; i--) {
+		Gantry__FirewallDomainFlow *kept = out->flows[i - 1], *same = out->flows[i];
+
+		if (by_flow(&kept, &same) != 0)
+			continue;
+		kept->count += same->count;
+		kept->last_ms = same->last_ms > kept->last_ms ? same->last_ms : kept->last_ms;
+		PB_REMOVE(out, flows, i);
+	}
+	qsort(out->flows, out->n_flows, sizeof(*out->flows), newest_first);
+	f->cut = f->cut || out->n_flows > LIMIT_FIREWALL_SHOWN_FLOWS;
+	while (out->n_flows > LIMIT_FIREWALL_SHOWN_FLOWS)
+		PB_REMOVE(out, flows, out->n_flows - 1);
+}
+
+static void add_flow(struct firewall_flows *f, const Gantry__Domain *d, const Gantry__FirewallFlow *flow,
+		     const struct peers *peers, bool refused)
+{
+	Gantry__FirewallDomainFlow *row = PB_NEW(Gantry__FirewallDomainFlow, gantry__firewall_domain_flow__init);
+
+	pb_set_string(&row->domain, d->spec->name);
+	row->direction = flow->direction;
+	row->service = *flow->peer_ip ? firewall_service_text((uint8_t)flow->ip_protocol, (uint16_t)flow->port)
+				      : str_printf("ether/0x%04x", flow->port);
+	pb_set_string(&row->peer_ip, flow->peer_ip);
+	pb_set_string(&row->peer_mac, flow->peer_mac);
+	/* A frame with a stolen address still has one of the sender's own. */
+	for (size_t i = 0; i < peers->n && !*row->peer_domain; i++)
+		if (peers->list[i] != d)
+			pb_set_string(&row->peer_domain, peers->list[i]->spec->name);
+	row->refused = refused;
+	row->spoofed = flow->spoofed;
+	row->count = flow->count;
+	row->last_ms = flow->last_ms;
+	PB_APPEND(f->out, flows, row);
+	if (f->out->n_flows >= 2 * LIMIT_FIREWALL_SHOWN_FLOWS)
+		tidy(f);
+}
+
+size_t firewall_flows_take(struct firewall_flows *f, const struct model *m, const Gantry__FirewallSeen *seen,
+			   size_t from)
+{
+	const Gantry__Domain *d = model_domain_by_uuid(m, seen->uuid);
+	size_t end = from + AT_ONCE < seen->n_flows ? from + AT_ONCE : seen->n_flows;
+	struct sets now, then;
+
+	if (!d)
+		return seen->n_flows;
+	if (seen->since_ms && (!f->out->since_ms || seen->since_ms < f->out->since_ms))
+		f->out->since_ms = seen->since_ms;
+	f->incomplete = f->incomplete || seen->incomplete;
+	f->out->judged += end - from;
+	now.n = f->after ? firewall_sets_of(m->state, d, now.list) : 0;
+	then.n = f->after ? firewall_sets_of(f->after, d, then.list) : 0;
+	for (size_t i = from; i < end; i++) {
+		const Gantry__FirewallFlow *flow = seen->flows[i];
+		struct peers peers = {0};
+		bool refused;
+
+		add_peers(&peers, f, m, flow->peer_ip);
+		add_peers(&peers, f, m, flow->peer_mac);
+		refused = f->after ? !allows(&then, flow, &peers) : flow->refused;
+		if (f->after ? !flow->spoofed && refused == allows(&now, flow, &peers) : refused)
+			add_flow(f, d, flow, &peers, refused);
+	}
+	return end;
+}
+
+Gantry__CtlFirewallFlows *firewall_flows_end(struct firewall_flows *f, uint64_t now_ms)
+{
+	Gantry__CtlFirewallFlows *out = f->out;
+
+	tidy(f);
+	if (out->since_ms && out->since_ms + LIMIT_FIREWALL_SEEN_S * 1000 < now_ms)
+		out->since_ms = now_ms - LIMIT_FIREWALL_SEEN_S * 1000;
+	if (f->cut)
+		pb_array_insert(&out->notes, &out->n_notes, out->n_notes,
+				str_printf("only the newest %d flows are listed", LIMIT_FIREWALL_SHOWN_FLOWS));
+	if (f->incomplete)
+		pb_string_append(&out->notes, &out->n_notes,
+				 "a domain has had more flows than its host keeps, so some are missing");
+	firewall_owners_free(&f->owners);
+	if (f->after)
+		gantry__cluster_model__free_unpacked(f->after, NULL);
+	free(f);
+	return out;
+}

@@ -1,0 +1,226 @@
+#include "clusterd/core/manager/firewall_test.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "cluster/firewall_owners.h"
+#include "clusterd/core/model/model_internal.h"
+#include "lib/cleanup.h"
+
+#define IN GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_IN
+#define OUT GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_OUT
+#define PEERS_SAID 6
+#define NOTE(tested, ...)                                                                                              \
+	pb_array_insert(&(tested)->notes, &(tested)->n_notes, (tested)->n_notes, str_printf(__VA_ARGS__))
+
+/* One end of the connection. */
+struct side {
+	const Gantry__Domain *d; /* NULL: a machine outside the cluster */
+	const Gantry__Nic *nic;	 /* that the connection uses; NULL: d has none, or is NULL */
+	uint8_t ip[FIREWALL_IP_BYTES];
+	bool by_address; /* the user has named `ip` */
+	bool has_ip;	 /* the other side sees `ip` */
+	bool known;	 /* the other side's firewall recognises d */
+};
+
+static bool card_has(const Gantry__Nic *nic, const uint8_t *ip)
+{
+	uint8_t own[FIREWALL_IP_BYTES];
+
+	for (const char *list = nic->ip; firewall_ip_next(&list, own);)
+		if (memcmp(own, ip, sizeof(own)) == 0)
+			return true;
+	return false;
+}
+
+static int find_side(const struct model *m, const char *text, struct side *ret, struct err *err)
+{
+	struct firewall_owners owners;
+	const struct firewall_owner *owner;
+
+	ret->by_address = firewall_ip_parse(text, ret->ip);
+	if (!ret->by_address) {
+		ret->d = model_domain(m, text);
+		return ret->d ? 0
+			      : err_set_status(err, ENOENT, STATUS(NO_SUCH),
+					       "'%.200s' is no domain and no IP address; see 'clusterctl list'", text);
+	}
+	owners = firewall_owners_of(m->state);
+	if (firewall_owners_find(&owners, text, &owner))
+		ret->d = m->state->domains[model_domain_position(m, owner->domain)];
+	firewall_owners_free(&owners);
+	return 0;
+}
+
+/* ---- the way between the two --------------------------------------------------- */
+
+/* Returns the i-th card of the side if the connection can use it, or NULL. */
+static const Gantry__Nic *card_at(const struct side *side, size_t i)
+{
+	const Gantry__Nic *nic = side->d->spec->nics[i];
+
+	return !side->by_address || card_has(nic, side->ip) ? nic : NULL;
+}
+
+static size_t cards_of(const struct side *side)
+{
+	return side->d ? side->d->spec->n_nics : 0;
+}
+
+/* Chooses two cards in the same Ethernet segment, and returns true; otherwise the first card of each side. */
+static bool choose_cards(struct side *from, struct side *to)
+{
+	for (size_t i = cards_of(from); i-- > 0;)
+		from->nic = card_at(from, i) ?: from->nic;
+	for (size_t k = cards_of(to); k-- > 0;)
+		to->nic = card_at(to, k) ?: to->nic;
+	for (size_t i = 0; i < cards_of(from); i++) {
+		for (size_t k = 0; k < cards_of(to); k++) {
+			const Gantry__Nic *a = card_at(from, i), *b = card_at(to, k);
+
+			if (!a || !b || !model_is(a->bridge, b->bridge) || !model_is(a->vlan, b->vlan))
+				continue;
+			from->nic = a;
+			to->nic = b;
+			return true;
+		}
+	}
+	return false;
+}
+
+static void identify(struct side *side, bool neighbours)
+{
+	const char *list = side->nic ? side->nic->ip : "";
+
+	side->has_ip = side->by_address || firewall_ip_next(&list, side->ip);
+	side->known = side->d && (neighbours || side->has_ip);
+}
+
+/* Finds out what the firewall of each side sees of the other one. */
+static void find_way(const struct model *m, struct side *from, struct side *to, Gantry__CtlFirewallTested *out)
+{
+	bool neighbours = choose_cards(from, to);
+	const Gantry__Network *n = from->nic ? model_network(m, from->nic->bridge) : NULL;
+
+	identify(from, neighbours);
+	identify(to, neighbours);
+	if (!neighbours && to->d && n && n->type == GANTRY__NETWORK_TYPE__NETWORK_TYPE_NAT) {
+		from->has_ip = from->known = false;
+		NOTE(out, "%s is behind the NAT of network %s, so %s sees the address of a host instead",
+		     from->d->spec->name, n->name, to->d->spec->name);
+	}
+}
+
+/* ---- verdicts ------------------------------------------------------------------ */
+
+static bool peer_is(void *data, const char *word)
+{
+	const struct side *peer = data;
+
+	return peer->known && firewall_names(word, peer->d);
+}
+
+/* Says what the set allows of the packet's service, and notes rules that would match if more were known of the peer. */
+static void say_refusal(const Gantry__FirewallSet *set, const struct firewall_packet *packet, struct buf *why,
+			bool *ret_unsure)
+{
+	_cleanup_free_ char *service = firewall_service_text(packet->ip_protocol, packet->port);
+	const struct side *peer = packet->data;
+	size_t n = 0;
+
+	buf_printf(why, "%s%s, which ", why->len ? "; and by " : "refused by ", set->name);
+	for (size_t i = 0; i < set->n_rules; i++) {
+		const char *word = set->rules[i]->peer;
+
+		if (!firewall_rule_covers(set->rules[i], packet))
+			continue;
+		*ret_unsure = *ret_unsure ||
+			      (firewall_is_domains(word) ? peer->d && firewall_names(word, peer->d) : !peer->has_ip);
+		if (!n)
+			buf_printf(why, "allows %s only %s %s", service, packet->direction == IN ? "from" : "to", word);
+		else if (n <= PEERS_SAID)
+			buf_printf(why, ", %s", n < PEERS_SAID ? word : "...");
+		n++;
+	}
+	if (!n)
+		buf_printf(why, "has no '%s' rule for %s", firewall_direction_word(packet->direction), service);
+}
+
+static char *explain(const Gantry__FirewallSet *const *sets, size_t n, const struct firewall_packet *packet,
+		     Gantry__FirewallVerdict *verdict, bool *ret_unsure)
+{
+	struct firewall_verdict decided = firewall_decide(sets, n, packet);
+	struct buf why = {0};
+
+	verdict->allowed = decided.allowed;
+	if (decided.rule) {
+		_cleanup_free_ char *text = firewall_rule_text(decided.rule);
+
+		pb_string_append(&verdict->sets, &verdict->n_sets, decided.set->name);
+		verdict->rule_id = decided.rule->id;
+		return str_printf("allowed by %s, rule %u: %s", decided.set->name, decided.rule->id, text);
+	}
+	for (size_t i = 0; i < n; i++)
+		pb_string_append(&verdict->sets, &verdict->n_sets, sets[i]->name);
+	if (decided.allowed)
+		return str_dup(n ? "allowed, because its sets have no 'out' rule" : "allowed, because it uses no set");
+	for (size_t i = 0; i < n; i++)
+		if (firewall_closes(&sets[i], 1, packet->direction))
+			say_refusal(sets[i], packet, &why, ret_unsure);
+	return (char *)buf_str(&why);
+}
+
+static void judge(const struct model *m, const struct side *side, struct side *peer, struct firewall_packet packet,
+		  Gantry__CtlFirewallTested *out)
+{
+	Gantry__FirewallVerdict *verdict = PB_NEW(Gantry__FirewallVerdict, gantry__firewall_verdict__init);
+	const Gantry__Nic *unfiltered = firewall_unfiltered_card(m->state, side->d);
+	const Gantry__FirewallSet *sets[LIMIT_FIREWALL_SETS];
+	size_t n = firewall_sets_of(m->state, side->d, sets);
+	const char *name = side->d->spec->name;
+	bool unsure = false;
+
+	packet.peer_ip = peer->has_ip ? peer->ip : NULL;
+	packet.peer_is = peer_is;
+	packet.data = peer;
+	pb_set_string(&verdict->domain, name);
+	verdict->direction = packet.direction;
+	verdict->why = explain(sets, n, &packet, verdict, &unsure);
+	PB_APPEND(out, verdicts, verdict);
+	out->allowed = out->allowed && verdict->allowed;
+	if (unsure && peer->nic && !*peer->nic->ip)
+		NOTE(out, "the card of %s has no ip=, so %s", peer->d->spec->name,
+		     peer->known ? "rules for subnets are left out here: test them with its address"
+				 : "the firewall does not recognise it in another network: set one");
+	if (!side->nic)
+		NOTE(out, "%s has no network card", name);
+	if (n && unfiltered)
+		NOTE(out, "the firewall cannot filter the card of %s in the SR-IOV network %s", name,
+		     unfiltered->bridge);
+}
+
+int firewall_test(const struct model *m, const Gantry__CtlFirewallTest *test, Gantry__CtlFirewallTested **ret,
+		  struct err *err)
+{
+	struct firewall_packet packet = {0};
+	struct side from = {0}, to = {0};
+	int rc = firewall_service_parse(test->service, &packet, err);
+
+	rc = rc ?: find_side(m, test->from, &from, err) ?: find_side(m, test->to, &to, err);
+	if (rc < 0)
+		return rc;
+	if (from.d == to.d)
+		return err_set_status(err, EINVAL, STATUS(USAGE), "the firewall does not see this connection: %s",
+				      from.d ? "both ends are the same domain"
+					     : "neither address is in the ip= of a domain; name the domain instead");
+	*ret = PB_NEW(Gantry__CtlFirewallTested, gantry__ctl_firewall_tested__init);
+	(*ret)->allowed = true;
+	find_way(m, &from, &to, *ret);
+	packet.direction = OUT;
+	if (from.d)
+		judge(m, &from, &to, packet, *ret);
+	packet.direction = IN;
+	if (to.d)
+		judge(m, &to, &from, packet, *ret);
+	return 0;
+}

@@ -1,0 +1,9 @@
+/* `fw test`: whether the rules allow a connection, and why. It sends nothing, and does not know whether the networks
+ * have a route. Pure. */
+#pragma once
+
+#include "clusterd/core/model/model.h"
+
+/* -ENOENT: a side is neither a domain nor an address; -EINVAL. Owner of *ret: caller. */
+int firewall_test(const struct model *m, const Gantry__CtlFirewallTest *test, Gantry__CtlFirewallTested **ret,
+		  struct err *err);
