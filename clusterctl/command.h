@@ -43,6 +43,8 @@ enum arg_kind {
 	ARG_CONSOLE,
 	ARG_DISK,
 	ARG_NIC,
+	ARG_RULE_SET,
+	ARG_DIRECTION,
 	ARG_SNAPSHOT /* of the domain in the first argument */
 };
 
@@ -95,7 +97,7 @@ struct invocation {
 
 /* The tables end with a row without a name. */
 extern const struct command commands_domain[], commands_storage[], commands_cluster[], commands_access[],
-	commands_backup[], commands_device[], commands_notify[];
+	commands_backup[], commands_device[], commands_firewall[], commands_notify[];
 /* Returns the command with this index, or NULL after the last one. */
 const struct command *command_at(size_t i);
 extern const struct command_option command_globals[]; /* ends with an option without a name */

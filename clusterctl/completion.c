@@ -25,6 +25,10 @@ static const char *kind_function(enum arg_kind kind)
 		return "_clusterctl_ask network-list \"$first\"";
 	case ARG_SNAPSHOT:
 		return "_clusterctl_ask snapshot list \"$first\"";
+	case ARG_RULE_SET:
+		return "_clusterctl_ask fw list";
+	case ARG_DIRECTION:
+		return "_clusterctl_words \"in out\"";
 	case ARG_TASK:
 		return "_clusterctl_ask task list";
 	case ARG_COMMAND:

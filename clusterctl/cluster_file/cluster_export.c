@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cluster/backup_plan.h"
+#include "cluster/firewall.h"
 #include "cluster/network_kind.h"
 #include "cluster/object_words.h"
 #include "cluster/pool_kind.h"
@@ -77,6 +78,26 @@ static json_t *networks_json(const Gantry__ClusterModel *m)
 
 	for (size_t i = 0; i < m->n_networks; i++)
 		json_object_set_new(json, m->networks[i]->name, value_json(network_kind_text(m->networks[i])));
+	return json;
+}
+
+static json_t *firewall_json(const Gantry__ClusterModel *m)
+{
+	json_t *json = json_object();
+
+	for (size_t i = 0; i < m->n_firewall_sets; i++) {
+		const Gantry__FirewallSet *set = m->firewall_sets[i];
+		json_t *rules = json_array();
+
+		for (size_t k = 0; k < set->n_rules; k++) {
+			_cleanup_free_ char *text = firewall_rule_text(set->rules[k]);
+			const char *comment = set->rules[k]->comment;
+
+			json_array_append_new(rules, *comment ? json_pack("{s:s}", text, comment) : json_string(text));
+		}
+		json_object_set_new(json, set->name,
+				    json_pack("{s:o, s:o}", "for", words_json(set->who, set->n_who), "allow", rules));
+	}
 	return json;
 }
 
@@ -283,6 +304,7 @@ json_t *cluster_file_write(const Gantry__ClusterModel *m)
 	json_object_set_new(json, "pools", pools_json(m));
 	json_object_set_new(json, "networks", networks_json(m));
 	json_object_set_new(json, "devices", devices_of_cluster_json(m));
+	json_object_set_new(json, "firewall", firewall_json(m));
 	json_object_set_new(json, "rules", rules_json(m));
 	json_object_set_new(json, "repositories", repositories_json(m));
 	json_object_set_new(json, "backup-plans", plans_json(m));

@@ -610,6 +610,7 @@ static const struct file_section file_whole = {"the file",
 						{"pools", read_pools},
 						{"networks", read_networks},
 						{"devices", file_read_devices},
+						{"firewall", file_read_firewall},
 						{"rules", read_rules},
 						{"repositories", file_read_repositories},
 						{"backup-plans", file_read_plans},
@@ -655,9 +656,9 @@ int cluster_file_read(const struct cluster_file *file, const Gantry__ClusterMode
 
 const char *cluster_file_key(size_t i)
 {
-	static const struct file_section *const all[] = {&file_whole,  &file_pool,    &file_rule,  &file_repository,
-							 &file_plan,   &file_promise, &file_copy,  &file_host,
-							 &file_device, &file_domain,  &file_notify};
+	static const struct file_section *const all[] = {&file_whole,  &file_pool,    &file_rule,   &file_repository,
+							 &file_plan,   &file_promise, &file_copy,   &file_host,
+							 &file_device, &file_domain,  &file_notify, &file_firewall};
 
 	for (size_t s = 0; s < ARRAY_SIZE(all); s++)
 		for (const struct file_key *k = all[s]->keys; k->name; k++)

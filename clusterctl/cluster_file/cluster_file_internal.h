@@ -25,7 +25,7 @@ struct file_section {
 	struct file_key keys[FILE_KEYS_MAX]; /* up to one without a name */
 };
 extern const struct file_section file_host, file_domain, file_device, file_repository, file_plan, file_promise,
-	file_copy, file_notify;
+	file_copy, file_notify, file_firewall;
 
 struct cluster_plan_place file_place(const yaml_node_t *at);
 /* Reads KEY: VALUE lines, each with the function of its key. Refuses unknown keys and suggests a known one. */
@@ -61,6 +61,9 @@ int file_read_copy(struct reading *r, const Gantry__Domain *d, const yaml_node_t
 
 /* cluster_file_devices.c */
 int file_read_devices(struct reading *r, void *into, const yaml_node_t *value);
+
+/* cluster_file_firewall.c */
+int file_read_firewall(struct reading *r, void *into, const yaml_node_t *value);
 
 /* cluster_file_notify.c */
 int file_read_notifications(struct reading *r, void *into, const yaml_node_t *value);
