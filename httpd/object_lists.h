@@ -15,6 +15,7 @@ json_t *list_templates(const Gantry__CtlModel *m);
 json_t *list_tasks(const Gantry__CtlModel *m);
 json_t *list_events(const Gantry__CtlModel *m);
 json_t *list_rules(const Gantry__CtlModel *m);
+json_t *list_rule_sets(const Gantry__CtlModel *m);
 json_t *list_repositories(const Gantry__CtlModel *m);
 json_t *list_backup_plans(const Gantry__CtlModel *m);
 json_t *list_promises(const Gantry__CtlModel *m);

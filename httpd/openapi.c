@@ -407,6 +407,9 @@ static json_t *answer_schema(json_t *schemas, const struct route *r)
 			{"own_token", &gantry__ctl_token_made__descriptor},
 			{"token", &gantry__ctl_token_is__descriptor},
 			{"fence_test", &gantry__fence_test_result__descriptor},
+			{"firewall_status", &gantry__ctl_firewall_sets__descriptor},
+			{"firewall_log", &gantry__ctl_firewall_flows__descriptor},
+			{"firewall_test", &gantry__ctl_firewall_tested__descriptor},
 			{"audit_query", &gantry__audit_page__descriptor},
 			{"audit_verify", &gantry__audit_verified__descriptor},
 			{"what_if", &gantry__ctl_plan__descriptor},
@@ -420,6 +423,9 @@ static json_t *answer_schema(json_t *schemas, const struct route *r)
 	if (strcmp(r->path, "transfers") == 0)
 		return json_pack("{s:s, s:o}", "type", "array", "items",
 				 message_schema(schemas, &gantry__transfer__descriptor));
+	if (route_dry(r) && strcmp(route_dry(r)->target, "firewall_try") == 0)
+		return json_pack("{s:[o, o]}", "anyOf", reference("Result"),
+				 message_schema(schemas, &gantry__ctl_firewall_flows__descriptor));
 	if (is_command(r))
 		return json_pack("{s:[o, o]}", "anyOf", reference("Result"), view_schema(schemas, STABLE_TASK));
 	if (strcmp(r->target, "factors") == 0)

@@ -7,6 +7,7 @@
 #include "httpd/object_lists.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
+#include "proto/pb.h"
 #include "proto/pbjson.h"
 
 #define FENCE_STEP_MS (3660 * 1000) /* a little longer than the longest time-out of a fence device */
@@ -31,6 +32,7 @@ const struct collection collections[] = {
 	{"tasks", KIND(TASK), list_tasks, {"id"}, STABLE_TASK},
 	{"events", KIND(EVENT), list_events, {"id"}, STABLE_EVENT},
 	{"rules", KIND(SETTINGS), list_rules, {"name"}, STABLE_KINDS, &gantry__placement_rule__descriptor},
+	{"rule-sets", KIND(SETTINGS), list_rule_sets, {"name"}, STABLE_KINDS, &gantry__firewall_set__descriptor},
 	{"repositories", KIND(SETTINGS), list_repositories, {"name"}, STABLE_KINDS, &gantry__repository__descriptor},
 	{"backup-plans", KIND(SETTINGS), list_backup_plans, {"name"}, STABLE_KINDS, &gantry__backup_plan__descriptor},
 	{"users",
@@ -155,6 +157,18 @@ const struct route routes[] = {
 	{"PATCH",  "networks/{}",               "cluster_apply",    {0},                NULL, NULL,
 	 .patch = &patch_network},
 	{"DELETE", "networks/{}",               "network_remove",   {"name"},           NULL, "net delete"},
+	{"PUT",    "rule-sets/{}",              "firewall_set",     {"set"},            NULL, "cluster apply"},
+	{"DELETE", "rule-sets/{}",              "firewall_delete",  {"set"},            NULL, "fw delete"},
+	{"POST",   "rule-sets/{}/rules",        "firewall_add",     {"set"},            NULL, "fw add"},
+	{"DELETE", "rule-sets/{}/rules/{}",     "firewall_remove",  {"set", "rule_id"}, NULL, "fw remove"},
+	{"POST",   "rule-sets/{}/use",          "firewall_use",     {"set"},   "{'stop': false}", "fw use"},
+	{"POST",   "rule-sets/{}/unuse",        "firewall_use",     {"set"},   "{'stop': true}",  "fw unuse"},
+	{"GET",    "firewall",                  "firewall_status",  {0},                NULL, "fw show",
+	 .question = true, .by_query = true},
+	{"GET",    "firewall/log",              "firewall_log",     {0},                NULL, "fw log",
+	 .question = true, .by_query = true},
+	{"GET",    "firewall/test",             "firewall_test",    {0},                NULL, "fw test",
+	 .question = true, .by_query = true},
 	{"POST",   "devices",                   "device_add",       {0},                NULL, "device add"},
 	{"DELETE", "devices/{}",                "device_remove",    {"name"},           NULL, "device delete"},
 	{"POST",   "notifications",             "notify_add",       {0},                NULL, "notify add"},
@@ -252,6 +266,18 @@ const struct route routes_dry[] = {
 	 "cluster roll --dry-run"},
 	{"POST",   "cluster/apply",             "cluster_apply",    {0},        "{'check': true}",
 	 "cluster apply --dry-run"},
+	{"PUT",    "rule-sets/{}",              "firewall_try",     {0},        NULL,
+	 NULL, .question = true},
+	{"DELETE", "rule-sets/{}",              "firewall_try",     {0},        NULL,
+	 "fw delete --dry-run", .question = true},
+	{"POST",   "rule-sets/{}/rules",        "firewall_try",     {0},        NULL,
+	 "fw add --dry-run", .question = true},
+	{"DELETE", "rule-sets/{}/rules/{}",     "firewall_try",     {0},        NULL,
+	 "fw remove --dry-run", .question = true},
+	{"POST",   "rule-sets/{}/use",          "firewall_try",     {0},        NULL,
+	 "fw use --dry-run", .question = true},
+	{"POST",   "rule-sets/{}/unuse",        "firewall_try",     {0},        NULL,
+	 "fw unuse --dry-run", .question = true},
 	{NULL},
 };
 /* clang-format on */
@@ -440,6 +466,17 @@ const ProtobufCMessageDescriptor *route_target(const struct route *r)
 		->descriptor;
 }
 
+/* Turns the proposal of a command into the question what that command would do to the guests' connections. */
+static void try_in_firewall(Gantry__CtlMessage *m)
+{
+	Gantry__CtlFirewallTry *try = PB_NEW(Gantry__CtlFirewallTry, gantry__ctl_firewall_try__init);
+
+	try->command = TAKE_PTR(m->propose->command);
+	gantry__ctl_propose__free_unpacked(m->propose, NULL);
+	m->body_case = GANTRY__CTL_MESSAGE__BODY_FIREWALL_TRY;
+	m->firewall_try = try;
+}
+
 int route_dry_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err)
 {
 	struct route_match dry = *match;
@@ -457,6 +494,10 @@ int route_dry_message(const struct route_match *match, const json_t *body, Gantr
 	rc = route_message(match, body, ret, err);
 	if (rc < 0)
 		return rc;
+	if (strcmp(dry.route->target, "firewall_try") == 0) {
+		try_in_firewall(*ret);
+		return 0;
+	}
 	gantry__ctl_message__free_unpacked(*ret, NULL);
 	known = body ? json_copy((json_t *)body) : json_object();
 	json_object_foreach_safe(known, next, key, value)
