@@ -179,12 +179,16 @@ const struct route routes[] = {
 	{"DELETE", "rule-sets/{}/rules/{}",     "firewall_remove",  {"set", "rule_id"}, NULL, "fw remove"},
 	{"POST",   "rule-sets/{}/use",          "firewall_use",     {"set"},   "{'stop': false}", "fw use"},
 	{"POST",   "rule-sets/{}/unuse",        "firewall_use",     {"set"},   "{'stop': true}",  "fw unuse"},
-	{"GET",    "firewall",                  "firewall_status",  {0},                NULL, "fw show",
-	 .question = true, .by_query = true},
+	{"GET",    "rule-sets/{}/status",       "firewall_status",  {"set"},   "{'counters': true}", "fw show",
+	 .question = true},
+	{"GET",    "firewall",                  "firewall_status",  {0},       "{'counters': true}", "fw show",
+	 .question = true},
 	{"GET",    "firewall/log",              "firewall_log",     {0},                NULL, "fw log",
-	 .question = true, .by_query = true},
-	{"GET",    "firewall/test",             "firewall_test",    {0},                NULL, "fw test",
-	 .question = true, .by_query = true},
+	 .question = true},
+	{"GET",    "domains/{}/firewall/log",   "firewall_log",     {"domain"},         NULL, "fw log",
+	 .question = true},
+	{"POST",   "firewall/test",             "firewall_test",    {0},                NULL, "fw test",
+	 .question = true},
 	{"POST",   "devices",                   "device_add",       {0},                NULL, "device add"},
 	{"DELETE", "devices/{}",                "device_remove",    {"name"},           NULL, "device delete"},
 	{"POST",   "notifications",             "notify_add",       {0},                NULL, "notify add"},
@@ -421,6 +425,19 @@ static json_t *fixed_json(const struct route *r)
 	return json_loads(text, 0, NULL);
 }
 
+/* pbjson takes a number as a string only for fields of 64 bits. */
+static json_t *name_json(const struct route *r, size_t i, const char *name)
+{
+	const ProtobufCFieldDescriptor *f =
+		protobuf_c_message_descriptor_get_field_by_name(route_target(r), r->names[i]);
+	const char *end = name;
+	uint64_t number;
+
+	return f && f->type == PROTOBUF_C_TYPE_UINT32 && str_take_number(&end, &number) && !*end
+		       ? json_integer((json_int_t)number)
+		       : json_string(name);
+}
+
 int route_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err)
 {
 	const struct route *r = match->route;
@@ -436,7 +453,7 @@ int route_message(const struct route_match *match, const json_t *body, Gantry__C
 	json_object_update(fields, fixed);
 	json_decref(fixed);
 	for (size_t i = 0; i < match->n_names && r->names[i]; i++)
-		json_object_set_new(fields, r->names[i], json_string(match->names[i]));
+		json_object_set_new(fields, r->names[i], name_json(r, i, match->names[i]));
 	whole = json_pack("{s:o}", r->target, fields);
 	if (!r->question)
 		whole = json_pack("{s:{s:o}}", "propose", "command", whole);

@@ -1,6 +1,7 @@
 """Tests the HTTPS API: rights, actions, the event stream, the OpenAPI description."""
 
 import json
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -197,6 +198,52 @@ def test_pools_networks_and_rules_are_changed_in_parts(cluster, users):
         assert {key: now[key] for key in second} == second
     assert boss.ask("PATCH", "pools/none", {"shared": True})[0] == 404
     assert boss.ask("PATCH", "pools/spare", {"hosts": []})[0] == 400
+
+
+def test_rule_sets_are_changed_by_the_administrator_and_explained(cluster, users):
+    boss, anna = users
+    rule = {"protocol": "any", "peer": "any"}
+    assert anna.ask("PUT", "rule-sets/web", {"rules": [rule]})[0] == 403
+    assert boss.ask("PUT", "rule-sets/web", {"rules": [rule]})[0] == 200
+    status, tried = boss.ask("POST", "rule-sets/web/use?dry_run=true", {"who": ["web1"]})
+    assert status == 200 and "flows" in tried and boss.get("rule-sets/web")["who"] == []
+    assert boss.ask("POST", "rule-sets/web/use", {"who": ["web1"]})[1]["text"].endswith("it protects 1 domain")
+    (shown,) = boss.get("rule-sets/web/status")["sets"]
+    assert shown["domains"] == ["web1"] and anna.get("rule-sets") == []
+    assert {flow["domain"] for flow in anna.get("domains/web1/firewall/log")["flows"]} <= {"web1"}
+    assert [anna.ask("GET", path)[0] for path in ("firewall", "firewall/log")] == [403, 403]
+    assert boss.ask("POST", "firewall/test", {"from": "10.9.9.9", "to": "web1", "service": "22"})[1]["allowed"]
+    assert boss.ask("DELETE", "rule-sets/web")[0] == 409
+    assert boss.ask("POST", "rule-sets/web/unuse", {"who": ["web1"]})[0] == 200
+    assert boss.ask("DELETE", "rule-sets/web/rules/first")[0] == 400
+    assert boss.ask("DELETE", f"rule-sets/web/rules/{shown['rules'][0]['id']}")[0] == 200
+    assert boss.get("rule-sets") == [{"name": "web", "rules": [], "who": []}]
+    assert boss.ask("DELETE", "rule-sets/web")[0] == 200
+
+
+def test_the_firewall_on_the_command_line(cluster, users):
+    def fw(*words, status=0):
+        done = cluster.ctl("fw", *words, check=False)
+        assert done.returncode == status, done.stderr
+        return done.stdout + done.stderr
+
+    assert "it is not in use" in fw("add", "web", "in", "any", "from", "0.0.0.0/0", "--comment", "for now")
+    fw("add", "web", "in", "tcp/443", "from", "fd00::/8")
+    assert "followed by 'from'" in fw("add", "web", "in", "tcp/80", "to", "any", status=64)
+    assert "nothing was changed" in fw("use", "web", "--for", "web1", "--dry-run")
+    assert "it protects 1 domain" in fw("use", "web", "--for", "web1,@tier=web")
+    assert "web1, @tier=web" in fw("list")
+    assert "for now" in fw("show", "web")
+    assert "allowed by web" in fw("test", "fd00::1", "web1:443")
+    assert "refused by web, which allows tcp/22 only from 0.0.0.0/0" in fw("test", "fd00::1", "web1:22", status=1)
+    assert "no 'out' rule" in fw("test", "web1", "[fd00::1]:udp/53")
+    exported = cluster.ctl("cluster", "export").stdout
+    fw("remove", "web", "in", "tcp/443", "from", "fd00::/8")
+    assert "has no rule" in fw("remove", "web", "in", "tcp/443", "from", "fd00::/8", status=105)
+    cluster.put_file("hostA", "/run/cluster.yaml", re.sub(r"revision: .*\n", "", exported))
+    assert "rule of set web" in cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA").stdout
+    assert [rule["comment"] for rule in cluster.json("fw", "show")["sets"][0]["rules"]] == ["for now", ""]
+    fw("delete", "web", "--force")
 
 
 def test_the_clusters_settings_are_changed_in_parts(cluster, users):

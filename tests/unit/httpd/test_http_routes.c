@@ -134,7 +134,7 @@ static void test_dry_runs_are_those_of_clusterctl(void **state)
 		}
 		free(words);
 	}
-	assert_int_equal(found, 4);
+	assert_int_equal(found, 10);
 }
 
 static Gantry__CtlMessage *dry(const char *path, const char *body)
@@ -160,6 +160,11 @@ static void test_a_dry_run_changes_nothing(void **state)
 	assert_string_equal(m->plan_ask->name, "hostA");
 	assert_int_equal(m->plan_ask->question, GANTRY__PLAN_QUESTION__PLAN_QUESTION_MODE);
 	assert_int_equal(m->plan_ask->mode, GANTRY__HOST_MODE__HOST_MODE_DRAINING);
+	gantry__ctl_message__free_unpacked(m, NULL);
+	m = dry("rule-sets/db/unuse", "{\"who\": [\"@tier=db\"]}");
+	assert_int_equal(m->body_case, GANTRY__CTL_MESSAGE__BODY_FIREWALL_TRY);
+	assert_string_equal(m->firewall_try->command->firewall_use->set, "db");
+	assert_true(m->firewall_try->command->firewall_use->stop);
 	gantry__ctl_message__free_unpacked(m, NULL);
 	m = dry("cluster/roll", "{\"dry_run\": false, \"reboot\": true}");
 	assert_true(m->propose->command->roll_start->dry_run);
