@@ -6,6 +6,7 @@ fuzz_targets = {
   'audit_entry' : [dep_clusterd_daemon, declare_dependency(sources : files('random_message.c'))],
   'cluster_file' : [dep_clusterctl],
   'commands' : [dep_clusterd_core, dep_qemu_args, declare_dependency(sources : files('random_message.c'))],
+  'firewall_rule' : [dep_cluster],
   'frame' : [dep_cluster],
   'http_request' : [dep_httpd_words],
   'image' : [dep_migrate],

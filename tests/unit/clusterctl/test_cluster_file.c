@@ -116,6 +116,44 @@ static void test_each_section_changes_what_it_names(void **state)
 	fixture_end(&f);
 }
 
+static void refuse_firewall(const struct fixture *f, const char *text, const char *want)
+{
+	struct cluster_plan plan;
+	struct err err = {0};
+
+	assert_int_equal(read_text(f, text, &plan, &err), -EINVAL);
+	if (!strstr(err.text, want))
+		fail_msg("%s", err.text);
+}
+
+static void test_rule_sets_change_rule_by_rule(void **state)
+{
+	struct fixture f;
+
+	two_domains(&f);
+	apply(&f,
+	      "firewall:\n  db:\n    for: '@tier=db'\n    allow:\n    - in tcp/5432 from db2: replication\n"
+	      "    - out udp/53 to fd00::/8\n  spare:\n",
+	      "added rule set db:  -> for @tier=db\nadded rule of set db:  -> in tcp/5432 from db2 (replication)\n"
+	      "added rule of set db:  -> out udp/53 to fd00::/8\nadded rule set spare:  -> not in use\n");
+	json_t *json = cluster_file_write(f.m.state);
+	_cleanup_free_ char *exported = json_dumps(json, 0);
+	json_decref(json);
+	assert_non_null(strstr(exported, "{\"in tcp/5432 from db2\": \"replication\"}"));
+	apply(&f, "firewall:\n  db: {for: [db1], allow: [in icmp from any, in tcp/5432 from db2]}\n",
+	      "changed rule set db: for @tier=db -> for db1\nremoved rule of set db: out udp/53 to fd00::/8 -> \n"
+	      "added rule of set db:  -> in icmp from any\n"
+	      "changed rule of set db: in tcp/5432 from db2 (replication) -> in tcp/5432 from db2\n"
+	      "removed rule set spare: not in use -> \n");
+	assert_int_equal(f.m.state->firewall_sets[0]->rules[1]->id, 1);
+	refuse_firewall(&f, "firewall:\n  db:\n    allow:\n    - in tcp/0 from any\n", "f:4:7: invalid ports");
+	refuse_firewall(&f, "firewall:\n  db: {allow: [in any from db9]}\n", "f:2:16: no domain 'db9'");
+	refuse_firewall(&f, "firewall:\n  db: {allow: in any from any}\n", "expected lines such as");
+	refuse_firewall(&f, "firewall:\n  db: {allow: [{in none: a, out none: b}]}\n", "must begin with '- '");
+	apply(&f, "firewall:\n", "removed rule set db: for db1 -> \n");
+	fixture_end(&f);
+}
+
 /* Whatever stands first in the file, and when both go in one. */
 static void test_a_pool_is_there_before_it_fences_a_host(void **state)
 {
@@ -468,6 +506,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_each_section_changes_what_it_names),
+		cmocka_unit_test(test_rule_sets_change_rule_by_rule),
 		cmocka_unit_test(test_a_pool_is_there_before_it_fences_a_host),
 		cmocka_unit_test(test_passwords_are_kept_or_come_from_elsewhere),
 		cmocka_unit_test(test_repositories_and_plans_of_backups),

@@ -1,0 +1,50 @@
+/* A rule, as words with blanks between them. One that is read has a text that is read as the same rule, and its words
+ * also go through the other readers of the firewall. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/firewall.h"
+#include "lib/buf.h"
+#include "lib/cleanup.h"
+
+#define WORDS_MAX 6
+
+static Gantry__FirewallRule *read_rule(char *text)
+{
+	const char *words[WORDS_MAX];
+	Gantry__FirewallRule *rule = NULL;
+	struct firewall_packet packet = {0};
+	uint8_t address[FIREWALL_IP_BYTES];
+	struct err err = {0};
+	size_t n = 0;
+
+	for (const char *list = text; firewall_ip_next(&list, address);)
+		;
+	while (text && n < WORDS_MAX) {
+		words[n] = strsep(&text, " ");
+		firewall_mac_parse(words[n], address);
+		firewall_service_parse(words[n++], &packet, NULL);
+	}
+	if (firewall_rule_parse(words, n, &rule, &err) < 0 && !*err.text)
+		abort();
+	return rule;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	_cleanup_free_ char *text = str_printf("%.*s", (int)size, size ? (const char *)data : "");
+	Gantry__FirewallRule *rule = read_rule(text), *again;
+
+	if (!rule)
+		return 0;
+	_cleanup_free_ char *written = firewall_rule_text(rule);
+	if (strpbrk(written, "\r\n\x1b"))
+		abort();
+	again = read_rule(written);
+	if (!again || !firewall_rule_same(rule, again))
+		abort();
+	gantry__firewall_rule__free_unpacked(again, NULL);
+	gantry__firewall_rule__free_unpacked(rule, NULL);
+	return 0;
+}
