@@ -416,6 +416,39 @@ If both a _DOMAIN_ and a _FILE_ are possible, an argument with _/_ or _._ is a f
 	between hosts, duplicate addresses, gateways whose firewall does not forward. The status is 1 if there are
 	any.
 
+# FIREWALL
+
+A domain that uses a _rule set_ accepts only the connections that a rule allows. It can open any connection until one
+of its sets has an *out* rule. Replies always pass. With *--dry-run* a command changes nothing, and lists the flows of
+the last hour that would get another verdict.
+
+*fw add* _SET_ _RULE_... [*--comment* _TEXT_] [*--dry-run*]
+	Add a rule; the first one creates the set. _RULE_ is *in* _SERVICE_ *from* _PEER_ or *out* _SERVICE_ *to*
+	_PEER_. _SERVICE_ is *tcp*, *udp* or *sctp*, each with an optional /_PORT_ or /_FIRST_-_LAST_, or *icmp*, or
+	*any*. _PEER_ is *any*, an address, a subnet, a domain, *@KEY=VALUE*, *@KEY* or *@all*. *in none* and *out
+	none* allow nothing.
+
+*fw remove* _SET_ _RULE_... [*--dry-run*]
+	Remove a rule, named by its ID or its words. Connections that only this rule has allowed are cut.
+
+*fw use* _SET_ *--for* _WHO_ [*--dry-run*], *fw unuse* _SET_ *--for* _WHO_ [*--dry-run*]
+	Begin or end to use the set for domains, *@KEY=VALUE*, *@KEY* or *@all*, separated by commas. The rules of all
+	sets of a domain add up.
+
+*fw delete* _SET_ [*--force*] [*--dry-run*]
+	Delete a set. One that is in use needs *--force*.
+
+*fw list*, *fw show* [_SET_]
+	List the sets, or show their rules and domains, the connections that each rule has allowed, and the number of
+	refused frames.
+
+*fw log* [_DOMAIN_]
+	List what the hosts have refused in the last hour, the newest first.
+
+*fw test* _FROM_ _TO_:_PORT_
+	Tell whether the rules allow a connection between two domains or addresses, and which set decides it. _PORT_
+	is a TCP port, *udp/*_PORT_, *sctp/*_PORT_ or *icmp*. The status is 1 if it is refused.
+
 # DEVICES
 
 *device list* [_HOST_]

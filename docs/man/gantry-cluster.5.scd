@@ -72,6 +72,9 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 *devices*
 	Names for devices of the hosts, with what they stand for: _gpu: pci:10de:2204_.
 
+*firewall*
+	The rule sets of the guests' firewall, by name. A set that is missing here is deleted, even if it is in use.
+
 *rules*
 	Rules for domains and hosts, by name.
 
@@ -162,6 +165,14 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 
 	*copies*: 1 or 2
 		2: each volume is on two hosts. Only for pools on the hosts' own disks. Default: 1.
+
+# FIREWALL
+
+	*for*: a list of domains and @LABELS, or "@all"
+		The domains that use the set. Default: none.
+	*allow*: a list of rules
+		Each has the words of *clusterctl fw add*: _in tcp/443 from any_. A comment follows after a colon and a
+		blank. Their order has no meaning.
 
 # RULES
 
