@@ -170,7 +170,7 @@ static void say_change(struct model_apply *a, const Gantry__FirewallSet *set, co
 	size_t n = 0;
 
 	for (size_t i = 0; i < a->s->n_domains; i++)
-		n += firewall_set_protects(set, a->s->domains[i]);
+		n += !a->s->domains[i]->is_template && firewall_set_protects(set, a->s->domains[i]);
 	buf_printf(&text, "rule set %s %s; ", set->name, done);
 	if (set->n_who)
 		buf_printf(&text, "it protects %zu domain%s", n, n == 1 ? "" : "s");
