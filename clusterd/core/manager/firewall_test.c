@@ -93,7 +93,8 @@ static void identify(struct side *side, bool neighbours)
 	const char *list = side->nic ? side->nic->ip : "";
 
 	side->has_ip = side->by_address || firewall_ip_next(&list, side->ip);
-	side->known = side->d && (neighbours || side->has_ip);
+	/* For a domain that has no card yet, the user wants to know what the rules say of it. */
+	side->known = side->d && (neighbours || side->has_ip || !side->nic);
 }
 
 /* Finds out what the firewall of each side sees of the other one. */
