@@ -11,6 +11,7 @@ import { Console } from "./console";
 import { CreatePage } from "./create";
 import { DomainPage } from "./domain";
 import { DomainsPage } from "./domains";
+import { FirewallPage } from "./firewall";
 import { FirstUser } from "./firstuser";
 import { HostsPage } from "./hosts";
 import { LoginPage } from "./login";
@@ -59,6 +60,7 @@ const pages: {
   { path: "hosts", title: "Hosts", page: HostsPage, ofCluster: true },
   { path: "storage", title: "Storage", page: StoragePage },
   { path: "networks", title: "Networks", page: NetworksPage, ofCluster: true },
+  { path: "firewall", title: "Firewall", page: FirewallPage, ofCluster: true },
   { path: "rules", title: "Rules", page: RulesPage, ofCluster: true },
   { path: "backups", title: "Backups", page: BackupsPage },
   { path: "notifications", title: "Notifications", page: NotificationsPage, ofCluster: true },

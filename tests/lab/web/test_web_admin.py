@@ -131,6 +131,31 @@ def test_a_rule_shows_whether_it_is_kept(cluster, page):
     assert [rule["name"] for rule in cluster.json("rule", "list")] == ["away"]
 
 
+def test_a_rule_set_is_tried_used_tested_and_deleted(cluster, page):
+    panel = "[data-set=db]"
+    page.go("#/firewall")
+    page.ask("button", "New rule", set="db", ports="5432", peer="db2", comment="replication")
+    assert "replication" in page.find(f"{panel} tr", "in tcp/5432 from db2").text
+    page.press(f"{panel} button", "Use")
+    page.fill(who="db1")
+    page.click("dialog [name=dry]")
+    page.find("dialog .command", "clusterctl fw use db --for db1 --dry-run")
+    page.click("dialog button[type=submit]")
+    page.find("[aria-label='Dry run']", "Nothing was changed")
+    assert cluster.json("fw", "list")[0]["who"] == []
+    page.ask(f"{panel} button", "Use", who="db1")
+    page.find(f"{panel} a", "db1")
+    page.fill(source="spare", target="db1", service="5432")
+    page.find("[aria-label='Test a connection']", "refused by db, which allows tcp/5432 only from db2")
+    page.fill(source="db2")
+    page.find("[aria-label='Test a connection']", "allowed by db, rule")
+    page.ask(f"{panel} tr button", "Remove")
+    page.find("[aria-label='Test a connection']", "which has no 'in' rule for tcp/5432")
+    page.ask(f"{panel} button", "Stop using", who="db1")
+    page.ask(f"{panel} button", "Delete")
+    assert cluster.json("fw", "list") == []
+
+
 def test_an_exported_configuration_creates_the_same_domain(cluster, page, tmp_path):
     page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
     page.go("#/domain/db1")
@@ -265,6 +290,7 @@ def one_of_each(cluster):
     cluster.ctl("create", "/run/idle.cfg", "--no-start", host="hostA")
     cluster.ctl("snapshot", "create", "db1", "first")
     cluster.ctl("rule", "add", "pair", "apart", "db1", "idle")
+    cluster.ctl("fw", "add", "base", "in", "tcp/22", "from", "10.0.0.0/8", "--comment", "ssh")
 
 
 def test_a_viewer_is_offered_no_change_on_any_page(page, one_of_each):
@@ -274,6 +300,7 @@ def test_a_viewer_is_offered_no_change_on_any_page(page, one_of_each):
         "hosts": "[data-fence=hostA]",
         "storage": "main:has([data-template]) [data-volume]",
         "networks": "[data-network]",
+        "firewall": "[data-set]",
         "rules": "[data-rule]",
         "backups": "[data-backup=db1]",
         "maintenance": ".hosts th",
@@ -376,6 +403,7 @@ def test_axe_finds_nothing_serious_on_any_page(page, one_of_each, phone, desktop
         "hosts/hostA": ".graphs canvas",
         "storage": "[data-volume]",
         "networks": "[data-network]",
+        "firewall": "[data-set]",
         "backups": "[data-backup=db1]",
         "notifications": "[data-target]",
         "maintenance": ".hosts th",
