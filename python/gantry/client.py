@@ -108,9 +108,9 @@ class Cluster:
         """
         return self._change("POST", _target(path, dry_run="true" if dry_run else None), body, wait)
 
-    def put(self, path: str, body: Mapping[str, Any], *, wait: bool = True) -> dict[str, Any]:
-        """Sets a part of an object, such as "domains/db1/copy". Waits like post()."""
-        return self._change("PUT", _target(path), body, wait)
+    def put(self, path: str, body: Mapping[str, Any], *, wait: bool = True, dry_run: bool = False) -> dict[str, Any]:
+        """Sets an object or a part of one, such as "rule-sets/db" or "domains/db1/copy". Otherwise like post()."""
+        return self._change("PUT", _target(path, dry_run="true" if dry_run else None), body, wait)
 
     def patch(self, path: str, changes: Mapping[str, Any], *, seen: Object | None = None) -> dict[str, Any]:
         """Changes only the given fields.

@@ -153,6 +153,16 @@ def images_that_are_refused():
     cluster.delete("volumes/vms/base")
 
 
+def firewall():
+    cluster = gantry.Cluster()
+    wanted = {"rules": [{"protocol": "tcp", "port_first": 5432, "port_last": 5432, "peer": "@tier=app"}]}
+    assert cluster.put("rule-sets/db", wanted, dry_run=True)["flows"] == []
+    assert cluster.find("rule-sets/db") is None
+    cluster.put("rule-sets/db", wanted)
+    assert [rule["text"] for rule in cluster.get("firewall")["sets"][0]["rules"]] == ["in tcp/5432 from @tier=app"]
+    cluster.delete("rule-sets/db")
+
+
 def errors():
     cluster = gantry.Cluster()
     with raises(gantry.NotFound, "no domain 'no such?'; see 'clusterctl list'"):

@@ -101,7 +101,7 @@ def test_the_package_passes_the_type_check(tmp_path):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("scene", ["pages", "users", "errors", "lost_answer", "certificates"])
+@pytest.mark.parametrize("scene", ["pages", "users", "firewall", "errors", "lost_answer", "certificates"])
 def test_the_package(cluster, env, scene):
     play_scene(cluster, env, scene)
 
