@@ -7,6 +7,7 @@
 #include "httpd/object_lists.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
+#include "proto/pb.h"
 #include "proto/pbjson.h"
 
 #define FENCE_STEP_MS (3660 * 1000) /* a little longer than the longest time-out of a fence device */
@@ -34,6 +35,7 @@ const struct collection collections[] = {
 	{"tasks", KIND(TASK), list_tasks, {"id"}, STABLE_TASK},
 	{"events", KIND(EVENT), list_events, {"id"}, STABLE_EVENT},
 	{"rules", KIND(SETTINGS), list_rules, {"name"}, STABLE_KINDS, &gantry__placement_rule__descriptor},
+	{"rule-sets", KIND(SETTINGS), list_rule_sets, {"name"}, STABLE_KINDS, &gantry__firewall_set__descriptor},
 	{"repositories", KIND(SETTINGS), list_repositories, {"name"}, STABLE_KINDS, &gantry__repository__descriptor},
 	{"backup-plans", KIND(SETTINGS), list_backup_plans, {"name"}, STABLE_KINDS, &gantry__backup_plan__descriptor},
 	{"users",
@@ -171,6 +173,22 @@ const struct route routes[] = {
 	{"PATCH",  "networks/{}",               "cluster_apply",    {0},                NULL, NULL,
 	 .patch = &patch_network},
 	{"DELETE", "networks/{}",               "network_remove",   {"name"},           NULL, "net delete"},
+	{"PUT",    "rule-sets/{}",              "firewall_set",     {"set"},            NULL, "cluster apply"},
+	{"DELETE", "rule-sets/{}",              "firewall_delete",  {"set"},            NULL, "fw delete"},
+	{"POST",   "rule-sets/{}/rules",        "firewall_add",     {"set"},            NULL, "fw add"},
+	{"DELETE", "rule-sets/{}/rules/{}",     "firewall_remove",  {"set", "rule_id"}, NULL, "fw remove"},
+	{"POST",   "rule-sets/{}/use",          "firewall_use",     {"set"},   "{'stop': false}", "fw use"},
+	{"POST",   "rule-sets/{}/unuse",        "firewall_use",     {"set"},   "{'stop': true}",  "fw unuse"},
+	{"GET",    "rule-sets/{}/status",       "firewall_status",  {"set"},   "{'counters': true}", "fw show",
+	 .question = true},
+	{"GET",    "firewall",                  "firewall_status",  {0},       "{'counters': true}", "fw show",
+	 .question = true},
+	{"GET",    "firewall/log",              "firewall_log",     {0},                NULL, "fw log",
+	 .question = true},
+	{"GET",    "domains/{}/firewall/log",   "firewall_log",     {"domain"},         NULL, "fw log",
+	 .question = true},
+	{"POST",   "firewall/test",             "firewall_test",    {0},                NULL, "fw test",
+	 .question = true},
 	{"POST",   "devices",                   "device_add",       {0},                NULL, "device add"},
 	{"DELETE", "devices/{}",                "device_remove",    {"name"},           NULL, "device delete"},
 	{"POST",   "notifications",             "notify_add",       {0},                NULL, "notify add"},
@@ -268,6 +286,18 @@ const struct route routes_dry[] = {
 	 "cluster roll --dry-run"},
 	{"POST",   "cluster/apply",             "cluster_apply",    {0},        "{'check': true}",
 	 "cluster apply --dry-run"},
+	{"PUT",    "rule-sets/{}",              "firewall_try",     {0},        NULL,
+	 NULL, .question = true},
+	{"DELETE", "rule-sets/{}",              "firewall_try",     {0},        NULL,
+	 "fw delete --dry-run", .question = true},
+	{"POST",   "rule-sets/{}/rules",        "firewall_try",     {0},        NULL,
+	 "fw add --dry-run", .question = true},
+	{"DELETE", "rule-sets/{}/rules/{}",     "firewall_try",     {0},        NULL,
+	 "fw remove --dry-run", .question = true},
+	{"POST",   "rule-sets/{}/use",          "firewall_try",     {0},        NULL,
+	 "fw use --dry-run", .question = true},
+	{"POST",   "rule-sets/{}/unuse",        "firewall_try",     {0},        NULL,
+	 "fw unuse --dry-run", .question = true},
 	{NULL},
 };
 /* clang-format on */
@@ -395,6 +425,19 @@ static json_t *fixed_json(const struct route *r)
 	return json_loads(text, 0, NULL);
 }
 
+/* pbjson takes a number as a string only for fields of 64 bits. */
+static json_t *name_json(const struct route *r, size_t i, const char *name)
+{
+	const ProtobufCFieldDescriptor *f =
+		protobuf_c_message_descriptor_get_field_by_name(route_target(r), r->names[i]);
+	const char *end = name;
+	uint64_t number;
+
+	return f && f->type == PROTOBUF_C_TYPE_UINT32 && str_take_number(&end, &number) && !*end
+		       ? json_integer((json_int_t)number)
+		       : json_string(name);
+}
+
 int route_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err)
 {
 	const struct route *r = match->route;
@@ -410,7 +453,7 @@ int route_message(const struct route_match *match, const json_t *body, Gantry__C
 	json_object_update(fields, fixed);
 	json_decref(fixed);
 	for (size_t i = 0; i < match->n_names && r->names[i]; i++)
-		json_object_set_new(fields, r->names[i], json_string(match->names[i]));
+		json_object_set_new(fields, r->names[i], name_json(r, i, match->names[i]));
 	whole = json_pack("{s:o}", r->target, fields);
 	if (!r->question)
 		whole = json_pack("{s:{s:o}}", "propose", "command", whole);
@@ -456,6 +499,17 @@ const ProtobufCMessageDescriptor *route_target(const struct route *r)
 		->descriptor;
 }
 
+/* Turns the proposal of a command into the question what that command would do to the guests' connections. */
+static void try_in_firewall(Gantry__CtlMessage *m)
+{
+	Gantry__CtlFirewallTry *try = PB_NEW(Gantry__CtlFirewallTry, gantry__ctl_firewall_try__init);
+
+	try->command = TAKE_PTR(m->propose->command);
+	gantry__ctl_propose__free_unpacked(m->propose, NULL);
+	m->body_case = GANTRY__CTL_MESSAGE__BODY_FIREWALL_TRY;
+	m->firewall_try = try;
+}
+
 int route_dry_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err)
 {
 	struct route_match dry = *match;
@@ -473,6 +527,10 @@ int route_dry_message(const struct route_match *match, const json_t *body, Gantr
 	rc = route_message(match, body, ret, err);
 	if (rc < 0)
 		return rc;
+	if (strcmp(dry.route->target, "firewall_try") == 0) {
+		try_in_firewall(*ret);
+		return 0;
+	}
 	gantry__ctl_message__free_unpacked(*ret, NULL);
 	known = body ? json_copy((json_t *)body) : json_object();
 	json_object_foreach_safe(known, next, key, value)
