@@ -78,6 +78,8 @@ void rpc_conn_pause_reading(struct rpc_conn *conn, bool paused);
 /* Sets the maximum size of the peer's frames, and of its unread data. The defaults are LIMIT_FRAME_BYTES and
  * LIMIT_RPC_QUEUE_BYTES. Applies from the next frame on, including data that have already arrived. */
 void rpc_conn_set_limits(struct rpc_conn *conn, size_t frame_bytes, size_t queue_bytes);
+/* Ends the limits of a peer without a certificate, after it has authenticated itself in another way. */
+void rpc_conn_trust(struct rpc_conn *conn);
 /* Returns the host name in the certificate of a TLS peer; NULL for unix sockets and peers without a certificate. */
 const char *rpc_conn_peer(const struct rpc_conn *conn);
 /* Returns the user at the other end of a unix socket; (uid_t)-1: not known. */

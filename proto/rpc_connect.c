@@ -133,7 +133,7 @@ static int rpc_connect_tcp(struct rpc_conn *c, struct rpc_connect *attempt)
 
 	if (rc < 0)
 		return rc;
-	if (attempt->tls->join)
+	if (attempt->tls->short_packets)
 		rpc_keep_short(&c->tcp);
 	c->connect_req.data = attempt;
 	return uv_tcp_connect(&c->connect_req, &c->tcp, (struct sockaddr *)&c->address, rpc_on_connected);

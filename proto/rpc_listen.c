@@ -144,6 +144,16 @@ bool rpc__listener_admit_anonymous(struct rpc_conn *c)
 	return true;
 }
 
+void rpc_conn_trust(struct rpc_conn *conn)
+{
+	if (!conn->anonymous || conn->state != RPC_OPEN)
+		return;
+	conn->anonymous = false;
+	conn->listener->anonymous--;
+	uv_timer_stop(&conn->timer);
+	rpc_conn_set_limits(conn, LIMIT_FRAME_BYTES, LIMIT_RPC_QUEUE_BYTES);
+}
+
 void rpc__listener_conn_gone(struct rpc_conn *c)
 {
 	struct rpc_listener *l = c->listener;

@@ -152,7 +152,7 @@ static int tls_verify_join(X509_STORE_CTX *store_ctx, void *arg)
 	return ok > 0;
 }
 
-int tls_context_for_join(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err)
+int tls_context_for_peer(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err)
 {
 	struct tls_context *tls = tls_context_new(err);
 
@@ -169,6 +169,15 @@ int tls_context_for_join(const char *ca_fingerprint_hex, struct tls_context **re
 	SSL_CTX_set_cert_verify_callback(tls->ctx, tls_verify_join, tls);
 	*ret = tls;
 	return 0;
+}
+
+int tls_context_for_join(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err)
+{
+	int rc = tls_context_for_peer(ca_fingerprint_hex, ret, err);
+
+	if (rc == 0)
+		(*ret)->short_packets = true;
+	return rc;
 }
 
 void tls_context_free(struct tls_context *tls)

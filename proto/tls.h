@@ -11,7 +11,8 @@
 struct tls_context {
 	SSL_CTX *ctx;
 	char *cluster_uuid;		  /* NULL: any (join) */
-	bool join;			  /* created by tls_context_for_join() */
+	bool join;			  /* trusts a CA by its fingerprint */
+	bool short_packets;		  /* for a host that checks whether long ones are lost */
 	unsigned char ca_fingerprint[32]; /* join: SHA-256 of the only trusted CA */
 };
 
@@ -24,6 +25,8 @@ int tls_context_load(const char *ca_path, const char *cert_path, const char *key
 /* Creates a context for a client without a certificate: it trusts a server only if the CA in its chain has this SHA-256
  * fingerprint (hexadecimal). */
 int tls_context_for_join(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err);
+/* The same for a host of a peer cluster. */
+int tls_context_for_peer(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err);
 void tls_context_free(struct tls_context *tls);
 
 /* ---- the CA; all PEM ---- */
