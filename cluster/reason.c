@@ -72,6 +72,14 @@ static const struct row {
 	[CODE(HOST_BUSY_BEHIND)] = {3, "queued behind $3 other$+: $2 migration$+ running on $1",
 				    "waits behind $3 other$+: $1 has $2 migration$+ under way"},
 	[CODE(VOLUMES_BEING_MADE)] = {1, "waiting for $1 to create its volumes"},
+	[CODE(PEER_ASKED)] = {1, "waiting for cluster $1 to prepare for it"},
+	[CODE(PEER_SAID)] = {2, "cluster $1: $2"},
+	[CODE(PEER_REMOVED)] = {1, "the peer $1 was deleted"},
+	[CODE(IN_DOUBT)] = {3, "in doubt: $1 does not run here until cluster $2 says whether it has taken it ($3); if "
+			       "$2 is lost for good, see 'clusterctl peer resolve --help'"},
+	[CODE(DOUBT_RESOLVED)] = {1, "an administrator has decided that it belongs to cluster $1"},
+	[CODE(VOLUMES_KEPT)] = {1, "it belongs to cluster $1 now; its volumes here are kept: delete them when it runs "
+				   "there"},
 
 	/* A task has ended: what it came to, or why it did not. */
 	[CODE(MEMORY_CHANGED)] = {2, "$1 has $2 MiB of memory", "$1 has $2 MiB"},

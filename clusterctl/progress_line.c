@@ -72,7 +72,7 @@ static void show_migration(struct progress_line *p, const Gantry__CtlTask *now)
 	/* A change of strategy gets a line that stays. */
 	if (changed(&p->note, m ? m->note : "") && p->note[0] != '\0')
 		say(p, now->task, p->note);
-	if (stage == 0)
+	if (stage == 0 || (now->task->remote && now->task->remote->trouble))
 		news = changed(&p->reason, line) || p->form == PROGRESS_ALL;
 	p->stage = stage;
 	p->round = round;

@@ -18,6 +18,7 @@ json_t *list_rules(const Gantry__CtlModel *m);
 json_t *list_repositories(const Gantry__CtlModel *m);
 json_t *list_backup_plans(const Gantry__CtlModel *m);
 json_t *list_promises(const Gantry__CtlModel *m);
+json_t *list_peers(const Gantry__CtlModel *m);
 json_t *list_notify(const Gantry__CtlModel *m);
 json_t *list_devices(const Gantry__CtlModel *m);
 /* These three need CtlModel.access_lists. */

@@ -398,6 +398,7 @@ static json_t *answer_schema(json_t *schemas, const struct route *r)
 		const ProtobufCMessageDescriptor *answer; /* NULL: a Result */
 	} answered[] = {{"domain_act", &gantry__domain_acted__descriptor},
 			{"migrate_check", &gantry__ctl_migrate_checked__descriptor},
+			{"peer_allow_token", &gantry__ctl_token_made__descriptor},
 			{"who_am_i", &gantry__ctl_me__descriptor},
 			{"setup_ask", &gantry__ctl_setup__descriptor},
 			{"user_add", NULL},

@@ -103,7 +103,14 @@
 #define LIMIT_MIGRATION_SOCKET_BYTES (512u << 10) /* buffer of each local socket in the migration stream */
 #define LIMIT_MIGRATION_CHANNELS 8		  /* data channels per migration */
 #define LIMIT_MIGRATION_DISKS 16		  /* volumes that migrate with a domain, each with its own channel */
-#define LIMIT_IMAGE_RECORD_BYTES (1u << 20)	  /* guest memory, or the header, in one record of a saved image */
+#define LIMIT_PEERS 32				  /* other clusters */
+#define LIMIT_PEER_ADDRESSES 8
+#define LIMIT_PEER_NAMES 64		    /* pools or networks that a peer may use, or that a migration maps */
+#define LIMIT_PEER_MIGRATIONS 16	    /* running migrations from one peer */
+#define LIMIT_PEER_OUTCOMES 64		    /* ended ones that the destination remembers for each peer */
+#define LIMIT_PEER_ID_CHARS 100		    /* identifies a migration between clusters */
+#define LIMIT_PEER_SPEC_BYTES (48u << 10)   /* an offer has to fit into LIMIT_RPC_ANONYMOUS_FRAME_BYTES */
+#define LIMIT_IMAGE_RECORD_BYTES (1u << 20) /* guest memory, or the header, in one record of a saved image */
 #define LIMIT_IMAGE_SILENT_MS 30000 /* a save or restore fails if a pool or QEMU makes no progress for this long */
 #define LIMIT_IMAGE_READS 4	    /* images that one agent inspects at the same time */
 #define LIMIT_SCRATCH_FREE_BYTES (1ull << 30) /* a backup that would leave less on its host's own disk fails */

@@ -95,8 +95,20 @@
 	X(ranges_not_locked, "overlapping writes run at the same time")                                                \
 	X(orphans_forgotten, "a new client or front does not wait for what a former one has begun")
 
+/* The same for tests/unit/clusterd/model/test_peers_random.c. */
+#define PEER_MUTANT_LIST(X)                                                                                            \
+	X(commit_unreleased, "the destination commits before the source has released the domain")                      \
+	X(silence_aborts, "a source in doubt keeps the domain when its peer does not answer")                          \
+	X(late_refusal_aborts, "a source in doubt takes a refusal for the outcome")                                    \
+	X(doubt_aborted, "a source in doubt can abort")                                                                \
+	X(doubt_ends_with_guest, "a domain in doubt is restarted when its guest or its host has died")                 \
+	X(doubt_not_held, "users can stop and start a domain in doubt")                                                \
+	X(taken_is_aborted, "a migration that fails after its commit is reported as aborted")                          \
+	X(waiting_is_arrived, "the source deletes the domain before the destination has committed")
+
 #define MUTANT_ENUM(name, words) MUTANT_##name,
-enum mutant { MUTANT_LIST(MUTANT_ENUM) REPO_MUTANT_LIST(MUTANT_ENUM) REPLICA_MUTANT_LIST(MUTANT_ENUM) MUTANT_COUNT };
+#define ALL_MUTANTS(X) MUTANT_LIST(X) REPO_MUTANT_LIST(X) REPLICA_MUTANT_LIST(X) PEER_MUTANT_LIST(X)
+enum mutant { ALL_MUTANTS(MUTANT_ENUM) MUTANT_COUNT };
 #undef MUTANT_ENUM
 
 #ifdef GANTRY_MUTANTS

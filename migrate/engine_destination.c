@@ -304,7 +304,7 @@ void engine_destination__on_event(struct engine *en, const char *event, const ch
 
 /* ---- the beginning ---- */
 
-static int check_hello(const struct engine *en, const struct rpc_conn *conn, const Gantry__MigrationHello *hello,
+static int check_hosts(const struct engine *en, const struct rpc_conn *conn, const Gantry__MigrationHello *hello,
 		       struct err *err)
 {
 	const Gantry__Task *task = en->goal->task;
@@ -317,6 +317,18 @@ static int check_hello(const struct engine *en, const struct rpc_conn *conn, con
 		return err_set(err, EACCES,
 			       "task %" PRIu64 ": the hello is for host '%.64s' of another cluster or another host",
 			       task->id, hello->destination);
+	return 0;
+}
+
+static int check_hello(const struct engine *en, const struct rpc_conn *conn, const Gantry__MigrationHello *hello,
+		       struct err *err)
+{
+	const Gantry__Task *task = en->goal->task;
+	/* A host of another cluster has no certificate of this one, only the token. */
+	int rc = task->remote ? 0 : check_hosts(en, conn, hello, err);
+
+	if (rc < 0)
+		return rc;
 	if (hello->task_id != task->id || hello->generation != task->generation ||
 	    strcmp(hello->domain_uuid, task->domain_uuid))
 		return err_set(err, ESTALE, "task %" PRIu64 ": the hello is of another task, domain or generation",
@@ -335,6 +347,8 @@ int engine_destination_accept(struct engine *en, struct rpc_conn *conn, const Ga
 	Gantry__MigrationWelcome welcome = GANTRY__MIGRATION_WELCOME__INIT;
 	int rc = check_hello(en, conn, hello, err);
 
+	if (rc == 0)
+		rpc_conn_trust(conn);
 	if (rc == 0 && hello->channel)
 		rc = engine_channels__take(en, conn, hello->channel, err);
 	if (rc < 0 || hello->channel)

@@ -27,6 +27,8 @@ static bool goes_along(const struct engine *en, size_t i)
 {
 	const Gantry__Disk *was = en->goal->spec->disks[i], *is = en->goal->task->arrives_as->disks[i];
 
+	if (en->goal->task->remote)
+		return !was->empty;
 	return strcmp(was->pool, is->pool) != 0 || strcmp(was->volume, is->volume) != 0;
 }
 

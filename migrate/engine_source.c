@@ -127,7 +127,7 @@ void engine_source__send_hello(struct engine *en, struct rpc_conn *conn, uint32_
 	Gantry__MigrationHello hello = GANTRY__MIGRATION_HELLO__INIT;
 	const Gantry__Task *task = en->goal->task;
 
-	hello.task_id = task->id;
+	hello.task_id = task->remote ? task->remote->task_id : task->id;
 	hello.domain_uuid = task->domain_uuid;
 	hello.generation = task->generation;
 	hello.source = en->host;
@@ -361,8 +361,9 @@ int engine_source__call(const struct engine *en, const struct rpc_callbacks *cb,
 	bool other = *g->other_address && en->relinks && en->relinks % 2 == 0;
 
 	return rpc_connect_tls(en->loop, other ? g->other_address : g->peer_address, PORT_MIGRATION, en->tls,
-			       g->peer_host, en->relinks ? RECONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS,
-			       1u << FRAME_MIGRATION, cb, data, ret, err);
+			       g->task->remote ? g->task->remote->host : g->peer_host,
+			       en->relinks ? RECONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS, 1u << FRAME_MIGRATION, cb, data,
+			       ret, err);
 }
 
 int engine_source__connect(struct engine *en, struct err *err)

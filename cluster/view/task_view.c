@@ -79,7 +79,7 @@ char *task_migration_line(const Gantry__CtlTask *now)
 	Gantry__MigrationStage stage = task_stage(now);
 	struct buf line = {0};
 
-	if (stage == GANTRY__MIGRATION_STAGE__STAGE_NONE)
+	if (stage == GANTRY__MIGRATION_STAGE__STAGE_NONE || (now->task->remote && now->task->remote->trouble))
 		return str_dup(now->task->reason[0] ? now->task->reason : "waiting for its turn");
 	buf_printf(&line, "stage %d/%d %s", (int)stage, TASK_STAGES, task_stage_word(stage));
 	/* The last progress of the copy is outdated once the domain runs on its new host, unless post-copy continues.

@@ -11,6 +11,7 @@
 #include "clusterctl/task_wait.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
+#include "proto/pb.h"
 
 /* Accepts xl's options, so that old scripts work; options with a different meaning are an error. */
 static int take_xl_options(struct invocation *inv)
@@ -51,6 +52,28 @@ static int run_with_disks(struct invocation *inv, const char *domain, const char
 	return rc == 0 && way == DISKS_AFTER ? migrate_move_disks(inv, storage) : rc;
 }
 
+/* The other cluster knows its hosts, pools and networks. */
+static int run_to_cluster(struct invocation *inv, const Gantry__MigrationOptions *read)
+{
+	const char *host = inv->n_args > 1 ? inv->args[1] : "";
+	Gantry__MigrationOptions *o;
+	int rc;
+
+	if (!*invocation_option(inv, "to-cluster") || invocation_option(inv, "all") || invocation_option(inv, "cold"))
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "--to-cluster needs the name of a peer, and a single running domain");
+	o = pb_clone(read);
+	pb_set_string(&o->cluster, invocation_option(inv, "to-cluster"));
+	if (invocation_option(inv, "storage"))
+		cmd_split_list(invocation_option(inv, "storage"), &o->pools, &o->n_pools);
+	if (invocation_option(inv, "network"))
+		cmd_split_list(invocation_option(inv, "network"), &o->networks, &o->n_networks);
+	rc = invocation_option(inv, "dry-run") ? migrate_check_run(inv, inv->args[0], host, o)
+					       : run_live(inv, inv->args[0], host, o);
+	gantry__migration_options__free_unpacked(o, NULL);
+	return rc;
+}
+
 /* xl's users name hosts as ssh does, by address or with a domain. Owner of *ret: caller. */
 static int host_name(struct invocation *inv, const char *text, char **ret)
 {
@@ -87,6 +110,10 @@ int cmd_migrate(struct invocation *inv)
 
 	if (rc == 0)
 		rc = take_xl_options(inv);
+	if (rc == 0 && invocation_option(inv, "to-cluster"))
+		return run_to_cluster(inv, &options);
+	if (rc == 0 && invocation_option(inv, "network"))
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--network is only for --to-cluster");
 	if (rc == 0)
 		rc = host_name(inv, inv->n_args > 1 ? inv->args[1] : "", &host);
 	if (rc < 0)

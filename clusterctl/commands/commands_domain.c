@@ -184,7 +184,8 @@ const struct command commands_domain[] = {
 	 .summary = "Migrate a running domain to another host, or all domains of a host",
 	 .details = "Without HOST the cluster chooses one and explains the choice. Progress goes to stderr, the result "
 		    "to stdout. If the migration fails,\nthe domain continues on its old host.\n\n  clusterctl migrate "
-		    "web1 hostB --max-downtime 50 --deadline 10m\n  clusterctl migrate --all hostA",
+		    "web1 hostB --max-downtime 50 --deadline 10m\n  clusterctl migrate --all hostA\n"
+		    "  clusterctl migrate web1 --to-cluster south --storage ssd --network lan",
 	 .options = {{"all", 'a', NULL, "migrate --all FROM [TO]: all running domains of host FROM", ARG_NONE},
 		     {"force", 0, NULL, "migrate even if HOST is cordoned or a rule forbids it", ARG_NONE},
 		     {"dry-run", 'N', NULL,
@@ -197,6 +198,10 @@ const struct command commands_domain[] = {
 		      "do not use post-copy: the guest continues on HOST only with all of its memory there", ARG_NONE},
 		     {"offline", 0, NULL, "pause the guest during the whole copy", ARG_NONE},
 		     {"storage", 0, "POOL", "also move its disks to this pool", ARG_POOL},
+		     {"to-cluster", 0, "PEER", "migrate it with its disks to another cluster; see 'peer add'",
+		      ARG_TEXT},
+		     {"network", 0, "NETWORK", "--to-cluster: its network there, or HERE=THERE,...; also for --storage",
+		      ARG_TEXT},
 		     {"cold", 0, NULL, "migrate a stopped domain", ARG_NONE},
 		     {"paused", 'p', NULL, "leave it paused on the destination", ARG_NONE},
 		     {"bandwidth", 0, "RATE", "maximum bandwidth per second, such as 100M", ARG_TEXT},

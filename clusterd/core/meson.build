@@ -29,6 +29,7 @@ clusterd_core_sources = files(
   'model/images/model_snapshot.c', 'model/images/saved_images.c',
   'model/migrations/migration_check.c', 'model/migrations/model_migrate.c', 'model/migrations/model_migrate_disks.c',
   'model/migrations/model_migrate_policy.c', 'model/migrations/model_migrate_queue.c',
+  'model/migrations/model_arrival.c', 'model/migrations/model_departure.c', 'model/migrations/peers.c',
   'model/volumes/model_periodic.c', 'model/volumes/model_periodic_goals.c',
   'model/volumes/model_copies.c', 'model/volumes/model_copies_move.c',
   'model/volumes/model_pools.c', 'model/volumes/model_storage.c',

@@ -96,7 +96,7 @@ struct api_request *api__request_new(struct api_client *client, uint64_t id)
 	return r;
 }
 
-static void request_free(struct api_request *r)
+void api__request_free(struct api_request *r)
 {
 	if (r->client) {
 		struct api_request **at = &r->client->requests;
@@ -143,7 +143,7 @@ void api__on_result(void *data, const Gantry__CommandResult *result)
 
 	/* clusterd ends its API before it gives up the commands that wait. */
 	if (!r->api) {
-		request_free(r);
+		api__request_free(r);
 		return;
 	}
 	api__audit_unlogged(r, result);
@@ -151,7 +151,7 @@ void api__on_result(void *data, const Gantry__CommandResult *result)
 		r->then(r, result);
 	else if (r->client)
 		api__answer_result(r, result);
-	request_free(r);
+	api__request_free(r);
 }
 
 void api__propose(struct api_request *r, Gantry__Command *command)
@@ -190,6 +190,7 @@ static const char *refusal(struct api_client *client, const Gantry__CtlMessage *
 		return NULL;
 	if (!peer)
 		return m->body_case == GANTRY__CTL_MESSAGE__BODY_JOIN ||
+				       m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_CALL ||
 				       m->body_case == GANTRY__CTL_MESSAGE__BODY_HOST_CHECK
 			       ? NULL
 			       : "without the certificate of a cluster host only joining is allowed: run this on a "
@@ -270,6 +271,10 @@ static void on_other(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_FACTORS)
 		api__on_factors(client, m->id, m->factors);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_ALLOW_TOKEN)
+		api__on_peer_allow(client, m->id, m->peer_allow_token);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_CALL)
+		api__on_peer_call(client, m->id, m->peer_call);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_OIDC_ASK)
 		api__on_oidc_ask(client, m->id, m->oidc_ask);
 	else

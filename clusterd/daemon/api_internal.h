@@ -26,6 +26,7 @@
  *   api_backup.c    the cluster's state and keys, for a backup
  *   api_fence.c     tests of fence devices
  *   api_notify.c    tests of notification targets
+ *   api_peers.c     tokens for other clusters, their requests, and checks of migrations to them
  *   api_usage.c     the usage history
  *   api_whatif.c    predicts host failures, and explains the planner's decisions
  *   api_migrate_check.c  checks a migration; the CPU model of guests */
@@ -135,6 +136,7 @@ struct api {
 	struct api_fence_test *fence_tests;
 	struct api_transfers *transfers;
 	struct api_check *checks; /* running checks of migrations */
+	unsigned n_peer_checks;	  /* the same, to other clusters */
 	struct api_usage *usage;  /* questions that wait for the usage history's file */
 	bool closing;
 	uv_timer_t review;	  /* checks users' tokens and rights regularly */
@@ -169,6 +171,13 @@ int api__check_factor(struct api *api, const Gantry__CtlLogin *login, Gantry__Fa
 /* An api_request.then after -ENOKEY: sends the factors of the user r->name, and a challenge. */
 void api__ask_for_factor(struct api_request *r, const Gantry__CommandResult *result);
 void api__factors_free(struct api *api);
+
+/* ---- api_peers.c */
+void api__on_peer_allow(struct api_client *client, uint64_t id, const Gantry__CtlPeerAllow *asked);
+void api__on_peer_call(struct api_client *client, uint64_t id, const Gantry__CtlPeerCall *call);
+/* Checks a migration of the domain to another cluster. */
+void api__on_peer_check(struct api_client *client, uint64_t id, const Gantry__Domain *d,
+			const Gantry__CtlMigrateCheck *asked);
 
 /* ---- api_oidc.c */
 /* origin: the client's address, for the limits. */
@@ -224,6 +233,8 @@ void api__error(struct api_client *client, uint64_t id, Gantry__Status status, c
 struct api_request *api__request_new(struct api_client *client, uint64_t id);
 /* The same for a request that was received earlier. Copies `by`. */
 struct api_request *api__request_later(struct api_client *client, uint64_t id, const Gantry__Actor *by);
+/* Ends a request that was answered without a proposal. */
+void api__request_free(struct api_request *r);
 /* Proposes the command, and sends the result to the client if it is still connected. */
 void api__propose(struct api_request *r, Gantry__Command *command);
 /* Ends the request with this result, without proposing anything. */
@@ -253,6 +264,8 @@ void api__logins_close(struct api *api);
 void api__watches_free(struct api_client *client);
 /* Ends the client's watches and sends it the reason. */
 void api__watches_end(struct api_client *client, const char *why);
+/* An api_request.then: sends the token r->secret, whose name is r->name. */
+void api__send_token(struct api_request *r, const Gantry__CommandResult *result);
 /* Returns false if the request is not one of api_users.c. */
 bool api__on_users(struct api_client *client, const Gantry__CtlMessage *m);
 /* Marks the secret parameters of fence devices in a command, whether or not the client has. command may be NULL. */

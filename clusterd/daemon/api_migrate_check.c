@@ -294,7 +294,7 @@ static bool agent_is_there(const struct model *m, const char *host)
 
 static unsigned under_way(const struct api *api)
 {
-	unsigned n = 0;
+	unsigned n = api->n_peer_checks;
 
 	for (const struct api_check *c = api->checks; c; c = c->next)
 		n++;
@@ -368,6 +368,10 @@ void api__on_migrate_check(struct api_client *client, uint64_t id, const Gantry_
 	if (under_way(api) >= LIMIT_API_CHECKS) {
 		api__error(client, id, STATUS(RETRY), "%d migrations are being checked already: try again",
 			   LIMIT_API_CHECKS);
+		return;
+	}
+	if (asked->options && *asked->options->cluster) {
+		api__on_peer_check(client, id, d, asked);
 		return;
 	}
 	if (!*asked->destination && !choose_destination(m, d, &chosen, &findings)) {

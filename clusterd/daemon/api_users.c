@@ -73,7 +73,7 @@ static void set_user(struct api_request *r, const char *name, const char *hash, 
 	api__propose(r, &command);
 }
 
-static void send_token(struct api_request *r, const Gantry__CommandResult *result)
+void api__send_token(struct api_request *r, const Gantry__CommandResult *result)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlTokenMade made = GANTRY__CTL_TOKEN_MADE__INIT;
@@ -112,7 +112,7 @@ static void add_token(struct api_request *r, const char *name, const char *user,
 	command.body_case = GANTRY__COMMAND__BODY_TOKEN_ADD;
 	command.token_add = &add;
 	r->secret = str_dup(secret);
-	r->then = send_token;
+	r->then = api__send_token;
 	api__propose(r, &command);
 }
 

@@ -274,6 +274,8 @@ static const char *action_of_its_command(const Gantry__CtlMessage *m)
 	case GANTRY__CTL_MESSAGE__BODY_TOKEN_MAKE:
 	case GANTRY__CTL_MESSAGE__BODY_OWN_TOKEN:
 		return "token_add";
+	case GANTRY__CTL_MESSAGE__BODY_PEER_ALLOW_TOKEN:
+		return "peer_allow";
 	case GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN:
 		return "volume_export";
 	case GANTRY__CTL_MESSAGE__BODY_FACTORS:

@@ -14,6 +14,7 @@
 #include "clusterd/daemon/copy_keeper.h"
 #include "clusterd/daemon/cluster_node.h"
 #include "clusterd/daemon/notify_keeper.h"
+#include "clusterd/daemon/peer_keeper.h"
 #include "clusterd/daemon/proof_keeper.h"
 #include "clusterd/daemon/quorum_link.h"
 #include "clusterd/daemon/usage_sync.h"
@@ -41,6 +42,7 @@ struct daemon_parts {
 	struct proof_keeper *proofs;
 	struct copy_keeper *copies;
 	struct notify_keeper *notices;
+	struct peer_keeper *peers;
 	uv_timer_t tls_retry;
 	bool logged_tls;
 	size_t n_hosts;
@@ -323,6 +325,7 @@ int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, struct daem
 	parts->keeper = backup_keeper_new(loop, parts->node);
 	parts->proofs = proof_keeper_new(loop, parts->node);
 	parts->notices = notify_keeper_new(loop, parts->node);
+	parts->peers = peer_keeper_new(loop, parts->node);
 	*ret = parts;
 	/* If this fails, the caller has to call daemon_parts_stop(). */
 	return start_api(parts, err);
@@ -341,6 +344,7 @@ static void all_stopped(void *data)
 	copy_keeper_free(parts->copies);
 	proof_keeper_free(parts->proofs);
 	notify_keeper_free(parts->notices);
+	peer_keeper_free(parts->peers);
 	cluster_node_free(parts->node);
 	free(parts);
 	on_stopped(stopped_data);
@@ -369,7 +373,7 @@ void daemon_parts_stop(struct daemon_parts *parts, void (*on_stopped)(void *data
 {
 	parts->on_stopped = on_stopped;
 	parts->stopped_data = data;
-	parts->open_parts = 9;
+	parts->open_parts = 10;
 	audit_peers_close(parts->audit_peers, part_stopped, parts);
 	usage_sync_close(parts->usage, usage_stopped, parts);
 	uv_close((uv_handle_t *)&parts->tls_retry, on_timer_closed);
@@ -380,6 +384,7 @@ void daemon_parts_stop(struct daemon_parts *parts, void (*on_stopped)(void *data
 	copy_keeper_close(parts->copies, part_stopped, parts);
 	proof_keeper_close(parts->proofs, part_stopped, parts);
 	notify_keeper_close(parts->notices, part_stopped, parts);
+	peer_keeper_close(parts->peers, part_stopped, parts);
 	/* The parts end in any order. So the node calls none of them from now on, and is freed after the last one. */
 	cluster_node_close(parts->node, part_stopped, parts);
 }

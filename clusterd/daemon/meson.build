@@ -11,6 +11,7 @@ clusterd_daemon_sources = ['agent_link.c', 'goals_sender.c', 'api.c', 'api_acces
   'api_tpm_keys.c', 'backup_keeper.c',
   'copy_keeper.c', 'keeper.c',
   'api_notify.c', 'notify_keeper.c',
+  'api_peers.c', 'peer_call.c', 'peer_keeper.c',
   'cluster_node.c', 'corosync_config.c', 'cpg_bundle.c', 'cpg_exits.c', 'cpg_link.c', 'cpg_view.c', 'daemon_parts.c',
   'fence_runner.c', 'join_tokens.c', 'member_links.c', 'metrics_only.c', 'model_page.c', 'pam_check.c',
   'place_asks.c', 'proof_keeper.c', 'quorum_link.c', 'soft_state.c', 'store.c']

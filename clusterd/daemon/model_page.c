@@ -354,6 +354,9 @@ static Gantry__ClusterModel *copy_settings(const struct page *p)
 	settings.notify = NULL;
 	copy = pb_clone(&settings);
 	secrets_hide(copy);
+	for (size_t i = 0; i < copy->n_peers; i++)
+		while (copy->peers[i]->n_outcomes)
+			PB_REMOVE(copy->peers[i], outcomes, copy->peers[i]->n_outcomes - 1);
 	for (size_t i = 0; p->request->fence_secrets && i < state->n_repositories; i++) {
 		const Gantry__Repository *r = state->repositories[i];
 

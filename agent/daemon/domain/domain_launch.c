@@ -195,10 +195,13 @@ bool domain_launch_disk_needs_root(const struct domain *d, const Gantry__Disk *d
  * by post-copy. */
 static bool can_change_user(const struct domain *d)
 {
+	const Gantry__MigrationGoal *migration = host_migration_goal(d->host, d->uuid);
+
 	for (size_t i = 0; i < d->spec->n_disks; i++)
 		if (domain_launch_disk_needs_root(d, d->spec->disks[i]))
 			return false;
-	return !d->life.run.copy || post_copy_for_all();
+	/* What another cluster sends is not for root to read, and needs no post-copy. */
+	return !d->life.run.copy || post_copy_for_all() || (migration && migration->task->remote);
 }
 
 /* Usually the same on every host, and never a uid that another QEMU here has. */

@@ -66,6 +66,17 @@ static bool agent_clients_is_member(const struct client *c)
 	return member;
 }
 
+/* A host of another cluster has no certificate. It may only open the channels of a migration, with its token. */
+static bool agent_clients_is_foreign(const struct client *c)
+{
+	return c->remote && c->conn && !rpc_conn_peer(c->conn);
+}
+
+static bool agent_clients_expects_foreign(const struct host *h)
+{
+	return h->goals && h->goals->other_clusters;
+}
+
 static void agent_clients_refuse_stranger(struct client *c)
 {
 	rpc_conn_close(c->conn, c->host->goals ? "the host that asks does not belong to the cluster"
@@ -200,7 +211,9 @@ static void agent_clients_on_agent(struct client *c, Gantry__AgentMessage *messa
 static int agent_clients_channel(struct client *c, struct err *err)
 {
 	/* The source's goals may be newer than those of this host. */
-	int rc = agent_clients_is_member(c) ? migration_host_accept(c->host, c->conn, c->hello, err) : 1;
+	int rc = agent_clients_is_member(c) || agent_clients_is_foreign(c)
+			 ? migration_host_accept(c->host, c->conn, c->hello, err)
+			 : 1;
 
 	if (rc == 0) {
 		/* The engine has set its own callbacks: on_close is not called here any more. */
@@ -217,12 +230,13 @@ static void agent_clients_refuse_channel(struct client *c, const char *why)
 	rpc_conn_close(c->conn, why);
 }
 
-static size_t agent_clients_held(const struct agent *a)
+/* Counts the waiting channels of the same kind, so that strangers do not take the places of the cluster's hosts. */
+static size_t agent_clients_held(const struct client *like)
 {
 	size_t n = 0;
 
-	for (struct client *c = a->host.clients; c; c = c->next)
-		n += c->hello != NULL;
+	for (struct client *c = like->host->clients; c; c = c->next)
+		n += c->hello && agent_clients_is_foreign(c) == agent_clients_is_foreign(like);
 	return n;
 }
 
@@ -248,7 +262,7 @@ static void agent_clients_on_migration(struct client *c, const struct frame *fra
 		agent_clients_probe(c);
 	} else if (!message || message->body_case != GANTRY__MIGRATION_MESSAGE__BODY_HELLO || c->hello) {
 		agent_clients_refuse_channel(c, "a migration channel begins with its hello and waits for the answer");
-	} else if (agent_clients_held(agent_of(c->host)) >= LIMIT_AGENT_CHANNELS_HELD) {
+	} else if (agent_clients_held(c) >= LIMIT_AGENT_CHANNELS_HELD) {
 		agent_clients_refuse_channel(c, "too many migration channels are waiting here; try again");
 	} else {
 		c->hello = TAKE_PTR(message->hello);
@@ -286,7 +300,7 @@ static void agent_clients_on_frame(struct rpc_conn *conn, const struct frame *fr
 		agent_clients_on_migration(c, frame);
 		return;
 	}
-	if (frame->kind != FRAME_AGENT) {
+	if (frame->kind != FRAME_AGENT || agent_clients_is_foreign(c)) {
 		rpc_conn_close(conn, "this kind of frame is not valid here");
 		return;
 	}
@@ -331,7 +345,16 @@ static void agent_clients_on_drain(struct rpc_conn *conn, void *data)
 	vnc_relay_client_drained(data);
 }
 
+static void agent_clients_on_open(struct rpc_conn *conn, void *data)
+{
+	const struct client *c = data;
+
+	if (agent_clients_is_foreign(c) && !agent_clients_expects_foreign(c->host))
+		rpc_conn_turn_away(conn, "this host requires a certificate of its cluster");
+}
+
 static const struct rpc_callbacks client_callbacks = {
+	.on_open = agent_clients_on_open,
 	.on_frame = agent_clients_on_frame,
 	.on_drain = agent_clients_on_drain,
 	.on_close = agent_clients_on_close,
@@ -366,8 +389,8 @@ int agent_clients_listen(struct agent *a, struct err *err)
 			       err);
 }
 
-/* Without a configured list the hosts of the cluster are allowed. As long as the goals name none, the certificates
- * alone decide. */
+/* Without a configured list the hosts of the cluster are allowed. As long as the goals name none, or if other
+ * clusters may send domains, the certificates and tokens alone decide. */
 static bool agent_clients_is_allowed(const struct agent *a, const char *ip)
 {
 	const struct hostconf *conf = &a->host.conf;
@@ -383,7 +406,7 @@ static bool agent_clients_is_allowed(const struct agent *a, const char *ip)
 		if (ip_prefix_has(a->host.goals->peers[i]->address, ip) ||
 		    ip_prefix_has(a->host.goals->peers[i]->migration_address, ip))
 			return true;
-	return !a->host.goals || a->host.goals->n_peers == 0;
+	return !a->host.goals || a->host.goals->n_peers == 0 || agent_clients_expects_foreign(&a->host);
 }
 
 static bool agent_clients_admit(void *data, const char *ip)
@@ -410,8 +433,8 @@ static int agent_clients_listen_at(struct agent *a, const char *address, struct 
 
 	if (*ret || *address == '\0')
 		return 0;
-	rc = rpc_listen_tls(a->host.loop, address, PORT_MIGRATION, a->host.tls, true, kinds, agent_clients_on_remote, a,
-			    ret, err);
+	rc = rpc_listen_tls(a->host.loop, address, PORT_MIGRATION, a->host.tls, false, kinds, agent_clients_on_remote,
+			    a, ret, err);
 	if (rc < 0)
 		return rc;
 	rpc_listener_set_admit(*ret, agent_clients_admit);

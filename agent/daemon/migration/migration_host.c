@@ -24,6 +24,7 @@ struct migration {
 	Gantry__MigrationGoal *goal; /* the newest task seen */
 	char *uuid;
 	struct engine *engine;		 /* NULL: not created yet, or already freed */
+	struct tls_context *peer_tls;	 /* source: trusts the destination's cluster; NULL: that is this one */
 	Gantry__MigrationReport *report; /* the engine's last report, completed by the agent */
 	bool tried;			 /* the engine was created, or that has failed: there is never a second one */
 	bool reserve_wanted, hand_over_wanted;
@@ -150,7 +151,7 @@ static struct engine_options migration_host_options(const struct migration *m)
 		.cluster_uuid = m->host->goals->cluster_uuid,
 		.host = m->host->conf.name,
 		.qemu_version_text = m->host->accel.qemu_version_text,
-		.tls = m->host->tls,
+		.tls = m->peer_tls ?: m->host->tls,
 	};
 }
 
@@ -164,7 +165,7 @@ static bool migration_host_may_wait(struct migration *m)
 static void migration_host_start_source(struct migration *m)
 {
 	struct domain *d = host_find_domain(m->host, m->uuid);
-	struct engine_options options = migration_host_options(m);
+	struct engine_options options;
 	Gantry__MigrationPrediction *prediction;
 	struct err err;
 	bool outgoing;
@@ -202,6 +203,11 @@ static void migration_host_start_source(struct migration *m)
 		migration_host_fail(m, DOMAIN_MEMORY_SENT);
 		return;
 	}
+	if (m->goal->task->remote && tls_context_for_peer(m->goal->peer_fingerprint, &m->peer_tls, &err) < 0) {
+		migration_host_fail(m, err.text);
+		return;
+	}
+	options = migration_host_options(m);
 	rc = domain_event(d, (struct life_event){.kind = LIFE_LEAVES, .task_id = m->task_id}, &err);
 	options.prediction = prediction = guest_measure_predict(d, m->goal->known_bandwidth_bytes_per_s,
 								m->goal->bandwidth_bytes_per_s, m->goal->task->options);
@@ -327,10 +333,12 @@ static void migration_host_hand_over(struct migration *m)
 	if (!d->leases) {
 		rc = err_set(&err, ENOLCK, "domain '%s': this agent does not hold its leases", d->name);
 	} else {
+		/* No host of another cluster ever uses these volumes. */
+		const char *next = m->goal->task->remote ? m->host->conf.name : m->goal->peer_host;
+
 		domain_event(d, (struct life_event){.kind = LIFE_HANDS_OVER}, NULL);
 		d->life.pending++;
-		rc = storage_leases_hand_over(d->leases, m->goal->peer_host, m->goal->task->generation,
-					      migration_host_handed, d);
+		rc = storage_leases_hand_over(d->leases, next, m->goal->task->generation, migration_host_handed, d);
 		if (rc == 0)
 			return;
 		d->life.pending--;
@@ -561,6 +569,7 @@ static void migration_host_free(struct migration *m)
 {
 	if (m->engine)
 		engine_free(m->engine);
+	tls_context_free(m->peer_tls);
 	gantry__migration_goal__free_unpacked(m->goal, NULL);
 	gantry__migration_report__free_unpacked(m->report, NULL);
 	free(m->uuid);
@@ -616,7 +625,8 @@ int migration_host_accept(struct host *h, struct rpc_conn *conn, const Gantry__M
 {
 	struct migration *m = migration_host_find(h, hello->task_id);
 
-	if (!m || (!m->tried && m->incoming))
+	/* A host without a certificate learns nothing about the migrations within this cluster. */
+	if (!m || (!m->tried && m->incoming) || (!rpc_conn_peer(conn) && !m->goal->task->remote))
 		return 1;
 	if (!m->engine || !m->incoming || (m->decided && !m->goal->task->post_copy))
 		return err_set(err, ENOENT, "task %" PRIu64 " is not (or no longer) to be received by host '%s'",

@@ -2,6 +2,7 @@
  * then domains (to be started). A proposal is not repeated until the model has changed there, the proposal was refused,
  * or some time has passed. */
 #include "clusterd/core/manager/manager_internal.h"
+#include "clusterd/core/model/migrations/peers.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -286,8 +287,9 @@ static void decide_task(struct manager *mgr, const struct model *m, const Gantry
 {
 	const Gantry__Host *source, *destination;
 	char reason[2 * LIMIT_NAME_CHARS];
+	bool source_ok, destination_ok;
 
-	if (j->kind != KIND(MIGRATE) || j->state != TASK(RUNNING) || j->committed)
+	if (j->kind != KIND(MIGRATE) || j->state != TASK(RUNNING) || j->committed || peer_in_doubt(j))
 		return;
 	if (j->cancel_requested) {
 		why_cancelled(m, j, reason, sizeof(reason));
@@ -296,9 +298,12 @@ static void decide_task(struct manager *mgr, const struct model *m, const Gantry
 	}
 	source = model_host(m, j->source);
 	destination = model_host(m, j->destination);
-	if (source && source->state == HOST(ONLINE) && destination && destination->state == HOST(ONLINE))
+	/* Each cluster watches its own host. */
+	source_ok = (source && source->state == HOST(ONLINE)) || (j->remote && j->remote->incoming);
+	destination_ok = (destination && destination->state == HOST(ONLINE)) || (j->remote && !j->remote->incoming);
+	if (source_ok && destination_ok)
 		return;
-	if (!destination || destination->state != HOST(ONLINE))
+	if (!destination_ok)
 		snprintf(reason, sizeof(reason), "the destination %s is %s", j->destination,
 			 destination ? model_host_state_string(destination->state) : "removed");
 	else

@@ -62,6 +62,8 @@ static bool starts(const Gantry__Command *c, struct start *ret)
 	const Gantry__CmdDomainCreate *create = c->domain_create;
 	const Gantry__CmdDomainStart *start = c->domain_start;
 	const Gantry__CmdDomainRestore *restore = c->domain_restore;
+	const Gantry__PeerOffer *offer =
+		c->body_case == GANTRY__COMMAND__BODY_PEER_ASK && c->peer_ask->ask ? c->peer_ask->ask->offer : NULL;
 
 	if (c->body_case == GANTRY__COMMAND__BODY_DOMAIN_CREATE)
 		*ret = (struct start){"", create->spec, create->host, create->no_ha,
@@ -70,6 +72,8 @@ static bool starts(const Gantry__Command *c, struct start *ret)
 		*ret = (struct start){start->domain, NULL, start->host, false, start->break_reserve};
 	else if (c->body_case == GANTRY__COMMAND__BODY_DOMAIN_RESTORE)
 		*ret = (struct start){restore->image, restore->spec, restore->host, false, restore->break_reserve};
+	else if (offer)
+		*ret = (struct start){"", offer->spec, offer->destination, !offer->ha, false};
 	else
 		return false;
 	return !ret->breaks;
@@ -166,6 +170,7 @@ bool node__asks_planner(const Gantry__Command *c, unsigned by)
 
 	return (by & BY_USER && starts(c, &start)) ||
 	       (c->body_case == GANTRY__COMMAND__BODY_MIGRATE_START &&
+		!(c->migrate_start->options && *c->migrate_start->options->cluster) &&
 		(!*c->migrate_start->destination || is_named(c, by))) ||
 	       (c->body_case == GANTRY__COMMAND__BODY_RULE_ADD && c->rule_add->rule) ||
 	       c->body_case == GANTRY__COMMAND__BODY_CLUSTER_APPLY || c->body_case == GANTRY__COMMAND__BODY_ROLL_START;

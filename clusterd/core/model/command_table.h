@@ -142,7 +142,7 @@
 	/* tasks, migrations */ \
 	ROW(MIGRATE_START,    migrate_start,    BY_USER | BY_LEADER, \
 	    NEW_IF(*c->why || c->balance || c->at_once || \
-		   (c->options && (c->options->to_cordoned || *c->options->storage))), \
+		   (c->options && (c->options->to_cordoned || *c->options->storage || *c->options->cluster))), \
 	    NAMED(c->domain) ? ANY : NONE, "migrating a domain") \
 	ROW(MIGRATE_COMMIT,   migrate_commit,   BY_HOST,             LEVEL_0_1,  TASK_ID(c->task_id), \
 	    "committing a migration") \
@@ -156,6 +156,17 @@
 	    "ending a task") \
 	ROW(TASK_CANCEL,      task_cancel,      BY_USER,             LEVEL_0_1,  TASK_ID(c->task_id), \
 	    "cancelling a task") \
+	/* other clusters */ \
+	ROW(PEER_ADD,         peer_add,         BY_USER,             LEVEL_0_2,  ANY,  "adding a peer cluster") \
+	ROW(PEER_ALLOW,       peer_allow,       BY_HOST,             LEVEL_0_2,  ANY,  "allowing a peer cluster") \
+	ROW(PEER_DELETE,      peer_delete,      BY_USER,             LEVEL_0_2,  ANY,  "deleting a peer cluster") \
+	ROW(PEER_ASK,         peer_ask,         BY_HOST,             LEVEL_0_2,  ANY, \
+	    "taking a request of a peer cluster") \
+	ROW(PEER_RELEASE,     peer_release,     BY_HOST,             LEVEL_0_2,  TASK_ID(c->task_id), \
+	    "releasing a domain to a peer cluster") \
+	ROW(PEER_ANSWER,      peer_answer,      BY_HOST,             LEVEL_0_2,  ANY, \
+	    "taking an answer of a peer cluster") \
+	ROW(PEER_RESOLVE,     peer_resolve,     BY_USER,             LEVEL_0_2,  ANY,  "resolving a domain in doubt") \
 	/* saved images, snapshots */ \
 	ROW(DOMAIN_SAVE,      domain_save,      BY_USER | BY_LEADER, LEVEL_0_1,  ANY,  "saving a domain") \
 	ROW(DOMAIN_RESTORE,   domain_restore,   BY_USER,             with_specs(LEVEL_0_1, &c->spec, 1), ANY, \

@@ -97,12 +97,14 @@ static int apply_checked(struct model_apply *a)
 				     level_release(needed));
 	if (!row)
 		return model__refuse(a, STATUS(BAD_DATA), "a command without a body");
-	rc = row->handle(a);
+	rc = model__peers_hold(a) ?: row->handle(a);
 	if (!rc) {
 		note_proposer(a);
 		note_actor(a, first_task, first_event);
 		model__note_revision(a);
 	}
+	if (!rc && a->arrivals_ended)
+		model__arrivals_sweep(a);
 	if (!rc && a->migrations_changed)
 		model__migrations_next(a);
 	if (!rc && a->clones_changed)

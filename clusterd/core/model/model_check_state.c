@@ -8,6 +8,7 @@
 #include "cluster/derived.h"
 #include "cluster/pool_kind.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
+#include "clusterd/core/model/migrations/peers.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/cleanup.h"
 
@@ -230,6 +231,9 @@ static void migrations(struct look *l)
 						  ? model_domain_by_uuid(l->m, j->domain_uuid)
 						  : NULL;
 
+		/* Between clusters, a domain has no host before it arrives, and may lose it while it is in doubt. */
+		if (d && !*d->host && (d->arriving || peer_in_doubt(j)) && d->state == DOM(STOPPED))
+			continue;
 		if (d && (!model_is(d->host, j->committed ? j->destination : j->source) ||
 			  d->generation + !j->committed != j->generation))
 			fault(l, "task %llu: %s has generation %llu of %s", (unsigned long long)j->id, d->host,

@@ -71,7 +71,8 @@ static void goal_of_migration(const struct model *m, Gantry__AgentGoals *goals, 
 	const Gantry__Host *peer = model_host(m, peer_name);
 	Gantry__MigrationGoal *g;
 
-	if (!d)
+	/* A domain in doubt may have ended. */
+	if (!d || (peer_in_doubt(task) && !*d->host))
 		return;
 	g = PB_NEW(Gantry__MigrationGoal, gantry__migration_goal__init);
 	g->task = (Gantry__Task *)task;
@@ -84,6 +85,10 @@ static void goal_of_migration(const struct model *m, Gantry__AgentGoals *goals, 
 	g->bandwidth_bytes_per_s = incoming ? 0 : model__migration_bandwidth(m, task);
 	g->known_bandwidth_bytes_per_s = incoming ? 0 : migration_check_bandwidth(m, task->source, task->destination);
 	g->source_generation = task->generation - 1;
+	if (task->remote && !incoming) {
+		g->peer_address = task->remote->address;
+		g->peer_fingerprint = model_peer(m, task->remote->peer)->fingerprint;
+	}
 	PB_APPEND(goals, migrations, g);
 }
 
@@ -148,6 +153,7 @@ Gantry__AgentGoals *model_goals_view(const struct model *m, const char *host, ui
 	goals->backup_bandwidth_bytes_per_s = SETTING(m->state, BACKUP_BANDWIDTH);
 	goals->cluster_name = m->state->cluster_name;
 	goals->cluster_uuid = m->state->cluster_uuid;
+	goals->other_clusters = model_peers_may_send(m);
 	goals_of_domains(m, goals, host);
 	goals_of_tasks(m, goals, host);
 	goals_of_storage(m, goals, host);

@@ -65,6 +65,7 @@ struct model_apply {
 	uint64_t index, epoch;
 	Gantry__CommandResult *result;
 	bool migrations_changed; /* a migration or a limit has changed: others may begin */
+	bool arrivals_ended;	 /* a migration from another cluster has ended */
 	bool clones_changed;	 /* something that a clone waits for has ended */
 	uint64_t done_task;	 /* the first task that this command has completed */
 	struct why **whys;	 /* all reasons created for this command */

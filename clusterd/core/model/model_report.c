@@ -5,6 +5,7 @@
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/periodic.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
@@ -201,6 +202,14 @@ static void add_commit(struct findings *f, const Gantry__Task *task, const Gantr
 	c->migrate_commit->post_copy = reported->post_copy;
 }
 
+static void add_release(struct findings *f, const Gantry__Task *task)
+{
+	Gantry__Command *c = add(f, GANTRY__COMMAND__BODY_PEER_RELEASE);
+
+	c->peer_release = PB_NEW(Gantry__CmdPeerRelease, gantry__cmd_peer_release__init);
+	c->peer_release->task_id = task->id;
+}
+
 /* Returns the text, or a default if it is empty, because it becomes a reason and part of longer texts. */
 static const char *why(const char *reported)
 {
@@ -332,13 +341,15 @@ static void report_migration(struct findings *f, const Gantry__Domain *d, const 
 			report_activation(f, d, task, reported);
 		return;
 	}
-	if (!reported || (!destination && !model_is(task->source, f->host)))
+	if (!reported || (!destination && !model_is(task->source, f->host)) || peer_in_doubt(task))
 		return;
 	/* Comes before anything else in the log, because the guest is paused until COMMIT. */
 	if (reported->failed)
 		add_abort(f, task, reported);
-	else if (destination && reported->incoming && reported->ready_to_commit)
+	else if (destination && reported->incoming && reported->ready_to_commit && model__arrival_may_commit(task))
 		add_commit(f, task, reported);
+	else if (!destination && task->remote && reported->stage == STAGE(COMMITMENT) && !task->cancel_requested)
+		add_release(f, task);
 	else
 		add_stage(f, task, reported);
 }
@@ -513,7 +524,8 @@ static void report_domain(struct findings *f, const Gantry__Domain *d, bool migr
 {
 	const Gantry__DomainReport *reported = reported_domain(f, d->spec->uuid);
 
-	if (!reported) {
+	/* A host that has restarted waits with its start until the migration is decided, which may take long. */
+	if (!reported || (reported->state == DOM(STARTING) && peer_in_doubt(model_domain_task(f->m, d)))) {
 		const Gantry__Task *task = model_domain_migration(f->m, d);
 
 		if (!task || !task->committed || task->post_copy)

@@ -31,7 +31,8 @@ static void test_prefixes(void **state)
 		{{"pause"}, "pause"},
 		{{"pa"}, "pause"},
 		{{"p"},
-		 "error: 'p' is ambiguous: pause, protect, pool, plan, pci-attach, pci-detach, pci-list, promise"},
+		 "error: 'p' is ambiguous: pause, protect, pool, plan, pci-attach, pci-detach, pci-list, promise, "
+		 "peer"},
 		{{"s"},
 		 "error: 's' is ambiguous: start, show, shutdown, sched, save, snapshot, sysrq, send-key, screenshot, "
 		 "showcmd, set-data"},

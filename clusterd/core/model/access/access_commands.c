@@ -80,8 +80,11 @@
 	ROW(DOMAIN_PIN,       domain_pin,       CHANGE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_SCHED,     domain_sched,     CHANGE,   DOMAIN(c->domain)) \
 	ROW(MIGRATE_START,    migrate_start,    MIGRATE,  DOMAIN(c->domain), \
-	    .storage = c->options ? c->options->storage : NULL, \
+	    .storage = c->options ? c->options->storage : NULL, .of_cluster = c->options && *c->options->cluster, \
 	    .against_hosts = (c->options && c->options->to_cordoned) || c->balance || c->at_once) \
+	ROW(PEER_ADD,         peer_add,         CLUSTER,  CLUSTER) \
+	ROW(PEER_DELETE,      peer_delete,      CLUSTER,  CLUSTER) \
+	ROW(PEER_RESOLVE,     peer_resolve,     CLUSTER,  CLUSTER, NAMES(c->domain)) \
 	ROW(TASK_CANCEL,      task_cancel,      OPERATE,  .task_id = c->task_id) \
 	/* a file that is named by its path is the host's; one that the cluster does not know may have anything */ \
 	ROW(DOMAIN_SAVE,      domain_save,      SNAPSHOT, DOMAIN(c->domain), POOL(c->pool), .of_cluster = *c->path) \

@@ -38,7 +38,9 @@
 	ROW(DOMAIN_ACT,     domain_act,     access_right_of_act(c), DOMAIN(c->domain)) \
 	ROW(DOMAIN_ACT_MORE, domain_act_more, RIGHT_NONE,        CLUSTER) \
 	ROW(MIGRATE_CHECK,  migrate_check,  RIGHT_MIGRATE,       DOMAIN(c->domain), \
-	    .storage = c->options ? c->options->storage : NULL) \
+	    .storage = c->options ? c->options->storage : NULL, .of_cluster = c->options && *c->options->cluster) \
+	/* the token lets its holder create domains */ \
+	ROW(PEER_ALLOW_TOKEN, peer_allow_token, RIGHT_ACCESS,    CLUSTER) \
 	/* totals: he gets what he may see */ \
 	ROW(USAGE_ASK,      usage_ask,      *c->domain || *c->host ? RIGHT_VIEW : RIGHT_NONE, DOMAIN(c->domain)) \
 	ROW(WHAT_IF,        what_if,        RIGHT_VIEW,          CLUSTER) \

@@ -2,6 +2,7 @@
  * recovery (model_recovery.c) that gives up every host: old logs are obsolete, and new generations are higher than any
  * that the old hosts may have assigned. */
 #include "clusterd/core/model/hosts/hosts_internal.h"
+#include "clusterd/core/model/migrations/peers.h"
 
 #define EPOCHS_SKIPPED 1000000 /* more than the cluster had after the backup */
 #define BEGINS_AGAIN "the cluster begins again out of a backup"
@@ -73,7 +74,8 @@ static int stop(struct model *m, const Gantry__Domain *d, uint64_t time_ms, stru
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdDomainGoal goal = GANTRY__CMD_DOMAIN_GOAL__INIT;
 
-	if (!model_domain_wants_place(d) && !d->ended_by_host && !d->task_id)
+	if ((!model_domain_wants_place(d) && !d->ended_by_host && !d->task_id) ||
+	    peer_in_doubt(model_domain_task(m, d)))
 		return 0;
 	goal.domain = d->spec->uuid;
 	goal.goal = GOAL(STOPPED);

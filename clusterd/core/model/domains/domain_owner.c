@@ -126,7 +126,7 @@ void model__deaths_forget(Gantry__Domain *d)
 
 void model__generation_lift(struct model_apply *a, Gantry__Domain *d)
 {
-	if (*d->host || d->generation >= a->s->generation_floor)
+	if (*d->host || d->arriving || d->generation >= a->s->generation_floor)
 		return;
 	d->generation = a->s->generation_floor;
 	/* Every host with a lease of a lower generation is dead, so the new owner may break the lease. */

@@ -7,6 +7,7 @@
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
+#include "clusterd/core/model/migrations/peers.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "spec/spec.h"
@@ -257,6 +258,21 @@ static void ended_start_failed(struct model_apply *a, Gantry__Domain *d, const c
 	start_given_up(a, d, why);
 }
 
+/* The owner no longer runs the domain. Returns true if another cluster may run it: it is then stopped without any
+ * restart, and its task stays (docs/internals/peers.md). */
+static bool ended_in_doubt(struct model_apply *a, Gantry__Domain *d, const char *proof)
+{
+	const Gantry__Task *task = model_domain_task(a->m, d);
+
+	if (!peer_in_doubt(task) || MUTANT(doubt_ends_with_guest))
+		return false;
+	d->goal = GOAL(STOPPED);
+	model__domain_leave(a, d, DOM(STOPPED), WHY(a, IN_DOUBT, d->spec->name, task->remote->peer, proof), proof);
+	model__event(a, WARNING, "domain", d->spec->name, "migration-in-doubt", "%s", WHY_OF(a, d)->words);
+	model__touch(a);
+	return true;
+}
+
 /* Three hosts in a row died with it; a fourth is not risked. */
 static void quarantine(struct model_apply *a, Gantry__Domain *d, const char *proof)
 {
@@ -295,6 +311,8 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 	const char *proof = why->words;
 	char host[LIMIT_NAME_CHARS + 1];
 
+	if (ended_in_doubt(a, d, proof))
+		return;
 	snprintf(host, sizeof(host), "%s", d->host);
 	/* The guest had ended and only its memory was kept. */
 	if (!model_empty(d->kept))
@@ -499,6 +517,8 @@ static void reported_ended(struct model_apply *a, Gantry__Domain *d, const Gantr
 
 	/* The owner's report is the best proof. */
 	snprintf(proof, sizeof(proof), "%s said that it has ended", d->host);
+	if (ended_in_doubt(a, d, proof))
+		return;
 	if (d->goal == GOAL(STOPPED))
 		ended_as_requested(a, d, SAID(a, c->reason), proof);
 	else if (!model_empty(d->evicted))

@@ -213,10 +213,9 @@ static bool lacks_own(const Gantry__Domain *d, const Gantry__Host *source, const
 	return false;
 }
 
-static void check_cpu(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
+static void check_cpu(const Gantry__Domain *d, const Gantry__Host *source, const Gantry__Host *h,
 		      struct migration_findings *f)
 {
-	const Gantry__Host *source = model_host(m, d->host);
 	char text[256];
 
 	/* A guest cannot change between KVM and emulation. */
@@ -302,30 +301,41 @@ void migration_check_fit(const struct model *m, const Gantry__Domain *d, const G
 
 	check_nomigrate(d, f);
 	check_devices(d, f);
-	check_cpu(m, d, h, f);
+	check_cpu(d, source, h, f);
 	check_machine(d, source, h, f);
 	check_qemu(d, source, h, f);
 }
 
-void migration_check_model(const struct model *m, const Gantry__Domain *d, const char *destination, bool to_cordoned,
-			   struct migration_findings *f)
+void migration_check_source(const struct model *m, const Gantry__Domain *d, struct migration_findings *f)
 {
-	const Gantry__Host *h = model_host(m, destination), *source = model_host(m, d->host);
-
 	check_task(m, d, f);
 	check_state(m, d, f);
 	check_nomigrate(d, f);
 	check_devices(d, f);
+}
+
+void migration_check_destination(const struct model *m, const Gantry__Domain *d, const Gantry__Host *source,
+				 const char *destination, bool to_cordoned, struct migration_findings *f)
+{
+	const Gantry__Host *h = model_host(m, destination);
+
 	if (!check_destination(d, h, destination, to_cordoned, f))
 		return;
 	check_volumes(m, d, h, f);
 	if (placement_lost_network(h, d->spec))
 		fail(f, "network", "%s has no network %s now: 'clusterctl net show %s' says why", h->name,
 		     placement_lost_network(h, d->spec), placement_lost_network(h, d->spec));
-	check_cpu(m, d, h, f);
+	check_cpu(d, source, h, f);
 	check_machine(d, source, h, f);
 	check_qemu(d, source, h, f);
 	check_room(m, d, h, f);
+}
+
+void migration_check_model(const struct model *m, const Gantry__Domain *d, const char *destination, bool to_cordoned,
+			   struct migration_findings *f)
+{
+	migration_check_source(m, d, f);
+	migration_check_destination(m, d, model_host(m, d->host), destination, to_cordoned, f);
 }
 
 /* ---- answers of the agents ---------------------------------------------------------- */

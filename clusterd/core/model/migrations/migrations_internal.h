@@ -2,6 +2,9 @@
 #pragma once
 
 #include "clusterd/core/model/model_internal.h"
+#include "clusterd/core/model/migrations/peers.h"
+
+#define MIGRATION_TOKEN_BYTES_MIN 16
 
 /* ---- model_migrate.c */
 void model__migration_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
@@ -44,3 +47,28 @@ bool model__disks_are_made(const struct model *m, const Gantry__Task *task);
 void model__disks_commit(Gantry__Domain *d, const Gantry__Task *task);
 /* Deletes the volumes that the domain does not use after the migration. */
 void model__disks_ended(struct model_apply *a, Gantry__Task *task);
+/* Refuses a volume that QEMU cannot write into this pool from another host. */
+int model__disks_format_check(struct model_apply *a, const Gantry__Volume *v, const char *pool);
+
+/* ---- peers.c */
+/* Refuses to abort a migration that is in doubt. */
+int model__doubt_refuse(struct model_apply *a, const Gantry__Task *task);
+/* Refuses a user's command about a domain that is arriving from a peer, or in doubt. */
+int model__peers_hold(struct model_apply *a);
+/* Returns a text of a peer for the state: of limited length, and without control characters. */
+const char *model__peer_text(const char *text, char ret[ERR_TEXT_MAX]);
+bool model__peer_address_ok(const char *address);
+/* Sets a task's source or destination to "PEER/HOST", which is never the name of a host of this cluster. */
+void model__peer_place(char **field, const char *peer, const char *host);
+
+/* ---- model_departure.c: the source's half of a migration between clusters */
+int model__departure_start(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdMigrateStart *c);
+
+/* ---- model_arrival.c: the destination's half */
+/* Returns whether the migration may be committed when its copy is complete. */
+bool model__arrival_may_commit(const Gantry__Task *task);
+int model__arrival_commit(struct model_apply *a, const Gantry__CmdMigrateCommit *c, Gantry__Task *task);
+/* Records the outcome for the source. */
+void model__arrival_ended(struct model_apply *a, const Gantry__Task *task);
+/* Removes the domains that have not arrived. Called after a command, when no handler refers to them any more. */
+void model__arrivals_sweep(struct model_apply *a);

@@ -7,8 +7,6 @@
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
-#define TOKEN_BYTES_MIN 16
-
 static void count_migration(Gantry__ClusterModel *s, const Gantry__Task *task)
 {
 	const Gantry__MigrationFigures *f = task->state == TASK(DONE) ? task->figures : NULL;
@@ -69,6 +67,8 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
+	if (c->options && *c->options->cluster)
+		return model__departure_start(a, d, c);
 	/* Balancing is not worth a backup. */
 	if (c->balance && model_domain_task(a->m, d))
 		return model__in_hand(a, d, model_domain_task(a->m, d));
@@ -77,9 +77,9 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 		rc = model__disks_plan(a, d, c->options->storage, &arrives);
 	if (!rc)
 		rc = migrate_check(a, d, destination, c->options && c->options->to_cordoned, arrives);
-	if (!rc && c->token.len < TOKEN_BYTES_MIN)
+	if (!rc && c->token.len < MIGRATION_TOKEN_BYTES_MIN)
 		rc = model__refuse(a, STATUS(BAD_DATA), "domain '%s': a migration needs a token of at least %d bytes",
-				   d->spec->name, TOKEN_BYTES_MIN);
+				   d->spec->name, MIGRATION_TOKEN_BYTES_MIN);
 	if (!rc)
 		rc = model__migration_options(a, d, c->options, &options);
 	if (rc) {
@@ -200,6 +200,8 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 
 	if (rc)
 		return rc;
+	if (task->remote)
+		return model__arrival_commit(a, c, task);
 	source = model_host(a->m, task->source);
 	d = model_domain_by_uuid(a->m, task->domain_uuid);
 	rc = commit_check(a, c, task, d);
@@ -233,7 +235,7 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 int model__migrate_abort(struct model_apply *a, const Gantry__CmdMigrateAbort *c)
 {
 	Gantry__Task *task = NULL;
-	int rc = running_migration(a, c->task_id, &task);
+	int rc = running_migration(a, c->task_id, &task) ?: model__doubt_refuse(a, task);
 
 	if (rc)
 		return rc;
@@ -251,6 +253,8 @@ int model__migrate_abort(struct model_apply *a, const Gantry__CmdMigrateAbort *c
 
 int model__migration_cancel(struct model_apply *a, Gantry__Task *task)
 {
+	if (model__doubt_refuse(a, task))
+		return (int)a->result->status;
 	if (task->committed && task->post_copy)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "task %llu cannot be cancelled any more: the memory of %s is on two hosts now (%s "
@@ -279,9 +283,11 @@ void model__migration_ended(struct model_apply *a, Gantry__Task *task, Gantry__D
 	if (d)
 		model__use_remove(a->m, model_migration_room(task), d->spec, false);
 	count_migration(a->s, task);
+	model__arrival_ended(a, task);
 	a->migrations_changed = true;
-	model__disks_ended(a, task);
 	model__copies_awaited_no_more(a, task);
+	/* Last, because its new tasks may remove this one from the model. */
+	model__disks_ended(a, task);
 }
 
 int model__task_done(struct model_apply *a, const Gantry__CmdTaskDone *c)
@@ -370,7 +376,7 @@ void model__migration_host_died(struct model_apply *a, Gantry__Task *task, const
 		source_lost(a, task, why->words);
 		return;
 	}
-	if (task->committed ? !destination : !source && !destination)
+	if (peer_in_doubt(task) || (task->committed ? !destination : !source && !destination))
 		return;
 	model__event(a, ERROR, "domain", task->domain_name, "migration-failed", "task %llu, %s to %s: %s",
 		     (unsigned long long)task->id, task->source, task->destination, why->words);

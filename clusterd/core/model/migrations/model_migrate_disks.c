@@ -66,6 +66,16 @@ static bool is_shared_disc(const struct model *m, const Gantry__Disk *disk)
 	return disk->cdrom && p && p->shared;
 }
 
+int model__disks_format_check(struct model_apply *a, const Gantry__Volume *v, const char *pool)
+{
+	if (pool_kind_has_devices(model_pool(a->m, pool)) && v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "volume '%s/%s' is a qcow2 image, which would have to grow in the volume group of "
+				     "pool '%s' while another host writes it: choose a pool that is a folder",
+				     v->pool, v->name, pool);
+	return 0;
+}
+
 /* Checks whether the destination's QEMU can write the disk into the pool. */
 static int check_disk(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk, const char *pool)
 {
@@ -83,13 +93,7 @@ static int check_disk(struct model_apply *a, const Gantry__DomainSpec *spec, con
 				     "volume '%s/%s' is a disk that domain '%s' only reads, and stays where it is: "
 				     "'clusterctl vol detach %s/%s %s' first",
 				     v->pool, v->name, spec->name, v->pool, v->name, spec->name);
-	if (pool_kind_has_devices(model_pool(a->m, pool)) && !model_pool(a->m, pool)->shared &&
-	    v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2)
-		return model__refuse(a, STATUS(CONSTRAINT),
-				     "volume '%s/%s' is a qcow2 image, which would have to grow in the volume group of "
-				     "pool '%s' while another host writes it: choose a pool that is a folder",
-				     v->pool, v->name, pool);
-	return 0;
+	return model__disks_format_check(a, v, pool);
 }
 
 static int plan_disk(struct model_apply *a, Gantry__DomainSpec *spec, size_t i, const char *pool)
@@ -218,11 +222,19 @@ void model__disks_commit(Gantry__Domain *d, const Gantry__Task *task)
 	}
 }
 
+/* Between clusters, the side that does not get the guest deletes its volumes: the source only if the guest has
+ * continued on the other side. */
+static bool keeps_its_volumes(const Gantry__Task *task)
+{
+	return task->remote->incoming ? task->committed : task->state != TASK(DONE);
+}
+
 void model__disks_ended(struct model_apply *a, Gantry__Task *task)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 	const Gantry__Host *last = model_host(a->m, task->committed ? task->source : task->destination);
 	uint64_t id = task->id;
+	bool remote = task->remote, kept = remote && keeps_its_volumes(task);
 
 	if (!task->arrives_as)
 		return;
@@ -234,7 +246,7 @@ void model__disks_ended(struct model_apply *a, Gantry__Task *task)
 		if (v->move_task != id)
 			continue;
 		v->move_task = 0;
-		if (!d || is_disk(d->spec, v->pool, v->name, d->spec->n_disks))
+		if (remote ? kept : !d || is_disk(d->spec, v->pool, v->name, d->spec->n_disks))
 			continue;
 		/* The source released its leases with the guest and no host took them; the destination never had
 		 * any. */

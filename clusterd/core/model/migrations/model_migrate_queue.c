@@ -33,7 +33,7 @@ static struct load *load_of(const Gantry__ClusterModel *s, struct load *loads, c
 
 	while (i < s->n_hosts && i < LIMIT_HOSTS && !model_is(s->hosts[i]->name, host))
 		i++;
-	/* The last entry is for hosts that were removed. */
+	/* The last entry is for hosts that were removed, and those of other clusters. */
 	return &loads[i];
 }
 
@@ -93,7 +93,7 @@ void model__migrations_next(struct model_apply *a)
 		Gantry__Task *task = a->s->tasks[i];
 		struct load *source, *destination;
 
-		if (!model__migration_waits(task) || !model__disks_are_made(a->m, task) ||
+		if (!model__migration_waits(task) || !model__disks_are_made(a->m, task) || peer_is_awaited(task) ||
 		    !model__copies_have_followed(a, task))
 			continue;
 		source = load_of(a->s, loads, task->source);

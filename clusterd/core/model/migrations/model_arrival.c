@@ -1,0 +1,458 @@
+/* The destination's half of a migration from another cluster (docs/internals/peers.md).
+ *
+ *   PEER_ASK (offer) --> the volumes are created --> the agents copy --> PEER_ASK (release) --> MIGRATE_COMMIT --> the
+ *   guest continues --> the outcome is recorded
+ *
+ * Until MIGRATE_COMMIT the task can fail like any migration, which removes the domain and its volumes. Everything in a
+ * request comes from outside. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cluster/derived.h"
+#include "cluster/firmware_store.h"
+#include "cluster/network_kind.h"
+#include "cluster/reason.h"
+#include "clusterd/core/model/access/access_internal.h"
+#include "clusterd/core/model/domains/domains_internal.h"
+#include "clusterd/core/model/domains/placement.h"
+#include "clusterd/core/model/hosts/hosts_internal.h"
+#include "clusterd/core/model/migrations/migration_check.h"
+#include "clusterd/core/model/migrations/migrations_internal.h"
+#include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/cleanup.h"
+
+#define GENERATION_MAX (UINT64_C(1) << 48) /* far from an overflow */
+#define DISK_BYTES_MAX (UINT64_C(1) << 50)
+#define TOKEN_BYTES_MAX 64
+#define ALLOW_MORE "its administrator can add more with 'clusterctl peer allow --change'"
+
+static bool is_arrival(const Gantry__Task *task, const Gantry__Peer *peer)
+{
+	return task->remote && task->remote->incoming && task->state == TASK(RUNNING) &&
+	       model_is(task->remote->peer, peer->name);
+}
+
+static Gantry__Task *running(const struct model *m, const Gantry__Peer *peer, const char *id)
+{
+	for (size_t i = 0; i < m->state->n_tasks; i++)
+		if (is_arrival(m->state->tasks[i], peer) && model_is(m->state->tasks[i]->remote->id, id))
+			return m->state->tasks[i];
+	return NULL;
+}
+
+/* ---- answers ----------------------------------------------------------------------------- */
+
+static Gantry__PeerAnswer *answer_new(const char *id, Gantry__PeerState state, const char *reason)
+{
+	Gantry__PeerAnswer *answer = PB_NEW(Gantry__PeerAnswer, gantry__peer_answer__init);
+
+	pb_set_string(&answer->id, id);
+	answer->state = state;
+	pb_set_string(&answer->reason, reason);
+	return answer;
+}
+
+static const Gantry__PeerAnswer *outcome_of(const Gantry__Peer *peer, const char *id)
+{
+	for (size_t i = 0; i < peer->n_outcomes; i++)
+		if (model_is(peer->outcomes[i]->id, id))
+			return peer->outcomes[i];
+	return NULL;
+}
+
+/* Takes ownership of the outcome. */
+static void record(Gantry__Peer *peer, Gantry__PeerAnswer *outcome)
+{
+	if (peer->n_outcomes == LIMIT_PEER_OUTCOMES)
+		PB_REMOVE(peer, outcomes, 0);
+	PB_APPEND(peer, outcomes, outcome);
+}
+
+Gantry__PeerAnswer *peer_answer(const struct model *m, const Gantry__Peer *peer, const char *id)
+{
+	const Gantry__Task *task = running(m, peer, id);
+	Gantry__PeerAnswer *answer;
+
+	if (outcome_of(peer, id)) {
+		answer = pb_clone(outcome_of(peer, id));
+		reason_show(answer);
+		return answer;
+	}
+	if (!task)
+		return answer_new(id, PEER_STATE(UNKNOWN), "it has no record of this migration");
+	answer = answer_new(id, model__migration_waits(task) ? PEER_STATE(PREPARING) : PEER_STATE(WAITING), "");
+	pb_set_string(&answer->host, task->destination);
+	pb_set_string(&answer->address, model_host(m, task->destination)->address);
+	answer->task_id = task->id;
+	return answer;
+}
+
+Gantry__PeerAnswer *peer_refusal(const struct model *m, const Gantry__PeerAsk *ask, const char *text)
+{
+	static const Gantry__User nobody = GANTRY__USER__INIT;
+	_cleanup_free_ char *shown = NULL;
+	struct buf packed = {0};
+
+	pb_pack(ask, &packed);
+	shown = access_text(m, &nobody, text, &packed);
+	buf_free(&packed);
+	return answer_new(ask->id, PEER_STATE(REFUSED), shown);
+}
+
+/* ---- the checks of an offer ----------------------------------------------------------------- */
+
+static bool is_plain(const char *text, size_t max)
+{
+	for (const char *c = text; *c; c++)
+		if (*c < ' ' || *c > '~')
+			return false;
+	return strlen(text) <= max;
+}
+
+static int check_form(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerOffer *o)
+{
+	size_t arrivals = 0;
+
+	if (!o || !o->spec || !o->source || !model__name_ok(o->source->name) ||
+	    !is_plain(o->source->accel, LIMIT_NAME_CHARS) || !is_plain(o->source->qemu_version, LIMIT_NAME_CHARS) ||
+	    (*o->destination && !model__name_ok(o->destination)) || o->n_disk_bytes != o->spec->n_disks ||
+	    o->generation < 2 || o->generation > GENERATION_MAX || o->token.len < MIGRATION_TOKEN_BYTES_MIN ||
+	    o->token.len > TOKEN_BYTES_MAX)
+		return model__refuse(a, STATUS(BAD_DATA), "the offer is invalid");
+	if (o->level > model_level(a->m))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "the domain uses features of a newer release than %s: upgrade that cluster first",
+				     level_release(model_level(a->m)));
+	if (firmware_has_store(o->spec) || o->spec->n_held || o->spec->device_ports || *o->spec->device_host ||
+	    o->spec->io_threads || o->spec->n_disks > LIMIT_MIGRATION_DISKS)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "no domain can arrive with UEFI variables, devices of a host, I/O threads, or "
+				     "more than %d disks",
+				     LIMIT_MIGRATION_DISKS);
+	for (size_t i = 0; i < a->s->n_tasks; i++)
+		arrivals += is_arrival(a->s->tasks[i], peer);
+	return arrivals < LIMIT_PEER_MIGRATIONS
+		       ? 0
+		       : model__refuse(a, STATUS(CONSTRAINT), "%zu domains are arriving already: wait for them",
+				       arrivals);
+}
+
+/* what, name: the pool or network that was asked for. option: chooses another one. */
+static int not_allowed(struct model_apply *a, const char *what, const char *name, const char *option,
+		       char *const *allowed, size_t n)
+{
+	struct buf list = {0};
+
+	for (size_t i = 0; i < n; i++)
+		buf_printf(&list, "%s%s", i ? ", " : "", allowed[i]);
+	model__refuse(a, STATUS(PERMISSION), "%s '%.60s' is not open to you: choose one with %s (allowed: %.200s); %s",
+		      what, name, option, n ? buf_str(&list) : "none", ALLOW_MORE);
+	buf_free(&list);
+	return (int)a->result->status;
+}
+
+static int check_disk(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerOffer *o, size_t n)
+{
+	const Gantry__Disk *disk = o->spec->disks[n];
+
+	if (disk->empty && !*disk->pool && !*disk->volume)
+		return 0;
+	/* Any other disk would be one that exists here. */
+	if (!derived_is_written(disk) || !*disk->volume || o->disk_bytes[n] > DISK_BYTES_MAX ||
+	    (disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW &&
+	     disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2))
+		return model__refuse(a, STATUS(BAD_DATA), "disk %zu is not a volume that comes with the domain", n + 1);
+	if (!pb_string_among(peer->pools, peer->n_pools, disk->pool))
+		return not_allowed(a, "pool", disk->pool, "--storage", peer->pools, peer->n_pools);
+	for (size_t i = 0; i < n; i++)
+		if (model_is(o->spec->disks[i]->pool, disk->pool) && model_is(o->spec->disks[i]->volume, disk->volume))
+			return model__refuse(a, STATUS(CONSTRAINT),
+					     "two disks would be volume '%s/%.200s': give them different pools",
+					     disk->pool, disk->volume);
+	return 0;
+}
+
+static int check_nic(struct model_apply *a, const Gantry__Peer *peer, const Gantry__Nic *nic)
+{
+	const Gantry__Network *n = model_network(a->m, nic->bridge);
+
+	if (!n || network_is_sriov(n) || !pb_string_among(peer->networks, peer->n_networks, nic->bridge))
+		return not_allowed(a, "network", *nic->bridge ? nic->bridge : "(default bridge)", "--network",
+				   peer->networks, peer->n_networks);
+	/* A running guest does not learn of a smaller MTU. */
+	if (network_is_overlay(n) && (!nic->mtu || nic->mtu > NETWORK_OVERLAY_MTU))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "network '%s' needs a card with mtu=%d or less: restart the domain with that, or "
+				     "choose another network",
+				     n->name, NETWORK_OVERLAY_MTU);
+	return 0;
+}
+
+/* A peer may ask for what a user may who administers its pools and networks, and nothing else. */
+static int check_rights(struct model_apply *a, const Gantry__Peer *peer, Gantry__DomainSpec *spec)
+{
+	Gantry__User *user = PB_NEW(Gantry__User, gantry__user__init);
+	struct access_object on = {.specs = &spec, .n_specs = 1};
+	struct err err = {0};
+	int rc;
+
+	pb_set_string(&user->name, peer->name);
+	for (size_t i = 0; i < peer->n_pools + peer->n_networks; i++) {
+		Gantry__Grant *grant = PB_NEW(Gantry__Grant, gantry__grant__init);
+
+		pb_set_string(&grant->role, "admin");
+		if (i < peer->n_pools)
+			pb_set_string(&grant->pool, peer->pools[i]);
+		else
+			pb_set_string(&grant->network, peer->networks[i - peer->n_pools]);
+		PB_APPEND(user, grants, grant);
+	}
+	rc = access__check_parts(a->m, user, RIGHT_CREATE, &on, &err);
+	gantry__user__free_unpacked(user, NULL);
+	return rc < 0 ? model__refuse(a, STATUS(PERMISSION), "a peer cannot ask for this: %s", err.text) : 0;
+}
+
+static int check_spec(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerOffer *o)
+{
+	int rc = 0;
+
+	for (size_t i = 0; !rc && i < o->spec->n_disks; i++)
+		rc = check_disk(a, peer, o, i);
+	for (size_t i = 0; !rc && i < o->spec->n_nics; i++)
+		rc = check_nic(a, peer, o->spec->nics[i]);
+	if (!rc)
+		rc = check_rights(a, peer, o->spec);
+	return rc ?: model__spec_form_check(a, o->spec, NULL) ?: model__clone_check_spec(a, o->spec);
+}
+
+static Gantry__Volume *new_volume(const Gantry__PeerOffer *o, size_t n, const Gantry__Host *h)
+{
+	Gantry__Volume *v = PB_NEW(Gantry__Volume, gantry__volume__init);
+
+	pb_set_string(&v->pool, o->spec->disks[n]->pool);
+	pb_set_string(&v->name, o->spec->disks[n]->volume);
+	pb_set_string(&v->host, h->name);
+	v->format = o->spec->disks[n]->format;
+	v->size_bytes = o->disk_bytes[n];
+	return v;
+}
+
+static int check_volumes(struct model_apply *a, const Gantry__PeerOffer *o, const Gantry__Host *h)
+{
+	int rc = 0;
+
+	for (size_t i = 0; !rc && i < o->spec->n_disks; i++) {
+		Gantry__Volume *v = o->spec->disks[i]->empty ? NULL : new_volume(o, i, h);
+
+		if (v && model_volume(a->m, v->pool, v->name))
+			rc = model__refuse(a, STATUS(EXISTS),
+					   "volume '%s/%s' exists already, or is still being deleted: choose another "
+					   "pool with --storage, or delete that volume",
+					   v->pool, v->name);
+		else if (v)
+			rc = model__volume_check_new(a, v)
+				     ?: model__copies_stay(a, v, v->pool)
+						?: model__disks_format_check(a, v, v->pool);
+		gantry__volume__free_unpacked(v, NULL);
+	}
+	return rc;
+}
+
+/* Returns whether the guest can continue on the host; otherwise appends the reasons. */
+static bool fits(const struct model *m, const Gantry__PeerOffer *o, const char *host, struct buf *why)
+{
+	struct migration_findings findings = {.failed_only = true};
+	Gantry__Domain d = GANTRY__DOMAIN__INIT;
+
+	d.spec = o->spec;
+	migration_check_destination(m, &d, o->source, host, false, &findings);
+	for (size_t i = 0; i < findings.n; i++)
+		buf_printf(why, "%s%s", why->len ? "; " : "", findings.v[i].text);
+	return !findings.n;
+}
+
+/* Chooses the requested host, or the one with the most free memory. */
+static int choose_host(struct model_apply *a, const Gantry__PeerOffer *o, const Gantry__Host **ret)
+{
+	struct buf why = {0};
+	uint64_t most = 0, memory;
+	uint32_t vcpus;
+
+	*ret = *o->destination && fits(a->m, o, o->destination, &why) ? model_host(a->m, o->destination) : NULL;
+	for (size_t i = 0; !*o->destination && i < a->s->n_hosts; i++) {
+		placement_room(a->m, a->s->hosts[i], o->spec->huge_pages, &memory, &vcpus);
+		if (fits(a->m, o, a->s->hosts[i]->name, &why) && memory > most) {
+			most = memory;
+			*ret = a->s->hosts[i];
+		}
+	}
+	if (!*ret)
+		model__refuse(a, STATUS(CONSTRAINT), "domain '%s' finds no host: %s", o->spec->name, buf_str(&why));
+	buf_free(&why);
+	return (int)a->result->status;
+}
+
+/* ---- requests -------------------------------------------------------------------------------- */
+
+/* Takes ownership of options. */
+static void begin(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerAsk *ask, const Gantry__Host *h,
+		  Gantry__MigrationOptions *options)
+{
+	const Gantry__PeerOffer *o = ask->offer;
+	Gantry__Domain *d = model__domain_add(a, o->spec, o->ha);
+	Gantry__Task *task = model__task_new(a, KIND(MIGRATE), d);
+
+	d->arriving = true;
+	d->cpu_by_cluster = o->cpu_by_cluster;
+	/* Agents may remember the generations of an earlier stay. */
+	d->generation = o->generation - 1;
+	task->generation = o->generation;
+	model__peer_place(&task->source, peer->name, o->source->name);
+	pb_set_string(&task->destination, h->name);
+	model__use_add(a->m, h->name, d->spec, false);
+	pb_set_bytes(&task->token, o->token.data, o->token.len);
+	task->options = options;
+	task->remote = PB_NEW(Gantry__PeerMigration, gantry__peer_migration__init);
+	task->remote->incoming = true;
+	pb_set_string(&task->remote->peer, peer->name);
+	pb_set_string(&task->remote->id, ask->id);
+	for (size_t i = 0; i < d->spec->n_disks; i++) {
+		Gantry__Volume *v = d->spec->disks[i]->empty ? NULL : new_volume(o, i, h);
+
+		if (!v)
+			continue;
+		v->move_task = v->task_id = task->id;
+		model__volume_insert(a, v);
+		d->spec->disks[i]->format = v->format;
+	}
+	task->arrives_as = pb_clone(d->spec);
+	KEEP_WHY(task, WHY(a, VOLUMES_BEING_MADE, h->name));
+	a->result->task_id = task->id;
+	a->migrations_changed = true;
+}
+
+static int offered(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerAsk *ask)
+{
+	const Gantry__PeerOffer *o = ask->offer;
+	Gantry__MigrationOptions asked = GANTRY__MIGRATION_OPTIONS__INIT, *options = NULL;
+	Gantry__Domain named = GANTRY__DOMAIN__INIT;
+	const Gantry__Host *h = NULL;
+
+	if (check_form(a, peer, o) || check_spec(a, peer, o) || choose_host(a, o, &h) || check_volumes(a, o, h))
+		return (int)a->result->status;
+	asked.plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
+	asked.post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
+	asked.channels = o->channels;
+	asked.compression = o->compression;
+	asked.arrive_paused = o->paused;
+	named.spec = o->spec;
+	if (model__migration_options(a, &named, &asked, &options))
+		return (int)a->result->status;
+	begin(a, peer, ask, h, options);
+	return 0;
+}
+
+bool peer_ask_is_news(const struct model *m, const Gantry__Peer *peer, const Gantry__PeerAsk *ask)
+{
+	const Gantry__Task *task = running(m, peer, ask->id);
+
+	if (outcome_of(peer, ask->id))
+		return false;
+	if (ask->verb == PEER_VERB(OFFER))
+		return !task;
+	if (ask->verb == PEER_VERB(RELEASE))
+		return task && !task->remote->released && !model__migration_waits(task);
+	return ask->verb == PEER_VERB(ABORT) && (!task || !task->committed);
+}
+
+int model__peer_ask(struct model_apply *a, const Gantry__CmdPeerAsk *c)
+{
+	Gantry__Peer *peer = model_peer_by_hash(a->m, c->secret_hash);
+	Gantry__Task *task;
+
+	if (!peer)
+		return model__refuse(a, STATUS(PERMISSION), "the token is no longer valid");
+	if (!c->ask || !*c->ask->id || !is_plain(c->ask->id, LIMIT_PEER_ID_CHARS))
+		return model__refuse(a, STATUS(BAD_DATA), "the request names no migration");
+	if (!peer_ask_is_news(a->m, peer, c->ask))
+		return 0;
+	if (c->ask->verb == PEER_VERB(OFFER))
+		return offered(a, peer, c->ask);
+	task = running(a->m, peer, c->ask->id);
+	if (c->ask->verb == PEER_VERB(RELEASE)) {
+		task->remote->released = true;
+		/* An agent that has restarted sees from this that it has lost the copy. */
+		task->stage = STAGE(COMMITMENT);
+	} else if (task) {
+		model__event(a, INFO, "domain", task->domain_name, "migration-cancelled", "task %llu: %s stays in %s",
+			     (unsigned long long)task->id, task->domain_name, peer->name);
+		model__task_end(a, task, TASK(CANCELLED), WHY(a, PEER_SAID, peer->name, "the domain stays there"));
+	} else {
+		/* Its offer may still be on the way. */
+		record(peer, answer_new(c->ask->id, PEER_STATE(ABORTED), "it has never begun"));
+	}
+	return 0;
+}
+
+/* ---- the end ----------------------------------------------------------------------------------- */
+
+bool model__arrival_may_commit(const Gantry__Task *task)
+{
+	return !task->remote || (task->remote->incoming && (task->remote->released || MUTANT(commit_unreleased)));
+}
+
+int model__arrival_commit(struct model_apply *a, const Gantry__CmdMigrateCommit *c, Gantry__Task *task)
+{
+	Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
+	const Gantry__Host *h = model_host(a->m, task->destination);
+	bool paused = task->options->arrive_paused;
+
+	if (!model__arrival_may_commit(task) || task->committed || c->generation != task->generation || c->post_copy ||
+	    h->state != HOST(ONLINE))
+		return model__refuse(a, STATUS(RETRY), "task %llu cannot be committed now",
+				     (unsigned long long)task->id);
+	model__use_remove(a->m, h->name, d->spec, false);
+	task->committed = true;
+	task->committed_index = a->index;
+	task->stage = STAGE(ACTIVATION);
+	d->arriving = false;
+	d->up_since_ms = a->cmd->time_ms;
+	/* It takes the steps of a start at once. */
+	model__domain_wanted(a, d);
+	model__domain_move(a, d, DOM(STARTING), h->name, task->generation, NULL);
+	model__domain_move(a, d, paused ? DOM(PAUSED) : DOM(RUNNING), h->name, task->generation, NULL);
+	d->goal = paused ? GOAL(PAUSED) : GOAL(RUNNING);
+	model__event(a, INFO, "domain", d->spec->name, "migration-committed",
+		     "task %llu: %s has come from %s, and is %s's now", (unsigned long long)task->id, d->spec->name,
+		     task->source, h->name);
+	return 0;
+}
+
+void model__arrival_ended(struct model_apply *a, const Gantry__Task *task)
+{
+	Gantry__Peer *peer = task->remote && task->remote->incoming ? model_peer(a->m, task->remote->peer) : NULL;
+	Gantry__PeerState state = task->state == TASK(DONE)			 ? PEER_STATE(ARRIVED)
+				  : task->committed && !MUTANT(taken_is_aborted) ? PEER_STATE(TAKEN)
+										 : PEER_STATE(ABORTED);
+	Gantry__PeerAnswer *outcome;
+
+	a->arrivals_ended |= task->remote && task->remote->incoming;
+	if (!peer)
+		return;
+	outcome = answer_new(task->remote->id, state, task->reason);
+	outcome->why = task->why ? pb_clone(task->why) : NULL;
+	if (state == PEER_STATE(ARRIVED) && task->figures) {
+		Gantry__MigrationFigures numbers = *task->figures;
+
+		numbers.prediction = NULL;
+		outcome->figures = pb_clone(&numbers);
+	}
+	record(peer, outcome);
+}
+
+void model__arrivals_sweep(struct model_apply *a)
+{
+	for (size_t i = a->s->n_domains; i-- > 0;)
+		if (a->s->domains[i]->arriving && !a->s->domains[i]->task_id)
+			model__domain_forget(a, a->s->domains[i]);
+}

@@ -1,0 +1,422 @@
+/* The source's half of a migration to another cluster (docs/internals/peers.md).
+ *
+ *   MIGRATE_START --> the peer accepts (PEER_ANSWER) --> the agents copy --> PEER_RELEASE --> in doubt --> the peer's
+ *   outcome (PEER_ANSWER), or PEER_RESOLVE
+ *
+ * Before PEER_RELEASE the task can fail like any migration. After it, only the last two commands end the task, and the
+ * task keeps everybody from running the domain. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cluster/firmware_store.h"
+#include "clusterd/core/model/domains/domains_internal.h"
+#include "clusterd/core/model/migrations/migration_check.h"
+#include "clusterd/core/model/migrations/migrations_internal.h"
+#include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/cleanup.h"
+#include "spec/fields.h"
+
+#define ANY_HOST "*" /* in Task.destination, until the peer has chosen one */
+
+/* ---- the start --------------------------------------------------------------------------- */
+
+static int check_map(struct model_apply *a, const char *what, char *const *map, size_t n)
+{
+	if (n > LIMIT_PEER_NAMES)
+		return model__refuse(a, STATUS(BAD_DATA), "at most %d %ss can be mapped", LIMIT_PEER_NAMES, what);
+	for (size_t i = 0; i < n; i++) {
+		const char *equals = strchr(map[i], '=');
+
+		if (!model__name_ok(equals ? equals + 1 : map[i]) || strlen(map[i]) > 2 * LIMIT_NAME_CHARS + 1)
+			return model__refuse(a, STATUS(BAD_DATA),
+					     "'%.60s' names no %s of the other cluster: write THERE, or HERE=THERE",
+					     map[i], what);
+	}
+	return 0;
+}
+
+static int check_request(struct model_apply *a, const Gantry__CmdMigrateStart *c)
+{
+	const Gantry__MigrationOptions *o = c->options;
+	const Gantry__Peer *peer = model_peer(a->m, o->cluster);
+
+	if (!peer || !peer->n_addresses)
+		return model__refuse(a, STATUS(NO_SUCH),
+				     "no peer '%.200s' to which domains can be sent: run 'clusterctl peer allow' in "
+				     "that cluster, and 'clusterctl peer add' here",
+				     o->cluster);
+	if (o->plane == GANTRY__DATA_PLANE__DATA_PLANE_DIRECT || o->to_cordoned || *o->storage)
+		return model__refuse(a, STATUS(BAD_DATA),
+				     "a migration to another cluster is always encrypted, cannot be forced, and names "
+				     "its pools in 'pools'");
+	if ((*c->destination && !model__name_ok(c->destination)) || c->token.len < MIGRATION_TOKEN_BYTES_MIN)
+		return model__refuse(a, STATUS(BAD_DATA), "invalid host name or token of a migration");
+	return check_map(a, "pool", o->pools, o->n_pools) ?: check_map(a, "network", o->networks, o->n_networks);
+}
+
+/* Returns what the domain has that cannot go along, with the remedy, or NULL. */
+static const char *what_stays(const Gantry__Domain *d)
+{
+	const Gantry__DomainSpec *spec = d->spec;
+
+	if (firmware_has_store(spec))
+		return "its UEFI variables cannot go along while it runs: restore a backup of it there";
+	if (*spec->kernel || *spec->bootloader)
+		return "it boots from a file of its host, which no other cluster opens for it: let it boot from a disk";
+	if (spec->device_ports)
+		return "it has ports for devices of its host: restart it without devices";
+	if (d->n_pending)
+		return "it has changes that wait for its next start: restart it first";
+	if (d->copy)
+		return "it has a periodic copy: end that first ('clusterctl copy DOMAIN --end')";
+	if (protobuf_c_message_get_packed_size(&spec->base) > LIMIT_PEER_SPEC_BYTES)
+		return "its configuration is too large: remove its user-data ('clusterctl cloud-init DOMAIN --forget')";
+	return NULL;
+}
+
+static int check_disk(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
+{
+	const Gantry__Volume *v = model_volume(a->m, disk->pool, disk->volume);
+
+	if (disk->empty)
+		return 0;
+	if (disk->cdrom)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s' has an ISO image, which does not go along: 'clusterctl cd-eject %s "
+				     "%s' first",
+				     spec->name, spec->name, disk->vdev);
+	if (!v || disk->readonly)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s': disk %s does not go along, because it is %s: 'clusterctl "
+				     "block-detach %s %s' first",
+				     spec->name, disk->vdev, v ? "read-only" : "no volume", spec->name, disk->vdev);
+	return model__volume_may_leave(a, v, v->pool) ?: model__copies_stay(a, v, v->pool);
+}
+
+static int check_domain(struct model_apply *a, const Gantry__Domain *d, const char *peer)
+{
+	struct migration_findings findings = {0};
+	struct buf text = {0};
+	Gantry__Status status;
+	int rc = 0;
+
+	migration_check_source(a->m, d, &findings);
+	if (what_stays(d))
+		migration_check_add(&findings, "domain", GANTRY__CHECK_RESULT__CHECK_FAILED, STATUS(CONSTRAINT), "%s",
+				    what_stays(d));
+	status = migration_check_result(&findings, d->spec->name, peer, &text);
+	if (status != STATUS(OK))
+		rc = model__refuse(a, status, "%s", buf_str(&text));
+	buf_free(&text);
+	if (!rc && model_domain_task(a->m, d))
+		rc = model__in_hand(a, d, model_domain_task(a->m, d));
+	for (size_t i = 0; !rc && i < d->spec->n_disks; i++)
+		rc = check_disk(a, d->spec, d->spec->disks[i]);
+	return rc ?: model__threads_keep_disks(a, d);
+}
+
+/* Replaces a name by the one that it has in the other cluster. */
+static void map_name(char **name, char *const *map, size_t n)
+{
+	size_t len = strlen(*name);
+	const char *there = NULL;
+
+	for (size_t i = 0; i < n; i++) {
+		if (!strncmp(map[i], *name, len) && map[i][len] == '=') {
+			there = map[i] + len + 1;
+			break;
+		}
+		if (!strchr(map[i], '='))
+			there = map[i];
+	}
+	if (there)
+		pb_set_string(name, there);
+}
+
+/* Returns the specification in the other cluster, and reserves the volumes for the task. */
+static Gantry__DomainSpec *plan(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
+{
+	const Gantry__MigrationOptions *o = task->options;
+	Gantry__DomainSpec *spec = pb_clone(d->spec);
+
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		if (spec->disks[i]->empty)
+			continue;
+		model_volume(a->m, spec->disks[i]->pool, spec->disks[i]->volume)->move_task = task->id;
+		map_name(&spec->disks[i]->pool, o->pools, o->n_pools);
+	}
+	for (size_t i = 0; i < spec->n_nics; i++)
+		map_name(&spec->nics[i]->bridge, o->networks, o->n_networks);
+	return spec;
+}
+
+int model__departure_start(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdMigrateStart *c)
+{
+	const char *peer = c->options->cluster;
+	Gantry__MigrationOptions asked = *c->options, *options = NULL;
+	_cleanup_free_ char *id = NULL;
+	Gantry__Task *task;
+
+	/* With post-copy a guest would need both clusters, and the line between them. */
+	asked.post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
+	asked.plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
+	if (check_request(a, c) || check_domain(a, d, peer) || model__migration_options(a, d, &asked, &options))
+		return (int)a->result->status;
+	task = model__task_new(a, KIND(MIGRATE), d);
+	pb_set_string(&task->source, d->host);
+	model__peer_place(&task->destination, peer, *c->destination ? c->destination : ANY_HOST);
+	task->generation = d->generation + 1;
+	pb_set_bytes(&task->token, c->token.data, c->token.len);
+	task->options = options;
+	task->arrives_as = plan(a, d, task);
+	task->remote = PB_NEW(Gantry__PeerMigration, gantry__peer_migration__init);
+	/* A cluster that was restored from a backup uses the numbers of tasks again. */
+	id = str_printf("%.36s/%llu/%llu", a->s->cluster_uuid, (unsigned long long)task->id,
+			(unsigned long long)task->created_ms);
+	pb_set_string(&task->remote->id, id);
+	pb_set_string(&task->remote->peer, peer);
+	KEEP_WHY(task, WHY(a, PEER_ASKED, peer));
+	a->result->task_id = task->id;
+	pb_set_string(&a->result->uuid, d->spec->uuid);
+	return 0;
+}
+
+/* ---- what the peer is asked ------------------------------------------------------------------ */
+
+Gantry__PeerVerb peer_verb_due(const struct model *m, const Gantry__Task *task)
+{
+	const Gantry__Peer *peer = task->remote && !task->remote->incoming ? model_peer(m, task->remote->peer) : NULL;
+
+	if (!peer || !peer->n_addresses || task->remote->settled)
+		return PEER_VERB(CHECK);
+	if (task->state != TASK(RUNNING))
+		return PEER_VERB(ABORT);
+	return peer_is_awaited(task) ? PEER_VERB(OFFER) : peer_in_doubt(task) ? PEER_VERB(RELEASE) : PEER_VERB(CHECK);
+}
+
+/* Returns what the destination needs to know of the source's host. */
+static Gantry__Host *describe(const Gantry__Host *h)
+{
+	Gantry__Host *source = PB_NEW(Gantry__Host, gantry__host__init);
+
+	pb_set_string(&source->name, h->name);
+	pb_set_string(&source->accel, h->accel);
+	pb_set_string(&source->qemu_version, h->qemu_version);
+	if (h->facts) {
+		source->facts = PB_NEW(Gantry__HostFacts, gantry__host_facts__init);
+		pb_set_string(&source->facts->cpu_features, h->facts->cpu_features);
+	}
+	return source;
+}
+
+static Gantry__PeerOffer *offer_of(const struct model *m, const Gantry__Task *task)
+{
+	const Gantry__Domain *d = model_domain_by_uuid(m, task->domain_uuid);
+	const char *host = strchr(task->destination, '/') + 1;
+	Gantry__PeerOffer *o = PB_NEW(Gantry__PeerOffer, gantry__peer_offer__init);
+
+	o->spec = pb_clone(task->arrives_as);
+	o->level = spec_level(o->spec);
+	o->n_disk_bytes = o->spec->n_disks;
+	o->disk_bytes = mem_alloc((o->n_disk_bytes + 1) * sizeof(*o->disk_bytes));
+	for (size_t i = 0; i < o->n_disk_bytes && i < d->spec->n_disks; i++) {
+		const Gantry__Volume *v = model_volume(m, d->spec->disks[i]->pool, d->spec->disks[i]->volume);
+
+		o->disk_bytes[i] = v ? v->size_bytes : 0;
+	}
+	o->generation = task->generation;
+	pb_set_bytes(&o->token, task->token.data, task->token.len);
+	o->source = describe(model_host(m, task->source));
+	pb_set_string(&o->destination, model_is(host, ANY_HOST) ? "" : host);
+	o->ha = d->ha;
+	o->paused = task->options->arrive_paused || d->goal == GOAL(PAUSED);
+	o->cpu_by_cluster = d->cpu_by_cluster;
+	o->channels = task->options->channels;
+	o->compression = task->options->compression;
+	return o;
+}
+
+Gantry__PeerAsk *peer_ask_due(const struct model *m, const Gantry__Task *task)
+{
+	Gantry__PeerAsk *ask = PB_NEW(Gantry__PeerAsk, gantry__peer_ask__init);
+
+	pb_set_string(&ask->id, task->remote->id);
+	ask->verb = peer_verb_due(m, task);
+	ask->offer = ask->verb == PEER_VERB(OFFER) ? offer_of(m, task) : NULL;
+	return ask;
+}
+
+/* ---- in doubt ----------------------------------------------------------------------------------- */
+
+int model__peer_release(struct model_apply *a, const Gantry__CmdPeerRelease *c)
+{
+	Gantry__Task *task = model_task(a->m, c->task_id);
+	const Gantry__Domain *d = task ? model_domain_by_uuid(a->m, task->domain_uuid) : NULL;
+
+	if (!d || task->state != TASK(RUNNING) || !task->remote || task->remote->incoming || task->remote->released ||
+	    model__migration_waits(task) || task->cancel_requested)
+		return model__refuse(a, STATUS(RETRY), "task %llu cannot release its domain now",
+				     (unsigned long long)c->task_id);
+	task->remote->released = true;
+	task->stage = STAGE(COMMITMENT);
+	return 0;
+}
+
+/* ---- the end -------------------------------------------------------------------------------------- */
+
+/* The domain stays here. Its agent continues the guest, unless that was lost in doubt. */
+static void stay(struct model_apply *a, Gantry__Task *task, const struct why *why)
+{
+	Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
+
+	model__event(a, ERROR, "domain", task->domain_name, "migration-failed", "task %llu, %s to %s: %s",
+		     (unsigned long long)task->id, task->source, task->destination, why->words);
+	model__task_end(a, task, TASK(FAILED), why);
+	if (!*d->host)
+		KEEP_WHY(d, why);
+	if (!*d->host && d->ha)
+		model__domain_wanted(a, d);
+}
+
+/* The domain belongs to the peer. why: the reason for keeping its volumes; NULL: they are deleted. */
+static void leave(struct model_apply *a, Gantry__Task *task, const struct why *why)
+{
+	Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
+	char score[128];
+
+	task->committed = task->remote->settled = true;
+	task->committed_index = a->index;
+	task->stage = STAGE(ACTIVATION);
+	model__event(a, why ? WARNING : INFO, "domain", task->domain_name, why ? "migration-failed" : "migration-done",
+		     "task %llu: %s moved from %s to %s%s%s", (unsigned long long)task->id, task->domain_name,
+		     task->source, task->destination, why ? ": " : "",
+		     why ? why->words : migration_check_score(task->figures, score, sizeof(score)));
+	model__task_end(a, task, why ? TASK(FAILED) : TASK(DONE), why);
+	if (*d->host)
+		model__domain_leave(a, d, DOM(STOPPED), NULL, "migrated to another cluster");
+	if (why)
+		model__leases_void(a, d);
+	model__domain_forget(a, d);
+}
+
+static bool is_outcome(Gantry__PeerState state)
+{
+	return state == PEER_STATE(ABORTED) || state == PEER_STATE(ARRIVED) || state == PEER_STATE(TAKEN);
+}
+
+static bool is_pending(Gantry__PeerState state)
+{
+	return state == PEER_STATE(PREPARING) || state == PEER_STATE(WAITING);
+}
+
+bool peer_answer_is_news(const struct model *m, const Gantry__CmdPeerAnswer *c)
+{
+	const Gantry__Task *task = model_task(m, c->task_id);
+	Gantry__PeerState state = c->answer ? c->answer->state : PEER_STATE(NONE);
+
+	if (!task || !task->remote || state == PEER_STATE(NONE) || (unsigned)state > PEER_STATE(TAKEN) ||
+	    !model_is(c->answer->id, task->remote->id))
+		return false;
+	if (peer_in_doubt(task) && MUTANT(late_refusal_aborts) && state == PEER_STATE(REFUSED))
+		return true;
+	/* The answer to an earlier request. */
+	if (c->verb == PEER_VERB(CHECK) || c->verb != peer_verb_due(m, task))
+		return false;
+	if (c->verb == PEER_VERB(OFFER))
+		return state != PEER_STATE(PREPARING);
+	if (c->verb == PEER_VERB(ABORT))
+		return state != PEER_STATE(UNREACHABLE);
+	return is_outcome(state) || (is_pending(state) ? MUTANT(waiting_is_arrived) : state != task->remote->trouble);
+}
+
+static void offer_answered(struct model_apply *a, Gantry__Task *task, const Gantry__PeerAnswer *answer,
+			   const struct why *said)
+{
+	if (answer->state != PEER_STATE(WAITING)) {
+		stay(a, task, said);
+	} else if (!model__name_ok(answer->host) || !model__peer_address_ok(answer->address)) {
+		stay(a, task, WHY(a, PEER_SAID, task->remote->peer, "it has named an invalid host"));
+	} else {
+		pb_set_string(&task->remote->host, answer->host);
+		pb_set_string(&task->remote->address, answer->address);
+		task->remote->task_id = answer->task_id;
+		model__peer_place(&task->destination, task->remote->peer, answer->host);
+		a->migrations_changed = true;
+	}
+}
+
+/* Takes only the numbers of the peer's figures. */
+static void take_figures(Gantry__Task *task, const Gantry__MigrationFigures *figures)
+{
+	Gantry__MigrationFigures numbers = *figures;
+	Gantry__MigrationFigures *own = task->figures;
+
+	numbers.prediction = own ? own->prediction : NULL;
+	task->figures = pb_clone(&numbers);
+	gantry__migration_figures__free_unpacked(own, NULL);
+}
+
+static void release_answered(struct model_apply *a, Gantry__Task *task, const Gantry__PeerAnswer *answer,
+			     const struct why *said)
+{
+	Gantry__PeerState state = answer->state;
+
+	if (state == PEER_STATE(ARRIVED) || (is_pending(state) && MUTANT(waiting_is_arrived))) {
+		if (answer->figures)
+			take_figures(task, answer->figures);
+		leave(a, task, NULL);
+	} else if (state == PEER_STATE(TAKEN)) {
+		leave(a, task, WHY_AND(a, said, VOLUMES_KEPT, task->remote->peer));
+	} else if (state == PEER_STATE(ABORTED) || (state == PEER_STATE(UNREACHABLE) && MUTANT(silence_aborts)) ||
+		   (state == PEER_STATE(REFUSED) && MUTANT(late_refusal_aborts))) {
+		task->remote->settled = true;
+		stay(a, task, said);
+	} else {
+		char text[ERR_TEXT_MAX];
+
+		task->remote->trouble = state;
+		KEEP_WHY(task, WHY(a, IN_DOUBT, task->domain_name, task->remote->peer,
+				   model__peer_text(answer->reason, text)));
+		model__event(a, ERROR, "domain", task->domain_name, "migration-in-doubt", "task %llu: %s",
+			     (unsigned long long)task->id, WHY_OF(a, task)->words);
+	}
+}
+
+int model__peer_answer(struct model_apply *a, const Gantry__CmdPeerAnswer *c)
+{
+	Gantry__Task *task = model_task(a->m, c->task_id);
+	const struct why *said;
+	char text[ERR_TEXT_MAX];
+
+	if (!peer_answer_is_news(a->m, c))
+		return model__refuse(a, STATUS(RETRY), "task %llu does not wait for this answer",
+				     (unsigned long long)c->task_id);
+	said = WHY(a, PEER_SAID, task->remote->peer, model__peer_text(c->answer->reason, text));
+	if (task->state != TASK(RUNNING))
+		task->remote->settled = true;
+	else if (peer_in_doubt(task))
+		release_answered(a, task, c->answer, said);
+	else
+		offer_answered(a, task, c->answer, said);
+	return 0;
+}
+
+int model__peer_resolve(struct model_apply *a, const Gantry__CmdPeerResolve *c)
+{
+	const Gantry__Domain *d = model_domain(a->m, c->domain);
+	Gantry__Task *task = d ? model_domain_task(a->m, d) : NULL;
+
+	if (!d)
+		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
+	if (c->here == c->there)
+		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': say where it belongs: --here or --there",
+				     d->spec->name);
+	if (!peer_in_doubt(task))
+		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' is not in doubt", d->spec->name);
+	if (c->here)
+		stay(a, task, WHY(a, DOUBT_RESOLVED, a->s->cluster_name));
+	else
+		leave(a, task,
+		      WHY_AND(a, WHY(a, DOUBT_RESOLVED, task->remote->peer), VOLUMES_KEPT, task->remote->peer));
+	return 0;
+}

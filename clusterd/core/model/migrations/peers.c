@@ -1,0 +1,232 @@
+/* The other clusters that this one knows, and what both halves of a migration between clusters share. */
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cluster/network_kind.h"
+#include "clusterd/core/model/migrations/migrations_internal.h"
+#include "lib/cleanup.h"
+#include "proto/credential.h"
+
+#define HEX_DIGITS "0123456789abcdef"
+#define FINGERPRINT_HEX 64
+#define ADDRESS_CHARS 253
+
+Gantry__Peer *model_peer(const struct model *m, const char *name)
+{
+	for (size_t i = 0; i < m->state->n_peers; i++)
+		if (model_is(m->state->peers[i]->name, name))
+			return m->state->peers[i];
+	return NULL;
+}
+
+Gantry__Peer *model_peer_by_hash(const struct model *m, const char *secret_hash)
+{
+	for (size_t i = 0; *secret_hash && i < m->state->n_peers; i++)
+		if (model_is(m->state->peers[i]->secret_hash, secret_hash))
+			return m->state->peers[i];
+	return NULL;
+}
+
+bool model_peers_may_send(const struct model *m)
+{
+	for (size_t i = 0; i < m->state->n_peers; i++)
+		if (m->state->peers[i]->allowed)
+			return true;
+	return false;
+}
+
+const char *model__peer_text(const char *text, char ret[ERR_TEXT_MAX])
+{
+	snprintf(ret, ERR_TEXT_MAX, "%s", *text ? text : "no reason was given");
+	for (char *c = ret; *c; c++)
+		if ((unsigned char)*c < ' ' || (unsigned char)*c > '~')
+			*c = '?';
+	return ret;
+}
+
+void model__peer_place(char **field, const char *peer, const char *host)
+{
+	_cleanup_free_ char *place = str_printf("%s/%s", peer, host);
+
+	pb_set_string(field, place);
+}
+
+bool model__peer_address_ok(const char *address)
+{
+	for (const char *c = address; *c; c++)
+		if (!isalnum((unsigned char)*c) && !strchr(".:-", *c))
+			return false;
+	return *address && strlen(address) <= ADDRESS_CHARS;
+}
+
+int model__doubt_refuse(struct model_apply *a, const Gantry__Task *task)
+{
+	if (!peer_in_doubt(task) || (MUTANT(doubt_aborted) && a->cmd->body_case != GANTRY__COMMAND__BODY_DOMAIN_GOAL))
+		return 0;
+	return model__refuse(a, STATUS(CONSTRAINT),
+			     "domain '%s' is in doubt: cluster %s may run it already, and task %llu waits for its "
+			     "answer. If that cluster is lost for good, see 'clusterctl peer resolve --help'",
+			     task->domain_name, task->remote->peer, (unsigned long long)task->id);
+}
+
+int model__peers_hold(struct model_apply *a)
+{
+	struct access_object on = {0};
+	const Gantry__Domain *d;
+	const Gantry__Task *task;
+
+	if (!a->s->n_peers || a->cmd->body_case == GANTRY__COMMAND__BODY_PEER_RESOLVE)
+		return 0;
+	access_of_command(a->cmd, &on);
+	d = on.named ? model_domain(a->m, *on.named) : NULL;
+	task = d ? model_domain_task(a->m, d) : NULL;
+	if (d && d->arriving)
+		return model__refuse(a, STATUS(RETRY),
+				     "domain '%s' is still arriving from %s: wait for it, or cancel that ('clusterctl "
+				     "task cancel %llu')",
+				     d->spec->name, task->source, (unsigned long long)task->id);
+	return MUTANT(doubt_not_held) ? 0 : model__doubt_refuse(a, task);
+}
+
+/* ---- commands ------------------------------------------------------------------------- */
+
+/* has: the peer has this direction already. */
+static int check_name(struct model_apply *a, const char *name, bool has, bool change)
+{
+	if (!model__name_ok(name) || strlen(name) > LIMIT_HOST_NAME_CHARS)
+		return model__refuse(a, STATUS(BAD_DATA),
+				     "a peer needs a name of letters, digits and . _ - + : @, at most %d characters",
+				     LIMIT_HOST_NAME_CHARS);
+	if (has && !change)
+		return model__refuse(a, STATUS(EXISTS), "peer '%s' has a token already: --change replaces it", name);
+	if (!model_peer(a->m, name) && a->s->n_peers >= LIMIT_PEERS)
+		return model__refuse(a, STATUS(CONSTRAINT), "the cluster has %d peers already, which is the limit",
+				     LIMIT_PEERS);
+	return 0;
+}
+
+static Gantry__Peer *find_or_add(struct model_apply *a, const char *name)
+{
+	Gantry__Peer *peer = model_peer(a->m, name);
+	size_t at = 0;
+
+	if (peer)
+		return peer;
+	while (at < a->s->n_peers && strcmp(a->s->peers[at]->name, name) < 0)
+		at++;
+	peer = PB_NEW(Gantry__Peer, gantry__peer__init);
+	pb_set_string(&peer->name, name);
+	PB_INSERT(a->s, peers, at, peer);
+	return peer;
+}
+
+/* A token is FINGERPRINT.SECRET. */
+static bool token_ok(const char *token)
+{
+	return strlen(token) == FINGERPRINT_HEX + 1 + CREDENTIAL_HEX && strspn(token, HEX_DIGITS) == FINGERPRINT_HEX &&
+	       token[FINGERPRINT_HEX] == '.' && strspn(token + FINGERPRINT_HEX + 1, HEX_DIGITS) == CREDENTIAL_HEX;
+}
+
+int model__peer_add(struct model_apply *a, const Gantry__CmdPeerAdd *c)
+{
+	Gantry__Peer *peer = model_peer(a->m, c->name);
+
+	if (check_name(a, c->name, peer && peer->n_addresses, c->change))
+		return (int)a->result->status;
+	if (!c->n_addresses || c->n_addresses > LIMIT_PEER_ADDRESSES)
+		return model__refuse(a, STATUS(BAD_DATA), "peer '%s': give the addresses of 1 to %d of its hosts",
+				     c->name, LIMIT_PEER_ADDRESSES);
+	for (size_t i = 0; i < c->n_addresses; i++)
+		if (!model__peer_address_ok(c->addresses[i]))
+			return model__refuse(a, STATUS(BAD_DATA),
+					     "peer '%s': address %zu is neither an IP address nor a host name", c->name,
+					     i + 1);
+	if (!token_ok(c->token))
+		return model__refuse(a, STATUS(BAD_DATA),
+				     "peer '%s': invalid token: 'clusterctl peer allow' in that cluster prints one",
+				     c->name);
+	peer = find_or_add(a, c->name);
+	pb_strings_set(&peer->addresses, &peer->n_addresses, c->addresses, c->n_addresses);
+	pb_set_string(&peer->secret, c->token + FINGERPRINT_HEX + 1);
+	pb_set_string(&peer->fingerprint, c->token);
+	peer->fingerprint[FINGERPRINT_HEX] = '\0';
+	model__event(a, INFO, "peer", c->name, "peer-added", "domains can be migrated to cluster %s", c->name);
+	return 0;
+}
+
+static int check_allowed(struct model_apply *a, const Gantry__CmdPeerAllow *c)
+{
+	if (c->n_pools > LIMIT_PEER_NAMES || c->n_networks > LIMIT_PEER_NAMES)
+		return model__refuse(a, STATUS(BAD_DATA), "peer '%s': at most %d pools and as many networks", c->name,
+				     LIMIT_PEER_NAMES);
+	for (size_t i = 0; i < c->n_pools; i++)
+		if (!model_pool(a->m, c->pools[i]))
+			return model__refuse(a, STATUS(NO_SUCH), "no pool '%.200s'; see 'clusterctl pool list'",
+					     c->pools[i]);
+	for (size_t i = 0; i < c->n_networks; i++) {
+		const Gantry__Network *n = model_network(a->m, c->networks[i]);
+
+		if (!n)
+			return model__refuse(a, STATUS(NO_SUCH),
+					     "no network '%.200s'; see 'clusterctl net list'. 'clusterctl net add' "
+					     "makes one of a bridge",
+					     c->networks[i]);
+		if (network_is_sriov(n))
+			return model__refuse(a, STATUS(CONSTRAINT),
+					     "network '%s' consists of virtual functions, with which no guest migrates",
+					     n->name);
+	}
+	return 0;
+}
+
+int model__peer_allow(struct model_apply *a, const Gantry__CmdPeerAllow *c)
+{
+	Gantry__Peer *peer = model_peer(a->m, c->name);
+
+	if (check_name(a, c->name, peer && peer->allowed, c->change) || check_allowed(a, c))
+		return (int)a->result->status;
+	peer = find_or_add(a, c->name);
+	pb_set_string(&peer->secret_hash, c->secret_hash);
+	peer->allowed = true;
+	pb_strings_set(&peer->pools, &peer->n_pools, c->pools, c->n_pools);
+	pb_strings_set(&peer->networks, &peer->n_networks, c->networks, c->n_networks);
+	model__event(a, INFO, "peer", c->name, "peer-allowed", "cluster %s may send domains here", c->name);
+	return 0;
+}
+
+/* Returns a migration to or from the peer that is not decided yet, or NULL. */
+static Gantry__Task *undecided(const struct model *m, const char *peer, bool incoming)
+{
+	for (size_t i = 0; i < m->state->n_tasks; i++) {
+		Gantry__Task *task = m->state->tasks[i];
+
+		if (task->remote && task->remote->incoming == incoming && model_is(task->remote->peer, peer) &&
+		    task->state == TASK(RUNNING) && !task->committed)
+			return task;
+	}
+	return NULL;
+}
+
+int model__peer_delete(struct model_apply *a, const Gantry__CmdPeerDelete *c)
+{
+	Gantry__Task *task = undecided(a->m, c->name, false);
+	size_t at = 0;
+
+	if (!model_peer(a->m, c->name))
+		return model__refuse(a, STATUS(NO_SUCH), "no peer '%.200s'; see 'clusterctl peer list'", c->name);
+	if (task && model__doubt_refuse(a, task))
+		return (int)a->result->status;
+	if (task)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "peer '%s': domain '%s' is on its way there: wait for it, or cancel it "
+				     "('clusterctl task cancel %llu')",
+				     c->name, task->domain_name, (unsigned long long)task->id);
+	while ((task = undecided(a->m, c->name, true)))
+		model__task_end(a, task, TASK(CANCELLED), WHY(a, PEER_REMOVED, c->name));
+	while (!model_is(a->s->peers[at]->name, c->name))
+		at++;
+	PB_REMOVE(a->s, peers, at);
+	model__event(a, INFO, "peer", c->name, "peer-deleted", "cluster %s is no longer a peer", c->name);
+	return 0;
+}

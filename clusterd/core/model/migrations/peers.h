@@ -1,0 +1,45 @@
+/* Migrations between clusters: what the source asks, and what the destination answers. Pure. docs/internals/peers.md
+ * has the protocol. */
+#pragma once
+
+#include "clusterd/core/model/model.h"
+
+#define PEER_STATE(x) GANTRY__PEER_STATE__PEER_STATE_##x
+#define PEER_VERB(x) GANTRY__PEER_VERB__PEER_VERB_##x
+
+/* Returns whether the task sends a domain to a peer, and only that knows whether the domain may run here again. task
+ * may be NULL. */
+static inline bool peer_in_doubt(const Gantry__Task *task)
+{
+	return task && task->remote && !task->remote->incoming && task->remote->released &&
+	       task->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING;
+}
+
+/* Returns whether the task sends a domain to a peer that has not accepted it yet. */
+static inline bool peer_is_awaited(const Gantry__Task *task)
+{
+	return task->remote && !task->remote->incoming && !*task->remote->host;
+}
+
+/* Look-ups; borrowed, NULL if there is none. */
+Gantry__Peer *model_peer(const struct model *m, const char *name);
+Gantry__Peer *model_peer_by_hash(const struct model *m, const char *secret_hash);
+/* Returns whether any other cluster may send domains here. */
+bool model_peers_may_send(const struct model *m);
+
+/* ---- the source */
+/* Returns what the peer has to be asked about this task now; CHECK: nothing. */
+Gantry__PeerVerb peer_verb_due(const struct model *m, const Gantry__Task *task);
+/* Returns that request. The caller owns it. */
+Gantry__PeerAsk *peer_ask_due(const struct model *m, const Gantry__Task *task);
+/* Returns whether the answer has to be proposed: otherwise it would change nothing. */
+bool peer_answer_is_news(const struct model *m, const Gantry__CmdPeerAnswer *c);
+
+/* ---- the destination */
+/* Returns whether the request has to be proposed before it is answered. */
+bool peer_ask_is_news(const struct model *m, const Gantry__Peer *peer, const Gantry__PeerAsk *ask);
+/* Returns what this cluster knows of the peer's migration. The caller owns it. */
+Gantry__PeerAnswer *peer_answer(const struct model *m, const Gantry__Peer *peer, const char *id);
+/* Returns the answer to a request that was refused with this text, without the names of this cluster's domains. The
+ * caller owns it. */
+Gantry__PeerAnswer *peer_refusal(const struct model *m, const Gantry__PeerAsk *ask, const char *text);

@@ -1,0 +1,15 @@
+/* On the leader: asks other clusters what the migrations to them need (peer_verb_due()), until the answers are in the
+ * log. It keeps nothing that the next leader would need. */
+#pragma once
+
+#include <uv.h>
+
+#include "clusterd/daemon/cluster_node.h"
+
+struct peer_keeper;
+
+struct peer_keeper *peer_keeper_new(uv_loop_t *loop, struct cluster_node *node);
+/* Ends its requests, and calls on_closed once. */
+void peer_keeper_close(struct peer_keeper *k, void (*on_closed)(void *data), void *data);
+/* Only after the node is closed. */
+void peer_keeper_free(struct peer_keeper *k);
