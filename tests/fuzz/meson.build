@@ -16,6 +16,7 @@ fuzz_targets = {
   'ova_package' : [dep_clusterctl],
   'ovf' : [dep_libvirt_xml],
   'pbjson' : [dep_pbjson],
+  'peer' : [dep_clusterd_core, dep_pbjson, dep_cmocka, declare_dependency(sources : files('random_message.c'))],
   'qga' : [dep_hypervisor],
   'qm_config' : [dep_libvirt_xml],
   'qmp' : [dep_hypervisor],

@@ -23,6 +23,12 @@ dep_repo_mutants = declare_dependency(sources : backup_sources, compile_args : '
   dependencies : [dep_storage, dep_openssl, dep_zstd, dep_curl, dep_libxml])
 dep_replica_mutants = declare_dependency(sources : files('../../replica/core.c'), compile_args : '-DGANTRY_MUTANTS',
   dependencies : dep_base)
+# These files replace their objects in the library.
+dep_peer_mutants = declare_dependency(compile_args : '-DGANTRY_MUTANTS',
+  sources : files('../../clusterd/core/model/migrations/model_arrival.c',
+    '../../clusterd/core/model/domains/domain_state.c',
+    '../../clusterd/core/model/migrations/model_departure.c', '../../clusterd/core/model/migrations/peers.c'),
+  dependencies : [dep_pbjson, dep_clusterd_core, dep_agent_core])
 dep_replica_pair = declare_dependency(compile_args : '-DREPLICA="' + gantry_replica.full_path() + '"',
   dependencies : [dep_replica_control, dep_rpc, dep_daemon, dep_nbd, dep_threads])
 dep_s3_server = declare_dependency(compile_args : '-DS3_SERVER="' + root / 'tools/labkit/s3_server.py' + '"')
@@ -154,6 +160,8 @@ unit_tests = {
   'clusterd/model/test_model_pools': [dep_clusterctl, dep_clusterd_core],
   'clusterd/model/test_model_copies': [dep_clusterctl, dep_clusterd_core],
   'clusterd/model/test_model_periodic': [dep_pbjson, dep_clusterd_core],
+  'clusterd/model/test_peers': [dep_pbjson, dep_clusterd_core],
+  'clusterd/model/test_peers_random': [dep_peer_mutants],
   'clusterd/model/test_model_random': [dep_scenarios],
   'clusterd/model/test_model_remedies': [dep_scenarios],
   'clusterd/model/test_model_scenarios': [dep_scenarios],

@@ -59,9 +59,10 @@ static inline bool fixture_choose(struct fixture *f, Gantry__Command *c)
 						  !*c->migrate_start->destination && model_level(&f->m) >= LEVEL_0_2
 					  ? model_domain(&f->m, c->migrate_start->domain)
 					  : NULL;
+	bool leaves = d && c->migrate_start->options && *c->migrate_start->options->cluster;
 	struct planner *planner = d ? planner_new(&f->m, 0) : NULL;
 	struct buf refusal = {0};
-	bool found = !d || planner_complete(planner, d, c->migrate_start, &refusal);
+	bool found = !d || leaves || planner_complete(planner, d, c->migrate_start, &refusal);
 
 	planner_free(planner);
 	if (!found) {

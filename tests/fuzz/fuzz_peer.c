@@ -1,0 +1,131 @@
+/* What another cluster can say: random requests to a destination, and random answers to a source. Whatever they are,
+ *  - a domain that arrives refers to nothing but its new volumes in the allowed pool, and the allowed network,
+ *  - a source that has not released its domain keeps it, with its volume,
+ *  - both states stay consistent, and deleting the peer removes what it has begun. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "clusterd/core/model/model_internal.h"
+#include "lib/cleanup.h"
+#include "tests/fuzz/random_message.h"
+#include "tests/unit/peer_world.h"
+
+#define STEPS 6
+#define MIGRATION 3 /* the source's task */
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static const char *const words[] = {"web1",
+				    "web2",
+				    "vms",
+				    "fast",
+				    "lan",
+				    "br0",
+				    "hostA",
+				    "xvdb",
+				    "tcg",
+				    "/etc/shadow",
+				    "",
+				    "uefi",
+				    "00000000-0000-4000-8000-000000000002"};
+
+static void must(bool holds, const char *what)
+{
+	if (holds)
+		return;
+	fprintf(stderr, "%s\n", what);
+	abort();
+}
+
+static void check_state(const struct model *m)
+{
+	struct buf faults = {0};
+	size_t n = model_check_state(m, &faults);
+
+	must(!n, buf_str(&faults));
+	buf_free(&faults);
+}
+
+static void check_arrival(const struct model *m, const Gantry__Domain *d)
+{
+	const Gantry__DomainSpec *spec = d->spec;
+
+	must(!*spec->kernel && !*spec->ramdisk && !*spec->uefi_vars && !strchr(spec->firmware, '/') &&
+		     !spec->n_shares && !spec->n_pci && !spec->n_usb && !spec->n_held,
+	     "a domain has something of a host");
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		const Gantry__Disk *disk = spec->disks[i];
+		const Gantry__Volume *v = model_volume(m, disk->pool, disk->volume);
+
+		must(!*disk->path && !*disk->script &&
+			     (v ? model_is(v->pool, "vms") && v->move_task == d->task_id : disk->empty),
+		     "a domain has a disk that is not its own");
+	}
+	for (size_t i = 0; i < spec->n_nics; i++)
+		must(model_is(spec->nics[i]->bridge, "lan") && !*spec->nics[i]->script && !*spec->nics[i]->vlan,
+		     "a domain is in another network");
+}
+
+/* Most random requests would be refused for their first field, so this changes a real one. */
+static void ask(struct choices *c, struct fixture *south, const Gantry__PeerAsk *real)
+{
+	Gantry__PeerAsk *request = pb_clone(real);
+	Gantry__DomainSpec *spec = request->offer->spec;
+	ProtobufCMessage *const parts[] = {&request->base,	  &request->offer->base, &spec->base,
+					   &spec->disks[0]->base, &spec->nics[0]->base,	 &request->offer->source->base};
+
+	random_fields(c, parts[choose(c, ARRAY_SIZE(parts))], 1 + choose(c, 2));
+	gantry__peer_answer__free_unpacked(peer_take(south, request), NULL);
+	gantry__peer_ask__free_unpacked(request, NULL);
+	for (size_t i = 0; i < south->m.state->n_domains; i++)
+		check_arrival(&south->m, south->m.state->domains[i]);
+	check_state(&south->m);
+}
+
+static void answer(struct choices *c, struct fixture *north, const char *id)
+{
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdPeerAnswer body = GANTRY__CMD_PEER_ANSWER__INIT;
+
+	body.task_id = MIGRATION;
+	body.verb = peer_verb_due(&north->m, model_task(&north->m, MIGRATION));
+	body.answer = (Gantry__PeerAnswer *)random_message(c, &gantry__peer_answer__descriptor, 6);
+	pb_set_string(&body.answer->id, id);
+	command.body_case = GANTRY__COMMAND__BODY_PEER_ANSWER;
+	command.peer_answer = &body;
+	fixture_apply(north, &command);
+	gantry__peer_answer__free_unpacked(body.answer, NULL);
+	must(model_domain(&north->m, WEB1) && model_volume(&north->m, "vms", "web1")->state == VOL(READY),
+	     "an answer has taken a domain that was not released");
+	check_state(&north->m);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	struct choices c = {.data = data, .size = size, .words = words, .n_words = ARRAY_SIZE(words)};
+	struct fixture north, south;
+	Gantry__PeerAsk *real;
+
+	peer_cluster_start(&north, 'a');
+	peer_cluster_start(&south, 'b');
+	peer_domain_create(&north);
+	fixture_ok(&north,
+		   "{'domain_report': {'uuid': '" WEB1 "', 'host': 'hostA', 'generation': 1, 'state': 'running'}}");
+	fixture_ok(&north, "{'migrate_start': {'domain': 'web1', 'options': {'cluster': 'other'}}}");
+	fixture_ok(&south, "{'pool_add': {'pool': {'name': 'fast', 'type': 'dir', 'target': '/fast'}}}");
+	real = peer_ask_due(&north.m, model_task(&north.m, MIGRATION));
+	for (int i = 0; i < STEPS; i++) {
+		ask(&c, &south, real);
+		answer(&c, &north, real->id);
+	}
+	fixture_ok(&south, "{'peer_delete': {'name': 'other'}}");
+	must(!south.m.state->n_domains, "a deleted peer has left a domain");
+	gantry__peer_ask__free_unpacked(real, NULL);
+	fixture_end(&north);
+	fixture_end(&south);
+	return 0;
+}

@@ -1,0 +1,313 @@
+"""Tests migrations between two clusters of one host each. The guest (stamp_guest.s) stamps its disk."""
+
+import json
+import struct
+import subprocess
+from collections import namedtuple
+from pathlib import Path
+
+import pytest
+
+from conftest import make_lab
+from labkit.cluster import STORE, Cluster, wait_until
+from labkit.layout import host_address
+from test_api import Api
+
+FAULT, CONTINUE = "/run/gantry/fault", "/run/gantry/fault-continue"
+FOLDER = "/var/lib/gantry/own"
+DISK_MIB = 4
+Stamp = namedtuple("Stamp", "counter boots faults")
+
+# From the first packet of a guest on, the host hears nothing more from the other cluster's clusterd.
+DEAF_AFTER_THE_OFFER = """table ip line {
+    set sending { type ipv4_addr; flags dynamic; }
+    chain input {
+        type filter hook input priority 0;
+        tcp dport 8002 tcp flags syn add @sending { ip saddr }
+        tcp dport 8001 ip saddr @sending drop
+    }
+}"""
+DEAF = "table ip line { chain input { type filter hook input priority 0; tcp dport 8001 drop; }; }"
+
+# The disk would take minutes.
+NARROW = """table ip line { chain input {
+    type filter hook input priority 0; tcp dport 8002 meta length > 1200 limit rate over 20 kbytes/second drop
+}; }"""
+
+
+class Site(Cluster):
+    def __init__(self, lab, name, host):
+        super().__init__(lab, name=name, hosts=[host])
+        self.only = host
+
+    def any_host(self):
+        return self.only
+
+    def stamp(self):
+        with open(self.lab.host_path(self.only, f"{FOLDER}/web1.raw"), "rb") as disk:
+            return Stamp(*struct.unpack("<III", disk.read(524)[512:]))
+
+    def wait_stamps(self, after=0):
+        """Waits until the guest writes to this cluster's volume, beyond that counter."""
+        first = max(after, self.stamp().counter)
+        wait_until(f"the guest stamps its disk in {self.name}", lambda: self.stamp().counter > first + 1, 60)
+        return self.stamp()
+
+    def qemus(self, *only):
+        found = self.lab.exec(self.only, ["pgrep", *only, "-f", "^[^ ]*qemu-system.*web1"], check=False)
+        return len(found.stdout.split())
+
+    def running_tasks(self):
+        return [task for task in self.json("task", "list") if task["state"] == "running"]
+
+    def is_empty(self):
+        return not (self.json("list") or self.json("vol", "list") or self.qemus() or self.running_tasks())
+
+    def filter(self, rules):
+        self.lab.exec(self.only, ["nft", "-f", "-"], input=f"table ip line {{}}\ndelete table ip line\n{rules}\n")
+
+    def api(self):
+        self.ctl("user", "add", "boss", "--no-password")
+        self.ctl("grant", "boss", "admin")
+        api = Api(self, self.only, self.ctl("token", "create", "t", "--user", "boss").stdout.strip())
+        wait_until("it answers", lambda: api.send("GET", "/api/v1/hosts").stdout.startswith("200"), 30)
+        return api
+
+    def reboot(self):
+        self.lab.kill(self.only)
+        self.switch_on()
+
+    def send(self, other, *options, **how):
+        return self.ctl("migrate", "web1", "--to-cluster", other.name, *options, **how)
+
+    def begin(self, other, *options):
+        return int(self.send(other, *options, "--no-wait", "-o", "name").stdout)
+
+
+def introduce(source, destination, *options):
+    allowed = ("--pool", "own", "--network", "lan", *options)
+    token = destination.ctl("peer", "allow", source.name, *allowed, "--change").stdout
+    # Nobody answers at the first address.
+    add = ["clusterctl", "peer", "add", destination.name, f"127.0.0.1,{host_address(destination.only)}"]
+    source.lab.exec(source.only, [*add, "--token-file", "-", "--change"], input=token)
+    return token.strip()
+
+
+def create_guest(site, folder):
+    subprocess.run(["as", "-o", folder / "boot.o", Path(__file__).with_name("stamp_guest.s")], check=True)
+    subprocess.run(["objcopy", "-O", "binary", "-j", ".text", folder / "boot.o", folder / "disk"], check=True)
+    # Not zeros, which are not sent.
+    image = (folder / "disk").read_bytes().ljust(1024, b"\0").ljust(DISK_MIB << 20, b"x")
+    site.lab.host_path(site.only, "/var/lib/gantry/web1.img").write_bytes(image)
+    site.ctl("vol", "import", "own/web1", "/var/lib/gantry/web1.img", "--format", "raw", "--to", "raw")
+    config = "name = 'web1'\ntype = 'hvm'\nmemory = 32\nvif = ['bridge=lan']\ndisk = ['own/web1,raw,xvda,rw']\n"
+    site.put_file(site.only, "/run/web1.cfg", config)
+    site.ctl("create", "/run/web1.cfg")
+    site.wait_stamps()
+
+
+@pytest.fixture(scope="module")
+def both(tmp_path_factory):
+    with make_lab("peers", hosts=2) as lab:
+        north, south = Site(lab, "north", "hostA"), Site(lab, "south", "hostB")
+        for site in north, south:
+            site.init()
+            lab.exec(site.only, ["mkdir", FOLDER])
+            site.ctl("pool", "add", "own", f"dir:{FOLDER}")
+            site.ctl("net", "add", "lan", f"bridge:{site.host(site.only)['default_bridge']}")
+        introduce(north, south)
+        introduce(south, north)
+        create_guest(north, tmp_path_factory.mktemp("guest"))
+        yield north, south
+
+
+@pytest.fixture(scope="module")
+def cluster(both):
+    """For the logs of a failure."""
+    return both[0]
+
+
+def settled(*sites):
+    """Waits until one cluster runs the guest and the other has nothing of it; returns them in this order."""
+
+    def order():
+        for here, there in (sites, sites[::-1]):
+            if there.is_empty() and not here.running_tasks() and here.domain("web1")["state"] == "running":
+                return here, there
+        return None
+
+    here, there = wait_until("only one cluster has the domain", order, 120)
+    assert here.wait_stamps().faults == 0
+    assert here.qemus() == 1
+    return here, there
+
+
+@pytest.fixture
+def sites(both, cluster):
+    """The cluster that has the guest, and the other one."""
+    return settled(*both)
+
+
+def test_a_guest_moves_with_its_disk_and_comes_back(sites):
+    here, there = sites
+    before, uuid = here.stamp(), here.domain("web1")["spec"]["uuid"]
+    there.ctl("pool", "add", "nas", f"nfs://{STORE}/pool")
+    introduce(here, there, "--pool", "own,nas")
+
+    checked = json.loads(here.send(there, "--storage", "nas", "--dry-run", "-o", "json").stdout)
+    assert not checked["failed"] and checked["destination"] == f"{there.name}/{there.only}", checked
+    assert there.is_empty()
+
+    done = here.send(there, "--storage", "own=nas")
+    assert f"web1 migrated from {here.only} to {there.name}/{there.only}" in done.stdout and "downtime" in done.stdout
+    assert there.domain("web1")["spec"]["uuid"] == uuid and there.domain("web1")["state"] == "running"
+    assert [volume["pool"] for volume in there.json("vol", "list")] == ["nas"]
+    wait_until("the source has deleted its copy", here.is_empty, 60)
+    assert not here.lab.host_path(here.only, f"{FOLDER}/web1.raw").exists()
+
+    there.send(here, "--storage", "own")
+    assert settled(here, there) == (here, there)
+    assert here.wait_stamps(before.counter).boots == before.boots
+    assert here.lab.host_path(here.only, f"{FOLDER}/web1.raw").read_bytes()[1024:] == b"x" * ((DISK_MIB << 20) - 1024)
+    there.ctl("pool", "delete", "nas")
+
+
+def test_a_peer_gets_only_what_is_allowed(sites):
+    here, there = sites
+    there.ctl("net", "add", "office", "isolated")
+    refused = here.send(there, "--network", "office", "--dry-run", check=False)
+    assert refused.returncode == 113 and "network 'office' is not open to you" in refused.stdout, refused
+    refused = here.send(there, "--storage", "other", check=False)
+    assert refused.returncode and "choose one with --storage (allowed: own" in refused.stderr, refused
+
+    secret = introduce(here, there).split(".")[1]
+    for site in sites:
+        assert secret not in site.whole_json("peer", "list") + site.whole_json("audit") + site.whole_json("events")
+    there.ctl("peer", "delete", here.name)
+    refused = here.send(there, check=False)
+    assert refused.returncode and "the token is not valid" in refused.stderr, refused
+    assert there.is_empty()
+    introduce(here, there)
+    introduce(there, here)
+
+
+def test_clusters_are_introduced_and_checked_by_the_api(sites):
+    here, there = sites
+    source, destination = here.api(), there.api()
+    allowed = {"pools": ["own"], "networks": ["lan"], "change": True}
+    token = destination.ask("POST", f"peers/{here.name}/allow", allowed)[1]["token"]
+    added = {"name": there.name, "addresses": [host_address(there.only)], "token": token, "change": True}
+    assert source.ask("POST", "peers", added)[0] < 300
+    listed = json.dumps(source.get("peers"))
+    assert host_address(there.only) in listed and token.split(".")[1] not in listed
+    _, checked = source.ask("POST", "domains/web1/migrate?dry_run=true", {"options": {"cluster": there.name}})
+    assert checked["destination"] == f"{there.name}/{there.only}" and not checked["failed"], checked
+
+
+def test_a_cancelled_migration_leaves_nothing(sites):
+    here, there = sites
+    boots = here.stamp().boots
+    there.filter(NARROW)
+    task = here.begin(there)
+    wait_until("the destination has a copy", there.qemus, 60)
+    with here.start_ctl("task", "watch", task) as watcher:
+        progress = watcher.stderr.readline()
+        here.ctl("task", "cancel", task)
+        watcher.communicate()
+    assert progress.startswith("stage ")
+    assert here.events("migration-cancelled")
+    there.filter("")
+    assert settled(here, there) == (here, there) and here.stamp().boots == boots
+
+
+def fall_into_doubt(here, there):
+    """The source releases the domain, and the destination does not hear of it."""
+    there.filter(DEAF_AFTER_THE_OFFER)
+    task = here.begin(there)
+    wait_until("it is in doubt", lambda: "in doubt" in here.running_tasks()[0]["reason"], 60)
+    for command in (["task", "cancel", task], ["destroy", "web1"], ["peer", "delete", there.name]):
+        assert "is in doubt" in here.ctl(*command, check=False).stderr
+    assert "still arriving" in there.ctl("start", "web1", check=False).stderr
+    assert here.stamp() == there.stamp()
+    assert not there.qemus("--euid", "0"), "root reads what another cluster sends"
+    return here.stamp()
+
+
+def test_a_source_in_doubt_does_not_restart_what_the_peer_has_taken(sites):
+    here, there = sites
+    paused = fall_into_doubt(here, there)
+    # The destination commits, and the source does not hear of that.
+    there.lab.service(there.only, "stop", "gantry-agent")
+    there.filter("")
+    wait_until("the destination has the release", lambda: there.running_tasks()[0]["remote"].get("released"), 60)
+    there.filter(DEAF)
+    there.lab.service(there.only, "start", "gantry-agent")
+    assert there.wait_stamps(paused.counter).boots == paused.boots
+
+    here.reboot()
+    here.wait_state("web1", "stopped")
+    assert "is in doubt" in here.ctl("start", "web1", check=False).stderr
+    assert here.qemus() == 0 and here.stamp() == paused
+    there.filter("")
+    assert settled(here, there) == (there, here) and there.stamp().boots == paused.boots
+
+
+@pytest.mark.long
+def test_the_guest_continues_at_the_source_if_the_destination_dies_in_doubt(sites):
+    here, there = sites
+    paused = fall_into_doubt(here, there)
+    there.reboot()
+    assert settled(here, there) == (here, there) and here.stamp().boots == paused.boots
+
+
+@pytest.mark.long
+def test_an_administrator_decides_for_a_lost_peer(sites):
+    here, there = sites
+    paused = fall_into_doubt(here, there)
+    there.lab.kill(there.only)
+    here.ctl("peer", "resolve", "web1", "--here")
+    assert here.wait_stamps(paused.counter).boots == paused.boots
+    there.switch_on()
+    assert settled(here, there) == (here, there)
+
+
+POINTS = [
+    "source.pre-migration",
+    "destination.reservation",
+    "source.disks",
+    "source.pre-copy",
+    "source.stop-and-copy",
+    "destination.verification",
+    "destination.commitment",
+    "source.commitment",
+]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("fault", ["source dies", "destination dies", "line is cut"])
+@pytest.mark.parametrize("point", POINTS)
+def test_no_failure_leaves_two(sites, point, fault):
+    here, there = sites
+    held = here if point.startswith("source") else there
+    held.lab.exec(held.only, ["rm", "-f", CONTINUE])
+    held.put_file(held.only, FAULT, f"migrate.{point}=pause\n")
+    here.begin(there)
+    armed = ["test", "-e", FAULT]
+    wait_until("the stage is reached", lambda: held.lab.exec(held.only, armed, check=False).returncode, 60)
+    before = here.stamp()
+    dead = {"source dies": here, "destination dies": there}.get(fault)
+    if dead:
+        dead.lab.kill(dead.only)
+    else:
+        there.lab.cut(there.only)
+    if dead is not held:
+        held.put_file(held.only, CONTINUE, "")
+    if dead:
+        dead.switch_on()
+    else:
+        wait_until("the source notices", lambda: all("in doubt" in t["reason"] for t in here.running_tasks()), 120)
+        there.lab.heal()
+    winner, _ = settled(here, there)
+    after = winner.wait_stamps(before.counter)
+    # Only a guest whose own host has died boots again.
+    assert after.boots == before.boots + (winner is dead), (before, after, winner.name)

@@ -1,0 +1,248 @@
+/* Migrations between clusters: what a destination refuses of a peer, and what a source makes of its answers. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "clusterd/core/model/model_internal.h"
+#include "lib/cleanup.h"
+#include "tests/unit/peer_world.h"
+
+#define MIGRATE(options) "{'migrate_start': {'domain': 'web1', 'options': {'cluster': 'other'" options "}}}"
+#define TASK_ID 3 /* of the migration, in the source */
+
+struct pair {
+	struct fixture north, south;
+};
+
+static int setup(void **state)
+{
+	struct pair *p = *state = mem_alloc(sizeof(*p));
+
+	peer_cluster_start(&p->north, 'a');
+	peer_cluster_start(&p->south, 'b');
+	peer_domain_create(&p->north);
+	fixture_ok(&p->north,
+		   "{'domain_report': {'uuid': '" WEB1 "', 'host': 'hostA', 'generation': 1, 'state': 'running'}}");
+	fixture_ok(&p->south, "{'pool_add': {'pool': {'name': 'fast', 'type': 'dir', 'target': '/fast'}}}");
+	fixture_ok(&p->south, "{'network_add': {'network': {'name': 'office', 'type': 'isolated'}}}");
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	struct pair *p = *state;
+
+	fixture_end(&p->north);
+	fixture_end(&p->south);
+	free(p);
+	return 0;
+}
+
+static Gantry__PeerAsk *due(struct pair *p)
+{
+	return peer_ask_due(&p->north.m, model_task(&p->north.m, TASK_ID));
+}
+
+/* Applies an answer in the source; returns the status. */
+static int answer(struct pair *p, Gantry__PeerVerb verb, Gantry__PeerState state, const char *host)
+{
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdPeerAnswer body = GANTRY__CMD_PEER_ANSWER__INIT;
+	Gantry__PeerAnswer said = GANTRY__PEER_ANSWER__INIT;
+
+	said.id = model_task(&p->north.m, TASK_ID)->remote->id;
+	said.state = state;
+	said.host = said.address = (char *)host;
+	said.reason = (char *)"no\033[2J";
+	body.task_id = TASK_ID;
+	body.verb = verb;
+	body.answer = &said;
+	command.body_case = GANTRY__COMMAND__BODY_PEER_ANSWER;
+	command.peer_answer = &body;
+	return fixture_apply(&p->north, &command);
+}
+
+static void fall_into_doubt(struct pair *p)
+{
+	fixture_ok(&p->north, MIGRATE(""));
+	assert_int_equal(answer(p, PEER_VERB(OFFER), PEER_STATE(WAITING), "hostA"), 0);
+	fixture_okf(&p->north, "{'peer_release': {'task_id': %d}}", TASK_ID);
+}
+
+/* Returns the real offer with these changes, written with ' for ". */
+static Gantry__PeerAsk *changed(const Gantry__PeerAsk *real, const char *changes)
+{
+	_cleanup_free_ char *text = str_dup(changes);
+	Gantry__PeerAsk *ask = pb_clone(real);
+	json_t *json = pbjson_from_message(&real->offer->base, false), *more;
+
+	for (char *c = text; (c = strchr(c, '\''));)
+		*c = '"';
+	more = fixture_json(text);
+	json_object_del(json, "token");
+	json_object_update_recursive(json, more);
+	gantry__peer_offer__free_unpacked(ask->offer, NULL);
+	ask->offer = fixture_message(json, &gantry__peer_offer__descriptor);
+	pb_set_bytes(&ask->offer->token, real->offer->token.data, real->offer->token.len);
+	json_decref(more);
+	json_decref(json);
+	return ask;
+}
+
+#define DISK(fields) "{'spec': {'disks': [{'vdev': 'xvda', " fields "}]}}"
+#define NIC(fields) "{'spec': {'nics': [{'mac': '00:16:3e:00:00:01', " fields "}]}}"
+
+static void test_a_peer_gets_nothing_but_its_pools_and_networks(void **state)
+{
+	static const char *const rows[][2] = {
+		{"{'spec': {'kernel': '/etc/shadow'}}", "belongs to the hosts"},
+		{"{'spec': {'firmware': '/etc/shadow'}}", "belongs to the hosts"},
+		{"{'spec': {'shares': [{'tag': 'a', 'path': '/'}]}}", "belongs to the hosts"},
+		{"{'spec': {'pci': ['0000:03:00.0']}}", "belongs to the hosts"},
+		{"{'spec': {'usb': ['dongle']}}", "devices"},
+		{"{'spec': {'held': [{'addresses': ['0000:03:00.0']}]}}", "devices of a host"},
+		{"{'spec': {'firmware': 'uefi'}}", "UEFI"},
+		{"{'spec': {'machine': 'pc-q35-7.2,kernel=/etc/shadow'}}", "machine"},
+		{"{'spec': {'name': 'secret'}}", "exists already"},
+		{"{'spec': {'name': '../x'}}", "name"},
+		{"{'spec': {'memory_bytes': 17179869184, 'max_memory_bytes': 17179869184}}", "no host has that"},
+		{DISK("'path': '/dev/sda'"), "not a volume that comes with"},
+		{DISK("'pool': 'vms', 'volume': 'a', 'path': '/dev/sda'"), "belongs to the hosts"},
+		{DISK("'pool': 'vms', 'volume': 'a', 'script': 'block-x'"), "belongs to the hosts"},
+		{DISK("'pool': 'vms', 'volume': 'theirs', 'readonly': true"), "not a volume that comes with"},
+		{DISK("'pool': 'vms', 'volume': 'theirs', 'cdrom': true, 'empty': true"), "not a volume that comes"},
+		{DISK("'pool': 'vms', 'volume': 'theirs'"), "exists already"},
+		{DISK("'pool': 'vms', 'volume': '../fast/a'"), "volume"},
+		{DISK("'pool': 'fast', 'volume': 'a'"), "pool 'fast' is not open to you"},
+		{NIC("'bridge': 'office'"), "network 'office' is not open to you"},
+		{NIC("'bridge': 'br0'"), "not open to you"},
+		{NIC("'bridge': ''"), "not open to you"},
+		{NIC("'bridge': 'lan', 'vlan': '7'"), "belongs to the hosts"},
+		{NIC("'bridge': 'lan', 'script': '/bin/sh'"), "belongs to the hosts"},
+		{"{'spec': {'nics': [{'mac': '00:16:3e:00:00:09', 'bridge': 'lan'}]}}", "domain '(not yours)'"},
+		{"{'disk_bytes': []}", "invalid"},
+		{"{'disk_bytes': [0]}", "needs a size"},
+		{"{'generation': 0}", "invalid"},
+		{"{'source': {'name': 'a/b'}}", "invalid"},
+		{"{'source': {'accel': 'kvm'}}", "choose a host of the same kind"},
+		{"{'source': {'qemu_version': '10.0'}}", "QEMU"},
+		{"{'destination': 'hostX'}", "no such host"},
+		{"{'level': 1000}", "upgrade"},
+		{"{'channels': 1000}", "channels"},
+	};
+	struct pair *p = *state;
+	Gantry__PeerAnswer *said;
+	Gantry__PeerAsk *real;
+
+	fixture_ok(&p->south, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'theirs', 'size_bytes': 1048576, "
+			      "'host': 'hostA'}}}");
+	fixture_ok(&p->south, "{'domain_create': {'spec': {'name': 'secret', 'uuid': "
+			      "'00000000-0000-4000-8000-000000000009', 'memory_bytes': 134217728, 'vcpus': 1, 'nics': "
+			      "[{'mac': '00:16:3e:00:00:09'}]}}}");
+	fixture_ok(&p->north, MIGRATE(""));
+	real = due(p);
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		Gantry__PeerAsk *ask = changed(real, rows[i][0]);
+
+		said = peer_take(&p->south, ask);
+		if (said->state != PEER_STATE(REFUSED) || !strstr(said->reason, rows[i][1]))
+			fail_msg("%s: %s", rows[i][0], said->reason);
+		assert_int_equal(p->south.m.state->n_domains + p->south.m.state->n_volumes, 2);
+		gantry__peer_answer__free_unpacked(said, NULL);
+		gantry__peer_ask__free_unpacked(ask, NULL);
+	}
+	said = peer_take(&p->south, real);
+	assert_int_equal(said->state, PEER_STATE(PREPARING));
+	gantry__peer_answer__free_unpacked(said, NULL);
+	gantry__peer_ask__free_unpacked(real, NULL);
+}
+
+static void test_deleting_a_peer_ends_what_it_sends(void **state)
+{
+	struct pair *p = *state;
+	Gantry__PeerAnswer *said;
+	Gantry__PeerAsk *ask;
+
+	fixture_ok(&p->north, MIGRATE(""));
+	ask = due(p);
+	gantry__peer_answer__free_unpacked(peer_take(&p->south, ask), NULL);
+	fixture_refused(&p->south, STATUS(RETRY), "still arriving", "{'domain_undefine': {'domain': 'web1'}}");
+	fixture_ok(&p->south, "{'peer_delete': {'name': 'other'}}");
+	assert_null(model_domain(&p->south.m, "web1"));
+	assert_int_equal(model_volume(&p->south.m, "vms", "web1")->state, VOL(DELETING));
+	said = peer_take(&p->south, ask);
+	assert_string_equal(said->reason, "the token is no longer valid");
+	gantry__peer_answer__free_unpacked(said, NULL);
+	gantry__peer_ask__free_unpacked(ask, NULL);
+}
+
+static void test_pools_and_networks_are_mapped(void **state)
+{
+	struct pair *p = *state;
+	Gantry__PeerAsk *ask;
+
+	fixture_refused(&p->north, STATUS(BAD_DATA), "names no pool", MIGRATE(", 'pools': ['vms=']"));
+	fixture_ok(&p->north, MIGRATE(", 'pools': ['vms=fast', 'slow'], 'networks': ['la=x', 'office']"));
+	ask = due(p);
+	assert_string_equal(ask->offer->spec->disks[0]->pool, "fast");
+	assert_string_equal(ask->offer->spec->nics[0]->bridge, "office");
+	gantry__peer_ask__free_unpacked(ask, NULL);
+}
+
+static void test_a_peer_cannot_take_what_was_not_released(void **state)
+{
+	struct pair *p = *state;
+
+	fixture_ok(&p->north, MIGRATE(""));
+	assert_int_equal(answer(p, PEER_VERB(RELEASE), PEER_STATE(ARRIVED), ""), STATUS(RETRY));
+	assert_int_equal(answer(p, PEER_VERB(OFFER), PEER_STATE(ARRIVED), ""), 0);
+	assert_int_equal(model_task(&p->north.m, TASK_ID)->state, TASK(FAILED));
+	assert_string_equal(model_task(&p->north.m, TASK_ID)->why->args[1], "no?[2J");
+	assert_int_equal(model_domain(&p->north.m, "web1")->state, DOM(RUNNING));
+	assert_int_equal(model_volume(&p->north.m, "vms", "web1")->state, VOL(READY));
+}
+
+/* The peer may have been restored from a backup, and run the domain all the same. */
+static void test_a_peer_without_a_record_decides_nothing(void **state)
+{
+	struct pair *p = *state;
+
+	fall_into_doubt(p);
+	assert_int_equal(answer(p, PEER_VERB(RELEASE), PEER_STATE(UNKNOWN), ""), 0);
+	assert_int_equal(answer(p, PEER_VERB(RELEASE), PEER_STATE(UNKNOWN), ""), STATUS(RETRY));
+	assert_true(peer_in_doubt(model_task(&p->north.m, TASK_ID)));
+	fixture_refused(&p->north, STATUS(BAD_DATA), "--here or --there", "{'peer_resolve': {'domain': 'web1'}}");
+	fixture_ok(&p->north, "{'peer_resolve': {'domain': 'web1', 'there': true}}");
+	assert_null(model_domain(&p->north.m, "web1"));
+	assert_int_equal(model_volume(&p->north.m, "vms", "web1")->state, VOL(READY));
+}
+
+static void test_a_backup_of_the_cluster_keeps_the_doubt(void **state)
+{
+	struct pair *p = *state;
+	struct err err = {0};
+	uint32_t node_id;
+
+	fall_into_doubt(p);
+	assert_int_equal(model_begin_again(&p->north.m, "hostN", "10.79.0.9", 2000, &node_id, &err), 0);
+	assert_int_equal(model_domain(&p->north.m, "web1")->state, DOM(STOPPED));
+	assert_int_equal(peer_verb_due(&p->north.m, model_task(&p->north.m, TASK_ID)), PEER_VERB(RELEASE));
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+	static const struct CMUnitTest tests[] = {
+		TEST(test_a_peer_gets_nothing_but_its_pools_and_networks),
+		TEST(test_deleting_a_peer_ends_what_it_sends),
+		TEST(test_pools_and_networks_are_mapped),
+		TEST(test_a_peer_cannot_take_what_was_not_released),
+		TEST(test_a_peer_without_a_record_decides_nothing),
+		TEST(test_a_backup_of_the_cluster_keeps_the_doubt),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
