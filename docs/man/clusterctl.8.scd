@@ -205,6 +205,11 @@ change, the domain stays as it was.
 		For scripts that were written for *xl* or *xm*. *--debug* is *--progress all*, *--config* is an
 		error, and the others have no effect.
 
+*migrate* _DOMAIN_ [_HOST_] *--to-cluster* _PEER_ [*--storage* _POOLS_] [*--network* _NETWORKS_] [options]
+	Migrate a running domain with its disks to another cluster (see *OTHER CLUSTERS*), and remove it here. _HOST_
+	is a host there. Pools and networks keep their names, unless _POOLS_ and _NETWORKS_ give others: one name for
+	all, or _HERE_=_THERE_, separated by commas. Post-copy is not used, and *--dry-run* predicts nothing.
+
 *migrate* *-a*|*--all* _FROM_ [_TO_] [options]
 	Migrate all running domains of host _FROM_, each to the best host, or all to _TO_. Domains that cannot
 	migrate are listed with the reason, and the status is 1. Ctrl-C leaves the migrations to the cluster and
@@ -815,6 +820,24 @@ and what *cluster verify* finds. Messages wait while a server is down.
 
 *notify test* _NAME_
 	Send a test message from this host, and print what the server answers.
+
+# OTHER CLUSTERS
+
+*peer allow* _NAME_ [*--pool* _POOL_,...] [*--network* _NETWORK_,...] [*--change*]
+	Let another cluster migrate domains into these pools and networks, and print its token. *--change* replaces
+	the pools, the networks and the token.
+
+*peer add* _NAME_ _ADDRESS_[,_ADDRESS_...] *--token-file* _FILE_ [*--change*]
+	Add a cluster to which domains can be migrated, with the addresses of some of its hosts and the token that
+	*peer allow* has printed there. _FILE_ may be *-*.
+
+*peer list*, *peer delete* _NAME_
+	List the peers, or forget one and revoke its token.
+
+*peer resolve* _DOMAIN_ *--here*|*--there*
+	A domain is in doubt if its source has not heard whether the other cluster has taken it. The clusters settle
+	this when they meet again. If the other one is lost for good, *--here* continues the guest in this cluster;
+	it then runs twice if the other one has it after all. *--there* removes the domain here and keeps its volumes.
 
 # TASKS AND EVENTS
 
