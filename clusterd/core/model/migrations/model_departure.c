@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cluster/derived.h"
 #include "cluster/firmware_store.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/migrations/migration_check.h"
@@ -35,7 +36,7 @@ static int check_map(struct model_apply *a, const char *what, char *const *map, 
 	return 0;
 }
 
-static int check_request(struct model_apply *a, const Gantry__CmdMigrateStart *c)
+static int check_request(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdMigrateStart *c)
 {
 	const Gantry__MigrationOptions *o = c->options;
 	const Gantry__Peer *peer = model_peer(a->m, o->cluster);
@@ -49,6 +50,12 @@ static int check_request(struct model_apply *a, const Gantry__CmdMigrateStart *c
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "a migration to another cluster is always encrypted, cannot be forced, and names "
 				     "its pools in 'pools'");
+	/* The disks come first, and their copy stalls while the destination's QEMU waits on several channels. */
+	if (o->channels > 1 && derived_written_disk(d->spec))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "domain '%s' takes its disks along, which works with one channel only: leave out "
+				     "--channels",
+				     d->spec->name);
 	if ((*c->destination && !model__name_ok(c->destination)) || c->token.len < MIGRATION_TOKEN_BYTES_MIN)
 		return model__refuse(a, STATUS(BAD_DATA), "invalid host name or token of a migration");
 	return check_map(a, "pool", o->pools, o->n_pools) ?: check_map(a, "network", o->networks, o->n_networks);
@@ -160,7 +167,7 @@ int model__departure_start(struct model_apply *a, Gantry__Domain *d, const Gantr
 	/* With post-copy a guest would need both clusters, and the line between them. */
 	asked.post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
 	asked.plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
-	if (check_request(a, c) || check_domain(a, d, peer) || model__migration_options(a, d, &asked, &options))
+	if (check_request(a, d, c) || check_domain(a, d, peer) || model__migration_options(a, d, &asked, &options))
 		return (int)a->result->status;
 	task = model__task_new(a, KIND(MIGRATE), d);
 	pb_set_string(&task->source, d->host);

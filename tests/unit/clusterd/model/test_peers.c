@@ -184,6 +184,7 @@ static void test_pools_and_networks_are_mapped(void **state)
 	struct pair *p = *state;
 	Gantry__PeerAsk *ask;
 
+	fixture_refused(&p->north, STATUS(CONSTRAINT), "one channel only", MIGRATE(", 'channels': 2"));
 	fixture_refused(&p->north, STATUS(BAD_DATA), "names no pool", MIGRATE(", 'pools': ['vms=']"));
 	fixture_ok(&p->north, MIGRATE(", 'pools': ['vms=fast', 'slow'], 'networks': ['la=x', 'office']"));
 	ask = due(p);
