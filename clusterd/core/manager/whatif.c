@@ -22,10 +22,11 @@
 
 /* A copy of the model on which the future is simulated. */
 struct future {
+	const struct model *before;
 	struct model m;
 	struct manager *mgr;
 	uint64_t now_ms;
-	char **why; /* the leader's last reason for each domain's host, by position; NULL: not started */
+	char **why; /* the leader's last reason for each domain's host, by position in `before`; NULL: not started */
 };
 
 static void apply(struct future *f, Gantry__Command *c)
@@ -45,8 +46,8 @@ static void apply(struct future *f, Gantry__Command *c)
 /* Keeps the reason, because a running domain has none in the model. */
 static void note_place(struct future *f, const Gantry__CmdDomainPlace *c)
 {
-	for (size_t i = 0; i < f->m.state->n_domains; i++) {
-		if (!model_is(f->m.state->domains[i]->spec->uuid, c->uuid))
+	for (size_t i = 0; i < f->before->state->n_domains; i++) {
+		if (!model_is(f->before->state->domains[i]->spec->uuid, c->uuid))
 			continue;
 		free(f->why[i]);
 		f->why[i] = str_dup(c->reason);
@@ -187,11 +188,19 @@ static bool is_bound(const struct future *f, const Gantry__Domain *d)
 	return true;
 }
 
+/* Returns what has become of a domain. NULL: it was arriving from another cluster, and was removed when that failed. */
+static Gantry__Domain *future_of(const struct future *f, const Gantry__Domain *was)
+{
+	size_t at = model_domain_position(&f->m, was->id);
+
+	return at < f->m.state->n_domains ? f->m.state->domains[at] : NULL;
+}
+
 static void add_moves(const struct model *before, const struct future *f, Gantry__CtlPlan *plan)
 {
 	for (size_t i = 0; i < before->state->n_domains; i++) {
-		/* The simulation neither adds nor removes domains. */
-		const Gantry__Domain *was = before->state->domains[i], *is = f->m.state->domains[i];
+		const Gantry__Domain *was = before->state->domains[i];
+		Gantry__Domain *is = future_of(f, was);
 		Gantry__PlanMove *move;
 
 		/* Domains that are being stopped end in any case, perhaps only when their host is proven dead. */
@@ -202,7 +211,7 @@ static void add_moves(const struct model *before, const struct future *f, Gantry
 		pb_set_string(&move->domain, was->spec->name);
 		pb_set_string(&move->from, was->host);
 		pb_set_string(&move->to, is->host);
-		reason_show(f->m.state->domains[i]);
+		reason_show(is);
 		pb_set_string(&move->reason, *is->host && f->why[i] ? f->why[i] : is->reason);
 		move->priority = was->policy->priority;
 		if (!*is->host && is->ha && is_bound(f, is))
@@ -331,7 +340,7 @@ static void keep_ages(struct future *f, uint64_t wall_ms)
 static void add_losses(const struct model *m, const struct future *f, uint64_t wall_ms, Gantry__CtlPlan *plan)
 {
 	for (size_t i = 0; i < m->state->n_domains; i++) {
-		const Gantry__Domain *was = m->state->domains[i], *is = f->m.state->domains[i];
+		const Gantry__Domain *was = m->state->domains[i], *is = future_of(f, was);
 
 		if (!was->copy || !is->copy || !model_is(was->copy->host, is->copy->from))
 			continue;
@@ -393,6 +402,7 @@ int whatif_fail_at(const struct model *m, uint64_t wall_ms, char *const *failed,
 	if (nobody)
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'", nobody);
 	plan = PB_NEW(Gantry__CtlPlan, gantry__ctl_plan__init);
+	f.before = m;
 	f.m.state = pb_clone(m->state);
 	f.mgr = manager_new();
 	f.why = mem_alloc((m->state->n_domains + 1) * sizeof(*f.why));

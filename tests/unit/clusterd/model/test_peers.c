@@ -6,11 +6,13 @@
 
 #include <cmocka.h>
 
+#include "clusterd/core/manager/whatif.h"
 #include "clusterd/core/model/model_internal.h"
 #include "lib/cleanup.h"
 #include "tests/unit/peer_world.h"
 
 #define MIGRATE(options) "{'migrate_start': {'domain': 'web1', 'options': {'cluster': 'other'" options "}}}"
+#define DB1 "00000000-0000-4000-8000-000000000002"
 #define TASK_ID 3 /* of the migration, in the source */
 
 struct pair {
@@ -179,6 +181,28 @@ static void test_deleting_a_peer_ends_what_it_sends(void **state)
 	gantry__peer_ask__free_unpacked(ask, NULL);
 }
 
+/* The simulated failure removes the arriving domain, so the others change their places. */
+static void test_a_failure_is_predicted_while_a_domain_arrives(void **state)
+{
+	struct pair *p = *state;
+	Gantry__CtlPlan *plan = NULL;
+	Gantry__PeerAsk *ask;
+
+	fixture_ok(&p->north, MIGRATE(""));
+	ask = due(p);
+	gantry__peer_answer__free_unpacked(peer_take(&p->south, ask), NULL);
+	fixture_ok(&p->south, "{'domain_create': {'start': true, 'spec': {'name': 'db1', 'uuid': '" DB1 "', "
+			      "'memory_bytes': 134217728, 'vcpus': 1}}}");
+	fixture_ok(&p->south, "{'domain_place': {'uuid': '" DB1 "', 'host': 'hostA', 'generation': 1}}");
+	fixture_ok(&p->south, "{'fence_set': {'host': 'hostA', 'devices': [{'agent': 'fence_x', 'level': 1}]}}");
+	assert_int_equal(whatif_fail(&p->south.m, (char *const[]){"hostA"}, 1, &plan, NULL), 0);
+	assert_int_equal(plan->n_moves, 1);
+	assert_string_equal(plan->moves[0]->domain, "db1");
+	assert_string_not_equal(plan->moves[0]->to, "");
+	gantry__ctl_plan__free_unpacked(plan, NULL);
+	gantry__peer_ask__free_unpacked(ask, NULL);
+}
+
 static void test_pools_and_networks_are_mapped(void **state)
 {
 	struct pair *p = *state;
@@ -239,6 +263,7 @@ int main(void)
 	static const struct CMUnitTest tests[] = {
 		TEST(test_a_peer_gets_nothing_but_its_pools_and_networks),
 		TEST(test_deleting_a_peer_ends_what_it_sends),
+		TEST(test_a_failure_is_predicted_while_a_domain_arrives),
 		TEST(test_pools_and_networks_are_mapped),
 		TEST(test_a_peer_cannot_take_what_was_not_released),
 		TEST(test_a_peer_without_a_record_decides_nothing),
