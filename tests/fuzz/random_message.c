@@ -124,6 +124,8 @@ static void set_value(struct choices *c, const ProtobufCFieldDescriptor *f, void
 		break;
 	case PROTOBUF_C_TYPE_BYTES:
 		text = random_text(c);
+		if (!repeated)
+			free(((ProtobufCBinaryData *)at)->data);
 		*(ProtobufCBinaryData *)at = (ProtobufCBinaryData){strlen(text), (uint8_t *)text};
 		break;
 	case PROTOBUF_C_TYPE_MESSAGE:
