@@ -158,6 +158,10 @@ static const struct row rows[] = {
 	{"migrate_start",    "{'domain': '@', 'options': {'to_cordoned': true}}", DOMAIN, "migrate hosts", CLUSTERS},
 	{"migrate_start",    "{'domain': '@', 'balance': true}",         DOMAIN,  "migrate hosts", CLUSTERS},
 	{"migrate_start",    "{'domain': '@', 'at_once': 9}",            DOMAIN,  "migrate hosts", CLUSTERS},
+	{"migrate_start",    "{'domain': '@', 'options': {'cluster': 'south'}}", DOMAIN, "migrate cluster", CLUSTERS},
+	{"peer_add",         "{'name': 'south'}",                        NOTHING, "cluster", CLUSTERS},
+	{"peer_delete",      "{'name': 'south'}",                        NOTHING, "cluster", CLUSTERS},
+	{"peer_resolve",     "{'domain': '@', 'here': true}",            DOMAIN,  "cluster", CLUSTERS},
 	{"task_cancel",      "{'task_id': @}",                           TASK,    "operate view", OWNER},
 	{"domain_save",      "{'domain': '@'}",                          DOMAIN,  "snapshot", OWNER},
 	{"domain_save",      "{'domain': 'mine', 'pool': '@'}",          POOL,    "snapshot", OWNER},
@@ -220,6 +224,9 @@ static const struct row rows[] = {
 	{"domain_act_more",  "{}",                                       NOTHING, "", OWNER}, /* the same */
 	{"migrate_check",    "{'domain': '@'}",                          DOMAIN,  "migrate", OWNER},
 	{"migrate_check",    "{'domain': 'mine', 'options': {'storage': '@'}}", POOL, "migrate storage", OWNER},
+	{"migrate_check",    "{'domain': '@', 'options': {'cluster': 'south'}}", DOMAIN, "migrate cluster", CLUSTERS},
+	{"peer_allow_token", "{'name': 'north'}",                        NOTHING, "access", CLUSTERS},
+	{"peer_call",        "{}",                                       NOTHING, "", ROOT}, /* by its own secret */
 	{"usage_ask",        "{'domain': '@'}",                          DOMAIN,  "view", OWNER},
 	{"usage_ask",        "{'host': 'hostA'}",                        NOTHING, "view", CLUSTERS},
 	{"usage_ask",        "{}",                                       NOTHING, "", OWNER}, /* of what he sees */
@@ -285,6 +292,7 @@ static const char *const answers[] = {
 	"firewall_sets",
 	"firewall_flows",
 	"firewall_tested",
+	"peer_said",
 	"planned",
 	"place",
 	"backup_part",
