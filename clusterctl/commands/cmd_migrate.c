@@ -64,6 +64,7 @@ static int run_to_cluster(struct invocation *inv, const Gantry__MigrationOptions
 				      "--to-cluster needs the name of a peer, and a single running domain");
 	o = pb_clone(read);
 	pb_set_string(&o->cluster, invocation_option(inv, "to-cluster"));
+	o->without_firewall = invocation_option(inv, "without-firewall") != NULL;
 	if (invocation_option(inv, "storage"))
 		cmd_split_list(invocation_option(inv, "storage"), &o->pools, &o->n_pools);
 	if (invocation_option(inv, "network"))
@@ -112,8 +113,9 @@ int cmd_migrate(struct invocation *inv)
 		rc = take_xl_options(inv);
 	if (rc == 0 && invocation_option(inv, "to-cluster"))
 		return run_to_cluster(inv, &options);
-	if (rc == 0 && invocation_option(inv, "network"))
-		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--network is only for --to-cluster");
+	if (rc == 0 && (invocation_option(inv, "network") || invocation_option(inv, "without-firewall")))
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "--network and --without-firewall are only for --to-cluster");
 	if (rc == 0)
 		rc = host_name(inv, inv->n_args > 1 ? inv->args[1] : "", &host);
 	if (rc < 0)

@@ -202,6 +202,7 @@ const struct command commands_domain[] = {
 		      ARG_TEXT},
 		     {"network", 0, "NETWORK", "--to-cluster: its network there, or HERE=THERE,...; also for --storage",
 		      ARG_TEXT},
+		     {"without-firewall", 0, NULL, "--to-cluster: although its rule sets stay behind", ARG_NONE},
 		     {"cold", 0, NULL, "migrate a stopped domain", ARG_NONE},
 		     {"paused", 'p', NULL, "leave it paused on the destination", ARG_NONE},
 		     {"bandwidth", 0, "RATE", "maximum bandwidth per second, such as 100M", ARG_TEXT},

@@ -208,7 +208,8 @@ change, the domain stays as it was.
 *migrate* _DOMAIN_ [_HOST_] *--to-cluster* _PEER_ [*--storage* _POOLS_] [*--network* _NETWORKS_] [options]
 	Migrate a running domain with its disks to another cluster (see *OTHER CLUSTERS*), and remove it here. _HOST_
 	is a host there. Pools and networks keep their names, unless _POOLS_ and _NETWORKS_ give others: one name for
-	all, or _HERE_=_THERE_, separated by commas. Post-copy is not used, and *--dry-run* predicts nothing.
+	all, or _HERE_=_THERE_, separated by commas. Post-copy is not used, and *--dry-run* predicts nothing. Rule sets
+	stay behind, so a domain that uses one needs *--without-firewall*.
 
 *migrate* *-a*|*--all* _FROM_ [_TO_] [options]
 	Migrate all running domains of host _FROM_, each to the best host, or all to _TO_. Domains that cannot

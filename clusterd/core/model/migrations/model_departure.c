@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "cluster/derived.h"
+#include "cluster/firewall.h"
 #include "cluster/firmware_store.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/migrations/migration_check.h"
@@ -122,6 +123,19 @@ static int check_domain(struct model_apply *a, const Gantry__Domain *d, const ch
 	return rc ?: model__threads_keep_disks(a, d);
 }
 
+/* Nobody expects that a migration opens a guest to the network. */
+static int check_firewall(struct model_apply *a, const Gantry__Domain *d, const Gantry__MigrationOptions *o)
+{
+	const Gantry__FirewallSet *sets[LIMIT_FIREWALL_SETS];
+
+	if (o->without_firewall || !firewall_sets_of(a->s, d, sets))
+		return 0;
+	return model__refuse(a, STATUS(CONSTRAINT),
+			     "domain '%s' uses the rule set '%s', which does not go along: in cluster %s only sets for "
+			     "@all protect it when it arrives. If that is enough, add --without-firewall",
+			     d->spec->name, sets[0]->name, o->cluster);
+}
+
 /* Replaces a name by the one that it has in the other cluster. */
 static void map_name(char **name, char *const *map, size_t n)
 {
@@ -167,7 +181,8 @@ int model__departure_start(struct model_apply *a, Gantry__Domain *d, const Gantr
 	/* With post-copy a guest would need both clusters, and the line between them. */
 	asked.post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
 	asked.plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
-	if (check_request(a, d, c) || check_domain(a, d, peer) || model__migration_options(a, d, &asked, &options))
+	if (check_request(a, d, c) || check_domain(a, d, peer) || check_firewall(a, d, &asked) ||
+	    model__migration_options(a, d, &asked, &options))
 		return (int)a->result->status;
 	task = model__task_new(a, KIND(MIGRATE), d);
 	pb_set_string(&task->source, d->host);

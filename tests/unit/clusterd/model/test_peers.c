@@ -217,6 +217,16 @@ static void test_pools_and_networks_are_mapped(void **state)
 	gantry__peer_ask__free_unpacked(ask, NULL);
 }
 
+static void test_a_domain_does_not_leave_its_firewall_unasked(void **state)
+{
+	struct pair *p = *state;
+
+	fixture_ok(&p->north, "{'firewall_add': {'set': 'web', 'rule': {'protocol': 'any', 'peer': '10.0.0.0/8'}}}");
+	fixture_ok(&p->north, "{'firewall_use': {'set': 'web', 'who': ['web1']}}");
+	fixture_refused(&p->north, STATUS(CONSTRAINT), "rule set 'web'", MIGRATE(""));
+	fixture_ok(&p->north, MIGRATE(", 'without_firewall': true"));
+}
+
 static void test_a_peer_cannot_take_what_was_not_released(void **state)
 {
 	struct pair *p = *state;
@@ -265,6 +275,7 @@ int main(void)
 		TEST(test_deleting_a_peer_ends_what_it_sends),
 		TEST(test_a_failure_is_predicted_while_a_domain_arrives),
 		TEST(test_pools_and_networks_are_mapped),
+		TEST(test_a_domain_does_not_leave_its_firewall_unasked),
 		TEST(test_a_peer_cannot_take_what_was_not_released),
 		TEST(test_a_peer_without_a_record_decides_nothing),
 		TEST(test_a_backup_of_the_cluster_keeps_the_doubt),
