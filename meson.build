@@ -30,6 +30,7 @@ dep_smartcols = dependency('smartcols')
 dep_nl = dependency('libnl-3.0')
 dep_nlroute = dependency('libnl-route-3.0')
 dep_nftables = dependency('libnftables')
+dep_bpf = dependency('libbpf', version : '>=1.0')
 dep_nfs = dependency('libnfs')
 dep_nbd = dependency('libnbd')
 meson.get_compiler('c').has_header('rbd/librbd.h', required : true) # the library is loaded when it is needed
