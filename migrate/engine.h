@@ -38,6 +38,8 @@ struct engine_callbacks {
 	void (*on_hand_over)(void *data, struct engine *en);
 	/* Destination: start QEMU (incoming) with its taps and volumes checked, then call engine_reserved(). */
 	void (*on_reserve)(void *data, struct engine *en);
+	/* Destination: what the source has passed to engine_send_connections(); borrowed. May be NULL. */
+	void (*on_connections)(void *data, struct engine *en, const Gantry__MigrationConnections *list);
 	/* After engine_decide(): the engine has released everything (sockets closed, QEMU's migration state is as
 	 * decided). rc 0: as decided. Otherwise err says what failed (the agent then kills QEMU and restarts the domain
 	 * by its policy). */
@@ -67,6 +69,8 @@ int engine_destination_accept(struct engine *en, struct rpc_conn *conn, const Ga
 			      struct err *err);
 /* rc 0 and the started QEMU, or a failure with err. */
 void engine_reserved(struct engine *en, int rc, struct qemu_process *qemu, const struct err *err);
+/* Source, between on_hand_over and engine_leases_handed(): the connections that the firewall tracks for the guest. */
+void engine_send_connections(struct engine *en, const Gantry__MigrationConnections *list);
 void engine_leases_handed(struct engine *en, int rc, const struct err *err);
 void engine_decide(struct engine *en, bool commit);
 /* Source, after a COMMIT in post-copy: its guest never runs again, and its memory is sent until the destination has all

@@ -237,6 +237,9 @@ void engine_destination__on_message(struct engine *en, const Gantry__MigrationMe
 		   (en->state == ENGINE_COPYING || en->post_copy)) {
 		en->progress.round = en->figures.rounds = m->round->round;
 		en->progress.remaining_bytes = m->round->remaining_bytes;
+	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_CONNECTIONS && en->state == ENGINE_COPYING) {
+		if (en->cb.on_connections)
+			en->cb.on_connections(en->data, en, m->connections);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_STOPPED && en->state == ENGINE_COPYING) {
 		en->figures.rounds = m->stopped->rounds;
 		en->stopped_ns = uv_hrtime() - (uint64_t)m->stopped->paused_us * 1000;

@@ -249,6 +249,12 @@ static void post_copy_begins(struct engine *en)
 	engine__report(en);
 }
 
+void engine_send_connections(struct engine *en, const Gantry__MigrationConnections *list)
+{
+	if (en->state == ENGINE_HANDING_OVER && en->level >= LEVEL_0_2)
+		engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_CONNECTIONS, (void *)list);
+}
+
 void engine_leases_handed(struct engine *en, int rc, const struct err *err)
 {
 	Gantry__MigrationStopped stopped = GANTRY__MIGRATION_STOPPED__INIT;

@@ -3,7 +3,7 @@ agent_sources = [
   'domain/client.c', 'domain/domain.c', 'domain/domain_event.c', 'domain/domain_firmware.c',
   'domain/domain_launch.c', 'domain/domain_leases.c', 'domain/domain_ports.c', 'domain/domain_record.c',
   'domain/domain_discs.c', 'domain/domain_resources.c', 'domain/domain_seed.c', 'domain/ended_record.c',
-  'domain/domain_shares.c', 'domain/domain_speed.c',
+  'domain/domain_firewall.c', 'domain/domain_shares.c', 'domain/domain_speed.c',
   'domain/domain_store.c', 'domain/store_data.c', 'domain/store_requests.c', 'domain/store_scan.c',
   'domain/domain_devices.c', 'domain/domain_hotplug.c', 'domain/domain_plugs.c',
   'domain/volume_backup.c',
@@ -26,5 +26,5 @@ agent_sources = [
 ]
 executable('gantry-agent', ['host/main_agent.c'] + agent_sources, include_directories : root_inc,
   dependencies : [dep_agent_core, dep_migrate, dep_hypervisor, dep_storage, dep_network, dep_rpc, dep_backup_program,
-    dep_devices, dep_replica_control, dep_xenstore_client, dep_daemon, dep_systemd, dep_uv, dep_jansson],
+    dep_devices, dep_firewall, dep_replica_control, dep_xenstore_client, dep_daemon, dep_systemd, dep_uv, dep_jansson],
   install : true, install_dir : get_option('sbindir'))

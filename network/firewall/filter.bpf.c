@@ -150,23 +150,25 @@ static __always_inline __u64 count(const struct question *q, enum filter_counter
 
 /* Adds `more` connections or refused frames to the flow; 0 only marks it as seen. A guest that scans ports fills only
  * its own share of the table. */
-__noinline int record(struct question *q, enum filter_verdict verdict, __u64 more)
+__noinline int record(const struct question *q, enum filter_verdict verdict, __u64 more)
 {
 	const bool refused = verdict != FILTER_ALLOWED;
+	struct filter_flow_key key; /* Linux 6.1 takes a key only from the stack */
 	__u64 *value;
 
 	if (!q)
 		return 0;
-	q->flow.verdict = verdict;
+	key = q->flow;
+	key.verdict = verdict;
 	if (refused)
 		count(q, FILTER_COUNT_REFUSED, q->flow.direction, more);
 	else if (q->rule_id != 0 && more != 0)
 		count(q, FILTER_COUNT_RULE, q->rule_id, more);
-	value = bpf_map_lookup_elem(&flows, &q->flow);
+	value = bpf_map_lookup_elem(&flows, &key);
 	if (value)
 		__sync_fetch_and_add(value, more);
 	else if (count(q, FILTER_COUNT_FLOWS, refused, 1) <= LIMIT_FIREWALL_FLOWS &&
-		 bpf_map_update_elem(&flows, &q->flow, &more, BPF_ANY) != 0)
+		 bpf_map_update_elem(&flows, &key, &more, BPF_ANY) != 0)
 		count(q, FILTER_COUNT_FLOWS, refused, LIMIT_FIREWALL_FLOWS);
 	return 0;
 }

@@ -29,6 +29,7 @@ struct domain_backup;
 struct domain_change;
 struct domain_mirror;
 struct host_devices;
+struct host_firewall;
 struct host_resources;
 struct host_store;
 struct migration;
@@ -168,6 +169,7 @@ struct host {
 	struct host_resources *resources; /* domain_resources.h */
 	struct host_store *store;	  /* domain_store.h */
 	struct host_devices *devices;	  /* domain_devices.h */
+	struct host_firewall *firewall;	  /* domain_firewall.h */
 	struct storage *storage;
 	struct tls_context *tls; /* NULL until the host has its certificate */
 

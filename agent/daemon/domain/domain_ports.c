@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/daemon/domain/domain_firewall.h"
 #include "agent/daemon/domain/domain_plugs.h"
 #include "cluster/network_kind.h"
 #include "lib/buf.h"
@@ -26,6 +27,15 @@ char *domain_port_name(const struct domain *d, const Gantry__DomainSpec *spec, s
 		return scripted;
 	return spec->nics[nic]->ifname[0] != '\0' ? str_dup(spec->nics[nic]->ifname)
 						  : tap_name(d->uuid, qemu_args_nic_number(spec, nic));
+}
+
+char **domain_port_names(const struct domain *d)
+{
+	char **names = mem_alloc((d->spec->n_nics + 1) * sizeof(*names));
+
+	for (size_t i = 0; i < d->spec->n_nics; i++)
+		names[i] = domain_port_name(d, d->spec, i);
+	return names;
 }
 
 /* Turns a vif's own settings into a network of its own; `name` is its bridge here. */
@@ -75,6 +85,17 @@ static int check_ovs(const Gantry__Network *network, const Gantry__Nic *nic, str
 		network->bridge, network->bridge);
 }
 
+static int check_firewall(const struct domain *d, const Gantry__Network *network, struct err *err)
+{
+	if (!network_is_ovs(network) || !domain_firewall_protects(d) || !ovs_is_userspace(network->bridge))
+		return 0;
+	return err_set(
+		err, ENOTSUP,
+		"the firewall has no effect in '%s', an Open vSwitch bridge with the userspace datapath: use the "
+		"kernel's datapath ('ovs-vsctl set bridge %s datapath_type=system')",
+		network->bridge, network->bridge);
+}
+
 int domain_port_add(struct domain *d, const Gantry__DomainSpec *spec, size_t nic, char **ret_name, struct err *err)
 {
 	const struct hostconf *conf = &d->host->conf;
@@ -91,6 +112,8 @@ int domain_port_add(struct domain *d, const Gantry__DomainSpec *spec, size_t nic
 		rc = bridge_ensure(bridge, strcmp(bridge, conf->bridge) == 0 ? conf->uplink : NULL, err);
 	if (rc == 0 && network_is_ovs(&network))
 		rc = check_ovs(&network, spec->nics[nic], err);
+	if (rc == 0)
+		rc = check_firewall(d, &network, err);
 	if (rc == 0 && scripted)
 		rc = domain_plugs_want_nic(d, spec, nic, name, bridge, err);
 	if (rc == 0)
@@ -162,7 +185,31 @@ static void list_add_ovs(struct port_list *list, const struct host *h, const cha
 	list_add(list, tap, nic);
 }
 
-int domain_ports_guard(struct host *h, struct err *err)
+static int set_firewall(struct host *h, struct err *err)
+{
+	_cleanup_free_ struct filter_port *ports = NULL;
+	char name[NETWORK_IFNAME_BYTES];
+	struct err unfiltered = {0};
+	size_t n = 0;
+
+	for (const struct domain *d = h->domains; d; d = d->next) {
+		for (char **tap = d->taps; tap && *tap; tap++) {
+			const Gantry__Nic *nic = card_of(d, *tap);
+			Gantry__Network network;
+
+			ports = mem_realloc(ports, mem_room(n + 1) * sizeof(*ports));
+			ports[n++] = (struct filter_port){*tap, d->uuid, nic ? nic->mac : "", nic ? nic->ip : ""};
+			if (!nic || unfiltered.text[0] != '\0')
+				continue;
+			network = network_of(h, nic, name);
+			if (check_firewall(d, &network, &unfiltered) < 0)
+				err_prefix(&unfiltered, 0, "domain '%s'", d->name);
+		}
+	}
+	return domain_firewall_set(h, ports, n, unfiltered.text[0] != '\0' ? unfiltered.text : NULL, err);
+}
+
+static int set_guards(struct host *h, struct err *err)
 {
 	struct port_list in_bridges = {0}, in_ovs = {0};
 	char bridge[NETWORK_IFNAME_BYTES];
@@ -196,6 +243,13 @@ int domain_ports_guard(struct host *h, struct err *err)
 	return rc;
 }
 
+int domain_ports_guard(struct host *h, struct err *err)
+{
+	int rc = set_firewall(h, err);
+
+	return rc < 0 ? rc : set_guards(h, err);
+}
+
 static int keep(struct nft_table *table, struct err *err)
 {
 	bool mended;
@@ -214,9 +268,14 @@ void domain_ports_tend(struct host *h)
 	struct err err;
 
 	/* Without goals the networks are unknown: the rules and ports of the previous agent stay. */
-	if (!h->goals || now < h->ports_look_ms)
+	if (!h->goals)
+		return;
+	if (now >= h->ports_look_ms || domain_firewall_is_stale(h))
+		(void)set_firewall(h, &err); /* reports a failure itself */
+	if (now < h->ports_look_ms)
 		return;
 	h->ports_look_ms = now + TEND_EVERY_MS;
-	if (domain_ports_guard(h, &err) < 0 || keep(&h->ports, &err) < 0 || keep(&h->ovs_rules, &err) < 0)
+	domain_firewall_keep(h);
+	if (set_guards(h, &err) < 0 || keep(&h->ports, &err) < 0 || keep(&h->ovs_rules, &err) < 0)
 		log_error("guests are not restricted in what they may send: %s", err.text);
 }

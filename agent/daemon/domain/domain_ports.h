@@ -1,11 +1,13 @@
-/* The host's side of its domains' NICs: a tap in the bridge of the network, and rules for what the guest may send
- * (network/port_guard.h), which are in place before the guest runs. */
+/* The host's side of its domains' NICs: a tap in the bridge of the network, rules for what the guest may send
+ * (network/port_guard.h), and the firewall (domain_firewall.h). Both are in place before the guest runs. */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
 
 /* Returns the name of the tap. Owner: caller. */
 char *domain_port_name(const struct domain *d, const Gantry__DomainSpec *spec, size_t nic);
+/* Returns the names for all NICs of its specification. Owner: caller (strv_free()). */
+char **domain_port_names(const struct domain *d);
 /* Finds the bridge for a vif's bridge= and vlan= on this host: that of a cluster network, or one of the host's own.
  * False: an Open vSwitch bridge, in which the host itself receives nothing from the guests' VLANs. */
 bool host_bridge_of(const struct host *h, const Gantry__Nic *nic, char ret[16]);
@@ -14,5 +16,6 @@ bool host_bridge_of(const struct host *h, const Gantry__Nic *nic, char ret[16]);
 int domain_port_add(struct domain *d, const Gantry__DomainSpec *spec, size_t nic, char **ret_name, struct err *err);
 /* Updates the rules for the taps of all domains. */
 int domain_ports_guard(struct host *h, struct err *err);
-/* Repeats that from time to time, in case somebody has flushed the rules. */
+/* Repeats that from time to time, in case somebody has flushed the rules, and follows changes of the firewall at once.
+ */
 void domain_ports_tend(struct host *h);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/daemon/domain/domain_firewall.h"
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/guest_command.h"
 #include "agent/daemon/guest/vnc_relay.h"
@@ -188,6 +189,9 @@ static void agent_clients_on_agent(struct client *c, Gantry__AgentMessage *messa
 		break;
 	case BODY(NETWORK_CHECK):
 		rc = network_task_check(c, message->network_check, &err);
+		break;
+	case BODY(FIREWALL_ASK):
+		domain_firewall_answer(c, message->firewall_ask);
 		break;
 	default:
 		agent_clients_on_clusterd(c, message);

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/domain_firewall.h"
 #include "agent/core/domain_word.h"
 #include "agent/daemon/domain/client.h"
 #include "agent/daemon/domain/domain_devices.h"
@@ -245,6 +246,7 @@ static Gantry__AgentReport *reporter_build(const struct agent *a, bool changing)
 	maintenance_report(a, report);
 	reporter_pools(a, report, changing);
 	host_bridge_report(a, report);
+	domain_firewall_report(&a->host, report);
 	host_networks_report(a, report);
 	return report;
 }

@@ -7,12 +7,15 @@
 
 #include "agent/core/migration_rule.h"
 #include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_firewall.h"
 #include "agent/daemon/domain/domain_launch.h"
+#include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/migration/guest_measure.h"
 #include "lib/buf.h"
 #include "lib/log.h"
 #include "migrate/engine.h"
 #include "proto/pb.h"
+#include "qemu/qemu_args.h"
 
 #define OLDER_QEMU_MS 30000 /* how long to wait for an older QEMU of the same domain that is ending */
 
@@ -134,10 +137,24 @@ static void migration_host_on_settled(void *data, struct engine *en, int rc, con
 	host_wake(m->host);
 }
 
+/* Acts at once, so that the connections are known before the guest continues. */
+static void migration_host_on_connections(void *data, struct engine *en, const Gantry__MigrationConnections *list)
+{
+	const struct domain *d = migration_host_domain(data);
+	char **taps;
+
+	if (!d || !d->spec)
+		return;
+	taps = domain_port_names(d);
+	domain_firewall_import(d, taps, list);
+	strv_free(taps);
+}
+
 static const struct engine_callbacks engine_callbacks = {
 	.on_report = migration_host_on_report,
 	.on_hand_over = migration_host_on_hand_over,
 	.on_reserve = migration_host_on_reserve,
+	.on_connections = migration_host_on_connections,
 	.on_settled = migration_host_on_settled,
 };
 
@@ -315,6 +332,18 @@ static void migration_host_handed(void *data, int rc, const struct err *err)
 		engine_leases_handed(m->engine, rc, err);
 }
 
+static void migration_host_send_connections(struct migration *m, const struct domain *d)
+{
+	char **taps = domain_port_names(d);
+	Gantry__MigrationConnections *list = domain_firewall_export(d, taps);
+
+	strv_free(taps);
+	if (!list)
+		return;
+	engine_send_connections(m->engine, list);
+	gantry__migration_connections__free_unpacked(list, NULL);
+}
+
 static void migration_host_hand_over(struct migration *m)
 {
 	struct domain *d = migration_host_domain(m);
@@ -331,8 +360,10 @@ static void migration_host_hand_over(struct migration *m)
 		d->life.pending++;
 		rc = storage_leases_hand_over(d->leases, m->goal->peer_host, m->goal->task->generation,
 					      migration_host_handed, d);
-		if (rc == 0)
+		if (rc == 0) {
+			migration_host_send_connections(m, d); /* while the storage works */
 			return;
+		}
 		d->life.pending--;
 		err_set(&err, -rc, "domain '%s': its leases cannot be handed over: %s", d->name, strerror(-rc));
 	}

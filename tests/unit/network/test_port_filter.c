@@ -313,7 +313,8 @@ static void flows_and_refusals_are_counted(void **state)
 
 #define TEST(name) cmocka_unit_test_teardown(name, remove_filter)
 
-int main(void)
+/* An argument is a pattern for the tests to run. */
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(only_allowed_connections_and_their_replies_pass),
@@ -332,5 +333,7 @@ int main(void)
 		TEST(flows_and_refusals_are_counted),
 	};
 
+	if (argc > 1)
+		cmocka_set_test_filter(argv[1]);
 	return cmocka_run_group_tests(tests, build_hub, NULL);
 }
