@@ -215,6 +215,7 @@ static __always_inline void ask_about(struct question *q, const struct filter_co
 static __always_inline bool continues(struct filter_connection *c, const struct frame *f, struct question *q)
 {
 	const __u8 side = f->direction & 1;
+	__u32 expires_s;
 	bool lasts;
 
 	if (c->generation != FILTER_GENERATION(q->state) || !same_mac(&c->peer_macs[side], &q->flow.peer_mac)) {
@@ -231,7 +232,9 @@ static __always_inline bool continues(struct filter_connection *c, const struct 
 		c->finished[side] = true;
 	lasts = f->protocol == IPPROTO_TCP && c->answered && !(f->tcp_flags & TCP_RST) &&
 		!(c->finished[0] && c->finished[1]);
-	c->expires_s = q->now_s + (lasts ? FILTER_TCP_IDLE_S : OTHER_IDLE_S);
+	expires_s = q->now_s + (lasts ? FILTER_TCP_IDLE_S : OTHER_IDLE_S);
+	if (c->expires_s != expires_s) /* each write takes the connection out of the other processors' caches */
+		c->expires_s = expires_s;
 	if (q->now_s - c->counted_s >= SEEN_AGAIN_S) {
 		c->counted_s = q->now_s;
 		record(q, FILTER_ALLOWED, 0);
