@@ -4,7 +4,7 @@ executable('etcd_load', 'etcd_load.c', include_directories : root_inc, dependenc
 executable('apply_load', 'apply_load.c', include_directories : root_inc, dependencies : [dep_scenarios, dep_cmocka])
 executable('channel_load', 'channel_load.c', include_directories : root_inc, dependencies : dep_migrate)
 executable('balance_load', 'balance_load.c', include_directories : root_inc, dependencies : dep_clusterd_core)
-executable('port_load', 'port_load.c', include_directories : root_inc, dependencies : [dep_network, dep_cluster])
+executable('port_load', 'port_load.c', include_directories : root_inc, dependencies : [dep_network, dep_firewall])
 executable('rights_load', 'rights_load.c', include_directories : root_inc, dependencies : [dep_scenarios, dep_cmocka])
 executable('usage_load', 'usage_load.c', include_directories : root_inc, dependencies : dep_usage_db)
 executable('repo_load', 'repo_load.c', include_directories : root_inc, dependencies : dep_backup)

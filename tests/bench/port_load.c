@@ -1,7 +1,9 @@
 /* The load of `tools/bench network`, in network namespaces of its own (root): how long a port with rules takes to be
  * attached to a bridge beside others that have some, and what the rules cost: TCP from a guest's namespace to another
- * over the bridge, with and without them in turn. Prints one JSON line. */
+ * over the bridge, with and without them in turn. With the argument "firewall" the load of `tools/bench firewall`: the
+ * same for the guests' firewall, and how long a change takes with 1000 taps. Prints one JSON line. */
 #include <arpa/inet.h>
+#include <netinet/ether.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -14,10 +16,13 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cluster/firewall.h"
 #include "lib/buf.h"
 #include "network/bridge.h"
+#include "network/firewall/port_filter.h"
 #include "network/nft_table.h"
 #include "network/port_guard.h"
+#include "proto/pb.h"
 
 #define BRIDGE "pbr0"
 #define OTHERS 20 /* ports of other domains */
@@ -27,6 +32,10 @@
 #define TURN_US 50000
 #define PORT 5001
 #define GUEST_MAC "02:16:3e:00:00:05"
+#define PEER_MAC "02:16:3e:00:00:01"
+#define FIREWALL_RULES 100
+#define FIREWALL_TAPS 1000
+#define FIREWALL_CHANGES 15
 
 static struct nft_table table = {.family = "bridge", .name = "gantry"};
 static struct port_guard ports[OTHERS + 1];
@@ -167,13 +176,12 @@ static pid_t begin(const char *port, const char *address, const char *mac, bool 
 	return pid;
 }
 
-static double bytes_per_s(const char *text)
+static double bytes_per_s(void (*set_rules)(bool on), bool on)
 {
-	struct err err = {0};
 	uint64_t before;
 	double since;
 
-	must(nft_table_set(&table, text, &err), &err);
+	set_rules(on);
 	usleep(SETTLE_US);
 	before = atomic_load(arrived);
 	since = now();
@@ -181,19 +189,15 @@ static double bytes_per_s(const char *text)
 	return (double)(atomic_load(arrived) - before) / (now() - since);
 }
 
-int main(void)
+/* Measures from the port "vifguest" to the port "outside". */
+static void compare_rates(void (*set_rules)(bool on), double *ret_with, double *ret_without)
 {
-	const struct port_guard guest = {.ifname = "vifguest", .mac = GUEST_MAC, .ip = "10.9.0.2 2001:db8::2"};
-	double with[TURNS], without[TURNS], attached, fast, faster;
-	char *rules = port_guard_text(&guest, 1, GUARD_BRIDGE);
+	double with[TURNS], without[TURNS];
 	pid_t ends[2];
 
-	if (unshare(CLONE_NEWNET) < 0)
-		die("a network namespace");
 	arrived = mmap(NULL, sizeof(*arrived), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	attached = attach_ms();
-	ends[0] = begin("outside", "10.9.0.1", "02:16:3e:00:00:01", false);
-	ends[1] = begin(guest.ifname, "10.9.0.2", GUEST_MAC, true);
+	ends[0] = begin("outside", "10.9.0.1", PEER_MAC, false);
+	ends[1] = begin("vifguest", "10.9.0.2", GUEST_MAC, true);
 	for (int i = 0; i < 100 && atomic_load(arrived) == 0; i++)
 		usleep(100000);
 	if (atomic_load(arrived) == 0)
@@ -201,16 +205,132 @@ int main(void)
 	for (size_t i = 0; i < TURNS; i++) {
 		/* Each is as often the first. */
 		if (i % 2)
-			without[i] = bytes_per_s(NULL);
-		with[i] = bytes_per_s(rules);
+			without[i] = bytes_per_s(set_rules, false);
+		with[i] = bytes_per_s(set_rules, true);
 		if (i % 2 == 0)
-			without[i] = bytes_per_s(NULL);
+			without[i] = bytes_per_s(set_rules, false);
 	}
 	for (size_t i = 0; i < 2; i++)
 		kill(ends[i], SIGKILL);
-	fast = median(with, TURNS);
-	faster = median(without, TURNS);
+	*ret_with = median(with, TURNS);
+	*ret_without = median(without, TURNS);
+}
+
+static void set_guard(bool on)
+{
+	const struct port_guard guest = {.ifname = "vifguest", .mac = GUEST_MAC, .ip = "10.9.0.2 2001:db8::2"};
+	char *text = on ? port_guard_text(&guest, 1, GUARD_BRIDGE) : NULL;
+	struct err err = {0};
+
+	must(nft_table_set(&table, text, &err), &err);
+	free(text);
+}
+
+/* ---- the firewall ---- */
+
+static struct filter_port cards[FIREWALL_TAPS] = {{"vifguest", "guest", GUEST_MAC, "10.9.0.2"},
+						  {"outside", "peer", PEER_MAC, "10.9.0.1"}};
+static Gantry__FirewallGoals goals = GANTRY__FIREWALL_GOALS__INIT;
+static struct port_filter *filter;
+
+/* All domains use one set, and are the peer of its rules. Only the last two rules allow the connection. */
+static void make_goals(void)
+{
+	Gantry__FirewallSet *set = PB_NEW(Gantry__FirewallSet, gantry__firewall_set__init);
+	Gantry__FirewallGroup *group = PB_NEW(Gantry__FirewallGroup, gantry__firewall_group__init);
+	struct buf macs = {0}, ips = {0};
+	uint8_t ip[FIREWALL_IP_BYTES];
+
+	for (size_t i = 0; i < FIREWALL_RULES; i++) {
+		Gantry__FirewallRule *rule = PB_NEW(Gantry__FirewallRule, gantry__firewall_rule__init);
+
+		rule->id = i + 1;
+		rule->direction = i % 2;
+		rule->protocol = GANTRY__FIREWALL_PROTOCOL__FIREWALL_PROTOCOL_TCP;
+		rule->port_first = rule->port_last = PORT + (FIREWALL_RULES - 1 - i) / 2;
+		rule->peer = group->peer = "@all";
+		PB_APPEND(set, rules, rule);
+	}
+	for (size_t i = 0; i < FIREWALL_TAPS; i++) {
+		Gantry__FirewallDomain *d = PB_NEW(Gantry__FirewallDomain, gantry__firewall_domain__init);
+
+		if (!cards[i].ifname)
+			cards[i] = (struct filter_port){str_printf("vif%zu.0", i), str_printf("domain%zu", i),
+							str_printf("02:16:3e:01:%02zx:%02zx", i / 256, i % 256),
+							str_printf("10.8.%zu.%zu", i / 256, i % 256)};
+		d->uuid = (char *)cards[i].uuid;
+		pb_u32_append(&d->sets, &d->n_sets, 0);
+		PB_APPEND(&goals, domains, d);
+		buf_append(&macs, ether_aton(cards[i].mac), ETH_ALEN);
+		if (firewall_ip_parse(cards[i].ip, ip))
+			buf_append(&ips, ip, sizeof(ip));
+	}
+	group->macs = (ProtobufCBinaryData){macs.len, macs.data};
+	group->ips = (ProtobufCBinaryData){ips.len, ips.data};
+	PB_APPEND(&goals, sets, set);
+	PB_APPEND(&goals, groups, group);
+}
+
+static void set_firewall(bool on)
+{
+	struct err err = {0};
+
+	if (!on)
+		port_filter_remove(cards, 2);
+	must(port_filter_set(filter, &goals, cards, on ? 2 : 0, &err), &err);
+}
+
+/* Each change has another rule, one member fewer, and one domain that loses or gets its set: all tables are written. */
+static double change_ms(double *ret_attach_ms)
+{
+	double took[FIREWALL_CHANGES + 1];
+	struct flow_log log = {0};
+	struct err err = {0};
+
+	for (size_t i = 2; i < FIREWALL_TAPS; i++)
+		must(tap_create(cards[i].ifname, NULL, 0, 1, &err), &err);
+	for (size_t i = 0; i <= FIREWALL_CHANGES; i++) {
+		const double since = now();
+
+		goals.sets[0]->rules[0]->port_last++;
+		goals.groups[0]->macs.len -= ETH_ALEN;
+		goals.domains[2]->n_sets ^= 1;
+		port_filter_collect(filter, &log, 1);
+		must(port_filter_set(filter, &goals, cards, FIREWALL_TAPS, &err), &err);
+		took[i] = (now() - since) * 1000;
+	}
+	*ret_attach_ms = took[0];
+	return median(took + 1, FIREWALL_CHANGES);
+}
+
+static void measure_firewall(void)
+{
+	double with, without, attached, changed;
+	struct err err = {0};
+
+	make_goals();
+	must(bridge_ensure(BRIDGE, NULL, &err), &err);
+	must(port_filter_new(cards, 0, &filter, &err), &err);
+	compare_rates(set_firewall, &with, &without);
+	changed = change_ms(&attached);
+	printf("{\"rate_ratio\": %.4f, \"with_mib_s\": %.0f, \"without_mib_s\": %.0f, \"host_ms\": %.1f, "
+	       "\"attach_all_ms\": %.0f}\n",
+	       with / without, with / (1 << 20), without / (1 << 20), changed, attached);
+}
+
+int main(int argc, char **argv)
+{
+	double attached, with, without;
+
+	if (unshare(CLONE_NEWNET) < 0)
+		die("a network namespace");
+	if (argc > 1 && strcmp(argv[1], "firewall") == 0) {
+		measure_firewall();
+		return 0;
+	}
+	attached = attach_ms();
+	compare_rates(set_guard, &with, &without);
 	printf("{\"attach_ms\": %.2f, \"rules_cost\": %.4f, \"with_mib_s\": %.0f, \"without_mib_s\": %.0f}\n", attached,
-	       1 - fast / faster, fast / (1 << 20), faster / (1 << 20));
+	       1 - with / without, with / (1 << 20), without / (1 << 20));
 	return 0;
 }

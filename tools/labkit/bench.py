@@ -22,6 +22,8 @@
     (bench_clone.py)
     tools/bench network   [--json FILE] [--runs N]   ports with rules: to attach one, and what its guest's throughput
     loses (bench_network.py)
+    tools/bench firewall  [--json FILE] [--runs N]   the guests' firewall: throughput, the time of a change, leaks
+    (bench_firewall.py)
     tools/bench rights    [--json FILE] [--runs N]   what it costs that not everybody may do everything
     (bench_rights.py)
     tools/bench backup    [--json FILE] [--runs N] [--size GIB]   backups of a Debian beside restic, borg and cp
@@ -53,6 +55,7 @@ from .bench_ceph import bench_ceph
 from .bench_channel import bench_channel
 from .bench_copies import bench_copies
 from .bench_drain import bench_drain
+from .bench_firewall import bench_firewall
 from .bench_io import bench_io
 from .bench_log import bench_log
 from .bench_migration import Qmp, bench_migration
@@ -189,6 +192,10 @@ def networks(options):
     return bench_network(options.build, options.runs)
 
 
+def firewalls(options):
+    return bench_firewall(options.build, options.runs)
+
+
 def rights(options):
     return bench_rights(options.build, options.runs)
 
@@ -224,6 +231,7 @@ BENCHES = {
     "storage": (storages, 5),
     "clone": (clones, 5),
     "network": (networks, 3),
+    "firewall": (firewalls, 3),
     "rights": (rights, 5),
     "backup": (backups, 3),
     "xenstore": (xenstores, 5),
