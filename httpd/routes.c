@@ -18,7 +18,8 @@ const struct collection collections[] = {
 	 list_domains,
 	 {"name", "uuid", "id"},
 	 STABLE_DOMAIN,
-	 .in_full = list_domains_in_full},
+	 .in_full = list_domains_in_full,
+	 .answer_in_full = "DomainInFull"},
 	{"hosts", KIND(HOST) | KIND(DOMAIN), list_hosts, {"name"}, STABLE_HOST, .brief = true},
 	{"volumes", KIND(VOLUME) | KIND(DOMAIN), list_volumes, {"pool/name"}, STABLE_VOLUME},
 	{"pools", KIND(HOST) | KIND(POOL) | KIND(VOLUME), list_pools, {"name"}, STABLE_POOL},
@@ -28,7 +29,9 @@ const struct collection collections[] = {
 	 list_templates,
 	 {"name", "uuid"},
 	 STABLE_KINDS,
-	 .in_full = list_templates_in_full},
+	 .in_full = list_templates_in_full,
+	 .answer = "TemplateView",
+	 .answer_in_full = "TemplateInFull"},
 	{"tasks", KIND(TASK), list_tasks, {"id"}, STABLE_TASK},
 	{"events", KIND(EVENT), list_events, {"id"}, STABLE_EVENT},
 	{"rules", KIND(SETTINGS), list_rules, {"name"}, STABLE_KINDS, &gantry__placement_rule__descriptor},
@@ -57,9 +60,21 @@ const struct collection collections[] = {
 	 &gantry__token_info__descriptor,
 	 .access_lists = true},
 	{"fence-devices", KIND(HOST), list_fence_devices, {"host"}, STABLE_KINDS, &gantry__cmd_fence_set__descriptor},
-	{"devices", KIND(HOST) | KIND(DOMAIN), list_devices, {"name"}, STABLE_KINDS, .host_facts = true},
-	{"host-devices", KIND(HOST) | KIND(DOMAIN), list_host_devices, {"name"}, STABLE_KINDS, .host_facts = true},
-	{"promises", KIND(SETTINGS) | KIND(DOMAIN), list_promises, {"who"}, STABLE_KINDS},
+	{"devices",
+	 KIND(HOST) | KIND(DOMAIN),
+	 list_devices,
+	 {"name"},
+	 STABLE_KINDS,
+	 .host_facts = true,
+	 .answer = "DeviceView"},
+	{"host-devices",
+	 KIND(HOST) | KIND(DOMAIN),
+	 list_host_devices,
+	 {"name"},
+	 STABLE_KINDS,
+	 .host_facts = true,
+	 .answer = "HostDevicesView"},
+	{"promises", KIND(SETTINGS) | KIND(DOMAIN), list_promises, {"who"}, STABLE_KINDS, .answer = "PromiseView"},
 	{"notifications", KIND(SETTINGS), list_notify, {"name"}, STABLE_KINDS, &gantry__notify_target__descriptor},
 	{NULL},
 };
@@ -109,10 +124,10 @@ const struct route routes[] = {
 	{"DELETE", "domains/{}/snapshots/{}",   "snapshot_delete",  {"domain", "name"}, NULL, "snapshot delete"},
 	{"POST",   "domains/{}/snapshots/{}/revert", "snapshot_revert", {"domain", "name"}, NULL, "snapshot revert"},
 	{"GET",    "domains/{}/backups",        "repository_ask",   {"domain"},         "{'verb': 'list'}",
-	 "backup list", .question = true},
+	 "backup list", .question = true, .answer = "[RepositoryBackups]"},
 	{"POST",   "domains/{}/backups",        "backup_create",    {"domain"},         NULL, "backup create"},
 	{"DELETE", "domains/{}/backups/{}/{}",  "repository_ask",   {"domain", "repository", "time_ms"},
-	 "{'verb': 'delete'}", "backup delete", .question = true},
+	 "{'verb': 'delete'}", "backup delete", .question = true, .answer = "Result"},
 	{"POST",   "domains/{}/backups/{}/{}/verify", "repository_ask", {"domain", "repository", "time_ms"},
 	 "{'verb': 'verify'}", "backup verify", .question = true},
 	{"POST",   "domains/{}/backups/{}/{}/restore", "repository_ask", {"domain", "repository", "time_ms"},
@@ -141,7 +156,8 @@ const struct route routes[] = {
 	 .question = true},
 	{"POST",   "uploads",                   "upload_begin",     {0},                NULL, "vol import",
 	 .question = true},
-	{"GET",    "transfers",                 "transfer_ask",     {0},    "{'verb': 'list'}",   .question = true},
+	{"GET",    "transfers",                 "transfer_ask",     {0},    "{'verb': 'list'}",   .question = true,
+	 .answer = "[Transfer]"},
 	{"GET",    "transfers/{}",              "transfer_ask",     {"id"}, "{'verb': 'show'}",   .question = true},
 	{"DELETE", "transfers/{}",              "transfer_ask",     {"id"}, "{'verb': 'delete'}", .question = true},
 	{"PUT",    ROUTE_DATA,                  "transfer_ask",     {"id"}, "{'verb': 'write'}",  .question = true},
@@ -163,12 +179,16 @@ const struct route routes[] = {
 	{"DELETE", "rule-sets/{}/rules/{}",     "firewall_remove",  {"set", "rule_id"}, NULL, "fw remove"},
 	{"POST",   "rule-sets/{}/use",          "firewall_use",     {"set"},   "{'stop': false}", "fw use"},
 	{"POST",   "rule-sets/{}/unuse",        "firewall_use",     {"set"},   "{'stop': true}",  "fw unuse"},
-	{"GET",    "firewall",                  "firewall_status",  {0},                NULL, "fw show",
-	 .question = true, .by_query = true},
+	{"GET",    "rule-sets/{}/status",       "firewall_status",  {"set"},   "{'counters': true}", "fw show",
+	 .question = true},
+	{"GET",    "firewall",                  "firewall_status",  {0},       "{'counters': true}", "fw show",
+	 .question = true},
 	{"GET",    "firewall/log",              "firewall_log",     {0},                NULL, "fw log",
-	 .question = true, .by_query = true},
-	{"GET",    "firewall/test",             "firewall_test",    {0},                NULL, "fw test",
-	 .question = true, .by_query = true},
+	 .question = true},
+	{"GET",    "domains/{}/firewall/log",   "firewall_log",     {"domain"},         NULL, "fw log",
+	 .question = true},
+	{"POST",   "firewall/test",             "firewall_test",    {0},                NULL, "fw test",
+	 .question = true},
 	{"POST",   "devices",                   "device_add",       {0},                NULL, "device add"},
 	{"DELETE", "devices/{}",                "device_remove",    {"name"},           NULL, "device delete"},
 	{"POST",   "notifications",             "notify_add",       {0},                NULL, "notify add"},
@@ -184,7 +204,7 @@ const struct route routes[] = {
 	{"POST",   "repositories/{}/copy",      "repository_copy_set", {"name"},        NULL, "repo copy"},
 	{"POST",   "repositories/{}/copy/now",  "repository_copy",  {"name"},           NULL, "repo copy"},
 	{"GET",    "repositories/{}/backups",   "repository_ask",   {"repository"},     "{'verb': 'list'}",
-	 "backup list", .question = true},
+	 "backup list", .question = true, .answer = "[BackupView]"},
 	{"POST",   "repositories/{}/backups/{}/{}/restore", "repository_ask", {"repository", "uuid", "time_ms"},
 	 "{'verb': 'show'}", "restore", .question = true},
 	{"POST",   "rules",                     "rule_add",         {0},                NULL, "rule add"},
@@ -198,9 +218,9 @@ const struct route routes[] = {
 	{"GET",    "audit/verify",              "audit_verify",     {0},                NULL, "audit",
 	 .question = true, .by_query = true},
 	{"GET",    "cluster",                   "status_request",   {0},                NULL, "cluster status",
-	 .question = true},
+	 .question = true, .answer = "ClusterStatus"},
 	{"GET",    "cluster/verify",            "status_request",   {0},                NULL, "cluster verify",
-	 .question = true},
+	 .question = true, .answer = "Findings"},
 	{"GET",    "cluster/usage",             "usage_ask",        {0},                NULL, "top --since",
 	 .question = true},
 	{"GET",    "cluster/cpu-baseline",      "cpu_baseline",     {0},                NULL, "cpu-baseline",
@@ -405,6 +425,19 @@ static json_t *fixed_json(const struct route *r)
 	return json_loads(text, 0, NULL);
 }
 
+/* pbjson takes a number as a string only for fields of 64 bits. */
+static json_t *name_json(const struct route *r, size_t i, const char *name)
+{
+	const ProtobufCFieldDescriptor *f =
+		protobuf_c_message_descriptor_get_field_by_name(route_target(r), r->names[i]);
+	const char *end = name;
+	uint64_t number;
+
+	return f && f->type == PROTOBUF_C_TYPE_UINT32 && str_take_number(&end, &number) && !*end
+		       ? json_integer((json_int_t)number)
+		       : json_string(name);
+}
+
 int route_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err)
 {
 	const struct route *r = match->route;
@@ -420,7 +453,7 @@ int route_message(const struct route_match *match, const json_t *body, Gantry__C
 	json_object_update(fields, fixed);
 	json_decref(fixed);
 	for (size_t i = 0; i < match->n_names && r->names[i]; i++)
-		json_object_set_new(fields, r->names[i], json_string(match->names[i]));
+		json_object_set_new(fields, r->names[i], name_json(r, i, match->names[i]));
 	whole = json_pack("{s:o}", r->target, fields);
 	if (!r->question)
 		whole = json_pack("{s:{s:o}}", "propose", "command", whole);
