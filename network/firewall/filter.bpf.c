@@ -215,7 +215,6 @@ static __always_inline void ask_about(struct question *q, const struct filter_co
 static __always_inline bool continues(struct filter_connection *c, const struct frame *f, struct question *q)
 {
 	const __u8 side = f->direction & 1;
-	__u32 expires_s;
 	bool lasts;
 
 	if (c->generation != FILTER_GENERATION(q->state) || !same_mac(&c->peer_macs[side], &q->flow.peer_mac)) {
@@ -226,20 +225,42 @@ static __always_inline bool continues(struct filter_connection *c, const struct 
 		c->peer_macs[side] = q->flow.peer_mac;
 		c->generation = FILTER_GENERATION(q->state);
 	}
-	if (!c->answered && side != c->direction)
+	if (side == FILTER_OUT) {
+		c->guest_mac = f->from_mac;
+		c->guest_generation = FILTER_GENERATION(q->state);
+	}
+	if (side != c->direction)
 		c->answered = true;
 	if (f->tcp_flags & TCP_FIN)
 		c->finished[side] = true;
 	lasts = f->protocol == IPPROTO_TCP && c->answered && !(f->tcp_flags & TCP_RST) &&
 		!(c->finished[0] && c->finished[1]);
-	expires_s = q->now_s + (lasts ? FILTER_TCP_IDLE_S : OTHER_IDLE_S);
-	if (c->expires_s != expires_s) /* each write takes the connection out of the other processors' caches */
-		c->expires_s = expires_s;
+	c->expires_s = q->now_s + (lasts ? FILTER_TCP_IDLE_S : OTHER_IDLE_S);
 	if (q->now_s - c->counted_s >= SEEN_AGAIN_S) {
 		c->counted_s = q->now_s;
 		record(q, FILTER_ALLOWED, 0);
 	}
 	return true;
+}
+
+/* The short way for most frames, with one look into a table: returns whether continues() has passed a frame with the
+ * same addresses in this second and generation, and would change nothing now. */
+__noinline int is_routine(const struct frame *f, const struct question *q)
+{
+	struct filter_connection_key key;
+	const struct filter_connection *c;
+
+	if (!f || !q || f->kind != FRAME_TRACKED || f->fragmented || f->tcp_flags & (TCP_FIN | TCP_RST))
+		return false;
+	key_of(f, q->flow.ifindex, &key);
+	c = bpf_map_lookup_elem(&FILTER_CONNECTIONS, &key);
+	if (!c || c->generation != FILTER_GENERATION(q->state) || !c->answered ||
+	    c->expires_s != q->now_s + (f->protocol == IPPROTO_TCP ? FILTER_TCP_IDLE_S : OTHER_IDLE_S))
+		return false;
+	if (f->direction == FILTER_IN)
+		return same_mac(&c->peer_macs[FILTER_IN], &f->from_mac);
+	return same_mac(&c->peer_macs[FILTER_OUT], &f->to_mac) && c->guest_generation == c->generation &&
+	       same_mac(&c->guest_mac, &f->from_mac);
 }
 
 static __always_inline void remember(const struct filter_connection_key *key, const struct question *q, __u32 idle_s)
@@ -383,11 +404,13 @@ static __always_inline int filter(struct __sk_buff *skb, const __u8 direction)
 	if (!current)
 		return TC_ACT_SHOT;
 	q.state = *current;
+	q.now_s = bpf_ktime_get_coarse_ns() / 1000000000;
+	parse_frame(skb, &f);
+	if (is_routine(&f, &q))
+		return TC_ACT_UNSPEC;
 	card = card_of(&q);
 	if (!card)
 		return TC_ACT_SHOT;
-	parse_frame(skb, &f);
-	q.now_s = bpf_ktime_get_coarse_ns() / 1000000000;
 	q.flow.is_ip = f.is_ip;
 	q.flow.protocol = f.protocol;
 	q.flow.port = !f.is_ip ? f.ether_type : has_ports(f.protocol) ? f.destination_port : 0;
@@ -399,7 +422,7 @@ static __always_inline int filter(struct __sk_buff *skb, const __u8 direction)
 		return TC_ACT_SHOT;
 	}
 	/* After one change the agent has begun another, in the halves that were read here. */
-	if (*current / FILTER_STEP > 2 * FILTER_GENERATION(q.state) + 2)
+	if (*current / FILTER_STEP > (q.state / FILTER_STEP & ~1ull) + 2)
 		return TC_ACT_SHOT;
 	return TC_ACT_UNSPEC; /* other filters may follow */
 }

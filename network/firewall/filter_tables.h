@@ -25,7 +25,7 @@ enum filter_table { FILTER_CARDS, FILTER_OWNED, FILTER_RULES, FILTER_MEMBERS, FI
  * count: they are odd while the agent writes the other halves. */
 #define FILTER_HALF(state, table) ((__u32)((state) >> (table)) & 1)
 #define FILTER_STEP (1ull << FILTER_TABLES)
-#define FILTER_GENERATION(state) ((state) / (2 * FILTER_STEP))
+#define FILTER_GENERATION(state) ((__u32)((state) / (2 * FILTER_STEP)))
 
 struct filter_card_key {
 	__u32 half, ifindex;
@@ -87,13 +87,16 @@ struct filter_connection_key {
 	__u16 padding;
 };
 struct filter_connection {
-	__u64 generation;		/* whose rules have allowed it, for the MAC addresses below */
+	__u32 generation;		/* whose rules have allowed it, for peer_macs */
+	__u32 guest_generation;		/* in which the guest's IP address and guest_mac were not spoofed */
 	__u32 expires_s;		/* CLOCK_MONOTONIC, like the next one */
 	__u32 counted_s;		/* when its flow was last marked as seen */
 	struct filter_mac peer_macs[2]; /* by direction: routers may differ */
+	struct filter_mac guest_mac;
 	__u8 direction;
 	__u8 answered;
 	__u8 finished[2]; /* by direction: TCP's FIN was seen */
+	__u16 padding;
 };
 
 enum filter_verdict { FILTER_ALLOWED, FILTER_REFUSED, FILTER_SPOOFED };

@@ -149,8 +149,8 @@ static int find_tables(struct port_filter *f)
 	if (state == MAP_FAILED)
 		return -errno;
 	f->state = state;
-	/* Connections that were taken over must not find their generation again: it begins with the microseconds since
-	 * the boot. */
+	/* Connections that were taken over should not find their generation again: it begins with the microseconds
+	 * since the boot. */
 	clock_gettime(CLOCK_MONOTONIC, &now);
 	*f->state = ((uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000) * 2 * FILTER_STEP;
 	for (size_t i = 0; i < FILTER_TABLES; i++)
