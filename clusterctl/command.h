@@ -96,6 +96,7 @@ struct invocation {
 /* The tables end with a row without a name. */
 extern const struct command commands_domain[], commands_storage[], commands_cluster[], commands_access[],
 	commands_backup[], commands_device[], commands_notify[];
+extern const struct command commands_takeover[];
 /* Returns the command with this index, or NULL after the last one. */
 const struct command *command_at(size_t i);
 extern const struct command_option command_globals[]; /* ends with an option without a name */

@@ -22,7 +22,7 @@ const struct command *command_at(size_t i)
 {
 	static const struct command *const parts[] = {commands_domain, commands_storage, commands_cluster,
 						      commands_device, commands_access,	 commands_backup,
-						      commands_notify};
+						      commands_notify, commands_takeover};
 
 	for (size_t part = 0; part < ARRAY_SIZE(parts); part++)
 		for (const struct command *c = parts[part]; c->name; c++)

@@ -387,6 +387,18 @@ change, the domain stays as it was.
 	cluster; *--disk* gives the path of a Proxmox disk (_scsi0=/mnt/web.qcow2_); *--set* overrides settings.
 	*--dry-run* only prints the resulting configuration.
 
+*takeover* _SOURCE_ [_MACHINE_...|*--node* _NODE_|*--all*] [*--network* _THEIRS=OURS_,...] [*--pool* _PLACE=POOL_,...] [*--name* _NAME_] [*--rehearse*|*--end-rehearsal*]
+	Take machines over from _pve://HOST_, _xen://HOST_ or _qemu+ssh://HOST_: lock each at the source, shut it down,
+	rename its disks to volumes in the same storage, and start it here. Without machines, or with *--dry-run*, print
+	the plan. A failed takeover is undone; an interrupted one continues when you run the command again, on any host.
+	*--pool* says which pool a folder or _/dev/VG_ of the source is. *--rehearse* only starts a copy without a
+	network. The login is by SSH: *--identity* _FILE_ names the key, and *--fingerprint* _SHA256:..._ the source's
+	host key if it is not in _known_hosts_. A guest has *--shutdown-timeout* _S_ seconds to shut down (180).
+
+*hand-back* _SOURCE_ [_MACHINE_...|*--node* _NODE_|*--all*]
+	Return machines to their source with the present memory, vCPUs and network cards, or undo an interrupted
+	takeover. The other options are those for the plan, the login and the shutdown of *takeover*.
+
 *export* _DOMAIN_ *--format* ova *-O* _FILE_|- [*--force*]
 	Write a stopped domain with its disks to an OVA, for VirtualBox and VMware.
 

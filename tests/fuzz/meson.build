@@ -21,6 +21,7 @@ fuzz_targets = {
   'qmp' : [dep_hypervisor],
   'rfb' : [dep_rfb],
   'rpc_tls' : [dep_rpc],
+  'takeover' : [dep_clusterctl],
   'xenstore' : [dep_xenstore_core, dep_xenstore_relay],
   'xlcfg' : [dep_spec],
   'xm' : [dep_spec],

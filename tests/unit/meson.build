@@ -192,6 +192,7 @@ unit_tests = {
   'clusterctl/test_network_compare': [dep_clusterctl],
   'clusterctl/test_pool_compare': [dep_clusterctl],
   'clusterctl/test_rfb': [dep_rfb],
+  'clusterctl/test_takeover_back': [dep_clusterctl],
   'httpd/test_domain_patch': [dep_httpd_words, dep_clusterd_core],
   'httpd/test_exchange_backups': [dep_httpd],
   'httpd/test_http_routes': [dep_httpd_words, dep_clusterctl, dep_clusterd_core],
