@@ -59,6 +59,7 @@ SECONDS = {
     "test_agent_migration": 60,
     "test_bad_luck": 60,
     "test_snapshots": 50,
+    "test_takeover": 40,
     "test_xl_session": 40,
     "test_power_saving": 40,
     "test_conformance": 30,
