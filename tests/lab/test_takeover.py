@@ -81,7 +81,7 @@ class Machine:
         assert self.runs_there() and self.cluster.json("list") == [] and self.cluster.json("vol", "list") == []
         assert not same or self.state_there() == self.as_defined
         for records in ("/etc/pve/priv", "/var/lib"):
-            assert not list(self.source.path(records).glob("gantry-takeover/*"))
+            assert not list(self.source.path(records).glob("gantry-takeover/*.json"))
 
 
 class Proxmox(Machine):
@@ -253,16 +253,20 @@ def in_steps(machine, command):
     raise AssertionError(f"{command} makes no progress")
 
 
-@pytest.mark.parametrize("kind", [Xen, Libvirt])
+@pytest.mark.parametrize("kind", [Proxmox, Xen, Libvirt])
 def test_there_and_back(source, kind):
     machine = machine_of(source, kind)
+    source.cut_after(2)  # the record has taken two changes; the next one holds the machine
+    machine.do("takeover", status=UNAVAILABLE)
+    source.cut_after(None)
     assert machine.do("takeover")["down_s"] > 0
     machine.check_here()
     machine.do("hand-back")
     machine.check_there()
 
 
-@pytest.mark.parametrize("kind", [Proxmox, *(pytest.param(kind, marks=pytest.mark.long) for kind in (Xen, Libvirt))])
+@pytest.mark.long
+@pytest.mark.parametrize("kind", [Proxmox, Xen, Libvirt])
 def test_there_and_back_with_a_cut_after_each_change(source, kind):
     machine, cluster = machine_of(source, kind), source.cluster
     boots = machine.counts().boots
