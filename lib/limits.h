@@ -68,6 +68,9 @@
 #define LIMIT_XLCFG_ITEMS 1024		    /* items per list */
 #define LIMIT_XLCFG_DEPTH 8		    /* nested lists */
 #define LIMIT_XLCFG_WARNINGS 200	    /* further ones are only counted */
+#define LIMIT_ESXI_MACHINES 4096	    /* on one ESXi host */
+#define LIMIT_ESXI_LAYERS 33		    /* files of a disk there: the base, and VMware's 32 snapshots */
+#define LIMIT_ESXI_DISK_BYTES (64ull << 40) /* VMware's maximum is 62 TiB */
 #define LIMIT_DOMAIN_VCPUS 255		    /* maximum of a q35 machine without further options */
 #define LIMIT_QEMU_UIDS 65536		    /* user IDs for a host's QEMUs */
 #define LIMIT_UEFI_VARS_BYTES (4u << 20)    /* initial contents of a UEFI variable store */
