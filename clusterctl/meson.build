@@ -8,7 +8,8 @@ dep_rfb = declare_dependency(link_with : [lib_rfb, lib_rfb_words], dependencies 
 xm_program = custom_target('xm_program', input : 'import/xm_program.py', output : 'xm_program.c',
   command : [find_program('../tools/embed-text'), '@INPUT@', '@OUTPUT@'])
 clusterctl_deps = [dep_cluster_view, dep_finish, dep_password, dep_openssl, dep_rfb, dep_spec, dep_xxhash,
-  dep_libvirt_xml, dep_qemu_args, dep_rpc, dep_pbjson, dep_daemon, dep_smartcols, dep_yaml, dep_jansson, dep_store_db]
+  dep_libvirt_xml, dep_qemu_args, dep_rpc, dep_pbjson, dep_daemon, dep_smartcols, dep_yaml, dep_jansson, dep_store_db,
+  dep_curl.partial_dependency(compile_args : true)] # esxi/esxi_libs.h loads it
 lib_clusterctl = static_library('clusterctl', [xm_program,
   'cmd_common.c', 'command_help.c', 'command_parse.c', 'command_table.c', 'completion.c', 'ctl_client.c',
   'model_watch.c', 'name_hint.c', 'name_range.c', 'output.c', 'progress_line.c', 'task_wait.c', 'task_watch.c',
@@ -42,6 +43,8 @@ lib_clusterctl = static_library('clusterctl', [xm_program,
   'commands/commands_backup.c',
   'commands/commands_cluster.c', 'commands/commands_domain.c', 'commands/commands_storage.c', 'commands/empty_plan.c',
   'commands/event_filter.c', 'commands/ha_policy.c', 'commands/image_view.c', 'commands/migrate_options.c',
+  'esxi/esxi_check.c', 'esxi/esxi_convert.c', 'esxi/esxi_copy.c', 'esxi/esxi_import.c', 'esxi/esxi_job.c',
+  'esxi/esxi_libs.c', 'esxi/esxi_sandbox.c', 'esxi/esxi_session.c', 'esxi/vmdk_layer.c',
   'hosts/backup_file.c', 'hosts/host_address.c', 'hosts/host_check.c', 'hosts/host_facts.c', 'hosts/host_identity.c',
   'hosts/host_peer.c', 'hosts/host_rejoin.c', 'hosts/host_services.c', 'hosts/host_setup.c',
   'hosts/interfaces_file.c',

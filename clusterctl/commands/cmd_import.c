@@ -1,4 +1,4 @@
-/* import: imports machines of other platforms, from a file or a folder. */
+/* import: imports machines of other platforms, from a file, a folder or an ESXi host. */
 #include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "clusterctl/cmd.h"
+#include "clusterctl/esxi/esxi_import.h"
 #include "clusterctl/import/domain_file.h"
 #include "clusterctl/import/import_machine.h"
 #include "clusterctl/import/import_view.h"
@@ -183,22 +184,32 @@ static int import_folder(struct invocation *inv, struct import_options *w)
 	return rc;
 }
 
+static int import_local(struct invocation *inv, struct import_options *w)
+{
+	const char *misplaced = esxi_option_given(inv);
+	Gantry__CtlModel *model = NULL;
+	struct stat st;
+
+	if (misplaced)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--%s is only for esxi://HOST", misplaced);
+	int rc = ask_cluster(inv, invocation_option(inv, "dry-run") != NULL, &model);
+	w->model = model;
+	if (rc == 0)
+		rc = stat(inv->args[0], &st) == 0 && S_ISDIR(st.st_mode) ? import_folder(inv, w)
+									 : import_single(inv, w);
+	if (model)
+		gantry__ctl_model__free_unpacked(model, NULL);
+	return rc;
+}
+
 int cmd_import(struct invocation *inv)
 {
 	const char *settings[SETTINGS_MAX];
 	struct import_options options = {0};
-	Gantry__CtlModel *model = NULL;
-	struct stat st;
 	int rc = take_options(inv, settings, &options);
 
 	if (rc == 0)
-		rc = ask_cluster(inv, invocation_option(inv, "dry-run") != NULL, &model);
-	options.model = model;
-	if (rc == 0)
-		rc = stat(inv->args[0], &st) == 0 && S_ISDIR(st.st_mode) ? import_folder(inv, &options)
-									 : import_single(inv, &options);
-	if (model)
-		gantry__ctl_model__free_unpacked(model, NULL);
+		rc = esxi_is_address(inv->args[0]) ? esxi_import(inv, &options) : import_local(inv, &options);
 	pb_strings_set(&options.networks, &options.n_networks, NULL, 0);
 	pb_strings_set(&options.taken, &options.n_taken, NULL, 0);
 	pb_strings_set(&options.disks, &options.n_disks, NULL, 0);

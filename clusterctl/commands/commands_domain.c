@@ -540,7 +540,7 @@ const struct command commands_domain[] = {
 	 .run = cmd_undefine,
 	 .summary = "Delete a stopped domain's definition; its volumes stay"},
 	{.name = "import",
-	 .arguments = "FILE|FOLDER [--pool POOL]",
+	 .arguments = "FILE|FOLDER|esxi://HOST/MACHINE [--pool POOL]",
 	 .min_args = 1,
 	 .max_args = 20,
 	 .kinds = {ARG_FILE, ARG_TEXT, ARG_TEXT},
@@ -548,9 +548,13 @@ const struct command commands_domain[] = {
 	 .summary = "Import virtual machines from VirtualBox, VMware, Proxmox, libvirt or Xen, with their disks",
 	 .details = "FILE is an OVA, OVF or XVA, a .conf file of Proxmox, the output of 'virsh dumpxml', or an xl.cfg "
 		    "file; FOLDER contains such files. Disks become volumes of POOL. Unsupported settings are listed. "
-		    "If you import a folder again, only missing machines are imported.\n\n  clusterctl import /etc/xen "
+		    "If you import a folder again, only missing machines are imported.\n\nFrom ESXi, the guest also "
+		    "gets virtio drivers, and --dry-run names all that is missing. The source is only shut down, never "
+		    "changed; --warm needs a snapshot that you take there. The same command continues an interrupted "
+		    "import.\n\n  clusterctl import /etc/xen "
 		    "--pool vms --dry-run\n  clusterctl import web.ova --pool vms --network 'VM Network=lan' --set "
-		    "memory=4096",
+		    "memory=4096\n  clusterctl import esxi://root@esx1 --list\n  clusterctl import "
+		    "esxi://root@esx1/web1 --pool vms --warm --start",
 	 .options = {{"pool", 0, "POOL", "pool for the disks; default: they stay files of this host", ARG_POOL},
 		     {"name", 0, "NAME", "name of the new domain", ARG_TEXT},
 		     {"network", 0, "THEIRS=OURS,...", "map their networks to the cluster's", ARG_TEXT},
@@ -558,7 +562,21 @@ const struct command commands_domain[] = {
 		     {"set", 0, "KEY=VALUE", "override a setting of the domain's file; more KEY=VALUE may follow",
 		      ARG_TEXT},
 		     {"start", 0, NULL, "start the domain afterwards", ARG_NONE},
-		     {"dry-run", 'N', NULL, "print the resulting configuration without importing", ARG_NONE}}},
+		     {"dry-run", 'N', NULL, "print the resulting configuration without importing", ARG_NONE},
+		     {"list", 0, NULL, "ESXi: list the host's machines", ARG_NONE},
+		     {"warm", 0, NULL, "ESXi: copy while the machine runs, shut it down, copy the rest", ARG_NONE},
+		     {"copy-only", 0, NULL, "ESXi: only copy, for a later import; the machine keeps running", ARG_NONE},
+		     {"trial", 0, NULL, "ESXi: start a copy, NAME-trial, without network; the machine keeps running",
+		      ARG_NONE},
+		     {"no-convert", 0, NULL, "ESXi: leave the guest's files as they are, and use SATA", ARG_NONE},
+		     {"password-file", 0, "FILE", "ESXi: read the password from FILE", ARG_FILE},
+		     {"thumbprint", 0, "SHA256", "ESXi: trust the certificate with this thumbprint", ARG_TEXT},
+		     {"ca-file", 0, "FILE", "ESXi: trust this CA instead of the system's", ARG_FILE},
+		     {"virtio-win", 0, "PATH", "ESXi: ISO image or folder with the drivers for Windows", ARG_FILE},
+		     {"vddk", 0, "FOLDER", "ESXi: read the disks of a running machine with VMware's VDDK", ARG_FILE},
+		     {"datastore", 0, "NAME=FOLDER,...", "ESXi: read a datastore where this host has mounted it",
+		      ARG_TEXT},
+		     {"force", 0, NULL, "ESXi: go on although the disks may not fit", ARG_NONE}}},
 	{.name = "export",
 	 .xl = "config -l",
 	 .arguments = "DOMAIN|FILE",

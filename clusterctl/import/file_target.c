@@ -22,7 +22,7 @@ int file_target_fail(struct invocation *inv, const char *what, const char *path)
 		       rc == ENOSPC ? "; TMPDIR can name a directory with more space for stdin and stdout" : "");
 }
 
-static const char *spool_folder(void)
+const char *file_target_spool_folder(void)
 {
 	const char *folder = getenv("TMPDIR");
 
@@ -38,29 +38,29 @@ int file_target_copy(struct invocation *inv, int from, int to, bool holes)
 	while ((n = read(from, block, STEP_BYTES)) > 0) {
 		if (holes && memcmp(block, zeros, (size_t)n) == 0) {
 			if (lseek(to, n, SEEK_CUR) < 0)
-				return file_target_fail(inv, "write to", spool_folder());
+				return file_target_fail(inv, "write to", file_target_spool_folder());
 			continue;
 		}
 		for (ssize_t done = 0, step; done < n; done += step) {
 			step = write(to, block + done, (size_t)(n - done));
 			if (step < 0)
-				return file_target_fail(inv, "write to", holes ? spool_folder() : "stdout");
+				return file_target_fail(inv, "write to", holes ? file_target_spool_folder() : "stdout");
 		}
 	}
 	if (n < 0)
-		return file_target_fail(inv, "read", holes ? "stdin" : spool_folder());
+		return file_target_fail(inv, "read", holes ? "stdin" : file_target_spool_folder());
 	if (holes && ftruncate(to, lseek(to, 0, SEEK_CUR)) < 0)
-		return file_target_fail(inv, "write to", spool_folder());
+		return file_target_fail(inv, "write to", file_target_spool_folder());
 	return 0;
 }
 
 int file_target_spool(struct invocation *inv, int *ret)
 {
-	_cleanup_free_ char *name = str_printf("%s/gantry-import-XXXXXX", spool_folder());
+	_cleanup_free_ char *name = str_printf("%s/gantry-import-XXXXXX", file_target_spool_folder());
 
 	*ret = mkostemp(name, O_CLOEXEC);
 	if (*ret < 0)
-		return file_target_fail(inv, "create a file in", spool_folder());
+		return file_target_fail(inv, "create a file in", file_target_spool_folder());
 	unlink(name);
 	return 0;
 }
@@ -93,7 +93,7 @@ int file_target_open(struct invocation *inv, const char *path, bool force, struc
 	const char *given = path ? path : "-", *slash = strrchr(given, '/'), *base = slash ? slash + 1 : given;
 	bool out = strcmp(given, "-") == 0;
 	_cleanup_free_ char *beside = slash ? str_printf("%.*s", (int)(slash - path + 1), path) : str_dup("./");
-	_cleanup_free_ char *folder = out ? str_printf("%s/gantry-export-XXXXXX", spool_folder())
+	_cleanup_free_ char *folder = out ? str_printf("%s/gantry-export-XXXXXX", file_target_spool_folder())
 					  : str_printf("%s.gantry-export-XXXXXX", beside);
 
 	if (!out && (base[0] == '\0' || base[0] == '.'))
@@ -105,7 +105,7 @@ int file_target_open(struct invocation *inv, const char *path, bool force, struc
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "%s already exists: --force replaces it",
 				      path);
 	if (!mkdtemp(folder))
-		return file_target_fail(inv, "create a directory in", out ? spool_folder() : beside);
+		return file_target_fail(inv, "create a directory in", out ? file_target_spool_folder() : beside);
 	t->folder = TAKE_PTR(folder);
 	t->file = str_printf("%s/%s", t->folder, out ? "image" : base);
 	t->final = out ? NULL : str_dup(path);

@@ -21,6 +21,8 @@ int file_target_make(struct invocation *inv, const char *path);
 /* Syncs the file to disk and gives it its name. Replaces an existing file only if requested. */
 int file_target_publish(struct invocation *inv, const struct file_target *t);
 void file_target_clear(struct file_target *t);
+/* Returns the folder for large temporary files: TMPDIR, or /var/tmp. */
+const char *file_target_spool_folder(void);
 /* Opens an unnamed file in TMPDIR, which disappears with this process. Owner of *ret: caller. */
 int file_target_spool(struct invocation *inv, int *ret);
 /* Copies everything until the end. holes: write zeros as holes. */

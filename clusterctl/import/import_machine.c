@@ -33,6 +33,7 @@ enum form {
 	FORM_PROXMOX,
 	FORM_GZIP, /* XenServer can compress exports */
 	FORM_ZSTD,
+	FORM_REMOTE, /* no file: import_machine_plan() */
 };
 
 static enum form form_of(const char *path)
@@ -229,6 +230,8 @@ static int look_at_disk(struct invocation *inv, struct import_machine *m, enum f
 	struct ova_part file = {.name = disk->path};
 	int rc;
 
+	if (form == FORM_REMOTE)
+		return 0;
 	if (form == FORM_PACKAGE && xva_is(&m->package)) {
 		ret->format = "raw";
 		return xva_disk_bytes(&m->package, disk->path, &ret->size_bytes, &inv->err);
@@ -347,21 +350,16 @@ static int check_disks(struct invocation *inv, const struct import_options *w, c
 	return 0;
 }
 
-int import_machine_read(struct invocation *inv, const char *path, const struct import_options *w,
-			struct import_machine *m)
+static int plan_machine(struct invocation *inv, const struct import_options *w, struct import_machine *m,
+			enum form form)
 {
-	enum form form = form_of(path);
-
-	*m = (struct import_machine){.file = str_dup(path), .package.fd = -1};
-	int rc = read_form(inv, path, w, m, form);
-	if (rc < 0)
-		return rc;
 	if (w->name)
 		pb_set_string(&m->spec->name, w->name);
 	choose_networks(w, m, form != FORM_DOMAIN);
-	renew_macs(w, m);
+	if (!w->keep_macs)
+		renew_macs(w, m);
 	note_boot_disk(m);
-	rc = plan_disks(inv, w->pool, m, form);
+	int rc = plan_disks(inv, w->pool, m, form);
 	if (rc == 0)
 		rc = domain_finish(m->spec, NULL, &inv->err);
 	if (rc == 0 && w->n_settings > 0)
@@ -369,6 +367,21 @@ int import_machine_read(struct invocation *inv, const char *path, const struct i
 	if (rc == 0)
 		rc = check_disks(inv, w, m);
 	return rc == 0 ? spec_check(m->spec, &inv->err) : rc;
+}
+
+int import_machine_read(struct invocation *inv, const char *path, const struct import_options *w,
+			struct import_machine *m)
+{
+	enum form form = form_of(path);
+
+	*m = (struct import_machine){.file = str_dup(path), .package.fd = -1};
+	int rc = read_form(inv, path, w, m, form);
+	return rc < 0 ? rc : plan_machine(inv, w, m, form);
+}
+
+int import_machine_plan(struct invocation *inv, const struct import_options *w, struct import_machine *m)
+{
+	return plan_machine(inv, w, m, FORM_REMOTE);
 }
 
 void import_machine_clear(struct import_machine *m)

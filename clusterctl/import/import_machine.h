@@ -36,6 +36,7 @@ struct import_options {
 	size_t n_taken;
 	char **macs; /* and their MAC addresses */
 	size_t n_macs;
+	bool keep_macs;		       /* even those that other domains have; the caller checks this */
 	const Gantry__CtlModel *model; /* domains, volumes, pools and networks of the cluster; NULL: not known */
 };
 
@@ -45,6 +46,9 @@ bool import_is_package(const char *path);
  * import_machine_clear() afterwards. */
 int import_machine_read(struct invocation *inv, const char *path, const struct import_options *options,
 			struct import_machine *m);
+/* Applies the options to a machine that the caller has read from another host, and names its volumes. m has its file,
+ * spec and notes; the paths of the disks are only names. The caller sets the sizes of m->disks. */
+int import_machine_plan(struct invocation *inv, const struct import_options *options, struct import_machine *m);
 /* Returns whether the cluster has a domain of this name with these disks, so that the machine was already imported. */
 bool import_machine_is_here(const struct import_options *options, const struct import_machine *m);
 /* Returns -EEXIST if a name is in use, or another error if something that the machine needs is missing. */

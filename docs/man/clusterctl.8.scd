@@ -387,6 +387,19 @@ change, the domain stays as it was.
 	cluster; *--disk* gives the path of a Proxmox disk (_scsi0=/mnt/web.qcow2_); *--set* overrides settings.
 	*--dry-run* only prints the resulting configuration.
 
+*import* esxi://[_USER_@]_HOST_[:_PORT_] *--list* [*--password-file* _FILE_] [*--thumbprint* _SHA256_|*--ca-file* _FILE_]
+	List the machines of an ESXi host. The password is only sent to a host whose certificate has this thumbprint,
+	or is signed by this CA or by one of the system's.
+
+*import* esxi://[_USER_@]_HOST_[:_PORT_]/_MACHINE_ *--pool* _POOL_ [*--warm*|*--copy-only*|*--trial*] [*--no-convert*] [*--virtio-win* _PATH_] [*--vddk* _FOLDER_] [*--datastore* _NAME=FOLDER_,...] [*--force*]
+	Import a machine from an ESXi host, and install its virtio drivers unless *--no-convert* is given. The options
+	of both forms above apply. *--dry-run* names what is missing; *--force* ignores a lack of room. *--warm*
+	copies a running machine up to its last snapshot, which you have to take, then shuts it down and copies the
+	rest. Nothing else is changed on ESXi. *--copy-only* does only the first copy, for a later import. *--trial*
+	also starts a copy as _NAME_-trial, without network. *--virtio-win* names the drivers for Windows. If ESXi
+	locks the files of a running machine, *--vddk* reads them with VMware's VDDK, and *--datastore* from a mount
+	on this host. The same command continues an interrupted import.
+
 *export* _DOMAIN_ *--format* ova *-O* _FILE_|- [*--force*]
 	Write a stopped domain with its disks to an OVA, for VirtualBox and VMware.
 

@@ -21,6 +21,8 @@ fuzz_targets = {
   'qmp' : [dep_hypervisor],
   'rfb' : [dep_rfb],
   'rpc_tls' : [dep_rpc],
+  'vmdk_layer' : [dep_clusterctl],
+  'vsphere' : [dep_libvirt_xml],
   'xenstore' : [dep_xenstore_core, dep_xenstore_relay],
   'xlcfg' : [dep_spec],
   'xm' : [dep_spec],

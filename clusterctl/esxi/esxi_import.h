@@ -1,0 +1,12 @@
+/* Imports a machine from an ESXi host (docs/admin/import-esxi.md). */
+#pragma once
+
+#include <stdbool.h>
+
+#include "clusterctl/import/import_machine.h"
+
+bool esxi_is_address(const char *text);
+/* Returns the name of a given option that only an import from ESXi knows, or NULL. */
+const char *esxi_option_given(const struct invocation *inv);
+/* Carries out `import esxi://...`, and returns as a command does. Reads the cluster's state itself. */
+int esxi_import(struct invocation *inv, const struct import_options *options);
