@@ -24,6 +24,8 @@ fuzz_targets = {
   'rfb' : [dep_rfb],
   'rpc_tls' : [dep_rpc],
   'takeover' : [dep_clusterctl],
+  'vmdk_layer' : [dep_clusterctl],
+  'vsphere' : [dep_libvirt_xml],
   'xenstore' : [dep_xenstore_core, dep_xenstore_relay],
   'xlcfg' : [dep_spec],
   'xm' : [dep_spec],
