@@ -388,7 +388,7 @@ static void test_help_names_everything(void **state)
 /* A man page that lacks a command or an option is wrong the day it is read. */
 static void test_man_page_names_everything(void **state)
 {
-	char text[65536];
+	static char text[1 << 20];
 	FILE *f = fopen(CLUSTERCTL_MAN, "r");
 
 	assert_non_null(f);
