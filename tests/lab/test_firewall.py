@@ -105,6 +105,17 @@ def guests(cluster):
     assert_walls_hold(cluster)
 
 
+def test_counters_and_dry_runs_know_the_real_connection(cluster, guests):
+    def changed(*command):
+        flows = cluster.json("fw", *command, "--dry-run")["flows"]
+        return {(flow["domain"], flow["service"], flow["peer_domain"], flow["refused"]) for flow in flows}
+
+    wait_until("it was seen", lambda: changed("remove", "db", *SQL) == {("db", "tcp/5432", "app", True)}, 30)
+    assert ("db", "icmp", "thief", False) in changed("add", "db", "in", "icmp", "from", "thief")
+    (db,) = cluster.json("fw", "show", "db")["sets"]
+    assert int(db["rules"][0]["connections"]) > 0 and int(db["refused_in"]) > 0
+
+
 def test_nothing_passes_while_guests_migrate_and_their_connection_goes_on(cluster, guests):
     for name, host in (("db", "hostC"), ("app", "hostC")):
         cluster.ctl("migrate", name, host)

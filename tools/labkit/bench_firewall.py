@@ -17,6 +17,7 @@ import time
 from pathlib import Path
 
 from . import Lab
+from .bench_takeover import bench_takeover
 from .cluster import Cluster, wait_until
 from .layout import LabError
 
@@ -94,4 +95,6 @@ def bench_firewall(build, runs):
         "fw.update_ms_1000_domains": round(result["command_ms"] + result["host_ms"], 1),
         "fw.first_frame_leaks": leaks,
     }
-    return {**result, "runs": {"loads": loads, "command_ms": commands}, "figures": figures}
+    takeover = bench_takeover(build, runs)
+    return {**result, "runs": {"loads": loads, "command_ms": commands} | takeover["runs"],
+            "figures": figures | takeover["figures"]}
