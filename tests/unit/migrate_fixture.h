@@ -283,8 +283,12 @@ static void side_on_settled(void *data, struct engine *en, int rc, const struct 
 	s->settle_err = *err;
 }
 
-static const struct engine_callbacks side_engine_callbacks = {side_on_report, side_on_hand_over, side_on_reserve,
-							      side_on_settled};
+static const struct engine_callbacks side_engine_callbacks = {
+	.on_report = side_on_report,
+	.on_hand_over = side_on_hand_over,
+	.on_reserve = side_on_reserve,
+	.on_settled = side_on_settled,
+};
 
 static void pair_on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
