@@ -90,7 +90,8 @@ def bench_api(build, runs):
         cluster.put_file(HOST, "/run/password", PASSWORD + "\n")
         cluster.ctl("user", "add", "anna", "--password-file", "/run/password")
         cluster.ctl("grant", "anna", "viewer")
-        times = run_script(cluster, "api_load.py", "measure", token, runs) | rates(cluster, token, runs)
+        # The rates come first, while this cluster is as new as the baseline's.
+        times = rates(cluster, token, runs) | run_script(cluster, "api_load.py", "measure", token, runs)
         pages = {DOMAINS: run_script(cluster, "web_load.py", "anna", PASSWORD, runs)}
         history, queries = usage_history(cluster, build, token, runs)
         run_script(cluster, "api_load.py", "create", token, DOMAINS, MANY_DOMAINS)
