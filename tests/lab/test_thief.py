@@ -175,7 +175,8 @@ def test_no_text_of_a_user_reaches_qemu_or_nft_as_more_than_a_value(cluster, bos
         clone = {"domain_clone": {"source": "mine", "clones": [{**bad, "disks": []}]}}
         commands = [{"domain_create": {"spec": bad}}, edit, *([] if "disks" in trick else [clone])]
         for status, text in boss.propose(*commands):
-            assert status == ("constraint" if "its uuid" in text else "bad_data"), (trick, status, text)
+            fixed = "its uuid" in text or "cannot change its name" in text
+            assert status == ("constraint" if fixed else "bad_data"), (trick, status, text)
     for trick in (TRICKS[0], TRICKS[9]):
         status, problem = api.ask("POST", "domains", {"spec": {**spec("new"), **trick}, "start": False})
         assert status == 400, problem
