@@ -155,7 +155,7 @@ def test_a_rule_set_is_tried_used_tested_and_deleted(cluster, page):
     assert cluster.json("fw", "list")[0]["who"] == []
     page.ask(f"{panel} button", "Use", who="db1")
     page.find(f"{panel} a", "db1")
-    page.fill(source="spare", target="db1", service="5432")
+    page.fill(source="192.0.2.9", target="db1", service="5432")
     page.find("[aria-label='Test a connection']", "refused by db, which allows tcp/5432 only from db2")
     page.fill(source="db2")
     page.find("[aria-label='Test a connection']", "allowed by db, rule")
