@@ -114,6 +114,8 @@ class Page:
         self.type("[name=user]", user)
         self.type("[name=password]", password)
         self.click("button", "Log in")
+        # Leaving the page before the answer has come would lose the session.
+        self.find(".user, .login .refused, [name=code]", timeout=60)
 
 
 @pytest.fixture(scope="module")
