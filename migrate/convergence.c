@@ -6,7 +6,6 @@
 #include "migrate/convergence.h"
 
 #define MIB (1024 * 1024)
-#define FIRST_LIMIT_PART 20 /* share of the allowed downtime: the initial limit in QEMU */
 #define LEAST_BYTES MIB
 #define ROUNDS_FORESEEN 50
 #define STALLED_HOPELESS 2 /* rounds in a row without progress; one, if the next is not expected to help either \ */
@@ -173,7 +172,7 @@ static uint64_t qemu_limit(const struct convergence_sample *s, double copy_ms)
 static uint64_t usual_limit(const struct convergence *c, const struct convergence_sample *s, const struct outlook *o)
 {
 	if (!c->slow)
-		return qemu_limit(s, (double)c->limits.max_downtime_ms / FIRST_LIMIT_PART);
+		return qemu_limit(s, (double)c->limits.max_downtime_ms / CONVERGENCE_FIRST_PART);
 	return qemu_limit(s, o->stop_ms <= o->allowed_ms ? o->allowed_ms : o->allowed_ms / 2);
 }
 

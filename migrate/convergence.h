@@ -21,6 +21,7 @@
 
 #define CONVERGENCE_DOWNTIME_MS 100 /* the default of max_downtime_ms */
 #define CONVERGENCE_FIXED_MS 40	    /* the default of fixed_ms */
+#define CONVERGENCE_FIRST_PART 100  /* the last copy aims at this part of the allowed downtime, while rounds shrink */
 #define CONVERGENCE_TEXT_MAX 320
 
 struct convergence_limits {

@@ -6,8 +6,7 @@
 #include "migrate/engine_internal.h"
 #include "proto/pb.h"
 
-#define FIRST_LIMIT_PART 20 /* share of the allowed downtime: the initial limit in QEMU */
-#define THROTTLE_NONE 1	    /* per cent: the lowest value, which has no effect */
+#define THROTTLE_NONE 1 /* per cent: the lowest value, which has no effect */
 #define THROTTLE_STEP 10
 #define THROTTLE_MOST 99
 #define NO_LIMIT_BYTES_PER_S (UINT64_C(1) << 40) /* QEMU's own default is 128 MiB/s */
@@ -38,7 +37,7 @@ static void begin_convergence(struct engine *en)
 
 	convergence_init(&en->convergence, &limits);
 	/* A small share of the allowed downtime: a guest that dirties little reaches it after a short round or two. */
-	en->limit_ms = en->convergence.limits.max_downtime_ms / FIRST_LIMIT_PART;
+	en->limit_ms = en->convergence.limits.max_downtime_ms / CONVERGENCE_FIRST_PART;
 	if (!en->limit_ms)
 		en->limit_ms = 1;
 }

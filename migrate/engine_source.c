@@ -213,10 +213,14 @@ void engine_source__on_message(struct engine *en, const Gantry__MigrationMessage
 
 /* ---- switchover ---- */
 
+/* Asks how much was sent, because the destination may run before the last figures are here. Not earlier: QEMU reads its
+ * commands byte by byte, and would continue later. */
 static void on_continued(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	if (rc < 0)
 		engine__fail(en, "%s", err->text);
+	else if (en->state < ENGINE_FAILED)
+		engine_converge__look(en);
 }
 
 /* QEMU sends the rest while the leases are handed over: neither waits for the other, and the copy is complete when both
@@ -228,8 +232,6 @@ static void hand_over(struct engine *en)
 	en->leases_gone = true;
 	engine__move(en, ENGINE_HANDING_OVER);
 	engine__qmp(en, "migrate-continue", json_pack("{s:s}", "state", "pre-switchover"), on_continued);
-	engine_converge__look(
-		en); /* how much was sent by then: the destination may run before its last figures are here */
 	en->cb.on_hand_over(en->data, en);
 	engine__report(en);
 }

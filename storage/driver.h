@@ -117,6 +117,7 @@ struct volume_lock {
 struct volume_locks {
 	int (*take)(struct pool_fs *fs, const struct volume_lock *l, struct err *err); /* -EBUSY, -ESTALE */
 	int (*renew)(struct pool_fs *fs, const struct volume_lock *l, struct err *err);
+	bool notes_clients; /* renew() records QEMU's connections, and has to run as soon as QEMU has them */
 	/* A migration begins: lets the destination open the volume as well. */
 	int (*share)(struct pool_fs *fs, const struct volume_lock *l, struct err *err);
 	/* A migration ends: the destination may take the lock. The guest is paused meanwhile. NULL: not needed, as the

@@ -314,9 +314,14 @@ static void on_renewal(uv_timer_t *timer)
 		sweep_submit(sweep_new(ls, renew_work, renewed, NULL, NULL));
 }
 
+/* Other pools are left alone: QEMU is about to use them, and its guest waits. */
 void storage_leases_opened(struct storage_lease_set *ls)
 {
-	on_renewal(&ls->renewal);
+	for (size_t i = 0; i < ls->n; i++)
+		if (ls->items[i].volume && storage__pool_driver(ls->items[i].pool)->locks->notes_clients) {
+			on_renewal(&ls->renewal);
+			return;
+		}
 }
 
 void storage_leases_on_lost(struct storage_lease_set *ls, storage_cb cb, void *data)

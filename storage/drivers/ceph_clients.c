@@ -596,6 +596,7 @@ static int remove_all(struct pool_fs *fs, const Gantry__Volume *volume, struct e
 const struct volume_locks ceph__locks = {
 	.take = take,
 	.renew = renew,
+	.notes_clients = true,
 	.share = share,
 	.hand_over = hand_over,
 	.release = release,

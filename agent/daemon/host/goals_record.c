@@ -21,9 +21,11 @@
 #define QUORUM_NOTE PATH_RUN "/agent-quorum"
 
 #define NOTE_BYTES 160
+#define WRITE_AFTER_MS 200 /* new goals often need this disk themselves, for leases or the log, and a guest waits */
 
 /* One write at a time; `again` if something newer has arrived meanwhile. */
 struct goals_writer {
+	uv_timer_t delay;
 	uv_work_t work;
 	struct agent *agent;
 	char text[NOTE_BYTES];
@@ -105,10 +107,16 @@ static void goals_record_start(struct goals_writer *w)
 	uv_queue_work(a->host.loop, &w->work, goals_record_write, goals_record_written);
 }
 
+static void goals_record_due(uv_timer_t *timer)
+{
+	goals_record_start(timer->data);
+}
+
 /* The goals are applied without waiting for the write: it guards against a clusterd that is behind, which the log
  * already prevents, and the commit of a migration must not wait for this disk. */
 void goals_record_seen(struct agent *a, const Gantry__AgentGoals *goals)
 {
+	struct goals_writer *w = a->goals_writer;
 	bool same = a->known_cluster && strcmp(a->known_cluster, goals->cluster_uuid) == 0 &&
 		    a->known_epoch == goals->epoch && a->known_index == goals->index;
 
@@ -117,12 +125,14 @@ void goals_record_seen(struct agent *a, const Gantry__AgentGoals *goals)
 	str_set(&a->known_cluster, goals->cluster_uuid);
 	a->known_epoch = goals->epoch;
 	a->known_index = goals->index;
-	if (!a->goals_writer) {
-		a->goals_writer = mem_alloc(sizeof(*a->goals_writer));
-		a->goals_writer->agent = a;
-		a->goals_writer->work.data = a->goals_writer;
+	if (!w) {
+		w = a->goals_writer = mem_alloc(sizeof(*w));
+		w->agent = a;
+		uv_timer_init(a->host.loop, &w->delay);
+		w->delay.data = w->work.data = w;
 	}
-	goals_record_start(a->goals_writer);
+	if (!uv_is_active((uv_handle_t *)&w->delay))
+		uv_timer_start(&w->delay, goals_record_due, WRITE_AFTER_MS, 0);
 }
 
 uint64_t goals_record_boot_ms(void)

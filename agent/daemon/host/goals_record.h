@@ -9,7 +9,7 @@
 int goals_record_load(struct agent *a, struct err *err);
 /* 0: apply the goals; -ESTALE with a text: they are older than those on record. */
 int goals_record_check(const struct agent *a, const Gantry__AgentGoals *goals, struct err *err);
-/* Remembers the goals at once, and writes them in the thread pool (only the newest; writes do not queue up). */
+/* Remembers the goals at once, and writes the newest ones a moment later, in the thread pool. */
 void goals_record_seen(struct agent *a, const Gantry__AgentGoals *goals);
 /* Does not wait: the file that is being written is either complete or the old one. */
 uint64_t goals_record_boot_ms(void);
