@@ -275,6 +275,7 @@ def main():
         action="store_true",
         help="migration: of a Linux guest; without KVM its pause is longer than the move's own",
     )
+    parser.add_argument("--capabilities", action="store_true", help="migration: raw QEMU's downtime with each")
     parser.add_argument("--qemu", metavar="PATH", help="migration: a QEMU other than the system's")
     parser.add_argument("--build", default=str(TREE / "build"))
     parser.add_argument("--old", metavar="REV", default=OLD, help="sim: the commit beside it; default: %(default)s")

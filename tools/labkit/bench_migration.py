@@ -6,7 +6,7 @@ migrated takes long under TCG. Each kind has a first run that is not counted.
 
 downtime_ms is the guest's longest silence from the change of hosts on, as an observer on the network sees it.
 setup_silence_ms is the longest one before: QEMU before 9.0 stands still for it under TCG (docs/admin/migration.md);
---qemu measures another QEMU.
+--qemu measures another QEMU, --capabilities what each of QEMU's capabilities adds to its own downtime.
 
 The guest is the one without an operating system (tests/lab/bareguest): without KVM a good part of a Linux guest's
 silence is its new QEMU translating the kernel's code anew. --linux measures that too.
@@ -27,6 +27,23 @@ from .cluster import Cluster, wait_until
 from .layout import host_address
 
 RAW_PORT = 7001
+RAW_ADDRESS = "10.80.0.249"  # the cluster's guests count up from 51
+RAW_LIMIT_MS = 1  # as ours begins: with more, QEMU would pause an idle guest for that long
+RAW_TAP = f"""\
+[ -e /sys/class/net/{bench_libvirt.BRIDGE} ] || ip link add {bench_libvirt.BRIDGE} up type bridge forward_delay 0
+ip link set eth1 master {bench_libvirt.BRIDGE}
+ip tuntap add raw0 mode tap vnet_hdr
+ip link set raw0 master {bench_libvirt.BRIDGE} up
+"""
+SETTLE_S = 0.3
+CAPABILITIES = (
+    (),
+    ("return-path",),
+    ("pause-before-switchover",),
+    ("postcopy-ram",),
+    ("multifd",),
+    ("return-path", "switchover-ack"),
+)
 BARE_MIB = 8  # of the bare guest and of the firmware
 PLANES = ("direct", "secure")
 HOSTS = ("hostA", "hostB")
@@ -47,18 +64,32 @@ class Qmp:
                     raise
                 time.sleep(0.005)
         self.socket.settimeout(120)
+        self.events = {}  # an event, or a status of the migration -> when it last came, by time.monotonic()
         self.file = self.socket.makefile("r")
         self.file.readline()
         self.run("qmp_capabilities")
 
+    def read(self):
+        message = json.loads(self.file.readline())
+        if "event" in message:
+            at = message["timestamp"]["seconds"] + message["timestamp"]["microseconds"] / 1e6
+            self.events[message.get("data", {}).get("status", message["event"])] = at - time.time() + time.monotonic()
+        return message
+
     def run(self, command, **arguments):
         self.socket.sendall(json.dumps({"execute": command, "arguments": arguments}).encode() + b"\n")
         while True:
-            answer = json.loads(self.file.readline())
+            answer = self.read()
             if "return" in answer:
                 return answer["return"]
             if "error" in answer:
                 raise RuntimeError(f"{command}: {answer['error']['desc']}")
+
+    def wait(self, status):
+        while status not in self.events:
+            if "failed" in self.events:
+                raise RuntimeError("the raw migration failed")
+            self.read()
 
 
 class RawGuest:
@@ -88,8 +119,14 @@ class RawGuest:
             str(kernel),
             *(["-initrd", str(initrd)] if initrd else []),
             "-append",
-            f"console=ttyS0 quiet {command_line}",
+            f"console=ttyS0 quiet gw.ip={RAW_ADDRESS} gw.tick_ms=1 {command_line}",
+            "-netdev",
+            "tap,id=net,ifname=raw0,script=no,downscript=no",
+            "-device",
+            "virtio-net-pci,netdev=net,romfile=",
         ]
+        for host in HOSTS:
+            lab.exec(host, ["sh", "-ec", RAW_TAP])
         self.process, self.qmp = self.start([])
         wait_until("the raw guest is up", lambda: b"READY" in (self.folder / "0.serial").read_bytes(), 180)
 
@@ -102,26 +139,41 @@ class RawGuest:
         )  # its share of the processors, as a host's has
         return process, Qmp(f"{name}.qmp")
 
-    def migrate(self):
-        """QEMU's own total time, ms, and the destination's processor time: a yardstick for ours, as machines differ
-        by far."""
+    def migrate(self, capabilities=()):
+        """QEMU's own total time and the downtime, ms, and the destination's processor time: a yardstick for ours, as
+        machines differ by far."""
         linux.warm_memory(self.memory)
         self.turn += 1
         process, destination = self.start(["-incoming", "defer"])
         cpu = cpu_s(process)
-        self.qmp.run("migrate-set-parameters", **{"max-bandwidth": 1 << 40, "downtime-limit": 100})
+        wanted = [
+            {"capability": name, "state": name in ("events", *capabilities)} for name in self.capabilities()
+        ]
+        for side in (self.qmp, destination):
+            side.run("migrate-set-capabilities", capabilities=wanted)
+        self.qmp.events.clear()
+        self.qmp.run("migrate-set-parameters", **{"max-bandwidth": 1 << 40, "downtime-limit": RAW_LIMIT_MS})
         destination.run("migrate-incoming", uri=f"tcp:0.0.0.0:{RAW_PORT}")
+        began = time.monotonic()
         self.qmp.run("migrate", uri=f"tcp:{host_address(HOSTS[self.turn % 2])}:{RAW_PORT}")
-        info = {}
-        while info.get("status") != "completed" or not info.get("total-time"):
-            if info.get("status") == "failed":
-                raise RuntimeError("the raw migration failed")
-            time.sleep(0.01)
-            info = self.qmp.run("query-migrate")
+        if "pause-before-switchover" in capabilities:
+            self.qmp.wait("pre-switchover")
+            self.qmp.run("migrate-continue", state="pre-switchover")
+        self.qmp.wait("completed")
+        time.sleep(SETTLE_S)  # freeing the source's memory would take a CPU from the guest
+        info = self.qmp.run("query-migrate")
         cpu = cpu_s(process) - cpu
+        stopped = self.qmp.events["STOP"]
         self.end()
         self.process, self.qmp = process, destination
-        return {"total_ms": info["total-time"], "cpu_s_per_gib": cpu / (info["ram"]["transferred"] / (1 << 30))}
+        return {
+            "total_ms": info["total-time"],
+            "outside_ms": self.lab.observer.silences(RAW_ADDRESS, began, stopped)[0],
+            "cpu_s_per_gib": cpu / (info["ram"]["transferred"] / (1 << 30)),
+        }
+
+    def capabilities(self):
+        return [row["capability"] for row in self.qmp.run("query-migrate-capabilities")]
 
     def end(self):
         self.process.kill()
@@ -233,7 +285,8 @@ def beside_raw(cluster, address, options, work, result):
             }
             peers = libvirt.migrate_each() if libvirt else {}
             print(
-                f"run {run or 'warm-up'}: raw {plain['total_ms']} ms ({plain['cpu_s_per_gib']:.2f} CPU s/GiB), "
+                f"run {run or 'warm-up'}: raw {plain['total_ms']} ms (downtime {plain['outside_ms']:.0f}, "
+                f"{plain['cpu_s_per_gib']:.2f} CPU s/GiB), "
                 + ", ".join(
                     [*(said(*item) for item in ours.items()), *(bench_libvirt.said(*item) for item in peers.items())]
                 ),
@@ -247,6 +300,7 @@ def beside_raw(cluster, address, options, work, result):
         raw.close()
     result["raw"] = {
         "total_ms": median([run["total_ms"] for run in runs["raw"]]),
+        "downtime_ms": median([run["outside_ms"] for run in runs["raw"]]),
         "destination_cpu_s_per_gib": median([run["cpu_s_per_gib"] for run in runs["raw"]]),
         "runs_ms": [run["total_ms"] for run in runs["raw"]],
     }
@@ -254,6 +308,9 @@ def beside_raw(cluster, address, options, work, result):
         result[plane] = summary(runs[plane])
         result[plane]["ratio_to_raw"] = median(
             [ours["total_ms"] / theirs["total_ms"] for ours, theirs in zip(runs[plane], runs["raw"])]
+        )
+        result[plane]["downtime_to_raw"] = round(
+            result[plane]["downtime_ms"]["median"] / result["raw"]["downtime_ms"], 2
         )
     if libvirt:
         bench_libvirt.add_results(result, runs)
@@ -310,6 +367,20 @@ def hardly_used(cluster, options, result):
         result[kind] = {**summary(runs[kind]), "post_copy_runs": sum(bool(run["post_copy"]) for run in runs[kind])}
 
 
+def by_capability(lab, options, work):
+    """Raw QEMU with each capability that it has, in turn: the downtime in ms."""
+    raw = RawGuest(lab, options.memory, work, options.qemu or "qemu-system-x86_64", not options.linux)
+    try:
+        runs = {names: [] for names in CAPABILITIES if set(names) <= set(raw.capabilities())}
+        raw.migrate()
+        for _ in range(options.runs):
+            for names, downtimes in runs.items():
+                downtimes.append(raw.migrate(names)["outside_ms"])
+    finally:
+        raw.close()
+    return {", ".join(names) or "none": median(downtimes) for names, downtimes in runs.items()}
+
+
 def use_qemu(cluster, path):
     for host in cluster.lab.hosts:
         cluster.lab.exec(host, ["sed", "-i", f"s|^qemu_binary:.*|qemu_binary: {path}|", "/etc/gantry/host.yaml"])
@@ -322,14 +393,9 @@ def bench_migration(options):
         cluster = Cluster(lab, print)
         cluster.create_all(fence=False)
         cluster.ctl("cluster", "set", "migration-trusted=yes")
-        for (
-            host
-        ) in (
-            HOSTS
-        ):  # the agents do without BBR wherever it is the system's choice: what is measured beside them shall too
-            lab.exec(
-                host, ["sysctl", "-qw", "net.ipv4.tcp_congestion_control=reno"]
-            )  # cubic may be forbidden to a namespace
+        # The agents avoid BBR, and so does what is measured beside them. A namespace may not be allowed to use cubic.
+        for host in HOSTS:
+            lab.exec(host, ["sysctl", "-qw", "net.ipv4.tcp_congestion_control=reno"])
         if options.qemu:
             use_qemu(cluster, options.qemu)
         if options.unused:
@@ -339,6 +405,8 @@ def bench_migration(options):
         # All but what the guest's own system needs is random bytes.
         fill = options.memory - (max(160, options.memory // 12) if options.linux else BARE_MIB)
         work = f"gw.mb={fill} gw.rate=1 gw.touch={options.rate}"
+        if options.capabilities:
+            return {"memory_mib": options.memory, "downtime_ms": by_capability(lab, options, work)}
         address = cluster.add_guest(
             "bench",
             host=HOSTS[0],
