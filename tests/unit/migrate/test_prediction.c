@@ -109,7 +109,7 @@ static const struct guest guests[] = {
 	 false,
 	 false,
 	 false,
-	 {5000, 16000},
+	 {5000, 18000},
 	 {0, 0},
 	 "allow post-copy"},
 	{"1000 MB/s, a pause",
