@@ -2,6 +2,7 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,15 +15,15 @@
 
 /* ---- enum words ---- */
 
-/* The words of an enum, created once and kept until the program ends (there are about a dozen enums). Only for the
- * loop's thread. */
+/* The words of an enum, created once and kept until the program ends (there are about a dozen enums). Threads may
+ * add to the list at the same time. */
 struct pbjson_words {
 	const ProtobufCEnumDescriptor *descriptor;
 	struct pbjson_words *next;
 	char **words; /* in the order of descriptor->values */
 };
 
-static struct pbjson_words *pbjson_all_words;
+static _Atomic(struct pbjson_words *) pbjson_all_words;
 
 /* Returns the common prefix of all names up to its last '_': DOMAIN_STATE_ of DOMAIN_STATE_RUNNING. */
 static size_t pbjson_common_prefix(const ProtobufCEnumDescriptor *d)
@@ -62,7 +63,8 @@ static const struct pbjson_words *words_of(const ProtobufCEnumDescriptor *d)
 			*c = (char)tolower((unsigned char)*c);
 	}
 	w->next = pbjson_all_words;
-	pbjson_all_words = w;
+	while (!atomic_compare_exchange_weak(&pbjson_all_words, &w->next, w))
+		continue;
 	return w;
 }
 

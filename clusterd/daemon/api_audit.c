@@ -131,6 +131,7 @@ void api__audit_checked(struct api_client *client, const struct err *refusal)
 void api__audit_unlogged(struct api_request *r, const Gantry__CommandResult *result)
 {
 	Gantry__Command *command;
+	Gantry__AuditEntry *e;
 
 	/* Clients repeat a command after RETRY. */
 	if (result->log_index || result->status == STATUS(RETRY) || !r->command.len)
@@ -139,7 +140,9 @@ void api__audit_unlogged(struct api_request *r, const Gantry__CommandResult *res
 	if (!command)
 		return;
 	command->time_ms = audit_log_now();
-	record(r->api, audit_entry_of_command(command), result->status, result->text);
+	e = audit_entry_of_command(command);
+	audit_entry_describe(e, command);
+	record(r->api, e, result->status, result->text);
 	gantry__command__free_unpacked(command, NULL);
 }
 

@@ -46,12 +46,25 @@ int audit_db__result(struct audit_db *db, struct err *err)
 	return rc;
 }
 
-sqlite3_stmt *audit_db__prepare(struct audit_db *db, const char *sql, const uint64_t *numbers, size_t n)
+static sqlite3_stmt *statement(struct audit_db *db, const char *sql)
 {
 	sqlite3_stmt *s = NULL;
 
-	if (!db->rc)
-		check(db, sqlite3_prepare_v2(db->sql, sql, -1, &s, NULL));
+	for (size_t i = 0; i < db->n_statements; i++)
+		if (db->statements[i].sql == sql)
+			return db->statements[i].s;
+	check(db, sqlite3_prepare_v3(db->sql, sql, -1, SQLITE_PREPARE_PERSISTENT, &s, NULL));
+	if (!s)
+		return NULL;
+	db->statements = mem_realloc(db->statements, (db->n_statements + 1) * sizeof(*db->statements));
+	db->statements[db->n_statements++] = (struct audit_statement){.sql = sql, .s = s};
+	return s;
+}
+
+sqlite3_stmt *audit_db__prepare(struct audit_db *db, const char *sql, const uint64_t *numbers, size_t n)
+{
+	sqlite3_stmt *s = db->rc ? NULL : statement(db, sql);
+
 	for (size_t i = 0; s && i < n; i++)
 		sqlite3_bind_int64(s, (int)i + 1, (sqlite3_int64)numbers[i]);
 	return s;
@@ -69,7 +82,7 @@ uint64_t audit_db__run(struct audit_db *db, sqlite3_stmt *s)
 {
 	uint64_t value = audit_db__row(db, s) ? (uint64_t)sqlite3_column_int64(s, 0) : 0;
 
-	sqlite3_finalize(s);
+	sqlite3_reset(s);
 	return value;
 }
 
@@ -181,7 +194,8 @@ int audit_db_open(const char *path, const char *host, audit_db_appended_cb appen
 	check(db, sqlite3_open_v2(path, &db->sql, SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, NULL));
 	if (!db->rc)
 		check(db, sqlite3_exec(db->sql, schema, NULL, NULL, NULL));
-	audit_db__run(db, audit_db__prepare(db, most, NULL, 0));
+	if (!db->rc)
+		check(db, sqlite3_exec(db->sql, most, NULL, NULL, NULL));
 	rc = audit_db__result(db, err);
 	if (rc < 0)
 		audit_db_close(db);
@@ -194,6 +208,9 @@ void audit_db_close(struct audit_db *db)
 {
 	if (!db)
 		return;
+	for (size_t i = 0; i < db->n_statements; i++)
+		sqlite3_finalize(db->statements[i].s);
+	free(db->statements);
 	sqlite3_close(db->sql);
 	free(db->path);
 	free(db->host);
@@ -207,7 +224,7 @@ static Gantry__AuditHead *head_from(struct audit_db *db, sqlite3_stmt *s)
 {
 	Gantry__AuditHead *head = audit_db__row(db, s) ? unpack_column(&gantry__audit_head__descriptor, s, 0) : NULL;
 
-	sqlite3_finalize(s);
+	sqlite3_reset(s);
 	return head ? head : PB_NEW(Gantry__AuditHead, gantry__audit_head__init);
 }
 
@@ -231,7 +248,7 @@ void audit_db__heads(struct audit_db *db, Gantry__AuditHead ***ret, size_t *ret_
 		if (head)
 			pb_array_insert(ret, ret_n, *ret_n, head);
 	}
-	sqlite3_finalize(s);
+	sqlite3_reset(s);
 }
 
 int audit_db_heads(struct audit_db *db, Gantry__AuditFetch *ret, uint64_t *ret_waiting, struct err *err)
@@ -335,7 +352,7 @@ int audit_db_adopt(struct audit_db *db, uint64_t overdue, char *const *answered,
 		else
 			gantry__audit_entry__free_unpacked(e, NULL);
 	}
-	sqlite3_finalize(s);
+	sqlite3_reset(s);
 	if (waiting->n_entries)
 		check_room(db);
 	for (size_t i = 0; i < waiting->n_entries; i++)
@@ -377,7 +394,7 @@ static bool differs(struct audit_db *db, const Gantry__AuditHead *head)
 
 	if (found)
 		gantry__audit_entry__free_unpacked(audit_db__entry(s, 0, hash), NULL);
-	sqlite3_finalize(s);
+	sqlite3_reset(s);
 	return found && strcmp(hash, head->hash) != 0;
 }
 
@@ -417,7 +434,7 @@ static void give_chain(struct audit_db *db, const Gantry__AuditHead *head, uint6
 		give_entry(ret, &held);
 	}
 	buf_free(&held);
-	sqlite3_finalize(s);
+	sqlite3_reset(s);
 }
 
 int audit_db_give(struct audit_db *db, const Gantry__AuditFetch *asked, Gantry__AuditFetched *ret, struct err *err)

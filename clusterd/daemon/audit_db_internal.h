@@ -13,6 +13,11 @@
 
 struct audit_db {
 	sqlite3 *sql;
+	struct audit_statement {
+		const char *sql;
+		sqlite3_stmt *s;
+	} * statements; /* kept, because preparing one costs more than running it */
+	size_t n_statements;
 	char *path, *host;
 	audit_db_appended_cb appended;
 	void *data;
@@ -21,14 +26,15 @@ struct audit_db {
 	struct err err;
 };
 
-/* Prepares a statement and binds the numbers to ?1, ?2... Returns NULL after an error. */
+/* Returns the statement of this string literal, with the numbers bound to ?1, ?2..., or NULL after an error. The caller
+ * resets it (sqlite3_reset()) before the same literal is used again; the file owns it. */
 sqlite3_stmt *audit_db__prepare(struct audit_db *db, const char *sql, const uint64_t *numbers, size_t n);
 #define PREPARE(db, sql, ...)                                                                                          \
 	audit_db__prepare(db, sql, (const uint64_t[]){__VA_ARGS__},                                                    \
 			  sizeof((const uint64_t[]){__VA_ARGS__}) / sizeof(uint64_t))
 /* Returns whether there is another row. s may be NULL. */
 bool audit_db__row(struct audit_db *db, sqlite3_stmt *s);
-/* Executes and frees the statement. Returns the first value of its result, or 0. */
+/* Executes and resets the statement. Returns the first value of its result, or 0. */
 uint64_t audit_db__run(struct audit_db *db, sqlite3_stmt *s);
 /* Returns the entry in this column, and its hash unless ret_hash is NULL. NULL: it cannot be read. Owner: caller. */
 Gantry__AuditEntry *audit_db__entry(sqlite3_stmt *s, int column, char ret_hash[HASH_CHARS]);

@@ -100,7 +100,7 @@ int audit_db_query(struct audit_db *db, const Gantry__AuditQuery *q, Gantry__Aud
 		}
 	}
 	gantry__audit_entry__free_unpacked(before, NULL);
-	sqlite3_finalize(s);
+	sqlite3_reset(s);
 	return audit_db__result(db, err);
 }
 
@@ -156,7 +156,7 @@ static void check_chain(struct check *c, const Gantry__AuditHead *head)
 		memcpy(last_hash, hash, sizeof(hash));
 		gantry__audit_entry__free_unpacked(e, NULL);
 	}
-	sqlite3_finalize(s);
+	sqlite3_reset(s);
 	if (last < head->number)
 		fault(c, head, last + 1, head->number, "removed");
 	else if (last > head->number)
@@ -175,7 +175,7 @@ static void check_file(struct check *c)
 
 	if (text && strcmp(text, "ok") != 0)
 		audit_db__note(&c->ret->faults, &c->ret->n_faults, "on %s: %s is corrupt", db->host, db->path);
-	sqlite3_finalize(s);
+	sqlite3_reset(s);
 	if (sqlite3_file_control(db->sql, "main", SQLITE_FCNTL_HAS_MOVED, &moved) == SQLITE_OK && moved)
 		audit_db__note(&c->ret->faults, &c->ret->n_faults, "on %s: %s was deleted or replaced while in use",
 			       db->host, db->path);

@@ -195,26 +195,32 @@ static const char *action_of_command(const Gantry__Command *c)
 	}
 }
 
-/* Describing a command costs the loop ten times as much as reading it. So there are no details of one that is too large
- * for the log, nor of one that a stranger has sent. */
-static Gantry__AuditEntry *entry_of_command(const Gantry__Command *command, bool of_stranger)
+/* The token of a session is in `by`. */
+static bool is_about_session(const char *action)
 {
-	const char *name, *action = action_of_command(command);
-	const ProtobufCMessage *body = body_of(&command->base, command->body_case, &name);
-	Gantry__AuditEntry *e = audit_entry_new(command->by, action ? action : name, command->time_ms);
-
-	/* The token of a session is in `by`. */
-	if (action && strncmp(action, "log", 3) == 0)
-		return e;
-	pb_set_string(&e->object, command->object);
-	if (body && !of_stranger && protobuf_c_message_get_packed_size(body) <= LIMIT_CLOG_COMMAND_BYTES)
-		set_details(e, body);
-	return e;
+	return action && strncmp(action, "log", 3) == 0;
 }
 
 Gantry__AuditEntry *audit_entry_of_command(const Gantry__Command *command)
 {
-	return entry_of_command(command, false);
+	const char *name, *action = action_of_command(command);
+	Gantry__AuditEntry *e;
+
+	body_of(&command->base, command->body_case, &name);
+	e = audit_entry_new(command->by, action ? action : name, command->time_ms);
+	if (!is_about_session(action))
+		pb_set_string(&e->object, command->object);
+	return e;
+}
+
+void audit_entry_describe(Gantry__AuditEntry *e, const Gantry__Command *command)
+{
+	const char *name;
+	const ProtobufCMessage *body = body_of(&command->base, command->body_case, &name);
+
+	if (body && !is_about_session(action_of_command(command)) &&
+	    protobuf_c_message_get_packed_size(body) <= LIMIT_CLOG_COMMAND_BYTES)
+		set_details(e, body);
 }
 
 /* ---- other requests */
@@ -316,7 +322,12 @@ Gantry__AuditEntry *audit_entry_of_request(const struct model *m, const Gantry__
 		command.by = (Gantry__Actor *)by;
 		command.object = object = audit_entry_object(m, &command);
 		command.time_ms = time_ms;
-		return entry_of_command(&command, !*by->user);
+		e = audit_entry_of_command(&command);
+		/* Describing a command costs the loop ten times as much as reading it, which strangers must not cause.
+		 */
+		if (*by->user)
+			audit_entry_describe(e, &command);
+		return e;
 	}
 	e = audit_entry_new(by, action ? action : name, time_ms);
 	if (!action)

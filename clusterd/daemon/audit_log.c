@@ -15,6 +15,7 @@
 #define GATHER_MS 200 /* entries share a transaction, because the replicated log needs the same disk */
 #define TIDY_MS 60000
 #define EXPIRE_TIDIES 60 /* not at the start, when the clock may still be wrong */
+#define LATER_BYTES 2048 /* a larger command is described at once, so that the queue stays small */
 #define KINDS 8		 /* of refusals: see kind_of() */
 
 struct job {
@@ -22,6 +23,13 @@ struct job {
 	int (*run)(struct audit_db *db, void *data, struct err *err);
 	void (*done)(void *data, int rc, const struct err *err);
 	void *data;
+};
+
+/* A command whose entry is in the queue. The worker adds the details, which cost more than applying the command. */
+struct undescribed {
+	struct undescribed *next;
+	Gantry__Command *command;
+	Gantry__AuditEntry *entry;
 };
 
 /* The limit of one kind of refusals. */
@@ -33,6 +41,7 @@ struct refusals {
 /* What the worker does in one turn. The loop does not touch it meanwhile. */
 struct turn {
 	Gantry__AuditPage *batch;
+	struct undescribed *undescribed;
 	uint64_t lost; /* to be noted before the batch */
 	struct job *job;
 	int write_rc, job_rc, syslog_rc;
@@ -48,6 +57,7 @@ struct audit_log {
 	bool busy;
 	struct turn turn;
 	Gantry__AuditPage *queue;
+	struct undescribed *undescribed;
 	struct job *jobs;
 	struct refusals refusals[KINDS];
 	uint64_t lost; /* entries that were not written, and that no entry tells of yet */
@@ -85,11 +95,22 @@ static void on_appended(void *data, const Gantry__AuditEntry *e, const char *has
 	to_syslog(log, e, hash);
 }
 
+static void describe(struct undescribed *list)
+{
+	for (struct undescribed *next; list; list = next) {
+		next = list->next;
+		audit_entry_describe(list->entry, list->command);
+		gantry__command__free_unpacked(list->command, NULL);
+		free(list);
+	}
+}
+
 static void work(uv_work_t *request)
 {
 	struct audit_log *log = request->data;
 	struct turn *t = &log->turn;
 
+	describe(TAKE_PTR(t->undescribed));
 	if (!log->db)
 		t->write_rc =
 			audit_db_open(log->options.path, log->options.host, on_appended, log, &log->db, &t->write_err);
@@ -159,6 +180,7 @@ static char *lost_text(const struct audit_log *log)
 static void begin_turn(struct audit_log *log)
 {
 	log->turn = (struct turn){.batch = log->queue, .job = log->jobs, .lost = log->lost};
+	log->turn.undescribed = TAKE_PTR(log->undescribed);
 	log->queue = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
 	log->jobs = log->jobs ? log->jobs->next : NULL;
 	if (log->lost) {
@@ -279,7 +301,14 @@ void audit_log_applied(struct audit_log *log, uint64_t index, const uint8_t *com
 		audit_entry_end(e, result->status, result->text);
 		e->task = result->task_id;
 		e->log_index = index;
-		audit_log_add(log, e);
+		if (len > LATER_BYTES || log->queue->n_entries >= LIMIT_AUDIT_LOG_QUEUE) {
+			audit_entry_describe(e, c);
+		} else {
+			struct undescribed u = {.next = log->undescribed, .command = TAKE_PTR(c), .entry = e};
+
+			log->undescribed = mem_dup(&u, sizeof(u));
+		}
+		enqueue(log, e);
 	}
 	gantry__command__free_unpacked(c, NULL);
 }

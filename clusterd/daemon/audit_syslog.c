@@ -1,7 +1,6 @@
 /* Does not use syslog(3), which waits for ever if the daemon hangs. */
 #include "clusterd/daemon/audit_syslog.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>
@@ -14,6 +13,7 @@
 
 #include "lib/cleanup.h"
 #include "lib/utc.h"
+#include "proto/pbjson.h"
 
 #define SEND_US 500000
 
@@ -33,14 +33,9 @@ static void add_number(struct buf *out, const char *key, uint64_t number)
 		buf_printf(out, " %s=%" PRIu64, key, number);
 }
 
-/* pbjson_enum_word() is only for the loop's thread. */
 static void add_word(struct buf *out, const char *key, const ProtobufCEnumDescriptor *d, int value)
 {
-	const ProtobufCEnumValue *v = protobuf_c_enum_descriptor_get_value(d, value);
-
-	buf_printf(out, " %s=", key);
-	for (const char *c = v ? strrchr(v->name, '_') + 1 : "unknown"; *c; c++)
-		buf_printf(out, "%c", tolower((unsigned char)*c));
+	buf_printf(out, " %s=%s", key, pbjson_enum_word(d, value));
 }
 
 void audit_syslog_format(const Gantry__AuditEntry *e, const char *hash, struct buf *out)
