@@ -10,6 +10,8 @@
 
 #include "lib/cleanup.h"
 
+#define RPC_FIRST_READ_BYTES (16u << 10)
+
 static void rpc_finish(struct rpc_conn *c);
 static void rpc_deliver(struct rpc_conn *c);
 
@@ -148,6 +150,9 @@ static void rpc_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 
 	if (c->tls && !c->cipher_in)
 		c->cipher_in = mem_alloc(len);
+	/* Most reads are one small message, whose buffer is freed at once. A large one would make malloc() tidy up. */
+	if (!c->tls && !frame_parser_pending(&c->parser))
+		len = RPC_FIRST_READ_BYTES;
 	/* Buffers at most one frame of an unauthenticated peer. */
 	if (!c->tls && c->parser.max_payload < len)
 		len = c->parser.max_payload;
