@@ -17,9 +17,10 @@
 #define CHAIN_ID_BYTES 6 /* JavaScript's numbers have 53 bits */
 
 /* All columns beside `entry` and `head` repeat fields of these messages. Other hosts only get entries that are on the
- * disk, so that a power failure never takes one back. */
+ * disk, so that a power failure never takes one back. Entries have no secrets, so free pages need not be erased. */
 static const char schema[] =
 	"PRAGMA page_size=4096; PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL; PRAGMA busy_timeout=2000;"
+	"PRAGMA secure_delete=FAST;"
 	"CREATE TABLE IF NOT EXISTS entries(chain INTEGER NOT NULL, number INTEGER NOT NULL, time_ms INTEGER NOT NULL, "
 	"log_index INTEGER NOT NULL, entry BLOB NOT NULL, UNIQUE(chain, number));"
 	"CREATE INDEX IF NOT EXISTS by_time ON entries(time_ms, log_index, chain, number);"
@@ -164,8 +165,20 @@ static void check_room(struct audit_db *db)
 		db->rc = err_set(&db->err, ENOSPC, "%s: its disk is nearly full", db->path);
 }
 
+/* A series of entries of one chain writes its head only once. */
+static void write_head(struct audit_db *db)
+{
+	if (!db->head)
+		return;
+	run_with_message(db,
+			 PREPARE(db, "INSERT OR REPLACE INTO heads VALUES(?, ?, ?)", db->head->chain, db->head_is_own),
+			 db->head);
+	gantry__audit_head__free_unpacked(TAKE_PTR(db->head), NULL);
+}
+
 static int commit(struct audit_db *db, struct err *err)
 {
+	write_head(db);
 	if (!db->rc)
 		check(db, sqlite3_exec(db->sql, "COMMIT", NULL, NULL, NULL));
 	if (db->rc)
@@ -230,11 +243,16 @@ static Gantry__AuditHead *head_from(struct audit_db *db, sqlite3_stmt *s)
 
 static Gantry__AuditHead *head_of(struct audit_db *db, uint64_t chain)
 {
+	if (db->head && db->head->chain == chain)
+		return pb_clone(db->head);
 	return head_from(db, PREPARE(db, "SELECT head FROM heads WHERE chain = ?", chain));
 }
 
 static Gantry__AuditHead *own_head(struct audit_db *db)
 {
+	if (db->head && db->head_is_own)
+		return pb_clone(db->head);
+	write_head(db);
 	return head_from(db, PREPARE(db, "SELECT head FROM heads WHERE own = ?", 1));
 }
 
@@ -274,7 +292,11 @@ static void store(struct audit_db *db, const Gantry__AuditEntry *e, const void *
 		 PREPARE(db, "INSERT OR REPLACE INTO entries VALUES(?, ?, ?, ?, ?)", e->chain, e->number, e->time_ms,
 			 e->log_index),
 		 bytes, len);
-	run_with_message(db, PREPARE(db, "INSERT OR REPLACE INTO heads VALUES(?, ?, ?)", e->chain, own), &head);
+	if (db->head && db->head->chain != e->chain)
+		write_head(db);
+	gantry__audit_head__free_unpacked(db->head, NULL);
+	db->head = pb_clone(&head);
+	db->head_is_own = own;
 	if (e->log_index)
 		audit_db__run(db, PREPARE(db, "DELETE FROM waiting WHERE time_ms = ? AND log_index = ?", e->time_ms,
 					  e->log_index));
@@ -282,6 +304,7 @@ static void store(struct audit_db *db, const Gantry__AuditEntry *e, const void *
 
 static void end_own_chain(struct audit_db *db)
 {
+	write_head(db);
 	audit_db__run(db, PREPARE(db, "UPDATE heads SET own = ?", 0));
 }
 

@@ -21,6 +21,8 @@ struct audit_db {
 	char *path, *host;
 	audit_db_appended_cb appended;
 	void *data;
+	Gantry__AuditHead *head; /* of the chain that was extended last, until it is written; or NULL */
+	bool head_is_own;
 	Gantry__AuditPage *fresh; /* what the running transaction has appended */
 	int rc;			  /* its first error; nothing is executed after it */
 	struct err err;
