@@ -14,7 +14,9 @@ struct store {
 	struct store_op *head, **tail; /* waiting */
 	struct store_op *running;      /* being written by the worker */
 	uv_work_t work;
-	uv_idle_t turn_end; /* end of a loop iteration, whose writes are one transaction */
+	/* The end of a loop iteration, whose writes are one transaction. It follows the idle handles that send the
+	 * messages, because the woken worker may take the loop's CPU. */
+	uv_prepare_t turn_end;
 	bool busy, closing, failed;
 	int rc;
 	struct err err;
@@ -31,7 +33,7 @@ struct store *store_new(uv_loop_t *loop, struct store_db *db, const struct store
 	store->callbacks = *callbacks;
 	store->data = data;
 	store->tail = &store->head;
-	uv_idle_init(loop, &store->turn_end);
+	uv_prepare_init(loop, &store->turn_end);
 	store->turn_end.data = store;
 	store->delay_ms = delay ? (unsigned)strtoul(delay, NULL, 10) : 0;
 	return store;
@@ -117,10 +119,10 @@ static void work_start(struct store *store)
 	assert(rc == 0);
 }
 
-static void on_turn_end(uv_idle_t *idle)
+static void on_turn_end(uv_prepare_t *prepare)
 {
-	uv_idle_stop(idle);
-	work_start(idle->data);
+	uv_prepare_stop(prepare);
+	work_start(prepare->data);
 }
 
 static void push(struct store *store, struct store_op *op)
@@ -129,7 +131,7 @@ static void push(struct store *store, struct store_op *op)
 	*store->tail = op;
 	store->tail = &op->next;
 	if (!store->busy)
-		uv_idle_start(&store->turn_end, on_turn_end);
+		uv_prepare_start(&store->turn_end, on_turn_end);
 }
 
 void store_write(struct store *store, const struct clog_disk_batch *batch)
@@ -156,6 +158,6 @@ void store_out(struct store *store)
 void store_close(struct store *store)
 {
 	store->closing = true;
-	uv_idle_stop(&store->turn_end);
+	uv_prepare_stop(&store->turn_end);
 	work_start(store);
 }

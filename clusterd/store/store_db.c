@@ -12,6 +12,9 @@
 #include "lib/cleanup.h"
 #include "lib/limits.h"
 
+#define PAGE_BYTES 4096
+#define WAL_PAGES 1024 /* after 1,000 pages with their headers SQLite makes a checkpoint and reuses the WAL */
+
 enum statement {
 	SQL_BEGIN,
 	SQL_COMMIT,
@@ -38,12 +41,12 @@ static const char *const statement_text[SQL_COUNT] = {
 	[SQL_TRUNCATE] = "DELETE FROM entries WHERE idx >= ?1",
 	[SQL_DELETE_ALL] = "DELETE FROM entries",
 	[SQL_DELETE_BELOW] = "DELETE FROM entries WHERE idx < ?1",
-	[SQL_INSERT] = "INSERT INTO entries(idx, epoch, crc, command) VALUES(?1, ?2, ?3, ?4)",
+	[SQL_INSERT] = "INSERT INTO entries(idx, epoch, crc, command, committed) VALUES(?1, ?2, ?3, ?4, ?5)",
 	[SQL_SNAPSHOT_SET] =
 		"INSERT OR REPLACE INTO snapshot(one, idx, epoch, crc, data, voters) VALUES(1, ?1, ?2, ?3, ?4, ?5)",
 	[SQL_SNAPSHOT_GET] = "SELECT idx, epoch, crc, data, voters FROM snapshot WHERE one = 1",
 	[SQL_SNAPSHOT_INDEX] = "SELECT idx FROM snapshot WHERE one = 1",
-	[SQL_ENTRIES] = "SELECT idx, epoch, crc, command FROM entries ORDER BY idx",
+	[SQL_ENTRIES] = "SELECT idx, epoch, crc, command, committed FROM entries ORDER BY idx",
 };
 
 static const char schema[] =
@@ -56,6 +59,7 @@ struct store_db {
 	sqlite3 *sql;
 	char *path;
 	sqlite3_stmt *statements[SQL_COUNT];
+	uint64_t promised_epoch; /* as this process has written it; 0: not yet */
 };
 
 static uint32_t checksum(uint64_t index, uint64_t epoch, const void *data, size_t len)
@@ -203,7 +207,10 @@ static int open_settled(struct store_db *db, struct err *err)
 			       "%s has format %" PRIu64
 			       ", this clusterd knows up to %d: install the newer clusterd again",
 			       db->path, format, STORE_DB_FORMAT);
-	return 0;
+	if (sqlite3_table_column_metadata(db->sql, NULL, "entries", "committed", NULL, NULL, NULL, NULL, NULL) !=
+	    SQLITE_OK)
+		rc = sqlite3_exec(db->sql, "ALTER TABLE entries ADD COLUMN committed INTEGER", NULL, NULL, NULL);
+	return rc == SQLITE_OK ? 0 : fail(db, rc, "preparing its tables", err);
 }
 
 int store_db_open(const char *path, struct store_db **ret, struct err *err)
@@ -224,6 +231,21 @@ int store_db_open(const char *path, struct store_db **ret, struct err *err)
 	}
 	*ret = db;
 	return 0;
+}
+
+/* SQLite reads a WAL up to the first frame that is not valid, so zeros behind its end do no harm. */
+void store_db_preallocate(struct store_db *db)
+{
+	static const uint8_t zeros[PAGE_BYTES];
+	sqlite3_file *wal = NULL;
+	sqlite3_int64 size;
+
+	sqlite3_file_control(db->sql, "main", SQLITE_FCNTL_JOURNAL_POINTER, &wal);
+	if (!wal || !wal->pMethods || wal->pMethods->xFileSize(wal, &size) != SQLITE_OK)
+		return;
+	while (size < WAL_PAGES * PAGE_BYTES && wal->pMethods->xWrite(wal, zeros, PAGE_BYTES, size) == SQLITE_OK)
+		size += PAGE_BYTES;
+	wal->pMethods->xSync(wal, SQLITE_SYNC_NORMAL);
 }
 
 void store_db_close(struct store_db *db)
@@ -291,6 +313,8 @@ static int take_row(struct store_db *db, sqlite3_stmt *s, struct clog_disk_state
 	e->command.len = len;
 	e->command.data = len ? mem_dup(blob, len) : NULL;
 	to->entries[to->n_entries++] = e;
+	if ((uint64_t)sqlite3_column_int64(s, 4) > to->commit_index)
+		to->commit_index = (uint64_t)sqlite3_column_int64(s, 4);
 	return 0;
 }
 
@@ -400,7 +424,7 @@ int store_db_set_forgetful(struct store_db *db, struct err *err)
 	return rc == SQLITE_OK ? 0 : fail(db, rc, "writing", err);
 }
 
-static int insert_entry(struct store_db *db, const struct store_entry *e)
+static int insert_entry(struct store_db *db, const struct store_entry *e, uint64_t committed)
 {
 	int rc;
 	sqlite3_stmt *s = statement(db, SQL_INSERT, &rc);
@@ -411,6 +435,7 @@ static int insert_entry(struct store_db *db, const struct store_entry *e)
 	sqlite3_bind_int64(s, 2, (sqlite3_int64)e->epoch);
 	sqlite3_bind_int64(s, 3, checksum(e->index, e->epoch, e->command, e->len));
 	sqlite3_bind_blob(s, 4, e->command ? (const void *)e->command : "", (int)e->len, SQLITE_STATIC);
+	sqlite3_bind_int64(s, 5, (sqlite3_int64)committed);
 	rc = sqlite3_step(s);
 	sqlite3_reset(s);
 	sqlite3_clear_bindings(s);
@@ -478,32 +503,42 @@ static int write_op(struct store_db *db, const struct store_op *op)
 	if (rc == SQLITE_OK && op->has_snapshot)
 		rc = write_snapshot(db, op);
 	for (size_t i = 0; rc == SQLITE_OK && i < op->n_entries; i++)
-		rc = insert_entry(db, &op->entries[i]);
+		rc = insert_entry(db, &op->entries[i], i + 1 == op->n_entries ? op->commit_index : 0);
 	return rc;
 }
 
 /* Writes the numbers that every batch contains; only those of the last batch matter. */
 static int write_numbers(struct store_db *db, const struct store_op *op)
 {
-	int rc = op ? meta_set(db, "promised_epoch", op->promised_epoch) : SQLITE_OK;
+	int rc = meta_set(db, "promised_epoch", op->promised_epoch);
 
-	return op && rc == SQLITE_OK ? meta_set(db, "commit_index", op->commit_index) : rc;
+	return rc == SQLITE_OK ? meta_set(db, "commit_index", op->commit_index) : rc;
+}
+
+static bool only_appends(const struct store_db *db, const struct store_op *op)
+{
+	return op->n_entries && !op->truncate_from && !op->replace_all && op->promised_epoch == db->promised_epoch;
 }
 
 int store_db_write(struct store_db *db, const struct store_op *list, struct err *err)
 {
 	const struct store_op *last_batch = NULL;
+	bool needs_meta = false;
 	int rc = run_numbers(db, SQL_BEGIN, 0, 0, 0);
 
 	for (; rc == SQLITE_OK && list; list = list->next) {
 		rc = write_op(db, list);
-		if (!list->own_snapshot && !list->remember && !list->out)
-			last_batch = list;
+		if (list->own_snapshot || list->remember || list->out)
+			continue;
+		last_batch = list;
+		needs_meta = needs_meta || !only_appends(db, list);
 	}
-	if (rc == SQLITE_OK)
+	if (rc == SQLITE_OK && needs_meta)
 		rc = write_numbers(db, last_batch);
 	if (rc == SQLITE_OK)
 		rc = run_numbers(db, SQL_COMMIT, 0, 0, 0);
+	if (rc == SQLITE_OK && last_batch)
+		db->promised_epoch = last_batch->promised_epoch;
 	if (rc == SQLITE_OK)
 		return 0;
 	rc = fail(db, rc, "writing the log", err);

@@ -3,8 +3,11 @@
  * the call returns 0, and has no effect when it fails.
  *
  *   meta      format, node_id, forgetful, out, promised_epoch, commit_index
- *   entries   idx, epoch, crc, command: contiguous
+ *   entries   idx, epoch, crc, command, committed: contiguous
  *   snapshot  one row: idx, epoch, crc, data, voters
+ *
+ * A transaction that only appends changes one page: its last entry has the commit index in `committed`, and `meta`
+ * stays as it is. Release 0.1 ignores that column, and reads the older commit index in `meta`, which is only a hint.
  *
  * Errors: -EBADMSG the file is corrupt or not a log (the text says what was found), -ENOSPC disk full, -EIO other
  * I/O, -EBUSY another process uses it, -ENOTSUP a newer format. */
@@ -57,6 +60,9 @@ struct store_op *store_op_free(struct store_op *op);
 
 /* Opens or creates the file and checks all of it. */
 int store_db_open(const char *path, struct store_db **ret, struct err *err);
+/* Gives the WAL its usual size, as far as the disk has room. The sync of a file that grows must also write the file
+ * system's own data, which takes longer. */
+void store_db_preallocate(struct store_db *db);
 /* Appends the snapshot, if any, to ret_snapshot. The caller owns the disk state's arrays. */
 int store_db_load(struct store_db *db, struct clog_disk_state *ret, struct buf *ret_snapshot, struct err *err);
 /* Returns the node id that wrote this log; 0: none yet. It never changes. */

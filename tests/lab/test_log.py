@@ -55,10 +55,10 @@ class Acked:
         return {(client, int(seq)): text for client, seq, text in lines}
 
 
-def start_load(cluster, tmp_path, name, commands):
+def start_load(cluster, tmp_path, name, commands, *options):
     acked = Acked(tmp_path / f"{name}.acked")
     cluster.load.link()
-    cluster.load.start("--clients", CLIENTS, "--commands", commands, "--name", name, "--acked", acked.path)
+    cluster.load.start("--clients", CLIENTS, "--commands", commands, "--name", name, "--acked", acked.path, *options)
     return acked
 
 
@@ -224,12 +224,12 @@ def test_a_host_and_then_the_leader_lose_power(cluster, tmp_path):
 
 @pytest.fixture
 def small_disk(cluster):
-    """hostC's log is on a disk of 24 MiB. The real one gets what was written there: a log must not go back in time."""
+    """hostC's log is on a disk of 48 MiB. The real one gets what was written there: a log must not go back in time."""
     lab = cluster.lab
     lab.service("hostC", "stop", "clusterd")
     cluster.wait_synced(2)  # else the three below may be those of before
     real = lab.host_path("hostC", DISK)
-    lab.exec("hostC", ["mount", "-t", "tmpfs", "-o", "size=24m,mode=700", "tmpfs", DISK])
+    lab.exec("hostC", ["mount", "-t", "tmpfs", "-o", "size=48m,mode=700", "tmpfs", DISK])
     shutil.copytree(real, disk_of(cluster, "hostC"), dirs_exist_ok=True)
     lab.service("hostC", "start", "clusterd")
     cluster.wait_synced()
@@ -252,7 +252,7 @@ def fill(folder):
 
 
 def test_a_full_disk_stops_its_host_and_nobody_else(cluster, small_disk, tmp_path):
-    acked = start_load(cluster, tmp_path, "full", 8000)
+    acked = start_load(cluster, tmp_path, "full", 8000, "--bytes", 500)  # more than the WAL has room for
     acked.wait(500)
     fill(small_disk)
     end_load(cluster, acked, 8000)

@@ -431,6 +431,110 @@ static void test_node_id_is_kept(void **state)
 	store_db_close(db);
 }
 
+/* ---- appends */
+
+static void write_and_free(struct store_db *db, struct store_op *op)
+{
+	assert_int_equal(store_db_write(db, op, NULL), 0);
+	store_op_free(op);
+}
+
+static uint64_t commit_index_on_disk(size_t n_entries)
+{
+	struct store_db *db = open_db();
+	struct clog_disk_state s = {0};
+	struct buf snapshot = {0};
+	uint64_t commit;
+
+	assert_int_equal(store_db_load(db, &s, &snapshot, NULL), 0);
+	assert_int_equal(s.n_entries, n_entries);
+	check_contents(&s);
+	commit = s.commit_index;
+	store_db_state_free(&s);
+	buf_free(&snapshot);
+	store_db_close(db);
+	return commit;
+}
+
+static off_t wal_size(void)
+{
+	char name[128];
+	struct stat st;
+
+	snprintf(name, sizeof(name), "%s-wal", path);
+	assert_int_equal(stat(name, &st), 0);
+	return st.st_size;
+}
+
+static void test_append_writes_one_page_with_one_sync(void **state)
+{
+	struct store_db *db;
+	long syncs;
+	off_t size;
+
+	install_crashes(-1);
+	db = open_db();
+	write_and_free(db, op_append(1, 1, 1, 200));
+	size = wal_size();
+	syncs = faulty.n_syncs;
+	write_and_free(db, op_append(2, 1, 1, 200));
+	assert_int_equal(wal_size() - size, 24 + 4096);
+	assert_int_equal(faulty.n_syncs - syncs, 1);
+	store_db_close(db);
+	assert_int_equal(commit_index_on_disk(2), 1);
+}
+
+/* Each process dies without closing the file, so the next one finds entries and zeros in the WAL. */
+static void test_preallocated_wal_does_not_grow_and_loses_nothing(void **state)
+{
+	for (uint64_t first = 1; first <= 41; first += 20) {
+		pid_t pid = fork();
+		int status;
+
+		if (pid == 0) {
+			struct store_db *db = open_db();
+			off_t size;
+
+			write_and_free(db, op_append(first, 1, 1, 200));
+			store_db_preallocate(db);
+			size = wal_size();
+			for (uint64_t i = first + 1; i < first + 20; i++)
+				write_and_free(db, op_append(i, 1, 1, 200));
+			_exit(wal_size() != size);
+		}
+		assert_int_equal(waitpid(pid, &status, 0), pid);
+		assert_int_equal(status, 0);
+	}
+	assert_int_equal(commit_index_on_disk(60), 59);
+}
+
+/* With the table and the statements of release 0.1, before an upgrade and after a downgrade. */
+static void test_release_0_1_uses_the_same_file(void **state)
+{
+	struct store_db *db;
+	sqlite3 *sql;
+
+	fill_and_close();
+	assert_int_equal(sqlite3_open(path, &sql), SQLITE_OK);
+	assert_int_equal(sqlite3_exec(sql, "ALTER TABLE entries DROP COLUMN committed", NULL, NULL, NULL), SQLITE_OK);
+	sqlite3_close(sql);
+	assert_int_equal(commit_index_on_disk(9), 5);
+	db = open_db();
+	for (uint64_t i = 10; i <= 12; i++)
+		write_and_free(db, op_append(i, 1, 2, 200));
+	store_db_close(db);
+	assert_int_equal(commit_index_on_disk(12), 11);
+	assert_int_equal(sqlite3_open(path, &sql), SQLITE_OK);
+	assert_int_equal(
+		sqlite3_exec(sql,
+			     "REPLACE INTO entries(idx, epoch, crc, command) SELECT idx, epoch, crc, command "
+			     "FROM entries WHERE idx = 12; UPDATE meta SET value = 12 WHERE key = 'commit_index'",
+			     NULL, NULL, NULL),
+		SQLITE_OK);
+	sqlite3_close(sql);
+	assert_int_equal(commit_index_on_disk(12), 12);
+}
+
 /* ---- the queue */
 
 struct watcher {
@@ -573,6 +677,9 @@ int main(void)
 		T(test_node_id_is_kept),
 		T(test_queue_in_order_and_merged),
 		T(test_full_disk),
+		T(test_preallocated_wal_does_not_grow_and_loses_nothing),
+		T(test_release_0_1_uses_the_same_file),
+		T(test_append_writes_one_page_with_one_sync),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
