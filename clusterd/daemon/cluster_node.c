@@ -188,7 +188,7 @@ static void act(void *data, const struct node_action *a)
 	switch (a->type) {
 	case NODE_ACTION_SEND:
 		if (a->u.send.to) {
-			member_links_send(node->links, a->u.send.to, a->u.send.data, a->u.send.len);
+			member_links_send(node->links, a->u.send.to, a->u.send.data, a->u.send.len, a->u.send.may_wait);
 			break;
 		}
 		/* A lost link is handled when it reports a view without members. */
@@ -409,6 +409,7 @@ static int begin_log(struct cluster_node *node, uint32_t id, struct err *err)
 
 	if (rc < 0)
 		return rc;
+	store_db_preallocate(node->db);
 	node->store = store_new(node->loop, TAKE_PTR(node->db), &callbacks, node);
 	node->disk = (struct clog_disk_state){0};
 	node_begin(node->core, id, &disk, node->forgetful, uv_now(node->loop));

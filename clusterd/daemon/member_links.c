@@ -15,6 +15,7 @@
 #define LINK_CONNECT_MS 2000
 #define LINK_AGAIN_MS 1000 /* after a connection that failed or ended */
 #define LINK_UNKNOWN_MS 30000
+#define LINK_WAIT_MS 1 /* for messages that may wait */
 
 struct link {
 	struct link *next;
@@ -24,7 +25,8 @@ struct link {
 	struct tls_context *tls; /* of a connection that this host has opened */
 	bool up;
 	bool unknown;	/* the other clusterd is of an older release without direct connections */
-	struct buf out; /* messages of this loop iteration */
+	struct buf out; /* messages of this loop iteration, and those that wait */
+	bool due;	/* one of them must not wait */
 };
 
 struct member_links {
@@ -38,6 +40,7 @@ struct member_links {
 	} waits[LIMIT_HOSTS];
 	size_t n_waits;
 	uv_idle_t turn_end; /* end of a loop iteration */
+	uv_timer_t waited;
 	bool closing;
 	void (*on_closed)(void *data);
 	void *closed_data;
@@ -110,10 +113,15 @@ static void on_closer_closed(uv_handle_t *handle)
 	on_closed(data);
 }
 
+static void on_timer_closed(uv_handle_t *handle)
+{
+	uv_close((uv_handle_t *)&((struct member_links *)handle->data)->turn_end, on_closer_closed);
+}
+
 static void maybe_closed(struct member_links *links)
 {
-	if (links->closing && !links->list && !uv_is_closing((uv_handle_t *)&links->turn_end))
-		uv_close((uv_handle_t *)&links->turn_end, on_closer_closed);
+	if (links->closing && !links->list && !uv_is_closing((uv_handle_t *)&links->waited))
+		uv_close((uv_handle_t *)&links->waited, on_timer_closed);
 }
 
 static void link_free(struct link *l)
@@ -246,18 +254,35 @@ static void flush(struct link *l)
 	if (l->out.len)
 		rpc_send(l->conn, FRAME_LOG, l->out.data, l->out.len);
 	l->out.len = 0;
+	l->due = false;
+}
+
+static void on_waited(uv_timer_t *timer)
+{
+	struct member_links *links = timer->data;
+
+	for (struct link *l = links->list; l; l = l->next)
+		flush(l);
 }
 
 static void on_turn_end(uv_idle_t *idle)
 {
 	struct member_links *links = idle->data;
+	bool waits = false;
 
 	uv_idle_stop(idle);
-	for (struct link *l = links->list; l; l = l->next)
-		flush(l);
+	for (struct link *l = links->list; l; l = l->next) {
+		if (l->due)
+			flush(l);
+		waits = waits || l->out.len;
+	}
+	if (!waits)
+		uv_timer_stop(&links->waited);
+	else if (!uv_is_active((uv_handle_t *)&links->waited))
+		uv_timer_start(&links->waited, on_waited, LINK_WAIT_MS, 0);
 }
 
-void member_links_send(struct member_links *links, uint32_t node_id, const uint8_t *message, size_t len)
+void member_links_send(struct member_links *links, uint32_t node_id, const uint8_t *message, size_t len, bool may_wait)
 {
 	struct link *l = find(links, node_id, true);
 
@@ -266,6 +291,7 @@ void member_links_send(struct member_links *links, uint32_t node_id, const uint8
 	if (l->out.len + len > LIMIT_FRAME_BYTES / 2)
 		flush(l);
 	cpg_bundle_add(&l->out, message, len);
+	l->due = l->due || !may_wait;
 	if (!uv_is_active((uv_handle_t *)&links->turn_end))
 		uv_idle_start(&links->turn_end, on_turn_end);
 }
@@ -280,7 +306,8 @@ struct member_links *member_links_new(uv_loop_t *loop, const struct member_links
 	links->callbacks = *callbacks;
 	links->data = data;
 	uv_idle_init(loop, &links->turn_end);
-	links->turn_end.data = links;
+	uv_timer_init(loop, &links->waited);
+	links->turn_end.data = links->waited.data = links;
 	return links;
 }
 
@@ -290,6 +317,7 @@ void member_links_close(struct member_links *links, void (*on_closed)(void *data
 	links->on_closed = on_closed;
 	links->closed_data = data;
 	uv_idle_stop(&links->turn_end);
+	uv_timer_stop(&links->waited);
 	for (struct link *l = links->list; l; l = l->next)
 		rpc_conn_close(l->conn, NULL);
 	maybe_closed(links);

@@ -27,7 +27,8 @@ void member_links_look(struct member_links *links, uint32_t own_id, const Gantry
 		       const uint32_t *members, size_t n);
 /* Takes ownership of a connection that another member has opened, and closes an older one to the same member. */
 void member_links_take(struct member_links *links, uint32_t node_id, struct rpc_conn *conn);
-/* Does nothing if there is no connection, which on_link has reported. */
-void member_links_send(struct member_links *links, uint32_t node_id, const uint8_t *message, size_t len);
+/* Does nothing if there is no connection, which on_link has reported. A message that may wait is sent with the next
+ * one to that member, or after a millisecond. */
+void member_links_send(struct member_links *links, uint32_t node_id, const uint8_t *message, size_t len, bool may_wait);
 /* Closes all connections, frees links, and then calls on_closed once. No other callback is called any more. */
 void member_links_close(struct member_links *links, void (*on_closed)(void *data), void *data);

@@ -32,7 +32,8 @@ struct member {
 	uint64_t serials[256];
 	size_t n_serials;
 	uint64_t durable_commit; /* up to where its disk knows the log to be committed */
-	unsigned fences, goals, quorate, not_quorate;
+	uint64_t snapshot;	 /* index of its newest one */
+	unsigned installs, fences, goals, quorate, not_quorate;
 	char fencing[16];
 	bool group_is_late, way_is_shut; /* what the group says waits for goes_on(); what goes to it directly is lost */
 	struct message *missed[64];	 /* what came while it hung */
@@ -45,6 +46,8 @@ static struct {
 	struct message *head, **tail;
 	uint64_t now_ms, view;
 	unsigned answers, to_group; /* messages */
+	unsigned direct, may_wait;  /* messages over the connections that must leave at once; the others */
+	size_t queued, most_queued; /* bytes of the messages that are not delivered yet */
 	Gantry__Status status;
 	char text[ERR_TEXT_MAX];
 } w;
@@ -60,6 +63,10 @@ static inline void act(void *data, const struct node_action *a)
 		msg->sender = m->id;
 		msg->to = a->u.send.to;
 		w.to_group += !msg->to;
+		w.direct += msg->to && !a->u.send.may_wait;
+		w.may_wait += a->u.send.may_wait;
+		w.queued += a->u.send.len;
+		w.most_queued = w.queued > w.most_queued ? w.queued : w.most_queued;
 		buf_append(&msg->data, a->u.send.data, a->u.send.len);
 		*w.tail = msg;
 		w.tail = &msg->next;
@@ -69,6 +76,10 @@ static inline void act(void *data, const struct node_action *a)
 		assert_true(m->n_serials < 256);
 		m->serials[m->n_serials++] = a->u.disk->serial;
 		m->durable_commit = a->u.disk->commit_index;
+		m->installs += a->u.disk->replace_all;
+		break;
+	case NODE_ACTION_SNAPSHOT:
+		m->snapshot = a->u.snapshot.index;
 		break;
 	case NODE_ACTION_STOPPED:
 		m->stopped = true;
@@ -157,6 +168,7 @@ static inline void settle(void)
 		busy = msg != NULL;
 		if (msg) {
 			w.head = msg->next;
+			w.queued -= msg->data.len;
 			if (!w.head)
 				w.tail = &w.head;
 			for (uint32_t i = 1; i <= w.n; i++)

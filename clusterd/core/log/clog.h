@@ -154,7 +154,8 @@ struct clog_action {
 		struct {
 			const uint8_t *data;
 			size_t len;
-			uint32_t to; /* by the direct connection to this node; 0: to the group */
+			uint32_t to;   /* by the direct connection to this node; 0: to the group */
+			bool may_wait; /* about a millisecond, for the next message to that node */
 		} send;
 		const struct clog_disk_batch *disk;
 		struct {

@@ -6,8 +6,20 @@
 #include <stdlib.h>
 #include <string.h>
 
+static void outgoing_end(struct clog_outgoing **at)
+{
+	struct clog_outgoing *o = *at;
+
+	*at = o->next;
+	gantry__clog_snapshot__free_unpacked(o->chunk, NULL);
+	buf_free(&o->data);
+	free(o);
+}
+
 void clog__adopt_reset(struct clog *c)
 {
+	while (c->outgoing)
+		outgoing_end(&c->outgoing);
 	for (size_t i = 0; i < c->n_tail; i++)
 		gantry__log_entry__free_unpacked(c->tail[i].e, NULL);
 	for (size_t i = 0; i < c->in.n_entries; i++)
@@ -243,6 +255,18 @@ static bool same_round(const struct clog *c, uint64_t view, uint32_t round, uint
 	return c->decided && view == c->view && round == c->round && epoch == c->epoch && to == c->node;
 }
 
+/* Returns whether a quorum can commit without the member that is behind. Its messages share the group with the chunks
+ * for that member, so only one small chunk is in flight at a time. */
+static bool is_paced(const struct clog *c)
+{
+	return c->n_members - 1 > clog__voters(c)->n / 2;
+}
+
+static size_t chunk_bytes(const struct clog *c)
+{
+	return is_paced(c) ? CLOG_PACED_CHUNK_BYTES : CLOG_CHUNK_BYTES;
+}
+
 static uint64_t send_chunk(struct clog *c, uint32_t to, uint64_t from, bool last_of_answer, uint64_t answer_end)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
@@ -250,11 +274,11 @@ static uint64_t send_chunk(struct clog *c, uint32_t to, uint64_t from, bool last
 	Gantry__LogEntry **list = NULL;
 	size_t n = 0, bytes = 0;
 
-	while (from <= answer_end && (!n || bytes < CLOG_CHUNK_BYTES)) {
+	while (from <= answer_end && (!n || bytes < chunk_bytes(c))) {
 		struct clog_entry *entry = clog__entry(c, from);
 
 		bytes += entry->e->command.len + 32;
-		if (n && bytes > CLOG_CHUNK_BYTES)
+		if (n && bytes > chunk_bytes(c))
 			break;
 		list = mem_realloc(list, (n + 1) * sizeof(*list));
 		list[n++] = entry->e;
@@ -278,6 +302,7 @@ static uint64_t send_chunk(struct clog *c, uint32_t to, uint64_t from, bool last
 
 void clog__on_catchup(struct clog *c, uint32_t sender, const Gantry__ClogCatchup *m)
 {
+	int chunks = is_paced(c) ? 1 : CLOG_CHUNKS_PER_REQUEST;
 	uint64_t from = m->from_index;
 
 	if (!same_round(c, m->view, m->round, m->epoch, m->to) || !c->caught_up)
@@ -287,8 +312,8 @@ void clog__on_catchup(struct clog *c, uint32_t sender, const Gantry__ClogCatchup
 		clog__action(c, CLOG_ACTION_NEED_SNAPSHOT, "a member is behind our oldest entry");
 		return;
 	}
-	for (int i = 0; i < CLOG_CHUNKS_PER_REQUEST && from <= clog__last_index(c); i++)
-		from = send_chunk(c, sender, from, i == CLOG_CHUNKS_PER_REQUEST - 1, clog__last_index(c));
+	for (int i = 0; i < chunks && from <= clog__last_index(c); i++)
+		from = send_chunk(c, sender, from, i == chunks - 1, clog__last_index(c));
 }
 
 /* Requests the next entries, or finishes when none is missing. */
@@ -331,36 +356,72 @@ void clog__on_entries(struct clog *c, uint32_t sender, const Gantry__ClogEntries
 	advance(c, from, m->last_index && m->last_index <= have_until(c));
 }
 
+/* Returns the link to the snapshot that this member is getting; to NULL if there is none. */
+static struct clog_outgoing **outgoing_to(struct clog *c, uint32_t to)
+{
+	struct clog_outgoing **at = &c->outgoing;
+
+	while (*at && (*at)->chunk->to != to)
+		at = &(*at)->next;
+	return at;
+}
+
+static void send_snapshot_chunk(struct clog *c, const struct clog_outgoing *o)
+{
+	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
+	Gantry__ClogSnapshot chunk = *o->chunk;
+	size_t rest = o->data.len - chunk.offset;
+
+	chunk.data.data = o->data.data + chunk.offset;
+	chunk.data.len = rest < chunk_bytes(c) ? rest : chunk_bytes(c);
+	m.body_case = GANTRY__CLOG_MESSAGE__BODY_SNAPSHOT;
+	m.snapshot = &chunk;
+	clog__send(c, &m, "a snapshot for a member that is behind");
+}
+
 void clog__snapshot_given(struct clog *c, uint64_t index, uint64_t epoch, const uint8_t *data, size_t len)
 {
+	Gantry__ClogSnapshot first = GANTRY__CLOG_SNAPSHOT__INIT;
 	const struct clog_voters *voters;
-	uint32_t to = c->snapshot_for;
+	struct clog_outgoing **at, *o;
 
+	first.to = c->snapshot_for;
 	c->snapshot_for = 0;
-	if (!to || !c->decided || !len || index + 1 < c->first_index)
+	if (!first.to || !c->decided || !len || index + 1 < c->first_index)
 		return;
 	voters = clog__voters_at(c, index);
-	for (size_t offset = 0; offset < len; offset += CLOG_CHUNK_BYTES) {
-		Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
-		Gantry__ClogSnapshot snapshot = GANTRY__CLOG_SNAPSHOT__INIT;
+	first.view = c->view;
+	first.round = c->round;
+	first.epoch = c->epoch;
+	first.index = index;
+	first.entry_epoch = epoch;
+	first.total_bytes = len;
+	first.voters = voters->ids;
+	first.n_voters = voters->n;
+	first.voters_index = voters->index;
+	at = outgoing_to(c, first.to);
+	if (*at)
+		outgoing_end(at);
+	o = mem_alloc(sizeof(*o));
+	o->chunk = pb_clone(&first);
+	buf_append(&o->data, data, len);
+	o->next = c->outgoing;
+	c->outgoing = o;
+	send_snapshot_chunk(c, o);
+}
 
-		snapshot.view = c->view;
-		snapshot.round = c->round;
-		snapshot.epoch = c->epoch;
-		snapshot.to = to;
-		snapshot.index = index;
-		snapshot.entry_epoch = epoch;
-		snapshot.total_bytes = len;
-		snapshot.offset = offset;
-		snapshot.data.data = (uint8_t *)data + offset;
-		snapshot.data.len = len - offset < CLOG_CHUNK_BYTES ? len - offset : CLOG_CHUNK_BYTES;
-		snapshot.voters = voters->ids;
-		snapshot.n_voters = voters->n;
-		snapshot.voters_index = voters->index;
-		m.body_case = GANTRY__CLOG_MESSAGE__BODY_SNAPSHOT;
-		m.snapshot = &snapshot;
-		clog__send(c, &m, "a snapshot for a member that is behind");
-	}
+static void on_own_chunk(struct clog *c, const Gantry__ClogSnapshot *m)
+{
+	struct clog_outgoing **at = outgoing_to(c, m->to), *o = *at;
+
+	if (!o || m->view != c->view || m->round != c->round || m->index != o->chunk->index ||
+	    m->offset != o->chunk->offset)
+		return;
+	o->chunk->offset += m->data.len;
+	if (o->chunk->offset < o->data.len)
+		send_snapshot_chunk(c, o);
+	else
+		outgoing_end(at);
 }
 
 /* Drops buffered entries that the snapshot includes. */
@@ -379,6 +440,8 @@ static void tail_drop_until(struct clog *c, uint64_t index)
 
 void clog__on_snapshot(struct clog *c, uint32_t sender, const Gantry__ClogSnapshot *m)
 {
+	if (sender == c->node)
+		on_own_chunk(c, m);
 	if (!same_round(c, m->view, m->round, m->epoch, m->to) || c->caught_up || sender != c->asking)
 		return;
 	if (!c->in.wanted) {

@@ -1,6 +1,6 @@
 /* NORMAL with direct connections. Waiting for corosync's token is most of the cost of a commit, and within an epoch the
  * leader alone orders the commands. So while the leader has a direct connection to each member of the view, and all of
- * them have its log, it sends APPEND over these, receives the ACKs alone, and announces commits (as in Raft,
+ * them have its log, it sends APPEND over these, receives the ACKs, and announces commits (as in Raft,
  * section 3.5 of Ongaro's dissertation). Membership, elections and a heartbeat each second stay with the group.
  *
  * If a connection ends or is silent, the leader repeats to the group, unchanged, all that some member has not acked,
@@ -44,6 +44,16 @@ bool clog__orders_directly(struct clog *c)
 bool clog__proposes_directly(const struct clog *c)
 {
 	return has_link(c, c->leader) && c->now_ms >= c->direct_not_before_ms;
+}
+
+bool clog__has_proposed(const struct clog *c, uint32_t node, uint64_t after, uint64_t last)
+{
+	const struct clog_entry *e;
+
+	for (; last > after && (e = clog__entry(c, last)); last--)
+		if (e->origin == node)
+			return true;
+	return false;
 }
 
 /* ---- order of messages that arrive over two ways */
@@ -197,20 +207,26 @@ void clog__link(struct clog *c, uint32_t node, bool up)
 
 /* ---- commit announcements and timeouts */
 
+/* In a stream of commands the announcement travels with the next APPEND, unless the member has a client that waits. */
 void clog__send_commit(struct clog *c)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 	Gantry__ClogAck ack = GANTRY__CLOG_ACK__INIT;
+	size_t first = c->n_actions;
 
 	if (!c->direct || c->leader != c->node || c->commit <= c->commit_sent || c->n_members < 2)
 		return;
-	c->commit_sent = c->commit;
 	ack.epoch = c->epoch;
 	ack.index = c->durable;
 	ack.commit_index = c->commit;
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_ACK;
 	m.ack = &ack;
 	clog__send_direct(c, 0, &m, "committed");
+	for (size_t i = first; i < c->n_actions && c->now_ms - c->announced_ms <= CLOG_STREAM_MS; i++)
+		c->actions[i].u.send.may_wait =
+			!clog__has_proposed(c, c->actions[i].u.send.to, c->commit_sent, c->commit);
+	c->commit_sent = c->commit;
+	c->announced_ms = c->now_ms;
 }
 
 /* Detects a silent connection earlier than its own timeouts do. */

@@ -25,12 +25,14 @@
 #define CLOG_RECOVERY_EPOCHS 1000000 /* skipped when an administrator has given up most hosts */
 #define CLOG_CHUNK_BYTES (700u << 10)
 #define CLOG_CHUNKS_PER_REQUEST 4
-#define CLOG_ALONE_VOTERS_MAX 4	   /* half of the voters may decide alone if there are at most this many */
-#define CLOG_ARENA_WORDS 2048	   /* small messages are unpacked here; parts that do not fit, on the heap */
-#define CLOG_TAIL_MAX 50000	   /* entries that a late member buffers while it catches up */
-#define CLOG_EARLY_MAX 4096	   /* APPENDs that arrived before their predecessors */
-#define CLOG_EARLY_MS 3000	   /* after which the predecessors count as lost */
+#define CLOG_PACED_CHUNK_BYTES (32u << 10) /* see is_paced() in clog_adopt.c */
+#define CLOG_ALONE_VOTERS_MAX 4		   /* half of the voters may decide alone if there are at most this many */
+#define CLOG_ARENA_WORDS 2048		   /* small messages are unpacked here; parts that do not fit, on the heap */
+#define CLOG_TAIL_MAX 50000		   /* entries that a late member buffers while it catches up */
+#define CLOG_EARLY_MAX 4096		   /* APPENDs that arrived before their predecessors */
+#define CLOG_EARLY_MS 3000		   /* after which the predecessors count as lost */
 #define CLOG_DIRECT_WAIT_MS 2000   /* an unacknowledged direct message is repeated in the group after this time */
+#define CLOG_STREAM_MS 2	   /* commits that follow each other so closely suggest that another APPEND comes */
 #define CLOG_DIRECT_AGAIN_MS 10000 /* and the group is used for this long */
 
 struct clog_entry {
@@ -94,6 +96,13 @@ struct clog_incoming {
 	size_t n_entries, cap_entries;
 };
 
+/* A snapshot that is being sent. Each chunk follows when the group has delivered the previous one. */
+struct clog_outgoing {
+	struct clog_outgoing *next;
+	Gantry__ClogSnapshot *chunk; /* the one in flight, without its data */
+	struct buf data;
+};
+
 struct clog {
 	uint32_t node, level;
 	clog_voters_fn voters_of;
@@ -147,6 +156,7 @@ struct clog {
 	size_t n_tail, cap_tail;
 	uint64_t tail_from;
 	uint32_t snapshot_for; /* the member that waits for CLOG_EVENT_SNAPSHOT */
+	struct clog_outgoing *outgoing;
 
 	/* NORMAL */
 	bool established;    /* a quorum has ADOPTED our winner, which leads */
@@ -173,6 +183,7 @@ struct clog {
 	bool direct;		  /* APPENDs and ACKs of this epoch use them */
 	uint64_t direct_not_before_ms;
 	uint64_t leader_commit, commit_sent; /* according to the leader; last announced by this leader */
+	uint64_t announced_ms;		     /* when this leader last sent a commit by itself */
 	uint64_t waits_for, waits_since_ms;  /* an index that some member has not acked yet */
 	Gantry__ClogAppend **early;	     /* arrived before their predecessors */
 	size_t n_early;
@@ -276,6 +287,8 @@ void clog__link(struct clog *c, uint32_t node, bool up);
 bool clog__orders_directly(struct clog *c);
 /* Returns whether this member can send its PROPOSE to the leader alone. */
 bool clog__proposes_directly(const struct clog *c);
+/* Returns whether the node has proposed one of the entries (after, last]. */
+bool clog__has_proposed(const struct clog *c, uint32_t node, uint64_t after, uint64_t last);
 /* Keeps an APPEND that arrived before its predecessors. */
 void clog__keep_early(struct clog *c, const Gantry__ClogAppend *append);
 /* Appends those kept APPENDs that follow the log's end. */

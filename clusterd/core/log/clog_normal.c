@@ -9,8 +9,8 @@
 
 #include "proto/model.pb-c.h"
 
-/* Sends an ACK to all members, or only to the leader. */
-static void send_ack(struct clog *c, bool direct)
+/* Sends an ACK to one member over its connection; 0: to the group. */
+static void send_ack(struct clog *c, uint32_t to)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 	Gantry__ClogAck ack = GANTRY__CLOG_ACK__INIT;
@@ -21,8 +21,8 @@ static void send_ack(struct clog *c, bool direct)
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_ACK;
 	m.ack = &ack;
 	c->ack_sent = c->durable;
-	if (direct) {
-		clog__send_direct(c, c->leader, &m, "durable up to here");
+	if (to) {
+		clog__send_direct(c, to, &m, "durable up to here");
 		return;
 	}
 	clog__send(c, &m, "durable up to here");
@@ -298,7 +298,7 @@ void clog__on_append(struct clog *c, uint32_t sender, const Gantry__ClogAppend *
 	if (skip < m->n_commands)
 		append_commands(c, m, skip);
 	if (MUTANT(ack_before_fsync) && c->phase == CLOG_NORMAL)
-		send_ack(c, c->direct);
+		send_ack(c, c->direct ? c->leader : 0);
 	clog__normal_durable(c);
 	clog__take_early(c);
 	if (m->origin == c->node)
@@ -391,18 +391,34 @@ static void advance_commit(struct clog *c)
 	clog__apply_committed(c);
 }
 
+/* Acks to the leader, and to the followers whose commands have become durable. These count the ACKs themselves, which
+ * saves them the wait for the leader's announcement. Of three voters the leader and the proposer are a quorum. */
+static void send_direct_acks(struct clog *c)
+{
+	uint64_t after = c->ack_sent > c->commit ? c->ack_sent : c->commit;
+	bool proposers_need_it = c->leader == c->node || clog__voters(c)->n > 3;
+
+	for (size_t i = 0; i < c->n_members; i++) {
+		uint32_t to = c->members[i];
+
+		if (to != c->node &&
+		    (to == c->leader || (proposers_need_it && clog__has_proposed(c, to, after, c->durable))))
+			send_ack(c, to);
+	}
+	c->ack_sent = c->durable;
+}
+
 void clog__normal_durable(struct clog *c)
 {
 	if (c->phase != CLOG_NORMAL)
 		return;
 	/* Only one ACK is in flight at a time; the next one covers everything that became durable meanwhile. Entries
-	 * that the ACKs of others have committed need none, because all members count the same ACKs. A leader that
-	 * sends directly counts alone. */
+	 * that the ACKs of others have committed need none, because all members count the same ACKs. */
 	if (c->direct) {
-		if (c->durable > c->ack_sent && c->leader != c->node)
-			send_ack(c, true);
+		if (c->durable > c->ack_sent)
+			send_direct_acks(c);
 	} else if (!c->ack_flying && c->durable > c->ack_sent && c->durable > c->common) {
-		send_ack(c, false);
+		send_ack(c, 0);
 	}
 	if (c->durable > c->commit || c->leader_commit > c->commit)
 		advance_commit(c);
@@ -443,7 +459,7 @@ void clog__normal_tick(struct clog *c)
 	if (c->phase != CLOG_NORMAL)
 		return;
 	if (c->now_ms - c->ack_ms >= CLOG_HEARTBEAT_MS && !c->ack_flying)
-		send_ack(c, false);
+		send_ack(c, 0);
 	clog__direct_tick(c);
 	if (leader && c->leader != c->node && c->now_ms - leader->heard_ms >= CLOG_LEADER_SILENT_MS)
 		clog__next_round(c, "the leader is silent");

@@ -10,6 +10,8 @@
 
 #include "lib/deadlines.h"
 
+#define LEADER_SNAPSHOT_FACTOR 4 /* see is_snapshot_turn() */
+
 /* ---- messages and notes --------------------------------------------------------- */
 
 void node__act(struct node *n, const struct node_action *action)
@@ -113,14 +115,34 @@ static void queued_free(struct node_queued *q)
 
 /* ---- the log's actions ------------------------------------------------------------ */
 
+static bool is_snapshot_due(const struct node *n)
+{
+	return !n->stopped && !n->snapshot_running &&
+	       n->model.state->applied_index >= n->snapshot_index + n->snapshot_every;
+}
+
+/* A snapshot occupies a member's loop and disk, so it waits for a tick without commands. If none comes, the followers
+ * take turns, while the others form the quorum. Every command needs the leader, so that one waits longer. */
+static bool is_snapshot_turn(const struct node *n)
+{
+	uint64_t applied = n->model.state->applied_index;
+	struct clog_status st;
+	size_t rank = 0;
+
+	clog_get_status(n->clog, &st);
+	if (st.leader == n->node_id)
+		return applied >= n->snapshot_index + LEADER_SNAPSHOT_FACTOR * n->snapshot_every;
+	for (size_t i = 0; i < st.n_members; i++)
+		rank += st.members[i] < n->node_id;
+	return applied % n->snapshot_every == n->snapshot_every * (rank + 1) / (st.n_members + 2);
+}
+
 static void take_snapshot(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	struct node_action a = {.type = NODE_ACTION_SNAPSHOT};
 	struct buf data = {0};
 
-	if (n->snapshot_running || s->applied_index < n->snapshot_index + n->snapshot_every)
-		return;
 	node__look_at_state(n);
 	model_snapshot(&n->model, &data);
 	n->snapshot_running = true;
@@ -172,7 +194,8 @@ static void act_commit(struct node *n, const struct clog_action *a)
 		node__committed(n, a->u.commit.cookie, result);
 	gantry__command_result__free_unpacked(result, NULL);
 	node__audit_applied(n, epoch != n->model.state->applied_epoch);
-	if (!n->stopped)
+	n->applied_since_tick = true;
+	if (is_snapshot_due(n) && is_snapshot_turn(n))
 		take_snapshot(n);
 }
 
@@ -227,6 +250,7 @@ static void act_send(struct node *n, const struct clog_action *a)
 	if (n->stopped)
 		return;
 	send.u.send.to = a->u.send.to;
+	send.u.send.may_wait = a->u.send.may_wait;
 	send.u.send.data = a->u.send.data;
 	send.u.send.len = a->u.send.len;
 	send.u.send.reason = a->reason;
@@ -481,6 +505,9 @@ static void on_tick(struct node *n)
 	node__clog(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
 	if (node_is_current(n))
 		n->current_wall_ms = n->wall_ms;
+	if (n->clog && !n->applied_since_tick && is_snapshot_due(n))
+		take_snapshot(n);
+	n->applied_since_tick = false;
 	node__place_tick(n);
 	node__recover_tick(n);
 	node__tie_tick(n);

@@ -174,7 +174,8 @@ struct node_action {
 			const uint8_t *data;
 			size_t len;
 			const char *reason;
-			uint32_t to; /* 0: to the group */
+			uint32_t to;   /* 0: to the group */
+			bool may_wait; /* see struct clog_action */
 		} send;
 		const struct clog_disk_batch *disk;
 		struct {

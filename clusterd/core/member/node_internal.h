@@ -166,7 +166,7 @@ struct node {
 	struct node_heard heard[LIMIT_HOSTS];
 	size_t n_heard;
 	uint64_t snapshot_index; /* of the newest snapshot, stored or in progress */
-	bool snapshot_running;
+	bool snapshot_running, applied_since_tick;
 	enum clog_phase noted_phase;
 
 	struct proposals proposals;

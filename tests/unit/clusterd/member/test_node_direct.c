@@ -11,15 +11,20 @@ static void connect(uint32_t a, uint32_t b, bool up)
 	settle();
 }
 
-static void make_connected_cluster(void)
+static void make_connected_cluster_of(uint32_t n)
 {
-	make_cluster(3);
-	for (uint32_t a = 1; a <= 3; a++)
-		for (uint32_t b = a + 1; b <= 3; b++)
+	make_cluster(n);
+	for (uint32_t a = 1; a <= n; a++)
+		for (uint32_t b = a + 1; b <= n; b++)
 			connect(a, b, true);
 	/* The first one still goes over from the group. */
 	note(&w.m[1], "first");
 	w.to_group = 0;
+}
+
+static void make_connected_cluster(void)
+{
+	make_connected_cluster_of(3);
 }
 
 static uint64_t applied(uint32_t id)
@@ -59,6 +64,103 @@ static void test_commands_need_no_turn_of_the_token(void **state)
 	}
 	assert_int_equal(w.to_group, 0);
 	assert_all_have(before + 3);
+	end();
+}
+
+/* The leader hears no ACK, so it announces nothing. */
+static void test_follower_commits_its_command_without_the_leaders_word(void **state)
+{
+	for (uint32_t n = 3; n <= 4; n++) {
+		uint64_t before;
+
+		make_connected_cluster_of(n);
+		before = applied(1);
+		for (uint32_t i = 1; i <= n; i++)
+			w.m[i].disk_is_slow = true;
+		note_repeatable(2);
+		w.m[1].way_is_shut = true;
+		/* One disk after the other, until they are a quorum. */
+		for (uint32_t i = 1; i <= n / 2 + 1; i++) {
+			assert_int_equal(w.answers, 0);
+			w.m[i].disk_is_slow = false;
+			settle();
+		}
+		assert_int_equal(w.answers, 1);
+		assert_int_equal(applied(2), before + 1);
+		assert_int_equal(applied(1), before);
+		end();
+	}
+}
+
+static void test_only_a_stream_of_commands_delays_announcements(void **state)
+{
+	make_connected_cluster();
+	w.now_ms += CLOG_STREAM_MS + 1;
+	w.direct = w.may_wait = 0;
+	note(&w.m[1], "alone");
+	assert_int_equal(w.direct, 6);
+	assert_int_equal(w.may_wait, 0);
+	/* One round trip with each follower. */
+	w.direct = 0;
+	note(&w.m[1], "right after it");
+	assert_int_equal(w.direct, 4);
+	assert_int_equal(w.may_wait, 2);
+	/* The follower that has proposed is told at once. */
+	w.may_wait = 0;
+	note(&w.m[2], "right after it");
+	assert_int_equal(w.may_wait, 1);
+	end();
+}
+
+static void note_until(uint64_t index)
+{
+	while (applied(1) < index)
+		note(&w.m[1], "a text that makes the log and the state longer than a few chunks");
+}
+
+static void test_snapshots_wait_for_a_pause_or_take_turns(void **state)
+{
+	const uint64_t every = LIMIT_STORE_SNAPSHOT_EVERY;
+
+	make_connected_cluster();
+	note_until(2 * every);
+	assert_int_equal(w.m[1].snapshot, 0);
+	assert_in_range(w.m[2].snapshot, every, 2 * every);
+	assert_in_range(w.m[3].snapshot, w.m[2].snapshot + every / 10, 2 * every);
+	pass_time(NODE_TICK_MS);
+	assert_int_equal(w.m[1].snapshot, 0);
+	pass_time(NODE_TICK_MS);
+	assert_in_range(w.m[1].snapshot, 2 * every, applied(1));
+	end();
+}
+
+static void catch_up_in_small_chunks(void)
+{
+	w.most_queued = 0;
+	w.m[3].in_group = true;
+	regroup();
+	assert_all_have(applied(1));
+	assert_in_range(w.most_queued, CLOG_PACED_CHUNK_BYTES / 2, 2 * CLOG_PACED_CHUNK_BYTES);
+}
+
+static void test_member_that_catches_up_leaves_room_in_the_group(void **state)
+{
+	make_connected_cluster();
+	lose(3);
+	note_until(2000);
+	catch_up_in_small_chunks();
+	/* Now with a snapshot, which the leader takes even if there is no pause. */
+	lose(3);
+	note_until(4 * LIMIT_STORE_SNAPSHOT_EVERY);
+	assert_int_equal(w.m[1].snapshot, applied(1));
+	for (int i = 0; i < 2; i++) {
+		give(&w.m[1],
+		     (struct node_event){.type = NODE_EVENT_SNAPSHOT_DONE, .u.snapshot_done.index = w.m[1].snapshot});
+		note_until(5 * LIMIT_STORE_SNAPSHOT_EVERY);
+		pass_time(2 * NODE_TICK_MS);
+	}
+	catch_up_in_small_chunks();
+	assert_int_equal(w.m[3].installs, 1);
 	end();
 }
 
@@ -183,6 +285,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_commands_need_no_turn_of_the_token),
+		cmocka_unit_test(test_follower_commits_its_command_without_the_leaders_word),
+		cmocka_unit_test(test_only_a_stream_of_commands_delays_announcements),
+		cmocka_unit_test(test_snapshots_wait_for_a_pause_or_take_turns),
+		cmocka_unit_test(test_member_that_catches_up_leaves_room_in_the_group),
 		cmocka_unit_test(test_group_takes_over_where_a_connection_ends),
 		cmocka_unit_test(test_connection_that_says_nothing_is_left),
 		cmocka_unit_test(test_append_that_overtakes_others_waits_for_them),
