@@ -1,6 +1,6 @@
-/* The same load as log_load.c for etcd: N clients that each have one put of a given size under way, over keep-alive
- * HTTP/1.1 connections of their own to etcd's JSON gateway (POST /v3/kv/put). Prints one JSON line of figures. It bears
- * no faults: whatever goes wrong ends it. */
+/* The same load as log_load.c for etcd: N clients that each have one put of a given size under way, over connections
+ * of their own. They speak gRPC, etcd's own protocol, or with --gateway HTTP/1.1 to its JSON gateway. Prints one JSON
+ * line of figures. It bears no faults: whatever goes wrong ends it. */
 #include <arpa/inet.h>
 #include <getopt.h>
 #include <stdbool.h>
@@ -18,16 +18,20 @@
 #define REQUEST_BYTES (2 * LOAD_BYTES_MAX)
 #define ANSWER_BYTES 4096
 
+/* HTTP/2 (RFC 9113) */
+#define H2_HEADER_BYTES 9
+enum h2_type { H2_DATA, H2_HEADERS, H2_RST_STREAM = 3, H2_SETTINGS, H2_PING = 6, H2_GOAWAY, H2_WINDOW_UPDATE };
+enum h2_flag { H2_ACK = 1, H2_END_STREAM = 1, H2_END_HEADERS = 4 };
+
 struct load;
 
 struct client {
 	struct load *load;
 	uv_tcp_t tcp;
 	uv_connect_t connecting;
-	uv_write_t write;
 	unsigned number;
 	uint64_t seq, sent_ns;
-	char request[REQUEST_BYTES];
+	bool has_result; /* gRPC: a put that fails has none */
 	char answer[ANSWER_BYTES];
 	size_t answer_len;
 };
@@ -39,7 +43,7 @@ struct load {
 	unsigned n_addresses, n_clients, bytes;
 	int port;
 	double warm_s, seconds;
-	bool measuring, closing;
+	bool gateway, measuring, closing;
 	uint64_t begin_ns, end_ns;
 	uint32_t *latency_us;
 	size_t n_latency, cap_latency;
@@ -69,12 +73,66 @@ static void base64(char *out, const uint8_t *data, size_t len)
 	*out = '\0';
 }
 
-static void on_written(uv_write_t *write, int status)
+/* A socket always has room for one request. Frees the buffer. */
+static void client_write(struct client *client, struct buf *out)
 {
-	struct client *client = write->data;
+	uv_buf_t buf = uv_buf_init((char *)out->data, (unsigned)out->len);
 
-	if (status < 0)
-		load_fail(client->load, uv_strerror(status));
+	if (out->len && uv_try_write((uv_stream_t *)&client->tcp, &buf, 1) != (int)out->len)
+		load_fail(client->load, "a request cannot be sent");
+	buf_free(out);
+}
+
+static void h2_frame(struct buf *out, enum h2_type type, unsigned flags, uint32_t stream, const void *data, size_t len)
+{
+	uint32_t head = htonl((uint32_t)len << 8 | type), id = htonl(stream);
+
+	buf_append(out, &head, sizeof(head));
+	buf_append(out, &(uint8_t){(uint8_t)flags}, 1);
+	buf_append(out, &id, sizeof(id));
+	buf_append(out, data, len);
+}
+
+/* The first request puts its headers into HPACK's table (RFC 7541), and the others refer to them. */
+static void grpc_request(struct buf *out, uint64_t seq, const uint8_t *key, const uint8_t *value, size_t len)
+{
+	static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+	static const char first[] = "\203\206\104\024/etcdserverpb.KV/Put\101\004etcd\137\020application/grpc"
+				    "\100\002te\010trailers";
+	static const char later[] = "\203\206\301\300\277\276";
+	const char *headers = seq == 1 ? first : later;
+	uint32_t stream = (uint32_t)(2 * seq - 1), size = htonl((uint32_t)(2 + KEY_CHARS + 3 + len));
+	struct buf put = {0};
+
+	if (seq == 1) {
+		buf_append(out, preface, strlen(preface));
+		h2_frame(out, H2_SETTINGS, 0, 0, "", 0);
+		h2_frame(out, H2_WINDOW_UPDATE, 0, 0, &(uint32_t){htonl(1u << 30)}, 4);
+	}
+	/* Not compressed; the size; a PutRequest with key = 1 and value = 2. */
+	buf_append(&put, "", 1);
+	buf_append(&put, &size, sizeof(size));
+	buf_append(&put, (uint8_t[]){1 << 3 | 2, KEY_CHARS}, 2);
+	buf_append(&put, key, KEY_CHARS);
+	buf_append(&put, (uint8_t[]){2 << 3 | 2, (uint8_t)(len | 0x80), (uint8_t)(len >> 7)}, 3);
+	buf_append(&put, value, len);
+	h2_frame(out, H2_HEADERS, H2_END_HEADERS, stream, headers, strlen(headers));
+	h2_frame(out, H2_DATA, H2_END_STREAM, stream, put.data, put.len);
+	buf_free(&put);
+}
+
+static void gateway_request(struct buf *out, const uint8_t *key, const uint8_t *value, size_t len)
+{
+	char key64[2 * KEY_CHARS], value64[2 * LOAD_BYTES_MAX], body[REQUEST_BYTES + 256];
+	int size;
+
+	base64(key64, key, KEY_CHARS);
+	base64(value64, value, len);
+	size = snprintf(body, sizeof(body), "{\"key\":\"%s\",\"value\":\"%s\"}", key64, value64);
+	buf_printf(out,
+		   "POST /v3/kv/put HTTP/1.1\r\nHost: etcd\r\nContent-Type: application/json\r\nContent-Length: "
+		   "%d\r\n\r\n%s",
+		   size, body);
 }
 
 /* Key and value together are as long as a command of ours. */
@@ -82,28 +140,20 @@ static void client_send(struct client *client)
 {
 	struct load *load = client->load;
 	uint8_t key[KEY_CHARS + 1], value[LOAD_BYTES_MAX];
-	char key64[2 * KEY_CHARS], value64[2 * LOAD_BYTES_MAX], body[REQUEST_BYTES - 256];
-	int len;
-	uv_buf_t buf;
+	size_t len = load->bytes - KEY_CHARS;
+	struct buf out = {0};
 
 	snprintf((char *)key, sizeof(key), "load-%04u-%06llu", client->number % 10000,
 		 (unsigned long long)(++client->seq % 1000000));
-	for (size_t i = 0; i < load->bytes - KEY_CHARS; i++)
+	for (size_t i = 0; i < len; i++)
 		value[i] = (uint8_t)('a' + (client->seq + i) % 26);
-	base64(key64, key, KEY_CHARS);
-	base64(value64, value, load->bytes - KEY_CHARS);
-	len = snprintf(body, sizeof(body), "{\"key\":\"%s\",\"value\":\"%s\"}", key64, value64);
-	len = snprintf(client->request, sizeof(client->request),
-		       "POST /v3/kv/put HTTP/1.1\r\nHost: etcd\r\nContent-Type: application/json\r\nContent-Length: "
-		       "%d\r\n\r\n%s",
-		       len, body);
-	buf = uv_buf_init(client->request, (unsigned)len);
-	client->answer_len = 0;
+	if (load->gateway)
+		gateway_request(&out, key, value, len);
+	else
+		grpc_request(&out, client->seq, key, value, len);
+	client->has_result = false;
 	client->sent_ns = uv_hrtime();
-	client->write.data = client;
-	int rc = uv_write(&client->write, (uv_stream_t *)&client->tcp, &buf, 1, on_written);
-	if (rc < 0)
-		load_fail(load, uv_strerror(rc));
+	client_write(client, &out);
 }
 
 /* True when the whole answer is there. */
@@ -123,10 +173,6 @@ static void client_answered(struct client *client)
 {
 	struct load *load = client->load;
 
-	if (strncmp(client->answer, "HTTP/1.1 200 ", 13)) {
-		load_fail(load, client->answer);
-		return;
-	}
 	if (load->measuring) {
 		if (load->n_latency == load->cap_latency) {
 			load->cap_latency = load->cap_latency ? 2 * load->cap_latency : 65536;
@@ -135,6 +181,46 @@ static void client_answered(struct client *client)
 		load->latency_us[load->n_latency++] = (uint32_t)((uv_hrtime() - client->sent_ns) / 1000);
 	}
 	client_send(client);
+}
+
+static void gateway_read(struct client *client)
+{
+	client->answer[client->answer_len] = '\0';
+	if (!answer_is_whole(client))
+		return;
+	client->answer_len = 0;
+	if (strncmp(client->answer, "HTTP/1.1 200 ", 13))
+		load_fail(client->load, client->answer);
+	else
+		client_answered(client);
+}
+
+static void grpc_read(struct client *client)
+{
+	uint8_t *frame = (uint8_t *)client->answer;
+	struct buf out = {0};
+	bool ended = false;
+
+	while (client->answer_len >= H2_HEADER_BYTES) {
+		size_t len = (size_t)(frame[0] << 16 | frame[1] << 8 | frame[2]);
+		enum h2_type type = frame[3];
+
+		if (client->answer_len < H2_HEADER_BYTES + len)
+			break;
+		if ((type == H2_SETTINGS || type == H2_PING) && !(frame[4] & H2_ACK))
+			h2_frame(&out, type, H2_ACK, 0, frame + H2_HEADER_BYTES, type == H2_PING ? len : 0);
+		if (type == H2_GOAWAY || type == H2_RST_STREAM)
+			load_fail(client->load, "etcd has ended a call");
+		client->has_result = client->has_result || type == H2_DATA;
+		ended = ended || (type == H2_HEADERS && (frame[4] & H2_END_STREAM));
+		client->answer_len -= H2_HEADER_BYTES + len;
+		memmove(frame, frame + H2_HEADER_BYTES + len, client->answer_len);
+	}
+	if (ended && !client->has_result)
+		load_fail(client->load, "etcd has refused a put");
+	else if (ended)
+		client_answered(client);
+	client_write(client, &out);
 }
 
 static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
@@ -153,9 +239,10 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 		return;
 	}
 	client->answer_len += (size_t)n;
-	client->answer[client->answer_len] = '\0';
-	if (answer_is_whole(client))
-		client_answered(client);
+	if (client->load->gateway)
+		gateway_read(client);
+	else
+		grpc_read(client);
 }
 
 static void on_connected(uv_connect_t *connecting, int status)
@@ -234,13 +321,11 @@ static double percentile_ms(const struct load *load, double part)
 
 static int read_options(struct load *load, int argc, char **argv)
 {
-	static const struct option options[] = {{"address", required_argument, NULL, 'a'},
-						{"port", required_argument, NULL, 'p'},
-						{"clients", required_argument, NULL, 'c'},
-						{"seconds", required_argument, NULL, 't'},
-						{"warm", required_argument, NULL, 'w'},
-						{"bytes", required_argument, NULL, 'b'},
-						{0}};
+	static const struct option options[] = {
+		{"address", required_argument, NULL, 'a'}, {"port", required_argument, NULL, 'p'},
+		{"clients", required_argument, NULL, 'c'}, {"seconds", required_argument, NULL, 't'},
+		{"warm", required_argument, NULL, 'w'},	   {"bytes", required_argument, NULL, 'b'},
+		{"gateway", no_argument, NULL, 'g'},	   {0}};
 	int c;
 
 	while ((c = getopt_long(argc, argv, "", options, NULL)) != -1) {
@@ -256,6 +341,8 @@ static int read_options(struct load *load, int argc, char **argv)
 			load->warm_s = strtod(optarg, NULL);
 		else if (c == 'b')
 			load->bytes = (unsigned)strtoul(optarg, NULL, 10);
+		else if (c == 'g')
+			load->gateway = true;
 		else
 			return -1;
 	}
@@ -272,7 +359,7 @@ int main(int argc, char **argv)
 
 	if (read_options(&load, argc, argv) < 0) {
 		fputs("Usage: etcd_load --address IP [--address IP]... [--port N] [--clients N] [--seconds S] [--warm "
-		      "S] [--bytes N]\n",
+		      "S] [--bytes N] [--gateway]\n",
 		      stderr);
 		return 64;
 	}

@@ -381,10 +381,11 @@ static void load_print(struct load *load)
 	command_fill(&load->clients[0], &command, &note);
 	getrusage(RUSAGE_SELF, &use);
 	printf("{\"clients\": %u, \"seconds\": %.3f, \"commits\": %zu, \"per_s\": %.1f, \"p50_ms\": %.3f, \"p99_ms\": "
-	       "%.3f, \"max_ms\": %.3f, \"acked\": %llu, \"repeats\": %llu, \"reconnects\": %llu, \"command_bytes\": "
+	       "%.3f, \"p999_ms\": %.3f, \"max_ms\": %.3f, \"acked\": %llu, \"repeats\": %llu, \"reconnects\": %llu, "
+	       "\"command_bytes\": "
 	       "%zu, \"cpu_s\": %.2f}\n",
 	       load->n_clients, seconds, load->n_latency, seconds > 0 ? (double)load->n_latency / seconds : 0,
-	       percentile_ms(load, 0.5), percentile_ms(load, 0.99), percentile_ms(load, 1),
+	       percentile_ms(load, 0.5), percentile_ms(load, 0.99), percentile_ms(load, 0.999), percentile_ms(load, 1),
 	       (unsigned long long)load->acked, (unsigned long long)load->repeats, (unsigned long long)load->reconnects,
 	       command_size(&command),
 	       (double)(use.ru_utime.tv_sec + use.ru_stime.tv_sec) +

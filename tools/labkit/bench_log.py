@@ -1,12 +1,13 @@
 """tools/bench log: commits of the replicated log compared with etcd and Pacemaker's cibadmin in the same lab.
 
-Three hosts of a lab, their state on a disk (GANTRY_LAB_DIR, else below /var/tmp). Every client has one command under
-way. Rounds
-of ours and of etcd alternate; what is not measured idles. Three corosyncs with real-time priority on one machine's
-few cores take
-most of them for the turns of their token, which on hosts of their own is nobody's loss: they run with normal priority
-here, for
-cibadmin too, and `realtime` has the figures with the priority they have in the field.
+Three hosts of a lab have their state on a disk (GANTRY_LAB_DIR, else below /var/tmp). Every client has one command
+under way. 64 clients are spread over the hosts. A lone client talks to the leader or to a follower, and so does
+etcd's. etcd is measured over its JSON gateway, and over gRPC, which is faster. Rounds of ours and of etcd alternate;
+each begins when the machine is idle again.
+
+Three corosyncs with real-time priority take most of one machine's few cores for their token, which on hosts of their
+own is nobody's loss. So they run with normal priority here, for cibadmin too, and `realtime` has the figures with the
+priority that they have in the field.
 """
 
 import json
@@ -14,6 +15,7 @@ import os
 import statistics
 import subprocess
 import time
+from collections import defaultdict
 from pathlib import Path
 
 from . import Lab
@@ -29,7 +31,21 @@ QUIET_S = 0.5
 BUSY_WARN = 0.1
 REALTIME_ROUNDS = 2
 CIBADMIN_S = 8
+IDLE_TRIES = 8
+DOMAINS = 1000
+# Each member takes a snapshot within so many commands (is_snapshot_turn() in clusterd/core/member/node.c).
+SNAPSHOT_COMMANDS = 21000
+# A member that has missed so many commands gets entries, or a snapshot (LIMIT_CLOG_KEPT_ENTRIES).
+MISSED = {"catching_up_entries": 15000, "catching_up_snapshot": 45000}
+CATCH_UP_S = 2
 STATE_DIR = "/var/tmp/gantry-bench"
+
+ETCD_LEADS = """
+import json, sys, urllib.request
+opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+status = json.load(opener.open(f"http://{sys.argv[1]}:2379/v3/maintenance/status", b"{}"))
+print(status["leader"] == status["header"]["member_id"])
+"""
 
 CIBADMIN = """
 import subprocess, sys, time
@@ -79,6 +95,23 @@ def busy_elsewhere():
     return round(1 - (idle_after - idle) / max(1, total_after - total), 3)
 
 
+def wait_idle():
+    """Waits for what the last load has left to do, such as copies of the audit log. Returns busy_elsewhere()."""
+    for _ in range(IDLE_TRIES):
+        busy = busy_elsewhere()
+        if busy <= BUSY_WARN:
+            break
+    return busy
+
+
+def placed(who, where):
+    """The hosts to which the clients talk. where: "all", "leader" or "follower"."""
+    if where == "all":
+        return who.lab.hosts
+    leader = who.leader()
+    return [leader if where == "leader" else next(host for host in who.lab.hosts if host != leader)]
+
+
 def schedule(lab, realtime):
     """Priority of every corosync of the lab."""
     policy = ["-r", "-p", "99"] if realtime else ["-o", "-p", "0"]
@@ -94,24 +127,20 @@ class Ours:
         self.cluster = Cluster(lab, say)
         self.cluster.create_all(pool=False, fence=False)
         self.cluster.wait_quorate()
-        self.load = LogLoad(lab)
         self.count = 0
 
-    def run(self, clients, seconds):
+    def leader(self):
+        members = self.cluster.word_of(self.lab.hosts[0])["members"]
+        return next(member["name"] for member in members if member.get("leader"))
+
+    def start(self, clients, where, *options):
         self.count += 1
-        return self.load.run(
-            "--clients",
-            clients,
-            "--seconds",
-            seconds,
-            "--warm",
-            WARM_S,
-            "--bytes",
-            COMMAND_BYTES,
-            "--name",
-            f"bench{self.count}",
-            timeout=seconds + 90,
-        )
+        load = LogLoad(self.lab, placed(self, where))
+        load.start("--clients", clients, "--bytes", COMMAND_BYTES, "--name", f"bench{self.count}", *options)
+        return load
+
+    def run(self, clients, seconds, where="all"):
+        return self.start(clients, where, "--seconds", seconds, "--warm", WARM_S).wait(seconds + 90)
 
 
 class Etcd:
@@ -156,30 +185,23 @@ class Etcd:
         wait_until("etcd answers", self.answers, 30, interval=0.5)
 
     def answers(self):
-        return self.call(1, 0.1, 0, check=False).returncode == 0
+        return self.call(self.lab.hosts, "--clients", 3, "--seconds", 0.1, check=False).returncode == 0
 
-    def call(self, clients, seconds, warm, check=True):
-        addresses = [part for host in self.lab.hosts for part in ("--address", host_address(host))]
-        return self.lab.exec(
-            self.lab.hosts[0],
-            [
-                str(self.lab.build / "tests" / "bench" / "etcd_load"),
-                *addresses,
-                "--clients",
-                str(clients),
-                "--seconds",
-                str(seconds),
-                "--warm",
-                str(warm),
-                "--bytes",
-                str(COMMAND_BYTES),
-            ],
-            check=check,
-            timeout=seconds + 60,
-        )
+    def leader(self):
+        def leads(host):
+            return self.lab.exec(host, ["/usr/bin/python3", "-ISc", ETCD_LEADS, host_address(host)]).stdout == "True\n"
 
-    def run(self, clients, seconds):
-        return json.loads(self.call(clients, seconds, WARM_S).stdout)
+        return next(filter(leads, self.lab.hosts))
+
+    def call(self, hosts, *options, check=True, timeout=60):
+        addresses = [part for host in hosts for part in ("--address", host_address(host))]
+        program = self.lab.build / "tests" / "bench" / "etcd_load"
+        argv = [program, *addresses, "--bytes", COMMAND_BYTES, *options]
+        return self.lab.exec(hosts[0], list(map(str, argv)), check=check, timeout=timeout)
+
+    def run(self, clients, seconds, where, *options):
+        options = ("--clients", clients, "--seconds", seconds, "--warm", WARM_S, *options)
+        return json.loads(self.call(placed(self, where), *options, timeout=seconds + 60).stdout)
 
     def stop(self):
         for process in self.processes:
@@ -243,30 +265,25 @@ def say_run(what, run):
 
 def measure_beside(lab, rounds, seconds):
     """Rounds of ours and of etcd in turn, then real-time scheduling, then cibadmin."""
-    runs = {
-        "clients64": [],
-        "clients1": [],
-        "etcd64": [],
-        "etcd1": [],
-        "realtime64": [],
-        "realtime1": [],
-        "fsync_ms": [],
-        "busy_elsewhere": [],
-    }
+    runs = defaultdict(list)
     ours = Ours(lab, print)
     etcd = Etcd(lab)
     schedule(lab, realtime=False)
     try:
         for number in range(1, rounds + 1):
             runs["fsync_ms"].append(middle(fsync_ms(lab.host_path("hostA", "/var/lib/gantry"))))
-            for name, who, clients in (
-                ("clients64", ours, 64),
-                ("etcd64", etcd, 64),
-                ("clients1", ours, 1),
-                ("etcd1", etcd, 1),
+            for name, who, clients, *how in (
+                ("clients64", ours, 64, "all"),
+                ("grpc64", etcd, 64, "all"),
+                ("etcd64", etcd, 64, "all", "--gateway"),
+                ("clients1", ours, 1, "leader"),
+                ("grpc1", etcd, 1, "leader"),
+                ("etcd1", etcd, 1, "leader", "--gateway"),
+                ("follower1", ours, 1, "follower"),
+                ("grpc_follower1", etcd, 1, "follower"),
             ):
-                runs["busy_elsewhere"].append(busy_elsewhere())
-                runs[name].append(who.run(clients, seconds))
+                runs["busy_elsewhere"].append(wait_idle())
+                runs[name].append(who.run(clients, seconds, *how))
                 say_run(f"round {number}, {name}", runs[name][-1])
     finally:
         etcd.stop()
@@ -301,6 +318,35 @@ def measure_slow(build, rounds, seconds):
         del os.environ["GANTRY_TEST_FSYNC_DELAY_MS"]
 
 
+def measure_disturbed(build):
+    """A lone client of the leader in a cluster with DOMAINS domains, during snapshots and while a member catches up."""
+    with Lab(f"bench-calm-{os.getpid()}", hosts=3, build=build, with_parent=os.getpid()) as lab:
+        ours = Ours(lab, lambda text: None)
+        schedule(lab, realtime=False)
+        leader, (away,) = ours.leader(), placed(ours, "follower")
+        ours.cluster.put_file(leader, "/run/bench.cfg", 'type = "hvm"\nmemory = 64\n')
+        create = 'clusterctl create -q --no-start /run/bench.cfg "name=\\"d$n\\""'
+        lab.exec(leader, ["sh", "-ec", f"for n in $(seq {DOMAINS}); do {create}; done"], timeout=300)
+        wait_idle()
+        runs = {"snapshots": ours.start(1, "leader", "--commands", SNAPSHOT_COMMANDS).wait()}
+        for name, missed in MISSED.items():
+            lab.service(away, "stop", "clusterd")
+            ours.cluster.wait_synced(2, leader)
+            ours.start(64, "leader", "--commands", missed).wait()
+            wait_idle()
+            load = ours.start(1, "leader", "--seconds", CATCH_UP_S)
+            began = time.monotonic()
+            lab.service(away, "start", "clusterd")
+            ours.cluster.wait_synced(3, leader)
+            runs[name] = {"synced_s": round(time.monotonic() - began, 2), **load.wait()}
+            wait_idle()
+    keys = ("p50_ms", "p99_ms", "p999_ms", "max_ms", "synced_s")
+    figures = {name: {key: run[key] for key in keys if key in run} for name, run in runs.items()}
+    for name, run in figures.items():
+        print(f"1 client, {name}: {run}", flush=True)
+    return figures
+
+
 def versions():
     def first_line(*argv):
         return subprocess.run(argv, capture_output=True, text=True, check=True).stdout.splitlines()[0]
@@ -321,6 +367,9 @@ def beside_etcd(runs):
     return {
         "log.p50_to_etcd_1_client": ratio("clients1", "etcd1", "p50_ms"),
         "log.rate_to_etcd_64_clients": ratio("clients64", "etcd64", "per_s"),
+        "log.p50_to_etcd_grpc_1_client": ratio("clients1", "grpc1", "p50_ms"),
+        "log.p50_to_etcd_grpc_1_client_of_follower": ratio("follower1", "grpc_follower1", "p50_ms"),
+        "log.rate_to_etcd_grpc_64_clients": ratio("clients64", "grpc64", "per_s"),
     }
 
 
@@ -331,7 +380,7 @@ def targets(result):
     return [
         ("64 clients, commits/s", commits, "at least 8000", commits >= 8000),
         ("64 clients, rate beside etcd's", f"{rate} x", "at least 1.5 x", rate >= 1.5),
-        ("1 client, p50 beside etcd's", f"{p50} x", "at most 1 x", p50 <= 1),
+        ("1 client, p50 beside etcd's", f"{p50} x", "at most 0.8 x", p50 <= 0.8),
         ("1 client, p50 ms", alone, f"at most 1.5 + the disk's {fsync}", alone <= 1.5 + fsync),
         (
             f"64 clients, fsync {SLOW_MS} ms slower, commits/s",
@@ -354,10 +403,13 @@ def bench_log(build, rounds, seconds):
         runs = measure_beside(lab, rounds, seconds)
     runs["slow_fsync"] = measure_slow(build, max(1, rounds // 2), seconds)
     etcd = {**summary(runs["etcd64"]), "clients1": summary(runs["etcd1"])}
+    etcd["grpc"] = {name: summary(runs[name]) for name in ("grpc64", "grpc1", "grpc_follower1")}
     result = {
         "figures": beside_etcd(runs),
         "clients64": summary(runs["clients64"]),
         "clients1": summary(runs["clients1"]),
+        "follower1": summary(runs["follower1"]),
+        **measure_disturbed(build),
         "fsync_p50_ms": middle(runs["fsync_ms"]),
         "cibadmin": {"per_s": middle(runs["cibadmin_per_s"], 1)},
         "etcd": etcd,
