@@ -17,9 +17,10 @@
 #define CHAIN_ID_BYTES 6 /* JavaScript's numbers have 53 bits */
 
 /* All columns beside `entry` and `head` repeat fields of these messages. Other hosts only get entries that are on the
- * disk, so that a power failure never takes one back. */
+ * disk, so that a power failure never takes one back. Entries have no secrets, so free pages need not be erased. */
 static const char schema[] =
 	"PRAGMA page_size=4096; PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL; PRAGMA busy_timeout=2000;"
+	"PRAGMA secure_delete=FAST;"
 	"CREATE TABLE IF NOT EXISTS entries(chain INTEGER NOT NULL, number INTEGER NOT NULL, time_ms INTEGER NOT NULL, "
 	"log_index INTEGER NOT NULL, entry BLOB NOT NULL, UNIQUE(chain, number));"
 	"CREATE INDEX IF NOT EXISTS by_time ON entries(time_ms, log_index, chain, number);"
@@ -46,12 +47,25 @@ int audit_db__result(struct audit_db *db, struct err *err)
 	return rc;
 }
 
-sqlite3_stmt *audit_db__prepare(struct audit_db *db, const char *sql, const uint64_t *numbers, size_t n)
+static sqlite3_stmt *statement(struct audit_db *db, const char *sql)
 {
 	sqlite3_stmt *s = NULL;
 
-	if (!db->rc)
-		check(db, sqlite3_prepare_v2(db->sql, sql, -1, &s, NULL));
+	for (size_t i = 0; i < db->n_statements; i++)
+		if (db->statements[i].sql == sql)
+			return db->statements[i].s;
+	check(db, sqlite3_prepare_v3(db->sql, sql, -1, SQLITE_PREPARE_PERSISTENT, &s, NULL));
+	if (!s)
+		return NULL;
+	db->statements = mem_realloc(db->statements, (db->n_statements + 1) * sizeof(*db->statements));
+	db->statements[db->n_statements++] = (struct audit_statement){.sql = sql, .s = s};
+	return s;
+}
+
+sqlite3_stmt *audit_db__prepare(struct audit_db *db, const char *sql, const uint64_t *numbers, size_t n)
+{
+	sqlite3_stmt *s = db->rc ? NULL : statement(db, sql);
+
 	for (size_t i = 0; s && i < n; i++)
 		sqlite3_bind_int64(s, (int)i + 1, (sqlite3_int64)numbers[i]);
 	return s;
@@ -69,7 +83,7 @@ uint64_t audit_db__run(struct audit_db *db, sqlite3_stmt *s)
 {
 	uint64_t value = audit_db__row(db, s) ? (uint64_t)sqlite3_column_int64(s, 0) : 0;
 
-	sqlite3_finalize(s);
+	sqlite3_reset(s);
 	return value;
 }
 
@@ -151,8 +165,20 @@ static void check_room(struct audit_db *db)
 		db->rc = err_set(&db->err, ENOSPC, "%s: its disk is nearly full", db->path);
 }
 
+/* A series of entries of one chain writes its head only once. */
+static void write_head(struct audit_db *db)
+{
+	if (!db->head)
+		return;
+	run_with_message(db,
+			 PREPARE(db, "INSERT OR REPLACE INTO heads VALUES(?, ?, ?)", db->head->chain, db->head_is_own),
+			 db->head);
+	gantry__audit_head__free_unpacked(TAKE_PTR(db->head), NULL);
+}
+
 static int commit(struct audit_db *db, struct err *err)
 {
+	write_head(db);
 	if (!db->rc)
 		check(db, sqlite3_exec(db->sql, "COMMIT", NULL, NULL, NULL));
 	if (db->rc)
@@ -181,7 +207,8 @@ int audit_db_open(const char *path, const char *host, audit_db_appended_cb appen
 	check(db, sqlite3_open_v2(path, &db->sql, SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, NULL));
 	if (!db->rc)
 		check(db, sqlite3_exec(db->sql, schema, NULL, NULL, NULL));
-	audit_db__run(db, audit_db__prepare(db, most, NULL, 0));
+	if (!db->rc)
+		check(db, sqlite3_exec(db->sql, most, NULL, NULL, NULL));
 	rc = audit_db__result(db, err);
 	if (rc < 0)
 		audit_db_close(db);
@@ -194,6 +221,9 @@ void audit_db_close(struct audit_db *db)
 {
 	if (!db)
 		return;
+	for (size_t i = 0; i < db->n_statements; i++)
+		sqlite3_finalize(db->statements[i].s);
+	free(db->statements);
 	sqlite3_close(db->sql);
 	free(db->path);
 	free(db->host);
@@ -207,17 +237,22 @@ static Gantry__AuditHead *head_from(struct audit_db *db, sqlite3_stmt *s)
 {
 	Gantry__AuditHead *head = audit_db__row(db, s) ? unpack_column(&gantry__audit_head__descriptor, s, 0) : NULL;
 
-	sqlite3_finalize(s);
+	sqlite3_reset(s);
 	return head ? head : PB_NEW(Gantry__AuditHead, gantry__audit_head__init);
 }
 
 static Gantry__AuditHead *head_of(struct audit_db *db, uint64_t chain)
 {
+	if (db->head && db->head->chain == chain)
+		return pb_clone(db->head);
 	return head_from(db, PREPARE(db, "SELECT head FROM heads WHERE chain = ?", chain));
 }
 
 static Gantry__AuditHead *own_head(struct audit_db *db)
 {
+	if (db->head && db->head_is_own)
+		return pb_clone(db->head);
+	write_head(db);
 	return head_from(db, PREPARE(db, "SELECT head FROM heads WHERE own = ?", 1));
 }
 
@@ -231,7 +266,7 @@ void audit_db__heads(struct audit_db *db, Gantry__AuditHead ***ret, size_t *ret_
 		if (head)
 			pb_array_insert(ret, ret_n, *ret_n, head);
 	}
-	sqlite3_finalize(s);
+	sqlite3_reset(s);
 }
 
 int audit_db_heads(struct audit_db *db, Gantry__AuditFetch *ret, uint64_t *ret_waiting, struct err *err)
@@ -257,7 +292,11 @@ static void store(struct audit_db *db, const Gantry__AuditEntry *e, const void *
 		 PREPARE(db, "INSERT OR REPLACE INTO entries VALUES(?, ?, ?, ?, ?)", e->chain, e->number, e->time_ms,
 			 e->log_index),
 		 bytes, len);
-	run_with_message(db, PREPARE(db, "INSERT OR REPLACE INTO heads VALUES(?, ?, ?)", e->chain, own), &head);
+	if (db->head && db->head->chain != e->chain)
+		write_head(db);
+	gantry__audit_head__free_unpacked(db->head, NULL);
+	db->head = pb_clone(&head);
+	db->head_is_own = own;
 	if (e->log_index)
 		audit_db__run(db, PREPARE(db, "DELETE FROM waiting WHERE time_ms = ? AND log_index = ?", e->time_ms,
 					  e->log_index));
@@ -265,6 +304,7 @@ static void store(struct audit_db *db, const Gantry__AuditEntry *e, const void *
 
 static void end_own_chain(struct audit_db *db)
 {
+	write_head(db);
 	audit_db__run(db, PREPARE(db, "UPDATE heads SET own = ?", 0));
 }
 
@@ -335,7 +375,7 @@ int audit_db_adopt(struct audit_db *db, uint64_t overdue, char *const *answered,
 		else
 			gantry__audit_entry__free_unpacked(e, NULL);
 	}
-	sqlite3_finalize(s);
+	sqlite3_reset(s);
 	if (waiting->n_entries)
 		check_room(db);
 	for (size_t i = 0; i < waiting->n_entries; i++)
@@ -377,7 +417,7 @@ static bool differs(struct audit_db *db, const Gantry__AuditHead *head)
 
 	if (found)
 		gantry__audit_entry__free_unpacked(audit_db__entry(s, 0, hash), NULL);
-	sqlite3_finalize(s);
+	sqlite3_reset(s);
 	return found && strcmp(hash, head->hash) != 0;
 }
 
@@ -417,7 +457,7 @@ static void give_chain(struct audit_db *db, const Gantry__AuditHead *head, uint6
 		give_entry(ret, &held);
 	}
 	buf_free(&held);
-	sqlite3_finalize(s);
+	sqlite3_reset(s);
 }
 
 int audit_db_give(struct audit_db *db, const Gantry__AuditFetch *asked, Gantry__AuditFetched *ret, struct err *err)
