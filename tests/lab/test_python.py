@@ -147,12 +147,14 @@ def test_a_playbook_creates_changes_and_removes(cluster, env):
         "nics": [{"bridge": "lan"}], "policy": {"priority": 150}, "labels": {"tier": "web", "old": 1},
         "cloud_init": {"hostname": "web1", "user_data": "#!/bin/sh\necho hush\n"},
     }
+    https = {"direction": "in", "protocol": "tcp", "port_first": 443, "peer": "any"}
     said = Playbook(
         cluster, env,
         ("pool", {"name": "spare", "target": "dir:/var/lib/gantry", "copies": 1}),
         ("network", {"name": "lan", "kind": "isolated:10.5.0.0/24"}),
         ("volume", {"name": "vms/web1", "size": "8M"}),
         ("rule", {"name": "away", "kind": "not-hosts", "who": ["@tier=web"], "hosts": ["hostA", "hostC"]}),
+        ("rule_set", {"name": "web", "who": ["@tier=web"], "rules": [https, {"direction": "out", "protocol": "none"}]}),
         ("domain", web1),
     ).converges()
     assert '+    "kind": "isolated:10.5.0.0/24"' in said and "hush" not in said
@@ -165,6 +167,7 @@ def test_a_playbook_creates_changes_and_removes(cluster, env):
         cluster, env,
         ("volume", {"name": "vms/data", "size": "2M"}),
         ("rule", {"name": "away", "soft": True}),
+        ("rule_set", {"name": "web", "rules": [{**https, "port_last": 444, "peer": "fd00::/8"}]}),
         ("domain", {"name": "web1", "vcpus": 2, "disks": [{"vdev": "xvdb", "volume": "vms/data"}],
                     "nics": [{}, {"bridge": "lan"}], "policy": {"order": 2}, "labels": {"old": None}}),
     ).converges()
@@ -179,6 +182,8 @@ def test_a_playbook_creates_changes_and_removes(cluster, env):
     assert (policy["priority"], policy["order"]) == (150, 2)
     assert [(rule["soft"], rule["hosts"]) for rule in shown(cluster, "rule", "list")] == [(True, ["hostA", "hostC"])]
     assert [volume["size_bytes"] for volume in shown(cluster, "vol", "list") if volume["name"] == "data"] == [2 << 20]
+    assert "in tcp/443-444 from fd00::/8" in cluster.ctl("fw", "show", "web").stdout
+    assert [(len(s["rules"]), s["who"]) for s in cluster.json("fw", "show")["sets"]] == [(1, ["@tier=web"])]
 
     check_inventory(cluster, env, was["spec"]["nics"][0]["ip"])
 
@@ -190,6 +195,7 @@ def test_a_playbook_creates_changes_and_removes(cluster, env):
         ("domain", {"name": "web1", "state": "absent", "force": True}),  # it has no system that could shut down
         ("volume", {"name": "vms/web1", "state": "absent"}),
         ("network", {"name": "lan", "state": "absent"}),
+        ("rule_set", {"name": "web", "state": "absent", "force": True}),
     ).converges()
     assert [volume["name"] for volume in shown(cluster, "vol", "list")] == ["data"]
 
