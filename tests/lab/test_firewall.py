@@ -165,6 +165,28 @@ def test_a_new_card_in_a_network_with_nat_has_the_rules(cluster, guests):
     assert not was_pinged(cluster, "db") and not was_pinged(cluster, "thief")
 
 
+def test_the_rules_hold_in_an_overlay_between_two_hosts(cluster, guests):
+    if cluster.domain("db")["host"] == cluster.domain("thief")["host"]:
+        cluster.ctl("migrate", "db", "hostC")
+    cluster.ctl("net", "add", "far", "isolated")
+    for name, other in (("db", "thief"), ("thief", "db")):
+        me, to, mac = NUMBERS[name], NUMBERS[other], f"00:16:3e:06:00:{NUMBERS[name]}"
+        cluster.ctl("network-attach", name, f"bridge=far,mac={mac}")
+        card = f"cd /sys/class/net; until card=$(grep -l {mac} */address); do sleep 0.2; done; card=${{card%/*}}"
+        addresses = f"ip addr add 10.6.0.{me}/24 dev $card; ip addr add fd06::{me}/64 dev $card"
+        pings = f"for to in 10.6.0.{to} fd06::{to}; do while :; do ping -q -i 0.1 $to; sleep 1; done & done"
+        no_dad = "echo 0 >/proc/sys/net/ipv6/conf/$card/accept_dad"
+        keep_running(cluster, name, f"{card}; {no_dad}; ip link set $card up; {addresses}; {pings}")
+    wait_refused(cluster, *itertools.product(("db",), ("in", "out"), ("10.6.0.63", "fd06::63")))
+    assert not was_pinged(cluster, "db") and not was_pinged(cluster, "thief")
+
+    cluster.ctl("fw", "add", "db", "in", "tcp/7000", "from", "thief")
+    keep_running(cluster, "db", "while :; do echo welcome | nc -l -p 7000; done")
+    for to in ("10.6.0.62", "fd06::62"):
+        connects = f"sleep 0.3 | nc -w 2 {to} 7000 | grep -q welcome"
+        wait_until(f"the rule lets thief connect to {to}", lambda c=connects: can(cluster, "thief", c), 60)
+
+
 def test_nothing_passes_in_a_failover(cluster, guests):
     lost = cluster.domain("db")["host"]
     moved = [name for name in NUMBERS if cluster.domain(name)["host"] == lost]
