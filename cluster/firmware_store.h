@@ -15,6 +15,20 @@
 #define FIRMWARE_TPM_SLOT_BYTES (61 * 4096)
 #define FIRMWARE_STORE_BYTES (FIRMWARE_VARS_BYTES + 2 * FIRMWARE_TPM_SLOT_BYTES)
 #define FIRMWARE_TPM_KEY_BYTES 32
+#define FIRMWARE_VARS_TEMPLATE "/usr/share/OVMF/OVMF_VARS_4M.fd" /* of Debian's package ovmf */
+
+/* DomainSpec.tpm_key has one key, or two if the domain has come from another cluster. The first encrypts the TPM's
+ * state in the store, the last in QEMU's stream. */
+static inline bool firmware_tpm_has_keys(const Gantry__DomainSpec *spec)
+{
+	return spec->tpm_key.len == FIRMWARE_TPM_KEY_BYTES || spec->tpm_key.len == 2 * FIRMWARE_TPM_KEY_BYTES;
+}
+
+/* Returns the FIRMWARE_TPM_KEY_BYTES of the key for QEMU's stream. The specification must have keys. Borrowed. */
+static inline const uint8_t *firmware_tpm_stream_key(const Gantry__DomainSpec *spec)
+{
+	return spec->tpm_key.data + spec->tpm_key.len - FIRMWARE_TPM_KEY_BYTES;
+}
 
 /* Returns whether a store can have this length. It gets the greater one when a TPM first writes to it. */
 static inline bool firmware_store_is_length(size_t len)

@@ -11,7 +11,7 @@
 #include "lib/buf.h"
 #include "lib/err.h"
 
-#define COMMAND_OPTIONS_MAX 24
+#define COMMAND_OPTIONS_MAX 28
 #define COMMAND_WORDS_MAX 2
 
 /* The kind of an argument or of an option's value, for completion. */

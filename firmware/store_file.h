@@ -9,11 +9,13 @@
 #include "lib/err.h"
 
 struct firmware_job {
-	char store[8192];			      /* its name for QEMU's tools */
-	char tpm_key[2 * FIRMWARE_TPM_KEY_BYTES + 1]; /* hexadecimal; empty: the domain has no TPM */
-	uint32_t uid;				      /* of QEMU; 0: root */
-	bool boots;				      /* otherwise variables and TPM come with the guest's memory */
-	bool enroll;				      /* Microsoft's keys */
+	char store[8192];				     /* its name for QEMU's tools */
+	char tpm_key[2 * FIRMWARE_TPM_KEY_BYTES + 1];	     /* hexadecimal; empty: the domain has no TPM */
+	char tpm_stream_key[2 * FIRMWARE_TPM_KEY_BYTES + 1]; /* for the state in QEMU's stream */
+	bool arrives; /* from another cluster: only QEMU's stream has the state, and no other host uses the store */
+	uint32_t uid; /* of QEMU; 0: root */
+	bool boots;   /* otherwise variables and TPM come with the guest's memory */
+	bool enroll;  /* Microsoft's keys */
 };
 int firmware_job_read(const char *run_dir, struct firmware_job *ret, struct err *err);
 

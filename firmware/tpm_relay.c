@@ -121,6 +121,12 @@ static int swap_socket(struct relay *r, struct cmsghdr *sent)
 	return pair[1];
 }
 
+/* The state that QEMU loads from another cluster is stored before QEMU has finished loading, and so before COMMIT. */
+static bool waits_for_store(const struct relay *r, enum end from)
+{
+	return from == SWTPM_COMMANDS || (from == SWTPM_CONTROL && r->job.arrives && r->stored.len == 0);
+}
+
 /* Passes on what has arrived at one end. Returns false if QEMU or swtpm has ended. */
 static bool pass_on(struct relay *r, enum end from)
 {
@@ -136,7 +142,7 @@ static bool pass_on(struct relay *r, enum end from)
 		message.msg_controllen = CMSG_LEN(sizeof(int));
 	}
 	n = recvmsg(r->ends[from].fd, &message, MSG_CMSG_CLOEXEC);
-	if (n <= 0 || (from == SWTPM_COMMANDS && !store(r)))
+	if (n <= 0 || (waits_for_store(r, from) && !store(r)))
 		return false;
 	if (CMSG_FIRSTHDR(&message) && (for_swtpm = swap_socket(r, CMSG_FIRSTHDR(&message))) < 0)
 		return false;
@@ -182,7 +188,7 @@ static void become_swtpm(const struct relay *r, int control, pid_t parent)
 	uint32_t uid = swtpm_user(r);
 	char *ctrl = str_printf("type=unixio,clientfd=%d", dup(control)),
 	     *key = str_printf("fd=%d,mode=aes-256-cbc", key_pipe(r->job.tpm_key)),
-	     *migration_key = str_printf("fd=%d,mode=aes-256-cbc", key_pipe(r->job.tpm_key));
+	     *migration_key = str_printf("fd=%d,mode=aes-256-cbc", key_pipe(r->job.tpm_stream_key));
 
 	if (fchdir(r->folder) < 0 || (geteuid() == 0 && (setgroups(0, NULL) < 0 || setgid(uid) < 0 || setuid(uid) < 0)))
 		return;

@@ -23,7 +23,7 @@ static void is_waiting(struct engine *en)
 	Gantry__MigrationReserved reserved = GANTRY__MIGRATION_RESERVED__INIT;
 	struct err err = {0};
 
-	if (engine_plug__connect(en, &err) < 0 || engine_disks__connect(en, &err) < 0) {
+	if ((en->n_disks ? engine_disks__connect(en, &err) : engine_plug__connect(en, &err)) < 0) {
 		engine__fail(en, "%s", err.text);
 		return;
 	}
@@ -233,6 +233,8 @@ void engine_destination__on_message(struct engine *en, const Gantry__MigrationMe
 {
 	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVE && en->state == ENGINE_GREETING) {
 		take_reserve(en, m->reserve);
+	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_DISKS_COPIED && en->state == ENGINE_COPYING) {
+		engine_disks__on_copied(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_ROUND &&
 		   (en->state == ENGINE_COPYING || en->post_copy)) {
 		en->progress.round = en->figures.rounds = m->round->round;

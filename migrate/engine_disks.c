@@ -7,6 +7,9 @@
  * whether that worked -> the leases are handed over destination: QEMU exports its empty disks, then waits for the
  * memory; after reading all of it, it ends the exports
  *
+ * Between clusters the UEFI variables go along like a disk. They are in QEMU's stream, too, but QEMU writes them to
+ * their file only when the guest continues, and a domain must be able to restart from COMMIT on.
+ *
  * A failure before the end closes the channels, which makes the jobs fail: the guest keeps its disks. */
 #include <errno.h>
 #include <inttypes.h>
@@ -15,7 +18,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "cluster/derived.h"
+#include "cluster/firmware_store.h"
 #include "migrate/engine_internal.h"
+#include "qemu/qemu_args.h"
 
 #define SOCKET_NAME "gantry-disks-"
 #define COPY "away-" /* followed by the disk's name: the job, and the node to which it writes */
@@ -28,11 +34,21 @@ static bool goes_along(const struct engine *en, size_t i)
 	const Gantry__Disk *was = en->goal->spec->disks[i], *is = en->goal->task->arrives_as->disks[i];
 
 	if (en->goal->task->remote)
-		return !was->empty;
+		return derived_is_written(was);
 	return strcmp(was->pool, is->pool) != 0 || strcmp(was->volume, is->volume) != 0;
 }
 
-/* Returns the next such disk, from the i-th on; NULL: there are no more. */
+static bool has_variables(const struct engine *en)
+{
+	return en->goal->task->remote && firmware_has_store(en->goal->spec);
+}
+
+static bool is_variables(const char *vdev)
+{
+	return strcmp(vdev, QEMU_UEFI_NODE) == 0;
+}
+
+/* Returns the next such disk, from the i-th on, and then the variables; NULL: there are no more. */
 static const char *next_disk(const struct engine *en, size_t *i)
 {
 	const Gantry__DomainSpec *spec = en->goal->task->arrives_as;
@@ -40,7 +56,7 @@ static const char *next_disk(const struct engine *en, size_t *i)
 	while (spec && *i < spec->n_disks)
 		if (goes_along(en, (*i)++))
 			return spec->disks[*i - 1]->vdev;
-	return NULL;
+	return spec && has_variables(en) && (*i)++ == spec->n_disks ? QEMU_UEFI_NODE : NULL;
 }
 
 void engine_disks__init(struct engine *en)
@@ -65,6 +81,12 @@ static json_t *named(const char *key, const char *prefix, const char *vdev)
 	return args;
 }
 
+/* Names the block node that the guest uses. */
+static json_t *named_node(const char *key, const char *vdev)
+{
+	return named(key, is_variables(vdev) ? "" : DISK, vdev);
+}
+
 /* ---- destination ---- */
 
 void engine_disks__export(struct engine *en, engine_answer fn)
@@ -82,7 +104,7 @@ void engine_disks__export(struct engine *en, engine_answer fn)
 			    json_pack("{s:{s:s, s:{s:s}}}", "addr", "type", "unix", "data", "path", address.sun_path),
 			    on_answer);
 	for (size_t i = 0; (vdev = next_disk(en, &i));) {
-		json_t *args = named("node-name", DISK, vdev);
+		json_t *args = named_node("node-name", vdev);
 
 		json_object_update_new(args, json_pack("{s:s, s:s, s:s, s:b}", "id", vdev, "type", "nbd", "name", vdev,
 						       "writable", 1));
@@ -113,6 +135,19 @@ int engine_disks__connect(struct engine *en, struct err *err)
 	return rc;
 }
 
+/* Not earlier: QEMU's main loop waits for the first bytes of each multifd channel that it has accepted, and serves no
+ * export meanwhile. */
+void engine_disks__on_copied(struct engine *en)
+{
+	struct err err = {0};
+
+	if (!en->n_disks || en->disks_alike)
+		return;
+	en->disks_alike = en->n_disks;
+	if (engine_plug__connect(en, &err) < 0)
+		engine__fail(en, "%s", err.text);
+}
+
 /* ---- source ---- */
 
 /* QEMU opens one after the other. */
@@ -128,9 +163,12 @@ static void on_connected(uv_poll_t *poll, int status, int events)
 		engine__fail(en, "%s", err.text);
 }
 
-static json_int_t speed(const struct engine *en)
+/* The variables are too small for a share of the bandwidth. */
+static json_int_t speed(const struct engine *en, const char *vdev)
 {
-	return (json_int_t)(en->goal->bandwidth_bytes_per_s / en->n_disks);
+	unsigned shares = en->n_disks - has_variables(en);
+
+	return is_variables(vdev) || !shares ? 0 : (json_int_t)(en->goal->bandwidth_bytes_per_s / shares);
 }
 
 static void begin_one(struct engine *en, const char *vdev, const char *path)
@@ -143,12 +181,14 @@ static void begin_one(struct engine *en, const char *vdev, const char *path)
 	json_object_update_new(node, json_pack("{s:s, s:s, s:s, s:{s:s, s:s}}", "driver", "nbd", "discard", "unmap",
 					       "export", vdev, "server", "type", "unix", "path", path));
 	engine__qmp(en, "blockdev-add", node, on_answer);
-	json_object_update_new(job, named("device", DISK, vdev));
+	json_object_update_new(job, named_node("device", vdev));
 	json_object_update_new(job, named("target", COPY, vdev));
 	/* The filter's name tells which disk an error belongs to (domain_io.c). */
 	json_object_set_new(job, "filter-node-name", json_sprintf(DISK "%s-copied", vdev));
-	json_object_update_new(
-		job, json_pack("{s:s, s:s, s:I}", "sync", "full", "copy-mode", "write-blocking", "speed", speed(en)));
+	/* All of QEMU waits for a write to the flash chip, so that must not wait for the network. */
+	json_object_update_new(job, json_pack("{s:s, s:s, s:I}", "sync", "full", "copy-mode",
+					      is_variables(vdev) ? "background" : "write-blocking", "speed",
+					      speed(en, vdev)));
 	engine__qmp(en, "blockdev-mirror", job, on_answer);
 }
 
@@ -182,7 +222,7 @@ void engine_disks__set_speed(struct engine *en)
 	for (size_t i = 0; (vdev = next_disk(en, &i));) {
 		json_t *args = named("device", COPY, vdev);
 
-		json_object_set_new(args, "speed", json_integer(speed(en)));
+		json_object_set_new(args, "speed", json_integer(speed(en, vdev)));
 		engine__qmp(en, "block-job-set-speed", args, NULL);
 	}
 }
@@ -242,6 +282,9 @@ void engine_disks__on_event(struct engine *en, const char *event, json_t *event_
 		ended(en, job + strlen(COPY), json_string_value(json_object_get(event_data, "error")));
 	} else if (!strcmp(event, "BLOCK_JOB_READY") && ++en->disks_alike == en->n_disks &&
 		   en->state == ENGINE_MIRRORING) {
+		Gantry__MigrationDisksCopied copied = GANTRY__MIGRATION_DISKS_COPIED__INIT;
+
+		engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_DISKS_COPIED, &copied);
 		engine_plug__close(en);
 		engine_source__disks_alike(en);
 	}

@@ -193,6 +193,8 @@ void engine_disks__init(struct engine *en);
 void engine_disks__export(struct engine *en, engine_answer fn);
 /* Destination, after the exports are open. */
 int engine_disks__connect(struct engine *en, struct err *err);
+/* Destination: the source has copied the disks, so the channels of the memory are connected to QEMU. */
+void engine_disks__on_copied(struct engine *en);
 /* Source: begins to copy; engine_source__disks_alike() is called when all copies are equal, and stay so. */
 void engine_disks__begin(struct engine *en);
 /* Source, paused: engine_source__disks_done() is called when the copies are flushed and closed. */

@@ -163,9 +163,11 @@ void engine_source__on_open(struct engine *en)
 static void reserve(struct engine *en)
 {
 	Gantry__MigrationReserve reserve = GANTRY__MIGRATION_RESERVE__INIT;
+	Gantry__DomainSpec spec = *en->goal->spec;
 	struct err err = {0};
 
-	reserve.spec = en->goal->spec;
+	spec.tpm_key.len = 0; /* the destination may be in another cluster */
+	reserve.spec = &spec;
 	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVE, &reserve);
 	engine__move(en, ENGINE_RESERVING);
 	if (engine_channels__connect(en, &err) < 0)

@@ -18,10 +18,11 @@
 /* In RUN_DIR: the host's end of the guest's port to XenStore. */
 #define QEMU_XENSTORE_SOCKET "xenstore.sock"
 
-/* Debian's OVMF (package ovmf): the firmware, its build for Secure Boot, and the template of its variables. */
+/* Debian's OVMF (package ovmf): the firmware, and its build for Secure Boot. */
 #define QEMU_UEFI_CODE "/usr/share/OVMF/OVMF_CODE_4M.fd"
 #define QEMU_UEFI_SECURE_CODE "/usr/share/OVMF/OVMF_CODE_4M.secboot.fd"
-#define QEMU_UEFI_VARS "/usr/share/OVMF/OVMF_VARS_4M.fd"
+/* The block node of the UEFI variables. */
+#define QEMU_UEFI_NODE "uefi-vars"
 
 /* Comes before the QEMU of a domain with Secure Boot or a TPM (firmware/README.md). It reads this file in RUN_DIR,
  * keeps the TPM's files in that folder, and hands QEMU the TPM's socket as this descriptor. */

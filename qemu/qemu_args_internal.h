@@ -54,8 +54,7 @@ int qemu_args__bootindex(const Gantry__DomainSpec *spec, char kind, size_t i);
 json_t *qemu_args__file_node(const struct qemu_args *a, const char *uri);
 bool qemu_args__is_nfs(const char *uri);
 
-/* The node of the UEFI variables, and the one below it. */
-#define QEMU_UEFI_NODE "uefi-vars"
+/* Adds QEMU_UEFI_NODE, and the node below it. */
 int qemu_args__uefi_vars(struct qemu_args *a, const char *uri);
 /* Adds the firmware with its variables, Secure Boot and the TPM. */
 int qemu_args__uefi(struct qemu_args *a);

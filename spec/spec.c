@@ -281,7 +281,7 @@ static int check_firmware(struct check *c)
 		return fail(c, "secure_boot: needs a q35 machine, and gantry_machine is '%.60s'", spec->machine);
 	if (spec->tpm && spec->no_acpi)
 		return fail(c, "tpm: the guest finds it by ACPI: remove acpi = 0");
-	if (spec->tpm_key.len != 0 && spec->tpm_key.len != FIRMWARE_TPM_KEY_BYTES)
+	if (spec->tpm_key.len != 0 && !firmware_tpm_has_keys(spec))
 		return fail(c, "tpm: its key has %zu bytes instead of %d", spec->tpm_key.len, FIRMWARE_TPM_KEY_BYTES);
 	return 0;
 }

@@ -69,6 +69,8 @@ static int run_to_cluster(struct invocation *inv, const Gantry__MigrationOptions
 		cmd_split_list(invocation_option(inv, "storage"), &o->pools, &o->n_pools);
 	if (invocation_option(inv, "network"))
 		cmd_split_list(invocation_option(inv, "network"), &o->networks, &o->n_networks);
+	if (invocation_option(inv, "iso"))
+		cmd_split_list(invocation_option(inv, "iso"), &o->isos, &o->n_isos);
 	rc = invocation_option(inv, "dry-run") ? migrate_check_run(inv, inv->args[0], host, o)
 					       : run_live(inv, inv->args[0], host, o);
 	gantry__migration_options__free_unpacked(o, NULL);
@@ -113,9 +115,10 @@ int cmd_migrate(struct invocation *inv)
 		rc = take_xl_options(inv);
 	if (rc == 0 && invocation_option(inv, "to-cluster"))
 		return run_to_cluster(inv, &options);
-	if (rc == 0 && (invocation_option(inv, "network") || invocation_option(inv, "without-firewall")))
+	if (rc == 0 && (invocation_option(inv, "network") || invocation_option(inv, "iso") ||
+			invocation_option(inv, "without-firewall")))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-				      "--network and --without-firewall are only for --to-cluster");
+				      "--network, --iso and --without-firewall are only for --to-cluster");
 	if (rc == 0)
 		rc = host_name(inv, inv->n_args > 1 ? inv->args[1] : "", &host);
 	if (rc < 0)

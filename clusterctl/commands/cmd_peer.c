@@ -23,6 +23,8 @@ static int cmd_peer_allow(struct invocation *inv)
 		cmd_split_list(invocation_option(inv, "pool"), &allow->pools, &allow->n_pools);
 	if (invocation_option(inv, "network"))
 		cmd_split_list(invocation_option(inv, "network"), &allow->networks, &allow->n_networks);
+	if (invocation_option(inv, "label"))
+		cmd_split_list(invocation_option(inv, "label"), &allow->labels, &allow->n_labels);
 	allow->change = invocation_option(inv, "change") != NULL;
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_PEER_ALLOW_TOKEN;
 	request.peer_allow_token = allow;
@@ -82,8 +84,8 @@ static char *list_text(char *const *items, size_t n)
 
 static int cmd_peer_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {
-		{"Name", false}, {"Addresses", false}, {"May send here", false}, {"Pools", false}, {"Networks", false}};
+	static const struct output_column columns[] = {{"Name", false},	 {"Addresses", false}, {"May send here", false},
+						       {"Pools", false}, {"Networks", false},  {"Labels", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_model_lists(inv, 0, &m);
 
@@ -92,9 +94,12 @@ static int cmd_peer_list(struct invocation *inv)
 	struct output_table *table = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_peers; i++) {
 		const Gantry__Peer *p = m->model->peers[i];
-		char *const cells[] = {str_dup(p->name), list_text(p->addresses, p->n_addresses),
-				       str_dup(p->allowed ? "yes" : "no"), list_text(p->pools, p->n_pools),
-				       list_text(p->networks, p->n_networks)};
+		char *const cells[] = {str_dup(p->name),
+				       list_text(p->addresses, p->n_addresses),
+				       str_dup(p->allowed ? "yes" : "no"),
+				       list_text(p->pools, p->n_pools),
+				       list_text(p->networks, p->n_networks),
+				       list_text(p->labels, p->n_labels)};
 
 		output_table_row(table, cells, pbjson_from_message(&p->base, true));
 	}
@@ -132,11 +137,14 @@ const struct command commands_peer[] = {
 	 .kinds = {ARG_TEXT},
 	 .run = cmd_peer_allow,
 	 .summary = "Let another cluster migrate domains here, and print its token",
-	 .details = "The token lets its holder send running domains into these pools and networks, and nothing "
-		    "else.\n\n  clusterctl peer allow north --pool vms --network lan > north.token",
-	 .options = {{"pool", 0, "POOL,...", "the pools in which it may create volumes", ARG_POOL},
+	 .details =
+		 "The token lets its holder send running domains into these pools and networks, and nothing "
+		 "else.\nA label gives a domain the rule sets, roles and plans that name it, so only the listed ones "
+		 "come along.\n\n  clusterctl peer allow north --pool vms --network lan --label tier > north.token",
+	 .options = {{"pool", 0, "POOL,...", "the pools in which it may create volumes and use ISO images", ARG_POOL},
 		     {"network", 0, "NETWORK,...", "the networks that its domains may use", ARG_TEXT},
-		     {"change", 0, NULL, "replace the pools, the networks and the token", ARG_NONE}}},
+		     {"label", 0, "KEY[=VALUE],...", "the labels that its domains keep; default: none", ARG_TEXT},
+		     {"change", 0, NULL, "replace the pools, the networks, the labels and the token", ARG_NONE}}},
 	{.name = "peer add",
 	 .arguments = "NAME ADDRESS[,ADDRESS...]",
 	 .min_args = 2,

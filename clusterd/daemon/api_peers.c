@@ -49,6 +49,8 @@ void api__on_peer_allow(struct api_client *client, uint64_t id, const Gantry__Ct
 	body.n_pools = asked->n_pools;
 	body.networks = asked->networks;
 	body.n_networks = asked->n_networks;
+	body.labels = asked->labels;
+	body.n_labels = asked->n_labels;
 	body.change = asked->change;
 	body.secret_hash = hash;
 	command.body_case = GANTRY__COMMAND__BODY_PEER_ALLOW;
@@ -70,7 +72,8 @@ static void say(struct api_client *client, uint64_t id, Gantry__PeerAnswer *answ
 	gantry__peer_answer__free_unpacked(answer, NULL);
 }
 
-/* Returns the answer to CHECK: WAITING with the host that would take the domain, or REFUSED. Owner: caller. */
+/* Returns the answer to CHECK: WAITING with the host that would take the domain, and the labels that would stay behind
+ * as the reason; or REFUSED. Owner: caller. */
 static Gantry__PeerAnswer *try_offer(const struct model *m, const Gantry__Peer *peer, const Gantry__PeerAsk *ask)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
@@ -89,6 +92,11 @@ static Gantry__PeerAnswer *try_offer(const struct model *m, const Gantry__Peer *
 		return peer_refusal(m, ask, err.text);
 	answer = peer_answer(&after, model_peer(&after, peer->name), ask->id);
 	answer->state = PEER_STATE(WAITING);
+	if (ask->offer) {
+		_cleanup_free_ char *left = peer_labels_left(peer, ask->offer);
+
+		pb_set_string(&answer->reason, left);
+	}
 	model_free(&after);
 	return answer;
 }
@@ -123,6 +131,10 @@ static void propose(struct api_client *client, uint64_t id, const Gantry__Peer *
 	body.ask = ask;
 	command.body_case = GANTRY__COMMAND__BODY_PEER_ASK;
 	command.peer_ask = &body;
+	if (api__tpm_keys_fill(client->api, &command) < 0) {
+		api__refuse(r, STATUS(FAILED), "no random numbers for the key of a TPM");
+		return;
+	}
 	r->then = on_proposed;
 	api__propose(r, &command);
 }
@@ -160,7 +172,8 @@ struct check {
 	Gantry__CtlMigrateChecked *checked; /* `destination` is the peer */
 };
 
-static void add_finding(Gantry__CtlMigrateChecked *checked, const char *check, bool ok, const char *text)
+static Gantry__CheckFinding *add_finding(Gantry__CtlMigrateChecked *checked, const char *check, bool ok,
+					 const char *text)
 {
 	Gantry__CheckFinding *f = PB_NEW(Gantry__CheckFinding, gantry__check_finding__init);
 
@@ -169,6 +182,17 @@ static void add_finding(Gantry__CtlMigrateChecked *checked, const char *check, b
 	pb_set_string(&f->text, text);
 	PB_APPEND(checked, findings, f);
 	checked->failed |= !ok;
+	return f;
+}
+
+static void add_labels_left(Gantry__CtlMigrateChecked *checked, const char *labels)
+{
+	char said[ERR_TEXT_MAX];
+	_cleanup_free_ char *text =
+		str_printf("these stay behind, unless 'clusterctl peer allow --label' there names them: %s",
+			   model__peer_text(labels, said));
+
+	add_finding(checked, "labels", true, text)->result = GANTRY__CHECK_RESULT__CHECK_WARNING;
 }
 
 static void check_end(struct check *c)
@@ -200,6 +224,8 @@ static void on_checked(void *data, const Gantry__PeerAnswer *answer, size_t addr
 	add_finding(c->checked, "peer", reached, reached ? "it answers, and has the expected certificate" : text);
 	if (reached)
 		add_finding(c->checked, "destination", fits, text);
+	if (fits && *answer->reason)
+		add_labels_left(c->checked, answer->reason);
 	if (fits) {
 		_cleanup_free_ char *peer = str_dup(c->checked->destination);
 
@@ -227,6 +253,9 @@ static Gantry__PeerAsk *offer_of(const struct model *m, const Gantry__CtlMigrate
 		return NULL;
 	ask = peer_ask_due(&after, model_task(&after, m->state->next_task_id));
 	ask->verb = PEER_VERB(CHECK);
+	/* The peer needs the key only if the domain really comes. */
+	for (size_t i = 0; i < ask->offer->spec->tpm_key.len; i++)
+		ask->offer->spec->tpm_key.data[i] = 0;
 	model_free(&after);
 	return ask;
 }

@@ -33,11 +33,26 @@ static int fill_edited(const struct model *model, Gantry__CmdDomainEdit *c)
 	return d->spec->tpm_key.len ? 0 : fill_new(c->spec);
 }
 
+/* The store gets a key that the other cluster does not know. The model refuses an offer without the stream's key. */
+static int fill_arriving(const Gantry__PeerAsk *ask)
+{
+	Gantry__DomainSpec *spec = ask && ask->offer ? ask->offer->spec : NULL;
+	uint8_t keys[2 * FIRMWARE_TPM_KEY_BYTES];
+
+	if (!spec || !firmware_tpm_has_keys(spec))
+		return 0;
+	if (getrandom(keys, FIRMWARE_TPM_KEY_BYTES, 0) != FIRMWARE_TPM_KEY_BYTES)
+		return -EIO;
+	memcpy(keys + FIRMWARE_TPM_KEY_BYTES, firmware_tpm_stream_key(spec), FIRMWARE_TPM_KEY_BYTES);
+	pb_set_bytes(&spec->tpm_key, keys, sizeof(keys));
+	return 0;
+}
+
 void api__tpm_key_note(struct api *api, const Gantry__Backup *backup)
 {
 	struct hidden_tpm_key *noted;
 
-	if (!backup->spec || backup->spec->tpm_key.len != FIRMWARE_TPM_KEY_BYTES)
+	if (!backup->spec || !firmware_tpm_has_keys(backup->spec))
 		return;
 	noted = &api->tpm_keys[api->n_tpm_keys++ % HIDDEN_TPM_KEYS];
 	snprintf(noted->uuid, sizeof(noted->uuid), "%s", backup->domain_uuid);
@@ -77,6 +92,8 @@ int api__tpm_keys_fill(struct api *api, Gantry__Command *command)
 	case GANTRY__COMMAND__BODY_BACKUP_RESTORE:
 		fill_restored(api, command->backup_restore);
 		return 0;
+	case GANTRY__COMMAND__BODY_PEER_ASK:
+		return fill_arriving(command->peer_ask->ask);
 	default:
 		return 0;
 	}

@@ -208,8 +208,9 @@ change, the domain stays as it was.
 *migrate* _DOMAIN_ [_HOST_] *--to-cluster* _PEER_ [*--storage* _POOLS_] [*--network* _NETWORKS_] [options]
 	Migrate a running domain with its disks to another cluster (see *OTHER CLUSTERS*), and remove it here. _HOST_
 	is a host there. Pools and networks keep their names, unless _POOLS_ and _NETWORKS_ give others: one name for
-	all, or _HERE_=_THERE_, separated by commas. Post-copy is not used, and *--dry-run* predicts nothing. Rule sets
-	stay behind, so a domain that uses one needs *--without-firewall*.
+	all, or _HERE_=_THERE_, separated by commas. Post-copy is not used, and *--dry-run* predicts nothing. An ISO
+	image must be there already, with the same size; *--iso* gives its name there in the same way. Each rule set
+	of the domain must have one of the same name there that protects it, unless *--without-firewall* is given.
 
 *migrate* *-a*|*--all* _FROM_ [_TO_] [options]
 	Migrate all running domains of host _FROM_, each to the best host, or all to _TO_. Domains that cannot
@@ -882,9 +883,9 @@ and what *cluster verify* finds. Messages wait while a server is down.
 
 # OTHER CLUSTERS
 
-*peer allow* _NAME_ [*--pool* _POOL_,...] [*--network* _NETWORK_,...] [*--change*]
-	Let another cluster migrate domains into these pools and networks, and print its token. *--change* replaces
-	the pools, the networks and the token.
+*peer allow* _NAME_ [*--pool* _POOL_,...] [*--network* _NETWORK_,...] [*--label* _KEY_[=_VALUE_],...] [*--change*]
+	Let another cluster migrate domains into these pools and networks, and print its token. Its domains keep only
+	the listed labels; _KEY_ alone allows any value. *--change* replaces the three lists and the token.
 
 *peer add* _NAME_ _ADDRESS_[,_ADDRESS_...] *--token-file* _FILE_ [*--change*]
 	Add a cluster to which domains can be migrated, with the addresses of some of its hosts and the token that

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "cluster/firmware_store.h"
 #include "clusterd/core/model/model_internal.h"
 #include "lib/cleanup.h"
 #include "tests/fuzz/random_message.h"
@@ -54,9 +55,11 @@ static void check_arrival(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec;
 
-	must(!*spec->kernel && !*spec->ramdisk && !*spec->uefi_vars && !strchr(spec->firmware, '/') &&
-		     !spec->n_shares && !spec->n_pci && !spec->n_usb && !spec->n_held,
+	must(!*spec->kernel && !*spec->ramdisk &&
+		     (!*spec->uefi_vars || model_is(spec->uefi_vars, FIRMWARE_VARS_TEMPLATE)) && !*spec->uefi_vars_of &&
+		     !strchr(spec->firmware, '/') && !spec->n_shares && !spec->n_pci && !spec->n_usb && !spec->n_held,
 	     "a domain has something of a host");
+	must(!d->n_labels, "a domain has a label that is not allowed");
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
 		const Gantry__Volume *v = model_volume(m, disk->pool, disk->volume);

@@ -3,6 +3,7 @@
 The group is one of loop devices (lvm_stand_in.py); tests/lab/vm has the real one.
 """
 
+import contextlib
 import hashlib
 import os
 import subprocess
@@ -19,25 +20,33 @@ DISK_MIB = 400
 GROUP_MIB = 700
 
 
-@pytest.fixture(scope="module")
-def group(cluster, tmp_path_factory):
-    """The pool `san`, on every host."""
+@contextlib.contextmanager
+def pool_of_loop_devices(cluster, hosts, folder):
+    """The pool `san`, on these hosts."""
     if subprocess.run(["losetup", "-f"], capture_output=True, check=False).returncode:
         pytest.skip("this machine has no loop devices")
-    folder, name = tmp_path_factory.mktemp("group"), f"lab{os.getpid()}"
+    name = f"lab{os.getpid()}"
     (folder / "mib").write_text(str(GROUP_MIB))
     (folder / "shared").touch()
     program = folder / "lvm"
     program.write_text(f'#!/bin/sh\nexec {STAND_IN} {folder} "$@"\n')
     program.chmod(0o755)
-    for host in cluster.lab.hosts:
+    for host in hosts:
         cluster.lab.exec(host, ["mount", "--bind", program, "/usr/sbin/lvm"])
     cluster.ctl("pool", "add", "san", f"lvm-shared:{name}")
-    yield folder
-    for link in Path("/dev", name).glob("*"):
-        subprocess.run(["losetup", "-d", link.resolve()], check=False)
-        link.unlink()
-    Path("/dev", name).rmdir()
+    try:
+        yield folder
+    finally:
+        for link in Path("/dev", name).glob("*"):
+            subprocess.run(["losetup", "-d", link.resolve()], check=False)
+            link.unlink()
+        Path("/dev", name).rmdir()
+
+
+@pytest.fixture(scope="module")
+def group(cluster, tmp_path_factory):
+    with pool_of_loop_devices(cluster, cluster.lab.hosts, tmp_path_factory.mktemp("group")) as folder:
+        yield folder
 
 
 def size_mib(folder, volume):

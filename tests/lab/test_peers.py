@@ -12,6 +12,8 @@ from conftest import make_lab
 from labkit.cluster import STORE, Cluster, wait_until
 from labkit.layout import host_address
 from test_api import Api
+from test_growing_volumes import pool_of_loop_devices
+from test_windows import KEYS, VARS_BYTES, identity, key_of, newest
 
 FAULT, CONTINUE = "/run/gantry/fault", "/run/gantry/fault-continue"
 FOLDER = "/var/lib/gantry/own"
@@ -165,11 +167,145 @@ def test_a_guest_moves_with_its_disk_and_comes_back(sites):
     wait_until("the source has deleted its copy", here.is_empty, 60)
     assert not here.lab.host_path(here.only, f"{FOLDER}/web1.raw").exists()
 
-    there.send(here, "--storage", "own")
+    there.send(here, "--storage", "own", "--channels", "2")
     assert settled(here, there) == (here, there)
     assert here.wait_stamps(before.counter).boots == before.boots
     assert here.lab.host_path(here.only, f"{FOLDER}/web1.raw").read_bytes()[1024:] == b"x" * ((DISK_MIB << 20) - 1024)
     there.ctl("pool", "delete", "nas")
+
+
+def test_labels_come_along_if_they_are_allowed_and_bring_the_rule_sets(sites):
+    here, there = sites
+    here.ctl("rule", "label", "web1", "tier=web", "team=admins")
+    for site in sites:
+        site.ctl("fw", "add", "web", "in", "tcp/443", "from", "any")
+        site.ctl("fw", "use", "web", "--for", "@tier=web")
+    refused = here.send(there, check=False)
+    assert refused.returncode and "no rule set 'web' would protect" in refused.stderr, refused
+
+    introduce(here, there, "--label", "tier")
+    assert "names them: team=admins" in here.send(there, "--dry-run").stdout
+    here.send(there)
+    assert there.domain("web1")["labels"] == ["tier=web"] and there.events("labels-dropped")
+    assert there.ctl("fw", "test", "192.0.2.1", "web1:443").returncode == 0
+    assert "refused" in there.ctl("fw", "test", "192.0.2.1", "web1:22", check=False).stdout
+    for site in sites:
+        site.ctl("fw", "delete", "web", "--force")
+
+
+class Windows:
+    """A domain `win` with Secure Boot, a TPM and an ISO image. Its guest is only the firmware."""
+
+    def __init__(self, site):
+        site.ctl("vol", "create", "own/win", "4M", "--format", "raw")
+        self.add_iso(site, "setup")
+        disks = ["own/win,raw,xvda,rw", "own/setup.iso,raw,hdc,cdrom"]
+        config = f"name = 'win'\nos = 'windows'\nmemory = 160\nvnc = 0\nvif = []\ndisk = {disks}\n"
+        site.put_file(site.only, "/run/win.cfg", config)
+        site.ctl("create", "/run/win.cfg")
+        self.file = site.domain("win")["spec"]["uuid"] + ".uefi"
+        wait_until("the TPM has written", lambda: newest(self.store(site).read_bytes())[0], 60)
+        site.ctl("pause", "win")
+        self.identity = self.tpm(site)
+        assert self.identity
+
+    @staticmethod
+    def add_iso(site, name):
+        path = f"/var/lib/gantry/{name}.iso"
+        site.lab.host_path(site.only, path).write_bytes((bytes(32769) + b"CD001").ljust(1 << 20, b"\0"))
+        site.ctl("image", "add", path, "--pool", "own")
+
+    def store(self, site):
+        return site.lab.host_path(site.only, f"{FOLDER}/{self.file}")
+
+    def tpm(self, site):
+        return identity(self.store(site), key_of(site, "win"))
+
+    def variables(self, site):
+        return self.store(site).read_bytes()[:VARS_BYTES]
+
+    def send(self, here, there, *options):
+        """Waits until the destination has deleted what an earlier attempt has left."""
+        command = ("migrate", "win", "--to-cluster", there.name, *options)
+        wait_until("it can move", lambda: here.ctl(*command, "--dry-run", check=False).returncode == 0, 60)
+        return here.ctl(*command)
+
+
+@pytest.fixture
+def win(sites):
+    yield Windows(sites[0])
+    for site in sites:
+        if any(domain["spec"]["name"] == "win" for domain in site.json("list")):
+            site.ctl("destroy", "win")
+            site.ctl("undefine", "win")
+        wait_until("its tasks have ended", lambda site=site: not site.running_tasks(), 60)
+        for volume in site.json("vol", "list"):
+            if volume["name"] != "web1":
+                site.ctl("vol", "delete", f"{volume['pool']}/{volume['name']}")
+
+
+def test_the_variables_and_the_tpm_are_stored_before_the_guest_continues(sites, win):
+    """The guest arrives paused, so QEMU writes nothing by itself."""
+    here, there = sites
+    variables, key = win.variables(here), key_of(here, "win")
+    assert all(name in variables for name in KEYS)
+    refused = here.ctl("migrate", "win", "--to-cluster", there.name, check=False)
+    assert refused.returncode and "clusterctl cd-eject win hdc" in refused.stderr, refused
+
+    win.add_iso(there, "win11")
+    win.send(here, there, "--iso", "setup.iso=win11.iso")
+    assert there.domain("win")["state"] == "paused" and there.domain("win")["spec"]["disks"][1]["volume"] == "win11.iso"
+    assert win.variables(there) == variables
+    assert win.tpm(there) == win.identity and identity(win.store(there), key) is None
+    wait_until("the source has deleted its store", lambda: not win.store(here).exists(), 60)
+
+
+@pytest.mark.long
+def test_a_tpm_stays_the_same_after_a_cancelled_migration_a_return_and_restarts(sites, win):
+    here, there = sites
+    win.add_iso(there, "setup")
+    here.ctl("unpause", "win")
+    there.filter(NARROW)
+    task = int(win.send(here, there, "--no-wait", "-o", "name").stdout)
+    wait_until("the destination has a store", win.store(there).exists, 60)
+    here.ctl("task", "cancel", task)
+    there.filter("")
+    wait_until("the destination has deleted it", lambda: not win.store(there).exists(), 60)
+
+    win.send(here, there, "--channels", "2", "--max-pause", "10s", "--bandwidth", "500M")
+    there.lab.service(there.only, "restart", "gantry-agent")  # the next one has the keys from its record
+    there.wait_online(there.only)
+    there.ctl("save", "win")
+    there.ctl("restore", "win")
+    win.send(there, here, "--max-pause", "10s")
+    here.ctl("destroy", "win")
+    written = newest(win.store(here).read_bytes())[0]
+    here.ctl("start", "win")
+    wait_until("the TPM has started", lambda: newest(win.store(here).read_bytes())[0] > written, 60)
+    here.ctl("pause", "win")
+    assert win.tpm(here) == win.identity and all(name in win.variables(here) for name in KEYS)
+
+
+@pytest.mark.long
+def test_a_pool_of_logical_volumes_takes_disks_variables_and_a_tpm(sites, win, tmp_path):
+    """LVM is lvm_stand_in.py, with loop devices."""
+    here, there = sites
+    variables, boots = win.variables(here), here.stamp().boots
+    win.add_iso(there, "setup")
+    with pool_of_loop_devices(there, [there.only], tmp_path) as group:
+        introduce(here, there, "--pool", "own,san")
+        win.send(here, there, "--storage", "san")
+        store = group / f"{win.file}.volume"
+        assert store.read_bytes()[:VARS_BYTES] == variables and identity(store, key_of(there, "win")) == win.identity
+        win.send(there, here, "--storage", "own")
+        assert win.tpm(here) == win.identity
+
+        here.send(there, "--storage", "san")
+        wait_until("its volume is deleted", lambda: "web1" not in [v["name"] for v in here.json("vol", "list")], 60)
+        there.send(here, "--storage", "own")
+        assert here.wait_stamps()[1:] == (boots, 0)
+        wait_until("the group is empty", lambda: not list(group.glob("*.volume")) and not there.running_tasks(), 60)
+        there.ctl("pool", "delete", "san")
 
 
 def test_a_peer_gets_only_what_is_allowed(sites):

@@ -104,6 +104,13 @@ const Gantry__MigrationGoal *host_migration_goal(const struct host *h, const cha
 	return NULL;
 }
 
+bool domain_is_from_peer(const struct domain *d)
+{
+	const Gantry__MigrationGoal *migration = host_migration_goal(d->host, d->uuid);
+
+	return d->life.run.copy && migration && migration->task->remote;
+}
+
 static const Gantry__Volume *volume_of(Gantry__Volume *const *list, size_t n, const Gantry__Disk *disk)
 {
 	for (size_t i = 0; i < n; i++)

@@ -220,6 +220,8 @@ static inline bool domain_lacks_disks(const struct domain *d)
 /* The goal in force for this uuid; borrowed, NULL: none. */
 const Gantry__DomainGoal *host_goal(const struct host *h, const char *uuid);
 const Gantry__MigrationGoal *host_migration_goal(const struct host *h, const char *uuid);
+/* Whether the domain is the copy of a guest that comes from another cluster. */
+bool domain_is_from_peer(const struct domain *d);
 /* The volume of a disk that is filled from a backup while its domain runs. */
 const Gantry__Volume *host_fill_goal(const struct host *h, const Gantry__Disk *disk);
 

@@ -73,13 +73,18 @@ int domain_firmware_revert(struct domain *d, const char *tag, storage_cb cb, voi
 				 &(struct storage_file){pool, name, true}, FIRMWARE_STORE_BYTES, cb, data, err);
 }
 
+static json_t *hexadecimal(const uint8_t *bytes, size_t n)
+{
+	_cleanup_free_ char *digits = mem_alloc(2 * n + 1);
+
+	for (size_t i = 0; i < n; i++)
+		snprintf(digits + 2 * i, 3, "%02x", bytes[i]);
+	return json_string(digits);
+}
+
 json_t *domain_firmware_tpm_key(const struct domain *d)
 {
-	char digits[2 * FIRMWARE_TPM_KEY_BYTES + 1] = "";
-
-	for (size_t i = 0; i < d->spec->tpm_key.len && i < FIRMWARE_TPM_KEY_BYTES; i++)
-		snprintf(digits + 2 * i, 3, "%02x", d->spec->tpm_key.data[i]);
-	return json_string(digits);
+	return hexadecimal(d->spec->tpm_key.data, d->spec->tpm_key.len);
 }
 
 int domain_firmware_write_job(const struct domain *d, struct err *err)
@@ -93,12 +98,17 @@ int domain_firmware_write_job(const struct domain *d, struct err *err)
 	_cleanup_free_ char *uri = domain_firmware_uri(d), *store = uri ? qemu_args_store_name(uri) : NULL;
 	if (!store)
 		return err_set(err, ENOENT, "domain '%s': the pool of its UEFI variables is not available", d->name);
-	if (spec->tpm && spec->tpm_key.len != FIRMWARE_TPM_KEY_BYTES)
+	if (spec->tpm && !firmware_tpm_has_keys(spec))
 		return err_set(err, EINVAL, "domain '%s': the cluster has sent no key for its TPM", d->name);
-	json_t *job =
-		json_pack("{s:s, s:o, s:I, s:b, s:b}", "store", store, "tpm_key",
-			  spec->tpm ? domain_firmware_tpm_key(d) : json_string(""), "uid", (json_int_t)d->uid, "boots",
-			  boots, "enroll", spec->secure_boot && (spec->enroll_keys || spec->uefi_vars[0] == '\0'));
+	json_t *job = json_pack("{s:s, s:o, s:I, s:b, s:b}", "store", store, "tpm_key",
+				hexadecimal(spec->tpm_key.data, spec->tpm ? FIRMWARE_TPM_KEY_BYTES : 0), "uid",
+				(json_int_t)d->uid, "boots", boots, "enroll",
+				spec->secure_boot && (spec->enroll_keys || spec->uefi_vars[0] == '\0'));
+	if (spec->tpm)
+		json_object_update_new(job,
+				       json_pack("{s:o, s:b}", "tpm_stream_key",
+						 hexadecimal(firmware_tpm_stream_key(spec), FIRMWARE_TPM_KEY_BYTES),
+						 "arrives", domain_is_from_peer(d)));
 	_cleanup_free_ char *text = json_dumps(job, 0);
 	json_decref(job);
 	return atomic_file_write(path, text, strlen(text), 0600, err);
@@ -106,7 +116,7 @@ int domain_firmware_write_job(const struct domain *d, struct err *err)
 
 static int domain_firmware_template(const struct domain *d, struct buf *ret, struct err *err)
 {
-	const char *path = d->spec->uefi_vars[0] != '\0' ? d->spec->uefi_vars : QEMU_UEFI_VARS;
+	const char *path = d->spec->uefi_vars[0] != '\0' ? d->spec->uefi_vars : FIRMWARE_VARS_TEMPLATE;
 	const char *code = d->spec->secure_boot ? QEMU_UEFI_SECURE_CODE : QEMU_UEFI_CODE;
 	int rc = access(code, R_OK) < 0 ? -errno : atomic_file_read(path, LIMIT_UEFI_VARS_BYTES, ret, err);
 
@@ -117,7 +127,7 @@ static int domain_firmware_template(const struct domain *d, struct buf *ret, str
 		return err_set(err, EINVAL,
 			       "the UEFI variables in %s have %zu bytes, but this firmware requires %d: use a 4M file "
 			       "such as %s",
-			       path, ret->len, FIRMWARE_VARS_BYTES, QEMU_UEFI_VARS);
+			       path, ret->len, FIRMWARE_VARS_BYTES, FIRMWARE_VARS_TEMPLATE);
 	return rc;
 }
 

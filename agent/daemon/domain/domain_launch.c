@@ -195,13 +195,11 @@ bool domain_launch_disk_needs_root(const struct domain *d, const Gantry__Disk *d
  * by post-copy. */
 static bool can_change_user(const struct domain *d)
 {
-	const Gantry__MigrationGoal *migration = host_migration_goal(d->host, d->uuid);
-
 	for (size_t i = 0; i < d->spec->n_disks; i++)
 		if (domain_launch_disk_needs_root(d, d->spec->disks[i]))
 			return false;
 	/* What another cluster sends is not for root to read, and needs no post-copy. */
-	return !d->life.run.copy || post_copy_for_all() || (migration && migration->task->remote);
+	return !d->life.run.copy || post_copy_for_all() || domain_is_from_peer(d);
 }
 
 /* Usually the same on every host, and never a uid that another QEMU here has. */
@@ -423,13 +421,17 @@ static void on_checked(void *data, int rc, const struct err *err)
 /* Files that QEMU needs. */
 static void check_disks(struct domain *d)
 {
+	Gantry__DomainSpec present = *d->spec;
 	bool copy = d->life.run.copy;
 	struct err err;
 	int rc = check_files(d, &err);
 
+	/* Its firmware store is created later, as for a first start. */
+	if (domain_is_from_peer(d))
+		present.firmware = (char *)"";
 	if (rc == 0) {
 		d->life.pending++;
-		rc = (copy ? storage_check_volumes_of_copy : storage_check_volumes)(d->host->storage, d->spec,
+		rc = (copy ? storage_check_volumes_of_copy : storage_check_volumes)(d->host->storage, &present,
 										    on_checked, d, &err);
 		if (rc == 0)
 			return;

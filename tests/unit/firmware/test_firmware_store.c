@@ -46,7 +46,7 @@ static void assert_keys_of_2023(const uint8_t *vars)
 
 static void test_empty_variables_get_the_keys_of_both_years_once(void **state)
 {
-	_cleanup_free_ uint8_t *vars = vars_of(QEMU_UEFI_VARS), *template = vars_of(UEFI_KEYS_TEMPLATE);
+	_cleanup_free_ uint8_t *vars = vars_of(FIRMWARE_VARS_TEMPLATE), *template = vars_of(UEFI_KEYS_TEMPLATE);
 
 	assert_int_equal(uefi_keys_enroll(vars, template, NULL), 1);
 	assert_keys_of_2023(vars);
@@ -76,7 +76,7 @@ static void test_an_owner_keeps_its_keys(void **state)
 
 static void test_what_a_guest_can_do_to_its_variables(void **state)
 {
-	_cleanup_free_ uint8_t *template = vars_of(UEFI_KEYS_TEMPLATE), *vars = vars_of(QEMU_UEFI_VARS);
+	_cleanup_free_ uint8_t *template = vars_of(UEFI_KEYS_TEMPLATE), *vars = vars_of(FIRMWARE_VARS_TEMPLATE);
 	unsigned seed = 1;
 
 	memset(vars + 4096, 0, LIST_END - 4096);

@@ -9,13 +9,16 @@
 #include <stdlib.h>
 
 #include "cluster/derived.h"
+#include "cluster/firewall.h"
 #include "cluster/firmware_store.h"
+#include "cluster/image_place.h"
 #include "cluster/network_kind.h"
 #include "cluster/reason.h"
 #include "clusterd/core/model/access/access_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
+#include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
@@ -109,6 +112,24 @@ static bool is_plain(const char *text, size_t max)
 	return strlen(text) <= max;
 }
 
+static bool may_bring(const Gantry__Peer *peer, const char *label)
+{
+	for (size_t i = 0; i < peer->n_labels; i++)
+		if (derived_has_label(&label, 1, peer->labels[i]))
+			return is_plain(label, LIMIT_NAME_CHARS);
+	return false;
+}
+
+char *peer_labels_left(const Gantry__Peer *peer, const Gantry__PeerOffer *o)
+{
+	struct buf left = {0};
+
+	for (size_t i = 0; i < o->n_labels; i++)
+		if (!may_bring(peer, o->labels[i]))
+			buf_printf(&left, "%s%s", left.len ? ", " : "", o->labels[i]);
+	return (char *)buf_str(&left);
+}
+
 static int check_form(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerOffer *o)
 {
 	size_t arrivals = 0;
@@ -123,11 +144,11 @@ static int check_form(struct model_apply *a, const Gantry__Peer *peer, const Gan
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "the domain uses features of a newer release than %s: upgrade that cluster first",
 				     level_release(model_level(a->m)));
-	if (firmware_has_store(o->spec) || o->spec->n_held || o->spec->device_ports || *o->spec->device_host ||
-	    o->spec->io_threads || o->spec->n_disks > LIMIT_MIGRATION_DISKS)
+	if (o->spec->n_held || o->spec->device_ports || *o->spec->device_host || o->spec->io_threads ||
+	    o->spec->n_disks + firmware_has_store(o->spec) > LIMIT_MIGRATION_DISKS)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "no domain can arrive with UEFI variables, devices of a host, I/O threads, or "
-				     "more than %d disks",
+				     "no domain can arrive with devices of a host, I/O threads, or more than %d disks; "
+				     "UEFI variables count as one",
 				     LIMIT_MIGRATION_DISKS);
 	for (size_t i = 0; i < a->s->n_tasks; i++)
 		arrivals += is_arrival(a->s->tasks[i], peer);
@@ -151,12 +172,42 @@ static int not_allowed(struct model_apply *a, const char *what, const char *name
 	return (int)a->result->status;
 }
 
-static int check_disk(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerOffer *o, size_t n)
+/* Any other volume may have the data of others. */
+static bool is_same_iso(const Gantry__Volume *v, uint64_t bytes)
+{
+	return v && v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && image_is_disc_name(v->name) &&
+	       v->size_bytes == bytes;
+}
+
+/* Gives the drive the image of this name and size: that in the pool that was asked for, or in another allowed one. */
+static int find_iso(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o, size_t n)
+{
+	Gantry__Disk *disk = o->spec->disks[n];
+	const char *found = NULL;
+
+	for (size_t i = 0; i < peer->n_pools; i++)
+		if (is_same_iso(model_volume(a->m, peer->pools[i], disk->volume), o->disk_bytes[n]) &&
+		    (!found || model_is(peer->pools[i], disk->pool)))
+			found = peer->pools[i];
+	if (!found)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "no pool that is open to you has the ISO image '%.60s' of %llu bytes: eject it "
+				     "('clusterctl cd-eject %.60s %.20s'), or give its name there with --iso",
+				     disk->volume, (unsigned long long)o->disk_bytes[n], o->spec->name, disk->vdev);
+	pb_set_string(&disk->pool, found);
+	disk->format = GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
+	disk->readonly = true;
+	return 0;
+}
+
+static int check_disk(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o, size_t n)
 {
 	const Gantry__Disk *disk = o->spec->disks[n];
 
 	if (disk->empty && !*disk->pool && !*disk->volume)
 		return 0;
+	if (disk->cdrom && !disk->empty)
+		return find_iso(a, peer, o, n);
 	/* Any other disk would be one that exists here. */
 	if (!derived_is_written(disk) || !*disk->volume || o->disk_bytes[n] > DISK_BYTES_MAX ||
 	    (disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW &&
@@ -189,13 +240,16 @@ static int check_nic(struct model_apply *a, const Gantry__Peer *peer, const Gant
 }
 
 /* A peer may ask for what a user may who administers its pools and networks, and nothing else. */
-static int check_rights(struct model_apply *a, const Gantry__Peer *peer, Gantry__DomainSpec *spec)
+static int check_rights(struct model_apply *a, const Gantry__Peer *peer, const Gantry__DomainSpec *offered)
 {
+	Gantry__DomainSpec asked = *offered, *spec = &asked;
 	Gantry__User *user = PB_NEW(Gantry__User, gantry__user__init);
 	struct access_object on = {.specs = &spec, .n_specs = 1};
 	struct err err = {0};
 	int rc;
 
+	if (model_is(asked.uefi_vars, FIRMWARE_VARS_TEMPLATE)) /* every domain with UEFI gets this file */
+		asked.uefi_vars = (char *)"";
 	pb_set_string(&user->name, peer->name);
 	for (size_t i = 0; i < peer->n_pools + peer->n_networks; i++) {
 		Gantry__Grant *grant = PB_NEW(Gantry__Grant, gantry__grant__init);
@@ -212,7 +266,7 @@ static int check_rights(struct model_apply *a, const Gantry__Peer *peer, Gantry_
 	return rc < 0 ? model__refuse(a, STATUS(PERMISSION), "a peer cannot ask for this: %s", err.text) : 0;
 }
 
-static int check_spec(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerOffer *o)
+static int check_spec(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o)
 {
 	int rc = 0;
 
@@ -223,6 +277,54 @@ static int check_spec(struct model_apply *a, const Gantry__Peer *peer, const Gan
 	if (!rc)
 		rc = check_rights(a, peer, o->spec);
 	return rc ?: model__spec_form_check(a, o->spec, NULL) ?: model__clone_check_spec(a, o->spec);
+}
+
+/* The domain has been here before, and a host may be deleting the store just while another one fills it. */
+static int check_firmware(struct model_apply *a, const Gantry__Domain *d)
+{
+	if (!model__firmware_is_dropped(a, d, firmware_store_pool(d->spec)))
+		return 0;
+	return model__refuse(a, STATUS(RETRY),
+			     "the UEFI variables of its last stay are still being deleted: try again");
+}
+
+/* Removes the labels that the peer may not bring from the offer. A domain has one value for each key. */
+static int choose_labels(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < o->n_labels; i++)
+		if (may_bring(peer, o->labels[i]))
+			o->labels[n++] = o->labels[i];
+		else
+			free(o->labels[i]);
+	o->n_labels = n;
+	for (size_t i = 0; i < n; i++) {
+		size_t key = strcspn(o->labels[i], "=") + 1;
+		bool bad = key >= strlen(o->labels[i]);
+
+		for (size_t k = 0; !bad && k < i; k++)
+			bad = strncmp(o->labels[k], o->labels[i], key) == 0;
+		if (bad)
+			return model__refuse(a, STATUS(BAD_DATA), "the labels of the offer are invalid");
+	}
+	return model__labels_check(a, o->labels, n);
+}
+
+static int check_rule_sets(struct model_apply *a, const Gantry__PeerOffer *o, const Gantry__Domain *d)
+{
+	for (size_t i = 0; i < o->n_rule_sets; i++) {
+		const Gantry__FirewallSet *set = firewall_set_named(a->s, o->rule_sets[i]);
+
+		if (!set || !firewall_set_protects(set, d))
+			return model__refuse(
+				a, STATUS(CONSTRAINT),
+				"no rule set '%.60s' would protect the domain there: its administrator can use "
+				"such a set for a label that you may bring ('clusterctl peer allow --label'). "
+				"To migrate without that protection, add --without-firewall",
+				o->rule_sets[i]);
+	}
+	return 0;
 }
 
 static Gantry__Volume *new_volume(const Gantry__PeerOffer *o, size_t n, const Gantry__Host *h)
@@ -242,7 +344,7 @@ static int check_volumes(struct model_apply *a, const Gantry__PeerOffer *o, cons
 	int rc = 0;
 
 	for (size_t i = 0; !rc && i < o->spec->n_disks; i++) {
-		Gantry__Volume *v = o->spec->disks[i]->empty ? NULL : new_volume(o, i, h);
+		Gantry__Volume *v = derived_is_written(o->spec->disks[i]) ? new_volume(o, i, h) : NULL;
 
 		if (v && model_volume(a->m, v->pool, v->name))
 			rc = model__refuse(a, STATUS(EXISTS),
@@ -303,6 +405,8 @@ static void begin(struct model_apply *a, const Gantry__Peer *peer, const Gantry_
 	Gantry__Task *task = model__task_new(a, KIND(MIGRATE), d);
 
 	d->arriving = true;
+	/* Before its first frame: the labels choose its rule sets. */
+	pb_strings_set(&d->labels, &d->n_labels, o->labels, o->n_labels);
 	d->cpu_by_cluster = o->cpu_by_cluster;
 	/* Agents may remember the generations of an earlier stay. */
 	d->generation = o->generation - 1;
@@ -317,7 +421,7 @@ static void begin(struct model_apply *a, const Gantry__Peer *peer, const Gantry_
 	pb_set_string(&task->remote->peer, peer->name);
 	pb_set_string(&task->remote->id, ask->id);
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
-		Gantry__Volume *v = d->spec->disks[i]->empty ? NULL : new_volume(o, i, h);
+		Gantry__Volume *v = derived_is_written(d->spec->disks[i]) ? new_volume(o, i, h) : NULL;
 
 		if (!v)
 			continue;
@@ -331,25 +435,46 @@ static void begin(struct model_apply *a, const Gantry__Peer *peer, const Gantry_
 	a->migrations_changed = true;
 }
 
-static int offered(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerAsk *ask)
+/* Changes the offer to what the domain gets here. */
+static int take_offer(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerAsk *ask)
 {
-	const Gantry__PeerOffer *o = ask->offer;
+	Gantry__PeerOffer *o = ask->offer;
 	Gantry__MigrationOptions asked = GANTRY__MIGRATION_OPTIONS__INIT, *options = NULL;
 	Gantry__Domain named = GANTRY__DOMAIN__INIT;
 	const Gantry__Host *h = NULL;
 
-	if (check_form(a, peer, o) || check_spec(a, peer, o) || choose_host(a, o, &h) || check_volumes(a, o, h))
+	if (check_form(a, peer, o) || check_spec(a, peer, o) || choose_labels(a, peer, o))
+		return (int)a->result->status;
+	named.spec = o->spec;
+	named.labels = o->labels;
+	named.n_labels = o->n_labels;
+	if (check_rule_sets(a, o, &named) || check_firmware(a, &named) || choose_host(a, o, &h) ||
+	    check_volumes(a, o, h))
 		return (int)a->result->status;
 	asked.plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
 	asked.post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
 	asked.channels = o->channels;
 	asked.compression = o->compression;
 	asked.arrive_paused = o->paused;
-	named.spec = o->spec;
 	if (model__migration_options(a, &named, &asked, &options))
 		return (int)a->result->status;
 	begin(a, peer, ask, h, options);
 	return 0;
+}
+
+static int offered(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerAsk *ask)
+{
+	Gantry__PeerAsk *own = pb_clone(ask);
+	int rc = take_offer(a, peer, own);
+	_cleanup_free_ char *left = rc ? NULL : peer_labels_left(peer, ask->offer);
+	char text[ERR_TEXT_MAX];
+
+	if (left && *left)
+		model__event(a, WARNING, "domain", own->offer->spec->name, "labels-dropped",
+			     "%s arrives without the labels that %s may not bring: %s", own->offer->spec->name,
+			     peer->name, model__peer_text(left, text));
+	gantry__peer_ask__free_unpacked(own, NULL);
+	return rc;
 }
 
 bool peer_ask_is_news(const struct model *m, const Gantry__Peer *peer, const Gantry__PeerAsk *ask)
@@ -434,8 +559,12 @@ void model__arrival_ended(struct model_apply *a, const Gantry__Task *task)
 	Gantry__PeerState state = task->state == TASK(DONE)			 ? PEER_STATE(ARRIVED)
 				  : task->committed && !MUTANT(taken_is_aborted) ? PEER_STATE(TAKEN)
 										 : PEER_STATE(ABORTED);
+	Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 	Gantry__PeerAnswer *outcome;
 
+	/* So that the store which this host may have created is deleted with the domain. */
+	if (d && d->arriving)
+		pb_set_string(&d->last_host, task->destination);
 	a->arrivals_ended |= task->remote && task->remote->incoming;
 	if (!peer)
 		return;

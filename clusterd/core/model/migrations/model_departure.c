@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/derived.h"
 #include "cluster/firewall.h"
 #include "cluster/firmware_store.h"
 #include "clusterd/core/model/domains/domains_internal.h"
@@ -37,7 +36,7 @@ static int check_map(struct model_apply *a, const char *what, char *const *map, 
 	return 0;
 }
 
-static int check_request(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdMigrateStart *c)
+static int check_request(struct model_apply *a, const Gantry__CmdMigrateStart *c)
 {
 	const Gantry__MigrationOptions *o = c->options;
 	const Gantry__Peer *peer = model_peer(a->m, o->cluster);
@@ -51,15 +50,11 @@ static int check_request(struct model_apply *a, const Gantry__Domain *d, const G
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "a migration to another cluster is always encrypted, cannot be forced, and names "
 				     "its pools in 'pools'");
-	/* The disks come first, and their copy stalls while the destination's QEMU waits on several channels. */
-	if (o->channels > 1 && derived_written_disk(d->spec))
-		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s' takes its disks along, which works with one channel only: leave out "
-				     "--channels",
-				     d->spec->name);
 	if ((*c->destination && !model__name_ok(c->destination)) || c->token.len < MIGRATION_TOKEN_BYTES_MIN)
 		return model__refuse(a, STATUS(BAD_DATA), "invalid host name or token of a migration");
-	return check_map(a, "pool", o->pools, o->n_pools) ?: check_map(a, "network", o->networks, o->n_networks);
+	if (check_map(a, "pool", o->pools, o->n_pools) || check_map(a, "network", o->networks, o->n_networks))
+		return (int)a->result->status;
+	return check_map(a, "ISO image", o->isos, o->n_isos);
 }
 
 /* Returns what the domain has that cannot go along, with the remedy, or NULL. */
@@ -67,8 +62,6 @@ static const char *what_stays(const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec;
 
-	if (firmware_has_store(spec))
-		return "its UEFI variables cannot go along while it runs: restore a backup of it there";
 	if (*spec->kernel || *spec->bootloader)
 		return "it boots from a file of its host, which no other cluster opens for it: let it boot from a disk";
 	if (spec->device_ports)
@@ -86,13 +79,13 @@ static int check_disk(struct model_apply *a, const Gantry__DomainSpec *spec, con
 {
 	const Gantry__Volume *v = model_volume(a->m, disk->pool, disk->volume);
 
-	if (disk->empty)
+	if (disk->empty || (disk->cdrom && v))
 		return 0;
 	if (disk->cdrom)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s' has an ISO image, which does not go along: 'clusterctl cd-eject %s "
-				     "%s' first",
-				     spec->name, spec->name, disk->vdev);
+				     "domain '%s' has a file of its host in drive %s, which does not go along: "
+				     "'clusterctl cd-eject %s %s' first",
+				     spec->name, disk->vdev, spec->name, disk->vdev);
 	if (!v || disk->readonly)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': disk %s does not go along, because it is %s: 'clusterctl "
@@ -123,19 +116,6 @@ static int check_domain(struct model_apply *a, const Gantry__Domain *d, const ch
 	return rc ?: model__threads_keep_disks(a, d);
 }
 
-/* Nobody expects that a migration opens a guest to the network. */
-static int check_firewall(struct model_apply *a, const Gantry__Domain *d, const Gantry__MigrationOptions *o)
-{
-	const Gantry__FirewallSet *sets[LIMIT_FIREWALL_SETS];
-
-	if (o->without_firewall || !firewall_sets_of(a->s, d, sets))
-		return 0;
-	return model__refuse(a, STATUS(CONSTRAINT),
-			     "domain '%s' uses the rule set '%s', which does not go along: in cluster %s only sets for "
-			     "@all protect it when it arrives. If that is enough, add --without-firewall",
-			     d->spec->name, sets[0]->name, o->cluster);
-}
-
 /* Replaces a name by the one that it has in the other cluster. */
 static void map_name(char **name, char *const *map, size_t n)
 {
@@ -154,6 +134,19 @@ static void map_name(char **name, char *const *map, size_t n)
 		pb_set_string(name, there);
 }
 
+/* The other cluster gets only the key of QEMU's stream. Its store is filled from this one, so it needs no template;
+ * but a domain that names none would get new keys for Secure Boot at its next start. */
+static void plan_firmware(Gantry__DomainSpec *spec)
+{
+	if (firmware_tpm_has_keys(spec)) {
+		memmove(spec->tpm_key.data, firmware_tpm_stream_key(spec), FIRMWARE_TPM_KEY_BYTES);
+		spec->tpm_key.len = FIRMWARE_TPM_KEY_BYTES;
+	}
+	pb_set_string(&spec->uefi_vars_of, "");
+	if (*spec->uefi_vars)
+		pb_set_string(&spec->uefi_vars, FIRMWARE_VARS_TEMPLATE);
+}
+
 /* Returns the specification in the other cluster, and reserves the volumes for the task. */
 static Gantry__DomainSpec *plan(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
 {
@@ -163,11 +156,15 @@ static Gantry__DomainSpec *plan(struct model_apply *a, const Gantry__Domain *d, 
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		if (spec->disks[i]->empty)
 			continue;
-		model_volume(a->m, spec->disks[i]->pool, spec->disks[i]->volume)->move_task = task->id;
+		if (spec->disks[i]->cdrom)
+			map_name(&spec->disks[i]->volume, o->isos, o->n_isos);
+		else
+			model_volume(a->m, spec->disks[i]->pool, spec->disks[i]->volume)->move_task = task->id;
 		map_name(&spec->disks[i]->pool, o->pools, o->n_pools);
 	}
 	for (size_t i = 0; i < spec->n_nics; i++)
 		map_name(&spec->nics[i]->bridge, o->networks, o->n_networks);
+	plan_firmware(spec);
 	return spec;
 }
 
@@ -181,8 +178,7 @@ int model__departure_start(struct model_apply *a, Gantry__Domain *d, const Gantr
 	/* With post-copy a guest would need both clusters, and the line between them. */
 	asked.post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
 	asked.plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
-	if (check_request(a, d, c) || check_domain(a, d, peer) || check_firewall(a, d, &asked) ||
-	    model__migration_options(a, d, &asked, &options))
+	if (check_request(a, c) || check_domain(a, d, peer) || model__migration_options(a, d, &asked, &options))
 		return (int)a->result->status;
 	task = model__task_new(a, KIND(MIGRATE), d);
 	pb_set_string(&task->source, d->host);
@@ -231,6 +227,16 @@ static Gantry__Host *describe(const Gantry__Host *h)
 	return source;
 }
 
+/* Nobody expects that a migration opens a guest to the network. */
+static void demand_rule_sets(const struct model *m, const Gantry__Domain *d, Gantry__PeerOffer *o)
+{
+	const Gantry__FirewallSet *sets[LIMIT_FIREWALL_SETS];
+	size_t n = firewall_sets_of(m->state, d, sets);
+
+	for (size_t i = 0; i < n; i++)
+		pb_string_append(&o->rule_sets, &o->n_rule_sets, sets[i]->name);
+}
+
 static Gantry__PeerOffer *offer_of(const struct model *m, const Gantry__Task *task)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(m, task->domain_uuid);
@@ -255,6 +261,9 @@ static Gantry__PeerOffer *offer_of(const struct model *m, const Gantry__Task *ta
 	o->cpu_by_cluster = d->cpu_by_cluster;
 	o->channels = task->options->channels;
 	o->compression = task->options->compression;
+	pb_strings_set(&o->labels, &o->n_labels, d->labels, d->n_labels);
+	if (!task->options->without_firewall)
+		demand_rule_sets(m, d, o);
 	return o;
 }
 

@@ -15,7 +15,8 @@
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
-#define OTHER ".1" /* the end of the name while the original is in the same pool, on the other host */
+#define EXTENT_MIB 4 /* the default of LVM, which rounds volumes up to it */
+#define OTHER ".1"   /* the end of the name while the original is in the same pool, on the other host */
 
 static bool same(const Gantry__Disk *x, const Gantry__Disk *y)
 {
@@ -73,6 +74,13 @@ int model__disks_format_check(struct model_apply *a, const Gantry__Volume *v, co
 				     "volume '%s/%s' is a qcow2 image, which would have to grow in the volume group of "
 				     "pool '%s' while another host writes it: choose a pool that is a folder",
 				     v->pool, v->name, pool);
+	/* QEMU copies only between disks of the same size. */
+	if (pool_kind_has_devices(model_pool(a->m, pool)) && v->size_bytes % (EXTENT_MIB << 20))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "volume '%s/%s' would become larger in the volume group of pool '%s', which a "
+				     "migration cannot do: make its size a multiple of %d MiB first ('clusterctl vol "
+				     "resize')",
+				     v->pool, v->name, pool, EXTENT_MIB);
 	return 0;
 }
 

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cluster/firewall.h"
 #include "cluster/network_kind.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "lib/cleanup.h"
@@ -155,11 +156,24 @@ int model__peer_add(struct model_apply *a, const Gantry__CmdPeerAdd *c)
 	return 0;
 }
 
+static bool label_ok(const char *label)
+{
+	_cleanup_free_ char *word = str_printf("@%s", label);
+
+	return *label != '@' && !model_is(label, "all") && firewall_is_domains(word);
+}
+
 static int check_allowed(struct model_apply *a, const Gantry__CmdPeerAllow *c)
 {
-	if (c->n_pools > LIMIT_PEER_NAMES || c->n_networks > LIMIT_PEER_NAMES)
-		return model__refuse(a, STATUS(BAD_DATA), "peer '%s': at most %d pools and as many networks", c->name,
+	if (c->n_pools > LIMIT_PEER_NAMES || c->n_networks > LIMIT_PEER_NAMES || c->n_labels > LIMIT_PEER_NAMES)
+		return model__refuse(a, STATUS(BAD_DATA),
+				     "peer '%s': at most %d pools, and as many networks and labels", c->name,
 				     LIMIT_PEER_NAMES);
+	for (size_t i = 0; i < c->n_labels; i++)
+		if (!label_ok(c->labels[i]))
+			return model__refuse(a, STATUS(BAD_DATA),
+					     "peer '%s': '%.60s' is no label: write KEY=VALUE, or KEY for any value",
+					     c->name, c->labels[i]);
 	for (size_t i = 0; i < c->n_pools; i++)
 		if (!model_pool(a->m, c->pools[i]))
 			return model__refuse(a, STATUS(NO_SUCH), "no pool '%.200s'; see 'clusterctl pool list'",
@@ -191,6 +205,7 @@ int model__peer_allow(struct model_apply *a, const Gantry__CmdPeerAllow *c)
 	peer->allowed = true;
 	pb_strings_set(&peer->pools, &peer->n_pools, c->pools, c->n_pools);
 	pb_strings_set(&peer->networks, &peer->n_networks, c->networks, c->n_networks);
+	pb_strings_set(&peer->labels, &peer->n_labels, c->labels, c->n_labels);
 	model__event(a, INFO, "peer", c->name, "peer-allowed", "cluster %s may send domains here", c->name);
 	return 0;
 }

@@ -40,6 +40,8 @@ bool peer_answer_is_news(const struct model *m, const Gantry__CmdPeerAnswer *c);
 bool peer_ask_is_news(const struct model *m, const Gantry__Peer *peer, const Gantry__PeerAsk *ask);
 /* Returns what this cluster knows of the peer's migration. The caller owns it. */
 Gantry__PeerAnswer *peer_answer(const struct model *m, const Gantry__Peer *peer, const char *id);
+/* Returns the labels of the offer that the peer may not bring, as a text; empty: none. The caller owns it. */
+char *peer_labels_left(const Gantry__Peer *peer, const Gantry__PeerOffer *o);
 /* Returns the answer to a request that was refused with this text, without the names of this cluster's domains. The
  * caller owns it. */
 Gantry__PeerAnswer *peer_refusal(const struct model *m, const Gantry__PeerAsk *ask, const char *text);

@@ -6,12 +6,17 @@
 
 #include <cmocka.h>
 
+#include "cluster/firmware_store.h"
 #include "clusterd/core/manager/whatif.h"
+#include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/model_internal.h"
 #include "lib/cleanup.h"
 #include "tests/unit/peer_world.h"
 
 #define MIGRATE(options) "{'migrate_start': {'domain': 'web1', 'options': {'cluster': 'other'" options "}}}"
+#define ALLOW(labels)                                                                                                  \
+	"{'peer_allow': {'name': 'other', 'pools': ['vms'], 'networks': ['lan'], 'secret_hash': '" PEER_HASH           \
+	"', 'change': true, 'labels': [" labels "]}}"
 #define DB1 "00000000-0000-4000-8000-000000000002"
 #define TASK_ID 3 /* of the migration, in the source */
 
@@ -106,7 +111,15 @@ static void test_a_peer_gets_nothing_but_its_pools_and_networks(void **state)
 		{"{'spec': {'pci': ['0000:03:00.0']}}", "belongs to the hosts"},
 		{"{'spec': {'usb': ['dongle']}}", "devices"},
 		{"{'spec': {'held': [{'addresses': ['0000:03:00.0']}]}}", "devices of a host"},
-		{"{'spec': {'firmware': 'uefi'}}", "UEFI"},
+		{"{'spec': {'firmware': 'uefi', 'uefi_vars': '/etc/shadow'}}", "belongs to the hosts"},
+		{"{'spec': {'firmware': 'uefi', 'uefi_vars_of': '" DB1 "'}}", "belongs to the hosts"},
+		{"{'spec': {'firmware': 'uefi', 'tpm': true}}", "key of its TPM"},
+		{"{'spec': {'firmware': 'uefi', 'tpm': true, 'tpm_key': '00'}}", "its key has 1 bytes"},
+		{"{'labels': ['tier=a', 'tier=b']}", "labels of the offer"},
+		{"{'labels': ['tier=']}", "labels of the offer"},
+		{"{'labels': ['tier']}", "labels of the offer"},
+		{"{'labels': ['tier=a b']}", "is no label"},
+		{DISK("'pool': 'vms', 'volume': 'theirs', 'cdrom': true"), "has the ISO image"},
 		{"{'spec': {'machine': 'pc-q35-7.2,kernel=/etc/shadow'}}", "machine"},
 		{"{'spec': {'name': 'secret'}}", "exists already"},
 		{"{'spec': {'name': '../x'}}", "name"},
@@ -144,6 +157,7 @@ static void test_a_peer_gets_nothing_but_its_pools_and_networks(void **state)
 	fixture_ok(&p->south, "{'domain_create': {'spec': {'name': 'secret', 'uuid': "
 			      "'00000000-0000-4000-8000-000000000009', 'memory_bytes': 134217728, 'vcpus': 1, 'nics': "
 			      "[{'mac': '00:16:3e:00:00:09'}]}}}");
+	fixture_ok(&p->south, ALLOW("'tier'"));
 	fixture_ok(&p->north, MIGRATE(""));
 	real = due(p);
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -208,7 +222,6 @@ static void test_pools_and_networks_are_mapped(void **state)
 	struct pair *p = *state;
 	Gantry__PeerAsk *ask;
 
-	fixture_refused(&p->north, STATUS(CONSTRAINT), "one channel only", MIGRATE(", 'channels': 2"));
 	fixture_refused(&p->north, STATUS(BAD_DATA), "names no pool", MIGRATE(", 'pools': ['vms=']"));
 	fixture_ok(&p->north, MIGRATE(", 'pools': ['vms=fast', 'slow'], 'networks': ['la=x', 'office']"));
 	ask = due(p);
@@ -217,14 +230,140 @@ static void test_pools_and_networks_are_mapped(void **state)
 	gantry__peer_ask__free_unpacked(ask, NULL);
 }
 
-static void test_a_domain_does_not_leave_its_firewall_unasked(void **state)
+/* Sends the offer of the source's last task, with these changes. refusal: NULL if it must be accepted. */
+static void assert_offer(struct pair *p, const char *changes, const char *refusal)
+{
+	Gantry__PeerAsk *real = peer_ask_due(&p->north.m, model_task(&p->north.m, p->north.m.state->next_task_id - 1));
+	Gantry__PeerAsk *ask = changes ? changed(real, changes) : pb_clone(real);
+	Gantry__PeerAnswer *said = peer_take(&p->south, ask);
+
+	if (said->state != (refusal ? PEER_STATE(REFUSED) : PEER_STATE(PREPARING)) ||
+	    !strstr(said->reason, refusal ?: ""))
+		fail_msg("state %d: %s", said->state, said->reason);
+	gantry__peer_answer__free_unpacked(said, NULL);
+	gantry__peer_ask__free_unpacked(ask, NULL);
+	gantry__peer_ask__free_unpacked(real, NULL);
+}
+
+static void test_a_domain_keeps_only_the_allowed_labels(void **state)
+{
+	struct pair *p = *state;
+	const Gantry__Domain *d;
+
+	fixture_refused(&p->south, STATUS(BAD_DATA), "is no label", ALLOW("'@tier'"));
+	fixture_refused(&p->south, STATUS(BAD_DATA), "is no label", ALLOW("''"));
+	fixture_ok(&p->south, ALLOW("'tier', 'team=a', 'zone=a', 'note'"));
+	fixture_ok(&p->north, "{'label_set': {'domain': 'web1', 'labels': ['tier=web', 'tiers=x', 'team=admins', "
+			      "'zone=a', 'note=\\u001b[2J']}}");
+	fixture_ok(&p->north, MIGRATE(""));
+	assert_offer(p, NULL, NULL);
+	d = model_domain(&p->south.m, "web1");
+	assert_int_equal(d->n_labels, 2);
+	assert_string_equal(d->labels[0], "tier=web");
+	assert_string_equal(d->labels[1], "zone=a");
+}
+
+static void protect(struct fixture *f, const char *set)
+{
+	fixture_okf(f, "{'firewall_add': {'set': '%s', 'rule': {'protocol': 'any', 'peer': '10.0.0.0/8'}}}", set);
+	fixture_okf(f, "{'firewall_use': {'set': '%s', 'who': ['@tier=web']}}", set);
+}
+
+static void test_a_domain_arrives_only_under_its_rule_sets(void **state)
 {
 	struct pair *p = *state;
 
-	fixture_ok(&p->north, "{'firewall_add': {'set': 'web', 'rule': {'protocol': 'any', 'peer': '10.0.0.0/8'}}}");
-	fixture_ok(&p->north, "{'firewall_use': {'set': 'web', 'who': ['web1']}}");
-	fixture_refused(&p->north, STATUS(CONSTRAINT), "rule set 'web'", MIGRATE(""));
+	protect(&p->north, "web");
+	fixture_ok(&p->north, "{'label_set': {'domain': 'web1', 'labels': ['tier=web']}}");
+	fixture_ok(&p->north, MIGRATE(""));
+	fixture_ok(&p->south, ALLOW("'tier'"));
+	protect(&p->south, "another");
+	assert_offer(p, NULL, "no rule set 'web'");
+	protect(&p->south, "web");
+	fixture_ok(&p->south, ALLOW("'tier=db'"));
+	assert_offer(p, NULL, "no rule set 'web'");
+	fixture_ok(&p->south, ALLOW("'tier=web'"));
+	assert_offer(p, NULL, NULL);
+}
+
+static void test_a_domain_leaves_its_firewall_if_asked(void **state)
+{
+	struct pair *p = *state;
+
+	protect(&p->north, "web");
+	fixture_ok(&p->north, "{'label_set': {'domain': 'web1', 'labels': ['tier=web']}}");
 	fixture_ok(&p->north, MIGRATE(", 'without_firewall': true"));
+	assert_offer(p, NULL, NULL);
+}
+
+static void add_volume(struct fixture *f, const char *pool, const char *name)
+{
+	fixture_okf(f,
+		    "{'volume_create': {'volume': {'pool': '%s', 'name': '%s', 'size_bytes': 1048576, 'format': 'raw', "
+		    "'host': 'hostA'}}}",
+		    pool, name);
+	fixture_okf(f, "{'volume_report': {'pool': '%s', 'name': '%s', 'host': 'hostA', 'task_id': %d, 'ok': true}}",
+		    pool, name, (int)f->m.state->next_task_id - 1);
+}
+
+#define WITH_ISO(name, bytes)                                                                                          \
+	"{'disk_bytes': [1048576, " bytes                                                                              \
+	"], 'spec': {'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'web1', 'format': 'raw'}, "                   \
+	"{'vdev': 'hdc', 'pool': 'fast', 'volume': '" name "', 'cdrom': true}]}}"
+
+static void test_a_drive_gets_only_an_iso_image_of_an_allowed_pool(void **state)
+{
+	struct pair *p = *state;
+	const Gantry__Disk *drive;
+
+	add_volume(&p->south, "vms", "theirs");
+	add_volume(&p->south, "vms", "a.iso");
+	add_volume(&p->south, "fast", "a.iso");
+	add_volume(&p->south, "fast", "b.iso");
+	fixture_ok(&p->north, MIGRATE(""));
+	assert_offer(p, WITH_ISO("theirs", "1048576"), "cd-eject web1 hdc");
+	assert_offer(p, WITH_ISO("b.iso", "1048576"), "cd-eject web1 hdc");
+	assert_offer(p, WITH_ISO("a.iso", "2097152"), "cd-eject web1 hdc");
+	assert_offer(p, WITH_ISO("a.iso", "1048576"), NULL);
+	drive = model_domain(&p->south.m, "web1")->spec->disks[1];
+	assert_string_equal(drive->pool, "vms");
+	assert_true(drive->readonly);
+	fixture_ok(&p->south, "{'peer_delete': {'name': 'other'}}");
+	assert_int_equal(model_volume(&p->south.m, "vms", "a.iso")->state, VOL(READY));
+}
+
+static void test_a_volume_group_takes_only_whole_extents(void **state)
+{
+	struct pair *p = *state;
+
+	model_pool(&p->south.m, "vms")->type = GANTRY__POOL_TYPE__POOL_TYPE_LVM_SHARED;
+	fixture_ok(&p->north, MIGRATE(""));
+	assert_offer(p, DISK("'pool': 'vms', 'volume': 'web1', 'format': 'raw'"), "multiple of 4 MiB");
+}
+
+/* It has come from a third cluster, with two keys, and it is a clone with a template of its own. */
+static void test_an_offer_has_neither_the_key_of_the_store_nor_files_of_the_source(void **state)
+{
+	struct pair *p = *state;
+	Gantry__DomainSpec *spec = model_domain(&p->north.m, "web1")->spec;
+	const Gantry__DomainSpec *arrived;
+
+	pb_set_string(&spec->firmware, "uefi");
+	pb_set_string(&spec->uefi_vars, "/srv/own.fd");
+	pb_set_string(&spec->uefi_vars_of, DB1);
+	spec->tpm = true;
+	pb_set_bytes(&spec->tpm_key, "the key of the store: 32 bytes.." HEX32, 64);
+	fixture_ok(&p->north, MIGRATE(""));
+	assert_offer(p, NULL, NULL);
+	arrived = model_domain(&p->south.m, "web1")->spec;
+	assert_int_equal(arrived->tpm_key.len, 32);
+	assert_memory_equal(arrived->tpm_key.data, HEX32, 32);
+	assert_string_equal(arrived->uefi_vars, FIRMWARE_VARS_TEMPLATE);
+
+	fixture_ok(&p->south, "{'peer_delete': {'name': 'other'}}");
+	assert_int_equal(model_image_named(&p->south.m, "vms/" WEB1 ".uefi")->state, IMAGE(REMOVING));
+	fixture_ok(&p->south, ALLOW(""));
+	assert_offer(p, NULL, "UEFI variables of its last stay");
 }
 
 static void test_a_peer_cannot_take_what_was_not_released(void **state)
@@ -275,7 +414,12 @@ int main(void)
 		TEST(test_deleting_a_peer_ends_what_it_sends),
 		TEST(test_a_failure_is_predicted_while_a_domain_arrives),
 		TEST(test_pools_and_networks_are_mapped),
-		TEST(test_a_domain_does_not_leave_its_firewall_unasked),
+		TEST(test_a_domain_keeps_only_the_allowed_labels),
+		TEST(test_a_domain_arrives_only_under_its_rule_sets),
+		TEST(test_a_domain_leaves_its_firewall_if_asked),
+		TEST(test_a_drive_gets_only_an_iso_image_of_an_allowed_pool),
+		TEST(test_a_volume_group_takes_only_whole_extents),
+		TEST(test_an_offer_has_neither_the_key_of_the_store_nor_files_of_the_source),
 		TEST(test_a_peer_cannot_take_what_was_not_released),
 		TEST(test_a_peer_without_a_record_decides_nothing),
 		TEST(test_a_backup_of_the_cluster_keeps_the_doubt),
