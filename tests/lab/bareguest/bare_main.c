@@ -75,6 +75,7 @@ static void options_read(const char *line)
 		.address = option_address(line, "gw.ip=", 0),
 		.observer = option_address(line, "gw.observer=", OBSERVER),
 		.observer_port = option_number(line, "gw.port=", 1, 7900),
+		.ipv6 = option_number(line, "gw.ipv6=", 0, 0),
 		.memory_mb = option_number(line, "gw.mb=", 1, 16),
 		.rate_mb = option_number(line, "gw.rate=", 0, 1),
 		.touch_mb = option_number(line, "gw.touch=", 0, 0),

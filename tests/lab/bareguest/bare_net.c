@@ -1,14 +1,16 @@
-/* The bare guest's ticks: Ethernet, ARP (RFC 826), IPv4 and UDP, as far as one datagram to one observer needs them. See
+/* The bare guest's ticks: Ethernet, ARP (RFC 826), IP and UDP, as far as one datagram to one observer needs them. See
  * bareguest.h. */
 #include "tests/lab/bareguest/bareguest.h"
 #include "tests/lab/guest/guest_tick.h"
 
 #define TYPE_IP 0x0008 /* all numbers here are in the order of the network */
+#define TYPE_IPV6 0xdd86
 #define TYPE_ARP 0x0608
 #define ARP_ETHERNET 0x0100
 #define ARP_SIZES 0x0406
 #define ARP_REQUEST 0x0100
 #define ARP_REPLY 0x0200
+#define LINK_LOCAL 0x80fe
 #define IP_HOPS 64
 #define IP_UDP 17
 #define ASK_EVERY_MS 100u
@@ -38,6 +40,15 @@ struct tick_frame {
 	struct guest_tick tick;
 } __attribute__((packed));
 
+struct ipv6_frame {
+	struct ethernet ethernet;
+	uint32_t version;
+	uint16_t length;
+	uint8_t protocol, hops;
+	uint32_t from_address[4], to_address[4];
+	uint16_t from_port, to_port, udp_length, udp_checksum;
+} __attribute__((packed));
+
 static struct tick_frame frame; /* complete but for the tick once the observer has answered */
 static struct arp_frame request;
 static bool observer_found;
@@ -47,13 +58,11 @@ static uint16_t swap(unsigned value)
 	return __builtin_bswap16((uint16_t)value);
 }
 
-/* RFC 1071, over the 20 bytes of the IP header. */
-static uint16_t ip_checksum(const uint8_t *header)
+/* RFC 1071. sum: of the words that are not among the bytes. */
+static uint16_t checksum(const uint8_t *bytes, unsigned n, uint32_t sum)
 {
-	uint32_t sum = 0;
-
-	for (unsigned i = 0; i < 20; i += 2)
-		sum += header[i] | (uint32_t)header[i + 1] << 8;
+	for (unsigned i = 0; i < n; i += 2)
+		sum += bytes[i] | (uint32_t)bytes[i + 1] << 8;
 	sum = (sum & 0xffff) + (sum >> 16);
 	return (uint16_t) ~(sum + (sum >> 16));
 }
@@ -82,7 +91,7 @@ bool net_start(void)
 				    .from_port = swap(options->observer_port),
 				    .to_port = swap(options->observer_port),
 				    .udp_length = swap(sizeof(frame.tick) + 8)};
-	frame.checksum = ip_checksum(&frame.version);
+	frame.checksum = checksum(&frame.version, 20, 0);
 	__builtin_memset(request.ethernet.to, 0xff, 6);
 	__builtin_memcpy(request.ethernet.from, mac, 6);
 	__builtin_memcpy(request.from, mac, 6);
@@ -109,6 +118,26 @@ static void observer_find(void)
 	}
 }
 
+static void send_ipv6(void)
+{
+	static struct ipv6_frame six;
+
+	six = (struct ipv6_frame){.ethernet = frame.ethernet,
+				  .version = 0x60,
+				  .length = swap(8),
+				  .protocol = IP_UDP,
+				  .hops = IP_HOPS,
+				  .from_address = {LINK_LOCAL, 0, 0, frame.from_address},
+				  .to_address = {LINK_LOCAL, 0, 0, frame.to_address},
+				  .from_port = frame.from_port,
+				  .to_port = frame.to_port,
+				  .udp_length = swap(8)};
+	six.ethernet.type = TYPE_IPV6;
+	/* Over both addresses and the UDP header. */
+	six.udp_checksum = checksum(&six.hops + 1, 40, (uint32_t)six.length + swap(IP_UDP));
+	virtio_net_send(&six, sizeof(six));
+}
+
 /* Once every tick_ms, in the interrupt. */
 void net_tick(void)
 {
@@ -122,4 +151,6 @@ void net_tick(void)
 					 .verify_errors = guest.verify_errors,
 					 .monotonic_ns = machine_clock_ns()};
 	virtio_net_send(&frame, sizeof(frame));
+	if (guest.options.ipv6)
+		send_ipv6();
 }

@@ -19,6 +19,7 @@ struct bare_options {
 	uint32_t address; /* 0: silent */
 	uint32_t observer;
 	unsigned observer_port;
+	bool ipv6; /* each tick is followed by an empty datagram over IPv6 */
 	unsigned memory_mb;
 	unsigned rate_mb;  /* rewritten per second */
 	unsigned touch_mb; /* dirtied per second by one word a page */

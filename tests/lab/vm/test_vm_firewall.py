@@ -13,6 +13,9 @@ pytestmark = pytest.mark.long
 
 HOST = "hostA"
 SUBNET = "10.90.0"  # the host is .1, the guest .5
+# The bare guest derives these from those. A card in a routed network may use only link-local IPv6 addresses.
+HOST6, GUEST6 = "fe80::a5a:1", "fe80::a5a:5"
+MAC = "00:16:3e:90:00:05"
 
 
 @pytest.fixture(scope="module")
@@ -28,27 +31,47 @@ def shell(cluster, script):
 
 
 def assert_firewall_holds(cluster, kind, link=None, card=""):
-    """The guest and its host send to each other. link: gets the host's address."""
+    """The guest and its host send to each other, by IPv4 and IPv6. link: gets the host's addresses; None: the bridge
+    of the network, which has the IPv4 address already."""
 
     def heard():
-        return int(dict(zip(*map(str.split, shell(cluster, "grep ^Udp: /proc/net/snmp").splitlines())))["NoPorts"])
+        four = dict(zip(*map(str.split, shell(cluster, "grep ^Udp: /proc/net/snmp").splitlines())))["NoPorts"]
+        return int(four), int(shell(cluster, "grep ^Udp6NoPorts /proc/net/snmp6").split()[1])
+
+    def knock():
+        shell(cluster, f"for to in {SUBNET}.5 {GUEST6}%{link6}; do echo >/dev/udp/$to/9 || true; done")
 
     def refused():
-        shell(cluster, f"echo >/dev/udp/{SUBNET}.5/9 || true")
-        return {(flow["direction"], flow["service"]) for flow in cluster.json("fw", "log")["flows"]}
+        knock()
+        flows = cluster.json("fw", "log")["flows"]
+        return {(flow["direction"], flow["service"], flow.get("peer_ip")) for flow in flows}
+
+    def let_in():
+        knock()
+        return int(cluster.json("fw", "show", "jail")["sets"][0]["rules"][-1].get("connections", 0))
 
     cluster.ctl("net", "add", "lan", kind)
     wait_until("the host has it", lambda: any(h["ok"] for h in cluster.json("net", "show", "lan")["hosts"]), 60, 1)
     if link:
         shell(cluster, f"ip addr add {SUBNET}.1/24 dev {link}; ip link set {link} up")
+    link6 = link or f"gnet{cluster.json('net', 'show', 'lan')['number']}"
+    shell(cluster, f"echo 0 >/proc/sys/net/ipv6/conf/{link6}/disable_ipv6; ip addr add {HOST6}/64 dev {link6} nodad")
+    # The guest does not answer neighbour discovery.
+    shell(cluster, f"ip neigh replace {GUEST6} lladdr {MAC} dev {link6}")
     cluster.ctl("fw", "add", "jail", "out", "none")
     cluster.ctl("fw", "use", "jail", "--for", "@all")
-    before = heard()
-    run_guest(cluster, HOST, f"bridge=lan{card}", f"{SUBNET}.5", f"{SUBNET}.1")
-    wait_until("both directions are refused", lambda: {("out", "udp/7900"), ("in", "udp/9")} <= refused(), 120, 1)
-    assert heard() == before
+    four, six = heard()
+    run_guest(cluster, HOST, f"bridge=lan,mac={MAC}{card}", f"{SUBNET}.5", f"{SUBNET}.1", "gw.ipv6=1")
+    tried = {(*way, host) for way in (("out", "udp/7900"), ("in", "udp/9")) for host in (f"{SUBNET}.1", HOST6)}
+    wait_until("both directions are refused", lambda: tried <= refused(), 120, 1)
+    assert heard() == (four, six)
     cluster.ctl("fw", "add", "jail", "out", "udp", "to", f"{SUBNET}.1")
-    wait_until("the rule lets it through", lambda: heard() > before, 60, 1)
+    wait_until("the rule lets IPv4 through", lambda: heard()[0] > four, 60, 1)
+    assert heard()[1] == six
+    cluster.ctl("fw", "add", "jail", "out", "udp", "to", HOST6)
+    wait_until("the rule lets IPv6 through", lambda: heard()[1] > six, 60, 1)
+    cluster.ctl("fw", "add", "jail", "in", "udp/9", "from", HOST6)
+    wait_until("the rule lets IPv6 in", let_in, 60, 1)
     end_guest(cluster)
     cluster.ctl("fw", "delete", "jail", "--force")
     if link:

@@ -12,9 +12,10 @@ from labkit.io_guest import configure_host, vhost_threads
 HERE, THERE = "hostA", "hostB"
 
 
-def run_guest(cluster, host, vif, address, observer):
+def run_guest(cluster, host, vif, address, observer, extra=""):
     """It speaks to its observer alone."""
-    options = {"memory": 64, "mb": 4, "rate": 1, "disk": False, "bare": True, "extra": f"gw.observer={observer}"}
+    extra = f"gw.observer={observer} {extra}"
+    options = {"memory": 64, "mb": 4, "rate": 1, "disk": False, "bare": True, "extra": extra}
     config = cluster.guest_config("speaks", address, more=[f"vif = ['{vif}']"], **options)
     cluster.put_file(host, "/run/speaks.cfg", config)
     cluster.ctl("create", "/run/speaks.cfg", "--host", host, host=host, timeout=120)
