@@ -74,7 +74,7 @@ def test_there_and_back(cluster, guest):
     assert place(cluster, guest) == ("hostB", "fast", guest)
     is_sound(cluster, guest, began)
     only_its_own_is_left(cluster, guest)
-    # The pool of that name is another folder on each host. QEMU must serve the disks while it waits on several channels.
+    # The pool of that name is another folder on each host. Several channels must not stall the disks.
     cluster.ctl("migrate", guest, "hostA", "--storage", "fast", "--channels", "2")
     assert place(cluster, guest) == ("hostA", "fast", f"{guest}.1")
     is_sound(cluster, guest, began)
