@@ -147,7 +147,7 @@ struct update {
 	const struct corosync_conf *conf;
 	struct buf *out;
 	bool has_nodelist, has_quorum, has_device, has_two_node, has_timeout, has_sync_timeout;
-	bool kept[LIMIT_HOSTS];
+	bool kept[LIMIT_MEMBERS];
 	struct buf node; /* section of a node, held back until its end shows whether it stays */
 	struct corosync_conf_node seen;
 	char name[256], address[256];
@@ -279,7 +279,7 @@ int corosync_conf_update(const struct corosync_conf *c, const char *old, struct 
 	struct update u = {.conf = c, .out = out};
 	struct corosync_conf_reader r = {.at = old};
 
-	if (!nodes_are_valid(c) || c->n_nodes > LIMIT_HOSTS || !scan(&u, old))
+	if (!nodes_are_valid(c) || c->n_nodes > LIMIT_MEMBERS || !scan(&u, old))
 		return -EINVAL;
 	while (corosync_conf_next(&r))
 		update_line(&u, &r);

@@ -27,7 +27,9 @@
 #define LIMIT_CLOG_COMMAND_BYTES (512u << 10) /* one command */
 #define LIMIT_CLOG_PENDING 4096		      /* proposals of this node that are not committed yet */
 #define LIMIT_CLOG_KEPT_ENTRIES 20000	      /* entries that are kept after a snapshot */
-#define LIMIT_HOSTS 32
+#define LIMIT_HOSTS 1000		      /* in the model */
+#define LIMIT_MEMBERS 32      /* hosts that run corosync and keep the log: so far, every host that joins */
+#define LIMIT_HOST_REASONS 32 /* hosts whose reasons against a domain one text lists; the others are counted */
 #define LIMIT_CLUSTER_STATE_BYTES (256u << 20) /* file of `cluster export --state` */
 #define LIMIT_CLUSTER_FILE_BYTES (1u << 20)    /* file of `cluster apply` */
 #define LIMIT_USERS 1024		       /* users, and also roles */
@@ -36,7 +38,7 @@
 #define LIMIT_GRANTS 256		       /* per user */
 #define LIMIT_RULES 256			       /* rules for domains and hosts */
 #define LIMIT_BALANCE_NEVER 64		       /* domains and labels that balancing ignores */
-#define LIMIT_DOMAINS 16384
+#define LIMIT_DOMAINS 20000
 #define LIMIT_DOMAINS_0_1 4096 /* while the cluster has a host of release 0.1 */
 #define LIMIT_VOLUMES 65536
 #define LIMIT_VOLUMES_0_1 16384

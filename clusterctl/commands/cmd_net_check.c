@@ -73,8 +73,8 @@ static int check(struct invocation *inv, const Gantry__ClusterModel *s, const Ga
 		 struct findings *found)
 {
 	Gantry__NetworkCheck *body = PB_NEW(Gantry__NetworkCheck, gantry__network_check__init);
-	struct network_said said[LIMIT_HOSTS] = {0};
-	struct asked asked[LIMIT_HOSTS] = {0};
+	struct network_said *said = mem_alloc(s->n_hosts * sizeof(*said));
+	struct asked *asked = mem_alloc(s->n_hosts * sizeof(*asked));
 	uint8_t run[8];
 	size_t n = 0;
 	int rc = getrandom(run, sizeof(run), 0) == sizeof(run)
@@ -84,7 +84,7 @@ static int check(struct invocation *inv, const Gantry__ClusterModel *s, const Ga
 	pb_set_bytes(&body->run, run, sizeof(run));
 	pb_set_string(&body->network, network ? network->name : NULL);
 	list_addresses(s, network, body);
-	for (size_t i = 0; rc == 0 && i < s->n_hosts && n < LIMIT_HOSTS; i++) {
+	for (size_t i = 0; rc == 0 && i < s->n_hosts; i++) {
 		if (s->hosts[i]->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE)
 			continue;
 		said[n].host = s->hosts[i];
@@ -100,6 +100,8 @@ static int check(struct invocation *inv, const Gantry__ClusterModel *s, const Ga
 			gantry__ctl_message__free_unpacked(asked[i].answer, NULL);
 		ctl_client_free(asked[i].client);
 	}
+	free(said);
+	free(asked);
 	gantry__network_check__free_unpacked(body, NULL);
 	return rc;
 }

@@ -5,7 +5,7 @@ clusterd_core_sources = files(
   # model
   'model/goals_sent.c', 'model/level.c', 'model/model.c', 'model/model_apply.c', 'model/model_check_state.c',
   'model/model_commands.c', 'model/model_goals.c', 'model/model_index.c', 'model/model_reason.c',
-  'model/model_report.c',
+  'model/marks.c', 'model/model_report.c',
   'model/model_requests.c', 'model/tasks.c',
   'model/access/access.c', 'model/access/access_commands.c', 'model/access/access_parts.c',
   'model/access/access_questions.c', 'model/access/model_access.c',
@@ -48,7 +48,7 @@ clusterd_core_sources = files(
   'manager/notice_text.c', 'manager/notices.c',
   'manager/firewall_flows.c', 'manager/firewall_status.c', 'manager/firewall_test.c',
   'manager/planner.c', 'manager/planner_constraints.c', 'manager/planner_devices.c',
-  'manager/planner_moves.c', 'manager/whatif.c',
+  'manager/planner_moves.c', 'manager/planner_snapshot.c', 'manager/whatif.c',
   # member
   'member/node.c', 'member/node_agent.c', 'member/node_audit.c', 'member/node_choose.c', 'member/node_lead.c',
   'member/node_level.c', 'member/node_place.c', 'member/node_propose.c', 'member/node_recover.c', 'member/node_ring.c',

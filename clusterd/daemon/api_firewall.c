@@ -39,7 +39,7 @@ struct api_firewall {
 	struct firewall_flows *flows;	 /* or this */
 	char **notes;
 	size_t n_notes, n_hosts;
-	struct asked_host hosts[LIMIT_HOSTS];
+	struct asked_host *hosts;
 	uv_timer_t timer;
 	unsigned handles; /* the timer and the open connections */
 };
@@ -56,6 +56,7 @@ static void release(struct api_firewall *q)
 		free(q->hosts[i].name);
 		gantry__agent_message__free_unpacked(q->hosts[i].page, NULL);
 	}
+	free(q->hosts);
 	while (q->n_notes)
 		free(q->notes[--q->n_notes]);
 	free(q->notes);
@@ -281,9 +282,10 @@ static struct api_firewall *ask_hosts(struct api_client *client, uint64_t id)
 	uv_timer_init(q->api->loop, &q->timer);
 	q->timer.data = q;
 	q->handles = 1;
+	q->hosts = mem_alloc(m->state->n_hosts * sizeof(*q->hosts));
 	q->api->pending++;
 	client->firewall = q;
-	for (size_t i = 0; m->state->n_firewall_sets && i < m->state->n_hosts && i < LIMIT_HOSTS; i++)
+	for (size_t i = 0; m->state->n_firewall_sets && i < m->state->n_hosts; i++)
 		if (m->state->hosts[i]->mode != GANTRY__HOST_MODE__HOST_MODE_ASLEEP)
 			ask_host(q, m->state->hosts[i]);
 	if (!m->state->n_firewall_sets)

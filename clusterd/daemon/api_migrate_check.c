@@ -318,7 +318,7 @@ static bool choose_destination(const struct model *m, const Gantry__Domain *d, G
 			       struct migration_findings *findings)
 {
 	struct buf why = {0};
-	struct planner *p = planner_new(m, 0);
+	struct planner *p = planner_new(m);
 	const Gantry__Host *h = planner_destination(p, d, "", &why);
 
 	if (h)
@@ -338,7 +338,7 @@ static void check_rules(const struct model *m, const Gantry__Domain *d, const ch
 
 	if (!h || !m->state->n_rules || model_level(m) < LEVEL_0_2)
 		return;
-	p = planner_new(m, 0);
+	p = planner_new(m);
 	if (!planner_rule_against(p, d, h, &why))
 		migration_check_add(findings, "rules", OK, STATUS(OK), "no rule keeps it from %s", h->name);
 	else if (forced)

@@ -24,7 +24,7 @@ static size_t members_now(struct api *api, uint32_t *ret)
 	Gantry__CtlStatus *status = api->ops.status(api->data);
 	size_t n = 0;
 
-	for (size_t i = 0; i < status->n_members && n < LIMIT_HOSTS; i++)
+	for (size_t i = 0; i < status->n_members && n < LIMIT_MEMBERS; i++)
 		if (status->members[i]->member)
 			ret[n++] = status->members[i]->node_id;
 	gantry__ctl_status__free_unpacked(status, NULL);
@@ -88,7 +88,7 @@ void api__on_model(struct api_client *client, uint64_t id, const Gantry__CtlMode
 	struct api *api = client->api;
 	const struct soft_state *soft = api->ops.soft(api->data);
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
-	uint32_t members[LIMIT_HOSTS];
+	uint32_t members[LIMIT_MEMBERS];
 	Gantry__CtlModel *body;
 
 	if (!check_request(client, id, request))

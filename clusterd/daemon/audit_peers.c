@@ -43,7 +43,7 @@ struct audit_peers {
 	uv_timer_t tick;
 	/* for the next round */
 	struct waiter *waiters;
-	uint32_t news[LIMIT_HOSTS]; /* node ids */
+	uint32_t news[LIMIT_MEMBERS]; /* node ids */
 	size_t n_news;
 	uint64_t all_ms; /* when all hosts are asked */
 	uint64_t announced;
@@ -56,7 +56,7 @@ struct audit_peers {
 	char **answered;
 	size_t n_answered;
 	struct tls_context *tls;
-	struct fetch fetches[LIMIT_HOSTS];
+	struct fetch fetches[LIMIT_MEMBERS];
 	size_t n_fetches, n_open;
 	struct fetch *copying; /* only one host at a time sends a long history, which the others have, too */
 	Gantry__AuditVerified *found, *last;
@@ -284,7 +284,7 @@ static void begin_round(struct audit_peers *p, bool all)
 		p->all_ms = uv_now(p->loop) + ALL_MS;
 	p->found = PB_NEW(Gantry__AuditVerified, gantry__audit_verified__init);
 	p->n_open = 1;
-	for (size_t i = 0; i < s->n_hosts && p->n_fetches < LIMIT_HOSTS; i++)
+	for (size_t i = 0; i < s->n_hosts && p->n_fetches < LIMIT_MEMBERS; i++)
 		if (strcmp(s->hosts[i]->name, cluster_node_host(p->node)) != 0 &&
 		    (all || has_news(p, s->hosts[i]->node_id)))
 			begin_fetch(p, s->hosts[i]);
@@ -343,7 +343,7 @@ static void on_gossip(void *data, uint32_t sender, uint32_t kind, const uint8_t 
 	struct audit_peers *p = data;
 
 	if (kind != SOFT_KIND_AUDIT_LOG || sender == cluster_node_id(p->node) || has_news(p, sender) ||
-	    p->n_news == LIMIT_HOSTS)
+	    p->n_news == LIMIT_MEMBERS)
 		return;
 	p->news[p->n_news++] = sender;
 	go_on(p);

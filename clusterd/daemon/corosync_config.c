@@ -101,11 +101,11 @@ const struct corosync_seen_node *corosync_seen_find(const struct corosync_seen *
 
 int corosync_config_render(const struct model *m, const char *old, struct buf *out, struct err *err)
 {
-	struct corosync_conf_node nodes[LIMIT_HOSTS];
+	struct corosync_conf_node nodes[LIMIT_MEMBERS];
 	struct corosync_conf conf = {.cluster_name = m->state->cluster_name, .nodes = nodes};
 	int rc;
 
-	for (size_t i = 0; i < m->state->n_hosts && i < LIMIT_HOSTS; i++) {
+	for (size_t i = 0; i < m->state->n_hosts && i < LIMIT_MEMBERS; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
 		/* The host was given up in a recovery: its corosync must not join the ring with the outdated log. */

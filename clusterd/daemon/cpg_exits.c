@@ -15,7 +15,7 @@ static void forget_old(struct cpg_exits *e, uint64_t now_ms)
 void cpg_exits_process(struct cpg_exits *e, uint32_t node, uint64_t now_ms)
 {
 	forget_old(e, now_ms);
-	if (e->n == LIMIT_HOSTS)
+	if (e->n == LIMIT_MEMBERS)
 		return;
 	e->list[e->n].node = node;
 	e->list[e->n++].ms = now_ms;

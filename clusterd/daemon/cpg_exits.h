@@ -20,11 +20,12 @@ struct cpg_exits {
 	struct {
 		uint32_t node;
 		uint64_t ms;
-	} list[LIMIT_HOSTS];
+	} list[LIMIT_MEMBERS];
 	size_t n;
 };
 
 /* Call this when the group's process on this node has ended, but the node was not lost. */
 void cpg_exits_process(struct cpg_exits *e, uint32_t node, uint64_t now_ms);
-/* Call this for each new ring. Returns the nodes that have left it in an orderly way; ret has room for LIMIT_HOSTS. */
+/* Call this for each new ring. Returns the nodes that have left it in an orderly way; ret has room for LIMIT_MEMBERS.
+ */
 size_t cpg_exits_ring(struct cpg_exits *e, const uint32_t *members, size_t n, uint64_t now_ms, uint32_t *ret);

@@ -145,7 +145,7 @@ static void deliver_ring(cpg_handle_t handle, struct cpg_ring_id ring, uint32_t 
 {
 	struct cpg_link_ring now = {.node = ring.nodeid, .seq = ring.seq, .members = members, .n_members = n_members};
 	struct cpg_link *link = NULL;
-	uint32_t ended[LIMIT_HOSTS];
+	uint32_t ended[LIMIT_MEMBERS];
 
 	if (cpg_context_get(handle, (void **)&link) != CS_OK || !link)
 		return;

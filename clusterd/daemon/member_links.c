@@ -35,7 +35,7 @@ struct member_links {
 	struct {
 		uint32_t node_id;
 		uint64_t not_before_ms;
-	} waits[LIMIT_HOSTS];
+	} waits[LIMIT_MEMBERS];
 	size_t n_waits;
 	uv_idle_t turn_end; /* end of a loop iteration */
 	bool closing;
@@ -68,7 +68,7 @@ static void wait_for(struct member_links *links, uint32_t node_id, uint64_t ms)
 
 	while (i < links->n_waits && links->waits[i].node_id != node_id)
 		i++;
-	if (i == LIMIT_HOSTS)
+	if (i == LIMIT_MEMBERS)
 		return;
 	if (i == links->n_waits)
 		links->n_waits++;

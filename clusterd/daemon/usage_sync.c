@@ -44,7 +44,7 @@ struct usage_sync {
 	uv_loop_t *loop;
 	struct cluster_node *node;
 	struct usage_store *store;
-	struct peer peers[LIMIT_HOSTS];
+	struct peer peers[LIMIT_MEMBERS];
 	size_t n_peers;
 	uint64_t losses;
 	struct pull pull;
@@ -315,10 +315,10 @@ void usage_sync_follow_members(struct usage_sync *sync)
 	struct clog_status st = members_of(sync);
 	bool lost = sync->losses != usage_store_losses(sync->store);
 	uint64_t retry_ms = uv_now(sync->loop) + RETRY_MS;
-	struct peer peers[LIMIT_HOSTS];
+	struct peer peers[LIMIT_MEMBERS];
 	size_t n = 0;
 
-	for (size_t i = 0; i < st.n_members && n < LIMIT_HOSTS; i++) {
+	for (size_t i = 0; i < st.n_members && n < LIMIT_MEMBERS; i++) {
 		const struct peer *known = find_peer(sync, st.members[i]);
 
 		if (st.members[i] != cluster_node_id(sync->node))

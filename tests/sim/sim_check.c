@@ -411,6 +411,9 @@ void check_goals(struct sim *s, const struct sim_host *h)
 	if (index % turns == h->id % turns && !node_goals_are_right(host_node(h)))
 		sim_violation(s, "goals", "%s: the agent has other goals than the model gives as of command %lu",
 			      h->name, index);
+	if (index % (1 + s->o.domains / 4) == 0 && !node_manager_is_right(host_node(h)))
+		sim_violation(s, "state", "%s: the manager has other hosts or domains than the model as of command %lu",
+			      h->name, index);
 }
 
 /* ---- agreement ------------------------------------------------------------------------------ */

@@ -60,7 +60,7 @@ static inline bool fixture_choose(struct fixture *f, Gantry__Command *c)
 					  ? model_domain(&f->m, c->migrate_start->domain)
 					  : NULL;
 	bool leaves = d && c->migrate_start->options && *c->migrate_start->options->cluster;
-	struct planner *planner = d ? planner_new(&f->m, 0) : NULL;
+	struct planner *planner = d ? planner_new(&f->m) : NULL;
 	struct buf refusal = {0};
 	bool found = !d || leaves || planner_complete(planner, d, c->migrate_start, &refusal);
 

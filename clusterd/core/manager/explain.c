@@ -33,7 +33,7 @@ static void add_breaches(const struct model *m, struct sched *s, Gantry__CtlPlan
 
 static void add_results(const struct model *m, struct sched *s, size_t domain, Gantry__CtlPlanned *planned)
 {
-	struct sched_result verdicts[LIMIT_HOSTS];
+	_cleanup_free_ struct sched_result *verdicts = mem_alloc(m->state->n_hosts * sizeof(*verdicts));
 
 	pb_set_string(&planned->host, host_at(m, sched_place(s, domain, verdicts)));
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
@@ -96,7 +96,7 @@ static int answer(const struct model *m, const struct explain_by *by, const Gant
 	if ((ask->question == ASKED(DRAIN) || ask->question == ASKED(MODE)) && !model_host(m, ask->name))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'",
 				      ask->name);
-	p = planner_new_measured(m, 0, &by->loads, by->wall_ms);
+	p = planner_new_measured(m, NULL, &by->loads, by->wall_ms);
 	planned = PB_NEW(Gantry__CtlPlanned, gantry__ctl_planned__init);
 	if (ask->question == ASKED(RULES))
 		add_breaches(m, planner_sched(p), planned);

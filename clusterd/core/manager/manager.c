@@ -29,7 +29,8 @@ static void step_clear(struct manager *mgr)
 	mgr->n_actions = mgr->n_commands = mgr->n_texts = mgr->n_givers = mgr->n_awaited = 0;
 	free(mgr->givers);
 	free(mgr->first);
-	mgr->planner = planner_free(mgr->planner);
+	mgr->planner_is_current = false;
+	mgr->storm = STORM_UNKNOWN;
 	mgr->givers = NULL;
 	mgr->first = NULL;
 }
@@ -47,13 +48,18 @@ void manager_free(struct manager *mgr)
 	if (!mgr)
 		return;
 	step_clear(mgr);
+	planner_free(mgr->planner);
 	forget_loads(mgr);
+	free(mgr->watched);
 	free(mgr->members);
 	free(mgr->nodes);
 	free(mgr->seen);
 	free(mgr->returning);
 	free(mgr->synced);
+	for (size_t i = 0; i < mgr->n_pending; i++)
+		free(mgr->pending[i].name);
 	free(mgr->pending);
+	free(mgr->buckets);
 	free(mgr->fences);
 	free(mgr->actions);
 	free(mgr->commands);
@@ -82,28 +88,29 @@ struct manager_action *manager__action(struct manager *mgr, enum manager_action_
 	return a;
 }
 
-/* FNV-1a */
-static uint32_t *bucket_of(struct manager *mgr, const char *key)
-{
-	uint64_t hash = 0xcbf29ce484222325u;
-
-	for (; *key; key++)
-		hash = (hash ^ (uint8_t)*key) * 0x100000001b3u;
-	return &mgr->buckets[(hash ^ hash >> 32) % PENDING_BUCKETS];
-}
-
 static void pending_link(struct manager *mgr, size_t i)
 {
-	uint32_t *first = bucket_of(mgr, mgr->pending[i].key);
+	uint32_t *first = &mgr->buckets[mgr->pending[i].hash & (mgr->n_buckets - 1)];
 
 	mgr->pending[i].next = *first;
 	*first = (uint32_t)i + 1;
 }
 
+/* Makes the buckets anew, with room for one more entry. */
+static void pending_rehash(struct manager *mgr)
+{
+	mgr->n_buckets = mem_room(mgr->n_pending + 1);
+	mgr->pending = mem_realloc(mgr->pending, mgr->n_buckets * sizeof(*mgr->pending));
+	free(mgr->buckets);
+	mgr->buckets = mem_alloc(mgr->n_buckets * sizeof(*mgr->buckets));
+	for (size_t i = 0; i < mgr->n_pending; i++)
+		pending_link(mgr, i);
+}
+
 /* Removes expired entries; otherwise those of deleted objects would accumulate. */
 static void pending_prune(struct manager *mgr)
 {
-	size_t n = 0, old = mgr->n_pending;
+	size_t n = 0;
 
 	if (mgr->now_ms < mgr->prune_ms)
 		return;
@@ -111,34 +118,27 @@ static void pending_prune(struct manager *mgr)
 	for (size_t i = 0; i < mgr->n_pending; i++)
 		if (mgr->pending[i].again_ms > mgr->now_ms || mgr->now_ms - mgr->pending[i].again_ms < PENDING_KEPT_MS)
 			mgr->pending[n++] = mgr->pending[i];
+		else
+			free(mgr->pending[i].name);
 	mgr->n_pending = n;
-	if (n == old)
-		return;
-	memset(mgr->buckets, 0, sizeof(mgr->buckets));
-	for (size_t i = 0; i < n; i++)
-		pending_link(mgr, i);
+	pending_rehash(mgr);
 }
 
 struct pending *manager__pending(struct manager *mgr, const char *kind, const char *name)
 {
-	char key[sizeof(mgr->pending->key)];
+	/* Called for each waiting domain after each command. Two letters tell most kinds apart. */
+	uint32_t hash = model_hash(name) + 31u * (uint8_t)kind[0] + (uint8_t)kind[1];
 	struct pending *p;
-	size_t n, left;
 
-	/* Called for each waiting domain after each command; snprintf() would take longer than everything else. */
-	n = strnlen(kind, sizeof(key) - 2);
-	memcpy(key, kind, n);
-	key[n++] = ' ';
-	left = strnlen(name, sizeof(key) - n - 1);
-	memcpy(key + n, name, left);
-	key[n + left] = 0;
-	for (uint32_t i = *bucket_of(mgr, key); i; i = mgr->pending[i - 1].next)
-		if (model_is(mgr->pending[i - 1].key, key))
-			return &mgr->pending[i - 1];
-	mgr->pending = mem_realloc(mgr->pending, mem_room(mgr->n_pending + 1) * sizeof(*mgr->pending));
+	for (uint32_t i = mgr->n_buckets ? mgr->buckets[hash & (mgr->n_buckets - 1)] : 0; i; i = p->next) {
+		p = &mgr->pending[i - 1];
+		if (p->hash == hash && (p->kind == kind || model_is(p->kind, kind)) && model_is(p->name, name))
+			return p;
+	}
+	if (mgr->n_pending == mgr->n_buckets)
+		pending_rehash(mgr);
 	p = &mgr->pending[mgr->n_pending++];
-	*p = (struct pending){.state = PENDING_NONE};
-	memcpy(p->key, key, n + left + 1);
+	*p = (struct pending){.kind = kind, .name = str_dup(name), .hash = hash, .state = PENDING_NONE};
 	pending_link(mgr, mgr->n_pending - 1);
 	return p;
 }
@@ -191,12 +191,16 @@ void manager__note(struct manager *mgr, Gantry__EventSeverity severity, const ch
 	pb_set_string(&c->event_note->text, text);
 }
 
+static int by_id(const void *a, const void *b)
+{
+	uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+
+	return x < y ? -1 : x > y;
+}
+
 bool manager__contains(const uint32_t *ids, size_t n, uint32_t id)
 {
-	for (size_t i = 0; i < n; i++)
-		if (ids[i] == id)
-			return true;
-	return false;
+	return n && bsearch(&id, ids, n, sizeof(*ids), by_id);
 }
 
 bool manager__is_member(const struct manager *mgr, const Gantry__Host *h)
@@ -209,18 +213,76 @@ bool manager__can_work(const struct manager *mgr, const Gantry__Host *h)
 	return h->state == HOST(ONLINE) && h->agent_connected && manager__is_member(mgr, h);
 }
 
+/* ---- what is kept between steps (docs/internals/model.md) -------------------- */
+
+/* Returns false if no decision about the host can be due. */
+static bool needs_watching(const struct manager *mgr, const Gantry__Host *h)
+{
+	return h->state != HOST(ONLINE) || h->mode != MODE(ACTIVE) || h->waking || h->n_lost_pools ||
+	       !manager__contains(mgr->members, mgr->n_members, h->node_id);
+}
+
+static void watch_hosts(struct manager *mgr, const struct model *m)
+{
+	if (mgr->layout && mgr->layout == model_layout(m))
+		return;
+	mgr->layout = model_layout(m);
+	mgr->planner = planner_free(mgr->planner);
+	mgr->watched = mem_realloc(mgr->watched, m->state->n_hosts * sizeof(*mgr->watched));
+	mgr->n_watched = 0;
+	for (size_t i = 0; i < m->state->n_hosts; i++)
+		if (needs_watching(mgr, m->state->hosts[i]))
+			mgr->watched[mgr->n_watched++] = m->state->hosts[i];
+}
+
+static struct planner *new_planner(const struct manager *mgr, const struct model *m)
+{
+	struct sched_hosts absent = {0};
+
+	for (size_t i = 0; i < m->state->n_hosts; i++)
+		sched_hosts_put(&absent, (int)i, !manager__is_member(mgr, m->state->hosts[i]));
+	return planner_new_measured(m, &absent, &mgr->loads, mgr->wall_ms);
+}
+
+static void update_planner(struct manager *mgr, const struct model *m)
+{
+	if (mgr->planner && !planner_follow(mgr->planner, m))
+		mgr->planner = planner_free(mgr->planner);
+	if (!mgr->planner)
+		mgr->planner = new_planner(mgr, m);
+	model_forget_changes(m, MODEL_SET_NEW_TO_PLANNER);
+}
+
 struct planner *manager__planner(struct manager *mgr, const struct model *m)
 {
-	uint64_t absent = 0;
-
-	for (size_t i = 0; !mgr->planner && i < m->state->n_hosts; i++)
-		absent |= (uint64_t)!manager__is_member(mgr, m->state->hosts[i]) << i;
-	if (!mgr->planner) {
-		mgr->planner = planner_new_measured(m, absent, &mgr->loads, mgr->wall_ms);
-		manager__promise_places(mgr, m);
-	}
+	if (mgr->planner_is_current)
+		return mgr->planner;
+	update_planner(mgr, m);
+	mgr->planner_is_current = true;
+	manager__promise_places(mgr, m);
 	return mgr->planner;
 }
+
+bool manager_is_right(struct manager *mgr, const struct model *m)
+{
+	struct planner *fresh;
+	size_t n = 0;
+	bool right = true;
+
+	watch_hosts(mgr, m);
+	for (size_t i = 0; right && i < m->state->n_hosts; i++)
+		if (needs_watching(mgr, m->state->hosts[i]))
+			right = n < mgr->n_watched && mgr->watched[n++] == m->state->hosts[i];
+	if (!right || !mgr->planner)
+		return right;
+	update_planner(mgr, m);
+	fresh = new_planner(mgr, m);
+	right = planner_equals(mgr->planner, fresh);
+	planner_free(fresh);
+	return right;
+}
+
+/* ---- times ----------------------------------------------------------------- */
 
 uint64_t manager__since(struct manager *mgr, const char *kind, const char *name, uint64_t state)
 {
@@ -337,26 +399,25 @@ static void decide_arming(struct manager *mgr, const struct model *m)
 
 /* ---- the step -------------------------------------------------------------- */
 
+static void take_ids(uint32_t **ids, size_t *n, const uint32_t *from, size_t n_from)
+{
+	free(*ids);
+	*ids = mem_dup(from, n_from * sizeof(*from));
+	*n = n_from;
+	qsort(*ids, *n, sizeof(**ids), by_id);
+}
+
 static void take_members(struct manager *mgr, const struct manager_event *event)
 {
-	free(mgr->members);
-	free(mgr->synced);
-	mgr->n_members = event->u.members.n_members;
-	mgr->n_synced = event->u.members.n_synced;
-	mgr->members = mgr->n_members ? mem_dup(event->u.members.members, mgr->n_members * sizeof(uint32_t)) : NULL;
-	mgr->synced = mgr->n_synced ? mem_dup(event->u.members.synced, mgr->n_synced * sizeof(uint32_t)) : NULL;
+	take_ids(&mgr->members, &mgr->n_members, event->u.members.members, event->u.members.n_members);
+	take_ids(&mgr->synced, &mgr->n_synced, event->u.members.synced, event->u.members.n_synced);
+	take_ids(&mgr->seen, &mgr->n_seen, event->u.members.seen, event->u.members.n_seen);
+	take_ids(&mgr->nodes, &mgr->n_nodes, event->u.members.nodes, event->u.members.n_nodes);
 	mgr->patience_until_ms = event->u.members.patience_until_ms;
-	mgr->n_seen = event->u.members.n_seen;
-	free(mgr->seen);
-	mgr->seen = mgr->n_seen ? mem_dup(event->u.members.seen, mgr->n_seen * sizeof(uint32_t)) : NULL;
 	mgr->n_returning = event->u.members.n_returning;
 	free(mgr->returning);
-	mgr->returning = mgr->n_returning
-				 ? mem_dup(event->u.members.returning, mgr->n_returning * sizeof(*mgr->returning))
-				 : NULL;
-	mgr->n_nodes = event->u.members.n_nodes;
-	free(mgr->nodes);
-	mgr->nodes = mgr->n_nodes ? mem_dup(event->u.members.nodes, mgr->n_nodes * sizeof(uint32_t)) : NULL;
+	mgr->returning = mem_dup(event->u.members.returning, mgr->n_returning * sizeof(*mgr->returning));
+	mgr->layout = 0;
 }
 
 static void take_loads(struct manager *mgr, const struct planner_loads *loads)
@@ -364,6 +425,7 @@ static void take_loads(struct manager *mgr, const struct planner_loads *loads)
 	const Gantry__HostSoft **hosts = mem_alloc((loads->n + 1) * sizeof(*hosts));
 
 	forget_loads(mgr);
+	mgr->planner = planner_free(mgr->planner);
 	for (size_t i = 0; i < loads->n; i++)
 		hosts[i] = pb_clone(loads->hosts[i]);
 	mgr->loads = (struct planner_loads){.hosts = hosts, .n = loads->n};
@@ -386,15 +448,16 @@ void manager_step(struct manager *mgr, const struct model *m, const struct manag
 		manager__fenced(mgr, m, event);
 	if (event->type == MANAGER_EVENT_REFUSED)
 		for (size_t i = 0; i < mgr->n_pending; i++)
-			if (strncmp(mgr->pending[i].key, "retry ", 6) && strncmp(mgr->pending[i].key, "note ", 5) &&
+			if (strncmp(mgr->pending[i].kind, "retry", 5) != 0 && !model_is(mgr->pending[i].kind, "note") &&
 			    mgr->pending[i].again_ms > mgr->now_ms + REFUSED_PAUSE_MS)
 				mgr->pending[i].again_ms = mgr->now_ms + REFUSED_PAUSE_MS;
 	/* Without members no host is lost yet. And the model must have a command of this epoch; otherwise the previous
 	 * leader's last commands may not be applied yet. */
 	if (mgr->n_members && m->state->applied_epoch == mgr->epoch) {
+		watch_hosts(mgr, m);
 		decide_arming(mgr, m);
 		manager__decide_hosts(mgr, m);
-		for (size_t i = 0; i < m->state->n_tasks; i++)
+		MODEL_EACH (i, m, MODEL_SET_MIGRATIONS)
 			decide_task(mgr, m, m->state->tasks[i]);
 		manager__decide_volumes(mgr, m);
 		manager__decide_networks(mgr, m);

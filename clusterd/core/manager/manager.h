@@ -74,6 +74,8 @@ void manager_free(struct manager *mgr);
  * host. */
 void manager_step(struct manager *mgr, const struct model *m, const struct manager_event *event,
 		  const struct manager_action **ret, size_t *ret_n);
+/* Returns whether what the manager keeps between its steps is what it would derive from the model now. For tests. */
+bool manager_is_right(struct manager *mgr, const struct model *m);
 /* Lists the steps with which a drain of the host would move or stop each of its domains now. blocked: the domains that
  * cannot move, and why. */
 void manager_drain_predict(const struct model *m, struct planner *planner, const Gantry__Host *h,

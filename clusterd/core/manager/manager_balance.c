@@ -35,7 +35,7 @@ static const char *unsteady(const struct model *m, const Gantry__Host *h)
 /* A requested migration uses enough of the network; a failover or a return from maintenance moves domains itself. */
 static bool is_busy(const struct model *m)
 {
-	for (size_t i = 0; i < m->state->n_tasks; i++) {
+	MODEL_EACH (i, m, MODEL_SET_RUNNING) {
 		const Gantry__Task *task = m->state->tasks[i];
 		const Gantry__Domain *d = task->state == TASK(RUNNING) && task->kind == KIND(FAILOVER)
 						  ? model_domain_by_uuid(m, task->domain_uuid)
@@ -45,8 +45,7 @@ static bool is_busy(const struct model *m)
 		if ((task->state == TASK(RUNNING) && task->kind == KIND(MIGRATE)) || (d && *d->host))
 			return true;
 	}
-	for (size_t i = model_next_domain(m, MODEL_SET_LEADER, 0); i < m->state->n_domains;
-	     i = model_next_domain(m, MODEL_SET_LEADER, i + 1)) {
+	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
 		const Gantry__Host *home = model_empty(d->home) ? NULL : model_host(m, d->home);
 

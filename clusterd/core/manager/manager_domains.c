@@ -2,6 +2,7 @@
  * a host that has lost a pool. */
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/domains/placement.h"
+#include "clusterd/core/model/marks.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -19,12 +20,6 @@
 #define EVICT_CHOICE_MAX 64	/* domains of a host that are considered for making room */
 #define ITS_HOST_MS 30000    /* a host that has just returned may lack a pool, or room that other domains still use */
 #define REASON_AGAIN_MS 5000 /* how often the reasons of a waiting domain are updated if they change constantly */
-
-/* Returns the next domain that may need a decision. */
-static size_t leaders(const struct model *m, size_t from)
-{
-	return model_next_domain(m, MODEL_SET_LEADER, from);
-}
 
 /* ---- proposals --------------------------------------------------------------- */
 
@@ -183,8 +178,7 @@ static const Gantry__Domain *look_who_is_first(struct manager *mgr, const struct
 {
 	const Gantry__Domain *first = NULL;
 
-	for (size_t i = model_next_domain(m, MODEL_SET_ORDER, 0); i < m->state->n_domains;
-	     i = model_next_domain(m, MODEL_SET_ORDER, i + 1)) {
+	MODEL_EACH (i, m, MODEL_SET_ORDER) {
 		const Gantry__Domain *e = m->state->domains[i];
 
 		if (e->policy->order && e->policy->order < order && comes_first(mgr, m, i) &&
@@ -292,14 +286,15 @@ static bool way_on(struct manager *mgr, const struct model *m, const Gantry__Dom
 /* Finds the domains that may make room and those that are doing so, once per step. */
 static void find_givers(struct manager *mgr, const struct model *m)
 {
-	size_t i = model_next_domain(m, MODEL_SET_YIELDS, 0);
-
 	if (mgr->givers)
 		return;
-	mgr->givers = mem_alloc((m->state->n_domains + 1) * sizeof(*mgr->givers));
-	for (; i < m->state->n_domains; i = model_next_domain(m, MODEL_SET_YIELDS, i + 1))
-		if (*m->state->domains[i]->host)
-			mgr->givers[mgr->n_givers++] = m->state->domains[i];
+	mgr->givers = mem_alloc(sizeof(*mgr->givers));
+	MODEL_EACH (i, m, MODEL_SET_YIELDS) {
+		if (!*m->state->domains[i]->host)
+			continue;
+		mgr->givers = mem_realloc(mgr->givers, mem_room(mgr->n_givers + 1) * sizeof(*mgr->givers));
+		mgr->givers[mgr->n_givers++] = m->state->domains[i];
+	}
 }
 
 static bool has_givers(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
@@ -349,7 +344,7 @@ static bool make_way(struct manager *mgr, const struct model *m, const Gantry__D
 /* Ends guests that should make room and do not shut down. */
 static void hurry_evictions(struct manager *mgr, const struct model *m)
 {
-	for (size_t i = leaders(m, 0); i < m->state->n_domains; i = leaders(m, i + 1)) {
+	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
 
 		if (model_empty(d->evicted) || d->goal == GOAL(STOPPED) || d->state != DOM(STOPPING) ||
@@ -386,34 +381,59 @@ static bool reached_by_others(const struct manager *mgr, const struct model *m, 
 	return false;
 }
 
+/* Returns whether any host that can work reaches the pool. */
+static bool is_reached(const struct manager *mgr, const struct model *m, const char *pool)
+{
+	for (size_t i = 0; i < m->state->n_hosts; i++) {
+		const Gantry__Host *h = m->state->hosts[i];
+
+		if (!pb_string_among(h->lost_pools, h->n_lost_pools, pool) && manager__can_work(mgr, h))
+			return true;
+	}
+	return false;
+}
+
+static void leave_lost_pool(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const char **unreached)
+{
+	const char *lost = d->ha ? placement_lost_pool(m, model_host(m, d->host), d->spec) : NULL;
+	const Gantry__Task *task;
+	char reason[2 * LIMIT_NAME_CHARS + 32];
+
+	if (!lost || model_is(lost, *unreached) || d->goal == GOAL(STOPPED) || d->state == DOM(STOPPING))
+		return;
+	task = model_domain_held_by(m, d);
+	if (task && task->kind != KIND(FAILOVER))
+		return;
+	if (!reached_by_others(mgr, m, d)) {
+		/* Otherwise each domain of the cluster would ask each host. */
+		*unreached = is_reached(mgr, m, lost) ? *unreached : lost;
+		return;
+	}
+	if (mgr->now_ms - manager__since(mgr, "pool", d->spec->uuid, d->generation) < POOL_LOST_MS ||
+	    !usable_elsewhere(mgr, m, d))
+		return;
+	snprintf(reason, sizeof(reason), "%s cannot reach pool %s, and other hosts can", d->host, lost);
+	manager__evict(mgr, d, reason, model_level(m) >= LEVEL_0_2 ? lost : NULL, false);
+}
+
 /* If a pool is lost on all hosts, its domains stay paused and continue when it returns; otherwise they move to hosts
  * that reach it. Hosts do not notice its return at the same moment. */
 static void leave_lost_pools(struct manager *mgr, const struct model *m)
 {
-	bool any = false;
+	struct marks domains = {0};
+	const char *unreached = "";
 
-	for (size_t i = 0; i < m->state->n_hosts; i++)
-		any |= m->state->hosts[i]->n_lost_pools > 0;
-	for (size_t i = 0; any && i < m->state->n_domains; i++) {
-		const Gantry__Domain *d = m->state->domains[i];
-		const Gantry__Host *h = *d->host && d->ha ? model_host(m, d->host) : NULL;
-		const char *lost =
-			h && h->state == HOST(ONLINE) && h->agent_connected ? placement_lost_pool(m, h, d->spec) : NULL;
-		const Gantry__Task *task;
-		char reason[2 * LIMIT_NAME_CHARS + 32];
+	for (size_t k = 0; k < mgr->n_watched; k++) {
+		const Gantry__Host *h = mgr->watched[k];
 
-		if (!lost || d->goal == GOAL(STOPPED) || d->state == DOM(STOPPING))
+		if (!h->n_lost_pools || !model_can_work(h))
 			continue;
-		task = model_domain_held_by(m, d);
-		if (task && task->kind != KIND(FAILOVER))
-			continue;
-		if (!reached_by_others(mgr, m, d) ||
-		    mgr->now_ms - manager__since(mgr, "pool", d->spec->uuid, d->generation) < POOL_LOST_MS ||
-		    !usable_elsewhere(mgr, m, d))
-			continue;
-		snprintf(reason, sizeof(reason), "%s cannot reach pool %s, and other hosts can", h->name, lost);
-		manager__evict(mgr, d, reason, model_level(m) >= LEVEL_0_2 ? lost : NULL, false);
+		MODEL_EACH_ON (i, m, h->name)
+			marks_add(&domains, i);
 	}
+	for (size_t i = marks_next(&domains, 0); i != SIZE_MAX; i = marks_next(&domains, i + 1))
+		leave_lost_pool(mgr, m, m->state->domains[i], &unreached);
+	marks_free(&domains);
 }
 
 /* ---- domains that were stopped with their host ----------------------------------------- */
@@ -457,7 +477,7 @@ static void start_elsewhere(struct manager *mgr, const struct model *m, const Ga
 
 static void wait_no_longer(struct manager *mgr, const struct model *m)
 {
-	for (size_t i = leaders(m, 0); i < m->state->n_domains; i = leaders(m, i + 1))
+	MODEL_EACH (i, m, MODEL_SET_LEADER)
 		if (waits_for_its_host(m, m->state->domains[i]) && waited_enough(mgr, m, m->state->domains[i]))
 			start_elsewhere(mgr, m, m->state->domains[i]);
 }
@@ -485,7 +505,7 @@ static void promise(struct manager *mgr, const struct model *m, const Gantry__Do
 
 void manager__promise_places(struct manager *mgr, const struct model *m)
 {
-	for (size_t i = leaders(m, 0); i < m->state->n_domains; i = leaders(m, i + 1)) {
+	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
 		const Gantry__Host *h = model_domain_wants_place(d) ? place_proposed(mgr, m, d) : NULL;
 
@@ -658,7 +678,7 @@ void manager__decide_domains(struct manager *mgr, const struct model *m)
 	const Gantry__Domain **wanting = NULL;
 	size_t n = 0;
 
-	for (size_t i = leaders(m, 0); i < m->state->n_domains; i = leaders(m, i + 1)) {
+	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
 
 		if (!model_domain_wants_place(d) || place_proposed(mgr, m, d))

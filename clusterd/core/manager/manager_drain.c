@@ -49,20 +49,19 @@ static unsigned failures(const struct model *m, const Gantry__Domain *d, const c
 static const char *no_target(const void *data, const struct model *m, const Gantry__Host *h, char *buf, size_t size)
 {
 	const struct target_rule *rule = data;
-	struct migration_findings findings = {0};
+	struct migration_findings findings; /* not zeroed: it is large, and each host is asked about */
 
 	if (rule->tries && failures(m, rule->domain, h->name) >= rule->tries) {
 		snprintf(buf, size, "moving it there has failed: 'clusterctl task list' says why");
 		return buf;
 	}
+	findings.n = 0;
+	findings.failed_only = true;
 	migration_check_model(m, rule->domain, h->name, false, &findings);
-	for (size_t i = 0; i < findings.n; i++) {
-		if (findings.v[i].result != GANTRY__CHECK_RESULT__CHECK_FAILED)
-			continue;
-		snprintf(buf, size, "%s", findings.v[i].text);
-		return buf;
-	}
-	return NULL;
+	if (!findings.n)
+		return NULL;
+	snprintf(buf, size, "%s", findings.v[0].text);
+	return buf;
 }
 
 /* Returns the host (NULL: any) if the domain could move there now; otherwise NULL and the reason. */
@@ -84,10 +83,11 @@ static const Gantry__Host *drain_target(struct manager *mgr, const struct model 
 					struct buf *ret_why)
 {
 	const Gantry__Host *h = NULL;
+	bool failed = failures(m, d, NULL);
 
 	for (unsigned tries = 1; !h && tries <= TRIES; tries++) {
 		ret_why->len = 0;
-		h = target(manager__planner(mgr, m), d, NULL, tries, ret_why);
+		h = target(manager__planner(mgr, m), d, NULL, failed ? tries : 0, ret_why);
 	}
 	return h;
 }
@@ -98,7 +98,7 @@ static unsigned moves_of(const struct model *m, const char *host)
 {
 	unsigned n = 0;
 
-	for (size_t i = 0; i < m->state->n_tasks; i++) {
+	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
 		const Gantry__Task *task = m->state->tasks[i];
 
 		n += task->state == TASK(RUNNING) && task->kind == KIND(MIGRATE) &&
@@ -161,12 +161,14 @@ static bool move_away(struct manager *mgr, const struct model *m, const Gantry__
 {
 	unsigned moves = moves_of(m, h->name), at_once = manager__pace(mgr, m, h->name), most = at_once + WAITING;
 
-	for (size_t i = 0; i < m->state->n_domains && moves < most; i++) {
+	MODEL_EACH_ON (i, m, h->name) {
 		const Gantry__Domain *d = m->state->domains[i];
 		const Gantry__Host *to;
 		struct buf why = {0};
 
-		if (!model_is(d->host, h->name) || !can_be_asked(m, d) || !shall_move(m, h->drain, d))
+		if (moves >= most)
+			break;
+		if (!can_be_asked(m, d) || !shall_move(m, h->drain, d))
 			continue;
 		if (d->spec->n_held && !h->drain->move_only)
 			continue;
@@ -321,22 +323,22 @@ static void stop_rest(struct manager *mgr, const struct model *m, const Gantry__
 {
 	unsigned order = 0, saving = 0;
 
-	for (size_t i = 0; i < m->state->n_domains; i++) {
+	MODEL_EACH_ON (i, m, h->name) {
 		const Gantry__Domain *d = m->state->domains[i];
-		const Gantry__Task *task = model_is(d->host, h->name) ? model_domain_task(m, d) : NULL;
+		const Gantry__Task *task = model_domain_task(m, d);
 
-		if (model_is(d->host, h->name) && order_of(d) > order)
+		if (order_of(d) > order)
 			order = order_of(d);
 		saving += task && task->kind == KIND(SAVE);
 	}
 	/* Those that are shutting down already have the first claim to the devices of other hosts. */
-	for (size_t i = 0; i < m->state->n_domains; i++)
-		if (model_is(m->state->domains[i]->host, h->name) && !model_empty(m->state->domains[i]->evicted))
+	MODEL_EACH_ON (i, m, h->name)
+		if (!model_empty(m->state->domains[i]->evicted))
 			restart_elsewhere(mgr, m, h, m->state->domains[i]);
-	for (size_t i = 0; i < m->state->n_domains; i++) {
+	MODEL_EACH_ON (i, m, h->name) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (!model_is(d->host, h->name) || order_of(d) != order)
+		if (order_of(d) != order)
 			continue;
 		if (!can_be_asked(m, d)) {
 			hurry(mgr, m, h, d);
@@ -418,13 +420,11 @@ bool manager__drain_stays(struct manager *mgr, const struct model *m, const Gant
 {
 	if (moves_of(m, h->name) || !manager__can_work(mgr, h))
 		return false;
-	for (size_t i = 0; i < m->state->n_domains; i++) {
+	MODEL_EACH_ON (i, m, h->name) {
 		const Gantry__Domain *d = m->state->domains[i];
 		struct buf why = {0};
 		bool may;
 
-		if (!model_is(d->host, h->name))
-			continue;
 		may = !can_be_asked(m, d) || drain_target(mgr, m, d, &why);
 		if (!may)
 			buf_printf(ret_who, "%s%s cannot leave %s: %s", ret_who->len ? "; " : "", d->spec->name,
@@ -514,8 +514,8 @@ void manager_drain_predict(const struct model *m, struct planner *planner, const
 {
 	unsigned next = UINT_MAX;
 
-	for (size_t i = 0; i < m->state->n_domains; i++)
-		if (model_is(m->state->domains[i]->host, h->name) && shall_move(m, h->drain, m->state->domains[i]) &&
+	MODEL_EACH_ON (i, m, h->name)
+		if (shall_move(m, h->drain, m->state->domains[i]) &&
 		    (!m->state->domains[i]->spec->n_held || (h->drain && h->drain->move_only)))
 			add_move(m, planner, m->state->domains[i], NULL, planned);
 	if (h->drain && h->drain->move_only)
@@ -525,10 +525,10 @@ void manager_drain_predict(const struct model *m, struct planner *planner, const
 		size_t after = planned->n_steps;
 
 		next = 0;
-		for (size_t i = 0; i < m->state->n_domains; i++) {
+		MODEL_EACH_ON (i, m, h->name) {
 			const Gantry__Domain *d = m->state->domains[i];
 
-			if (!model_is(d->host, h->name) || has_step(planned, d))
+			if (has_step(planned, d))
 				continue;
 			if (order_of(d) == order)
 				add_stop(m, planner, h, d, after, planned);
@@ -594,8 +594,7 @@ static void refill(struct manager *mgr, const struct model *m, const Gantry__Hos
 {
 	unsigned moves = 0, at_once = 0;
 
-	for (size_t i = model_next_domain(m, MODEL_SET_LEADER, 0); i < m->state->n_domains;
-	     i = model_next_domain(m, MODEL_SET_LEADER, i + 1)) {
+	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
 
 		if (model_empty(d->home) || !model_is(d->home, h->name))
@@ -610,25 +609,28 @@ static void refill(struct manager *mgr, const struct model *m, const Gantry__Hos
 	}
 }
 
-static bool any_is_away(const struct model *m)
-{
-	size_t i = model_next_domain(m, MODEL_SET_LEADER, 0);
-
-	while (i < m->state->n_domains && model_empty(m->state->domains[i]->home))
-		i = model_next_domain(m, MODEL_SET_LEADER, i + 1);
-	return i < m->state->n_domains;
-}
-
 void manager__decide_drains(struct manager *mgr, const struct model *m)
 {
-	bool away = any_is_away(m);
+	struct sched_hosts homes = {0};
+	bool any = false;
 
-	for (size_t i = 0; i < m->state->n_hosts; i++) {
+	MODEL_EACH (i, m, MODEL_SET_LEADER) {
+		const char *home = m->state->domains[i]->home;
+		size_t at = model_empty(home) ? m->state->n_hosts : model_host_position(m, home);
+
+		if (at < m->state->n_hosts && !model_is_cordoned(m->state->hosts[at])) {
+			sched_hosts_put(&homes, (int)at, true);
+			any = true;
+		}
+	}
+	for (size_t i = 0; i < mgr->n_watched; i++)
+		any |= mgr->watched[i]->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING;
+	for (size_t i = 0; any && i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
 		if (h->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING)
 			drain(mgr, m, h);
-		else if (away && !model_is_cordoned(h) && manager__can_work(mgr, h))
+		else if (sched_hosts_has(&homes, (int)i) && manager__can_work(mgr, h))
 			refill(mgr, m, h);
 	}
 }

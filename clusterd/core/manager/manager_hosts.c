@@ -81,7 +81,7 @@ static bool nobody_needs(const struct model *m, const Gantry__Host *h)
 {
 	if (h->mode != GANTRY__HOST_MODE__HOST_MODE_MAINTENANCE || !model_is_drained(m, h))
 		return false;
-	for (size_t i = 0; i < m->state->n_volumes; i++)
+	MODEL_EACH (i, m, MODEL_SET_VOLUMES)
 		if (model_volume_in_work(m->state->volumes[i]) && model_is(m->state->volumes[i]->host, h->name))
 			return false;
 	for (size_t i = 0; i < m->state->n_networks; i++)
@@ -116,7 +116,9 @@ static bool hold_storm(struct manager *mgr, const struct model *m, const Gantry_
 {
 	char text[ERR_TEXT_MAX];
 
-	if (!storm(mgr, m))
+	if (mgr->storm == STORM_UNKNOWN)
+		mgr->storm = storm(mgr, m) ? STORM_YES : STORM_NO;
+	if (mgr->storm == STORM_NO)
 		return false;
 	if (!note_due(mgr, h, h->incarnation | 1ull << 63))
 		return true;
@@ -321,6 +323,6 @@ void manager__fenced(struct manager *mgr, const struct model *m, const struct ma
 
 void manager__decide_hosts(struct manager *mgr, const struct model *m)
 {
-	for (size_t i = 0; i < m->state->n_hosts; i++)
-		decide_host(mgr, m, m->state->hosts[i]);
+	for (size_t i = 0; i < mgr->n_watched; i++)
+		decide_host(mgr, m, mgr->watched[i]);
 }

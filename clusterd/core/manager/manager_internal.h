@@ -21,11 +21,11 @@
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
-#define PENDING_BUCKETS 1024
-
 /* A decision in progress, and the state for which it was made. */
 struct pending {
-	char key[LIMIT_NAME_CHARS + 16];
+	const char *kind; /* a literal */
+	char *name;
+	uint32_t hash;
 	uint32_t next; /* the next one in the bucket: a position + 1; 0: none */
 	uint32_t host; /* for a start: the node id of the host */
 	uint64_t state;
@@ -47,8 +47,8 @@ struct fence_state {
 
 struct manager {
 	uint64_t now_ms, wall_ms, epoch;
-	int32_t zone_s; /* as in the event */
-	uint32_t *members, *synced, *nodes, *seen;
+	int32_t zone_s;				   /* as in the event */
+	uint32_t *members, *synced, *nodes, *seen; /* sorted */
 	size_t n_members, n_synced, n_nodes, n_seen;
 	uint64_t patience_until_ms;
 	struct manager_returning *returning;
@@ -56,17 +56,24 @@ struct manager {
 	struct pending *pending;
 	size_t n_pending;
 	uint64_t prune_ms; /* when expired ones are removed next */
-	uint32_t buckets[PENDING_BUCKETS];
+	uint32_t *buckets;
+	size_t n_buckets; /* a power of two, at least n_pending */
 	struct fence_state *fences;
 	size_t n_fences;
 	struct planner_loads loads; /* the newest ones; owned */
+	/* Valid while model_layout() and the members stay the same. */
+	uint64_t layout;
+	const Gantry__Host **watched; /* all hosts except the active members that are online and reach all pools */
+	size_t n_watched;
+	struct planner *planner; /* NULL: not needed yet */
 	/* for the current step */
 	struct manager_action *actions;
 	size_t n_actions;
 	Gantry__Command **commands;
 	char **texts;
 	size_t n_commands, n_texts;
-	struct planner *planner;       /* NULL: not used yet */
+	bool planner_is_current;
+	enum { STORM_UNKNOWN, STORM_NO, STORM_YES } storm;
 	const Gantry__Domain **givers; /* NULL: not determined yet */
 	size_t n_givers;
 	uint8_t *first; /* by position: 1 no domain waits for it, 2 some do; 0 and NULL: not determined yet */
@@ -98,6 +105,7 @@ struct manager_action *manager__action(struct manager *mgr, enum manager_action_
  * been proposed already. Either way the planner reserves the room. */
 Gantry__CmdMigrateStart *manager__move(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
 				       const Gantry__Host *to, uint64_t state, const char *why);
+/* ids: sorted. */
 bool manager__contains(const uint32_t *ids, size_t n, uint32_t id);
 /* Returns whether the host's clusterd is in the group now. A host that lost its power together with the quorum is still
  * online in the model. */

@@ -44,13 +44,15 @@ static void propose_mode(struct manager *mgr, const Gantry__Host *h, Gantry__Hos
 	pb_set_string(&c->host_mode->reason, why);
 }
 
-static uint64_t bit(size_t i)
+static const struct sched_hosts none;
+
+static struct sched_hosts only(size_t i)
 {
-	return UINT64_C(1) << i;
+	return sched_hosts_with(none, (int)i);
 }
 
 /* Returns whether the quorum survives the loss of so many more hosts with these off. */
-static bool keeps_quorum(const struct manager *mgr, const struct model *m, uint64_t off, size_t more)
+static bool keeps_quorum(const struct manager *mgr, const struct model *m, struct sched_hosts off, size_t more)
 {
 	const Gantry__ClusterModel *s = m->state;
 	size_t on = 0;
@@ -58,7 +60,7 @@ static bool keeps_quorum(const struct manager *mgr, const struct model *m, uint6
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		const Gantry__Host *h = s->hosts[i];
 
-		on += !(off & bit(i)) && h->state == HOST(ONLINE) && !model_is_asleep(h) &&
+		on += !sched_hosts_has(&off, (int)i) && h->state == HOST(ONLINE) && !model_is_asleep(h) &&
 		      manager__is_member(mgr, h) && model_is_voter(s, h->node_id);
 	}
 	return on >= s->n_voters / 2 + 1 + more || MUTANT(sleeps_below_quorum);
@@ -86,7 +88,7 @@ static const char *is_needed(const struct manager *mgr, const struct model *m, c
 		return "it leads the cluster now";
 	if (manager__is_off(m))
 		return "automatic action is off";
-	return keeps_quorum(mgr, m, bit(at), 1) ? NULL : "without it the quorum would hang on every single host";
+	return keeps_quorum(mgr, m, only(at), 1) ? NULL : "without it the quorum would hang on every single host";
 }
 
 static void switch_off(struct manager *mgr, const Gantry__Host *h, struct fence_state *f, bool here)
@@ -172,12 +174,12 @@ void manager__woken(struct manager *mgr, const Gantry__Host *h, struct fence_sta
 /* ---- hosts that are needed --------------------------------------------------------------- */
 
 /* Counts the HA domains that could not restart after a loss if these hosts, too, were on (or off). */
-static size_t gaps(struct manager *mgr, const struct model *m, uint64_t on, uint64_t off)
+static size_t gaps(struct manager *mgr, const struct model *m, struct sched_hosts hosts, bool on)
 {
-	struct planner *p = planner_new(m, 0);
+	struct planner *p = planner_new(m);
 	size_t n;
 
-	planner_switch(p, on, off);
+	planner_switch(p, &hosts, on);
 	n = sched_reserve(planner_sched(p), NULL, 0);
 	planner_free(p);
 	return n;
@@ -197,12 +199,13 @@ static bool uses(const struct manager *mgr, const Gantry__Host *h, double share)
 }
 
 /* Returns whether this holds for every host that is on, except these. */
-static bool all_use(const struct manager *mgr, const struct model *m, uint64_t off, double share)
+static bool all_use(const struct manager *mgr, const struct model *m, struct sched_hosts off, double share)
 {
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (!(off & bit(i)) && h->state == HOST(ONLINE) && !model_is_cordoned(h) && !uses(mgr, h, share))
+		if (!sched_hosts_has(&off, (int)i) && h->state == HOST(ONLINE) && !model_is_cordoned(h) &&
+		    !uses(mgr, h, share))
 			return false;
 	}
 	return true;
@@ -214,8 +217,7 @@ static const Gantry__Domain *wanted_by(struct manager *mgr, const struct model *
 	Gantry__Host room;
 	const Gantry__Host *awake = placement_awake(h, &room);
 
-	for (size_t i = model_next_domain(m, MODEL_SET_LEADER, 0); i < m->state->n_domains;
-	     i = model_next_domain(m, MODEL_SET_LEADER, i + 1)) {
+	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
 		const Gantry__Task *task = model_domain_task(m, d);
 		struct buf why = {0};
@@ -255,21 +257,22 @@ static bool wake_for_domain(struct manager *mgr, const struct model *m, const Ga
 }
 
 /* Wakes one host if the others do not suffice. The next step checks again. */
-static void wake_one(struct manager *mgr, const struct model *m, uint64_t asleep, bool loads)
+static void wake_one(struct manager *mgr, const struct model *m, bool loads)
 {
-	size_t without = loads ? gaps(mgr, m, 0, 0) : 0;
+	size_t without = loads ? gaps(mgr, m, none, true) : 0;
+	bool fragile = !keeps_quorum(mgr, m, none, 1), busy = loads && all_use(mgr, m, none, FULL);
 
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 		const char *why = NULL;
 
-		if (!(asleep & bit(i)))
+		if (!model_is_asleep(h))
 			continue;
-		if (!keeps_quorum(mgr, m, 0, 1))
+		if (fragile)
 			why = "the quorum would hang on every single host";
-		else if (without && gaps(mgr, m, bit(i), 0) < without)
+		else if (without && gaps(mgr, m, only(i), true) < without)
 			why = "the room that is kept for HA domains gets short";
-		else if (loads && all_use(mgr, m, 0, FULL))
+		else if (busy)
 			why = "the others are busy, or take no domains";
 		if (!why)
 			continue;
@@ -287,28 +290,27 @@ static bool saves_power(const Gantry__ClusterModel *s)
 
 static void decide_waking(struct manager *mgr, const struct model *m, bool loads)
 {
-	uint64_t asleep = 0;
-	bool waking = false;
+	const Gantry__Host **hosts = mgr->watched;
+	bool asleep = false, waking = false;
 
-	for (size_t i = 0; i < m->state->n_hosts; i++) {
-		asleep |= model_is_asleep(m->state->hosts[i]) ? bit(i) : 0;
-		waking = waking || m->state->hosts[i]->waking;
+	for (size_t i = 0; i < mgr->n_watched; i++) {
+		asleep = asleep || model_is_asleep(hosts[i]);
+		waking = waking || hosts[i]->waking;
 	}
 	if (!asleep || manager__is_off(m))
 		return;
-	for (size_t i = 0; i < m->state->n_hosts; i++)
-		if (asleep & bit(i) && !m->state->hosts[i]->waking && !saves_power(m->state))
-			wake(mgr, m->state->hosts[i], "hosts are not switched off any more");
+	for (size_t i = 0; i < mgr->n_watched; i++)
+		if (model_is_asleep(hosts[i]) && !hosts[i]->waking && !saves_power(m->state))
+			wake(mgr, hosts[i], "hosts are not switched off any more");
 	if (!saves_power(m->state))
 		return;
 	/* Hosts that are already starting come first, because they may suffice. */
 	for (int on = 1; on >= 0; on--)
-		for (size_t i = 0; i < m->state->n_hosts; i++)
-			if (asleep & bit(i) && m->state->hosts[i]->waking == on &&
-			    wake_for_domain(mgr, m, m->state->hosts[i]))
+		for (size_t i = 0; i < mgr->n_watched; i++)
+			if (model_is_asleep(hosts[i]) && hosts[i]->waking == on && wake_for_domain(mgr, m, hosts[i]))
 				return;
 	if (!waking)
-		wake_one(mgr, m, asleep, loads);
+		wake_one(mgr, m, loads);
 }
 
 /* ---- hosts that are not needed --------------------------------------------------------------- */
@@ -332,37 +334,37 @@ static bool has_ties(const struct model *m, const Gantry__Host *h)
 }
 
 /* Returns whether the host is empty and the domains do not need it while these are off, too. */
-static bool is_spare(struct manager *mgr, const struct model *m, size_t i, uint64_t off)
+static bool is_spare(struct manager *mgr, const struct model *m, size_t i, struct sched_hosts off)
 {
 	const Gantry__Host *h = m->state->hosts[i];
 
+	sched_hosts_put(&off, (int)i, true);
 	return h->state == HOST(ONLINE) && !model_is_cordoned(h) && (model_is_drained(m, h) || MUTANT(sleeps_full)) &&
-	       !has_ties(m, h) && !wanted_by(mgr, m, h) && !all_use(mgr, m, off | bit(i), CALM) &&
-	       !gaps(mgr, m, 0, off | bit(i));
+	       !has_ties(m, h) && !wanted_by(mgr, m, h) && !all_use(mgr, m, off, CALM) && !gaps(mgr, m, off, false);
 }
 
 static bool can_sleep(struct manager *mgr, const struct model *m, size_t i)
 {
 	const Gantry__Host *h = m->state->hosts[i];
 
-	return h->node_id != m->state->leader && has_switch(h) && keeps_quorum(mgr, m, bit(i), 1) &&
-	       is_spare(mgr, m, i, 0);
+	return h->node_id != m->state->leader && has_switch(h) && keeps_quorum(mgr, m, only(i), 1) &&
+	       is_spare(mgr, m, i, none);
 }
 
 /* If administrators switch hosts off themselves, an event lists the spare ones, once per change. */
 static void name_spare(struct manager *mgr, const struct model *m)
 {
 	char names[ERR_TEXT_MAX / 2], text[ERR_TEXT_MAX];
-	uint64_t off = 0;
+	struct sched_hosts off = {0};
 	int n = 0;
 
 	for (size_t i = m->state->n_hosts; i-- > 0 && (size_t)n < sizeof(names);) {
-		if (!keeps_quorum(mgr, m, off | bit(i), 0) || !is_spare(mgr, m, i, off))
+		if (!keeps_quorum(mgr, m, sched_hosts_with(off, (int)i), 0) || !is_spare(mgr, m, i, off))
 			continue;
-		n += snprintf(names + n, sizeof(names) - (size_t)n, "%s%s", off ? ", " : "", m->state->hosts[i]->name);
-		off |= bit(i);
+		n += snprintf(names + n, sizeof(names) - (size_t)n, "%s%s", n ? ", " : "", m->state->hosts[i]->name);
+		sched_hosts_put(&off, (int)i, true);
 	}
-	if (!manager__may_repeat(mgr, "note", "spare", off, UINT64_MAX) || !off)
+	if (!manager__may_repeat(mgr, "note", "spare", n ? str_hash(names) : 0, UINT64_MAX) || !n)
 		return;
 	snprintf(text, sizeof(text),
 		 "hosts without domains that are not needed: %s; after 'clusterctl host drain' they may be switched "

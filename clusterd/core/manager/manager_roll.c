@@ -86,10 +86,10 @@ static bool are_needed(const struct manager *mgr, const struct model *m)
 
 static bool are_home(const struct model *m, const Gantry__Host *h)
 {
-	for (size_t i = 0; i < m->state->n_domains; i++)
+	MODEL_EACH (i, m, MODEL_SET_LEADER)
 		if (model_is(m->state->domains[i]->home, h->name))
 			return false;
-	for (size_t i = 0; i < m->state->n_tasks; i++)
+	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS)
 		if (m->state->tasks[i]->state == TASK(RUNNING) && m->state->tasks[i]->kind == KIND(MIGRATE) &&
 		    model_is(m->state->tasks[i]->destination, h->name))
 			return false;
@@ -137,21 +137,21 @@ static bool is_in_the_way(struct manager *mgr, const struct model *m, const Gant
 static bool can_be_spared(const struct model *m, char *const *hosts, size_t n, struct buf *why)
 {
 	size_t before = 0;
-	struct planner *p = planner_new(m, 0);
-	uint64_t away = 0;
+	struct planner *p = planner_new(m);
+	struct sched_hosts away = {0};
 
 	if (SETTING(m->state, RESERVE_HOSTS))
 		before = sched_reserve(planner_sched(p), NULL, 0);
 	planner_free(p);
 	for (size_t i = 0; i < n; i++)
-		away |= UINT64_C(1) << model_host_position(m, hosts[i]);
-	p = planner_new_without(m, away);
+		sched_hosts_put(&away, (int)model_host_position(m, hosts[i]), true);
+	p = planner_new_without(m, &away);
 	for (size_t i = 0; i < m->state->n_domains && !why->len; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 		const Gantry__Host *to;
 		struct buf text = {0};
 
-		if (model_empty(d->host) || !(away >> model_host_position(m, d->host) & 1))
+		if (model_empty(d->host) || !sched_hosts_has(&away, (int)model_host_position(m, d->host)))
 			continue;
 		to = manager__can_leave(p, m, d, &text);
 		if (to)
@@ -328,17 +328,13 @@ void manager__decide_roll(struct manager *mgr, const struct model *m)
 
 /* ---- before it begins ------------------------------------------------------------------------------- */
 
-static void check_host(const struct model *m, const Gantry__Host *h, struct buf *ret_stays)
+static void check_host(const struct model *m, struct planner *planner, const Gantry__Host *h, struct buf *ret_stays)
 {
-	struct planner *planner = planner_new(m, 0);
-
-	for (size_t i = 0; i < m->state->n_domains; i++) {
+	MODEL_EACH_ON (i, m, h->name) {
 		const Gantry__Domain *d = m->state->domains[i];
 		const Gantry__Host *to;
 		struct buf why = {0};
 
-		if (!model_is(d->host, h->name))
-			continue;
 		to = manager__can_leave(planner, m, d, &why);
 		if (to)
 			planner_promise(planner, d, to);
@@ -347,7 +343,7 @@ static void check_host(const struct model *m, const Gantry__Host *h, struct buf 
 				   h->name, buf_str(&why));
 		buf_free(&why);
 	}
-	planner_free(planner);
+	planner_forget_promises(planner);
 }
 
 /* Finds the first hosts to maintain. Returns false if the requested number is never possible. */
@@ -373,8 +369,11 @@ static bool first_in_hand(const struct model *m, Gantry__CmdRollStart *c, struct
 
 bool manager_roll_check(const struct model *m, Gantry__CmdRollStart *c, struct buf *ret_stays)
 {
+	struct planner *planner;
+
 	if (c->at_once > 1 && !model_roll_goes_on(m) && !first_in_hand(m, c, ret_stays))
 		return false;
+	planner = planner_new(m);
 	/* The model refuses a second roll. */
 	for (size_t i = 0; i < m->state->n_hosts && !model_roll_goes_on(m); i++) {
 		const Gantry__Host *h = m->state->hosts[i];
@@ -383,7 +382,8 @@ bool manager_roll_check(const struct model *m, Gantry__CmdRollStart *c, struct b
 		for (size_t k = 0; k < c->n_hosts; k++)
 			named = named || model_is(c->hosts[k], h->name);
 		if (named)
-			check_host(m, h, ret_stays);
+			check_host(m, planner, h, ret_stays);
 	}
+	planner_free(planner);
 	return !ret_stays->len || c->may_stop;
 }

@@ -125,7 +125,7 @@ void manager__decide_volumes(struct manager *mgr, const struct model *m)
 {
 	if (model_level(m) < LEVEL_0_2)
 		return;
-	for (size_t i = 0; i < m->state->n_volumes; i++)
+	MODEL_EACH (i, m, MODEL_SET_VOLUMES)
 		decide_volume(mgr, m, m->state->volumes[i]);
 	decide_copies(mgr, m);
 }

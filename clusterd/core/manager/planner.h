@@ -1,5 +1,5 @@
 /* The planner (clusterd/core/sched) over the model. All code that chooses a host uses it. A planner is a snapshot for
- * the questions of one moment and must not outlive a change of the model. Pure.
+ * the questions of one moment. After a change of the model it must be freed, or follow it (planner_follow()). Pure.
  *
  * Decisions that are not in the model yet are promised to the planner, so that it does not assign the same room twice.
  */
@@ -40,16 +40,24 @@ struct planner_request {
 	const void *constraint_data;
 };
 
-/* absent: hosts, by position in the model, that are missing although the model has them online. */
-struct planner *planner_new(const struct model *m, uint64_t absent);
+struct planner *planner_new(const struct model *m);
 /* The same with these hosts, by position, in maintenance. */
-struct planner *planner_new_without(const struct model *m, uint64_t maintained);
+struct planner *planner_new_without(const struct model *m, const struct sched_hosts *maintained);
 /* The same with a domain that is not in the model yet. */
 struct planner *planner_new_with(const struct model *m, const Gantry__Domain *newcomer);
 struct planner *planner_free(struct planner *p);
-/* The same with the measured loads and the times since each domain was moved (wall_ms: now). */
-struct planner *planner_new_measured(const struct model *m, uint64_t absent, const struct planner_loads *loads,
-				     uint64_t wall_ms);
+/* The same with the measured loads and the times since each domain was moved (wall_ms: now). absent (or NULL): hosts,
+ * by position in the model, that are missing although the model has them online. */
+struct planner *planner_new_measured(const struct model *m, const struct sched_hosts *absent,
+				     const struct planner_loads *loads, uint64_t wall_ms);
+/* Takes all promises back. */
+void planner_forget_promises(struct planner *p);
+/* Takes all promises back and applies the changes of the domains in MODEL_SET_NEW_TO_PLANNER, which costs far less than
+ * a new planner. The loads and the times since moves stay as they were measured. Returns false if more has changed: the
+ * planner must be freed then. */
+bool planner_follow(struct planner *p, const struct model *m);
+/* Returns whether the two have the same hosts and domains, and the same room for them. For tests. */
+bool planner_equals(const struct planner *a, const struct planner *b);
 /* Returns NULL if the host has sent nothing. */
 const Gantry__HostSoft *planner_load_of(const struct planner_loads *loads, const Gantry__Host *h);
 /* Returns whether every host has measured long enough to compare them. */
@@ -83,8 +91,8 @@ bool planner_rule_against(struct planner *p, const Gantry__Domain *d, const Gant
 /* Returns whether a rule, new or existing, can hold together with the others. ret_refusal: the conflicting rule and the
  * domain. */
 bool planner_rule_holds(const struct model *m, const Gantry__PlacementRule *rule, struct buf *ret_refusal);
-/* Treats these hosts, by position, as on and active, or as off. */
-void planner_switch(struct planner *p, uint64_t on, uint64_t off);
+/* Treats these hosts, by position, as on and active (on), or as off. */
+void planner_switch(struct planner *p, const struct sched_hosts *hosts, bool on);
 /* Returns the planner for the questions of sched.h about several domains, with the constraints of all of them. Hosts,
  * domains and rules have the positions of the model. It is valid as long as p. */
 struct sched *planner_sched(struct planner *p);

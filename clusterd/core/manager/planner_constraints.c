@@ -1,5 +1,6 @@
 #include "clusterd/core/manager/planner_constraints.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,18 +12,22 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/buf.h"
 
-#define WHY_MAX 256
+#define WHY_MAX MIGRATION_FINDING_CHARS
 /* placement_other_memory() only applies to multiples of this. */
 #define MEMORY_STEP (256u << 10)
 
+enum verdict { UNKNOWN, FREE, NOT_LIVE, NEVER };
+
 /* Domains with the same constraints. */
 struct kind {
-	struct sched_constraint *constraints;
-	size_t n, max;
+	size_t first;	   /* the domain that stands for all of them */
+	uint8_t *verdicts; /* by host; NULL: all are UNKNOWN */
 };
 struct planner_constraints {
+	const struct model *m;
 	struct kind *kinds;
 	size_t n;
+	uint32_t *kind_of; /* by domain */
 };
 struct mark {
 	uint64_t hash;
@@ -55,7 +60,7 @@ static uint64_t mix_disks(const struct model *m, const Gantry__DomainSpec *spec,
 	return h;
 }
 
-/* Hashes everything that keep_from() reads of a domain. */
+/* Hashes everything that verdict_of() reads of a domain. */
 static uint64_t mark_of(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec;
@@ -79,86 +84,77 @@ static int compare(const void *a, const void *b)
 
 /* ---- constraints ------------------------------------------------------------------------- */
 
-static void add(struct kind *k, size_t host, const char *why, bool live)
+/* text receives the reason, and has WHY_MAX bytes. */
+static enum verdict verdict_of(const struct model *m, const Gantry__Domain *d, size_t host, char *text)
 {
-	/* Often it is the same as for the previous host. */
-	if (k->n && k->constraints[k->n - 1].live == live && model_is(k->constraints[k->n - 1].why, why)) {
-		k->constraints[k->n - 1].hosts |= UINT64_C(1) << host;
-		return;
-	}
-	if (k->n == k->max) {
-		k->max = k->max ? 2 * k->max : 8;
-		k->constraints = mem_realloc(k->constraints, k->max * sizeof(*k->constraints));
-	}
-	k->constraints[k->n++] =
-		(struct sched_constraint){.hosts = UINT64_C(1) << host, .why = str_dup(why), .live = live};
-}
-
-static void keep_from(const struct model *m, const Gantry__Domain *d, const Gantry__SavedImage *image, size_t host,
-		      struct migration_findings *findings, struct kind *k)
-{
+	const Gantry__SavedImage *image = *d->host ? NULL : model_image_saved(m, d);
+	struct migration_findings findings; /* not zeroed, because it is large */
 	Gantry__Host awake;
 	const Gantry__Host *h = placement_awake(m->state->hosts[host], &awake);
-	char text[WHY_MAX];
-	const char *why;
 
 	/* The host's own state is part of its mode and applies to all domains. */
-	if (placement_host_hindrance(h, text, sizeof(text)))
-		return;
-	why = placement_hindrance(m, h, d->spec, text, sizeof(text));
-	if (!why && image)
-		why = placement_image_obstacle(m, image, d->spec, h, text, sizeof(text));
-	if (why) {
-		add(k, host, why, false);
-		return;
-	}
+	if (placement_host_hindrance(h, text, WHY_MAX))
+		return FREE;
+	if (placement_hindrance(m, h, d->spec, text, WHY_MAX) ||
+	    (image && placement_image_obstacle(m, image, d->spec, h, text, WHY_MAX)))
+		return NEVER;
 	if (!*d->host || model_is(d->host, h->name))
-		return;
-	findings->n = 0;
-	migration_check_fit(m, d, h, findings);
-	if (findings->n)
-		add(k, host, findings->v[0].text, true);
+		return FREE;
+	findings.n = 0;
+	findings.failed_only = true;
+	migration_check_fit(m, d, h, &findings);
+	if (!findings.n)
+		return FREE;
+	snprintf(text, WHY_MAX, "%s", findings.v[0].text);
+	return NOT_LIVE;
 }
 
-struct planner_constraints *planner_constraints_find(const struct model *m, struct sched_domain *domains)
+struct planner_constraints *planner_constraints_new(const struct model *m)
 {
 	size_t n = m->state->n_domains;
 	struct planner_constraints *all = mem_alloc(sizeof(*all));
 	struct mark *marks = mem_alloc((n + 1) * sizeof(*marks));
-	struct migration_findings findings = {.failed_only = true};
 
-	all->kinds = mem_alloc((n + 1) * sizeof(*all->kinds));
+	all->m = m;
+	all->kinds = mem_alloc(n * sizeof(*all->kinds));
+	all->kind_of = mem_alloc(n * sizeof(*all->kind_of));
 	for (size_t i = 0; i < n; i++)
 		marks[i] = (struct mark){mark_of(m, m->state->domains[i]), i};
 	qsort(marks, n, sizeof(*marks), compare);
 	for (size_t i = 0; i < n; i++) {
-		const Gantry__Domain *d = m->state->domains[marks[i].domain];
-		struct kind *k = &all->kinds[all->n - (all->n > 0)];
-
-		if (!i || marks[i].hash != marks[i - 1].hash) {
-			const Gantry__SavedImage *image = *d->host ? NULL : model_image_saved(m, d);
-
-			k = &all->kinds[all->n++];
-			for (size_t h = 0; h < m->state->n_hosts; h++)
-				keep_from(m, d, image, h, &findings, k);
-		}
-		domains[marks[i].domain].constraints = k->constraints;
-		domains[marks[i].domain].n_constraints = k->n;
+		if (!i || marks[i].hash != marks[i - 1].hash)
+			all->kinds[all->n++].first = marks[i].domain;
+		all->kind_of[marks[i].domain] = (uint32_t)all->n - 1;
 	}
 	free(marks);
 	return all;
+}
+
+bool planner_constraints_keep_from(struct planner_constraints *all, size_t domain, size_t host, bool runs, char *why,
+				   size_t size)
+{
+	struct kind *k = &all->kinds[all->kind_of[domain]];
+	char text[WHY_MAX];
+
+	if (!k->verdicts)
+		k->verdicts = mem_alloc(all->m->state->n_hosts);
+	if (k->verdicts[host] == UNKNOWN || why)
+		k->verdicts[host] = (uint8_t)verdict_of(all->m, all->m->state->domains[k->first], host, text);
+	if (k->verdicts[host] == FREE || (k->verdicts[host] == NOT_LIVE && !runs))
+		return false;
+	if (why)
+		snprintf(why, size, "%s", text);
+	return true;
 }
 
 struct planner_constraints *planner_constraints_free(struct planner_constraints *all)
 {
 	if (!all)
 		return NULL;
-	for (size_t i = 0; i < all->n; i++) {
-		for (size_t k = 0; k < all->kinds[i].n; k++)
-			free((char *)all->kinds[i].constraints[k].why);
-		free(all->kinds[i].constraints);
-	}
+	for (size_t i = 0; i < all->n; i++)
+		free(all->kinds[i].verdicts);
 	free(all->kinds);
+	free(all->kind_of);
 	free(all);
 	return NULL;
 }

@@ -15,14 +15,17 @@ const Gantry__HostSoft *planner_load_of(const struct planner_loads *loads, const
 
 bool planner_is_measured(const struct model *m, const struct planner_loads *loads)
 {
-	for (size_t i = 0; i < m->state->n_hosts; i++) {
-		const Gantry__HostSoft *soft = planner_load_of(loads, m->state->hosts[i]);
+	size_t missing = 0;
 
-		if (m->state->hosts[i]->state == HOST(ONLINE) &&
-		    (!soft || !soft->load || soft->load->measured_s < MEASURED_S))
-			return false;
+	for (size_t i = 0; i < m->state->n_hosts; i++)
+		missing += m->state->hosts[i]->state == HOST(ONLINE);
+	for (size_t i = 0; i < loads->n; i++) {
+		const Gantry__HostSoft *soft = loads->hosts[i];
+		const Gantry__Host *h = model_host_by_node(m, soft->node_id);
+
+		missing -= h && h->state == HOST(ONLINE) && soft->load && soft->load->measured_s >= MEASURED_S;
 	}
-	return true;
+	return !missing;
 }
 
 struct sched_balance planner_balancing(const struct model *m)

@@ -46,12 +46,10 @@ static void apply(struct future *f, Gantry__Command *c)
 /* Keeps the reason, because a running domain has none in the model. */
 static void note_place(struct future *f, const Gantry__CmdDomainPlace *c)
 {
-	for (size_t i = 0; i < f->before->state->n_domains; i++) {
-		if (!model_is(f->before->state->domains[i]->spec->uuid, c->uuid))
-			continue;
-		free(f->why[i]);
-		f->why[i] = str_dup(c->reason);
-	}
+	const Gantry__Domain *d = model_domain_by_uuid(f->before, c->uuid);
+
+	if (d)
+		str_set(&f->why[model_domain_position(f->before, d->id)], c->reason);
 }
 
 static void host_goes(struct future *f, const Gantry__Host *h, Gantry__HostState state)
@@ -387,6 +385,19 @@ static void add_last_copies(const struct model *m, char *const *failed, size_t n
 	buf_free(&names);
 }
 
+/* The answer has to fit into a frame. */
+static void shorten(Gantry__CtlPlan *plan)
+{
+	size_t bytes = 0, n = 0;
+
+	while (n < plan->n_moves && bytes < LIMIT_API_ITEM_BYTES)
+		bytes += protobuf_c_message_get_packed_size(&plan->moves[n++]->base);
+	if (n < plan->n_moves)
+		note(plan, "%zu more domains are affected, and are not listed", plan->n_moves - n);
+	while (plan->n_moves > n)
+		PB_REMOVE(plan, moves, plan->n_moves - 1);
+}
+
 int whatif_fail(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err)
 {
 	return whatif_fail_at(m, 0, failed, n, ret, err);
@@ -403,7 +414,7 @@ int whatif_fail_at(const struct model *m, uint64_t wall_ms, char *const *failed,
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'", nobody);
 	plan = PB_NEW(Gantry__CtlPlan, gantry__ctl_plan__init);
 	f.before = m;
-	f.m.state = pb_clone(m->state);
+	model_copy(m, &f.m);
 	f.mgr = manager_new();
 	f.why = mem_alloc((m->state->n_domains + 1) * sizeof(*f.why));
 	f.now_ms = STEP_MS;
@@ -424,6 +435,7 @@ int whatif_fail_at(const struct model *m, uint64_t wall_ms, char *const *failed,
 	add_quorum(m, failed, n, plan);
 	add_losses(m, &f, wall_ms, plan);
 	add_last_copies(m, failed, n, plan);
+	shorten(plan);
 	for (size_t i = 0; i < m->state->n_domains; i++)
 		free(f.why[i]);
 	free(f.why);

@@ -423,7 +423,7 @@ static void note_received(struct node *n, uint32_t sender)
 
 	while (i < n->n_heard && n->heard[i].node_id != sender)
 		i++;
-	if (i == LIMIT_HOSTS)
+	if (i == LIMIT_MEMBERS)
 		return;
 	if (i == n->n_heard)
 		n->n_heard++;

@@ -263,6 +263,8 @@ const char *node_faults(const struct node *n);
 /* Returns whether the agent has the goals that follow from the model; true without an agent or quorum. For tests, as it
  * derives all goals again. */
 bool node_goals_are_right(const struct node *n);
+/* The same for what the manager keeps between its steps; true unless this node leads. */
+bool node_manager_is_right(const struct node *n);
 bool node_has_log(const struct node *n);
 /* Returns zeros (phase IDLE) before the start. */
 void node_log_status(const struct node *n, struct clog_status *ret);

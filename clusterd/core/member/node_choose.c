@@ -12,7 +12,7 @@
 
 static struct planner *planner_of(const struct node *n)
 {
-	struct planner *p = planner_new(&n->model, 0);
+	struct planner *p = planner_new(&n->model);
 
 	for (size_t i = 0; i < n->proposals.n; i++) {
 		const struct proposal *other = n->proposals.list[i];
@@ -79,13 +79,13 @@ static bool starts(const Gantry__Command *c, struct start *ret)
 	return !ret->breaks;
 }
 
-static uint64_t asleep(const struct model *m)
+static void switch_on_asleep(struct planner *p, const struct model *m)
 {
-	uint64_t hosts = 0;
+	struct sched_hosts asleep = {0};
 
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		hosts |= (uint64_t)model_is_asleep(m->state->hosts[i]) << i;
-	return hosts;
+		sched_hosts_put(&asleep, (int)i, model_is_asleep(m->state->hosts[i]));
+	planner_switch(p, &asleep, true);
 }
 
 static bool keeps_reserve(const struct node *n, const struct start *start, struct buf *ret_refusal)
@@ -104,7 +104,7 @@ static bool keeps_reserve(const struct node *n, const struct start *start, struc
 	newcomer.ha = !start->no_ha;
 	planner = d ? planner_of(n) : planner_new_with(m, &newcomer);
 	/* The leader wakes sleeping hosts when the reserve gets short. */
-	planner_switch(planner, asleep(m), 0);
+	switch_on_asleep(planner, m);
 	breaks = planner_breaks_reserve(planner, d ? d : &newcomer, start->host, &why);
 	if (breaks)
 		buf_printf(

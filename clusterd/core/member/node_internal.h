@@ -50,7 +50,7 @@ struct node_lead {
 	bool cold;	    /* there was no quorum before, or this process has just started */
 	bool members_known; /* the manager knows the current members */
 	uint64_t patience_until_ms;
-	uint32_t seen[LIMIT_HOSTS]; /* in the ring since the quorum formed */
+	uint32_t seen[LIMIT_MEMBERS]; /* in the ring since the quorum formed */
 	size_t n_seen;
 	bool ring_seen;	 /* all hosts of the present ring are in `seen` */
 	uint32_t adding; /* node id of the host that is becoming a voter; 0: none */
@@ -59,7 +59,7 @@ struct node_lead {
 		char host[LIMIT_NAME_CHARS + 1], text[256];
 		int rc;
 		Gantry__FenceProof proof_by;
-	} fenced[LIMIT_HOSTS]; /* completed runs, for the manager */
+	} fenced[LIMIT_MEMBERS]; /* completed runs, for the manager */
 	size_t n_fenced;
 };
 
@@ -86,7 +86,7 @@ struct node_audit {
 		uint64_t index, hash;
 	} own[NODE_AUDITS_KEPT];
 	size_t next_own;
-	struct node_audit_claim claims[LIMIT_HOSTS * 4]; /* of the other members, a ring buffer */
+	struct node_audit_claim claims[LIMIT_MEMBERS * 4]; /* of the other members, a ring buffer */
 	size_t next_claim;
 	uint64_t last_index;
 	size_t packed_len;
@@ -113,9 +113,9 @@ struct node_tie {
 	bool running;	 /* fence devices are running or due */
 	uint64_t view, since_ms, again_ms;
 	unsigned failures;
-	uint32_t proven[LIMIT_HOSTS], fencing[LIMIT_HOSTS];
+	uint32_t proven[LIMIT_MEMBERS], fencing[LIMIT_MEMBERS];
 	size_t n_proven, n_fencing;
-	uint32_t seen[LIMIT_HOSTS]; /* in the ring since corosync connected */
+	uint32_t seen[LIMIT_MEMBERS]; /* in the ring since corosync connected */
 	size_t n_seen;
 	char failure[ERR_TEXT_MAX]; /* of the last fence run */
 	bool noted, given;
@@ -127,8 +127,8 @@ struct node_tie {
 };
 
 struct node_place {
-	bool silent;		     /* this process has just started and sends nothing to the group yet */
-	uint32_t asked[LIMIT_HOSTS]; /* have not answered yet */
+	bool silent;		       /* this process has just started and sends nothing to the group yet */
+	uint32_t asked[LIMIT_MEMBERS]; /* have not answered yet */
 	size_t n_asked;
 	uint64_t began_ms, due_ms;
 };
@@ -136,8 +136,8 @@ struct node_place {
 struct node_recover {
 	proposal_cb cb; /* NULL: no recovery is in progress */
 	void *data;
-	uint32_t hosts[LIMIT_HOSTS],
-		asked[LIMIT_HOSTS]; /* hosts that were given up; those of them that may still answer */
+	uint32_t hosts[LIMIT_MEMBERS],
+		asked[LIMIT_MEMBERS]; /* hosts that were given up; those of them that may still answer */
 	size_t n_hosts, n_asked;
 	uint64_t time_ms, until_ms, try_ms;
 };
@@ -159,11 +159,11 @@ struct node {
 	bool out;      /* it stepped out because the cluster continues without this host */
 	char *faults;  /* of the state, from the last check; NULL: none */
 	bool forgetful;
-	uint32_t ring[LIMIT_HOSTS];
+	uint32_t ring[LIMIT_MEMBERS];
 	size_t n_ring;
-	struct manager_returning returning[LIMIT_HOSTS]; /* hosts whose corosync has ended */
+	struct manager_returning returning[LIMIT_MEMBERS]; /* hosts whose corosync has ended */
 	size_t n_returning;
-	struct node_heard heard[LIMIT_HOSTS];
+	struct node_heard heard[LIMIT_MEMBERS];
 	size_t n_heard;
 	uint64_t snapshot_index; /* of the newest snapshot, stored or in progress */
 	bool snapshot_running;

@@ -152,7 +152,7 @@ static void note_seen(struct node *n)
 		return;
 	l->ring_seen = true;
 	for (size_t i = 0; i < n->n_ring; i++)
-		if (!node__listed(l->seen, l->n_seen, n->ring[i]) && l->n_seen < LIMIT_HOSTS)
+		if (!node__listed(l->seen, l->n_seen, n->ring[i]) && l->n_seen < LIMIT_MEMBERS)
 			l->seen[l->n_seen++] = n->ring[i];
 }
 
@@ -330,7 +330,7 @@ void node__lead_fenced(struct node *n, const char *host, int rc, const char *tex
 {
 	struct node_lead *l = &n->lead;
 
-	if (!l->manager || l->n_fenced == LIMIT_HOSTS)
+	if (!l->manager || l->n_fenced == LIMIT_MEMBERS)
 		return;
 	l->fenced[l->n_fenced].rc = rc;
 	l->fenced[l->n_fenced].proof_by = proof_by;
@@ -346,6 +346,11 @@ void node__lead_loads(struct node *n, const struct planner_loads *loads)
 
 	if (review(n))
 		give(n, &event);
+}
+
+bool node_manager_is_right(const struct node *n)
+{
+	return !n->lead.manager || manager_is_right(n->lead.manager, &n->model);
 }
 
 void node__lead_free(struct node *n)

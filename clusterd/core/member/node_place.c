@@ -54,7 +54,7 @@ static void ask_missing(struct node *n)
 		uint32_t id = s->hosts[i]->node_id;
 
 		if (id == n->node_id || s->hosts[i]->given_up || node__listed(n->ring, n->n_ring, id) ||
-		    node__listed(p->asked, p->n_asked, id) || p->n_asked == LIMIT_HOSTS)
+		    node__listed(p->asked, p->n_asked, id) || p->n_asked == LIMIT_MEMBERS)
 			continue;
 		p->asked[p->n_asked++] = id;
 		node__ask(n, s->hosts[i]);

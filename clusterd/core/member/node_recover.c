@@ -85,7 +85,7 @@ static bool refuse_hosts(struct node *n, const struct clog_status *st, char *con
 			       is_missing(st, h) ? "corosync" : "clusterd");
 			return true;
 		}
-		if (!node__listed(r->hosts, r->n_hosts, h->node_id) && r->n_hosts < LIMIT_HOSTS)
+		if (!node__listed(r->hosts, r->n_hosts, h->node_id) && r->n_hosts < LIMIT_MEMBERS)
 			r->hosts[r->n_hosts++] = h->node_id;
 	}
 	for (size_t i = 0; i < s->n_hosts; i++) {

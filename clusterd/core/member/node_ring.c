@@ -13,7 +13,7 @@ void node__corosync_ended(struct node *n, uint32_t node_id)
 
 	while (i < n->n_returning && n->returning[i].node_id != node_id)
 		i++;
-	if (i == LIMIT_HOSTS)
+	if (i == LIMIT_MEMBERS)
 		return;
 	if (i == n->n_returning)
 		n->n_returning++;
@@ -25,7 +25,7 @@ void node__ring(struct node *n, const struct node_event *e)
 {
 	size_t kept = 0;
 
-	n->n_ring = e->u.ring.n < LIMIT_HOSTS ? e->u.ring.n : LIMIT_HOSTS;
+	n->n_ring = e->u.ring.n < LIMIT_MEMBERS ? e->u.ring.n : LIMIT_MEMBERS;
 	memcpy(n->ring, e->u.ring.nodes, n->n_ring * sizeof(*n->ring));
 	for (size_t i = 0; i < n->n_returning; i++)
 		if (n->now_ms < n->returning[i].until_ms && !node__listed(n->ring, n->n_ring, n->returning[i].node_id))

@@ -31,7 +31,7 @@
 
 static void add(uint32_t *list, size_t *count, uint32_t id)
 {
-	if (!node__listed(list, *count, id) && *count < LIMIT_HOSTS)
+	if (!node__listed(list, *count, id) && *count < LIMIT_MEMBERS)
 		list[(*count)++] = id;
 }
 

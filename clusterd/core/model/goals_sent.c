@@ -22,7 +22,7 @@ static void pack(const struct model *m, const char *host, struct goals_sent *ret
 	goals->n_domains = n;
 	ret->domains = ret->packed.len;
 	for (size_t i = 0; i < n; i++, at++) {
-		at = model__goals_domain(m, host, at);
+		at = model_next_on(m, host, at);
 		pb_pack(goals->domains[i], &ret->packed);
 		ret->parts[i] = (struct goals_part){m->state->domains[at]->id, ret->packed.len};
 	}
@@ -79,7 +79,7 @@ static bool may_have_changed(const struct goals_sent *sent, const struct model *
 {
 	if (!sent->packed.data || m->touched_more)
 		return true;
-	for (size_t i = model__index_next_found(m, 0); i < m->state->n_domains; i = model__index_next_found(m, i + 1))
+	MODEL_EACH (i, m, MODEL_SET_NEW_TO_GOALS)
 		if (domain_changed(sent, m, host, m->state->domains[i]))
 			return true;
 	return false;
@@ -91,7 +91,7 @@ bool goals_sent_changed(struct goals_sent *sent, struct model *m, const char *ho
 	struct goals_sent now;
 
 	m->touched_more = false;
-	model__index_forget_found(m);
+	model_forget_changes(m, MODEL_SET_NEW_TO_GOALS);
 	if (!changed)
 		return false;
 	pack(m, host, &now);

@@ -60,10 +60,17 @@ Gantry__Host *model_host(const struct model *m, const char *name)
 
 Gantry__Host *model_host_by_node(const struct model *m, uint32_t node_id)
 {
-	for (size_t i = 0; i < m->state->n_hosts; i++)
-		if (m->state->hosts[i]->node_id == node_id)
-			return m->state->hosts[i];
-	return NULL;
+	size_t low = 0, high = m->state->n_hosts;
+
+	while (low < high) {
+		size_t mid = low + (high - low) / 2;
+
+		if (m->state->hosts[mid]->node_id < node_id)
+			low = mid + 1;
+		else
+			high = mid;
+	}
+	return low < m->state->n_hosts && m->state->hosts[low]->node_id == node_id ? m->state->hosts[low] : NULL;
 }
 
 Gantry__Domain *model_domain(const struct model *m, const char *key)
@@ -92,39 +99,34 @@ Gantry__Pool *model_pool(const struct model *m, const char *name)
 	return NULL;
 }
 
-Gantry__Volume *model_volume(const struct model *m, const char *pool, const char *name)
+static int volume_order(const Gantry__Volume *v, const char *pool, const char *name)
+{
+	return strcmp(v->pool, pool) ?: strcmp(v->name, name);
+}
+
+size_t model__volume_position(const struct model *m, const char *pool, const char *name)
 {
 	size_t low = 0, high = m->state->n_volumes;
 
 	while (low < high) {
 		size_t mid = low + (high - low) / 2;
-		Gantry__Volume *v = m->state->volumes[mid];
-		int order = strcmp(v->pool, pool);
 
-		order = order ? order : strcmp(v->name, name);
-		if (!order)
-			return v;
-		if (order < 0)
+		if (volume_order(m->state->volumes[mid], pool, name) < 0)
 			low = mid + 1;
 		else
 			high = mid;
 	}
-	return NULL;
+	return low;
 }
 
-Gantry__Task *model_task(const struct model *m, uint64_t id)
+Gantry__Volume *model_volume(const struct model *m, const char *pool, const char *name)
 {
-	size_t low = 0, high = m->state->n_tasks;
+	size_t at = model__volume_position(m, pool, name);
 
-	while (low < high) {
-		size_t mid = low + (high - low) / 2;
-
-		if (m->state->tasks[mid]->id < id)
-			low = mid + 1;
-		else
-			high = mid;
-	}
-	return low < m->state->n_tasks && m->state->tasks[low]->id == id ? m->state->tasks[low] : NULL;
+	if (at == m->state->n_volumes || volume_order(m->state->volumes[at], pool, name) != 0)
+		return NULL;
+	model__index_volume_looked_up(m, at);
+	return m->state->volumes[at];
 }
 
 bool model_is_voter(const Gantry__ClusterModel *s, uint32_t node_id)

@@ -111,6 +111,8 @@ bool model_host_has_alone(const struct model *m, const char *host, struct buf *o
  * HOST_ADD and HOST_REMOVE must be checked before they are proposed, because they change the log's voters even if the
  * model refuses them. */
 int model_check(const struct model *m, const Gantry__Command *command, struct err *err);
+/* The caller owns the copy (model_free()). */
+void model_copy(const struct model *m, struct model *ret);
 /* Copies the model as it would be after the command, or fails like model_check(). The caller owns the copy
  * (model_free()). */
 int model_after(const struct model *m, const Gantry__Command *command, struct model *ret, struct err *err);

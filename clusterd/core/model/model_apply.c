@@ -9,6 +9,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/task_kinds.h"
+#include "lib/cleanup.h"
 
 #define ENTRY(kind, facts, ...) [KIND(kind)] = {__VA_ARGS__},
 static const struct task_kind task_kinds[] = {TASK_KINDS(ENTRY)};
@@ -16,6 +17,7 @@ static const struct task_kind task_kinds[] = {TASK_KINDS(ENTRY)};
 int model_install(struct model *m, const uint8_t *data, size_t len, struct err *err)
 {
 	Gantry__ClusterModel *s = gantry__cluster_model__unpack(NULL, len, data);
+	struct model_index *index;
 
 	if (!s)
 		return err_set(err, EBADMSG, "the snapshot of the cluster's state cannot be read (%zu bytes)", len);
@@ -28,6 +30,7 @@ int model_install(struct model *m, const uint8_t *data, size_t len, struct err *
 			       "release on this host",
 			       level, level_release(level), model_speaks(m), level_release(model_speaks(m)));
 	}
+	index = TAKE_PTR(m->index); /* kept, so that model_layout() does not begin again */
 	model_free(m);
 	m->state = s;
 	/* The state of a release without policies. */
@@ -35,7 +38,8 @@ int model_install(struct model *m, const uint8_t *data, size_t len, struct err *
 		if (!s->domains[i]->policy)
 			model__policy_default(s->domains[i]);
 	m->use = model__use_new();
-	m->index = model__index_new();
+	m->index = index ? index : model__index_new();
+	model__index_forget(m);
 	m->touched = m->touched_more = true;
 	return 0;
 }
@@ -129,6 +133,8 @@ static void apply_watched(struct model_apply *a)
 	rc = apply_checked(a);
 	model__index_watch(a->m, false);
 	/* A refused command has no effect. */
+	if (!rc && !command_keeps_layout(a->cmd))
+		model__index_layout_changed(a->m);
 	if (!a->m->own_host || rc)
 		return;
 	concerned |= concerns(a);
@@ -245,10 +251,16 @@ int model__do(struct model *m, const Gantry__Command *command, struct err *err)
 	return rc;
 }
 
+void model_copy(const struct model *m, struct model *ret)
+{
+	*ret = (struct model){
+		.state = pb_clone(m->state), .speaks = m->speaks, .use = model__use_new(), .index = model__index_new()};
+}
+
 /* Applies the command to a copy. The caller must free ret with model_free() in any case. */
 static int try_on_copy(const struct model *m, const Gantry__Command *command, struct model *ret, struct err *err)
 {
-	*ret = (struct model){.state = pb_clone(m->state), .speaks = m->speaks};
+	model_copy(m, ret);
 	return model__do(ret, command, err);
 }
 
@@ -265,11 +277,7 @@ int model_after(const struct model *m, const Gantry__Command *command, struct mo
 {
 	int rc = try_on_copy(m, command, ret, err);
 
-	if (rc < 0) {
+	if (rc < 0)
 		model_free(ret);
-		return rc;
-	}
-	ret->use = model__use_new();
-	ret->index = model__index_new();
-	return 0;
+	return rc;
 }

@@ -99,6 +99,18 @@ static void domains_found(struct look *l)
 		fault(l, "%s, uuid %s", l->s->domains[i]->spec->name, l->s->domains[i]->spec->uuid);
 }
 
+static void tasks_found(struct look *l)
+{
+	if (!model__index_has_tasks(l->m, begin_of(l, l->s->n_tasks) - 1))
+		fault(l, "one is missing, or has ended");
+}
+
+static void volumes_found(struct look *l)
+{
+	if (!model__index_has_volumes(l->m))
+		fault(l, "one is missing");
+}
+
 static void tasks_sorted(struct look *l)
 {
 	for (size_t i = begin_of(l, l->s->n_tasks); i < l->s->n_tasks; i++)
@@ -426,6 +438,8 @@ static const struct {
 	{"hosts and voters are sorted by node id", hosts_sorted},
 	{"domains are sorted by id", domains_sorted},
 	{"names and uuids of domains are unique, and the index finds every domain", domains_found},
+	{"the index has every running task", tasks_found},
+	{"the index has every volume that needs attention", volumes_found, VOLUMES},
 	{"tasks and events are sorted by number", tasks_sorted},
 	{"volumes are sorted by pool and name", volumes_sorted, VOLUMES},
 	{"no list is longer than its limit", lists_bounded},
@@ -476,11 +490,11 @@ size_t model_check_changed(const struct model *m, const Gantry__Command *command
 {
 	struct look l = {.m = m, .s = m->state, .out = out, .some = m->index && about(command) != ALL};
 
-	for (size_t i = model__index_next_unchecked(m, 0); l.some && i < m->state->n_domains;
-	     i = model__index_next_unchecked(m, i + 1)) {
-		l.some = l.n_changed < CHANGED_MAX;
-		if (l.some)
-			l.changed[l.n_changed++] = i;
+	MODEL_EACH (i, m, MODEL_SET_NEW_TO_CHECK) {
+		l.some = l.some && l.n_changed < CHANGED_MAX;
+		if (!l.some)
+			break;
+		l.changed[l.n_changed++] = i;
 	}
 	return l.some ? look_through(&l, about(command)) : model_check_state(m, out);
 }

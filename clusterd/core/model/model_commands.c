@@ -81,6 +81,35 @@ uint32_t command_level(const Gantry__Command *command)
 	return row ? row->level(command) : LEVEL_OLDEST;
 }
 
+/* Only the frequent ones are listed: a missing one costs time, and nothing else. */
+bool command_keeps_layout(const Gantry__Command *command)
+{
+	switch (command->body_case) {
+	case GANTRY__COMMAND__BODY_EVENT_NOTE:
+	case GANTRY__COMMAND__BODY_HA_SET:
+	case GANTRY__COMMAND__BODY_DOMAIN_START:
+	case GANTRY__COMMAND__BODY_DOMAIN_GOAL:
+	case GANTRY__COMMAND__BODY_DOMAIN_PLACE:
+	case GANTRY__COMMAND__BODY_DOMAIN_WAIT:
+	case GANTRY__COMMAND__BODY_DOMAIN_EVICT:
+	case GANTRY__COMMAND__BODY_DOMAIN_SETTLE:
+	case GANTRY__COMMAND__BODY_DOMAIN_REPORT:
+	case GANTRY__COMMAND__BODY_GUEST_RESTARTED:
+	case GANTRY__COMMAND__BODY_DATA_SET:
+	case GANTRY__COMMAND__BODY_DATA_REPORT:
+	case GANTRY__COMMAND__BODY_MIGRATE_START:
+	case GANTRY__COMMAND__BODY_MIGRATE_COMMIT:
+	case GANTRY__COMMAND__BODY_MIGRATE_ABORT:
+	case GANTRY__COMMAND__BODY_TASK_STAGE:
+	case GANTRY__COMMAND__BODY_TASK_DONE:
+	case GANTRY__COMMAND__BODY_VOLUME_CREATE:
+	case GANTRY__COMMAND__BODY_VOLUME_REPORT:
+		return true;
+	default:
+		return false;
+	}
+}
+
 const char *command_says(const Gantry__Command *command)
 {
 	const struct command_row *row = command_row(command->body_case);

@@ -41,3 +41,5 @@ uint32_t command_level(const Gantry__Command *command);
 const char *command_says(const Gantry__Command *command);
 /* Returns NULL if any of `by` may propose it; otherwise who may: "the leader". */
 const char *command_only_by(const Gantry__Command *command, unsigned by);
+/* Returns whether the command leaves the hosts, rules, settings and labels as they are (model_layout()). */
+bool command_keeps_layout(const Gantry__Command *command);

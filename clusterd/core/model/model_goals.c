@@ -44,19 +44,9 @@ void model__goal_of_domain(const struct model *m, const Gantry__Domain *d, Gantr
 	}
 }
 
-size_t model__goals_domain(const struct model *m, const char *host, size_t from)
-{
-	size_t i = model__agent_domain(m, host, from);
-
-	while (i < m->state->n_domains && !model_is(m->state->domains[i]->host, host))
-		i = model__agent_domain(m, host, i + 1);
-	return i;
-}
-
 static void goals_of_domains(const struct model *m, Gantry__AgentGoals *goals, const char *host)
 {
-	for (size_t i = model__goals_domain(m, host, 0); i < m->state->n_domains;
-	     i = model__goals_domain(m, host, i + 1)) {
+	MODEL_EACH_ON (i, m, host) {
 		Gantry__DomainGoal *g = mem_alloc(sizeof(*g));
 
 		model__goal_of_domain(m, m->state->domains[i], g);
@@ -94,7 +84,7 @@ static void goal_of_migration(const struct model *m, Gantry__AgentGoals *goals, 
 
 static void goals_of_tasks(const struct model *m, Gantry__AgentGoals *goals, const char *host)
 {
-	for (size_t i = 0; i < m->state->n_tasks; i++) {
+	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
 		const Gantry__Task *task = m->state->tasks[i];
 
 		/* Ended migrations are missing here; both sides notice it. */
@@ -111,7 +101,7 @@ static void goals_of_storage(const struct model *m, Gantry__AgentGoals *goals, c
 {
 	for (size_t i = 0; i < m->state->n_pools; i++)
 		PB_APPEND(goals, pools, m->state->pools[i]);
-	for (size_t i = 0; i < m->state->n_volumes; i++) {
+	MODEL_EACH (i, m, MODEL_SET_VOLUMES) {
 		const Gantry__Volume *v = m->state->volumes[i];
 		Gantry__VolumeGoal *g;
 

@@ -1,11 +1,13 @@
-/* Indexes domains by uuid and name and hosts by name, and keeps sets of domains that must be examined repeatedly. It is
- * not part of the state: each host builds its own, and without it all domains are searched. Look-ups are verified
- * against the state; model_check_state.c checks that they find everything. */
+/* Indexes domains by uuid and name and hosts by name, and keeps sets of domains, volumes and tasks that must be
+ * examined repeatedly. It is not part of the state: each host builds its own, and without it all objects are searched.
+ * Look-ups are verified against the state; model_check_state.c checks that they find everything. */
 #include <stdlib.h>
 
-#include "clusterd/core/model/model_internal.h"
+#include "cluster/pool_kind.h"
+#include "clusterd/core/model/marks.h"
+#include "clusterd/core/model/volumes/volumes_internal.h"
 
-#define SLOTS_MIN 64 /* a power of two, and a whole word of each set */
+#define SLOTS_MIN 64 /* a power of two */
 
 enum by { BY_UUID, BY_NAME, BY_HOST, BY_KINDS };
 
@@ -15,14 +17,14 @@ struct slot {
 
 struct model_index {
 	const Gantry__ClusterModel *s; /* the indexed state; NULL: must be rebuilt */
-	size_t n_domains, n_hosts;
+	size_t n_domains, n_hosts, n_volumes, n_tasks;
 	size_t n_slots; /* of each table: more than twice the number of entries */
 	struct slot *slots[BY_KINDS];
-	/* One bit per domain position. All members of the set have one; other domains may, until the set is read. */
-	uint64_t *sets[MODEL_SETS];
-	uint64_t *found;     /* domains that commands have looked up */
-	uint64_t *unchecked; /* the same since the last model_check_changed() */
-	bool watch;	     /* a command is being applied */
+	/* All members of a set are marked; other objects may be, until the set is read. */
+	struct marks sets[MODEL_SETS];
+	struct marks *on; /* the domains of each host; without words until somebody asks for them */
+	uint64_t layout;
+	bool watch; /* a command is being applied */
 };
 
 struct model_index *model__index_new(void)
@@ -35,10 +37,11 @@ static void empty(struct model_index *x)
 	for (size_t i = 0; i < BY_KINDS; i++)
 		free(x->slots[i]);
 	for (size_t i = 0; i < MODEL_SETS; i++)
-		free(x->sets[i]);
-	free(x->found);
-	free(x->unchecked);
-	*x = (struct model_index){.watch = x->watch};
+		marks_free(&x->sets[i]);
+	for (size_t i = 0; i < x->n_hosts; i++)
+		marks_free(&x->on[i]);
+	free(x->on);
+	*x = (struct model_index){.watch = x->watch, .layout = x->layout + 1};
 }
 
 void model__index_free(struct model_index *x)
@@ -54,8 +57,7 @@ void model__index_forget(const struct model *m)
 		m->index->s = NULL;
 }
 
-/* Hashes eight bytes at a time. */
-static uint32_t hash_of(const char *key)
+uint32_t model_hash(const char *key)
 {
 	uint64_t hash = 0xcbf29ce484222325u, word;
 	size_t left = strlen(key);
@@ -64,7 +66,10 @@ static uint32_t hash_of(const char *key)
 		uint64_t part = 0;
 
 		word = left < sizeof(part) ? left : sizeof(part);
-		memcpy(&part, key, word);
+		if (word == sizeof(part))
+			memcpy(&part, key, sizeof(part));
+		for (size_t i = 0; word < sizeof(part) && i < word; i++)
+			part = part << 8 | (uint8_t)key[i];
 		hash = (hash ^ part) * 0x9e3779b97f4a7c15u;
 		hash ^= hash >> 32;
 	}
@@ -80,12 +85,22 @@ static const char *key_of(const Gantry__ClusterModel *s, enum by by, size_t at)
 
 static void add(struct model_index *x, enum by by, size_t at)
 {
-	uint32_t hash = hash_of(key_of(x->s, by, at));
+	uint32_t hash = model_hash(key_of(x->s, by, at));
 	size_t i = hash & (x->n_slots - 1);
 
 	while (x->slots[by][i].at)
 		i = (i + 1) & (x->n_slots - 1);
 	x->slots[by][i] = (struct slot){hash, (uint32_t)at + 1};
+}
+
+static bool is_of_domains(enum model_set set)
+{
+	return set < MODEL_SET_VOLUMES;
+}
+
+static size_t size_of_list(const Gantry__ClusterModel *s, enum model_set set)
+{
+	return is_of_domains(set) ? s->n_domains : set == MODEL_SET_VOLUMES ? s->n_volumes : s->n_tasks;
 }
 
 static void build(struct model_index *x, const Gantry__ClusterModel *s)
@@ -98,17 +113,17 @@ static void build(struct model_index *x, const Gantry__ClusterModel *s)
 	x->s = s;
 	x->n_domains = s->n_domains;
 	x->n_hosts = s->n_hosts;
+	x->n_volumes = s->n_volumes;
+	x->n_tasks = s->n_tasks;
 	x->n_slots = n_slots;
 	for (size_t i = 0; i < BY_KINDS; i++)
 		x->slots[i] = mem_alloc(n_slots * sizeof(struct slot));
-	for (size_t i = 0; i < MODEL_SETS; i++) {
-		x->sets[i] = mem_alloc(n_slots / 8);
-		memset(x->sets[i], 0xff, n_slots / 8);
-	}
-	x->found = mem_alloc(n_slots / 8);
-	memset(x->found, 0xff, n_slots / 8);
-	x->unchecked = mem_alloc(n_slots / 8);
-	memset(x->unchecked, 0xff, n_slots / 8);
+	for (size_t i = 0; i < MODEL_SETS; i++)
+		marks_fill(&x->sets[i], size_of_list(s, i));
+	for (size_t i = 0; i < s->n_tasks; i++)
+		if (s->tasks[i]->state != TASK(RUNNING))
+			marks_remove(&x->sets[MODEL_SET_RUNNING], i);
+	x->on = mem_alloc(s->n_hosts * sizeof(*x->on));
 	for (size_t i = 0; i < s->n_domains; i++) {
 		add(x, BY_UUID, i);
 		add(x, BY_NAME, i);
@@ -118,25 +133,21 @@ static void build(struct model_index *x, const Gantry__ClusterModel *s)
 }
 
 /* Returns NULL if this model has no index. */
-static struct model_index *index_of(const struct model *m)
+static inline struct model_index *index_of(const struct model *m)
 {
 	struct model_index *x = m->index;
 
-	if (x && (x->s != m->state || x->n_domains != m->state->n_domains || x->n_hosts != m->state->n_hosts))
+	if (x && (x->s != m->state || x->n_domains != m->state->n_domains || x->n_hosts != m->state->n_hosts ||
+		  x->n_volumes != m->state->n_volumes || x->n_tasks != m->state->n_tasks))
 		build(x, m->state);
 	return x;
 }
 
-static void mark(uint64_t *set, size_t at)
-{
-	set[at / 64] |= 1ull << at % 64;
-}
-
 static void looked_up(struct model_index *x, size_t at)
 {
-	mark(x->unchecked, at);
-	if (!MUTANT(change_not_told))
-		mark(x->found, at);
+	for (enum model_set i = 0; is_of_domains(i); i++)
+		if (i != MODEL_SET_NEW_TO_GOALS || !MUTANT(change_not_told))
+			marks_add(&x->sets[i], at);
 }
 
 void model__index_domain_added(const struct model *m)
@@ -149,6 +160,7 @@ void model__index_domain_added(const struct model *m)
 		x->s = NULL;
 		return;
 	}
+	x->layout++;
 	add(x, BY_UUID, x->n_domains);
 	add(x, BY_NAME, x->n_domains++);
 	model__index_domain_changed(m, m->state->domains[x->n_domains - 1]);
@@ -166,7 +178,7 @@ static size_t find(const struct model *m, enum by by, const char *key, size_t n)
 			i++;
 		return i;
 	}
-	hash = hash_of(key);
+	hash = model_hash(key);
 	for (i = hash & (x->n_slots - 1); x->slots[by][i].at; i = (i + 1) & (x->n_slots - 1))
 		if (x->slots[by][i].hash == hash && model_is(key_of(x->s, by, x->slots[by][i].at - 1), key)) {
 			if (x->watch && by != BY_HOST)
@@ -195,10 +207,48 @@ Gantry__Domain *model__domain_by_name(const struct model *m, const char *name)
 	return at < m->state->n_domains ? m->state->domains[at] : NULL;
 }
 
+/* Narrows the search of an id in a list of *high ascending ids, from first to last. Without gaps one place is left. */
+static void narrow(uint64_t first, uint64_t last, uint64_t id, size_t *low, size_t *high)
+{
+	size_t n = *high;
+
+	if (id < first || id > last)
+		return;
+	*low = last - id < n ? n - 1 - (last - id) : 0;
+	*high = id - first < n ? id - first : n;
+}
+
+/* Returns where the task is, if there is one with this id. */
+static size_t task_position(const struct model *m, uint64_t id)
+{
+	size_t low = 0, high = m->state->n_tasks;
+
+	if (high)
+		narrow(m->state->tasks[0]->id, m->state->tasks[high - 1]->id, id, &low, &high);
+	while (low < high) {
+		size_t mid = low + (high - low) / 2;
+
+		if (m->state->tasks[mid]->id < id)
+			low = mid + 1;
+		else
+			high = mid;
+	}
+	return low;
+}
+
+Gantry__Task *model_task(const struct model *m, uint64_t id)
+{
+	size_t at = task_position(m, id);
+
+	return at < m->state->n_tasks && m->state->tasks[at]->id == id ? m->state->tasks[at] : NULL;
+}
+
 size_t model_domain_position(const struct model *m, uint32_t id)
 {
 	size_t low = 0, high = m->state->n_domains;
 
+	if (high)
+		narrow(m->state->domains[0]->id, m->state->domains[high - 1]->id, id, &low, &high);
 	while (low < high) {
 		size_t mid = low + (high - low) / 2;
 
@@ -216,7 +266,7 @@ size_t model_domain_position(const struct model *m, uint32_t id)
 
 /* ---- sets ------------------------------------------------------------------------ */
 
-static bool belongs(const struct model *m, enum model_set set, const Gantry__Domain *d)
+static bool domain_belongs(const struct model *m, enum model_set set, const Gantry__Domain *d)
 {
 	switch (set) {
 	case MODEL_SET_AGENT:
@@ -227,96 +277,210 @@ static bool belongs(const struct model *m, enum model_set set, const Gantry__Dom
 		       !model_empty(d->home);
 	case MODEL_SET_YIELDS:
 		return (d->policy && d->policy->gives_way) || !model_empty(d->evicted);
-	default:
+	case MODEL_SET_ORDER:
 		return d->policy && d->policy->order;
+	case MODEL_SET_COPIED:
+		return d->copy || d->used_copy;
+	default:
+		return true;
 	}
+}
+
+static inline bool belongs(const struct model *m, enum model_set set, size_t at)
+{
+	const Gantry__ClusterModel *s = m->state;
+	const Gantry__Volume *v;
+
+	if (is_of_domains(set))
+		return domain_belongs(m, set, s->domains[at]);
+	if (set != MODEL_SET_VOLUMES)
+		return s->tasks[at]->state == TASK(RUNNING) &&
+		       (set == MODEL_SET_RUNNING || s->tasks[at]->kind == KIND(MIGRATE));
+	v = s->volumes[at];
+	return model_volume_in_work(v) || v->fill_task || v->copy || !model_empty(v->void_uuid) ||
+	       pool_has_copies(model_pool(m, v->pool));
 }
 
 void model__index_domain_changed(const struct model *m, const Gantry__Domain *d)
 {
 	struct model_index *x = index_of(m);
-	size_t at = x ? model_domain_position(m, d->id) : 0;
+	size_t at = x ? model_domain_position(m, d->id) : 0, host;
 
-	for (size_t i = 0; x && at < x->n_domains && i < MODEL_SETS; i++)
-		mark(x->sets[i], at);
-	if (x && at < x->n_domains)
-		looked_up(x, at);
+	if (!x || at == x->n_domains)
+		return;
+	looked_up(x, at);
+	host = *d->host ? model_host_position(m, d->host) : x->n_hosts;
+	if (host < x->n_hosts && x->on[host].words)
+		marks_add(&x->on[host], at);
 }
 
-size_t model_next_domain(const struct model *m, enum model_set set, size_t from)
+void model__index_volume_changed(const struct model *m, size_t at)
 {
 	struct model_index *x = index_of(m);
 
-	while (x && from < x->n_domains) {
-		uint64_t word = x->sets[set][from / 64] >> from % 64;
+	if (x && at < x->n_volumes)
+		marks_add(&x->sets[MODEL_SET_VOLUMES], at);
+}
 
-		if (!word) {
-			from = (from / 64 + 1) * 64;
-			continue;
-		}
-		from += (size_t)__builtin_ctzll(word);
-		if (from >= x->n_domains || belongs(m, set, m->state->domains[from]))
-			break;
-		x->sets[set][from / 64] &= ~(1ull << from % 64);
+void model__index_volume_looked_up(const struct model *m, size_t at)
+{
+	if (m->index && m->index->watch)
+		model__index_volume_changed(m, at);
+}
+
+static void shift(struct marks *set, size_t at, bool more)
+{
+	if (more)
+		marks_insert(set, at);
+	else
+		marks_delete(set, at);
+}
+
+/* If the index was out of date before, its count still differs from the state's, and it is rebuilt. */
+void model__index_volumes_shifted(const struct model *m, size_t at, bool more)
+{
+	if (!m->index || !m->index->s)
+		return;
+	m->index->n_volumes += more ? 1 : SIZE_MAX;
+	shift(&m->index->sets[MODEL_SET_VOLUMES], at, more);
+}
+
+void model__index_tasks_shifted(const struct model *m, size_t at, bool more)
+{
+	if (!m->index || !m->index->s)
+		return;
+	m->index->n_tasks += more ? 1 : SIZE_MAX;
+	shift(&m->index->sets[MODEL_SET_RUNNING], at, more);
+	shift(&m->index->sets[MODEL_SET_MIGRATIONS], at, more);
+}
+
+void model__index_task_ended(const struct model *m, const Gantry__Task *task)
+{
+	struct model_index *x = index_of(m);
+
+	if (x)
+		marks_remove(&x->sets[MODEL_SET_RUNNING], task_position(m, task->id));
+}
+
+/* Unlike the other sets, that of the running tasks has no marks too many. */
+size_t model__running_tasks(const struct model *m)
+{
+	const struct model_index *x = index_of(m);
+	size_t n = 0;
+
+	if (x)
+		return x->sets[MODEL_SET_RUNNING].count;
+	MODEL_EACH (i, m, MODEL_SET_RUNNING)
+		n++;
+	return n;
+}
+
+size_t model_next(const struct model *m, enum model_set set, size_t from)
+{
+	struct model_index *x = index_of(m);
+
+	if (!x) {
+		while (from < size_of_list(m->state, set) && !belongs(m, set, from))
+			from++;
+		return from < size_of_list(m->state, set) ? from : SIZE_MAX;
 	}
+	/* A command that has looked an object up may still change it, so it stays marked. An ended task stays so. */
+	for (; (from = marks_next(&x->sets[set], from)) != SIZE_MAX && !belongs(m, set, from); from++)
+		if (!x->watch || set > MODEL_SET_VOLUMES)
+			marks_remove(&x->sets[set], from);
 	return from;
 }
 
-void model__index_watch(const struct model *m, bool on)
+size_t model_next_on(const struct model *m, const char *host, size_t from)
 {
-	if (m->index)
-		m->index->watch = on;
-}
+	struct model_index *x = index_of(m);
+	size_t at = x ? model_host_position(m, host) : m->state->n_hosts;
+	Gantry__Domain *const *domains = m->state->domains;
 
-static size_t next_in(const struct model_index *x, const uint64_t *set, size_t from)
-{
-	while (from < x->n_domains) {
-		uint64_t word = set[from / 64] >> from % 64;
-
-		if (word)
-			return from + (size_t)__builtin_ctzll(word);
-		from = (from / 64 + 1) * 64;
+	if (at == m->state->n_hosts) {
+		while (from < m->state->n_domains && !model_is(domains[from]->host, host))
+			from++;
+		return from < m->state->n_domains ? from : SIZE_MAX;
 	}
+	if (!x->on[at].words)
+		marks_fill(&x->on[at], x->n_domains);
+	while ((from = marks_next(&x->on[at], from)) != SIZE_MAX && !model_is(domains[from]->host, host))
+		marks_remove(&x->on[at], from);
 	return from;
 }
 
-size_t model__index_next_found(const struct model *m, size_t from)
+void model_forget_changes(const struct model *m, enum model_set set)
 {
-	const struct model_index *x = index_of(m);
+	struct model_index *x = index_of(m);
 
-	return x ? next_in(x, x->found, from) : from;
-}
-
-size_t model__index_next_unchecked(const struct model *m, size_t from)
-{
-	const struct model_index *x = index_of(m);
-
-	return x ? next_in(x, x->unchecked, from) : from;
+	if (x)
+		marks_clear(&x->sets[set]);
 }
 
 void model_checked(const struct model *m)
 {
-	struct model_index *x = index_of(m);
-
-	if (x)
-		memset(x->unchecked, 0, x->n_slots / 8);
+	model_forget_changes(m, MODEL_SET_NEW_TO_CHECK);
 }
 
-void model__index_forget_found(const struct model *m)
+void model__index_watch(const struct model *m, bool on)
 {
-	struct model_index *x = index_of(m);
+	/* Removes the marks of the previous command. On most members only commands read this set. */
+	if (m->index && on)
+		model_next(m, MODEL_SET_VOLUMES, 0);
+	if (m->index)
+		m->index->watch = on;
+}
 
-	if (x)
-		memset(x->found, 0, x->n_slots / 8);
+uint64_t model_layout(const struct model *m)
+{
+	const struct model_index *x = index_of(m);
+
+	return x ? x->layout : 0;
+}
+
+void model__index_layout_changed(const struct model *m)
+{
+	if (m->index)
+		m->index->layout++;
+}
+
+/* ---- checks ---------------------------------------------------------------------- */
+
+static bool has_all(const struct model *m, enum model_set set, size_t from, size_t end)
+{
+	const struct model_index *x = index_of(m);
+
+	for (size_t i = from; x && i < end; i++)
+		if (!marks_has(&x->sets[set], i) && belongs(m, set, i))
+			return false;
+	return true;
+}
+
+bool model__index_has_tasks(const struct model *m, size_t from)
+{
+	const struct model_index *x = index_of(m);
+
+	for (size_t i = from; x && i < m->state->n_tasks; i++)
+		if (marks_has(&x->sets[MODEL_SET_RUNNING], i) != belongs(m, MODEL_SET_RUNNING, i))
+			return false;
+	return has_all(m, MODEL_SET_MIGRATIONS, from, m->state->n_tasks);
+}
+
+bool model__index_has_volumes(const struct model *m)
+{
+	return has_all(m, MODEL_SET_VOLUMES, 0, m->state->n_volumes);
 }
 
 bool model__index_is_right(const struct model *m, size_t at)
 {
 	const Gantry__Domain *d = m->state->domains[at];
 	const struct model_index *x = index_of(m);
+	size_t host = x && *d->host ? model_host_position(m, d->host) : m->state->n_hosts;
 
-	for (size_t i = 0; x && i < MODEL_SETS; i++)
-		if (belongs(m, i, d) && !(x->sets[i][at / 64] >> at % 64 & 1))
+	for (enum model_set i = 0; i < MODEL_SET_NEW_TO_GOALS; i++)
+		if (!has_all(m, i, at, at + 1))
 			return false;
+	if (host < m->state->n_hosts && x->on[host].words && !marks_has(&x->on[host], at))
+		return false;
 	return model_domain_by_uuid(m, d->spec->uuid) == d && model__domain_by_name(m, d->spec->name) == d;
 }

@@ -229,20 +229,27 @@ static inline const Gantry__Task *model_domain_held_by(const struct model *m, co
 }
 
 /* ---- model_goals.c */
-/* Returns the position of the next domain, starting at `from`, for which the host's agent has a goal; n_domains or
- * more: none. */
-size_t model__goals_domain(const struct model *m, const char *host, size_t from);
 /* Borrowed from the model. */
 void model__goal_of_domain(const struct model *m, const Gantry__Domain *d, Gantry__DomainGoal *ret);
 
 /* ---- model_index.c */
 struct model_index *model__index_new(void);
-/* Domains that somebody has to examine repeatedly; the others are skipped. */
+/* Hashes eight bytes at a time. The result differs between machines. */
+uint32_t model_hash(const char *key);
+/* Objects that somebody has to examine repeatedly; the others are skipped. docs/internals/model.md */
 enum model_set {
-	MODEL_SET_AGENT,  /* on this host, or being migrated */
-	MODEL_SET_LEADER, /* want a host, make room, or wait for their host */
-	MODEL_SET_YIELDS, /* may make room for others, or are doing so */
-	MODEL_SET_ORDER,  /* have an order, so others may wait for them */
+	MODEL_SET_AGENT,  /* domains on this host, or being migrated */
+	MODEL_SET_LEADER, /* domains that want a host, make room, or wait for their host */
+	MODEL_SET_YIELDS, /* domains that may make room for others, or are doing so */
+	MODEL_SET_ORDER,  /* domains that have an order, so others may wait for them */
+	MODEL_SET_COPIED, /* domains that have a periodic copy, or have started from one */
+	/* Domains that commands have looked up since the reader of the set last called model_forget_changes(). */
+	MODEL_SET_NEW_TO_GOALS,
+	MODEL_SET_NEW_TO_PLANNER,
+	MODEL_SET_NEW_TO_CHECK,
+	MODEL_SET_VOLUMES,    /* volumes that are in work, being filled, in a pool with copies, or have a void lease */
+	MODEL_SET_RUNNING,    /* tasks that have not ended */
+	MODEL_SET_MIGRATIONS, /* the migrations among them */
 	MODEL_SETS
 };
 void model__index_free(struct model_index *x);
@@ -250,24 +257,40 @@ void model__index_free(struct model_index *x);
 void model__index_forget(const struct model *m);
 /* The last domain of the state is new. */
 void model__index_domain_added(const struct model *m);
-/* Updates the sets after any change that may add the domain to one. Domains that no longer belong to a set are removed
- * when it is read. */
+/* Updates the sets after a domain has got another host, or has changed without being looked up. Objects that no longer
+ * belong to a set are removed when it is read. */
 void model__index_domain_changed(const struct model *m, const Gantry__Domain *d);
-/* Returns the position of the next domain in the set, starting at `from`; n_domains or more: none. Without an index,
- * all domains are in each set, so callers must check, too. */
-size_t model_next_domain(const struct model *m, enum model_set set, size_t from);
-/* The same for the agent of one host. */
+void model__index_volume_changed(const struct model *m, size_t at);
+/* A volume or task was inserted at this position of its list (more), or removed from there. */
+void model__index_volumes_shifted(const struct model *m, size_t at, bool more);
+void model__index_tasks_shifted(const struct model *m, size_t at, bool more);
+void model__index_task_ended(const struct model *m, const Gantry__Task *task);
+size_t model__running_tasks(const struct model *m);
+/* Returns the position of the next object in the set, starting at `from`; SIZE_MAX: none. */
+size_t model_next(const struct model *m, enum model_set set, size_t from);
+#define MODEL_EACH(i, m, set) for (size_t i = model_next(m, set, 0); i != SIZE_MAX; i = model_next(m, set, i + 1))
+/* The same for the domains that a host owns. */
+size_t model_next_on(const struct model *m, const char *host, size_t from);
+#define MODEL_EACH_ON(i, m, host)                                                                                      \
+	for (size_t i = model_next_on(m, host, 0); i != SIZE_MAX; i = model_next_on(m, host, i + 1))
+/* The same for the agent of one host. It returns all domains for another host than model.own_host. */
 static inline size_t model__agent_domain(const struct model *m, const char *host, size_t from)
 {
-	return m->own_host && model_is(m->own_host, host) ? model_next_domain(m, MODEL_SET_AGENT, from) : from;
+	return m->own_host && model_is(m->own_host, host) ? model_next(m, MODEL_SET_AGENT, from) : from;
 }
-/* Starts or ends recording: each domain that a command looks up counts as changed. */
+/* Empties one of the sets MODEL_SET_NEW_TO_*. */
+void model_forget_changes(const struct model *m, enum model_set set);
+/* Starts or ends recording: each domain and volume that a command looks up counts as changed. */
 void model__index_watch(const struct model *m, bool on);
-/* Returns the next domain that was looked up since the last model__index_forget_found(). */
-size_t model__index_next_found(const struct model *m, size_t from);
-void model__index_forget_found(const struct model *m);
-/* The same since the last model_checked(), for model_check_changed(). */
-size_t model__index_next_unchecked(const struct model *m, size_t from);
+void model__index_volume_looked_up(const struct model *m, size_t at);
+/* Returns a number that stays the same as long as commands only concern the lives of domains (command_keeps_layout()):
+ * the hosts, rules and settings, and the list of domains with their names and labels have not changed. 0: the model has
+ * no index, so nobody knows. */
+uint64_t model_layout(const struct model *m);
+void model__index_layout_changed(const struct model *m);
+/* Returns whether the sets have all of their volumes, and exactly their tasks from this position on. */
+bool model__index_has_tasks(const struct model *m, size_t from);
+bool model__index_has_volumes(const struct model *m);
 /* Returns whether the domain at this position can be found and is in its sets. */
 bool model__index_is_right(const struct model *m, size_t at);
 /* Look-ups for the cluster's own commands; NULL if there is none. */
@@ -276,3 +299,5 @@ Gantry__Domain *model__domain_by_name(const struct model *m, const char *name);
 /* Returns the domain's position, or n_domains if there is none. */
 size_t model_domain_position(const struct model *m, uint32_t id);
 size_t model_host_position(const struct model *m, const char *name);
+/* Returns the position of the volume, or where it would have to be inserted. */
+size_t model__volume_position(const struct model *m, const char *pool, const char *name);

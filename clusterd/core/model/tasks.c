@@ -18,18 +18,18 @@ const struct task_facts *model_task_facts(const Gantry__Task *task)
 	return &kinds[task ? task->kind : KIND(NONE)];
 }
 
-static void forget_oldest(Gantry__ClusterModel *s)
+static void forget_oldest(const struct model *m)
 {
-	size_t ended = 0;
+	Gantry__ClusterModel *s = m->state;
+	size_t ended = s->n_tasks > LIMIT_TASKS_KEPT ? s->n_tasks - model__running_tasks(m) : 0;
 
-	for (size_t i = 0; s->n_tasks > LIMIT_TASKS_KEPT && i < s->n_tasks; i++)
-		ended += s->tasks[i]->state != TASK(RUNNING);
 	for (size_t i = 0; ended > LIMIT_TASKS_KEPT && i < s->n_tasks;) {
 		if (s->tasks[i]->state == TASK(RUNNING)) {
 			i++;
 			continue;
 		}
 		PB_REMOVE(s, tasks, i);
+		model__index_tasks_shifted(m, i, false);
 		ended--;
 	}
 }
@@ -51,7 +51,8 @@ Gantry__Task *model__task_new(struct model_apply *a, Gantry__TaskKind kind, Gant
 		model__index_domain_changed(a->m, d);
 	}
 	PB_APPEND(a->s, tasks, task);
-	forget_oldest(a->s);
+	model__index_tasks_shifted(a->m, a->s->n_tasks - 1, true);
+	forget_oldest(a->m);
 	return task;
 }
 
@@ -63,6 +64,7 @@ void model__task_end(struct model_apply *a, Gantry__Task *task, Gantry__TaskStat
 
 	assert(task->state == TASK(RUNNING) && state != TASK(RUNNING));
 	task->state = state;
+	model__index_task_ended(a->m, task);
 	task->ended_ms = a->cmd->time_ms;
 	if (state == TASK(DONE) && !a->done_task)
 		a->done_task = id;

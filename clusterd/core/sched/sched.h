@@ -20,7 +20,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define SCHED_HOSTS_MAX 64     /* a set of hosts is one word: bit i is host i */
+#include "clusterd/core/sched/sched_hosts.h"
+
 #define SCHED_RESERVE_MAX 3    /* lost hosts that the reserve can cover */
 #define SCHED_DEVICE_KINDS 64  /* devices of one kind can replace each other */
 #define SCHED_TEXT_MAX 200     /* of a reason; longer ones are cut */
@@ -52,12 +53,6 @@ struct sched_host {
 	double load_10m;
 	double pressure; /* share of time in which a process waited for a processor (PSI), 0 to 1; 0: unknown */
 };
-/* Hosts that cannot run a domain, and why: "pool 'fast' is not there". */
-struct sched_constraint {
-	uint64_t hosts;
-	const char *why;
-	bool live; /* applies only to a migration; the domain could start there */
-};
 struct sched_domain {
 	const char *name;
 	const char *const *labels;
@@ -72,13 +67,11 @@ struct sched_domain {
 	double dirty_bytes_per_s; /* memory that the guest writes */
 	int host;		  /* where it runs or is starting; or SCHED_NOWHERE */
 	int moving_to;		  /* destination of a migration in progress; or SCHED_NOWHERE */
-	const struct sched_constraint *constraints;
-	size_t n_constraints;
-	uint32_t rested_s; /* since its last move or attempt; or SCHED_NEVER */
-	bool ha;	   /* it restarts after the loss of its host: the reserve is for it */
-	bool wanted;	   /* it should run, and waits for a host if it has none */
-	bool stays;	   /* balancing does not move it (a drain does) */
-	bool disks_only;   /* no QEMU starts for it, so no rule applies */
+	uint32_t rested_s;	  /* since its last move or attempt; or SCHED_NEVER */
+	bool ha;		  /* it restarts after the loss of its host: the reserve is for it */
+	bool wanted;		  /* it should run, and waits for a host if it has none */
+	bool stays;		  /* balancing does not move it (a drain does) */
+	bool disks_only;	  /* no QEMU starts for it, so no rule applies */
 };
 enum sched_rule_kind { SCHED_APART, SCHED_TOGETHER, SCHED_HOSTS, SCHED_NOT_HOSTS };
 
@@ -88,7 +81,7 @@ struct sched_rule {
 	bool soft;		/* a preference: affects the choice but excludes no host */
 	const char *const *who; /* domains by name; "@tier=db" by label, "@tier" by a label with any value */
 	size_t n_who;
-	uint64_t hosts;	    /* of SCHED_HOSTS, SCHED_NOT_HOSTS */
+	struct sched_hosts hosts; /* of SCHED_HOSTS, SCHED_NOT_HOSTS */
 	const char *across; /* SCHED_APART: hosts with the same value of this label count as one; NULL: each separately.
 			       Those without the label count as one, too, because they may not be separate */
 };
@@ -98,6 +91,10 @@ enum sched_policy {
 	SCHED_EVEN,  /* also equal load on all hosts */
 	SCHED_PACK,  /* also as few hosts as the reserve allows */
 };
+/* Returns whether something that only the caller knows keeps the domain from the host. runs: the domain would migrate
+ * there, not start. why (or NULL) receives the reason: "pool 'fast' is not there". */
+typedef bool sched_constraint_fn(void *data, size_t domain, int host, bool runs, char *why, size_t size);
+
 struct sched_cluster {
 	const struct sched_host *hosts;
 	size_t n_hosts; /* at most SCHED_HOSTS_MAX */
@@ -105,6 +102,8 @@ struct sched_cluster {
 	size_t n_domains;
 	const struct sched_rule *rules;
 	size_t n_rules;
+	sched_constraint_fn *constraint; /* NULL: there are none */
+	void *constraint_data;
 	const char *device_names[SCHED_DEVICE_KINDS];
 	uint32_t reserve_hosts;	  /* losses after which every HA domain must be able to restart; 0: none */
 	enum sched_policy policy; /* new domains go to the emptiest host, too; with SCHED_PACK to the fullest */
@@ -114,9 +113,14 @@ struct sched_cluster {
  * snapshot. */
 struct sched *sched_new(const struct sched_cluster *cluster);
 struct sched *sched_free(struct sched *s);
-/* Applies a change of the domain's `host` or `moving_to`, which the caller has made in the snapshot. A domain's
- * constraints may be changed between two questions without this call. */
+/* Replaces a domain of the snapshot; `in_snapshot` points to it. Its name and labels must stay the same. */
+void sched_replace(struct sched *s, struct sched_domain *in_snapshot, const struct sched_domain *now);
+/* Applies a change of the domain's `host` or `moving_to`, which the caller has made in the snapshot. */
 void sched_follow(struct sched *s, size_t domain);
+/* Applies changes of the hosts' modes. It costs as much as there are domains. */
+void sched_follow_hosts(struct sched *s);
+/* Returns whether two planners with as many hosts, domains and rules count the same room and rules. For tests. */
+bool sched_equals(const struct sched *a, const struct sched *b);
 
 /* ---- one domain */
 
@@ -142,10 +146,15 @@ int sched_admit(struct sched *s, size_t domain, bool *ret_reserve);
 
 /* ---- the reserve */
 
+/* Hosts that are lost at the same time, in ascending order. */
+struct sched_loss {
+	int hosts[SCHED_RESERVE_MAX];
+	uint32_t n;
+};
 /* A domain that could not restart, and the lost hosts in that case. */
 struct sched_gap {
 	uint32_t domain;
-	uint64_t lost;
+	struct sched_loss lost;
 };
 /* Checks whether all HA domains can restart after the loss of any cluster->reserve_hosts hosts, less one for each host
  * in maintenance. All hard rules apply, and the domains of the other hosts stay where they are. ret_gaps (or NULL)
@@ -165,8 +174,8 @@ struct sched_step {
 struct sched_plan {
 	struct sched_step *steps;
 	size_t n_steps;
-	uint64_t emptied;    /* SCHED_PACK: hosts without domains after the plan */
-	double score_before; /* SCHED_EVEN: how unequal the hosts are; 0: equal */
+	struct sched_hosts emptied; /* SCHED_PACK: hosts without domains after the plan */
+	double score_before;	    /* SCHED_EVEN: how unequal the hosts are; 0: equal */
 	double score_after;
 	size_t steps_max;
 };

@@ -76,11 +76,13 @@ static void find_mend(struct balance *b, uint32_t d, struct mend *best)
 
 	for (size_t i = 0; i < n; i++)
 		now = b->free[s->group[i]] ? now : 0;
-	for (uint64_t left = now ? s->open & ~b->refused[d] : 0; left; left &= left - 1) {
-		struct mend m = {.domain = d, .from = s->at[d], .to = sched__first(left)};
+	if (!now)
+		return;
+	SCHED_FOR_HOSTS (s, h, &s->open) {
+		struct mend m = {.domain = d, .from = s->at[d], .to = h};
 		uint32_t then;
 
-		if (!sched__may_all(s, d, m.to))
+		if (sched_hosts_has(&b->refused[d], h) || !sched__may_all(s, d, m.to))
 			continue;
 		then = broken_there(s, d, m.to);
 		if (then >= now)
@@ -113,7 +115,7 @@ static void mend_rules(struct balance *b)
 			continue;
 		}
 		shift_group(s, n, best.from);
-		b->refused[best.domain] |= SCHED_BIT(best.to);
+		sched_hosts_put(&b->refused[best.domain], best.to, true);
 	}
 }
 
@@ -134,7 +136,7 @@ static int find_goal(struct balance *b, int most)
 	b->n_order = 0;
 	memset(b->why, 0, s->c->n_domains);
 	memset(b->refused, 0, s->c->n_domains * sizeof(*b->refused));
-	memcpy(b->home, s->at, s->c->n_domains);
+	memcpy(b->home, s->at, s->c->n_domains * sizeof(*b->home));
 	mend_rules(b);
 	if (s->c->policy == SCHED_EVEN)
 		return balance__even(b);
@@ -198,7 +200,7 @@ static void give_up(struct balance *b, size_t n, int *most)
 		if (b->s->at[b->order[i]] != b->goal[b->order[i]])
 			b->free[b->order[i]] = false;
 	sched__cut(b->s, &b->run, n);
-	b->run.plan->emptied = 0;
+	b->run.plan->emptied = (struct sched_hosts){0};
 	*most = *most ? *most - 1 : SCHED_HOSTS_MAX;
 }
 
@@ -215,7 +217,7 @@ static void set_free(struct balance *b, bool again)
  * whenever it is made. */
 static void plan_all(struct balance *b)
 {
-	uint64_t open = b->s->open;
+	const struct sched_hosts open = b->s->open;
 	int most = SCHED_HOSTS_MAX;
 	bool again = false;
 
@@ -230,7 +232,7 @@ static void plan_all(struct balance *b)
 			b->run.error = most;
 			return;
 		}
-		b->run.plan->emptied = open & ~b->s->open;
+		b->run.plan->emptied = sched_hosts_without(open, &b->s->open);
 		go_home(b);
 		if (!find_way(b)) {
 			give_up(b, n, &most);
@@ -254,7 +256,9 @@ static bool allocate(struct balance *b)
 	b->order = calloc(n, sizeof(*b->order));
 	b->why = calloc(n, sizeof(*b->why));
 	b->refused = calloc(n, sizeof(*b->refused));
-	return b->free && b->home && b->goal && b->order && b->why && b->refused;
+	b->per = calloc(b->s->c->n_hosts + 1, sizeof(*b->per));
+	b->value = calloc(b->s->c->n_hosts + 1, sizeof(*b->value));
+	return b->per && b->value && b->free && b->home && b->goal && b->order && b->why && b->refused;
 }
 
 int sched_balance(struct sched *s, const struct sched_balance *how, struct sched_plan *plan)
@@ -277,6 +281,8 @@ int sched_balance(struct sched *s, const struct sched_balance *how, struct sched
 	free(b.order);
 	free(b.why);
 	free(b.refused);
+	free(b.per);
+	free(b.value);
 	sched__reset(s);
 	return b.run.error;
 }

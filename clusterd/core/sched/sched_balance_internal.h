@@ -12,12 +12,13 @@ struct balance {
 	const struct sched_balance *how;
 	struct sched__run run;
 	bool *free;	 /* domains that may be moved now */
-	int8_t *home;	 /* the host of each domain before the steps */
-	int8_t *goal;	 /* the host of each domain after them */
+	int16_t *home;	 /* the host of each domain before the steps */
+	int16_t *goal;	 /* the host of each domain after them */
 	uint32_t *order; /* domains that move, the most useful ones first */
 	size_t n_order;
-	uint8_t *why;	   /* enum balance_why of each; 0: not listed */
-	uint64_t *refused; /* hosts on which each one would use the reserve */
+	uint8_t *why;						 /* enum balance_why of each; 0: not listed */
+	struct sched_hosts *refused;				 /* hosts on which each one would use the reserve */
+	double (*per)[SCHED_MEASURES], (*value)[SCHED_MEASURES]; /* by host, for sched_even.c */
 };
 enum balance_why { BALANCE_MEND = 1, BALANCE_EVEN, BALANCE_CLEAR };
 

@@ -26,17 +26,45 @@ static void add(const struct sched *s, struct found *f, const struct sched__rule
 	f->n++;
 }
 
-static uint64_t all_hosts(const struct sched *s)
+static bool is_empty(struct sched_hosts set)
 {
-	return s->c->n_hosts ? SCHED_BIT(s->c->n_hosts - 1) * 2 - 1 : 0;
+	return sched_hosts_count(&set) == 0;
+}
+
+static struct sched_hosts all_hosts(const struct sched *s)
+{
+	struct sched_hosts all = {0};
+
+	memset(all.words, 0xff, s->c->n_hosts / 64 * sizeof(*all.words));
+	if (s->c->n_hosts % 64)
+		all.words[s->c->n_hosts / 64] = (UINT64_C(1) << s->c->n_hosts % 64) - 1;
+	return all;
 }
 
 /* Returns the hosts that one hard rule leaves to its members. */
-static uint64_t hosts_of(const struct sched *s, const struct sched__rule *r)
+static struct sched_hosts hosts_of(const struct sched *s, const struct sched__rule *r)
 {
+	struct sched_hosts all = all_hosts(s), unnamed = sched_hosts_without(all, &r->is->hosts);
+
 	if (r->is->soft || r->is->kind == SCHED_APART || r->is->kind == SCHED_TOGETHER)
-		return all_hosts(s);
-	return all_hosts(s) & (r->is->kind == SCHED_HOSTS ? r->is->hosts : ~r->is->hosts);
+		return all;
+	return r->is->kind == SCHED_HOSTS ? sched_hosts_without(all, &unnamed) : unnamed;
+}
+
+/* Returns those of the hosts that the rule excludes. */
+static struct sched_hosts excluded(const struct sched *s, const struct sched__rule *r, struct sched_hosts hosts)
+{
+	struct sched_hosts left = hosts_of(s, r);
+
+	return sched_hosts_without(hosts, &left);
+}
+
+/* Returns the others. */
+static struct sched_hosts allowed(const struct sched *s, const struct sched__rule *r, struct sched_hosts hosts)
+{
+	struct sched_hosts out = excluded(s, r, hosts);
+
+	return sched_hosts_without(hosts, &out);
 }
 
 /* Returns the next rule that limits the hosts of a domain or its mates, or NULL. *m, *i: the position; starts with the
@@ -47,7 +75,7 @@ static const struct sched__rule *next_narrow(const struct sched *s, uint32_t d, 
 		while (s->rules_first[*m] + *i < s->rules_first[*m + 1]) {
 			const struct sched__rule *r = &s->rules[s->rules_of[s->rules_first[*m] + (*i)++]];
 
-			if (hosts_of(s, r) != all_hosts(s))
+			if (!is_empty(excluded(s, r, all_hosts(s))))
 				return r;
 		}
 		*m = s->mate[*m];
@@ -59,17 +87,17 @@ static const struct sched__rule *next_narrow(const struct sched *s, uint32_t d, 
 
 /* Returns the hosts that all hard rules leave to a domain and its mates. ret_last: the rule that excluded the last
  * host, or the last rule that excluded any; NULL: none. */
-static uint64_t hosts_for(const struct sched *s, uint32_t d, const struct sched__rule **ret_last)
+static struct sched_hosts hosts_for(const struct sched *s, uint32_t d, const struct sched__rule **ret_last)
 {
 	const struct sched__rule *r;
-	uint64_t left = all_hosts(s);
+	struct sched_hosts left = all_hosts(s);
 	uint32_t m = d, i = 0;
 
 	*ret_last = NULL;
-	while (left && (r = next_narrow(s, d, &m, &i))) {
-		if (left & ~hosts_of(s, r))
+	while (!is_empty(left) && (r = next_narrow(s, d, &m, &i))) {
+		if (!is_empty(excluded(s, r, left)))
 			*ret_last = r;
-		left &= hosts_of(s, r);
+		left = allowed(s, r, left);
 	}
 	return left;
 }
@@ -82,10 +110,10 @@ static void check_hosts(const struct sched *s, uint32_t d, struct found *f)
 	uint32_t m = d, i = 0;
 	char why[SCHED_TEXT_MAX];
 
-	if (hosts_for(s, d, &last) || !last)
+	if (!is_empty(hosts_for(s, d, &last)) || !last)
 		return;
 	while ((r = next_narrow(s, d, &m, &i)) && r != last)
-		if (!other || !(hosts_of(s, r) & hosts_of(s, last)))
+		if (!other || is_empty(allowed(s, r, hosts_of(s, last))))
 			other = r;
 	other = other ? other : last;
 	snprintf(why, sizeof(why), "rules '%s' and '%s' leave no host to %s%s", other->is->name, last->is->name,
@@ -98,7 +126,7 @@ static void check_hosts(const struct sched *s, uint32_t d, struct found *f)
 struct match {
 	const struct sched *s;
 	const struct sched__rule *r;
-	uint64_t tried;			    /* zones, each identified by its lowest host */
+	struct sched_hosts tried;	    /* zones, each identified by its lowest host */
 	uint32_t taken_by[SCHED_HOSTS_MAX]; /* the member + 1 */
 };
 
@@ -106,14 +134,22 @@ struct match {
 static bool find_zone(struct match *m, uint32_t member)
 {
 	const struct sched__rule *last;
+	const struct sched_hosts hosts = hosts_for(m->s, m->r->members[member], &last);
 
-	for (uint64_t left = hosts_for(m->s, m->r->members[member], &last); left; left &= left - 1) {
-		int zone = sched__first(m->r->zone[sched__first(left)]);
-
-		if (sched__in(m->tried, zone))
+	/* A free zone first: otherwise each member would displace all of those before it. */
+	SCHED_FOR_HOSTS (m->s, h, &hosts) {
+		if (m->taken_by[m->r->on[h].first])
 			continue;
-		m->tried |= SCHED_BIT(zone);
-		if (!m->taken_by[zone] || find_zone(m, m->taken_by[zone] - 1)) {
+		m->taken_by[m->r->on[h].first] = member + 1;
+		return true;
+	}
+	SCHED_FOR_HOSTS (m->s, h, &hosts) {
+		int zone = m->r->on[h].first;
+
+		if (sched_hosts_has(&m->tried, zone))
+			continue;
+		sched_hosts_put(&m->tried, zone, true);
+		if (find_zone(m, m->taken_by[zone] - 1)) {
 			m->taken_by[zone] = member + 1;
 			return true;
 		}
@@ -129,7 +165,7 @@ static void check_zones(const struct sched *s, const struct sched__rule *r, stru
 	for (uint32_t i = 0; i < r->n; i++) {
 		const struct sched__rule *last = NULL;
 
-		match.tried = 0;
+		match.tried = (struct sched_hosts){0};
 		if (find_zone(&match, i))
 			continue;
 		hosts_for(s, r->members[i], &last);

@@ -15,15 +15,15 @@ struct even_domain {
 	double amount[SCHED_MEASURES];
 	double cost; /* of a move */
 	uint32_t domain;
-	int8_t home, at; /* the host at the beginning, and now */
+	int16_t home, at; /* the host at the beginning, and now */
 };
 struct even {
 	struct balance *b;
 	struct even_domain *domains; /* those that may be moved */
 	size_t n;
-	uint64_t hosts;				     /* that receive domains */
-	double per[SCHED_MEASURES][SCHED_HOSTS_MAX]; /* the share of the host that one unit is */
-	double value[SCHED_MEASURES][SCHED_HOSTS_MAX];
+	struct sched_hosts hosts;      /* that receive domains */
+	double (*per)[SCHED_MEASURES]; /* by host: the share of it that one unit is */
+	double (*value)[SCHED_MEASURES];
 	double sum[SCHED_MEASURES], squares[SCHED_MEASURES];
 	double n_hosts;
 	double score;
@@ -41,8 +41,8 @@ static void add_up(struct even *e)
 	e->score = 0;
 	for (int m = 0; m < SCHED_MEASURES; m++) {
 		e->sum[m] = e->squares[m] = 0;
-		for (uint64_t left = e->hosts; left; left &= left - 1) {
-			double value = e->value[m][sched__first(left)];
+		SCHED_FOR_HOSTS (e->b->s, h, &e->hosts) {
+			double value = e->value[h][m];
 
 			e->sum[m] += value;
 			e->squares[m] += value * value;
@@ -57,8 +57,8 @@ static inline double score_after(const struct even *e, const double *amount, int
 	double score = 0;
 
 	for (int m = 0; m < SCHED_MEASURES; m++) {
-		double out = e->value[m][from], in = e->value[m][to];
-		double less = amount[m] * e->per[m][from], more = amount[m] * e->per[m][to];
+		double out = e->value[from][m], in = e->value[to][m];
+		double less = amount[m] * e->per[from][m], more = amount[m] * e->per[to][m];
 
 		score += e->b->how->weights[m] *
 			 deviation(e, e->sum[m] - less + more,
@@ -76,10 +76,10 @@ static inline double cost_at(const struct even_domain *d, int host)
 static void count(struct even *e, struct even_domain *d, int to)
 {
 	for (int m = 0; m < SCHED_MEASURES; m++) {
-		e->value[m][d->at] -= d->amount[m] * e->per[m][d->at];
-		e->value[m][to] += d->amount[m] * e->per[m][to];
+		e->value[d->at][m] -= d->amount[m] * e->per[d->at][m];
+		e->value[to][m] += d->amount[m] * e->per[to][m];
 	}
-	d->at = (int8_t)to;
+	d->at = (int16_t)to;
 	add_up(e);
 }
 
@@ -94,7 +94,7 @@ static bool is_allowed(const struct even *e, const struct even_domain *d, int to
 {
 	const struct sched *s = e->b->s;
 
-	return !sched__in(e->b->refused[d->domain], to) && sched__may(s, d->domain, to) &&
+	return !sched_hosts_has(&e->b->refused[d->domain], to) && sched__may(s, d->domain, to) &&
 	       sched__rule_cost(s, d->domain, to, true) <= sched__rule_cost(s, d->domain, d->at, true);
 }
 
@@ -109,11 +109,10 @@ static bool move_one(struct even *e)
 		struct even_domain *d = &e->domains[i];
 		double now = e->score + cost_at(d, d->at);
 
-		for (uint64_t left = e->hosts & ~SCHED_BIT(d->at); left; left &= left - 1) {
-			int to = sched__first(left);
+		SCHED_FOR_HOSTS (e->b->s, to, &e->hosts) {
 			double gain = now - score_after(e, d->amount, d->at, to) - cost_at(d, to);
 
-			if (gain > most + EPSILON && is_allowed(e, d, to)) {
+			if (gain > most + EPSILON && to != d->at && is_allowed(e, d, to)) {
 				best = d;
 				best_to = to;
 				most = gain;
@@ -126,7 +125,7 @@ static bool move_one(struct even *e)
 		put(e, best, best_to);
 		if (!balance__keeps_reserve(e->b)) {
 			put(e, best, from);
-			e->b->refused[best->domain] |= SCHED_BIT(best_to);
+			sched_hosts_put(&e->b->refused[best->domain], best_to, true);
 		}
 	}
 	return best;
@@ -221,7 +220,7 @@ static void list_moved(struct even *e)
 		int to = d->at;
 
 		count(e, d, d->home);
-		d->home = (int8_t)to;
+		d->home = (int16_t)to;
 	}
 	while (true) {
 		struct even_domain *best = NULL;
@@ -266,18 +265,20 @@ static void measure_hosts(struct even *e)
 {
 	const struct sched *s = e->b->s;
 
+	e->per = e->b->per;
+	e->value = e->b->value;
 	e->hosts = s->open;
-	e->n_hosts = __builtin_popcountll(e->hosts);
+	e->n_hosts = (double)sched_hosts_count(&e->hosts);
 	for (int h = 0; h < (int)s->c->n_hosts; h++) {
 		double cpus = s->c->hosts[h].cpus ? s->c->hosts[h].cpus : 1, memory = 0;
 
 		for (int p = 0; p < SCHED_PAGES_KINDS; p++)
 			memory += (double)s->use[h].memory[p];
-		e->per[SCHED_BY_MEMORY][h] = 1 / total_memory(s, h);
-		e->per[SCHED_BY_VCPUS][h] = e->per[SCHED_BY_LOAD][h] = 1 / cpus;
-		e->value[SCHED_BY_MEMORY][h] = memory * e->per[SCHED_BY_MEMORY][h];
-		e->value[SCHED_BY_VCPUS][h] = s->use[h].vcpus / cpus;
-		e->value[SCHED_BY_LOAD][h] = s->use[h].load / cpus;
+		e->per[h][SCHED_BY_MEMORY] = 1 / total_memory(s, h);
+		e->per[h][SCHED_BY_VCPUS] = e->per[h][SCHED_BY_LOAD] = 1 / cpus;
+		e->value[h][SCHED_BY_MEMORY] = memory * e->per[h][SCHED_BY_MEMORY];
+		e->value[h][SCHED_BY_VCPUS] = s->use[h].vcpus / cpus;
+		e->value[h][SCHED_BY_LOAD] = s->use[h].load / cpus;
 	}
 	add_up(e);
 }
@@ -294,16 +295,17 @@ static void find_movable(struct even *e)
 		double copying_s;
 
 		/* Skips domains that must be together: moving a group rarely helps. */
-		if (!e->b->free[d] || s->mate[d] != d || !sched__in(e->hosts, h) || (s->at[d] == h && !is_busy(e, h)))
+		if (!e->b->free[d] || s->mate[d] != d || !sched_hosts_has(&e->hosts, h) ||
+		    (s->at[d] == h && !is_busy(e, h)))
 			continue;
 		copying_s = (double)domain->memory_bytes / (how->link_bytes_per_s - domain->dirty_bytes_per_s);
 		e->domains[e->n++] = (struct even_domain){
 			.amount = {(double)domain->memory_bytes, domain->vcpus, domain->load_10m},
 			.cost = how->weights[SCHED_BY_LOAD] / e->n_hosts *
 				(how->gain_min +
-				 (domain->load_10m + 1) * e->per[SCHED_BY_LOAD][h] * copying_s / (how->rest_s + 1.0)),
+				 (domain->load_10m + 1) * e->per[h][SCHED_BY_LOAD] * copying_s / (how->rest_s + 1.0)),
 			.domain = d,
-			.home = (int8_t)h,
+			.home = (int16_t)h,
 			.at = s->at[d],
 		};
 	}

@@ -18,7 +18,7 @@ static bool by_mode(const struct sched *s, uint32_t d, int h, char *why, size_t 
 	};
 
 	(void)d;
-	if (sched__in(s->open, h))
+	if (sched_hosts_has(&s->open, h))
 		return false;
 	if (why)
 		snprintf(why, size, "%s",
@@ -85,18 +85,10 @@ static bool by_devices(const struct sched *s, uint32_t d, int h, char *why, size
 /* Constraints of the caller: pools, local ISO images, devices. */
 static bool by_constraints(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
-	const struct sched_domain *domain = &s->c->domains[d];
 	/* A domain whose host is assumed lost would start again. */
 	bool runs = s->at[d] >= 0 && !s->due[d];
 
-	for (size_t i = 0; i < domain->n_constraints; i++) {
-		if (!sched__in(domain->constraints[i].hosts, h) || (domain->constraints[i].live && !runs))
-			continue;
-		if (why)
-			snprintf(why, size, "%s", domain->constraints[i].why);
-		return true;
-	}
-	return false;
+	return s->c->constraint && s->c->constraint(s->c->constraint_data, d, h, runs, why, size);
 }
 
 static bool by_rules(const struct sched *s, uint32_t d, int h, char *why, size_t size)
@@ -124,12 +116,18 @@ bool sched__ties(const struct sched *s, uint32_t d, int h)
 	return by_constraints(s, d, h, NULL, 0) || sched__keeps_off(s, d, h);
 }
 
-bool sched__may(const struct sched *s, uint32_t d, int h)
+bool sched__fits(const struct sched *s, uint32_t d, int h)
 {
+#pragma GCC unroll 8 /* so that the calls become direct ones */
 	for (size_t i = 0; i < N_FILTERS; i++)
-		if (filters[i].forbids(s, d, h, NULL, 0))
+		if (filters[i].forbids != by_constraints && filters[i].forbids(s, d, h, NULL, 0))
 			return false;
 	return true;
+}
+
+bool sched__may(const struct sched *s, uint32_t d, int h)
+{
+	return sched__fits(s, d, h) && !by_constraints(s, d, h, NULL, 0);
 }
 
 const char *sched__filter(const struct sched *s, uint32_t d, int h, char *why, size_t size)

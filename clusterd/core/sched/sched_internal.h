@@ -14,15 +14,23 @@ struct sched__use {
 	uint16_t devices[SCHED_DEVICE_KINDS];
 	double load, load_1m; /* over 10 minutes and 1, including other processes of the host */
 };
+/* How many members of a rule hold room somewhere, and how many are bound for there. */
+struct sched__count {
+	uint32_t held, bound;
+};
+struct sched__place {
+	struct sched__count here;
+	struct sched__count zone; /* only in the first host of a zone */
+	int first;		  /* of its zone: the hosts that count as one for SCHED_APART */
+};
 struct sched__rule {
 	const struct sched_rule *is;
 	const struct sched__kind *kind;
 	uint32_t *members; /* ascending */
 	size_t n;
 	uint32_t n_bound;
-	uint16_t held[SCHED_HOSTS_MAX], bound[SCHED_HOSTS_MAX];
-	uint64_t on;			/* hosts on which a member holds room */
-	uint64_t zone[SCHED_HOSTS_MAX]; /* SCHED_APART: the hosts that count as one with this one */
+	uint32_t n_staying;	 /* room that members hold on hosts that are not in maintenance */
+	struct sched__place *on; /* by host */
 };
 /* One kind of rule: a row of the table in sched_rules.c. */
 struct sched__kind {
@@ -38,31 +46,34 @@ struct sched {
 	uint32_t *rules_first; /* of domain d: rules_of[rules_first[d]] up to rules_first[d + 1] */
 	uint32_t *rules_of;
 	uint32_t *mate;	   /* the next domain that must be with this one, in a ring; itself: none */
-	uint32_t *by_size; /* domains by memory, the largest first */
+	uint32_t *by_size; /* sched__by_size() */
+	bool sorted;
 	uint32_t *scratch; /* sched_reserve.c: domains that must restart */
-	uint64_t *near;	   /* sched_reserve.c: hosts whose loss may affect each domain, in the order of by_size */
-	uint32_t *group;   /* domains that are moved together */
-	int8_t *at, *to;   /* the host of each domain, and its destination */
-	int8_t *trial;	   /* sched_reserve.c: where it would restart */
-	bool *waits;	   /* an HA domain that should run and does not */
-	bool *due, *named; /* the same without a host yet; already reported to the caller */
-	struct sched__use use[SCHED_HOSTS_MAX];
-	uint64_t open;	  /* hosts that receive domains */
-	uint64_t leaving; /* in maintenance: no domain must follow another one there */
-	uint64_t lost;	  /* their domains and resources do not count */
-	bool along;	  /* a domain's mates on its host move with it */
+	/* sched_reserve.c: the domains that the loss of host h may affect, as ascending positions in by_size, are
+	 * near[near_first[h]] up to near_first[h + 1]. Those that wait follow as if they had host n_hosts. */
+	uint32_t *near, *near_first;
+	uint32_t *group;	    /* domains that are moved together */
+	int16_t *at, *to;	    /* the host of each domain, and its destination */
+	int16_t *trial;		    /* sched_reserve.c: where it would restart */
+	bool *waits;		    /* an HA domain that should run and does not */
+	bool *due, *named;	    /* the same without a host yet; already reported to the caller */
+	struct sched__use *use;	    /* by host */
+	struct sched_hosts open;    /* hosts that receive domains */
+	struct sched_hosts leaving; /* in maintenance: no domain must follow another one there */
+	struct sched_hosts lost;    /* their domains and resources do not count */
+	struct sched_loss assumed;  /* those of the lost hosts whose domains still hold room there */
+	bool along;		    /* a domain's mates on its host move with it */
 };
 
-#define SCHED_BIT(h) (UINT64_C(1) << (h))
-/* Returns the lowest host of a set. Loop: for (uint64_t left = set; left; left &= left - 1) { int h =
- * sched__first(left); ... */
-static inline int sched__first(uint64_t set)
+/* Loops over the hosts of a set. */
+#define SCHED_FOR_HOSTS(s, h, set) for (int h = sched__next(s, set, 0); h >= 0; h = sched__next(s, set, h + 1))
+
+/* Returns the lowest host of the set from this one on, or SCHED_NOWHERE. */
+static inline int sched__next(const struct sched *s, const struct sched_hosts *set, int from)
 {
-	return set ? __builtin_ctzll(set) : SCHED_NOWHERE;
-}
-static inline bool sched__in(uint64_t set, int h)
-{
-	return h >= 0 && set >> h & 1;
+	while (from < (int)s->c->n_hosts && !sched_hosts_has(set, from))
+		from++;
+	return from < (int)s->c->n_hosts ? from : SCHED_NOWHERE;
 }
 static inline int sched__bound(const struct sched *s, uint32_t d)
 {
@@ -82,6 +93,8 @@ void sched__shift(struct sched *s, uint32_t d, int to);
 uint32_t sched__next_mate(const struct sched *s, uint32_t d, uint32_t after);
 /* Puts the domain and all its mates into s->group until the next call. Returns their number. */
 size_t sched__gather(struct sched *s, uint32_t d);
+/* Returns all domains by memory, the largest first. */
+const uint32_t *sched__by_size(struct sched *s);
 void sched__reset(struct sched *s);
 
 /* ---- sched_rules.c */
@@ -101,6 +114,8 @@ uint32_t sched__rule_cost(const struct sched *s, uint32_t d, int h, bool soft);
 /* ---- sched_filters.c */
 /* Returns whether the host can run the domain. */
 bool sched__may(const struct sched *s, uint32_t d, int h);
+/* The same without the caller's constraints, which cost the most. */
+bool sched__fits(const struct sched *s, uint32_t d, int h);
 /* Returns whether anything except room and neighbours excludes the host. */
 bool sched__ties(const struct sched *s, uint32_t d, int h);
 /* Returns the name of the filter that excludes the host, and its reason, or NULL. */
@@ -112,7 +127,7 @@ double sched__score(const struct sched *s, uint32_t d, int h, double *parts);
 /* Returns whether the host can run the domain and the mates that come with it. */
 bool sched__may_all(struct sched *s, uint32_t d, int h);
 /* Returns the best of these hosts or SCHED_NOWHERE. */
-int sched__best(struct sched *s, uint32_t d, uint64_t among);
+int sched__best(struct sched *s, uint32_t d, const struct sched_hosts *among);
 
 /* ---- sched_reserve.c */
 /* Returns how many domains could not restart, over all losses that the reserve covers. */

@@ -69,6 +69,7 @@ double sched__score(const struct sched *s, uint32_t d, int h, double *parts)
 {
 	double sum = 0;
 
+#pragma GCC unroll 8 /* so that the calls become direct ones */
 	for (size_t i = 0; i < N_SCORERS; i++) {
 		double part = scorers[i].weight * scorers[i].part(s, d, h);
 
@@ -95,13 +96,12 @@ bool sched__may_all(struct sched *s, uint32_t d, int h)
 	return fit == n;
 }
 
-int sched__best(struct sched *s, uint32_t d, uint64_t among)
+int sched__best(struct sched *s, uint32_t d, const struct sched_hosts *among)
 {
 	int best = SCHED_NOWHERE;
 	double most = 0;
 
-	for (uint64_t left = among & s->open; left; left &= left - 1) {
-		int h = sched__first(left);
+	SCHED_FOR_HOSTS (s, h, among) {
 		double score = sched__score(s, d, h, NULL);
 
 		if ((best < 0 || score > most) && sched__may_all(s, d, h)) {
@@ -117,25 +117,25 @@ const char *sched_obstacle(const struct sched *s, size_t domain, int host)
 	return sched__filter(s, (uint32_t)domain, host, NULL, 0);
 }
 
+/* Returns whether the host can run the domain. */
+static bool judge(const struct sched *s, uint32_t d, int h, struct sched_result *ret)
+{
+	*ret = (struct sched_result){0};
+	ret->filter = sched__filter(s, d, h, ret->why, sizeof(ret->why));
+	ret->score = ret->filter ? 0 : sched__score(s, d, h, ret->parts);
+	return !ret->filter;
+}
+
 int sched_place(struct sched *s, size_t domain, struct sched_result *results)
 {
 	int best = SCHED_NOWHERE;
 	double most = 0;
 
 	for (int h = 0; h < (int)s->c->n_hosts; h++) {
-		struct sched_result *v = results ? &results[h] : NULL;
-		const char *filter;
-		double score;
+		bool may = results ? judge(s, (uint32_t)domain, h, &results[h]) : sched__fits(s, (uint32_t)domain, h);
+		double score = !may ? 0 : results ? results[h].score : sched__score(s, (uint32_t)domain, h, NULL);
 
-		if (v)
-			*v = (struct sched_result){0};
-		filter = sched__filter(s, (uint32_t)domain, h, v ? v->why : NULL, sizeof(v->why));
-		score = filter ? 0 : sched__score(s, (uint32_t)domain, h, v ? v->parts : NULL);
-		if (v) {
-			v->filter = filter;
-			v->score = score;
-		}
-		if (!filter && (best < 0 || score > most)) {
+		if (may && (best < 0 || score > most) && (results || sched__may(s, (uint32_t)domain, h))) {
 			best = h;
 			most = score;
 		}
@@ -146,12 +146,12 @@ int sched_place(struct sched *s, size_t domain, struct sched_result *results)
 int sched_admit(struct sched *s, size_t domain, bool *ret_reserve)
 {
 	uint32_t d = (uint32_t)domain;
-	size_t shortage = sched__shortage(s);
-	uint64_t among = s->open;
+	size_t shortage = SIZE_MAX; /* without the domain; it is not needed if nothing is short with it */
+	struct sched_hosts among = s->open;
 	int h;
 
 	*ret_reserve = false;
-	while ((h = sched__best(s, d, among)) >= 0) {
+	while ((h = sched__best(s, d, &among)) >= 0) {
 		bool waits = s->waits[d];
 		int at = s->at[d];
 		size_t with;
@@ -161,10 +161,12 @@ int sched_admit(struct sched *s, size_t domain, bool *ret_reserve)
 		with = sched__shortage(s);
 		sched__shift(s, d, at);
 		s->waits[d] = waits;
+		if (with && shortage == SIZE_MAX)
+			shortage = sched__shortage(s);
 		if (with <= shortage)
 			return h;
 		*ret_reserve = true;
-		among &= ~SCHED_BIT(h);
+		sched_hosts_put(&among, h, false);
 	}
 	return SCHED_NOWHERE;
 }

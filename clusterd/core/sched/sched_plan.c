@@ -27,7 +27,7 @@ static void end_step(struct sched *s, struct sched__run *run)
 
 	if (step->from >= 0)
 		sched__release(s, step->domain, step->from);
-	s->at[step->domain] = (int8_t)step->to;
+	s->at[step->domain] = (int16_t)step->to;
 	s->to[step->domain] = SCHED_NOWHERE;
 }
 
@@ -38,8 +38,8 @@ static void reopen_step(struct sched *s, struct sched__run *run)
 
 	if (step->from >= 0)
 		sched__hold(s, step->domain, step->from);
-	s->at[step->domain] = (int8_t)step->from;
-	s->to[step->domain] = (int8_t)step->to;
+	s->at[step->domain] = (int16_t)step->from;
+	s->to[step->domain] = (int16_t)step->to;
 }
 
 void sched__wait(struct sched *s, struct sched__run *run)
@@ -53,7 +53,7 @@ static void set_out(struct sched *s, uint32_t d, int to)
 	if (to >= 0)
 		sched__hold(s, d, to);
 	sched__bind(s, d, s->at[d], to);
-	s->to[d] = (int8_t)to;
+	s->to[d] = (int16_t)to;
 }
 
 static void call_back(struct sched *s, uint32_t d)
@@ -107,19 +107,19 @@ static bool keeps_reserve(struct sched *s, const struct sched__run *run, uint32_
 	if (!s->c->reserve_hosts || (from < 0 && s->c->domains[d].ha))
 		return true;
 	if (from < 0) {
-		s->at[d] = (int8_t)to;
+		s->at[d] = (int16_t)to;
 		s->to[d] = SCHED_NOWHERE;
 		kept = sched__shortage(s) <= run->shortage;
 	} else {
 		kept = sched__shortage(s) <= run->shortage;
 		sched__release(s, d, from);
-		s->at[d] = (int8_t)to;
+		s->at[d] = (int16_t)to;
 		s->to[d] = SCHED_NOWHERE;
 		kept = kept && sched__shortage(s) <= run->shortage;
 		sched__hold(s, d, from);
 	}
-	s->at[d] = (int8_t)from;
-	s->to[d] = (int8_t)to;
+	s->at[d] = (int16_t)from;
+	s->to[d] = (int16_t)to;
 	return kept;
 }
 
@@ -128,7 +128,7 @@ static bool must_wait(const struct sched *s, const struct sched__run *run, uint3
 {
 	bool grouped = s->mate[d] != d;
 
-	if (s->c->reserve_hosts <= (uint32_t)__builtin_popcountll(s->leaving))
+	if (s->c->reserve_hosts <= sched_hosts_count(&s->leaving))
 		return false;
 	for (size_t i = run->ended; i < run->plan->n_steps; i++)
 		if (grouped || s->mate[run->plan->steps[i].domain] != run->plan->steps[i].domain)

@@ -8,29 +8,85 @@
 
 #define REPACKS 8
 
+static bool is_lost(const struct sched_loss *lost, int h)
+{
+	for (uint32_t i = 0; i < lost->n; i++)
+		if (lost->hosts[i] == h)
+			return true;
+	return false;
+}
+
 /* Returns whether an HA domain must restart if these hosts are lost. A migrating domain continues on the remaining
  * host, whether it has arrived or not, unless it could not start on its source again. */
-static bool is_due(const struct sched *s, uint32_t d, uint64_t lost)
+static bool is_due(const struct sched *s, uint32_t d, const struct sched_loss *lost)
 {
 	if (!s->c->domains[d].ha)
 		return false;
 	if (s->at[d] < 0)
-		return s->waits[d] || sched__in(lost, s->to[d]);
+		return s->waits[d] || is_lost(lost, s->to[d]);
 	if (s->to[d] < 0)
-		return sched__in(lost, s->at[d]);
-	if (sched__in(lost, s->at[d]))
-		return !sched__in(s->open & ~lost, s->to[d]);
-	return sched__in(lost, s->to[d]) && (!sched__in(s->open, s->at[d]) || sched__forbidden(s, d, s->at[d]));
+		return is_lost(lost, s->at[d]);
+	if (is_lost(lost, s->at[d]))
+		return !sched_hosts_has(&s->open, s->to[d]) || is_lost(lost, s->to[d]);
+	return is_lost(lost, s->to[d]) && (!sched_hosts_has(&s->open, s->at[d]) || sched__forbidden(s, d, s->at[d]));
 }
 
-/* Most domains are not affected by a particular loss; this saves calls of is_due(). */
+/* Returns the list in s->near for the host that a domain has, or SCHED_NOWHERE. */
+static int list_of(const struct sched *s, uint32_t d)
+{
+	return s->at[d] < 0 && s->waits[d] ? (int)s->c->n_hosts : s->at[d];
+}
+
+/* Lists the domains of each host (a counting sort), so that a loss costs only as much as it has domains. */
 static void find_near(struct sched *s)
 {
-	for (size_t i = 0; i < s->c->n_domains; i++) {
-		uint32_t d = s->by_size[i];
+	const uint32_t *by_size = sched__by_size(s);
+	uint32_t *next = s->near_first + 1; /* when the lists are filled, each has become the beginning of the next */
 
-		s->near[i] = s->at[d] >= 0 ? SCHED_BIT(s->at[d]) : s->waits[d] ? UINT64_MAX : 0;
-		s->near[i] |= s->to[d] >= 0 ? SCHED_BIT(s->to[d]) : 0;
+	memset(s->near_first, 0, (s->c->n_hosts + 3) * sizeof(*s->near_first));
+	for (uint32_t d = 0; d < s->c->n_domains; d++) {
+		next[list_of(s, d) + 1] += list_of(s, d) >= 0;
+		next[s->to[d] + 1] += s->to[d] >= 0;
+	}
+	for (size_t h = 0; h < s->c->n_hosts; h++)
+		next[h + 1] += next[h];
+	for (uint32_t i = 0; i < s->c->n_domains; i++) {
+		if (list_of(s, by_size[i]) >= 0)
+			s->near[next[list_of(s, by_size[i])]++] = i;
+		if (s->to[by_size[i]] >= 0)
+			s->near[next[s->to[by_size[i]]]++] = i;
+	}
+}
+
+/* Lists and marks the domains that must restart, the largest first, by merging the lists of the lost hosts and that of
+ * the waiting domains. Returns their number. */
+static size_t find_due(struct sched *s, const struct sched_loss *lost, uint32_t *ret)
+{
+	struct {
+		const uint32_t *at, *end;
+	} lists[SCHED_RESERVE_MAX + 1];
+	size_t n = 0;
+
+	for (uint32_t i = 0; i <= lost->n; i++) {
+		size_t h = i < lost->n ? (size_t)lost->hosts[i] : s->c->n_hosts;
+
+		lists[i].at = s->near + s->near_first[h];
+		lists[i].end = s->near + s->near_first[h + 1];
+	}
+	while (true) {
+		const uint32_t **least = NULL;
+		uint32_t d;
+
+		for (uint32_t i = 0; i <= lost->n; i++)
+			if (lists[i].at < lists[i].end && (!least || *lists[i].at < **least))
+				least = &lists[i].at;
+		if (!least)
+			return n;
+		d = s->by_size[*(*least)++];
+		if (!s->due[d] && is_due(s, d, lost)) {
+			s->due[d] = true;
+			ret[n++] = d;
+		}
 	}
 }
 
@@ -44,7 +100,7 @@ static bool put(struct sched *s, uint32_t d, int h)
 			if (!sched__may(s, m, h))
 				break;
 			sched__hold(s, m, h);
-			s->trial[m] = (int8_t)h;
+			s->trial[m] = (int16_t)h;
 			s->due[m] = false;
 		}
 		m = s->mate[m];
@@ -65,7 +121,7 @@ static bool put(struct sched *s, uint32_t d, int h)
 static bool is_tied(const struct sched *s, uint32_t d)
 {
 	for (int h = 0; h < (int)s->c->n_hosts; h++)
-		if (!sched__in(s->lost, h) && !sched__ties(s, d, h))
+		if (!sched_hosts_has(&s->lost, h) && !sched__ties(s, d, h))
 			return false;
 	return true;
 }
@@ -76,10 +132,9 @@ static size_t try_order(struct sched *s, const uint32_t *list, size_t n, size_t 
 	size_t without = 0;
 
 	for (size_t i = 0; i < n; i++) {
-		uint64_t left = s->open;
-
-		while (s->due[list[i]] && left && !put(s, list[i], sched__first(left)))
-			left &= left - 1;
+		SCHED_FOR_HOSTS (s, h, &s->open)
+			if (!s->due[list[i]] || put(s, list[i], h))
+				break;
 		if (s->due[list[i]] && is_tied(s, list[i]))
 			s->due[list[i]] = false;
 		if (s->due[list[i]] && !without++)
@@ -105,32 +160,30 @@ struct gaps {
 	bool named;	       /* list the domains, not only their number */
 };
 
-static void note_gaps(struct sched *s, const uint32_t *list, size_t n, uint64_t lost, struct gaps *gaps)
+static void note_gaps(struct sched *s, const uint32_t *list, size_t n, struct gaps *gaps)
 {
 	for (size_t i = 0; i < n; i++) {
 		if (!s->due[list[i]] || s->named[list[i]])
 			continue;
 		s->named[list[i]] = true;
 		if (gaps->n < gaps->max)
-			gaps->ret[gaps->n] = (struct sched_gap){list[i], lost};
+			gaps->ret[gaps->n] = (struct sched_gap){list[i], s->assumed};
 		gaps->n++;
 	}
 }
 
 /* Checks the loss of these hosts. */
-static void check_loss(struct sched *s, uint64_t lost, struct gaps *gaps)
+static void check_loss(struct sched *s, const struct sched_loss *lost, struct gaps *gaps)
 {
-	uint64_t open = s->open, gone = s->lost;
+	const struct sched_hosts open = s->open, gone = s->lost;
 	uint32_t *list = s->scratch;
-	size_t n = 0, without, first = 0;
+	size_t n = find_due(s, lost, list), without, first = 0;
 
-	for (size_t i = 0; i < s->c->n_domains; i++)
-		if (s->near[i] & (lost ? lost : UINT64_MAX) && is_due(s, s->by_size[i], lost)) {
-			s->due[s->by_size[i]] = true;
-			list[n++] = s->by_size[i];
-		}
-	s->open &= ~lost;
-	s->lost |= lost;
+	for (uint32_t i = 0; i < lost->n; i++) {
+		sched_hosts_put(&s->open, lost->hosts[i], false);
+		sched_hosts_put(&s->lost, lost->hosts[i], true);
+	}
+	s->assumed = *lost;
 	without = try_order(s, list, n, &first);
 	for (int i = 0; i < REPACKS && without && first; i++) {
 		uint32_t d = list[first];
@@ -142,36 +195,42 @@ static void check_loss(struct sched *s, uint64_t lost, struct gaps *gaps)
 	}
 	gaps->places += without;
 	if (without && gaps->named)
-		note_gaps(s, list, n, lost, gaps);
+		note_gaps(s, list, n, gaps);
 	take_back(s, list, n);
 	for (size_t i = 0; i < n; i++)
 		s->due[list[i]] = false;
 	s->open = open;
 	s->lost = gone;
+	s->assumed.n = 0;
 }
 
-/* Checks all sets of so many of these hosts. */
-static void check_losses(struct sched *s, uint64_t hosts, uint32_t losses, uint64_t lost, struct gaps *gaps)
+/* Checks all sets of `losses` hosts that begin with those in `lost` and continue at host `from` or later. */
+static void check_losses(struct sched *s, struct sched_loss lost, uint32_t losses, int from, struct gaps *gaps)
 {
-	if (!losses) {
-		check_loss(s, lost, gaps);
+	if (lost.n == losses) {
+		check_loss(s, &lost, gaps);
 		return;
 	}
-	for (uint64_t left = hosts; left; left &= left - 1)
-		check_losses(s, left & (left - 1), losses - 1, lost | (left & -left), gaps);
+	lost.n++;
+	for (int h = from; h < (int)s->c->n_hosts; h++) {
+		if (sched_hosts_has(&s->lost, h) || sched_hosts_has(&s->leaving, h))
+			continue;
+		lost.hosts[lost.n - 1] = h;
+		check_losses(s, lost, losses, h + 1, gaps);
+	}
 }
 
 static void check_reserve(struct sched *s, struct gaps *gaps)
 {
-	uint32_t losses = s->c->reserve_hosts, away = (uint32_t)__builtin_popcountll(s->leaving);
-	uint64_t hosts = (s->c->n_hosts ? SCHED_BIT(s->c->n_hosts - 1) * 2 - 1 : 0) & ~s->lost & ~s->leaving;
-	uint32_t n = (uint32_t)__builtin_popcountll(hosts);
+	uint32_t losses = s->c->reserve_hosts, away, n;
 
 	if (!losses)
 		return;
+	away = (uint32_t)sched_hosts_count(&s->leaving);
+	n = (uint32_t)(s->c->n_hosts - sched_hosts_count(&s->lost)) - away;
 	losses = losses > away ? losses - away : 0;
 	find_near(s);
-	check_losses(s, hosts, losses < n ? losses : n, 0, gaps);
+	check_losses(s, (struct sched_loss){0}, losses < n ? losses : n, 0, gaps);
 }
 
 size_t sched__shortage(struct sched *s)

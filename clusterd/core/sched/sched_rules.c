@@ -9,55 +9,70 @@
 
 /* ---- the kinds */
 
-/* Counts the members on a set of hosts, without the domain itself. */
-static uint32_t others_held(const struct sched *s, const struct sched__rule *r, uint32_t d, uint64_t hosts)
+/* Returns whether `other` is a host that counts and is in the zone of h. */
+static bool is_in_zone(const struct sched *s, const struct sched__rule *r, int h, int other)
 {
-	uint32_t n = 0;
-
-	for (uint64_t left = hosts & r->on & ~s->lost; left; left &= left - 1)
-		n += r->held[sched__first(left)];
-	n -= sched__in(hosts & ~s->lost, s->at[d]);
-	return n - sched__in(hosts & ~s->lost, s->to[d]);
+	return other >= 0 && !sched_hosts_has(&s->lost, other) && r->on[other].first == r->on[h].first;
 }
 
-static uint32_t others_bound(const struct sched *s, const struct sched__rule *r, uint32_t d, uint64_t hosts)
+/* Counts the members in the host's zone, without the domain itself. */
+static struct sched__count others_in_zone(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	uint32_t n = 0;
+	struct sched__count n = r->on[r->on[h].first].zone;
 
-	for (uint64_t left = hosts & ~s->lost; left; left &= left - 1)
-		n += r->bound[sched__first(left)];
-	return n - sched__in(hosts & ~s->lost, sched__bound(s, d));
+	for (uint32_t i = 0; i < s->assumed.n; i++) {
+		const struct sched__place *lost = &r->on[s->assumed.hosts[i]];
+
+		n.held -= lost->first == r->on[h].first ? lost->here.held : 0;
+		n.bound -= lost->first == r->on[h].first ? lost->here.bound : 0;
+	}
+	n.held -= (uint32_t)is_in_zone(s, r, h, s->at[d]) + is_in_zone(s, r, h, s->to[d]);
+	n.bound -= is_in_zone(s, r, h, sched__bound(s, d));
+	return n;
 }
 
 static bool apart_forbids(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	return others_held(s, r, d, r->zone[h]) > 0;
+	return others_in_zone(s, r, d, h).held > 0;
 }
 
 static uint32_t apart_cost(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	return others_bound(s, r, d, r->zone[h]);
+	return others_in_zone(s, r, d, h).bound;
 }
 
-/* The domain must follow the others, except to a host that is being drained; those on its host may move with it. */
+static bool stays(const struct sched *s, int h)
+{
+	return h >= 0 && !sched_hosts_has(&s->lost, h) && !sched_hosts_has(&s->leaving, h);
+}
+
+/* The domain must follow the others, except to a host that is being drained; those on its host may move with it. For
+ * this kind each host is a zone. */
 static bool together_forbids(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	uint64_t elsewhere = ~s->leaving;
+	uint32_t elsewhere = r->n_staying - stays(s, s->at[d]) - stays(s, s->to[d]);
 
-	if (s->along && s->at[d] >= 0)
-		elsewhere &= ~SCHED_BIT(s->at[d]);
-	return others_held(s, r, d, elsewhere) > 0 && others_held(s, r, d, SCHED_BIT(h)) == 0;
+	for (uint32_t i = 0; i < s->assumed.n; i++)
+		elsewhere -= r->on[s->assumed.hosts[i]].here.held;
+	if (s->along && stays(s, s->at[d]))
+		elsewhere -= others_in_zone(s, r, d, s->at[d]).held;
+	return elsewhere > 0 && others_in_zone(s, r, d, h).held == 0;
 }
 
 static uint32_t together_cost(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	return others_bound(s, r, d, ~SCHED_BIT(h) & (SCHED_BIT(s->c->n_hosts - 1) * 2 - 1));
+	int bound = sched__bound(s, d);
+	uint32_t others = r->n_bound - (bound >= 0 && !sched_hosts_has(&s->lost, bound));
+
+	for (uint32_t i = 0; i < s->assumed.n; i++)
+		others -= r->on[s->assumed.hosts[i]].here.bound;
+	return others - others_in_zone(s, r, d, h).bound;
 }
 
 static uint32_t hosts_cost(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
 	(void)s, (void)d;
-	return sched__in(r->is->hosts, h) != (r->is->kind == SCHED_HOSTS);
+	return sched_hosts_has(&r->is->hosts, h) != (r->is->kind == SCHED_HOSTS);
 }
 
 static bool hosts_forbids(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
@@ -136,19 +151,25 @@ const struct sched__rule *sched__broken(const struct sched *s, uint32_t d, int h
 	return request;
 }
 
+/* Returns whether a member on `other` is why the rule is against host h. */
+static bool is_against(const struct sched *s, const struct sched__rule *r, int h, int other)
+{
+	if (r->is->kind == SCHED_APART)
+		return is_in_zone(s, r, h, other);
+	return other >= 0 && other != h && !sched_hosts_has(&s->lost, other);
+}
+
 void sched__describe_rule(const struct sched *s, const struct sched__rule *r, uint32_t d, int h, char *why, size_t size)
 {
-	uint64_t near = r->is->kind == SCHED_APART ? r->zone[h] : ~SCHED_BIT(h);
-
 	if (r->is->kind == SCHED_HOSTS || r->is->kind == SCHED_NOT_HOSTS) {
 		snprintf(why, size, "rule '%s' keeps it from this host", r->is->name);
 		return;
 	}
 	for (size_t i = 0; i < r->n; i++) {
 		uint32_t m = r->members[i];
-		int on = sched__in(near & ~s->lost, s->at[m]) ? s->at[m] : s->to[m];
+		int on = is_against(s, r, h, s->at[m]) ? s->at[m] : s->to[m];
 
-		if (m == d || !sched__in(near & ~s->lost, on))
+		if (m == d || !is_against(s, r, h, on))
 			continue;
 		snprintf(why, size, "rule '%s' (%s): %s is on %s", r->is->name, r->kind->name, s->c->domains[m].name,
 			 s->c->hosts[on].name);
@@ -161,20 +182,15 @@ void sched__describe_rule(const struct sched *s, const struct sched__rule *r, ui
 static uint32_t moves_for(const struct sched *s, const struct sched__rule *r)
 {
 	uint32_t moves = 0, most = 0;
-	uint64_t seen = 0;
 
 	for (int h = 0; h < (int)s->c->n_hosts; h++) {
-		uint32_t n = 0;
+		const struct sched__place *on = &r->on[h];
 
-		most = r->bound[h] > most ? r->bound[h] : most;
+		most = on->here.bound > most ? on->here.bound : most;
 		if (hosts_cost(s, r, 0, h))
-			moves += r->bound[h];
-		if (r->is->kind != SCHED_APART || sched__in(seen, h))
-			continue;
-		for (uint64_t left = r->zone[h]; left; left &= left - 1)
-			n += r->bound[sched__first(left)];
-		seen |= r->zone[h];
-		moves += n > 1 ? n - 1 : 0;
+			moves += on->here.bound;
+		if (r->is->kind == SCHED_APART && on->zone.bound > 1)
+			moves += on->zone.bound - 1;
 	}
 	return r->is->kind == SCHED_TOGETHER ? r->n_bound - most : moves;
 }
@@ -233,19 +249,46 @@ static const char *label_value(const struct sched_host *host, const char *key)
 	return NULL;
 }
 
-static void find_zones(const struct sched *s, struct sched__rule *r)
+struct labelled {
+	const char *value; /* NULL: the host lacks the label */
+	int host;
+};
+
+static int compare_values(const struct labelled *a, const struct labelled *b)
 {
-	for (size_t h = 0; h < s->c->n_hosts; h++) {
-		const char *mine = r->is->across ? label_value(&s->c->hosts[h], r->is->across) : NULL;
+	return a->value && b->value ? strcmp(a->value, b->value) : !b->value - !a->value;
+}
 
-		r->zone[h] = SCHED_BIT(h);
-		for (size_t o = 0; r->is->across && o < s->c->n_hosts; o++) {
-			const char *other = label_value(&s->c->hosts[o], r->is->across);
+static int by_value(const void *x, const void *y)
+{
+	const struct labelled *a = x, *b = y;
 
-			if (mine && other ? !strcmp(mine, other) : mine == other)
-				r->zone[h] |= SCHED_BIT(o);
-		}
-	}
+	return compare_values(a, b) ?: a->host - b->host;
+}
+
+static int find_zones(const struct sched *s, struct sched__rule *r)
+{
+	int n = (int)s->c->n_hosts;
+	struct labelled *hosts;
+
+	r->on = calloc(s->c->n_hosts + 1, sizeof(*r->on));
+	if (!r->on)
+		return -1;
+	for (int h = 0; h < n; h++)
+		r->on[h].first = h;
+	if (!r->is->across || r->is->kind != SCHED_APART)
+		return 0;
+	hosts = calloc(s->c->n_hosts + 1, sizeof(*hosts));
+	if (!hosts)
+		return -1;
+	for (int h = 0; h < n; h++)
+		hosts[h] = (struct labelled){label_value(&s->c->hosts[h], r->is->across), h};
+	qsort(hosts, s->c->n_hosts, sizeof(*hosts), by_value);
+	for (int i = 1; i < n; i++)
+		if (compare_values(&hosts[i - 1], &hosts[i]) == 0)
+			r->on[hosts[i].host].first = r->on[hosts[i - 1].host].first;
+	free(hosts);
+	return 0;
 }
 
 /* Joins two rings of domains that must be together. */
@@ -283,8 +326,7 @@ int sched__compile_rules(struct sched *s)
 	for (size_t i = 0; i < s->c->n_rules; i++) {
 		s->rules[i].is = &s->c->rules[i];
 		s->rules[i].kind = &kinds[s->c->rules[i].kind];
-		find_zones(s, &s->rules[i]);
-		if (find_members(s, &s->rules[i]))
+		if (find_zones(s, &s->rules[i]) || find_members(s, &s->rules[i]))
 			return -1;
 	}
 	for (size_t d = 0; d < s->c->n_domains; d++)

@@ -18,8 +18,9 @@ static void count(struct sched *s, uint32_t d, int h, int sign)
 	for (uint32_t i = s->rules_first[d]; i < s->rules_first[d + 1]; i++) {
 		struct sched__rule *r = &s->rules[s->rules_of[i]];
 
-		r->held[h] = (uint16_t)(r->held[h] + sign);
-		r->on = r->held[h] ? r->on | SCHED_BIT(h) : r->on & ~SCHED_BIT(h);
+		r->on[h].here.held += (uint32_t)sign;
+		r->on[r->on[h].first].zone.held += (uint32_t)sign;
+		r->n_staying += sched_hosts_has(&s->leaving, h) ? 0 : (uint32_t)sign;
 	}
 }
 
@@ -33,16 +34,22 @@ void sched__release(struct sched *s, uint32_t d, int h)
 	count(s, d, h, -1);
 }
 
+static void count_bound(struct sched__rule *r, int h, int sign)
+{
+	if (h < 0)
+		return;
+	r->on[h].here.bound += (uint32_t)sign;
+	r->on[r->on[h].first].zone.bound += (uint32_t)sign;
+	r->n_bound += (uint32_t)sign;
+}
+
 void sched__bind(struct sched *s, uint32_t d, int from, int to)
 {
 	for (uint32_t i = s->rules_first[d]; i < s->rules_first[d + 1]; i++) {
 		struct sched__rule *r = &s->rules[s->rules_of[i]];
 
-		if (from >= 0)
-			r->bound[from]--;
-		if (to >= 0)
-			r->bound[to]++;
-		r->n_bound += (uint32_t)(to >= 0) - (uint32_t)(from >= 0);
+		count_bound(r, from, -1);
+		count_bound(r, to, 1);
 	}
 }
 
@@ -53,7 +60,7 @@ void sched__shift(struct sched *s, uint32_t d, int to)
 	if (to >= 0)
 		sched__hold(s, d, to);
 	sched__bind(s, d, s->at[d], to);
-	s->at[d] = (int8_t)to;
+	s->at[d] = (int16_t)to;
 }
 
 uint32_t sched__next_mate(const struct sched *s, uint32_t d, uint32_t after)
@@ -90,13 +97,12 @@ static void count_other_load(struct sched *s)
 
 static void reset_hosts(struct sched *s)
 {
-	s->open = s->leaving = s->lost = 0;
-	for (size_t h = 0; h < s->c->n_hosts; h++) {
+	for (int h = 0; h < (int)s->c->n_hosts; h++) {
 		enum sched_mode mode = s->c->hosts[h].mode;
 
-		s->open |= mode == SCHED_ACTIVE ? SCHED_BIT(h) : 0;
-		s->leaving |= mode == SCHED_MAINTENANCE ? SCHED_BIT(h) : 0;
-		s->lost |= mode == SCHED_LOST ? SCHED_BIT(h) : 0;
+		sched_hosts_put(&s->open, h, mode == SCHED_ACTIVE);
+		sched_hosts_put(&s->leaving, h, mode == SCHED_MAINTENANCE);
+		sched_hosts_put(&s->lost, h, mode == SCHED_LOST);
 	}
 }
 
@@ -105,8 +111,8 @@ static void take(struct sched *s, uint32_t d)
 {
 	const struct sched_domain *domain = &s->c->domains[d];
 
-	s->at[d] = (int8_t)(sched__in(s->lost, domain->host) ? SCHED_NOWHERE : domain->host);
-	s->to[d] = (int8_t)(sched__in(s->lost, domain->moving_to) ? SCHED_NOWHERE : domain->moving_to);
+	s->at[d] = (int16_t)(sched_hosts_has(&s->lost, domain->host) ? SCHED_NOWHERE : domain->host);
+	s->to[d] = (int16_t)(sched_hosts_has(&s->lost, domain->moving_to) ? SCHED_NOWHERE : domain->moving_to);
 	s->waits[d] = domain->ha && domain->wanted && s->at[d] < 0;
 	s->trial[d] = SCHED_NOWHERE;
 	s->due[d] = false;
@@ -117,59 +123,84 @@ static void take(struct sched *s, uint32_t d)
 	sched__bind(s, d, SCHED_NOWHERE, sched__bound(s, d));
 }
 
-void sched_follow(struct sched *s, size_t domain)
+/* The reverse of take(). */
+static void drop(struct sched *s, uint32_t d)
 {
-	uint32_t d = (uint32_t)domain;
-
 	if (s->at[d] >= 0)
 		sched__release(s, d, s->at[d]);
 	if (s->to[d] >= 0)
 		sched__release(s, d, s->to[d]);
 	sched__bind(s, d, sched__bound(s, d), SCHED_NOWHERE);
+}
+
+void sched_follow(struct sched *s, size_t domain)
+{
+	drop(s, (uint32_t)domain);
+	take(s, (uint32_t)domain);
+}
+
+void sched_replace(struct sched *s, struct sched_domain *in_snapshot, const struct sched_domain *now)
+{
+	uint32_t d = (uint32_t)(in_snapshot - s->c->domains);
+
+	s->sorted = s->sorted && now->memory_bytes == in_snapshot->memory_bytes;
+	drop(s, d);
+	*in_snapshot = *now;
 	take(s, d);
+}
+
+void sched_follow_hosts(struct sched *s)
+{
+	sched__reset(s);
 }
 
 void sched__reset(struct sched *s)
 {
-	memset(s->use, 0, sizeof(s->use));
+	memset(s->use, 0, s->c->n_hosts * sizeof(*s->use));
 	reset_hosts(s);
 	for (size_t r = 0; r < s->c->n_rules; r++) {
-		memset(s->rules[r].held, 0, sizeof(s->rules[r].held));
-		memset(s->rules[r].bound, 0, sizeof(s->rules[r].bound));
-		s->rules[r].on = s->rules[r].n_bound = 0;
+		for (size_t h = 0; h < s->c->n_hosts; h++)
+			s->rules[r].on[h] = (struct sched__place){.first = s->rules[r].on[h].first};
+		s->rules[r].n_staying = s->rules[r].n_bound = 0;
 	}
 	for (uint32_t d = 0; d < s->c->n_domains; d++)
 		take(s, d);
 	count_other_load(s);
 }
 
-struct by_size {
-	uint64_t memory_bytes;
-	uint32_t domain;
-};
-
-static int compare_size(const void *a, const void *b)
+bool sched_equals(const struct sched *a, const struct sched *b)
 {
-	const struct by_size *x = a, *y = b;
+	bool same = memcmp(&a->open, &b->open, sizeof(a->open)) == 0;
 
-	if (x->memory_bytes != y->memory_bytes)
-		return x->memory_bytes < y->memory_bytes ? 1 : -1;
-	return x->domain < y->domain ? -1 : 1;
+	for (size_t h = 0; same && h < a->c->n_hosts; h++)
+		same = a->use[h].vcpus == b->use[h].vcpus &&
+		       memcmp(a->use[h].memory, b->use[h].memory, sizeof(a->use->memory)) == 0;
+	for (size_t r = 0; same && r < a->c->n_rules; r++)
+		same = a->rules[r].n == b->rules[r].n && a->rules[r].n_staying == b->rules[r].n_staying &&
+		       memcmp(a->rules[r].on, b->rules[r].on, a->c->n_hosts * sizeof(*a->rules->on)) == 0;
+	return same;
 }
 
-static int sort_by_size(struct sched *s)
+static int compare_size(const void *a, const void *b, void *domains)
 {
-	struct by_size *sizes = calloc(s->c->n_domains + 1, sizeof(*sizes));
+	uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+	const struct sched_domain *all = domains;
 
-	if (!sizes)
-		return -1;
+	if (all[x].memory_bytes != all[y].memory_bytes)
+		return all[x].memory_bytes < all[y].memory_bytes ? 1 : -1;
+	return x < y ? -1 : 1;
+}
+
+/* Most planners only place a domain, and never need this order. */
+const uint32_t *sched__by_size(struct sched *s)
+{
+	if (s->sorted)
+		return s->by_size;
 	for (uint32_t d = 0; d < s->c->n_domains; d++)
-		sizes[d] = (struct by_size){s->c->domains[d].memory_bytes, d};
-	qsort(sizes, s->c->n_domains, sizeof(*sizes), compare_size);
-	for (size_t i = 0; i < s->c->n_domains; i++)
-		s->by_size[i] = sizes[i].domain;
-	free(sizes);
-	return 0;
+		s->by_size[d] = d;
+	qsort_r(s->by_size, s->c->n_domains, sizeof(*s->by_size), compare_size, (void *)s->c->domains);
+	s->sorted = true;
+	return s->by_size;
 }
 
 static bool allocate(struct sched *s)
@@ -181,7 +212,9 @@ static bool allocate(struct sched *s)
 	s->mate = calloc(n, sizeof(*s->mate));
 	s->by_size = calloc(n, sizeof(*s->by_size));
 	s->scratch = calloc(n, sizeof(*s->scratch));
-	s->near = calloc(n, sizeof(*s->near));
+	s->near = calloc(2 * n, sizeof(*s->near));
+	s->near_first = calloc(s->c->n_hosts + 3, sizeof(*s->near_first));
+	s->use = calloc(s->c->n_hosts + 1, sizeof(*s->use));
 	s->group = calloc(n, sizeof(*s->group));
 	s->at = calloc(n, sizeof(*s->at));
 	s->to = calloc(n, sizeof(*s->to));
@@ -189,8 +222,8 @@ static bool allocate(struct sched *s)
 	s->waits = calloc(n, sizeof(*s->waits));
 	s->due = calloc(n, sizeof(*s->due));
 	s->named = calloc(n, sizeof(*s->named));
-	return s->rules && s->rules_first && s->mate && s->by_size && s->scratch && s->near && s->group && s->at &&
-	       s->to && s->trial && s->waits && s->due && s->named;
+	return s->rules && s->rules_first && s->mate && s->by_size && s->scratch && s->near && s->near_first &&
+	       s->use && s->group && s->at && s->to && s->trial && s->waits && s->due && s->named;
 }
 
 struct sched *sched_new(const struct sched_cluster *cluster)
@@ -203,7 +236,7 @@ struct sched *sched_new(const struct sched_cluster *cluster)
 	if (!s)
 		return NULL;
 	s->c = cluster;
-	if (!allocate(s) || sched__compile_rules(s) || sort_by_size(s))
+	if (!allocate(s) || sched__compile_rules(s))
 		return sched_free(s);
 	sched__reset(s);
 	return s;
@@ -213,8 +246,10 @@ struct sched *sched_free(struct sched *s)
 {
 	if (!s)
 		return NULL;
-	for (size_t r = 0; s->rules && r < s->c->n_rules; r++)
+	for (size_t r = 0; s->rules && r < s->c->n_rules; r++) {
 		free(s->rules[r].members);
+		free(s->rules[r].on);
+	}
 	free(s->rules);
 	free(s->rules_first);
 	free(s->rules_of);
@@ -222,6 +257,8 @@ struct sched *sched_free(struct sched *s)
 	free(s->by_size);
 	free(s->scratch);
 	free(s->near);
+	free(s->near_first);
+	free(s->use);
 	free(s->group);
 	free(s->at);
 	free(s->to);

@@ -6,18 +6,31 @@
 
 static bool is_meant(const Gantry__CpuModel *c, const char *name)
 {
-	size_t len = strlen(name);
+	size_t len;
 
+	/* Asked for each of a host's processors whenever a domain might go there. */
+	if (*c->name != *name && *c->alias != *name)
+		return false;
+	len = strlen(name);
 	return model_is(c->name, name) || (*c->alias && model_is(c->alias, name)) ||
 	       (!strncmp(c->name, name, len) && model_is(c->name + len, "-v1"));
 }
 
+/* Returns n_cpu_models if there is none. */
+static size_t place_of(const Gantry__HostFacts *facts, const char *name)
+{
+	size_t i = 0;
+
+	while (i < facts->n_cpu_models && !is_meant(facts->cpu_models[i], name))
+		i++;
+	return i;
+}
+
 static const Gantry__CpuModel *find(const Gantry__Host *h, const char *name)
 {
-	for (size_t i = 0; h->facts && i < h->facts->n_cpu_models; i++)
-		if (is_meant(h->facts->cpu_models[i], name))
-			return h->facts->cpu_models[i];
-	return NULL;
+	size_t at = h->facts ? place_of(h->facts, name) : 0;
+
+	return h->facts && at < h->facts->n_cpu_models ? h->facts->cpu_models[at] : NULL;
 }
 
 bool cpu_baseline_knows(const Gantry__Host *h, const char *name)
@@ -37,16 +50,35 @@ static bool counts(const Gantry__Host *h, const char *accel)
 	return h->facts && model_is(h->accel, accel);
 }
 
+/* Hosts with the same QEMU list the same processors, so each is first asked at the place that the previous one had. */
 static bool runs_everywhere(const struct model *m, const char *accel, const char *name)
 {
-	for (size_t i = 0; i < m->state->n_hosts; i++) {
-		const Gantry__Host *h = m->state->hosts[i];
-		const Gantry__CpuModel *there = counts(h, accel) ? find(h, name) : NULL;
+	size_t at = 0;
 
-		if (counts(h, accel) && (!there || *there->missing))
+	for (size_t i = 0; i < m->state->n_hosts; i++) {
+		const Gantry__HostFacts *facts = m->state->hosts[i]->facts;
+
+		if (!counts(m->state->hosts[i], accel))
+			continue;
+		if (at >= facts->n_cpu_models || !model_is(facts->cpu_models[at]->name, name))
+			at = place_of(facts, name);
+		if (at == facts->n_cpu_models || *facts->cpu_models[at]->missing)
 			return false;
 	}
 	return true;
+}
+
+/* Returns the host's best processor that is poorer than `limit` (NULL: any), or `best` if that is better. */
+static const Gantry__CpuModel *richest_of(const Gantry__Host *h, const Gantry__CpuModel *limit,
+					  const Gantry__CpuModel *best)
+{
+	for (size_t k = 0; k < h->facts->n_cpu_models; k++) {
+		const Gantry__CpuModel *c = h->facts->cpu_models[k];
+
+		if (!*c->missing && richer(c, best) && (!limit || richer(limit, c)))
+			best = c;
+	}
+	return best;
 }
 
 /* everywhere: only processors that all hosts support; otherwise the best of any host. */
@@ -57,15 +89,16 @@ static const Gantry__CpuModel *richest(const struct model *m, const char *accel,
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		for (size_t k = 0; counts(h, accel) && k < h->facts->n_cpu_models; k++) {
-			const Gantry__CpuModel *c = h->facts->cpu_models[k];
-
-			if (!*c->missing && richer(c, best) && (!everywhere || runs_everywhere(m, accel, c->name)))
-				best = c;
-		}
-		/* A processor that all hosts support is in each host's list. */
-		if (everywhere && counts(h, accel))
-			break;
+		if (!counts(h, accel))
+			continue;
+		best = richest_of(h, NULL, best);
+		if (!everywhere)
+			continue;
+		/* A processor that all hosts support is in each host's list. The best ones are tried first, because
+		 * each try asks all hosts. */
+		while (best && !runs_everywhere(m, accel, best->name))
+			best = richest_of(h, best, NULL);
+		break;
 	}
 	return best;
 }

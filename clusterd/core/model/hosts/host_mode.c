@@ -205,11 +205,10 @@ static int drain(struct model_apply *a, Gantry__Host *h, const Gantry__CmdHostMo
 
 bool model_is_drained(const struct model *m, const Gantry__Host *h)
 {
-	for (size_t i = 0; i < m->state->n_domains; i++)
-		if (model_is(m->state->domains[i]->host, h->name))
-			return false;
+	if (model_next_on(m, h->name, 0) != SIZE_MAX)
+		return false;
 	/* Memory of a guest may still be there or arriving. */
-	for (size_t i = 0; i < m->state->n_tasks; i++) {
+	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
 		const Gantry__Task *task = m->state->tasks[i];
 
 		if (task->state == TASK(RUNNING) && task->kind == KIND(MIGRATE) &&

@@ -1,6 +1,7 @@
 /* Sums of the promised resources of each host. Each member needs them for each placement, so they are stored beside the
  * state and updated with it. tests/unit/clusterd/model/test_model_random.c compares them to a new count. */
 #include "clusterd/core/model/hosts/hosts_internal.h"
+#include "lib/cleanup.h"
 
 struct model_use *model__use_new(void)
 {
@@ -82,10 +83,11 @@ static void count(const struct model *m, struct model_use *ret)
 void model__host_use(const struct model *m, const char *host, Gantry__HugePages pages, uint64_t *ret_memory,
 		     uint32_t *ret_vcpus, uint32_t *ret_domains)
 {
-	struct model_use fresh, *use = m->use ? m->use : &fresh;
+	_cleanup_free_ struct model_use *fresh = m->use ? NULL : model__use_new();
+	struct model_use *use = m->use ? m->use : fresh;
 	size_t i = model_host_position(m, host);
 
-	if (use == &fresh || !use->valid)
+	if (!use->valid)
 		count(m, use);
 	if (i == m->state->n_hosts || i >= LIMIT_HOSTS) {
 		*ret_memory = 0;

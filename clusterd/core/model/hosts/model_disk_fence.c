@@ -127,6 +127,6 @@ void model__goals_of_disk_fences(const struct model *m, Gantry__AgentGoals *goal
 	for (size_t i = 0; i < m->state->n_pools; i++)
 		if (model__host_fenced_by(m, m->state->pools[i]->name))
 			PB_APPEND(goals, disk_fences, m->state->pools[i]->name);
-	for (size_t i = 0; i < m->state->n_hosts; i++)
-		goals->disk_reserved |= goals->n_disk_fences && m->state->hosts[i]->state == HOST(DEAD);
+	for (size_t i = 0; goals->n_disk_fences && i < m->state->n_hosts; i++)
+		goals->disk_reserved |= m->state->hosts[i]->state == HOST(DEAD);
 }

@@ -249,6 +249,7 @@ static void storage_lost(struct model_apply *a, const char *host)
 			model__task_end(a, task, TASK(DONE), WHY(a, HOST_REMOVED));
 		model__copy_leave(a, a->s->volumes[i]);
 		PB_REMOVE(a->s, volumes, i);
+		model__index_volumes_shifted(a->m, i, false);
 	}
 	model__copies_without(a, host);
 }

@@ -159,10 +159,11 @@ static int host_check_new(struct model_apply *a, const Gantry__Host *h)
 
 	if (!h || !h->node_id || !model__name_ok(h->name) || model_empty(h->address))
 		return model__refuse(a, STATUS(BAD_DATA), "a host needs a node id, a name and an address");
-	if (a->s->n_hosts >= LIMIT_HOSTS)
+	/* Every host joins as a member. */
+	if (a->s->n_hosts >= LIMIT_MEMBERS)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "host '%s': the cluster has %d hosts already, the most it can have", h->name,
-				     LIMIT_HOSTS);
+				     LIMIT_MEMBERS);
 	if (h->n_fence > LIMIT_FENCE_DEVICES)
 		return model__refuse(a, STATUS(BAD_DATA), "host '%s': more than %d fence devices", h->name,
 				     LIMIT_FENCE_DEVICES);
@@ -312,6 +313,7 @@ static void host_volumes_died(struct model_apply *a, const char *host)
 			model__task_end(a, task, TASK(FAILED), why);
 		model__event(a, ERROR, "pool", v->pool, "volume-failed", "%s/%s: %s", v->pool, v->name, why->words);
 		PB_REMOVE(a->s, volumes, i);
+		model__index_volumes_shifted(a->m, i, false);
 	}
 }
 
@@ -336,8 +338,8 @@ void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode
 	if (model__is_held_by_disk(h))
 		model__host_must_boot(a, h, "it was fenced by its disks, and has lost its locks there");
 	model__tasks_host_died(a, h->name);
-	for (size_t i = MUTANT(failover_forgets_domain); i < a->s->n_domains; i++)
-		if (model_is(a->s->domains[i]->host, h->name))
+	MODEL_EACH_ON (i, a->m, h->name)
+		if (i || !MUTANT(failover_forgets_domain))
 			model__domain_host_died(a, a->s->domains[i], why);
 	if (!model__speaks(a, LEVEL_0_2))
 		host_volumes_died(a, h->name);

@@ -65,7 +65,7 @@ int model__migration_options(struct model_apply *a, const Gantry__Domain *d, con
 /* Returns the task that drains this host, or NULL. */
 const Gantry__Task *model_emptied_by(const struct model *m, const char *host)
 {
-	for (size_t i = 0; i < m->state->n_tasks; i++) {
+	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
 		const Gantry__Task *task = m->state->tasks[i];
 
 		if (task->state == TASK(RUNNING) && task->drain && model_is(task->source, host))

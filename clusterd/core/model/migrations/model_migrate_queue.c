@@ -11,6 +11,7 @@
 #include "cluster/settings.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/cleanup.h"
 
 struct load {
 	unsigned moves, waiting;
@@ -27,14 +28,10 @@ unsigned model_migrations_at_once(const Gantry__ClusterModel *s)
 	return (unsigned)SETTING(s, MIGRATION_CONCURRENT) ?: MIGRATION_CONCURRENT_DEFAULT;
 }
 
-static struct load *load_of(const Gantry__ClusterModel *s, struct load *loads, const char *host)
+/* The last entry is for hosts that were removed, and those of other clusters. */
+static struct load *load_of(const struct model *m, struct load *loads, const char *host)
 {
-	size_t i = 0;
-
-	while (i < s->n_hosts && i < LIMIT_HOSTS && !model_is(s->hosts[i]->name, host))
-		i++;
-	/* The last entry is for hosts that were removed, and those of other clusters. */
-	return &loads[i];
+	return &loads[model_host_position(m, host)];
 }
 
 static void begin(struct model_apply *a, Gantry__Task *task)
@@ -81,23 +78,23 @@ static bool is_busy(const Gantry__ClusterModel *s, const Gantry__Task *task, con
 
 void model__migrations_next(struct model_apply *a)
 {
-	struct load loads[LIMIT_HOSTS + 1] = {0};
+	_cleanup_free_ struct load *loads = mem_alloc((a->s->n_hosts + 1) * sizeof(*loads));
 
-	for (size_t i = 0; i < a->s->n_tasks; i++) {
+	MODEL_EACH (i, a->m, MODEL_SET_MIGRATIONS) {
 		if (!is_under_way(a->s->tasks[i]))
 			continue;
-		count_move(a->s->tasks[i], load_of(a->s, loads, a->s->tasks[i]->source));
-		count_move(a->s->tasks[i], load_of(a->s, loads, a->s->tasks[i]->destination));
+		count_move(a->s->tasks[i], load_of(a->m, loads, a->s->tasks[i]->source));
+		count_move(a->s->tasks[i], load_of(a->m, loads, a->s->tasks[i]->destination));
 	}
-	for (size_t i = 0; i < a->s->n_tasks; i++) {
+	MODEL_EACH (i, a->m, MODEL_SET_MIGRATIONS) {
 		Gantry__Task *task = a->s->tasks[i];
 		struct load *source, *destination;
 
 		if (!model__migration_waits(task) || !model__disks_are_made(a->m, task) || peer_is_awaited(task) ||
 		    !model__copies_have_followed(a, task))
 			continue;
-		source = load_of(a->s, loads, task->source);
-		destination = load_of(a->s, loads, task->destination);
+		source = load_of(a->m, loads, task->source);
+		destination = load_of(a->m, loads, task->destination);
 		if (is_busy(a->s, task, source)) {
 			wait_on(a, task, task->source, source);
 		} else if (is_busy(a->s, task, destination)) {
@@ -119,7 +116,7 @@ uint64_t model__migration_bandwidth(const struct model *m, const Gantry__Task *t
 
 	if (!host)
 		return own;
-	for (size_t i = 0; i < m->state->n_tasks; i++) {
+	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
 		const Gantry__Task *other = m->state->tasks[i];
 
 		senders += is_under_way(other) && (!other->committed || other->post_copy) &&

@@ -35,7 +35,7 @@ bool model_volume_is_on(const Gantry__Volume *v, const char *host)
 
 const Gantry__Volume *model__copy_being_made(const struct model *m, const Gantry__DomainSpec *spec)
 {
-	for (size_t i = 0; i < spec->n_disks; i++) {
+	for (size_t i = 0; i < spec->n_disks && !model__volumes_are_plain(m); i++) {
 		const Gantry__Disk *disk = spec->disks[i];
 		const Gantry__Volume *v = *disk->volume ? model_volume(m, disk->pool, disk->volume) : NULL;
 
@@ -536,7 +536,7 @@ void model__goals_of_copies(const struct model *m, Gantry__AgentGoals *goals, co
 		if (model_is(left->host, host) && !left->kept)
 			add_left_goal(goals, left);
 	}
-	for (size_t i = 0; i < m->state->n_volumes; i++) {
+	MODEL_EACH (i, m, MODEL_SET_VOLUMES) {
 		Gantry__Volume *v = m->state->volumes[i];
 		const Gantry__VolumeCopy *copy = v->copy;
 

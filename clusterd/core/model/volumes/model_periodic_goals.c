@@ -76,7 +76,7 @@ static void goals_of_copy(const struct model *m, Gantry__AgentGoals *goals, cons
 
 void model__goals_of_periodic(const struct model *m, Gantry__AgentGoals *goals, const char *host)
 {
-	for (size_t i = 0; i < m->state->n_domains; i++) {
+	MODEL_EACH (i, m, MODEL_SET_COPIED) {
 		const Gantry__Domain *d = m->state->domains[i];
 
 		if (d->used_copy && model_is(d->used_copy->host, host))
@@ -98,7 +98,7 @@ static Gantry__CopiedVolume *created_by(const Gantry__DomainCopy *copy, uint64_t
 
 Gantry__Domain *model__periodic_creating(const struct model *m, const char *host, uint64_t task_id)
 {
-	for (size_t i = 0; i < m->state->n_domains; i++) {
+	MODEL_EACH (i, m, MODEL_SET_COPIED) {
 		Gantry__Domain *d = m->state->domains[i];
 
 		if (d->copy && model_is(d->copy->host, host) && created_by(d->copy, task_id))

@@ -53,19 +53,29 @@ Gantry__CmdPoolMark *model__pool_mark_found(const struct model *m, const Gantry_
 	return c;
 }
 
+static Gantry__Volume *first_ready(const struct model *m, const char *pool)
+{
+	Gantry__Volume **all = m->state->volumes;
+
+	for (size_t i = model__volume_position(m, pool, ""); i < m->state->n_volumes && model_is(all[i]->pool, pool);
+	     i++)
+		if (all[i]->state == VOL(READY))
+			return all[i];
+	return NULL;
+}
+
 void model__goals_of_known_volumes(const struct model *m, Gantry__AgentGoals *goals)
 {
-	const Gantry__Pool *p = NULL;
+	if (model_level(m) < LEVEL_0_2)
+		return;
+	MODEL_EACH (i, m, MODEL_SET_VOLUMES)
+		if (m->state->volumes[i]->state == VOL(READY) && !model_empty(m->state->volumes[i]->void_uuid))
+			PB_APPEND(goals, known_volumes, m->state->volumes[i]);
+	for (size_t i = 0; i < m->state->n_pools; i++) {
+		const Gantry__Pool *p = m->state->pools[i];
+		Gantry__Volume *v = p->shared && model_empty(p->mark) ? first_ready(m, p->name) : NULL;
 
-	for (size_t i = 0; model_level(m) >= LEVEL_0_2 && i < m->state->n_volumes; i++) {
-		Gantry__Volume *v = m->state->volumes[i];
-
-		bool first = !p || !model_is(p->name, v->pool);
-
-		if (v->state != VOL(READY))
-			continue;
-		p = model_pool(m, v->pool);
-		if (!model_empty(v->void_uuid) || (first && p && p->shared && model_empty(p->mark)))
+		if (v && model_empty(v->void_uuid))
 			PB_APPEND(goals, known_volumes, v);
 	}
 }

@@ -141,7 +141,7 @@ static int volume_check_others(struct model_apply *a, const Gantry__DomainSpec *
 /* Returns a copy of the volume that is being made, or NULL. */
 static const Gantry__Volume *copy_under_way(const struct model *m, const char *pool, const char *name)
 {
-	for (size_t i = 0; i < m->state->n_volumes; i++) {
+	MODEL_EACH (i, m, MODEL_SET_VOLUMES) {
 		const Gantry__Volume *v = m->state->volumes[i];
 
 		if (v->state == VOL(CREATING) && model_is(*v->copy_from ? v->copy_from : v->pool, pool) &&
@@ -306,6 +306,7 @@ Gantry__Task *model__volume_task(struct model_apply *a, Gantry__Volume *v, Gantr
 	pb_set_string(&task->volume, name);
 	pb_set_string(&task->destination, v->host);
 	v->task_id = task->id;
+	model__index_volume_changed(a->m, model__volume_position(a->m, v->pool, v->name));
 	a->result->task_id = task->id;
 	free(name);
 	return task;
@@ -359,8 +360,7 @@ static int volume_check_copy(struct model_apply *a, Gantry__Volume *v)
 
 void model__volume_insert(struct model_apply *a, Gantry__Volume *v)
 {
-	size_t at = 0, high = a->s->n_volumes;
-
+	size_t at = model__volume_position(a->m, v->pool, v->name);
 	Gantry__DiskFormat format = pool_kind_format(model_pool(a->m, v->pool), v->format);
 
 	v->copy_of_qcow2 = *v->copy_of && v->format != format;
@@ -368,17 +368,9 @@ void model__volume_insert(struct model_apply *a, Gantry__Volume *v)
 	v->state = VOL(CREATING);
 	v->new_size_bytes = v->done_bytes = 0;
 	v->holder_dead = v->half = v->give_up = v->unwanted = false;
-	while (at < high) {
-		size_t mid = at + (high - at) / 2;
-		int order = strcmp(a->s->volumes[mid]->pool, v->pool);
-
-		if (order < 0 || (!order && strcmp(a->s->volumes[mid]->name, v->name) < 0))
-			at = mid + 1;
-		else
-			high = mid;
-	}
 	model__copy_create(a, v);
 	PB_INSERT(a->s, volumes, at, v);
+	model__index_volumes_shifted(a->m, at, true);
 }
 
 /* Takes ownership of v; NULL is refused. */
@@ -506,14 +498,12 @@ int model__volume_delete(struct model_apply *a, const Gantry__CmdVolumeDelete *c
 
 void model__volume_remove(struct model_apply *a, const Gantry__Volume *v)
 {
-	for (size_t i = 0; i < a->s->n_volumes; i++) {
-		if (a->s->volumes[i] == v) {
-			model__copy_leave(a, a->s->volumes[i]);
-			model__periodic_volume_gone(a, v);
-			PB_REMOVE(a->s, volumes, i);
-			return;
-		}
-	}
+	size_t at = model__volume_position(a->m, v->pool, v->name);
+
+	model__copy_leave(a, a->s->volumes[at]);
+	model__periodic_volume_gone(a, v);
+	PB_REMOVE(a->s, volumes, at);
+	model__index_volumes_shifted(a->m, at, false);
 }
 
 /* Returns the reason in the host's report. */

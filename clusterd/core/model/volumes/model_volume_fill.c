@@ -13,7 +13,7 @@ bool model__volume_fills(const Gantry__Volume *v)
 
 const Gantry__Volume *model__volume_filling(const struct model *m, const Gantry__DomainSpec *spec)
 {
-	for (size_t i = 0; i < spec->n_disks; i++) {
+	for (size_t i = 0; i < spec->n_disks && !model__volumes_are_plain(m); i++) {
 		const Gantry__Disk *disk = spec->disks[i];
 		const Gantry__Volume *v =
 			derived_is_written(disk) && *disk->volume ? model_volume(m, disk->pool, disk->volume) : NULL;
@@ -80,7 +80,7 @@ bool model_backup_is_read(const struct model *m, const char *repository, const c
 
 void model__goals_of_fills(const struct model *m, Gantry__AgentGoals *goals)
 {
-	for (size_t i = 0; i < m->state->n_volumes; i++) {
+	MODEL_EACH (i, m, MODEL_SET_VOLUMES) {
 		Gantry__Volume *v = m->state->volumes[i];
 
 		for (size_t k = 0; model__volume_fills(v) && k < goals->n_domains; k++) {

@@ -359,6 +359,7 @@ void model__volume_drop(struct model_apply *a, Gantry__Volume *v, const Gantry__
 	pb_set_string(&task->volume, place);
 	pb_set_string(&task->destination, v->host);
 	v->task_id = task->id;
+	model__index_volume_changed(a->m, model__volume_position(a->m, v->pool, v->name));
 	free(place);
 }
 

@@ -40,7 +40,7 @@ void model__volume_no_file(Gantry__Volume *v)
 
 const Gantry__Volume *model__volume_resizing(const struct model *m, const Gantry__DomainSpec *spec)
 {
-	for (size_t i = 0; i < spec->n_disks; i++) {
+	for (size_t i = 0; i < spec->n_disks && !model__volumes_are_plain(m); i++) {
 		const Gantry__Disk *disk = spec->disks[i];
 		const Gantry__Volume *v = *disk->volume ? model_volume(m, disk->pool, disk->volume) : NULL;
 

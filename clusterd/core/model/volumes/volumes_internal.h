@@ -131,6 +131,13 @@ static inline bool model_volume_in_work(const Gantry__Volume *v)
 	       v->state == VOL(EXPORTING);
 }
 
+/* Returns whether no volume is in work, is being filled or has a copy. It saves the look-ups of a domain's volumes,
+ * which the planner would repeat for each host. */
+static inline bool model__volumes_are_plain(const struct model *m)
+{
+	return m->index && model_next(m, MODEL_SET_VOLUMES, 0) == SIZE_MAX;
+}
+
 /* ---- model_volume_fill.c */
 /* Returns whether the volume is filled from a backup while its domain runs. */
 bool model__volume_fills(const Gantry__Volume *v);

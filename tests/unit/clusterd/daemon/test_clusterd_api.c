@@ -1,4 +1,5 @@
 /* clusterd's API: rights, completed requests, hidden secrets, answers. */
+#include "clusterd/core/model/model_internal.h"
 #include "tests/unit/clusterd_api_fixture.h"
 
 #include <sys/stat.h>
@@ -419,6 +420,7 @@ static void test_watch_task(void **state)
 	assert_int_equal(a->progress->round, 3);
 	assert_int_equal(c.n, 3);
 	task->state = GANTRY__TASK_STATE__TASK_STATE_CANCELLED;
+	model__index_task_ended(&w.model, task);
 	task->why = PB_NEW(Gantry__Reason, gantry__reason__init);
 	reason_add(task->why, GANTRY__REASON_CODE__REASON_CANCELLED, (const char *const[]){NULL});
 	api_model_changed(w.api);

@@ -242,7 +242,7 @@ static void test_node_counts_once(void **state)
 /* As corosync 3.1.7 tells it: the process leaves the group, and 7 ms later a ring without its node is there. */
 static void test_an_orderly_end_is_told_from_a_loss(void **state)
 {
-	uint32_t ended[LIMIT_HOSTS];
+	uint32_t ended[LIMIT_MEMBERS];
 	const uint32_t all[] = {1, 2, 3}, two[] = {1, 2};
 	struct cpg_exits e = {0};
 

@@ -233,7 +233,7 @@ static void test_a_failover_and_a_drain_count_the_free_devices(void **state)
 	assert_string_equal(plan->moves[1]->to, "");
 	gantry__ctl_plan__free_unpacked(plan, NULL);
 
-	planner = planner_new(&f->m, 0);
+	planner = planner_new(&f->m);
 	manager_drain_predict(&f->m, planner, model_host(&f->m, "hostA"), planned);
 	assert_string_equal(planned->steps[0]->action, "restart");
 	assert_string_equal(planned->steps[0]->to, "hostB");
@@ -253,11 +253,11 @@ static void test_rules_and_the_reserve_count_them(void **state)
 	run(f, 1, "hostA", GPU);
 	fixture_ok(f, creation(2, "", GPU));
 	fixture_ok(f, "{'domain_goal': {'domain': 'd2', 'goal': 'stopped', 'how': 'destroy'}}");
-	planner = planner_new(&f->m, 0);
+	planner = planner_new(&f->m);
 	assert_true(planner_breaks_reserve(planner, model_domain(&f->m, "d2"), "hostA", &why));
 	planner_free(planner);
 	fixture_ok(f, "{'rule_add': {'rule': {'name': 'r', 'kind': 'apart', 'who': ['d1', 'd2']}}}");
-	planner = planner_new(&f->m, 0);
+	planner = planner_new(&f->m);
 	assert_string_equal(
 		planner_choose(planner, model_domain(&f->m, "d2"), &(struct planner_request){0}, NULL)->name, "hostB");
 	planner_free(planner);

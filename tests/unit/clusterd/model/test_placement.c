@@ -154,7 +154,7 @@ static void test_case(void **state)
 	struct model m;
 
 	build(&m, c);
-	p = planner_new(&m, 0);
+	p = planner_new(&m);
 	h = planner_choose(p, m.state->domains[m.state->n_domains - 1],
 			   &(struct planner_request){.host = c->wanted,
 						     .exclude = {c->exclude},
@@ -184,7 +184,7 @@ static void test_what_is_promised_is_not_given_again(void **state)
 	build(&m, &two);
 	add_domain(&m, 1001, "", 2 * GIB, 1);
 	add_domain(&m, 1002, "", 2 * GIB, 1);
-	p = planner_new(&m, 0);
+	p = planner_new(&m);
 	for (size_t i = 0; i < 2; i++) {
 		const Gantry__Host *h = planner_choose(p, m.state->domains[i], &(struct planner_request){0}, &why);
 
@@ -222,7 +222,7 @@ static void test_many_hosts_without_room_are_one_reason(void **state)
 		pb_set_string(&h->name, name);
 		PB_APPEND(m.state, hosts, h);
 	}
-	p = planner_new(&m, 0);
+	p = planner_new(&m);
 	assert_null(planner_choose(p, m.state->domains[0], &(struct planner_request){0}, &why));
 	assert_string_equal(buf_str(&why), "no host that may take it has room for its 2048 MiB and 1 vCPUs "
 					   "('clusterctl plan start web1' has each host's reason)");

@@ -34,7 +34,7 @@ static void three_domains(struct fixture *f)
 /* Where it would go, or why nowhere. */
 static void assert_goes(const struct fixture *f, const char *domain, const char *host, const char *words)
 {
-	struct planner *p = planner_new(&f->m, 0);
+	struct planner *p = planner_new(&f->m);
 	struct buf why = {0};
 	const Gantry__Host *h = planner_choose(p, model_domain(&f->m, domain), &(struct planner_request){0}, &why);
 
@@ -88,7 +88,7 @@ static void test_the_planner_knows_what_keeps_each_domain_where(void **state)
 	fixture_ok(&f, "{'domain_start': {'domain': 'web'}}");
 	fixture_ok(&f, "{'domain_place': {'uuid': '00000000-0000-4000-8000-000000000003', 'generation': 1, 'host': "
 		       "'hostA', 'reason': 'x'}}");
-	p = planner_new(&f.m, 0);
+	p = planner_new(&f.m);
 	s = planner_sched(p);
 	assert_ptr_equal(s, planner_sched(p));
 	assert_int_equal(sched_place(s, 3, verdicts), 0);
@@ -265,7 +265,7 @@ static void test_a_broken_rule_is_named_with_what_it_costs(void **state)
 	assert_int_equal(told->n_steps, 2);
 	assert_string_not_equal(told->steps[0]->to, told->steps[1]->to);
 	gantry__ctl_planned__free_unpacked(told, NULL);
-	p = planner_new(&f.m, 0);
+	p = planner_new(&f.m);
 	assert_true(planner_rule_against(p, model_domain(&f.m, "web"), model_host(&f.m, "hostA"), &why));
 	assert_non_null(strstr(buf_str(&why), "rule 'dbs'"));
 	assert_false(planner_rule_against(p, model_domain(&f.m, "web"), model_host(&f.m, "hostC"), &why));
@@ -331,7 +331,7 @@ static void test_a_hosts_mode_is_predicted(void **state)
 static size_t moves_at(const struct fixture *f, unsigned hour)
 {
 	const struct planner_loads unheard = {0};
-	struct planner *p = planner_new_measured(&f->m, 0, &unheard, hour * UINT64_C(3600000));
+	struct planner *p = planner_new_measured(&f->m, NULL, &unheard, hour * UINT64_C(3600000));
 	struct sched_plan plan = {0};
 	size_t n;
 

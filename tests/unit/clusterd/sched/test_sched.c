@@ -23,13 +23,38 @@ static struct sched_cluster three(struct sched_host *hosts, const struct sched_d
 	return (struct sched_cluster){.hosts = hosts, .n_hosts = 3, .domains = domains, .n_domains = n};
 }
 
+static bool is_lost(const struct sched_loss *lost, int host)
+{
+	for (uint32_t i = 0; i < lost->n; i++)
+		if (lost->hosts[i] == host)
+			return true;
+	return false;
+}
+
+struct constraint {
+	size_t domain;
+	struct sched_hosts hosts;
+	const char *why;
+};
+
+static bool keeps_from(void *data, size_t domain, int host, bool runs, char *why, size_t size)
+{
+	const struct constraint *c = data;
+
+	if (domain != c->domain || !sched_hosts_has(&c->hosts, host))
+		return false;
+	if (why)
+		snprintf(why, size, "%s", c->why);
+	return true;
+}
+
 static void the_filter_that_forbids_a_host_has_the_word(void **state)
 {
 	static const char *const db[] = {"tier=db"};
-	static const struct sched_constraint constraints[] = {{1 << 2, "pool 'fast' is not there"}};
+	struct constraint constraint = {1, {{1 << 2}}, "pool 'fast' is not there"};
 	const struct sched_rule apart = {.name = "dbs", .kind = SCHED_APART, WHO("@tier=db")};
-	const struct sched_rule hosts = {.name = "lic", .kind = SCHED_HOSTS, .hosts = 1 << 1, WHO("new")};
-	const struct sched_rule not_hosts = {.name = "old", .kind = SCHED_NOT_HOSTS, .hosts = 1, WHO("new")};
+	const struct sched_rule hosts = {.name = "lic", .kind = SCHED_HOSTS, .hosts = {{1 << 1}}, WHO("new")};
+	const struct sched_rule not_hosts = {.name = "old", .kind = SCHED_NOT_HOSTS, .hosts = {{1}}, WHO("new")};
 	const struct sched_rule near = {.name = "near", .kind = SCHED_TOGETHER, WHO("new", "db1")};
 	const struct {
 		uint64_t gib;
@@ -60,8 +85,8 @@ static void the_filter_that_forbids_a_host_has_the_word(void **state)
 		domains[0].labels = domains[1].labels = db;
 		domains[0].n_labels = domains[1].n_labels = 1;
 		domains[1].vcpus = cases[i].vcpus;
-		domains[1].constraints = constraints;
-		domains[1].n_constraints = 1;
+		c.constraint = keeps_from;
+		c.constraint_data = &constraint;
 		hosts_are[0].mode = cases[i].mode_of_a;
 		c.rules = cases[i].rule;
 		c.n_rules = cases[i].rule ? 1 : 0;
@@ -180,7 +205,7 @@ static void the_reserve_is_a_packing_not_a_sum(void **state)
 		else
 			assert_int_equal(n, cases[i].without);
 		for (size_t g = 0; g < n; g++)
-			assert_true(gaps[g].lost >> domains[gaps[g].domain].host & 1);
+			assert_true(is_lost(&gaps[g].lost, domains[gaps[g].domain].host));
 		assert_int_equal(sched_reserve(s, NULL, 0), n);
 		sched_free(s);
 	}
@@ -207,8 +232,8 @@ static void a_packing_that_first_fit_misses_is_found(void **state)
 static void a_domain_that_one_host_alone_can_run_needs_no_reserve(void **state)
 {
 	/* Its disc is on hostA, or a rule keeps it there: room elsewhere is of no use to it. */
-	const struct sched_constraint constraint = {.hosts = 6, .why = "its disc is on hostA"};
-	const struct sched_rule rule = {.name = "r", .kind = SCHED_HOSTS, WHO("a"), .hosts = 1};
+	struct constraint constraint = {.hosts = {{6}}, .why = "its disc is on hostA"};
+	const struct sched_rule rule = {.name = "r", .kind = SCHED_HOSTS, WHO("a"), .hosts = {{1}}};
 
 	(void)state;
 	for (int i = 0; i < 3; i++) {
@@ -219,8 +244,8 @@ static void a_domain_that_one_host_alone_can_run_needs_no_reserve(void **state)
 		struct sched *s;
 
 		domains[1].ha = domains[2].ha = false;
-		domains[0].constraints = &constraint;
-		domains[0].n_constraints = i == 1;
+		c.constraint = i == 1 ? keeps_from : NULL;
+		c.constraint_data = &constraint;
 		c.rules = &rule;
 		c.n_rules = i == 2;
 		c.reserve_hosts = 1;
@@ -250,7 +275,8 @@ static void a_start_that_would_take_from_the_reserve_is_named(void **state)
 	assert_int_not_equal(sched_admit(s, 3, &reserve), 1);
 	assert_int_equal(sched_reserve_with(s, 3, 1, &gap, 1), 1);
 	assert_int_equal(gap.domain, 0);
-	assert_int_equal(gap.lost, 1);
+	assert_int_equal(gap.lost.n, 1);
+	assert_int_equal(gap.lost.hosts[0], 0);
 	sched_free(s);
 	domains[3].memory_bytes = 9 * GIB;
 	s = sched_new(&c);
@@ -289,10 +315,10 @@ static void a_broken_rule_says_what_must_move(void **state)
 		{{.name = "r", .kind = SCHED_TOGETHER, WHO("a", "b", "c")},
 		 1,
 		 "a is on hostA; rule 'r' (together): b is on hostB"},
-		{{.name = "r", .kind = SCHED_HOSTS, .hosts = 1, WHO("a", "b", "c")},
+		{{.name = "r", .kind = SCHED_HOSTS, .hosts = {{1}}, WHO("a", "b", "c")},
 		 2,
 		 "b is on hostB; rule 'r' keeps it from this host"},
-		{{.name = "r", .kind = SCHED_NOT_HOSTS, .hosts = 1, WHO("a", "b", "c")},
+		{{.name = "r", .kind = SCHED_NOT_HOSTS, .hosts = {{1}}, WHO("a", "b", "c")},
 		 1,
 		 "a is on hostA; rule 'r' keeps it from this host"},
 	};
@@ -333,12 +359,12 @@ static void rules_that_cannot_hold_together_name_each_other(void **state)
 		  {.name = "y", .kind = SCHED_TOGETHER, WHO("a", "b")}},
 		 1,
 		 "a and b must be apart by rule 'x', together by rule 'y'"},
-		{{{.name = "x", .kind = SCHED_HOSTS, .hosts = 1, WHO("a")},
-		  {.name = "y", .kind = SCHED_NOT_HOSTS, .hosts = 3, WHO("a")}},
+		{{{.name = "x", .kind = SCHED_HOSTS, .hosts = {{1}}, WHO("a")},
+		  {.name = "y", .kind = SCHED_NOT_HOSTS, .hosts = {{3}}, WHO("a")}},
 		 1,
 		 "rules 'x' and 'y' leave no host to a"},
-		{{{.name = "x", .kind = SCHED_HOSTS, .hosts = 1, WHO("a")},
-		  {.name = "y", .kind = SCHED_HOSTS, .hosts = 6, WHO("b")},
+		{{{.name = "x", .kind = SCHED_HOSTS, .hosts = {{1}}, WHO("a")},
+		  {.name = "y", .kind = SCHED_HOSTS, .hosts = {{6}}, WHO("b")},
 		  {.name = "z", .kind = SCHED_TOGETHER, WHO("a", "b")}},
 		 1,
 		 "rules 'x' and 'y' leave no host to a and those it must be with"},
@@ -349,7 +375,7 @@ static void rules_that_cannot_hold_together_name_each_other(void **state)
 		 1,
 		 "rule 'x' (apart) has 3 domains, and there are too few hosts: no rack of its own is left for c"},
 		{{{.name = "x", .kind = SCHED_APART, WHO("a", "b", "c")},
-		  {.name = "y", .kind = SCHED_HOSTS, .hosts = 3, WHO("a", "b", "c")}},
+		  {.name = "y", .kind = SCHED_HOSTS, .hosts = {{3}}, WHO("a", "b", "c")}},
 		 1,
 		 "rule 'x' (apart) has 3 domains, and with rule 'y' no host of its own is left for c"},
 		{{{.name = "x", .kind = SCHED_APART, .soft = true, WHO("a", "b", "c", "d")}}, 0, NULL},

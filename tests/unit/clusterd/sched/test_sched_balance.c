@@ -152,7 +152,7 @@ static void packing_empties_hosts_as_far_as_the_reserve_allows(void **state)
 		make(&t, SCHED_PACK, 4, domains, 4);
 		t.c.reserve_hosts = reserve;
 		plan = balance(&t);
-		assert_int_equal(__builtin_popcountll(plan.emptied), 3 - reserve);
+		assert_int_equal(sched_hosts_count(&plan.emptied), 3 - reserve);
 		assert_int_equal(plan.n_steps, 3 - reserve);
 		assert_int_equal(moves(&t), 0);
 		sched_plan_clear(&plan);

@@ -42,7 +42,7 @@ static void add_rules(struct test_cluster *t, uint64_t *seed)
 	static const struct sched_rule rules[] = {
 		{.name = "apart", .kind = SCHED_APART, .who = &who[0], .n_who = 1},
 		{.name = "together", .kind = SCHED_TOGETHER, .who = &who[1], .n_who = 1},
-		{.name = "not-hosts", .kind = SCHED_NOT_HOSTS, .who = &who[2], .n_who = 1, .hosts = 2},
+		{.name = "not-hosts", .kind = SCHED_NOT_HOSTS, .who = &who[2], .n_who = 1, .hosts = {{2}}},
 		{.name = "wish", .kind = SCHED_APART, .who = &who[2], .n_who = 1, .soft = true},
 	};
 
@@ -150,9 +150,8 @@ static size_t broken_rules(const struct test_cluster *t)
 
 			if (!is_about(&t->rules[r], d))
 				continue;
-			n += t->rules[r].kind == SCHED_NOT_HOSTS &&
-			     ((d->host >= 0 && t->rules[r].hosts >> d->host & 1) ||
-			      (d->moving_to >= 0 && t->rules[r].hosts >> d->moving_to & 1));
+			n += t->rules[r].kind == SCHED_NOT_HOSTS && (sched_hosts_has(&t->rules[r].hosts, d->host) ||
+								     sched_hosts_has(&t->rules[r].hosts, d->moving_to));
 			for (size_t b = 0; b < a && t->rules[r].kind == SCHED_APART; b++)
 				n += t->domains[b].labels == d->labels && are_near(t, &t->rules[r], d, &t->domains[b]);
 		}
@@ -224,10 +223,10 @@ static size_t balance(struct test_cluster *t, const struct sched_balance *how, u
 	carry_out(t, &plan, seed);
 	/* Who is emptied may be switched off. */
 	for (int h = 0; h < (int)t->c.n_hosts; h++)
-		t->hosts[h].mode = plan.emptied >> h & 1 ? SCHED_CORDONED : SCHED_ACTIVE;
+		t->hosts[h].mode = sched_hosts_has(&plan.emptied, (int)h) ? SCHED_CORDONED : SCHED_ACTIVE;
 	assert_true(before || !shortage(t));
 	for (size_t d = 0; d < t->c.n_domains; d++)
-		assert_false(t->domains[d].host >= 0 && plan.emptied >> t->domains[d].host & 1);
+		assert_false(sched_hosts_has(&plan.emptied, t->domains[d].host));
 	for (int h = 0; h < (int)t->c.n_hosts; h++)
 		t->hosts[h].mode = SCHED_ACTIVE;
 	steps = plan.n_steps;

@@ -1,0 +1,50 @@
+/* A set of hosts, by their positions in the planner's snapshot. {0} is the empty set. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define SCHED_HOSTS_MAX 1024
+
+struct sched_hosts {
+	uint64_t words[SCHED_HOSTS_MAX / 64];
+};
+
+/* A negative host is in no set. */
+static inline bool sched_hosts_has(const struct sched_hosts *set, int host)
+{
+	return host >= 0 && set->words[host / 64] >> host % 64 & 1;
+}
+
+/* Adds the host to the set (in) or removes it. */
+static inline void sched_hosts_put(struct sched_hosts *set, int host, bool in)
+{
+	uint64_t bit = UINT64_C(1) << host % 64;
+
+	set->words[host / 64] = in ? set->words[host / 64] | bit : set->words[host / 64] & ~bit;
+}
+
+/* Returns the set with one more host. */
+static inline struct sched_hosts sched_hosts_with(struct sched_hosts set, int host)
+{
+	sched_hosts_put(&set, host, true);
+	return set;
+}
+
+/* Returns the hosts of a that are not in b. */
+static inline struct sched_hosts sched_hosts_without(struct sched_hosts a, const struct sched_hosts *b)
+{
+	for (size_t i = 0; i < SCHED_HOSTS_MAX / 64; i++)
+		a.words[i] &= ~b->words[i];
+	return a;
+}
+
+static inline size_t sched_hosts_count(const struct sched_hosts *set)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < SCHED_HOSTS_MAX / 64; i++)
+		n += set->words[i] ? (size_t)__builtin_popcountll(set->words[i]) : 0;
+	return n;
+}
