@@ -2,6 +2,7 @@
 executable('log_load', 'log_load.c', include_directories : root_inc, dependencies : dep_rpc)
 executable('etcd_load', 'etcd_load.c', include_directories : root_inc, dependencies : [dep_base, dep_uv])
 executable('apply_load', 'apply_load.c', include_directories : root_inc, dependencies : [dep_scenarios, dep_cmocka])
+executable('scale_load', 'scale_load.c', include_directories : root_inc, dependencies : [dep_scenarios, dep_cmocka])
 executable('channel_load', 'channel_load.c', include_directories : root_inc, dependencies : dep_migrate)
 executable('balance_load', 'balance_load.c', include_directories : root_inc, dependencies : dep_clusterd_core)
 executable('port_load', 'port_load.c', include_directories : root_inc, dependencies : [dep_network, dep_firewall])

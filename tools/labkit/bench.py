@@ -13,6 +13,8 @@
     (bench_channel.py)
     tools/bench sim       [--json FILE] [--runs N] [--old REV]   the simulator, and a member's time for each command,
     beside an older commit (bench_sim.py)
+    tools/bench scale     [--json FILE] [--runs N] [--old REV]   a leader with 1,000 hosts beside one with 32, and the
+    simulator beside an older commit (bench_scale.py)
     tools/bench balance   [--json FILE] [--runs N]   the planner beside Ganeti's hbal, which scores both
     (bench_balance.py)
     tools/bench drain     [--json FILE] [--runs N]   `host drain` beside the same migrations by hand (bench_drain.py)
@@ -61,6 +63,7 @@ from .bench_log import bench_log
 from .bench_migration import Qmp, bench_migration
 from .bench_network import bench_network
 from .bench_rights import bench_rights
+from .bench_scale import OLD as SCALE_OLD, bench_scale
 from .bench_sim import OLD, bench_sim
 from .bench_storage import bench_storage
 from .bench_xenstore import bench_xenstore
@@ -169,7 +172,11 @@ def data_channels(options):
 
 
 def sims(options):
-    return bench_sim(options.build, options.runs, options.old)
+    return bench_sim(options.build, options.runs, options.old or OLD)
+
+
+def scales(options):
+    return bench_scale(options.build, options.runs, options.old or SCALE_OLD)
 
 
 def balances(options):
@@ -226,6 +233,7 @@ BENCHES = {
     "api": (apis, 15),
     "channel": (data_channels, 7),
     "sim": (sims, 3),
+    "scale": (scales, 3),
     "balance": (balances, 3),
     "drain": (drains, 3),
     "storage": (storages, 5),
@@ -257,8 +265,8 @@ def main():
     parser.add_argument(
         "--runs",
         type=int,
-        help="default: 7 migrations and channels, 100 domains, 3 seeds of sim and balance, 3 backups, 15 of api, "
-        "5 others",
+        help="default: 7 migrations and channels, 100 domains, 3 seeds of sim, scale and balance, 3 backups, "
+        "15 of api, 5 others",
     )
     parser.add_argument("--memory", type=int, help="MiB of the guest; default: 2048 migration, 512 failover")
     parser.add_argument("--rate", type=int, default=0, help="migration: MiB that the guest dirties in a second")
@@ -277,7 +285,7 @@ def main():
     )
     parser.add_argument("--qemu", metavar="PATH", help="migration: a QEMU other than the system's")
     parser.add_argument("--build", default=str(TREE / "build"))
-    parser.add_argument("--old", metavar="REV", default=OLD, help="sim: the commit beside it; default: %(default)s")
+    parser.add_argument("--old", metavar="REV", help=f"sim, scale: the commit beside it; default: {OLD}, {SCALE_OLD}")
     parser.add_argument(
         "--vm-lab", metavar="NAME", help="storage: in the lab of this name, made if it is not up, and left up"
     )

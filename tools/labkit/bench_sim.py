@@ -67,10 +67,10 @@ def simulate(build, seed):
     return MINUTES * 60 / used, re.sub(r"\d+ simulated s/s", "", text)
 
 
-def bench_sim(build, runs, old):
-    builds = {"old": build_old(build, old, SIM, APPLY), "new": Path(build)}
+def compare_simulators(old, new, runs):
+    """Runs the simulators of two build folders in turn with the same seeds."""
+    builds = {"old": old, "new": new}
     speed = {name: [] for name in builds}
-    apply = {name: {FEW: [], MANY: []} for name in builds}
     same, without = True, []
     seeds = itertools.count(1)
     while len(speed["old"]) < runs:
@@ -88,16 +88,27 @@ def bench_sim(build, runs, old):
         new_rate, stories["new"] = simulate(builds["new"], seed)
         for name, rate in (("old", old_rate), ("new", new_rate)):
             speed[name].append(rate)
-            for domains, found in apply[name].items():
-                found.append(float(run(builds[name] / APPLY, domains, COMMANDS)))
         same = same and stories["old"] == stories["new"]
         print(f"seed {seed}: " + ", ".join(f"{name} {rates[-1]:.2f} s/s" for name, rates in speed.items()), flush=True)
+    speedup = round(statistics.median(n / o for o, n in zip(speed["old"], speed["new"])), 2)
+    return {"speed": speed, "speedup": speedup, "same_stories": same, "seeds_without": without}
+
+
+def bench_sim(build, runs, old):
+    builds = {"old": build_old(build, old, SIM, APPLY), "new": Path(build)}
+    sims = compare_simulators(builds["old"], builds["new"], runs)
+    speed = sims["speed"]
+    apply = {name: {FEW: [], MANY: []} for name in builds}
+    for _ in range(runs):
+        for name, by in apply.items():
+            for domains, found in by.items():
+                found.append(float(run(builds[name] / APPLY, domains, COMMANDS)))
     middle = {name: statistics.median(rates) for name, rates in speed.items()}
     cost = {name: {n: statistics.median(found) for n, found in by.items()} for name, by in apply.items()}
     growth = {name: round(by[MANY] / by[FEW], 2) for name, by in cost.items()}
     return {
         "figures": {
-            "sim.speedup": round(statistics.median(n / o for o, n in zip(speed["old"], speed["new"])), 2),
+            "sim.speedup": sims["speedup"],
             "sim.new_s_per_cpu_s": round(middle["new"], 2),
             "sim.old_s_per_cpu_s": round(middle["old"], 2),
             "apply.growth_10_to_1000": growth["new"],
@@ -105,8 +116,8 @@ def bench_sim(build, runs, old):
             "apply.us_at_1000": cost["new"][MANY],
             "apply.old_us_at_1000": cost["old"][MANY],
         },
-        "same_stories": same,
-        "seeds_without": without,
+        "same_stories": sims["same_stories"],
+        "seeds_without": sims["seeds_without"],
         "runs": {"sim": speed, "apply_us": apply},
         "cpus": os.cpu_count(),
     }
