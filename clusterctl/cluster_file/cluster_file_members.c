@@ -9,6 +9,7 @@
 #include "clusterctl/cluster_file/cluster_file_internal.h"
 #include "clusterctl/commands/ha_policy.h"
 #include "lib/cleanup.h"
+#include "lib/key_value.h"
 #include "proto/pb.h"
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
@@ -21,17 +22,6 @@ struct member {
 };
 
 /* ---- labels */
-
-/* Returns the value of a label, "r1" of "rack=r1", or NULL. */
-static const char *value_of(char *const *labels, size_t n, const char *key)
-{
-	size_t len = strlen(key);
-
-	for (size_t i = 0; i < n; i++)
-		if (strncmp(labels[i], key, len) == 0 && labels[i][len] == '=')
-			return labels[i] + len + 1;
-	return NULL;
-}
 
 static void set_label(struct reading *r, const struct member *m, Gantry__CmdLabelSet *body, const char *key,
 		      const char *from, const char *to)
@@ -67,12 +57,12 @@ static int compare_labels(struct reading *r, const struct member *m, const yaml_
 			break;
 		_cleanup_free_ char *label = str_printf("%s=", key);
 		pb_string_append(&named, &n, label);
-		set_label(r, m, body, key, value_of(was, n_was, key), text);
+		set_label(r, m, body, key, key_value_find(was, n_was, key), text);
 	}
 	for (size_t i = 0; rc == 0 && i < n_was; i++) {
 		_cleanup_free_ char *name = str_printf("%.*s", (int)strcspn(was[i], "="), was[i]);
-		if (!value_of(named, n, name))
-			set_label(r, m, body, name, value_of(was, n_was, name), NULL);
+		if (!key_value_find(named, n, name))
+			set_label(r, m, body, name, key_value_find(was, n_was, name), NULL);
 	}
 	for (size_t i = 0; i < n; i++)
 		free(named[i]);

@@ -11,6 +11,7 @@
 #include "clusterctl/esxi/esxi_internal.h"
 #include "clusterctl/import/file_target.h"
 #include "lib/cleanup.h"
+#include "lib/key_value.h"
 #include "proto/pb.h"
 
 #define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
@@ -31,12 +32,9 @@ static bool runs(const struct esxi_job *job)
 /* Returns the network or bridge for a port group; "": the hosts' own bridge; NULL: there is none. */
 static const char *network_for(const struct esxi_job *job, const char *group)
 {
-	size_t len = strlen(group);
+	const char *chosen = key_value_find(job->options.networks, job->options.n_networks, group);
 
-	for (size_t i = 0; i < job->options.n_networks; i++)
-		if (strncmp(job->options.networks[i], group, len) == 0 && job->options.networks[i][len] == '=')
-			return job->options.networks[i] + len + 1;
-	return view_network(job->model, group) ? group : NULL;
+	return chosen ?: view_network(job->model, group) ? group : NULL;
 }
 
 /* A guess could put the guest into a wrong VLAN. */

@@ -14,6 +14,7 @@
 #include "clusterctl/import/xva_disks.h"
 #include "lib/cleanup.h"
 #include "lib/cleanup_fd.h"
+#include "lib/key_value.h"
 #include "lib/limits.h"
 #include "proto/pb.h"
 #include "spec/boot_disk.h"
@@ -160,13 +161,10 @@ static void choose_networks(const struct import_options *w, struct import_machin
 {
 	for (size_t i = 0; i < m->spec->n_nics; i++) {
 		Gantry__Nic *nic = m->spec->nics[i];
-		size_t len = strlen(nic->bridge), k = 0;
-		while (k < w->n_networks &&
-		       !(strncmp(w->networks[k], nic->bridge, len) == 0 && w->networks[k][len] == '='))
-			k++;
-		if (k < w->n_networks) {
-			pb_set_string(&nic->bridge, w->networks[k] + len + 1);
-		} else if (foreign && len > 0 && (!w->model || !view_network(w->model, nic->bridge))) {
+		const char *chosen = key_value_find(w->networks, w->n_networks, nic->bridge);
+		if (chosen) {
+			pb_set_string(&nic->bridge, chosen);
+		} else if (foreign && nic->bridge[0] != '\0' && (!w->model || !view_network(w->model, nic->bridge))) {
 			xlcfg_warnings_add(&m->notes,
 					   str_printf("%s: card %zu: network '%s' does not exist, so the card uses the "
 						      "hosts' own bridge (or use --network '%s=NAME')",

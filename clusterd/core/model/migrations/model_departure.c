@@ -16,6 +16,7 @@
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/cleanup.h"
+#include "lib/key_value.h"
 #include "spec/fields.h"
 
 #define ANY_HOST "*" /* in Task.destination, until the peer has chosen one */
@@ -139,17 +140,12 @@ static int check_firewall(struct model_apply *a, const Gantry__Domain *d, const 
 /* Replaces a name by the one that it has in the other cluster. */
 static void map_name(char **name, char *const *map, size_t n)
 {
-	size_t len = strlen(*name);
-	const char *there = NULL;
+	const char *there = key_value_find(map, n, *name);
 
-	for (size_t i = 0; i < n; i++) {
-		if (!strncmp(map[i], *name, len) && map[i][len] == '=') {
-			there = map[i] + len + 1;
-			break;
-		}
+	/* A name without a key stands for all others. */
+	for (size_t i = n; !there && i-- > 0;)
 		if (!strchr(map[i], '='))
 			there = map[i];
-	}
 	if (there)
 		pb_set_string(name, there);
 }
