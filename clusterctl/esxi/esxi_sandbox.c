@@ -53,6 +53,8 @@ static void mount_folders(const struct sandbox *s)
 	must(mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, NULL), "mount /proc");
 	must(mount(s->folder, ESXI_SANDBOX, NULL, MS_BIND, NULL), "mount the work folder");
 	must(mount("tmpfs", "/tmp", "tmpfs", MS_NOSUID | MS_NODEV, "size=1G"), "mount /tmp");
+	/* The host's services listen there, and a namespace for the network does not hide their sockets. */
+	must(mount("tmpfs", "/run", "tmpfs", MS_RDONLY, NULL), "hide /run");
 	must(chdir(ESXI_SANDBOX), "enter the work folder");
 	if (!s->drivers)
 		return;

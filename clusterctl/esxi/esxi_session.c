@@ -19,6 +19,9 @@
 #define FIRST_PAUSE_MS 500u
 #define POLL_US 200000 /* between two looks for Ctrl-C */
 #define PAGE_MACHINES 50
+/* A host describes a machine with the types of the client's version, and the older one has none for a TPM. */
+#define API_OLDEST "6.5"
+#define API_WITH_TPM "6.7"
 #define THUMBPRINT_CHARS (3 * EVP_MAX_MD_SIZE)
 
 /* These objects have the same names on every ESXi host. */
@@ -151,6 +154,15 @@ static int on_progress(void *data, curl_off_t total, curl_off_t now, curl_off_t 
 	return e->options.pause(e->options.data, 0, NULL) < 0;
 }
 
+static void speak(struct esxi *e, const char *version)
+{
+	_cleanup_free_ char *action = str_printf("SOAPAction: \"urn:vim25/%s\"", version);
+
+	libcurl.slist_free_all(e->soap_headers);
+	e->soap_headers = libcurl.slist_append(NULL, "Content-Type: text/xml; charset=utf-8");
+	e->soap_headers = libcurl.slist_append(e->soap_headers, action);
+}
+
 static int set_up(struct esxi *e, struct err *err)
 {
 	CURL *c = e->curl = libcurl.easy_init();
@@ -178,8 +190,7 @@ static int set_up(struct esxi *e, struct err *err)
 	libcurl.easy_setopt(c, CURLOPT_XFERINFOFUNCTION, on_progress);
 	libcurl.easy_setopt(c, CURLOPT_XFERINFODATA, e);
 	libcurl.easy_setopt(c, CURLOPT_NOPROGRESS, 0L);
-	e->soap_headers = libcurl.slist_append(NULL, "Content-Type: text/xml; charset=utf-8");
-	e->soap_headers = libcurl.slist_append(e->soap_headers, "SOAPAction: \"urn:vim25/6.5\"");
+	speak(e, API_OLDEST);
 	return 0;
 }
 
@@ -307,7 +318,7 @@ static int call(struct esxi *e, const char *method, struct buf *arguments, struc
 int esxi_connect(const struct esxi_options *options, struct esxi **ret, struct err *err)
 {
 	struct esxi *e = *ret = mem_alloc(sizeof(*e));
-	_cleanup_free_ char *type = NULL;
+	_cleanup_free_ char *type = NULL, *version = NULL;
 	struct buf answer = {0};
 
 	e->options = *options;
@@ -317,7 +328,10 @@ int esxi_connect(const struct esxi_options *options, struct esxi **ret, struct e
 		     ?: call_once(e, "RetrieveServiceContent",
 				  "<_this type=\"ServiceInstance\">ServiceInstance</_this>", &answer, err);
 	rc = rc ?: vsphere_result(buf_str(&answer), answer.len, "about/apiType", &type, err);
+	rc = rc ?: vsphere_result(buf_str(&answer), answer.len, "about/apiVersion", &version, err);
 	buf_free(&answer);
+	if (rc == 0 && strverscmp(version, API_WITH_TPM) >= 0)
+		speak(e, API_WITH_TPM);
 	if (rc == 0 && strcmp(type, "HostAgent") != 0)
 		return err_set_status(err, EINVAL, STATUS(USAGE),
 				      "%s is no ESXi host but a %.40s: name the host that has the machine",

@@ -172,6 +172,8 @@ class Handler(BaseHTTPRequestHandler):
             if method == "Logout":
                 esxi.sessions.remove(self.headers["Cookie"])
             value = "" if method in ("Login", "Logout") else getattr(esxi, method)(call)
+            if self.headers["SOAPAction"] == '"urn:vim25/6.5"':  # a client gets only the types of its version
+                value = value.replace('"VirtualTPM"', '"VirtualDevice"')
             status, body = 200, f'<{method}Response xmlns="urn:vim25"><returnval>{value}</returnval></{method}Response>'
         except Fault as fault:
             kind, text = fault.args
@@ -260,7 +262,7 @@ class Esxi(ThreadingHTTPServer):
     # The methods of the API. There is none that changes a machine, but ShutdownGuest.
 
     def RetrieveServiceContent(self, _):
-        return "<about><name>VMware ESXi</name><version>8.0.3</version><apiType>HostAgent</apiType></about>"
+        return "<about><name>VMware ESXi</name><apiType>HostAgent</apiType><apiVersion>8.0.3.0</apiVersion></about>"
 
     def CreateContainerView(self, _):
         return "session[52a1]52b7"

@@ -23,12 +23,13 @@ PART = 16 * MIB  # of a file, in one request
 READ_ONLY = {"RetrieveServiceContent", "Login", "Logout", "CreateContainerView", "RetrievePropertiesEx", "GET",
              "ContinueRetrievePropertiesEx"}
 # These stand in for programs that take minutes without KVM, or that Debian does not have.
-STAND_INS = "/run/stand-ins"
+STAND_INS = "/media"  # the sandbox does not see /run
 GUESTFISH = f"""#!/bin/sh
 [ ! -e {STAND_INS}/encrypted ] || {{ echo 'guestfish: no operating system was found on this disk'; exit 1; }}
 """
 VIRT_V2V = f"""#!/bin/sh
 qemu-io -c 'write -P 0x76 512k 4k' $(grep -o -m 1 '/var/tmp/[a-z0-9/.]*' machine.xml)
+[ ! -e /run/gantry ] || {{ echo "virt-v2v-in-place: error: it reaches the host's sockets"; exit 1; }}
 echo "virt-v2v-in-place: warning: $(id -u) $(ip -o address | wc -l) $(cat ${{VIRTIO_WIN:-/dev/null}}) $*"
 [ ! -e {STAND_INS}/fail ] || {{ echo 'virt-v2v-in-place: error: not enough free space'; exit 1; }}
 [ ! -e {STAND_INS}/hang ] || {{ touch scratch/hangs; sleep 1000; }}
@@ -55,7 +56,7 @@ class World:
         self.spool.mkdir()
         (folder / "password").write_text(PASSWORD + "\n")
         cluster.ctl("pool", "add", "own", f"dir:{self.pool}")
-        self.shell(f"mkdir -m 755 {STAND_INS}")
+        self.shell(f"mount -t tmpfs -o mode=755 tmpfs {STAND_INS}")
         for name, text in {"guestfish": GUESTFISH, "virt-v2v-in-place": VIRT_V2V, "nbdkit": NBDKIT}.items():
             self.shell(f"cat > {STAND_INS}/{name}; chmod 755 {STAND_INS}/{name}", text)
 
@@ -394,6 +395,7 @@ def test_windows_gets_its_drivers_and_its_address(world):
     world.shell(f"touch {STAND_INS}/rhsrvany.exe")
     said = world.run(sql, *words, network=networks)
     assert "the drivers" in said and f"--mac={sql.macs[0]}:ip:192.0.2.40,192.0.2.1,24,192.0.2.10,192.0.2.11" in said
+    assert "the contents of the TPM are not imported" in said
     world.check_copy(sql.disks[1], "own/SQL-Server", converted=True)
     world.check_copy(sql.disks[0], "own/SQL-Server-xvdb")
 
