@@ -136,7 +136,7 @@ static int take_disk(struct reader *r, const struct drive *d)
 {
 	const char *key = d->key, *value = d->value;
 	_cleanup_free_ char *place = place_of(value), *media = part(value, "media"), *discard = part(value, "discard"),
-			    *format = part(value, "format"), *image = NULL;
+			    *format = part(value, "format"), *readonly = part(value, "ro"), *image = NULL;
 	bool is_disc = strcmp(media, "cdrom") == 0;
 	int rc = 0;
 
@@ -150,12 +150,16 @@ static int take_disk(struct reader *r, const struct drive *d)
 		buf_printf(&r->discs, ";%s;", key);
 	if (is_disc && strcmp(place, "none") != 0)
 		warn(r, "%s: the image %.100s is not imported: the CD-ROM drive is empty", key, place);
+	if (!is_disc && (strstr(value, ",serial=") || strstr(value, ",wwn=")))
+		warn(r, "%s: its serial number and WWN are not imported: the guest must not find the disk by them",
+		     key);
 	if (!is_disc && (rc = find_image(r, key, place, &image)) < 0)
 		return rc;
 	Gantry__Disk *disk = PB_NEW(Gantry__Disk, gantry__disk__init);
 	pb_set_string(&disk->vdev, vdev);
 	pb_set_string(&disk->path, image);
-	disk->cdrom = disk->readonly = disk->empty = is_disc;
+	disk->cdrom = disk->empty = is_disc;
+	disk->readonly = is_disc || strcmp(readonly, "1") == 0;
 	disk->discard = strcmp(discard, "on") == 0;
 	disk->format = is_disc			      ? GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY
 		       : strcmp(format, "qcow2") == 0 ? GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2
@@ -362,7 +366,9 @@ static int take(struct reader *r, const char *key, const char *value)
 	if (is_numbered && letters == 3 && strncmp(key, "net", 3) == 0)
 		return take_card(r, key, value);
 	if (strcmp(key, "efidisk0") == 0)
-		r->was.secure_boot = strstr(value, "pre-enrolled-keys=1");
+		r->was.secure_boot = strstr(value, "pre-enrolled-keys=1") && strstr(value, "efitype=4m");
+	if (strcmp(key, "arch") == 0)
+		return strcmp(value, "x86_64") == 0 ? 0 : fail(r, key, value, "cannot run here: a domain is an x86 PC");
 	if (strcmp(key, "boot") == 0)
 		r->boot = value;
 	else if (strcmp(key, "bootdisk") == 0)

@@ -106,8 +106,10 @@ static void test_proxmox(void **state)
 	static const char *const cases[][2] = {
 		{"ostype: win11\nbios: ovmf\ncores: 4\ntpmstate0: local:vm-1-disk-2,version=v2.0\n", ALL "1x4x1"},
 		{"ostype: win7\ncores: 2\nsockets: 2\n", "hyperv local hdd 2x2x1"},
-		{"ostype: l26\nbios: ovmf\ncores: 4\nefidisk0: local:vm-1-disk-1,pre-enrolled-keys=1\n",
+		{"ostype: l26\nbios: ovmf\ncores: 4\nefidisk0: local:vm-1-disk-1,efitype=4m,pre-enrolled-keys=1\n",
 		 "uefi secure 1x4x1"},
+		/* Proxmox enrolls no keys in the older, smaller variables. */
+		{"ostype: l26\nbios: ovmf\ncores: 4\nefidisk0: local:vm-1-disk-1,pre-enrolled-keys=1\n", "uefi 1x4x1"},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
