@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "firmware/swtpm_file.h"
 #include "firmware/tpm_relay.h"
 #include "firmware/tpm_slots.h"
 #include "firmware/uefi_keys.h"
@@ -24,6 +25,22 @@ static int enroll(struct store_file *f, struct err *err)
 	if (rc < 0)
 		return err_prefix(err, rc, "Microsoft's keys cannot be enrolled (secure_boot = 0 boots without)");
 	return rc > 0 ? store_file_write(f, 0, FIRMWARE_VARS_BYTES, err) : 0;
+}
+
+/* Encrypts a state that a takeover has brought. The second write replaces the plain one. */
+static int encrypt_tpm(const char *key, struct store_file *f, struct err *err)
+{
+	struct buf plain = {0}, state = {0};
+	size_t at, len;
+
+	if (tpm_slots_read(f->content, TPM_SLOTS_NO_KEY, &plain, NULL) < 0 || plain.len == 0)
+		return 0;
+	int rc = swtpm_file_encrypt(&plain, key, &state, err);
+	for (int slot = 0; rc == 0 && slot < 2; slot++)
+		rc = tpm_slots_write(f->content, key, &state, &at, &len, err) ?: store_file_write(f, at, len, err);
+	buf_free(&plain);
+	buf_free(&state);
+	return rc;
 }
 
 static int start_tpm(const char *run_dir, const struct firmware_job *job, const struct store_file *f, struct err *err)
@@ -52,6 +69,8 @@ static int prepare(const char *run_dir, struct err *err)
 		rc = store_file_read(&file, err);
 	if (rc == 0 && job.boots && job.enroll)
 		rc = enroll(&file, err);
+	if (rc == 0 && job.boots && job.tpm_key[0] != '\0')
+		rc = encrypt_tpm(job.tpm_key, &file, err);
 	return rc == 0 && job.tpm_key[0] != '\0' ? start_tpm(run_dir, &job, &file, err) : rc;
 }
 

@@ -3,8 +3,8 @@ certificates = custom_target('certificates', output : 'certificates.c',
   input : ['certificates/kek-2k-ca-2023.pem', 'certificates/windows-uefi-ca-2023.pem', 'certificates/uefi-ca-2023.pem',
     'certificates/option-rom-uefi-ca-2023.pem'],
   command : [find_program('certificates.py'), '@OUTPUT@', '@INPUT@'])
-lib_firmware = static_library('firmware', ['tpm_slots.c', 'uefi_keys.c'], certificates, include_directories : root_inc,
-  dependencies : [dep_words, dep_openssl])
+lib_firmware = static_library('firmware', ['swtpm_file.c', 'tpm_slots.c', 'uefi_keys.c'], certificates,
+  include_directories : root_inc, dependencies : [dep_words, dep_openssl])
 dep_firmware = declare_dependency(link_with : lib_firmware, dependencies : [dep_words, dep_openssl])
 executable('gantry-firmware', ['main_firmware.c', 'store_file.c', 'tpm_relay.c'], include_directories : root_inc,
   dependencies : [dep_firmware, dep_daemon, dep_jansson], install : true, install_dir : get_option('sbindir'))

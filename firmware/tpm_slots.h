@@ -11,6 +11,9 @@
 #include "lib/buf.h"
 #include "lib/err.h"
 
+/* The key of a state that a takeover has brought: it is libtpms' own, and not encrypted before the first start. */
+#define TPM_SLOTS_NO_KEY ""
+
 /* Appends the newest state to ret; nothing if the TPM has never written one. store: FIRMWARE_STORE_BYTES. key: as text.
  * -EKEYREJECTED: the state was encrypted with another key. -EBADMSG: it is damaged. */
 int tpm_slots_read(const uint8_t *store, const char *key, struct buf *ret, struct err *err);

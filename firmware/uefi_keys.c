@@ -186,3 +186,17 @@ int uefi_keys_enroll(uint8_t *vars, const uint8_t *template, struct err *err)
 			 &(struct buf){.data = (uint8_t[]){1}, .len = 1}, err);
 	return rc < 0 ? rc : 1;
 }
+
+int uefi_keys_take_over(uint8_t *vars, const uint8_t *chip, size_t len, struct err *err)
+{
+	uint32_t list_bytes = 0; /* with the list's own header */
+
+	if (len >= LIST_BEGIN && memcmp(chip + VOLUME_HEADER_BYTES, &authenticated_list, sizeof(struct guid)) == 0)
+		memcpy(&list_bytes, chip + VOLUME_HEADER_BYTES + sizeof(struct guid), sizeof(list_bytes));
+	uint64_t end = VOLUME_HEADER_BYTES + (uint64_t)list_bytes;
+	if (end < LIST_BEGIN || end > LIST_END || end > len)
+		return err_set(err, ENOTSUP, "it is not in the format of OVMF");
+	memcpy(vars + LIST_BEGIN, chip + LIST_BEGIN, end - LIST_BEGIN);
+	memset(vars + end, 0xff, LIST_END - end);
+	return 0;
+}

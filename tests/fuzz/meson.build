@@ -7,6 +7,7 @@ fuzz_targets = {
   'cluster_file' : [dep_clusterctl],
   'commands' : [dep_clusterd_core, dep_qemu_args, declare_dependency(sources : files('random_message.c'))],
   'firewall_rule' : [dep_cluster],
+  'foreign_firmware' : [dep_firmware],
   'frame' : [dep_cluster],
   'http_request' : [dep_httpd_words],
   'image' : [dep_migrate],

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "cluster/firmware_store.h"
+#include "firmware/swtpm_file.h"
 #include "firmware/tpm_slots.h"
 #include "firmware/uefi_keys.h"
 #include "lib/atomic_file.h"
@@ -147,6 +148,41 @@ static void test_a_state_has_to_fit(void **state)
 	assert_int_equal(at + len, FIRMWARE_STORE_BYTES);
 }
 
+static void test_the_variables_of_the_older_build_are_taken_over(void **state)
+{
+	_cleanup_free_ uint8_t *vars = vars_of(QEMU_UEFI_VARS), *enrolled = vars_of(UEFI_KEYS_TEMPLATE);
+	struct buf old = {0};
+	size_t len, expected;
+
+	assert_int_equal(atomic_file_read("/usr/share/OVMF/OVMF_VARS.ms.fd", FIRMWARE_VARS_BYTES, &old, NULL), 0);
+	assert_int_equal(uefi_keys_take_over(vars, old.data, 4096, NULL), -ENOTSUP);
+	assert_int_equal(uefi_keys_take_over(vars, old.data, old.len, NULL), 0);
+	const uint8_t *db = uefi_keys_get(vars, "db", &len), *usual = uefi_keys_get(enrolled, "db", &expected);
+	assert_int_equal(len, expected);
+	assert_memory_equal(db, usual, len);
+	buf_free(&old);
+}
+
+/* test_takeover.py has the states of a real swtpm. */
+static void test_states_that_swtpm_could_not_use_here(void **state)
+{
+	static const struct {
+		size_t at;
+		uint8_t value;
+		int rc;
+	} cases[] = {{0, 2, 0},		{5, 1, -ENOTSUP},  {18, 0, -ENOTSUP},
+		     {23, 4, -ENOTSUP}, {9, 25, -EBADMSG}, {3, 20, -EBADMSG}};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		uint8_t file[] = {2, 1, 0, 10, 0, 0, 0, 0, 0, 24, 0, 1, 0, 0, 0, 8, 0, 3, 0xab, 0x36, 0x47, 0x23, 0, 3};
+		struct buf found = {0};
+		file[cases[i].at] = cases[i].value;
+		assert_int_equal(swtpm_file_read(file, sizeof(file), &found, NULL), cases[i].rc);
+		assert_int_equal(found.len, cases[i].rc == 0 ? 8 : 0);
+		buf_free(&found);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -155,6 +191,8 @@ int main(void)
 		cmocka_unit_test(test_what_a_guest_can_do_to_its_variables),
 		cmocka_unit_test(test_a_write_that_is_cut_short_leaves_the_state_before),
 		cmocka_unit_test(test_a_state_has_to_fit),
+		cmocka_unit_test(test_the_variables_of_the_older_build_are_taken_over),
+		cmocka_unit_test(test_states_that_swtpm_could_not_use_here),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

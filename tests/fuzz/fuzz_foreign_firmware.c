@@ -1,0 +1,23 @@
+/* The UEFI variables and the TPM's state of another platform: any bytes give a result or an error. */
+#include <stdint.h>
+#include <stdlib.h>
+
+#include "cluster/firmware_store.h"
+#include "firmware/swtpm_file.h"
+#include "firmware/uefi_keys.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	static uint8_t vars[FIRMWARE_VARS_BYTES];
+	struct buf state = {0};
+	size_t len;
+
+	if (swtpm_file_read(data, size, &state, NULL) < 0 ? state.len > 0 : state.len > size)
+		abort();
+	buf_free(&state);
+	if (uefi_keys_take_over(vars, data, size, NULL) == 0)
+		uefi_keys_get(vars, "PK", &len);
+	return 0;
+}
