@@ -9,7 +9,7 @@ xm_program = custom_target('xm_program', input : 'import/xm_program.py', output 
   command : [find_program('../tools/embed-text'), '@INPUT@', '@OUTPUT@'])
 clusterctl_deps = [dep_cluster_view, dep_finish, dep_password, dep_openssl, dep_rfb, dep_spec, dep_xxhash,
   dep_libvirt_xml, dep_qemu_args, dep_rpc, dep_pbjson, dep_daemon, dep_smartcols, dep_yaml, dep_jansson, dep_store_db,
-  dep_curl.partial_dependency(compile_args : true)] # esxi/esxi_libs.h loads it
+  dep_firmware, dep_curl.partial_dependency(compile_args : true)] # esxi/esxi_libs.h loads it
 lib_clusterctl = static_library('clusterctl', [xm_program,
   'cmd_common.c', 'command_help.c', 'command_parse.c', 'command_table.c', 'completion.c', 'ctl_client.c',
   'model_watch.c', 'name_hint.c', 'name_range.c', 'output.c', 'progress_line.c', 'task_wait.c', 'task_watch.c',
@@ -52,7 +52,7 @@ lib_clusterctl = static_library('clusterctl', [xm_program,
   'hosts/interfaces_file.c',
   'takeover/cmd_takeover.c', 'takeover/disk_place.c', 'takeover/source.c', 'takeover/source_libvirt.c',
   'takeover/source_pve.c', 'takeover/source_ssh.c', 'takeover/source_xen.c', 'takeover/takeover_plan.c',
-  'takeover/takeover_record.c', 'takeover/takeover_report.c', 'takeover/takeover_steps.c',
+  'takeover/takeover_record.c', 'takeover/takeover_report.c', 'takeover/takeover_steps.c', 'takeover/firmware_carry.c',
   'import/cloud_init_options.c', 'import/domain_file.c', 'import/file_target.c', 'import/import_machine.c',
   'import/import_view.c', 'import/ova_package.c', 'import/xm_run.c', 'import/xva_disks.c'],
   include_directories : root_inc, dependencies : clusterctl_deps)

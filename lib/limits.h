@@ -84,6 +84,7 @@
 #define LIMIT_XLCFG_ITEMS 1024		    /* items per list */
 #define LIMIT_XLCFG_DEPTH 8		    /* nested lists */
 #define LIMIT_XLCFG_WARNINGS 200	    /* further ones are only counted */
+#define LIMIT_TAKEOVER_BYTES (128u << 20)   /* all configurations and records of a takeover's source */
 #define LIMIT_ESXI_MACHINES 4096	    /* on one ESXi host */
 #define LIMIT_ESXI_LAYERS 33		    /* files of a disk there: the base, and VMware's 32 snapshots */
 #define LIMIT_ESXI_DISK_BYTES (64ull << 40) /* VMware's maximum is 62 TiB */

@@ -13,7 +13,7 @@ static bool is_windows(const Gantry__DomainSpec *spec)
 	return spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS && spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
 }
 
-static bool can_boot_securely(const Gantry__DomainSpec *spec)
+bool guest_os_can_boot_securely(const Gantry__DomainSpec *spec)
 {
 	return firmware_has_store(spec) && (spec->machine[0] == '\0' || strstr(spec->machine, "q35"));
 }
@@ -25,8 +25,9 @@ static bool can_have_tpm(const Gantry__DomainSpec *spec)
 
 bool guest_os_sets(const Gantry__DomainSpec *spec, const struct spec_field *f)
 {
-	return is_windows(spec) && (IS(viridian) || IS(localtime) || (IS(secure_boot) && can_boot_securely(spec)) ||
-				    (IS(tpm) && can_have_tpm(spec)));
+	return is_windows(spec) &&
+	       (IS(viridian) || IS(localtime) || (IS(secure_boot) && guest_os_can_boot_securely(spec)) ||
+		(IS(tpm) && can_have_tpm(spec)));
 }
 
 void guest_os_add_drive(Gantry__DomainSpec *spec)
@@ -56,7 +57,7 @@ void guest_os_windows(Gantry__DomainSpec *spec)
 
 const char *guest_os_import(Gantry__DomainSpec *spec, const struct guest_os_import *was)
 {
-	spec->secure_boot = was->secure_boot && can_boot_securely(spec);
+	spec->secure_boot = was->secure_boot && guest_os_can_boot_securely(spec);
 	spec->tpm = was->tpm && can_have_tpm(spec);
 	if (was->windows) {
 		/* Without a firmware, it would count as a new Windows and get UEFI. */
@@ -66,12 +67,12 @@ const char *guest_os_import(Gantry__DomainSpec *spec, const struct guest_os_impo
 		spec->enroll_keys = spec->secure_boot && spec->uefi_vars[0] != '\0';
 	}
 	if (was->tpm && spec->tpm)
-		return "the contents of the TPM are not imported: BitLocker will ask for its recovery key";
+		return GUEST_OS_EMPTY_TPM;
 	if (was->tpm)
 		return "the TPM is not imported: it needs UEFI and ACPI";
 	if (was->secure_boot && !spec->secure_boot)
 		return "Secure Boot is not imported: it needs UEFI and a q35 machine";
 	if (spec->secure_boot && !was->secure_boot)
-		return "Windows gets Secure Boot, which it did not have: if it does not boot, set secure_boot=0";
+		return GUEST_OS_NEW_SECURE_BOOT;
 	return NULL;
 }

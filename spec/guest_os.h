@@ -10,6 +10,8 @@
 /* The CD-ROM drive for the ISO image with the virtio drivers. Windows can read it without them. */
 #define GUEST_OS_DRIVE "hdd"
 
+/* Returns whether its firmware and its machine allow Secure Boot. */
+bool guest_os_can_boot_securely(const Gantry__DomainSpec *spec);
 /* Returns whether the domain's system sets this flag, unless its file has the key. The firmware is known by now: a
  * Windows that boots from a BIOS gets neither Secure Boot nor a TPM. */
 bool guest_os_sets(const Gantry__DomainSpec *spec, const struct spec_field *f);
@@ -22,5 +24,9 @@ void guest_os_windows(Gantry__DomainSpec *spec);
 struct guest_os_import {
 	bool windows, secure_boot, tpm;
 };
+/* The warnings that do not apply if the TPM or the UEFI variables come along. */
+#define GUEST_OS_EMPTY_TPM "the contents of the TPM are not imported: BitLocker will ask for its recovery key"
+#define GUEST_OS_NEW_SECURE_BOOT                                                                                       \
+	"Windows gets Secure Boot, which it did not have: if it does not boot, set secure_boot=0"
 /* Completes a specification whose firmware and disks are read. Returns a warning for the user, or NULL. */
 const char *guest_os_import(Gantry__DomainSpec *spec, const struct guest_os_import *was);

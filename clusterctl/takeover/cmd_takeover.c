@@ -192,6 +192,15 @@ static int plan_hand_back(struct run *r, struct machine *m, const char **ret_wor
 		free(takeover_config_back(&r->t.source, m, now));
 		gantry__domain_spec__free_unpacked(now, NULL);
 	}
+	/* Without the domain's label nothing proves the record, and a volume of that name may be another one by now. */
+	for (size_t i = 0; m->record && !d && r->t.inv->n_args == 1 && i < json_array_size(m->disks); i++) {
+		const Gantry__Volume *v = takeover_volume(r->t.model, json_array_get(m->disks, i));
+		if (v)
+			machine_block(m,
+				      "its domain was deleted: if the volume %s/%s is its disk, name the machine in "
+				      "the command",
+				      v->pool, v->name);
+	}
 	if (m->record)
 		return takeover_check_back(&r->t, m);
 	xlcfg_warnings_free(&m->obstacles);

@@ -1,6 +1,7 @@
 #include "clusterctl/takeover/disk_place.h"
 
 #include <errno.h>
+#include <openssl/evp.h>
 #include <string.h>
 
 #include "cluster/pool_kind.h"
@@ -55,17 +56,27 @@ static bool is_in(const char *path, const char *folder)
 	return strncmp(path, folder, len) == 0 && (path[len] == '/' || path[len] == '\0');
 }
 
-/* Runs rbd with the disk's options. */
-static int rbd(struct source *s, const json_t *disk, const char *const *words, char **ret)
+/* Fills argv with the words and the disk's options of rbd, and returns it. */
+static const char *const *with_options(const char *argv[RBD_WORDS_MAX + 1], const json_t *disk,
+				       const char *const *words)
 {
 	const json_t *options = json_object_get(disk, "options");
-	const char *argv[RBD_WORDS_MAX + 1] = {"rbd"};
-	size_t n = 1;
+	size_t n = 0;
 
 	for (; *words; words++)
 		argv[n++] = *words;
 	for (size_t i = 0; n < RBD_WORDS_MAX && json_is_string(json_array_get(options, i)); i++)
 		argv[n++] = json_string_value(json_array_get(options, i));
+	argv[n] = NULL;
+	return argv;
+}
+
+/* Runs a command that ends with rbd's words. */
+static int rbd(struct source *s, const json_t *disk, const char *const *words, char **ret)
+{
+	const char *argv[RBD_WORDS_MAX + 1];
+
+	with_options(argv, disk, words);
 	return ret ? source_run(s, argv, ret) : source_run_long(s, argv, 0);
 }
 
@@ -89,7 +100,7 @@ int disk_place_exists(struct source *s, const json_t *disk, const char *key, boo
 	if (place_of(address) == PLACE_FILE)
 		return source_has_file(s, address, ret);
 	int rc = place_of(address) == PLACE_LVM ? lvs(s, "lv_name", folder, &report, &rows)
-						: rbd(s, disk, WORDS("ls", folder), &images);
+						: rbd(s, disk, WORDS("rbd", "ls", folder), &images);
 	*ret = false;
 	for (size_t i = 0; i < json_array_size(rows); i++)
 		*ret = *ret || strcmp(source_text(json_array_get(rows, i), "lv_name"), last_part(address)) == 0;
@@ -104,7 +115,7 @@ static int rename_disk(struct source *s, const json_t *disk, const char *from, c
 	_cleanup_free_ char *group = folder_of(short_name(from));
 
 	if (place_of(from) == PLACE_CEPH)
-		return rbd(s, disk, WORDS("rename", short_name(from), short_name(to)), NULL);
+		return rbd(s, disk, WORDS("rbd", "rename", short_name(from), short_name(to)), NULL);
 	if (place_of(from) == PLACE_LVM)
 		return source_run(s, WORDS("lvm", "lvrename", group, last_part(from), last_part(to)), NULL);
 	/* Proxmox removes a machine's folder when it is empty. */
@@ -175,7 +186,7 @@ int disk_place_copy(struct source *s, const json_t *disk)
 	const char *from = source_text(disk, "from"), *to = source_text(disk, "to");
 
 	if (place_of(from) == PLACE_CEPH)
-		return rbd(s, disk, WORDS("copy", "--no-progress", short_name(from), short_name(to)), NULL);
+		return rbd(s, disk, WORDS("rbd", "copy", "--no-progress", short_name(from), short_name(to)), NULL);
 	if (place_of(from) == PLACE_LVM)
 		return copy_logical_volume(s, from, to);
 	return source_run_long(s, WORDS("cp", "--reflink=auto", "--sparse=always", "-T", "--", from, to), 0);
@@ -190,11 +201,85 @@ int disk_place_drop_copy(struct source *s, const json_t *disk)
 	if (rc < 0 || !exists)
 		return rc;
 	if (place_of(to) == PLACE_CEPH)
-		return rbd(s, disk, WORDS("rm", "--no-progress", short_name(to)), NULL);
+		return rbd(s, disk, WORDS("rbd", "rm", "--no-progress", short_name(to)), NULL);
 	return source_run(s,
 			  place_of(to) == PLACE_LVM ? WORDS("lvm", "lvremove", "-y", short_name(to))
 						    : WORDS("rm", "-f", "--", to),
 			  NULL);
+}
+
+/* ---- small images ---- */
+
+/* Both run their arguments. The first appends a file's name, and prints what an answer can hold of that file. */
+#define PRINT_RESULT                                                                                                   \
+	"d=$(mktemp -d) || exit; trap 'rm -rf \"$d\"' EXIT; \"$@\" \"$d/image\" >&2 && head -c 704K \"$d/image\" | "   \
+	"base64 -w0"
+#define DECODE_INTO "base64 -d | \"$@\""
+
+static int decode(const char *text, struct buf *ret, struct err *err)
+{
+	size_t len = strlen(text);
+	int n = len % 4 == 0 && !strpbrk(text, " \t\r\n")
+			? EVP_DecodeBlock(buf_reserve(ret, len + 1), (const uint8_t *)text, (int)len)
+			: -1;
+
+	if (n < 0)
+		return err_set(err, EPROTO, "the source's answer is not base64");
+	if (n > 0)
+		ret->len += (size_t)n - (text[len - 1] == '=') - (text[len - 2] == '=');
+	return 0;
+}
+
+int disk_place_read(struct source *s, const json_t *image, struct buf *ret)
+{
+	const char *from = source_text(image, "from");
+	_cleanup_free_ char *text = NULL;
+	bool exists = true;
+	int rc = place_of(from) == PLACE_CEPH ? 0 : source_has_file(s, from, &exists);
+
+	if (rc == 0 && !exists && place_of(from) == PLACE_FILE)
+		return err_set(s->err, ENOENT, "it does not exist");
+	/* Proxmox deactivates the logical volumes of a machine that is stopped. */
+	if (rc == 0 && !exists)
+		rc = source_run(s, WORDS("lvm", "lvchange", "-ay", short_name(from)), NULL);
+	if (rc == 0 && place_of(from) == PLACE_CEPH)
+		rc = rbd(s, image,
+			 WORDS("sh", "-c", PRINT_RESULT, "sh", "rbd", "export", "--no-progress", short_name(from)),
+			 &text);
+	else if (rc == 0)
+		rc = source_run(s,
+				WORDS("sh", "-c", PRINT_RESULT, "sh", "qemu-img", "convert", "-U", "-f",
+				      source_text(image, "format"), "-O", "raw", from),
+				&text);
+	return rc == 0 ? decode(text, ret, s->err) : rc;
+}
+
+json_t *disk_place_beside(const json_t *disk, const char *name)
+{
+	_cleanup_free_ char *folder = folder_of(source_text(disk, "to")), *to = str_printf("%s/%s", folder, name);
+
+	return json_pack("{s:s, s:O*}", "to", to, "options", json_object_get(disk, "options"));
+}
+
+bool disk_place_takes_files(const json_t *disk)
+{
+	return place_of(source_text(disk, "to")) != PLACE_LVM;
+}
+
+int disk_place_write(struct source *s, const json_t *disk, const void *data, size_t len)
+{
+	const char *to = source_text(disk, "to"), *argv[RBD_WORDS_MAX + 1];
+	_cleanup_free_ char *text = mem_alloc(len / 3 * 4 + 5), *out = str_printf("of=%s", to);
+
+	EVP_EncodeBlock((uint8_t *)text, data, (int)len);
+	if (place_of(to) == PLACE_FILE)
+		return source_feed(s,
+				   WORDS("sh", "-c", DECODE_INTO, "sh", "dd", out, "bs=1M", "iflag=fullblock",
+					 "conv=excl,fsync", "status=none"),
+				   text);
+	with_options(argv, disk,
+		     WORDS("sh", "-c", DECODE_INTO, "sh", "rbd", "import", "--no-progress", "-", short_name(to)));
+	return source_feed(s, argv, text);
 }
 
 /* ---- which pool has it ---- */

@@ -19,3 +19,13 @@ int disk_place_move(struct source *s, const json_t *disk, bool back);
 int disk_place_copy(struct source *s, const json_t *disk);
 /* Deletes that copy if it exists. */
 int disk_place_drop_copy(struct source *s, const json_t *disk);
+
+/* Appends the first 704 KiB of an image, which a guest may have open: an object with "from", "format" and "options".
+ * -ENOENT: it is a file that does not exist. */
+int disk_place_read(struct source *s, const json_t *image, struct buf *ret);
+/* Returns an object whose "to" has this name in the pool of a planned disk. New reference. */
+json_t *disk_place_beside(const json_t *disk, const char *name);
+/* Returns whether disk_place_write() works in its pool. A pool of logical volumes has a format of its own for files. */
+bool disk_place_takes_files(const json_t *disk);
+/* Creates its "to", which must not exist. An interrupted call may leave a part. */
+int disk_place_write(struct source *s, const json_t *disk, const void *data, size_t len);

@@ -17,12 +17,25 @@ int source_run(struct source *s, const char *const *argv, char **ret)
 
 	if (rc < 0 || !ret)
 		return rc;
+	s->listed_bytes += s->listing ? strlen(out) : 0;
+	/* As an error of the connection, it ends the command. */
+	if (s->listing && s->listed_bytes > LIMIT_TAKEOVER_BYTES)
+		return err_set_status(s->err, ENOTCONN, STATUS(BAD_DATA),
+				      "%s describes its machines with more than %u MiB", s->url,
+				      LIMIT_TAKEOVER_BYTES >> 20);
 	json_auto_t *checked = json_string(out);
 	if (!checked)
 		return err_set_status(s->err, EINVAL, STATUS(BAD_DATA), "the answer to '%s %.200s' is not UTF-8",
 				      argv[0], argv[1] ? argv[1] : "");
 	*ret = TAKE_PTR(out);
 	return 0;
+}
+
+int source_feed(struct source *s, const char *const *argv, const char *input)
+{
+	_cleanup_free_ char *out = NULL;
+
+	return s->run(s->data, argv, input, SOURCE_TIMEOUT_S, &out, s->err);
 }
 
 int source_run_long(struct source *s, const char *const *argv, uint32_t timeout_s)
@@ -48,9 +61,8 @@ int source_write(struct source *s, const struct machine *m, const char *path, co
 	const char *slash = strrchr(path, '/');
 	_cleanup_free_ char *fresh = str_printf("%.*s/gantry-%08x.tmp", slash ? (int)(slash - path) : 0, path,
 						str_hash(m->id)),
-			    *to = str_printf("of=%s", fresh), *out = NULL;
-	int rc = s->run(s->data, WORDS("dd", to, "bs=1M", "iflag=fullblock", "conv=fsync", "status=none"), text,
-			SOURCE_TIMEOUT_S, &out, s->err);
+			    *to = str_printf("of=%s", fresh);
+	int rc = source_feed(s, WORDS("dd", to, "bs=1M", "iflag=fullblock", "conv=fsync", "status=none"), text);
 
 	return rc == 0 ? source_run(s, WORDS("mv", "-fT", fresh, path), NULL) : rc;
 }
@@ -83,6 +95,9 @@ int source_add(struct source *s, const char *id, const char *place, struct machi
 	m->networks = json_object();
 	if (strcmp(m->id, id) != 0 || strcmp(m->place, place) != 0 || id[0] == '-' || id[0] == '\0')
 		machine_block(m, "its name begins with '-' or is not ASCII: rename it at the source");
+	if (!s->kind->is_cluster && id[0] != '\0' && id[strspn(id, "0123456789")] == '\0')
+		machine_block(m,
+			      "its name is a number, which xl and virsh take for the ID of another domain: rename it");
 	s->machines = mem_realloc(s->machines, (s->n_machines + 1) * sizeof(*s->machines));
 	s->machines[s->n_machines++] = m;
 	return 0;
@@ -148,6 +163,34 @@ void machine_lose(struct machine *m, const char *fmt, ...)
 	va_start(args, fmt);
 	note(&m->losses, fmt, args);
 	va_end(args);
+}
+
+void machine_keep(struct machine *m, const char *text)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < m->losses.n; i++)
+		if (strstr(m->losses.lines[i], text))
+			free(m->losses.lines[i]);
+		else
+			m->losses.lines[kept++] = m->losses.lines[i];
+	m->losses.n = kept;
+}
+
+void machine_has_firmware(struct machine *m, const char *part, const char *address, bool qcow2)
+{
+	json_object_set_new(m->facts, part,
+			    json_pack("{s:s, s:s, s:O*}", "from", address, "format", qcow2 ? "qcow2" : "raw", "options",
+				      json_object_get(m->facts, address)));
+}
+
+void machine_lose_firmware(struct machine *m, const char *part, const char *why)
+{
+	if (strcmp(part, MACHINE_TPM) == 0)
+		machine_lose(m, "the contents of its TPM, so BitLocker will ask for its recovery key: %s", why);
+	else
+		machine_lose(m, "its UEFI variables, so rehearse to see whether it boots: %s", why);
+	json_object_del(m->facts, part);
 }
 
 int machine_block_if(struct source *s, struct machine *m, int rc)

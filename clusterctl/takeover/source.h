@@ -68,7 +68,9 @@ struct source {
 	void *data;
 	struct machine **machines;
 	size_t n_machines;
-	json_t *facts; /* what only its kind understands */
+	json_t *facts;	     /* what only its kind understands */
+	bool listing;	     /* its answers are kept, */
+	size_t listed_bytes; /* so their sum is limited */
 	struct err *err;
 };
 
@@ -77,6 +79,8 @@ extern const struct source_kind source_pve, source_xen, source_libvirt;
 #define WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})
 /* Runs a command at the source. ret: its output, which is UTF-8 (owner: caller), or NULL. */
 int source_run(struct source *s, const char *const *argv, char **ret);
+/* The same with a text for its stdin, and without the output. */
+int source_feed(struct source *s, const char *const *argv, const char *input);
 /* The same with a timeout of its own (0: none), and without the output. */
 int source_run_long(struct source *s, const char *const *argv, uint32_t timeout_s);
 /* The same for a command that prints JSON. *ret: a new reference. */
@@ -94,6 +98,17 @@ void source_clear(struct source *s);
 const char *machine_name(const struct machine *m);
 void machine_block(struct machine *m, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 void machine_lose(struct machine *m, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* Removes the losses that contain this text. */
+void machine_keep(struct machine *m, const char *text);
+
+/* The parts of its firmware: keys of its facts, whose values are images for disk_place_read(). */
+#define MACHINE_UEFI_VARS "uefi-vars"
+#define MACHINE_TPM "tpm-state"
+/* Notes where the source has a part. The options of rbd are those that the facts have for the address. */
+void machine_has_firmware(struct machine *m, const char *part, const char *address, bool qcow2);
+/* Notes that a part does not come along. */
+void machine_lose_firmware(struct machine *m, const char *part, const char *why);
+
 /* Turns an error about one machine into an obstacle, and returns 0. Returns errors of the connection as they are. */
 int machine_block_if(struct source *s, struct machine *m, int rc);
 /* Returns the network card with this MAC address, or NULL. */

@@ -1,5 +1,5 @@
-/* A host with libvirt and QEMU, through its virsh. A machine that is held is undefined: if it runs, it is transient,
- * and libvirt forgets it when it has shut down. */
+/* A host with libvirt and QEMU, through its virsh. A machine that is held is defined with a kernel that does not exist.
+ * It is not undefined: libvirt deletes the TPM of a transient domain when that shuts down. */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -12,6 +12,10 @@
 #include "spec/spec.h"
 #include "spec/xmlfile_reader.h"
 
+#define NO_KERNEL "/taken-over-by-gantry"
+#define VARIABLES "/var/lib/libvirt/qemu/nvram/%s_VARS.fd"
+#define TPM_FOLDER "/var/lib/libvirt/swtpm/%s/tpm2"
+#define TPM_FILE "/tpm2-00.permall"
 #define VIRSH(...) WORDS("virsh", "--connect", "qemu:///system", "--quiet", __VA_ARGS__)
 
 /* Returns the names of the domains that `virsh list` selects by these options, as the keys of an object. *ret: a new
@@ -59,6 +63,7 @@ static int list(struct source *s)
 			machine_block(m, "it is transient, so another program may manage it: define it first");
 		else
 			rc = machine_block_if(s, m, read_config(s, m, &m->config));
+		m->held |= m->config && strstr(m->config, "<kernel>" NO_KERNEL);
 	}
 	return rc;
 }
@@ -97,9 +102,32 @@ static void examine_devices(struct machine *m, const xmlNode *devices)
 		else if (xmlfile__child(device, "shareable") || xmlfile__child(device, "encryption") ||
 			 xmlfile__child(xmlfile__child(device, "source"), "encryption"))
 			machine_block(m, "it has a disk that is shared, or encrypted by libvirt");
-		else if (xmlfile__is(device, "tpm"))
-			json_object_set_new(m->facts, "tpm", json_true());
 	}
+}
+
+/* Before its first start, and in older releases, the definition does not name the file. */
+static void examine_variables(struct machine *m, const xmlNode *nvram)
+{
+	const char *file = xmlfile__attribute(xmlfile__child(nvram, "source"), "file");
+	_cleanup_free_ char *text = xmlfile__text(nvram), *usual = str_printf(VARIABLES, m->id);
+
+	machine_has_firmware(m, MACHINE_UEFI_VARS,
+			     file[0] == '/'   ? file
+			     : text[0] == '/' ? text
+					      : usual,
+			     strcmp(xmlfile__attribute(nvram, "format"), "qcow2") == 0);
+}
+
+static void examine_tpm(struct machine *m, const xmlNode *backend)
+{
+	const xmlNode *own = xmlfile__child(backend, "source");
+	const char *path = xmlfile__attribute(own, "path");
+	_cleanup_free_ char *usual = str_printf(TPM_FOLDER, m->spec->uuid),
+			    *file = str_printf("%s%s", path[0] == '/' ? path : usual,
+					       strcmp(xmlfile__attribute(own, "type"), "file") == 0 ? "" : TPM_FILE);
+
+	if (strcmp(xmlfile__attribute(backend, "type"), "emulator") == 0)
+		machine_has_firmware(m, MACHINE_TPM, file, false);
 }
 
 static int examine(struct source *s, struct machine *m)
@@ -115,7 +143,10 @@ static int examine(struct source *s, struct machine *m)
 		rc = xmlfile__open(m->id, m->config, strlen(m->config), "domain", "a libvirt domain", &doc, s->err);
 	if (rc < 0)
 		return machine_block_if(s, m, rc);
-	examine_devices(m, xmlfile__child(xmlDocGetRootElement(doc), "devices"));
+	const xmlNode *root = xmlDocGetRootElement(doc), *devices = xmlfile__child(root, "devices");
+	examine_devices(m, devices);
+	examine_variables(m, xmlfile__child(xmlfile__child(root, "os"), "nvram"));
+	examine_tpm(m, xmlfile__child(xmlfile__child(devices, "tpm"), "backend"));
 	xmlFreeDoc(doc);
 	m->spec->autostart = json_object_get(json_object_get(s->facts, "--autostart"), m->id) != NULL;
 	for (size_t i = 0; rc == 0 && i < m->spec->n_disks; i++)
@@ -135,23 +166,49 @@ static int is_running(struct source *s, const struct machine *m, bool *ret)
 	return rc;
 }
 
-/* The UEFI variables and the TPM's state stay for a hand-back. Only libvirt 8.9 and later can keep the latter. */
+static void drop(const xmlNode *node)
+{
+	xmlUnlinkNode((xmlNode *)node);
+	xmlFreeNode((xmlNode *)node);
+}
+
+/* Frees the document. Owner: caller. */
+static char *text_of(xmlDoc *doc)
+{
+	xmlChar *text = NULL;
+	int len;
+
+	xmlDocDumpMemoryEnc(doc, &text, &len, "UTF-8");
+	char *config = str_dup(text ? (const char *)text : "");
+	xmlFree(text);
+	xmlFreeDoc(doc);
+	return config;
+}
+
+static int define(struct source *s, const struct machine *m, const char *config)
+{
+	return source_feed(s, VIRSH("define", "/dev/stdin"), config);
+}
+
 static int hold(struct source *s, const struct machine *m)
 {
-	const char *tpm = json_object_get(m->facts, "tpm") ? "--keep-tpm" : NULL;
+	xmlDoc *doc = NULL;
 
-	return m->held ? 0 : source_run(s, VIRSH("undefine", "--domain", m->id, "--keep-nvram", tpm), NULL);
+	if (m->held)
+		return 0;
+	int rc = xmlfile__open(m->id, m->config, strlen(m->config), "domain", "a libvirt domain", &doc, s->err);
+	if (rc < 0)
+		return rc;
+	xmlNode *os = (xmlNode *)xmlfile__child(xmlDocGetRootElement(doc), "os");
+	drop(xmlfile__child(os, "kernel"));
+	xmlNewTextChild(os, NULL, BAD_CAST "kernel", BAD_CAST NO_KERNEL);
+	_cleanup_free_ char *config = text_of(doc);
+	return define(s, m, config);
 }
 
 static int shut_down(struct source *s, const struct machine *m, uint32_t timeout_s)
 {
 	return source_run(s, VIRSH("shutdown", "--domain", m->id), NULL);
-}
-
-static void drop(const xmlNode *node)
-{
-	xmlUnlinkNode((xmlNode *)node);
-	xmlFreeNode((xmlNode *)node);
 }
 
 /* Replaces the child of this name by one with an attribute and a text (NULL: none). */
@@ -206,9 +263,7 @@ static char *rewrite(const struct machine *m, const Gantry__DomainSpec *was, con
 	_cleanup_free_ char *memory = str_printf("%" PRIu64, now->memory_bytes >> 10),
 			    *most = str_printf("%" PRIu64, now->max_memory_bytes >> 10),
 			    *vcpus = str_printf("%u", now->vcpus), *max_vcpus = str_printf("%u", now->max_vcpus);
-	xmlChar *text = NULL;
 	xmlDoc *doc = NULL;
-	int len;
 
 	if (xmlfile__open(m->id, m->config, strlen(m->config), "domain", "a libvirt domain", &doc, NULL) < 0)
 		return str_dup(m->config);
@@ -223,18 +278,7 @@ static char *rewrite(const struct machine *m, const Gantry__DomainSpec *was, con
 		drop(xmlfile__child(xmlfile__child(root, "cpu"), "topology"));
 	if (devices)
 		rewrite_cards(devices, was, now);
-	xmlDocDumpMemoryEnc(doc, &text, &len, "UTF-8");
-	char *config = str_dup(text ? (const char *)text : m->config);
-	xmlFree(text);
-	xmlFreeDoc(doc);
-	return config;
-}
-
-static int release(struct source *s, const struct machine *m, const char *config)
-{
-	_cleanup_free_ char *out = NULL;
-
-	return s->run(s->data, VIRSH("define", "/dev/stdin"), config, SOURCE_TIMEOUT_S, &out, s->err);
+	return text_of(doc);
 }
 
 static int start(struct source *s, const struct machine *m)
@@ -244,7 +288,7 @@ static int start(struct source *s, const struct machine *m)
 
 static int resume(struct source *s, const struct machine *m, bool autostart, bool running)
 {
-	return autostart ? source_run(s, VIRSH("autostart", "--domain", m->id), NULL) : 0;
+	return source_run(s, VIRSH("autostart", "--domain", m->id, autostart ? NULL : "--disable"), NULL);
 }
 
 const struct source_kind source_libvirt = {
@@ -257,7 +301,7 @@ const struct source_kind source_libvirt = {
 	.hold = hold,
 	.shut_down = shut_down,
 	.rewrite = rewrite,
-	.release = release,
+	.release = define,
 	.start = start,
 	.resume = resume,
 };

@@ -121,53 +121,82 @@ static void note_ceph(struct machine *m, const json_t *storage, const char *addr
 					      "--keyring", keyring));
 }
 
-/* Returns the address of a volume such as "nas:100/vm-100-disk-0.qcow2", or NULL with an obstacle. Owner: caller. */
-static char *address_of(struct source *s, struct machine *m, const char *volume)
+/* Returns the volume in the line of a disk, such as "nas:100/vm-100-disk-0.qcow2". Owner: caller. */
+static char *volume_of(const char *line)
+{
+	const char *value = line + strcspn(line, ":") + 1;
+
+	value += strspn(value, " \t");
+	value += source_begins(value, "file=") ? strlen("file=") : 0;
+	return str_printf("%.*s", (int)strcspn(value, ","), value);
+}
+
+static bool has_extension(const char *name, const char *extension)
+{
+	const char *dot = strrchr(name, '.');
+
+	return dot && strcmp(dot, extension) == 0;
+}
+
+/* Finds the address of a volume. stays: it is only read, so its storage need not be a pool. Owner of *ret: caller. */
+static int address_of(struct source *s, struct machine *m, const char *volume, bool stays, char **ret)
 {
 	_cleanup_free_ char *id = str_printf("%.*s", (int)strcspn(volume, ":"), volume);
 	const json_t *storage = find(json_object_get(s->facts, "storages"), "storage", id);
 	const char *type = source_text(storage, "type"), *name = volume + strlen(id) + (volume[strlen(id)] == ':'),
 		   *pool = source_text(storage, "pool");
 	bool is_ceph = strcmp(type, "rbd") == 0;
-	char *address = NULL;
 
 	if (!storage)
-		machine_block(m, "%s is in no storage of Proxmox: detach it, or move it to a storage", volume);
-	else if (strstr(name, "base-"))
-		machine_block(m, "%s belongs to a template or a linked clone: make a full clone", volume);
-	else if (!is_ceph && strcmp(type, "nfs") != 0 && !json_integer_value(json_object_get(storage, "shared")) &&
-		 strcmp(m->place, source_text(s->facts, "node")) != 0)
-		machine_block(m, "%s is on a local disk of %s: move it to shared storage ('qm disk move')", volume,
-			      m->place);
-	else if (is_ceph && source_text(storage, "namespace")[0] == '\0')
-		address = str_printf("rbd:%s/%s", pool[0] != '\0' ? pool : "rbd", name);
+		return err_set(s->err, EINVAL, "%s is in no storage of Proxmox: detach it, or move it to a storage",
+			       volume);
+	if (strstr(name, "base-"))
+		return err_set(s->err, EINVAL, "%s belongs to a template or a linked clone: make a full clone", volume);
+	if (!is_ceph && strcmp(type, "nfs") != 0 && !json_integer_value(json_object_get(storage, "shared")) &&
+	    strcmp(m->place, source_text(s->facts, "node")) != 0)
+		return err_set(s->err, EINVAL,
+			       "%s is on a local disk of %s: move it to shared storage ('qm disk move')", volume,
+			       m->place);
+	if (is_ceph && source_text(storage, "namespace")[0] == '\0')
+		*ret = str_printf("rbd:%s/%s", pool[0] != '\0' ? pool : "rbd", name);
 	else if (source_begins(type, "lvm"))
-		address = str_printf("/dev/%s/%s", source_text(storage, "vgname"), name);
+		*ret = str_printf("/dev/%s/%s", source_text(storage, "vgname"), name);
+	else if (stays && strcmp(type, "zfspool") == 0)
+		*ret = str_printf("/dev/zvol/%s/%s", pool, name);
 	else if (source_text(storage, "path")[0] == '/')
-		address = str_printf("%s/images/%s", source_text(storage, "path"), name);
+		*ret = str_printf("%s/images/%s", source_text(storage, "path"), name);
 	else
-		machine_block(m, "%s is in a storage of type %s, which cannot be a pool: move it ('qm disk move')",
-			      volume, type);
-	if (address && is_ceph)
-		note_ceph(m, storage, address);
-	return address;
+		return err_set(s->err, EINVAL,
+			       "%s is in a storage of type %s, which cannot be a pool: move it ('qm disk move')",
+			       volume, type);
+	if (is_ceph)
+		note_ceph(m, storage, *ret);
+	return 0;
 }
 
 /* Appends "scsi0=ADDRESS" if the line is a disk. */
 static void examine_disk(struct source *s, struct machine *m, const char *line, char ***disks, size_t *n)
 {
-	const char *value = line + strcspn(line, ":") + 1;
+	_cleanup_free_ char *volume = volume_of(line), *address = NULL;
 
-	value += strspn(value, " \t");
-	value += source_begins(value, "file=") ? strlen("file=") : 0;
-	if (strstr(value, "media=cdrom"))
+	if (strstr(line, "media=cdrom"))
 		return;
-	_cleanup_free_ char *volume = str_printf("%.*s", (int)strcspn(value, ","), value),
-			    *address = address_of(s, m, volume),
-			    *disk = str_printf("%.*s=%s", (int)strcspn(line, ":"), line, address ? address : "");
-	if (strstr(value, ",shared=1"))
+	machine_block_if(s, m, address_of(s, m, volume, false, &address));
+	if (strstr(line, ",shared=1"))
 		machine_block(m, "%s may be shared with other machines, but a volume has one writer", volume);
+	_cleanup_free_ char *disk = str_printf("%.*s=%s", (int)strcspn(line, ":"), line, address ? address : "");
 	pb_string_append(disks, n, disk);
+}
+
+static void examine_firmware(struct source *s, struct machine *m, const char *line, const char *part)
+{
+	_cleanup_free_ char *volume = volume_of(line), *address = NULL;
+
+	if (address_of(s, m, volume, true, &address) == 0)
+		machine_has_firmware(m, part, address, has_extension(volume, ".qcow2"));
+	else
+		machine_lose_firmware(m, part, s->err->text);
+	*s->err = (struct err){0};
 }
 
 static void examine_line(struct machine *m, const char *line)
@@ -182,8 +211,6 @@ static void examine_line(struct machine *m, const char *line)
 			      line);
 	else if (is_numbered(line, "net") && strstr(line, "firewall=1"))
 		machine_lose(m, "the rules of Proxmox's firewall");
-	else if (is_numbered(line, "efidisk"))
-		machine_lose(m, "its UEFI variables, with the boot entries: rehearse to see whether it boots");
 	else if (source_begins(line, "vga: none") || source_begins(line, "vga: serial"))
 		json_object_set_new(m->facts, "headless", json_true());
 }
@@ -192,13 +219,13 @@ static void examine_line(struct machine *m, const char *line)
 static void complete(struct machine *m)
 {
 	for (size_t i = 0; i < m->spec->n_disks; i++) {
-		const char *dot = strrchr(m->spec->disks[i]->path, '.');
-		if (dot && strcmp(dot, ".qcow2") == 0)
+		if (has_extension(m->spec->disks[i]->path, ".qcow2"))
 			m->spec->disks[i]->format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
-		else if (dot && strcmp(dot, ".vmdk") == 0)
+		else if (has_extension(m->spec->disks[i]->path, ".vmdk"))
 			machine_block(m, "%s is a vmdk image: convert it ('qm disk move --format qcow2')",
 				      m->spec->disks[i]->path);
 	}
+	machine_keep(m, " efidisk0: ");
 	if (m->spec->cloud_init)
 		machine_lose(m, "its cloud-init instance: cloud-init runs again, and renews the SSH host keys");
 	if (json_object_get(m->facts, "headless"))
@@ -225,6 +252,8 @@ static int examine(struct source *s, struct machine *m)
 		else if (is_numbered(line, "scsi") || is_numbered(line, "virtio") || is_numbered(line, "sata") ||
 			 is_numbered(line, "ide"))
 			examine_disk(s, m, line, &disks, &n_disks);
+		else if (is_numbered(line, "efidisk") || is_numbered(line, "tpmstate"))
+			examine_firmware(s, m, line, line[0] == 'e' ? MACHINE_UEFI_VARS : MACHINE_TPM);
 		else
 			examine_line(m, line);
 	}

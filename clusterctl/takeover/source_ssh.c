@@ -202,6 +202,7 @@ int source_ssh_open(struct ctl_client *client, const struct source_ssh_options *
 					     "-oStrictHostKeyChecking=yes",
 					     "-oUpdateHostKeys=no",
 					     "-oForwardAgent=no",
+					     "-oForwardX11=no",
 					     "-oClearAllForwardings=yes",
 					     "-oControlPersist=no",
 					     "-oConnectTimeout=15",

@@ -197,8 +197,13 @@ static char *rewrite(const struct machine *m, const Gantry__DomainSpec *was, con
 static int release(struct source *s, const struct machine *m, const char *config)
 {
 	_cleanup_free_ char *away = held_file(m);
-	int rc = source_write(s, m, away, config);
+	bool taken;
+	int rc = source_has_file(s, m->place, &taken);
 
+	if (rc == 0 && taken)
+		return err_set(s->err, EEXIST, "the source has a new %s: rename that", m->place);
+	if (rc == 0)
+		rc = source_write(s, m, away, config);
 	return rc == 0 ? source_run(s, WORDS("mv", "-T", "--", away, m->place), NULL) : rc;
 }
 

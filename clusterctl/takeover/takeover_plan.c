@@ -3,11 +3,14 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/firmware_store.h"
 #include "cluster/view/view_find.h"
 #include "cluster/volume_name.h"
 #include "clusterctl/takeover/disk_place.h"
+#include "clusterctl/takeover/firmware_carry.h"
 #include "clusterctl/takeover/takeover_record.h"
 #include "lib/cleanup.h"
+#include "lib/key_value.h"
 #include "proto/pb.h"
 #include "proto/secrets.h"
 #include "spec/boot_disk.h"
@@ -50,13 +53,14 @@ static void check_shared_disks(struct source *s)
 
 int takeover_read(struct source *s, const Gantry__CtlModel *model)
 {
+	s->listing = true;
 	int rc = s->kind->list(s);
-
 	if (rc == 0)
 		rc = takeover_records_read(s, model);
 	for (size_t i = 0; rc == 0 && i < s->n_machines; i++)
 		if (!s->machines[i]->record && s->machines[i]->config)
 			rc = s->kind->examine(s, s->machines[i]);
+	s->listing = false;
 	if (s->n_machines > 0)
 		qsort(s->machines, s->n_machines, sizeof(*s->machines), by_host);
 	check_shared_disks(s);
@@ -94,8 +98,6 @@ static void leave_host(struct machine *m)
 		check_kernel(m, spec->kernel);
 		check_kernel(m, spec->ramdisk);
 	}
-	if (spec->uefi_vars[0] != '\0')
-		machine_lose(m, "its UEFI variables, with the boot entries: rehearse to see whether it boots");
 	pb_set_string(&spec->uefi_vars, NULL);
 	pb_set_string(&spec->uefi_vars_of, NULL);
 	spec->enroll_keys = false;
@@ -118,9 +120,10 @@ static void leave_host(struct machine *m)
 /* Returns the user's choice, or the cluster's network with this name or on this bridge; NULL: there is none. */
 static const char *network_for(const char *theirs, const Gantry__CtlModel *model, const struct takeover_choices *c)
 {
-	for (size_t i = 0; i < c->n_networks; i++)
-		if (source_begins(c->networks[i], theirs) && c->networks[i][strlen(theirs)] == '=')
-			return c->networks[i] + strlen(theirs) + 1;
+	const char *chosen = key_value_find(c->networks, c->n_networks, theirs);
+
+	if (chosen)
+		return chosen;
 	if (view_network(model, theirs))
 		return theirs;
 	for (size_t i = 0; i < model->model->n_networks; i++) {
@@ -224,6 +227,20 @@ void takeover_check_names(struct machine *m, const Gantry__CtlModel *model)
 	}
 }
 
+/* The UUID names the record at the source, and the firmware store in the pool. */
+static void check_uuid(const struct source *s, struct machine *m, const Gantry__CtlModel *model)
+{
+	for (size_t i = 0; i < s->n_machines; i++)
+		if (s->machines[i]->record && strcmp(s->machines[i]->spec->uuid, m->spec->uuid) == 0)
+			machine_block(m, "%s, which was taken over, has the same UUID: change it at the source",
+				      s->machines[i]->id);
+	for (size_t i = 0; i < model->model->n_images; i++) {
+		const Gantry__SavedImage *image = model->model->images[i];
+		if (!image->firmware && strcmp(image->domain_uuid, m->spec->uuid) == 0)
+			machine_block(m, "the saved image %s has the same UUID: delete it", image->place);
+	}
+}
+
 int takeover_plan(struct source *s, struct machine *m, const Gantry__CtlModel *model, const struct takeover_choices *c)
 {
 	int rc = 0;
@@ -245,7 +262,10 @@ int takeover_plan(struct source *s, struct machine *m, const Gantry__CtlModel *m
 	leave_host(m);
 	plan_networks(m, model, c);
 	if (rc == 0 && m->obstacles.n == 0)
+		rc = firmware_carry_plan(s, m);
+	if (rc == 0 && m->obstacles.n == 0)
 		rc = machine_block_if(s, m, domain_finish(m->spec, NULL, s->err));
+	check_uuid(s, m, model);
 	takeover_check_names(m, model);
 	return rc;
 }
@@ -267,10 +287,11 @@ static Gantry__DomainSpec *with_their_networks(const struct machine *m, const Ga
 char *takeover_config_back(const struct source *s, struct machine *m, const Gantry__DomainSpec *spec)
 {
 	/* What the source gets, and what the takeover or the cluster has set. */
-	static char *const known[] = {
-		"memory",	"maxmem",	    "vcpus",	    "maxvcpus",		"vif",
-		"disk",		"gantry_autostart", "gantry_notes", "gantry_protected", "gantry_isolated",
-		"gantry_accel", "gantry_machine",   "gantry_cpu"};
+	static char *const known[] = {"memory",		  "maxmem",	  "vcpus",
+				      "maxvcpus",	  "vif",	  "disk",
+				      "gantry_autostart", "gantry_notes", "gantry_protected",
+				      "gantry_isolated",  "gantry_accel", "gantry_machine",
+				      "gantry_cpu",	  "tpm"};
 	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
 	Gantry__DomainSpec *was = with_their_networks(m, m->spec), *now = with_their_networks(m, spec);
 	char *config = s->kind->rewrite(m, was, now);
@@ -281,6 +302,9 @@ char *takeover_config_back(const struct source *s, struct machine *m, const Gant
 		    !pb_field_equal(was, now, &kind->fields[i]))
 			machine_lose(m, "the change of '%s'", f->key);
 	}
+	if (firmware_has_store(spec))
+		machine_lose(m, "what the guest has written to its UEFI variables and its TPM here: the source has the "
+				"old ones");
 	for (size_t i = 0; i < spec->n_nics; i++)
 		if (!json_object_get(m->networks, spec->nics[i]->bridge))
 			machine_lose(m, "the network of card %s: the source needs a bridge '%s'", spec->nics[i]->mac,

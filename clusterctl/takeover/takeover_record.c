@@ -7,6 +7,7 @@
 #include "cluster/view/view_find.h"
 #include "cluster/volume_name.h"
 #include "lib/cleanup.h"
+#include "lib/key_value.h"
 #include "lib/uuid.h"
 #include "proto/pb.h"
 #include "proto/pbjson.h"
@@ -19,10 +20,7 @@ static const char *const stages[] = {"", "arriving", "starting", "done", "leavin
 
 static const char *label_of(const Gantry__Domain *d, const char *key)
 {
-	for (size_t i = 0; d && i < d->n_labels; i++)
-		if (source_begins(d->labels[i], key) && d->labels[i][strlen(key)] == '=')
-			return d->labels[i] + strlen(key) + 1;
-	return "";
+	return (d ? key_value_find(d->labels, d->n_labels, key) : NULL) ?: "";
 }
 
 enum takeover_stage takeover_stage_of(const Gantry__Domain *d)
@@ -157,6 +155,15 @@ static Gantry__DomainSpec *spec_of(const json_t *record)
 	return NULL;
 }
 
+/* Returns whether the domain is the empty one of an attempt with this record, and not that of another takeover. */
+static bool is_left_by(const Gantry__Domain *d, const char *digest)
+{
+	enum takeover_stage stage = takeover_stage_of(d);
+
+	return takeover_is_placeholder(d) && stage < STAGE_LEAVING &&
+	       (stage == STAGE_NONE || strcmp(label_of(d, TAKEOVER_RECORD_LABEL), digest) == 0);
+}
+
 static int read_record(struct source *s, const Gantry__CtlModel *model, const char *path)
 {
 	_cleanup_free_ char *text = NULL;
@@ -172,7 +179,8 @@ static int read_record(struct source *s, const Gantry__CtlModel *model, const ch
 				      s->kind->records);
 	const Gantry__Domain *d = view_domain(model, spec->uuid);
 	struct machine *m = source_find(s, source_text(record, "id"));
-	bool unused = m && !m->held && (!d || (takeover_is_placeholder(d) && takeover_stage_of(d) < STAGE_LEAVING));
+	_cleanup_free_ char *digest = digest_of(text);
+	bool unused = m && !m->held && (!d || is_left_by(d, digest));
 	if (unused)
 		str_set(&m->old_uuid, spec->uuid);
 	else if (!m && (rc = source_add(s, source_text(record, "id"), "", &m)) == 0)
@@ -182,8 +190,7 @@ static int read_record(struct source *s, const Gantry__CtlModel *model, const ch
 		return rc;
 	}
 	take_record(m, record, spec);
-	free(m->record);
-	m->record = digest_of(text);
+	str_set(&m->record, digest);
 	check_record(m, record, model);
 	return 0;
 }

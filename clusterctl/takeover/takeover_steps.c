@@ -8,6 +8,7 @@
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/takeover/disk_place.h"
+#include "clusterctl/takeover/firmware_carry.h"
 #include "clusterctl/takeover/takeover_plan.h"
 #include "clusterctl/takeover/takeover_record.h"
 #include "clusterctl/task_wait.h"
@@ -73,13 +74,13 @@ static const Gantry__Domain *domain(const struct takeover *t, const char *uuid)
 	return view_domain(t->model, uuid);
 }
 
-/* Removes the disks and the network, with which the domain does no harm if somebody starts it. */
+/* Removes the disks and the network, so that the domain does no harm if somebody starts it. A TPM needs a disk. */
 static void make_placeholder(Gantry__DomainSpec *spec)
 {
 	for (size_t i = spec->n_disks; i-- > 0;)
 		PB_REMOVE(spec, disks, i);
 	spec->isolated = true;
-	spec->protected_ = false;
+	spec->protected_ = spec->tpm = false;
 }
 
 static int create_placeholder(struct takeover *t, const Gantry__DomainSpec *whole)
@@ -115,6 +116,7 @@ static int edit(struct takeover *t, const Gantry__DomainSpec *whole, enum edit w
 	if (what == EDIT_FILL) {
 		spec->isolated = whole->isolated;
 		spec->protected_ = whole->protected_;
+		spec->tpm = whole->tpm;
 	}
 	domain_tag(d, tag);
 	body.domain = whole->uuid;
@@ -241,6 +243,8 @@ int takeover_end_rehearsal(struct takeover *t, struct machine *m)
 		rc = adopted ? drop_volume(t, json_array_get(copies, i), false)
 			     : disk_place_drop_copy(&t->source, json_array_get(copies, i));
 	}
+	if (rc == 0)
+		rc = firmware_carry_drop(&t->source, m, spec->uuid);
 	/* The domain goes last: it is the proof that the copies are a rehearsal's. */
 	return rc == 0 ? undefine(t, spec->uuid) : rc;
 }
@@ -293,6 +297,8 @@ int takeover_rehearse(struct takeover *t, struct machine *m)
 		if (rc == 0)
 			rc = adopt(t, json_array_get(copies, i));
 	}
+	if (rc == 0)
+		rc = firmware_carry(&t->source, m, spec->uuid);
 	if (rc == 0)
 		rc = edit(t, spec, EDIT_FILL, STAGE_NONE, NULL);
 	return rc == 0 ? start_here(t, spec->uuid) : rc;
@@ -360,7 +366,7 @@ static int shut_down_there(struct takeover *t, struct machine *m, uint64_t *ret_
 	say(t, m, "shutting down at the source");
 	*ret_asked_ms = ctl_now_ms();
 	rc = s->kind->shut_down(s, m, t->shutdown_s);
-	/* The request fails if the machine has just ended, and on Proxmox if it does not end. */
+	/* The request fails if the machine has just ended, or is paused. */
 	struct err refusal = rc == -EIO ? *s->err : (struct err){0};
 	for (rc = rc == -EIO ? 0 : rc; rc == 0;) {
 		rc = s->kind->is_running(s, m, &running);
@@ -408,6 +414,8 @@ static int arrive(struct takeover *t, struct machine *m, uint64_t *ret_asked_ms)
 		rc = stop_here(t, m->spec->uuid, "destroy");
 	if (rc == 0)
 		rc = expect_stage(t, m, STAGE_ARRIVING);
+	if (rc == 0)
+		rc = firmware_carry(&t->source, m, m->spec->uuid);
 	return rc == 0 ? edit(t, m->spec, EDIT_FILL, STAGE_STARTING, m->record) : rc;
 }
 
@@ -517,9 +525,13 @@ static int return_there(struct takeover *t, struct machine *m, const Gantry__Dom
 		rc = s->kind->is_running(s, m, &running);
 	if (rc == 0 && start && !running) {
 		say(t, m, "starting at the source");
-		rc = s->kind->start(s, m);
+		rc = s->kind->start(s, m) ?: s->kind->is_running(s, m, &running);
 	}
-	return rc == 0 ? s->kind->resume(s, m, now->autostart, start || running) : rc;
+	/* pvesh succeeds even if the task that it has started fails. */
+	if (rc == 0 && start && !running)
+		return err_set(s->err, EIO,
+			       "the source has it again, but has not started it: see the log of that task there");
+	return rc == 0 ? s->kind->resume(s, m, now->autostart, running) : rc;
 }
 
 int takeover_hand_back(struct takeover *t, struct machine *m)
@@ -545,6 +557,8 @@ int takeover_hand_back(struct takeover *t, struct machine *m)
 	if (rc == 0)
 		rc = return_there(t, m, now, start);
 	t->down_ms = rc == 0 && ran && start ? ctl_now_ms() - began_ms : 0;
+	if (rc == 0)
+		rc = firmware_carry_drop(&t->source, m, m->spec->uuid);
 	if (rc == 0)
 		rc = undefine(t, m->spec->uuid);
 	return rc == 0 ? takeover_record_delete(&t->source, m->spec->uuid) : rc;

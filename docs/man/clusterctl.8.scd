@@ -408,8 +408,9 @@ change, the domain stays as it was.
 
 *takeover* _SOURCE_ [_MACHINE_...|*--node* _NODE_|*--all*] [*--network* _THEIRS=OURS_,...] [*--pool* _PLACE=POOL_,...] [*--name* _NAME_] [*--rehearse*|*--end-rehearsal*]
 	Take machines over from _pve://HOST_, _xen://HOST_ or _qemu+ssh://HOST_: lock each at the source, shut it down,
-	rename its disks to volumes in the same storage, and start it here. Without machines, or with *--dry-run*, print
-	the plan. A failed takeover is undone; an interrupted one continues when you run the command again, on any host.
+	rename its disks to volumes in the same storage, copy its UEFI variables and its TPM, and start it here. Without
+	machines, or with *--dry-run*, print the plan.
+	A failed takeover is undone; an interrupted one continues when you run the command again, on any host.
 	*--pool* says which pool a folder or _/dev/VG_ of the source is. *--rehearse* only starts a copy without a
 	network. The login is by SSH: *--identity* _FILE_ names the key, and *--fingerprint* _SHA256:..._ the source's
 	host key if it is not in _known_hosts_. A guest has *--shutdown-timeout* _S_ seconds to shut down (180).

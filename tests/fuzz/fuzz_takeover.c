@@ -9,6 +9,7 @@
 #include "clusterctl/takeover/takeover_plan.h"
 #include "lib/cleanup.h"
 #include "proto/pb.h"
+#include "qemu/qemu_args.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -30,7 +31,8 @@ static void check_plan(const struct source *s, struct machine *m)
 	for (size_t i = 0; !m->record && i < now->n_disks; i++)
 		if (now->disks[i]->path[0] != '\0' || now->disks[i]->script[0] != '\0')
 			abort();
-	if (!m->record && (now->n_shares > 0 || now->uefi_vars[0] != '\0'))
+	if (!m->record &&
+	    (now->n_shares > 0 || (now->uefi_vars[0] != '\0' && strcmp(now->uefi_vars, QEMU_UEFI_VARS) != 0)))
 		abort();
 	now->memory_bytes++;
 	now->max_vcpus++;

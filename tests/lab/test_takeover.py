@@ -6,6 +6,7 @@ import os
 import shutil
 import struct
 import subprocess
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ from conftest import make_lab
 from labkit import ceph as labs_ceph
 from labkit.cluster import STORE, Cluster, wait_until
 from labkit.foreign_host import DISK_BYTES, HOME, KEY, PORT, STORAGE, ForeignHost, counts_of, make_boot_disk
+from test_windows import KEYS, VARS_BYTES, identity, identity_in, key_of, newest, store
 
 DATA = Path(__file__).with_name("takeover")
 BLOCKED, UNAVAILABLE, DENIED, TIMEOUT = 113, 69, 77, 124
@@ -74,7 +76,8 @@ class Machine:
     def check_here(self):
         self.wait_up()
         assert self.runs_here() and not self.runs_there()
-        assert self.start(check=False).returncode != 0, "the source can still start it"
+        self.start(check=False)
+        assert not self.runs_there(), "the source can still start it"
 
     def check_there(self, same=True):
         self.wait_up()
@@ -354,6 +357,8 @@ def test_a_deleted_domain_does_not_come_back_but_its_disks_can_be_returned(sourc
     cluster.ctl("undefine", "web1")
     cluster.ctl("vol", "delete", "vms/new")
     assert web1.do("takeover")["result"] == "taken over and deleted"
+    unnamed = cluster.ctl("hand-back", *source.arguments("pve"), "--all", check=False)
+    assert unnamed.returncode == BLOCKED and "name the machine" in unnamed.stdout, unnamed
     web1.do("hand-back")
     assert source.read_json("ha")[0]["state"] == "stopped" and not web1.runs_there()
     source.write_json("ha", web1.as_defined[1])
@@ -401,6 +406,130 @@ def test_a_guest_that_xen_restarts_at_the_last_moment_is_not_taken(source):
     hook.unlink()
     assert "started it again" in done.stderr and "failed, undone" in done.stdout, done
     mail.check_there()
+
+
+@pytest.mark.long
+def test_a_start_that_fails_at_the_source_is_no_success(source, web1):
+    web1.do("takeover")
+    web1.check_here()
+    hook = source.write(f"{HOME}/bin/qemu-system-x86_64", "#!/bin/sh\nexit 1\n")
+    hook.chmod(0o755)
+    done = web1.command("hand-back")
+    hook.unlink()
+    assert done.returncode != 0 and "has not started it" in done.stderr, done
+    web1.do("hand-back")
+    web1.check_there()
+
+
+@pytest.mark.long
+def test_a_new_file_of_the_same_name_is_not_replaced(source):
+    mail = machine_of(source, Xen)
+    mail.do("takeover")
+    mail.check_here()
+    new = source.write("/etc/xen/mail.cfg", "name = 'new'\ntype = 'hvm'\nmemory = 64\n")
+    assert "has a new /etc/xen/mail.cfg" in mail.command("hand-back").stderr and "'new'" in new.read_text()
+    new.unlink()
+    mail.do("hand-back")
+    mail.check_there()
+
+
+# ---- UEFI variables and TPMs. These guests are only OVMF, which does not heed the power button.
+
+OVMF = Path("/usr/share/OVMF")
+OWN_VARIABLE = "OnlyAtTheSource\0".encode("utf-16-le")
+
+
+def variables_with_a_mark(template):
+    """Appends a variable to the list of a flash chip (firmware/uefi_keys.c)."""
+    chip = bytearray((OVMF / template).read_bytes())
+    at = 100
+    while chip[at : at + 2] == b"\xaa\x55":
+        at += (60 + sum(struct.unpack_from("<II", chip, at + 36)) + 3) // 4 * 4
+    variable = struct.pack("<HBxI28xII16s", 0x55AA, 0x3F, 7, len(OWN_VARIABLE), 1, b"vendor") + OWN_VARIABLE + b"!"
+    chip[at : at + len(variable)] = variable
+    return bytes(chip)
+
+
+def identity_at_source(file):
+    """Asks a copy, because swtpm writes when it starts."""
+    with tempfile.TemporaryDirectory() as folder:
+        shutil.copy(file, folder)
+        return identity_in(f"dir={folder}")
+
+
+def check_firmware(cluster, name, expected):
+    """The firmware has booted with the source's variables and keys, and the TPM is the same, but encrypted."""
+    path, key = store(cluster, name), key_of(cluster, name)
+    console = cluster.lab.host_path(cluster.domain(name)["host"], f"/var/log/gantry/console-{name}.log")
+    wait_until("the firmware looks for a system", lambda: b"BdsDxe" in console.read_bytes(), 60)
+    cluster.ctl("destroy", name)
+    console.write_bytes(b"")
+    content = path.read_bytes()
+    assert newest(content)[0] > 3, "the takeover writes once, the encryption twice, and then the TPM"
+    assert OWN_VARIABLE in content and [key in content for key in KEYS] == [True, True, False, False, False, False]
+    assert expected and identity(path, key) == expected
+    assert bytes.fromhex("ab364723") not in content[VARS_BYTES:], "a plain state is left"
+    assert cluster.domain(name)["spec"]["secure_boot"]
+
+
+def test_a_windows_of_proxmox_keeps_its_variables_and_its_tpm(source):
+    cluster, folder = source.cluster, source.path(f"{STORAGE}/images/120")
+    variables, state = folder / "vm-120-disk-0.qcow2", folder / "vm-120-disk-2.raw"
+    make_boot_disk(folder / "vm-120-disk-1.raw")
+    state.write_bytes(variables_with_a_mark("OVMF_VARS_4M.ms.fd"))
+    subprocess.run(["qemu-img", "convert", "-f", "raw", "-O", "qcow2", state, variables], check=True)
+    state.write_bytes(bytes(4 << 20))
+    expected = identity_in(f"backend-uri=file://{state}")  # swtpm makes a new TPM
+    config = source.write(
+        "/etc/pve/nodes/pve2/qemu-server/120.conf",
+        "bios: ovmf\nefidisk0: nas:120/vm-120-disk-0.qcow2,efitype=4m,pre-enrolled-keys=1,size=528K\nmemory: 160\n"
+        "name: win\nostype: win11\nscsi0: nas:120/vm-120-disk-1.raw,size=4M\n"
+        "tpmstate0: nas:120/vm-120-disk-2.raw,size=4M,version=v2.0\n",
+    )
+    before = variables.read_bytes(), state.read_bytes()
+
+    assert plan(source, "pve", "win")["win"]["losses"] == []
+    cluster.ctl("start", "win")
+    check_firmware(cluster, "win", expected)
+    (back,) = cluster.json("hand-back", *source.arguments("pve"), "win")
+    assert len(back["losses"]) == 1 and "the source has the old ones" in back["losses"][0]
+    assert (variables.read_bytes(), state.read_bytes()) == before and not list(source.lab.store_path().glob("*.uefi"))
+    config.unlink()
+
+
+@pytest.mark.long
+def test_libvirt_keeps_the_tpm_of_a_machine_that_runs(source):
+    """Its variables are those of the older 2M build. The rehearsal and a second takeover get them, too."""
+    cluster, uuid = source.cluster, "3f0c6a52-91d4-4b7e-a6c8-5d2e0b7f1a22"
+    machine_of(source, Libvirt)
+    make_boot_disk(source.path(f"{STORAGE}/vault.raw"))
+    variables = source.write("/var/lib/libvirt/qemu/nvram/vault_VARS.fd", "")
+    variables.write_bytes(before := variables_with_a_mark("OVMF_VARS.ms.fd"))
+    state = source.path(f"/var/lib/libvirt/swtpm/{uuid}/tpm2/tpm2-00.permall")
+    state.parent.mkdir(parents=True)  # so libvirt does not run swtpm_setup
+    shutil.copy(DATA / "libvirt/vault.xml", source.path(HOME))
+    source.run("virsh define vault.xml && virsh start vault")
+    wait_until("it boots", lambda: state.exists() and variables.read_bytes() != before, 60)
+    source.run("virsh suspend vault")
+    expected, before = identity_at_source(state), variables.read_bytes()
+    hook = source.write(f"{HOME}/bin/virsh", '#!/bin/sh\nexec /usr/bin/virsh $(echo "$*" | sed s/shutdown/destroy/)\n')
+    hook.chmod(0o755)
+
+    plan(source, "qemu+ssh", "vault", "--rehearse")
+    check_firmware(cluster, "vault-rehearsal", expected)
+    for is_running in (True, False):
+        assert plan(source, "qemu+ssh", "vault")["vault"]["running"] == is_running
+        if is_running:
+            check_firmware(cluster, "vault", expected)
+        else:  # no start: the source bypasses the lab's NFS server, which still has the deleted store open
+            content = store(cluster, "vault").read_bytes()
+            assert OWN_VARIABLE in content and newest(content)[0] == 1 and newest(content)[1] in state.read_bytes()
+        assert source.run("virsh start vault", check=False).returncode != 0
+        cluster.ctl("hand-back", *source.arguments("qemu+ssh"), "vault")
+        assert identity_at_source(state) == expected and variables.read_bytes() == before
+        assert not list(source.lab.store_path().glob("*.uefi"))
+    hook.unlink()
+    source.run("virsh start vault && virsh destroy vault && virsh undefine --nvram vault")
 
 
 def rehearse_take_and_hand_back(machine):
@@ -480,3 +609,22 @@ def test_images_in_ceph(source, tmp_path):
         source.cluster.ctl("pool", "add", "ceph", ceph.target, *ceph.account)
         rehearse_take_and_hand_back(machine_of(source, OnCeph))
         assert ceph.run("rbd", "ls", "vms").split() == ["vm-110-disk-0"]
+
+        (tmp_path / "variables").write_bytes(variables_with_a_mark("OVMF_VARS_4M.ms.fd"))
+        (tmp_path / "tpm").write_bytes(bytes(4 << 20))
+        assert identity_in(f"backend-uri=file://{tmp_path}/tpm")
+        for number, name in enumerate(("variables", "boot", "tpm")):
+            ceph.run("rbd", "import", "--no-progress", tmp_path / name, f"vms/vm-111-disk-{number}")
+        source.write(
+            "/etc/pve/nodes/pve2/qemu-server/111.conf",
+            "bios: ovmf\nefidisk0: ceph:vm-111-disk-0,efitype=4m,pre-enrolled-keys=1\nmemory: 160\nname: dc\n"
+            "scsi0: ceph:vm-111-disk-1\ntpmstate0: ceph:vm-111-disk-2,version=v2.0\n",
+        )
+        assert plan(source, "pve", "dc")["dc"]["losses"] == []
+        source.cluster.ctl("start", "dc")
+        source.cluster.ctl("destroy", "dc")
+        domain = source.cluster.domain("dc")
+        content = ceph.export(domain["spec"]["uuid"] + ".uefi").read_bytes()
+        assert OWN_VARIABLE in content and newest(content)[0] >= 3
+        source.cluster.ctl("hand-back", *source.arguments("pve"), "dc")
+        assert ".uefi" not in ceph.run("rbd", "ls", "vms")

@@ -60,12 +60,18 @@ def key_of(cluster, name):
 
 def identity(path, key):
     """The public key that a swtpm of this test derives from the state in the store; None if it cannot read that."""
-    ours, its = socket.socketpair()
-    with tempfile.TemporaryDirectory() as folder, ours:
+    with tempfile.TemporaryDirectory() as folder:
         Path(folder, "tpm2-00.permall").write_bytes(newest(path.read_bytes())[1])
         Path(folder, "key").write_text(key or "")
-        argv = ["swtpm", "chardev", "--tpm2", "--tpmstate", f"dir={folder}", "--fd", str(its.fileno()),
-                "--flags", "startup-clear", *(["--key", f"file={folder}/key,mode=aes-256-cbc"] if key else [])]
+        return identity_in(f"dir={folder}", *(["--key", f"file={folder}/key,mode=aes-256-cbc"] if key else []))
+
+
+def identity_in(state, *options):
+    """The same for swtpm's own --tpmstate."""
+    ours, its = socket.socketpair()
+    with ours:
+        argv = ["swtpm", "chardev", "--tpm2", "--tpmstate", state, "--fd", str(its.fileno()),
+                "--flags", "startup-clear", *options]
         ours.sendall(CREATE_PRIMARY)
         with its:
             swtpm = subprocess.Popen(argv, pass_fds=[its.fileno()], stderr=subprocess.DEVNULL)

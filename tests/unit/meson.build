@@ -5,6 +5,7 @@ dep_xlcfg_corpus = declare_dependency(dependencies : [dep_libvirt_xml, dep_pbjso
   compile_args : '-DXLCFG_CORPUS="' + here / 'xlcfg' + '"')
 dep_scenarios = declare_dependency(dependencies : [dep_clusterd_core, dep_pbjson],
   compile_args : '-DSCENARIOS="' + here / 'scenarios' + '"')
+dep_real_samples = declare_dependency(compile_args : '-DREAL_SAMPLES="' + root / 'tests/unit/clusterctl/real' + '"')
 dep_import_samples = declare_dependency(compile_args : '-DIMPORT_SAMPLES="' + root / 'tests/fuzz/corpus' + '"')
 dep_monitoring = declare_dependency(compile_args : '-DMONITORING="' + root / 'monitoring' + '"')
 dep_man = declare_dependency(compile_args : ['-DCLUSTERCTL_MAN="' + root / 'docs/man/clusterctl.8.scd' + '"',
@@ -201,7 +202,7 @@ unit_tests = {
   'clusterctl/test_clusterctl_output': [dep_clusterctl, dep_man],
   'clusterctl/test_clusterctl_table': [dep_clusterctl, dep_man],
   'clusterctl/test_ctl_client': [dep_clusterctl, dep_threads],
-  'clusterctl/test_esxi': [dep_clusterctl, dep_import_samples],
+  'clusterctl/test_esxi': [dep_clusterctl, dep_import_samples, dep_real_samples],
   'clusterctl/test_host_check': [dep_clusterctl],
   'clusterctl/test_import': [dep_clusterctl, dep_import_samples],
   'clusterctl/test_interfaces_file': [dep_clusterctl],
@@ -209,6 +210,7 @@ unit_tests = {
   'clusterctl/test_pool_compare': [dep_clusterctl],
   'clusterctl/test_rfb': [dep_rfb],
   'clusterctl/test_takeover_back': [dep_clusterctl],
+  'clusterctl/test_takeover_plan': [dep_clusterctl, dep_real_samples],
   'httpd/test_domain_patch': [dep_httpd_words, dep_clusterd_core],
   'httpd/test_exchange_backups': [dep_httpd],
   'httpd/test_http_routes': [dep_httpd_words, dep_clusterctl, dep_clusterd_core],

@@ -1,9 +1,11 @@
 #!/usr/bin/python3 -IS
 """Stands in for Proxmox's pvesh and Xen's xl on a ForeignHost, and for findmnt, which there would not show NFS. It is
 the command whose name it has. Machines run in QEMU, which takes no locks: like Xen's, it would not notice a second
-writer. Proxmox's HA starts a machine as soon as it finds it stopped.
+writer. Proxmox's HA starts a machine as soon as it finds it stopped. As in Proxmox's sources, a start and a shutdown
+are tasks, and pvesh succeeds even if they fail.
 """
 
+import contextlib
 import json
 import os
 import re
@@ -122,6 +124,14 @@ def vm_request(request, node, number, options):
         die(f"Configuration file 'nodes/{node}/qemu-server/{number}.conf' does not exist")
     if request == "get status/current":
         return {"vmid": int(number), "status": status(number), "qmpstatus": status(number), "ha": {"managed": 0}}
+    if request.startswith("create "):
+        with contextlib.suppress(SystemExit):
+            change_vm(request, number, path, options)
+        return f"UPID:{node}:0001E240:00BC614E:6650A2C0:qm{request.split('/')[1]}:{number}:root@pam:"
+    return change_vm(request, number, path, options)
+
+
+def change_vm(request, number, path, options):
     if "lock" in settings(path) and options.get("skiplock") != "1":
         die(f"VM is locked ({settings(path)['lock']})")
     if request == "set config":
@@ -139,7 +149,6 @@ def vm_request(request, node, number, options):
             start_vm(number, path)
     else:
         die(f"No '{request}' handler defined")
-    return None
 
 
 def pve_request(verb, path, options):

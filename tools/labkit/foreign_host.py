@@ -37,7 +37,8 @@ ETC = {
     f"StrictModes no\nKexAlgorithms curve25519-sha256\nForceCommand {HOME}/login\n",
     "libvirt/libvirtd.conf": 'auth_unix_rw = "none"\nauth_unix_ro = "none"\n',
     "libvirt/qemu.conf": 'user = "root"\ngroup = "root"\ndynamic_ownership = 0\nremember_owner = 0\nnamespaces = [ ]\n'
-    'security_driver = "none"\ncgroup_controllers = [ ]\nstdio_handler = "file"\n',
+    'security_driver = "none"\ncgroup_controllers = [ ]\nstdio_handler = "file"\n'
+    'swtpm_user = "root"\nswtpm_group = "root"\n',
 }
 
 # The shell is PID 1, and reaps orphans while it waits: libvirt needs that.

@@ -103,6 +103,22 @@ static void test_a_windows_server(void **state)
 	vsphere_machine_clear(&m);
 }
 
+static void test_a_real_machine(void **state)
+{
+	struct vsphere_machine m;
+	struct buf text = {0};
+
+	assert_int_equal(atomic_file_read(REAL_SAMPLES "/server2016.xml", 1 << 20, &text, NULL), 0);
+	assert_int_equal(vsphere_machine_read(buf_str(&text), text.len, &m, NULL), 0);
+	assert_true(m.spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS && m.spec->secure_boot && m.spec->vcpus == 2);
+	assert_true(m.n_disks == 1 && m.disks[0].size_bytes == 20ull << 30 && !m.disks[0].obstacle);
+	assert_string_equal(m.disks[0].layers[0], "[datastore1] Proof Server/Proof Server.vmdk");
+	assert_true(m.spec->n_nics == 1 && m.cards[0].slot == 192 && m.notes.n == 1);
+	assert_string_equal(m.spec->nics[0]->bridge, "VM Network");
+	vsphere_machine_clear(&m);
+	buf_free(&text);
+}
+
 static void test_disks_that_cannot_be_copied(void **state)
 {
 	static const char *const cases[][3] = {
@@ -206,11 +222,9 @@ static void test_a_delta(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_addresses),
-		cmocka_unit_test(test_a_windows_server),
-		cmocka_unit_test(test_disks_that_cannot_be_copied),
-		cmocka_unit_test(test_bad_answers),
-		cmocka_unit_test(test_descriptors),
+		cmocka_unit_test(test_addresses),      cmocka_unit_test(test_a_windows_server),
+		cmocka_unit_test(test_a_real_machine), cmocka_unit_test(test_disks_that_cannot_be_copied),
+		cmocka_unit_test(test_bad_answers),    cmocka_unit_test(test_descriptors),
 		cmocka_unit_test(test_a_delta),
 	};
 

@@ -1,0 +1,253 @@
+/* The plans for configurations of real machines (real/README.md), and for sources that lie. */
+#include <errno.h>
+#include <openssl/evp.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+#include <cmocka.h>
+
+#include "clusterctl/takeover/firmware_carry.h"
+#include "clusterctl/takeover/takeover_plan.h"
+#include "clusterctl/takeover/takeover_record.h"
+#include "lib/atomic_file.h"
+#include "lib/cleanup.h"
+#include "lib/limits.h"
+#include "proto/pb.h"
+
+#define NFS(name) "{\"storage\":\"" name "\",\"type\":\"nfs\",\"path\":\"/nas/" name "\"},"
+#define UUID "00000000-0000-4000-8000-000000000001" /* of linux.conf */
+
+/* A source with one machine, and a cluster whose pool is the source's /nas. */
+struct world {
+	const char *config, *record, *variables, *tpm;
+	const char *resources;
+	struct source s;
+	struct err err;
+	Gantry__Pool pool, *pools[1];
+	Gantry__ClusterModel cluster;
+	Gantry__CtlModel model;
+	char *written; /* the last file */
+};
+
+/* Owner: caller. */
+static char *text_of(const char *path, bool base64)
+{
+	struct buf content = {0};
+
+	assert_int_equal(atomic_file_read(path, 1 << 20, &content, NULL), 0);
+	char *text = mem_alloc(2 * content.len + 4);
+	if (base64)
+		EVP_EncodeBlock((uint8_t *)text, content.data, (int)content.len);
+	else
+		memcpy(text, content.data, content.len);
+	buf_free(&content);
+	return text;
+}
+
+static int answer(void *data, const char *const *argv, const char *input, uint32_t timeout_s, char **ret,
+		  struct err *err)
+{
+	struct world *w = data;
+	/* The first row whose text is in the command has its answer; NULL: it fails. */
+	const char *const rows[][2] = {
+		{"/cluster/resources", w->resources ?: "[{\"type\":\"qemu\",\"vmid\":100,\"node\":\"a\"}]"},
+		{"/ha/resources", "[]"},
+		{"get /storage",
+		 "[" NFS("local-lvm") NFS("sda1") NFS("nfs-main")
+			 NFS("nfs-secondary") "{\"storage\":\"local-zfs\",\"type\":\"zfspool\",\"pool\":\"rpool\"}]"},
+		{"uname", "a\n"},
+		{"gantry-takeover -name", w->record ? "a.json\n" : ""},
+		{"cat -- a.json", w->record},
+		{"gantry-takeover", ""},
+		{"list --name --all --", ""},
+		{"list --name", "7\n"},
+		{"dumpxml", w->config},
+		{"cat ", w->config},
+		{"test -e /nas/.gantry-pool", ""},
+		{"qemu-img convert -U -f qcow2", w->variables},
+		{"qemu-img convert", w->tpm},
+		{"qemu-img info", "{}"},
+		{"findmnt", "{\"filesystems\":[{\"target\":\"/nas\",\"source\":\"nas:/pool\",\"fstype\":\"nfs4\"}]}"},
+		{"stat ", "regular file"},
+		{"/images/", ""},
+		{"test -e", NULL},
+		{"", ""}};
+	struct buf line = {0};
+	size_t i = 0;
+
+	for (; *argv; argv++)
+		buf_printf(&line, "%s ", *argv);
+	while (!strstr(buf_str(&line), rows[i][0]))
+		i++;
+	buf_free(&line);
+	if (input)
+		str_set(&w->written, input);
+	*ret = rows[i][1] ? str_dup(rows[i][1]) : NULL;
+	return *ret ? 0 : err_set(err, EIO, "it has failed");
+}
+
+static int world_read(struct world *w, const struct source_kind *kind)
+{
+	gantry__pool__init(&w->pool);
+	w->pool.name = "vms";
+	w->pool.type = GANTRY__POOL_TYPE__POOL_TYPE_NFS;
+	w->pool.target = "nfs://nas/pool";
+	w->pool.mark = "mark";
+	w->pools[0] = &w->pool;
+	if (!w->cluster.base.descriptor)
+		gantry__cluster_model__init(&w->cluster);
+	w->cluster.pools = w->pools;
+	w->cluster.n_pools = 1;
+	gantry__ctl_model__init(&w->model);
+	w->model.model = &w->cluster;
+	source_clear(&w->s);
+	w->s = (struct source){.kind = kind, .url = "it", .run = answer, .data = w, .err = &w->err};
+	return takeover_read(&w->s, &w->model);
+}
+
+/* Returns the first machine. */
+static struct machine *plan(struct world *w, const struct source_kind *kind)
+{
+	struct takeover_choices choices = {.networks = (char *[]){"vmbr0=lan"}, .n_networks = 1};
+
+	assert_int_equal(world_read(w, kind), 0);
+	assert_int_equal(takeover_plan(&w->s, w->s.machines[0], &w->model, &choices), 0);
+	return w->s.machines[0];
+}
+
+static bool says(const struct xlcfg_warnings *lines, const char *text)
+{
+	for (size_t i = 0; i < lines->n; i++)
+		if (strstr(lines->lines[i], text))
+			return true;
+	return false;
+}
+
+static void test_real_machines_of_proxmox(void **state)
+{
+	static const struct {
+		const char *file, *obstacle, *boots_from;
+		size_t n_disks;
+	} cases[] = {{"linux", NULL, "vm-100-disk-0", 1},
+		     {"uefi", NULL, "nfs-main/images/101/vm-101-disk-0.raw", 4},
+		     {"devices", "hostpci0", "vm-200-disk-0", 3},
+		     {"template", "it is a template"},
+		     {"windows", "type zfspool"}};
+	_cleanup_free_ char *variables = text_of("/usr/share/OVMF/OVMF_VARS_4M.ms.fd", true);
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		_cleanup_free_ char *path = str_printf(REAL_SAMPLES "/%s.conf", cases[i].file),
+				    *config = text_of(path, false);
+		struct world w = {.config = config, .variables = variables, .tpm = "AAAA"};
+		struct machine *m = plan(&w, &source_pve);
+		assert_true(cases[i].obstacle ? says(&m->obstacles, cases[i].obstacle) : m->obstacles.n == 0);
+		assert_int_equal(json_array_size(m->disks), cases[i].n_disks);
+		assert_non_null(strstr(source_text(json_array_get(m->disks, 0), "from"), cases[i].boots_from ?: ""));
+		assert_true(m->obstacles.n > 0 || (!says(&m->losses, "TPM") && !says(&m->losses, "efidisk")));
+		_cleanup_free_ char *back = takeover_config_back(&w.s, m, m->spec);
+		assert_string_equal(back, config);
+		source_clear(&w.s);
+	}
+}
+
+static void test_the_plan_names_firmware_that_does_not_come_along(void **state)
+{
+	_cleanup_free_ char *config = text_of(REAL_SAMPLES "/uefi.conf", false),
+			    *no_keys = text_of("/usr/share/OVMF/OVMF_VARS_4M.fd", true);
+	struct world w = {.config = config, .variables = "AAAA", .tpm = "AgEACgAJAAAACg=="};
+	struct machine *m = plan(&w, &source_pve);
+
+	assert_true(m->obstacles.n == 0 && !firmware_carry_any(m) && m->spec->uefi_vars[0] == '\0');
+	assert_true(says(&m->losses, "not in the format of OVMF") && says(&m->losses, "it is encrypted"));
+	w.variables = no_keys;
+	w.tpm = "AAAA";
+	assert_true(says(&plan(&w, &source_pve)->losses, "suspend BitLocker"));
+	w.tpm = NULL;
+	assert_true(says(&plan(&w, &source_pve)->obstacles, "vm-101-disk-0.raw: it has failed"));
+	w.tpm = "====";
+	plan(&w, &source_pve);
+	source_clear(&w.s);
+}
+
+static void test_settings_that_change_what_a_machine_is(void **state)
+{
+	struct world w = {.config = "scsi0: sda1:100/a.raw,ro=1,serial=ledger\n"};
+	struct machine *m = plan(&w, &source_pve);
+
+	assert_true(m->spec->disks[0]->readonly && says(&m->losses, "serial number"));
+	w.config = "arch: aarch64\n";
+	assert_true(says(&plan(&w, &source_pve)->obstacles, "x86"));
+	source_clear(&w.s);
+}
+
+static void test_a_name_that_is_a_number_would_shut_down_another_domain(void **state)
+{
+	struct world w = {.config = "<domain type='kvm'><name>other</name><memory>65536</memory></domain>"};
+
+	assert_true(says(&plan(&w, &source_libvirt)->obstacles, "ID of another domain"));
+	source_clear(&w.s);
+}
+
+static void test_a_source_cannot_fill_the_memory(void **state)
+{
+	_cleanup_free_ char *config = memset(mem_alloc(LIMIT_XLCFG_BYTES + 1), '#', LIMIT_XLCFG_BYTES);
+	struct buf resources = {0};
+
+	for (size_t i = 0; i <= LIMIT_TAKEOVER_BYTES / LIMIT_XLCFG_BYTES; i++)
+		buf_printf(&resources, "%c{\"type\":\"qemu\",\"vmid\":%zu}", i == 0 ? '[' : ',', i);
+	buf_printf(&resources, "]");
+	struct world w = {.config = config, .resources = buf_str(&resources)};
+	assert_int_equal(world_read(&w, &source_pve), -ENOTCONN);
+	assert_non_null(strstr(w.err.text, "more than"));
+	source_clear(&w.s);
+	buf_free(&resources);
+}
+
+static void test_records_and_domains_with_the_same_uuid(void **state)
+{
+	_cleanup_free_ char *config = text_of(REAL_SAMPLES "/linux.conf", false);
+	struct world w = {.config = config};
+	struct machine *m = plan(&w, &source_pve);
+	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
+	Gantry__Domain domain = GANTRY__DOMAIN__INIT, *domains[] = {&domain};
+
+	assert_int_equal(takeover_record_write(&w.s, &w.model, m), 0);
+	_cleanup_free_ char *record = w.written, *label = str_printf(TAKEOVER_RECORD_LABEL "=%s", m->record);
+	w.record = record;
+	spec.uuid = UUID;
+	spec.notes = TAKEOVER_NOTES;
+	spec.isolated = true;
+	domain.spec = &spec;
+	domain.labels = (char *[]){TAKEOVER_LABEL "=arriving", label};
+	domain.n_labels = 2;
+	w.cluster.domains = domains;
+	w.cluster.n_domains = 1;
+	assert_non_null(plan(&w, &source_pve)->old_uuid);
+
+	/* The domain of another takeover is not deleted as a leftover. */
+	domain.labels[1] = TAKEOVER_RECORD_LABEL "=other";
+	m = plan(&w, &source_pve);
+	assert_true(!m->old_uuid && says(&m->obstacles, "were changed"));
+
+	/* Machine 99 would replace the record of 100, whose domain was deleted. */
+	w.cluster.n_domains = 0;
+	w.resources = "[{\"type\":\"qemu\",\"vmid\":99,\"node\":\"a\"}]";
+	assert_true(says(&plan(&w, &source_pve)->obstacles, "100, which was taken over, has the same UUID"));
+	source_clear(&w.s);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_real_machines_of_proxmox),
+		cmocka_unit_test(test_the_plan_names_firmware_that_does_not_come_along),
+		cmocka_unit_test(test_settings_that_change_what_a_machine_is),
+		cmocka_unit_test(test_a_name_that_is_a_number_would_shut_down_another_domain),
+		cmocka_unit_test(test_a_source_cannot_fill_the_memory),
+		cmocka_unit_test(test_records_and_domains_with_the_same_uuid),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
