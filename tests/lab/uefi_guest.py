@@ -24,4 +24,7 @@ disk = ['{POOL}/{name},raw,xvda,rw']
     cluster.ctl("create", f"/run/{name}.cfg", "--host", "hostA", host="hostA")
     file = cluster.domain(name)["spec"]["uuid"] + ".uefi"
     wait_until("the firmware writes", lambda: VARIABLE in cluster.lab.store_path(file).read_bytes(), 60)
+    # It writes more of them until then, and a backup gives up if they keep changing.
+    console = cluster.lab.host_state("hostA") / "var-log-gantry" / f"console-{name}.log"
+    wait_until("the firmware has started its shell", lambda: b"Interactive Shell" in console.read_bytes(), 60)
     return file
