@@ -50,12 +50,12 @@ def cluster():
         cluster.put_file("hostA", "/run/web1.cfg", config)
         cluster.ctl("create", "/run/web1.cfg")
         cluster.put_file("hostA", "/run/plain.cfg", "name = 'plain'\ntype = 'hvm'\nmemory = 32\n")
-        cluster.lab.exec("hostA", ["mkdir", "-p", "/srv/backup"])
+        cluster.lab.exec("hostA", ["mkdir", "-p", "/run/backup"])
         for command in (
             "create /run/plain.cfg --no-start",
             "template create base --from plain",
             "device add gpu pci:10de:2204",
-            "repo add nas dir:/srv/backup --key-file /etc/gantry/nas.key",
+            "repo add nas dir:/run/backup --key-file /etc/gantry/nas.key",
             "backup create web1",
             "promise web1 --lose 1d --back-in 1h",
         ):
