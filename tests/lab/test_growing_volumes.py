@@ -4,6 +4,7 @@ The group is one of loop devices (lvm_stand_in.py); tests/lab/vm has the real on
 """
 
 import contextlib
+import fcntl
 import hashlib
 import os
 import subprocess
@@ -37,10 +38,14 @@ def pool_of_loop_devices(cluster, hosts, folder):
     try:
         yield folder
     finally:
-        for link in Path("/dev", name).glob("*"):
-            subprocess.run(["losetup", "-d", link.resolve()], check=False)
-            link.unlink()
-        Path("/dev", name).rmdir()
+        # An agent may still be deleting a volume. Its device number could then be another test's already.
+        with (folder / "lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            for link in Path("/dev", name).glob("*"):
+                subprocess.run(["losetup", "-d", link.resolve()], check=False)
+                link.unlink()
+            with contextlib.suppress(FileNotFoundError):  # no volume was ever created
+                Path("/dev", name).rmdir()
 
 
 @pytest.fixture(scope="module")
