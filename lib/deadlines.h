@@ -26,4 +26,16 @@
  * and its watchdog has reset it. agent/core/selffence.[ch] has a diagram and assertions. */
 #define DEADLINE_PROOF_BY_TIME_MS 45000
 
+/* A worker pings its member this often, and a member tells the others of its workers (docs/internals/workers.md). */
+#define DEADLINE_PING_MS 250
+/* A worker looks for another member when its own has been silent for this long. */
+#define DEADLINE_MEMBER_SILENT_MS 700
+/* A worker's lease lasts this long from the ping that earned it. It takes the place of DEADLINE_HEARD_MS. */
+#define DEADLINE_LEASE_MS DEADLINE_HEARD_MS
+/* A worker that no member has heard for this long is lost. */
+#define DEADLINE_WORKER_LOST_MS 5000
+/* A new leader gives workers this long to find a member of its quorum. */
+#define DEADLINE_WORKER_FINDS_MS 15000
+
+_Static_assert(DEADLINE_LEASE_MS <= DEADLINE_WORKER_LOST_MS, "a worker's lease must have ended when it is lost");
 _Static_assert(3 * DEADLINE_GOSSIP_MS < DEADLINE_HEARD_MS, "one lost gossip message must not look like a lost member");

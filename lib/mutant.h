@@ -63,6 +63,20 @@
 	X(rules_not_asked, "the planner ignores the placement rules")                                                  \
 	X(roll_forgotten, "a new leader does not continue the rolling maintenance")                                    \
 	X(given_up_speaks, "a host that was given up continues with its old log when it returns")                      \
+	X(lease_endless, "a worker's lease never ends")                                                                \
+	X(lease_from_answer, "a worker's lease begins when the answer arrives, not when its ping was sent")            \
+	X(lease_unechoed, "a member grants leases without having heard from the others")                               \
+	X(lease_without_leader, "a member grants leases that the leader has not heard of")                             \
+	X(lease_without_log, "a worker's lease is valid before it has applied what was committed")                     \
+	X(lost_worker_obeys, "a worker that is lost or being fenced gives its agent goals")                            \
+	X(worker_stays, "a worker keeps waiting for a member that is silent or has no quorum")                         \
+	X(worker_never_lost, "a worker that no member hears stays online")                                             \
+	X(workers_not_awaited, "a new leader gives the workers no time to find a member")                              \
+	X(worker_restart_fenced, "a worker is fenced while its clusterd restarts")                                     \
+	X(worker_keeps_past, "a worker continues with a state that contains entries which the cluster has lost")       \
+	X(dead_worker_returns, "a worker that was switched off is online again because of an earlier ping")            \
+	X(demoted_in_one_step, "a demoted host deletes its log before the others know that it has no vote")            \
+	X(demoted_at_any_time, "a host's vote is taken although the other voters have no quorum")                      \
 	X(copy_old_starts, "a domain starts from an old copy of its volume")                                           \
 	X(copy_sides_stay, "a domain that starts on the other host still writes to the first one's copy")              \
 	X(migrates_to_old_copy, "a migration continues although the copy at its destination is old")                   \

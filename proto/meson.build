@@ -1,6 +1,7 @@
 protoc_c = find_program('protoc-c')
 proto_generated = []
-foreach name : ['domain', 'image', 'model', 'audit', 'backup', 'clog', 'usage', 'agent', 'ctl', 'migration', 'replica']
+foreach name : ['domain', 'image', 'model', 'audit', 'backup', 'clog', 'worker', 'usage', 'agent', 'ctl', 'migration',
+    'replica']
   # Generated names keep the folder: #include "proto/model.pb-c.h".
   proto_generated += custom_target(name + '-pb',
     input : name + '.proto',

@@ -25,7 +25,8 @@ clusterd_core_sources = files(
   'model/domains/model_edit.c', 'model/domains/model_ha.c', 'model/domains/model_resources.c',
   'model/domains/model_rules.c', 'model/domains/placement.c',
   'model/hosts/cpu_baseline.c', 'model/hosts/host_mode.c', 'model/hosts/host_use.c', 'model/hosts/model_disk_fence.c',
-  'model/hosts/model_host_remove.c', 'model/hosts/model_hosts.c', 'model/hosts/model_roll.c',
+  'model/hosts/model_host_remove.c', 'model/hosts/model_host_role.c', 'model/hosts/model_hosts.c',
+  'model/hosts/model_roll.c',
   'model/images/model_firmware.c', 'model/images/model_restore.c', 'model/images/model_save.c',
   'model/images/model_snapshot.c', 'model/images/saved_images.c',
   'model/migrations/migration_check.c', 'model/migrations/model_migrate.c', 'model/migrations/model_migrate_disks.c',
@@ -52,7 +53,8 @@ clusterd_core_sources = files(
   # member
   'member/node.c', 'member/node_agent.c', 'member/node_audit.c', 'member/node_choose.c', 'member/node_lead.c',
   'member/node_level.c', 'member/node_place.c', 'member/node_propose.c', 'member/node_recover.c', 'member/node_ring.c',
-  'member/node_text.c', 'member/node_tie.c', 'member/proposals.c',
+  'member/node_roster.c', 'member/node_serve.c', 'member/node_snapshot.c', 'member/node_text.c', 'member/node_tie.c',
+  'member/node_worker.c', 'member/proposals.c',
 )
 lib_clusterd_core = static_library('clusterd_core', clusterd_core_sources,
   include_directories : root_inc, dependencies : [dep_base, dep_cluster, dep_spec_rules, dep_m])

@@ -242,6 +242,8 @@ static void act(void *data, const struct node_action *a)
 	case NODE_ACTION_NOTE:
 		note(a->u.note.level, a->u.note.text);
 		break;
+	default:
+		break;
 	}
 }
 

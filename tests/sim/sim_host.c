@@ -207,7 +207,7 @@ static void act(void *data, const struct node_action *a)
 	case NODE_ACTION_CHANGED:
 		check_goals(s, h);
 		break;
-	case NODE_ACTION_SOFT:
+	default:
 		break;
 	}
 }

@@ -207,6 +207,10 @@ void clog_step(struct clog *clog, const struct clog_event *event, const struct c
 void clog_get_status(const struct clog *clog, struct clog_status *ret);
 /* Returns the epoch of the quorum that includes this member, or 0. */
 uint64_t clog_normal_epoch(const struct clog *clog);
+/* Returns the entry, which may not be committed yet, or NULL if the log does not have it. Valid until the next step. */
+const Gantry__LogEntry *clog_entry_at(const struct clog *clog, uint64_t index);
+/* Returns the epoch of the entry or of the snapshot that ends with it; 0: unknown. */
+uint64_t clog_epoch_at(const struct clog *clog, uint64_t index);
 /* Sets the newest feature level that this program supports (cluster/feature_level.h). Each message contains it. */
 void clog_set_level(struct clog *clog, uint32_t level);
 /* Returns the level that a member last sent in this view; 0: none yet, or not a member. */

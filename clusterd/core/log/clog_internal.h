@@ -229,7 +229,6 @@ struct clog_peer *clog__peer(struct clog *c, uint32_t node);
 /* ---- clog_log.c */
 uint64_t clog__last_index(const struct clog *c);
 uint64_t clog__last_epoch(const struct clog *c);
-uint64_t clog__epoch_at(const struct clog *c, uint64_t index); /* 0: unknown */
 struct clog_entry *clog__entry(const struct clog *c, uint64_t index);
 /* Appends to memory and takes ownership of the entry. */
 void clog__log_append(struct clog *c, struct clog_entry entry);

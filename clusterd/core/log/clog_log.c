@@ -17,7 +17,7 @@ struct clog_entry *clog__entry(const struct clog *c, uint64_t index)
 	return &c->log[index - c->first_index];
 }
 
-uint64_t clog__epoch_at(const struct clog *c, uint64_t index)
+uint64_t clog_epoch_at(const struct clog *c, uint64_t index)
 {
 	const struct clog_entry *entry = clog__entry(c, index);
 
@@ -26,9 +26,16 @@ uint64_t clog__epoch_at(const struct clog *c, uint64_t index)
 	return index == c->snapshot_index ? c->snapshot_epoch : 0;
 }
 
+const Gantry__LogEntry *clog_entry_at(const struct clog *c, uint64_t index)
+{
+	const struct clog_entry *entry = clog__entry(c, index);
+
+	return entry ? entry->e : NULL;
+}
+
 uint64_t clog__last_epoch(const struct clog *c)
 {
-	return clog__epoch_at(c, clog__last_index(c));
+	return clog_epoch_at(c, clog__last_index(c));
 }
 
 Gantry__LogEntry *clog__entry_new(uint64_t index, uint64_t epoch, const uint8_t *command, size_t len)
@@ -70,7 +77,7 @@ const struct clog_voters *clog__old_voters(const struct clog *c)
 	const struct clog_voters *now = clog__voters(c);
 
 	if (c->n_voters < 2 || now->index <= c->commit || !now[-1].n ||
-	    clog__epoch_at(c, now->index) != clog__epoch_at(c, now->index - 1))
+	    clog_epoch_at(c, now->index) != clog_epoch_at(c, now->index - 1))
 		return NULL;
 	return &now[-1];
 }
@@ -151,7 +158,7 @@ void clog__log_compact(struct clog *c, uint64_t snapshot_index)
 
 	if (snapshot_index <= c->snapshot_index || snapshot_index > c->applied)
 		return;
-	c->snapshot_epoch = clog__epoch_at(c, snapshot_index);
+	c->snapshot_epoch = clog_epoch_at(c, snapshot_index);
 	c->snapshot_index = snapshot_index;
 	keep_from = snapshot_index > c->kept ? snapshot_index - c->kept + 1 : 1;
 	if (keep_from <= c->first_index)

@@ -14,7 +14,7 @@ struct sched_plan;
 
 enum manager_event_type {
 	MANAGER_EVENT_MODEL,   /* a command changed the model */
-	MANAGER_EVENT_MEMBERS, /* the node ids in the quorate view, synced or not */
+	MANAGER_EVENT_MEMBERS, /* the node ids in the quorate view, synced or not, and the workers that they hear */
 	MANAGER_EVENT_FENCED,  /* a fence run ended */
 	MANAGER_EVENT_TICK,    /* at least once a second */
 	MANAGER_EVENT_REFUSED, /* a proposed command was refused or dropped: decide again */
@@ -32,7 +32,8 @@ struct manager_event {
 	int32_t zone_s;	  /* local time minus UTC */
 	uint64_t epoch;	  /* in which this node is the leader */
 	union {
-		/* nodes: whose corosync is in the ring, even if clusterd does not run there (none: the members). */
+		/* nodes: whose corosync is in the ring, even if clusterd does not run there (none: the members), and
+		 * the workers that are heard or awaited. */
 		struct {
 			const uint32_t *members;
 			size_t n_members;

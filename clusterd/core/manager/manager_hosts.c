@@ -131,8 +131,15 @@ static bool hold_storm(struct manager *mgr, const struct model *m, const Gantry_
 	return true;
 }
 
+static const char *how_lost(const Gantry__Host *h)
+{
+	return h->worker ? "no member hears it" : "it left the membership";
+}
+
 static void decide_lost(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
+	char reason[80];
+
 	/* The host is empty: no proof is needed, and fencing a booting host does not help. */
 	if (model_roll_boots(m, h) || manager__is_away(m, h))
 		return;
@@ -148,7 +155,8 @@ static void decide_lost(struct manager *mgr, const struct model *m, const Gantry
 	}
 	if (manager__is_off(m) || hold_storm(mgr, m, h))
 		return;
-	manager__propose_host(mgr, h, HOST(FENCING), "it left the membership; a proof of death is sought", "");
+	snprintf(reason, sizeof(reason), "%s; a proof of death is sought", how_lost(h));
+	manager__propose_host(mgr, h, HOST(FENCING), reason, "");
 }
 
 static void decide_fencing(struct manager *mgr, const struct model *m, const Gantry__Host *h, bool back)
@@ -206,6 +214,10 @@ static void decide_absent(struct manager *mgr, const Gantry__Host *h)
 		manager__note(mgr, WARNING, "host", h->name, "corosync-stopped",
 			      "its corosync has ended: its domains keep running. If it does not return within 20 "
 			      "seconds, the host ends its HA domains, and is fenced");
+	else if (h->worker)
+		manager__note(mgr, WARNING, "host", h->name, "worker-awaited",
+			      "no member hears it: its clusterd may be restarting, or looking for a member. It gets "
+			      "nothing new, and is lost if it does not come soon");
 	else if (headless)
 		manager__note(mgr, ERROR, "host", h->name, "clusterd-gone",
 			      "its clusterd does not run, although its corosync does: its domains keep running, "
@@ -229,6 +241,14 @@ static bool may_be_booting(const struct manager *mgr, const Gantry__Host *h)
 	return mgr->now_ms < mgr->patience_until_ms && !manager__contains(mgr->seen, mgr->n_seen, h->node_id);
 }
 
+static void propose_lost(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+{
+	char reason[80];
+
+	snprintf(reason, sizeof(reason), "%s%s", how_lost(h), nobody_needs(m, h) ? ", empty: it is not fenced" : "");
+	manager__propose_host(mgr, h, HOST(LOST), reason, "");
+}
+
 static void decide_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	bool member = manager__contains(mgr->members, mgr->n_members, h->node_id);
@@ -239,10 +259,7 @@ static void decide_host(struct manager *mgr, const struct model *m, const Gantry
 		if (model_is_asleep(h))
 			manager__fall_asleep(mgr, m, h);
 		else if (!manager__is_alive(mgr, h) && !may_be_booting(mgr, h))
-			manager__propose_host(mgr, h, HOST(LOST),
-					      nobody_needs(m, h) ? "it left the membership, empty: it is not fenced"
-								 : "it left the membership",
-					      "");
+			propose_lost(mgr, m, h);
 		else if (!member)
 			decide_absent(mgr, h);
 		break;

@@ -10,8 +10,6 @@
 
 #include "lib/deadlines.h"
 
-#define LEADER_SNAPSHOT_FACTOR 4 /* see is_snapshot_turn() */
-
 /* ---- messages and notes --------------------------------------------------------- */
 
 void node__act(struct node *n, const struct node_action *action)
@@ -115,132 +113,18 @@ static void queued_free(struct node_queued *q)
 
 /* ---- the log's actions ------------------------------------------------------------ */
 
-static bool is_snapshot_due(const struct node *n)
-{
-	return !n->stopped && !n->snapshot_running &&
-	       n->model.state->applied_index >= n->snapshot_index + n->snapshot_every;
-}
-
-/* A snapshot occupies a member's loop and disk, so it waits for a tick without commands. If none comes, the followers
- * take turns, while the others form the quorum. Every command needs the leader, so that one waits longer. */
-static bool is_snapshot_turn(const struct node *n)
-{
-	uint64_t applied = n->model.state->applied_index;
-	struct clog_status st;
-	size_t rank = 0;
-
-	clog_get_status(n->clog, &st);
-	if (st.leader == n->node_id)
-		return applied >= n->snapshot_index + LEADER_SNAPSHOT_FACTOR * n->snapshot_every;
-	for (size_t i = 0; i < st.n_members; i++)
-		rank += st.members[i] < n->node_id;
-	return applied % n->snapshot_every == n->snapshot_every * (rank + 1) / (st.n_members + 2);
-}
-
-static void take_snapshot(struct node *n)
-{
-	const Gantry__ClusterModel *s = n->model.state;
-	struct node_action a = {.type = NODE_ACTION_SNAPSHOT};
-	struct buf data = {0};
-
-	node__look_at_state(n);
-	model_snapshot(&n->model, &data);
-	n->snapshot_running = true;
-	n->snapshot_index = s->applied_index;
-	a.u.snapshot.index = s->applied_index;
-	a.u.snapshot.epoch = s->applied_epoch;
-	a.u.snapshot.data = data.data;
-	a.u.snapshot.len = data.len;
-	a.u.snapshot.voters = s->voters;
-	a.u.snapshot.n_voters = s->n_voters;
-	node__act(n, &a);
-	buf_free(&data);
-}
-
-static void report_applied(struct node *n, const struct clog_action *c, const Gantry__CommandResult *result)
-{
-	struct node_action a = {.type = NODE_ACTION_APPLIED};
-
-	a.u.applied.index = c->u.commit.index;
-	a.u.applied.epoch = c->u.commit.epoch;
-	a.u.applied.command = c->u.commit.command;
-	a.u.applied.len = c->u.commit.len;
-	a.u.applied.result = result;
-	node__act(n, &a);
-}
-
 static void act_commit(struct node *n, const struct clog_action *a)
 {
-	uint64_t epoch = n->model.state->applied_epoch;
-	Gantry__CommandResult *result = NULL;
-	struct err err = {0};
-	int rc;
+	Gantry__CommandResult *result =
+		node__apply(n, a->u.commit.index, a->u.commit.epoch, a->u.commit.command, a->u.commit.len);
 
-	if (n->stopped)
+	if (!result)
 		return;
-	rc = model_apply(&n->model, a->u.commit.index, a->u.commit.epoch, a->u.commit.command, a->u.commit.len, &result,
-			 &err);
-	if (rc < 0) {
-		char why[ERR_TEXT_MAX + 160];
-
-		snprintf(why, sizeof(why), "command %" PRIu64 " of the log cannot be applied: %s", a->u.commit.index,
-			 err.text[0] ? err.text : strerror(-rc));
-		node_stop(n, why);
-		return;
-	}
-	n->model_changed = true;
-	report_applied(n, a, result);
-	if (a->u.commit.own)
+	node__serve_applied(n);
+	if (a->u.commit.own && !node__serve_answer(n, a->u.commit.cookie, result, 0))
 		node__committed(n, a->u.commit.cookie, result);
 	gantry__command_result__free_unpacked(result, NULL);
-	node__audit_applied(n, epoch != n->model.state->applied_epoch);
-	n->applied_since_tick = true;
-	if (is_snapshot_due(n) && is_snapshot_turn(n))
-		take_snapshot(n);
-}
-
-static void act_install(struct node *n, const struct clog_action *a)
-{
-	struct node_action notice = {.type = NODE_ACTION_APPLIED};
-	struct err err = {0};
-	int rc;
-
-	if (n->stopped)
-		return;
-	rc = model_install(&n->model, a->u.install.data, a->u.install.len, &err);
-	if (rc < 0) {
-		char why[ERR_TEXT_MAX + 64];
-
-		snprintf(why, sizeof(why), "the cluster's state cannot be read: %s",
-			 err.text[0] ? err.text : strerror(-rc));
-		node_stop(n, why);
-		return;
-	}
-	node__note(n, NODE_NOTICE, "the cluster's state as of command %" PRIu64 " was taken over", a->u.install.index);
-	node__look_at_state(n);
-	n->snapshot_index = a->u.install.index;
-	n->model_changed = true;
-	notice.u.applied.index = a->u.install.index;
-	notice.u.applied.epoch = a->u.install.epoch;
-	notice.u.applied.installed = true;
-	node__act(n, &notice);
-}
-
-static void act_need_snapshot(struct node *n)
-{
-	const Gantry__ClusterModel *s = n->model.state;
-	struct buf data = {0};
-	struct clog_event event = {.type = CLOG_EVENT_SNAPSHOT};
-
-	if (n->stopped)
-		return;
-	model_snapshot(&n->model, &data);
-	event.u.snapshot.index = s->applied_index;
-	event.u.snapshot.epoch = s->applied_epoch;
-	event.u.snapshot.data = data.data;
-	event.u.snapshot.len = data.len;
-	node__clog(n, &event);
-	buf_free(&data);
+	node__snapshot_applied(n);
 }
 
 static void act_send(struct node *n, const struct clog_action *a)
@@ -259,21 +143,14 @@ static void act_send(struct node *n, const struct clog_action *a)
 
 static void act_soft(struct node *n, const struct clog_action *a)
 {
-	struct node_action soft = {.type = NODE_ACTION_SOFT};
-
-	if (a->u.soft.kind == NODE_SOFT_KIND_AUDIT) {
+	if (a->u.soft.kind == NODE_SOFT_KIND_AUDIT)
 		node__audit_heard(n, a->u.soft.sender, a->u.soft.data, a->u.soft.len);
-		return;
-	}
-	if (a->u.soft.kind == NODE_SOFT_KIND_COROSYNC_ENDED) {
+	else if (a->u.soft.kind == NODE_SOFT_KIND_COROSYNC_ENDED)
 		node__corosync_ended(n, a->u.soft.sender);
-		return;
-	}
-	soft.u.soft.sender = a->u.soft.sender;
-	soft.u.soft.kind = a->u.soft.kind;
-	soft.u.soft.data = a->u.soft.data;
-	soft.u.soft.len = a->u.soft.len;
-	node__act(n, &soft);
+	else if (a->u.soft.kind == NODE_SOFT_KIND_ROSTER)
+		node__roster_heard(n, a->u.soft.sender, a->u.soft.data, a->u.soft.len);
+	else
+		node__gossip_heard(n, a->u.soft.sender, a->u.soft.kind, a->u.soft.data, a->u.soft.len);
 }
 
 static void act_phase(struct node *n, const struct clog_action *a)
@@ -304,13 +181,14 @@ static void act(struct node *n, const struct clog_action *a)
 		act_commit(n, a);
 		break;
 	case CLOG_ACTION_DROPPED:
-		node__dropped(n, a->u.dropped.cookie, a->u.dropped.rc);
+		if (!node__serve_answer(n, a->u.dropped.cookie, NULL, a->u.dropped.rc))
+			node__dropped(n, a->u.dropped.cookie, a->u.dropped.rc);
 		break;
 	case CLOG_ACTION_NEED_SNAPSHOT:
-		act_need_snapshot(n);
+		node__give_snapshot(n);
 		break;
 	case CLOG_ACTION_INSTALL:
-		act_install(n, a);
+		node__install(n, a->u.install.data, a->u.install.len);
 		break;
 	case CLOG_ACTION_PHASE:
 		act_phase(n, a);
@@ -357,14 +235,17 @@ static void note_phase(struct node *n)
 static void follow_model(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
+	const Gantry__Host *own = model_host(&n->model, n->host);
 
 	if (!node_is_current(n))
 		return;
+	if (own && (bool)own->worker != node_is_worker(n))
+		node__change_role(n);
 	if (n->forgetful) {
 		node__remember(n);
 		node__note(n, NODE_NOTICE, "the log was taken over from the other hosts");
 	}
-	if (s->n_hosts && !model_host(&n->model, n->host)) {
+	if (s->n_hosts && !own) {
 		const Gantry__Host *known = model_host_by_node(&n->model, n->node_id);
 		char why[600];
 
@@ -395,15 +276,16 @@ static void follow(struct node *n)
 	if (!model && !membership)
 		return;
 	follow_model(n);
-	if (membership) {
+	if (membership && !n->worker) {
 		node__tie_membership(n);
 		node__lead_membership(n);
+	}
+	if (membership)
 		node__agent_membership(n);
-	}
-	if (model) {
+	if (model && !n->worker)
 		node__lead_model(n);
+	if (model)
 		node__agent_model(n);
-	}
 	node__act(n, &changed);
 }
 
@@ -488,30 +370,23 @@ static void on_disk_done(struct node *n, const struct node_event *e)
 	node__clog(n, &event);
 }
 
-static void on_snapshot_done(struct node *n, uint64_t index, int rc)
-{
-	struct clog_event event = {.type = CLOG_EVENT_COMPACT, .u.compact.index = index};
-
-	n->snapshot_running = false;
-	if (rc == 0)
-		node__clog(n, &event);
-	else
-		node__note(n, NODE_WARNING, "the snapshot at %" PRIu64 " was not stored: %s", index, strerror(-rc));
-}
-
 static void on_tick(struct node *n)
 {
 	n->review_wanted = n->review_wanted || node__proposals_wait(n);
 	node__clog(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
 	if (node_is_current(n))
 		n->current_wall_ms = n->wall_ms;
-	if (n->clog && !n->applied_since_tick && is_snapshot_due(n))
-		take_snapshot(n);
-	n->applied_since_tick = false;
+	node__snapshot_tick(n);
 	node__place_tick(n);
-	node__recover_tick(n);
-	node__tie_tick(n);
-	node__lead_tick(n);
+	if (n->worker) {
+		node__worker_tick(n);
+	} else {
+		node__recover_tick(n);
+		node__tie_tick(n);
+		node__lead_tick(n);
+		node__roster_tick(n);
+		node__serve_tick(n);
+	}
 	node__agent_tick(n);
 }
 
@@ -553,18 +428,41 @@ static void on_group(struct node *n, const struct node_event *e)
 		n->tie.corosync.device_configured = e->u.votequorum.device_configured;
 		n->tie.corosync.device_votes = e->u.votequorum.device_votes;
 		break;
-	case NODE_EVENT_SOFT:
-		if (n->stopped)
-			break;
-		event.type = CLOG_EVENT_SOFT;
-		event.u.soft.kind = e->u.soft.kind;
-		event.u.soft.data = e->u.soft.data;
-		event.u.soft.len = e->u.soft.len;
-		node__clog(n, &event);
-		break;
 	default:
 		break;
 	}
+}
+
+static void on_soft(struct node *n, const struct node_event *e)
+{
+	struct clog_event event = {.type = CLOG_EVENT_SOFT,
+				   .u.soft = {.kind = e->u.soft.kind, .data = e->u.soft.data, .len = e->u.soft.len}};
+
+	if (n->stopped)
+		return;
+	if (n->worker)
+		node__worker_gossip(n, e->u.soft.kind, e->u.soft.data, e->u.soft.len);
+	else if (e->u.soft.to)
+		node__serve_gossip(n, e->u.soft.to, e->u.soft.sender, e->u.soft.kind, e->u.soft.data, e->u.soft.len);
+	else
+		node__clog(n, &event);
+}
+
+static void on_worker_message(struct node *n, const struct node_event *e)
+{
+	Gantry__WorkerMessage *m = gantry__worker_message__unpack(NULL, e->u.message.len, e->u.message.data);
+	bool pumping = n->pumping;
+
+	if (!m)
+		return;
+	/* As with the log's actions, what callbacks ask for meanwhile is done afterwards. */
+	n->pumping = true;
+	if (n->worker)
+		node__worker_message(n, e->u.message.sender, m);
+	else
+		node__serve_message(n, e->u.message.sender, m);
+	n->pumping = pumping;
+	gantry__worker_message__free_unpacked(m, NULL);
 }
 
 void node_step(struct node *n, const struct node_event *e)
@@ -589,7 +487,7 @@ void node_step(struct node *n, const struct node_event *e)
 		node__lead_loads(n, &e->u.loads);
 		break;
 	case NODE_EVENT_SNAPSHOT_DONE:
-		on_snapshot_done(n, e->u.snapshot_done.index, e->u.snapshot_done.rc);
+		node__snapshot_done(n, e->u.snapshot_done.index, e->u.snapshot_done.rc);
 		break;
 	case NODE_EVENT_PROPOSE:
 		node__propose(n, BY_USER | BY_HOST, e->u.propose.command, e->u.propose.patient, e->u.propose.cb,
@@ -607,13 +505,30 @@ void node_step(struct node *n, const struct node_event *e)
 		break;
 	case NODE_EVENT_ANSWER:
 		node__recover_answered(n, e->u.answer.node_id, e->u.answer.rc);
-		node__place_answered(n, e->u.answer.node_id, e->u.answer.rc, e->u.answer.out, e->u.answer.text);
+		node__place_answered(n, e);
 		break;
 	case NODE_EVENT_RECOVER:
 		node__recover(n, e->u.recover.hosts, e->u.recover.n, e->u.recover.cb, e->u.recover.data);
 		break;
+	case NODE_EVENT_SOFT:
+		on_soft(n, e);
+		break;
+	case NODE_EVENT_WORKER_LINK:
+		if (n->worker)
+			node__worker_link(n, e->u.link.node_id, e->u.link.up);
+		else
+			node__serve_link(n, e->u.link.node_id, e->u.link.up, e->u.link.closed);
+		break;
+	case NODE_EVENT_WORKER_MESSAGE:
+		on_worker_message(n, e);
+		break;
+	case NODE_EVENT_LISTEN:
+		if (n->worker)
+			node__worker_listen(n);
+		break;
 	default:
-		on_group(n, e);
+		if (!n->worker)
+			on_group(n, e);
 		break;
 	}
 	pump(n);
@@ -668,6 +583,9 @@ void node_free(struct node *n)
 		queued_free(dequeue(n));
 	node__lead_free(n);
 	node__agent_free(n);
+	node__worker_free(n);
+	node__serve_free(n);
+	node__roster_free(n);
 	proposals_free(&n->proposals);
 	clog_free(n->clog);
 	model_free(&n->model);
@@ -720,12 +638,16 @@ void node_log_status(const struct node *n, struct clog_status *ret)
 	*ret = (struct clog_status){.text = "waits for corosync"};
 	if (n->clog)
 		clog_get_status(n->clog, ret);
+	else if (n->worker)
+		node__worker_status(n, ret);
 }
 
 bool node_is_current(const struct node *n)
 {
 	uint64_t epoch = n->stopped || !n->clog ? 0 : clog_normal_epoch(n->clog);
 
+	if (n->worker)
+		return node__worker_has_lease(n);
 	return epoch && n->model.state->applied_epoch == epoch;
 }
 
@@ -734,8 +656,8 @@ bool node_is_quorate(const struct node *n)
 	struct clog_status st;
 	size_t votes = 0;
 
-	if (!node_is_current(n))
-		return false;
+	if (!node_is_current(n) || n->worker)
+		return node_is_current(n);
 	clog_get_status(n->clog, &st);
 	for (size_t i = 0; i < st.n_voters; i++) {
 		bool fresh = st.voters[i] == n->node_id;

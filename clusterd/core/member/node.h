@@ -7,6 +7,9 @@
  * Ownership: an action's pointers are valid during the call of act(). act() may call node_step() again; that event is
  * processed after the present one. The caller owns an event's pointers unless stated otherwise.
  *
+ * A *worker* is a node without corosync and without a log (node_begin_worker()). It gets the committed entries from any
+ * member, applies them to a model of its own, and proposes through that member (docs/internals/workers.md).
+ *
  * A member *steps out* (STOPPED) when it must not decide any more: its disk failed, its state differs from that of the
  * others, its program is too old, or it was removed. It leaves the group and its agent, whose domains continue, and
  * still answers queries. */
@@ -29,6 +32,11 @@
 /* Kinds of ClogSoft that the node handles itself; all others are NODE_ACTION_SOFT. */
 #define NODE_SOFT_KIND_AUDIT 2
 #define NODE_SOFT_KIND_COROSYNC_ENDED 3 /* about the sender; only over direct connections */
+#define NODE_SOFT_KIND_ROSTER 16
+/* A NODE_ACTION_SOFT without data, on a member: this worker has begun to listen, and needs the gossip that it missed.
+ */
+#define NODE_SOFT_KIND_LISTENS 17
+#define NODE_LISTEN_MS 60000
 
 struct node;
 
@@ -51,6 +59,10 @@ enum node_event_type {
 	NODE_EVENT_LOADS,   /* the loads of all hosts, every DEADLINE_LOADS_MS */
 	NODE_EVENT_ANSWER,  /* to NODE_ACTION_ASK, exactly one each, within 3 s */
 	NODE_EVENT_RECOVER, /* an administrator gives hosts up, so that the others continue without a quorum */
+	/* The connections between workers and members: at most one to each node. Messages keep their order. */
+	NODE_EVENT_WORKER_LINK, /* one began or ended, or NODE_ACTION_WORKER_CONNECT failed */
+	NODE_EVENT_WORKER_MESSAGE,
+	NODE_EVENT_LISTEN, /* a worker wants the other hosts' gossip for the next NODE_LISTEN_MS */
 };
 
 struct node_event {
@@ -90,6 +102,7 @@ struct node_event {
 		struct {
 			uint32_t node_id;
 			bool up;
+			bool closed; /* WORKER_LINK: the other side's process or kernel ended it, not a timeout */
 		} link;
 		struct {
 			uint64_t serial;
@@ -108,10 +121,12 @@ struct node_event {
 			proposal_cb cb;
 			void *data;
 		} propose;
+		/* to: only for this worker, as the gossip of `sender`; 0: this host's gossip, for all. */
 		struct {
 			uint32_t kind;
 			const uint8_t *data;
 			size_t len;
+			uint32_t to, sender;
 		} soft;
 		struct {
 			bool connected;
@@ -128,11 +143,11 @@ struct node_event {
 		} fenced;
 		struct planner_loads loads;
 		/* rc < 0: no answer. out: this host is no longer in the cluster; text: the reason, and how to
-		 * rejoin. */
+		 * rejoin. worker: it was demoted. */
 		struct {
 			uint32_t node_id;
 			int rc;
-			bool out;
+			bool out, worker;
 			const char *text;
 		} answer;
 		/* hosts must name every missing host. cb: called exactly once, unless the node is freed before. */
@@ -163,6 +178,12 @@ enum node_action_type {
 	NODE_ACTION_CHANGED, /* the model or the membership has changed */
 	NODE_ACTION_STOPPED, /* leave the group and the agent until the process restarts */
 	NODE_ACTION_NOTE,    /* for the journal */
+	NODE_ACTION_WORKER_CONNECT, /* a worker connects to the member u.connect. NODE_EVENT_WORKER_LINK follows */
+	NODE_ACTION_WORKER_CLOSE,   /* end or give up the connection to u.send.to. No event follows */
+	NODE_ACTION_WORKER_SEND,    /* u.send; nothing happens without a connection */
+	/* This host has the other role now (once). Outside of this step: end the node, delete the log, and begin anew
+	 * with node_begin_worker() or node_begin(). The node continues until then. */
+	NODE_ACTION_ROLE,
 };
 
 enum node_level { NODE_ERROR, NODE_WARNING, NODE_NOTICE, NODE_INFO, NODE_DEBUG };
@@ -199,6 +220,10 @@ struct node_action {
 			size_t len;
 			bool *done; /* set to true */
 		} random;
+		const Gantry__Host *connect;
+		struct {
+			bool worker;
+		} role;
 		const Gantry__AgentGoals *goals;
 		struct {
 			bool quorate;
@@ -247,6 +272,10 @@ int node_install(struct node *n, const uint8_t *snapshot, size_t len, struct err
 /* Starts the log. Takes ownership of disk->entries and disk->voters. forgetful: the log was lost and must not take part
  * in decisions before it has been copied from the others. */
 void node_begin(struct node *n, uint32_t node_id, struct clog_disk_state *disk, bool forgetful, uint64_t now_ms);
+/* Starts as a worker, instead of node_begin(). members: node id, name and address of those that it tries until it has
+ * the cluster's state; copied. It needs no disk, and ignores the events of corosync. */
+void node_begin_worker(struct node *n, uint32_t node_id, Gantry__Host *const *members, size_t n_members,
+		       uint64_t now_ms);
 void node_step(struct node *n, const struct node_event *event);
 /* Steps out permanently, as after a fault. */
 void node_stop(struct node *n, const char *why);
@@ -267,7 +296,11 @@ bool node_goals_are_right(const struct node *n);
 /* The same for what the manager keeps between its steps; true unless this node leads. */
 bool node_manager_is_right(const struct node *n);
 bool node_has_log(const struct node *n);
-/* Returns zeros (phase IDLE) before the start. */
+bool node_is_worker(const struct node *n);
+/* Returns the node id of the member that this worker follows; 0: none. */
+uint32_t node_member(const struct node *n);
+/* Returns zeros (phase IDLE) before the start. A worker returns what its member last said, and NORMAL while it has a
+ * lease. Workers are never among the members. */
 void node_log_status(const struct node *n, struct clog_status *ret);
 /* Returns whether this node is in the quorum and has applied everything committed before this epoch, so that the
  * model's goals and owners are current. */
@@ -277,6 +310,8 @@ bool node_is_current(const struct node *n);
 bool node_is_quorate(const struct node *n);
 /* Returns true if this host knows that the asking host is out of the cluster, and appends the reason to why. */
 bool node_place_of(const struct node *n, const Gantry__CtlPlaceAsk *ask, struct buf *why);
+/* Returns true if this host knows that the asking host is a worker. */
+bool node_demoted(const struct node *n, const Gantry__CtlPlaceAsk *ask);
 /* Returns the time up to which this host knows the cluster's state (wall clock, ms). */
 uint64_t node_current_until(const struct node *n);
 bool node_agent_reports(const struct node *n);

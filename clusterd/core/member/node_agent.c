@@ -145,13 +145,25 @@ static void evaluate(struct node *n)
 
 /* ---- goals and heartbeats ------------------------------------------------------ */
 
+/* A worker may return just when its leader records a proof of its death, and must not start anything then. */
+static bool may_send_goals(const struct node *n)
+{
+	const Gantry__Host *own = model_host(&n->model, n->host);
+
+	if (!n->agent.connected || !own)
+		return false;
+	return !n->worker || MUTANT(lost_worker_obeys) ||
+	       (own->state != GANTRY__HOST_STATE__HOST_STATE_LOST &&
+		own->state != GANTRY__HOST_STATE__HOST_STATE_FENCING);
+}
+
 static void send_goals(struct node *n)
 {
 	struct node_action action = {.type = NODE_ACTION_GOALS};
 	struct node_agent *a = &n->agent;
 	Gantry__AgentGoals *goals;
 
-	if (!a->connected || (!node_is_current(n) && !MUTANT(old_goals_obeyed)) || !model_host(&n->model, n->host))
+	if (!may_send_goals(n) || (!node_is_current(n) && !MUTANT(old_goals_obeyed)))
 		return;
 	if (!goals_sent_changed(&a->goals_sent, &n->model, n->host))
 		return;
@@ -166,7 +178,7 @@ static void send_goals(struct node *n)
 
 bool node_goals_are_right(const struct node *n)
 {
-	return !n->agent.connected || !node_is_current(n) || !model_host(&n->model, n->host) ||
+	return !may_send_goals(n) || !node_is_current(n) ||
 	       goals_sent_are_right(&n->agent.goals_sent, &n->model, n->host);
 }
 

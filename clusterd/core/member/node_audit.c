@@ -2,7 +2,7 @@
  * state as of that entry: of the whole state every audit_every commands, at an EpochStart only of the owners, so that a
  * new leader need not wait for it. A member whose hash differs from that of a quorum has a fault (a bug, bad memory)
  * and steps out before it decides anything else. If no hash has a quorum, nobody knows which one is right, and all step
- * out. */
+ * out. A worker compares its hash with its member's, and fetches the state again if they differ (node_worker.c). */
 #include "clusterd/core/member/node_internal.h"
 
 #include <inttypes.h>
@@ -193,6 +193,21 @@ static void compare(struct node *n, const struct node_audit_claim *claim)
 	node_stop(n, why);
 }
 
+uint64_t node__audit_newest(const struct node *n, uint64_t *ret_index)
+{
+	size_t i = (n->audit.next_own + NODE_AUDITS_KEPT - 1) % NODE_AUDITS_KEPT;
+
+	*ret_index = n->audit.own[i].index;
+	return n->audit.own[i].hash;
+}
+
+bool node__audit_differs(const struct node *n, uint64_t index, uint64_t hash)
+{
+	const uint64_t *own = own_hash(&n->audit, index);
+
+	return own && *own != hash;
+}
+
 void node__audit_heard(struct node *n, uint32_t sender, const uint8_t *data, size_t len)
 {
 	struct node_audit *a = &n->audit;
@@ -215,7 +230,7 @@ void node__audit_applied(struct node *n, bool epoch_start)
 	uint8_t message[AUDIT_BYTES];
 
 	/* While the log is replayed after a start there is no hash to compare with. */
-	if (!n->connected || (!epoch_start && index % n->audit_every))
+	if (!(n->worker ? node_is_current(n) : n->connected) || (!epoch_start && index % n->audit_every))
 		return;
 	a->own[a->next_own].index = index;
 	a->own[a->next_own].hash = state_hash(&n->model, whole, &a->packed_len);

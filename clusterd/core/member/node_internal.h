@@ -1,5 +1,6 @@
 /* Shared by the node*.c files:
  *   node.c          events in, the queue, the log's actions
+ *   node_snapshot.c applies entries and snapshots to the model, and takes snapshots
  *   node_propose.c  commands of this node and their answers
  *   node_choose.c   questions to the planner before a command is proposed
  *   node_lead.c     the leader's tasks: the manager, new voters
@@ -9,6 +10,9 @@
  *   node_level.c    the feature level that all hosts support
  *   node_place.c    whether this host is still in the cluster
  *   node_recover.c  most hosts are permanently lost
+ *   node_worker.c   this node is a worker: its member and its lease
+ *   node_serve.c    the workers that follow this member
+ *   node_roster.c   what the members tell each other of their workers
  *   node_text.c     the state for users */
 #pragma once
 
@@ -19,6 +23,7 @@
 #include "lib/limits.h"
 #include "lib/mutant.h"
 #include "proto/pb.h"
+#include "proto/worker.pb-c.h"
 
 /* A copy of a log event that arrived while another one was processed. */
 struct node_queued {
@@ -43,6 +48,12 @@ struct node_agent_request {
 	uint64_t not_before_ms;
 };
 
+struct node_fenced {
+	char host[LIMIT_NAME_CHARS + 1], text[256];
+	int rc;
+	Gantry__FenceProof proof_by;
+};
+
 struct node_lead {
 	struct manager *manager; /* NULL: this node is not the leader */
 	uint64_t epoch;
@@ -53,13 +64,10 @@ struct node_lead {
 	uint32_t seen[LIMIT_MEMBERS]; /* in the ring since the quorum formed */
 	size_t n_seen;
 	bool ring_seen;	 /* all hosts of the present ring are in `seen` */
-	uint32_t adding; /* node id of the host that is becoming a voter; 0: none */
+	uint32_t adding; /* node id of the host that is getting or losing its vote; 0: none */
+	uint64_t layout; /* model_layout() when the workers were last compared with the model */
 	uint64_t add_not_before_ms, raise_not_before_ms, due_ms;
-	struct {
-		char host[LIMIT_NAME_CHARS + 1], text[256];
-		int rc;
-		Gantry__FenceProof proof_by;
-	} fenced[LIMIT_MEMBERS]; /* completed runs, for the manager */
+	struct node_fenced *fenced; /* completed runs, for the manager */
 	size_t n_fenced;
 };
 
@@ -130,7 +138,7 @@ struct node_place {
 	bool silent;		       /* this process has just started and sends nothing to the group yet */
 	uint32_t asked[LIMIT_MEMBERS]; /* have not answered yet */
 	size_t n_asked;
-	uint64_t began_ms, due_ms;
+	uint64_t began_ms, asked_ms;
 };
 
 struct node_recover {
@@ -141,6 +149,76 @@ struct node_recover {
 	size_t n_hosts, n_asked;
 	uint64_t time_ms, until_ms, try_ms;
 };
+
+/* A worker that is connected to this member. */
+struct node_served {
+	uint32_t node_id;
+	uint32_t link_no; /* tells its proposals from those of earlier connections */
+	bool listens;
+	uint64_t heard_ms; /* when its last recent ping arrived that said it follows; 0: none */
+	uint64_t ping_ms;  /* that ping's sent_ms */
+	bool pinged;	   /* since the last roster */
+	uint64_t applied;  /* according to that ping */
+	/* What it is sent: entries from `next` on, or else the snapshot once it is its turn. */
+	uint64_t next;
+	bool needs_snapshot, gets_snapshot;
+	size_t snapshot_sent;
+	size_t bytes; /* of the entries from `mark` on */
+	uint64_t mark;
+	/* The ping that is in the rosters from this serial on (0: none), and the newest one that has earned a lease. */
+	uint64_t asked_serial, asked_ping_ms;
+	uint64_t lease_ms, lease_index;
+};
+
+struct node_serve {
+	struct node_served *workers; /* sorted by node id */
+	size_t n;
+	uint32_t next_link_no;
+	struct buf snapshot; /* one for all workers that need it */
+	uint64_t snapshot_index, snapshot_used_ms;
+};
+
+enum node_presence {
+	NODE_ABSENT,
+	NODE_AWAITED, /* nobody hears it, but it may be restarting or looking for a member */
+	NODE_PRESENT,
+	NODE_BACK, /* present, and it has applied the command that made it lost or dead */
+};
+
+/* What the rosters say of a worker. */
+struct node_listed {
+	uint32_t node_id;
+	uint64_t present_until_ms, awaited_until_ms, applied;
+	bool seen;		     /* since the quorum formed */
+	enum node_presence presence; /* as the manager knows it */
+};
+
+#define NODE_ROSTERS_KEPT 32
+
+struct node_roster {
+	uint64_t epoch; /* of `members` */
+	struct node_roster_member {
+		uint32_t node_id;
+		uint64_t serial, last_index; /* of its newest roster */
+		uint64_t echoed;	     /* our newest roster that it has heard */
+	} members[LIMIT_MEMBERS];
+	size_t n_members;
+	uint64_t serial, sent_ms[NODE_ROSTERS_KEPT]; /* of our rosters, by serial */
+	uint64_t confirmed_ms; /* when the newest one was sent that a quorum and the leader have heard */
+	uint64_t due_ms, needed_until_ms;
+	Gantry__Roster *next; /* what waits for the next one; NULL: nothing */
+	size_t gossip_bytes;
+	struct node_listed *listed; /* sorted by node id */
+	size_t n_listed;
+};
+
+/* Node ids for the manager. */
+struct node_ids {
+	uint32_t *ids;
+	size_t n;
+};
+
+struct node_worker;
 
 struct node {
 	node_act_fn act;
@@ -176,6 +254,10 @@ struct node {
 	struct node_tie tie;
 	struct node_place place;
 	struct node_recover recover;
+	struct node_worker *worker; /* NULL: this node is a member */
+	struct node_serve serve;
+	struct node_roster roster;
+	bool role_changed;
 	uint64_t current_wall_ms; /* when this node was last current */
 
 	struct node_queued *head, **tail;
@@ -187,6 +269,70 @@ struct node {
 void node__clog(struct node *n, struct clog_event *event);
 void node__note(struct node *n, enum node_level level, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 void node__act(struct node *n, const struct node_action *action);
+
+/* ---- node_snapshot.c */
+/* Returns the result, which the caller owns, or NULL if this node has stepped out. */
+Gantry__CommandResult *node__apply(struct node *n, uint64_t index, uint64_t epoch, const uint8_t *command, size_t len);
+void node__install(struct node *n, const uint8_t *data, size_t len);
+/* Answers CLOG_ACTION_NEED_SNAPSHOT. */
+void node__give_snapshot(struct node *n);
+void node__snapshot_applied(struct node *n);
+void node__snapshot_tick(struct node *n);
+void node__snapshot_done(struct node *n, uint64_t index, int rc);
+
+/* ---- node_worker.c */
+void node__worker_tick(struct node *n);
+void node__worker_link(struct node *n, uint32_t member, bool up);
+void node__worker_message(struct node *n, uint32_t member, const Gantry__WorkerMessage *m);
+bool node__worker_has_lease(const struct node *n);
+bool node__worker_can_propose(const struct node *n);
+void node__worker_propose(struct node *n, const struct proposal *p);
+void node__worker_gossip(struct node *n, uint32_t kind, const uint8_t *data, size_t len);
+void node__worker_listen(struct node *n);
+/* Returns the i-th member that this worker knows, or NULL. */
+const Gantry__Host *node__worker_member(const struct node *n, size_t i);
+void node__worker_status(const struct node *n, struct clog_status *ret);
+void node__worker_text(const struct node *n, struct buf *out);
+void node__worker_free(struct node *n);
+
+/* ---- node_serve.c */
+void node__serve_tick(struct node *n);
+void node__serve_link(struct node *n, uint32_t worker, bool up, bool closed);
+void node__serve_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m);
+/* Called after each applied command. */
+void node__serve_applied(struct node *n);
+/* Answers a command that was committed (result) or dropped (rc). Returns false if it is not a worker's. */
+bool node__serve_answer(struct node *n, uint64_t cookie, const Gantry__CommandResult *result, int rc);
+/* to 0: to all workers that listen. */
+void node__serve_gossip(struct node *n, uint32_t to, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len);
+/* Passes gossip on to the daemon, and to the workers that listen. */
+void node__gossip_heard(struct node *n, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len);
+/* Sends a message between a worker and a member. */
+void node__send_to(struct node *n, uint32_t node_id, const Gantry__WorkerMessage *m, bool may_wait);
+void node__serve_free(struct node *n);
+
+/* ---- node_roster.c */
+/* For arrays that are sorted by the node id with which each item begins. Returns NULL if there is no such item. */
+void *node__find(const void *items, size_t n, size_t size, uint32_t node_id);
+/* Returns a new item, zero except for its id. The array must have room for it. */
+void *node__insert(void *items, size_t n, size_t size, uint32_t node_id);
+void node__roster_tick(struct node *n);
+void node__roster_heard(struct node *n, uint32_t sender, const uint8_t *data, size_t len);
+/* Adds to the next roster. */
+void node__roster_gossip(struct node *n, uint32_t worker, const Gantry__WorkerGossip *gossip);
+void node__roster_closed(struct node *n, uint32_t worker);
+/* Returns whether a quorum and the leader have lately heard this member's rosters. */
+bool node__roster_is_confirmed(const struct node *n);
+/* For a new leader: awaits the workers that are online. */
+void node__roster_await(struct node *n);
+/* Updates the presence of each worker. Returns whether any has changed. */
+bool node__roster_review(struct node *n);
+/* Returns these ids, followed by the workers of at least this presence. The caller frees .ids. */
+struct node_ids node__roster_with(const struct node *n, const uint32_t *ids, size_t count, enum node_presence least);
+/* The same with the workers that were seen since the quorum formed. */
+struct node_ids node__roster_with_seen(const struct node *n, const uint32_t *ids, size_t count);
+void node__roster_forget_seen(struct node *n);
+void node__roster_free(struct node *n);
 
 /* ---- node_ring.c */
 void node__ring(struct node *n, const struct node_event *e);
@@ -214,6 +360,8 @@ void node__lead_membership(struct node *n);
 void node__lead_tick(struct node *n);
 void node__lead_fenced(struct node *n, const char *host, int rc, const char *text, Gantry__FenceProof proof_by);
 void node__lead_loads(struct node *n, const struct planner_loads *loads);
+/* Tells the manager of the workers that have come or gone. Returns false if this node cannot act as the leader now. */
+bool node__lead_workers(struct node *n);
 void node__lead_free(struct node *n);
 
 /* ---- node_agent.c */
@@ -229,6 +377,10 @@ void node__agent_free(struct node *n);
 void node__audit_applied(struct node *n, bool epoch_start);
 /* Reports faults of the state and keeps them for node_faults(). */
 void node__look_at_state(struct node *n);
+/* Returns this node's newest hash, and its index in ret_index; 0: none. */
+uint64_t node__audit_newest(const struct node *n, uint64_t *ret_index);
+/* Returns whether this node has another hash for that entry. */
+bool node__audit_differs(const struct node *n, uint64_t index, uint64_t hash);
 void node__audit_heard(struct node *n, uint32_t sender, const uint8_t *data, size_t len);
 
 /* ---- node_level.c */
@@ -251,7 +403,8 @@ void node__place_begin(struct node *n);
 void node__remember(struct node *n);
 void node__place_ring(struct node *n);
 void node__place_tick(struct node *n);
-void node__place_answered(struct node *n, uint32_t node_id, int rc, bool out, const char *text);
+void node__place_answered(struct node *n, const struct node_event *e);
+void node__change_role(struct node *n);
 void node__ask(struct node *n, const Gantry__Host *host);
 
 /* ---- node_recover.c */

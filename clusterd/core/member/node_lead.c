@@ -1,6 +1,6 @@
 /* The leader's tasks: runs the manager over the model while this node leads an epoch and is current, carries out its
- * decisions, and makes new hosts voters once they have the log. Each epoch begins with a new manager, because the model
- * contains everything it needs. */
+ * decisions, makes new hosts voters once they have the log, and takes the vote of those that are demoted. Each epoch
+ * begins with a new manager, because the model contains everything it needs. */
 #include "clusterd/core/member/node_internal.h"
 #include "clusterd/core/model/level.h"
 
@@ -27,7 +27,7 @@ struct lead_request {
 	struct node *node;
 	const char *says;
 	uint64_t epoch;
-	bool host_add;
+	bool votes; /* it changes the voters */
 };
 
 static void on_result(void *data, const Gantry__CommandResult *result)
@@ -37,25 +37,24 @@ static void on_result(void *data, const Gantry__CommandResult *result)
 	struct node_lead *l = &n->lead;
 	bool refused = result->status != GANTRY__STATUS__STATUS_OK;
 
-	if (r->host_add) {
+	if (r->votes) {
 		l->adding = 0;
 		l->add_not_before_ms = n->now_ms + (refused ? LEAD_ADD_AGAIN_MS : 0);
 	}
 	if (refused)
 		node__note(n, NODE_INFO, "a decision of this leader was refused (%s): %s", r->says, result->text);
 	/* A later event calls the manager: this may run inside the proposing function. */
-	if (refused && !r->host_add && r->epoch == l->epoch) {
+	if (refused && !r->votes && r->epoch == l->epoch) {
 		l->refused = true;
 		l->due_ms = n->now_ms + LEAD_REFUSED_MS;
 	}
 }
 
-static void propose(struct node *n, Gantry__Command *command, bool host_add)
+static void propose(struct node *n, Gantry__Command *command, bool votes)
 {
 	struct lead_request *r = mem_alloc(sizeof(*r));
 
-	*r = (struct lead_request){
-		.node = n, .says = command_says(command), .epoch = n->lead.epoch, .host_add = host_add};
+	*r = (struct lead_request){.node = n, .says = command_says(command), .epoch = n->lead.epoch, .votes = votes};
 	node__propose(n, BY_LEADER, command, false, on_result, r, true);
 }
 
@@ -114,22 +113,41 @@ static void give(struct node *n, struct manager_event *event)
 static void give_members(struct node *n)
 {
 	struct manager_event event = {.type = MANAGER_EVENT_MEMBERS};
+	struct node_ids members, synced, seen, nodes;
 	struct clog_status st;
 
 	node_log_status(n, &st);
-	event.u.members.members = st.members;
-	event.u.members.n_members = st.n_members;
-	event.u.members.synced = st.synced;
-	event.u.members.n_synced = st.n_synced;
+	node__roster_review(n);
+	members = node__roster_with(n, st.members, st.n_members, NODE_PRESENT);
+	synced = node__roster_with(n, st.synced, st.n_synced, NODE_BACK);
+	nodes = node__roster_with(n, n->ring, n->n_ring, NODE_AWAITED);
+	seen = node__roster_with_seen(n, n->lead.seen, n->lead.n_seen);
+	event.u.members.members = members.ids;
+	event.u.members.n_members = members.n;
+	event.u.members.synced = synced.ids;
+	event.u.members.n_synced = synced.n;
 	event.u.members.patience_until_ms = n->lead.patience_until_ms;
-	event.u.members.seen = n->lead.seen;
-	event.u.members.n_seen = n->lead.n_seen;
-	event.u.members.nodes = n->ring;
-	event.u.members.n_nodes = n->n_ring;
+	event.u.members.seen = seen.ids;
+	event.u.members.n_seen = seen.n;
+	event.u.members.nodes = nodes.ids;
+	event.u.members.n_nodes = nodes.n;
 	event.u.members.returning = n->returning;
 	event.u.members.n_returning = n->n_returning;
 	n->lead.members_known = true;
 	give(n, &event);
+	free(members.ids);
+	free(synced.ids);
+	free(nodes.ids);
+	free(seen.ids);
+}
+
+/* Returns whether there was something to tell. */
+static bool give_workers(struct node *n)
+{
+	if (!node__roster_review(n))
+		return false;
+	give_members(n);
+	return true;
 }
 
 static void step_down(struct node *n)
@@ -180,6 +198,7 @@ static void note_current(struct node *n, const struct clog_status *st)
 		l->cold = false;
 		l->n_seen = 0;
 		l->ring_seen = false;
+		node__roster_forget_seen(n);
 		l->patience_until_ms = n->now_ms + LEAD_COLD_PATIENCE_MS;
 	}
 	note_seen(n);
@@ -216,6 +235,7 @@ static bool review(struct node *n)
 		node__note(n, NODE_NOTICE, "this host leads epoch %" PRIu64, st.epoch);
 		l->manager = manager_new();
 		l->epoch = st.epoch;
+		node__roster_await(n);
 		give_members(n);
 	}
 	return true;
@@ -236,7 +256,7 @@ static void add_voter(struct node *n)
 		Gantry__CmdHostAdd add = GANTRY__CMD_HOST_ADD__INIT;
 		Gantry__Host *host = model_host_by_node(&n->model, st.synced[i]);
 
-		if (!host || node__listed(s->voters, s->n_voters, st.synced[i]))
+		if (!host || host->worker || host->demoting || node__listed(s->voters, s->n_voters, st.synced[i]))
 			continue;
 		node__note(n, NODE_NOTICE, "host %s holds the log: it gets a vote", host->name);
 		add.host = host;
@@ -247,6 +267,40 @@ static void add_voter(struct node *n)
 		propose(n, &command, true);
 		return;
 	}
+}
+
+static bool has_quorum_without(const struct clog_status *st, uint32_t node_id)
+{
+	size_t others = 0, here = 0;
+
+	for (size_t i = 0; i < st->n_voters; i++) {
+		others += st->voters[i] != node_id;
+		here += st->voters[i] != node_id && node__listed(st->synced, st->n_synced, st->voters[i]);
+	}
+	return 2 * here > others || (others && MUTANT(demoted_at_any_time));
+}
+
+/* Takes the next step of one demotion. */
+static void demote(struct node *n)
+{
+	const Gantry__ClusterModel *s = n->model.state;
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdHostDemote body = GANTRY__CMD_HOST_DEMOTE__INIT;
+	struct clog_status st;
+
+	if (n->lead.adding || n->now_ms < n->lead.add_not_before_ms)
+		return;
+	node_log_status(n, &st);
+	for (size_t i = 0; i < s->n_hosts && !body.node_id; i++)
+		if (s->hosts[i]->demoting && has_quorum_without(&st, s->hosts[i]->node_id))
+			body.node_id = s->hosts[i]->node_id;
+	if (!body.node_id)
+		return;
+	command.epoch = n->lead.epoch;
+	command.body_case = GANTRY__COMMAND__BODY_HOST_DEMOTE;
+	command.host_demote = &body;
+	n->lead.adding = body.node_id;
+	propose(n, &command, true);
 }
 
 /* Enables the next feature level once every host supports it. */
@@ -272,6 +326,8 @@ static void give_fenced(struct node *n)
 {
 	struct node_lead *l = &n->lead;
 
+	/* A worker that has returned voids a proof by time. */
+	give_workers(n);
 	for (size_t i = 0; i < l->n_fenced; i++) {
 		struct manager_event event = {.type = MANAGER_EVENT_FENCED};
 
@@ -287,11 +343,24 @@ static void give_fenced(struct node *n)
 void node__lead_model(struct node *n)
 {
 	struct manager_event event = {.type = MANAGER_EVENT_MODEL};
+	bool hosts_changed;
 
 	if (!review(n))
 		return;
-	give(n, &event);
+	/* Whether a worker is back depends on its state. */
+	hosts_changed = n->lead.layout != model_layout(&n->model);
+	n->lead.layout = model_layout(&n->model);
+	if (!hosts_changed || !give_workers(n))
+		give(n, &event);
 	add_voter(n);
+}
+
+bool node__lead_workers(struct node *n)
+{
+	if (!review(n))
+		return false;
+	give_workers(n);
+	return true;
 }
 
 /* A process that was stopped decides nothing yet; the next tick calls the manager. */
@@ -322,6 +391,7 @@ void node__lead_tick(struct node *n)
 	}
 	give(n, &tick);
 	add_voter(n);
+	demote(n);
 	raise_level(n);
 }
 
@@ -330,8 +400,9 @@ void node__lead_fenced(struct node *n, const char *host, int rc, const char *tex
 {
 	struct node_lead *l = &n->lead;
 
-	if (!l->manager || l->n_fenced == LIMIT_MEMBERS)
+	if (!l->manager)
 		return;
+	l->fenced = mem_realloc(l->fenced, (l->n_fenced + 1) * sizeof(*l->fenced));
 	l->fenced[l->n_fenced].rc = rc;
 	l->fenced[l->n_fenced].proof_by = proof_by;
 	snprintf(l->fenced[l->n_fenced].host, sizeof(l->fenced->host), "%s", host);
@@ -344,7 +415,7 @@ void node__lead_loads(struct node *n, const struct planner_loads *loads)
 {
 	struct manager_event event = {.type = MANAGER_EVENT_LOADS, .u.loads = *loads};
 
-	if (review(n))
+	if (!n->worker && review(n))
 		give(n, &event);
 }
 
@@ -357,4 +428,5 @@ void node__lead_free(struct node *n)
 {
 	manager_free(n->lead.manager);
 	n->lead.manager = NULL;
+	free(n->lead.fenced);
 }

@@ -2,12 +2,14 @@
  * notified, because the others no longer have it in their corosync.conf; and two such hosts may form a quorum of the
  * voters that they remember. So a newly started process asks, over TLS, each known host that is not in its ring before
  * it sends anything to the group, and repeats this from time to time in case the network was interrupted. A host that
- * is out steps out and records it on its disk. */
+ * is out steps out and records it on its disk. A member that has missed its demotion learns it in the same way, and a
+ * worker asks while no member serves it. */
 #include "clusterd/core/member/node_internal.h"
 
 #include <stdio.h>
 
 #define PLACE_AGAIN_MS 10000
+#define PLACE_DEMOTED_MS 1000
 #define PLACE_PATIENCE_MS 5000 /* each question is answered or fails earlier */
 
 static void take_part(struct node *n)
@@ -44,21 +46,48 @@ void node__ask(struct node *n, const Gantry__Host *host)
 	node__act(n, &a);
 }
 
+static void ask_once(struct node *n, const Gantry__Host *h)
+{
+	struct node_place *p = &n->place;
+
+	if (h->node_id == n->node_id || h->given_up || h->worker || node__listed(n->ring, n->n_ring, h->node_id) ||
+	    node__listed(p->asked, p->n_asked, h->node_id) || p->n_asked == LIMIT_MEMBERS)
+		return;
+	p->asked[p->n_asked++] = h->node_id;
+	node__ask(n, h);
+}
+
 static void ask_missing(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
-	struct node_place *p = &n->place;
 
-	p->due_ms = n->now_ms + PLACE_AGAIN_MS;
-	for (size_t i = 0; i < s->n_hosts; i++) {
-		uint32_t id = s->hosts[i]->node_id;
+	n->place.asked_ms = n->now_ms;
+	for (size_t i = 0; n->worker && node__worker_member(n, i); i++)
+		ask_once(n, node__worker_member(n, i));
+	for (size_t i = 0; !n->worker && i < s->n_hosts; i++)
+		ask_once(n, s->hosts[i]);
+}
 
-		if (id == n->node_id || s->hosts[i]->given_up || node__listed(n->ring, n->n_ring, id) ||
-		    node__listed(p->asked, p->n_asked, id) || p->n_asked == LIMIT_MEMBERS)
-			continue;
-		p->asked[p->n_asked++] = id;
-		node__ask(n, s->hosts[i]);
-	}
+static bool is_question_due(const struct node *n)
+{
+	const Gantry__Host *own = model_host(&n->model, n->host);
+	uint64_t passed = n->now_ms - n->place.asked_ms;
+
+	if (n->worker)
+		return !node_member(n) && passed >= PLACE_AGAIN_MS;
+	/* The others drop a demoted host from corosync.conf at once, and await it only for some seconds. */
+	if (own && (own->demoting || own->worker))
+		return passed >= PLACE_DEMOTED_MS;
+	return n->n_ring && (!n->place.asked_ms || passed >= PLACE_AGAIN_MS);
+}
+
+void node__change_role(struct node *n)
+{
+	if (n->role_changed)
+		return;
+	n->role_changed = true;
+	node__note(n, NODE_NOTICE, "this host becomes a %s", n->worker ? "member" : "worker");
+	node__act(n, &(struct node_action){.type = NODE_ACTION_ROLE, .u.role.worker = !n->worker});
 }
 
 void node__place_begin(struct node *n)
@@ -84,28 +113,33 @@ void node__place_tick(struct node *n)
 {
 	struct node_place *p = &n->place;
 
-	if (n->stopped || !n->clog)
+	if (n->stopped || (!n->clog && !n->worker))
 		return;
 	if (p->silent && n->now_ms - p->began_ms >= PLACE_PATIENCE_MS)
 		take_part(n);
-	if (n->n_ring && n->now_ms >= p->due_ms)
+	if (is_question_due(n))
 		ask_missing(n);
 }
 
-void node__place_answered(struct node *n, uint32_t node_id, int rc, bool out, const char *text)
+void node__place_answered(struct node *n, const struct node_event *e)
 {
 	struct node_place *p = &n->place;
 
 	for (size_t i = 0; i < p->n_asked; i++)
-		if (p->asked[i] == node_id)
+		if (p->asked[i] == e->u.answer.node_id)
 			p->asked[i--] = p->asked[--p->n_asked];
 	if (n->stopped)
 		return;
-	if (rc == 0 && out && !MUTANT(given_up_speaks)) {
+	if (e->u.answer.rc == 0 && e->u.answer.worker && !n->worker) {
+		node__change_role(n);
+		return;
+	}
+	if (e->u.answer.rc == 0 && e->u.answer.out && !MUTANT(given_up_speaks)) {
 		char why[2 * ERR_TEXT_MAX];
 
-		snprintf(why, sizeof(why), "%s; " NODE_WAY_BACK, text);
-		node__act(n, &(struct node_action){.type = NODE_ACTION_OUT});
+		snprintf(why, sizeof(why), "%s; " NODE_WAY_BACK, e->u.answer.text);
+		if (!n->worker)
+			node__act(n, &(struct node_action){.type = NODE_ACTION_OUT});
 		node_leave(n, why);
 		return;
 	}
@@ -115,4 +149,9 @@ void node__place_answered(struct node *n, uint32_t node_id, int rc, bool out, co
 bool node_place_of(const struct node *n, const Gantry__CtlPlaceAsk *ask, struct buf *why)
 {
 	return node_is_quorate(n) && model_is_out(&n->model, ask, why);
+}
+
+bool node_demoted(const struct node *n, const Gantry__CtlPlaceAsk *ask)
+{
+	return node_is_quorate(n) && model_is_demoted(&n->model, ask);
 }

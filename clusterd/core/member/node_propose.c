@@ -13,6 +13,10 @@ static void send_proposal(struct node *n, struct proposal *p)
 	if (p->first && n->forgetful)
 		node__remember(n);
 	p->sent = true;
+	if (n->worker) {
+		node__worker_propose(n, p);
+		return;
+	}
 	event.u.propose.command = p->packed.data;
 	event.u.propose.len = p->packed.len;
 	event.u.propose.cookie = p->cookie;
@@ -37,7 +41,8 @@ static void review(struct node *n, struct proposal *p)
 	node_log_status(n, &st);
 	if (n->stopped || st.phase == CLOG_FAULTY) {
 		refuse_with_state(n, p, STATUS(UNAVAILABLE), "; ask another host of the cluster (clusterctl --host)");
-	} else if (st.phase == CLOG_NORMAL || (p->first && !st.n_voters && st.phase == CLOG_SYNC)) {
+	} else if (n->worker ? node__worker_can_propose(n)
+			     : st.phase == CLOG_NORMAL || (p->first && !st.n_voters && st.phase == CLOG_SYNC)) {
 		send_proposal(n, p);
 	} else if (!p->patient) {
 		refuse_with_state(n, p, STATUS(RETRY), "");
@@ -46,7 +51,9 @@ static void review(struct node *n, struct proposal *p)
 	} else if (n->clog && st.n_voters && !node__view_has_quorum(n, &st) && !n->tie.given) {
 		refuse_with_state(n, p, STATUS(NO_QUORUM), "");
 	} else if (n->now_ms >= p->deadline_ms) {
-		refuse_with_state(n, p, STATUS(RETRY), "; try again");
+		bool alone = n->worker && !node_is_current(n);
+
+		refuse_with_state(n, p, alone ? STATUS(NO_QUORUM) : STATUS(RETRY), alone ? "" : "; try again");
 	}
 }
 
@@ -141,11 +148,11 @@ void node__propose(struct node *n, unsigned by, Gantry__Command *command, bool p
 	p->deadline_ms = n->now_ms + NODE_HOLD_MS;
 	if (waiting(n) > LIMIT_NODE_WAITING)
 		p->patient = false;
-	if (patient && command->body_case == GANTRY__COMMAND__BODY_FENCE_CONFIRM)
+	if (patient && !n->worker && command->body_case == GANTRY__COMMAND__BODY_FENCE_CONFIRM)
 		node__tie_confirm(n, command->fence_confirm->host);
 	if (only)
 		refuse_proposer(n, p, command, only);
-	else if (command->version > model_level(&n->model) && !makes_level(command))
+	else if (command->version > model_level(&n->model) && !makes_level(command) && !n->worker)
 		refuse_level(n, p, command->version);
 	else
 		review(n, p);

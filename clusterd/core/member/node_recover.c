@@ -38,7 +38,7 @@ static void refuse(struct node *n, Gantry__Status status, const char *fmt, ...)
 
 static bool is_missing(const struct clog_status *st, const Gantry__Host *h)
 {
-	return !h->given_up && !node__listed(st->members, st->n_members, h->node_id);
+	return !h->given_up && !h->worker && !node__listed(st->members, st->n_members, h->node_id);
 }
 
 /* Refuses if this host cannot continue without the others; returns true if it has answered. */
@@ -52,6 +52,8 @@ static bool refuse_here(struct node *n, const struct clog_status *st)
 		refuse(n, STATUS(CONSTRAINT),
 		       "the cluster has its quorum and needs no recovery; a host that is gone for good is taken out "
 		       "with 'clusterctl host remove'");
+	else if (n->worker)
+		refuse(n, STATUS(CONSTRAINT), "host %s is a worker and has no log: ask a remaining member", n->host);
 	else if (n->stopped || !st->n_voters || !st->n_members)
 		refuse(n, STATUS(UNAVAILABLE), "host %s cannot continue: %.400s", n->host, buf_str(&text));
 	else if (n->forgetful)
@@ -78,6 +80,12 @@ static bool refuse_hosts(struct node *n, const struct clog_status *st, char *con
 
 		if (!h) {
 			refuse(n, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'", names[i]);
+			return true;
+		}
+		if (h->worker) {
+			refuse(n, STATUS(CONSTRAINT),
+			       "host '%s' is a worker: name only members; a worker that is gone is fenced afterwards",
+			       h->name);
 			return true;
 		}
 		if (!is_missing(st, h) || node__listed(n->ring, n->n_ring, h->node_id)) {

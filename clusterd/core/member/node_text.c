@@ -160,6 +160,8 @@ const char *node_state_text(const struct node *n, struct buf *out)
 	node_log_status(n, &st);
 	if (n->stopped)
 		buf_printf(out, "stepped out of the cluster: %s", n->stopped);
+	else if (n->worker)
+		node__worker_text(n, out);
 	else if (st.phase == CLOG_FAULTY)
 		buf_printf(out, "faulty: %s", st.text);
 	else if (!n->connected)

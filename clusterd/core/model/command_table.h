@@ -14,9 +14,12 @@
 	    "changing the cluster as a file says") \
 	ROW(LEVEL_RAISE,      level_raise,      BY_LEADER,           LEVEL_0_2,  ANY,  "raising the feature level") \
 	ROW(EVENT_NOTE,       event_note,       BY_USER | BY_HOST | BY_LEADER, LEVEL_0_1, NONE, "noting an event") \
-	ROW(HOST_ADMIT,       host_admit,       BY_HOST,             LEVEL_0_1,  ANY,  "letting a host in") \
+	ROW(HOST_ADMIT,       host_admit,       BY_HOST,             NEW_IF(c->host && c->host->worker), ANY, \
+	    "letting a host in") \
 	ROW(HOST_ADD,         host_add,         BY_LEADER,           LEVEL_0_1,  ANY,  "giving a host its vote") \
 	ROW(HOST_REMOVE,      host_remove,      BY_USER | BY_HOST,   NEW_IF(c->lost), ANY, "removing a host") \
+	ROW(HOST_ROLE,        host_role,        BY_USER,             LEVEL_0_2,  ANY,  "promoting or demoting a host") \
+	ROW(HOST_DEMOTE,      host_demote,      BY_LEADER,           LEVEL_0_2,  ANY,  "taking a host's vote") \
 	ROW(HOST_STATE,       host_state,       BY_LEADER,           LEVEL_0_1,  ANY,  "changing a host's state") \
 	ROW(HOST_INFO,        host_info,        BY_HOST | BY_LEADER, LEVEL_0_1,  OWN(c->host ? c->host->name : ""), \
 	    "reporting what a host has") \

@@ -48,13 +48,19 @@ int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *
 		Gantry__CommandResult **ret, struct err *err);
 void model_snapshot(const struct model *m, struct buf *out);
 int model_install(struct model *m, const uint8_t *data, size_t len, struct err *err);
-/* A clog_voters_fn. CLUSTER_INIT, HOST_ADD and HOST_REMOVE change the voters. */
+/* Returns a number that stays the same as long as commands only concern the lives of domains (command_keeps_layout()):
+ * the hosts, rules and settings, and the list of domains with their names and labels have not changed. 0: the model has
+ * no index, so nobody knows. */
+uint64_t model_layout(const struct model *m);
+/* A clog_voters_fn. CLUSTER_INIT, HOST_ADD, HOST_REMOVE and HOST_DEMOTE change the voters. */
 bool model_voters_of(const uint8_t *command, size_t len, const uint32_t *old, size_t n_old, uint32_t **ret,
 		     size_t *ret_n);
 
 /* Returns when an administrator last let the cluster continue without most of its hosts (wall clock, ms; identifies
  * that recovery); 0: never. */
 uint64_t model_last_recovery(const struct model *m);
+/* Returns whether the asking host, which takes itself for a member, is a worker. */
+bool model_is_demoted(const struct model *m, const Gantry__CtlPlaceAsk *ask);
 /* Returns whether the asking host is no longer in the cluster, and appends the reason to why. */
 bool model_is_out(const struct model *m, const Gantry__CtlPlaceAsk *ask, struct buf *why);
 

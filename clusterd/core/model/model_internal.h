@@ -283,10 +283,6 @@ void model_forget_changes(const struct model *m, enum model_set set);
 /* Starts or ends recording: each domain and volume that a command looks up counts as changed. */
 void model__index_watch(const struct model *m, bool on);
 void model__index_volume_looked_up(const struct model *m, size_t at);
-/* Returns a number that stays the same as long as commands only concern the lives of domains (command_keeps_layout()):
- * the hosts, rules and settings, and the list of domains with their names and labels have not changed. 0: the model has
- * no index, so nobody knows. */
-uint64_t model_layout(const struct model *m);
 void model__index_layout_changed(const struct model *m);
 /* Returns whether the sets have all of their volumes, and exactly their tasks from this position on. */
 bool model__index_has_tasks(const struct model *m, size_t from);

@@ -18,6 +18,7 @@
 	ROW(CLUSTER_APPLY,    cluster_apply,    CLUSTER,  CLUSTER) \
 	ROW(EVENT_NOTE,       event_note,       CLUSTER,  CLUSTER) \
 	ROW(HOST_REMOVE,      host_remove,      CLUSTER,  CLUSTER) \
+	ROW(HOST_ROLE,        host_role,        CLUSTER,  CLUSTER) \
 	ROW(HOST_MODE,        host_mode,        HOSTS,    CLUSTER) \
 	ROW(ROLL_START,       roll_start,       HOSTS,    CLUSTER) \
 	ROW(ROLL_CONTROL,     roll_control,     HOSTS,    CLUSTER) \

@@ -27,6 +27,9 @@ static int give_all_up(struct model *m, uint32_t first, uint64_t time_ms, struct
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdEpochStart start = GANTRY__CMD_EPOCH_START__INIT;
 
+	/* Workers are given up, too, because they know none of the new members. */
+	for (size_t i = 0; i < m->state->n_hosts; i++)
+		m->state->hosts[i]->worker = m->state->hosts[i]->demoting = false;
 	start.leader = first;
 	start.voters = &first;
 	start.n_voters = 1;

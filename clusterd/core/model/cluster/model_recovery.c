@@ -52,7 +52,7 @@ void model__recovered(struct model_apply *a, const Gantry__CmdEpochStart *c)
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		Gantry__Host *h = s->hosts[i];
 
-		if (stays(c, h->node_id)) {
+		if (h->worker || stays(c, h->node_id)) {
 			/* The request was made while other hosts could take over its work. */
 			h->fence_asked = false;
 			continue;
@@ -88,6 +88,13 @@ static bool knows_recovery(const Gantry__ClusterModel *s, uint64_t recovery_ms)
 uint64_t model_last_recovery(const struct model *m)
 {
 	return m->state->n_recoveries_ms ? m->state->recoveries_ms[m->state->n_recoveries_ms - 1] : 0;
+}
+
+bool model_is_demoted(const struct model *m, const Gantry__CtlPlaceAsk *ask)
+{
+	const Gantry__Host *h = model_host_by_node(m, ask->node_id);
+
+	return h && h->worker && model_is(h->name, ask->name) && m->state->applied_index >= ask->commit_index;
 }
 
 bool model_is_out(const struct model *m, const Gantry__CtlPlaceAsk *ask, struct buf *why)

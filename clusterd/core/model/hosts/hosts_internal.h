@@ -21,6 +21,9 @@ void model__host_awake(struct model_apply *a, Gantry__Host *h);
 /* Removes the host as the home to which domains are to be moved back. */
 void model__home_forget(struct model_apply *a, const char *host);
 
+/* ---- model_host_role.c */
+bool model__members_are_full(const struct model_apply *a);
+
 /* ---- model_hosts.c */
 /* Releases everything that a host used after its death is proven. */
 void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode code, const char *proof);

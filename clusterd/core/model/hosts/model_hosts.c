@@ -74,6 +74,7 @@ static bool may_change_voters(const uint8_t *p, size_t len)
 		case GANTRY__COMMAND__BODY_CLUSTER_INIT:
 		case GANTRY__COMMAND__BODY_HOST_ADD:
 		case GANTRY__COMMAND__BODY_HOST_REMOVE:
+		case GANTRY__COMMAND__BODY_HOST_DEMOTE:
 			return true;
 		default:
 			break;
@@ -108,6 +109,8 @@ bool model_voters_of(const uint8_t *command, size_t len, const uint32_t *old, si
 			changed = voters_with(old, n_old, c->host_add->host->node_id, ret, ret_n);
 	} else if (c->body_case == GANTRY__COMMAND__BODY_HOST_REMOVE) {
 		changed = voters_without(old, n_old, c->host_remove->node_id, ret, ret_n);
+	} else if (c->body_case == GANTRY__COMMAND__BODY_HOST_DEMOTE) {
+		changed = voters_without(old, n_old, c->host_demote->node_id, ret, ret_n);
 	} else if (c->body_case == GANTRY__COMMAND__BODY_EPOCH_START && c->epoch_start->n_voters) {
 		*ret = mem_dup(c->epoch_start->voters, c->epoch_start->n_voters * sizeof(**ret));
 		*ret_n = c->epoch_start->n_voters;
@@ -138,7 +141,7 @@ static void host_insert(struct model_apply *a, const Gantry__Host *given)
 	h->state = HOST(JOINING);
 	h->state_since_ms = a->cmd->time_ms;
 	h->incarnation = 0;
-	h->agent_connected = h->fence_asked = false;
+	h->agent_connected = h->fence_asked = h->demoting = false;
 	h->mode = GANTRY__HOST_MODE__HOST_MODE_ACTIVE;
 	if (h->drain)
 		gantry__host_drain__free_unpacked(h->drain, NULL);
@@ -159,11 +162,15 @@ static int host_check_new(struct model_apply *a, const Gantry__Host *h)
 
 	if (!h || !h->node_id || !model__name_ok(h->name) || model_empty(h->address))
 		return model__refuse(a, STATUS(BAD_DATA), "a host needs a node id, a name and an address");
-	/* Every host joins as a member. */
-	if (a->s->n_hosts >= LIMIT_MEMBERS)
+	if (a->s->n_hosts >= LIMIT_HOSTS)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "host '%s': the cluster has %d hosts already, the most it can have", h->name,
-				     LIMIT_MEMBERS);
+				     LIMIT_HOSTS);
+	if (!h->worker && model__members_are_full(a))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "host '%s': the cluster has %d members already, the most it can have: join with "
+				     "--worker",
+				     h->name, LIMIT_MEMBERS);
 	if (h->n_fence > LIMIT_FENCE_DEVICES)
 		return model__refuse(a, STATUS(BAD_DATA), "host '%s': more than %d fence devices", h->name,
 				     LIMIT_FENCE_DEVICES);
@@ -199,6 +206,8 @@ int model__cluster_init(struct model_apply *a, const Gantry__CmdClusterInit *c)
 	rc = host_check_new(a, c->host);
 	if (rc)
 		return rc;
+	if (c->host->worker)
+		return model__refuse(a, STATUS(BAD_DATA), "the first host of a cluster cannot be a worker");
 	/* A new cluster starts at the level of the program that creates it. */
 	if (a->cmd->version > LEVEL_0_1)
 		a->s->format = a->cmd->version;
@@ -239,8 +248,8 @@ int model__host_admit(struct model_apply *a, const Gantry__CmdHostAdmit *c)
 	if (rc)
 		return rc;
 	host_insert(a, c->host);
-	model__event(a, INFO, "host", c->host->name, "host-admitted", "%s (%s) may join", c->host->name,
-		     c->host->address);
+	model__event(a, INFO, "host", c->host->name, "host-admitted", "%s (%s) may join%s", c->host->name,
+		     c->host->address, c->host->worker ? " as a worker" : "");
 	return 0;
 }
 
@@ -294,6 +303,7 @@ static void host_set_state(struct model_apply *a, Gantry__Host *h, Gantry__HostS
 {
 	model__incident_host(a, h, to);
 	h->state = to;
+	h->state_index = h->worker ? a->index : 0;
 	h->state_since_ms = a->cmd->time_ms;
 	KEEP_HOST_WHY(h, SAID(a, reason));
 }
@@ -438,6 +448,8 @@ int model__host_state(struct model_apply *a, const Gantry__CmdHostState *c)
 		break;
 	case HOST(LOST):
 		host_set_state(a, h, HOST(LOST), c->reason);
+		/* No epoch ends with a worker. */
+		h->in_step = h->in_step && !h->worker;
 		model__host_starts_end(a, h);
 		model__event(a, WARNING, "host", h->name, "host-lost", "%s is lost: %s", h->name, c->reason);
 		break;

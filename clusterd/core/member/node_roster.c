@@ -1,0 +1,391 @@
+/* What the members tell each other of their workers. While there are any, each member multicasts a *roster* every
+ * DEADLINE_PING_MS: the workers that have pinged it, their gossip, and an echo of the others' newest rosters.
+ *
+ * The leader takes a worker for alive as long as rosters list it. A ping earns a lease once the leader and a quorum
+ * have echoed a roster that lists it. So the leader knows of every lease, and no newer epoch had begun when the ping
+ * was sent. */
+#include "clusterd/core/member/node_internal.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/cleanup.h"
+#include "lib/deadlines.h"
+
+#define CONFIRMED_MS 3000 /* see node__roster_is_confirmed() */
+#define ASKS_MS 2000	  /* a worker that has fallen silent is listed this long, if its last ping waits for echoes */
+#define NEEDED_MS 30000	  /* after the last roster that listed a worker */
+#define GOSSIP_BYTES (128u << 10) /* in one roster */
+
+/* ---- arrays that are sorted by the node id with which each item begins ------------------------ */
+
+static size_t position(const void *items, size_t n, size_t size, uint32_t node_id)
+{
+	size_t low = 0, high = n;
+
+	while (low < high) {
+		size_t middle = low + (high - low) / 2;
+
+		if (*(const uint32_t *)((const char *)items + middle * size) < node_id)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+void *node__find(const void *items, size_t n, size_t size, uint32_t node_id)
+{
+	size_t i = position(items, n, size, node_id);
+	uint32_t *item = i < n ? (uint32_t *)((const char *)items + i * size) : NULL;
+
+	return item && *item == node_id ? item : NULL;
+}
+
+void *node__insert(void *items, size_t n, size_t size, uint32_t node_id)
+{
+	size_t i = position(items, n, size, node_id);
+	char *item = (char *)items + i * size;
+
+	memmove(item + size, item, (n - i) * size);
+	memset(item, 0, size);
+	memcpy(item, &node_id, sizeof(node_id));
+	return item;
+}
+
+/* ---- who is present ----------------------------------------------------------------------------- */
+
+/* Returns NULL for a host that the model does not have. */
+static struct node_listed *listed(struct node *n, uint32_t node_id)
+{
+	struct node_roster *r = &n->roster;
+	struct node_listed *l = node__find(r->listed, r->n_listed, sizeof(*l), node_id);
+
+	if (l || !model_host_by_node(&n->model, node_id))
+		return l;
+	r->listed = mem_realloc(r->listed, (r->n_listed + 1) * sizeof(*l));
+	return node__insert(r->listed, r->n_listed++, sizeof(*l), node_id);
+}
+
+static void await(struct node *n, uint32_t node_id, uint64_t ms)
+{
+	struct node_listed *l = listed(n, node_id);
+
+	if (l && l->awaited_until_ms < n->now_ms + ms)
+		l->awaited_until_ms = n->now_ms + ms;
+}
+
+void node__roster_await(struct node *n)
+{
+	const Gantry__ClusterModel *s = n->model.state;
+
+	for (size_t i = 0; i < s->n_hosts && !MUTANT(workers_not_awaited); i++)
+		if (s->hosts[i]->worker && s->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
+			await(n, s->hosts[i]->node_id, DEADLINE_WORKER_FINDS_MS);
+}
+
+static enum node_presence presence_of(const struct node *n, const struct node_listed *l, const Gantry__Host *h)
+{
+	if (n->now_ms >= l->present_until_ms && !(MUTANT(worker_never_lost) && l->seen))
+		return n->now_ms < l->awaited_until_ms ? NODE_AWAITED : NODE_ABSENT;
+	/* A worker that was switched off is still listed for some seconds. */
+	if (l->applied && (l->applied >= h->state_index || MUTANT(dead_worker_returns)))
+		return NODE_BACK;
+	return NODE_PRESENT;
+}
+
+bool node__roster_review(struct node *n)
+{
+	struct node_roster *r = &n->roster;
+	bool changed = false;
+	size_t kept = 0;
+
+	for (size_t i = 0; i < r->n_listed; i++) {
+		const Gantry__Host *h = model_host_by_node(&n->model, r->listed[i].node_id);
+		enum node_presence presence = h ? presence_of(n, &r->listed[i], h) : NODE_ABSENT;
+
+		changed = changed || presence != r->listed[i].presence;
+		r->listed[i].presence = presence;
+		if (h)
+			r->listed[kept++] = r->listed[i];
+	}
+	r->n_listed = kept;
+	return changed;
+}
+
+static struct node_ids with_room(const struct node *n, const uint32_t *ids, size_t count)
+{
+	struct node_ids all = {.ids = mem_alloc((count + n->roster.n_listed + 1) * sizeof(*ids)), .n = count};
+
+	if (count)
+		memcpy(all.ids, ids, count * sizeof(*ids));
+	return all;
+}
+
+struct node_ids node__roster_with(const struct node *n, const uint32_t *ids, size_t count, enum node_presence least)
+{
+	struct node_ids all = with_room(n, ids, count);
+
+	for (size_t i = 0; i < n->roster.n_listed; i++)
+		if (n->roster.listed[i].presence >= least)
+			all.ids[all.n++] = n->roster.listed[i].node_id;
+	return all;
+}
+
+struct node_ids node__roster_with_seen(const struct node *n, const uint32_t *ids, size_t count)
+{
+	struct node_ids all = with_room(n, ids, count);
+
+	for (size_t i = 0; i < n->roster.n_listed; i++)
+		if (n->roster.listed[i].seen)
+			all.ids[all.n++] = n->roster.listed[i].node_id;
+	return all;
+}
+
+void node__roster_forget_seen(struct node *n)
+{
+	for (size_t i = 0; i < n->roster.n_listed; i++)
+		n->roster.listed[i].seen = false;
+}
+
+/* ---- echoes and leases ---------------------------------------------------------------------------- */
+
+/* Echoes count only in their epoch. Returns false if this member is not current. */
+static bool follow_epoch(struct node *n)
+{
+	struct node_roster *r = &n->roster;
+
+	if (!node_is_current(n))
+		return false;
+	if (r->epoch != n->model.state->applied_epoch) {
+		r->epoch = n->model.state->applied_epoch;
+		r->n_members = 0;
+		r->due_ms = 0;
+	}
+	return true;
+}
+
+/* Returns our newest roster that the leader and a quorum have echoed; 0: none. */
+static uint64_t confirmed_serial(const struct node *n, const struct clog_status *st,
+				 const struct node_roster_member *leader)
+{
+	const struct node_roster *r = &n->roster;
+	uint64_t best = 0;
+
+	for (size_t i = 0; i < r->n_members; i++) {
+		size_t votes = 0;
+
+		for (size_t k = 0; k < r->n_members; k++)
+			votes += r->members[k].echoed >= r->members[i].echoed &&
+				 node__listed(st->voters, st->n_voters, r->members[k].node_id);
+		if (votes >= st->quorum && r->members[i].echoed > best)
+			best = r->members[i].echoed;
+	}
+	return best < leader->echoed || MUTANT(lease_without_leader) ? best : leader->echoed;
+}
+
+static void grant_leases(struct node *n)
+{
+	struct node_roster *r = &n->roster;
+	const struct node_roster_member *leader;
+	struct clog_status st;
+	uint64_t serial;
+
+	node_log_status(n, &st);
+	leader = node__find(r->members, r->n_members, sizeof(*leader), st.leader);
+	serial = leader ? confirmed_serial(n, &st, leader) : 0;
+	if (!serial || serial > r->serial || r->serial - serial >= NODE_ROSTERS_KEPT)
+		return;
+	r->confirmed_ms = r->sent_ms[serial % NODE_ROSTERS_KEPT];
+	for (size_t i = 0; i < n->serve.n; i++) {
+		struct node_served *w = &n->serve.workers[i];
+
+		if (!w->asked_serial || w->asked_serial > serial)
+			continue;
+		w->lease_ms = w->asked_ping_ms;
+		/* The leader's log has everything that was committed when the ping was sent. */
+		w->lease_index = leader->last_index;
+		w->asked_serial = 0;
+	}
+}
+
+bool node__roster_is_confirmed(const struct node *n)
+{
+	return n->roster.confirmed_ms && n->now_ms - n->roster.confirmed_ms < CONFIRMED_MS;
+}
+
+/* ---- receiving ---------------------------------------------------------------------------------------- */
+
+static void take_workers(struct node *n, const Gantry__Roster *roster)
+{
+	for (size_t i = 0; i < roster->n_closed && !MUTANT(worker_restart_fenced); i++)
+		await(n, roster->closed[i], DEADLINE_RETURN_MS);
+	for (size_t i = 0; i < roster->n_workers && i < roster->n_indices; i++) {
+		struct node_listed *l = listed(n, roster->workers[i]);
+
+		if (!l)
+			continue;
+		l->present_until_ms = n->now_ms + DEADLINE_WORKER_LOST_MS;
+		l->awaited_until_ms = 0;
+		l->applied = roster->indices[i];
+		l->seen = true;
+	}
+}
+
+static void take_echoes(struct node *n, uint32_t sender, const Gantry__Roster *roster)
+{
+	struct node_roster *r = &n->roster;
+	struct node_roster_member *m = node__find(r->members, r->n_members, sizeof(*m), sender);
+
+	if (!m && r->n_members == LIMIT_MEMBERS)
+		return;
+	if (!m)
+		m = node__insert(r->members, r->n_members++, sizeof(*m), sender);
+	m->serial = roster->serial;
+	m->last_index = roster->last_index;
+	for (size_t i = 0; i < roster->n_echoes; i++)
+		if (roster->echoes[i]->member == n->node_id)
+			m->echoed = roster->echoes[i]->serial;
+}
+
+void node__roster_heard(struct node *n, uint32_t sender, const uint8_t *data, size_t len)
+{
+	Gantry__Roster *roster = gantry__roster__unpack(NULL, len, data);
+
+	if (!roster)
+		return;
+	if (roster->serial && follow_epoch(n) && roster->epoch == n->roster.epoch) {
+		if (roster->connections)
+			n->roster.needed_until_ms = n->now_ms + NEEDED_MS;
+		take_workers(n, roster);
+		take_echoes(n, sender, roster);
+		grant_leases(n);
+	}
+	for (size_t i = 0; i < roster->n_gossip; i++)
+		node__gossip_heard(n, roster->gossip[i]->sender, roster->gossip[i]->kind, roster->gossip[i]->data.data,
+				   roster->gossip[i]->data.len);
+	gantry__roster__free_unpacked(roster, NULL);
+}
+
+/* ---- sending ------------------------------------------------------------------------------------------ */
+
+static Gantry__Roster *next_roster(struct node *n)
+{
+	if (!n->roster.next)
+		n->roster.next = PB_NEW(Gantry__Roster, gantry__roster__init);
+	return n->roster.next;
+}
+
+static void multicast(struct node *n, const Gantry__Roster *roster)
+{
+	struct clog_event event = {.type = CLOG_EVENT_SOFT, .u.soft.kind = NODE_SOFT_KIND_ROSTER};
+	struct buf packed = {0};
+
+	pb_pack(roster, &packed);
+	event.u.soft.data = packed.data;
+	event.u.soft.len = packed.len;
+	node__clog(n, &event);
+	buf_free(&packed);
+}
+
+void node__roster_gossip(struct node *n, uint32_t worker, const Gantry__WorkerGossip *gossip)
+{
+	Gantry__Roster *next = next_roster(n), early = GANTRY__ROSTER__INIT;
+	Gantry__WorkerGossip *copy;
+
+	if (!node_is_current(n))
+		return;
+	if (next->n_gossip && n->roster.gossip_bytes + gossip->data.len > GOSSIP_BYTES) {
+		early.gossip = next->gossip;
+		early.n_gossip = next->n_gossip;
+		multicast(n, &early);
+		while (next->n_gossip)
+			PB_REMOVE(next, gossip, next->n_gossip - 1);
+		n->roster.gossip_bytes = 0;
+	}
+	copy = pb_clone(gossip);
+	copy->sender = worker;
+	PB_APPEND(next, gossip, copy);
+	n->roster.gossip_bytes += gantry__worker_gossip__get_packed_size(copy);
+}
+
+void node__roster_closed(struct node *n, uint32_t worker)
+{
+	Gantry__Roster *next = next_roster(n);
+
+	if (node__listed(next->closed, next->n_closed, worker))
+		return;
+	next->closed = mem_realloc(next->closed, (next->n_closed + 1) * sizeof(*next->closed));
+	next->closed[next->n_closed++] = worker;
+}
+
+/* A worker stays in the rosters until its ping has earned a lease, because any of them may be the one that is echoed.
+ */
+static void list_workers(struct node *n, Gantry__Roster *roster)
+{
+	roster->workers = mem_alloc((n->serve.n + 1) * sizeof(*roster->workers));
+	roster->indices = mem_alloc((n->serve.n + 1) * sizeof(*roster->indices));
+	for (size_t i = 0; i < n->serve.n; i++) {
+		struct node_served *w = &n->serve.workers[i];
+
+		if (n->now_ms - w->heard_ms >= ASKS_MS) {
+			w->asked_serial = 0;
+			continue;
+		}
+		if (!w->pinged && !w->asked_serial)
+			continue;
+		if (!w->asked_serial) {
+			w->asked_serial = roster->serial;
+			w->asked_ping_ms = w->ping_ms;
+		}
+		w->pinged = false;
+		roster->workers[roster->n_workers++] = w->node_id;
+		roster->indices[roster->n_indices++] = w->applied;
+	}
+}
+
+static void add_echoes(const struct node_roster *r, Gantry__Roster *roster)
+{
+	for (size_t i = 0; i < r->n_members; i++) {
+		Gantry__RosterEcho *echo = PB_NEW(Gantry__RosterEcho, gantry__roster_echo__init);
+
+		echo->member = r->members[i].node_id;
+		echo->serial = r->members[i].serial;
+		PB_APPEND(roster, echoes, echo);
+	}
+}
+
+void node__roster_tick(struct node *n)
+{
+	struct node_roster *r = &n->roster;
+	Gantry__Roster *roster;
+	struct clog_status st;
+	bool echoes;
+
+	if ((!n->serve.n && !r->next && n->now_ms >= r->needed_until_ms) || !follow_epoch(n) || n->now_ms < r->due_ms)
+		return;
+	r->due_ms = n->now_ms + DEADLINE_PING_MS - NODE_TICK_MS / 2;
+	node_log_status(n, &st);
+	/* The leader's echo says that its manager knows of these workers. */
+	echoes = st.leader != n->node_id || node__lead_workers(n);
+	node_log_status(n, &st);
+	roster = next_roster(n);
+	r->next = NULL;
+	r->gossip_bytes = 0;
+	roster->epoch = r->epoch;
+	roster->serial = ++r->serial;
+	roster->last_index = st.last_index;
+	roster->connections = (uint32_t)n->serve.n;
+	r->sent_ms[r->serial % NODE_ROSTERS_KEPT] = n->now_ms;
+	list_workers(n, roster);
+	if (echoes)
+		add_echoes(r, roster);
+	multicast(n, roster);
+	gantry__roster__free_unpacked(roster, NULL);
+}
+
+void node__roster_free(struct node *n)
+{
+	gantry__roster__free_unpacked(n->roster.next, NULL);
+	free(n->roster.listed);
+}

@@ -1,0 +1,377 @@
+/* The workers that are connected to this member. Each gets the entries that this member has applied, or a snapshot
+ * first, and the lease that its pings have earned (node_roster.c). Their commands go into the log like this member's
+ * own. */
+#include "clusterd/core/member/node_internal.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/deadlines.h"
+
+/* A message is recent if the pong that it names is. Older ones have waited in the network, or for a stopped process:
+ * their sender may be dead, or may have sent newer commands through another member. */
+#define RECENT_MS 3000
+#define WINDOW_BYTES (2u << 20) /* that are sent to a worker before it has to confirm some */
+#define SNAPSHOT_PART_BYTES (256u << 10)
+#define SNAPSHOTS_AT_ONCE 8
+#define SNAPSHOT_KEPT_MS 10000
+
+/* The cookie of a worker's command in the log: this bit, the number of the connection, and the worker's cookie. */
+#define COOKIE_WORKER (UINT64_C(1) << 63)
+#define COOKIE_BITS 40
+#define COOKIE_MASK ((UINT64_C(1) << COOKIE_BITS) - 1)
+#define LINK_NO_MASK ((UINT32_C(1) << (63 - COOKIE_BITS)) - 1)
+
+static struct node_served *find(const struct node *n, uint32_t node_id)
+{
+	return node__find(n->serve.workers, n->serve.n, sizeof(*n->serve.workers), node_id);
+}
+
+static void send_packed(struct node *n, uint32_t to, const struct buf *packed, bool may_wait)
+{
+	struct node_action a = {.type = NODE_ACTION_WORKER_SEND};
+
+	a.u.send.to = to;
+	a.u.send.data = packed->data;
+	a.u.send.len = packed->len;
+	a.u.send.may_wait = may_wait;
+	node__act(n, &a);
+}
+
+void node__send_to(struct node *n, uint32_t node_id, const Gantry__WorkerMessage *m, bool may_wait)
+{
+	struct buf packed = {0};
+
+	pb_pack(m, &packed);
+	send_packed(n, node_id, &packed, may_wait);
+	buf_free(&packed);
+}
+
+/* ---- snapshots and entries ---------------------------------------------------------------- */
+
+static bool can_continue_after(const struct node *n, uint64_t index)
+{
+	return index == n->model.state->applied_index || clog_entry_at(n->clog, index + 1);
+}
+
+static void begin_snapshot(struct node *n, struct node_served *w)
+{
+	struct node_serve *serve = &n->serve;
+	size_t running = 0;
+
+	for (size_t i = 0; i < serve->n; i++)
+		running += serve->workers[i].gets_snapshot && n->now_ms - serve->workers[i].heard_ms < RECENT_MS;
+	if (running >= SNAPSHOTS_AT_ONCE)
+		return;
+	if (!serve->snapshot.len || !can_continue_after(n, serve->snapshot_index)) {
+		serve->snapshot.len = 0;
+		model_snapshot(&n->model, &serve->snapshot);
+		serve->snapshot_index = n->model.state->applied_index;
+		for (size_t i = 0; i < serve->n; i++)
+			serve->workers[i].snapshot_sent = 0;
+	}
+	w->gets_snapshot = true;
+	w->snapshot_sent = 0;
+}
+
+static void send_snapshot(struct node *n, struct node_served *w, uint64_t received)
+{
+	const struct buf *all = &n->serve.snapshot;
+	Gantry__WorkerMessage m = GANTRY__WORKER_MESSAGE__INIT;
+	Gantry__WorkerSnapshot part = GANTRY__WORKER_SNAPSHOT__INIT;
+
+	m.body_case = GANTRY__WORKER_MESSAGE__BODY_SNAPSHOT;
+	m.snapshot = &part;
+	part.total_bytes = all->len;
+	n->serve.snapshot_used_ms = n->now_ms;
+	if (received > w->snapshot_sent)
+		received = 0; /* of the snapshot that this one has replaced */
+	while (w->snapshot_sent < all->len && w->snapshot_sent - received < WINDOW_BYTES) {
+		size_t left = all->len - w->snapshot_sent;
+
+		part.offset = w->snapshot_sent;
+		part.data.data = all->data + part.offset;
+		part.data.len = left < SNAPSHOT_PART_BYTES ? left : SNAPSHOT_PART_BYTES;
+		w->snapshot_sent += part.data.len;
+		node__send_to(n, w->node_id, &m, false);
+	}
+	if (w->snapshot_sent < all->len)
+		return;
+	w->needs_snapshot = w->gets_snapshot = false;
+	w->mark = w->next = n->serve.snapshot_index + 1;
+	w->bytes = 0;
+}
+
+static bool pack_entry(const struct node *n, uint64_t index, struct buf *out)
+{
+	Gantry__WorkerMessage m = GANTRY__WORKER_MESSAGE__INIT;
+
+	m.body_case = GANTRY__WORKER_MESSAGE__BODY_ENTRY;
+	m.entry = (Gantry__LogEntry *)clog_entry_at(n->clog, index);
+	out->len = 0;
+	if (m.entry)
+		pb_pack(&m, out);
+	return m.entry != NULL;
+}
+
+static void send_entry(struct node *n, struct node_served *w, const struct buf *packed)
+{
+	w->next++;
+	w->bytes += packed->len;
+	send_packed(n, w->node_id, packed, true);
+}
+
+static void send_entries(struct node *n, struct node_served *w, size_t window)
+{
+	struct buf packed = {0};
+
+	while (w->next && w->next <= n->model.state->applied_index && w->bytes < window) {
+		if (pack_entry(n, w->next, &packed)) {
+			send_entry(n, w, &packed);
+		} else {
+			w->next = 0;
+			w->needs_snapshot = true;
+		}
+	}
+	buf_free(&packed);
+}
+
+void node__serve_applied(struct node *n)
+{
+	uint64_t index = n->model.state->applied_index;
+	struct buf packed = {0};
+
+	if (!n->serve.n || !pack_entry(n, index, &packed))
+		return;
+	for (size_t i = 0; i < n->serve.n; i++)
+		if (n->serve.workers[i].next == index && n->serve.workers[i].bytes < WINDOW_BYTES)
+			send_entry(n, &n->serve.workers[i], &packed);
+	buf_free(&packed);
+}
+
+/* Decides where the worker continues. After a recovery its state may contain entries that the log has lost. */
+static void begin_stream(struct node *n, struct node_served *w, const Gantry__WorkerPing *ping)
+{
+	const Gantry__ClusterModel *s = n->model.state;
+	bool same = clog_epoch_at(n->clog, ping->index) == ping->epoch || MUTANT(worker_keeps_past);
+
+	if (ping->index > s->applied_index && (same || ping->epoch == s->applied_epoch))
+		return; /* its previous member was ahead of this one */
+	if (ping->index && same)
+		w->mark = w->next = ping->index + 1;
+	else
+		w->needs_snapshot = true;
+}
+
+static void continue_stream(struct node *n, struct node_served *w, const Gantry__WorkerPing *ping)
+{
+	if (w->needs_snapshot && !w->gets_snapshot)
+		begin_snapshot(n, w);
+	if (w->gets_snapshot)
+		send_snapshot(n, w, ping->snapshot_bytes);
+	if (w->next && ping->index + 1 >= w->mark) {
+		w->mark = w->next;
+		w->bytes = 0;
+	}
+	send_entries(n, w, WINDOW_BYTES);
+}
+
+/* ---- messages of workers ------------------------------------------------------------------- */
+
+static bool is_recent(const struct node *n, uint64_t pong_ms)
+{
+	return pong_ms && pong_ms <= n->now_ms && n->now_ms - pong_ms < RECENT_MS;
+}
+
+static bool may_serve(const struct node *n, const struct node_served *w, const Gantry__WorkerPing *ping,
+		      struct buf *why)
+{
+	const Gantry__Host *h = model_host_by_node(&n->model, w->node_id);
+
+	if (!node_is_current(n))
+		node_state_text(n, why);
+	else if (ping->epoch > n->model.state->applied_epoch || !node__roster_is_confirmed(n))
+		buf_printf(why, "%s waits for the other members", n->host);
+	else if (!h || h->given_up)
+		buf_printf(why, "%s does not know this host", n->host);
+	return !why->len || (MUTANT(lease_unechoed) && w->next);
+}
+
+static void pong(struct node *n, const struct node_served *w, bool serves, struct buf *why)
+{
+	Gantry__WorkerMessage m = GANTRY__WORKER_MESSAGE__INIT;
+	Gantry__WorkerPong body = GANTRY__WORKER_PONG__INIT;
+	struct clog_status st;
+
+	node_log_status(n, &st);
+	body.sent_ms = n->now_ms;
+	body.serves = serves;
+	body.text = (char *)buf_str(why);
+	body.lease_ms = MUTANT(lease_unechoed) ? w->ping_ms : w->lease_ms;
+	body.lease_index = w->lease_index;
+	body.epoch = n->model.state->applied_epoch;
+	body.leader = st.leader;
+	body.members = (uint32_t *)st.members;
+	body.n_members = st.n_members;
+	body.synced = (uint32_t *)st.synced;
+	body.n_synced = st.n_synced;
+	body.hash = node__audit_newest(n, &body.hash_index);
+	m.body_case = GANTRY__WORKER_MESSAGE__BODY_PONG;
+	m.pong = &body;
+	node__send_to(n, w->node_id, &m, false);
+}
+
+static void on_ping(struct node *n, struct node_served *w, const Gantry__WorkerPing *ping)
+{
+	struct buf why = {0};
+	bool serves = may_serve(n, w, ping, &why), listened = w->listens;
+	uint32_t node_id = w->node_id;
+
+	if (ping->follows && is_recent(n, ping->pong_ms)) {
+		w->heard_ms = n->now_ms;
+		w->ping_ms = ping->sent_ms;
+		w->pinged = true;
+		w->applied = ping->index < w->next ? ping->index : 0;
+		w->listens = ping->listens;
+		if (serves && !w->next && !w->needs_snapshot)
+			begin_stream(n, w, ping);
+		continue_stream(n, w, ping);
+	}
+	pong(n, w, serves, &why);
+	buf_free(&why);
+	if (w->listens && !listened)
+		node__act(n, &(struct node_action){.type = NODE_ACTION_SOFT,
+						   .u.soft = {.sender = node_id, .kind = NODE_SOFT_KIND_LISTENS}});
+}
+
+static void answer(struct node *n, struct node_served *w, uint64_t cookie, const Gantry__CommandResult *result, int rc)
+{
+	Gantry__WorkerMessage m = GANTRY__WORKER_MESSAGE__INIT;
+	Gantry__WorkerAnswer body = GANTRY__WORKER_ANSWER__INIT;
+
+	/* Whoever gets an answer finds its effect in the model. */
+	if (result)
+		send_entries(n, w, SIZE_MAX);
+	body.cookie = cookie;
+	body.result = w->next ? (Gantry__CommandResult *)result : NULL;
+	body.error = rc ? (uint32_t)-rc : EAGAIN;
+	m.body_case = GANTRY__WORKER_MESSAGE__BODY_ANSWER;
+	m.answer = &body;
+	node__send_to(n, w->node_id, &m, false);
+}
+
+bool node__serve_answer(struct node *n, uint64_t cookie, const Gantry__CommandResult *result, int rc)
+{
+	if (!(cookie & COOKIE_WORKER))
+		return false;
+	for (size_t i = 0; i < n->serve.n; i++)
+		if (n->serve.workers[i].link_no == (cookie >> COOKIE_BITS & LINK_NO_MASK))
+			answer(n, &n->serve.workers[i], cookie & COOKIE_MASK, result, rc);
+	return true;
+}
+
+/* A worker's clusterd checks its commands as a member's does. Those that could harm the log are checked again. */
+static bool refuses(const struct node *n, const struct node_served *w, const Gantry__WorkerPropose *p)
+{
+	Gantry__Command *c = gantry__command__unpack(NULL, p->command.len, p->command.data);
+	bool refused = !c || c->proposer != w->node_id || c->version > model_level(&n->model) ||
+		       command_only_by(c, BY_USER | BY_HOST) || !model_host_by_node(&n->model, w->node_id);
+
+	gantry__command__free_unpacked(c, NULL);
+	return refused;
+}
+
+static void on_propose(struct node *n, struct node_served *w, const Gantry__WorkerPropose *p)
+{
+	struct clog_event event = {.type = CLOG_EVENT_PROPOSE};
+	Gantry__CommandResult refusal = GANTRY__COMMAND_RESULT__INIT;
+
+	refusal.status = STATUS(PERMISSION);
+	refusal.text = (char *)"the member does not take this command from a worker";
+	event.u.propose.command = p->command.data;
+	event.u.propose.len = p->command.len;
+	event.u.propose.cookie = COOKIE_WORKER | (uint64_t)w->link_no << COOKIE_BITS | (p->cookie & COOKIE_MASK);
+	if (!is_recent(n, p->pong_ms) || !w->next)
+		answer(n, w, p->cookie, NULL, -ENOTCONN);
+	else if (refuses(n, w, p))
+		answer(n, w, p->cookie, &refusal, 0);
+	else
+		node__clog(n, &event);
+}
+
+void node__serve_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m)
+{
+	struct node_served *w = find(n, worker);
+
+	if (!w || !n->clog || n->stopped)
+		return;
+	if (m->body_case == GANTRY__WORKER_MESSAGE__BODY_PING)
+		on_ping(n, w, m->ping);
+	else if (m->body_case == GANTRY__WORKER_MESSAGE__BODY_PROPOSE)
+		on_propose(n, w, m->propose);
+	else if (m->body_case == GANTRY__WORKER_MESSAGE__BODY_GOSSIP && w->next)
+		node__roster_gossip(n, worker, m->gossip);
+}
+
+/* ---- gossip --------------------------------------------------------------------------------- */
+
+void node__serve_gossip(struct node *n, uint32_t to, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len)
+{
+	Gantry__WorkerMessage m = GANTRY__WORKER_MESSAGE__INIT;
+	Gantry__WorkerGossip body = GANTRY__WORKER_GOSSIP__INIT;
+
+	body.sender = sender;
+	body.kind = kind;
+	body.data = (ProtobufCBinaryData){.data = (uint8_t *)data, .len = len};
+	m.body_case = GANTRY__WORKER_MESSAGE__BODY_GOSSIP;
+	m.gossip = &body;
+	for (size_t i = 0; i < n->serve.n; i++) {
+		const struct node_served *w = &n->serve.workers[i];
+
+		if (w->listens && w->node_id != sender && (!to || w->node_id == to))
+			node__send_to(n, w->node_id, &m, !to);
+	}
+}
+
+void node__gossip_heard(struct node *n, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len)
+{
+	node__serve_gossip(n, 0, sender, kind, data, len);
+	node__act(n, &(struct node_action){.type = NODE_ACTION_SOFT,
+					   .u.soft = {.sender = sender, .kind = kind, .data = data, .len = len}});
+}
+
+/* ---- connections ---------------------------------------------------------------------------- */
+
+void node__serve_link(struct node *n, uint32_t worker, bool up, bool closed)
+{
+	struct node_serve *serve = &n->serve;
+	struct node_served *w = find(n, worker);
+
+	if (w && !up && closed && w->heard_ms && n->now_ms - w->heard_ms < RECENT_MS)
+		node__roster_closed(n, worker);
+	if (w)
+		memmove(w, w + 1, (size_t)(serve->workers + --serve->n - w) * sizeof(*w));
+	if (!up)
+		return;
+	serve->workers = mem_realloc(serve->workers, (serve->n + 1) * sizeof(*w));
+	w = node__insert(serve->workers, serve->n++, sizeof(*w), worker);
+	w->link_no = serve->next_link_no++ & LINK_NO_MASK;
+}
+
+void node__serve_tick(struct node *n)
+{
+	struct node_serve *serve = &n->serve;
+
+	if (!serve->snapshot.len || n->now_ms - serve->snapshot_used_ms < SNAPSHOT_KEPT_MS)
+		return;
+	buf_free(&serve->snapshot);
+	for (size_t i = 0; i < serve->n; i++)
+		serve->workers[i].gets_snapshot = false;
+}
+
+void node__serve_free(struct node *n)
+{
+	free(n->serve.workers);
+	buf_free(&n->serve.snapshot);
+}

@@ -1,0 +1,506 @@
+/* This node as a worker. It follows one member, which sends it the committed entries, and looks for another one when
+ * that member is silent or has no quorum. It is current while it has a lease (docs/internals/workers.md). */
+#include "clusterd/core/member/node_internal.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/cleanup.h"
+#include "lib/deadlines.h"
+
+/* From one new connection to the next, while it looks for a member. If its own member answers, the members are probably
+ * agreeing on a new epoch, and all workers look at once. */
+#define CONNECT_NEXT_MS 100
+#define CONNECT_NEXT_SLOW_MS 1000
+#define CONNECT_AGAIN_MS 1000 /* to the same member */
+#define CONNECTION_USELESS_MS 5000
+
+struct member {
+	Gantry__Host *host; /* node id, name and address */
+	enum { UNLINKED, CONNECTING, LINKED } link;
+	uint64_t tried_ms, answered_ms;
+	uint64_t pong_ms; /* on its clock */
+};
+
+struct node_worker {
+	struct member members[LIMIT_MEMBERS];
+	size_t n_members, turn;
+	uint64_t layout; /* model_layout() when they were taken from the model */
+	uint32_t followed;
+	Gantry__WorkerPong *pong; /* the newest one of the member that it follows or followed; NULL: none */
+	bool serves;
+	bool state_is_wrong;
+	struct buf snapshot;	  /* in progress */
+	Gantry__WorkerPong offer; /* lease_ms, lease_index and epoch of a lease whose entries are on their way */
+	uint64_t lease_until_ms;
+	bool had_lease;
+	uint64_t ping_due_ms, connected_ms, listens_until_ms;
+};
+
+static struct member *find(const struct node_worker *w, uint32_t node_id)
+{
+	for (size_t i = 0; i < w->n_members; i++)
+		if (w->members[i].host->node_id == node_id)
+			return (struct member *)&w->members[i];
+	return NULL;
+}
+
+/* ---- the lease -------------------------------------------------------------------------- */
+
+bool node__worker_has_lease(const struct node *n)
+{
+	if (MUTANT(lease_endless))
+		return !n->stopped && n->worker->lease_until_ms;
+	return !n->stopped && n->now_ms < n->worker->lease_until_ms;
+}
+
+static void review_lease(struct node *n)
+{
+	const Gantry__ClusterModel *s = n->model.state;
+	struct node_worker *w = n->worker;
+	bool applied = s->applied_epoch >= w->offer.epoch && s->applied_index >= w->offer.lease_index;
+
+	if (w->offer.lease_ms && (applied || MUTANT(lease_without_log)) && !w->state_is_wrong) {
+		if (w->lease_until_ms < w->offer.lease_ms + DEADLINE_LEASE_MS)
+			w->lease_until_ms = w->offer.lease_ms + DEADLINE_LEASE_MS;
+		w->offer.lease_ms = 0;
+	}
+	if (w->had_lease != node__worker_has_lease(n)) {
+		w->had_lease = !w->had_lease;
+		n->membership_changed = true;
+	}
+}
+
+static void take_offer(struct node *n, const Gantry__WorkerPong *pong)
+{
+	Gantry__WorkerPong *offer = &n->worker->offer;
+	/* If each offer replaced the previous one, a worker that lags under load would never reach any. */
+	bool waits = offer->lease_ms && offer->epoch == pong->epoch && n->now_ms - offer->lease_ms < DEADLINE_LEASE_MS;
+
+	if (waits || !pong->lease_ms || pong->lease_ms > n->now_ms)
+		return;
+	offer->lease_ms = MUTANT(lease_from_answer) ? n->now_ms : pong->lease_ms;
+	offer->lease_index = pong->lease_index;
+	offer->epoch = pong->epoch;
+}
+
+/* ---- connections ------------------------------------------------------------------------ */
+
+static void ping(struct node *n, const struct member *m)
+{
+	const struct node_worker *w = n->worker;
+	Gantry__WorkerMessage message = GANTRY__WORKER_MESSAGE__INIT;
+	Gantry__WorkerPing body = GANTRY__WORKER_PING__INIT;
+
+	body.sent_ms = n->now_ms;
+	body.pong_ms = m->pong_ms;
+	body.follows = m->host->node_id == w->followed;
+	body.index = w->state_is_wrong ? 0 : n->model.state->applied_index;
+	body.epoch = n->model.state->applied_epoch;
+	body.snapshot_bytes = w->snapshot.len;
+	body.listens = n->now_ms < w->listens_until_ms;
+	message.body_case = GANTRY__WORKER_MESSAGE__BODY_PING;
+	message.ping = &body;
+	node__send_to(n, m->host->node_id, &message, false);
+}
+
+/* The commands that it has sent may still be committed. */
+static void stop_following(struct node *n)
+{
+	struct node_worker *w = n->worker;
+
+	w->followed = 0;
+	w->serves = false;
+	buf_free(&w->snapshot);
+	n->membership_changed = true;
+	for (struct proposal *p = proposals_after(&n->proposals, 0); p;) {
+		uint64_t cookie = p->cookie;
+
+		if (p->sent)
+			node__dropped(n, cookie, -EAGAIN);
+		p = proposals_after(&n->proposals, cookie);
+	}
+}
+
+static void unlinked(struct node *n, struct member *m)
+{
+	m->link = UNLINKED;
+	m->pong_ms = 0;
+	if (m->host->node_id == n->worker->followed)
+		stop_following(n);
+}
+
+static void disconnect(struct node *n, struct member *m)
+{
+	if (m->link == UNLINKED)
+		return;
+	node__act(n, &(struct node_action){.type = NODE_ACTION_WORKER_CLOSE, .u.send.to = m->host->node_id});
+	unlinked(n, m);
+}
+
+static void keep_only(struct node *n, const struct member *kept)
+{
+	for (size_t i = 0; i < n->worker->n_members; i++)
+		if (&n->worker->members[i] != kept)
+			disconnect(n, &n->worker->members[i]);
+}
+
+static bool answers(const struct node *n, const struct member *m)
+{
+	return m && n->now_ms - m->answered_ms < DEADLINE_MEMBER_SILENT_MS;
+}
+
+static bool is_served(const struct node *n)
+{
+	const struct member *m = find(n->worker, n->worker->followed);
+
+	return m && ((n->worker->serves && answers(n, m)) || MUTANT(worker_stays));
+}
+
+/* Adds one connection, and keeps those that it has. The first member that serves is taken. */
+static void look_for_member(struct node *n)
+{
+	struct node_worker *w = n->worker;
+	uint64_t pause = answers(n, find(w, w->followed)) ? CONNECT_NEXT_SLOW_MS : CONNECT_NEXT_MS;
+
+	if (w->connected_ms && n->now_ms - w->connected_ms < pause)
+		return;
+	for (size_t i = 0; i < w->n_members; i++) {
+		struct member *m = &w->members[w->turn++ % w->n_members];
+
+		if (m->link != UNLINKED && n->now_ms - m->answered_ms > CONNECTION_USELESS_MS)
+			disconnect(n, m);
+		if (m->link != UNLINKED || (m->tried_ms && n->now_ms - m->tried_ms < CONNECT_AGAIN_MS))
+			continue;
+		m->link = CONNECTING;
+		m->tried_ms = m->answered_ms = w->connected_ms = n->now_ms;
+		node__act(n, &(struct node_action){.type = NODE_ACTION_WORKER_CONNECT, .u.connect = m->host});
+		return;
+	}
+}
+
+void node__worker_link(struct node *n, uint32_t member, bool up)
+{
+	struct member *m = find(n->worker, member);
+
+	if (!m)
+		return;
+	if (!up) {
+		unlinked(n, m);
+		return;
+	}
+	m->link = LINKED;
+	ping(n, m);
+}
+
+/* ---- the list of the members ------------------------------------------------------------- */
+
+static void add_member(struct node *n, const Gantry__Host *h)
+{
+	struct node_worker *w = n->worker;
+	Gantry__Host *copy;
+
+	if (h->worker || h->given_up || h->node_id == n->node_id || w->n_members == LIMIT_MEMBERS ||
+	    find(w, h->node_id))
+		return;
+	copy = PB_NEW(Gantry__Host, gantry__host__init);
+	copy->node_id = h->node_id;
+	pb_set_string(&copy->name, h->name);
+	pb_set_string(&copy->address, h->address);
+	w->members[w->n_members++] = (struct member){.host = copy};
+}
+
+/* An old state may name members that are gone, and lack the only ones that are left. */
+static void take_members(struct node *n)
+{
+	const Gantry__ClusterModel *s = n->model.state;
+	struct node_worker *w = n->worker;
+
+	if (!node_is_current(n) || w->layout == model_layout(&n->model))
+		return;
+	w->layout = model_layout(&n->model);
+	for (size_t i = w->n_members; i-- > 0;) {
+		const Gantry__Host *h = model_host_by_node(&n->model, w->members[i].host->node_id);
+
+		if (h && !h->worker && !h->given_up)
+			continue;
+		disconnect(n, &w->members[i]);
+		gantry__host__free_unpacked(w->members[i].host, NULL);
+		w->members[i] = w->members[--w->n_members];
+	}
+	for (size_t i = 0; i < s->n_hosts; i++)
+		add_member(n, s->hosts[i]);
+}
+
+void node__worker_tick(struct node *n)
+{
+	struct node_worker *w = n->worker;
+
+	if (n->stopped) {
+		keep_only(n, NULL);
+		return;
+	}
+	review_lease(n);
+	take_members(n);
+	if (is_served(n))
+		keep_only(n, find(w, w->followed));
+	else
+		look_for_member(n);
+	if (n->now_ms < w->ping_due_ms)
+		return;
+	w->ping_due_ms = n->now_ms + DEADLINE_PING_MS - NODE_TICK_MS / 2;
+	for (size_t i = 0; i < w->n_members; i++)
+		if (w->members[i].link == LINKED)
+			ping(n, &w->members[i]);
+}
+
+/* ---- messages of members ------------------------------------------------------------------ */
+
+static bool same_members(const Gantry__WorkerPong *a, const Gantry__WorkerPong *b)
+{
+	return a && a->epoch == b->epoch && a->serves == b->serves && a->n_synced == b->n_synced;
+}
+
+static void on_pong(struct node *n, struct member *m, const Gantry__WorkerPong *pong)
+{
+	struct node_worker *w = n->worker;
+
+	m->answered_ms = n->now_ms;
+	m->pong_ms = pong->sent_ms;
+	if (m->host->node_id != w->followed && pong->serves && !is_served(n)) {
+		keep_only(n, m);
+		node__note(n, NODE_NOTICE, "this worker follows %s", m->host->name);
+		w->followed = m->host->node_id;
+		ping(n, m);
+	}
+	if (w->followed && m->host->node_id != w->followed)
+		return;
+	n->membership_changed = n->membership_changed || !same_members(w->pong, pong);
+	n->review_wanted = n->review_wanted || (pong->serves && !w->serves);
+	w->serves = w->followed && pong->serves;
+	gantry__worker_pong__free_unpacked(w->pong, NULL);
+	w->pong = pb_clone(pong);
+	take_offer(n, pong);
+	if (!w->serves || pong->epoch != n->model.state->applied_epoch ||
+	    !node__audit_differs(n, pong->hash_index, pong->hash))
+		return;
+	node__note(n, NODE_ERROR,
+		   "the state of host %s differs from ours as of command %" PRIu64 ": it is fetched again",
+		   m->host->name, pong->hash_index);
+	n->audit = (struct node_audit){0};
+	w->state_is_wrong = true;
+	w->lease_until_ms = 0;
+	disconnect(n, m);
+}
+
+static void on_entry(struct node *n, struct member *m, const Gantry__LogEntry *e)
+{
+	const Gantry__ClusterModel *s = n->model.state;
+
+	if (e->index != s->applied_index + 1 || e->epoch < s->applied_epoch) {
+		node__note(n, NODE_WARNING, "%s has sent command %" PRIu64 " after command %" PRIu64, m->host->name,
+			   e->index, s->applied_index);
+		disconnect(n, m);
+		return;
+	}
+	gantry__command_result__free_unpacked(node__apply(n, e->index, e->epoch, e->command.data, e->command.len),
+					      NULL);
+}
+
+static void on_snapshot(struct node *n, struct member *m, const Gantry__WorkerSnapshot *part)
+{
+	struct node_worker *w = n->worker;
+
+	if (!part->offset)
+		w->snapshot.len = 0;
+	if (part->offset != w->snapshot.len || part->total_bytes > LIMIT_CLUSTER_STATE_BYTES ||
+	    part->offset + part->data.len > part->total_bytes) {
+		disconnect(n, m);
+		return;
+	}
+	buf_append(&w->snapshot, part->data.data, part->data.len);
+	if (w->snapshot.len == part->total_bytes) {
+		n->audit = (struct node_audit){0};
+		node__install(n, w->snapshot.data, w->snapshot.len);
+		buf_free(&w->snapshot);
+		w->state_is_wrong = false;
+	}
+	ping(n, m);
+}
+
+static void on_answer(struct node *n, const Gantry__WorkerAnswer *answer)
+{
+	if (answer->result) {
+		node__committed(n, answer->cookie, answer->result);
+		return;
+	}
+	/* Nothing more is sent until the member's next pong. */
+	if (answer->error == ENOTCONN)
+		n->worker->serves = false;
+	node__dropped(n, answer->cookie, answer->error < 4096 ? -(int)answer->error : -EAGAIN);
+}
+
+void node__worker_message(struct node *n, uint32_t member, const Gantry__WorkerMessage *message)
+{
+	struct member *m = find(n->worker, member);
+
+	if (!m || m->link != LINKED || n->stopped)
+		return;
+	if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_PONG)
+		on_pong(n, m, message->pong);
+	else if (member != n->worker->followed)
+		return;
+	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_ENTRY)
+		on_entry(n, m, message->entry);
+	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_SNAPSHOT)
+		on_snapshot(n, m, message->snapshot);
+	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_ANSWER)
+		on_answer(n, message->answer);
+	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_GOSSIP)
+		node__gossip_heard(n, message->gossip->sender, message->gossip->kind, message->gossip->data.data,
+				   message->gossip->data.len);
+	/* A pong may wait behind many entries. */
+	m->answered_ms = n->now_ms;
+	review_lease(n);
+}
+
+/* ---- requests of this host ------------------------------------------------------------------ */
+
+bool node__worker_can_propose(const struct node *n)
+{
+	return node_is_current(n) && n->worker->serves;
+}
+
+void node__worker_propose(struct node *n, const struct proposal *p)
+{
+	Gantry__WorkerMessage message = GANTRY__WORKER_MESSAGE__INIT;
+	Gantry__WorkerPropose body = GANTRY__WORKER_PROPOSE__INIT;
+
+	if (p->packed.len > LIMIT_CLOG_COMMAND_BYTES) {
+		node__dropped(n, p->cookie, -E2BIG);
+		return;
+	}
+	body.cookie = p->cookie;
+	body.command = (ProtobufCBinaryData){.data = p->packed.data, .len = p->packed.len};
+	body.pong_ms = find(n->worker, n->worker->followed)->pong_ms;
+	message.body_case = GANTRY__WORKER_MESSAGE__BODY_PROPOSE;
+	message.propose = &body;
+	node__send_to(n, n->worker->followed, &message, false);
+}
+
+void node__worker_gossip(struct node *n, uint32_t kind, const uint8_t *data, size_t len)
+{
+	Gantry__WorkerMessage message = GANTRY__WORKER_MESSAGE__INIT;
+	Gantry__WorkerGossip body = GANTRY__WORKER_GOSSIP__INIT;
+
+	body.kind = kind;
+	body.data = (ProtobufCBinaryData){.data = (uint8_t *)data, .len = len};
+	message.body_case = GANTRY__WORKER_MESSAGE__BODY_GOSSIP;
+	message.gossip = &body;
+	if (n->worker->followed && len <= LIMIT_CLOG_COMMAND_BYTES)
+		node__send_to(n, n->worker->followed, &message, false);
+	node__gossip_heard(n, n->node_id, kind, data, len);
+}
+
+void node__worker_listen(struct node *n)
+{
+	struct node_worker *w = n->worker;
+	bool listened = n->now_ms < w->listens_until_ms;
+
+	w->listens_until_ms = n->now_ms + NODE_LISTEN_MS;
+	if (!listened && w->followed)
+		ping(n, find(w, w->followed));
+}
+
+/* ---- beginning, end and queries --------------------------------------------------------------- */
+
+void node_begin_worker(struct node *n, uint32_t node_id, Gantry__Host *const *members, size_t n_members,
+		       uint64_t now_ms)
+{
+	assert(!n->clog && !n->worker);
+	n->now_ms = n->agent.gone_since_ms = n->place.asked_ms = now_ms;
+	n->node_id = node_id;
+	n->worker = mem_alloc(sizeof(*n->worker));
+	/* Spreads the workers over the members. */
+	n->worker->turn = node_id;
+	for (size_t i = 0; i < n_members; i++)
+		add_member(n, members[i]);
+}
+
+void node__worker_free(struct node *n)
+{
+	struct node_worker *w = TAKE_PTR(n->worker);
+
+	if (!w)
+		return;
+	for (size_t i = 0; i < w->n_members; i++)
+		gantry__host__free_unpacked(w->members[i].host, NULL);
+	gantry__worker_pong__free_unpacked(w->pong, NULL);
+	buf_free(&w->snapshot);
+	free(w);
+}
+
+bool node_is_worker(const struct node *n)
+{
+	return n->worker != NULL;
+}
+
+uint32_t node_member(const struct node *n)
+{
+	return n->worker ? n->worker->followed : 0;
+}
+
+const Gantry__Host *node__worker_member(const struct node *n, size_t i)
+{
+	return i < n->worker->n_members ? n->worker->members[i].host : NULL;
+}
+
+void node__worker_status(const struct node *n, struct clog_status *ret)
+{
+	const Gantry__ClusterModel *s = n->model.state;
+	const Gantry__WorkerPong *pong = n->worker->pong;
+
+	*ret = (struct clog_status){.phase = node_is_current(n) ? CLOG_NORMAL : CLOG_IDLE,
+				    .quorate = node_is_current(n),
+				    .epoch = s->applied_epoch,
+				    .last_index = s->applied_index,
+				    .last_epoch = s->applied_epoch,
+				    .commit_index = s->applied_index,
+				    .voters = s->voters,
+				    .n_voters = s->n_voters,
+				    .quorum = s->n_voters / 2 + 1,
+				    .text = "worker"};
+	if (!pong || (!ret->quorate && !answers(n, find(n->worker, n->worker->followed))))
+		return;
+	/* It may have been the leader until its demotion. */
+	ret->leader = pong->leader == n->node_id ? 0 : pong->leader;
+	ret->members = pong->members;
+	ret->n_members = pong->n_members;
+	ret->synced = pong->synced;
+	ret->n_synced = pong->n_synced;
+}
+
+void node__worker_text(const struct node *n, struct buf *out)
+{
+	const struct node_worker *w = n->worker;
+	const struct member *m = find(w, w->followed);
+	bool any = false;
+
+	for (size_t i = 0; i < w->n_members; i++)
+		any = any || (w->members[i].pong_ms && answers(n, &w->members[i]));
+	if (node_is_current(n)) {
+		buf_printf(out, "normal");
+	} else if (is_served(n)) {
+		buf_printf(out, "syncing: this worker fetches the cluster's state from %s", m->host->name);
+	} else if (any && w->pong && *w->pong->text) {
+		buf_printf(out, "no member serves this worker: %s", w->pong->text);
+	} else {
+		buf_printf(out, "no quorum: this worker reaches no member (");
+		for (size_t i = 0; i < w->n_members; i++)
+			buf_printf(out, "%s%s", i ? ", " : "", w->members[i].host->name);
+		buf_printf(out, ")");
+	}
+}

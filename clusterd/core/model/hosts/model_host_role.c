@@ -1,0 +1,85 @@
+/* Makes members workers and workers members. A user only states the wish. The leader changes the voters, one at a time
+ * (node_lead.c), and the host changes its mode when it sees its new role (docs/internals/workers.md). */
+#include "clusterd/core/model/hosts/hosts_internal.h"
+
+bool model__members_are_full(const struct model_apply *a)
+{
+	size_t members = 0;
+
+	/* Release 0.1 counts the hosts that were given up, too. */
+	for (size_t i = 0; i < a->s->n_hosts; i++)
+		members += !a->s->hosts[i]->worker && !(a->s->hosts[i]->given_up && model__speaks(a, LEVEL_0_2));
+	return members >= LIMIT_MEMBERS;
+}
+
+static bool another_voter_stays(const struct model_apply *a, const Gantry__Host *h)
+{
+	for (size_t i = 0; i < a->s->n_voters; i++) {
+		const Gantry__Host *other = model_host_by_node(a->m, a->s->voters[i]);
+
+		if (other && other != h && !other->demoting && other->state == HOST(ONLINE))
+			return true;
+	}
+	return false;
+}
+
+static int demote(struct model_apply *a, Gantry__Host *h)
+{
+	if (h->worker || h->demoting)
+		return 0;
+	if (!another_voter_stays(a, h))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "host '%s' is the last member that is online and stays one: promote a worker "
+				     "first ('clusterctl host promote')",
+				     h->name);
+	h->demoting = true;
+	model__event(a, INFO, "host", h->name, "host-demoting", "%s is to become a worker", h->name);
+	return 0;
+}
+
+static int promote(struct model_apply *a, Gantry__Host *h)
+{
+	if (!h->worker && !h->demoting)
+		return 0;
+	if (h->worker && model__members_are_full(a))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "host '%s': the cluster has %d members already, the most it can have: demote one "
+				     "first ('clusterctl host demote')",
+				     h->name, LIMIT_MEMBERS);
+	/* Corosync would count its vote from now on. */
+	if (h->worker && h->state != HOST(ONLINE))
+		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' is %s: only an online worker can be promoted",
+				     h->name, model_host_state_string(h->state));
+	h->worker = h->demoting = false;
+	model__event(a, INFO, "host", h->name, "host-promoted", "%s is to be a member, and votes once it has the log",
+		     h->name);
+	return 0;
+}
+
+int model__host_role(struct model_apply *a, const Gantry__CmdHostRole *c)
+{
+	Gantry__Host *h = model_host(a->m, c->name);
+
+	if (!h)
+		return model__refuse(a, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'", c->name);
+	if (h->given_up)
+		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' was given up: it has to join again", h->name);
+	return c->worker ? demote(a, h) : promote(a, h);
+}
+
+int model__host_demote(struct model_apply *a, const Gantry__CmdHostDemote *c)
+{
+	Gantry__Host *h = model_host_by_node(a->m, c->node_id);
+
+	if (!h || !h->demoting)
+		return model__refuse(a, STATUS(RETRY), "node %u is not being demoted", c->node_id);
+	/* The host deletes its log when it is a worker. Until a later entry is committed, the other voters may not know
+	 * that they can do without it. */
+	if (model_is_voter(a->s, h->node_id) && !MUTANT(demoted_in_one_step))
+		return 0;
+	h->demoting = false;
+	h->worker = true;
+	model__event(a, INFO, "host", h->name, "host-demoted", "%s is a worker: it has no vote and keeps no log",
+		     h->name);
+	return 0;
+}
