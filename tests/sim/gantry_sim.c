@@ -41,6 +41,8 @@ static const char usage[] =
 	"  --backups          a user backs up and restores domains\n"
 	"  --copies           every second domain has a volume that is on two hosts (not with --disaster, nor in "
 	"upgrades)\n"
+	"  --workers N        the last N hosts are workers\n"
+	"  --roles            hosts are promoted and demoted (not with --disaster)\n"
 	"  --disaster         then most hosts are gone for good, a person lets the rest go on, and the others return "
 	"with their old logs\n"
 	"  --trace            the whole story of the seed\n"
@@ -137,6 +139,9 @@ static void vary(struct sim_options *o)
 	o->disaster = draw(&state, 4) == 0;
 	o->backups = draw(&state, 2);
 	o->copies = draw(&state, 2);
+	o->workers = draw(&state, 4) ? 0 : 1 + (unsigned)draw(&state, 4);
+	o->roles = o->workers && draw(&state, 2);
+	o->hosts += o->workers;
 }
 
 static struct sim_tail *tail_now;
@@ -153,10 +158,9 @@ static void tail_print(const struct sim_tail *t)
 static void how_to_see(const struct sim_options *o)
 {
 	printf("  see it: gantry-sim --seed %lu --hosts %u --domains %u --minutes %u --faults %s --post-copy "
-	       "%u%s%s%s%s%s%s "
-	       "--trace\n",
-	       o->seed, o->hosts, o->domains, o->minutes, o->profile->name, o->post_copy,
-	       o->volumes ? " --volumes" : "", o->drains ? " --drains" : "",
+	       "%u --workers %u%s%s%s%s%s%s%s --trace\n",
+	       o->seed, o->hosts, o->domains, o->minutes, o->profile->name, o->post_copy, o->workers,
+	       o->roles ? " --roles" : "", o->volumes ? " --volumes" : "", o->drains ? " --drains" : "",
 	       o->power	    ? " --power"
 	       : o->balance ? " --balance"
 			    : "",
@@ -444,6 +448,11 @@ static bool take_option(struct arguments *a, int option)
 		return a->o.backups = true;
 	case 'C':
 		return a->o.copies = true;
+	case 'W':
+		a->o.workers = (unsigned)atoi(optarg);
+		return true;
+	case 'R':
+		return a->o.roles = true;
 	case 'D':
 		return a->o.disaster = true;
 	case 'a':
@@ -470,6 +479,8 @@ int main(int argc, char **argv)
 						{"drains", 0, 0, 'e'},
 						{"backups", 0, 0, 'B'},
 						{"copies", 0, 0, 'C'},
+						{"workers", 1, 0, 'W'},
+						{"roles", 0, 0, 'R'},
 						{"disaster", 0, 0, 'D'},
 						{"list-mutants", 0, 0, 'l'},
 						{"until-violation", 0, 0, 'u'},

@@ -9,6 +9,7 @@
  *   sim_group.c    corosync: rings, configurations, total order, cables
  *   sim_disk.c     the disk under a log
  *   sim_host.c     a host and its clusterd: events in, actions out
+ *   sim_worker.c   workers, changes of roles, and their checkers
  *   sim_agent.c    a host's agent: goals in, reports out; agent/core decides
  *   sim_qemu.c     QEMU processes and their guests
  *   sim_migrate.c  the two sides of a migration, with sim_channel.c and sim_memory.c
@@ -55,10 +56,12 @@ struct sim_host {
 	uint64_t restarting_until_us; /* its corosync is restarted in an orderly way: no reason to miss the host */
 	uint64_t off_us;	      /* since when it has none, if it has none */
 	bool gone;		      /* for good: nothing gives it power (sim_disaster.c) */
-	bool given_up;	 /* a person let the others go on without it: it has no place in the cluster any more */
-	bool sleeps;	 /* its last fence was to save power */
-	bool lied_about; /* a fence device said "off" although it was on */
-	bool store_cut;	 /* cannot reach the shared pool */
+	bool given_up;	  /* a person let the others go on without it: it has no place in the cluster any more */
+	bool sleeps;	  /* its last fence was to save power */
+	bool lied_about;  /* a fence device said "off" although it was on */
+	bool store_cut;	  /* cannot reach the shared pool */
+	bool worker;	  /* on its disk: it runs no corosync, and its clusterd begins as a worker */
+	bool out_of_ring; /* the members' corosync.conf does not have it */
 	uint64_t memory_bytes;
 	double drift; /* of its clocks: 1.0 is true */
 	int64_t wall_skew_ms;
@@ -111,6 +114,8 @@ struct sim_tail {
 struct sim_options {
 	uint64_t seed;
 	unsigned hosts, domains, minutes;
+	unsigned workers;   /* the last hosts begin as workers */
+	bool roles;	    /* hosts are promoted and demoted */
 	unsigned post_copy; /* one migration in so many goes over to it; 0: none */
 	bool volumes;	    /* users make and delete volumes all the time */
 	bool drains;	    /* one host after the other is maintained */
@@ -160,6 +165,7 @@ struct sim {
 	/* each module's own */
 	struct sim_group *group;
 	struct sim_links *links;
+	struct sim_workers *workers;
 	struct sim_users *users;
 	struct sim_faults *faults;
 	struct sim_disaster *disaster;
@@ -312,8 +318,33 @@ bool group_same_ring(const struct sim_host *a, const struct sim_host *b);
 void links_new(struct sim *s);
 void links_free(struct sim *s);
 void links_look(struct sim *s, struct sim_host *h); /* h connects to those that it misses; at each tick */
-void links_process_ended(struct sim *s, struct sim_host *h);
+/* kernel_runs: only the process has ended. */
+void links_process_ended(struct sim *s, struct sim_host *h, bool kernel_runs);
 void link_send(struct sim *s, struct sim_host *from, uint32_t to, const uint8_t *data, size_t len);
+/* The same between a worker and a member. */
+void worker_link_connect(struct sim *s, struct sim_host *worker, struct sim_host *member);
+void worker_link_close(struct sim *s, struct sim_host *worker, struct sim_host *member);
+void worker_link_send(struct sim *s, struct sim_host *from, uint32_t to, const uint8_t *data, size_t len);
+
+/* ---- sim_worker.c ----------------------------------------------------------------------------- */
+struct node;
+void workers_new(struct sim *s);
+void workers_free(struct sim *s);
+void workers_begin(struct sim *s);
+/* Returns the host as a command names it. The caller owns it. */
+Gantry__Host *sim_host_entry(const struct sim_host *h);
+void worker_begin(struct sim *s, struct sim_host *h);
+/* The host's disk gets the members of its model. */
+void worker_keep_members(struct sim *s, struct sim_host *h);
+void worker_change_role(struct sim *s, struct sim_host *h, bool worker);
+/* What the checkers have to know: a member has got a message of the worker, or has seen its connection closed. */
+void worker_heard(struct sim *s, const struct sim_host *worker);
+void worker_closed(struct sim *s, const struct sim_host *member, const struct sim_host *worker);
+/* The worker tells its agent that it has a quorum; gives it goals. */
+void check_lease(struct sim *s, const struct sim_host *h);
+void check_worker_goals(struct sim *s, const struct sim_host *h);
+/* A command that nobody has applied before. of_now: it was decided in the present epoch. */
+void check_workers(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Command *cmd, bool of_now);
 
 /* ---- sim_disk.c ------------------------------------------------------------------------------- */
 #define SIM_DISK_KEPT 400 /* entries behind a snapshot: few, so that snapshots are sent */
@@ -342,7 +373,6 @@ bool disk_is_forgetful(const struct sim_disk *d);
 bool disk_is_ahead(const struct sim_disk *a, const struct sim_disk *b); /* the log of a ends later */
 
 /* ---- sim_host.c: the rest ------------------------------------------------------------------------ */
-struct node;
 void host_new(struct sim *s, struct sim_host *h);
 void host_free(struct sim *s, struct sim_host *h);
 struct node *host_node(const struct sim_host *h);     /* NULL: its clusterd does not run */
@@ -366,6 +396,8 @@ void host_on_message(struct sim *s, struct sim_host *h, uint32_t sender, const u
 void host_on_link(struct sim *s, struct sim_host *h, uint32_t node_id, bool up);
 void host_on_direct(struct sim *s, struct sim_host *h, uint32_t sender, const uint8_t *data, size_t len,
 		    const Gantry__ClogMessage *read);
+void host_on_worker_link(struct sim *s, struct sim_host *h, uint32_t node_id, bool up, bool closed);
+void host_on_worker_message(struct sim *s, struct sim_host *h, uint32_t sender, const uint8_t *data, size_t len);
 /* healthy_us is kept up here: called by whatever makes or ends a fault of the host. */
 void host_ailing(struct sim *s, struct sim_host *h);
 
@@ -436,6 +468,8 @@ void checks_new(struct sim *s);
 void checks_free(struct sim *s);
 void check_applied(struct sim *s, struct sim_host *h, const struct node_action *a);
 void check_goals(struct sim *s, const struct sim_host *h);
+/* Returns for how long a command has been committed that the host lacks; 0: it has all. */
+uint64_t check_lag_us(const struct sim *s, const struct sim_host *h);
 /* A client was told that it is done. */
 void check_acknowledged(struct sim *s, const char *client, uint64_t seq, uint64_t log_index);
 void check_member_began(struct sim *s, struct sim_host *h); /* a clusterd process: it applies from its snapshot on */

@@ -16,7 +16,7 @@
 
 /* What stands at an index, by whoever applied it first. */
 struct truth {
-	uint64_t chain, epoch, request;
+	uint64_t chain, epoch, request, at_us;
 };
 
 /* Requests of clients that were carried out: open addressing, 0 is free. */
@@ -383,6 +383,8 @@ static uint64_t look_at(struct sim *s, struct sim_host *h, const struct node_act
 	/* What was on its way when a quorum was lost is committed with the next epoch, however much later. */
 	node_log_status(host_node(h), &st);
 	check_model(s, node_model(host_node(h))->state, cmd, result, a->u.applied.epoch == st.epoch);
+	if (!result->status)
+		check_workers(s, node_model(host_node(h))->state, cmd, a->u.applied.epoch == st.epoch);
 	check_rules(s, h, node_model(host_node(h))->state, result->status ? NULL : cmd);
 	check_state(s, node_model(host_node(h)), a->u.applied.index % (WHOLE_EVERY + s->o.domains / 2) ? cmd : NULL);
 	look_at_volumes(s, node_model(host_node(h))->state, cmd, a->u.applied.epoch == st.epoch);
@@ -423,7 +425,7 @@ static void installed(struct sim *s, struct sim_host *h, uint64_t index)
 	struct sim_checks *c = s->checks;
 
 	s->r->snapshots++;
-	if (index < c->host[h->id].applied)
+	if (index < c->host[h->id].applied && !(h->worker && c->recovered_at))
 		sim_violation(s, "agreement", "%s goes back from %lu to a snapshot of %lu", h->name,
 			      c->host[h->id].applied, index);
 	if (index > c->last)
@@ -463,7 +465,7 @@ void check_applied(struct sim *s, struct sim_host *h, const struct node_action *
 		forget_from(s, index);
 	if (index > c->last) {
 		s->log_end = c->last = index;
-		c->truth[index] = (struct truth){.chain = chain, .epoch = a->u.applied.epoch};
+		c->truth[index] = (struct truth){.chain = chain, .epoch = a->u.applied.epoch, .at_us = s->now_us};
 		c->truth[index].request = look_at(s, h, a);
 		copies_logged(s, node_model(host_node(h))->state);
 		s->r->commands++;
@@ -475,6 +477,14 @@ void check_applied(struct sim *s, struct sim_host *h, const struct node_action *
 	}
 	/* By whoever was first: the others have the same state, or are found out. */
 	model_checked(node_model(host_node(h)));
+}
+
+uint64_t check_lag_us(const struct sim *s, const struct sim_host *h)
+{
+	const struct sim_checks *c = s->checks;
+	uint64_t next = c->host[h->id].applied + 1;
+
+	return next <= c->last ? s->now_us - c->truth[next].at_us : 0;
 }
 
 void check_acknowledged(struct sim *s, const char *client, uint64_t seq, uint64_t log_index)
@@ -556,7 +566,9 @@ static void check_hosts(struct sim *s, const Gantry__ClusterModel *m)
 
 		if (h->given_up)
 			continue;
-		voters++;
+		voters += !h->worker;
+		if (h->demoting || (bool)h->worker != sim_host_by_name(s, h->name)->worker)
+			sim_violation(s, "liveness", "%s has not changed its role long after the last fault", h->name);
 		if (h->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE || !h->agent_connected)
 			sim_violation(s, "liveness", "%s is not back long after the last fault: %s", h->name,
 				      h->state_reason);

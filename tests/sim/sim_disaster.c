@@ -27,7 +27,8 @@ static bool is_gone(const struct sim *s, unsigned id)
 static const struct node *who_answers(const struct sim *s)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++)
-		if (!is_gone(s, i) && host_node(&s->host[i]) && node_is_current(host_node(&s->host[i])))
+		if (!is_gone(s, i) && !s->host[i].worker && host_node(&s->host[i]) &&
+		    node_is_current(host_node(&s->host[i])))
 			return host_node(&s->host[i]);
 	return NULL;
 }
@@ -92,7 +93,7 @@ static void ask(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 	}
 	do
 		h = &s->host[1 + sim_random(s, s->o.hosts)];
-	while (is_gone(s, h->id));
+	while (is_gone(s, h->id) || h->worker);
 	if (s->now_us < d->asking_until_us || !host_clusterd_answers(h))
 		return;
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
@@ -120,7 +121,7 @@ static void watch(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 void disaster_strikes(struct sim *s)
 {
 	struct sim_disaster *d = s->disaster = mem_alloc(sizeof(*d));
-	unsigned left = s->o.hosts;
+	unsigned members = s->o.hosts - s->o.workers, left = members;
 
 	/* Who has lost its log knows nothing to go on with, and is to be given up too. */
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
@@ -129,8 +130,8 @@ void disaster_strikes(struct sim *s)
 			left--;
 		}
 	}
-	while (2 * left >= s->o.hosts && left > 1) {
-		struct sim_host *h = &s->host[1 + sim_random(s, s->o.hosts)];
+	while (2 * left >= members && left > 1) {
+		struct sim_host *h = &s->host[1 + sim_random(s, members)];
 
 		if (is_gone(s, h->id))
 			continue;

@@ -194,6 +194,8 @@ static void corosync_returns(struct sim *s, struct sim_host *h, uint64_t arg, vo
 	struct node_event e = {
 		.type = NODE_EVENT_CONNECTED, .now_ms = sim_clock_ms(s, h), .wall_ms = sim_wall_ms(s, h)};
 
+	if (h->worker)
+		return;
 	sim_trace(s, "fault ends: %s has a corosync again", h->name);
 	group_corosync(s, h, true);
 	if (host_node(h) && !node_is_stopped(host_node(h))) {
@@ -269,7 +271,7 @@ static void end_corosync(struct sim *s, struct sim_host *h, uint64_t for_us, boo
 	struct node_event e = {
 		.type = NODE_EVENT_DISCONNECTED, .now_ms = sim_clock_ms(s, h), .wall_ms = sim_wall_ms(s, h)};
 
-	if (!h->powered)
+	if (!h->powered || h->worker)
 		return;
 	if (orderly) {
 		if (group_corosync_ends(s, h))
@@ -329,8 +331,10 @@ static void rolling_restart(struct sim *s, struct sim_host *none, uint64_t id, v
  * (docs/internals/log.md). */
 static bool may_lose_disk(const struct sim *s, const struct sim_host *h)
 {
-	unsigned lost = 1;
+	unsigned lost = 1, members = s->o.hosts - s->o.workers;
 
+	if (h->worker || s->o.roles)
+		return false;
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		lost += &s->host[i] != h && disk_is_forgetful(host_disk(&s->host[i]));
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
@@ -338,10 +342,10 @@ static bool may_lose_disk(const struct sim *s, const struct sim_host *h)
 
 		const size_t voters = node ? node_model(node)->state->n_voters : 0;
 
-		if (voters && (voters < s->o.hosts || lost > (voters - 1) / 2))
+		if (voters && (voters < members || lost > (voters - 1) / 2))
 			return false;
 	}
-	return lost <= (s->o.hosts - 1) / 2 && !disk_is_forgetful(host_disk(h));
+	return lost <= (members - 1) / 2 && !disk_is_forgetful(host_disk(h));
 }
 
 static void lose_disk(struct sim *s, struct sim_host *h, uint64_t for_us)
@@ -455,11 +459,12 @@ static void fault_of_fence(struct sim *s, struct sim_host *h, const struct plann
 	enum fence_mood mood = f->kind == FAULT_FENCE_SLOW    ? FENCE_SLOW
 			       : f->kind == FAULT_FENCE_FAILS ? FENCE_FAILS
 							      : FENCE_LIES;
+	unsigned members = s->o.hosts - s->o.workers;
 
 	/* With two or four hosts half of them may go on alone on the word of a fence device: a liar there may cost
 	 * acknowledged commands, which is an assumption that is broken, not a fault that is borne
 	 * (docs/internals/proof.md). */
-	if (mood == FENCE_LIES && (s->o.hosts == 2 || s->o.hosts == 4))
+	if (mood == FENCE_LIES && (members == 2 || members == 4 || s->o.roles))
 		return;
 	fence_set_mood(s, h, mood);
 	sim_after(s, 3 * f->for_us, NULL, LIFE_POWER, fence_mends, h->id, NULL, NULL);

@@ -148,7 +148,7 @@ bool net_reaches_store(const struct sim *s, const struct sim_host *h)
 static bool linked(const struct sim *s, const struct sim_host *a, const struct sim_host *b)
 {
 	/* Those left do not name the others in their corosync.conf any more. */
-	if (a->given_up != b->given_up)
+	if (a->given_up != b->given_up || (a != b && (a->out_of_ring || b->out_of_ring)))
 		return false;
 	return a == b ? runs(a) : net_reaches(s, a, b) && net_reaches(s, b, a);
 }

@@ -123,6 +123,7 @@ static void place_answered(struct sim *s, struct sim_host *h, uint64_t arg, void
 	if (net_reaches(s, h, ask->to) && net_reaches(s, ask->to, h) && !ask->to->member->hung) {
 		e.u.answer.rc = 0;
 		e.u.answer.out = ask->to->member->node && node_place_of(ask->to->member->node, ask->question, &why);
+		e.u.answer.worker = ask->to->member->node && node_demoted(ask->to->member->node, ask->question);
 		e.u.answer.text = buf_str(&why);
 	}
 	step(s, h, &e);
@@ -188,9 +189,12 @@ static void act(void *data, const struct node_action *a)
 		*a->u.random.done = true;
 		break;
 	case NODE_ACTION_GOALS:
+		check_worker_goals(s, h);
 		agent_take_goals(s, h, a->u.goals);
 		break;
 	case NODE_ACTION_QUORUM:
+		if (a->u.quorum.quorate)
+			check_lease(s, h);
 		agent_take_quorum(s, h, a->u.quorum.quorate, a->u.quorum.epoch);
 		break;
 	case NODE_ACTION_APPLIED:
@@ -206,8 +210,22 @@ static void act(void *data, const struct node_action *a)
 		break;
 	case NODE_ACTION_CHANGED:
 		check_goals(s, h);
+		if (h->worker && node_is_current(h->member->node))
+			worker_keep_members(s, h);
 		break;
-	default:
+	case NODE_ACTION_WORKER_CONNECT:
+		worker_link_connect(s, h, &s->host[a->u.connect->node_id]);
+		break;
+	case NODE_ACTION_WORKER_CLOSE:
+		worker_link_close(s, h, &s->host[a->u.send.to]);
+		break;
+	case NODE_ACTION_WORKER_SEND:
+		worker_link_send(s, h, a->u.send.to, a->u.send.data, a->u.send.len);
+		break;
+	case NODE_ACTION_ROLE:
+		worker_change_role(s, h, a->u.role.worker);
+		break;
+	case NODE_ACTION_SOFT:
 		break;
 	}
 }
@@ -252,6 +270,24 @@ void host_on_direct(struct sim *s, struct sim_host *h, uint32_t sender, const ui
 	     &(struct node_event){
 		     .type = NODE_EVENT_MESSAGE,
 		     .u.message = {.sender = sender, .data = data, .len = len, .read = read, .direct = true}});
+}
+
+void host_on_worker_link(struct sim *s, struct sim_host *h, uint32_t node_id, bool up, bool closed)
+{
+	if (closed && !h->worker)
+		worker_closed(s, h, &s->host[node_id]);
+	step(s, h,
+	     &(struct node_event){.type = NODE_EVENT_WORKER_LINK,
+				  .u.link = {.node_id = node_id, .up = up, .closed = closed}});
+}
+
+void host_on_worker_message(struct sim *s, struct sim_host *h, uint32_t sender, const uint8_t *data, size_t len)
+{
+	if (!h->worker)
+		worker_heard(s, &s->host[sender]);
+	step(s, h,
+	     &(struct node_event){.type = NODE_EVENT_WORKER_MESSAGE,
+				  .u.message = {.sender = sender, .data = data, .len = len}});
 }
 
 static void disk_done(struct sim *s, struct sim_host *h, bool snapshot, uint64_t which, int rc)
@@ -359,7 +395,7 @@ static void ask_votequorum(struct sim *s, struct sim_host *h, uint64_t arg, void
 {
 	struct node_event e = {.type = NODE_EVENT_VOTEQUORUM, .u.votequorum.known = true};
 
-	e.u.votequorum.device_configured = s->o.hosts == 4 && s->o.seed % 2;
+	e.u.votequorum.device_configured = s->o.hosts == 4 && s->o.seed % 2 && !s->o.workers && !s->o.roles;
 	e.u.votequorum.device_votes = e.u.votequorum.device_configured && group_device_votes(s, h);
 	e.u.votequorum.quorate = e.u.votequorum.device_votes;
 	if (!h->member->hung)
@@ -376,27 +412,15 @@ static void joins(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 	group_join(s, h);
 }
 
-void host_clusterd_start(struct sim *s, struct sim_host *h)
+static void member_begin(struct sim *s, struct sim_host *h)
 {
 	struct sim_member *m = h->member;
-	/* There must be one when the others join. */
-	bool gives_snapshot = h->id == 1 && users_build_first(s);
-	struct node_options o = {.host = h->name,
-				 .act = act,
-				 .data = h,
-				 .snapshot_every = SNAPSHOT_EVERY + (gives_snapshot ? 0 : 6 * s->o.domains),
-				 .audit_every = AUDIT_EVERY + 4 * s->o.domains,
-				 .speaks = h->speaks};
 	struct clog_disk_state disk;
 	struct buf snapshot = {0};
 	struct err err = {0};
 	bool forgetful;
 	int rc = 0;
 
-	/* While it boots an upgrade or the end of a fault begins nothing: corosync comes first. */
-	if (!h->powered || h->boots || m->node)
-		return;
-	m->hung = m->stopped = false;
 	if (disk_fault(m->disk))
 		sim_violation(s, "durability", "%s: what its log wrote is refused as corrupt: %s", h->name,
 			      disk_fault(m->disk));
@@ -405,7 +429,6 @@ void host_clusterd_start(struct sim *s, struct sim_host *h)
 		disk_mark_forgetful(m->disk);
 		forgetful = true;
 	}
-	m->node = node_new(&o);
 	if (snapshot.len)
 		rc = node_install(m->node, snapshot.data, snapshot.len, &err);
 	if (rc == -ENOTSUP)
@@ -419,12 +442,35 @@ void host_clusterd_start(struct sim *s, struct sim_host *h)
 	if (m->out)
 		node_stop(m->node, "it has no place in the cluster any more");
 	sim_after(s, 20000 + sim_random(s, 100000), h, LIFE_CLUSTERD, joins, 0, NULL, NULL);
+}
+
+void host_clusterd_start(struct sim *s, struct sim_host *h)
+{
+	struct sim_member *m = h->member;
+	/* There must be one when the others join. */
+	bool gives_snapshot = h->id == 1 && users_build_first(s);
+	struct node_options o = {.host = h->name,
+				 .act = act,
+				 .data = h,
+				 .snapshot_every = SNAPSHOT_EVERY + (gives_snapshot ? 0 : 6 * s->o.domains),
+				 .audit_every = AUDIT_EVERY + 4 * s->o.domains,
+				 .speaks = h->speaks};
+
+	/* While it boots an upgrade or the end of a fault begins nothing: corosync comes first. */
+	if (!h->powered || h->boots || m->node)
+		return;
+	m->hung = m->stopped = false;
+	m->node = node_new(&o);
+	if (h->worker)
+		worker_begin(s, h);
+	else
+		member_begin(s, h);
 	sim_after(s, sim_random(s, TICK_US), h, LIFE_CLUSTERD, tick, 0, NULL, NULL);
 	sim_after(s, LOADS_US, h, LIFE_CLUSTERD, loads, 0, NULL, NULL);
 	sim_after(s, sim_random(s, AGENT_RETRY_US), h, LIFE_CLUSTERD, link_agent, 0, NULL, NULL);
 }
 
-void host_clusterd_stop(struct sim *s, struct sim_host *h)
+static void clusterd_ends(struct sim *s, struct sim_host *h, bool kernel_runs)
 {
 	struct sim_member *m = h->member;
 
@@ -433,7 +479,7 @@ void host_clusterd_stop(struct sim *s, struct sim_host *h)
 	sim_trace(s, "%s: clusterd ends", h->name);
 	h->life[LIFE_CLUSTERD]++;
 	group_leave(s, h);
-	links_process_ended(s, h);
+	links_process_ended(s, h, kernel_runs);
 	disk_cut(s, m->disk);
 	fence_cancel_all(s, h);
 	if (m->agent_linked) {
@@ -443,6 +489,11 @@ void host_clusterd_stop(struct sim *s, struct sim_host *h)
 	node_free(TAKE_PTR(m->node));
 	users_host_gone(s, h);
 	host_ailing(s, h);
+}
+
+void host_clusterd_stop(struct sim *s, struct sim_host *h)
+{
+	clusterd_ends(s, h, true);
 }
 
 void host_clusterd_hang(struct sim *s, struct sim_host *h, bool hung)
@@ -502,7 +553,7 @@ void host_power_off(struct sim *s, struct sim_host *h, const char *why)
 	if (agent_is_running(h))
 		agent_stop(s, h);
 	agent_power_lost(s, h);
-	host_clusterd_stop(s, h);
+	clusterd_ends(s, h, false);
 	group_corosync(s, h, false);
 	h->powered = false;
 	h->off_us = s->now_us;
@@ -512,7 +563,7 @@ void host_power_off(struct sim *s, struct sim_host *h, const char *why)
 static void boots(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	h->boots = false;
-	group_corosync(s, h, true);
+	group_corosync(s, h, !h->worker);
 	group_changed(s, 100000 + sim_random(s, 1000000));
 	host_agent_start(s, h);
 	host_clusterd_start(s, h);
@@ -564,11 +615,23 @@ static bool linked(const struct sim *s, const struct sim_host *a, const struct s
 
 static bool links_most(const struct sim *s, const struct sim_host *h)
 {
-	unsigned reached = 0;
+	unsigned reached = 0, members = 0;
 
+	for (unsigned i = 1; i <= s->o.hosts; i++) {
+		members += !s->host[i].worker;
+		reached += !s->host[i].worker && linked(s, h, &s->host[i]);
+	}
+	return 2 * reached > members;
+}
+
+/* One member that is well is enough, whichever it is. */
+static bool is_worker_well(const struct sim *s, const struct sim_host *h)
+{
 	for (unsigned i = 1; i <= s->o.hosts; i++)
-		reached += linked(s, h, &s->host[i]);
-	return 2 * reached > s->o.hosts;
+		if (!s->host[i].worker && s->host[i].healthy_us && linked(s, h, &s->host[i]) &&
+		    node_is_current(host_node(&s->host[i])))
+			return host_clusterd_answers(h) && !h->member->stopped;
+	return false;
 }
 
 /* Nothing that is wrong with it could make the others miss it. */
@@ -576,12 +639,14 @@ static bool is_well(const struct sim *s, const struct sim_host *h)
 {
 	bool restarts = s->now_us < h->restarting_until_us;
 
+	if (h->worker)
+		return is_worker_well(s, h);
 	if (!host_clusterd_answers(h) || h->member->stopped || (!group_is_connected(h) && !restarts) || h->store_cut ||
 	    !links_most(s, h))
 		return false;
 	/* One link that is down between two who reach most of the others: a ring holds only one of them. */
 	for (unsigned i = 1; i <= s->o.hosts; i++)
-		if (s->host[i].powered && !s->host[i].frozen && !linked(s, h, &s->host[i]) &&
+		if (s->host[i].powered && !s->host[i].frozen && !s->host[i].worker && !linked(s, h, &s->host[i]) &&
 		    links_most(s, &s->host[i]))
 			return false;
 	return restarts || node_is_current(h->member->node);

@@ -1,7 +1,8 @@
 /* The direct connections between clusterds (clusterd/daemon/member_links.c): each keeps its order as TCP does, and
  * knows nothing of the group's. What does not get through waits until the connection is given up; a firewall may stop
  * one while corosync's packets pass. Its two ends learn of its end at different times, and what was on its way then is
- * lost. */
+ * lost. A connection between a worker and a member is the same, except that the worker decides when it begins and ends.
+ */
 #include "tests/sim/sim.h"
 
 #include <stdlib.h>
@@ -15,12 +16,14 @@
 #define AGAIN_US 200000	   /* a packet that was lost is sent again about so much later */
 #define SILENT_US 10000000 /* LIMIT_RPC_SILENT_MS */
 #define RESET_US 1000	   /* a process has ended, and its kernel says so */
+#define CONNECT_US 2000000 /* until a connection to a host that does not answer is given up */
 #define BREAKS 0.0005	   /* each time it is looked at */
 #define STOPS 0.0002
 
 struct letter {
 	unsigned refs;
 	size_t len;
+	bool last;		   /* no message: its sender has closed the connection */
 	Gantry__ClogMessage *read; /* once for all who get it */
 	uint8_t data[];
 };
@@ -32,10 +35,14 @@ struct letters {
 	uint64_t stuck_us; /* since when nothing gets through; 0: it does */
 };
 
+enum knows { KNOWS_NONE, KNOWS_MEMBERS, KNOWS_WORKER };
+
 /* [0]: the end of the host with the lower id, which connects, and what it has sent. */
 struct pair {
 	uint64_t no; /* which connection; 0: none */
-	bool knows[2];
+	enum knows kind, knows[2];
+	uint64_t attempt; /* of a worker to connect; 0: none */
+	bool closed;	  /* the last one was ended by a process or its kernel */
 	struct letters sent[2];
 	uint64_t stopped_until_us;
 };
@@ -84,11 +91,15 @@ static struct pair *pair_of(struct sim *s, const struct sim_host *a, const struc
 static void say(struct sim *s, struct sim_host *h, const struct sim_host *other, bool up)
 {
 	struct pair *p = pair_of(s, h, other);
+	enum knows *knows = &p->knows[h->id > other->id], was = *knows;
 
-	if (p->knows[h->id > other->id] == up)
+	if (!!was == up)
 		return;
-	p->knows[h->id > other->id] = up;
-	host_on_link(s, h, other->id, up);
+	*knows = up ? p->kind : KNOWS_NONE;
+	if ((up ? p->kind : was) == KNOWS_WORKER)
+		host_on_worker_link(s, h, other->id, up, !up && p->closed);
+	else
+		host_on_link(s, h, other->id, up);
 }
 
 /* ---- its end */
@@ -107,21 +118,57 @@ static void ends(struct sim *s, struct sim_host *a, struct sim_host *b, uint64_t
 	if (!p->no)
 		return;
 	p->no = 0;
+	p->closed = false;
 	clear(&p->sent[0]);
 	clear(&p->sent[1]);
 	sim_after(s, sim_random(s, known_after_us), a, LIFE_CLUSTERD, learns_end, b->id, NULL, NULL);
 	sim_after(s, sim_random(s, known_after_us), b, LIFE_CLUSTERD, learns_end, a->id, NULL, NULL);
 }
 
-void links_process_ended(struct sim *s, struct sim_host *h)
+static void kick(struct sim *s, const struct sim_host *from, const struct sim_host *to, uint64_t after_us);
+
+/* What it has sent is still delivered, however late. */
+static void closes(struct sim *s, struct sim_host *h, struct sim_host *other)
+{
+	struct pair *p = pair_of(s, h, other);
+	struct letter *l;
+
+	if (!p->no || !p->knows[h->id > other->id])
+		return;
+	l = mem_alloc(sizeof(*l));
+	*l = (struct letter){.refs = 1, .last = true};
+	push(&p->sent[h->id > other->id], l);
+	kick(s, h, other, 100);
+}
+
+void links_process_ended(struct sim *s, struct sim_host *h, bool kernel_runs)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
+		struct pair *p = pair_of(s, h, &s->host[i]);
+
 		if (i == h->id)
 			continue;
 		/* Its kernel says so, unless that has lost its power with it. */
-		ends(s, h, &s->host[i], sim_chance(s, 0.5) ? RESET_US : SILENT_US);
-		pair_of(s, h, &s->host[i])->knows[h->id > i] = false;
+		if (p->kind == KNOWS_WORKER && kernel_runs && p->knows[h->id > i])
+			closes(s, h, &s->host[i]);
+		else if (p->kind == KNOWS_WORKER)
+			ends(s, h, &s->host[i], SILENT_US);
+		else
+			ends(s, h, &s->host[i], sim_chance(s, 0.5) ? RESET_US : SILENT_US);
+		p->knows[h->id > i] = KNOWS_NONE;
 	}
+}
+
+void worker_link_close(struct sim *s, struct sim_host *worker, struct sim_host *member)
+{
+	struct pair *p = pair_of(s, worker, member);
+
+	if (p->knows[worker->id > member->id])
+		closes(s, worker, member);
+	else
+		ends(s, worker, member, RESET_US);
+	p->attempt = 0;
+	p->knows[worker->id > member->id] = KNOWS_NONE;
 }
 
 /* ---- what goes over it */
@@ -165,10 +212,16 @@ static void carry(struct sim *s, struct sim_host *none, uint64_t arg, void *data
 		struct letter *l = q->list[q->first++];
 
 		q->n--;
-		if (l)
-			host_on_direct(s, to, from->id, l->data, l->len, l->read);
-		else
+		if (!l) {
 			say(s, to, from, true);
+		} else if (l->last) {
+			ends(s, from, to, RESET_US);
+			p->closed = true;
+		} else if (p->kind == KNOWS_MEMBERS) {
+			host_on_direct(s, to, from->id, l->data, l->len, l->read);
+		} else if (p->knows[to->id > from->id]) {
+			host_on_worker_message(s, to, from->id, l->data, l->len);
+		}
 		letter_unref(l);
 	}
 	kick(s, from, to, 20 + sim_random(s, 100));
@@ -180,7 +233,7 @@ void link_send(struct sim *s, struct sim_host *from, uint32_t to, const uint8_t 
 	struct pair *p = pair_of(s, from, &s->host[to]);
 	struct letter *l = links->last;
 
-	if (!p->no)
+	if (!p->no || p->kind != KNOWS_MEMBERS)
 		return;
 	if (!l || l->len != len || memcmp(l->data, data, len) != 0) {
 		letter_unref(l);
@@ -193,9 +246,23 @@ void link_send(struct sim *s, struct sim_host *from, uint32_t to, const uint8_t 
 	kick(s, from, &s->host[to], 20 + sim_random(s, 100));
 }
 
+void worker_link_send(struct sim *s, struct sim_host *from, uint32_t to, const uint8_t *data, size_t len)
+{
+	struct pair *p = pair_of(s, from, &s->host[to]);
+	struct letter *l;
+
+	if (!p->no || p->kind != KNOWS_WORKER || !p->knows[from->id > to])
+		return;
+	l = mem_alloc(sizeof(*l) + len);
+	*l = (struct letter){.refs = 1, .len = len};
+	memcpy(l->data, data, len);
+	push(&p->sent[from->id > to], l);
+	kick(s, from, &s->host[to], 20 + sim_random(s, 100));
+}
+
 /* ---- its beginning */
 
-static void connects(struct sim *s, struct sim_host *h, struct sim_host *to)
+static void connects(struct sim *s, struct sim_host *h, struct sim_host *to, enum knows kind)
 {
 	struct pair *p = pair_of(s, h, to);
 
@@ -203,10 +270,42 @@ static void connects(struct sim *s, struct sim_host *h, struct sim_host *to)
 	say(s, h, to, false);
 	say(s, to, h, false);
 	p->no = ++s->links->next_no;
+	p->kind = kind;
 	p->stopped_until_us = 0;
 	say(s, to, h, true);
-	push(&p->sent[1], NULL);
+	push(&p->sent[to->id > h->id], NULL);
 	kick(s, to, h, 100);
+}
+
+/* arg: the attempt and the member. */
+static void worker_connects(struct sim *s, struct sim_host *h, uint64_t arg, void *late)
+{
+	struct sim_host *to = &s->host[arg & UINT8_MAX];
+	struct pair *p = pair_of(s, h, to);
+	bool reached = net_reaches(s, h, to) && net_reaches(s, to, h);
+
+	if (p->attempt != arg >> 8)
+		return;
+	if (!host_clusterd_answers(h)) {
+		sim_after(s, AGAIN_US, h, LIFE_CLUSTERD, worker_connects, arg, late, NULL);
+	} else if (reached && host_clusterd_answers(to) && !to->worker && !late) {
+		ends(s, h, to, RESET_US);
+		connects(s, h, to, KNOWS_WORKER);
+		/* If the greeting is lost, it learns that from its own timer. */
+	} else if (late || (reached && (!host_node(to) || to->worker))) {
+		host_on_worker_link(s, h, to->id, false, false);
+	} else {
+		sim_after(s, CONNECT_US, h, LIFE_CLUSTERD, worker_connects, arg, p, NULL);
+	}
+}
+
+void worker_link_connect(struct sim *s, struct sim_host *worker, struct sim_host *member)
+{
+	struct pair *p = pair_of(s, worker, member);
+
+	p->attempt = ++s->links->next_no;
+	sim_after(s, 2000 + sim_random(s, 20000), worker, LIFE_CLUSTERD, worker_connects, p->attempt << 8 | member->id,
+		  NULL, NULL);
 }
 
 void links_look(struct sim *s, struct sim_host *h)
@@ -219,10 +318,10 @@ void links_look(struct sim *s, struct sim_host *h)
 			ends(s, h, to, SILENT_US);
 		else if (p->no && !s->quiet && sim_chance(s, STOPS))
 			p->stopped_until_us = s->now_us + sim_random(s, 2 * SILENT_US);
-		else if (!p->no && group_same_ring(h, to) && group_is_connected(h) && group_is_connected(to) &&
-			 host_clusterd_answers(to) && passes(s, p, h, to) && h->speaks >= LEVEL_0_2 &&
-			 to->speaks >= LEVEL_0_2 && sim_chance(s, 0.5))
-			connects(s, h, to);
+		else if (!p->no && !h->worker && !to->worker && group_same_ring(h, to) && group_is_connected(h) &&
+			 group_is_connected(to) && host_clusterd_answers(to) && passes(s, p, h, to) &&
+			 h->speaks >= LEVEL_0_2 && to->speaks >= LEVEL_0_2 && sim_chance(s, 0.5))
+			connects(s, h, to, KNOWS_MEMBERS);
 	}
 }
 

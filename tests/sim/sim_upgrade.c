@@ -49,7 +49,7 @@ static void put_back(struct sim *s, struct sim_host *none, uint64_t id, void *p)
 
 bool upgrade_is_run(const struct sim *s)
 {
-	return s->o.seed % 4 == 3;
+	return s->o.seed % 4 == 3 && !s->o.workers && !s->o.roles;
 }
 
 void upgrades_new(struct sim *s)

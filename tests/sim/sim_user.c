@@ -99,6 +99,8 @@ static void on_answer(void *data, const Gantry__CommandResult *result)
 	switch (result->status) {
 	case GANTRY__STATUS__STATUS_OK:
 		check_acknowledged(s, u->client, u->seq, result->log_index);
+		if (node_model(host_node(u->at))->state->applied_index < result->log_index)
+			sim_violation(s, "order", "%s answers a command that it has not applied", u->at->name);
 		break;
 	case GANTRY__STATUS__STATUS_RETRY:
 	case GANTRY__STATUS__STATUS_NO_QUORUM:
@@ -511,11 +513,13 @@ static bool wait_for(struct sim *s, const char *what, bool (*there)(struct sim *
 
 static bool all_vote(struct sim *s, const Gantry__ClusterModel *m)
 {
-	size_t there = 0;
+	size_t there = 0, members = 0;
 
-	for (size_t i = 0; i < m->n_hosts; i++)
+	for (size_t i = 0; i < m->n_hosts; i++) {
 		there += m->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && m->hosts[i]->agent_connected;
-	return there == m->n_hosts && m->n_voters == m->n_hosts;
+		members += !m->hosts[i]->worker;
+	}
+	return there == m->n_hosts && m->n_voters == members;
 }
 
 static bool all_ready(struct sim *s, const Gantry__ClusterModel *m)
@@ -543,18 +547,6 @@ static bool all_run(struct sim *s, const Gantry__ClusterModel *m)
 	return there == s->o.domains;
 }
 
-static Gantry__Host *new_host(const struct sim_host *h)
-{
-	Gantry__Host *host = PB_NEW(Gantry__Host, gantry__host__init);
-	char address[32];
-
-	snprintf(address, sizeof(address), "192.0.2.%u", h->id);
-	host->node_id = h->id;
-	pb_set_string(&host->name, h->name);
-	pb_set_string(&host->address, address);
-	return host;
-}
-
 static bool make_cluster(struct sim *s, struct user *u)
 {
 	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_CLUSTER_INIT);
@@ -564,7 +556,7 @@ static bool make_cluster(struct sim *s, struct user *u)
 	c->cluster_init = PB_NEW(Gantry__CmdClusterInit, gantry__cmd_cluster_init__init);
 	pb_set_string(&c->cluster_init->name, "sim");
 	pb_set_string(&c->cluster_init->uuid, "00000000-0000-0000-0000-000000000000");
-	c->cluster_init->host = new_host(&s->host[1]);
+	c->cluster_init->host = sim_host_entry(&s->host[1]);
 	set_up(s, c);
 	return set_up_done(s, "cluster init");
 }
@@ -574,7 +566,7 @@ static bool join_hosts(struct sim *s, struct user *u)
 	for (unsigned i = 2; i <= s->o.hosts; i++) {
 		Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_HOST_ADMIT);
 		c->host_admit = PB_NEW(Gantry__CmdHostAdmit, gantry__cmd_host_admit__init);
-		c->host_admit->host = new_host(&s->host[i]);
+		c->host_admit->host = sim_host_entry(&s->host[i]);
 		set_up(s, c);
 	}
 	if (!set_up_done(s, "letting the hosts in"))

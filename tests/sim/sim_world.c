@@ -27,6 +27,7 @@ static void hosts_new(struct sim *s)
 		/* All domains have room on all hosts but two; a domain takes 1 GiB. */
 		h->memory_bytes = (s->o.domains / room + 4) << 30;
 		h->speaks = upgrade_is_run(s) ? LEVEL_0_1 : LEVEL_NEWEST;
+		h->worker = i + s->o.workers > s->o.hosts;
 		host_new(s, h);
 	}
 }
@@ -42,6 +43,7 @@ static void world_free(struct sim *s)
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		host_free(s, &s->host[i]);
 	users_free(s);
+	workers_free(s);
 	faults_free(s);
 	disaster_free(s);
 	copies_free(s);
@@ -76,12 +78,15 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 	/* The release before cannot have them. And those who go on after a disaster cannot know which copy is the
 	 * newest: that is for a person to decide. */
 	s->o.copies = o->copies && !o->disaster && !upgrade_is_run(s);
+	s->o.workers = o->workers < o->hosts ? o->workers : o->hosts - 1;
+	s->o.roles = o->roles && !o->disaster;
 	checks_new(s);
 	group_new(s);
 	links_new(s);
 	store_new(s);
 	fences_new(s);
 	hosts_new(s);
+	workers_new(s);
 	users_new(s);
 	if (users_set_up(s)) {
 		sim_trace(s, "---- the cluster is made; faults begin");
@@ -89,6 +94,7 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 		faults_new(s);
 		upgrades_new(s);
 		users_begin(s);
+		workers_begin(s);
 		sim_run_until(s, end);
 		s->quiet = true;
 		if (o->disaster)

@@ -1,0 +1,241 @@
+/* Workers: what their disks know, an operator who promotes and demotes hosts, and the checkers of the rules in
+ * docs/internals/workers.md. */
+#include "tests/sim/sim.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "clusterd/core/member/node.h"
+#include "lib/buf.h"
+#include "lib/deadlines.h"
+#include "proto/pb.h"
+
+#define HOST(x) GANTRY__HOST_STATE__HOST_STATE_##x
+#define LEASE_US (DEADLINE_LEASE_MS * UINT64_C(1010)) /* on a clock that is slow */
+#define AWAITED_US 10000000
+#define LISTED_US 2500000 /* after its last message, at most */
+#define LOOK_US 20000
+
+struct sim_workers {
+	struct {
+		uint64_t members;   /* on its disk, a bit a host */
+		uint64_t heard_us;  /* by any member */
+		uint64_t closed_us; /* a member saw its connection closed */
+		const struct sim_host *closed_at;
+		uint64_t answered_us; /* when its clusterd last ran */
+		uint64_t dead_us;
+	} of[SIM_HOSTS_MAX + 1];
+	uint64_t epoch_us; /* when the present epoch began */
+};
+
+void workers_new(struct sim *s)
+{
+	s->workers = mem_alloc(sizeof(*s->workers));
+	for (unsigned i = 1; i <= s->o.hosts; i++)
+		for (unsigned k = 1; k <= s->o.hosts; k++)
+			s->workers->of[i].members |= (uint64_t)!s->host[k].worker << k;
+}
+
+void workers_free(struct sim *s)
+{
+	free(s->workers);
+}
+
+Gantry__Host *sim_host_entry(const struct sim_host *h)
+{
+	Gantry__Host *host = PB_NEW(Gantry__Host, gantry__host__init);
+	char address[32];
+
+	snprintf(address, sizeof(address), "192.0.2.%u", h->id);
+	host->node_id = h->id;
+	host->worker = h->worker;
+	pb_set_string(&host->name, h->name);
+	pb_set_string(&host->address, address);
+	return host;
+}
+
+void worker_begin(struct sim *s, struct sim_host *h)
+{
+	Gantry__Host *members[SIM_HOSTS_MAX];
+	size_t n = 0;
+
+	for (unsigned i = 1; i <= s->o.hosts; i++) {
+		if (!(s->workers->of[h->id].members >> i & 1))
+			continue;
+		members[n] = sim_host_entry(&s->host[i]);
+		members[n++]->worker = false;
+	}
+	check_member_began(s, h);
+	sim_trace(s, "%s: clusterd begins as a worker", h->name);
+	node_begin_worker(host_node(h), h->id, members, n, sim_clock_ms(s, h));
+	while (n)
+		gantry__host__free_unpacked(members[--n], NULL);
+}
+
+void worker_keep_members(struct sim *s, struct sim_host *h)
+{
+	const Gantry__ClusterModel *m = node_model(host_node(h))->state;
+	uint64_t *members = &s->workers->of[h->id].members;
+
+	*members = 0;
+	for (size_t i = 0; i < m->n_hosts; i++)
+		*members |= (uint64_t)(!m->hosts[i]->worker && !m->hosts[i]->given_up) << m->hosts[i]->node_id;
+}
+
+/* ---- changes of the role ---------------------------------------------------------------------- */
+
+static void begins_anew(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
+{
+	if (!h->worker && !host_node(h)) {
+		group_corosync(s, h, true);
+		group_changed(s, 100000 + sim_random(s, 1000000));
+	}
+	host_clusterd_start(s, h);
+}
+
+static void changes_role(struct sim *s, struct sim_host *h, uint64_t worker, void *p)
+{
+	worker_keep_members(s, h);
+	host_clusterd_stop(s, h);
+	h->worker = worker;
+	disk_lose(host_disk(h));
+	if (worker) {
+		group_corosync_ends(s, h);
+		group_changed(s, 0);
+		sim_after(s, sim_random(s, 1000000), h, LIFE_POWER, begins_anew, 0, NULL, NULL);
+	} else {
+		begins_anew(s, h, 0, NULL);
+	}
+}
+
+void worker_change_role(struct sim *s, struct sim_host *h, bool worker)
+{
+	sim_after(s, sim_random(s, sim_chance(s, 0.5) ? 1000 : 1000000), h, LIFE_CLUSTERD, changes_role, worker, NULL,
+		  NULL);
+}
+
+/* An operator who does not wait for one change before the next. */
+static void operate(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+{
+	struct sim_host *at = &s->host[1 + sim_random(s, s->o.hosts)], *h = &s->host[1 + sim_random(s, s->o.hosts)];
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdHostRole role = GANTRY__CMD_HOST_ROLE__INIT;
+	struct node_event e = {.type = NODE_EVENT_PROPOSE, .u.propose = {.command = &command, .patient = true}};
+
+	if (s->quiet)
+		return;
+	sim_after(s, sim_random(s, sim_chance(s, 0.3) ? 500000 : 30000000), NULL, LIFE_POWER, operate, 0, NULL, NULL);
+	if (!host_clusterd_answers(at))
+		return;
+	role.name = h->name;
+	role.worker = sim_chance(s, 0.9) ? !h->worker : h->worker;
+	command.body_case = GANTRY__COMMAND__BODY_HOST_ROLE;
+	command.host_role = &role;
+	e.now_ms = sim_clock_ms(s, at);
+	e.wall_ms = sim_wall_ms(s, at);
+	sim_trace(s, "the operator wants %s to be a %s", h->name, role.worker ? "worker" : "member");
+	node_step(host_node(at), &e);
+}
+
+static void look(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+{
+	for (unsigned i = 1; i <= s->o.hosts; i++)
+		if (host_clusterd_answers(&s->host[i]))
+			s->workers->of[i].answered_us = s->now_us + LOOK_US;
+	sim_after(s, LOOK_US, NULL, LIFE_POWER, look, 0, NULL, NULL);
+}
+
+void workers_begin(struct sim *s)
+{
+	if (s->o.workers || s->o.roles)
+		look(s, NULL, 0, NULL);
+	if (s->o.roles)
+		operate(s, NULL, 0, NULL);
+}
+
+/* ---- checkers ------------------------------------------------------------------------------------ */
+
+void worker_heard(struct sim *s, const struct sim_host *worker)
+{
+	s->workers->of[worker->id].heard_us = s->now_us;
+}
+
+void worker_closed(struct sim *s, const struct sim_host *member, const struct sim_host *worker)
+{
+	const struct node *node = host_node(member);
+
+	/* Only the member that it has followed until now has to tell the others. */
+	if (host_node(worker) || !node || !node_is_current(node) ||
+	    s->now_us - s->workers->of[worker->id].heard_us > DEADLINE_MEMBER_SILENT_MS * 1000)
+		return;
+	s->workers->of[worker->id].closed_us = s->now_us;
+	s->workers->of[worker->id].closed_at = member;
+}
+
+/* A worker that says "quorate" has all that was committed a lease ago, and its leader has run since. */
+void check_lease(struct sim *s, const struct sim_host *h)
+{
+	struct clog_status st;
+
+	if (!h->worker)
+		return;
+	node_log_status(host_node(h), &st);
+	if (check_lag_us(s, h) > LEASE_US)
+		sim_violation(s, "worker-lease", "%s has a lease, and lacks a command of %lu ms ago", h->name,
+			      check_lag_us(s, h) / 1000);
+	if (st.leader && s->workers->of[st.leader].answered_us &&
+	    s->now_us > s->workers->of[st.leader].answered_us + LEASE_US)
+		sim_violation(s, "worker-lease", "%s has a lease that its leader %s cannot know of", h->name,
+			      s->host[st.leader].name);
+}
+
+void check_worker_goals(struct sim *s, const struct sim_host *h)
+{
+	const Gantry__Host *own = h->worker ? model_host(node_model(host_node(h)), h->name) : NULL;
+
+	if (own && (own->state == HOST(LOST) || own->state == HOST(FENCING)))
+		sim_violation(s, "worker-lease", "%s gives its agent goals while it is taken for lost", h->name);
+}
+
+static void check_lost(struct sim *s, const struct sim_host *h)
+{
+	const struct sim_workers *w = s->workers;
+	const struct sim_host *member = w->of[h->id].closed_at;
+	uint64_t closed_us = w->of[h->id].closed_us, heard_us = w->of[h->id].heard_us;
+
+	if (heard_us + LISTED_US < w->epoch_us && s->now_us - w->epoch_us < AWAITED_US)
+		sim_violation(s, "worker-lost", "%s is lost %lu ms after the epoch began", h->name,
+			      (s->now_us - w->epoch_us) / 1000);
+	if (member && heard_us <= closed_us && w->epoch_us < closed_us && s->now_us - closed_us < AWAITED_US &&
+	    member->healthy_us && member->healthy_us < closed_us)
+		sim_violation(s, "worker-lost", "%s is lost %lu ms after its clusterd has ended", h->name,
+			      (s->now_us - closed_us) / 1000);
+}
+
+static void check_state_change(struct sim *s, const Gantry__CmdHostState *c, bool of_now)
+{
+	const struct sim_host *h = sim_host_by_name(s, c->name);
+	uint64_t *dead_us = &s->workers->of[h->id].dead_us;
+
+	if (c->state == HOST(LOST) && of_now)
+		check_lost(s, h);
+	if (c->state == HOST(ONLINE) && *dead_us && !h->powered && h->off_us < *dead_us)
+		sim_violation(s, "worker-lost", "%s is online again, and has had no power since its death", h->name);
+	*dead_us = c->state == HOST(DEAD) ? s->now_us : 0;
+}
+
+void check_workers(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Command *cmd, bool of_now)
+{
+	const struct model model = {.state = (Gantry__ClusterModel *)m};
+
+	if (cmd->body_case == GANTRY__COMMAND__BODY_EPOCH_START)
+		s->workers->epoch_us = s->now_us;
+	if (cmd->body_case == GANTRY__COMMAND__BODY_HOST_STATE && model_host(&model, cmd->host_state->name)->worker)
+		check_state_change(s, cmd->host_state, of_now);
+	if (cmd->body_case != GANTRY__COMMAND__BODY_HOST_ROLE && cmd->body_case != GANTRY__COMMAND__BODY_HOST_DEMOTE)
+		return;
+	/* The members write their corosync.conf. */
+	for (size_t i = 0; i < m->n_hosts; i++)
+		s->host[m->hosts[i]->node_id].out_of_ring = m->hosts[i]->worker;
+	group_changed(s, sim_random(s, 500000));
+}
