@@ -75,6 +75,7 @@
 	X(worker_restart_fenced, "a worker is fenced while its clusterd restarts")                                     \
 	X(worker_keeps_past, "a worker continues with a state that contains entries which the cluster has lost")       \
 	X(dead_worker_returns, "a worker that was switched off is online again because of an earlier ping")            \
+	X(recovery_ignores_workers, "a recovery continues with a log that lacks what a worker has obeyed")             \
 	X(demoted_in_one_step, "a demoted host deletes its log before the others know that it has no vote")            \
 	X(demoted_at_any_time, "a host's vote is taken although the other voters have no quorum")                      \
 	X(copy_old_starts, "a domain starts from an old copy of its volume")                                           \

@@ -383,7 +383,7 @@ static bool off_by_fence(struct sim *s, unsigned i)
 void check_fenced(struct sim *s, const struct sim_host *by, const struct sim_host *t, bool was_healthy)
 {
 	struct sim_domain_checks *c = checks(s);
-	unsigned n = 0;
+	unsigned n = 0, members = 0;
 
 	if (was_healthy)
 		sim_violation(s, "healthy-fenced",
@@ -392,11 +392,14 @@ void check_fenced(struct sim *s, const struct sim_host *by, const struct sim_hos
 	/* Those that came back in between had a part in the decision: one lost host after the other is no storm. */
 	c->fenced_us[t->id] = s->now_us;
 	c->fenced_by[t->id] = by->id;
-	for (unsigned i = 1; i <= s->o.hosts; i++)
-		n += i == t->id || off_by_fence(s, i);
-	if (2 * n > s->o.hosts)
+	/* Any number of workers may fail one after the other, and so may members while they are being demoted. */
+	for (unsigned i = 1; i <= s->o.hosts && !s->o.roles; i++) {
+		members += !s->host[i].worker;
+		n += !s->host[i].worker && (i == t->id || off_by_fence(s, i));
+	}
+	if (2 * n > members)
 		sim_violation(s, "fence-storm", "%u of %u hosts were turned off within %llu s, the last one %s by %s",
-			      n, s->o.hosts, STORM_US / SECOND, t->name, by->name);
+			      n, members, STORM_US / SECOND, t->name, by->name);
 }
 
 /* ---- the end of a run ---- */

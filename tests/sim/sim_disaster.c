@@ -3,6 +3,7 @@
  * asked. Then some return, with their old logs: they must take no part. */
 #include "tests/sim/sim.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "clusterd/core/member/node.h"
@@ -72,7 +73,15 @@ static void on_answer(void *data, const Gantry__CommandResult *result)
 {
 	struct sim *s = data;
 
+	struct sim_host *worker;
+	char name[16];
+
 	s->disaster->asking_until_us = 0;
+	worker = sscanf(result->text, "worker '%15[^']'", name) == 1 ? sim_host_by_name(s, name) : NULL;
+	if (worker) {
+		check_domains_gone(s, worker);
+		host_reboot(s, worker);
+	}
 	sim_trace(s, "a person wants the rest to go on: %s", result->status ? result->text : "done");
 }
 
@@ -138,6 +147,8 @@ void disaster_strikes(struct sim *s)
 		d->gone |= 1u << h->id;
 		left--;
 	}
+	if (s->o.workers && sim_chance(s, 0.3))
+		d->gone |= 1u << s->o.hosts;
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		s->host[i].gone = is_gone(s, i);
 		if (is_gone(s, i))

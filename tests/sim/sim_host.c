@@ -118,13 +118,17 @@ static void place_answered(struct sim *s, struct sim_host *h, uint64_t arg, void
 	struct place_ask *ask = p;
 	struct node_event e = {.type = NODE_EVENT_ANSWER,
 			       .u.answer = {.node_id = ask->to->id, .rc = -ETIMEDOUT, .text = "no answer"}};
+	Gantry__Host *members[SIM_HOSTS_MAX];
 	struct buf why = {0};
 
+	e.u.answer.members = members;
 	if (net_reaches(s, h, ask->to) && net_reaches(s, ask->to, h) && !ask->to->member->hung) {
 		e.u.answer.rc = 0;
 		e.u.answer.out = ask->to->member->node && node_place_of(ask->to->member->node, ask->question, &why);
 		e.u.answer.worker = ask->to->member->node && node_demoted(ask->to->member->node, ask->question);
 		e.u.answer.text = buf_str(&why);
+		for (size_t i = 0; ask->to->member->node && node_known_member(ask->to->member->node, i); i++)
+			members[e.u.answer.n_members++] = (Gantry__Host *)node_known_member(ask->to->member->node, i);
 	}
 	step(s, h, &e);
 	buf_free(&why);

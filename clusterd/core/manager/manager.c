@@ -436,6 +436,7 @@ void manager_step(struct manager *mgr, const struct model *m, const struct manag
 {
 	step_clear(mgr);
 	mgr->now_ms = event->now_ms;
+	mgr->began_ms = mgr->began_ms ?: event->now_ms;
 	mgr->wall_ms = event->wall_ms;
 	mgr->zone_s = event->zone_s;
 	pending_prune(mgr);

@@ -95,6 +95,15 @@ bool manager__is_away(const struct model *m, const Gantry__Host *h)
 	return h->state == HOST(LOST) && nobody_needs(m, h);
 }
 
+/* Workers fall silent one after the other, also if one switch has cut them all off. A new leader has yet to hear any.
+ */
+static bool seems_lost(const struct manager *mgr, const Gantry__Host *h)
+{
+	if (h->state == HOST(LOST) || h->state == HOST(FENCING) || !manager__is_alive(mgr, h))
+		return true;
+	return h->worker && !manager__is_member(mgr, h) && mgr->now_ms - mgr->began_ms >= ABSENT_MS;
+}
+
 /* Returns whether so many hosts seem lost that this host is probably the isolated one. Prevents fencing them all. */
 static bool storm(const struct manager *mgr, const struct model *m)
 {
@@ -107,7 +116,7 @@ static bool storm(const struct manager *mgr, const struct model *m)
 		    model_is_asleep(h) || manager__is_away(m, h))
 			continue;
 		others++;
-		lost += h->state == HOST(LOST) || h->state == HOST(FENCING) || !manager__is_alive(mgr, h);
+		lost += seems_lost(mgr, h);
 	}
 	return lost * 100 > others * SETTING(m->state, FENCE_SHARE) && others > 1;
 }

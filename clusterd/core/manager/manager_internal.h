@@ -50,6 +50,7 @@ struct manager {
 	int32_t zone_s;				   /* as in the event */
 	uint32_t *members, *synced, *nodes, *seen; /* sorted */
 	size_t n_members, n_synced, n_nodes, n_seen;
+	uint64_t began_ms; /* its first step */
 	uint64_t patience_until_ms;
 	struct manager_returning *returning;
 	size_t n_returning;

@@ -143,11 +143,13 @@ struct node_event {
 		} fenced;
 		struct planner_loads loads;
 		/* rc < 0: no answer. out: this host is no longer in the cluster; text: the reason, and how to
-		 * rejoin. worker: it was demoted. */
+		 * rejoin. worker: it was demoted. members: those that the other host knows, if it is a worker. */
 		struct {
 			uint32_t node_id;
 			int rc;
 			bool out, worker;
+			Gantry__Host *const *members;
+			size_t n_members;
 			const char *text;
 		} answer;
 		/* hosts must name every missing host. cb: called exactly once, unless the node is freed before. */
@@ -299,6 +301,8 @@ bool node_has_log(const struct node *n);
 bool node_is_worker(const struct node *n);
 /* Returns the node id of the member that this worker follows; 0: none. */
 uint32_t node_member(const struct node *n);
+/* Returns the i-th member that this worker knows; NULL: there are no more, or this node is a member. */
+const Gantry__Host *node_known_member(const struct node *n, size_t i);
 /* Returns zeros (phase IDLE) before the start. A worker returns what its member last said, and NORMAL while it has a
  * lease. Workers are never among the members. */
 void node_log_status(const struct node *n, struct clog_status *ret);

@@ -155,6 +155,8 @@ struct node_served {
 	uint32_t node_id;
 	uint32_t link_no; /* tells its proposals from those of earlier connections */
 	bool listens;
+	uint64_t asked_ms; /* when its last ping of any kind arrived */
+	bool knows_more;   /* than this member's log has, according to that ping */
 	uint64_t heard_ms; /* when its last recent ping arrived that said it follows; 0: none */
 	uint64_t ping_ms;  /* that ping's sent_ms */
 	bool pinged;	   /* since the last roster */
@@ -180,7 +182,7 @@ struct node_serve {
 
 enum node_presence {
 	NODE_ABSENT,
-	NODE_AWAITED, /* nobody hears it, but it may be restarting or looking for a member */
+	NODE_AWAITED, /* nobody has heard it lately, but it may be restarting or looking for a member */
 	NODE_PRESENT,
 	NODE_BACK, /* present, and it has applied the command that made it lost or dead */
 };
@@ -289,8 +291,8 @@ bool node__worker_can_propose(const struct node *n);
 void node__worker_propose(struct node *n, const struct proposal *p);
 void node__worker_gossip(struct node *n, uint32_t kind, const uint8_t *data, size_t len);
 void node__worker_listen(struct node *n);
-/* Returns the i-th member that this worker knows, or NULL. */
-const Gantry__Host *node__worker_member(const struct node *n, size_t i);
+/* A former member has named these. */
+void node__worker_told(struct node *n, Gantry__Host *const *members, size_t count);
 void node__worker_status(const struct node *n, struct clog_status *ret);
 void node__worker_text(const struct node *n, struct buf *out);
 void node__worker_free(struct node *n);
@@ -303,6 +305,9 @@ void node__serve_message(struct node *n, uint32_t worker, const Gantry__WorkerMe
 void node__serve_applied(struct node *n);
 /* Answers a command that was committed (result) or dropped (rc). Returns false if it is not a worker's. */
 bool node__serve_answer(struct node *n, uint64_t cookie, const Gantry__CommandResult *result, int rc);
+enum node_knows { NODE_KNOWS_UNHEARD, NODE_KNOWS_MORE, NODE_KNOWS_NO_MORE };
+/* Returns whether a worker knows of commands that this member's log lacks. */
+enum node_knows node__serve_knows(const struct node *n, uint32_t worker);
 /* to 0: to all workers that listen. */
 void node__serve_gossip(struct node *n, uint32_t to, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len);
 /* Passes gossip on to the daemon, and to the workers that listen. */
@@ -323,6 +328,7 @@ void node__roster_gossip(struct node *n, uint32_t worker, const Gantry__WorkerGo
 void node__roster_closed(struct node *n, uint32_t worker);
 /* Returns whether a quorum and the leader have lately heard this member's rosters. */
 bool node__roster_is_confirmed(const struct node *n);
+bool node__roster_lists(const struct node *n, uint32_t worker);
 /* For a new leader: awaits the workers that are online. */
 void node__roster_await(struct node *n);
 /* Updates the presence of each worker. Returns whether any has changed. */

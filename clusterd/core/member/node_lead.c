@@ -280,6 +280,14 @@ static bool has_quorum_without(const struct clog_status *st, uint32_t node_id)
 	return 2 * here > others || (others && MUTANT(demoted_at_any_time));
 }
 
+/* The last step removes the host from corosync.conf. Without a log it would then not even know whom to ask. */
+static bool may_demote(const struct node *n, const struct clog_status *st, uint32_t node_id)
+{
+	if (node__listed(st->voters, st->n_voters, node_id))
+		return has_quorum_without(st, node_id);
+	return node__listed(st->synced, st->n_synced, node_id) || node__roster_lists(n, node_id);
+}
+
 /* Takes the next step of one demotion. */
 static void demote(struct node *n)
 {
@@ -292,7 +300,7 @@ static void demote(struct node *n)
 		return;
 	node_log_status(n, &st);
 	for (size_t i = 0; i < s->n_hosts && !body.node_id; i++)
-		if (s->hosts[i]->demoting && has_quorum_without(&st, s->hosts[i]->node_id))
+		if (s->hosts[i]->demoting && may_demote(n, &st, s->hosts[i]->node_id))
 			body.node_id = s->hosts[i]->node_id;
 	if (!body.node_id)
 		return;

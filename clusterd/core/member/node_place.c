@@ -3,13 +3,14 @@
  * voters that they remember. So a newly started process asks, over TLS, each known host that is not in its ring before
  * it sends anything to the group, and repeats this from time to time in case the network was interrupted. A host that
  * is out steps out and records it on its disk. A member that has missed its demotion learns it in the same way, and a
- * worker asks while no member serves it. */
+ * worker asks while no member serves it: they may all have been demoted. */
 #include "clusterd/core/member/node_internal.h"
 
 #include <stdio.h>
 
 #define PLACE_AGAIN_MS 10000
 #define PLACE_DEMOTED_MS 1000
+#define PLACE_WORKER_MS 4000
 #define PLACE_PATIENCE_MS 5000 /* each question is answered or fails earlier */
 
 static void take_part(struct node *n)
@@ -62,8 +63,8 @@ static void ask_missing(struct node *n)
 	const Gantry__ClusterModel *s = n->model.state;
 
 	n->place.asked_ms = n->now_ms;
-	for (size_t i = 0; n->worker && node__worker_member(n, i); i++)
-		ask_once(n, node__worker_member(n, i));
+	for (size_t i = 0; node_known_member(n, i); i++)
+		ask_once(n, node_known_member(n, i));
 	for (size_t i = 0; !n->worker && i < s->n_hosts; i++)
 		ask_once(n, s->hosts[i]);
 }
@@ -74,7 +75,7 @@ static bool is_question_due(const struct node *n)
 	uint64_t passed = n->now_ms - n->place.asked_ms;
 
 	if (n->worker)
-		return !node_member(n) && passed >= PLACE_AGAIN_MS;
+		return !node_member(n) && passed >= PLACE_WORKER_MS;
 	/* The others drop a demoted host from corosync.conf at once, and await it only for some seconds. */
 	if (own && (own->demoting || own->worker))
 		return passed >= PLACE_DEMOTED_MS;
@@ -130,6 +131,8 @@ void node__place_answered(struct node *n, const struct node_event *e)
 			p->asked[i--] = p->asked[--p->n_asked];
 	if (n->stopped)
 		return;
+	if (n->worker)
+		node__worker_told(n, e->u.answer.members, e->u.answer.n_members);
 	if (e->u.answer.rc == 0 && e->u.answer.worker && !n->worker) {
 		node__change_role(n);
 		return;

@@ -82,12 +82,8 @@ static bool refuse_hosts(struct node *n, const struct clog_status *st, char *con
 			refuse(n, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'", names[i]);
 			return true;
 		}
-		if (h->worker) {
-			refuse(n, STATUS(CONSTRAINT),
-			       "host '%s' is a worker: name only members; a worker that is gone is fenced afterwards",
-			       h->name);
-			return true;
-		}
+		if (h->worker)
+			continue;
 		if (!is_missing(st, h) || node__listed(n->ring, n->n_ring, h->node_id)) {
 			refuse(n, STATUS(CONSTRAINT), "host '%s' is not gone: its %s is here", h->name,
 			       is_missing(st, h) ? "corosync" : "clusterd");
@@ -105,6 +101,38 @@ static bool refuse_hosts(struct node *n, const struct clog_status *st, char *con
 		return true;
 	}
 	return false;
+}
+
+/* A worker may have obeyed commands that only the lost members had, and may run domains of which this log knows
+ * nothing. So each one must be heard, or be named as off. Those that are named stay in the cluster, and are lost
+ * afterwards. */
+static bool refuse_workers(struct node *n, char *const *names, size_t n_names)
+{
+	const Gantry__ClusterModel *s = n->model.state;
+	struct buf unheard = {0};
+
+	for (size_t i = 0; i < s->n_hosts && n->recover.cb; i++) {
+		const char *name = s->hosts[i]->name;
+		enum node_knows knows = node__serve_knows(n, s->hosts[i]->node_id);
+		bool named = pb_string_among(names, n_names, name);
+
+		if (!s->hosts[i]->worker)
+			continue;
+		if (knows == NODE_KNOWS_UNHEARD && !named)
+			buf_printf(&unheard, " %s", name);
+		else if (knows != NODE_KNOWS_UNHEARD && named)
+			refuse(n, STATUS(CONSTRAINT), "host '%s' is not gone: its clusterd is here", name);
+		else if (knows == NODE_KNOWS_MORE)
+			refuse(n, STATUS(CONSTRAINT),
+			       "worker '%s' may run domains by commands that the log of %s lacks: ask another "
+			       "remaining member, or reboot the worker",
+			       name, n->host);
+	}
+	if (unheard.len && n->recover.cb)
+		refuse(n, STATUS(CONSTRAINT), "workers are missing too: bring them back, or name those that are off:%s",
+		       buf_str(&unheard));
+	buf_free(&unheard);
+	return !n->recover.cb;
 }
 
 static void give(struct node *n)
@@ -135,7 +163,7 @@ void node__recover(struct node *n, char *const *hosts, size_t n_hosts, proposal_
 	r->cb = cb;
 	r->data = data;
 	node_log_status(n, &st);
-	if (refuse_here(n, &st) || refuse_hosts(n, &st, hosts, n_hosts))
+	if (refuse_here(n, &st) || refuse_hosts(n, &st, hosts, n_hosts) || refuse_workers(n, hosts, n_hosts))
 		return;
 	r->time_ms = n->wall_ms;
 	r->until_ms = n->now_ms + RECOVER_MAX_MS;

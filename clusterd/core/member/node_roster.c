@@ -14,6 +14,7 @@
 
 #define CONFIRMED_MS 3000 /* see node__roster_is_confirmed() */
 #define ASKS_MS 2000	  /* a worker that has fallen silent is listed this long, if its last ping waits for echoes */
+#define PRESENT_MS 3500	  /* after which a worker counts among those that seem lost at once (manager_hosts.c) */
 #define NEEDED_MS 30000	  /* after the last roster that listed a worker */
 #define GOSSIP_BYTES (128u << 10) /* in one roster */
 
@@ -92,6 +93,13 @@ static enum node_presence presence_of(const struct node *n, const struct node_li
 	if (l->applied && (l->applied >= h->state_index || MUTANT(dead_worker_returns)))
 		return NODE_BACK;
 	return NODE_PRESENT;
+}
+
+bool node__roster_lists(const struct node *n, uint32_t worker)
+{
+	const struct node_listed *l = node__find(n->roster.listed, n->roster.n_listed, sizeof(*l), worker);
+
+	return l && n->now_ms < l->present_until_ms;
 }
 
 bool node__roster_review(struct node *n)
@@ -225,8 +233,8 @@ static void take_workers(struct node *n, const Gantry__Roster *roster)
 
 		if (!l)
 			continue;
-		l->present_until_ms = n->now_ms + DEADLINE_WORKER_LOST_MS;
-		l->awaited_until_ms = 0;
+		l->present_until_ms = n->now_ms + PRESENT_MS;
+		l->awaited_until_ms = n->now_ms + DEADLINE_WORKER_LOST_MS;
 		l->applied = roster->indices[i];
 		l->seen = true;
 	}

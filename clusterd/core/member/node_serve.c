@@ -222,12 +222,32 @@ static void pong(struct node *n, const struct node_served *w, bool serves, struc
 	node__send_to(n, w->node_id, &m, false);
 }
 
+static bool knows_more(const struct node *n, const Gantry__WorkerPing *ping)
+{
+	const Gantry__ClusterModel *s = n->model.state;
+	bool applied = ping->index <= s->applied_index && ping->epoch <= s->applied_epoch;
+
+	return ping->obeyed_index > s->applied_index ||
+	       (!applied && clog_epoch_at(n->clog, ping->index) != ping->epoch);
+}
+
+enum node_knows node__serve_knows(const struct node *n, uint32_t worker)
+{
+	const struct node_served *w = find(n, worker);
+
+	if (!w || n->now_ms - w->asked_ms >= RECENT_MS)
+		return NODE_KNOWS_UNHEARD;
+	return w->knows_more && !MUTANT(recovery_ignores_workers) ? NODE_KNOWS_MORE : NODE_KNOWS_NO_MORE;
+}
+
 static void on_ping(struct node *n, struct node_served *w, const Gantry__WorkerPing *ping)
 {
 	struct buf why = {0};
 	bool serves = may_serve(n, w, ping, &why), listened = w->listens;
 	uint32_t node_id = w->node_id;
 
+	w->asked_ms = n->now_ms;
+	w->knows_more = knows_more(n, ping);
 	if (ping->follows && is_recent(n, ping->pong_ms)) {
 		w->heard_ms = n->now_ms;
 		w->ping_ms = ping->sent_ms;

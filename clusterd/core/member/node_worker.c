@@ -15,8 +15,8 @@
  * agreeing on a new epoch, and all workers look at once. */
 #define CONNECT_NEXT_MS 100
 #define CONNECT_NEXT_SLOW_MS 1000
-#define CONNECT_AGAIN_MS 1000 /* to the same member */
-#define CONNECTION_USELESS_MS 5000
+#define CONNECT_AGAIN_MS 1000	   /* to the same member */
+#define CONNECTION_USELESS_MS 2000 /* without an answer; a new one may get through */
 
 struct member {
 	Gantry__Host *host; /* node id, name and address */
@@ -89,6 +89,16 @@ static void take_offer(struct node *n, const Gantry__WorkerPong *pong)
 
 /* ---- connections ------------------------------------------------------------------------ */
 
+/* For a recovery, which must know that the worker has done nothing that the remaining log lacks. */
+static uint64_t obeyed_index(const struct node *n)
+{
+	const Gantry__AgentReport *report = node_agent_report(n);
+
+	if (n->worker->lease_until_ms || (report && !report->n_domains && !report->n_migrations))
+		return 0;
+	return report && report->goals_index ? report->goals_index : UINT64_MAX;
+}
+
 static void ping(struct node *n, const struct member *m)
 {
 	const struct node_worker *w = n->worker;
@@ -100,6 +110,7 @@ static void ping(struct node *n, const struct member *m)
 	body.follows = m->host->node_id == w->followed;
 	body.index = w->state_is_wrong ? 0 : n->model.state->applied_index;
 	body.epoch = n->model.state->applied_epoch;
+	body.obeyed_index = obeyed_index(n);
 	body.snapshot_bytes = w->snapshot.len;
 	body.listens = n->now_ms < w->listens_until_ms;
 	message.body_case = GANTRY__WORKER_MESSAGE__BODY_PING;
@@ -211,6 +222,13 @@ static void add_member(struct node *n, const Gantry__Host *h)
 	pb_set_string(&copy->name, h->name);
 	pb_set_string(&copy->address, h->address);
 	w->members[w->n_members++] = (struct member){.host = copy};
+}
+
+void node__worker_told(struct node *n, Gantry__Host *const *members, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		add_member(n, members[i]);
+	n->worker->layout = 0;
 }
 
 /* An old state may name members that are gone, and lack the only ones that are left. */
@@ -453,9 +471,9 @@ uint32_t node_member(const struct node *n)
 	return n->worker ? n->worker->followed : 0;
 }
 
-const Gantry__Host *node__worker_member(const struct node *n, size_t i)
+const Gantry__Host *node_known_member(const struct node *n, size_t i)
 {
-	return i < n->worker->n_members ? n->worker->members[i].host : NULL;
+	return n->worker && i < n->worker->n_members ? n->worker->members[i].host : NULL;
 }
 
 void node__worker_status(const struct node *n, struct clog_status *ret)
