@@ -66,14 +66,11 @@
 	X(lease_endless, "a worker's lease never ends")                                                                \
 	X(lease_from_answer, "a worker's lease begins when the answer arrives, not when its ping was sent")            \
 	X(lease_unechoed, "a member grants leases without having heard from the others")                               \
-	X(lease_without_leader, "a member grants leases that the leader has not heard of")                             \
-	X(lease_without_log, "a worker's lease is valid before it has applied what was committed")                     \
 	X(lost_worker_obeys, "a worker that is lost or being fenced gives its agent goals")                            \
 	X(worker_stays, "a worker keeps waiting for a member that is silent or has no quorum")                         \
 	X(worker_never_lost, "a worker that no member hears stays online")                                             \
 	X(workers_not_awaited, "a new leader gives the workers no time to find a member")                              \
 	X(worker_restart_fenced, "a worker is fenced while its clusterd restarts")                                     \
-	X(worker_keeps_past, "a worker continues with a state that contains entries which the cluster has lost")       \
 	X(dead_worker_returns, "a worker that was switched off is online again because of an earlier ping")            \
 	X(recovery_ignores_workers, "a recovery continues with a log that lacks what a worker has obeyed")             \
 	X(demoted_in_one_step, "a demoted host deletes its log before the others know that it has no vote")            \

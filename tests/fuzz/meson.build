@@ -27,6 +27,7 @@ fuzz_targets = {
   'takeover' : [dep_clusterctl],
   'vmdk_layer' : [dep_clusterctl],
   'vsphere' : [dep_libvirt_xml],
+  'worker' : [dep_clusterd_core, dep_cmocka, declare_dependency(sources : files('random_message.c'))],
   'xenstore' : [dep_xenstore_core, dep_xenstore_relay],
   'xlcfg' : [dep_spec],
   'xm' : [dep_spec],

@@ -72,16 +72,13 @@ static void is_over(struct sim *s, const struct node *left)
 static void on_answer(void *data, const Gantry__CommandResult *result)
 {
 	struct sim *s = data;
-
 	struct sim_host *worker;
 	char name[16];
 
 	s->disaster->asking_until_us = 0;
 	worker = sscanf(result->text, "worker '%15[^']'", name) == 1 ? sim_host_by_name(s, name) : NULL;
-	if (worker) {
-		check_domains_gone(s, worker);
+	if (worker)
 		host_reboot(s, worker);
-	}
 	sim_trace(s, "a person wants the rest to go on: %s", result->status ? result->text : "done");
 }
 
@@ -106,10 +103,10 @@ static void ask(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 	if (s->now_us < d->asking_until_us || !host_clusterd_answers(h))
 		return;
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
-		if (!is_gone(s, i))
-			continue;
-		names[e.u.recover.n++] = s->host[i].name;
-		check_domains_gone(s, &s->host[i]);
+		if (is_gone(s, i))
+			names[e.u.recover.n++] = s->host[i].name;
+		if (is_gone(s, i) || (s->host[i].worker && !qemu_first(&s->host[i])))
+			check_domains_gone(s, &s->host[i]);
 	}
 	e.u.recover.hosts = names;
 	e.now_ms = sim_clock_ms(s, h);

@@ -14,12 +14,14 @@
 #include "lib/buf.h"
 #include "lib/cleanup.h"
 #include "proto/pb.h"
+#include "proto/worker.pb-c.h"
 
 #define NODES_MAX 4
 
 struct message {
 	struct message *next;
-	uint32_t sender, to; /* to: by the direct connection; 0: to the group */
+	uint32_t sender, to;		/* to: by the direct connection; 0: to the group */
+	enum node_event_type of_worker; /* WORKER_LINK (up) or WORKER_MESSAGE; 0: a message of the log */
 	struct buf data;
 };
 
@@ -38,6 +40,10 @@ struct member {
 	bool group_is_late, way_is_shut; /* what the group says waits for goes_on(); what goes to it directly is lost */
 	struct message *missed[64];	 /* what came while it hung */
 	size_t n_missed;
+	bool is_cut;		/* from workers, or from members if it is a worker; no connection ends */
+	bool gets_no_entries;	/* as a worker */
+	uint64_t lease_ms;	/* in the last pong that it got */
+	unsigned roles, states; /* NODE_ACTION_ROLE; snapshots that it has taken over */
 };
 
 static struct {
@@ -52,26 +58,43 @@ static struct {
 	char text[ERR_TEXT_MAX];
 } w;
 
+static inline void post(uint32_t sender, uint32_t to, enum node_event_type of_worker, const uint8_t *data, size_t len)
+{
+	struct message *msg = mem_alloc(sizeof(*msg));
+
+	*msg = (struct message){.sender = sender, .to = to, .of_worker = of_worker};
+	w.queued += len;
+	w.most_queued = w.queued > w.most_queued ? w.queued : w.most_queued;
+	if (len)
+		buf_append(&msg->data, data, len);
+	*w.tail = msg;
+	w.tail = &msg->next;
+}
+
 static inline void act(void *data, const struct node_action *a)
 {
 	struct member *m = data;
 
 	switch (a->type) {
-	case NODE_ACTION_SEND: {
-		struct message *msg = mem_alloc(sizeof(*msg));
-
-		msg->sender = m->id;
-		msg->to = a->u.send.to;
-		w.to_group += !msg->to;
-		w.direct += msg->to && !a->u.send.may_wait;
+	case NODE_ACTION_SEND:
+		w.to_group += !a->u.send.to;
+		w.direct += a->u.send.to && !a->u.send.may_wait;
 		w.may_wait += a->u.send.may_wait;
-		w.queued += a->u.send.len;
-		w.most_queued = w.queued > w.most_queued ? w.queued : w.most_queued;
-		buf_append(&msg->data, a->u.send.data, a->u.send.len);
-		*w.tail = msg;
-		w.tail = &msg->next;
+		post(m->id, a->u.send.to, 0, a->u.send.data, a->u.send.len);
 		break;
-	}
+	case NODE_ACTION_WORKER_CONNECT:
+		post(m->id, a->u.connect->node_id, NODE_EVENT_WORKER_LINK, NULL, 0);
+		post(a->u.connect->node_id, m->id, NODE_EVENT_WORKER_LINK, NULL, 0);
+		break;
+	case NODE_ACTION_WORKER_SEND:
+		post(m->id, a->u.send.to, NODE_EVENT_WORKER_MESSAGE, a->u.send.data, a->u.send.len);
+		break;
+	case NODE_ACTION_ROLE:
+		m->roles++;
+		break;
+	case NODE_ACTION_APPLIED:
+		m->states += a->u.applied.installed;
+		break;
 	case NODE_ACTION_DISK:
 		assert_true(m->n_serials < 256);
 		m->serials[m->n_serials++] = a->u.disk->serial;
@@ -147,9 +170,27 @@ static inline void keep_for_later(struct member *m, const struct message *msg)
 	m->missed[m->n_missed++] = copy;
 }
 
+static inline void deliver_of_worker(struct member *m, const struct message *msg)
+{
+	Gantry__WorkerMessage *read = gantry__worker_message__unpack(NULL, msg->data.len, msg->data.data);
+	bool lost = m->gets_no_entries && read && read->body_case == GANTRY__WORKER_MESSAGE__BODY_ENTRY;
+
+	if (read && read->body_case == GANTRY__WORKER_MESSAGE__BODY_PONG && read->pong->lease_ms)
+		m->lease_ms = read->pong->lease_ms;
+	gantry__worker_message__free_unpacked(read, NULL);
+	if (msg->of_worker == NODE_EVENT_WORKER_LINK)
+		give(m, (struct node_event){.type = msg->of_worker, .u.link = {.node_id = msg->sender, .up = true}});
+	else if (!lost)
+		give(m, (struct node_event){
+				.type = msg->of_worker,
+				.u.message = {.sender = msg->sender, .data = msg->data.data, .len = msg->data.len}});
+}
+
 static inline void hand_to(struct member *m, const struct message *msg)
 {
-	if (!m->in_group || (msg->to && (msg->to != m->id || m->way_is_shut)))
+	if (msg->of_worker && msg->to == m->id && !m->is_cut && !w.m[msg->sender].is_cut)
+		deliver_of_worker(m, msg);
+	if (msg->of_worker || !m->in_group || (msg->to && (msg->to != m->id || m->way_is_shut)))
 		return;
 	if (m->hung || (m->group_is_late && !msg->to))
 		keep_for_later(m, msg);
@@ -343,6 +384,37 @@ static inline void make_cluster_of(uint32_t n, uint32_t speaks)
 static inline void make_cluster(uint32_t n)
 {
 	make_cluster_of(n, 0);
+}
+
+static inline void admit_worker(uint32_t id)
+{
+	Gantry__Command *c = command(GANTRY__COMMAND__BODY_HOST_ADMIT);
+
+	c->host_admit = PB_NEW(Gantry__CmdHostAdmit, gantry__cmd_host_admit__init);
+	c->host_admit->host = PB_NEW(Gantry__Host, gantry__host__init);
+	c->host_admit->host->node_id = id;
+	c->host_admit->host->worker = true;
+	c->host_admit->host->name = str_printf("host%u", id);
+	c->host_admit->host->address = str_printf("192.0.2.%u", id);
+	propose(&w.m[1], c);
+	assert_int_equal(w.status, GANTRY__STATUS__STATUS_OK);
+}
+
+/* Adds the next host as a worker, and waits until it is online. */
+static inline struct member *add_worker(void)
+{
+	const Gantry__ClusterModel *s = node_model(w.m[1].node)->state;
+	struct member *m = &w.m[++w.n];
+
+	m->id = w.n;
+	snprintf(m->host, sizeof(m->host), "host%u", m->id);
+	if (!model_host(node_model(w.m[1].node), m->host))
+		admit_worker(m->id);
+	fence_set(m->id);
+	m->node = node_new(&(struct node_options){.host = m->host, .act = act, .data = m, .audit_every = 10});
+	node_begin_worker(m->node, m->id, s->hosts, s->n_hosts, w.now_ms);
+	pass_time(3000);
+	return m;
 }
 
 static inline void end(void)

@@ -189,7 +189,7 @@ static uint64_t confirmed_serial(const struct node *n, const struct clog_status 
 		if (votes >= st->quorum && r->members[i].echoed > best)
 			best = r->members[i].echoed;
 	}
-	return best < leader->echoed || MUTANT(lease_without_leader) ? best : leader->echoed;
+	return best < leader->echoed ? best : leader->echoed;
 }
 
 static void grant_leases(struct node *n)

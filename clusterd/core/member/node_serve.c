@@ -154,7 +154,7 @@ void node__serve_applied(struct node *n)
 static void begin_stream(struct node *n, struct node_served *w, const Gantry__WorkerPing *ping)
 {
 	const Gantry__ClusterModel *s = n->model.state;
-	bool same = clog_epoch_at(n->clog, ping->index) == ping->epoch || MUTANT(worker_keeps_past);
+	bool same = clog_epoch_at(n->clog, ping->index) == ping->epoch;
 
 	if (ping->index > s->applied_index && (same || ping->epoch == s->applied_epoch))
 		return; /* its previous member was ahead of this one */

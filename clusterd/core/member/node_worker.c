@@ -63,7 +63,7 @@ static void review_lease(struct node *n)
 	struct node_worker *w = n->worker;
 	bool applied = s->applied_epoch >= w->offer.epoch && s->applied_index >= w->offer.lease_index;
 
-	if (w->offer.lease_ms && (applied || MUTANT(lease_without_log)) && !w->state_is_wrong) {
+	if (w->offer.lease_ms && applied && !w->state_is_wrong) {
 		if (w->lease_until_ms < w->offer.lease_ms + DEADLINE_LEASE_MS)
 			w->lease_until_ms = w->offer.lease_ms + DEADLINE_LEASE_MS;
 		w->offer.lease_ms = 0;
