@@ -27,7 +27,7 @@ struct member {
 
 struct node_worker {
 	struct member members[LIMIT_MEMBERS];
-	size_t n_members, turn;
+	size_t n_members;
 	uint64_t layout; /* model_layout() when they were taken from the model */
 	uint32_t followed;
 	Gantry__WorkerPong *pong; /* the newest one of the member that it follows or followed; NULL: none */
@@ -171,26 +171,53 @@ static bool is_served(const struct node *n)
 	return m && ((n->worker->serves && answers(n, m)) || MUTANT(worker_stays));
 }
 
+/* Each worker has its own order of the members (rendezvous hashing). With one order for all, the workers of a member
+ * would all go to the next one, and a rolling maintenance would gather them on the last. */
+static uint64_t rank(const struct node *n, const struct member *m)
+{
+	uint64_t h = ((uint64_t)n->node_id << 32 | m->host->node_id) * UINT64_C(0x9e3779b97f4a7c15);
+
+	return (h ^ h >> 31) * UINT64_C(0xbf58476d1ce4e5b9);
+}
+
 /* Adds one connection, and keeps those that it has. The first member that serves is taken. */
 static void look_for_member(struct node *n)
 {
 	struct node_worker *w = n->worker;
 	uint64_t pause = answers(n, find(w, w->followed)) ? CONNECT_NEXT_SLOW_MS : CONNECT_NEXT_MS;
+	struct member *next = NULL;
 
 	if (w->connected_ms && n->now_ms - w->connected_ms < pause)
 		return;
 	for (size_t i = 0; i < w->n_members; i++) {
-		struct member *m = &w->members[w->turn++ % w->n_members];
+		struct member *m = &w->members[i];
 
 		if (m->link != UNLINKED && n->now_ms - m->answered_ms > CONNECTION_USELESS_MS)
 			disconnect(n, m);
 		if (m->link != UNLINKED || (m->tried_ms && n->now_ms - m->tried_ms < CONNECT_AGAIN_MS))
 			continue;
-		m->link = CONNECTING;
-		m->tried_ms = m->answered_ms = w->connected_ms = n->now_ms;
-		node__act(n, &(struct node_action){.type = NODE_ACTION_WORKER_CONNECT, .u.connect = m->host});
-		return;
+		if (!next || m->tried_ms < next->tried_ms ||
+		    (m->tried_ms == next->tried_ms && rank(n, m) < rank(n, next)))
+			next = m;
 	}
+	if (!next)
+		return;
+	next->link = CONNECTING;
+	next->tried_ms = next->answered_ms = w->connected_ms = n->now_ms;
+	node__act(n, &(struct node_action){.type = NODE_ACTION_WORKER_CONNECT, .u.connect = next->host});
+}
+
+static void follow(struct node *n, struct member *m)
+{
+	struct node_worker *w = n->worker;
+
+	keep_only(n, m);
+	for (size_t i = 0; i < w->n_members; i++)
+		if (&w->members[i] != m)
+			w->members[i].tried_ms = 0;
+	node__note(n, NODE_NOTICE, "this worker follows %s", m->host->name);
+	w->followed = m->host->node_id;
+	ping(n, m);
 }
 
 void node__worker_link(struct node *n, uint32_t member, bool up)
@@ -288,12 +315,8 @@ static void on_pong(struct node *n, struct member *m, const Gantry__WorkerPong *
 
 	m->answered_ms = n->now_ms;
 	m->pong_ms = pong->sent_ms;
-	if (m->host->node_id != w->followed && pong->serves && !is_served(n)) {
-		keep_only(n, m);
-		node__note(n, NODE_NOTICE, "this worker follows %s", m->host->name);
-		w->followed = m->host->node_id;
-		ping(n, m);
-	}
+	if (m->host->node_id != w->followed && pong->serves && !is_served(n))
+		follow(n, m);
 	if (w->followed && m->host->node_id != w->followed)
 		return;
 	n->membership_changed = n->membership_changed || !same_members(w->pong, pong);
@@ -442,8 +465,6 @@ void node_begin_worker(struct node *n, uint32_t node_id, Gantry__Host *const *me
 	n->now_ms = n->agent.gone_since_ms = n->place.asked_ms = now_ms;
 	n->node_id = node_id;
 	n->worker = mem_alloc(sizeof(*n->worker));
-	/* Spreads the workers over the members. */
-	n->worker->turn = node_id;
 	for (size_t i = 0; i < n_members; i++)
 		add_member(n, members[i]);
 }

@@ -59,6 +59,34 @@ static void test_silent_member_is_replaced_within_a_second(void **state)
 	end();
 }
 
+static void on_connect(void *data, const struct node_action *a)
+{
+	if (a->type == NODE_ACTION_WORKER_CONNECT)
+		*(uint32_t *)data = *(uint32_t *)data << 4 | a->u.connect->node_id;
+}
+
+static void test_workers_of_a_member_spread_over_the_others(void **state)
+{
+	unsigned counts[0x100] = {0}; /* by the first and the second choice */
+
+	make_cluster(4);
+	for (uint32_t id = 5; id < 1205; id++) {
+		uint32_t choices = 0;
+		struct node *n = node_new(&(struct node_options){.host = "w", .act = on_connect, .data = &choices});
+
+		node_begin_worker(n, id, state_of(&w.m[1])->hosts, 4, 1000);
+		for (uint64_t ms = 1000; ms <= 1100; ms += 100)
+			node_step(n, &(struct node_event){.type = NODE_EVENT_TICK, .now_ms = ms});
+		counts[choices]++;
+		node_free(n);
+	}
+	for (uint32_t first = 1; first <= 4; first++)
+		for (uint32_t second = 1; second <= 4; second++)
+			if (first != second)
+				assert_in_range(counts[first << 4 | second], 70, 130);
+	end();
+}
+
 static void test_lease_has_ended_when_a_worker_is_lost(void **state)
 {
 	struct member *worker;
@@ -85,7 +113,9 @@ static void test_no_lease_is_granted_that_the_leader_has_not_heard_of(void **sta
 
 	make_cluster(3);
 	worker = add_worker();
-	assert_int_not_equal(node_member(worker->node), 1);
+	w.m[1].is_cut = true;
+	pass_time(2000);
+	assert_in_range(node_member(worker->node), 2, 3);
 	w.m[1].hung = true;
 	w.m[1].in_group = false;
 	since_ms = w.now_ms;
@@ -289,6 +319,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_worker_is_online_without_a_vote_and_proposes),
 		cmocka_unit_test(test_silent_member_is_replaced_within_a_second),
+		cmocka_unit_test(test_workers_of_a_member_spread_over_the_others),
 		cmocka_unit_test(test_lease_has_ended_when_a_worker_is_lost),
 		cmocka_unit_test(test_no_lease_is_granted_that_the_leader_has_not_heard_of),
 		cmocka_unit_test(test_lease_needs_the_entries),
