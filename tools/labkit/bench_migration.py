@@ -160,9 +160,9 @@ class RawGuest:
             self.qmp.wait("pre-switchover")
             self.qmp.run("migrate-continue", state="pre-switchover")
         self.qmp.wait("completed")
+        cpu = cpu_s(process) - cpu
         time.sleep(SETTLE_S)  # freeing the source's memory would take a CPU from the guest
         info = self.qmp.run("query-migrate")
-        cpu = cpu_s(process) - cpu
         stopped = self.qmp.events["STOP"]
         self.end()
         self.process, self.qmp = process, destination
