@@ -93,7 +93,7 @@ void checks_recovering(struct sim *s)
 }
 
 /* What stood from here on is lost, as the person was told. A client may ask for it again. */
-static void forget_from(struct sim *s, uint64_t index)
+static void forget_from(struct sim *s, const Gantry__ClusterModel *m, uint64_t index)
 {
 	struct sim_checks *c = s->checks;
 
@@ -107,6 +107,12 @@ static void forget_from(struct sim *s, uint64_t index)
 		if (c->done[i].request && c->done[i].index >= index)
 			c->done[i].index = LOST;
 	c->n_migrations = c->n_memories = 0;
+	/* A migration between two that are left goes on. */
+	c->migrations = mem_realloc(c->migrations, (m->n_tasks + 1) * sizeof(*c->migrations));
+	for (size_t i = 0; i < m->n_tasks; i++)
+		if (m->tasks[i]->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE && !m->tasks[i]->committed &&
+		    m->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
+			c->migrations[c->n_migrations++] = m->tasks[i]->id;
 	check_domains_forget(s, index);
 }
 
@@ -462,7 +468,7 @@ void check_applied(struct sim *s, struct sim_host *h, const struct node_action *
 		c->n_truth = index + 4096;
 	}
 	if (c->recovering && index <= c->last && c->truth[index].chain != chain)
-		forget_from(s, index);
+		forget_from(s, node_model(host_node(h))->state, index);
 	if (index > c->last) {
 		s->log_end = c->last = index;
 		c->truth[index] = (struct truth){.chain = chain, .epoch = a->u.applied.epoch, .at_us = s->now_us};

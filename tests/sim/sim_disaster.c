@@ -3,8 +3,8 @@
  * asked. Then some return, with their old logs: they must take no part. */
 #include "tests/sim/sim.h"
 
-#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "clusterd/core/member/node.h"
 #include "lib/buf.h"
@@ -72,13 +72,11 @@ static void is_over(struct sim *s, const struct node *left)
 static void on_answer(void *data, const Gantry__CommandResult *result)
 {
 	struct sim *s = data;
-	struct sim_host *worker;
-	char name[16];
+	const char *names = strstr(result->text, "reboot them:");
 
 	s->disaster->asking_until_us = 0;
-	worker = sscanf(result->text, "worker '%15[^']'", name) == 1 ? sim_host_by_name(s, name) : NULL;
-	if (worker)
-		host_reboot(s, worker);
+	while (names && (names = strstr(names + 1, " host")))
+		host_reboot(s, &s->host[atoi(names + strlen(" host"))]);
 	sim_trace(s, "a person wants the rest to go on: %s", result->status ? result->text : "done");
 }
 

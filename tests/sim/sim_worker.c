@@ -23,7 +23,7 @@ struct sim_workers {
 		uint64_t closed_us; /* a member saw its connection closed */
 		const struct sim_host *closed_at;
 		uint64_t answered_us; /* when its clusterd last ran */
-		uint64_t dead_us;
+		uint64_t dead_us, online_us;
 	} of[SIM_HOSTS_MAX + 1];
 	uint64_t epoch_us; /* when the present epoch began */
 };
@@ -203,7 +203,8 @@ static void check_lost(struct sim *s, const struct sim_host *h)
 	const struct sim_host *member = w->of[h->id].closed_at;
 	uint64_t closed_us = w->of[h->id].closed_us, heard_us = w->of[h->id].heard_us;
 
-	if (heard_us + LISTED_US < w->epoch_us && s->now_us - w->epoch_us < AWAITED_US)
+	if (heard_us + LISTED_US < w->epoch_us && w->of[h->id].online_us < w->epoch_us &&
+	    s->now_us - w->epoch_us < AWAITED_US)
 		sim_violation(s, "worker-lost", "%s is lost %lu ms after the epoch began", h->name,
 			      (s->now_us - w->epoch_us) / 1000);
 	if (member && heard_us <= closed_us && w->epoch_us < closed_us && s->now_us - closed_us < AWAITED_US &&
@@ -221,6 +222,8 @@ static void check_state_change(struct sim *s, const Gantry__CmdHostState *c, boo
 		check_lost(s, h);
 	if (c->state == HOST(ONLINE) && *dead_us && !h->powered && h->off_us < *dead_us)
 		sim_violation(s, "worker-lost", "%s is online again, and has had no power since its death", h->name);
+	if (c->state == HOST(ONLINE))
+		s->workers->of[h->id].online_us = s->now_us;
 	*dead_us = c->state == HOST(DEAD) ? s->now_us : 0;
 }
 

@@ -109,7 +109,7 @@ static bool refuse_hosts(struct node *n, const struct clog_status *st, char *con
 static bool refuse_workers(struct node *n, char *const *names, size_t n_names)
 {
 	const Gantry__ClusterModel *s = n->model.state;
-	struct buf unheard = {0};
+	struct buf unheard = {0}, ahead = {0};
 
 	for (size_t i = 0; i < s->n_hosts && n->recover.cb; i++) {
 		const char *name = s->hosts[i]->name;
@@ -123,14 +123,17 @@ static bool refuse_workers(struct node *n, char *const *names, size_t n_names)
 		else if (knows != NODE_KNOWS_UNHEARD && named)
 			refuse(n, STATUS(CONSTRAINT), "host '%s' is not gone: its clusterd is here", name);
 		else if (knows == NODE_KNOWS_MORE)
-			refuse(n, STATUS(CONSTRAINT),
-			       "worker '%s' may run domains by commands that the log of %s lacks: ask another "
-			       "remaining member, or reboot the worker",
-			       name, n->host);
+			buf_printf(&ahead, " %s", name);
 	}
 	if (unheard.len && n->recover.cb)
 		refuse(n, STATUS(CONSTRAINT), "workers are missing too: bring them back, or name those that are off:%s",
 		       buf_str(&unheard));
+	if (ahead.len && n->recover.cb)
+		refuse(n, STATUS(CONSTRAINT),
+		       "workers may run domains by commands that the log of %s lacks: ask another remaining member, or "
+		       "reboot them:%s",
+		       n->host, buf_str(&ahead));
+	buf_free(&ahead);
 	buf_free(&unheard);
 	return !n->recover.cb;
 }
