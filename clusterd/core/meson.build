@@ -36,7 +36,8 @@ clusterd_core_sources = files(
   'model/volumes/model_pools.c', 'model/volumes/model_storage.c',
   'model/volumes/model_volume_fill.c', 'model/volumes/model_volume_move.c', 'model/volumes/model_volume_work.c',
   # sched
-  'sched/sched_balance.c', 'sched/sched_conflicts.c', 'sched/sched_even.c', 'sched/sched_filters.c',
+  'sched/sched_balance.c', 'sched/sched_conflicts.c', 'sched/sched_doubt.c', 'sched/sched_even.c',
+  'sched/sched_filters.c',
   'sched/sched_pack.c', 'sched/sched_place.c', 'sched/sched_plan.c', 'sched/sched_reserve.c', 'sched/sched_rules.c',
   'sched/sched_state.c',
   # manager

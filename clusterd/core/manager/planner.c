@@ -351,9 +351,11 @@ struct sched *planner_sched(struct planner *p)
 	if (p->all_constraints)
 		return p->sched;
 	p->all_constraints = planner_constraints_new(p->m);
-	for (size_t i = 0; i < p->m->state->n_domains; i++)
+	for (size_t i = 0; i < p->m->state->n_domains; i++) {
+		p->domains[i].alike = planner_constraints_alike(p->all_constraints, i);
 		p->domains[i].stays =
 			planner_constraints_stays(p->m, p->m->state->domains[i], &p->domains[i], p->wall_ms);
+	}
 	return p->sched;
 }
 

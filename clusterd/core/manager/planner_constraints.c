@@ -20,6 +20,7 @@ enum verdict { UNKNOWN, FREE, NOT_LIVE, NEVER };
 
 /* Domains with the same constraints. */
 struct kind {
+	uint32_t alike; /* the same for kinds that differ only in their present host */
 	size_t first;	   /* the domain that stands for all of them */
 	uint8_t *verdicts; /* by host; NULL: all are UNKNOWN */
 };
@@ -31,7 +32,7 @@ struct planner_constraints {
 };
 struct mark {
 	uint64_t hash;
-	size_t domain;
+	size_t host, domain;
 };
 
 /* ---- similar domains ----------------------------------------------------------------- */
@@ -60,14 +61,14 @@ static uint64_t mix_disks(const struct model *m, const Gantry__DomainSpec *spec,
 	return h;
 }
 
-/* Hashes everything that verdict_of() reads of a domain. */
+/* Hashes everything that verdict_of() reads of a domain, except its host. */
 static uint64_t mark_of(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec;
 	uint64_t h = 0xcbf29ce484222325u ^ spec->huge_pages << 2 ^ (uint64_t)(spec->nomigrate || spec->n_shares) << 1 ^
 		     (spec->memory_bytes % MEMORY_STEP == 0);
 
-	h = mix(mix(mix(mix(h, d->host), spec->accel), spec->cpu_model), spec->machine);
+	h = mix(mix(mix(h, spec->accel), spec->cpu_model), spec->machine);
 	if ((!*d->host && model_image_saved(m, d)) || devices_needed(m, spec))
 		h = mix(h, spec->uuid);
 	return mix_disks(m, spec, h);
@@ -79,6 +80,8 @@ static int compare(const void *a, const void *b)
 
 	if (x->hash != y->hash)
 		return x->hash < y->hash ? -1 : 1;
+	if (x->host != y->host)
+		return x->host < y->host ? -1 : 1;
 	return x->domain < y->domain ? -1 : 1;
 }
 
@@ -114,20 +117,32 @@ struct planner_constraints *planner_constraints_new(const struct model *m)
 	size_t n = m->state->n_domains;
 	struct planner_constraints *all = mem_alloc(sizeof(*all));
 	struct mark *marks = mem_alloc((n + 1) * sizeof(*marks));
+	uint32_t alike = 0;
 
 	all->m = m;
 	all->kinds = mem_alloc(n * sizeof(*all->kinds));
 	all->kind_of = mem_alloc(n * sizeof(*all->kind_of));
-	for (size_t i = 0; i < n; i++)
-		marks[i] = (struct mark){mark_of(m, m->state->domains[i]), i};
+	for (size_t i = 0; i < n; i++) {
+		const Gantry__Domain *d = m->state->domains[i];
+
+		marks[i] = (struct mark){mark_of(m, d), model_host_position(m, d->host), i};
+	}
 	qsort(marks, n, sizeof(*marks), compare);
 	for (size_t i = 0; i < n; i++) {
-		if (!i || marks[i].hash != marks[i - 1].hash)
-			all->kinds[all->n++].first = marks[i].domain;
+		bool other = !i || marks[i].hash != marks[i - 1].hash;
+
+		alike += other;
+		if (other || marks[i].host != marks[i - 1].host)
+			all->kinds[all->n++] = (struct kind){.alike = alike, .first = marks[i].domain};
 		all->kind_of[marks[i].domain] = (uint32_t)all->n - 1;
 	}
 	free(marks);
 	return all;
+}
+
+uint32_t planner_constraints_alike(const struct planner_constraints *all, size_t domain)
+{
+	return all->kinds[all->kind_of[domain]].alike;
 }
 
 bool planner_constraints_keep_from(struct planner_constraints *all, size_t domain, size_t host, bool runs, char *why,

@@ -17,3 +17,5 @@ struct planner_constraints *planner_constraints_free(struct planner_constraints 
 /* Returns whether balancing leaves the domain where it is: it considers only those that can and may be moved now. */
 bool planner_constraints_stays(const struct model *m, const Gantry__Domain *d, const struct sched_domain *s,
 			       uint64_t wall_ms);
+/* Returns the domain's sched_domain.alike. */
+uint32_t planner_constraints_alike(const struct planner_constraints *all, size_t domain);

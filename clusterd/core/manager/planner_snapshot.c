@@ -93,7 +93,7 @@ static void set_hosts(const struct model *m, const Gantry__Domain *d, struct sch
 	}
 }
 
-/* planner_sched() adds `stays`, which only balancing needs. */
+/* planner_sched() adds `stays` and `alike`, which only balancing and the reserve need. */
 static struct sched_domain domain_of(const struct planner *p, const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec, *next = *d->host && d->change ? d->change : spec;
@@ -363,6 +363,7 @@ static void renew_domain(struct planner *p, size_t i)
 	now.dirty_bytes_per_s = s->dirty_bytes_per_s;
 	now.rested_s = s->rested_s;
 	now.stays = s->stays;
+	now.alike = s->alike;
 	sched_replace(p->sched, s, &now);
 }
 

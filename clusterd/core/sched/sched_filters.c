@@ -111,9 +111,17 @@ static const struct {
 
 #define N_FILTERS (sizeof(filters) / sizeof(filters[0]))
 
-bool sched__ties(const struct sched *s, uint32_t d, int h)
+bool sched__is_tied(const struct sched *s, uint32_t d, int but)
 {
-	return by_constraints(s, d, h, NULL, 0) || sched__keeps_off(s, d, h);
+	for (int h = 0; h < (int)s->c->n_hosts; h++)
+		if (h != but && !sched_hosts_has(&s->lost, h) && sched__may_start(s, d, h) && !sched__keeps_off(s, d, h))
+			return false;
+	return true;
+}
+
+bool sched__may_start(const struct sched *s, uint32_t d, int h)
+{
+	return !s->c->constraint || !s->c->constraint(s->c->constraint_data, d, h, false, NULL, 0);
 }
 
 bool sched__fits(const struct sched *s, uint32_t d, int h)

@@ -62,6 +62,7 @@ struct sched {
 	struct sched_hosts leaving; /* in maintenance: no domain must follow another one there */
 	struct sched_hosts lost;    /* their domains and resources do not count */
 	struct sched_loss assumed;  /* those of the lost hosts whose domains still hold room there */
+	bool packs_all; /* for tests: the reserve is checked without sched__doubtful() */
 	bool along;		    /* a domain's mates on its host move with it */
 };
 
@@ -116,8 +117,11 @@ uint32_t sched__rule_cost(const struct sched *s, uint32_t d, int h, bool soft);
 bool sched__may(const struct sched *s, uint32_t d, int h);
 /* The same without the caller's constraints, which cost the most. */
 bool sched__fits(const struct sched *s, uint32_t d, int h);
-/* Returns whether anything except room and neighbours excludes the host. */
-bool sched__ties(const struct sched *s, uint32_t d, int h);
+/* Returns whether the caller's constraints let the domain start on the host. */
+bool sched__may_start(const struct sched *s, uint32_t d, int h);
+/* Returns whether no remaining host except `but` could start it even if empty, because its disk is on one host or a
+ * rule names hosts. Reserved room cannot help, so the reserve does not cover it. */
+bool sched__is_tied(const struct sched *s, uint32_t d, int but);
 /* Returns the name of the filter that excludes the host, and its reason, or NULL. */
 const char *sched__filter(const struct sched *s, uint32_t d, int h, char *why, size_t size);
 
@@ -128,6 +132,11 @@ double sched__score(const struct sched *s, uint32_t d, int h, double *parts);
 bool sched__may_all(struct sched *s, uint32_t d, int h);
 /* Returns the best of these hosts or SCHED_NOWHERE. */
 int sched__best(struct sched *s, uint32_t d, const struct sched_hosts *among);
+
+/* ---- sched_doubt.c */
+/* Returns hosts so that all HA domains can restart after each loss of `losses` hosts that includes none of them.
+ * *ret_all: no loss is certain to be harmless. */
+struct sched_hosts sched__doubtful(const struct sched *s, uint32_t losses, bool *ret_all);
 
 /* ---- sched_reserve.c */
 /* Returns how many domains could not restart, over all losses that the reserve covers. */

@@ -1,7 +1,8 @@
 /* Checks whether the HA domains can restart after a loss of hosts. For each set of lost hosts it packs their domains
  * onto the others, the largest ones first, each on the first possible host (first fit decreasing). If a domain finds
  * none, it is moved to the front and the packing starts again, up to REPACKS times. This finds nearly all possible
- * packings; if it does not, the answer is on the safe side. */
+ * packings; if it does not, the answer is on the safe side. Losses that are certain to be harmless are skipped
+ * (sched_doubt.c). */
 #include "clusterd/core/sched/sched_internal.h"
 
 #include <string.h>
@@ -116,16 +117,6 @@ static bool put(struct sched *s, uint32_t d, int h)
 	return false;
 }
 
-/* Returns whether no remaining host could run it even if empty, because its disk is on one host or a rule names hosts.
- * Reserved room cannot help, so the reserve does not cover it. */
-static bool is_tied(const struct sched *s, uint32_t d)
-{
-	for (int h = 0; h < (int)s->c->n_hosts; h++)
-		if (!sched_hosts_has(&s->lost, h) && !sched__ties(s, d, h))
-			return false;
-	return true;
-}
-
 /* Tries one order. Returns how many domains could not be placed; *ret_first: the position of the first one. */
 static size_t try_order(struct sched *s, const uint32_t *list, size_t n, size_t *ret_first)
 {
@@ -135,7 +126,7 @@ static size_t try_order(struct sched *s, const uint32_t *list, size_t n, size_t 
 		SCHED_FOR_HOSTS (s, h, &s->open)
 			if (!s->due[list[i]] || put(s, list[i], h))
 				break;
-		if (s->due[list[i]] && is_tied(s, list[i]))
+		if (s->due[list[i]] && sched__is_tied(s, list[i], SCHED_NOWHERE))
 			s->due[list[i]] = false;
 		if (s->due[list[i]] && !without++)
 			*ret_first = i;
@@ -204,33 +195,52 @@ static void check_loss(struct sched *s, const struct sched_loss *lost, struct ga
 	s->assumed.n = 0;
 }
 
-/* Checks all sets of `losses` hosts that begin with those in `lost` and continue at host `from` or later. */
-static void check_losses(struct sched *s, struct sched_loss lost, uint32_t losses, int from, struct gaps *gaps)
+/* The losses that need a check: the sets of n hosts with a doubtful one. */
+struct losses {
+	uint32_t n;
+	struct sched_hosts doubtful;
+	int last; /* of these */
+};
+
+/* Checks the sets that begin with the hosts in `lost` and continue at host `from` or later. doubted: all of them need
+ * it. */
+static void check_losses(struct sched *s, const struct losses *losses, struct sched_loss lost, int from, bool doubted,
+			 struct gaps *gaps)
 {
-	if (lost.n == losses) {
-		check_loss(s, &lost, gaps);
+	if (lost.n == losses->n) {
+		if (doubted)
+			check_loss(s, &lost, gaps);
 		return;
 	}
 	lost.n++;
-	for (int h = from; h < (int)s->c->n_hosts; h++) {
+	for (int h = from; h < (doubted ? (int)s->c->n_hosts : losses->last + 1); h++) {
 		if (sched_hosts_has(&s->lost, h) || sched_hosts_has(&s->leaving, h))
 			continue;
 		lost.hosts[lost.n - 1] = h;
-		check_losses(s, lost, losses, h + 1, gaps);
+		check_losses(s, losses, lost, h + 1, doubted || sched_hosts_has(&losses->doubtful, h), gaps);
 	}
 }
 
 static void check_reserve(struct sched *s, struct gaps *gaps)
 {
-	uint32_t losses = s->c->reserve_hosts, away, n;
+	struct losses losses = {.n = s->c->reserve_hosts, .last = SCHED_NOWHERE};
+	uint32_t away, n;
+	bool all = true;
 
-	if (!losses)
+	if (!losses.n)
 		return;
 	away = (uint32_t)sched_hosts_count(&s->leaving);
 	n = (uint32_t)(s->c->n_hosts - sched_hosts_count(&s->lost)) - away;
-	losses = losses > away ? losses - away : 0;
+	losses.n = losses.n > away ? losses.n - away : 0;
+	losses.n = losses.n < n ? losses.n : n;
+	if (!s->packs_all)
+		losses.doubtful = sched__doubtful(s, losses.n, &all);
+	SCHED_FOR_HOSTS (s, h, &losses.doubtful)
+		losses.last = h;
+	if (!all && losses.last < 0)
+		return;
 	find_near(s);
-	check_losses(s, (struct sched_loss){0}, losses < n ? losses : n, 0, gaps);
+	check_losses(s, &losses, (struct sched_loss){0}, 0, all, gaps);
 }
 
 size_t sched__shortage(struct sched *s)

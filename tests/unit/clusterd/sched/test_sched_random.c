@@ -265,10 +265,128 @@ static void balancing_breaks_nothing_and_ends(void **state)
 		assert_true(getenv("GANTRY_SEED") || moves[policy] > 0);
 }
 
+/* ---- the reserve */
+
+/* Three kinds of domains need what only some hosts have, and one of them cannot migrate. */
+static bool keeps_from(void *data, size_t domain, int host, bool runs, char *why, size_t size)
+{
+	uint32_t alike = ((const struct test_cluster *)data)->domains[domain].alike;
+
+	return (alike == 5 && host % 4) || (alike == 10 && host != 3) || (alike == 15 && (runs || host % 8));
+}
+
+static void vary_domain(struct test_cluster *t, size_t i, uint64_t *seed)
+{
+	struct sched_domain *d = &t->domains[i];
+	size_t tier = test_random(seed, t->c.n_domains / 2 + 4);
+
+	d->memory_bytes = (1 + test_random(seed, test_random(seed, 20) ? 4 : 24)) * GIB;
+	d->vcpus = 1 + (uint32_t)test_random(seed, 8);
+	d->pages = test_random(seed, 300) ? SCHED_PAGES_NORMAL : SCHED_PAGES_2M;
+	d->alike = (uint32_t)test_random(seed, test_random(seed, 8) ? 3 : 16);
+	d->ha = test_random(seed, 8);
+	d->host = test_random(seed, 200) ? (int)test_random(seed, t->c.n_hosts) : SCHED_NOWHERE;
+	if (!test_random(seed, 30))
+		d->moving_to = (d->host + 1 + (int)test_random(seed, t->c.n_hosts - 1)) % (int)t->c.n_hosts;
+	if (tier < 4) {
+		d->labels = &tiers[tier];
+		d->n_labels = 1;
+		d->host = tier == 1 && test_random(seed, 4) ? 2 : d->host;
+		d->moving_to = d->moving_to == d->host ? SCHED_NOWHERE : d->moving_to;
+	}
+}
+
+/* From overfull to nearly empty, so that many are at the limit. */
+static void make_crowd(struct test_cluster *t, uint64_t *seed)
+{
+	size_t hosts = 4 + test_random(seed, 17), per_host = 1 + test_random(seed, 5);
+	uint64_t gib = 4 + test_random(seed, 16 * per_host), vcpus = 8 + test_random(seed, 30 * per_host);
+
+	test_cluster_new(t, hosts, hosts * per_host);
+	for (size_t h = 0; h < hosts; h++) {
+		t->hosts[h] = test_host(t->names[h], gib + test_random(seed, 8), 8);
+		t->hosts[h].vcpus_max = (uint32_t)vcpus;
+		t->hosts[h].memory_bytes[SCHED_PAGES_2M] = test_random(seed, 8) * GIB;
+		t->hosts[h].mode = test_random(seed, 10) ? SCHED_ACTIVE : (enum sched_mode)test_random(seed, 4);
+		t->hosts[h].labels = &racks[h % 3];
+		t->hosts[h].n_labels = 1;
+	}
+	for (size_t d = 0; d < t->c.n_domains; d++)
+		vary_domain(t, d, seed);
+	t->c.reserve_hosts = 1 + (uint32_t)test_random(seed, SCHED_RESERVE_MAX);
+	t->c.constraint = keeps_from;
+	t->c.constraint_data = t;
+	add_rules(t, seed);
+}
+
+static void skipping_harmless_losses_changes_no_answer(void **state)
+{
+	size_t skipping = 0, short_of_room = 0;
+
+	for (seed_now = 0; next_seed();)
+		for (uint64_t i = 0, seed = seed_now; i < 10; i++) {
+			struct sched_gap gaps[2][4] = {0};
+			size_t places[2], n[2];
+			struct sched_hosts doubtful;
+			struct test_cluster t;
+			struct sched *s;
+			bool all;
+
+			make_crowd(&t, &seed);
+			s = sched_new(&t.c);
+			doubtful = sched__doubtful(s, t.c.reserve_hosts, &all);
+			for (int k = 0; k < 2; k++) {
+				s->packs_all = k;
+				places[k] = sched__shortage(s);
+				n[k] = sched_reserve(s, gaps[k], 4);
+			}
+			assert_int_equal(places[0], places[1]);
+			assert_int_equal(n[0], n[1]);
+			assert_memory_equal(gaps[0], gaps[1], sizeof(gaps[0]));
+			skipping += !all && sched_hosts_count(&doubtful) < t.c.n_hosts / 2;
+			short_of_room += n[0] > 0;
+			sched_free(s);
+			test_cluster_free(&t);
+		}
+	assert_true(getenv("GANTRY_SEED") || (skipping > n_seeds() && short_of_room > n_seeds()));
+}
+
+/* Each of them alone would find room on any other host. */
+static void domains_that_are_lost_together_must_still_be_apart(void **state)
+{
+	enum { HOSTS = 12 };
+
+	for (int across = 0; across < 2; across++) {
+		struct test_cluster t;
+		struct sched *s;
+
+		test_cluster_new(&t, HOSTS, across ? 2 : HOSTS);
+		for (size_t h = 0; h < HOSTS; h++) {
+			t.hosts[h] = test_host(t.names[h], 256, 64);
+			t.hosts[h].labels = &racks[h > 0];
+			t.hosts[h].n_labels = 1;
+		}
+		for (size_t d = 0; d < t.c.n_domains; d++) {
+			t.domains[d].host = 0;
+			t.domains[d].labels = tiers;
+			t.domains[d].n_labels = 1;
+		}
+		t.rules[t.c.n_rules++] = (struct sched_rule){
+			.name = "apart", .kind = SCHED_APART, .who = who, .n_who = 1, .across = across ? "rack" : NULL};
+		t.c.reserve_hosts = 1;
+		s = sched_new(&t.c);
+		assert_int_equal(sched_reserve(s, NULL, 0), 1);
+		sched_free(s);
+		test_cluster_free(&t);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(balancing_breaks_nothing_and_ends),
+		cmocka_unit_test(skipping_harmless_losses_changes_no_answer),
+		cmocka_unit_test(domains_that_are_lost_together_must_still_be_apart),
 	};
 
 	int failed = cmocka_run_group_tests(tests, NULL, NULL);
