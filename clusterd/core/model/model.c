@@ -58,21 +58,6 @@ Gantry__Host *model_host(const struct model *m, const char *name)
 	return at < m->state->n_hosts ? m->state->hosts[at] : NULL;
 }
 
-Gantry__Host *model_host_by_node(const struct model *m, uint32_t node_id)
-{
-	size_t low = 0, high = m->state->n_hosts;
-
-	while (low < high) {
-		size_t mid = low + (high - low) / 2;
-
-		if (m->state->hosts[mid]->node_id < node_id)
-			low = mid + 1;
-		else
-			high = mid;
-	}
-	return low < m->state->n_hosts && m->state->hosts[low]->node_id == node_id ? m->state->hosts[low] : NULL;
-}
-
 Gantry__Domain *model_domain(const struct model *m, const char *key)
 {
 	/* Release 0.1 allowed names that look like another domain's uuid. */

@@ -207,61 +207,71 @@ Gantry__Domain *model__domain_by_name(const struct model *m, const char *name)
 	return at < m->state->n_domains ? m->state->domains[at] : NULL;
 }
 
-/* Narrows the search of an id in a list of *high ascending ids, from first to last. Without gaps one place is left. */
-static void narrow(uint64_t first, uint64_t last, uint64_t id, size_t *low, size_t *high)
-{
-	size_t n = *high;
+typedef uint64_t id_fn(const Gantry__ClusterModel *s, size_t at);
 
-	if (id < first || id > last)
-		return;
-	*low = last - id < n ? n - 1 - (last - id) : 0;
-	*high = id - first < n ? id - first : n;
+static uint64_t host_id(const Gantry__ClusterModel *s, size_t at)
+{
+	return s->hosts[at]->node_id;
 }
 
-/* Returns where the task is, if there is one with this id. */
-static size_t task_position(const struct model *m, uint64_t id)
+static uint64_t domain_id(const Gantry__ClusterModel *s, size_t at)
 {
-	size_t low = 0, high = m->state->n_tasks;
+	return s->domains[at]->id;
+}
 
-	if (high)
-		narrow(m->state->tasks[0]->id, m->state->tasks[high - 1]->id, id, &low, &high);
+static uint64_t task_id(const Gantry__ClusterModel *s, size_t at)
+{
+	return s->tasks[at]->id;
+}
+
+/* Returns the position of an id in a list of n ascending ones, or n. The first and the last id narrow the search: in a
+ * list without gaps one place is left. */
+static inline size_t find_id(const Gantry__ClusterModel *s, id_fn *id_at, size_t n, uint64_t id)
+{
+	uint64_t first, last;
+	size_t low, high;
+
+	if (!n || id < (first = id_at(s, 0)) || id > (last = id_at(s, n - 1)))
+		return n;
+	low = last - id < n ? n - 1 - (last - id) : 0;
+	high = id - first < n ? id - first : n - 1;
 	while (low < high) {
 		size_t mid = low + (high - low) / 2;
 
-		if (m->state->tasks[mid]->id < id)
+		if (id_at(s, mid) < id)
 			low = mid + 1;
 		else
 			high = mid;
 	}
-	return low;
+	return id_at(s, low) == id ? low : n;
+}
+
+Gantry__Host *model_host_by_node(const struct model *m, uint32_t node_id)
+{
+	size_t at = find_id(m->state, host_id, m->state->n_hosts, node_id);
+
+	return at < m->state->n_hosts ? m->state->hosts[at] : NULL;
+}
+
+static size_t task_position(const struct model *m, uint64_t id)
+{
+	return find_id(m->state, task_id, m->state->n_tasks, id);
 }
 
 Gantry__Task *model_task(const struct model *m, uint64_t id)
 {
 	size_t at = task_position(m, id);
 
-	return at < m->state->n_tasks && m->state->tasks[at]->id == id ? m->state->tasks[at] : NULL;
+	return at < m->state->n_tasks ? m->state->tasks[at] : NULL;
 }
 
 size_t model_domain_position(const struct model *m, uint32_t id)
 {
-	size_t low = 0, high = m->state->n_domains;
+	size_t at = find_id(m->state, domain_id, m->state->n_domains, id);
 
-	if (high)
-		narrow(m->state->domains[0]->id, m->state->domains[high - 1]->id, id, &low, &high);
-	while (low < high) {
-		size_t mid = low + (high - low) / 2;
-
-		if (m->state->domains[mid]->id < id)
-			low = mid + 1;
-		else
-			high = mid;
-	}
-	if (low == m->state->n_domains || m->state->domains[low]->id != id)
-		return m->state->n_domains;
-	if (m->index && m->index->watch)
-		looked_up(index_of(m), low);
-	return low;
+	if (at < m->state->n_domains && m->index && m->index->watch)
+		looked_up(index_of(m), at);
+	return at;
 }
 
 /* ---- sets ------------------------------------------------------------------------ */
