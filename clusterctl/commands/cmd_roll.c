@@ -201,7 +201,7 @@ static int begin(struct invocation *inv)
 	int rc = invocation_client(inv, &c);
 
 	if (rc == 0 && at_once)
-		rc = units_parse_number("--at-once", at_once, 1, LIMIT_MEMBERS, &n, &inv->err);
+		rc = units_parse_number("--at-once", at_once, 1, LIMIT_HOSTS, &n, &inv->err);
 	body->at_once = (uint32_t)n;
 	if (hosts)
 		cmd_split_list(hosts, &body->hosts, &body->n_hosts);

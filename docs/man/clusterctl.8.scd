@@ -643,7 +643,8 @@ the last hour that would get another verdict.
 
 	*--at-once* _N_ maintains up to _N_ hosts at the same time, or fewer if the others would lack room or the
 	reserve; an event then says so. With *--reboot*, _N_ must not be so large that the others would lose the
-	quorum.
+	quorum. Workers do not count for that: if the roll includes some, _N_ may be larger, and the cluster reboots
+	only as many members together as the quorum allows.
 
 *cluster roll status*|*pause*|*resume*|*abort* [*--reason* _TEXT_]
 	Show, pause, continue or cancel the maintenance. After *abort* a host that is being drained accepts domains

@@ -66,7 +66,7 @@ static inline void large_settle(struct large *l)
 	}
 }
 
-/* Tells the manager that all hosts are present, except the one at this position. */
+/* Tells the manager that all hosts that are not dead are present, except the one at this position. */
 static inline void large_members(struct large *l, size_t but)
 {
 	const Gantry__ClusterModel *s = l->f.m.state;
@@ -74,7 +74,7 @@ static inline void large_members(struct large *l, size_t but)
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->n_hosts; i++)
-		if (i != but)
+		if (i != but && s->hosts[i]->state != GANTRY__HOST_STATE__HOST_STATE_DEAD)
 			ids[n++] = s->hosts[i]->node_id;
 	large_step(l,
 		   (struct manager_event){.type = MANAGER_EVENT_MEMBERS,

@@ -437,9 +437,13 @@ bool manager__drain_stays(struct manager *mgr, const struct model *m, const Gant
 }
 
 const Gantry__Host *manager__can_leave(struct planner *planner, const struct model *m, const Gantry__Domain *d,
-				       struct buf *ret_why)
+				       const Gantry__Host *hint, struct buf *ret_why)
 {
-	return target(planner, d, NULL, 0, ret_why);
+	const Gantry__Host *to = NULL;
+
+	if (manager__is_huge(m))
+		to = (hint ? target(planner, d, hint->name, 0, NULL) : NULL) ?: target(planner, d, NULL, 0, NULL);
+	return to ?: target(planner, d, NULL, 0, ret_why);
 }
 
 /* ---- predictions ---------------------------------------------------------------------- */

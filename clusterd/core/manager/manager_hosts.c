@@ -39,19 +39,30 @@ void manager__propose_host(struct manager *mgr, const Gantry__Host *h, Gantry__H
 
 /* ---- information about hosts ---------------------------------------------- */
 
+static int by_host(const void *name, const void *f)
+{
+	return strcmp(name, ((const struct fence_state *)f)->host);
+}
+
+static struct fence_state *add_fence(struct manager *mgr, const Gantry__Host *h)
+{
+	struct fence_state *f;
+
+	mgr->fences = mem_realloc(mgr->fences, mem_room(mgr->n_fences + 1) * sizeof(*mgr->fences));
+	for (f = &mgr->fences[mgr->n_fences++]; f > mgr->fences && by_host(h->name, f - 1) < 0; f--)
+		f[0] = f[-1];
+	*f = (struct fence_state){.incarnation = h->incarnation};
+	snprintf(f->host, sizeof(f->host), "%s", h->name);
+	return f;
+}
+
 struct fence_state *manager__fence_of(struct manager *mgr, const Gantry__Host *h)
 {
-	struct fence_state *f = NULL;
+	struct fence_state *f =
+		mgr->n_fences ? bsearch(h->name, mgr->fences, mgr->n_fences, sizeof(*f), by_host) : NULL;
 
-	for (size_t i = 0; i < mgr->n_fences && !f; i++)
-		if (model_is(mgr->fences[i].host, h->name))
-			f = &mgr->fences[i];
-	if (!f) {
-		mgr->fences = mem_realloc(mgr->fences, (mgr->n_fences + 1) * sizeof(*mgr->fences));
-		f = &mgr->fences[mgr->n_fences++];
-		*f = (struct fence_state){.incarnation = h->incarnation};
-		snprintf(f->host, sizeof(f->host), "%s", h->name);
-	}
+	if (!f)
+		f = add_fence(mgr, h);
 	/* Discards what was known of an earlier incarnation, but waits for a run in progress. */
 	if (f->incarnation != h->incarnation && !f->running) {
 		f->incarnation = h->incarnation;

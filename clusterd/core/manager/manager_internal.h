@@ -58,7 +58,7 @@ struct manager {
 	uint64_t prune_ms; /* when expired ones are removed next */
 	uint32_t *buckets;
 	size_t n_buckets; /* a power of two, at least n_pending */
-	struct fence_state *fences;
+	struct fence_state *fences; /* sorted by host */
 	size_t n_fences;
 	struct planner_loads loads; /* the newest ones; owned */
 	/* Valid while model_layout() and the members stay the same. */
@@ -129,6 +129,12 @@ static inline bool manager__is_large(const struct model *m)
 	return m->state->n_hosts > PLANNER_REASONS_MAX;
 }
 
+/* Returns whether the cluster has too many hosts to examine all of them for each domain of a roll. */
+static inline bool manager__is_huge(const struct model *m)
+{
+	return m->state->n_hosts > LIMIT_MEMBERS;
+}
+
 /* ---- manager_hosts.c */
 void manager__decide_hosts(struct manager *mgr, const struct model *m);
 void manager__fenced(struct manager *mgr, const struct model *m, const struct manager_event *event);
@@ -188,9 +194,10 @@ void manager__decide_drains(struct manager *mgr, const struct model *m);
 bool manager__drain_evicts(const struct model *m, const Gantry__Domain *d);
 /* Returns whether the drain has moved all domains that can move. ret_who: the others, and why they stay. */
 bool manager__drain_stays(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *ret_who);
-/* Returns where the domain could move if its host were drained now, or NULL and the reason. */
+/* Returns where the domain could move if its host were drained now, or NULL and the reason. In a huge cluster the
+ * answer need not be the best host: `hint` (or NULL) is tried first. */
 const Gantry__Host *manager__can_leave(struct planner *planner, const struct model *m, const Gantry__Domain *d,
-				       struct buf *ret_why);
+				       const Gantry__Host *hint, struct buf *ret_why);
 
 /* ---- manager_pace.c */
 /* Returns how many migrations should run concurrently with this host as source or destination. */

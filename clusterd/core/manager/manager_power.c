@@ -57,13 +57,19 @@ static bool keeps_quorum(const struct manager *mgr, const struct model *m, struc
 	const Gantry__ClusterModel *s = m->state;
 	size_t on = 0;
 
-	for (size_t i = 0; i < s->n_hosts; i++) {
-		const Gantry__Host *h = s->hosts[i];
+	for (size_t i = 0; i < s->n_voters; i++) {
+		const Gantry__Host *h = model_host_by_node(m, s->voters[i]);
 
-		on += !sched_hosts_has(&off, (int)i) && h->state == HOST(ONLINE) && !model_is_asleep(h) &&
-		      manager__is_member(mgr, h) && model_is_voter(s, h->node_id);
+		on += h && !sched_hosts_has(&off, (int)model_host_position(m, h->name)) && h->state == HOST(ONLINE) &&
+		      !model_is_asleep(h) && manager__is_member(mgr, h);
 	}
 	return on >= s->n_voters / 2 + 1 + more || MUTANT(sleeps_below_quorum);
+}
+
+/* Returns whether the quorum can do without this host, and then without one more. */
+static bool quorum_spares(const struct manager *mgr, const struct model *m, const Gantry__Host *h)
+{
+	return !model_is_voter(m->state, h->node_id) || keeps_quorum(mgr, m, only(model_host_position(m, h->name)), 1);
 }
 
 /* ---- off -------------------------------------------------------------------------- */
@@ -72,10 +78,6 @@ static bool keeps_quorum(const struct manager *mgr, const struct model *m, struc
 static const char *is_needed(const struct manager *mgr, const struct model *m, const Gantry__Host *h,
 			     const struct fence_state *f)
 {
-	size_t at = 0;
-
-	while (m->state->hosts[at] != h)
-		at++;
 	if (f->proven)
 		return "its fence device says that it is off, and it is here";
 	if (f->failures)
@@ -88,7 +90,7 @@ static const char *is_needed(const struct manager *mgr, const struct model *m, c
 		return "it leads the cluster now";
 	if (manager__is_off(m))
 		return "automatic action is off";
-	return keeps_quorum(mgr, m, only(at), 1) ? NULL : "without it the quorum would hang on every single host";
+	return quorum_spares(mgr, m, h) ? NULL : "without it the quorum would hang on every single host";
 }
 
 static void switch_off(struct manager *mgr, const Gantry__Host *h, struct fence_state *f, bool here)
@@ -268,7 +270,7 @@ static void wake_one(struct manager *mgr, const struct model *m, bool loads)
 
 		if (!model_is_asleep(h))
 			continue;
-		if (fragile)
+		if (fragile && model_is_voter(m->state, h->node_id))
 			why = "the quorum would hang on every single host";
 		else if (without && gaps(mgr, m, only(i), true) < without)
 			why = "the room that is kept for HA domains gets short";
@@ -347,7 +349,7 @@ static bool can_sleep(struct manager *mgr, const struct model *m, size_t i)
 {
 	const Gantry__Host *h = m->state->hosts[i];
 
-	return h->node_id != m->state->leader && has_switch(h) && keeps_quorum(mgr, m, only(i), 1) &&
+	return h->node_id != m->state->leader && has_switch(h) && quorum_spares(mgr, m, h) &&
 	       is_spare(mgr, m, i, none);
 }
 
@@ -356,6 +358,7 @@ static void name_spare(struct manager *mgr, const struct model *m)
 {
 	char names[ERR_TEXT_MAX / 2], text[ERR_TEXT_MAX];
 	struct sched_hosts off = {0};
+	bool voters = false;
 	int n = 0;
 
 	for (size_t i = m->state->n_hosts; i-- > 0 && (size_t)n < sizeof(names);) {
@@ -363,13 +366,14 @@ static void name_spare(struct manager *mgr, const struct model *m)
 			continue;
 		n += snprintf(names + n, sizeof(names) - (size_t)n, "%s%s", n ? ", " : "", m->state->hosts[i]->name);
 		sched_hosts_put(&off, (int)i, true);
+		voters |= model_is_voter(m->state, m->state->hosts[i]->node_id);
 	}
 	if (!manager__may_repeat(mgr, "note", "spare", n ? str_hash(names) : 0, UINT64_MAX) || !n)
 		return;
 	snprintf(text, sizeof(text),
 		 "hosts without domains that are not needed: %s; after 'clusterctl host drain' they may be switched "
 		 "off%s",
-		 names, keeps_quorum(mgr, m, off, 1) ? "" : ", but then the quorum hangs on every single host");
+		 names, !voters || keeps_quorum(mgr, m, off, 1) ? "" : ", but then the quorum hangs on every single host");
 	manager__note(mgr, INFO, "cluster", m->state->cluster_name, "hosts-spare", text);
 }
 

@@ -11,6 +11,7 @@
 #define STEP(x) GANTRY__ROLL_STEP__ROLL_STEP_##x
 #define BLOCKED_MS 10000  /* moves of other domains may make room meanwhile */
 #define BOOT_MS 1200000	  /* servers with much memory test it for minutes */
+#define STAYS_TOLD 32	  /* domains that cannot leave their host, in a huge cluster */
 #define HEALTHY_MS 300000 /* from joining until it can run domains */
 
 /* ---- what blocks the roll --------------------------------------------------------------------- */
@@ -20,10 +21,10 @@ static bool is_lost(const Gantry__Host *h)
 	return h->state == HOST(LOST) || h->state == HOST(FENCING) || h->state == HOST(DEAD);
 }
 
-static bool other_is_lost(const struct model *m, const Gantry__Host *h, struct buf *why)
+static bool other_is_lost(const struct manager *mgr, const Gantry__Host *h, struct buf *why)
 {
-	for (size_t i = 0; i < m->state->n_hosts; i++) {
-		const Gantry__Host *other = m->state->hosts[i];
+	for (size_t i = 0; i < mgr->n_watched; i++) {
+		const Gantry__Host *other = mgr->watched[i];
 
 		if (other == h || !is_lost(other) || other->mode != MODE(ACTIVE))
 			continue;
@@ -101,9 +102,10 @@ static bool is_in_the_way(struct manager *mgr, const struct model *m, const Gant
 	Gantry__RollStep step = m->state->roll->step;
 	const char *ill;
 
-	if (other_is_lost(m, h, why))
+	if (other_is_lost(mgr, h, why))
 		return true;
-	if (m->state->roll->reboot && step <= STEP(WORK) && are_needed(mgr, m)) {
+	if (m->state->roll->reboot && step <= STEP(WORK) && model_is_voter(m->state, h->node_id) &&
+	    are_needed(mgr, m)) {
 		buf_printf(why, "%s cannot be rebooted: without it there is no quorum", h->name);
 		return true;
 	}
@@ -133,43 +135,63 @@ static bool is_in_the_way(struct manager *mgr, const struct model *m, const Gant
 
 /* ---- how many at the same time ------------------------------------------------------------------ */
 
-/* Returns whether all domains of these hosts fit on the others and leave the reserve intact. */
-static bool can_be_spared(const struct model *m, char *const *hosts, size_t n, struct buf *why)
+/* Counts the HA domains that could not restart after a loss. */
+static size_t gaps(const struct model *m, struct planner *p)
 {
-	size_t before = 0;
-	struct planner *p = planner_new(m);
-	struct sched_hosts away = {0};
+	return SETTING(m->state, RESERVE_HOSTS) ? sched_reserve(planner_sched(p), NULL, 0) : 0;
+}
 
-	if (SETTING(m->state, RESERVE_HOSTS))
-		before = sched_reserve(planner_sched(p), NULL, 0);
-	planner_free(p);
+/* Returns whether all domains of these hosts fit on the others and leave no more gaps than there were before. */
+static bool can_be_spared(const struct model *m, char *const *hosts, size_t n, size_t before, struct buf *why)
+{
+	const Gantry__Host *to = NULL;
+	struct sched_hosts away = {0};
+	struct planner *p;
+
 	for (size_t i = 0; i < n; i++)
 		sched_hosts_put(&away, (int)model_host_position(m, hosts[i]), true);
 	p = planner_new_without(m, &away);
 	for (size_t i = 0; i < m->state->n_domains && !why->len; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
-		const Gantry__Host *to;
 		struct buf text = {0};
 
 		if (model_empty(d->host) || !sched_hosts_has(&away, (int)model_host_position(m, d->host)))
 			continue;
-		to = manager__can_leave(p, m, d, &text);
+		to = manager__can_leave(p, m, d, to, &text);
 		if (to)
 			planner_promise(p, d, to);
 		else
 			buf_printf(why, "%s would have no place: %s", d->spec->name, buf_str(&text));
 		buf_free(&text);
 	}
-	if (!why->len && SETTING(m->state, RESERVE_HOSTS) && sched_reserve(planner_sched(p), NULL, 0) > before)
+	if (!why->len && gaps(m, p) > before)
 		buf_printf(why, "the room that is kept for HA domains would be gone");
 	planner_free(p);
 	return !why->len;
 }
 
-/* Returns how many voters can boot at the same time. */
+/* Returns how many voters can boot at the same time. If the quorum needs even one, are_needed() pauses the roll. */
 static size_t voters_spared(const struct model *m)
 {
-	return m->state->n_voters ? (m->state->n_voters - 1) / 2 : 1;
+	return m->state->n_voters > 2 ? (m->state->n_voters - 1) / 2 : 1;
+}
+
+/* A host that does not exist counts as a voter. */
+static bool votes(const struct model *m, const char *host)
+{
+	const Gantry__Host *h = model_host(m, host);
+
+	return !h || model_is_voter(m->state, h->node_id);
+}
+
+/* Returns how many of these hosts, from the first one on, can boot at the same time. */
+static size_t quorum_spares(const struct model *m, char *const *hosts, size_t n)
+{
+	size_t k = 0, voters = 0;
+
+	while (k < n && (voters += votes(m, hosts[k])) <= voters_spared(m))
+		k++;
+	return k;
 }
 
 /* Returns how many of these hosts, from the first one on, can be maintained at the same time. ret_why: why not as many
@@ -177,16 +199,21 @@ static size_t voters_spared(const struct model *m)
 static size_t at_once(const struct model *m, char *const *hosts, size_t n, size_t wanted, bool reboot,
 		      struct buf *ret_why)
 {
-	size_t spared = voters_spared(m), most = wanted < n ? wanted : n, k;
+	size_t most = wanted < n ? wanted : n, k, before;
+	struct planner *p;
 
-	if (reboot && most > spared)
-		most = spared ? spared : 1;
+	if (reboot)
+		most = quorum_spares(m, hosts, most);
 	for (size_t i = 0; i < most; i++)
 		if (!model_host(m, hosts[i]))
 			return 1;
-	for (k = most; k > 1; k--) {
+	p = planner_new(m);
+	before = gaps(m, p);
+	planner_free(p);
+	/* Each try makes a planner. */
+	for (k = most; k > 1; k = manager__is_huge(m) ? k / 2 : k - 1) {
 		struct buf why = {0};
-		bool spare = can_be_spared(m, hosts, k, &why);
+		bool spare = can_be_spared(m, hosts, k, before, &why);
 
 		if (!spare && !ret_why->len)
 			buf_printf(ret_why, "not all of the next %zu hosts are maintained at the same time: %s", k,
@@ -328,22 +355,28 @@ void manager__decide_roll(struct manager *mgr, const struct model *m)
 
 /* ---- before it begins ------------------------------------------------------------------------------- */
 
-static void check_host(const struct model *m, struct planner *planner, const Gantry__Host *h, struct buf *ret_stays)
+struct check {
+	struct planner *planner;
+	const Gantry__Host *to; /* of the previous domain */
+	size_t stays;
+};
+
+static void check_host(const struct model *m, struct check *check, const Gantry__Host *h, struct buf *ret_stays)
 {
 	MODEL_EACH_ON (i, m, h->name) {
 		const Gantry__Domain *d = m->state->domains[i];
-		const Gantry__Host *to;
 		struct buf why = {0};
 
-		to = manager__can_leave(planner, m, d, &why);
-		if (to)
-			planner_promise(planner, d, to);
+		check->to = manager__can_leave(check->planner, m, d, check->to, &why);
+		if (check->to)
+			planner_promise(check->planner, d, check->to);
 		else
 			buf_printf(ret_stays, "%s%s cannot leave %s: %s", ret_stays->len ? "\n" : "", d->spec->name,
 				   h->name, buf_str(&why));
+		check->stays += !check->to;
 		buf_free(&why);
 	}
-	planner_forget_promises(planner);
+	planner_forget_promises(check->planner);
 }
 
 /* Finds the first hosts to maintain. Returns false if the requested number is never possible. */
@@ -352,14 +385,17 @@ static bool first_in_hand(const struct model *m, Gantry__CmdRollStart *c, struct
 	char **hosts = mem_alloc((m->state->n_hosts + 1) * sizeof(*hosts));
 	size_t spared = voters_spared(m), n = c->n_hosts;
 	struct buf why = {0};
+	bool all_vote = true;
 
 	for (size_t i = 0; !c->n_hosts && i < m->state->n_hosts; i++)
 		hosts[n++] = m->state->hosts[i]->name;
-	if (c->reboot && c->at_once > (spared ? spared : 1))
+	for (size_t i = 0; i < n; i++)
+		all_vote = all_vote && votes(m, c->n_hosts ? c->hosts[i] : hosts[i]);
+	if (c->reboot && all_vote && c->at_once > spared)
 		buf_printf(ret_refusal,
 			   "%u hosts cannot be rebooted at the same time: without them there is no quorum; "
 			   "--at-once %zu is the most",
-			   c->at_once, spared ? spared : 1);
+			   c->at_once, spared);
 	else
 		c->in_hand = (uint32_t)at_once(m, c->n_hosts ? c->hosts : hosts, n, c->at_once, c->reboot, &why);
 	buf_free(&why);
@@ -369,21 +405,23 @@ static bool first_in_hand(const struct model *m, Gantry__CmdRollStart *c, struct
 
 bool manager_roll_check(const struct model *m, Gantry__CmdRollStart *c, struct buf *ret_stays)
 {
-	struct planner *planner;
+	struct check check = {0};
 
 	if (c->at_once > 1 && !model_roll_goes_on(m) && !first_in_hand(m, c, ret_stays))
 		return false;
-	planner = planner_new(m);
+	check.planner = planner_new(m);
 	/* The model refuses a second roll. */
 	for (size_t i = 0; i < m->state->n_hosts && !model_roll_goes_on(m); i++) {
 		const Gantry__Host *h = m->state->hosts[i];
-		bool named = !c->n_hosts;
 
-		for (size_t k = 0; k < c->n_hosts; k++)
-			named = named || model_is(c->hosts[k], h->name);
-		if (named)
-			check_host(m, planner, h, ret_stays);
+		if (c->n_hosts && !pb_string_among(c->hosts, c->n_hosts, h->name))
+			continue;
+		if (manager__is_huge(m) && check.stays >= STAYS_TOLD) {
+			buf_printf(ret_stays, "\nthe hosts from %s on were not checked", h->name);
+			break;
+		}
+		check_host(m, &check, h, ret_stays);
 	}
-	planner_free(planner);
+	planner_free(check.planner);
 	return !ret_stays->len || c->may_stop;
 }

@@ -223,8 +223,8 @@ static int check_start(struct model_apply *a, const Gantry__CmdRollStart *c)
 	if (model_roll_goes_on(a->m))
 		return model__refuse(a, STATUS(EXISTS),
 				     "a roll is under way already: see 'clusterctl cluster roll status'");
-	if (c->at_once > LIMIT_MEMBERS || c->in_hand > LIMIT_MEMBERS)
-		return model__refuse(a, STATUS(BAD_DATA), "a cluster has at most %d hosts", LIMIT_MEMBERS);
+	if (c->at_once > LIMIT_HOSTS || c->in_hand > LIMIT_HOSTS)
+		return model__refuse(a, STATUS(BAD_DATA), "a cluster has at most %d hosts", LIMIT_HOSTS);
 	for (size_t i = 0; !rc && i < c->n_hosts; i++) {
 		for (size_t k = 0; k < i; k++)
 			if (model_is(c->hosts[i], c->hosts[k]))

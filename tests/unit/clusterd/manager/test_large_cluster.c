@@ -90,6 +90,153 @@ static void the_reserve_counts_the_last_hosts_too(void **state)
 	large_end(&l);
 }
 
+static void a_reserve_of_three_hosts_does_not_try_every_combination(void **state)
+{
+	struct planner *p;
+	struct large l;
+
+	/* Packing the domains of 166 million sets of hosts would outlast the time limit of the test. */
+	large_start(&l, LIMIT_HOSTS, DOMAINS);
+	assert_int_equal(fixture_set(&l.f, "reserve-hosts", "3"), 0);
+	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'racks', 'kind': 'apart', 'across': 'rack', "
+			 "'who': ['vm01900', 'vm00997', 'vm00000']}}}");
+	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'pair', 'kind': 'together', 'who': ['vm00500', 'vm01500']}}}");
+	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['vm00600'], "
+			 "'hosts': ['host600']}}}");
+	p = planner_new(&l.f.m);
+	assert_int_equal(sched_reserve(planner_sched(p), NULL, 0), 0);
+	planner_free(p);
+	large_end(&l);
+}
+
+/* ---- hosts without a vote */
+
+/* Only the first hosts vote. */
+static void start_with_voters(struct large *l, size_t hosts, size_t domains, uint32_t voters)
+{
+	large_start(l, hosts, domains);
+	for (uint32_t id = 2; id <= voters; id++)
+		pb_u32_append(&l->f.m.state->voters, &l->f.m.state->n_voters, id);
+}
+
+/* Returns how many hosts a roll with reboots begins with, from this host on. */
+static unsigned in_hand(struct large *l, size_t first, unsigned at_once)
+{
+	Gantry__CmdRollStart c = GANTRY__CMD_ROLL_START__INIT;
+	char *hosts[LIMIT_HOSTS];
+	struct buf why = {0};
+
+	for (size_t i = first; i < l->f.m.state->n_hosts; i++)
+		hosts[c.n_hosts++] = l->f.m.state->hosts[i]->name;
+	c.hosts = hosts;
+	c.at_once = at_once;
+	c.reboot = true;
+	if (!manager_roll_check(&l->f.m, &c, &why))
+		fail_msg("%s", buf_str(&why));
+	return c.in_hand;
+}
+
+static void a_roll_reboots_few_voters_but_many_others_at_once(void **state)
+{
+	struct large l;
+
+	start_with_voters(&l, 200, 400, 9);
+	assert_int_equal(in_hand(&l, 0, 100), 4);
+	assert_int_equal(in_hand(&l, 4, 100), 4);
+	assert_int_equal(in_hand(&l, 5, 100), 100);
+	/* The domains of all but four hosts do not fit on those. */
+	assert_int_equal(in_hand(&l, 5, 195), 97);
+	fixture_ok(&l.f, "{'roll_start': {'at_once': 100, 'in_hand': 4, 'reboot': true}}");
+	large_end(&l);
+}
+
+static void a_roll_pauses_for_the_quorum_only_at_a_voter(void **state)
+{
+	struct large l;
+
+	start_with_voters(&l, 8, 1, 1);
+	fixture_ok(&l.f, "{'roll_start': {'hosts': ['host5', 'host0'], 'at_once': 2, 'in_hand': 2, 'reboot': true}}");
+	large_members(&l, SIZE_MAX);
+	assert_true(l.n_proposed > 0);
+	for (Gantry__Command *c; l.n_proposed; gantry__command__free_unpacked(c, NULL)) {
+		c = l.proposed[0];
+		pb_array_remove(&l.proposed, &l.n_proposed, 0);
+		if (c->body_case == GANTRY__COMMAND__BODY_ROLL_CONTROL)
+			fixture_apply(&l.f, c);
+	}
+	assert_string_equal(l.f.m.state->roll->why_paused, "host0 cannot be rebooted: without it there is no quorum");
+	large_end(&l);
+}
+
+static void the_check_before_a_roll_names_only_some_domains_that_stay(void **state)
+{
+	Gantry__CmdRollStart c = GANTRY__CMD_ROLL_START__INIT;
+	struct buf why = {0};
+	struct large l;
+
+	large_start(&l, LIMIT_HOSTS, DOMAINS);
+	assert_true(manager_roll_check(&l.f.m, &c, &why));
+	for (size_t i = 500; i < 600; i++)
+		l.f.m.state->domains[i]->spec->nomigrate = true;
+	assert_false(manager_roll_check(&l.f.m, &c, &why));
+	assert_non_null(strstr(buf_str(&why), "vm00531 cannot leave host531"));
+	assert_non_null(strstr(buf_str(&why), "\nthe hosts from host532 on were not checked"));
+	buf_free(&why);
+	large_end(&l);
+}
+
+static void give_loads(struct large *l)
+{
+	l->now_ms += 3600000;
+	large_step(l, (struct manager_event){.type = MANAGER_EVENT_LOADS});
+	large_settle(l);
+}
+
+static void hosts_without_a_vote_sleep_although_the_quorum_needs_every_voter(void **state)
+{
+	Gantry__Host *const *hosts;
+	struct large l;
+
+	/* host1 votes and is empty like host2 and host3, and host0 has the only domain. */
+	start_with_voters(&l, 4, 1, 2);
+	hosts = l.f.m.state->hosts;
+	assert_int_equal(fixture_set(&l.f, "reserve-hosts", "0"), 0);
+	assert_int_equal(fixture_set(&l.f, "balance", "pack"), 0);
+	assert_int_equal(fixture_set(&l.f, "balance-power", "on"), 0);
+	for (size_t i = 3; i > 1; i--) {
+		give_loads(&l);
+		assert_int_equal(hosts[i]->mode, GANTRY__HOST_MODE__HOST_MODE_ASLEEP);
+		assert_string_equal(l.fenced, hosts[i]->name);
+		large_fail(&l, i);
+		assert_int_equal(hosts[i]->state, GANTRY__HOST_STATE__HOST_STATE_DEAD);
+	}
+	give_loads(&l);
+	assert_int_equal(hosts[1]->mode, GANTRY__HOST_MODE__HOST_MODE_ACTIVE);
+	assert_false(hosts[2]->waking || hosts[3]->waking);
+	large_end(&l);
+}
+
+static void what_if_keeps_the_quorum_without_any_host_that_has_no_vote(void **state)
+{
+	Gantry__CtlPlan *plan = NULL;
+	char *failed[97];
+	struct large l;
+
+	start_with_voters(&l, 100, 100, 3);
+	for (size_t i = 0; i < 97; i++)
+		failed[i] = l.f.m.state->hosts[i + 3]->name;
+	assert_int_equal(whatif_fail(&l.f.m, failed, 97, &plan, NULL), 0);
+	assert_true(plan->quorate);
+	assert_string_equal(plan->quorum_text, "3 of 3 voters are left");
+	assert_int_equal(plan->n_moves, 96);
+	for (size_t i = 0; i < plan->n_moves; i++)
+		assert_true(*plan->moves[i]->to);
+	gantry__ctl_plan__free_unpacked(plan, NULL);
+	large_end(&l);
+}
+
+/* ---- limits */
+
 static void what_if_counts_the_domains_that_do_not_fit_into_its_answer(void **state)
 {
 	char *leader = "host0", name[LIMIT_NAME_CHARS + 1];
@@ -129,6 +276,12 @@ int main(void)
 		cmocka_unit_test(domains_of_a_dead_host_restart_where_their_rules_allow),
 		cmocka_unit_test(a_plan_names_every_host_and_a_reason_only_some),
 		cmocka_unit_test(the_reserve_counts_the_last_hosts_too),
+		cmocka_unit_test(a_reserve_of_three_hosts_does_not_try_every_combination),
+		cmocka_unit_test(a_roll_reboots_few_voters_but_many_others_at_once),
+		cmocka_unit_test(a_roll_pauses_for_the_quorum_only_at_a_voter),
+		cmocka_unit_test(the_check_before_a_roll_names_only_some_domains_that_stay),
+		cmocka_unit_test(hosts_without_a_vote_sleep_although_the_quorum_needs_every_voter),
+		cmocka_unit_test(what_if_keeps_the_quorum_without_any_host_that_has_no_vote),
 		cmocka_unit_test(what_if_counts_the_domains_that_do_not_fit_into_its_answer),
 		cmocka_unit_test(a_host_joins_only_while_there_is_room_among_the_members),
 	};
