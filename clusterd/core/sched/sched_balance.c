@@ -103,7 +103,7 @@ static void mend_rules(struct balance *b)
 		size_t n;
 
 		for (uint32_t d = 0; d < s->c->n_domains; d++)
-			if (b->free[d] && s->rules_first[d] < s->rules_first[d + 1])
+			if (b->free[d] && sched__has_rules(s, d))
 				find_mend(b, d, &best);
 		if (best.to < 0)
 			return;
@@ -238,7 +238,7 @@ static void plan_all(struct balance *b)
 			give_up(b, n, &most);
 			continue;
 		}
-		if (b->run.plan->n_steps == n && (again || !n))
+		if (balance__is_partial(b) || (b->run.plan->n_steps == n && (again || !n)))
 			return;
 		again = b->run.plan->n_steps == n;
 		set_free(b, again);

@@ -3,6 +3,10 @@
 
 #include "clusterd/core/sched/sched.h"
 
+/* With more hosts a complete plan would take the leader seconds or minutes. A plan then concerns only the few hosts
+ * that need it most, and the next plan continues. */
+#define SCHED_COMPLETE_HOSTS 64
+
 /* The resources by which hosts are compared, each as a share of the host's own. */
 enum sched_measure { SCHED_BY_MEMORY, SCHED_BY_VCPUS, SCHED_BY_LOAD, SCHED_MEASURES };
 
@@ -22,6 +26,7 @@ struct sched_balance {
 extern const struct sched_balance sched_balance_default;
 
 /* Repairs broken rules with as few moves as possible; then, by cluster->policy, equalizes the load or packs domains.
- * When all steps are done and nothing has changed, the next plan is empty. plan: must be empty. Returns 0 or
+ * When all steps are done and nothing has changed, the next plan is empty (up to SCHED_COMPLETE_HOSTS).
+ * plan: must be empty. Returns 0 or
  * -ENOMEM. */
 int sched_balance(struct sched *s, const struct sched_balance *how, struct sched_plan *plan);

@@ -28,6 +28,11 @@ static inline bool balance__keeps_reserve(struct balance *b)
 	return !b->s->c->reserve_hosts || sched__shortage(b->s) <= b->run.shortage;
 }
 
+static inline bool balance__is_partial(const struct balance *b)
+{
+	return b->s->c->n_hosts > SCHED_COMPLETE_HOSTS;
+}
+
 /* Adds the domain to the list unless it is there. */
 void balance__list(struct balance *b, uint32_t d, enum balance_why why);
 /* Finds the goal of SCHED_EVEN. Returns 0 or -ENOMEM. */

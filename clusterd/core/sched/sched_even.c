@@ -9,7 +9,8 @@
 #include <math.h>
 #include <stdlib.h>
 
-#define EPSILON 1e-9 /* smaller gains are rounding errors */
+#define EPSILON 1e-9	 /* smaller gains are rounding errors */
+#define PARTIAL_HOSTS 16 /* a partial plan equalizes so many of the fullest hosts, and of the emptiest ones */
 
 struct even_domain {
 	double amount[SCHED_MEASURES];
@@ -311,6 +312,51 @@ static void find_movable(struct even *e)
 	}
 }
 
+static double fullness(const struct even *e, int h)
+{
+	double sum = 0;
+
+	for (int m = 0; m < SCHED_MEASURES; m++)
+		sum += e->b->how->weights[m] * e->value[h][m];
+	return sum;
+}
+
+/* Moves the fullest hosts (sign 1) or the emptiest ones (-1) from `among` to e->hosts. */
+static void choose_hosts(struct even *e, struct sched_hosts *among, int sign)
+{
+	for (int i = 0; i < PARTIAL_HOSTS; i++) {
+		int best = SCHED_NOWHERE;
+
+		SCHED_FOR_HOSTS (e->b->s, h, among)
+			if (best < 0 || sign * fullness(e, h) > sign * fullness(e, best))
+				best = h;
+		if (best < 0)
+			return;
+		sched_hosts_put(among, best, false);
+		sched_hosts_put(&e->hosts, best, true);
+	}
+}
+
+/* Keeps the fullest hosts that have a movable domain, and the emptiest ones. */
+static void narrow(struct even *e)
+{
+	struct sched_hosts sources = {0}, others = e->hosts;
+
+	for (size_t i = 0; i < e->n; i++)
+		sched_hosts_put(&sources, e->domains[i].home, true);
+	e->hosts = (struct sched_hosts){0};
+	choose_hosts(e, &others, -1);
+	sources = sched_hosts_without(sources, &e->hosts);
+	choose_hosts(e, &sources, 1);
+	/* Domains that have moved for a rule keep their new host among those compared. */
+	for (size_t i = 0; i < e->n; i++)
+		if (e->domains[i].at != e->domains[i].home)
+			sched_hosts_put(&e->hosts, e->domains[i].at, true);
+	e->n_hosts = (double)sched_hosts_count(&e->hosts);
+	add_up(e);
+	find_movable(e);
+}
+
 double balance__score(struct balance *b)
 {
 	struct even e = {.b = b};
@@ -327,6 +373,8 @@ int balance__even(struct balance *b)
 		return -ENOMEM;
 	measure_hosts(&e);
 	find_movable(&e);
+	if (balance__is_partial(b))
+		narrow(&e);
 	do {
 		while (move_one(&e))
 			;

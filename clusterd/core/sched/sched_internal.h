@@ -62,7 +62,7 @@ struct sched {
 	struct sched_hosts leaving; /* in maintenance: no domain must follow another one there */
 	struct sched_hosts lost;    /* their domains and resources do not count */
 	struct sched_loss assumed;  /* those of the lost hosts whose domains still hold room there */
-	bool packs_all; /* for tests: the reserve is checked without sched__doubtful() */
+	bool packs_all;		    /* for tests: the reserve is checked without sched__doubtful() */
 	bool along;		    /* a domain's mates on its host move with it */
 };
 
@@ -75,6 +75,10 @@ static inline int sched__next(const struct sched *s, const struct sched_hosts *s
 	while (from < (int)s->c->n_hosts && !sched_hosts_has(set, from))
 		from++;
 	return from < (int)s->c->n_hosts ? from : SCHED_NOWHERE;
+}
+static inline bool sched__has_rules(const struct sched *s, uint32_t d)
+{
+	return s->rules_first[d] < s->rules_first[d + 1];
 }
 static inline int sched__bound(const struct sched *s, uint32_t d)
 {

@@ -5,7 +5,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define FULL 0.8 /* of a host's processors: no more domains are added */
+#define FULL 0.8	 /* of a host's processors: no more domains are added */
+#define PARTIAL_TRIED 32 /* hosts with domains that a partial plan tries to clear */
+#define PARTIAL_CLEARED 2
 
 /* Returns the best open host that is not full with the domain. */
 static int best_not_full(struct sched *s, uint32_t d)
@@ -64,15 +66,21 @@ int balance__pack(struct balance *b, int most)
 	const uint32_t *by_size = sched__by_size(s);
 	uint32_t *list = calloc(s->c->n_domains + 1, sizeof(*list));
 	struct sched_hosts tried = {0};
-	int host, cleared = 0;
+	int host, cleared = 0, tries = 0, successes = 0;
 
 	if (!list)
 		return -ENOMEM;
 	while (cleared < most && (host = emptiest(s, &tried)) >= 0) {
+		bool has_domains = s->use[host].vcpus;
+
+		if (balance__is_partial(b) && (tries == PARTIAL_TRIED || successes == PARTIAL_CLEARED))
+			break;
+		tries += has_domains;
 		sched_hosts_put(&tried, host, true);
 		if (!clear_host(b, host, list))
 			continue;
 		cleared++;
+		successes += has_domains;
 		tried = (struct sched_hosts){0};
 		for (size_t i = 0; i < s->c->n_domains; i++)
 			if (b->home[by_size[i]] == host && s->at[by_size[i]] != host)

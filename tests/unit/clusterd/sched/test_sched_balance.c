@@ -160,6 +160,49 @@ static void packing_empties_hosts_as_far_as_the_reserve_allows(void **state)
 	}
 }
 
+/* Makes the moves of one plan. Returns their number. */
+static size_t follow_plan(struct test_cluster *t)
+{
+	struct sched *s = sched_new(&t->c);
+	struct sched_plan plan = {0};
+	size_t n;
+
+	assert_int_equal(sched_balance(s, &sched_balance_default, &plan), 0);
+	for (n = 0; n < plan.n_steps; n++)
+		t->domains[plan.steps[n].domain].host = plan.steps[n].to;
+	test_measure(t);
+	sched_plan_clear(&plan);
+	sched_free(s);
+	return n;
+}
+
+static void a_large_cluster_reaches_its_goal_in_several_short_plans(void **state)
+{
+	enum { HOSTS = 2 * SCHED_COMPLETE_HOSTS, DOMAINS = 2 * HOSTS };
+
+	for (enum sched_policy policy = SCHED_EVEN; policy <= SCHED_PACK; policy++) {
+		size_t on[HOSTS] = {0}, plans = 0, used = 0, most = 0;
+		struct sched_domain domains[DOMAINS];
+		struct test_cluster t;
+
+		/* Half of the hosts have four domains each. They are busy, or nearly idle. */
+		for (int d = 0; d < DOMAINS; d++)
+			domains[d] = test_domain("vm", d / 4, 4, policy == SCHED_EVEN ? 1.5 : 0.1);
+		make(&t, policy, HOSTS, domains, DOMAINS);
+		t.c.reserve_hosts = 1;
+		while (follow_plan(&t))
+			assert_true(++plans < HOSTS);
+		for (int d = 0; d < DOMAINS; d++) {
+			used += !on[t.domains[d].host]++;
+			most = on[t.domains[d].host] > most ? on[t.domains[d].host] : most;
+		}
+		assert_true(plans > 1);
+		assert_int_equal(most, policy == SCHED_EVEN ? 2 : 8);
+		assert_in_range(used, policy == SCHED_EVEN ? HOSTS : 32, policy == SCHED_EVEN ? HOSTS : 33);
+		test_cluster_free(&t);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -167,6 +210,7 @@ int main(void)
 		cmocka_unit_test(only_lasting_load_that_pays_is_evened_out),
 		cmocka_unit_test(a_load_that_jumps_causes_no_ping_pong),
 		cmocka_unit_test(packing_empties_hosts_as_far_as_the_reserve_allows),
+		cmocka_unit_test(a_large_cluster_reaches_its_goal_in_several_short_plans),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
