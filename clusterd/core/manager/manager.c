@@ -28,10 +28,13 @@ static void step_clear(struct manager *mgr)
 		free(mgr->texts[i]);
 	mgr->n_actions = mgr->n_commands = mgr->n_texts = mgr->n_givers = mgr->n_awaited = 0;
 	free(mgr->givers);
+	free(mgr->first_giver);
 	free(mgr->first);
 	mgr->planner_is_current = false;
+	mgr->plain_planner = planner_free(mgr->plain_planner);
 	mgr->storm = STORM_UNKNOWN;
 	mgr->givers = NULL;
+	mgr->first_giver = NULL;
 	mgr->first = NULL;
 }
 

@@ -249,27 +249,28 @@ static uint64_t freed_for(const Gantry__Domain *d, const Gantry__Domain *victim)
 }
 
 static bool way_on(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-		   const struct planner_request *request, const Gantry__Host *h, struct way *ret)
+		   const struct planner_request *request, size_t host, struct way *ret)
 {
+	const Gantry__Host *h = m->state->hosts[host];
 	uint64_t memory;
 	uint32_t vcpus;
 	size_t n = 0, leaving = 0;
 
-	if (!planner_lacks_only_room(manager__planner(mgr, m), d, h, request))
-		return false;
 	planner_room(manager__planner(mgr, m), h, d->spec->huge_pages, &memory, &vcpus);
 	*ret = (struct way){.host = h};
-	for (size_t i = 0; i < mgr->n_givers; i++) {
-		const Gantry__Domain *e = mgr->givers[i];
+	for (size_t i = mgr->first_giver[host]; i; i = mgr->givers[i - 1].next) {
+		const Gantry__Domain *e = mgr->givers[i - 1].domain;
 
-		if (!model_empty(e->evicted) && model_is(e->host, h->name)) {
+		if (!model_empty(e->evicted)) {
 			memory += freed_for(d, e);
 			vcpus += e->spec->vcpus;
 			leaving++;
-		} else if (may_give_way(m, e, d) && model_is(e->host, h->name) && ret->n < EVICT_CHOICE_MAX) {
+		} else if (may_give_way(m, e, d) && ret->n < EVICT_CHOICE_MAX) {
 			ret->victims[ret->n++] = e;
 		}
 	}
+	if ((!leaving && !ret->n) || !planner_lacks_only_room(manager__planner(mgr, m), d, h, request))
+		return false;
 	if (d->spec->memory_bytes <= memory && d->spec->vcpus <= vcpus) {
 		ret->n = 0;
 		return leaving;
@@ -290,10 +291,19 @@ static void find_givers(struct manager *mgr, const struct model *m)
 		return;
 	mgr->givers = mem_alloc(sizeof(*mgr->givers));
 	MODEL_EACH (i, m, MODEL_SET_YIELDS) {
-		if (!*m->state->domains[i]->host)
+		const Gantry__Domain *d = m->state->domains[i];
+
+		if (!*d->host)
 			continue;
 		mgr->givers = mem_realloc(mgr->givers, mem_room(mgr->n_givers + 1) * sizeof(*mgr->givers));
-		mgr->givers[mgr->n_givers++] = m->state->domains[i];
+		mgr->givers[mgr->n_givers++] = (struct giver){.domain = d};
+	}
+	mgr->first_giver = mem_alloc((m->state->n_hosts + 1) * sizeof(*mgr->first_giver));
+	for (size_t i = mgr->n_givers; i > 0; i--) {
+		size_t *first = &mgr->first_giver[model_host_position(m, mgr->givers[i - 1].domain->host)];
+
+		mgr->givers[i - 1].next = *first;
+		*first = i;
 	}
 }
 
@@ -301,7 +311,7 @@ static bool has_givers(struct manager *mgr, const struct model *m, const Gantry_
 {
 	find_givers(mgr, m);
 	for (size_t i = 0; i < mgr->n_givers; i++)
-		if (!model_empty(mgr->givers[i]->evicted) || may_give_way(m, mgr->givers[i], d))
+		if (!model_empty(mgr->givers[i].domain->evicted) || may_give_way(m, mgr->givers[i].domain, d))
 			return true;
 	return false;
 }
@@ -324,7 +334,7 @@ static bool make_way(struct manager *mgr, const struct model *m, const Gantry__D
 	if (!d->ha || manager__is_off(m) || !has_givers(mgr, m, d))
 		return false;
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		if (way_on(mgr, m, d, request, m->state->hosts[i], &way) && (!best.host || better_way(&way, &best)))
+		if (way_on(mgr, m, d, request, i, &way) && (!best.host || better_way(&way, &best)))
 			best = way;
 	if (!best.host)
 		return false;

@@ -57,7 +57,7 @@ struct manager {
 	size_t n_pending;
 	uint64_t prune_ms; /* when expired ones are removed next */
 	uint32_t *buckets;
-	size_t n_buckets; /* a power of two, at least n_pending */
+	size_t n_buckets;	    /* a power of two, at least n_pending */
 	struct fence_state *fences; /* sorted by host */
 	size_t n_fences;
 	struct planner_loads loads; /* the newest ones; owned */
@@ -73,8 +73,13 @@ struct manager {
 	char **texts;
 	size_t n_commands, n_texts;
 	bool planner_is_current;
+	struct planner *plain_planner; /* of the model alone, without promises; NULL: not needed yet */
 	enum { STORM_UNKNOWN, STORM_NO, STORM_YES } storm;
-	const Gantry__Domain **givers; /* NULL: not determined yet */
+	struct giver {
+		const Gantry__Domain *domain;
+		size_t next; /* on the same host: a position + 1; 0: none */
+	} * givers;	     /* NULL: not determined yet */
+	size_t *first_giver; /* by host, like `next` */
 	size_t n_givers;
 	uint8_t *first; /* by position: 1 no domain waits for it, 2 some do; 0 and NULL: not determined yet */
 	struct {

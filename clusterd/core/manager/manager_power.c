@@ -178,13 +178,9 @@ void manager__woken(struct manager *mgr, const Gantry__Host *h, struct fence_sta
 /* Counts the HA domains that could not restart after a loss if these hosts, too, were on (or off). */
 static size_t gaps(struct manager *mgr, const struct model *m, struct sched_hosts hosts, bool on)
 {
-	struct planner *p = planner_new(m);
-	size_t n;
-
-	planner_switch(p, &hosts, on);
-	n = sched_reserve(planner_sched(p), NULL, 0);
-	planner_free(p);
-	return n;
+	if (!mgr->plain_planner)
+		mgr->plain_planner = planner_new(m);
+	return planner_gaps_if(mgr->plain_planner, &hosts, on);
 }
 
 /* Returns whether its domains have used this share of its processors for some time. */
@@ -349,8 +345,7 @@ static bool can_sleep(struct manager *mgr, const struct model *m, size_t i)
 {
 	const Gantry__Host *h = m->state->hosts[i];
 
-	return h->node_id != m->state->leader && has_switch(h) && quorum_spares(mgr, m, h) &&
-	       is_spare(mgr, m, i, none);
+	return h->node_id != m->state->leader && has_switch(h) && quorum_spares(mgr, m, h) && is_spare(mgr, m, i, none);
 }
 
 /* If administrators switch hosts off themselves, an event lists the spare ones, once per change. */
@@ -373,7 +368,8 @@ static void name_spare(struct manager *mgr, const struct model *m)
 	snprintf(text, sizeof(text),
 		 "hosts without domains that are not needed: %s; after 'clusterctl host drain' they may be switched "
 		 "off%s",
-		 names, !voters || keeps_quorum(mgr, m, off, 1) ? "" : ", but then the quorum hangs on every single host");
+		 names,
+		 !voters || keeps_quorum(mgr, m, off, 1) ? "" : ", but then the quorum hangs on every single host");
 	manager__note(mgr, INFO, "cluster", m->state->cluster_name, "hosts-spare", text);
 }
 

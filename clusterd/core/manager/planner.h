@@ -93,6 +93,8 @@ bool planner_rule_against(struct planner *p, const Gantry__Domain *d, const Gant
 bool planner_rule_holds(const struct model *m, const Gantry__PlacementRule *rule, struct buf *ret_refusal);
 /* Treats these hosts, by position, as on and active (on), or as off. */
 void planner_switch(struct planner *p, const struct sched_hosts *hosts, bool on);
+/* Counts the HA domains that could not restart after a loss if these hosts were switched like that. */
+size_t planner_gaps_if(struct planner *p, const struct sched_hosts *hosts, bool on);
 /* Returns the planner for the questions of sched.h about several domains, with the constraints of all of them. Hosts,
  * domains and rules have the positions of the model. It is valid as long as p. */
 struct sched *planner_sched(struct planner *p);

@@ -20,7 +20,7 @@ enum verdict { UNKNOWN, FREE, NOT_LIVE, NEVER };
 
 /* Domains with the same constraints. */
 struct kind {
-	uint32_t alike; /* the same for kinds that differ only in their present host */
+	uint32_t alike;	   /* the same for kinds that differ only in their present host */
 	size_t first;	   /* the domain that stands for all of them */
 	uint8_t *verdicts; /* by host; NULL: all are UNKNOWN */
 };

@@ -349,6 +349,19 @@ void planner_switch(struct planner *p, const struct sched_hosts *hosts, bool on)
 		sched_follow_hosts(p->sched);
 }
 
+size_t planner_gaps_if(struct planner *p, const struct sched_hosts *hosts, bool on)
+{
+	size_t n;
+
+	planner_switch(p, hosts, on);
+	n = sched_reserve(planner_sched(p), NULL, 0);
+	for (size_t i = 0; i < p->cluster.n_hosts; i++)
+		if (sched_hosts_has(hosts, (int)i))
+			p->hosts[i].mode = mode_of(p, i);
+	sched_follow_hosts(p->sched);
+	return n;
+}
+
 /* ---- following the model ------------------------------------------------------------- */
 
 /* Takes the domain from the model again. It keeps what was measured. */

@@ -68,7 +68,7 @@ struct sched_domain {
 	int host;		  /* where it runs or is starting; or SCHED_NOWHERE */
 	int moving_to;		  /* destination of a migration in progress; or SCHED_NOWHERE */
 	uint32_t rested_s;	  /* since its last move or attempt; or SCHED_NEVER */
-	uint32_t alike; /* domains with the same number have the same constraints for a start; 0: unknown */
+	uint32_t alike;		  /* domains with the same number have the same constraints for a start; 0: unknown */
 	bool ha;		  /* it restarts after the loss of its host: the reserve is for it */
 	bool wanted;		  /* it should run, and waits for a host if it has none */
 	bool stays;		  /* balancing does not move it (a drain does) */

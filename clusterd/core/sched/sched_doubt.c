@@ -155,7 +155,7 @@ static bool is_sure(struct doubt *x, uint32_t d)
 	const struct sched_domain *domain = &s->c->domains[d];
 	struct known *k = &x->known[(domain->alike + 7 * domain->vcpus + 31 * (domain->memory_bytes >> 28)) % KNOWN];
 
-	if (!domain->alike || domain->n_devices || s->rules_first[d] < s->rules_first[d + 1])
+	if (!domain->alike || domain->n_devices || sched__has_rules(s, d))
 		return finds_room(x, d) || is_tied_down(s, d);
 	if (!k->domain || k->domain->alike != domain->alike || k->domain->memory_bytes != domain->memory_bytes ||
 	    k->domain->pages != domain->pages || k->domain->vcpus != domain->vcpus)

@@ -8,7 +8,7 @@
 /* Returns true if it excludes the host; why receives the reason. Inner loops pass NULL. */
 typedef bool filter_fn(const struct sched *s, uint32_t d, int h, char *why, size_t size);
 
-static bool by_mode(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool by_mode(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	static const char *const words[] = {
 		[SCHED_ACTIVE] = "it is being drained",
@@ -27,7 +27,7 @@ static bool by_mode(const struct sched *s, uint32_t d, int h, char *why, size_t 
 	return true;
 }
 
-static bool by_presence(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool by_presence(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	if (s->at[d] != h && s->to[d] != h)
 		return false;
@@ -36,7 +36,7 @@ static bool by_presence(const struct sched *s, uint32_t d, int h, char *why, siz
 	return true;
 }
 
-static bool by_memory(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool by_memory(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	static const char *const kinds[] = {"", " in pages of 2 MiB", " in pages of 1 GiB"};
 	const struct sched_domain *domain = &s->c->domains[d];
@@ -51,7 +51,7 @@ static bool by_memory(const struct sched *s, uint32_t d, int h, char *why, size_
 	return true;
 }
 
-static bool by_vcpus(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool by_vcpus(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	uint32_t all = s->c->hosts[h].vcpus_max, used = s->use[h].vcpus, needed = s->c->domains[d].vcpus;
 
@@ -62,7 +62,7 @@ static bool by_vcpus(const struct sched *s, uint32_t d, int h, char *why, size_t
 	return true;
 }
 
-static bool by_devices(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool by_devices(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	const struct sched_domain *domain = &s->c->domains[d];
 
@@ -83,7 +83,7 @@ static bool by_devices(const struct sched *s, uint32_t d, int h, char *why, size
 }
 
 /* Constraints of the caller: pools, local ISO images, devices. */
-static bool by_constraints(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool by_constraints(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	/* A domain whose host is assumed lost would start again. */
 	bool runs = s->at[d] >= 0 && !s->due[d];
@@ -91,9 +91,9 @@ static bool by_constraints(const struct sched *s, uint32_t d, int h, char *why, 
 	return s->c->constraint && s->c->constraint(s->c->constraint_data, d, h, runs, why, size);
 }
 
-static bool by_rules(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool by_rules(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
-	const struct sched__rule *r = sched__forbidden(s, d, h);
+	const struct sched__rule *r = sched__has_rules(s, d) ? sched__forbidden(s, d, h) : NULL;
 
 	if (r && why)
 		sched__describe_rule(s, r, d, h, why, size);
@@ -114,7 +114,8 @@ static const struct {
 bool sched__is_tied(const struct sched *s, uint32_t d, int but)
 {
 	for (int h = 0; h < (int)s->c->n_hosts; h++)
-		if (h != but && !sched_hosts_has(&s->lost, h) && sched__may_start(s, d, h) && !sched__keeps_off(s, d, h))
+		if (h != but && !sched_hosts_has(&s->lost, h) && sched__may_start(s, d, h) &&
+		    !sched__keeps_off(s, d, h))
 			return false;
 	return true;
 }

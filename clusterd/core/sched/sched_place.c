@@ -12,7 +12,7 @@ static double share(double part, double all)
 	return all <= 0 || part >= all ? 1 : part / all;
 }
 
-static double memory_left(const struct sched *s, uint32_t d, int h)
+static inline double memory_left(const struct sched *s, uint32_t d, int h)
 {
 	const struct sched_domain *domain = &s->c->domains[d];
 	double used = share((double)(s->use[h].memory[domain->pages] + domain->memory_bytes),
@@ -21,7 +21,7 @@ static double memory_left(const struct sched *s, uint32_t d, int h)
 	return s->c->policy == SCHED_PACK ? used : 1 - used;
 }
 
-static double vcpus_left(const struct sched *s, uint32_t d, int h)
+static inline double vcpus_left(const struct sched *s, uint32_t d, int h)
 {
 	double used = share(s->use[h].vcpus + s->c->domains[d].vcpus, s->c->hosts[h].vcpus_max);
 
@@ -29,7 +29,7 @@ static double vcpus_left(const struct sched *s, uint32_t d, int h)
 }
 
 /* The load of a domain that has not run yet is unknown: a tenth of its vCPUs is assumed. */
-static double processors_idle(const struct sched *s, uint32_t d, int h)
+static inline double processors_idle(const struct sched *s, uint32_t d, int h)
 {
 	const struct sched_domain *domain = &s->c->domains[d];
 	double load = domain->load_10m > 0 ? domain->load_10m : domain->vcpus * 0.1;
@@ -45,7 +45,7 @@ static double no_pressure(const struct sched *s, uint32_t d, int h)
 
 static double soft_rules_kept(const struct sched *s, uint32_t d, int h)
 {
-	return 1.0 / (1 + sched__rule_cost(s, d, h, true));
+	return sched__has_rules(s, d) ? 1.0 / (1 + sched__rule_cost(s, d, h, true)) : 1;
 }
 
 static const struct {
@@ -126,20 +126,39 @@ static bool judge(const struct sched *s, uint32_t d, int h, struct sched_result 
 	return !ret->filter;
 }
 
-int sched_place(struct sched *s, size_t domain, struct sched_result *results)
+/* Returns the best host, with or without the caller's constraints. */
+static int best_of_all(const struct sched *s, uint32_t d, bool constrained)
 {
 	int best = SCHED_NOWHERE;
 	double most = 0;
 
 	for (int h = 0; h < (int)s->c->n_hosts; h++) {
-		bool may = results ? judge(s, (uint32_t)domain, h, &results[h]) : sched__fits(s, (uint32_t)domain, h);
-		double score = !may ? 0 : results ? results[h].score : sched__score(s, (uint32_t)domain, h, NULL);
+		double score;
 
-		if (may && (best < 0 || score > most) && (results || sched__may(s, (uint32_t)domain, h))) {
+		if (!sched__fits(s, d, h))
+			continue;
+		score = sched__score(s, d, h, NULL);
+		if ((best < 0 || score > most) && (!constrained || sched__may(s, d, h))) {
 			best = h;
 			most = score;
 		}
 	}
+	return best;
+}
+
+int sched_place(struct sched *s, size_t domain, struct sched_result *results)
+{
+	uint32_t d = (uint32_t)domain;
+	int best = SCHED_NOWHERE;
+
+	/* The caller's constraints cost the most, and seldom exclude the best host. */
+	if (!results) {
+		best = best_of_all(s, d, false);
+		return best < 0 || sched__may(s, d, best) ? best : best_of_all(s, d, true);
+	}
+	for (int h = 0; h < (int)s->c->n_hosts; h++)
+		if (judge(s, d, h, &results[h]) && (best < 0 || results[h].score > results[best].score))
+			best = h;
 	return best;
 }
 
