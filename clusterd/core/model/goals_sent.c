@@ -11,35 +11,6 @@ void goals_sent_forget(struct goals_sent *sent)
 	*sent = (struct goals_sent){0};
 }
 
-static void pack(const struct model *m, const char *host, struct goals_sent *ret)
-{
-	Gantry__AgentGoals *goals = model_goals_view(m, host, 0, 0);
-	size_t n = goals->n_domains, at = 0;
-
-	*ret = (struct goals_sent){.parts = mem_alloc((n + 1) * sizeof(*ret->parts)), .n_parts = n};
-	goals->n_domains = 0;
-	pb_pack(goals, &ret->packed);
-	goals->n_domains = n;
-	ret->domains = ret->packed.len;
-	for (size_t i = 0; i < n; i++, at++) {
-		at = model_next_on(m, host, at);
-		pb_pack(goals->domains[i], &ret->packed);
-		ret->parts[i] = (struct goals_part){m->state->domains[at]->id, ret->packed.len};
-	}
-	model_goals_view_free(goals);
-}
-
-static bool same(const struct goals_sent *a, const struct goals_sent *b)
-{
-	if (a->packed.len != b->packed.len || a->domains != b->domains || a->n_parts != b->n_parts ||
-	    (a->packed.len && memcmp(a->packed.data, b->packed.data, a->packed.len) != 0))
-		return false;
-	for (size_t i = 0; i < a->n_parts; i++)
-		if (a->parts[i].domain != b->parts[i].domain || a->parts[i].end != b->parts[i].end)
-			return false;
-	return true;
-}
-
 /* Returns the position of the domain, or the number of all if it was not sent. */
 static size_t part_of(const struct goals_sent *sent, uint32_t domain)
 {
@@ -56,6 +27,50 @@ static size_t part_of(const struct goals_sent *sent, uint32_t domain)
 	return low < sent->n_parts && sent->parts[low].domain == domain ? low : sent->n_parts;
 }
 
+static size_t begin_of(const struct goals_sent *sent, size_t part)
+{
+	return part ? sent->parts[part - 1].end : sent->domains;
+}
+
+/* before (or NULL): its goals are still right for the domains that no command has looked up. */
+static void pack(const struct model *m, const char *host, const struct goals_sent *before, struct goals_sent *ret)
+{
+	Gantry__AgentGoals *goals = model_goals_view(m, host, 0, 0);
+	size_t n = goals->n_domains, at = 0;
+
+	*ret = (struct goals_sent){.parts = mem_alloc((n + 1) * sizeof(*ret->parts)), .n_parts = n};
+	if (before)
+		buf_reserve(&ret->packed, before->packed.len);
+	goals->n_domains = 0;
+	pb_pack(goals, &ret->packed);
+	goals->n_domains = n;
+	ret->domains = ret->packed.len;
+	for (size_t i = 0; i < n; i++, at++) {
+		uint32_t id = goals->domains[i]->domid;
+		size_t part = before ? part_of(before, id) : 0;
+
+		at = model_next_on(m, host, at);
+		if (before && part < before->n_parts && model_next(m, MODEL_SET_NEW_TO_GOALS, at) != at)
+			buf_append(&ret->packed, before->packed.data + begin_of(before, part),
+				   before->parts[part].end - begin_of(before, part));
+		else
+			pb_pack(goals->domains[i], &ret->packed);
+		ret->parts[i] = (struct goals_part){id, ret->packed.len};
+	}
+	model_goals_view_free(goals);
+}
+
+static bool same(const struct goals_sent *a, const struct goals_sent *b)
+{
+	if (a->packed.len != b->packed.len || a->domains != b->domains || a->n_parts != b->n_parts ||
+	    (a->packed.len && memcmp(a->packed.data, b->packed.data, a->packed.len) != 0))
+		return false;
+	for (size_t i = 0; i < a->n_parts; i++)
+		if (a->parts[i].domain != b->parts[i].domain || a->parts[i].end != b->parts[i].end)
+			return false;
+	return true;
+}
+
 static bool domain_changed(const struct goals_sent *sent, const struct model *m, const char *host,
 			   const Gantry__Domain *d)
 {
@@ -66,7 +81,7 @@ static bool domain_changed(const struct goals_sent *sent, const struct model *m,
 
 	if (!here || part == sent->n_parts)
 		return here || part < sent->n_parts;
-	begin = part ? sent->parts[part - 1].end : sent->domains;
+	begin = begin_of(sent, part);
 	model__goal_of_domain(m, d, &goal);
 	pb_pack(&goal, &packed);
 	changed = packed.len != sent->parts[part].end - begin ||
@@ -88,13 +103,14 @@ static bool may_have_changed(const struct goals_sent *sent, const struct model *
 bool goals_sent_changed(struct goals_sent *sent, struct model *m, const char *host)
 {
 	bool changed = may_have_changed(sent, m, host);
-	struct goals_sent now;
+	struct goals_sent now = {0};
 
+	if (changed)
+		pack(m, host, m->touched_more ? NULL : sent, &now);
 	m->touched_more = false;
 	model_forget_changes(m, MODEL_SET_NEW_TO_GOALS);
 	if (!changed)
 		return false;
-	pack(m, host, &now);
 	if (sent->packed.data && same(sent, &now)) {
 		goals_sent_forget(&now);
 		return false;
@@ -109,7 +125,7 @@ bool goals_sent_are_right(const struct goals_sent *sent, const struct model *m, 
 	struct goals_sent now;
 	bool right;
 
-	pack(m, host, &now);
+	pack(m, host, NULL, &now);
 	right = same(sent, &now);
 	goals_sent_forget(&now);
 	return right;

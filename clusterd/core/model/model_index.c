@@ -22,9 +22,13 @@ struct model_index {
 	struct slot *slots[BY_KINDS];
 	/* All members of a set are marked; other objects may be, until the set is read. */
 	struct marks sets[MODEL_SETS];
-	struct marks *on; /* the domains of each host; without words until somebody asks for them */
+	struct marks *on; /* the domains of each host; without words until somebody asks for those of any */
+	/* For each domain a Bloom filter of its volumes' names, unless it is in MODEL_SET_NEW_TO_DISKS; n_slots of
+	 * them. */
+	uint64_t *volumes_of;
 	uint64_t layout;
-	bool watch; /* a command is being applied */
+	bool untidy; /* a command has read sets that only commands read, and could not remove their marks */
+	bool watch;  /* a command is being applied */
 };
 
 struct model_index *model__index_new(void)
@@ -41,6 +45,7 @@ static void empty(struct model_index *x)
 	for (size_t i = 0; i < x->n_hosts; i++)
 		marks_free(&x->on[i]);
 	free(x->on);
+	free(x->volumes_of);
 	*x = (struct model_index){.watch = x->watch, .layout = x->layout + 1};
 }
 
@@ -98,9 +103,14 @@ static bool is_of_domains(enum model_set set)
 	return set < MODEL_SET_VOLUMES;
 }
 
+static bool is_of_volumes(enum model_set set)
+{
+	return set == MODEL_SET_VOLUMES || set == MODEL_SET_LINKED;
+}
+
 static size_t size_of_list(const Gantry__ClusterModel *s, enum model_set set)
 {
-	return is_of_domains(set) ? s->n_domains : set == MODEL_SET_VOLUMES ? s->n_volumes : s->n_tasks;
+	return is_of_domains(set) ? s->n_domains : is_of_volumes(set) ? s->n_volumes : s->n_tasks;
 }
 
 static void build(struct model_index *x, const Gantry__ClusterModel *s)
@@ -124,6 +134,7 @@ static void build(struct model_index *x, const Gantry__ClusterModel *s)
 		if (s->tasks[i]->state != TASK(RUNNING))
 			marks_remove(&x->sets[MODEL_SET_RUNNING], i);
 	x->on = mem_alloc(s->n_hosts * sizeof(*x->on));
+	x->volumes_of = mem_alloc(n_slots * sizeof(*x->volumes_of));
 	for (size_t i = 0; i < s->n_domains; i++) {
 		add(x, BY_UUID, i);
 		add(x, BY_NAME, i);
@@ -303,10 +314,12 @@ static inline bool belongs(const struct model *m, enum model_set set, size_t at)
 
 	if (is_of_domains(set))
 		return domain_belongs(m, set, s->domains[at]);
-	if (set != MODEL_SET_VOLUMES)
+	if (!is_of_volumes(set))
 		return s->tasks[at]->state == TASK(RUNNING) &&
 		       (set == MODEL_SET_RUNNING || s->tasks[at]->kind == KIND(MIGRATE));
 	v = s->volumes[at];
+	if (set == MODEL_SET_LINKED)
+		return !model_empty(v->stands_on);
 	return model_volume_in_work(v) || v->fill_task || v->copy || !model_empty(v->void_uuid) ||
 	       pool_has_copies(model_pool(m, v->pool));
 }
@@ -328,8 +341,8 @@ void model__index_volume_changed(const struct model *m, size_t at)
 {
 	struct model_index *x = index_of(m);
 
-	if (x && at < x->n_volumes)
-		marks_add(&x->sets[MODEL_SET_VOLUMES], at);
+	for (enum model_set i = MODEL_SET_VOLUMES; x && at < x->n_volumes && is_of_volumes(i); i++)
+		marks_add(&x->sets[i], at);
 }
 
 void model__index_volume_looked_up(const struct model *m, size_t at)
@@ -353,6 +366,7 @@ void model__index_volumes_shifted(const struct model *m, size_t at, bool more)
 		return;
 	m->index->n_volumes += more ? 1 : SIZE_MAX;
 	shift(&m->index->sets[MODEL_SET_VOLUMES], at, more);
+	shift(&m->index->sets[MODEL_SET_LINKED], at, more);
 }
 
 void model__index_tasks_shifted(const struct model *m, size_t at, bool more)
@@ -394,11 +408,24 @@ size_t model_next(const struct model *m, enum model_set set, size_t from)
 			from++;
 		return from < size_of_list(m->state, set) ? from : SIZE_MAX;
 	}
+	x->untidy |= set == MODEL_SET_LINKED && x->watch;
 	/* A command that has looked an object up may still change it, so it stays marked. An ended task stays so. */
 	for (; (from = marks_next(&x->sets[set], from)) != SIZE_MAX && !belongs(m, set, from); from++)
-		if (!x->watch || set > MODEL_SET_VOLUMES)
+		if (!x->watch || set >= MODEL_SET_RUNNING)
 			marks_remove(&x->sets[set], from);
 	return from;
+}
+
+static void find_domains_of_hosts(const struct model *m, struct model_index *x)
+{
+	for (size_t i = 0; i < x->n_hosts; i++)
+		marks_fill(&x->on[i], 0);
+	for (size_t i = 0; i < x->n_domains; i++) {
+		size_t host = model_host_position(m, m->state->domains[i]->host);
+
+		if (host < x->n_hosts)
+			marks_add(&x->on[host], i);
+	}
 }
 
 size_t model_next_on(const struct model *m, const char *host, size_t from)
@@ -413,10 +440,57 @@ size_t model_next_on(const struct model *m, const char *host, size_t from)
 		return from < m->state->n_domains ? from : SIZE_MAX;
 	}
 	if (!x->on[at].words)
-		marks_fill(&x->on[at], x->n_domains);
+		find_domains_of_hosts(m, x);
 	while ((from = marks_next(&x->on[at], from)) != SIZE_MAX && !model_is(domains[from]->host, host))
 		marks_remove(&x->on[at], from);
 	return from;
+}
+
+/* Returns three of 64 bits. */
+static uint64_t bits_of(const char *volume)
+{
+	uint32_t hash = model_hash(volume);
+
+	return UINT64_C(1) << hash % 64 | UINT64_C(1) << hash / 64 % 64 | UINT64_C(1) << hash / 4096 % 64;
+}
+
+static uint64_t volumes_of(const Gantry__Domain *d)
+{
+	uint64_t bits = 0;
+
+	for (size_t i = 0; i < d->spec->n_disks; i++)
+		bits |= bits_of(d->spec->disks[i]->volume);
+	for (size_t i = 0; d->change && i < d->change->n_disks; i++)
+		bits |= bits_of(d->change->disks[i]->volume);
+	return bits;
+}
+
+size_t model__next_user(const struct model *m, const char *volume, size_t from)
+{
+	struct model_index *x = index_of(m);
+	uint64_t bits = bits_of(volume);
+	size_t changed;
+
+	if (!x)
+		return from < m->state->n_domains ? from : SIZE_MAX;
+	x->untidy = true;
+	changed = marks_next(&x->sets[MODEL_SET_NEW_TO_DISKS], from);
+	for (size_t i = from; i < x->n_domains && i < changed; i++)
+		if ((x->volumes_of[i] & bits) == bits)
+			return i;
+	return changed;
+}
+
+static void tidy(const struct model *m)
+{
+	struct model_index *x = index_of(m);
+
+	x->untidy = false;
+	MODEL_EACH (i, m, MODEL_SET_NEW_TO_DISKS)
+		x->volumes_of[i] = volumes_of(m->state->domains[i]);
+	marks_clear(&x->sets[MODEL_SET_NEW_TO_DISKS]);
+	MODEL_EACH (i, m, MODEL_SET_LINKED)
+		;
 }
 
 void model_forget_changes(const struct model *m, enum model_set set)
@@ -437,6 +511,8 @@ void model__index_watch(const struct model *m, bool on)
 	/* Removes the marks of the previous command. On most members only commands read this set. */
 	if (m->index && on)
 		model_next(m, MODEL_SET_VOLUMES, 0);
+	if (m->index && on && m->index->untidy)
+		tidy(m);
 	if (m->index)
 		m->index->watch = on;
 }
@@ -478,7 +554,8 @@ bool model__index_has_tasks(const struct model *m, size_t from)
 
 bool model__index_has_volumes(const struct model *m)
 {
-	return has_all(m, MODEL_SET_VOLUMES, 0, m->state->n_volumes);
+	return has_all(m, MODEL_SET_VOLUMES, 0, m->state->n_volumes) &&
+	       has_all(m, MODEL_SET_LINKED, 0, m->state->n_volumes);
 }
 
 bool model__index_is_right(const struct model *m, size_t at)
@@ -491,6 +568,8 @@ bool model__index_is_right(const struct model *m, size_t at)
 		if (!has_all(m, i, at, at + 1))
 			return false;
 	if (host < m->state->n_hosts && x->on[host].words && !marks_has(&x->on[host], at))
+		return false;
+	if (x && !marks_has(&x->sets[MODEL_SET_NEW_TO_DISKS], at) && x->volumes_of[at] != volumes_of(d))
 		return false;
 	return model_domain_by_uuid(m, d->spec->uuid) == d && model__domain_by_name(m, d->spec->name) == d;
 }

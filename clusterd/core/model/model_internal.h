@@ -247,7 +247,9 @@ enum model_set {
 	MODEL_SET_NEW_TO_GOALS,
 	MODEL_SET_NEW_TO_PLANNER,
 	MODEL_SET_NEW_TO_CHECK,
+	MODEL_SET_NEW_TO_DISKS, /* read by model__next_user() */
 	MODEL_SET_VOLUMES,    /* volumes that are in work, being filled, in a pool with copies, or have a void lease */
+	MODEL_SET_LINKED,     /* volumes that have a backing volume */
 	MODEL_SET_RUNNING,    /* tasks that have not ended */
 	MODEL_SET_MIGRATIONS, /* the migrations among them */
 	MODEL_SETS
@@ -261,6 +263,9 @@ void model__index_domain_added(const struct model *m);
  * belong to a set are removed when it is read. */
 void model__index_domain_changed(const struct model *m, const Gantry__Domain *d);
 void model__index_volume_changed(const struct model *m, size_t at);
+/* Returns the first domain from this position on that may have a volume of this name, in its specification or in the
+ * change of that; or SIZE_MAX. It skips nearly all others. */
+size_t model__next_user(const struct model *m, const char *volume, size_t from);
 /* A volume or task was inserted at this position of its list (more), or removed from there. */
 void model__index_volumes_shifted(const struct model *m, size_t at, bool more);
 void model__index_tasks_shifted(const struct model *m, size_t at, bool more);

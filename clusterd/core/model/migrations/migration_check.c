@@ -457,12 +457,12 @@ uint64_t migration_check_bandwidth(const struct model *m, const char *source, co
 {
 	for (size_t i = m->state->n_tasks; i-- > 0;) {
 		const Gantry__Task *task = m->state->tasks[i];
-		bool there = model_is(task->source, source) && model_is(task->destination, destination);
-		bool back = model_is(task->source, destination) && model_is(task->destination, source);
 
-		if (task->kind == KIND(MIGRATE) && task->state == TASK(DONE) && task->figures &&
-		    task->figures->transferred_bytes >= TELLING_BYTES && task->figures->way_bytes_per_s &&
-		    (there || back))
+		if (task->kind != KIND(MIGRATE) || task->state != TASK(DONE) || !task->figures ||
+		    task->figures->transferred_bytes < TELLING_BYTES || !task->figures->way_bytes_per_s)
+			continue;
+		if ((model_is(task->source, source) && model_is(task->destination, destination)) ||
+		    (model_is(task->source, destination) && model_is(task->destination, source)))
 			return task->figures->way_bytes_per_s;
 	}
 	return 0;

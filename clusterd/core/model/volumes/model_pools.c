@@ -209,12 +209,11 @@ static size_t count_above(const struct model *m, const Gantry__Volume *v, struct
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < m->state->n_volumes; i++) {
+	MODEL_EACH (i, m, MODEL_SET_LINKED) {
 		const Gantry__Volume *above = m->state->volumes[i];
 		const Gantry__Domain *user;
 
-		if (model_empty(above->stands_on) || !model_is(above->stands_on, v->name) ||
-		    !model_is(above->pool, v->pool))
+		if (!model_is(above->stands_on, v->name) || !model_is(above->pool, v->pool))
 			continue;
 		if (n++ >= USERS_SAID)
 			continue;

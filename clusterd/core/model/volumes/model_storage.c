@@ -115,7 +115,8 @@ static int volume_check_others(struct model_apply *a, const Gantry__DomainSpec *
 	/* Two readers might need the volume on different hosts. */
 	bool copies = pool_has_copies(model_pool(a->m, disk->pool));
 
-	for (size_t i = 0; i < a->s->n_domains; i++) {
+	for (size_t i = model__next_user(a->m, disk->volume, 0); i != SIZE_MAX;
+	     i = model__next_user(a->m, disk->volume, i + 1)) {
 		/* Includes volumes that are being attached or detached. */
 		const Gantry__Domain *d = a->s->domains[i];
 		const Gantry__DomainSpec *other =
