@@ -8,6 +8,7 @@
 
 #define VARINT_MAX 10
 #define FIRST_BYTES 256
+#define FIELDS_AT_ONCE 32
 
 enum wire { WIRE_VARINT = 0, WIRE_64 = 1, WIRE_BYTES = 2, WIRE_32 = 5 };
 
@@ -143,8 +144,11 @@ static void put_repeated(struct packing *p, const ProtobufCFieldDescriptor *f, c
 		return;
 	size = pb_field_size(f->type);
 	while (n-- > 0) {
-		enum wire wire = put_value(p, f->type, items + n * size);
+		enum wire wire;
 
+		if (n && f->type == PROTOBUF_C_TYPE_MESSAGE)
+			__builtin_prefetch(((void *const *)items)[n - 1]);
+		wire = put_value(p, f->type, items + n * size);
 		if (!(f->flags & PROTOBUF_C_FIELD_FLAG_PACKED))
 			put_number(p, f, wire);
 	}
@@ -192,19 +196,60 @@ static bool is_chosen(const ProtobufCFieldDescriptor *f, const uint8_t *base)
 	       (*(void *const *)at && *(void *const *)at != f->default_value);
 }
 
+#define TYPE(x) (1u << PROTOBUF_C_TYPE_##x)
+#define POINTER_TYPES (TYPE(STRING) | TYPE(MESSAGE))
+#define NARROW_TYPES                                                                                                   \
+	(TYPE(INT32) | TYPE(SINT32) | TYPE(SFIXED32) | TYPE(UINT32) | TYPE(FIXED32) | TYPE(FLOAT) | TYPE(BOOL) |       \
+	 TYPE(ENUM))
+
+/* Returns false for most fields that are not written, and these are most fields. It also asks the processor for the
+ * texts and messages of the others, so that it waits for memory once and not for each of them. */
+static inline bool may_be_set(const ProtobufCFieldDescriptor *f, const uint8_t *base)
+{
+	const void *at = base + f->offset;
+	uint64_t word;
+
+	if (f->label == PROTOBUF_C_LABEL_REPEATED)
+		return *(const size_t *)(base + f->quantifier_offset);
+	if (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF)
+		return *(const uint32_t *)(base + f->quantifier_offset) == f->id;
+	if (NARROW_TYPES >> f->type & 1)
+		return *(const uint32_t *)at;
+	if (POINTER_TYPES >> f->type & 1) {
+		const void *to = *(void *const *)at;
+
+		if (!to || to == protobuf_c_empty_string)
+			return false;
+		__builtin_prefetch(to);
+		return true;
+	}
+	memcpy(&word, at, sizeof(word));
+	return word;
+}
+
+static void put_field(struct packing *p, const ProtobufCFieldDescriptor *f, const uint8_t *base)
+{
+	/* proto3 has no other labels. */
+	assert(f->label == PROTOBUF_C_LABEL_REPEATED || f->label == PROTOBUF_C_LABEL_NONE);
+	if (f->label == PROTOBUF_C_LABEL_REPEATED)
+		put_repeated(p, f, base);
+	else if (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF ? is_chosen(f, base) : !is_default(f, base + f->offset))
+		put_number(p, f, put_value(p, f->type, base + f->offset));
+}
+
 static void put_message(struct packing *p, const ProtobufCMessage *m)
 {
-	const uint8_t *base = (const uint8_t *)m;
+	const ProtobufCFieldDescriptor *fields = m->descriptor->fields, *set[FIELDS_AT_ONCE];
 
-	for (unsigned i = m->descriptor->n_fields; i-- > 0;) {
-		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
+	for (unsigned left = m->descriptor->n_fields; left;) {
+		size_t n = 0;
 
-		/* proto3 has no other labels. */
-		assert(f->label == PROTOBUF_C_LABEL_REPEATED || f->label == PROTOBUF_C_LABEL_NONE);
-		if (f->label == PROTOBUF_C_LABEL_REPEATED)
-			put_repeated(p, f, base);
-		else if (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF ? is_chosen(f, base) : !is_default(f, base + f->offset))
-			put_number(p, f, put_value(p, f->type, base + f->offset));
+		while (left && n < FIELDS_AT_ONCE) {
+			set[n] = &fields[--left];
+			n += may_be_set(set[n], (const uint8_t *)m);
+		}
+		for (size_t i = 0; i < n; i++)
+			put_field(p, set[i], (const uint8_t *)m);
 	}
 }
 

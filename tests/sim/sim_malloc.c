@@ -77,6 +77,7 @@ static void *take(size_t size)
 	if (!b)
 		return __libc_malloc(size);
 	unused[n] = b->next;
+	__builtin_prefetch(b->next);
 	return b;
 }
 

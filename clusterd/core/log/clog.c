@@ -185,6 +185,9 @@ void clog__fail(struct clog *c, const char *why)
 
 struct clog_peer *clog__peer(struct clog *c, uint32_t node)
 {
+	/* Each message asks, and most clusters have the nodes 1 to n. */
+	if (node - 1 < c->n_members && c->peers[node - 1].node == node)
+		return &c->peers[node - 1];
 	for (size_t i = 0; i < c->n_members; i++)
 		if (c->peers[i].node == node)
 			return &c->peers[i];

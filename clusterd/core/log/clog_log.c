@@ -54,6 +54,9 @@ void clog__entries_push(struct clog_entry **array, size_t *n, size_t *cap, struc
 
 bool clog__is_voter(const uint32_t *voters, size_t n, uint32_t node)
 {
+	/* Most clusters have the nodes 1 to n. */
+	if (node - 1 < n && voters[node - 1] == node)
+		return true;
 	for (size_t i = 0; i < n; i++)
 		if (voters[i] == node)
 			return true;

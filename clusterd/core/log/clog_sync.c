@@ -12,6 +12,22 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Returns the position behind the last entry that has the epoch of this one. Epochs never decrease in a log. */
+static size_t end_of_epoch(const struct clog *c, size_t at)
+{
+	size_t low = at + 1, high = c->n_log;
+
+	while (low < high) {
+		size_t mid = low + (high - low) / 2;
+
+		if (c->log[mid].e->epoch == c->log[at].e->epoch)
+			low = mid + 1;
+		else
+			high = mid;
+	}
+	return low;
+}
+
 static void send_sync(struct clog *c)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
@@ -23,9 +39,7 @@ static void send_sync(struct clog *c)
 	c->sync_sent_ms = c->now_ms;
 	if (c->mute && !MUTANT(forgetful_speaks))
 		return;
-	for (size_t i = 0; i < c->n_log; i++) {
-		if (n && marks[n - 1].epoch == c->log[i].e->epoch)
-			continue;
+	for (size_t i = 0; i < c->n_log; i = end_of_epoch(c, i)) {
 		marks = mem_realloc(marks, (n + 1) * sizeof(*marks));
 		gantry__epoch_mark__init(&marks[n]);
 		marks[n].epoch = c->log[i].e->epoch;
