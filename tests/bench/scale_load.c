@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "clusterd/core/manager/explain.h"
+#include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/manager/whatif.h"
 #include "lib/limits.h"
 #include "tests/unit/large_cluster.h"
@@ -20,8 +21,6 @@
 #define WARM_ROUNDS 1000 /* they fill the lists of tasks and events */
 #define STARTS 200
 #define STRIDE 7919 /* a prime: successive rounds are about domains that are far apart, and reach all of them */
-#define DOM(x) GANTRY__DOMAIN_STATE__DOMAIN_STATE_##x
-#define GOAL(x) GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_##x
 
 static double cpu_us(void)
 {
@@ -117,7 +116,7 @@ static void give_loads(struct large *l)
 		Gantry__DomainReport *r = PB_NEW(Gantry__DomainReport, gantry__domain_report__init);
 
 		pb_set_string(&r->uuid, s->domains[i]->spec->uuid);
-		r->load_1m_permille = r->load_10m_permille = 100 + i % 400;
+		r->load_1m_permille = r->load_10m_permille = 100 + i % 400 + (i % 8 == 1 ? 1000 : 0);
 		PB_APPEND(hosts[model_host(&l->f.m, s->domains[i]->host)->node_id - 1], domains, r);
 	}
 	large_step(l, (struct manager_event){.type = MANAGER_EVENT_LOADS,
@@ -140,6 +139,52 @@ static double plan_drain(struct large *l)
 	assert_int_equal(planned->n_steps, 2 * DOMAINS_PER_HOST);
 	assert_int_equal(planned->n_blocked, 0);
 	gantry__ctl_planned__free_unpacked(planned, NULL);
+	return took;
+}
+
+/* The check before a roll over all hosts, a tenth of them at a time. */
+static double check_roll(struct large *l)
+{
+	Gantry__CmdRollStart c = GANTRY__CMD_ROLL_START__INIT;
+	struct buf stays = {0};
+	double began = cpu_us();
+
+	c.at_once = (uint32_t)l->f.m.state->n_hosts / 10;
+	assert_true(manager_roll_check(&l->f.m, &c, &stays));
+	return cpu_us() - began;
+}
+
+/* Makes a planner and checks the largest reserve. */
+static double check_reserve(struct large *l)
+{
+	struct planner *p;
+	double took;
+
+	assert_int_equal(fixture_set(&l->f, "reserve-hosts", "3"), 0);
+	took = -cpu_us();
+	p = planner_new(&l->f.m);
+	assert_int_equal(sched_reserve(planner_sched(p), NULL, 0), 0);
+	planner_free(p);
+	took += cpu_us();
+	assert_int_equal(fixture_set(&l->f, "reserve-hosts", "1"), 0);
+	return took;
+}
+
+static double plan_balance(struct large *l, const char *policy)
+{
+	Gantry__CtlPlanAsk ask = GANTRY__CTL_PLAN_ASK__INIT;
+	struct explain_by by = {.loads = l->mgr->loads, .wall_ms = l->now_ms + 3600000};
+	Gantry__CtlPlanned *planned = NULL;
+	double took;
+
+	assert_int_equal(fixture_set(&l->f, "balance", policy), 0);
+	ask.question = GANTRY__PLAN_QUESTION__PLAN_QUESTION_BALANCE;
+	took = -cpu_us();
+	assert_int_equal(explain(&l->f.m, &by, &ask, &planned, NULL), 0);
+	took += cpu_us();
+	assert_true(planned->n_steps > 0);
+	gantry__ctl_planned__free_unpacked(planned, NULL);
+	assert_int_equal(fixture_set(&l->f, "balance", "rules"), 0);
 	return took;
 }
 
@@ -200,6 +245,10 @@ int main(int argc, char **argv)
 	printf("apply_us %.3f\n", apply(&l, ROUNDS));
 	give_loads(&l);
 	printf("plan_drain_ms %.3f\n", plan_drain(&l) / 1000);
+	printf("roll_check_ms %.3f\n", check_roll(&l) / 1000);
+	printf("reserve_of_3_ms %.3f\n", check_reserve(&l) / 1000);
+	printf("plan_even_ms %.3f\n", plan_balance(&l, "even") / 1000);
+	printf("plan_pack_ms %.3f\n", plan_balance(&l, "pack") / 1000);
 	printf("what_if_ms %.3f\n", what_if(&l) / 1000);
 	printf("failover_ms %.3f\n", fail_over(&l) / 1000);
 	for (size_t i = 0; i < l.f.m.state->n_domains; i++)
