@@ -93,7 +93,7 @@ static void set_hosts(const struct model *m, const Gantry__Domain *d, struct sch
 	}
 }
 
-/* planner_sched() adds `stays`, which only balancing needs. */
+/* planner_sched() adds `stays` and `alike`, which only balancing and the reserve need. */
 static struct sched_domain domain_of(const struct planner *p, const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec, *next = *d->host && d->change ? d->change : spec;
@@ -349,6 +349,19 @@ void planner_switch(struct planner *p, const struct sched_hosts *hosts, bool on)
 		sched_follow_hosts(p->sched);
 }
 
+size_t planner_gaps_if(struct planner *p, const struct sched_hosts *hosts, bool on)
+{
+	size_t n;
+
+	planner_switch(p, hosts, on);
+	n = sched_reserve(planner_sched(p), NULL, 0);
+	for (size_t i = 0; i < p->cluster.n_hosts; i++)
+		if (sched_hosts_has(hosts, (int)i))
+			p->hosts[i].mode = mode_of(p, i);
+	sched_follow_hosts(p->sched);
+	return n;
+}
+
 /* ---- following the model ------------------------------------------------------------- */
 
 /* Takes the domain from the model again. It keeps what was measured. */
@@ -363,6 +376,7 @@ static void renew_domain(struct planner *p, size_t i)
 	now.dirty_bytes_per_s = s->dirty_bytes_per_s;
 	now.rested_s = s->rested_s;
 	now.stays = s->stays;
+	now.alike = s->alike;
 	sched_replace(p->sched, s, &now);
 }
 

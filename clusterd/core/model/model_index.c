@@ -22,9 +22,13 @@ struct model_index {
 	struct slot *slots[BY_KINDS];
 	/* All members of a set are marked; other objects may be, until the set is read. */
 	struct marks sets[MODEL_SETS];
-	struct marks *on; /* the domains of each host; without words until somebody asks for them */
+	struct marks *on; /* the domains of each host; without words until somebody asks for those of any */
+	/* For each domain a Bloom filter of its volumes' names, unless it is in MODEL_SET_NEW_TO_DISKS; n_slots of
+	 * them. */
+	uint64_t *volumes_of;
 	uint64_t layout;
-	bool watch; /* a command is being applied */
+	bool untidy; /* a command has read sets that only commands read, and could not remove their marks */
+	bool watch;  /* a command is being applied */
 };
 
 struct model_index *model__index_new(void)
@@ -41,6 +45,7 @@ static void empty(struct model_index *x)
 	for (size_t i = 0; i < x->n_hosts; i++)
 		marks_free(&x->on[i]);
 	free(x->on);
+	free(x->volumes_of);
 	*x = (struct model_index){.watch = x->watch, .layout = x->layout + 1};
 }
 
@@ -98,9 +103,14 @@ static bool is_of_domains(enum model_set set)
 	return set < MODEL_SET_VOLUMES;
 }
 
+static bool is_of_volumes(enum model_set set)
+{
+	return set == MODEL_SET_VOLUMES || set == MODEL_SET_LINKED;
+}
+
 static size_t size_of_list(const Gantry__ClusterModel *s, enum model_set set)
 {
-	return is_of_domains(set) ? s->n_domains : set == MODEL_SET_VOLUMES ? s->n_volumes : s->n_tasks;
+	return is_of_domains(set) ? s->n_domains : is_of_volumes(set) ? s->n_volumes : s->n_tasks;
 }
 
 static void build(struct model_index *x, const Gantry__ClusterModel *s)
@@ -124,6 +134,7 @@ static void build(struct model_index *x, const Gantry__ClusterModel *s)
 		if (s->tasks[i]->state != TASK(RUNNING))
 			marks_remove(&x->sets[MODEL_SET_RUNNING], i);
 	x->on = mem_alloc(s->n_hosts * sizeof(*x->on));
+	x->volumes_of = mem_alloc(n_slots * sizeof(*x->volumes_of));
 	for (size_t i = 0; i < s->n_domains; i++) {
 		add(x, BY_UUID, i);
 		add(x, BY_NAME, i);
@@ -207,61 +218,71 @@ Gantry__Domain *model__domain_by_name(const struct model *m, const char *name)
 	return at < m->state->n_domains ? m->state->domains[at] : NULL;
 }
 
-/* Narrows the search of an id in a list of *high ascending ids, from first to last. Without gaps one place is left. */
-static void narrow(uint64_t first, uint64_t last, uint64_t id, size_t *low, size_t *high)
-{
-	size_t n = *high;
+typedef uint64_t id_fn(const Gantry__ClusterModel *s, size_t at);
 
-	if (id < first || id > last)
-		return;
-	*low = last - id < n ? n - 1 - (last - id) : 0;
-	*high = id - first < n ? id - first : n;
+static uint64_t host_id(const Gantry__ClusterModel *s, size_t at)
+{
+	return s->hosts[at]->node_id;
 }
 
-/* Returns where the task is, if there is one with this id. */
-static size_t task_position(const struct model *m, uint64_t id)
+static uint64_t domain_id(const Gantry__ClusterModel *s, size_t at)
 {
-	size_t low = 0, high = m->state->n_tasks;
+	return s->domains[at]->id;
+}
 
-	if (high)
-		narrow(m->state->tasks[0]->id, m->state->tasks[high - 1]->id, id, &low, &high);
+static uint64_t task_id(const Gantry__ClusterModel *s, size_t at)
+{
+	return s->tasks[at]->id;
+}
+
+/* Returns the position of an id in a list of n ascending ones, or n. The first and the last id narrow the search: in a
+ * list without gaps one place is left. */
+static inline size_t find_id(const Gantry__ClusterModel *s, id_fn *id_at, size_t n, uint64_t id)
+{
+	uint64_t first, last;
+	size_t low, high;
+
+	if (!n || id < (first = id_at(s, 0)) || id > (last = id_at(s, n - 1)))
+		return n;
+	low = last - id < n ? n - 1 - (last - id) : 0;
+	high = id - first < n ? id - first : n - 1;
 	while (low < high) {
 		size_t mid = low + (high - low) / 2;
 
-		if (m->state->tasks[mid]->id < id)
+		if (id_at(s, mid) < id)
 			low = mid + 1;
 		else
 			high = mid;
 	}
-	return low;
+	return id_at(s, low) == id ? low : n;
+}
+
+Gantry__Host *model_host_by_node(const struct model *m, uint32_t node_id)
+{
+	size_t at = find_id(m->state, host_id, m->state->n_hosts, node_id);
+
+	return at < m->state->n_hosts ? m->state->hosts[at] : NULL;
+}
+
+static size_t task_position(const struct model *m, uint64_t id)
+{
+	return find_id(m->state, task_id, m->state->n_tasks, id);
 }
 
 Gantry__Task *model_task(const struct model *m, uint64_t id)
 {
 	size_t at = task_position(m, id);
 
-	return at < m->state->n_tasks && m->state->tasks[at]->id == id ? m->state->tasks[at] : NULL;
+	return at < m->state->n_tasks ? m->state->tasks[at] : NULL;
 }
 
 size_t model_domain_position(const struct model *m, uint32_t id)
 {
-	size_t low = 0, high = m->state->n_domains;
+	size_t at = find_id(m->state, domain_id, m->state->n_domains, id);
 
-	if (high)
-		narrow(m->state->domains[0]->id, m->state->domains[high - 1]->id, id, &low, &high);
-	while (low < high) {
-		size_t mid = low + (high - low) / 2;
-
-		if (m->state->domains[mid]->id < id)
-			low = mid + 1;
-		else
-			high = mid;
-	}
-	if (low == m->state->n_domains || m->state->domains[low]->id != id)
-		return m->state->n_domains;
-	if (m->index && m->index->watch)
-		looked_up(index_of(m), low);
-	return low;
+	if (at < m->state->n_domains && m->index && m->index->watch)
+		looked_up(index_of(m), at);
+	return at;
 }
 
 /* ---- sets ------------------------------------------------------------------------ */
@@ -293,10 +314,12 @@ static inline bool belongs(const struct model *m, enum model_set set, size_t at)
 
 	if (is_of_domains(set))
 		return domain_belongs(m, set, s->domains[at]);
-	if (set != MODEL_SET_VOLUMES)
+	if (!is_of_volumes(set))
 		return s->tasks[at]->state == TASK(RUNNING) &&
 		       (set == MODEL_SET_RUNNING || s->tasks[at]->kind == KIND(MIGRATE));
 	v = s->volumes[at];
+	if (set == MODEL_SET_LINKED)
+		return !model_empty(v->stands_on);
 	return model_volume_in_work(v) || v->fill_task || v->copy || !model_empty(v->void_uuid) ||
 	       pool_has_copies(model_pool(m, v->pool));
 }
@@ -318,8 +341,8 @@ void model__index_volume_changed(const struct model *m, size_t at)
 {
 	struct model_index *x = index_of(m);
 
-	if (x && at < x->n_volumes)
-		marks_add(&x->sets[MODEL_SET_VOLUMES], at);
+	for (enum model_set i = MODEL_SET_VOLUMES; x && at < x->n_volumes && is_of_volumes(i); i++)
+		marks_add(&x->sets[i], at);
 }
 
 void model__index_volume_looked_up(const struct model *m, size_t at)
@@ -343,6 +366,7 @@ void model__index_volumes_shifted(const struct model *m, size_t at, bool more)
 		return;
 	m->index->n_volumes += more ? 1 : SIZE_MAX;
 	shift(&m->index->sets[MODEL_SET_VOLUMES], at, more);
+	shift(&m->index->sets[MODEL_SET_LINKED], at, more);
 }
 
 void model__index_tasks_shifted(const struct model *m, size_t at, bool more)
@@ -384,11 +408,24 @@ size_t model_next(const struct model *m, enum model_set set, size_t from)
 			from++;
 		return from < size_of_list(m->state, set) ? from : SIZE_MAX;
 	}
+	x->untidy |= set == MODEL_SET_LINKED && x->watch;
 	/* A command that has looked an object up may still change it, so it stays marked. An ended task stays so. */
 	for (; (from = marks_next(&x->sets[set], from)) != SIZE_MAX && !belongs(m, set, from); from++)
-		if (!x->watch || set > MODEL_SET_VOLUMES)
+		if (!x->watch || set >= MODEL_SET_RUNNING)
 			marks_remove(&x->sets[set], from);
 	return from;
+}
+
+static void find_domains_of_hosts(const struct model *m, struct model_index *x)
+{
+	for (size_t i = 0; i < x->n_hosts; i++)
+		marks_fill(&x->on[i], 0);
+	for (size_t i = 0; i < x->n_domains; i++) {
+		size_t host = model_host_position(m, m->state->domains[i]->host);
+
+		if (host < x->n_hosts)
+			marks_add(&x->on[host], i);
+	}
 }
 
 size_t model_next_on(const struct model *m, const char *host, size_t from)
@@ -403,10 +440,57 @@ size_t model_next_on(const struct model *m, const char *host, size_t from)
 		return from < m->state->n_domains ? from : SIZE_MAX;
 	}
 	if (!x->on[at].words)
-		marks_fill(&x->on[at], x->n_domains);
+		find_domains_of_hosts(m, x);
 	while ((from = marks_next(&x->on[at], from)) != SIZE_MAX && !model_is(domains[from]->host, host))
 		marks_remove(&x->on[at], from);
 	return from;
+}
+
+/* Returns three of 64 bits. */
+static uint64_t bits_of(const char *volume)
+{
+	uint32_t hash = model_hash(volume);
+
+	return UINT64_C(1) << hash % 64 | UINT64_C(1) << hash / 64 % 64 | UINT64_C(1) << hash / 4096 % 64;
+}
+
+static uint64_t volumes_of(const Gantry__Domain *d)
+{
+	uint64_t bits = 0;
+
+	for (size_t i = 0; i < d->spec->n_disks; i++)
+		bits |= bits_of(d->spec->disks[i]->volume);
+	for (size_t i = 0; d->change && i < d->change->n_disks; i++)
+		bits |= bits_of(d->change->disks[i]->volume);
+	return bits;
+}
+
+size_t model__next_user(const struct model *m, const char *volume, size_t from)
+{
+	struct model_index *x = index_of(m);
+	uint64_t bits = bits_of(volume);
+	size_t changed;
+
+	if (!x)
+		return from < m->state->n_domains ? from : SIZE_MAX;
+	x->untidy = true;
+	changed = marks_next(&x->sets[MODEL_SET_NEW_TO_DISKS], from);
+	for (size_t i = from; i < x->n_domains && i < changed; i++)
+		if ((x->volumes_of[i] & bits) == bits)
+			return i;
+	return changed;
+}
+
+static void tidy(const struct model *m)
+{
+	struct model_index *x = index_of(m);
+
+	x->untidy = false;
+	MODEL_EACH (i, m, MODEL_SET_NEW_TO_DISKS)
+		x->volumes_of[i] = volumes_of(m->state->domains[i]);
+	marks_clear(&x->sets[MODEL_SET_NEW_TO_DISKS]);
+	MODEL_EACH (i, m, MODEL_SET_LINKED)
+		;
 }
 
 void model_forget_changes(const struct model *m, enum model_set set)
@@ -427,6 +511,8 @@ void model__index_watch(const struct model *m, bool on)
 	/* Removes the marks of the previous command. On most members only commands read this set. */
 	if (m->index && on)
 		model_next(m, MODEL_SET_VOLUMES, 0);
+	if (m->index && on && m->index->untidy)
+		tidy(m);
 	if (m->index)
 		m->index->watch = on;
 }
@@ -468,7 +554,8 @@ bool model__index_has_tasks(const struct model *m, size_t from)
 
 bool model__index_has_volumes(const struct model *m)
 {
-	return has_all(m, MODEL_SET_VOLUMES, 0, m->state->n_volumes);
+	return has_all(m, MODEL_SET_VOLUMES, 0, m->state->n_volumes) &&
+	       has_all(m, MODEL_SET_LINKED, 0, m->state->n_volumes);
 }
 
 bool model__index_is_right(const struct model *m, size_t at)
@@ -481,6 +568,8 @@ bool model__index_is_right(const struct model *m, size_t at)
 		if (!has_all(m, i, at, at + 1))
 			return false;
 	if (host < m->state->n_hosts && x->on[host].words && !marks_has(&x->on[host], at))
+		return false;
+	if (x && !marks_has(&x->sets[MODEL_SET_NEW_TO_DISKS], at) && x->volumes_of[at] != volumes_of(d))
 		return false;
 	return model_domain_by_uuid(m, d->spec->uuid) == d && model__domain_by_name(m, d->spec->name) == d;
 }
