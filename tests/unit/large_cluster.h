@@ -15,6 +15,7 @@ struct large {
 	uint64_t now_ms;
 	Gantry__Command **proposed; /* by the manager, and not applied yet */
 	size_t n_proposed;
+	size_t n_fenced;
 	const char *fenced; /* the host that the manager has asked to fence last */
 };
 
@@ -27,10 +28,12 @@ static inline void large_step(struct large *l, struct manager_event event)
 	event.epoch = l->f.epoch;
 	manager_step(l->mgr, &l->f.m, &event, &actions, &n);
 	for (size_t i = 0; i < n; i++)
-		if (actions[i].type == MANAGER_ACTION_PROPOSE)
+		if (actions[i].type == MANAGER_ACTION_PROPOSE) {
 			pb_array_insert(&l->proposed, &l->n_proposed, l->n_proposed, pb_clone(actions[i].command));
-		else
+		} else {
 			l->fenced = actions[i].host;
+			l->n_fenced++;
+		}
 }
 
 /* Does what a leading member does with a committed command (node.c, follow()). */
@@ -162,13 +165,14 @@ static inline void large_first(struct fixture *f)
 		      "'generation': 1, 'state': 'running'}}");
 }
 
-/* Copies the first host, domain and volume. No command can do it: hosts join only up to LIMIT_MEMBERS. */
+/* Copies the first host, domain and volume. Commands would take much longer. */
 static inline void large_multiply(Gantry__ClusterModel *s, size_t hosts, size_t domains)
 {
 	for (size_t i = 1; i < hosts; i++) {
 		Gantry__Host *h = pb_clone(s->hosts[0]);
 
 		h->node_id = (uint32_t)i + 1;
+		h->worker = i >= LIMIT_MEMBERS;
 		large_set(&h->name, str_printf("host%zu", i));
 		large_set(&h->address, str_printf("10.79.%zu.%zu", i / 250, i % 250 + 1));
 		PB_APPEND(s, hosts, h);

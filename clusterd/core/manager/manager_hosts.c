@@ -9,6 +9,7 @@
 #define ABSENT_MS 2000
 #define FENCE_RETRY_MS 5000 /* doubled after each failure */
 #define FENCE_RETRY_MAX_MS 60000
+#define FENCES_AT_ONCE 64 /* each is a process on the leader */
 
 /* Reports once per incarnation of the host. */
 static bool note_due(struct manager *mgr, const Gantry__Host *h, uint64_t state)
@@ -179,6 +180,16 @@ static void decide_lost(struct manager *mgr, const struct model *m, const Gantry
 	manager__propose_host(mgr, h, HOST(FENCING), reason, "");
 }
 
+/* A host that only has its watchdog needs no process, and its wait should begin at once. */
+static bool waits_its_turn(const struct manager *mgr, const Gantry__Host *h)
+{
+	size_t running = 0;
+
+	for (size_t i = 0; i < mgr->n_fences && running < FENCES_AT_ONCE; i++)
+		running += mgr->fences[i].running;
+	return running == FENCES_AT_ONCE && !(h->n_fence == 1 && model_is(h->fence[0]->agent, MODEL_WATCHDOG_DEVICE));
+}
+
 static void decide_fencing(struct manager *mgr, const struct model *m, const Gantry__Host *h, bool back)
 {
 	struct fence_state *f = manager__fence_of(mgr, h);
@@ -205,7 +216,7 @@ static void decide_fencing(struct manager *mgr, const struct model *m, const Gan
 	}
 	/* Hosts that are present are not fenced, even if they are not synced yet. A new leader checks for a storm
 	 * again. */
-	if (mgr->now_ms < f->again_ms || mgr->n_actions >= LIMIT_MANAGER_ACTIONS)
+	if (mgr->now_ms < f->again_ms || mgr->n_actions >= LIMIT_MANAGER_ACTIONS || waits_its_turn(mgr, h))
 		return;
 	if (!asked && ((manager__is_alive(mgr, h) && !MUTANT(fence_without_looking)) || manager__is_off(m) ||
 		       hold_storm(mgr, m, h)))

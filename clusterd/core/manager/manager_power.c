@@ -69,7 +69,7 @@ static bool keeps_quorum(const struct manager *mgr, const struct model *m, struc
 /* Returns whether the quorum can do without this host, and then without one more. */
 static bool quorum_spares(const struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	return !model_is_voter(m->state, h->node_id) || keeps_quorum(mgr, m, only(model_host_position(m, h->name)), 1);
+	return h->worker || keeps_quorum(mgr, m, only(model_host_position(m, h->name)), 1);
 }
 
 /* ---- off -------------------------------------------------------------------------- */
@@ -266,7 +266,7 @@ static void wake_one(struct manager *mgr, const struct model *m, bool loads)
 
 		if (!model_is_asleep(h))
 			continue;
-		if (fragile && model_is_voter(m->state, h->node_id))
+		if (fragile && !h->worker)
 			why = "the quorum would hang on every single host";
 		else if (without && gaps(mgr, m, only(i), true) < without)
 			why = "the room that is kept for HA domains gets short";
@@ -361,7 +361,7 @@ static void name_spare(struct manager *mgr, const struct model *m)
 			continue;
 		n += snprintf(names + n, sizeof(names) - (size_t)n, "%s%s", n ? ", " : "", m->state->hosts[i]->name);
 		sched_hosts_put(&off, (int)i, true);
-		voters |= model_is_voter(m->state, m->state->hosts[i]->node_id);
+		voters |= !m->state->hosts[i]->worker;
 	}
 	if (!manager__may_repeat(mgr, "note", "spare", n ? str_hash(names) : 0, UINT64_MAX) || !n)
 		return;

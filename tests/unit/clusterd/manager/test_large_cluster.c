@@ -192,7 +192,7 @@ static void give_loads(struct large *l)
 	large_settle(l);
 }
 
-static void hosts_without_a_vote_sleep_although_the_quorum_needs_every_voter(void **state)
+static void workers_sleep_although_the_quorum_needs_every_voter(void **state)
 {
 	Gantry__Host *const *hosts;
 	struct large l;
@@ -200,6 +200,7 @@ static void hosts_without_a_vote_sleep_although_the_quorum_needs_every_voter(voi
 	/* host1 votes and is empty like host2 and host3, and host0 has the only domain. */
 	start_with_voters(&l, 4, 1, 2);
 	hosts = l.f.m.state->hosts;
+	hosts[2]->worker = hosts[3]->worker = true;
 	assert_int_equal(fixture_set(&l.f, "reserve-hosts", "0"), 0);
 	assert_int_equal(fixture_set(&l.f, "balance", "pack"), 0);
 	assert_int_equal(fixture_set(&l.f, "balance-power", "on"), 0);
@@ -259,14 +260,43 @@ static void what_if_counts_the_domains_that_do_not_fit_into_its_answer(void **st
 	large_end(&l);
 }
 
+static void the_hosts_of_several_racks_are_fenced_in_turns(void **state)
+{
+	uint32_t ids[200];
+	struct large l;
+
+	large_start(&l, 300, 1);
+	for (uint32_t i = 0; i < 200; i++)
+		ids[i] = i + 1;
+	large_step(&l, (struct manager_event){.type = MANAGER_EVENT_MEMBERS,
+					      .u.members = {.members = ids, .n_members = 200}});
+	large_settle(&l);
+	assert_int_equal(l.n_fenced, 64);
+	large_step(&l, (struct manager_event){.type = MANAGER_EVENT_FENCED,
+					      .u.fenced = {.host = l.fenced, .text = "it is off"}});
+	large_settle(&l);
+	assert_int_equal(l.n_fenced, 65);
+	large_end(&l);
+}
+
 static void a_host_joins_only_while_there_is_room_among_the_members(void **state)
 {
 	struct large l;
 
 	large_start(&l, LIMIT_MEMBERS - 1, 1);
 	fixture_ok(&l.f, "{'host_admit': {'host': {'node_id': 100, 'name': 'last', 'address': '10.80.0.1'}}}");
-	fixture_refused(&l.f, GANTRY__STATUS__STATUS_CONSTRAINT, "has 32 hosts already",
+	fixture_refused(&l.f, GANTRY__STATUS__STATUS_CONSTRAINT,
+			"has 32 members already, the most it can have: join with --worker",
 			"{'host_admit': {'host': {'node_id': 101, 'name': 'more', 'address': '10.80.0.2'}}}");
+	fixture_ok(
+		&l.f,
+		"{'host_admit': {'host': {'node_id': 101, 'name': 'more', 'address': '10.80.0.2', 'worker': true}}}");
+	fixture_refused(&l.f, GANTRY__STATUS__STATUS_CONSTRAINT, "demote one first", "{'host_role': {'name': 'more'}}");
+	large_end(&l);
+	large_start(&l, LIMIT_HOSTS, 1);
+	fixture_refused(
+		&l.f, GANTRY__STATUS__STATUS_CONSTRAINT, "has 1000 hosts already",
+		"{'host_admit': {'host': {'node_id': 2000, 'name': 'more', 'address': '10.80.0.2', 'worker': true}}}");
 	large_end(&l);
 }
 
@@ -280,9 +310,10 @@ int main(void)
 		cmocka_unit_test(a_roll_reboots_few_voters_but_many_others_at_once),
 		cmocka_unit_test(a_roll_pauses_for_the_quorum_only_at_a_voter),
 		cmocka_unit_test(the_check_before_a_roll_names_only_some_domains_that_stay),
-		cmocka_unit_test(hosts_without_a_vote_sleep_although_the_quorum_needs_every_voter),
+		cmocka_unit_test(workers_sleep_although_the_quorum_needs_every_voter),
 		cmocka_unit_test(what_if_keeps_the_quorum_without_any_host_that_has_no_vote),
 		cmocka_unit_test(what_if_counts_the_domains_that_do_not_fit_into_its_answer),
+		cmocka_unit_test(the_hosts_of_several_racks_are_fenced_in_turns),
 		cmocka_unit_test(a_host_joins_only_while_there_is_room_among_the_members),
 	};
 
