@@ -131,6 +131,18 @@ static uint64_t life_of(const struct model *m, const char *host)
 	return life > armed ? life : armed;
 }
 
+/* The state of other hosts does not concern the agent. So a host that fails changes only few goals. */
+static bool shares_volume(const Gantry__AgentGoals *goals, const char *peer)
+{
+	for (size_t i = 0; i < goals->n_copies; i++) {
+		const Gantry__Volume *v = goals->copies[i];
+
+		if (model_is(v->host, peer) || (v->copy && model_is(v->copy->host, peer)))
+			return true;
+	}
+	return false;
+}
+
 Gantry__AgentGoals *model_goals_view(const struct model *m, const char *host, uint64_t epoch, uint64_t index)
 {
 	Gantry__AgentGoals *goals = PB_NEW(Gantry__AgentGoals, gantry__agent_goals__init);
@@ -166,7 +178,7 @@ Gantry__AgentGoals *model_goals_view(const struct model *m, const char *host, ui
 		peer->name = h->name;
 		peer->address = h->address;
 		peer->migration_address = h->migration_address;
-		peer->away = h->state != HOST(ONLINE);
+		peer->away = h->state != HOST(ONLINE) && shares_volume(goals, h->name);
 		PB_APPEND(goals, peers, peer);
 	}
 	return goals;
