@@ -100,7 +100,7 @@ static int overlay_up(const Gantry__Network *n, const struct net_place *place, s
 	snprintf(link, sizeof(link), OVERLAY, n->number);
 	network_bridge_name(n, bridge);
 	overlay_mac(n, place, mac);
-	rc = vxlan_link_ensure(link, n->number, place->peers, place->n_peers, err);
+	rc = vxlan_link_ensure(link, n->number, place->peers, place->n_peers, place->known_peers, err);
 	if (rc == 0)
 		rc = bridge_ensure(bridge, link, err);
 	if (rc < 0)

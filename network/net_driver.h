@@ -14,7 +14,8 @@ struct net_place {
 	const char *bridge, *uplink; /* bridges of host.yaml: the only ones that are created if they are missing */
 	const char *const *peers;    /* addresses of the other hosts */
 	size_t n_peers;
-	bool gateway; /* whether this host has the network's address */
+	size_t known_peers; /* so many of the first ones were the same at the last call that succeeded */
+	bool gateway;	    /* whether this host has the network's address */
 };
 
 /* Creates what is missing, and keeps what exists. The text says what the host lacks. */

@@ -92,7 +92,8 @@ static int flood_to(struct nl_sock *sock, struct rtnl_link *link, const char *pe
 	return rc < 0 && rc != -NLE_EXIST ? link_failed(err, rc, rtnl_link_get_name(link), peer) : 0;
 }
 
-int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peers, size_t n, struct err *err)
+int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peers, size_t n, size_t known,
+		      struct err *err)
 {
 	struct rtnl_link *link = NULL, *wanted = rtnl_link_vxlan_alloc();
 	struct nl_sock *sock = NULL;
@@ -102,6 +103,8 @@ int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peer
 		rtnl_link_put(wanted);
 		return rc;
 	}
+	if (!if_nametoindex(name))
+		known = 0;
 	rtnl_link_vxlan_set_id(wanted, number);
 	rtnl_link_vxlan_set_port(wanted, VXLAN_PORT);
 	rtnl_link_vxlan_set_ttl(wanted, VXLAN_TTL);
@@ -109,7 +112,7 @@ int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peer
 	rc = make(sock, wanted, name, &link, err);
 	if (rc == 0)
 		rc = link_up(sock, link, 0, err);
-	for (size_t i = 0; i < n && rc == 0; i++)
+	for (size_t i = known; i < n && rc == 0; i++)
 		rc = flood_to(sock, link, peers[i], err);
 	rtnl_link_put(link);
 	nl_socket_free(sock);

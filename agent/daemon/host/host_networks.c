@@ -32,6 +32,8 @@ struct made {
 	Gantry__Network *network;
 	char *error;
 	bool unwanted, serves, starting; /* serves: its dnsmasq runs, or should */
+	size_t n_peers;			 /* when it was last set up */
+	uint64_t peers_hash;
 	struct agent *agent;
 };
 
@@ -232,13 +234,21 @@ static void tend(struct made *m, const Gantry__Network *n)
 	};
 	const char **peers = mem_alloc((goals->n_peers + 1) * sizeof(*peers));
 	struct err err = {0};
+	uint64_t hash = 0;
 	int rc;
 
-	for (size_t i = 0; i < goals->n_peers; i++)
+	/* Each peer costs a call of the kernel, for each overlay. Hosts that join come last in the list. */
+	for (size_t i = 0; i < goals->n_peers; i++) {
 		peers[place.n_peers++] = goals->peers[i]->address;
+		hash = hash * 0x100000001b3u + str_hash(goals->peers[i]->address);
+		if (place.n_peers == m->n_peers && hash == m->peers_hash)
+			place.known_peers = m->n_peers;
+	}
 	place.peers = peers;
 	rc = network_is_sriov(n) ? domain_devices_check_card(n->bridge, &err) : network_up(n, &place, &err);
 	free(peers);
+	m->n_peers = rc == 0 ? place.n_peers : 0;
+	m->peers_hash = hash;
 	if (rc < 0 && (!m->error || strcmp(m->error, err.text) != 0))
 		log_error("network %s: %s", n->name, err.text);
 	str_set(&m->error, rc < 0 ? err.text : NULL);
