@@ -74,6 +74,23 @@ static inline const Gantry__PoolReport *derived_pool_report(const Gantry__HostSo
 	return NULL;
 }
 
+/* Returns where the host's report is in m->soft, or belongs. The list is sorted by node id, unless it comes from a
+ * clusterd of release 0.1. */
+static inline size_t derived_soft_position(const Gantry__CtlModel *m, uint32_t node_id)
+{
+	size_t low = 0, high = m->n_soft;
+
+	while (low < high) {
+		size_t mid = low + (high - low) / 2;
+
+		if (m->soft[mid]->node_id < node_id)
+			low = mid + 1;
+		else
+			high = mid;
+	}
+	return low;
+}
+
 /* Returns what a drain tries first with a domain of this specification: never HOST_STOP_DEFAULT. */
 static inline Gantry__HostStop derived_host_stop(const Gantry__ClusterModel *m, const Gantry__DomainSpec *spec)
 {

@@ -2,7 +2,10 @@
 
 #include <string.h>
 
+#include "cluster/derived.h"
 #include "lib/buf.h"
+#include "lib/cleanup.h"
+#include "proto/pb.h"
 
 /* Moves all items of the lists in `from` to the end of those in `to`, a message of the same type. */
 static void move_lists(ProtobufCMessage *to, ProtobufCMessage *from)
@@ -26,10 +29,14 @@ static void move_lists(ProtobufCMessage *to, ProtobufCMessage *from)
 void model_pages_add(Gantry__CtlModel *all, Gantry__CtlModel *page)
 {
 	move_lists(&all->model->base, &page->model->base);
-	for (size_t i = 0; i < page->n_soft; i++)
-		for (size_t k = 0; k < all->n_soft; k++)
-			if (all->soft[k]->node_id == page->soft[i]->node_id)
-				move_lists(&all->soft[k]->base, &page->soft[i]->base);
+	for (size_t i = 0; i < page->n_soft; i++) {
+		size_t at = derived_soft_position(all, page->soft[i]->node_id);
+
+		if (at < all->n_soft && all->soft[at]->node_id == page->soft[i]->node_id)
+			move_lists(&all->soft[at]->base, &page->soft[i]->base);
+		else
+			PB_INSERT(all, soft, at, TAKE_PTR(page->soft[i]));
+	}
 	all->quorate = all->quorate && page->quorate;
 	gantry__model_place__free_unpacked(all->last, NULL);
 	all->last = page->last;

@@ -3,7 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/derived.h"
 #include "lib/buf.h"
+#include "lib/limits.h"
 #include "proto/pbjson.h"
 
 const Gantry__Host *view_host(const Gantry__CtlModel *m, const char *name)
@@ -24,7 +26,12 @@ const Gantry__Host *view_host_by_node(const Gantry__CtlModel *m, uint32_t node_i
 
 const Gantry__HostSoft *view_host_soft(const Gantry__CtlModel *m, uint32_t node_id)
 {
-	for (size_t i = 0; i < m->n_soft; i++)
+	size_t at = derived_soft_position(m, node_id);
+
+	if (at < m->n_soft && m->soft[at]->node_id == node_id)
+		return m->soft[at];
+	/* Release 0.1 does not sort them. It has no more hosts than this. */
+	for (size_t i = 0; i < m->n_soft && i < LIMIT_MEMBERS; i++)
 		if (m->soft[i]->node_id == node_id)
 			return m->soft[i];
 	return NULL;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/derived.h"
 #include "cluster/reason.h"
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/daemon/metrics_only.h"
@@ -249,21 +250,32 @@ static Gantry__DomainReport *copy_report(const struct page *p, const Gantry__Dom
 	return pb_clone(p->sees_all ? report : &part);
 }
 
+/* Returns the host's HostSoft in the page, which is created without contents if it is missing. */
+static Gantry__HostSoft *soft_in_page(struct page *p, uint32_t node_id)
+{
+	size_t at = derived_soft_position(p->out, node_id);
+
+	if (at == p->out->n_soft || p->out->soft[at]->node_id != node_id) {
+		PB_INSERT(p->out, soft, at, PB_NEW(Gantry__HostSoft, gantry__host_soft__init));
+		p->out->soft[at]->node_id = node_id;
+	}
+	return p->out->soft[at];
+}
+
 /* Adds what the domain's host reports about it. */
 static void add_reports(struct page *p, const Gantry__Domain *d)
 {
 	const Gantry__Host *host = *d->host ? model_host(p->m, d->host) : NULL;
 	const Gantry__HostSoft *host_soft = host ? soft_state_host(p->soft, host->node_id) : NULL;
 
-	for (size_t i = 0; host_soft && i < p->out->n_soft; i++) {
-		if (p->sees_all && p->out->soft[i]->node_id != host_soft->node_id)
+	for (size_t i = 0; host_soft && i < host_soft->n_domains; i++) {
+		Gantry__HostSoft *to;
+
+		if (strcmp(host_soft->domains[i]->uuid, d->spec->uuid) != 0)
 			continue;
-		for (size_t k = 0; k < host_soft->n_domains; k++) {
-			if (strcmp(host_soft->domains[k]->uuid, d->spec->uuid) != 0)
-				continue;
-			p->bytes += protobuf_c_message_get_packed_size(&host_soft->domains[k]->base);
-			PB_APPEND(p->out->soft[i], domains, copy_report(p, host_soft->domains[k]));
-		}
+		to = soft_in_page(p, p->sees_all ? host->node_id : 0);
+		p->bytes += protobuf_c_message_get_packed_size(&host_soft->domains[i]->base);
+		PB_APPEND(to, domains, copy_report(p, host_soft->domains[i]));
 	}
 }
 
@@ -305,30 +317,39 @@ static bool add_list(struct page *p, const struct list *list)
 	return true;
 }
 
-/* Adds what hosts report about themselves, pools and migrations, to the first page. */
-static void add_soft(struct page *p)
+/* Adds what hosts report about themselves, pools and migrations. This comes before the model's lists, at places of the
+ * kind SETTINGS. Returns false if the page is full. */
+static bool add_soft(struct page *p)
 {
-	bool first = !p->request->after;
-
 	/* Users who may not see the hosts get the reports on their domains in one HostSoft without a node id. */
 	if (!p->sees_all)
-		PB_APPEND(p->out, soft, PB_NEW(Gantry__HostSoft, gantry__host_soft__init));
+		soft_in_page(p, 0);
 	for (size_t i = 0; p->sees_all && i < p->soft->n; i++) {
 		Gantry__HostSoft host_soft = *p->soft->hosts[i].soft;
+		Gantry__ModelPlace at = GANTRY__MODEL_PLACE__INIT;
 
+		at.kind = KIND(SETTINGS);
+		at.id = host_soft.node_id;
+		if (p->request->after && !is_behind(&at, p->request->after))
+			continue;
+		if (p->request->n_kinds && p->bytes >= LIMIT_API_PAGE_BYTES)
+			return false;
 		if (p->request->n_kinds)
 			host_soft.n_domains = 0;
-		if (!first || !is_wanted(p, KIND(HOST))) {
+		if (!is_wanted(p, KIND(HOST))) {
 			host_soft.memory_free_bytes = 0;
 			host_soft.version = (char *)protobuf_c_empty_string;
 			host_soft.n_troubles = 0;
 		}
-		if (!first || !is_wanted(p, KIND(POOL)))
+		if (!is_wanted(p, KIND(POOL)))
 			host_soft.n_pools = 0;
-		if (!first || !is_wanted(p, KIND(TASK)))
+		if (!is_wanted(p, KIND(TASK)))
 			host_soft.n_progress = 0;
+		p->bytes += gantry__host_soft__get_packed_size(&host_soft);
+		p->last = at;
 		PB_APPEND(p->out, soft, pb_clone(&host_soft));
 	}
+	return true;
 }
 
 static Gantry__ClusterModel *copy_settings(const struct page *p)
@@ -374,13 +395,13 @@ Gantry__CtlModel *model_page(const struct model *m, const struct soft_state *sof
 			     const Gantry__CtlModelRequest *request, const Gantry__User *user)
 {
 	struct page p = {.m = m, .soft = soft, .request = request, .user = user, .sees_all = access_sees_all(m, user)};
-	bool fits = true;
+	bool fits;
 
 	p.out = PB_NEW(Gantry__CtlModel, gantry__ctl_model__init);
 	p.out->model = copy_settings(&p);
 	p.with_secrets = *request->secrets_of ? model_domain(m, request->secrets_of) : NULL;
 	find_named(&p);
-	add_soft(&p);
+	fits = add_soft(&p);
 	for (size_t i = 0; fits && i < ARRAY_SIZE(lists); i++)
 		fits = !is_wanted(&p, lists[i].kind) || add_list(&p, &lists[i]);
 	if (!fits)

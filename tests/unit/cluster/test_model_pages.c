@@ -11,6 +11,8 @@
 #include <sys/un.h>
 #include <cmocka.h>
 
+#include "cluster/view/model_pages.h"
+#include "cluster/view/view_find.h"
 #include "clusterctl/command.h"
 #include "clusterd/daemon/model_page.h"
 #include "lib/cleanup.h"
@@ -269,6 +271,40 @@ static void test_a_clusterctl_of_the_old_release_gets_everything(void **state)
 	server_end(&s);
 }
 
+static void test_the_reports_of_many_hosts_are_paged(void **state)
+{
+	Gantry__ModelKind kinds[] = {GANTRY__MODEL_KIND__MODEL_KIND_POOL, GANTRY__MODEL_KIND__MODEL_KIND_DOMAIN};
+	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
+	_cleanup_free_ char *long_reason = memset(mem_alloc(LIMIT_FRAME_BYTES / 20 + 1), 'x', LIMIT_FRAME_BYTES / 20);
+	Gantry__CtlModel *all = NULL;
+	struct server s;
+
+	server_start(&s, 2 * HOSTS);
+	for (size_t i = 0; i < HOSTS; i++) {
+		Gantry__NetworkReport *report = PB_NEW(Gantry__NetworkReport, gantry__network_report__init);
+
+		pb_set_string(&report->reason, long_reason);
+		PB_APPEND(s.soft.hosts[i].soft, networks, report);
+	}
+	request.kinds = kinds;
+	request.n_kinds = ARRAY_SIZE(kinds);
+	do {
+		Gantry__CtlModel *page = model_page(&s.f.m, &s.soft, &request, NULL);
+
+		assert_true(gantry__ctl_model__get_packed_size(page) < LIMIT_FRAME_BYTES / 2);
+		if (all)
+			model_pages_add(all, page);
+		all = all ?: page;
+	} while ((request.after = all->last));
+	assert_int_equal(all->n_soft, HOSTS);
+	for (uint32_t id = 1; id <= HOSTS; id++) {
+		assert_int_equal(view_host_soft(all, id)->n_networks, 1);
+		assert_int_equal(view_host_soft(all, id)->n_domains, 2);
+	}
+	gantry__ctl_model__free_unpacked(all, NULL);
+	server_end(&s);
+}
+
 /* ---- pages while the state changes */
 
 static char *long_text(void)
@@ -389,6 +425,7 @@ int main(void)
 		cmocka_unit_test(test_ten_thousand_domains_are_listed),
 		cmocka_unit_test(test_one_domain_costs_the_same_among_ten_thousand),
 		cmocka_unit_test(test_a_clusterd_of_the_old_release_is_understood),
+		cmocka_unit_test(test_the_reports_of_many_hosts_are_paged),
 		cmocka_unit_test(test_a_clusterctl_of_the_old_release_gets_everything),
 		cmocka_unit_test(test_what_goes_between_two_pages_takes_nobody_along),
 		cmocka_unit_test(test_keys_of_repositories_are_only_sent_on_request),
