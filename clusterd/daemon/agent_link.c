@@ -6,6 +6,7 @@
 
 #include "clusterd/daemon/copy_keeper.h"
 #include "clusterd/daemon/goals_sender.h"
+#include "clusterd/daemon/soft_pace.h"
 #include "clusterd/daemon/usage_sync.h"
 #include "lib/deadlines.h"
 #include "lib/limits.h"
@@ -24,6 +25,7 @@ struct agent_link {
 	unsigned handles;
 	struct quorum_info quorum;
 	struct goals_sender goals;
+	struct soft_pace pace;
 	const struct copy_keeper *copies;
 	struct usage_sync *usage;
 };
@@ -91,6 +93,26 @@ static bool add_device_trouble(const struct quorum_info *info, Gantry__HostTroub
 	return true;
 }
 
+static void send_gossip(struct agent_link *al, Gantry__HostSoft *soft)
+{
+	const struct node *core = cluster_node_core(al->node);
+	struct buf packed = {0};
+
+	/* The report on thousands of domains is too large: sends only the host's own figures. */
+	if (gantry__host_soft__get_packed_size(soft) > LIMIT_CLOG_COMMAND_BYTES - sizeof(uint64_t))
+		soft->n_domains = 0;
+	/* Without a member the report only reaches this host, and is due again as soon as it has one. */
+	if (node_is_worker(core) && node_is_current(core)) {
+		soft_pace_pack(&al->pace, soft, node_model(core)->state->n_hosts, uv_now(al->loop), &packed);
+	} else {
+		al->pace = (struct soft_pace){0};
+		pb_pack(soft, &packed);
+	}
+	if (packed.len)
+		cluster_node_gossip(al->node, SOFT_KIND_HOST, packed.data, packed.len);
+	buf_free(&packed);
+}
+
 static void gossip(struct agent_link *al)
 {
 	char goals_text[GOALS_TROUBLE_CHARS];
@@ -98,7 +120,6 @@ static void gossip(struct agent_link *al)
 	Gantry__HostTrouble device = GANTRY__HOST_TROUBLE__INIT, **troubles;
 	char device_text[256];
 	Gantry__HostSoft soft = GANTRY__HOST_SOFT__INIT;
-	struct buf packed = {0};
 	const Gantry__AgentReport *report = node_agent_report(cluster_node_core(al->node));
 
 	soft.node_id = cluster_node_id(al->node);
@@ -134,17 +155,9 @@ static void gossip(struct agent_link *al)
 				PB_APPEND(&soft, progress, report->volumes[i]->progress);
 	}
 	copy_keeper_progress(al->copies, &soft);
-	pb_pack(&soft, &packed);
-	if (packed.len > LIMIT_CLOG_COMMAND_BYTES) {
-		/* The report on thousands of domains is too large: sends only the host's own figures. */
-		soft.n_domains = 0;
-		buf_consume(&packed, packed.len);
-		pb_pack(&soft, &packed);
-	}
-	cluster_node_gossip(al->node, SOFT_KIND_HOST, packed.data, packed.len);
+	send_gossip(al, &soft);
 	free(soft.progress);
 	free(troubles);
-	buf_free(&packed);
 }
 
 static void on_gossip(uv_timer_t *timer)

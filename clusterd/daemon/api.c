@@ -373,6 +373,8 @@ static void client_free(struct api_client *client)
 	api__checks_client_gone(client);
 	api__transfers_client_gone(client);
 	api__usage_client_gone(client);
+	api__forwards_client_gone(client);
+	api__held_free(client);
 	api__host_check_client_gone(client);
 	for (struct api_request *r = client->requests; r; r = r->next)
 		r->client = NULL;
@@ -410,7 +412,6 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	Gantry__CtlMessage *m = frame->kind == FRAME_CTL
 					? pb_unpack(&gantry__ctl_message__descriptor, frame->len, frame->payload)
 					: NULL;
-	const char *why;
 
 	if (client->closing) {
 		if (m)
@@ -422,7 +423,14 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		rpc_conn_close(conn, "clusterd cannot read this request, or a text in it is not UTF-8");
 		return;
 	}
-	why = refusal(client, m);
+	if (refusal(client, m) || !api__hold(client, m))
+		api__handle(client, m);
+}
+
+void api__handle(struct api_client *client, Gantry__CtlMessage *m)
+{
+	const char *why = refusal(client, m);
+
 	if (!why && m->body_case == GANTRY__CTL_MESSAGE__BODY_LINK) {
 		on_link(client, m->id);
 	} else {
@@ -549,7 +557,10 @@ void api_model_changed(struct api *api)
 
 void api_soft_changed(struct api *api)
 {
-	api_model_changed(api);
+	for (struct api_client *c = api->clients; c; c = c->next) {
+		api__held_review(c);
+		api__watches_review(c);
+	}
 }
 
 static void on_timer_closed(uv_handle_t *handle)

@@ -24,6 +24,10 @@ struct usage_store;
 struct api_ops {
 	const struct model *(*model)(void *data);
 	const struct soft_state *(*soft)(void *data);
+	/* See cluster_node_want_soft(). Optional. */
+	bool (*want_soft)(void *data);
+	/* Returns whether this host is a worker; *ret: see node_member(). Optional. */
+	bool (*member)(void *data, uint32_t *ret);
 	bool (*is_current)(void *data);
 	/* Owner: caller. */
 	Gantry__CtlStatus *(*status)(void *data);

@@ -162,6 +162,7 @@ struct question {
 	struct api *api;
 	struct api_request *request;
 	Gantry__CtlMessage *asked, *answer;
+	uint64_t appended; /* of audit_log_state, when it was asked */
 };
 
 static void send_nothing(struct api_request *r, const Gantry__CommandResult *result)
@@ -181,7 +182,10 @@ static int run(struct audit_db *db, void *data, struct err *err)
 		return audit_db_query(db, q->asked->audit_query, q->answer->audit_page, err);
 	if (q->asked->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY)
 		return audit_db_verify(db, q->asked->audit_verify, audit_log_now(), q->answer->audit_verified, err);
-	rc = audit_db_give(db, q->asked->audit_fetch, given, err);
+	rc = q->asked->audit_fetch->own_only
+		     ? audit_db_check_own(db, q->request->by->address, q->asked->audit_fetch, audit_log_now(), err)
+		     : 0;
+	rc = rc ?: audit_db_give(db, q->asked->audit_fetch, given, err);
 	if (rc < 0 || !q->asked->audit_fetch->verify)
 		return rc;
 	file_only.since_ms = UINT64_MAX;
@@ -201,6 +205,9 @@ static void on_done(void *data, int rc, const struct err *err)
 	if (q->answer->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCHED)
 		audit_log_missing(api->config.audit, &q->answer->audit_fetched->missing,
 				  &q->answer->audit_fetched->n_missing);
+	if (r->client && rc == 0 && q->answer->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCHED &&
+	    q->asked->audit_fetch->own_only && !q->answer->audit_fetched->more)
+		audit_peers_copied(api->config.audit_peers, q->appended);
 	if (r->client && rc < 0)
 		api__error(r->client, r->id, err->status ? err->status : STATUS(FAILED), "%s%s", err->text,
 			   err->status ? "" : "; ask another host, and see 'Repair' in audit.md");
@@ -246,6 +253,8 @@ static void ask(struct api_client *client, const Gantry__CtlMessage *m)
 	struct api_request *r;
 	struct question *q;
 
+	if (!fetch && api__forward(client, "the audit log"))
+		return;
 	if (!api->config.audit || (!fetch && api->n_audit_questions >= LIMIT_AUDIT_LOG_QUESTIONS)) {
 		api__error(client, m->id, STATUS(RETRY), "the audit log of %s is busy: try again", api->config.host);
 		return;
@@ -255,7 +264,8 @@ static void ask(struct api_client *client, const Gantry__CtlMessage *m)
 		return;
 	r->then = send_nothing;
 	q = mem_alloc(sizeof(*q));
-	*q = (struct question){api, r, pb_clone(m), PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init)};
+	*q = (struct question){api, r, pb_clone(m), PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init),
+			       audit_log_state(api->config.audit)->appended};
 	api->n_audit_questions++;
 	api->pending++;
 	if (fetch) {
@@ -266,7 +276,8 @@ static void ask(struct api_client *client, const Gantry__CtlMessage *m)
 		/* The first page has waited for the other hosts. */
 		on_synced(q, audit_peers_found(api->config.audit_peers));
 	} else {
-		audit_peers_sync(api->config.audit_peers, verify, on_synced, q);
+		audit_peers_sync(api->config.audit_peers, verify, client->remote ? rpc_conn_peer(client->conn) : NULL,
+				 on_synced, q);
 	}
 }
 

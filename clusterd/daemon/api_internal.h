@@ -10,6 +10,8 @@
  *   api_users.c     who the client is; passwords and tokens for clients that cannot hash them
  *   api_clone.c     whether the pools have room for full clones
  *   api_read.c      status and model; secrets only of the requested domain
+ *   api_held.c      on a worker: holds requests until the reports of all hosts are here
+ *   api_forward.c   on a worker: passes on questions that only a member can answer
  *   api_watch.c     sends tasks and events whenever they change
  *   api_console.c   relays a console to the agent of the domain's host
  *   api_question.c  requests to an agent
@@ -104,6 +106,8 @@ struct api_client {
 	size_t n_requests;
 	struct api_watch *watches;
 	size_t n_watches;
+	Gantry__CtlMessage **held; /* api_held.c */
+	size_t n_held;
 	struct api_console *console;
 	struct api_host_check *host_check;
 	struct api_question *image, *guest_command, *pool, *network;
@@ -140,7 +144,8 @@ struct api {
 	struct api_transfers *transfers;
 	struct api_check *checks; /* running checks of migrations */
 	unsigned n_peer_checks;	  /* the same, to other clusters */
-	struct api_usage *usage;  /* questions that wait for the usage history's file */
+	LIST_HEAD(, api_forward) forwards;
+	struct api_usage *usage; /* questions that wait for the usage history's file */
 	bool closing;
 	uv_timer_t review;	  /* checks users' tokens and rights regularly */
 	struct api_login *logins; /* logins without an answer yet */
@@ -159,6 +164,21 @@ static inline const struct model *api__model(const struct api *api)
 {
 	return api->ops.model(api->data);
 }
+
+/* ---- api_held.c */
+/* Call this when a client needs the reports of all hosts. Returns whether they are here. */
+bool api__want_soft(struct api *api);
+/* Returns true, and takes ownership of the request, if it has to wait for them. */
+bool api__hold(struct api_client *client, Gantry__CtlMessage *m);
+/* Handles the client's held requests if the reports have arrived. */
+void api__held_review(struct api_client *client);
+void api__held_free(struct api_client *client);
+
+/* ---- api_forward.c */
+/* On a worker, asks its member the client's current question, passes the answer on, and returns true. what: "the audit
+ * log". */
+bool api__forward(struct api_client *client, const char *what);
+void api__forwards_client_gone(struct api_client *client);
 
 /* ---- api_tpm_keys.c */
 /* Notes the key for a restore that this client may ask for next. */
@@ -232,6 +252,8 @@ void api__audit_login(struct api *api, const Gantry__Actor *from, const char *us
 bool api__on_audit(struct api_client *client, const Gantry__CtlMessage *m);
 
 /* ---- api.c */
+/* Checks and handles a request, and frees it. */
+void api__handle(struct api_client *client, Gantry__CtlMessage *m);
 /* Sends a message without the secrets in it (proto/secrets.h). */
 void api__send(struct api_client *client, uint64_t id, Gantry__CtlMessage *message);
 /* Sends a message with its secrets. Use this only for secrets that the client has requested explicitly. */

@@ -1,4 +1,5 @@
-/* Answers questions about the usage history from this host's file: those of users, and the pulls of other members. */
+/* Answers questions about the usage history from this host's file: those of users, and the pulls of other members. A
+ * worker asks its member. */
 #include <stdlib.h>
 
 #include "clusterd/daemon/api_internal.h"
@@ -135,7 +136,7 @@ static void on_ask(struct api_client *client, uint64_t id, const Gantry__CtlUsag
 	const Gantry__Domain *d = model_domain(m, ask->domain);
 	struct api_usage *q;
 
-	if (!check_ask(client, id, m, ask))
+	if (!check_ask(client, id, m, ask) || api__forward(client, "the usage history"))
 		return;
 	_cleanup_free_ char *note = client->api->ops.usage_note(client->api->data);
 

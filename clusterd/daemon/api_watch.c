@@ -60,6 +60,7 @@ static Gantry__MigrationProgress *progress_of(struct api *api, const Gantry__Tas
 	const char *const hosts[] = {task->source, task->destination, restored ? restored->host : ""};
 	Gantry__MigrationProgress *progress = NULL;
 
+	api__want_soft(api);
 	/* The leader copies repositories. */
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_REPOSITORY_COPY)
 		return soft_state_progress(api->ops.soft(api->data), model->state->leader, task->id);

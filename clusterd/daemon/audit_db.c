@@ -465,6 +465,9 @@ int audit_db_give(struct audit_db *db, const Gantry__AuditFetch *asked, Gantry__
 	size_t bytes = 0;
 
 	audit_db__heads(db, &ret->heads, &ret->n_heads);
+	for (size_t i = ret->n_heads; asked->own_only && i > 0; i--)
+		if (strcmp(ret->heads[i - 1]->writer, db->host) != 0)
+			PB_REMOVE(ret, heads, i - 1);
 	for (size_t i = 0; i < ret->n_heads && !ret->more; i++) {
 		const Gantry__AuditHead *theirs = NULL;
 
@@ -504,6 +507,14 @@ static void check_own_chain(struct audit_db *db, const char *from, const Gantry_
 		break;
 	}
 	gantry__audit_head__free_unpacked(own, NULL);
+}
+
+int audit_db_check_own(struct audit_db *db, const char *from, const Gantry__AuditFetch *asked, uint64_t now_ms,
+		       struct err *err)
+{
+	begin(db);
+	check_own_chain(db, from, &(Gantry__AuditFetched){.heads = asked->heads, .n_heads = asked->n_heads}, now_ms);
+	return commit(db, err);
 }
 
 /* Returns false if the entry does not continue its chain. */

@@ -31,6 +31,10 @@ int audit_db_heads(struct audit_db *db, Gantry__AuditFetch *ret, uint64_t *ret_w
 
 /* Fills in what another host lacks, up to LIMIT_API_PAGE_BYTES. Passes on no entry that was changed. */
 int audit_db_give(struct audit_db *db, const Gantry__AuditFetch *asked, Gantry__AuditFetched *ret, struct err *err);
+/* For a worker, which takes nothing: begins a new chain if the heads of the asking host show that this file was
+ * changed. */
+int audit_db_check_own(struct audit_db *db, const char *from, const Gantry__AuditFetch *asked, uint64_t now_ms,
+		       struct err *err);
 /* Stores the entries that continue the chains here, and appends to given->faults where host `from` disagrees with this
  * one. Clears given->more if asking again would not help. */
 int audit_db_take(struct audit_db *db, const char *from, Gantry__AuditFetched *given, uint64_t now_ms, struct err *err);

@@ -289,13 +289,14 @@ void audit_log_add(struct audit_log *log, Gantry__AuditEntry *e)
 }
 
 void audit_log_applied(struct audit_log *log, uint64_t index, const uint8_t *command, size_t len,
-		       const Gantry__CommandResult *result)
+		       const Gantry__CommandResult *result, bool own_only)
 {
 	/* A request that a client has repeated gets the first result again. */
 	Gantry__Command *c = result->log_index == index ? gantry__command__unpack(NULL, len, command) : NULL;
 
 	/* A restart applies commands again whose entries may have expired. */
-	if (c && c->by && c->time_ms + LIMIT_AUDIT_LOG_DAYS * 86400000ull > audit_log_now()) {
+	if (c && c->by && (!own_only || strcmp(c->by->host, log->options.host) == 0) &&
+	    c->time_ms + LIMIT_AUDIT_LOG_DAYS * 86400000ull > audit_log_now()) {
 		Gantry__AuditEntry *e = audit_entry_of_command(c);
 
 		audit_entry_end(e, result->status, result->text);

@@ -20,9 +20,10 @@ void audit_log_close(struct audit_log *log, void (*on_closed)(void *data), void 
 /* Takes ownership of the entry. Of entries that are neither OK nor in the replicated log, it records
  * LIMIT_AUDIT_LOG_REFUSALS in a row, and then one every LIMIT_AUDIT_LOG_REFUSAL_MS with the number of the others. */
 void audit_log_add(struct audit_log *log, Gantry__AuditEntry *e);
-/* Records a packed command of the replicated log if it is a user's. It may be called again for the same command. */
+/* Records a packed command of the replicated log if it is a user's. It may be called again for the same command.
+ * own_only: for a worker, which leaves the commands that other hosts have received to the members. */
 void audit_log_applied(struct audit_log *log, uint64_t index, const uint8_t *command, size_t len,
-		       const Gantry__CommandResult *result);
+		       const Gantry__CommandResult *result, bool own_only);
 
 /* Calls run() in the thread pool, after all earlier entries and jobs, and then done() on the loop with its result. If
  * the file cannot be opened, only done() is called. */

@@ -15,8 +15,9 @@
 #define CONNECT_MS 2000
 #define ANSWER_MS 10000
 #define VERIFY_MS 240000
-#define ALL_MS 600000	 /* between two rounds with all hosts */
+#define ALL_MS 600000	 /* between two rounds with all members */
 #define RETRY_MS 60000	 /* the same if a host did not answer */
+#define REPEAT_MS 10000	 /* a worker announces its entries again until a member has fetched them */
 #define WAITING_MS 10000 /* a command waits this long for the entry of the host that received it */
 
 struct waiter {
@@ -33,7 +34,7 @@ struct fetch {
 	struct rpc_conn *conn;	   /* NULL: closed */
 	Gantry__CtlMessage *given; /* not NULL: the worker stores it */
 	uint64_t deadline_ms;	   /* for the answer; 0: none is expected */
-	bool verified, parked, over;
+	bool worker, verified, parked, over;
 };
 
 struct audit_peers {
@@ -43,10 +44,11 @@ struct audit_peers {
 	uv_timer_t tick;
 	/* for the next round */
 	struct waiter *waiters;
-	uint32_t news[LIMIT_MEMBERS]; /* node ids */
+	uint32_t news[LIMIT_HOSTS]; /* node ids, the most urgent first */
 	size_t n_news;
-	uint64_t all_ms; /* when all hosts are asked */
-	uint64_t announced;
+	uint64_t all_ms; /* when all members are asked */
+	uint64_t announced, announced_ms;
+	uint64_t copied;		    /* see audit_peers_copied(); UINT64_MAX: not since the start */
 	uint64_t waiting, waiting_since_ms; /* the oldest command that waits */
 	uint64_t applied_then;		    /* the log index at that time */
 	/* the running round */
@@ -56,7 +58,7 @@ struct audit_peers {
 	char **answered;
 	size_t n_answered;
 	struct tls_context *tls;
-	struct fetch fetches[LIMIT_MEMBERS];
+	struct fetch fetches[LIMIT_MEMBERS + LIMIT_AUDIT_LOG_WORKERS];
 	size_t n_fetches, n_open;
 	struct fetch *copying; /* only one host at a time sends a long history, which the others have, too */
 	Gantry__AuditVerified *found, *last;
@@ -130,7 +132,15 @@ static void ask(struct fetch *f)
 {
 	Gantry__AuditFetch body = *audit_log_state(f->peers->log)->heads;
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
+	_cleanup_free_ Gantry__AuditHead **heads = mem_alloc((body.n_heads + 1) * sizeof(*heads));
+	size_t n = 0;
 
+	for (size_t i = 0; i < body.n_heads; i++)
+		if (!f->worker || strcmp(body.heads[i]->writer, f->host) == 0)
+			heads[n++] = body.heads[i];
+	body.heads = heads;
+	body.n_heads = n;
+	body.own_only = f->worker;
 	body.verify = f->peers->verify && !f->verified;
 	f->verified = true;
 	f->parked = false;
@@ -141,22 +151,19 @@ static void ask(struct fetch *f)
 	rpc_send_message(f->conn, FRAME_CTL, &m.base);
 }
 
-static void note_failure(struct fetch *f, const char *why)
+static void note_missing(struct audit_peers *p, const char *host, const char *why)
 {
-	struct audit_peers *p = f->peers;
 	const Gantry__AuditFetch *have = audit_log_state(p->log)->heads;
 	_cleanup_free_ char *time = NULL, *text = NULL;
 	uint64_t newest_ms = 0;
 
 	for (size_t i = 0; i < have->n_heads; i++)
-		if (strcmp(have->heads[i]->writer, f->host) == 0 && have->heads[i]->time_ms > newest_ms)
+		if (strcmp(have->heads[i]->writer, host) == 0 && have->heads[i]->time_ms > newest_ms)
 			newest_ms = have->heads[i]->time_ms;
 	time = utc_text(newest_ms);
-	text = str_printf("entries that only %s has are missing (%s)%s%s", f->host, why,
+	text = str_printf("entries that only %s has are missing (%s)%s%s", host, why,
 			  newest_ms ? "; its newest entry here is of " : "", newest_ms ? time : "");
 	pb_string_append(&p->found->missing, &p->found->n_missing, text);
-	if (p->all_ms > uv_now(p->loop) + RETRY_MS)
-		p->all_ms = uv_now(p->loop) + RETRY_MS;
 }
 
 /* Ends the conversation. why: NULL if this host has everything. */
@@ -168,8 +175,10 @@ static void finish(struct fetch *f, const char *why)
 		return;
 	f->over = true;
 	f->deadline_ms = 0;
+	if (why && !f->worker && p->all_ms > uv_now(p->loop) + RETRY_MS)
+		p->all_ms = uv_now(p->loop) + RETRY_MS;
 	if (why)
-		note_failure(f, why);
+		note_missing(p, f->host, why);
 	else if (p->all)
 		pb_string_append(&p->answered, &p->n_answered, f->host);
 	if (f->conn)
@@ -250,7 +259,7 @@ static void begin_fetch(struct audit_peers *p, const Gantry__Host *host)
 	struct err err = {0};
 	int rc = p->tls ? 0 : tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &p->tls, &err);
 
-	*f = (struct fetch){.peers = p, .host = str_dup(host->name)};
+	*f = (struct fetch){.peers = p, .host = str_dup(host->name), .worker = host->worker};
 	if (rc == 0)
 		rc = rpc_connect_tls(p->loop, host->address, PORT_CTL, p->tls, host->name, CONNECT_MS, 1u << FRAME_CTL,
 				     &callbacks, f, &f->conn, &err);
@@ -262,18 +271,63 @@ static void begin_fetch(struct audit_peers *p, const Gantry__Host *host)
 
 /* ---- rounds */
 
-static bool has_news(const struct audit_peers *p, uint32_t node_id)
+static bool is_worker(const struct audit_peers *p)
 {
-	for (size_t i = 0; i < p->n_news; i++)
-		if (p->news[i] == node_id)
-			return true;
-	return false;
+	return node_is_worker(cluster_node_core(p->node));
+}
+
+static void add_news(struct audit_peers *p, uint32_t node_id, bool urgent)
+{
+	size_t i = 0;
+
+	while (i < p->n_news && p->news[i] != node_id)
+		i++;
+	if (i == ARRAY_SIZE(p->news))
+		return;
+	p->n_news += i == p->n_news;
+	for (; urgent && i > 0; i--)
+		p->news[i] = p->news[i - 1];
+	p->news[i] = node_id;
+}
+
+static void ask_members(struct audit_peers *p)
+{
+	const Gantry__ClusterModel *s = cluster_node_model(p->node)->state;
+
+	for (size_t i = 0; i < s->n_hosts; i++) {
+		const Gantry__Host *h = s->hosts[i];
+
+		if (!h->worker && p->n_fetches < LIMIT_MEMBERS && strcmp(h->name, cluster_node_host(p->node)) != 0)
+			begin_fetch(p, h);
+		else if (h->worker && h->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE &&
+			 p->found->n_missing < LIMIT_AUDIT_LOG_FAULTS)
+			note_missing(p, h->name, "it is not online");
+	}
+}
+
+/* Those for whom this round has no room stay for the next one. */
+static void ask_news(struct audit_peers *p)
+{
+	size_t room = p->n_fetches + LIMIT_AUDIT_LOG_WORKERS, left = 0;
+
+	for (size_t i = 0; i < p->n_news; i++) {
+		const Gantry__Host *h = model_host_by_node(cluster_node_model(p->node), p->news[i]);
+
+		if (!h || (p->all && !h->worker))
+			continue;
+		if (p->n_fetches < room) {
+			begin_fetch(p, h);
+			continue;
+		}
+		p->news[left++] = h->node_id;
+		if (p->all && p->found->n_missing < LIMIT_AUDIT_LOG_FAULTS)
+			note_missing(p, h->name, "they are not copied yet");
+	}
+	p->n_news = left;
 }
 
 static void begin_round(struct audit_peers *p, bool all)
 {
-	const Gantry__ClusterModel *s = cluster_node_model(p->node)->state;
-
 	p->running = true;
 	p->all = all;
 	p->verify = false;
@@ -284,11 +338,9 @@ static void begin_round(struct audit_peers *p, bool all)
 		p->all_ms = uv_now(p->loop) + ALL_MS;
 	p->found = PB_NEW(Gantry__AuditVerified, gantry__audit_verified__init);
 	p->n_open = 1;
-	for (size_t i = 0; i < s->n_hosts && p->n_fetches < LIMIT_MEMBERS; i++)
-		if (strcmp(s->hosts[i]->name, cluster_node_host(p->node)) != 0 &&
-		    (all || has_news(p, s->hosts[i]->node_id)))
-			begin_fetch(p, s->hosts[i]);
-	p->n_news = 0;
+	if (all)
+		ask_members(p);
+	ask_news(p);
 	part_ended(p);
 }
 
@@ -309,6 +361,19 @@ static void go_on(struct audit_peers *p)
 		begin_round(p, p->waiters != NULL);
 }
 
+/* Members ask each other regularly, but a worker only after its announcement. So that must not get lost. */
+static void announce(struct audit_peers *p, const struct audit_log_state *state, uint64_t now_ms)
+{
+	bool again = is_worker(p) && state->heads->n_heads && p->copied != state->appended &&
+		     now_ms - p->announced_ms >= REPEAT_MS;
+
+	if ((state->appended == p->announced && !again) || !node_is_current(cluster_node_core(p->node)))
+		return;
+	p->announced = state->appended;
+	p->announced_ms = now_ms;
+	cluster_node_gossip(p->node, SOFT_KIND_AUDIT_LOG, (const uint8_t *)"", 0);
+}
+
 static void on_tick(uv_timer_t *timer)
 {
 	struct audit_peers *p = timer->data;
@@ -318,16 +383,13 @@ static void on_tick(uv_timer_t *timer)
 	for (size_t i = 0; i < p->n_fetches; i++)
 		if (p->fetches[i].deadline_ms && p->fetches[i].deadline_ms <= now_ms)
 			finish(&p->fetches[i], "it does not answer");
-	if (state->appended != p->announced && node_is_current(cluster_node_core(p->node))) {
-		p->announced = state->appended;
-		cluster_node_gossip(p->node, SOFT_KIND_AUDIT_LOG, (const uint8_t *)"", 0);
-	}
+	announce(p, state, now_ms);
 	if (!state->waiting || state->waiting != p->waiting) {
 		p->waiting = state->waiting;
 		p->waiting_since_ms = now_ms;
 		p->applied_then = cluster_node_model(p->node)->state->applied_index;
 	}
-	if (p->running)
+	if (p->running || is_worker(p))
 		return;
 	if (now_ms - p->waiting_since_ms >= WAITING_MS) {
 		/* After a restart the model may not have reached that command again. */
@@ -342,10 +404,9 @@ static void on_gossip(void *data, uint32_t sender, uint32_t kind, const uint8_t 
 {
 	struct audit_peers *p = data;
 
-	if (kind != SOFT_KIND_AUDIT_LOG || sender == cluster_node_id(p->node) || has_news(p, sender) ||
-	    p->n_news == LIMIT_MEMBERS)
+	if (kind != SOFT_KIND_AUDIT_LOG || sender == cluster_node_id(p->node) || is_worker(p))
 		return;
-	p->news[p->n_news++] = sender;
+	add_news(p, sender, false);
 	go_on(p);
 }
 
@@ -355,14 +416,22 @@ static void on_membership(void *data)
 	((struct audit_peers *)data)->all_ms = 0;
 }
 
-void audit_peers_sync(struct audit_peers *p, bool verify, audit_peers_cb cb, void *data)
+void audit_peers_copied(struct audit_peers *p, uint64_t appended)
 {
+	p->copied = appended;
+}
+
+void audit_peers_sync(struct audit_peers *p, bool verify, const char *asker, audit_peers_cb cb, void *data)
+{
+	const Gantry__Host *h = asker ? model_host(cluster_node_model(p->node), asker) : NULL;
 	struct waiter *w;
 
 	if (p->on_closed) {
 		cb(data, NULL);
 		return;
 	}
+	if (h && h->worker)
+		add_news(p, h->node_id, true);
 	w = mem_alloc(sizeof(*w));
 	*w = (struct waiter){.next = p->waiters, .verify = verify, .cb = cb, .data = data};
 	p->waiters = w;
@@ -382,6 +451,7 @@ struct audit_peers *audit_peers_new(uv_loop_t *loop, struct cluster_node *node, 
 	p->loop = loop;
 	p->node = node;
 	p->log = log;
+	p->copied = UINT64_MAX;
 	p->last = PB_NEW(Gantry__AuditVerified, gantry__audit_verified__init);
 	uv_timer_init(loop, &p->tick);
 	p->tick.data = p;

@@ -85,19 +85,41 @@ static void give(struct cluster_node *node, struct node_event *event)
 
 /* ---- actions of the core */
 
-static void on_soft(struct cluster_node *node, const struct node_action *a)
+static void send_table(struct cluster_node *node, uint32_t worker)
 {
-	for (size_t i = 0; a->u.soft.kind != SOFT_KIND_HOST && i < node->n_listeners; i++)
-		if (node->listeners[i].on_gossip)
-			node->listeners[i].on_gossip(node->listeners[i].data, a->u.soft.sender, a->u.soft.kind,
-						     a->u.soft.data, a->u.soft.len);
-	if (a->u.soft.kind != SOFT_KIND_HOST ||
-	    !soft_state_put(&node->soft, a->u.soft.sender, a->u.soft.data, a->u.soft.len, uv_now(node->loop),
-			    cluster_node_wall_ms()))
-		return;
-	for (size_t i = 0; i < node->n_listeners; i++)
-		if (node->listeners[i].on_soft)
-			node->listeners[i].on_soft(node->listeners[i].data, a->u.soft.sender);
+	struct node_event event = {.type = NODE_EVENT_SOFT};
+
+	event.u.soft.to = worker;
+	event.u.soft.kind = SOFT_KIND_HOST;
+	for (size_t i = 0; i < node->soft.n; i++) {
+		struct buf packed = {0};
+
+		soft_state_repeat(&node->soft, i, uv_now(node->loop), &packed);
+		event.u.soft.sender = node->soft.hosts[i].soft->node_id;
+		event.u.soft.data = packed.data;
+		event.u.soft.len = packed.len;
+		give(node, &event);
+		buf_free(&packed);
+	}
+	event.u.soft.kind = SOFT_KIND_TABLE_END;
+	event.u.soft.sender = node_id(node->core);
+	event.u.soft.data = (const uint8_t *)"";
+	event.u.soft.len = 0;
+	give(node, &event);
+}
+
+static void on_soft(struct cluster_node *node, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len)
+{
+	if (kind == SOFT_KIND_HOST)
+		soft_state_put(&node->soft, sender, data, len, uv_now(node->loop), cluster_node_wall_ms());
+	else if (kind == NODE_SOFT_KIND_LISTENS)
+		send_table(node, sender);
+	else if (kind == SOFT_KIND_TABLE_END)
+		soft_state_table_ended(&node->soft);
+	else
+		for (size_t i = 0; i < node->n_listeners; i++)
+			if (node->listeners[i].on_gossip)
+				node->listeners[i].on_gossip(node->listeners[i].data, sender, kind, data, len);
 }
 
 static void on_changed(struct cluster_node *node, bool model, bool membership)
@@ -226,12 +248,12 @@ static void act(void *data, const struct node_action *a)
 		inform_agent(node, a);
 		break;
 	case NODE_ACTION_SOFT:
-		on_soft(node, a);
+		on_soft(node, a->u.soft.sender, a->u.soft.kind, a->u.soft.data, a->u.soft.len);
 		break;
 	case NODE_ACTION_APPLIED:
 		if (!a->u.applied.installed)
 			audit_log_applied(node->audit, a->u.applied.index, a->u.applied.command, a->u.applied.len,
-					  a->u.applied.result);
+					  a->u.applied.result, node_is_worker(node->core));
 		break;
 	case NODE_ACTION_CHANGED:
 		on_changed(node, a->u.changed.model, a->u.changed.membership);
@@ -437,8 +459,11 @@ static void give_loads(struct cluster_node *node)
 static void on_tick(uv_timer_t *timer)
 {
 	struct cluster_node *node = timer->data;
+	bool changed = soft_state_age(&node->soft, uv_now(node->loop));
 
-	soft_state_age(&node->soft, uv_now(node->loop));
+	for (size_t i = 0; changed && i < node->n_listeners; i++)
+		if (node->listeners[i].on_soft)
+			node->listeners[i].on_soft(node->listeners[i].data);
 	give(node, &(struct node_event){.type = NODE_EVENT_TICK});
 	look_at_links(node);
 	give_loads(node);
@@ -627,6 +652,14 @@ void cluster_node_recover(struct cluster_node *node, char *const *hosts, size_t 
 void cluster_node_gossip(struct cluster_node *node, uint32_t kind, const uint8_t *data, size_t len)
 {
 	give(node, &(struct node_event){.type = NODE_EVENT_SOFT, .u.soft = {.kind = kind, .data = data, .len = len}});
+}
+
+bool cluster_node_want_soft(struct cluster_node *node)
+{
+	if (!node_is_worker(node->core))
+		return true;
+	give(node, &(struct node_event){.type = NODE_EVENT_LISTEN});
+	return soft_state_listen(&node->soft, uv_now(node->loop), NODE_LISTEN_MS) || !node_is_current(node->core);
 }
 
 void cluster_node_agent(struct cluster_node *node, bool connected)

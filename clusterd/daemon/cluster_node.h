@@ -25,7 +25,7 @@ struct rpc_conn;
 struct cluster_node_listener {
 	void (*on_model)(void *data);	   /* one or more commands were applied */
 	void (*on_membership)(void *data); /* phase, view, leader or synced members changed */
-	void (*on_soft)(void *data, uint32_t node_id);
+	void (*on_soft)(void *data);	   /* the hosts' reports have changed; at most once in NODE_TICK_MS */
 	/* Gossip of another kind than SOFT_KIND_HOST, including this member's own. */
 	void (*on_gossip)(void *data, uint32_t node_id, uint32_t kind, const uint8_t *bytes, size_t len);
 	void (*on_goals)(void *data, const Gantry__AgentGoals *goals); /* for this host's agent */
@@ -71,6 +71,9 @@ void cluster_node_propose(struct cluster_node *node, Gantry__Command *command, p
 void cluster_node_recover(struct cluster_node *node, char *const *hosts, size_t n, proposal_cb cb, void *data);
 /* Sends gossip to all members. */
 void cluster_node_gossip(struct cluster_node *node, uint32_t kind, const uint8_t *data, size_t len);
+/* Makes a worker follow the reports of all hosts for NODE_LISTEN_MS. Returns false if cluster_node_soft() does not have
+ * them yet; then on_soft follows within SOFT_STATE_TABLE_MS. */
+bool cluster_node_want_soft(struct cluster_node *node);
 /* Call these when this host's agent has connected or disconnected, and with each of its reports. Takes ownership of
  * report. */
 void cluster_node_agent(struct cluster_node *node, bool connected);

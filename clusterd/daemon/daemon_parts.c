@@ -64,6 +64,19 @@ static const struct soft_state *ops_soft(void *data)
 	return cluster_node_soft(((struct daemon_parts *)data)->node);
 }
 
+static bool ops_want_soft(void *data)
+{
+	return cluster_node_want_soft(((struct daemon_parts *)data)->node);
+}
+
+static bool ops_member(void *data, uint32_t *ret)
+{
+	const struct node *core = cluster_node_core(((struct daemon_parts *)data)->node);
+
+	*ret = node_member(core);
+	return node_is_worker(core);
+}
+
 static bool ops_is_current(void *data)
 {
 	return node_is_current(cluster_node_core(((struct daemon_parts *)data)->node));
@@ -227,7 +240,7 @@ static void on_model(void *data)
 	api_model_changed(parts->api);
 }
 
-static void on_soft(void *data, uint32_t node_id)
+static void on_soft(void *data)
 {
 	api_soft_changed(((struct daemon_parts *)data)->api);
 }
@@ -257,6 +270,8 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 {
 	static const struct api_ops ops = {.model = ops_model,
 					   .soft = ops_soft,
+					   .want_soft = ops_want_soft,
+					   .member = ops_member,
 					   .is_current = ops_is_current,
 					   .status = ops_status,
 					   .propose = ops_propose,

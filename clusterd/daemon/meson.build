@@ -10,6 +10,7 @@ clusterd_daemon_sources = ['agent_link.c', 'goals_sender.c', 'api.c', 'api_acces
   'api_question.c', 'api_guest_command.c', 'api_pool.c', 'api_network.c', 'api_repository.c',
   'api_tpm_keys.c', 'backup_keeper.c',
   'copy_keeper.c', 'keeper.c',
+  'api_forward.c', 'api_held.c', 'soft_pace.c',
   'api_notify.c', 'notify_keeper.c',
   'api_firewall.c',
   'api_peers.c', 'peer_call.c', 'peer_keeper.c',

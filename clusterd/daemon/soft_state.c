@@ -1,54 +1,119 @@
 #include "clusterd/daemon/soft_state.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/buf.h"
 #include "lib/limits.h"
+#include "proto/pb.h"
+
+/* Returns where the host's report is, or belongs. */
+static size_t position(const struct soft_state *s, uint32_t node_id)
+{
+	size_t low = 0, high = s->n;
+
+	while (low < high) {
+		size_t mid = low + (high - low) / 2;
+
+		if (s->hosts[mid].soft->node_id < node_id)
+			low = mid + 1;
+		else
+			high = mid;
+	}
+	return low;
+}
 
 static struct soft_host *find(const struct soft_state *s, uint32_t node_id)
 {
-	for (size_t i = 0; i < s->n; i++)
-		if (s->hosts[i].soft->node_id == node_id)
-			return &s->hosts[i];
-	return NULL;
+	size_t i = position(s, node_id);
+
+	return i < s->n && s->hosts[i].soft->node_id == node_id ? &s->hosts[i] : NULL;
+}
+
+static struct soft_host *insert(struct soft_state *s, uint32_t node_id)
+{
+	size_t i = position(s, node_id);
+
+	s->hosts = mem_realloc(s->hosts, (s->n + 1) * sizeof(*s->hosts));
+	memmove(s->hosts + i + 1, s->hosts + i, (s->n++ - i) * sizeof(*s->hosts));
+	s->hosts[i] = (struct soft_host){0};
+	return &s->hosts[i];
 }
 
 bool soft_state_put(struct soft_state *s, uint32_t sender, const uint8_t *data, size_t len, uint64_t now_ms,
 		    uint64_t wall_ms)
 {
-	Gantry__HostSoft *soft = gantry__host_soft__unpack(NULL, len, data);
-	struct soft_host *h;
+	Gantry__HostSoft *soft = gantry__host_soft__unpack(NULL, len, data), *old;
+	struct soft_host *h = find(s, sender);
 
-	if (!soft || soft->node_id != sender) {
-		if (soft)
-			gantry__host_soft__free_unpacked(soft, NULL);
-		return false;
-	}
-	h = find(s, sender);
-	if (h) {
-		gantry__host_soft__free_unpacked(h->soft, NULL);
-	} else if (s->n < LIMIT_HOSTS) {
-		s->hosts = mem_realloc(s->hosts, (s->n + 1) * sizeof(*s->hosts));
-		h = &s->hosts[s->n++];
-	} else {
+	if (!soft || soft->node_id != sender || (!h && (soft->progress_only || s->n == LIMIT_HOSTS))) {
 		gantry__host_soft__free_unpacked(soft, NULL);
 		return false;
 	}
-	soft->heard_ms = wall_ms;
-	*h = (struct soft_host){.soft = soft, .received_ms = now_ms};
+	if (soft->progress_only) {
+		pb_field_swap(h->soft, soft,
+			      protobuf_c_message_descriptor_get_field_by_name(soft->base.descriptor, "progress"));
+		old = soft;
+	} else {
+		h = h ?: insert(s, sender);
+		old = h->soft;
+		soft->heard_ms = wall_ms;
+		*h = (struct soft_host){.soft = soft, .received_ms = now_ms};
+	}
+	gantry__host_soft__free_unpacked(old, NULL);
+	s->changed = true;
 	return true;
 }
 
-void soft_state_age(struct soft_state *s, uint64_t now_ms)
+/* One lost report of a worker is no reason to drop the one before. */
+static bool is_outdated(const struct soft_host *h, uint64_t now_ms)
 {
-	for (size_t i = 0; i < s->n;) {
-		if (now_ms - s->hosts[i].received_ms < SOFT_STATE_KEPT_MS) {
-			i++;
-			continue;
-		}
-		gantry__host_soft__free_unpacked(s->hosts[i].soft, NULL);
-		s->hosts[i] = s->hosts[--s->n];
+	uint64_t every_ms = h->soft->every_ms < SOFT_STATE_EVERY_MAX_MS ? h->soft->every_ms : SOFT_STATE_EVERY_MAX_MS;
+
+	return now_ms - h->received_ms >= 2 * every_ms + SOFT_STATE_KEPT_MS;
+}
+
+bool soft_state_age(struct soft_state *s, uint64_t now_ms)
+{
+	size_t kept = 0;
+	bool changed;
+
+	if (s->table_due_ms && now_ms >= s->table_due_ms)
+		soft_state_table_ended(s);
+	for (size_t i = 0; i < s->n; i++) {
+		if (is_outdated(&s->hosts[i], now_ms))
+			gantry__host_soft__free_unpacked(s->hosts[i].soft, NULL);
+		else
+			s->hosts[kept++] = s->hosts[i];
 	}
+	changed = s->changed || kept < s->n;
+	s->n = kept;
+	s->changed = false;
+	return changed;
+}
+
+void soft_state_repeat(const struct soft_state *s, size_t i, uint64_t now_ms, struct buf *out)
+{
+	Gantry__HostSoft soft = *s->hosts[i].soft;
+
+	/* The receiver compares this clock with its own. */
+	if (soft.clock_ms)
+		soft.clock_ms += now_ms - s->hosts[i].received_ms;
+	pb_pack(&soft, out);
+}
+
+bool soft_state_listen(struct soft_state *s, uint64_t now_ms, uint64_t for_ms)
+{
+	if (now_ms >= s->listens_until_ms)
+		s->table_due_ms = now_ms + SOFT_STATE_TABLE_MS;
+	s->listens_until_ms = now_ms + for_ms;
+	return !s->table_due_ms;
+}
+
+void soft_state_table_ended(struct soft_state *s)
+{
+	s->table_due_ms = 0;
+	s->changed = true;
 }
 
 const Gantry__HostSoft *soft_state_host(const struct soft_state *s, uint32_t node_id)

@@ -1,6 +1,7 @@
 #include "clusterd/daemon/usage_sync.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/cleanup.h"
 #include "lib/limits.h"
@@ -18,6 +19,7 @@
 #define RETRY_MS 10000
 #define SECOND_MS 15000 /* until the second pull, for samples that were on their way during the first */
 #define REGULAR_MS 600000
+#define WORKERS_PER_TICK 125 /* all agents measure at the same time, so workers take turns in sending */
 
 struct peer {
 	uint32_t node_id;
@@ -47,6 +49,9 @@ struct usage_sync {
 	struct peer peers[LIMIT_MEMBERS];
 	size_t n_peers;
 	uint64_t losses;
+	Gantry__UsageSamples *gathered; /* samples of workers, until the next tick */
+	Gantry__UsageSamples *unsent;	/* a worker's own */
+	size_t ticks;
 	struct pull pull;
 	uv_timer_t timer;
 	void (*on_closed)(void *data);
@@ -54,6 +59,26 @@ struct usage_sync {
 };
 
 /* ---- new samples */
+
+static bool is_worker(const struct usage_sync *sync)
+{
+	return node_is_worker(cluster_node_core(sync->node));
+}
+
+static Gantry__UsageSamples *batch_new(void)
+{
+	return PB_NEW(Gantry__UsageSamples, gantry__usage_samples__init);
+}
+
+/* Appends the samples to *to, which may be NULL. Takes ownership of batch. */
+static void gather(Gantry__UsageSamples **to, Gantry__UsageSamples *batch)
+{
+	*to = *to ?: batch_new();
+	for (size_t i = 0; i < batch->n_samples; i++)
+		PB_APPEND(*to, samples, batch->samples[i]);
+	batch->n_samples = 0;
+	gantry__usage_samples__free_unpacked(batch, NULL);
+}
 
 static int add(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
 {
@@ -67,19 +92,54 @@ static void on_added(void *data, int rc, const struct err *err)
 	gantry__usage_samples__free_unpacked(data, NULL);
 }
 
-/* Takes ownership of batch. */
+/* Takes ownership of batch, which may be NULL. */
 static void store_batch(struct usage_sync *sync, Gantry__UsageSamples *batch)
 {
-	if (!usage_store_run(sync->store, &(struct usage_job){USAGE_JOB_ADD, add, on_added, batch}))
+	if (batch && !usage_store_run(sync->store, &(struct usage_job){USAGE_JOB_ADD, add, on_added, batch}))
 		gantry__usage_samples__free_unpacked(batch, NULL);
+}
+
+static void gossip(struct usage_sync *sync, const Gantry__UsageSamples *batch)
+{
+	struct buf packed = {0};
+
+	pb_pack(batch, &packed);
+	cluster_node_gossip(sync->node, SOFT_KIND_USAGE, packed.data, packed.len);
+	buf_free(&packed);
+}
+
+static void drop_oldest(Gantry__UsageSamples *batch, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		gantry__usage_sample__free_unpacked(batch->samples[i], NULL);
+	batch->n_samples -= n;
+	memmove(batch->samples, batch->samples + n, batch->n_samples * sizeof(*batch->samples));
+}
+
+/* No host can pull what a worker has measured, so the worker keeps it until it has a member. */
+static void send_unsent(struct usage_sync *sync)
+{
+	size_t turns = 1 + cluster_node_model(sync->node)->state->n_hosts / WORKERS_PER_TICK;
+	Gantry__UsageSamples part;
+
+	sync->ticks++;
+	if (!sync->unsent || !sync->unsent->n_samples)
+		return;
+	if (sync->unsent->n_samples > LIMIT_USAGE_HELD)
+		drop_oldest(sync->unsent, sync->unsent->n_samples - LIMIT_USAGE_HELD);
+	if (!node_is_current(cluster_node_core(sync->node)) || (sync->ticks + cluster_node_id(sync->node)) % turns)
+		return;
+	part = *sync->unsent;
+	part.n_samples = part.n_samples < LIMIT_USAGE_MESSAGE ? part.n_samples : LIMIT_USAGE_MESSAGE;
+	gossip(sync, &part);
+	drop_oldest(sync->unsent, part.n_samples);
 }
 
 static void spread(struct usage_sync *sync, Gantry__UsageSample *const *samples, size_t n)
 {
 	const struct model *model = cluster_node_model(sync->node);
-	Gantry__UsageSamples *batch = PB_NEW(Gantry__UsageSamples, gantry__usage_samples__init);
+	Gantry__UsageSamples *batch = batch_new();
 	uint64_t host = usage_object_of_host(model->state->cluster_uuid, cluster_node_host(sync->node));
-	struct buf packed = {0};
 
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__Domain *d = model_domain(model, samples[i]->domain);
@@ -90,9 +150,11 @@ static void spread(struct usage_sync *sync, Gantry__UsageSample *const *samples,
 				  usage_sample_new(d ? usage_object_of_domain(d->spec->uuid, d->created_ms) : host,
 						   samples[i]->time_s, &used));
 	}
-	pb_pack(batch, &packed);
-	cluster_node_gossip(sync->node, SOFT_KIND_USAGE, packed.data, packed.len);
-	buf_free(&packed);
+	if (is_worker(sync)) {
+		gather(&sync->unsent, batch);
+		return;
+	}
+	gossip(sync, batch);
 	store_batch(sync, batch);
 }
 
@@ -109,11 +171,19 @@ void usage_sync_measured(struct usage_sync *sync, const Gantry__UsageSamples *sa
 
 void usage_sync_heard(struct usage_sync *sync, uint32_t sender, const uint8_t *data, size_t len)
 {
-	Gantry__UsageSamples *batch =
-		sender == cluster_node_id(sync->node) ? NULL : gantry__usage_samples__unpack(NULL, len, data);
+	const Gantry__Host *host = model_host_by_node(cluster_node_model(sync->node), sender);
+	Gantry__UsageSamples *batch = sender == cluster_node_id(sync->node) || is_worker(sync)
+					      ? NULL
+					      : gantry__usage_samples__unpack(NULL, len, data);
 
-	if (batch)
+	if (!batch || !host || !host->worker) {
 		store_batch(sync, batch);
+		return;
+	}
+	/* The store's queue has no room for a job from each worker. */
+	gather(&sync->gathered, batch);
+	if (sync->gathered->n_samples >= LIMIT_USAGE_MESSAGE)
+		store_batch(sync, TAKE_PTR(sync->gathered));
 }
 
 /* ---- the end of a pull */
@@ -306,6 +376,9 @@ static struct clog_status members_of(const struct usage_sync *sync)
 	struct clog_status st;
 
 	node_log_status(cluster_node_core(sync->node), &st);
+	/* A worker has no history, and pulls nothing. */
+	if (is_worker(sync))
+		st.n_members = 0;
 	return st;
 }
 
@@ -340,6 +413,8 @@ static void on_tick(uv_timer_t *timer)
 	struct pull *p = &sync->pull;
 	uint64_t now = uv_now(sync->loop);
 
+	send_unsent(sync);
+	store_batch(sync, TAKE_PTR(sync->gathered));
 	usage_sync_follow_members(sync);
 	if (p->node_id && (!find_peer(sync, p->node_id) || (p->state == PULL_ASKED && now - p->asked_ms > ANSWER_MS)))
 		end_pull(sync);
@@ -392,10 +467,12 @@ void usage_sync_close(struct usage_sync *sync, void (*on_closed)(void *data), vo
 	sync->on_closed = on_closed;
 	sync->closed_data = data;
 	uv_timer_stop(&sync->timer);
+	store_batch(sync, TAKE_PTR(sync->gathered));
 	end_pull(sync);
 }
 
 void usage_sync_free(struct usage_sync *sync)
 {
+	gantry__usage_samples__free_unpacked(sync->unsent, NULL);
 	free(sync);
 }

@@ -1,6 +1,6 @@
 /* Gives each member the whole usage history, outside the log. New samples of this host's agent go to all members as
  * gossip. What a member has missed it pulls from the others: from each one that appears, after a loss in its own file,
- * and regularly. See docs/internals/usage.md. */
+ * and regularly. A worker only sends its samples. See docs/internals/usage.md. */
 #pragma once
 
 #include "clusterd/daemon/cluster_node.h"
@@ -14,7 +14,7 @@ struct usage_sync;
 struct usage_sync *usage_sync_new(uv_loop_t *loop, struct cluster_node *node, struct usage_store *store);
 /* Stores and sends samples of this host's agent. */
 void usage_sync_measured(struct usage_sync *sync, const Gantry__UsageSamples *samples);
-/* Stores another member's gossip of SOFT_KIND_USAGE. */
+/* Stores another host's gossip of SOFT_KIND_USAGE. */
 void usage_sync_heard(struct usage_sync *sync, uint32_t sender, const uint8_t *data, size_t len);
 /* Call this when the membership has changed. */
 void usage_sync_follow_members(struct usage_sync *sync);

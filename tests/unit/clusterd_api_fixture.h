@@ -41,7 +41,7 @@ static struct world {
 	struct model model;
 	struct soft_state soft;
 	struct api *api;
-	bool hold, api_closed, no_quorum;
+	bool hold, api_closed, no_quorum, awaits_table;
 	struct held held[LIMIT_API_REQUESTS + 8];
 	size_t n_held;
 	int n_proposed;
@@ -59,6 +59,10 @@ static const struct model *op_model(void *data)
 static const struct soft_state *op_soft(void *data)
 {
 	return &w.soft;
+}
+static bool op_want_soft(void *data)
+{
+	return !w.awaits_table;
 }
 static bool op_current(void *data)
 {
@@ -119,6 +123,7 @@ static int op_what_if(void *data, char *const *failed, size_t n, Gantry__CtlPlan
 
 static const struct api_ops ops = {.model = op_model,
 				   .soft = op_soft,
+				   .want_soft = op_want_soft,
 				   .is_current = op_current,
 				   .status = op_status,
 				   .propose = op_propose,

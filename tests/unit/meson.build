@@ -150,6 +150,7 @@ unit_tests = {
   'clusterd/daemon/test_cpg_view': [dep_clusterd_daemon],
   'clusterd/daemon/test_goals_sender': [dep_clusterd_daemon],
   'clusterd/daemon/test_metrics_only': [dep_clusterctl, dep_clusterd_daemon],
+  'clusterd/daemon/test_soft_state': [dep_clusterd_daemon],
   'clusterd/daemon/test_store': [dep_clusterd_daemon],
   'clusterd/daemon/test_usage': [dep_clusterd_daemon, dep_cluster_view],
   'clusterd/model/test_access': [dep_scenarios],

@@ -233,6 +233,25 @@ static void test_a_file_that_was_cut_off_is_found_and_completed(void **state)
 	assert_string_equal(ALL(A), "abcdaudit_damagee");
 }
 
+static void test_a_worker_gives_only_its_own_chains_and_finds_its_damage(void **state)
+{
+	Gantry__AuditFetch *asked = PB_NEW(Gantry__AuditFetch, gantry__audit_fetch__init);
+	Gantry__AuditFetched *given = PB_NEW(Gantry__AuditFetched, gantry__audit_fetched__init);
+	uint64_t waiting;
+
+	cut_off_after_two();
+	add(C, "x", NOW - 1);
+	fetch(A, C); /* while it was a member */
+	assert_int_equal(audit_db_heads(dbs[B], asked, &waiting, NULL), 0);
+	asked->own_only = true;
+	assert_int_equal(audit_db_check_own(dbs[A], names[B], asked, NOW, NULL), 0);
+	assert_int_equal(audit_db_give(dbs[A], asked, given, NULL), 0);
+	assert_int_equal(audit_db_take(dbs[B], names[A], given, NOW, NULL), 0);
+	assert_string_equal(ALL(B), "abcdaudit_damage");
+	gantry__audit_fetch__free_unpacked(asked, NULL);
+	gantry__audit_fetched__free_unpacked(given, NULL);
+}
+
 static void test_a_chain_that_was_written_anew_is_found(void **state)
 {
 	cut_off_after_two();
@@ -332,6 +351,7 @@ int main(void)
 		TEST(test_each_change_of_the_file_is_found),
 		TEST(test_a_changed_entry_is_not_passed_on),
 		TEST(test_a_file_that_was_cut_off_is_found_and_completed),
+		TEST(test_a_worker_gives_only_its_own_chains_and_finds_its_damage),
 		TEST(test_a_chain_that_was_written_anew_is_found),
 		TEST(test_a_hash_from_elsewhere_proves_an_entry),
 		TEST(test_entries_expire_after_a_year),

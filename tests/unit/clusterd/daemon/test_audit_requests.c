@@ -51,7 +51,7 @@ static void commit(void)
 	command->time_ms = audit_log_now();
 	pb_pack(command, &packed);
 	assert_int_equal(model_apply(&w.model, index, 1, packed.data, packed.len, &result, NULL), 0);
-	audit_log_applied(audit, index, packed.data, packed.len, result);
+	audit_log_applied(audit, index, packed.data, packed.len, result, false);
 	held.cb(held.data, result);
 	gantry__command_result__free_unpacked(result, NULL);
 	gantry__command__free_unpacked(command, NULL);

@@ -250,6 +250,33 @@ static void test_too_many_requests(void **state)
 
 /* ---- reading */
 
+static void test_a_worker_answers_when_it_has_the_reports_of_all_hosts(void **state)
+{
+	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
+	Gantry__CtlStatusRequest status = GANTRY__CTL_STATUS_REQUEST__INIT;
+	Gantry__HostSoft soft = GANTRY__HOST_SOFT__INIT;
+	struct buf packed = {0};
+	struct client c[2];
+
+	w.awaits_table = true;
+	for (size_t i = 0; i < ARRAY_SIZE(c); i++) {
+		open_unix(&c[i]);
+		ASK(&c[i], 1, MODEL_REQUEST, model_request, &request);
+		ASK(&c[i], 2, STATUS_REQUEST, status_request, &status);
+		assert_int_equal(answer(&c[i])->id, 2);
+	}
+	drop_client(&c[1]);
+	api_soft_changed(w.api);
+	soft.node_id = 2;
+	pb_pack(&soft, &packed);
+	assert_true(soft_state_put(&w.soft, 2, packed.data, packed.len, 0, 0));
+	buf_free(&packed);
+	w.awaits_table = false;
+	api_soft_changed(w.api);
+	assert_int_equal(answer(&c[0])->model->n_soft, 1);
+	drop_client(&c[0]);
+}
+
 static void test_model_without_secrets(void **state)
 {
 	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
@@ -665,6 +692,7 @@ int main(int argc, char **argv)
 		T(test_migration_token_and_volume_host),
 		T(test_client_that_leaves_before_the_answer),
 		T(test_too_many_requests),
+		T(test_a_worker_answers_when_it_has_the_reports_of_all_hosts),
 		T(test_model_without_secrets),
 		T(test_passwords_leave_only_for_the_domain_that_is_named),
 		T(test_old_clusterctl_is_told_that_the_cluster_is_too_large),

@@ -1,0 +1,60 @@
+#include "clusterd/daemon/soft_pace.h"
+
+#include "clusterd/daemon/soft_state.h"
+#include "proto/pb.h"
+
+#define TURNS 16
+
+static uint64_t mix(uint64_t hash, uint64_t value)
+{
+	return (hash ^ value) * 0x100000001b3u;
+}
+
+static uint64_t shape_of_domain(uint64_t hash, const Gantry__DomainReport *d)
+{
+	hash = mix(mix(hash, str_hash(d->uuid)), d->generation);
+	hash = mix(mix(mix(hash, d->state), (uint32_t)d->pid), str_hash(d->vnc));
+	hash = mix(mix(hash, d->ready), d->still);
+	for (size_t i = 0; i < d->n_guest_addresses; i++)
+		hash = mix(hash, str_hash(d->guest_addresses[i]));
+	return hash;
+}
+
+static uint64_t shape_of(const Gantry__HostSoft *soft)
+{
+	uint64_t hash = mix(1, soft->load != NULL);
+
+	for (size_t i = 0; i < soft->n_domains; i++)
+		hash = shape_of_domain(hash, soft->domains[i]);
+	for (size_t i = 0; i < soft->n_pools; i++)
+		hash = mix(mix(mix(hash, str_hash(soft->pools[i]->name)), soft->pools[i]->checked), soft->pools[i]->ok);
+	for (size_t i = 0; i < soft->n_networks; i++)
+		hash = mix(mix(hash, soft->networks[i]->number), soft->networks[i]->ok);
+	for (size_t i = 0; i < soft->n_troubles; i++)
+		hash = mix(hash, str_hash(soft->troubles[i]->kind));
+	return hash;
+}
+
+void soft_pace_pack(struct soft_pace *p, const Gantry__HostSoft *soft, size_t n_hosts, uint64_t now_ms, struct buf *out)
+{
+	Gantry__HostSoft sent = GANTRY__HOST_SOFT__INIT;
+	uint64_t shape = shape_of(soft);
+
+	if (now_ms >= p->due_ms || shape != p->shape) {
+		uint64_t every_ms = gantry__host_soft__get_packed_size(soft) * n_hosts * 1000 / SOFT_PACE_BYTES_PER_S;
+
+		sent = *soft;
+		sent.every_ms = (uint32_t)(every_ms < SOFT_STATE_EVERY_MAX_MS ? every_ms : SOFT_STATE_EVERY_MAX_MS);
+		/* After a change that all hosts have reported at once, they take turns again. */
+		p->due_ms = now_ms + sent.every_ms * (shape == p->shape ? TURNS : 1 + soft->node_id % TURNS) / TURNS;
+		p->shape = shape;
+		pb_pack(&sent, out);
+	} else if (soft->n_progress || p->had_progress) {
+		sent.node_id = soft->node_id;
+		sent.progress_only = true;
+		sent.progress = soft->progress;
+		sent.n_progress = soft->n_progress;
+		pb_pack(&sent, out);
+	}
+	p->had_progress = soft->n_progress > 0;
+}
