@@ -11,6 +11,7 @@ executable('usage_load', 'usage_load.c', include_directories : root_inc, depende
 executable('repo_load', 'repo_load.c', include_directories : root_inc, dependencies : dep_backup)
 executable('replica_load', 'replica_load.c', include_directories : root_inc,
   dependencies : [dep_replica_pair, dep_cmocka])
+executable('fake_qemu', 'fake_qemu.c', include_directories : root_inc, dependencies : [dep_base, dep_jansson])
 executable('xenstore_load', 'xenstore_load.c', dependencies : dep_xenstore_wire)
 shared_module('no_hypervisor', 'no_hypervisor.c', name_prefix : '', c_args : '-U_FILE_OFFSET_BITS',
   override_options : ['b_sanitize=none'])

@@ -1,7 +1,7 @@
 """Runs in a host for tools/bench api: creates domains, and prints the time of each kind of query in ms, the CPU usage
 of a scrape of /metrics, and the memory of gantry-httpd and clusterd for STREAMS idle event streams.
 
-api_load.py create TOKEN FIRST END | rate TOKEN | measure TOKEN RUNS
+api_load.py create TOKEN FIRST END | rate TOKEN | measure TOKEN RUNS | lists TOKEN RUNS
 """
 
 import http.client
@@ -136,5 +136,11 @@ def measure(token, runs):
     return times | streams(token)
 
 
-job = {"create": create, "rate": rate, "measure": measure}[sys.argv[1]]
+def lists(token, runs):
+    server = Server(token)
+    paths = {"hosts_ms": "/api/v1/hosts", "domains_ms": "/api/v1/domains", "metrics_ms": "/metrics"}
+    return {name: [ms(lambda: server.send("GET", path)) for _ in range(runs)] for name, path in paths.items()}
+
+
+job = {"create": create, "rate": rate, "measure": measure, "lists": lists}[sys.argv[1]]
 print(json.dumps(job(sys.argv[2], *map(int, sys.argv[3:]))))

@@ -15,6 +15,7 @@
     beside an older commit (bench_sim.py)
     tools/bench scale     [--json FILE] [--runs N] [--old REV]   a leader with 1,000 hosts beside one with 32, and the
     simulator beside an older commit (bench_scale.py)
+                          [--hosts N] [--lab-only]   and a lab with a hundred workers (bench_crowd.py)
     tools/bench balance   [--json FILE] [--runs N]   the planner beside Ganeti's hbal, which scores both
     (bench_balance.py)
     tools/bench drain     [--json FILE] [--runs N]   `host drain` beside the same migrations by hand (bench_drain.py)
@@ -56,6 +57,7 @@ from .bench_clone import bench_clone
 from .bench_ceph import bench_ceph
 from .bench_channel import bench_channel
 from .bench_copies import bench_copies
+from .bench_crowd import HOSTS, bench_crowd
 from .bench_drain import bench_drain
 from .bench_firewall import bench_firewall
 from .bench_io import bench_io
@@ -176,7 +178,10 @@ def sims(options):
 
 
 def scales(options):
-    return bench_scale(options.build, options.runs, options.old or SCALE_OLD)
+    result = {"figures": {}} if options.lab_only else bench_scale(options.build, options.runs, options.old or SCALE_OLD)
+    result["lab"] = bench_crowd(options.build, options.hosts)
+    result["figures"]["scale.lab_hosts"] = result["lab"]["hosts"]
+    return result
 
 
 def balances(options):
@@ -293,6 +298,8 @@ def main():
     parser.add_argument(
         "--size", type=int, metavar="GIB", default=DISK_GIB, help="backup: GiB of the disk that are used; default: all"
     )
+    parser.add_argument("--hosts", type=int, default=HOSTS, help="scale: in the lab; default: %(default)s")
+    parser.add_argument("--lab-only", action="store_true", help="scale: without the simulator's part")
     parser.add_argument("--seconds", type=float, default=5, help="log, io: of each measurement")
     parser.add_argument("--folder", metavar="DIR", default="/var/tmp", help="io: for the disks; default: %(default)s")
     options = parser.parse_args()

@@ -10,7 +10,7 @@ import shutil
 import time
 from pathlib import Path
 
-HOSTS_MAX = 16
+HOSTS_MAX = 200
 NAME_PATTERN = re.compile(r"[a-z0-9][a-z0-9_.-]{0,31}\Z")
 
 PYTHON = "/usr/bin/python3"
@@ -68,11 +68,13 @@ def build_folder(chosen=None):
 
 
 def host_names(count):
-    return [f"host{chr(ord('A') + i)}" for i in range(count)]
+    """hostA to hostZ, then host27 and so on."""
+    return [f"host{chr(ord('A') + i) if i < 26 else i + 1}" for i in range(count)]
 
 
 def host_number(name):
-    return ord(name[-1]) - ord("A") + 1
+    suffix = name.removeprefix("host")
+    return int(suffix) if suffix.isdigit() else ord(name[-1]) - ord("A") + 1
 
 
 def host_address(name):
@@ -85,7 +87,8 @@ def control_address(name):
 
 def link_names(name):
     """The hub's ends of a host's two cables: cluster network, guests' network."""
-    return f"lab{name[-1]}", f"guest{name[-1]}"
+    suffix = name.removeprefix("host")
+    return f"lab{suffix}", f"guest{suffix}"
 
 
 def check_name(name):

@@ -23,6 +23,7 @@ from .san import San
 from .vm_host import VmHost, VmNetwork, make_boot_files
 
 REQUEST_MAX = 4096
+BOOTS_AT_ONCE = 16
 
 
 class Supervisor:
@@ -62,7 +63,9 @@ class Supervisor:
             await self.san.start()
             make_boot_files(self.state)  # whoever made the lab switches them on, one after the other
         else:
-            await asyncio.gather(*(self.power_on(host) for host in self.hosts.values()))
+            hosts = list(self.hosts.values())
+            for first in range(0, len(hosts), BOOTS_AT_ONCE):
+                await asyncio.gather(*(self.power_on(host) for host in hosts[first : first + BOOTS_AT_ONCE]))
         await asyncio.start_unix_server(self.serve, str(self.state / "control.sock"), limit=REQUEST_MAX)
         self.log("up", hosts=list(self.hosts))
 
