@@ -79,6 +79,19 @@ int atomic_file_write(const char *path, const void *data, size_t len, mode_t mod
 	return 0;
 }
 
+int atomic_file_delete(const char *path, struct err *err)
+{
+	_cleanup_free_ char *folder = atomic_folder(path);
+	_cleanup_close_ int folder_fd = -1;
+
+	if (unlink(path) < 0)
+		return errno == ENOENT ? 0 : err_set(err, errno, "cannot delete %s: %s", path, strerror(errno));
+	folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (folder_fd < 0 || fsync(folder_fd) < 0)
+		return err_set(err, errno, "cannot sync %s: %s", folder, strerror(errno));
+	return 0;
+}
+
 int atomic_file_read(const char *path, size_t max, struct buf *ret, struct err *err)
 {
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);

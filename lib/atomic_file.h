@@ -9,6 +9,8 @@
 #include "lib/err.h"
 
 int atomic_file_write(const char *path, const void *data, size_t len, mode_t mode, struct err *err);
+/* Deletes a file, if it exists, and syncs its directory. */
+int atomic_file_delete(const char *path, struct err *err);
 /* Reads a whole file of at most max bytes and appends it to ret (freed by the caller). -ENOENT, -EFBIG. */
 int atomic_file_read(const char *path, size_t max, struct buf *ret, struct err *err);
 /* Returns whether the file has exactly this text. */

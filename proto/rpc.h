@@ -80,6 +80,8 @@ void rpc_conn_pause_reading(struct rpc_conn *conn, bool paused);
 void rpc_conn_set_limits(struct rpc_conn *conn, size_t frame_bytes, size_t queue_bytes);
 /* Ends the limits of a peer without a certificate, after it has authenticated itself in another way. */
 void rpc_conn_trust(struct rpc_conn *conn);
+/* The connection no longer counts against LIMIT_RPC_CLIENTS of its listener. The caller has a limit of its own. */
+void rpc_conn_leave_listener(struct rpc_conn *conn);
 /* Returns the host name in the certificate of a TLS peer; NULL for unix sockets and peers without a certificate. */
 const char *rpc_conn_peer(const struct rpc_conn *conn);
 /* Returns the user at the other end of a unix socket; (uid_t)-1: not known. */

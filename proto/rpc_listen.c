@@ -166,6 +166,12 @@ void rpc__listener_conn_gone(struct rpc_conn *c)
 		rpc_listener_maybe_free(l);
 }
 
+void rpc_conn_leave_listener(struct rpc_conn *conn)
+{
+	if (conn->listener && !conn->in_handshakes)
+		rpc__listener_conn_gone(conn);
+}
+
 /* Returns the port of an accepted TCP peer, or a negative value if it has disconnected. */
 static int rpc_peer_ip(const uv_tcp_t *tcp, char ip[INET6_ADDRSTRLEN])
 {

@@ -6,6 +6,7 @@
 
 #include "clusterd/daemon/copy_keeper.h"
 #include "clusterd/daemon/goals_sender.h"
+#include "clusterd/daemon/role_keeper.h"
 #include "clusterd/daemon/usage_sync.h"
 #include "lib/deadlines.h"
 #include "lib/limits.h"
@@ -26,6 +27,7 @@ struct agent_link {
 	struct goals_sender goals;
 	const struct copy_keeper *copies;
 	struct usage_sync *usage;
+	struct role_keeper *role;
 };
 
 bool agent_link_is_connected(const struct agent_link *al)
@@ -106,7 +108,7 @@ static void gossip(struct agent_link *al)
 		return;
 	soft.version = (char *)GANTRY_VERSION;
 	soft.clock_ms = cluster_node_wall_ms();
-	troubles = mem_alloc(((report ? report->n_troubles : 0) + 2) * sizeof(*troubles));
+	troubles = mem_alloc(((report ? report->n_troubles : 0) + 3) * sizeof(*troubles));
 	soft.troubles = troubles;
 	for (size_t i = 0; report && i < report->n_troubles; i++)
 		troubles[soft.n_troubles++] = report->troubles[i];
@@ -114,6 +116,9 @@ static void gossip(struct agent_link *al)
 		troubles[soft.n_troubles++] = &device;
 	if (goals_sender_trouble(&al->goals, uv_now(al->loop), &goals, goals_text))
 		troubles[soft.n_troubles++] = &goals;
+	if (role_keeper_trouble(al->role))
+		troubles[soft.n_troubles++] = role_keeper_trouble(al->role);
+	soft.follows = node_member(cluster_node_core(al->node));
 	if (report) {
 		soft.memory_free_bytes = report->memory_free_bytes;
 		soft.load = report->load;
@@ -311,7 +316,7 @@ static void on_stopped(void *data)
 }
 
 struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, struct cluster_node *node,
-				  const struct copy_keeper *copies, struct usage_sync *usage)
+				  const struct copy_keeper *copies, struct usage_sync *usage, struct role_keeper *role)
 {
 	struct agent_link *al = mem_alloc(sizeof(*al));
 	struct cluster_node_listener listener = {
@@ -321,6 +326,7 @@ struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, stru
 	al->node = node;
 	al->copies = copies;
 	al->usage = usage;
+	al->role = role;
 	al->path = str_dup(socket_path);
 	al->left = node_is_stopped(cluster_node_core(node));
 	uv_timer_init(loop, &al->retry);

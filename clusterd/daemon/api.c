@@ -277,6 +277,8 @@ static void on_other(struct api_client *client, Gantry__CtlMessage *m)
 		api__on_peer_call(client, m->id, m->peer_call);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_OIDC_ASK)
 		api__on_oidc_ask(client, m->id, m->oidc_ask);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES)
+		api__on_member_files(client, m->id);
 	else if (!api__on_firewall(client, m))
 		api__error(client, m->id, STATUS(USAGE),
 			   "clusterd %s does not support this request: clusterctl may be of a newer release",
@@ -386,22 +388,16 @@ static void client_free(struct api_client *client)
 }
 
 /* Hands the connection over to the log, as another host's clusterd has requested. */
-static void on_link(struct api_client *client, uint64_t id)
+static void on_link(struct api_client *client, uint64_t id, const Gantry__CtlLink *link)
 {
 	struct api *api = client->api;
 	struct rpc_conn *conn = client->conn;
-	const char *peer = client->remote ? rpc_conn_peer(client->conn) : NULL;
-	const Gantry__Host *host = peer ? model_host(api->ops.model(api->data), peer) : NULL;
+	const Gantry__Host *host = api__link_host(client, id, link);
 
-	if (!host) {
-		/* This host has just joined and does not have the log yet. */
-		api__error(client, id, STATUS(RETRY),
-			   "this host has not received the cluster's state yet, and does not know the other host: try "
-			   "again");
+	if (!host)
 		return;
-	}
 	client_free(client);
-	api->ops.take_link(api->data, host->node_id, conn);
+	api->ops.take_link(api->data, host->node_id, link->worker != 0, conn);
 }
 
 static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -424,13 +420,13 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	}
 	why = refusal(client, m);
 	if (!why && m->body_case == GANTRY__CTL_MESSAGE__BODY_LINK) {
-		on_link(client, m->id);
+		on_link(client, m->id, m->link);
 	} else {
 		client->message = m;
 		if (why)
 			deny(client, why);
-		else if (api__may(client, m) && !api__on_audit(client, m) && !api__on_users(client, m) &&
-			 !api__on_transfer(client, m))
+		else if (api__may(client, m) && !api__refuse_worker(client, m) && !api__on_audit(client, m) &&
+			 !api__on_users(client, m) && !api__on_transfer(client, m))
 			on_request(client, m);
 		client->message = NULL;
 	}
@@ -530,7 +526,8 @@ int api_listen_tls(struct api *api, const char *address, int port, struct tls_co
 
 	if (rc == 0) {
 		api->tls = tls;
-		api__seek_ca_key(api);
+		if (!api->config.worker)
+			api__seek_ca_key(api);
 	}
 	return rc;
 }

@@ -31,10 +31,12 @@ struct api_ops {
 	void (*propose)(void *data, Gantry__Command *command, proposal_cb cb, void *cb_data);
 	/* node_place_of() */
 	bool (*place_of)(void *data, const Gantry__CtlPlaceAsk *ask, struct buf *why);
+	/* node_demoted() */
+	bool (*demoted)(void *data, const Gantry__CtlPlaceAsk *ask);
 	/* See cluster_node_recover(). */
 	void (*recover)(void *data, char *const *hosts, size_t n, proposal_cb cb, void *cb_data);
 	/* See member_links_take(), which takes ownership of the connection. */
-	void (*take_link)(void *data, uint32_t node_id, struct rpc_conn *conn);
+	void (*take_link)(void *data, uint32_t node_id, bool worker, struct rpc_conn *conn);
 	/* See usage_sync_note(). */
 	char *(*usage_note)(void *data);
 	/* See whatif_fail(). The caller frees *ret. */
@@ -44,6 +46,7 @@ struct api_ops {
 /* The files that joining needs, and the addresses of agents. */
 struct api_config {
 	const char *host; /* name of this host */
+	bool worker;	  /* this host is one */
 	bool no_kvm;	  /* virtual machines on this host do without */
 	struct usage_store *usage;
 	const char *agent_socket;

@@ -97,14 +97,16 @@ static void ask_next(struct api *api)
 {
 	static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
 	const Gantry__ClusterModel *s = api->ops.model(api->data)->state;
-	const Gantry__Host *host;
 
-	if (!s->n_hosts)
-		return;
-	host = s->hosts[api->key_asked++ % s->n_hosts];
-	if (strcmp(host->name, api->config.host) != 0)
+	for (size_t i = 0; i < s->n_hosts; i++) {
+		const Gantry__Host *host = s->hosts[api->key_asked++ % s->n_hosts];
+
+		if (host->worker || strcmp(host->name, api->config.host) == 0)
+			continue;
 		rpc_connect_tls(api->loop, host->address, api->config.port, api->tls, host->name, CONNECT_MS,
 				1u << FRAME_CTL, &callbacks, api, &api->key_conn, NULL);
+		return;
+	}
 }
 
 static void on_seek(uv_timer_t *timer)

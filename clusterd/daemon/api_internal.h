@@ -23,6 +23,7 @@
  *   api_join.c      adds hosts; join_tokens.c stores the tokens
  *   api_host_check.c     whether a host can join
  *   api_ca_key.c    copies the CA's key to every member
+ *   api_workers.c   what workers cannot do or get; connections of other hosts' clusterds
  *   api_recover.c   whether a host still belongs to the cluster; recovery without most hosts
  *   api_backup.c    the cluster's state and keys, for a backup
  *   api_fence.c     tests of fence devices
@@ -57,6 +58,7 @@ struct api_request {
 	Gantry__Actor *by;
 	struct buf command;	       /* what was proposed, packed */
 	Gantry__CtlJoined *joined;     /* join: the answer if the host is accepted */
+	bool worker;		       /* join: as a worker */
 	char *secret, *name, *address; /* join: the token, and the host that uses it; login: the new token */
 };
 
@@ -295,6 +297,11 @@ void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin 
 int api__join_refusal(struct api *api, const Gantry__CtlJoin *join, bool *ret_waited_for, struct err *err);
 void api__on_host_check(struct api_client *client, uint64_t id, const Gantry__CtlHostCheck *asked);
 void api__host_check_client_gone(struct api_client *client);
+void api__on_member_files(struct api_client *client, uint64_t id);
+/* Returns true, after sending an error, if this host or the client is a worker and the request is not for workers. */
+bool api__refuse_worker(struct api_client *client, const Gantry__CtlMessage *m);
+/* Returns the host whose clusterd requests this connection, or NULL after sending an error. */
+const Gantry__Host *api__link_host(struct api_client *client, uint64_t id, const Gantry__CtlLink *link);
 void api__on_ca_key(struct api_client *client, uint64_t id);
 /* Requests the CA's key from other members until this host has it. */
 void api__seek_ca_key(struct api *api);

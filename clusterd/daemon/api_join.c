@@ -5,7 +5,8 @@
  *   3. The host receives certificate, CA, corosync.conf, authkey and node id, and starts corosync and clusterd.
  *   4. The leader sees that the host is a member with a complete log, and proposes HOST_ADD (node_lead.c). Now the
  *      host has a vote.
- * If the host replaces a dead one of the same name (`replace`), that one is removed between steps 1 and 2. */
+ * If the host replaces a dead one of the same name (`replace`), that one is removed between steps 1 and 2.
+ * A worker gets its file (worker_file.h) in place of corosync's, and is online once it follows a member. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +15,7 @@
 #include "clusterd/core/model/level.h"
 #include "clusterd/daemon/api_internal.h"
 #include "clusterd/daemon/corosync_config.h"
+#include "clusterd/daemon/worker_file.h"
 #include "lib/atomic_file.h"
 #include "lib/cleanup.h"
 #include "lib/limits.h"
@@ -84,9 +86,9 @@ static Gantry__Host *waiting_host(const struct model *model, const Gantry__CtlJo
 {
 	Gantry__Host *host = model_host(model, join->name);
 
-	return host && host->state == GANTRY__HOST_STATE__HOST_STATE_JOINING && !strcmp(host->address, join->address)
-		       ? host
-		       : NULL;
+	if (!host || host->state != GANTRY__HOST_STATE__HOST_STATE_JOINING)
+		return NULL;
+	return !strcmp(host->address, join->address) && host->worker == join->worker ? host : NULL;
 }
 
 /* Returns 0 if the new host may replace the host that has its name, otherwise an error with the remedy. */
@@ -132,6 +134,10 @@ static int check_join(struct api *api, const Gantry__CtlJoin *join, struct err *
 	const struct model *model = api->ops.model(api->data);
 	const Gantry__Host *same;
 
+	if (api->config.worker)
+		return err_set_status(err, EPERM, STATUS(CONSTRAINT),
+				      "host %s is a worker: join at the member that has printed the token",
+				      api->config.host);
 	if (!model->state->n_hosts)
 		return err_set_status(err, EAGAIN, STATUS(UNAVAILABLE),
 				      "host %s is in no cluster yet: run 'clusterctl cluster init' there first",
@@ -151,6 +157,10 @@ static int check_join(struct api *api, const Gantry__CtlJoin *join, struct err *
 			err, ENOTSUP, STATUS(CONSTRAINT),
 			"host %s has gantry %s, and this cluster is at %s: install that release there first",
 			join->name, level_release(level_reported(join->level)), level_release(model_level(model)));
+	if (join->worker && model_level(model) < LEVEL_0_2)
+		return err_set_status(err, ENOTSUP, STATUS(CONSTRAINT),
+				      "this cluster is at %s, which has no workers: upgrade all its hosts first",
+				      level_release(model_level(model)));
 	if (waiting_host(model, join))
 		return 0;
 	same = model_host(model, join->name);
@@ -177,7 +187,7 @@ static int prepare_answer(struct api *api, const Gantry__CtlJoin *join, Gantry__
 	struct buf request = {.data = join->certificate_request.data, .len = join->certificate_request.len};
 	int rc = read_ca(api, &ca, &key, err);
 
-	if (rc == 0)
+	if (rc == 0 && !join->worker)
 		rc = read_file(api->config.corosync_authkey, AUTHKEY_MAX, &authkey, err);
 	if (rc == 0)
 		rc = pki_sign(&ca, &key, &request, join->name, s->cluster_uuid, &cert, err);
@@ -197,13 +207,63 @@ static int prepare_answer(struct api *api, const Gantry__CtlJoin *join, Gantry__
 	return rc;
 }
 
+/* Adds the file that tells a host of the model where the members are. */
+static int add_members(struct api *api, const Gantry__Host *host, Gantry__CtlJoined *joined, struct err *err)
+{
+	const struct model *model = api__model(api);
+	struct buf old = {0}, text = {0};
+	int rc = 0;
+
+	for (size_t i = 0; i < model->state->n_hosts; i++)
+		joined->members += host_is_member(model->state->hosts[i]);
+	if (host->worker) {
+		worker_file_render(model->state, host->node_id, &text);
+	} else {
+		/* Based on this host's file: all members need the same settings of the ring and the quorum device. */
+		rc = atomic_file_read(api->config.corosync_conf, COROSYNC_CONF_MAX, &old, err);
+		if (rc == 0 || rc == -ENOENT)
+			rc = corosync_config_render(model, rc == 0 ? buf_str(&old) : NULL, &text, err);
+	}
+	pb_set_string(host->worker ? &joined->worker_file : &joined->corosync_conf, buf_str(&text));
+	buf_free(&old);
+	buf_free(&text);
+	return rc;
+}
+
+/* api__refuse_worker() has checked that the host is no worker any more. */
+void api__on_member_files(struct api_client *client, uint64_t id)
+{
+	struct api *api = client->api;
+	const Gantry__Host *host = client->remote ? model_host(api__model(api), rpc_conn_peer(client->conn)) : NULL;
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	struct buf authkey = {0};
+	struct err err = {0};
+
+	if (!host || !host_is_member(host) || !api->ops.is_current(api->data)) {
+		api__error(client, id, STATUS(UNAVAILABLE), "host %s has no quorum, or the asking host is no member",
+			   api->config.host);
+		return;
+	}
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_JOINED;
+	message.joined = PB_NEW(Gantry__CtlJoined, gantry__ctl_joined__init);
+	if (add_members(api, host, message.joined, &err) < 0 ||
+	    read_file(api->config.corosync_authkey, AUTHKEY_MAX, &authkey, &err) < 0) {
+		api__error(client, id, STATUS(FAILED), "host %s: %s", api->config.host, err.text);
+	} else {
+		log_notice("host %s is promoted, and has received corosync's key", host->name);
+		pb_set_bytes(&message.joined->authkey, authkey.data, authkey.len);
+		api__send_whole(client, id, &message);
+	}
+	buf_free(&authkey);
+	gantry__ctl_joined__free_unpacked(message.joined, NULL);
+}
+
 static void admitted(struct api_request *r, const Gantry__CommandResult *result)
 {
 	struct api *api = r->api;
 	const struct model *model = api->ops.model(api->data);
 	const Gantry__Host *host = model_host(model, r->name);
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
-	struct buf old = {0}, conf = {0};
 	struct err err = {0};
 	int rc;
 
@@ -218,23 +278,16 @@ static void admitted(struct api_request *r, const Gantry__CommandResult *result)
 			api__error(r->client, r->id, STATUS(FAILED), "host %s was removed while it joined", r->name);
 		return;
 	}
-	/* Based on this host's file, because all hosts need the same settings of the ring and the quorum device. */
-	rc = atomic_file_read(api->config.corosync_conf, COROSYNC_CONF_MAX, &old, &err);
-	if (rc == 0 || rc == -ENOENT)
-		rc = corosync_config_render(model, rc == 0 ? buf_str(&old) : NULL, &conf, &err);
-	buf_free(&old);
+	rc = add_members(api, host, r->joined, &err);
 	if (rc == 0)
 		rc = join_tokens_use(&api->tokens, r->secret, r->name, &err);
 	if (rc < 0) {
 		if (r->client)
 			api__error(r->client, r->id, STATUS(FAILED), "%s", err.text);
-		buf_free(&conf);
 		return;
 	}
 	log_notice("host %s (%s) was let in as node %u", host->name, host->address, host->node_id);
 	r->joined->node_id = host->node_id;
-	pb_set_string(&r->joined->corosync_conf, buf_str(&conf));
-	buf_free(&conf);
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_JOINED;
 	message.joined = r->joined;
 	if (r->client)
@@ -251,6 +304,7 @@ static void admit(struct api_request *r)
 	host.node_id = model_free_node_id(api->ops.model(api->data));
 	host.name = r->name;
 	host.address = r->address;
+	host.worker = r->worker;
 	host.state = GANTRY__HOST_STATE__HOST_STATE_JOINING;
 	admit.host = &host;
 	command.body_case = GANTRY__COMMAND__BODY_HOST_ADMIT;
@@ -292,6 +346,7 @@ static void replaced(struct api_request *old, const Gantry__CommandResult *resul
 	r->secret = TAKE_PTR(old->secret);
 	r->name = TAKE_PTR(old->name);
 	r->address = TAKE_PTR(old->address);
+	r->worker = old->worker;
 	r->then = admitted;
 	admit(r);
 }
@@ -350,6 +405,7 @@ void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin 
 	r->secret = str_dup(secret_of(join));
 	r->name = str_dup(join->name);
 	r->address = str_dup(join->address);
+	r->worker = join->worker;
 	api->join_running = true;
 	same = model_host(api->ops.model(api->data), join->name);
 	if (waiting_host(api->ops.model(api->data), join))

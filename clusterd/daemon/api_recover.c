@@ -9,6 +9,7 @@ void api__on_place_ask(struct api_client *client, uint64_t id, const Gantry__Ctl
 	struct buf why = {0};
 
 	body.out = client->api->ops.place_of(client->api->data, ask, &why);
+	body.worker = client->api->ops.demoted(client->api->data, ask);
 	body.text = (char *)buf_str(&why);
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_PLACE;
 	message.place = &body;

@@ -13,9 +13,11 @@
 #include "clusterd/daemon/corosync_config.h"
 #include "clusterd/daemon/cpg_link.h"
 #include "clusterd/daemon/fence_runner.h"
+#include "clusterd/daemon/log_file.h"
 #include "clusterd/daemon/member_links.h"
 #include "clusterd/daemon/place_asks.h"
 #include "clusterd/daemon/store.h"
+#include "clusterd/daemon/worker_file.h"
 #include "lib/cleanup.h"
 #include "lib/deadlines.h"
 #include "lib/limits.h"
@@ -25,13 +27,10 @@
 struct cluster_node {
 	uv_loop_t *loop;
 	struct node *core;
-	char *address, *corosync_path;
-	struct clog_disk_state disk; /* until the log is started */
-	bool forgetful, out;	     /* see store_db_is_forgetful(), store_db_is_out() */
+	struct log_file file; /* until the log is started */
 	struct store *store;
-	struct store_db *db; /* until the store takes ownership */
-	struct cpg_link *link;
-	struct member_links *links;
+	struct cpg_link *link; /* NULL on a worker */
+	struct member_links *links, *workers;
 	struct fence_runner *fences;
 	struct place_asks *asks;
 	struct audit_log *audit;
@@ -43,7 +42,7 @@ struct cluster_node {
 	uint32_t ring_node; /* corosync's current ring */
 	uint64_t ring_seq;
 	uv_timer_t tick;
-	bool closing;
+	bool role_changed, closing;
 	unsigned open_parts;
 	void (*on_closed)(void *data);
 	void *closed_data;
@@ -181,20 +180,44 @@ static void start_fencing(struct cluster_node *node, const struct node_action *a
 	gantry__host__free_unpacked(h, NULL);
 }
 
+static void ask_place(struct cluster_node *node, const struct node_action *a)
+{
+	Gantry__CtlMessage question = GANTRY__CTL_MESSAGE__INIT;
+
+	question.body_case = GANTRY__CTL_MESSAGE__BODY_PLACE_ASK;
+	question.place_ask = (Gantry__CtlPlaceAsk *)a->u.ask.question;
+	place_asks_start(node->asks, a->u.ask.host, &question);
+}
+
+static void act_for_workers(struct cluster_node *node, const struct node_action *a)
+{
+	if (a->type == NODE_ACTION_WORKER_CONNECT)
+		member_links_connect(node->workers, node_id(node->core), a->u.connect);
+	else if (a->type == NODE_ACTION_WORKER_CLOSE)
+		member_links_drop(node->workers, a->u.send.to);
+	else if (a->type == NODE_ACTION_WORKER_SEND)
+		member_links_send(node->workers, a->u.send.to, a->u.send.data, a->u.send.len, a->u.send.may_wait);
+	else
+		node->role_changed = true;
+}
+
+static void send_message(struct cluster_node *node, const struct node_action *a)
+{
+	if (a->u.send.to)
+		member_links_send(node->links, a->u.send.to, a->u.send.data, a->u.send.len, a->u.send.may_wait);
+	/* A lost link is handled when it reports a view without members. */
+	else if (cpg_link_send(node->link, a->u.send.data, a->u.send.len) == -EMSGSIZE)
+		log_error("a message of %zu bytes (%s) is too large for corosync and was not sent", a->u.send.len,
+			  a->u.send.reason);
+}
+
 static void act(void *data, const struct node_action *a)
 {
 	struct cluster_node *node = data;
 
 	switch (a->type) {
 	case NODE_ACTION_SEND:
-		if (a->u.send.to) {
-			member_links_send(node->links, a->u.send.to, a->u.send.data, a->u.send.len, a->u.send.may_wait);
-			break;
-		}
-		/* A lost link is handled when it reports a view without members. */
-		if (cpg_link_send(node->link, a->u.send.data, a->u.send.len) == -EMSGSIZE)
-			log_error("a message of %zu bytes (%s) is too large for corosync and was not sent",
-				  a->u.send.len, a->u.send.reason);
+		send_message(node, a);
 		break;
 	case NODE_ACTION_DISK:
 		store_write(node->store, a->u.disk);
@@ -213,10 +236,11 @@ static void act(void *data, const struct node_action *a)
 		fence_runner_cancel_all(node->fences);
 		break;
 	case NODE_ACTION_ASK:
-		place_asks_start(node->asks, a->u.ask.host, a->u.ask.question);
+		ask_place(node, a);
 		break;
 	case NODE_ACTION_OUT:
-		store_out(node->store);
+		if (node->store)
+			store_out(node->store);
 		break;
 	case NODE_ACTION_RANDOM:
 		*a->u.random.done = getrandom(a->u.random.data, a->u.random.len, 0) == (ssize_t)a->u.random.len;
@@ -242,7 +266,11 @@ static void act(void *data, const struct node_action *a)
 	case NODE_ACTION_NOTE:
 		note(a->u.note.level, a->u.note.text);
 		break;
-	default:
+	case NODE_ACTION_WORKER_CONNECT:
+	case NODE_ACTION_WORKER_CLOSE:
+	case NODE_ACTION_WORKER_SEND:
+	case NODE_ACTION_ROLE:
+		act_for_workers(node, a);
 		break;
 	}
 }
@@ -272,6 +300,11 @@ const char *cluster_node_host(const struct cluster_node *node)
 uint32_t cluster_node_id(const struct cluster_node *node)
 {
 	return node_id(node->core);
+}
+
+bool cluster_node_role_changed(const struct cluster_node *node)
+{
+	return node->role_changed;
 }
 
 /* ---- corosync */
@@ -342,7 +375,7 @@ static void on_disconnected(void *data, bool ended, const char *why)
 
 /* ---- direct connections */
 
-static void on_link(void *data, uint32_t node_id, bool up)
+static void on_link(void *data, uint32_t node_id, bool up, bool closed)
 {
 	give(data, &(struct node_event){.type = NODE_EVENT_LINK, .u.link = {.node_id = node_id, .up = up}});
 }
@@ -353,16 +386,28 @@ static void on_direct(void *data, uint32_t sender, const uint8_t *message, size_
 					.u.message = {.sender = sender, .data = message, .len = len, .direct = true}});
 }
 
-void cluster_node_take_link(struct cluster_node *node, uint32_t node_id, struct rpc_conn *conn)
+static void on_worker_link(void *data, uint32_t node_id, bool up, bool closed)
 {
-	member_links_take(node->links, node_id, conn);
+	give(data, &(struct node_event){.type = NODE_EVENT_WORKER_LINK,
+					.u.link = {.node_id = node_id, .up = up, .closed = closed}});
+}
+
+static void on_worker_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
+{
+	give(data, &(struct node_event){.type = NODE_EVENT_WORKER_MESSAGE,
+					.u.message = {.sender = sender, .data = message, .len = len}});
+}
+
+void cluster_node_take_link(struct cluster_node *node, uint32_t node_id, bool worker, struct rpc_conn *conn)
+{
+	member_links_take(worker ? node->workers : node->links, node_id, conn);
 }
 
 static void look_at_links(struct cluster_node *node)
 {
 	struct clog_status st;
 
-	if (!node_has_log(node->core) || node_is_stopped(node->core))
+	if (!node->store || node_is_stopped(node->core))
 		return;
 	node_log_status(node->core, &st);
 	member_links_look(node->links, node_id(node->core), node_model(node->core)->state, st.members, st.n_members);
@@ -393,10 +438,17 @@ static void on_fenced(void *data, const char *host, int rc, Gantry__FenceProof p
 
 /* ---- questions to other hosts */
 
-static void on_place(void *data, uint32_t node_id, int rc, bool out, const char *text)
+/* A clusterd of an older release does not know the question. Its answer only shows that it is running. */
+static void on_place(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *answer, const char *text)
 {
-	give(data, &(struct node_event){.type = NODE_EVENT_ANSWER,
-					.u.answer = {.node_id = node_id, .rc = rc, .out = out, .text = text}});
+	struct node_event event = {.type = NODE_EVENT_ANSWER, .u.answer = {.node_id = node_id, .rc = rc, .text = text}};
+
+	if (answer && answer->body_case == GANTRY__CTL_MESSAGE__BODY_PLACE) {
+		event.u.answer.out = answer->place->out;
+		event.u.answer.worker = answer->place->worker;
+		event.u.answer.text = answer->place->text;
+	}
+	give(data, &event);
 }
 
 /* ---- start */
@@ -406,16 +458,16 @@ static int begin_log(struct cluster_node *node, uint32_t id, struct err *err)
 {
 	static const struct store_callbacks callbacks = {
 		.on_batch = on_batch, .on_snapshot = on_snapshot, .on_closed = on_store_closed};
-	struct clog_disk_state disk = node->disk;
-	int rc = store_db_set_node_id(node->db, id, err);
+	struct clog_disk_state disk = node->file.disk;
+	int rc = store_db_set_node_id(node->file.db, id, err);
 
 	if (rc < 0)
 		return rc;
-	store_db_preallocate(node->db);
-	node->store = store_new(node->loop, TAKE_PTR(node->db), &callbacks, node);
-	node->disk = (struct clog_disk_state){0};
-	node_begin(node->core, id, &disk, node->forgetful, uv_now(node->loop));
-	if (node->out)
+	store_db_preallocate(node->file.db);
+	node->store = store_new(node->loop, TAKE_PTR(node->file.db), &callbacks, node);
+	node->file.disk = (struct clog_disk_state){0};
+	node_begin(node->core, id, &disk, node->file.forgetful, uv_now(node->loop));
+	if (node->file.out)
 		node_leave(node->core,
 			   "the cluster continues without this host, which was removed or given up; " NODE_WAY_BACK);
 	return 0;
@@ -444,103 +496,22 @@ static void on_tick(uv_timer_t *timer)
 	give_loads(node);
 }
 
-static bool names_other_hosts(const char *corosync_path)
-{
-	struct corosync_seen seen = {0};
-	bool others = corosync_config_read(corosync_path, &seen, NULL) == 0 && seen.n_nodes > 1;
-
-	corosync_seen_free(&seen);
-	return others;
-}
-
-/* Sets a corrupt log aside if other hosts have copies of it. Otherwise it is the only copy, and stays. */
-static int open_corrupt(const struct cluster_node_options *options, struct store_db **ret, struct err *err)
-{
-	_cleanup_free_ char *aside = NULL;
-	char found[ERR_TEXT_MAX];
-	int rc;
-
-	snprintf(found, sizeof(found), "%s", err->text);
-	if (!names_other_hosts(options->corosync_path))
-		return err_set(err, EBADMSG,
-			       "%s; no other host has a copy: 'clusterctl cluster restore BACKUP --force' takes the "
-			       "cluster's state out of a backup; without one, 'clusterctl cluster init NAME --force' "
-			       "begins anew",
-			       found);
-	rc = store_db_set_aside(options->db_path, time(NULL), &aside, err);
-	if (rc < 0)
-		return rc;
-	log_error("%s; it was moved to %s, the other hosts give the log back", found, aside);
-	return store_db_open(options->db_path, ret, err);
-}
-
-static bool log_is_empty(const struct cluster_node *node)
-{
-	return !node->disk.n_entries && !node->disk.snapshot_index && !node->disk.promised_epoch;
-}
-
-/* Marks an empty log as incomplete if the cluster has other hosts. This host may be new, or may have lost a log with
- * which it has voted. It must not vote on the newest log until it has copied the
- * others' log. This does not affect a new host. */
-static int note_forgetful(struct cluster_node *node, struct err *err)
-{
-	int rc = store_db_is_forgetful(node->db, &node->forgetful, err);
-
-	if (rc < 0 || node->forgetful || !log_is_empty(node) || !names_other_hosts(node->corosync_path))
-		return rc;
-	node->forgetful = true;
-	return store_db_set_forgetful(node->db, err);
-}
-
 static int open_log(struct cluster_node *node, const struct cluster_node_options *options, struct err *err)
 {
-	struct buf snapshot = {0};
-	int rc = store_db_open(options->db_path, &node->db, err);
+	uint32_t id;
+	int rc = log_file_open(options->db_path, options->corosync_path, &node->file, err);
 
-	if (rc == 0) {
-		rc = store_db_load(node->db, &node->disk, &snapshot, err);
-		if (rc < 0) {
-			store_db_close(node->db);
-			node->db = NULL;
-		}
-	}
-	if (rc == -EBADMSG) {
-		rc = open_corrupt(options, &node->db, err);
-		if (rc == 0)
-			rc = store_db_load(node->db, &node->disk, &snapshot, err);
-	}
-	if (rc == 0)
-		rc = note_forgetful(node, err);
-	if (rc == 0)
-		rc = store_db_is_out(node->db, &node->out, err);
-	if (rc == 0 && snapshot.len)
-		rc = node_install(node->core, snapshot.data, snapshot.len, err);
+	if (rc == 0 && node->file.snapshot.len)
+		rc = node_install(node->core, node->file.snapshot.data, node->file.snapshot.len, err);
+	buf_free(&node->file.snapshot);
 	/* This release is older than the cluster's: the member does not take part, and reports this to clients. The
 	 * host's domains keep running. */
 	if (rc == -ENOTSUP) {
 		node_stop(node->core, err->text);
 		rc = 0;
 	}
-	buf_free(&snapshot);
-	return rc;
-}
-
-/* Returns the node id from the log, or otherwise from corosync.conf. 0: only corosync can tell it. */
-static uint32_t known_node_id(struct cluster_node *node, struct err *err)
-{
-	struct corosync_seen seen = {0};
-	const struct corosync_seen_node *own;
-	uint32_t id = 0;
-
-	if (store_db_node_id(node->db, &id, err) == 0 && id && !log_is_empty(node))
-		return id;
-	id = 0;
-	if (corosync_config_read(node->corosync_path, &seen, NULL) == 0) {
-		own = corosync_seen_find(&seen, node_host(node->core), node->address);
-		id = own ? own->node_id : 0;
-	}
-	corosync_seen_free(&seen);
-	return id;
+	id = rc == 0 ? log_file_node_id(&node->file, options->corosync_path, options->host, options->address) : 0;
+	return id ? begin_log(node, id, err) : rc;
 }
 
 /* Also cancels the fence agents that are running. */
@@ -553,11 +524,8 @@ static void end_programs(struct cluster_node *node)
 void cluster_node_free(struct cluster_node *node)
 {
 	node_free(node->core);
-	store_db_state_free(&node->disk);
-	store_db_close(node->db);
+	log_file_free(&node->file);
 	soft_state_free(&node->soft);
-	free(node->address);
-	free(node->corosync_path);
 	free(node);
 }
 
@@ -571,31 +539,31 @@ int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options
 							    .on_disconnected = on_disconnected,
 							    .on_closed = on_link_closed};
 	static const struct member_links_callbacks links = {.on_link = on_link, .on_message = on_direct};
+	static const struct member_links_callbacks workers = {.on_link = on_worker_link,
+							      .on_message = on_worker_message};
 	struct cluster_node *node = mem_alloc(sizeof(*node));
 	struct node_options core = {.host = options->host, .act = act, .data = node};
-	uint32_t id;
+	const struct worker_file *worker = options->worker;
 	int rc;
 
 	node->loop = loop;
 	node->audit = options->audit;
-	node->address = str_dup(options->address);
-	node->corosync_path = str_dup(options->corosync_path);
 	node->core = node_new(&core);
-	node->corosync = corosync_config_new(loop, options->corosync_path, options->host);
+	node->corosync = worker ? NULL : corosync_config_new(loop, options->corosync_path, options->host);
 	node->fences = fence_runner_new(loop, on_fenced, node);
-	rc = open_log(node, options, err);
-	id = rc == 0 ? known_node_id(node, err) : 0;
-	if (id)
-		rc = begin_log(node, id, err);
+	rc = worker ? 0 : open_log(node, options, err);
 	if (rc < 0) {
 		end_programs(node);
 		cluster_node_free(node);
 		return rc;
 	}
-	node->link = cpg_link_new(loop, &callbacks, node);
+	node->link = worker ? NULL : cpg_link_new(loop, &callbacks, node);
 	node->links = member_links_new(loop, &links, node);
+	node->workers = member_links_new(loop, &workers, node);
 	node->asks = place_asks_new(loop, on_place, node);
-	if (node_is_stopped(node->core))
+	if (worker)
+		node_begin_worker(node->core, worker->node_id, worker->members, worker->n_members, uv_now(loop));
+	else if (node_is_stopped(node->core))
 		cpg_link_leave(node->link);
 	uv_timer_init(loop, &node->tick);
 	node->tick.data = node;
@@ -691,7 +659,11 @@ void cluster_node_close(struct cluster_node *node, void (*on_closed)(void *data)
 	node->open_parts = 4;
 	place_asks_close(node->asks, part_closed, node);
 	member_links_close(node->links, part_closed, node);
-	cpg_link_close(node->link);
+	member_links_close(node->workers, part_closed, node);
+	if (node->link) {
+		node->open_parts++;
+		cpg_link_close(node->link);
+	}
 	if (node->store) {
 		node->open_parts++;
 		store_close(node->store);

@@ -21,6 +21,7 @@
 struct audit_log;
 struct cluster_node;
 struct rpc_conn;
+struct worker_file;
 
 struct cluster_node_listener {
 	void (*on_model)(void *data);	   /* one or more commands were applied */
@@ -38,11 +39,13 @@ struct cluster_node_options {
 	const char *host; /* name of this host */
 	const char *address;
 	const char *db_path;
-	const char *corosync_path; /* corosync.conf */
-	struct audit_log *audit;   /* gets the applied commands; must outlive the node */
+	const char *corosync_path;	  /* corosync.conf */
+	struct audit_log *audit;	  /* gets the applied commands; must outlive the node */
+	const struct worker_file *worker; /* NULL: this host is a member */
 };
 
-/* Opens the log and starts to join the group. Returns errors with a text, such as -EBADMSG for a corrupt log. */
+/* Opens the log and starts to join the group; a worker does neither.
+ * Returns errors with a text, such as -EBADMSG for a corrupt log. */
 int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options, struct cluster_node **ret,
 		     struct err *err);
 void cluster_node_listen(struct cluster_node *node, const struct cluster_node_listener *listener);
@@ -57,10 +60,11 @@ const struct node *cluster_node_core(const struct cluster_node *node);
 const struct model *cluster_node_model(const struct cluster_node *node);
 const struct soft_state *cluster_node_soft(const struct cluster_node *node);
 const char *cluster_node_host(const struct cluster_node *node);
-uint32_t cluster_node_id(const struct cluster_node *node); /* 0: not known yet */
-bool cluster_node_leads(const struct cluster_node *node);  /* and has applied what its predecessors decided */
-uint64_t cluster_node_wall_ms(void);			   /* this host's clock */
-int32_t cluster_node_zone_s(void);			   /* how far its local time is ahead of UTC */
+uint32_t cluster_node_id(const struct cluster_node *node);	 /* 0: not known yet */
+bool cluster_node_leads(const struct cluster_node *node);	 /* and has applied what its predecessors decided */
+bool cluster_node_role_changed(const struct cluster_node *node); /* since NODE_ACTION_ROLE */
+uint64_t cluster_node_wall_ms(void);				 /* this host's clock */
+int32_t cluster_node_zone_s(void);				 /* how far its local time is ahead of UTC */
 
 /* ---- requests */
 /* Proposes a client's command. Calls cb exactly once, perhaps before this returns. Fills in the header (version,
@@ -75,7 +79,7 @@ void cluster_node_gossip(struct cluster_node *node, uint32_t kind, const uint8_t
  * report. */
 void cluster_node_agent(struct cluster_node *node, bool connected);
 void cluster_node_report(struct cluster_node *node, Gantry__AgentReport *report);
-/* Takes over a direct connection that another member has opened: see member_links_take(). */
-void cluster_node_take_link(struct cluster_node *node, uint32_t node_id, struct rpc_conn *conn);
+/* Takes over a direct connection that another member or a worker has opened: see member_links_take(). */
+void cluster_node_take_link(struct cluster_node *node, uint32_t node_id, bool worker, struct rpc_conn *conn);
 /* Passes on the state of corosync's votequorum. Its quorum counts only if it belongs to the current ring. */
 void cluster_node_votequorum(struct cluster_node *node, const struct quorum_info *info);

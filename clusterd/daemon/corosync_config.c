@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "clusterd/daemon/worker_file.h"
 #include "lib/atomic_file.h"
 #include "lib/cleanup.h"
 #include "lib/corosync_conf.h"
@@ -105,11 +106,11 @@ int corosync_config_render(const struct model *m, const char *old, struct buf *o
 	struct corosync_conf conf = {.cluster_name = m->state->cluster_name, .nodes = nodes};
 	int rc;
 
-	for (size_t i = 0; i < m->state->n_hosts && i < LIMIT_MEMBERS; i++) {
+	for (size_t i = 0; i < m->state->n_hosts && conf.n_nodes < LIMIT_MEMBERS; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		/* The host was given up in a recovery: its corosync must not join the ring with the outdated log. */
-		if (h->given_up)
+		/* The corosync of a host that was given up must not join the ring with the outdated log. */
+		if (!host_is_member(h))
 			continue;
 		nodes[conf.n_nodes++] =
 			(struct corosync_conf_node){.name = h->name, .address = h->address, .node_id = h->node_id};
@@ -205,7 +206,7 @@ static bool is_followed(struct corosync_config *cc, const struct model *m)
 	bool same;
 
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		if (!m->state->hosts[i]->given_up)
+		if (host_is_member(m->state->hosts[i]))
 			buf_printf(&now, "%" PRIu32 " %s %s\n", m->state->hosts[i]->node_id, m->state->hosts[i]->name,
 				   m->state->hosts[i]->address);
 	same = now.len == cc->followed.len && !memcmp(buf_str(&now), buf_str(&cc->followed), now.len);
@@ -217,10 +218,11 @@ static bool is_followed(struct corosync_config *cc, const struct model *m)
 void corosync_config_follow(struct corosync_config *cc, const struct model *m)
 {
 	struct buf old = {0}, text = {0};
+	const Gantry__Host *own = model_host(m, cc->own_host);
 	struct err err = {0};
 	int rc;
 
-	if (!model_host(m, cc->own_host) || is_followed(cc, m))
+	if (!own || own->worker || is_followed(cc, m))
 		return;
 	rc = atomic_file_read(cc->path, COROSYNC_CONF_MAX, &old, &err);
 	if (rc == 0 || rc == -ENOENT)

@@ -17,6 +17,7 @@
 #include "clusterd/daemon/peer_keeper.h"
 #include "clusterd/daemon/proof_keeper.h"
 #include "clusterd/daemon/quorum_link.h"
+#include "clusterd/daemon/role_keeper.h"
 #include "clusterd/daemon/usage_sync.h"
 #include "lib/limits.h"
 #include "lib/log.h"
@@ -32,7 +33,8 @@ struct daemon_parts {
 	const struct hostconf *conf;
 	struct cluster_node *node;
 	struct agent_link *agent;
-	struct quorum_link *quorum;
+	struct quorum_link *quorum; /* NULL on a worker */
+	struct role_keeper *role;
 	struct usage_store *usage_store;
 	struct usage_sync *usage;
 	struct api *api;
@@ -79,6 +81,11 @@ static bool ops_place_of(void *data, const Gantry__CtlPlaceAsk *ask, struct buf 
 	return node_place_of(cluster_node_core(((struct daemon_parts *)data)->node), ask, why);
 }
 
+static bool ops_demoted(void *data, const Gantry__CtlPlaceAsk *ask)
+{
+	return node_demoted(cluster_node_core(((struct daemon_parts *)data)->node), ask);
+}
+
 static void ops_recover(void *data, char *const *hosts, size_t n, proposal_cb cb, void *cb_data)
 {
 	cluster_node_recover(((struct daemon_parts *)data)->node, hosts, n, cb, cb_data);
@@ -123,7 +130,7 @@ static size_t hosts_of_ring(const Gantry__ClusterModel *s)
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->n_hosts; i++)
-		n += !s->hosts[i]->given_up;
+		n += host_is_member(s->hosts[i]);
 	return n;
 }
 
@@ -135,9 +142,30 @@ static bool expects_others(const struct quorum_info *info, size_t n_hosts)
 	return info->device_configured ? info->expected_votes < n_hosts : info->expected_votes != n_hosts;
 }
 
-static void ops_take_link(void *data, uint32_t node_id, struct rpc_conn *conn)
+static void ops_take_link(void *data, uint32_t node_id, bool worker, struct rpc_conn *conn)
 {
-	cluster_node_take_link(((struct daemon_parts *)data)->node, node_id, conn);
+	cluster_node_take_link(((struct daemon_parts *)data)->node, node_id, worker, conn);
+}
+
+/* Lists the members, and only counts the workers, of which there may be a thousand. */
+static void add_hosts(Gantry__CtlStatus *status, const struct node *node, const struct clog_status *st)
+{
+	const Gantry__ClusterModel *s = node_model(node)->state;
+	const Gantry__Host *followed = model_host_by_node(node_model(node), node_member(node));
+
+	status->worker = node_is_worker(node);
+	if (followed)
+		pb_set_string(&status->follows, followed->name);
+	for (size_t i = 0; i < s->n_hosts; i++) {
+		const Gantry__Host *h = s->hosts[i];
+
+		status->workers += h->worker;
+		status->workers_online += h->worker && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE;
+		if (!h->worker)
+			PB_APPEND(status, members, member_info(st, h));
+	}
+	for (size_t i = 0; i < status->n_members; i++)
+		status->votes += status->members[i]->voter && status->members[i]->member;
 }
 
 static Gantry__CtlStatus *ops_status(void *data)
@@ -145,7 +173,7 @@ static Gantry__CtlStatus *ops_status(void *data)
 	struct daemon_parts *parts = data;
 	const Gantry__ClusterModel *s = cluster_node_model(parts->node)->state;
 	Gantry__CtlStatus *status = PB_NEW(Gantry__CtlStatus, gantry__ctl_status__init);
-	struct quorum_info corosync = quorum_link_info(parts->quorum);
+	struct quorum_info corosync = parts->quorum ? quorum_link_info(parts->quorum) : (struct quorum_info){0};
 	struct clog_status st;
 	struct buf text = {0};
 
@@ -154,7 +182,7 @@ static Gantry__CtlStatus *ops_status(void *data)
 	if (expects_others(&corosync, hosts_of_ring(s)) &&
 	    uv_now(parts->loop) - parts->hosts_changed_ms > RELOAD_TAKES_MS)
 		buf_printf(&text,
-			   " (corosync expects %u votes, the cluster has %zu hosts: it has not read its new "
+			   " (corosync expects %u votes, the cluster has %zu members: it has not read its new "
 			   "configuration)",
 			   corosync.expected_votes, hosts_of_ring(s));
 	pb_set_string(&status->cluster_name, s->cluster_name);
@@ -176,10 +204,7 @@ static Gantry__CtlStatus *ops_status(void *data)
 	status->agent_connected = agent_link_is_connected(parts->agent);
 	status->quorum = (uint32_t)st.quorum;
 	status->current_ms = node_current_until(cluster_node_core(parts->node));
-	for (size_t i = 0; i < s->n_hosts; i++)
-		PB_APPEND(status, members, member_info(&st, s->hosts[i]));
-	for (size_t i = 0; i < status->n_members; i++)
-		status->votes += status->members[i]->voter && status->members[i]->member;
+	add_hosts(status, cluster_node_core(parts->node), &st);
 	buf_free(&text);
 	return status;
 }
@@ -261,6 +286,7 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 					   .status = ops_status,
 					   .propose = ops_propose,
 					   .place_of = ops_place_of,
+					   .demoted = ops_demoted,
 					   .recover = ops_recover,
 					   .usage_note = ops_usage_note,
 					   .take_link = ops_take_link,
@@ -271,6 +297,7 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 						 .on_gossip = on_gossip,
 						 .data = parts};
 	struct api_config config = {.host = parts->conf->name,
+				    .worker = node_is_worker(cluster_node_core(parts->node)),
 				    .no_kvm = parts->conf->accel && strcmp(parts->conf->accel, "tcg") == 0,
 				    .usage = parts->usage_store,
 				    .agent_socket = PATH_AGENT_SOCKET,
@@ -296,7 +323,8 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 	return rc;
 }
 
-int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, struct daemon_parts **ret, struct err *err)
+int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, void (*on_role)(void *data), void *data,
+		       struct daemon_parts **ret, struct err *err)
 {
 	struct daemon_parts *parts = mem_alloc(sizeof(*parts));
 	struct cluster_node_options options = {.host = conf->name,
@@ -304,10 +332,14 @@ int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, struct daem
 					       .db_path = PATH_CLUSTER_DB,
 					       .corosync_path = PATH_COROSYNC_CONF};
 	const struct audit_log_options audit = {.host = conf->name, .path = PATH_AUDIT_DB, .syslog = PATH_SYSLOG};
-	int rc;
+	struct worker_file worker;
+	int rc = role_keeper_prepare(&worker, err);
 
+	options.worker = worker.node_id ? &worker : NULL;
 	options.audit = parts->audit = audit_log_new(loop, &audit);
-	rc = cluster_node_new(loop, &options, &parts->node, err);
+	if (rc == 0)
+		rc = cluster_node_new(loop, &options, &parts->node, err);
+	worker_file_free(&worker);
 	if (rc < 0) {
 		audit_log_close(parts->audit, free, parts);
 		return rc;
@@ -320,8 +352,10 @@ int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, struct daem
 	parts->copies = copy_keeper_new(loop, parts->node);
 	parts->usage_store = usage_store_new(loop, PATH_USAGE_DB, LIMIT_USAGE_FREE_BYTES);
 	parts->usage = usage_sync_new(loop, parts->node, parts->usage_store);
-	parts->agent = agent_link_new(loop, PATH_AGENT_SOCKET, parts->node, parts->copies, parts->usage);
-	parts->quorum = quorum_link_new(loop, on_quorum_info, parts);
+	parts->role = role_keeper_new(loop, parts->node, on_role, data);
+	parts->agent = agent_link_new(loop, PATH_AGENT_SOCKET, parts->node, parts->copies, parts->usage, parts->role);
+	if (!options.worker)
+		parts->quorum = quorum_link_new(loop, on_quorum_info, parts);
 	parts->keeper = backup_keeper_new(loop, parts->node);
 	parts->proofs = proof_keeper_new(loop, parts->node);
 	parts->notices = notify_keeper_new(loop, parts->node);
@@ -345,6 +379,7 @@ static void all_stopped(void *data)
 	proof_keeper_free(parts->proofs);
 	notify_keeper_free(parts->notices);
 	peer_keeper_free(parts->peers);
+	role_keeper_free(parts->role);
 	cluster_node_free(parts->node);
 	free(parts);
 	on_stopped(stopped_data);
@@ -373,13 +408,15 @@ void daemon_parts_stop(struct daemon_parts *parts, void (*on_stopped)(void *data
 {
 	parts->on_stopped = on_stopped;
 	parts->stopped_data = data;
-	parts->open_parts = 10;
+	parts->open_parts = 11;
 	audit_peers_close(parts->audit_peers, part_stopped, parts);
 	usage_sync_close(parts->usage, usage_stopped, parts);
 	uv_close((uv_handle_t *)&parts->tls_retry, on_timer_closed);
 	api_close(parts->api, part_stopped, parts);
 	agent_link_close(parts->agent);
-	quorum_link_close(parts->quorum);
+	if (parts->quorum)
+		quorum_link_close(parts->quorum);
+	role_keeper_close(parts->role, part_stopped, parts);
 	backup_keeper_close(parts->keeper, part_stopped, parts);
 	copy_keeper_close(parts->copies, part_stopped, parts);
 	proof_keeper_close(parts->proofs, part_stopped, parts);

@@ -9,7 +9,8 @@
 struct daemon_parts;
 
 /* conf must stay valid until the parts have stopped. If *ret is set, call daemon_parts_stop() even after an error.
- * Errors contain the remedy. */
-int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, struct daemon_parts **ret, struct err *err);
+ * Errors contain the remedy. on_role: this host has changed its role, so stop the parts and start them anew. */
+int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, void (*on_role)(void *data), void *data,
+		       struct daemon_parts **ret, struct err *err);
 /* Leaves the group, completes pending writes, frees everything, and then calls on_stopped once. */
 void daemon_parts_stop(struct daemon_parts *parts, void (*on_stopped)(void *data), void *data);

@@ -26,7 +26,8 @@ struct program {
 	struct daemon_parts *parts;
 	uv_signal_t term, interrupt, dump;
 	uv_timer_t watchdog;
-	bool stopping;
+	bool stopping; /* the parts */
+	bool ending;   /* otherwise they start anew */
 	int status;
 };
 
@@ -48,10 +49,19 @@ static void close_handle(uv_handle_t *handle)
 		uv_close(handle, NULL);
 }
 
+static int start(struct program *p);
+
 static void on_stopped(void *data)
 {
 	struct program *p = data;
 
+	p->parts = NULL;
+	if (!p->ending) {
+		alarm(0);
+		p->stopping = false;
+		start(p);
+		return;
+	}
 	close_handle((uv_handle_t *)&p->term);
 	close_handle((uv_handle_t *)&p->interrupt);
 	close_handle((uv_handle_t *)&p->dump);
@@ -78,11 +88,37 @@ static void stop(struct program *p)
 	daemon_parts_stop(p->parts, on_stopped, p);
 }
 
+static void on_role(void *data)
+{
+	stop(data);
+}
+
+/* After an error the loop ends. */
+static int start(struct program *p)
+{
+	struct err err = {0};
+	int rc = daemon_parts_start(&p->loop, &p->conf, on_role, p, &p->parts, &err);
+
+	if (rc == 0)
+		return 0;
+	log_error("clusterd does not start: %s", err.text);
+	p->status = 1;
+	p->ending = true;
+	if (p->parts)
+		stop(p);
+	else
+		on_stopped(p);
+	return rc;
+}
+
 static void on_stop_signal(uv_signal_t *handle, int signum)
 {
+	struct program *p = handle->data;
+
+	p->ending = true;
 	log_notice("signal %d: leaving the group", signum);
 	sd_notify(0, "STOPPING=1\nSTATUS=leaving the group");
-	stop(handle->data);
+	stop(p);
 }
 
 static void on_dump_signal(uv_signal_t *handle, int signum)
@@ -105,7 +141,6 @@ static void start_watchdog(struct program *p)
 
 static int run(struct program *p)
 {
-	struct err err = {0};
 	int rc;
 
 	uv_loop_init(&p->loop);
@@ -114,15 +149,7 @@ static int run(struct program *p)
 	uv_signal_init(&p->loop, &p->dump);
 	uv_timer_init(&p->loop, &p->watchdog);
 	p->term.data = p->interrupt.data = p->dump.data = p->watchdog.data = p;
-	rc = daemon_parts_start(&p->loop, &p->conf, &p->parts, &err);
-	if (rc < 0) {
-		log_error("clusterd does not start: %s", err.text);
-		p->status = 1;
-		if (p->parts)
-			stop(p);
-		else
-			on_stopped(p);
-	} else {
+	if (start(p) == 0) {
 		uv_signal_start(&p->term, on_stop_signal, SIGTERM);
 		uv_signal_start(&p->interrupt, on_stop_signal, SIGINT);
 		uv_signal_start(&p->dump, on_dump_signal, SIGUSR1);

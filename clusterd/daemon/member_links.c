@@ -1,8 +1,10 @@
 #include "clusterd/daemon/member_links.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/queue.h>
 
 #include "clusterd/daemon/cpg_bundle.h"
 #include "lib/limits.h"
@@ -15,25 +17,33 @@
 #define LINK_CONNECT_MS 2000
 #define LINK_AGAIN_MS 1000 /* after a connection that failed or ended */
 #define LINK_UNKNOWN_MS 30000
-#define LINK_WAIT_MS 1 /* for messages that may wait */
+#define LINK_FRAMES_PER_MS 5   /* of messages that may wait, to all hosts together */
+#define LINK_COMPLAIN_MS 30000 /* between two warnings of a worker that cannot connect */
+#define LINK_BUCKETS 256
 
 struct link {
-	struct link *next;
+	LIST_ENTRY(link) of_bucket, of_unsent;
 	struct member_links *links;
 	uint32_t node_id;
+	uint32_t worker; /* this host's node id, if it connects as a worker */
 	struct rpc_conn *conn;
 	struct tls_context *tls; /* of a connection that this host has opened */
 	bool up;
-	bool unknown;	/* the other clusterd is of an older release without direct connections */
-	struct buf out; /* messages of this loop iteration, and those that wait */
-	bool due;	/* one of them must not wait */
+	bool dropped; /* it is in no bucket, and only waits for its connection to end */
+	bool unknown; /* the other clusterd is of an older release without direct connections */
+	struct buf
+		out; /* messages of this loop iteration, and those that wait; if any, the link is in a list of unsent */
+	bool due;    /* one of them must not wait */
 };
 
 struct member_links {
 	uv_loop_t *loop;
 	struct member_links_callbacks callbacks;
 	void *data;
-	struct link *list;
+	LIST_HEAD(, link) buckets[LINK_BUCKETS]; /* by node id */
+	LIST_HEAD(, link) due, waiting;		 /* with unsent messages */
+	size_t n;				 /* including the dropped ones */
+	uint64_t complain_ms;
 	struct {
 		uint32_t node_id;
 		uint64_t not_before_ms;
@@ -48,12 +58,12 @@ struct member_links {
 
 /* ---- list of connections */
 
-static struct link *find(const struct member_links *links, uint32_t node_id, bool up)
+static struct link *find(const struct member_links *links, uint32_t node_id)
 {
-	struct link *l = links->list;
+	struct link *l = LIST_FIRST(&links->buckets[node_id % LINK_BUCKETS]);
 
-	while (l && (l->node_id != node_id || (up && !l->up)))
-		l = l->next;
+	while (l && l->node_id != node_id)
+		l = LIST_NEXT(l, of_bucket);
 	return l;
 }
 
@@ -79,17 +89,43 @@ static void wait_for(struct member_links *links, uint32_t node_id, uint64_t ms)
 	links->waits[i].not_before_ms = uv_now(links->loop) + ms;
 }
 
-static void set_up(struct link *l, bool up)
+static void forget_unsent(struct link *l)
+{
+	if (l->out.len)
+		LIST_REMOVE(l, of_unsent);
+	l->out.len = 0;
+	l->due = false;
+}
+
+static void set_up(struct link *l)
+{
+	l->up = true;
+	log_info("direct connection to node %" PRIu32 " stands", l->node_id);
+	l->links->callbacks.on_link(l->links->data, l->node_id, true, false);
+}
+
+static void unlist(struct link *l)
+{
+	forget_unsent(l);
+	LIST_REMOVE(l, of_bucket);
+	l->up = false;
+	l->dropped = true;
+}
+
+static void drop(struct link *l)
+{
+	unlist(l);
+	rpc_conn_close(l->conn, NULL);
+}
+
+static void complain(const struct link *l, const char *why)
 {
 	struct member_links *links = l->links;
 
-	if (l->up == up)
+	if (uv_now(links->loop) < links->complain_ms)
 		return;
-	l->up = up;
-	l->out.len = 0;
-	log_info("direct connection to node %" PRIu32 " %s", l->node_id, up ? "stands" : "ended");
-	if (!links->closing)
-		links->callbacks.on_link(links->data, l->node_id, up);
+	links->complain_ms = uv_now(links->loop) + LINK_COMPLAIN_MS;
+	log_warning("no connection to the member with node id %" PRIu32 ": %s", l->node_id, why);
 }
 
 static struct link *link_new(struct member_links *links, uint32_t node_id)
@@ -98,8 +134,8 @@ static struct link *link_new(struct member_links *links, uint32_t node_id)
 
 	l->links = links;
 	l->node_id = node_id;
-	l->next = links->list;
-	links->list = l;
+	LIST_INSERT_HEAD(&links->buckets[node_id % LINK_BUCKETS], l, of_bucket);
+	links->n++;
 	return l;
 }
 
@@ -120,18 +156,15 @@ static void on_timer_closed(uv_handle_t *handle)
 
 static void maybe_closed(struct member_links *links)
 {
-	if (links->closing && !links->list && !uv_is_closing((uv_handle_t *)&links->waited))
+	if (links->closing && !links->n && !uv_is_closing((uv_handle_t *)&links->waited))
 		uv_close((uv_handle_t *)&links->waited, on_timer_closed);
 }
 
 static void link_free(struct link *l)
 {
 	struct member_links *links = l->links;
-	struct link **at = &links->list;
 
-	while (*at != l)
-		at = &(*at)->next;
-	*at = l->next;
+	links->n--;
 	tls_context_free(l->tls);
 	buf_free(&l->out);
 	free(l);
@@ -141,20 +174,21 @@ static void link_free(struct link *l)
 /* ---- receiving */
 
 /* Sends the greeting, which is also the answer to one. */
-static int greet(struct rpc_conn *conn)
+static int greet(const struct link *l)
 {
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlLink link = GANTRY__CTL_LINK__INIT;
 
+	link.worker = l->worker;
 	m.id = 1;
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_LINK;
 	m.link = &link;
-	return rpc_send_message(conn, FRAME_CTL, &m.base);
+	return rpc_send_message(l->conn, FRAME_CTL, &m.base);
 }
 
 static void on_open(struct rpc_conn *conn, void *data)
 {
-	greet(conn);
+	greet(data);
 }
 
 /* Handles the answer to the greeting: the same message, or an error. */
@@ -163,10 +197,13 @@ static void on_answer(struct link *l, const struct frame *frame)
 	Gantry__CtlMessage *m = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
 
 	if (m && m->body_case == GANTRY__CTL_MESSAGE__BODY_LINK) {
-		set_up(l, true);
+		set_up(l);
 	} else {
-		l->unknown = m && m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR &&
-			     m->error->status == GANTRY__STATUS__STATUS_USAGE;
+		const Gantry__CtlError *error = m && m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR ? m->error : NULL;
+
+		l->unknown = error && error->status == GANTRY__STATUS__STATUS_USAGE;
+		if (error && l->worker)
+			complain(l, error->text);
 		rpc_conn_close(l->conn, NULL);
 	}
 	if (m)
@@ -179,7 +216,7 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	const uint8_t *message;
 	size_t at = 0, len;
 
-	if (frame->kind == FRAME_CTL && l->tls && !l->up)
+	if (frame->kind == FRAME_CTL && l->tls && !l->up && !l->dropped)
 		on_answer(l, frame);
 	if (frame->kind != FRAME_LOG)
 		return;
@@ -188,14 +225,29 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		l->links->callbacks.on_message(l->links->data, l->node_id, message, len);
 }
 
+/* Handles a connection that has ended or could not be opened. */
+static void ended(struct link *l, int rc, const struct err *err)
+{
+	struct member_links *links = l->links;
+	bool was_up = l->up, closed = rc == 0 || rc == -ECONNRESET || rc == -EPIPE || rc == -ECONNREFUSED;
+
+	if (l->worker && rc < 0)
+		complain(l, err->text);
+	else if (was_up || rc < 0)
+		log_info("direct connection to node %" PRIu32 ": %s", l->node_id, rc < 0 ? err->text : "ended");
+	if (!l->worker)
+		wait_for(links, l->node_id, l->unknown ? LINK_UNKNOWN_MS : LINK_AGAIN_MS);
+	unlist(l);
+	if (was_up || l->worker)
+		links->callbacks.on_link(links->data, l->node_id, false, closed);
+}
+
 static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct link *l = data;
 
-	if (rc < 0 && !l->links->closing)
-		log_info("direct connection to node %" PRIu32 ": %s", l->node_id, err->text);
-	wait_for(l->links, l->node_id, l->unknown ? LINK_UNKNOWN_MS : LINK_AGAIN_MS);
-	set_up(l, false);
+	if (!l->dropped)
+		ended(l, rc, err);
 	link_free(l);
 }
 
@@ -203,48 +255,68 @@ static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = o
 
 /* ---- connecting */
 
-static void link_connect(struct member_links *links, const Gantry__Host *host)
+static void link_connect(struct member_links *links, const Gantry__Host *host, uint32_t worker)
 {
 	struct link *l = link_new(links, host->node_id);
 	struct err err = {0};
 	/* Loaded each time, because the files are created when the host joins, and may change. */
 	int rc = tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &l->tls, &err);
 
+	l->worker = worker;
 	if (rc == 0)
 		rc = rpc_connect_tls(links->loop, host->address, PORT_CTL, l->tls, host->name, LINK_CONNECT_MS,
 				     1u << FRAME_CTL | 1u << FRAME_LOG, &callbacks, l, &l->conn, &err);
 	if (rc == 0)
 		return;
-	wait_for(links, host->node_id, LINK_AGAIN_MS);
+	ended(l, rc, &err);
 	link_free(l);
+}
+
+void member_links_drop(struct member_links *links, uint32_t node_id)
+{
+	struct link *l = find(links, node_id);
+
+	if (l)
+		drop(l);
+}
+
+void member_links_connect(struct member_links *links, uint32_t own_id, const Gantry__Host *member)
+{
+	member_links_drop(links, member->node_id);
+	link_connect(links, member, own_id);
 }
 
 void member_links_look(struct member_links *links, uint32_t own_id, const Gantry__ClusterModel *model,
 		       const uint32_t *members, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
-		if (members[i] <= own_id || find(links, members[i], false) || !may_try(links, members[i]))
+		if (members[i] <= own_id || find(links, members[i]) || !may_try(links, members[i]))
 			continue;
 		for (size_t k = 0; k < model->n_hosts; k++)
 			if (model->hosts[k]->node_id == members[i])
-				link_connect(links, model->hosts[k]);
+				link_connect(links, model->hosts[k], 0);
 	}
 }
 
 void member_links_take(struct member_links *links, uint32_t node_id, struct rpc_conn *conn)
 {
-	struct link *old = find(links, node_id, true), *l = link_new(links, node_id);
+	struct link *old = find(links, node_id), *l;
 
+	if (old) {
+		bool was_up = old->up;
+
+		drop(old);
+		if (was_up)
+			links->callbacks.on_link(links->data, node_id, false, false);
+	}
+	l = link_new(links, node_id);
 	l->conn = conn;
 	rpc_conn_set_callbacks(conn, &callbacks, l);
-	if (old) {
-		set_up(old, false);
-		rpc_conn_close(old->conn, NULL);
-	}
-	if (links->closing)
-		rpc_conn_close(conn, "clusterd is shutting down");
-	else if (greet(conn) == 0)
-		set_up(l, true);
+	rpc_conn_leave_listener(conn);
+	if (links->closing || greet(l) < 0)
+		drop(l);
+	else
+		set_up(l);
 }
 
 /* ---- sending */
@@ -253,45 +325,47 @@ static void flush(struct link *l)
 {
 	if (l->out.len)
 		rpc_send(l->conn, FRAME_LOG, l->out.data, l->out.len);
-	l->out.len = 0;
-	l->due = false;
+	forget_unsent(l);
 }
 
 static void on_waited(uv_timer_t *timer)
 {
 	struct member_links *links = timer->data;
 
-	for (struct link *l = links->list; l; l = l->next)
-		flush(l);
+	while (!LIST_EMPTY(&links->waiting))
+		flush(LIST_FIRST(&links->waiting));
 }
 
 static void on_turn_end(uv_idle_t *idle)
 {
 	struct member_links *links = idle->data;
-	bool waits = false;
+	size_t wait_ms = links->n / LINK_FRAMES_PER_MS;
 
 	uv_idle_stop(idle);
-	for (struct link *l = links->list; l; l = l->next) {
-		if (l->due)
-			flush(l);
-		waits = waits || l->out.len;
-	}
-	if (!waits)
+	while (!LIST_EMPTY(&links->due))
+		flush(LIST_FIRST(&links->due));
+	if (LIST_EMPTY(&links->waiting))
 		uv_timer_stop(&links->waited);
 	else if (!uv_is_active((uv_handle_t *)&links->waited))
-		uv_timer_start(&links->waited, on_waited, LINK_WAIT_MS, 0);
+		uv_timer_start(&links->waited, on_waited, wait_ms ? wait_ms : 1, 0);
 }
 
 void member_links_send(struct member_links *links, uint32_t node_id, const uint8_t *message, size_t len, bool may_wait)
 {
-	struct link *l = find(links, node_id, true);
+	struct link *l = find(links, node_id);
 
-	if (!l)
+	if (!l || !l->up)
 		return;
 	if (l->out.len + len > LIMIT_FRAME_BYTES / 2)
 		flush(l);
+	if (l->out.len)
+		LIST_REMOVE(l, of_unsent);
 	cpg_bundle_add(&l->out, message, len);
 	l->due = l->due || !may_wait;
+	if (l->due)
+		LIST_INSERT_HEAD(&links->due, l, of_unsent);
+	else
+		LIST_INSERT_HEAD(&links->waiting, l, of_unsent);
 	if (!uv_is_active((uv_handle_t *)&links->turn_end))
 		uv_idle_start(&links->turn_end, on_turn_end);
 }
@@ -318,7 +392,8 @@ void member_links_close(struct member_links *links, void (*on_closed)(void *data
 	links->closed_data = data;
 	uv_idle_stop(&links->turn_end);
 	uv_timer_stop(&links->waited);
-	for (struct link *l = links->list; l; l = l->next)
-		rpc_conn_close(l->conn, NULL);
+	for (size_t i = 0; i < LINK_BUCKETS; i++)
+		while (!LIST_EMPTY(&links->buckets[i]))
+			drop(LIST_FIRST(&links->buckets[i]));
 	maybe_closed(links);
 }

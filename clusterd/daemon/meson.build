@@ -15,7 +15,8 @@ clusterd_daemon_sources = ['agent_link.c', 'goals_sender.c', 'api.c', 'api_acces
   'api_peers.c', 'peer_call.c', 'peer_keeper.c',
   'cluster_node.c', 'corosync_config.c', 'cpg_bundle.c', 'cpg_exits.c', 'cpg_link.c', 'cpg_view.c', 'daemon_parts.c',
   'fence_runner.c', 'join_tokens.c', 'member_links.c', 'metrics_only.c', 'model_page.c', 'pam_check.c',
-  'place_asks.c', 'proof_keeper.c', 'quorum_link.c', 'soft_state.c', 'store.c']
+  'place_asks.c', 'proof_keeper.c', 'quorum_link.c', 'soft_state.c', 'store.c',
+  'api_workers.c', 'log_file.c', 'role_keeper.c', 'worker_file.c']
 clusterd_daemon_deps = [dep_store_db, dep_backup_program, dep_fencing, dep_daemon, dep_rpc, dep_sqlite, dep_isal,
   dep_corosync, dep_notify_program, dep_usage_db,
   dep_password, dep_pam,
@@ -32,6 +33,8 @@ install_data('../../systemd/clusterd.service', '../../systemd/gantry-agent.servi
   '../../systemd/gantry-domains.service',
   '../../systemd/gantry-httpd.service',
   install_dir : get_option('prefix') / 'lib/systemd/system')
+install_data('../../systemd/corosync-drop-in.conf', rename : 'gantry.conf',
+  install_dir : get_option('prefix') / 'lib/systemd/system/corosync.service.d')
 install_data('../../systemd/60-gantry.conf', install_dir : get_option('prefix') / 'lib/sysctl.d')
 foreach kind : ['sysusers', 'tmpfiles']
   install_data('../../systemd' / kind + '.conf', rename : 'gantry.conf',

@@ -13,7 +13,7 @@ struct ask {
 	struct ask *next;
 	struct place_asks *asks;
 	uint32_t node_id;
-	Gantry__CtlPlaceAsk *question;
+	Gantry__CtlMessage *question;
 	struct tls_context *tls;
 	struct rpc_conn *conn; /* NULL: not connected */
 	uv_timer_t timer;
@@ -57,17 +57,17 @@ static void on_timer_closed(uv_handle_t *handle)
 		at = &(*at)->next;
 	*at = a->next;
 	tls_context_free(a->tls);
-	gantry__ctl_place_ask__free_unpacked(a->question, NULL);
+	gantry__ctl_message__free_unpacked(a->question, NULL);
 	free(a);
 	maybe_closed(asks);
 }
 
 /* Reports the result, unless there was one before, and frees the question. */
-static void end(struct ask *a, int rc, bool out, const char *text)
+static void end(struct ask *a, int rc, const Gantry__CtlMessage *answer, const char *text)
 {
 	if (!a->answered && !a->asks->closing) {
 		a->answered = true;
-		a->asks->cb(a->asks->data, a->node_id, rc, out, text);
+		a->asks->cb(a->asks->data, a->node_id, rc, answer, text);
 	}
 	a->answered = true;
 	if (a->conn)
@@ -79,21 +79,16 @@ static void end(struct ask *a, int rc, bool out, const char *text)
 static void on_open(struct rpc_conn *conn, void *data)
 {
 	struct ask *a = data;
-	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 
-	m.id = 1;
-	m.body_case = GANTRY__CTL_MESSAGE__BODY_PLACE_ASK;
-	m.place_ask = a->question;
-	rpc_send_message(conn, FRAME_CTL, &m.base);
+	a->question->id = 1;
+	rpc_send_message(conn, FRAME_CTL, &a->question->base);
 }
 
-/* A clusterd of an older release does not know the question. Its answer only shows that it is running. */
 static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	Gantry__CtlMessage *m = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
-	bool knows = m && m->body_case == GANTRY__CTL_MESSAGE__BODY_PLACE;
 
-	end(data, 0, knows && m->place->out, knows ? m->place->text : "");
+	end(data, 0, m, "");
 	if (m)
 		gantry__ctl_message__free_unpacked(m, NULL);
 }
@@ -104,7 +99,7 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 
 	a->conn = NULL;
 	/* Only a running machine can refuse a connection. */
-	end(a, rc == -ECONNREFUSED || rc == -ECONNRESET ? 0 : -EHOSTUNREACH, false,
+	end(a, rc == -ECONNREFUSED || rc == -ECONNRESET ? 0 : -EHOSTUNREACH, NULL,
 	    rc < 0 ? err->text : "the connection was closed");
 }
 
@@ -112,7 +107,7 @@ static void on_timer(uv_timer_t *timer)
 {
 	struct ask *a = timer->data;
 
-	end(a, -ETIMEDOUT, false, a->err.text[0] ? a->err.text : "no answer");
+	end(a, -ETIMEDOUT, NULL, a->err.text[0] ? a->err.text : "no answer");
 }
 
 struct place_asks *place_asks_new(uv_loop_t *loop, place_asks_cb cb, void *data)
@@ -125,7 +120,7 @@ struct place_asks *place_asks_new(uv_loop_t *loop, place_asks_cb cb, void *data)
 	return asks;
 }
 
-void place_asks_start(struct place_asks *asks, const Gantry__Host *host, const Gantry__CtlPlaceAsk *question)
+void place_asks_start(struct place_asks *asks, const Gantry__Host *host, const Gantry__CtlMessage *question)
 {
 	static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
 	struct ask *a = mem_alloc(sizeof(*a));
@@ -153,7 +148,7 @@ void place_asks_close(struct place_asks *asks, void (*on_closed)(void *data), vo
 	asks->closed_data = data;
 	for (struct ask *a = asks->list, *next; a; a = next) {
 		next = a->next;
-		end(a, -ECANCELED, false, "");
+		end(a, -ECANCELED, NULL, "");
 	}
 	maybe_closed(asks);
 }

@@ -1,6 +1,6 @@
 /* Asks other hosts' clusterds whether this host still belongs to the cluster (clusterd/core/member/node_place.c).
- * This uses TLS, because they may have removed the host from corosync's ring. Each question gets exactly one result
- * within PLACE_ASK_MS, unless it is closed before. */
+ * This uses TLS, because they may have removed the host from corosync's ring. A promoted worker asks for corosync's
+ * files in the same way. Each question gets exactly one result within PLACE_ASK_MS, unless it is closed before. */
 #pragma once
 
 #include <stdbool.h>
@@ -13,10 +13,10 @@
 struct place_asks;
 
 /* rc 0: the host is running, because its clusterd has answered or the machine has refused the connection. Otherwise
- * it could not be reached, and text has the reason. */
-typedef void (*place_asks_cb)(void *data, uint32_t node_id, int rc, bool out, const char *text);
+ * it could not be reached, and text has the reason. answer: borrowed; NULL: there is none. */
+typedef void (*place_asks_cb)(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *answer, const char *text);
 
 struct place_asks *place_asks_new(uv_loop_t *loop, place_asks_cb cb, void *data);
-void place_asks_start(struct place_asks *asks, const Gantry__Host *host, const Gantry__CtlPlaceAsk *question);
+void place_asks_start(struct place_asks *asks, const Gantry__Host *host, const Gantry__CtlMessage *question);
 /* Closes all connections, frees asks, and then calls on_closed once. */
 void place_asks_close(struct place_asks *asks, void (*on_closed)(void *data), void *data);

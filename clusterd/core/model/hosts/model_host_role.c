@@ -32,6 +32,14 @@ static int demote(struct model_apply *a, Gantry__Host *h)
 				     "host '%s' is the last member that is online and stays one: promote a worker "
 				     "first ('clusterctl host promote')",
 				     h->name);
+	/* dlm needs corosync, and the other hosts would fence one that leaves with its locks. */
+	for (size_t i = 0; i < a->s->n_pools; i++)
+		if (a->s->pools[i]->type == GANTRY__POOL_TYPE__POOL_TYPE_LVM_SHARED && model_is_voter(a->s, h->node_id))
+			return model__refuse(
+				a, STATUS(CONSTRAINT),
+				"host '%s' needs corosync for the locks of pool '%s', which workers cannot "
+				"use: remove that pool first",
+				h->name, a->s->pools[i]->name);
 	h->demoting = true;
 	model__event(a, INFO, "host", h->name, "host-demoting", "%s is to become a worker", h->name);
 	return 0;

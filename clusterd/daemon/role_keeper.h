@@ -1,0 +1,28 @@
+/* Keeps the files of this host in line with its role, and carries out a promotion or demotion. The worker's file
+ * (worker_file.h) decides the role at each start. Writing or deleting it is the only step that changes the role, and
+ * all others can be repeated, so a crash may come at any time.
+ *
+ *   demotion    write the file | start anew | delete the log and the keys, stop corosync
+ *   promotion   fetch corosync's files, start corosync, wait for its ring | delete the file | start anew
+ *
+ * A promoted host goes on as a worker until its corosync has found the others. */
+#pragma once
+
+#include <uv.h>
+
+#include "clusterd/daemon/cluster_node.h"
+#include "clusterd/daemon/worker_file.h"
+
+struct role_keeper;
+
+/* Reads this host's role before the node starts: ret->node_id is 0 on a member. On a worker it deletes the log and the
+ * CA's key. Call worker_file_free() in any case. */
+int role_keeper_prepare(struct worker_file *ret, struct err *err);
+/* on_changed: called once, when the role has changed. The caller then ends all parts, and starts them anew. */
+struct role_keeper *role_keeper_new(uv_loop_t *loop, struct cluster_node *node, void (*on_changed)(void *data),
+				    void *data);
+/* Returns why this host cannot take its new role, or NULL. Borrowed. */
+Gantry__HostTrouble *role_keeper_trouble(struct role_keeper *k);
+/* See keeper_close(). */
+void role_keeper_close(struct role_keeper *k, void (*on_closed)(void *data), void *data);
+void role_keeper_free(struct role_keeper *k);

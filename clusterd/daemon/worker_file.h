@@ -1,0 +1,31 @@
+/* The file that makes a host a worker (PATH_WORKER). It has what a worker needs until it has the cluster's state:
+ *
+ *   node 4
+ *   member 1 hostA 192.0.2.1
+ *
+ * `cluster join --worker` and a demotion create it, and role_keeper.c keeps it current. Pure. */
+#pragma once
+
+#include "lib/buf.h"
+#include "lib/err.h"
+#include "proto/model.pb-c.h"
+
+#define WORKER_FILE_MAX (64u << 10)
+
+struct worker_file {
+	uint32_t node_id;
+	Gantry__Host **members; /* only node id, name and address */
+	size_t n_members;
+};
+
+/* Returns whether the host belongs into corosync.conf and into the workers' files. */
+static inline bool host_is_member(const Gantry__Host *h)
+{
+	return !h->worker && !h->given_up;
+}
+
+/* Appends the file of the worker with this node id. Returns the number of members in it. */
+size_t worker_file_render(const Gantry__ClusterModel *s, uint32_t node_id, struct buf *out);
+/* -EINVAL: the text names the line. Call worker_file_free() in any case. */
+int worker_file_parse(const char *text, struct worker_file *ret, struct err *err);
+void worker_file_free(struct worker_file *f);
