@@ -290,6 +290,8 @@ int cmd_grant(struct invocation *inv); /* and revoke */
 int cmd_token_create(struct invocation *inv);
 int cmd_token_list(struct invocation *inv);
 int cmd_token_delete(struct invocation *inv);
+int cmd_host_promote(struct invocation *inv);
+int cmd_host_demote(struct invocation *inv);
 int cmd_host_cordon(struct invocation *inv);
 int cmd_host_uncordon(struct invocation *inv);
 /* cmd_save.c, cmd_snapshot.c */

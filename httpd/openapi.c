@@ -127,6 +127,7 @@ static const struct {
 	{STABLE_DOMAIN, "guest_addresses", "[]"},
 	{STABLE_DOMAIN, "data", "{string}"},
 	{STABLE_DOMAIN, "data_cut", "boolean"},
+	{STABLE_HOST, "role", "string"},
 	{STABLE_HOST, "leader", "boolean"},
 	{STABLE_HOST, "memory_free_bytes", "integer"},
 	{STABLE_HOST, "cpus_busy", "number"},

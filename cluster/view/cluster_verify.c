@@ -16,6 +16,7 @@
 #include "cluster/view/pool_room.h"
 #include "lib/buf.h"
 #include "lib/cleanup.h"
+#include "lib/limits.h"
 #include "proto/pb.h"
 #include "proto/pbjson.h"
 
@@ -498,6 +499,17 @@ static void check_quorum(const struct verify_input *in, struct findings *f)
 			    s->members[i]->synced ? "it has no vote yet" : "its log is not synchronized yet");
 }
 
+static void check_members(const struct verify_input *in, struct findings *f)
+{
+	const Gantry__ClusterModel *s = in->m->model;
+
+	if (s->n_voters > LIMIT_MEMBERS_ADVISED)
+		add(f, WARNING, "many-members", cluster_subject(in),
+		    str_dup("make the others workers with 'clusterctl host demote HOST'; their domains keep running"),
+		    "it has %zu members, and more than %d make commands and failovers slower", s->n_voters,
+		    LIMIT_MEMBERS_ADVISED);
+}
+
 static void check_disarmed(const struct verify_input *in, struct findings *f)
 {
 	const Gantry__HaState *ha = in->m->model->ha;
@@ -596,7 +608,8 @@ static void check_plans(const struct verify_input *in, struct findings *f)
 	}
 	if (names.len)
 		add(f, WARNING, "quorum-margin", cluster_subject(in),
-		    str_dup("add a host or a quorum device, or bring missing hosts back online"),
+		    str_printf("%s or a quorum device, or bring missing hosts back online",
+			       in->status->workers ? "promote a worker, add a member" : "add a host"),
 		    "the quorum has no margin: if one of these hosts fails (%s), %s", buf_str(&names), text);
 	buf_free(&names);
 }
@@ -606,6 +619,7 @@ void cluster_verify(const struct verify_input *in, struct findings *out)
 	const Gantry__ClusterModel *s = in->m->model;
 
 	check_quorum(in, out);
+	check_members(in, out);
 	check_disarmed(in, out);
 	check_rules(in, out);
 	check_share(in, out);

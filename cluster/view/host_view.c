@@ -5,13 +5,39 @@
 #include "lib/buf.h"
 #include "proto/pbjson.h"
 
+bool host_view_in_group(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	for (size_t i = 0; i < m->n_members; i++)
+		if (m->members[i] == h->node_id)
+			return true;
+	return false;
+}
+
+bool host_view_votes(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	for (size_t i = 0; i < m->model->n_voters; i++)
+		if (m->model->voters[i] == h->node_id)
+			return true;
+	return false;
+}
+
+/* A host that joins as a member gets its vote when it comes online. */
+static bool is_promoting(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	return !h->worker && !h->given_up && h->state != GANTRY__HOST_STATE__HOST_STATE_JOINING && m->model->n_voters &&
+	       !host_view_votes(m, h);
+}
+
+const char *host_view_role(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	return h->worker ? "worker" : h->demoting ? "demoting" : is_promoting(m, h) ? "promoting" : "member";
+}
+
 bool host_view_is_awaited(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
-	/* Without members in the answer, nothing is known about them. */
-	bool here = m->n_members == 0;
+	/* Without members in the answer, nothing is known about them. Of a worker only the model knows. */
+	bool here = m->n_members == 0 || h->worker || is_promoting(m, h) || host_view_in_group(m, h);
 
-	for (size_t i = 0; i < m->n_members; i++)
-		here = here || m->members[i] == h->node_id;
 	return !here && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE &&
 	       h->mode != GANTRY__HOST_MODE__HOST_MODE_ASLEEP;
 }
@@ -72,7 +98,7 @@ static bool is_needed(const Gantry__CtlModel *m, const Gantry__Host *h)
 	for (size_t i = 0; i < m->model->n_voters; i++)
 		for (size_t j = 0; j < m->n_members; j++)
 			others += m->model->voters[i] == m->members[j] && m->members[j] != h->node_id;
-	return m->n_members != 0 && 2 * others < m->model->n_voters;
+	return !h->worker && m->n_members != 0 && 2 * others < m->model->n_voters;
 }
 
 char *host_view_why(const Gantry__CtlModel *m, const Gantry__Host *h)

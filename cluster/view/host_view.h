@@ -5,8 +5,13 @@
 
 #include "proto/ctl.pb-c.h"
 
-/* Returns whether the model says online, but the host is missing from the group of the host that answers: it is off,
- * disconnected, still booting, or its clusterd does not work. */
+/* Returns whether the host is in the group of the host that answers. Workers never are. */
+bool host_view_in_group(const Gantry__CtlModel *m, const Gantry__Host *h);
+bool host_view_votes(const Gantry__CtlModel *m, const Gantry__Host *h);
+/* Returns "member" or "worker", or on the way between them "promoting" or "demoting". */
+const char *host_view_role(const Gantry__CtlModel *m, const Gantry__Host *h);
+/* Returns whether the model says online, but the member is missing from the group of the host that answers: it is
+ * off, disconnected, still booting, or its clusterd does not work. */
 bool host_view_is_awaited(const Gantry__CtlModel *m, const Gantry__Host *h);
 /* Returns whether the host left the cluster in maintenance, without domains; it is not fenced. */
 bool host_view_is_away(const Gantry__CtlModel *m, const Gantry__Host *h);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cluster/view/pool_room.h"
+#include "cluster/view/host_view.h"
 #include "cluster/view/view_find.h"
 #include "proto/pbjson.h"
 
@@ -74,6 +75,13 @@ static void hosts(struct buf *out, const Gantry__CtlModel *m)
 		buf_printf(out, "gantry_host_state");
 		label(out, "{", "host", c->hosts[i]->name);
 		label(out, ",", "state", pbjson_enum_word(&gantry__host_state__descriptor, c->hosts[i]->state));
+		buf_printf(out, "} 1\n");
+	}
+	family(out, "gantry_host_role", "gauge", "Role of the host; the value is always 1.");
+	for (size_t i = 0; i < c->n_hosts; i++) {
+		buf_printf(out, "gantry_host_role");
+		label(out, "{", "host", c->hosts[i]->name);
+		label(out, ",", "role", host_view_role(m, c->hosts[i]));
 		buf_printf(out, "} 1\n");
 	}
 	family(out, "gantry_host_memory_bytes", "gauge", "Memory of the host that is available to domains.");

@@ -43,6 +43,7 @@ const struct stable_object stable_objects[STABLE_KINDS] = {
 			  {"state_since_ms"},
 			  {"mode"},
 			  {"mode_reason"},
+			  {"role"},
 			  {"leader"},
 			  {"agent_connected"},
 			  {"memory_bytes"},

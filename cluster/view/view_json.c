@@ -72,6 +72,7 @@ json_t *view_host_json(const Gantry__CtlModel *m, const Gantry__Host *h, bool wh
 	json_t *json = pbjson_from_message(&h->base, true);
 
 	json_object_set_new(json, "domains", json_integer((json_int_t)view_domains_on(m, h->name)));
+	json_object_set_new(json, "role", json_string(host_view_role(m, h)));
 	json_object_set_new(json, "awaited", json_boolean(host_view_is_awaited(m, h)));
 	json_object_set_new(json, "leader", json_boolean(m->model->leader == h->node_id));
 	if (soft)

@@ -13,7 +13,7 @@
 /* Checks for fields that every cluster has: the file may have been edited. */
 static bool is_whole(const Gantry__ClusterModel *m)
 {
-	bool whole = m->n_hosts > 0 && m->n_hosts <= LIMIT_MEMBERS;
+	bool whole = m->n_hosts > 0 && m->n_hosts <= LIMIT_HOSTS;
 
 	for (size_t i = 0; whole && i < m->n_domains; i++)
 		whole = m->domains[i]->spec != NULL;

@@ -59,6 +59,7 @@ int cmd_cluster_check_host(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	s.replace = invocation_option(inv, "replace") != NULL;
+	s.worker = invocation_option(inv, "worker") != NULL;
 	rc = find_all(inv, &s, token, &found);
 	if (rc == 0)
 		rc = cmd_print_findings(inv, &found);

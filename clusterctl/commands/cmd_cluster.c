@@ -17,6 +17,7 @@
 #include "lib/cleanup.h"
 #include "lib/corosync_conf.h"
 #include "lib/hostconf.h"
+#include "lib/limits.h"
 #include "lib/paths.h"
 #include "proto/pb.h"
 #include "proto/tls.h"
@@ -235,8 +236,8 @@ int cluster_check_no_member(struct invocation *inv, struct ctl_client *c, bool f
 				    status->host, status->cluster_name, status->host);
 	else
 		rc = err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
-				    "this host is already '%s' of cluster '%s'; see 'clusterctl cluster status'",
-				    status->host, status->cluster_name);
+				    "this host is already '%s' of cluster '%s'%s; see 'clusterctl cluster status'",
+				    status->host, status->cluster_name, status->worker ? ", as a worker" : "");
 	gantry__ctl_status__free_unpacked(status, NULL);
 	return rc;
 }
@@ -337,6 +338,7 @@ static int ask_join(struct invocation *inv, const struct host_setup *s, const ch
 		body.name = s->name;
 		body.address = s->address;
 		body.replace = s->replace;
+		body.worker = s->worker;
 		body.level = LEVEL_NEWEST;
 		body.certificate_request.data = csr->data;
 		body.certificate_request.len = csr->len;
@@ -360,20 +362,32 @@ static int join_and_write(struct invocation *inv, const struct host_setup *s)
 	if (rc == 0)
 		rc = ask_join(inv, s, token, &csr, &answer);
 	buf_free(&csr);
+	if (rc == 0 && s->worker && !*answer->joined->worker_file)
+		rc = err_set_status(
+			&inv->err, ENOTSUP, STATUS(CONSTRAINT),
+			"the release of that cluster has no workers: run 'clusterctl host remove %s' there, "
+			"and upgrade it",
+			s->name);
 	if (rc == 0) {
 		const Gantry__CtlJoined *j = answer->joined;
 		buf_append(&id.ca, j->ca.data, j->ca.len);
 		buf_append(&id.cert, j->certificate.data, j->certificate.len);
 		buf_append(&id.authkey, j->authkey.data, j->authkey.len);
 		buf_append(&id.corosync_conf, j->corosync_conf, strlen(j->corosync_conf));
+		buf_append(&id.worker_file, j->worker_file, strlen(j->worker_file));
 		rc = s->set_aside ? host_setup_set_aside(&inv->err) : 0;
 		if (rc == 0)
 			rc = host_setup_take_corosync(&inv->err);
 		if (rc == 0)
 			rc = host_setup_write(s, &id, &inv->err);
 		if (rc == 0)
-			fprintf(stderr, "clusterctl: host %s joins cluster '%s' as node %u\n", s->name, j->cluster_name,
-				j->node_id);
+			fprintf(stderr, "clusterctl: host %s joins cluster '%s' as node %u%s\n", s->name,
+				j->cluster_name, j->node_id, s->worker ? ", a worker" : "");
+		if (rc == 0 && !s->worker && j->members > LIMIT_MEMBERS_ADVISED)
+			fprintf(stderr,
+				"clusterctl: warning: the cluster has %u members now, and more than %d make it slower: "
+				"run 'clusterctl host demote %s', and join further hosts with --worker\n",
+				j->members, LIMIT_MEMBERS_ADVISED, s->name);
 	}
 	if (answer)
 		gantry__ctl_message__free_unpacked(answer, NULL);
@@ -423,6 +437,7 @@ int cmd_cluster_join(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	s.replace = invocation_option(inv, "replace") != NULL;
+	s.worker = invocation_option(inv, "worker") != NULL;
 	rc = is_out(c) ? host_rejoin_prepare(inv, &s) : cluster_check_no_member(inv, c, s.force);
 	if (rc == 0)
 		rc = cmd_check_setup(inv, &s, invocation_option(inv, "token"));

@@ -21,9 +21,10 @@ static int hosts_and_domains(struct invocation *inv, Gantry__CtlModel **ret)
 
 int cmd_host_list(struct invocation *inv)
 {
-	static const struct output_column columns[] = {
-		{"Host", false}, {"ID", true},	 {"State", false},  {"Address", false}, {"Memory", true},
-		{"Free", true},	 {"CPUs", true}, {"Domains", true}, {"Accel", false},	{"Reason", false}};
+	static const struct output_column columns[] = {{"Host", false},	   {"ID", true},      {"State", false},
+						       {"Address", false}, {"Memory", true},  {"Free", true},
+						       {"CPUs", true},	   {"Domains", true}, {"Accel", false},
+						       {"Role", false},	   {"Reason", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = hosts_and_domains(inv, &m);
 
@@ -43,6 +44,7 @@ int cmd_host_list(struct invocation *inv)
 			str_printf("%u", h->cpus),
 			str_printf("%zu", view_domains_on(m, h->name)),
 			str_dup(h->accel[0] ? h->accel : "-"),
+			str_dup(host_view_role(m, h)),
 			host_view_why(m, h),
 		};
 		output_table_row(t, cells, view_host_json(m, h, inv->whole));
@@ -145,6 +147,8 @@ static void print_status(struct invocation *inv, const Gantry__CtlStatus *s)
 		       "'clusterctl cluster join ADDRESS'\n");
 	printf("Host         %s, clusterd %s, agent %s\n", s->host, s->version,
 	       s->agent_connected ? "connected" : "not connected");
+	if (s->worker)
+		printf("Role         worker, follows %s\n", s->follows[0] ? s->follows : "no member");
 	printf("Quorum       %s: %u votes, %u needed\n", s->quorate ? "yes" : "NO", s->votes, s->quorum);
 	if (s->guests_end && s->guests_end_ms)
 		printf("             without quorum the HA domains of %s are stopped in %u s\n", s->host,
@@ -153,6 +157,9 @@ static void print_status(struct invocation *inv, const Gantry__CtlStatus *s)
 		printf("             without quorum the HA domains of %s were stopped\n", s->host);
 	printf("Log          %s; epoch %" PRIu64 ", committed %" PRIu64 ", applied %" PRIu64 "\n", s->log_state,
 	       s->epoch, s->commit_index, s->applied_index);
+	if (s->workers)
+		printf("Workers      %u of %u online; 'clusterctl host list' shows them\n", s->workers_online,
+		       s->workers);
 	if (s->held_back[0])
 		printf("Release      %s: %s; newer features are off until all hosts support them\n", s->release,
 		       s->held_back);

@@ -24,6 +24,11 @@ static int explain(struct invocation *inv, const Gantry__CtlStatus *s)
 	_cleanup_free_ char *gone = names(s, false, " "), *left = names(s, true, ", "),
 			    *until = cmd_time(s->current_ms);
 
+	if (s->worker)
+		return err_set_status(&inv->err, EINVAL, STATUS(CONSTRAINT),
+				      "host %s is a worker: run 'clusterctl cluster recover' on a remaining member; if "
+				      "there is none, see 'clusterctl help cluster restore'",
+				      s->host);
 	if (s->quorate || gone[0] == '\0')
 		return err_set_status(&inv->err, EINVAL, STATUS(CONSTRAINT),
 				      "the cluster has a quorum and needs no recovery; remove a lost host with "

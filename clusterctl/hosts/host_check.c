@@ -119,8 +119,12 @@ static char *peer_name(const struct host_facts *f)
 }
 
 /* Opens all ports at once, because all are needed. */
-static char *open_ports(const char *on, const char *from)
+static char *open_ports(const struct host_facts *f, const char *on, const char *from)
 {
+	if (f->setup->worker)
+		return str_printf("on %s: nft insert rule inet filter input %s saddr %s tcp dport '{ %d, %d }' accept; "
+				  "add the same rule to /etc/nftables.conf",
+				  on, strchr(from, ':') ? "ip6" : "ip", from, PORT_CTL, PORT_MIGRATION);
 	return str_printf("on %s: nft insert rule inet filter input %s saddr %s meta l4proto '{ tcp, udp }' th dport "
 			  "'{ %d, %d, %d }' accept; add the same rule to /etc/nftables.conf",
 			  on, strchr(from, ':') ? "ip6" : "ip", from, PORT_COROSYNC, PORT_CTL, PORT_MIGRATION);
@@ -131,9 +135,10 @@ static void check_ports(const struct host_facts *f, const char *on, const char *
 {
 	const char *by = f->answer->said->host;
 
+	udp = udp || f->setup->worker;
 	if (udp && ctl && agent)
 		return;
-	findings_add(out, ERROR, "port-closed", str_printf("host %s", on), open_ports(on, from),
+	findings_add(out, ERROR, "port-closed", str_printf("host %s", on), open_ports(f, on, from),
 		     "%s cannot reach its ports%s%s%s", strcmp(on, by) == 0 ? f->setup->name : by,
 		     udp ? "" : " UDP 5405 (corosync)", ctl ? "" : " TCP 8001 (clusterd)",
 		     agent ? "" : " TCP 8002 (gantry-agent)");
@@ -176,13 +181,14 @@ static void check_peer(const struct host_facts *f, struct findings *out)
 	const struct path_probe_result *got = &f->answer->here;
 
 	if (!said && f->answer->unable) {
-		findings_add(out, WARNING, "peer-unable", peer_name(f),
+		/* Release 0.1 would accept a worker as a member. */
+		findings_add(out, f->setup->worker ? ERROR : WARNING, "peer-unable", peer_name(f),
 			     str_dup("install this release there first, if that host is older than " GANTRY_VERSION),
 			     "it cannot check this host: %s", f->answer->error);
 		return;
 	}
 	if (!said) {
-		findings_add(out, ERROR, "peer-silent", peer_name(f), open_ports(f->peer, f->setup->address),
+		findings_add(out, ERROR, "peer-silent", peer_name(f), open_ports(f, f->peer, f->setup->address),
 			     "%s; if clusterd is running there, a firewall may block the connection", f->answer->error);
 		return;
 	}

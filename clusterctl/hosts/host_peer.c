@@ -102,6 +102,7 @@ static int ask(struct invocation *inv, struct ctl_client *c, const struct host_s
 	join.name = s->name;
 	join.address = s->address;
 	join.replace = s->replace;
+	join.worker = s->worker;
 	join.level = LEVEL_NEWEST;
 	body.join = &join;
 	body.probe = secret;

@@ -5,6 +5,7 @@
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/hosts/host_setup.h"
 #include "lib/cleanup.h"
+#include "lib/paths.h"
 #include "lib/subprocess.h"
 #include "proto/model.pb-c.h"
 
@@ -49,7 +50,8 @@ int host_services_start(struct invocation *inv, bool no_start)
 {
 	/* Restarts the services instead of 'enable --now'. After its installation Debian's corosync already runs with
 	 * another corosync.conf and node ID; clusterd and the agent may run with another host.yaml. corosync needs no
-	 * enabling, because clusterd starts it at boot, and enabling it makes systemd read all units three times. */
+	 * enabling, because clusterd starts it at boot, and enabling it makes systemd read all units three times. On a
+	 * worker it has no configuration, so the restart only stops it (systemd/corosync-drop-in.conf). */
 	static const char *const steps[][8] = {
 		{"systemctl", "enable", "--no-reload", "gantry-agent", "clusterd", "gantry-domains", "gantry-httpd",
 		 NULL},
@@ -60,14 +62,14 @@ int host_services_start(struct invocation *inv, bool no_start)
 	};
 	int rc = 0;
 
-	if (!no_start && access("/run/systemd/system", F_OK) == 0) {
+	if (!no_start && access(PATH_SYSTEMD, F_OK) == 0) {
 		for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(steps); i++)
 			rc = run_systemctl(inv, steps[i]);
 		return rc;
 	}
 	fprintf(stderr,
-		"clusterctl: %s: start corosync, gantry-agent and clusterd with the host's own service manager; "
+		"clusterctl: %s: start %sgantry-agent and clusterd with the host's own service manager; "
 		"waiting for clusterd\n",
-		no_start ? "--no-start" : "systemd is not running");
+		no_start ? "--no-start" : "systemd is not running", access(PATH_WORKER, F_OK) == 0 ? "" : "corosync, ");
 	return 0;
 }

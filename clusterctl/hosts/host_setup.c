@@ -165,7 +165,7 @@ int host_setup_set_aside(struct err *err)
 {
 	static const char *const paths[] = {PATH_HOST_CONFIG,	    PATH_CLUSTER_DB, PATH_CLUSTER_DB "-wal",
 					    PATH_CLUSTER_DB "-shm", PATH_PKI_CA,     PATH_PKI_CA_KEY,
-					    PATH_PKI_CERT,	    PATH_PKI_KEY};
+					    PATH_PKI_CERT,	    PATH_PKI_KEY,    PATH_WORKER};
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(paths); i++)
@@ -209,6 +209,7 @@ void host_identity_free(struct host_identity *id)
 	buf_free(&id->authkey);
 	buf_free(&id->corosync_conf);
 	buf_free(&id->ca_key);
+	buf_free(&id->worker_file);
 }
 
 /* Configures the locks of shared volume groups: a host's locks are released only when the cluster has confirmed that
@@ -238,6 +239,7 @@ int host_setup_write(const struct host_setup *s, const struct host_identity *id,
 		{PATH_PKI_KEY, &id->key, 0600},
 		{PATH_COROSYNC_AUTHKEY, &id->authkey, 0400},
 		{PATH_COROSYNC_CONF, &id->corosync_conf, 0644},
+		{PATH_WORKER, &id->worker_file, 0644},
 	};
 	struct hostconf conf = {.name = s->name,
 				.address = s->address,
@@ -252,6 +254,10 @@ int host_setup_write(const struct host_setup *s, const struct host_identity *id,
 
 	if (rc == 0)
 		rc = write_dlm(err);
+	if (rc == 0)
+		rc = s->worker ? set_aside(PATH_COROSYNC_AUTHKEY, err) : atomic_file_delete(PATH_WORKER, err);
+	if (rc == 0)
+		rc = path_make_dirs(PATH_STATE, 0700, err);
 	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(files); i++)
 		if (files[i].content->len > 0)
 			rc = atomic_file_write(files[i].path, files[i].content->data, files[i].content->len,

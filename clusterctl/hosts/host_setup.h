@@ -12,7 +12,8 @@ struct host_setup {
 	char *name, *address, *migration_address, *bridge, *uplink, *watchdog, *accel;
 	uint32_t token_ms;
 	bool force, replace; /* it replaces the dead host of the same name */
-	bool set_aside;	     /* move the files of a former cluster aside */
+	bool worker;
+	bool set_aside; /* move the files of a former cluster aside */
 };
 
 /* Reads the options --host-name, --address, --migration-address, --bridge, --uplink, --watchdog, --accel, --token and
@@ -35,7 +36,8 @@ int host_setup_take_corosync(struct err *err);
 
 struct host_identity {
 	struct buf ca, cert, key, authkey, corosync_conf;
-	struct buf ca_key; /* empty if this host does not have it */
+	struct buf worker_file; /* of a worker, which has neither of corosync's files */
+	struct buf ca_key;	/* empty if this host does not have it */
 };
 void host_identity_free(struct host_identity *id);
 /* Creates the identity of a cluster's first host. uuid: the cluster's; NULL: a new one. Creates the CA with its key,
@@ -45,6 +47,6 @@ int host_identity_make(const char *cluster, const char *uuid, uint32_t node_id, 
 /* Writes all files, host.yaml last. */
 int host_setup_write(const struct host_setup *s, const struct host_identity *id, struct err *err);
 
-/* Starts corosync, gantry-agent and clusterd with systemd; without systemd (or with --no-start) prints to stderr that
- * they have to be started. */
+/* Starts corosync (not on a worker), gantry-agent and clusterd with systemd; without systemd (or with --no-start)
+ * prints to stderr that they have to be started. */
 int host_services_start(struct invocation *inv, bool no_start);

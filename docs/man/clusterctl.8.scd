@@ -591,7 +591,7 @@ the last hour that would get another verdict.
 	has to start the services, and the command waits for them. *--force* also moves the files of a former
 	cluster aside; nothing is deleted.
 
-*cluster join* _ADDRESS_ *--token* _TOKEN_ [*--address* _IP_] [*--migration-address* _IP_] [*--host-name* _NAME_] [*--bridge* _BRIDGE_] [*--uplink* _INTERFACE_] [*--watchdog* _DEVICE_] [*--accel* _MODE_] [*--no-start*] [*--force*] [*--replace*]
+*cluster join* _ADDRESS_ *--token* _TOKEN_ [*--address* _IP_] [*--migration-address* _IP_] [*--host-name* _NAME_] [*--bridge* _BRIDGE_] [*--uplink* _INTERFACE_] [*--watchdog* _DEVICE_] [*--accel* _MODE_] [*--no-start*] [*--force*] [*--replace*] [*--worker*]
 	Join this host to the cluster of the host at _ADDRESS_, and wait until it is online. The token contains the
 	fingerprint of the cluster's CA, so that no other host can answer in its place. The checks are those of
 	*cluster init*. If it was interrupted, run it again.
@@ -599,6 +599,9 @@ the last hour that would get another verdict.
 	A host that was removed while it was away joins again with its former settings, unless a domain still runs
 	on it. With *--replace* this host replaces a dead host of the same name, for instance after a
 	reinstallation. Data that only the dead host had are lost, as with *host remove --yes*.
+
+	The host becomes a member, which runs corosync, votes and keeps the log. With *--worker* it does none of
+	these, and runs domains all the same. Three to nine members are enough; join further hosts as workers.
 
 *cluster check-host* [_ADDRESS_ *--token* _TOKEN_] [_OPTIONS_ of *cluster join*]
 	Check whether this host can create or join a cluster, and list each problem with its remedy. Nothing
@@ -673,6 +676,11 @@ the last hour that would get another verdict.
 *host cordon* _HOST_ [*--reason* _TEXT_], *host uncordon* _HOST_
 	Keep new domains off a host: the cluster does not place or migrate domains there, and commands that name the
 	host need *--force* (*create*, *start*, *migrate*). Running domains stay. Reboots do not end this.
+
+*host promote* _HOST_, *host demote* _HOST_
+	Make a worker a member, or a member a worker, and wait until the host has done so. Its domains keep running.
+	A promoted host starts corosync and gets the log and the cluster's keys; a demoted one stops corosync and
+	deletes them. Ctrl-C only ends the progress display. Each command takes the other back.
 
 *rule label* _DOMAIN_ _KEY=VALUE_..., *host label* _HOST_ _KEY=VALUE_...
 	Set labels, for use in rules. _KEY=_ removes a label.

@@ -15,6 +15,9 @@ survives as long as the disks of a majority of the hosts (or half of two or four
 dead). One of them, the leader, decides about failover and placement. Each *clusterd* tells the *gantry-agent*(8) of
 its host what to run, and answers *clusterctl*(8).
 
+On a worker (*cluster join --worker* in *clusterctl*(8)) it needs no corosync and keeps no log. It follows one of the
+members over TLS, and takes another one when that member fails.
+
 Domains keep running while *clusterd* is stopped, restarted or upgraded. On a host without quorum it refuses all
 changes.
 
@@ -43,6 +46,10 @@ _/etc/gantry/pki/_
 
 _/var/lib/gantry/clusterd.db_
 	The log and the state. Never copy it to another host.
+
+_/var/lib/gantry/worker_
+	Makes this host a worker, and lists the members. If it exists, clusterd deletes the log, the CA's key and
+	corosync's files. Never create or delete it by hand.
 
 _/var/lib/gantry/transfers/_
 	Images that are uploaded or downloaded over HTTPS. clusterd deletes them when it starts and ends.
