@@ -54,6 +54,7 @@ SECONDS = {
     "test_failover_migration": 80,
     "test_failover_five_hosts": 70,
     "test_spine": 70,
+    "test_workers": 60,
     "test_failover_fencing": 70,
     "test_clusterd": 70,
     "test_agent_alone": 70,

@@ -5,6 +5,7 @@ import json
 import os
 import sys
 
+from .cluster import Cluster
 from .lab import Lab
 from .layout import LabError, service_environment, state_dir
 from .vm_lab import VmLab, is_vm_lab
@@ -20,6 +21,8 @@ def build_parser():
     up.add_argument("--build", help="meson build folder with the programs (default: build)")
     up.add_argument("--token", type=int, help="corosync token in ms, for who writes corosync.conf")
     up.add_argument("--with-parent", type=int, metavar="PID", help="go down by itself when this process ends")
+    form = commands.add_parser("cluster", help="make a cluster of the hosts, with fence devices and a pool")
+    form.add_argument("--workers", type=int, default=0, help="so many of the last hosts join as workers")
     commands.add_parser("down", help="end a lab and remove what it kept")
     status = commands.add_parser("status", help="hosts, store, observer")
     status.add_argument("--json", action="store_true")
@@ -93,6 +96,11 @@ def command_san(lab, action, words):
 def run_command(lab, args):
     if args.command in ("up", "down"):
         getattr(lab, args.command)()
+    elif args.command == "cluster":
+        hosts = [host["name"] for host in lab.status()["hosts"]]
+        if not 0 <= args.workers < len(hosts):
+            raise LabError(f"cluster: --workers can be 0 to {len(hosts) - 1}")
+        Cluster(lab, print, hosts=hosts, workers=hosts[len(hosts) - args.workers :]).create_all()
     elif args.command == "status":
         print_status(lab.status(), args.json)
     elif args.command == "exec":

@@ -41,12 +41,13 @@ def wait_until(what, condition, timeout, interval=0.1):
 
 
 class Cluster:
-    def __init__(self, lab, say=lambda text: None, name="demo", hosts=None, accel="tcg"):
-        """hosts: only these of the lab; others may form another cluster."""
+    def __init__(self, lab, say=lambda text: None, name="demo", hosts=None, accel="tcg", workers=()):
+        """hosts: only these of the lab; others may form another cluster. workers: those of them that join as such."""
         self.lab = lab
         self.name = name
         self.accel = accel
         self.hosts = hosts or lab.hosts
+        self.workers = workers
         self.say = say
         self.guests = {}  # name -> the guest's address
         self.in_step = {}  # host -> the number of its boot in which it was seen in the quorum
@@ -126,7 +127,7 @@ class Cluster:
         self.wait_online(first)
         return done.stdout
 
-    def join(self, host):
+    def join(self, host, *options):
         first = self.hosts[0]
         token = self.ctl("cluster", "token", host=first).stdout.split()[-1]
         self.say(f"clusterctl cluster join, on {host}")
@@ -144,6 +145,8 @@ class Cluster:
             "eth1",
             "--accel",
             self.accel,
+            *(["--worker"] if host in self.workers else []),
+            *options,
             host=host,
         )
         self.wait_online(host)
