@@ -9,7 +9,7 @@ dep_cluster = declare_dependency(link_with : lib_cluster, dependencies : dep_wor
 # The cluster as people and programs see it: clusterctl and gantry-httpd show it alike.
 lib_cluster_view = static_library('cluster_view', ['view/actor_view.c',
   'view/cluster_verify.c', 'view/copy_view.c', 'view/device_view.c',
-  'view/host_view.c', 'view/metrics_text.c', 'view/model_pages.c',
+  'view/host_sums.c', 'view/host_view.c', 'view/metrics_text.c', 'view/model_pages.c',
   'view/periodic_view.c', 'view/verify_firewall.c', 'view/verify_notify.c',
   'view/plan_view.c', 'view/pool_room.c', 'view/promise_view.c', 'view/stable_json.c', 'view/task_view.c',
   'view/usage_view.c', 'view/verify_backups.c', 'view/view_find.c', 'view/view_json.c'],

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "cluster/view/cluster_verify.h"
+#include "cluster/view/host_sums.h"
 #include "lib/buf.h"
 #include "proto/pb.h"
 
@@ -11,6 +12,7 @@
 struct verify_steps {
 	Gantry__CtlMessage **answers; /* the status; if each host of the model failed; the rules. NULL: not asked */
 	size_t n;
+	bool *predicted; /* host_sums_predicted() */
 };
 
 struct verify_steps *verify_steps_new(void)
@@ -23,8 +25,10 @@ void verify_steps_free(struct verify_steps *v)
 	for (size_t i = 0; v && i < v->n; i++)
 		if (v->answers[i])
 			gantry__ctl_message__free_unpacked(v->answers[i], NULL);
-	if (v)
+	if (v) {
 		free(v->answers);
+		free(v->predicted);
+	}
 	free(v);
 }
 
@@ -55,8 +59,9 @@ static Gantry__CtlMessage *ask_rules(void)
 
 Gantry__CtlMessage *verify_steps_ask(struct verify_steps *v, const Gantry__CtlModel *m)
 {
+	v->predicted = v->predicted ?: host_sums_predicted(m);
 	for (; m->quorate && v->n <= m->model->n_hosts; verify_steps_take(v, NULL))
-		if (m->model->hosts[v->n - 1]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
+		if (v->predicted[v->n - 1])
 			return ask_loss(m->model->hosts[v->n - 1]);
 	return m->quorate && m->model->n_rules > 0 && v->n == m->model->n_hosts + 1 ? ask_rules() : NULL;
 }

@@ -82,10 +82,11 @@ const char *host_view_reason(const Gantry__CtlModel *m, const Gantry__Host *h)
 
 char *host_view_state(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
-	uint32_t left = domains_on(m, h);
+	uint32_t left;
 
 	if (host_view_is_awaited(m, h) || !has_mode(m, h) || h->mode != MODE(DRAINING) || !h->drain)
 		return str_dup(host_view_word(m, h));
+	left = domains_on(m, h);
 	return str_printf("draining %u of %u", h->drain->domains > left ? h->drain->domains - left : 0,
 			  h->drain->domains > left ? h->drain->domains : left);
 }

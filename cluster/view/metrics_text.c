@@ -5,7 +5,9 @@
 
 #include "cluster/view/pool_room.h"
 #include "cluster/view/host_view.h"
+#include "cluster/view/host_sums.h"
 #include "cluster/view/view_find.h"
+#include "lib/cleanup.h"
 #include "proto/pbjson.h"
 
 /* Values are written in thousandths, so that they are rounded only once. */
@@ -57,18 +59,10 @@ static void single(struct buf *out, const char *name, const char *help, uint64_t
 
 /* ---- hosts and pools */
 
-static uint64_t domains_on(const Gantry__ClusterModel *m, const char *host)
-{
-	uint64_t n = 0;
-
-	for (size_t i = 0; i < m->n_domains; i++)
-		n += strcmp(m->domains[i]->host, host) == 0;
-	return n;
-}
-
 static void hosts(struct buf *out, const Gantry__CtlModel *m)
 {
 	const Gantry__ClusterModel *c = m->model;
+	_cleanup_free_ struct host_sum *sums = host_sums(m);
 
 	family(out, "gantry_host_state", "gauge", "State of the host; the value is always 1.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
@@ -99,7 +93,7 @@ static void hosts(struct buf *out, const Gantry__CtlModel *m)
 	family(out, "gantry_host_domains", "gauge", "Number of domains on the host.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
 		one_label(out, "gantry_host_domains", "host", c->hosts[i]->name);
-		number(out, domains_on(c, c->hosts[i]->name));
+		number(out, sums[i].domains);
 	}
 }
 

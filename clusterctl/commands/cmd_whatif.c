@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/view/host_sums.h"
 #include "cluster/view/plan_view.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
@@ -104,11 +105,12 @@ static int foresee(struct invocation *inv, const Gantry__CtlModel *m, const char
 int cmd_plans(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan ***ret)
 {
 	Gantry__CtlPlan **plans = mem_alloc((m->model->n_hosts + 1) * sizeof(Gantry__CtlPlan *));
+	_cleanup_free_ bool *predicted = host_sums_predicted(m);
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < m->model->n_hosts; i++) {
 		const char *name = m->model->hosts[i]->name;
-		if (m->model->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
+		if (predicted[i])
 			rc = ask_plan(inv, &name, 1, &plans[i]);
 		if (rc == 0 && plans[i])
 			rc = foresee(inv, m, &name, 1, plans[i]);

@@ -28,6 +28,7 @@ struct corosync_config {
 	bool freed; /* to be freed when the reload has ended */
 	bool logged_failed;
 	struct buf followed; /* the hosts in the file when it was last checked or written */
+	uint64_t layout;     /* model_layout() then */
 };
 
 static void seen_add(struct corosync_seen *seen)
@@ -205,6 +206,9 @@ static bool is_followed(struct corosync_config *cc, const struct model *m)
 	struct buf now = {0};
 	bool same;
 
+	if (cc->followed.len && cc->layout && cc->layout == model_layout(m))
+		return true;
+	cc->layout = model_layout(m);
 	for (size_t i = 0; i < m->state->n_hosts; i++)
 		if (host_is_member(m->state->hosts[i]))
 			buf_printf(&now, "%" PRIu32 " %s %s\n", m->state->hosts[i]->node_id, m->state->hosts[i]->name,

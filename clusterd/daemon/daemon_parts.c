@@ -48,6 +48,7 @@ struct daemon_parts {
 	uv_timer_t tls_retry;
 	bool logged_tls;
 	size_t n_hosts;
+	uint64_t layout; /* model_layout() when they were counted */
 	uint64_t hosts_changed_ms;
 	unsigned open_parts;
 	void (*on_stopped)(void *data);
@@ -256,8 +257,10 @@ static void on_tls_retry(uv_timer_t *timer)
 static void on_model(void *data)
 {
 	struct daemon_parts *parts = data;
-	size_t n_hosts = hosts_of_ring(cluster_node_model(parts->node)->state);
+	const struct model *m = cluster_node_model(parts->node);
+	size_t n_hosts = parts->layout && parts->layout == model_layout(m) ? parts->n_hosts : hosts_of_ring(m->state);
 
+	parts->layout = model_layout(m);
 	if (n_hosts != parts->n_hosts) {
 		parts->n_hosts = n_hosts;
 		parts->hosts_changed_ms = uv_now(parts->loop);

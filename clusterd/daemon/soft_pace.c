@@ -22,7 +22,7 @@ static uint64_t shape_of_domain(uint64_t hash, const Gantry__DomainReport *d)
 
 static uint64_t shape_of(const Gantry__HostSoft *soft)
 {
-	uint64_t hash = mix(1, soft->load != NULL);
+	uint64_t hash = mix(mix(1, soft->follows), soft->load != NULL);
 
 	for (size_t i = 0; i < soft->n_domains; i++)
 		hash = shape_of_domain(hash, soft->domains[i]);

@@ -3,6 +3,7 @@
 import time
 
 import pytest
+from test_api import Api
 
 from conftest import make_lab
 from labkit.cluster import Cluster, wait_until
@@ -230,3 +231,44 @@ def test_a_worker_is_removed_and_replaced(cluster):
     cluster.lab.on("hostE")
     cluster.join("hostE", "--replace")
     wait_role(cluster, "hostE", "worker")
+
+
+def test_a_worker_has_the_reports_of_the_others_at_its_first_question(cluster):
+    def reporting(host):
+        return {one["name"] for one in cluster.json("host", "list", host=host) if "memory_free_bytes" in one}
+
+    cluster.lab.service("hostE", "restart", "clusterd")  # it listens no more
+    wait_until("hostE is back", lambda: cluster.is_quorate("hostE"), 60)
+    member = cluster.word_of("hostE")["follows"]
+    wait_until("its member has all reports", lambda: reporting(member) == set(cluster.hosts), 60)
+    assert reporting("hostE") | {"hostE"} == set(cluster.hosts)
+
+
+def test_members_have_the_usage_of_workers_and_answer_for_them(cluster):
+    def measured(host):
+        totals = cluster.json("top", "--since", "1h", host=host)
+        return {one["name"] for one in totals["hosts"] + totals["domains"]}
+
+    wait_until("hostE was measured", lambda: {"hostE", "web1"} <= measured("hostB"), 60, 0.5)
+    wait_until("hostE knows of hostA", lambda: {"hostA", "hostE", "web1"} <= measured("hostE"), 60, 0.5)
+    assert not cluster.lab.host_path("hostE", "/var/lib/gantry/usage.db").exists()
+
+
+def test_what_users_do_on_a_worker_is_in_the_audit_log(cluster):
+    def deeds(host):
+        found = cluster.json("audit", "--since", "1d", "--user", "thief", host=host)
+        return [(one["action"], one["outcome"], one["writer"]) for one in found]
+
+    cluster.ctl("user", "add", "thief", "--no-password", host="hostE")
+    thief = Api(cluster, "hostE", cluster.ctl("token", "create", "loot", "--user", "thief", host="hostE").stdout.strip())
+    wait_until("it answers", lambda: thief.send("GET", "/api/v1/me").stdout.startswith("200"), 30, 0.5)
+    usage = thief.get("cluster/usage")
+    assert usage["hosts"] == usage["domains"] == [], "the member has answered with the rights of the worker's user"
+    assert thief.ask("GET", "audit")[0] == 403
+    refusal = [("audit_query", "refused", "hostE")]
+    wait_until("the members have fetched it", lambda: deeds("hostB") == refusal, 60, 0.5)
+    assert thief.ask("GET", "audit")[0] == 403
+    assert deeds("hostE") == 2 * refusal, "its own newest entries are in a worker's answer"
+    [added] = cluster.json("audit", "--since", "1d", "--action", "user_set", host="hostD")
+    assert added["by"]["host"] == "hostE"
+    assert "entries are intact" in cluster.ctl("audit", "verify", host="hostE").stdout

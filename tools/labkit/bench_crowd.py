@@ -11,7 +11,7 @@ from pathlib import Path
 
 from . import Lab
 from .bench_api import run_script
-from .bench_domains import Stopwatch, resident_mib
+from .bench_domains import Stopwatch, make_room, resident_mib
 from .bench_log import middle
 from .cluster import STORE, Cluster, wait_until
 from .layout import HOST_BIN, POWER_PORT, LabError
@@ -104,11 +104,12 @@ def measure(lab):
     alone = commits(lab, "hostA", "alone")
     began = time.monotonic()
     for host in workers:
-        cluster.join(host, worker=True)
+        cluster.join(host, "--worker")
     result = {"join_s": round((time.monotonic() - began) / len(workers), 2)}
     print(f"{len(workers)} workers have joined", flush=True)
     each(lab, f"clusterctl fence set $1 fence_lab ip={STORE} ipport={POWER_PORT} plug=$2", zip(lab.hosts, lab.hosts))
     domains = [(f"{h}-{i}", h) for h in lab.hosts for i in range(DOMAINS_OF_VICTIM if h == victim else DOMAINS_EACH)]
+    make_room(cluster, DOMAINS_OF_VICTIM, victim)
     each(lab, CREATE, domains)
     print(f"{len(domains)} domains run", flush=True)
     _, idle = daemons_ms(lab, lambda: time.sleep(IDLE_S))

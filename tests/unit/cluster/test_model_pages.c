@@ -11,6 +11,7 @@
 #include <sys/un.h>
 #include <cmocka.h>
 
+#include "cluster/view/host_sums.h"
 #include "cluster/view/model_pages.h"
 #include "cluster/view/view_find.h"
 #include "clusterctl/command.h"
@@ -305,6 +306,36 @@ static void test_the_reports_of_many_hosts_are_paged(void **state)
 	server_end(&s);
 }
 
+static void test_a_large_cluster_predicts_the_failure_of_its_members_and_fullest_workers(void **state)
+{
+	Gantry__CtlModel m = GANTRY__CTL_MODEL__INIT;
+	struct server s;
+
+	for (int many = 0; many < 2; many++) {
+		size_t n = 0;
+
+		server_start(&s, many ? MANY : 2 * HOSTS);
+		m.model = s.f.m.state;
+		for (size_t i = 0; i < HOSTS; i++) {
+			m.model->hosts[i]->worker = i >= 3;
+			m.model->hosts[i]->state =
+				i == 5 ? GANTRY__HOST_STATE__HOST_STATE_DEAD : GANTRY__HOST_STATE__HOST_STATE_ONLINE;
+		}
+		m.model->domains[7]->ha = true; /* on host9, the last by name */
+		m.model->domains[7]->spec->memory_bytes = 1;
+		_cleanup_free_ bool *predicted = host_sums_predicted(&m);
+		_cleanup_free_ struct host_sum *sums = host_sums(&m);
+
+		for (size_t i = 0; i < HOSTS; i++) {
+			n += predicted[i];
+			assert_int_equal(sums[i].domains, view_domains_on(&m, m.model->hosts[i]->name));
+		}
+		assert_true(predicted[0] && predicted[1] && predicted[2] && !predicted[5] && predicted[8]);
+		assert_int_equal(n, many ? 3 + HOST_SUMS_PREDICTED_DOMAINS / MANY : HOSTS - 1);
+		server_end(&s);
+	}
+}
+
 /* ---- pages while the state changes */
 
 static char *long_text(void)
@@ -426,6 +457,7 @@ int main(void)
 		cmocka_unit_test(test_one_domain_costs_the_same_among_ten_thousand),
 		cmocka_unit_test(test_a_clusterd_of_the_old_release_is_understood),
 		cmocka_unit_test(test_the_reports_of_many_hosts_are_paged),
+		cmocka_unit_test(test_a_large_cluster_predicts_the_failure_of_its_members_and_fullest_workers),
 		cmocka_unit_test(test_a_clusterctl_of_the_old_release_gets_everything),
 		cmocka_unit_test(test_what_goes_between_two_pages_takes_nobody_along),
 		cmocka_unit_test(test_keys_of_repositories_are_only_sent_on_request),

@@ -1,0 +1,23 @@
+/* Sums over the domains of each host, in one pass over the domains. Pure. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "proto/ctl.pb-c.h"
+
+/* A prediction copies the whole state. So all of them together may handle about so many domains. */
+#define HOST_SUMS_PREDICTED_DOMAINS 200000
+
+struct host_sum {
+	size_t domains;
+	uint64_t ha_memory_bytes;
+};
+
+/* Returns one sum for each of m->model->hosts. Owner: caller. */
+struct host_sum *host_sums(const Gantry__CtlModel *m);
+/* Returns for each of m->model->hosts whether `cluster verify` and `ha status` predict its failure. They do for all
+ * hosts that are online; but in a large cluster only for the members and for the workers whose HA domains have the most
+ * memory. Owner: caller. */
+bool *host_sums_predicted(const Gantry__CtlModel *m);
