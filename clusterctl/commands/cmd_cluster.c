@@ -22,6 +22,7 @@
 #include "proto/pb.h"
 #include "proto/tls.h"
 
+#define JOIN_TRIES 100
 #define START_TIMEOUT_MS 60000
 #define ASK_PAUSE_MS 200
 #define AGENT_WAIT_MS 15000
@@ -344,7 +345,13 @@ static int ask_join(struct invocation *inv, const struct host_setup *s, const ch
 		body.certificate_request.len = csr->len;
 		request.body_case = GANTRY__CTL_MESSAGE__BODY_JOIN;
 		request.join = &body;
-		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_JOINED, ret, &inv->err);
+		/* A member admits one host at a time, and many may join at once. */
+		for (unsigned tries = 0;; tries++) {
+			rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_JOINED, ret, &inv->err);
+			if (rc != -EAGAIN || tries == JOIN_TRIES || ctl_pause(c, CTL_RETRY_PAUSE_MS, &inv->err) < 0)
+				break;
+			inv->err = (struct err){0};
+		}
 	}
 	ctl_client_free(c);
 	tls_context_free(tls);

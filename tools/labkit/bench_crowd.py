@@ -7,6 +7,7 @@ as many real hosts; the processor time of a daemon is not.
 
 import os
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from . import Lab
@@ -18,6 +19,7 @@ from .layout import HOST_BIN, POWER_PORT, LabError
 from .log_load import LogLoad
 
 HOSTS, MEMBERS = 103, 3
+JOINS_AT_ONCE = 4
 DOMAINS_EACH, DOMAINS_OF_VICTIM = 4, 40
 IDLE_S, LOAD_S, LISTS = 10, 3, 5
 COMMANDS = {"list": ["list"], "host_list": ["host", "list"], "show": ["show", "hostA-0"], "verify": ["cluster", "verify"]}
@@ -83,6 +85,7 @@ def failover(cluster, victim):
     """Kills the worker. Returns the seconds until it is lost, until it is fenced, and until its last domain runs."""
     names = {domain["name"] for domain in cluster.json("list") if domain["host"] == victim}
     killed_ms = time.time() * 1000
+    cluster.lab.cut(victim)  # or the lab's kernel would close its connections, which looks like a restart of clusterd
     cluster.lab.kill(victim)
 
     def elsewhere():
@@ -103,9 +106,9 @@ def measure(lab):
     cluster.create_all(fence=False)
     alone = commits(lab, "hostA", "alone")
     began = time.monotonic()
-    for host in workers:
-        cluster.join(host, "--worker")
-    result = {"join_s": round((time.monotonic() - began) / len(workers), 2)}
+    with ThreadPoolExecutor(JOINS_AT_ONCE) as pool:
+        list(pool.map(lambda host: cluster.join(host, "--worker"), workers))
+    result = {"all_joins_s": round(time.monotonic() - began, 1)}
     print(f"{len(workers)} workers have joined", flush=True)
     each(lab, f"clusterctl fence set $1 fence_lab ip={STORE} ipport={POWER_PORT} plug=$2", zip(lab.hosts, lab.hosts))
     domains = [(f"{h}-{i}", h) for h in lab.hosts for i in range(DOMAINS_OF_VICTIM if h == victim else DOMAINS_EACH)]

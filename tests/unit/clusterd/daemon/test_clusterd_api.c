@@ -259,7 +259,7 @@ static void test_a_worker_answers_when_it_has_the_reports_of_all_hosts(void **st
 	struct client c[2];
 
 	w.awaits_table = true;
-	for (size_t i = 0; i < ARRAY_SIZE(c); i++) {
+	for (size_t i = 0; i < 2; i++) {
 		open_unix(&c[i]);
 		ASK(&c[i], 1, MODEL_REQUEST, model_request, &request);
 		ASK(&c[i], 2, STATUS_REQUEST, status_request, &status);
