@@ -3,6 +3,7 @@
  * asked. Then some return, with their old logs: they must take no part. */
 #include "tests/sim/sim.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "clusterd/core/member/node.h"
@@ -27,7 +28,8 @@ static bool is_gone(const struct sim *s, unsigned id)
 static const struct node *who_answers(const struct sim *s)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++)
-		if (!is_gone(s, i) && host_node(&s->host[i]) && node_is_current(host_node(&s->host[i])))
+		if (!is_gone(s, i) && !s->host[i].worker && host_node(&s->host[i]) &&
+		    node_is_current(host_node(&s->host[i])))
 			return host_node(&s->host[i]);
 	return NULL;
 }
@@ -71,7 +73,15 @@ static void on_answer(void *data, const Gantry__CommandResult *result)
 {
 	struct sim *s = data;
 
+	struct sim_host *worker;
+	char name[16];
+
 	s->disaster->asking_until_us = 0;
+	worker = sscanf(result->text, "worker '%15[^']'", name) == 1 ? sim_host_by_name(s, name) : NULL;
+	if (worker) {
+		check_domains_gone(s, worker);
+		host_reboot(s, worker);
+	}
 	sim_trace(s, "a person wants the rest to go on: %s", result->status ? result->text : "done");
 }
 
@@ -92,7 +102,7 @@ static void ask(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 	}
 	do
 		h = &s->host[1 + sim_random(s, s->o.hosts)];
-	while (is_gone(s, h->id));
+	while (is_gone(s, h->id) || h->worker);
 	if (s->now_us < d->asking_until_us || !host_clusterd_answers(h))
 		return;
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
@@ -120,7 +130,7 @@ static void watch(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 void disaster_strikes(struct sim *s)
 {
 	struct sim_disaster *d = s->disaster = mem_alloc(sizeof(*d));
-	unsigned left = s->o.hosts;
+	unsigned members = s->o.hosts - s->o.workers, left = members;
 
 	/* Who has lost its log knows nothing to go on with, and is to be given up too. */
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
@@ -129,14 +139,16 @@ void disaster_strikes(struct sim *s)
 			left--;
 		}
 	}
-	while (2 * left >= s->o.hosts && left > 1) {
-		struct sim_host *h = &s->host[1 + sim_random(s, s->o.hosts)];
+	while (2 * left >= members && left > 1) {
+		struct sim_host *h = &s->host[1 + sim_random(s, members)];
 
 		if (is_gone(s, h->id))
 			continue;
 		d->gone |= 1u << h->id;
 		left--;
 	}
+	if (s->o.workers && sim_chance(s, 0.3))
+		d->gone |= 1u << s->o.hosts;
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		s->host[i].gone = is_gone(s, i);
 		if (is_gone(s, i))
