@@ -6,6 +6,8 @@
 #include "lib/buf.h"
 #include "lib/cleanup.h"
 
+#define HOST_AS_DOMAINS 16 /* what a prediction pays for a host, with its list of CPU models */
+
 struct place {
 	const char *name;
 	size_t at;
@@ -63,8 +65,8 @@ bool *host_sums_predicted(const Gantry__CtlModel *m)
 			predicted[i] = h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE;
 	}
 	qsort(workers, n, sizeof(*workers), fullest_first);
-	/* A host costs a prediction about as much as a domain does. */
-	for (size_t i = 0; i < n && i * (s->n_domains + s->n_hosts) < HOST_SUMS_PREDICTED_DOMAINS; i++)
+	for (size_t i = 0; i < n && i * (s->n_domains + HOST_AS_DOMAINS * s->n_hosts) < HOST_SUMS_PREDICTED_DOMAINS;
+	     i++)
 		predicted[workers[i].at] = true;
 	return predicted;
 }

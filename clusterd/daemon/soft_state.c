@@ -40,6 +40,13 @@ static struct soft_host *insert(struct soft_state *s, uint32_t node_id)
 	return &s->hosts[i];
 }
 
+/* One lost report of a worker is no reason to drop the one before. */
+static uint64_t kept_ms(const Gantry__HostSoft *soft)
+{
+	return SOFT_STATE_KEPT_MS +
+	       2 * (soft->every_ms < SOFT_STATE_EVERY_MAX_MS ? soft->every_ms : SOFT_STATE_EVERY_MAX_MS);
+}
+
 bool soft_state_put(struct soft_state *s, uint32_t sender, const uint8_t *data, size_t len, uint64_t now_ms,
 		    uint64_t wall_ms)
 {
@@ -58,19 +65,11 @@ bool soft_state_put(struct soft_state *s, uint32_t sender, const uint8_t *data, 
 		h = h ?: insert(s, sender);
 		old = h->soft;
 		soft->heard_ms = wall_ms;
-		*h = (struct soft_host){.soft = soft, .received_ms = now_ms};
+		*h = (struct soft_host){.soft = soft, .received_ms = now_ms, .outdated_ms = now_ms + kept_ms(soft)};
 	}
 	gantry__host_soft__free_unpacked(old, NULL);
 	s->changed = true;
 	return true;
-}
-
-/* One lost report of a worker is no reason to drop the one before. */
-static bool is_outdated(const struct soft_host *h, uint64_t now_ms)
-{
-	uint64_t every_ms = h->soft->every_ms < SOFT_STATE_EVERY_MAX_MS ? h->soft->every_ms : SOFT_STATE_EVERY_MAX_MS;
-
-	return now_ms - h->received_ms >= 2 * every_ms + SOFT_STATE_KEPT_MS;
 }
 
 bool soft_state_age(struct soft_state *s, uint64_t now_ms)
@@ -81,7 +80,7 @@ bool soft_state_age(struct soft_state *s, uint64_t now_ms)
 	if (s->table_due_ms && now_ms >= s->table_due_ms)
 		soft_state_table_ended(s);
 	for (size_t i = 0; i < s->n; i++) {
-		if (is_outdated(&s->hosts[i], now_ms))
+		if (now_ms >= s->hosts[i].outdated_ms)
 			gantry__host_soft__free_unpacked(s->hosts[i].soft, NULL);
 		else
 			s->hosts[kept++] = s->hosts[i];

@@ -21,7 +21,7 @@
 
 struct soft_host {
 	Gantry__HostSoft *soft;
-	uint64_t received_ms;
+	uint64_t received_ms, outdated_ms;
 };
 
 struct soft_state {

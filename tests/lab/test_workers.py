@@ -260,7 +260,8 @@ def test_what_users_do_on_a_worker_is_in_the_audit_log(cluster):
         return [(one["action"], one["outcome"], one["writer"]) for one in found]
 
     cluster.ctl("user", "add", "thief", "--no-password", host="hostE")
-    thief = Api(cluster, "hostE", cluster.ctl("token", "create", "loot", "--user", "thief", host="hostE").stdout.strip())
+    token = cluster.ctl("token", "create", "loot", "--user", "thief", host="hostE").stdout.strip()
+    thief = Api(cluster, "hostE", token)
     wait_until("it answers", lambda: thief.send("GET", "/api/v1/me").stdout.startswith("200"), 30, 0.5)
     usage = thief.get("cluster/usage")
     assert usage["hosts"] == usage["domains"] == [], "the member has answered with the rights of the worker's user"

@@ -21,8 +21,8 @@ from .log_load import LogLoad
 HOSTS, MEMBERS = 103, 3
 JOINS_AT_ONCE = 4
 DOMAINS_EACH, DOMAINS_OF_VICTIM = 4, 40
-IDLE_S, LOAD_S, LISTS = 10, 3, 5
-COMMANDS = {"list": ["list"], "host_list": ["host", "list"], "show": ["show", "hostA-0"], "verify": ["cluster", "verify"]}
+IDLE_S, LOAD_S, LISTS = 10, 3, 3
+COMMANDS = {"list": "list", "host_list": "host list", "show": "show hostA-0", "verify": "cluster verify || [ $? = 1 ]"}
 CONFIG = 'name = "%s"\\ntype = "hvm"\\nmemory = 16\\nvcpus = 1\\nvif = []\\nvnc = 0\\n'
 CREATE = f'printf \'{CONFIG}\' "$1" > /run/$1.cfg && clusterctl create /run/$1.cfg --host "$2"'
 
@@ -42,7 +42,8 @@ def used_ms(lab, hosts, service):
     """The processor time that this service has used so far, on average over the hosts."""
     inits = {host["name"]: host["pid"] for host in lab.status()["hosts"]}
     tasks = (Path(f"/proc/{inits[host]}/root/proc/{lab.services(host)[service]['pid']}/task") for host in hosts)
-    return sum(int(path.read_text().split()[0]) for task in tasks for path in task.glob("*/schedstat")) / 1e6 / len(hosts)
+    used_ns = sum(int(path.read_text().split()[0]) for task in tasks for path in task.glob("*/schedstat"))
+    return used_ns / 1e6 / len(hosts)
 
 
 def daemons_ms(lab, action):
@@ -68,7 +69,7 @@ def read_times(cluster):
     lab = cluster.lab
     watch, idle = Stopwatch(lab, "hostA"), Stopwatch(lab, lab.hosts[MEMBERS])
     times = {
-        f"{name}_ms": [watch.ms("sh", "-c", f"clusterctl {' '.join(words)} || [ {name} = verify ]") for _ in range(LISTS)]
+        f"{name}_ms": [watch.ms("sh", "-c", f"clusterctl {words}") for _ in range(LISTS)]
         for name, words in COMMANDS.items()
     }
     times["first_list_on_worker_ms"] = [idle.ms("clusterctl", "list")]
@@ -77,7 +78,8 @@ def read_times(cluster):
     cluster.ctl("user", "add", "bench", "--no-password")
     cluster.ctl("grant", "bench", "admin")
     token = cluster.ctl("token", "create", "bench", "--user", "bench").stdout.strip()
-    times |= {f"https_{name}": values for name, values in run_script(cluster, "api_load.py", "lists", token, LISTS).items()}
+    https = run_script(cluster, "api_load.py", "lists", token, LISTS)
+    times |= {f"https_{name}": values for name, values in https.items()}
     return {name: middle(values, 1) for name, values in times.items()}
 
 
@@ -113,7 +115,9 @@ def measure(lab):
     each(lab, f"clusterctl fence set $1 fence_lab ip={STORE} ipport={POWER_PORT} plug=$2", zip(lab.hosts, lab.hosts))
     domains = [(f"{h}-{i}", h) for h in lab.hosts for i in range(DOMAINS_OF_VICTIM if h == victim else DOMAINS_EACH)]
     make_room(cluster, DOMAINS_OF_VICTIM, victim)
+    began = time.monotonic()
     each(lab, CREATE, domains)
+    result["all_creates_s"] = round(time.monotonic() - began, 1)
     print(f"{len(domains)} domains run", flush=True)
     _, idle = daemons_ms(lab, lambda: time.sleep(IDLE_S))
     crowded, busy = daemons_ms(lab, lambda: commits(lab, "hostA", "crowded"))
@@ -132,7 +136,7 @@ def measure(lab):
     online = [host for host in cluster.json("host", "list") if host["state"] == "online"]
     if len(online) < len(lab.hosts):
         raise LabError(f"only {len(online)} of {len(lab.hosts)} hosts are still online")
-    result["memory_mib"] = {"member": resident_mib(lab, "clusterd")}
+    result["memory_mib"] = {"member": resident_mib(lab, "clusterd"), "worker": resident_mib(lab, "clusterd", victim)}
     return result | {"hosts": len(online), "failover": failover(cluster, victim)}
 
 

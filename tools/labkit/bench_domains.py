@@ -136,8 +136,8 @@ def idle_percent(cluster, seconds):
     return {name: round(100 * (after[name] - before[name]) / passed_ns, 2) for name in groups}
 
 
-def resident_mib(lab, service):
-    status = lab.exec(HOST, ["cat", f"/proc/{lab.services(HOST)[service]['pid']}/status"]).stdout
+def resident_mib(lab, service, host=HOST):
+    status = lab.exec(host, ["cat", f"/proc/{lab.services(host)[service]['pid']}/status"]).stdout
     return round(int(status.split("VmRSS:")[1].split()[0]) / 1024, 1)
 
 

@@ -107,7 +107,7 @@ static int check_known(struct model_apply *a, const Gantry__DomainSpec *spec, co
 	bool machine = !*spec->machine || (self && model_is(self->spec->machine, spec->machine)),
 	     model = !*cpu || (self && model_is(self->spec->cpu_model, spec->cpu_model)), asked = false;
 
-	for (size_t i = 0; i < a->s->n_hosts; i++) {
+	for (size_t i = 0; i < a->s->n_hosts && !(machine && model); i++) {
 		const Gantry__HostFacts *facts = a->s->hosts[i]->facts;
 
 		asked |= facts && *facts->machines;
