@@ -14,8 +14,11 @@ enum {
 
 static void rpc_trim(struct buf *b)
 {
+	/* After a large transfer a connection may stay idle for good, and a member has hundreds of them. */
+	bool calm = b->len < RPC_RECORD_BYTES && b->cap > RPC_BATCH_BYTES;
+
 	b->len = 0;
-	if (b->cap > RPC_KEEP_BYTES)
+	if (b->cap > RPC_KEEP_BYTES || calm)
 		buf_free(b);
 }
 

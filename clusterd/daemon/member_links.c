@@ -17,8 +17,9 @@
 #define LINK_CONNECT_MS 2000
 #define LINK_AGAIN_MS 1000 /* after a connection that failed or ended */
 #define LINK_UNKNOWN_MS 30000
-#define LINK_FRAMES_PER_MS 5   /* of messages that may wait, to all hosts together */
-#define LINK_COMPLAIN_MS 30000 /* between two warnings of a worker that cannot connect */
+#define LINK_KEPT_BYTES (128u << 10) /* of an empty buffer */
+#define LINK_FRAMES_PER_MS 5	     /* of messages that may wait, to all hosts together */
+#define LINK_COMPLAIN_MS 30000	     /* between two warnings of a worker that cannot connect */
 #define LINK_BUCKETS 256
 
 struct link {
@@ -95,6 +96,9 @@ static void forget_unsent(struct link *l)
 		LIST_REMOVE(l, of_unsent);
 	l->out.len = 0;
 	l->due = false;
+	/* Each worker begins with a snapshot. */
+	if (l->out.cap > LINK_KEPT_BYTES)
+		buf_free(&l->out);
 }
 
 static void set_up(struct link *l)
