@@ -254,6 +254,17 @@ static void stop_leading(struct notify_keeper *k)
 		subprocess_cancel(k->verify);
 }
 
+/* If all members fail, only workers can tell, and a thousand of them must not. */
+static bool is_among_first_workers(const struct node *core)
+{
+	const Gantry__ClusterModel *s = node_model(core)->state;
+	size_t before = 0;
+
+	for (size_t i = 0; i < s->n_hosts; i++)
+		before += s->hosts[i]->worker && s->hosts[i]->node_id < node_id(core);
+	return before < 3;
+}
+
 static void watch_quorum(struct notify_keeper *k)
 {
 	const struct node *core = cluster_node_core(k->keeper.node);
@@ -268,7 +279,7 @@ static void watch_quorum(struct notify_keeper *k)
 	}
 	k->alone_ms = k->alone_ms ?: now_of(k);
 	node_log_status(core, &st);
-	if (k->alone ||
+	if (k->alone || (node_is_worker(core) && (st.n_members || !is_among_first_workers(core))) ||
 	    !notices_speaks_alone(cluster_node_id(k->keeper.node), st.members, st.n_members, now_of(k) - k->alone_ms))
 		return;
 	node_state_text(core, &state);

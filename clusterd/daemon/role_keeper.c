@@ -142,6 +142,7 @@ static void on_command(void *data, const struct subprocess_result *result)
 		err_prefix(&err, -EIO, "it cannot become a member, because corosync does not start");
 		fail(k, err.text);
 		k->due_ms = k->ring_until_ms;
+		set_step(k, STEP_STOP);
 	}
 	keeper_job_ended(&k->keeper);
 }
