@@ -126,7 +126,8 @@ def test_users_are_told_their_rights(users):
     assert Api(boss.cluster, "hostB", "").get("setup") == {"has_users": True}
     for method, path in (("GET", "users"), ("GET", "roles"), ("GET", "tokens"), ("POST", "users"), ("POST", "tokens"),
                          ("PUT", "users/anna/password"), ("POST", "cluster/join-token"),
-                         ("POST", "hosts/hostA/fence/test")):
+                         ("POST", "hosts/hostA/fence/test"), ("POST", "hosts/hostA/promote"),
+                         ("POST", "hosts/hostA/demote")):
         assert anna.ask(method, path, None if method == "GET" else {})[0] == 403, path
     assert anna.get("fence-devices") == []
 

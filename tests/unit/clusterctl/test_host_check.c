@@ -126,6 +126,10 @@ static void test_facts_of_the_other_host(void **state)
 		const struct host_facts facts = {.setup = &plain, .peer = "10.0.0.1", .answer = &rows[i].answer};
 		expect(&facts, rows[i].kinds, rows[i].part);
 	}
+	/* A worker needs no port of corosync. */
+	struct host_setup worker = plain;
+	worker.worker = true;
+	expect(&(struct host_facts){.setup = &worker, .answer = &(struct host_peer)PEER(.said = &deaf)}, "", NULL);
 }
 
 /* Its files are no leftovers: the cluster waits for this very host. */

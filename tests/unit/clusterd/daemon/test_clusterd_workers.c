@@ -1,0 +1,185 @@
+/* clusterd and workers: their file, what members give them, and their connections. */
+#include "tests/unit/clusterd_api_fixture.h"
+
+#include "clusterd/daemon/api_internal.h"
+#include "clusterd/daemon/member_links.h"
+#include "clusterd/daemon/worker_file.h"
+#include "lib/cleanup.h"
+
+static void test_a_damaged_file_is_refused(void **state)
+{
+	static const char *const texts[] = {"",
+					    "node 4\n",
+					    "member 1 hostA 10.0.0.1\n",
+					    "node 4\nmember 1 hostA\n",
+					    "node 4\nmember 0 hostA 10.0.0.1\n",
+					    "node 4 5\nmember 1 hostA 10.0.0.1\n"};
+	struct worker_file f;
+	struct err err = {0};
+
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
+		assert_int_equal(worker_file_parse(texts[i], &f, &err), -EINVAL);
+		worker_file_free(&f);
+	}
+	assert_non_null(strstr(err.text, "line 1"));
+}
+
+static Gantry__CtlJoined *join_worker(struct client *c)
+{
+	Gantry__CtlToken token = GANTRY__CTL_TOKEN__INIT;
+	Gantry__CtlJoin join = GANTRY__CTL_JOIN__INIT;
+	struct buf csr = {0}, key = {0};
+
+	open_unix(c);
+	ASK(c, 1, TOKEN, token, &token);
+	assert_int_equal(pki_make_request("hostZ", &csr, &key, NULL), 0);
+	join.token = answer(c)->token_is->token;
+	join.name = (char *)"hostZ";
+	join.address = (char *)"10.0.0.9";
+	join.worker = true;
+	join.level = LEVEL_NEWEST;
+	join.certificate_request = (ProtobufCBinaryData){.data = csr.data, .len = csr.len};
+	ASK(c, 2, JOIN, join, &join);
+	buf_free(&csr);
+	buf_free(&key);
+	assert_int_equal(answer(c)->body_case, GANTRY__CTL_MESSAGE__BODY_JOINED);
+	return c->answers[1]->joined;
+}
+
+static void test_a_worker_gets_the_members_and_no_key(void **state)
+{
+	Gantry__CtlMemberFiles files = GANTRY__CTL_MEMBER_FILES__INIT;
+	Gantry__CtlBackup backup = GANTRY__CTL_BACKUP__INIT;
+	Gantry__CtlCaKey key = GANTRY__CTL_CA_KEY__INIT;
+	struct client local, c;
+	const Gantry__CtlJoined *joined = join_worker(&local);
+	struct worker_file f;
+
+	assert_int_equal(joined->authkey.len, 0);
+	assert_string_equal(joined->corosync_conf, "");
+	assert_int_equal(worker_file_parse(joined->worker_file, &f, NULL), 0);
+	assert_int_equal(f.node_id, 2);
+	assert_int_equal(f.n_members, 1);
+	assert_string_equal(f.members[0]->address, "10.0.0.1");
+	worker_file_free(&f);
+	open_tls(&c, w.host_z);
+	ASK(&c, 1, CA_KEY, ca_key, &key);
+	EXPECT_ERROR(&c, PERMISSION, "is a worker");
+	ASK(&c, 2, BACKUP, backup, &backup);
+	EXPECT_ERROR(&c, PERMISSION, "is a worker");
+	ASK(&c, 3, MEMBER_FILES, member_files, &files);
+	EXPECT_ERROR(&c, PERMISSION, "is a worker");
+	ASK(&local, 3, MEMBER_FILES, member_files, &files);
+	EXPECT_ERROR(&local, UNAVAILABLE, "no member");
+	/* It is promoted. */
+	model_host(&w.model, "hostZ")->worker = false;
+	ASK(&c, 4, MEMBER_FILES, member_files, &files);
+	joined = answer(&c)->joined;
+	assert_int_equal(joined->authkey.len, 9);
+	assert_non_null(strstr(joined->corosync_conf, "10.0.0.9"));
+	drop_client(&c);
+	drop_client(&local);
+}
+
+static void test_a_worker_cannot_connect_as_another(void **state)
+{
+	Gantry__CtlLink link = GANTRY__CTL_LINK__INIT;
+	struct client local, c;
+
+	join_worker(&local);
+	open_tls(&c, w.host_z);
+	ASK(&c, 1, LINK, link, &link);
+	EXPECT_ERROR(&c, RETRY, "no part in the log");
+	link.worker = 1;
+	ASK(&c, 2, LINK, link, &link);
+	EXPECT_ERROR(&c, PERMISSION, "replaced");
+	drop_client(&c);
+	drop_client(&local);
+}
+
+/* ---- many connections */
+
+#define MANY (LIMIT_RPC_CLIENTS + 20)
+
+static struct {
+	struct member_links *links;
+	uint32_t taken, up, closed, lost, frames;
+	bool gone;
+} many;
+
+static void take_link(void *data, uint32_t node_id, bool worker, struct rpc_conn *conn)
+{
+	assert_true(worker);
+	member_links_take(many.links, ++many.taken, conn);
+}
+
+static void on_link(void *data, uint32_t node_id, bool up, bool closed)
+{
+	many.up += up;
+	many.closed += !up && closed;
+	many.lost += !up && !closed;
+}
+
+static void on_gone(void *data)
+{
+	many.gone = true;
+}
+
+static void greet(struct rpc_conn *conn, void *data)
+{
+	Gantry__CtlLink link = GANTRY__CTL_LINK__INIT;
+
+	link.worker = 2;
+	ASK(&(struct client){.conn = conn}, 1, LINK, link, &link);
+}
+
+static void count_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+{
+	many.frames += frame->kind == FRAME_LOG;
+}
+
+static void test_a_member_holds_more_workers_than_clients(void **state)
+{
+	static const struct rpc_callbacks worker = {.on_open = greet, .on_frame = count_frame};
+	static const struct member_links_callbacks callbacks = {.on_link = on_link};
+	struct rpc_conn *conns[MANY];
+	struct client local;
+
+	join_worker(&local);
+	drop_client(&local);
+	many.links = member_links_new(&w.loop, &callbacks, NULL);
+	w.api->ops.take_link = take_link;
+	for (uint32_t i = 0; i < MANY; i++) {
+		assert_int_equal(rpc_connect_tls(&w.loop, "127.0.0.1", api_port(w.api), w.host_z, NULL, 5000,
+						 1u << FRAME_CTL | 1u << FRAME_LOG, &worker, NULL, &conns[i], NULL),
+				 0);
+		UNTIL(many.up == i + 1);
+	}
+	for (uint32_t i = 0; i < 2 * MANY; i++)
+		member_links_send(many.links, 1 + i % MANY, (const uint8_t *)"x", 1, true);
+	UNTIL(many.frames >= MANY);
+	/* A worker closes, a worker refuses, and the member drops one, which is not reported. */
+	member_links_drop(many.links, 3);
+	rpc_conn_close(conns[0], NULL);
+	rpc_conn_turn_away(conns[1], "enough");
+	UNTIL(many.closed >= 2);
+	member_links_close(many.links, on_gone, NULL);
+	UNTIL(many.gone);
+	assert_int_equal(many.frames, MANY);
+	assert_int_equal(many.closed, 2);
+	assert_int_equal(many.lost, 0);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+#define T(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+		cmocka_unit_test(test_a_damaged_file_is_refused),
+		T(test_a_worker_gets_the_members_and_no_key),
+		T(test_a_worker_cannot_connect_as_another),
+		T(test_a_member_holds_more_workers_than_clients),
+	};
+
+	signal(SIGPIPE, SIG_IGN);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
