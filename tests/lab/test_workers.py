@@ -128,9 +128,10 @@ def test_roles_change_while_the_domains_run(cluster):
 
 def test_a_worker_without_power_loses_its_domain(cluster):
     began = now_ms()
-    cluster.lab.kill("hostD")
+    cluster.lab.kill_silently("hostD")
     wait_until("web1 runs elsewhere", lambda: (run := run_of(cluster))[0] == "running" and run[1] != "hostD", 90)
     assert ticks(cluster)
+    print(f"web1 runs elsewhere after {(now_ms() - began) / 1000:.1f} s")
     assert [event["subject"] for event in cluster.events("host-dead", began)] == ["host hostD"]
     cluster.switch_on("hostD")
     move_home(cluster)
@@ -141,7 +142,7 @@ def test_a_worker_follows_another_member_when_its_own_dies(cluster):
     log = cluster.lab.host_path("hostD", "/var/log/gantry/clusterd.log")
     changes = log.read_text().count("this worker follows")
     began = time.monotonic()
-    cluster.lab.kill(member)
+    cluster.lab.kill_silently(member)
     wait_until("it follows another", lambda: log.read_text().count("this worker follows") > changes, 60, 0.01)
     print(f"hostD follows another member after {time.monotonic() - began:.2f} s")
     wait_until(f"{member} is dead", lambda: cluster.host(member, "hostD")["state"] == "dead", 60)
@@ -223,7 +224,7 @@ def test_a_worker_is_removed_and_replaced(cluster):
     cluster.lab.wipe("hostE")
     cluster.lab.on("hostE")
     cluster.join("hostE")
-    cluster.lab.kill("hostE")
+    cluster.lab.kill_silently("hostE")
     wait_until("hostE is missed", lambda: cluster.host("hostE")["state"] != "online", 60)
     cluster.ctl("fence", "confirm", "hostE", "--yes")
     cluster.lab.wipe("hostE")

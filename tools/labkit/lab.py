@@ -247,6 +247,13 @@ class Lab:
         with ThreadPoolExecutor(len(hosts)) as pool:
             list(pool.map(lambda host: self.command("kill", host=host), hosts))
 
+    def kill_silently(self, host):
+        """The same as on real hardware: after kill() the kernel still closes the host's TCP connections, so the others
+        take a worker for one whose clusterd restarts, and wait for it."""
+        self.cut(host)
+        self.kill(host)
+        self.heal(host)
+
     def on(self, host):
         self.command("on", host=host)
 
