@@ -15,8 +15,8 @@
  * agreeing on a new epoch, and all workers look at once. */
 #define CONNECT_NEXT_MS 100
 #define CONNECT_NEXT_SLOW_MS 1000
-#define CONNECT_AGAIN_MS 1000 /* to the same member */
-#define CONNECTION_USELESS_MS 5000
+#define CONNECT_AGAIN_MS 1000	   /* to the same member */
+#define CONNECTION_USELESS_MS 2000 /* without an answer; a new one may get through */
 
 struct member {
 	Gantry__Host *host; /* node id, name and address */
@@ -27,7 +27,7 @@ struct member {
 
 struct node_worker {
 	struct member members[LIMIT_MEMBERS];
-	size_t n_members, turn;
+	size_t n_members;
 	uint64_t layout; /* model_layout() when they were taken from the model */
 	uint32_t followed;
 	Gantry__WorkerPong *pong; /* the newest one of the member that it follows or followed; NULL: none */
@@ -63,7 +63,7 @@ static void review_lease(struct node *n)
 	struct node_worker *w = n->worker;
 	bool applied = s->applied_epoch >= w->offer.epoch && s->applied_index >= w->offer.lease_index;
 
-	if (w->offer.lease_ms && (applied || MUTANT(lease_without_log)) && !w->state_is_wrong) {
+	if (w->offer.lease_ms && applied && !w->state_is_wrong) {
 		if (w->lease_until_ms < w->offer.lease_ms + DEADLINE_LEASE_MS)
 			w->lease_until_ms = w->offer.lease_ms + DEADLINE_LEASE_MS;
 		w->offer.lease_ms = 0;
@@ -89,6 +89,16 @@ static void take_offer(struct node *n, const Gantry__WorkerPong *pong)
 
 /* ---- connections ------------------------------------------------------------------------ */
 
+/* For a recovery, which must know that the worker has done nothing that the remaining log lacks. */
+static uint64_t obeyed_index(const struct node *n)
+{
+	const Gantry__AgentReport *report = node_agent_report(n);
+
+	if (n->worker->lease_until_ms || (report && !report->n_domains && !report->n_migrations))
+		return 0;
+	return report && report->goals_index ? report->goals_index : UINT64_MAX;
+}
+
 static void ping(struct node *n, const struct member *m)
 {
 	const struct node_worker *w = n->worker;
@@ -100,6 +110,7 @@ static void ping(struct node *n, const struct member *m)
 	body.follows = m->host->node_id == w->followed;
 	body.index = w->state_is_wrong ? 0 : n->model.state->applied_index;
 	body.epoch = n->model.state->applied_epoch;
+	body.obeyed_index = obeyed_index(n);
 	body.snapshot_bytes = w->snapshot.len;
 	body.listens = n->now_ms < w->listens_until_ms;
 	message.body_case = GANTRY__WORKER_MESSAGE__BODY_PING;
@@ -160,26 +171,53 @@ static bool is_served(const struct node *n)
 	return m && ((n->worker->serves && answers(n, m)) || MUTANT(worker_stays));
 }
 
+/* Each worker has its own order of the members (rendezvous hashing). With one order for all, the workers of a member
+ * would all go to the next one, and a rolling maintenance would gather them on the last. */
+static uint64_t rank(const struct node *n, const struct member *m)
+{
+	uint64_t h = ((uint64_t)n->node_id << 32 | m->host->node_id) * UINT64_C(0x9e3779b97f4a7c15);
+
+	return (h ^ h >> 31) * UINT64_C(0xbf58476d1ce4e5b9);
+}
+
 /* Adds one connection, and keeps those that it has. The first member that serves is taken. */
 static void look_for_member(struct node *n)
 {
 	struct node_worker *w = n->worker;
 	uint64_t pause = answers(n, find(w, w->followed)) ? CONNECT_NEXT_SLOW_MS : CONNECT_NEXT_MS;
+	struct member *next = NULL;
 
 	if (w->connected_ms && n->now_ms - w->connected_ms < pause)
 		return;
 	for (size_t i = 0; i < w->n_members; i++) {
-		struct member *m = &w->members[w->turn++ % w->n_members];
+		struct member *m = &w->members[i];
 
 		if (m->link != UNLINKED && n->now_ms - m->answered_ms > CONNECTION_USELESS_MS)
 			disconnect(n, m);
 		if (m->link != UNLINKED || (m->tried_ms && n->now_ms - m->tried_ms < CONNECT_AGAIN_MS))
 			continue;
-		m->link = CONNECTING;
-		m->tried_ms = m->answered_ms = w->connected_ms = n->now_ms;
-		node__act(n, &(struct node_action){.type = NODE_ACTION_WORKER_CONNECT, .u.connect = m->host});
-		return;
+		if (!next || m->tried_ms < next->tried_ms ||
+		    (m->tried_ms == next->tried_ms && rank(n, m) < rank(n, next)))
+			next = m;
 	}
+	if (!next)
+		return;
+	next->link = CONNECTING;
+	next->tried_ms = next->answered_ms = w->connected_ms = n->now_ms;
+	node__act(n, &(struct node_action){.type = NODE_ACTION_WORKER_CONNECT, .u.connect = next->host});
+}
+
+static void follow(struct node *n, struct member *m)
+{
+	struct node_worker *w = n->worker;
+
+	keep_only(n, m);
+	for (size_t i = 0; i < w->n_members; i++)
+		if (&w->members[i] != m)
+			w->members[i].tried_ms = 0;
+	node__note(n, NODE_NOTICE, "this worker follows %s", m->host->name);
+	w->followed = m->host->node_id;
+	ping(n, m);
 }
 
 void node__worker_link(struct node *n, uint32_t member, bool up)
@@ -211,6 +249,13 @@ static void add_member(struct node *n, const Gantry__Host *h)
 	pb_set_string(&copy->name, h->name);
 	pb_set_string(&copy->address, h->address);
 	w->members[w->n_members++] = (struct member){.host = copy};
+}
+
+void node__worker_told(struct node *n, Gantry__Host *const *members, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		add_member(n, members[i]);
+	n->worker->layout = 0;
 }
 
 /* An old state may name members that are gone, and lack the only ones that are left. */
@@ -270,12 +315,8 @@ static void on_pong(struct node *n, struct member *m, const Gantry__WorkerPong *
 
 	m->answered_ms = n->now_ms;
 	m->pong_ms = pong->sent_ms;
-	if (m->host->node_id != w->followed && pong->serves && !is_served(n)) {
-		keep_only(n, m);
-		node__note(n, NODE_NOTICE, "this worker follows %s", m->host->name);
-		w->followed = m->host->node_id;
-		ping(n, m);
-	}
+	if (m->host->node_id != w->followed && pong->serves && !is_served(n))
+		follow(n, m);
 	if (w->followed && m->host->node_id != w->followed)
 		return;
 	n->membership_changed = n->membership_changed || !same_members(w->pong, pong);
@@ -424,8 +465,6 @@ void node_begin_worker(struct node *n, uint32_t node_id, Gantry__Host *const *me
 	n->now_ms = n->agent.gone_since_ms = n->place.asked_ms = now_ms;
 	n->node_id = node_id;
 	n->worker = mem_alloc(sizeof(*n->worker));
-	/* Spreads the workers over the members. */
-	n->worker->turn = node_id;
 	for (size_t i = 0; i < n_members; i++)
 		add_member(n, members[i]);
 }
@@ -453,9 +492,9 @@ uint32_t node_member(const struct node *n)
 	return n->worker ? n->worker->followed : 0;
 }
 
-const Gantry__Host *node__worker_member(const struct node *n, size_t i)
+const Gantry__Host *node_known_member(const struct node *n, size_t i)
 {
-	return i < n->worker->n_members ? n->worker->members[i].host : NULL;
+	return n->worker && i < n->worker->n_members ? n->worker->members[i].host : NULL;
 }
 
 void node__worker_status(const struct node *n, struct clog_status *ret)
