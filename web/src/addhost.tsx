@@ -25,7 +25,8 @@ function JoinDialog({ onClose }: { onClose: () => void }) {
           <p>Install Gantry on the new host, and run this there as root:</p>
           <Command text={command("cluster", "join", made.address, "--token", made.token)} />
           <p class="muted">
-            Add <code>--bridge br0</code> to name the bridge for its guests.
+            Add <code>--bridge br0</code> to name the bridge for its guests, and <code>--worker</code> if the cluster
+            has enough members (three to nine).
           </p>
           <p class="muted">
             The token is valid for one host and {count(made.valid_s / 3600, "hour")}. Keep it secret: a host that joins

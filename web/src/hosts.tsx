@@ -12,7 +12,26 @@ import { findings, hosts } from "./store";
 import type { Host } from "./types";
 import { Usage } from "./usage";
 
-function HostRow({ host }: { host: Host }) {
+/** Promotes a worker, or demotes a member. */
+function ChangeRole({ host }: { host: Host }) {
+  const promote = host.role === "worker" || host.role === "demoting";
+  const verb = promote ? "promote" : "demote";
+  const word = promote ? "Promote" : "Demote";
+  return (
+    <Ask
+      offered={may("cluster")}
+      plain
+      label={word}
+      opener={word}
+      title={`Make ${host.name} a ${promote ? "member, which votes" : "worker, which has no vote"}`}
+      command={() => command("host", verb, host.name)}
+      run={() => post(pathOf("hosts", host.name, verb))}
+    />
+  );
+}
+
+/** alone: on the page of this host. */
+function HostRow({ host, alone }: { host: Host; alone: boolean }) {
   const online = host.state === "online";
   const used = host.memory_bytes - host.memory_free_bytes;
   const problems = findings.value.filter((finding) => finding.subject === `host ${host.name}`);
@@ -24,7 +43,9 @@ function HostRow({ host }: { host: Host }) {
       <td>
         <State state={host.state} />{" "}
         <span class="muted">
-          {[host.leader && "leader", host.mode !== "active" && host.mode].filter(Boolean).join(", ")}
+          {[host.leader && "leader", host.role !== "member" && host.role, host.mode !== "active" && host.mode]
+            .filter(Boolean)
+            .join(", ")}
         </span>
         {[!online && host.reason, ...problems.map((finding) => finding.text)].filter(Boolean).map((text) => (
           <p class="muted">{text}</p>
@@ -54,6 +75,7 @@ function HostRow({ host }: { host: Host }) {
           run={({ labels }) => post(pathOf("hosts", host.name, "labels"), { labels: wordsOf(labels!) })}
         />
         <Fencing host={host} />
+        {alone && <ChangeRole host={host} />}
       </td>
     </tr>
   );
@@ -72,7 +94,7 @@ export function HostsPage({ find }: { find?: string }) {
       <section class="panel" aria-label="Hosts">
         <Table columns={["Host", "State", "Memory", "Load", "Domains", "Versions", "Labels", ""]}>
           {shown.map((host) => (
-            <HostRow key={host.name} host={host} />
+            <HostRow key={host.name} host={host} alone={!!find} />
           ))}
         </Table>
         <Command text={command("host", "list")} />

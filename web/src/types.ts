@@ -222,6 +222,7 @@ export interface Host {
   state_since_ms: number;
   mode: string;
   mode_reason: string;
+  role: "member" | "worker" | "promoting" | "demoting";
   leader: boolean;
   agent_connected: boolean;
   memory_bytes: number;
