@@ -6,6 +6,8 @@
 
 #include "clusterd/daemon/copy_keeper.h"
 #include "clusterd/daemon/goals_sender.h"
+#include "clusterd/daemon/role_keeper.h"
+#include "clusterd/daemon/soft_pace.h"
 #include "clusterd/daemon/usage_sync.h"
 #include "lib/deadlines.h"
 #include "lib/limits.h"
@@ -24,8 +26,10 @@ struct agent_link {
 	unsigned handles;
 	struct quorum_info quorum;
 	struct goals_sender goals;
+	struct soft_pace pace;
 	const struct copy_keeper *copies;
 	struct usage_sync *usage;
+	struct role_keeper *role;
 };
 
 bool agent_link_is_connected(const struct agent_link *al)
@@ -91,6 +95,26 @@ static bool add_device_trouble(const struct quorum_info *info, Gantry__HostTroub
 	return true;
 }
 
+static void send_gossip(struct agent_link *al, Gantry__HostSoft *soft)
+{
+	const struct node *core = cluster_node_core(al->node);
+	struct buf packed = {0};
+
+	/* The report on thousands of domains is too large: sends only the host's own figures. */
+	if (gantry__host_soft__get_packed_size(soft) > LIMIT_CLOG_COMMAND_BYTES - sizeof(uint64_t))
+		soft->n_domains = 0;
+	/* Without a member the report only reaches this host, and is due again as soon as it has one. */
+	if (node_is_worker(core) && node_is_current(core)) {
+		soft_pace_pack(&al->pace, soft, node_model(core)->state->n_hosts, uv_now(al->loop), &packed);
+	} else {
+		al->pace = (struct soft_pace){0};
+		pb_pack(soft, &packed);
+	}
+	if (packed.len)
+		cluster_node_gossip(al->node, SOFT_KIND_HOST, packed.data, packed.len);
+	buf_free(&packed);
+}
+
 static void gossip(struct agent_link *al)
 {
 	char goals_text[GOALS_TROUBLE_CHARS];
@@ -98,7 +122,6 @@ static void gossip(struct agent_link *al)
 	Gantry__HostTrouble device = GANTRY__HOST_TROUBLE__INIT, **troubles;
 	char device_text[256];
 	Gantry__HostSoft soft = GANTRY__HOST_SOFT__INIT;
-	struct buf packed = {0};
 	const Gantry__AgentReport *report = node_agent_report(cluster_node_core(al->node));
 
 	soft.node_id = cluster_node_id(al->node);
@@ -106,7 +129,7 @@ static void gossip(struct agent_link *al)
 		return;
 	soft.version = (char *)GANTRY_VERSION;
 	soft.clock_ms = cluster_node_wall_ms();
-	troubles = mem_alloc(((report ? report->n_troubles : 0) + 2) * sizeof(*troubles));
+	troubles = mem_alloc(((report ? report->n_troubles : 0) + 3) * sizeof(*troubles));
 	soft.troubles = troubles;
 	for (size_t i = 0; report && i < report->n_troubles; i++)
 		troubles[soft.n_troubles++] = report->troubles[i];
@@ -114,6 +137,9 @@ static void gossip(struct agent_link *al)
 		troubles[soft.n_troubles++] = &device;
 	if (goals_sender_trouble(&al->goals, uv_now(al->loop), &goals, goals_text))
 		troubles[soft.n_troubles++] = &goals;
+	if (role_keeper_trouble(al->role))
+		troubles[soft.n_troubles++] = role_keeper_trouble(al->role);
+	soft.follows = node_member(cluster_node_core(al->node));
 	if (report) {
 		soft.memory_free_bytes = report->memory_free_bytes;
 		soft.load = report->load;
@@ -134,17 +160,9 @@ static void gossip(struct agent_link *al)
 				PB_APPEND(&soft, progress, report->volumes[i]->progress);
 	}
 	copy_keeper_progress(al->copies, &soft);
-	pb_pack(&soft, &packed);
-	if (packed.len > LIMIT_CLOG_COMMAND_BYTES) {
-		/* The report on thousands of domains is too large: sends only the host's own figures. */
-		soft.n_domains = 0;
-		buf_consume(&packed, packed.len);
-		pb_pack(&soft, &packed);
-	}
-	cluster_node_gossip(al->node, SOFT_KIND_HOST, packed.data, packed.len);
+	send_gossip(al, &soft);
 	free(soft.progress);
 	free(troubles);
-	buf_free(&packed);
 }
 
 static void on_gossip(uv_timer_t *timer)
@@ -311,7 +329,7 @@ static void on_stopped(void *data)
 }
 
 struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, struct cluster_node *node,
-				  const struct copy_keeper *copies, struct usage_sync *usage)
+				  const struct copy_keeper *copies, struct usage_sync *usage, struct role_keeper *role)
 {
 	struct agent_link *al = mem_alloc(sizeof(*al));
 	struct cluster_node_listener listener = {
@@ -321,6 +339,7 @@ struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, stru
 	al->node = node;
 	al->copies = copies;
 	al->usage = usage;
+	al->role = role;
 	al->path = str_dup(socket_path);
 	al->left = node_is_stopped(cluster_node_core(node));
 	uv_timer_init(loop, &al->retry);

@@ -21,11 +21,12 @@
 struct audit_log;
 struct cluster_node;
 struct rpc_conn;
+struct worker_file;
 
 struct cluster_node_listener {
 	void (*on_model)(void *data);	   /* one or more commands were applied */
 	void (*on_membership)(void *data); /* phase, view, leader or synced members changed */
-	void (*on_soft)(void *data, uint32_t node_id);
+	void (*on_soft)(void *data);	   /* the hosts' reports have changed; at most once in NODE_TICK_MS */
 	/* Gossip of another kind than SOFT_KIND_HOST, including this member's own. */
 	void (*on_gossip)(void *data, uint32_t node_id, uint32_t kind, const uint8_t *bytes, size_t len);
 	void (*on_goals)(void *data, const Gantry__AgentGoals *goals); /* for this host's agent */
@@ -38,11 +39,13 @@ struct cluster_node_options {
 	const char *host; /* name of this host */
 	const char *address;
 	const char *db_path;
-	const char *corosync_path; /* corosync.conf */
-	struct audit_log *audit;   /* gets the applied commands; must outlive the node */
+	const char *corosync_path;	  /* corosync.conf */
+	struct audit_log *audit;	  /* gets the applied commands; must outlive the node */
+	const struct worker_file *worker; /* NULL: this host is a member */
 };
 
-/* Opens the log and starts to join the group. Returns errors with a text, such as -EBADMSG for a corrupt log. */
+/* Opens the log and starts to join the group; a worker does neither.
+ * Returns errors with a text, such as -EBADMSG for a corrupt log. */
 int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options, struct cluster_node **ret,
 		     struct err *err);
 void cluster_node_listen(struct cluster_node *node, const struct cluster_node_listener *listener);
@@ -57,10 +60,11 @@ const struct node *cluster_node_core(const struct cluster_node *node);
 const struct model *cluster_node_model(const struct cluster_node *node);
 const struct soft_state *cluster_node_soft(const struct cluster_node *node);
 const char *cluster_node_host(const struct cluster_node *node);
-uint32_t cluster_node_id(const struct cluster_node *node); /* 0: not known yet */
-bool cluster_node_leads(const struct cluster_node *node);  /* and has applied what its predecessors decided */
-uint64_t cluster_node_wall_ms(void);			   /* this host's clock */
-int32_t cluster_node_zone_s(void);			   /* how far its local time is ahead of UTC */
+uint32_t cluster_node_id(const struct cluster_node *node);	 /* 0: not known yet */
+bool cluster_node_leads(const struct cluster_node *node);	 /* and has applied what its predecessors decided */
+bool cluster_node_role_changed(const struct cluster_node *node); /* since NODE_ACTION_ROLE */
+uint64_t cluster_node_wall_ms(void);				 /* this host's clock */
+int32_t cluster_node_zone_s(void);				 /* how far its local time is ahead of UTC */
 
 /* ---- requests */
 /* Proposes a client's command. Calls cb exactly once, perhaps before this returns. Fills in the header (version,
@@ -71,11 +75,14 @@ void cluster_node_propose(struct cluster_node *node, Gantry__Command *command, p
 void cluster_node_recover(struct cluster_node *node, char *const *hosts, size_t n, proposal_cb cb, void *data);
 /* Sends gossip to all members. */
 void cluster_node_gossip(struct cluster_node *node, uint32_t kind, const uint8_t *data, size_t len);
+/* Makes a worker follow the reports of all hosts for NODE_LISTEN_MS. Returns false if cluster_node_soft() does not have
+ * them yet; then on_soft follows within SOFT_STATE_TABLE_MS. */
+bool cluster_node_want_soft(struct cluster_node *node);
 /* Call these when this host's agent has connected or disconnected, and with each of its reports. Takes ownership of
  * report. */
 void cluster_node_agent(struct cluster_node *node, bool connected);
 void cluster_node_report(struct cluster_node *node, Gantry__AgentReport *report);
-/* Takes over a direct connection that another member has opened: see member_links_take(). */
-void cluster_node_take_link(struct cluster_node *node, uint32_t node_id, struct rpc_conn *conn);
+/* Takes over a direct connection that another member or a worker has opened: see member_links_take(). */
+void cluster_node_take_link(struct cluster_node *node, uint32_t node_id, bool worker, struct rpc_conn *conn);
 /* Passes on the state of corosync's votequorum. Its quorum counts only if it belongs to the current ring. */
 void cluster_node_votequorum(struct cluster_node *node, const struct quorum_info *info);

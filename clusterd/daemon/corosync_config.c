@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "clusterd/daemon/worker_file.h"
 #include "lib/atomic_file.h"
 #include "lib/cleanup.h"
 #include "lib/corosync_conf.h"
@@ -27,6 +28,7 @@ struct corosync_config {
 	bool freed; /* to be freed when the reload has ended */
 	bool logged_failed;
 	struct buf followed; /* the hosts in the file when it was last checked or written */
+	uint64_t layout;     /* model_layout() then */
 };
 
 static void seen_add(struct corosync_seen *seen)
@@ -105,11 +107,11 @@ int corosync_config_render(const struct model *m, const char *old, struct buf *o
 	struct corosync_conf conf = {.cluster_name = m->state->cluster_name, .nodes = nodes};
 	int rc;
 
-	for (size_t i = 0; i < m->state->n_hosts && i < LIMIT_MEMBERS; i++) {
+	for (size_t i = 0; i < m->state->n_hosts && conf.n_nodes < LIMIT_MEMBERS; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		/* The host was given up in a recovery: its corosync must not join the ring with the outdated log. */
-		if (h->given_up)
+		/* The corosync of a host that was given up must not join the ring with the outdated log. */
+		if (!host_is_member(h))
 			continue;
 		nodes[conf.n_nodes++] =
 			(struct corosync_conf_node){.name = h->name, .address = h->address, .node_id = h->node_id};
@@ -204,8 +206,11 @@ static bool is_followed(struct corosync_config *cc, const struct model *m)
 	struct buf now = {0};
 	bool same;
 
+	if (cc->followed.len && cc->layout && cc->layout == model_layout(m))
+		return true;
+	cc->layout = model_layout(m);
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		if (!m->state->hosts[i]->given_up)
+		if (host_is_member(m->state->hosts[i]))
 			buf_printf(&now, "%" PRIu32 " %s %s\n", m->state->hosts[i]->node_id, m->state->hosts[i]->name,
 				   m->state->hosts[i]->address);
 	same = now.len == cc->followed.len && !memcmp(buf_str(&now), buf_str(&cc->followed), now.len);
@@ -217,10 +222,11 @@ static bool is_followed(struct corosync_config *cc, const struct model *m)
 void corosync_config_follow(struct corosync_config *cc, const struct model *m)
 {
 	struct buf old = {0}, text = {0};
+	const Gantry__Host *own = model_host(m, cc->own_host);
 	struct err err = {0};
 	int rc;
 
-	if (!model_host(m, cc->own_host) || is_followed(cc, m))
+	if (!own || own->worker || is_followed(cc, m))
 		return;
 	rc = atomic_file_read(cc->path, COROSYNC_CONF_MAX, &old, &err);
 	if (rc == 0 || rc == -ENOENT)
