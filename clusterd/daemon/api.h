@@ -33,6 +33,8 @@ struct api_ops {
 	bool (*place_of)(void *data, const Gantry__CtlPlaceAsk *ask, struct buf *why);
 	/* node_demoted() */
 	bool (*demoted)(void *data, const Gantry__CtlPlaceAsk *ask);
+	/* node_known_member() */
+	const Gantry__Host *(*known_member)(void *data, size_t i);
 	/* See cluster_node_recover(). */
 	void (*recover)(void *data, char *const *hosts, size_t n, proposal_cb cb, void *cb_data);
 	/* See member_links_take(), which takes ownership of the connection. */

@@ -1,6 +1,9 @@
 /* Requests that do not use the log: whether a host still belongs to the cluster, and its recovery by an
  * administrator. */
+#include <stdlib.h>
+
 #include "clusterd/daemon/api_internal.h"
+#include "proto/pb.h"
 
 void api__on_place_ask(struct api_client *client, uint64_t id, const Gantry__CtlPlaceAsk *ask)
 {
@@ -10,10 +13,13 @@ void api__on_place_ask(struct api_client *client, uint64_t id, const Gantry__Ctl
 
 	body.out = client->api->ops.place_of(client->api->data, ask, &why);
 	body.worker = client->api->ops.demoted(client->api->data, ask);
+	for (const Gantry__Host *h; (h = client->api->ops.known_member(client->api->data, body.n_members));)
+		PB_APPEND(&body, members, (Gantry__Host *)h);
 	body.text = (char *)buf_str(&why);
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_PLACE;
 	message.place = &body;
 	api__send(client, id, &message);
+	free(body.members);
 	buf_free(&why);
 }
 

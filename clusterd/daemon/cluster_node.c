@@ -446,6 +446,8 @@ static void on_place(void *data, uint32_t node_id, int rc, const Gantry__CtlMess
 	if (answer && answer->body_case == GANTRY__CTL_MESSAGE__BODY_PLACE) {
 		event.u.answer.out = answer->place->out;
 		event.u.answer.worker = answer->place->worker;
+		event.u.answer.members = answer->place->members;
+		event.u.answer.n_members = answer->place->n_members;
 		event.u.answer.text = answer->place->text;
 	}
 	give(data, &event);

@@ -86,6 +86,11 @@ static bool ops_demoted(void *data, const Gantry__CtlPlaceAsk *ask)
 	return node_demoted(cluster_node_core(((struct daemon_parts *)data)->node), ask);
 }
 
+static const Gantry__Host *ops_known_member(void *data, size_t i)
+{
+	return node_known_member(cluster_node_core(((struct daemon_parts *)data)->node), i);
+}
+
 static void ops_recover(void *data, char *const *hosts, size_t n, proposal_cb cb, void *cb_data)
 {
 	cluster_node_recover(((struct daemon_parts *)data)->node, hosts, n, cb, cb_data);
@@ -287,6 +292,7 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 					   .propose = ops_propose,
 					   .place_of = ops_place_of,
 					   .demoted = ops_demoted,
+					   .known_member = ops_known_member,
 					   .recover = ops_recover,
 					   .usage_note = ops_usage_note,
 					   .take_link = ops_take_link,
