@@ -275,8 +275,10 @@ int ctl_connect(struct ctl_client *c, struct err *err)
 		int rc = connect_once(c, err);
 		if (rc != -ENOTCONN)
 			return rc;
-		/* A killed daemon leaves a socket that nobody listens on; it will be restarted. */
-		if (c->options.host || c->close_rc != -ECONNREFUSED || ctl_now_ms() - began >= CTL_RESTART_MS)
+		/* A killed daemon leaves a socket that nobody listens on; it will be restarted. One that has
+		 * answered before and has no socket now may be changing its role. */
+		bool returns = c->close_rc == -ECONNREFUSED || (c->close_rc == -ENOENT && c->next_id);
+		if (c->options.host || !returns || ctl_now_ms() - began >= CTL_RESTART_MS)
 			return fail_unreachable(c, c->close_rc, &c->close_err, err);
 		rc = ctl_pause(c, CTL_RETRY_PAUSE_MS, err);
 		if (rc < 0)

@@ -28,7 +28,7 @@ static const char *awaited(const Gantry__CmdHostRole *wish, const Gantry__CtlMod
 
 	if (wish->worker != (h->worker || h->demoting))
 		return NULL;
-	if (h->demoting)
+	if (h->demoting && (host_view_votes(m, h) || h->state == ONLINE))
 		return "waiting until the other members can do without its vote";
 	if (h->state != ONLINE)
 		return NULL;
@@ -74,6 +74,8 @@ static int over(const void *data, struct invocation *inv, const Gantry__CtlModel
 		return output_object(inv->format, view_host_json(m, h, inv->whole), &inv->err);
 	if (inv->format == OUTPUT_NAME)
 		puts(h->name);
+	else if (!inv->quiet && h->demoting)
+		printf("%s has no vote any more, and becomes a worker when it is back\n", h->name);
 	else if (!inv->quiet)
 		printf("%s is a %s\n", h->name, host_view_role(m, h));
 	return 0;
