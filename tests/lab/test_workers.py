@@ -7,6 +7,7 @@ import pytest
 from conftest import make_lab
 from labkit.cluster import Cluster, wait_until
 from labkit.layout import host_address
+from test_api import Api
 
 MEMBERS = ("hostA", "hostB", "hostC")
 WORKERS = ("hostD", "hostE")
@@ -111,21 +112,6 @@ def test_a_worker_whose_clusterd_restarts_is_not_fenced(cluster):
     assert not cluster.events("host-dead", began)
 
 
-def test_roles_change_while_the_domains_run(cluster):
-    before, began = run_of(cluster), now_ms()
-    assert cluster.ctl("host", "promote", "hostD", host="hostD").stdout == "hostD is a member\n"
-    wait_role(cluster, "hostD", "member")
-    cluster.wait_synced(4)
-    others = cluster.lab.host_path("hostE", WORKER_FILE)
-    wait_until("hostE knows the new member", lambda: "hostD" in others.read_text(), 30)
-    assert cluster.ctl("host", "demote", "hostD").stdout == "hostD is a worker\n"
-    wait_role(cluster, "hostD", "worker")
-    wait_until("hostE forgets it", lambda: "hostD" not in others.read_text(), 30)
-    cluster.wait_online("hostD")
-    assert run_of(cluster) == before and ticks(cluster)
-    assert not cluster.events("host-dead", began)
-
-
 def test_a_worker_without_power_loses_its_domain(cluster):
     began = now_ms()
     cluster.lab.kill_silently("hostD")
@@ -133,6 +119,7 @@ def test_a_worker_without_power_loses_its_domain(cluster):
     assert ticks(cluster)
     print(f"web1 runs elsewhere after {(now_ms() - began) / 1000:.1f} s")
     assert [event["subject"] for event in cluster.events("host-dead", began)] == ["host hostD"]
+    cluster.lab.heal()
     cluster.switch_on("hostD")
     move_home(cluster)
 
@@ -148,7 +135,23 @@ def test_a_worker_follows_another_member_when_its_own_dies(cluster):
     wait_until(f"{member} is dead", lambda: cluster.host(member, "hostD")["state"] == "dead", 60)
     assert cluster.word_of("hostD")["follows"] != member
     assert run_of(cluster) == before and ticks(cluster)
+    cluster.lab.heal()
     cluster.switch_on(member)
+
+
+def test_roles_change_while_the_domains_run(cluster):
+    before, began = run_of(cluster), now_ms()
+    assert cluster.ctl("host", "promote", "hostD", host="hostD").stdout == "hostD is a member\n"
+    wait_role(cluster, "hostD", "member")
+    cluster.wait_synced(4)
+    others = cluster.lab.host_path("hostE", WORKER_FILE)
+    wait_until("hostE knows the new member", lambda: "hostD" in others.read_text(), 30)
+    assert cluster.ctl("host", "demote", "hostD").stdout == "hostD is a worker\n"
+    wait_role(cluster, "hostD", "worker")
+    wait_until("hostE forgets it", lambda: "hostD" not in others.read_text(), 30)
+    cluster.wait_online("hostD")
+    assert run_of(cluster) == before and ticks(cluster)
+    assert not cluster.events("host-dead", began)
 
 
 @pytest.mark.long
@@ -156,7 +159,8 @@ def test_a_promotion_that_fails_says_why_and_goes_on(cluster):
     before = run_of(cluster)
     cluster.lab.service("hostD", "stop", "corosync")
     cluster.ctl("host", "promote", "hostD", "--no-wait")
-    wait_until("it says why", lambda: "corosync does not run" in cluster.ctl("cluster", "verify", check=False).stdout, 60)
+    verify = ["cluster", "verify"]
+    wait_until("it says why", lambda: "corosync does not run" in cluster.ctl(*verify, check=False).stdout, 60)
     assert cluster.host("hostD")["role"] == "promoting" and cluster.word_of("hostD")["quorate"]
     cluster.ctl("host", "demote", "hostD")
     wait_role(cluster, "hostD", "worker")
@@ -183,9 +187,33 @@ def test_the_leader_and_a_member_that_is_off_are_demoted(cluster):
     wait_until("hostC is dead", lambda: cluster.host("hostC")["state"] == "dead", 60)
     cluster.ctl("host", "demote", "hostC")
     cluster.switch_on("hostC")
+    wait_until("hostC is a worker", lambda: cluster.word_of("hostC").get("follows"), 60)
     wait_role(cluster, "hostC", "worker")
     cluster.ctl("host", "promote", "hostC")
     wait_role(cluster, "hostC", "member")
+
+
+@pytest.mark.long
+def test_a_worker_whose_members_were_demoted_is_told_the_new_ones(cluster):
+    cluster.lab.service("hostE", "stop", "clusterd")
+    file = cluster.lab.host_path("hostE", WORKER_FILE)
+    file.write_text(f"node {cluster.host('hostE')['node_id']}\nmember 4 hostD {host_address('hostD')}\n")
+    cluster.lab.service("hostE", "start", "clusterd")
+    cluster.switch_on("hostE")
+    wait_until("its file names the members", lambda: all(host in file.read_text() for host in MEMBERS), 30)
+
+
+@pytest.mark.long
+def test_the_api_of_a_worker_changes_roles(cluster):
+    cluster.ctl("user", "add", "boss", "--no-password")
+    cluster.ctl("grant", "boss", "admin")
+    boss = Api(cluster, "hostD", cluster.ctl("token", "create", "boss-t", "--user", "boss").stdout.strip())
+    wait_until("it answers", lambda: boss.send("GET", "/api/v1/hosts").stdout.startswith("200"), 30, 1)
+    for verb, role in (("promote", "member"), ("demote", "worker")):
+        assert boss.ask("POST", f"hosts/hostE/{verb}", {})[0] == 200
+        wait_until(f"hostE is a {role}", lambda role=role: boss.get("hosts/hostE")["role"] == role, 60)
+        wait_role(cluster, "hostE", role)
+    cluster.wait_online("hostE")
 
 
 @pytest.mark.long
@@ -206,7 +234,8 @@ def test_a_worker_that_is_cut_off_ends_its_ha_domain(cluster):
     """Nobody can fence it, so only the worker itself can."""
     cluster.ctl("fence", "set", "hostD", "fence_lab", "ip=10.79.0.254", "ipport=1", "plug=hostD")
     cluster.lab.cut("hostD")
-    wait_until("its QEMU ends", lambda: cluster.lab.exec("hostD", ["pgrep", "-f", "guest=web1"], check=False).returncode, 60)
+    qemu = ["pgrep", "-f", "guest=web1"]
+    wait_until("its QEMU ends", lambda: cluster.lab.exec("hostD", qemu, check=False).returncode, 60)
     assert "reaches no member" in cluster.word_of("hostD")["log_state"]
     cluster.lab.heal()
     cluster.wait_online("hostD")
@@ -227,6 +256,7 @@ def test_a_worker_is_removed_and_replaced(cluster):
     cluster.lab.kill_silently("hostE")
     wait_until("hostE is missed", lambda: cluster.host("hostE")["state"] != "online", 60)
     cluster.ctl("fence", "confirm", "hostE", "--yes")
+    cluster.lab.heal()
     cluster.lab.wipe("hostE")
     cluster.lab.on("hostE")
     cluster.join("hostE", "--replace")

@@ -249,10 +249,9 @@ class Lab:
 
     def kill_silently(self, host):
         """The same as on real hardware: after kill() the kernel still closes the host's TCP connections, so the others
-        take a worker for one whose clusterd restarts, and wait for it."""
+        take a worker for one whose clusterd restarts, and wait for it. Call heal() before on()."""
         self.cut(host)
         self.kill(host)
-        self.heal(host)
 
     def on(self, host):
         self.command("on", host=host)
