@@ -3,7 +3,6 @@
 import time
 
 import pytest
-from test_api import Api
 
 from conftest import make_lab
 from labkit.cluster import Cluster, wait_until

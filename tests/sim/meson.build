@@ -71,6 +71,8 @@ foreach name, args : {
   'rough': ['--seeds', '1-4', '--minutes', '5', '--faults', 'rough', '--domains', '20'],
   # Seeds that failed once, by what was wrong. (The world has changed since: what they try now is near to what they
   # tried then.)
+  'a-restarted-agent-of-a-worker-holds-a-recovery-up': ['--seed', '40', '--hosts', '6', '--workers', '3', '--domains',
+  '12', '--minutes', '2', '--disaster', '--volumes'],
   'a-rule-keeps-a-domain-waiting-where-the-other-host-is-full': ['--seed', '108737707', '--hosts', '5', '--domains',
   '10', '--minutes', '2', '--faults', 'hostile', '--post-copy', '2', '--drains', '--balance', '--disaster'],
   'clones-wait-for-room-as-others-do': ['--seed', '442584715', '--hosts', '4', '--domains', '16', '--minutes', '2',

@@ -273,6 +273,7 @@ static void report_send(struct sim *s, struct sim_agent *a)
 
 	report->host = report_host(s, a);
 	report->self_fenced = a->fenced;
+	report->has_qemus = qemu_first(a->host) != NULL;
 	for (const struct sim_domain *d = a->domains; d; d = d->next)
 		used += d->life.actual != ACTUAL_ABSENT ? d->shape.memory_bytes : 0;
 	report->memory_free_bytes = a->host->memory_bytes > used ? a->host->memory_bytes - used : 0;

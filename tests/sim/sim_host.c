@@ -146,6 +146,37 @@ static void ask_place(struct sim *s, struct sim_host *h, uint32_t node_id, const
 		  place_answered, 0, ask, drop_ask);
 }
 
+static void fence(struct sim *s, struct sim_host *h, const struct node_action *a)
+{
+	look_at_all(s);
+	sim_host_by_name(s, a->u.fence.host->name)->sleeps =
+		a->u.fence.host->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP;
+	if (a->u.fence.on)
+		fence_switch_on(s, h, a->u.fence.host->name);
+	else
+		fence_run(s, h, a->u.fence.host->name, check_fence_wanted(s, h, a->u.fence.host), a->u.fence.look);
+}
+
+static void act_for_workers(struct sim *s, struct sim_host *h, const struct node_action *a)
+{
+	switch (a->type) {
+	case NODE_ACTION_WORKER_CONNECT:
+		worker_link_connect(s, h, &s->host[a->u.connect->node_id]);
+		break;
+	case NODE_ACTION_WORKER_CLOSE:
+		worker_link_close(s, h, &s->host[a->u.send.to]);
+		break;
+	case NODE_ACTION_WORKER_SEND:
+		worker_link_send(s, h, a->u.send.to, a->u.send.data, a->u.send.len);
+		break;
+	case NODE_ACTION_ROLE:
+		worker_change_role(s, h, a->u.role.worker);
+		break;
+	default:
+		break;
+	}
+}
+
 static void act(void *data, const struct node_action *a)
 {
 	struct sim_host *h = data;
@@ -169,14 +200,7 @@ static void act(void *data, const struct node_action *a)
 		disk_remember(s, h, h->member->disk);
 		break;
 	case NODE_ACTION_FENCE:
-		look_at_all(s);
-		sim_host_by_name(s, a->u.fence.host->name)->sleeps =
-			a->u.fence.host->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP;
-		if (a->u.fence.on)
-			fence_switch_on(s, h, a->u.fence.host->name);
-		else
-			fence_run(s, h, a->u.fence.host->name, check_fence_wanted(s, h, a->u.fence.host),
-				  a->u.fence.look);
+		fence(s, h, a);
 		break;
 	case NODE_ACTION_FENCE_CANCEL:
 		fence_cancel_all(s, h);
@@ -217,19 +241,8 @@ static void act(void *data, const struct node_action *a)
 		if (h->worker && node_is_current(h->member->node))
 			worker_keep_members(s, h);
 		break;
-	case NODE_ACTION_WORKER_CONNECT:
-		worker_link_connect(s, h, &s->host[a->u.connect->node_id]);
-		break;
-	case NODE_ACTION_WORKER_CLOSE:
-		worker_link_close(s, h, &s->host[a->u.send.to]);
-		break;
-	case NODE_ACTION_WORKER_SEND:
-		worker_link_send(s, h, a->u.send.to, a->u.send.data, a->u.send.len);
-		break;
-	case NODE_ACTION_ROLE:
-		worker_change_role(s, h, a->u.role.worker);
-		break;
-	case NODE_ACTION_SOFT:
+	default:
+		act_for_workers(s, h, a);
 		break;
 	}
 }

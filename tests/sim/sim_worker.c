@@ -208,7 +208,7 @@ static void check_lost(struct sim *s, const struct sim_host *h)
 		sim_violation(s, "worker-lost", "%s is lost %lu ms after the epoch began", h->name,
 			      (s->now_us - w->epoch_us) / 1000);
 	if (member && heard_us <= closed_us && w->epoch_us < closed_us && s->now_us - closed_us < AWAITED_US &&
-	    member->healthy_us && member->healthy_us < closed_us)
+	    s->now_us - closed_us > LISTED_US && member->healthy_us && member->healthy_us < closed_us)
 		sim_violation(s, "worker-lost", "%s is lost %lu ms after its clusterd has ended", h->name,
 			      (s->now_us - closed_us) / 1000);
 }

@@ -224,6 +224,8 @@ static Gantry__AgentReport *reporter_build(const struct agent *a, bool changing)
 
 	report->host = host_info_message(a);
 	report->self_fenced = a->fenced;
+	for (const struct domain *d = a->host.domains; d && !report->has_qemus; d = d->next)
+		report->has_qemus = d->life.actual != ACTUAL_ABSENT;
 	report->memory_free_bytes = host_memory_free(&a->host, GANTRY__HUGE_PAGES__HUGE_PAGES_NONE);
 	if (a->host.goals) {
 		report->goals_index = a->host.goals->index;

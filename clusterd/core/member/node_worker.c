@@ -94,9 +94,10 @@ static uint64_t obeyed_index(const struct node *n)
 {
 	const Gantry__AgentReport *report = node_agent_report(n);
 
-	if (n->worker->lease_until_ms || (report && !report->n_domains && !report->n_migrations))
+	if (n->worker->lease_until_ms)
 		return 0;
-	return report && report->goals_index ? report->goals_index : UINT64_MAX;
+	/* A restarted agent does not report by which goals its QEMUs were started. */
+	return !report || (report->has_qemus && !report->goals_index) ? UINT64_MAX : report->goals_index;
 }
 
 static void ping(struct node *n, const struct member *m)
