@@ -95,6 +95,12 @@ static void begins_anew(struct sim *s, struct sim_host *h, uint64_t arg, void *p
 
 static void changes_role(struct sim *s, struct sim_host *h, uint64_t worker, void *p)
 {
+	const Gantry__Host *own = model_host(node_model(host_node(h)), h->name);
+
+	if (!worker && (own->worker || own->demoting)) {
+		sim_after(s, 500000, h, LIFE_CLUSTERD, changes_role, worker, NULL, NULL);
+		return;
+	}
 	worker_keep_members(s, h);
 	host_clusterd_stop(s, h);
 	h->worker = worker;
@@ -220,7 +226,8 @@ static void check_state_change(struct sim *s, const Gantry__CmdHostState *c, boo
 
 	if (c->state == HOST(LOST) && of_now)
 		check_lost(s, h);
-	if (c->state == HOST(ONLINE) && *dead_us && !h->powered && h->off_us < *dead_us)
+	/* A host that has just been demoted may still be in the leader's view. */
+	if (c->state == HOST(ONLINE) && !s->o.roles && *dead_us && !h->powered && h->off_us < *dead_us)
 		sim_violation(s, "worker-lost", "%s is online again, and has had no power since its death", h->name);
 	if (c->state == HOST(ONLINE))
 		s->workers->of[h->id].online_us = s->now_us;

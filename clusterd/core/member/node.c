@@ -239,7 +239,7 @@ static void follow_model(struct node *n)
 
 	if (!node_is_current(n))
 		return;
-	if (own && (bool)own->worker != node_is_worker(n))
+	if (own && (n->worker ? !own->worker && !own->demoting : own->worker))
 		node__change_role(n);
 	if (n->forgetful) {
 		node__remember(n);

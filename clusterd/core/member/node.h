@@ -184,7 +184,8 @@ enum node_action_type {
 	NODE_ACTION_WORKER_CLOSE,   /* end or give up the connection to u.send.to. No event follows */
 	NODE_ACTION_WORKER_SEND,    /* u.send; nothing happens without a connection */
 	/* This host has the other role now (once). Outside of this step: end the node, delete the log, and begin anew
-	 * with node_begin_worker() or node_begin(). The node continues until then. */
+	 * with node_begin_worker() or node_begin(). The node continues until then. A worker must first check that its
+	 * promotion has not been taken back. */
 	NODE_ACTION_ROLE,
 };
 

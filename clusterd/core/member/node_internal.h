@@ -66,7 +66,7 @@ struct node_lead {
 	bool ring_seen;	 /* all hosts of the present ring are in `seen` */
 	uint32_t adding; /* node id of the host that is getting or losing its vote; 0: none */
 	uint64_t layout; /* model_layout() when the workers were last compared with the model */
-	uint64_t add_not_before_ms, raise_not_before_ms, due_ms;
+	uint64_t add_not_before_ms, leaving_until_ms, raise_not_before_ms, due_ms;
 	struct node_fenced *fenced; /* completed runs, for the manager */
 	size_t n_fenced;
 };
@@ -328,7 +328,8 @@ void node__roster_gossip(struct node *n, uint32_t worker, const Gantry__WorkerGo
 void node__roster_closed(struct node *n, uint32_t worker);
 /* Returns whether a quorum and the leader have lately heard this member's rosters. */
 bool node__roster_is_confirmed(const struct node *n);
-bool node__roster_lists(const struct node *n, uint32_t worker);
+/* Returns whether the host follows as a worker, and has applied the last change of its state. */
+bool node__roster_is_back(const struct node *n, const Gantry__Host *h);
 /* For a new leader: awaits the workers that are online. */
 void node__roster_await(struct node *n);
 /* Updates the presence of each worker. Returns whether any has changed. */

@@ -17,6 +17,7 @@
 #define LEAD_TICK_MS 500
 #define LEAD_REFUSED_MS 50
 #define LEAD_ADD_AGAIN_MS 2000
+#define LEAD_LEAVING_MS 10000 /* a demoted host that is still in the view has left it by then, and deleted its log */
 #define LEAD_RAISE_AGAIN_MS 10000
 /* When a quorum has just formed, missing hosts may still be booting. The leader waits this long for them. */
 #define LEAD_COLD_PATIENCE_MS 30000
@@ -158,6 +159,7 @@ static void step_down(struct node *n)
 	manager_free(n->lead.manager);
 	n->lead.manager = NULL;
 	n->lead.adding = 0;
+	n->lead.leaving_until_ms = 0;
 	n->lead.n_fenced = 0;
 	node__act(n, &(struct node_action){.type = NODE_ACTION_FENCE_CANCEL});
 }
@@ -248,9 +250,16 @@ static void add_voter(struct node *n)
 	const Gantry__ClusterModel *s = n->model.state;
 	struct clog_status st;
 
-	if (n->lead.adding || n->now_ms < n->lead.add_not_before_ms)
-		return;
 	node_log_status(n, &st);
+	/* A host that is promoted right after its demotion must not get a vote for the log that it is deleting. */
+	for (size_t i = 0; i < st.n_synced; i++) {
+		const Gantry__Host *host = model_host_by_node(&n->model, st.synced[i]);
+
+		if (host && host->worker)
+			n->lead.leaving_until_ms = n->now_ms + LEAD_LEAVING_MS;
+	}
+	if (n->lead.adding || n->now_ms < n->lead.add_not_before_ms || n->now_ms < n->lead.leaving_until_ms)
+		return;
 	for (size_t i = 0; i < st.n_synced; i++) {
 		Gantry__Command command = GANTRY__COMMAND__INIT;
 		Gantry__CmdHostAdd add = GANTRY__CMD_HOST_ADD__INIT;
@@ -280,12 +289,13 @@ static bool has_quorum_without(const struct clog_status *st, uint32_t node_id)
 	return 2 * here > others || (others && MUTANT(demoted_at_any_time));
 }
 
-/* The last step removes the host from corosync.conf. Without a log it would then not even know whom to ask. */
-static bool may_demote(const struct node *n, const struct clog_status *st, uint32_t node_id)
+/* The last step removes the host from corosync.conf. Without a log it would then not even know whom to ask. So it
+ * must have the log, or still be a worker and know that its promotion was taken back. */
+static bool may_demote(const struct node *n, const struct clog_status *st, const Gantry__Host *h)
 {
-	if (node__listed(st->voters, st->n_voters, node_id))
-		return has_quorum_without(st, node_id);
-	return node__listed(st->synced, st->n_synced, node_id) || node__roster_lists(n, node_id);
+	if (node__listed(st->voters, st->n_voters, h->node_id))
+		return has_quorum_without(st, h->node_id);
+	return node__listed(st->synced, st->n_synced, h->node_id) || node__roster_is_back(n, h);
 }
 
 /* Takes the next step of one demotion. */
@@ -300,7 +310,7 @@ static void demote(struct node *n)
 		return;
 	node_log_status(n, &st);
 	for (size_t i = 0; i < s->n_hosts && !body.node_id; i++)
-		if (s->hosts[i]->demoting && may_demote(n, &st, s->hosts[i]->node_id))
+		if (s->hosts[i]->demoting && may_demote(n, &st, s->hosts[i]))
 			body.node_id = s->hosts[i]->node_id;
 	if (!body.node_id)
 		return;

@@ -95,11 +95,11 @@ static enum node_presence presence_of(const struct node *n, const struct node_li
 	return NODE_PRESENT;
 }
 
-bool node__roster_lists(const struct node *n, uint32_t worker)
+bool node__roster_is_back(const struct node *n, const Gantry__Host *h)
 {
-	const struct node_listed *l = node__find(n->roster.listed, n->roster.n_listed, sizeof(*l), worker);
+	const struct node_listed *l = node__find(n->roster.listed, n->roster.n_listed, sizeof(*l), h->node_id);
 
-	return l && n->now_ms < l->present_until_ms;
+	return l && presence_of(n, l, h) == NODE_BACK;
 }
 
 bool node__roster_review(struct node *n)

@@ -41,6 +41,7 @@ static int demote(struct model_apply *a, Gantry__Host *h)
 				"use: remove that pool first",
 				h->name, a->s->pools[i]->name);
 	h->demoting = true;
+	h->state_index = a->index;
 	model__event(a, INFO, "host", h->name, "host-demoting", "%s is to become a worker", h->name);
 	return 0;
 }

@@ -303,7 +303,7 @@ static void host_set_state(struct model_apply *a, Gantry__Host *h, Gantry__HostS
 {
 	model__incident_host(a, h, to);
 	h->state = to;
-	h->state_index = h->worker ? a->index : 0;
+	h->state_index = h->worker || h->demoting ? a->index : 0;
 	h->state_since_ms = a->cmd->time_ms;
 	KEEP_HOST_WHY(h, SAID(a, reason));
 }
