@@ -1,5 +1,6 @@
 /* whatif: predicts what the cluster would do. */
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -106,10 +107,12 @@ int cmd_plans(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan
 {
 	Gantry__CtlPlan **plans = mem_alloc((m->model->n_hosts + 1) * sizeof(Gantry__CtlPlan *));
 	_cleanup_free_ bool *predicted = host_sums_predicted(m);
+	size_t left_out = 0;
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < m->model->n_hosts; i++) {
 		const char *name = m->model->hosts[i]->name;
+		left_out += !predicted[i] && m->model->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE;
 		if (predicted[i])
 			rc = ask_plan(inv, &name, 1, &plans[i]);
 		if (rc == 0 && plans[i])
@@ -119,6 +122,12 @@ int cmd_plans(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan
 		cmd_plans_free(plans, m->model->n_hosts);
 		return rc;
 	}
+	if (left_out)
+		fprintf(stderr,
+			"note: the failure of the %zu workers with the least HA memory is not predicted; see "
+			"'clusterctl "
+			"whatif fail HOST'\n",
+			left_out);
 	*ret = plans;
 	return 0;
 }

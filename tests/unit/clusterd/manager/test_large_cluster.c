@@ -279,6 +279,18 @@ static void the_hosts_of_several_racks_are_fenced_in_turns(void **state)
 	large_end(&l);
 }
 
+static void no_member_is_demoted_while_it_has_the_locks_of_a_san(void **state)
+{
+	struct large l;
+
+	start_with_voters(&l, 3, 1, 3);
+	fixture_ok(&l.f, "{'host_role': {'name': 'host1', 'worker': true}}");
+	fixture_ok(&l.f, "{'pool_add': {'pool': {'name': 'san', 'type': 'lvm_shared', 'target': '/dev/san'}}}");
+	fixture_refused(&l.f, GANTRY__STATUS__STATUS_CONSTRAINT, "the locks of pool 'san'",
+			"{'host_role': {'name': 'host2', 'worker': true}}");
+	large_end(&l);
+}
+
 static void a_host_joins_only_while_there_is_room_among_the_members(void **state)
 {
 	struct large l;
@@ -314,6 +326,7 @@ int main(void)
 		cmocka_unit_test(what_if_keeps_the_quorum_without_any_host_that_has_no_vote),
 		cmocka_unit_test(what_if_counts_the_domains_that_do_not_fit_into_its_answer),
 		cmocka_unit_test(the_hosts_of_several_racks_are_fenced_in_turns),
+		cmocka_unit_test(no_member_is_demoted_while_it_has_the_locks_of_a_san),
 		cmocka_unit_test(a_host_joins_only_while_there_is_room_among_the_members),
 	};
 
