@@ -125,8 +125,7 @@ int cmd_plans(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan
 	if (left_out)
 		fprintf(stderr,
 			"note: the failure of the %zu workers with the least HA memory is not predicted; see "
-			"'clusterctl "
-			"whatif fail HOST'\n",
+			"'clusterctl whatif fail HOST'\n",
 			left_out);
 	*ret = plans;
 	return 0;

@@ -271,8 +271,7 @@ static void watch_quorum(struct notify_keeper *k)
 	struct clog_status st;
 	struct buf state = {0};
 
-	/* The members speak for the workers: otherwise each of them would report the same lost quorum. */
-	if (node_is_current(core) || node_is_out(core) || node_is_worker(core)) {
+	if (node_is_current(core) || node_is_out(core)) {
 		gantry__notice__free_unpacked(k->alone, NULL);
 		k->alone = NULL;
 		k->alone_ms = 0;
