@@ -9,6 +9,7 @@ from ovs_by_hand import start_ovs
 from labkit.cluster import wait_until
 from labkit.layout import HUB_ADDRESS
 
+CARD_UP = "until ip link set eth1 up; do sleep 0.2; done"  # the guest takes a moment to find a new card
 marks = itertools.count(100)
 
 
@@ -45,7 +46,7 @@ def guests(cluster):
         cluster.add_guest(name, host=host, memory=160, mb=16)
         cluster.ctl("network-attach", name, "bridge=lan")
         mine = address(cluster, name)
-        assert can(cluster, name, "ip link set eth1 up")
+        assert can(cluster, name, CARD_UP)
         wait_until("it has a lease", lambda name=name, mine=mine: can(
             cluster, name, f"udhcpc -i eth1 -n -q -f -s /bin/true 2>&1 | grep -q 'lease of {mine} '"), 30, 1)
         assert can(cluster, name, f"ip addr add {mine}/24 dev eth1 && ip route add {HUB_ADDRESS} via 10.5.0.1")
@@ -94,7 +95,7 @@ def test_a_new_card_has_the_address_of_one_that_is_gone_at_once(cluster, guests)
     cluster.ctl("network-detach", two, card["mac"])
     cluster.ctl("network-attach", two, f"bridge=lan,ip={card['ip']}")
     assert cluster.domain(two)["spec"]["nics"][1]["mac"] != card["mac"]
-    assert can(cluster, two, "ip link set eth1 up")
+    assert can(cluster, two, CARD_UP)
     wait_until("it has the lease", lambda: can(
         cluster, two, f"udhcpc -i eth1 -n -q -f -s /bin/true 2>&1 | grep -q 'lease of {card['ip']} '"), 30, 1)
     assert can(cluster, two, f"ip addr add {card['ip']}/24 dev eth1 && ip route add {HUB_ADDRESS} via 10.5.0.1")
@@ -199,7 +200,7 @@ def test_open_vswitch_keeps_vlans_apart(cluster):
     guests = {"red1": ("hostA", "red"), "red2": ("hostB", "red"), "blue1": ("hostB", "ovs0,script=vif-openvswitch")}
     for number, (name, (host, where)) in enumerate(guests.items(), 1):
         cluster.add_guest(name, host=host, memory=160, mb=16, more=[f"vif = ['', 'bridge={where}']"])
-        up = f"ip addr add 10.9.0.{number}/24 dev eth1 && ip link set eth1 up"
+        up = f"{CARD_UP}; ip addr add 10.9.0.{number}/24 dev eth1"
         assert can(cluster, name, f"ip addr flush dev eth1; {up}")  # a slow guest gets it twice
     wait_until("they reach each other", lambda: reaches(cluster, "red2", "10.9.0.1"), 10, 1)
     assert not reaches(cluster, "blue1", "10.9.0.1")
