@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cluster/settings.h"
+#include "lib/sorted.h"
 #include "proto/ctl.pb-c.h"
 
 /* Whether the domain writes to this disk, so that nobody else may. */
@@ -74,21 +75,16 @@ static inline const Gantry__PoolReport *derived_pool_report(const Gantry__HostSo
 	return NULL;
 }
 
+static inline uint64_t derived__soft_id(const void *list, size_t at)
+{
+	return ((Gantry__HostSoft *const *)list)[at]->node_id;
+}
+
 /* Returns where the host's report is in m->soft, or belongs. The list is sorted by node id, unless it comes from a
  * clusterd of release 0.1. */
 static inline size_t derived_soft_position(const Gantry__CtlModel *m, uint32_t node_id)
 {
-	size_t low = 0, high = m->n_soft;
-
-	while (low < high) {
-		size_t mid = low + (high - low) / 2;
-
-		if (m->soft[mid]->node_id < node_id)
-			low = mid + 1;
-		else
-			high = mid;
-	}
-	return low;
+	return sorted_position(m->soft, m->n_soft, derived__soft_id, node_id);
 }
 
 /* Returns what a drain tries first with a domain of this specification: never HOST_STOP_DEFAULT. */

@@ -5,22 +5,18 @@
 
 #include "lib/buf.h"
 #include "lib/limits.h"
+#include "lib/sorted.h"
 #include "proto/pb.h"
+
+static uint64_t node_id_at(const void *list, size_t at)
+{
+	return ((const struct soft_host *)list)[at].soft->node_id;
+}
 
 /* Returns where the host's report is, or belongs. */
 static size_t position(const struct soft_state *s, uint32_t node_id)
 {
-	size_t low = 0, high = s->n;
-
-	while (low < high) {
-		size_t mid = low + (high - low) / 2;
-
-		if (s->hosts[mid].soft->node_id < node_id)
-			low = mid + 1;
-		else
-			high = mid;
-	}
-	return low;
+	return sorted_position(s->hosts, s->n, node_id_at, node_id);
 }
 
 static struct soft_host *find(const struct soft_state *s, uint32_t node_id)

@@ -12,20 +12,17 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/sorted.h"
+
+static uint64_t epoch_at(const void *list, size_t at)
+{
+	return ((const struct clog_entry *)list)[at].e->epoch;
+}
+
 /* Returns the position behind the last entry that has the epoch of this one. Epochs never decrease in a log. */
 static size_t end_of_epoch(const struct clog *c, size_t at)
 {
-	size_t low = at + 1, high = c->n_log;
-
-	while (low < high) {
-		size_t mid = low + (high - low) / 2;
-
-		if (c->log[mid].e->epoch == c->log[at].e->epoch)
-			low = mid + 1;
-		else
-			high = mid;
-	}
-	return low;
+	return sorted_position(c->log, c->n_log, epoch_at, c->log[at].e->epoch + 1);
 }
 
 static void send_sync(struct clog *c)

@@ -11,6 +11,7 @@
 
 #include "lib/cleanup.h"
 #include "lib/deadlines.h"
+#include "lib/sorted.h"
 
 #define CONFIRMED_MS 3000 /* see node__roster_is_confirmed() */
 #define ASKS_MS 2000	  /* a worker that has fallen silent is listed this long, if its last ping waits for echoes */
@@ -20,19 +21,21 @@
 
 /* ---- arrays that are sorted by the node id with which each item begins ------------------------ */
 
+struct items {
+	const char *first;
+	size_t size;
+};
+
+static uint64_t node_id_at(const void *list, size_t at)
+{
+	const struct items *items = list;
+
+	return *(const uint32_t *)(items->first + at * items->size);
+}
+
 static size_t position(const void *items, size_t n, size_t size, uint32_t node_id)
 {
-	size_t low = 0, high = n;
-
-	while (low < high) {
-		size_t middle = low + (high - low) / 2;
-
-		if (*(const uint32_t *)((const char *)items + middle * size) < node_id)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return sorted_position(&(struct items){items, size}, n, node_id_at, node_id);
 }
 
 void *node__find(const void *items, size_t n, size_t size, uint32_t node_id)

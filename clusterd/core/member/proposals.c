@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/sorted.h"
+
 static void proposal_free(struct proposal *p)
 {
 	if (p->free_data)
@@ -24,20 +26,15 @@ struct proposal *proposals_add(struct proposals *ps)
 	return p;
 }
 
+static uint64_t cookie_at(const void *list, size_t at)
+{
+	return ((struct proposal *const *)list)[at]->cookie;
+}
+
 /* The list is sorted by cookie, because cookies only increase. */
 static size_t position(const struct proposals *ps, uint64_t cookie)
 {
-	size_t low = 0, high = ps->n;
-
-	while (low < high) {
-		size_t middle = low + (high - low) / 2;
-
-		if (ps->list[middle]->cookie < cookie)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return sorted_position(ps->list, ps->n, cookie_at, cookie);
 }
 
 struct proposal *proposals_find(struct proposals *ps, uint64_t cookie)

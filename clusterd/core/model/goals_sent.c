@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "clusterd/core/model/model_internal.h"
+#include "lib/sorted.h"
 
 void goals_sent_forget(struct goals_sent *sent)
 {
@@ -11,20 +12,17 @@ void goals_sent_forget(struct goals_sent *sent)
 	*sent = (struct goals_sent){0};
 }
 
+static uint64_t domain_at(const void *list, size_t at)
+{
+	return ((const struct goals_part *)list)[at].domain;
+}
+
 /* Returns the position of the domain, or the number of all if it was not sent. */
 static size_t part_of(const struct goals_sent *sent, uint32_t domain)
 {
-	size_t low = 0, high = sent->n_parts;
+	size_t at = sorted_position(sent->parts, sent->n_parts, domain_at, domain);
 
-	while (low < high) {
-		size_t mid = low + (high - low) / 2;
-
-		if (sent->parts[mid].domain < domain)
-			low = mid + 1;
-		else
-			high = mid;
-	}
-	return low < sent->n_parts && sent->parts[low].domain == domain ? low : sent->n_parts;
+	return at < sent->n_parts && sent->parts[at].domain == domain ? at : sent->n_parts;
 }
 
 static size_t begin_of(const struct goals_sent *sent, size_t part)
