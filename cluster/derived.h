@@ -75,6 +75,12 @@ static inline const Gantry__PoolReport *derived_pool_report(const Gantry__HostSo
 	return NULL;
 }
 
+/* Returns whether the host belongs into corosync.conf, and is one that workers can follow. */
+static inline bool derived_is_member(const Gantry__Host *h)
+{
+	return !h->worker && !h->given_up;
+}
+
 static inline uint64_t derived__soft_id(const void *list, size_t at)
 {
 	return ((Gantry__HostSoft *const *)list)[at]->node_id;

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "cluster/derived.h"
 #include "lib/buf.h"
 #include "proto/pbjson.h"
 
@@ -24,7 +25,7 @@ bool host_view_votes(const Gantry__CtlModel *m, const Gantry__Host *h)
 /* A host that joins as a member gets its vote when it comes online. */
 static bool is_promoting(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
-	return !h->worker && !h->given_up && h->state != GANTRY__HOST_STATE__HOST_STATE_JOINING && m->model->n_voters &&
+	return derived_is_member(h) && h->state != GANTRY__HOST_STATE__HOST_STATE_JOINING && m->model->n_voters &&
 	       !host_view_votes(m, h);
 }
 

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "cluster/derived.h"
 #include "clusterd/core/model/level.h"
 #include "clusterd/daemon/api_internal.h"
 #include "clusterd/daemon/corosync_config.h"
@@ -215,7 +216,7 @@ static int add_members(struct api *api, const Gantry__Host *host, Gantry__CtlJoi
 	int rc = 0;
 
 	for (size_t i = 0; i < model->state->n_hosts; i++)
-		joined->members += host_is_member(model->state->hosts[i]);
+		joined->members += derived_is_member(model->state->hosts[i]);
 	if (host->worker) {
 		worker_file_render(model->state, host->node_id, &text);
 	} else {
@@ -239,7 +240,7 @@ void api__on_member_files(struct api_client *client, uint64_t id)
 	struct buf authkey = {0};
 	struct err err = {0};
 
-	if (!host || !host_is_member(host) || !api->ops.is_current(api->data)) {
+	if (!host || !derived_is_member(host) || !api->ops.is_current(api->data)) {
 		api__error(client, id, STATUS(UNAVAILABLE), "host %s has no quorum, or the asking host is no member",
 			   api->config.host);
 		return;

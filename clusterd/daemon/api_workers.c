@@ -1,7 +1,7 @@
 /* Workers have no log and none of the cluster's keys. So they send clients to a member for some requests, and members
  * give them no keys. */
+#include "cluster/derived.h"
 #include "clusterd/daemon/api_internal.h"
-#include "clusterd/daemon/worker_file.h"
 
 static const Gantry__Host *peer_host(const struct api_client *client)
 {
@@ -34,7 +34,7 @@ static void send_to_members(struct api_client *client, uint64_t id, const char *
 	struct buf names = {0};
 
 	for (size_t i = 0; i < s->n_hosts; i++)
-		if (host_is_member(s->hosts[i]))
+		if (derived_is_member(s->hosts[i]))
 			buf_printf(&names, "%s%s", names.len ? ", " : ": ", s->hosts[i]->name);
 	api__error(client, id, STATUS(CONSTRAINT), "host %s is a worker: run %s on a member%s",
 		   client->api->config.host, what, buf_str(&names));

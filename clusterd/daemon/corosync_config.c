@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "clusterd/daemon/worker_file.h"
+#include "cluster/derived.h"
 #include "lib/atomic_file.h"
 #include "lib/cleanup.h"
 #include "lib/corosync_conf.h"
@@ -111,7 +111,7 @@ int corosync_config_render(const struct model *m, const char *old, struct buf *o
 		const Gantry__Host *h = m->state->hosts[i];
 
 		/* The corosync of a host that was given up must not join the ring with the outdated log. */
-		if (!host_is_member(h))
+		if (!derived_is_member(h))
 			continue;
 		nodes[conf.n_nodes++] =
 			(struct corosync_conf_node){.name = h->name, .address = h->address, .node_id = h->node_id};
@@ -210,7 +210,7 @@ static bool is_followed(struct corosync_config *cc, const struct model *m)
 		return true;
 	cc->layout = model_layout(m);
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		if (host_is_member(m->state->hosts[i]))
+		if (derived_is_member(m->state->hosts[i]))
 			buf_printf(&now, "%" PRIu32 " %s %s\n", m->state->hosts[i]->node_id, m->state->hosts[i]->name,
 				   m->state->hosts[i]->address);
 	same = now.len == cc->followed.len && !memcmp(buf_str(&now), buf_str(&cc->followed), now.len);

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "cluster/derived.h"
 #include "clusterd/core/manager/whatif.h"
 #include "clusterd/core/model/level.h"
 #include "clusterd/daemon/agent_link.h"
@@ -149,7 +150,7 @@ static size_t hosts_of_ring(const Gantry__ClusterModel *s)
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->n_hosts; i++)
-		n += host_is_member(s->hosts[i]);
+		n += derived_is_member(s->hosts[i]);
 	return n;
 }
 

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/derived.h"
 #include "clusterd/daemon/keeper.h"
 #include "clusterd/daemon/place_asks.h"
 #include "clusterd/daemon/quorum_link.h"
@@ -268,7 +269,7 @@ static bool is_promoted(const struct role_keeper *k)
 {
 	const Gantry__Host *own = model_host_by_node(node_model(core(k)), node_id(core(k)));
 
-	return cluster_node_role_changed(k->keeper.node) && own && host_is_member(own) && !own->demoting;
+	return cluster_node_role_changed(k->keeper.node) && own && derived_is_member(own) && !own->demoting;
 }
 
 static int look_as_worker(struct role_keeper *k, struct err *err)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/derived.h"
 #include "lib/cleanup.h"
 #include "lib/limits.h"
 #include "proto/pb.h"
@@ -19,7 +20,7 @@ size_t worker_file_render(const Gantry__ClusterModel *s, uint32_t node_id, struc
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		const Gantry__Host *h = s->hosts[i];
 
-		if (!host_is_member(h) || h->node_id == node_id)
+		if (!derived_is_member(h) || h->node_id == node_id)
 			continue;
 		buf_printf(out, "member %" PRIu32 " %s %s\n", h->node_id, h->name, h->address);
 		n++;

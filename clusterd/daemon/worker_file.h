@@ -18,12 +18,6 @@ struct worker_file {
 	size_t n_members;
 };
 
-/* Returns whether the host belongs into corosync.conf and into the workers' files. */
-static inline bool host_is_member(const Gantry__Host *h)
-{
-	return !h->worker && !h->given_up;
-}
-
 /* Appends the file of the worker with this node id. Returns the number of members in it. */
 size_t worker_file_render(const Gantry__ClusterModel *s, uint32_t node_id, struct buf *out);
 /* -EINVAL: the text names the line. Call worker_file_free() in any case. */

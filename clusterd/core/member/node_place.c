@@ -8,6 +8,8 @@
 
 #include <stdio.h>
 
+#include "cluster/derived.h"
+
 #define PLACE_AGAIN_MS 10000
 #define PLACE_DEMOTED_MS 1000
 #define PLACE_WORKER_MS 4000
@@ -51,7 +53,7 @@ static void ask_once(struct node *n, const Gantry__Host *h)
 {
 	struct node_place *p = &n->place;
 
-	if (h->node_id == n->node_id || h->given_up || h->worker || node__listed(n->ring, n->n_ring, h->node_id) ||
+	if (h->node_id == n->node_id || !derived_is_member(h) || node__listed(n->ring, n->n_ring, h->node_id) ||
 	    node__listed(p->asked, p->n_asked, h->node_id) || p->n_asked == LIMIT_MEMBERS)
 		return;
 	p->asked[p->n_asked++] = h->node_id;

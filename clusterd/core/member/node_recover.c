@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/derived.h"
 #include "clusterd/core/member/node_internal.h"
 
 #define RECOVER_TRY_MS 2000
@@ -38,7 +39,7 @@ static void refuse(struct node *n, Gantry__Status status, const char *fmt, ...)
 
 static bool is_missing(const struct clog_status *st, const Gantry__Host *h)
 {
-	return !h->given_up && !h->worker && !node__listed(st->members, st->n_members, h->node_id);
+	return derived_is_member(h) && !node__listed(st->members, st->n_members, h->node_id);
 }
 
 /* Refuses if this host cannot continue without the others; returns true if it has answered. */

@@ -324,10 +324,8 @@ void node__roster_closed(struct node *n, uint32_t worker)
 {
 	Gantry__Roster *next = next_roster(n);
 
-	if (node__listed(next->closed, next->n_closed, worker))
-		return;
-	next->closed = mem_realloc(next->closed, (next->n_closed + 1) * sizeof(*next->closed));
-	next->closed[next->n_closed++] = worker;
+	if (!node__listed(next->closed, next->n_closed, worker))
+		pb_u32_append(&next->closed, &next->n_closed, worker);
 }
 
 /* A worker stays in the rosters until its ping has earned a lease, because any of them may be the one that is echoed.

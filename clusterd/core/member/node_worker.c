@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/derived.h"
 #include "lib/cleanup.h"
 #include "lib/deadlines.h"
 
@@ -25,6 +26,11 @@ struct member {
 	uint64_t pong_ms; /* on its clock */
 };
 
+/* A lease whose entries are on their way, as in the pong. */
+struct offer {
+	uint64_t lease_ms, lease_index, epoch;
+};
+
 struct node_worker {
 	struct member members[LIMIT_MEMBERS];
 	size_t n_members;
@@ -33,8 +39,8 @@ struct node_worker {
 	Gantry__WorkerPong *pong; /* the newest one of the member that it follows or followed; NULL: none */
 	bool serves;
 	bool state_is_wrong;
-	struct buf snapshot;	  /* in progress */
-	Gantry__WorkerPong offer; /* lease_ms, lease_index and epoch of a lease whose entries are on their way */
+	struct buf snapshot; /* in progress */
+	struct offer offer;
 	uint64_t lease_until_ms;
 	bool had_lease;
 	uint64_t ping_due_ms, connected_ms, listens_until_ms;
@@ -76,7 +82,7 @@ static void review_lease(struct node *n)
 
 static void take_offer(struct node *n, const Gantry__WorkerPong *pong)
 {
-	Gantry__WorkerPong *offer = &n->worker->offer;
+	struct offer *offer = &n->worker->offer;
 	/* If each offer replaced the previous one, a worker that lags under load would never reach any. */
 	bool waits = offer->lease_ms && offer->epoch == pong->epoch && n->now_ms - offer->lease_ms < DEADLINE_LEASE_MS;
 
@@ -242,8 +248,7 @@ static void add_member(struct node *n, const Gantry__Host *h)
 	struct node_worker *w = n->worker;
 	Gantry__Host *copy;
 
-	if (h->worker || h->given_up || h->node_id == n->node_id || w->n_members == LIMIT_MEMBERS ||
-	    find(w, h->node_id))
+	if (!derived_is_member(h) || h->node_id == n->node_id || w->n_members == LIMIT_MEMBERS || find(w, h->node_id))
 		return;
 	copy = PB_NEW(Gantry__Host, gantry__host__init);
 	copy->node_id = h->node_id;
@@ -271,7 +276,7 @@ static void take_members(struct node *n)
 	for (size_t i = w->n_members; i-- > 0;) {
 		const Gantry__Host *h = model_host_by_node(&n->model, w->members[i].host->node_id);
 
-		if (h && !h->worker && !h->given_up)
+		if (h && derived_is_member(h))
 			continue;
 		disconnect(n, &w->members[i]);
 		gantry__host__free_unpacked(w->members[i].host, NULL);
