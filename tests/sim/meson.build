@@ -71,6 +71,7 @@ foreach name, args : {
   'rough': ['--seeds', '1-4', '--minutes', '5', '--faults', 'rough', '--domains', '20'],
   # Seeds that failed once, by what was wrong. (The world has changed since: what they try now is near to what they
   # tried then.)
+  'a-worker-sleeps-through-a-recovery': ['--vary', '--seed', '156313702'],
   'a-restarted-agent-of-a-worker-holds-a-recovery-up': ['--seed', '40', '--hosts', '6', '--workers', '3', '--domains',
   '12', '--minutes', '2', '--disaster', '--volumes'],
   'a-rule-keeps-a-domain-waiting-where-the-other-host-is-full': ['--seed', '108737707', '--hosts', '5', '--domains',

@@ -101,7 +101,8 @@ static void ask(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 	if (s->now_us < d->asking_until_us || !host_clusterd_answers(h))
 		return;
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
-		if (is_gone(s, i))
+		/* A worker may also be off because it sleeps, and only a leader would wake it. */
+		if (is_gone(s, i) || (s->host[i].worker && s->host[i].sleeps && !s->host[i].powered))
 			names[e.u.recover.n++] = s->host[i].name;
 		if (is_gone(s, i) || (s->host[i].worker && !qemu_first(&s->host[i])))
 			check_domains_gone(s, &s->host[i]);
