@@ -10,7 +10,8 @@
  * Between clusters the UEFI variables go along like a disk. They are in QEMU's stream, too, but QEMU writes them to
  * their file only when the guest continues, and a domain must be able to restart from COMMIT on.
  *
- * A failure before the end closes the channels, which makes the jobs fail: the guest keeps its disks. */
+ * A failure before the end closes the channels, which pauses the jobs. The guest keeps its disks, and rescue.c ends the
+ * jobs (docs/internals/agent.md, "Mirror jobs"). */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -24,7 +25,7 @@
 #include "qemu/qemu_args.h"
 
 #define SOCKET_NAME "gantry-disks-"
-#define COPY "away-" /* followed by the disk's name: the job, and the node to which it writes */
+#define COPY ENGINE_DISK_JOB
 #define DISK "disk-" /* qemu/qemu_args_disk.c */
 #define LOOK_MS 500
 
@@ -189,14 +190,20 @@ static void begin_one(struct engine *en, const char *vdev, const char *path)
 	json_object_update_new(job, json_pack("{s:s, s:s, s:I}", "sync", "full", "copy-mode",
 					      is_variables(vdev) ? "background" : "write-blocking", "speed",
 					      speed(en, vdev)));
+	json_object_update_new(job, json_pack("{s:s, s:s}", "on-source-error", "stop", "on-target-error", "stop"));
 	engine__qmp(en, "blockdev-mirror", job, on_answer);
 }
 
-void engine_disks__begin(struct engine *en)
+static void begin_all(struct engine *en, int rc, json_t *status, const struct err *status_err)
 {
 	struct err err = {0};
 	const char *vdev;
 
+	on_answer(en, rc, status, status_err);
+	if (en->state != ENGINE_MIRRORING)
+		return;
+	en->was_paused = !json_is_true(json_object_get(status, "running"));
+	en->qemu_touched = true;
 	if (engine_plug__listen(en, SOCKET_NAME, on_connected, &err) < 0) {
 		engine__fail(en, "%s", err.text);
 		return;
@@ -204,6 +211,11 @@ void engine_disks__begin(struct engine *en)
 	for (size_t i = 0; en->state == ENGINE_MIRRORING && (vdev = next_disk(en, &i));)
 		begin_one(en, vdev, en->listen_path);
 	engine__report(en);
+}
+
+void engine_disks__begin(struct engine *en)
+{
+	engine__qmp(en, "query-status", NULL, begin_all);
 }
 
 void engine_disks__end(struct engine *en)
@@ -280,6 +292,13 @@ void engine_disks__on_event(struct engine *en, const char *event, json_t *event_
 		return;
 	if (!strcmp(event, "BLOCK_JOB_COMPLETED") || !strcmp(event, "BLOCK_JOB_CANCELLED")) {
 		ended(en, job + strlen(COPY), json_string_value(json_object_get(event_data, "error")));
+	} else if (!strcmp(event, "BLOCK_JOB_ERROR")) {
+		const char *operation = json_string_value(json_object_get(event_data, "operation"));
+
+		engine__fail(en, "disk %s cannot be copied to host '%s': %s", job + strlen(COPY), en->goal->peer_host,
+			     operation && !strcmp(operation, "read")
+				     ? "it cannot be read here"
+				     : "its copy cannot be written; is that pool full?");
 	} else if (!strcmp(event, "BLOCK_JOB_READY") && ++en->disks_alike == en->n_disks &&
 		   en->state == ENGINE_MIRRORING) {
 		Gantry__MigrationDisksCopied copied = GANTRY__MIGRATION_DISKS_COPIED__INIT;

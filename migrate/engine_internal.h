@@ -16,6 +16,8 @@
 /* Names of descriptors handed to QEMU. */
 #define ENGINE_FD "gantry-migration"
 #define ENGINE_FD_KEEP "gantry-migration-keep"
+/* Followed by a disk's name: the job that copies it to the destination, and the node to which the job writes. */
+#define ENGINE_DISK_JOB "away-"
 
 enum engine_state {
 	ENGINE_GREETING,     /* source: connecting, hello; destination: waiting for a connection */
@@ -91,7 +93,7 @@ struct engine {
 	int step;		   /* progress of PREPARING */
 	struct rescue *rescue;
 	bool was_paused;     /* source: the guest was paused when the migration began */
-	bool qemu_touched;   /* source: QEMU's migration was started, so that an abort has to undo it */
+	bool qemu_touched;   /* source: QEMU's migration or its jobs were started, so that an abort has to undo it */
 	bool leases_gone;    /* source: from the hand-over on only a decision may resume the guest */
 	bool qemu_completed; /* QEMU of the source has sent everything; in post-copy QEMU of either side is done */
 	bool asking_progress;

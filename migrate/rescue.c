@@ -32,6 +32,7 @@ enum rescue_question {
 	ASK_NOTHING,
 	ASK_MIGRATION,
 	ASK_CANCEL,
+	ASK_JOBS,
 	ASK_STATUS,
 	ASK_CONT,
 	ASK_CLOSEFD,
@@ -52,9 +53,10 @@ struct rescue {
 	enum rescue_question asked;
 	uint64_t asked_ms, deadline_ms;
 	bool migration_over;
-	unsigned copies; /* number of our ends that were closed in QEMU */
-	int cuts;	 /* attempts to cut the stream: by yank, then by its socket */
-	int open;	 /* open timer and QMP command */
+	json_t *ended_jobs; /* their names, as keys */
+	unsigned copies;    /* number of our ends that were closed in QEMU */
+	int cuts;	    /* attempts to cut the stream: by yank, then by its socket */
+	int open;	    /* open timer and QMP command */
 	rescue_cb cb;
 	void *data;
 	char status[32];
@@ -67,6 +69,7 @@ static void rescue_unref(struct rescue *r)
 	if (--r->open > 0)
 		return;
 	fake_destination_free(r->fake_destination);
+	json_decref(r->ended_jobs);
 	free(r);
 }
 
@@ -282,6 +285,36 @@ static void take_migration(struct rescue *r, json_t *ret)
 		let_go(r);
 }
 
+/* Ends the jobs that copy disks, in a pause of the guest (docs/internals/agent.md, "Mirror jobs"). When they are gone,
+ * removes their nodes and continues with the guest's state. */
+static void take_jobs(struct rescue *r, json_t *jobs)
+{
+	struct qmp *qmp = qemu_process_qmp(r->qemu);
+	bool left = false;
+	const char *name;
+	json_t *job;
+	size_t i;
+
+	if (!qmp)
+		return;
+	json_array_foreach (jobs, i, job) {
+		name = json_string_value(json_object_get(job, "device"));
+		if (!name || strncmp(name, ENGINE_DISK_JOB, strlen(ENGINE_DISK_JOB)) != 0)
+			continue;
+		if (!left && qmp_execute(qmp, "stop", NULL, NULL, NULL) < 0)
+			return;
+		left = true;
+		qmp_execute(qmp, "block-job-cancel", json_pack("{s:s, s:b}", "device", name, "force", 1), NULL, NULL);
+		json_object_set_new(r->ended_jobs, name, json_null());
+	}
+	if (left)
+		return;
+	json_object_foreach (r->ended_jobs, name, job)
+		qmp_execute(qmp, "blockdev-del", json_pack("{s:s}", "node-name", name), NULL, NULL);
+	json_object_clear(r->ended_jobs);
+	ask(r, ASK_STATUS, "query-status", NULL);
+}
+
 /* Closes one after the other; a missing one is no failure. */
 static void close_copies(struct rescue *r)
 {
@@ -325,6 +358,8 @@ static void on_answer(void *data, int rc, json_t *ret, const struct err *err)
 		close_copies(r);
 	else if (rc == 0 && question == ASK_MIGRATION)
 		take_migration(r, ret);
+	else if (rc == 0 && question == ASK_JOBS)
+		take_jobs(r, ret);
 	else if (rc == 0 && question == ASK_STATUS)
 		take_status(r, ret);
 	else if (rc == 0 && question == ASK_BLOCKS)
@@ -359,7 +394,7 @@ static void on_tick(uv_timer_t *tick)
 	} else if (!r->migration_over) {
 		ask(r, ASK_MIGRATION, "query-migrate", NULL);
 	} else {
-		ask(r, ASK_STATUS, "query-status", NULL);
+		ask(r, ASK_JOBS, "query-block-jobs", NULL);
 	}
 }
 
@@ -369,6 +404,7 @@ struct rescue *rescue_start(uv_loop_t *loop, struct qemu_process *qemu, bool kee
 	struct rescue *r = mem_alloc(sizeof(*r));
 
 	r->loop = loop;
+	r->ended_jobs = json_object();
 	r->qemu = qemu;
 	r->keep_paused = keep_paused;
 	r->post_copy = post_copy;

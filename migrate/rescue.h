@@ -2,7 +2,7 @@
  * pre-switchover, waiting for the destination, with QMP blocked by a stalled stream, or completed (postmigrate). Call
  * it only after ABORT is decided, because it resumes the guest. The steps: migrate_cancel; if QMP does not answer, yank
  * on the out-of-band session; if there is none (it was not negotiated before the block, as after a restart of the
- * agent), the stream's socket is taken from QEMU by pidfd_getfd and shut down. */
+ * agent), the stream's socket is taken from QEMU by pidfd_getfd and shut down. Then the jobs that copy disks end. */
 #pragma once
 
 #include <stdbool.h>

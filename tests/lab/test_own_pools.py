@@ -103,6 +103,20 @@ def test_agent_dies(cluster, guest, point):
     only_its_own_is_left(cluster, guest)
 
 
+def test_a_paused_guest_stays_paused_when_the_copy_is_cancelled(cluster, guest):
+    was, began = place(cluster, guest), time.monotonic()
+    cluster.ctl("pause", guest)
+    paused = time.monotonic()
+    moving = cluster.start_ctl("migrate", guest, other(cluster, was[0]), "--storage", "local", "--bandwidth", "1M")
+    task = wait_until("it copies", lambda: (t := cluster.json("task", "list")[-1])["stage"] == "pre_copy" and t, 60)
+    cluster.ctl("task", "cancel", task["id"])
+    assert moving.wait(60) != 0 and place(cluster, guest) == was
+    only_its_own_is_left(cluster, guest)
+    assert not cluster.lab.observer.ticks(cluster.guests[guest], since=paused + 0.5)
+    cluster.ctl("unpause", guest)
+    is_sound(cluster, guest, began)
+
+
 def test_destination_dies_while_disks_are_copied(cluster, guest):
     was, began = place(cluster, guest), time.monotonic()
     there = other(cluster, was[0])

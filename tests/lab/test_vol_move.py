@@ -123,6 +123,22 @@ def test_cancelled_and_stopped(cluster, guest):
     is_sound(cluster, guest, time.monotonic())
 
 
+def test_a_full_destination_ends_the_move(cluster, guest):
+    was, began, small = pool_of(cluster, guest), time.monotonic(), "/var/lib/gantry/small"
+    boot, home = tick(cluster, guest).boot, cluster.domain(guest)["host"]
+    for host in cluster.lab.hosts:
+        cluster.lab.exec(host, ["sh", "-c", f"mkdir {small} && mount -t tmpfs -o size=256M tmpfs {small}"])
+    cluster.ctl("pool", "add", "small", f"dir:{small}")
+    cluster.put_file(home, FAULT, "move.copy=pause\n")
+    moving = cluster.start_ctl("vol", "move", f"{was}/{guest}", "small", "--bandwidth", "64K")
+    wait_until("it copies", lambda: cluster.lab.exec(home, ["test", "-e", FAULT], check=False).returncode, 60)
+    cluster.lab.exec(home, ["dd", "if=/dev/zero", f"of={small}/filler", "bs=1M"], check=False)
+    cluster.put_file(home, f"{FAULT}-continue", "")
+    assert "No space left on device" in moving.communicate(timeout=120)[1] and pool_of(cluster, guest) == was
+    assert {t.boot for t in is_sound(cluster, guest, began)} == {boot}
+    only_one_is_left(cluster, guest)
+
+
 def test_to_the_own_disks_of_another_host(cluster, guest):
     for host in cluster.lab.hosts:
         cluster.lab.exec(host, ["mkdir", "-p", "/var/lib/gantry/local"])

@@ -294,45 +294,25 @@ static int mirror_plan(struct domain *d, bool copy, bool detached, struct err *e
 	return rc;
 }
 
-static json_t *mirror_job(json_t *jobs)
-{
-	json_t *job;
-	size_t i;
-
-	json_array_foreach (jobs, i, job) {
-		const char *id = json_string_value(json_object_get(job, "id"));
-		if (id && strcmp(id, QEMU_MIRROR_JOB) == 0)
-			return job;
-	}
-	return NULL;
-}
-
-static bool mirror_job_is(json_t *job, const char *status)
-{
-	const char *is = json_string_value(json_object_get(job, "status"));
-
-	return is && strcmp(is, status) == 0;
-}
-
 /* The copy that a previous agent has begun continues, unless it was complete: the guest may have written since. */
 static void mirror_on_look(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_mirror *m = d->mirror;
-	json_t *job = rc == 0 ? mirror_job(ret) : NULL;
+	struct qemu_mirror_job job = qemu_mirror_job(rc == 0 ? ret : NULL);
 
 	if (!mirror_answered(d))
 		return;
 	if (rc < 0) {
 		mirror_again(d);
-	} else if (!job) {
+	} else if (job.state == QEMU_MIRROR_NONE) {
 		struct err why;
 		mirror_next(d, PHASE_OPEN);
 		if (mirror_plan(d, true, false, &why) < 0)
 			mirror_fail(d, why.text);
-	} else if (mirror_job_is(job, "running") || mirror_job_is(job, "ready")) {
+	} else if (job.state < QEMU_MIRROR_ENDING) {
 		mirror_next(d, PHASE_COPY);
-	} else if (mirror_job_is(job, "concluded")) {
+	} else if (job.state == QEMU_MIRROR_CONCLUDED) {
 		mirror_ask(d, "job-dismiss", json_pack("{s:s}", "id", QEMU_MIRROR_JOB), domain_minor_done);
 		m->asked = false;
 		mirror_again(d);
@@ -352,19 +332,18 @@ static void mirror_on_copy(void *data, int rc, json_t *ret, const struct err *er
 {
 	struct domain *d = data;
 	struct domain_mirror *m = d->mirror;
-	json_t *job = rc == 0 ? mirror_job(ret) : NULL;
-	const char *error = json_string_value(json_object_get(job, "error"));
+	struct qemu_mirror_job job = qemu_mirror_job(rc == 0 ? ret : NULL);
 
 	if (!mirror_answered(d))
 		return;
 	m->again_ms = host_now_ms(d->host) + LOOK_EVERY_MS;
 	if (rc < 0)
 		return;
-	m->total_bytes = (uint64_t)json_integer_value(json_object_get(job, "total-progress"));
-	m->done_bytes = (uint64_t)json_integer_value(json_object_get(job, "current-progress"));
-	if (!job || mirror_job_is(job, "concluded") || mirror_job_is(job, "aborting"))
-		mirror_fail(d, error ? error : "QEMU has cancelled the copy");
-	else if (mirror_job_is(job, "ready"))
+	m->total_bytes = job.total_bytes;
+	m->done_bytes = job.done_bytes;
+	if (job.error || job.state >= QEMU_MIRROR_ENDING)
+		mirror_fail(d, job.error ? job.error : "QEMU has cancelled the copy");
+	else if (job.state == QEMU_MIRROR_READY)
 		mirror_copied(d);
 }
 
@@ -395,29 +374,33 @@ static void mirror_on_finish(void *data, int rc, json_t *ret, const struct err *
 {
 	struct domain *d = data;
 	struct domain_mirror *m = d->mirror;
-	json_t *job = rc == 0 ? mirror_job(ret) : NULL;
-	const char *error = json_string_value(json_object_get(job, "error"));
+	struct qemu_mirror_job job = qemu_mirror_job(rc == 0 ? ret : NULL);
 
 	if (!mirror_answered(d) || rc < 0)
 		return;
-	if (!job || error) {
-		mirror_fail(d, error ? error : "QEMU has cancelled the copy");
-	} else if (mirror_job_is(job, "concluded")) {
+	if (job.error || job.state == QEMU_MIRROR_NONE) {
+		mirror_fail(d, job.error ? job.error : "QEMU has cancelled the copy");
+	} else if (job.state == QEMU_MIRROR_CONCLUDED) {
 		mirror_next(d, PHASE_CLOSE);
 		qemu_steps_add(&m->steps, QEMU_STEP_DO, "job-dismiss", json_pack("{s:s}", "id", QEMU_MIRROR_JOB));
 		qemu_mirror_close(m->to, &m->steps);
 	}
 }
 
-static void mirror_end_job(struct domain *d, bool force, qmp_reply_cb look)
+/* Requires that the guest is paused (docs/internals/agent.md, "Mirror jobs"). */
+static void mirror_end_job(struct domain *d, bool force)
 {
-	if (d->mirror->ending) {
-		mirror_ask(d, "query-jobs", NULL, look);
-		return;
-	}
 	d->mirror->ending = true;
 	mirror_ask(d, "block-job-cancel", json_pack("{s:s, s:b}", "device", QEMU_MIRROR_JOB, "force", force),
 		   mirror_on_answer);
+}
+
+static void mirror_finish(struct domain *d)
+{
+	if (d->mirror->ending)
+		mirror_ask(d, "query-block-jobs", NULL, mirror_on_finish);
+	else
+		mirror_end_job(d, false);
 }
 
 static void mirror_closed(struct domain *d)
@@ -564,12 +547,13 @@ static void mirror_on_cancel(void *data, int rc, json_t *ret, const struct err *
 {
 	struct domain *d = data;
 	struct domain_mirror *m = d->mirror;
-	json_t *job = rc == 0 ? mirror_job(ret) : NULL;
+	struct qemu_mirror_job job = qemu_mirror_job(rc == 0 ? ret : NULL);
 
 	if (!mirror_answered(d) || rc < 0)
 		return;
-	if (job && !mirror_job_is(job, "concluded")) {
-		mirror_again(d);
+	if (job.state < QEMU_MIRROR_CONCLUDED) {
+		if (!m->ending && domain_ask(d, "stop", NULL, domain_minor_done) == 0)
+			mirror_end_job(d, true);
 		return;
 	}
 	mirror_next(d, PHASE_SHUT);
@@ -592,7 +576,7 @@ static void mirror_go_on(struct domain *d, const Gantry__DomainGoal *goal)
 		if (d->spec->io_threads)
 			mirror_fail(d, SPEC_THREADS_KEEP_DISKS);
 		else
-			mirror_ask(d, "query-jobs", NULL, mirror_on_look);
+			mirror_ask(d, "query-block-jobs", NULL, mirror_on_look);
 		break;
 	case PHASE_OPEN:
 		if (mirror_steps_done(d)) {
@@ -604,14 +588,14 @@ static void mirror_go_on(struct domain *d, const Gantry__DomainGoal *goal)
 		if (cancelled)
 			mirror_fail(d, "it was cancelled");
 		else
-			mirror_ask(d, "query-jobs", NULL, mirror_on_copy);
+			mirror_ask(d, "query-block-jobs", NULL, mirror_on_copy);
 		break;
 	case PHASE_STOP:
 		m->stopped_ms = host_now_ms(d->host);
 		mirror_ask(d, "stop", NULL, mirror_on_stop);
 		break;
 	case PHASE_FINISH:
-		mirror_end_job(d, false, mirror_on_finish);
+		mirror_finish(d);
 		break;
 	case PHASE_CLOSE:
 		if (mirror_steps_done(d))
@@ -637,7 +621,7 @@ static void mirror_go_on(struct domain *d, const Gantry__DomainGoal *goal)
 		mirror_release(d, m->from);
 		break;
 	case PHASE_CANCEL:
-		mirror_end_job(d, true, mirror_on_cancel);
+		mirror_ask(d, "query-block-jobs", NULL, mirror_on_cancel);
 		break;
 	case PHASE_SHUT:
 		if (mirror_steps_done(d))
@@ -735,7 +719,8 @@ bool domain_mirror_holds(const struct domain *d)
 {
 	const struct domain_mirror *m = d->mirror;
 
-	return d->mirrored_task != 0 || (m && m->phase >= PHASE_STOP && m->phase < PHASE_FORGET);
+	return d->mirrored_task != 0 || (m && m->phase >= PHASE_STOP && m->phase < PHASE_FORGET) ||
+	       (m && m->phase == PHASE_CANCEL && m->ending);
 }
 
 const struct domain_part domain_mirror_part = {.tend = tend, .report = domain_mirror_report, .forget = forget};

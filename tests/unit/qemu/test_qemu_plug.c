@@ -314,7 +314,7 @@ static void test_another_place(void **state)
 	       "blockdev-add {\"driver\":\"raw\",\"node-name\":\"copy-xvdb\",\"file\":\"copy-xvdb-file\","
 	       "\"read-only\":false,\"discard\":\"unmap\",\"cache\":{\"direct\":true,\"no-flush\":false}}\n"
 	       "blockdev-mirror {\"job-id\":\"move\",\"sync\":\"full\",\"copy-mode\":\"write-blocking\","
-	       "\"on-source-error\":\"report\",\"on-target-error\":\"report\",\"auto-dismiss\":false,\"speed\":5,"
+	       "\"on-source-error\":\"stop\",\"on-target-error\":\"stop\",\"auto-dismiss\":false,\"speed\":5,"
 	       "\"device\":\"disk-xvdb\",\"target\":\"copy-xvdb\",\"filter-node-name\":\"disk-xvdb-copied\"}\n");
 	assert_int_equal(qemu_mirror_switch(s, 1, &host, false, &steps, &err), 0);
 	expect(&steps,
@@ -336,13 +336,36 @@ static void test_another_place(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
+static void test_a_paused_mirror_job_has_failed(void **state)
+{
+	json_t *jobs =
+		json_pack("[{s:s, s:s}, {s:s, s:s, s:s, s:i, s:i}]", "device", "other", "status", "ready", "device",
+			  QEMU_MIRROR_JOB, "status", "running", "io-status", "ok", "len", 9, "offset", 4);
+	struct qemu_mirror_job job = qemu_mirror_job(jobs);
+
+	assert_true(job.state == QEMU_MIRROR_COPYING && !job.error && job.total_bytes == 9 && job.done_bytes == 4);
+	/* Resuming the guest resets io-status, but not the job. */
+	json_object_set_new(json_array_get(jobs, 1), "status", json_string("standby"));
+	assert_string_equal(qemu_mirror_job(jobs).error, "Input/output error");
+	json_object_set_new(json_array_get(jobs, 1), "io-status", json_string("nospace"));
+	assert_string_equal(qemu_mirror_job(jobs).error, "No space left on device");
+	json_array_remove(jobs, 1);
+	assert_int_equal(qemu_mirror_job(jobs).state, QEMU_MIRROR_NONE);
+	json_decref(jobs);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_in_is_as_at_a_start),  cmocka_unit_test(test_places_stay),
-		cmocka_unit_test(test_out_and_discs),	     cmocka_unit_test(test_files_are_handed_over),
-		cmocka_unit_test(test_a_key_is_handed_over), cmocka_unit_test(test_another_place),
-		cmocka_unit_test(test_what_stays),	     cmocka_unit_test(test_answers),
+		cmocka_unit_test(test_in_is_as_at_a_start),
+		cmocka_unit_test(test_places_stay),
+		cmocka_unit_test(test_out_and_discs),
+		cmocka_unit_test(test_files_are_handed_over),
+		cmocka_unit_test(test_a_key_is_handed_over),
+		cmocka_unit_test(test_another_place),
+		cmocka_unit_test(test_a_paused_mirror_job_has_failed),
+		cmocka_unit_test(test_what_stays),
+		cmocka_unit_test(test_answers),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
