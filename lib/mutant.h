@@ -15,6 +15,7 @@
 	X(tail_not_cut, "entries that conflict with the winner's log are not removed")                                 \
 	X(promise_not_raised, "the new epoch is not promised, so it can be assigned twice")                            \
 	X(forgetful_speaks, "a host that has lost its log takes part in the sync")                                     \
+	X(mark_outlives_adoption, "a host that has copied the log keeps the mark of a lost log on its disk")           \
 	X(alone_without_proof, "half of the voters continue alone without proof that the others are dead")             \
 	X(alone_after_restart, "a newly started process seeks the proof for continuing alone")                         \
 	X(stale_epoch_obeyed, "messages of an older epoch are accepted in the new one")                                \

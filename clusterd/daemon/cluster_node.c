@@ -248,9 +248,6 @@ static void act(void *data, const struct node_action *a)
 		store_snapshot(node->store, a->u.snapshot.index, a->u.snapshot.epoch, a->u.snapshot.data,
 			       a->u.snapshot.len, a->u.snapshot.voters, a->u.snapshot.n_voters);
 		break;
-	case NODE_ACTION_REMEMBER:
-		store_remember(node->store);
-		break;
 	case NODE_ACTION_FENCE:
 		start_fencing(node, a);
 		break;

@@ -84,7 +84,7 @@ static void work_done(uv_work_t *work, int status)
 		next = list->next;
 		if (!quiet && list->own_snapshot)
 			store->callbacks.on_snapshot(store->data, list->snapshot_index, result, &err);
-		else if (!quiet && !list->remember && !list->out)
+		else if (!quiet && !list->out)
 			store->callbacks.on_batch(store->data, list->serial, result, &err);
 		store_op_free(list);
 	}
@@ -143,11 +143,6 @@ void store_snapshot(struct store *store, uint64_t index, uint64_t epoch, const v
 		    const uint32_t *voters, size_t n_voters)
 {
 	push(store, store_op_from_snapshot(index, epoch, data, len, voters, n_voters));
-}
-
-void store_remember(struct store *store)
-{
-	push(store, store_op_remember());
 }
 
 void store_out(struct store *store)

@@ -492,11 +492,11 @@ static int write_op(struct store_db *db, const struct store_op *op)
 
 	if (op->own_snapshot)
 		return write_own_snapshot(db, op);
-	if (op->remember)
-		return meta_set(db, "forgetful", 0);
 	if (op->out)
 		return meta_set(db, "out", 1);
-	if (op->replace_all)
+	if (op->adopted)
+		rc = meta_set(db, "forgetful", 0);
+	if (rc == SQLITE_OK && op->replace_all)
 		rc = run_numbers(db, SQL_DELETE_ALL, 0, 0, 0);
 	if (rc == SQLITE_OK && op->truncate_from)
 		rc = run_numbers(db, SQL_TRUNCATE, 1, op->truncate_from, 0);
@@ -528,7 +528,7 @@ int store_db_write(struct store_db *db, const struct store_op *list, struct err 
 
 	for (; rc == SQLITE_OK && list; list = list->next) {
 		rc = write_op(db, list);
-		if (list->own_snapshot || list->remember || list->out)
+		if (list->own_snapshot || list->out)
 			continue;
 		last_batch = list;
 		needs_meta = needs_meta || !only_appends(db, list);

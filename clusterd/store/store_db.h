@@ -35,12 +35,11 @@ struct store_entry {
 struct store_op {
 	struct store_op *next;
 	bool own_snapshot;
-	bool remember; /* the log is complete again: see store_db_is_forgetful() */
-	bool out;      /* see store_db_is_out() */
+	bool out; /* see store_db_is_out() */
 	uint64_t serial;
 	uint64_t promised_epoch, commit_index;
 	uint64_t truncate_from;
-	bool replace_all;
+	bool replace_all, adopted;
 	bool has_snapshot;
 	uint64_t snapshot_index, snapshot_epoch;
 	struct buf snapshot;
@@ -54,7 +53,6 @@ struct store_op {
 struct store_op *store_op_from_batch(const struct clog_disk_batch *batch);
 struct store_op *store_op_from_snapshot(uint64_t index, uint64_t epoch, const void *data, size_t len,
 					const uint32_t *voters, size_t n_voters);
-struct store_op *store_op_remember(void);
 struct store_op *store_op_out(void);
 struct store_op *store_op_free(struct store_op *op);
 
@@ -70,7 +68,7 @@ int store_db_node_id(struct store_db *db, uint32_t *ret, struct err *err);
 int store_db_set_node_id(struct store_db *db, uint32_t node_id, struct err *err);
 /* Returns whether this log was created after a corrupt one was set aside. Entries that this host acknowledged may be
  * missing, so it must not count when a quorum agrees on the newest log, until it has adopted a complete one
- * (store_op_remember()). */
+ * (clog_disk_batch.adopted). */
 int store_db_is_forgetful(struct store_db *db, bool *ret, struct err *err);
 int store_db_set_forgetful(struct store_db *db, struct err *err);
 /* Returns whether the cluster continues without this host (store_op_out()). Its log must not take part again. */

@@ -12,6 +12,7 @@ struct store_op *store_op_from_batch(const struct clog_disk_batch *batch)
 	op->commit_index = batch->commit_index;
 	op->truncate_from = batch->truncate_from;
 	op->replace_all = batch->replace_all;
+	op->adopted = batch->adopted;
 	op->bytes = 512;
 	if (batch->snapshot) {
 		op->has_snapshot = true;
@@ -52,15 +53,6 @@ struct store_op *store_op_from_snapshot(uint64_t index, uint64_t epoch, const vo
 	if (n_voters)
 		op->voters = mem_dup(voters, n_voters * sizeof(uint32_t));
 	op->bytes = 512 + len;
-	return op;
-}
-
-struct store_op *store_op_remember(void)
-{
-	struct store_op *op = mem_alloc(sizeof(*op));
-
-	op->remember = true;
-	op->bytes = 512;
 	return op;
 }
 

@@ -71,6 +71,8 @@ foreach name, args : {
   'rough': ['--seeds', '1-4', '--minutes', '5', '--faults', 'rough', '--domains', '20'],
   # Seeds that failed once, by what was wrong. (The world has changed since: what they try now is near to what they
   # tried then.)
+  'a-demoted-host-is-promoted-as-an-epoch-ends': ['--seed', '207', '--hosts', '4', '--domains', '4', '--minutes', '4',
+  '--workers', '1', '--roles'],
   'a-worker-sleeps-through-a-recovery': ['--vary', '--seed', '156313702'],
   'a-restarted-agent-of-a-worker-holds-a-recovery-up': ['--seed', '40', '--hosts', '6', '--workers', '3', '--domains',
   '12', '--minutes', '2', '--disaster', '--volumes'],

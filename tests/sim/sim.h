@@ -359,7 +359,6 @@ void disk_free(struct sim_disk *d);
 void disk_write(struct sim *s, struct sim_host *h, struct sim_disk *d, const struct clog_disk_batch *b);
 void disk_snapshot(struct sim *s, struct sim_host *h, struct sim_disk *d, uint64_t index, uint64_t epoch,
 		   const uint8_t *data, size_t len, const uint32_t *voters, size_t n_voters);
-void disk_remember(struct sim *s, struct sim_host *h, struct sim_disk *d);
 /* The process or the power is gone: some of what was under way got there, in order, the rest did not. */
 void disk_cut(struct sim *s, struct sim_disk *d);
 void disk_lose(struct sim_disk *d); /* the file is corrupt: set aside, begun anew, marked as lost */

@@ -422,6 +422,9 @@ void check_goals(struct sim *s, const struct sim_host *h)
 	if (index % (1 + s->o.domains / 4) == 0 && !node_manager_is_right(host_node(h)))
 		sim_violation(s, "state", "%s: the manager has other hosts or domains than the model as of command %lu",
 			      h->name, index);
+	/* It may get a vote now. With the mark it could not use the vote after a power failure. */
+	if (!h->worker && node_is_current(host_node(h)) && disk_is_forgetful(host_disk(h)))
+		sim_violation(s, "lost-log", "%s is synced, but its disk says that its log is lost", h->name);
 }
 
 /* ---- agreement ------------------------------------------------------------------------------ */

@@ -17,7 +17,7 @@
 
 struct op {
 	struct op *next;
-	bool own_snapshot, remember;
+	bool own_snapshot;
 	uint64_t serial;
 	struct clog_disk_batch b; /* with copies of all it points to */
 };
@@ -100,14 +100,12 @@ static void op_apply(struct sim_disk *d, struct op *op)
 	struct clog_disk_batch *b = &op->b;
 	size_t keep = d->n_entries;
 
-	if (op->remember) {
-		d->forgetful = false;
-		return;
-	}
 	if (op->own_snapshot) {
 		apply_own_snapshot(d, b);
 		return;
 	}
+	if (b->adopted)
+		d->forgetful = false;
 	d->promised = b->promised_epoch;
 	d->commit = b->commit_index;
 	if (b->replace_all)
@@ -165,7 +163,7 @@ static void finished(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		op_apply(d, op);
 	for (struct op *op = list; op; op = next) {
 		next = op->next;
-		if (!op->remember && h->life[LIFE_CLUSTERD] == life)
+		if (h->life[LIFE_CLUSTERD] == life)
 			d->done(s, h, op->own_snapshot, op->own_snapshot ? op->b.snapshot_index : op->serial, rc);
 		op_free(op);
 	}
@@ -221,14 +219,6 @@ void disk_snapshot(struct sim *s, struct sim_host *h, struct sim_disk *d, uint64
 	op->b.snapshot_len = len;
 	op->b.snapshot_voters = n_voters ? mem_dup(voters, n_voters * sizeof(uint32_t)) : NULL;
 	op->b.n_snapshot_voters = n_voters;
-	push(s, h, d, op);
-}
-
-void disk_remember(struct sim *s, struct sim_host *h, struct sim_disk *d)
-{
-	struct op *op = mem_alloc(sizeof(*op));
-
-	op->remember = true;
 	push(s, h, d, op);
 }
 

@@ -196,9 +196,6 @@ static void act(void *data, const struct node_action *a)
 		disk_snapshot(s, h, h->member->disk, a->u.snapshot.index, a->u.snapshot.epoch, a->u.snapshot.data,
 			      a->u.snapshot.len, a->u.snapshot.voters, a->u.snapshot.n_voters);
 		break;
-	case NODE_ACTION_REMEMBER:
-		disk_remember(s, h, h->member->disk);
-		break;
 	case NODE_ACTION_FENCE:
 		fence(s, h, a);
 		break;

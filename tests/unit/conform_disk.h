@@ -8,7 +8,7 @@
 #include "clusterd/core/log/clog.h"
 #include "lib/buf.h"
 
-/* Each batch and each own snapshot is answered, in order; a remember is not. Only from within go_on(). */
+/* Each batch and each own snapshot is answered, in order. Only from within go_on(). */
 typedef void (*disk_side_answer)(void *data, bool snapshot, uint64_t serial_or_index, int rc);
 
 struct disk_side {
@@ -25,7 +25,6 @@ struct disk_side {
 	void (*write)(void *disk, const struct clog_disk_batch *b);
 	void (*snapshot)(void *disk, uint64_t index, uint64_t epoch, const void *data, size_t len,
 			 const uint32_t *voters, size_t n_voters);
-	void (*remember)(void *disk);
 	/* Before the first write of a process. */
 	void (*mark_forgetful)(void *disk);
 	/* A little while, or until nothing is under way. */

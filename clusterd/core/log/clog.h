@@ -138,6 +138,7 @@ struct clog_disk_batch {
 	uint64_t commit_index;	 /* always written (a hint) */
 	uint64_t truncate_from;	 /* 0: nothing; else delete the entries from this index on first */
 	bool replace_all;	 /* with a snapshot: delete every entry first */
+	bool adopted;		 /* the log is the winner's now: remove the mark of a lost log */
 	const uint8_t *snapshot;
 	size_t snapshot_len;
 	uint64_t snapshot_index, snapshot_epoch; /* NULL: none */

@@ -119,8 +119,10 @@ static void complete(struct clog *c, uint64_t from)
 	} else {
 		tail_to_log(c);
 		take_commit(c);
-		clog__batch_from(c, from, "own log is the winner's");
+		b = clog__batch_from(c, from, "own log is the winner's");
 	}
+	/* Not in a later batch: ADOPTED lets the leader give this host a vote, which is useless while it is marked. */
+	b->adopted = !MUTANT(mark_outlives_adoption);
 	clog__batch_note(c)->adopt = true;
 	c->caught_up = true;
 	c->asking = 0;

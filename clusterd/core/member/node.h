@@ -166,7 +166,6 @@ enum node_action_type {
 	NODE_ACTION_SEND,     /* to the group, or to one member over the direct connection */
 	NODE_ACTION_DISK,     /* one durable transaction; batches are done in order */
 	NODE_ACTION_SNAPSHOT, /* store the model's state beside the log; older entries may then be removed */
-	NODE_ACTION_REMEMBER, /* remove the mark "this log was lost" from the disk, after the previous batches */
 	NODE_ACTION_FENCE,    /* run the host's fence devices, or only query them (look); at most one run per host */
 	NODE_ACTION_FENCE_CANCEL, /* cancel all runs: this node is no longer the leader */
 	NODE_ACTION_ASK,	  /* ask another host's clusterd over TLS whether this host is still in the cluster

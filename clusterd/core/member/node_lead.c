@@ -159,7 +159,6 @@ static void step_down(struct node *n)
 	manager_free(n->lead.manager);
 	n->lead.manager = NULL;
 	n->lead.adding = 0;
-	n->lead.leaving_until_ms = 0;
 	n->lead.n_fenced = 0;
 	node__act(n, &(struct node_action){.type = NODE_ACTION_FENCE_CANCEL});
 }
@@ -206,6 +205,18 @@ static void note_current(struct node *n, const struct clog_status *st)
 	note_seen(n);
 }
 
+/* A host that is promoted right after its demotion must not get a vote for the log that it is deleting. Every node
+ * records this, because any may lead the next epoch. */
+static void note_leaving(struct node *n, const struct clog_status *st)
+{
+	for (size_t i = 0; i < st->n_members; i++) {
+		const Gantry__Host *host = model_host_by_node(&n->model, st->members[i]);
+
+		if (host && host->worker)
+			n->lead.leaving_until_ms = n->now_ms + LEAD_LEAVING_MS;
+	}
+}
+
 static bool is_confirmed(struct node *n, const struct clog_status *st)
 {
 	if (st->confirmed_ms && n->now_ms - st->confirmed_ms <= LEAD_CONFIRMED_MS)
@@ -224,6 +235,7 @@ static bool review(struct node *n)
 
 	node_log_status(n, &st);
 	note_current(n, &st);
+	note_leaving(n, &st);
 	if (node_is_current(n) && l->manager && l->epoch == st.epoch && !is_confirmed(n, &st))
 		return false;
 	leads = node_is_current(n) && st.leader == n->node_id;
@@ -251,13 +263,6 @@ static void add_voter(struct node *n)
 	struct clog_status st;
 
 	node_log_status(n, &st);
-	/* A host that is promoted right after its demotion must not get a vote for the log that it is deleting. */
-	for (size_t i = 0; i < st.n_synced; i++) {
-		const Gantry__Host *host = model_host_by_node(&n->model, st.synced[i]);
-
-		if (host && host->worker)
-			n->lead.leaving_until_ms = n->now_ms + LEAD_LEAVING_MS;
-	}
 	if (n->lead.adding || n->now_ms < n->lead.add_not_before_ms || n->now_ms < n->lead.leaving_until_ms)
 		return;
 	for (size_t i = 0; i < st.n_synced; i++) {

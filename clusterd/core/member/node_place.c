@@ -32,7 +32,6 @@ void node__remember(struct node *n)
 {
 	n->forgetful = n->place.silent = false;
 	clog_mute(n->clog, false);
-	node__act(n, &(struct node_action){.type = NODE_ACTION_REMEMBER});
 }
 
 void node__ask(struct node *n, const Gantry__Host *host)

@@ -144,11 +144,6 @@ static void real_snapshot(void *disk, uint64_t index, uint64_t epoch, const void
 	store_snapshot(d->store, index, epoch, data, len, voters, n_voters);
 }
 
-static void real_remember(void *disk)
-{
-	store_remember(((struct real_disk *)disk)->store);
-}
-
 static void real_mark_forgetful(void *disk)
 {
 	struct err err = {0};
@@ -185,7 +180,6 @@ const struct disk_side disk_side_real = {
 	.die = real_die,
 	.write = real_write,
 	.snapshot = real_snapshot,
-	.remember = real_remember,
 	.mark_forgetful = real_mark_forgetful,
 	.go_on = real_go_on,
 	.set_full = real_set_full,

@@ -76,13 +76,6 @@ static void sim_snapshot(void *disk, uint64_t index, uint64_t epoch, const void 
 	disk_snapshot(&d->s, &d->s.host[1], d->disk, index, epoch, data, len, voters, n_voters);
 }
 
-static void sim_remember(void *disk)
-{
-	struct simulated_disk *d = disk;
-
-	disk_remember(&d->s, &d->s.host[1], d->disk);
-}
-
 static void sim_mark_forgetful(void *disk)
 {
 	disk_mark_forgetful(((struct simulated_disk *)disk)->disk);
@@ -112,7 +105,6 @@ const struct disk_side disk_side_sim = {
 	.die = sim_die,
 	.write = sim_write,
 	.snapshot = sim_snapshot,
-	.remember = sim_remember,
 	.mark_forgetful = sim_mark_forgetful,
 	.go_on = sim_go_on,
 	.set_full = sim_set_full,

@@ -30,9 +30,9 @@ struct log {
 };
 
 struct step {
-	enum { BATCH, OWN_SNAPSHOT, REMEMBER } kind;
+	enum { BATCH, OWN_SNAPSHOT } kind;
 	uint64_t serial, promised, commit, truncate_from;
-	bool replace_all;
+	bool replace_all, adopted;
 	uint64_t snapshot_index, snapshot_epoch; /* of a replace_all or an own snapshot */
 	size_t snapshot_len, n_voters;
 	uint64_t first, epoch; /* of the entries */
@@ -93,7 +93,7 @@ static void log_own_snapshot(struct log *l, const struct step *st, uint64_t kept
 
 static void log_do(struct log *l, const struct step *st, uint64_t kept)
 {
-	if (st->kind == REMEMBER)
+	if (st->adopted)
 		l->forgetful = false;
 	if (st->kind == OWN_SNAPSHOT)
 		log_own_snapshot(l, st, kept);
@@ -173,8 +173,6 @@ static void on_answer(void *data, bool snapshot, uint64_t which, int rc)
 	struct bench *b = data;
 	const struct step *st;
 
-	while (b->answered < b->n_steps && b->steps[b->answered].kind == REMEMBER)
-		b->answered++;
 	/* In order, and nothing that was not asked. */
 	assert_true(b->answered < b->n_steps);
 	st = &b->steps[b->answered];
@@ -281,6 +279,7 @@ static void write_batch(struct bench *b, const struct step *st)
 		list[i] = &entries[i];
 	}
 	batch.entries = list;
+	batch.adopted = st->adopted;
 	if (st->replace_all) {
 		batch.snapshot = content(st->snapshot_index, st->snapshot_epoch, st->snapshot_len);
 		batch.snapshot_len = st->snapshot_len;
@@ -311,14 +310,12 @@ static void do_step(struct bench *b, struct step st)
 	log_do(&b->last, &st, b->side->kept);
 	if (st.kind == BATCH) {
 		write_batch(b, &st);
-	} else if (st.kind == OWN_SNAPSHOT) {
+	} else {
 		uint8_t *data = content(st.snapshot_index, st.snapshot_epoch, st.snapshot_len);
 
 		b->side->snapshot(b->disk, st.snapshot_index, st.snapshot_epoch, data, st.snapshot_len, voters,
 				  st.n_voters);
 		free(data);
-	} else {
-		b->side->remember(b->disk);
 	}
 }
 
@@ -338,11 +335,15 @@ static void echo(struct bench *b)
 	do_step(b, append(b, 1, b->last.promised, 30));
 }
 
+static struct step adopted(struct step st)
+{
+	st.adopted = true;
+	return st;
+}
+
 static void all_answered(struct bench *b)
 {
 	b->side->go_on(b->disk, true);
-	while (b->answered < b->n_steps && b->steps[b->answered].kind == REMEMBER)
-		b->answered++;
 	assert_int_equal(b->answered, b->n_steps);
 }
 
@@ -485,7 +486,7 @@ static void test_a_promise_never_falls(void **state)
 	bench_end(&b);
 }
 
-static void test_a_forgetful_log_is_so_until_it_remembers(void **state)
+static void test_a_forgetful_log_is_so_until_it_adopts(void **state)
 {
 	struct bench b;
 
@@ -496,9 +497,7 @@ static void test_a_forgetful_log_is_so_until_it_remembers(void **state)
 	all_answered(&b);
 	die_and_begin(&b);
 	assert_true(b.durable.forgetful);
-	/* Not answered itself, but nothing behind it is before it. */
-	do_step(&b, (struct step){.kind = REMEMBER});
-	do_step(&b, append(&b, 1, 1, 10));
+	do_step(&b, adopted(append(&b, 1, 1, 10)));
 	all_answered(&b);
 	die_and_begin(&b);
 	assert_false(b.durable.forgetful);
@@ -527,7 +526,7 @@ static void test_after_a_failure_nothing_succeeds(void **state)
 	/* There is room again: what the failure left is unknown all the same. */
 	b.side->set_full(b.disk, false);
 	do_step(&b, append(&b, 1, 1, 1));
-	do_step(&b, (struct step){.kind = REMEMBER});
+	do_step(&b, adopted(append(&b, 1, 1, 1)));
 	do_step(&b, own_snapshot(2, 1));
 	all_answered(&b);
 	assert_int_equal(b.failed_from, failed);
@@ -630,7 +629,7 @@ static void random_step(struct bench *b)
 	else if (kind == 3)
 		do_step(b, replacement(log_last(&b->last) + draw(b, 30) + 1, b->last.promised + 2, draw(b, 5)));
 	else if (kind == 4)
-		do_step(b, (struct step){.kind = REMEMBER});
+		do_step(b, adopted(random_batch(b)));
 	else
 		do_step(b, random_batch(b));
 }
@@ -677,10 +676,9 @@ static void test_random_runs(void **state)
 	T(test_nothing_is_there_at_first, side), T(test_what_was_answered_is_there, side),                             \
 		T(test_a_tail_is_cut_and_replaced, side), T(test_snapshots_never_go_back, side),                       \
 		T(test_entries_far_behind_a_snapshot_go, side), T(test_a_promise_never_falls, side),                   \
-		T(test_a_forgetful_log_is_so_until_it_remembers, side),                                                \
-		T(test_after_a_failure_nothing_succeeds, side), T(test_many_wait_at_once, side),                       \
-		T(test_an_answer_brings_the_next_write, side), T(test_a_log_against_its_rules_is_refused, side),       \
-		T(test_random_runs, side)
+		T(test_a_forgetful_log_is_so_until_it_adopts, side), T(test_after_a_failure_nothing_succeeds, side),   \
+		T(test_many_wait_at_once, side), T(test_an_answer_brings_the_next_write, side),                        \
+		T(test_a_log_against_its_rules_is_refused, side), T(test_random_runs, side)
 #define T(f, side)                                                                                                     \
 	{                                                                                                              \
 #f " (" #side ")", f, NULL, NULL, (void *)&side                                                        \
