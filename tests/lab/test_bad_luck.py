@@ -125,9 +125,11 @@ def test_full_disk_under_the_log_stops_only_that_host(cluster, guest):
     run("cp", "-a", "/var/lib/gantry/.", "/run/copy")
     run("mount", "-t", "tmpfs", "-o", "size=4M", "tmpfs", "/var/lib/gantry")
     run("cp", "-a", "/run/copy/.", "/var/lib/gantry")
+    # Before clusterd starts, which reserves what is free for its WAL.
+    cluster.lab.exec(victim, ["dd", "if=/dev/zero", "of=/var/lib/gantry/fill", "bs=64k"], check=False)
+    run("truncate", "--size=-320K", "/var/lib/gantry/fill")
     cluster.lab.service(victim, "start", "clusterd")
     wait_until("it is synced", lambda: cluster.is_quorate(victim), 60)
-    cluster.lab.exec(victim, ["dd", "if=/dev/zero", "of=/var/lib/gantry/fill", "bs=64k"], check=False)
     try:
 
         def says_so():
