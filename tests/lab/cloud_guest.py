@@ -8,6 +8,7 @@ from pathlib import Path
 
 from labkit.cluster import wait_until
 from labkit.initramfs import Archive, newest_kernel, write_kernel
+from labkit.layout import KERNEL_OPTIONS
 
 PACKAGES = "cloud-init,dbus,iproute2,openssh-server,sudo,systemd-sysv,udev"
 SUITE = "bookworm"
@@ -64,7 +65,7 @@ type = "pv"
 memory = 512
 kernel = "{disk.parent}/kernel"
 ramdisk = "{disk.parent}/initrd"
-extra = "console=ttyS0 quiet root=/dev/vda rw"
+extra = "{KERNEL_OPTIONS} root=/dev/vda rw"
 vif = ['{network}']
 disk = ['{disk},qcow2,xvda,rw']
 """

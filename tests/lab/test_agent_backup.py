@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from agentbox import LINUX, Poke, goal, poke_of, spec, uuid_of, wait_until
+from labkit.layout import GUEST_OPTIONS
 
 HERE = Path(__file__).resolve().parent
 DOM = uuid_of(1)
@@ -31,7 +32,7 @@ def programs(tmp_path):
 
 
 def linux(disks):
-    cmdline = "console=ttyS0 quiet gw.mb=2 gw.disk_ms=20"
+    cmdline = f"{GUEST_OPTIONS} gw.mb=2 gw.disk_ms=20"
     return spec(1, kernel=LINUX[0], ramdisk=LINUX[1], memory_bytes=128 * MIB, disks=disks, cmdline=cmdline)
 
 

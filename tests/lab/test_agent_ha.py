@@ -9,7 +9,7 @@ import time
 import pytest
 
 from agentbox import BOOT_SECTOR, LINUX, Box, Pair, Poke, goal, poke_of, spec, uuid_of, wait_until
-from labkit.layout import TREE
+from labkit.layout import GUEST_OPTIONS, TREE
 
 
 def bios(box, n=1):
@@ -23,7 +23,7 @@ def linux(n, options="", **more):
         kernel=LINUX[0],
         ramdisk=LINUX[1],
         memory_bytes=128 << 20,
-        cmdline=f"console=ttyS0 quiet gw.ip=10.80.0.{n} gw.mb=2 {options}",
+        cmdline=f"{GUEST_OPTIONS} gw.ip=10.80.0.{n} gw.mb=2 {options}",
         **more,
     )
 

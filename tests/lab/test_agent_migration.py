@@ -7,6 +7,7 @@ import time
 import pytest
 
 from agentbox import BOOT_SECTOR, LINUX, Pair, Poke, goal, spec, uuid_of, wait_until
+from labkit.layout import GUEST_OPTIONS
 from labkit.linux import patience
 
 DOM = uuid_of(1)
@@ -121,7 +122,7 @@ def test_a_linux_guest_keeps_its_memory_and_disk(pair):
         ramdisk=LINUX[1],
         memory_bytes=192 << 20,
         disks=[pair.volume("v1", size=16 << 20)],
-        cmdline="console=ttyS0 quiet gw.mb=64 gw.rate=20 gw.disk_ms=50",
+        cmdline=f"{GUEST_OPTIONS} gw.mb=64 gw.rate=20 gw.disk_ms=50",
     )
     pair.run(s, pair.a, 1)
     console = Poke(pair.a, "test")

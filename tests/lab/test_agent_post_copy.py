@@ -6,6 +6,7 @@ import time
 import pytest
 
 from agentbox import LINUX, Pair, Poke, goal, spec, uuid_of, wait_until
+from labkit.layout import GUEST_OPTIONS
 
 DOM, TASK = uuid_of(1), 7
 # Slow enough that it takes seconds, and a deadline that pre-copy cannot keep.
@@ -35,7 +36,7 @@ def moved():
             ramdisk=LINUX[1],
             memory_bytes=192 << 20,
             disks=[pair.volume("v1", size=16 << 20)],
-            cmdline="console=ttyS0 quiet gw.mb=64 gw.rate=20 gw.disk_ms=50",
+            cmdline=f"{GUEST_OPTIONS} gw.mb=64 gw.rate=20 gw.disk_ms=50",
         )
         pair.run(s, pair.a, 1)
         console = Poke(pair.a, "test")

@@ -8,6 +8,7 @@ import cloud_guest
 import pytest
 
 from labkit.cluster import POOL
+from labkit.layout import KERNEL_OPTIONS
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIE0 me@desk"
 SECRET = "echo the-secret"
@@ -165,7 +166,7 @@ def test_twenty_clones_of_a_debian_are_twenty_machines(cluster, tmp_path):
     names = [f"node{number}" for number in range(1, 21)]
     cluster.ctl("template", "create", "debian", "--from", base, "--format", "raw", "--pool", POOL, "type=pv",
                 "memory=320", f"kernel={tmp_path}/kernel", f"ramdisk={tmp_path}/initrd",
-                "extra=console=ttyS0 quiet root=/dev/vda rw", "vif=['']", host="hostA")
+                f"extra={KERNEL_OPTIONS} root=/dev/vda rw", "vif=['']", host="hostA")
     cluster.ctl("clone", "debian", "node[1-20]", "--ssh-key", key.with_suffix(".pub"), "--ip", "10.80.0.[101-120]/24",
                 host="hostA", timeout=600)
     assert {cluster.domain(name)["host"] for name in names} == set(cluster.lab.hosts)

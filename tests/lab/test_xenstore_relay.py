@@ -12,7 +12,7 @@ import pytest
 import pyxs
 from labkit import xenstore_raw as xs
 from labkit.cluster import wait_until
-from labkit.layout import build_folder
+from labkit.layout import GUEST_OPTIONS, build_folder
 from xenstore_fixtures import server  # noqa: F401
 
 
@@ -229,7 +229,7 @@ def test_it_answers_control_shutdown(server, host, cable, word, program):
 
 
 MAC = "00:16:3e:00:00:07"
-KERNEL_LINE = "console=ttyS0 quiet no_timer_check gw.ip=10.80.0.7 gw.mb=1 gw.rate=0 gw.tick_ms=1000"
+KERNEL_LINE = f"{GUEST_OPTIONS} no_timer_check gw.ip=10.80.0.7 gw.mb=1 gw.rate=0 gw.tick_ms=1000"
 
 
 @pytest.fixture

@@ -70,7 +70,7 @@ from .bench_sim import OLD, bench_sim
 from .bench_storage import bench_storage
 from .bench_xenstore import bench_xenstore
 from .cluster import Cluster, wait_until
-from .layout import TREE
+from .layout import GUEST_OPTIONS, TREE
 
 
 def median(values):
@@ -132,7 +132,7 @@ def raw_start(lab, memory, mb):
                 "-initrd",
                 str(initrd),
                 "-append",
-                f"console=ttyS0 quiet gw.mb={mb}",
+                f"{GUEST_OPTIONS} gw.mb={mb}",
                 "-qmp",
                 f"unix:{folder}/qmp,server=on,wait=off",
             ],

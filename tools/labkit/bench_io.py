@@ -18,7 +18,7 @@ from pathlib import Path
 from . import Lab
 from .cluster import Cluster
 from .io_guest import configure_host, load, qemu_arguments, read_load, write_initramfs
-from .layout import PYTHON, LabError
+from .layout import GUEST_OPTIONS, PYTHON, LabError
 
 HOST, POOL, SINK, PORT = "hostA", "own", "10.80.0.254", 5201
 DISKS, DISK_MIB, MEMORY_MIB = "abcd", 64, 256
@@ -94,7 +94,7 @@ def add_libvirt(lab, folder, ours):
         *"-display none -no-user-config -nodefaults -serial stdio".split(),
         *["-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny", *same],
         *["-kernel", str(lab.guest_files()[0]), "-initrd", f"{folder}/initrd"],
-        *["-append", f"console=ttyS0 quiet gw.ip=10.80.0.250 gw.mb=1 gw.rate=0 {QUIET}"],
+        *["-append", f"{GUEST_OPTIONS} gw.ip=10.80.0.250 gw.mb=1 gw.rate=0 {QUIET}"],
         *libvirt_devices(folder, has_vhost(ours)),
     ]
     qemu = lab.spawn(HOST, argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, errors="replace")

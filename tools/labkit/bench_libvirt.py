@@ -14,7 +14,7 @@ from pathlib import Path
 
 from . import linux
 from .cluster import wait_until
-from .layout import LabError, host_address
+from .layout import GUEST_OPTIONS, LabError, host_address
 
 NAME = "peer"
 ADDRESS = "10.80.0.250"  # the cluster's guests count up from 51
@@ -185,7 +185,7 @@ class LibvirtGuest:
                     initrd=f"<initrd>{initrd}</initrd>" if initrd else "",
                     home=HOME,
                     bridge=BRIDGE,
-                    command_line=f"console=ttyS0 quiet gw.ip={ADDRESS} gw.tick_ms=1 {command_line}",
+                    command_line=f"{GUEST_OPTIONS} gw.ip={ADDRESS} gw.tick_ms=1 {command_line}",
                 )
             )
             for host in hosts:

@@ -24,7 +24,7 @@ from pathlib import Path
 
 from . import Lab, bench_libvirt, linux
 from .cluster import Cluster, wait_until
-from .layout import host_address
+from .layout import GUEST_OPTIONS, host_address
 
 RAW_PORT = 7001
 RAW_ADDRESS = "10.80.0.249"  # the cluster's guests count up from 51
@@ -119,7 +119,7 @@ class RawGuest:
             str(kernel),
             *(["-initrd", str(initrd)] if initrd else []),
             "-append",
-            f"console=ttyS0 quiet gw.ip={RAW_ADDRESS} gw.tick_ms=1 {command_line}",
+            f"{GUEST_OPTIONS} gw.ip={RAW_ADDRESS} gw.tick_ms=1 {command_line}",
             "-netdev",
             "tap,id=net,ifname=raw0,script=no,downscript=no",
             "-device",

@@ -14,7 +14,7 @@ import select
 import subprocess
 import time
 
-from .layout import LabError, host_address
+from .layout import GUEST_OPTIONS, LabError, host_address
 from .linux import patience
 
 POOL = "vms"
@@ -271,7 +271,7 @@ class Cluster:
             "vcpus = 1",
             f'kernel = "{kernel}"',
             *([f'ramdisk = "{initrd}"'] if initrd else []),
-            f'extra = "console=ttyS0 quiet gw.ip={address} gw.mb={mb} gw.rate={rate} {extra}"',
+            f'extra = "{GUEST_OPTIONS} gw.ip={address} gw.mb={mb} gw.rate={rate} {extra}"',
             "vif = ['']",
         ]
         if disk:

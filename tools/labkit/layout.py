@@ -31,6 +31,14 @@ VM_STATE = "/run/lab/state"  # its state folder, as a host that is a virtual mac
 VM_INIT_SOCKET = "/run/lab/init.sock"
 HOST_PATH = f"{HOST_BIN}:{SYSTEM_PATH}"
 
+# For every Linux that the lab emulates: its defences against a real processor and its self-tests only cost time there.
+KERNEL_OPTIONS = "console=ttyS0 quiet mitigations=off cryptomgr.notests"
+# The lab's own guest also does without tracing, certificates and TCP's CUBIC. It then boots in half of the time.
+GUEST_OPTIONS = (
+    f"{KERNEL_OPTIONS} initcall_blacklist=cubictcp_register,load_system_certificate_list,crypto_kdf108_init,"
+    "init_blk_tracer,tracer_init_tracefs,trace_eval_init,slab_sysfs_init"
+)
+
 # Where a build folder has the programs of a host.
 PROGRAMS = {
     "clusterd": "clusterd/daemon",

@@ -20,6 +20,7 @@ from .hub import Network, hardware_address, run
 from .initramfs import Archive, newest_kernel, write_kernel
 from .layout import (
     CONTROL_HUB_ADDRESS,
+    KERNEL_OPTIONS,
     SAN_PORTALS,
     SYSTEM_PATH,
     TOOLS,
@@ -158,7 +159,7 @@ class VmHost(Host):
         argv += ["-qmp", f"unix:{self.state / 'qmp.sock'},server,wait=off"]
         argv += ["-kernel", str(self.files / "vm.kernel"), "-initrd", str(self.files / "vm.initrd")]
         # Linux distrusts the TSC of an AMD processor with room for two CPUs, and would read the emulated HPET instead.
-        argv += ["-append", "console=ttyS0 quiet panic=1 net.ifnames=0 mitigations=off tsc=reliable"]
+        argv += ["-append", f"{KERNEL_OPTIONS} panic=1 net.ifnames=0 tsc=reliable"]
         argv += ["-drive", f"file={self.state / 'disk.img'},format=raw,if=virtio,cache=unsafe,discard=unmap"]
         argv += ["-virtfs", "local,path=/,mount_tag=machine,security_model=none,readonly=on,multidevs=remap"]
         argv += ["-virtfs", f"local,path={self.state},mount_tag=state,security_model=none,multidevs=remap"]
