@@ -36,7 +36,7 @@ fuzz_targets = {
 
 foreach name, deps : fuzz_targets
   test('fuzz-' + name, executable('fuzz_' + name, 'fuzz_' + name + '.c', 'fuzz_driver.c',
-      include_directories : root_inc, dependencies : [dep_base, deps]),
+      include_directories : root_inc, dependencies : [dep_base, deps], build_by_default : false),
     args : ['--seconds', '5', meson.current_source_dir() / 'corpus' / name], suite : 'fuzz', timeout : 120)
   if cc.get_id() == 'clang'
     executable('libfuzzer_' + name, 'fuzz_' + name + '.c', include_directories : root_inc, dependencies : [dep_base,

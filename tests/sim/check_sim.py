@@ -15,12 +15,14 @@
 
 import concurrent.futures
 import os
+import random
 import re
 import subprocess
 import sys
 import time
 
-FRESH_SECONDS = 20  # for one bug; those that are caught often need a few
+FRESH_SECONDS = 5  # for one bug; those that are caught often need less
+FRESH_WANTED = 15  # bugs; it stops when fresh seeds have caught that many
 SEEDS_LOOKED_AT = 1000  # of each size, for a known one
 SIZES = [("3", "8"), ("2", "4"), ("5", "20")]  # hosts, domains
 
@@ -99,6 +101,8 @@ def seeds(sim, path):
 def mutants(sim, path, base=None):
     known, faults, n_fresh = rows(path), 0, 0
     names = [line.split()[0] for line in run(sim, "--list-mutants").stdout.splitlines()]
+    if base is not None:
+        random.Random(base).shuffle(names)  # other bugs get the fresh seeds each time
     for name in names:
         if name not in known:
             print(f"{name}: no seed is known to catch it ({path})")
@@ -112,7 +116,7 @@ def mutants(sim, path, base=None):
         text = f"{name}: seed {seed} " + (
             f"catches it ({word[1]})" if ok else "does not catch it" if not caught(with_it) else "fails without it too"
         )
-        if ok and base is not None:
+        if ok and base is not None and n_fresh < FRESH_WANTED:
             began = time.monotonic()
             found = first_caught(sim, name, row, base, base + 1999, FRESH_SECONDS)
             n_fresh += bool(found)
@@ -123,8 +127,8 @@ def mutants(sim, path, base=None):
             )
         print(text, flush=True)
     if base is not None:
-        print(f"{n_fresh} of {len(names)} are caught by fresh seeds within {FRESH_SECONDS} s each")
-        faults += n_fresh < 15
+        print(f"fresh seeds have caught {n_fresh} bugs; {FRESH_WANTED} are wanted")
+        faults += n_fresh < FRESH_WANTED
     print(f"{len(names)} planted bugs, {faults} faults")
     return 1 if faults or len(names) < 15 else 0
 

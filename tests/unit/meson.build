@@ -229,9 +229,12 @@ unit_tests = {
   'xenstore/test_xenstore_core': [dep_xenstore_core],
 }
 
+# Lab tests run these again, with a Ceph cluster or another kernel.
+also_in_the_lab = ['test_ceph', 'test_numa', 'test_port_filter', 'test_resources']
 foreach path, deps : unit_tests
   name = path.split('/')[-1]
-  test(name, executable(name, path + '.c', include_directories : root_inc, dependencies : [deps, dep_cmocka]),
+  test(name, executable(name, path + '.c', include_directories : root_inc, dependencies : [deps, dep_cmocka],
+      build_by_default : name in also_in_the_lab),
     suite : 'unit', timeout : 300, depends : name == 'test_replica' ? [gantry_replica] : [])
 endforeach
 
