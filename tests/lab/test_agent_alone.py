@@ -62,7 +62,8 @@ def test_an_older_goal_is_refused_also_after_a_restart(box, poke):
     poke.push(domains=[])
     wait_until("the refusal", lambda: poke.errors)
     assert "older" in poke.errors[0]["text"] and len(box.qemus()) == 1
-    wait_until("the note", lambda: " 5 12" in box.read("/var/lib/gantry/agent/goals"))
+    record = "/var/lib/gantry/agent/goals"  # written a moment after the goals
+    wait_until("the record", lambda: os.path.exists(box.path(record)) and " 5 12" in box.read(record))
     box.kill_agent()
     box.start_agent()
     again = Poke(box)
