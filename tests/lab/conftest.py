@@ -16,6 +16,9 @@ from agentbox import Box, Pair, poke_of  # noqa: E402
 from labkit import Lab  # noqa: E402
 from labkit.cluster import Cluster  # noqa: E402
 
+# Tests do not measure pauses, and an emulated guest costs CPU time whenever it wakes up.
+Cluster.tick_ms = 40
+
 
 def pytest_addoption(parser):
     parser.addoption("--long", action="store_true", help="also the scenarios marked long")

@@ -7,6 +7,7 @@ import pytest
 
 from conftest import make_lab
 from labkit.cluster import POOL, STORE, Cluster
+from labkit.layout import KERNEL_OPTIONS
 
 TEXT = "written by the guest\n"
 # Reading takes a minute without KVM, and several on a busy machine.
@@ -49,6 +50,7 @@ def cluster(tmp_path_factory):
     disk = tmp_path_factory.mktemp("disk") / "disk"
     script = MAKE_DISK.format(disk=disk, text=TEXT.replace("\n", "\\n"))
     settings = {**os.environ, "LIBGUESTFS_BACKEND": "direct", "LIBGUESTFS_BACKEND_SETTINGS": "force_tcg"}
+    settings["LIBGUESTFS_APPEND"] = KERNEL_OPTIONS
     subprocess.run(["guestfish"], input=script, text=True, check=True, env=settings)
     with make_lab("backup-files", hosts=1) as lab:
         lab.store_path("backup").mkdir()

@@ -41,6 +41,8 @@ def wait_until(what, condition, timeout, interval=0.1):
 
 
 class Cluster:
+    tick_ms = 10  # of its Linux guests, unless their options say otherwise
+
     def __init__(self, lab, say=lambda text: None, name="demo", hosts=None, accel="tcg", workers=()):
         """hosts: only these of the lab; others may form another cluster. workers: those of them that join as such."""
         self.lab = lab
@@ -264,6 +266,8 @@ class Cluster:
         system, which leaves its disk alone.
         """
         kernel, initrd = self.lab.guest_files(bare)
+        if not bare and "gw.tick_ms=" not in extra:
+            extra += f" gw.tick_ms={self.tick_ms}"
         config = [
             f'name = "{name}"',
             'type = "pv"',

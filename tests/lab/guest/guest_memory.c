@@ -3,11 +3,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 
 #include "tests/lab/guest/guest_pattern.h"
 #include "tests/lab/guest/guestwork.h"
 
 #define SLICE_MS 10u
+#define SLICES_AT_ONCE_MAX 5u
 #define CHECK_PAGES_PER_SLICE 4u /* read back besides those that are rewritten */
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -130,14 +132,18 @@ void *guest_memory_run(void *argument)
 	struct guest *guest = argument;
 	uint64_t due_ms = 0, touch_due_ms = 0; /* pages x ms that the rates owe */
 	size_t next = 0, next_touch = 0, next_check;
+	/* A guest that ticks rarely is meant to cost its host little, so it wakes no more often for its memory. */
+	unsigned slices = MIN(MAX(guest->options.tick_ms / SLICE_MS, 1), SLICES_AT_ONCE_MAX);
 
 	if (page_count == 0)
 		return NULL;
 	next_check = page_count / 2;
 	for (;;) {
-		guest_sleep_ms(SLICE_MS);
-		slice_run(guest, slice_share(guest->options.rate_mb, &due_ms), &next, &next_check);
-		slice_touch(guest, slice_share(guest->options.touch_mb, &touch_due_ms), &next_touch);
+		guest_sleep_ms(slices * SLICE_MS);
+		for (unsigned i = 0; i < slices; i++) {
+			slice_run(guest, slice_share(guest->options.rate_mb, &due_ms), &next, &next_check);
+			slice_touch(guest, slice_share(guest->options.touch_mb, &touch_due_ms), &next_touch);
+		}
 	}
 	return NULL;
 }
