@@ -73,6 +73,8 @@ foreach name, args : {
   # tried then.)
   'a-demoted-host-is-promoted-as-an-epoch-ends': ['--seed', '207', '--hosts', '4', '--domains', '4', '--minutes', '4',
   '--workers', '1', '--roles'],
+  'two-drains-into-one-host-take-long': ['--seed', '449243732', '--hosts', '4', '--domains', '16', '--minutes', '5',
+  '--post-copy', '1', '--volumes', '--drains'],
   'a-worker-sleeps-through-a-recovery': ['--vary', '--seed', '156313702'],
   'a-restarted-agent-of-a-worker-holds-a-recovery-up': ['--seed', '40', '--hosts', '6', '--workers', '3', '--domains',
   '12', '--minutes', '2', '--disaster', '--volumes'],

@@ -477,6 +477,8 @@ void check_member_began(struct sim *s, struct sim_host *h); /* a clusterd proces
 void checks_recovering(struct sim *s);
 /* Returns a number that grows with each step of the rolling maintenance; 0: none is running. */
 uint64_t check_roll_progress(const struct sim *s);
+/* Returns the number of hosts that are being drained, plus that of their domains. */
+size_t check_drains_left(const struct sim *s);
 void check_settled(struct sim *s);
 
 /* ---- sim_check_domains.c ------------------------------------------------------------------------------ */

@@ -545,16 +545,43 @@ static bool waits_for_start(const Gantry__ClusterModel *m, const Gantry__Task *t
 	return false;
 }
 
-uint64_t check_roll_progress(const struct sim *s)
+/* Returns NULL if no host is current. */
+static const struct model *current_model(const struct sim *s)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		const struct node *n = s->host[i].given_up ? NULL : host_node(&s->host[i]);
-		const Gantry__Roll *roll = n && node_is_current(n) ? node_model(n)->state->roll : NULL;
 
-		if (roll && !roll->paused && roll->step < GANTRY__ROLL_STEP__ROLL_STEP_DONE)
-			return 1 + roll->at * GANTRY__ROLL_STEP__ROLL_STEP_DONE + roll->step;
+		if (n && node_is_current(n))
+			return node_model(n);
 	}
+	return NULL;
+}
+
+uint64_t check_roll_progress(const struct sim *s)
+{
+	const struct model *m = current_model(s);
+	const Gantry__Roll *roll = m ? m->state->roll : NULL;
+
+	if (roll && !roll->paused && roll->step < GANTRY__ROLL_STEP__ROLL_STEP_DONE)
+		return 1 + roll->at * GANTRY__ROLL_STEP__ROLL_STEP_DONE + roll->step;
 	return 0;
+}
+
+size_t check_drains_left(const struct sim *s)
+{
+	const struct model *m = current_model(s);
+	size_t left = 0;
+
+	for (size_t i = 0; m && i < m->state->n_hosts; i++) {
+		const Gantry__Host *h = m->state->hosts[i];
+
+		if (h->mode != GANTRY__HOST_MODE__HOST_MODE_DRAINING)
+			continue;
+		left++;
+		for (size_t k = 0; k < m->state->n_domains; k++)
+			left += strcmp(m->state->domains[k]->host, h->name) == 0;
+	}
+	return left;
 }
 
 /* Nobody begins one, or lets one go on, after the last fault. */

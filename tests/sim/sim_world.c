@@ -66,6 +66,14 @@ static void finish_roll(struct sim *s)
 	}
 }
 
+/* So do several drains into one host, with slow migrations. They only hang if no domain leaves. */
+static void finish_drains(struct sim *s)
+{
+	for (size_t before = SIZE_MAX, now; !s->r->violation[0] && (now = check_drains_left(s)) && now < before;
+	     before = now)
+		sim_run_until(s, s->now_us + SETTLE_US / 2);
+}
+
 void sim_run(const struct sim_options *o, struct sim_result *r)
 {
 	struct sim *s = mem_alloc(sizeof(*s));
@@ -106,6 +114,7 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 		users_stop(s);
 		sim_run_until(s, end + SETTLE_US);
 		finish_roll(s);
+		finish_drains(s);
 		if (!r->violation[0])
 			check_settled(s);
 		if (!r->violation[0])
