@@ -298,7 +298,7 @@ void engine_disks__on_event(struct engine *en, const char *event, json_t *event_
 		engine__fail(en, "disk %s cannot be copied to host '%s': %s", job + strlen(COPY), en->goal->peer_host,
 			     operation && !strcmp(operation, "read")
 				     ? "it cannot be read here"
-				     : "its copy cannot be written; is that pool full?");
+				     : "the connection is lost, or the pool there is full or has failed");
 	} else if (!strcmp(event, "BLOCK_JOB_READY") && ++en->disks_alike == en->n_disks &&
 		   en->state == ENGINE_MIRRORING) {
 		Gantry__MigrationDisksCopied copied = GANTRY__MIGRATION_DISKS_COPIED__INIT;
