@@ -7,7 +7,7 @@ import { Command } from "./parts";
 const ASK_MS = 3000;
 
 export function FirstUser() {
-  const [needed, setNeeded] = useState(false);
+  const [needed, setNeeded] = useState<boolean>(); // undefined: no answer yet
   useEffect(() => {
     const ask = () =>
       get<{ has_users: boolean }>("setup").then(
@@ -15,7 +15,7 @@ export function FirstUser() {
         () => {},
       );
     ask();
-    const again = needed ? window.setInterval(ask, ASK_MS) : 0;
+    const again = needed === false ? 0 : window.setInterval(ask, ASK_MS);
     return () => clearInterval(again);
   }, [needed]);
   if (!needed) return null;

@@ -1,9 +1,12 @@
 """Tests the first steps in a new cluster, and users, roles and tokens in the console."""
 
+import contextlib
 import os
 import shlex
+import time
 
 import pytest
+from selenium.common.exceptions import WebDriverException
 from selenium.webdriver.common.keys import Keys
 from test_web_admin import faults
 
@@ -44,9 +47,15 @@ def test_a_new_cluster_says_how_to_log_in(cluster, browser):
     """It must be the first test: the fixture `page` creates users."""
     address = f"https://{host_address('hostA')}:8443/"
     assert address in cluster.greeting.splitlines()[-3]
-    wait_until("the server runs", lambda: cluster.lab.services("hostA")["gantry-httpd"]["pid"], 60)
-    wait_until("it answers", lambda: cluster.lab.exec("hostA", ["ss", "-Hltn", "sport = 8443"]).stdout, 60)
-    browser.driver.get(address)
+
+    def loads():
+        """The server may still be starting, and Chromium drops its requests when the host's addresses change."""
+        with contextlib.suppress(WebDriverException):
+            browser.driver.get(address)
+        time.sleep(1)
+        return browser.look("[name=user]")
+
+    wait_until("the page for logging in loads", loads, 60)
     commands = [line.strip() for line in cluster.greeting.splitlines()[-2:]]
     assert all(command in browser.find(".first-user").text for command in commands)
     assert not faults(browser)
