@@ -75,7 +75,6 @@
 	X(dead_worker_returns, "a worker that was switched off is online again because of an earlier ping")            \
 	X(recovery_ignores_workers, "a recovery continues with a log that lacks what a worker has obeyed")             \
 	X(demoted_in_one_step, "a demoted host deletes its log before the others know that it has no vote")            \
-	X(demoted_at_any_time, "a host's vote is taken although the other voters have no quorum")                      \
 	X(copy_old_starts, "a domain starts from an old copy of its volume")                                           \
 	X(copy_sides_stay, "a domain that starts on the other host still writes to the first one's copy")              \
 	X(migrates_to_old_copy, "a migration continues although the copy at its destination is old")                   \

@@ -252,6 +252,9 @@ static bool review(struct node *n)
 		node__roster_await(n);
 		give_members(n);
 	}
+	/* No member serves the workers now, so their silence says nothing about them. */
+	if (!node_is_quorate(n))
+		node__roster_await(n);
 	return true;
 }
 
@@ -291,7 +294,7 @@ static bool has_quorum_without(const struct clog_status *st, uint32_t node_id)
 		others += st->voters[i] != node_id;
 		here += st->voters[i] != node_id && node__listed(st->synced, st->n_synced, st->voters[i]);
 	}
-	return 2 * here > others || (others && MUTANT(demoted_at_any_time));
+	return 2 * here > others;
 }
 
 /* The last step removes the host from corosync.conf. Without a log it would then not even know whom to ask. So it
