@@ -319,7 +319,10 @@ static void add_common_devices(struct qemu_args *a)
 		add_alone(a, QEMU_SLOT_BRIDGE, json_pack("{s:s, s:s}", "driver", "pcie-pci-bridge", "id", PLUG_BUS));
 	add_alone(a, QEMU_SLOT_BALLOON, balloon);
 	qemu_args__add_json(a, "-device", json_pack("{s:s}", "driver", "pvpanic"));
-	add_alone(a, QEMU_SLOT_SERIAL, json_pack("{s:s, s:s}", "driver", "virtio-serial-pci", "id", "serial"));
+	/* With ioeventfd each of its 64 queues has a descriptor, which QEMU's main loop polls at every turn, and which
+	 * is removed and added again whenever the guest is paused. The guest does not see the difference. */
+	add_alone(a, QEMU_SLOT_SERIAL,
+		  json_pack("{s:s, s:s, s:b}", "driver", "virtio-serial-pci", "id", "serial", "ioeventfd", 0));
 	qemu_args__add_json(a, "-device",
 			    json_pack("{s:s, s:s, s:s, s:s, s:s}", "driver", "virtserialport", "id",
 				      QEMU_GUEST_AGENT_ID, "bus", "serial.0", "chardev", QEMU_GUEST_AGENT_ID, "name",
