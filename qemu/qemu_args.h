@@ -44,10 +44,12 @@ struct qemu_args_disk {
 	const char *filled; /* it is filled from this socket (qemu_fill.h); NULL: it is complete */
 	bool thread;	    /* a virtio disk gets an I/O thread; see "I/O threads" in docs/internals/agent.md */
 	bool io_uring;	    /* if it is a file */
+	bool emulated;	    /* QEMU runs without KVM */
 };
 struct qemu_args_nic {
 	const char *ifname; /* an existing tap; NULL if the domain is isolated */
 	bool vhost;	    /* the host has vhost-net, if the card can use it */
+	bool emulated;	    /* QEMU runs without KVM */
 };
 
 struct qemu_args_host {

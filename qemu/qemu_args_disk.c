@@ -272,10 +272,13 @@ static void add_queues(struct qemu_args *a, size_t i, json_t *device)
 	_cleanup_free_ char *id = str_printf("io-%s", a->spec->disks[i]->vdev);
 
 	json_object_set_new(device, "num-queues", json_integer(queues_of(a->spec)));
-	if (!a->host->disks[i].thread)
-		return;
-	qemu_args__add_json(a, "-object", json_pack("{s:s, s:s}", "qom-type", "iothread", "id", id));
-	json_object_set_new(device, "iothread", json_string(id));
+	if (a->host->disks[i].thread) {
+		qemu_args__add_json(a, "-object", json_pack("{s:s, s:s}", "qom-type", "iothread", "id", id));
+		json_object_set_new(device, "iothread", json_string(id));
+	} else if (a->host->disks[i].emulated) {
+		/* An ioeventfd saves KVM an exit to QEMU. An emulated vCPU is in QEMU, and can submit by itself. */
+		json_object_set_new(device, "ioeventfd", json_false());
+	}
 }
 
 int qemu_args__disk(struct qemu_args *a, size_t i)

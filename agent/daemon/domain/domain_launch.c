@@ -145,6 +145,7 @@ static int args(struct domain *d, const char *accel, const char *run_dir, char *
 		if (device_of_nic(d->spec, d->spec->nics[i]->mac))
 			continue;
 		nics[i].vhost = n ? nics[last].vhost : domain_speed_vhost(d);
+		nics[i].emulated = domain_speed_emulated(d);
 		nics[i].ifname = d->taps[n++];
 		last = i;
 	}

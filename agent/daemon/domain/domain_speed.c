@@ -40,6 +40,14 @@ static bool is_local_file(const struct domain *d, const Gantry__Disk *disk, cons
 	       (fs.f_type == EXT4_SUPER_MAGIC || fs.f_type == XFS_SUPER_MAGIC);
 }
 
+bool domain_speed_emulated(const struct domain *d)
+{
+	const char *accel = "";
+
+	host_accel_for(d->host, d->spec, &accel, NULL);
+	return strcmp(accel, "kvm") != 0;
+}
+
 void domain_speed_disk(const struct domain *d, const Gantry__Disk *disk, struct qemu_args_disk *choice)
 {
 	const struct hostconf *conf = &d->host->conf;
@@ -49,14 +57,14 @@ void domain_speed_disk(const struct domain *d, const Gantry__Disk *disk, struct 
 	choice->thread = d->spec->io_threads && strcmp(conf->io_threads, "off") != 0 && !choice->filled;
 	choice->io_uring = strcmp(conf->io_uring, "off") != 0 && !disk->cdrom && is_local_file(d, disk, choice->uri) &&
 			   io_uring_works();
+	choice->emulated = domain_speed_emulated(d);
 }
 
 bool domain_speed_vhost(const struct domain *d)
 {
-	const char *wanted = d->host->conf.vhost_net, *accel = "";
+	const char *wanted = d->host->conf.vhost_net;
 
-	host_accel_for(d->host, d->spec, &accel, NULL);
-	if (strcmp(wanted, "off") == 0 || (strcmp(wanted, "auto") == 0 && strcmp(accel, "kvm") != 0))
+	if (strcmp(wanted, "off") == 0 || (strcmp(wanted, "auto") == 0 && domain_speed_emulated(d)))
 		return false;
 	_cleanup_close_ int fd = open(QEMU_VHOST_NET, O_RDWR | O_CLOEXEC);
 	if (fd < 0)

@@ -63,6 +63,20 @@ static const struct qemu_args_host fast_host = {
 	.nics = (const struct qemu_args_nic[]){{.ifname = "vif0", .vhost = true}},
 };
 
+/* Frees spec. */
+static void expect_arguments(Gantry__DomainSpec *spec, const struct qemu_args_host *host, const char *const *words)
+{
+	struct buf text = {0};
+	char **argv;
+
+	assert_int_equal(qemu_args_build(spec, host, &argv, NULL), 0);
+	for (char **word = argv; *word; word++)
+		buf_printf(&text, "%s ", *word);
+	expect(&text, words);
+	strv_free(argv);
+	gantry__domain_spec__free_unpacked(spec, NULL);
+}
+
 static void test_arguments(void **state)
 {
 	static const struct {
@@ -88,16 +102,35 @@ static void test_arguments(void **state)
 
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		Gantry__DomainSpec *spec = domain(cases[i].lines, NULL);
-		struct buf text = {0};
-		char **argv;
 
 		spec->nic_queues = cases[i].queues;
-		assert_int_equal(qemu_args_build(spec, &fast_host, &argv, NULL), 0);
-		for (char **word = argv; *word; word++)
-			buf_printf(&text, "%s ", *word);
-		expect(&text, cases[i].words);
-		strv_free(argv);
-		gantry__domain_spec__free_unpacked(spec, NULL);
+		expect_arguments(spec, &fast_host, cases[i].words);
+	}
+}
+
+static void test_notifications_suit_the_accelerator(void **state)
+{
+	static const struct {
+		bool emulated, thread_and_vhost;
+		const char *words[4];
+	} cases[] = {
+		{false, false, {"'id':'serial','ioeventfd':false", "!'num-queues':1,'ioeventfd'", "!'tx'"}},
+		{true, false, {"'id':'serial','ioeventfd':false", "'num-queues':1,'ioeventfd':false", "'tx':'timer'"}},
+		/* QEMU refuses an I/O thread without ioeventfd. */
+		{true, true, {"'num-queues':1,'iothread':'io-xvda','serial'", "!'tx'"}},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		Gantry__DomainSpec *spec = domain("vif = ['']\ndisk = ['/a,raw,xvda,rw']", NULL);
+		struct qemu_args_disk disk = {.uri = "/a", .thread = cases[i].thread_and_vhost};
+		struct qemu_args_nic nic = {.ifname = "vif0", .vhost = cases[i].thread_and_vhost};
+		struct qemu_args_host host = fast_host;
+
+		disk.emulated = nic.emulated = cases[i].emulated;
+		host.disks = &disk;
+		host.nics = &nic;
+		spec->nic_queues = 1;
+		expect_arguments(spec, &host, cases[i].words);
 	}
 }
 
@@ -183,6 +216,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_arguments),
+		cmocka_unit_test(test_notifications_suit_the_accelerator),
 		cmocka_unit_test(test_what_is_attached_later),
 		cmocka_unit_test(test_files_keep_them),
 		cmocka_unit_test(test_refusals),
