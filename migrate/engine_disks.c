@@ -25,7 +25,6 @@
 #include "qemu/qemu_args.h"
 
 #define SOCKET_NAME "gantry-disks-"
-#define COPY ENGINE_DISK_JOB
 #define DISK "disk-" /* qemu/qemu_args_disk.c */
 #define LOOK_MS 500
 
@@ -174,16 +173,16 @@ static json_int_t speed(const struct engine *en, const char *vdev)
 
 static void begin_one(struct engine *en, const char *vdev, const char *path)
 {
-	json_t *node = named("node-name", COPY, vdev), *job = named("job-id", COPY, vdev);
+	json_t *node = named("node-name", ENGINE_DISK_JOB, vdev), *job = named("job-id", ENGINE_DISK_JOB, vdev);
 
 	/* Removes the job of a previous engine that ended before it. */
-	engine__qmp(en, "blockdev-del", named("node-name", COPY, vdev), NULL);
+	engine__qmp(en, "blockdev-del", named("node-name", ENGINE_DISK_JOB, vdev), NULL);
 	/* unmap: blocks that the guest has never written take no space there either. */
 	json_object_update_new(node, json_pack("{s:s, s:s, s:s, s:{s:s, s:s}}", "driver", "nbd", "discard", "unmap",
 					       "export", vdev, "server", "type", "unix", "path", path));
 	engine__qmp(en, "blockdev-add", node, on_answer);
 	json_object_update_new(job, named_node("device", vdev));
-	json_object_update_new(job, named("target", COPY, vdev));
+	json_object_update_new(job, named("target", ENGINE_DISK_JOB, vdev));
 	/* The filter's name tells which disk an error belongs to (domain_io.c). */
 	json_object_set_new(job, "filter-node-name", json_sprintf(DISK "%s-copied", vdev));
 	/* All of QEMU waits for a write to the flash chip, so that must not wait for the network. */
@@ -224,7 +223,7 @@ void engine_disks__end(struct engine *en)
 
 	en->disks_end = true;
 	for (size_t i = 0; (vdev = next_disk(en, &i));)
-		engine__qmp(en, "block-job-cancel", named("device", COPY, vdev), on_answer);
+		engine__qmp(en, "block-job-cancel", named("device", ENGINE_DISK_JOB, vdev), on_answer);
 }
 
 void engine_disks__set_speed(struct engine *en)
@@ -232,7 +231,7 @@ void engine_disks__set_speed(struct engine *en)
 	const char *vdev;
 
 	for (size_t i = 0; (vdev = next_disk(en, &i));) {
-		json_t *args = named("device", COPY, vdev);
+		json_t *args = named("device", ENGINE_DISK_JOB, vdev);
 
 		json_object_set_new(args, "speed", json_integer(speed(en, vdev)));
 		engine__qmp(en, "block-job-set-speed", args, NULL);
@@ -251,7 +250,7 @@ static void on_jobs(struct engine *en, int rc, json_t *ret, const struct err *er
 	json_array_foreach (ret, i, job) {
 		const char *id = json_string_value(json_object_get(job, "id"));
 
-		if (!id || strncmp(id, COPY, strlen(COPY)) != 0)
+		if (!id || strncmp(id, ENGINE_DISK_JOB, strlen(ENGINE_DISK_JOB)) != 0)
 			continue;
 		all += (uint64_t)json_integer_value(json_object_get(job, "total-progress"));
 		done += (uint64_t)json_integer_value(json_object_get(job, "current-progress"));
@@ -274,7 +273,7 @@ void engine_disks__tick(struct engine *en)
 
 static void ended(struct engine *en, const char *vdev, const char *error)
 {
-	engine__qmp(en, "blockdev-del", named("node-name", COPY, vdev), NULL);
+	engine__qmp(en, "blockdev-del", named("node-name", ENGINE_DISK_JOB, vdev), NULL);
 	if (en->state >= ENGINE_FAILED)
 		return;
 	if (error || !en->disks_end)
@@ -288,14 +287,15 @@ void engine_disks__on_event(struct engine *en, const char *event, json_t *event_
 {
 	const char *job = json_string_value(json_object_get(event_data, "device"));
 
-	if (!job || strncmp(job, COPY, strlen(COPY)) != 0)
+	if (!job || strncmp(job, ENGINE_DISK_JOB, strlen(ENGINE_DISK_JOB)) != 0)
 		return;
 	if (!strcmp(event, "BLOCK_JOB_COMPLETED") || !strcmp(event, "BLOCK_JOB_CANCELLED")) {
-		ended(en, job + strlen(COPY), json_string_value(json_object_get(event_data, "error")));
+		ended(en, job + strlen(ENGINE_DISK_JOB), json_string_value(json_object_get(event_data, "error")));
 	} else if (!strcmp(event, "BLOCK_JOB_ERROR")) {
 		const char *operation = json_string_value(json_object_get(event_data, "operation"));
 
-		engine__fail(en, "disk %s cannot be copied to host '%s': %s", job + strlen(COPY), en->goal->peer_host,
+		engine__fail(en, "disk %s cannot be copied to host '%s': %s", job + strlen(ENGINE_DISK_JOB),
+			     en->goal->peer_host,
 			     operation && !strcmp(operation, "read")
 				     ? "it cannot be read here"
 				     : "the connection is lost, or the pool there is full or has failed");
