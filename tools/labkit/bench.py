@@ -158,11 +158,11 @@ def migrations(options):
 
 
 def logs(options):
-    return bench_log(options.build, options.runs, options.seconds)
+    return bench_log(options.build, options.runs, options.seconds or 5)
 
 
 def domains(options):
-    return bench_domains(options.build, options.runs, options.seconds * 4)
+    return bench_domains(options.build, options.runs, (options.seconds or 5) * 4)
 
 
 def apis(options):
@@ -227,7 +227,7 @@ def copies(options):
 
 
 def ios(options):
-    return bench_io(options.build, options.runs, options.seconds, options.folder)
+    return bench_io(options.build, options.runs, options.seconds or 1, options.folder)
 
 
 BENCHES = {
@@ -249,7 +249,7 @@ BENCHES = {
     "backup": (backups, 3),
     "xenstore": (xenstores, 5),
     "copies": (copies, 3),
-    "io": (ios, 5),
+    "io": (ios, 15),
 }
 
 
@@ -271,7 +271,7 @@ def main():
         "--runs",
         type=int,
         help="default: 7 migrations and channels, 100 domains, 3 seeds of sim, scale and balance, 3 backups, "
-        "15 of api, 5 others",
+        "15 of api and io, 5 others",
     )
     parser.add_argument("--memory", type=int, help="MiB of the guest; default: 2048 migration, 512 failover")
     parser.add_argument("--rate", type=int, default=0, help="migration: MiB that the guest dirties in a second")
@@ -300,7 +300,7 @@ def main():
     )
     parser.add_argument("--hosts", type=int, default=HOSTS, help="scale: in the lab; default: %(default)s")
     parser.add_argument("--lab-only", action="store_true", help="scale: without the simulator's part")
-    parser.add_argument("--seconds", type=float, default=5, help="log, io: of each measurement")
+    parser.add_argument("--seconds", type=float, help="of each measurement; default: 5 for log, 1 for io")
     parser.add_argument("--folder", metavar="DIR", default="/var/tmp", help="io: for the disks; default: %(default)s")
     options = parser.parse_args()
     if options.peers and (options.what not in ("migration", "copies") or options.rate):

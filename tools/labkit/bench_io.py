@@ -51,17 +51,21 @@ while True: threading.Thread(target=drain, args=[server.accept()[0]]).start()"""
 
 def fill(path):
     """Without holes, which the host would read without asking its disk."""
-    with open(path, "r+b" if path.exists() else "wb") as file:
+    with open(path, "r+b") as file:
         file.write(os.urandom(1 << 20) * DISK_MIB)
         os.fsync(file.fileno())
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def volume_file(folder, name, disk):
+    return next(path for path in (folder / POOL).glob(f"{name}-{disk}*") if path.stat().st_size == DISK_MIB << 20)
 
 
 def add_domain(cluster, folder, name, *more):
     """Returns a function that runs ioload in it."""
     for disk in DISKS:
         cluster.ctl("vol", "create", f"{POOL}/{name}-{disk}", f"{DISK_MIB}M", "--format", "raw")
-        fill(next(path for path in (folder / POOL).glob(f"{name}-{disk}*") if path.stat().st_size == DISK_MIB << 20))
+        fill(volume_file(folder, name, disk))
     disks = [f"{POOL}/{name}-{disk},raw,xvd{disk},rw" for disk in DISKS]
     lines = [f'ramdisk = "{folder}/initrd"', f"vcpus = {VCPUS}", f"disk = {disks}", *more]
     cluster.add_guest(name, disk=False, memory=MEMORY_MIB, mb=1, rate=0, extra=QUIET, more=lines)
@@ -69,13 +73,16 @@ def add_domain(cluster, folder, name, *more):
 
 
 def libvirt_devices(folder, vhost):
-    """Each device behind a port of its own; the card has one queue, the disks one for each vCPU."""
+    """Each device behind a port of its own; the card has one queue, the disks one for each vCPU.
+
+    The disks are the files of the domain `gantry`, because files on one disk differ in speed. The guests take turns.
+    """
     devices = [{"driver": "virtio-net-pci", "netdev": "hostnet0", "mac": "52:54:00:00:00:01"}]
     argv = ["-netdev", f"tap,id=hostnet0,ifname=vnet0,script=no,downscript=no,vhost={'on' if vhost else 'off'}"]
     common = {"cache": {"direct": True, "no-flush": False}, "discard": "unmap"}
     for disk in DISKS:
-        fill(path := folder / f"libvirt-{disk}")
-        storage = {"driver": "file", "filename": str(path), "aio": "native", "auto-read-only": True}
+        path = str(volume_file(folder, "gantry", disk))
+        storage = {"driver": "file", "filename": path, "aio": "native", "auto-read-only": True, "locking": "off"}
         argv += ["-blockdev", json.dumps({**storage, **common, "node-name": f"storage-{disk}"})]
         argv += ["-blockdev", json.dumps({"driver": "raw", "file": f"storage-{disk}", **common, "node-name": disk})]
         devices.append({"driver": "virtio-blk-pci", "drive": disk, "write-cache": "on"})
