@@ -44,6 +44,8 @@ foreach name, args : {
   'all-settings-together': ['--vary', '--seeds', '1-20'],
   'domains-are-backed-up': ['--seeds', '1-10', '--minutes', '3', '--hosts', '4', '--domains', '8', '--backups',
   '--drains'],
+  'a-guest-crashes-during-its-live-restore': ['--seed', '790330591', '--hosts', '2', '--domains', '2', '--minutes', '3',
+  '--faults', 'hostile', '--post-copy', '0', '--workers', '0', '--backups', '--copies'],
   'volumes-are-on-two-hosts': ['--seeds', '1-20', '--minutes', '3', '--hosts', '3', '--domains', '8', '--copies'],
   'workers': ['--seeds', '1-8', '--minutes', '3', '--hosts', '6', '--domains', '10', '--workers', '3', '--drains'],
   'hosts-change-their-roles': ['--seeds', '1-8', '--minutes', '3', '--hosts', '4', '--domains', '6', '--workers', '1',

@@ -533,7 +533,7 @@ static bool waits_for_clones(const Gantry__ClusterModel *m, const Gantry__Task *
 	return false;
 }
 
-/* A live restore whose guest has shut down continues with the domain's next start. */
+/* A live restore whose guest has shut down or crashed continues with the domain's next start. */
 static bool waits_for_start(const Gantry__ClusterModel *m, const Gantry__Task *task)
 {
 	const Gantry__Domain *d = model_domain(&(struct model){.state = (Gantry__ClusterModel *)m}, task->domain_name);
@@ -541,7 +541,8 @@ static bool waits_for_start(const Gantry__ClusterModel *m, const Gantry__Task *t
 	for (size_t i = 0; d && i < m->n_volumes; i++)
 		if (m->volumes[i]->fill_task == task->id &&
 		    m->volumes[i]->state == GANTRY__VOLUME_STATE__VOLUME_STATE_READY)
-			return d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED && d->generation > 0;
+			return d->generation > 0 && (d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED ||
+						     d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_CRASHED);
 	return false;
 }
 
