@@ -144,8 +144,7 @@ static int args(struct domain *d, const char *accel, const char *run_dir, char *
 	for (size_t i = 0, n = 0, last = 0; i < n_nics && !d->spec->isolated; i++) {
 		if (device_of_nic(d->spec, d->spec->nics[i]->mac))
 			continue;
-		nics[i].vhost = n ? nics[last].vhost : domain_speed_vhost(d);
-		nics[i].emulated = domain_speed_emulated(d);
+		nics[i] = n ? nics[last] : domain_speed_nic(d);
 		nics[i].ifname = d->taps[n++];
 		last = i;
 	}

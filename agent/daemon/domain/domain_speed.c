@@ -40,7 +40,7 @@ static bool is_local_file(const struct domain *d, const Gantry__Disk *disk, cons
 	       (fs.f_type == EXT4_SUPER_MAGIC || fs.f_type == XFS_SUPER_MAGIC);
 }
 
-bool domain_speed_emulated(const struct domain *d)
+static bool is_emulated(const struct domain *d)
 {
 	const char *accel = "";
 
@@ -57,14 +57,14 @@ void domain_speed_disk(const struct domain *d, const Gantry__Disk *disk, struct 
 	choice->thread = d->spec->io_threads && strcmp(conf->io_threads, "off") != 0 && !choice->filled;
 	choice->io_uring = strcmp(conf->io_uring, "off") != 0 && !disk->cdrom && is_local_file(d, disk, choice->uri) &&
 			   io_uring_works();
-	choice->emulated = domain_speed_emulated(d);
+	choice->emulated = is_emulated(d);
 }
 
-bool domain_speed_vhost(const struct domain *d)
+static bool has_vhost(const struct domain *d)
 {
 	const char *wanted = d->host->conf.vhost_net;
 
-	if (strcmp(wanted, "off") == 0 || (strcmp(wanted, "auto") == 0 && domain_speed_emulated(d)))
+	if (strcmp(wanted, "off") == 0 || (strcmp(wanted, "auto") == 0 && is_emulated(d)))
 		return false;
 	_cleanup_close_ int fd = open(QEMU_VHOST_NET, O_RDWR | O_CLOEXEC);
 	if (fd < 0)
@@ -72,4 +72,9 @@ bool domain_speed_vhost(const struct domain *d)
 			   ": %s; try 'modprobe vhost_net'",
 			   d->name, strerror(errno));
 	return fd >= 0;
+}
+
+struct qemu_args_nic domain_speed_nic(const struct domain *d)
+{
+	return (struct qemu_args_nic){.vhost = has_vhost(d), .emulated = is_emulated(d)};
 }

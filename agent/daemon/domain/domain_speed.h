@@ -5,9 +5,7 @@
 #include "agent/daemon/domain/domain.h"
 #include "qemu/qemu_args.h"
 
-/* Whether the domain runs without KVM. */
-bool domain_speed_emulated(const struct domain *d);
 /* Chooses for a disk whose uri and `filled` are set. */
 void domain_speed_disk(const struct domain *d, const Gantry__Disk *disk, struct qemu_args_disk *choice);
-/* Whether the domain's virtio cards get vhost-net. */
-bool domain_speed_vhost(const struct domain *d);
+/* Returns the choices for the domain's cards, without an ifname. Logs if vhost-net is wanted and missing. */
+struct qemu_args_nic domain_speed_nic(const struct domain *d);

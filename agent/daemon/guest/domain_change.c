@@ -380,8 +380,8 @@ static int plan_nic_in(struct domain *d, struct domain_change *c, struct err *er
 	const char *name = c->tap_name = domain_port_name(d, c->want, c->diff.at);
 	size_t n = 0;
 
-	nics[c->diff.at] = (struct qemu_args_nic){
-		.ifname = name, .vhost = domain_speed_vhost(d), .emulated = domain_speed_emulated(d)};
+	nics[c->diff.at] = domain_speed_nic(d);
+	nics[c->diff.at].ifname = name;
 	int rc = qemu_plug_nic(c->want, c->diff.at, &host, &c->steps, err);
 	free(nics);
 	if (rc == 0)
