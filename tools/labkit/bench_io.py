@@ -5,14 +5,20 @@ Four guests of one size run on one host and take turns. They use KVM and vhost-n
   threads   one with gantry_io_threads = 1
   before    one whose disks have the arguments of commit ee09abab: no I/O threads, no io_uring
   libvirt   QEMU as libvirt 9.0 starts it for <driver cache='none' io='native' discard='unmap'/> and a virtio card
+
+Two QEMUs with the same arguments can differ by a tenth for as long as they run. So each run has new ones,
+except for `before`, which is far behind anyway.
 """
 
+import contextlib
+import functools
 import itertools
 import json
 import os
 import statistics
 import subprocess
 import tempfile
+import time
 from pathlib import Path
 
 from . import Lab
@@ -25,6 +31,7 @@ DISKS, DISK_MIB, MEMORY_MIB = "abcd", 64, 256
 VCPUS = min(4, os.cpu_count())
 QUIET = "gw.disk=none gw.tick_ms=1000"
 DEVICES = " ".join(f"/dev/vd{disk}" for disk in DISKS)
+DOMAINS = {"gantry": [], "threads": ["gantry_io_threads = 1"], "before": []}
 # The name, ioload's arguments, and whether operations or MiB are counted.
 LOADS = {
     "read_iops": ("read 4096 32 {ms} " + DEVICES, True),
@@ -61,15 +68,33 @@ def volume_file(folder, name, disk):
     return next(path for path in (folder / POOL).glob(f"{name}-{disk}*") if path.stat().st_size == DISK_MIB << 20)
 
 
-def add_domain(cluster, folder, name, *more):
-    """Returns a function that runs ioload in it."""
+def define_domain(cluster, folder, name):
     for disk in DISKS:
         cluster.ctl("vol", "create", f"{POOL}/{name}-{disk}", f"{DISK_MIB}M", "--format", "raw")
         fill(volume_file(folder, name, disk))
     disks = [f"{POOL}/{name}-{disk},raw,xvd{disk},rw" for disk in DISKS]
-    lines = [f'ramdisk = "{folder}/initrd"', f"vcpus = {VCPUS}", f"disk = {disks}", *more]
-    cluster.add_guest(name, disk=False, memory=MEMORY_MIB, mb=1, rate=0, extra=QUIET, more=lines)
-    return lambda arguments: load(cluster, name, arguments)
+    lines = [f'ramdisk = "{folder}/initrd"', f"vcpus = {VCPUS}", f"disk = {disks}", *DOMAINS[name]]
+    cluster.add_guest(name, disk=False, memory=MEMORY_MIB, mb=1, rate=0, extra=QUIET, more=lines, wait=False)
+    cluster.ctl("destroy", name)
+
+
+def start_domains(cluster, *names):
+    """Returns {name: a function that runs ioload in it}."""
+    started = time.monotonic()
+    for name in names:
+        cluster.ctl("start", name)
+    for name in names:
+        if not cluster.lab.observer.wait_tick(cluster.guests[name], since=started, timeout=60):
+            raise LabError(f"guest {name} sent no tick within 60 s")
+    return {name: functools.partial(load, cluster, name) for name in names}
+
+
+def start_before(cluster):
+    configure_host(cluster, HOST, 'io_uring: "off"')
+    guests = start_domains(cluster, "before")
+    cluster.lab.exec(HOST, ["sed", "-i", "/^io_uring:/d", "/etc/gantry/host.yaml"])
+    configure_host(cluster, HOST)
+    return guests
 
 
 def libvirt_devices(folder, vhost):
@@ -92,13 +117,13 @@ def libvirt_devices(folder, vhost):
     return argv
 
 
-def add_libvirt(lab, folder, ours):
-    """The same processor, memory and accelerator as `ours`, which are a domain's arguments."""
+@contextlib.contextmanager
+def libvirt_guest(lab, folder, ours):
+    """Yields a function that runs ioload. ours: a domain's arguments, for its processor, memory and accelerator."""
     same = [word for option in ("-accel", "-cpu", "-smp", "-m") for word in (option, ours[ours.index(option) + 1])]
-    lab.exec(HOST, ["ip", "-batch", "-"], input="tuntap add vnet0 mode tap\nlink set vnet0 master gbr0 up\n")
     argv = [
         *"qemu-system-x86_64 -machine pc-q35-7.2,usb=off,dump-guest-core=off -overcommit mem-lock=off".split(),
-        *"-display none -no-user-config -nodefaults -serial stdio".split(),
+        *"-display none -no-user-config -nodefaults -serial mon:stdio".split(),
         *["-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny", *same],
         *["-kernel", str(lab.guest_files()[0]), "-initrd", f"{folder}/initrd"],
         *["-append", f"{GUEST_OPTIONS} gw.ip=10.80.0.250 gw.mb=1 gw.rate=0 {QUIET}"],
@@ -117,23 +142,37 @@ def add_libvirt(lab, folder, ours):
         return read_load(line_with("LOAD "))
 
     line_with("READY")
-    return run
+    yield run
+    qemu.communicate("\x01x", timeout=30)  # Ctrl-A X ends QEMU
 
 
 def has_vhost(arguments):
     return any('"vhost":true' in word for word in arguments)
 
 
-def measure(guests, runs, seconds):
-    """Returns {guest: {load: its runs}}. Each run begins with another guest."""
-    rates = {name: {kind: [] for kind in LOADS} for name in guests}
-    for run, (kind, (arguments, by_operations)) in itertools.product(range(runs), LOADS.items()):
+def measure(guests, run, seconds, rates):
+    """Adds one run to rates, which is {guest: {load: its runs}}. Each run begins with another guest."""
+    for kind, (arguments, by_operations) in LOADS.items():
         for name in itertools.islice(itertools.cycle(guests), run, run + len(guests)):
             if kind == "net_mib_s" and name not in ("gantry", "libvirt"):
                 continue
             operations, size, took = guests[name](arguments.format(ms=int(seconds * 1000)))
             rates[name][kind].append(round((operations if by_operations else size / (1 << 20)) / took, 1))
-    return rates
+
+
+def measure_all(cluster, folder, runs, seconds):
+    """Returns the rates, and the arguments of the QEMU of `gantry`."""
+    rates = {name: {kind: [] for kind in LOADS} for name in (*DOMAINS, "libvirt")}
+    before = start_before(cluster)
+    for run in range(runs):
+        fresh = start_domains(cluster, "gantry", "threads")
+        ours = qemu_arguments(cluster, "gantry")
+        with libvirt_guest(cluster.lab, folder, ours) as libvirt:
+            measure({**fresh, **before, "libvirt": libvirt}, run, seconds, rates)
+        for name in fresh:
+            cluster.ctl("destroy", name)
+        print(f"run {run + 1} of {runs}", flush=True)
+    return rates, ours
 
 
 def ratios(rates, name):
@@ -172,15 +211,10 @@ def bench_io(build, runs, seconds, below):
         cluster.create_all(pool=False, fence=False)
         cluster.ctl("pool", "add", POOL, f"dir:{folder / POOL}")
         lab.spawn_in_hub([PYTHON, "-c", RECEIVER])
-        guests = {
-            "gantry": add_domain(cluster, folder, "gantry"),
-            "threads": add_domain(cluster, folder, "threads", "gantry_io_threads = 1"),
-        }
-        configure_host(cluster, HOST, 'io_uring: "off"')
-        guests["before"] = add_domain(cluster, folder, "before")
-        ours = qemu_arguments(cluster, "gantry")
-        guests["libvirt"] = add_libvirt(lab, folder, ours)
-        rates = measure(guests, runs, seconds)
+        for domain_name in DOMAINS:
+            define_domain(cluster, folder, domain_name)
+        lab.exec(HOST, ["ip", "-batch", "-"], input="tuntap add vnet0 mode tap\nlink set vnet0 master gbr0 up\n")
+        rates, ours = measure_all(cluster, folder, runs, seconds)
     result = {
         **ratios(rates, "gantry"),
         "threads": ratios(rates, "threads"),
