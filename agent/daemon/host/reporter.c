@@ -237,7 +237,7 @@ static Gantry__AgentReport *reporter_build(const struct agent *a, bool changing)
 		for (size_t i = 0; i < a->refused->n_migrations; i++)
 			PB_APPEND(report, migrations, pb_clone(a->refused->migrations[i]));
 	}
-	migration_host_report(&a->host, report);
+	migration_host_report(&a->host, report, changing);
 	volume_task_report(a, report);
 	volume_copies_report(a, report, changing);
 	domain_save_report(&a->host, report, changing);

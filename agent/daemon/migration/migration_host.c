@@ -646,10 +646,20 @@ bool migration_host_active(const struct host *h)
 	return false;
 }
 
-void migration_host_report(const struct host *h, Gantry__AgentReport *report)
+void migration_host_report(const struct host *h, Gantry__AgentReport *report, bool changing)
 {
-	for (struct migration *m = h->migrations; m; m = m->next)
-		PB_APPEND(report, migrations, pb_clone(m->report));
+	for (struct migration *m = h->migrations; m; m = m->next) {
+		Gantry__MigrationReport shown = *m->report;
+
+		/* Progress can wait for the next regular report: each one is work for all hosts, and some would come
+		 * while the guest is paused. */
+		if (!changing && shown.stage >= GANTRY__MIGRATION_STAGE__STAGE_PRE_COPY && !shown.running) {
+			shown.stage = GANTRY__MIGRATION_STAGE__STAGE_PRE_COPY;
+			shown.progress = NULL;
+			shown.figures = NULL;
+		}
+		PB_APPEND(report, migrations, pb_clone(&shown));
+	}
 }
 
 int migration_host_accept(struct host *h, struct rpc_conn *conn, const Gantry__MigrationHello *hello, struct err *err)

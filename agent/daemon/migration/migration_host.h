@@ -16,8 +16,8 @@
 /* Called once per pass, before the domains. */
 void migration_host_update(struct host *h);
 bool migration_host_active(const struct host *h);
-/* Appends the reports of all migrations. Owner of the messages: the report. */
-void migration_host_report(const struct host *h, Gantry__AgentReport *report);
+/* Appends the reports of all migrations. changing: with their progress. Owner of the messages: the report. */
+void migration_host_report(const struct host *h, Gantry__AgentReport *report, bool changing);
 
 /* A migration channel to this host: takes the connection over (0), keeps it until the goals name the task (1), or
  * refuses it with a text (negative; the caller closes it). */
