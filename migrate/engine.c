@@ -436,6 +436,8 @@ struct engine *engine__new(uv_loop_t *loop, const struct engine_options *o, cons
 	gantry__migration_progress__init(&en->progress);
 	gantry__migration_figures__init(&en->figures);
 	en->figures.plane = en->direct ? GANTRY__DATA_PLANE__DATA_PLANE_DIRECT : GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
+	en->full = o->full;
+	en->slow_start = o->slow_start;
 	en->figures.prediction = o->prediction ? pb_clone(o->prediction) : NULL;
 	en->report->progress = &en->progress;
 	en->report->figures = &en->figures;
@@ -470,6 +472,7 @@ void engine_free(struct engine *en)
 	engine__close_peer(en);
 	rescue_cancel(en->rescue);
 	engine_channels__close(en);
+	json_decref(en->bar_commands);
 	if (en->end)
 		gantry__migration_end__free_unpacked(en->end, NULL);
 	for (struct engine_call *call = en->calls; call; call = call->next)

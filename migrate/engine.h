@@ -55,6 +55,8 @@ struct engine_options {
 	/* The task was committed in post-copy and its previous engine is gone (the agent was restarted): the missing
 	 * memory follows. */
 	bool follow;
+	bool full;	 /* source: the guest has touched nearly all of its memory */
+	bool slow_start; /* QEMU takes long before it sends the first page: qemu_args_scans_slowly() */
 	const Gantry__MigrationPrediction *prediction; /* source: added to the final figures; copied; NULL: none */
 };
 int engine_source_start(uv_loop_t *loop, const struct engine_options *o, struct qemu_process *qemu,

@@ -1,19 +1,27 @@
-/* Keeps the source from getting too far ahead of the destination's QEMU. A page of zeros is 9 bytes on the wire: the
+/* Lets the destination's QEMU keep up with the source. For a guest whose memory is full, it allocates that memory in
+ * advance if there is time for that, and in `direct` mode it is woken for large batches of data, not for each packet.
+ *
+ * The source is also kept from getting too far ahead. A page of zeros is 9 bytes on the wire: the
  * buffers between the two QEMUs hold more than a GiB of an empty guest's memory. The source's QEMU processes such
  * memory ten times as fast as the destination's, and completes an idle guest's last rounds within a ms or two; the
  * guest would then be paused until the destination has processed all of it. So while its QEMU is the bottleneck, the
  * destination limits how far the source may go: as far as that QEMU gets in BEHIND_MS. Real data arrive slower than
  * QEMU reads them, and are never delayed.
  *
- * Not used in `direct` mode, where no agent sees how far QEMU has read, nor if one of the hosts runs release 0.1. */
+ * There is no such limit in `direct` mode, where the source's agent cannot hold QEMU back, nor if one of the hosts runs
+ * release 0.1. */
 #include <inttypes.h>
+#include <unistd.h>
 
 #include "cluster/feature_level.h"
 #include "migrate/engine_internal.h"
+#include "migrate/qemu_channel.h"
+#include "qemu/qemu_args.h"
 
 #define BEHIND_MS 10
 #define BEHIND_LEAST_BYTES (UINT64_C(64) << 10)
 #define POLL_MS 2
+#define POLL_DIRECT_MS 4
 #define RATE_MS 8 /* QEMU reads 32 KiB at once: its rate is measured over several of them */
 #define NO_LIMIT UINT64_MAX
 
@@ -44,13 +52,10 @@ static uint64_t allowed(struct engine *en)
 	       (en->taken_rate * BEHIND_MS > BEHIND_LEAST_BYTES ? en->taken_rate * BEHIND_MS : BEHIND_LEAST_BYTES);
 }
 
-static void on_poll(uv_timer_t *timer)
+static void send_limit(struct engine *en)
 {
-	struct engine *en = timer->data;
 	Gantry__MigrationAhead ahead = GANTRY__MIGRATION_AHEAD__INIT;
 
-	if (en->state != ENGINE_COPYING)
-		uv_timer_stop(timer);
 	ahead.up_to_bytes = en->state == ENGINE_COPYING ? allowed(en) : NO_LIMIT;
 	if (ahead.up_to_bytes == en->allowed_bytes)
 		return;
@@ -58,11 +63,59 @@ static void on_poll(uv_timer_t *timer)
 	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_AHEAD, &ahead);
 }
 
+/* Not before the stream has begun: its first command makes QEMU release all memory, in case of post-copy. */
+static void preallocate(struct engine *en)
+{
+	en->slow_start = false;
+	engine__qmp(en, "qom-set",
+		    json_pack("{s:s, s:s, s:b}", "path", "/objects/" QEMU_RAM_ID, "property", "prealloc", "value", 1),
+		    NULL);
+}
+
+static uint64_t batch(struct engine *en, bool wanted)
+{
+	return qemu_channel_batch(en->channels[0].net_fd, wanted, &en->received_bytes);
+}
+
+static void on_poll(uv_timer_t *timer)
+{
+	struct engine *en = timer->data;
+	uint64_t arrived;
+
+	if (!en->direct && en->level >= LEVEL_0_2)
+		send_limit(en);
+	if (en->state != ENGINE_COPYING) {
+		uv_timer_stop(timer);
+		return;
+	}
+	arrived = en->direct ? batch(en, true) : engine_channels__bytes(en);
+	if (arrived && en->full && en->slow_start)
+		preallocate(en);
+}
+
 void engine_catch_up__begin(struct engine *en)
 {
+	uint64_t ms = en->direct ? POLL_DIRECT_MS : POLL_MS;
+
 	en->allowed_bytes = NO_LIMIT;
-	if (en->level >= LEVEL_0_2 && !en->direct)
-		uv_timer_start(&en->look, on_poll, POLL_MS, POLL_MS);
+	if (en->direct && !en->full)
+		return;
+	if (en->direct) {
+		qemu_channel_widen(en->channels[0].net_fd);
+		batch(en, false); /* the greeting is no data */
+	}
+	uv_timer_start(&en->look, on_poll, ms, ms);
+}
+
+void engine_catch_up__on_stopped(struct engine *en)
+{
+	struct engine_channel *c = &en->channels[0];
+
+	if (!en->direct || c->net_fd < 0)
+		return;
+	batch(en, false);
+	close(c->net_fd);
+	c->net_fd = -1;
 }
 
 /* ---- source ---- */

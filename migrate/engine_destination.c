@@ -9,6 +9,7 @@
 #include "lib/buf.h"
 #include "lib/limits.h"
 #include "migrate/engine_internal.h"
+#include "migrate/pci_bars.h"
 #include "proto/pb.h"
 
 /* ---- preparing QEMU ---- */
@@ -88,11 +89,22 @@ void engine_reserved(struct engine *en, int rc, struct qemu_process *qemu, const
 	engine_destination__on_channel(en);
 }
 
+/* QEMU executes commands in order, so these are done before it begins to load. */
+static void map_bars(struct engine *en)
+{
+	json_t *command;
+	size_t i;
+
+	json_array_foreach (en->bar_commands, i, command)
+		engine__qmp(en, "human-monitor-command", json_pack("{s:O}", "command-line", command), NULL);
+}
+
 void engine_destination__on_channel(struct engine *en)
 {
 	if (en->state != ENGINE_RESERVING || !en->qemu || !engine_channels__are_open(en))
 		return;
 	engine__move(en, ENGINE_PREPARING);
+	map_bars(en);
 	next_step(en);
 }
 
@@ -212,6 +224,8 @@ static void take_reserve(struct engine *en, const Gantry__MigrationReserve *rese
 		engine__fail(en, "host '%s' requests room for another domain than the task's", en->goal->peer_host);
 		return;
 	}
+	en->full = reserve->full;
+	en->bar_commands = pci_bars_commands(reserve);
 	engine__move(en, ENGINE_RESERVING);
 	engine__report(en);
 	en->cb.on_reserve(en->data, en);
@@ -243,6 +257,7 @@ void engine_destination__on_message(struct engine *en, const Gantry__MigrationMe
 		if (en->cb.on_connections)
 			en->cb.on_connections(en->data, en, m->connections);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_STOPPED && en->state == ENGINE_COPYING) {
+		engine_catch_up__on_stopped(en);
 		en->figures.rounds = m->stopped->rounds;
 		en->stopped_ns = uv_hrtime() - (uint64_t)m->stopped->paused_us * 1000;
 		engine__move(en, ENGINE_SWITCHING);

@@ -51,7 +51,7 @@ struct engine_call {
 };
 
 /* A data channel, 1 to n; those of disks come after LIMIT_MIGRATION_CHANNELS. `secure`: a data channel carries it.
- * `direct`: its socket belongs to QEMU, and net_fd is -1 again. */
+ * `direct`: its socket belongs to QEMU, and the destination keeps net_fd until the guest is paused. */
 struct engine_channel {
 	struct engine *en;
 	struct rpc_conn *conn; /* source: while it is being opened */
@@ -88,6 +88,7 @@ struct engine {
 	unsigned n_plugged;
 	struct engine_call *calls;
 	Gantry__MigrationEnd *end; /* destination: the total that was sent */
+	json_t *bar_commands;	   /* destination: see pci_bars.h */
 	uint64_t qemu_bytes;	   /* source, `direct`: as counted by QEMU */
 	uint64_t closed_bytes;	   /* of data channels that are closed */
 	int step;		   /* progress of PREPARING */
@@ -99,6 +100,7 @@ struct engine {
 	bool asking_progress;
 	bool copy_waits; /* destination: QEMU has read everything, and is paused */
 	bool committed;
+	bool full, slow_start; /* see engine_options */
 	uint64_t started_ms, state_since_ms, moved_ms, moved_bytes, asked_ms, reported_ms;
 	struct convergence convergence;
 	uint64_t limit_ms;    /* the current value of QEMU's downtime-limit */
@@ -115,6 +117,7 @@ struct engine {
 	struct pace pace;				 /* source */
 	uint32_t level;					 /* the feature level of both sides */
 	uint64_t taken_since_ms, taken_then, taken_rate; /* destination: how fast QEMU reads, in bytes per ms */
+	uint64_t received_bytes;			 /* destination, `direct`: at the last look */
 	uint64_t allowed_bytes;				 /* destination: the limit for the source */
 	char *note;					 /* of the progress */
 	uint64_t stopped_ns; /* source: when the guest was paused; destination: when it must have been */
@@ -239,9 +242,11 @@ uint64_t engine_converge__way_rate(const struct engine *en);
 /* Adds the figures that are known only now; they are sent to the destination too. */
 void engine_converge__last_figures(struct engine *en);
 
-/* ---- engine_catch_up.c: keeps the source from getting too far ahead of the destination's QEMU ---- */
+/* ---- engine_catch_up.c: lets the destination's QEMU keep up with the source ---- */
 /* Destination: the copying begins. */
 void engine_catch_up__begin(struct engine *en);
+/* Destination: the guest is paused, so from now on QEMU gets each byte at once. */
+void engine_catch_up__on_stopped(struct engine *en);
 /* Source. */
 void engine_catch_up__on_ahead(struct engine *en, const Gantry__MigrationAhead *ahead);
 /* Source: from now on everything is sent as fast as possible. */

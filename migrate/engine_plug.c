@@ -128,6 +128,8 @@ static void plug_socket(struct engine *en, engine_answer fn)
 
 	en->n_ended = en->n_channels;
 	engine__qmp_fd(en, ENGINE_FD, c->net_fd, fn);
+	if (engine__is_incoming(en)) /* engine_catch_up.c watches the socket */
+		return;
 	close(c->net_fd);
 	c->net_fd = -1;
 }

@@ -9,6 +9,7 @@
 #include "lib/limits.h"
 #include "lib/paths.h"
 #include "migrate/engine_internal.h"
+#include "migrate/pci_bars.h"
 #include "proto/pb.h"
 #include "qemu/qemu_backup.h"
 
@@ -160,20 +161,33 @@ void engine_source__on_open(struct engine *en)
 		engine__qmp(en, "query-migrate", NULL, on_blockers);
 }
 
+static void on_pci(struct engine *en, int rc, json_t *ret, const struct err *err)
+{
+	Gantry__MigrationReserve *reserve;
+	Gantry__DomainSpec spec = *en->goal->spec;
+
+	if (en->state != ENGINE_RESERVING)
+		return;
+	reserve = PB_NEW(Gantry__MigrationReserve, gantry__migration_reserve__init);
+	spec.tpm_key.len = 0; /* the destination may be in another cluster */
+	reserve->spec = pb_clone(&spec);
+	reserve->full = en->full;
+	pci_bars_read(rc == 0 ? ret : NULL, reserve);
+	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVE, reserve);
+	gantry__migration_reserve__free_unpacked(reserve, NULL);
+}
+
 static void reserve(struct engine *en)
 {
-	Gantry__MigrationReserve reserve = GANTRY__MIGRATION_RESERVE__INIT;
-	Gantry__DomainSpec spec = *en->goal->spec;
 	struct err err = {0};
 
-	spec.tpm_key.len = 0; /* the destination may be in another cluster */
-	reserve.spec = &spec;
-	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVE, &reserve);
 	engine__move(en, ENGINE_RESERVING);
-	if (engine_channels__connect(en, &err) < 0)
+	if (engine_channels__connect(en, &err) < 0) {
 		engine__fail(en, "%s", err.text);
-	else
-		engine__report(en);
+		return;
+	}
+	engine__report(en);
+	engine__qmp(en, "query-pci", NULL, on_pci);
 }
 
 void engine_source__on_message(struct engine *en, const Gantry__MigrationMessage *m)

@@ -6,7 +6,7 @@ lib_migrate = static_library('migrate',
   ['bandwidth_probe.c', 'engine.c', 'engine_catch_up.c', 'engine_channels.c', 'engine_converge.c',
   'engine_destination.c', 'engine_disks.c', 'engine_plug.c', 'engine_post_copy.c',
    'engine_source.c', 'image.c', 'data_channel.c', 'qemu_channel.c', 'rescue.c', 'cipher.c', 'compressor.c',
-  'fake_destination.c',
+  'fake_destination.c', 'pci_bars.c',
    'stream.c'],
   include_directories : root_inc,
   dependencies : [dep_migrate_sums, dep_hypervisor, dep_rpc, dep_daemon, dep_openssl, dep_isal, dep_ipsec, dep_zstd])

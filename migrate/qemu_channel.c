@@ -12,35 +12,60 @@
 
 #include "lib/limits.h"
 
+#define BATCH_BYTES (1 << 20)
 #define LITTLE_BYTES (128 << 10)
 #define WINDOW_BYTES_PER_US 2500 /* 20 Gbit/s */
 #define WINDOW_MAX_BYTES (32 << 20)
 
 /* root may exceed the system's maximum; otherwise the kernel reduces the size, which only costs speed. */
+static void set_buffer(int fd, int forced, int option, int bytes)
+{
+	if (setsockopt(fd, SOL_SOCKET, forced, &bytes, sizeof(bytes)) < 0)
+		(void)setsockopt(fd, SOL_SOCKET, option, &bytes, sizeof(bytes));
+}
+
 void qemu_channel_set_ahead(int fd, bool much)
 {
-	int bytes = much ? LIMIT_MIGRATION_SOCKET_BYTES : LITTLE_BYTES;
+	set_buffer(fd, SO_SNDBUFFORCE, SO_SNDBUF, much ? LIMIT_MIGRATION_SOCKET_BYTES : LITTLE_BYTES);
+}
 
-	if (setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, &bytes, sizeof(bytes)) < 0)
-		(void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &bytes, sizeof(bytes));
+static struct tcp_info tcp_info_of(int fd)
+{
+	struct tcp_info info = {0};
+	socklen_t len = sizeof(info);
+
+	(void)getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len);
+	return info;
+}
+
+static int window_of(int fd, int least)
+{
+	uint64_t bytes = (uint64_t)tcp_info_of(fd).tcpi_min_rtt * WINDOW_BYTES_PER_US;
+
+	return bytes > WINDOW_MAX_BYTES ? WINDOW_MAX_BYTES : bytes > (uint64_t)least ? (int)bytes : least;
 }
 
 void qemu_channel_set_window(int fd)
 {
-	struct tcp_info info = {0};
-	socklen_t len = sizeof(info);
-	int bytes = LIMIT_MIGRATION_SOCKET_BYTES;
+	int bytes = window_of(fd, LIMIT_MIGRATION_SOCKET_BYTES);
 
-	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
-	    info.tcpi_min_rtt > WINDOW_MAX_BYTES / WINDOW_BYTES_PER_US)
-		bytes = WINDOW_MAX_BYTES;
-	else if (info.tcpi_min_rtt * WINDOW_BYTES_PER_US > LIMIT_MIGRATION_SOCKET_BYTES)
-		bytes = (int)info.tcpi_min_rtt * WINDOW_BYTES_PER_US;
-	if (setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, &bytes, sizeof(bytes)) < 0 ||
-	    setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, &bytes, sizeof(bytes)) < 0) {
-		(void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &bytes, sizeof(bytes));
-		(void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, sizeof(bytes));
-	}
+	set_buffer(fd, SO_SNDBUFFORCE, SO_SNDBUF, bytes);
+	set_buffer(fd, SO_RCVBUFFORCE, SO_RCVBUF, bytes);
+}
+
+void qemu_channel_widen(int fd)
+{
+	set_buffer(fd, SO_RCVBUFFORCE, SO_RCVBUF, window_of(fd, 2 * BATCH_BYTES));
+}
+
+uint64_t qemu_channel_batch(int fd, bool wanted, uint64_t *received)
+{
+	uint64_t arrived = tcp_info_of(fd).tcpi_bytes_received - *received;
+	int bytes = wanted && arrived >= BATCH_BYTES ? BATCH_BYTES : 1;
+
+	*received += arrived;
+	(void)setsockopt(fd, SOL_SOCKET, SO_RCVLOWAT, &bytes, sizeof(bytes));
+	return arrived;
 }
 
 int qemu_channel_pair(const char *name, int ret_fds[2], struct err *err)

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "lib/err.h"
 
@@ -17,5 +18,11 @@ void qemu_channel_set_ahead(int fd, bool much);
 /* Sizes a TCP connection by its round-trip time: by default the kernel lets tens of MiB queue up if QEMU reads more
  * slowly than the network delivers. */
 void qemu_channel_set_window(int fd);
+/* Makes room for several batches on the receiving side. Not for a stream of empty pages, which take long to read. */
+void qemu_channel_widen(int fd);
+/* Makes a TCP connection wake its reader only for large batches if that is wanted and at least one batch has arrived
+ * since the last call; otherwise for every byte. Call it every few ms. *received: the total at the last call. Returns
+ * the bytes that have arrived since. */
+uint64_t qemu_channel_batch(int fd, bool wanted, uint64_t *received);
 /* ret_fds[0] for QEMU, ret_fds[1] for the agent. name: what follows QEMU_CHANNEL_NAME, or NULL for none. */
 int qemu_channel_pair(const char *name, int ret_fds[2], struct err *err);

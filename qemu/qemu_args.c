@@ -20,7 +20,6 @@
 #include "spec/spec.h"
 
 #define KIB UINT64_C(1024)
-#define RAM_ID "pc.ram"
 #define PLUG_BUS "plug"
 #define RAM_ALIGN (8 * KIB)	     /* QEMU rounds RAM up to this */
 #define TCG_UNSAFE_ALIGN (256 * KIB) /* 64 guest pages: one word of QEMU's dirty bitmap */
@@ -143,7 +142,7 @@ int qemu_args__bootindex(const Gantry__DomainSpec *spec, char kind, size_t i)
 	return at && i < BOOT_KIND_STRIDE ? (int)(at - spec->boot_order) * BOOT_KIND_STRIDE + (int)i + 1 : -1;
 }
 
-static bool is_unsafe(const char *accel, uint32_t qemu_version)
+bool qemu_args_scans_slowly(const char *accel, uint32_t qemu_version)
 {
 	return !strcmp(accel, "tcg") && qemu_version < QEMU_9_0;
 }
@@ -157,7 +156,7 @@ uint64_t qemu_args_ram_bytes(const Gantry__DomainSpec *spec, const char *accel, 
 	/* QEMU before 9.0 loses writes of a migrating TCG guest where its dirty bitmap is read a whole word at a time
 	 * (fixed by "physmem: Fix migration dirty bitmap coherency with TCG memory access"). Other sizes take the slow
 	 * path, which is correct. */
-	if (is_unsafe(accel, qemu_version) && bytes % TCG_UNSAFE_ALIGN == 0 && bytes > RAM_ALIGN)
+	if (qemu_args_scans_slowly(accel, qemu_version) && bytes % TCG_UNSAFE_ALIGN == 0 && bytes > RAM_ALIGN)
 		bytes -= RAM_ALIGN;
 	return bytes;
 }
@@ -187,12 +186,13 @@ static int add_memory_backend(struct qemu_args *a)
 
 	if (!spec->huge_pages && !spec->n_shares)
 		return 0;
-	if (spec->huge_pages && (page == 0 || is_unsafe(a->host->accel, a->host->qemu_version) || bytes % page != 0))
+	if (spec->huge_pages &&
+	    (page == 0 || qemu_args_scans_slowly(a->host->accel, a->host->qemu_version) || bytes % page != 0))
 		return err_set_status(
 			a->err, EINVAL, GANTRY__STATUS__STATUS_CONSTRAINT,
 			"domain '%s': huge pages need KVM or QEMU 9 here, and memory that is a multiple of their size",
 			spec->name);
-	backend = json_pack("{s:s, s:s, s:I}", "qom-type", "memory-backend-memfd", "id", RAM_ID, "size",
+	backend = json_pack("{s:s, s:s, s:I}", "qom-type", "memory-backend-memfd", "id", QEMU_RAM_ID, "size",
 			    (json_int_t)bytes);
 	if (spec->huge_pages)
 		json_object_update_new(backend, json_pack("{s:b, s:I}", "hugetlb", 1, "hugetlbsize", (json_int_t)page));
@@ -240,7 +240,7 @@ static int add_machine(struct qemu_args *a)
 		       spec->no_acpi ? ",acpi=off" : "", spec->no_hpet ? ",hpet=off" : "",
 		       firmware_has_store(spec) ? ",pflash0=uefi-code,pflash1=" QEMU_UEFI_NODE : "",
 		       spec->no_mem_merge ? ",mem-merge=off" : "",
-		       spec->huge_pages || spec->n_shares ? ",memory-backend=" RAM_ID : "");
+		       spec->huge_pages || spec->n_shares ? ",memory-backend=" QEMU_RAM_ID : "");
 	qemu_args__add(a, "-accel", "%s", a->host->accel);
 	/* enforce: a host that lacks a feature fails at the start, not in the guest after a migration. */
 	qemu_args__add(a, "-cpu", "%s,enforce%s", model, kvm && spec->viridian ? VIRIDIAN : "");

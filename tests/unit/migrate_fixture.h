@@ -87,6 +87,7 @@ static void guard_fired(uv_timer_t *timer)
 /* Of the migrations that are opened from now on. */
 static uint64_t fixture_bandwidth;
 static Gantry__MigrationOptions fixture_options = GANTRY__MIGRATION_OPTIONS__INIT;
+static bool fixture_full;	   /* the destination allocates the memory in advance */
 static char fixture_blob[64];	   /* what fills the guests' memory, made once */
 static const char *fixture_device; /* one more, of the sources that are started from now on */
 
@@ -343,6 +344,8 @@ static void side_make_engine(struct side *s)
 				   .host = s->name,
 				   .qemu_version_text = "7.2.22",
 				   .tls = s->tls,
+				   .full = fixture_full,
+				   .slow_start = fixture_full,
 				   .follow = s->follow};
 	struct err err = {0};
 	int rc;
@@ -532,6 +535,27 @@ static void save_memory(struct side *s, const char *path)
 					     (json_int_t)(FIXTURE_DATA_MIB + 20) << 20, "filename", path));
 
 	assert_int_equal(a.rc, 0);
+}
+
+static void on_value(void *data, int rc, json_t *ret, const struct err *err)
+{
+	*(json_t **)data = rc == 0 ? json_incref(ret) : json_null();
+}
+
+/* Returns QEMU's answer to one command. Owner: caller. */
+static json_t *side_value(struct side *s, const char *command, json_t *args)
+{
+	json_t *value = NULL;
+
+	assert_int_equal(qmp_execute(qemu_process_qmp(s->qemu), command, args, on_value, &value), 0);
+	RUN_UNTIL(s->pair, value);
+	return value;
+}
+
+static bool side_is_preallocated(struct side *s)
+{
+	return json_is_true(
+		side_value(s, "qom-get", json_pack("{s:s, s:s}", "path", "/objects/pc.ram", "property", "prealloc")));
 }
 
 static void assert_same_memory(struct pair *p)

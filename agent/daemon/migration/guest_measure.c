@@ -261,6 +261,11 @@ static uint64_t guest_measure_empty_rate(void)
 	return sum == 0 && ns != 0 ? (uint64_t)((double)EMPTY_BYTES * 1e9 / (double)ns) : 0;
 }
 
+bool guest_measure_is_full(const struct domain *d)
+{
+	return guest_measure_touched(d) >= guest_measure_memory(d) / 10 * 9;
+}
+
 Gantry__MigrationPrediction *guest_measure_predict(const struct domain *d, uint64_t bytes_per_s, uint64_t limit,
 						   const Gantry__MigrationOptions *options)
 {

@@ -12,6 +12,8 @@ typedef void (*guest_measure_cb)(void *data, int rc, const struct err *err);
 int guest_measure(struct host *h, const char *uuid, guest_measure_cb cb, void *data, struct err *err);
 /* Called in every pass: measures the next guest that is due. */
 void guest_measure_tick(struct host *h);
+/* Whether the guest has touched nine tenths of its memory. */
+bool guest_measure_is_full(const struct domain *d);
 /* Predicts a migration of this guest from its last measurement; NULL: there is none. limit: the share of the
  * connection's bytes_per_s that it may use, 0: all. Owner: caller. */
 Gantry__MigrationPrediction *guest_measure_predict(const struct domain *d, uint64_t bytes_per_s, uint64_t limit,

@@ -163,7 +163,11 @@ static const struct engine_callbacks engine_callbacks = {
 
 static struct engine_options migration_host_options(const struct migration *m)
 {
+	const char *accel = "";
+
+	host_accel_for(m->host, m->goal->spec, &accel, NULL);
 	return (struct engine_options){
+		.slow_start = qemu_args_scans_slowly(accel, m->host->accel.qemu_version),
 		.goal = m->goal,
 		.cluster_uuid = m->host->goals->cluster_uuid,
 		.host = m->host->conf.name,
@@ -225,6 +229,7 @@ static void migration_host_start_source(struct migration *m)
 		return;
 	}
 	options = migration_host_options(m);
+	options.full = guest_measure_is_full(d);
 	rc = domain_event(d, (struct life_event){.kind = LIFE_LEAVES, .task_id = m->task_id}, &err);
 	options.prediction = prediction = guest_measure_predict(d, m->goal->known_bandwidth_bytes_per_s,
 								m->goal->bandwidth_bytes_per_s, m->goal->task->options);

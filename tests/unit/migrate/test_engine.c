@@ -1,5 +1,6 @@
 /* The migration engine on both sides with real QEMUs: complete migrations, refusals, damaged data. After ABORT the
  * source's guest always continues. test_engine_breaks.c has the failures. */
+#include "migrate/pci_bars.h"
 #include "tests/unit/migrate_fixture.h"
 
 /* ---- whole ones ---- */
@@ -21,6 +22,7 @@ static void committed(Gantry__DataPlane plane, uint32_t channels, Gantry__Compre
 	assert_false(side_runs(&p->source));
 	assert_false(side_runs(&p->destination));
 	assert_same_memory(p);
+	assert_int_equal(side_is_preallocated(&p->destination), fixture_full);
 	for (uint32_t i = 0; i < channels; i++)
 		assert_true(data_channel_bytes(p->source.engine->channels[i + 1].data_channel) > 0);
 	/* COMMIT is applied: the destination goes on, the source is killed. */
@@ -54,6 +56,49 @@ static void committed(Gantry__DataPlane plane, uint32_t channels, Gantry__Compre
 static void test_committed(void **state)
 {
 	committed(GANTRY__DATA_PLANE__DATA_PLANE_SECURE, 0, GANTRY__COMPRESSION__COMPRESSION_OFF);
+}
+
+static void test_full_guest_gets_its_memory_in_advance(void **state)
+{
+	fixture_full = true;
+	committed(GANTRY__DATA_PLANE__DATA_PLANE_SECURE, 0, GANTRY__COMPRESSION__COMPRESSION_OFF);
+	committed(GANTRY__DATA_PLANE__DATA_PLANE_DIRECT, 0, GANTRY__COMPRESSION__COMPRESSION_OFF);
+	fixture_full = false;
+}
+
+/* Owner: caller. */
+static Gantry__MigrationReserve *bars_of(struct side *s)
+{
+	Gantry__MigrationReserve *reserve = PB_NEW(Gantry__MigrationReserve, gantry__migration_reserve__init);
+	json_t *buses = side_value(s, "query-pci", NULL);
+
+	pci_bars_read(buses, reserve);
+	json_decref(buses);
+	return reserve;
+}
+
+static void test_bars_are_mapped_before_the_guest_is_paused(void **state)
+{
+	Gantry__MigrationReserve *source = NULL, *destination;
+	struct pair *p;
+
+	fixture_bandwidth = 1 << 20;
+	p = pair_open();
+	fixture_bandwidth = 0;
+	do { /* until the firmware has mapped those of the SATA and SMBus controllers */
+		gantry__migration_reserve__free_unpacked(source, NULL);
+		run_for(p, 100);
+		source = bars_of(&p->source);
+	} while (source->n_bars < 3);
+	pair_start(p);
+	RUN_UNTIL(p, p->destination.stage == GANTRY__MIGRATION_STAGE__STAGE_PRE_COPY);
+	destination = bars_of(&p->destination);
+	assert_true(pb_equal(source, destination));
+	assert_true(side_runs(&p->source));
+	gantry__migration_reserve__free_unpacked(source, NULL);
+	gantry__migration_reserve__free_unpacked(destination, NULL);
+	pair_abort(p);
+	pair_close(p);
 }
 
 static void test_committed_direct(void **state)
@@ -343,6 +388,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_committed),
 		cmocka_unit_test(test_committed_direct),
+		cmocka_unit_test(test_full_guest_gets_its_memory_in_advance),
+		cmocka_unit_test(test_bars_are_mapped_before_the_guest_is_paused),
 		cmocka_unit_test(test_committed_by_several_channels_compressed),
 		cmocka_unit_test(test_aborted_when_complete),
 		cmocka_unit_test(test_paused_guest_stays_paused),

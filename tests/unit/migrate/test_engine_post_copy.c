@@ -52,6 +52,19 @@ static void test_post_copy(void **state)
 	pair_all_followed(p);
 }
 
+/* A page that is allocated does not fault, so QEMU has to release those that have not arrived. */
+static void test_post_copy_into_memory_that_was_allocated_in_advance(void **state)
+{
+	struct pair *p;
+
+	fixture_full = true;
+	p = pair_post_copy();
+	fixture_full = false;
+	assert_true(side_is_preallocated(&p->destination));
+	pair_commit_post_copy(p);
+	pair_all_followed(p);
+}
+
 static void test_post_copy_aborted(void **state)
 {
 	struct pair *p = pair_post_copy();
@@ -133,6 +146,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_post_copy),
+		cmocka_unit_test(test_post_copy_into_memory_that_was_allocated_in_advance),
 		cmocka_unit_test(test_post_copy_aborted),
 		cmocka_unit_test(test_post_copy_aborted_after_a_restart),
 		cmocka_unit_test(test_post_copy_aborted_as_the_destination_ended),
