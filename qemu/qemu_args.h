@@ -45,6 +45,7 @@ struct qemu_args_disk {
 	const char *filled; /* it is filled from this socket (qemu_fill.h); NULL: it is complete */
 	bool thread;	    /* a virtio disk gets an I/O thread; see "I/O threads" in docs/internals/agent.md */
 	bool io_uring;	    /* if it is a file */
+	bool linux_aio;	    /* it is a file that gets Linux AIO instead, as block devices always do */
 	bool emulated;	    /* QEMU runs without KVM */
 };
 struct qemu_args_nic {

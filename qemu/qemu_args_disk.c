@@ -192,9 +192,9 @@ int qemu_args__blockdevs(struct qemu_args *a, size_t i)
 	if (!below)
 		return disk_fail(a, disk, "its target is neither an absolute path nor nfs://ADDRESS/PATH");
 	json_object_set_new(below, "node-name", json_sprintf("disk-%s-file", disk->vdev));
-	/* aio=native needs no thread for each request. It is not for files: the whole guest would block while the
-	 * kernel allocates space. */
-	if (!strcmp(json_string_value(json_object_get(below, "driver")), "host_device"))
+	/* aio=native needs no thread for each request. It is not for files with holes: the whole guest would block
+	 * while the kernel allocates space. */
+	if (from->linux_aio || !strcmp(json_string_value(json_object_get(below, "driver")), "host_device"))
 		json_object_set_new(below, "aio", json_string("native"));
 	else if (from->io_uring && json_object_get(below, "filename"))
 		json_object_set_new(below, "aio", json_string("io_uring"));

@@ -135,6 +135,22 @@ def test_a_burst_ends_and_an_edit_limits_at_once(cluster):
     remove(cluster, "bursts")
 
 
+def test_only_a_raw_file_without_holes_gets_linux_aio(cluster, tmp_path):
+    tmp_path.chmod(0o755)
+    cluster.ctl("pool", "add", "aio", f"dir:{tmp_path}", host="hostA")
+    for name in ("thick", "thin"):
+        cluster.ctl("vol", "create", f"aio/{name}", "4M", "--format", "raw", "--host", "hostA")
+    next(tmp_path.glob("thick*")).write_bytes(bytes(4 * MIB))
+    disks = "disk = ['aio/thick,raw,xvda,rw', 'aio/thin,raw,xvdb,rw']"
+    add_guest(cluster, "aio", disks, disk=False, extra="gw.disk=none")
+    engines = dict(re.findall(r'"disk-(\w+)-file","aio":"(\w+)"', " ".join(qemu_arguments(cluster, "aio"))))
+    assert load(cluster, "aio", "write 4096 4 200 /dev/vda /dev/vdb")[0] > 0
+    remove(cluster, "aio")
+    if not engines:
+        pytest.skip("this machine has no io_uring for its temporary folder, so QEMU uses threads for all files")
+    assert engines == {"xvda": "native", "xvdb": "io_uring"}
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("volume_format", ["raw", "qcow2"])
 def test_discards_and_zeroes_free_space_in_the_file(cluster, tmp_path, volume_format):
