@@ -249,7 +249,7 @@ BENCHES = {
     "backup": (backups, 3),
     "xenstore": (xenstores, 5),
     "copies": (copies, 3),
-    "io": (ios, 15),
+    "io": (ios, 8),
 }
 
 
@@ -271,7 +271,7 @@ def main():
         "--runs",
         type=int,
         help="default: 7 migrations and channels, 100 domains, 3 seeds of sim, scale and balance, 3 backups, "
-        "15 of api and io, 5 others",
+        "15 of api, 8 of io, 5 others",
     )
     parser.add_argument("--memory", type=int, help="MiB of the guest; default: 2048 migration, 512 failover")
     parser.add_argument("--rate", type=int, default=0, help="migration: MiB that the guest dirties in a second")

@@ -7,14 +7,16 @@ Four guests of one size run on one host and take turns. They use KVM and vhost-n
   libvirt   QEMU as libvirt 9.0 starts it for <driver cache='none' io='native' discard='unmap'/> and a virtio card
 
 Two QEMUs with the same arguments can differ by a tenth for as long as they run. So each run has new ones,
-except for `before`, which is far behind anyway.
+except for `before`, which is far behind anyway. The speed of a shared machine changes within seconds, so the turns are
+short.
 """
 
 import contextlib
-import functools
 import itertools
 import json
 import os
+import random
+import re
 import statistics
 import subprocess
 import tempfile
@@ -23,7 +25,7 @@ from pathlib import Path
 
 from . import Lab
 from .cluster import Cluster
-from .io_guest import configure_host, load, qemu_arguments, read_load, write_initramfs
+from .io_guest import configure_host, qemu_arguments, read_load, write_initramfs
 from .layout import GUEST_OPTIONS, PYTHON, LabError
 
 HOST, POOL, SINK, PORT = "hostA", "own", "10.80.0.254", 5201
@@ -32,6 +34,8 @@ VCPUS = min(4, os.cpu_count())
 QUIET = "gw.disk=none gw.tick_ms=1000"
 DEVICES = " ".join(f"/dev/vd{disk}" for disk in DISKS)
 DOMAINS = {"gantry": [], "threads": ["gantry_io_threads = 1"], "before": []}
+TURNS = 4  # of each guest, for each load of a run
+PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True, "errors": "replace"}
 # The name, ioload's arguments, and whether operations or MiB are counted.
 LOADS = {
     "read_iops": ("read 4096 32 {ms} " + DEVICES, True),
@@ -78,23 +82,43 @@ def define_domain(cluster, folder, name):
     cluster.ctl("destroy", name)
 
 
+def line_with(console, word):
+    for line in console.stdout:
+        if word in line:
+            return line
+    raise LabError(f"the console of a guest was closed before it said '{word}'")
+
+
+def load(console, arguments):
+    """console: a process whose input and output are those of a guest's shell."""
+    print(f"ioload {arguments}", file=console.stdin, flush=True)
+    return read_load(line_with(console, "LOAD "))
+
+
 def start_domains(cluster, *names):
-    """Returns {name: a function that runs ioload in it}."""
     started = time.monotonic()
     for name in names:
         cluster.ctl("start", name)
     for name in names:
         if not cluster.lab.observer.wait_tick(cluster.guests[name], since=started, timeout=60):
             raise LabError(f"guest {name} sent no tick within 60 s")
-    return {name: functools.partial(load, cluster, name) for name in names}
+
+
+def open_console(cluster, name):
+    """It ends with the domain."""
+    console = cluster.lab.spawn(HOST, ["clusterctl", "console", name], stderr=subprocess.STDOUT, **PIPES)
+    mark = time.monotonic_ns()
+    print(f"echo mark''{mark}", file=console.stdin, flush=True)  # skips what the console remembers
+    line_with(console, f"mark{mark}")
+    return console
 
 
 def start_before(cluster):
     configure_host(cluster, HOST, 'io_uring: "off"')
-    guests = start_domains(cluster, "before")
+    start_domains(cluster, "before")
     cluster.lab.exec(HOST, ["sed", "-i", "/^io_uring:/d", "/etc/gantry/host.yaml"])
     configure_host(cluster, HOST)
-    return guests
+    return open_console(cluster, "before")
 
 
 def libvirt_devices(folder, vhost):
@@ -119,7 +143,7 @@ def libvirt_devices(folder, vhost):
 
 @contextlib.contextmanager
 def libvirt_guest(lab, folder, ours):
-    """Yields a function that runs ioload. ours: a domain's arguments, for its processor, memory and accelerator."""
+    """Yields its console. ours: a domain's arguments, for its processor, memory and accelerator."""
     same = [word for option in ("-accel", "-cpu", "-smp", "-m") for word in (option, ours[ours.index(option) + 1])]
     argv = [
         *"qemu-system-x86_64 -machine pc-q35-7.2,usb=off,dump-guest-core=off -overcommit mem-lock=off".split(),
@@ -129,20 +153,9 @@ def libvirt_guest(lab, folder, ours):
         *["-append", f"{GUEST_OPTIONS} gw.ip=10.80.0.250 gw.mb=1 gw.rate=0 {QUIET}"],
         *libvirt_devices(folder, has_vhost(ours)),
     ]
-    qemu = lab.spawn(HOST, argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, errors="replace")
-
-    def line_with(word):
-        for line in qemu.stdout:
-            if word in line:
-                return line
-        raise LabError("QEMU with libvirt's arguments has ended")
-
-    def run(arguments):
-        print(f"ioload {arguments}", file=qemu.stdin, flush=True)
-        return read_load(line_with("LOAD "))
-
-    line_with("READY")
-    yield run
+    qemu = lab.spawn(HOST, argv, **PIPES)
+    line_with(qemu, "READY")
+    yield qemu
     qemu.communicate("\x01x", timeout=30)  # Ctrl-A X ends QEMU
 
 
@@ -150,13 +163,12 @@ def has_vhost(arguments):
     return any('"vhost":true' in word for word in arguments)
 
 
-def measure(guests, run, seconds, rates):
-    """Adds one run to rates, which is {guest: {load: its runs}}. Each run begins with another guest."""
-    for kind, (arguments, by_operations) in LOADS.items():
-        for name in itertools.islice(itertools.cycle(guests), run, run + len(guests)):
-            if kind == "net_mib_s" and name not in ("gantry", "libvirt"):
-                continue
-            operations, size, took = guests[name](arguments.format(ms=int(seconds * 1000)))
+def measure(consoles, seconds, rates):
+    """Adds one run to rates, which is {guest: {load: its turns}}."""
+    for (kind, (arguments, by_operations)), _ in itertools.product(LOADS.items(), range(TURNS)):
+        names = ["gantry", "libvirt"] if kind == "net_mib_s" else list(consoles)
+        for name in random.sample(names, len(names)):
+            operations, size, took = load(consoles[name], arguments.format(ms=int(seconds * 1000 / TURNS)))
             rates[name][kind].append(round((operations if by_operations else size / (1 << 20)) / took, 1))
 
 
@@ -165,18 +177,20 @@ def measure_all(cluster, folder, runs, seconds):
     rates = {name: {kind: [] for kind in LOADS} for name in (*DOMAINS, "libvirt")}
     before = start_before(cluster)
     for run in range(runs):
-        fresh = start_domains(cluster, "gantry", "threads")
+        start_domains(cluster, "gantry", "threads")
+        fresh = {name: open_console(cluster, name) for name in ("gantry", "threads")}
         ours = qemu_arguments(cluster, "gantry")
         with libvirt_guest(cluster.lab, folder, ours) as libvirt:
-            measure({**fresh, **before, "libvirt": libvirt}, run, seconds, rates)
-        for name in fresh:
+            measure({**fresh, "before": before, "libvirt": libvirt}, seconds, rates)
+        for name, console in fresh.items():
             cluster.ctl("destroy", name)
+            console.communicate(timeout=30)
         print(f"run {run + 1} of {runs}", flush=True)
     return rates, ours
 
 
 def ratios(rates, name):
-    """For each load the median of the runs' ratios; of reads and writes the geometric mean."""
+    """For each load the median of the turns' ratios; of reads and writes the geometric mean."""
 
     def of(kind, other):
         return statistics.median(mine / its for mine, its in zip(rates[name][kind], rates[other][kind]))
@@ -222,7 +236,7 @@ def bench_io(build, runs, seconds, below):
         "host": {
             "accel": ours[ours.index("-accel") + 1],
             "vhost_net": has_vhost(ours),
-            "io_uring": any('"aio":"io_uring"' in word for word in ours),
+            "aio": next(iter(re.findall(r'"aio":"(\w+)"', " ".join(ours))), "threads"),
             "cores": os.cpu_count(),
             "vcpus": VCPUS,
         },
