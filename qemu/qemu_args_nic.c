@@ -11,6 +11,8 @@
 #include "qemu/qemu_args_internal.h"
 #include "spec/spec.h"
 
+#define SEND_BATCH_NS 300000 /* how long an emulated card collects frames */
+
 struct word_pair {
 	const char *word, *device;
 };
@@ -95,8 +97,9 @@ static json_t *tap_of(const struct qemu_args *a, size_t i, const char *id, json_
 	json_object_set_new(device, "queue_reset", json_false());
 	if (a->host->nics[i].vhost)
 		json_object_set_new(tap, "vhost", json_true());
-	else if (a->host->nics[i].emulated) /* collects frames for 0.15 ms: emulated interrupts are expensive */
-		json_object_set_new(device, "tx", json_string("timer"));
+	else if (a->host->nics[i].emulated) /* emulated interrupts are expensive; the vCPU starts the timer itself */
+		json_object_update_new(device, json_pack("{s:s, s:i, s:b}", "tx", "timer", "x-txtimer", SEND_BATCH_NS,
+							 "ioeventfd", 0));
 	if (queues > 1) {
 		/* An interrupt for each direction of each queue, for the control queue, and for the configuration. */
 		json_object_update_new(device, json_pack("{s:b, s:i}", "mq", 1, "vectors", 2 * queues + 2));

@@ -115,7 +115,10 @@ static void test_notifications_suit_the_accelerator(void **state)
 		const char *words[4];
 	} cases[] = {
 		{false, false, {"'id':'serial','ioeventfd':false", "!'num-queues':1,'ioeventfd'", "!'tx'"}},
-		{true, false, {"'id':'serial','ioeventfd':false", "'num-queues':1,'ioeventfd':false", "'tx':'timer'"}},
+		{true,
+		 false,
+		 {"'id':'serial','ioeventfd':false", "'num-queues':1,'ioeventfd':false",
+		  "'tx':'timer','x-txtimer':300000,'ioeventfd':false"}},
 		/* QEMU refuses an I/O thread without ioeventfd. */
 		{true, true, {"'num-queues':1,'iothread':'io-xvda','serial'", "!'tx'"}},
 	};
