@@ -75,6 +75,9 @@ foreach name, args : {
   # tried then.)
   'a-demoted-host-is-promoted-as-an-epoch-ends': ['--seed', '207', '--hosts', '4', '--domains', '4', '--minutes', '4',
   '--workers', '1', '--roles'],
+  'a-recovery-forgets-that-a-base-volume-was-deleted': ['--seed', '765311597', '--hosts', '2', '--domains', '8',
+  '--minutes', '2', '--post-copy', '1', '--workers', '0', '--volumes', '--drains', '--balance', '--backups', '--copies',
+  '--disaster'],
   'two-drains-into-one-host-take-long': ['--seed', '449243732', '--hosts', '4', '--domains', '16', '--minutes', '5',
   '--post-copy', '1', '--volumes', '--drains'],
   'a-worker-is-not-lost-while-its-member-and-the-quorum-hang': ['--seed', '360519619', '--hosts', '7', '--domains',

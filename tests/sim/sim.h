@@ -161,6 +161,7 @@ struct sim {
 	struct sim_store *store;
 	struct sim_copies *copies; /* NULL: there are none */
 	uint64_t log_end;	   /* the newest command that anybody has applied */
+	uint64_t recovered_at;	   /* the first command that a recovery has lost; 0: there was no recovery */
 	bool quiet;		   /* the faults are over */
 	/* each module's own */
 	struct sim_group *group;

@@ -31,8 +31,7 @@ struct sim_checks {
 	struct truth *truth;
 	size_t n_truth;
 	uint64_t last, acknowledged;
-	bool recovering;       /* a person lets the rest go on: its log may part from the truth, once */
-	uint64_t recovered_at; /* 0: it has not */
+	bool recovering; /* a person lets the rest go on: its log may part from the truth, once */
 	struct {
 		uint64_t applied, chain;
 	} host[SIM_HOSTS_MAX + 1];
@@ -88,7 +87,7 @@ void checks_free(struct sim *s)
 
 void checks_recovering(struct sim *s)
 {
-	if (!s->checks->recovered_at)
+	if (!s->recovered_at)
 		s->checks->recovering = true;
 }
 
@@ -99,7 +98,7 @@ static void forget_from(struct sim *s, const Gantry__ClusterModel *m, uint64_t i
 
 	sim_trace(s, "the log goes on from %lu; %lu commands are lost", index, c->last + 1 - index);
 	c->recovering = false;
-	c->recovered_at = index;
+	s->recovered_at = index;
 	c->last = index - 1;
 	if (c->acknowledged > c->last)
 		c->acknowledged = c->last;
@@ -434,7 +433,7 @@ static void installed(struct sim *s, struct sim_host *h, uint64_t index)
 	struct sim_checks *c = s->checks;
 
 	s->r->snapshots++;
-	if (index < c->host[h->id].applied && !(h->worker && c->recovered_at))
+	if (index < c->host[h->id].applied && !(h->worker && s->recovered_at))
 		sim_violation(s, "agreement", "%s goes back from %lu to a snapshot of %lu", h->name,
 			      c->host[h->id].applied, index);
 	if (index > c->last)

@@ -118,8 +118,11 @@ int store_make(struct sim *s, struct sim_host *h, const char *pool, const char *
 		return -ETIMEDOUT;
 	if (v->exists)
 		return -EEXIST;
-	if (*stands_on && !store_volume(s, pool, stands_on)->exists)
+	if (*stands_on && !store_volume(s, pool, stands_on)->exists) {
+		if (s->recovered_at) /* the deletion may be among the commands that were lost */
+			return -ENOENT;
 		sim_violation(s, "volumes", "%s is to stand on %s, which is deleted", name, stands_on);
+	}
 	v->exists = true;
 	return 0;
 }
