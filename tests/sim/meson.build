@@ -75,6 +75,8 @@ foreach name, args : {
   # tried then.)
   'a-demoted-host-is-promoted-as-an-epoch-ends': ['--seed', '207', '--hosts', '4', '--domains', '4', '--minutes', '4',
   '--workers', '1', '--roles'],
+  'a-new-leader-listens-before-it-fences-a-worker': ['--seed', '765311738', '--hosts', '5', '--domains', '1',
+  '--minutes', '4', '--post-copy', '2', '--workers', '4', '--volumes', '--drains', '--power', '--copies'],
   'a-recovery-forgets-that-a-base-volume-was-deleted': ['--seed', '765311597', '--hosts', '2', '--domains', '8',
   '--minutes', '2', '--post-copy', '1', '--workers', '0', '--volumes', '--drains', '--balance', '--backups', '--copies',
   '--disaster'],

@@ -83,9 +83,14 @@ void node__roster_await(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 
-	for (size_t i = 0; i < s->n_hosts && !MUTANT(workers_not_awaited); i++)
-		if (s->hosts[i]->worker && s->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
-			await(n, s->hosts[i]->node_id, DEADLINE_WORKER_FINDS_MS);
+	for (size_t i = 0; i < s->n_hosts && !MUTANT(workers_not_awaited); i++) {
+		const Gantry__Host *h = s->hosts[i];
+
+		/* A worker keeps the state FENCING until the fence run ends, even if it has returned long before. */
+		if (h->worker && (h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE ||
+				  h->state == GANTRY__HOST_STATE__HOST_STATE_FENCING))
+			await(n, h->node_id, DEADLINE_WORKER_FINDS_MS);
+	}
 }
 
 static enum node_presence presence_of(const struct node *n, const struct node_listed *l, const Gantry__Host *h)
