@@ -330,7 +330,7 @@ void node__roster_closed(struct node *n, uint32_t worker);
 bool node__roster_is_confirmed(const struct node *n);
 /* Returns whether the host follows as a worker, and has applied the last change of its state. */
 bool node__roster_is_back(const struct node *n, const Gantry__Host *h);
-/* For a new leader: awaits the workers that are online or being fenced. */
+/* For a new leader: awaits the workers that are online, lost or being fenced. */
 void node__roster_await(struct node *n);
 /* Updates the presence of each worker. Returns whether any has changed. */
 bool node__roster_review(struct node *n);

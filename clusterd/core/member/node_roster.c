@@ -86,9 +86,9 @@ void node__roster_await(struct node *n)
 	for (size_t i = 0; i < s->n_hosts && !MUTANT(workers_not_awaited); i++) {
 		const Gantry__Host *h = s->hosts[i];
 
-		/* A worker keeps the state FENCING until the fence run ends, even if it has returned long before. */
-		if (h->worker && (h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE ||
-				  h->state == GANTRY__HOST_STATE__HOST_STATE_FENCING))
+		/* A worker that is LOST or FENCING may have returned, and only the previous leader has heard it. */
+		if (h->worker && h->state != GANTRY__HOST_STATE__HOST_STATE_DEAD &&
+		    h->state != GANTRY__HOST_STATE__HOST_STATE_JOINING)
 			await(n, h->node_id, DEADLINE_WORKER_FINDS_MS);
 	}
 }

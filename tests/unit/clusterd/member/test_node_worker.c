@@ -227,6 +227,34 @@ static void test_workers_that_are_cut_off_together_are_not_fenced(void **state)
 	end();
 }
 
+/* Begins a new epoch while worker 4 is silent. Its leader cannot know whether the worker has returned. */
+static void assert_new_leader_waits_before_it_fences(void)
+{
+	unsigned before = w.m[1].fences;
+
+	regroup();
+	w.m[2].is_cut = w.m[3].is_cut = false;
+	pass_time(DEADLINE_WORKER_FINDS_MS - 1000);
+	assert_int_equal(w.m[1].fences, before);
+	pass_time(3000);
+	assert_int_equal(w.m[1].fences, before + 1);
+}
+
+static void test_new_leader_awaits_workers_that_are_lost_or_being_fenced(void **state)
+{
+	for (int all = 0; all < 2; all++) {
+		make_cluster(1);
+		for (int i = 0; i < 3; i++)
+			add_worker();
+		w.m[2].is_cut = w.m[3].is_cut = all;
+		w.m[4].is_cut = true;
+		pass_time(10000);
+		assert_int_equal(host_of(&w.m[4])->state, all ? HOST(LOST) : HOST(FENCING));
+		assert_new_leader_waits_before_it_fences();
+		end();
+	}
+}
+
 /* Sends the command as a worker's clusterd would, and returns whether it has got into the log. Frees it. */
 static bool forge(struct member *worker, Gantry__Command *c, uint64_t pong_ms)
 {
@@ -327,6 +355,7 @@ int main(void)
 		cmocka_unit_test(test_state_with_lost_entries_is_replaced),
 		cmocka_unit_test(test_large_state_and_many_entries_come_in_parts),
 		cmocka_unit_test(test_workers_that_are_cut_off_together_are_not_fenced),
+		cmocka_unit_test(test_new_leader_awaits_workers_that_are_lost_or_being_fenced),
 		cmocka_unit_test(test_member_refuses_what_a_worker_may_not_propose),
 		cmocka_unit_test(test_members_are_demoted_until_one_is_left),
 		cmocka_unit_test(test_only_an_online_worker_is_promoted),
