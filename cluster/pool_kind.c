@@ -100,6 +100,11 @@ bool pool_kind_size_varies(const Gantry__Pool *pool)
 	return pool->type == TYPE(CEPH);
 }
 
+bool pool_kind_needs_corosync(const Gantry__Pool *pool)
+{
+	return pool->type == TYPE(LVM_SHARED) && !pool->sanlock;
+}
+
 bool pool_kind_account_ok(const Gantry__Pool *pool)
 {
 	return pool->type == TYPE(CEPH) ? ceph_account_ok(pool->ceph_user, pool->ceph_key)
@@ -115,6 +120,7 @@ void pool_kind_keep_found(Gantry__Pool *pool, const Gantry__Pool *was)
 	}
 	if (strcmp(was->target, pool->target) == 0) {
 		pb_set_string(&pool->mark, was->mark);
+		pool->sanlock = was->sanlock;
 		pb_set_string(&pool->ceph_user, was->ceph_user);
 	}
 }

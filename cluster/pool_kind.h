@@ -51,6 +51,8 @@ bool pool_kind_can_change(const Gantry__Pool *pool);
 /* Whether the size of the pool is an estimate that changes as guests write: hosts that ask at different times report
  * different sizes. */
 bool pool_kind_size_varies(const Gantry__Pool *pool);
+/* Whether the locks of the pool are those of dlm, as far as the cluster knows. Workers cannot use such a pool. */
+bool pool_kind_needs_corosync(const Gantry__Pool *pool);
 /* Whether the pool has the user and key that its kind needs, and no others. */
 bool pool_kind_account_ok(const Gantry__Pool *pool);
 /* Copies to `pool`, which was just read from what a user wrote, what users do not write: what hosts have found for the

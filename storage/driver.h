@@ -146,6 +146,8 @@ struct pool_driver {
 
 /* Never NULL: opening a pool of an unknown kind fails. */
 const struct pool_driver *pool_driver(const Gantry__Pool *pool);
+/* Tells the drivers of the hosts in goals that have just arrived. Does not block. */
+void pool_drivers_set_hosts(const Gantry__AgentGoals *goals);
 
 /* An open pool. The first member of each driver's own struct. */
 struct pool_fs {
@@ -156,6 +158,7 @@ struct pool_fs {
 	/* Set by space(). Borrowed. */
 	const char *warning; /* what is wrong with a pool that still works; NULL: nothing */
 	const char *wwid;    /* Gantry__Pool.wwid; NULL: the cluster need not know it */
+	bool sanlock;	     /* Gantry__Pool.sanlock */
 };
 
 /* -EINVAL: the name would lead out of the pool. */

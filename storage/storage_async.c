@@ -79,6 +79,7 @@ const char *storage__host(const struct storage *st)
 void storage_set_known(struct storage *st, const Gantry__AgentGoals *goals)
 {
 	pool_known_set(&st->known, goals);
+	pool_drivers_set_hosts(goals);
 }
 
 const struct pool_known *storage__known(const struct storage *st)
@@ -242,6 +243,7 @@ struct check {
 	uint64_t total, available;
 	bool ports, any_port; /* asked for; the answer */
 	char *wwid;
+	bool sanlock;
 	struct pool_mark_search mark;
 };
 
@@ -258,6 +260,7 @@ static int check_work(struct pool_fs *fs, struct storage_op *op)
 	if (rc == 0) {
 		op->text = str_dup(fs->warning ? fs->warning : "");
 		c->wwid = str_dup(fs->wwid ? fs->wwid : "");
+		c->sanlock = fs->sanlock;
 	}
 	return rc;
 }
@@ -274,6 +277,7 @@ static void fill_report(const struct storage_op *op, struct check *c)
 	r->capacity_bytes = c->total;
 	r->free_bytes = c->available;
 	pb_set_string(&r->wwid, c->wwid);
+	r->sanlock = c->sanlock;
 	pb_set_string(&r->mark, c->mark.found);
 }
 

@@ -17,8 +17,8 @@ typedef void (*storage_cb)(void *data, int rc, const struct err *err);
 
 int storage_new(uv_loop_t *loop, const char *host, struct storage **ret);
 void storage_free(struct storage *st); /* waits for running operations */
-/* Sets the cluster that the pools belong to, and the volumes that it knows (AgentGoals.known_volumes). Call it before
- * storage_set_pools(). */
+/* Sets the cluster that the pools belong to, its dead hosts, and the volumes that it knows (AgentGoals.known_volumes).
+ * Call it when the goals arrive, before storage_set_pools(). */
 void storage_set_known(struct storage *st, const Gantry__AgentGoals *goals);
 /* Sets the pools of the goals; unchanged ones stay open. */
 void storage_set_pools(struct storage *st, Gantry__Pool *const *pools, size_t n);

@@ -499,11 +499,12 @@ the last hour that would get another verdict.
 *pool add* _NAME_ _TARGET_ [*--shared*] [*--copies* 2] [*--create* _DEVICE_...] [*--share-with* _CLUSTER_] [*--force*], *pool list*, *pool delete* _NAME_
 	_TARGET_ is *dir:/PATH*, a directory on each host (*--shared*: with the same files on all of them);
 	*nfs://ADDRESS/EXPORT*[*/PATH*]; *nfs4://ADDRESS/PATH*, which each host mounts; *lvm:VG*, a volume group on
-	each host's own disks; or *lvm-shared:VG*, a volume group that all hosts see. *--create* creates the volume
-	group on empty disks of the host that answers the command, also when other hosts already have the pool. That
-	host tests the pool first; *--force* adds it even if the test fails. A directory or export that another
-	cluster uses is refused, unless *--share-with* names that cluster. With *--copies* 2 each volume of a pool on
-	the hosts' own disks is on two hosts, so that its domain can restart on the other one.
+	each host's own disks; or *lvm-shared:VG*, a volume group that all hosts see, with the locks of dlm or, if
+	workers use it, of sanlock. *--create* creates the volume group on empty disks of the host that answers the
+	command, also when other hosts already have the pool. That host tests the pool first; *--force* adds it even
+	if the test fails. A directory or export that another cluster uses is refused, unless *--share-with* names
+	that cluster. With *--copies* 2 each volume of a pool on the hosts' own disks is on two hosts, so that its
+	domain can restart on the other one.
 
 *pool add* _NAME_ iscsi://_PORTAL_[,_PORTAL_]/_IQN_ [*--lun* _N_] [*--vg* _NAME_] [*--create*] [*--chap-user* _USER_] [*--chap-mutual-user* _USER_] [*--chap-secret-file* _FILE_]
 	Every host logs in to this iSCSI disk through all portals; the pool is the shared volume group on it. The

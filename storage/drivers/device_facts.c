@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "lib/buf.h"
 #include "lib/cleanup.h"
@@ -59,18 +58,4 @@ int device_check_empty(const char *device, struct err *err)
 		return rc;
 	return err_set(err, EEXIST, "the disk %s is not empty: it has %.60s. If nobody needs that: wipefs -a %s",
 		       device, found, device);
-}
-
-void lock_facts(const char *group, Gantry__PoolFacts *facts)
-{
-	static const char *const lvmlockd[] = {"lvmlockctl", "--info", NULL}, *const dlm[] = {"dlm_tool", "status",
-											      NULL};
-	_cleanup_free_ char *space = str_printf("/sys/kernel/dlm/lvm_%s", group);
-
-	if (command_line(dlm, COMMAND_MS, NULL, NULL, NULL) < 0)
-		pb_set_string(&facts->no_locks, "dlm_controld");
-	else if (command_line(lvmlockd, COMMAND_MS, NULL, NULL, NULL) < 0)
-		pb_set_string(&facts->no_locks, "lvmlockd");
-	else if (access(space, F_OK) < 0)
-		pb_set_string(&facts->no_locks, "lock space");
 }

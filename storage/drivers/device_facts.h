@@ -1,4 +1,4 @@
-/* What `pool check` finds for the devices and locks of a volume group. Blocks: call it in the thread pool. */
+/* What `pool check` finds for the devices of a volume group. Blocks: call it in the thread pool. */
 #pragma once
 
 #include "lib/err.h"
@@ -9,5 +9,3 @@
 void device_facts(Gantry__PoolDevice *d, Gantry__PoolFacts *facts);
 /* Refuses what is not a block device, or has content. */
 int device_check_empty(const char *device, struct err *err);
-/* Finds out what a shared group lacks for its locks. */
-void lock_facts(const char *group, Gantry__PoolFacts *facts);

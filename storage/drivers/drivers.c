@@ -4,6 +4,7 @@
 
 #include "lib/cleanup.h"
 #include "storage/drivers/drivers_internal.h"
+#include "storage/drivers/sanlock.h"
 #include "storage/pool_fs.h"
 #include "storage/pool_mark.h"
 
@@ -32,6 +33,11 @@ const struct pool_driver *pool_driver(const Gantry__Pool *pool)
 		if (drivers[i].type == pool->type)
 			return &drivers[i];
 	return &unknown;
+}
+
+void pool_drivers_set_hosts(const Gantry__AgentGoals *goals)
+{
+	sanlock_set_hosts(goals);
 }
 
 bool pool_fs_has_to_forget(const Gantry__Pool *pool)

@@ -26,7 +26,9 @@
 #include "storage/drivers/device_facts.h"
 #include "storage/drivers/drivers_internal.h"
 #include "storage/drivers/lvm_command.h"
+#include "storage/drivers/lvm_lockspace.h"
 #include "storage/drivers/san.h"
+#include "storage/drivers/sanlock.h"
 #include "storage/lease.h"
 #include "storage/qcow2_header.h"
 #include "storage/run_command.h"
@@ -43,7 +45,7 @@
 /* How long to wait until ... */
 #define TRY_EVERY_MS 200
 #define SHARED_WITHIN_MS 15000 /* the source of a migration has shared its volumes */
-#define FREED_WITHIN_MS 20000  /* dlm has released the locks of a dead host */
+#define FREED_WITHIN_MS 20000  /* the locks of a dead host are free */
 #define CLOSED_WITHIN_MS 3000  /* a killed QEMU has closed its disks */
 #define LET_GO_WITHIN_MS 45000 /* another host has deactivated a volume that it no longer reads */
 #define SHARED_FOR_MS 30000    /* a migration is over; an exclusive lock before that would lock its destination out */
@@ -65,9 +67,9 @@ struct lvm {
 	struct device_files files;
 	char *group;
 	struct lvm_scope scope;
-	struct san *san;    /* the SAN with the disk of the group; NULL: not on a SAN */
-	Gantry__Pool *pool; /* for san */
-	bool locks;	    /* the lock space was started */
+	struct san *san; /* the SAN with the disk of the group; NULL: not on a SAN */
+	Gantry__Pool *pool;
+	uint64_t joined; /* as of lvm_lockspace_join(); 0: not yet */
 	struct held *held;
 };
 
@@ -127,14 +129,22 @@ static void held_drop(struct pool_fs *fs, const char *name)
 	}
 }
 
-/* Starts the lock space, once: without it nothing in a shared group can be changed or activated. */
+/* A host that had to join again has lost its locks: lvm_renew() takes them anew. */
+static int join(struct pool_fs *fs, struct err *err)
+{
+	uint64_t before = lvm(fs)->joined;
+	int rc = lvm_lockspace_join(&lvm(fs)->scope, lvm(fs)->group, &lvm(fs)->joined, err);
+
+	for (struct held *h = lvm(fs)->held; h && lvm(fs)->joined != before; h = h->next)
+		if (h->taken && h->alone_ms == 0)
+			h->alone_ms = now_ms();
+	return rc;
+}
+
+/* Without its lock space nothing in a shared group can be changed or activated. */
 static int start_locks(struct pool_fs *fs, struct err *err)
 {
-	const char *start[] = {"vgchange", "--lock-start", lvm(fs)->group, NULL};
-	int rc = lvm(fs)->scope.shared && !lvm(fs)->locks ? lvm_run(&lvm(fs)->scope, start, err) : 0;
-
-	lvm(fs)->locks = rc == 0;
-	return rc;
+	return lvm(fs)->joined ? 0 : join(fs, err);
 }
 
 /* Retries while another host or a dying QEMU uses the volume. */
@@ -286,9 +296,12 @@ static int catch_up(struct pool_fs *fs, const char *name, struct err *err)
 static int take(struct pool_fs *fs, const char *name, bool proven, bool moved, struct err *err)
 {
 	bool both = moved && is_active(fs, name);
-	int rc = both ? catch_up(fs, name, err) : activate(fs, name, "-aey", proven ? FREED_WITHIN_MS : 0, err);
 	struct held *h;
+	int rc;
 
+	if (proven && !both && lvm(fs)->scope.sanlock)
+		sanlock_release_dead(lvm(fs)->group);
+	rc = both ? catch_up(fs, name, err) : activate(fs, name, "-aey", proven ? FREED_WITHIN_MS : 0, err);
 	if (rc == -EBUSY)
 		return err_set(err, EBUSY, "a domain on another host uses it");
 	if (rc < 0)
@@ -338,8 +351,8 @@ static int lvm_take(struct pool_fs *fs, const struct volume_lock *l, struct err 
 	return rc < 0 ? err_prefix(err, rc, "volume '%s'", l->id->volume) : 0;
 }
 
-/* dlm keeps the lock. This only makes it exclusive again after a migration. An agent that has restarted does not know
- * whether it is, and asks once. */
+/* lvmlockd keeps the lock. This only makes it exclusive again, after a migration or join(). An agent that has restarted
+ * does not know whether it is, and asks once. */
 static int lvm_renew(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
 	struct held *h = held_find(fs, l->file);
@@ -429,26 +442,6 @@ static int deactivate_unused(struct pool_fs *fs, struct err *err)
 
 /* ---- the group ---- */
 
-static int check_kind(const char *group, bool shared, const struct lvm_group *g, struct err *err)
-{
-	if (shared && g->lock[0] == '\0')
-		return err_set(err, EINVAL,
-			       "volume group '%s' is not shared: run 'vgchange --lock-type dlm %s' while no host has a "
-			       "volume of it active",
-			       group, group);
-	/* sanlock releases the locks of a dead host after a timeout of its own, and lets its own watchdog reset hosts
-	 * that lose the disk. Neither waits for the proof of the cluster. */
-	if (shared && strcmp(g->lock, "dlm") != 0)
-		return err_set(
-			err, ENOTSUP,
-			"volume group '%s' uses the lock manager %s, and this cluster needs dlm: while no host has "
-			"a volume of it active, run 'vgchange --lock-type none %s' and 'vgchange --lock-type dlm %s'",
-			group, g->lock, group, group);
-	if (!shared && g->lock[0] != '\0')
-		return err_set(err, EINVAL, "volume group '%s' is shared: use lvm-shared:%s", group, group);
-	return 0;
-}
-
 /* This is called regularly while the host has the pool, so it also starts the lock space. */
 static int lvm_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
 {
@@ -465,11 +458,12 @@ static int lvm_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free
 			       lvm(fs)->san->wwid, lvm(fs)->san->lun.number, lvm(fs)->group);
 
 	if (rc == 0)
-		rc = check_kind(lvm(fs)->group, lvm(fs)->scope.shared, &g, err);
+		rc = lvm_lockspace_check(&lvm(fs)->scope, lvm(fs)->group, g.lock, lvm(fs)->pool->sanlock, err);
 	if (rc == 0)
-		rc = start_locks(fs, err);
+		rc = join(fs, err);
 	if (rc < 0)
 		return rc;
+	fs->sanlock = lvm(fs)->scope.sanlock;
 	*ret_total = g.size_bytes;
 	*ret_free = g.free_bytes;
 	return lvm(fs)->scope.shared ? deactivate_unused(fs, err) : 0;
@@ -478,6 +472,7 @@ static int lvm_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free
 static int lvm_make_pool(struct pool_fs *fs, char *const *devices, size_t n, struct err *err)
 {
 	const char *argv[LIMIT_POOL_DEVICES + 5] = {"vgcreate", "-y"};
+	struct lvm_scope scope = lvm(fs)->scope;
 	size_t argc = 2;
 	int rc = 0;
 
@@ -485,8 +480,10 @@ static int lvm_make_pool(struct pool_fs *fs, char *const *devices, size_t n, str
 		return err_set(err, EINVAL,
 			       "name up to %d devices to create the group on; none if the pool is on a SAN",
 			       LIMIT_POOL_DEVICES);
-	if (lvm(fs)->scope.shared)
+	if (scope.shared) {
 		argv[argc++] = "--shared";
+		rc = lvm_lockspace_prepare(&scope, lvm(fs)->group, err);
+	}
 	argv[argc++] = lvm(fs)->group;
 	if (lvm(fs)->san)
 		argv[argc++] = lvm(fs)->san->device;
@@ -494,7 +491,7 @@ static int lvm_make_pool(struct pool_fs *fs, char *const *devices, size_t n, str
 		argv[argc++] = devices[i];
 	for (size_t i = argc - (n ? n : 1); rc == 0 && i < argc; i++)
 		rc = device_check_empty(argv[i], err);
-	return rc < 0 ? rc : lvm_run(&lvm(fs)->scope, argv, err);
+	return rc < 0 ? rc : lvm_run(&scope, argv, err);
 }
 
 static int lvm_facts(struct pool_fs *fs, const Gantry__Pool *pool, Gantry__PoolFacts *facts, struct err *err)
@@ -514,7 +511,7 @@ static int lvm_facts(struct pool_fs *fs, const Gantry__Pool *pool, Gantry__PoolF
 	for (size_t i = 0; i < facts->n_devices; i++)
 		device_facts(facts->devices[i], facts);
 	if (lvm(fs)->scope.shared)
-		lock_facts(lvm(fs)->group, facts);
+		lvm_lockspace_facts(&lvm(fs)->scope, lvm(fs)->group, facts);
 	if (lvm(fs)->san)
 		san_facts(lvm(fs)->san, facts);
 	return 0;
@@ -664,8 +661,7 @@ static void lvm_close(struct pool_fs *fs)
 	free(lvm(fs)->files.target);
 	free(lvm(fs)->group);
 	free(lvm(fs)->san);
-	if (lvm(fs)->pool)
-		gantry__pool__free_unpacked(lvm(fs)->pool, NULL);
+	gantry__pool__free_unpacked(lvm(fs)->pool, NULL);
 	free(fs);
 }
 
@@ -689,7 +685,7 @@ static int open_san(struct lvm *l, const Gantry__Pool *pool, struct err *err)
 	int rc;
 
 	l->san = mem_alloc(sizeof(*l->san));
-	l->san->pool = l->pool = pb_clone(pool);
+	l->san->pool = l->pool;
 	rc = iscsi_lun_parse(pool->lun, &l->san->lun, err);
 	if (rc == 0)
 		rc = san_reach(l->san, err);
@@ -707,8 +703,10 @@ int lvm__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 	device_files__init(&l->files, pool->target);
 	l->files.ops.close = lvm_close;
 	l->files.ops.space = lvm_space;
+	l->pool = pb_clone(pool);
 	l->group = str_dup(pool->target + strlen(DEVICES));
 	l->scope.shared = pool->type == GANTRY__POOL_TYPE__POOL_TYPE_LVM_SHARED;
+	l->scope.sanlock = pool->sanlock;
 	rc = pool->lun[0] ? open_san(l, pool, err) : 0;
 	if (rc == 0 && !l->scope.shared)
 		rc = open_leases(&l->files.fs, pool, err);

@@ -1,6 +1,7 @@
 #include "storage/drivers/lvm_command.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <jansson.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -41,6 +42,7 @@ static const struct {
 	{"nsufficient free space", ENOSPC},
 	{"insufficient free extents", ENOSPC},
 	{"lock start in progress", EAGAIN},
+	{"for sanlock leases", EIO}, /* waiting does not help: the host has to join again */
 	{"due to failed lock", EAGAIN},
 	{"already exists", EEXIST},
 	{"not larger than existing size", EALREADY},
@@ -87,14 +89,19 @@ static void on_end(void *data, const struct subprocess_result *result)
 static int run_once(const char *const *argv, struct run *r)
 {
 	const char *whole[MOST_ARGS] = {"lvm"};
-	struct subprocess_options options = {
-		.argv = whole, .timeout_ms = TIMEOUT_MS, .output_bytes = r->keep ? OUTPUT_BYTES : 0};
+	struct subprocess_options options = {.argv = whole,
+					     .timeout_ms = r->scope->timeout_ms ?: TIMEOUT_MS,
+					     .output_bytes = r->keep ? OUTPUT_BYTES : 0};
+	_cleanup_free_ char *shared =
+		str_printf("global/use_lvmlockd=1 local/host_id=%" PRIu32 " " ERRORS_OUT, r->scope->host_id);
 	size_t n = 1;
 	int rc;
 
 	whole[n++] = *argv++;
 	whole[n++] = "--config";
-	whole[n++] = r->scope->shared ? "global/use_lvmlockd=1 " ERRORS_OUT : ERRORS_OUT;
+	whole[n++] = r->scope->shared ? shared : ERRORS_OUT;
+	if (r->scope->sanlock && r->keep)
+		whole[n++] = "--lockopt=skipvg";
 	if (r->scope->device) {
 		whole[n++] = "--devices";
 		whole[n++] = r->scope->device;

@@ -13,8 +13,11 @@
 
 /* The options that all commands for a group need. */
 struct lvm_scope {
-	bool shared;	    /* use lvmlockd, whatever lvm.conf says */
-	const char *device; /* LVM uses only this device; NULL: as configured */
+	bool shared;	     /* use lvmlockd, whatever lvm.conf says */
+	const char *device;  /* LVM uses only this device; NULL: as configured */
+	bool sanlock;	     /* reports take no lock: all hosts make them often, and each lock is written to the disk */
+	uint32_t host_id;    /* for a command that joins a lock space of sanlock */
+	uint32_t timeout_ms; /* 0: a minute */
 };
 struct lvm_volume {
 	char *name;

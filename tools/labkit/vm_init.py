@@ -133,12 +133,14 @@ def start_agent():
 def storage_services():
     """What Debian's units start on a host with shared storage, each when its condition is there."""
     log = "/var/log/gantry"
-    corosync = "/etc/corosync/corosync.conf"
+    corosync, sanlock = "/etc/corosync/corosync.conf", "/etc/sanlock/sanlock.conf"
     return [
         Service("iscsid", ["/sbin/iscsid", "-f"], "/etc/iscsi/iscsid.conf", f"{log}/iscsid.log"),
         Service("multipathd", ["/sbin/multipathd", "-d", "-s"], "/sbin/multipathd", f"{log}/multipathd.log"),
         Service("dlm_controld", ["/usr/sbin/dlm_controld", "--foreground"], corosync, f"{log}/dlm_controld.log"),
-        Service("lvmlockd", ["/sbin/lvmlockd", "--foreground"], corosync, f"{log}/lvmlockd.log"),
+        Service("lvmlockd", ["/sbin/lvmlockd", "--foreground"], "/etc/gantry/host.yaml", f"{log}/lvmlockd.log"),
+        Service("wdmd", ["/usr/sbin/wdmd", "-D"], sanlock, f"{log}/wdmd.log"),
+        Service("sanlock", ["/usr/sbin/sanlock", "daemon", "-D"], sanlock, f"{log}/sanlock.log"),
     ]
 
 

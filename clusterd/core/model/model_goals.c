@@ -111,6 +111,7 @@ static void goals_of_storage(const struct model *m, Gantry__AgentGoals *goals, c
 		g->volume = (Gantry__Volume *)v;
 		PB_APPEND(goals, volumes, g);
 	}
+	model__goals_of_sanlock(m, goals);
 	model__goals_of_copies(m, goals, host);
 	model__goals_of_periodic(m, goals, host);
 }
@@ -203,6 +204,7 @@ void model_goals_view_free(Gantry__AgentGoals *view)
 	free_list(view->leases, view->n_leases);
 	free_list(view->domain_copies, view->n_domain_copies);
 	free(view->pools);
+	free(view->dead_nodes);
 	free(view->repositories);
 	free(view->known_volumes);
 	free(view->copies);

@@ -601,7 +601,16 @@ static void report_copy(struct findings *f, const Gantry__CopyReport *reported)
 		add(f, GANTRY__COMMAND__BODY_COPY_STATE)->copy_state = c;
 }
 
-/* The pool was added without access to its disk: the first host that reaches it reports which disk it is. */
+static Gantry__CmdPoolDisk *add_pool_disk(struct findings *f, const Gantry__Pool *p)
+{
+	Gantry__CmdPoolDisk *c = PB_NEW(Gantry__CmdPoolDisk, gantry__cmd_pool_disk__init);
+
+	add(f, GANTRY__COMMAND__BODY_POOL_DISK)->pool_disk = c;
+	pb_set_string(&c->pool, p->name);
+	return c;
+}
+
+/* The first host that reaches a pool reports what the cluster does not know yet: its mark, locks and disk. */
 static void report_pool(struct findings *f, const Gantry__PoolReport *reported)
 {
 	const Gantry__Pool *p = model_pool(f->m, reported->name);
@@ -610,13 +619,12 @@ static void report_pool(struct findings *f, const Gantry__PoolReport *reported)
 
 	if (mark)
 		add(f, GANTRY__COMMAND__BODY_POOL_MARK)->pool_mark = mark;
-
+	if (reported->sanlock && model__is_new_sanlock(p, reported->target))
+		pb_set_string(&add_pool_disk(f, p)->sanlock_group, p->target);
 	if (!p || model_empty(p->lun) || !model_empty(p->wwid) || !reported->ok || model_empty(reported->wwid) ||
 	    !model_is(reported->target, p->target))
 		return;
-	c = PB_NEW(Gantry__CmdPoolDisk, gantry__cmd_pool_disk__init);
-	add(f, GANTRY__COMMAND__BODY_POOL_DISK)->pool_disk = c;
-	pb_set_string(&c->pool, p->name);
+	c = add_pool_disk(f, p);
 	pb_set_string(&c->lun, p->lun);
 	pb_set_string(&c->wwid, reported->wwid);
 }

@@ -1,5 +1,6 @@
 /* Makes members workers and workers members. A user only states the wish. The leader changes the voters, one at a time
  * (node_lead.c), and the host changes its mode when it sees its new role (docs/internals/workers.md). */
+#include "cluster/pool_kind.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 
 bool model__members_are_full(const struct model_apply *a)
@@ -34,11 +35,11 @@ static int demote(struct model_apply *a, Gantry__Host *h)
 				     h->name);
 	/* dlm needs corosync, and the other hosts would fence one that leaves with its locks. */
 	for (size_t i = 0; i < a->s->n_pools; i++)
-		if (a->s->pools[i]->type == GANTRY__POOL_TYPE__POOL_TYPE_LVM_SHARED && model_is_voter(a->s, h->node_id))
+		if (pool_kind_needs_corosync(a->s->pools[i]) && model_is_voter(a->s, h->node_id))
 			return model__refuse(
 				a, STATUS(CONSTRAINT),
-				"host '%s' needs corosync for the locks of pool '%s', which workers cannot "
-				"use: remove that pool first",
+				"host '%s' needs corosync for the locks of pool '%s' (dlm), which workers cannot "
+				"use: remove that pool first, or add it again with the locks of sanlock",
 				h->name, a->s->pools[i]->name);
 	h->demoting = true;
 	h->state_index = a->index;

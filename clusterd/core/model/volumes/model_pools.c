@@ -340,6 +340,7 @@ int model__pool_add(struct model_apply *a, const Gantry__CmdPoolAdd *c)
 				     "pool '%s': the cluster has %d pools already, which is the limit", c->pool->name,
 				     LIMIT_POOLS);
 	p = pb_clone(c->pool);
+	p->sanlock = false; /* only a host can say so */
 	p->shared = kind->sharing == POOL_IS_SHARED || (p->shared && kind->sharing == POOL_MAY_BE_SHARED);
 	while (at < a->s->n_pools && strcmp(a->s->pools[at]->name, p->name) < 0)
 		at++;

@@ -16,10 +16,41 @@
 
 /* ---- pools ------------------------------------------------------------------ */
 
+bool model__is_new_sanlock(const Gantry__Pool *p, const char *target)
+{
+	return p && pool_kind_needs_corosync(p) && model_is(p->target, target);
+}
+
+static int pool_has_sanlock(struct model_apply *a, Gantry__Pool *p, const Gantry__CmdPoolDisk *c)
+{
+	if (!model__is_new_sanlock(p, c->sanlock_group))
+		return model__refuse(a, STATUS(RETRY),
+				     "pool '%s': its lock manager is known, or it has another volume group by now",
+				     c->pool);
+	p->sanlock = true;
+	model__event(a, INFO, "pool", p->name, "pool-disk", "pool %s has the locks of sanlock", p->name);
+	return 0;
+}
+
+void model__goals_of_sanlock(const struct model *m, Gantry__AgentGoals *goals)
+{
+	const Gantry__Host *own = model_host(m, goals->host);
+	bool used = false;
+
+	goals->node_id = own ? own->node_id : 0;
+	for (size_t i = 0; i < m->state->n_pools; i++)
+		used |= m->state->pools[i]->sanlock;
+	for (size_t i = 0; used && i < m->state->n_hosts; i++)
+		if (m->state->hosts[i]->state == HOST(DEAD))
+			pb_u32_append(&goals->dead_nodes, &goals->n_dead_nodes, m->state->hosts[i]->node_id);
+}
+
 int model__pool_disk(struct model_apply *a, const Gantry__CmdPoolDisk *c)
 {
 	Gantry__Pool *p = model_pool(a->m, c->pool);
 
+	if (!model_empty(c->sanlock_group))
+		return pool_has_sanlock(a, p, c);
 	if (!p || !model_is(p->lun, c->lun) || !model_empty(p->wwid))
 		return model__refuse(a, STATUS(RETRY), "pool '%s': its disk is known, or it has another one by now",
 				     c->pool);

@@ -8,6 +8,10 @@
 int model__template_is_free(struct model_apply *a, const Gantry__Domain *d);
 /* Refuses if the volume is a backing volume of others, because it must not change. */
 int model__volume_bears_none(struct model_apply *a, const Gantry__Volume *v);
+/* Returns whether the pool (or NULL) is the shared group `target`, and not yet known to use sanlock. */
+bool model__is_new_sanlock(const Gantry__Pool *p, const char *target);
+/* Sets node_id and dead_nodes. Owner of the list: caller. */
+void model__goals_of_sanlock(const struct model *m, Gantry__AgentGoals *goals);
 /* Refuses a pool that belongs to another cluster. An empty mark is valid. */
 int model__pool_check_mark(struct model_apply *a, const Gantry__Pool *p);
 /* Returns the command for a mark that a host has found or written in a pool without one, or NULL. The caller owns

@@ -1,0 +1,134 @@
+"""Tests a SAN pool that workers use: its lock manager is sanlock. hostA is the only member at first."""
+
+import os
+import time
+
+import pytest
+import san_pool
+from san_pool import GUEST, LUN
+
+from labkit.cluster import Cluster, wait_until
+from labkit.layout import SAN_PORTALS, SAN_TARGET
+from labkit.vm_lab import VmLab, lvm, wait_logged_out, wait_pool
+
+pytestmark = pytest.mark.long
+
+ADD = ["pool", "add", "san", f"iscsi://{','.join(SAN_PORTALS)}/{SAN_TARGET}", "--lun", LUN, "--create"]
+BOOT_ID = "/proc/sys/kernel/random/boot_id"
+
+
+def start_sanlock(lab, host, watchdog):
+    lab.exec(host, ["mkdir", "-p", "/etc/sanlock"])
+    lab.exec(host, ["tee", "/etc/sanlock/sanlock.conf"], input=f"use_watchdog = {int(watchdog)}\n")
+    lab.service(host, "restart", "sanlock")
+    wait_until("sanlock runs", lambda: f"use_watchdog={int(watchdog)}" in status(lab, host), 60, 1)
+
+
+def status(lab, host):
+    return lab.exec(host, ["sanlock", "client", "status", "-D"], check=False).stdout
+
+
+def is_locked_out(cluster, host):
+    """Whether the host cannot open the guest's volume, because another one has its lock."""
+    answer = cluster.lab.exec(host, lvm("lvchange", "-asy", "san/web1.raw"), check=False)
+    if answer.returncode == 0:
+        cluster.lab.exec(host, lvm("lvchange", "-an", "san/web1.raw"))
+    return "locked by other host" in answer.stderr
+
+
+def ticks(cluster, timeout=60):
+    return cluster.lab.observer.wait_tick(GUEST, since=time.monotonic(), timeout=timeout)
+
+
+def bring_back(cluster):
+    cluster.switch_on("hostB", timeout=240)
+    wait_pool(cluster, "san")
+    cluster.ctl("migrate", "web1", "hostB", timeout=180)
+    assert ticks(cluster)
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    """web1 runs on hostB, with a volume of the pool. Each test leaves it so."""
+    with VmLab(f"test-vm-sanlock-{os.getpid()}", with_parent=os.getpid()) as lab:
+        cluster = Cluster(lab, workers=("hostB", "hostC"))
+        cluster.create_all(pool=False)
+        lab.san("lun", number=LUN, mib=512)
+        start_sanlock(lab, "hostB", watchdog=False)
+        assert "sanlock has no watchdog" in cluster.ctl(*ADD, host="hostB", check=False, timeout=200).stderr
+        for host in lab.hosts:
+            start_sanlock(lab, host, watchdog=True)
+        cluster.ctl(*ADD, host="hostB", timeout=200)
+        wait_pool(cluster, "san")
+        san_pool.add_guest(cluster)
+        yield cluster
+        san_pool.delete_guest(cluster)
+        cluster.ctl("pool", "delete", "san")
+        wait_logged_out(lab)
+
+
+def test_a_domain_moves_between_workers_and_members(cluster):
+    cluster.ctl("pool", "check", "san", timeout=120)
+    for host in ("hostC", "hostA", "hostB"):
+        cluster.ctl("migrate", "web1", host, timeout=180)
+        assert ticks(cluster)
+    wait_until("its lock is exclusive again", lambda: is_locked_out(cluster, "hostC"), 90, 7)
+
+
+def test_a_worker_extends_a_volume(cluster):
+    cluster.ctl("vol", "resize", "san/web1", "32M", timeout=120)
+    assert int(cluster.lab.exec("hostB", ["blockdev", "--getsize64", "/dev/san/web1.raw"]).stdout) == 32 << 20
+
+
+def test_a_member_may_become_a_worker(cluster):
+    cluster.ctl("host", "promote", "hostC", timeout=240)
+    cluster.ctl("host", "demote", "hostC", timeout=240)
+    wait_pool(cluster, "san")
+
+
+def test_a_host_takes_its_locks_again_after_its_lease_has_expired(cluster):
+    """Only the volume with the leases is unreachable, so that the guest's writes show that it goes on."""
+    lab = cluster.lab
+    lab.exec("hostB", ["dmsetup", "suspend", "san-lvmlock"])
+    try:
+        wait_until("the lease has expired", lambda: "space_dead=1" in status(lab, "hostB"), 120, 1)
+    finally:
+        lab.exec("hostB", ["dmsetup", "resume", "san-lvmlock"])
+    joined = lambda text: "host_generation=2" in text and "list=held" in text  # noqa: E731
+    wait_until("it has joined again, with a lock", lambda: joined(status(lab, "hostB")), 120, 2)
+    assert is_locked_out(cluster, "hostC")
+    assert cluster.domain("web1")["host"] == "hostB" and ticks(cluster)
+
+
+def test_the_locks_of_a_dead_worker_are_released(cluster):
+    """They would expire by themselves much later. The lease of a living host stays as it is."""
+
+    def timestamp(node):
+        lease = f"lvm_san:{node}:/dev/mapper/san-lvmlock:0"
+        words = cluster.lab.exec("hostA", ["sanlock", "direct", "read_leader", "-s", lease]).stdout.split()
+        return int(words[words.index("timestamp") + 1])
+
+    began = time.monotonic()
+    cluster.lab.kill("hostB")
+    assert ticks(cluster, 300)
+    print(f"web1 runs again after {time.monotonic() - began:.0f} s")
+    assert [timestamp(node) > 0 for node in (1, 2, 3)] == [True, False, True]
+    bring_back(cluster)
+
+
+def test_an_outage_of_the_array_resets_only_the_host_with_a_volume(cluster):
+    lab = cluster.lab
+    boots = lambda: [lab.exec(host, ["cat", BOOT_ID]).stdout for host in ("hostA", "hostC")]  # noqa: E731
+    before, began = boots(), time.monotonic()
+    for portal in (1, 2):
+        lab.san("portal", number=portal, up=False)
+    try:
+        gone = lambda: not cluster.is_online("hostB")  # noqa: E731
+        wait_until("the watchdog has reset hostB", gone, 240, 2)
+        print(f"hostB is lost after {time.monotonic() - began:.0f} s")
+    finally:
+        for portal in (1, 2):
+            lab.san("portal", number=portal, up=True)
+    assert ticks(cluster, 400)
+    assert boots() == before
+    bring_back(cluster)

@@ -1,0 +1,105 @@
+/* Pools whose lock manager is sanlock: how the cluster learns of it, and what follows for hosts. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/model_fixture.h"
+
+#define FOUND(group) "{'pool_disk': {'pool': 'san', 'sanlock_group': '" group "'}}"
+#define DEMOTE "{'host_role': {'name': 'hostC', 'worker': true}}"
+
+/* The user claims that the pool uses sanlock, which does not count. */
+static void start(struct fixture *f)
+{
+	fixture_start(f);
+	fixture_three_hosts(f);
+	fixture_ok(
+		f,
+		"{'pool_add': {'pool': {'name': 'san', 'type': 'lvm_shared', 'target': '/dev/san', 'sanlock': true}}}");
+}
+
+static void test_a_member_is_demoted_only_after_a_host_has_found_sanlock(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_refused(&f, STATUS(CONSTRAINT), "needs corosync for the locks of pool 'san'", DEMOTE);
+	fixture_refused(&f, STATUS(RETRY), "another volume group", FOUND("/dev/other"));
+	fixture_ok(&f, FOUND("/dev/san"));
+	fixture_ok(&f, DEMOTE);
+	fixture_end(&f);
+}
+
+static size_t count_commands(struct fixture *f)
+{
+	Gantry__PoolReport pool = GANTRY__POOL_REPORT__INIT, *pools = &pool;
+	Gantry__AgentReport report = GANTRY__AGENT_REPORT__INIT;
+	Gantry__Command **commands;
+	size_t n;
+
+	pool.name = (char *)"san";
+	pool.target = (char *)"/dev/san";
+	pool.ok = pool.checked = pool.sanlock = true;
+	report.pools = &pools;
+	report.n_pools = 1;
+	model_commands_for_report(&f->m, "hostA", &report, &commands, &n);
+	for (size_t i = 0; i < n; i++) {
+		assert_string_equal(commands[i]->pool_disk->sanlock_group, "/dev/san");
+		gantry__command__free_unpacked(commands[i], NULL);
+	}
+	free(commands);
+	return n;
+}
+
+static void test_only_the_first_host_reports_it(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	assert_int_equal(count_commands(&f), 1);
+	fixture_ok(&f, FOUND("/dev/san"));
+	assert_int_equal(count_commands(&f), 0);
+	fixture_end(&f);
+}
+
+/* Returns the dead host that the goals of hostC name, or 0. */
+static uint32_t dead_node(struct fixture *f)
+{
+	Gantry__AgentGoals *goals = model_goals(&f->m, "hostC", 1, 1);
+	uint32_t id = goals->n_dead_nodes ? goals->dead_nodes[0] : 0;
+
+	assert_int_equal(goals->node_id, model_host(&f->m, "hostC")->node_id);
+	assert_in_range(goals->n_dead_nodes, 0, 1);
+	gantry__agent_goals__free_unpacked(goals, NULL);
+	return id;
+}
+
+static void test_agents_release_the_locks_of_a_host_only_while_it_is_proven_dead(void **state)
+{
+	struct fixture f;
+
+	start(&f);
+	fixture_ok(&f, FOUND("/dev/san"));
+	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1}}");
+	assert_int_equal(dead_node(&f), 0);
+	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'fencing', 'incarnation': 1}}");
+	assert_int_equal(dead_node(&f), 0);
+	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'proof': 'off'}}");
+	assert_int_equal(dead_node(&f), model_host(&f.m, "hostB")->node_id);
+	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'online', 'incarnation': 2}}");
+	assert_int_equal(dead_node(&f), 0);
+	fixture_end(&f);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_a_member_is_demoted_only_after_a_host_has_found_sanlock),
+		cmocka_unit_test(test_only_the_first_host_reports_it),
+		cmocka_unit_test(test_agents_release_the_locks_of_a_host_only_while_it_is_proven_dead),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
