@@ -98,7 +98,7 @@ unit_tests = {
   'storage/test_pool_fs': [dep_storage, dep_mem_pool],
   'storage/test_pool_mark': [dep_storage],
   'storage/test_run_command': [dep_storage],
-  'storage/test_sanlock': [dep_storage],
+  'storage/test_sanlock': [dep_storage, declare_dependency(link_args : '-Wl,--wrap=command_run')],
   'storage/test_storage_async': [dep_storage],
   'storage/test_storage_leases': [dep_storage],
   'storage/test_storage_snapshots': [dep_storage],
@@ -246,6 +246,7 @@ endforeach
 test('includes', find_program('../../tools/check-includes'), args : [meson.project_source_root()], suite : 'tree')
 test('style', find_program('../../tools/check-style'), args : [meson.project_source_root()], suite : 'tree',
   timeout : 120)
+test('build-script', find_program('test_build_script.sh'), suite : 'tree')
 pure_libraries = [lib_base, lib_words, lib_cluster, lib_agent_core, lib_migrate_sums, lib_rfb_words,
   lib_clusterd_core, lib_spec_rules,
   lib_replica_core, lib_xenstore_wire, lib_xenstore_core, lib_xenstore_relay]
