@@ -40,12 +40,14 @@ static inline void large_step(struct large *l, struct manager_event event)
 static inline void large_commit(struct large *l, Gantry__Command *c)
 {
 	struct model *m = &l->f.m;
+	Gantry__AgentGoals *goals;
 
 	if (fixture_apply(&l->f, c))
 		fail_msg("refused: %s", l->f.result->text);
 	large_step(l, (struct manager_event){.type = MANAGER_EVENT_MODEL});
-	if (m->touched && goals_sent_changed(&l->goals, m, m->own_host))
-		model_goals_view_free(model_goals_view(m, m->own_host, l->f.epoch, l->f.index));
+	goals = m->touched ? goals_sent_update(&l->goals, m, m->own_host) : NULL;
+	if (goals)
+		model_goals_view_free(goals);
 	m->touched = false;
 }
 

@@ -434,6 +434,30 @@ static void take_loads(struct manager *mgr, const struct planner_loads *loads)
 	mgr->loads = (struct planner_loads){.hosts = hosts, .n = loads->n};
 }
 
+/* Drains and the balance belong here: they may only use the room that the waiting domains have left in this step. */
+static void decide_places(struct manager *mgr, const struct model *m, enum manager_event_type event)
+{
+	mgr->postponed = event == MANAGER_EVENT_MODEL && mgr->now_ms < mgr->rest_until_ms;
+	if (mgr->postponed)
+		return;
+	manager__decide_domains(mgr, m);
+	manager__decide_drains(mgr, m);
+	manager__decide_roll(mgr, m);
+	/* One per plan and second. */
+	if (event == MANAGER_EVENT_TICK) {
+		manager__decide_backups(mgr, m);
+		manager__decide_promises(mgr, m);
+	}
+	if (event == MANAGER_EVENT_LOADS)
+		manager__decide_balance(mgr, m);
+	manager__decide_power(mgr, m, event == MANAGER_EVENT_LOADS);
+}
+
+uint64_t manager_due_ms(const struct manager *mgr)
+{
+	return mgr->postponed ? mgr->rest_until_ms : UINT64_MAX;
+}
+
 void manager_step(struct manager *mgr, const struct model *m, const struct manager_event *event,
 		  const struct manager_action **ret, size_t *ret_n)
 {
@@ -465,17 +489,7 @@ void manager_step(struct manager *mgr, const struct model *m, const struct manag
 			decide_task(mgr, m, m->state->tasks[i]);
 		manager__decide_volumes(mgr, m);
 		manager__decide_networks(mgr, m);
-		manager__decide_domains(mgr, m);
-		manager__decide_drains(mgr, m);
-		manager__decide_roll(mgr, m);
-		/* One per plan and second. */
-		if (event->type == MANAGER_EVENT_TICK) {
-			manager__decide_backups(mgr, m);
-			manager__decide_promises(mgr, m);
-		}
-		if (event->type == MANAGER_EVENT_LOADS)
-			manager__decide_balance(mgr, m);
-		manager__decide_power(mgr, m, event->type == MANAGER_EVENT_LOADS);
+		decide_places(mgr, m, event->type);
 	}
 	*ret = mgr->actions;
 	*ret_n = mgr->n_actions;

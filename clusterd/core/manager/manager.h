@@ -75,6 +75,8 @@ void manager_free(struct manager *mgr);
  * host. */
 void manager_step(struct manager *mgr, const struct model *m, const struct manager_event *event,
 		  const struct manager_action **ret, size_t *ret_n);
+/* Returns when (monotonic) to repeat a MANAGER_EVENT_MODEL whose decisions the manager has postponed, or UINT64_MAX. */
+uint64_t manager_due_ms(const struct manager *mgr);
 /* Returns whether what the manager keeps between its steps is what it would derive from the model now. For tests. */
 bool manager_is_right(struct manager *mgr, const struct model *m);
 /* Lists the steps with which a drain of the host would move or stop each of its domains now. blocked: the domains that

@@ -20,6 +20,10 @@
 #define EVICT_CHOICE_MAX 64	/* domains of a host that are considered for making room */
 #define ITS_HOST_MS 30000    /* a host that has just returned may lack a pool, or room that other domains still use */
 #define REASON_AGAIN_MS 5000 /* how often the reasons of a waiting domain are updated if they change constantly */
+/* Each pass examines all waiting domains. If this many still wait afterwards, the next pass that a command causes comes
+ * a millisecond later for each; otherwise n starts would cost n * n. */
+#define REST_FROM_DOMAINS 32
+#define REST_MAX_MS 200
 
 /* ---- proposals --------------------------------------------------------------- */
 
@@ -686,7 +690,7 @@ static int by_priority(const void *x, const void *y)
 void manager__decide_domains(struct manager *mgr, const struct model *m)
 {
 	const Gantry__Domain **wanting = NULL;
-	size_t n = 0;
+	size_t n = 0, left = 0;
 
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
@@ -698,9 +702,12 @@ void manager__decide_domains(struct manager *mgr, const struct model *m)
 	}
 	if (n)
 		qsort(wanting, n, sizeof(*wanting), by_priority);
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n; i++) {
 		decide_domain(mgr, m, wanting[i]);
+		left += !place_proposed(mgr, m, wanting[i]);
+	}
 	free(wanting);
+	mgr->rest_until_ms = left < REST_FROM_DOMAINS ? 0 : mgr->now_ms + (left < REST_MAX_MS ? left : REST_MAX_MS);
 	if (manager__is_off(m))
 		return;
 	hurry_evictions(mgr, m);

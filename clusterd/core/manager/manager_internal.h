@@ -52,6 +52,8 @@ struct manager {
 	size_t n_members, n_synced, n_nodes, n_seen;
 	uint64_t began_ms; /* its first step */
 	uint64_t patience_until_ms;
+	uint64_t rest_until_ms; /* until then commands cause no decisions about domains */
+	bool postponed;		/* a command has arrived during that rest */
 	struct manager_returning *returning;
 	size_t n_returning;
 	struct pending *pending;

@@ -15,6 +15,7 @@
 #define WHY_MAX MIGRATION_FINDING_CHARS
 /* placement_other_memory() only applies to multiples of this. */
 #define MEMORY_STEP (256u << 10)
+#define ANY_HOST UINT32_MAX
 
 enum verdict { UNKNOWN, FREE, NOT_LIVE, NEVER };
 
@@ -30,9 +31,11 @@ struct planner_constraints {
 	size_t n;
 	uint32_t *kind_of; /* by domain */
 };
+/* A slot of a hash table of the kinds. */
 struct mark {
 	uint64_t hash;
-	size_t host, domain;
+	uint32_t host;
+	uint32_t kind; /* its position + 1; 0: free */
 };
 
 /* ---- similar domains ----------------------------------------------------------------- */
@@ -74,15 +77,16 @@ static uint64_t mark_of(const struct model *m, const Gantry__Domain *d)
 	return mix_disks(m, spec, h);
 }
 
-static int compare(const void *a, const void *b)
+/* Returns the slot with this hash and host, or the free one for them. n: a power of two. */
+static struct mark *slot_of(struct mark *slots, size_t n, uint64_t hash, uint32_t host)
 {
-	const struct mark *x = a, *y = b;
+	size_t i = (hash + host * 0x9e3779b9u) & (n - 1);
 
-	if (x->hash != y->hash)
-		return x->hash < y->hash ? -1 : 1;
-	if (x->host != y->host)
-		return x->host < y->host ? -1 : 1;
-	return x->domain < y->domain ? -1 : 1;
+	while (slots[i].kind && (slots[i].hash != hash || slots[i].host != host))
+		i = (i + 1) & (n - 1);
+	slots[i].hash = hash;
+	slots[i].host = host;
+	return &slots[i];
 }
 
 /* ---- constraints ------------------------------------------------------------------------- */
@@ -114,29 +118,29 @@ static enum verdict verdict_of(const struct model *m, const Gantry__Domain *d, s
 
 struct planner_constraints *planner_constraints_new(const struct model *m)
 {
-	size_t n = m->state->n_domains;
+	size_t n = m->state->n_domains, n_slots = mem_room(3 * n);
 	struct planner_constraints *all = mem_alloc(sizeof(*all));
-	struct mark *marks = mem_alloc((n + 1) * sizeof(*marks));
-	uint32_t alike = 0;
+	struct mark *slots = mem_alloc(n_slots * sizeof(*slots));
 
 	all->m = m;
 	all->kinds = mem_alloc(n * sizeof(*all->kinds));
 	all->kind_of = mem_alloc(n * sizeof(*all->kind_of));
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
+		uint64_t hash = mark_of(m, d);
+		struct mark *own = slot_of(slots, n_slots, hash, (uint32_t)model_host_position(m, d->host));
 
-		marks[i] = (struct mark){mark_of(m, d), model_host_position(m, d->host), i};
-	}
-	qsort(marks, n, sizeof(*marks), compare);
-	for (size_t i = 0; i < n; i++) {
-		bool other = !i || marks[i].hash != marks[i - 1].hash;
+		if (!own->kind) {
+			struct mark *anywhere;
 
-		alike += other;
-		if (other || marks[i].host != marks[i - 1].host)
-			all->kinds[all->n++] = (struct kind){.alike = alike, .first = marks[i].domain};
-		all->kind_of[marks[i].domain] = (uint32_t)all->n - 1;
+			own->kind = (uint32_t)++all->n;
+			anywhere = slot_of(slots, n_slots, hash, ANY_HOST);
+			anywhere->kind = anywhere->kind ?: own->kind;
+			all->kinds[own->kind - 1] = (struct kind){.alike = anywhere->kind, .first = i};
+		}
+		all->kind_of[i] = own->kind - 1;
 	}
-	free(marks);
+	free(slots);
 	return all;
 }
 

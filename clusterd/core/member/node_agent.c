@@ -165,9 +165,9 @@ static void send_goals(struct node *n)
 
 	if (!may_send_goals(n) || (!node_is_current(n) && !MUTANT(old_goals_obeyed)))
 		return;
-	if (!goals_sent_changed(&a->goals_sent, &n->model, n->host))
+	goals = goals_sent_update(&a->goals_sent, &n->model, n->host);
+	if (!goals)
 		return;
-	goals = model_goals_view(&n->model, n->host, n->model.state->applied_epoch, n->model.state->applied_index);
 	action.u.goals = goals;
 	node__act(n, &action);
 	model_goals_view_free(goals);

@@ -403,8 +403,12 @@ void node__lead_tick(struct node *n)
 {
 	struct manager_event tick = {.type = MANAGER_EVENT_TICK}, refused = {.type = MANAGER_EVENT_REFUSED};
 
-	if (n->now_ms < n->lead.due_ms)
+	if (n->now_ms < n->lead.due_ms) {
+		/* The manager's own tick makes the postponed decisions, too. */
+		if (n->lead.manager && n->now_ms >= manager_due_ms(n->lead.manager))
+			node__lead_model(n);
 		return;
+	}
 	n->lead.due_ms = n->now_ms + LEAD_TICK_MS;
 	if (!review(n))
 		return;

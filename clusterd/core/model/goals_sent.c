@@ -30,8 +30,10 @@ static size_t begin_of(const struct goals_sent *sent, size_t part)
 	return part ? sent->parts[part - 1].end : sent->domains;
 }
 
-/* before (or NULL): its goals are still right for the domains that no command has looked up. */
-static void pack(const struct model *m, const char *host, const struct goals_sent *before, struct goals_sent *ret)
+/* Returns the view that it has packed. before (or NULL): its goals are still right for the domains that no command has
+ * looked up. */
+static Gantry__AgentGoals *pack(const struct model *m, const char *host, const struct goals_sent *before,
+				struct goals_sent *ret)
 {
 	Gantry__AgentGoals *goals = model_goals_view(m, host, 0, 0);
 	size_t n = goals->n_domains, at = 0;
@@ -55,7 +57,7 @@ static void pack(const struct model *m, const char *host, const struct goals_sen
 			pb_pack(goals->domains[i], &ret->packed);
 		ret->parts[i] = (struct goals_part){id, ret->packed.len};
 	}
-	model_goals_view_free(goals);
+	return goals;
 }
 
 static bool same(const struct goals_sent *a, const struct goals_sent *b)
@@ -98,24 +100,27 @@ static bool may_have_changed(const struct goals_sent *sent, const struct model *
 	return false;
 }
 
-bool goals_sent_changed(struct goals_sent *sent, struct model *m, const char *host)
+Gantry__AgentGoals *goals_sent_update(struct goals_sent *sent, struct model *m, const char *host)
 {
-	bool changed = may_have_changed(sent, m, host);
+	Gantry__AgentGoals *goals = NULL;
 	struct goals_sent now = {0};
 
-	if (changed)
-		pack(m, host, m->touched_more ? NULL : sent, &now);
+	if (may_have_changed(sent, m, host))
+		goals = pack(m, host, m->touched_more ? NULL : sent, &now);
 	m->touched_more = false;
 	model_forget_changes(m, MODEL_SET_NEW_TO_GOALS);
-	if (!changed)
-		return false;
+	if (!goals)
+		return NULL;
 	if (sent->packed.data && same(sent, &now)) {
 		goals_sent_forget(&now);
-		return false;
+		model_goals_view_free(goals);
+		return NULL;
 	}
 	goals_sent_forget(sent);
 	*sent = now;
-	return true;
+	goals->epoch = m->state->applied_epoch;
+	goals->index = m->state->applied_index;
+	return goals;
 }
 
 bool goals_sent_are_right(const struct goals_sent *sent, const struct model *m, const char *host)
@@ -123,7 +128,7 @@ bool goals_sent_are_right(const struct goals_sent *sent, const struct model *m, 
 	struct goals_sent now;
 	bool right;
 
-	pack(m, host, NULL, &now);
+	model_goals_view_free(pack(m, host, NULL, &now));
 	right = same(sent, &now);
 	goals_sent_forget(&now);
 	return right;

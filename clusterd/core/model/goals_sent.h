@@ -17,9 +17,9 @@ struct goals_sent {
 	size_t n_parts;
 };
 
-/* Returns whether the goals differ from those that were sent, and records the new ones as sent. Clears the model's
- * marks. */
-bool goals_sent_changed(struct goals_sent *sent, struct model *m, const char *host);
+/* Returns the goals if they differ from those that were sent, and records them as sent; otherwise NULL. Clears the
+ * model's marks. Owner: caller, model_goals_view_free(). */
+Gantry__AgentGoals *goals_sent_update(struct goals_sent *sent, struct model *m, const char *host);
 /* Returns whether the domains' goals are those that were sent, regardless of the marks. For tests. */
 bool goals_sent_are_right(const struct goals_sent *sent, const struct model *m, const char *host);
 void goals_sent_forget(struct goals_sent *sent);

@@ -109,6 +109,46 @@ static void a_reserve_of_three_hosts_does_not_try_every_combination(void **state
 	large_end(&l);
 }
 
+/* ---- many waiting domains */
+
+/* Two thirds of the domains lose their host, and wait. Then the empty host is uncordoned. */
+static void make_room_for_waiting(struct large *l, size_t domains)
+{
+	large_start(l, 3, domains);
+	fixture_ok(&l->f, "{'host_mode': {'host': 'host0', 'mode': 'cordoned'}}");
+	fixture_ok(&l->f, "{'host_mode': {'host': 'host2', 'mode': 'cordoned'}}");
+	large_fail(l, LARGE_FULL_HOST);
+	assert_int_equal(model_domain(&l->f.m, "vm00001")->state, DOM(WAITING));
+	large_step(l, (struct manager_event){.type = MANAGER_EVENT_TICK});
+	large_settle(l);
+	fixture_ok(&l->f, "{'host_mode': {'host': 'host2', 'mode': 'active'}}");
+	large_step(l, (struct manager_event){.type = MANAGER_EVENT_MODEL});
+}
+
+static void few_waiting_domains_are_placed_by_the_command_that_makes_room(void **state)
+{
+	struct large l;
+
+	make_room_for_waiting(&l, 30);
+	assert_int_equal(l.n_proposed, 20);
+	assert_int_equal(manager_due_ms(l.mgr), UINT64_MAX);
+	large_end(&l);
+}
+
+static void many_waiting_domains_are_placed_after_a_rest(void **state)
+{
+	struct large l;
+
+	make_room_for_waiting(&l, 90);
+	assert_int_equal(l.n_proposed, 0);
+	assert_int_equal(manager_due_ms(l.mgr), l.now_ms + 60);
+	l.now_ms = manager_due_ms(l.mgr);
+	large_step(&l, (struct manager_event){.type = MANAGER_EVENT_MODEL});
+	assert_int_equal(l.n_proposed, 60);
+	assert_int_equal(manager_due_ms(l.mgr), UINT64_MAX);
+	large_end(&l);
+}
+
 /* ---- hosts without a vote */
 
 /* Only the first hosts vote. */
@@ -319,6 +359,8 @@ int main(void)
 		cmocka_unit_test(a_plan_names_every_host_and_a_reason_only_some),
 		cmocka_unit_test(the_reserve_counts_the_last_hosts_too),
 		cmocka_unit_test(a_reserve_of_three_hosts_does_not_try_every_combination),
+		cmocka_unit_test(few_waiting_domains_are_placed_by_the_command_that_makes_room),
+		cmocka_unit_test(many_waiting_domains_are_placed_after_a_rest),
 		cmocka_unit_test(a_roll_reboots_few_voters_but_many_others_at_once),
 		cmocka_unit_test(a_roll_pauses_for_the_quorum_only_at_a_voter),
 		cmocka_unit_test(the_check_before_a_roll_names_only_some_domains_that_stay),

@@ -1,4 +1,4 @@
-/* Refusals before a proposal: a start that needs the reserve, a migration that breaks a rule. */
+/* Placement in whole members: refusals before a proposal (the reserve, rules), and starts that have to wait. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -30,6 +30,13 @@ static void asked_and_done(const char *text)
 		fail_msg("refused with %d: %s\n%s", w.status, w.text, text);
 }
 
+/* Takes the text. */
+static void done(char *text)
+{
+	asked_and_done(text);
+	free(text);
+}
+
 static void asked_and_refused(const char *words, const char *text)
 {
 	ask(text);
@@ -50,8 +57,7 @@ static void three_hosts(void)
 		/* One that has just gone is still counted on. */
 		give(&w.m[i], (struct node_event){.type = NODE_EVENT_AGENT, .u.agent.connected = true});
 		give(&w.m[i], (struct node_event){.type = NODE_EVENT_AGENT, .u.agent.connected = false});
-		asked_and_done(info);
-		free(info);
+		done(info);
 	}
 }
 
@@ -65,24 +71,20 @@ static char *create(int number, const char *more)
 /* Of three hosts with room for one such domain each, one is kept free. */
 static void test_by_itself_a_start_that_takes_the_reserve_is_refused(void **state)
 {
-	char *first = create(1, ""), *second = create(2, ""), *third = create(3, ""),
-	     *forced = create(3, ", 'break_reserve': true"), *plain = create(3, ", 'no_ha': true");
+	char *third = create(3, ""), *plain = create(3, ", 'no_ha': true");
 
 	three_hosts();
-	asked_and_done(first);
-	asked_and_done(second);
+	done(create(1, ""));
+	done(create(2, ""));
 	asked_and_refused("would have no place. Stop domains, add memory or a host, or start it with --break-reserve",
 			  third);
 	assert_non_null(
 		strstr(w.text, "domain 'd3' would take the room that is kept for HA domains: with it, if host"));
 	/* One that is not HA needs no place itself, but takes theirs. */
 	asked_and_refused("would have no place", plain);
-	asked_and_done(forced);
+	done(create(3, ", 'break_reserve': true"));
 	end();
-	free(first);
-	free(second);
 	free(third);
-	free(forced);
 	free(plain);
 }
 
@@ -90,21 +92,15 @@ static void test_without_a_reserve_every_start_goes(void **state)
 {
 	three_hosts();
 	asked_and_done("{'cluster_set': {'settings': [{'key': 'reserve_hosts', 'number': 0}]}}");
-	for (int i = 1; i <= 3; i++) {
-		char *text = create(i, "");
-
-		asked_and_done(text);
-		free(text);
-	}
+	for (int i = 1; i <= 3; i++)
+		done(create(i, ""));
 	end();
 }
 
 static void test_a_migration_by_name_keeps_the_rules(void **state)
 {
-	char *text = create(1, ", 'host': 'host1'");
-
 	three_hosts();
-	asked_and_done(text);
+	done(create(1, ", 'host': 'host1'"));
 	asked_and_done(
 		"{'rule_add': {'rule': {'name': 'old', 'kind': 'not_hosts', 'who': ['d1'], 'hosts': ['host3']}}}");
 	asked_and_refused("domain 'd1' cannot move to host3: rule 'old'",
@@ -113,7 +109,6 @@ static void test_a_migration_by_name_keeps_the_rules(void **state)
 	ask("{'migrate_start': {'domain': 'd1', 'destination': 'host3', 'options': {'to_cordoned': true}}}");
 	assert_null(strstr(w.text, "rule"));
 	end();
-	free(text);
 }
 
 /* For the cluster as it is now. Owner: caller. */
@@ -128,21 +123,43 @@ static void test_rules_that_come_together_have_to_hold_together(void **state)
 {
 	static const char only[] = "{'rule_add': {'rule': {'name': 'only', 'kind': 'apart', 'who': ['d1', 'd2']}}}",
 			  near[] = "{'rule_add': {'rule': {'name': 'near', 'kind': 'together', 'who': ['d1', 'd2']}}}";
-	char *first = create(1, ""), *second = create(2, ""), *both, *instead;
+	char *both;
 
 	three_hosts();
-	asked_and_done(first);
-	asked_and_done(second);
+	done(create(1, ""));
+	done(create(2, ""));
 	both = all_at_once(only, near);
 	asked_and_refused("cannot hold together with rule", both);
 	asked_and_done(near);
-	instead = all_at_once("{'rule_delete': {'name': 'near'}}", only);
-	asked_and_done(instead);
+	done(all_at_once("{'rule_delete': {'name': 'near'}}", only));
 	end();
-	free(instead);
 	free(both);
-	free(second);
-	free(first);
+}
+
+/* The manager postpones its decisions while so many domains wait; its member has to ask it again. */
+static void test_many_waiting_domains_start_before_the_managers_next_tick(void **state)
+{
+	const Gantry__ClusterModel *s;
+
+	three_hosts();
+	pass_time(2 * NODE_TICK_MS); /* so that the manager's tick is not the next one */
+	s = node_model(w.m[1].node)->state;
+	for (int i = 10; i < 50; i++)
+		done(str_printf("{'domain_create': {'start': true, 'break_reserve': true, 'spec': {'name': 'd%d', "
+				"'uuid': '00000000-0000-4000-8000-0000000000%d', 'vcpus': 1, "
+				"'memory_bytes': 67108864}}}",
+				i, i));
+	for (int i = 1; i <= 3; i++)
+		done(str_printf("{'host_mode': {'host': 'host%d', 'mode': 'cordoned'}}", i));
+	for (size_t i = 0; i < s->n_domains; i++)
+		done(str_printf("{'domain_report': {'uuid': '%s', 'host': '%s', 'generation': 1, 'state': 'failed', "
+				"'reason': 'no memory', 'host_fault': true}}",
+				s->domains[i]->spec->uuid, s->domains[i]->host));
+	asked_and_done("{'host_mode': {'host': 'host2', 'mode': 'active'}}");
+	assert_string_equal(s->domains[0]->host, "");
+	pass_time(NODE_TICK_MS);
+	assert_string_equal(s->domains[0]->host, "host2");
+	end();
 }
 
 int main(void)
@@ -152,6 +169,7 @@ int main(void)
 		cmocka_unit_test(test_a_migration_by_name_keeps_the_rules),
 		cmocka_unit_test(test_rules_that_come_together_have_to_hold_together),
 		cmocka_unit_test(test_without_a_reserve_every_start_goes),
+		cmocka_unit_test(test_many_waiting_domains_start_before_the_managers_next_tick),
 	};
 
 	return cmocka_run_group_tests_name("admission", tests, NULL, NULL);

@@ -164,8 +164,11 @@ static void test_a_host_gets_the_sets_of_its_domains_and_all_groups(void **state
 /* As node_agent.c does it. */
 static bool sends_goals(struct fixture *f, struct goals_sent *sent)
 {
-	bool sends = f->m.touched && goals_sent_changed(sent, &f->m, f->m.own_host);
+	Gantry__AgentGoals *goals = f->m.touched ? goals_sent_update(sent, &f->m, f->m.own_host) : NULL;
+	bool sends = goals;
 
+	if (goals)
+		model_goals_view_free(goals);
 	f->m.touched = false;
 	assert_true(goals_sent_are_right(sent, &f->m, f->m.own_host));
 	return sends;
