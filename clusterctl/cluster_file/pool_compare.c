@@ -76,7 +76,7 @@ static void check_san(const struct pool_said *s, struct findings *f)
 			    facts->devices[i]->name);
 }
 
-static void check_locks(const struct pool_said *s, struct findings *f)
+static void check_locks(const Gantry__Pool *p, const struct pool_said *s, struct findings *f)
 {
 	const char *missing = s->report->facts->no_locks;
 
@@ -85,7 +85,8 @@ static void check_locks(const struct pool_said *s, struct findings *f)
 		    str_dup("run 'vgchange --lock-start' there and check its errors; 'dlm_tool ls' lists lockspaces"),
 		    "the lockspace of the volume group is missing");
 	else if (missing[0] != '\0')
-		add(f, ERROR, "no-locks", on_host(s), str_printf("run 'systemctl enable --now dlm lvmlockd'"),
+		add(f, ERROR, "no-locks", on_host(s),
+		    str_printf("run 'systemctl enable --now %s lvmlockd'", p->sanlock ? "sanlock" : "dlm"),
 		    "%s does not run, so no volume can be activated", missing);
 }
 
@@ -244,7 +245,7 @@ void pool_compare(const Gantry__ClusterModel *s, const Gantry__Pool *pool, const
 		if (!answered(&said[i]))
 			continue;
 		check_san(&said[i], out);
-		check_locks(&said[i], out);
+		check_locks(pool, &said[i], out);
 		check_mount(pool, &said[i], out);
 		check_volumes(s, pool, &said[i], out);
 		if (first && pool->shared && !pool_kind_size_varies(pool))

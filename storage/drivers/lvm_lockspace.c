@@ -58,11 +58,12 @@ int lvm_lockspace_join(const struct lvm_scope *scope, const char *group, uint64_
 
 int lvm_lockspace_prepare(struct lvm_scope *scope, const char *group, struct err *err)
 {
-	int rc = sanlock_check(group, &(struct sanlock_status){0}, err);
+	struct err why = {0};
+	int rc = sanlock_check(group, &(struct sanlock_status){0}, &why);
 
 	scope->host_id = sanlock_host_id();
 	scope->timeout_ms = CREATE_MS;
-	return rc == -ENOTCONN ? 0 : rc;
+	return rc == 0 || rc == -ENOTCONN ? 0 : err_set(err, -rc, "%s", why.text);
 }
 
 void lvm_lockspace_facts(const struct lvm_scope *scope, const char *group, Gantry__PoolFacts *facts)

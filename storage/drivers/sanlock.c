@@ -61,6 +61,16 @@ static bool is_dead(uint32_t id, uint64_t age_ns)
 	return dead;
 }
 
+static bool any_is_dead(void)
+{
+	bool any;
+
+	pthread_mutex_lock(&hosts.lock);
+	any = hosts.n_dead;
+	pthread_mutex_unlock(&hosts.lock);
+	return any;
+}
+
 /* ---- the daemon's answers ---- */
 
 static void on_answer(void *data, const struct subprocess_result *result)
@@ -199,7 +209,8 @@ static void release(const char *group, uint32_t id)
 
 void sanlock_release_dead(const char *group)
 {
-	_cleanup_free_ char *text = ask((const char *[]){"sanlock", "client", "gets", "-h", "1", NULL});
+	const char *argv[] = {"sanlock", "client", "gets", "-h", "1", NULL};
+	_cleanup_free_ char *text = any_is_dead() ? ask(argv) : NULL;
 	_cleanup_free_ char *space = text ? lines_of(text, group, 'h') : NULL;
 
 	/* "h ID ..." for each host that has a lease. */

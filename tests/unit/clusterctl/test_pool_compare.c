@@ -173,6 +173,22 @@ static void test_paths_locks_and_time_outs(void **state)
 		  "no-locks host hostC; ");
 }
 
+static void test_the_remedy_names_the_lock_manager_of_the_pool(void **state)
+{
+	struct world *w = *state;
+
+	pb_set_string(&w->reports[0]->facts->no_locks, "lvmlockd");
+	for (int sanlock = 0; sanlock <= 1; sanlock++) {
+		struct findings found = {0};
+
+		w->pool->sanlock = sanlock;
+		pool_compare(w->s, w->pool, w->said, N, &found);
+		assert_int_equal(found.n, 1);
+		assert_non_null(strstr(found.list[0].remedy, sanlock ? "now sanlock lvmlockd" : "now dlm lvmlockd"));
+		findings_free(&found);
+	}
+}
+
 static void test_volumes_that_belong_to_nobody(void **state)
 {
 	struct world *w = *state;
@@ -227,6 +243,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_the_target_of_a_lost_pool_is_named, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_another_disk_or_size, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_paths_locks_and_time_outs, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_the_remedy_names_the_lock_manager_of_the_pool, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_volumes_that_belong_to_nobody, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_files_in_a_pool_that_another_cluster_uses_are_no_strays, set_up,
 						tear_down),

@@ -1,4 +1,4 @@
-/* Reading sanlock's status. tests/lab/vm/test_vm_sanlock.py runs the real daemon. */
+/* Reading sanlock's status, and when it is asked. tests/lab/vm/test_vm_sanlock.py runs the real daemon. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "storage/run_command.h"
 #include "storage/drivers/sanlock.h"
 
 /* As sanlock 3.8.5 prints it, with fewer lines. */
@@ -50,11 +51,36 @@ static void test_a_watchdog_counts_only_if_sanlock_names_it(void **state)
 	}
 }
 
+static unsigned commands;
+
+/* The linker puts this in the place of command_run(). */
+typeof(command_run) __wrap_command_run;
+int __wrap_command_run(const struct subprocess_options *options, subprocess_cb cb, void *data, struct err *err)
+{
+	commands++;
+	return 0;
+}
+
+static void test_sanlock_is_asked_for_leases_only_while_a_host_is_dead(void **state)
+{
+	Gantry__AgentGoals goals = GANTRY__AGENT_GOALS__INIT;
+
+	sanlock_set_hosts(&goals);
+	sanlock_release_dead("san");
+	assert_int_equal(commands, 0);
+	goals.dead_nodes = (uint32_t[]){2};
+	goals.n_dead_nodes = 1;
+	sanlock_set_hosts(&goals);
+	sanlock_release_dead("san");
+	assert_int_equal(commands, 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_each_group_has_its_own_state),
 		cmocka_unit_test(test_a_watchdog_counts_only_if_sanlock_names_it),
+		cmocka_unit_test(test_sanlock_is_asked_for_leases_only_while_a_host_is_dead),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
