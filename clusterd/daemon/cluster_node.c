@@ -365,6 +365,8 @@ static void on_ring(void *data, const struct cpg_link_ring *ring)
 
 	node->ring_node = ring->node;
 	node->ring_seq = ring->seq;
+	if (node->corosync)
+		corosync_config_ring(node->corosync, node_model(node->core), ring->members, ring->n_members);
 	event.u.ring.nodes = ring->members;
 	event.u.ring.n = ring->n_members;
 	event.u.ring.ended = ring->ended;

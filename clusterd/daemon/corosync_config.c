@@ -18,6 +18,9 @@
  * reads an outdated file stays in a ring with a host that the others do not know, and cannot join theirs. */
 #define RELOAD_AFTER_MS 1000
 #define RELOAD_AGAIN_MS 3000
+/* A reload cuts off a demoted host that is still in the ring, and the ring then stalls for 2.2 token timeouts. So the
+ * host has this long to stop its corosync. */
+#define LEAVE_WITHIN_MS 10000
 
 struct corosync_config {
 	uv_loop_t *loop;
@@ -29,6 +32,10 @@ struct corosync_config {
 	bool logged_failed;
 	struct buf followed; /* the hosts in the file when it was last checked or written */
 	uint64_t layout;     /* model_layout() then */
+	uint64_t written_ms;
+	uint32_t ring[LIMIT_MEMBERS];
+	size_t n_ring;
+	bool worker_in_ring;
 };
 
 static void seen_add(struct corosync_seen *seen)
@@ -161,7 +168,7 @@ static void reload(uv_timer_t *timer)
 	struct subprocess_options options = {.argv = argv, .timeout_ms = RELOAD_TIMEOUT_MS};
 	struct err err = {0};
 
-	if (cc->reload)
+	if (cc->reload || (cc->worker_in_ring && uv_now(cc->loop) < cc->written_ms + LEAVE_WITHIN_MS))
 		reload_in(cc, RELOAD_AFTER_MS);
 	else if (subprocess_run(cc->loop, &options, on_reloaded, cc, &cc->reload, &err) < 0)
 		log_warning("corosync was not asked to read its new configuration: %s", err.text);
@@ -219,6 +226,24 @@ static bool is_followed(struct corosync_config *cc, const struct model *m)
 	return same;
 }
 
+static bool has_worker_in_ring(const struct corosync_config *cc, const struct model *m)
+{
+	for (size_t i = 0; i < cc->n_ring; i++) {
+		const Gantry__Host *h = model_host_by_node(m, cc->ring[i]);
+
+		if (h && h->worker)
+			return true;
+	}
+	return false;
+}
+
+void corosync_config_ring(struct corosync_config *cc, const struct model *m, const uint32_t *nodes, size_t n)
+{
+	for (cc->n_ring = 0; cc->n_ring < n && cc->n_ring < LIMIT_MEMBERS; cc->n_ring++)
+		cc->ring[cc->n_ring] = nodes[cc->n_ring];
+	cc->worker_in_ring = has_worker_in_ring(cc, m);
+}
+
 void corosync_config_follow(struct corosync_config *cc, const struct model *m)
 {
 	struct buf old = {0}, text = {0};
@@ -235,6 +260,8 @@ void corosync_config_follow(struct corosync_config *cc, const struct model *m)
 		rc = atomic_file_write(cc->path, text.data, text.len, 0644, &err);
 		if (rc == 0) {
 			log_notice("%s was updated with the cluster's hosts", cc->path);
+			cc->written_ms = uv_now(cc->loop);
+			cc->worker_in_ring = has_worker_in_ring(cc, m);
 			reload_in(cc, RELOAD_AFTER_MS);
 		}
 	}

@@ -37,6 +37,8 @@ int corosync_config_render(const struct model *m, const char *old, struct buf *o
 struct corosync_config;
 struct corosync_config *corosync_config_new(uv_loop_t *loop, const char *path, const char *own_host);
 void corosync_config_free(struct corosync_config *cc);
+/* Call this with the node ids of each new ring. A reload waits up to 10 s for demoted hosts to leave the ring. */
+void corosync_config_ring(struct corosync_config *cc, const struct model *m, const uint32_t *nodes, size_t n);
 /* Call this when the model may have changed. Rewrites and reloads the file if it names other hosts than the model. A
  * host that is no longer in the model keeps its file. Logs changes and errors; the next call repeats what has
  * failed. */

@@ -122,14 +122,19 @@ def test_a_guest_that_fills_a_pool_of_files_goes_on_when_there_is_room(cluster):
 
 
 @pytest.mark.parametrize(
-    "manager, remedy", [("idm", "'vgchange --lock-type dlm"), ("sanlock", "'systemctl enable --now sanlock'")]
+    "manager, reason, remedy",
+    [
+        ("idm", "uses the lock manager idm", "'vgchange --lock-type dlm"),
+        ("sanlock", "needs sanlock, which does not run", "'systemctl enable --now sanlock'"),
+    ],
+    ids=["idm", "sanlock"],
 )
-def test_a_group_whose_lock_manager_does_not_run_is_refused(cluster, group, manager, remedy):
+def test_a_group_whose_lock_manager_does_not_run_is_refused(cluster, group, manager, reason, remedy):
     (group / "shared").write_text(manager)
     refusal = cluster.ctl("pool", "add", "other", f"lvm-shared:lab{os.getpid()}", check=False).stderr
     (group / "shared").write_text("")
     wait_until("every host has the group again", lambda: cluster.ctl("pool", "list").stdout.count("ok on 3") == 2, 30)
-    assert manager in refusal and remedy in refusal, refusal
+    assert reason in refusal and remedy in refusal, refusal
 
 
 def test_it_moves_to_a_pool_of_files_and_back(cluster, group):

@@ -6,13 +6,14 @@ import pytest
 
 from conftest import make_lab
 from labkit.cluster import Cluster, wait_until
-from labkit.layout import host_address
+from labkit.layout import HOST_BIN, host_address
 from test_api import Api
 
 MEMBERS = ("hostA", "hostB", "hostC")
 WORKERS = ("hostD", "hostE")
 BARE = {"bare": True, "memory": 64, "mb": 4, "rate": 1}
 WORKER_FILE = "/var/lib/gantry/worker"
+USAGE_FILE = "/var/lib/gantry/usage.db"
 MEMBER_FILES = (
     "/etc/corosync/corosync.conf",
     "/etc/corosync/authkey",
@@ -51,6 +52,13 @@ def run_of(cluster, name="web1"):
     """What stays the same while nobody starts or moves the domain."""
     domain = cluster.domain(name)
     return domain["state"], domain["host"], domain["generation"]
+
+
+def uses_usage_file(cluster, host):
+    """Whether its clusterd has the file open. A worker that was once a member still has the file."""
+    pid = cluster.lab.services(host)["clusterd"]["pid"]
+    # find fails if clusterd closes another file meanwhile.
+    return bool(cluster.lab.exec(host, ["find", f"/proc/{pid}/fd", "-lname", USAGE_FILE], check=False).stdout)
 
 
 def now_ms():
@@ -146,12 +154,32 @@ def test_roles_change_while_the_domains_run(cluster):
     cluster.wait_synced(4)
     others = cluster.lab.host_path("hostE", WORKER_FILE)
     wait_until("hostE knows the new member", lambda: "hostD" in others.read_text(), 30)
+    wait_until("it keeps the usage history", lambda: uses_usage_file(cluster, "hostD"), 30)
     assert cluster.ctl("host", "demote", "hostD").stdout == "hostD is a worker\n"
     wait_role(cluster, "hostD", "worker")
     wait_until("hostE forgets it", lambda: "hostD" not in others.read_text(), 30)
     cluster.wait_online("hostD")
+    assert cluster.lab.host_path("hostD", USAGE_FILE).exists(), "it may be the only copy of the history"
+    assert not uses_usage_file(cluster, "hostD")
     assert run_of(cluster) == before and ticks(cluster)
     assert not cluster.events("host-dead", began)
+
+
+def test_a_demoted_host_that_is_slow_to_stop_corosync_does_not_break_the_ring(cluster):
+    tool, log = f"{HOST_BIN}/corosync-cfgtool", cluster.lab.host_path("hostA", "/var/log/gantry/corosync.log")
+    cluster.ctl("host", "promote", "hostE")
+    wait_role(cluster, "hostE", "member")
+    cluster.put_file("hostE", tool, '#!/bin/sh\n[ "$1" != -H ] || sleep 3\nexec /usr/sbin/corosync-cfgtool "$@"\n')
+    cluster.lab.exec("hostE", ["chmod", "755", tool])
+    before = len(log.read_text())
+    cluster.ctl("host", "demote", "hostE")
+    wait_role(cluster, "hostE", "worker")
+    cluster.lab.exec("hostE", ["rm", tool])
+    wait_until("it has left the ring", lambda: "Members left: 5" in log.read_text()[before:], 30)
+    nodes = ["corosync-cmapctl", "nodelist"]
+    wait_until("corosync forgets it", lambda: "hostE" not in cluster.lab.exec("hostA", nodes).stdout, 30)
+    assert "failed: 5" not in log.read_text()[before:]
+    cluster.wait_online("hostE")
 
 
 @pytest.mark.long
@@ -281,7 +309,7 @@ def test_members_have_the_usage_of_workers_and_answer_for_them(cluster):
 
     wait_until("hostE was measured", lambda: {"hostE", "web1"} <= measured("hostB"), 60, 0.5)
     wait_until("hostE knows of hostA", lambda: {"hostA", "hostE", "web1"} <= measured("hostE"), 60, 0.5)
-    assert not cluster.lab.host_path("hostE", "/var/lib/gantry/usage.db").exists()
+    assert uses_usage_file(cluster, "hostB") and not uses_usage_file(cluster, "hostE")
 
 
 def test_what_users_do_on_a_worker_is_in_the_audit_log(cluster):
@@ -300,6 +328,6 @@ def test_what_users_do_on_a_worker_is_in_the_audit_log(cluster):
     wait_until("the members have fetched it", lambda: deeds("hostB") == refusal, 60, 0.5)
     assert thief.ask("GET", "audit")[0] == 403
     assert deeds("hostE") == 2 * refusal, "its own newest entries are in a worker's answer"
-    [added] = cluster.json("audit", "--since", "1d", "--action", "user_set", host="hostD")
+    [added] = cluster.json("audit", "--since", "1d", "--action", "user_set", "--object", "thief", host="hostD")
     assert added["by"]["host"] == "hostE"
     assert "entries are intact" in cluster.ctl("audit", "verify", host="hostE").stdout

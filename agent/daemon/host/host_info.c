@@ -117,6 +117,7 @@ Gantry__Host *host_info_message(const struct agent *a)
 	pb_set_string(&host->migration_address, a->host.conf.migration_address);
 	pb_set_string(&host->watchdog, host_watchdog_guard(a));
 	host->leftovers = host_info_leftovers(a);
+	host->runs_dlm = access(PATH_DLM_PID, F_OK) == 0;
 	host->huge_2m_bytes = a->host.size.huge_bytes[GANTRY__HUGE_PAGES__HUGE_PAGES_2M];
 	host->huge_1g_bytes = a->host.size.huge_bytes[GANTRY__HUGE_PAGES__HUGE_PAGES_1G];
 	host->memory_bytes = host_memory(&a->host);

@@ -149,7 +149,8 @@ static void report_host(struct findings *f)
 	    h->cpus == reported->cpus && model_is(h->qemu_version, reported->qemu_version) &&
 	    model_is(h->accel, reported->accel) && model_is(h->agent_version, reported->agent_version) &&
 	    model_is(h->default_bridge, reported->default_bridge) && !has_new_facts(f->m, h, reported) &&
-	    ((h->level == level_here(f) && model_is(h->boot, reported->boot)) || model_level(f->m) < LEVEL_0_2))
+	    ((h->level == level_here(f) && model_is(h->boot, reported->boot) && h->runs_dlm == reported->runs_dlm) ||
+	     model_level(f->m) < LEVEL_0_2))
 		return;
 	c = add(f, GANTRY__COMMAND__BODY_HOST_INFO);
 	c->host_info = PB_NEW(Gantry__CmdHostInfo, gantry__cmd_host_info__init);

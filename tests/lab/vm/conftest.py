@@ -22,7 +22,7 @@ def cluster(request):
 def disk(cluster):
     """The WWID of a disk that every host is logged in to, by hand."""
     lab = cluster.lab
-    wwid = f"36000000000000000{lab.san('lun', number=1, mib=1024)['serial']}"
+    wwid = san_by_hand.create_disk(lab, 1, mib=1024)
     san_by_hand.on_all(lab, lambda host: san_by_hand.log_in(lab, host, wwid))
     yield wwid
     san_by_hand.on_all(lab, lambda host: san_by_hand.log_out(lab, host))

@@ -13,6 +13,11 @@ def on_all(lab, work):
         return list(pool.map(work, lab.hosts))
 
 
+def create_disk(lab, number, mib):
+    """Adds a LUN to the SAN, and returns its WWID."""
+    return f"36000000000000000{lab.san('lun', number=number, mib=mib)['serial']}"
+
+
 def log_in(lab, host, wwid):
     """The SAN's disk by both portals, as one map."""
     lab.exec(host, ["tee", "/etc/multipath.conf"], input=MULTIPATH)
@@ -20,7 +25,11 @@ def log_in(lab, host, wwid):
     for portal in SAN_PORTALS:
         lab.exec(host, ["iscsiadm", "-m", "discovery", "-t", "st", "-p", portal])
     lab.exec(host, ["iscsiadm", "-m", "node", "-T", SAN_TARGET, "--login"])
-    wait_until(f"{host} has two paths", lambda: paths(lab, host, wwid).count("running") == 2, 30, 1)
+    wait_map(lab, host, wwid, 30)
+
+
+def wait_map(lab, host, wwid, timeout):
+    wait_until(f"{host} has two paths", lambda: paths(lab, host, wwid).count("running") == 2, timeout, 1)
     lab.exec(host, ["udevadm", "settle"])  # multipath shows the map before it has a name in /dev/mapper
 
 

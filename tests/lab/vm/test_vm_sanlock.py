@@ -4,8 +4,10 @@ import os
 import time
 
 import pytest
+import san_by_hand
 import san_pool
 from san_pool import GUEST, LUN
+from test_vm_pools import end_guest, run_guest
 
 from labkit.cluster import Cluster, wait_until
 from labkit.layout import SAN_PORTALS, SAN_TARGET
@@ -28,11 +30,11 @@ def status(lab, host):
     return lab.exec(host, ["sanlock", "client", "status", "-D"], check=False).stdout
 
 
-def is_locked_out(cluster, host):
+def is_locked_out(cluster, host, volume="san/web1.raw"):
     """Whether the host cannot open the guest's volume, because another one has its lock."""
-    answer = cluster.lab.exec(host, lvm("lvchange", "-asy", "san/web1.raw"), check=False)
+    answer = cluster.lab.exec(host, lvm("lvchange", "-asy", volume), check=False)
     if answer.returncode == 0:
-        cluster.lab.exec(host, lvm("lvchange", "-an", "san/web1.raw"))
+        cluster.lab.exec(host, lvm("lvchange", "-an", volume))
     return "locked by other host" in answer.stderr
 
 
@@ -80,10 +82,50 @@ def test_a_worker_extends_a_volume(cluster):
     assert int(cluster.lab.exec("hostB", ["blockdev", "--getsize64", "/dev/san/web1.raw"]).stdout) == 32 << 20
 
 
-def test_a_member_may_become_a_worker(cluster):
+def test_a_second_pool_is_made_on_a_disk_that_was_set_up_by_hand(cluster):
+    lab = cluster.lab
+    wwid = san_by_hand.create_disk(lab, LUN + 1, mib=512)
+
+    def add_disk(host):
+        lab.exec(host, ["multipath", "-a", wwid])
+        lab.exec(host, ["iscsiadm", "-m", "session", "--rescan"])
+        san_by_hand.wait_map(lab, host, wwid, 60)
+
+    def remove_disk(host):
+        lab.exec(host, lvm("vgchange", "-an", "theirs"), timeout=120)
+        lab.exec(host, lvm("vgchange", "--lock-stop", "theirs"), timeout=120)
+        assert "lvm_theirs" not in status(lab, host)
+        lab.exec(host, ["multipath", "-w", wwid])
+        lab.exec(host, ["multipath", "-f", wwid])
+        lab.exec(host, ["sh", "-c", f"echo 1 | tee /sys/class/scsi_device/*:{LUN + 1}/device/delete"])
+
+    san_by_hand.on_all(lab, add_disk)
+    add = ["pool", "add", "theirs", "lvm-shared:theirs", "--create", f"/dev/mapper/{wwid}"]
+    cluster.ctl(*add, host="hostB", timeout=200)
+    wait_pool(cluster, "theirs")
+    run_guest(cluster, "second", "theirs/disk", "hostC")
+    cluster.ctl("migrate", "second", "hostA", timeout=180)
+    wait_until("hostA has the lock", lambda: is_locked_out(cluster, "hostC", "theirs/disk.raw"), 90, 7)
+    end_guest(cluster, "second", "theirs/disk")
+    cluster.ctl("pool", "delete", "theirs")
+    san_by_hand.on_all(lab, remove_disk)
+    lab.san("remove", number=LUN + 1)
+    assert ticks(cluster)
+
+
+def test_a_member_may_become_a_worker_once_its_dlm_is_stopped(cluster):
+    """The lab starts dlm_controld on every member."""
+    dlm = lambda word: cluster.lab.exec("hostA", ["dlm_tool", word]).stdout  # noqa: E731
+    generation = cluster.domain("web1")["generation"]
     cluster.ctl("host", "promote", "hostC", timeout=240)
+    wait_until("its dlm has joined", lambda: "node 3 M" in dlm("status") and cluster.host("hostC").get("runs_dlm"), 60)
+    assert "runs dlm_controld" in cluster.ctl("host", "demote", "hostC", check=False).stderr
+    cluster.lab.service("hostC", "stop", "dlm_controld")
+    wait_until("its dlm has ended", lambda: not cluster.host("hostC").get("runs_dlm"), 60)
     cluster.ctl("host", "demote", "hostC", timeout=240)
     wait_pool(cluster, "san")
+    assert "daemon remove 3 leave need_fencing 0" in dlm("dump")
+    assert ticks(cluster) and cluster.domain("web1")["generation"] == generation
 
 
 def test_a_host_takes_its_locks_again_after_its_lease_has_expired(cluster):
@@ -119,6 +161,9 @@ def test_the_locks_of_a_dead_worker_are_released(cluster):
 def test_an_outage_of_the_array_resets_only_the_host_with_a_volume(cluster):
     lab = cluster.lab
     boots = lambda: [lab.exec(host, ["cat", BOOT_ID]).stdout for host in ("hostA", "hostC")]  # noqa: E731
+    # The source of the last migration releases its lock some seconds later, and would be reset until then.
+    holders = lambda: [host for host in lab.hosts if "list=held" in status(lab, host)]  # noqa: E731
+    wait_until("only hostB has a lock", lambda: holders() == ["hostB"], 90, 2)
     before, began = boots(), time.monotonic()
     for portal in (1, 2):
         lab.san("portal", number=portal, up=False)

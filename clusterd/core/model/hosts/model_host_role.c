@@ -41,6 +41,12 @@ static int demote(struct model_apply *a, Gantry__Host *h)
 				"host '%s' needs corosync for the locks of pool '%s' (dlm), which workers cannot "
 				"use: remove that pool first, or add it again with the locks of sanlock",
 				h->name, a->s->pools[i]->name);
+	/* dlm has a host fenced whose dlm_controld loses corosync, even if it holds no lock. */
+	if (h->runs_dlm && h->state == HOST(ONLINE))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "host '%s' runs dlm_controld, and would be fenced when it leaves corosync: stop "
+				     "it there first ('systemctl disable --now dlm')",
+				     h->name);
 	h->demoting = true;
 	h->state_index = a->index;
 	model__event(a, INFO, "host", h->name, "host-demoting", "%s is to become a worker", h->name);

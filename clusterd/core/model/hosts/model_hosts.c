@@ -579,6 +579,7 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 	}
 	if (model__speaks(a, LEVEL_0_2)) {
 		h->level = c->host->level;
+		h->runs_dlm = c->host->runs_dlm;
 		info_of_room(a, h, c->host);
 	}
 	model__host_booted(a, h, c->host->boot);

@@ -32,6 +32,25 @@ static void test_a_member_is_demoted_only_after_a_host_has_found_sanlock(void **
 	fixture_end(&f);
 }
 
+#define RUNS_DLM(word) "{'host_info': {'host': {'name': 'hostC', 'memory_bytes': 8589934592, 'runs_dlm': " word "}}}"
+
+static void test_a_member_with_dlm_is_demoted_only_after_dlm_or_the_host_has_ended(void **state)
+{
+	const char *const ends[] = {RUNS_DLM("false"),
+				    "{'host_state': {'name': 'hostC', 'state': 'lost', 'incarnation': 1}}"};
+	struct fixture f;
+
+	for (size_t i = 0; i < sizeof(ends) / sizeof(*ends); i++) {
+		start(&f);
+		fixture_ok(&f, FOUND("/dev/san"));
+		fixture_ok(&f, RUNS_DLM("true"));
+		fixture_refused(&f, STATUS(CONSTRAINT), "host 'hostC' runs dlm_controld", DEMOTE);
+		fixture_ok(&f, ends[i]);
+		fixture_ok(&f, DEMOTE);
+		fixture_end(&f);
+	}
+}
+
 static size_t count_commands(struct fixture *f)
 {
 	Gantry__PoolReport pool = GANTRY__POOL_REPORT__INIT, *pools = &pool;
@@ -97,6 +116,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_member_is_demoted_only_after_a_host_has_found_sanlock),
+		cmocka_unit_test(test_a_member_with_dlm_is_demoted_only_after_dlm_or_the_host_has_ended),
 		cmocka_unit_test(test_only_the_first_host_reports_it),
 		cmocka_unit_test(test_agents_release_the_locks_of_a_host_only_while_it_is_proven_dead),
 	};
