@@ -5,6 +5,7 @@ import subprocess
 import time
 
 from agentbox import AGENT, BOOT_SECTOR, Poke, goal, spec, uuid_of, wait_until
+from labkit.codes import Status
 from labkit.linux import patience
 
 DOM = uuid_of(1)
@@ -337,7 +338,7 @@ def test_vnc_is_reported_and_its_password_set(box, poke):
 def test_it_ends_quickly_and_says_what_it_is(box, poke):
     assert subprocess.run([AGENT, "--version"], capture_output=True, text=True).stdout.startswith("gantry-agent ")
     assert "--config" in subprocess.run([AGENT, "--help"], capture_output=True, text=True).stdout
-    assert subprocess.run([AGENT, "--nonsense"], capture_output=True).returncode == 64
+    assert subprocess.run([AGENT, "--nonsense"], capture_output=True).returncode == Status.USAGE
     second = box.run(AGENT, check=False, stderr=subprocess.STDOUT)
     assert "agent.sock" in second, "one agent a host"
     since = time.monotonic()

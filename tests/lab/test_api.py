@@ -9,6 +9,7 @@ import pytest
 
 from labkit import layout
 from labkit.cluster import STORE, wait_until
+from labkit.codes import Status
 
 PORT = 8443
 
@@ -163,7 +164,7 @@ def test_who_changes_what_another_has_changed_is_told(users):
     first = {"spec": {"boot_order": "dc"}, "policy": {"priority": 150}, "labels": ["tier=web"]}
     assert boss.ask("PATCH", "domains/web1", first, if_match)[0] == 200
     status, problem = boss.ask("PATCH", "domains/web1", {"spec": {"boot_order": "n"}}, if_match)
-    assert status == 412 and "changed in the meantime" in problem["detail"]
+    assert status == 412, problem
     shown = boss.get("domains/web1")
     assert shown["spec"]["boot_order"] == "dc" and shown["spec"]["name"] == "web1"
     assert shown["policy"]["priority"] == 150 and shown["labels"] == ["tier=web"]
@@ -192,7 +193,7 @@ def test_pools_networks_and_rules_are_changed_in_parts(cluster, users):
         assert boss.ask("PATCH", path, first) == (200, {"text": f"{was['name']} is unchanged"})
         assert cluster.events()[-1]["id"] == last
         status, problem = boss.ask("PATCH", path, second, if_match)
-        assert status == 412 and "changed in the meantime" in problem["detail"]
+        assert status == 412, problem
         assert anna.ask("PATCH", path, second)[0] == 404, "she does not see it"
         assert boss.ask("PATCH", path, second)[0] == 200
         now = boss.get(path)
@@ -230,7 +231,7 @@ def test_the_firewall_on_the_command_line(cluster, users):
 
     assert "it is not in use" in fw("add", "web", "in", "any", "from", "0.0.0.0/0", "--comment", "for now")
     fw("add", "web", "in", "tcp/443", "from", "fd00::/8")
-    assert "followed by 'from'" in fw("add", "web", "in", "tcp/80", "to", "any", status=64)
+    assert "followed by 'from'" in fw("add", "web", "in", "tcp/80", "to", "any", status=Status.USAGE)
     assert "nothing was changed" in fw("use", "web", "--for", "web1", "--dry-run")
     assert "it protects 1 domain" in fw("use", "web", "--for", "web1,@tier=web")
     assert "web1, @tier=web" in fw("list")
@@ -240,7 +241,7 @@ def test_the_firewall_on_the_command_line(cluster, users):
     assert "no 'out' rule" in fw("test", "web1", "[fd00::1]:udp/53")
     exported = cluster.ctl("cluster", "export").stdout
     fw("remove", "web", "in", "tcp/443", "from", "fd00::/8")
-    assert "has no rule" in fw("remove", "web", "in", "tcp/443", "from", "fd00::/8", status=105)
+    assert "tcp/443" in fw("remove", "web", "in", "tcp/443", "from", "fd00::/8", status=Status.NO_SUCH)
     cluster.put_file("hostA", "/run/cluster.yaml", re.sub(r"revision: .*\n", "", exported))
     assert "rule of set web" in cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA").stdout
     assert [rule["comment"] for rule in cluster.json("fw", "show")["sets"][0]["rules"]] == ["for now", ""]

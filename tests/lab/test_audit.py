@@ -96,7 +96,7 @@ def test_the_api_needs_the_right_and_has_pages(cluster, anna):
 
 def test_a_change_on_any_host_is_found_and_can_be_repaired(cluster, anna):
     before = entries(cluster, host="hostC")
-    assert "entries are intact" in cluster.ctl("audit", "verify", host="hostA").stdout
+    assert cluster.json("audit", "verify", host="hostA")["faults"] == []
     sql(cluster, "hostC", "DELETE FROM entries WHERE instr(entry, CAST('domain_destroy' AS BLOB))")
     said = cluster.ctl("audit", "verify", host="hostA", check=False)
     assert said.returncode == 1 and "FAULT: on hostC: entry" in said.stdout and "was removed" in said.stdout

@@ -53,8 +53,8 @@ def test_the_clusters_file_keeps_the_key_without_having_it(cluster):
 
 
 def test_a_running_guest_is_backed_up_and_restored(cluster):
-    made = cluster.ctl("backup", "create", "shop", timeout=300)
-    assert "backed up to nas" in made.stdout, made.stdout
+    made = json.loads(cluster.ctl("backup", "create", "shop", "-o", "json", timeout=300).stdout)["task"]
+    assert (made["state"], made["repository"]) == ("done", "nas"), made
     cluster.ctl("backup", "create", "shop", timeout=300)
     wait_until("the leader has counted them", lambda: records(cluster)[0]["kept"] == 2, 60)
     listed = cluster.json("backup", "list", "shop")

@@ -6,16 +6,12 @@ import subprocess
 import pytest
 
 from labkit.cluster import STORE, wait_until
-
-FAILED, BAD_DATA, UNAVAILABLE, NO_SUCH, NEEDS_YES, EXISTS, CONSTRAINT, USAGE = 1, 65, 69, 105, 107, 108, 113, 64
+from labkit.codes import Status, assert_refused
 
 
 def refused(cluster, status, words, *command, host=None):
     """Runs clusterctl, wants this exit status and every one of the words in its error."""
-    done = cluster.ctl(*command, check=False, host=host)
-    assert done.returncode == status, f"{command}: exit {done.returncode}, stderr: {done.stderr}"
-    for word in words:
-        assert word in done.stderr, f"{command}: '{word}' is not in: {done.stderr}"
+    assert_refused(cluster.ctl(*command, check=False, host=host), status, *words)
 
 
 @pytest.fixture(scope="module")
@@ -87,27 +83,27 @@ def guest(cluster):
     "command", [["shutdown"], ["destroy"], ["pause"], ["unpause"], ["show"], ["start"], ["console"]]
 )
 def test_unknown_domain_is_named(cluster, command):
-    refused(cluster, NO_SUCH, ["nosuch"], *command, "nosuch")
+    refused(cluster, Status.NO_SUCH, ["nosuch"], *command, "nosuch")
 
 
 def test_unknown_things_are_named(cluster, guest):
-    refused(cluster, NO_SUCH, ["nosuch"], "migrate", "nosuch", "hostB")
-    refused(cluster, NO_SUCH, ["hostZ"], "migrate", guest, "hostZ")
-    refused(cluster, NO_SUCH, ["nopool"], "vol", "create", "nopool/x", "1M")
-    refused(cluster, NO_SUCH, ["novol"], "vol", "delete", "vms/novol")
-    refused(cluster, NO_SUCH, ["hostZ"], "host", "show", "hostZ")
-    refused(cluster, NO_SUCH, ["9999"], "task", "cancel", "9999")
+    refused(cluster, Status.NO_SUCH, ["nosuch"], "migrate", "nosuch", "hostB")
+    refused(cluster, Status.NO_SUCH, ["hostZ"], "migrate", guest, "hostZ")
+    refused(cluster, Status.NO_SUCH, ["nopool"], "vol", "create", "nopool/x", "1M")
+    refused(cluster, Status.NO_SUCH, ["novol"], "vol", "delete", "vms/novol")
+    refused(cluster, Status.NO_SUCH, ["hostZ"], "host", "show", "hostZ")
+    refused(cluster, Status.NO_SUCH, ["9999"], "task", "cancel", "9999")
 
 
 def test_an_image_that_lies_in_the_pool_becomes_a_volume(cluster):
     """By the commands of docs/admin/storage.md; each error on the way leads to the next one."""
     image = f"nfs://{STORE}/pool/debian.qcow2"
-    refused(cluster, FAILED, ["debian.qcow2", "copy the image there"], "vol", "adopt", "vms/debian")
+    refused(cluster, Status.FAILED, ["debian.qcow2", "copy the image there"], "vol", "adopt", "vms/debian")
     cluster.lab.exec("hostA", ["truncate", "-s", "64M", "/run/debian.img"])
     cluster.lab.exec("hostA", ["qemu-img", "convert", "-f", "raw", "-O", "qcow2", "/run/debian.img", image])
     cluster.put_file("hostB", "/run/debian.cfg", cluster.guest_config("debian", "10.80.0.91", volume_format="qcow2"))
-    refused(cluster, NO_SUCH, ["vol adopt vms/debian"], "create", "/run/debian.cfg", host="hostB")
-    refused(cluster, FAILED, ["vol adopt vms/debian"], "vol", "create", "vms/debian", "1G")
+    refused(cluster, Status.NO_SUCH, ["vol adopt vms/debian"], "create", "/run/debian.cfg", host="hostB")
+    refused(cluster, Status.FAILED, ["vol adopt vms/debian"], "vol", "create", "vms/debian", "1G")
     cluster.ctl("vol", "adopt", "vms/debian", host="hostB")
     volume = next(v for v in cluster.json("vol", "list") if v["name"] == "debian")
     assert (volume["format"], int(volume["size_bytes"]), volume["state"]) == ("qcow2", 64 << 20, "ready")
@@ -123,8 +119,10 @@ def test_an_image_that_lies_in_the_pool_becomes_a_volume(cluster):
 
 
 def test_a_wrong_pool_is_refused_by_who_tries_it(cluster):
-    refused(cluster, CONSTRAINT, ["nosuch", "the pool is not added"], "pool", "add", "wrong", f"nfs://{STORE}/nosuch")
-    refused(cluster, CONSTRAINT, ["/nosuch", "the pool is not added"], "pool", "add", "wrong", "dir:/nosuch")
+    refused(
+        cluster, Status.CONSTRAINT, ["nosuch", "the pool is not added"], "pool", "add", "wrong", f"nfs://{STORE}/nosuch"
+    )
+    refused(cluster, Status.CONSTRAINT, ["/nosuch", "the pool is not added"], "pool", "add", "wrong", "dir:/nosuch")
     assert "wrong" not in cluster.ctl("pool", "list").stdout
     cluster.ctl("pool", "add", "wrong", "dir:/nosuch", "--force", host="hostA")
 
@@ -139,15 +137,15 @@ def test_a_wrong_pool_is_refused_by_who_tries_it(cluster):
 
 
 def test_wrong_usage_says_how(cluster):
-    refused(cluster, USAGE, ["migrate"], "migrate")
-    refused(cluster, USAGE, ["frobnicate"], "frobnicate")
-    refused(cluster, USAGE, ["--nonsense"], "list", "--nonsense")
+    refused(cluster, Status.USAGE, ["migrate"], "migrate")
+    refused(cluster, Status.USAGE, ["frobnicate"], "frobnicate")
+    refused(cluster, Status.USAGE, ["--nonsense"], "list", "--nonsense")
 
 
 def test_syntax_error_has_file_line_column(cluster, config):
     refused(
         cluster,
-        BAD_DATA,
+        Status.BAD_DATA,
         ["bad.cfg:3:"],
         "create",
         config("bad", 'name = "x"\nmemory = 64\nvcpus = = 2\n'),
@@ -157,17 +155,19 @@ def test_syntax_error_has_file_line_column(cluster, config):
 
 def test_slip_in_a_key_is_an_error_with_its_place(cluster, config):
     path = config("key", 'name = "key"\nmemroy = 64\nkernel = "/nope"\n')
-    refused(cluster, BAD_DATA, ["key.cfg:2:1", "did you mean 'memory'?"], "create", "--dry-run", path, host="hostA")
+    refused(
+        cluster, Status.BAD_DATA, ["key.cfg:2:1", "did you mean 'memory'?"], "create", "--dry-run", path, host="hostA"
+    )
 
 
 def test_missing_file_is_named(cluster):
-    refused(cluster, BAD_DATA, ["/run/not-there.cfg"], "create", "/run/not-there.cfg", host="hostA")
+    refused(cluster, Status.BAD_DATA, ["/run/not-there.cfg"], "create", "/run/not-there.cfg", host="hostA")
 
 
 def test_name_already_taken(cluster, config, guest):
     refused(
         cluster,
-        EXISTS,
+        Status.EXISTS,
         [guest],
         "create",
         config("again", f'name = "{guest}"\nmemory = 64\nkernel = "/x"\n'),
@@ -176,25 +176,24 @@ def test_name_already_taken(cluster, config, guest):
 
 
 def test_policies_and_plans_are_checked(cluster, guest):
-    refused(cluster, NO_SUCH, ["nosuch"], "ha", "set", "nosuch", "--priority", "1")
-    refused(cluster, NO_SUCH, ["hostZ"], "whatif", "fail", "hostZ")
-    refused(cluster, USAGE, ["--priority", "256", "255"], "ha", "set", guest, "--priority", "256")
-    refused(cluster, USAGE, ["--ready", "port:10.0.0.5"], "ha", "set", guest, "--ready", "port:10.0.0.5")
-    refused(cluster, USAGE, ["--for", "25h", "30m"], "ha", "disarm", "--for", "25h")
-    refused(cluster, USAGE, ["fence-share", "101"], "cluster", "set", "fence-share=101")
-    refused(cluster, USAGE, ["colour", "fence-share"], "cluster", "set", "colour=red")
+    refused(cluster, Status.NO_SUCH, ["nosuch"], "ha", "set", "nosuch", "--priority", "1")
+    refused(cluster, Status.NO_SUCH, ["hostZ"], "whatif", "fail", "hostZ")
+    refused(cluster, Status.USAGE, ["--priority", "256", "255"], "ha", "set", guest, "--priority", "256")
+    refused(cluster, Status.USAGE, ["--ready", "port:10.0.0.5"], "ha", "set", guest, "--ready", "port:10.0.0.5")
+    refused(cluster, Status.USAGE, ["--for", "25h", "30m"], "ha", "disarm", "--for", "25h")
+    refused(cluster, Status.USAGE, ["fence-share", "101"], "cluster", "set", "fence-share=101")
+    refused(cluster, Status.USAGE, ["colour", "fence-share"], "cluster", "set", "colour=red")
 
 
 def test_hosts_are_not_switched_off_by_mistake(cluster, guest):
-    refused(cluster, NEEDS_YES, ["hostB", "--yes"], "fence", "run", "hostB")
-    refused(cluster, NEEDS_YES, ["hostB", "--yes"], "fence", "test", "hostB", "--really")
-    refused(cluster, NEEDS_YES, ["hostB", "--yes"], "fence", "confirm", "hostB")
-    refused(
-        cluster, CONSTRAINT, ["hostA", guest, "migrate"], "fence", "test", "hostA", "--really", "--yes", host="hostB"
-    )
-    refused(cluster, CONSTRAINT, ["hostB", "another host"], "fence", "test", "hostB", "--really", "--yes", host="hostB")
-    refused(cluster, CONSTRAINT, ["hostB", "another host"], "fence", "run", "hostB", "--yes", host="hostB")
-    refused(cluster, CONSTRAINT, ["hostB", "watchdog", "host.yaml"], "fence", "set", "hostB", "watchdog")
+    refused(cluster, Status.NEEDS_FORCE, ["hostB", "--yes"], "fence", "run", "hostB")
+    refused(cluster, Status.NEEDS_FORCE, ["hostB", "--yes"], "fence", "test", "hostB", "--really")
+    refused(cluster, Status.NEEDS_FORCE, ["hostB", "--yes"], "fence", "confirm", "hostB")
+    really = ["--really", "--yes"]
+    refused(cluster, Status.CONSTRAINT, ["hostA", guest, "migrate"], "fence", "test", "hostA", *really, host="hostB")
+    refused(cluster, Status.CONSTRAINT, ["hostB", "another host"], "fence", "test", "hostB", *really, host="hostB")
+    refused(cluster, Status.CONSTRAINT, ["hostB", "another host"], "fence", "run", "hostB", "--yes", host="hostB")
+    refused(cluster, Status.CONSTRAINT, ["hostB", "watchdog", "host.yaml"], "fence", "set", "hostB", "watchdog")
     assert {cluster.host(name)["state"] for name in cluster.lab.hosts} == {"online"}
 
 
@@ -212,17 +211,17 @@ def test_the_clusters_file_does_all_or_nothing(cluster, guest):
     apply(was, words=["nothing to change"])
     line = was.splitlines().index("settings:") + 2
     slip = was.replace("settings:\n", "settings:\n  balence: even\n")
-    apply(slip, status=BAD_DATA, words=[f":{line}:3: ", "'balance'"])
+    apply(slip, status=Status.BAD_DATA, words=[f":{line}:3: ", "'balance'"])
     wanted = was.replace("balance: rules", "balance: pack").replace("priority: 100", "priority: 120")
     apply(wanted, "--dry-run", words=["rules", "pack", f"domain {guest}: priority", "nothing was changed"])
     # The cluster has the last word, and the file's line is named; nothing of the rest is done.
     rule = "rules: {alone: {kind: apart, domains: [%s]}}" % guest
-    apply(f"settings: {{balance: pack}}\n{rule}", status=BAD_DATA, words=["cluster.yaml:2:9: ", "two domains"])
+    apply(f"settings: {{balance: pack}}\n{rule}", status=Status.BAD_DATA, words=["cluster.yaml:2:9: ", "two domains"])
     assert "balance=rules" in cluster.ctl("cluster", "set").stdout
     apply(wanted, words=["done; the cluster is at revision"])
     apply(wanted, words=["nothing to change"])
-    apply(was, status=CONSTRAINT, words=["was changed since this was exported"])
-    apply("pools:", status=NEEDS_YES, words=["pool vms", "--yes"])
+    apply(was, status=Status.CONSTRAINT, words=["was changed since this was exported"])
+    apply("pools:", status=Status.NEEDS_FORCE, words=["pool vms", "--yes"])
     apply(was.replace("revision:", "#"), words=["done"])
     assert "balance=rules" in cluster.ctl("cluster", "set").stdout
 
@@ -242,7 +241,7 @@ def test_a_plan_needs_no_cluster_but_its_state(cluster, config, guest):
 
     for question in (["plan", "start", guest], ["plan", "drain", "hostA"], ["plan", "balance"], ["plan", "start", new]):
         wait_until(f"'{' '.join(question)}' has one answer", lambda asked=question: are_alike(asked), 30)
-    refused(cluster, BAD_DATA, ["/run/planned.cfg:1:"], "plan", "drain", "hostA", "--state", new, host="hostA")
+    refused(cluster, Status.BAD_DATA, ["/run/planned.cfg:1:"], "plan", "drain", "hostA", "--state", new, host="hostA")
 
 
 def test_missing_kernel_is_named(cluster, config):
@@ -260,8 +259,8 @@ def test_what_this_host_lacks_is_refused_before_a_domain_is_made(cluster, config
         "lacks2", f'name = "lacks"\nmemory = 64\nkernel = "{kernel}"\ndisk = ["/srv/no-such.img,raw,xvda,rw"]\n'
     )
     for path, lacks in (nokernel, "/boot/no-such-kernel"), (nodisk, "/srv/no-such.img"):
-        refused(cluster, BAD_DATA, [lacks, "on this host, hostA", "--host"], "create", path, host="hostA")
-        refused(cluster, BAD_DATA, [lacks], "create", "-N", path, host="hostA")
+        refused(cluster, Status.BAD_DATA, [lacks, "on this host, hostA", "--host"], "create", path, host="hostA")
+        refused(cluster, Status.BAD_DATA, [lacks], "create", "-N", path, host="hostA")
     assert "lacks" not in cluster.ctl("list", "-o", "name").stdout.split()
 
 
@@ -269,39 +268,40 @@ def test_hardwares_processor_wants_kvm(cluster):
     """A file of libvirt that has host-passthrough, on hosts without KVM."""
     if cluster.json("host", "show", "hostA")["accel"] == "kvm":
         pytest.skip("the hosts have KVM")
+    path = "/run/own.xml"
     cluster.put_file(
         "hostA",
-        "/run/own.xml",
+        path,
         "<domain type='kvm'><name>own</name><memory unit='MiB'>64</memory><cpu mode='host-passthrough'/></domain>",
     )
-    refused(cluster, CONSTRAINT, ["<cpu mode='host-passthrough'>", "wants KVM"], "create", "/run/own.xml", host="hostA")
+    refused(cluster, Status.CONSTRAINT, ["<cpu mode='host-passthrough'>", "KVM"], "create", path, host="hostA")
 
 
 def test_disk_that_is_not_there_is_named(cluster, config):
     kernel, _ = cluster.lab.guest_files()
     text = f'name = "nodisk"\nmemory = 64\nkernel = "{kernel}"\ndisk = ["vms/not-made,raw,xvda,rw"]\n'
-    refused(cluster, NO_SUCH, ["not-made"], "create", config("nodisk", text), host="hostA")
+    refused(cluster, Status.NO_SUCH, ["not-made"], "create", config("nodisk", text), host="hostA")
 
 
 def test_memory_that_no_host_has(cluster, config):
     kernel, _ = cluster.lab.guest_files()
     text = f'name = "huge"\nmemory = 9000000\nkernel = "{kernel}"\n'
-    refused(cluster, CONSTRAINT, ["hostA", "hostB", "hostC"], "create", config("huge", text), host="hostA")
+    refused(cluster, Status.CONSTRAINT, ["hostA", "hostB", "hostC"], "create", config("huge", text), host="hostA")
     assert cluster.domain("huge") is None
 
 
 def test_destination_is_the_source(cluster, guest):
-    refused(cluster, CONSTRAINT, [guest, "hostA"], "migrate", guest, "hostA")
+    refused(cluster, Status.CONSTRAINT, [guest, "hostA"], "migrate", guest, "hostA")
 
 
 def test_volume_in_use_is_not_deleted(cluster, guest):
-    refused(cluster, CONSTRAINT, [guest], "vol", "delete", f"vms/{guest}")
+    refused(cluster, Status.CONSTRAINT, [guest], "vol", "delete", f"vms/{guest}")
 
 
 def test_second_writer_is_refused_by_name(cluster, config, guest):
     kernel, _ = cluster.lab.guest_files()
     text = f'name = "second"\nmemory = 64\nkernel = "{kernel}"\ndisk = ["vms/{guest},raw,xvda,rw"]\n'
-    refused(cluster, CONSTRAINT, [guest], "create", config("second", text), host="hostA")
+    refused(cluster, Status.CONSTRAINT, [guest], "create", config("second", text), host="hostA")
 
 
 def test_a_plain_file_has_one_writer(cluster, config, guest):
@@ -309,7 +309,7 @@ def test_a_plain_file_has_one_writer(cluster, config, guest):
     text = 'name = "{}"\ntype = "hvm"\nmemory = 64\nvif = []\nvnc = 0\ndisk = ["/run/holds.boot,raw,hda,rw"]\n'
     refused(
         cluster,
-        FAILED,
+        Status.FAILED,
         ["/run/holds.boot", "for writing by domain 'holds'"],
         "create",
         config("thief", text.format("thief")),
@@ -320,7 +320,7 @@ def test_a_plain_file_has_one_writer(cluster, config, guest):
     cluster.ctl("undefine", "thief")
     refused(
         cluster,
-        FAILED,
+        Status.FAILED,
         ["/run/holds.boot", "for writing by domain 'holds'"],
         "block-attach",
         guest,
@@ -399,7 +399,7 @@ def test_guest_is_untouched_by_all_that(cluster, guest):
 def test_clusterd_not_running_says_so(cluster):
     cluster.lab.service("hostC", "stop", "clusterd")
     try:
-        refused(cluster, UNAVAILABLE, ["clusterd"], "list", host="hostC")
+        refused(cluster, Status.UNAVAILABLE, ["clusterd"], "list", host="hostC")
     finally:
         cluster.lab.service("hostC", "start", "clusterd")
         cluster.wait_online("hostC")

@@ -7,8 +7,7 @@ import pytest
 
 from conftest import make_lab
 from labkit.cluster import POOL, Cluster, wait_until
-
-CONSTRAINT = 113
+from labkit.codes import Status
 
 
 @pytest.fixture(scope="module")
@@ -74,7 +73,7 @@ def test_destination_without_room_is_refused(cluster, guest):
         cluster.lab.service(target, "restart", "gantry-agent")
         wait_until("its memory is known", lambda: int(cluster.host(target)["memory_bytes"]) == 64 << 20, 60)
         done = cluster.ctl("migrate", guest, target, check=False)
-        assert done.returncode == CONSTRAINT and target in done.stderr and "MiB" in done.stderr, (
+        assert done.returncode == Status.CONSTRAINT and target in done.stderr and "MiB" in done.stderr, (
             done.returncode,
             done.stderr,
         )
@@ -90,7 +89,7 @@ def test_destination_that_is_down_is_refused(cluster, guest):
     try:
         wait_until("it is known to be dead", lambda: cluster.host(target)["state"] == "dead", 60)
         done = cluster.ctl("migrate", guest, target, check=False)
-        assert done.returncode == CONSTRAINT and target in done.stderr and "dead" in done.stderr, (
+        assert done.returncode == Status.CONSTRAINT and target in done.stderr and "dead" in done.stderr, (
             done.returncode,
             done.stderr,
         )
@@ -106,7 +105,7 @@ def test_volume_that_only_one_host_has_keeps_its_domain_there(cluster):
     cluster.ctl("create", path, host="hostA")
     assert cluster.domain("stay")["host"] == "hostA"
     done = cluster.ctl("migrate", "stay", "hostB", check=False)
-    assert done.returncode == CONSTRAINT and "local/own" in done.stderr and "hostA" in done.stderr, (
+    assert done.returncode == Status.CONSTRAINT and "local/own" in done.stderr and "hostA" in done.stderr, (
         done.returncode,
         done.stderr,
     )

@@ -8,6 +8,7 @@ import time
 import pytest
 
 from labkit.cluster import wait_until
+from labkit.codes import Status, assert_refused
 
 marks = itertools.count(100)
 
@@ -76,11 +77,13 @@ def test_discs(cluster, guest):
 def test_what_cannot_be(cluster, guest):
     home = cluster.domain(guest)["host"]
     before = cluster.domain(guest)["spec"]
-    assert "no volume 'none'" in refused(cluster, "block-attach", guest, "vms/none,raw,xvdb,rw")
-    assert "two of its disks" in refused(cluster, "block-attach", guest, "vms/changeling,raw,xvdb,rw")
+    done = cluster.ctl("block-attach", guest, "vms/none,raw,xvdb,rw", check=False)
+    assert_refused(done, Status.NO_SUCH, "vol create vms/none")
+    done = cluster.ctl("block-attach", guest, "vms/changeling,raw,xvdb,rw", check=False)
+    assert_refused(done, Status.BAD_DATA, "vms/changeling", "xvda", "xvdb")
     assert "No such file" in refused(cluster, "block-attach", guest, "/none/x.raw,raw,xvdb,rw")
     assert "not all disks are whole ones" in refused(cluster, "block-attach", guest, "vms/data,raw,xvdb1,rw")
-    assert "at most 192 MiB" in refused(cluster, "mem-set", guest, "1g")
+    assert_refused(cluster.ctl("mem-set", guest, "1g", check=False), Status.CONSTRAINT, "192 MiB", "mem-max")
     # An agent that dies in the middle: the next one goes on.
     cluster.lab.exec(home, ["sh", "-c", "clusterctl block-attach --no-wait changeling vms/data,raw,xvdb,rw"])
     cluster.lab.service(home, "restart", "gantry-agent")
@@ -140,5 +143,5 @@ def test_a_disc_that_was_deleted_by_hand_holds_nobody(cluster, guest):
         lambda: next(disk for disk in cluster.domain(guest)["spec"]["disks"] if disk["vdev"] == "xvdd")["empty"],
         20,
     )
-    assert any("does not have vms/disc" in event["text"] for event in cluster.events("disc-lost"))
+    assert any("vms/disc" in event["text"] for event in cluster.events("disc-lost"))
     assert cluster.lab.observer.wait_tick(cluster.guests[guest], since=time.monotonic(), timeout=60)

@@ -7,6 +7,7 @@ import subprocess
 import pytest
 
 from labkit.cluster import wait_until
+from labkit.codes import Reason, Status, assert_refused, reason_codes
 
 SMALL = {"memory": 64, "mb": 4, "rate": 0, "bare": True}
 
@@ -25,12 +26,6 @@ def image(cluster, name):
     return json.loads(subprocess.check_output(["qemu-img", "info", "-U", "--output=json", path]))
 
 
-def refused(cluster, *words):
-    done = cluster.ctl(*words, check=False)
-    assert done.returncode not in (0, 64), done
-    return done.stderr
-
-
 def gone(cluster, *names):
     for name in names:
         cluster.ctl("destroy", name)
@@ -47,10 +42,12 @@ def test_six_in_one_command(cluster, template):
     assert {d["host"] for d in domains} == set(cluster.lab.hosts)
     assert len({d["spec"]["nics"][0]["mac"] for d in domains}) == 6
     assert image(cluster, "web1")["backing-filename"].endswith("/pool/old.qcow2")
-    assert "in use: web1, web2" in refused(cluster, "template", "delete", template)
-    assert "depend on it: web1" in refused(cluster, "vol", "resize", "vms/old", "+16M")
-    assert "is a template" in refused(cluster, "start", template)
-    assert "exists already" in refused(cluster, "clone", template, "web[6-7]")
+    done = cluster.ctl("template", "delete", template, check=False)
+    assert_refused(done, Status.CONSTRAINT, "web1, web2", "vol move")
+    done = cluster.ctl("vol", "resize", "vms/old", "+16M", check=False)
+    assert_refused(done, Status.CONSTRAINT, "vms/old", "web1", "vol move")
+    assert_refused(cluster.ctl("start", template, check=False), Status.CONSTRAINT, f"clusterctl clone {template}")
+    assert_refused(cluster.ctl("clone", template, "web[6-7]", check=False), Status.EXISTS, "web6")
     assert cluster.domain("web7") is None
     cluster.ctl("migrate", "web1", next(h for h in cluster.lab.hosts if h != domains[0]["host"]))
     gone(cluster, *names)
@@ -83,7 +80,7 @@ def test_an_image_becomes_a_template(cluster):
     cluster.lab.exec("hostA", ["truncate", "-s", "16M", "/run/disk.img"])
     bare = ["template", "create", "bare", "--from", "/run/disk.img", "--pool", "vms"]
     refused = cluster.ctl(*bare, host="hostA", check=False)
-    assert refused.returncode != 0 and "use --format raw" in refused.stderr, refused.stderr
+    assert refused.returncode != 0 and "--format raw" in refused.stderr, refused.stderr
     cluster.ctl(*bare, "--format", "raw", host="hostA")
     cluster.ctl("template", "delete", "bare")
     cluster.ctl("vol", "delete", "vms/bare")
@@ -103,7 +100,7 @@ def test_a_clone_is_cancelled_while_it_is_copied(cluster):
     cluster.ctl("task", "cancel", str(number))
     task = lambda: next(task for task in cluster.json("task", "list") if task["id"] == number)  # noqa: E731
     wait_until("it has ended", lambda: task()["state"] != "running", 30)
-    assert task()["state"] == "cancelled" and "it was cancelled" in task()["reason"], task()
+    assert task()["state"] == "cancelled" and Reason.CANCELLED in reason_codes(task()), task()
     wait_until("what was half made is gone", lambda: not list(cluster.lab.store_path().glob("copy*")), 30)
     assert cluster.domain("copy1") is None
     assert cluster.events("volume-cancelled"), "no copy was ended: all were made before"
@@ -118,7 +115,8 @@ def test_whole_copies_need_room(cluster):
     config = "name='wide'\ntype='hvm'\nmemory=64\ndisk=['vms/wide,raw,xvda,rw']\n"
     cluster.put_file("hostA", "/run/wide.cfg", config)
     cluster.ctl("create", "--no-start", "/run/wide.cfg", host="hostA")
-    assert "2 whole copies of 'wide' need" in refused(cluster, "clone", "wide", "wider[1-2]", "--no-start")
+    done = cluster.ctl("clone", "wide", "wider[1-2]", "--no-start", check=False)
+    assert_refused(done, Status.CONSTRAINT, "'wide'", "'vms'", "MiB")
     assert cluster.domain("wider1") is None
     cluster.ctl("undefine", "wide")
     cluster.ctl("vol", "delete", "vms/wide")

@@ -8,6 +8,7 @@ import cloud_guest
 import pytest
 
 from labkit.cluster import POOL
+from labkit.codes import Status, assert_refused
 from labkit.layout import KERNEL_OPTIONS
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIE0 me@desk"
@@ -84,7 +85,7 @@ def test_a_change_makes_another_instance_at_the_next_start(cluster, guest):
     uuid = cluster.domain(guest)["spec"]["uuid"]
     cluster.put_file("hostA", "/run/bad", "#cloud-config\npackages: [nginx\nruncmd: []\n")
     refused = cluster.ctl("cloud-init", guest, "--user-data", "/run/bad", host="hostA", check=False)
-    assert refused.returncode == 65 and "/run/bad:3:7: invalid YAML" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.BAD_DATA, "/run/bad:3:7: invalid YAML")
     assert "at its next start: cloud_init" in cluster.ctl("cloud-init", guest, "--hostname", "other").stdout
     assert instance(cluster, guest) == uuid
     cluster.ctl("shutdown", guest)
@@ -96,7 +97,7 @@ def test_a_change_makes_another_instance_at_the_next_start(cluster, guest):
     cluster.ctl("shutdown", guest)
     assert "the-secret" not in cluster.ctl("export", guest).stdout
     refused = cluster.ctl("clone", guest, "web[2-3]", "--ip", "192.0.2.8/24", check=False)
-    assert refused.returncode == 64 and "each machine needs its own" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.USAGE, "each machine needs its own")
     own = ["--ip", "192.0.2.[8-9]/24,dns=192.0.2.1", "--hostname", "w[5-6]"]
     cluster.ctl("clone", guest, "own[1-2]", "--no-start", *own)
     for name, address, hostname in (("own1", "192.0.2.8/24", "w5"), ("own2", "192.0.2.9/24", "w6")):

@@ -10,6 +10,7 @@ import pytest
 
 from conftest import make_lab
 from labkit.cluster import Cluster, wait_until
+from labkit.codes import Status, assert_refused
 from labkit.layout import host_address, link_names
 from labkit.linux import patience
 
@@ -57,7 +58,7 @@ def test_a_minority_says_so_and_keeps_what_it_knew(cluster):
     wait_until("hostC is alone", lambda: not status(cluster, "hostC").get("quorate"), 30)
     began = time.monotonic()
     refused = cluster.ctl("pool", "add", "lost", "dir:/srv", host="hostC", check=False)
-    assert refused.returncode == 106 and time.monotonic() - began < patience(
+    assert refused.returncode == Status.NO_QUORUM and time.monotonic() - began < patience(
         10
     ), "it is said at once, not when the patience of clusterctl is at its end"
     assert "no quorum: 1 of 3 voters is here (hostC); hostA, hostB are missing" in refused.stderr
@@ -150,7 +151,7 @@ def test_a_bridge_without_a_way_out_is_named_and_gets_its_uplink_at_the_agents_r
         cluster.lab.service("hostB", "restart", "gantry-agent")
 
     def found():
-        return "has no uplink" in cluster.ctl("cluster", "verify", host="hostA", check=False).stdout
+        return "bridge-alone" in cluster.ctl("cluster", "verify", "-o", "name", host="hostA", check=False).stdout
 
     assert not found()
     cluster.lab.exec("hostB", ["ip", "link", "add", "card7", "type", "veth", "peer", "name", "far7"])
@@ -230,7 +231,7 @@ def test_a_join_names_closed_ports_and_goes_on_where_it_was_cut_off(cluster):
     }"""
     cluster.lab.exec("hostC", ["nft", "-f", "-"], input=rules)
     refused = cluster.ctl("cluster", "join", *options, host="hostC", check=False)
-    assert refused.returncode == 107 and "nothing was changed" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.NEEDS_FORCE, "--force")
     closed = "cannot reach its ports UDP 5405 (corosync) TCP 8001 (clusterd) TCP 8002 (gantry-agent). Remedy: "
     assert closed in refused.stderr, refused.stderr
     assert not cluster.lab.host_path("hostC", "/etc/gantry/host.yaml").exists()
@@ -272,7 +273,7 @@ def test_a_host_that_was_removed_while_it_was_away_joins_again_as_it_is_told(clu
         return start("cluster", "join", host_address("hostA"), "--token", token, host="hostC", **options)
 
     member = join(check=False)
-    assert member.returncode != 0 and "already" in member.stderr, member.stderr
+    assert_refused(member, Status.EXISTS, "'hostC'", "cluster status")
     cluster.lab.kill("hostC")
     wait_until("hostC is missed", lambda: cluster.host("hostC", "hostA")["state"] != "online", 60)
     cluster.ctl("fence", "confirm", "hostC", "--yes", host="hostA", check=False)
@@ -289,7 +290,7 @@ def test_a_host_that_was_removed_while_it_was_away_joins_again_as_it_is_told(clu
     folder = "/run/gantry/domains/00000000-0000-4000-8000-000000000009"
     cluster.lab.exec("hostC", ["sh", "-c", f"mkdir -p {folder} && echo 1 > {folder}/pid"])
     busy = join(check=False)
-    assert busy.returncode != 0 and "still runs on this host" in busy.stderr, busy.stderr
+    assert_refused(busy, Status.NEEDS_FORCE, folder.split("/")[-1], "--force")
     cluster.lab.exec("hostC", ["rm", "-r", folder])
 
     settings = cluster.lab.host_path("hostC", "/etc/gantry/host.yaml")
@@ -319,7 +320,7 @@ def test_a_host_that_burned_down_is_replaced_in_one_step(cluster):
     wait_until("hostC is missed", lambda: cluster.host("hostC", "hostA")["state"] != "online", 60)
     cluster.ctl("fence", "confirm", "hostC", "--yes", host="hostA")
     refused = cluster.ctl("host", "remove", "hostC", host="hostA", check=False)
-    assert refused.returncode == 107 and "volumes own/data" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.NEEDS_FORCE, "own/data", "host remove hostC --yes")
     cluster.lab.wipe("hostC")
     cluster.lab.on("hostC")
     token = cluster.ctl("cluster", "token", host="hostA").stdout.split()[-1]

@@ -7,6 +7,7 @@ has devices that work.
 import pytest
 
 from labkit.cluster import wait_until
+from labkit.codes import Status, assert_refused
 
 DONGLE = "usb:0529:0001"
 
@@ -66,7 +67,7 @@ def test_a_domain_runs_where_its_device_is_free(cluster):
     assert [d["domains"] for d in cluster.json("device", "list", "hostB") if d["kind"] == "usb"] == [["one"]]
     assert "whose state cannot move" in refused(cluster, "migrate", "one", "hostA")
     assert "cannot be saved" in refused(cluster, "save", "one", "vms/one")
-    assert "domain 'one' has it" in refused(cluster, "device", "delete", "dongle")
+    assert_refused(cluster.ctl("device", "delete", "dongle", check=False), Status.CONSTRAINT, "'one'", "usbdev-detach")
 
     assert cluster.lab.observer.wait_tick("10.80.0.60", since=0, timeout=60)  # it has a power button now
     said = cluster.ctl("host", "drain", "hostB").stderr

@@ -6,9 +6,9 @@ import pytest
 
 from conftest import make_lab
 from labkit.cluster import Cluster, wait_until
+from labkit.codes import Status, assert_refused
 from labkit.layout import host_address
 
-NEEDS_FORCE, BAD_DATA, EXISTS = 107, 65, 108
 BACKUP = "/var/log/gantry/cluster.backup"  # on a disk that is not burned below
 
 
@@ -46,9 +46,9 @@ def test_a_backup_is_whole_secret_and_replaces_nothing_unasked(cluster):
     assert path.stat().st_mode & 0o777 == 0o600 and b"PRIVATE KEY" in path.read_bytes()
     before = path.read_bytes()
     again = cluster.ctl("cluster", "backup", BACKUP, host="hostB", check=False)
-    assert again.returncode == EXISTS and "--force" in again.stderr and path.read_bytes() == before
+    assert again.returncode == Status.EXISTS and "--force" in again.stderr and path.read_bytes() == before
     member = restore(cluster, "hostB", check=False)
-    assert member.returncode != 0 and "of cluster 'demo'" in member.stderr, member.stderr
+    assert_refused(member, Status.EXISTS, "'hostB'", "'demo'")
 
 
 def test_the_host_that_made_the_cluster_burns_down(cluster):
@@ -73,7 +73,7 @@ def test_all_hosts_are_lost_and_the_cluster_begins_again(cluster):
     whole = file.read_bytes()
     file.write_bytes(whole[:-1])
     damaged = restore(cluster, "hostA", check=False)
-    assert damaged.returncode == BAD_DATA and "damaged" in damaged.stderr, damaged.stderr
+    assert_refused(damaged, Status.BAD_DATA, "damaged")
     assert not cluster.lab.host_path("hostA", "/etc/gantry/host.yaml").exists()
     file.write_bytes(whole)
 

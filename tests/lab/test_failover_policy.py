@@ -10,9 +10,9 @@ import pytest
 from conftest import make_lab
 from failover import Watch, at_home, look, make_cluster, move, power, quorate_host, whole_again
 from labkit.cluster import STORE, wait_until
+from labkit.codes import Reason, Status, assert_refused, reason_codes
 
 HOMES = {"web1": "hostA", "web2": "hostB", "web3": "hostC"}
-CONSTRAINT = 113
 DEFAULTS = [
     "--priority",
     "100",
@@ -83,7 +83,7 @@ def test_whatif_and_verify_tell_what_would_be(cluster):
     assert plan["quorate"]
     two = ctl(cluster, "whatif", "fail", "hostB", "hostC", check=False)
     assert (
-        two.returncode == CONSTRAINT and "no quorum" in two.stdout and "web1" in two.stdout
+        two.returncode == Status.CONSTRAINT and "no quorum" in two.stdout and "web1" in two.stdout
     ), "hostA would end what it has"
     assert ctl(cluster, "cluster", "verify", check=False).returncode == 0
     ctl(cluster, "ha", "disarm", "--for", "10m", "--reason", "a test")
@@ -97,7 +97,7 @@ def test_each_fence_device_is_tried(cluster):
     done = ctl(cluster, "fence", "test", "hostC")
     assert "fence_lab" in done.stdout and "on" in done.stdout, done.stdout
     refused = cluster.ctl("fence", "test", "hostC", "--really", "--yes", host="hostA", check=False)
-    assert refused.returncode == CONSTRAINT and "web3" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.CONSTRAINT, "web3")
     cluster.lab.power("fail on")
     failed = ctl(cluster, "fence", "test", "hostC", check=False)
     assert failed.returncode == 1, failed.stdout
@@ -133,7 +133,7 @@ def test_a_domain_gives_way_and_comes_back(cluster):
     try:
         said = ctl(cluster, "whatif", "fail", "hostC", "-o", "json", check=False)
         plan = json.loads(said.stdout)
-        assert said.returncode == CONSTRAINT, "for scripts"
+        assert said.returncode == Status.CONSTRAINT, "for scripts"
         assert {move["domain"]: move.get("to", "") for move in plan["moves"]} == {"web3": "hostA", "web1": ""}
         cluster.lab.kill("hostC")
 
@@ -274,6 +274,6 @@ def test_a_domain_that_hosts_die_of_is_quarantined(cluster):
         "it is given up", lambda: (lambda d: d if d and d["state"] == "failed" else None)(look(cluster, "web3")), 30
     )
     assert domain["quarantined"], domain
-    assert "quarantine" in domain["reason"] and "start web3" in domain["reason"]
+    assert Reason.QUARANTINED in reason_codes(domain) and "start web3" in domain["reason"]
     ctl(cluster, "start", "web3", "--host", "hostC")
     cluster.wait_state("web3", "running")

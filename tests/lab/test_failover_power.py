@@ -7,11 +7,11 @@ import pytest
 from conftest import make_lab
 from failover import Watch, at_home, leader, look, make_cluster, move, power, whole_again
 from labkit.cluster import wait_until
+from labkit.codes import Status
 from labkit.layout import host_address
 
 COROSYNC = "/etc/corosync/corosync.conf"
 SETTINGS = "/etc/gantry/host.yaml"  # written last
-NEEDS_YES = 107
 HOMES = {"web1": "hostA", "web2": "hostB", "web3": "hostC"}
 
 
@@ -115,7 +115,7 @@ def test_two_of_three_are_gone_for_good(cluster):
     wait_until("hostA misses them", lambda: "hostB, hostC are missing" in state(cluster, "hostA"), 30)
     asked = cluster.ctl("cluster", "recover", host="hostA", check=False)
     assert (
-        asked.returncode == NEEDS_YES
+        asked.returncode == Status.NEEDS_FORCE
         and "clusterctl cluster recover hostB hostC --yes" in asked.stderr
         and "may be lost" in asked.stdout
     )

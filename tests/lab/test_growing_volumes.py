@@ -15,6 +15,7 @@ import uefi_guest
 from failover import qemus
 
 from labkit.cluster import POOL, wait_until
+from labkit.codes import Status, assert_refused, finding_kinds
 
 STAND_IN = Path(__file__).with_name("lvm_stand_in.py")
 DISK_MIB = 400
@@ -110,8 +111,8 @@ def test_a_guest_that_fills_a_pool_of_files_goes_on_when_there_is_room(cluster):
     cluster.console("full", "fill", "DISK")
     cluster.wait_state("full", "paused", 60)
     assert "pool 'small' is full" in cluster.ctl("list").stderr
-    found = cluster.ctl("cluster", "verify", "-o", "json", check=False).stdout
-    assert "stands-still" in found and "pool 'small' is full" in found, found
+    found = cluster.ctl("cluster", "verify", "-o", "json", check=False)
+    assert "stands-still" in finding_kinds(found) and "pool 'small' is full" in found.stdout, found
     cluster.lab.exec("hostC", ["mount", "-o", "remount,size=200m", "/run/small"])
     wait_until("all is written", lambda: "DISK filled mb=64 bad=0" in log(cluster, "hostC", "console-full"), 120)
     cluster.wait_state("full", "running", 20)
@@ -189,7 +190,7 @@ def test_clones_of_a_template_grow_by_themselves(cluster, group):
     wait_until("all is as it was written", checked, 180)
     assert (group / "old.raw.volume").read_bytes()[: len(content)] == content
     for name in ("web1", "web2"):
-        assert f"in use: {name}" in cluster.ctl("template", "delete", "mould", check=False).stderr
+        assert_refused(cluster.ctl("template", "delete", "mould", check=False), Status.CONSTRAINT, name, "vol move")
         cluster.ctl("destroy", name)
         cluster.ctl("undefine", name)
         cluster.ctl("vol", "delete", f"san/{name}")

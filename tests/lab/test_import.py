@@ -9,6 +9,7 @@ import tarfile
 import pytest
 
 from labkit.cluster import wait_until
+from labkit.codes import Status, assert_refused
 
 # What a BIOS boots: says on the serial port what stands behind it, and halts.
 BOOT_SECTOR = bytes.fromhex("fa31c08ed8be207cac84c0741288c4bafd03eca82074fbbaf80388e0eeebe9f4")
@@ -75,7 +76,7 @@ def test_an_ova(cluster, ova):
     wait_boot(cluster, "moved", "the ova has booted")
     assert int(cluster.domain("moved")["spec"]["memory_bytes"]) == 96 << 20
     again = cluster.ctl("import", ova, "--pool", "vms", host="hostA", check=False)
-    assert again.returncode == 108 and "'moved' already exists" in again.stderr, again
+    assert_refused(again, Status.EXISTS, "'moved'")
 
 
 def test_a_damaged_ova_leaves_nothing(cluster, ova, tmp_path):
@@ -84,7 +85,7 @@ def test_a_damaged_ova_leaves_nothing(cluster, ova, tmp_path):
     damaged[damaged.index(b"KDMV") + 600] ^= 1
     (tmp_path / "x.ova").write_bytes(damaged)
     done = cluster.ctl("import", tmp_path / "x.ova", "--pool", "vms", "--name", "x", host="hostA", check=False)
-    assert done.returncode == 65 and "the checksum of disk1.vmdk is wrong" in done.stderr, done
+    assert_refused(done, Status.BAD_DATA, "the checksum of disk1.vmdk is wrong")
     assert volumes(cluster) == before and cluster.domain("x") is None
 
 
@@ -132,7 +133,7 @@ def test_a_machine_of_xenserver(cluster, tmp_path):
     subprocess.run(["gzip", xva], check=True)
     for name, says in (("half.xva", "is incomplete: Ref:2 ends after 1 of 5 MiB"), ("xen.xva.gz", "'gunzip < ")):
         done = cluster.ctl("import", tmp_path / name, "--pool", "vms", "--name", "x", host="hostA", check=False)
-        assert done.returncode == 65 and says in done.stderr, done
+        assert done.returncode == Status.BAD_DATA and says in done.stderr, done
 
 
 def test_a_folder_of_xl(cluster, tmp_path):
@@ -165,7 +166,8 @@ def test_there_and_back(cluster, ova, tmp_path):
     cluster.ctl("import", ova, "--pool", "vms", "--name", "first", "--start", host="hostA")
     words = ["export", "first", "--format", "ova", "-O", back]
     done = cluster.ctl(*words, host="hostA", check=False)
-    assert done.returncode == 113 and "first is running on" in done.stderr and not back.exists(), done
+    assert_refused(done, Status.CONSTRAINT, "first", cluster.domain("first")["host"])
+    assert not back.exists()
     cluster.ctl("destroy", "first")
     cluster.ctl(*words, host="hostA")
     assert [path.name for path in tmp_path.iterdir()] == ["back.ova"]
@@ -186,18 +188,18 @@ def test_a_disc_for_all(cluster, tmp_path):
     cluster.ctl("cd-insert", "cd", "hdc", "vms/tools.iso")
     cluster.ctl("start", "cd")
     assert [image["sha256"] for image in cluster.json("image", "list")] == [checksum]
-    assert "is intact" in cluster.ctl("image", "check", "vms/tools.iso", host="hostC").stdout
+    assert cluster.json("image", "check", "vms/tools.iso", host="hostC")["sha256"] == checksum
     with cluster.lab.store_path("tools.iso.raw").open("r+b") as file:
         file.write(b"x")
     changed = cluster.ctl("image", "check", "vms/tools.iso", host="hostC", check=False)
-    assert changed.returncode == 65 and "is corrupt" in changed.stderr, changed
+    assert_refused(changed, Status.BAD_DATA, "vms/tools.iso", checksum)
     refused = cluster.ctl("image", "delete", "vms/tools.iso", check=False)
     assert refused.returncode != 0 and "cd" in refused.stderr, refused
     cluster.ctl("cd-eject", "cd", "hdc")
     cluster.ctl("image", "delete", "vms/tools.iso")
     assert "vms/tools.iso" not in volumes(cluster)
     wrong = cluster.ctl("image", "add", "/run/cd.cfg", "--pool", "vms", host="hostA", check=False)
-    assert wrong.returncode == 65 and "is not an ISO image" in wrong.stderr, wrong
+    assert_refused(wrong, Status.BAD_DATA, "/run/cd.cfg", "vol import")
 
 
 def test_a_template_of_an_ova(cluster, ova):
@@ -208,7 +210,7 @@ def test_a_template_of_an_ova(cluster, ova):
     assert shown["volumes"] == ["vms/mould"] and int(shown["spec"]["memory_bytes"]) == 96 << 20, shown
     before = volumes(cluster)
     again = cluster.ctl("template", "create", "mould", *words, host="hostA", check=False)
-    assert again.returncode == 108 and "'mould' already exists" in again.stderr, again
+    assert_refused(again, Status.EXISTS, "'mould'")
     assert volumes(cluster) == before
     cluster.ctl("clone", "mould", "cast[1-2]")
     for name in ("cast1", "cast2"):

@@ -14,6 +14,7 @@ import esxi_guest
 from conftest import make_lab
 from esxi_server import DATASTORE, PASSWORD, Cut, Esxi
 from labkit.cluster import Cluster, patience, wait_until
+from labkit.codes import Status
 from labkit.layout import HOST_BIN
 from test_import import boot_disk, volumes, wait_boot
 
@@ -164,10 +165,11 @@ def test_only_a_verified_host_gets_the_password(world):
     esxi = world.esxi
     for name in ("a", "b & c", "d"):
         world.machine(name, sizes=[2 * MIB])
-    assert f"--thumbprint {esxi.thumbprint()}" in world.run(None, "--list", trust=[], status=77)
-    assert "has another SHA-256 thumbprint" in world.run(None, "--list", trust=["--thumbprint", "00:11"], status=77)
+    assert f"--thumbprint {esxi.thumbprint()}" in world.run(None, "--list", trust=[], status=Status.PERMISSION)
+    said = world.run(None, "--list", trust=["--thumbprint", "00:11"], status=Status.PERMISSION)
+    assert "has another SHA-256 thumbprint" in said
     url, esxi.url = esxi.url, esxi.url.replace("127.0.0.1", "localhost")
-    world.run(None, "--list", trust=["--ca-file", esxi.certificate], status=77)
+    world.run(None, "--list", trust=["--ca-file", esxi.certificate], status=Status.PERMISSION)
     esxi.url = url
     assert esxi.requests == []
 
@@ -177,7 +179,7 @@ def test_only_a_verified_host_gets_the_password(world):
     ]
     assert esxi.requests[-1] == "Logout"
     (world.folder / "password").write_text("wrong")
-    assert "incorrect user name or password" in world.run(None, "--list", status=77)
+    assert "incorrect user name or password" in world.run(None, "--list", status=Status.PERMISSION)
     (world.folder / "password").write_text(PASSWORD)
 
 
@@ -185,7 +187,7 @@ def test_the_check_names_what_is_missing(world):
     web = world.machine("checked", sizes=[2 * MIB]).power_on()
     assert world.findings(web) == {"running"}
     assert world.findings(web, "--warm", network="Other=") == {"snapshot", "network"}
-    assert "take a snapshot on ESXi" in world.run(web, "--warm", status=113)
+    assert "take a snapshot on ESXi" in world.run(web, "--warm", status=Status.CONSTRAINT)
     web.take_snapshot()
     assert world.findings(web, "--warm") == set()
     assert world.findings(web, "--warm", pool="vms") == {"slow-pool"}
@@ -197,7 +199,7 @@ def test_the_check_names_what_is_missing(world):
     huge.stored = huge.disks[0].size = huge.disks[0].top.size = 60 << 40
     huge.shut_down()
     assert world.findings(huge) == {"room"}
-    said = world.run(huge, path=HOST_BIN, status=113)
+    said = world.run(huge, path=HOST_BIN, status=Status.CONSTRAINT)
     assert "install the package virt-v2v" in said and "install the package guestfish" in said
     assert web.running
     world.check_tidy()
@@ -215,7 +217,7 @@ def test_a_machine_that_is_off(world):
     assert (spec["uuid"], spec["disks"][0]["vdev"]) == (web.uuid, "hda")
     assert [(nic["mac"], nic["model"]) for nic in spec["nics"]] == [(web.macs[0], "vmxnet3")]
     assert "ShutdownGuest" not in world.esxi.requests
-    assert "already exists" in world.run(web, "--no-convert", pool="vms", status=108)
+    assert "already exists" in world.run(web, "--no-convert", pool="vms", status=Status.EXISTS)
     world.check_tidy()
     world.cluster.ctl("destroy", "cold")
 
@@ -226,7 +228,7 @@ def test_a_trial_and_then_a_warm_import(world):
     world.run(web, "--trial", "--set", "memory=64")
     wait_boot(cluster, "warm-trial", "warm has booted")
     assert cluster.domain("warm-trial")["spec"]["isolated"] and web.running
-    assert "end the trial" in world.run(web, "--warm", status=113) and web.running
+    assert "clusterctl destroy" in world.run(web, "--warm", status=Status.CONSTRAINT) and web.running
     cluster.ctl("destroy", "warm-trial")
     cluster.ctl("undefine", "warm-trial")
 
@@ -344,13 +346,13 @@ def test_a_source_that_is_started_again_never_runs_twice(world):
             web.power_on()
 
     world.esxi.before = start_at_the_last_moment
-    world.run(web, "--warm", "--no-convert", "--start", status=113)
+    world.run(web, "--warm", "--no-convert", "--start", status=Status.CONSTRAINT)
     assert web.running and world.cluster.domain("twice") is None
 
     # Its copy lacks what it has written since.
     world.esxi.before = lambda _: None
     web.shut_down()
-    assert "volume 'own/twice' already exists" in world.run(web, "--no-convert", status=113)
+    assert "volume 'own/twice' already exists" in world.run(web, "--no-convert", status=Status.CONSTRAINT)
     world.cluster.ctl("vol", "delete", "own/twice")
     world.run(web, "--no-convert")
     world.check_copy(web.disks[0], "own/twice")
@@ -380,7 +382,8 @@ def test_a_mount_leads_to_no_other_file(world):
     extent = web.disks[0].top.extent
     extent.rename(world.folder / "secret")
     extent.symlink_to(world.folder / "secret")
-    said = world.run(web, "--no-convert", "--datastore", f"{DATASTORE}={world.esxi.datastore}", status=113)
+    mounted = f"{DATASTORE}={world.esxi.datastore}"
+    said = world.run(web, "--no-convert", "--datastore", mounted, status=Status.CONSTRAINT)
     assert "cannot open" in said and "thief-flat.vmdk" in said
 
 

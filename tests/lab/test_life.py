@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from labkit.cluster import console_talk, wait_until
+from labkit.codes import Status, assert_refused
 from labkit.layout import HOST_BIN, HUB_ADDRESS, POWER_PORT
 
 HOME = "hostB"
@@ -199,7 +200,7 @@ def test_an_edit_waits_for_the_end_and_a_crash_leaves_a_core(cluster, guest):
     with typed(cluster, guest, "crash"):
         wait_until("it is kept", lambda: cluster.domain(guest).get("kept") == "crash", 60)
     assert "---sc-" in cluster.ctl("list", guest, host=AWAY).stdout
-    assert cluster.ctl("unpause", guest, check=False).returncode == 113
+    assert cluster.ctl("unpause", guest, check=False).returncode == Status.CONSTRAINT
     cluster.ctl("destroy", guest, host=AWAY)
     assert cluster.domain(guest)["state"] == "stopped"
 
@@ -286,7 +287,7 @@ def test_two_hosts_are_maintained_at_the_same_time(cluster, guest):
     cluster.ctl("start", guest, "--host", HOME, check=False)  # it may run there already
     began, boot = time.time() * 1000, boots(cluster, guest, 0)[-1]
     refused = cluster.ctl("cluster", "roll", "--at-once", 2, "--reboot", host=AWAY, check=False)
-    assert refused.returncode == 113 and "--at-once 1 is the most" in refused.stderr, refused
+    assert_refused(refused, Status.CONSTRAINT, "--at-once 1")
     plan = json.loads(cluster.ctl("plan", "drain", HOME, "-o", "json", host=AWAY).stdout)
     assert [(step["action"], step["domain"]) for step in plan["steps"]] == [("migrate", guest)]
     done = cluster.ctl("cluster", "roll", "--at-once", 2, "--hosts", f"{HOME},hostC", host=AWAY, timeout=180)
@@ -333,7 +334,7 @@ def test_a_host_is_emptied(cluster, guest):
     boot, domain = boots(cluster, guest, 0)[-1], cluster.domain(guest)
     assert domain["state"] == "stopped" and domain["ended_by_host"]
     assert (
-        cluster.ctl("start", guest, "--host", HOME, host=AWAY, check=False).returncode == 113
+        cluster.ctl("start", guest, "--host", HOME, host=AWAY, check=False).returncode == Status.CONSTRAINT
     ), "it is cordoned until it has booted"
     cluster.lab.kill(HOME)
     wait_until("it is missed", lambda: cluster.host(HOME, seen_from=AWAY)["state"] == "lost", 60)

@@ -13,6 +13,7 @@ import pytest
 from conftest import make_lab
 from failover import disklog
 from labkit.cluster import STORE, Cluster, wait_until
+from labkit.codes import Status, assert_refused
 from labkit.layout import LabError
 
 KEY = "/etc/gantry/nas.key"
@@ -127,7 +128,7 @@ def test_the_guest_runs_before_its_disk_is_complete(cluster):
     refused = cluster.ctl("migrate", "early", other, check=False)
     assert refused.returncode != 0 and "still being restored" in refused.stderr, refused.stderr
     refused = cluster.ctl("backup", "delete", "shop@last", check=False)
-    assert refused.returncode != 0 and "still being restored" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.RETRY, "clusterctl task list")
     restore.servers("-CONT")
     restore.check()
 

@@ -17,6 +17,7 @@ import pytest
 
 from conftest import make_lab
 from labkit.cluster import Cluster, wait_until
+from labkit.codes import Status, assert_refused
 from labkit.log_load import LogLoad
 
 DISK = "/var/lib/gantry"
@@ -260,7 +261,7 @@ def test_a_full_disk_stops_its_host_and_nobody_else(cluster, small_disk, tmp_pat
     text = cluster.ctl("cluster", "status", host="hostC", check=False).stdout
     assert "full" in text, text
     refused = cluster.ctl("pool", "add", "full", "dir:/srv", host="hostC", check=False)
-    assert refused.returncode == 69 and "another host" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.UNAVAILABLE, "another host")
     cluster.ctl("pool", "add", "others", "dir:/srv", host="hostA")
     assert int(status(cluster, "hostC")["commit_index"]) < int(
         status(cluster, "hostA")["commit_index"]

@@ -4,6 +4,7 @@ one that never returns."""
 import pytest
 
 from labkit.cluster import POOL, wait_until
+from labkit.codes import Status, assert_refused
 
 OWN = "/var/lib/gantry/own"
 
@@ -87,7 +88,7 @@ def test_a_storage_that_never_comes_back_is_forgotten(cluster, tmp_path):
     cluster.ctl("vol", "create", "old/data", "8M")
     folder.rename(folder.with_name("lost"))
     assert "clusterctl pool forget old" in refused(cluster, "vol", "delete", "old/data")
-    assert "clusterctl pool forget old" in refused(cluster, "pool", "delete", "old")
-    assert "the volumes data" in refused(cluster, "pool", "forget", "old")
+    assert_refused(cluster.ctl("pool", "delete", "old", check=False), Status.CONSTRAINT, "clusterctl pool forget old")
+    assert_refused(cluster.ctl("pool", "forget", "old", check=False), Status.NEEDS_FORCE, "'old'", "data", "--yes")
     cluster.ctl("pool", "forget", "old", "--yes")
     assert "old" not in cluster.ctl("pool", "list").stdout

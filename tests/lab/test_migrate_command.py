@@ -7,6 +7,7 @@ import time
 import pytest
 
 from labkit.cluster import wait_until
+from labkit.codes import Reason, reason_codes
 from labkit.linux import patience
 
 GUESTS = ["vm1", "vm2", "vm3"]
@@ -47,8 +48,9 @@ def test_a_migration_waits_for_its_turn(cluster, guests):
     cluster.ctl("cluster", "set", "migration-concurrent=1")
     first = begin(cluster, "vm1", "hostB", *SLOW)
     second, third = begin(cluster, "vm2", "hostC"), begin(cluster, "vm3", "hostC", "--paused")
-    assert task(cluster, second)["reason"] == "queued: 1 migration running on hostA"
-    assert task(cluster, third)["reason"] == "queued behind 1 other: 1 migration running on hostA"
+    next_up, behind = task(cluster, second), task(cluster, third)
+    assert reason_codes(next_up) == [Reason.HOST_BUSY] and next_up["why"]["args"] == ["hostA", "1"]
+    assert reason_codes(behind) == [Reason.HOST_BUSY_BEHIND] and behind["why"]["args"] == ["hostA", "1", "1"]
     # Who waits is cancelled at once: nobody has begun with it.
     cluster.ctl("task", "cancel", second)
     assert task(cluster, second)["state"] == "cancelled"

@@ -9,6 +9,7 @@ import time
 import pytest
 
 from labkit.cluster import wait_until
+from labkit.codes import Status, assert_refused
 from labkit.linux import patience
 
 FAULT = "/run/gantry/fault"
@@ -214,7 +215,7 @@ def test_second_migration_of_a_moving_domain_is_refused(cluster, guest):
     start_migration(cluster, guest, destination)
     wait_until("it is under way", lambda: was_hit(cluster, source), 60)
     done = cluster.ctl("migrate", guest, third, "--timeout", "30", check=False)
-    assert done.returncode == 75 and destination in done.stderr, (done.returncode, done.stderr)
+    assert done.returncode == Status.RETRY and destination in done.stderr, (done.returncode, done.stderr)
     cluster.put_file(source, CONTINUE, "")
     settled(cluster, guest)
 
@@ -277,7 +278,8 @@ def test_a_cancel_counts_in_every_stage_until_the_guest_is_handed_over(cluster, 
         cluster.put_file(destination, CONTINUE, "")
         where = settled(cluster, guest)["host"]
         if stage == "activation":
-            assert done.returncode == 113 and "is committed" in done.stderr and where == destination, done.stderr
+            assert_refused(done, Status.CONSTRAINT, "is committed")
+            assert where == destination, done.stderr
         else:
             assert last_task(cluster, guest)["state"] == "cancelled" and where == source, stage
     verdict(cluster, guest, began)

@@ -7,6 +7,7 @@ import pytest
 from ovs_by_hand import start_ovs
 
 from labkit.cluster import wait_until
+from labkit.codes import Status, assert_refused
 from labkit.layout import HUB_ADDRESS
 
 CARD_UP = "until ip link set eth1 up; do sleep 0.2; done"  # the guest takes a moment to find a new card
@@ -155,9 +156,9 @@ def test_a_domain_goes_where_its_network_is(cluster):
     cluster.add_guest("clerk", memory=160, mb=16, more=["vif = ['', 'bridge=office']"])
     assert cluster.domain("clerk")["host"] == "hostB", cluster.domain("clerk")
     refused = cluster.ctl("migrate", "clerk", "hostA", check=False)
-    assert "has no network office" in refused.stderr
+    assert_refused(refused, Status.CONSTRAINT, "hostA", "net show office")
     assert found(cluster, "office") == {("network-lost", f"network office on {host}") for host in ("hostA", "hostC")}
-    assert "'clerk' is in it" in cluster.ctl("net", "delete", "office", check=False).stderr
+    assert_refused(cluster.ctl("net", "delete", "office", check=False), Status.CONSTRAINT, "'clerk'", "network-detach")
 
 
 def test_what_cannot_be(cluster, guests):
@@ -170,7 +171,8 @@ def test_what_cannot_be(cluster, guests):
     ):
         assert why in cluster.ctl("net", "add", "other", kind, check=False).stderr
     taken = f"bridge=lan,ip={address(cluster, 'one')}"
-    assert "is that of domain 'one'" in cluster.ctl("network-attach", "two", taken, check=False).stderr
+    done = cluster.ctl("network-attach", "two", taken, check=False)
+    assert_refused(done, Status.EXISTS, "'one'", address(cluster, "one"))
 
 
 def ovs_ports(cluster, host):
@@ -204,7 +206,7 @@ def test_open_vswitch_keeps_vlans_apart(cluster):
         assert can(cluster, name, f"ip addr flush dev eth1; {up}")  # a slow guest gets it twice
     wait_until("they reach each other", lambda: reaches(cluster, "red2", "10.9.0.1"), 10, 1)
     assert not reaches(cluster, "blue1", "10.9.0.1")
-    assert "has no network red" in cluster.ctl("migrate", "red1", "hostC", check=False).stderr
+    assert_refused(cluster.ctl("migrate", "red1", "hostC", check=False), Status.CONSTRAINT, "hostC", "net show red")
     assert list(ovs_ports(cluster, "hostA").values()) == ["42"]
     cluster.ctl("migrate", "red1", "hostB")
     assert reaches(cluster, "red2", "10.9.0.1") and not reaches(cluster, "blue1", "10.9.0.1")

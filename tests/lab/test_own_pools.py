@@ -6,6 +6,7 @@ import time
 import pytest
 
 from labkit.cluster import POOL, wait_until
+from labkit.codes import Status, assert_refused
 from labkit.layout import LabError
 
 FAULT = "/run/gantry/fault"
@@ -69,7 +70,7 @@ def test_there_and_back(cluster, guest):
     began = time.monotonic()
     tick(cluster, guest)
     refused = cluster.ctl("migrate", guest, "hostB", check=False)
-    assert refused.returncode == 113 and "--storage POOL" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.CONSTRAINT, "--storage POOL")
     cluster.ctl("migrate", guest, "hostB", "--storage", "fast")
     assert place(cluster, guest) == ("hostB", "fast", guest)
     is_sound(cluster, guest, began)

@@ -10,6 +10,7 @@ import pytest
 
 from conftest import make_lab
 from labkit.cluster import STORE, Cluster, wait_until
+from labkit.codes import Reason, Status, assert_refused, reason_codes
 from labkit.layout import host_address
 from test_api import Api
 from test_growing_volumes import pool_of_loop_devices
@@ -181,7 +182,7 @@ def test_labels_come_along_if_they_are_allowed_and_bring_the_rule_sets(sites):
         site.ctl("fw", "add", "web", "in", "tcp/443", "from", "any")
         site.ctl("fw", "use", "web", "--for", "@tier=web")
     refused = here.send(there, check=False)
-    assert refused.returncode and "no rule set 'web' would protect" in refused.stderr, refused
+    assert refused.returncode and "'web'" in refused.stderr and "--without-firewall" in refused.stderr, refused
 
     introduce(here, there, "--label", "tier")
     assert "names them: team=admins" in here.send(there, "--dry-run").stdout
@@ -312,7 +313,7 @@ def test_a_peer_gets_only_what_is_allowed(sites):
     here, there = sites
     there.ctl("net", "add", "office", "isolated")
     refused = here.send(there, "--network", "office", "--dry-run", check=False)
-    assert refused.returncode == 113 and "network 'office' is not open to you" in refused.stdout, refused
+    assert refused.returncode == Status.CONSTRAINT and "network 'office' is not open to you" in refused.stdout, refused
     refused = here.send(there, "--storage", "other", check=False)
     assert refused.returncode and "choose one with --storage (allowed: own" in refused.stderr, refused
 
@@ -360,10 +361,10 @@ def fall_into_doubt(here, there):
     """The source releases the domain, and the destination does not hear of it."""
     there.filter(DEAF_AFTER_THE_OFFER)
     task = here.begin(there)
-    wait_until("it is in doubt", lambda: "in doubt" in here.running_tasks()[0]["reason"], 60)
+    wait_until("it is in doubt", lambda: Reason.IN_DOUBT in reason_codes(here.running_tasks()[0]), 60)
     for command in (["task", "cancel", task], ["destroy", "web1"], ["peer", "delete", there.name]):
-        assert "is in doubt" in here.ctl(*command, check=False).stderr
-    assert "still arriving" in there.ctl("start", "web1", check=False).stderr
+        assert_refused(here.ctl(*command, check=False), Status.CONSTRAINT, "web1", "peer resolve")
+    assert_refused(there.ctl("start", "web1", check=False), Status.RETRY, "still arriving")
     assert here.stamp() == there.stamp()
     assert not there.qemus("--euid", "0"), "root reads what another cluster sends"
     return here.stamp()
@@ -382,7 +383,7 @@ def test_a_source_in_doubt_does_not_restart_what_the_peer_has_taken(sites):
 
     here.reboot()
     here.wait_state("web1", "stopped")
-    assert "is in doubt" in here.ctl("start", "web1", check=False).stderr
+    assert_refused(here.ctl("start", "web1", check=False), Status.CONSTRAINT, "web1", "peer resolve")
     assert here.qemus() == 0 and here.stamp() == paused
     there.filter("")
     assert settled(here, there) == (there, here) and there.stamp().boots == paused.boots
@@ -441,7 +442,9 @@ def test_no_failure_leaves_two(sites, point, fault):
     if dead:
         dead.switch_on()
     else:
-        wait_until("the source notices", lambda: all("in doubt" in t["reason"] for t in here.running_tasks()), 120)
+        wait_until(
+            "the source notices", lambda: all(Reason.IN_DOUBT in reason_codes(t) for t in here.running_tasks()), 120
+        )
         there.lab.heal()
     winner, _ = settled(here, there)
     after = winner.wait_stamps(before.counter)

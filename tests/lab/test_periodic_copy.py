@@ -8,6 +8,7 @@ import pytest
 from conftest import make_lab
 from failover import disklog, look, qemus, quorate_host, whole_again, writers
 from labkit.cluster import POOL, Cluster, wait_until
+from labkit.codes import Status
 
 FOLDER = "/var/lib/gantry/own"
 PERIODIC = "/var/lib/gantry/periodic"
@@ -171,7 +172,7 @@ def test_a_copy_that_is_too_old_needs_an_administrator(cluster):
     cluster.lab.kill(home)
     wait_until("db waits", lambda: "--accept-loss" in (look(cluster, "db") or {}).get("reason", ""), 60)
     assert look(cluster, "db")["state"] == "waiting" and not qemus(cluster, "db")
-    assert ctl(cluster, "copy", "db", "--end", check=False).returncode == 107
+    assert ctl(cluster, "copy", "db", "--end", check=False).returncode == Status.NEEDS_FORCE
     ctl(cluster, "copy", "db", "--accept-loss")
     runs_from_copy(cluster, there, records)
     ctl(cluster, "copy", "db", "--may-lose", "10m")

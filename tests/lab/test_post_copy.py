@@ -10,13 +10,13 @@ import pytest
 
 from failover import Watch, whole_again
 from labkit.cluster import wait_until
+from labkit.codes import Status, assert_refused
 from labkit.linux import patience
 
 GUEST = "busy"
 SOURCE, DESTINATION = "hostB", "hostC"
 DEADLINE_S = 5
 MIGRATIONS = "tcp dport 8002 drop; tcp sport 8002 drop"
-CONSTRAINT = 113
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -94,7 +94,7 @@ def test_the_network_breaks_while_memory_follows(cluster, at_home):
     watch = Watch(cluster)
     task = begin_post_copy(cluster, "8M")
     refused = cluster.ctl("task", "cancel", task["id"], host="hostA", check=False)
-    assert refused.returncode == CONSTRAINT and "memory of busy is on two hosts" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.CONSTRAINT, GUEST, task["source"], task["destination"])
     with migrations_cut(cluster, SOURCE):
         time.sleep(3)
         assert last_task(cluster, "hostA")["state"] == "running"

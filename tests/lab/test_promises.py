@@ -8,6 +8,7 @@ import pytest
 from conftest import make_lab
 from failover import leader
 from labkit.cluster import STORE, Cluster, wait_until
+from labkit.codes import finding_kinds
 
 KEY = "/etc/gantry/nas.key"
 
@@ -97,9 +98,9 @@ def test_a_backup_that_cannot_be_restored_is_an_alarm(cluster):
     wait_for_nothing_left(cluster)
     shown = json.loads(cluster.ctl("promise", "-o", "json").stdout)[0]
     assert not shown["kept"] and failed in shown["state"], shown
-    found = cluster.ctl("cluster", "verify", check=False).stdout
-    assert "could not be restored" in found, found
+    found = cluster.ctl("cluster", "verify", "-o", "json", check=False)
+    assert "promise-proof-failed" in finding_kinds(found), found
     wait_until("there is an event", lambda: cluster.events("promise-broken"), 90)
     assert 'gantry_promise_kept{domain="shop"} 0' in cluster.ctl("metrics").stdout
     cluster.ctl("promise", "delete", "shop")
-    assert "could not be restored" not in cluster.ctl("cluster", "verify", check=False).stdout
+    assert "promise-proof-failed" not in finding_kinds(cluster.ctl("cluster", "verify", "-o", "json", check=False))

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from labkit.cluster import wait_until
+from labkit.codes import Status, assert_refused
 from labkit.linux import patience
 
 HERE = Path(__file__).resolve().parent
@@ -132,9 +133,10 @@ def test_a_protected_domain_is_not_deleted(cluster, env):
     cluster.ctl("clone", "db1", "db2", "--no-start")
     cluster.ctl("undefine", "db2")
     for command in (["undefine", "db1"], ["block-detach", "db1", "xvda"]):
-        assert "clusterctl protect db1 off" in cluster.ctl(*command, check=False).stderr
+        assert_refused(cluster.ctl(*command, check=False), Status.CONSTRAINT, "clusterctl protect db1 off")
     cluster.ctl("template", "create", "db1", "--from", "db1")
-    assert "is protected" in cluster.ctl("template", "delete", "db1", check=False).stderr
+    done = cluster.ctl("template", "delete", "db1", check=False)
+    assert_refused(done, Status.CONSTRAINT, "clusterctl protect db1 off")
     cluster.ctl("protect", "db1", "off")
     cluster.ctl("template", "delete", "db1")
     for name in ("db1", "db2"):

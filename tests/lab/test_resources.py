@@ -8,6 +8,7 @@ import pytest
 import uefi_guest
 
 from labkit.cluster import STORE, wait_until
+from labkit.codes import Status, assert_refused
 
 
 @pytest.fixture(scope="module")
@@ -40,9 +41,9 @@ def test_a_pin_goes_with_the_domain(cluster, guest):
     wait_until("it runs there", lambda: cluster.json("vcpu-list", guest)[0]["cpu"] == 1, 30)
 
     refused = cluster.ctl("vcpu-pin", guest, "0", "^0", check=False)
-    assert refused.returncode == 65 and "selects no CPU" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.BAD_DATA, "selects no CPU")
     refused = cluster.ctl("vcpu-pin", guest, "0", "", check=False)
-    assert refused.returncode == 64 and "empty" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.USAGE, "empty")
 
     cluster.ctl("migrate", guest, "hostB")
     wait_until("the pin came along", lambda: allowed(cluster, guest) == "1", 30)
@@ -174,7 +175,7 @@ def test_huge_pages(cluster, setting_of_machine):
     cluster.put_file("hostB", "/run/huge.cfg", config % 64)
     created = cluster.ctl("create", "/run/huge.cfg", "--host", "hostB", host="hostB", check=False)
     if int(cluster.host("hostB")["qemu_version"].split(".")[0]) < 9:
-        assert created.returncode == 113 and "QEMU 9" in created.stderr, created.stderr
+        assert_refused(created, Status.CONSTRAINT, "QEMU 9")
         return
     assert created.returncode == 0, created.stderr
 
@@ -191,7 +192,7 @@ def test_huge_pages(cluster, setting_of_machine):
     assert "hugetlb" in cluster.ctl("showcmd", "huge", host="hostA").stdout
     cluster.put_file("hostB", "/run/huge.cfg", config % 8000)
     refused = cluster.ctl("create", "/run/huge.cfg", "name=more", host="hostB", check=False)
-    assert refused.returncode == 113 and "huge pages" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.CONSTRAINT, "huge pages")
     cluster.ctl("destroy", "huge")
     cluster.ctl("undefine", "huge")
 
@@ -213,7 +214,7 @@ def test_uefi_remembers(cluster):
 
 def test_clone(cluster, guest):
     refused = cluster.ctl("clone", guest, "twin", check=False)
-    assert refused.returncode == 113 and "stopped" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.CONSTRAINT, "stopped")
     cluster.ctl("destroy", guest, host="hostB")
     cluster.ctl("clone", guest, "twin", "--no-start", host="hostB")
     assert cluster.lab.store_path("twin.raw").read_bytes() == cluster.lab.store_path(f"{guest}.raw").read_bytes()

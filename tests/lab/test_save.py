@@ -7,6 +7,7 @@ import time
 import pytest
 
 from labkit.cluster import wait_until
+from labkit.codes import Status, assert_refused
 
 FAULT = "/run/gantry/fault"
 
@@ -42,8 +43,8 @@ def flip(path, offset):
 
 def test_saved_here_restored_there(cluster, guest):
     began = time.monotonic()
-    done = cluster.ctl("save", guest)
-    assert "saved to vms/sleeper" in done.stdout, done.stdout
+    task = cluster.json("save", guest)["task"]
+    assert (task["state"], task["volume"]) == ("done", "vms/sleeper"), task
     assert cluster.domain(guest)["state"] == "stopped" and files(cluster) == ["sleeper.image"]
     assert "sleeper.image" not in cluster.ctl("vol", "list").stdout
     wait_until("hostC knows it, too", lambda: cluster.domain(guest, seen_from="hostC")["state"] == "stopped", 30)
@@ -72,7 +73,7 @@ def test_an_image_is_used_once(cluster, guest):
     cluster.ctl("unpause", guest)
     goes_on(cluster, guest, began)
     done = cluster.ctl("restore", "vms/once", check=False)
-    assert done.returncode == 107 and "disks have moved on" in done.stderr, done.stderr
+    assert_refused(done, Status.NEEDS_FORCE, "clusterctl start", "--force")
     # The old file in the place of a new one is found out, too.
     cluster.ctl("save", guest)
     new, old = cluster.lab.store_path("sleeper.image"), cluster.lab.store_path("once.image")

@@ -6,6 +6,7 @@ import time
 import pytest
 
 from labkit.cluster import wait_until
+from labkit.codes import Status, assert_refused
 from labkit.io_guest import shell
 
 FAULT, CONTINUE = "/run/gantry/fault", "/run/gantry/fault-continue"
@@ -61,7 +62,7 @@ def test_back_with_memory_on_another_host(cluster, guest):
     cluster.ctl("rename", guest, "bazaar")
     now = writes_on(cluster, guest, more=30)
     refused = cluster.ctl("snapshot", "revert", "bazaar", "before-upgrade", check=False)
-    assert refused.returncode == 107 and "--force" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.NEEDS_FORCE, "--force")
 
     asked = time.monotonic()
     cluster.ctl("snapshot", "revert", "bazaar", "before-upgrade", "--host", "hostB", "--force")

@@ -7,6 +7,7 @@ import time
 import pytest
 
 from labkit.cluster import console_talk, wait_until
+from labkit.codes import Status
 from labkit.linux import patience
 
 
@@ -85,7 +86,7 @@ def test_dry_run_says_what_a_move_comes_to(cluster, guest):
     ]
 
     refused = cluster.ctl("migrate", guest, "hostB", "--dry-run", check=False)
-    assert refused.returncode == 113 and "runs there already" in refused.stdout, refused
+    assert refused.returncode == Status.CONSTRAINT and "runs there already" in refused.stdout, refused
 
 
 def test_live_migration_keeps_the_guest_whole(cluster, guest):
@@ -258,7 +259,9 @@ def test_no_quorum_is_said_at_once(cluster, guest):
     try:
         done = wait_until(
             "status 106",
-            lambda: (lambda d: d if d.returncode == 106 else None)(cluster.ctl("pause", guest, host=here, check=False)),
+            lambda: (lambda d: d if d.returncode == Status.NO_QUORUM else None)(
+                cluster.ctl("pause", guest, host=here, check=False)
+            ),
             60,
         )
         assert "quorum" in done.stderr and others[0] in done.stderr, done.stderr

@@ -14,11 +14,11 @@ import pytest
 from conftest import make_lab
 from labkit import ceph as labs_ceph
 from labkit.cluster import STORE, Cluster, wait_until
+from labkit.codes import Status, assert_refused
 from labkit.foreign_host import DISK_BYTES, HOME, KEY, PORT, STORAGE, ForeignHost, counts_of, make_boot_disk
 from test_windows import KEYS, VARS_BYTES, identity, identity_in, key_of, newest, store
 
 DATA = Path(__file__).with_name("takeover")
-BLOCKED, UNAVAILABLE, DENIED, TIMEOUT = 113, 69, 77, 124
 
 
 class Machine:
@@ -183,9 +183,9 @@ def has(lines, *parts):
 def test_the_source_has_to_prove_who_it_is(source):
     command = ["takeover", f"pve://{STORE}:{PORT}", "--identity", KEY]
     unknown = source.cluster.ctl(*command, check=False)
-    assert unknown.returncode == DENIED and "--fingerprint" in unknown.stderr, unknown
+    assert_refused(unknown, Status.PERMISSION, "--fingerprint")
     wrong = source.cluster.ctl(*command, "--fingerprint", "SHA256:" + "A" * 43, check=False)
-    assert wrong.returncode == DENIED and "another machine may answer" in wrong.stderr, wrong
+    assert_refused(wrong, Status.PERMISSION, "SHA256:" + "A" * 43, "ssh-keygen -lf")
     assert "Accepted" not in source.path(f"{HOME}/sshd.log").read_text()
 
 
@@ -199,7 +199,7 @@ def test_the_plan_names_what_blocks_and_what_is_lost(source, web1):
     assert has(rows["runner"]["obstacles"], "linked clone", "pool add NAME rbd:vms@", "old-nas")
     assert not has(rows["runner"]["obstacles"], "snapshot") and has(rows["200"]["obstacles"], "container")
     refused = source.cluster.ctl("takeover", *source.arguments("pve"), "--node", "pve1", check=False)
-    assert refused.returncode == BLOCKED and "blocked  it is a container" in refused.stdout, refused
+    assert refused.returncode == Status.CONSTRAINT and "blocked  it is a container" in refused.stdout, refused
     web1.check_there()
 
 
@@ -212,7 +212,7 @@ def test_a_source_cannot_name_files_or_volumes_of_the_cluster(source):
 def test_a_rehearsal_leaves_the_machine_alone(source, web1):
     before = web1.counts()
     source.cut_after(0)
-    assert web1.do("takeover", "--rehearse", status=UNAVAILABLE)["result"] == "interrupted"
+    assert web1.do("takeover", "--rehearse", status=Status.UNAVAILABLE)["result"] == "interrupted"
     source.cut_after(None)
     assert web1.do("takeover", "--rehearse")["result"] == "rehearsal runs"
     with source.path(f"{STORAGE}/web1-rehearsal.raw").open("rb", buffering=0) as copy:
@@ -226,7 +226,7 @@ def test_a_rehearsal_leaves_the_machine_alone(source, web1):
 @pytest.mark.long
 def test_a_guest_that_does_not_shut_down_stays_where_it_is(web1):
     os.pwrite(web1.disk.fileno(), struct.pack("<H", 1), 512 + 6)
-    assert web1.do("takeover", "--shutdown-timeout", "1", status=TIMEOUT)["result"] == "failed, undone"
+    assert web1.do("takeover", "--shutdown-timeout", "1", status=Status.TIMEOUT)["result"] == "failed, undone"
     web1.check_there()
     os.pwrite(web1.disk.fileno(), struct.pack("<H", 0), 512 + 6)
 
@@ -251,7 +251,7 @@ def in_steps(machine, command):
         machine.source.cut_after(None, forget=False)
         if done.returncode == 0:
             return cuts
-        assert done.returncode == UNAVAILABLE and "again" in done.stderr, done
+        assert_refused(done, Status.UNAVAILABLE, "again")
         machine.settle()
     raise AssertionError(f"{command} makes no progress")
 
@@ -260,7 +260,7 @@ def in_steps(machine, command):
 def test_there_and_back(source, kind):
     machine = machine_of(source, kind)
     source.cut_after(2)  # the record has taken two changes; the next one holds the machine
-    machine.do("takeover", status=UNAVAILABLE)
+    machine.do("takeover", status=Status.UNAVAILABLE)
     source.cut_after(None)
     assert machine.do("takeover")["down_s"] > 0
     machine.check_here()
@@ -306,7 +306,7 @@ def test_clusterctl_dies_after_each_command_and_changes_go_back(source, web1):
     (record,) = source.path("/etc/pve/priv/gantry-takeover").glob("*.json")
     text = record.read_text()
     record.write_text(text.replace("web1-sdb", "secret"))
-    assert has(web1.do("hand-back", status=BLOCKED)["obstacles"], "were changed")
+    assert has(web1.do("hand-back", status=Status.CONSTRAINT)["obstacles"], "were changed")
     record.write_text(text)
 
     cluster.ctl("edit", "web1", "memory=96", "maxmem=96", "localtime=1")
@@ -352,13 +352,13 @@ def test_a_deleted_domain_does_not_come_back_but_its_disks_can_be_returned(sourc
     cluster.ctl("vol", "create", "vms/new", "4M")
     cluster.ctl("shutdown", "web1")
     cluster.ctl("vol", "attach", "vms/new", "web1")
-    assert has(web1.do("hand-back", status=BLOCKED)["obstacles"], "did not come from the source")
+    assert has(web1.do("hand-back", status=Status.CONSTRAINT)["obstacles"], "did not come from the source")
     cluster.ctl("protect", "web1", "off")
     cluster.ctl("undefine", "web1")
     cluster.ctl("vol", "delete", "vms/new")
     assert web1.do("takeover")["result"] == "taken over and deleted"
     unnamed = cluster.ctl("hand-back", *source.arguments("pve"), "--all", check=False)
-    assert unnamed.returncode == BLOCKED and "name the machine" in unnamed.stdout, unnamed
+    assert unnamed.returncode == Status.CONSTRAINT and "name the machine" in unnamed.stdout, unnamed
     web1.do("hand-back")
     assert source.read_json("ha")[0]["state"] == "stopped" and not web1.runs_there()
     source.write_json("ha", web1.as_defined[1])

@@ -11,6 +11,7 @@ import pytest
 
 from conftest import make_lab
 from labkit.cluster import POOL, Cluster, wait_until
+from labkit.codes import finding_kinds
 from test_api import Api
 
 PATH = "/run/secret/key"  # of a host; nothing is there
@@ -221,7 +222,8 @@ def test_a_domain_with_too_much_in_it_is_refused_and_everything_can_be_destroyed
     sched = {"domain_sched": {"domain": "mine", "weight": 300}}
     assert mallory.propose({**sched, "client": much, "seq": 1})[0][0] == "bad_data"
     assert len(json.dumps(cluster.json("list"))) < 100_000
-    assert "quorum has no margin" in cluster.ctl("cluster", "verify", check=False).stdout, "it sees the whole state"
+    found = cluster.ctl("cluster", "verify", "-o", "json", check=False)
+    assert "quorum-margin" in finding_kinds(found), "it sees the whole state"
     cluster.ctl("destroy", "mine")
     cluster.wait_state("mine", "stopped")
 

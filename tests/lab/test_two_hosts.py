@@ -9,9 +9,9 @@ import pytest
 
 from conftest import make_lab
 from labkit.cluster import STORE, Cluster, wait_until
+from labkit.codes import Status, assert_refused
 from labkit.layout import LabError, host_address
 
-NO_QUORUM = 106
 GUEST = "web1"
 
 
@@ -247,7 +247,7 @@ def test_one_that_wakes_alone_waits_for_a_person(cluster):
     )
     assert "1 of 2 voters is here (hostB); hostA is missing" in said and "clusterctl fence confirm hostA --yes" in said
     refused = cluster.ctl("pool", "add", "dark", "dir:/srv", host="hostB", check=False)
-    assert refused.returncode == NO_QUORUM and "fence confirm hostA" in refused.stderr
+    assert_refused(refused, Status.NO_QUORUM, "fence confirm hostA")
     time.sleep(15)
     assert not voters(cluster, "hostB"), "it must not go on by itself"
     assert cluster.ctl("fence", "confirm", "hostA", host="hostB", check=False).returncode != 0, "only with --yes"
@@ -275,7 +275,7 @@ def test_without_a_proof_nobody_goes_on(cluster):
     )
     assert "hostB" in said and "clusterctl fence confirm hostB --yes" in said
     refused = cluster.ctl("pool", "add", "unproven", "dir:/srv", host="hostA", check=False)
-    assert refused.returncode == NO_QUORUM and "could not be proven dead" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.NO_QUORUM, "could not be proven dead")
     time.sleep(12)
     assert not voters(cluster, "hostA") and cluster.domain(GUEST, "hostA")["host"] == "hostB"
     began = time.monotonic()

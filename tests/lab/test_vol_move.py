@@ -7,6 +7,7 @@ import pytest
 import uefi_guest
 
 from labkit.cluster import POOL, STORE, wait_until
+from labkit.codes import Status, assert_refused
 
 FAULT = "/run/gantry/fault"
 SECOND = "second"
@@ -66,7 +67,7 @@ def test_while_it_runs(cluster, guest):
     # All that is done to disks by their names is done to the new one.
     cluster.ctl("snapshot", "create", guest, "there")
     refused = cluster.ctl("vol", "move", f"{SECOND}/{guest}", POOL, check=False)
-    assert refused.returncode == 113 and "snapshot delete" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.CONSTRAINT, "snapshot delete")
     cluster.ctl("snapshot", "delete", guest, "there")
     cluster.ctl("migrate", guest, "hostB")
     is_sound(cluster, guest, began)
@@ -110,7 +111,7 @@ def test_cancelled_and_stopped(cluster, guest):
     moving = cluster.start_ctl("vol", "move", f"{was}/{guest}", other(was), "--bandwidth", "64K")
     wait_until("it has begun", lambda: any(t["state"] == "running" for t in cluster.json("task", "list")), 30)
     refused = cluster.ctl("migrate", guest, check=False)
-    assert refused.returncode == 75 and "disk moved" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.RETRY, "disk moved")
     cluster.ctl("task", "cancel", cluster.json("task", "list")[-1]["id"])
     assert moving.wait(60) != 0 and pool_of(cluster, guest) == was
     only_one_is_left(cluster, guest)

@@ -7,6 +7,7 @@ import os
 import pytest
 
 from labkit.cluster import wait_until
+from labkit.codes import Status, assert_refused
 
 FAULT = "/run/gantry/fault"
 MIB = 1 << 20
@@ -21,13 +22,6 @@ def guest(cluster):
 
 def volume(cluster, name):
     return cluster.json("vol", "show", f"vms/{name}")
-
-
-def refused(cluster, *words):
-    """The text of a refusal."""
-    done = cluster.ctl(*words, check=False)
-    assert done.returncode not in (0, 64), done
-    return done.stderr
 
 
 def sees(cluster, guest, device, mib):
@@ -56,7 +50,8 @@ def test_a_running_guest_sees_its_disks_grow(cluster, guest):
     cluster.ctl("vol", "resize", f"vms/{guest}", "128M")
     sees(cluster, guest, "vda", 128)
     assert int(volume(cluster, "more")["size_bytes"]) == 64 * MIB
-    assert "cannot shrink" in refused(cluster, "vol", "resize", "vms/more", "16M")
+    done = cluster.ctl("vol", "resize", "vms/more", "16M", check=False)
+    assert_refused(done, Status.CONSTRAINT, "vms/more", "MiB", "16")
     # The agent dies before QEMU knows, and after: the next one says so.
     for size, point in ((96, "grown"), (128, "told")):
         cluster.put_file("hostA", FAULT, f"volume.resize.{point}=exit")
@@ -82,8 +77,9 @@ def test_a_volume_is_copied_also_into_another_pool(cluster, guest):
     cluster.ctl("vol", "clone", "mine/seed", "vms/copied", host="hostC")
     cluster.ctl("vol", "clone", "vms/copied", "vms/twice")
     assert cluster.lab.store_path("twice.raw").read_bytes() == content
-    assert "exists already" in refused(cluster, "vol", "clone", "vms/copied", "vms/twice")
-    assert "is running: stop it first" in refused(cluster, "vol", "clone", f"vms/{guest}", "vms/no")
+    assert_refused(cluster.ctl("vol", "clone", "vms/copied", "vms/twice", check=False), Status.EXISTS, "vms/twice")
+    done = cluster.ctl("vol", "clone", f"vms/{guest}", "vms/no", check=False)
+    assert_refused(done, Status.CONSTRAINT, f"'{guest}'", "running")
     assert left(cluster) == []
 
 
@@ -119,9 +115,11 @@ def test_images_come_in_and_go_out(cluster, guest):
     assert digest in on_host("clusterctl vol export vms/again - --format raw | sha256sum").stdout
     cluster.put_file("hostA", FAULT, "volume.exported=exit")
     on_host("clusterctl vol export vms/again out.qcow2 --compress && qemu-img check out.qcow2")
-    assert "already exists" in on_host("clusterctl vol export vms/again out.qcow2", check=False).stderr
+    done = on_host("clusterctl vol export vms/again out.qcow2", check=False)
+    assert_refused(done, Status.EXISTS, "out.qcow2", "--force")
     on_host("qemu-img create -q -f qcow2 -b out.qcow2 -F qcow2 thin.qcow2")
     assert "backing file" in on_host("clusterctl vol import vms/thin thin.qcow2", check=False).stderr
-    assert f"domain '{guest}' is running" in on_host(f"clusterctl vol export vms/{guest} x", check=False).stderr
+    done = on_host(f"clusterctl vol export vms/{guest} x", check=False)
+    assert_refused(done, Status.CONSTRAINT, f"'{guest}'", "running")
     assert on_host("ls -A | grep -c gantry-export", check=False).stdout.strip() == "0"
     assert left(cluster) == [] and "vms/thin" not in cluster.ctl("vol", "list").stdout

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from labkit.cluster import POOL, STORE, wait_until
+from labkit.codes import Status, assert_refused
 from test_api import Api
 
 FAULT = "/run/gantry/fault"
@@ -131,7 +132,7 @@ def test_a_revert_brings_back_the_variables_and_the_tpm(cluster):
 @pytest.mark.long
 def test_a_domain_without_a_volume_gets_no_tpm(cluster):
     refused = create(cluster, "nowhere", "disk=[]", check=False)
-    assert refused.returncode != 0 and "or set tpm = 0" in refused.stderr, refused.stderr
+    assert_refused(refused, Status.CONSTRAINT, "'nowhere'", "tpm = 0")
 
 
 @pytest.mark.long

@@ -6,6 +6,7 @@ import pytest
 
 from conftest import make_lab
 from labkit.cluster import Cluster, wait_until
+from labkit.codes import Status, assert_refused
 from labkit.layout import HOST_BIN, host_address
 from test_api import Api
 
@@ -88,9 +89,9 @@ def test_a_worker_has_no_corosync_no_log_and_no_keys(cluster):
 def test_a_worker_says_where_to_go(cluster):
     for words in (["token"], ["backup", "/run/backup"], ["recover", "hostA", "--yes"]):
         done = cluster.ctl("cluster", *words, host="hostD", check=False)
-        assert done.returncode and "on a member: hostA, hostB, hostC" in done.stderr, done
+        assert_refused(done, Status.CONSTRAINT, "hostD", "hostA, hostB, hostC")
     done = cluster.ctl("--host", host_address("hostA"), "cluster", "backup", "/run/backup", host="hostD", check=False)
-    assert done.returncode and "gets none of the cluster's keys" in done.stderr, done
+    assert_refused(done, Status.PERMISSION, "hostD", "worker")
 
 
 def test_domains_migrate_between_workers_and_members(cluster):
@@ -149,13 +150,13 @@ def test_a_worker_follows_another_member_when_its_own_dies(cluster):
 
 def test_roles_change_while_the_domains_run(cluster):
     before, began = run_of(cluster), now_ms()
-    assert cluster.ctl("host", "promote", "hostD", host="hostD").stdout == "hostD is a member\n"
+    assert cluster.json("host", "promote", "hostD", host="hostD")["role"] == "member"
     wait_role(cluster, "hostD", "member")
     cluster.wait_synced(4)
     others = cluster.lab.host_path("hostE", WORKER_FILE)
     wait_until("hostE knows the new member", lambda: "hostD" in others.read_text(), 30)
     wait_until("it keeps the usage history", lambda: uses_usage_file(cluster, "hostD"), 30)
-    assert cluster.ctl("host", "demote", "hostD").stdout == "hostD is a worker\n"
+    assert cluster.json("host", "demote", "hostD")["role"] == "worker"
     wait_role(cluster, "hostD", "worker")
     wait_until("hostE forgets it", lambda: "hostD" not in others.read_text(), 30)
     cluster.wait_online("hostD")
@@ -330,4 +331,4 @@ def test_what_users_do_on_a_worker_is_in_the_audit_log(cluster):
     assert deeds("hostE") == 2 * refusal, "its own newest entries are in a worker's answer"
     [added] = cluster.json("audit", "--since", "1d", "--action", "user_set", "--object", "thief", host="hostD")
     assert added["by"]["host"] == "hostE"
-    assert "entries are intact" in cluster.ctl("audit", "verify", host="hostE").stdout
+    assert cluster.json("audit", "verify", host="hostE")["faults"] == []

@@ -6,6 +6,7 @@ import time
 import pytest
 
 from labkit.cluster import wait_until
+from labkit.codes import Status
 
 HERE = "hostB"
 
@@ -35,10 +36,10 @@ def test_create_starts_it_again(cluster, config):
     quiet = cluster.ctl("create", "-p", "-q", config, host=HERE)
     first = cluster.domain("own", HERE)  # another host may know of it a moment later
     assert (quiet.stdout, quiet.stderr, first["state"], first["host"]) == ("", "", "paused", HERE), (quiet, first)
-    refused(cluster, 108, f"already paused on {HERE}", "create", config)
+    refused(cluster, Status.EXISTS, f"already paused on {HERE}", "create", config)
     cluster.ctl("unpause", "own")
     cluster.ctl("destroy", "own", host=HERE)
-    refused(cluster, 108, "with other disks", "create", config, "disk=['/run/other.img,,xvda']")
+    refused(cluster, Status.EXISTS, "with other disks", "create", config, "disk=['/run/other.img,,xvda']")
     assert "memory_bytes" in cluster.ctl("create", config, "memory=144", host=HERE).stderr
     again = cluster.domain("own", HERE)
     assert again["state"] == "running" and again["host"] == HERE and again["spec"]["memory_bytes"] == 144 << 20
@@ -62,7 +63,8 @@ def own(cluster, config):
 def test_a_file_that_cannot_be_written_harms_nobody(cluster, own):
     """The agent once ended whenever it was to clean up in a folder that is not there."""
     starts = agent_starts(cluster, HERE)
-    refused(cluster, 1, f"on {HERE}, where the folder /nowhere cannot be used", "save", "own", "/nowhere/own.save")
+    why = f"on {HERE}, where the folder /nowhere cannot be used"
+    refused(cluster, Status.FAILED, why, "save", "own", "/nowhere/own.save")
     wait_until("the image is forgotten", lambda: "/nowhere" not in cluster.ctl("image", "list", host=HERE).stdout, 20)
     assert agent_starts(cluster, HERE) == starts and cluster.domain("own", HERE)["state"] == "running"
 
@@ -106,7 +108,7 @@ def test_a_mounted_disk_stays(cluster):
     cluster.ctl("block-attach", "mounts", "vms/data", "raw", "xvdb", "w")
     cluster.console("mounts", "echo `cat /sys/block/vdb/serial`", "xvdb")  # it has no end of line of its own
     cluster.console("mounts", "mkdir -p /srv; mount -t tmpfs /dev/vdb /srv; cat /proc/mounts", "/dev/vdb /srv tmpfs")
-    refused(cluster, 1, "the guest has it mounted at /srv", "block-detach", "mounts", "xvdb")
+    refused(cluster, Status.FAILED, "the guest has it mounted at /srv", "block-detach", "mounts", "xvdb")
     assert "vms/data" in cluster.ctl("block-list", "mounts").stdout
     cluster.ctl("block-detach", "--force", "mounts", "xvdb")
     assert "vms/data" not in cluster.ctl("block-list", "mounts").stdout

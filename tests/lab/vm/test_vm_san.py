@@ -6,6 +6,7 @@ import pytest
 from san_pool import GUEST, LUN, condition, has_disk
 
 from labkit.cluster import wait_until
+from labkit.codes import Status, assert_refused
 from labkit.layout import SAN_PORTALS, SAN_TARGET
 from labkit.vm_lab import lvm
 
@@ -26,10 +27,10 @@ def test_another_disk_is_refused(cluster, san):
     """A second pool on the disk; a disk without a volume group, of which nothing stays on the host."""
     where = f"iscsi://{SAN_PORTALS[0]}/{SAN_TARGET}"
     answer = cluster.ctl("pool", "add", "twice", where, "--lun", LUN, "--vg", "other", "--force", check=False)
-    assert "pool 'san' is on that disk already" in answer.stderr
+    assert_refused(answer, Status.EXISTS, "'twice'", "'san'")
     cluster.lab.san("lun", number=LUN + 1, mib=64)
     answer = cluster.ctl("pool", "add", "empty", where, "--lun", LUN + 1, host="hostA", check=False, timeout=120)
-    assert "has no volume group 'empty'" in answer.stderr
+    assert answer.returncode and "'empty'" in answer.stderr and "--create" in answer.stderr, answer
     assert not has_disk(cluster, "hostA", LUN + 1)
     cluster.lab.san("remove", number=LUN + 1)
 
@@ -113,7 +114,7 @@ def test_clones_on_all_hosts_stand_on_one_volume(cluster, san):
     wait_until("all is as it was written", checked, 240, 1)
     assert digest_of(cluster, f"{san}/old", "hostC") == content
     for name in homes:
-        assert f"in use: {name}" in cluster.ctl("template", "delete", "mould", check=False).stderr
+        assert_refused(cluster.ctl("template", "delete", "mould", check=False), Status.CONSTRAINT, name, "vol move")
         cluster.ctl("destroy", name)
         cluster.ctl("undefine", name)
         cluster.ctl("vol", "delete", f"{san}/{name}", timeout=120)

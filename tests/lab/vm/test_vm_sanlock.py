@@ -10,6 +10,7 @@ from san_pool import GUEST, LUN
 from test_vm_pools import end_guest, run_guest
 
 from labkit.cluster import Cluster, wait_until
+from labkit.codes import Status, assert_refused
 from labkit.layout import SAN_PORTALS, SAN_TARGET
 from labkit.vm_lab import VmLab, lvm, wait_logged_out, wait_pool
 
@@ -119,7 +120,7 @@ def test_a_member_may_become_a_worker_once_its_dlm_is_stopped(cluster):
     generation = cluster.domain("web1")["generation"]
     cluster.ctl("host", "promote", "hostC", timeout=240)
     wait_until("its dlm has joined", lambda: "node 3 M" in dlm("status") and cluster.host("hostC").get("runs_dlm"), 60)
-    assert "runs dlm_controld" in cluster.ctl("host", "demote", "hostC", check=False).stderr
+    assert_refused(cluster.ctl("host", "demote", "hostC", check=False), Status.CONSTRAINT, "hostC", "dlm_controld")
     cluster.lab.service("hostC", "stop", "dlm_controld")
     wait_until("its dlm has ended", lambda: not cluster.host("hostC").get("runs_dlm"), 60)
     cluster.ctl("host", "demote", "hostC", timeout=240)
