@@ -59,6 +59,8 @@ static const struct row {
 				  "maximum of concurrent migrations for balancing"},
 	[KEY(BALANCE_REST)] = {"balance-rest", SECONDS, 60, 604800, 1800, LEVEL_0_2, NULL,
 			       "how long balancing leaves a domain alone after a migration"},
+	[KEY(BALANCE_WARMUP)] = {"balance-warmup", SECONDS, 5, 600, 600, LEVEL_0_2, NULL,
+				 "how long every host must have measured its load before even and pack begin"},
 	[KEY(BALANCE_NEVER)] = {"balance-never", NAMES, 0, LIMIT_BALANCE_NEVER, 0, LEVEL_0_2, NULL,
 				"domains that balancing never migrates"},
 	[KEY(BALANCE_HOURS)] = {"balance-hours", HOURS, 0, LIMIT_BALANCE_NEVER, 0, LEVEL_0_2, NULL,

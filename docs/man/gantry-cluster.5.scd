@@ -131,6 +131,9 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 		Maximum of concurrent migrations for balancing. Default: 2.
 	*balance-rest*: a time
 		How long balancing leaves a domain alone after a migration, also after one that failed. Default: 1800s.
+	*balance-warmup*: a time
+		How long every host must have measured its load before *even* and *pack* migrate anything. With less,
+		they may react to a short peak. Default: 600s.
 	*balance-never*: a list of domains and @LABELS
 		Domains that balancing never migrates. Default: none.
 	*balance-hours*: a list such as [web1:22-6, "@tier=db:1-5"]

@@ -80,7 +80,7 @@ const char *manager_balance_waits(const struct model *m, const struct planner_lo
 	const char *why = is_unsettled(m);
 
 	if (!why && !is_rules_only(m) && !planner_is_measured(m, loads))
-		why = "not every host has measured its load for ten minutes yet";
+		why = "not every host has measured its load for long enough yet (balance-warmup)";
 	return why;
 }
 

@@ -3,8 +3,6 @@
 #include "clusterd/core/manager/planner.h"
 #include "clusterd/core/model/model_internal.h"
 
-#define MEASURED_S 600 /* the longest average is complete then */
-
 const Gantry__HostSoft *planner_load_of(const struct planner_loads *loads, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < loads->n; i++)
@@ -15,6 +13,7 @@ const Gantry__HostSoft *planner_load_of(const struct planner_loads *loads, const
 
 bool planner_is_measured(const struct model *m, const struct planner_loads *loads)
 {
+	uint64_t warmup_s = SETTING(m->state, BALANCE_WARMUP);
 	size_t missing = 0;
 
 	for (size_t i = 0; i < m->state->n_hosts; i++)
@@ -23,7 +22,7 @@ bool planner_is_measured(const struct model *m, const struct planner_loads *load
 		const Gantry__HostSoft *soft = loads->hosts[i];
 		const Gantry__Host *h = model_host_by_node(m, soft->node_id);
 
-		missing -= h && h->state == HOST(ONLINE) && soft->load && soft->load->measured_s >= MEASURED_S;
+		missing -= h && h->state == HOST(ONLINE) && soft->load && soft->load->measured_s >= warmup_s;
 	}
 	return !missing;
 }
