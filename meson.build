@@ -44,6 +44,11 @@ dep_m = cc.find_library('m')
 dep_crypt = cc.find_library('crypt')
 dep_pam = cc.find_library('pam')
 
+# What tools/build builds, by target. Meson's own "all" includes every test before version 1.7.
+programs = []
+unit_programs = []
+lab_tools = []
+bench_tools = []
 
 # Order follows "may include" of the design: nothing below uses anything further down.
 subdir('lib')
@@ -78,4 +83,9 @@ if get_option('tests')
   subdir('tests/lab')
   subdir('tests/fuzz')
   subdir('tests/bench')
+  alias_target('programs', programs, clusterctl, gantry_replica, gantry_xenstored, gantry_guest)
+  alias_target('unit-tests', unit_programs, gantry_replica, gantry_sim, group_trace)
+  alias_target('lab-tools', lab_tools)
+  alias_target('bench-tools', bench_tools, lab_tools, gantry_sim)
+  alias_target('simulator', gantry_sim, gantry_sim_mutant)
 endif

@@ -6,5 +6,6 @@ certificates = custom_target('certificates', output : 'certificates.c',
 lib_firmware = static_library('firmware', ['swtpm_file.c', 'tpm_slots.c', 'uefi_keys.c'], certificates,
   include_directories : root_inc, dependencies : [dep_words, dep_openssl])
 dep_firmware = declare_dependency(link_with : lib_firmware, dependencies : [dep_words, dep_openssl])
-executable('gantry-firmware', ['main_firmware.c', 'store_file.c', 'tpm_relay.c'], include_directories : root_inc,
+programs += executable('gantry-firmware', ['main_firmware.c', 'store_file.c', 'tpm_relay.c'],
+  include_directories : root_inc,
   dependencies : [dep_firmware, dep_daemon, dep_jansson], install : true, install_dir : get_option('sbindir'))

@@ -11,6 +11,6 @@ lib_httpd = static_library('httpd', ['exchange.c', 'exchange_backups.c', 'exchan
   include_directories : root_inc,
   dependencies : [dep_httpd_words, dep_rpc, dep_daemon, dep_websockets])
 dep_httpd = declare_dependency(link_with : lib_httpd, dependencies : [dep_httpd_words, dep_rpc, dep_daemon])
-executable('gantry-httpd', 'main_httpd.c', include_directories : root_inc, link_with : lib_httpd,
+programs += executable('gantry-httpd', 'main_httpd.c', include_directories : root_inc, link_with : lib_httpd,
   dependencies : [dep_httpd_words, dep_rpc, dep_daemon, dep_websockets, dep_systemd], install : true,
   install_dir : get_option('sbindir'))

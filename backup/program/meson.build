@@ -2,7 +2,8 @@
 backup_plugins = get_option('libdir') / 'gantry'
 lib_backup_job = static_library('backup_job', ['job.c'], include_directories : root_inc, dependencies : [dep_cluster,
   dep_threads])
-executable('gantry-backup', ['main_backup.c', 'backup_copy.c', 'backup_create.c', 'backup_files.c', 'backup_serve.c',
+programs += executable('gantry-backup', ['main_backup.c', 'backup_copy.c', 'backup_create.c', 'backup_files.c',
+  'backup_serve.c',
     'backup_verify.c', 'backup_write.c', 'crew.c', 'disk_source.c', 'guestfish.c', 'round_link.c', 'round_receive.c',
     'round_send.c', 'round_store.c'], include_directories : root_inc,
   link_with : lib_backup_job,
@@ -11,6 +12,6 @@ executable('gantry-backup', ['main_backup.c', 'backup_copy.c', 'backup_create.c'
 lib_disk_reader = static_library('disk_reader', ['disk_reader.c'], include_directories : root_inc,
   dependencies : [dep_backup, dep_threads])
 dep_disk_reader = declare_dependency(link_with : lib_disk_reader, dependencies : [dep_backup, dep_threads])
-shared_module('gantry-backup-disk', ['disk_plugin.c'], name_prefix : '',
+programs += shared_module('gantry-backup-disk', ['disk_plugin.c'], name_prefix : '',
   include_directories : root_inc, link_with : lib_backup_job, dependencies : [dep_disk_reader, dep_nbdkit],
   install : true, install_dir : backup_plugins)

@@ -27,7 +27,7 @@ clusterd_daemon_deps = [dep_store_db, dep_backup_program, dep_fencing, dep_daemo
 lib_clusterd_daemon = static_library('clusterd_daemon', clusterd_daemon_sources, include_directories : root_inc,
   dependencies : clusterd_daemon_deps)
 dep_clusterd_daemon = declare_dependency(link_with : lib_clusterd_daemon, dependencies : clusterd_daemon_deps)
-executable('clusterd', 'main_clusterd.c', include_directories : root_inc,
+programs += executable('clusterd', 'main_clusterd.c', include_directories : root_inc,
   dependencies : [dep_clusterd_daemon, dep_systemd], install : true, install_dir : get_option('sbindir'))
 
 install_data('../../systemd/clusterd.service', '../../systemd/gantry-agent.service',

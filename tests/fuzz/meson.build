@@ -1,5 +1,5 @@
 # One line a target: fuzz_NAME.c has LLVMFuzzerTestOneInput(), corpus/NAME/ has at least one sample.
-# gcc builds it against fuzz_driver.c, which changes the samples for a bounded time: meson test --suite fuzz.
+# gcc builds it against fuzz_driver.c, which changes the samples for a bounded time: tools/test fuzz.
 # libFuzzer, with coverage: CC=clang meson setup build-fuzz -Db_sanitize=address,undefined -Db_lundef=false
 #   -Dc_args=-fsanitize=fuzzer-no-link; ninja -C build-fuzz tests/fuzz/libfuzzer_NAME; run it with a folder of samples.
 fuzz_targets = {
@@ -34,10 +34,14 @@ fuzz_targets = {
   'xva' : [dep_libvirt_xml],
 }
 
+lib_fuzz_driver = static_library('fuzz_driver', 'fuzz_driver.c', dependencies : dep_base, build_by_default : false)
 foreach name, deps : fuzz_targets
-  test('fuzz-' + name, executable('fuzz_' + name, 'fuzz_' + name + '.c', 'fuzz_driver.c',
-      include_directories : root_inc, dependencies : [dep_base, deps], build_by_default : false),
-    args : ['--seconds', '5', meson.current_source_dir() / 'corpus' / name], suite : 'fuzz', timeout : 120)
+  program = executable('fuzz_' + name, 'fuzz_' + name + '.c', include_directories : root_inc,
+    link_whole : lib_fuzz_driver, dependencies : [dep_base, deps], build_by_default : false)
+  unit_programs += program
+  corpus = meson.current_source_dir() / 'corpus' / name
+  test('corpus-' + name, program, args : ['--seconds', '0', corpus], suite : 'corpus', timeout : 120)
+  test('fuzz-' + name, program, args : ['--seconds', '5', corpus], suite : 'fuzz', timeout : 120)
   if cc.get_id() == 'clang'
     executable('libfuzzer_' + name, 'fuzz_' + name + '.c', include_directories : root_inc, dependencies : [dep_base,
       deps],

@@ -7,7 +7,7 @@ import subprocess
 from pathlib import Path
 
 from labkit.cluster import wait_until
-from labkit.initramfs import Archive, newest_kernel, write_kernel
+from labkit.initramfs import BUSYBOX, Archive, newest_kernel, write_kernel
 from labkit.layout import KERNEL_OPTIONS
 
 PACKAGES = "cloud-init,dbus,iproute2,openssh-server,sudo,systemd-sysv,udev"
@@ -44,7 +44,7 @@ def image(folder):
         archive.add(name, 0o040755)
     archive.add("dev/console", 0o020600, device=(5, 1))
     archive.add("init", 0o100755, INIT)
-    archive.add("bin/busybox", 0o100755, Path("/bin/busybox").read_bytes())
+    archive.add("bin/busybox", 0o100755, BUSYBOX.read_bytes())
     for applet in APPLETS:
         archive.add(f"bin/{applet}", 0o120777, b"busybox")
     archive.add_modules(modules, MODULES)

@@ -3,30 +3,34 @@
 import fcntl
 import os
 import shutil
+import signal
 import sys
+import time
 from pathlib import Path
 
 import pytest
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
+TREE = Path(__file__).resolve().parents[2]
+sys.path[:0] = [str(TREE / "tools"), str(TREE / "tests")]
 # Agents of the labs look here for the fault that a test wants (lib/fault.h).
 os.environ["GANTRY_FAULT_FILE"] = "/run/gantry/fault"
 
+import suites  # noqa: E402
 from agentbox import Box, Pair, poke_of  # noqa: E402
-from labkit import Lab  # noqa: E402
+from labkit import Lab, linux  # noqa: E402
 from labkit.cluster import Cluster  # noqa: E402
 
 # Tests do not measure pauses, and an emulated guest costs CPU time whenever it wakes up.
 Cluster.tick_ms = 40
+# Only tests of failure detection need the product's own deadlines. Others must not lose a host to a busy machine.
+DEADLINE_SCALE = 3
+REALTIME = {TREE / suites.node_id(file) for suite in suites.load().values() if suite.realtime for file in suite.lab}
 
 
 def pytest_addoption(parser):
-    parser.addoption("--long", action="store_true", help="also the scenarios marked long")
-    parser.addoption(
-        "--soak-seed", type=int, help="what tests at random draw their steps from; default: the time"
-    )
+    parser.addoption("--soak-seed", type=int, default=1, help="what tests at random draw their steps from")
     parser.addoption("--soak-steps", type=int, default=30, help="how many steps; some 10 s each")
-    parser.addoption("--soak-minutes", type=float, default=9e9, help="no step begins later than that")
+    parser.addoption("--soak-minutes", type=float, default=5, help="no step begins later than that")
     parser.addoption("--soak-first", type=int, default=0, help="the first step's number, to have a later one again")
     parser.addoption(
         "--soak-fault",
@@ -40,33 +44,42 @@ def pytest_addoption(parser):
 
 
 def pytest_configure(config):
-    config.addinivalue_line("markers", "long: takes long; run with --long, not in CI")
+    config.option.strict_markers = True
+    if hasattr(config, "workerinput"):  # a worker of pytest-xdist
+        linux.die_with_parent(signal.SIGKILL)
     config.addinivalue_line(
         "markers",
         "alone: measures short times, or changes what all labs share; no scenario of another file runs beside it",
     )
 
 
-def pytest_collection_modifyitems(config, items):
-    if config.getoption("--long"):
-        return
-    left = [item for item in items if item.get_closest_marker("long")]
-    if left:
-        config.hook.pytest_deselected(items=left)
-        items[:] = [item for item in items if not item.get_closest_marker("long")]
+def fail_if_skipped(report):
+    """Each suite installs what it needs, so a test that cannot run is a fault of the suite or of the machine."""
+    if report.skipped:
+        report.outcome, report.longrepr = "failed", f"a lab test must not be skipped: {report.longrepr}"
+
+
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_runtest_makereport():
+    fail_if_skipped((yield).get_result())
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_make_collect_report():
+    fail_if_skipped((yield).get_result())
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_protocol(item):
-    """Takes turns with the other pytests of side_by_side.py: a test marked alone waits until theirs have ended, and
+    """Takes turns with the other workers of pytest-xdist: a test marked alone waits until theirs have ended, and
     they for it.
 
     Whoever waits for the room keeps the door, so that no later one slips in before it.
     """
-    folder = os.environ.get("LAB_TURNS")
-    if not folder:
+    if not hasattr(item.config, "workerinput"):
         yield
         return
+    folder = Path(item.config.option.basetemp).parent
     with open(f"{folder}/room", "w") as room:
         with open(f"{folder}/door", "w") as door:
             fcntl.flock(door, fcntl.LOCK_EX)
@@ -77,6 +90,7 @@ def pytest_runtest_protocol(item):
 @pytest.hookimpl(tryfirst=True)  # also for a test that will be skipped: its teardown runs all the same
 def pytest_runtest_setup(item):
     item.session.failed_before = item.session.testsfailed
+    Lab.deadline_scale = 1 if item.path.resolve() in REALTIME else DEADLINE_SCALE
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -136,13 +150,16 @@ def pair():
 
 @pytest.fixture(autouse=True)
 def logs_of_a_failure(request):
-    """Prints the end of the daemons' logs when a test fails: the lab is gone afterwards."""
+    """Prints the end of the logs of daemons and guests when a test fails: the lab is gone afterwards."""
     failed = request.session.testsfailed
     yield
     if request.session.testsfailed == failed or "cluster" not in request.fixturenames:
         return
-    lab = request.getfixturevalue("cluster").lab
-    for log in sorted(lab.state.glob("hosts/*/var-log-gantry/*.log")):
-        if log.stat().st_size and "console" not in log.name:
+    cluster = request.getfixturevalue("cluster")
+    lab = cluster.lab
+    for guest, address in cluster.guests.items():
+        print(f"---- the last tick of {guest}, at {time.monotonic():.1f}: {lab.observer.last_tick(address)}")
+    for log in sorted(lab.state.glob("hosts/*/var-log-gantry/**/*.log")):
+        if log.stat().st_size:
             print(f"---- {log.relative_to(lab.state)}")
             print("\n".join(log.read_text(errors="replace").splitlines()[-25:]))

@@ -1,5 +1,5 @@
 # The lab's compiled parts. The tests themselves are pytest files, run by tools/test.
-executable('gantry-observer', 'observer.c', include_directories : root_inc)
+programs += executable('gantry-observer', 'observer.c', include_directories : root_inc)
 
 # The guest's init runs in an initramfs without libraries, so the sanitizers cannot go with it.
 guestwork = executable('guestwork',
@@ -8,25 +8,19 @@ guestwork = executable('guestwork',
   include_directories : root_inc, dependencies : dep_threads, c_args : '-O2', link_args : '-static',
   override_options : ['b_sanitize=none', 'b_pie=false'])
 
-executable('ioload', 'guest/ioload.c', dependencies : dep_threads, c_args : '-O2', link_args : '-static',
+lab_tools += executable('ioload', 'guest/ioload.c', dependencies : dep_threads, c_args : '-O2', link_args : '-static',
   override_options : ['b_sanitize=none', 'b_pie=false'])
 
 guest_relay = executable('lab-gantry-guest', gantry_guest_sources, include_directories : root_inc,
   override_options : ['b_sanitize=none'])
 
-mkinitramfs = find_program('guest/mkinitramfs')
-if run_command(mkinitramfs, '--check', check : false).returncode() == 0
-  custom_target('lab-guest',
-    output : ['guest.vmlinuz', 'guest.initrd'],
-    command : [mkinitramfs, guestwork, guest_relay, '@OUTPUT0@', '@OUTPUT1@'],
-    depend_files : 'guest/xenstore-start', build_by_default : true)
-else
-  warning('no lab guest: ' + run_command(mkinitramfs, '--check', check : false).stdout().strip())
-endif
+programs += custom_target('lab-guest', output : ['guest.vmlinuz', 'guest.initrd'],
+  command : [find_program('guest/mkinitramfs'), guestwork, guest_relay, '@OUTPUT0@', '@OUTPUT1@'],
+  depend_files : 'guest/xenstore-start')
 
 # A guest without an operating system: a flat image that QEMU's -kernel takes (bareguest/README.md).
 bareguest_script = files('bareguest/bareguest.ld')
-executable('bareguest',
+programs += executable('bareguest',
   'bareguest/bare_entry.S', 'bareguest/bare_main.c', 'bareguest/bare_machine.c', 'bareguest/bare_paging.c',
   'bareguest/bare_memory.c',
   'bareguest/bare_virtio.c', 'bareguest/bare_net.c', 'bareguest/bare_console.c',
@@ -39,15 +33,15 @@ executable('bareguest',
   override_options : ['b_sanitize=none', 'b_pie=false', 'b_coverage=false'])
 
 # Plays clusterd towards one agent: tests/lab/test_agent_alone.py.
-executable('agent_poke', 'agent_poke.c', include_directories : root_inc, dependencies : [dep_rpc, dep_uv, dep_jansson])
+lab_tools += executable('agent_poke', 'agent_poke.c', include_directories : root_inc,
+  dependencies : [dep_rpc, dep_uv, dep_jansson])
 
 # A local user of a host who talks to its clusterd: tests/lab/test_thief.py.
-executable('ctl_poke', 'ctl_poke.c', include_directories : root_inc, dependencies : [dep_rpc, dep_jansson])
+lab_tools += executable('ctl_poke', 'ctl_poke.c', include_directories : root_inc, dependencies : [dep_rpc, dep_jansson])
 
 # A process in corosync's group, by clusterd's link to it: tests/lab/test_conformance.py.
-if is_variable('dep_clusterd_daemon')
-  executable('cpg_probe', 'cpg_probe.c', include_directories : root_inc, dependencies : [dep_clusterd_daemon])
-endif
+lab_tools += executable('cpg_probe', 'cpg_probe.c', include_directories : root_inc,
+  dependencies : [dep_clusterd_daemon])
 
 # A wall clock that can be set for one host of a lab: Lab.clock().
-shared_library('shift-clock', 'shift_clock.c', override_options : ['b_sanitize=none', 'b_lundef=false'])
+programs += shared_library('shift-clock', 'shift_clock.c', override_options : ['b_sanitize=none', 'b_lundef=false'])

@@ -7,7 +7,7 @@ import subprocess
 from pathlib import Path
 
 from cloud_guest import SUITE, run
-from labkit.initramfs import Archive, newest_kernel
+from labkit.initramfs import BUSYBOX, Archive, newest_kernel
 
 PACKAGES = (
     "systemd,cryptsetup-bin,mokutil,shim-signed,grub-efi-amd64-signed,tpm2-tools,libtss2-esys-3.0.2-0,libtss2-mu0,"
@@ -69,7 +69,7 @@ def initramfs(root, modules):
     for name in ("dev", "proc", "sys", "run", "run/cryptsetup", "modules"):
         archive.add(name, 0o040755)
     archive.add("dev/console", 0o020600, device=(5, 1))
-    add_file(archive, added, "bin/busybox", Path("/bin/busybox").read_bytes())
+    add_file(archive, added, "bin/busybox", BUSYBOX.read_bytes())
     add_file(archive, added, "init", INIT)
     add_file(archive, added, "functions", FUNCTIONS)
     archive.add_modules(modules, MODULES)

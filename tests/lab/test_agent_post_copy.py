@@ -12,8 +12,6 @@ DOM, TASK = uuid_of(1), 7
 # Slow enough that it takes seconds, and a deadline that pre-copy cannot keep.
 SLOW = {"max_downtime_ms": 100, "bandwidth_bytes_per_s": 8 << 20, "deadline_ms": 1500}
 
-pytestmark = pytest.mark.long
-
 
 def push(pair, s, **task):
     """Both sides' goals; committed: the domain is hostB's."""

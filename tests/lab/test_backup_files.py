@@ -69,7 +69,6 @@ def read(cluster, *words, **more):
     return cluster.ctl("backup", "files", "web1@last", *words, timeout=TIMEOUT_S, **more)
 
 
-@pytest.mark.long
 def test_file_systems_are_listed(cluster):
     lines = [line.split() for line in read(cluster).stdout.splitlines()[1:]]
     assert lines == [["xvda1", "ext4"], ["xvda2", "btrfs"], ["xvda3", "ntfs"], ["vg/data", "xfs"]]
@@ -81,7 +80,6 @@ def test_a_file_is_found_where_the_guest_has_it_and_saved(cluster):
     assert cluster.lab.exec("hostA", ["cat", "/run/saved"]).stdout == TEXT
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("name", "path"), [("xvda2", "/btrfs"), ("xvda3", "/Program Files")])
 def test_a_file_system_that_the_guest_does_not_mount_is_read(cluster, name, path):
     assert read(cluster, path, "--on", name).stdout == TEXT

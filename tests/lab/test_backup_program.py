@@ -455,7 +455,6 @@ def test_a_repository_is_not_copied_into_itself(world):
         world.run("COPY", into=world.repository)
 
 
-@pytest.mark.long
 def test_single_files_come_out_of_a_backup(world):
     """Of a system with a file system on a partition and another one on a logical volume."""
     dump = random.Random(1).randbytes(300_000).hex()

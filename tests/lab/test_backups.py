@@ -158,9 +158,7 @@ def test_a_second_site_has_the_same_backups(cluster):
 def test_a_plan_makes_backups_and_keeps_the_last_one(cluster):
     """At the next two full minutes, by the hosts' clocks."""
     times = [cluster.lab.exec("hostA", ["date", "-d", f"+{n} min", "+%H:%M"]).stdout.strip() for n in (1, 2)]
-    if times[1] < times[0]:
-        pytest.skip("it is midnight")
-    cluster.ctl("backup", "plan", "often", "--for", "shop", "--at", ",".join(times), "--keep", "last=1")
+    cluster.ctl("backup", "plan", "often", "--for", "shop", "--at", ",".join(sorted(times)), "--keep", "last=1")
 
     def of_plan():
         return [r for r in records(cluster) if r["plan"] == "often" and r["counted"]]

@@ -1,7 +1,7 @@
 """Two clusters share a repository. Backups, deletions, restores, copies and failures are drawn from a seed; after each
 round every backup that is listed has exactly what its disk had at one moment.
 
-    /usr/bin/python3 -B -m pytest -s tests/lab/test_backups_at_random.py --long [--soak-seed N] [--soak-minutes 60]
+    /usr/bin/python3 -B -m pytest -s tests/lab/test_backups_at_random.py [--soak-seed N] [--soak-minutes 60]
     [--soak-first N] [--soak-logs DIR]
 
 The seed is printed.
@@ -271,12 +271,10 @@ def world(tmp_path_factory):
         yield World(lab, tmp_path_factory.mktemp("restored"))
 
 
-@pytest.mark.long
 def test_every_backup_is_of_one_moment_whatever_happens(world, request):
     """From --soak-first on."""
     seed, first = (request.config.getoption(f"--soak-{name}") for name in ("seed", "first"))
-    seed = int(time.time()) % 100000 if seed is None else seed
-    end = time.monotonic() + min(request.config.getoption("--soak-minutes"), 60) * 60
+    end = time.monotonic() + request.config.getoption("--soak-minutes") * 60
     for number in itertools.count(first):
         if time.monotonic() > end:
             break

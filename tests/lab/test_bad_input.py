@@ -266,8 +266,6 @@ def test_what_this_host_lacks_is_refused_before_a_domain_is_made(cluster, config
 
 def test_hardwares_processor_wants_kvm(cluster):
     """A file of libvirt that has host-passthrough, on hosts without KVM."""
-    if cluster.json("host", "show", "hostA")["accel"] == "kvm":
-        pytest.skip("the hosts have KVM")
     path = "/run/own.xml"
     cluster.put_file(
         "hostA",

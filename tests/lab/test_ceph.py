@@ -155,7 +155,6 @@ def test_a_dead_hosts_client_is_blocklisted_before_another_opens_the_disk(cluste
     assert until - REFUSED_FOR < started_at(qemu_of(cluster))
 
 
-@pytest.mark.long
 def test_the_driver_alone(cluster, ceph):
     """tests/unit/storage/test_ceph.c, which needs an empty pool."""
     ceph.add_pool("empty")
@@ -163,7 +162,6 @@ def test_the_driver_alone(cluster, ceph):
     cluster.lab.exec("hostA", ["env", *settings, f"{cluster.lab.build}/tests/unit/test_ceph"], timeout=120)
 
 
-@pytest.mark.long
 def test_mistakes_in_pool_add_are_named(cluster, ceph):
     ceph.add_pool("second")
     wrong = ceph.shared / "wrong"
@@ -179,7 +177,6 @@ def test_mistakes_in_pool_add_are_named(cluster, ceph):
         assert key not in cluster.ctl(*words).stdout
 
 
-@pytest.mark.long
 def test_snapshots_and_reverts(cluster, ceph):
     then = writes_on(cluster)
     cluster.ctl("snapshot", "create", "shop", "disks")
@@ -202,7 +199,6 @@ def test_snapshots_and_reverts(cluster, ceph):
     wait_until("the memory is deleted", lambda: images(ceph) == [IMAGE], 60)
 
 
-@pytest.mark.long
 def test_ceph_makes_the_clones_of_a_template(cluster, ceph):
     cluster.add_guest("old", volume_mib=16, **GUEST)
     writes_on(cluster, "old")
@@ -231,7 +227,6 @@ def test_ceph_makes_the_clones_of_a_template(cluster, ceph):
     assert images(ceph) == [IMAGE]
 
 
-@pytest.mark.long
 def test_an_image_is_imported_attached_and_exported(cluster, ceph):
     given, packed, got = (ceph.shared / name for name in ("given.raw", "given.qcow2", "got.raw"))
     given.write_bytes(os.urandom(5 * MIB) + bytes(3 * MIB))
@@ -251,7 +246,6 @@ def test_an_image_is_imported_attached_and_exported(cluster, ceph):
     assert images(ceph) == [IMAGE]
 
 
-@pytest.mark.long
 def test_a_disk_moves_out_and_back_while_its_guest_writes(cluster, ceph):
     watch = CephWatch(cluster)
     cluster.ctl("vol", "move", f"{POOL}/shop", "nfs")
@@ -262,7 +256,6 @@ def test_a_disk_moves_out_and_back_while_its_guest_writes(cluster, ceph):
     wait_until("the file is deleted", lambda: not cluster.lab.store_path(IMAGE).exists(), 60)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("runs", [True, False])
 def test_a_qcow2_volume_that_moves_in_becomes_raw(cluster, ceph, runs):
     cluster.ctl("vol", "create", "nfs/thin", "16M", "--format", "qcow2")
@@ -280,7 +273,6 @@ def test_a_qcow2_volume_that_moves_in_becomes_raw(cluster, ceph, runs):
     remove(cluster, "thin")
 
 
-@pytest.mark.long
 def test_backups_are_restored_into_ceph(cluster, ceph):
     cluster.lab.store_path("backup").mkdir()
     cluster.ctl("repo", "add", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/etc/gantry/nas.key")
@@ -307,7 +299,6 @@ def test_backups_are_restored_into_ceph(cluster, ceph):
     cluster.ctl("start", "shop")
 
 
-@pytest.mark.long
 def test_a_domain_is_saved_in_ceph(cluster, ceph):
     boot = writes_on(cluster).boot
     cluster.ctl("suspend", "shop")
@@ -321,7 +312,6 @@ def problems(cluster):
     return cluster.ctl("cluster", "verify", check=False).stdout
 
 
-@pytest.mark.long
 def test_a_nearly_full_ceph_is_foreseen(cluster, ceph):
     """The guest fills it up to the mark, which is low here. If it becomes full nevertheless, the guest only waits."""
     watch, used = CephWatch(cluster), ceph.json("ceph", "df")["stats"]
@@ -347,7 +337,6 @@ def test_a_nearly_full_ceph_is_foreseen(cluster, ceph):
     wait_until("the warning ends", lambda: "Ceph is" not in problems(cluster), 90)
 
 
-@pytest.mark.long
 def test_guests_wait_for_a_ceph_that_does_not_answer(cluster, ceph):
     """Its monitors still do. Hosts without a guest have to miss the pool, too, or the domain is moved to them."""
     watch = CephWatch(cluster)
@@ -357,7 +346,6 @@ def test_guests_wait_for_a_ceph_that_does_not_answer(cluster, ceph):
     watch.check()
 
 
-@pytest.mark.long
 def test_a_frozen_host_that_was_believed_dead_cannot_write(cluster, ceph):
     """Its fence device lies. Its QEMU wakes up before its agent does, so that only Ceph can stop the guest."""
 
@@ -388,7 +376,6 @@ def test_a_frozen_host_that_was_believed_dead_cannot_write(cluster, ceph):
     writes_on(cluster)
 
 
-@pytest.mark.long
 def test_a_host_that_has_booted_removes_its_blocklist_entries(cluster, ceph):
     writes_on(cluster, more=100)
     watch, home, client = CephWatch(cluster), look(cluster, "shop")["host"], ceph.writer(IMAGE)
@@ -400,7 +387,6 @@ def test_a_host_that_has_booted_removes_its_blocklist_entries(cluster, ceph):
     wait_until("the entry is gone", lambda: client not in ceph.refused(), 120)
 
 
-@pytest.mark.long
 def test_one_of_three_ceph_servers_dies():
     """With the leader of the monitors, which is also the first one in the pool's address. Then a host dies, too."""
     with cluster_on_ceph("ceph-three", 3) as cluster:

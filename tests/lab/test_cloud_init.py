@@ -114,7 +114,6 @@ def test_a_change_makes_another_instance_at_the_next_start(cluster, guest):
     cluster.ctl("destroy", guest, "web2")
 
 
-@pytest.mark.long
 def test_debian_is_reached_by_its_own_key_and_name(cluster, tmp_path):
     """Two machines of one image, and a third with the disk of the first: each has its own name, users, host keys and
     machine-id."""
@@ -146,7 +145,6 @@ def test_debian_is_reached_by_its_own_key_and_name(cluster, tmp_path):
         assert len({machine[part] for machine in machines}) == len(machines), machines
 
 
-@pytest.mark.long
 def test_debian_asks_for_its_address(cluster, tmp_path):
     """In a network of the cluster: what cloud-init leaves to DHCP is the address that the cluster has for the card."""
     disk = cloud_guest.overlay(cloud_guest.image(tmp_path), tmp_path / "asks.qcow2")
@@ -159,7 +157,6 @@ def test_debian_asks_for_its_address(cluster, tmp_path):
     assert cloud_guest.wait_identity(cluster, address, key, host=gateway)["name"] == "asks"
 
 
-@pytest.mark.long
 def test_twenty_clones_of_a_debian_are_twenty_machines(cluster, tmp_path):
     """From one image, by one command: each answers to its own name at its own address. 24 minutes on two cores."""
     base = cloud_guest.image(tmp_path)

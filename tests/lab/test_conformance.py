@@ -181,10 +181,10 @@ def judge(name, group):
     return trace, count
 
 
-def in_one_ring(lab, name, play, otherwise=pytest.fail):
+def in_one_ring(lab, name, play):
     """Plays a scenario that corosync is not to notice: (the trace's changes before, its trace, the counts). Again
     where its ring has changed all the
-    same, as it does on a busy machine; `otherwise` where it always has."""
+    same, as it does on a busy machine."""
     for _ in range(10):
         with contextlib.closing(Group(lab)) as group:
             ring, before = ring_of(lab), changes(group.trace())
@@ -192,7 +192,7 @@ def in_one_ring(lab, name, play, otherwise=pytest.fail):
             trace, count = judge(name, group)
             if ring_of(lab) == ring:
                 return before, trace, count
-    return otherwise("corosync's ring has changed in every run")
+    return pytest.fail("corosync's ring has changed in every run")
 
 
 def test_quiet(lab):
@@ -244,6 +244,7 @@ def test_frozen_long(lab, group):
     judge("frozen_long", group)
 
 
+@pytest.mark.alone
 def test_frozen_briefly(lab):
     """Shorter than the token: nobody notices. On a busy machine it may take several tries to be so quick."""
 
@@ -255,7 +256,7 @@ def test_frozen_briefly(lab):
         lab.thaw("hostC")
         group.traffic(0.2, *HOSTS)
 
-    before, trace, count = in_one_ring(lab, "frozen_briefly", play, otherwise=pytest.skip)
+    before, trace, count = in_one_ring(lab, "frozen_briefly", play)
     assert changes(trace) == before
     assert not count["late"] and not count["kept_to_itself"]
 

@@ -125,7 +125,6 @@ def test_the_domain_migrates_to_a_third_host(cluster):
     wait_until("its gantry-replica has ended", lambda: not replicas(cluster, second), 60)
 
 
-@pytest.mark.long
 def test_a_drain_prefers_the_host_of_the_copy_and_takes_another_one_if_it_must(cluster):
     home, second, third = roles(cluster)
     watch = CopiesWatch(cluster)
@@ -149,7 +148,6 @@ def test_a_frozen_host_delays_the_guest_but_loses_nothing(cluster):
     watch.check(on={"shop": home})
 
 
-@pytest.mark.long
 def test_another_host_gets_the_copy_of_one_that_is_away(cluster):
     home, second, third = roles(cluster)
     watch = CopiesWatch(cluster)

@@ -2,8 +2,8 @@
 and both copies have every write that it was told is complete.
 
 A story is an ordered pair of faults. The seed decides how long the cluster has between them, whether the first one is
-healed before the second one, and the order of healing. With --long, --soak-steps of all stories run in the order of the
-seed; --soak-steps 200 runs all of them.
+healed before the second one, and the order of healing. --soak-steps of all stories run in the order of the
+seed; --soak-steps 200 --soak-minutes 120 runs all of them.
 """
 
 import contextlib
@@ -27,10 +27,10 @@ STORIES = list(itertools.product(FAULTS + MIGRATIONS, FAULTS))
 PAUSES_S = (0, 0.3, 1.5, 4, 9)  # before anybody has noticed, up to after the failover
 
 
-@pytest.fixture(scope="module", params=["dir", pytest.param("lvm", marks=pytest.mark.long)])
+@pytest.fixture(scope="module", params=["dir", "lvm"])
 def cluster(request, tmp_path_factory):
     if request.param == "lvm" and subprocess.run(["losetup", "-f"], capture_output=True, check=False).returncode:
-        pytest.skip("this machine has no loop devices")
+        pytest.fail("this machine has no loop devices")
     with make_lab("copies-orders") as lab, contextlib.ExitStack() as stack:
         cluster = Cluster(lab)
         cluster.disks = OwnDisks(lab, tmp_path_factory.mktemp("disks"))
@@ -97,7 +97,6 @@ def test_two_faults(cluster, story):
     tell(cluster, story, 0)
 
 
-@pytest.mark.long
 def test_a_migration_fails_if_its_destination_cannot_write_the_copy(cluster):
     copied_disks.wait_copy(cluster, "current")
     began, (home, second, _) = time.monotonic(), copied_disks.roles(cluster)
@@ -111,10 +110,9 @@ def test_a_migration_fails_if_its_destination_cannot_write_the_copy(cluster):
     assert cluster.domain(GUEST)["host"] == home
 
 
-@pytest.mark.long
 def test_every_order(cluster, request):
     option = request.config.getoption
-    seed = option("--soak-seed") or int(time.time())
+    seed = option("--soak-seed")
     until = time.monotonic() + option("--soak-minutes") * 60
     stories = random.Random(seed).sample(STORIES, len(STORIES))
     for number, story in list(enumerate(stories))[option("--soak-first") :][: option("--soak-steps")]:

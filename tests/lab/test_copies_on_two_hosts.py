@@ -83,7 +83,6 @@ def test_from_cluster_init_to_the_first_failover(cluster):
     runs_on(cluster, "hostA")
 
 
-@pytest.mark.long
 def test_the_domain_returns_after_a_maintenance_with_a_reboot(cluster):
     if roles(cluster)[0] != "hostA":
         cluster.ctl("migrate", GUEST, "hostA")
@@ -97,7 +96,6 @@ def test_the_domain_returns_after_a_maintenance_with_a_reboot(cluster):
     assert cluster.domain(GUEST)["starts"] == starts
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("fault", ["kill", "cut", "freeze"])
 @pytest.mark.parametrize("role", [0, 1], ids=["home", "second"])
 def test_one_host_goes_on_alone(cluster, fault, role):
@@ -107,7 +105,6 @@ def test_one_host_goes_on_alone(cluster, fault, role):
     runs_on(cluster, left)
 
 
-@pytest.mark.long
 def test_writes_wait_until_a_person_confirms_that_the_other_host_is_off(cluster):
     home, second = roles(cluster)
     cluster.lab.power("fail on")
@@ -118,6 +115,5 @@ def test_writes_wait_until_a_person_confirms_that_the_other_host_is_off(cluster)
     runs_on(cluster, home)
 
 
-@pytest.mark.long
 def test_both_lose_their_power(cluster):
     cluster.lab.kill(*cluster.lab.hosts)

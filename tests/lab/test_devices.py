@@ -101,7 +101,6 @@ def test_cluster_apply_has_the_devices(cluster):
     cluster.ctl("device", "add", "dongle", DONGLE, "--change")
 
 
-@pytest.mark.long
 def test_a_domain_migrates_when_its_device_is_detached_and_fails_over_with_it(cluster):
     cluster.add_guest("linux", host="hostA", disk=False, more=["usbdev = [ 'dongle' ]"])
     cluster.ctl("usbdev-detach", "linux", "dongle")

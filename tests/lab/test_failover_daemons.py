@@ -75,7 +75,6 @@ def test_an_agent_a_clusterd_and_a_qemu_that_hang_cost_no_domain(cluster, nobody
     cluster.ctl("unpause", "web1")
 
 
-@pytest.mark.long
 def test_a_host_is_lost_while_the_leaders_clusterd_hangs(cluster):
     """Nobody leads until the watchdog has ended it; then the failover goes on."""
     hung = leader(cluster)
@@ -105,7 +104,6 @@ class CrashLoop(threading.Thread):
                 self.kills += 1
 
 
-@pytest.mark.long
 def test_a_clusterd_that_crashes_at_each_start_while_the_store_is_away_costs_no_domain(cluster, nobody_is_fenced):
     """For longer than the self-fence takes. Its host keeps its domain; nobody is fenced for a store."""
     watch = Watch(cluster)
@@ -196,7 +194,6 @@ def test_a_guest_moves_away_from_a_host_whose_clock_is_ahead(cluster, nobody_is_
     cluster.lab.clock("hostB", 0)
 
 
-@pytest.mark.long
 def test_a_clock_set_back_an_hour_changes_nothing(cluster):
     """The leader's, while its daemons run; a failover works as ever."""
     host = leader(cluster)

@@ -10,8 +10,6 @@ from failover import Watch, at_home, make_cluster, whole_again
 
 HOMES = {"web2": "hostB", "web5": "hostE"}
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture(scope="module")
 def cluster():

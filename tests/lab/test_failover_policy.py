@@ -195,7 +195,6 @@ def test_a_host_is_fenced_by_hand(cluster):
     assert "it smells" in cluster.ctl("fence", "history", "hostC", host="hostA").stdout
 
 
-@pytest.mark.long
 def test_a_host_that_lost_the_pool_loses_the_domains_that_use_it(cluster):
     watch = begin(cluster)
     for chain in ("input", "output"):
@@ -234,7 +233,6 @@ def test_a_hung_guest_is_restarted_where_it_was(cluster):
     assert "domain-restarting" in kinds(cluster, watch, "domain web2")
 
 
-@pytest.mark.long
 def test_time_proves_a_host_with_a_watchdog_dead(cluster):
     """Nothing can switch hostC off, and nobody hears it: its watchdog must have reset it by then."""
     before = settings(cluster, "hostC", watchdog="/run/lab/watchdog")

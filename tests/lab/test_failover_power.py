@@ -42,7 +42,6 @@ def test_a_member_loses_power(cluster):
     assert "host-dead" in [event["kind"] for event in cluster.events()]
 
 
-@pytest.mark.long
 def test_the_leaders_host_fails_three_times_in_a_row(cluster):
     victim = leader(cluster)
     guest = next(name for name, home in HOMES.items() if home == victim)
@@ -88,7 +87,6 @@ def test_all_lose_power_and_start_in_another_order(cluster):
     watch.check(started=dict.fromkeys(HOMES, 1))
 
 
-@pytest.mark.long
 def test_a_cold_start_with_one_host_missing(cluster):
     """It may yet come, so it is given time to boot; then it is proven dead, and its domains run elsewhere."""
     watch = Watch(cluster)
@@ -106,7 +104,6 @@ def test_a_cold_start_with_one_host_missing(cluster):
     assert offs and offs[0] > 20, f"hostB was fenced after {offs} s: it had no time to boot"
 
 
-@pytest.mark.long
 def test_two_of_three_are_gone_for_good(cluster):
     """The last one here: a person lets hostA go on alone. hostB returns with its old log, takes no part, and joins
     anew."""

@@ -26,7 +26,7 @@ GROUP_MIB = 700
 def pool_of_loop_devices(cluster, hosts, folder):
     """The pool `san`, on these hosts."""
     if subprocess.run(["losetup", "-f"], capture_output=True, check=False).returncode:
-        pytest.skip("this machine has no loop devices")
+        pytest.fail("this machine has no loop devices")
     name = f"lab{os.getpid()}"
     (folder / "mib").write_text(str(GROUP_MIB))
     (folder / "shared").touch()
@@ -161,7 +161,6 @@ def test_it_moves_to_a_pool_of_files_and_back(cluster, group):
     cluster.ctl("vol", "delete", f"{POOL}/mover")
 
 
-@pytest.mark.long
 def test_clones_of_a_template_grow_by_themselves(cluster, group):
     """Each has what the template had, and what it writes is its own."""
     content = os.urandom(100 << 20)
@@ -198,7 +197,6 @@ def test_clones_of_a_template_grow_by_themselves(cluster, group):
     cluster.ctl("vol", "delete", "san/old")
 
 
-@pytest.mark.long
 def test_uefi_variables_go_there_too(cluster, group):
     """In a group they are a device of their own."""
     name = uefi_guest.create(cluster, "efi3")

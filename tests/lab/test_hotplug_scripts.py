@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 from labkit.cluster import POOL, wait_until
+from labkit.layout import SYSROOT
 
-XEN = Path("/opt/xen-scripts")
+XEN = SYSROOT / "etc/xen/scripts"
 SCRIPTS = "/etc/xen/scripts"
 HOSTS = ("hostA", "hostB")
 XVDA, XVDB = 51712, 51728
@@ -29,8 +30,6 @@ case "$command $target" in
 "remove /"*) losetup -n -O NAME -j "$target" | xargs -r losetup -d ;;
 esac
 """
-
-pytestmark = pytest.mark.skipif(not XEN.is_dir(), reason="Xen's scripts are missing: run tools/setup")
 
 
 class Image:
@@ -194,7 +193,6 @@ def test_a_start_that_the_agent_left_in_a_script_is_undone_and_repeated(cluster,
     assert not disk.loops()
 
 
-@pytest.mark.long
 def test_a_script_that_hangs_is_killed_and_holds_nothing_up(cluster, root, image):
     sh(cluster, "hostA", "touch /run/hold")
     text = refusal(cluster, "block-attach", "web", f"script=own,vdev=xvdb,target={image('hung').path}")
@@ -207,7 +205,6 @@ def has_its_devices(cluster, name, disk):
     return statuses == ["connected"] * 2 and node(cluster, name, "vbd", XVDA, "physical-device-path") in disk.loops()
 
 
-@pytest.mark.long
 def test_a_save_removes_the_devices_and_a_restore_adds_them(cluster, root):
     cluster.ctl("save", "web", f"{POOL}/web-saved")
     root.wait_loops(0)
@@ -217,7 +214,6 @@ def test_a_save_removes_the_devices_and_a_restore_adds_them(cluster, root):
     assert ticks(cluster, "web") and has_its_devices(cluster, "web", root) and len(root.loops()) == 1
 
 
-@pytest.mark.long
 def test_block_nbd_gets_no_server(cluster, root):
     """It wants the server as arguments, which xl does not give either. The stand-in for nbd-client notes its own."""
     host = cluster.domain("web")["host"]
@@ -234,7 +230,6 @@ def test_the_end_of_a_domain_removes_its_devices(cluster, root):
     assert not root.loops()
 
 
-@pytest.mark.long
 def test_a_failover_adds_the_devices_on_a_host_that_has_the_scripts(cluster, image):
     """The lost host's loop device stays, because it belongs to the machine."""
     disk = image("ha")

@@ -403,7 +403,6 @@ def test_windows_gets_its_drivers_and_its_address(world):
     world.check_copy(sql.disks[0], "own/SQL-Server-xvdb")
 
 
-@pytest.mark.long
 def test_debian_boots_on_virtio_and_keeps_its_card(world, tmp_path):
     """With the real virt-v2v: tools/setup v2v."""
     web = world.esxi.add("debian", esxi_guest.sata_only_image(tmp_path))

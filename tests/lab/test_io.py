@@ -89,7 +89,6 @@ def test_queues_and_limits_go_to_a_host_without_threads_and_back(cluster):
     remove(cluster, "fast")
 
 
-@pytest.mark.long
 def test_a_busy_guest_with_threads_is_changed_saved_and_never_copied(cluster):
     cluster.ctl("vol", "create", "vms/more", "32M", "--format", "qcow2")
     add_guest(cluster, "busy", "vcpus = 2", "gantry_io_threads = 1", volume_format="qcow2", extra="gw.disk_ms=1")
@@ -123,7 +122,6 @@ def test_a_busy_guest_with_threads_is_changed_saved_and_never_copied(cluster):
     cluster.ctl("undefine", "busy")
 
 
-@pytest.mark.long
 def test_a_burst_ends_and_an_edit_limits_at_once(cluster):
     add_guest(cluster, "bursts", extra="gw.disk=none")
     cluster.ctl("block-limit", "bursts", "xvda", "iops=10", "iops-burst=200", "burst-seconds=3")
@@ -147,11 +145,10 @@ def test_only_a_raw_file_without_holes_gets_linux_aio(cluster, tmp_path):
     assert load(cluster, "aio", "write 4096 4 200 /dev/vda /dev/vdb")[0] > 0
     remove(cluster, "aio")
     if not engines:
-        pytest.skip("this machine has no io_uring for its temporary folder, so QEMU uses threads for all files")
+        pytest.fail("this machine has no io_uring for its temporary folder, so QEMU uses threads for all files")
     assert engines == {"xvda": "native", "xvdb": "io_uring"}
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("volume_format", ["raw", "qcow2"])
 def test_discards_and_zeroes_free_space_in_the_file(cluster, tmp_path, volume_format):
     name = f"thin-{volume_format}"
@@ -180,7 +177,6 @@ def test_discards_and_zeroes_free_space_in_the_file(cluster, tmp_path, volume_fo
 # ---- shared folders
 
 
-@pytest.mark.long
 def test_a_guest_shares_folders_and_stays_on_its_host(cluster):
     cluster.put_file("hostA", f"{SHARES}/docs/note", "from the host\n")
     shares = f"share = ['tag=data,path={SHARES}/data', 'tag=docs,path={SHARES}/docs,access=ro']"
@@ -199,7 +195,6 @@ def test_a_guest_shares_folders_and_stays_on_its_host(cluster):
     wait_until("virtiofsd has ended", lambda: not has_virtiofsd(cluster), 30)
 
 
-@pytest.mark.long
 def test_a_share_outlives_the_agent_and_a_reboot_and_its_loss_is_reported(cluster):
     add_guest(cluster, "keeps", f"share = ['tag=data,path={SHARES}/data']", volume_format="qcow2")
     mount = "virtiofs-start; mount -t virtiofs data /tmp"

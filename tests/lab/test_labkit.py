@@ -278,7 +278,6 @@ def power(lab, host):
     return next(known["power"] for known in lab.status()["hosts"] if known["name"] == host)
 
 
-@pytest.mark.long
 def test_hardware_watchdog_takes_the_power_of_a_host_that_feeds_it_no_more(lab):
     settings = lab.host_path("hostB", "/etc/gantry/host.yaml")
     limit = int(patience(2))  # s; on a busy machine the food is late
@@ -469,7 +468,6 @@ def ticks_sent(guest):
     return int(read_console(guest, "STATUS ").split("ticks=")[1].split()[0])
 
 
-@pytest.mark.long
 def test_guest_observer_and_disk_log(lab):
     lab.exec("hostA", ["qemu-img", "create", "-f", "qcow2", "nfs://10.79.0.254/pool/guest.qcow2", "64M"])
     with running_guest(lab, "hostA") as guest:

@@ -100,7 +100,6 @@ def typed(cluster, guest, word):
         console.wait()
 
 
-@pytest.mark.long
 def test_a_guest_that_restarts_itself_is_in_the_history(cluster, guest):
     told, old, since = cluster.events()[-1]["id"], boots(cluster, guest, 0)[-1], time.monotonic()
     with typed(cluster, guest, "reboot"):

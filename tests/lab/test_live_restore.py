@@ -133,7 +133,6 @@ def test_the_guest_runs_before_its_disk_is_complete(cluster):
     restore.check()
 
 
-@pytest.mark.long
 def test_the_guest_waits_for_a_repository_that_is_away(cluster):
     """QEMU 7.2 would give it garbage if a request failed."""
     restore = Restore(cluster, "patient")
@@ -159,7 +158,6 @@ def test_the_guest_waits_for_a_repository_that_is_away(cluster):
     restore.check()
 
 
-@pytest.mark.long
 def test_a_guest_that_waits_for_its_backup_does_not_count_as_hung(cluster):
     """It is restarted for its silence only when the repository is back."""
     restore = Restore(cluster, "mute")
@@ -179,7 +177,6 @@ def test_a_guest_that_waits_for_its_backup_does_not_count_as_hung(cluster):
     restore.check()
 
 
-@pytest.mark.long
 def test_all_disks_are_restored(cluster):
     """The second disk loses its server alone."""
     second = cluster.lab.store_path("second.qcow2")
@@ -209,7 +206,6 @@ def far(cluster):
     cluster.ctl("repo", "copy", "nas", "far", timeout=300)
 
 
-@pytest.mark.long
 def test_the_repository_is_on_nfs_which_goes_away(cluster, far):
     for host in cluster.lab.hosts:
         cluster.lab.exec(host, ["mkdir", "-p", OWN])
@@ -222,7 +218,6 @@ def test_the_repository_is_on_nfs_which_goes_away(cluster, far):
     restore.check()
 
 
-@pytest.mark.long
 def test_a_damaged_backup_is_read_from_its_copy(cluster, far):
     cluster.ctl("repo", "copy", "nas", "far", "--every", "31d")
     chunks = cluster.backup / "chunks"

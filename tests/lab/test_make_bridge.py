@@ -68,7 +68,6 @@ def make_bridge(lab, *words):
     return lab.exec("hostA", ["clusterctl", "cluster", "make-bridge", *words], timeout=60)
 
 
-@pytest.mark.long
 def test_a_bridge_that_nobody_confirms_is_taken_back(lab):
     with session(lab) as answers:
         assert "make-bridge --keep" in make_bridge(lab, "br0", "eth0").stdout

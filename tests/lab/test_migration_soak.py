@@ -1,7 +1,7 @@
 """Runs hundreds of migrations under load with random failures, and checks everything after each step
 (soak_verdict.py).
 
-    /usr/bin/python3 -B -m pytest -s tests/lab/test_migration_soak.py --long [--soak-seed N] [--soak-steps N]
+    /usr/bin/python3 -B -m pytest -s tests/lab/test_migration_soak.py [--soak-seed N] [--soak-steps N]
     [--soak-minutes N] [--soak-first N]
         [--soak-fault KIND] [--soak-logs DIR]
 
@@ -74,13 +74,11 @@ def test_only_the_death_of_who_held_a_guest_explains_a_new_boot(tasks, lost, all
     assert restarts_allowed("hostA", tasks, lost) == allowed
 
 
-@pytest.mark.long
 def test_guests_are_whole_after_any_number_of_moves_and_deaths(cluster, guests, request):
     seed, steps, first, logs = (
         request.config.getoption(f"--soak-{name}") for name in ("seed", "steps", "first", "logs")
     )
     end = time.monotonic() + request.config.getoption("--soak-minutes") * 60
-    seed = int(time.time()) % 100000 if seed is None else seed
     total = Counter()
     for number in range(first, first + steps):
         if time.monotonic() > end:

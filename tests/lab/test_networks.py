@@ -180,7 +180,6 @@ def ovs_ports(cluster, host):
     return dict(zip(*[iter(said.stdout.split())] * 2))
 
 
-@pytest.mark.long
 def test_open_vswitch_keeps_vlans_apart(cluster):
     lab = cluster.lab
     cluster.ctl("net", "add", "red", "ovs:ovs0,vlan=42")

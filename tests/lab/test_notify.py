@@ -186,7 +186,6 @@ def test_the_leaders_host_dies_and_one_message_says_what_became_of_it(cluster, s
     assert [f"<{hook['id']}@example.org>" for hook in servers.hooks() if victim in hook["body"]] == [mail["Message-ID"]]
 
 
-@pytest.mark.long
 def test_a_leader_dies_while_it_sends_and_the_next_one_repeats_the_key(cluster, servers):
     cluster.ctl("cluster", "set", "notify-after=1")
     for host in [host["name"] for host in cluster.status() if host["power"] != "on"]:
@@ -210,7 +209,6 @@ def test_a_leader_dies_while_it_sends_and_the_next_one_repeats_the_key(cluster, 
     cluster.switch_on(victim)
 
 
-@pytest.mark.long
 def test_the_last_host_tells_that_it_has_no_quorum(cluster, servers):
     cluster.lab.kill("hostA", "hostB")
     assert servers.wait_mail("has no quorum")["Subject"] == "[demo] ERROR: hostC has no quorum"

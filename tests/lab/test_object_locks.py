@@ -7,10 +7,8 @@ import time
 import pytest
 
 from labkit.backup_program import BackupError
-from labkit.lock_server import ACCESS_KEY, PROGRAM, SECRET_KEY, lock_server
+from labkit.lock_server import ACCESS_KEY, SECRET_KEY, lock_server
 from test_backup_program import DOMAIN, World
-
-pytestmark = pytest.mark.skipif(not PROGRAM.exists(), reason="no S3 server with object locks: see tools/setup")
 
 
 class Bucket:
@@ -57,7 +55,6 @@ def test_a_bucket_without_locks_is_refused(tmp_path, bucket):
         world.run("PROBE")
 
 
-@pytest.mark.long
 def test_what_a_thief_deletes_and_overwrites_comes_back(tmp_path, bucket):
     world = in_bucket(tmp_path, bucket, "locked", lock_days=30)
     world.run("PROBE")

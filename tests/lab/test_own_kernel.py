@@ -6,7 +6,9 @@ import shutil
 import subprocess
 import time
 
+from labkit.initramfs import BUSYBOX
 from labkit.layout import build_folder
+from labkit.linux import patience
 
 BUILD = build_folder()
 TESTS = ["test_resources", "test_numa"]
@@ -29,7 +31,7 @@ def libraries(program):
 def make_initramfs(folder, target):
     for name in ("bin", "proc", "sys", "tmp", "dev"):
         (folder / name).mkdir(parents=True)
-    shutil.copy("/bin/busybox", folder / "bin/busybox")
+    shutil.copy(BUSYBOX, folder / "bin/busybox")
     for test in TESTS:
         shutil.copy(BUILD / "tests/unit" / test, folder / test)
     for library in set().union(*(libraries(BUILD / "tests/unit" / test) for test in TESTS)):
@@ -46,14 +48,14 @@ def make_initramfs(folder, target):
 
 def run_guest(initrd, said):
     """What the guest printed, to the file `said`, until its last test has ended: whether the machine then also powers
-    off is not ours. In CI it once stood still, in 270 starts here never: then the answer is ""."""
-    command = """qemu-system-x86_64 -accel tcg -M q35 -smp 2 -m 512M -nodefaults -no-reboot -display none
+    off is not ours. One thread emulates both vCPUs, so that neither spins while the other waits for a busy machine."""
+    command = """qemu-system-x86_64 -accel tcg,thread=single -M q35 -smp 2 -m 512M -nodefaults -no-reboot -display none
         -object memory-backend-ram,id=m0,size=256M -object memory-backend-ram,id=m1,size=256M
         -numa node,memdev=m0,cpus=0 -numa node,memdev=m1,cpus=1""".split()
     command += ["-kernel", str(BUILD / "tests/lab/guest.vmlinuz"), "-initrd", str(initrd)]
     command += ["-append", "console=ttyS0 quiet panic=-1", "-serial", f"file:{said}"]
     with subprocess.Popen(command, stdin=subprocess.DEVNULL) as machine:
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + patience(60)
         while time.monotonic() < deadline:
             ended = machine.poll() is not None
             text = said.read_text(errors="replace") if said.exists() else ""
@@ -62,13 +64,12 @@ def run_guest(initrd, said):
                 return text
             time.sleep(0.1)
         machine.kill()
-    print(f"the guest stood still, and had said:\n{text}")
-    return ""
+    raise AssertionError(f"the guest hangs after this output:\n{text}")
 
 
 def test_groups_and_nodes(tmp_path):
     make_initramfs(tmp_path / "root", tmp_path / "initrd")
-    said = run_guest(tmp_path / "initrd", tmp_path / "said") or run_guest(tmp_path / "initrd", tmp_path / "said-2")
+    said = run_guest(tmp_path / "initrd", tmp_path / "said")
     for test in TESTS:
         assert f"{test} ended with 0" in said, said
     assert "not seen" not in said and "test_a_real_group" in said, said

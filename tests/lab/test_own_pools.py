@@ -147,7 +147,6 @@ def test_source_dies_after_the_commit(cluster, guest):
     only_its_own_is_left(cluster, guest)
 
 
-@pytest.mark.long
 def test_source_dies_before_the_commit(cluster, guest):
     """Its disk is nowhere else: the domain waits for it, and boots with all that it had written."""
     was, records = place(cluster, guest), tick(cluster, guest).disk_records

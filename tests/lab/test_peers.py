@@ -261,7 +261,6 @@ def test_the_variables_and_the_tpm_are_stored_before_the_guest_continues(sites, 
     wait_until("the source has deleted its store", lambda: not win.store(here).exists(), 60)
 
 
-@pytest.mark.long
 def test_a_tpm_stays_the_same_after_a_cancelled_migration_a_return_and_restarts(sites, win):
     here, there = sites
     win.add_iso(there, "setup")
@@ -287,7 +286,6 @@ def test_a_tpm_stays_the_same_after_a_cancelled_migration_a_return_and_restarts(
     assert win.tpm(here) == win.identity and all(name in win.variables(here) for name in KEYS)
 
 
-@pytest.mark.long
 def test_a_pool_of_logical_volumes_takes_disks_variables_and_a_tpm(sites, win, tmp_path):
     """LVM is lvm_stand_in.py, with loop devices."""
     here, there = sites
@@ -389,7 +387,6 @@ def test_a_source_in_doubt_does_not_restart_what_the_peer_has_taken(sites):
     assert settled(here, there) == (there, here) and there.stamp().boots == paused.boots
 
 
-@pytest.mark.long
 def test_the_guest_continues_at_the_source_if_the_destination_dies_in_doubt(sites):
     here, there = sites
     paused = fall_into_doubt(here, there)
@@ -397,7 +394,6 @@ def test_the_guest_continues_at_the_source_if_the_destination_dies_in_doubt(site
     assert settled(here, there) == (here, there) and here.stamp().boots == paused.boots
 
 
-@pytest.mark.long
 def test_an_administrator_decides_for_a_lost_peer(sites):
     here, there = sites
     paused = fall_into_doubt(here, there)
@@ -420,7 +416,6 @@ POINTS = [
 ]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("fault", ["source dies", "destination dies", "line is cut"])
 @pytest.mark.parametrize("point", POINTS)
 def test_no_failure_leaves_two(sites, point, fault):

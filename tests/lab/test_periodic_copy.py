@@ -139,7 +139,6 @@ def test_a_failover_uses_the_last_complete_round_and_the_direction_turns(cluster
     wait_until("its stale disk is replaced", lambda: writers(image(cluster, home))[-1] == last_tick(cluster).boot, 30)
 
 
-@pytest.mark.long
 def test_an_interrupted_round_leaves_the_copy_as_it_was(cluster):
     was = next_round(cluster)
     home, there = was["from"], was["to"]
@@ -159,7 +158,6 @@ def test_an_interrupted_round_leaves_the_copy_as_it_was(cluster):
     runs_from_copy(cluster, there, records)
 
 
-@pytest.mark.long
 def test_a_copy_that_is_too_old_needs_an_administrator(cluster):
     records = last_tick(cluster).disk_records
     was = next_round(cluster)
@@ -178,7 +176,6 @@ def test_a_copy_that_is_too_old_needs_an_administrator(cluster):
     ctl(cluster, "copy", "db", "--may-lose", "10m")
 
 
-@pytest.mark.long
 def test_everything_is_compared_after_a_crash_of_qemu(cluster):
     was = copy(cluster)
     ctl(cluster, "copy", "db", "--every", "9m")
@@ -189,7 +186,6 @@ def test_everything_is_compared_after_a_crash_of_qemu(cluster):
     ctl(cluster, "copy", "db", "--every", "5s")
 
 
-@pytest.mark.long
 def test_a_round_gives_way_and_the_copy_follows_the_disks(cluster):
     home, there = copy(cluster)["from"], copy(cluster)["to"]
     stop_at(cluster, home, "round.disk-sent")
@@ -219,7 +215,6 @@ def test_an_ended_copy_is_deleted(cluster):
     ctl(cluster, "copy", "db", "--to", was["to"], "--every", "5s", "--may-lose", "10m")
 
 
-@pytest.mark.long
 def test_backups_and_migrations_work_between_rounds(cluster):
     home, there = copy(cluster)["from"], copy(cluster)["to"]
     cluster.lab.exec(home, ["mkdir", "-p", "/var/lib/gantry/repo"])
@@ -238,7 +233,6 @@ def test_backups_and_migrations_work_between_rounds(cluster):
     has_data(cluster, there)
 
 
-@pytest.mark.long
 def test_uefi_variables_are_copied(cluster):
     home, there = copy(cluster)["from"], copy(cluster)["to"]
     cluster.ctl("vol", "create", f"{POOL}/efi", "8M", host=home)

@@ -72,7 +72,6 @@ def test_a_backup_is_tried_in_a_closed_network_and_thrown_away(cluster):
     assert "promise" not in cluster.ctl("cluster", "verify", check=False).stdout
 
 
-@pytest.mark.long
 def test_another_leader_ends_the_trial(cluster):
     before = proof(cluster)["good_ms"]
     promise(cluster)
@@ -88,7 +87,6 @@ def test_another_leader_ends_the_trial(cluster):
     wait_for_nothing_left(cluster)
 
 
-@pytest.mark.long
 def test_a_backup_that_cannot_be_restored_is_an_alarm(cluster):
     # Overwritten, not deleted: the NFS server keeps files open.
     for chunk in (cluster.lab.store_path("backup") / "chunks").glob("*/*"):

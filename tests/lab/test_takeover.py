@@ -223,7 +223,6 @@ def test_a_rehearsal_leaves_the_machine_alone(source, web1):
     web1.check_there()
 
 
-@pytest.mark.long
 def test_a_guest_that_does_not_shut_down_stays_where_it_is(web1):
     os.pwrite(web1.disk.fileno(), struct.pack("<H", 1), 512 + 6)
     assert web1.do("takeover", "--shutdown-timeout", "1", status=Status.TIMEOUT)["result"] == "failed, undone"
@@ -268,7 +267,6 @@ def test_there_and_back(source, kind):
     machine.check_there()
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("kind", [Proxmox, Xen, Libvirt])
 def test_there_and_back_with_a_cut_after_each_change(source, kind):
     machine, cluster = machine_of(source, kind), source.cluster
@@ -296,7 +294,6 @@ def die(machine, command, steps):
         machine.settle()
 
 
-@pytest.mark.long
 def test_clusterctl_dies_after_each_command_and_changes_go_back(source, web1):
     cluster = source.cluster
     die(web1, "takeover", TAKEOVER_COMMANDS)
@@ -319,7 +316,6 @@ def test_clusterctl_dies_after_each_command_and_changes_go_back(source, web1):
     source.write(web1.file, config)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("kind", [Proxmox, Xen, Libvirt])
 def test_hand_back_undoes_each_step(source, kind):
     machine = machine_of(source, kind)
@@ -342,7 +338,6 @@ def test_hand_back_undoes_each_step(source, kind):
             break
 
 
-@pytest.mark.long
 def test_a_deleted_domain_does_not_come_back_but_its_disks_can_be_returned(source, web1):
     cluster = source.cluster
     web1.do("takeover", "--rehearse")
@@ -366,7 +361,6 @@ def test_a_deleted_domain_does_not_come_back_but_its_disks_can_be_returned(sourc
     web1.check_there()
 
 
-@pytest.mark.long
 def test_libvirt_accepts_what_was_changed_here(source):
     wiki, cluster = machine_of(source, Libvirt), source.cluster
     wiki.do("takeover")
@@ -380,7 +374,6 @@ def test_libvirt_accepts_what_was_changed_here(source):
     assert ">98304</memory>" in xml and ">2</vcpu>" in xml and "7a:22" in xml and "7a:21" not in xml, xml
 
 
-@pytest.mark.long
 def test_a_disk_that_another_host_has_open_is_not_taken(source):
     mail = machine_of(source, Xen)
     argv = ["qemu-system-x86_64", "-S", "-nodefaults", "-display", "none", "-monitor", "stdio", "-drive"]
@@ -396,7 +389,6 @@ def test_a_disk_that_another_host_has_open_is_not_taken(source):
     mail.check_there()
 
 
-@pytest.mark.long
 def test_a_guest_that_xen_restarts_at_the_last_moment_is_not_taken(source):
     mail = machine_of(source, Xen)
     # The last command before a disk is renamed.
@@ -408,7 +400,6 @@ def test_a_guest_that_xen_restarts_at_the_last_moment_is_not_taken(source):
     mail.check_there()
 
 
-@pytest.mark.long
 def test_a_start_that_fails_at_the_source_is_no_success(source, web1):
     web1.do("takeover")
     web1.check_here()
@@ -421,7 +412,6 @@ def test_a_start_that_fails_at_the_source_is_no_success(source, web1):
     web1.check_there()
 
 
-@pytest.mark.long
 def test_a_new_file_of_the_same_name_is_not_replaced(source):
     mail = machine_of(source, Xen)
     mail.do("takeover")
@@ -497,7 +487,6 @@ def test_a_windows_of_proxmox_keeps_its_variables_and_its_tpm(source):
     config.unlink()
 
 
-@pytest.mark.long
 def test_libvirt_keeps_the_tpm_of_a_machine_that_runs(source):
     """Its variables are those of the older 2M build. The rehearsal and a second takeover get them, too."""
     cluster, uuid = source.cluster, "3f0c6a52-91d4-4b7e-a6c8-5d2e0b7f1a22"
@@ -540,11 +529,10 @@ def rehearse_take_and_hand_back(machine):
     machine.check_there()
 
 
-@pytest.mark.long
 def test_logical_volumes_of_xen(source, tmp_path):
     """LVM is lvm_stand_in.py, with loop devices."""
     if subprocess.run(["losetup", "-f"], capture_output=True, check=False).returncode:
-        pytest.skip("this machine has no loop devices")
+        pytest.fail("this machine has no loop devices")
     group, cluster = f"takeover{os.getpid()}", source.cluster
     (tmp_path / "mib").write_text("64")
     lvm = source.write(f"{HOME}/bin/lvm", f'#!/bin/sh\nexec {DATA.with_name("lvm_stand_in.py")} {tmp_path} "$@"\n')
@@ -579,7 +567,6 @@ def test_logical_volumes_of_xen(source, tmp_path):
         shutil.rmtree(Path("/dev", group), ignore_errors=True)
 
 
-@pytest.mark.long
 def test_images_in_ceph(source, tmp_path):
     class OnCeph(Proxmox):
         name, file = "erp", "/etc/pve/nodes/pve2/qemu-server/110.conf"

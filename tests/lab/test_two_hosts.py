@@ -15,10 +15,6 @@ from labkit.layout import LabError, host_address
 GUEST = "web1"
 
 
-def long(parameter):
-    return pytest.param(parameter, marks=pytest.mark.long)
-
-
 @pytest.fixture(scope="module")
 def cluster():
     with make_lab("two-hosts", hosts=2) as lab:
@@ -96,7 +92,7 @@ def runs_alone(cluster, host, lost_at):
     return running - lost_at, time.monotonic() - lost_at
 
 
-@pytest.mark.parametrize("which", ["leader", "other", long("next-leader")])
+@pytest.mark.parametrize("which", ["leader", "other", "next-leader"])
 def test_one_loses_its_power_and_the_other_goes_on(cluster, which):
     """Of the lower and the higher node id, leading or not: who survives leads from then on."""
     lost = other(leader(cluster)) if which == "other" else leader(cluster)
@@ -210,7 +206,7 @@ def unite(cluster, host):
     cluster.lab.exec(host, ["ip", "route", "del", "blackhole", host_address(other(host))], check=False)
 
 
-@pytest.mark.parametrize("cut", ["hostA", long("hostB"), "between", long("slowly")])
+@pytest.mark.parametrize("cut", ["hostA", "hostB", "between", "slowly"])
 def test_of_two_halves_one_survives(cluster, cut):
     """Exactly one, and nothing that was acknowledged is lost."""
     move_to(cluster, "hostA" if cut == "hostA" else "hostB")
@@ -234,7 +230,6 @@ def test_of_two_halves_one_survives(cluster, cut):
         cluster.ctl("pool", "delete", name)
 
 
-@pytest.mark.long
 def test_one_that_wakes_alone_waits_for_a_person(cluster):
     """All power is lost, one host comes back: it may have slept through what the other did, and says so."""
     cluster.ctl("pool", "add", "before-dark", "dir:/srv")
@@ -365,7 +360,7 @@ def device(cluster):
     device.stop()
 
 
-@pytest.mark.parametrize("cut", ["hostA", long("between")])
+@pytest.mark.parametrize("cut", ["hostA", "between"])
 def test_the_half_with_the_devices_vote_survives(cluster, device, cut):
     """Cut off from all, the lower node id does not win; with both in reach the device chooses (the lower one, if it
     hears both in time)."""
@@ -379,7 +374,6 @@ def test_the_half_with_the_devices_vote_survives(cluster, device, cut):
     assert status(cluster, left)["log_state"] == "normal", "the device's vote is no host that is unknown"
 
 
-@pytest.mark.long
 def test_without_the_devices_vote_nobody_goes_on(cluster, device):
     device.attend()
     move_to(cluster, "hostB")

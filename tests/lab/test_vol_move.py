@@ -154,7 +154,6 @@ def test_to_the_own_disks_of_another_host(cluster, guest):
     is_sound(cluster, guest, began)
 
 
-@pytest.mark.long
 def test_uefi_variables_go_with_the_first_disk(cluster, guest):
     """They are beside it, whether its domain runs or not, and the old place keeps none."""
     name = uefi_guest.create(cluster, "efi2")

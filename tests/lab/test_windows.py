@@ -9,8 +9,6 @@ import tempfile
 import time
 from pathlib import Path
 
-import pytest
-
 from labkit.cluster import POOL, STORE, wait_until
 from labkit.codes import Status, assert_refused
 from test_api import Api
@@ -129,13 +127,11 @@ def test_a_revert_brings_back_the_variables_and_the_tpm(cluster):
     wait_until("the store and its copy are deleted", lambda: not list(path.parent.glob(f"{path.stem}*.uefi")), 60)
 
 
-@pytest.mark.long
 def test_a_domain_without_a_volume_gets_no_tpm(cluster):
     refused = create(cluster, "nowhere", "disk=[]", check=False)
     assert_refused(refused, Status.CONSTRAINT, "'nowhere'", "tpm = 0")
 
 
-@pytest.mark.long
 def test_an_older_domain_gets_the_keys_and_a_tpm(cluster):
     of_2011 = "gantry_uefi_vars=/usr/share/OVMF/OVMF_VARS_4M.ms.fd"
     create(cluster, "old", "os=other", "type=hvm", "firmware=uefi", of_2011)
@@ -158,7 +154,6 @@ def test_an_older_domain_gets_the_keys_and_a_tpm(cluster):
     cluster.ctl("destroy", "old")
 
 
-@pytest.mark.long
 def test_a_saved_image_has_no_key_and_outlives_its_domain(cluster):
     create(cluster, "saved")
     wait_written(cluster, "saved")
@@ -173,7 +168,6 @@ def test_a_saved_image_has_no_key_and_outlives_its_domain(cluster):
     cluster.ctl("destroy", "saved")
 
 
-@pytest.mark.long
 def test_the_tpm_follows_its_volume_to_another_pool(cluster):
     create(cluster, "moves")
     wait_written(cluster, "moves")
@@ -196,7 +190,6 @@ def test_the_tpm_follows_its_volume_to_another_pool(cluster):
     assert identity(old, key) == first
 
 
-@pytest.mark.long
 def test_a_backup_begins_again_if_the_store_changes_and_is_restored_over_the_api(cluster):
     cluster.lab.store_path("backup").mkdir()
     cluster.ctl("repo", "add", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/run/nas.key")
@@ -229,7 +222,6 @@ def test_a_backup_begins_again_if_the_store_changes_and_is_restored_over_the_api
     cluster.ctl("destroy", "kept")
 
 
-@pytest.mark.long
 def test_plugged_vcpus_are_those_that_the_next_host_creates(cluster):
     """A migration fails if the two QEMUs do not have the same sockets, cores and threads filled."""
     address = cluster.add_guest("cores", host="hostA", mb=8, more=["maxvcpus = 8", "sockets = 2", "threads = 2"])
@@ -241,7 +233,6 @@ def test_plugged_vcpus_are_those_that_the_next_host_creates(cluster):
     cluster.ctl("destroy", "cores")
 
 
-@pytest.mark.long
 def test_an_emulated_guest_with_secure_boot_gets_no_vcpu_while_it_runs(cluster):
     create(cluster, "fixed", "maxvcpus=2", "gantry_accel=tcg")
     refused = cluster.ctl("vcpu-set", "fixed", "2", check=False)

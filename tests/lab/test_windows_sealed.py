@@ -11,8 +11,6 @@ import sealed_guest
 from conftest import make_lab
 from labkit.cluster import POOL, STORE, Cluster, wait_until
 
-pytestmark = pytest.mark.long
-
 BOOT_S = 300
 MARKS = itertools.count(100)
 CONFIG = f"""name = "win"

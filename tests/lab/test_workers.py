@@ -183,7 +183,6 @@ def test_a_demoted_host_that_is_slow_to_stop_corosync_does_not_break_the_ring(cl
     cluster.wait_online("hostE")
 
 
-@pytest.mark.long
 def test_a_promotion_that_fails_says_why_and_goes_on(cluster):
     before = run_of(cluster)
     cluster.lab.service("hostD", "stop", "corosync")
@@ -204,7 +203,6 @@ def test_a_promotion_that_fails_says_why_and_goes_on(cluster):
     assert run_of(cluster) == before and ticks(cluster)
 
 
-@pytest.mark.long
 def test_the_leader_and_a_member_that_is_off_are_demoted(cluster):
     cluster.wait_synced(3)
     leader = next(host["name"] for host in cluster.json("host", "list") if host["leader"])
@@ -222,7 +220,6 @@ def test_the_leader_and_a_member_that_is_off_are_demoted(cluster):
     wait_role(cluster, "hostC", "member")
 
 
-@pytest.mark.long
 def test_a_worker_whose_members_were_demoted_is_told_the_new_ones(cluster):
     cluster.lab.service("hostE", "stop", "clusterd")
     file = cluster.lab.host_path("hostE", WORKER_FILE)
@@ -232,7 +229,6 @@ def test_a_worker_whose_members_were_demoted_is_told_the_new_ones(cluster):
     wait_until("its file names the members", lambda: all(host in file.read_text() for host in MEMBERS), 30)
 
 
-@pytest.mark.long
 def test_the_api_of_a_worker_changes_roles(cluster):
     cluster.ctl("user", "add", "boss", "--no-password")
     cluster.ctl("grant", "boss", "admin")
@@ -245,7 +241,6 @@ def test_the_api_of_a_worker_changes_roles(cluster):
     cluster.wait_online("hostE")
 
 
-@pytest.mark.long
 def test_a_roll_maintains_members_and_workers(cluster):
     began = time.monotonic()
     for host in cluster.hosts:
@@ -258,7 +253,6 @@ def test_a_roll_maintains_members_and_workers(cluster):
     assert not cluster.lab.observer.faults(cluster.guests["web1"], since=began)
 
 
-@pytest.mark.long
 def test_a_worker_that_is_cut_off_ends_its_ha_domain(cluster):
     """Nobody can fence it, so only the worker itself can."""
     cluster.ctl("fence", "set", "hostD", "fence_lab", "ip=10.79.0.254", "ipport=1", "plug=hostD")
@@ -274,7 +268,6 @@ def test_a_worker_that_is_cut_off_ends_its_ha_domain(cluster):
     move_home(cluster)
 
 
-@pytest.mark.long
 def test_a_worker_is_removed_and_replaced(cluster):
     cluster.ctl("host", "remove", "hostE")
     wait_until("hostE knows that it is out", lambda: cluster.word_of("hostE").get("out"), 60)

@@ -242,7 +242,6 @@ def test_a_folder_too_long_to_list_is_cut_like_any_other(small):
     domain.wait_data("key", "1")
 
 
-@pytest.mark.long
 def test_a_last_report_that_comes_after_the_next_start_reaches_the_guest(cluster, small):
     domain = small()
     with contextlib.ExitStack() as stack:
@@ -260,7 +259,6 @@ def test_a_last_report_that_comes_after_the_next_start_reaches_the_guest(cluster
     assert domain.shown()["data"] == {"last": "words", "next": "1"}
 
 
-@pytest.mark.long
 def test_a_write_that_is_taken_back_before_its_report_arrives(cluster, small):
     domain = small()
     with paused(cluster, "hostC", "clusterd"):
@@ -271,7 +269,6 @@ def test_a_write_that_is_taken_back_before_its_report_arrives(cluster, small):
     domain.wait_data("key", "0")
 
 
-@pytest.mark.long
 def test_the_agent_reads_again_after_it_has_missed_events(cluster, small):
     """The events of one domain fill the 16 MiB that the daemon keeps for the agent."""
     loud, quiet = small(), small()
@@ -281,7 +278,6 @@ def test_the_agent_reads_again_after_it_has_missed_events(cluster, small):
     quiet.wait_data("key", "1")
 
 
-@pytest.mark.long
 def test_a_guest_without_gantry_guest_is_rebooted(cluster):
     cluster.add_guest("again", host="hostC", memory=128, mb=8, disk=False)
     again = Domain(cluster, "again")
@@ -292,7 +288,6 @@ def test_a_guest_without_gantry_guest_is_rebooted(cluster):
     cluster.ctl("destroy", "again")
 
 
-@pytest.mark.long
 def test_a_flood_stays_out_of_the_log(cluster, web):
     def index():
         return int(cluster.json("cluster", "status")["applied_index"])
@@ -309,7 +304,6 @@ def test_a_flood_stays_out_of_the_log(cluster, web):
     wait_until("all fits again", lambda: not web.shown()["data_cut"], 60, 0.3)
 
 
-@pytest.mark.long
 def test_a_hung_daemon_stops_no_domain(cluster, web):
     host = web.other_host()
     cluster.ctl("set-data", NAME, "hung", "no")
@@ -322,7 +316,6 @@ def test_a_hung_daemon_stops_no_domain(cluster, web):
     assert web.read("name") == NAME and cluster.lab.services(host)["gantry-agent"]["hangs"] == 0
 
 
-@pytest.mark.long
 def test_data_survives_a_failover(cluster, web):
     home = web.host()
     web.xs("write", "data/before", "failure")

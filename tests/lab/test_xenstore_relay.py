@@ -189,8 +189,8 @@ def write_and_read(relay, name, rounds):
         assert client.raw(xs.READ, xs.strings(name)) == value
 
 
-def test_the_port_is_cut_at_random_bytes(host, cable, relay):
-    seed = int.from_bytes(os.urandom(4), "big")
+def test_the_port_is_cut_at_random_bytes(host, cable, relay, request):
+    seed = request.config.getoption("--soak-seed")
     print(f"seed {seed}")
     draw, watcher = random.Random(seed), relay.client()
     watcher.watch("data/last")
@@ -269,7 +269,6 @@ def type_until(qemu, line, expected):
         seen += more
 
 
-@pytest.mark.long
 def test_a_real_guest_outlives_its_host_daemon(server, qemu):
     host = fill_store(server, 3)
     type_until(qemu, "", "gw> ")

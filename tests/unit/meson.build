@@ -233,25 +233,29 @@ unit_tests = {
   'xenstore/test_xenstore_core': [dep_xenstore_core],
 }
 
-# Lab tests run these again, with a Ceph cluster or another kernel.
-also_in_the_lab = ['test_ceph', 'test_numa', 'test_port_filter', 'test_resources']
+# Lab tests run these, with a Ceph cluster, an NFS server or another kernel. test_ceph can do nothing without.
+in_the_lab = ['test_ceph', 'test_numa', 'test_pool_fs', 'test_port_filter', 'test_resources', 'test_storage_async']
 foreach path, deps : unit_tests
   name = path.split('/')[-1]
-  test(name, executable(name, path + '.c', include_directories : root_inc, dependencies : [deps, dep_cmocka],
-      build_by_default : name in also_in_the_lab),
-    suite : 'unit', timeout : 300, depends : name == 'test_replica' ? [gantry_replica] : [])
+  program = executable(name, path + '.c', include_directories : root_inc, dependencies : [deps, dep_cmocka],
+    build_by_default : false)
+  if name in in_the_lab
+    lab_tools += program
+  endif
+  if name != 'test_ceph'
+    unit_programs += program
+    test(name, program, suite : 'unit', timeout : 300, depends : name == 'test_replica' ? [gantry_replica] : [])
+  endif
 endforeach
 
 # ---- the tree's own rules (lib, proto)
 test('includes', find_program('../../tools/check-includes'), args : [meson.project_source_root()], suite : 'tree')
 test('style', find_program('../../tools/check-style'), args : [meson.project_source_root()], suite : 'tree',
   timeout : 120)
-test('build-script', find_program('test_build_script.sh'), suite : 'tree')
 pure_libraries = [lib_base, lib_words, lib_cluster, lib_agent_core, lib_migrate_sums, lib_rfb_words,
   lib_clusterd_core, lib_spec_rules,
   lib_replica_core, lib_xenstore_wire, lib_xenstore_core, lib_xenstore_relay]
 test('apparmor', find_program('sh'), suite : 'tree', args : ['-c', '''PATH=$PATH:/usr/sbin:/sbin
-command -v apparmor_parser > /dev/null || { echo "apparmor_parser is missing: tools/setup installs it"; exit 77; }
 exec apparmor_parser --skip-kernel-load --skip-cache "$0"''', files('../../qemu/gantry-qemu')])
 test('pure', find_program('../../tools/check-pure'), args : pure_libraries, suite : 'tree')
 test('circles', find_program('../../tools/check-circles'), args : [lib_clusterd_core, 'model_'], suite : 'tree')

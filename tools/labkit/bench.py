@@ -281,7 +281,7 @@ def main():
         help="migration: of guests whose memory is mostly zeros: as booted, in the balloon, paused",
     )
     parser.add_argument(
-        "--peers", action="store_true", help="migration: measure libvirt too (tools/setup peers); copies: DRBD"
+        "--peers", action="store_true", help="migration: measure libvirt too (tools/setup bench-libvirt); copies: DRBD"
     )
     parser.add_argument(
         "--linux",
@@ -290,7 +290,7 @@ def main():
     )
     parser.add_argument("--capabilities", action="store_true", help="migration: raw QEMU's downtime with each")
     parser.add_argument("--qemu", metavar="PATH", help="migration: a QEMU other than the system's")
-    parser.add_argument("--build", default=str(TREE / "build"))
+    parser.add_argument("--build", default=str(TREE / "build-release"))
     parser.add_argument("--old", metavar="REV", help=f"sim, scale: the commit beside it; default: {OLD}, {SCALE_OLD}")
     parser.add_argument(
         "--vm-lab", metavar="NAME", help="storage: in the lab of this name, made if it is not up, and left up"

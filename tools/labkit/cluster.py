@@ -127,6 +127,8 @@ class Cluster:
             host=first,
         )
         self.wait_online(first)
+        if self.accel == "auto":  # the others follow, because a guest cannot migrate between KVM and the emulator
+            self.accel = self.host(first)["accel"]
         return done.stdout
 
     def join(self, host, *options):
@@ -152,6 +154,16 @@ class Cluster:
             host=host,
         )
         self.wait_online(host)
+
+    def overstate_cpus(self):
+        """Each host measures the load of the whole machine as its own, and balancing avoids busy hosts. With more
+        CPUs than the machine has, none looks busy."""
+        cpus = 4 * os.cpu_count()
+        for host in self.hosts:
+            self.lab.exec(host, ["sed", "-i", "-e", f"$a cpus: {cpus}", "-e", "/^cpus:/d", "/etc/gantry/host.yaml"])
+            self.lab.service(host, "restart", "gantry-agent")
+        for host in self.hosts:
+            wait_until(f"{host} has {cpus} CPUs", lambda: self.is_online(host) and self.host(host)["cpus"] == cpus, 60)
 
     # ---- looking
 

@@ -1,4 +1,4 @@
-"""tools/demo: a cluster of three hosts, the live migration of a Linux guest, a host failure, rolling maintenance."""
+"""tools/demo: a cluster of three hosts, a live migration, a host failure, rolling maintenance, balancing."""
 
 import argparse
 import json
@@ -14,6 +14,8 @@ from .layout import PYTHON, TREE, LabError, host_address
 GUEST = "web1"
 DEFAULT_NAME = "demo"
 WEB_PORT = 8443
+USES = ("migrate", "failover", "roll", "balance")
+POLICY = "settings: {balance: pack, balance-warmup: 5s}"
 
 
 class Show:
@@ -118,11 +120,38 @@ def maintain(cluster, say, result):
     result["roll"] = {"ok": gap.same_boot, "total_s": round(seconds, 1), "downtime_ms": round(gap.seconds * 1000, 1)}
 
 
+def balance(cluster, say, result):
+    source, third = (host for host in cluster.hosts if host != cluster.domain(GUEST)["host"])
+    say(f"clusterctl create small1.cfg --host {source}; clusterctl create small2.cfg --host {third}")
+    address = cluster.add_guest("small1", host=source, memory=32, mb=4, disk=False, bare=True)
+    cluster.add_guest("small2", host=third, memory=64, mb=4, disk=False, bare=True)
+    began = time.monotonic()
+    say(f"clusterctl cluster apply cluster.yaml      ({POLICY}: use few hosts)")
+    cluster.put_file("hostA", "/run/cluster.yaml", POLICY + "\n")
+    cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA")
+    wait_until(f"small1 has left {source}", lambda: cluster.domain("small1")["host"] != source, 60)
+    destination = cluster.wait_state("small1", "running")["host"]
+    seconds = time.monotonic() - began
+    alive = cluster.lab.observer.wait_tick(address)
+    gap = cluster.lab.observer.gaps(since=began, guest=address)[0]
+    say(f"balancing has migrated small1 to {destination}, to empty {source}; longest gap: {gap.seconds * 1000:.0f} ms")
+    result["balance"] = {"ok": bool(alive and gap.same_boot), "total_s": round(seconds, 1)}
+
+
+def create_cluster(lab, say):
+    cluster = Cluster(lab, say, accel="auto")
+    cluster.create_all()
+    cluster.overstate_cpus()
+    how = "with KVM" if cluster.accel == "kvm" else "in QEMU's emulator, because KVM does not work here"
+    say(f"three hosts with fence devices and the NFS pool '{POOL}'; guests run {how}")
+    return cluster
+
+
 def open_console(cluster, say):
     """The web console for a browser of this machine; returns what to tell its user."""
     lab = cluster.lab
     if not (lab.build / "web").exists():
-        return "The web console is not built: its npm packages are missing."
+        return "For the web console, which needs Node.js, run: tools/demo --web"
     password = secrets.token_urlsafe(9)
     cluster.put_file("hostA", "/run/password", password)
     cluster.ctl("user", "add", "demo", "--password-file", "/run/password", host="hostA")
@@ -138,19 +167,17 @@ def open_console(cluster, say):
 (from elsewhere: ssh -L {WEB_PORT}:127.0.0.1:{WEB_PORT} THIS-MACHINE; the certificate is the demo cluster's own)"""
 
 
-def run(name, build, json_path):
-    result = {"migrate": {"ok": False}, "failover": {"ok": False}, "disk_ok": False, "roll": {"ok": False}}
+def run(name, json_path):
+    result = {**{use: {"ok": False} for use in USES}, "disk_ok": False}
     say = Show()
-    lab = Lab(name, hosts=3, build=build)
+    lab = Lab(name, hosts=3)
     if lab.is_up():
         say(f"removing an existing lab named {name}")
         lab.down()
     try:
         say("tools/lab up                    (three hosts, a network, NFS storage, a power controller)")
         lab.up()
-        cluster = Cluster(lab, say)
-        cluster.create_all()
-        say("cluster of hostA, hostB and hostC, with fence devices and the NFS pool 'vms'")
+        cluster = create_cluster(lab, say)
         say(f"clusterctl vol create {POOL}/{GUEST} 64M; clusterctl create {GUEST}.cfg --host hostB")
         cluster.add_guest(GUEST, host="hostB", memory=256, mb=64, rate=8)
         say(f"{GUEST} (Debian's kernel, a disk in the pool) runs and sends a packet every 10 ms")
@@ -161,6 +188,7 @@ def run(name, build, json_path):
         say("hostC is powered on again")
         cluster.switch_on("hostC")
         maintain(cluster, say, result)
+        balance(cluster, say, result)
         console = open_console(cluster, say)
         print(cluster.ctl("list").stdout, end="")
         print(cluster.ctl("host", "list").stdout, end="")
@@ -183,21 +211,24 @@ To remove it: tools/demo{'' if name == DEFAULT_NAME else f' --name {name}'} --do
         with open(json_path, "w") as file:
             json.dump(result, file, indent=1)
             file.write("\n")
-    return 0 if result["disk_ok"] and all(result[part]["ok"] for part in ("migrate", "failover", "roll")) else 1
+    failed = [use for use in USES if not result[use]["ok"]] + ([] if result["disk_ok"] else ["the check of the disk"])
+    return f"tools/demo: not successful: {', '.join(failed)}" if failed else 0
 
 
 def main():
     parser = argparse.ArgumentParser(prog="tools/demo", description=__doc__)
     parser.add_argument("--name", default=DEFAULT_NAME, help=f"name of the lab (default {DEFAULT_NAME})")
-    parser.add_argument("--build", default=str(TREE / "build"), help="build folder")
     parser.add_argument("--json", metavar="FILE", help="write the figures here")
     parser.add_argument("--down", action="store_true", help="take the demo's cluster down and leave nothing")
     options = parser.parse_args()
     if options.down:
         Lab(options.name).down()
         return 0
-    return run(options.name, options.build, options.json)
+    return run(options.name, options.json)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    try:
+        sys.exit(main())
+    except (LabError, OSError) as error:
+        sys.exit(f"tools/demo: {error}")

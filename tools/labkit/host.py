@@ -28,11 +28,12 @@ BOOT_TIMEOUT_S = 20
 class Host:
     """States: off (process is None), on. Every change of power happens under `lock`."""
 
-    def __init__(self, name, state, build, outer_proc):
+    def __init__(self, name, state, build, outer_proc, deadline_scale):
         self.name = name
         self.state = state / "hosts" / name
         self.build = build
         self.outer_proc = outer_proc
+        self.deadline_scale = deadline_scale
         self.lock = asyncio.Lock()
         self.process = None
         self.pid = 0
@@ -78,6 +79,7 @@ class Host:
                 "go_fd": go_read,
                 "control_fd": control.fileno(),
                 "bin": self.programs(),
+                "deadline_scale": self.deadline_scale,
                 "environment": service_environment(),
                 "clock_library": str(self.build / "tests" / "lab" / "libshift-clock.so"),
             }

@@ -138,14 +138,14 @@ class Init:
                     [f"{HOST_BIN}/gantry-agent"],
                     "/etc/gantry/host.yaml",
                     f"{log}/gantry-agent.log",
-                    AGENT_WATCHDOG_S,
+                    AGENT_WATCHDOG_S * config["deadline_scale"],
                 ),
                 Service(
                     "clusterd",
                     [f"{HOST_BIN}/clusterd"],
                     "/etc/gantry/host.yaml",
                     f"{log}/clusterd.log",
-                    CLUSTERD_WATCHDOG_S,
+                    CLUSTERD_WATCHDOG_S * config["deadline_scale"],
                 ),
                 Service(
                     "gantry-httpd",

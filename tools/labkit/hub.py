@@ -11,7 +11,7 @@ import socket
 import subprocess
 import time
 
-from .layout import GUEST_HUB_ADDRESS, HUB_ADDRESS, SYSTEM_PATH, TICK_PORT, LabError, host_number, link_names
+from .layout import GUEST_HUB_ADDRESS, HUB_ADDRESS, SYSROOT, SYSTEM_PATH, TICK_PORT, LabError, host_number, link_names
 
 COMMAND_TIMEOUT_S = 20
 GANESHA_READY = b"NFS SERVER INITIALIZED"
@@ -20,6 +20,12 @@ STORE_STOP_TIMEOUT_S = 10
 NFS_PORT = 2049
 MOUNT_PORT = 20048
 ENVIRONMENT = {"PATH": SYSTEM_PATH, "LANG": "C.UTF-8"}
+LIBRARIES = SYSROOT / "usr/lib/x86_64-linux-gnu"
+GANESHA = ["env", f"LD_LIBRARY_PATH={LIBRARIES}:{SYSROOT}/usr/lib/ganesha", str(SYSROOT / "usr/bin/ganesha.nfsd")]
+RPCBIND = SYSROOT / "sbin/rpcbind"
+# rpcbind insists on the user that its package would have created, so it gets a passwd file of its own.
+RPCBIND_PASSWD = "_rpc:x:65534:65534::/run/rpcbind:/usr/sbin/nologin\n"
+WITH_PASSWD = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/passwd && exec "$@"']
 
 GANESHA_CONF = """\
 NFS_CORE_PARAM {{
@@ -30,6 +36,7 @@ NFS_CORE_PARAM {{
   Enable_NLM = false;
   Enable_RQUOTA = false;
   mount_path_pseudo = true;
+  Plugins_Dir = "{plugins}";
   {without_flusher}
 }}
 NFSV4 {{
@@ -163,7 +170,7 @@ def cut_commands(hosts):
 def may_go_without_io_flusher():
     """A line for nfs-ganesha of Debian 13, which ends where it may not ask the kernel for memory before others; that of
     Debian 12 neither asks nor knows the line."""
-    said = subprocess.run(["ganesha.nfsd", "-v"], stdout=subprocess.PIPE, text=True, check=False).stdout
+    said = subprocess.run([*GANESHA, "-v"], stdout=subprocess.PIPE, text=True, check=False).stdout
     return "" if "V4." in said else "allow_set_io_flusher_fail = true;"
 
 
@@ -184,12 +191,16 @@ class Store:
         return self.ganesha is not None and self.ganesha.returncode is None
 
     def prepare(self):
+        if not RPCBIND.exists():
+            raise LabError(f"the NFS server is missing in {SYSROOT}: run tools/setup")
         for folder in ("store", "low-ports", "nfs"):
             (self.state / folder).mkdir(exist_ok=True)
+        (self.state / "nfs" / "passwd").write_text(RPCBIND_PASSWD)
         (self.state / "nfs" / "ganesha.conf").write_text(
             GANESHA_CONF.format(
                 address=HUB_ADDRESS,
                 without_flusher=may_go_without_io_flusher(),
+                plugins=LIBRARIES / "ganesha",
                 nfs_port=NFS_PORT,
                 mount_port=MOUNT_PORT,
                 store=self.state / "store",
@@ -202,14 +213,14 @@ class Store:
             return
         folder = self.state / "nfs"
         if self.rpcbind is None or self.rpcbind.returncode is not None:
-            self.rpcbind = await spawn(["rpcbind", "-w", "-f"], folder / "rpcbind.log")
+            self.rpcbind = await spawn([*WITH_PASSWD, folder / "passwd", RPCBIND, "-f"], folder / "rpcbind.log")
             await self.wait_ready(self.rpcbind, "rpcbind", lambda: listens("127.0.0.1", 111), folder / "rpcbind.log")
         log = folder / "ganesha.log"
         log.touch()
         starts = log.read_bytes().count(GANESHA_READY)
         self.ganesha = await spawn(
             [
-                "ganesha.nfsd",
+                *GANESHA,
                 "-F",
                 "-f",
                 str(folder / "ganesha.conf"),

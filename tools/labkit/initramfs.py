@@ -1,4 +1,4 @@
-"""Builds initramfs archives for the machines that labs boot, from files that are installed here.
+"""Builds initramfs archives for the machines that labs boot, from files that tools/setup provides.
 
 Shared by the lab's guest (tests/lab/guest/mkinitramfs) and by hosts that are virtual machines (vm_host.py).
 """
@@ -11,21 +11,26 @@ import struct
 import subprocess
 from pathlib import Path
 
+from .layout import SYSROOT, LabError
+
+BUSYBOX = SYSROOT / "bin/busybox"
 LZ4_LEGACY = b"\x02\x21\x4c\x18"
 XZ = b"\xfd7zXZ\x00"
 
 
-def newest_kernel(flavour):
-    """(modules folder, kernel image) of the newest installed kernel of Debian's flavour (cloud-amd64, amd64), or
-    None."""
+def newest_kernel(flavour, root=SYSROOT):
+    """(modules directory, kernel image) of the newest kernel of Debian's flavour (cloud-amd64, amd64) below root.
+    LabError if there is none."""
     found = []
-    for folder in Path("/lib/modules").iterdir():
+    for folder in root.glob("lib/modules/*"):
         if not re.fullmatch(rf"[\d.]+[-+]\w+-{flavour}", folder.name):
             continue
-        image = Path(f"/boot/vmlinuz-{folder.name}")
+        image = root / f"boot/vmlinuz-{folder.name}"
         if image.exists() and (folder / "modules.dep").exists():
             found.append(([int(part) for part in re.findall(r"\d+", folder.name)], folder, image))
-    return max(found)[1:] if found else None
+    if not found:
+        raise LabError(f"linux-image-{flavour} is missing in {root}: run tools/setup (for virtual hosts: with 'vm')")
+    return max(found)[1:]
 
 
 def module_order(folder, names):

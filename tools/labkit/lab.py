@@ -42,6 +42,7 @@ from .layout import (
 )
 from .observer import Observer
 
+TOKEN_MS = 1000  # the product's default
 UP_TIMEOUT_S = 60
 DOWN_TIMEOUT_S = 60
 LOCK_TIMEOUT_S = 10
@@ -90,14 +91,14 @@ class Lab:
 
     vm_memory_mib = 0  # hosts are namespaces; vm_lab.py has the other kind
     systemd = False  # such hosts have services by it, and no programs but those that are installed in them
-    token = 1000  # corosync's, in ms
+    deadline_scale = 1  # multiplies corosync's token timeout and the watchdog timeouts of the daemons
 
     def __init__(self, name="lab", hosts=3, build=None, token=None, with_parent=None):
         self.name = name
         self.state = state_dir(name)
         self.hosts = host_names(hosts)
         self.build = build_folder(build)
-        self.token = token or self.token
+        self.token = token or TOKEN_MS * self.deadline_scale
         self.with_parent = with_parent
         self.say = lambda text: None
         if self.is_up():
@@ -359,10 +360,7 @@ class Lab:
         files = tuple(self.build / "tests" / "lab" / name for name in names)
         for path in files:
             if not path.exists():
-                raise LabError(
-                    f"no lab guest in {self.build}: build it with `meson compile -C {self.build}`"
-                    " (the Linux one needs the packages linux-image-cloud-amd64 and busybox-static)"
-                )
+                raise LabError(f"no lab guest in {self.build}: run tools/setup and tools/build")
         return (*files, None)[:2]
 
     def write_corosync(self, hosts=None):
@@ -461,6 +459,7 @@ class Lab:
             "hosts": len(self.hosts),
             "vm_memory_mib": self.vm_memory_mib,
             "systemd": self.systemd,
+            "deadline_scale": self.deadline_scale,
             "report_fd": report_write,
             "lock_fd": lock,
             "follow_fd": follow,

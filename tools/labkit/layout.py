@@ -64,6 +64,7 @@ DURABLE = {
 
 TOOLS = Path(__file__).resolve().parent.parent
 TREE = TOOLS.parent
+SYSROOT = TREE / "build" / "sysroot"  # the packages that tools/setup unpacks instead of installing them
 
 
 class LabError(Exception):

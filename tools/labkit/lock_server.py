@@ -1,4 +1,4 @@
-"""An S3 server whose buckets can lock objects: SeaweedFS, which tools/setup installs where micromamba is."""
+"""An S3 server whose buckets can lock objects: SeaweedFS, from `tools/setup s3`."""
 
 import contextlib
 import json
@@ -7,9 +7,10 @@ import subprocess
 import time
 import urllib.error
 import urllib.request
-from pathlib import Path
 
-PROGRAM = Path("/opt/seaweedfs/bin/weed")
+from .layout import SYSROOT
+
+PROGRAM = SYSROOT / "conda/bin/weed"
 ACCESS_KEY, SECRET_KEY = "lab", "lab-secret"
 
 

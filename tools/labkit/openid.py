@@ -14,9 +14,9 @@ import urllib.request
 from pathlib import Path
 
 from .cluster import wait_until
-from .layout import HUB_ADDRESS, LabError
+from .layout import HUB_ADDRESS, SYSROOT, LabError
 
-ROOT = Path("/opt/glewlwyd")
+MODULES = SYSROOT / "usr/lib/glewlwyd"
 PORT = 4593
 URL = f"https://{HUB_ADDRESS}:{PORT}"
 ISSUER = f"{URL}/api/oidc"
@@ -79,7 +79,7 @@ class Provider:
             raise LabError(f"the OpenID provider refuses {path}: {error.code} {error.read()}") from None
 
     def start(self):
-        command = [str(ROOT / "usr/bin/glewlwyd"), "-c", str(self.folder / "conf")]
+        command = [str(SYSROOT / "usr/bin/glewlwyd"), "-c", str(self.folder / "conf")]
         self.process = self.lab.spawn_in_hub(command, stdout=subprocess.DEVNULL)
 
         def answers():
@@ -99,10 +99,10 @@ class Provider:
         openssl("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=hub",
                 "-addext", f"subjectAltName=IP:{HUB_ADDRESS}", "-keyout", folder / "tls.key", "-out", self.ca)
         openssl("genrsa", "-out", folder / "sign.key", 2048)
-        (folder / "conf").write_text(CONF.format(port=PORT, url=URL, folder=folder, modules=ROOT / "usr/lib/glewlwyd"))
+        (folder / "conf").write_text(CONF.format(port=PORT, url=URL, folder=folder, modules=MODULES))
         with contextlib.closing(sqlite3.connect(folder / "db")) as db:
             db.execute("PRAGMA synchronous = OFF")
-            db.executescript((ROOT / "usr/share/dbconfig-common/data/glewlwyd/install/sqlite3").read_text())
+            db.executescript((SYSROOT / "usr/share/dbconfig-common/data/glewlwyd/install/sqlite3").read_text())
             formats = {name: {"multiple": name == "groups", "read": True, "write": True} for name in ("groups", "nick")}
             parameters = {"use-glewlwyd-connection": True, "data-format": formats, "pbkdf2-iterations": 1}
             db.execute("UPDATE g_user_module_instance SET gumi_parameters = ?", [json.dumps(parameters)])

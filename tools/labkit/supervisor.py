@@ -38,13 +38,13 @@ class Supervisor:
         self.observer = None
         self.vm_memory_mib = config["vm_memory_mib"]  # 0: hosts are namespaces
         self.systemd = config["systemd"]
+        self.deadline_scale = config["deadline_scale"]
         self.hosts = {name: self.make_host(name, outer_proc) for name in host_names(config["hosts"])}
         self.power = PowerController(self.hosts, self.power_on, self.power_off, self.log)
 
     def make_host(self, name, outer_proc):
-        if self.vm_memory_mib:
-            return VmHost(name, self.state, self.build, outer_proc, self.vm_memory_mib, self.systemd)
-        return Host(name, self.state, self.build, outer_proc)
+        common = (name, self.state, self.build, outer_proc, self.deadline_scale)
+        return VmHost(*common, self.vm_memory_mib, self.systemd) if self.vm_memory_mib else Host(*common)
 
     def log(self, event, **fields):
         record = {"time": time.time(), "monotonic": time.monotonic(), "event": event, **fields}
@@ -206,7 +206,6 @@ def mount_hub(config):
         linux.bind(state_fd, state)
     for folder in ("rpcbind", "ganesha", "lock", "dbus"):
         os.makedirs(f"/run/{folder}", exist_ok=True)
-    shutil.chown("/run/rpcbind", "_rpc")
     os.close(state_fd)
     os.close(nfs_fd)
     return outer_proc, parent_fd

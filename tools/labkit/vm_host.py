@@ -17,7 +17,7 @@ from pathlib import Path
 from . import linux
 from .host import Host
 from .hub import Network, hardware_address, run
-from .initramfs import Archive, newest_kernel, write_kernel
+from .initramfs import BUSYBOX, Archive, newest_kernel, write_kernel
 from .layout import (
     CONTROL_HUB_ADDRESS,
     KERNEL_OPTIONS,
@@ -56,16 +56,13 @@ exec /bin/busybox switch_root /root /usr/bin/python3 -sS -m labkit.vm_init
 
 def make_boot_files(folder):
     """The kernel and the initramfs of every host of a lab; LabError if this machine has not the kernel."""
-    found = newest_kernel(FLAVOUR)
-    if found is None:
-        raise LabError("no kernel for hosts that are virtual machines; install it with: tools/setup vm")
-    modules, image = found
+    modules, image = newest_kernel(FLAVOUR, Path("/"))  # installed, because the hosts share this machine's root
     archive = Archive()
     for name in ("bin", "dev", "disk", "machine", "modules", "root"):
         archive.add(name, 0o040755)
     archive.add("dev/console", 0o020600, device=(5, 1))
     archive.add("init", 0o100755, INIT.format(path=SYSTEM_PATH, tools=TOOLS).encode())
-    archive.add("bin/busybox", 0o100755, Path("/bin/busybox").read_bytes())
+    archive.add("bin/busybox", 0o100755, BUSYBOX.read_bytes())
     archive.add_modules(modules, MODULES)
     (folder / "vm.initrd").write_bytes(gzip.compress(archive.finish(), 1, mtime=0))
     write_kernel(image, folder / "vm.kernel")
@@ -103,8 +100,8 @@ def vm_links(name):
 class VmHost(Host):
     """Its process is QEMU. `on` means that it has power; that it has booted is for the lab's user to see."""
 
-    def __init__(self, name, state, build, outer_proc, memory_mib, systemd):
-        super().__init__(name, state, build, outer_proc)
+    def __init__(self, name, state, build, outer_proc, deadline_scale, memory_mib, systemd):
+        super().__init__(name, state, build, outer_proc, deadline_scale)
         self.files = state
         self.memory_mib = memory_mib
         self.systemd = systemd
@@ -132,6 +129,7 @@ class VmHost(Host):
             "number": host_number(self.name),
             "bin": {} if self.systemd else self.programs(),
             "systemd": self.systemd,
+            "deadline_scale": self.deadline_scale,
             "environment": service_environment(),
             "clock_library": str(self.build / "tests" / "lab" / "libshift-clock.so"),
         }

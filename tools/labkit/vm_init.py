@@ -29,7 +29,6 @@ from .layout import (
 from .vm_agent import serve
 
 POLL_S = 0.5  # each look costs some milliseconds without KVM
-SLOWER = 10  # a daemon that starts is silent for so much longer: ended for that, it would only begin anew
 STORAGE_MODULES = ("dm-mod", "dm-multipath", "dlm")
 FIRST_BOOT = "/var/lib/lab-booted"
 LAB_SERVICE = """\
@@ -172,10 +171,7 @@ def main():
     listener.listen(32)
     since = time.monotonic() - began
     print(f"lab: {config['name']} is up, {began:.1f} s for the kernel, {since:.1f} s since", flush=True)
-    init = Init(config, listener, storage_services(), POLL_S)
-    for service in init.services.values():
-        service.watchdog_s *= SLOWER
-    init.run()
+    Init(config, listener, storage_services(), POLL_S).run()
 
 
 if __name__ == "__main__":

@@ -33,7 +33,6 @@ from .vm_host import HARDWARE
 
 MEMORY_MIB = 640
 BOOT_TIMEOUT_S = 120
-TOKEN_MS = 10000  # virtual machines without KVM stand still for seconds; whoever was out has lost its locks
 BOOTS_AT_ONCE = 2
 HOST_GONE = 255  # of vm_exec.py
 NO_SESSIONS = 21  # of iscsiadm
@@ -41,7 +40,7 @@ NO_SESSIONS = 21  # of iscsiadm
 
 class VmLab(Lab):
     vm_memory_mib = MEMORY_MIB
-    token = TOKEN_MS
+    deadline_scale = 10  # virtual machines without KVM stand still for seconds; whoever was out has lost its locks
 
     def up(self):
         began = time.monotonic()

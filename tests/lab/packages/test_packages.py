@@ -58,17 +58,15 @@ def wait_in_xenstore(cluster):
 
 
 @pytest.fixture(scope="module")
-def cluster(request):
-    """The short form has one emulated host for each of CI's two cores."""
-    hosts = 3 if request.config.getoption("--long") else 2
-    with SystemdLab(f"test-packages-{os.getpid()}", hosts=hosts, with_parent=os.getpid()) as lab:
+def cluster():
+    with SystemdLab(f"test-packages-{os.getpid()}", with_parent=os.getpid()) as lab:
         with ThreadPoolExecutor(2) as pool:
             list(pool.map(lambda host: lab.install_packages(host, packages()), lab.hosts))
         began = time.monotonic()
         cluster = Cluster(lab)
         cluster.create_all()
         cluster.add_guest("web1", host="hostB", memory=64, mb=4, rate=1, bare=True, disk=False)
-        print(f"from the installed packages to a domain on {hosts} hosts: {time.monotonic() - began:.0f} s")
+        print(f"from the installed packages to a domain on three hosts: {time.monotonic() - began:.0f} s")
         yield cluster
 
 
@@ -107,7 +105,6 @@ def test_the_sandbox_of_clusterd_leaves_room_for_backups(cluster):
     assert "modules.dep" in cluster.lab.exec("hostA", look).stdout
 
 
-@pytest.mark.long
 def test_a_host_that_reboots_is_emptied_first_and_comes_back(cluster):
     host = home(cluster)
     boot = boot_id(cluster, host)
@@ -118,7 +115,6 @@ def test_a_host_that_reboots_is_emptied_first_and_comes_back(cluster):
     assert is_alive(cluster)
 
 
-@pytest.mark.long
 def test_an_upgrade_touches_no_guest(cluster):
     """One host after the other, back to the commit before and up again, with a client that is connected all the time.
 
@@ -135,7 +131,6 @@ def test_an_upgrade_touches_no_guest(cluster):
     assert cluster.lab.exec(home(cluster), ["pgrep", "-f", "guest=web1"]).stdout == pid
 
 
-@pytest.mark.long
 def test_a_host_without_power_loses_its_domain_to_another(cluster):
     lost = home(cluster)
     cluster.lab.kill(lost)
@@ -144,7 +139,6 @@ def test_a_host_without_power_loses_its_domain_to_another(cluster):
     cluster.switch_on(lost, timeout=300)
 
 
-@pytest.mark.long
 def test_a_removal_is_refused_while_domains_run_and_leaves_volumes(cluster):
     host = home(cluster)
     remove = ["dpkg", "--purge", "gantry"]

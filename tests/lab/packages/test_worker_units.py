@@ -3,8 +3,6 @@
 import os
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
-
 from labkit.cluster import Cluster, wait_until
 from labkit.vm_lab import SystemdLab
 from test_packages import boot_id, packages
@@ -14,7 +12,6 @@ def corosync(cluster):
     return cluster.lab.exec("hostB", ["systemctl", "is-active", "corosync"], check=False).stdout.strip()
 
 
-@pytest.mark.long
 def test_corosync_runs_on_members_only():
     with SystemdLab(f"test-worker-units-{os.getpid()}", hosts=2, with_parent=os.getpid()) as lab:
         with ThreadPoolExecutor(2) as pool:

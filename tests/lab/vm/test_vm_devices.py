@@ -7,6 +7,7 @@ import gzip
 import os
 import shutil
 import time
+from pathlib import Path
 
 import pytest
 
@@ -15,8 +16,6 @@ from labkit.initramfs import Archive, newest_kernel
 from labkit.io_guest import configure_host, qemu_arguments, shell, vhost_threads
 from labkit.layout import VM_STATE
 from labkit.vm_lab import VmLab
-
-pytestmark = pytest.mark.long
 
 HERE = "hostA"
 GUEST = "10.80.0.61"
@@ -68,7 +67,7 @@ def wait_driver(cluster, match, driver):
 
 def write_guest_files(lab):
     archive = Archive()
-    archive.add_modules(newest_kernel("amd64")[0], ["virtio_pci", "virtio_net", *DISK_MODULES])
+    archive.add_modules(newest_kernel("amd64", Path("/"))[0], ["virtio_pci", "virtio_net", *DISK_MODULES])
     initramfs = lab.guest_files()[1].read_bytes() + gzip.compress(archive.finish(), 1)
     shutil.copy(lab.state / "vm.kernel", lab.host_state(HERE) / "inner.kernel")
     (lab.host_state(HERE) / "inner.initrd").write_bytes(initramfs)

@@ -9,8 +9,6 @@ from test_vm_networks import end_guest, run_guest
 from labkit.cluster import Cluster, wait_until
 from labkit.vm_lab import VmLab
 
-pytestmark = pytest.mark.long
-
 HOST = "hostA"
 SUBNET = "10.90.0"  # the host is .1, the guest .5
 # The bare guest derives these from those. A card in a routed network may use only link-local IPv6 addresses.

@@ -3,14 +3,12 @@ and a domain. Uses standard tools only."""
 
 import time
 
-import pytest
 from san_by_hand import on_all, paths
 
 from labkit.cluster import wait_until
 from labkit.layout import SAN_PORTALS, SAN_TARGET
 
 GUEST = "10.80.0.50"
-pytestmark = pytest.mark.long
 
 
 def test_a_path_less_is_no_disk_less(cluster, disk):

@@ -47,7 +47,7 @@ def office(cluster):
     wait_until("what was made for it is gone", lambda: "gbr0v42" not in links() and "gbr0.42" not in links(), 30, 1)
 
 
-@pytest.mark.parametrize("vif", ["bridge=office", pytest.param("vlan=42p", marks=pytest.mark.long)])
+@pytest.mark.parametrize("vif", ["bridge=office", "vlan=42p"])
 def test_a_domain_in_a_vlan(cluster, office, vif):
     run_guest(cluster, THERE, vif, "10.90.0.2", "10.90.0.1")
     wait_known(cluster, HERE, office, "10.90.0.2")
@@ -55,7 +55,6 @@ def test_a_domain_in_a_vlan(cluster, office, vif):
     end_guest(cluster)
 
 
-@pytest.mark.long
 def test_a_domain_reaches_the_gateway_of_a_routed_network(cluster):
     cluster.ctl("net", "add", "far", "routed:10.6.0.0/24")
     wait_until("the hosts have it, joined", lambda: in_order(cluster, "far"), 60, 1)
@@ -77,7 +76,6 @@ def vhost(cluster):
     configure_host(cluster, HERE)
 
 
-@pytest.mark.long
 def test_a_domain_moves_to_a_host_without_vhost_net_and_back(cluster, vhost):
     run_guest(cluster, HERE, "", "10.80.0.52", "10.80.0.254")
     boots = set()
@@ -110,7 +108,6 @@ def red(cluster):
         stop_ovs(cluster.lab, host)
 
 
-@pytest.mark.long
 def test_a_domain_in_open_vswitch_has_its_own_address_only(cluster, red):
     """Rules of nftables see its frames before Open vSwitch does."""
     count = f"/sys/class/net/{red}/statistics/rx_packets"

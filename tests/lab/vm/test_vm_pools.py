@@ -54,7 +54,6 @@ def second(cluster):
         yield device
 
 
-@pytest.mark.long
 def test_a_volume_group_of_a_hosts_own_disks(cluster, device):
     """Made on an empty disk only; what others have in it stays as it is."""
     add = ["pool", "add", "own", "lvm:own", "--create", device]
@@ -75,7 +74,6 @@ def test_a_volume_group_of_a_hosts_own_disks(cluster, device):
     cluster.lab.exec("hostA", ["vgremove", "-ff", "-y", "own"])
 
 
-@pytest.mark.long
 def test_a_raw_disk_is_restored_into_a_group(cluster, device):
     """Where it has zeros, the group still has what a deleted volume left there."""
     cluster.ctl("pool", "add", "own", "lvm:own", "--create", device, host="hostA", timeout=120)
@@ -105,7 +103,6 @@ def test_a_raw_disk_is_restored_into_a_group(cluster, device):
     cluster.lab.exec("hostA", ["vgremove", "-ff", "-y", "own"])
 
 
-@pytest.mark.long
 def test_a_domain_takes_its_disk_into_another_hosts_group(cluster, device, second):
     for host, disk in (("hostA", device), ("hostB", second)):
         cluster.ctl("pool", "add", "own", "lvm:own", "--create", disk, host=host, timeout=120)
@@ -120,7 +117,6 @@ def test_a_domain_takes_its_disk_into_another_hosts_group(cluster, device, secon
         cluster.lab.exec(host, ["vgremove", "-ff", "-y", "own"])
 
 
-@pytest.mark.long
 def test_a_shared_group_is_made_on_a_disk_that_every_host_sees(cluster, disk):
     add = ["pool", "add", "theirs", "lvm-shared:theirs", "--create", f"/dev/mapper/{disk}"]
     cluster.ctl(*add, host="hostA", timeout=120)
@@ -132,7 +128,6 @@ def test_a_shared_group_is_made_on_a_disk_that_every_host_sees(cluster, disk):
     cluster.ctl("pool", "delete", "theirs")
 
 
-@pytest.mark.long
 def test_a_domain_moves_on_a_mount_of_nfs_4(cluster):
     os.makedirs(cluster.lab.store_path("nfs42"), exist_ok=True)
     cluster.ctl("pool", "add", "nfs42", f"nfs4://{STORE}/pool/nfs42", host="hostA", timeout=120)

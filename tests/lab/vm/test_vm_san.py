@@ -22,7 +22,6 @@ def volumes(cluster):
     return set(run_lvm(cluster, "lvs", "--noheadings", "-o", "lv_name", "san").split())
 
 
-@pytest.mark.long
 def test_another_disk_is_refused(cluster, san):
     """A second pool on the disk; a disk without a volume group, of which nothing stays on the host."""
     where = f"iscsi://{SAN_PORTALS[0]}/{SAN_TARGET}"
@@ -41,7 +40,6 @@ def test_a_domain_moves_with_its_disk(cluster, guest):
     assert cluster.lab.observer.wait_tick(GUEST, since=time.monotonic(), timeout=60)
 
 
-@pytest.mark.long
 def test_what_belongs_to_a_domain_is_beside_its_disk(cluster, guest, san):
     """Its saved memory, and the UEFI variables of another one."""
     cluster.ctl("save", guest, timeout=180)
@@ -62,7 +60,6 @@ def test_what_belongs_to_a_domain_is_beside_its_disk(cluster, guest, san):
     wait_until("nothing is left of them", lambda: not {store, "web1.image"} & volumes(cluster), 60, 1)
 
 
-@pytest.mark.long
 def test_a_volume_is_found_done_whose_maker_died(cluster, san):
     """Right after it got its name: the agent, then its whole host. Whoever goes on has it, and nobody else has."""
     tags = lambda name: run_lvm(cluster, "lvs", "--noheadings", "-o", "lv_tags", f"{san}/{name}.qcow2")  # noqa: E731
@@ -87,7 +84,6 @@ def digest_of(cluster, volume, host):
     return cluster.lab.exec(host, ["sh", "-c", script], timeout=300).stdout
 
 
-@pytest.mark.long
 def test_clones_on_all_hosts_stand_on_one_volume(cluster, san):
     """They write at once, one of them moves, and the template's volume goes when the last one has gone."""
     cluster.lab.exec("hostA", ["sh", "-c", "head -c 16M /dev/urandom > /run/image"])
@@ -149,7 +145,6 @@ def writer(cluster, san):
     cluster.ctl("vol", "delete", f"{san}/thin", timeout=120)
 
 
-@pytest.mark.long
 def test_a_volume_grows_before_its_guest_has_filled_it(cluster, writer, san):
     """While it stays, while it moves, and once a full group has room again."""
     wait_until("it has grown", lambda: device_mib(cluster, "hostB") > 80, 180, 1)
@@ -165,7 +160,6 @@ def test_a_volume_grows_before_its_guest_has_filled_it(cluster, writer, san):
     wait_until("all is as it was written", lambda: checked in log(cluster, "hostA", "console-thin"), 300, 1)
 
 
-@pytest.mark.long
 def test_a_disk_grows_while_its_domain_runs(cluster, san, guest):
     """What is new reads as zeros, whatever another guest has left there."""
     home = cluster.domain(guest)["host"]

@@ -9,8 +9,6 @@ from labkit.cluster import STORE, wait_until
 from labkit.layout import SAN_PORTALS, SAN_TARGET, host_address
 from labkit.vm_lab import wait_pool
 
-pytestmark = pytest.mark.long
-
 
 def tell(cluster, guest, command):
     cluster.lab.exec(cluster.any_host(), ["clusterctl", "console", guest], input=f"{command}\n", timeout=120)

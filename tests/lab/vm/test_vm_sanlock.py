@@ -14,8 +14,6 @@ from labkit.codes import Status, assert_refused
 from labkit.layout import SAN_PORTALS, SAN_TARGET
 from labkit.vm_lab import VmLab, lvm, wait_logged_out, wait_pool
 
-pytestmark = pytest.mark.long
-
 ADD = ["pool", "add", "san", f"iscsi://{','.join(SAN_PORTALS)}/{SAN_TARGET}", "--lun", LUN, "--create"]
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 

@@ -15,8 +15,6 @@ from test_api import Api, fits
 from labkit import Lab
 from labkit.cluster import Cluster, wait_until
 
-pytestmark = pytest.mark.long
-
 GENERATOR = Path(__file__).resolve().parents[3] / "web/tests/python-client.mjs"
 # The last lines are wrong: --strict fails if mypy does not think so, too.
 USE = """

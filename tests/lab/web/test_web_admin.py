@@ -88,7 +88,7 @@ WEBHOOK = {"kind": "webhook", "url": "https://[::1]:1/hush", "ca": "-----BEGIN C
 
 @pytest.mark.parametrize(
     "fields, server",
-    [(MAIL, "smtps://[::1]:1"), pytest.param(WEBHOOK, "https://[::1]:1", marks=pytest.mark.long)],
+    [(MAIL, "smtps://[::1]:1"), (WEBHOOK, "https://[::1]:1")],
     ids=["mail", "webhook"],
 )
 def test_a_notification_target_is_added_tested_and_deleted(cluster, page, fields, server):
@@ -217,7 +217,6 @@ def test_an_uploaded_image_becomes_a_domain(cluster, page, tmp_path):
     cluster.ctl("vol", "delete", "vms/my_disk")
 
 
-@pytest.mark.long
 def test_a_domain_gets_notes_and_protection_and_its_disk_is_downloaded(cluster, page, tmp_path):
     content, folder = os.urandom(3 << 20), cluster.lab.host_path("hostA", "/var/lib/gantry/transfers")
     cluster.lab.host_path("hostA", "/var/lib/gantry/disk").write_bytes(content)
@@ -351,7 +350,6 @@ def test_domains_and_hosts_have_graphs_of_their_usage(page):
     page.find("[aria-label='Memory of hostA over time'] canvas", timeout=90)
 
 
-@pytest.mark.long
 def test_a_host_that_cannot_be_fenced_is_confirmed_to_be_off(cluster, page):
     cluster.ctl("fence", "remove", "hostB")
     page.go("#/hosts")
@@ -381,7 +379,7 @@ def test_a_host_is_labelled_and_fenced_by_a_new_device(cluster, page):
     # It stays off: the next test sees the pages with problems and an incident.
 
 
-@pytest.mark.parametrize("phone, desktop", [("light", "dark"), pytest.param("dark", "light", marks=pytest.mark.long)])
+@pytest.mark.parametrize("phone, desktop", [("light", "dark"), ("dark", "light")])
 def test_axe_finds_nothing_serious_on_any_page(page, one_of_each, phone, desktop):
     found = {}
 

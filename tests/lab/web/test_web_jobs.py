@@ -1,8 +1,8 @@
 """Does an administrator's jobs in the console, checks their effects in the cluster, and counts the clicks.
 
-    pytest tests/lab/web/test_web_jobs.py --long                                  two ways; each gets a lab
-    pytest tests/lab/web/test_web_jobs.py --long --all-ways -k mouse-390-light    any of the eight
-    pytest tests/lab/web/test_web_jobs.py --long --pictures docs/pictures
+    pytest tests/lab/web/test_web_jobs.py                                  two ways; each gets a lab
+    pytest tests/lab/web/test_web_jobs.py --all-ways -k mouse-390-light    any of the eight
+    pytest tests/lab/web/test_web_jobs.py --pictures docs/pictures
 
 docs/admin/console-clicks.md has the counts, and those of Proxmox VE.
 """
@@ -23,8 +23,6 @@ from test_web_admin import TOO_WIDE, faults
 from labkit import Lab
 from labkit.cluster import STORE, Cluster, wait_until
 from labkit.layout import host_address
-
-pytestmark = pytest.mark.long
 
 MANUAL = Path(__file__).resolve().parents[3] / "docs/admin/console-clicks.md"
 PASSWORD = "not-a-secret"

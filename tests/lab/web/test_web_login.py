@@ -42,8 +42,6 @@ def cluster():
 @pytest.fixture(scope="module")
 def provider(cluster, page):
     """Members of ops are operators. `page` keeps this process in the network of hostA."""
-    if not openid.ROOT.exists():
-        pytest.skip("Glewlwyd is missing: run tools/setup web")
     with openid.provider_in(cluster.lab, [CONSOLE]) as provider:
         cluster.put_file("hostA", "/run/ca.crt", provider.ca.read_text())
         cluster.put_file("hostA", "/run/secret", openid.CLIENT_SECRET)

@@ -1,0 +1,56 @@
+"""Tests what tools/demo and tools/test tell a user before they install anything, and their lines of progress."""
+
+import re
+import subprocess
+
+import pytest
+
+from labkit.layout import TREE
+
+SCRIPTS = ["tools/demo", "tools/test"]
+
+
+def run(*argv):
+    return subprocess.run(argv, cwd=TREE, capture_output=True, text=True, timeout=60, check=False)
+
+
+def assert_refused(done, remedy):
+    assert (done.returncode, done.stdout) == (1, "") and remedy in done.stderr, done
+
+
+@pytest.mark.parametrize("script", SCRIPTS)
+def test_user_without_root_is_told_to_use_sudo(script):
+    may_read = ["--inh-caps=+dac_read_search", "--ambient-caps=+dac_read_search"]  # the tree may be in /root
+    assert_refused(run("setpriv", "--reuid=65534", *may_read, script), f"sudo {script}")
+
+
+@pytest.mark.parametrize("script", SCRIPTS)
+def test_unsupported_system_is_named(script, tmp_path):
+    (tmp_path / "release").write_text("ID=fedora\nVERSION_ID=40\n")
+    command = f"mount --bind {tmp_path}/release /etc/os-release && {script}"
+    assert_refused(run("unshare", "--mount", "sh", "-c", command), "fedora 40")
+
+
+@pytest.mark.parametrize("script", SCRIPTS)
+def test_unprivileged_container_is_refused(script):
+    assert_refused(run("setpriv", "--bounding-set=-sys_admin", "--inh-caps=-sys_admin", script), "privileged container")
+
+
+@pytest.mark.parametrize("script", [*SCRIPTS, "tools/setup", "tools/build"])
+def test_unknown_option_is_refused(script):
+    assert_refused(run(script, "--wrong"), "--help")
+
+
+def step(log, command):
+    return run("bash", "-euo", "pipefail", "-c", f". tools/steps.sh; log={log}; step Work sh -c '{command}'; echo next")
+
+
+def test_step_prints_one_line_and_logs_the_rest(tmp_path):
+    done = step(tmp_path / "log", 'echo "[5/20] one"; echo noise; echo "[15/20] two"')
+    assert re.fullmatch(r"Work: 20% 70% done in \d+ s\nnext\n", done.stdout) and not done.stderr, done
+    assert "noise" in (tmp_path / "log").read_text()
+
+
+def test_failed_step_shows_its_log_and_ends_the_script(tmp_path):
+    done = step(tmp_path / "log", "echo the cause; exit 3")
+    assert (done.returncode, done.stdout) == (1, "Work: FAILED\n") and "the cause" in done.stderr, done

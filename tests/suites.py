@@ -1,0 +1,239 @@
+"""Runs the suites of suites.toml for tools/test, and sums up their JUnit reports.
+
+A suite is a sequence of stages, each one process: a build, `meson test`, pytest. Stages never overlap, so no compiler
+or simulator runs beside a lab. A stage that fails is not repeated, and ends its suite only if the others depend on it.
+"""
+
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import time
+import tomllib
+from collections import Counter
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from xml.etree import ElementTree
+
+TREE = Path(__file__).resolve().parents[1]
+LAB = Path("tests/lab")
+RESULTS = Path("build/test-results")
+CPUS = len(os.sched_getaffinity(0))
+LABS_MAX = 4  # each needs up to 2 GiB
+STAGE_TIMEOUT_S = 3600  # ends a stage that hangs
+STOP_TIMEOUT_S = 30
+
+
+@dataclass
+class Stage:
+    name: str
+    argv: list
+    report: Path | None = None  # the JUnit XML that it writes; without one it counts as a single test
+    prerequisite: bool = False  # it is no test, and the later stages need it
+
+
+@dataclass
+class Suite:
+    """A table of suites.toml, which explains the fields."""
+
+    name: str
+    about: str = ""
+    setup: list = field(default_factory=list)
+    prepare: list = field(default_factory=list)
+    meson: dict = field(default_factory=dict)
+    commands: dict = field(default_factory=dict)
+    lab: list = field(default_factory=list)
+    realtime: bool = False
+    ci: list = field(default_factory=list)
+    ci_setup: list | None = None
+
+
+def load():
+    """Returns the suites by name."""
+    tables = tomllib.loads((TREE / "tests/suites.toml").read_text())
+    return {name: Suite(name, **table) for name, table in tables.items()}
+
+
+def node_id(entry):
+    """Turns "vm/vm_san::test_x" into "tests/lab/vm/test_vm_san.py::test_x"."""
+    file, separator, test = entry.partition("::")
+    return f"{LAB / Path(file).with_name(f'test_{Path(file).name}.py')}{separator}{test}"
+
+
+def ci_selection(suites):
+    """Returns the suites' `ci` entries as one suite for each directory, so that they share set-up and labs."""
+    merged = {}
+    for suite in (suite for suite in suites.values() if suite.ci):
+        name = f"ci-{(LAB / suite.ci[0]).parent.name}"
+        into = merged.setdefault(name, Suite(name))
+        into.setup += suite.setup if suite.ci_setup is None else suite.ci_setup
+        into.prepare += suite.prepare
+        into.commands |= suite.commands
+        into.lab += suite.ci
+    return list(merged.values())
+
+
+def shell(command):
+    return ["bash", "-euo", "pipefail", "-c", command]
+
+
+def lab_stage(suite, arguments):
+    report = RESULTS / f"{suite.name}.pytest.xml"
+    argv = [sys.executable, "-B", "-m", "pytest", "-p", "no:cacheprovider", "-v", f"--junitxml={report}"]
+    # One lab for each CPU. Those of the subdirectories, with virtual hosts or a browser, need the whole machine.
+    if len(suite.lab) > 1 and not any("/" in entry for entry in suite.lab):
+        argv += [f"-n{min(CPUS, LABS_MAX)}", "--dist=loadfile", "--max-worker-restart=0"]
+    return Stage("lab", [*argv, *map(node_id, suite.lab), *arguments], report)
+
+
+def stages_of(suite, pytest_arguments):
+    yield Stage("setup", ["tools/setup", "test", *suite.setup], prerequisite=True)
+    builds = ["tools/build programs lab-tools"] if suite.lab else []
+    yield Stage("build", shell("\n".join(builds + suite.prepare)), prerequisite=True)
+    for name, (build, *subjects) in suite.meson.items():
+        # Unit tests spend half of their time waiting.
+        argv = ["meson", "test", "-C", build, "--no-rebuild", "--print-errorlogs", "--timeout-multiplier=3"]
+        argv += [f"--num-processes={2 * CPUS}", *(f"--suite={subject}" for subject in subjects)]
+        yield Stage(name, argv, Path(build, "meson-logs/testlog.junit.xml"))
+    for name, command in suite.commands.items():
+        yield Stage(name, shell(f"set -x; {command}"))
+    if suite.lab:
+        yield lab_stage(suite, pytest_arguments)
+
+
+def execute(argv):
+    """Runs a command in a process group of its own, of which nothing is left. Returns why it failed, or None."""
+    process = subprocess.Popen(["setpriv", "--pdeathsig", "TERM", *argv], stdin=subprocess.DEVNULL, process_group=0)
+    try:
+        return f"exit status {process.returncode}" if process.wait(STAGE_TIMEOUT_S) else None
+    except subprocess.TimeoutExpired:
+        return f"timeout after {STAGE_TIMEOUT_S} s"
+    finally:
+        for signum in (signal.SIGINT, signal.SIGKILL):  # after SIGINT pytest still reports where it was
+            with contextlib.suppress(ProcessLookupError, subprocess.TimeoutExpired):
+                os.killpg(process.pid, signum)
+                process.wait(STOP_TIMEOUT_S)
+
+
+def outcome(case):
+    tags = {child.tag for child in case}
+    return "failed" if tags & {"failure", "error"} else "skipped" if "skipped" in tags else "passed"
+
+
+def count(report):
+    return Counter(map(outcome, report.iter("testcase")))
+
+
+def run_stage(stage):
+    """Returns its JUnit <testsuite>. That has a failed test whenever the process has failed or has run no test."""
+    began, result = time.monotonic(), ElementTree.Element("testsuite", name=stage.name)
+    if stage.report:
+        stage.report.unlink(missing_ok=True)
+    error = execute(stage.argv)
+    seconds = f"{time.monotonic() - began:.1f}"
+    if stage.report:
+        with contextlib.suppress(OSError, ElementTree.ParseError):
+            # pytest leaves the test that was interrupted without a name.
+            result.extend(ElementTree.parse(stage.report).findall(".//testcase[@name]"))
+            stage.report.unlink()
+        error = error or (None if len(result) else "it has reported no test")
+    if (error and not count(result)["failed"]) or not (stage.report or stage.prerequisite):
+        case = ElementTree.SubElement(result, "testcase", classname="stage", name=stage.name, time=seconds)
+        if error:
+            ElementTree.SubElement(case, "failure", message=error)
+    counts = count(result)
+    result.attrib |= {"time": seconds, "tests": str(len(result))}
+    result.attrib |= {"failures": str(counts["failed"]), "skipped": str(counts["skipped"])}
+    return result
+
+
+def run_suite(suite, pytest_arguments, path):
+    """Returns its JUnit <testsuites>, and writes that to path unless it is interrupted."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.unlink(missing_ok=True)
+    report = ElementTree.Element("testsuites", name=suite.name)
+    for stage in stages_of(suite, pytest_arguments):
+        print(f"== {suite.name}: {stage.name}", flush=True)
+        report.append(run_stage(stage))
+        if stage.prerequisite and count(report)["failed"]:
+            break
+    ElementTree.ElementTree(report).write(path, encoding="utf-8", xml_declaration=True)
+    return report
+
+
+def passed_earlier(path):
+    """Returns the report in this file if it has no failure, else None."""
+    try:
+        report = ElementTree.parse(path).getroot()
+    except (OSError, ElementTree.ParseError):
+        return None
+    report.set("timestamp", time.strftime("%Y-%m-%d %H:%M", time.localtime(path.stat().st_mtime)))
+    return None if count(report)["failed"] else report
+
+
+def summarize(reports):
+    """Prints a row for each suite, the tests that have not passed, and the totals. Returns the exit status."""
+    print(f"\n{'SUITE':14}{'TESTS':>6}{'MINUTES':>9}  RESULT")
+    for report in reports:
+        counts, minutes = count(report), sum(float(stage.get("time")) for stage in report) / 60
+        result = f"{counts['failed']} FAILED" if counts["failed"] else "passed"
+        earlier = f" in an earlier run ({report.get('timestamp')})" if report.get("timestamp") else ""
+        print(f"{report.get('name'):14}{counts.total():6}{minutes:9.1f}  {result}{earlier}")
+    for report in reports:
+        for case in (case for case in report.iter("testcase") if outcome(case) != "passed"):
+            reason = "".join(child.get("message", "") for child in case).partition("\n")[0][:200]
+            print(f"{outcome(case).upper()} {report.get('name')}: {case.get('classname')}::{case.get('name')} {reason}")
+    total = sum(map(count, reports), Counter())
+    print(f"{total['passed']} passed, {total['failed']} failed, {total['skipped']} skipped")
+    return 1 if total["failed"] else 0
+
+
+def choose(suites, words, pytest_arguments):
+    if words in (["full"], ["full", "--resume"]) and not pytest_arguments:
+        return list(suites.values())
+    if words == ["ci"] and not pytest_arguments:
+        return [suites["base"], suites["sanitizers"], *ci_selection(suites)]
+    known = suites | {suite.name: suite for suite in ci_selection(suites)}
+    for word in words:
+        if word not in known:
+            sys.exit(f"tools/test: '{word}' is not a suite: see 'tools/test --list' and 'tools/test --help'")
+        if pytest_arguments and not known[word].lab:
+            sys.exit(f"tools/test: the suite {word} has no lab tests, so it takes no arguments of pytest")
+    chosen = [known[word] for word in dict.fromkeys(words or ["base"])]
+    return [replace(suite, meson={}, commands={}) for suite in chosen] if pytest_arguments else chosen
+
+
+def main(arguments):
+    split = arguments.index("--") if "--" in arguments else len(arguments)
+    words, pytest_arguments = arguments[:split], arguments[split + 1 :]
+    suites = load()
+    if words == ["--list"]:
+        print("\n".join(f"{suite.name:14}{suite.about}" for suite in suites.values()))
+        return 0
+    chosen = choose(suites, words, pytest_arguments)
+    os.chdir(TREE)
+    os.environ.setdefault("SEED", str(int(time.time()) % 1000000 * 1000))
+    os.environ.update(ASAN_OPTIONS="detect_leaks=1", UBSAN_OPTIONS="halt_on_error=1:print_stacktrace=1")
+    # Apart from the others, so that a run of a few tests never passes for its suite when `full` resumes.
+    directory = RESULTS / "full" if "full" in words else RESULTS
+    if words == ["full"]:
+        shutil.rmtree(directory, ignore_errors=True)
+    for signum in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(signum, signal.default_int_handler)
+    reports = []
+    try:
+        for suite in chosen:
+            path = directory / f"{suite.name}.xml"
+            earlier = passed_earlier(path) if "--resume" in words else None
+            reports.append(run_suite(suite, pytest_arguments, path) if earlier is None else earlier)
+    except KeyboardInterrupt:
+        summarize(reports)
+        print(f"tools/test: interrupted in the suite {suite.name}", file=sys.stderr)
+        return 128 + signal.SIGINT
+    return summarize(reports)
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
