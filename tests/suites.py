@@ -20,10 +20,12 @@ from xml.etree import ElementTree
 TREE = Path(__file__).resolve().parents[1]
 LAB = Path("tests/lab")
 RESULTS = Path("build/test-results")
+FULL_RESULTS = RESULTS / "full"  # apart, so that a run of a few tests never passes for its suite when `full` resumes
 CPUS = len(os.sched_getaffinity(0))
 LABS_MAX = 4  # each needs up to 2 GiB
 STAGE_TIMEOUT_S = 3600  # ends a stage that hangs
 STOP_TIMEOUT_S = 30
+INTERRUPTED = "interrupted"
 
 
 @dataclass
@@ -110,6 +112,8 @@ def execute(argv):
         return f"exit status {process.returncode}" if process.wait(STAGE_TIMEOUT_S) else None
     except subprocess.TimeoutExpired:
         return f"timeout after {STAGE_TIMEOUT_S} s"
+    except KeyboardInterrupt:
+        return INTERRUPTED
     finally:
         for signum in (signal.SIGINT, signal.SIGKILL):  # after SIGINT pytest still reports where it was
             with contextlib.suppress(ProcessLookupError, subprocess.TimeoutExpired):
@@ -126,8 +130,13 @@ def count(report):
     return Counter(map(outcome, report.iter("testcase")))
 
 
+def was_interrupted(report):
+    return report.find(f".//failure[@message='{INTERRUPTED}']") is not None
+
+
 def run_stage(stage):
-    """Returns its JUnit <testsuite>. That has a failed test whenever the process has failed or has run no test."""
+    """Returns its JUnit <testsuite>. That has a failed test whenever the process has failed, or has skipped a test,
+    or has run none."""
     began, result = time.monotonic(), ElementTree.Element("testsuite", name=stage.name)
     if stage.report:
         stage.report.unlink(missing_ok=True)
@@ -139,7 +148,8 @@ def run_stage(stage):
             result.extend(ElementTree.parse(stage.report).findall(".//testcase[@name]"))
             stage.report.unlink()
         error = error or (None if len(result) else "it has reported no test")
-    if (error and not count(result)["failed"]) or not (stage.report or stage.prerequisite):
+        error = error or ("it has skipped a test" if count(result)["skipped"] else None)
+    if error == INTERRUPTED or (error and not count(result)["failed"]) or not (stage.report or stage.prerequisite):
         case = ElementTree.SubElement(result, "testcase", classname="stage", name=stage.name, time=seconds)
         if error:
             ElementTree.SubElement(case, "failure", message=error)
@@ -150,16 +160,18 @@ def run_stage(stage):
 
 
 def run_suite(suite, pytest_arguments, path):
-    """Returns its JUnit <testsuites>, and writes that to path unless it is interrupted."""
+    """Returns its JUnit <testsuites>, and writes that to path."""
     path.parent.mkdir(parents=True, exist_ok=True)
     path.unlink(missing_ok=True)
     report = ElementTree.Element("testsuites", name=suite.name)
     for stage in stages_of(suite, pytest_arguments):
         print(f"== {suite.name}: {stage.name}", flush=True)
         report.append(run_stage(stage))
-        if stage.prerequisite and count(report)["failed"]:
+        if was_interrupted(report) or (stage.prerequisite and count(report)["failed"]):
             break
     ElementTree.ElementTree(report).write(path, encoding="utf-8", xml_declaration=True)
+    if count(report)["failed"] and path.parent != FULL_RESULTS:  # an earlier success no longer counts
+        (FULL_RESULTS / path.name).unlink(missing_ok=True)
     return report
 
 
@@ -216,22 +228,18 @@ def main(arguments):
     os.chdir(TREE)
     os.environ.setdefault("SEED", str(int(time.time()) % 1000000 * 1000))
     os.environ.update(ASAN_OPTIONS="detect_leaks=1", UBSAN_OPTIONS="halt_on_error=1:print_stacktrace=1")
-    # Apart from the others, so that a run of a few tests never passes for its suite when `full` resumes.
-    directory = RESULTS / "full" if "full" in words else RESULTS
+    directory = FULL_RESULTS if "full" in words else RESULTS
     if words == ["full"]:
         shutil.rmtree(directory, ignore_errors=True)
     for signum in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(signum, signal.default_int_handler)
     reports = []
-    try:
-        for suite in chosen:
-            path = directory / f"{suite.name}.xml"
-            earlier = passed_earlier(path) if "--resume" in words else None
-            reports.append(run_suite(suite, pytest_arguments, path) if earlier is None else earlier)
-    except KeyboardInterrupt:
-        summarize(reports)
-        print(f"tools/test: interrupted in the suite {suite.name}", file=sys.stderr)
-        return 128 + signal.SIGINT
+    for suite in chosen:
+        path = directory / f"{suite.name}.xml"
+        earlier = passed_earlier(path) if "--resume" in words else None
+        reports.append(run_suite(suite, pytest_arguments, path) if earlier is None else earlier)
+        if was_interrupted(reports[-1]):
+            break
     return summarize(reports)
 
 

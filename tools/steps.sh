@@ -1,5 +1,7 @@
 # Shared by the scripts of tools/, which source it in the top directory of the tree.
 
+umask 022 # guests and gantry-httpd do not run as root, and read what is built
+
 die() {
 	printf 'tools/%s: %s\n' "${0##*/}" "$*" >&2
 	exit 1

@@ -51,7 +51,7 @@ class OwnDisks:
         """Each disk is a volume group (lvm_stand_in.py); yields its name. When it is full, its volumes fail."""
         group, program = Path(f"/dev/copies{os.getpid()}"), self.folder / "lvm"
         self.suffix = "raw.volume"
-        program.write_text(f'#!/bin/sh\nexec {STAND_IN} {FOLDER} "$@"\n')
+        program.write_text(f'#!/bin/sh\nexec "{STAND_IN}" {FOLDER} "$@"\n')
         program.chmod(0o755)
         self.in_hub("mount", "--bind", program, "/usr/sbin/lvm")
         for host in self.lab.hosts:

@@ -313,13 +313,14 @@ def problems(cluster):
 
 
 def test_a_nearly_full_ceph_is_foreseen(cluster, ceph):
-    """The guest fills it up to the mark, which is low here. If it becomes full nevertheless, the guest only waits."""
+    """The guest has filled it beyond the mark, which is low here. If it becomes full nevertheless, the guest only waits."""
     watch, used = CephWatch(cluster), ceph.json("ceph", "df")["stats"]
     cluster.ctl("vol", "create", f"{POOL}/spare", "8M")
-    mark = (used["total_used_raw_bytes"] + 3 * MIB) / used["total_bytes"]
-    ceph.run("ceph", "osd", "set-nearfull-ratio", mark)
-    assert "nearly full" not in problems(cluster)
     in_guest(cluster, "dd if=/dev/urandom of=/dev/vda bs=1M seek=8 count=8 oflag=direct 2>/dev/null")
+    assert "nearly full" not in problems(cluster)
+    # Not relative to the use that Ceph reports, which may still include what the last test has deleted.
+    mark = 4 * MIB / used["total_bytes"]
+    ceph.run("ceph", "osd", "set-nearfull-ratio", mark)
     wait_until("cluster verify warns", lambda: "nearly full" in problems(cluster), 90)
     assert "nearly full" in cluster.ctl("pool", "list").stdout
     assert "nearly full" in refused(cluster, "vol", "create", f"{POOL}/more", "1M")

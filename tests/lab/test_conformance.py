@@ -11,6 +11,7 @@ import subprocess
 import time
 
 import pytest
+from conftest import make_lab
 from group_rules import SIGHTS, Trace, changes, sights, violations
 
 from labkit import LabError
@@ -25,8 +26,6 @@ TRACE = "/var/log/gantry/probe.trace"
 
 @pytest.fixture(scope="module")
 def lab():
-    from conftest import make_lab
-
     with make_lab("conformance") as made:
         assert probe_of(made).exists(), "build it first"
         made.write_corosync()
@@ -181,22 +180,21 @@ def judge(name, group):
     return trace, count
 
 
-def in_one_ring(lab, name, play):
-    """Plays a scenario that corosync is not to notice: (the trace's changes before, its trace, the counts). Again
-    where its ring has changed all the
-    same, as it does on a busy machine."""
-    for _ in range(10):
+def in_one_ring(name, play):
+    """Plays a scenario that corosync is not to notice: (the trace's changes before, its trace, the counts). The token
+    timeout is so long that a busy machine does not change the ring either."""
+    with make_lab("one-ring", token=4000) as lab:
+        lab.write_corosync()
         with contextlib.closing(Group(lab)) as group:
             ring, before = ring_of(lab), changes(group.trace())
             play(group)
             trace, count = judge(name, group)
-            if ring_of(lab) == ring:
-                return before, trace, count
-    return pytest.fail("corosync's ring has changed in every run")
+            assert ring_of(lab) == ring
+            return before, trace, count
 
 
-def test_quiet(lab):
-    before, trace, count = in_one_ring(lab, "quiet", lambda group: group.send(300))
+def test_quiet():
+    before, trace, count = in_one_ring("quiet", lambda group: group.send(300))
     assert changes(trace) == before
     assert not count["late"] and not count["kept_to_itself"]
     assert sum(len(view.messages) for view in trace.views()) >= 3 * 3 * 300
@@ -244,31 +242,30 @@ def test_frozen_long(lab, group):
     judge("frozen_long", group)
 
 
-@pytest.mark.alone
-def test_frozen_briefly(lab):
-    """Shorter than the token: nobody notices. On a busy machine it may take several tries to be so quick."""
+def test_frozen_briefly():
+    """Shorter than the token: nobody notices."""
 
     def play(group):
         group.traffic(0.1, *HOSTS)
         group.send(400, "hostC")
-        lab.freeze("hostC")
+        group.lab.freeze("hostC")
         group.traffic(0.2, "hostA", "hostB")
-        lab.thaw("hostC")
+        group.lab.thaw("hostC")
         group.traffic(0.2, *HOSTS)
 
-    before, trace, count = in_one_ring(lab, "frozen_briefly", play)
+    before, trace, count = in_one_ring("frozen_briefly", play)
     assert changes(trace) == before
     assert not count["late"] and not count["kept_to_itself"]
 
 
-def test_process_hung(lab):
+def test_process_hung():
     def play(group):
         group.traffic(0.1, *HOSTS)
-        lab.exec("hostC", ["pkill", "-STOP", "cpg_probe"])
-        group.traffic(1.5, *HOSTS)
-        lab.exec("hostC", ["pkill", "-CONT", "cpg_probe"])
+        group.lab.exec("hostC", ["pkill", "-STOP", "cpg_probe"])
+        group.traffic(1.5 * group.lab.token / 1000, *HOSTS)
+        group.lab.exec("hostC", ["pkill", "-CONT", "cpg_probe"])
 
-    before, trace, _ = in_one_ring(lab, "process_hung", play)
+    before, trace, _ = in_one_ring("process_hung", play)
     assert changes(trace) == before
 
 

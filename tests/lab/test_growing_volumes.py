@@ -31,7 +31,7 @@ def pool_of_loop_devices(cluster, hosts, folder):
     (folder / "mib").write_text(str(GROUP_MIB))
     (folder / "shared").touch()
     program = folder / "lvm"
-    program.write_text(f'#!/bin/sh\nexec {STAND_IN} {folder} "$@"\n')
+    program.write_text(f'#!/bin/sh\nexec "{STAND_IN}" {folder} "$@"\n')
     program.chmod(0o755)
     for host in hosts:
         cluster.lab.exec(host, ["mount", "--bind", program, "/usr/sbin/lvm"])

@@ -119,7 +119,7 @@ def memory_sample(cluster, guest, host):
     """Fifty pieces of what the guest's memory holds, none of them twice and none of them trivial."""
     pid = cluster.lab.exec(host, ["pgrep", "-f", f"guest={guest},"]).stdout.split()[0]
     lines = cluster.lab.exec(host, ["/usr/bin/python3", "-ISEc", MEMORY_SAMPLE, pid]).stdout.split()
-    return [bytes.fromhex(line) for line in random.sample(sorted(set(lines)), 50)]
+    return [bytes.fromhex(line) for line in random.Random(1).sample(sorted(set(lines)), 50)]
 
 
 def test_nothing_of_the_memory_goes_over_the_network_in_the_clear(cluster, guest):

@@ -114,6 +114,14 @@ def test_resume_repeats_only_the_suites_that_have_not_passed(run, tmp_path):
     assert_ends(run("full", "--resume", table=table), passed=2, failed=0)
     assert_ends(run("full", table=table), passed=2, failed=0)
     assert (tmp_path / "log").read_text().split() == ["base", "next", "next", "base", "next"]
+    (tmp_path / "fixed").unlink()
+    assert_ends(run("next", table=table), passed=0, failed=1)
+    assert_ends(run("full", "--resume", table=table), passed=1, failed=1)
+
+
+def test_interrupted_run_reports_its_earlier_failures(run):
+    table = "commands = {first = 'false', second = 'sleep 1; kill $PPID; sleep 60'}\n[next]\ncommands.one = 'true'"
+    assert_ends(run("full", table=table), passed=0, failed=2)
 
 
 def test_after_a_failure_the_next_one_finds_everything_new(run):

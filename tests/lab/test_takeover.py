@@ -535,7 +535,7 @@ def test_logical_volumes_of_xen(source, tmp_path):
         pytest.fail("this machine has no loop devices")
     group, cluster = f"takeover{os.getpid()}", source.cluster
     (tmp_path / "mib").write_text("64")
-    lvm = source.write(f"{HOME}/bin/lvm", f'#!/bin/sh\nexec {DATA.with_name("lvm_stand_in.py")} {tmp_path} "$@"\n')
+    lvm = source.write(f"{HOME}/bin/lvm", f'#!/bin/sh\nexec "{DATA.with_name("lvm_stand_in.py")}" {tmp_path} "$@"\n')
     lvm.chmod(0o755)
     shutil.copy(lvm, tmp_path / "lvm")
     for host in cluster.hosts:

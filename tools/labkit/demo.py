@@ -169,7 +169,7 @@ def open_console(cluster, say):
 
 def run(name, json_path):
     result = {**{use: {"ok": False} for use in USES}, "disk_ok": False}
-    say = Show()
+    say, failed = Show(), []
     lab = Lab(name, hosts=3)
     if lab.is_up():
         say(f"removing an existing lab named {name}")
@@ -203,6 +203,7 @@ To remove it: tools/demo{'' if name == DEFAULT_NAME else f' --name {name}'} --do
         )
     except (LabError, subprocess.SubprocessError, KeyError, IndexError, ValueError) as error:
         say(f"FAILED: {error!r}")
+        failed.append("the step above")
         output = getattr(error, "stderr", None)
         if output:
             say(output)
@@ -211,7 +212,7 @@ To remove it: tools/demo{'' if name == DEFAULT_NAME else f' --name {name}'} --do
         with open(json_path, "w") as file:
             json.dump(result, file, indent=1)
             file.write("\n")
-    failed = [use for use in USES if not result[use]["ok"]] + ([] if result["disk_ok"] else ["the check of the disk"])
+    failed += [use for use in USES if not result[use]["ok"]] + ([] if result["disk_ok"] else ["the check of the disk"])
     return f"tools/demo: not successful: {', '.join(failed)}" if failed else 0
 
 

@@ -49,7 +49,7 @@ for module in $(/bin/busybox cat /modules/order); do /bin/busybox insmod /module
 /bin/busybox mkdir -p /disk/upper /disk/work
 /bin/busybox mount -t overlay -o lowerdir=/machine,upperdir=/disk/upper,workdir=/disk/work root /root
 /bin/busybox mount -o move /dev /root/dev
-export PATH={path} PYTHONPATH={tools} PYTHONDONTWRITEBYTECODE=1 LANG=C.UTF-8
+export PATH={path} PYTHONPATH='{tools}' PYTHONDONTWRITEBYTECODE=1 LANG=C.UTF-8
 exec /bin/busybox switch_root /root /usr/bin/python3 -sS -m labkit.vm_init
 """
 

@@ -39,7 +39,7 @@ Before=network.target
 Wants=network.target
 
 [Service]
-Environment=PYTHONPATH={tools} PYTHONDONTWRITEBYTECODE=1 PATH={path}
+Environment="PYTHONPATH={tools}" PYTHONDONTWRITEBYTECODE=1 PATH={path}
 ExecStart={python} -sS -c "from labkit.vm_init import serve_under_systemd; serve_under_systemd()"
 KillMode=process
 """
