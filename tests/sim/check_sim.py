@@ -2,6 +2,7 @@
 """Checks of the simulator itself.
 
     check_sim.py same SIM                    one seed gives one story, byte for byte
+    check_sim.py streams SIM                 one more draw in corosync changes neither faults nor users
     check_sim.py mutants SIM FILE [SEEDS]    each planted bug is caught by its known seed, which the shipped code
     passes; with
                                              SEEDS, fresh ones from there for those that are caught often (a time
@@ -41,6 +42,20 @@ def same(sim):
         print(f"one seed, two stories ({len(stories[0])} and {len(stories[1])} lines)")
         return 1
     print(f"{len(stories[0])} lines, twice the same")
+    return 0
+
+
+def streams(sim):
+    world = "--seed", "4243", "--hosts", "3", "--domains", "4", "--minutes", "1", "--trace"
+    traces = [run(sim, *world, *more).stdout for more in ((), ("--extra-draw",))]
+    hashes = [re.findall(r"hash \w+", trace) for trace in traces]
+    assert hashes[0] != hashes[1], "the extra draw has no effect"
+    for pattern in r"  fault \S+ .*, for \d+ ms", *(rf"user{n}: turn .*" for n in range(4)):
+        # A user waits for answers, so the number of turns may differ.
+        pairs = list(zip(*(re.findall(pattern, trace) for trace in traces)))
+        assert len(pairs) >= 5, f"too few lines match {pattern}"
+        for one, other in pairs:
+            assert one == other, f"the extra draw changes '{one}' to '{other}'"
     return 0
 
 
@@ -148,6 +163,8 @@ def main():
     what, rest = sys.argv[1], sys.argv[2:]
     if what == "same":
         return same(rest[0])
+    if what == "streams":
+        return streams(rest[0])
     if what == "mutants":
         return mutants(rest[0], rest[1], int(rest[2]) if len(rest) > 2 else None)
     if what == "seeds":

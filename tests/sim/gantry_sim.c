@@ -47,6 +47,7 @@ static const char usage[] =
 	"with their old logs\n"
 	"  --trace            the whole story of the seed\n"
 	"  --shrink           cuts the faults of a seed that fails to as few as still fail, and says which\n"
+	"  --extra-draw       corosync draws one more random number; faults and users must not change\n"
 	"  --until-violation  ends at the first\n"
 	"  --mutant NAME      turns on one planted bug; --list-mutants names them\n"
 	"Exit status: 0 no violation; 1 violations, or faults that did not happen; 64 usage.\n";
@@ -109,38 +110,28 @@ static int choose_mutant(const char *name, char **argv)
 
 /* ---- one seed --------------------------------------------------------------------- */
 
-/* A chance of its own: the seed tells the same story when its settings are given by hand. */
-static uint64_t draw(uint64_t *state, uint64_t below)
-{
-	uint64_t z = *state += 0x9e3779b97f4a7c15u;
-
-	z = (z ^ z >> 30) * 0xbf58476d1ce4e5b9u;
-	z = (z ^ z >> 27) * 0x94d049bb133111ebu;
-	return (z ^ z >> 31) % below;
-}
-
 /* Small clusters have most of the rare cases, and cost least. */
 static void vary(struct sim_options *o)
 {
 	static const unsigned hosts[] = {1, 2, 2, 2, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7, 9};
 	static const unsigned minutes[] = {2, 2, 3, 3, 4, 4, 5, 9}; /* hosts sleep in long ones alone */
 	static const char *const faults[] = {"hostile", "hostile", "hostile", "rough", "calm"};
-	uint64_t state = o->seed;
+	struct sim_rng rng = {o->seed};
 
-	o->hosts = hosts[draw(&state, sizeof(hosts) / sizeof(*hosts))];
-	o->domains = o->hosts * (1 + (unsigned)draw(&state, 4));
-	o->minutes = minutes[draw(&state, sizeof(minutes) / sizeof(*minutes))];
-	o->profile = faults_profile(faults[draw(&state, sizeof(faults) / sizeof(*faults))]);
-	o->post_copy = (unsigned)draw(&state, POST_COPY + 1);
-	o->volumes = draw(&state, 2);
-	o->drains = draw(&state, 2);
-	o->balance = draw(&state, 2);
-	o->power = o->balance && draw(&state, 2);
-	o->disaster = draw(&state, 4) == 0;
-	o->backups = draw(&state, 2);
-	o->copies = draw(&state, 2);
-	o->workers = draw(&state, 4) ? 0 : 1 + (unsigned)draw(&state, 4);
-	o->roles = o->workers && draw(&state, 2);
+	o->hosts = hosts[sim_random(&rng, sizeof(hosts) / sizeof(*hosts))];
+	o->domains = o->hosts * (1 + (unsigned)sim_random(&rng, 4));
+	o->minutes = minutes[sim_random(&rng, sizeof(minutes) / sizeof(*minutes))];
+	o->profile = faults_profile(faults[sim_random(&rng, sizeof(faults) / sizeof(*faults))]);
+	o->post_copy = (unsigned)sim_random(&rng, POST_COPY + 1);
+	o->volumes = sim_random(&rng, 2);
+	o->drains = sim_random(&rng, 2);
+	o->balance = sim_random(&rng, 2);
+	o->power = o->balance && sim_random(&rng, 2);
+	o->disaster = sim_random(&rng, 4) == 0;
+	o->backups = sim_random(&rng, 2);
+	o->copies = sim_random(&rng, 2);
+	o->workers = sim_random(&rng, 4) ? 0 : 1 + (unsigned)sim_random(&rng, 4);
+	o->roles = o->workers && sim_random(&rng, 2);
 	o->hosts += o->workers;
 }
 
@@ -455,6 +446,8 @@ static bool take_option(struct arguments *a, int option)
 		return a->o.roles = true;
 	case 'D':
 		return a->o.disaster = true;
+	case 'X':
+		return a->o.extra_draw = true;
 	case 'a':
 		return a->varies = true;
 	default:
@@ -464,31 +457,19 @@ static bool take_option(struct arguments *a, int option)
 
 int main(int argc, char **argv)
 {
-	static const struct option options[] = {{"seeds", 1, 0, 's'},
-						{"seed", 1, 0, 'n'},
-						{"minutes", 1, 0, 'm'},
-						{"hosts", 1, 0, 'h'},
-						{"domains", 1, 0, 'd'},
-						{"faults", 1, 0, 'f'},
-						{"trace", 0, 0, 't'},
-						{"shrink", 0, 0, 'k'},
-						{"json", 1, 0, 'j'},
-						{"mutant", 1, 0, 'x'},
-						{"post-copy", 1, 0, 'p'},
-						{"volumes", 0, 0, 'v'},
-						{"drains", 0, 0, 'e'},
-						{"backups", 0, 0, 'B'},
-						{"copies", 0, 0, 'C'},
-						{"workers", 1, 0, 'W'},
-						{"roles", 0, 0, 'R'},
-						{"disaster", 0, 0, 'D'},
-						{"list-mutants", 0, 0, 'l'},
-						{"until-violation", 0, 0, 'u'},
-						{"balance", 0, 0, 'b'},
-						{"power", 0, 0, 'w'},
-						{"vary", 0, 0, 'a'},
-						{"help", 0, 0, '?'},
-						{0}};
+	static const struct option options[] = {{"seeds", 1, 0, 's'},	     {"seed", 1, 0, 'n'},
+						{"minutes", 1, 0, 'm'},	     {"hosts", 1, 0, 'h'},
+						{"domains", 1, 0, 'd'},	     {"faults", 1, 0, 'f'},
+						{"trace", 0, 0, 't'},	     {"shrink", 0, 0, 'k'},
+						{"json", 1, 0, 'j'},	     {"mutant", 1, 0, 'x'},
+						{"post-copy", 1, 0, 'p'},    {"volumes", 0, 0, 'v'},
+						{"drains", 0, 0, 'e'},	     {"backups", 0, 0, 'B'},
+						{"copies", 0, 0, 'C'},	     {"workers", 1, 0, 'W'},
+						{"roles", 0, 0, 'R'},	     {"disaster", 0, 0, 'D'},
+						{"list-mutants", 0, 0, 'l'}, {"until-violation", 0, 0, 'u'},
+						{"balance", 0, 0, 'b'},	     {"power", 0, 0, 'w'},
+						{"vary", 0, 0, 'a'},	     {"extra-draw", 0, 0, 'X'},
+						{"help", 0, 0, '?'},	     {0}};
 	struct arguments a = {.o = {.hosts = 5,
 				    .domains = 50,
 				    .minutes = 10,

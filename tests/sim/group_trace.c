@@ -88,10 +88,10 @@ static void pass(struct sim *s, uint64_t us)
 /* Everybody sends, a few at a time, for about so long. */
 static void traffic(struct sim *s, uint64_t us)
 {
-	for (uint64_t end = s->now_us + us; s->now_us < end; pass(s, sim_random(s, 100 * MS))) {
-		unsigned sender = 1 + (unsigned)sim_random(s, HOSTS);
+	for (uint64_t end = s->now_us + us; s->now_us < end; pass(s, sim_random(sim_rng(s, RNG_USER, 0), 100 * MS))) {
+		unsigned sender = 1 + (unsigned)sim_random(sim_rng(s, RNG_USER, 0), HOSTS);
 
-		sends(s, sender, 1 + (unsigned)sim_random(s, 20));
+		sends(s, sender, 1 + (unsigned)sim_random(sim_rng(s, RNG_USER, 0), 20));
 	}
 }
 
@@ -113,7 +113,7 @@ static void cut_for(struct sim *s, uint64_t us)
 	group_changed(s, 0);
 	traffic(s, us);
 	group_heal_cables(s);
-	group_changed(s, 100 * MS + sim_random(s, SECOND));
+	group_changed(s, 100 * MS + sim_random(sim_rng(s, RNG_USER, 0), SECOND));
 	traffic(s, 2 * SECOND);
 }
 
@@ -125,7 +125,7 @@ static void cut_and_merge(struct sim *s)
 /* Over before it is noticed, or just when it is. */
 static void cut_briefly(struct sim *s)
 {
-	cut_for(s, 200 * MS + sim_random(s, 2 * SECOND));
+	cut_for(s, 200 * MS + sim_random(sim_rng(s, RNG_USER, 0), 2 * SECOND));
 }
 
 static void freeze(struct sim *s, uint64_t us)
@@ -134,14 +134,14 @@ static void freeze(struct sim *s, uint64_t us)
 
 	traffic(s, 50 * MS);
 	sends(s, HOSTS, 100);
-	pass(s, sim_random(s, 1 * MS));
+	pass(s, sim_random(sim_rng(s, RNG_USER, 0), 1 * MS));
 	h->frozen = true;
 	group_changed(s, 0);
 	traffic(s, us);
 	h->frozen = false;
 	sim_thawed(s, h);
 	group_kick(s, h);
-	group_changed(s, 100 + sim_random(s, 200 * MS));
+	group_changed(s, 100 + sim_random(sim_rng(s, RNG_USER, 0), 200 * MS));
 	/* What was asked of it meanwhile. */
 	sends(s, HOSTS, 50);
 	traffic(s, 2 * SECOND);
@@ -175,7 +175,7 @@ static void process_killed(struct sim *s)
 
 	traffic(s, 50 * MS);
 	all_send(s, 100);
-	pass(s, sim_random(s, 2 * MS));
+	pass(s, sim_random(sim_rng(s, RNG_USER, 0), 2 * MS));
 	h->life[LIFE_CLUSTERD]++;
 	group_leave(s, h);
 	processes[h->id].runs = false;
@@ -204,14 +204,14 @@ static void corosync_killed(struct sim *s)
 
 	traffic(s, 50 * MS);
 	all_send(s, 100);
-	pass(s, sim_random(s, 2 * MS));
+	pass(s, sim_random(sim_rng(s, RNG_USER, 0), 2 * MS));
 	group_corosync(s, h, false);
 	printf("%" PRIu32 " left\n", h->id);
 	group_changed(s, 0);
 	traffic(s, 1 * SECOND);
 	group_corosync(s, h, true);
 	joins(s, h);
-	group_changed(s, 100 * MS + sim_random(s, 500 * MS));
+	group_changed(s, 100 * MS + sim_random(sim_rng(s, RNG_USER, 0), 500 * MS));
 	traffic(s, 4 * SECOND);
 }
 
@@ -241,7 +241,7 @@ static void run(size_t which, uint64_t seed)
 	memset(processes, 0, sizeof(processes));
 	s->r = &r;
 	s->o.hosts = HOSTS;
-	s->rng = (seed * ARRAY_SIZE(scenarios) + which) * 0x9E3779B97F4A7C15ull + 1;
+	s->o.seed = seed * ARRAY_SIZE(scenarios) + which;
 	group_new(s);
 	for (unsigned i = 1; i <= HOSTS; i++) {
 		s->host[i].sim = s;
@@ -254,7 +254,7 @@ static void run(size_t which, uint64_t seed)
 	pass(s, 1 * SECOND);
 	for (unsigned i = 1; i <= HOSTS; i++) {
 		joins(s, &s->host[i]);
-		pass(s, sim_random(s, 50 * MS));
+		pass(s, sim_random(sim_rng(s, RNG_USER, 0), 50 * MS));
 	}
 	pass(s, 1 * SECOND);
 	scenarios[which].play(s);

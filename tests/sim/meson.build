@@ -11,7 +11,7 @@ sim_clock = '-Wl,--wrap=clock_gettime'
 dep_sim_agent = declare_dependency(sources : sim_agent_sources, link_args : sim_clock, dependencies : [dep_agent_core,
   dep_clusterd_core, dep_storage_lease, dep_cluster])
 sim_sources = [files('gantry_sim.c', 'sim_malloc.c', 'sim_world.c', 'sim_group.c', 'sim_link.c', 'sim_disk.c',
-  'sim_host.c', 'sim_worker.c', 'sim_user.c', 'sim_maintenance.c',
+  'sim_host.c', 'sim_worker.c', 'sim_user.c', 'sim_burst.c', 'sim_maintenance.c',
   'sim_faults.c', 'sim_upgrade.c', 'sim_disaster.c', 'sim_check.c'),
   sim_agent_sources]
 # Fakes by themselves, over the simulated clock: linked by the tests that hold them to what the real thing does.
@@ -135,6 +135,7 @@ foreach name, args : {
 endforeach
 check_sim = find_program('check_sim.py')
 test('same-seed-same-story', check_sim, args : ['same', gantry_sim], suite : 'sim', timeout : 300)
+test('independent-streams', check_sim, args : ['streams', gantry_sim], suite : 'sim', timeout : 300)
 # The simulated corosync by itself, judged by the rules that real ones are judged by (tests/lab/test_conformance.py).
 group_trace = executable('gantry-group-trace', 'group_trace.c', include_directories : root_inc,
   dependencies : [dep_sim_group])

@@ -104,6 +104,13 @@ enum sim_fault {
 };
 extern const char *const sim_fault_names[FAULT_KINDS];
 
+struct sim_planned_fault {
+	enum sim_fault kind;
+	unsigned host;
+	uint64_t at_us, for_us; /* whole milliseconds; at_us counts from the end of the set-up */
+	uint32_t variant; /* the seed of its details: which cables, which QEMU, under load or not. 0: the plain form */
+};
+
 #define SIM_TAIL_LINES 64
 /* The last lines of a trace, for a run that is told only if it fails. */
 struct sim_tail {
@@ -126,6 +133,7 @@ struct sim_options {
 	bool disaster;	    /* at the end of the faults most hosts are gone for good */
 	bool watchdogs;	    /* every second host has one */
 	const struct sim_profile *profile;
+	bool extra_draw; /* each corosync draws one more number: tests that the streams are independent */
 	bool trace;
 	struct sim_tail *tail; /* the trace goes here; NULL: to standard output */
 	const bool *without;   /* faults of the list that do not happen (--shrink); NULL: all happen */
@@ -148,11 +156,41 @@ typedef void (*sim_fn)(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 
 struct sim_event;
 
+/* A stream of random numbers. Each component has its own, so that one more draw there changes no other component's. */
+struct sim_rng {
+	uint64_t state;
+};
+
+/* Add new ones at the end: a stream is derived from the seed and this number. */
+enum sim_component {
+	RNG_FAULTS,
+	RNG_USER,
+	RNG_ROLES,
+	RNG_UPGRADE,
+	RNG_DISASTER,
+	RNG_HOST,
+	RNG_CLUSTERD,
+	RNG_RING,
+	RNG_COROSYNC,
+	RNG_LINK,
+	RNG_LINK_FAULT,
+	RNG_DISK,
+	RNG_AGENT,
+	RNG_QEMU,
+	RNG_QMP,
+	RNG_POOL,
+	RNG_REPLICA,
+	RNG_BACKUP,
+	RNG_FENCE,
+	RNG_COMPONENTS
+};
+
 struct sim {
 	uint64_t disarmed_us; /* when automatic action was switched off last */
 	struct sim_options o;
 	struct sim_result *r;
-	uint64_t rng, now_us, seq;
+	struct sim_rng rng[RNG_COMPONENTS][SIM_HOSTS_MAX + 1];
+	uint64_t now_us, seq;
 	struct sim_event *heap;
 	size_t n_heap, cap_heap;
 	struct sim_event *parked; /* of frozen hosts */
@@ -168,6 +206,8 @@ struct sim {
 	struct sim_links *links;
 	struct sim_workers *workers;
 	struct sim_users *users;
+	struct sim_shot *shots; /* commands of bursts without an answer */
+	uint64_t last_shot;
 	struct sim_faults *faults;
 	struct sim_disaster *disaster;
 	struct sim_checks *checks;
@@ -180,8 +220,14 @@ struct sim {
 	} pair[2];
 };
 
-uint64_t sim_random(struct sim *s, uint64_t below);
-bool sim_chance(struct sim *s, double p);
+/* instance: the host's id or the user's number; 0 if the world has only one. */
+struct sim_rng sim_rng_derive(uint64_t seed, enum sim_component component, unsigned instance);
+struct sim_rng *sim_rng(struct sim *s, enum sim_component component, unsigned instance);
+/* Returns a new stream, for one draw from the parent. */
+struct sim_rng sim_rng_split(struct sim_rng *parent);
+uint64_t sim_random(struct sim_rng *rng, uint64_t below);
+uint64_t sim_between(struct sim_rng *rng, uint64_t low, uint64_t high); /* both included */
+bool sim_chance(struct sim_rng *rng, double p);
 /* Only with --trace is the text made and printed; cheap otherwise. Everything that happens should be told once, in
  * words. */
 #define sim_trace(s, ...) ((s)->o.trace ? sim_say(s, __VA_ARGS__) : (void)0)
@@ -252,12 +298,12 @@ struct sim_qemu {
 };
 struct sim_qemu *qemu_first(const struct sim_host *h);
 /* How many fault kinds need a victim: crash or hang one that runs somewhere; false if there is none. */
-bool qemu_fault_crash(struct sim *s);
-bool qemu_fault_hang(struct sim *s);
+bool qemu_fault_crash(struct sim *s, const struct sim_host *from, uint64_t which);
+bool qemu_fault_hang(struct sim *s, const struct sim_host *from, uint64_t which, uint64_t for_us);
 void qemu_fault_starts_fail(struct sim *s, struct sim_host *h, uint64_t for_us);
 /* A guest of its own accord: shuts down (poweroff) or panics. */
 bool qemu_guest_ends(struct sim *s, const char *uuid, bool panic);
-void qemu_some_guest_ends(struct sim *s, const Gantry__ClusterModel *m);
+void qemu_some_guest_ends(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m);
 
 /* ---- sim_store.c ---------------------------------------------------------------------- */
 void store_new(struct sim *s);
@@ -361,7 +407,7 @@ void disk_write(struct sim *s, struct sim_host *h, struct sim_disk *d, const str
 void disk_snapshot(struct sim *s, struct sim_host *h, struct sim_disk *d, uint64_t index, uint64_t epoch,
 		   const uint8_t *data, size_t len, const uint32_t *voters, size_t n_voters);
 /* The process or the power is gone: some of what was under way got there, in order, the rest did not. */
-void disk_cut(struct sim *s, struct sim_disk *d);
+void disk_cut(struct sim *s, const struct sim_host *h, struct sim_disk *d);
 void disk_lose(struct sim_disk *d); /* the file is corrupt: set aside, begun anew, marked as lost */
 void disk_set_mood(struct sim_disk *d, enum disk_mood mood);
 /* Why no clusterd would begin with what is there, as it looks at it (check_state() of store_db.c); NULL: it would. */
@@ -413,15 +459,15 @@ static inline bool users_build_first(const struct sim *s)
 }
 void users_begin(struct sim *s);
 /* ---- sim_rules.c: gives the command its body; NULL, and it is freed: none is wanted now. The model has domains. */
-Gantry__Command *sim_rule_wish(struct sim *s, const Gantry__ClusterModel *m, Gantry__Command *c);
+Gantry__Command *sim_rule_wish(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m, Gantry__Command *c);
 /* The same for templates and clones; no: a number that no other wish has. NULL: none now, and c is freed. */
-Gantry__Command *sim_clone_wish(struct sim *s, const Gantry__ClusterModel *m, unsigned no, Gantry__Command *c);
+Gantry__Command *sim_clone_wish(struct sim_rng *rng, const Gantry__ClusterModel *m, unsigned no, Gantry__Command *c);
 /* A small domain without disks that may be undefined at any time. */
 Gantry__DomainSpec *sim_spare_spec(const char *name, unsigned no);
 /* ---- sim_backup.c: what the user of --backups, the last one, wants next, without its sender */
 #define USER_OF_BACKUPS 4
-Gantry__Command *sim_backup_wish(struct sim *s, const Gantry__ClusterModel *m);
-Gantry__HaPolicy *sim_any_policy(struct sim *s, bool leased); /* the caller's */
+Gantry__Command *sim_backup_wish(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m);
+Gantry__HaPolicy *sim_any_policy(struct sim_rng *rng, bool leased); /* the caller's */
 /* DESIGN's seventh invariant: the leader breaks no rule by what it places or moves. After each command. */
 void check_sleep(struct sim *s, const Gantry__ClusterModel *m, const char *host);
 void check_rules(struct sim *s, const struct sim_host *h, const Gantry__ClusterModel *m, const Gantry__Command *cmd);
@@ -432,11 +478,14 @@ bool rule_keeps_waiting(const Gantry__ClusterModel *m, const Gantry__Domain *d);
 /* ---- sim_user.c */
 void users_host_gone(struct sim *s, struct sim_host *h); /* its clusterd died: what was asked there has no answer */
 /* What the operator of --drains wants next, without its sender; NULL: nothing. */
-Gantry__Command *maintenance_wish(struct sim *s, const Gantry__ClusterModel *m);
-void users_burst(struct sim *s, struct sim_host *h,
-		 unsigned n);	 /* n commands at once, of which some will be on their way when it happens */
+Gantry__Command *maintenance_wish(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m);
 void users_stop(struct sim *s);	 /* no new wishes; what is under way is ended */
 void users_check(struct sim *s); /* every acknowledged command is in the log, once */
+
+/* ---- sim_burst.c */
+void burst_send(struct sim *s, struct sim_rng *rng, struct sim_host *h, unsigned n);
+/* Forgets the commands that this host has not answered; NULL: any host. */
+void bursts_end(struct sim *s, const struct sim_host *h);
 
 /* ---- sim_faults.c ------------------------------------------------------------------------------------- */
 struct sim_profile {

@@ -127,7 +127,8 @@ static struct sim_task *task_take_goal(struct sim *s, struct sim_agent *a, const
 		if (t->next)
 			t->next->newer = t;
 		a->tasks = t;
-		agent_after(s, a, sim_between(s, 50 * MS, 500 * MS), task_done, t->no, NULL);
+		agent_after(s, a, sim_between(sim_rng(s, RNG_AGENT, a->host->id), 50 * MS, 500 * MS), task_done, t->no,
+			    NULL);
 	}
 	t->goal_seen = a->goals_no;
 	return t;
@@ -251,7 +252,8 @@ static void take_maintenance(struct sim *s, struct sim_agent *a, const Gantry__M
 		return;
 	a->maintaining = goal->id;
 	if (!*goal->reboot)
-		agent_after(s, a, sim_between(s, 100 * MS, 8000 * MS), steps_end, goal->id, NULL);
+		agent_after(s, a, sim_between(sim_rng(s, RNG_AGENT, a->host->id), 100 * MS, 8000 * MS), steps_end,
+			    goal->id, NULL);
 	else if (strtoull(goal->reboot, NULL, 10) == a->host->powered_us)
 		host_reboot(s, a->host);
 }
@@ -488,7 +490,8 @@ static void obey(struct sim *s, struct sim_agent *a, const Gantry__AgentGoals *g
 		a->past_us = s->now_us;
 	}
 	if (strcmp(a->cluster, goals->cluster_uuid) || a->epoch != goals->epoch || a->index != goals->index)
-		agent_after(s, a, sim_between(s, 2 * MS, 30 * MS), goals_recordd, 0, NULL);
+		agent_after(s, a, sim_between(sim_rng(s, RNG_AGENT, a->host->id), 2 * MS, 30 * MS), goals_recordd, 0,
+			    NULL);
 	snprintf(a->cluster, sizeof(a->cluster), "%s", goals->cluster_uuid);
 	a->epoch = goals->epoch;
 	a->index = goals->index;
@@ -616,7 +619,7 @@ void agent_start(struct sim *s, struct sim_host *h)
 	selffence_clusterd(&a->selffence, false, now);
 	sim_trace(s, "%s: agent begins", h->name);
 	domain_adopt_all(s, a);
-	agent_after(s, a, sim_between(s, 1 * MS, 500 * MS), tick, 0, NULL);
+	agent_after(s, a, sim_between(sim_rng(s, RNG_AGENT, a->host->id), 1 * MS, 500 * MS), tick, 0, NULL);
 	agent_wake(s, a);
 }
 

@@ -42,12 +42,6 @@ struct sim_volume;
 struct sim_domain;
 struct sim_migration;
 
-/* A whole number of microseconds from low to high. */
-static inline uint64_t sim_between(struct sim *s, uint64_t low, uint64_t high)
-{
-	return low + sim_random(s, high - low + 1);
-}
-
 /* ---- what a domain is made of: of its specification only what the simulation needs */
 struct sim_shape {
 	char uuid[37], name[32];
@@ -67,6 +61,8 @@ void shape_of(struct sim *s, const Gantry__DomainSpec *spec, struct sim_shape *r
 enum vm_stream { STREAM_NONE, STREAM_ACTIVE, STREAM_PRESWITCH, STREAM_DEVICE, STREAM_SENT, STREAM_SERVING };
 struct sim_vm {
 	struct sim_qemu q; /* first */
+	struct sim_rng rng;
+	bool locks_up; /* it accepts no QMP session while it waits for a page */
 	struct sim_shape shape;
 	bool copy;	    /* began with -incoming */
 	bool image_whole;   /* a copy that can run: it has all bytes, but for memory that is */

@@ -14,7 +14,7 @@
 /* ---- the user ---- */
 
 /* A new domain with one disk. The agents create volumes of backups as any others. */
-static void restore(struct sim *s, const Gantry__ClusterModel *m, Gantry__Command *c)
+static void restore(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m, Gantry__Command *c)
 {
 	unsigned no = (unsigned)(s->now_us / 1000); /* only this user restores, one domain after the other */
 	Gantry__CmdBackupRestore *body = PB_NEW(Gantry__CmdBackupRestore, gantry__cmd_backup_restore__init);
@@ -25,7 +25,7 @@ static void restore(struct sim *s, const Gantry__ClusterModel *m, Gantry__Comman
 	snprintf(name, sizeof(name), RESTORED "%u", no);
 	pb_set_string(&v->pool, m->pools[0]->name);
 	pb_set_string(&v->name, name);
-	pb_set_string(&v->host, s->host[1 + sim_random(s, s->o.hosts)].name);
+	pb_set_string(&v->host, s->host[1 + sim_random(rng, s->o.hosts)].name);
 	v->size_bytes = 1u << 30;
 	v->backup = PB_NEW(Gantry__BackupPart, gantry__backup_part__init);
 	pb_set_string(&v->backup->repository, REPOSITORY);
@@ -37,8 +37,8 @@ static void restore(struct sim *s, const Gantry__ClusterModel *m, Gantry__Comman
 	body->spec = sim_spare_spec(name, UINT32_MAX - no);
 	PB_APPEND(body->spec, disks, disk);
 	PB_APPEND(body, volumes, v);
-	body->start = sim_chance(s, 0.5);
-	body->live = sim_chance(s, 0.5);
+	body->start = sim_chance(rng, 0.5);
+	body->live = sim_chance(rng, 0.5);
 	v->format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 	c->body_case = GANTRY__COMMAND__BODY_BACKUP_RESTORE;
 	c->backup_restore = body;
@@ -61,7 +61,7 @@ static const Gantry__Domain *one_too_many(const Gantry__ClusterModel *m)
 	return n > RESTORED_MAX ? stopped : NULL;
 }
 
-Gantry__Command *sim_backup_wish(struct sim *s, const Gantry__ClusterModel *m)
+Gantry__Command *sim_backup_wish(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m)
 {
 	static const uint8_t key[32];
 	Gantry__Command *c = PB_NEW(Gantry__Command, gantry__command__init);
@@ -75,7 +75,7 @@ Gantry__Command *sim_backup_wish(struct sim *s, const Gantry__ClusterModel *m)
 		c->body_case = GANTRY__COMMAND__BODY_REPOSITORY_ADD;
 		c->repository_add = PB_NEW(Gantry__CmdRepositoryAdd, gantry__cmd_repository_add__init);
 		c->repository_add->repository = r;
-	} else if (sim_chance(s, 0.05)) {
+	} else if (sim_chance(rng, 0.05)) {
 		c->body_case = GANTRY__COMMAND__BODY_REPOSITORY_REMOVE;
 		c->repository_remove = PB_NEW(Gantry__CmdRepositoryRemove, gantry__cmd_repository_remove__init);
 		pb_set_string(&c->repository_remove->name, REPOSITORY);
@@ -83,12 +83,12 @@ Gantry__Command *sim_backup_wish(struct sim *s, const Gantry__ClusterModel *m)
 		c->body_case = GANTRY__COMMAND__BODY_DOMAIN_UNDEFINE;
 		c->domain_undefine = PB_NEW(Gantry__CmdDomainUndefine, gantry__cmd_domain_undefine__init);
 		pb_set_string(&c->domain_undefine->domain, one_too_many(m)->spec->name);
-	} else if (m->n_pools && sim_chance(s, 0.2)) {
-		restore(s, m, c);
+	} else if (m->n_pools && sim_chance(rng, 0.2)) {
+		restore(s, rng, m, c);
 	} else {
 		c->body_case = GANTRY__COMMAND__BODY_BACKUP_CREATE;
 		c->backup_create = PB_NEW(Gantry__CmdBackupCreate, gantry__cmd_backup_create__init);
-		pb_set_string(&c->backup_create->domain, m->domains[sim_random(s, m->n_domains)]->spec->name);
+		pb_set_string(&c->backup_create->domain, m->domains[sim_random(rng, m->n_domains)]->spec->name);
 	}
 	return c;
 }
@@ -112,7 +112,8 @@ void fills_report(struct sim *s, const struct sim_agent *a, Gantry__AgentReport 
 		for (const struct sim_domain *d = a->domains; d; d = d->next) {
 			Gantry__VolumeReport *r;
 
-			if (strcmp(d->shape.name, a->fills[i].name) != 0 || !domain_vm(d) || !sim_chance(s, 0.1))
+			if (strcmp(d->shape.name, a->fills[i].name) != 0 || !domain_vm(d) ||
+			    !sim_chance(sim_rng(s, RNG_BACKUP, a->host->id), 0.1))
 				continue;
 			r = PB_NEW(Gantry__VolumeReport, gantry__volume_report__init);
 			pb_set_string(&r->pool, a->fills[i].pool);
@@ -148,7 +149,9 @@ void backup_take_goal(struct sim *s, struct sim_domain *d, const Gantry__Task *t
 	/* No agent of the simulator backs up a stopped domain: it fails at once. */
 	d->backup_ended = task && task->on_disks;
 	if (id && !task->on_disks)
-		agent_after(s, d->agent, sim_between(s, 1 * SECOND, 30 * SECOND), backup_ends, id, NULL);
+		agent_after(s, d->agent,
+			    sim_between(sim_rng(s, RNG_BACKUP, d->agent->host->id), 1 * SECOND, 30 * SECOND),
+			    backup_ends, id, NULL);
 }
 
 void backup_report(const struct sim *s, const struct sim_domain *d, Gantry__DomainReport *r)

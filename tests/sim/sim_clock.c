@@ -18,18 +18,52 @@ struct sim_event {
 	enum sim_life life;
 };
 
-/* xorshift64* (Vigna): small, repeatable, good enough to choose faults. */
-uint64_t sim_random(struct sim *s, uint64_t below)
+/* SplitMix64 (Steele, Lea and Flood, 2014). */
+static uint64_t next(struct sim_rng *rng)
 {
-	s->rng ^= s->rng >> 12;
-	s->rng ^= s->rng << 25;
-	s->rng ^= s->rng >> 27;
-	return below ? (s->rng * 2685821657736338717ull >> 11) % below : 0;
+	uint64_t z = rng->state += 0x9e3779b97f4a7c15u;
+
+	z = (z ^ z >> 30) * 0xbf58476d1ce4e5b9u;
+	z = (z ^ z >> 27) * 0x94d049bb133111ebu;
+	return z ^ z >> 31;
 }
 
-bool sim_chance(struct sim *s, double p)
+struct sim_rng sim_rng_split(struct sim_rng *parent)
 {
-	return (double)sim_random(s, 1u << 30) < p * (1u << 30);
+	return (struct sim_rng){next(parent)};
+}
+
+struct sim_rng sim_rng_derive(uint64_t seed, enum sim_component component, unsigned instance)
+{
+	struct sim_rng rng = {next(&(struct sim_rng){seed}) ^ (uint64_t)component << 32 ^ instance};
+
+	return sim_rng_split(&rng);
+}
+
+struct sim_rng *sim_rng(struct sim *s, enum sim_component component, unsigned instance)
+{
+	struct sim_rng *rng = &s->rng[component][instance];
+
+	if (!rng->state)
+		*rng = sim_rng_derive(s->o.seed, component, instance);
+	return rng;
+}
+
+uint64_t sim_random(struct sim_rng *rng, uint64_t below)
+{
+	uint64_t value = next(rng);
+
+	return below ? value % below : 0;
+}
+
+uint64_t sim_between(struct sim_rng *rng, uint64_t low, uint64_t high)
+{
+	return low + sim_random(rng, high - low + 1);
+}
+
+bool sim_chance(struct sim_rng *rng, double p)
+{
+	return (double)sim_random(rng, 1u << 30) < p * (1u << 30);
 }
 
 void sim_say(struct sim *s, const char *fmt, ...)
@@ -49,7 +83,7 @@ void sim_say(struct sim *s, const char *fmt, ...)
 
 void sim_hash(struct sim *s, uint64_t what)
 {
-	s->r->hash = (s->r->hash ^ what) * 1099511628211ull;
+	s->r->hash = (s->r->hash ^ what ^ s->now_us << 16) * 1099511628211ull;
 	s->r->hash ^= s->r->hash >> 31;
 }
 

@@ -64,22 +64,22 @@ static void undefine(const char *name, Gantry__Command *c)
 	pb_set_string(&c->domain_undefine->domain, name);
 }
 
-static void clone(struct sim *s, unsigned no, Gantry__Command *c)
+static void clone(struct sim_rng *rng, unsigned no, Gantry__Command *c)
 {
 	char name[32];
 
 	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_CLONE;
 	c->domain_clone = PB_NEW(Gantry__CmdDomainClone, gantry__cmd_domain_clone__init);
 	pb_set_string(&c->domain_clone->source, TEMPLATE);
-	c->domain_clone->start = sim_chance(s, 0.8);
-	c->domain_clone->full = sim_chance(s, 0.2);
+	c->domain_clone->start = sim_chance(rng, 0.8);
+	c->domain_clone->full = sim_chance(rng, 0.2);
 	for (unsigned i = 0; i < AT_ONCE; i++) {
 		snprintf(name, sizeof(name), PREFIX "%u-%u", no, i);
 		PB_APPEND(c->domain_clone, clones, sim_spare_spec(name, no * AT_ONCE + i));
 	}
 }
 
-Gantry__Command *sim_clone_wish(struct sim *s, const Gantry__ClusterModel *m, unsigned no, Gantry__Command *c)
+Gantry__Command *sim_clone_wish(struct sim_rng *rng, const Gantry__ClusterModel *m, unsigned no, Gantry__Command *c)
 {
 	const Gantry__Domain *template = NULL, *stopped = NULL;
 	size_t n = 0;
@@ -98,7 +98,7 @@ Gantry__Command *sim_clone_wish(struct sim *s, const Gantry__ClusterModel *m, un
 	if (!template && make_template(m, no * AT_ONCE, c))
 		return c;
 	if (template && n < CLONES_MAX)
-		clone(s, no, c);
+		clone(rng, no, c);
 	else if (stopped)
 		undefine(stopped->spec->name, c);
 	else if (template)

@@ -260,7 +260,7 @@ static struct place *tend_link(struct sim *s, struct sim_copied *v, const struct
 	if (!r->link) {
 		r->link = true;
 		r->link_serial = back->serial;
-		r->left = there->whole == p->whole ? 0 : 1 + sim_random(s, CATCH_UP_STEPS);
+		r->left = there->whole == p->whole ? 0 : 1 + sim_random(sim_rng(s, RNG_REPLICA, h->id), CATCH_UP_STEPS);
 	}
 	if (!r->equal && (!r->left || !--r->left || MUTANT(copy_equal_too_early))) {
 		if (!MUTANT(copy_equal_too_early))
@@ -308,7 +308,7 @@ static void replica_works(struct sim *s, struct sim_host *h, uint64_t serial, vo
 
 	if (r->serial != serial)
 		return;
-	if (!s->quiet && !sim_random(s, KILLED_EVERY)) {
+	if (!s->quiet && !sim_random(sim_rng(s, RNG_REPLICA, h->id), KILLED_EVERY)) {
 		sim_trace(s, "%s: %s: gantry-replica is killed", h->name, v->name);
 		r->serial = 0;
 		return;

@@ -46,13 +46,16 @@ static void returns(struct sim *s, struct sim_host *none, uint64_t id, void *p)
 
 static void all_return(struct sim *s)
 {
-	uint64_t together = sim_random(s, RETURN_US);
+	uint64_t together = sim_random(sim_rng(s, RNG_DISASTER, 0), RETURN_US);
 
 	/* Often at once: then they are a majority of the voters that they remember. */
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		if (is_gone(s, i))
-			sim_after(s, sim_chance(s, 0.7) ? together : sim_random(s, RETURN_US), NULL, LIFE_POWER,
-				  returns, i, NULL, NULL);
+			sim_after(s,
+				  sim_chance(sim_rng(s, RNG_DISASTER, 0), 0.7)
+					  ? together
+					  : sim_random(sim_rng(s, RNG_DISASTER, 0), RETURN_US),
+				  NULL, LIFE_POWER, returns, i, NULL, NULL);
 }
 
 /* What was done counts, not what was answered: the host may have died in between. And half of the voters may have gone
@@ -96,7 +99,7 @@ static void ask(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 		return;
 	}
 	do
-		h = &s->host[1 + sim_random(s, s->o.hosts)];
+		h = &s->host[1 + sim_random(sim_rng(s, RNG_DISASTER, 1), s->o.hosts)];
 	while (is_gone(s, h->id) || h->worker);
 	if (s->now_us < d->asking_until_us || !host_clusterd_answers(h))
 		return;
@@ -136,21 +139,21 @@ void disaster_strikes(struct sim *s)
 		}
 	}
 	while (2 * left >= members && left > 1) {
-		struct sim_host *h = &s->host[1 + sim_random(s, members)];
+		struct sim_host *h = &s->host[1 + sim_random(sim_rng(s, RNG_DISASTER, 0), members)];
 
 		if (is_gone(s, h->id))
 			continue;
 		d->gone |= 1u << h->id;
 		left--;
 	}
-	if (s->o.workers && sim_chance(s, 0.3))
+	if (s->o.workers && sim_chance(sim_rng(s, RNG_DISASTER, 0), 0.3))
 		d->gone |= 1u << s->o.hosts;
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		s->host[i].gone = is_gone(s, i);
 		if (is_gone(s, i))
 			host_power_off(s, &s->host[i], "gone for good");
 	}
-	sim_after(s, ASK_US + sim_random(s, 30000000), NULL, LIFE_POWER, ask, 0, NULL, NULL);
+	sim_after(s, ASK_US + sim_random(sim_rng(s, RNG_DISASTER, 0), 30000000), NULL, LIFE_POWER, ask, 0, NULL, NULL);
 	sim_after(s, WATCH_US, NULL, LIFE_POWER, watch, 0, NULL, NULL);
 }
 

@@ -173,12 +173,12 @@ static void finished(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 
 static void start(struct sim *s, struct sim_host *h, struct sim_disk *d)
 {
-	uint64_t takes = DISK_US + sim_random(s, DISK_SPREAD_US);
+	uint64_t takes = DISK_US + sim_random(sim_rng(s, RNG_DISK, h->id), DISK_SPREAD_US);
 
 	if (d->running || !d->head)
 		return;
 	if (d->mood == DISK_SLOW)
-		takes = sim_random(s, DISK_SLOW_US);
+		takes = sim_random(sim_rng(s, RNG_DISK, h->id), DISK_SLOW_US);
 	for (struct op *op = d->head; op && d->running < LIMIT_STORE_MERGE; op = op->next)
 		d->running++;
 	sim_after(s, takes, h, LIFE_CLUSTERD, finished, 0, d, NULL);
@@ -222,14 +222,16 @@ void disk_snapshot(struct sim *s, struct sim_host *h, struct sim_disk *d, uint64
 	push(s, h, d, op);
 }
 
-void disk_cut(struct sim *s, struct sim_disk *d)
+void disk_cut(struct sim *s, const struct sim_host *h, struct sim_disk *d)
 {
 	size_t n = 0, got;
 
 	for (struct op *op = d->head; op; op = op->next)
 		n++;
 	/* One transaction is whole or not at all; those that were merged into one share its fate. */
-	got = d->running && d->mood != DISK_FULL && !d->full_seen && sim_chance(s, 0.5) ? d->running : 0;
+	got = d->running && d->mood != DISK_FULL && !d->full_seen && sim_chance(sim_rng(s, RNG_DISK, h->id), 0.5)
+		      ? d->running
+		      : 0;
 	for (size_t i = 0; i < n; i++) {
 		struct op *op = pop(d);
 

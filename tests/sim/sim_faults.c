@@ -68,13 +68,8 @@ static const struct sim_profile profiles[] = {
 
 #define RING_AGAIN_US 4000000 /* a corosync that has begun is in the ring again, and its clusterd synced */
 
-struct planned {
-	enum sim_fault kind;
-	uint64_t at_us, for_us, r1, r2, r3;
-};
-
 struct sim_faults {
-	struct planned *list;
+	struct sim_planned_fault *list;
 	size_t n;
 	unsigned cuts; /* partitions under way: the last one to end makes the cables whole */
 };
@@ -94,21 +89,13 @@ const char *faults_profile_names(void)
 
 /* ---- the list ----------------------------------------------------------------------- */
 
-static uint64_t draw(uint64_t *rng)
-{
-	*rng ^= *rng >> 12;
-	*rng ^= *rng << 25;
-	*rng ^= *rng >> 27;
-	return *rng * 2685821657736338717ull >> 11;
-}
-
-static enum sim_fault draw_kind(const struct sim_profile *profile, uint64_t *rng)
+static enum sim_fault draw_kind(const struct sim_profile *profile, struct sim_rng *rng)
 {
 	unsigned sum = 0, at;
 
 	for (int i = 0; i < FAULT_KINDS; i++)
 		sum += profile->weight[i];
-	at = (unsigned)(draw(rng) % sum);
+	at = (unsigned)sim_random(rng, sum);
 	for (int i = 0; i < FAULT_KINDS; i++) {
 		if (at < profile->weight[i])
 			return (enum sim_fault)i;
@@ -118,37 +105,56 @@ static enum sim_fault draw_kind(const struct sim_profile *profile, uint64_t *rng
 }
 
 /* Short ones are the rule; some last longer than any time-out of the cluster. */
-static uint64_t draw_length(uint64_t *rng)
+static uint64_t draw_length_ms(enum sim_fault kind, struct sim_rng *rng)
 {
-	uint64_t most = draw(rng) % 10 < 3 ? 50000000 : 5000000;
+	uint64_t ms = 10 + sim_random(rng, sim_chance(rng, 0.3) ? 50000 : 5000);
 
-	return 10000 + draw(rng) % most;
+	switch (kind) {
+	case FAULT_POWER_LOSS:
+		return ms + 1000;
+	case FAULT_ALL_DOWN:
+		return ms / 4;
+	case FAULT_COROSYNC_CRASH:
+	case FAULT_CLUSTERD_CRASH:
+	case FAULT_AGENT_CRASH:
+		return ms / 8;
+	case FAULT_LOST_DISK:
+		return ms / 10;
+	case FAULT_COROSYNC_RESTART:
+		return ms / 20;
+	case FAULT_FLAP:
+		return ms / 50;
+	case FAULT_FENCE_SLOW:
+	case FAULT_FENCE_FAILS:
+	case FAULT_FENCE_LIES:
+		return 3 * ms;
+	case FAULT_QEMU_HANG:
+		return sim_between(rng, 2000, 60000);
+	default:
+		return ms;
+	}
 }
 
-static size_t plan(const struct sim_options *o, struct planned **ret)
+static size_t plan(const struct sim_options *o, struct sim_planned_fault **ret)
 {
-	uint64_t rng = o->seed * 0xD1342543DE82EF95ull + 0x9E3779B97F4A7C15ull, end = (uint64_t)o->minutes * 60000000,
-		 at = 0;
-	uint64_t gap = (uint64_t)(2e6 / o->profile->per_s);
+	struct sim_rng rng = sim_rng_derive(o->seed, RNG_FAULTS, 0);
+	uint64_t end = (uint64_t)o->minutes * 60000000, at = 0, gap_ms = (uint64_t)(2e3 / o->profile->per_s);
 	size_t n = 0, cap = 0;
 
-	for (int i = 0; i < 8; i++)
-		draw(&rng);
 	for (;;) {
 		/* Troubles come in rows: the next one may strike while the cluster still answers to the last. */
-		uint64_t most = draw(&rng) % 4 ? gap * 4 / 3 : 100000u << draw(&rng) % 6;
-		struct planned f;
+		uint64_t most_ms = sim_random(&rng, 4) ? gap_ms * 4 / 3 : 100u << sim_random(&rng, 6);
+		struct sim_planned_fault f;
 
 		/* One draw per statement: compilers differ in the order within one. */
-		at += draw(&rng) % most;
+		at += 1000 * sim_random(&rng, most_ms);
 		if (at >= end)
 			return n;
-		f = (struct planned){.at_us = at};
+		f = (struct sim_planned_fault){.at_us = at};
 		f.kind = draw_kind(o->profile, &rng);
-		f.for_us = draw_length(&rng);
-		f.r1 = draw(&rng);
-		f.r2 = draw(&rng);
-		f.r3 = draw(&rng);
+		f.for_us = 1000 * draw_length_ms(f.kind, &rng);
+		f.host = (unsigned)sim_between(&rng, 1, o->hosts);
+		f.variant = (uint32_t)sim_between(&rng, 1, UINT32_MAX);
 		if (ret) {
 			if (n == cap) {
 				cap = cap ? 2 * cap : 256;
@@ -202,7 +208,7 @@ static void corosync_returns(struct sim *s, struct sim_host *h, uint64_t arg, vo
 		node_step(host_node(h), &e);
 		group_join(s, h);
 	}
-	group_changed(s, 100000 + sim_random(s, 500000));
+	group_changed(s, 100000 + sim_random(sim_rng(s, RNG_RING, 0), 500000));
 }
 
 static void clusterd_wakes(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
@@ -221,7 +227,7 @@ static void cables_heal(struct sim *s, struct sim_host *none, uint64_t arg, void
 		return;
 	sim_trace(s, "fault ends: all cables are whole");
 	group_heal_cables(s);
-	group_changed(s, 100000 + sim_random(s, 1000000));
+	group_changed(s, 100000 + sim_random(sim_rng(s, RNG_RING, 0), 1000000));
 }
 
 static void disk_mends(struct sim *s, struct sim_host *none, uint64_t id, void *p)
@@ -288,26 +294,31 @@ static void end_corosync(struct sim *s, struct sim_host *h, uint64_t for_us, boo
 	sim_after(s, for_us, h, LIFE_POWER, corosync_returns, 0, NULL, NULL);
 }
 
-static void cut_cables(struct sim *s, const struct planned *f, uint64_t for_us)
+/* The plain form isolates the host. */
+static void cut_cables(struct sim *s, const struct sim_planned_fault *f, struct sim_rng *rng)
 {
-	unsigned parts = 2 + (f->r1 & 1);
+	uint64_t parts = sim_between(rng, 2, 3), part[SIM_HOSTS_MAX + 1];
 
 	for (unsigned i = 1; i <= s->o.hosts; i++)
+		part[i] = f->variant ? sim_random(rng, parts) : i == f->host;
+	for (unsigned i = 1; i <= s->o.hosts; i++)
 		for (unsigned k = 1; k <= s->o.hosts; k++)
-			if ((f->r2 >> (i & 31)) % parts != (f->r2 >> (k & 31)) % parts)
+			if (part[i] != part[k])
 				group_cut(s, &s->host[i], &s->host[k], true);
 	s->faults->cuts++;
-	sim_after(s, for_us, NULL, LIFE_POWER, cables_heal, 0, NULL, NULL);
+	sim_after(s, f->for_us, NULL, LIFE_POWER, cables_heal, 0, NULL, NULL);
 	group_changed(s, 0);
 }
 
-static void cut_one_way(struct sim *s, struct sim_host *h, const struct planned *f)
+/* In the plain form nobody hears the host. */
+static void cut_one_way(struct sim *s, struct sim_host *h, const struct sim_planned_fault *f, struct sim_rng *rng)
 {
-	bool all = f->r2 & 1;
+	bool all = !f->variant || sim_chance(rng, 0.5), out = !f->variant || sim_chance(rng, 0.5);
+	uint64_t other = sim_between(rng, 1, s->o.hosts);
 
 	for (unsigned i = 1; i <= s->o.hosts; i++)
-		if (all || i == 1 + f->r3 % s->o.hosts)
-			group_cut(s, f->r2 & 2 ? h : &s->host[i], f->r2 & 2 ? &s->host[i] : h, i != h->id);
+		if (all || i == other)
+			group_cut(s, out ? h : &s->host[i], out ? &s->host[i] : h, i != h->id);
 	s->faults->cuts++;
 	sim_after(s, f->for_us, NULL, LIFE_POWER, cables_heal, 0, NULL, NULL);
 	group_changed(s, 0);
@@ -318,8 +329,8 @@ static void rolling_restart(struct sim *s, struct sim_host *none, uint64_t id, v
 	struct sim_host *h = &s->host[id];
 
 	if (h->powered && !h->frozen) {
-		crash_clusterd(s, h, 200000 + sim_random(s, 800000));
-		crash_agent(s, h, 200000 + sim_random(s, 800000));
+		crash_clusterd(s, h, 200000 + sim_random(sim_rng(s, RNG_FAULTS, h->id), 800000));
+		crash_agent(s, h, 200000 + sim_random(sim_rng(s, RNG_FAULTS, h->id), 800000));
 	}
 	if (id < s->o.hosts && !s->quiet)
 		sim_after(s, 3000000, NULL, LIFE_POWER, rolling_restart, id + 1, NULL, NULL);
@@ -355,17 +366,17 @@ static void lose_disk(struct sim *s, struct sim_host *h, uint64_t for_us)
 	sim_trace(s, "%s: its database is corrupt, and set aside", h->name);
 	host_clusterd_stop(s, h);
 	disk_lose(host_disk(h));
-	sim_after(s, for_us / 10, h, LIFE_POWER, clusterd_returns, 0, NULL, NULL);
+	sim_after(s, for_us, h, LIFE_POWER, clusterd_returns, 0, NULL, NULL);
 }
 
-static void someone_in_a_migration_dies(struct sim *s, const struct planned *f)
+static void someone_in_a_migration_dies(struct sim *s, const struct sim_planned_fault *f, struct sim_rng *rng)
 {
 	struct sim_host *source = NULL, *destination = NULL, *h;
 
 	if (!migration_in_progress(s, &source, &destination))
 		return;
-	h = f->r1 & 1 ? source : destination;
-	switch (f->r2 % 7) {
+	h = sim_chance(rng, 0.5) ? source : destination;
+	switch (sim_random(rng, 7)) {
 	case 5:
 		/* Who sleeps through a move of the guest and its way back must not take the old copy for the new one.
 		 */
@@ -375,7 +386,7 @@ static void someone_in_a_migration_dies(struct sim *s, const struct planned *f)
 	case 6:
 		agent_hang(s, source, true);
 		sim_after(s, f->for_us + 5000000, source, LIFE_AGENT, agent_wakes, 0, NULL, NULL);
-		sim_after(s, f->r3 % 3000000, NULL, LIFE_POWER, power_goes, destination->id, NULL, NULL);
+		sim_after(s, sim_random(rng, 3000000), NULL, LIFE_POWER, power_goes, destination->id, NULL, NULL);
 		break;
 	case 0:
 		lose_power(s, h, f->for_us + 2000000);
@@ -399,31 +410,31 @@ static void someone_in_a_migration_dies(struct sim *s, const struct planned *f)
 	}
 }
 
-static void fault_of_host(struct sim *s, struct sim_host *h, const struct planned *f)
+static void fault_of_host(struct sim *s, struct sim_host *h, const struct sim_planned_fault *f)
 {
 	switch (f->kind) {
 	case FAULT_POWER_LOSS:
-		lose_power(s, h, f->for_us + 1000000);
+		lose_power(s, h, f->for_us);
 		break;
 	case FAULT_FROZEN_HOST:
 		host_freeze(s, h);
 		sim_after(s, f->for_us, NULL, LIFE_POWER, thaws, h->id, NULL, NULL);
 		break;
 	case FAULT_COROSYNC_CRASH:
-		end_corosync(s, h, f->for_us / 8, false);
+		end_corosync(s, h, f->for_us, false);
 		break;
 	case FAULT_COROSYNC_RESTART:
-		end_corosync(s, h, f->for_us / 20, true);
+		end_corosync(s, h, f->for_us, true);
 		break;
 	case FAULT_CLUSTERD_CRASH:
-		crash_clusterd(s, h, f->for_us / 8);
+		crash_clusterd(s, h, f->for_us);
 		break;
 	case FAULT_CLUSTERD_HUNG:
 		host_clusterd_hang(s, h, true);
 		sim_after(s, f->for_us, h, LIFE_CLUSTERD, clusterd_wakes, 0, NULL, NULL);
 		break;
 	case FAULT_AGENT_CRASH:
-		crash_agent(s, h, f->for_us / 8);
+		crash_agent(s, h, f->for_us);
 		break;
 	case FAULT_AGENT_HUNG:
 		if (!agent_is_running(h))
@@ -440,7 +451,7 @@ static void fault_of_host(struct sim *s, struct sim_host *h, const struct planne
 		lose_disk(s, h, f->for_us);
 		break;
 	case FAULT_CLOCK:
-		h->wall_skew_ms += f->r2 & 1 ? 3600000 : -3600000;
+		h->wall_skew_ms += f->variant & 2 ? -3600000 : 3600000;
 		break;
 	case FAULT_QEMU_START_FAILS:
 		qemu_fault_starts_fail(s, h, f->for_us);
@@ -454,7 +465,7 @@ static void fault_of_host(struct sim *s, struct sim_host *h, const struct planne
 	}
 }
 
-static void fault_of_fence(struct sim *s, struct sim_host *h, const struct planned *f)
+static void fault_of_fence(struct sim *s, struct sim_host *h, const struct sim_planned_fault *f)
 {
 	enum fence_mood mood = f->kind == FAULT_FENCE_SLOW    ? FENCE_SLOW
 			       : f->kind == FAULT_FENCE_FAILS ? FENCE_FAILS
@@ -467,22 +478,27 @@ static void fault_of_fence(struct sim *s, struct sim_host *h, const struct plann
 	if (mood == FENCE_LIES && (members == 2 || members == 4 || s->o.roles))
 		return;
 	fence_set_mood(s, h, mood);
-	sim_after(s, 3 * f->for_us, NULL, LIFE_POWER, fence_mends, h->id, NULL, NULL);
+	sim_after(s, f->for_us, NULL, LIFE_POWER, fence_mends, h->id, NULL, NULL);
 }
 
 static void strike(struct sim *s, struct sim_host *none, uint64_t which, void *p);
 
 static void fault(struct sim *s, struct sim_host *none, uint64_t which, void *p)
 {
-	const struct planned *f = &s->faults->list[which];
+	const struct sim_planned_fault *f = &s->faults->list[which];
 
 	if (which < s->o.n_without && s->o.without[which])
 		return;
 	/* Half of them under load: what matters is what was on its way. */
-	if (f->r3 & 1) {
-		users_burst(s, &s->host[1 + f->r3 / 2 % s->o.hosts], 6);
-		users_burst(s, &s->host[1 + f->r3 / 64 % s->o.hosts], 6);
-		sim_after(s, f->r3 / 4096 % 4000, NULL, LIFE_POWER, strike, which, NULL, NULL);
+	if (f->variant & 1) {
+		struct sim_rng rng = {~(uint64_t)f->variant};
+
+		for (int i = 0; i < 2; i++) {
+			struct sim_rng burst = sim_rng_split(&rng);
+
+			burst_send(s, &burst, &s->host[sim_between(&rng, 1, s->o.hosts)], 6);
+		}
+		sim_after(s, sim_random(&rng, 4000), NULL, LIFE_POWER, strike, which, NULL, NULL);
 	} else {
 		strike(s, NULL, which, NULL);
 	}
@@ -490,24 +506,23 @@ static void fault(struct sim *s, struct sim_host *none, uint64_t which, void *p)
 
 static void strike(struct sim *s, struct sim_host *none, uint64_t which, void *p)
 {
-	const struct planned *f = &s->faults->list[which];
-	struct sim_host *h = &s->host[1 + f->r1 % s->o.hosts];
+	const struct sim_planned_fault *f = &s->faults->list[which];
+	struct sim_host *h = &s->host[f->host];
+	struct sim_rng rng = {f->variant};
 
 	sim_trace(s, "fault %lu: %s, %s, for %lu ms", which, sim_fault_names[f->kind], h->name, f->for_us / 1000);
 	s->r->faults[f->kind]++;
 	switch (f->kind) {
 	case FAULT_ALL_DOWN:
 		for (unsigned i = 1; i <= s->o.hosts; i++)
-			lose_power(s, &s->host[i], f->for_us / 4 + sim_random(s, 3000000));
+			lose_power(s, &s->host[i], f->for_us + sim_random(&rng, 3000000));
 		break;
 	case FAULT_PARTITION:
-		cut_cables(s, f, f->for_us);
-		break;
 	case FAULT_FLAP:
-		cut_cables(s, f, f->for_us / 50);
+		cut_cables(s, f, &rng);
 		break;
 	case FAULT_ONE_WAY:
-		cut_one_way(s, h, f);
+		cut_one_way(s, h, f, &rng);
 		break;
 	case FAULT_ROLLING_RESTART:
 		rolling_restart(s, NULL, 1, NULL);
@@ -518,13 +533,13 @@ static void strike(struct sim *s, struct sim_host *none, uint64_t which, void *p
 		fault_of_fence(s, h, f);
 		break;
 	case FAULT_QEMU_CRASH:
-		qemu_fault_crash(s);
+		qemu_fault_crash(s, h, f->variant / 2);
 		break;
 	case FAULT_QEMU_HANG:
-		qemu_fault_hang(s);
+		qemu_fault_hang(s, h, f->variant / 2, f->for_us);
 		break;
 	case FAULT_MIGRATION_DEATH:
-		someone_in_a_migration_dies(s, f);
+		someone_in_a_migration_dies(s, f, &rng);
 		break;
 	default:
 		fault_of_host(s, h, f);

@@ -25,6 +25,11 @@ struct sim_fences {
 	struct fence *runs;
 };
 
+static struct sim_rng *rng(struct sim *s, const struct sim_host *h)
+{
+	return sim_rng(s, RNG_FENCE, h->id);
+}
+
 void fences_free(struct sim *s)
 {
 	if (!s->fences)
@@ -106,7 +111,8 @@ static void power_returns(struct sim *s, struct sim_host *none, uint64_t arg, vo
 static void return_later(struct sim *s, const struct sim_host *h)
 {
 	s->fences->off_by_us[h->id] = true;
-	sim_after(s, sim_between(s, 5 * SECOND, 60 * SECOND), NULL, LIFE_POWER, power_returns, h->id, NULL, NULL);
+	sim_after(s, sim_between(rng(s, h), 5 * SECOND, 60 * SECOND), NULL, LIFE_POWER, power_returns, h->id, NULL,
+		  NULL);
 }
 
 static void turn_off(struct sim *s, struct fence *f)
@@ -121,7 +127,7 @@ static void turn_off(struct sim *s, struct fence *f)
 	sim_hash(s, (uint64_t)7 << 56 ^ t->id);
 	host_power_off(s, t, "fenced");
 	/* One that sleeps is woken by the leader, as a rule. */
-	if (!t->sleeps || sim_chance(s, 0.2))
+	if (!t->sleeps || sim_chance(rng(s, t), 0.2))
 		return_later(s, t);
 }
 
@@ -196,13 +202,13 @@ static void on_sent(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 		return;
 	if (host_has_power_control(f->target) && !net_reaches_store(s, f->by)) {
 		f->mood = FENCE_FAILS;
-		takes = sim_between(s, 2 * SECOND, 10 * SECOND);
+		takes = sim_between(rng(s, f->target), 2 * SECOND, 10 * SECOND);
 	} else if (f->mood == FENCE_SLOW) {
-		takes = sim_between(s, 300 * MS, 40 * SECOND);
+		takes = sim_between(rng(s, f->target), 300 * MS, 40 * SECOND);
 	} else if (f->mood == FENCE_FAILS) {
-		takes = sim_between(s, 500 * MS, 10 * SECOND);
+		takes = sim_between(rng(s, f->target), 500 * MS, 10 * SECOND);
 	} else {
-		takes = sim_between(s, 50 * MS, 300 * MS);
+		takes = sim_between(rng(s, f->target), 50 * MS, 300 * MS);
 	}
 	sim_after(s, takes, NULL, LIFE_POWER, on_controller, arg, NULL, NULL);
 }
@@ -300,7 +306,8 @@ static void watchdogs_look(struct sim *s, struct sim_host *none, uint64_t arg, v
 		sim_trace(s, "%s: its watchdog fires", h->name);
 		host_power_off(s, h, "reset by its watchdog");
 		s->fences->off_by_us[i] = true;
-		sim_after(s, sim_between(s, 3 * SECOND, 20 * SECOND), NULL, LIFE_POWER, power_returns, i, NULL, NULL);
+		sim_after(s, sim_between(rng(s, h), 3 * SECOND, 20 * SECOND), NULL, LIFE_POWER, power_returns, i, NULL,
+			  NULL);
 	}
 	sim_after(s, WATCHDOG_LOOK_US, NULL, LIFE_POWER, watchdogs_look, 0, NULL, NULL);
 }

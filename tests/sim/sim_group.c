@@ -273,7 +273,7 @@ static void order(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		return;
 	whole = intact(s, h);
 	/* The cable is cut and nobody knows: the token is lost, or the last turn still delivers to those it reaches. */
-	if (!whole && sim_chance(s, 0.7))
+	if (!whole && sim_chance(sim_rng(s, RNG_COROSYNC, h->id), 0.7))
 		return;
 	if (!all_hear(s, h))
 		part_from_rest(s, h);
@@ -297,11 +297,13 @@ void group_kick(struct sim *s, struct sim_host *h)
 
 	if (port->in.n && !port->in_busy && host_clusterd_answers(h)) {
 		port->in_busy = true;
-		sim_after(s, 20 + sim_random(s, 150), h, LIFE_CLUSTERD, process, 0, NULL, NULL);
+		sim_after(s, 20 + sim_random(sim_rng(s, RNG_COROSYNC, h->id), 150), h, LIFE_CLUSTERD, process, 0, NULL,
+			  NULL);
 	}
 	if (port->out.n && !port->out_busy && port->up && port->config) {
 		port->out_busy = true;
-		sim_after(s, 60 + sim_random(s, 250), h, LIFE_POWER, order, 0, NULL, NULL);
+		sim_after(s, 60 + sim_random(sim_rng(s, RNG_COROSYNC, h->id), 250), h, LIFE_POWER, order, 0, NULL,
+			  NULL);
 	}
 }
 
@@ -335,7 +337,7 @@ static unsigned part(struct sim *s, unsigned *island, bool *ret_unstable)
 		if (in_ring(&s->host[i]))
 			order[n++] = i;
 	for (unsigned i = n; i > 1; i--) {
-		unsigned k = (unsigned)sim_random(s, i), t = order[i - 1];
+		unsigned k = (unsigned)sim_random(sim_rng(s, RNG_RING, 0), i), t = order[i - 1];
 
 		order[i - 1] = order[k];
 		order[k] = t;
@@ -424,7 +426,8 @@ static bool new_ring(struct sim *s, const unsigned *island, unsigned which)
 		if (same)
 			h->port->told_ring = ring;
 		else
-			sim_after(s, sim_random(s, 6000), h, LIFE_CLUSTERD, tell_ring, 0, NULL, NULL);
+			sim_after(s, sim_random(sim_rng(s, RNG_RING, 0), 6000), h, LIFE_CLUSTERD, tell_ring, 0, NULL,
+				  NULL);
 	}
 	return changed;
 }
@@ -504,7 +507,7 @@ static void new_config(struct sim *s, const uint32_t *members, size_t n, bool ne
 	for (size_t i = 0; i < n; i++) {
 		struct sim_host *h = &s->host[members[i]];
 
-		if (h->port->config && n > 1 && sim_chance(s, alone[i]))
+		if (h->port->config && n > 1 && sim_chance(sim_rng(s, RNG_RING, 0), alone[i]))
 			say_alone(s, h);
 		set_config(h->port, c);
 		push_in(s, h, (struct item){.view = c});
@@ -536,7 +539,7 @@ static uint64_t not_noticed_until(struct sim *s)
 			    (b->port->up || b->port->said_goodbye))
 				*notice = 0;
 			else if (!*notice)
-				*notice = s->now_us + TOKEN_US + sim_random(s, NOTICE_US);
+				*notice = s->now_us + TOKEN_US + sim_random(sim_rng(s, RNG_RING, 0), NOTICE_US);
 			if (*notice > s->now_us && *notice > until && a->port->ring && a->port->ring == b->port->ring)
 				until = *notice;
 		}
@@ -569,7 +572,7 @@ static void reconfigure(struct sim *s, struct sim_host *none, uint64_t arg, void
 			new_config(s, members, n, other);
 	}
 	if (unstable)
-		group_changed(s, UNSTABLE_US / 2 + sim_random(s, UNSTABLE_US));
+		group_changed(s, UNSTABLE_US / 2 + sim_random(sim_rng(s, RNG_RING, 0), UNSTABLE_US));
 }
 
 void group_changed(struct sim *s, uint64_t detect_us)
@@ -618,7 +621,7 @@ void group_join(struct sim *s, struct sim_host *h)
 	/* Who has just come asks who is in the ring. */
 	if (s->group->ring_size[h->id])
 		sim_after(s, 1000, h, LIFE_CLUSTERD, tell_ring, 0, NULL, NULL);
-	group_changed(s, 2000 + sim_random(s, 20000));
+	group_changed(s, 2000 + sim_random(sim_rng(s, RNG_RING, 0), 20000));
 }
 
 void group_leave(struct sim *s, struct sim_host *h)
@@ -632,7 +635,7 @@ void group_leave(struct sim *s, struct sim_host *h)
 	items_clear(&p->in);
 	items_clear(&p->out);
 	set_config(p, NULL);
-	group_changed(s, 2000 + sim_random(s, 25000));
+	group_changed(s, 2000 + sim_random(sim_rng(s, RNG_RING, 0), 25000));
 }
 
 void group_port_new(struct sim_host *h)

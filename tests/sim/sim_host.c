@@ -29,6 +29,11 @@ struct sim_member {
 	bool out; /* on its disk: it has no place in the cluster any more */
 };
 
+static struct sim_rng *rng(struct sim *s, const struct sim_host *h)
+{
+	return sim_rng(s, RNG_CLUSTERD, h->id);
+}
+
 static void step(struct sim *s, struct sim_host *h, struct node_event *e)
 {
 	if (!h->member->node)
@@ -74,7 +79,8 @@ static void stepped_out(struct sim *s, struct sim_host *h, const char *why)
 	if (h->given_up && h->member->out)
 		return;
 	/* Not from within the step. */
-	sim_after(s, OPERATOR_US / 2 + sim_random(s, OPERATOR_US), h, LIFE_CLUSTERD, operator_restarts, 0, NULL, NULL);
+	sim_after(s, OPERATOR_US / 2 + sim_random(sim_rng(s, RNG_HOST, h->id), OPERATOR_US), h, LIFE_CLUSTERD,
+		  operator_restarts, 0, NULL, NULL);
 }
 
 static void leave(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
@@ -142,8 +148,8 @@ static void ask_place(struct sim *s, struct sim_host *h, uint32_t node_id, const
 
 	*ask = (struct place_ask){&s->host[node_id], pb_clone(question)};
 	reached = net_reaches(s, h, ask->to) && net_reaches(s, ask->to, h) && !ask->to->member->hung;
-	sim_after(s, reached ? 1000 + sim_random(s, 20000) : 1900000 + sim_random(s, 200000), h, LIFE_CLUSTERD,
-		  place_answered, 0, ask, drop_ask);
+	sim_after(s, reached ? 1000 + sim_random(rng(s, h), 20000) : 1900000 + sim_random(rng(s, h), 200000), h,
+		  LIFE_CLUSTERD, place_answered, 0, ask, drop_ask);
 }
 
 static void fence(struct sim *s, struct sim_host *h, const struct node_action *a)
@@ -210,7 +216,7 @@ static void act(void *data, const struct node_action *a)
 		break;
 	case NODE_ACTION_RANDOM:
 		for (size_t i = 0; i < a->u.random.len; i++)
-			a->u.random.data[i] = (uint8_t)sim_random(s, 256);
+			a->u.random.data[i] = (uint8_t)sim_random(rng(s, h), 256);
 		*a->u.random.done = true;
 		break;
 	case NODE_ACTION_GOALS:
@@ -343,7 +349,7 @@ void host_fence_answer(struct sim *s, struct sim_host *by, const char *target, i
 	snprintf(f->text, sizeof(f->text), "%s", text);
 	f->rc = rc;
 	f->by_time = by_time;
-	sim_after(s, 100 + sim_random(s, 1000), by, LIFE_CLUSTERD, fence_answered, 0, f, free);
+	sim_after(s, 100 + sim_random(rng(s, by), 1000), by, LIFE_CLUSTERD, fence_answered, 0, f, free);
 }
 
 /* ---- the agent's connection --------------------------------------------------------------- */
@@ -455,7 +461,7 @@ static void member_begin(struct sim *s, struct sim_host *h)
 	node_begin(m->node, h->id, &disk, forgetful, sim_clock_ms(s, h));
 	if (m->out)
 		node_stop(m->node, "it has no place in the cluster any more");
-	sim_after(s, 20000 + sim_random(s, 100000), h, LIFE_CLUSTERD, joins, 0, NULL, NULL);
+	sim_after(s, 20000 + sim_random(rng(s, h), 100000), h, LIFE_CLUSTERD, joins, 0, NULL, NULL);
 }
 
 void host_clusterd_start(struct sim *s, struct sim_host *h)
@@ -479,9 +485,9 @@ void host_clusterd_start(struct sim *s, struct sim_host *h)
 		worker_begin(s, h);
 	else
 		member_begin(s, h);
-	sim_after(s, sim_random(s, TICK_US), h, LIFE_CLUSTERD, tick, 0, NULL, NULL);
+	sim_after(s, sim_random(rng(s, h), TICK_US), h, LIFE_CLUSTERD, tick, 0, NULL, NULL);
 	sim_after(s, LOADS_US, h, LIFE_CLUSTERD, loads, 0, NULL, NULL);
-	sim_after(s, sim_random(s, AGENT_RETRY_US), h, LIFE_CLUSTERD, link_agent, 0, NULL, NULL);
+	sim_after(s, sim_random(rng(s, h), AGENT_RETRY_US), h, LIFE_CLUSTERD, link_agent, 0, NULL, NULL);
 }
 
 static void clusterd_ends(struct sim *s, struct sim_host *h, bool kernel_runs)
@@ -494,7 +500,7 @@ static void clusterd_ends(struct sim *s, struct sim_host *h, bool kernel_runs)
 	h->life[LIFE_CLUSTERD]++;
 	group_leave(s, h);
 	links_process_ended(s, h, kernel_runs);
-	disk_cut(s, m->disk);
+	disk_cut(s, h, m->disk);
 	fence_cancel_all(s, h);
 	if (m->agent_linked) {
 		m->agent_linked = false;
@@ -522,11 +528,11 @@ void host_clusterd_hang(struct sim *s, struct sim_host *h, bool hung)
 		return;
 	}
 	/* Timers, the ring's news and the group's messages: which comes first is chance. */
-	if (sim_chance(s, 0.5))
+	if (sim_chance(rng(s, h), 0.5))
 		step(s, h, &(struct node_event){.type = NODE_EVENT_TICK});
 	if (m->ring_waits)
 		group_tell_ring(s, h);
-	if (sim_chance(s, 0.5))
+	if (sim_chance(rng(s, h), 0.5))
 		step(s, h, &(struct node_event){.type = NODE_EVENT_TICK});
 	group_kick(s, h);
 }
@@ -578,7 +584,7 @@ static void boots(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	h->boots = false;
 	group_corosync(s, h, !h->worker);
-	group_changed(s, 100000 + sim_random(s, 1000000));
+	group_changed(s, 100000 + sim_random(sim_rng(s, RNG_HOST, h->id), 1000000));
 	host_agent_start(s, h);
 	host_clusterd_start(s, h);
 }
@@ -592,7 +598,8 @@ void host_power_on(struct sim *s, struct sim_host *h)
 	h->powered_us = s->now_us;
 	h->store_cut = false;
 	h->lied_about = false;
-	sim_after(s, s->now_us ? BOOT_US / 2 + sim_random(s, BOOT_US) : 0, h, LIFE_POWER, boots, 0, NULL, NULL);
+	sim_after(s, s->now_us ? BOOT_US / 2 + sim_random(sim_rng(s, RNG_HOST, h->id), BOOT_US) : 0, h, LIFE_POWER,
+		  boots, 0, NULL, NULL);
 }
 
 static void reboots(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
@@ -603,7 +610,7 @@ static void reboots(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 
 void host_reboot(struct sim *s, struct sim_host *h)
 {
-	sim_after(s, 100000 + sim_random(s, 2000000), h, LIFE_POWER, reboots, 0, NULL, NULL);
+	sim_after(s, 100000 + sim_random(sim_rng(s, RNG_HOST, h->id), 2000000), h, LIFE_POWER, reboots, 0, NULL, NULL);
 }
 
 void host_freeze(struct sim *s, struct sim_host *h)
@@ -691,7 +698,7 @@ void host_thaw(struct sim *s, struct sim_host *h)
 	h->frozen = false;
 	sim_thawed(s, h);
 	group_kick(s, h);
-	group_changed(s, 100 + sim_random(s, 200000));
+	group_changed(s, 100 + sim_random(sim_rng(s, RNG_HOST, h->id), 200000));
 	/* Those that it cannot reach are not well from now on. */
 	look_at_all(s);
 }

@@ -53,6 +53,11 @@ struct sim_links {
 	struct letter *last; /* often the next one is the same, to another member */
 };
 
+static struct sim_rng *rng(struct sim *s, const struct sim_host *h)
+{
+	return sim_rng(s, RNG_LINK, h->id);
+}
+
 static void letter_unref(struct letter *l)
 {
 	if (!l || --l->refs)
@@ -121,8 +126,8 @@ static void ends(struct sim *s, struct sim_host *a, struct sim_host *b, uint64_t
 	p->closed = false;
 	clear(&p->sent[0]);
 	clear(&p->sent[1]);
-	sim_after(s, sim_random(s, known_after_us), a, LIFE_CLUSTERD, learns_end, b->id, NULL, NULL);
-	sim_after(s, sim_random(s, known_after_us), b, LIFE_CLUSTERD, learns_end, a->id, NULL, NULL);
+	sim_after(s, sim_random(rng(s, a), known_after_us), a, LIFE_CLUSTERD, learns_end, b->id, NULL, NULL);
+	sim_after(s, sim_random(rng(s, b), known_after_us), b, LIFE_CLUSTERD, learns_end, a->id, NULL, NULL);
 }
 
 static void kick(struct sim *s, const struct sim_host *from, const struct sim_host *to, uint64_t after_us);
@@ -154,7 +159,7 @@ void links_process_ended(struct sim *s, struct sim_host *h, bool kernel_runs)
 		else if (p->kind == KNOWS_WORKER)
 			ends(s, h, &s->host[i], SILENT_US);
 		else
-			ends(s, h, &s->host[i], sim_chance(s, 0.5) ? RESET_US : SILENT_US);
+			ends(s, h, &s->host[i], sim_chance(rng(s, h), 0.5) ? RESET_US : SILENT_US);
 		p->knows[h->id > i] = KNOWS_NONE;
 	}
 }
@@ -204,7 +209,7 @@ static void carry(struct sim *s, struct sim_host *none, uint64_t arg, void *data
 			q->stuck_us = s->now_us;
 		if (s->now_us - q->stuck_us >= SILENT_US)
 			ends(s, from, to, RESET_US);
-		kick(s, from, to, AGAIN_US / 2 + sim_random(s, AGAIN_US));
+		kick(s, from, to, AGAIN_US / 2 + sim_random(rng(s, from), AGAIN_US));
 		return;
 	}
 	q->stuck_us = 0;
@@ -224,7 +229,7 @@ static void carry(struct sim *s, struct sim_host *none, uint64_t arg, void *data
 		}
 		letter_unref(l);
 	}
-	kick(s, from, to, 20 + sim_random(s, 100));
+	kick(s, from, to, 20 + sim_random(rng(s, from), 100));
 }
 
 void link_send(struct sim *s, struct sim_host *from, uint32_t to, const uint8_t *data, size_t len)
@@ -243,7 +248,7 @@ void link_send(struct sim *s, struct sim_host *from, uint32_t to, const uint8_t 
 	}
 	l->refs++;
 	push(&p->sent[from->id > to], l);
-	kick(s, from, &s->host[to], 20 + sim_random(s, 100));
+	kick(s, from, &s->host[to], 20 + sim_random(rng(s, from), 100));
 }
 
 void worker_link_send(struct sim *s, struct sim_host *from, uint32_t to, const uint8_t *data, size_t len)
@@ -257,7 +262,7 @@ void worker_link_send(struct sim *s, struct sim_host *from, uint32_t to, const u
 	*l = (struct letter){.refs = 1, .len = len};
 	memcpy(l->data, data, len);
 	push(&p->sent[from->id > to], l);
-	kick(s, from, &s->host[to], 20 + sim_random(s, 100));
+	kick(s, from, &s->host[to], 20 + sim_random(rng(s, from), 100));
 }
 
 /* ---- its beginning */
@@ -304,8 +309,8 @@ void worker_link_connect(struct sim *s, struct sim_host *worker, struct sim_host
 	struct pair *p = pair_of(s, worker, member);
 
 	p->attempt = ++s->links->next_no;
-	sim_after(s, 2000 + sim_random(s, 20000), worker, LIFE_CLUSTERD, worker_connects, p->attempt << 8 | member->id,
-		  NULL, NULL);
+	sim_after(s, 2000 + sim_random(rng(s, worker), 20000), worker, LIFE_CLUSTERD, worker_connects,
+		  p->attempt << 8 | member->id, NULL, NULL);
 }
 
 void links_look(struct sim *s, struct sim_host *h)
@@ -314,13 +319,13 @@ void links_look(struct sim *s, struct sim_host *h)
 		struct sim_host *to = &s->host[i];
 		struct pair *p = &s->links->pair[h->id][i];
 
-		if (p->no && !s->quiet && sim_chance(s, BREAKS))
+		if (p->no && !s->quiet && sim_chance(sim_rng(s, RNG_LINK_FAULT, h->id), BREAKS))
 			ends(s, h, to, SILENT_US);
-		else if (p->no && !s->quiet && sim_chance(s, STOPS))
-			p->stopped_until_us = s->now_us + sim_random(s, 2 * SILENT_US);
+		else if (p->no && !s->quiet && sim_chance(sim_rng(s, RNG_LINK_FAULT, h->id), STOPS))
+			p->stopped_until_us = s->now_us + sim_random(sim_rng(s, RNG_LINK_FAULT, h->id), 2 * SILENT_US);
 		else if (!p->no && !h->worker && !to->worker && group_same_ring(h, to) && group_is_connected(h) &&
 			 group_is_connected(to) && host_clusterd_answers(to) && passes(s, p, h, to) &&
-			 h->speaks >= LEVEL_0_2 && to->speaks >= LEVEL_0_2 && sim_chance(s, 0.5))
+			 h->speaks >= LEVEL_0_2 && to->speaks >= LEVEL_0_2 && sim_chance(rng(s, h), 0.5))
 			connects(s, h, to, KNOWS_MEMBERS);
 	}
 }

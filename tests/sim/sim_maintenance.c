@@ -19,21 +19,21 @@ static Gantry__Command *set_mode(const char *host, Gantry__HostMode mode)
 
 /* Now and then a second one at once, or one returns before it is empty. No domain is saved here: no agent of the
  * simulator can. */
-static Gantry__Command *by_hand(struct sim *s, const Gantry__ClusterModel *m)
+static Gantry__Command *by_hand(struct sim_rng *rng, const Gantry__ClusterModel *m)
 {
-	const Gantry__Host *h = m->hosts[sim_random(s, m->n_hosts)];
+	const Gantry__Host *h = m->hosts[sim_random(rng, m->n_hosts)];
 	Gantry__Command *c;
 	size_t away = 0;
 
 	for (size_t i = 0; i < m->n_hosts; i++)
 		away += m->hosts[i]->mode != MODE(ACTIVE);
 	if (h->mode != MODE(ACTIVE))
-		return sim_chance(s, h->mode == MODE(DRAINING) ? 0.1 : 0.5) ? set_mode(h->name, MODE(ACTIVE)) : NULL;
-	if (!sim_chance(s, away ? 0.05 : 0.5))
+		return sim_chance(rng, h->mode == MODE(DRAINING) ? 0.1 : 0.5) ? set_mode(h->name, MODE(ACTIVE)) : NULL;
+	if (!sim_chance(rng, away ? 0.05 : 0.5))
 		return NULL;
 	c = set_mode(h->name, MODE(DRAINING));
 	c->host_mode->drain = PB_NEW(Gantry__HostDrain, gantry__host_drain__init);
-	c->host_mode->drain->shutdown_s = 1 + (uint32_t)sim_random(s, 30);
+	c->host_mode->drain->shutdown_s = 1 + (uint32_t)sim_random(rng, 30);
 	c->host_mode->drain->no_save = true;
 	/* As for a reboot, which one of the faults may be. */
 	c->host_mode->until_boot = c->host_mode->drain->boots = c->host_mode->drain->shutdown_s & 1;
@@ -51,30 +51,30 @@ static Gantry__Command *control(Gantry__RollVerb verb)
 }
 
 /* After the last fault it has to come to an end: none begins then, and none that is paused goes on. */
-static Gantry__Command *by_roll(struct sim *s, const Gantry__ClusterModel *m, bool goes_on)
+static Gantry__Command *by_roll(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m, bool goes_on)
 {
 	Gantry__Command *c;
 
 	if (goes_on && m->roll->paused && !s->quiet)
-		return control(sim_chance(s, 0.8) ? VERB(RESUME) : VERB(ABORT));
+		return control(sim_chance(rng, 0.8) ? VERB(RESUME) : VERB(ABORT));
 	if (goes_on)
-		return sim_chance(s, 0.02) ? control(VERB(PAUSE)) : NULL;
+		return sim_chance(rng, 0.02) ? control(VERB(PAUSE)) : NULL;
 	if (s->quiet)
 		return NULL;
 	c = PB_NEW(Gantry__Command, gantry__command__init);
 	c->body_case = GANTRY__COMMAND__BODY_ROLL_START;
 	c->roll_start = PB_NEW(Gantry__CmdRollStart, gantry__cmd_roll_start__init);
-	c->roll_start->reboot = sim_chance(s, 0.5);
-	c->roll_start->at_once = c->roll_start->reboot ? 1 : 1 + (uint32_t)sim_random(s, 3);
+	c->roll_start->reboot = sim_chance(rng, 0.5);
+	c->roll_start->at_once = c->roll_start->reboot ? 1 : 1 + (uint32_t)sim_random(rng, 3);
 	return c;
 }
 
-Gantry__Command *maintenance_wish(struct sim *s, const Gantry__ClusterModel *m)
+Gantry__Command *maintenance_wish(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m)
 {
 	bool goes_on = m->roll && m->roll->step < GANTRY__ROLL_STEP__ROLL_STEP_DONE;
 
 	if (!m->n_hosts)
 		return NULL;
 	/* A roll is left alone as a rule. */
-	return sim_chance(s, goes_on ? 0.95 : 0.3) ? by_roll(s, m, goes_on) : by_hand(s, m);
+	return sim_chance(rng, goes_on ? 0.95 : 0.3) ? by_roll(s, rng, m, goes_on) : by_hand(rng, m);
 }

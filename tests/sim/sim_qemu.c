@@ -148,7 +148,7 @@ static void is_up(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 	if (!vm)
 		return;
 	/* Every second one that waits for a page waits with the lock that a new QMP session needs. */
-	if (vm->missing && vm->q.phase == QEMU_RUNNING && vm->q.serial % 2) {
+	if (vm->missing && vm->q.phase == QEMU_RUNNING && vm->locks_up) {
 		sim_after(s, SECOND, h, LIFE_POWER, is_up, arg, NULL, NULL);
 		return;
 	}
@@ -181,7 +181,8 @@ uint64_t vm_start(struct sim *s, struct sim_host *h, const struct sim_shape *sha
 		  uint64_t task_id)
 {
 	struct sim_vm *vm = mem_alloc(sizeof(*vm)), **end = &h->agent->vms;
-	uint64_t takes = sim_between(s, 30 * MS, 300 * MS), serial;
+	struct sim_rng rng = sim_rng_split(sim_rng(s, RNG_QEMU, h->id));
+	uint64_t takes = sim_between(&rng, 30 * MS, 300 * MS), serial;
 
 	vm->q.host = h;
 	vm->q.serial = serial = ++s->seq;
@@ -193,6 +194,8 @@ uint64_t vm_start(struct sim *s, struct sim_host *h, const struct sim_shape *sha
 	vm->q.started_us = s->now_us;
 	vm->shape = *shape;
 	vm->copy = copy;
+	vm->rng = sim_rng_split(&rng);
+	vm->locks_up = sim_chance(&rng, 0.5);
 	vm->open_rw = !copy; /* a copy opens its images when it is told to run */
 	while (*end)
 		end = (struct sim_vm **)&(*end)->q.next;
@@ -204,7 +207,7 @@ uint64_t vm_start(struct sim *s, struct sim_host *h, const struct sim_shape *sha
 	check_started(s, &vm->q);
 	if (vm->open_rw)
 		check_writer(s, &vm->q);
-	if (s->now_us < h->agent->starts_fail_until || (!s->quiet && sim_chance(s, START_FAILS)))
+	if (s->now_us < h->agent->starts_fail_until || (!s->quiet && sim_chance(&rng, START_FAILS)))
 		ends_in(s, vm, takes, "it cannot start");
 	else
 		sim_after(s, takes, h, LIFE_POWER, is_up, serial, NULL, NULL);
@@ -213,13 +216,15 @@ uint64_t vm_start(struct sim *s, struct sim_host *h, const struct sim_shape *sha
 
 void vm_adopt(struct sim *s, struct sim_vm *vm)
 {
-	sim_after(s, sim_between(s, 5 * MS, 50 * MS), vm->q.host, LIFE_POWER, is_up, vm->q.serial, NULL, NULL);
+	sim_after(s, sim_between(&vm->rng, 5 * MS, 50 * MS), vm->q.host, LIFE_POWER, is_up, vm->q.serial, NULL, NULL);
 }
 
 void vm_kill(struct sim *s, struct sim_vm *vm)
 {
 	/* Mostly at once; what is on its way to a slow disk holds it up. */
-	ends_in(s, vm, sim_chance(s, 0.95) ? sim_between(s, 500, 20 * MS) : sim_between(s, 20 * MS, 500 * MS),
+	ends_in(s, vm,
+		sim_chance(&vm->rng, 0.95) ? sim_between(&vm->rng, 500, 20 * MS)
+					   : sim_between(&vm->rng, 20 * MS, 500 * MS),
 		"killed");
 }
 
@@ -243,7 +248,8 @@ void vm_feeder_gone(struct sim *s, struct sim_host *h)
 	for (struct sim_qemu *q = qemu_first(h); q; q = q->next)
 		if ((q->phase == QEMU_INCOMING || (q->phase == QEMU_STARTING && vm_of(q)->copy)) &&
 		    !vm_of(q)->image_whole)
-			ends_in(s, vm_of(q), sim_between(s, 1 * MS, 50 * MS), "the stream of its migration has ended");
+			ends_in(s, vm_of(q), sim_between(&vm_of(q)->rng, 1 * MS, 50 * MS),
+				"the stream of its migration has ended");
 }
 
 void vm_all_lost(struct sim *s, struct sim_host *h)
@@ -287,7 +293,7 @@ static void stream_step(struct sim *s, struct sim_vm *vm)
 
 	if (!moves) {
 		/* Stalled, for ever unless somebody cancels. What little is left may fit into the buffers. */
-		if (vm->stream == STREAM_ACTIVE && sim_chance(s, 0.002)) {
+		if (vm->stream == STREAM_ACTIVE && sim_chance(&vm->rng, 0.002)) {
 			vm->stream = STREAM_PRESWITCH;
 			if (vm->q.phase == QEMU_RUNNING)
 				pauses(s, vm, "the stream of its migration is stalled");
@@ -296,7 +302,7 @@ static void stream_step(struct sim *s, struct sim_vm *vm)
 		stream_look_in(s, vm, STREAM_LOOK_US);
 		return;
 	}
-	if (!s->quiet && sim_chance(s, GIVES_UP)) {
+	if (!s->quiet && sim_chance(&vm->rng, GIVES_UP)) {
 		gives_up(s, vm);
 	} else if (vm->stream == STREAM_ACTIVE) {
 		vm->stream = STREAM_PRESWITCH;
@@ -346,8 +352,8 @@ static void stream_event(struct sim *s, struct sim_host *h, uint64_t arg, void *
 
 static int stream_begins(struct sim *s, struct sim_vm *vm)
 {
-	uint64_t total =
-		sim_chance(s, 0.7) ? sim_between(s, 200 * MS, 3 * SECOND) : sim_between(s, 3 * SECOND, 20 * SECOND);
+	uint64_t total = sim_chance(&vm->rng, 0.7) ? sim_between(&vm->rng, 200 * MS, 3 * SECOND)
+						   : sim_between(&vm->rng, 3 * SECOND, 20 * SECOND);
 
 	if (vm->stream != STREAM_NONE)
 		return -1;
@@ -365,7 +371,7 @@ static int stream_continues(struct sim *s, struct sim_vm *vm)
 		return -1;
 	vm->stream = STREAM_DEVICE;
 	vm->open_rw = false; /* given up before the last bytes go out: the other side may open them then */
-	stream_look_in(s, vm, sim_between(s, 5 * MS, 300 * MS));
+	stream_look_in(s, vm, sim_between(&vm->rng, 5 * MS, 300 * MS));
 	return 0;
 }
 
@@ -406,7 +412,7 @@ static void powers_down(struct sim *s, struct sim_host *h, uint64_t arg, void *p
 		return;
 	sim_trace(s, "%s: the guest %s shuts down", h->name, vm->q.name);
 	tell(s, vm, EVENT_SHUTDOWN);
-	ends_in(s, vm, sim_between(s, 5 * MS, 50 * MS), "its guest has shut down");
+	ends_in(s, vm, sim_between(&vm->rng, 5 * MS, 50 * MS), "its guest has shut down");
 }
 
 static int obeys(struct sim *s, struct sim_vm *vm, enum vm_command command)
@@ -421,21 +427,22 @@ static int obeys(struct sim *s, struct sim_vm *vm, enum vm_command command)
 		return 0;
 	case VM_POWERDOWN:
 		/* A guest that is busy does not hear it the first time. */
-		if (vm->q.phase == QEMU_RUNNING && sim_chance(s, 0.9))
-			sim_after(s, sim_between(s, 500 * MS, 8 * SECOND), vm->q.host, LIFE_POWER, powers_down,
+		if (vm->q.phase == QEMU_RUNNING && sim_chance(&vm->rng, 0.9))
+			sim_after(s, sim_between(&vm->rng, 500 * MS, 8 * SECOND), vm->q.host, LIFE_POWER, powers_down,
 				  vm->q.serial, NULL, NULL);
 		return 0;
 	case VM_QUIT:
 		ends_in(s, vm,
-			sim_chance(s, 0.9) ? sim_between(s, 2 * MS, 200 * MS) : sim_between(s, 200 * MS, 5 * SECOND),
+			sim_chance(&vm->rng, 0.9) ? sim_between(&vm->rng, 2 * MS, 200 * MS)
+						  : sim_between(&vm->rng, 200 * MS, 5 * SECOND),
 			"told to quit");
 		return 0;
 	case VM_MIGRATE:
 		return stream_begins(s, vm);
 	case VM_POST_COPY:
 		vm->post_copy = vm->stream == STREAM_ACTIVE;
-		vm->left_us = sim_chance(s, 0.7) ? sim_between(s, 100 * MS, 5 * SECOND)
-						 : sim_between(s, 5 * SECOND, 40 * SECOND);
+		vm->left_us = sim_chance(&vm->rng, 0.7) ? sim_between(&vm->rng, 100 * MS, 5 * SECOND)
+							: sim_between(&vm->rng, 5 * SECOND, 40 * SECOND);
 		return 0;
 	case VM_CONTINUE:
 		return stream_continues(s, vm);
@@ -485,7 +492,8 @@ static void on_command(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 void vm_ask(struct sim *s, struct sim_host *h, uint64_t serial, enum vm_command command)
 {
 	struct vm_call *call = mem_alloc(sizeof(*call));
-	uint64_t takes = command == VM_RESCUE ? sim_between(s, 5 * MS, 400 * MS) : sim_between(s, 200, 3 * MS);
+	uint64_t takes = command == VM_RESCUE ? sim_between(sim_rng(s, RNG_QMP, h->id), 5 * MS, 400 * MS)
+					      : sim_between(sim_rng(s, RNG_QMP, h->id), 200, 3 * MS);
 
 	*call = (struct vm_call){command, s->now_us, h->life[LIFE_AGENT]};
 	sim_after(s, takes, h, LIFE_POWER, on_command, serial, call, free);
@@ -493,10 +501,12 @@ void vm_ask(struct sim *s, struct sim_host *h, uint64_t serial, enum vm_command 
 
 /* ---- faults ---- */
 
-/* The n-th of those that do something just now; NULL: there are not so many. */
-static struct sim_vm *nth_vm(struct sim *s, uint64_t n)
+/* The n-th of those that do something just now, counted from this host on; NULL: there are not so many. */
+static struct sim_vm *nth_vm(struct sim *s, const struct sim_host *from, uint64_t n)
 {
-	for (unsigned i = 1; i <= s->o.hosts; i++) {
+	for (unsigned k = 0; k < s->o.hosts; k++) {
+		unsigned i = 1 + (from->id - 1 + k) % s->o.hosts;
+
 		if (s->host[i].frozen)
 			continue;
 		for (struct sim_qemu *q = qemu_first(&s->host[i]); q; q = q->next)
@@ -506,18 +516,18 @@ static struct sim_vm *nth_vm(struct sim *s, uint64_t n)
 	return NULL;
 }
 
-static struct sim_vm *any_vm(struct sim *s)
+static struct sim_vm *any_vm(struct sim *s, const struct sim_host *from, uint64_t which)
 {
 	uint64_t n = 0;
 
-	while (nth_vm(s, n))
+	while (nth_vm(s, from, n))
 		n++;
-	return n ? nth_vm(s, sim_random(s, n)) : NULL;
+	return n ? nth_vm(s, from, which % n) : NULL;
 }
 
-bool qemu_fault_crash(struct sim *s)
+bool qemu_fault_crash(struct sim *s, const struct sim_host *from, uint64_t which)
 {
-	struct sim_vm *vm = any_vm(s);
+	struct sim_vm *vm = any_vm(s, from, which);
 
 	if (vm)
 		dies(s, vm, "it crashed");
@@ -534,14 +544,14 @@ static void hang_over(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 	sim_trace(s, "%s: QEMU of %s answers again", h->name, vm->q.name);
 }
 
-bool qemu_fault_hang(struct sim *s)
+bool qemu_fault_hang(struct sim *s, const struct sim_host *from, uint64_t which, uint64_t for_us)
 {
-	struct sim_vm *vm = any_vm(s);
+	struct sim_vm *vm = any_vm(s, from, which);
 
 	if (!vm)
 		return false;
 	vm->q.hung = true;
-	vm->answers_from_us = s->now_us + sim_between(s, 2 * SECOND, 60 * SECOND);
+	vm->answers_from_us = s->now_us + for_us;
 	sim_trace(s, "%s: QEMU of %s hangs", vm->q.host->name, vm->q.name);
 	sim_after(s, vm->answers_from_us - s->now_us, vm->q.host, LIFE_POWER, hang_over, vm->q.serial, NULL, NULL);
 	return true;
@@ -565,7 +575,7 @@ bool qemu_guest_ends(struct sim *s, const char *uuid, bool panic)
 				continue;
 			sim_trace(s, "%s: the guest %s %s", q->host->name, q->name, panic ? "panics" : "powers off");
 			tell(s, vm_of(q), panic ? EVENT_PANIC : EVENT_SHUTDOWN);
-			ends_in(s, vm_of(q), sim_between(s, 5 * MS, 50 * MS),
+			ends_in(s, vm_of(q), sim_between(&vm_of(q)->rng, 5 * MS, 50 * MS),
 				panic ? "its guest has panicked" : "its guest has powered off");
 			return true;
 		}
@@ -573,9 +583,9 @@ bool qemu_guest_ends(struct sim *s, const char *uuid, bool panic)
 	return false;
 }
 
-void qemu_some_guest_ends(struct sim *s, const Gantry__ClusterModel *m)
+void qemu_some_guest_ends(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m)
 {
-	const Gantry__Domain *d = m->domains[sim_random(s, m->n_domains)];
+	const Gantry__Domain *d = m->domains[sim_random(rng, m->n_domains)];
 
-	qemu_guest_ends(s, d->spec->uuid, sim_chance(s, 0.5));
+	qemu_guest_ends(s, d->spec->uuid, sim_chance(rng, 0.5));
 }

@@ -58,18 +58,18 @@ static void keep_apart(const char *first, const char *second, bool soft, Gantry_
 	pb_string_append(&rule->who, &rule->n_who, second);
 }
 
-Gantry__Command *sim_rule_wish(struct sim *s, const Gantry__ClusterModel *m, Gantry__Command *c)
+Gantry__Command *sim_rule_wish(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m, Gantry__Command *c)
 {
-	size_t first = sim_random(s, m->n_domains), second = sim_random(s, m->n_domains);
+	size_t first = sim_random(rng, m->n_domains), second = sim_random(rng, m->n_domains);
 
 	if (s->o.power && (!m->n_settings || SETTING(m, BALANCE_POWER) == s->quiet))
 		save_power(!s->quiet, c);
 	else if (!m->n_settings)
 		shorten_rest(c);
-	else if (m->n_rules && sim_chance(s, 0.05))
+	else if (m->n_rules && sim_chance(rng, 0.05))
 		delete_rule(m->rules[0]->name, c);
 	else if (!m->n_rules && first != second)
-		keep_apart(m->domains[first]->spec->name, m->domains[second]->spec->name, sim_chance(s, 0.5), c);
+		keep_apart(m->domains[first]->spec->name, m->domains[second]->spec->name, sim_chance(rng, 0.5), c);
 	if (c->body_case != GANTRY__COMMAND__BODY__NOT_SET)
 		return c;
 	gantry__command__free_unpacked(c, NULL);
@@ -180,18 +180,18 @@ void check_rules(struct sim *s, const struct sim_host *h, const Gantry__ClusterM
 }
 
 /* Over the whole of what may be set: whoever breaks the leader by a policy finds it here. */
-Gantry__HaPolicy *sim_any_policy(struct sim *s, bool leased)
+Gantry__HaPolicy *sim_any_policy(struct sim_rng *rng, bool leased)
 {
 	Gantry__HaPolicy *p = PB_NEW(Gantry__HaPolicy, gantry__ha_policy__init);
 
-	p->priority = (uint32_t)sim_random(s, 256);
-	p->order = sim_chance(s, 0.5) ? 0 : 1 + (uint32_t)sim_random(s, 3);
-	p->delay_s = (uint32_t)sim_random(s, 4);
-	p->ready_by = sim_chance(s, 0.5) ? GANTRY__READY_BY__READY_BY_RUNNING : GANTRY__READY_BY__READY_BY_TIME;
-	p->ready_s = 1 + (uint32_t)sim_random(s, 20);
-	p->restarts = 1 + (uint32_t)sim_random(s, 4);
-	p->gives_way = sim_chance(s, 0.3);
-	if (leased && sim_chance(s, 0.2))
+	p->priority = (uint32_t)sim_random(rng, 256);
+	p->order = sim_chance(rng, 0.5) ? 0 : 1 + (uint32_t)sim_random(rng, 3);
+	p->delay_s = (uint32_t)sim_random(rng, 4);
+	p->ready_by = sim_chance(rng, 0.5) ? GANTRY__READY_BY__READY_BY_RUNNING : GANTRY__READY_BY__READY_BY_TIME;
+	p->ready_s = 1 + (uint32_t)sim_random(rng, 20);
+	p->restarts = 1 + (uint32_t)sim_random(rng, 4);
+	p->gives_way = sim_chance(rng, 0.3);
+	if (leased && sim_chance(rng, 0.2))
 		p->isolation = GANTRY__ISOLATION__ISOLATION_LEAVE;
 	return p;
 }

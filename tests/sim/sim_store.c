@@ -342,7 +342,7 @@ static void on_server(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		return;
 	}
 	c->rc = call_do(s, d, c);
-	agent_after(s, h->agent, sim_between(s, 300, 3 * MS), on_way_back, 0, c);
+	agent_after(s, h->agent, sim_between(sim_rng(s, RNG_POOL, h->id), 300, 3 * MS), on_way_back, 0, c);
 }
 
 void store_ask(struct sim *s, struct sim_domain *d, enum store_what what, const char *next_host,
@@ -361,7 +361,9 @@ void store_ask(struct sim *s, struct sim_domain *d, enum store_what what, const 
 		memcpy(c->proof, d->lease_proof, sizeof(c->proof));
 		c->break_generation = d->goal.lease_from_generation;
 	}
-	agent_after(s, d->agent, sim_chance(s, 0.97) ? sim_between(s, 300, 5 * MS) : sim_between(s, 5 * MS, 400 * MS),
+	struct sim_rng *rng = sim_rng(s, RNG_POOL, d->agent->host->id);
+	agent_after(s, d->agent,
+		    sim_chance(rng, 0.97) ? sim_between(rng, 300, 5 * MS) : sim_between(rng, 5 * MS, 400 * MS),
 		    on_server, 0, c);
 }
 

@@ -44,7 +44,7 @@ static void put_back(struct sim *s, struct sim_host *none, uint64_t id, void *p)
 		return;
 	s->host[id].put_back = true;
 	install(s, &s->host[id], LEVEL_0_1);
-	sim_after(s, sim_random(s, BACK_US), NULL, LIFE_POWER, upgrade, id, NULL, NULL);
+	sim_after(s, sim_random(sim_rng(s, RNG_UPGRADE, id), BACK_US), NULL, LIFE_POWER, upgrade, id, NULL, NULL);
 }
 
 bool upgrade_is_run(const struct sim *s)
@@ -57,11 +57,12 @@ void upgrades_new(struct sim *s)
 	uint64_t run_us = (uint64_t)s->o.minutes * 60000000;
 
 	for (unsigned i = 1; upgrade_is_run(s) && i <= s->o.hosts; i++) {
-		uint64_t at = sim_random(s, run_us / 2);
+		uint64_t at = sim_random(sim_rng(s, RNG_UPGRADE, i), run_us / 2);
 
 		sim_after(s, at, NULL, LIFE_POWER, upgrade, i, NULL, NULL);
-		if (sim_random(s, 4) == 0)
-			sim_after(s, at + sim_random(s, run_us - at), NULL, LIFE_POWER, put_back, i, NULL, NULL);
+		if (sim_random(sim_rng(s, RNG_UPGRADE, i), 4) == 0)
+			sim_after(s, at + sim_random(sim_rng(s, RNG_UPGRADE, i), run_us - at), NULL, LIFE_POWER,
+				  put_back, i, NULL, NULL);
 	}
 }
 

@@ -27,21 +27,11 @@ struct user {
 	unsigned tries;
 	Gantry__Command *command; /* the wish, until it is answered */
 	struct sim_host *at;	  /* who was asked; NULL: nobody now */
-	uint64_t round;		  /* of asking: an answer to an older one is void */
-	bool set_up;
-};
-
-/* A command of a burst: asked once, and either acknowledged or not heard of again. */
-struct shot {
-	struct sim *s;
-	struct sim_host *at;
-	uint64_t seq;
-	struct shot *next;
+	unsigned turn;
+	struct sim_rng rng, timing; /* for the command of this turn; for pauses and the host to ask */
 };
 
 struct sim_users {
-	struct shot *shots; /* under way */
-	uint64_t next_shot;
 	struct user *list;
 	size_t n;
 	bool stopped;
@@ -55,7 +45,12 @@ struct sim_users {
 
 static void think(struct sim *s, struct sim_host *none, uint64_t which, void *p);
 static void ask(struct sim *s, struct user *u);
-static void shot_over(struct sim *s, struct shot *shot);
+
+static void later(struct user *u, sim_fn fn, uint64_t min_ms, uint64_t max_ms)
+{
+	sim_after(u->s, sim_between(&u->timing, min_ms * 1000, max_ms * 1000), NULL, LIFE_POWER, fn,
+		  (uint64_t)(u - u->s->users->list), NULL, NULL);
+}
 
 static void wish_over(struct user *u)
 {
@@ -77,15 +72,13 @@ static void again(struct sim *s, struct sim_host *none, uint64_t which, void *p)
 static void ask_again(struct sim *s, struct user *u)
 {
 	u->at = NULL;
-	if (++u->tries > TRIES && !u->set_up) {
+	if (++u->tries > TRIES) {
 		wish_over(u);
-		sim_after(s, 1000000 + sim_random(s, 1000000), NULL, LIFE_POWER, think, (uint64_t)(u - s->users->list),
-			  NULL, NULL);
+		later(u, think, 1000, 2000);
 		return;
 	}
 	s->r->retries++;
-	sim_after(s, 100000 + sim_random(s, 3000000), NULL, LIFE_POWER, again, (uint64_t)(u - s->users->list), NULL,
-		  NULL);
+	later(u, again, 100, 3100);
 }
 
 static void on_answer(void *data, const Gantry__CommandResult *result)
@@ -115,14 +108,13 @@ static void on_answer(void *data, const Gantry__CommandResult *result)
 		break;
 	}
 	wish_over(u);
-	sim_after(s, 500000 + sim_random(s, 4000000), NULL, LIFE_POWER, think, (uint64_t)(u - s->users->list), NULL,
-		  NULL);
+	later(u, think, 500, 4500);
 }
 
-static struct sim_host *any_host(struct sim *s)
+static struct sim_host *any_host(struct sim *s, struct user *u)
 {
 	for (unsigned i = 0; i < 4; i++) {
-		struct sim_host *h = &s->host[1 + sim_random(s, s->o.hosts)];
+		struct sim_host *h = &s->host[1 + sim_random(&u->timing, s->o.hosts)];
 
 		if (host_clusterd_answers(h))
 			return h;
@@ -143,7 +135,7 @@ static bool may_confirm(const struct sim *s, const struct sim_host *h)
 static void ask(struct sim *s, struct user *u)
 {
 	struct node_event e = {.type = NODE_EVENT_PROPOSE};
-	struct sim_host *h = any_host(s);
+	struct sim_host *h = any_host(s, u);
 
 	if (!h || (u->command->body_case == GANTRY__COMMAND__BODY_FENCE_CONFIRM && !node_is_current(host_node(h)) &&
 		   !may_confirm(s, h))) {
@@ -165,11 +157,7 @@ void users_host_gone(struct sim *s, struct sim_host *h)
 	for (size_t i = 0; i < s->users->n; i++)
 		if (s->users->list[i].at == h)
 			ask_again(s, &s->users->list[i]);
-	for (struct shot *shot = s->users->shots, *next; shot; shot = next) {
-		next = shot->next;
-		if (shot->at == h)
-			shot_over(s, shot);
-	}
+	bursts_end(s, h);
 }
 
 /* ---- wishes ----------------------------------------------------------------------------- */
@@ -228,10 +216,11 @@ static Gantry__Command *wish_volume(struct sim *s, struct user *u, const Gantry_
 	size_t n = 0;
 
 	for (size_t i = 0; i < m->n_volumes; i++)
-		if (strncmp(m->volumes[i]->name, "spare", 5) == 0 && sim_random(s, ++n) == 0)
+		if (strncmp(m->volumes[i]->name, "spare", 5) == 0 && sim_random(&u->rng, ++n) == 0)
 			old = m->volumes[i];
-	if (!old || (n < SPARES && sim_chance(s, 0.5)))
-		return new_volume(u, POOL, "spare", ++s->users->next_note, s->host[1 + sim_random(s, s->o.hosts)].name,
+	if (!old || (n < SPARES && sim_chance(&u->rng, 0.5)))
+		return new_volume(u, POOL, "spare", ++s->users->next_note,
+				  s->host[1 + sim_random(&u->rng, s->o.hosts)].name,
 				  !old || u->seq % 3 ? NULL : old->name);
 	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_VOLUME_DELETE);
 	c->volume_delete = PB_NEW(Gantry__CmdVolumeDelete, gantry__cmd_volume_delete__init);
@@ -268,9 +257,9 @@ static Gantry__Command *wish_migrate(struct sim *s, struct user *u, const Gantry
 
 	c->migrate_start = PB_NEW(Gantry__CmdMigrateStart, gantry__cmd_migrate_start__init);
 	for (size_t i = 0; i < 4; i++)
-		token[i] = sim_random(s, 0) ^ s->rng;
+		token[i] = sim_random(&u->rng, UINT64_MAX);
 	pb_set_string(&c->migrate_start->domain, d->spec->name);
-	pb_set_string(&c->migrate_start->destination, s->host[1 + sim_random(s, s->o.hosts)].name);
+	pb_set_string(&c->migrate_start->destination, s->host[1 + sim_random(&u->rng, s->o.hosts)].name);
 	/* The planner's choice, now and then. */
 	if (token[0] % 4 == 0)
 		pb_set_string(&c->migrate_start->destination, "");
@@ -311,23 +300,23 @@ static Gantry__Command *wish_confirm(struct sim *s, struct user *u, const Gantry
 	return NULL;
 }
 
-static Gantry__Command *wish_policy(struct sim *s, struct user *u, const char *domain, bool leased)
+static Gantry__Command *wish_policy(struct user *u, const char *domain, bool leased)
 {
 	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_HA_SET);
 
 	c->ha_set = PB_NEW(Gantry__CmdHaSet, gantry__cmd_ha_set__init);
 	pb_set_string(&c->ha_set->domain, domain);
-	c->ha_set->policy = sim_any_policy(s, leased);
+	c->ha_set->policy = sim_any_policy(&u->rng, leased);
 	return c;
 }
 
-static Gantry__Command *wish_arm(struct sim *s, struct user *u, bool armed)
+static Gantry__Command *wish_arm(struct user *u, bool armed)
 {
 	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_HA_ARM);
 
 	c->ha_arm = PB_NEW(Gantry__CmdHaArm, gantry__cmd_ha_arm__init);
 	c->ha_arm->armed = armed;
-	c->ha_arm->for_ms = armed ? 0 : 5000 + sim_random(s, 40000);
+	c->ha_arm->for_ms = armed ? 0 : 5000 + sim_random(&u->rng, 40000);
 	return c;
 }
 
@@ -336,7 +325,7 @@ static Gantry__Command *wish_fence(struct sim *s, struct user *u)
 	Gantry__Command *c = wish(u, GANTRY__COMMAND__BODY_FENCE_RUN);
 
 	c->fence_run = PB_NEW(Gantry__CmdFenceRun, gantry__cmd_fence_run__init);
-	pb_set_string(&c->fence_run->host, s->host[1 + sim_random(s, s->o.hosts)].name);
+	pb_set_string(&c->fence_run->host, s->host[1 + sim_random(&u->rng, s->o.hosts)].name);
 	return c;
 }
 
@@ -352,24 +341,24 @@ static Gantry__Command *wish_mode(struct user *u, const char *host, Gantry__Host
 
 static Gantry__Command *wish_ha(struct sim *s, struct user *u, const Gantry__ClusterModel *m)
 {
-	const Gantry__Domain *d = m->domains[sim_random(s, m->n_domains)];
-	uint64_t kind = sim_random(s, 20);
+	const Gantry__Domain *d = m->domains[sim_random(&u->rng, m->n_domains)];
+	uint64_t kind = sim_random(&u->rng, 20);
 
 	if (kind == 0 && s->o.hosts > 2)
 		return wish_fence(s, u);
 	if (kind < 3)
-		return wish_arm(s, u, false);
+		return wish_arm(u, false);
 	if (kind < 5)
-		return wish_arm(s, u, true);
+		return wish_arm(u, true);
 	if (kind < 8)
-		return wish_mode(u, s->host[1 + sim_random(s, s->o.hosts)].name,
+		return wish_mode(u, s->host[1 + sim_random(&u->rng, s->o.hosts)].name,
 				 kind < 7 ? MODE(CORDONED) : MODE(ACTIVE));
-	return wish_policy(s, u, d->spec->name, d->spec->n_disks);
+	return wish_policy(u, d->spec->name, d->spec->n_disks);
 }
 
 static Gantry__Command *wish_domain(struct sim *s, struct user *u, const Gantry__Domain *d)
 {
-	uint64_t kind = sim_random(s, 100);
+	uint64_t kind = sim_random(&u->rng, 100);
 
 	if (!*d->host && d->state != DOM(WAITING))
 		return wish_start(u, d);
@@ -384,21 +373,34 @@ static Gantry__Command *wish_domain(struct sim *s, struct user *u, const Gantry_
 	return NULL;
 }
 
+/* The number of draws in a turn depends on the cluster's state. It must not affect the following turns. */
+static void next_turn(struct sim *s, struct user *u)
+{
+	u->turn++;
+	u->rng = sim_rng_split(sim_rng(s, RNG_USER, (unsigned)(u - s->users->list)));
+	u->timing = sim_rng_split(&u->rng);
+}
+
 static void think(struct sim *s, struct sim_host *none, uint64_t which, void *p)
 {
 	struct user *u = &s->users->list[which];
-	struct sim_host *h = any_host(s);
+	struct sim_host *h = any_host(s, u);
 	const Gantry__ClusterModel *m = h ? node_model(host_node(h))->state : NULL;
-	uint64_t kind = sim_random(s, 100);
+	uint64_t kind;
 
 	if (s->users->stopped || u->command)
 		return;
+	next_turn(s, u);
+	kind = sim_random(&u->rng, 100);
+	sim_trace(s, "%s: turn %u, choice %lu", u->client, u->turn, kind);
 	if ((s->o.drains && which == 0) || which == USER_OF_BACKUPS)
-		u->command = m ? sign(u, which ? sim_backup_wish(s, m) : maintenance_wish(s, m)) : NULL;
+		u->command =
+			m ? sign(u, which ? sim_backup_wish(s, &u->rng, m) : maintenance_wish(s, &u->rng, m)) : NULL;
 	else if (s->o.balance && which == s->o.drains) /* beside the operator of the drains, if there is one */
-		u->command = m && m->n_domains ? sim_rule_wish(s, m, wish(u, GANTRY__COMMAND__BODY__NOT_SET)) : NULL;
+		u->command = m && m->n_domains ? sim_rule_wish(s, &u->rng, m, wish(u, GANTRY__COMMAND__BODY__NOT_SET))
+					       : NULL;
 	else if (m && m->n_domains && kind < 70)
-		u->command = wish_domain(s, u, m->domains[sim_random(s, m->n_domains)]);
+		u->command = wish_domain(s, u, m->domains[sim_random(&u->rng, m->n_domains)]);
 	else if (m && m->n_domains && kind < 73)
 		u->command = wish_ha(s, u, m);
 	else if (m && kind < 75)
@@ -406,58 +408,17 @@ static void think(struct sim *s, struct sim_host *none, uint64_t which, void *p)
 	else if (m && kind < 80)
 		u->command = wish_confirm(s, u, m);
 	else if (m && m->n_domains && kind < 83)
-		qemu_some_guest_ends(s, m);
+		qemu_some_guest_ends(s, &u->rng, m);
 	else if (m && s->o.volumes && kind < 92)
 		u->command = wish_volume(s, u, m);
 	else if (m && s->o.volumes)
-		u->command = sim_clone_wish(s, m, ++s->users->next_note, wish(u, GANTRY__COMMAND__BODY__NOT_SET));
+		u->command = sim_clone_wish(&u->rng, m, ++s->users->next_note, wish(u, GANTRY__COMMAND__BODY__NOT_SET));
 	else
 		u->command = wish_note(s, u);
 	if (u->command)
 		ask(s, u);
 	else
-		sim_after(s, 200000 + sim_random(s, 2000000), NULL, LIFE_POWER, think, which, NULL, NULL);
-}
-
-/* ---- bursts ------------------------------------------------------------------------------ */
-
-static void shot_over(struct sim *s, struct shot *shot)
-{
-	struct shot **at = &s->users->shots;
-
-	while (*at != shot)
-		at = &(*at)->next;
-	*at = shot->next;
-	free(shot);
-}
-
-static void on_shot(void *data, const Gantry__CommandResult *result)
-{
-	struct shot *shot = data;
-
-	if (result->status == GANTRY__STATUS__STATUS_OK)
-		check_acknowledged(shot->s, "burst", shot->seq, result->log_index);
-	shot_over(shot->s, shot);
-}
-
-void users_burst(struct sim *s, struct sim_host *h, unsigned n)
-{
-	for (unsigned i = 0; i < n && host_clusterd_answers(h); i++) {
-		struct node_event e = {
-			.type = NODE_EVENT_PROPOSE, .now_ms = sim_clock_ms(s, h), .wall_ms = sim_wall_ms(s, h)};
-		struct user u = {.client = "burst", .seq = s->users->next_shot++};
-		struct shot *shot = mem_alloc(sizeof(*shot));
-
-		*shot = (struct shot){.s = s, .at = h, .seq = s->users->next_shot, .next = s->users->shots};
-		s->users->shots = shot;
-		e.u.propose.command = wish_note(s, &u);
-		/* Not patient: its fate is decided with this configuration. */
-		e.u.propose.patient = sim_chance(s, 0.3);
-		e.u.propose.cb = on_shot;
-		e.u.propose.data = shot;
-		node_step(host_node(h), &e);
-		gantry__command__free_unpacked(e.u.propose.command, NULL);
-	}
+		later(u, think, 200, 2200);
 }
 
 /* ---- the set-up ----------------------------------------------------------------------------- */
@@ -627,7 +588,7 @@ static void make_domain(struct sim *s, struct user *u, unsigned i, bool start)
 		copies_add_disk(spec, "xvdb", SIM_COPIES_POOL, "pair", i);
 	set_up(s, c);
 	snprintf(text, sizeof(text), "web%u", i);
-	set_up(s, wish_policy(s, u, text, has_volume(i)));
+	set_up(s, wish_policy(u, text, has_volume(i)));
 }
 
 static void make_pool(struct sim *s, struct user *u)
@@ -707,6 +668,7 @@ void users_new(struct sim *s)
 	s->users->n = n;
 	for (size_t i = 0; i < n; i++) {
 		s->users->list[i].s = s;
+		next_turn(s, &s->users->list[i]);
 		snprintf(s->users->list[i].client, sizeof(s->users->list[i].client), "user%u", (unsigned char)i);
 	}
 }
@@ -714,7 +676,7 @@ void users_new(struct sim *s)
 void users_begin(struct sim *s)
 {
 	for (size_t i = 0; i < s->users->n; i++)
-		sim_after(s, sim_random(s, 2000000), NULL, LIFE_POWER, think, i, NULL, NULL);
+		later(&s->users->list[i], think, 0, 2000);
 }
 
 void users_stop(struct sim *s)
@@ -734,8 +696,7 @@ void users_free(struct sim *s)
 {
 	for (size_t i = 0; i < s->users->n; i++)
 		wish_over(&s->users->list[i]);
-	while (s->users->shots)
-		shot_over(s, s->users->shots);
+	bursts_end(s, NULL);
 	free(s->users->list);
 	free(s->users);
 }

@@ -88,7 +88,7 @@ static void begins_anew(struct sim *s, struct sim_host *h, uint64_t arg, void *p
 {
 	if (!h->worker && !host_node(h)) {
 		group_corosync(s, h, true);
-		group_changed(s, 100000 + sim_random(s, 1000000));
+		group_changed(s, 100000 + sim_random(sim_rng(s, RNG_HOST, h->id), 1000000));
 	}
 	host_clusterd_start(s, h);
 }
@@ -108,7 +108,8 @@ static void changes_role(struct sim *s, struct sim_host *h, uint64_t worker, voi
 	if (worker) {
 		group_corosync_ends(s, h);
 		group_changed(s, 0);
-		sim_after(s, sim_random(s, 1000000), h, LIFE_POWER, begins_anew, 0, NULL, NULL);
+		sim_after(s, sim_random(sim_rng(s, RNG_HOST, h->id), 1000000), h, LIFE_POWER, begins_anew, 0, NULL,
+			  NULL);
 	} else {
 		begins_anew(s, h, 0, NULL);
 	}
@@ -116,25 +117,29 @@ static void changes_role(struct sim *s, struct sim_host *h, uint64_t worker, voi
 
 void worker_change_role(struct sim *s, struct sim_host *h, bool worker)
 {
-	sim_after(s, sim_random(s, sim_chance(s, 0.5) ? 1000 : 1000000), h, LIFE_CLUSTERD, changes_role, worker, NULL,
-		  NULL);
+	sim_after(
+		s,
+		sim_random(sim_rng(s, RNG_HOST, h->id), sim_chance(sim_rng(s, RNG_HOST, h->id), 0.5) ? 1000 : 1000000),
+		h, LIFE_CLUSTERD, changes_role, worker, NULL, NULL);
 }
 
 /* An operator who does not wait for one change before the next. */
 static void operate(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
-	struct sim_host *at = &s->host[1 + sim_random(s, s->o.hosts)], *h = &s->host[1 + sim_random(s, s->o.hosts)];
+	struct sim_rng turn = sim_rng_split(sim_rng(s, RNG_ROLES, 0)), *rng = &turn;
+	struct sim_host *at = &s->host[1 + sim_random(rng, s->o.hosts)], *h = &s->host[1 + sim_random(rng, s->o.hosts)];
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdHostRole role = GANTRY__CMD_HOST_ROLE__INIT;
 	struct node_event e = {.type = NODE_EVENT_PROPOSE, .u.propose = {.command = &command, .patient = true}};
 
 	if (s->quiet)
 		return;
-	sim_after(s, sim_random(s, sim_chance(s, 0.3) ? 500000 : 30000000), NULL, LIFE_POWER, operate, 0, NULL, NULL);
+	sim_after(s, sim_random(rng, sim_chance(rng, 0.3) ? 500000 : 30000000), NULL, LIFE_POWER, operate, 0, NULL,
+		  NULL);
 	if (!host_clusterd_answers(at))
 		return;
 	role.name = h->name;
-	role.worker = sim_chance(s, 0.9) ? !h->worker : h->worker;
+	role.worker = sim_chance(rng, 0.9) ? !h->worker : h->worker;
 	command.body_case = GANTRY__COMMAND__BODY_HOST_ROLE;
 	command.host_role = &role;
 	e.now_ms = sim_clock_ms(s, at);
@@ -247,5 +252,5 @@ void check_workers(struct sim *s, const Gantry__ClusterModel *m, const Gantry__C
 	/* The members write their corosync.conf. */
 	for (size_t i = 0; i < m->n_hosts; i++)
 		s->host[m->hosts[i]->node_id].out_of_ring = m->hosts[i]->worker;
-	group_changed(s, sim_random(s, 500000));
+	group_changed(s, sim_random(sim_rng(s, RNG_RING, 0), 500000));
 }

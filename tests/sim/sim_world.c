@@ -22,8 +22,8 @@ static void hosts_new(struct sim *s)
 		h->sim = s;
 		h->id = i;
 		snprintf(h->name, sizeof(h->name), "host%u", i);
-		h->drift = 0.995 + sim_random(s, 1000) / 100000.0;
-		h->wall_skew_ms = (int64_t)sim_random(s, 2000) - 1000;
+		h->drift = 0.995 + sim_random(sim_rng(s, RNG_HOST, i), 1000) / 100000.0;
+		h->wall_skew_ms = (int64_t)sim_random(sim_rng(s, RNG_HOST, i), 2000) - 1000;
 		/* All domains have room on all hosts but two; a domain takes 1 GiB. */
 		h->memory_bytes = (s->o.domains / room + 4) << 30;
 		h->speaks = upgrade_is_run(s) ? LEVEL_0_1 : LEVEL_NEWEST;
@@ -82,7 +82,8 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 	*r = (struct sim_result){.hash = 14695981039346656037ull};
 	s->o = *o;
 	s->r = r;
-	s->rng = o->seed * 0x9E3779B97F4A7C15ull + 0x2545F4914F6CDD1Dull;
+	for (unsigned i = 1; o->extra_draw && i <= o->hosts; i++)
+		sim_random(sim_rng(s, RNG_COROSYNC, i), 0);
 	/* The release before cannot have them. And those who go on after a disaster cannot know which copy is the
 	 * newest: that is for a person to decide. */
 	s->o.copies = o->copies && !o->disaster && !upgrade_is_run(s);

@@ -218,7 +218,7 @@ static void world_new(unsigned hosts, uint64_t seed)
 	w->s.r = &w->r;
 	w->s.o.hosts = hosts;
 	w->s.o.trace = getenv("GANTRY_TRACE") != NULL;
-	w->s.rng = seed * 0x9E3779B97F4A7C15ull + 1;
+	w->s.o.seed = seed;
 	w->s.quiet = true; /* nothing fails by chance */
 	w->places = true;
 	store_new(&w->s);

@@ -26,7 +26,7 @@ static void *sim_make(uint64_t seed, disk_side_answer answer, void *data)
 	struct simulated_disk *d = mem_alloc(sizeof(*d));
 
 	d->s.r = &d->r;
-	d->s.rng = seed * 0x9E3779B97F4A7C15ull + 1;
+	d->s.o.seed = seed;
 	d->s.host[1].id = 1;
 	d->answer = answer;
 	d->data = data;
@@ -58,7 +58,7 @@ static void sim_die(void *disk)
 	struct simulated_disk *d = disk;
 
 	d->s.host[1].life[LIFE_CLUSTERD]++;
-	disk_cut(&d->s, d->disk);
+	disk_cut(&d->s, &d->s.host[1], d->disk);
 }
 
 static void sim_write(void *disk, const struct clog_disk_batch *b)
@@ -85,7 +85,7 @@ static void sim_go_on(void *disk, bool until_quiet)
 {
 	struct simulated_disk *d = disk;
 
-	sim_run_until(&d->s, d->s.now_us + sim_random(&d->s, 600));
+	sim_run_until(&d->s, d->s.now_us + sim_random(sim_rng(&d->s, RNG_FAULTS, 0), 600));
 	while (until_quiet && d->s.n_heap)
 		sim_run_until(&d->s, d->s.now_us + 1000);
 }

@@ -55,7 +55,7 @@ static void *sim_make(fence_side_answer answer, void *data)
 	struct simulated_fence *f = mem_alloc(sizeof(*f));
 
 	f->s.r = &f->r;
-	f->s.rng = 77;
+	f->s.o.seed = 77;
 	f->s.o.hosts = 3;
 	f->answer = answer;
 	f->data = data;

@@ -97,7 +97,7 @@ static void test_ends_are_told(void **state)
 	world_ms(5000);
 	assert_string_not_equal(dom(1)->host, ""); /* HA: started again */
 	assert_int_equal(dom(1)->restart_failures, 1);
-	assert_true(qemu_fault_crash(&world->s));
+	assert_true(qemu_fault_crash(&world->s, &world->s.host[1], 0));
 	world_ms(5000);
 	assert_int_equal(dom(1)->restart_failures, 2);
 	assert_settled();
@@ -113,7 +113,7 @@ static void test_a_start_that_fails_goes_elsewhere(void **state)
 	world_new(2, 3);
 	world_domain(1, "host1");
 	qemu_fault_starts_fail(&world->s, &world->s.host[1], 10 * SECOND);
-	assert_true(qemu_fault_crash(&world->s));
+	assert_true(qemu_fault_crash(&world->s, &world->s.host[1], 0));
 	world_ms(8000);
 	assert_runs(1, 2);
 	world_end();
@@ -123,7 +123,7 @@ static void test_a_qemu_that_hangs_is_killed_by_a_destroy(void **state)
 {
 	world_new(2, 4);
 	world_domain(1, "host1");
-	assert_true(qemu_fault_hang(&world->s));
+	assert_true(qemu_fault_hang(&world->s, &world->s.host[1], 0, 60 * SECOND));
 	world_do("{'domain_goal': {'domain': 'vm1', 'goal': 'stopped', 'how': 'destroy'}}");
 	world_ms(1000);
 	assert_non_null(vm_at(1, 1)); /* quit is not heard */
@@ -155,7 +155,7 @@ static void test_an_agent_restart_touches_nothing(void **state)
 	assert_int_equal(dom(1)->generation, 1);
 	/* Dead meanwhile: told as crashed. */
 	agent_stop(&world->s, &world->s.host[1]);
-	qemu_fault_crash(&world->s);
+	qemu_fault_crash(&world->s, &world->s.host[1], 0);
 	agent_start(&world->s, &world->s.host[1]);
 	agent_connected(&world->s, &world->s.host[1], true);
 	world_goals();
@@ -471,7 +471,7 @@ static void test_checkers_see_a_guest_that_is_missing(void **state)
 	world_new(2, 17);
 	world_domain(1, "host1");
 	agent_stop(&world->s, &world->s.host[1]);
-	qemu_fault_crash(&world->s);
+	qemu_fault_crash(&world->s, &world->s.host[1], 0);
 	check_domains_settled(&world->s, world->f.m.state);
 	expect_violation("liveness");
 }

@@ -50,7 +50,7 @@ static void test_an_orderly_end_is_told_after_another_change_of_the_ring(void **
 
 	s->r = &r;
 	s->o.hosts = HOSTS;
-	s->rng = 1;
+	s->o.seed = 1;
 	group_new(s);
 	for (unsigned i = 1; i <= HOSTS; i++) {
 		s->host[i].sim = s;

@@ -31,15 +31,12 @@ static uint64_t post_copy_begins(uint64_t seed)
 	return vm_at(2, 1)->q.serial;
 }
 
-/* A QEMU that waits for a page may not speak to a new agent (sim_qemu.c: those of odd serials). */
+/* A QEMU that waits for a page may not speak to a new agent. */
 static uint64_t post_copy_begins_with(uint64_t seed, bool speaks)
 {
 	uint64_t serial = post_copy_begins(seed);
 
-	while (serial % 2 == speaks) {
-		world_end();
-		serial = post_copy_begins(++seed);
-	}
+	vm_at(2, 1)->locks_up = !speaks;
 	return serial;
 }
 

@@ -1,0 +1,71 @@
+/* Bursts of commands, so that a fault strikes while some are in transit. */
+#include "tests/sim/sim.h"
+
+#include <stdlib.h>
+
+#include "clusterd/core/member/node.h"
+#include "lib/buf.h"
+
+/* A command of a burst: asked once, and either acknowledged or not heard of again. */
+struct sim_shot {
+	struct sim *s;
+	struct sim_host *at;
+	uint64_t seq;
+	struct sim_shot *next;
+};
+
+static void shot_over(struct sim *s, struct sim_shot *shot)
+{
+	struct sim_shot **at = &s->shots;
+
+	while (*at != shot)
+		at = &(*at)->next;
+	*at = shot->next;
+	free(shot);
+}
+
+static void on_shot(void *data, const Gantry__CommandResult *result)
+{
+	struct sim_shot *shot = data;
+
+	if (result->status == GANTRY__STATUS__STATUS_OK)
+		check_acknowledged(shot->s, "burst", shot->seq, result->log_index);
+	shot_over(shot->s, shot);
+}
+
+void burst_send(struct sim *s, struct sim_rng *rng, struct sim_host *h, unsigned n)
+{
+	Gantry__CmdEventNote note = GANTRY__CMD_EVENT_NOTE__INIT;
+
+	note.subject = "cluster";
+	note.kind = "user-note";
+	note.text = "burst";
+	for (unsigned i = 0; i < n && host_clusterd_answers(h); i++) {
+		struct node_event e = {
+			.type = NODE_EVENT_PROPOSE, .now_ms = sim_clock_ms(s, h), .wall_ms = sim_wall_ms(s, h)};
+		Gantry__Command c = GANTRY__COMMAND__INIT;
+		struct sim_shot *shot = mem_alloc(sizeof(*shot));
+
+		*shot = (struct sim_shot){.s = s, .at = h, .seq = ++s->last_shot, .next = s->shots};
+		s->shots = shot;
+		c.client = "burst";
+		c.seq = shot->seq;
+		c.body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
+		c.event_note = &note;
+		e.u.propose.command = &c;
+		/* Not patient: its fate is decided with this configuration. */
+		e.u.propose.patient = sim_chance(rng, 0.3);
+		e.u.propose.cb = on_shot;
+		e.u.propose.data = shot;
+		node_step(host_node(h), &e);
+	}
+}
+
+void bursts_end(struct sim *s, const struct sim_host *h)
+{
+	for (struct sim_shot *shot = s->shots, *next; shot; shot = next) {
+		next = shot->next;
+		if (!h || shot->at == h)
+			shot_over(s, shot);
+	}
+}
