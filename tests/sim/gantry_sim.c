@@ -1,5 +1,6 @@
 /* gantry-sim: runs whole simulated clusters from seeds. docs/internals/proof.md says what that proves and how to read a
  * trace. */
+#include <errno.h>
 #include <getopt.h>
 #include <jansson.h>
 #include <libgen.h>
@@ -13,18 +14,20 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/buf.h"
 #include "lib/cleanup.h"
 #include "lib/mutant.h"
-#include "tests/sim/sim.h"
+#include "tests/sim/sim_scenario.h"
 
 #define TAIL_LINES 40
-#define SHRINK_RUNS_MAX 2000
 #define POST_COPY 3 /* one migration in so many */
 
 static const char usage[] =
-	"Usage: gantry-sim [--seeds A-B | --seed N [--trace | --shrink]] [--vary] [--hosts H] [--domains D] [--minutes "
+	"Usage: gantry-sim [--seeds A-B | --seed N [--trace | --shrink FILE]] [--vary] [--hosts H] [--domains D] "
+	"[--minutes "
 	"M]\n"
 	"                  [--faults calm|rough|hostile] [--until-violation] [--json FILE] [--mutant NAME]\n"
+	"       gantry-sim --scenario FILE [--seeds A-B | --seed N] [--trace] [--mutant NAME]\n"
 	"       gantry-sim --list-mutants\n"
 	"Runs the shipped cores of clusterd and of the agent in simulated clusters, with faults drawn from each seed, "
 	"and checks\n"
@@ -33,7 +36,7 @@ static const char usage[] =
 	"  --vary             each seed draws all of the settings below by itself, in any combination\n"
 	"  --hosts H          1 to 32 (default 5); --domains D (default 50); --minutes M of faults each (default 10)\n"
 	"  --faults PROFILE   calm, rough or hostile (default)\n"
-	"  --post-copy N      one migration in N goes over to post-copy (default 3); 0: none, as seeds before it were\n"
+	"  --post-copy N      one migration in N goes over to post-copy (default 3); 0: none\n"
 	"  --volumes          users make and delete volumes too: in those seeds another story\n"
 	"  --drains           an operator maintains one host after the other: in those seeds another story\n"
 	"  --balance          rules come and go, and the leader moves domains for them: another story, too\n"
@@ -46,7 +49,8 @@ static const char usage[] =
 	"  --disaster         then most hosts are gone for good, a person lets the rest go on, and the others return "
 	"with their old logs\n"
 	"  --trace            the whole story of the seed\n"
-	"  --shrink           cuts the faults of a seed that fails to as few as still fail, and says which\n"
+	"  --shrink FILE      minimizes the faults of a seed that fails, and writes them as a scenario\n"
+	"  --scenario FILE    runs a script; other options override those in the file\n"
 	"  --extra-draw       corosync draws one more random number; faults and users must not change\n"
 	"  --until-violation  ends at the first\n"
 	"  --mutant NAME      turns on one planted bug; --list-mutants names them\n"
@@ -146,16 +150,27 @@ static void tail_print(const struct sim_tail *t)
 		printf("    %s\n", t->lines[i % SIM_TAIL_LINES]);
 }
 
+static void print_options(FILE *f, const struct sim_options *o)
+{
+	fprintf(f,
+		"--seed %lu --hosts %u --domains %u --minutes %u --faults %s --post-copy "
+		"%u --workers %u%s%s%s%s%s%s%s\n",
+		o->seed, o->hosts, o->domains, o->minutes, o->profile->name, o->post_copy, o->workers,
+		o->roles ? " --roles" : "", o->volumes ? " --volumes" : "", o->drains ? " --drains" : "",
+		o->power     ? " --power"
+		: o->balance ? " --balance"
+			     : "",
+		o->backups ? " --backups" : "", o->copies ? " --copies" : "", o->disaster ? " --disaster" : "");
+}
+
 static void how_to_see(const struct sim_options *o)
 {
-	printf("  see it: gantry-sim --seed %lu --hosts %u --domains %u --minutes %u --faults %s --post-copy "
-	       "%u --workers %u%s%s%s%s%s%s%s --trace\n",
-	       o->seed, o->hosts, o->domains, o->minutes, o->profile->name, o->post_copy, o->workers,
-	       o->roles ? " --roles" : "", o->volumes ? " --volumes" : "", o->drains ? " --drains" : "",
-	       o->power	    ? " --power"
-	       : o->balance ? " --balance"
-			    : "",
-	       o->backups ? " --backups" : "", o->copies ? " --copies" : "", o->disaster ? " --disaster" : "");
+	if (o->scenario) {
+		printf("  see it: add --seed %lu --trace\n", o->seed);
+		return;
+	}
+	printf("  see it: gantry-sim --trace ");
+	print_options(stdout, o);
 }
 
 /* An assertion of the cores is a checker too. */
@@ -199,7 +214,7 @@ static void one_seed(const struct sim_options *o, struct totals *t)
 		faults += r.faults[i];
 		weights += o->profile->weight[i];
 	}
-	for (int i = 0; i < FAULT_KINDS; i++)
+	for (int i = 0; i < FAULT_KINDS && !o->scenario; i++)
 		t->expected[i] += (double)(faults * o->profile->weight[i]) / (double)weights;
 	for (size_t i = 0; i < SIM_COUNTERS; i++)
 		((uint64_t *)&t->sum.commands)[i] += ((uint64_t *)&r.commands)[i];
@@ -219,13 +234,14 @@ static void one_seed(const struct sim_options *o, struct totals *t)
 /* ---- shrinking ------------------------------------------------------------------------ */
 
 /* In a process of its own: an assertion ends it. The invariant that fails, "" if none. */
-static void try_without(const struct sim_options *o, char *ret, size_t size)
+static void run_forked(const struct sim_options *o, char *ret, size_t size)
 {
 	int fds[2];
 	ssize_t len;
 	pid_t pid;
 
 	*ret = '\0';
+	fflush(stdout);
 	if (pipe(fds) < 0 || (pid = fork()) < 0)
 		return;
 	if (!pid) {
@@ -247,57 +263,56 @@ static void try_without(const struct sim_options *o, char *ret, size_t size)
 		snprintf(ret, size, "assertion");
 }
 
-static bool still_fails(struct sim_options *o, const bool *without, const char *invariant)
+/* Removes up to n faults from this index on, if the same invariant still fails without them. */
+static bool remove_faults(struct sim_options o, struct sim_scenario *sc, size_t at, size_t n, const char *invariant)
 {
+	struct sim_scenario fewer = {.faults = mem_alloc(sc->n_faults * sizeof(*sc->faults))};
 	char what[64];
 
-	o->without = without;
-	try_without(o, what, sizeof(what));
-	return !strcmp(what, invariant);
+	for (size_t i = 0; i < sc->n_faults; i++)
+		if (i < at || i >= at + n)
+			fewer.faults[fewer.n_faults++] = sc->faults[i];
+	o.scenario = &fewer;
+	run_forked(&o, what, sizeof(what));
+	if (strcmp(what, invariant) != 0) {
+		scenario_free(&fewer);
+		return false;
+	}
+	scenario_free(sc);
+	*sc = fewer;
+	return true;
 }
 
-/* Leaves out ever smaller runs of faults, as long as the same invariant fails (Zeller's ddmin, without its first half).
- */
-static int shrink(struct sim_options *o)
+/* Leaves out ever smaller runs of faults (Zeller's ddmin, without its first half). */
+static int shrink(const struct sim_options *o, const char *path)
 {
-	size_t n = faults_count(o), left = n, runs = 0;
-	bool *without = calloc(n + 1, sizeof(*without));
+	struct sim_scenario sc = {0};
 	char invariant[64];
+	FILE *f;
 
-	o->n_without = n;
-	o->without = without;
-	try_without(o, invariant, sizeof(invariant));
+	run_forked(o, invariant, sizeof(invariant));
 	if (!*invariant) {
 		printf("seed %lu does not fail\n", o->seed);
-		free(without);
 		return 0;
 	}
-	printf("seed %lu fails with '%s'; %zu faults\n", o->seed, invariant, n);
-	for (size_t chunk = n / 2; chunk && runs < SHRINK_RUNS_MAX; chunk /= 2) {
-		for (size_t at = 0; at < n && runs < SHRINK_RUNS_MAX; at += chunk) {
-			size_t end = at + chunk < n ? at + chunk : n;
-			bool *before = malloc((n + 1) * sizeof(*before)), any = false;
-
-			memcpy(before, without, n * sizeof(*before));
-			for (size_t i = at; i < end; i++) {
-				any = any || !without[i];
-				without[i] = true;
-			}
-			if (any && (runs++, !still_fails(o, without, invariant)))
-				memcpy(without, before, n * sizeof(*before));
-			free(before);
-		}
-		left = 0;
-		for (size_t i = 0; i < n; i++)
-			left += !without[i];
-		printf("  %zu faults are left after %zu runs\n", left, runs);
-		fflush(stdout);
+	sc.n_faults = faults_plan(o, &sc.faults);
+	printf("seed %lu fails with '%s'; %zu faults\n", o->seed, invariant, sc.n_faults);
+	for (size_t chunk = sc.n_faults; chunk; chunk /= 2) {
+		for (size_t at = 0; at < sc.n_faults;)
+			at += remove_faults(*o, &sc, at, chunk, invariant) ? 0 : chunk;
+		printf("  %zu faults are left\n", sc.n_faults);
 	}
-	o->without = without;
-	o->trace = true;
-	printf("the story with these %zu faults alone:\n", left);
-	sim_run(o, &(struct sim_result){0});
-	free(without);
+	f = fopen(path, "we");
+	if (f) {
+		fprintf(f, "# Violates '%s'.\noptions ", invariant);
+		print_options(f, o);
+		scenario_write_faults(f, &sc);
+	}
+	if (!f || fclose(f))
+		fprintf(stderr, "gantry-sim: cannot write %s: %m\n", path);
+	else
+		printf("see it: gantry-sim --scenario %s --trace\n", path);
+	scenario_free(&sc);
 	return 1;
 }
 
@@ -343,7 +358,7 @@ static void print_totals(const struct totals *t, double per_s)
 	       r->failovers, r->halves, r->fences, r->migrations, r->migrations_done, r->post_copies,
 	       r->migrations_aborted, r->balanced, r->slept, r->recoveries);
 	for (int i = 0; i < FAULT_KINDS; i++)
-		if (t->expected[i] > 0)
+		if (t->expected[i] > 0 || r->faults[i])
 			printf(" %s %lu", sim_fault_names[i], r->faults[i]);
 	printf("\n%lu violations\n", t->violations);
 }
@@ -362,7 +377,9 @@ static int run_seeds(struct sim_options *o, uint64_t from, uint64_t to, bool var
 	double began = seconds(), per_s;
 	bool ok;
 
-	if (varies)
+	if (o->scenario)
+		printf("gantry-sim: a scenario with seeds %lu-%lu\n", from, to);
+	else if (varies)
 		printf("gantry-sim: seeds %lu-%lu, each with settings of its own\n", from, to);
 	else
 		printf("gantry-sim: seeds %lu-%lu, %u hosts, %u domains, %u minutes of %s faults each\n", from, to,
@@ -388,8 +405,8 @@ static int run_seeds(struct sim_options *o, uint64_t from, uint64_t to, bool var
 struct arguments {
 	struct sim_options o;
 	uint64_t from, to; /* seeds */
-	const char *json, *mutant;
-	bool varies, until, shrinking;
+	const char *json, *mutant, *scenario, *shrink_to;
+	bool varies, until, list;
 };
 
 static bool take_option(struct arguments *a, int option)
@@ -415,7 +432,13 @@ static bool take_option(struct arguments *a, int option)
 	case 't':
 		return a->o.trace = true;
 	case 'k':
-		return a->shrinking = true;
+		a->shrink_to = optarg;
+		return true;
+	case 'S':
+		a->scenario = optarg;
+		return true;
+	case 'l':
+		return a->list = true;
 	case 'j':
 		a->json = optarg;
 		return true;
@@ -455,21 +478,50 @@ static bool take_option(struct arguments *a, int option)
 	}
 }
 
+static bool take_options(struct arguments *a, int argc, char **argv)
+{
+	static const struct option options[] = {
+		{"seeds", 1, 0, 's'},	   {"seed", 1, 0, 'n'},		{"minutes", 1, 0, 'm'},
+		{"hosts", 1, 0, 'h'},	   {"domains", 1, 0, 'd'},	{"faults", 1, 0, 'f'},
+		{"trace", 0, 0, 't'},	   {"shrink", 1, 0, 'k'},	{"scenario", 1, 0, 'S'},
+		{"json", 1, 0, 'j'},	   {"mutant", 1, 0, 'x'},	{"post-copy", 1, 0, 'p'},
+		{"volumes", 0, 0, 'v'},	   {"drains", 0, 0, 'e'},	{"backups", 0, 0, 'B'},
+		{"copies", 0, 0, 'C'},	   {"workers", 1, 0, 'W'},	{"roles", 0, 0, 'R'},
+		{"disaster", 0, 0, 'D'},   {"list-mutants", 0, 0, 'l'}, {"until-violation", 0, 0, 'u'},
+		{"balance", 0, 0, 'b'},	   {"power", 0, 0, 'w'},	{"vary", 0, 0, 'a'},
+		{"extra-draw", 0, 0, 'X'}, {"help", 0, 0, '?'},		{0}};
+	int c;
+
+	optind = 0;
+	while ((c = getopt_long(argc, argv, "", options, NULL)) != -1)
+		if (!take_option(a, c))
+			return false;
+	return optind == argc;
+}
+
+/* The command line is read again, because it overrides the file. */
+static int take_scenario(struct arguments *a, struct sim_scenario *sc, int argc, char **argv, struct err *err)
+{
+	int rc = scenario_read(a->scenario, sc, err);
+
+	if (rc < 0)
+		return rc;
+	a->o.scenario = sc;
+	a->o.minutes = a->o.post_copy = 0;
+	a->from = a->to = 1;
+	if (!sc->options.text || !take_options(a, (int)sc->options.n_words, sc->options.word) ||
+	    !take_options(a, argc, argv))
+		return err_set(err, EINVAL, "%s has no valid line 'options'; see gantry-sim --help", a->scenario);
+	if (a->varies || a->shrink_to)
+		return err_set(err, EINVAL, "--vary and --shrink do not work with a scenario");
+	if (sc->last_host > a->o.hosts)
+		return err_set(err, EINVAL, "%s names host%u; raise --hosts", a->scenario, sc->last_host);
+	return 0;
+}
+
 int main(int argc, char **argv)
 {
-	static const struct option options[] = {{"seeds", 1, 0, 's'},	     {"seed", 1, 0, 'n'},
-						{"minutes", 1, 0, 'm'},	     {"hosts", 1, 0, 'h'},
-						{"domains", 1, 0, 'd'},	     {"faults", 1, 0, 'f'},
-						{"trace", 0, 0, 't'},	     {"shrink", 0, 0, 'k'},
-						{"json", 1, 0, 'j'},	     {"mutant", 1, 0, 'x'},
-						{"post-copy", 1, 0, 'p'},    {"volumes", 0, 0, 'v'},
-						{"drains", 0, 0, 'e'},	     {"backups", 0, 0, 'B'},
-						{"copies", 0, 0, 'C'},	     {"workers", 1, 0, 'W'},
-						{"roles", 0, 0, 'R'},	     {"disaster", 0, 0, 'D'},
-						{"list-mutants", 0, 0, 'l'}, {"until-violation", 0, 0, 'u'},
-						{"balance", 0, 0, 'b'},	     {"power", 0, 0, 'w'},
-						{"vary", 0, 0, 'a'},	     {"extra-draw", 0, 0, 'X'},
-						{"help", 0, 0, '?'},	     {0}};
+	struct sim_scenario scenario __attribute__((cleanup(scenario_free))) = {0};
 	struct arguments a = {.o = {.hosts = 5,
 				    .domains = 50,
 				    .minutes = 10,
@@ -478,18 +530,21 @@ int main(int argc, char **argv)
 				    .profile = faults_profile("hostile")},
 			      .from = 1,
 			      .to = 20};
+	struct err err = {0};
 	int c;
 
-	while ((c = getopt_long(argc, argv, "", options, NULL)) != -1) {
-		if (c == 'l') {
-			list_mutants();
-			return 0;
-		}
-		if (!take_option(&a, c))
-			goto bad;
+	if (!take_options(&a, argc, argv)) {
+		fputs(usage, stderr);
+		return 64;
 	}
-	if (optind != argc)
-		goto bad;
+	if (a.list) {
+		list_mutants();
+		return 0;
+	}
+	if (a.scenario && take_scenario(&a, &scenario, argc, argv, &err) < 0) {
+		fprintf(stderr, "gantry-sim: %s\n", err.text);
+		return 64;
+	}
 	if (a.mutant && (c = choose_mutant(a.mutant, argv)))
 		return c;
 	signal(SIGABRT, on_abort);
@@ -500,8 +555,5 @@ int main(int argc, char **argv)
 	a.o.seed = a.from;
 	if (a.varies)
 		vary(&a.o);
-	return a.shrinking ? shrink(&a.o) : run_seeds(&a.o, a.from, a.to, a.varies, a.until, a.json);
-bad:
-	fputs(usage, stderr);
-	return 64;
+	return a.shrink_to ? shrink(&a.o, a.shrink_to) : run_seeds(&a.o, a.from, a.to, a.varies, a.until, a.json);
 }

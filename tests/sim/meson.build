@@ -12,7 +12,7 @@ dep_sim_agent = declare_dependency(sources : sim_agent_sources, link_args : sim_
   dep_clusterd_core, dep_storage_lease, dep_cluster])
 sim_sources = [files('gantry_sim.c', 'sim_malloc.c', 'sim_world.c', 'sim_group.c', 'sim_link.c', 'sim_disk.c',
   'sim_host.c', 'sim_worker.c', 'sim_user.c', 'sim_burst.c', 'sim_maintenance.c',
-  'sim_faults.c', 'sim_upgrade.c', 'sim_disaster.c', 'sim_check.c'),
+  'sim_faults.c', 'sim_upgrade.c', 'sim_disaster.c', 'sim_check.c', 'sim_scenario.c', 'sim_scenario_file.c'),
   sim_agent_sources]
 # Fakes by themselves, over the simulated clock: linked by the tests that hold them to what the real thing does.
 dep_sim_disk = declare_dependency(sources : files('sim_clock.c', 'sim_disk.c'), dependencies : [dep_clusterd_core,
@@ -23,14 +23,14 @@ dep_sim_group = declare_dependency(sources : files('sim_clock.c', 'sim_group.c')
   dep_cluster])
 # The cores exactly as they are shipped.
 gantry_sim = executable('gantry-sim', sim_sources, include_directories : root_inc, link_args : sim_clock,
-  dependencies : [dep_clusterd_core, dep_agent_core, dep_storage_lease, dep_cluster, dep_jansson])
+  dependencies : [dep_clusterd_core, dep_agent_core, dep_storage_lease, dep_cluster, dep_pbjson])
 # And once more with the planted bugs (lib/mutant.h), of which --mutant turns one on.
 lib_mutants = static_library('mutants', clusterd_core_sources, agent_core_sources, storage_lease_sources,
   include_directories : root_inc, dependencies : [dep_base, dep_cluster, dep_spec_rules, dep_isal],
   c_args : '-DGANTRY_MUTANTS')
 gantry_sim_mutant = executable('gantry-sim-mutant', sim_sources, include_directories : root_inc,
   link_args : sim_clock, c_args : '-DGANTRY_MUTANTS',
-  link_with : lib_mutants, dependencies : [dep_spec_rules, dep_isal, dep_jansson, dep_m])
+  link_with : lib_mutants, dependencies : [dep_spec_rules, dep_isal, dep_pbjson, dep_m])
 
 # The same seeds each time; tools/test runs fresh ones besides.
 foreach name, args : {

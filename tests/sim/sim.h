@@ -19,6 +19,7 @@
  *   sim_user.c     users and operators
  *   sim_rules.c    rules that the leader has to mend
  *   sim_faults.c   faults, by profile
+ *   sim_scenario.c faults and commands from a script
  *   sim_upgrade.c  a release for another, host by host
  *   sim_disaster.c most hosts are gone for good
  *   sim_check.c    the checkers: docs/internals/proof.md says what each one proves */
@@ -135,9 +136,8 @@ struct sim_options {
 	const struct sim_profile *profile;
 	bool extra_draw; /* each corosync draws one more number: tests that the streams are independent */
 	bool trace;
-	struct sim_tail *tail; /* the trace goes here; NULL: to standard output */
-	const bool *without;   /* faults of the list that do not happen (--shrink); NULL: all happen */
-	size_t n_without;
+	struct sim_tail *tail;		     /* the trace goes here; NULL: to standard output */
+	const struct sim_scenario *scenario; /* its faults replace those of the seed; may be NULL */
 };
 
 struct sim_result {
@@ -201,6 +201,7 @@ struct sim {
 	uint64_t log_end;	   /* the newest command that anybody has applied */
 	uint64_t recovered_at;	   /* the first command that a recovery has lost; 0: there was no recovery */
 	bool quiet;		   /* the faults are over */
+	struct buf *unread;	   /* lines of the trace for a scenario's conditions, each with its NUL; or NULL */
 	/* each module's own */
 	struct sim_group *group;
 	struct sim_links *links;
@@ -220,6 +221,12 @@ struct sim {
 	} pair[2];
 };
 
+/* Only the scenario acts: no random users, upgrades or failures. The seed still chooses all latencies. */
+static inline bool sim_is_scripted(const struct sim *s)
+{
+	return s->o.scenario && !s->o.minutes;
+}
+
 /* instance: the host's id or the user's number; 0 if the world has only one. */
 struct sim_rng sim_rng_derive(uint64_t seed, enum sim_component component, unsigned instance);
 struct sim_rng *sim_rng(struct sim *s, enum sim_component component, unsigned instance);
@@ -228,9 +235,10 @@ struct sim_rng sim_rng_split(struct sim_rng *parent);
 uint64_t sim_random(struct sim_rng *rng, uint64_t below);
 uint64_t sim_between(struct sim_rng *rng, uint64_t low, uint64_t high); /* both included */
 bool sim_chance(struct sim_rng *rng, double p);
-/* Only with --trace is the text made and printed; cheap otherwise. Everything that happens should be told once, in
+/* Only for --trace or a scenario is the text made; cheap otherwise. Everything that happens should be told once, in
  * words. */
-#define sim_trace(s, ...) ((s)->o.trace ? sim_say(s, __VA_ARGS__) : (void)0)
+#define sim_is_traced(s) ((s)->o.trace || (s)->unread)
+#define sim_trace(s, ...) (sim_is_traced(s) ? sim_say(s, __VA_ARGS__) : (void)0)
 void sim_say(struct sim *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Goes into the hash of the run, by which two runs of a seed are compared. */
 void sim_hash(struct sim *s, uint64_t what);
@@ -241,6 +249,8 @@ void sim_violation(struct sim *s, const char *invariant, const char *fmt, ...) _
 void sim_run(const struct sim_options *o, struct sim_result *r);
 /* Lets the world go on until then (microseconds), or to the first violation. */
 void sim_run_until(struct sim *s, uint64_t us);
+/* Runs the next event. False: none is due until then, or there was a violation. */
+bool sim_run_event(struct sim *s, uint64_t until_us);
 void sim_thawed(struct sim *s, struct sim_host *h); /* its parked events go on */
 void sim_after(struct sim *s, uint64_t us, struct sim_host *h, enum sim_life life, sim_fn fn, uint64_t arg, void *p,
 	       void (*drop)(void *));
@@ -482,6 +492,9 @@ Gantry__Command *maintenance_wish(struct sim *s, struct sim_rng *rng, const Gant
 void users_stop(struct sim *s);	 /* no new wishes; what is under way is ended */
 void users_check(struct sim *s); /* every acknowledged command is in the log, once */
 
+/* ---- sim_scenario.c */
+void trace_command(struct sim *s, const Gantry__Command *c, const Gantry__CommandResult *result);
+
 /* ---- sim_burst.c */
 void burst_send(struct sim *s, struct sim_rng *rng, struct sim_host *h, unsigned n);
 /* Forgets the commands that this host has not answered; NULL: any host. */
@@ -498,7 +511,10 @@ const char *faults_profile_names(void);
 void faults_new(struct sim *s);
 void faults_free(struct sim *s);
 void faults_heal_all(struct sim *s);
-size_t faults_count(const struct sim_options *o); /* of the list that a seed gives */
+/* Returns the number of faults that the seed gives. The caller owns the list. */
+size_t faults_plan(const struct sim_options *o, struct sim_planned_fault **ret);
+/* The fault begins now. It must stay valid for the whole run. */
+void fault_inject(struct sim *s, const struct sim_planned_fault *f);
 
 /* ---- sim_upgrade.c ------------------------------------------------------------------------------------- */
 bool upgrade_is_run(const struct sim *s);
@@ -509,6 +525,8 @@ void check_level_settled(struct sim *s);
 
 /* ---- sim_disaster.c ------------------------------------------------------------------------------------ */
 void disaster_strikes(struct sim *s);
+/* gone: a bit a host. False: no member would be left, or there was a disaster before. */
+bool disaster_strikes_hosts(struct sim *s, uint64_t gone);
 void disaster_free(struct sim *s);
 
 /* ---- sim_check.c: the log -------------------------------------------------------------------------------- */

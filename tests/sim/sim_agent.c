@@ -264,7 +264,7 @@ static void report_maintenance(struct sim_agent *a, Gantry__AgentReport *report)
 		return;
 	report->maintenance = PB_NEW(Gantry__MaintenanceReport, gantry__maintenance_report__init);
 	report->maintenance->id = a->maintained;
-	report->maintenance->ok = a->maintained % 8 != 0;
+	report->maintenance->ok = a->maintained % 8 != 0 || sim_is_scripted(a->host->sim);
 	pb_set_string(&report->maintenance->text, report->maintenance->ok ? "done" : "it failed");
 }
 

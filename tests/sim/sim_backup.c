@@ -115,6 +115,9 @@ void fills_report(struct sim *s, const struct sim_agent *a, Gantry__AgentReport 
 			if (strcmp(d->shape.name, a->fills[i].name) != 0 || !domain_vm(d) ||
 			    !sim_chance(sim_rng(s, RNG_BACKUP, a->host->id), 0.1))
 				continue;
+			/* A script needs time to interfere. */
+			if (sim_is_scripted(s) && s->now_us - domain_vm(d)->q.started_us < 5 * SECOND)
+				continue;
 			r = PB_NEW(Gantry__VolumeReport, gantry__volume_report__init);
 			pb_set_string(&r->pool, a->fills[i].pool);
 			pb_set_string(&r->name, a->fills[i].name);

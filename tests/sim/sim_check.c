@@ -379,6 +379,7 @@ static uint64_t look_at(struct sim *s, struct sim_host *h, const struct node_act
 
 	if (!cmd)
 		return 0;
+	trace_command(s, cmd, result);
 	if (cmd->client[0]) {
 		request = request_of(cmd->client, cmd->seq);
 		check_once(s, cmd, request, a->u.applied.index, result);

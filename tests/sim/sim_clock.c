@@ -75,9 +75,11 @@ void sim_say(struct sim *s, const char *fmt, ...)
 	va_start(ap, fmt);
 	vsnprintf(line + len, sizeof(line) - (size_t)len, fmt, ap);
 	va_end(ap);
+	if (s->unread)
+		buf_append(s->unread, line + len, strlen(line + len) + 1);
 	if (s->o.tail)
 		memcpy(s->o.tail->lines[s->o.tail->next++ % SIM_TAIL_LINES], line, sizeof(line));
-	else
+	else if (s->o.trace)
 		puts(line);
 }
 
@@ -192,21 +194,29 @@ void sim_thawed(struct sim *s, struct sim_host *h)
 	s->n_parked = kept;
 }
 
+bool sim_run_event(struct sim *s, uint64_t until_us)
+{
+	struct sim_event e;
+
+	if (!s->n_heap || s->heap[0].at_us > until_us || s->r->violation[0])
+		return false;
+	e = pop(s);
+	s->now_us = e.at_us;
+	if (is_void(&e)) {
+		if (e.drop)
+			e.drop(e.p);
+	} else if (e.host && e.host->frozen) {
+		park(s, &e);
+	} else {
+		e.fn(s, e.host, e.arg, e.p);
+	}
+	return true;
+}
+
 void sim_run_until(struct sim *s, uint64_t us)
 {
-	while (s->n_heap && s->heap[0].at_us <= us && !s->r->violation[0]) {
-		struct sim_event e = pop(s);
-
-		s->now_us = e.at_us;
-		if (is_void(&e)) {
-			if (e.drop)
-				e.drop(e.p);
-		} else if (e.host && e.host->frozen) {
-			park(s, &e);
-		} else {
-			e.fn(s, e.host, e.arg, e.p);
-		}
-	}
+	while (sim_run_event(s, us))
+		;
 	if (!s->r->violation[0])
 		s->now_us = us;
 }

@@ -14,7 +14,7 @@
 #define WATCH_US 200000
 
 struct sim_disaster {
-	uint32_t gone;		  /* a bit a host */
+	uint64_t gone;		  /* a bit a host */
 	uint64_t asking_until_us; /* the host that was asked may die before it answers */
 	bool recovered;
 };
@@ -126,6 +126,31 @@ static void watch(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 	sim_after(s, WATCH_US, NULL, LIFE_POWER, watch, 0, NULL, NULL);
 }
 
+static void begin(struct sim *s)
+{
+	for (unsigned i = 1; i <= s->o.hosts; i++) {
+		s->host[i].gone = is_gone(s, i);
+		if (is_gone(s, i))
+			host_power_off(s, &s->host[i], "gone for good");
+	}
+	sim_after(s, ASK_US + sim_random(sim_rng(s, RNG_DISASTER, 0), 30000000), NULL, LIFE_POWER, ask, 0, NULL, NULL);
+	sim_after(s, WATCH_US, NULL, LIFE_POWER, watch, 0, NULL, NULL);
+}
+
+bool disaster_strikes_hosts(struct sim *s, uint64_t gone)
+{
+	bool survivor = false;
+
+	for (unsigned i = 1; i <= s->o.hosts; i++)
+		survivor |= !s->host[i].worker && !(gone >> i & 1);
+	if (!survivor || s->disaster || s->o.disaster)
+		return false;
+	s->disaster = mem_alloc(sizeof(*s->disaster));
+	s->disaster->gone = gone;
+	begin(s);
+	return true;
+}
+
 void disaster_strikes(struct sim *s)
 {
 	struct sim_disaster *d = s->disaster = mem_alloc(sizeof(*d));
@@ -134,7 +159,7 @@ void disaster_strikes(struct sim *s)
 	/* Who has lost its log knows nothing to go on with, and is to be given up too. */
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		if (left > 1 && disk_is_forgetful(host_disk(&s->host[i]))) {
-			d->gone |= 1u << i;
+			d->gone |= UINT64_C(1) << i;
 			left--;
 		}
 	}
@@ -143,18 +168,12 @@ void disaster_strikes(struct sim *s)
 
 		if (is_gone(s, h->id))
 			continue;
-		d->gone |= 1u << h->id;
+		d->gone |= UINT64_C(1) << h->id;
 		left--;
 	}
 	if (s->o.workers && sim_chance(sim_rng(s, RNG_DISASTER, 0), 0.3))
-		d->gone |= 1u << s->o.hosts;
-	for (unsigned i = 1; i <= s->o.hosts; i++) {
-		s->host[i].gone = is_gone(s, i);
-		if (is_gone(s, i))
-			host_power_off(s, &s->host[i], "gone for good");
-	}
-	sim_after(s, ASK_US + sim_random(sim_rng(s, RNG_DISASTER, 0), 30000000), NULL, LIFE_POWER, ask, 0, NULL, NULL);
-	sim_after(s, WATCH_US, NULL, LIFE_POWER, watch, 0, NULL, NULL);
+		d->gone |= UINT64_C(1) << s->o.hosts;
+	begin(s);
 }
 
 void disaster_free(struct sim *s)

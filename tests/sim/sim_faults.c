@@ -7,6 +7,7 @@
 
 #include "clusterd/core/member/node.h"
 #include "lib/buf.h"
+#include "tests/sim/sim_scenario.h"
 
 const char *const sim_fault_names[FAULT_KINDS] = {
 	"power_loss",  "all_down",	 "frozen_host",	     "partition",      "one_way",
@@ -70,7 +71,6 @@ static const struct sim_profile profiles[] = {
 
 struct sim_faults {
 	struct sim_planned_fault *list;
-	size_t n;
 	unsigned cuts; /* partitions under way: the last one to end makes the cables whole */
 };
 
@@ -135,12 +135,13 @@ static uint64_t draw_length_ms(enum sim_fault kind, struct sim_rng *rng)
 	}
 }
 
-static size_t plan(const struct sim_options *o, struct sim_planned_fault **ret)
+size_t faults_plan(const struct sim_options *o, struct sim_planned_fault **ret)
 {
 	struct sim_rng rng = sim_rng_derive(o->seed, RNG_FAULTS, 0);
 	uint64_t end = (uint64_t)o->minutes * 60000000, at = 0, gap_ms = (uint64_t)(2e3 / o->profile->per_s);
 	size_t n = 0, cap = 0;
 
+	*ret = NULL;
 	for (;;) {
 		/* Troubles come in rows: the next one may strike while the cluster still answers to the last. */
 		uint64_t most_ms = sim_random(&rng, 4) ? gap_ms * 4 / 3 : 100u << sim_random(&rng, 6);
@@ -155,20 +156,12 @@ static size_t plan(const struct sim_options *o, struct sim_planned_fault **ret)
 		f.for_us = 1000 * draw_length_ms(f.kind, &rng);
 		f.host = (unsigned)sim_between(&rng, 1, o->hosts);
 		f.variant = (uint32_t)sim_between(&rng, 1, UINT32_MAX);
-		if (ret) {
-			if (n == cap) {
-				cap = cap ? 2 * cap : 256;
-				*ret = mem_realloc(*ret, cap * sizeof(**ret));
-			}
-			(*ret)[n] = f;
+		if (n == cap) {
+			cap = cap ? 2 * cap : 256;
+			*ret = mem_realloc(*ret, cap * sizeof(**ret));
 		}
-		n++;
+		(*ret)[n++] = f;
 	}
-}
-
-size_t faults_count(const struct sim_options *o)
-{
-	return plan(o, NULL);
 }
 
 /* ---- ends ------------------------------------------------------------------------------ */
@@ -332,7 +325,7 @@ static void rolling_restart(struct sim *s, struct sim_host *none, uint64_t id, v
 		crash_clusterd(s, h, 200000 + sim_random(sim_rng(s, RNG_FAULTS, h->id), 800000));
 		crash_agent(s, h, 200000 + sim_random(sim_rng(s, RNG_FAULTS, h->id), 800000));
 	}
-	if (id < s->o.hosts && !s->quiet)
+	if (id < s->o.hosts && (!s->quiet || sim_is_scripted(s)))
 		sim_after(s, 3000000, NULL, LIFE_POWER, rolling_restart, id + 1, NULL, NULL);
 }
 
@@ -481,14 +474,10 @@ static void fault_of_fence(struct sim *s, struct sim_host *h, const struct sim_p
 	sim_after(s, f->for_us, NULL, LIFE_POWER, fence_mends, h->id, NULL, NULL);
 }
 
-static void strike(struct sim *s, struct sim_host *none, uint64_t which, void *p);
+static void strike(struct sim *s, struct sim_host *none, uint64_t arg, void *p);
 
-static void fault(struct sim *s, struct sim_host *none, uint64_t which, void *p)
+void fault_inject(struct sim *s, const struct sim_planned_fault *f)
 {
-	const struct sim_planned_fault *f = &s->faults->list[which];
-
-	if (which < s->o.n_without && s->o.without[which])
-		return;
 	/* Half of them under load: what matters is what was on its way. */
 	if (f->variant & 1) {
 		struct sim_rng rng = {~(uint64_t)f->variant};
@@ -498,19 +487,19 @@ static void fault(struct sim *s, struct sim_host *none, uint64_t which, void *p)
 
 			burst_send(s, &burst, &s->host[sim_between(&rng, 1, s->o.hosts)], 6);
 		}
-		sim_after(s, sim_random(&rng, 4000), NULL, LIFE_POWER, strike, which, NULL, NULL);
+		sim_after(s, sim_random(&rng, 4000), NULL, LIFE_POWER, strike, 0, (void *)f, NULL);
 	} else {
-		strike(s, NULL, which, NULL);
+		strike(s, NULL, 0, (void *)f);
 	}
 }
 
-static void strike(struct sim *s, struct sim_host *none, uint64_t which, void *p)
+static void strike(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
-	const struct sim_planned_fault *f = &s->faults->list[which];
+	const struct sim_planned_fault *f = p;
 	struct sim_host *h = &s->host[f->host];
 	struct sim_rng rng = {f->variant};
 
-	sim_trace(s, "fault %lu: %s, %s, for %lu ms", which, sim_fault_names[f->kind], h->name, f->for_us / 1000);
+	sim_trace(s, "fault %s, %s, for %lu ms", sim_fault_names[f->kind], h->name, f->for_us / 1000);
 	s->r->faults[f->kind]++;
 	switch (f->kind) {
 	case FAULT_ALL_DOWN:
@@ -547,12 +536,20 @@ static void strike(struct sim *s, struct sim_host *none, uint64_t which, void *p
 	}
 }
 
+static void fault_is_due(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
+{
+	fault_inject(s, p);
+}
+
 void faults_new(struct sim *s)
 {
-	s->faults = mem_alloc(sizeof(*s->faults));
-	s->faults->n = plan(&s->o, &s->faults->list);
-	for (size_t i = 0; i < s->faults->n; i++)
-		sim_after(s, s->faults->list[i].at_us, NULL, LIFE_POWER, fault, i, NULL, NULL);
+	const struct sim_scenario *sc = s->o.scenario;
+	struct sim_faults *f = s->faults = mem_alloc(sizeof(*f));
+	size_t n = sc ? sc->n_faults : faults_plan(&s->o, &f->list);
+	struct sim_planned_fault *list = sc ? sc->faults : f->list;
+
+	for (size_t i = 0; i < n; i++)
+		sim_after(s, list[i].at_us, NULL, LIFE_POWER, fault_is_due, 0, &list[i], NULL);
 }
 
 void faults_free(struct sim *s)

@@ -127,7 +127,7 @@ static void turn_off(struct sim *s, struct fence *f)
 	sim_hash(s, (uint64_t)7 << 56 ^ t->id);
 	host_power_off(s, t, "fenced");
 	/* One that sleeps is woken by the leader, as a rule. */
-	if (!t->sleeps || sim_chance(rng(s, t), 0.2))
+	if (!t->sleeps || (!sim_is_scripted(s) && sim_chance(rng(s, t), 0.2)))
 		return_later(s, t);
 }
 
@@ -279,7 +279,7 @@ bool host_has_watchdog(const struct sim_host *h)
 
 bool host_has_power_control(const struct sim_host *h)
 {
-	return !host_has_watchdog(h) || h->sim->o.seed % 2 || h->id != 3;
+	return !host_has_watchdog(h) || h->sim->o.seed % 2 || h->id != 3 || sim_is_scripted(h->sim);
 }
 
 void watchdog_feed(struct sim *s, const struct sim_host *h, bool quorate_once)

@@ -512,7 +512,7 @@ static void new_config(struct sim *s, const uint32_t *members, size_t n, bool ne
 		set_config(h->port, c);
 		push_in(s, h, (struct item){.view = c});
 	}
-	if (s->o.trace) {
+	if (sim_is_traced(s)) {
 		struct buf text = {0};
 
 		for (size_t i = 0; i < n; i++)

@@ -96,9 +96,17 @@ bool sim_has_room(const Gantry__ClusterModel *model, const Gantry__Domain *d, co
 	return room;
 }
 
+/* Returns the mandatory rule that keeps two domains apart, or NULL. Only scenarios add rules of other kinds. */
+static const Gantry__PlacementRule *pair_rule(const Gantry__ClusterModel *m)
+{
+	const Gantry__PlacementRule *rule = m->n_rules ? m->rules[0] : NULL;
+
+	return rule && !rule->soft && rule->kind == GANTRY__RULE_KIND__RULE_APART && rule->n_who == 2 ? rule : NULL;
+}
+
 bool rule_keeps_waiting(const Gantry__ClusterModel *m, const Gantry__Domain *d)
 {
-	const Gantry__PlacementRule *rule = m->n_rules && !m->rules[0]->soft ? m->rules[0] : NULL;
+	const Gantry__PlacementRule *rule = pair_rule(m);
 	bool first = rule && strcmp(rule->who[0], d->spec->name) == 0;
 	const Gantry__Domain *other = rule ? domain_named(m, rule->who[first]) : NULL;
 
@@ -159,7 +167,7 @@ static uint64_t age_us(const struct sim *s, const struct sim_host *h, const Gant
 
 void check_rules(struct sim *s, const struct sim_host *h, const Gantry__ClusterModel *m, const Gantry__Command *cmd)
 {
-	const Gantry__PlacementRule *rule = m->n_rules && !m->rules[0]->soft ? m->rules[0] : NULL;
+	const Gantry__PlacementRule *rule = pair_rule(m);
 	const Gantry__Domain *d[2];
 
 	for (int i = 0; i < 2; i++) {

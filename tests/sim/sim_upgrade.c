@@ -49,7 +49,7 @@ static void put_back(struct sim *s, struct sim_host *none, uint64_t id, void *p)
 
 bool upgrade_is_run(const struct sim *s)
 {
-	return s->o.seed % 4 == 3 && !s->o.workers && !s->o.roles;
+	return s->o.seed % 4 == 3 && !s->o.workers && !s->o.roles && !sim_is_scripted(s);
 }
 
 void upgrades_new(struct sim *s)
@@ -84,7 +84,7 @@ void check_stepped_out(struct sim *s, const struct sim_host *h, const char *why)
 void check_level_settled(struct sim *s)
 {
 	/* Hosts that were given up may keep the others back until somebody removes them or lets them in again. */
-	if (s->o.disaster)
+	if (s->disaster)
 		return;
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		if (host_node(&s->host[i]) && model_level(node_model(host_node(&s->host[i]))) != LEVEL_NEWEST)

@@ -588,7 +588,8 @@ static void make_domain(struct sim *s, struct user *u, unsigned i, bool start)
 		copies_add_disk(spec, "xvdb", SIM_COPIES_POOL, "pair", i);
 	set_up(s, c);
 	snprintf(text, sizeof(text), "web%u", i);
-	set_up(s, wish_policy(u, text, has_volume(i)));
+	if (!sim_is_scripted(s))
+		set_up(s, wish_policy(u, text, has_volume(i)));
 }
 
 static void make_pool(struct sim *s, struct user *u)
@@ -625,15 +626,25 @@ static bool start_domains(struct sim *s, struct user *u)
 {
 	const Gantry__ClusterModel *m = node_model(host_node(&s->host[1]))->state;
 
-	for (size_t i = 0; i < m->n_domains; i++)
-		set_up(s, wish_start(u, m->domains[i]));
+	if (s->o.copies) /* the second copies are made after the first */
+		sim_run_until(s, s->now_us + 2000000);
+	for (size_t i = 0; i < m->n_domains; i++) {
+		Gantry__Command *c = wish_start(u, m->domains[i]);
+
+		/* A script must know where they are: web1 on host1, web2 on host2, and so on in turn. */
+		if (sim_is_scripted(s))
+			pb_set_string(
+				&c->domain_start->host,
+				s->host[1 + (atoi(c->domain_start->domain + strlen("web")) - 1) % s->o.hosts].name);
+		set_up(s, c);
+	}
 	return set_up_done(s, "starts");
 }
 
 bool users_set_up(struct sim *s)
 {
 	struct user *u = &s->users->list[0];
-	bool first = users_build_first(s);
+	bool first = users_build_first(s), start_later = first || sim_is_scripted(s);
 
 	if (!make_cluster(s, u))
 		return false;
@@ -653,7 +664,7 @@ bool users_set_up(struct sim *s)
 		make_pool(s, u);
 	if (!set_up_done(s, "fences and pool"))
 		return false;
-	return (first ? start_domains(s, u) : make_domains(s, u, s->o.hosts, true)) &&
+	return (first || make_domains(s, u, s->o.hosts, !start_later)) && (!start_later || start_domains(s, u)) &&
 	       wait_for(s, "every domain runs", all_run);
 }
 

@@ -6,6 +6,7 @@
 
 #include "cluster/feature_level.h"
 #include "lib/buf.h"
+#include "tests/sim/sim_scenario.h"
 
 /* Faults have ended: within this time everything must be well again (docs/internals/proof.md says where the figure
  * comes from).
@@ -74,6 +75,24 @@ static void finish_drains(struct sim *s)
 		sim_run_until(s, s->now_us + SETTLE_US / 2);
 }
 
+static void run_faults(struct sim *s)
+{
+	const struct sim_scenario *sc = s->o.scenario;
+	uint64_t began = s->now_us, length = (uint64_t)s->o.minutes * 60000000;
+
+	faults_new(s);
+	upgrades_new(s);
+	if (!sim_is_scripted(s))
+		users_begin(s);
+	workers_begin(s);
+	if (sc)
+		scenario_run(s, sc);
+	for (size_t i = 0; sc && i < sc->n_faults; i++)
+		length = sc->faults[i].at_us > length ? sc->faults[i].at_us : length;
+	if (s->now_us <= began + length)
+		sim_run_until(s, began + length);
+}
+
 void sim_run(const struct sim_options *o, struct sim_result *r)
 {
 	struct sim *s = mem_alloc(sizeof(*s));
@@ -82,6 +101,7 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 	*r = (struct sim_result){.hash = 14695981039346656037ull};
 	s->o = *o;
 	s->r = r;
+	s->quiet = sim_is_scripted(s);
 	for (unsigned i = 1; o->extra_draw && i <= o->hosts; i++)
 		sim_random(sim_rng(s, RNG_COROSYNC, i), 0);
 	/* The release before cannot have them. And those who go on after a disaster cannot know which copy is the
@@ -98,13 +118,11 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 	workers_new(s);
 	users_new(s);
 	if (users_set_up(s)) {
+		if (sim_is_scripted(s))
+			scenario_set_up(s);
 		sim_trace(s, "---- the cluster is made; faults begin");
-		end = s->now_us + (uint64_t)o->minutes * 60000000;
-		faults_new(s);
-		upgrades_new(s);
-		users_begin(s);
-		workers_begin(s);
-		sim_run_until(s, end);
+		run_faults(s);
+		end = s->now_us;
 		s->quiet = true;
 		if (o->disaster)
 			disaster_strikes(s);
