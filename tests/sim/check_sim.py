@@ -3,33 +3,24 @@
 
     check_sim.py same SIM                    one seed gives one story, byte for byte
     check_sim.py streams SIM                 one more draw in corosync changes neither faults nor users
-    check_sim.py mutants SIM FILE [SEEDS]    each planted bug is caught by its known seed, which the shipped code
-    passes; with
-                                             SEEDS, fresh ones from there for those that are caught often (a time
-                                             bound each)
-    check_sim.py seeds SIM FILE              after a change of the cores or of the simulated world, which makes
-    another story of each seed:
-                                             new known seeds into FILE where the old ones catch nothing any more, then
-                                             "mutants"
+    check_sim.py scripts SIM                 wrong scenarios fail
+    check_sim.py mutants SIM FILE [NAME...]  each planted bug is caught, in a run that the shipped code passes
+    check_sim.py shrink SIM                  a minimized seed fails in the same way as a scenario
     check_sim.py shipped PROGRAM...          no planted bug is in these programs
 """
 
 import concurrent.futures
 import os
-import random
 import re
 import subprocess
 import sys
-import time
+import tempfile
 
-FRESH_SECONDS = 5  # for one bug; those that are caught often need less
-FRESH_WANTED = 15  # bugs; it stops when fresh seeds have caught that many
-SEEDS_LOOKED_AT = 1000  # of each size, for a known one
-SIZES = [("3", "8"), ("2", "4"), ("5", "20")]  # hosts, domains
+SEEDS = "1-400"  # the search for a planted bug ends at the first that catches it
 
 
-def run(*argv, timeout=300):
-    return subprocess.run(argv, capture_output=True, text=True, timeout=timeout)
+def run(*argv):
+    return subprocess.run(argv, capture_output=True, text=True)
 
 
 def same(sim):
@@ -50,7 +41,7 @@ def streams(sim):
     traces = [run(sim, *world, *more).stdout for more in ((), ("--extra-draw",))]
     hashes = [re.findall(r"hash \w+", trace) for trace in traces]
     assert hashes[0] != hashes[1], "the extra draw has no effect"
-    for pattern in r"  fault \S+ .*, for \d+ ms", *(rf"user{n}: turn .*" for n in range(4)):
+    for pattern in r"  fault \w+, host\d+, for \d+ ms", *(rf"user{n}: turn .*" for n in range(4)):
         # A user waits for answers, so the number of turns may differ.
         pairs = list(zip(*(re.findall(pattern, trace) for trace in traces)))
         assert len(pairs) >= 5, f"too few lines match {pattern}"
@@ -59,96 +50,73 @@ def streams(sim):
     return 0
 
 
-def caught(done):
-    return done.returncode == 1 and "VIOLATION:" in done.stdout
+def scripts(sim):
+    for line, status in (
+        ("expect domain web1 state=running", 0),
+        ("expect domain web1 state=paused", 1),
+        ("expect domain web1 colour=*", 1),
+        ("expect domain web9 state=*", 1),
+        ("await trace this never happens", 1),
+        ('command host1 domain_start {"domain": "web9"}', 1),
+        ('command host1 domain_start {"colour": "red"}', 64),
+        ("fault power_loss host2 1s", 64),
+        ("fault flood host1 1s", 64),
+        ("sleep 1", 64),
+        ("at", 64),
+    ):
+        with tempfile.NamedTemporaryFile("w") as f:
+            print("options --hosts 1 --domains 1", line, sep="\n", file=f, flush=True)
+            done = run(sim, "--scenario", f.name)
+        assert done.returncode == status, f"{line}: {done}"
+        assert ("VIOLATION: scenario:" in done.stdout) == (status == 1), f"{line}: {done}"
+    return 0
 
 
-def rows(path):
+def violation(done):
+    """Returns the seed and the invariant, or None. A script that loses its way has violated no invariant."""
+    found = re.search(r"seed (\d+): VIOLATION: (?!scenario:)(\S+):", done.stdout)
+    return found.groups() if found and done.returncode == 1 else None
+
+
+def shrink(sim):
+    bug, world = ("--mutant", "failover_forgets_domain"), ("--hosts", "3", "--domains", "4", "--minutes", "1")
+    seed, invariant = violation(run(sim, *bug, *world, "--seeds", SEEDS, "--until-violation"))
+    with tempfile.NamedTemporaryFile("r") as f:
+        done = run(sim, *bug, *world, "--seed", seed, "--shrink", f.name)
+        assert f.read().count("\nat ") < int(re.search(r"(\d+) faults", done.stdout)[1])
+        assert violation(run(sim, *bug, "--scenario", f.name)) == (seed, invariant)
+        assert run(sim, "--scenario", f.name).returncode == 0
+    return 0
+
+
+def search(sim, path, name):
+    """Returns whether the bug is caught, and a line that says how."""
     with open(path, encoding="utf-8") as f:
-        lines = [line.split("#")[0].split() for line in f]
-    return {line[0]: line[1:] for line in lines if line}
+        world = next((line.split()[1:] for line in f if line.startswith(name + " ")), None)
+    if not world:
+        return False, f"missing in {path}"
+    if world[0] == "--scenario":
+        world[1] = os.path.join(os.path.dirname(path), world[1])
+    found = violation(run(sim, "--mutant", name, "--seeds", SEEDS, *world, "--until-violation"))
+    if not found:
+        return False, "NOT CAUGHT"
+    if run(sim, *world, "--seed", found[0]).returncode:
+        return False, f"seed {found[0]} FAILS WITHOUT IT, too: {' '.join(world)}"
+    return True, f"seed {found[0]} catches it ({found[1]})"
 
 
-def world(row):
-    return "--hosts", row[0], "--domains", row[1], "--minutes", row[2], *row[4:]
-
-
-def first_caught(sim, name, row, first, last, timeout=None):
-    """The first of these seeds that catches the bug in the row's world, and the rule that was broken; None."""
-    try:
-        done = run(
-            sim, "--mutant", name, *world(row), "--seeds", f"{first}-{last}", "--until-violation", timeout=timeout
-        )
-    except subprocess.TimeoutExpired:
-        return None
-    found = re.search(r"seed (\d+): VIOLATION: (\S+):", done.stdout)
-    return (int(found[1]), found[2]) if caught(done) and found else None
-
-
-def renewed(sim, name, row):
-    """The row as it is if its seed catches the bug, or if none is found that does; else with the first that does, of
-    its own size before others."""
-    if caught(run(sim, "--mutant", name, *world(row), "--seed", row[3])):
-        return row
-    print(f"{name}: seed {row[3]} does not catch it; looking for another", flush=True)
-    for size in dict.fromkeys([tuple(row[:2]), *SIZES]):
-        new = [*size, row[2], row[3], *row[4:]]
-        found = first_caught(sim, name, new, 1, SEEDS_LOOKED_AT)
-        if found:
-            return [*size, row[2], str(found[0]), *row[4:]]
-    return row
-
-
-def seeds(sim, path):
-    known = rows(path)
-    with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        new = dict(zip(known, pool.map(lambda name: renewed(sim, name, known[name]), known)))
-    with open(path, encoding="utf-8") as f:
-        lines = [
-            " ".join([name, *new[name]]) if (name := line.split(" ")[0]) in new else line
-            for line in f.read().splitlines()
-        ]
-    with open(path, "w", encoding="utf-8") as f:
-        f.write("\n".join(lines) + "\n")
-    return mutants(sim, path)
-
-
-def mutants(sim, path, base=None):
-    known, faults, n_fresh = rows(path), 0, 0
-    names = [line.split()[0] for line in run(sim, "--list-mutants").stdout.splitlines()]
-    if base is not None:
-        random.Random(base).shuffle(names)  # other bugs get the fresh seeds each time
-    for name in names:
-        if name not in known:
-            print(f"{name}: no seed is known to catch it ({path})")
-            faults += 1
-            continue
-        row, seed = known[name], known[name][3]
-        with_it, without = (run(sim, *bug, *world(row), "--seed", seed) for bug in (("--mutant", name), ()))
-        word = re.search(r"VIOLATION: (\S+?):", with_it.stdout)
-        ok = caught(with_it) and without.returncode == 0
-        faults += not ok
-        text = f"{name}: seed {seed} " + (
-            f"catches it ({word[1]})" if ok else "does not catch it" if not caught(with_it) else "fails without it too"
-        )
-        if ok and base is not None and n_fresh < FRESH_WANTED:
-            began = time.monotonic()
-            found = first_caught(sim, name, row, base, base + 1999, FRESH_SECONDS)
-            n_fresh += bool(found)
-            text += (
-                f"; fresh seeds: {found[0] - base + 1} until {found[1]}, {time.monotonic() - began:.1f} s"
-                if found
-                else f"; fresh seeds: not within {FRESH_SECONDS} s"
-            )
-        print(text, flush=True)
-    if base is not None:
-        print(f"fresh seeds have caught {n_fresh} bugs; {FRESH_WANTED} are wanted")
-        faults += n_fresh < FRESH_WANTED
+def mutants(sim, path, *names):
+    names = names or [line.split()[0] for line in run(sim, "--list-mutants").stdout.splitlines()]
+    faults = 0
+    with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+        for name, (ok, text) in zip(names, pool.map(lambda name: search(sim, path, name), names)):
+            print(f"{name}: {text}", flush=True)
+            faults += not ok
     print(f"{len(names)} planted bugs, {faults} faults")
-    return 1 if faults or len(names) < 15 else 0
+    return 1 if faults or not names else 0
 
 
-def shipped(programs):
+def shipped(*programs):
     faults = 0
     for program in programs:
         symbols = run("nm", program).stdout
@@ -160,16 +128,10 @@ def shipped(programs):
 
 
 def main():
-    what, rest = sys.argv[1], sys.argv[2:]
-    if what == "same":
-        return same(rest[0])
-    if what == "streams":
-        return streams(rest[0])
-    if what == "mutants":
-        return mutants(rest[0], rest[1], int(rest[2]) if len(rest) > 2 else None)
-    if what == "seeds":
-        return seeds(*rest)
-    return shipped(rest)
+    checks = {check.__name__: check for check in (same, streams, scripts, shrink, mutants, shipped)}
+    if len(sys.argv) < 3 or sys.argv[1] not in checks:
+        return __doc__
+    return checks[sys.argv[1]](*sys.argv[2:])
 
 
 if __name__ == "__main__":

@@ -23,120 +23,99 @@ dep_sim_group = declare_dependency(sources : files('sim_clock.c', 'sim_group.c')
   dep_cluster])
 # The cores exactly as they are shipped.
 gantry_sim = executable('gantry-sim', sim_sources, include_directories : root_inc, link_args : sim_clock,
-  dependencies : [dep_clusterd_core, dep_agent_core, dep_storage_lease, dep_cluster, dep_pbjson])
+  dependencies : [dep_clusterd_core, dep_agent_core, dep_storage_lease, dep_cluster, dep_pbjson],
+  build_by_default : false)
 # And once more with the planted bugs (lib/mutant.h), of which --mutant turns one on.
 lib_mutants = static_library('mutants', clusterd_core_sources, agent_core_sources, storage_lease_sources,
   include_directories : root_inc, dependencies : [dep_base, dep_cluster, dep_spec_rules, dep_isal],
-  c_args : '-DGANTRY_MUTANTS')
+  c_args : '-DGANTRY_MUTANTS', build_by_default : false)
 gantry_sim_mutant = executable('gantry-sim-mutant', sim_sources, include_directories : root_inc,
   link_args : sim_clock, c_args : '-DGANTRY_MUTANTS',
-  link_with : lib_mutants, dependencies : [dep_spec_rules, dep_isal, dep_pbjson, dep_m])
+  link_with : lib_mutants, dependencies : [dep_spec_rules, dep_isal, dep_pbjson, dep_m], build_by_default : false)
 
-# The same seeds each time; tools/test runs fresh ones besides.
-foreach name, args : {
-  'clusters-of-five': ['--seeds', '1-10', '--minutes', '3', '--domains', '20'],
-  'clusters-of-three': ['--seeds', '1-30', '--minutes', '3', '--hosts', '3', '--domains', '8'],
-  'clusters-of-two': ['--seeds', '1-30', '--minutes', '3', '--hosts', '2', '--domains', '4'],
-  'clusters-of-four': ['--seeds', '1-12', '--minutes', '3', '--hosts', '4', '--domains', '8'],
-  'one-host': ['--seeds', '1-4', '--minutes', '3', '--hosts', '1', '--domains', '4'],
-  'sixteen-hosts': ['--seeds', '1-2', '--minutes', '3', '--hosts', '16', '--domains', '30'],
-  'many-domains-are-there-before-the-others-join': ['--seeds', '1-2', '--minutes', '1', '--domains', '200'],
-  'all-settings-together': ['--vary', '--seeds', '1-20'],
-  'domains-are-backed-up': ['--seeds', '1-10', '--minutes', '3', '--hosts', '4', '--domains', '8', '--backups',
-  '--drains'],
-  'a-guest-crashes-during-its-live-restore': ['--seed', '790330591', '--hosts', '2', '--domains', '2', '--minutes', '3',
-  '--faults', 'hostile', '--post-copy', '0', '--workers', '0', '--backups', '--copies'],
-  'volumes-are-on-two-hosts': ['--seeds', '1-20', '--minutes', '3', '--hosts', '3', '--domains', '8', '--copies'],
-  'workers': ['--seeds', '1-8', '--minutes', '3', '--hosts', '6', '--domains', '10', '--workers', '3', '--drains'],
-  'hosts-change-their-roles': ['--seeds', '1-8', '--minutes', '3', '--hosts', '4', '--domains', '6', '--workers', '1',
-  '--roles'],
-  'volumes-come-and-go': ['--seeds', '1-10', '--minutes', '3', '--hosts', '3', '--domains', '4', '--volumes'],
-  'one-host-after-the-other-is-maintained': ['--seeds', '1-20', '--minutes', '3', '--hosts', '4', '--domains', '10',
-  '--drains'],
-  'the-leader-mends-rules': ['--seeds', '1-10', '--minutes', '3', '--hosts', '4', '--domains', '10', '--balance'],
-  'hosts-sleep-and-are-woken': ['--seeds', '1-10', '--minutes', '8', '--hosts', '5', '--domains', '4', '--power',
-  '--faults', 'calm'],
-  'hosts-are-maintained-under-rules': ['--seeds', '1-10', '--minutes', '3', '--hosts', '4', '--domains', '10',
-  '--balance', '--drains'],
-  'those-given-up-return-before-their-first-snapshot': ['--disaster', '--seed', '23341142', '--minutes', '2',
-  '--hosts', '3', '--domains', '8'],
-  'a-log-is-taken-over-just-before-its-host-is-given-up': ['--disaster', '--seed', '1061', '--minutes', '2',
-  '--hosts', '3', '--domains', '8'],
-  'the-host-that-goes-on-dies-before-it-says-so': ['--disaster', '--seed', '1555', '--minutes', '2', '--hosts', '3',
-  '--domains', '8'],
-  'a-start-waits-as-the-only-host-left-is-cordoned': ['--disaster', '--seed', '23341224', '--minutes', '2',
-  '--hosts', '3', '--domains', '8'],
-  'the-only-voter-is-gone-for-good': ['--disaster', '--seed', '23341294', '--minutes', '2', '--hosts', '2',
-  '--domains', '8'],
-  'most-hosts-are-gone-for-good': ['--disaster', '--seeds', '1-20', '--minutes', '2', '--hosts', '3', '--domains', '8'],
-  'calm': ['--seeds', '1-3', '--minutes', '10', '--faults', 'calm', '--domains', '20'],
-  'rough': ['--seeds', '1-4', '--minutes', '5', '--faults', 'rough', '--domains', '20'],
-  # Seeds that failed once, by what was wrong. (The world has changed since: what they try now is near to what they
-  # tried then.)
-  'a-demoted-host-is-promoted-as-an-epoch-ends': ['--seed', '207', '--hosts', '4', '--domains', '4', '--minutes', '4',
-  '--workers', '1', '--roles'],
-  'a-new-leader-listens-before-it-fences-a-worker': ['--seed', '765311738', '--hosts', '5', '--domains', '1',
-  '--minutes', '4', '--post-copy', '2', '--workers', '4', '--volumes', '--drains', '--power', '--copies'],
-  'a-recovery-forgets-that-a-base-volume-was-deleted': ['--seed', '765311597', '--hosts', '2', '--domains', '8',
-  '--minutes', '2', '--post-copy', '1', '--workers', '0', '--volumes', '--drains', '--balance', '--backups', '--copies',
-  '--disaster'],
-  'two-drains-into-one-host-take-long': ['--seed', '449243732', '--hosts', '4', '--domains', '16', '--minutes', '5',
-  '--post-copy', '1', '--volumes', '--drains'],
-  'a-worker-is-not-lost-while-its-member-and-the-quorum-hang': ['--seed', '360519619', '--hosts', '7', '--domains',
-  '12', '--minutes', '9', '--post-copy', '0', '--workers', '4', '--drains'],
-  'a-worker-is-not-lost-while-one-of-two-members-hangs': ['--seed', '62247801', '--hosts', '5', '--domains', '4',
-  '--minutes', '3', '--faults', 'rough', '--post-copy', '1', '--workers', '3', '--roles', '--backups', '--disaster'],
-  'a-worker-sleeps-through-a-recovery': ['--vary', '--seed', '156313702'],
-  'a-restarted-agent-of-a-worker-holds-a-recovery-up': ['--seed', '40', '--hosts', '6', '--workers', '3', '--domains',
-  '12', '--minutes', '2', '--disaster', '--volumes'],
-  'a-rule-keeps-a-domain-waiting-where-the-other-host-is-full': ['--seed', '108737707', '--hosts', '5', '--domains',
-  '10', '--minutes', '2', '--faults', 'hostile', '--post-copy', '2', '--drains', '--balance', '--disaster'],
-  'clones-wait-for-room-as-others-do': ['--seed', '442584715', '--hosts', '4', '--domains', '16', '--minutes', '2',
-  '--faults', 'hostile', '--post-copy', '0', '--volumes', '--drains', '--disaster'],
-  'a-host-is-given-up-while-it-sleeps': ['--seed', '442584974', '--hosts', '9', '--domains', '27', '--minutes', '3',
-  '--faults', 'calm', '--post-copy', '0', '--volumes', '--power', '--disaster'],
-  'a-paused-domain-leaves-the-hosts-of-its-copies': ['--seed', '845670933', '--hosts', '7', '--domains', '14',
-  '--minutes', '2', '--faults', 'rough', '--post-copy', '2', '--volumes', '--drains', '--backups', '--copies'],
-  'a-backup-waits-as-the-only-host-left-is-cordoned': ['--seed', '845671098', '--hosts', '3', '--domains', '3',
-  '--minutes', '5', '--faults', 'rough', '--post-copy', '2', '--backups', '--copies', '--disaster'],
-  'the-source-of-a-migration-starts-the-domain-again-with-its-copy': ['--seed', '766400714', '--hosts', '7',
-    '--domains', '7', '--minutes', '2', '--post-copy', '1', '--backups', '--copies'],
-  'a-roll-over-full-hosts-takes-long': ['--seed', '766400755', '--hosts', '4', '--domains', '16', '--minutes', '2',
-    '--post-copy', '1', '--volumes', '--drains'],
-  'a-paused-domain-with-copies-is-started-again': ['--seed', '625813590', '--hosts', '4', '--domains', '16',
-  '--minutes', '4', '--faults', 'rough', '--post-copy', '2', '--volumes', '--drains', '--backups', '--copies'],
-  # They are older than post-copy.
-  'an-end-that-was-reported-is-forgotten': ['--seed', '450', '--minutes', '4', '--hosts', '3', '--domains', '8',
-  '--post-copy', '0'],
-  'goals-come-before-the-quorum': ['--seed', '34', '--minutes', '4', '--domains', '20', '--post-copy', '0'],
-  'a-leader-of-the-past-fences': ['--seeds', '10281-10283', '--minutes', '4', '--hosts', '3', '--domains', '8',
-  '--post-copy', '0'],
-  'cables-are-mended-before-the-ring-is-given-up': ['--seed', '50117', '--minutes', '4', '--hosts', '4', '--domains',
-  '8', '--post-copy', '0'],
-  'a-source-that-lost-its-power-starts-before-the-decision': ['--seed', '60762', '--minutes', '4', '--hosts', '2',
-  '--domains', '4', '--post-copy', '0'],
-  'an-agent-restarted-after-commit-ends-the-task': ['--seed', '142', '--minutes', '4', '--domains', '20',
-  '--post-copy', '0'],
-  'a-report-from-before-a-domain-was-placed': ['--seed', '70036', '--minutes', '4', '--hosts', '3', '--domains', '8',
-  '--post-copy', '0'],
-  'a-destination-that-lost-its-power-waits-for-ever': ['--seed', '639823581', '--minutes', '4', '--domains', '20',
-  '--post-copy', '0'],
-  'a-persons-word-comes-when-the-host-is-back': ['--seed', '364026506', '--minutes', '4', '--hosts', '3', '--domains',
-  '8'],
-  'a-member-catches-up-while-the-leader-hangs': ['--seed', '723610503', '--minutes', '4', '--hosts', '2', '--domains',
-  '4'],
-  'a-start-fails-on-two-hosts-in-the-set-up': ['--seed', '162616001', '--minutes', '3', '--hosts', '3', '--domains',
-  '8'],
-  'a-host-that-is-back-cannot-take-its-domain': ['--seed', '772600166', '--minutes', '4', '--hosts', '2', '--domains',
-  '4', '--power', '--drains', '--volumes'],
-  'a-migration-hangs': ['--seed', '2188', '--minutes', '4', '--domains', '20', '--post-copy', '0'],
-}
-  test(name, gantry_sim, args : args, suite : 'sim', timeout : 300)
-endforeach
-check_sim = find_program('check_sim.py')
-test('same-seed-same-story', check_sim, args : ['same', gantry_sim], suite : 'sim', timeout : 300)
-test('independent-streams', check_sim, args : ['streams', gantry_sim], suite : 'sim', timeout : 300)
-# The simulated corosync by itself, judged by the rules that real ones are judged by (tests/lab/test_conformance.py).
 group_trace = executable('gantry-group-trace', 'group_trace.c', include_directories : root_inc,
-  dependencies : [dep_sim_group])
-test('conform-group', find_program('../lab/group_rules.py'), args : [group_trace, '50'], suite : 'sim', timeout : 120)
+  dependencies : [dep_sim_group], build_by_default : false)
+check_sim = find_program('check_sim.py')
+
+# ---- suite "scenario": short, and without gantry-sim-mutant
+foreach name : [
+  'a-backup-waits-as-the-only-host-left-is-cordoned',
+  'a-confirmation-comes-when-the-host-is-back',
+  'a-copy-is-lost-as-it-becomes-current',
+  'a-destination-that-lost-its-power-waits-for-ever',
+  'a-domain-returns-while-its-source-hangs',
+  'a-guest-crashes-during-its-live-restore',
+  'a-host-is-given-up-while-it-sleeps',
+  'a-host-that-is-back-cannot-take-its-domain',
+  'a-leader-of-the-past-fences',
+  'a-member-catches-up-while-the-leader-hangs',
+  'a-migration-fails-after-the-leases-were-offered',
+  'a-new-leader-listens-before-it-fences-a-worker',
+  'a-new-voter-loses-its-power',
+  'a-paused-domain-leaves-the-hosts-of-its-copies',
+  'a-paused-domain-with-copies-is-started-again',
+  'a-report-from-before-a-domain-was-placed',
+  'a-restarted-agent-of-a-worker-holds-a-recovery-up',
+  'a-rule-keeps-a-domain-waiting-where-the-other-host-is-full',
+  'a-source-that-lost-its-power-starts-before-the-decision',
+  'a-start-fails-on-two-hosts',
+  'a-start-waits-as-the-only-host-left-is-cordoned',
+  'a-start-waits-for-its-pool',
+  'a-watchdog-proves-nothing-after-a-return',
+  'a-worker-is-not-fenced-while-its-member-and-the-quorum-hang',
+  'a-worker-is-not-fenced-while-one-of-two-members-hangs',
+  'a-worker-sleeps-through-a-recovery',
+  'an-abort-comes-after-the-commit',
+  'an-agent-restarted-after-commit-ends-the-task',
+  'an-end-that-was-reported-is-forgotten',
+  'clones-wait-for-room-as-others-do',
+  'only-the-winner-adopts-an-epoch',
+  'the-host-that-goes-on-dies-before-it-says-so',
+  'the-leader-changes-during-a-roll',
+  'the-only-voter-is-gone-for-good',
+  'the-power-fails-right-after-an-acknowledgement',
+  'the-winner-of-a-sync-hangs',
+  'those-given-up-return-before-their-first-snapshot',
+]
+  test(name, gantry_sim, args : ['--scenario', files('scenarios' / name + '.txt')], suite : 'scenario', timeout : 300)
+endforeach
+foreach name, check : {'same-seed-same-trace': 'same', 'independent-streams': 'streams', 'wrong-scripts': 'scripts'}
+  test(name, check_sim, args : [check, gantry_sim], suite : 'scenario', timeout : 300)
+endforeach
+test('a-few-seeds', gantry_sim, args : ['--vary', '--seeds', '21-24'], suite : 'scenario', timeout : 600)
+# The simulated corosync by itself, judged by the rules that real ones are judged by (tests/lab/test_conformance.py).
+test('conform-group', find_program('../lab/group_rules.py'), args : [group_trace, '50'], suite : 'scenario',
+  timeout : 300)
+
+# ---- suite "sim": fixed ranges of seeds, for an optimized build. A found bug becomes a scenario, not a row here.
+foreach name, args : {
+  'clusters-of-five': '--seeds 1-10 --minutes 3 --domains 20',
+  'clusters-of-three': '--seeds 1-30 --minutes 3 --hosts 3 --domains 8',
+  'clusters-of-two': '--seeds 1-30 --minutes 3 --hosts 2 --domains 4',
+  'clusters-of-four': '--seeds 1-12 --minutes 3 --hosts 4 --domains 8',
+  'one-host': '--seeds 1-4 --minutes 3 --hosts 1 --domains 4',
+  'sixteen-hosts': '--seeds 1-2 --minutes 3 --hosts 16 --domains 30',
+  'many-domains-are-there-before-the-others-join': '--seeds 1-2 --minutes 1 --domains 200',
+  'all-settings-together': '--vary --seeds 1-20',
+  'domains-are-backed-up': '--seeds 1-10 --minutes 3 --hosts 4 --domains 8 --backups --drains',
+  'volumes-are-on-two-hosts': '--seeds 1-20 --minutes 3 --hosts 3 --domains 8 --copies',
+  'workers': '--seeds 1-8 --minutes 3 --hosts 6 --domains 10 --workers 3 --drains',
+  'hosts-change-their-roles': '--seeds 1-8 --minutes 3 --hosts 4 --domains 6 --workers 1 --roles',
+  'volumes-come-and-go': '--seeds 1-10 --minutes 3 --hosts 3 --domains 4 --volumes',
+  'one-host-after-the-other-is-maintained': '--seeds 1-20 --minutes 3 --hosts 4 --domains 10 --drains',
+  'the-leader-mends-rules': '--seeds 1-10 --minutes 3 --hosts 4 --domains 10 --balance',
+  'hosts-sleep-and-are-woken': '--seeds 1-10 --minutes 8 --hosts 5 --domains 4 --power --faults calm',
+  'hosts-are-maintained-under-rules': '--seeds 1-10 --minutes 3 --hosts 4 --domains 10 --balance --drains',
+  'most-hosts-are-gone-for-good': '--disaster --seeds 1-20 --minutes 2 --hosts 3 --domains 8',
+  'calm': '--seeds 1-3 --minutes 10 --faults calm --domains 20',
+  'rough': '--seeds 1-4 --minutes 5 --faults rough --domains 20',
+  'five-hosts-without-post-copy': '--seeds 1-4 --minutes 4 --domains 20 --post-copy 0',
+  'four-hosts-without-post-copy': '--seeds 1-4 --minutes 4 --hosts 4 --domains 8 --post-copy 0',
+  'drains-of-full-hosts': '--seeds 1-4 --minutes 5 --hosts 4 --domains 16 --post-copy 1 --volumes --drains',
+  'copies-and-backups': '--seeds 1-6 --minutes 2 --hosts 7 --domains 7 --post-copy 1 --backups --copies',
+  'disasters-of-two': '--seeds 1-8 --minutes 2 --hosts 2 --domains 8 --volumes --drains --balance --backups --disaster',
+  'disasters-with-workers': '--seeds 1-4 --minutes 2 --hosts 6 --workers 3 --domains 12 --volumes --disaster',
+}
+  test(name, gantry_sim, args : args.split(), suite : 'sim', timeout : 300)
+endforeach
+test('shrink', check_sim, args : ['shrink', gantry_sim_mutant], suite : 'sim', timeout : 300)
