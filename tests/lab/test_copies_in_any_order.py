@@ -19,6 +19,7 @@ from conftest import keep_logs, make_lab
 from copied_disks import FOLDER, GUEST, OwnDisks
 from failover import power, quorate_host, whole_again
 from labkit.cluster import POOL, Cluster, wait_until
+from labkit.layout import LabError
 
 ROLES = ("home", "second", "third")
 FAULTS = list(itertools.product(("cut", "kill", "freeze", "fill"), ROLES))
@@ -46,9 +47,12 @@ def cause(cluster, fault, host, draw):
     """Returns what heals it."""
     lab = cluster.lab
 
-    def thaw():
-        if power(cluster, host) == "on":
-            lab.thaw(host)
+    def unless_fenced(action):
+        """The cluster may switch the host off at any moment."""
+        try:
+            action(host)
+        except LabError as error:
+            wait_until(f"{host} is off, which would explain: {error}", lambda: power(cluster, host) != "on", 10)
 
     if fault == "fill":
         cluster.disks.fill(host)
@@ -61,8 +65,8 @@ def cause(cluster, fault, host, draw):
     if power(cluster, host) != "on":
         return lambda: None
     if fault == "freeze":
-        lab.freeze(host)
-        return thaw
+        unless_fenced(lab.freeze)
+        return lambda: unless_fenced(lab.thaw)
     lab.kill(host)
     return lambda: power(cluster, host) == "on" or lab.on(host)
 

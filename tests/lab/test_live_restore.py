@@ -226,6 +226,7 @@ def test_a_damaged_backup_is_read_from_its_copy(cluster, far):
     restore.servers("-CONT")
     restore.check()
     away.rename(chunks)
+    cluster.ctl("repo", "copy", "nas", "far", "--stop")  # or later restores fall back on it, too
 
 
 def test_the_next_start_continues(cluster):
