@@ -313,7 +313,7 @@ def problems(cluster):
 
 
 def test_a_nearly_full_ceph_is_foreseen(cluster, ceph):
-    """The guest has filled it beyond the mark, which is low here. If it becomes full nevertheless, the guest only waits."""
+    """The guest has filled it beyond a low mark. If it becomes full nevertheless, the guest only waits."""
     watch, used = CephWatch(cluster), ceph.json("ceph", "df")["stats"]
     cluster.ctl("vol", "create", f"{POOL}/spare", "8M")
     in_guest(cluster, "dd if=/dev/urandom of=/dev/vda bs=1M seek=8 count=8 oflag=direct 2>/dev/null")

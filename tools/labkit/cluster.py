@@ -20,6 +20,7 @@ from .linux import patience
 POOL = "vms"
 STORE = "10.79.0.254"
 ASKING_PAUSE_MAX_S = 10
+DAEMON_START_S = 60  # clusterctl's default
 
 
 def wait_until(what, condition, timeout, interval=0.1):
@@ -106,12 +107,16 @@ class Cluster:
         if pool:
             self.ctl("pool", "add", POOL, f"nfs://{STORE}/pool")
 
+    def enroll(self, *arguments, host):
+        """`cluster init` or `cluster join`. They wait for the daemons to start, for as long as the lab's scale says."""
+        timeout = DAEMON_START_S * self.lab.deadline_scale
+        return self.ctl("cluster", *arguments, "--timeout", timeout, host=host, timeout=timeout + 30)
+
     def init(self):
         """Returns what the command has printed."""
         first = self.hosts[0]
         self.say(f"clusterctl cluster init, on {first}")
-        done = self.ctl(
-            "cluster",
+        done = self.enroll(
             "init",
             self.name,
             "--address",
@@ -135,8 +140,7 @@ class Cluster:
         first = self.hosts[0]
         token = self.ctl("cluster", "token", host=first).stdout.split()[-1]
         self.say(f"clusterctl cluster join, on {host}")
-        self.ctl(
-            "cluster",
+        self.enroll(
             "join",
             host_address(first),
             "--token",

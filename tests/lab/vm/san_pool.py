@@ -45,7 +45,8 @@ def add_guest(cluster):
     """On hostB."""
     cluster.ctl("vol", "create", "san/web1", "16M", "--format", "raw", host="hostB", timeout=120)
     disk = ["disk = ['san/web1,raw,xvda,rw']"]
-    options = {"memory": 64, "mb": 4, "rate": 1, "disk": False, "bare": True, "extra": "gw.disk_rate=1"}
+    options = {"memory": 64, "mb": 4, "rate": 1, "disk": False, "bare": True}
+    options["extra"] = "gw.disk_rate=1 gw.tick_ms=50"  # each tick is costly in an emulator within an emulator
     config = cluster.guest_config("web1", GUEST, more=disk, **options)
     cluster.put_file("hostB", "/run/web1.cfg", config)
     since = time.monotonic()

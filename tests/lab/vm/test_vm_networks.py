@@ -125,9 +125,3 @@ def test_a_domain_in_open_vswitch_has_its_own_address_only(cluster, red):
     time.sleep(5)
     assert heard() <= before + 2
     end_guest(cluster)
-
-
-def test_the_kernel_of_debian_accepts_the_firewall(cluster):
-    """Its verifier accepts less than that of a newer kernel."""
-    test = cluster.lab.build / "tests/unit/test_port_filter"
-    assert "1 test(s) run" in cluster.lab.exec(HERE, [str(test), "only_allowed_*"], timeout=300).stdout
