@@ -193,6 +193,9 @@ def mount_hub(config):
     for path in DURABLE:
         os.makedirs(path, exist_ok=True)
     os.makedirs("/var/lib/nfs", exist_ok=True)
+    # Without it nfs-ganesha starts, but exports nothing. systemd creates it, so a minimal root has none.
+    with contextlib.suppress(FileExistsError):
+        os.symlink("../proc/self/mounts", "/etc/mtab")
     outer_proc = os.open("/proc", os.O_RDONLY | os.O_DIRECTORY)
     parent_fd = os.open(state.parent, os.O_RDONLY | os.O_DIRECTORY)
     state_fd = os.open(state, os.O_PATH)
