@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/deadlines.h"
 #include "lib/limits.h"
 
 /* By default corosync considers a link down after half a token timeout without a ping. Even a corosync that stalls for
@@ -12,6 +13,12 @@
  * a second link the opposite is needed: the first one has to fail before the token is lost. */
 #define PING_INTERVAL_MIN_MS 250
 #define PING_TIMEOUT_MIN_MS 1000
+
+/* A new membership takes the token timeout, the consensus timeout (1.2 times that), and the quorum device's. */
+#define MEMBERSHIP_MAX_MS (COROSYNC_CONF_TOKEN_MAX_MS * 22 / 10 + COROSYNC_CONF_DEVICE_SYNC_TIMEOUT_MS)
+#define LOG_SYNC_RESERVE_MS 5000
+_Static_assert(MEMBERSHIP_MAX_MS + LOG_SYNC_RESERVE_MS < DEADLINE_KILL_MS,
+	       "the survivors of a host failure must have a quorum again before they fence themselves");
 
 static bool is_word(const char *text)
 {

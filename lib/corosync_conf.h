@@ -14,7 +14,9 @@
 
 #define COROSYNC_CONF_TOKEN_DEFAULT_MS 1000
 #define COROSYNC_CONF_TOKEN_MIN_MS 200
-#define COROSYNC_CONF_TOKEN_MAX_MS 60000
+/* After a host has failed, the others have no quorum until corosync has a new membership. With a longer timeout they
+ * would all fence themselves meanwhile (see the assertion in corosync_conf.c). */
+#define COROSYNC_CONF_TOKEN_MAX_MS 5000
 /* Timeouts of the quorum device. While its server hangs, corosync cannot complete a new membership before these have
  * passed, and the log waits. The default is 10 s; these are slightly below 2 s. */
 #define COROSYNC_CONF_DEVICE_TIMEOUT_MS 2000

@@ -588,7 +588,8 @@ the last hour that would get another verdict.
 
 	*--address* is only needed if the host has several suitable addresses. *--bridge* (gbr0) is the default
 	bridge for domains; *--uplink* adds a network card to it that the host does not use itself. Without either,
-	domains can only reach each other. *--token* is corosync's token timeout. With *--no-start* something else
+	domains can only reach each other. *--token* is corosync's token timeout, 200 to 5000 ms: with a longer one,
+	the failure of one host could make all others fence themselves. With *--no-start* something else
 	has to start the services, and the command waits for them. *--force* also moves the files of a former
 	cluster aside; nothing is deleted.
 

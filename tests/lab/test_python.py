@@ -67,7 +67,7 @@ class Playbook:
                 "module_defaults": {"group/gantry.cluster.all": {"api_hosts": ["hostB"]}}}
         self.cluster.put_file("hostA", "/run/play.yml", json.dumps([play]))
         argv = [*self.env, "GANTRY_HOSTS=", "ansible-playbook", "/run/play.yml"]
-        said = self.cluster.lab.exec("hostA", [*argv, "--diff", *options], timeout=patience(120)).stdout
+        said = self.cluster.lab.exec("hostA", [*argv, "--diff", *options], timeout=120).stdout
         return re.findall(r"^(ok|changed|fatal): ", said, re.M), said
 
     def changes_nothing(self, outcome, *options):
@@ -208,7 +208,7 @@ def check_inventory(cluster, env, address):
     cluster.put_file("hostA", "/run/gantry.yml", "plugin: gantry.cluster.domains\nlabels: [tier]\n")
     message = "msg='{{ groups.all }} {{ ansible_host }} {{ gantry_host }} {{ gantry_labels.owner }}'"
     argv = [*env, "ansible", "-i", "/run/gantry.yml", "tier_web", "-m", "debug", "-a", message]
-    said = cluster.lab.exec("hostA", argv, timeout=patience(60)).stdout
+    said = cluster.lab.exec("hostA", argv, timeout=60).stdout
     assert f"['web1'] {address} hostB {{{{6*7}}}}" in said
 
 

@@ -59,9 +59,8 @@ class Cluster:
 
     def ctl(self, *arguments, host=None, check=True, timeout=90):
         """Runs clusterctl on a host (default: any_host()). CompletedProcess with text."""
-        return self.lab.exec(
-            host or self.any_host(), ["clusterctl", *map(str, arguments)], check=check, timeout=patience(timeout)
-        )
+        argv = ["clusterctl", *map(str, arguments)]
+        return self.lab.exec(host or self.any_host(), argv, check=check, timeout=timeout)
 
     def json(self, *arguments, host=None):
         """What the cluster has, whole: tests look behind what scripts may rely on (docs/admin/json.md)."""
@@ -69,7 +68,7 @@ class Cluster:
 
     def whole_json(self, *arguments, host=None):
         command = ["env", "GANTRY_TEST_WHOLE_JSON=1", "clusterctl", *map(str, arguments), "-o", "json"]
-        return self.lab.exec(host or self.any_host(), command, timeout=patience(90)).stdout
+        return self.lab.exec(host or self.any_host(), command, timeout=90).stdout
 
     def start_ctl(self, *arguments, host=None):
         """The same in the background: Popen with pipes of text."""

@@ -42,7 +42,7 @@ from .layout import (
 )
 from .observer import Observer
 
-TOKEN_MS = 1000  # the product's default
+TOKEN_MS, TOKEN_MAX_MS = 1000, 5000  # the product's default and maximum
 UP_TIMEOUT_S = 60
 DOWN_TIMEOUT_S = 60
 LOCK_TIMEOUT_S = 10
@@ -98,7 +98,7 @@ class Lab:
         self.state = state_dir(name)
         self.hosts = host_names(hosts)
         self.build = build_folder(build)
-        self.token = token or TOKEN_MS * self.deadline_scale
+        self.token = token or min(TOKEN_MS * self.deadline_scale, TOKEN_MAX_MS)
         self.with_parent = with_parent
         self.say = lambda text: None
         if self.is_up():
@@ -162,7 +162,9 @@ class Lab:
     # -- hosts
 
     def exec(self, host, argv, check=True, timeout=60, input=None, text=True):
-        """Run a command in a host to its end; CompletedProcess. With `check`, LabError quotes what it said."""
+        """Run a command in a host to its end; CompletedProcess. With `check`, LabError quotes what it said.
+        timeout: seconds on an idle machine."""
+        timeout = linux.patience(timeout)
         process = self.spawn(
             host,
             argv,

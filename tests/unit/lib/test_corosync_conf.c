@@ -69,7 +69,7 @@ static void test_a_link_is_given_up_after_the_token(void **state)
 		{300,
 		 "\tinterface {\n\t\tlinknumber: 0\n\t\tknet_ping_interval: 250\n\t\tknet_ping_timeout: 1000\n\t}\n"},
 		{0, "\t\tknet_ping_interval: 250\n\t\tknet_ping_timeout: 2000\n"},
-		{10000, "\t\tknet_ping_interval: 2500\n\t\tknet_ping_timeout: 20000\n"},
+		{5000, "\t\tknet_ping_interval: 1250\n\t\tknet_ping_timeout: 10000\n"},
 	};
 
 	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
@@ -93,7 +93,7 @@ static void test_refusals_append_nothing(void **state)
 	assert_int_equal(render("la b", 1000, two, 2, &out), -EINVAL);
 	assert_int_equal(render("", 1000, two, 2, &out), -EINVAL);
 	assert_int_equal(render("lab", 199, two, 2, &out), -EINVAL);
-	assert_int_equal(render("lab", 60001, two, 2, &out), -EINVAL);
+	assert_int_equal(render("lab", 5001, two, 2, &out), -EINVAL);
 	assert_int_equal(render("lab", 1000, no_id, 1, &out), -EINVAL);
 	assert_int_equal(render("lab", 1000, brace, 1, &out), -EINVAL);
 	assert_int_equal(render("lab", 1000, newline, 1, &out), -EINVAL);
