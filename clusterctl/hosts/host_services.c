@@ -27,7 +27,8 @@ static void on_ended(void *data, const struct subprocess_result *result)
 
 static int run_systemctl(struct invocation *inv, const char *const *argv)
 {
-	struct subprocess_options options = {.argv = argv, .timeout_ms = SYSTEMCTL_TIMEOUT_MS};
+	struct subprocess_options options = {
+		.argv = argv, .timeout_ms = inv->timeout_s ? inv->timeout_s * 1000 : SYSTEMCTL_TIMEOUT_MS};
 	struct run run = {0};
 	struct ctl_client *c;
 	int rc = invocation_client(inv, &c);
