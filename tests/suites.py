@@ -83,7 +83,8 @@ def shell(command):
 
 def lab_stage(suite, arguments):
     report = RESULTS / f"{suite.name}.pytest.xml"
-    argv = [sys.executable, "-B", "-m", "pytest", "-p", "no:cacheprovider", "-v", f"--junitxml={report}"]
+    argv = [sys.executable, "-B", "-m", "pytest", "-p", "no:cacheprovider", "-v", "--instafail"]
+    argv += [f"--junitxml={report}"]
     # One lab for each CPU. Those of the subdirectories, with virtual hosts or a browser, need the whole machine.
     if len(suite.lab) > 1 and not any("/" in entry for entry in suite.lab):
         argv += [f"-n{min(CPUS, LABS_MAX)}", "--dist=loadfile", "--max-worker-restart=0"]

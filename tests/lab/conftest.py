@@ -1,5 +1,6 @@
 """Fixtures for the lab tests. A lab ends with this process, however that ends."""
 
+import contextlib
 import fcntl
 import os
 import shutil
@@ -19,6 +20,7 @@ import suites  # noqa: E402
 from agentbox import Box, Pair, poke_of  # noqa: E402
 from labkit import Lab, linux  # noqa: E402
 from labkit.cluster import Cluster  # noqa: E402
+from labkit.layout import LabError  # noqa: E402
 
 # Tests do not measure pauses, and an emulated guest costs CPU time whenever it wakes up.
 Cluster.tick_ms = 40
@@ -59,9 +61,24 @@ def fail_if_skipped(report):
         report.outcome, report.longrepr = "failed", f"a lab test must not be skipped: {report.longrepr}"
 
 
+def log_tails(cluster):
+    """Yields (title, text): the guests' last ticks, and the end of each log of the daemons and guests."""
+    lab = cluster.lab
+    for guest, address in cluster.guests.items():
+        yield f"the last tick of {guest}, at {time.monotonic():.1f}", str(lab.observer.last_tick(address))
+    for log in sorted(lab.state.glob("hosts/*/var-log-gantry/**/*.log")):
+        if log.stat().st_size:
+            yield str(log.relative_to(lab.state)), "\n".join(log.read_text(errors="replace").splitlines()[-25:])
+
+
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
-def pytest_runtest_makereport():
-    fail_if_skipped((yield).get_result())
+def pytest_runtest_makereport(item):
+    """Adds the logs to the report of a failed test or fixture, because the lab is gone afterwards."""
+    report = (yield).get_result()
+    fail_if_skipped(report)
+    if report.failed and "cluster" in (item.funcargs or {}):
+        with contextlib.suppress(OSError, LabError):  # the lab itself has failed
+            report.sections.extend(log_tails(item.funcargs["cluster"]))
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -146,20 +163,3 @@ def poke(box):
 def pair():
     with Pair() as pair:
         yield pair
-
-
-@pytest.fixture(autouse=True)
-def logs_of_a_failure(request):
-    """Prints the end of the logs of daemons and guests when a test fails: the lab is gone afterwards."""
-    failed = request.session.testsfailed
-    yield
-    if request.session.testsfailed == failed or "cluster" not in request.fixturenames:
-        return
-    cluster = request.getfixturevalue("cluster")
-    lab = cluster.lab
-    for guest, address in cluster.guests.items():
-        print(f"---- the last tick of {guest}, at {time.monotonic():.1f}: {lab.observer.last_tick(address)}")
-    for log in sorted(lab.state.glob("hosts/*/var-log-gantry/**/*.log")):
-        if log.stat().st_size:
-            print(f"---- {log.relative_to(lab.state)}")
-            print("\n".join(log.read_text(errors="replace").splitlines()[-25:]))
