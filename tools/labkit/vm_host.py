@@ -38,6 +38,10 @@ HARDWARE = "hardware.json"  # in the state folder of a host: further arguments o
 DISK_MIB = 4096  # sparse
 BRIDGES = ("br-lab", "br-guest", "br-control")
 MODULES = ["virtio_pci", "virtio_blk", "virtio_net", "9pnet_virtio", "9p", "overlay", "ext4", "crc32c_generic"]
+# x86-64-v2 with AES. With "max", Linux and libc choose AVX and "rep movsb", which are slow to emulate.
+CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+aes,+pclmulqdq"
+# tsc: Linux distrusts that of an AMD processor with room for two CPUs, and would read the emulated HPET instead.
+HOST_OPTIONS = f"{KERNEL_OPTIONS} panic=1 net.ifnames=0 tsc=reliable init_on_alloc=0 norandmaps"
 
 # Runs before the host has a root: busybox, as in every initramfs of Debian. The rest is vm_init.py.
 INIT = """\
@@ -148,7 +152,7 @@ class VmHost(Host):
 
     def qemu(self):
         # By default QEMU keeps up to 1 GiB of translated code.
-        argv = ["qemu-system-x86_64", "-name", self.name, "-accel", "tcg,tb-size=256", "-M", "q35", "-cpu", "max"]
+        argv = ["qemu-system-x86_64", "-name", self.name, "-accel", "tcg,tb-size=512", "-M", "q35", "-cpu", CPU]
         # With room for one CPU only, QEMU's emulator makes no barriers, and the guest's network then stops for ever.
         argv += ["-smp", "1,maxcpus=2"]
         argv += ["-m", f"{self.memory_mib}M", "-nodefaults", "-no-user-config", "-display", "none"]
@@ -156,8 +160,7 @@ class VmHost(Host):
         argv += ["-serial", f"file:{self.state / 'console.log'}"]
         argv += ["-qmp", f"unix:{self.state / 'qmp.sock'},server,wait=off"]
         argv += ["-kernel", str(self.files / "vm.kernel"), "-initrd", str(self.files / "vm.initrd")]
-        # Linux distrusts the TSC of an AMD processor with room for two CPUs, and would read the emulated HPET instead.
-        argv += ["-append", f"{KERNEL_OPTIONS} panic=1 net.ifnames=0 tsc=reliable"]
+        argv += ["-append", HOST_OPTIONS]
         argv += ["-drive", f"file={self.state / 'disk.img'},format=raw,if=virtio,cache=unsafe,discard=unmap"]
         argv += ["-virtfs", "local,path=/,mount_tag=machine,security_model=none,readonly=on,multidevs=remap"]
         argv += ["-virtfs", f"local,path={self.state},mount_tag=state,security_model=none,multidevs=remap"]

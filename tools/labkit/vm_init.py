@@ -14,7 +14,7 @@ import time
 from pathlib import Path
 
 from . import linux
-from .hostinit import Init, Service, link_programs, make_run
+from .hostinit import AGENT_WATCHDOG_S, CLUSTERD_WATCHDOG_S, Init, Service, link_programs, make_run
 from .layout import (
     DURABLE,
     HOST_PATH,
@@ -31,6 +31,11 @@ from .vm_agent import serve
 POLL_S = 0.5  # each look costs some milliseconds without KVM
 STORAGE_MODULES = ("dm-mod", "dm-multipath", "dlm")
 FIRST_BOOT = "/var/lib/lab-booted"
+# With the product's settings corosync takes a third of the emulator's time. All other kinds of hosts keep them.
+LIGHT_COROSYNC = (
+    r"sed -i -E 's/(crypto_(cipher|hash)):.*/\1: none/; s/(seqno_unchanged_const):.*/\1: 1/' "
+    "/etc/corosync/corosync.conf"
+)
 LAB_SERVICE = """\
 [Unit]
 Description=What the lab does in this host
@@ -88,6 +93,10 @@ def become_systemd(config):
         (units / "multi-user.target.wants/apparmor.service").symlink_to("/lib/systemd/system/apparmor.service")
         (units / "lab.service").write_text(LAB_SERVICE.format(python=sys.executable, tools=TOOLS, path=SYSTEM_PATH))
         (units / "multi-user.target.wants/lab.service").symlink_to(units / "lab.service")
+        for name, seconds in (("gantry-agent", AGENT_WATCHDOG_S), ("clusterd", CLUSTERD_WATCHDOG_S)):
+            drop_in = units / f"{name}.service.d/lab.conf"
+            drop_in.parent.mkdir()
+            drop_in.write_text(f"[Service]\nWatchdogSec={seconds * config['deadline_scale']}\n")
         Path("/etc/hostname").write_text(config["name"] + "\n")
         Path("/etc/fstab").write_text("")
         Path("/etc/tmpfiles.d/tmp.conf").write_text("")  # this machine's /tmp is not the host's to clean
@@ -171,7 +180,9 @@ def main():
     listener.listen(32)
     since = time.monotonic() - began
     print(f"lab: {config['name']} is up, {began:.1f} s for the kernel, {since:.1f} s since", flush=True)
-    Init(config, listener, storage_services(), POLL_S).run()
+    init = Init(config, listener, storage_services(), POLL_S)
+    init.services["corosync"].argv[:0] = ["/bin/sh", "-c", f'{LIGHT_COROSYNC} && exec "$@"', "sh"]
+    init.run()
 
 
 if __name__ == "__main__":

@@ -31,7 +31,7 @@ from .layout import (
 from .linux import patience
 from .vm_host import HARDWARE
 
-MEMORY_MIB = 640
+MEMORY_MIB = 1280  # corosync locks 190 of them; programs that drop out of the page cache are translated again
 BOOT_TIMEOUT_S = 120
 BOOTS_AT_ONCE = 2
 HOST_GONE = 255  # of vm_exec.py
@@ -71,14 +71,13 @@ class VmLab(Lab):
         """Until it runs commands."""
         deadline = time.monotonic() + patience(BOOT_TIMEOUT_S)
         while True:
-            done = self.spawn(host, ["true"], stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
-            words = done.communicate()[1]
+            done = self.exec(host, ["true"], check=False, timeout=BOOT_TIMEOUT_S)
             if done.returncode == 0:
                 return
             if time.monotonic() > deadline:
                 log = self.host_state(host) / "console.log"
                 tail = log.read_text(errors="replace")[-2000:]
-                raise LabError(f"{host} did not boot: {words.strip()}; the end of {log}:\n{tail}")
+                raise LabError(f"{host} did not boot: {done.stderr.strip()}; the end of {log}:\n{tail}")
             time.sleep(0.3)
 
     def san(self, action, **arguments):
@@ -123,6 +122,7 @@ class VmLab(Lab):
             stderr=subprocess.PIPE,
             env=service_environment(),
             text=True,
+            timeout=patience(60),
         )
         if done.returncode:
             raise LabError(f"{host}: {done.stderr.strip()}")
@@ -145,7 +145,7 @@ class SystemdLab(VmLab):
         for file in files:
             shutil.copy(file, folder)
         argv = ["dpkg", "--install", *(f"{VM_STATE}/packages/{Path(file).name}" for file in files)]
-        return self.exec(host, argv, timeout=patience(300))
+        return self.exec(host, argv, timeout=300)
 
 
 def lvm(command, *arguments):

@@ -28,8 +28,6 @@ QEMU, COUNTING_QEMU = "/usr/local/bin/counting-qemu", '#!/bin/sh\nexec qemu-syst
 
 
 class LabWithDevices(VmLab):
-    vm_memory_mib = 1280
-
     def hardware(self, host):
         """An IOMMU, an NVMe disk and a USB disk."""
         argv = ["-device", "intel-iommu,intremap=on,caching-mode=on"]
