@@ -42,7 +42,7 @@ def wait_until(what, condition, timeout, interval=0.1):
 
 
 class Cluster:
-    tick_ms = 10  # of its Linux guests, unless their options say otherwise
+    tick_ms = 10  # of Linux guests and all guests of virtual hosts, whose ticks are costly; their options prevail
 
     def __init__(self, lab, say=lambda text: None, name="demo", hosts=None, accel="tcg", workers=()):
         """hosts: only these of the lab; others may form another cluster. workers: those of them that join as such."""
@@ -281,7 +281,7 @@ class Cluster:
         system, which leaves its disk alone.
         """
         kernel, initrd = self.lab.guest_files(bare)
-        if not bare and "gw.tick_ms=" not in extra:
+        if (not bare or self.lab.vm_memory_mib) and "gw.tick_ms=" not in extra:
             extra += f" gw.tick_ms={self.tick_ms}"
         config = [
             f'name = "{name}"',

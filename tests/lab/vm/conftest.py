@@ -11,6 +11,11 @@ def pytest_addoption(parser):
     parser.addoption("--vm-lab", metavar="NAME", help="use the lab of this name, made if it is not up, and leave it up")
 
 
+def is_discarded(request):
+    """Whether the lab ends because a test has failed. Tidying up a broken cluster would only wait for timeouts."""
+    return request.session.testsfailed > request.session.failed_before and not request.config.getoption("--vm-lab")
+
+
 @pytest.fixture(scope="session")
 def cluster(request):
     """Three hosts with kernels of their own, fence devices, an NFS pool. Each test that passes leaves it as found."""
@@ -30,16 +35,18 @@ def disk(cluster):
 
 
 @pytest.fixture(scope="session")
-def san(cluster):
+def san(request, cluster):
     """The pool `san`, on every host."""
     san_pool.add_pool(cluster)
     yield "san"
-    san_pool.delete_pool(cluster)
+    if not is_discarded(request):
+        san_pool.delete_pool(cluster)
 
 
 @pytest.fixture(scope="session")
-def guest(cluster, san):
+def guest(request, cluster, san):
     """It runs on hostB, with a disk of the pool."""
     san_pool.add_guest(cluster)
     yield "web1"
-    san_pool.delete_guest(cluster)
+    if not is_discarded(request):
+        san_pool.delete_guest(cluster)

@@ -3,7 +3,7 @@
 import time
 
 from labkit.layout import SAN_PORTALS, SAN_TARGET
-from labkit.vm_lab import wait_logged_out, wait_pool
+from labkit.vm_lab import lvm, wait_logged_out, wait_pool
 
 GUEST = "10.80.0.51"
 LUN = 7
@@ -17,6 +17,15 @@ def condition(cluster):
 def has_disk(cluster, host, lun):
     seen = cluster.lab.exec(host, ["ls", "/sys/class/scsi_device"]).stdout.split()
     return any(device.endswith(f":{lun}") for device in seen)
+
+
+def run_lvm(cluster, command, *arguments):
+    return cluster.lab.exec("hostC", lvm(command, *arguments)).stdout
+
+
+def volumes(cluster):
+    """What the group has."""
+    return set(run_lvm(cluster, "lvs", "--noheadings", "-o", "lv_name", "san").split())
 
 
 def add_pool(cluster):

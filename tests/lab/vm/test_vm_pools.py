@@ -66,7 +66,7 @@ def test_a_volume_group_of_a_hosts_own_disks(cluster, device):
     cluster.lab.exec("hostA", ["lvcreate", "-n", "theirs.raw", "-L", "4M", "own"])
     found = cluster.ctl("pool", "check", "own", check=False, timeout=120)
     assert found.returncode == 1
-    assert "theirs.raw belongs to no volume" in found.stdout and "disk.raw" not in found.stdout
+    assert "vol adopt own/theirs.raw" in found.stdout and "disk.raw" not in found.stdout
     end_guest(cluster, "own1", "own/disk")
     cluster.ctl("pool", "delete", "own")
     left = cluster.lab.exec("hostA", ["lvs", "--noheadings", "-o", "lv_name,lv_active", "own"]).stdout.split()

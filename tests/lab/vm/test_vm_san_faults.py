@@ -133,3 +133,4 @@ def test_a_host_is_fenced_by_the_disk_that_it_writes_to(cluster, san, guest):
     cluster.switch_on(home, timeout=240)
     device = ["fence", "set", home, "fence_lab", f"ip={STORE}", "ipport=6230", f"plug={home}"]
     wait_until("it has its switch back", lambda: cluster.ctl(*device, check=False).returncode == 0, 180, 2)
+    wait_pool(cluster, san)
