@@ -9,6 +9,7 @@ from pathlib import Path
 from labkit.cluster import wait_until
 from labkit.initramfs import BUSYBOX, Archive, newest_kernel, write_kernel
 from labkit.layout import KERNEL_OPTIONS
+from labkit.linux import patience
 
 PACKAGES = "cloud-init,dbus,iproute2,openssh-server,sudo,systemd-sysv,udev"
 SUITE = "bookworm"
@@ -78,12 +79,12 @@ def new_key(path):
 
 def ssh(cluster, address, key, command, host=None):
     """As the image's default user, from a host or else from outside the cluster. CompletedProcess with text."""
-    argv = ["ssh", "-i", str(key), "-o", "IdentitiesOnly=yes", "-o", "BatchMode=yes", "-o", "ConnectTimeout=5",
+    argv = ["ssh", "-i", str(key), "-o", "IdentitiesOnly=yes", "-o", "BatchMode=yes", "-o", "ConnectTimeout=45",
             "-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null", f"debian@{address}", command]
     if host:
         return cluster.lab.exec(host, argv, check=False)
     process = cluster.lab.spawn_in_hub(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-    out, err = process.communicate(timeout=60)
+    out, err = process.communicate(timeout=patience(60))
     return subprocess.CompletedProcess(process.args, process.returncode, out, err)
 
 

@@ -114,15 +114,20 @@ def test_a_change_makes_another_instance_at_the_next_start(cluster, guest):
     cluster.ctl("destroy", guest, "web2")
 
 
-def test_debian_is_reached_by_its_own_key_and_name(cluster, tmp_path):
+@pytest.fixture(scope="module")
+def base(tmp_path_factory):
+    """The image of a Debian, with its kernel and initrd beside it."""
+    return cloud_guest.image(tmp_path_factory.mktemp("debian"))
+
+
+def test_debian_is_reached_by_its_own_key_and_name(cluster, base, tmp_path):
     """Two machines of one image, and a third with the disk of the first: each has its own name, users, host keys and
     machine-id."""
-    base = cloud_guest.image(tmp_path)
     keys = {name: cloud_guest.new_key(tmp_path / name) for name in ("deb1", "deb2", "deb3")}
     addresses = {name: f"10.80.0.{70 + number}" for number, name in enumerate(keys)}
 
     def create(name, begins_as):
-        disk = cloud_guest.overlay(begins_as, tmp_path / f"{name}.qcow2")
+        disk = cloud_guest.overlay(begins_as, base.with_name(f"{name}.qcow2"))
         cluster.put_file("hostA", f"/run/{name}.cfg", cloud_guest.config(name, disk))
         cluster.ctl("create", f"/run/{name}.cfg", "--ssh-key", keys[name].with_suffix(".pub"), "--ip",
                     f"{addresses[name]}/24", host="hostA")
@@ -137,17 +142,18 @@ def test_debian_is_reached_by_its_own_key_and_name(cluster, tmp_path):
     refused = cloud_guest.ssh(cluster, addresses["deb1"], keys["deb2"], "true")
     assert refused.returncode == 255 and "Permission denied" in refused.stderr, refused.stderr
     cloud_guest.ssh(cluster, addresses["deb1"], keys["deb1"], "sudo poweroff")
-    cluster.wait_state("deb1", "stopped")
+    cluster.wait_state("deb1", "stopped", timeout=120)
     create("deb3", disk)
     machines.append(identity("deb3"))
     assert [machine["name"] for machine in machines] == list(keys)
     for part in ("host_key", "machine_id"):
         assert len({machine[part] for machine in machines}) == len(machines), machines
+    cluster.ctl("destroy", "deb2", "deb3")
 
 
-def test_debian_asks_for_its_address(cluster, tmp_path):
+def test_debian_asks_for_its_address(cluster, base, tmp_path):
     """In a network of the cluster: what cloud-init leaves to DHCP is the address that the cluster has for the card."""
-    disk = cloud_guest.overlay(cloud_guest.image(tmp_path), tmp_path / "asks.qcow2")
+    disk = cloud_guest.overlay(base, base.with_name("asks.qcow2"))
     key = cloud_guest.new_key(tmp_path / "key")
     cluster.ctl("net", "add", "lan", "nat:10.5.0.0/24")
     cluster.put_file("hostA", "/run/asks.cfg", cloud_guest.config("asks", disk, "bridge=lan"))
@@ -155,21 +161,28 @@ def test_debian_asks_for_its_address(cluster, tmp_path):
     address = cluster.domain("asks")["spec"]["nics"][0]["ip"]
     gateway = next(net["gateway"] for net in cluster.json("net", "list") if net["name"] == "lan")
     assert cloud_guest.wait_identity(cluster, address, key, host=gateway)["name"] == "asks"
+    cluster.ctl("destroy", "asks")
 
 
-def test_twenty_clones_of_a_debian_are_twenty_machines(cluster, tmp_path):
-    """From one image, by one command: each answers to its own name at its own address. 24 minutes on two cores."""
-    base = cloud_guest.image(tmp_path)
+def test_twenty_clones_of_a_debian_are_twenty_machines(cluster, base, tmp_path):
+    """From one image, by one command: all start, each with its own name and address on its disc. Only the first and
+    the last boot to the end, because each boot takes the emulator two minutes."""
     key = cloud_guest.new_key(tmp_path / "key")
     names = [f"node{number}" for number in range(1, 21)]
     cluster.ctl("template", "create", "debian", "--from", base, "--format", "raw", "--pool", POOL, "type=pv",
-                "memory=320", f"kernel={tmp_path}/kernel", f"ramdisk={tmp_path}/initrd",
+                "memory=320", f"kernel={base.parent}/kernel", f"ramdisk={base.parent}/initrd",
                 f"extra={KERNEL_OPTIONS} root=/dev/vda rw", "vif=['']", host="hostA")
     cluster.ctl("clone", "debian", "node[1-20]", "--ssh-key", key.with_suffix(".pub"), "--ip", "10.80.0.[101-120]/24",
                 host="hostA", timeout=600)
+    for name in names[1:-1]:
+        cluster.ctl("pause", name)
     assert {cluster.domain(name)["host"] for name in names} == set(cluster.lab.hosts)
-    machines = [cloud_guest.wait_identity(cluster, f"10.80.0.{100 + number}", key, timeout=1800)
-                for number in range(1, 21)]
-    assert [machine["name"] for machine in machines] == names
+    for number, name in enumerate(names, 101):
+        files, _ = disc(cluster, name)
+        meta = json.loads(files["meta-data"])
+        assert (meta["local-hostname"], meta["instance-id"]) == (name, cluster.domain(name)["spec"]["uuid"])
+        assert json.loads(files["network-config"])["config"][0]["subnets"][0]["address"] == f"10.80.0.{number}/24"
+    machines = [cloud_guest.wait_identity(cluster, address, key) for address in ("10.80.0.101", "10.80.0.120")]
+    assert [machine["name"] for machine in machines] == ["node1", "node20"]
     for part in ("host_key", "machine_id"):
         assert len({machine[part] for machine in machines}) == len(machines), machines
