@@ -89,7 +89,7 @@ class Performance:
         self.go_on()
         ended = self.commands.wait()
         for home in self.emptied:
-            self.commands.run(alive(self.cluster)[0], [["host", "uncordon", home]])
+            self.commands.run(alive(self.cluster)[0], [["host", "return", home, "--stay"]])
         return ended
 
     def start(self, move):
