@@ -246,6 +246,8 @@ static int build_hub(void **state)
 			fail_msg("%s", err.text);
 		taps[i] = open_tap(ports[i].ifname);
 	}
+	/* While another CPU runs a tap's qdisc, for the kernel's own IPv6 frames, it would deliver ours too, later. */
+	assert_int_equal(system("for i in 0 1 2 3; do tc qdisc replace dev vif$i root noqueue || exit; done"), 0);
 	/* A port takes part in its bridge a moment after the tap was opened. */
 	for (int tries = 0; ready < MACHINES && tries < 6000; tries++, usleep(10000))
 		for (ready = 0; ready < MACHINES && ARRIVES(ready, (ready + 1) % MACHINES);)
