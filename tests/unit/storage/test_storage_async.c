@@ -370,7 +370,7 @@ static void test_a_volume_goes_out_and_comes_in(void **state)
 	static const char *const formats[] = {"qcow2", "vmdk", "vhdx", "vdi", "raw"};
 	Gantry__Volume *v = volume_new("one", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW, 4 << 20);
 
-	run_in_folder("head -c 4M /dev/urandom > web1.raw");
+	run_in_folder("seq 999999 | head -c 4M > web1.raw");
 	for (size_t i = 0; i < sizeof(formats) / sizeof(*formats); i++) {
 		pb_set_string(&v->name, "web1");
 		v->state = GANTRY__VOLUME_STATE__VOLUME_STATE_EXPORTING;
@@ -405,7 +405,7 @@ static void test_images_that_are_not_whole_are_not_imported(void **state)
 		/* Those files are not even opened. */
 		{"qemu-img create -q -f qcow2 -o data_file=base in 1M && rm base", "its data is in another file"},
 		{"printf '# a\\nversion=1\\nRW 2048 FLAT \"/nowhere\" 0\\n' > in", "a vmdk of several files"},
-		{"head -c 4M /dev/urandom > base && qemu-img convert -f raw -O qcow2 base in && truncate -s 2M in",
+		{"seq 999999 | head -c 4M > base && qemu-img convert -f raw -O qcow2 base in && truncate -s 2M in",
 		 "damaged or incomplete"},
 	};
 	Gantry__Volume *v = volume_new("one", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 0);
