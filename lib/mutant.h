@@ -1,5 +1,5 @@
 /* Deliberate bugs that gantry-sim must find. MUTANT(x) is true only in gantry-sim-mutant (GANTRY_MUTANTS), for the
- * selected bug. In shipped programs it is the constant false, so nothing of it is compiled (tools/check-shipped). */
+ * selected bug. In shipped programs it is the constant false, so nothing of it is compiled (see check_sim.py). */
 #pragma once
 
 #include <stdbool.h>

@@ -210,6 +210,8 @@ def choose(suites, words, pytest_arguments):
         return [suites["base"], suites["sanitizers"], *ci_selection(suites)]
     known = suites | {suite.name: suite for suite in ci_selection(suites)}
     for word in words:
+        if word in ("full", "ci") or word.startswith("-"):
+            sys.exit(f"tools/test: '{word}' cannot be used in this way: see 'tools/test --help'")
         if word not in known:
             sys.exit(f"tools/test: '{word}' is not a suite: see 'tools/test --list' and 'tools/test --help'")
         if pytest_arguments and not known[word].lab:

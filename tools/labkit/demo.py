@@ -3,6 +3,7 @@
 import argparse
 import json
 import secrets
+import signal
 import subprocess
 import sys
 import time
@@ -15,7 +16,6 @@ GUEST = "web1"
 DEFAULT_NAME = "demo"
 WEB_PORT = 8443
 USES = ("migrate", "failover", "roll", "balance")
-POLICY = "settings: {balance: pack, balance-warmup: 5s}"
 
 
 class Show:
@@ -120,15 +120,20 @@ def maintain(cluster, say, result):
     result["roll"] = {"ok": gap.same_boot, "total_s": round(seconds, 1), "downtime_ms": round(gap.seconds * 1000, 1)}
 
 
+def apply_policy(cluster, say, settings, effect):
+    config = f"settings: {{{settings}}}"
+    say(f"clusterctl cluster apply cluster.yaml      ({config}: {effect})")
+    cluster.put_file("hostA", "/run/cluster.yaml", config + "\n")
+    cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA")
+
+
 def balance(cluster, say, result):
     source, third = (host for host in cluster.hosts if host != cluster.domain(GUEST)["host"])
     say(f"clusterctl create small1.cfg --host {source}; clusterctl create small2.cfg --host {third}")
     address = cluster.add_guest("small1", host=source, memory=32, mb=4, disk=False, bare=True)
     cluster.add_guest("small2", host=third, memory=64, mb=4, disk=False, bare=True)
     began = time.monotonic()
-    say(f"clusterctl cluster apply cluster.yaml      ({POLICY}: use few hosts)")
-    cluster.put_file("hostA", "/run/cluster.yaml", POLICY + "\n")
-    cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA")
+    apply_policy(cluster, say, "balance: pack, balance-warmup: 5s", "use few hosts")
     wait_until(f"small1 has left {source}", lambda: cluster.domain("small1")["host"] != source, 60)
     destination = cluster.wait_state("small1", "running")["host"]
     seconds = time.monotonic() - began
@@ -136,6 +141,7 @@ def balance(cluster, say, result):
     gap = cluster.lab.observer.gaps(since=began, guest=address)[0]
     say(f"balancing has migrated small1 to {destination}, to empty {source}; longest gap: {gap.seconds * 1000:.0f} ms")
     result["balance"] = {"ok": bool(alive and gap.same_boot), "total_s": round(seconds, 1)}
+    apply_policy(cluster, say, "balance: rules", "the default, so domains stay where you put them")
 
 
 def create_cluster(lab, say):
@@ -151,7 +157,7 @@ def open_console(cluster, say):
     """The web console for a browser of this machine; returns what to tell its user."""
     lab = cluster.lab
     if not (lab.build / "web").exists():
-        return "For the web console, which needs Node.js, run: tools/demo --web"
+        return "For the web console, which needs Node.js, replace this cluster: tools/demo --web"
     password = secrets.token_urlsafe(9)
     cluster.put_file("hostA", "/run/password", password)
     cluster.ctl("user", "add", "demo", "--password-file", "/run/password", host="hostA")
@@ -167,7 +173,7 @@ def open_console(cluster, say):
 (from elsewhere: ssh -L {WEB_PORT}:127.0.0.1:{WEB_PORT} THIS-MACHINE; the certificate is the demo cluster's own)"""
 
 
-def run(name, json_path):
+def run(name, json_file):
     result = {**{use: {"ok": False} for use in USES}, "disk_ok": False}
     say, failed = Show(), []
     lab = Lab(name, hosts=3)
@@ -194,13 +200,17 @@ def run(name, json_path):
         print(cluster.ctl("host", "list").stdout, end="")
         print(
             f"""
-The cluster is running. Try, from this directory:
+The cluster is running. Try, as root in {TREE}:
   tools/lab --name {name} exec hostA -- clusterctl list
   tools/lab --name {name} exec hostA -- clusterctl migrate {GUEST} hostC
   tools/lab --name {name} exec hostA -- clusterctl events
 {console}
 To remove it: tools/demo{'' if name == DEFAULT_NAME else f' --name {name}'} --down"""
         )
+    except KeyboardInterrupt:
+        say("interrupted; removing the cluster")
+        lab.down()
+        return 128 + signal.SIGINT
     except (LabError, subprocess.SubprocessError, KeyError, IndexError, ValueError) as error:
         say(f"FAILED: {error!r}")
         failed.append("the step above")
@@ -208,10 +218,8 @@ To remove it: tools/demo{'' if name == DEFAULT_NAME else f' --name {name}'} --do
         if output:
             say(output)
         say(f"the lab is still running for analysis: tools/lab --name {name} status; logs: {lab.state}")
-    if json_path:
-        with open(json_path, "w") as file:
-            json.dump(result, file, indent=1)
-            file.write("\n")
+    if json_file:
+        print(json.dumps(result, indent=1), file=json_file, flush=True)
     failed += [use for use in USES if not result[use]["ok"]] + ([] if result["disk_ok"] else ["the check of the disk"])
     return f"tools/demo: not successful: {', '.join(failed)}" if failed else 0
 
@@ -219,7 +227,7 @@ To remove it: tools/demo{'' if name == DEFAULT_NAME else f' --name {name}'} --do
 def main():
     parser = argparse.ArgumentParser(prog="tools/demo", description=__doc__)
     parser.add_argument("--name", default=DEFAULT_NAME, help=f"name of the lab (default {DEFAULT_NAME})")
-    parser.add_argument("--json", metavar="FILE", help="write the figures here")
+    parser.add_argument("--json", metavar="FILE", type=argparse.FileType("w"), help="write the figures here")
     parser.add_argument("--down", action="store_true", help="take the demo's cluster down and leave nothing")
     options = parser.parse_args()
     if options.down:
