@@ -39,6 +39,7 @@ addEventListener("hashchange", () => {
   route.value = location.hash;
   moving.value = null;
   dropFailures();
+  scrollTo(0, 0);
   document.querySelector<HTMLElement>("main")?.focus({ preventScroll: true });
 });
 

@@ -10,6 +10,7 @@ from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.select import Select
 
 from labkit.cluster import wait_until
+from labkit.layout import LabError
 
 MAX_KEYS = 150
 # Where an element is, seen from the focus.
@@ -42,15 +43,22 @@ class Hand:
 
     def on(self, css, text, action):
         """Waits until the element can be used, and calls action(element)."""
+        reason = None
 
         def done():
+            nonlocal reason
             element = self.page.look(css, text)
+            reason = "it is disabled" if element else "it is not shown"
             try:
                 return element and element.is_enabled() and (action(element) or True)
-            except (ElementClickInterceptedException, StaleElementReferenceException):
-                return False  # a notification covers it, or the page has changed
+            except (ElementClickInterceptedException, StaleElementReferenceException) as error:
+                reason = error.msg  # a notification covers it, or the page has changed
+                return False
 
-        wait_until(f"{css} with '{text}' can be used", done, 60)
+        try:
+            wait_until(f"{css} with '{text}' can be used", done, 60)
+        except LabError as error:
+            raise LabError(f"{error}, at {self.page.driver.current_url}: {reason}") from None
 
     def click(self, css, text=""):
         self.on(css, text, self.activate)

@@ -204,6 +204,16 @@ def test_see_whether_all_is_well(cluster, page, job, picture):
     cluster.ctl("fence", "set", "hostC", "fence_lab", f"ip={STORE}", "ipport=6230", "plug=hostC")
 
 
+def test_a_page_opens_at_its_top(page, hand):
+    """With the offset of the page before, its title and its buttons would be behind the menu."""
+    open_page(hand, "Cluster")
+    page.find(".summary")
+    assert page.driver.execute_script("document.body.style.minHeight = '200vh'; scrollTo(0, 60); return scrollY") == 60
+    page.driver.execute_script("location.hash = '#/hosts'")  # the keyboard's way to the menu would scroll
+    page.find("h1", "Hosts")
+    assert page.driver.execute_script("const offset = scrollY; document.body.style.minHeight = ''; return offset") == 0
+
+
 def test_type_at_the_console(page, hand, job):
     def answered():
         hand.keys("status\n")
