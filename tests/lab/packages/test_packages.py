@@ -42,8 +42,8 @@ def profile(cluster):
     return cluster.lab.exec(home(cluster), ["sh", "-c", "cat /proc/$(pgrep -f [g]uest=web1)/attr/current"]).stdout
 
 
-def home(cluster):
-    return cluster.domain("web1")["host"]
+def home(cluster, seen_from=None):
+    return cluster.domain("web1", seen_from)["host"]
 
 
 def wait_in_xenstore(cluster):
@@ -107,12 +107,13 @@ def test_the_sandbox_of_clusterd_leaves_room_for_backups(cluster):
 
 def test_a_host_that_reboots_is_emptied_first_and_comes_back(cluster):
     host = home(cluster)
-    boot = boot_id(cluster, host)
+    other = next(name for name in cluster.hosts if name != host)  # its clusterd answers all the time
+    boot, guest_boot = boot_id(cluster, host), is_alive(cluster).boot
     cluster.lab.exec(host, ["systemctl", "--no-block", "reboot"])
-    wait_until("its domain has left it", lambda: home(cluster) != host, 180, 1)
+    wait_until("its domain has left it", lambda: home(cluster, other) != host, 180, 1)
     wait_until(f"{host} has booted", lambda: boot_id(cluster, host) not in ("", boot), 300, 1)
-    wait_until("it is online, and its domain back", lambda: home(cluster) == host, 180, 1)
-    assert is_alive(cluster)
+    wait_until("it is online, and its domain back", lambda: home(cluster, other) == host, 180, 1)
+    assert is_alive(cluster).boot == guest_boot
 
 
 def test_an_upgrade_touches_no_guest(cluster):
