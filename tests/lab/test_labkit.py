@@ -18,7 +18,7 @@ TREE = Path(__file__).resolve().parent.parent.parent
 sys.path.insert(0, str(TREE / "tools"))
 
 from labkit import Lab, LabError  # noqa: E402
-from labkit.layout import host_address  # noqa: E402
+from labkit.layout import HOST_BIN, host_address  # noqa: E402
 from labkit.linux import patience  # noqa: E402
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="the lab needs root")
@@ -636,6 +636,16 @@ def test_two_labs_side_by_side(lab):
         assert other.store_path("theirs").exists() and not lab.store_path("theirs").exists()
         other.kill("hostA")
         assert lab.exec("hostA", ["hostname"]).stdout == "hostA\n"
+
+
+def test_web_console_of_a_private_build_directory_is_readable_without_root(tmp_path):
+    """As for a clone in /root: gantry-httpd drops its privileges."""
+    tmp_path.chmod(0o700)
+    (tmp_path / "web").mkdir()
+    (tmp_path / "web/index.html").write_text("console")
+    with Lab(NAME + "w", hosts=1, build=tmp_path, with_parent=os.getpid()) as other:
+        read = ["setpriv", "--reuid=65534", "cat", f"{HOST_BIN}/web/index.html"]
+        assert other.exec("hostA", read).stdout == "console"
 
 
 def test_command_line():

@@ -2,6 +2,7 @@
 
 import argparse
 import json
+import os
 import secrets
 import signal
 import subprocess
@@ -163,7 +164,7 @@ def open_console(cluster, say):
     cluster.ctl("user", "add", "demo", "--password-file", "/run/password", host="hostA")
     cluster.ctl("grant", "demo", "admin")
     supervisor = json.loads((lab.state / "supervisor.json").read_text())["pid"]
-    argv = [PYTHON, "-B", "-m", "labkit.web_door", str(WEB_PORT), host_address("hostA"), str(supervisor)]
+    argv = [PYTHON, "-B", "-m", "labkit.web_door", str(WEB_PORT), str(supervisor), *map(host_address, lab.hosts)]
     with open(lab.state / "web_door.log", "wb") as log:
         door = subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=log, start_new_session=True)
     if not door.stdout.readline():
@@ -218,8 +219,7 @@ To remove it: tools/demo{'' if name == DEFAULT_NAME else f' --name {name}'} --do
         if output:
             say(output)
         say(f"the lab is still running for analysis: tools/lab --name {name} status; logs: {lab.state}")
-    if json_file:
-        print(json.dumps(result, indent=1), file=json_file, flush=True)
+    print(json.dumps(result, indent=1), file=json_file)
     failed += [use for use in USES if not result[use]["ok"]] + ([] if result["disk_ok"] else ["the check of the disk"])
     return f"tools/demo: not successful: {', '.join(failed)}" if failed else 0
 
@@ -227,13 +227,15 @@ To remove it: tools/demo{'' if name == DEFAULT_NAME else f' --name {name}'} --do
 def main():
     parser = argparse.ArgumentParser(prog="tools/demo", description=__doc__)
     parser.add_argument("--name", default=DEFAULT_NAME, help=f"name of the lab (default {DEFAULT_NAME})")
-    parser.add_argument("--json", metavar="FILE", type=argparse.FileType("w"), help="write the figures here")
+    parser.add_argument("--json", metavar="FILE", help="write the figures here")
     parser.add_argument("--down", action="store_true", help="take the demo's cluster down and leave nothing")
     options = parser.parse_args()
     if options.down:
         Lab(options.name).down()
         return 0
-    return run(options.name, options.json)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with open(options.json or os.devnull, "w") as json_file:
+        return run(options.name, json_file)
 
 
 if __name__ == "__main__":

@@ -369,7 +369,12 @@ def make_run():
 
 def link_programs(programs):
     for name, target in programs.items():
-        os.symlink(target, f"{HOST_BIN}/{name}")
+        path = f"{HOST_BIN}/{name}"
+        if os.path.isdir(target):  # gantry-httpd drops its privileges, and could not follow a link into /root
+            os.mkdir(path)
+            linux.mount(target, path, None, linux.MS_BIND)
+        else:
+            os.symlink(target, path)
 
 
 def mount_host(config):
