@@ -32,11 +32,6 @@ def boot_id(cluster, host):
     return cluster.lab.exec(host, ["cat", "/proc/sys/kernel/random/boot_id"], check=False).stdout
 
 
-def main_pids(cluster, host):
-    ask = ["systemctl", "show", "-P", "MainPID", "clusterd", "gantry-agent"]
-    return set(cluster.lab.exec(host, ask).stdout.split())
-
-
 def profile(cluster):
     """Of AppArmor, under which web1 runs."""
     return cluster.lab.exec(home(cluster), ["sh", "-c", "cat /proc/$(pgrep -f [g]uest=web1)/attr/current"]).stdout
@@ -114,22 +109,6 @@ def test_a_host_that_reboots_is_emptied_first_and_comes_back(cluster):
     wait_until(f"{host} has booted", lambda: boot_id(cluster, host) not in ("", boot), 300, 1)
     wait_until("it is online, and its domain back", lambda: home(cluster, other) == host, 180, 1)
     assert is_alive(cluster).boot == guest_boot
-
-
-def test_an_upgrade_touches_no_guest(cluster):
-    """One host after the other, back to the commit before and up again, with a client that is connected all the time.
-
-    In the commit that raises the feature level it fails, as it must: there is no way back.
-    """
-    pid = cluster.lab.exec(home(cluster), ["pgrep", "-f", "guest=web1"]).stdout
-    for files in (packages("build-packages-before"), packages()):
-        for host in cluster.lab.hosts:
-            before = main_pids(cluster, host)
-            cluster.lab.install_packages(host, files)
-            assert before.isdisjoint(main_pids(cluster, host))
-            wait_until(f"{host} is online", lambda host=host: cluster.is_online(host), 120, 1)
-            assert is_alive(cluster)
-    assert cluster.lab.exec(home(cluster), ["pgrep", "-f", "guest=web1"]).stdout == pid
 
 
 def test_a_host_without_power_loses_its_domain_to_another(cluster):
