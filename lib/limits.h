@@ -7,7 +7,7 @@
 #define LIMIT_RPC_QUEUE_BYTES (16u << 20) /* unsent bytes for a peer that does not read; then it is dropped */
 #define LIMIT_RPC_CLIENTS 256		  /* connections per listener */
 #define LIMIT_RPC_LOCAL_CLIENTS 1536 /* the same for a unix socket; each HTTPS event stream has its own connection */
-#define LIMIT_RPC_HANDSHAKE_MS 5000  /* a TLS peer that is silent for this long is dropped */
+#define LIMIT_RPC_HANDSHAKE_MS 10000 /* a listener's time for a TLS handshake; no client's timeout is longer */
 #define LIMIT_RPC_HANDSHAKES 128     /* concurrent TLS handshakes per listener; further peers wait in the backlog */
 #define LIMIT_RPC_HANDSHAKES_MUTE 64 /* silent peers of one address; then the oldest makes room for the next */
 #define LIMIT_RPC_HANDSHAKE_GRACE_MS 2000 /* otherwise a peer that has been silent for longer makes room */

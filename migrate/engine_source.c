@@ -13,7 +13,7 @@
 #include "proto/pb.h"
 #include "qemu/qemu_backup.h"
 
-#define CONNECT_TIMEOUT_MS 10000
+#define CONNECT_TIMEOUT_MS LIMIT_RPC_HANDSHAKE_MS
 #define RECONNECT_TIMEOUT_MS 3000 /* the guest is paused meanwhile */
 
 static uint64_t wall_ms(void)

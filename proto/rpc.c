@@ -29,8 +29,9 @@ static void rpc_on_timer(uv_timer_t *timer)
 			rpc__conn_set_timer(c, LIMIT_RPC_HANDSHAKE_MS);
 			break;
 		}
-		err_set(&err, ETIMEDOUT, "%s does not answer: is the host up, and is the port open in its firewall?",
-			c->label);
+		err_set(&err, ETIMEDOUT, "%s %s", c->label,
+			c->listener ? "did not complete its TLS handshake in time: is that host or this one overloaded?"
+				    : "does not answer: is the host up, and is the port open in its firewall?");
 		rpc__conn_fail(c, -ETIMEDOUT, &err);
 		break;
 	case RPC_OPEN:

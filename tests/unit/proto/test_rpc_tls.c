@@ -357,6 +357,24 @@ static void test_silent_client_times_out(void **state)
 	fixture_free(f);
 }
 
+/* In TLS 1.3 the client is done first: it would take a listener that has given up for a host that has died. */
+static void test_overloaded_client_completes_its_handshake(void **state)
+{
+	struct fixture *f = listening(true), *overloaded = fixture_new();
+	struct end c = {0};
+
+	client_open_at(overloaded, &c, "127.0.0.1", rpc_listener_port(f->listener), pki.b, "hostA");
+	fixture_run_ms(overloaded, 100);
+	fixture_run_ms(f, 6000); /* a migration's source waits longer than this for its connection */
+	for (unsigned turn = 0; !c.closes && !f->accepted[0].opens; turn++)
+		fixture_run_ms(turn % 2 ? f : overloaded, 10);
+	assert_string_equal(c.err.text, "");
+	assert_string_equal(f->accepted[0].peer, "hostB");
+	end_close(overloaded, &c);
+	fixture_free(overloaded);
+	fixture_free(f);
+}
+
 /* A server that accepts and says nothing: the client's own deadline. */
 static void test_silent_server_times_out(void **state)
 {
@@ -713,6 +731,7 @@ int main(void)
 		cmocka_unit_test(test_too_many_join_at_once),
 		cmocka_unit_test(test_garbage_on_the_port),
 		cmocka_unit_test(test_silent_client_times_out),
+		cmocka_unit_test(test_overloaded_client_completes_its_handshake),
 		cmocka_unit_test(test_silent_server_times_out),
 		cmocka_unit_test(test_silent_crowd_does_not_keep_hosts_out),
 		cmocka_unit_test(test_a_thousand_silent_connections_delay_nobody),
