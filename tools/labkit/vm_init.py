@@ -48,6 +48,12 @@ Environment="PYTHONPATH={tools}" PYTHONDONTWRITEBYTECODE=1 PATH={path}
 ExecStart={python} -sS -c "from labkit.vm_init import serve_under_systemd; serve_under_systemd()"
 KillMode=process
 """
+# The daemons log to the journal. A copy goes to where the report of a failed test finds the logs of other hosts.
+JOURNAL_SERVICE = """\
+[Service]
+ExecStart=journalctl --boot --follow --lines=all --output=short-precise --no-hostname -u clusterd -u gantry-agent
+StandardOutput=append:/var/log/gantry/journal.log
+"""
 
 
 def mount_kernel():
@@ -92,7 +98,9 @@ def become_systemd(config):
         (units / "default.target").symlink_to("/lib/systemd/system/multi-user.target")
         (units / "multi-user.target.wants/apparmor.service").symlink_to("/lib/systemd/system/apparmor.service")
         (units / "lab.service").write_text(LAB_SERVICE.format(python=sys.executable, tools=TOOLS, path=SYSTEM_PATH))
-        (units / "multi-user.target.wants/lab.service").symlink_to(units / "lab.service")
+        (units / "lab-journal.service").write_text(JOURNAL_SERVICE)
+        for name in ("lab.service", "lab-journal.service"):
+            (units / "multi-user.target.wants" / name).symlink_to(units / name)
         for name, seconds in (("gantry-agent", AGENT_WATCHDOG_S), ("clusterd", CLUSTERD_WATCHDOG_S)):
             drop_in = units / f"{name}.service.d/lab.conf"
             drop_in.parent.mkdir()
