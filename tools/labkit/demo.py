@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 import time
+from pathlib import Path
 
 from . import Lab
 from .cluster import POOL, Cluster, wait_until
@@ -174,7 +175,7 @@ def open_console(cluster, say):
 (from elsewhere: ssh -L {WEB_PORT}:127.0.0.1:{WEB_PORT} THIS-MACHINE; the certificate is the demo cluster's own)"""
 
 
-def run(name, json_file):
+def run(name, json_path):
     result = {**{use: {"ok": False} for use in USES}, "disk_ok": False}
     say, failed = Show(), []
     lab = Lab(name, hosts=3)
@@ -219,7 +220,7 @@ To remove it: tools/demo{'' if name == DEFAULT_NAME else f' --name {name}'} --do
         if output:
             say(output)
         say(f"the lab is still running for analysis: tools/lab --name {name} status; logs: {lab.state}")
-    print(json.dumps(result, indent=1), file=json_file)
+    json_path.write_text(json.dumps(result, indent=1) + "\n")
     failed += [use for use in USES if not result[use]["ok"]] + ([] if result["disk_ok"] else ["the check of the disk"])
     return f"tools/demo: not successful: {', '.join(failed)}" if failed else 0
 
@@ -227,15 +228,15 @@ To remove it: tools/demo{'' if name == DEFAULT_NAME else f' --name {name}'} --do
 def main():
     parser = argparse.ArgumentParser(prog="tools/demo", description=__doc__)
     parser.add_argument("--name", default=DEFAULT_NAME, help=f"name of the lab (default {DEFAULT_NAME})")
-    parser.add_argument("--json", metavar="FILE", help="write the figures here")
+    parser.add_argument("--json", metavar="FILE", type=Path, default=os.devnull, help="write the figures here")
     parser.add_argument("--down", action="store_true", help="take the demo's cluster down and leave nothing")
     options = parser.parse_args()
     if options.down:
         Lab(options.name).down()
         return 0
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    with open(options.json or os.devnull, "w") as json_file:
-        return run(options.name, json_file)
+    options.json.open("a").close()  # a path that cannot be written fails now, and its content stays until the end
+    return run(options.name, options.json)
 
 
 if __name__ == "__main__":
