@@ -1,6 +1,5 @@
 """Tests an upgrade of the Debian packages on hosts with systemd, under a running guest."""
 
-from labkit.cluster import wait_until
 from test_packages import cluster, home, is_alive, packages  # noqa: F401 (cluster is a fixture)
 
 
@@ -20,6 +19,6 @@ def test_an_upgrade_touches_no_guest(cluster):
             before = main_pids(cluster, host)
             cluster.lab.install_packages(host, files)
             assert before.isdisjoint(main_pids(cluster, host))
-            wait_until(f"{host} is online", lambda host=host: cluster.is_online(host), 120, 1)
+            cluster.wait_online(host, 120)
             assert is_alive(cluster)
     assert cluster.lab.exec(home(cluster), ["pgrep", "-f", "guest=web1"]).stdout == pid
