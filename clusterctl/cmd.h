@@ -2,8 +2,8 @@
  * with inv->err, or the exit status. */
 #pragma once
 
-#include "cluster/view/view_find.h"
-#include "cluster/view/view_json.h"
+#include "lib/view/view_find.h"
+#include "lib/view/view_json.h"
 #include "clusterctl/command.h"
 #include "proto/ctl.pb-c.h"
 

@@ -8,11 +8,11 @@
 
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
-#include "lib/hostconf.h"
-#include "lib/paths.h"
-#include "proto/pb.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/hostconf.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pb.h"
 
 int cmd_ask_status(struct ctl_client *c, Gantry__CtlStatus **ret, struct err *err)
 {

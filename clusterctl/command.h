@@ -8,8 +8,8 @@
 #include <stdio.h>
 
 #include "clusterctl/output.h"
-#include "lib/buf.h"
-#include "lib/err.h"
+#include "lib/base/buf.h"
+#include "lib/base/err.h"
 
 #define COMMAND_OPTIONS_MAX 28
 #define COMMAND_WORDS_MAX 2

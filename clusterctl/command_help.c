@@ -1,9 +1,9 @@
 #include <string.h>
 
-#include "cluster/settings.h"
+#include "lib/cluster/settings.h"
 #include "clusterctl/command.h"
 #include "clusterctl/text_wrap.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 #define HELP_WIDTH_MAX 80
 

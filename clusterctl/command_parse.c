@@ -3,11 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/units.h"
+#include "lib/cluster/units.h"
 #include "clusterctl/command.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/xl_words.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
 
 /* Finds the n-th word of a command's name; returns its length, or 0 if there is none. */

@@ -1,6 +1,6 @@
 /* All commands, and the options that they have in common. */
 #include "clusterctl/cmd.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 const struct command_option command_globals[] = {
 	{"output", 'o', "FORMAT", "table, json, yaml or name", ARG_FORMAT},

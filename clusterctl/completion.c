@@ -1,7 +1,7 @@
 /* Completion for bash. The script contains all words and options, and runs clusterctl for names. */
 #include <string.h>
 
-#include "cluster/settings.h"
+#include "lib/cluster/settings.h"
 #include "clusterctl/command.h"
 
 static const char *kind_function(enum arg_kind kind)

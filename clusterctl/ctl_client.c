@@ -6,11 +6,11 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/paths.h"
-#include "proto/ctl_send.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/paths.h"
+#include "lib/rpc/ctl_send.h"
+#include "lib/pb/pb.h"
 
 #define CONNECT_TIMEOUT_MS 5000
 #define CLIENT_ID_CHARS 32

@@ -9,9 +9,9 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 #include "proto/ctl.pb-c.h"
-#include "proto/tls.h"
+#include "lib/rpc/tls.h"
 
 #define CTL_RECONNECT_MS 10000
 #define CTL_RESTART_MS 3000 /* time for a killed clusterd to restart */

@@ -5,7 +5,7 @@
 
 #include "clusterctl/cmd.h"
 #include "clusterctl/name_hint.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 static int fail(const struct err *err, int rc)
 {

@@ -5,7 +5,7 @@
 
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 #define LOOK_EVERY_MS 500
 

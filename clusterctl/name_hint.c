@@ -5,9 +5,9 @@
 #include <string.h>
 #include <strings.h>
 
-#include "cluster/view/task_view.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "lib/view/task_view.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 
 #define ALIKE_MAX 3
 #define LIST_MAX 240 /* all names are listed if they have at most this many characters */

@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/buf.h"
-#include "lib/limits.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
 #include "proto/model.pb-c.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 #define DIGITS_MAX 9
 

@@ -3,7 +3,7 @@
 
 #include <stddef.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 
 /* Expands "web[1-20]" to web1 to web20, and "web[01-20]" to web01 to web20; a word without brackets stays as it is. The
  * limit is LIMIT_CLONES names. -EINVAL names the word. Owner of *ret and each name: caller. */

@@ -10,8 +10,8 @@
 
 #include "clusterctl/text_wrap.h"
 #include "clusterctl/yaml_emit.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
 
 struct output_table {

@@ -5,10 +5,10 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include "cluster/view/task_view.h"
-#include "clusterctl/commands/image_view.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "lib/view/task_view.h"
+#include "clusterctl/commands/domains/image_view.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 
 #define WIDTH_DEFAULT 80
 

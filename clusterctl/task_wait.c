@@ -8,10 +8,10 @@
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/progress_line.h"
 #include "clusterctl/task_watch.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "proto/pb.h"
-#include "proto/pbjson.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
 
 struct waiting {
 	struct progress_line line;

@@ -3,7 +3,7 @@
 
 #include <stdint.h>
 
-#include "cluster/view/task_view.h"
+#include "lib/view/task_view.h"
 #include "clusterctl/command.h"
 #include "proto/ctl.pb-c.h"
 

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 
 #include "clusterctl/ctl_client.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
 
 struct followed {
 	uint64_t watch; /* the request's ID on this connection; 0: not watched */

@@ -3,7 +3,7 @@
 
 #include <stddef.h>
 
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 /* Appends text, with lines broken at blanks so that none exceeds `width` characters, except for longer words. Continued
  * lines are indented to the beginning of the text: after the line's own indentation, or after the first two blanks in

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 #define POLICY "Xen security policies are not available; QEMU processes are confined on every host"
 #define NONE_SUCH "not available"

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <yaml.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 
 /* Returns whether a text is safe without quotes: no version of YAML reads it as a number, date, boolean or punctuation.
  */

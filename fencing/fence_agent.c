@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/buf.h"
-#include "lib/deadlines.h"
-#include "lib/subprocess.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/deadlines.h"
+#include "lib/base/subprocess.h"
+#include "lib/pb/pb.h"
 
 /* Exit statuses of a fence agent's `status` (the ClusterLabs fence agent interface). */
 #define AGENT_OK 0

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <uv.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 
 /* Time-out of a device: for each run of its agent, and for the time after `off` in which the status is requested

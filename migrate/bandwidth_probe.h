@@ -6,9 +6,9 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "lib/err.h"
-#include "proto/rpc.h"
-#include "proto/tls.h"
+#include "lib/base/err.h"
+#include "lib/rpc/rpc.h"
+#include "lib/rpc/tls.h"
 
 #define BANDWIDTH_PROBE_MS 200
 

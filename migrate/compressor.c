@@ -5,7 +5,7 @@
 #include <uv.h>
 #include <zstd.h>
 
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 #define LEVEL 1
 #define TRY_EVERY 32 /* number of chunks without compression after it did not pay */

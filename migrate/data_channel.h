@@ -13,7 +13,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 #include "migrate/cipher.h"
 #include "migrate/stream.h"
 #include "proto/model.pb-c.h"

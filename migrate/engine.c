@@ -5,12 +5,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/fault.h"
-#include "lib/limits.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/fault.h"
+#include "lib/base/limits.h"
 #include "migrate/engine_internal.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 #define TICK_MS 100
 #define REPORT_MS 250

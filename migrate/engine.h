@@ -21,12 +21,12 @@
 #include <stdbool.h>
 #include <uv.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 #include "proto/agent.pb-c.h"
 #include "proto/migration.pb-c.h"
-#include "proto/rpc.h"
-#include "proto/tls.h"
-#include "qemu/qemu_process.h"
+#include "lib/rpc/rpc.h"
+#include "lib/rpc/tls.h"
+#include "hypervisor/qemu/qemu_process.h"
 
 struct engine;
 

@@ -13,10 +13,10 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "cluster/feature_level.h"
+#include "lib/cluster/feature_level.h"
 #include "migrate/engine_internal.h"
 #include "migrate/qemu_channel.h"
-#include "qemu/qemu_args.h"
+#include "hypervisor/qemu/qemu_args.h"
 
 #define BEHIND_MS 10
 #define BEHIND_LEAST_BYTES (UINT64_C(64) << 10)

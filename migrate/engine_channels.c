@@ -7,8 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "lib/limits.h"
-#include "lib/paths.h"
+#include "lib/base/limits.h"
+#include "lib/base/paths.h"
 #include "migrate/engine_internal.h"
 #include "migrate/qemu_channel.h"
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "migrate/engine_internal.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 #define THROTTLE_NONE 1 /* per cent: the lowest value, which has no effect */
 #define THROTTLE_STEP 10

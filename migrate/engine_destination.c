@@ -5,12 +5,12 @@
 #include <string.h>
 #include <time.h>
 
-#include "cluster/feature_level.h"
-#include "lib/buf.h"
-#include "lib/limits.h"
+#include "lib/cluster/feature_level.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
 #include "migrate/engine_internal.h"
 #include "migrate/pci_bars.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 /* ---- preparing QEMU ---- */
 

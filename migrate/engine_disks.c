@@ -19,13 +19,13 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "cluster/derived.h"
-#include "cluster/firmware_store.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/firmware_store.h"
 #include "migrate/engine_internal.h"
-#include "qemu/qemu_args.h"
+#include "hypervisor/qemu/qemu_args.h"
 
 #define SOCKET_NAME "gantry-disks-"
-#define DISK "disk-" /* qemu/qemu_args_disk.c */
+#define DISK "disk-" /* hypervisor/qemu/qemu_args_disk.c */
 #define LOOK_MS 500
 
 /* Both sides have the same list in the same order. */

@@ -4,7 +4,7 @@
 
 #include <sys/un.h>
 
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 #include "migrate/convergence.h"
 #include "migrate/data_channel.h"
 #include "migrate/engine.h"

@@ -8,9 +8,9 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "cluster/feature_level.h"
+#include "lib/cluster/feature_level.h"
 #include "migrate/engine_internal.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 #define ASK_MS 250
 #define FIGURES_MS 500

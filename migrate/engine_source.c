@@ -4,14 +4,14 @@
 #include <string.h>
 #include <time.h>
 
-#include "cluster/feature_level.h"
-#include "lib/buf.h"
-#include "lib/limits.h"
-#include "lib/paths.h"
+#include "lib/cluster/feature_level.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
+#include "lib/base/paths.h"
 #include "migrate/engine_internal.h"
 #include "migrate/pci_bars.h"
-#include "proto/pb.h"
-#include "qemu/qemu_backup.h"
+#include "lib/pb/pb.h"
+#include "hypervisor/qemu/qemu_backup.h"
 
 #define CONNECT_TIMEOUT_MS LIMIT_RPC_HANDSHAKE_MS
 #define RECONNECT_TIMEOUT_MS 3000 /* the guest is paused meanwhile */

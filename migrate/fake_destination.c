@@ -10,8 +10,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "lib/buf.h"
-#include "lib/limits.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
 
 #define PAGE_BYTES 4096
 #define READ_BYTES 65536

@@ -7,7 +7,7 @@
  * savevm.c (commands) and migration.c (the return path), the same since QEMU 3.0. */
 #pragma once
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 
 struct fake_destination;
 /* fd: our end of the new connection, taken over. blocks: QEMU's answer to `info ramblock`: each block's name and

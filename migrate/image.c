@@ -8,10 +8,10 @@
 #include <string.h>
 #include <zstd.h>
 
-#include "lib/buf.h"
-#include "lib/limits.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
 #include "migrate/stream.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 #define MAGIC "GANTRY-IMAGE"
 #define MAGIC_BYTES (sizeof(MAGIC) - 1)

@@ -19,7 +19,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 #include "proto/image.pb-c.h"
 
 #define IMAGE_VERSION 1

@@ -3,8 +3,8 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "lib/limits.h"
-#include "proto/pb.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 
 #define PORT_ADDRESS 0xcf8
 #define PORT_DATA 0xcfc

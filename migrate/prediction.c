@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "migrate/prediction.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 #define LOOK_MS 500.0
 #define STEPS_MAX 20000 /* limits a migration to hours; none that converges needs more */

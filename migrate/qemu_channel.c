@@ -10,7 +10,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 
 #define BATCH_BYTES (1 << 20)
 #define LITTLE_BYTES (128 << 10)

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 
 /* The agent's end of a source's stream has a name of this form (in the abstract namespace, or of a socket by path), so
  * that a restarted agent can find it among QEMU's own descriptors (QEMU has a copy of it) and cut a stalled stream:

@@ -9,12 +9,12 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "lib/buf.h"
-#include "lib/paths.h"
+#include "lib/base/buf.h"
+#include "lib/base/paths.h"
 #include "migrate/engine_internal.h"
 #include "migrate/fake_destination.h"
 #include "migrate/qemu_channel.h"
-#include "qemu/thread_hold.h"
+#include "hypervisor/qemu/thread_hold.h"
 
 #define RESCUE_TICK_MS 20
 #define RESCUE_PATIENCE_MS 400 /* QMP without an answer for this long is blocked */

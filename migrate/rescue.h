@@ -8,8 +8,8 @@
 #include <stdbool.h>
 #include <uv.h>
 
-#include "lib/err.h"
-#include "qemu/qemu_process.h"
+#include "lib/base/err.h"
+#include "hypervisor/qemu/qemu_process.h"
 
 struct rescue;
 typedef void (*rescue_cb)(void *data, int rc, const struct err *err);

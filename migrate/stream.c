@@ -7,7 +7,7 @@
 #include <openssl/evp.h>
 #include <stdlib.h>
 
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 #include "proto/migration.pb-c.h"
 
 #define RECORD_BYTES 16 /* of the digest's input: sequence, length, crc32c, big endian */

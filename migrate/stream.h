@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 
 #define STREAM_HEAD_MAX 64
 #define STREAM_DIGEST_BYTES 32

@@ -8,8 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/buf.h"
-#include "lib/err.h"
+#include "lib/base/buf.h"
+#include "lib/base/err.h"
 #include "proto/agent.pb-c.h"
 
 /* The file name of a volume ends with this while the volume is being created. (Release 0.1 did so for copies only.) */

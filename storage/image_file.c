@@ -6,10 +6,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/image_place.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
+#include "lib/cluster/image_place.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
 #include "storage/image_sandbox.h"
 
 #define LOOK_TIMEOUT_MS 60000

@@ -4,7 +4,7 @@
 #include <jansson.h>
 #include <uv.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 
 /* Checks the output of `qemu-img info`. Refuses an image that needs another file, which could be any file of this host,

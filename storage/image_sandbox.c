@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "cluster/ceph_place.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "lib/cluster/ceph_place.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 
 /* The shell opens the image, because that may block, and limits the program's memory to 4 GiB. */
 #define OPEN_IMAGE "ulimit -d 4194304 && exec \"$@\" < \"$0\""

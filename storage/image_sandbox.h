@@ -2,7 +2,7 @@
  * host, so bubblewrap shows it only /usr, the image and the volume that it writes. */
 #pragma once
 
-#include "lib/subprocess.h"
+#include "lib/base/subprocess.h"
 
 /* The name of the image in the sandbox. */
 #define SANDBOX_IMAGE "/proc/self/fd/0"

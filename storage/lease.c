@@ -10,8 +10,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "lib/buf.h"
-#include "lib/mutant.h"
+#include "lib/base/buf.h"
+#include "lib/base/mutant.h"
 #include "storage/lease_record.h"
 
 #define PATH_CHARS (sizeof(LEASE_FOLDER) + 1 + LIMIT_NAME_CHARS + 1 + LEASE_FILE_CHARS + 1)

@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 #include "storage/pool_fs.h"
 
 #define LEASE_RENEW_MS 2000

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 #define MAGIC "gantry-lease 1 "
 #define HEAD_CHARS (sizeof(MAGIC) - 1 + 8 + 1) /* magic, checksum, newline */

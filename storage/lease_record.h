@@ -9,8 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/err.h"
-#include "lib/limits.h"
+#include "lib/base/err.h"
+#include "lib/base/limits.h"
 
 #define LEASE_RECORD_BYTES 512
 #define LEASE_UUID_CHARS 36

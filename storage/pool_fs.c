@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 #include "storage/driver.h"
 
 void pool_fs_close(struct pool_fs *fs)

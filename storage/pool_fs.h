@@ -6,8 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/buf.h"
-#include "lib/err.h"
+#include "lib/base/buf.h"
+#include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 
 /* Names are relative to the pool: "web1.qcow2", ".gantry/web1/...". Errors name pool and file, and are never -ESTALE,

@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/pool_kind.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "proto/pb.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 #include "storage/volume.h"
 
 #define MARK_BYTES (2 * (LIMIT_NAME_CHARS + 1))

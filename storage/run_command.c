@@ -6,7 +6,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 struct loop {
 	uv_loop_t uv;

@@ -1,7 +1,7 @@
 /* Runs another program and waits for its end. Blocks: call it in the thread pool. */
 #pragma once
 
-#include "lib/subprocess.h"
+#include "lib/base/subprocess.h"
 
 /* As subprocess_run(), but calls cb before it returns, unless it fails. The program gets an English locale, and no
  * environment from options->env. */

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/iscsi_lun.h"
-#include "lib/buf.h"
-#include "lib/log.h"
-#include "proto/pb.h"
+#include "lib/cluster/iscsi_lun.h"
+#include "lib/base/buf.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
 #include "storage/driver.h"
 #include "storage/pool_mark.h"
 #include "storage/storage_internal.h"

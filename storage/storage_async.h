@@ -6,8 +6,8 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "lib/buf.h"
-#include "lib/err.h"
+#include "lib/base/buf.h"
+#include "lib/base/err.h"
 #include "proto/agent.pb-c.h"
 #include "proto/model.pb-c.h"
 #include "storage/volume.h"

@@ -2,7 +2,7 @@
  * storage_volumes.c, storage_files.c, storage_growth.c and storage_snapshots.c. */
 #pragma once
 
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 #include "storage/pool_fs.h"
 #include "storage/storage_async.h"
 

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/firmware_store.h"
-#include "lib/buf.h"
-#include "lib/limits.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
 #include "storage/driver.h"
 #include "storage/lease.h"
 #include "storage/pool_mark.h"

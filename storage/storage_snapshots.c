@@ -4,13 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/ceph_place.h"
-#include "cluster/pool_kind.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/qemu_error.h"
-#include "lib/subprocess.h"
-#include "proto/pb.h"
+#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/qemu_error.h"
+#include "lib/base/subprocess.h"
+#include "lib/pb/pb.h"
 #include "storage/storage_internal.h"
 #include "storage/volume.h"
 

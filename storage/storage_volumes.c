@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/firmware_store.h"
-#include "lib/buf.h"
-#include "proto/pb.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/base/buf.h"
+#include "lib/pb/pb.h"
 #include "storage/driver.h"
 #include "storage/storage_internal.h"
 #include "storage/volume.h"

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 
 const char *sysfs_line(const char *folder, const char *name, char line[static SYSFS_LINE])
 {

@@ -1,5 +1,5 @@
 /* Volumes of a pool, which are images of qemu-img: what can be done to them, their names and sizes. Names:
- * cluster/volume_name.h. Everything here runs on the loop; driver.h has the blocking parts. */
+ * lib/cluster/volume_name.h. Everything here runs on the loop; driver.h has the blocking parts. */
 #pragma once
 
 #include <stdbool.h>
@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 
 /* Returns what QEMU and qemu-img open: "/srv/vm/web1.qcow2" or "nfs://10.79.0.254/pool/web1.qcow2". Owner: caller

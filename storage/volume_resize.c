@@ -5,10 +5,10 @@
 #include <stdbool.h>
 #include <stdlib.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/subprocess.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/subprocess.h"
+#include "lib/pb/pb.h"
 #include "storage/driver.h"
 #include "storage/pool_fs.h"
 #include "storage/volume.h"

@@ -22,6 +22,7 @@ LAB = Path("tests/lab")
 RESULTS = Path("build/test-results")
 FULL_RESULTS = RESULTS / "full"  # apart, so that a run of a few tests never passes for its suite when `full` resumes
 CPUS = len(os.sched_getaffinity(0))
+EXCLUSIVE = ("vm", "web", "packages")  # these directories have virtual hosts or a browser, and need the whole machine
 LABS_MAX = 4  # each needs up to 2 GiB
 STAGE_TIMEOUT_S = 3600  # ends a stage that hangs
 STOP_TIMEOUT_S = 30
@@ -64,11 +65,17 @@ def node_id(entry):
     return f"{LAB / Path(file).with_name(f'test_{Path(file).name}.py')}{separator}{test}"
 
 
+def kind_of(entry):
+    """Returns the directory of a test that needs the whole machine, and "lab" for all others."""
+    directory = entry.partition("/")[0]
+    return directory if directory in EXCLUSIVE else "lab"
+
+
 def ci_selection(suites):
-    """Returns the suites' `ci` entries as one suite for each directory, so that they share set-up and labs."""
+    """Returns the suites' `ci` entries as one suite for each kind of lab, so that they share set-up and labs."""
     merged = {}
     for suite in (suite for suite in suites.values() if suite.ci):
-        name = f"ci-{(LAB / suite.ci[0]).parent.name}"
+        name = f"ci-{kind_of(suite.ci[0])}"
         into = merged.setdefault(name, Suite(name))
         into.setup += suite.setup if suite.ci_setup is None else suite.ci_setup
         into.prepare += suite.prepare
@@ -85,8 +92,7 @@ def lab_stage(suite, arguments):
     report = RESULTS / f"{suite.name}.pytest.xml"
     argv = [sys.executable, "-B", "-m", "pytest", "-p", "no:cacheprovider", "-v", "--instafail"]
     argv += [f"--junitxml={report}"]
-    # One lab for each CPU. Those of the subdirectories, with virtual hosts or a browser, need the whole machine.
-    if len(suite.lab) > 1 and not any("/" in entry for entry in suite.lab):
+    if len(suite.lab) > 1 and all(kind_of(entry) == "lab" for entry in suite.lab):  # one lab for each CPU
         argv += [f"-n{min(CPUS, LABS_MAX)}", "--dist=loadfile", "--max-worker-restart=0"]
     return Stage("lab", [*argv, *map(node_id, suite.lab), *arguments], report)
 

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "lib/mutant.h"
+#include "lib/base/mutant.h"
 
 static struct copy_step ask(Gantry__CopyState state)
 {

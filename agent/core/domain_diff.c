@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/next_spec.h"
-#include "proto/pb.h"
+#include "lib/cluster/next_spec.h"
+#include "lib/pb/pb.h"
 
 #define NOWHERE ((size_t)-1)
 

@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "agent/core/selffence.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/mutant.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/mutant.h"
 
 #define START_RETRY_MS 30000
 #define START_PAUSE_MS 500

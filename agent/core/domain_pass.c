@@ -4,9 +4,9 @@
 #include <stdlib.h>
 
 #include "agent/core/selffence.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/mutant.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/mutant.h"
 
 #define IS(state) (1u << ACTUAL_##state)
 

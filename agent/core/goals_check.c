@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "lib/limits.h"
-#include "proto/pb.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 
 bool goals_uuid_valid(const char *uuid)
 {

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "lib/mutant.h"
+#include "lib/base/mutant.h"
 
 bool goals_order_older(const struct goals_order *known, const Gantry__AgentGoals *goals)
 {

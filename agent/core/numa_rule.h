@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/cpu_mask.h"
+#include "lib/base/cpu_mask.h"
 
 #define NUMA_NODES_MAX 64
 

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <string.h>
 
-#include "lib/mutant.h"
+#include "lib/base/mutant.h"
 
 /* What the cluster requests for the domain on this host. */
 enum want {

@@ -4,7 +4,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "lib/cpu_mask.h"
+#include "lib/base/cpu_mask.h"
 #include "proto/domain.pb-c.h"
 
 #define RESOURCE_PERIOD_US 100000 /* period of cpu.max, the kernel's default */

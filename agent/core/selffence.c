@@ -25,7 +25,7 @@
  * no clusterd is connected, except on a host with a watchdog (selffence_clusterd). */
 #include "agent/core/selffence.h"
 
-#include "lib/mutant.h"
+#include "lib/base/mutant.h"
 
 void selffence_init(struct selffence *sf, uint64_t now_ms)
 {

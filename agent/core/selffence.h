@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "lib/deadlines.h"
+#include "lib/base/deadlines.h"
 
 #define SELFFENCE_HEARTBEAT_MS DEADLINE_HEARTBEAT_MS /* clusterd -> agent */
 #define SELFFENCE_KILL_MS DEADLINE_KILL_MS /* after this time without a quorate heartbeat HA domains are killed */

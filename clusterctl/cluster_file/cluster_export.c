@@ -2,19 +2,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/backup_plan.h"
-#include "cluster/firewall.h"
-#include "cluster/network_kind.h"
-#include "cluster/object_words.h"
-#include "cluster/pool_kind.h"
-#include "cluster/promise.h"
-#include "cluster/repository_kind.h"
-#include "cluster/settings.h"
-#include "cluster/units.h"
+#include "lib/cluster/backup_plan.h"
+#include "lib/cluster/firewall.h"
+#include "lib/cluster/network_kind.h"
+#include "lib/cluster/object_words.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/cluster/promise.h"
+#include "lib/cluster/repository_kind.h"
+#include "lib/cluster/settings.h"
+#include "lib/cluster/units.h"
 #include "clusterctl/cluster_file/cluster_file.h"
-#include "clusterctl/commands/ha_policy.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "clusterctl/commands/cluster/ha_policy.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 
 /* Writes numbers as 50 and not as "50", which is easier to read. */
 static json_t *value_json(char *text)

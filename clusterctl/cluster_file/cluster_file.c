@@ -5,16 +5,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/network_kind.h"
-#include "cluster/object_words.h"
-#include "cluster/pool_kind.h"
-#include "cluster/settings.h"
-#include "cluster/units.h"
+#include "lib/cluster/network_kind.h"
+#include "lib/cluster/object_words.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/cluster/settings.h"
+#include "lib/cluster/units.h"
 #include "clusterctl/cluster_file/cluster_file_internal.h"
 #include "clusterctl/name_hint.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "proto/pb.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 

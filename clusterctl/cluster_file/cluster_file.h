@@ -7,7 +7,7 @@
 #include <stdbool.h>
 
 #include "clusterctl/cluster_file/cluster_plan.h"
-#include "lib/err.h"
+#include "lib/base/err.h"
 
 #define CLUSTER_FILE_KEPT "kept"  /* keep the current password */
 #define CLUSTER_FILE_ASK "ask"	  /* ask the user for it */

@@ -2,15 +2,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/backup_plan.h"
-#include "cluster/object_words.h"
-#include "cluster/promise.h"
-#include "cluster/repository_kind.h"
-#include "cluster/units.h"
+#include "lib/cluster/backup_plan.h"
+#include "lib/cluster/object_words.h"
+#include "lib/cluster/promise.h"
+#include "lib/cluster/repository_kind.h"
+#include "lib/cluster/units.h"
 #include "clusterctl/cluster_file/cluster_file_internal.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "proto/pb.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 
@@ -275,7 +275,7 @@ static int plan_repository_name(struct reading *r, void *into, const yaml_node_t
 	return read_into(r, value, &((Gantry__BackupPlan *)into)->repository);
 }
 
-/* Reads words such as "02:00,14:00" with a function of cluster/backup_plan.h. */
+/* Reads words such as "02:00,14:00" with a function of lib/cluster/backup_plan.h. */
 static int read_numbers(struct reading *r, const yaml_node_t *value,
 			int (*parse)(const char *text, uint32_t **ret, size_t *ret_n, struct err *err),
 			uint32_t **numbers, size_t *n)

@@ -1,8 +1,8 @@
 /* The section `copy` of a domain: its periodic copy. An empty one ends it. */
-#include "cluster/periodic_copy.h"
-#include "cluster/units.h"
+#include "lib/cluster/periodic_copy.h"
+#include "lib/cluster/units.h"
 #include "clusterctl/cluster_file/cluster_file_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 

@@ -1,7 +1,7 @@
 /* The section `devices`: "gpu: pci:10de:2204". */
 #include <string.h>
 
-#include "cluster/device_kind.h"
+#include "lib/cluster/device_kind.h"
 #include "clusterctl/cluster_file/cluster_file_internal.h"
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x

@@ -1,11 +1,11 @@
 /* The section `firewall`: the rule sets. A rule has the words of `fw add`; one with a comment is "RULE: COMMENT". */
 #include <string.h>
 
-#include "cluster/firewall.h"
-#include "cluster/object_words.h"
+#include "lib/cluster/firewall.h"
+#include "lib/cluster/object_words.h"
 #include "clusterctl/cluster_file/cluster_file_internal.h"
-#include "lib/cleanup.h"
-#include "proto/pb.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 #define WORDS_MAX 5 /* one more than a rule has */

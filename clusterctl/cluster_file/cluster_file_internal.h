@@ -2,8 +2,8 @@
 #pragma once
 
 #include "clusterctl/cluster_file/cluster_file.h"
-#include "lib/buf.h"
-#include "spec/yaml_tree.h"
+#include "lib/base/buf.h"
+#include "lib/spec/yaml_tree.h"
 
 #define FILE_KEYS_MAX 16
 

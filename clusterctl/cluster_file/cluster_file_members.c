@@ -4,13 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/object_words.h"
-#include "cluster/units.h"
+#include "lib/cluster/object_words.h"
+#include "lib/cluster/units.h"
 #include "clusterctl/cluster_file/cluster_file_internal.h"
-#include "clusterctl/commands/ha_policy.h"
-#include "lib/cleanup.h"
-#include "lib/key_value.h"
-#include "proto/pb.h"
+#include "clusterctl/commands/cluster/ha_policy.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/key_value.h"
+#include "lib/pb/pb.h"
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 #define FENCE_LEVEL_MAX 16

@@ -2,10 +2,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/notify_target.h"
+#include "lib/cluster/notify_target.h"
 #include "clusterctl/cluster_file/cluster_file_internal.h"
-#include "lib/cleanup.h"
-#include "proto/pb.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 

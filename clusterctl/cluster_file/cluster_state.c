@@ -5,10 +5,10 @@
 #include "clusterctl/cmd.h"
 #include "clusterd/core/manager/explain.h"
 #include "clusterd/core/model/model.h"
-#include "lib/buf.h"
-#include "lib/limits.h"
-#include "proto/pb.h"
-#include "proto/pbjson.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
 
 /* Checks for fields that every cluster has: the file may have been edited. */
 static bool is_whole(const Gantry__ClusterModel *m)

@@ -1,7 +1,7 @@
 /* Plans with a cluster state from a file, without a cluster: the code is that of clusterd. */
 #pragma once
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 #include "proto/ctl.pb-c.h"
 
 /* path: a file from `cluster export --state`, or "-" for stdin. Owner of *ret: caller

@@ -2,9 +2,9 @@
 
 #include <string.h>
 
-#include "cluster/network_kind.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "lib/cluster/network_kind.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 
 #define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
 #define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING

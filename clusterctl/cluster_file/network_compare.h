@@ -3,7 +3,7 @@
 
 #include <stdbool.h>
 
-#include "cluster/view/cluster_verify.h"
+#include "lib/view/cluster_verify.h"
 #include "proto/agent.pb-c.h"
 
 struct network_said {

@@ -2,10 +2,10 @@
 
 #include <string.h>
 
-#include "cluster/pool_kind.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "proto/pbjson.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pbjson.h"
 
 #define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
 #define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING

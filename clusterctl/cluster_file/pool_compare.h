@@ -1,7 +1,7 @@
 /* Finds problems of a pool by comparing the hosts' reports about it (`pool check`). Pure. */
 #pragma once
 
-#include "cluster/view/cluster_verify.h"
+#include "lib/view/cluster_verify.h"
 #include "proto/agent.pb-c.h"
 
 struct pool_said {

@@ -1,6 +1,6 @@
 #include "clusterctl/cluster_file/settings_write.h"
 
-#include "cluster/feature_level.h"
+#include "lib/cluster/feature_level.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/task_wait.h"
 

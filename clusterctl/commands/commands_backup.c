@@ -1,5 +1,5 @@
 /* The commands about backups and their repositories. */
-#include "cluster/repository_kind.h"
+#include "lib/cluster/repository_kind.h"
 #include "clusterctl/cmd.h"
 
 const struct command commands_backup[] = {

@@ -2,7 +2,7 @@
  * together. */
 #include <limits.h>
 
-#include "cluster/image_place.h"
+#include "lib/cluster/image_place.h"
 #include "clusterctl/cmd.h"
 
 #define MANY UINT_MAX

@@ -1,8 +1,8 @@
 /* The commands about volumes and pools. */
 #include <limits.h>
 
-#include "cluster/image_place.h"
-#include "cluster/pool_kind.h"
+#include "lib/cluster/image_place.h"
+#include "lib/cluster/pool_kind.h"
 #include "clusterctl/cmd.h"
 
 #define MANY UINT_MAX

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/credential.h"
+#include "lib/base/credential.h"
 
 #define FIRST_WORDS "gantry cluster backup "
 #define WORDS_CHARS (sizeof(FIRST_WORDS) - 1)

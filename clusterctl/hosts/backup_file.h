@@ -2,8 +2,8 @@
  * ClusterBackup (proto/ctl.proto). */
 #pragma once
 
-#include "lib/buf.h"
-#include "lib/err.h"
+#include "lib/base/buf.h"
+#include "lib/base/err.h"
 #include "proto/ctl.pb-c.h"
 
 /* Appends the file to out; packed: the ClusterBackup */

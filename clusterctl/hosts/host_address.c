@@ -12,11 +12,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
-#include "lib/ip_prefix.h"
-#include "lib/paths.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/ip_prefix.h"
+#include "lib/base/paths.h"
 #include "proto/model.pb-c.h"
 
 #define ANY_PORT "9"  /* no packet is sent */

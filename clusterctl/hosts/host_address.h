@@ -4,7 +4,7 @@
 #include <netinet/in.h>
 #include <stdbool.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 
 /* Returns the address of this host that reaches `peer` (an IP or a name). Without a peer it is the only address on an
  * external interface, unlike those of docker and libvirt. -EINVAL: there are several, or none. Owner of *ret: caller.

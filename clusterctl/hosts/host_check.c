@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "lib/buf.h"
-#include "lib/paths.h"
+#include "lib/base/buf.h"
+#include "lib/base/paths.h"
 
 #define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
 #define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING

@@ -4,7 +4,7 @@
 #include <net/if.h>
 #include <stdbool.h>
 
-#include "cluster/view/cluster_verify.h"
+#include "lib/view/cluster_verify.h"
 #include "clusterctl/hosts/host_peer.h"
 #include "clusterctl/hosts/host_setup.h"
 

@@ -7,10 +7,10 @@
 #include <unistd.h>
 
 #include "clusterctl/hosts/host_address.h"
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/paths.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/paths.h"
 
 #define CPUINFO_MAX (16u << 20)
 #define NET PATH_SYS "/class/net"
@@ -22,7 +22,7 @@ static bool interface_has(const char *interface, const char *file)
 	return access(path, F_OK) == 0;
 }
 
-/* Like the agent (network/bridge.h), counts a port that is not a tap, or an address of the host, which may route. */
+/* Like the agent (hypervisor/network/bridge.h), counts a port that is not a tap, or an address of the host, which may route. */
 static bool bridge_leads_out(const char *bridge)
 {
 	_cleanup_free_ char *path = str_printf(NET "/%s/brif", bridge);

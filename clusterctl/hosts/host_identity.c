@@ -4,10 +4,10 @@
 #include <sys/random.h>
 
 #include "clusterctl/hosts/host_setup.h"
-#include "lib/corosync_conf.h"
-#include "lib/uuid.h"
+#include "lib/base/corosync_conf.h"
+#include "lib/base/uuid.h"
 #include "proto/model.pb-c.h"
-#include "proto/tls.h"
+#include "lib/rpc/tls.h"
 
 static int fill_random(void *data, size_t len, struct err *err)
 {

@@ -7,14 +7,14 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cluster/feature_level.h"
+#include "lib/cluster/feature_level.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/hosts/host_address.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
-#include "lib/paths.h"
-#include "proto/tls.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/paths.h"
+#include "lib/rpc/tls.h"
 
 #define TOKEN_SECRET_MIN 16
 #define PROBE_MS 3000 /* the peer takes at most 2.5 s */

@@ -7,7 +7,7 @@
 
 #include "clusterctl/command.h"
 #include "clusterctl/hosts/host_setup.h"
-#include "lib/path_probe.h"
+#include "lib/base/path_probe.h"
 #include "proto/ctl.pb-c.h"
 
 struct host_peer {

@@ -8,10 +8,10 @@
 
 #include <jansson.h>
 
-#include "lib/atomic_file.h"
-#include "lib/cleanup.h"
-#include "lib/hostconf.h"
-#include "lib/paths.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/hostconf.h"
+#include "lib/base/paths.h"
 #include "proto/model.pb-c.h"
 
 #define PID_MAX_BYTES 32

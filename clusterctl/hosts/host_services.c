@@ -4,9 +4,9 @@
 
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/hosts/host_setup.h"
-#include "lib/cleanup.h"
-#include "lib/paths.h"
-#include "lib/subprocess.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/paths.h"
+#include "lib/base/subprocess.h"
 #include "proto/model.pb-c.h"
 
 #define SYSTEMCTL_TIMEOUT_MS 60000
@@ -52,7 +52,7 @@ int host_services_start(struct invocation *inv, bool no_start)
 	/* Restarts the services instead of 'enable --now'. After its installation Debian's corosync already runs with
 	 * another corosync.conf and node ID; clusterd and the agent may run with another host.yaml. corosync needs no
 	 * enabling, because clusterd starts it at boot, and enabling it makes systemd read all units three times. On a
-	 * worker it has no configuration, so the restart only stops it (systemd/corosync-drop-in.conf). */
+	 * worker it has no configuration, so the restart only stops it (debian/systemd/corosync-drop-in.conf). */
 	static const char *const steps[][8] = {
 		{"systemctl", "enable", "--no-reload", "gantry-agent", "clusterd", "gantry-domains", "gantry-httpd",
 		 NULL},

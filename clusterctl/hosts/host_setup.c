@@ -10,13 +10,13 @@
 #include <unistd.h>
 
 #include "clusterctl/hosts/host_address.h"
-#include "lib/atomic_file.h"
-#include "lib/cleanup.h"
-#include "lib/corosync_conf.h"
-#include "lib/hostconf.h"
-#include "lib/paths.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/corosync_conf.h"
+#include "lib/base/hostconf.h"
+#include "lib/base/paths.h"
 #include "proto/model.pb-c.h"
-#include "proto/tls.h"
+#include "lib/rpc/tls.h"
 
 #define PATH_PKI PATH_CONFIG "/pki"
 #define COROSYNC_CONF_MAX (256u << 10)

@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #include "clusterctl/command.h"
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 struct host_setup {
 	char *name, *address, *migration_address, *bridge, *uplink, *watchdog, *accel;

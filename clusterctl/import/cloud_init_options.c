@@ -4,12 +4,12 @@
 #include <string.h>
 
 #include "clusterctl/cmd.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "proto/pb.h"
-#include "spec/cloud_init.h"
-#include "spec/domain_finish.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+#include "lib/spec/cloud_init.h"
+#include "lib/spec/domain_finish.h"
 
 /* Reads a text option that may name a file. Owner of *ret: caller. */
 static int read_text(struct invocation *inv, const char *path, char **ret)

@@ -7,14 +7,14 @@
 #include "clusterctl/cmd.h"
 #include "clusterctl/import/xm_run.h"
 #include "clusterctl/task_wait.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "proto/pb.h"
-#include "proto/pbjson.h"
-#include "spec/domain_finish.h"
-#include "spec/libvirt_xml.h"
-#include "spec/spec.h"
-#include "spec/xlcfg.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
+#include "lib/spec/domain_finish.h"
+#include "lib/formats/libvirt_xml.h"
+#include "lib/spec/spec.h"
+#include "lib/spec/xlcfg.h"
 
 /* Parses our own JSON, as printed by `export --format json`, `create -N` and `show -o json`. */
 static int read_json(struct invocation *inv, const char *path, const struct buf *text, Gantry__DomainSpec **ret)

@@ -5,7 +5,7 @@
 
 #include "clusterctl/command.h"
 #include "proto/domain.pb-c.h"
-#include "spec/xlcfg.h"
+#include "lib/spec/xlcfg.h"
 
 /* Reads path ("-": stdin) with "k=v" settings (only for xl and xm), prints warnings to stderr, and completes and checks
  * the specification. rename: its new name, or NULL. Owner of *ret: caller. */

@@ -7,22 +7,22 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cluster/volume_name.h"
+#include "lib/cluster/volume_name.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/import/domain_file.h"
 #include "clusterctl/import/file_target.h"
 #include "clusterctl/import/xva_disks.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
-#include "lib/key_value.h"
-#include "lib/limits.h"
-#include "proto/pb.h"
-#include "spec/boot_disk.h"
-#include "spec/domain_finish.h"
-#include "spec/ovf.h"
-#include "spec/qm_config.h"
-#include "spec/spec.h"
-#include "spec/xva.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/key_value.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+#include "lib/spec/boot_disk.h"
+#include "lib/spec/domain_finish.h"
+#include "lib/formats/ovf.h"
+#include "lib/formats/qm_config.h"
+#include "lib/spec/spec.h"
+#include "lib/formats/xva.h"
 
 #define LOOK_BYTES 65536u
 

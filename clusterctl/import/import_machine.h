@@ -6,7 +6,7 @@
 #include "clusterctl/command.h"
 #include "clusterctl/import/ova_package.h"
 #include "proto/ctl.pb-c.h"
-#include "spec/xlcfg_warnings.h"
+#include "lib/spec/xlcfg_warnings.h"
 
 struct import_disk {
 	char *file;	     /* path on this host, or name in the package */

@@ -2,10 +2,10 @@
 
 #include <inttypes.h>
 
-#include "cluster/units.h"
+#include "lib/cluster/units.h"
 #include "clusterctl/import/domain_file.h"
 #include "clusterctl/output.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 static json_t *to_json(const char *pool, const struct import_machine *m, const char *problem)
 {

@@ -8,9 +8,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
-#include "lib/limits.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/limits.h"
 #include "proto/model.pb-c.h"
 
 #define BLOCK 512u

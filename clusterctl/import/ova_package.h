@@ -6,8 +6,8 @@
 #include <stdint.h>
 #include <openssl/evp.h>
 
-#include "lib/buf.h"
-#include "lib/err.h"
+#include "lib/base/buf.h"
+#include "lib/base/err.h"
 
 struct ova_part {
 	char *name;

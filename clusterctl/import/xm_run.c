@@ -7,9 +7,9 @@
 #include <string.h>
 #include <uv.h>
 
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "lib/subprocess.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/subprocess.h"
 #include "proto/model.pb-c.h"
 
 #define XM_TIMEOUT_MS 20000

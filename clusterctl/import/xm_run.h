@@ -4,8 +4,8 @@
 
 #include <stddef.h>
 
-#include "lib/buf.h"
-#include "lib/err.h"
+#include "lib/base/buf.h"
+#include "lib/base/err.h"
 
 /* variables: n "name=value" from the command line. *ret: the program's variables, for xlcfg_parse_xm(). Errors name
  * file and line, with status 65, or 69 if python3 is missing. */

@@ -6,7 +6,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
 
 #define PIECE_MAX_BYTES (1u << 20)

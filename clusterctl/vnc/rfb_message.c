@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 
 enum { TILE = 16, TILE_RAW = 1, TILE_BACKGROUND = 2, TILE_FOREGROUND = 4, TILE_SUBRECTS = 8, TILE_COLOURED = 16 };
 

@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 
 enum rfb_from_client {
 	RFB_SET_PIXEL_FORMAT = 0,

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 
 #define VERSION "RFB 003.008\n"
 enum {

@@ -9,7 +9,7 @@
 
 #include "clusterctl/vnc/rfb_message.h"
 #include "clusterctl/vnc/rfb_password.h"
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 enum rfb_viewer { VIEWER_VERSION, VIEWER_SECURITY, VIEWER_PASSWORD, VIEWER_INIT, VIEWER_WAITS, VIEWER_OPEN };
 enum rfb_screen {

@@ -4,16 +4,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "clusterd/daemon/copy_keeper.h"
+#include "clusterd/daemon/jobs/copy_keeper.h"
 #include "clusterd/daemon/goals_sender.h"
-#include "clusterd/daemon/role_keeper.h"
+#include "clusterd/daemon/jobs/role_keeper.h"
 #include "clusterd/daemon/soft_pace.h"
-#include "clusterd/daemon/usage_sync.h"
-#include "lib/deadlines.h"
-#include "lib/limits.h"
-#include "lib/log.h"
-#include "proto/pb.h"
-#include "proto/rpc.h"
+#include "clusterd/daemon/usage/usage_sync.h"
+#include "lib/base/deadlines.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
+#include "lib/rpc/rpc.h"
 
 struct agent_link {
 	uv_loop_t *loop;

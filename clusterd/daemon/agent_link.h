@@ -7,7 +7,7 @@
 #include <uv.h>
 
 #include "clusterd/daemon/cluster_node.h"
-#include "clusterd/daemon/quorum_link.h"
+#include "clusterd/daemon/corosync/quorum_link.h"
 
 #define AGENT_LINK_RETRY_MS 500
 

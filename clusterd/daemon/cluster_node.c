@@ -9,20 +9,20 @@
 #include <sys/random.h>
 #include <time.h>
 
-#include "clusterd/daemon/audit_log.h"
-#include "clusterd/daemon/corosync_config.h"
-#include "clusterd/daemon/cpg_link.h"
-#include "clusterd/daemon/fence_runner.h"
+#include "clusterd/daemon/audit/audit_log.h"
+#include "clusterd/daemon/corosync/corosync_config.h"
+#include "clusterd/daemon/corosync/cpg_link.h"
+#include "clusterd/daemon/jobs/fence_runner.h"
 #include "clusterd/daemon/log_file.h"
 #include "clusterd/daemon/member_links.h"
 #include "clusterd/daemon/place_asks.h"
 #include "clusterd/daemon/store.h"
 #include "clusterd/daemon/worker_file.h"
-#include "lib/cleanup.h"
-#include "lib/deadlines.h"
-#include "lib/limits.h"
-#include "lib/log.h"
-#include "proto/pb.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/deadlines.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
 
 struct cluster_node {
 	uv_loop_t *loop;

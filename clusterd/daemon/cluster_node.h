@@ -12,9 +12,9 @@
 #include <uv.h>
 
 #include "clusterd/core/member/node.h"
-#include "clusterd/daemon/quorum_link.h"
+#include "clusterd/daemon/corosync/quorum_link.h"
 #include "clusterd/daemon/soft_state.h"
-#include "lib/err.h"
+#include "lib/base/err.h"
 
 #define CLUSTER_NODE_LISTENERS 8
 

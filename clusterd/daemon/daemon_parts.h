@@ -3,8 +3,8 @@
 
 #include <uv.h>
 
-#include "lib/err.h"
-#include "lib/hostconf.h"
+#include "lib/base/err.h"
+#include "lib/base/hostconf.h"
 
 struct daemon_parts;
 

@@ -4,10 +4,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/feature_level.h"
-#include "lib/log.h"
-#include "proto/goals_parts.h"
-#include "proto/pb.h"
+#include "lib/cluster/feature_level.h"
+#include "lib/base/log.h"
+#include "lib/pb/goals_parts.h"
+#include "lib/pb/pb.h"
 
 static void refused(struct goals_sender *s, const char *why)
 {

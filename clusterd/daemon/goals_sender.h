@@ -6,11 +6,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "lib/buf.h"
-#include "lib/err.h"
-#include "lib/limits.h"
+#include "lib/base/buf.h"
+#include "lib/base/err.h"
+#include "lib/base/limits.h"
 #include "proto/agent.pb-c.h"
-#include "proto/rpc.h"
+#include "lib/rpc/rpc.h"
 
 #define GOALS_PATIENCE_MS 15000 /* a problem is reported if the agent has not accepted its goals by then */
 #define GOALS_TROUBLE_CHARS (ERR_TEXT_MAX + LIMIT_NAME_CHARS + 128)

@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "clusterd/daemon/corosync_config.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
+#include "clusterd/daemon/corosync/corosync_config.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
 
 static bool names_other_hosts(const char *corosync_path)
 {

@@ -11,12 +11,12 @@
 #include <uv.h>
 
 #include "clusterd/daemon/daemon_parts.h"
-#include "clusterd/daemon/oidc_client.h"
-#include "clusterd/daemon/pam_check.h"
-#include "lib/buf.h"
-#include "lib/hostconf.h"
-#include "lib/log.h"
-#include "lib/paths.h"
+#include "clusterd/daemon/auth/oidc_client.h"
+#include "clusterd/daemon/auth/pam_check.h"
+#include "lib/base/buf.h"
+#include "lib/base/hostconf.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
 
 #define STOP_TIMEOUT_S 5 /* a disk or corosync that hangs must not keep the service manager waiting */
 

@@ -6,13 +6,13 @@
 #include <string.h>
 #include <sys/queue.h>
 
-#include "clusterd/daemon/cpg_bundle.h"
-#include "lib/limits.h"
-#include "lib/log.h"
-#include "lib/paths.h"
+#include "clusterd/daemon/corosync/cpg_bundle.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
 #include "proto/ctl.pb-c.h"
-#include "proto/pb.h"
-#include "proto/tls.h"
+#include "lib/pb/pb.h"
+#include "lib/rpc/tls.h"
 
 #define LINK_CONNECT_MS 2000
 #define LINK_AGAIN_MS 1000 /* after a connection that failed or ended */

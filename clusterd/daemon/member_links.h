@@ -11,7 +11,7 @@
 #include <uv.h>
 
 #include "proto/model.pb-c.h"
-#include "proto/rpc.h"
+#include "lib/rpc/rpc.h"
 
 struct member_links;
 

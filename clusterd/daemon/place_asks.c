@@ -3,11 +3,11 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "lib/log.h"
-#include "lib/paths.h"
-#include "proto/pb.h"
-#include "proto/rpc.h"
-#include "proto/tls.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pb.h"
+#include "lib/rpc/rpc.h"
+#include "lib/rpc/tls.h"
 
 struct ask {
 	struct ask *next;

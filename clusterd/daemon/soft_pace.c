@@ -1,7 +1,7 @@
 #include "clusterd/daemon/soft_pace.h"
 
 #include "clusterd/daemon/soft_state.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 #define TURNS 16
 

@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 #include "proto/ctl.pb-c.h"
 
 #define SOFT_PACE_BYTES_PER_S 150000 /* of all hosts together */

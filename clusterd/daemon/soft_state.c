@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/buf.h"
-#include "lib/limits.h"
-#include "lib/sorted.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
+#include "lib/base/sorted.h"
+#include "lib/pb/pb.h"
 
 static uint64_t node_id_at(const void *list, size_t at)
 {

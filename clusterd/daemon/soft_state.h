@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 #include "proto/ctl.pb-c.h"
 
 #define SOFT_KIND_HOST 1	      /* ClogSoft.kind of a HostSoft */

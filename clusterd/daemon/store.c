@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 
 struct store {
 	uv_loop_t *loop;

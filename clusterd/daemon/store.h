@@ -10,7 +10,7 @@
 
 #include "clusterd/core/log/clog.h"
 #include "clusterd/store/store_db.h"
-#include "lib/err.h"
+#include "lib/base/err.h"
 
 struct store;
 

@@ -6,8 +6,8 @@
  * `cluster join --worker` and a demotion create it, and role_keeper.c keeps it current. Pure. */
 #pragma once
 
-#include "lib/buf.h"
-#include "lib/err.h"
+#include "lib/base/buf.h"
+#include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 
 #define WORKER_FILE_MAX (64u << 10)

@@ -9,8 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "lib/cleanup.h"
-#include "lib/limits.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
 
 #define PAGE_BYTES 4096
 #define WAL_PAGES 1024 /* after 1,000 pages with their headers SQLite makes a checkpoint and reuses the WAL */

@@ -17,8 +17,8 @@
 #include <stdint.h>
 
 #include "clusterd/core/log/clog.h"
-#include "lib/buf.h"
-#include "lib/err.h"
+#include "lib/base/buf.h"
+#include "lib/base/err.h"
 
 #define STORE_DB_FORMAT 1
 

@@ -8,14 +8,14 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/ceph_place.h"
-#include "cluster/pool_kind.h"
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/fault.h"
-#include "lib/paths.h"
-#include "proto/pb.h"
+#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/fault.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pb.h"
 #include "storage/drivers/ceph.h"
 #include "storage/pool_mark.h"
 #include "storage/run_command.h"

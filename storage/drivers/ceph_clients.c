@@ -8,11 +8,11 @@
 #include <string.h>
 #include <time.h>
 
-#include "lib/atomic_file.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "lib/paths.h"
-#include "proto/pb.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pb.h"
 #include "storage/lease.h"
 #include "storage/lease_record.h"
 #include "storage/volume.h"

@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <pthread.h>
 
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "storage/drivers/ceph.h"
 
 #define CEPH_NAME(name) #name,

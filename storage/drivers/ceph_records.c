@@ -1,8 +1,8 @@
 #include <errno.h>
 #include <string.h>
 
-#include "lib/buf.h"
-#include "lib/limits.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
 #include "storage/drivers/ceph.h"
 
 int ceph__record_put(struct ceph *c, const char *folder, const char *key, const void *data, size_t len,

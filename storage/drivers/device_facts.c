@@ -6,9 +6,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
 #include "storage/run_command.h"
 #include "storage/sysfs.h"
 

@@ -1,7 +1,7 @@
 /* What `pool check` finds for the devices of a volume group. Blocks: call it in the thread pool. */
 #pragma once
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 #include "proto/agent.pb-c.h"
 
 /* Fills in d by its name: the identity of the disk, and whether d is only one of several paths to it. facts: whether

@@ -5,10 +5,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/firmware_store.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
 #include "storage/drivers/drivers_internal.h"
 #include "storage/volume.h"
 

@@ -11,8 +11,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
 #include "storage/drivers/drivers_internal.h"
 
 struct dir_fs {

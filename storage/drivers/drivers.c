@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "storage/drivers/drivers_internal.h"
 #include "storage/drivers/sanlock.h"
 #include "storage/pool_fs.h"

@@ -6,10 +6,10 @@
 #include <sys/statfs.h>
 #include <sys/sysmacros.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 #include "storage/drivers/drivers_internal.h"
 #include "storage/volume.h"
 

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/cleanup.h"
-#include "lib/fault.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/fault.h"
 #include "storage/drivers/drivers_internal.h"
 #include "storage/qcow2_header.h"
 #include "storage/volume.h"

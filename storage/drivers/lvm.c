@@ -15,14 +15,14 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
-#include "lib/fault.h"
-#include "lib/limits.h"
-#include "lib/paths.h"
-#include "proto/pb.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/fault.h"
+#include "lib/base/limits.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pb.h"
 #include "storage/drivers/device_facts.h"
 #include "storage/drivers/drivers_internal.h"
 #include "storage/drivers/lvm_command.h"

@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
 #include "storage/run_command.h"
 
 #define TIMEOUT_MS 60000 /* a lock space without quorum, or a disk without a path */

@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 #include "proto/agent.pb-c.h"
 
 /* The tag of each logical volume that Gantry has created or used: it never touches others. */

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "storage/drivers/drivers_internal.h"
 #include "storage/drivers/nfs_server.h"
 

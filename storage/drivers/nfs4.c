@@ -6,10 +6,10 @@
 #include <string.h>
 #include <sys/mount.h>
 
-#include "cluster/pool_kind.h"
-#include "lib/atomic_file.h"
-#include "lib/cleanup.h"
-#include "lib/paths.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/paths.h"
 #include "storage/drivers/drivers_internal.h"
 #include "storage/run_command.h"
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 static struct nfsfh *take_at(struct nfs_kept *k, size_t i)
 {

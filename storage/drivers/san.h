@@ -4,8 +4,8 @@
 
 #include <stdbool.h>
 
-#include "cluster/iscsi_lun.h"
-#include "lib/err.h"
+#include "lib/cluster/iscsi_lun.h"
+#include "lib/base/err.h"
 #include "proto/agent.pb-c.h"
 
 struct san {

@@ -7,8 +7,8 @@
 #include <string.h>
 #include <uv.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 #include "storage/run_command.h"
 
 #define HOST_ID_MAX 2000 /* of sanlock */

@@ -140,7 +140,7 @@ static void connect_net(int ret[2])
 		die("listen");
 	ret[0] = socket(AF_INET, SOCK_STREAM, 0);
 	(void)setsockopt(ret[0], IPPROTO_TCP, TCP_CONGESTION, "cubic",
-			 strlen("cubic")); /* as the agents' own: proto/rpc_connect.c */
+			 strlen("cubic")); /* as the agents' own: lib/rpc/rpc_connect.c */
 	if (connect(ret[0], (struct sockaddr *)&address, len) < 0 || (ret[1] = accept(listener, NULL, NULL)) < 0)
 		die("connect");
 	close(listener);

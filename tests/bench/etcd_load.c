@@ -9,7 +9,7 @@
 #include <string.h>
 #include <uv.h>
 
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 #define LOAD_CLIENTS_MAX 1024
 #define LOAD_ADDRESSES_MAX 16

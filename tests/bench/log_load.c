@@ -1,4 +1,4 @@
-/* The load of `tools/bench log` and tests/lab/test_log.py: N clients that each have one command under way, over
+/* The load of `tools/bench log` and tests/lab/cluster/test_log.py: N clients that each have one command under way, over
  * connections of their own to the clusterd sockets given, in turn. A command is a note of a given packed size with a
  * request id (client, seq). On a lost connection, a host that cannot answer or one that says "try again" the client
  * goes to the next socket and repeats the same (client, seq), as often as it takes. Prints one JSON line of figures.
@@ -15,9 +15,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 #include "proto/ctl.pb-c.h"
-#include "proto/rpc.h"
+#include "lib/rpc/rpc.h"
 
 #define LOAD_CLIENTS_MAX 1024
 #define LOAD_SOCKETS_MAX 16

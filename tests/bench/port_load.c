@@ -16,13 +16,13 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cluster/firewall.h"
-#include "lib/buf.h"
-#include "network/bridge.h"
-#include "network/firewall/port_filter.h"
-#include "network/nft_table.h"
-#include "network/port_guard.h"
-#include "proto/pb.h"
+#include "lib/cluster/firewall.h"
+#include "lib/base/buf.h"
+#include "hypervisor/network/bridge.h"
+#include "hypervisor/network/firewall/port_filter.h"
+#include "hypervisor/network/nft_table.h"
+#include "hypervisor/network/port_guard.h"
+#include "lib/pb/pb.h"
 
 #define BRIDGE "pbr0"
 #define OTHERS 20 /* ports of other domains */

@@ -3,8 +3,8 @@
  *     replica_load [SECONDS] */
 #include <sys/stat.h>
 
-#include "replica/disk.h"
-#include "tests/unit/replica/replica_pair.h"
+#include "storage/replica/disk.h"
+#include "tests/unit/storage/replica/replica_pair.h"
 
 #define SIZE (256u << 20)
 #define BLOCK 4096

@@ -8,7 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "backup/repo.h"
+#include "storage/backup/repo.h"
 
 static uint8_t *image;
 static size_t image_bytes;

@@ -13,7 +13,7 @@
 #include "clusterd/core/manager/explain.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/manager/whatif.h"
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 #include "tests/unit/large_cluster.h"
 
 #define DOMAINS_PER_HOST 20

@@ -11,7 +11,7 @@
 #include <time.h>
 
 #include "clusterd/store/usage_db.h"
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 
 #define HOSTS 10
 #define LIVE_S 300

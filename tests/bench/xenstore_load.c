@@ -4,7 +4,7 @@
  *   xenstore_load SOCKET transactions SECONDS   transactions in a second: each reads one node and writes two
  *   xenstore_load SOCKET watch SECONDS          microseconds from a write to its event at another client (median)
  */
-#include "xenstore/wire.h"
+#include "hypervisor/xenstore/wire.h"
 
 #include <stdio.h>
 #include <stdlib.h>

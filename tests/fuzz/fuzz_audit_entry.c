@@ -2,11 +2,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "clusterd/daemon/audit_entry.h"
-#include "clusterd/daemon/audit_syslog.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "proto/pb.h"
+#include "clusterd/daemon/audit/audit_entry.h"
+#include "clusterd/daemon/audit/audit_syslog.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 #include "tests/fuzz/random_message.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "clusterctl/cluster_file/cluster_file.h"
-#include "lib/buf.h"
-#include "proto/pb.h"
-#include "proto/pbjson.h"
+#include "lib/base/buf.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/firewall.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "lib/cluster/firewall.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 
 #define WORDS_MAX 6
 

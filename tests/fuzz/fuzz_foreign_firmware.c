@@ -2,9 +2,9 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "cluster/firmware_store.h"
-#include "firmware/swtpm_file.h"
-#include "firmware/uefi_keys.h"
+#include "lib/cluster/firmware_store.h"
+#include "hypervisor/firmware/swtpm_file.h"
+#include "hypervisor/firmware/uefi_keys.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,9 +6,9 @@
 
 #include "proto/agent.pb-c.h"
 #include "proto/ctl.pb-c.h"
-#include "proto/frame.h"
+#include "lib/rpc/frame.h"
 #include "proto/migration.pb-c.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,12 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "httpd/byte_range.h"
-#include "httpd/item_filter.h"
-#include "httpd/routes.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "proto/pb.h"
+#include "api/httpd/byte_range.h"
+#include "api/httpd/item_filter.h"
+#include "api/httpd/routes.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/buf.h"
-#include "lib/limits.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
 #include "migrate/image.h"
 
 #define START_BYTES 16

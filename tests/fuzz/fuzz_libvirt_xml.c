@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "spec/libvirt_xml.h"
-#include "spec/spec.h"
+#include "lib/formats/libvirt_xml.h"
+#include "lib/spec/spec.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,11 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "clusterd/daemon/oidc_token.h"
-#include "clusterd/daemon/totp.h"
-#include "clusterd/daemon/webauthn.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
+#include "clusterd/daemon/auth/oidc_token.h"
+#include "clusterd/daemon/auth/totp.h"
+#include "clusterd/daemon/auth/webauthn.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
 
 static void as_claims(const char *text)
 {

@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/notify_target.h"
-#include "lib/cleanup.h"
-#include "notify/notify_message.h"
-#include "proto/pb.h"
+#include "lib/cluster/notify_target.h"
+#include "lib/base/cleanup.h"
+#include "clusterd/notify/notify_message.h"
+#include "lib/pb/pb.h"
 
 #define HEADER_LINES 9
 #define LINE_CHARS 998 /* RFC 5322 */

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "spec/ovf.h"
-#include "spec/spec.h"
+#include "lib/formats/ovf.h"
+#include "lib/spec/spec.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

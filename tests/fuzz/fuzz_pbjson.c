@@ -5,8 +5,8 @@
 #include <jansson.h>
 
 #include "proto/ctl.pb-c.h"
-#include "proto/pb.h"
-#include "proto/pbjson.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

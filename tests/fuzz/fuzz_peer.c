@@ -9,9 +9,9 @@
 
 #include <cmocka.h>
 
-#include "cluster/firmware_store.h"
+#include "lib/cluster/firmware_store.h"
 #include "clusterd/core/model/model_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "tests/fuzz/random_message.h"
 #include "tests/unit/peer_world.h"
 

@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "qemu/qga_addresses.h"
-#include "qemu/qga_disks.h"
-#include "qemu/qga_parser.h"
+#include "hypervisor/qemu/qga_addresses.h"
+#include "hypervisor/qemu/qga_disks.h"
+#include "hypervisor/qemu/qga_parser.h"
 
 static void read_addresses(const uint8_t *data, size_t size)
 {

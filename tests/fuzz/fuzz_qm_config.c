@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "spec/qm_config.h"
-#include "spec/spec.h"
+#include "lib/formats/qm_config.h"
+#include "lib/spec/spec.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,7 +1,7 @@
 /* What QEMU says, in pieces of all sizes: the first byte of the sample chooses them. */
 #include <stdlib.h>
 
-#include "qemu/qmp_parser.h"
+#include "hypervisor/qemu/qmp_parser.h"
 
 #define MAX_LINE 4096
 

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <openssl/pem.h>
 
-#include "lib/limits.h"
-#include "proto/rpc_tls.h"
+#include "lib/base/limits.h"
+#include "lib/rpc/rpc_tls.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,11 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/firmware_store.h"
-#include "clusterctl/takeover/takeover_plan.h"
-#include "lib/cleanup.h"
-#include "proto/pb.h"
-#include "qemu/qemu_args.h"
+#include "lib/cluster/firmware_store.h"
+#include "clusterctl/import/takeover/takeover_plan.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "hypervisor/qemu/qemu_args.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "spec/vsphere.h"
+#include "lib/formats/vsphere.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,9 +1,9 @@
 /* What the host's programs and two guests send to the store, and what a guest's programs send to the
  * relay. The input is a series of records: who sends (one byte), a type, a transaction, a length, and a payload. With
  * RAW in the first byte the payload goes out as it is, else as a message. */
-#include "xenstore/core/xenstore.h"
-#include "xenstore/guest/relay.h"
-#include "xenstore/wire.h"
+#include "hypervisor/xenstore/core/xenstore.h"
+#include "hypervisor/xenstore/guest/relay.h"
+#include "hypervisor/xenstore/wire.h"
 
 #include <stdlib.h>
 #include <string.h>

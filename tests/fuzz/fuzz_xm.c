@@ -3,8 +3,8 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "spec/spec.h"
-#include "spec/xlcfg.h"
+#include "lib/spec/spec.h"
+#include "lib/spec/xlcfg.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

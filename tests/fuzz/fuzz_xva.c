@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "spec/spec.h"
-#include "spec/xva.h"
+#include "lib/spec/spec.h"
+#include "lib/formats/xva.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

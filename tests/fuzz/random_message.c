@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 
 #define DEPTH_MAX 6
 #define FIRST_WORDS 6

@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 
 TREE = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(TREE / "tools"), str(TREE / "tests")]
-# Agents of the labs look here for the fault that a test wants (lib/fault.h).
+sys.path.insert(0, str(TREE / "tests"))
+# Agents of the labs look here for the fault that a test wants (lib/base/fault.h).
 os.environ["GANTRY_FAULT_FILE"] = "/run/gantry/fault"
 
 import suites  # noqa: E402
-from agentbox import Box, Pair, poke_of  # noqa: E402
+from lab.support.agentbox import Box, Pair, poke_of  # noqa: E402
 from labkit import Lab, linux  # noqa: E402
 from labkit.cluster import Cluster  # noqa: E402
 from labkit.layout import LabError  # noqa: E402

@@ -14,9 +14,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/mutant.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/mutant.h"
 #include "tests/sim/sim_scenario.h"
 
 #define TAIL_LINES 40

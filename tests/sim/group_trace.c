@@ -1,5 +1,5 @@
-/* gantry-group-trace: the simulated corosync by itself, driven through the scenarios that tests/lab/test_conformance.py
- * drives three real ones through. Prints what each process of the group is told, in the lines of tests/lab/cpg_probe.c;
+/* gantry-group-trace: the simulated corosync by itself, driven through the scenarios that tests/lab/cluster/test_conformance.py
+ * drives three real ones through. Prints what each process of the group is told, in the lines of tests/lab/support/cpg_probe.c;
  * group_rules.py judges both.
  *
  * Usage: gantry-group-trace SEEDS. A line "# SCENARIO SEED" begins a trace. */
@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 #include "tests/sim/sim.h"
 
 #define HOSTS 3

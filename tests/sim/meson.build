@@ -25,7 +25,7 @@ dep_sim_group = declare_dependency(sources : files('sim_clock.c', 'sim_group.c')
 gantry_sim = executable('gantry-sim', sim_sources, include_directories : root_inc, link_args : sim_clock,
   dependencies : [dep_clusterd_core, dep_agent_core, dep_storage_lease, dep_cluster, dep_pbjson],
   build_by_default : false)
-# And once more with the planted bugs (lib/mutant.h), of which --mutant turns one on.
+# And once more with the planted bugs (lib/base/mutant.h), of which --mutant turns one on.
 lib_mutants = static_library('mutants', clusterd_core_sources, agent_core_sources, storage_lease_sources,
   include_directories : root_inc, dependencies : [dep_base, dep_cluster, dep_spec_rules, dep_isal],
   c_args : '-DGANTRY_MUTANTS', build_by_default : false)
@@ -83,8 +83,8 @@ foreach name, check : {'same-seed-same-trace': 'same', 'independent-streams': 's
   test(name, check_sim, args : [check, gantry_sim], suite : 'scenario', timeout : 300)
 endforeach
 test('a-few-seeds', gantry_sim, args : ['--vary', '--seeds', '21-24'], suite : 'scenario', timeout : 600)
-# The simulated corosync by itself, judged by the rules that real ones are judged by (tests/lab/test_conformance.py).
-test('conform-group', find_program('../lab/group_rules.py'), args : [group_trace, '50'], suite : 'scenario',
+# The simulated corosync by itself, judged by the rules that real ones are judged by (tests/lab/cluster/test_conformance.py).
+test('conform-group', find_program('../lab/support/group_rules.py'), args : [group_trace, '50'], suite : 'scenario',
   timeout : 300)
 
 # ---- suite "sim": fixed ranges of seeds, for an optimized build. A found bug becomes a scenario, not a row here.

@@ -23,8 +23,8 @@
 #include "agent/core/migration_rule.h"
 #include "agent/core/reconcile.h"
 #include "agent/core/selffence.h"
-#include "lib/buf.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/pb/pb.h"
 #include "tests/sim/sim.h"
 
 #define MS 1000ull

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "clusterd/core/member/node.h"
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 /* A command of a burst: asked once, and either acknowledged or not heard of again. */
 struct sim_shot {

@@ -5,11 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/feature_level.h"
-#include "cluster/settings.h"
+#include "lib/cluster/feature_level.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/member/node.h"
-#include "lib/buf.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/pb/pb.h"
 
 #define TABLE_BITS 16
 #define LOST UINT64_MAX /* the index of a command that a recovery lost */

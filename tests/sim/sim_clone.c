@@ -1,5 +1,5 @@
 /* Templates, and domains that are made of them, beside the volumes that come and go (--volumes). */
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 #include "tests/sim/sim.h"
 
 #include <stdio.h>

@@ -10,8 +10,8 @@
 #include <stdlib.h>
 
 #include "agent/core/copy_rule.h"
-#include "cluster/pool_kind.h"
-#include "lib/mutant.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/base/mutant.h"
 #include "tests/sim/sim_agent_internal.h"
 
 #define STATE_OF_COPY(x) GANTRY__COPY_STATE__COPY_STATE_##x
@@ -21,7 +21,7 @@
 #define KILLED_EVERY 2000      /* steps of a gantry-replica, on average */
 #define CATCH_UP_STEPS 50
 
-/* A gantry-replica, with the states of replica/core.c. Each write of the guest is followed by a flush. */
+/* A gantry-replica, with the states of storage/replica/core.c. Each write of the guest is followed by a flush. */
 struct replica {
 	uint64_t serial, life; /* of the process, 0: none; of its host's power */
 	uint64_t pair;

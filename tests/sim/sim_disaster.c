@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "clusterd/core/member/node.h"
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 #define ASK_US 5000000 /* a person who is refused reads why, and tries again */
 #define RETURN_US 60000000

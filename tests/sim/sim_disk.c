@@ -9,7 +9,7 @@
 
 #include "clusterd/core/log/clog.h"
 #include "clusterd/core/model/model.h"
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 
 #define DISK_US 40
 #define DISK_SPREAD_US 400

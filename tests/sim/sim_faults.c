@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "clusterd/core/member/node.h"
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 #include "tests/sim/sim_scenario.h"
 
 const char *const sim_fault_names[FAULT_KINDS] = {

@@ -217,7 +217,7 @@ static struct fence *run_new(struct sim *s, struct sim_host *by, struct sim_host
 {
 	struct fence *f;
 
-	/* One at a time for a host (clusterd/daemon/fence_runner.c). */
+	/* One at a time for a host (clusterd/daemon/jobs/fence_runner.c). */
 	for (f = s->fences->runs; f; f = f->next)
 		if (f->by == by && f->target == t && f->answers && f->life == by->life[LIFE_CLUSTERD])
 			return NULL;

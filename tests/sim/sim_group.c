@@ -5,13 +5,13 @@
  * cut host is delivered to everyone in the next configuration; a host that thaws sees itself alone for a moment and
  * never that the quorum was lost. A cable that is cut in one direction is a link that is down; where the links that are
  * left do not fall into islands, corosync's rings change again and again. Real corosyncs and this one are held to the
- * same rules: tests/lab/group_rules.py. */
+ * same rules: tests/lab/support/group_rules.py. */
 #include "tests/sim/sim.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 #define BATCH 32	    /* messages of one visit of the token */
 #define TOKEN_US 1000000    /* a link that is down for less is not noticed */

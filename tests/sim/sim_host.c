@@ -8,10 +8,10 @@
 #include <string.h>
 
 #include "clusterd/core/member/node.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/deadlines.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/deadlines.h"
+#include "lib/pb/pb.h"
 
 #define TICK_US 100000 /* of a clusterd */
 #define LOADS_US (DEADLINE_LOADS_MS * UINT64_C(1000))

@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/feature_level.h"
+#include "lib/cluster/feature_level.h"
 #include "clusterd/core/member/node.h"
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 #define BATCH 32
 #define AGAIN_US 200000	   /* a packet that was lost is sent again about so much later */

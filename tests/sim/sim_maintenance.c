@@ -1,7 +1,7 @@
 /* The operator who maintains hosts (--drains): by hand, one after the other, or by a roll of the whole cluster. */
 #include "tests/sim/sim.h"
 
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 #define MODE(x) GANTRY__HOST_MODE__HOST_MODE_##x
 #define VERB(x) GANTRY__ROLL_VERB__ROLL_VERB_##x

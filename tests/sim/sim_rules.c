@@ -1,8 +1,8 @@
 /* Rules that come and go, so that the leader has to move domains by itself (--balance). */
-#include "cluster/settings.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/domains/placement.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 #include "tests/sim/sim.h"
 
 #include <stdio.h>

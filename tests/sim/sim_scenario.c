@@ -7,10 +7,10 @@
 #include <string.h>
 
 #include "clusterd/core/member/node.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "proto/pb.h"
-#include "proto/pbjson.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
 
 #define AWAIT_US 600000000
 #define ELECTION_US 3000000

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 #include "tests/sim/sim.h"
 
 #define STEP_WORDS_MAX 32

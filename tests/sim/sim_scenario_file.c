@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "proto/pb.h"
-#include "proto/pbjson.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
 
 /* Returns the line from this word on. */
 static const char *rest(const struct sim_step *step, size_t word)

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 #include "storage/lease.h"
 #include "tests/sim/mem_pool.h"
 #include "tests/sim/sim_agent_internal.h"

@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "clusterd/core/member/node.h"
-#include "lib/buf.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/pb/pb.h"
 
 #define POOL "vms"
 #define SET_UP_US 600000000ull

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 
 #include "clusterd/core/member/node.h"
-#include "lib/buf.h"
-#include "lib/deadlines.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/deadlines.h"
+#include "lib/pb/pb.h"
 
 #define HOST(x) GANTRY__HOST_STATE__HOST_STATE_##x
 #define LEASE_US (DEADLINE_LEASE_MS * UINT64_C(1010)) /* on a clock that is slow */

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/feature_level.h"
-#include "lib/buf.h"
+#include "lib/cluster/feature_level.h"
+#include "lib/base/buf.h"
 #include "tests/sim/sim_scenario.h"
 
 /* Faults have ended: within this time everything must be well again (docs/internals/proof.md says where the figure

@@ -16,12 +16,12 @@
 #include <cmocka.h>
 #include <uv.h>
 
-#include "clusterd/daemon/api.h"
-#include "lib/atomic_file.h"
-#include "lib/limits.h"
-#include "proto/credential.h"
-#include "proto/pb.h"
-#include "proto/rpc.h"
+#include "clusterd/daemon/api/api.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/limits.h"
+#include "lib/base/credential.h"
+#include "lib/pb/pb.h"
+#include "lib/rpc/rpc.h"
 #include "tests/unit/temp_folder.h"
 
 #define UUID "11111111-1111-1111-1111-111111111111"

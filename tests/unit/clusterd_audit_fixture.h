@@ -6,10 +6,10 @@
 #include <sys/stat.h>
 #include <sys/un.h>
 
-#include "clusterd/daemon/api_internal.h"
-#include "clusterd/daemon/audit_log.h"
-#include "lib/cleanup.h"
-#include "proto/pbjson.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/audit/audit_log.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pbjson.h"
 
 #define WAY(x) GANTRY__WAY__WAY_##x
 #define REFUSED GANTRY__AUDIT_OUTCOME__AUDIT_OUTCOME_REFUSED

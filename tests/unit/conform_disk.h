@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #include "clusterd/core/log/clog.h"
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 /* Each batch and each own snapshot is answered, in order. Only from within go_on(). */
 typedef void (*disk_side_answer)(void *data, bool snapshot, uint64_t serial_or_index, int rc);

@@ -15,10 +15,10 @@
 #include <cmocka.h>
 
 #include "fencing/fence_agent.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/deadlines.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/deadlines.h"
+#include "lib/pb/pb.h"
 #include "tests/unit/temp_folder.h"
 
 #define DEVICES_MAX 4

@@ -18,11 +18,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/buf.h"
-#include "lib/paths.h"
+#include "lib/base/buf.h"
+#include "lib/base/paths.h"
 #include "migrate/engine_internal.h"
-#include "proto/pb.h"
-#include "proto/tls.h"
+#include "lib/pb/pb.h"
+#include "lib/rpc/tls.h"
 #include "tests/unit/temp_folder.h"
 
 /* No program needs all of it. */

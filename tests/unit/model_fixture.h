@@ -6,11 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/settings.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/manager/planner.h"
 #include "clusterd/core/model/model.h"
-#include "proto/pb.h"
-#include "proto/pbjson.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
 
 struct fixture {
 	struct model m;

@@ -11,9 +11,9 @@
 #include <cmocka.h>
 
 #include "clusterd/core/member/node.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
 #include "proto/worker.pb-c.h"
 
 #define NODES_MAX 4

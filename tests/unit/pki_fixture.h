@@ -9,8 +9,8 @@
 #include <unistd.h>
 #include <cmocka.h>
 
-#include "lib/atomic_file.h"
-#include "proto/tls.h"
+#include "lib/base/atomic_file.h"
+#include "lib/rpc/tls.h"
 #include "tests/unit/temp_folder.h"
 
 #define UUID_ONE "11111111-1111-1111-1111-111111111111"

@@ -10,7 +10,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "backup/repo_internal.h"
+#include "storage/backup/repo_internal.h"
 #include "tests/unit/fiber.h"
 
 #define WORLD_HOSTS 5

@@ -14,9 +14,9 @@
 #include <uv.h>
 #include <cmocka.h>
 
-#include "lib/buf.h"
-#include "lib/limits.h"
-#include "proto/rpc.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
+#include "lib/rpc/rpc.h"
 #include "tests/unit/temp_folder.h"
 
 enum { FIXTURE_KINDS = 1u << FRAME_CTL | 1u << FRAME_DATA, FIXTURE_ENDS = 1600, FIXTURE_DEADLINE_MS = 15000 };

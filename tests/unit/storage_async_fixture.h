@@ -15,8 +15,8 @@
 
 #include <cmocka.h>
 
-#include "lib/buf.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/pb/pb.h"
 #include "storage/lease.h"
 #include "storage/drivers/file_facts.h"
 #include "storage/storage_async.h"

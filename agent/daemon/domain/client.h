@@ -3,9 +3,9 @@
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
-#include "proto/goals_parts.h"
+#include "lib/pb/goals_parts.h"
 #include "proto/migration.pb-c.h"
-#include "proto/rpc.h"
+#include "lib/rpc/rpc.h"
 
 struct guest_command;
 struct image_question;

@@ -6,12 +6,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "lib/paths.h"
-#include "lib/uuid.h"
-#include "qemu/qemu_args.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/paths.h"
+#include "lib/base/uuid.h"
+#include "hypervisor/qemu/qemu_args.h"
 
 uint64_t host_now_ms(const struct host *h)
 {

@@ -12,14 +12,14 @@
 #include <uv.h>
 
 #include "agent/core/domain_life.h"
-#include "cluster/huge_pages.h"
-#include "lib/err.h"
-#include "lib/hostconf.h"
-#include "network/nft_table.h"
+#include "lib/cluster/huge_pages.h"
+#include "lib/base/err.h"
+#include "lib/base/hostconf.h"
+#include "hypervisor/network/nft_table.h"
 #include "proto/agent.pb-c.h"
-#include "proto/tls.h"
-#include "qemu/accel.h"
-#include "qemu/qemu_process.h"
+#include "lib/rpc/tls.h"
+#include "hypervisor/qemu/accel.h"
+#include "hypervisor/qemu/qemu_process.h"
 #include "storage/storage_async.h"
 
 struct client;

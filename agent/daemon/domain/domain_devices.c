@@ -4,13 +4,13 @@
 #include <string.h>
 #include <sys/resource.h>
 
-#include "cluster/network_kind.h"
-#include "devices/host_devices.h"
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "proto/pb.h"
+#include "lib/cluster/network_kind.h"
+#include "hypervisor/devices/host_devices.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
 #include "storage/run_command.h"
 
 /* The kernel counts its events, so new devices are seen within seconds. Mounts and links make no event. */

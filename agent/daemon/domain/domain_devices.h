@@ -1,4 +1,4 @@
-/* The devices of this host that domains have (devices/host_devices.h). One job at a time runs in the thread pool. It
+/* The devices of this host that domains have (hypervisor/devices/host_devices.h). One job at a time runs in the thread pool. It
  * gives back what no domain has any more, takes the devices of one domain, and lists all. */
 #pragma once
 

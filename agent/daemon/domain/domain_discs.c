@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "lib/log.h"
-#include "proto/pb.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
 
 enum pool_is { POOL_UNKNOWN, POOL_LOST, POOL_WELL, POOL_STATES };
 

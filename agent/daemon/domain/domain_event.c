@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <inttypes.h>
 
-#include "lib/log.h"
-#include "qemu/qmp.h"
+#include "lib/base/log.h"
+#include "hypervisor/qemu/qmp.h"
 
 static int carry_out(struct domain *d, const struct life_todo *todo, const struct life_event *e, struct err *err)
 {

@@ -2,10 +2,10 @@
 
 #include <string.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
 
 /* They have to fit into one frame, with at most 64 bytes each. */
 #define MIGRATING_CONNECTIONS (LIMIT_FRAME_BYTES / 64 - 1)

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "agent/daemon/domain/client.h"
-#include "network/firewall/port_filter.h"
+#include "hypervisor/network/firewall/port_filter.h"
 
 /* Whether the goals have a rule set for the domain. */
 bool domain_firewall_protects(const struct domain *d);

@@ -6,13 +6,13 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/firmware_store.h"
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "lib/paths.h"
-#include "qemu/qemu_args.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/paths.h"
+#include "hypervisor/qemu/qemu_args.h"
 
 /* A store on this host is there at once; the callback follows on the next turn of the loop. */
 struct local_store {

@@ -6,12 +6,12 @@
 
 #include "agent/daemon/domain/domain_plugs.h"
 #include "agent/daemon/domain/domain_store.h"
-#include "lib/atomic_file.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "lib/subprocess.h"
-#include "qemu/qemu_args.h"
-#include "spec/xen_tree.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/base/subprocess.h"
+#include "hypervisor/qemu/qemu_args.h"
+#include "lib/spec/xen_tree.h"
 
 #define SCRIPT_MS 40000	    /* as in xl */
 #define ORPHAN_S "45"	    /* ends a script whose agent has died */

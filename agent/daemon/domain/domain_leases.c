@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "agent/daemon/domain/domain_event.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
 
 static void leased(struct domain *d, int rc, const struct err *err)
 {

@@ -6,16 +6,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cluster/network_kind.h"
-#include "lib/atomic_file.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "lib/paths.h"
-#include "network/bridge.h"
-#include "qemu/qemu_args.h"
-#include "spec/hotplug_script.h"
-#include "spec/vdev.h"
-#include "spec/xen_tree.h"
+#include "lib/cluster/network_kind.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
+#include "hypervisor/network/bridge.h"
+#include "hypervisor/qemu/qemu_args.h"
+#include "lib/spec/hotplug_script.h"
+#include "lib/spec/vdev.h"
+#include "lib/spec/xen_tree.h"
 
 #define RECORD PATH_DOMAINS "/%s/plugs.json"
 

@@ -6,16 +6,16 @@
 
 #include "agent/daemon/domain/domain_firewall.h"
 #include "agent/daemon/domain/domain_plugs.h"
-#include "cluster/network_kind.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "network/bridge.h"
-#include "network/net_driver.h"
-#include "network/ovs.h"
-#include "network/port_guard.h"
-#include "qemu/qemu_args.h"
-#include "spec/hotplug_script.h"
+#include "lib/cluster/network_kind.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "hypervisor/network/bridge.h"
+#include "hypervisor/network/net_driver.h"
+#include "hypervisor/network/ovs.h"
+#include "hypervisor/network/port_guard.h"
+#include "hypervisor/qemu/qemu_args.h"
+#include "lib/spec/hotplug_script.h"
 
 #define TEND_EVERY_MS 5000
 

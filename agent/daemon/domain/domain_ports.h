@@ -1,5 +1,5 @@
 /* The host's side of its domains' NICs: a tap in the bridge of the network, rules for what the guest may send
- * (network/port_guard.h), and the firewall (domain_firewall.h). Both are in place before the guest runs. */
+ * (hypervisor/network/port_guard.h), and the firewall (domain_firewall.h). Both are in place before the guest runs. */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"

@@ -10,14 +10,14 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_firmware.h"
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "lib/log.h"
-#include "lib/paths.h"
-#include "proto/pbjson.h"
-#include "qemu/qemu_args.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pbjson.h"
+#include "hypervisor/qemu/qemu_args.h"
 
 static const char *const stage_words[] = {
 	[RECORD_STARTING] = "starting", [RECORD_RUNNING] = "running",	[RECORD_INCOMING] = "incoming",

@@ -5,13 +5,13 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_record.h"
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/subprocess.h"
-#include "proto/pb.h"
-#include "qemu/cloud_init_seed.h"
-#include "qemu/qemu_args.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/subprocess.h"
+#include "lib/pb/pb.h"
+#include "hypervisor/qemu/cloud_init_seed.h"
+#include "hypervisor/qemu/qemu_args.h"
 
 #define TIMEOUT_MS 20000
 

@@ -16,14 +16,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
-#include "lib/limits.h"
-#include "lib/log.h"
-#include "qemu/pidfile.h"
-#include "qemu/qemu_args.h"
-#include "spec/shares.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "hypervisor/qemu/pidfile.h"
+#include "hypervisor/qemu/qemu_args.h"
+#include "lib/spec/shares.h"
 
 #define LOOK_EVERY_MS 2000
 

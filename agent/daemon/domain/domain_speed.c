@@ -11,8 +11,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "lib/cleanup_fd.h"
-#include "lib/log.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/log.h"
 
 /* For all users: QEMU gives up root. */
 static bool io_uring_works(void)

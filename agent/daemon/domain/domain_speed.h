@@ -3,7 +3,7 @@
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
-#include "qemu/qemu_args.h"
+#include "hypervisor/qemu/qemu_args.h"
 
 /* Chooses for a disk whose uri and `filled` are set. */
 void domain_speed_disk(const struct domain *d, const Gantry__Disk *disk, struct qemu_args_disk *choice);

@@ -7,11 +7,11 @@
 #include "agent/daemon/domain/domain_plugs.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/store_internal.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "lib/uuid.h"
-#include "proto/pb.h"
-#include "qemu/qemu_args.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/base/uuid.h"
+#include "lib/pb/pb.h"
+#include "hypervisor/qemu/qemu_args.h"
 
 #define MARK "/libxl/%u/gantry" /* "DOMID UUID GENERATION HAS_DATA WRITTEN" */
 #define DRAW_EVERY_MS 1000

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
-#include "xenstore/xs_client.h"
+#include "hypervisor/xenstore/xs_client.h"
 
 void domain_store_init(struct host *h);
 /* Called once per pass, after the domains. */

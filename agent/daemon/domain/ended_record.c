@@ -9,11 +9,11 @@
 
 #include "agent/core/goals_check.h"
 #include "agent/daemon/domain/domain_record.h"
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "lib/paths.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
 
 #define NOTE_BYTES_MAX (64u << 10)
 

@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 #define FIRMWARE_MOMENT_TRIES 8
 #define FIRMWARE_MOMENT_FAILED "the guest keeps changing its UEFI variables or its TPM: try again when it has booted"

@@ -1,14 +1,14 @@
-/* Carries a domain's own part between the host's store and the cluster (cluster/domain_data.h).
+/* Carries a domain's own part between the host's store and the cluster (lib/cluster/domain_data.h).
  *
  * A guest may write as fast as it likes. Its watch is removed at the first event and set again for the next scan, scans
  * have pauses that grow with their work, and reports are limited for each domain and for the host. */
 #include <stdlib.h>
 
 #include "agent/daemon/domain/store_internal.h"
-#include "cluster/domain_data.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "proto/pb.h"
+#include "lib/cluster/domain_data.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
 
 #define SCAN_PAUSE_MS 100 /* and 1 ms for each request */
 /* A report uses up this much time, and more if it is large. Unused time is saved, up to the burst. */

@@ -3,7 +3,7 @@
 
 #include "agent/daemon/domain/domain_store.h"
 #include "agent/daemon/domain/store_scan.h"
-#include "spec/xen_tree.h"
+#include "lib/spec/xen_tree.h"
 
 /* One generation of a domain in this host's store. It outlasts its `struct domain` by its last report. Times are
  * monotonic. */

@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "agent/daemon/domain/store_internal.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "proto/pb.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
 
 #define SHUTDOWN_AFTER_MS 3000	/* time for the guest to take the request itself */
 #define INVALID_AFTER_MS 3000	/* time for a script that writes one key after the other */

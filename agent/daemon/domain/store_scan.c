@@ -5,11 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/domain_data.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "proto/pb.h"
-#include "xenstore/wire.h"
+#include "lib/cluster/domain_data.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+#include "hypervisor/xenstore/wire.h"
 
 #define VISITS_MAX (2 * LIMIT_DATA_NODES) /* folders that are left out count, too */
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "proto/model.pb-c.h"
-#include "xenstore/xs_client.h"
+#include "hypervisor/xenstore/xs_client.h"
 
 struct store_found {
 	Gantry__DomainData *data; /* the own part: nodes and cut. The callback may take it */

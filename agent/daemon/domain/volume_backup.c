@@ -4,8 +4,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 #include "storage/volume.h"
 
 int volume_backup_ask(struct host *h, const Gantry__Volume *volume, Gantry__BackupVerb verb, const char *socket,

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
-#include "proto/backup_program.h"
+#include "lib/rpc/backup_program.h"
 
 /* Shows volume->backup, serves its disk on `socket`, or writes it to volume_half_path(), as backup_program_start()
  * does.

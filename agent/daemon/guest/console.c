@@ -6,11 +6,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
-#include "lib/limits.h"
-#include "lib/log.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
 
 #define CONSOLE_READ_BYTES 4096
 #define CONSOLE_INPUT_QUEUE_BYTES                                                                                      \

@@ -12,10 +12,10 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_event.h"
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
 
 #define CORE_FD "gantry-core"
 #define FREE_SHARE 20 /* one part in this many of the disk stays free */

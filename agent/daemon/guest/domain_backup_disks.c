@@ -8,11 +8,11 @@
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/guest/domain_backup_internal.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/paths.h"
-#include "proto/pb.h"
-#include "qemu/qemu_plug.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pb.h"
+#include "hypervisor/qemu/qemu_plug.h"
 
 static char *disks_file(const struct domain *d, const char *end)
 {

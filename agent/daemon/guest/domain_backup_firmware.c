@@ -4,8 +4,8 @@
 #include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/domain/firmware_moment.h"
 #include "agent/daemon/guest/domain_backup_internal.h"
-#include "cluster/firmware_store.h"
-#include "proto/pb.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/pb/pb.h"
 
 static void firmware_changed(struct domain *d)
 {

@@ -4,9 +4,9 @@
 
 #include "agent/core/backup_pace.h"
 #include "agent/daemon/guest/domain_backup.h"
-#include "lib/subprocess.h"
-#include "proto/backup_program.h"
-#include "qemu/qemu_backup.h"
+#include "lib/base/subprocess.h"
+#include "lib/rpc/backup_program.h"
+#include "hypervisor/qemu/qemu_backup.h"
 
 enum backup_phase {
 	BACKUP_OPEN,	/* of a stopped domain: a program opens the disks and serves them */

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "agent/daemon/guest/domain_backup_internal.h"
-#include "lib/cleanup.h"
-#include "proto/pb.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
 
 static const Gantry__Repository *backup_repository(const struct domain *d, const char *name)
 {

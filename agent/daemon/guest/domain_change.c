@@ -19,14 +19,14 @@
 #include "agent/daemon/domain/domain_speed.h"
 #include "agent/daemon/guest/domain_change_internal.h"
 #include "agent/daemon/guest/domain_io.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
-#include "lib/log.h"
-#include "network/bridge.h"
-#include "proto/pb.h"
-#include "qemu/qemu_plug.h"
-#include "spec/spec.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/log.h"
+#include "hypervisor/network/bridge.h"
+#include "lib/pb/pb.h"
+#include "hypervisor/qemu/qemu_plug.h"
+#include "lib/spec/spec.h"
 
 #define CHANGE_ASK_MS 500
 #define CHANGE_SILENT_MS 10000

@@ -6,11 +6,11 @@
 #include "agent/daemon/guest/domain_change.h"
 #include "agent/daemon/guest/domain_change_internal.h"
 #include "agent/daemon/guest/guest_agent.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "lib/log.h"
-#include "qemu/qemu_args.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "hypervisor/qemu/qemu_args.h"
 
 #define ASK_MS 300
 #define NEAR_BYTES (1u << 20)

@@ -3,7 +3,7 @@
 
 #include "agent/core/domain_diff.h"
 #include "agent/daemon/domain/domain.h"
-#include "qemu/qemu_plug.h"
+#include "hypervisor/qemu/qemu_plug.h"
 
 #define CHANGE_GUEST_MS 20000
 #define CHANGE_TRAY_MS 5000 /* for the guest to unlock a drive */

@@ -1,5 +1,5 @@
 /* For each disk that is filled, gantry-backup serves the backup's disk on a socket, and QEMU has it below the volume
- * (qemu/qemu_fill.h). A job of QEMU copies everything, and what the guest needs earlier is read at once.
+ * (hypervisor/qemu/qemu_fill.h). A job of QEMU copies everything, and what the guest needs earlier is read at once.
  *
  * The server ends with this agent, or when its repository fails. It is started again until it works; meanwhile QEMU
  * keeps the requests. If the cluster copies the repository to another one, that is tried in turn with it. Nothing is on
@@ -17,13 +17,13 @@
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/volume_backup.h"
 #include "agent/daemon/guest/domain_io.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/fault.h"
-#include "lib/log.h"
-#include "lib/utc.h"
-#include "proto/pb.h"
-#include "qemu/qemu_fill.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/fault.h"
+#include "lib/base/log.h"
+#include "lib/base/utc.h"
+#include "lib/pb/pb.h"
+#include "hypervisor/qemu/qemu_fill.h"
 
 #define LOOK_MS 1000
 #define SERVE_AGAIN_MS 2000

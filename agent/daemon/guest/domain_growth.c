@@ -8,9 +8,9 @@
 #include "agent/core/disk_growth.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/guest/domain_io.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
 
 #define LOOK_EVERY_MS 10000
 #define FULL_AGAIN_MS 2000 /* somebody deletes a volume, or adds a disk to the pool */

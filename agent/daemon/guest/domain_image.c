@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "migrate/qemu_channel.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 int domain_image_socket(struct domain *d, const char *name, qmp_reply_cb cb, struct err *err)
 {

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
-#include "qemu/qmp.h"
+#include "hypervisor/qemu/qmp.h"
 
 /* Gives QEMU one end of a socket pair under this name; cb is called with its answer, as for domain_ask(). Returns the
  * other end, which belongs to the caller, or -errno. */

@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
 
 #define IO_AGAIN_MS 10000
 #define IO_ROOM_MS 3000 /* somebody frees space, and no event tells */

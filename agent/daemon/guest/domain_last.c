@@ -10,11 +10,11 @@
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/guest/core_file.h"
 #include "agent/daemon/guest/domain_fill.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
-#include "lib/log.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
 
 #define ASK_EVERY_MS 10000
 

@@ -1,10 +1,10 @@
-/* What follows the end of a guest: its QEMU stays paused (qemu/guest_end.h) until its memory is written to a core, or
+/* What follows the end of a guest: its QEMU stays paused (hypervisor/qemu/guest_end.h) until its memory is written to a core, or
  * for as long as somebody wants to examine it. Also the guest's restart by `reboot`, which is a shutdown after which
  * the same QEMU boots again. */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
-#include "qemu/guest_end.h"
+#include "hypervisor/qemu/guest_end.h"
 
 /* Called when QEMU is held because its guest has ended. reason: for people; NULL: the default text. May be called
  * repeatedly. */

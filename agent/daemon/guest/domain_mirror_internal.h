@@ -2,7 +2,7 @@
 #pragma once
 
 #include "agent/daemon/guest/domain_mirror.h"
-#include "qemu/qemu_plug.h"
+#include "hypervisor/qemu/qemu_plug.h"
 
 enum phase {
 	PHASE_LEASE,

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "agent/daemon/guest/domain_mirror_internal.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 static bool mirror_is(const Gantry__Disk *disk, const Gantry__Volume *v)
 {

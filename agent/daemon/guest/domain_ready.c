@@ -8,8 +8,8 @@
 #include "agent/daemon/guest/domain_fill.h"
 #include "agent/daemon/guest/domain_last.h"
 #include "agent/daemon/guest/guest_agent.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 
 #define PROBE_EVERY_MS 1000
 #define PROBE_TAKES_MS 2000

@@ -2,11 +2,11 @@
 
 #include <string.h>
 
-#include "cluster/derived.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "lib/paths.h"
-#include "proto/pb.h"
+#include "lib/cluster/derived.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pb.h"
 
 #define FAILED_AGAIN_MS 30000
 #define SEND GANTRY__COPY_ROLE__COPY_ROLE_SEND

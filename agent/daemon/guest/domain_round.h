@@ -1,5 +1,5 @@
 /* The sender's side of a periodic copy (AgentGoals.domain_copies). A round is a backup without a task and a repository:
- * domain_backup.c takes the moment, and gantry-backup sends it to the other host (backup/program/round.h). */
+ * domain_backup.c takes the moment, and gantry-backup sends it to the other host (storage/backup/program/round.h). */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"

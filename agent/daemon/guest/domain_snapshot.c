@@ -10,13 +10,13 @@
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/firmware_moment.h"
 #include "agent/daemon/guest/domain_growth.h"
-#include "cluster/firmware_store.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/fault.h"
-#include "lib/limits.h"
-#include "lib/log.h"
-#include "proto/pb.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/fault.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
 
 #define WORK(x) GANTRY__SNAPSHOT_WORK__SNAPSHOT_WORK_##x
 

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "agent/daemon/domain/domain.h"
-#include "qemu/qmp.h"
+#include "hypervisor/qemu/qmp.h"
 
 /* At a start that has its leases. Returns true if there is work: the start continues (domain_launch) when that is done
  * and recorded. */

@@ -5,13 +5,13 @@
 
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/guest/guest_thaw.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "proto/pb.h"
-#include "qemu/qemu_args.h"
-#include "qemu/qga_addresses.h"
-#include "qemu/qga_parser.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
+#include "hypervisor/qemu/qemu_args.h"
+#include "hypervisor/qemu/qga_addresses.h"
+#include "hypervisor/qemu/qga_parser.h"
 
 #define CONNECT_AGAIN_MS 5000
 #define GUEST_AGENT_CHUNK_BYTES 4096

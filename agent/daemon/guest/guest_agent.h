@@ -6,7 +6,7 @@
 
 #include "agent/core/guest_watch.h"
 #include "agent/daemon/domain/domain.h"
-#include "qemu/qga_disks.h"
+#include "hypervisor/qemu/qga_disks.h"
 
 /* Returns the record of whether the agent answers. */
 struct guest_watch *guest_agent_watch(const struct domain *d);

@@ -4,10 +4,10 @@
 #include "agent/daemon/guest/arrival_check.h"
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/domain_change.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "qemu/qemu_limits.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "hypervisor/qemu/qemu_limits.h"
 
 static void vnc_is(void *data, int rc, json_t *ret, const struct err *err)
 {

@@ -11,13 +11,13 @@
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/core_file.h"
 #include "agent/daemon/guest/domain_last.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "lib/log.h"
-#include "proto/pb.h"
-#include "qemu/qemu_args.h"
-#include "qemu/qmp.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
+#include "hypervisor/qemu/qemu_args.h"
+#include "hypervisor/qemu/qmp.h"
 
 #define GUEST_COMMAND(x) GANTRY__DOMAIN_GUEST_COMMAND__GUEST_COMMAND_##x
 #define REBOOT_PATIENCE_MS 60000

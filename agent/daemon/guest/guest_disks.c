@@ -3,8 +3,8 @@
 #include <errno.h>
 
 #include "agent/daemon/domain/domain_event.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 
 static void forget(struct domain *d)
 {

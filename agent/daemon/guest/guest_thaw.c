@@ -10,10 +10,10 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup_fd.h"
-#include "lib/subprocess.h"
-#include "qemu/qga_parser.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/subprocess.h"
+#include "hypervisor/qemu/qga_parser.h"
 
 #define TRIES 60
 #define TRY_MS 1000

@@ -3,7 +3,7 @@
 
 #include <uv.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 
 struct guest_thaw;
 /* socket: the guest agent's port. */

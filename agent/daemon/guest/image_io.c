@@ -7,10 +7,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "lib/buf.h"
-#include "lib/limits.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
 #include "migrate/image.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 #include "storage/pool_stream.h"
 
 #define UNIT_BYTES                                                                                                     \

@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <uv.h>
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 #include "proto/image.pb-c.h"
 #include "proto/model.pb-c.h"
 

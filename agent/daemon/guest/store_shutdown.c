@@ -6,8 +6,8 @@
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_store.h"
 #include "agent/daemon/guest/domain_last.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
 
 static void tend(struct domain *d)
 {

@@ -16,15 +16,15 @@
 #include "agent/daemon/host/reporter.h"
 #include "agent/daemon/migration/migration_facts.h"
 #include "agent/daemon/migration/migration_host.h"
-#include "cluster/feature_level.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/ip_prefix.h"
-#include "lib/limits.h"
-#include "lib/log.h"
-#include "lib/paths.h"
+#include "lib/cluster/feature_level.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/ip_prefix.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
 #include "migrate/bandwidth_probe.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 #define CHANNEL_HELD_MS 10000 /* how much earlier the source may have its goals than the destination */
 #define TLS_AGAIN_MS 1000

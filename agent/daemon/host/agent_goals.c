@@ -7,9 +7,9 @@
 #include "agent/core/goals_check.h"
 #include "agent/core/goals_order.h"
 #include "agent/daemon/host/goals_record.h"
-#include "lib/buf.h"
-#include "lib/log.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
 
 static const Gantry__DomainSpec *agent_goals_running(void *data, const char *uuid)
 {

@@ -29,10 +29,10 @@
 #include "agent/daemon/host/volume_task.h"
 #include "agent/daemon/migration/guest_measure.h"
 #include "agent/daemon/migration/migration_host.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "network/bridge.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "hypervisor/network/bridge.h"
 
 static void agent_pass_life(struct domain *d)
 {

@@ -6,11 +6,11 @@
 #include <time.h>
 
 #include "agent/daemon/domain/ended_record.h"
-#include "lib/buf.h"
-#include "lib/limits.h"
-#include "lib/log.h"
-#include "lib/paths.h"
-#include "qemu/qemu_args.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
+#include "hypervisor/qemu/qemu_args.h"
 
 static void on_wake(uv_idle_t *idle)
 {

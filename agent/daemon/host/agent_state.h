@@ -7,7 +7,7 @@
 #include "agent/core/selffence.h"
 #include "agent/daemon/domain/domain.h"
 #include "agent/daemon/host/boot_mark.h"
-#include "proto/rpc.h"
+#include "lib/rpc/rpc.h"
 
 struct copy_receiver;
 struct disk_key;

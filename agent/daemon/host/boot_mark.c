@@ -6,9 +6,9 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/paths.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/paths.h"
 
 #define BOOT_MARK PATH_RUN "/boot"
 

@@ -1,7 +1,7 @@
 /* Identifies the current boot of the host. */
 #pragma once
 
-#include "lib/err.h"
+#include "lib/base/err.h"
 
 #define BOOT_MARK_CHARS 16
 

@@ -8,12 +8,12 @@
 #include <unistd.h>
 
 #include "agent/daemon/guest/domain_round.h"
-#include "cluster/firmware_store.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "lib/paths.h"
-#include "proto/backup_program.h"
-#include "proto/pb.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
+#include "lib/rpc/backup_program.h"
+#include "lib/pb/pb.h"
 
 #define AGAIN_MS 1000
 #define ROLE(x) GANTRY__COPY_ROLE__COPY_ROLE_##x

@@ -4,10 +4,10 @@
 #include <string.h>
 
 #include "agent/daemon/host/goals_record.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "lib/subprocess.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/base/subprocess.h"
 
 #define LOOK_EVERY_MS 10000
 #define LOOK_AGAIN_MS 1000 /* while there is an error */

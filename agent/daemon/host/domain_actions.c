@@ -21,11 +21,11 @@
 #include "agent/daemon/guest/guest_disks.h"
 #include "agent/daemon/guest/vnc_relay.h"
 #include "agent/daemon/migration/migration_host.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/fault.h"
-#include "lib/log.h"
-#include "qemu/qmp.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/fault.h"
+#include "lib/base/log.h"
+#include "hypervisor/qemu/qmp.h"
 
 /* ---- start ---- */
 

@@ -19,13 +19,13 @@
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/domain_last.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
-#include "lib/log.h"
-#include "lib/paths.h"
-#include "qemu/qemu_args.h"
-#include "qemu/qmp.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
+#include "hypervisor/qemu/qemu_args.h"
+#include "hypervisor/qemu/qmp.h"
 
 #define CMDLINE_BYTES_MAX (256u << 10)
 #define STRAY_DIES_MS 1000

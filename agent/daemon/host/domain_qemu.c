@@ -12,10 +12,10 @@
 #include "agent/daemon/guest/domain_save.h"
 #include "agent/daemon/guest/guest_agent.h"
 #include "agent/daemon/migration/migration_host.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "lib/qemu_error.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/base/qemu_error.h"
 
 #define STATUS_EVERY_MS 10000
 

@@ -10,12 +10,12 @@
 #include <unistd.h>
 
 #include "agent/core/goals_order.h"
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
-#include "lib/log.h"
-#include "lib/paths.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
 
 #define GOALS_NOTE PATH_AGENT_STATE "/goals"
 #define QUORUM_NOTE PATH_RUN "/agent-quorum"

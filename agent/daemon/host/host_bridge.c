@@ -2,10 +2,10 @@
 
 #include <stdio.h>
 
-#include "lib/log.h"
-#include "lib/paths.h"
-#include "network/bridge.h"
-#include "proto/pb.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
+#include "hypervisor/network/bridge.h"
+#include "lib/pb/pb.h"
 
 #define LOOK_EVERY_MS 5000
 

@@ -4,12 +4,12 @@
 #include <unistd.h>
 
 #include "agent/daemon/host/host_watchdog.h"
-#include "cluster/feature_level.h"
-#include "lib/log.h"
-#include "lib/paths.h"
-#include "proto/pb.h"
-#include "qemu/host_nodes.h"
-#include "qemu/qemu_facts.h"
+#include "lib/cluster/feature_level.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pb.h"
+#include "hypervisor/qemu/host_nodes.h"
+#include "hypervisor/qemu/qemu_facts.h"
 
 #define PROBE_AGAIN_MS 5000
 #define SIZE_EVERY_MS 1000

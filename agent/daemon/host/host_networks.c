@@ -9,18 +9,18 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_devices.h"
-#include "cluster/network_kind.h"
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
-#include "lib/log.h"
-#include "lib/subprocess.h"
-#include "network/dhcp_release.h"
-#include "network/gateway.h"
-#include "network/net_driver.h"
-#include "network/nft_table.h"
-#include "proto/pb.h"
+#include "lib/cluster/network_kind.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/log.h"
+#include "lib/base/subprocess.h"
+#include "hypervisor/network/dhcp_release.h"
+#include "hypervisor/network/gateway.h"
+#include "hypervisor/network/net_driver.h"
+#include "hypervisor/network/nft_table.h"
+#include "lib/pb/pb.h"
 
 #define LOOK_EVERY_MS 5000
 #define LEASES_BYTES_MAX (16u << 20)

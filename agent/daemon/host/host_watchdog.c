@@ -8,9 +8,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/atomic_file.h"
-#include "lib/log.h"
-#include "lib/paths.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
 
 #define ARMED_NOTE PATH_RUN "/agent-watchdog"
 #define OPEN_AGAIN_MS 1000

@@ -6,10 +6,10 @@
 #include <string.h>
 
 #include "agent/daemon/guest/image_io.h"
-#include "lib/buf.h"
-#include "lib/limits.h"
-#include "lib/log.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
 
 #define REMOVE_AGAIN_MS 5000
 #define TELL_EVERY_MS 200

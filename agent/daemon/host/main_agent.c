@@ -24,11 +24,11 @@
 #include "agent/daemon/host/maintenance.h"
 #include "agent/daemon/host/reporter.h"
 #include "agent/daemon/host/usage_meter.h"
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/fault.h"
-#include "lib/log.h"
-#include "lib/paths.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/fault.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
 
 #define SIGNALS 3
 #define BLACKBOX PATH_LOG "/gantry-agent.blackbox"
@@ -103,7 +103,7 @@ static void main_on_alive(uv_timer_t *timer)
 }
 
 /* The service manager restarts an agent whose loop hangs, and the next one finds the QEMUs. This happens before the
- * host's own watchdog would reset the host (WatchdogSec in systemd/gantry-agent.service). */
+ * host's own watchdog would reset the host (WatchdogSec in debian/systemd/gantry-agent.service). */
 static void main_start_alive(uv_loop_t *loop, uv_timer_t *timer)
 {
 	uint64_t interval_us = 0;

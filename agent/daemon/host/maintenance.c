@@ -9,13 +9,13 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/log.h"
-#include "lib/paths.h"
-#include "lib/subprocess.h"
-#include "proto/pb.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
+#include "lib/base/subprocess.h"
+#include "lib/pb/pb.h"
 
 #define LOOK_EVERY_MS 500
 #define RESULT_MAX 4096

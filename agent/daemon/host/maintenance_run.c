@@ -12,10 +12,10 @@
 #include <unistd.h>
 
 #include "agent/daemon/host/maintenance.h"
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/paths.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/paths.h"
 
 #define LAST_WORDS 300
 

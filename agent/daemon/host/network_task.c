@@ -7,14 +7,14 @@
 #include <unistd.h>
 
 #include "agent/daemon/host/host_networks.h"
-#include "cluster/network_kind.h"
-#include "lib/buf.h"
-#include "lib/log.h"
-#include "network/bridge.h"
-#include "network/nft_table.h"
-#include "network/owner_probe.h"
-#include "network/segment_mark.h"
-#include "proto/pb.h"
+#include "lib/cluster/network_kind.h"
+#include "lib/base/buf.h"
+#include "lib/base/log.h"
+#include "hypervisor/network/bridge.h"
+#include "hypervisor/network/nft_table.h"
+#include "hypervisor/network/owner_probe.h"
+#include "hypervisor/network/segment_mark.h"
+#include "lib/pb/pb.h"
 
 #define TURN_MS 100
 #define TURNS 20    /* the other hosts may begin a little earlier or later */

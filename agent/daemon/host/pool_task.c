@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "agent/daemon/host/agent_state.h"
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 #include "storage/storage_async.h"
 
 static void pool_task_on_tried(void *data, const Gantry__PoolReport *report)

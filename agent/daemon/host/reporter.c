@@ -25,11 +25,11 @@
 #include "agent/daemon/host/volume_copies.h"
 #include "agent/daemon/host/volume_task.h"
 #include "agent/daemon/migration/migration_host.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/cpu_load.h"
-#include "lib/proc_stat.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cpu_load.h"
+#include "lib/base/proc_stat.h"
+#include "lib/pb/pb.h"
 
 #define REPORT_EVERY_MS 1000
 #define REPORT_MIGRATING_MS 250

@@ -5,13 +5,13 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/client.h"
-#include "cluster/usage.h"
-#include "lib/cpu_load.h"
-#include "lib/limits.h"
-#include "lib/paths.h"
-#include "lib/proc_stat.h"
-#include "lib/sys_usage.h"
-#include "proto/pb.h"
+#include "lib/cluster/usage.h"
+#include "lib/base/cpu_load.h"
+#include "lib/base/limits.h"
+#include "lib/base/paths.h"
+#include "lib/base/proc_stat.h"
+#include "lib/base/sys_usage.h"
+#include "lib/pb/pb.h"
 
 #define STEP_MS (USAGE_STEP_S * 1000)
 #define SPREAD_MS 1000	   /* the domains are measured within this time, not all in one pass */

@@ -1,4 +1,4 @@
-/* Measures what this host and its domains use, at the start of each step of the usage history (cluster/usage.h), and
+/* Measures what this host and its domains use, at the start of each step of the usage history (lib/cluster/usage.h), and
  * sends the samples to clusterd. They wait while no clusterd is connected, up to LIMIT_USAGE_HELD. */
 #pragma once
 

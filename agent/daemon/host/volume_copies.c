@@ -9,16 +9,16 @@
 #include <unistd.h>
 
 #include "agent/core/copy_rule.h"
-#include "cluster/derived.h"
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
-#include "lib/log.h"
-#include "lib/paths.h"
-#include "proto/pb.h"
-#include "qemu/qemu_args.h"
-#include "replica/replica_control.h"
+#include "lib/cluster/derived.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pb.h"
+#include "hypervisor/qemu/qemu_args.h"
+#include "storage/replica/replica_control.h"
 
 #define AGAIN_MS 1000
 #define STARTS_MS 2000 /* until a gantry-replica that does not listen is started again */

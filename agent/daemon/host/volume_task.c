@@ -8,12 +8,12 @@
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/volume_backup.h"
 #include "agent/daemon/guest/domain_mirror.h"
-#include "cluster/firmware_store.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "lib/fault.h"
-#include "lib/log.h"
-#include "proto/pb.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/fault.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
 #include "storage/volume.h"
 
 #define AGAIN_MS 1000

@@ -10,14 +10,14 @@
 
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/migration/guest_measure.h"
-#include "cluster/network_kind.h"
-#include "lib/buf.h"
-#include "lib/limits.h"
-#include "lib/paths.h"
+#include "lib/cluster/network_kind.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
+#include "lib/base/paths.h"
 #include "migrate/bandwidth_probe.h"
-#include "network/bridge.h"
-#include "network/segment_mark.h"
-#include "proto/pb.h"
+#include "hypervisor/network/bridge.h"
+#include "hypervisor/network/segment_mark.h"
+#include "lib/pb/pb.h"
 
 #define MARK_EVERY_MS 100
 #define MARK_TIMES 10 /* the listener may start a little later than the sender */

@@ -11,11 +11,11 @@
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/migration/guest_measure.h"
-#include "lib/buf.h"
-#include "lib/log.h"
+#include "lib/base/buf.h"
+#include "lib/base/log.h"
 #include "migrate/engine.h"
-#include "proto/pb.h"
-#include "qemu/qemu_args.h"
+#include "lib/pb/pb.h"
+#include "hypervisor/qemu/qemu_args.h"
 
 #define OLDER_QEMU_MS 30000 /* how long to wait for an older QEMU of the same domain that is ending */
 

@@ -11,7 +11,7 @@
 
 #include "agent/daemon/domain/domain.h"
 #include "proto/migration.pb-c.h"
-#include "proto/rpc.h"
+#include "lib/rpc/rpc.h"
 
 /* Called once per pass, before the domains. */
 void migration_host_update(struct host *h);

@@ -26,8 +26,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/buf.h"
-#include "lib/err.h"
+#include "lib/base/buf.h"
+#include "lib/base/err.h"
 #include "proto/clog.pb-c.h"
 
 struct clog;
@@ -212,7 +212,7 @@ uint64_t clog_normal_epoch(const struct clog *clog);
 const Gantry__LogEntry *clog_entry_at(const struct clog *clog, uint64_t index);
 /* Returns the epoch of the entry or of the snapshot that ends with it; 0: unknown. */
 uint64_t clog_epoch_at(const struct clog *clog, uint64_t index);
-/* Sets the newest feature level that this program supports (cluster/feature_level.h). Each message contains it. */
+/* Sets the newest feature level that this program supports (lib/cluster/feature_level.h). Each message contains it. */
 void clog_set_level(struct clog *clog, uint32_t level);
 /* Returns the level that a member last sent in this view; 0: none yet, or not a member. */
 uint32_t clog_member_level(struct clog *clog, uint32_t node);

@@ -7,11 +7,11 @@
  *   clog.c          events in, actions out, status */
 #pragma once
 
-#include "cluster/feature_level.h"
+#include "lib/cluster/feature_level.h"
 #include "clusterd/core/log/clog.h"
-#include "lib/limits.h"
-#include "lib/mutant.h"
-#include "proto/pb.h"
+#include "lib/base/limits.h"
+#include "lib/base/mutant.h"
+#include "lib/pb/pb.h"
 
 #define CLOG_PROTOCOL 1
 #define CLOG_SYNC_REPEAT_MS 1000 /* repeats the own statement while nothing is decided */

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/sorted.h"
+#include "lib/base/sorted.h"
 
 static uint64_t epoch_at(const void *list, size_t at)
 {

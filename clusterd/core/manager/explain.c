@@ -5,7 +5,7 @@
 #include "clusterd/core/manager/manager.h"
 #include "clusterd/core/model/model_internal.h"
 #include "clusterd/core/sched/sched.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 #define ASKED(x) GANTRY__PLAN_QUESTION__PLAN_QUESTION_##x
 

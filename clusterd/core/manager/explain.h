@@ -3,7 +3,7 @@
 
 #include "clusterd/core/manager/planner.h"
 #include "clusterd/core/model/model.h"
-#include "lib/err.h"
+#include "lib/base/err.h"
 #include "proto/ctl.pb-c.h"
 
 /* Information besides the model. */

@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "cluster/firewall_owners.h"
+#include "lib/cluster/firewall_owners.h"
 #include "clusterd/core/model/model_internal.h"
 
 #define AT_ONCE 32 /* flows in one call */

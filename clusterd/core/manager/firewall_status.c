@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "cluster/firewall.h"
+#include "lib/cluster/firewall.h"
 #include "clusterd/core/model/model_internal.h"
 
 static int by_name(const void *a, const void *b)

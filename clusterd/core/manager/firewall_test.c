@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "cluster/firewall_owners.h"
+#include "lib/cluster/firewall_owners.h"
 #include "clusterd/core/model/model_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 #define IN GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_IN
 #define OUT GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_OUT

@@ -1,7 +1,7 @@
 /* Starts the runs of backup plans. BackupRecord.planned_ms says for which moment a domain's last run began, so no
  * leader repeats it. */
-#include "cluster/backup_plan.h"
-#include "cluster/derived.h"
+#include "lib/cluster/backup_plan.h"
+#include "lib/cluster/derived.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 

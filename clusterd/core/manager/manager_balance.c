@@ -6,7 +6,7 @@
  * the next leader, too. */
 #include <stdio.h>
 
-#include "cluster/settings.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/level.h"
 #include "clusterd/core/sched/sched_balance.h"

@@ -8,9 +8,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/ha_defaults.h"
-#include "cluster/settings.h"
-#include "lib/cleanup.h"
+#include "lib/cluster/ha_defaults.h"
+#include "lib/cluster/settings.h"
+#include "lib/base/cleanup.h"
 
 #define START_RETRY_MS 60000 /* for a domain that no host could start */
 #define CRASH_PAUSE_MS 2000  /* before the second restart in a row; doubled with each restart */

@@ -7,12 +7,12 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "cluster/derived.h"
-#include "cluster/ha_defaults.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/ha_defaults.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/level.h"
 #include "clusterd/core/model/migrations/migration_check.h"
-#include "lib/paths.h"
+#include "lib/base/paths.h"
 
 #define WAITING 2	 /* queued moves besides those in progress */
 #define TRIES 2		 /* per destination */

@@ -1,5 +1,5 @@
 /* Decides about hosts: lost, returning, to be fenced. */
-#include "cluster/settings.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
 
 #include <inttypes.h>

@@ -5,8 +5,8 @@
  * The throughput is estimated from each completed migration: N concurrent ones move N times its bytes in its time. The
  * figures come from the tasks in the model, so the next leader has them, too; only the newest count, because the load
  * changes. A limit set by an administrator is kept. */
-#include "cluster/migration_defaults.h"
-#include "cluster/settings.h"
+#include "lib/cluster/migration_defaults.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/level.h"
 

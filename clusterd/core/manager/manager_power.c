@@ -10,7 +10,7 @@
  * switched on again, or must stay online for SETTLE_MS before it receives domains. */
 #include <stdio.h>
 
-#include "cluster/settings.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/level.h"
 #include "clusterd/core/model/domains/placement.h"

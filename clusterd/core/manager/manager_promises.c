@@ -1,16 +1,16 @@
-/* Keeps an eye on promises (cluster/promise.h), and lets the backups of their domains be tried at night, one after the
+/* Keeps an eye on promises (lib/cluster/promise.h), and lets the backups of their domains be tried at night, one after the
  * other. clusterd/core/model/backups/model_proofs.c has the steps of a trial. */
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/derived.h"
-#include "cluster/pool_full.h"
-#include "cluster/promise.h"
-#include "cluster/reason.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/pool_full.h"
+#include "lib/cluster/promise.h"
+#include "lib/cluster/reason.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/placement.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 #define PROMISE(x) GANTRY__PROMISE_STATE__PROMISE_STATE_##x
 #define NOTE_MS 60000

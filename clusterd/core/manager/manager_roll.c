@@ -3,8 +3,8 @@
  * stays on. If a host is lost meanwhile, its domains need the room and the roll is paused. */
 #include <stdlib.h>
 
-#include "cluster/derived.h"
-#include "cluster/settings.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/sched/sched.h"
 

@@ -5,8 +5,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "cluster/pool_kind.h"
-#include "cluster/settings.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/cluster/settings.h"
 
 #define COPY_AGAIN_MS 60000 /* after a host could not create it */
 

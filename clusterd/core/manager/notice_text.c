@@ -4,10 +4,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/reason.h"
-#include "cluster/units.h"
+#include "lib/cluster/reason.h"
+#include "lib/cluster/units.h"
 #include "clusterd/core/model/model_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 #define SECTION_BYTES 2500 /* of a list; its other items are counted. All six fit into LIMIT_NOTIFY_TEXT_BYTES */
 #define LINE_BYTES 1500

@@ -2,11 +2,11 @@
 
 #include <stdlib.h>
 
-#include "cluster/notify_target.h"
-#include "cluster/settings.h"
+#include "lib/cluster/notify_target.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/manager/notice_text.h"
 #include "clusterd/core/model/model_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 #define BACKOFF_FIRST_MS 2000
 #define BACKOFF_MAX_MS 300000

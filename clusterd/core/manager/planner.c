@@ -10,7 +10,7 @@
 #include "clusterd/core/model/domains/placement.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 size_t planner_breaches(const struct planner *p)
 {

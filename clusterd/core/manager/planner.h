@@ -7,7 +7,7 @@
 
 #include "clusterd/core/model/model.h"
 #include "clusterd/core/sched/sched_balance.h"
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 #include "proto/ctl.pb-c.h"
 
 #define PLANNER_REASONS_MAX 8 /* reasons that are listed if no host has room */

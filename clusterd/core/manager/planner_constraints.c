@@ -4,13 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/settings.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/model/domains/device_choice.h"
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 #define WHY_MAX MIGRATION_FINDING_CHARS
 /* placement_other_memory() only applies to multiples of this. */

@@ -1,7 +1,7 @@
 #include "clusterd/core/manager/planner_devices.h"
 
 #include "clusterd/core/model/domains/device_choice.h"
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 _Static_assert(DEVICES_KINDS <= SCHED_DEVICE_KINDS, "the planner can count all kinds");
 

@@ -1,5 +1,5 @@
 /* The planner's answers about running domains: destinations of migrations and the data for balancing. */
-#include "cluster/settings.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/manager/planner.h"
 #include "clusterd/core/model/model_internal.h"
 

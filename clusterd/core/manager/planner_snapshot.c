@@ -6,14 +6,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/ha_defaults.h"
-#include "cluster/settings.h"
+#include "lib/cluster/ha_defaults.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/manager/planner_constraints.h"
 #include "clusterd/core/manager/planner_devices.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 _Static_assert(LIMIT_HOSTS <= SCHED_HOSTS_MAX, "the planner can have all hosts");
 _Static_assert(HA_RESERVE_HOSTS_MAX <= SCHED_RESERVE_MAX, "and every reserve");

@@ -6,14 +6,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/periodic_copy.h"
-#include "cluster/reason.h"
-#include "cluster/settings.h"
-#include "cluster/units.h"
+#include "lib/cluster/periodic_copy.h"
+#include "lib/cluster/reason.h"
+#include "lib/cluster/settings.h"
+#include "lib/cluster/units.h"
 #include "clusterd/core/manager/manager.h"
 #include "clusterd/core/model/domains/domains_internal.h"
-#include "lib/cleanup.h"
-#include "lib/deadlines.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/deadlines.h"
 
 #define FATE(x) GANTRY__PLAN_FATE__PLAN_FATE_##x
 #define NAMES_SAID 5

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "clusterd/core/model/model.h"
-#include "lib/err.h"
+#include "lib/base/err.h"
 #include "proto/ctl.pb-c.h"
 
 /* Predicts what happens if these hosts fail now and are proven dead: a move for each of their domains, and for each

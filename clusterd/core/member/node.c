@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/deadlines.h"
+#include "lib/base/deadlines.h"
 
 /* ---- messages and notes --------------------------------------------------------- */
 

@@ -22,7 +22,7 @@
 #include "clusterd/core/manager/planner.h"
 #include "clusterd/core/member/proposals.h"
 #include "clusterd/core/model/model.h"
-#include "lib/err.h"
+#include "lib/base/err.h"
 
 #define NODE_HOLD_MS 5000 /* a client's command waits this long for a sync to end */
 #define NODE_TICK_MS 50	  /* NODE_EVENT_TICK arrives at least this often */

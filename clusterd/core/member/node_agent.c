@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/cleanup.h"
-#include "lib/deadlines.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/deadlines.h"
 
 #define AGENT_REFUSED_MS 2000
 #define AGENT_GONE_MS 3000 /* agents restart faster; shorter absences are not reported to the cluster */

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 /* index and hash, in little endian on all hosts. */
 #define AUDIT_BYTES 16

@@ -2,7 +2,7 @@
  * destination breaks a rule, and whether a new rule can hold together with the others. The proposing host does it,
  * because applying a command must not depend on the planner of a release. Destinations that were chosen but not applied
  * yet are promised to the planner, so that a series of such commands does not overfill one host. */
-#include "cluster/settings.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/manager/planner.h"
 #include "clusterd/core/member/node_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"

@@ -20,9 +20,9 @@
 #include "clusterd/core/member/node.h"
 #include "clusterd/core/model/goals_sent.h"
 #include "clusterd/core/model/model_commands.h"
-#include "lib/limits.h"
-#include "lib/mutant.h"
-#include "proto/pb.h"
+#include "lib/base/limits.h"
+#include "lib/base/mutant.h"
+#include "lib/pb/pb.h"
 #include "proto/worker.pb-c.h"
 
 /* A copy of a log event that arrived while another one was processed. */

@@ -8,7 +8,7 @@
 
 #include <stdio.h>
 
-#include "cluster/derived.h"
+#include "lib/cluster/derived.h"
 
 #define PLACE_AGAIN_MS 10000
 #define PLACE_DEMOTED_MS 1000

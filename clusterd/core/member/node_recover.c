@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/derived.h"
+#include "lib/cluster/derived.h"
 #include "clusterd/core/member/node_internal.h"
 
 #define RECOVER_TRY_MS 2000

@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "lib/deadlines.h"
+#include "lib/base/deadlines.h"
 
 void node__corosync_ended(struct node *n, uint32_t node_id)
 {

@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/cleanup.h"
-#include "lib/deadlines.h"
-#include "lib/sorted.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/deadlines.h"
+#include "lib/base/sorted.h"
 
 #define CONFIRMED_MS 3000 /* see node__roster_is_confirmed() */
 #define ASKS_MS 2000	  /* a worker that has fallen silent is listed this long, if its last ping waits for echoes */

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/deadlines.h"
+#include "lib/base/deadlines.h"
 
 /* A message is recent if the pong that it names is. Older ones have waited in the network, or for a stopped process:
  * their sender may be dead, or may have sent newer commands through another member. */

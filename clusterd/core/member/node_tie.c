@@ -21,7 +21,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "lib/deadlines.h"
+#include "lib/base/deadlines.h"
 
 #define TIE_DELAY_MS 6000
 #define TIE_LOOK_MS 1000 /* some devices serve one client at a time: the other host's `off` goes first */

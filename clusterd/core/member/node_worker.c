@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/derived.h"
-#include "lib/cleanup.h"
-#include "lib/deadlines.h"
+#include "lib/cluster/derived.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/deadlines.h"
 
 /* From one new connection to the next, while it looks for a member. If its own member answers, the members are probably
  * agreeing on a new epoch, and all workers look at once. */

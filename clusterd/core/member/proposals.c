@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/sorted.h"
+#include "lib/base/sorted.h"
 
 static void proposal_free(struct proposal *p)
 {

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "clusterd/core/model/model_internal.h"
-#include "lib/sorted.h"
+#include "lib/base/sorted.h"
 
 void goals_sent_forget(struct goals_sent *sent)
 {

@@ -2,7 +2,7 @@
  * (model_commands.h) that of a command. */
 #pragma once
 
-#include "cluster/feature_level.h"
+#include "lib/cluster/feature_level.h"
 
 /* Returns the first release that supports the level: "0.2.0". */
 const char *level_release(uint32_t level);

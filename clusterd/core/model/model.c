@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "clusterd/core/model/hosts/hosts_internal.h"
-#include "lib/uuid.h"
+#include "lib/base/uuid.h"
 
 /* ClusterModel.format is the level. Release 0.1 had no levels, wrote 1 and refuses newer formats. */
 #define FORMAT_0_1 1

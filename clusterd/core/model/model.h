@@ -6,9 +6,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "cluster/feature_level.h"
-#include "lib/buf.h"
-#include "lib/err.h"
+#include "lib/cluster/feature_level.h"
+#include "lib/base/buf.h"
+#include "lib/base/err.h"
 #include "proto/agent.pb-c.h"
 #include "proto/ctl.pb-c.h"
 #include "proto/model.pb-c.h"

@@ -9,7 +9,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/task_kinds.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 #define ENTRY(kind, facts, ...) [KIND(kind)] = {__VA_ARGS__},
 static const struct task_kind task_kinds[] = {TASK_KINDS(ENTRY)};

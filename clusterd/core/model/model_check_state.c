@@ -5,12 +5,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/derived.h"
-#include "cluster/pool_kind.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/peers.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 #define FAULTS_SAID 10
 #define CHANGED_MAX 8 /* domains; if more have changed, all are checked */

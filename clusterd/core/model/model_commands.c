@@ -2,8 +2,8 @@
 
 #include "clusterd/core/model/command_table.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
-#include "lib/cleanup.h"
-#include "spec/fields.h"
+#include "lib/base/cleanup.h"
+#include "lib/spec/fields.h"
 
 /* ---- which hosts a command concerns ------------------------------------------ */
 

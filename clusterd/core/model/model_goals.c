@@ -1,7 +1,7 @@
 /* Derives the goals of an agent from the model. */
 #include <stdlib.h>
 
-#include "cluster/settings.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"

@@ -3,7 +3,7 @@
  * Look-ups are verified against the state; model_check_state.c checks that they find everything. */
 #include <stdlib.h>
 
-#include "cluster/pool_kind.h"
+#include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/marks.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 

@@ -3,15 +3,15 @@
 
 #include <string.h>
 
-#include "cluster/huge_pages.h"
+#include "lib/cluster/huge_pages.h"
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/command_table.h"
 #include "clusterd/core/model/level.h"
 #include "clusterd/core/model/model.h"
-#include "lib/limits.h"
-#include "lib/mutant.h"
+#include "lib/base/limits.h"
+#include "lib/base/mutant.h"
 #include "proto/agent.pb-c.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 /* Short forms of the generated names. */
 #define HOST(x) GANTRY__HOST_STATE__HOST_STATE_##x

@@ -1,7 +1,7 @@
 /* Reasons of the model: docs/internals/reasons.md. */
 #include <stdlib.h>
 
-#include "cluster/reason.h"
+#include "lib/cluster/reason.h"
 #include "clusterd/core/model/model_internal.h"
 
 /* Takes ownership of both. */

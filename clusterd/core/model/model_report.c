@@ -1,6 +1,6 @@
 #include <stdlib.h>
 
-#include "cluster/pool_full.h"
+#include "lib/cluster/pool_full.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"

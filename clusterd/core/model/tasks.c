@@ -4,7 +4,7 @@
 
 #include "clusterd/core/model/model_internal.h"
 #include "clusterd/core/model/task_kinds.h"
-#include "spec/spec.h"
+#include "lib/spec/spec.h"
 
 #define FACTS(...)                                                                                                     \
 	{                                                                                                              \

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/derived.h"
+#include "lib/cluster/derived.h"
 
 /* ---- the kinds */
 

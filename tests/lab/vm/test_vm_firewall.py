@@ -3,7 +3,7 @@
 import os
 
 import pytest
-from ovs_by_hand import start_ovs
+from lab.support.ovs_by_hand import start_ovs
 from test_vm_networks import end_guest, run_guest
 
 from labkit.cluster import Cluster, wait_until

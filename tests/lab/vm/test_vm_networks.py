@@ -4,7 +4,7 @@ between two hosts."""
 import time
 
 import pytest
-from ovs_by_hand import start_ovs, stop_ovs
+from lab.support.ovs_by_hand import start_ovs, stop_ovs
 
 from labkit.cluster import wait_until
 from labkit.io_guest import configure_host, vhost_threads

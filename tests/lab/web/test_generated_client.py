@@ -10,12 +10,12 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 import pytest
-from test_api import Api, fits
+from lab.api.test_api import Api, fits
 
 from labkit import Lab
 from labkit.cluster import Cluster, wait_until
 
-GENERATOR = Path(__file__).resolve().parents[3] / "web/tests/python-client.mjs"
+GENERATOR = Path(__file__).resolve().parents[3] / "api/web/tests/python-client.mjs"
 # The last lines are wrong: --strict fails if mypy does not think so, too.
 USE = """
 from api import PostVolumesRequest, Volume

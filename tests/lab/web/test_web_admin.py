@@ -8,7 +8,7 @@ import pytest
 
 from labkit.cluster import STORE, wait_until
 
-AXE = Path(__file__).resolve().parents[3] / "web/node_modules/axe-core/axe.min.js"
+AXE = Path(__file__).resolve().parents[3] / "api/web/node_modules/axe-core/axe.min.js"
 RUN_AXE = """
 const [done] = arguments, part = document.querySelector("dialog[open]") ?? document;
 axe.run(part, { resultTypes: ["violations"] }).then(({ violations }) => done(violations
@@ -303,7 +303,7 @@ def one_of_each(cluster):
 
 
 def test_a_viewer_is_offered_no_change_on_any_page(page, one_of_each):
-    """A button that changes something needs `offered` (web/src/rights.ts); add one that does not to `harmless`."""
+    """A button that changes something needs `offered` (api/web/src/api/rights.ts); add one that does not to `harmless`."""
     harmless = {"Copy", "Export…"}
     pages = {
         "hosts": "[data-fence=hostA]",

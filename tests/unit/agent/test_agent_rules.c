@@ -12,7 +12,7 @@
 #include "agent/core/goals_order.h"
 #include "agent/core/guest_restarts.h"
 #include "agent/core/migration_rule.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 #define STATE(x) GANTRY__DOMAIN_STATE__DOMAIN_STATE_##x
 #define GOAL(x) GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_##x

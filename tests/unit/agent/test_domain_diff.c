@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "agent/core/domain_diff.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 static Gantry__DomainSpec *spec_new(void)
 {

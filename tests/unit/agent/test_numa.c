@@ -14,10 +14,10 @@
 
 #include "agent/core/numa_rule.h"
 #include "agent/core/resource_rule.h"
-#include "lib/atomic_file.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "qemu/host_nodes.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "hypervisor/qemu/host_nodes.h"
 #include "tests/unit/temp_folder.h"
 
 #define GIB (UINT64_C(1) << 30)
@@ -152,7 +152,7 @@ static int node_of_memory(void)
 	return node;
 }
 
-/* The kernel's own word, of the last node that this machine has (tests/lab/test_own_kernel.py has one with two). */
+/* The kernel's own word, of the last node that this machine has (tests/lab/domains/test_own_kernel.py has one with two). */
 static void test_memory_comes_from_there(void **state)
 {
 	struct host_node *nodes = mem_alloc(HOST_NODES_MAX * sizeof(*nodes));

@@ -11,9 +11,9 @@
 #include <cmocka.h>
 
 #include "agent/core/resource_rule.h"
-#include "cluster/reason.h"
-#include "lib/cleanup.h"
-#include "qemu/domain_cgroup.h"
+#include "lib/cluster/reason.h"
+#include "lib/base/cleanup.h"
+#include "hypervisor/qemu/domain_cgroup.h"
 #include "tests/unit/model_fixture.h"
 #include "tests/unit/temp_folder.h"
 
@@ -124,7 +124,7 @@ static void test_a_group_is_made_and_kept(void **state)
 	temp_folder_remove(tmp);
 }
 
-/* ---- the kernel's own groups, where this machine lends them (tests/lab/test_own_kernel.py has a kernel that does) */
+/* ---- the kernel's own groups, where this machine lends them (tests/lab/domains/test_own_kernel.py has a kernel that does) */
 
 static bool kernel_offers(const char *controller)
 {

@@ -9,11 +9,11 @@
 
 #include <cmocka.h>
 
-#include "cluster/settings.h"
+#include "lib/cluster/settings.h"
 #include "clusterctl/cluster_file/cluster_file.h"
 #include "clusterctl/cluster_file/cluster_state.h"
-#include "clusterctl/commands/ha_policy.h"
-#include "lib/cleanup.h"
+#include "clusterctl/commands/cluster/ha_policy.h"
+#include "lib/base/cleanup.h"
 #include "tests/unit/model_fixture.h"
 
 #define KEY "3031323334353637383961626364656630313233343536373839616263646566" /* of model_fixture.h */

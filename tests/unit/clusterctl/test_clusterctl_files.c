@@ -15,11 +15,11 @@
 
 #include "clusterctl/command.h"
 #include "clusterctl/import/domain_file.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
-#include "spec/domain_finish.h"
-#include "spec/spec.h"
-#include "spec/xlcfg.h"
+#include "lib/spec/domain_finish.h"
+#include "lib/spec/spec.h"
+#include "lib/spec/xlcfg.h"
 #include "tests/unit/temp_folder.h"
 
 #define ARGS_MAX 8

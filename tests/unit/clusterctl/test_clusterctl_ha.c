@@ -9,14 +9,14 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "cluster/units.h"
-#include "cluster/view/cluster_verify.h"
-#include "cluster/view/host_view.h"
-#include "cluster/view/plan_view.h"
-#include "clusterctl/commands/ha_policy.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "proto/pb.h"
+#include "lib/cluster/units.h"
+#include "lib/view/cluster_verify.h"
+#include "lib/view/host_view.h"
+#include "lib/view/plan_view.h"
+#include "clusterctl/commands/cluster/ha_policy.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
 
 /* ---- policies */
 

@@ -9,11 +9,11 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "cluster/view/task_view.h"
-#include "clusterctl/commands/migrate_options.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "proto/pbjson.h"
+#include "lib/view/task_view.h"
+#include "clusterctl/commands/migration/migrate_options.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pbjson.h"
 
 /* ---- options */
 

@@ -10,15 +10,15 @@
 #include <time.h>
 #include <cmocka.h>
 
-#include "cluster/view/stable_json.h"
-#include "cluster/view/task_view.h"
+#include "lib/view/stable_json.h"
+#include "lib/view/task_view.h"
 #include "clusterctl/cmd.h"
-#include "clusterctl/commands/event_filter.h"
+#include "clusterctl/commands/cluster/event_filter.h"
 #include "clusterctl/output.h"
 #include "clusterctl/text_wrap.h"
-#include "lib/cleanup.h"
-#include "proto/pb.h"
-#include "proto/pbjson.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
 
 static void test_lines_end_between_words(void **state)
 {

@@ -11,13 +11,13 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "cluster/units.h"
+#include "lib/cluster/units.h"
 #include "clusterctl/command.h"
 #include "clusterctl/name_hint.h"
 #include "clusterctl/yaml_emit.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 static void test_prefixes(void **state)
 {

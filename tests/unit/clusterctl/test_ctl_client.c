@@ -19,9 +19,9 @@
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/task_wait.h"
-#include "lib/cleanup.h"
-#include "proto/frame.h"
-#include "proto/pb.h"
+#include "lib/base/cleanup.h"
+#include "lib/rpc/frame.h"
+#include "lib/pb/pb.h"
 
 /* What the fake does with each request in turn. */
 enum act {

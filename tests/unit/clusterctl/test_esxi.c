@@ -9,11 +9,11 @@
 #include <sys/mman.h>
 #include <cmocka.h>
 
-#include "clusterctl/esxi/esxi_session.h"
-#include "clusterctl/esxi/vmdk_layer.h"
-#include "lib/atomic_file.h"
-#include "lib/cleanup.h"
-#include "lib/cleanup_fd.h"
+#include "clusterctl/import/esxi/esxi_session.h"
+#include "clusterctl/import/esxi/vmdk_layer.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
 
 static struct buf sample(const char *name)
 {

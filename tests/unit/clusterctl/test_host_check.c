@@ -8,8 +8,8 @@
 #include <cmocka.h>
 
 #include "clusterctl/hosts/host_check.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 
 /* "ERROR kind; warning kind", and a part of the first one. */
 static void expect(const struct host_facts *facts, const char *kinds, const char *part)

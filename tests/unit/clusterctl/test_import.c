@@ -11,14 +11,14 @@
 
 #include "clusterctl/import/import_machine.h"
 #include "clusterctl/import/xva_disks.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
-#include "proto/pb.h"
-#include "spec/boot_disk.h"
-#include "spec/libvirt_xml.h"
-#include "spec/ovf.h"
-#include "spec/qm_config.h"
-#include "spec/xva.h"
+#include "lib/pb/pb.h"
+#include "lib/spec/boot_disk.h"
+#include "lib/formats/libvirt_xml.h"
+#include "lib/formats/ovf.h"
+#include "lib/formats/qm_config.h"
+#include "lib/formats/xva.h"
 #include "tests/unit/temp_folder.h"
 
 #define MIB (1024ull * 1024)

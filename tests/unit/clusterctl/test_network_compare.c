@@ -8,10 +8,10 @@
 
 #include <cmocka.h>
 
-#include "cluster/network_kind.h"
+#include "lib/cluster/network_kind.h"
 #include "clusterctl/cluster_file/network_compare.h"
-#include "lib/buf.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/pb/pb.h"
 
 #define N 3
 

@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "clusterctl/cluster_file/pool_compare.h"
-#include "lib/buf.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/pb/pb.h"
 
 #define N 3
 

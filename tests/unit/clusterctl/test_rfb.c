@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "clusterctl/vnc/rfb_relay.h"
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 
 #define FORMAT 32, 24, 0, 1, 0, 255, 0, 255, 0, 255, 16, 8, 0, 0, 0, 0
 #define FORMAT16 16, 16, 0, 1, 0, 31, 0, 63, 0, 31, 11, 5, 0, 0, 0, 0

@@ -1,4 +1,4 @@
-/* The configurations that a hand-back writes. tests/lab/test_takeover.py has the commands. */
+/* The configurations that a hand-back writes. tests/lab/import/test_takeover.py has the commands. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,11 +6,11 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "clusterctl/takeover/takeover_plan.h"
-#include "lib/cleanup.h"
-#include "spec/domain_finish.h"
-#include "spec/libvirt_xml.h"
-#include "spec/xlcfg.h"
+#include "clusterctl/import/takeover/takeover_plan.h"
+#include "lib/base/cleanup.h"
+#include "lib/spec/domain_finish.h"
+#include "lib/formats/libvirt_xml.h"
+#include "lib/spec/xlcfg.h"
 
 #define CARD(number, more) "'mac=52:54:00:00:00:0" #number ",model=virtio," more "',"
 #define HEAD "name='a'\ntype='hvm'\nuuid='3f0c6a52-91d4-4b7e-a6c8-5d2e0b7f1a01'\n"

@@ -8,13 +8,13 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "clusterctl/takeover/firmware_carry.h"
-#include "clusterctl/takeover/takeover_plan.h"
-#include "clusterctl/takeover/takeover_record.h"
-#include "lib/atomic_file.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "proto/pb.h"
+#include "clusterctl/import/takeover/firmware_carry.h"
+#include "clusterctl/import/takeover/takeover_plan.h"
+#include "clusterctl/import/takeover/takeover_record.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 
 #define NFS(name) "{\"storage\":\"" name "\",\"type\":\"nfs\",\"path\":\"/nas/" name "\"},"
 #define UUID "00000000-0000-4000-8000-000000000001" /* of linux.conf */

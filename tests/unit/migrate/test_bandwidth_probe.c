@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <signal.h>
 
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 #include "migrate/bandwidth_probe.h"
 #include "proto/migration.pb-c.h"
 #include "tests/unit/pki_fixture.h"

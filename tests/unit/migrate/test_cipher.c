@@ -10,7 +10,7 @@
 #include <openssl/hmac.h>
 #include <string.h>
 
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 #include "migrate/cipher.h"
 
 static const uint8_t secret[CIPHER_SECRET_BYTES] = "thirty-two bytes of the exporter";

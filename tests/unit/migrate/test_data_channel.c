@@ -13,7 +13,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 #include "migrate/data_channel.h"
 
 #define MIB ((size_t)1 << 20)

@@ -5,9 +5,9 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "migrate/pci_bars.h"
-#include "proto/pb.h"
+#include "lib/pb/pb.h"
 
 /* A bridge in slot 1, and behind it a card in slot 8 whose first BAR is not mapped and whose last is above 4 GiB. */
 static const char machine[] =

@@ -8,7 +8,7 @@
 #include <uv.h>
 
 #include "clusterd/daemon/store.h"
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 #include "tests/unit/faulty_vfs.h"
 #include "tests/unit/temp_folder.h"
 

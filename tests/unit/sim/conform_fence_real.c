@@ -8,10 +8,10 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "clusterd/daemon/fence_runner.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
-#include "proto/pb.h"
+#include "clusterd/daemon/jobs/fence_runner.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
 #include "tests/unit/temp_folder.h"
 
 struct real_fence {

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 #include "tests/sim/sim.h"
 
 #define HOSTS 4

@@ -1,5 +1,5 @@
 /* A pool in a real Ceph cluster: GANTRY_TEST_CEPH=rbd:POOL@MONITOR names it, GANTRY_TEST_CEPH_KEY the file with the
- * keyring of the user `gantry`. Without them nothing is tested. tests/lab/test_ceph.py runs this. The pool
+ * keyring of the user `gantry`. Without them nothing is tested. tests/lab/storage/test_ceph.py runs this. The pool
  * has to be empty. */
 #include <errno.h>
 #include <setjmp.h>
@@ -13,9 +13,9 @@
 
 #include <cmocka.h>
 
-#include "lib/atomic_file.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
 #include "storage/driver.h"
 #include "storage/lease.h"
 #include "storage/pool_fs.h"

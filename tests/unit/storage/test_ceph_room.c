@@ -8,7 +8,7 @@
 #include <cmocka.h>
 #include <jansson.h>
 
-#include "cluster/pool_full.h"
+#include "lib/cluster/pool_full.h"
 #include "storage/drivers/ceph_room.h"
 
 #define GIB (1ull << 30)

@@ -14,8 +14,8 @@
 
 #include <cmocka.h>
 
-#include "cluster/firmware_store.h"
-#include "proto/pb.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/pb/pb.h"
 #include "storage/drivers/drivers_internal.h"
 #include "storage/lease.h"
 #include "storage/pool_fs.h"

@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 #include "storage/image_sandbox.h"
 
 #define NFS_VOLUME "nfs://192.0.2.1/pool/volume.raw"

@@ -20,7 +20,7 @@
 
 #include <cmocka.h>
 
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 #include "storage/lease.h"
 #include "storage/pool_fs.h"
 #include "storage/driver.h"

@@ -1,7 +1,7 @@
 /* Pools and volumes on the loop, with real directories and the real qemu-img. */
 #include <fcntl.h>
 
-#include "lib/subprocess.h"
+#include "lib/base/subprocess.h"
 #include "tests/unit/storage_async_fixture.h"
 
 static int create_volume(const char *pool, const char *name, Gantry__DiskFormat format, uint64_t size_bytes)

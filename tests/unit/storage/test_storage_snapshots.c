@@ -13,9 +13,9 @@
 
 #include <cmocka.h>
 
-#include "lib/buf.h"
-#include "lib/subprocess.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/base/subprocess.h"
+#include "lib/pb/pb.h"
 #include "storage/qcow2_header.h"
 #include "storage/storage_async.h"
 #include "tests/unit/temp_folder.h"

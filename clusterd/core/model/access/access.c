@@ -5,7 +5,7 @@
 
 #include "clusterd/core/model/access/access_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 static const char *const words[RIGHTS] = {
 	[RIGHT_NONE] = "",	     [RIGHT_METRICS] = "metrics",   [RIGHT_VIEW] = "view",

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "clusterd/core/model/model.h"
-#include "lib/err.h"
+#include "lib/base/err.h"
 
 enum right {
 	RIGHT_NONE,

@@ -3,13 +3,13 @@
  * checked again. */
 #include <errno.h>
 
-#include "cluster/device_kind.h"
-#include "cluster/firewall.h"
-#include "cluster/network_kind.h"
-#include "cluster/next_spec.h"
+#include "lib/cluster/device_kind.h"
+#include "lib/cluster/firewall.h"
+#include "lib/cluster/network_kind.h"
+#include "lib/cluster/next_spec.h"
 #include "clusterd/core/model/access/access_internal.h"
-#include "lib/cleanup.h"
-#include "spec/spec.h"
+#include "lib/base/cleanup.h"
+#include "lib/spec/spec.h"
 
 struct parts {
 	const struct model *m;

@@ -4,7 +4,7 @@
 
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/access/access_internal.h"
-#include "proto/credential.h"
+#include "lib/base/credential.h"
 
 #define ALL_RIGHTS ((1u << RIGHTS) - 1 - (1u << RIGHT_NONE))
 

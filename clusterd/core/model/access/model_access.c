@@ -1,7 +1,7 @@
 /* The commands for users, roles and tokens. */
 #include <string.h>
 
-#include "cluster/device_kind.h"
+#include "lib/cluster/device_kind.h"
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/access/access_internal.h"
 

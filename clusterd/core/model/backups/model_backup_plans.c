@@ -1,5 +1,5 @@
 /* Plans of backups. The leader starts their runs (manager_backups.c) and deletes what they do not keep. */
-#include "cluster/backup_plan.h"
+#include "lib/cluster/backup_plan.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 
 Gantry__BackupPlan *model_backup_plan(const struct model *m, const char *name)

@@ -2,9 +2,9 @@
  * domain, or removes what exists after a failure (model_clone.c). */
 #include <string.h>
 
-#include "cluster/derived.h"
-#include "cluster/firmware_store.h"
-#include "cluster/pool_kind.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"

@@ -2,7 +2,7 @@
  * (BACKUP_REPORT). A stopped domain is assigned to a host as for a start (task.on_disks), but the host only reads its
  * disks. This may take hours, so a backup gives way to everything that the cluster does with a domain: a
  * migration, a drain, a save or an eviction cancels it. Every other task waits for it, or is refused. */
-#include "cluster/derived.h"
+#include "lib/cluster/derived.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"

@@ -1,5 +1,5 @@
-/* Promises of what a loss may cost (cluster/promise.h). model_proofs.c has the trials of backups that prove them. */
-#include "cluster/promise.h"
+/* Promises of what a loss may cost (lib/cluster/promise.h). model_proofs.c has the trials of backups that prove them. */
+#include "lib/cluster/promise.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 
 static size_t position(const Gantry__ClusterModel *s, const char *who)

@@ -2,7 +2,7 @@
  * repository for the backup and restores it (BACKUP_RESTORE with proof_of). Then the leader waits until the new domain
  * is ready, records the result (PROOF_END) and deletes that domain (PROOF_DROP). Each step follows from the model, so
  * another leader continues. */
-#include "cluster/promise.h"
+#include "lib/cluster/promise.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/domains/placement.h"

@@ -1,8 +1,8 @@
 /* Backup repositories. Their contents are not in the model: docs/internals/repository.md. */
-#include "cluster/repository_kind.h"
+#include "lib/cluster/repository_kind.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 Gantry__Repository *model_repository(const struct model *m, const char *name)
 {

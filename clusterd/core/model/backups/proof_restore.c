@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "clusterd/core/model/backups/backups_internal.h"
-#include "spec/backup_restore.h"
+#include "lib/spec/backup_restore.h"
 
 #define BY(x) GANTRY__READY_BY__READY_BY_##x
 #define DESTROY GANTRY__LIFECYCLE_ACTION__LIFECYCLE_DESTROY

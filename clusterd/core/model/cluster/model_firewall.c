@@ -3,10 +3,10 @@
  * domain cannot step into a rule. */
 #include <stdlib.h>
 
-#include "cluster/firewall.h"
-#include "cluster/object_words.h"
+#include "lib/cluster/firewall.h"
+#include "lib/cluster/object_words.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 #define OUT GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_OUT
 

@@ -2,7 +2,7 @@
  * labels, so the work grows with the number of domains plus that of the rules, and not with their product. */
 #include <stdlib.h>
 
-#include "cluster/firewall.h"
+#include "lib/cluster/firewall.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 
 /* Names and labels of the rule sets, each with the position of a set or a group; sorted by the word. */

@@ -3,9 +3,9 @@
 
 #include <strings.h>
 
-#include "cluster/network_kind.h"
+#include "lib/cluster/network_kind.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
-#include "lib/ip_prefix.h"
+#include "lib/base/ip_prefix.h"
 
 Gantry__Network *model_network(const struct model *m, const char *name)
 {

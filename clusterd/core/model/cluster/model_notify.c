@@ -1,7 +1,7 @@
 /* The targets of notifications, and the outbox: a notice stays in it until each target that wants it has got it. */
-#include "cluster/notify_target.h"
+#include "lib/cluster/notify_target.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 static bool waits_for(const Gantry__NotifyTarget *t, const Gantry__Notice *notice)
 {

@@ -1,11 +1,11 @@
-/* `cluster set`: the settings of the cluster. cluster/settings.c defines them. */
-#include "cluster/settings.h"
+/* `cluster set`: the settings of the cluster. lib/cluster/settings.c defines them. */
+#include "lib/cluster/settings.h"
 
 #include <stdlib.h>
 
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 #define KEY(x) GANTRY__SETTING_KEY__SETTING_##x
 #define DIRECT GANTRY__DATA_PLANE__DATA_PLANE_DIRECT

@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/network_kind.h"
+#include "lib/cluster/network_kind.h"
 #include "clusterd/core/model/domains/domains_internal.h"
-#include "lib/buf.h"
-#include "proto/pb.h"
+#include "lib/base/buf.h"
+#include "lib/pb/pb.h"
 
 #define NEEDS_MAX (LIMIT_DOMAIN_DEVICES + LIMIT_DOMAIN_NICS)
 #define TRIES_MAX 1000 /* of the search for a choice that satisfies names with devices in common */

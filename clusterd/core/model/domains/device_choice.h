@@ -1,7 +1,7 @@
 /* Chooses devices of a host for a domain. The choice is a function of the model, so all members make the same. Pure. */
 #pragma once
 
-#include "cluster/device_kind.h"
+#include "lib/cluster/device_kind.h"
 #include "clusterd/core/model/model.h"
 
 /* The kinds that the planner counts: the cluster's devices by their position, then its SR-IOV networks. */

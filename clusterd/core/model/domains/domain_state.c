@@ -10,7 +10,7 @@
 #include "clusterd/core/model/migrations/peers.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
-#include "spec/spec.h"
+#include "lib/spec/spec.h"
 
 void model__domain_leave(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const struct why *why,
 			 const char *proof)

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "cluster/derived.h"
-#include "cluster/pool_kind.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
@@ -15,8 +15,8 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
-#include "lib/cleanup.h"
-#include "spec/disk_limits.h"
+#include "lib/base/cleanup.h"
+#include "lib/spec/disk_limits.h"
 
 #define MIB(bytes) ((unsigned long long)(bytes) >> 20)
 #define WHAT(x) GANTRY__CMD_DOMAIN_CHANGE__WHAT_##x

@@ -12,8 +12,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/derived.h"
-#include "cluster/volume_name.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/volume_name.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"

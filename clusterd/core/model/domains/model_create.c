@@ -1,7 +1,7 @@
 /* Creates domains and checks specifications. */
 #include <stdio.h>
 
-#include "cluster/device_kind.h"
+#include "lib/cluster/device_kind.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
@@ -9,9 +9,9 @@
 #include "clusterd/core/model/volumes/periodic.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
-#include "lib/cleanup.h"
-#include "lib/uuid.h"
-#include "spec/spec.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/uuid.h"
+#include "lib/spec/spec.h"
 
 #define MIB(bytes) ((unsigned long long)(bytes) >> 20)
 

@@ -1,10 +1,10 @@
-/* The domains' own parts of XenStore (cluster/domain_data.h), and what administrators request by writing there. */
+/* The domains' own parts of XenStore (lib/cluster/domain_data.h), and what administrators request by writing there. */
 #include <stdlib.h>
 
-#include "cluster/domain_data.h"
+#include "lib/cluster/domain_data.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 static Gantry__DomainData *data_of(Gantry__Domain *d)
 {

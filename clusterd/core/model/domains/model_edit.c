@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/domain_tag.h"
-#include "cluster/next_spec.h"
+#include "lib/cluster/domain_tag.h"
+#include "lib/cluster/next_spec.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"

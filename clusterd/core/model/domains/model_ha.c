@@ -2,8 +2,8 @@
  * domains that their host gives up, and domains that seem to bring hosts down. */
 #include <assert.h>
 
-#include "cluster/derived.h"
-#include "cluster/ha_defaults.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/ha_defaults.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 
 /* ---- policies -------------------------------------------------------------- */

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "clusterd/core/model/model_internal.h"
-#include "lib/cpu_mask.h"
+#include "lib/base/cpu_mask.h"
 
 #define WEIGHT_MAX 65535 /* as in Xen's credit scheduler */
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "clusterd/core/model/model.h"
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 /* vCPUs that may be promised for each CPU of a host. */
 #define PLACEMENT_VCPUS_PER_CPU 8

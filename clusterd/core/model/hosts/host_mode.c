@@ -11,7 +11,7 @@
  * A sleeping host accepts no domains even by force, because it may be switched off at any moment (manager_power.c). */
 #include <stdio.h>
 
-#include "cluster/ha_defaults.h"
+#include "lib/cluster/ha_defaults.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"

@@ -1,7 +1,7 @@
 /* Sums of the promised resources of each host. Each member needs them for each placement, so they are stored beside the
  * state and updated with it. tests/unit/clusterd/model/test_model_random.c compares them to a new count. */
 #include "clusterd/core/model/hosts/hosts_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 struct model_use *model__use_new(void)
 {

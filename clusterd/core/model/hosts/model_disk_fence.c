@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/derived.h"
+#include "lib/cluster/derived.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 
 static const char *pools_of(const Gantry__FenceDevice *d)
 {

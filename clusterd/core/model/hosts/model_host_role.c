@@ -1,6 +1,6 @@
 /* Makes members workers and workers members. A user only states the wish. The leader changes the voters, one at a time
  * (node_lead.c), and the host changes its mode when it sees its new role (docs/internals/workers.md). */
-#include "cluster/pool_kind.h"
+#include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 
 bool model__members_are_full(const struct model_apply *a)

@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/derived.h"
+#include "lib/cluster/derived.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 
 #define STEP(x) GANTRY__ROLL_STEP__ROLL_STEP_##x

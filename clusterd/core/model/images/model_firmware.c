@@ -3,11 +3,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/firmware_store.h"
-#include "cluster/pool_kind.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/images/images_internal.h"
-#include "lib/cleanup.h"
-#include "lib/paths.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/paths.h"
 
 /* Returns whether a saved image needs these variables. */
 static bool has_image(const struct model_apply *a, const char *uuid)

@@ -7,12 +7,12 @@
  * IMAGE_USE is committed before the guest continues from the image, so no failure can lead to a second restore. */
 #include <stdlib.h>
 
-#include "cluster/derived.h"
+#include "lib/cluster/derived.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
-#include "spec/shares.h"
+#include "lib/spec/shares.h"
 
 #define PATH_CHARS_MAX 1024
 

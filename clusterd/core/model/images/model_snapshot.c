@@ -11,11 +11,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/derived.h"
-#include "cluster/device_kind.h"
-#include "cluster/firmware_store.h"
-#include "cluster/next_spec.h"
-#include "cluster/pool_kind.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/device_kind.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/cluster/next_spec.h"
+#include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/cluster/cluster_internal.h"

@@ -5,13 +5,13 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "cluster/pool_kind.h"
-#include "cluster/guest_defaults.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/cluster/guest_defaults.h"
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
-#include "spec/shares.h"
+#include "lib/spec/shares.h"
 
 #define MIB(bytes) ((unsigned long long)(bytes) >> 20)
 #define OK GANTRY__CHECK_RESULT__CHECK_OK

@@ -8,12 +8,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/derived.h"
-#include "cluster/firewall.h"
-#include "cluster/firmware_store.h"
-#include "cluster/image_place.h"
-#include "cluster/network_kind.h"
-#include "cluster/reason.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/firewall.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/cluster/image_place.h"
+#include "lib/cluster/network_kind.h"
+#include "lib/cluster/reason.h"
 #include "clusterd/core/model/access/access_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/domains/placement.h"
@@ -22,7 +22,7 @@
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 #define GENERATION_MAX (UINT64_C(1) << 48) /* far from an overflow */
 #define DISK_BYTES_MAX (UINT64_C(1) << 50)

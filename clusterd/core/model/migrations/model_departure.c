@@ -8,15 +8,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/firewall.h"
-#include "cluster/firmware_store.h"
+#include "lib/cluster/firewall.h"
+#include "lib/cluster/firmware_store.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
-#include "lib/cleanup.h"
-#include "lib/key_value.h"
-#include "spec/fields.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/key_value.h"
+#include "lib/spec/fields.h"
 
 #define ANY_HOST "*" /* in Task.destination, until the peer has chosen one */
 

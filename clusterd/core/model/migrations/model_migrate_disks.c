@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/firmware_store.h"
-#include "cluster/pool_kind.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 

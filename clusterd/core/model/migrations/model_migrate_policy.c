@@ -2,8 +2,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "cluster/migration_defaults.h"
-#include "cluster/settings.h"
+#include "lib/cluster/migration_defaults.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/domains/placement.h"

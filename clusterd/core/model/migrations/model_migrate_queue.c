@@ -7,11 +7,11 @@
  * its destination, so a long drain does not delay a single migration. */
 #include <stdio.h>
 
-#include "cluster/migration_defaults.h"
-#include "cluster/settings.h"
+#include "lib/cluster/migration_defaults.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 struct load {
 	unsigned moves, waiting;

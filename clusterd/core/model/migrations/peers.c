@@ -3,11 +3,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/firewall.h"
-#include "cluster/network_kind.h"
+#include "lib/cluster/firewall.h"
+#include "lib/cluster/network_kind.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
-#include "lib/cleanup.h"
-#include "proto/credential.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/credential.h"
 
 #define HEX_DIGITS "0123456789abcdef"
 #define FINGERPRINT_HEX 64

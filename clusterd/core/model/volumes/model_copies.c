@@ -12,12 +12,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/derived.h"
-#include "cluster/pool_kind.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
-#include "lib/paths.h"
+#include "lib/base/paths.h"
 
 #define NAMES_SAID 5
 #define RACK "rack=" /* the label of hosts that fail together */
@@ -180,7 +180,7 @@ const char *model_copy_host(const struct model *m, const Gantry__Volume *v, cons
 	return best.host ? best.host->name : NULL;
 }
 
-/* Whether one of the hosts has another volume with this port (lib/paths.h). */
+/* Whether one of the hosts has another volume with this port (lib/base/paths.h). */
 static bool port_taken(const struct model *m, const Gantry__Volume *v, const char *host, uint64_t id)
 {
 	for (size_t i = 0; i < m->state->n_volumes; i++) {

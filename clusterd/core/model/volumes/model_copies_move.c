@@ -9,8 +9,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "cluster/derived.h"
-#include "cluster/pool_kind.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 

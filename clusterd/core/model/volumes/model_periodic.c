@@ -12,13 +12,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/derived.h"
-#include "cluster/periodic_copy.h"
-#include "cluster/pool_kind.h"
-#include "cluster/units.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/periodic_copy.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/cluster/units.h"
 #include "clusterd/core/model/images/images_internal.h"
-#include "lib/cleanup.h"
-#include "lib/paths.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/paths.h"
 
 #define SNAP(x) GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_##x
 

@@ -1,5 +1,5 @@
 /* The work of agents on periodic copies (model_periodic.c): their goals, and what their reports mean. */
-#include "cluster/firmware_store.h"
+#include "lib/cluster/firmware_store.h"
 #include "clusterd/core/model/volumes/periodic.h"
 
 #define ROLE(x) GANTRY__COPY_ROLE__COPY_ROLE_##x

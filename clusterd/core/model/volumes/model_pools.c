@@ -2,9 +2,9 @@
  * permanently lost. */
 #include <errno.h>
 
-#include "cluster/ceph_place.h"
-#include "cluster/iscsi_lun.h"
-#include "cluster/pool_kind.h"
+#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/iscsi_lun.h"
+#include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"

@@ -1,18 +1,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cluster/derived.h"
-#include "cluster/image_place.h"
-#include "cluster/iscsi_lun.h"
-#include "cluster/pool_kind.h"
-#include "cluster/volume_name.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/image_place.h"
+#include "lib/cluster/iscsi_lun.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/cluster/volume_name.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/periodic.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
-#include "lib/uuid.h"
+#include "lib/base/uuid.h"
 
 /* ---- pools ------------------------------------------------------------------ */
 

@@ -2,7 +2,7 @@
  * the backup while the guest runs. Until then it needs the backup, its repository and a QEMU that knows both, so
  * nothing else may read it or move it. It stays so when the domain stops or its host dies, and is filled further by the
  * next start. */
-#include "cluster/derived.h"
+#include "lib/cluster/derived.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 

@@ -12,10 +12,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/derived.h"
-#include "cluster/firmware_store.h"
-#include "cluster/pool_kind.h"
-#include "cluster/next_spec.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/cluster/next_spec.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"

@@ -2,9 +2,9 @@
  * snapshotted, because memory and disks would have different sizes. Exports copy a volume into a file of a host. */
 #include <stdio.h>
 
-#include "cluster/derived.h"
-#include "cluster/image_place.h"
-#include "cluster/pool_kind.h"
+#include "lib/cluster/derived.h"
+#include "lib/cluster/image_place.h"
+#include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"

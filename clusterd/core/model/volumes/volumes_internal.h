@@ -26,7 +26,7 @@ uint64_t model__generation_of_void(const struct model *m, const Gantry__DomainSp
 int model__volume_forget(struct model_apply *a, const Gantry__CmdVolumeDelete *c);
 int model__pool_forget_all(struct model_apply *a, const Gantry__Pool *p);
 
-/* ---- model_copies.c: pools with copies (cluster/pool_kind.h) */
+/* ---- model_copies.c: pools with copies (lib/cluster/pool_kind.h) */
 /* Returns whether a domain can start on the host with the present content of the volume. */
 bool model_volume_is_on(const Gantry__Volume *v, const char *host);
 /* Says for a host without it where the volume is: "its volume ssd/a is only on hostA". */

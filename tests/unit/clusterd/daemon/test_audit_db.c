@@ -7,9 +7,9 @@
 #include <sys/stat.h>
 #include <cmocka.h>
 
-#include "clusterd/daemon/audit_db_internal.h"
-#include "clusterd/daemon/audit_entry.h"
-#include "proto/pb.h"
+#include "clusterd/daemon/audit/audit_db_internal.h"
+#include "clusterd/daemon/audit/audit_entry.h"
+#include "lib/pb/pb.h"
 #include "tests/unit/temp_folder.h"
 
 #define NOW (1000 * DAY_MS)

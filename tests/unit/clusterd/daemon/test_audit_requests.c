@@ -2,7 +2,7 @@
  * Needs root, to switch to other users. */
 #include "tests/unit/clusterd_audit_fixture.h"
 
-#include "clusterd/daemon/oidc_client.h"
+#include "clusterd/daemon/auth/oidc_client.h"
 
 #define ADDRESS "192.0.2.7"
 #define ALLOWED GANTRY__AUDIT_OUTCOME__AUDIT_OUTCOME_OK

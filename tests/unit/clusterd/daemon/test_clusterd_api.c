@@ -4,9 +4,9 @@
 
 #include <sys/stat.h>
 
-#include "cluster/reason.h"
-#include "clusterd/daemon/pam_check.h"
-#include "proto/credential.h"
+#include "lib/cluster/reason.h"
+#include "clusterd/daemon/auth/pam_check.h"
+#include "lib/base/credential.h"
 
 /* ---- who may ask what */
 

@@ -4,7 +4,7 @@
 
 #include <sys/socket.h>
 
-#include "clusterd/daemon/audit_entry.h"
+#include "clusterd/daemon/audit/audit_entry.h"
 
 /* Sends a note that claims to be somebody else's, from 192.0.2.7. */
 static void send_forged_note(struct client *c, const char *credential)

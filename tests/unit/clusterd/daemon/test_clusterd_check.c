@@ -1,7 +1,7 @@
 /* clusterd's API: checks before a migration or a clone, with agents that answer, refuse or are missing. */
 #include "tests/unit/clusterd_api_fixture.h"
 
-#include "clusterd/daemon/api_internal.h"
+#include "clusterd/daemon/api/api_internal.h"
 
 #define ONLINE GANTRY__HOST_STATE__HOST_STATE_ONLINE
 #define FAILED GANTRY__CHECK_RESULT__CHECK_FAILED

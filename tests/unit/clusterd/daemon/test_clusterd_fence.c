@@ -2,7 +2,7 @@
  * power state in a file. */
 #include <sys/stat.h>
 
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "tests/unit/clusterd_api_fixture.h"
 #include "tests/unit/temp_folder.h"
 

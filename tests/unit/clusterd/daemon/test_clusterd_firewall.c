@@ -2,7 +2,7 @@
  * online. */
 #include "tests/unit/clusterd_api_fixture.h"
 
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "tests/unit/firewall_world.h"
 
 #define FLOW(port, ip, mac, more)                                                                                      \

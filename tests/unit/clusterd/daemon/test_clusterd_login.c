@@ -6,11 +6,11 @@
 #include <openssl/sha.h>
 #include <openssl/x509.h>
 
-#include "clusterd/daemon/api_internal.h"
-#include "clusterd/daemon/oidc_client.h"
-#include "clusterd/daemon/totp.h"
-#include "clusterd/daemon/webauthn.h"
-#include "lib/cleanup.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/auth/oidc_client.h"
+#include "clusterd/daemon/auth/totp.h"
+#include "clusterd/daemon/auth/webauthn.h"
+#include "lib/base/cleanup.h"
 
 /* The secret of the examples in RFC 6238. */
 #define RFC_BYTES "12345678901234567890"

@@ -6,9 +6,9 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "clusterd/daemon/api_internal.h"
-#include "clusterd/daemon/login_limit.h"
-#include "proto/ctl_send.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/auth/login_limit.h"
+#include "lib/rpc/ctl_send.h"
 
 #define DOMAIN_UUID "aaaaaaaa-0000-0000-0000-000000000001"
 

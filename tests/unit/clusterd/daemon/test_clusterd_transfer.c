@@ -5,9 +5,9 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
-#include "clusterd/daemon/api_internal.h"
-#include "lib/cleanup.h"
-#include "proto/pbjson.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pbjson.h"
 
 #define SHA256_OF_ABC "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
 #define ROOT ""

@@ -1,10 +1,10 @@
 /* Passwords and tokens that clusterd makes for its clients, and what a thief of a token or a session gets. */
 #include "tests/unit/clusterd_api_fixture.h"
 
-#include "clusterd/daemon/api_internal.h"
-#include "lib/cleanup.h"
-#include "proto/password.h"
-#include "proto/pbjson.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "lib/base/cleanup.h"
+#include "lib/rpc/password.h"
+#include "lib/pb/pbjson.h"
 
 #define OWN_PASSWORD(current) "{'own_password': {'password': '" current "', 'new_password': 'other horse'}}"
 #define OWN_TOKEN(more) "{'own_token': {'password': 'right horse', " more "}}"

@@ -1,10 +1,10 @@
 /* clusterd and workers: their file, what members give them, and their connections. */
 #include "tests/unit/clusterd_api_fixture.h"
 
-#include "clusterd/daemon/api_internal.h"
+#include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/member_links.h"
 #include "clusterd/daemon/worker_file.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 
 static void test_a_damaged_file_is_refused(void **state)
 {

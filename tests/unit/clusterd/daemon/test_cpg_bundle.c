@@ -8,7 +8,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "clusterd/daemon/cpg_bundle.h"
+#include "clusterd/daemon/corosync/cpg_bundle.h"
 
 static void assert_next(const struct buf *b, size_t *at, const char *want)
 {

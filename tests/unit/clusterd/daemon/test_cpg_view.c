@@ -9,9 +9,9 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "clusterd/daemon/cpg_exits.h"
-#include "clusterd/daemon/cpg_view.h"
-#include "lib/limits.h"
+#include "clusterd/daemon/corosync/cpg_exits.h"
+#include "clusterd/daemon/corosync/cpg_view.h"
+#include "lib/base/limits.h"
 
 static char trace[4096];
 static uint64_t last_id;
@@ -117,7 +117,7 @@ static void test_alike_on_all_members(void **state)
 	cpg_view_free(v);
 }
 
-/* Found on real corosyncs (tests/lab/test_conformance.py): a clusterd comes and goes, and the others would be in the
+/* Found on real corosyncs (tests/lab/cluster/test_conformance.py): a clusterd comes and goes, and the others would be in the
  * view that they were in before. */
 static void test_an_id_never_comes_back(void **state)
 {

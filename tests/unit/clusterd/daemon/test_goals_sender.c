@@ -1,8 +1,8 @@
 /* Sending an agent's goals over a real connection, for any number of goals, and whether the agent accepts them. */
-#include "cluster/feature_level.h"
+#include "lib/cluster/feature_level.h"
 #include "clusterd/daemon/goals_sender.h"
-#include "proto/goals_parts.h"
-#include "proto/pb.h"
+#include "lib/pb/goals_parts.h"
+#include "lib/pb/pb.h"
 #include "tests/unit/rpc_fixture.h"
 
 #define KINDS (1u << FRAME_AGENT)

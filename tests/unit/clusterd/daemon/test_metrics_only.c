@@ -6,9 +6,9 @@
 
 #include <cmocka.h>
 
-#include "cluster/view/metrics_text.h"
-#include "clusterd/daemon/model_page.h"
-#include "lib/cleanup.h"
+#include "lib/view/metrics_text.h"
+#include "clusterd/daemon/api/model_page.h"
+#include "lib/base/cleanup.h"
 #include "tests/unit/model_fixture.h"
 
 /* What a program could ask for to learn more. */

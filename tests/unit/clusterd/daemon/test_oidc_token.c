@@ -8,9 +8,9 @@
 #include <cmocka.h>
 #include <string.h>
 
-#include "clusterd/daemon/oidc_token.h"
-#include "lib/buf.h"
-#include "lib/cleanup.h"
+#include "clusterd/daemon/auth/oidc_token.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 
 #define NOW_S 1000000
 #define GOOD "{'iss': 'https://idp', 'aud': 'gantry', 'nonce': 'n', 'exp': 1000300, 'sub': '7', 'name': 'olga'}"

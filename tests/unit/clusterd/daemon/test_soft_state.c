@@ -8,8 +8,8 @@
 
 #include "clusterd/daemon/soft_pace.h"
 #include "clusterd/daemon/soft_state.h"
-#include "lib/limits.h"
-#include "proto/pb.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 
 #define START_MS 100000
 

@@ -13,11 +13,11 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cluster/view/usage_view.h"
-#include "clusterd/daemon/usage_store.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
-#include "proto/pb.h"
+#include "lib/view/usage_view.h"
+#include "clusterd/daemon/usage/usage_store.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
 
 #define DAY 86400
 #define T0 (20000ull * DAY)

@@ -15,9 +15,9 @@
 
 #include "clusterctl/command.h"
 #include "clusterd/core/model/images/images_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "proto/ctl.pb-c.h"
-#include "proto/frame.h"
+#include "lib/rpc/frame.h"
 #include "tests/unit/model_fixture.h"
 
 #define PEERS 4

@@ -6,10 +6,10 @@
 
 #include <cmocka.h>
 
-#include "cluster/notify_target.h"
+#include "lib/cluster/notify_target.h"
 #include "clusterd/core/manager/notices.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
 #include "tests/unit/model_fixture.h"
 
 #define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR

@@ -2,7 +2,7 @@
 #include "tests/unit/node_world.h"
 
 #include "clusterd/core/log/clog_internal.h"
-#include "lib/deadlines.h"
+#include "lib/base/deadlines.h"
 
 static void connect(uint32_t a, uint32_t b, bool up)
 {

@@ -5,7 +5,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "lib/deadlines.h"
+#include "lib/base/deadlines.h"
 #include "tests/unit/member_world.h"
 
 /* hostB's corosync is stopped in an orderly way; its clusterd goes on and sees nobody. */

@@ -1,7 +1,7 @@
 /* Workers and the members that serve them. The simulator (tests/sim) covers faults and races. */
 #include "tests/unit/node_world.h"
 
-#include "lib/deadlines.h"
+#include "lib/base/deadlines.h"
 
 #define HOST(x) GANTRY__HOST_STATE__HOST_STATE_##x
 #define STATUS_IS(x) assert_int_equal(w.status, GANTRY__STATUS__STATUS_##x)

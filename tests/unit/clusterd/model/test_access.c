@@ -9,7 +9,7 @@
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/access/access_view.h"
 #include "clusterd/core/model/model_commands.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "tests/unit/model_fixture.h"
 
 #define HASH "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"

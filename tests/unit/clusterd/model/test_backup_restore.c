@@ -1,4 +1,4 @@
-/* Restores of backups: what a restore creates from a backup (spec/backup_restore.c), and what the model makes of it. */
+/* Restores of backups: what a restore creates from a backup (lib/spec/backup_restore.c), and what the model makes of it. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -7,10 +7,10 @@
 
 #include <cmocka.h>
 
-#include "cluster/reason.h"
+#include "lib/cluster/reason.h"
 #include "clusterd/core/model/backups/backups_internal.h"
-#include "lib/cleanup.h"
-#include "spec/backup_restore.h"
+#include "lib/base/cleanup.h"
+#include "lib/spec/backup_restore.h"
 #include "tests/unit/model_fixture.h"
 
 #define VOL(x) GANTRY__VOLUME_STATE__VOLUME_STATE_##x

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "lib/buf.h"
+#include "lib/base/buf.h"
 #include "tests/unit/model_fixture.h"
 
 #define SAN(name, number)                                                                                              \

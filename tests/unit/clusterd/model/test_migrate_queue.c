@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "cluster/reason.h"
+#include "lib/cluster/reason.h"
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "tests/unit/model_fixture.h"
 

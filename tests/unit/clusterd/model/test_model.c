@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "lib/cleanup.h"
-#include "lib/limits.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
 #include "tests/unit/model_fixture.h"
 
 static int setup(void **state)

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "proto/agent.pb-c.h"
 #include "tests/unit/model_fixture.h"
 

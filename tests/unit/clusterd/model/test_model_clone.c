@@ -6,9 +6,9 @@
 
 #include <cmocka.h>
 
-#include "cluster/reason.h"
+#include "lib/cluster/reason.h"
 #include "clusterctl/name_range.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "tests/unit/model_fixture.h"
 
 #define VOL(x) GANTRY__VOLUME_STATE__VOLUME_STATE_##x

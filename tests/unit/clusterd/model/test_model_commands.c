@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "cluster/feature_level.h"
+#include "lib/cluster/feature_level.h"
 #include "clusterd/core/model/model_commands.h"
 #include "tests/unit/model_fixture.h"
 

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "lib/cleanup.h"
-#include "lib/paths.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/paths.h"
 #include "tests/unit/model_fixture.h"
 
 #define COPY(x) GANTRY__COPY_STATE__COPY_STATE_##x

@@ -6,10 +6,10 @@
 
 #include <cmocka.h>
 
-#include "cluster/domain_data.h"
-#include "cluster/view/view_json.h"
-#include "lib/cleanup.h"
-#include "lib/limits.h"
+#include "lib/cluster/domain_data.h"
+#include "lib/view/view_json.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
 #include "tests/unit/model_fixture.h"
 
 #define WEB "00000000-0000-4000-8000-000000000001"

@@ -6,12 +6,12 @@
 #include <cmocka.h>
 
 #include "agent/core/domain_diff.h"
-#include "cluster/device_kind.h"
+#include "lib/cluster/device_kind.h"
 #include "clusterd/core/manager/manager.h"
 #include "clusterd/core/manager/whatif.h"
 #include "clusterd/core/model/access/access.h"
-#include "lib/cleanup.h"
-#include "qemu/qemu_plug.h"
+#include "lib/base/cleanup.h"
+#include "hypervisor/qemu/qemu_plug.h"
 #include "tests/unit/model_fixture.h"
 
 #define UUID "aaaaaaaa-0000-4000-8000-00000000000"

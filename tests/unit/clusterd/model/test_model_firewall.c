@@ -7,12 +7,12 @@
 
 #include <cmocka.h>
 
-#include "cluster/firewall.h"
-#include "cluster/view/cluster_verify.h"
+#include "lib/cluster/firewall.h"
+#include "lib/view/cluster_verify.h"
 #include "clusterd/core/manager/firewall_test.h"
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/goals_sent.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "tests/unit/firewall_world.h"
 
 #define ADD(set, rule) "{'firewall_add': {'set': '" set "', 'rule': {" rule "}}}"

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "clusterd/core/model/access/access.h"
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 #include "tests/unit/model_fixture.h"
 
 #define HASH "'hash': '0123456789012345678901234567890123456789012345678901234567890123'"

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "clusterd/core/manager/whatif.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "tests/unit/model_fixture.h"
 
 #define ROLE(x) (1u << GANTRY__COPY_ROLE__COPY_ROLE_##x)

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "cluster/reason.h"
-#include "lib/cleanup.h"
+#include "lib/cluster/reason.h"
+#include "lib/base/cleanup.h"
 #include "tests/unit/model_fixture.h"
 
 #define VOL(x) GANTRY__VOLUME_STATE__VOLUME_STATE_##x

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "cluster/migration_defaults.h"
-#include "lib/limits.h"
+#include "lib/cluster/migration_defaults.h"
+#include "lib/base/limits.h"
 #include "tests/unit/model_fixture.h"
 
 #define SEEDS 24

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 #include <errno.h>
 
-#include "lib/limits.h"
+#include "lib/base/limits.h"
 #include "tests/unit/model_fixture.h"
 
 #define STEPS 12

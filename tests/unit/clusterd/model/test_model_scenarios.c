@@ -8,10 +8,10 @@
 
 #include <cmocka.h>
 
-#include "cluster/reason.h"
+#include "lib/cluster/reason.h"
 #include "clusterd/core/manager/manager.h"
-#include "lib/cleanup.h"
-#include "lib/deadlines.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/deadlines.h"
 #include "tests/unit/model_fixture.h"
 
 struct story {

@@ -6,11 +6,11 @@
 
 #include <cmocka.h>
 
-#include "cluster/firmware_store.h"
+#include "lib/cluster/firmware_store.h"
 #include "clusterd/core/manager/whatif.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/model_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "tests/unit/peer_world.h"
 
 #define MIGRATE(options) "{'migrate_start': {'domain': 'web1', 'options': {'cluster': 'other'" options "}}}"

@@ -13,7 +13,7 @@
 
 #include "agent/core/reconcile.h"
 #include "clusterd/core/model/model_internal.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "tests/unit/peer_world.h"
 
 #define SEEDS 60

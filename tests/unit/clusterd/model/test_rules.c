@@ -9,7 +9,7 @@
 #include "clusterd/core/manager/explain.h"
 #include "clusterd/core/manager/manager.h"
 #include "clusterd/core/sched/sched.h"
-#include "lib/cleanup.h"
+#include "lib/base/cleanup.h"
 #include "tests/unit/model_fixture.h"
 
 #define MODE(x) GANTRY__HOST_MODE__HOST_MODE_##x

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "lib/cleanup.h"
-#include "lib/limits.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
 #include "tests/unit/model_fixture.h"
 
 #define UUID(n) "00000000-0000-4000-8000-00000000000" n

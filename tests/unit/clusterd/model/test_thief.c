@@ -9,8 +9,8 @@
 
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/model_commands.h"
-#include "httpd/routes.h"
-#include "lib/cleanup.h"
+#include "api/httpd/routes.h"
+#include "lib/base/cleanup.h"
 #include "tests/unit/model_fixture.h"
 
 /* What stands for @ in a row's text. */

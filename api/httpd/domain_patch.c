@@ -1,0 +1,187 @@
+#include "api/httpd/domain_patch.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "lib/cluster/domain_tag.h"
+#include "lib/cluster/next_spec.h"
+#include "api/httpd/object_patch.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
+#include "lib/spec/cloud_init.h"
+#include "lib/spec/spec.h"
+
+json_t *domain_patch_spec(const Gantry__Domain *d)
+{
+	Gantry__DomainSpec *spec = next_spec_of(d);
+	json_t *json = pbjson_from_message(&spec->base, true);
+
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	return json;
+}
+
+json_t *domain_patch_policy(const Gantry__Domain *d)
+{
+	return d->policy ? pbjson_from_message(&d->policy->base, true) : json_null();
+}
+
+/* Depth: that of the messages, as what they do not have is refused behind it. */
+json_t *patch_merge(json_t *target, const json_t *patch)
+{
+	const char *key;
+	json_t *value;
+
+	if (!json_is_object(patch)) {
+		json_decref(target);
+		return json_deep_copy(patch);
+	}
+	if (!json_is_object(target)) {
+		json_decref(target);
+		target = json_object();
+	}
+	json_object_foreach ((json_t *)patch, key, value) {
+		if (json_is_null(value))
+			json_object_del(target, key);
+		else
+			json_object_set_new(target, key, patch_merge(json_incref(json_object_get(target, key)), value));
+	}
+	return target;
+}
+
+static int merge_message(json_t *is, const json_t *patch, const ProtobufCMessageDescriptor *kind, void *ret,
+			 struct err *err)
+{
+	json_t *whole = patch_merge(is, patch);
+	int rc = pbjson_to_message(whole, kind, ret, err);
+
+	json_decref(whole);
+	return rc;
+}
+
+/* maxmem and maxvcpus that equal memory and vcpus were not set: they keep following them. */
+static void follow_limits(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
+{
+	if (was->max_memory_bytes == was->memory_bytes && spec->max_memory_bytes == was->max_memory_bytes)
+		spec->max_memory_bytes = spec->memory_bytes;
+	if (was->max_vcpus == was->vcpus && spec->max_vcpus == was->max_vcpus)
+		spec->max_vcpus = spec->vcpus;
+}
+
+static int patch_spec(const Gantry__Domain *d, const json_t *patch, Gantry__CmdDomainEdit *edit, struct err *err)
+{
+	int rc;
+
+	edit->seen = next_spec_of(d);
+	if (!patch) {
+		edit->spec = next_spec_of(d);
+		return 0;
+	}
+	rc = merge_message(domain_patch_spec(d), patch, &gantry__domain_spec__descriptor, &edit->spec, err);
+	if (rc < 0)
+		return rc;
+	follow_limits(edit->spec, edit->seen);
+	cloud_init_renew(edit->spec, edit->seen);
+	if (strcmp(edit->spec->name, edit->seen->name) != 0)
+		return err_set(err, EINVAL, "domain '%s': to rename it, use POST .../rename", edit->seen->name);
+	return spec_check_edited(edit->spec, edit->seen, err);
+}
+
+static bool is_among(const json_t *labels, const char *label)
+{
+	const json_t *one;
+	size_t i;
+
+	json_array_foreach (labels, i, one)
+		if (json_is_string(one) && strcmp(json_string_value(one), label) == 0)
+			return true;
+	return false;
+}
+
+/* The command has only the differences: "KEY=" removes a label. */
+static int patch_labels(const Gantry__Domain *d, const json_t *labels, Gantry__CmdDomainEdit *edit, struct err *err)
+{
+	const json_t *one;
+	size_t i;
+
+	for (i = 0; i < d->n_labels; i++) {
+		_cleanup_free_ char *gone = str_printf("%.*s=", (int)strcspn(d->labels[i], "="), d->labels[i]);
+
+		if (!is_among(labels, d->labels[i]))
+			pb_string_append(&edit->labels, &edit->n_labels, gone);
+	}
+	json_array_foreach (labels, i, one) {
+		if (!json_is_string(one) || json_string_length(one) == 0)
+			return err_set(err, EINVAL, "'labels' must be a list of strings, such as \"tier=db\"");
+		if (!pb_string_among(d->labels, d->n_labels, json_string_value(one)))
+			pb_string_append(&edit->labels, &edit->n_labels, json_string_value(one));
+	}
+	return 0;
+}
+
+static int patch_all(const Gantry__Domain *d, const json_t *patch, Gantry__CmdDomainEdit *edit, struct err *err)
+{
+	static const char *const parts[] = {"spec", "policy", "labels"};
+	const json_t *policy = json_object_get(patch, "policy"), *labels = json_object_get(patch, "labels");
+	const json_t *spec = json_object_get(patch, "spec");
+	size_t known = 0;
+	int rc;
+
+	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
+		known += json_object_get(patch, parts[i]) != NULL;
+	if (!json_is_object(patch) || known != json_object_size(patch) || (spec && !json_is_object(spec)) ||
+	    (policy && !json_is_object(policy)) || (labels && !json_is_array(labels)))
+		return err_set(err, EINVAL,
+			       "domain '%s': only the objects 'spec' and 'policy' and the list 'labels' can be changed",
+			       d->spec->name);
+	rc = patch_spec(d, spec, edit, err);
+	if (rc == 0 && policy)
+		rc = merge_message(domain_patch_policy(d), policy, &gantry__ha_policy__descriptor, &edit->policy, err);
+	return rc == 0 && labels ? patch_labels(d, labels, edit, err) : rc;
+}
+
+int domain_patch_message(const Gantry__Domain *d, const json_t *patch, Gantry__CtlMessage **ret, struct err *err)
+{
+	Gantry__CmdDomainEdit *edit = PB_NEW(Gantry__CmdDomainEdit, gantry__cmd_domain_edit__init);
+	char tag[DOMAIN_TAG_CHARS];
+	int rc = patch_all(d, patch, edit, err);
+
+	if (rc < 0) {
+		gantry__cmd_domain_edit__free_unpacked(edit, NULL);
+		err->status = STATUS(BAD_DATA);
+		return rc;
+	}
+	domain_tag(d, tag);
+	pb_set_string(&edit->domain, d->spec->uuid);
+	pb_set_string(&edit->tag, tag);
+	*ret = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
+	(*ret)->body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
+	(*ret)->propose = PB_NEW(Gantry__CtlPropose, gantry__ctl_propose__init);
+	(*ret)->propose->command = PB_NEW(Gantry__Command, gantry__command__init);
+	(*ret)->propose->command->body_case = GANTRY__COMMAND__BODY_DOMAIN_EDIT;
+	(*ret)->propose->command->domain_edit = edit;
+	return 0;
+}
+
+/* ---- struct object_patch ------------------------------------------------------------ */
+
+/* The model has only this domain: it was requested by name, uuid or ID. */
+static const void *find(const Gantry__ClusterModel *m, const char *name)
+{
+	return m->n_domains > 0 ? m->domains[0] : NULL;
+}
+
+static void tag_of(const void *object, char ret[DOMAIN_TAG_CHARS])
+{
+	domain_tag(object, ret);
+}
+
+static int message_of(const Gantry__ClusterModel *m, const void *object, const json_t *patch, Gantry__CtlMessage **ret,
+		      struct err *err)
+{
+	return domain_patch_message(object, patch, ret, err);
+}
+
+const struct object_patch patch_domain = {
+	"domain", "list", KIND(DOMAIN), &gantry__domain__descriptor, {"spec", "policy", "labels"},
+	find,	  tag_of, message_of};

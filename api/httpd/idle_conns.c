@@ -1,0 +1,63 @@
+#include "api/httpd/idle_conns.h"
+
+#include <string.h>
+
+static void empty(struct idle_conn *place)
+{
+	if (place->conn)
+		rpc_conn_close(place->conn, NULL);
+	place->conn = NULL;
+}
+
+/* Nobody has asked for this frame, and the next request would take it for its answer. */
+static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+{
+	empty(data);
+}
+
+/* The place may have another connection by now. */
+static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+{
+	struct idle_conn *place = data;
+
+	if (place->conn == conn)
+		place->conn = NULL;
+}
+
+void idle_conns_put(struct idle_conns *idle, struct rpc_conn *conn, const char *token)
+{
+	static const struct rpc_callbacks callbacks = {.on_frame = on_frame, .on_close = on_close};
+	struct idle_conn *place = NULL;
+
+	for (size_t i = 0; i < IDLE_CONNS_MAX && !place; i++)
+		if (!idle->all[i].conn)
+			place = &idle->all[i];
+	if (!place)
+		place = &idle->all[idle->next++ % IDLE_CONNS_MAX];
+	empty(place);
+	place->conn = conn;
+	credential_hash(token, place->token_hash);
+	rpc_conn_set_callbacks(conn, &callbacks, place);
+}
+
+struct rpc_conn *idle_conns_take(struct idle_conns *idle, const char *token)
+{
+	char hash[CREDENTIAL_HEX + 1];
+
+	credential_hash(token, hash);
+	for (struct idle_conn *place = idle->all; place < idle->all + IDLE_CONNS_MAX; place++) {
+		struct rpc_conn *conn = place->conn;
+
+		if (conn && strcmp(place->token_hash, hash) == 0) {
+			place->conn = NULL;
+			return conn;
+		}
+	}
+	return NULL;
+}
+
+void idle_conns_close(struct idle_conns *idle)
+{
+	for (size_t i = 0; i < IDLE_CONNS_MAX; i++)
+		empty(&idle->all[i]);
+}

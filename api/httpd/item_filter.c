@@ -1,0 +1,179 @@
+#include "api/httpd/item_filter.h"
+
+#include <errno.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "proto/model.pb-c.h"
+
+static bool is_number(const char *text, uint64_t *ret)
+{
+	return str_take_number(&text, ret) && *text == '\0';
+}
+
+static bool has_numbers(const struct item_filter *f)
+{
+	return strcmp(f->keys[0], "id") == 0;
+}
+
+int item_filter_set(struct item_filter *f, const char *const *keys, char *const *names, size_t n_names,
+		    const struct item_query *query, struct err *err)
+{
+	uint64_t number;
+
+	*f = (struct item_filter){.keys = keys,
+				  .sorted = *query->after || *query->limit || *query->order,
+				  .descending = strcmp(query->order, "desc") == 0};
+	if (n_names > 0)
+		f->name = n_names > 1 ? str_printf("%s/%s", names[0], names[1]) : str_dup(names[0]);
+	f->fields = *query->fields ? str_dup(query->fields) : NULL;
+	f->after = *query->after ? str_dup(query->after) : NULL;
+	if (*query->limit && (!is_number(query->limit, &f->limit) || !f->limit))
+		return err_set_status(err, EINVAL, STATUS(USAGE), "limit must be a number above 0, not '%.40s'",
+				      query->limit);
+	if (*query->order && !f->descending && strcmp(query->order, "asc") != 0)
+		return err_set_status(err, EINVAL, STATUS(USAGE), "order must be asc or desc, not '%.40s'",
+				      query->order);
+	if (f->after && has_numbers(f) && !is_number(f->after, &number))
+		return err_set_status(err, EINVAL, STATUS(USAGE), "after must be an id, not '%.40s'", f->after);
+	return 0;
+}
+
+void item_filter_clear(struct item_filter *f)
+{
+	free(f->name);
+	free(f->fields);
+	free(f->after);
+	*f = (struct item_filter){0};
+}
+
+/* Owner: caller. */
+static char *value_text(const json_t *item, const char *key)
+{
+	const json_t *value = json_object_get(item, key);
+
+	if (strcmp(key, "pool/name") == 0)
+		return str_printf("%s/%s", json_string_value(json_object_get(item, "pool")),
+				  json_string_value(json_object_get(item, "name")));
+	return json_is_integer(value) ? str_printf("%lld", (long long)json_integer_value(value))
+				      : str_dup(json_is_string(value) ? json_string_value(value) : "");
+}
+
+static bool is_called(const struct item_filter *f, const json_t *item, const char *name)
+{
+	for (size_t i = 0; i < 3 && f->keys[i]; i++) {
+		_cleanup_free_ char *text = value_text(item, f->keys[i]);
+
+		if (strcmp(text, name) == 0)
+			return true;
+	}
+	return false;
+}
+
+static bool is_field(const char *fields, const char *key)
+{
+	size_t len = strlen(key);
+
+	for (const char *p = fields; p; p = strchr(p, ',')) {
+		p += *p == ',';
+		if (strncmp(p, key, len) == 0 && (p[len] == ',' || p[len] == '\0'))
+			return true;
+	}
+	return false;
+}
+
+/* A new reference. */
+static json_t *chosen(const struct item_filter *f, json_t *item)
+{
+	json_t *out, *value;
+	const char *key;
+
+	if (!f->fields)
+		return json_incref(item);
+	out = json_object();
+	json_object_foreach (item, key, value)
+		if (is_field(f->fields, key))
+			json_object_set(out, key, value);
+	return out;
+}
+
+/* An empty list has no fields to compare with. */
+static int check_fields(const struct item_filter *f, const json_t *list, struct err *err)
+{
+	for (const char *p = f->fields; p && json_array_size(list) > 0; p = strchr(p, ',')) {
+		p += *p == ',';
+		int len = (int)strcspn(p, ",");
+		_cleanup_free_ char *field = str_printf("%.*s", len, p);
+		size_t i = 0;
+
+		while (i < json_array_size(list) && !json_object_get(json_array_get(list, i), field))
+			i++;
+		if (i == json_array_size(list))
+			return err_set_status(err, EINVAL, STATUS(USAGE),
+					      "there is no field '%.60s'; leave out 'fields' to see all of them",
+					      field);
+	}
+	return 0;
+}
+
+static json_t *one_item(const struct item_filter *f, json_t *list, struct err *err)
+{
+	json_t *item;
+	size_t i;
+
+	json_array_foreach (list, i, item)
+		if (is_called(f, item, f->name))
+			return chosen(f, item);
+	err_set_status(err, ENOENT, STATUS(NO_SUCH), "there is no '%.200s'", f->name);
+	return NULL;
+}
+
+struct entry {
+	char *key;
+	json_t *item;
+};
+
+static int compare_keys(const struct item_filter *f, const char *a, const char *b)
+{
+	uint64_t x = has_numbers(f) ? strtoull(a, NULL, 10) : 0, y = has_numbers(f) ? strtoull(b, NULL, 10) : 0;
+	int order = has_numbers(f) ? (x > y) - (x < y) : strcmp(a, b);
+
+	return f->descending ? -order : order;
+}
+
+static int compare_entries(const void *a, const void *b, void *f)
+{
+	return compare_keys(f, ((const struct entry *)a)->key, ((const struct entry *)b)->key);
+}
+
+static json_t *page(const struct item_filter *f, json_t *list)
+{
+	size_t n = json_array_size(list);
+	_cleanup_free_ struct entry *entries = mem_alloc((n + 1) * sizeof(*entries));
+	json_t *out = json_array();
+
+	for (size_t i = 0; i < n; i++) {
+		entries[i].item = json_array_get(list, i);
+		entries[i].key = f->sorted ? value_text(entries[i].item, f->keys[0]) : NULL;
+	}
+	if (f->sorted)
+		qsort_r(entries, n, sizeof(*entries), compare_entries, (void *)f);
+	for (size_t i = 0; i < n; i++) {
+		if ((!f->limit || json_array_size(out) < f->limit) &&
+		    (!f->after || compare_keys(f, entries[i].key, f->after) > 0))
+			json_array_append_new(out, chosen(f, entries[i].item));
+		free(entries[i].key);
+	}
+	return out;
+}
+
+json_t *item_filter_apply(const struct item_filter *f, json_t *list, struct err *err)
+{
+	json_t *out = check_fields(f, list, err) < 0 ? NULL : f->name ? one_item(f, list, err) : page(f, list);
+
+	json_decref(list);
+	return out;
+}

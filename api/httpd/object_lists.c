@@ -1,0 +1,106 @@
+#include "api/httpd/object_lists.h"
+
+#include <string.h>
+#include <time.h>
+
+#include "lib/view/device_view.h"
+#include "lib/view/promise_view.h"
+#include "lib/view/view_json.h"
+#include "api/httpd/domain_patch.h"
+#include "lib/pb/pbjson.h"
+
+#define LIST(name, field, filter, json)                                                                                \
+	json_t *name(const Gantry__CtlModel *m)                                                                        \
+	{                                                                                                              \
+		json_t *list = json_array();                                                                           \
+                                                                                                                       \
+		for (size_t i = 0; i < m->model->n_##field; i++) {                                                     \
+			const __typeof__(**m->model->field) *x = m->model->field[i];                                   \
+                                                                                                                       \
+			if (filter)                                                                                    \
+				json_array_append_new(list, json);                                                     \
+		}                                                                                                      \
+		return list;                                                                                           \
+	}
+
+/* A snapshot without the specification that it has saved, which is long. */
+static json_t *snapshot_json(const Gantry__Snapshot *s)
+{
+	return json_pack("{s:s, s:s, s:s, s:I, s:b}", "name", s->name, "state",
+			 pbjson_enum_word(&gantry__snapshot_state__descriptor, s->state), "reason", s->reason,
+			 "created_ms", (json_int_t)s->created_ms, "memory", *s->image != '\0');
+}
+
+static json_t *in_full(const Gantry__CtlModel *m, const Gantry__Domain *d)
+{
+	json_t *json = d->is_template ? view_template_json(m, d) : view_domain_json(m, d, false);
+	json_t *snapshots = json_array();
+
+	for (size_t i = 0; i < m->model->n_snapshots; i++)
+		if (strcmp(m->model->snapshots[i]->domain_uuid, d->spec->uuid) == 0)
+			json_array_append_new(snapshots, snapshot_json(m->model->snapshots[i]));
+	json_object_set_new(json, "snapshots", snapshots);
+	if (d->is_template) {
+		json_object_set_new(json, "spec", pbjson_from_message(&d->spec->base, false));
+		return json;
+	}
+	/* The specification as PATCH takes it, with changes that wait for the next start. */
+	json_object_set_new(json, "spec", domain_patch_spec(d));
+	json_object_set_new(json, "policy", domain_patch_policy(d));
+	json_object_set_new(json, "pending", d->next_spec ? view_pending_json(d) : json_object());
+	return json;
+}
+
+static json_t *devices_of_host(const Gantry__ClusterModel *s, const Gantry__Host *h)
+{
+	json_t *devices = json_array();
+
+	for (size_t i = 0; h->facts && i < h->facts->n_devices; i++)
+		json_array_append_new(devices, device_view_of_host(s, h, h->facts->devices[i]));
+	return json_pack("{s:s, s:o}", "name", h->name, "devices", devices);
+}
+
+static json_t *fence_devices_of(const Gantry__Host *h)
+{
+	Gantry__CmdFenceSet set = GANTRY__CMD_FENCE_SET__INIT;
+
+	set.host = h->name;
+	set.devices = h->fence;
+	set.n_devices = h->n_fence;
+	return pbjson_from_message(&set.base, true);
+}
+
+/* An older clusterd sends no lists. */
+#define ACCESS_LIST(name, field)                                                                                       \
+	json_t *name(const Gantry__CtlModel *m)                                                                        \
+	{                                                                                                              \
+		json_t *list = json_array();                                                                           \
+                                                                                                                       \
+		for (size_t i = 0; m->access_lists && i < m->access_lists->n_##field; i++)                             \
+			json_array_append_new(list, pbjson_from_message(&m->access_lists->field[i]->base, true));      \
+		return list;                                                                                           \
+	}
+
+ACCESS_LIST(list_users, users)
+ACCESS_LIST(list_roles, roles)
+ACCESS_LIST(list_tokens, tokens)
+LIST(list_fence_devices, hosts, true, fence_devices_of(x))
+LIST(list_domains_in_full, domains, !x->is_template, in_full(m, x))
+LIST(list_templates_in_full, domains, x->is_template, in_full(m, x))
+LIST(list_domains, domains, !x->is_template, view_domain_json(m, x, false))
+LIST(list_templates, domains, x->is_template, view_template_json(m, x))
+LIST(list_hosts, hosts, true, view_host_json(m, x, false))
+LIST(list_volumes, volumes, true, view_volume_json(m, x, false))
+LIST(list_pools, pools, true, view_pool_json(m, x, false))
+LIST(list_networks, networks, true, view_network_json(m, x, false))
+LIST(list_tasks, tasks, true, view_task_json(m, x, false))
+LIST(list_events, events, true, view_event_json(x, false))
+LIST(list_rules, rules, true, view_rule_json(x))
+LIST(list_rule_sets, firewall_sets, true, pbjson_from_message(&x->base, true))
+LIST(list_repositories, repositories, true, pbjson_from_message(&x->base, true))
+LIST(list_backup_plans, plans, true, pbjson_from_message(&x->base, true))
+LIST(list_promises, promises, true, view_promise_json(m->model, x, (uint64_t)time(NULL) * 1000))
+LIST(list_peers, peers, true, pbjson_from_message(&x->base, true))
+LIST(list_notify, notify_targets, true, pbjson_from_message(&x->base, true))
+LIST(list_devices, devices, true, device_view(m->model, x))
+LIST(list_host_devices, hosts, true, devices_of_host(m->model, x))

@@ -1,0 +1,545 @@
+#include "api/httpd/openapi.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "lib/cluster/image_place.h"
+#include "lib/cluster/settings.h"
+#include "lib/view/usage_view.h"
+#include "api/httpd/answer_shapes.h"
+#include "api/httpd/object_patch.h"
+#include "api/httpd/routes.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pbjson.h"
+#include "lib/spec/fields.h"
+
+/* ---- types ------------------------------------------------------------------- */
+
+static json_t *message_schema(json_t *schemas, const ProtobufCMessageDescriptor *d);
+
+static json_t *or_null(json_t *schema)
+{
+	return json_pack("{s:[o, {s:s}]}", "anyOf", schema, "type", "null");
+}
+
+static json_t *enum_schema(const ProtobufCEnumDescriptor *d)
+{
+	json_t *words = json_array();
+
+	for (unsigned i = 0; i < d->n_values; i++)
+		json_array_append_new(words, json_string(pbjson_enum_word(d, d->values[i].value)));
+	return json_pack("{s:s, s:o}", "type", "string", "enum", words);
+}
+
+static json_t *value_schema(json_t *schemas, const ProtobufCFieldDescriptor *f)
+{
+	switch (f->type) {
+	case PROTOBUF_C_TYPE_STRING:
+		return json_pack("{s:s}", "type", "string");
+	case PROTOBUF_C_TYPE_BOOL:
+		return json_pack("{s:s}", "type", "boolean");
+	case PROTOBUF_C_TYPE_DOUBLE:
+	case PROTOBUF_C_TYPE_FLOAT:
+		return json_pack("{s:s}", "type", "number");
+	case PROTOBUF_C_TYPE_BYTES:
+		return json_pack("{s:s, s:s, s:b}", "type", "string", "description", "hexadecimal digits", "writeOnly",
+				 true);
+	case PROTOBUF_C_TYPE_ENUM:
+		return enum_schema(f->descriptor);
+	case PROTOBUF_C_TYPE_MESSAGE:
+		return message_schema(schemas, f->descriptor);
+	default:
+		return json_pack("{s:s}", "type", "integer");
+	}
+}
+
+static json_t *field_schema(json_t *schemas, const ProtobufCMessageDescriptor *message,
+			    const ProtobufCFieldDescriptor *f)
+{
+	const struct spec_field *field = spec_field_of(message, f->offset);
+	json_t *value = value_schema(schemas, f);
+
+	if (f->label == PROTOBUF_C_LABEL_REPEATED)
+		value = json_pack("{s:s, s:o}", "type", "array", "items", value);
+	else if (f->type == PROTOBUF_C_TYPE_MESSAGE)
+		value = or_null(value);
+	if (field && field->says)
+		json_object_set_new(value, "description", json_sprintf("%s (xl.cfg: %s)", field->says, field->key));
+	return value;
+}
+
+/* Returns a reference to the schema of a message, and adds the schema itself once. The recursion ends because no
+ * message contains itself. */
+static json_t *message_schema(json_t *schemas, const ProtobufCMessageDescriptor *d)
+{
+	json_t *properties;
+
+	if (!json_object_get(schemas, d->short_name)) {
+		properties = json_object();
+		for (unsigned i = 0; i < d->n_fields; i++) {
+			const ProtobufCFieldDescriptor *f = &d->fields[i];
+
+			json_object_set_new(properties, f->name, field_schema(schemas, d, f));
+		}
+		json_object_set_new(schemas, d->short_name,
+				    json_pack("{s:s, s:o, s:b}", "type", "object", "properties", properties,
+					      "additionalProperties", 0));
+	}
+	return answer_shape(d->short_name);
+}
+
+/* ---- the objects of docs/admin/json.md ------------------------------------------ */
+
+/* The message from which each is made. */
+static const struct {
+	const char *name;
+	const ProtobufCMessageDescriptor *message;
+} views[STABLE_KINDS] = {
+	[STABLE_DOMAIN] = {"DomainView", &gantry__domain__descriptor},
+	[STABLE_HOST] = {"HostView", &gantry__host__descriptor},
+	[STABLE_TASK] = {"TaskView", &gantry__task__descriptor},
+	[STABLE_CLONE] = {"CloneView", &gantry__clone__descriptor},
+	[STABLE_BACKUPS] = {"BackupsView", &gantry__backup_record__descriptor},
+	[STABLE_PERIODIC] = {"CopyView", &gantry__domain_copy__descriptor},
+	[STABLE_PROGRESS] = {"ProgressView", &gantry__migration_progress__descriptor},
+	[STABLE_FIGURES] = {"FiguresView", &gantry__migration_figures__descriptor},
+	[STABLE_PREDICTION] = {"PredictionView", &gantry__migration_prediction__descriptor},
+	[STABLE_EVENT] = {"EventView", &gantry__event__descriptor},
+	[STABLE_ACTOR] = {"ActorView", &gantry__actor__descriptor},
+	[STABLE_VOLUME] = {"VolumeView", &gantry__volume__descriptor},
+	[STABLE_POOL] = {"PoolView", &gantry__pool__descriptor},
+	[STABLE_POOL_HOST] = {"PoolHostView", &gantry__pool_report__descriptor},
+	[STABLE_NETWORK] = {"NetworkView", &gantry__network__descriptor},
+	[STABLE_NETWORK_HOST] = {"NetworkHostView", &gantry__network_report__descriptor},
+	[STABLE_NETWORK_MEMBER] = {"NetworkMemberView", &gantry__nic__descriptor},
+};
+
+/* The keys that lib/view/view_json.c computes, and their types; "[]": a list of the key's objects, or of texts. */
+static const struct {
+	enum stable_kind kind;
+	const char *key, *type;
+} computed[] = {
+	{STABLE_DOMAIN, "name", "string"},
+	{STABLE_DOMAIN, "state", "string"},
+	{STABLE_DOMAIN, "cpu_time_ns", "integer"},
+	{STABLE_DOMAIN, "vnc", "string"},
+	{STABLE_DOMAIN, "guest_addresses", "[]"},
+	{STABLE_DOMAIN, "data", "{string}"},
+	{STABLE_DOMAIN, "data_cut", "boolean"},
+	{STABLE_HOST, "role", "string"},
+	{STABLE_HOST, "leader", "boolean"},
+	{STABLE_HOST, "memory_free_bytes", "integer"},
+	{STABLE_HOST, "cpus_busy", "number"},
+	{STABLE_HOST, "domains", "integer"},
+	{STABLE_TASK, "stage", "string"},
+	{STABLE_TASK, "progress", "object"},
+	{STABLE_VOLUME, "used_by", "[]"},
+	{STABLE_POOL, "promised_bytes", "integer"},
+	{STABLE_POOL, "hosts", "[]"},
+	{STABLE_POOL_HOST, "host", "string"},
+	{STABLE_NETWORK, "kind", "string"},
+	{STABLE_NETWORK, "hosts", "[]"},
+	{STABLE_NETWORK, "members", "[]"},
+	{STABLE_NETWORK_HOST, "host", "string"},
+	{STABLE_NETWORK_MEMBER, "domain", "string"},
+};
+
+static const char *computed_type(enum stable_kind kind, const char *key)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(computed); i++)
+		if (computed[i].kind == kind && strcmp(computed[i].key, key) == 0)
+			return computed[i].type;
+	return NULL;
+}
+
+/* Returns the field at a path such as "spec.vcpus", or NULL. */
+static const ProtobufCFieldDescriptor *field_at(const ProtobufCMessageDescriptor *d, const char *path)
+{
+	int len = (int)strcspn(path, ".");
+	_cleanup_free_ char *name = str_printf("%.*s", len, path);
+	const ProtobufCFieldDescriptor *f = protobuf_c_message_descriptor_get_field_by_name(d, name);
+
+	return f && path[len] ? field_at(f->descriptor, path + len + 1) : f;
+}
+
+static json_t *view_schema(json_t *schemas, enum stable_kind kind);
+
+/* Returns NULL if neither table has the key. */
+static json_t *key_schema(json_t *schemas, enum stable_kind kind, const struct stable_key *k)
+{
+	const char *type = computed_type(kind, k->key);
+	const ProtobufCFieldDescriptor *f = type ? NULL : field_at(views[kind].message, k->from ? k->from : k->key);
+	bool list = f ? f->label == PROTOBUF_C_LABEL_REPEATED : type && strcmp(type, "[]") == 0;
+	json_t *value = k->inner != STABLE_DOMAIN ? view_schema(schemas, k->inner)
+			: f			  ? value_schema(schemas, f)
+						  : answer_shape(list ? "string" : type);
+
+	if (list)
+		value = json_pack("{s:s, s:o}", "type", "array", "items", value);
+	return or_null(value);
+}
+
+static json_t *view_schema(json_t *schemas, enum stable_kind kind)
+{
+	json_t *properties;
+
+	if (!json_object_get(schemas, views[kind].name)) {
+		properties = json_object();
+		for (const struct stable_key *k = stable_objects[kind].keys; k->key; k++)
+			json_object_set_new(properties, k->key, key_schema(schemas, kind, k));
+		json_object_set_new(schemas, views[kind].name,
+				    json_pack("{s:s, s:s, s:o}", "type", "object", "description",
+					      stable_objects[kind].title, "properties", properties));
+	}
+	return answer_shape(views[kind].name);
+}
+
+/* ---- the usage history ------------------------------------------------------- */
+
+static json_t *list_of(json_t *item)
+{
+	return json_pack("{s:s, s:o}", "type", "array", "items", item);
+}
+
+/* Adds a schema that has these properties and the figures: in a history lists of them. */
+static json_t *figures_schema(json_t *schemas, const char *name, json_t *properties, bool lists)
+{
+	for (const struct usage_figure *f = usage_figures; f->key; f++) {
+		json_t *value = json_pack("{s:[{s:s}, {s:s}]}", "anyOf", "type", "number", "type", "null");
+
+		value = lists ? list_of(value) : value;
+		json_object_set_new(value, "description", json_string(f->says));
+		json_object_set_new(properties, f->key, value);
+	}
+	json_object_set_new(schemas, name, json_pack("{s:s, s:o}", "type", "object", "properties", properties));
+	return answer_shape(name);
+}
+
+static json_t *usage_schema(json_t *schemas, bool of_one)
+{
+	json_t *properties = json_pack("{s:{s:s, s:s}}", "note", "type", "string", "description",
+				       "why the answering host may lack measurements; usually empty");
+	json_t *totals;
+
+	json_object_set_new(properties, of_one ? "step_s" : "since_ms", json_pack("{s:s}", "type", "integer"));
+	if (of_one) {
+		json_object_set_new(properties, "time_ms", list_of(json_pack("{s:s}", "type", "integer")));
+		return figures_schema(schemas, "UsageHistory", properties, true);
+	}
+	totals =
+		list_of(figures_schema(schemas, "UsageTotal", json_pack("{s:{s:s}}", "name", "type", "string"), false));
+	json_object_set(properties, "hosts", totals);
+	json_object_set_new(properties, "domains", totals);
+	json_object_set_new(schemas, "UsageTotals",
+			    json_pack("{s:s, s:o}", "type", "object", "properties", properties));
+	return answer_shape("UsageTotals");
+}
+
+/* ---- paths ------------------------------------------------------------------- */
+
+static json_t *answers(const char *status, const char *text, json_t *schema)
+{
+	return json_pack("{s:{s:s, s:{s:{s:o}}}, s:{s:s, s:{s:{s:{s:s}}}}}", status, "description", text, "content",
+			 "application/json", "schema", schema, "default", "description", "an error and its remedy",
+			 "content", "application/problem+json", "schema", "$ref", "#/components/schemas/Problem");
+}
+
+static json_t *path_parameter(const char *name)
+{
+	return json_pack("{s:s, s:s, s:b, s:{s:s}}", "name", name, "in", "path", "required", 1, "schema", "type",
+			 "string");
+}
+
+static json_t *query(const char *name, const char *type, const char *description)
+{
+	return json_pack("{s:s, s:s, s:s, s:{s:s}}", "name", name, "in", "query", "description", description, "schema",
+			 "type", type);
+}
+
+/* Replaces each {} in a path such as "domains/{}/start" by the next of the names, or (NULL) by one made of the word
+ * before it ("{domain}"), and adds it to the parameters. Owner: caller. */
+static char *path_text(const char *pattern, const char *const *names, json_t *parameters)
+{
+	struct buf text = {0};
+	char before[32] = "";
+
+	for (const char *p = pattern; *p != '\0'; p += strspn(p, "/")) {
+		size_t len = strcspn(p, "/");
+		char name[32];
+
+		snprintf(name, sizeof(name), "%.*s", (int)len, p);
+		if (strcmp(name, "{}") == 0) {
+			if (names)
+				snprintf(name, sizeof(name), "%s", *names++);
+			else if (strcmp(before, "volumes") == 0)
+				snprintf(name, sizeof(name), "pool");
+			else if (strcmp(before, "repositories") == 0)
+				snprintf(name, sizeof(name), "repository");
+			else if (strcmp(before, "pool") == 0)
+				snprintf(name, sizeof(name), "name");
+			else
+				snprintf(name, sizeof(name), "%.*s", (int)strlen(before) - 1, before);
+			/* Generators make a variable of it. */
+			for (char *dash; (dash = strchr(name, '-'));)
+				*dash = '_';
+			buf_printf(&text, "/{%s}", name);
+			json_array_append_new(parameters, path_parameter(name));
+		} else {
+			buf_printf(&text, "/%s", name);
+		}
+		memcpy(before, name, sizeof(before));
+		p += len;
+	}
+	char *out = str_dup(buf_str(&text));
+	buf_free(&text);
+	return out;
+}
+
+/* "post" and "/domains/{domain}/next-host" give "post_domain_next_host". */
+static json_t *operation_id(const char *method, const char *path)
+{
+	struct buf id = {0};
+	json_t *json;
+
+	buf_printf(&id, "%s", method);
+	for (const char *p = path + 1; *p != '\0'; p += strspn(p, "/")) {
+		size_t len = strcspn(p, "/");
+		bool names_one = p[len] == '/' && p[len + 1] == '{';
+
+		if (*p != '{' && names_one && len > 3 && strncmp(p + len - 3, "ies", 3) == 0)
+			buf_printf(&id, "_%.*sy", (int)len - 3, p);
+		else if (*p != '{')
+			buf_printf(&id, "_%.*s", (int)len - names_one, p);
+		p += len;
+	}
+	for (char *dash; (dash = memchr(id.data, '-', id.len));)
+		*dash = '_';
+	json = json_string(buf_str(&id));
+	buf_free(&id);
+	return json;
+}
+
+static void add_operation(json_t *paths, const char *path, const char *method, json_t *operation)
+{
+	char lower[8] = {0};
+
+	for (size_t i = 0; i < sizeof(lower) - 1 && method[i] != '\0'; i++)
+		lower[i] = (char)(method[i] | 0x20);
+	json_object_set_new(operation, "operationId", operation_id(lower, path));
+	if (!json_object_get(paths, path))
+		json_object_set_new(paths, path, json_object());
+	json_object_set_new(json_object_get(paths, path), lower, operation);
+}
+
+/* The schema of what PATCH can change of an object. */
+static json_t *patch_schema(json_t *schemas, const struct object_patch *patch)
+{
+	json_t *properties = json_object();
+
+	for (size_t i = 0; patch->fields[i]; i++) {
+		const ProtobufCFieldDescriptor *f =
+			patch->message
+				? protobuf_c_message_descriptor_get_field_by_name(patch->message, patch->fields[i])
+				: NULL;
+
+		json_object_set_new(properties, patch->fields[i],
+				    f ? field_schema(schemas, patch->message, f)
+				      : json_pack("{s:s}", "type", "string"));
+	}
+	for (Gantry__SettingKey key = 1; patch == &patch_cluster && settings_name(key); key++) {
+		_cleanup_free_ char *text = settings_explain(key);
+		json_object_set_new(properties, settings_name(key),
+				    json_pack("{s:[s,s], s:s}", "type", "string", "integer", "description", text));
+	}
+	return json_pack("{s:s, s:o, s:b}", "type", "object", "properties", properties, "additionalProperties", 0);
+}
+
+/* Finishing an upload and restoring a backup begin with a question, and end with a command. */
+static bool is_command(const struct route *r)
+{
+	return !r->question || strcmp(r->path, "transfers/{}/finish") == 0 || strstr(r->path, "/restore");
+}
+
+/* A domain can also be created from an xl.cfg (domain_config.h). */
+static json_t *body_schema(json_t *schemas, const struct route *r)
+{
+	json_t *message;
+
+	if (r->patch)
+		return patch_schema(schemas, r->patch);
+	if (strcmp(r->target, "repository_ask") == 0)
+		return strstr(r->path, "/restore")
+			       ? json_pack(
+					 "{s:s, s:{s:{s:s, s:s}, s:{s:s, s:s}, s:{s:s}, s:{s:s, s:s}}}", "type",
+					 "object", "properties", "as", "type", "string", "description",
+					 "the name of a new domain; else the old one is restored, which must not exist",
+					 "pool", "type", "string", "description",
+					 "for all volumes; else they get their old pools", "start", "type", "boolean",
+					 "live", "type", "boolean", "description",
+					 "start it at once, and restore its disks while it runs")
+			       : json_pack("{s:s}", "type", "object");
+	if (strcmp(r->target, "transfer_ask") == 0)
+		return json_pack("{s:s, s:{s:{s:s, s:s}}}", "type", "object", "properties", "format", "type", "string",
+				 "description", "of a disk image: " IMAGE_FILE_FORMATS "; all but raw are detected");
+	message = message_schema(schemas, route_target(r));
+	return strcmp(r->target, "domain_create") != 0
+		       ? message
+		       : json_pack("{s:[o, {s:s, s:[s], s:{s:{s:s, s:s}}}]}", "anyOf", message, "type", "object",
+				   "required", "config", "properties", "config", "type", "string", "description",
+				   "the text of an xl.cfg, in place of spec");
+}
+
+/* A command is answered with its result, or after `wait` with its task. */
+static json_t *answer_schema(json_t *schemas, const struct route *r)
+{
+	static const struct {
+		const char *question;
+		const ProtobufCMessageDescriptor *answer; /* NULL: a Result */
+	} answered[] = {{"domain_act", &gantry__domain_acted__descriptor},
+			{"migrate_check", &gantry__ctl_migrate_checked__descriptor},
+			{"peer_allow_token", &gantry__ctl_token_made__descriptor},
+			{"who_am_i", &gantry__ctl_me__descriptor},
+			{"setup_ask", &gantry__ctl_setup__descriptor},
+			{"user_add", NULL},
+			{"password_set", NULL},
+			{"own_password", NULL},
+			{"token_make", &gantry__ctl_token_made__descriptor},
+			{"own_token", &gantry__ctl_token_made__descriptor},
+			{"token", &gantry__ctl_token_is__descriptor},
+			{"fence_test", &gantry__fence_test_result__descriptor},
+			{"firewall_status", &gantry__ctl_firewall_sets__descriptor},
+			{"firewall_log", &gantry__ctl_firewall_flows__descriptor},
+			{"firewall_test", &gantry__ctl_firewall_tested__descriptor},
+			{"audit_query", &gantry__audit_page__descriptor},
+			{"audit_verify", &gantry__audit_verified__descriptor},
+			{"what_if", &gantry__ctl_plan__descriptor},
+			{"notify_test", &gantry__ctl_notify_tested__descriptor},
+			{"oidc_ask", &gantry__ctl_oidc_is__descriptor},
+			{"plan_ask", &gantry__ctl_planned__descriptor},
+			{"upload_begin", &gantry__transfer__descriptor},
+			{"export_begin", &gantry__transfer__descriptor},
+			{"transfer_ask", &gantry__transfer__descriptor},
+			{"cpu_baseline", &gantry__ctl_cpu_baseline_is__descriptor}};
+
+	if (r->answer)
+		return answer_shape(r->answer);
+	if (route_dry(r) && strcmp(route_dry(r)->target, "firewall_try") == 0)
+		return json_pack("{s:[o, o]}", "anyOf", answer_shape("Result"),
+				 message_schema(schemas, &gantry__ctl_firewall_flows__descriptor));
+	if (is_command(r))
+		return json_pack("{s:[o, o]}", "anyOf", answer_shape("Result"), view_schema(schemas, STABLE_TASK));
+	if (strcmp(r->target, "factors") == 0)
+		return strstr(r->fixed, "'list'")    ? message_schema(schemas, &gantry__ctl_factors_are__descriptor)
+		       : strstr(r->fixed, "'offer'") ? message_schema(schemas, &gantry__ctl_factor_offer__descriptor)
+						     : answer_shape("Result");
+	if (strcmp(r->target, "usage_ask") == 0)
+		return usage_schema(schemas, r->names[0] != NULL);
+	for (size_t i = 0; i < ARRAY_SIZE(answered); i++)
+		if (strcmp(r->target, answered[i].question) == 0)
+			return answered[i].answer ? message_schema(schemas, answered[i].answer)
+						  : answer_shape("Result");
+	return json_object();
+}
+
+/* The data of a transfer are a file, of which a header can select a part. */
+static void describe_data(json_t *operation, bool upload)
+{
+	json_t *file = json_pack("{s:s, s:{s:{s:{s:s, s:s}}}}", "description", "the file, or a part of it", "content",
+				 "application/octet-stream", "schema", "type", "string", "format", "binary");
+	json_t *range = upload ? query("Content-Range", "string", "bytes FIRST-LAST/SIZE")
+			       : query("Range", "string", "bytes=FIRST-");
+
+	json_object_set_new(range, "in", json_string("header"));
+	json_array_append_new(json_object_get(operation, "parameters"), range);
+	if (upload) {
+		json_object_set_new(operation, "requestBody", file);
+	} else {
+		json_object_set(json_object_get(operation, "responses"), "200", file);
+		json_object_set_new(json_object_get(operation, "responses"), "206", file);
+	}
+}
+
+static void add_route(json_t *paths, json_t *schemas, const struct route *r)
+{
+	json_t *parameters = json_array(), *operation;
+	_cleanup_free_ char *path =
+		path_text(r->path, strcmp(r->target, "repository_ask") == 0 ? r->names : NULL, parameters);
+
+	if (is_command(r))
+		json_array_append_new(parameters, query("wait", "integer", "seconds to wait for the end of the task"));
+	for (unsigned i = 0; r->by_query && i < route_target(r)->n_fields; i++)
+		json_array_append_new(parameters,
+				      json_pack("{s:s, s:s, s:o}", "name", route_target(r)->fields[i].name, "in",
+						"query", "schema", value_schema(schemas, &route_target(r)->fields[i])));
+	if (strcmp(r->target, "usage_ask") == 0)
+		json_array_append_new(parameters, query("since", "string", "how far back, up to 366d; default: 1h"));
+	if (route_dry(r) || strcmp(r->target, "domain_create") == 0)
+		json_array_append_new(parameters, query("dry_run", "boolean", "only show what would happen"));
+	operation = json_pack(
+		"{s:o, s:o}", "parameters", parameters, "responses",
+		answers(is_command(r) ? "2XX" : "200", "done, or started as a task", answer_schema(schemas, r)));
+	if (strcmp(r->path, ROUTE_SETUP) == 0)
+		json_object_set_new(operation, "security", json_array());
+	if (r->clusterctl)
+		json_object_set_new(operation, "summary", json_sprintf("clusterctl %s", r->clusterctl));
+	if (strcmp(r->method, "GET") != 0 && strcmp(r->method, "DELETE") != 0)
+		json_object_set_new(
+			operation, "requestBody",
+			json_pack("{s:{s:{s:o}}}", "content", "application/json", "schema", body_schema(schemas, r)));
+	if (strcmp(r->path, ROUTE_DATA) == 0)
+		describe_data(operation, strcmp(r->method, "PUT") == 0);
+	if (strstr(r->path, "{}/verify"))
+		json_object_set_new(json_object_get(operation, "responses"), "200",
+				    json_pack("{s:s, s:{s:{s:o}}}", "description",
+					      "events with done_bytes and total_bytes; the last one lists the damage",
+					      "content", "text/event-stream", "schema", answer_shape("string")));
+	add_operation(paths, path, r->method, operation);
+}
+
+static void add_collection(json_t *paths, json_t *schemas, const struct collection *c)
+{
+	json_t *of_list = json_array(), *of_one = json_array(), *item;
+	_cleanup_free_ char *pattern = str_printf(strchr(c->keys[0], '/') ? "%s/{}/{}" : "%s/{}", c->name);
+	_cleanup_free_ char *list = path_text(c->name, NULL, of_list), *one = path_text(pattern, NULL, of_one);
+
+	item = c->stable != STABLE_KINDS ? view_schema(schemas, c->stable)
+	       : c->message		 ? message_schema(schemas, c->message)
+					 : answer_shape(c->answer);
+	json_array_append_new(of_list, query("fields", "string", "only these, separated by commas"));
+	json_array_append_new(of_list, query("limit", "integer", "at most so many, sorted by name or id"));
+	json_array_append_new(of_list, query("after", "string", "the last name or id of the page before"));
+	json_array_append_new(of_list, query("order", "string", "asc or desc"));
+	json_array_append_new(of_one, query("fields", "string", "only these, separated by commas"));
+	add_operation(
+		paths, list, "GET",
+		json_pack("{s:o, s:o, s:o}", "summary", json_sprintf("The %s that the client may see", c->name),
+			  "parameters", of_list, "responses",
+			  answers("200", "all of them", json_pack("{s:s, s:O}", "type", "array", "items", item))));
+	if (c->answer_in_full) {
+		json_decref(item);
+		item = answer_shape(c->answer_in_full);
+	}
+	add_operation(paths, one, "GET",
+		      json_pack("{s:o, s:o, s:o}", "summary", json_sprintf("One of the %s", c->name), "parameters",
+				of_one, "responses", answers("200", "one", item)));
+}
+
+json_t *openapi_document(void)
+{
+	static const ProtobufCMessageDescriptor *const in_shapes[] = {&gantry__ctl_status__descriptor,
+								      &gantry__backup__descriptor};
+	json_t *paths = json_object(), *schemas = json_object();
+
+	for (const struct collection *c = collections; c->name; c++)
+		add_collection(paths, schemas, c);
+	for (const struct route *r = routes; r->method; r++)
+		add_route(paths, schemas, r);
+	for (size_t i = 0; i < ARRAY_SIZE(in_shapes); i++)
+		json_decref(message_schema(schemas, in_shapes[i]));
+	answer_shapes_add(schemas);
+	return json_pack("{s:s, s:{s:s, s:s}, s:[{s:s}], s:[{s:[]}], s:o, s:{s:o, s:{s:{s:s, s:s}}}}", "openapi",
+			 "3.1.0", "info", "title", "Gantry", "version", GANTRY_VERSION, "servers", "url", "/api/v1",
+			 "security", "token", "paths", paths, "components", "schemas", schemas, "securitySchemes",
+			 "token", "type", "http", "scheme", "bearer");
+}

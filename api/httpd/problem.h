@@ -1,0 +1,12 @@
+/* Errors over HTTP in the format of RFC 9457, with the same text and remedy as on the command line. Pure. */
+#pragma once
+
+#include <stdbool.h>
+
+#include "lib/base/buf.h"
+#include "proto/model.pb-c.h"
+
+/* Returns the HTTP status code. nobody: the client is not logged in, or its token is not valid. */
+int problem_code(Gantry__Status status, bool nobody);
+/* Appends the JSON. status: the exit status that clusterctl would have. */
+void problem_text(int code, Gantry__Status status, const char *text, struct buf *out);

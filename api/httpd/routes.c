@@ -1,0 +1,554 @@
+#include "api/httpd/routes.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/httpd/object_lists.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
+
+#define FENCE_STEP_MS (3660 * 1000) /* a little longer than the longest time-out of a fence device */
+
+const struct collection collections[] = {
+	{"domains",
+	 KIND(HOST) | KIND(DOMAIN) | KIND(IMAGE),
+	 list_domains,
+	 {"name", "uuid", "id"},
+	 STABLE_DOMAIN,
+	 .in_full = list_domains_in_full,
+	 .answer_in_full = "DomainInFull"},
+	{"hosts", KIND(HOST) | KIND(DOMAIN), list_hosts, {"name"}, STABLE_HOST, .brief = true},
+	{"volumes", KIND(VOLUME) | KIND(DOMAIN), list_volumes, {"pool/name"}, STABLE_VOLUME},
+	{"pools", KIND(HOST) | KIND(POOL) | KIND(VOLUME), list_pools, {"name"}, STABLE_POOL},
+	{"networks", KIND(HOST) | KIND(DOMAIN), list_networks, {"name"}, STABLE_NETWORK},
+	{"templates",
+	 KIND(DOMAIN) | KIND(VOLUME),
+	 list_templates,
+	 {"name", "uuid"},
+	 STABLE_KINDS,
+	 .in_full = list_templates_in_full,
+	 .answer = "TemplateView",
+	 .answer_in_full = "TemplateInFull"},
+	{"tasks", KIND(TASK), list_tasks, {"id"}, STABLE_TASK},
+	{"events", KIND(EVENT), list_events, {"id"}, STABLE_EVENT},
+	{"rules", KIND(SETTINGS), list_rules, {"name"}, STABLE_KINDS, &gantry__placement_rule__descriptor},
+	{"rule-sets", KIND(SETTINGS), list_rule_sets, {"name"}, STABLE_KINDS, &gantry__firewall_set__descriptor},
+	{"repositories", KIND(SETTINGS), list_repositories, {"name"}, STABLE_KINDS, &gantry__repository__descriptor},
+	{"backup-plans", KIND(SETTINGS), list_backup_plans, {"name"}, STABLE_KINDS, &gantry__backup_plan__descriptor},
+	{"users",
+	 KIND(SETTINGS),
+	 list_users,
+	 {"name"},
+	 STABLE_KINDS,
+	 &gantry__user_info__descriptor,
+	 .access_lists = true},
+	{"roles",
+	 KIND(SETTINGS),
+	 list_roles,
+	 {"name"},
+	 STABLE_KINDS,
+	 &gantry__role_info__descriptor,
+	 .access_lists = true},
+	{"tokens",
+	 KIND(SETTINGS),
+	 list_tokens,
+	 {"name"},
+	 STABLE_KINDS,
+	 &gantry__token_info__descriptor,
+	 .access_lists = true},
+	{"fence-devices", KIND(HOST), list_fence_devices, {"host"}, STABLE_KINDS, &gantry__cmd_fence_set__descriptor},
+	{"devices",
+	 KIND(HOST) | KIND(DOMAIN),
+	 list_devices,
+	 {"name"},
+	 STABLE_KINDS,
+	 .host_facts = true,
+	 .answer = "DeviceView"},
+	{"host-devices",
+	 KIND(HOST) | KIND(DOMAIN),
+	 list_host_devices,
+	 {"name"},
+	 STABLE_KINDS,
+	 .host_facts = true,
+	 .answer = "HostDevicesView"},
+	{"promises", KIND(SETTINGS) | KIND(DOMAIN), list_promises, {"who"}, STABLE_KINDS, .answer = "PromiseView"},
+	{"peers", KIND(SETTINGS), list_peers, {"name"}, STABLE_KINDS, &gantry__peer__descriptor},
+	{"notifications", KIND(SETTINGS), list_notify, {"name"}, STABLE_KINDS, &gantry__notify_target__descriptor},
+	{NULL},
+};
+
+/* clang-format off */
+const struct route routes[] = {
+	{"POST",   "domains",                   "domain_create",    {0},                NULL, "create"},
+	{"PATCH",  "domains/{}",                "domain_edit",      {"domain"},         NULL, "edit",
+	 .patch = &patch_domain},
+	{"DELETE", "domains/{}",                "domain_undefine",  {"domain"},         NULL, "undefine"},
+	{"POST",   "domains/{}/start",          "domain_start",     {"domain"},         NULL, "start"},
+	{"POST",   "domains/{}/shutdown",       "domain_goal",      {"domain"},
+	 "{'goal': 'stopped', 'how': 'shutdown'}",
+	 "shutdown"},
+	{"POST",   "domains/{}/destroy",        "domain_goal",      {"domain"}, "{'goal': 'stopped', 'how': 'destroy'}",
+	 "destroy"},
+	{"POST",   "domains/{}/pause",          "domain_goal",      {"domain"}, "{'goal': 'paused'}",  "pause"},
+	{"POST",   "domains/{}/unpause",        "domain_goal",      {"domain"}, "{'goal': 'running'}", "unpause"},
+	{"POST",   "domains/{}/reboot",         "domain_act",       {"domain"}, "{'guest_command': 'reboot'}", "reboot",
+	 .question = true},
+	{"POST",   "domains/{}/reset",          "domain_act",       {"domain"}, "{'guest_command': 'reset'}",
+	 "trigger reset", .question = true},
+	{"POST",   "domains/{}/keys",           "domain_act",       {"domain"}, "{'guest_command': 'keys'}", "send-key",
+	 .question = true},
+	{"POST",   "domains/{}/migrate",        "migrate_start",    {"domain"},         NULL, "migrate"},
+	{"POST",   "domains/{}/migrate/check",  "migrate_check",    {"domain"},         NULL, "migrate --dry-run",
+	 .question = true},
+	{"POST",   "domains/{}/migrate/resolve", "peer_resolve",    {"domain"},         NULL, "peer resolve"},
+	{"POST",   "peers",                     "peer_add",         {0},                NULL, "peer add"},
+	{"POST",   "peers/{}/allow",            "peer_allow_token", {"name"},           NULL, "peer allow",
+	 .question = true},
+	{"DELETE", "peers/{}",                  "peer_delete",      {"name"},           NULL, "peer delete"},
+	{"POST",   "domains/{}/next-host",      "domain_next_host", {"domain"},         NULL, "migrate --cold"},
+	{"POST",   "domains/{}/rename",         "domain_rename",    {"domain"},         NULL, "rename"},
+	{"POST",   "domains/{}/change",         "domain_change",    {"domain"},         NULL, "mem-set"},
+	{"POST",   "domains/{}/pin",            "domain_pin",       {"domain"},         NULL, "vcpu-pin"},
+	{"POST",   "domains/{}/sched",          "domain_sched",     {"domain"},         NULL, "sched"},
+	{"POST",   "domains/{}/ha",             "ha_set",           {"domain"},         NULL, "ha set",
+	 .patch = &patch_domain},
+	{"GET",    "domains/{}/usage",          "usage_ask",        {"domain"},         NULL, "top --since",
+	 .question = true},
+	{"POST",   "domains/{}/data",           "data_set",         {"domain"},         NULL, "set-data"},
+	{"PUT",    "domains/{}/copy",           "domain_copy_set",  {"domain"},         NULL, "copy"},
+	{"DELETE", "domains/{}/copy",           "domain_copy_end",  {"domain"},         NULL, "copy"},
+	{"POST",   "domains/{}/copy/accept-loss", "domain_copy_use", {"domain"},        NULL, "copy"},
+	{"POST",   "domains/{}/labels",         "label_set",        {"domain"},         NULL, "rule label"},
+	{"POST",   "domains/{}/save",           "domain_save",      {"domain"},         NULL, "save"},
+	{"POST",   "domains/{}/restore",        "domain_restore",   {"image"},          NULL, "restore"},
+	{"POST",   "domains/{}/clone",          "domain_clone",     {"source"},         NULL, "clone"},
+	{"POST",   "domains/{}/template",       "template_create",  {"domain"},         NULL, "template create"},
+	{"POST",   "domains/{}/snapshots",      "snapshot_create",  {"domain"},         NULL, "snapshot create"},
+	{"DELETE", "domains/{}/snapshots/{}",   "snapshot_delete",  {"domain", "name"}, NULL, "snapshot delete"},
+	{"POST",   "domains/{}/snapshots/{}/revert", "snapshot_revert", {"domain", "name"}, NULL, "snapshot revert"},
+	{"GET",    "domains/{}/backups",        "repository_ask",   {"domain"},         "{'verb': 'list'}",
+	 "backup list", .question = true, .answer = "[RepositoryBackups]"},
+	{"POST",   "domains/{}/backups",        "backup_create",    {"domain"},         NULL, "backup create"},
+	{"DELETE", "domains/{}/backups/{}/{}",  "repository_ask",   {"domain", "repository", "time_ms"},
+	 "{'verb': 'delete'}", "backup delete", .question = true, .answer = "Result"},
+	{"POST",   "domains/{}/backups/{}/{}/verify", "repository_ask", {"domain", "repository", "time_ms"},
+	 "{'verb': 'verify'}", "backup verify", .question = true},
+	{"POST",   "domains/{}/backups/{}/{}/restore", "repository_ask", {"domain", "repository", "time_ms"},
+	 "{'verb': 'show'}", "restore", .question = true},
+	{"POST",   "images/remove",             "image_remove",     {0},                NULL, "image delete"},
+	{"POST",   "templates/{}/clone",        "domain_clone",     {"source"},         NULL, "clone"},
+	{"DELETE", "templates/{}",              "domain_undefine",  {"domain"},         NULL, "template delete"},
+	{"POST",   "hosts/{}/mode",             "host_mode",        {"host"},           NULL, "host maintenance"},
+	{"GET",    "hosts/{}/usage",            "usage_ask",        {"host"},           NULL, "top --of-host",
+	 .question = true},
+	{"POST",   "hosts/{}/labels",           "label_set",        {"host"},           NULL, "host label"},
+	{"POST",   "hosts/{}/promote",          "host_role",        {"name"},           "{'worker': false}",
+	 "host promote"},
+	{"POST",   "hosts/{}/demote",           "host_role",        {"name"},           "{'worker': true}",
+	 "host demote"},
+	{"DELETE", "hosts/{}",                  "host_remove",      {"name"},           NULL, "host remove"},
+	{"POST",   "hosts/{}/fence",            "fence_run",        {"host"},           NULL, "fence run"},
+	{"POST",   "hosts/{}/fence/confirm",    "fence_confirm",    {"host"},           NULL, "fence confirm"},
+	{"PUT",    "hosts/{}/fence/devices",    "fence_set",        {"host"},           NULL, "fence set"},
+	{"POST",   "hosts/{}/fence/test",       "fence_test",       {"host"},           NULL, "fence test",
+	 .question = true, .answer_ms = FENCE_STEP_MS},
+	{"POST",   "volumes",                   "volume_create",    {0},                NULL, "vol create"},
+	{"DELETE", "volumes/{}/{}",             "volume_delete",    {"pool", "name"},   NULL, "vol delete"},
+	{"POST",   "volumes/{}/{}/forget",      "volume_delete",    {"pool", "name"},   "{'forget': true}",
+	 "vol forget"},
+	{"POST",   "volumes/{}/{}/adopt",       "volume_adopt",     {"pool", "name"},   NULL, "vol adopt"},
+	{"POST",   "volumes/{}/{}/move",        "volume_move",      {"pool", "name"},   NULL, "vol move"},
+	{"POST",   "volumes/{}/{}/resize",      "volume_resize",    {"pool", "name"},   NULL, "vol resize"},
+	{"POST",   "volumes/{}/{}/export",      "export_begin",     {"pool", "name"},   NULL, "vol export",
+	 .question = true},
+	{"POST",   "uploads",                   "upload_begin",     {0},                NULL, "vol import",
+	 .question = true},
+	{"GET",    "transfers",                 "transfer_ask",     {0},    "{'verb': 'list'}",   .question = true,
+	 .answer = "[Transfer]"},
+	{"GET",    "transfers/{}",              "transfer_ask",     {"id"}, "{'verb': 'show'}",   .question = true},
+	{"DELETE", "transfers/{}",              "transfer_ask",     {"id"}, "{'verb': 'delete'}", .question = true},
+	{"PUT",    ROUTE_DATA,                  "transfer_ask",     {"id"}, "{'verb': 'write'}",  .question = true},
+	{"GET",    ROUTE_DATA,                  "transfer_ask",     {"id"}, "{'verb': 'read'}",   .question = true},
+	{"POST",   "transfers/{}/finish",       "transfer_ask",     {"id"}, "{'verb': 'finish'}", .question = true},
+	{"POST",   "pools",                     "pool_add",         {0},                NULL, "pool add"},
+	{"PATCH",  "pools/{}",                  "cluster_apply",    {0},                NULL, NULL,
+	 .patch = &patch_pool},
+	{"DELETE", "pools/{}",                  "pool_remove",      {"name"},           NULL, "pool delete"},
+	{"POST",   "pools/{}/forget",           "pool_remove",      {"name"},           "{'forget': true}",
+	 "pool forget"},
+	{"POST",   "networks",                  "network_add",      {0},                NULL, "net add"},
+	{"PATCH",  "networks/{}",               "cluster_apply",    {0},                NULL, NULL,
+	 .patch = &patch_network},
+	{"DELETE", "networks/{}",               "network_remove",   {"name"},           NULL, "net delete"},
+	{"PUT",    "rule-sets/{}",              "firewall_set",     {"set"},            NULL, "cluster apply"},
+	{"DELETE", "rule-sets/{}",              "firewall_delete",  {"set"},            NULL, "fw delete"},
+	{"POST",   "rule-sets/{}/rules",        "firewall_add",     {"set"},            NULL, "fw add"},
+	{"DELETE", "rule-sets/{}/rules/{}",     "firewall_remove",  {"set", "rule_id"}, NULL, "fw remove"},
+	{"POST",   "rule-sets/{}/use",          "firewall_use",     {"set"},   "{'stop': false}", "fw use"},
+	{"POST",   "rule-sets/{}/unuse",        "firewall_use",     {"set"},   "{'stop': true}",  "fw unuse"},
+	{"GET",    "rule-sets/{}/status",       "firewall_status",  {"set"},   "{'counters': true}", "fw show",
+	 .question = true},
+	{"GET",    "firewall",                  "firewall_status",  {0},       "{'counters': true}", "fw show",
+	 .question = true},
+	{"GET",    "firewall/log",              "firewall_log",     {0},                NULL, "fw log",
+	 .question = true},
+	{"GET",    "domains/{}/firewall/log",   "firewall_log",     {"domain"},         NULL, "fw log",
+	 .question = true},
+	{"POST",   "firewall/test",             "firewall_test",    {0},                NULL, "fw test",
+	 .question = true},
+	{"POST",   "devices",                   "device_add",       {0},                NULL, "device add"},
+	{"DELETE", "devices/{}",                "device_remove",    {"name"},           NULL, "device delete"},
+	{"POST",   "notifications",             "notify_add",       {0},                NULL, "notify add"},
+	{"DELETE", "notifications/{}",          "notify_delete",    {"name"},           NULL, "notify delete"},
+	{"POST",   "notifications/{}/test",     "notify_test",      {"name"},           NULL, "notify test",
+	 .question = true},
+	{"POST",   "backup-plans",              "backup_plan_set",  {0},                NULL, "backup plan"},
+	{"DELETE", "backup-plans/{}",           "backup_plan_delete", {"name"},         NULL, "backup plan"},
+	{"POST",   "promises",                  "promise_set",      {0},                NULL, "promise"},
+	{"DELETE", "promises/{}",               "promise_delete",   {"who"},            NULL, "promise"},
+	{"POST",   "repositories",              "repository_add",   {0},                NULL, "repo add"},
+	{"DELETE", "repositories/{}",           "repository_remove", {"name"},          NULL, "repo remove"},
+	{"POST",   "repositories/{}/copy",      "repository_copy_set", {"name"},        NULL, "repo copy"},
+	{"POST",   "repositories/{}/copy/now",  "repository_copy",  {"name"},           NULL, "repo copy"},
+	{"GET",    "repositories/{}/backups",   "repository_ask",   {"repository"},     "{'verb': 'list'}",
+	 "backup list", .question = true, .answer = "[BackupView]"},
+	{"POST",   "repositories/{}/backups/{}/{}/restore", "repository_ask", {"repository", "uuid", "time_ms"},
+	 "{'verb': 'show'}", "restore", .question = true},
+	{"POST",   "rules",                     "rule_add",         {0},                NULL, "rule add"},
+	{"PATCH",  "rules/{}",                  "cluster_apply",    {0},                NULL, NULL,
+	 .patch = &patch_rule},
+	{"DELETE", "rules/{}",                  "rule_delete",      {"name"},           NULL, "rule delete"},
+	{"POST",   "tasks/{}/cancel",           "task_cancel",      {"task_id"},        NULL, "task cancel"},
+	{"POST",   "events",                    "event_note",       {0},                NULL, NULL},
+	{"GET",    "audit",                     "audit_query",      {0},                NULL, "audit",
+	 .question = true, .by_query = true},
+	{"GET",    "audit/verify",              "audit_verify",     {0},                NULL, "audit",
+	 .question = true, .by_query = true},
+	{"GET",    "cluster",                   "status_request",   {0},                NULL, "cluster status",
+	 .question = true, .answer = "ClusterStatus"},
+	{"GET",    "cluster/verify",            "status_request",   {0},                NULL, "cluster verify",
+	 .question = true, .answer = "Findings"},
+	{"GET",    "cluster/usage",             "usage_ask",        {0},                NULL, "top --since",
+	 .question = true},
+	{"GET",    "cluster/cpu-baseline",      "cpu_baseline",     {0},                NULL, "cpu-baseline",
+	 .question = true},
+	{"PATCH",  "cluster",                   "cluster_set",      {0},                NULL, "cluster set",
+	 .patch = &patch_cluster},
+	{"POST",   "cluster/apply",             "cluster_apply",    {0},                NULL, "cluster apply"},
+	{"POST",   "cluster/join-token",        "token",            {0},                NULL, "cluster token",
+	 .question = true},
+	{"POST",   "cluster/roll",              "roll_start",       {0},                NULL, "cluster roll"},
+	{"POST",   "cluster/roll/control",      "roll_control",     {0},                NULL, "cluster roll"},
+	{"POST",   "cluster/ha",                "ha_arm",           {0},                NULL, "ha arm"},
+	{"POST",   "cluster/whatif",            "what_if",          {0},                NULL, "whatif fail",
+	 .question = true},
+	{"POST",   "cluster/plan",              "plan_ask",         {0},                NULL, "plan start",
+	 .question = true},
+	{"GET",    ROUTE_SETUP,                 "setup_ask",        {0},                NULL, NULL, .question = true},
+	{"GET",    "me",                        "who_am_i",         {0},                NULL, NULL, .question = true},
+	{"PUT",    "me/password",               "own_password",     {0},                NULL, NULL, .question = true},
+	{"POST",   "me/tokens",                 "own_token",        {0},                NULL, NULL, .question = true},
+	{"POST",   "users",                     "user_add",         {0},                NULL, "user add",
+	 .question = true},
+	{"PUT",    "users/{}/password",         "password_set",     {"name"},           NULL, "user passwd",
+	 .question = true},
+	{"DELETE", "users/{}",                  "user_delete",      {"name"},           NULL, "user delete"},
+	{"POST",   "users/{}/grants",           "grant_set",        {"user"},           NULL, "grant"},
+	{"GET",    "users/{}/factors",          "factors",          {"user"},           "{'verb': 'list'}",
+	 "mfa list", .question = true},
+	{"DELETE", "users/{}/factors",          "factors",          {"user"},   "{'verb': 'delete', 'name': ''}",
+	 "mfa delete", .question = true},
+	{"DELETE", "users/{}/factors/{}",       "factors",          {"user", "name"},   "{'verb': 'delete'}",
+	 "mfa delete", .question = true},
+	{"GET",    "me/factors",                "factors",          {0},        "{'verb': 'list', 'user': ''}",
+	 "mfa list", .question = true},
+	{"POST",   "me/factors/offer",          "factors",          {0},        "{'verb': 'offer', 'user': ''}",
+	 "mfa add", .question = true},
+	{"POST",   "me/factors",                "factors",          {0},        "{'verb': 'add', 'user': ''}",
+	 "mfa add", .question = true},
+	{"DELETE", "me/factors/{}",             "factors",          {"name"},   "{'verb': 'delete', 'user': ''}",
+	 "mfa delete", .question = true},
+	{"GET",    "oidc",                      "oidc_ask",         {0},                NULL, "oidc show",
+	 .question = true},
+	{"PUT",    "oidc",                      "oidc_set",         {0},                NULL, "oidc set"},
+	{"DELETE", "oidc",                      "oidc_remove",      {0},                NULL, "oidc remove"},
+	{"POST",   "oidc/test",                 "oidc_ask",         {0},                "{'test': true}", "oidc test",
+	 .question = true},
+	{"POST",   "oidc/grants",               "grant_set",        {0},                NULL, "grant --group"},
+	{"POST",   "roles",                     "role_add",         {0},                NULL, "role add"},
+	{"DELETE", "roles/{}",                  "role_delete",      {"name"},           NULL, "role delete"},
+	{"POST",   "tokens",                    "token_make",       {0},                NULL, "token create",
+	 .question = true},
+	{"DELETE", "tokens/{}",                 "token_delete",     {"name"},           NULL, "token delete"},
+	{NULL},
+};
+
+/* The dry run of creating a domain is in domain_config.h. */
+const struct route routes_dry[] = {
+	{"POST",   "domains/{}/migrate",        "migrate_check",    {"domain"}, "{'predict': true}",
+	 "migrate --dry-run", .question = true},
+	{"POST",   "hosts/{}/mode",             "plan_ask",         {"name"},   "{'question': 'mode'}",
+	 "host drain --dry-run", .question = true},
+	{"POST",   "cluster/roll",              "roll_start",       {0},        "{'dry_run': true}",
+	 "cluster roll --dry-run"},
+	{"POST",   "cluster/apply",             "cluster_apply",    {0},        "{'check': true}",
+	 "cluster apply --dry-run"},
+	{"PUT",    "rule-sets/{}",              "firewall_try",     {0},        NULL,
+	 NULL, .question = true},
+	{"DELETE", "rule-sets/{}",              "firewall_try",     {0},        NULL,
+	 "fw delete --dry-run", .question = true},
+	{"POST",   "rule-sets/{}/rules",        "firewall_try",     {0},        NULL,
+	 "fw add --dry-run", .question = true},
+	{"DELETE", "rule-sets/{}/rules/{}",     "firewall_try",     {0},        NULL,
+	 "fw remove --dry-run", .question = true},
+	{"POST",   "rule-sets/{}/use",          "firewall_try",     {0},        NULL,
+	 "fw use --dry-run", .question = true},
+	{"POST",   "rule-sets/{}/unuse",        "firewall_try",     {0},        NULL,
+	 "fw unuse --dry-run", .question = true},
+	{NULL},
+};
+/* clang-format on */
+
+const struct route_missing routes_missing[] = {
+	{"cluster_init", "there is no server before the cluster exists"},
+	{"volume_export", "writes a file on a host; clusterd makes it from export_begin"},
+	{"user_set", "clusterd makes it from a request with the password"},
+	{"backup_restore", "gantry-httpd makes it from the backup that a request names"},
+	{"token_add", "clusterd makes it when it creates a token"},
+	{NULL},
+};
+
+/* ---- finding ------------------------------------------------------------------- */
+
+/* Decodes percent-encoding: a name may contain '/', sent as %2F. Returns NULL if it is invalid. */
+static char *decode(const char *text, size_t len)
+{
+	char *out = mem_alloc(len + 1), *to = out;
+
+	for (size_t i = 0; i < len; i++) {
+		char digits[3] = {0}, *end;
+
+		if (text[i] != '%') {
+			*to++ = text[i];
+			continue;
+		}
+		if (i + 2 >= len) {
+			free(out);
+			return NULL;
+		}
+		memcpy(digits, text + i + 1, 2);
+		*to = (char)strtoul(digits, &end, 16);
+		if (end != digits + 2 || *to++ == '\0') {
+			free(out);
+			return NULL;
+		}
+		i += 2;
+	}
+	return out;
+}
+
+void route_match_clear(struct route_match *match)
+{
+	for (size_t i = 0; i < match->n_names; i++)
+		free(match->names[i]);
+	match->n_names = 0;
+}
+
+/* Returns whether the path matches the pattern, and stores its names in match. */
+static bool fits(const char *pattern, const char *path, struct route_match *match)
+{
+	route_match_clear(match);
+	for (;;) {
+		size_t want = strcspn(pattern, "/"), got = strcspn(path, "/");
+		bool is_name = want == 2 && strncmp(pattern, "{}", 2) == 0;
+
+		if (is_name && got > 0 && match->n_names < ROUTE_NAMES_MAX) {
+			match->names[match->n_names] = decode(path, got);
+			if (!match->names[match->n_names])
+				return false;
+			match->n_names++;
+		} else if (want != got || strncmp(pattern, path, want) != 0) {
+			return false;
+		}
+		pattern += want;
+		path += got;
+		if (*pattern == '\0' || *path == '\0')
+			return *pattern == *path;
+		pattern++;
+		path++;
+	}
+}
+
+static bool fits_collection(const struct collection *c, const char *path, struct route_match *match)
+{
+	_cleanup_free_ char *one = str_printf(strchr(c->keys[0], '/') ? "%s/{}/{}" : "%s/{}", c->name);
+
+	return fits(c->name, path, match) || fits(one, path, match);
+}
+
+bool route_find(const char *method, const char *path, struct route_match *match)
+{
+	*match = (struct route_match){0};
+	for (const struct collection *c = collections; c->name; c++) {
+		if (!fits_collection(c, path, match))
+			continue;
+		match->collection = c;
+		if (strcmp(method, "GET") == 0)
+			return true;
+		match->collection = NULL;
+		match->other_method = true;
+	}
+	for (const struct route *r = routes; r->method; r++) {
+		if (!fits(r->path, path, match))
+			continue;
+		match->route = r;
+		if (strcmp(method, r->method) == 0)
+			return true;
+		match->route = NULL;
+		match->other_method = true;
+	}
+	return false;
+}
+
+bool route_has_data(const char *method, const char *path)
+{
+	struct route_match match = {0};
+	bool has = (strcmp(method, "GET") == 0 || strcmp(method, "PUT") == 0) && fits(ROUTE_DATA, path, &match);
+
+	route_match_clear(&match);
+	return has;
+}
+
+/* ---- messages ------------------------------------------------------------------ */
+
+/* The table has ' in place of ", which is easier to read there. */
+static json_t *fixed_json(const struct route *r)
+{
+	_cleanup_free_ char *text = str_dup(r->fixed ? r->fixed : "{}");
+
+	for (char *p = text; *p != '\0'; p++)
+		if (*p == '\'')
+			*p = '"';
+	return json_loads(text, 0, NULL);
+}
+
+/* pbjson takes a number as a string only for fields of 64 bits. */
+static json_t *name_json(const struct route *r, size_t i, const char *name)
+{
+	const ProtobufCFieldDescriptor *f =
+		protobuf_c_message_descriptor_get_field_by_name(route_target(r), r->names[i]);
+	const char *end = name;
+	uint64_t number;
+
+	return f && f->type == PROTOBUF_C_TYPE_UINT32 && str_take_number(&end, &number) && !*end
+		       ? json_integer((json_int_t)number)
+		       : json_string(name);
+}
+
+int route_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err)
+{
+	const struct route *r = match->route;
+	json_t *fields = json_object(), *fixed = fixed_json(r), *whole;
+	ProtobufCMessage *message = NULL;
+	int rc;
+
+	if (body && json_object_update(fields, (json_t *)body) < 0) {
+		json_decref(fields);
+		json_decref(fixed);
+		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "the body must be a JSON object");
+	}
+	json_object_update(fields, fixed);
+	json_decref(fixed);
+	for (size_t i = 0; i < match->n_names && r->names[i]; i++)
+		json_object_set_new(fields, r->names[i], name_json(r, i, match->names[i]));
+	whole = json_pack("{s:o}", r->target, fields);
+	if (!r->question)
+		whole = json_pack("{s:{s:o}}", "propose", "command", whole);
+	rc = pbjson_to_message(whole, &gantry__ctl_message__descriptor, &message, err);
+	json_decref(whole);
+	if (rc < 0) {
+		err->status = STATUS(BAD_DATA);
+		return rc;
+	}
+	*ret = (Gantry__CtlMessage *)message;
+	return 0;
+}
+
+const struct object_patch *route_patch_of(const struct collection *c)
+{
+	_cleanup_free_ char *one = str_printf("%s/{}", c->name);
+
+	for (const struct route *r = routes; r->method; r++)
+		if (r->patch && strcmp(r->path, one) == 0)
+			return r->patch;
+	return NULL;
+}
+
+unsigned route_answer_ms(const struct route *r, unsigned usual_ms)
+{
+	return r && r->answer_ms ? r->answer_ms : usual_ms;
+}
+
+/* ---- dry runs ---------------------------------------------------------------------- */
+
+const struct route *route_dry(const struct route *r)
+{
+	for (const struct route *dry = routes_dry; dry->method; dry++)
+		if (strcmp(dry->method, r->method) == 0 && strcmp(dry->path, r->path) == 0)
+			return dry;
+	return NULL;
+}
+
+const ProtobufCMessageDescriptor *route_target(const struct route *r)
+{
+	return protobuf_c_message_descriptor_get_field_by_name(
+		       r->question ? &gantry__ctl_message__descriptor : &gantry__command__descriptor, r->target)
+		->descriptor;
+}
+
+/* Turns the proposal of a command into the question what that command would do to the guests' connections. */
+static void try_in_firewall(Gantry__CtlMessage *m)
+{
+	Gantry__CtlFirewallTry *try = PB_NEW(Gantry__CtlFirewallTry, gantry__ctl_firewall_try__init);
+
+	try->command = TAKE_PTR(m->propose->command);
+	gantry__ctl_propose__free_unpacked(m->propose, NULL);
+	m->body_case = GANTRY__CTL_MESSAGE__BODY_FIREWALL_TRY;
+	m->firewall_try = try;
+}
+
+int route_dry_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err)
+{
+	struct route_match dry = *match;
+	json_t *known, *value;
+	const char *key;
+	void *next;
+	int rc;
+
+	dry.route = route_dry(match->route);
+	if (!dry.route)
+		return err_set_status(err, EINVAL, STATUS(USAGE),
+				      "%s " ROUTE_PREFIX "%s has no dry run; nothing was changed", match->route->method,
+				      match->route->path);
+	/* The dry run refuses what the route refuses, and ignores fields that only the route has. */
+	rc = route_message(match, body, ret, err);
+	if (rc < 0)
+		return rc;
+	if (strcmp(dry.route->target, "firewall_try") == 0) {
+		try_in_firewall(*ret);
+		return 0;
+	}
+	gantry__ctl_message__free_unpacked(*ret, NULL);
+	known = body ? json_copy((json_t *)body) : json_object();
+	json_object_foreach_safe(known, next, key, value)
+	{
+		if (!protobuf_c_message_descriptor_get_field_by_name(route_target(dry.route), key))
+			json_object_del(known, key);
+	}
+	rc = route_message(&dry, known, ret, err);
+	json_decref(known);
+	return rc;
+}

@@ -1,0 +1,86 @@
+/* The table of all requests below /api/v1/, used by the server, its description (openapi.json) and the tests. {} in a
+ * path stands for a name. Pure. */
+#pragma once
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "lib/view/stable_json.h"
+#include "api/httpd/object_patch.h"
+#include "lib/base/err.h"
+#include "proto/ctl.pb-c.h"
+
+#define ROUTE_NAMES_MAX 3
+#define ROUTE_PREFIX "/api/v1/"
+#define ROUTE_SETUP "setup" /* the only route of the table that needs no token */
+#define ROUTE_DATA "transfers/{}/data"
+
+/* A list of objects. GET returns all of them, or one. */
+struct collection {
+	const char *name; /* "domains" */
+	unsigned kinds;	  /* KIND(...) | ...: the objects that are needed */
+	json_t *(*items)(const Gantry__CtlModel *m);
+	const char *keys[3];	 /* that identify an object; "pool/name": both together */
+	enum stable_kind stable; /* describes the objects; STABLE_KINDS: `message` does */
+	const ProtobufCMessageDescriptor *message;
+	json_t *(*in_full)(const Gantry__CtlModel *m); /* for a single object; NULL: items */
+	bool host_facts;			       /* Host.facts are needed */
+	bool brief;				       /* of domains only the names and hosts are needed */
+	bool access_lists;			       /* CtlModel.access_lists are needed */
+	const char *answer;			       /* answer_shape() of an object that has no `message` */
+	const char *answer_in_full;		       /* the same for `in_full` */
+};
+
+/* A command to the cluster, or a question. */
+struct route {
+	const char *method, *path;
+	const char *target;		    /* a field of Command, or (question) of CtlMessage */
+	const char *names[ROUTE_NAMES_MAX]; /* the fields of its message that get the names in the path */
+	const char *fixed;		    /* JSON of further fields, with ' in place of "; NULL: none */
+	const char *clusterctl;		    /* the command of clusterctl that does the same */
+	bool question;
+	const struct object_patch *patch; /* for PATCH; NULL: the body is the command */
+	unsigned answer_ms;		  /* how long clusterd may take for an answer, or a step; 0: as usual */
+	bool by_query;			  /* the parameters of the query are the fields of its message */
+	const char *answer;		  /* answer_shape(); NULL: it follows from `target` (openapi.c) */
+};
+
+/* What ?dry_run=true asks in place of the route with the same method and path. */
+extern const struct route routes_dry[];
+
+/* A command without a route, and the reason. */
+struct route_missing {
+	const char *target, *why;
+};
+
+extern const struct collection collections[]; /* the last one has no name */
+extern const struct route routes[];	      /* the last one has no method */
+extern const struct route_missing routes_missing[];
+
+struct route_match {
+	const struct collection *collection; /* for GET; with names: of one object */
+	const struct route *route;
+	char *names[ROUTE_NAMES_MAX]; /* decoded */
+	size_t n_names;
+	bool other_method; /* the path exists, but not with this method */
+};
+
+/* Finds the route or collection. path: after the prefix, still encoded. Call route_match_clear() in any case. */
+bool route_find(const char *method, const char *path, struct route_match *match);
+void route_match_clear(struct route_match *match);
+/* Returns whether the request or its answer has a file of any size in place of JSON. */
+bool route_has_data(const char *method, const char *path);
+/* Makes the route's message from the client's JSON (NULL: no body). Owner of *ret: caller
+ * (gantry__ctl_message__free_unpacked). -EINVAL: the body does not fit the message. */
+int route_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err);
+/* Returns how PATCH changes these objects, or NULL if it cannot. */
+const struct object_patch *route_patch_of(const struct collection *c);
+/* Returns how long clusterd may take to answer the route. r may be NULL. */
+unsigned route_answer_ms(const struct route *r, unsigned usual_ms);
+/* Returns the route's dry run, or NULL. */
+const struct route *route_dry(const struct route *r);
+/* The same for the dry run of the route, with the route's body. -EINVAL also if it has no dry run. */
+int route_dry_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err);
+/* Returns the type of the route's message. */
+const ProtobufCMessageDescriptor *route_target(const struct route *r);

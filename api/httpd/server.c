@@ -1,0 +1,664 @@
+#include <errno.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "api/httpd/cookie.h"
+#include "api/httpd/problem.h"
+#include "api/httpd/routes.h"
+#include "api/httpd/server_internal.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/base/credential.h"
+#include "lib/rpc/ctl_send.h"
+
+#define FIELDS_CHARS 512 /* of a parameter with its name */
+#define AFTER_CHARS 256
+#define WORD_CHARS 32
+#define NAME_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
+#define PART_BYTES 32768
+#define NO_GROUP 65534
+#define TLS_RECORD_BYTES 16384 /* the most; what is not read at once the library reports only when more arrives */
+#define CIPHERS "ECDHE+AESGCM:ECDHE+CHACHA20" /* for TLS 1.2; all of 1.3 are good */
+
+/* ---- reading the request --------------------------------------------------------- */
+
+static const char *method_of(struct lws *wsi)
+{
+	static const char *const words[] = {[LWSHUMETH_GET] = "GET",
+					    [LWSHUMETH_POST] = "POST",
+					    [LWSHUMETH_PUT] = "PUT",
+					    [LWSHUMETH_PATCH] = "PATCH",
+					    [LWSHUMETH_DELETE] = "DELETE"};
+	char *uri;
+	int len, method = lws_http_get_uri_and_method(wsi, &uri, &len);
+
+	return method >= 0 && (size_t)method < ARRAY_SIZE(words) && words[method] ? words[method] : "?";
+}
+
+/* Reads a header. "" if it is missing or too long. */
+static void header(struct lws *wsi, enum lws_token_indexes token, char *ret, size_t size)
+{
+	if (lws_hdr_copy(wsi, ret, (int)size, token) <= 0)
+		*ret = '\0';
+}
+
+/* A token that is too long is not one of ours, but must not count as missing. */
+static void if_match(struct lws *wsi, char *ret, size_t size)
+{
+	header(wsi, WSI_TOKEN_HTTP_IF_MATCH, ret, size);
+	if (!*ret && lws_hdr_total_length(wsi, WSI_TOKEN_HTTP_IF_MATCH) > 0)
+		lws_strncpy(ret, "?", size);
+}
+
+void server__argument(struct lws *wsi, const char *name, char *ret, size_t size)
+{
+	const char *value = lws_get_urlarg_by_name(wsi, name, ret, (int)size);
+
+	if (!value)
+		*ret = '\0';
+	else
+		memmove(ret, value, strlen(value) + 1);
+}
+
+void server__token(struct lws *wsi, char ret[TOKEN_CHARS], bool *ret_cookie)
+{
+	char text[REQUEST_HEADERS_BYTES + 1];
+
+	*ret = '\0';
+	*ret_cookie = false;
+	header(wsi, WSI_TOKEN_HTTP_AUTHORIZATION, text, sizeof(text));
+	if (strncasecmp(text, "Bearer ", 7) == 0) {
+		lws_strncpy(ret, text + 7, TOKEN_CHARS);
+		return;
+	}
+	header(wsi, WSI_TOKEN_HTTP_COOKIE, text, sizeof(text));
+	*ret_cookie = cookie_find(text, TOKEN_COOKIE, ret, TOKEN_CHARS);
+}
+
+bool server__same_origin(struct lws *wsi)
+{
+	char origin[300], host[280], own[300];
+
+	header(wsi, WSI_TOKEN_ORIGIN, origin, sizeof(origin));
+	header(wsi, WSI_TOKEN_HOST, host, sizeof(host));
+	snprintf(own, sizeof(own), "https://%s", host);
+	return *host && strcmp(origin, own) == 0;
+}
+
+/* ---- answers --------------------------------------------------------------------- */
+
+static struct visitor *visitor_of(const struct http_session *s)
+{
+	return lws_get_opaque_user_data(s->wsi);
+}
+
+void server__accepted(struct http_session *s)
+{
+	visitor_accepted(&s->server->visitors, visitor_of(s), s->token);
+}
+
+static void body_over(struct http_session *s)
+{
+	buf_free(&s->in);
+	visitor_body_end(&s->server->visitors, visitor_of(s));
+}
+
+static void session_clear(struct http_session *s)
+{
+	exchange_drop(s->exchange);
+	body_over(s);
+	buf_free(&s->out);
+	free(s->answer.set_token);
+	*s = (struct http_session){.server = s->server, .wsi = s->wsi};
+}
+
+/* While a request without a body waits for its answer, the library reads nothing, but it would wake up all the time
+ * for a client that has gone. The next write notices that client. */
+static void rest(struct http_session *s)
+{
+	lws_rx_flow_control(s->wsi, 0);
+}
+
+/* The library does not write to a connection that rests. */
+static void want_write(struct http_session *s)
+{
+	lws_rx_flow_control(s->wsi, LWS_RXFLOW_REASON_APPLIES_ENABLE | LWS_RXFLOW_REASON_USER_BOOL |
+					    LWS_RXFLOW_REASON_FLAG_PROCESS_NOW);
+	lws_callback_on_writable(s->wsi);
+}
+
+/* Answers with an error of this server itself. */
+static void say(struct http_session *s, int code, Gantry__Status status, const char *text)
+{
+	problem_text(code, status, text, &s->out);
+	s->answer.status = code;
+	s->answer.type = "application/problem+json";
+	s->ready = true;
+	want_write(s);
+}
+
+static void on_answer(void *data, struct exchange_answer *answer)
+{
+	struct http_session *s = data;
+
+	s->exchange = NULL;
+	s->answer = *answer;
+	s->out = answer->body;
+	answer->body = (struct buf){0};
+	answer->set_token = NULL;
+	s->answer.body = (struct buf){0};
+	if (s->answer.accepted)
+		server__accepted(s);
+	if (!server__file_answered(s))
+		return;
+	s->ready = true;
+	want_write(s);
+}
+
+static void on_part(void *data, const void *part, size_t len)
+{
+	struct http_session *s = data;
+
+	server__accepted(s);
+	s->is_stream = s->ready = true;
+	s->answer.status = 200;
+	s->answer.type = "text/event-stream";
+	buf_append(&s->out, part, len);
+	if (s->out.len - s->sent > STREAM_QUEUE_BYTES)
+		s->ended = true;
+	want_write(s);
+}
+
+static void on_end(void *data)
+{
+	struct http_session *s = data;
+
+	s->exchange = NULL;
+	s->close_after = true;
+	want_write(s);
+}
+
+static int add(struct lws *wsi, const char *name, const char *value, unsigned char **p, unsigned char *end)
+{
+	return *value ? lws_add_http_header_by_name(wsi, (const unsigned char *)name, (const unsigned char *)value,
+						    (int)strlen(value), p, end)
+		      : 0;
+}
+
+static int write_headers(struct http_session *s)
+{
+	unsigned char room[LWS_PRE + 4096], *start = room + LWS_PRE, *p = start, *end = room + sizeof(room) - 1;
+	lws_filepos_t len = s->is_stream ? LWS_ILLEGAL_HTTP_CONTENT_LEN : s->out.len + s->file.to_fetch;
+	char cookie[TOKEN_CHARS + 100] = "";
+
+	if (s->answer.set_token)
+		snprintf(cookie, sizeof(cookie),
+			 TOKEN_COOKIE "=%s; Path=/; Secure; HttpOnly; SameSite=Strict; Max-Age=%u", s->answer.set_token,
+			 s->answer.set_token_s);
+	if (lws_add_http_common_headers(s->wsi, (unsigned)s->answer.status, s->answer.type, len, &p, end) ||
+	    add(s->wsi, "cache-control:", "no-store", &p, end) || add(s->wsi, "etag:", s->answer.etag, &p, end) ||
+	    add(s->wsi, "location:", s->answer.location, &p, end) || add(s->wsi, "set-cookie:", cookie, &p, end) ||
+	    add(s->wsi, "www-authenticate:", s->answer.status == 401 ? "Bearer" : "", &p, end) ||
+	    add(s->wsi, "content-range:", s->file.range, &p, end) ||
+	    add(s->wsi, "content-disposition:", s->file.disposition, &p, end) ||
+	    add(s->wsi, "accept-ranges:", *s->file.disposition ? "bytes" : "", &p, end) ||
+	    lws_finalize_write_http_header(s->wsi, start, &p, end))
+		return -1;
+	s->headers_sent = true;
+	if (s->is_stream || s->file.to_fetch > 0) /* it may last for days */
+		lws_http_headers_detach(s->wsi);
+	if (!s->is_stream && s->out.len == 0)
+		return s->close_after || lws_http_transaction_completed(s->wsi) ? -1 : 0;
+	want_write(s);
+	return 0;
+}
+
+static int write_part(struct http_session *s)
+{
+	unsigned char part[LWS_PRE + PART_BYTES];
+	size_t len = s->out.len - s->sent;
+	bool last;
+
+	if (!s->ready || (s->ended && !s->is_stream))
+		return s->ended ? -1 : 0;
+	if (!s->headers_sent)
+		return write_headers(s);
+	if (s->is_stream && (len == 0 || s->ended)) {
+		rest(s);
+		return s->ended || s->close_after ? -1 : 0;
+	}
+	len = len < PART_BYTES ? len : PART_BYTES;
+	last = !s->is_stream && s->sent + len == s->out.len && s->file.to_fetch == 0;
+	memcpy(part + LWS_PRE, s->out.data + s->sent, len);
+	if (lws_write(s->wsi, part + LWS_PRE, len, last ? LWS_WRITE_HTTP_FINAL : LWS_WRITE_HTTP) < (int)len)
+		return -1;
+	s->sent += len;
+	if (!s->is_stream)
+		lws_set_timeout(s->wsi, PENDING_TIMEOUT_HTTP_CONTENT, SLOW_CLIENT_S);
+	if (last)
+		return s->close_after || lws_http_transaction_completed(s->wsi) ? -1 : 0;
+	if (s->sent == s->out.len)
+		s->out.len = s->sent = 0;
+	if (s->out.len == 0 && s->file.to_fetch > 0)
+		server__ask_part(s);
+	else if (s->out.len > 0 || s->close_after || s->is_stream)
+		want_write(s);
+	return 0;
+}
+
+/* ---- requests -------------------------------------------------------------------- */
+
+/* Refuses a parameter that no request has, or whose value is too long: a misspelt "dry-run" would be carried out.
+ * Returns whether all are known. */
+static bool admit_query(struct http_session *s)
+{
+	static const struct {
+		const char *name;
+		size_t size;
+	} known[] = {{"fields=", FIELDS_CHARS}, {"after=", AFTER_CHARS}, {"limit=", WORD_CHARS},
+		     {"order=", WORD_CHARS},	{"wait=", WORD_CHARS},	 {"dry_run=", WORD_CHARS},
+		     {"since=", WORD_CHARS}};
+
+	for (int n = 0, len; (len = lws_hdr_fragment_length(s->wsi, WSI_TOKEN_HTTP_URI_ARGS, n)) > 0; n++) {
+		_cleanup_free_ char *one = mem_alloc((size_t)len + 2), *text = NULL;
+		size_t i = 0;
+
+		lws_hdr_copy_fragment(s->wsi, one, len + 2, WSI_TOKEN_HTTP_URI_ARGS, n);
+		while (i < ARRAY_SIZE(known) && strncmp(one, known[i].name, strlen(known[i].name)) != 0)
+			i++;
+		if (i < ARRAY_SIZE(known) && (size_t)len + 1 < known[i].size)
+			continue;
+		text = str_printf("the parameter '%.*s' %s", (int)MIN(strspn(one, NAME_LETTERS), 40), one,
+				  i < ARRAY_SIZE(known) ? "is too long"
+							: "is unknown or has no value; see " ROUTE_PREFIX
+							  "openapi.json");
+		say(s, 400, STATUS(USAGE), text);
+		return false;
+	}
+	return true;
+}
+
+static bool is_by_query(const char *method, const char *path)
+{
+	struct route_match match;
+	bool by_query = route_find(method, path, &match) && match.route && match.route->by_query;
+
+	route_match_clear(&match);
+	return by_query;
+}
+
+/* Makes the parameters of the query the body of the request, so that they are checked like its fields. Returns false,
+ * after an error was sent, if one has no value. */
+static bool query_as_body(struct http_session *s)
+{
+	json_t *body = json_object();
+	_cleanup_free_ char *text = NULL;
+	bool ok = true;
+
+	for (int n = 0, len; ok && (len = lws_hdr_fragment_length(s->wsi, WSI_TOKEN_HTTP_URI_ARGS, n)) > 0; n++) {
+		_cleanup_free_ char *name = mem_alloc((size_t)len + 2);
+		char *value;
+
+		lws_hdr_copy_fragment(s->wsi, name, len + 2, WSI_TOKEN_HTTP_URI_ARGS, n);
+		value = strchr(name, '=');
+		if (value)
+			*value++ = '\0';
+		ok = value && json_object_set_new(body, name, json_string(value)) == 0;
+	}
+	text = json_dumps(body, JSON_COMPACT);
+	json_decref(body);
+	s->in.len = 0;
+	if (ok)
+		buf_printf(&s->in, "%s", text);
+	else
+		say(s, 400, STATUS(USAGE), "each parameter needs a value, in UTF-8");
+	return ok;
+}
+
+static void begin_exchange(struct http_session *s, const char *method, const char *path, bool is_login)
+{
+	static const struct exchange_callbacks callbacks = {
+		.on_answer = on_answer, .on_part = on_part, .on_end = on_end};
+	char fields[FIELDS_CHARS], after[AFTER_CHARS], limit[WORD_CHARS], order[WORD_CHARS], wait[WORD_CHARS];
+	char since[WORD_CHARS], dry[WORD_CHARS], seen[64], tag[64], peer[48], last[24] = "";
+
+	server__argument(s->wsi, "fields=", fields, sizeof(fields));
+	server__argument(s->wsi, "after=", after, sizeof(after));
+	server__argument(s->wsi, "limit=", limit, sizeof(limit));
+	server__argument(s->wsi, "order=", order, sizeof(order));
+	server__argument(s->wsi, "since=", since, sizeof(since));
+	server__argument(s->wsi, "wait=", wait, sizeof(wait));
+	server__argument(s->wsi, "dry_run=", dry, sizeof(dry));
+	if_match(s->wsi, seen, sizeof(seen));
+	lws_get_peer_simple(s->wsi, peer, sizeof(peer));
+	header(s->wsi, WSI_TOKEN_HTTP_IF_NONE_MATCH, tag, sizeof(tag));
+	if (lws_hdr_custom_copy(s->wsi, last, sizeof(last), "last-event-id:", 14) < 0)
+		*last = '\0';
+	const struct exchange_request request = {.method = method,
+						 .path = path,
+						 .token = is_login ? "" : s->token,
+						 .address = peer,
+						 .body = s->in.data,
+						 .body_len = s->in.len,
+						 .offset = s->file.offset,
+						 .fields = fields,
+						 .after = after,
+						 .limit = limit,
+						 .order = order,
+						 .since = since,
+						 .wait = wait,
+						 .dry_run = dry,
+						 .if_match = seen,
+						 .if_none_match = tag,
+						 .last_event_id = last};
+	/* exchange.c has its own time-out for clusterd's answer. */
+	lws_set_timeout(s->wsi, NO_PENDING_TIMEOUT, 0);
+	s->exchange = exchange_begin(&s->server->upstream, &request, &callbacks, s);
+	body_over(s);
+}
+
+static const char *path_of(const char *uri)
+{
+	return strcmp(uri, "/metrics") == 0 ? uri + 1 : uri + strlen(ROUTE_PREFIX);
+}
+
+/* Returns whether clusterd answers the path without a token. It gets none then, so none can count as accepted. */
+static bool precedes_login(const char *path)
+{
+	return strcmp(path, "login") == 0 || strcmp(path, ROUTE_SETUP) == 0;
+}
+
+/* Reads the token. Returns false, after an error was sent, if the path needs a token and there is no possible one. */
+static bool has_token(struct http_session *s, const char *path, bool *ret_cookie)
+{
+	server__token(s->wsi, s->token, ret_cookie);
+	if (precedes_login(path) || strcmp(path, "openapi.json") == 0 ||
+	    (strlen(s->token) == CREDENTIAL_HEX && strspn(s->token, "0123456789abcdef") == CREDENTIAL_HEX))
+		return true;
+	say(s, 401, STATUS(PERMISSION),
+	    "a token is required: create one with 'clusterctl token create', or log in at " ROUTE_PREFIX "login");
+	return false;
+}
+
+/* Starts to answer a request that is complete. uri: its path. */
+static void begin(struct http_session *s, const char *uri)
+{
+	const char *method = method_of(s->wsi);
+	const char *path = path_of(uri);
+	bool cookie;
+
+	if (s->begun)
+		return;
+	s->begun = true;
+	if (!has_token(s, path, &cookie))
+		return;
+	if (cookie && strcmp(method, "GET") != 0 && !server__same_origin(s->wsi))
+		say(s, 403, STATUS(PERMISSION), "the request came from a page of another server");
+	else if (is_by_query(method, path) ? query_as_body(s) : admit_query(s))
+		begin_exchange(s, method, path, precedes_login(path));
+}
+
+void server__ask_part(struct http_session *s)
+{
+	rest(s);
+	s->ready = false;
+	buf_free(&s->out);
+	if (s->begun)
+		begin_exchange(s, s->file.way == FILE_UP ? "PUT" : "GET", path_of(s->uri), false);
+	else
+		begin(s, s->uri);
+}
+
+static const char *type_of(const char *file)
+{
+	static const char *const types[][2] = {
+		{".html", "text/html; charset=utf-8"},
+		{".js", "text/javascript"},
+		{".css", "text/css"},
+		{".svg", "image/svg+xml"},
+		{".png", "image/png"},
+		{".woff2", "font/woff2"},
+		{".json", "application/json"},
+		{".ico", "image/x-icon"},
+	};
+	const char *end = strrchr(file, '.');
+
+	for (size_t i = 0; end && i < ARRAY_SIZE(types); i++)
+		if (strcmp(end, types[i][0]) == 0)
+			return types[i][1];
+	return "application/octet-stream";
+}
+
+/* Serves the web console. It needs no token: its files say nothing about the cluster. */
+static int serve_file(struct http_session *s, const char *uri)
+{
+	const char *folder = s->server->config.web;
+	_cleanup_free_ char *file = NULL;
+	struct stat info;
+	int rc;
+
+	if (folder && !strstr(uri, "/."))
+		file = str_printf("%s%s%s", folder, uri, uri[strlen(uri) - 1] == '/' ? "index.html" : "");
+	if (!file || stat(file, &info) < 0 || !S_ISREG(info.st_mode)) {
+		say(s, 404, STATUS(NO_SUCH), "page not found; the API is below " ROUTE_PREFIX);
+		return 0;
+	}
+	rc = lws_serve_http_file(s->wsi, file, type_of(file), NULL, 0);
+	return rc < 0 || (rc > 0 && lws_http_transaction_completed(s->wsi)) ? -1 : 0;
+}
+
+/* Prepares to read the body, or sends an error. No memory is used for clients without a possible token. */
+static void admit_body(struct http_session *s, const char *uri, unsigned long long len)
+{
+	const char *path = path_of(uri);
+	bool is_login = precedes_login(path), cookie;
+
+	s->begun = s->close_after = true;
+	if (!has_token(s, path, &cookie))
+		return;
+	if (len > (is_login ? LIMIT_HTTPD_LOGIN_BYTES : REQUEST_BODY_BYTES)) {
+		say(s, 413, STATUS(BAD_DATA), "the request is too large");
+		return;
+	}
+	if (!visitor_body_begin(&s->server->visitors, visitor_of(s), s->token, len)) {
+		say(s, 503, STATUS(RETRY), "too many large requests at the moment: try again");
+		return;
+	}
+	s->begun = s->close_after = false;
+	s->late_ms = uv_now(s->server->loop) + LIMIT_HTTPD_BODY_MS;
+}
+
+/* Returns the status code for a request whose headers are too long, or 0 if they are not. */
+static int too_long(struct lws *wsi)
+{
+	int uri = 0, all = 0, cookies = lws_hdr_total_length(wsi, WSI_TOKEN_HTTP_COOKIE);
+
+	for (int i = 0; i < WSI_TOKEN_COUNT; i++) {
+		int len = lws_hdr_total_length(wsi, (enum lws_token_indexes)i);
+
+		all += len;
+		if (i == WSI_TOKEN_GET_URI || i == WSI_TOKEN_POST_URI || i == WSI_TOKEN_PUT_URI ||
+		    i == WSI_TOKEN_PATCH_URI || i == WSI_TOKEN_DELETE_URI || i == WSI_TOKEN_HTTP_URI_ARGS)
+			uri += len;
+	}
+	if (uri > REQUEST_HEADERS_BYTES)
+		return 414;
+	return cookies > REQUEST_HEADERS_BYTES || all - cookies > REQUEST_HEADERS_BYTES ? 431 : 0;
+}
+
+static int on_request(struct http_session *s, const char *uri)
+{
+	int refused = too_long(s->wsi);
+	unsigned long long len;
+	char length[24];
+
+	if (refused) {
+		s->begun = s->close_after = true;
+		say(s, refused, STATUS(BAD_DATA),
+		    refused == 414 ? "the URL is longer than 8 KiB: send the rest in the body"
+				   : "the headers, or the cookies of this host, are longer than 8 KiB");
+		return 0;
+	}
+	header(s->wsi, WSI_TOKEN_HTTP_CONTENT_LENGTH, length, sizeof(length));
+	if (strcmp(uri, "/metrics") != 0 && strncmp(uri, ROUTE_PREFIX, strlen(ROUTE_PREFIX)) != 0)
+		return serve_file(s, uri);
+	len = strtoull(length, NULL, 10);
+	lws_strncpy(s->uri, uri, sizeof(s->uri));
+	if (!server__file_begin(s, method_of(s->wsi), path_of(s->uri), &len)) {
+		s->begun = s->close_after = true;
+		say(s, 400, STATUS(BAD_DATA),
+		    "data need a Content-Length, and to continue an upload a Content-Range of that length: bytes "
+		    "FIRST-LAST/SIZE");
+	} else if (len > 0) {
+		admit_body(s, uri, len); /* answered when its body is complete */
+	} else {
+		/* With other methods the library would keep waiting for a body. */
+		s->close_after =
+			!*length && strcmp(method_of(s->wsi), "GET") != 0 && strcmp(method_of(s->wsi), "DELETE") != 0;
+		rest(s);
+		begin(s, uri);
+	}
+	return 0;
+}
+
+static int on_body(struct http_session *s, const void *in, size_t len)
+{
+	/* The rest of a refused body is read and dropped until the answer is sent. */
+	if (s->begun && (s->file.way != FILE_UP || s->ready))
+		return 0;
+	if (s->in.len + len > REQUEST_BODY_BYTES || uv_now(s->server->loop) > s->late_ms)
+		return -1;
+	buf_append(&s->in, in, len);
+	if (s->file.way == FILE_UP)
+		server__file_received(s, len);
+	return 0;
+}
+
+/* Returns nonzero to refuse the new connection, if its address already has too many. */
+static int on_connect(struct server *server, int fd)
+{
+	struct sockaddr_storage peer = {0};
+	socklen_t len = sizeof(peer);
+	char address[NI_MAXHOST];
+
+	if (getpeername(fd, (struct sockaddr *)&peer, &len) < 0 ||
+	    getnameinfo((struct sockaddr *)&peer, len, address, sizeof(address), NULL, 0, NI_NUMERICHOST) != 0)
+		return -1;
+	return visitors_admit(&server->visitors, address) ? 0 : -1;
+}
+
+static void on_connected(struct server *server, struct lws *wsi)
+{
+	struct visitor *surplus;
+	char address[48];
+
+	lws_get_peer_simple(wsi, address, sizeof(address));
+	lws_set_opaque_user_data(wsi, visitor_new(&server->visitors, address, wsi));
+	surplus = visitors_surplus(&server->visitors);
+	if (surplus)
+		lws_set_timeout(surplus->connection, PENDING_TIMEOUT_USER_REASON_BASE, LWS_TO_KILL_ASYNC);
+}
+
+static int on_event(struct lws *wsi, enum lws_callback_reasons reason, void *user, void *in, size_t len)
+{
+	struct server *server = lws_context_user(lws_get_context(wsi));
+	struct http_session *s = user;
+
+	switch (reason) {
+	case LWS_CALLBACK_FILTER_NETWORK_CONNECTION:
+		return on_connect(server, (int)(intptr_t)in);
+	case LWS_CALLBACK_SERVER_NEW_CLIENT_INSTANTIATED:
+		on_connected(server, wsi);
+		return 0;
+	case LWS_CALLBACK_WSI_DESTROY:
+		visitor_free(&server->visitors, lws_get_opaque_user_data(wsi));
+		lws_set_opaque_user_data(wsi, NULL);
+		return 0;
+	case LWS_CALLBACK_HTTP:
+		s->server = server;
+		s->wsi = wsi;
+		session_clear(s);
+		return on_request(s, in);
+	case LWS_CALLBACK_HTTP_BODY:
+		return on_body(s, in, len);
+	case LWS_CALLBACK_HTTP_BODY_COMPLETION:
+		begin(s, s->uri);
+		return 0;
+	case LWS_CALLBACK_HTTP_WRITEABLE:
+		return write_part(s);
+	case LWS_CALLBACK_HTTP_FILE_COMPLETION:
+		return lws_http_transaction_completed(wsi) ? -1 : 0;
+	case LWS_CALLBACK_HTTP_DROP_PROTOCOL:
+	case LWS_CALLBACK_CLOSED_HTTP:
+		if (s && s->server) /* else it has sent no request */
+			session_clear(s);
+		return 0;
+	case LWS_CALLBACK_FILTER_PROTOCOL_CONNECTION:
+	case LWS_CALLBACK_ESTABLISHED:
+	case LWS_CALLBACK_RECEIVE:
+	case LWS_CALLBACK_SERVER_WRITEABLE:
+	case LWS_CALLBACK_TIMER:
+	case LWS_CALLBACK_CLOSED:
+		return server__on_socket(wsi, reason, s, in, len);
+	default:
+		return 0;
+	}
+}
+
+/* ---- start ----------------------------------------------------------------------- */
+
+static void on_log(int level, const char *line)
+{
+	if (level & LLL_ERR)
+		log_error("%.*s", (int)strcspn(line, "\n"), line);
+	else
+		log_warning("%.*s", (int)strcspn(line, "\n"), line);
+}
+
+int server_start(uv_loop_t *loop, const struct server_config *config, struct server **ret, struct err *err)
+{
+	static const struct lws_protocols protocols[] = {
+		{.name = "gantry", .callback = on_event, .per_session_data_size = sizeof(struct http_session)}, {0}};
+	struct server *server = mem_alloc(sizeof(*server));
+	void *loops[] = {loop};
+	struct lws_context_creation_info info = {
+		.port = config->port,
+		.iface = config->address,
+		.protocols = protocols,
+		.user = server,
+		.foreign_loops = loops,
+		.ssl_cert_filepath = config->cert,
+		.ssl_private_key_filepath = config->key,
+		.ssl_cipher_list = CIPHERS,
+		.alpn = "http/1.1", /* with HTTP/2 the library hides headers that it does not know: Last-Event-ID */
+		.ssl_options_set = SSL_OP_NO_TLSv1 | SSL_OP_NO_TLSv1_1 | SSL_OP_NO_RENEGOTIATION,
+		.max_http_header_data = HEADERS_ROOM_BYTES,
+		.pt_serv_buf_size = TLS_RECORD_BYTES,
+		.timeout_secs = SLOW_CLIENT_S,
+		.uid = getuid() == 0 ? (int)ctl_httpd_uid() : -1,
+		.gid = getuid() == 0 ? NO_GROUP : -1,
+		.options = LWS_SERVER_OPTION_LIBUV | LWS_SERVER_OPTION_DO_SSL_GLOBAL_INIT |
+			   LWS_SERVER_OPTION_FAIL_UPON_UNABLE_TO_BIND |
+			   LWS_SERVER_OPTION_HTTP_HEADERS_SECURITY_BEST_PRACTICES_ENFORCE,
+	};
+
+	server->loop = loop;
+	server->config = *config;
+	server->upstream = (struct exchange_upstream){.loop = loop, .socket = config->socket};
+	lws_set_log_level(LLL_ERR | LLL_WARN, on_log);
+	server->context = lws_create_context(&info);
+	if (!server->context) {
+		free(server);
+		return err_set(err, EIO, "cannot listen on port %d with the certificate %s: see the lines above",
+			       config->port, config->cert);
+	}
+	*ret = server;
+	return 0;
+}

@@ -1,0 +1,291 @@
+/* Pools, networks and placement rules are changed by 'cluster apply', as a file of it would: the old one goes and the
+ * new one comes in one step, for the revision of the settings that was read. */
+#include <errno.h>
+#include <string.h>
+
+#include "lib/cluster/network_kind.h"
+#include "lib/cluster/object_words.h"
+#include "lib/cluster/pool_kind.h"
+#include "api/httpd/domain_patch.h"
+#include "api/httpd/object_patch.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
+
+#define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
+
+/* What one kind has of its own. */
+struct setting {
+	const ProtobufCMessageDescriptor *message;
+	const struct object_patch *patch;
+	/* The fields that can be changed, as GET shows them. */
+	json_t *(*shown)(const void *object);
+	/* The inverse, without the name. Owner of *ret: caller. */
+	int (*read)(json_t *fields, ProtobufCMessage **ret, struct err *err);
+	/* The old one out, the new one (taken over) in. */
+	void (*replace)(const char *name, void *next, Gantry__ClusterChange *out, Gantry__ClusterChange *in);
+};
+
+/* All of these messages begin with the name: field 1. */
+static char **name_of(const void *object)
+{
+	const ProtobufCMessageDescriptor *kind = ((const ProtobufCMessage *)object)->descriptor;
+
+	return (char **)((char *)(uintptr_t)object +
+			 protobuf_c_message_descriptor_get_field_by_name(kind, "name")->offset);
+}
+
+/* ---- pools ------------------------------------------------------------------------ */
+
+static json_t *pool_shown(const void *object)
+{
+	const Gantry__Pool *p = object;
+
+	return json_pack("{s:s, s:s, s:b, s:i}", "type", pbjson_enum_word(&gantry__pool_type__descriptor, (int)p->type),
+			 "target", p->target, "shared", p->shared, "copies", (int)p->copies);
+}
+
+static int pool_read(json_t *fields, ProtobufCMessage **ret, struct err *err)
+{
+	int rc = pbjson_to_message(fields, &gantry__pool__descriptor, ret, err);
+	Gantry__Pool *p = (Gantry__Pool *)*ret;
+	const struct pool_kind *kind = rc == 0 ? pool_kind(p->type) : NULL;
+
+	if (kind && kind->sharing != POOL_MAY_BE_SHARED)
+		p->shared = kind->sharing == POOL_IS_SHARED;
+	return rc;
+}
+
+static void pool_replace(const char *name, void *next, Gantry__ClusterChange *out, Gantry__ClusterChange *in)
+{
+	out->body_case = CHANGE(POOL_REMOVE);
+	out->pool_remove = PB_NEW(Gantry__CmdPoolRemove, gantry__cmd_pool_remove__init);
+	pb_set_string(&out->pool_remove->name, name);
+	in->body_case = CHANGE(POOL_ADD);
+	in->pool_add = PB_NEW(Gantry__CmdPoolAdd, gantry__cmd_pool_add__init);
+	in->pool_add->pool = next;
+}
+
+/* ---- networks ----------------------------------------------------------------------- */
+
+static json_t *network_shown(const void *object)
+{
+	_cleanup_free_ char *kind = network_kind_text(object);
+
+	return json_pack("{s:s}", "kind", kind);
+}
+
+static int network_read(json_t *fields, ProtobufCMessage **ret, struct err *err)
+{
+	const char *kind = json_string_value(json_object_get(fields, "kind"));
+	Gantry__Network *n = PB_NEW(Gantry__Network, gantry__network__init);
+	int rc = network_kind_parse(kind ? kind : "", n, err);
+
+	if (rc < 0)
+		gantry__network__free_unpacked(n, NULL);
+	else
+		*ret = &n->base;
+	return rc;
+}
+
+static void network_replace(const char *name, void *next, Gantry__ClusterChange *out, Gantry__ClusterChange *in)
+{
+	out->body_case = CHANGE(NETWORK_REMOVE);
+	out->network_remove = PB_NEW(Gantry__CmdNetworkRemove, gantry__cmd_network_remove__init);
+	pb_set_string(&out->network_remove->name, name);
+	in->body_case = CHANGE(NETWORK_ADD);
+	in->network_add = PB_NEW(Gantry__CmdNetworkAdd, gantry__cmd_network_add__init);
+	in->network_add->network = next;
+}
+
+/* ---- rules -------------------------------------------------------------------------- */
+
+static json_t *rule_shown(const void *object)
+{
+	const Gantry__PlacementRule *r = object;
+	json_t *json = pbjson_from_message(&r->base, true);
+
+	json_object_set_new(json, "kind", json_string(rule_kind_word(r->kind)));
+	json_object_del(json, "name");
+	return json;
+}
+
+static int rule_read(json_t *fields, ProtobufCMessage **ret, struct err *err)
+{
+	const char *word = json_string_value(json_object_get(fields, "kind"));
+	Gantry__RuleKind kind = GANTRY__RULE_KIND__RULE_NONE;
+	int rc = rule_kind_parse(word ? word : "", &kind, err);
+
+	json_object_del(fields, "kind");
+	if (rc == 0)
+		rc = pbjson_to_message(fields, &gantry__placement_rule__descriptor, ret, err);
+	if (rc == 0)
+		((Gantry__PlacementRule *)*ret)->kind = kind;
+	return rc;
+}
+
+static void rule_replace(const char *name, void *next, Gantry__ClusterChange *out, Gantry__ClusterChange *in)
+{
+	out->body_case = CHANGE(RULE_DELETE);
+	out->rule_delete = PB_NEW(Gantry__CmdRuleDelete, gantry__cmd_rule_delete__init);
+	pb_set_string(&out->rule_delete->name, name);
+	in->body_case = CHANGE(RULE_ADD);
+	in->rule_add = PB_NEW(Gantry__CmdRuleAdd, gantry__cmd_rule_add__init);
+	in->rule_add->rule = next;
+}
+
+/* ---- all of them -------------------------------------------------------------------- */
+
+static const struct setting settings[] = {
+	{&gantry__pool__descriptor, &patch_pool, pool_shown, pool_read, pool_replace},
+	{&gantry__network__descriptor, &patch_network, network_shown, network_read, network_replace},
+	{&gantry__placement_rule__descriptor, &patch_rule, rule_shown, rule_read, rule_replace},
+};
+
+static const struct setting *setting_of(const void *object)
+{
+	const struct setting *s = settings;
+
+	while (s->message != ((const ProtobufCMessage *)object)->descriptor)
+		s++;
+	return s;
+}
+
+static int check_fields(const struct setting *s, const char *name, const json_t *now, const json_t *patch,
+			struct err *err)
+{
+	struct buf known = {0};
+	const char *key, *unknown = NULL;
+	json_t *value;
+
+	json_object_foreach ((json_t *)(uintptr_t)patch, key, value) {
+		if (!json_object_get(now, key))
+			unknown = key;
+	}
+	if (json_is_object(patch) && !unknown)
+		return 0;
+	for (size_t i = 0; s->patch->fields[i]; i++)
+		buf_printf(&known, "%s'%s'", i > 0 ? ", " : "", s->patch->fields[i]);
+	err_set(err, EINVAL, "%s '%s': you can change %s%s%.40s%s", s->patch->what, name, buf_str(&known),
+		unknown ? ", not '" : "", unknown ? unknown : "", unknown ? "'" : "");
+	buf_free(&known);
+	return -EINVAL;
+}
+
+/* Whoever reads it back finds what he has sent, or is told now: "shared" follows from some types, for one. */
+static int check_kept(const struct setting *s, const char *name, const json_t *patch, const json_t *next,
+		      struct err *err)
+{
+	const char *key;
+	json_t *value;
+
+	json_object_foreach ((json_t *)(uintptr_t)patch, key, value) {
+		_cleanup_free_ char *would_be = json_dumps(json_object_get(next, key), JSON_ENCODE_ANY | JSON_COMPACT);
+
+		if (!json_is_null(value) && !json_equal(value, json_object_get(next, key)))
+			return err_set(err, EINVAL, "%s '%s': '%s' would be %s: send that, or leave it out",
+				       s->patch->what, name, key, would_be);
+	}
+	return 0;
+}
+
+static int check_pool(const void *object, struct err *err)
+{
+	const Gantry__Pool *p = object;
+
+	if (p->base.descriptor != &gantry__pool__descriptor || pool_kind_can_change(p))
+		return 0;
+	return err_set(err, EINVAL,
+		       "pool '%s' has a secret, which cannot be read back: DELETE the pool and POST it again", p->name);
+}
+
+static Gantry__CtlMessage *change_message(const Gantry__ClusterModel *m, const struct setting *s, const char *name,
+					  void *next)
+{
+	Gantry__CmdClusterApply *apply = PB_NEW(Gantry__CmdClusterApply, gantry__cmd_cluster_apply__init);
+	Gantry__ClusterChange *out = PB_NEW(Gantry__ClusterChange, gantry__cluster_change__init);
+	Gantry__ClusterChange *in = PB_NEW(Gantry__ClusterChange, gantry__cluster_change__init);
+	Gantry__CtlMessage *message = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
+
+	s->replace(name, next, out, in);
+	apply->revision = m->revision;
+	PB_APPEND(apply, changes, out);
+	PB_APPEND(apply, changes, in);
+	message->body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
+	message->propose = PB_NEW(Gantry__CtlPropose, gantry__ctl_propose__init);
+	message->propose->command = PB_NEW(Gantry__Command, gantry__command__init);
+	message->propose->command->body_case = GANTRY__COMMAND__BODY_CLUSTER_APPLY;
+	message->propose->command->cluster_apply = apply;
+	return message;
+}
+
+static int message_of(const Gantry__ClusterModel *m, const void *object, const json_t *patch, Gantry__CtlMessage **ret,
+		      struct err *err)
+{
+	const struct setting *s = setting_of(object);
+	json_t *now = s->shown(object), *whole = NULL, *then = NULL;
+	const char *name = *name_of(object);
+	ProtobufCMessage *next = NULL;
+	int rc = check_fields(s, name, now, patch, err);
+
+	*ret = NULL;
+	if (rc == 0) {
+		whole = patch_merge(json_deep_copy(now), patch);
+		rc = s->read(whole, &next, err);
+	}
+	if (rc == 0) {
+		then = s->shown(next);
+		rc = check_kept(s, name, patch, then, err);
+	}
+	if (rc == 0 && !json_equal(now, then))
+		rc = check_pool(object, err);
+	if (rc == 0 && !json_equal(now, then)) {
+		pb_set_string(name_of(next), name);
+		*ret = change_message(m, s, name, next);
+		next = NULL;
+	}
+	if (next)
+		protobuf_c_message_free_unpacked(next, NULL);
+	json_decref(now);
+	json_decref(whole);
+	json_decref(then);
+	if (rc < 0)
+		err->status = STATUS(BAD_DATA);
+	return rc;
+}
+
+static void tag_of(const void *object, char ret[DOMAIN_TAG_CHARS])
+{
+	json_t *now = setting_of(object)->shown(object);
+	_cleanup_free_ char *text = json_dumps(now, JSON_COMPACT | JSON_SORT_KEYS);
+
+	json_decref(now);
+	tag_of_bytes(text, strlen(text), ret);
+}
+
+#define FIND(function, field)                                                                                          \
+	static const void *function(const Gantry__ClusterModel *m, const char *wanted)                                 \
+	{                                                                                                              \
+		for (size_t i = 0; i < m->n_##field; i++)                                                              \
+			if (strcmp(m->field[i]->name, wanted) == 0)                                                    \
+				return m->field[i];                                                                    \
+		return NULL;                                                                                           \
+	}
+
+FIND(find_pool, pools)
+FIND(find_network, networks)
+FIND(find_rule, rules)
+
+const struct object_patch patch_pool = {
+	"pool",	   "pool list", KIND(POOL), &gantry__pool__descriptor, {"type", "target", "shared", "copies"},
+	find_pool, tag_of,	message_of};
+const struct object_patch patch_network = {"network", "net list",   KIND(SETTINGS), &gantry__network__descriptor,
+					   {"kind"},  find_network, tag_of,	    message_of};
+const struct object_patch patch_rule = {"rule",
+					"rule list",
+					KIND(SETTINGS),
+					&gantry__placement_rule__descriptor,
+					{"kind", "soft", "who", "hosts", "across"},
+					find_rule,
+					tag_of,
+					message_of};

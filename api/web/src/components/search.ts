@@ -1,0 +1,95 @@
+// The syntax of the search fields: all words have to match. `web` is part of the name (web*: its beginning) or
+// a whole state, host or label,
+// `host:hostB`, `state:running`, `ha:no` compare a field, `label:tier=web` or `@tier=web` a label, `memory>4G` and
+// `vcpus<2` numbers; NOT or a minus negates the next word.
+import type { Domain } from "../api/types";
+
+type Test = (domain: Domain) => boolean;
+
+const SIZES: Record<string, number> = {
+  K: 2 ** 10,
+  M: 2 ** 20,
+  G: 2 ** 30,
+  T: 2 ** 40,
+};
+const NUMBERS: Record<string, (d: Domain) => number> = {
+  memory: (d) => d.memory_bytes,
+  vcpus: (d) => d.vcpus,
+  starts: (d) => d.starts,
+  id: (d) => d.id,
+};
+
+function textTest(value: string): (text: string) => boolean {
+  const wanted = value.toLowerCase();
+  if (!wanted.includes("*")) return (text) => text.toLowerCase().includes(wanted);
+  const pattern = new RegExp(
+    `^${wanted
+      .split("*")
+      .map((part) => part.replace(/[^\w]/g, "\\$&"))
+      .join(".*")}$`,
+  );
+  return (text) => pattern.test(text.toLowerCase());
+}
+
+function wordTest(word: string): Test {
+  const number = /^(\w+)([<>=])(\d+(?:\.\d+)?)([KMGT]?)$/i.exec(word);
+  if (number && NUMBERS[number[1]!]) {
+    const [, key, sign, digits, unit] = number;
+    const value = Number(digits) * (SIZES[unit!.toUpperCase()] ?? 1);
+    return (d) => Math.sign(NUMBERS[key!]!(d) - value) === { "<": -1, "=": 0, ">": 1 }[sign!];
+  }
+  if (word.startsWith("@")) return labelTest(word.slice(1));
+  const colon = word.indexOf(":");
+  const value = word.slice(colon + 1);
+  const text = textTest(value);
+  switch (colon > 0 ? word.slice(0, colon).toLowerCase() : "") {
+    case "host":
+      return (d) => text(d.host);
+    case "state":
+      return (d) => text(d.state);
+    case "label":
+      return labelTest(value);
+    case "ha":
+      return (d) => d.ha === /^(y|true|on)/i.test(value);
+    case "uuid":
+      return (d) => text(d.uuid);
+    case "name":
+      return (d) => text(d.name);
+    case "":
+      return (d) => text(d.name) || [d.state, d.host, ...(d.labels ?? [])].includes(word);
+    default:
+      return () => false;
+  }
+}
+
+function labelTest(label: string): Test {
+  const text = textTest(label);
+  return (d) => (d.labels ?? []).some(text);
+}
+
+/** Returns why a search text cannot find anything. */
+export function searchFault(line: string): string | undefined {
+  const fields = ["name", "host", "state", "label", "ha", "uuid"];
+  const wrong = [...line.matchAll(/(?:^|\s)-?(\w+):/g)].find(([, field]) => !fields.includes(field!.toLowerCase()));
+  return wrong && `There is no field '${wrong[1]}'. Use ${fields.join(", ")}.`;
+}
+
+/** Returns a filter for a search text; an empty one matches everything. */
+export function search(line: string): Test {
+  const tests: Test[] = [];
+  let not = false;
+  for (let word of line.trim().split(/\s+/).filter(Boolean)) {
+    if (word === "NOT") {
+      not = !not;
+      continue;
+    }
+    if (word.length > 1 && word.startsWith("-")) {
+      not = !not;
+      word = word.slice(1);
+    }
+    const test = wordTest(word);
+    tests.push(not ? (d) => !test(d) : test);
+    not = false;
+  }
+  return (d) => tests.every((test) => test(d));
+}

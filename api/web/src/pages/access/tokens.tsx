@@ -1,0 +1,78 @@
+// Lists, creates and revokes tokens: all of them on the page Users, and a user's own on the account page.
+import { useState } from "preact/hooks";
+import { command } from "../domains/actions";
+import { pathOf, post } from "../../api/api";
+import { Ask, type Field, type Values } from "../../components/form";
+import { Button, Command, Dialog, Table } from "../../components/parts";
+import { me } from "../../api/rights";
+import type { Token } from "../../api/types";
+
+interface Made {
+  name: string;
+  token: string;
+}
+
+const day = (ms: number) => new Date(ms).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
+
+interface NewTokenProps {
+  path: string;
+  /** In addition to the name and the lifetime. */
+  fields: Field[];
+  command: (values: Values) => string;
+}
+
+export function NewToken({ path, fields, command }: NewTokenProps) {
+  const [made, setMade] = useState<Made>();
+  return (
+    <>
+      <Ask
+        label="Create"
+        opener="New token"
+        title="Create a token"
+        text={() => "A program that has the token can do everything that its user can do."}
+        fields={[
+          { name: "name", label: "Name", example: "nightly" },
+          { name: "days", label: "Valid for (days)", type: "number", initial: "90" },
+          ...fields,
+        ]}
+        command={command}
+        run={async (wish) => setMade(await post<Made>(path, { ...wish, days: Number(wish.days) }))}
+      />
+      {made && (
+        <Dialog wide title={`Token ${made.name}`} onClose={() => setMade(undefined)}>
+          <p>Copy the token now. The cluster stores only its hash and cannot show it again.</p>
+          <Command text={made.token} />
+          <footer>
+            <Button onClick={() => setMade(undefined)}>Done</Button>
+          </footer>
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+export function TokenTable({ tokens }: { tokens: Token[] }) {
+  return (
+    <Table columns={["Token", "User", "Created", "Valid", ""]}>
+      {tokens.map(({ name, user, login, created_ms, expires_ms }) => (
+        <tr key={name} data-token={name}>
+          <th scope="row">{!login ? name : name === me.value?.token ? "This login" : "Login"}</th>
+          <td>{user}</td>
+          <td>{day(created_ms)}</td>
+          <td>until {day(expires_ms)}</td>
+          <td class="actions">
+            <Ask
+              plain
+              danger
+              label={login ? "End" : "Revoke"}
+              title={login ? `End a login of ${user}` : `Revoke token ${name}`}
+              text={() => (login ? "That browser is logged out." : "Programs that use it lose their access at once.")}
+              command={() => command("token", "delete", name)}
+              run={() => post(pathOf("tokens", name), {}, "DELETE")}
+            />
+          </td>
+        </tr>
+      ))}
+    </Table>
+  );
+}

@@ -1,0 +1,241 @@
+// The page of all backups: the last result of each domain, the plans, the promises and the repositories.
+import { useEffect, useState } from "preact/hooks";
+import { command } from "../domains/actions";
+import { get, pageOf, pathOf, post } from "../../api/api";
+import { health, keepText, KEEPS, MOMENTS_PATTERN, planCommand, planOf, when, wishOfPlan } from "./backups";
+import { Ask } from "../../components/form";
+import { clock, count, duration } from "../../components/format";
+import { act, Button, Command, Dialog, State } from "../../components/parts";
+import { Promises } from "./promises";
+import { Repositories } from "./repositories";
+import { may } from "../../api/rights";
+import { domains, events, seesCluster } from "../../api/store";
+import type { BackupPlan, BackupPromise, Repository } from "../../api/types";
+
+const SHOWN = 200;
+const DAYS = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
+const URGENCY = ["failed", "none", "warning", "ok"];
+
+// ---- domains
+
+function DomainRows({ plans }: { plans: BackupPlan[] }) {
+  const list = domains.value
+    .map((domain) => ({ domain, ...health(domain, plans) }))
+    .sort((a, b) => URGENCY.indexOf(a.state) - URGENCY.indexOf(b.state) || a.good_ms - b.good_ms);
+  const good = list.filter((one) => one.state === "ok").length;
+  return (
+    <section class="panel" aria-label="Domains">
+      <h2>
+        Last backups <small>{`${good} of ${count(list.length, "domain")} without problems`}</small>
+      </h2>
+      <table>
+        <tbody>
+          {list.slice(0, SHOWN).map(({ domain, state, good_ms, text }) => (
+            <tr key={domain.uuid} data-backup={domain.name}>
+              <th scope="row">
+                <State state={state} quiet /> <a href={pageOf(domain.name, "backups")}>{domain.name}</a>
+              </th>
+              <td title={good_ms ? clock(good_ms) : undefined}>
+                {good_ms ? `${duration(Math.max(0, Date.now() - good_ms))} ago` : "never"}
+              </td>
+              <td class="muted">{text}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {list.length === 0 && <p class="muted">There are no domains yet.</p>}
+      {list.length > SHOWN && <p class="muted">and {list.length - SHOWN} more</p>}
+    </section>
+  );
+}
+
+// ---- plans
+
+interface PlanProps {
+  plan?: BackupPlan;
+  repositories: Repository[];
+  onClose: () => void;
+}
+
+function PlanDialog({ plan, repositories, onClose }: PlanProps) {
+  const [wish, setWish] = useState(() => {
+    const first = wishOfPlan(plan);
+    return { ...first, repository: first.repository || (repositories[0]?.name ?? "") };
+  });
+  const line = planCommand(planOf(wish));
+  const text = (key: "name" | "who" | "at", more = {}) => (
+    <input
+      name={key}
+      required
+      value={wish[key]}
+      onInput={(event) => setWish({ ...wish, [key]: event.currentTarget.value })}
+      {...more}
+    />
+  );
+
+  async function submit(event: Event) {
+    event.preventDefault();
+    if (await act(`Save plan ${wish.name}`, line, () => post("backup-plans", { plan: planOf(wish) }))) onClose();
+  }
+
+  return (
+    <Dialog title={plan ? `Edit plan ${plan.name}` : "New backup plan"} onClose={onClose}>
+      <form class="fields" onSubmit={submit}>
+        <label>
+          Name
+          {text("name", { readOnly: !!plan })}
+        </label>
+        <label>
+          Domains, @LABELS or @all
+          {text("who")}
+        </label>
+        <label>
+          Times of the day, in the hosts' local time
+          {text("at", {
+            pattern: MOMENTS_PATTERN,
+            title: "02:00",
+          })}
+        </label>
+        <label>
+          Repository
+          <select
+            name="repository"
+            value={wish.repository}
+            onChange={(event) => setWish({ ...wish, repository: event.currentTarget.value })}
+          >
+            {repositories.map((one) => (
+              <option value={one.name}>{one.name}</option>
+            ))}
+          </select>
+        </label>
+        <fieldset>
+          <legend>Days (none: every day)</legend>
+          {DAYS.map((name, i) => [name, (i + 1) % 7] as const).map(([name, day]) => (
+            <label class="check" key={name}>
+              <input
+                type="checkbox"
+                checked={wish.days.includes(day)}
+                onChange={(event) =>
+                  setWish({
+                    ...wish,
+                    days: event.currentTarget.checked ? [...wish.days, day] : wish.days.filter((one) => one !== day),
+                  })
+                }
+              />
+              {name}
+            </label>
+          ))}
+        </fieldset>
+        <fieldset>
+          <legend>Backups to keep (none: all)</legend>
+          {KEEPS.map((rule) => (
+            <label key={rule}>
+              {rule}
+              <input
+                type="number"
+                min="0"
+                max="100000"
+                name={rule}
+                value={wish.keep[rule] ?? ""}
+                onInput={(event) => setWish({ ...wish, keep: { ...wish.keep, [rule]: event.currentTarget.value } })}
+              />
+            </label>
+          ))}
+        </fieldset>
+        <Command text={line} />
+        <footer>
+          <Button onClick={onClose}>Cancel</Button>
+          <Button type="submit" kind="primary">
+            Save
+          </Button>
+        </footer>
+      </form>
+    </Dialog>
+  );
+}
+
+function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Repository[] }) {
+  const [edited, setEdited] = useState<BackupPlan | "new">();
+  return (
+    <section class="panel" aria-label="Plans">
+      <header class="title">
+        <h2>Plans</h2>
+        <div class="actions">
+          <Button
+            offered={may("cluster")}
+            command={command("backup", "plan")}
+            disabled={!repositories.length}
+            onClick={() => setEdited("new")}
+          >
+            New plan…
+          </Button>
+        </div>
+      </header>
+      <table class="hosts">
+        <tbody>
+          {plans.map((plan) => (
+            <tr key={plan.name}>
+              <th scope="row">{plan.name}</th>
+              <td>{plan.who.join(", ")}</td>
+              <td>{when(plan)}</td>
+              <td class="muted">
+                to {plan.repository}, keeps {keepText(plan) || "all"}
+              </td>
+              <td class="actions">
+                <Button
+                  offered={may("cluster")}
+                  kind="plain"
+                  command={planCommand(plan)}
+                  onClick={() => setEdited(plan)}
+                >
+                  Edit…
+                </Button>
+                <Ask
+                  offered={may("cluster")}
+                  plain
+                  danger
+                  label="Delete"
+                  title={`Delete plan ${plan.name}`}
+                  text={() => "Its domains are no longer backed up by it. The backups that it has made stay."}
+                  command={() => command("backup", "plan", plan.name, "--delete")}
+                  run={() => post(pathOf("backup-plans", plan.name), {}, "DELETE")}
+                />
+              </td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {plans.length === 0 && <p class="muted">No plans: domains are backed up only by hand.</p>}
+      {edited && (
+        <PlanDialog
+          plan={edited === "new" ? undefined : edited}
+          repositories={repositories}
+          onClose={() => setEdited(undefined)}
+        />
+      )}
+    </section>
+  );
+}
+
+export function BackupsPage() {
+  const [plans, setPlans] = useState<BackupPlan[]>([]);
+  const [promises, setPromises] = useState<BackupPromise[]>([]);
+  const [repositories, setRepositories] = useState<Repository[]>();
+  useEffect(() => {
+    get<BackupPlan[]>("backup-plans").then(setPlans, () => {});
+    get<BackupPromise[]>("promises").then(setPromises, () => {});
+    get<Repository[]>("repositories").then(setRepositories, () => setRepositories([]));
+  }, [events.value]);
+  if (!repositories) return null;
+  return (
+    <>
+      <header class="title">
+        <h1>Backups</h1>
+      </header>
+      {seesCluster.value && <Plans plans={plans} repositories={repositories} />}
+      <DomainRows plans={plans} />
+      {seesCluster.value && <Promises list={promises} />}
+      {seesCluster.value && <Repositories list={repositories} />}
+    </>
+  );
+}

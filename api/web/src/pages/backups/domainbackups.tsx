@@ -1,0 +1,141 @@
+// The backups of a domain: a calendar of the states to which it can be restored.
+import { useEffect, useState } from "preact/hooks";
+import { command } from "../domains/actions";
+import { follow, get, pathOf, post } from "../../api/api";
+import { backupName } from "./backups";
+import { States } from "../../components/calendar";
+import { Ask } from "../../components/form";
+import { bytes, clock } from "../../components/format";
+import { act, Button, State } from "../../components/parts";
+import { RestoreDialog } from "./restore";
+import { may, mayInAPool } from "../../api/rights";
+import { running } from "../../api/store";
+import { TaskProgress } from "../../components/taskprogress";
+import type { Backup, BackupsThere, Domain } from "../../api/types";
+
+interface RowProps {
+  domain: string;
+  backup: Backup;
+  restore: () => void;
+  changed: () => void;
+}
+
+function Row({ domain, backup, restore, changed }: RowProps) {
+  const name = backupName(domain, backup);
+  const path = pathOf("domains", domain, "backups", backup.repository, String(backup.time_ms));
+  const verify = command("backup", "verify", name, "--repo", backup.repository);
+  const size = backup.disks.reduce((sum, disk) => sum + disk.size_bytes, 0);
+  return (
+    <tr>
+      <th scope="row">
+        <State state={backup.damage ? "failed" : "ok"} quiet /> {clock(backup.time_ms)}
+      </th>
+      <td class="muted">{backup.plan ? `plan ${backup.plan}` : "manual"}</td>
+      <td class="muted">{backup.repository}</td>
+      <td class="muted">{backup.damage ?? `${bytes(size)}, ${bytes(backup.stored_bytes)} new`}</td>
+      <td class="actions">
+        <Button
+          offered={mayInAPool("create", "storage")}
+          disabled={!!backup.damage}
+          command={command("restore", "--backup", name, "--as", "NAME")}
+          onClick={restore}
+        >
+          Restore…
+        </Button>
+        <Button
+          kind="plain"
+          command={verify}
+          onClick={() =>
+            act(`Verify ${name}`, verify, async () => {
+              const { damage } = await follow<{ damage: string[] }>(`${path}/verify`);
+              if (damage.length > 0) throw new Error(`${name} is damaged: ${damage.join("; ")}`);
+            }).then(changed)
+          }
+        >
+          Verify
+        </Button>
+        <Ask
+          offered={may("storage", { domain })}
+          plain
+          danger
+          label="Delete"
+          title={`Delete ${name}`}
+          text={() => "The domain can no longer be restored to this state. Other backups stay complete."}
+          command={() => command("backup", "delete", name, "--repo", backup.repository)}
+          run={() => post(path, {}, "DELETE").then(changed)}
+        />
+      </td>
+    </tr>
+  );
+}
+
+export function DomainBackups({ domain }: { domain: Domain }) {
+  const [there, setThere] = useState<BackupsThere[] | Error>();
+  const [restored, setRestored] = useState<Backup>();
+  const [to, setTo] = useState("");
+  const busy = running.value.find((task) => task.kind === "backup" && task.domain === domain.name);
+  const path = pathOf("domains", domain.name, "backups");
+  const read = () => void get<BackupsThere[]>(path).then(setThere, setThere);
+  useEffect(read, [domain.name, busy?.id]);
+
+  if (!there) return <p class="muted">Reading the repositories…</p>;
+  if (there instanceof Error) return <p class="refused">{there.message}</p>;
+  const list = there.flatMap((one) => one.backups);
+  const repository = to || (there.length > 1 ? there[0]!.repository : "");
+  const create = command("backup", "create", domain.name, ...(repository ? ["--to", repository] : []));
+  return (
+    <section class="panel backups" aria-label="Backups">
+      <div class="inline">
+        {there.length > 1 && (
+          <select aria-label="Repository" value={repository} onChange={(event) => setTo(event.currentTarget.value)}>
+            {there.map((one) => (
+              <option value={one.repository}>{one.repository}</option>
+            ))}
+          </select>
+        )}
+        <Button
+          kind="primary"
+          command={create}
+          disabled={!!busy || there.length === 0}
+          onClick={() => act(`Back up ${domain.name}`, create, () => post(path, { repository }))}
+        >
+          Back up now
+        </Button>
+      </div>
+      {busy && <TaskProgress key={busy.id} id={busy.id} />}
+      {there.length === 0 && <p class="muted">There is no repository yet: add one on the page Backups.</p>}
+      {there
+        .filter((one) => one.error)
+        .map((one) => (
+          <p class="refused" key={one.repository}>
+            {one.repository}: {one.error}
+          </p>
+        ))}
+      {list.length === 0 ? (
+        <p class="muted">No backups</p>
+      ) : (
+        <States
+          key={domain.name}
+          list={list}
+          row={(backup) => (
+            <Row
+              key={backup.repository + backup.time_ms}
+              domain={domain.name}
+              backup={backup}
+              restore={() => setRestored(backup)}
+              changed={read}
+            />
+          )}
+        />
+      )}
+      {restored && (
+        <RestoreDialog
+          path={`${path}/${pathOf(restored.repository, String(restored.time_ms))}`}
+          domain={domain.name}
+          backup={restored}
+          onClose={() => setRestored(undefined)}
+        />
+      )}
+    </section>
+  );
+}

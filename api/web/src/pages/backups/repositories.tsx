@@ -1,0 +1,292 @@
+// Repositories of backups: adding and removing them, and copying them to a second site.
+import { useState } from "preact/hooks";
+import { command } from "../domains/actions";
+import { pathOf, post, Problem } from "../../api/api";
+import { newKey, PLACES, repositoryCommand, repositoryOf, secondsOf, TIME_PATTERN, timeText } from "./backups";
+import type { RepositoryWish } from "./backups";
+import { Ask } from "../../components/form";
+import { duration } from "../../components/format";
+import { act, Button, Command, Dialog, Refusal } from "../../components/parts";
+import { DeletedDomains } from "./restore";
+import { may, mayInAPool } from "../../api/rights";
+import { running } from "../../api/store";
+import { TaskProgress } from "../../components/taskprogress";
+import type { Repository } from "../../api/types";
+
+function AddDialog({ onClose }: { onClose: () => void }) {
+  const [wish, setWish] = useState<RepositoryWish>(() => ({
+    ...{ name: "", kind: "nfs", place: "", key: newKey() },
+    ...{ access_key: "", secret_key: "", region: "", http: false, lock_days: "0" },
+  }));
+  const [state, setState] = useState({ busy: false, refused: "" });
+  const set = (change: Partial<RepositoryWish>) => setWish({ ...wish, ...change });
+  const text = (key: Exclude<keyof RepositoryWish, "kind" | "http">, more = {}) => (
+    <input name={key} value={wish[key]} onInput={(event) => set({ [key]: event.currentTarget.value })} {...more} />
+  );
+
+  async function submit(event: Event) {
+    event.preventDefault();
+    setState({ busy: true, refused: "" });
+    try {
+      await post("repositories", { repository: repositoryOf(wish) });
+      onClose();
+    } catch (problem) {
+      setState({ busy: false, refused: (problem as Problem).message });
+    }
+  }
+
+  return (
+    <Dialog title="Add a repository" onClose={onClose}>
+      <form class="fields" onSubmit={submit}>
+        <label>
+          Name
+          {text("name", { required: true })}
+        </label>
+        <label>
+          Kind
+          <select
+            name="kind"
+            value={wish.kind}
+            onChange={(event) => set({ kind: event.currentTarget.value as RepositoryWish["kind"] })}
+          >
+            {Object.entries(PLACES).map(([kind, { label }]) => (
+              <option value={kind}>{label}</option>
+            ))}
+          </select>
+        </label>
+        <label class="whole">
+          Address, such as {PLACES[wish.kind].example}
+          {text("place", { required: true })}
+        </label>
+        {wish.kind === "s3" && (
+          <>
+            <label>
+              Access key
+              {text("access_key", { required: true, autocomplete: "off" })}
+            </label>
+            <label>
+              Secret key
+              {text("secret_key", { required: true, type: "password", autocomplete: "off" })}
+            </label>
+            <label>
+              Region
+              {text("region", { placeholder: "us-east-1" })}
+            </label>
+            <label>
+              Days for which nobody can delete a backup
+              {text("lock_days", { type: "number", min: 0 })}
+            </label>
+            <label class="check">
+              <input
+                type="checkbox"
+                checked={wish.http}
+                onChange={(event) => set({ http: event.currentTarget.checked })}
+              />
+              Connect without TLS
+            </label>
+          </>
+        )}
+        <label class="whole">
+          Key of the repository; if it exists already, enter its own key
+          {text("key", { required: true, pattern: "\\s*[0-9a-fA-F]{64}\\s*", title: "64 hexadecimal digits" })}
+        </label>
+        <p>
+          <a
+            class="button"
+            download={`${wish.name || "repository"}.key`}
+            href={`data:text/plain,${wish.key.trim()}%0A`}
+          >
+            Download the key
+          </a>
+        </p>
+        <p class="lost">
+          All backups are encrypted with this key. It is shown only here: if you lose it together with the hosts, the
+          backups are worthless.
+        </p>
+        <label class="check whole">
+          <input type="checkbox" name="kept" required />I have a copy of the key outside of the cluster
+        </label>
+        <Refusal text={state.refused} />
+        <Command text={repositoryCommand(wish)} />
+        <footer>
+          <Button onClick={onClose}>Cancel</Button>
+          <Button type="submit" kind="primary" disabled={state.busy}>
+            {state.busy ? "Trying it…" : "Add"}
+          </Button>
+        </footer>
+      </form>
+    </Dialog>
+  );
+}
+
+function CopyDialog({
+  repository,
+  others,
+  onClose,
+}: {
+  repository: Repository;
+  others: string[];
+  onClose: () => void;
+}) {
+  const copy = repository.copy;
+  const [into, setInto] = useState(copy?.into ?? others[0]!);
+  const [every, setEvery] = useState(copy ? timeText(copy.every_s) : "1h");
+  const [task, setTask] = useState(0);
+  const words = ["repo", "copy", repository.name, into];
+  const title = `Copy ${repository.name} to a second site`;
+  const path = pathOf("repositories", repository.name, "copy");
+
+  async function copyNow() {
+    const begin = async () => setTask((await post<{ task: number }>(`${path}/now`, { into })).task);
+    await act(`Copy ${repository.name} to ${into}`, command(...words), begin);
+  }
+
+  async function set(every_s: number, line: string) {
+    if (await act(`Copies of ${repository.name} to ${into}`, line, () => post(path, { into, every_s }))) onClose();
+  }
+
+  if (task)
+    return (
+      <Dialog title={title} onClose={onClose}>
+        <TaskProgress id={task} />
+        <p class="muted">You can close this window; the copy continues.</p>
+      </Dialog>
+    );
+  return (
+    <Dialog title={title} onClose={onClose}>
+      <form
+        class="fields"
+        onSubmit={(event) => {
+          event.preventDefault();
+          set(secondsOf(every), command(...words, "--every", every));
+        }}
+      >
+        <label>
+          To the repository
+          <select name="into" value={into} disabled={!!copy} onChange={(event) => setInto(event.currentTarget.value)}>
+            {others.map((name) => (
+              <option value={name}>{name}</option>
+            ))}
+          </select>
+        </label>
+        <label>
+          Every (10m to 31d)
+          <input
+            name="every"
+            required
+            pattern={TIME_PATTERN}
+            title="30m, 1h or 7d"
+            value={every}
+            onInput={(event) => setEvery(event.currentTarget.value)}
+          />
+        </label>
+        <Command text={command(...words, "--every", every)} />
+        <footer>
+          {copy && (
+            <Button
+              kind="danger"
+              command={command(...words, "--stop")}
+              onClick={() => set(0, command(...words, "--stop"))}
+            >
+              End the copies
+            </Button>
+          )}
+          <Button onClick={onClose}>Cancel</Button>
+          <Button command={command(...words)} onClick={copyNow}>
+            Copy now
+          </Button>
+          <Button type="submit" kind="primary">
+            Save
+          </Button>
+        </footer>
+      </form>
+    </Dialog>
+  );
+}
+
+function copyText({ copy }: Repository): string {
+  if (!copy) return "";
+  const last = copy.good_ms ? `last ${duration(Math.max(0, Date.now() - copy.good_ms))} ago` : "not yet";
+  return `copied to ${copy.into} every ${timeText(copy.every_s)}, ${last}${copy.reason && `; failed: ${copy.reason}`}`;
+}
+
+export function Repositories({ list }: { list: Repository[] }) {
+  const [open, setOpen] = useState<{ what: "add" | "copy" | "deleted"; repository?: Repository }>();
+  const close = () => setOpen(undefined);
+  const one = open?.repository;
+  return (
+    <section class="panel" aria-label="Repositories">
+      <header class="title">
+        <h2>Repositories</h2>
+        <div class="actions">
+          <Button offered={may("cluster")} command={command("repo", "add")} onClick={() => setOpen({ what: "add" })}>
+            Add a repository…
+          </Button>
+        </div>
+      </header>
+      <table class="rows">
+        <tbody>
+          {list.map((repository) => (
+            <tr key={repository.name} data-repository={repository.name}>
+              <th scope="row">{repository.name}</th>
+              <td class="muted">
+                {repository.url}
+                {repository.lock_days > 0 && `, backups are locked for ${repository.lock_days} days`}
+              </td>
+              <td class={repository.copy?.reason ? "refused" : "muted"}>
+                {copyText(repository)}
+                {running.value
+                  .filter((task) => task.kind === "repository_copy" && task.repository === repository.name)
+                  .map((task) => (
+                    <TaskProgress key={task.id} id={task.id} />
+                  ))}
+              </td>
+              <td class="actions">
+                <Button
+                  offered={may("snapshot") && mayInAPool("create", "storage")}
+                  kind="plain"
+                  command={command("backup", "list", "NAME", "--repo", repository.name)}
+                  onClick={() => setOpen({ what: "deleted", repository })}
+                >
+                  Deleted domains…
+                </Button>
+                <Button
+                  offered={may("cluster")}
+                  kind="plain"
+                  disabled={list.length < 2}
+                  title={list.length < 2 ? "Add another repository first" : undefined}
+                  command={command("repo", "copy", repository.name, "NAME")}
+                  onClick={() => setOpen({ what: "copy", repository })}
+                >
+                  Copy…
+                </Button>
+                <Ask
+                  offered={may("cluster")}
+                  plain
+                  danger
+                  label="Remove"
+                  title={`Remove repository ${repository.name}`}
+                  text={() =>
+                    "The cluster forgets its key. The backups in it stay; to read them, add it again with the same key."
+                  }
+                  command={() => command("repo", "remove", repository.name)}
+                  run={() => post(pathOf("repositories", repository.name), {}, "DELETE")}
+                />
+              </td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {list.length === 0 && <p class="muted">Backups need a repository.</p>}
+      {open?.what === "add" && <AddDialog onClose={close} />}
+      {one && open.what === "deleted" && <DeletedDomains repository={one.name} onClose={close} />}
+      {one && open.what === "copy" && (
+        <CopyDialog
+          repository={one}
+          others={list.map(({ name }) => name).filter((name) => name !== one.name)}
+          onClose={close}
+        />
+      )}
+    </section>
+  );
+}

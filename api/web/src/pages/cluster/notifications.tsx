@@ -1,0 +1,163 @@
+// Who is told about incidents and problems, and whether the messages arrive (docs/admin/notifications.md).
+import { useState } from "preact/hooks";
+import { command, wordsOf } from "../domains/actions";
+import { pathOf, post } from "../../api/api";
+import { Ask, type Field, type Values } from "../../components/form";
+import { clock, count } from "../../components/format";
+import { act, Button, Command, State, Table } from "../../components/parts";
+import { may } from "../../api/rights";
+import { useList } from "../../api/store";
+
+interface Target {
+  name: string;
+  to: string[];
+  server: string;
+  errors_only: boolean;
+  progress: { waiting: number; sent_ms: number; failing_ms: number; reason: string; dropped: number };
+}
+
+const isMail = ({ kind }: Values) => kind === "mail";
+const isWebhook = (wish: Values) => !isMail(wish);
+
+const fields: Field[] = [
+  { name: "name", label: "Name", example: "ops" },
+  {
+    name: "kind",
+    label: "Kind",
+    options: [
+      ["mail", "Mail"],
+      ["webhook", "Webhook, such as Slack or Mattermost"],
+    ],
+  },
+  { name: "to", label: "Recipients", example: "ops@example.com", when: isMail },
+  {
+    name: "server",
+    label: "Server: smtps:// for TLS, smtp:// for STARTTLS",
+    example: "smtps://mail.example.com",
+    when: isMail,
+  },
+  { name: "user", label: "User", optional: true, when: isMail },
+  { name: "password", label: "Password", type: "password", when: (wish) => isMail(wish) && !!wish.user },
+  { name: "from", label: "Sender", example: "gantry@example.com", optional: true, when: isMail },
+  { name: "no_tls", type: "checkbox", label: "Without TLS, for a relay in a trusted network", when: isMail },
+  { name: "url", label: "URL", example: "https://chat.example.com/hooks/…", when: isWebhook },
+  { name: "signing_key", label: "Key that signs the requests", type: "password", optional: true, when: isWebhook },
+  {
+    name: "header",
+    label: "Header, such as Authorization: Bearer TOKEN",
+    type: "password",
+    optional: true,
+    when: isWebhook,
+  },
+  { name: "ca", label: "Certificate of your own CA (PEM)", type: "lines", optional: true },
+  { name: "errors_only", type: "checkbox", label: "Only errors, no warnings" },
+];
+
+function targetOf(wish: Values) {
+  const { name, server, user, password, from, url, signing_key, header, ca } = wish;
+  const where = isMail(wish)
+    ? { to: wordsOf(wish.to!), server, user, password: user && password, from, no_tls: !!wish.no_tls }
+    : { url, signing_key, header };
+  return { name, ca, errors_only: !!wish.errors_only, ...where };
+}
+
+/** Secrets appear as the names of files. */
+function commandOf(wish: Values): string {
+  const option = (field: string, ...words: string[]) => (wish[field] ? words : []);
+  const where = isMail(wish)
+    ? [
+        `mail:${wordsOf(wish.to!).join(",") || "ADDRESS"}`,
+        ...["--server", wish.server || "URL"],
+        ...option("user", "--user", wish.user!, "--password-file", "FILE"),
+        ...option("from", "--from", wish.from!),
+        ...option("no_tls", "--no-tls"),
+      ]
+    : [
+        "file:FILE",
+        ...option("signing_key", "--signing-key-file", "FILE"),
+        ...option("header", "--header-file", "FILE"),
+      ];
+  const more = [...option("ca", "--ca-file", "FILE"), ...option("errors_only", "--for", "errors")];
+  return command("notify", "add", wish.name || "NAME", ...where, ...more);
+}
+
+function TargetRow({ target: { name, to, server, errors_only, progress } }: { target: Target }) {
+  const [tested, setTested] = useState("");
+  const line = command("notify", "test", name);
+
+  async function test() {
+    setTested("");
+    const { host, answer } = await post<{ host: string; answer: string }>(pathOf("notifications", name, "test"));
+    setTested(`${host} has sent a test message; the server answered: ${answer}`);
+  }
+
+  return (
+    <tr data-target={name}>
+      <th scope="row">{name}</th>
+      <td>{to.length > 0 ? `${to.join(", ")} by ${server}` : `Webhook at ${server}`}</td>
+      <td>{errors_only ? "Errors" : "Errors and warnings"}</td>
+      <td>
+        {progress.failing_ms > 0 ? (
+          <p class="state bad">
+            failing since {clock(progress.failing_ms)}, {count(progress.waiting, "message")} waiting: {progress.reason}
+          </p>
+        ) : progress.sent_ms > 0 ? (
+          <>
+            <State state="ok" /> <span class="muted">last message {clock(progress.sent_ms)}</span>
+          </>
+        ) : (
+          <span class="muted">not used yet</span>
+        )}
+        {progress.dropped > 0 && <p class="muted">{count(progress.dropped, "message")} dropped</p>}
+        <p role="status">{tested}</p>
+      </td>
+      <td class="actions">
+        <Button offered={may("cluster")} kind="plain" command={line} onClick={() => act(`Test of ${name}`, line, test)}>
+          Test
+        </Button>
+        <Ask
+          offered={may("cluster")}
+          plain
+          danger
+          label="Delete"
+          title={`Delete notification target ${name}`}
+          text={() => "It gets no more messages, not even those that wait for it."}
+          command={() => command("notify", "delete", name)}
+          run={() => post(pathOf("notifications", name), {}, "DELETE")}
+        />
+      </td>
+    </tr>
+  );
+}
+
+export function NotificationsPage() {
+  const targets = useList<Target>("notifications");
+  return (
+    <>
+      <header class="title">
+        <h1>Notifications</h1>
+        <div class="actions">
+          <Ask
+            offered={may("cluster")}
+            label="Add"
+            opener="New target"
+            title="Add a notification target"
+            text={() => "It is told about failed hosts, failed backups, crashes, and all that needs attention."}
+            fields={fields}
+            command={commandOf}
+            run={(wish) => post("notifications", { target: targetOf(wish) })}
+          />
+        </div>
+      </header>
+      <section class="panel" aria-label="Notification targets">
+        <Table columns={["Target", "To", "For", "State", ""]}>
+          {targets.map((target) => (
+            <TargetRow key={target.name} target={target} />
+          ))}
+        </Table>
+        {targets.length === 0 && <p class="muted">None. Nobody is told when a host fails.</p>}
+        <Command text={command("notify", "list")} />
+      </section>
+    </>
+  );
+}

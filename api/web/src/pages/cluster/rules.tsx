@@ -1,0 +1,135 @@
+// The rules for the placement of domains, and whether each is kept (docs/admin/scheduling.md).
+import { useEffect, useState } from "preact/hooks";
+import { command, wordsOf } from "../domains/actions";
+import { pathOf, post } from "../../api/api";
+import { Ask, type Field, type Values } from "../../components/form";
+import { Command, DomainLinks, State, Table } from "../../components/parts";
+import { may } from "../../api/rights";
+import { domains, hosts, useList } from "../../api/store";
+import type { Rule } from "../../api/types";
+
+interface Breach {
+  rule: string;
+  why: string;
+}
+
+const KINDS: Record<string, string> = {
+  apart: "On different hosts",
+  together: "On the same host",
+  hosts: "Only on these hosts",
+  "not-hosts": "Not on these hosts",
+};
+
+const namesHosts = ({ kind }: Values) => kind!.endsWith("hosts");
+
+const fields: Field[] = [
+  { name: "name", label: "Name" },
+  { name: "who", label: "Domains, or @ and a label", example: "db1 db2 @tier=db" },
+  { name: "kind", label: "Where they run", options: Object.entries(KINDS) },
+  { name: "hosts", label: "Hosts", example: "hostA hostB", when: namesHosts },
+  {
+    name: "across",
+    label: "Hosts with the same value of this label count as one",
+    example: "rack",
+    optional: true,
+    when: ({ kind }) => kind === "apart",
+  },
+  { name: "soft", type: "checkbox", label: "Only a preference: it rules out no host" },
+];
+
+const ruleOf = (wish: Values): Rule => ({
+  name: wish.name!,
+  kind: wish.kind!,
+  soft: !!wish.soft,
+  who: wordsOf(wish.who!),
+  hosts: namesHosts(wish) ? wordsOf(wish.hosts!) : [],
+  across: wish.kind === "apart" ? wish.across! : "",
+});
+
+function commandOf({ name, kind, soft, who, hosts, across }: Rule): string {
+  const words = hosts.length > 0 ? [...hosts, "--for", who.join(",")] : who;
+  const options = [...(across ? ["--across", across] : []), ...(soft ? ["--soft"] : [])];
+  return command("rule", "add", name || "NAME", kind, ...words, ...options);
+}
+
+/** Returns the rules that are broken now; undefined while that is not known. */
+function useBreaches(rules: Rule[]): Breach[] | undefined {
+  const [known, setKnown] = useState<{ rules: Rule[]; breaches: Breach[] }>();
+  useEffect(() => {
+    let stale = false;
+    post<{ breaches: Breach[] }>("cluster/plan", { question: "rules" }).then(
+      ({ breaches }) => stale || setKnown({ rules, breaches }),
+      () => stale || setKnown(undefined),
+    );
+    return () => void (stale = true);
+  }, [rules, domains.value, hosts.value.map((host) => host.labels).join()]);
+  return known?.rules === rules ? known.breaches : undefined;
+}
+
+function RuleRow({ rule, breaches }: { rule: Rule; breaches?: Breach[] }) {
+  const breach = breaches?.find((one) => one.rule === rule.name);
+  return (
+    <tr data-rule={rule.name}>
+      <th scope="row">{rule.name}</th>
+      <td>
+        <DomainLinks names={rule.who} />
+      </td>
+      <td>
+        {KINDS[rule.kind] ?? rule.kind}
+        {rule.hosts.length > 0 && `: ${rule.hosts.join(", ")}`}
+        {rule.across && `, across ${rule.across}`} {rule.soft && <span class="muted">if possible</span>}
+      </td>
+      <td>
+        {breach ? (
+          <p class={`state ${rule.soft ? "busy" : "bad"}`}>broken: {breach.why}</p>
+        ) : (
+          <State state={breaches ? "ok" : "unknown"} />
+        )}
+      </td>
+      <td class="actions">
+        <Ask
+          offered={may("cluster")}
+          plain
+          danger
+          label="Delete"
+          title={`Delete rule ${rule.name}`}
+          command={() => command("rule", "delete", rule.name)}
+          run={() => post(pathOf("rules", rule.name), {}, "DELETE")}
+        />
+      </td>
+    </tr>
+  );
+}
+
+export function RulesPage() {
+  const rules = useList<Rule>("rules");
+  const breaches = useBreaches(rules);
+  return (
+    <>
+      <header class="title">
+        <h1>Rules</h1>
+        <div class="actions">
+          <Ask
+            offered={may("cluster")}
+            label="Add"
+            opener="New rule"
+            title="Add a rule"
+            text={() => "A rule applies whenever the cluster chooses a host for a domain."}
+            fields={fields}
+            command={(wish) => commandOf(ruleOf(wish))}
+            run={(wish) => post("rules", { rule: { ...ruleOf(wish), kind: wish.kind!.replace("-", "_") } })}
+          />
+        </div>
+      </header>
+      <section class="panel" aria-label="Rules">
+        <Table columns={["Rule", "Domains", "Where they run", "State", ""]}>
+          {rules.map((rule) => (
+            <RuleRow key={rule.name} rule={rule} breaches={breaches} />
+          ))}
+        </Table>
+        {rules.length === 0 && <p class="muted">None. Each domain can run on any host that has what it needs.</p>}
+        <Command text={command("rule", "check")} />
+      </section>
+    </>
+  );
+}

@@ -1,0 +1,203 @@
+// The list of all domains, with search and actions on several domains; scrolls smoothly with ten thousand.
+import { useMemo, useRef, useState } from "preact/hooks";
+import { pageOf } from "../../api/api";
+import { Bulk, Results } from "./bulk";
+import { bytes, duration } from "../../components/format";
+import { State } from "../../components/parts";
+import { mayInAPool } from "../../api/rights";
+import { search, searchFault } from "../../components/search";
+import { domains } from "../../api/store";
+import type { Domain } from "../../api/types";
+
+const ROW_PX = 34;
+const SPARE_ROWS = 10;
+
+interface Column {
+  title: string;
+  value: (domain: Domain) => string | number;
+  text?: (domain: Domain) => string;
+  narrow?: boolean;
+}
+
+const columns: Column[] = [
+  { title: "State", value: (d) => d.state },
+  { title: "Host", value: (d) => d.host },
+  {
+    title: "Memory",
+    value: (d) => d.memory_bytes,
+    text: (d) => bytes(d.memory_bytes),
+  },
+  { title: "vCPUs", value: (d) => d.vcpus },
+  {
+    title: "Uptime",
+    value: (d) => -d.up_since_ms,
+    text: (d) => (d.up_since_ms ? duration(Date.now() - d.up_since_ms) : ""),
+  },
+  { title: "Labels", value: (d) => (d.labels ?? []).join(" ") },
+];
+const nameColumn: Column = { title: "Name", value: (d) => d.name };
+
+// ---- the list
+
+const collator = new Intl.Collator("en", { numeric: true });
+
+function sorted(list: Domain[], column: Column, down: boolean): Domain[] {
+  const compare = (a: Domain, b: Domain) => {
+    const [x, y] = [column.value(a), column.value(b)];
+    return typeof x === "number" ? x - (y as number) : collator.compare(x, String(y));
+  };
+  return [...list].sort((a, b) => (down ? compare(b, a) : compare(a, b)));
+}
+
+interface RowProps {
+  domain: Domain;
+  index: number;
+  chosen: boolean;
+  choose: (on: boolean) => void;
+}
+
+function Row({ domain, index, chosen, choose }: RowProps) {
+  return (
+    <tr aria-rowindex={index + 2} class={chosen ? "chosen" : ""}>
+      <td>
+        <input
+          type="checkbox"
+          aria-label={`Select ${domain.name}`}
+          checked={chosen}
+          onChange={(event) => choose(event.currentTarget.checked)}
+        />
+      </td>
+      <th scope="row">
+        <a href={pageOf(domain.name)}>{domain.name}</a>
+      </th>
+      {columns.map((column) => (
+        <td key={column.title}>
+          {column.title === "State" ? <State state={domain.state} /> : (column.text ?? column.value)(domain)}
+        </td>
+      ))}
+    </tr>
+  );
+}
+
+export function DomainsPage({ find = "" }: { find?: string }) {
+  const [words, setWords] = useState(find);
+  const [order, setOrder] = useState({ column: nameColumn, down: false });
+  const [chosen, setChosen] = useState<ReadonlySet<string>>(new Set());
+  const [scrolledTo, setScrolledTo] = useState(0);
+  const view = useRef<HTMLDivElement>(null);
+  const list = useMemo(
+    () => sorted(domains.value.filter(search(words)), order.column, order.down),
+    [domains.value, words, order],
+  );
+  // No action concerns a domain that the list does not have.
+  const selected = list.filter((domain) => chosen.has(domain.name));
+  const rows = Math.ceil(innerHeight / ROW_PX) + 2 * SPARE_ROWS;
+  const first = Math.max(0, Math.min(scrolledTo, list.length - rows));
+  const shown = list.slice(first, first + rows);
+
+  /** Renders new rows only when half of the spare ones are used up. */
+  function scrolled() {
+    const row = Math.floor(view.current!.scrollTop / ROW_PX);
+    const half = SPARE_ROWS / 2;
+    setScrolledTo(Math.max(0, Math.floor(row / half) * half - half));
+  }
+
+  function choose(name: string, on: boolean) {
+    const next = new Set(chosen);
+    if (on) next.add(name);
+    else next.delete(name);
+    setChosen(next);
+  }
+
+  return (
+    <>
+      <header class="title">
+        <h1>Domains</h1>
+        <span class="muted" role="status">
+          {list.length === domains.value.length ? list.length : `${list.length} of ${domains.value.length}`}
+        </span>
+        <div class="actions">
+          {mayInAPool("create") && (
+            <a class="button" href="#/create">
+              New domain…
+            </a>
+          )}
+        </div>
+      </header>
+      <input
+        type="search"
+        aria-label="Search"
+        placeholder="web*  host:hostB  state:running  @tier=db  memory>4G  NOT ha:yes"
+        value={words}
+        onInput={(event) => {
+          const matches = search(event.currentTarget.value);
+          setWords(event.currentTarget.value);
+          setChosen(new Set(selected.filter(matches).map((domain) => domain.name)));
+        }}
+      />
+      {selected.length > 0 ? (
+        <Bulk key="selected" chosen={selected} clear={() => setChosen(new Set())} />
+      ) : (
+        words.trim() && list.length > 0 && <Bulk key="found" chosen={list} />
+      )}
+      <div class="panel list" ref={view} onScroll={scrolled} tabIndex={0}>
+        <table aria-rowcount={list.length + 1}>
+          <thead>
+            <tr>
+              <th>
+                <input
+                  type="checkbox"
+                  aria-label="Select all"
+                  checked={selected.length > 0 && selected.length === list.length}
+                  onChange={(event) =>
+                    setChosen(new Set(event.currentTarget.checked ? list.map((domain) => domain.name) : []))
+                  }
+                />
+              </th>
+              {[nameColumn, ...columns].map((column) => (
+                <th
+                  key={column.title}
+                  aria-sort={order.column !== column ? "none" : order.down ? "descending" : "ascending"}
+                >
+                  <button
+                    class="plain"
+                    onClick={() =>
+                      setOrder({
+                        column,
+                        down: order.column === column && !order.down,
+                      })
+                    }
+                  >
+                    {column.title}
+                  </button>
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            <tr class="space" style={{ height: `${first * ROW_PX}px` }} />
+            {shown.map((domain, i) => (
+              <Row
+                key={domain.uuid}
+                domain={domain}
+                index={first + i}
+                chosen={chosen.has(domain.name)}
+                choose={(on) => choose(domain.name, on)}
+              />
+            ))}
+            <tr
+              class="space"
+              style={{
+                height: `${(list.length - first - shown.length) * ROW_PX}px`,
+              }}
+            />
+          </tbody>
+        </table>
+        {list.length === 0 && (
+          <p class="empty">{words ? (searchFault(words) ?? "No domain matches.") : "There are no domains yet."}</p>
+        )}
+      </div>
+      <Results />
+    </>
+  );
+}

@@ -1,0 +1,121 @@
+// The dialog that changes a domain. If another user was faster, it shows their changes instead of overwriting them.
+import { useEffect, useState } from "preact/hooks";
+import { getTagged, pathOf, Problem, send } from "../../api/api";
+import { act, Button, Command, Dialog } from "../../components/parts";
+import { may } from "../../api/rights";
+import { commandsOf, patchOf, wishOf, type Setup, type Wish } from "../cluster/setup";
+
+const ORDERS = [
+  ["c", "Disk"],
+  ["cd", "Disk, then CD-ROM"],
+  ["dc", "CD-ROM, then disk"],
+  ["nc", "Network, then disk"],
+  ["cn", "Disk, then network"],
+];
+
+interface FieldProps {
+  label: string;
+  /** What the user had typed before somebody else's change was loaded. */
+  lost?: string;
+  children: preact.ComponentChildren;
+}
+
+function Field({ label, lost, children }: FieldProps) {
+  return (
+    <label>
+      {label}
+      {children}
+      {lost !== undefined && <span class="lost">You entered {lost || "nothing"}</span>}
+    </label>
+  );
+}
+
+export function EditDialog({ name, runs, onClose }: { name: string; runs: boolean; onClose: () => void }) {
+  const path = pathOf("domains", name);
+  const [seen, setSeen] = useState<{ tag: string; was: Wish }>();
+  const [wish, setWish] = useState<Wish>();
+  const [lost, setLost] = useState<Wish>();
+
+  async function load() {
+    const { tag, value } = await getTagged<Setup>(path);
+    const was = wishOf(value);
+    setSeen({ tag, was });
+    setWish(was);
+  }
+  useEffect(() => void load().catch(onClose), [name]);
+  if (!seen || !wish) return null;
+
+  const line = commandsOf(name, seen.was, wish);
+  const input = (key: keyof Wish, more = {}) => (
+    <input name={key} value={wish[key]} onInput={(e) => setWish({ ...wish, [key]: e.currentTarget.value })} {...more} />
+  );
+  const number = (key: keyof Wish, min: number, max?: number) =>
+    input(key, { type: "number", required: true, min, max });
+  const had = (key: keyof Wish) => (lost && lost[key] !== seen.was[key] ? lost[key] : undefined);
+
+  async function submit(event: Event) {
+    event.preventDefault();
+    const sent = send(path, patchOf(seen!.was, wish!), "PATCH", { "If-Match": seen!.tag });
+    const overtaken = await sent.then(
+      () => false,
+      (error) => error instanceof Problem && error.status === 412,
+    );
+    if (overtaken) {
+      setLost(wish);
+      await load();
+    } else if (await act(`Edit ${name}`, line, () => sent)) {
+      onClose();
+    }
+  }
+
+  return (
+    <Dialog title={`Edit ${name}`} onClose={onClose}>
+      <form class="fields" onSubmit={submit}>
+        {lost && (
+          <p role="alert">Somebody else has changed this domain in the meantime. The form shows the current values.</p>
+        )}
+        <Field label="Memory (MiB)" lost={had("memory")}>
+          {number("memory", 16)}
+        </Field>
+        <Field label="vCPUs" lost={had("vcpus")}>
+          {number("vcpus", 1)}
+        </Field>
+        <Field label="Boot order" lost={had("boot")}>
+          <select name="boot" value={wish.boot} onChange={(e) => setWish({ ...wish, boot: e.currentTarget.value })}>
+            {!ORDERS.some(([order]) => order === seen.was.boot) && (
+              <option value={seen.was.boot}>{seen.was.boot || "Default"}</option>
+            )}
+            {ORDERS.map(([order, text]) => (
+              <option value={order}>{text}</option>
+            ))}
+          </select>
+        </Field>
+        {may("cluster") && (
+          <Field label="Labels" lost={had("labels")}>
+            {input("labels", { placeholder: "tier=db rack=1" })}
+          </Field>
+        )}
+        <fieldset>
+          <legend>High availability</legend>
+          <Field label="Priority" lost={had("priority")}>
+            {number("priority", 0, 255)}
+          </Field>
+          <Field label="Order" lost={had("order")}>
+            {number("order", 0)}
+          </Field>
+          <Field label="Restarts" lost={had("restarts")}>
+            {number("restarts", 0)}
+          </Field>
+        </fieldset>
+        {runs && <p class="muted">Changes to memory, vCPUs and boot order take effect at the next start.</p>}
+        {line && <Command text={line} />}
+        <footer>
+          <Button onClick={onClose}>Cancel</Button>
+          <Button type="submit" kind="primary" disabled={!line}>
+            Save
+          </Button>
+        </footer>
+      </form>
+    </Dialog>
+  );
+}

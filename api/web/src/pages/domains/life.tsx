@@ -1,0 +1,163 @@
+// Resizes, exports, clones, renames and deletes a domain, or makes a template of it.
+import { command, quote } from "./actions";
+import { awaited, get, pageOf, pathOf, post } from "../../api/api";
+import { cloneSpec, namesOf } from "./clone";
+import { Ask } from "../../components/form";
+import { bytes, MIB } from "../../components/format";
+import { change } from "./hardware";
+import { volumeName } from "./newdomain";
+import { may } from "../../api/rights";
+import { useList } from "../../api/store";
+import { Download } from "../storage/transfers";
+import type { Domain, Volume } from "../../api/types";
+import { deleteVolume } from "../storage/volumes";
+
+const show = (name: string) => (location.hash = pageOf(name));
+
+/** Changes what a running guest can take at once. */
+export function Resize({ domain }: { domain: Domain }) {
+  const was = { memory: String(domain.memory_bytes / MIB), vcpus: String(domain.vcpus) };
+  return (
+    <Ask
+      offered={may("change", { domain: domain.name })}
+      label="Resize"
+      title={`Resize ${domain.name} now`}
+      text={() =>
+        `While it runs it can have up to ${bytes(domain.max_memory_bytes)} and ${domain.max_vcpus} vCPUs. ` +
+        "For more, use Edit and restart it."
+      }
+      fields={[
+        { name: "memory", label: "Memory (MiB)", type: "number", initial: was.memory },
+        { name: "vcpus", label: "vCPUs", type: "number", initial: was.vcpus },
+      ]}
+      command={({ memory, vcpus }) =>
+        `${command("mem-set", domain.name, `${memory}M`)} && ${command("vcpu-set", domain.name, vcpus!)}`
+      }
+      run={async ({ memory, vcpus }) => {
+        if (memory !== was.memory) await change(domain.name, { memory_bytes: Number(memory) * MIB });
+        if (vcpus !== was.vcpus) await change(domain.name, { vcpus: Number(vcpus) });
+      }}
+    />
+  );
+}
+
+/** Saves the domain's configuration as a file that `clusterctl create` accepts. */
+export function Export({ domain }: { domain: Domain }) {
+  const file = `${domain.name}.json`;
+  return (
+    <Ask
+      label="Export"
+      title={`Export the configuration of ${domain.name}`}
+      text={() =>
+        `The browser saves ${file}, which 'clusterctl create' accepts. It has neither the disks nor the VNC password.`
+      }
+      command={() => `${command("export", domain.name, "--format", "json")} > ${quote(file)}`}
+      run={async () => {
+        const { spec } = await get<Domain>(pathOf("domains", domain.name));
+        const link = document.createElement("a");
+        link.href = `data:application/json,${encodeURIComponent(`${JSON.stringify(spec, null, 2)}\n`)}`;
+        link.download = file;
+        link.click();
+      }}
+    />
+  );
+}
+
+/** The volumes that only this domain has, that it writes to, and that the user may delete. */
+function ownVolumes(domain: Domain, volumes: Volume[]): Volume[] {
+  const written = (domain.spec?.disks ?? []).filter((disk) => !disk.cdrom && !disk.readonly);
+  return volumes.filter(
+    (volume) =>
+      may("storage", { pool: volume.pool }) &&
+      volume.used_by.every((user) => user === domain.name) &&
+      written.some((disk) => disk.pool === volume.pool && disk.volume === volume.name),
+  );
+}
+
+function Delete({ domain }: { domain: Domain }) {
+  const own = ownVolumes(domain, useList<Volume>("volumes"));
+  const names = own.map(volumeName);
+  return (
+    <Ask
+      offered={may("create", { domain: domain.name })}
+      danger
+      label="Delete"
+      title={`Delete ${domain.name}`}
+      text={({ volumes }) =>
+        volumes ? "The domain and all data on these volumes are lost." : "The domain is deleted; its volumes stay."
+      }
+      fields={own.length > 0 ? [{ name: "volumes", type: "checkbox", label: `Also delete ${names.join(", ")}` }] : []}
+      command={({ volumes }) =>
+        [command("undefine", domain.name), ...(volumes ? names : []).map((one) => command("vol", "delete", one))].join(
+          " && ",
+        )
+      }
+      run={async ({ volumes }) => {
+        await post(awaited("domains", domain.name), {}, "DELETE");
+        location.hash = "#/domains";
+        for (const volume of volumes ? own : []) await deleteVolume(volume);
+      }}
+    />
+  );
+}
+
+const name = (label: string, initial: string) => [{ name: "name", label, initial }];
+
+/** Both need the right `create` on the whole cluster. */
+function Copies({ domain }: { domain: Domain }) {
+  return (
+    <>
+      <Ask
+        label="Clone"
+        title={`Clone ${domain.name}`}
+        fields={name("Name; web[1-20] creates twenty domains", `${domain.name}-2`)}
+        command={(wish) => command("clone", domain.name, wish.name!, "--full", "--no-start")}
+        run={async (wish) => {
+          const { spec } = await get<Domain>(pathOf("domains", domain.name));
+          const clones = namesOf(wish.name!).map((one) => cloneSpec(spec!, one, {}));
+          await post(awaited("domains", domain.name, "clone"), { clones, full: true });
+          if (clones.length === 1) show(wish.name!);
+        }}
+      />
+      <Ask
+        label="Convert"
+        opener="Convert to template"
+        title={`Convert ${domain.name} to a template`}
+        text={() => "A template cannot be started or changed. New domains begin with its disks."}
+        fields={name("Name of the template", domain.name)}
+        command={(wish) => command("template", "create", wish.name!, "--from", domain.name)}
+        run={async (wish) => {
+          await post(awaited("domains", domain.name, "template"), { name: wish.name });
+          location.hash = "#/create";
+        }}
+      />
+    </>
+  );
+}
+
+/** For a domain that is on no host. */
+export function Life({ domain }: { domain: Domain }) {
+  const disks = (domain.spec?.disks ?? []).flatMap(({ pool, volume, cdrom }) =>
+    pool && volume && !cdrom ? [{ pool, name: volume }] : [],
+  );
+  return (
+    <>
+      {may("create") && <Copies domain={domain} />}
+      <Ask
+        offered={may("change", { domain: domain.name })}
+        label="Rename"
+        title={`Rename ${domain.name}`}
+        fields={name("New name", domain.name)}
+        command={(wish) => command("rename", domain.name, wish.name!)}
+        run={async (wish) => {
+          await post(awaited("domains", domain.name, "rename"), { name: wish.name });
+          show(wish.name!);
+        }}
+      />
+      {disks.length > 0 && (
+        <Download opener="Download disks" title={`Download the disks of ${domain.name}`} volumes={disks} />
+      )}
+      {!domain.spec?.protected && <Delete domain={domain} />}
+    </>
+  );
+}

@@ -1,0 +1,46 @@
+// What the forms for new domains and disks send: an xl.cfg, names of volumes and of disks.
+import type { Disk, Pool } from "../../api/types";
+
+export const volumeName = (volume: { pool: string; name: string }) => `${volume.pool}/${volume.name}`;
+
+/** `clusterctl image add` keeps an ISO image as a volume with the name of its file. */
+export const isDisc = (volume: { name: string }) => /\.iso$/i.test(volume.name);
+
+/** The name for a volume that is uploaded from a file of this name. */
+export const volumeOfFile = (file: string) =>
+  file
+    .replace(/\.iso$/i, ".iso")
+    .replace(/\.(qcow2|raw|img|vmdk|vhdx?|vdi)$/i, "")
+    .replace(/[^\w.-]+/g, "_")
+    .replace(/^[.-]+/, "");
+
+/** As `clusterctl vol create`. */
+export const formatIn = (pool?: Pool) => (pool?.copies === 2 ? "raw" : "qcow2");
+
+/** The first xvdX whose letter no disk has: hdc and xvdc are the same place. */
+export function freeVdev(disks: Disk[]): string {
+  const taken = disks.map((disk) => /^(?:xvd|hd|sd)([a-z])/.exec(disk.vdev)?.[1]);
+  return `xvd${[..."abcdefghijklmnopqrstuvwxyz"].find((letter) => !taken.includes(letter)) ?? ""}`;
+}
+
+/** A string of xl.cfg has the same escapes as one of JSON, as far as names need any. */
+const quoted = JSON.stringify;
+
+/** wish: the values of the form. The disk is the first to boot from: while it is empty, the disc is next. */
+export function configOf(wish: Record<string, string>, format: string): string {
+  const volume = wish.image ?? `${wish.pool}/${wish.name}-xvda`;
+  const disks = [`${volume},${format},xvda,rw`, `${wish.disc},${wish.disc && "raw"},hdc,cdrom`];
+  return [
+    `name = ${quoted(wish.name)}`,
+    'type = "hvm"',
+    wish.os && `os = ${quoted(wish.os)}`,
+    `memory = ${Number(wish.memory)}`,
+    `vcpus = ${Number(wish.vcpus)}`,
+    `disk = ${quoted(disks)}`,
+    wish.network !== "-" && `vif = ${quoted([wish.network ? `bridge=${wish.network}` : ""])}`,
+    'boot = "cd"',
+    "vnc = 1",
+  ]
+    .filter(Boolean)
+    .join("\n");
+}

@@ -1,0 +1,106 @@
+// The hosts side by side: state, load, versions, what is wrong with each, and its labels and fencing.
+import { command, wordsOf } from "../domains/actions";
+import { AddHost } from "./addhost";
+import { pathOf, post } from "../../api/api";
+import { FenceList } from "./fencelist";
+import { Fencing } from "./fencing";
+import { Ask, labelsField } from "../../components/form";
+import { bytes, count } from "../../components/format";
+import { Bar, Command, State, Table } from "../../components/parts";
+import { may } from "../../api/rights";
+import { findings, hosts } from "../../api/store";
+import type { Host } from "../../api/types";
+import { Usage } from "../../components/usage";
+
+/** Promotes a worker, or demotes a member. */
+function ChangeRole({ host }: { host: Host }) {
+  const promote = host.role === "worker" || host.role === "demoting";
+  const verb = promote ? "promote" : "demote";
+  const word = promote ? "Promote" : "Demote";
+  return (
+    <Ask
+      offered={may("cluster")}
+      plain
+      label={word}
+      opener={word}
+      title={`Make ${host.name} a ${promote ? "member, which votes" : "worker, which has no vote"}`}
+      command={() => command("host", verb, host.name)}
+      run={() => post(pathOf("hosts", host.name, verb))}
+    />
+  );
+}
+
+/** alone: on the page of this host. */
+function HostRow({ host, alone }: { host: Host; alone: boolean }) {
+  const online = host.state === "online";
+  const used = host.memory_bytes - host.memory_free_bytes;
+  const problems = findings.value.filter((finding) => finding.subject === `host ${host.name}`);
+  return (
+    <tr data-host={host.name}>
+      <th scope="row">
+        <a href={`#/${pathOf("hosts", host.name)}`}>{host.name}</a> <span class="muted">{host.address}</span>
+      </th>
+      <td>
+        <State state={host.state} />{" "}
+        <span class="muted">
+          {[host.leader && "leader", host.role !== "member" && host.role, host.mode !== "active" && host.mode]
+            .filter(Boolean)
+            .join(", ")}
+        </span>
+        {[!online && host.reason, ...problems.map((finding) => finding.text)].filter(Boolean).map((text) => (
+          <p class="muted">{text}</p>
+        ))}
+      </td>
+      <td>
+        {online && `${bytes(used)} of ${bytes(host.memory_bytes)}`}
+        {online && <Bar share={used / host.memory_bytes} label={`Memory in use on ${host.name}`} />}
+      </td>
+      <td>{online && `${(host.cpus_busy ?? 0).toFixed(1)} of ${host.cpus} CPUs`}</td>
+      <td>
+        <a href={`#/domains/${encodeURIComponent(`host:${host.name}`)}`}>{count(host.domains, "domain")}</a>
+      </td>
+      <td>
+        Gantry {host.version}, QEMU {host.qemu_version} <span class="muted">{host.accel}</span>
+      </td>
+      <td>{(host.labels ?? []).join(" ")}</td>
+      <td class="actions">
+        <Ask
+          offered={may("cluster")}
+          plain
+          label="Save"
+          opener="Labels"
+          title={`Set labels of ${host.name}`}
+          fields={[labelsField]}
+          command={({ labels }) => command("host", "label", host.name, ...wordsOf(labels!))}
+          run={({ labels }) => post(pathOf("hosts", host.name, "labels"), { labels: wordsOf(labels!) })}
+        />
+        <Fencing host={host} />
+        {alone && <ChangeRole host={host} />}
+      </td>
+    </tr>
+  );
+}
+
+/** find: the name of a host, whose page then has its row and its usage. */
+export function HostsPage({ find }: { find?: string }) {
+  const shown = hosts.value.filter((host) => !find || host.name === find);
+  if (find && shown.length === 0) return <p class="empty">Host {find} does not exist.</p>;
+  return (
+    <>
+      <header class="title">
+        <h1>{find || "Hosts"}</h1>
+        <div class="actions">{!find && <AddHost />}</div>
+      </header>
+      <section class="panel" aria-label="Hosts">
+        <Table columns={["Host", "State", "Memory", "Load", "Domains", "Versions", "Labels", ""]}>
+          {shown.map((host) => (
+            <HostRow key={host.name} host={host} alone={!!find} />
+          ))}
+        </Table>
+        <Command text={command("host", "list")} />
+      </section>
+      {!find && <FenceList />}
+      {find && <Usage path={pathOf("hosts", find)} name={find} command={command("top", "--of-host", find)} />}
+    </>
+  );
+}

@@ -1,0 +1,385 @@
+// The guests' firewall: its rule sets with their counters, tests of connections, and refusals (docs/admin/firewall.md).
+import { signal } from "@preact/signals";
+import { useEffect, useState } from "preact/hooks";
+import { command, wordsOf } from "../domains/actions";
+import { get, pathOf, post } from "../../api/api";
+import { ruleOf, takesPorts, wordsOfRule } from "./firewallrule";
+import { Ask, useFields, type Field, type Values } from "../../components/form";
+import { clock, count } from "../../components/format";
+import { Command, DomainLinks, Table } from "../../components/parts";
+import { may } from "../../api/rights";
+import { events } from "../../api/store";
+
+interface RuleSet {
+  name: string;
+  who: string[];
+  rules: { id: number; text: string; comment: string; connections: number }[];
+  domain_count: number;
+  domains: string[];
+  refused_in: number;
+  refused_out: number;
+}
+
+interface Flow {
+  domain: string;
+  direction: string;
+  service: string;
+  peer_ip: string;
+  peer_mac: string;
+  peer_domain: string;
+  refused: boolean;
+  spoofed: boolean;
+  count: number;
+  last_ms: number;
+}
+
+interface Flows {
+  flows: Flow[];
+  judged: number;
+  since_ms: number;
+  notes: string[];
+}
+
+interface Tested {
+  allowed: boolean;
+  verdicts: { domain: string; direction: string; allowed: boolean; why: string }[];
+  notes: string[];
+}
+
+const AGAIN_MS = 10_000;
+const TYPING_MS = 300;
+const FLOWS_SHOWN = 100;
+
+/** The last dry run, until the next change. */
+const tried = signal<{ line: string; found: Flows } | undefined>(undefined);
+
+/**
+ * Asks after each change of a rule set, and now and then: counters and labels change without events. question: what
+ * the user has typed for a POST; null while it is incomplete.
+ */
+function useAnswer<T>(path: string, question?: object | null): { value?: T; problem?: string } {
+  const [answer, setAnswer] = useState<{ key?: string; value?: T; problem?: string }>({});
+  const key = JSON.stringify(question);
+  const change = events.value.filter((event) => event.kind.startsWith("firewall-")).pop();
+  useEffect(() => {
+    let stale = false;
+    let timer = 0;
+    async function read() {
+      if (!document.hidden)
+        await (question ? post<T>(path, question) : get<T>(path)).then(
+          (value) => stale || setAnswer({ key, value }),
+          (error) => stale || setAnswer({ key, problem: error.message }),
+        );
+      if (!stale) timer = window.setTimeout(read, AGAIN_MS);
+    }
+    if (question !== null) timer = window.setTimeout(read, question ? TYPING_MS : 0);
+    return () => ((stale = true), clearTimeout(timer));
+  }, [key, change]);
+  return answer.key === key ? answer : {};
+}
+
+function Remarks({ texts, problem }: { texts?: string[]; problem?: string }) {
+  return (
+    <>
+      {problem && <p class="state bad">{problem}</p>}
+      {texts?.map((text) => (
+        <p class="muted">Note: {text}.</p>
+      ))}
+    </>
+  );
+}
+
+// ---- changes
+
+interface ChangeProps {
+  label: string;
+  opener?: string;
+  title: string;
+  text?: string;
+  fields?: Field[];
+  danger?: boolean;
+  plain?: boolean;
+  /** What follows `clusterctl fw`. */
+  words: (wish: Values) => string[];
+  request: (wish: Values) => [method: string, path: string, body?: unknown];
+}
+
+const dryField: Field = { name: "dry", type: "checkbox", label: "Only try it on the connections of the last hour" };
+
+/** A change of a rule set, or its dry run. */
+function Change({ text, fields = [], words, request, ...rest }: ChangeProps) {
+  const line = (wish: Values) => command("fw", ...words(wish), ...(wish.dry ? ["--dry-run"] : []));
+
+  async function run(wish: Values) {
+    const [method, path, body] = request(wish);
+    const found = await post<Flows>(wish.dry ? `${path}?dry_run=true` : path, body, method);
+    tried.value = wish.dry ? { line: line(wish), found } : undefined;
+    if (wish.dry) scrollTo(0, 0);
+  }
+
+  return (
+    <Ask
+      {...rest}
+      offered={may("cluster")}
+      text={text ? () => text : undefined}
+      fields={[...fields, dryField]}
+      command={line}
+      run={run}
+    />
+  );
+}
+
+const ruleFields: Field[] = [
+  {
+    name: "direction",
+    label: "Connections",
+    options: [
+      ["in", "To the domains that use the set"],
+      ["out", "From them; then only such rules allow any"],
+    ],
+  },
+  {
+    name: "protocol",
+    label: "Protocol",
+    options: [
+      ["tcp", "TCP"],
+      ["udp", "UDP"],
+      ["sctp", "SCTP"],
+      ["icmp", "ICMP"],
+      ["any", "Any"],
+      ["none", "None: allow nothing"],
+    ],
+  },
+  { name: "ports", label: "Port or range; empty: all", example: "443", optional: true, when: takesPorts },
+  {
+    name: "peer",
+    label: "The other side: any, a subnet, a domain, or @ and a label",
+    example: "@tier=app",
+    when: ({ protocol }) => protocol !== "none",
+  },
+  { name: "comment", label: "Comment", optional: true },
+];
+
+/** Without a set the user names one. */
+function AddRule({ set }: { set?: string }) {
+  const nameOf = (wish: Values) => set ?? wish.set!;
+  return (
+    <Change
+      label="Add"
+      opener={set ? "Add rule" : "New rule"}
+      title={set ? `Add a rule to set ${set}` : "Add a rule"}
+      fields={set ? ruleFields : [{ name: "set", label: "Rule set; a new name creates one" }, ...ruleFields]}
+      words={(wish) => ["add", nameOf(wish) || "SET", ...wordsOfRule(wish)]}
+      request={(wish) => ["POST", pathOf("rule-sets", nameOf(wish), "rules"), { rule: ruleOf(wish) }]}
+    />
+  );
+}
+
+function SetActions({ set: { name, who } }: { set: RuleSet }) {
+  const use = (verb: string) => ({
+    words: (wish: Values) => [verb, name, "--for", wordsOf(wish.who!).join(",") || "WHO"],
+    request: (wish: Values): [string, string, unknown] => [
+      "POST",
+      pathOf("rule-sets", name, verb),
+      { who: wordsOf(wish.who!) },
+    ],
+  });
+  return (
+    <div class="actions">
+      <AddRule set={name} />
+      <Change
+        label="Use"
+        title={`Use rule set ${name}`}
+        text="These domains then accept only the connections that a rule allows."
+        fields={[{ name: "who", label: "Domains, @ and a label, or @all", example: "db1 @tier=db" }]}
+        {...use("use")}
+      />
+      {who.length > 0 ? (
+        <Change
+          danger
+          label="Stop using"
+          title={`Stop using rule set ${name}`}
+          text="A domain that uses no set accepts all connections."
+          fields={[{ name: "who", label: "For", options: who.map((word) => [word]) }]}
+          {...use("unuse")}
+        />
+      ) : (
+        <Change
+          danger
+          label="Delete"
+          title={`Delete rule set ${name}`}
+          words={() => ["delete", name]}
+          request={() => ["DELETE", pathOf("rule-sets", name)]}
+        />
+      )}
+    </div>
+  );
+}
+
+// ---- the parts of the page
+
+function SetPanel({ set }: { set: RuleSet }) {
+  const { name, who, rules } = set;
+  const lastOut = (text: string) => text.startsWith("out") && rules.filter((r) => r.text.startsWith("out")).length < 2;
+  return (
+    <section class="panel" aria-label={`Rule set ${name}`} data-set={name}>
+      <header class="title">
+        <h2>{name}</h2>
+        <SetActions set={set} />
+      </header>
+      {who.length > 0 ? (
+        <p>
+          Used for {who.join(", ")}: {count(set.domain_count, "domain")} <DomainLinks names={set.domains} />
+          <br />
+          <span class="muted">
+            Refused: {count(set.refused_in, "frame")} in, {count(set.refused_out, "frame")} out
+          </span>
+        </p>
+      ) : (
+        <p class="muted">Not in use.</p>
+      )}
+      <Table columns={["Allows", "Connections", "Comment", ""]}>
+        {rules.map(({ id, text, connections, comment }) => (
+          <tr key={id}>
+            <th scope="row">{text}</th>
+            <td>{connections}</td>
+            <td>{comment}</td>
+            <td class="actions">
+              <Change
+                plain
+                danger
+                label="Remove"
+                title={`Remove the rule ${text}`}
+                text={
+                  lastOut(text)
+                    ? "Without this rule the set no longer limits outgoing connections."
+                    : "Connections that only this rule allows are cut."
+                }
+                words={() => ["remove", name, ...text.split(" ")]}
+                request={() => ["DELETE", pathOf("rule-sets", name, "rules", String(id))]}
+              />
+            </td>
+          </tr>
+        ))}
+      </Table>
+    </section>
+  );
+}
+
+function FlowTable({ flows, dry }: { flows: Flow[]; dry?: boolean }) {
+  if (flows.length === 0) return null;
+  return (
+    <>
+      <Table columns={["Domain", "Service", "Other side", "Count", "Last", "Verdict"]}>
+        {flows.slice(0, FLOWS_SHOWN).map((flow) => (
+          <tr data-flow={flow.domain}>
+            <th scope="row">
+              <DomainLinks names={[flow.domain]} />
+            </th>
+            <td>
+              {flow.direction} {flow.service}
+            </td>
+            <td>
+              {flow.peer_domain} <span class="muted">{flow.peer_ip || flow.peer_mac}</span>
+            </td>
+            <td>{flow.count}</td>
+            <td>{clock(flow.last_ms)}</td>
+            <td>
+              <span class={`state ${flow.refused ? "bad" : "good"}`}>
+                {dry && "would be "}
+                {flow.refused ? "refused" : "allowed"}
+                {flow.spoofed && ": it posed as this side"}
+              </span>
+            </td>
+          </tr>
+        ))}
+      </Table>
+      {flows.length > FLOWS_SHOWN && <p class="muted">The command lists {flows.length - FLOWS_SHOWN} older ones.</p>}
+    </>
+  );
+}
+
+function DryRun({ line, found }: { line: string; found: Flows }) {
+  return (
+    <section class="panel" aria-label="Dry run">
+      <h2>Dry run</h2>
+      <p role="status">
+        {found.since_ms > 0
+          ? `Of ${count(found.judged, "flow")} seen since ${clock(found.since_ms)}, ${found.flows.length} would change.`
+          : "The hosts have seen no flows yet."}{" "}
+        Nothing was changed.
+      </p>
+      <FlowTable flows={found.flows} dry />
+      <Remarks texts={found.notes} />
+      <Command text={line} />
+    </section>
+  );
+}
+
+const testFields: Field[] = [
+  { name: "source", label: "From a domain or address", example: "web1" },
+  { name: "target", label: "To", example: "db1" },
+  { name: "service", label: "TCP port, udp/PORT or icmp", example: "5432" },
+];
+
+function TestPanel() {
+  const [{ source, target, service }, inputs] = useFields(testFields);
+  const question = source && target && service ? { from: source, to: target, service } : null;
+  const { value, problem } = useAnswer<Tested>("firewall/test", question);
+  return (
+    <section class="panel audit" aria-label="Test a connection">
+      <h2>Test a connection</h2>
+      <div class="filters">{inputs}</div>
+      <div role="status">
+        {value?.verdicts.map(({ domain, direction, allowed, why }) => (
+          <p>
+            <span class={`state ${allowed ? "good" : "bad"}`}>
+              {domain}, {direction}: {why}
+            </span>
+          </p>
+        ))}
+        <Remarks texts={value?.notes} problem={problem} />
+      </div>
+      <Command text={command("fw", "test", source || "FROM", `${target || "TO"}:${service || "PORT"}`)} />
+    </section>
+  );
+}
+
+function LogPanel() {
+  const { value, problem } = useAnswer<Flows>("firewall/log");
+  return (
+    <section class="panel" aria-label="Refusals">
+      <h2>Refused in the last hour</h2>
+      {value && <FlowTable flows={value.flows} />}
+      {value?.flows.length === 0 && <p class="muted">Nothing.</p>}
+      <Remarks texts={value?.notes} problem={problem} />
+      <Command text={command("fw", "log")} />
+    </section>
+  );
+}
+
+export function FirewallPage() {
+  const { value, problem } = useAnswer<{ sets: RuleSet[]; unprotected: number; notes: string[] }>("firewall");
+  useEffect(() => () => void (tried.value = undefined), []);
+  return (
+    <>
+      <header class="title">
+        <h1>Firewall</h1>
+        <div class="actions">
+          <AddRule />
+        </div>
+      </header>
+      {tried.value && <DryRun {...tried.value} />}
+      {value?.sets.map((set) => (
+        <SetPanel key={set.name} set={set} />
+      ))}
+      {value?.sets.length === 0 && <p class="empty">There is no rule set. All domains accept all connections.</p>}
+      {!!value?.sets.length && value.unprotected > 0 && (
+        <p class="muted">Without a set, and open to all connections: {count(value.unprotected, "domain")}.</p>
+      )}
+      <Remarks texts={value?.notes} problem={problem} />
+      <TestPanel />
+      {!!value?.sets.length && <LogPanel />}
+    </>
+  );
+}

@@ -1,0 +1,94 @@
+// The cluster's networks, their problems, and the domains in them.
+import { command } from "../domains/actions";
+import { pathOf, post } from "../../api/api";
+import { Ask, type Field, type Values } from "../../components/form";
+import { DomainLinks, Table, Troubles } from "../../components/parts";
+import { may } from "../../api/rights";
+import { useList } from "../../api/store";
+import type { Network } from "../../api/types";
+
+const onBridge = ({ type }: Values) => type === "bridge" || type === "vlan";
+
+const fields: Field[] = [
+  { name: "name", label: "Name" },
+  {
+    name: "type",
+    label: "Kind",
+    options: [
+      ["bridge", "A bridge of the hosts"],
+      ["vlan", "A VLAN on a bridge of the hosts"],
+      ["nat", "Private, with NAT"],
+      ["routed", "Private, routed"],
+      ["isolated", "Isolated"],
+    ],
+  },
+  { name: "bridge", label: "Bridge", initial: "br0", when: onBridge },
+  { name: "vlan", label: "VLAN", type: "number", when: ({ type }) => type === "vlan" },
+  { name: "subnet", label: "Subnet", initial: "10.5.0.0/24", when: (values) => !onBridge(values) },
+];
+
+function AddNetwork() {
+  return (
+    <Ask
+      offered={may("cluster")}
+      label="Add"
+      opener="New network"
+      title="Add a network"
+      fields={fields}
+      command={(wish) => {
+        const place = onBridge(wish) ? wish.bridge + (wish.type === "vlan" ? `.${wish.vlan}` : "") : wish.subnet;
+        return command("net", "add", wish.name || "NAME", `${wish.type}:${place}`);
+      }}
+      run={(wish) => {
+        const { name, type, bridge, subnet } = wish;
+        const place = onBridge(wish) ? { bridge, vlan: type === "vlan" ? Number(wish.vlan) : 0 } : { subnet };
+        return post("networks", { network: { name, type, ...place } });
+      }}
+    />
+  );
+}
+
+export function NetworksPage() {
+  const networks = useList<Network>("networks");
+  return (
+    <>
+      <header class="title">
+        <h1>Networks</h1>
+        <div class="actions">
+          <AddNetwork />
+        </div>
+      </header>
+      <section class="panel" aria-label="Networks">
+        <Table columns={["Network", "Kind", "Gateway", "State", "Domains", ""]}>
+          {networks.map(({ name, kind, gateway, hosts, members }) => (
+            <tr key={name} data-network={name}>
+              <th scope="row">{name}</th>
+              <td>{kind}</td>
+              <td>{gateway}</td>
+              <td>
+                <Troubles hosts={hosts} />
+              </td>
+              <td>
+                <DomainLinks names={members.map((member) => member.domain)} />
+              </td>
+              <td class="actions">
+                {members.length === 0 && (
+                  <Ask
+                    offered={may("cluster")}
+                    plain
+                    danger
+                    label="Delete"
+                    title={`Delete network ${name}`}
+                    command={() => command("net", "delete", name)}
+                    run={() => post(pathOf("networks", name), {}, "DELETE")}
+                  />
+                )}
+              </td>
+            </tr>
+          ))}
+        </Table>
+        {networks.length === 0 && <p class="muted">None. Domains use the bridges of the hosts.</p>}
+      </section>
+    </>
+  );
+}

@@ -1,0 +1,39 @@
+// The dialog that adds a pool.
+import { command } from "../domains/actions";
+import { post } from "../../api/api";
+import { Ask, type Field, type Values } from "../../components/form";
+import { kinds, poolOf } from "./poolkinds";
+
+const fields: Field[] = [
+  { name: "name", label: "Name" },
+  { name: "type", label: "Kind", options: kinds.map((kind) => [kind.type, kind.title]) },
+  ...kinds.map(({ type, label, example }) => ({
+    name: type,
+    label,
+    example,
+    when: (wish: Values) => wish.type === type,
+  })),
+  { name: "shared", type: "checkbox", label: "All hosts see the same files there", when: ({ type }) => type === "dir" },
+  { name: "copies", type: "checkbox", label: "Keep each volume on two hosts", when: ({ type }) => type === "lvm" },
+];
+
+export function AddPool() {
+  return (
+    <Ask
+      label="Add"
+      opener="New pool"
+      title="Add a pool"
+      text={() =>
+        "The storage must exist: the cluster tries it first. " +
+        "Add NFSv4, SAN and Ceph pools with 'clusterctl pool add'."
+      }
+      fields={fields}
+      command={(wish) => {
+        const { pool, typed } = poolOf(wish);
+        const options = [...(pool.shared ? ["--shared"] : []), ...(pool.copies ? ["--copies", "2"] : [])];
+        return command("pool", "add", pool.name || "NAME", typed, ...options);
+      }}
+      run={(wish) => post("pools", { pool: poolOf(wish).pool })}
+    />
+  );
+}

@@ -1,0 +1,31 @@
+// The kinds of pools that the console can add. A unit test compares them with the table in lib/cluster/pool_kind.c.
+
+/** typed, stored: what precedes the place on the command line, and in the cluster. */
+export const kinds = [
+  {
+    type: "nfs",
+    title: "An NFSv3 export",
+    label: "Address and export",
+    example: "192.0.2.9/export/vm",
+    typed: "nfs://",
+    stored: "nfs://",
+  },
+  { type: "dir", title: "A directory of each host", label: "Path", example: "/srv/vm", typed: "dir:", stored: "" },
+  {
+    type: "lvm",
+    title: "A volume group of each host",
+    label: "Volume group",
+    example: "vg0",
+    typed: "lvm:",
+    stored: "/dev/",
+  },
+];
+
+/** wish: the values of the form. Returns the pool for the API, and its target for the command line. */
+export function poolOf(wish: Record<string, string>) {
+  const { type, typed, stored } = kinds.find((kind) => kind.type === wish.type)!;
+  const place = wish[type]!.trim().replace(typed, "");
+  const shared = type === "dir" && !!wish.shared;
+  const copies = type === "lvm" && wish.copies ? 2 : 0;
+  return { pool: { name: wish.name, type, target: stored + place, shared, copies }, typed: typed + place };
+}

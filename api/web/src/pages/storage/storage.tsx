@@ -1,0 +1,198 @@
+// Pools with their space and their problems, volumes, and templates.
+import { useState } from "preact/hooks";
+import { command } from "../domains/actions";
+import { AddPool } from "./addpool";
+import { awaited, pathOf, post } from "../../api/api";
+import { Ask } from "../../components/form";
+import { bytes, count } from "../../components/format";
+import { volumeName } from "../domains/newdomain";
+import { Bar, DomainLinks, State, Table, Troubles } from "../../components/parts";
+import { may } from "../../api/rights";
+import { seesCluster, useList } from "../../api/store";
+import { Download, Transfers, Upload } from "./transfers";
+import type { Pool, Template, Volume } from "../../api/types";
+import { createVolume, deleteVolume, freeIn, poolField, sizeField, VolumeActions } from "./volumes";
+
+const SHOWN = 200; // volumes; the search finds the others
+
+function PoolRow({ pool }: { pool: Pool }) {
+  const fullest = pool.hosts.find((at) => at.ok && at.free_bytes === freeIn(pool));
+  const where = pool.shared ? "shared" : pool.copies === 2 ? "two copies" : "on each host";
+  return (
+    <tr data-pool={pool.name}>
+      <th scope="row">{pool.name}</th>
+      <td>
+        {pool.target} <span class="muted">{where}</span>
+      </td>
+      <td>
+        {fullest && (
+          <>
+            {bytes(fullest.free_bytes)} free of {bytes(fullest.capacity_bytes)}
+            {!pool.shared && <span class="muted"> on {fullest.host}</span>}
+            <Bar share={1 - fullest.free_bytes / fullest.capacity_bytes} label={`Space in use in ${pool.name}`} />
+          </>
+        )}
+      </td>
+      <td>
+        {bytes(pool.promised_bytes)} <span class="muted">promised</span>
+      </td>
+      <td>
+        <Troubles hosts={pool.hosts} />
+      </td>
+      <td class="actions">
+        {may("cluster") && pool.promised_bytes === 0 && (
+          <Ask
+            plain
+            danger
+            label="Remove"
+            title={`Remove pool ${pool.name}`}
+            text={() => "The cluster stops using the pool. The data in it stay."}
+            command={() => command("pool", "delete", pool.name)}
+            run={() => post(pathOf("pools", pool.name), {}, "DELETE")}
+          />
+        )}
+      </td>
+    </tr>
+  );
+}
+
+function VolumeRow({ volume, pools }: { volume: Volume; pools: Pool[] }) {
+  const name = volumeName(volume);
+  return (
+    <tr data-volume={name}>
+      <th scope="row">{name}</th>
+      <td>
+        {bytes(volume.size_bytes)} <span class="muted">{volume.format}</span>
+      </td>
+      <td>
+        <State state={volume.state} /> <span class="muted">{volume.reason}</span>
+        {volume.copy_host && volume.copy_state !== "current" && (
+          <span class="bad">
+            the copy on {volume.copy_host} is {volume.copy_state}
+          </span>
+        )}
+      </td>
+      <td>
+        <DomainLinks names={volume.used_by} />
+      </td>
+      <td class="actions">
+        <VolumeActions volume={volume} pools={pools} />
+        <Download title={`Download ${name}`} volumes={[volume]} />
+        {volume.used_by.length === 0 && (
+          <Ask
+            offered={may("storage", { pool: volume.pool })}
+            plain
+            danger
+            label="Delete"
+            title={`Delete ${name}`}
+            text={() => "All data on the volume are lost."}
+            command={() => command("vol", "delete", name)}
+            run={() => deleteVolume(volume)}
+          />
+        )}
+      </td>
+    </tr>
+  );
+}
+
+function Volumes({ pools }: { pools: Pool[] }) {
+  const [words, setWords] = useState("");
+  const writable = pools.filter((pool) => may("storage", { pool: pool.name }));
+  const list = useList<Volume>("volumes").filter((volume) => `${volumeName(volume)} ${volume.used_by}`.includes(words));
+  return (
+    <section class="panel" aria-label="Volumes">
+      <header class="title">
+        <h2>Volumes</h2>
+        <div class="actions">
+          <Upload />
+          <Ask
+            offered={writable.length > 0}
+            label="Create"
+            opener="New volume"
+            title="Create a volume"
+            fields={[{ name: "name", label: "Name" }, poolField(writable), sizeField]}
+            command={({ pool, name, size }) => command("vol", "create", `${pool}/${name || "NAME"}`, `${size}G`)}
+            run={({ pool, name, size }) =>
+              createVolume(
+                pools.find((one) => one.name === pool),
+                name!,
+                size!,
+              )
+            }
+          />
+        </div>
+      </header>
+      <input
+        type="search"
+        aria-label="Search volumes"
+        placeholder="Pool, volume or domain"
+        value={words}
+        onInput={(event) => setWords(event.currentTarget.value)}
+      />
+      <Table columns={["Volume", "Size", "State", "Used by", ""]}>
+        {list.slice(0, SHOWN).map((volume) => (
+          <VolumeRow key={volumeName(volume)} volume={volume} pools={pools} />
+        ))}
+      </Table>
+      {list.length > SHOWN && <p class="muted">and {list.length - SHOWN} more</p>}
+    </section>
+  );
+}
+
+function Templates() {
+  const templates = useList<Template>("templates");
+  if (templates.length === 0) return null;
+  return (
+    <section class="panel" aria-label="Templates">
+      <h2>Templates</h2>
+      <Table columns={["Template", "Volumes", "Used by", ""]}>
+        {templates.map(({ name, volumes, used_by }) => (
+          <tr key={name} data-template={name}>
+            <th scope="row">{name}</th>
+            <td>{volumes.join(", ")}</td>
+            <td>{count(used_by.length, "volume")}</td>
+            <td class="actions">
+              <Ask
+                offered={may("create", { domain: name })}
+                plain
+                danger
+                label="Delete"
+                title={`Delete template ${name}`}
+                command={() => command("template", "delete", name)}
+                run={() => post(awaited("templates", name), {}, "DELETE")}
+              />
+            </td>
+          </tr>
+        ))}
+      </Table>
+    </section>
+  );
+}
+
+export function StoragePage() {
+  const pools = useList<Pool>("pools");
+  return (
+    <>
+      <header class="title">
+        <h1>Storage</h1>
+      </header>
+      <section class="panel" aria-label="Pools">
+        <header class="title">
+          <h2>Pools</h2>
+          <div class="actions">{may("cluster") && <AddPool />}</div>
+        </header>
+        <Table columns={["Pool", "Place", "Space", "Volumes", "State", ""]}>
+          {pools.map((pool) => (
+            <PoolRow key={pool.name} pool={pool} />
+          ))}
+        </Table>
+        {pools.length === 0 && (
+          <p class="muted">{seesCluster.value ? "There are no pools yet." : "You have no role on any pool."}</p>
+        )}
+      </section>
+      <Transfers />
+      {pools.length > 0 && <Volumes pools={pools} />}
+      <Templates />
+    </>
+  );
+}

@@ -1,0 +1,173 @@
+// The dialogs that upload and download images, and the list of what this host has of them.
+import { useRef, useState } from "preact/hooks";
+import { command } from "../domains/actions";
+import { addressOf } from "../../api/api";
+import { Ask, useAction, useFields } from "../../components/form";
+import { bytes } from "../../components/format";
+import { isDisc, volumeName, volumeOfFile } from "../domains/newdomain";
+import { act, Bar, Button, Command, Dialog, Refusal, Table } from "../../components/parts";
+import { may, mayInAPool } from "../../api/rights";
+import { useList } from "../../api/store";
+import { dataOf, deleteTransfer, download, upload } from "../../api/transfer";
+import type { Pool, Transfer } from "../../api/types";
+import { poolField } from "./volumes";
+
+function Progress({ transfer }: { transfer: Transfer }) {
+  const { state, done_bytes, size_bytes } = transfer;
+  if (state === "importing") return <>It is being checked and copied into the pool.</>;
+  if (state === "exporting") return <>It is being exported.</>;
+  if (state === "ready") return <a href={addressOf(dataOf(transfer))}>Download {bytes(size_bytes)}</a>;
+  return (
+    <>
+      {bytes(done_bytes)} of {bytes(size_bytes)} uploaded <span class="bad">{transfer.reason}</span>
+      <Bar share={done_bytes / size_bytes} label={`Upload of ${transfer.name}`} />
+    </>
+  );
+}
+
+interface UploadProps {
+  /** Gets the new volume as POOL/NAME. */
+  onDone?: (volume: string) => void;
+}
+
+function UploadDialog({ onDone, onClose }: UploadProps & { onClose: () => void }) {
+  const [file, setFile] = useState<File>();
+  const [now, setNow] = useState<Transfer>();
+  const { busy, refusal, perform } = useAction(onClose);
+  const abort = useRef<AbortController>();
+  const [values, inputs] = useFields([
+    poolField(useList<Pool>("pools").filter(({ name: pool }) => may("storage", { pool }))),
+    { name: "volume", label: "Name; that of an ISO image ends in .iso", initial: volumeOfFile(file?.name ?? "") },
+    {
+      name: "format",
+      label: "Format of the file",
+      optional: true,
+      initial: /\.raw$/i.test(file?.name ?? "") ? "raw" : "",
+      options: [
+        ["", "Detect it: qcow2, vmdk, vhdx, vdi, dynamic VHD"],
+        ["raw", "Plain copy of a disk (raw)"],
+        ["vpc", "VHD of fixed size"],
+      ],
+      when: ({ volume }) => !isDisc({ name: volume! }),
+    },
+    { name: "sha256", label: "SHA-256 that the file must have (optional)", optional: true },
+  ]);
+  const wish = { pool: values.pool!, name: values.volume!, format: values.format!, sha256: values.sha256!.trim() };
+  const line = isDisc(wish)
+    ? command("image", "add", file?.name ?? "FILE", "--pool", wish.pool, "--name", wish.name)
+    : command("vol", "import", `${wish.pool}/${wish.name || "NAME"}`, file?.name ?? "FILE");
+
+  function submit(event: Event) {
+    event.preventDefault();
+    if (busy) return;
+    const { signal } = (abort.current = new AbortController());
+    perform(`Upload ${file!.name}`, line, async () => {
+      await upload(file!, wish, setNow, signal).finally(() => setNow(undefined));
+      onDone?.(volumeName(wish));
+    });
+  }
+
+  return (
+    <Dialog title="Upload an ISO image or a disk image" onClose={onClose}>
+      <form onSubmit={submit}>
+        <label>
+          File; one whose upload was interrupted continues
+          <input type="file" name="file" required onChange={(event) => setFile(event.currentTarget.files?.[0])} />
+        </label>
+        {inputs}
+        {now && (
+          <p data-progress={now.done_bytes}>
+            <Progress transfer={now} />
+          </p>
+        )}
+        <Refusal text={refusal} />
+        <Command text={line} />
+        <footer>
+          {now?.state === "uploading" && <Button onClick={() => abort.current!.abort()}>Cancel the upload</Button>}
+          <Button onClick={onClose}>{busy ? "Hide" : "Close"}</Button>
+          {!busy && (
+            <Button type="submit" kind="primary">
+              Upload
+            </Button>
+          )}
+        </footer>
+      </form>
+    </Dialog>
+  );
+}
+
+export function Upload({ onDone }: UploadProps) {
+  const [open, setOpen] = useState(false);
+  return (
+    <>
+      <Button offered={mayInAPool("storage")} onClick={() => setOpen(true)}>
+        Upload an image…
+      </Button>
+      {open && <UploadDialog onDone={onDone} onClose={() => setOpen(false)} />}
+    </>
+  );
+}
+
+interface DownloadProps {
+  opener?: string;
+  title: string;
+  volumes: { pool: string; name: string }[];
+}
+
+export function Download({ opener, title, volumes }: DownloadProps) {
+  const discs = volumes.every(isDisc);
+  return (
+    <Ask
+      offered={volumes.every(({ pool }) => may("storage", { pool }) && may("snapshot", { pool }))}
+      plain={!opener}
+      label="Download"
+      opener={opener}
+      title={title}
+      text={() =>
+        `This host first makes a copy of ${volumes.map(volumeName).join(", ")}. ` +
+        "No domain can start with a volume while that is copied."
+      }
+      fields={discs ? [] : [{ name: "format", label: "Format", options: [["qcow2"], ["raw"]] }]}
+      command={({ format = "raw" }) =>
+        volumes
+          .map((one) =>
+            command("vol", "export", volumeName(one), discs ? one.name : `${one.name}.${format}`, "--format", format),
+          )
+          .join(" && ")
+      }
+      run={({ format = "raw" }) => download(volumes, format)}
+    />
+  );
+}
+
+export function Transfers() {
+  const transfers = useList<Transfer>("transfers");
+  if (transfers.length === 0) return null;
+  return (
+    <section class="panel" aria-label="Uploads and downloads">
+      <h2>Uploads and downloads on {transfers[0]!.host}</h2>
+      <Table columns={["Volume", "User", "State", ""]}>
+        {transfers.map((transfer) => (
+          <tr key={transfer.id} data-transfer={volumeName(transfer)}>
+            <th scope="row">{volumeName(transfer)}</th>
+            <td>{transfer.user}</td>
+            <td>
+              <Progress transfer={transfer} />
+            </td>
+            <td class="actions">
+              {transfer.state !== "importing" && (
+                <Button
+                  kind="plain"
+                  onClick={() => act(`Discard ${transfer.file || transfer.name}`, "", () => deleteTransfer(transfer))}
+                >
+                  Discard
+                </Button>
+              )}
+            </td>
+          </tr>
+        ))}
+      </Table>
+      <p class="muted">The host deletes what nobody has continued or downloaded for 12 hours.</p>
+    </section>
+  );
+}

@@ -1,0 +1,111 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  backupName,
+  covers,
+  health,
+  month,
+  newKey,
+  planCommand,
+  planOf,
+  promiseCommand,
+  promiseOf,
+  repositoryCommand,
+  repositoryOf,
+  secondsOf,
+  TIME_PATTERN,
+  timeText,
+  when,
+  wishOfPlan,
+} from "../src/pages/backups/backups";
+import type { RepositoryWish } from "../src/pages/backups/backups";
+import type { Backup, BackupPlan, Domain } from "../src/api/types";
+
+const plan: BackupPlan = {
+  name: "nightly",
+  who: ["@tier=db", "web1"],
+  at_minutes: [120, 870],
+  weekdays: [0, 6],
+  repository: "nas",
+  keep: { daily: 14, weekly: 8 },
+};
+const domain = { name: "db1", labels: ["tier=db"], backups: [] } as unknown as Domain;
+const backup = (time: string) => ({ time_ms: new Date(time).getTime() }) as Backup;
+
+test("a plan comes back from its form", () => {
+  assert.deepEqual(planOf(wishOfPlan(plan)), plan);
+  const { keep, ...rest } = plan;
+  assert.deepEqual(planOf({ ...wishOfPlan(plan), at: "14:30,02:00 02:00", keep: { daily: "0" } }), rest);
+});
+
+test("the command does the same", () => {
+  assert.equal(when(plan), "02:00, 14:30 on sun, sat");
+  assert.equal(
+    planCommand(plan),
+    "clusterctl backup plan nightly --for @tier=db,web1 --at 02:00,14:30 --on sun,sat --to nas " +
+      "--keep daily=14,weekly=8",
+  );
+  assert.equal(backupName("web1", backup("2026-12-22T02:00:05.123Z")), "web1@2026-12-22T02:00:05Z");
+});
+
+test("a plan names domains, labels or all", () => {
+  const named = (...who: string[]) => covers({ ...plan, who }, domain);
+  assert.ok(named("@tier=db") && named("@tier") && named("db1") && named("@all"));
+  assert.ok(!named("@tier=d") && !named("@ti") && !named("db") && !named("tier=db"));
+});
+
+test("a month has whole weeks from Monday on", () => {
+  const weeks = month([backup("2026-12-31T23:59:59"), backup("2026-12-01T00:00:00")], new Date(2026, 11, 15).getTime());
+  assert.equal(weeks.length, 5);
+  assert.equal(new Date(weeks[0]![0]!.start).toDateString(), "Mon Nov 30 2026");
+  assert.equal(weeks[0]![1]!.backups.length, 1);
+  assert.equal(weeks[4]![3]!.backups.length, 1);
+  assert.equal(weeks.flat().filter((day) => day.backups.length).length, 2);
+});
+
+test("the newest attempt counts, not the newest success", () => {
+  const record = (tried_ms: number, reason: string) => ({
+    repository: "nas",
+    plan: "",
+    good_ms: 5,
+    kept: 1,
+    tried_ms,
+    reason,
+  });
+  const of = (...backups: Domain["backups"]) => health({ ...domain, backups }, [plan]).state;
+  assert.equal(of(), "none");
+  assert.equal(of(record(9, "full"), record(8, "")), "failed");
+  assert.equal(of(record(7, "full"), record(8, "")), "ok");
+  assert.equal(health({ ...domain, backups: [record(8, "")] }, []).state, "warning");
+});
+
+test("times are read and written as on the command line", () => {
+  for (const [text, seconds] of Object.entries({ "90s": 90, "15m": 900, "24h": 86400, "36h": 129600, "7d": 604800 })) {
+    assert.equal(secondsOf(text), seconds);
+    assert.equal(timeText(seconds), text);
+    assert.match(text, new RegExp(`^${TIME_PATTERN}$`));
+  }
+});
+
+test("a promise has seconds and minutes of the day", () => {
+  const wish = { who: "@tier=db", lose: "24h", back: "15m", at: "16:00, 04:00" };
+  assert.deepEqual(promiseOf(wish), { who: "@tier=db", lose_s: 86400, back_in_s: 900, at_minutes: [240, 960] });
+  assert.equal(promiseCommand(wish), "clusterctl promise @tier=db --lose 24h --back-in 15m --at 16:00,04:00");
+});
+
+test("only repositories in S3 have an account", () => {
+  const key = newKey();
+  assert.match(key, /^[0-9a-f]{64}$/);
+  assert.notEqual(key, newKey());
+  const account = { access_key: "AKIA", secret_key: "s", region: "eu", http: false, lock_days: "30" };
+  const s3: RepositoryWish = { name: "off", kind: "s3", place: "s3.example.com/b-1", key: ` ${key}\n`, ...account };
+  assert.deepEqual(repositoryOf(s3), { name: "off", url: "s3://s3.example.com/b-1", key, ...account, lock_days: 30 });
+  for (const place of ["/srv/b", "dir:/srv/b"])
+    assert.deepEqual(repositoryOf({ ...s3, kind: "dir", place }), { name: "off", url: "dir:/srv/b", key });
+  assert.equal(
+    repositoryCommand(s3),
+    "clusterctl repo add off s3://s3.example.com/b-1 --key-file off.key --access-key AKIA " +
+      "--secret-key-file s3.secret --region eu --locked 30d",
+  );
+  assert.ok(![s3, { ...s3, kind: "nfs" as const }].some((wish) => repositoryCommand(wish).includes(key)));
+});

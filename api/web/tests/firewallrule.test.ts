@@ -1,0 +1,23 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { ruleOf, wordsOfRule } from "../src/pages/network/firewallrule";
+
+const wish = { direction: "in", protocol: "tcp", ports: "", peer: "@tier=app", comment: "" };
+const ports = (text: string, protocol = "tcp") => {
+  const rule = ruleOf({ ...wish, protocol, ports: text });
+  return [rule.port_first, rule.port_last];
+};
+
+test("only an empty field means all ports", () => {
+  assert.deepEqual(ports(""), [0, 0]);
+  assert.deepEqual(ports(" 443"), [443, 443]);
+  assert.deepEqual(ports("80-90"), [80, 90]);
+  for (const text of ["0", "https", "80,443", "80-"]) assert.throws(() => ports(text), /one port/);
+});
+
+test("hidden fields are left out", () => {
+  assert.deepEqual(ports("443", "icmp"), [0, 0]);
+  assert.equal(ruleOf({ ...wish, protocol: "none" }).peer, "");
+  assert.deepEqual(wordsOfRule({ ...wish, direction: "out", protocol: "none", ports: "1" }), ["out", "none"]);
+  assert.deepEqual(wordsOfRule({ ...wish, ports: "22" }), ["in", "tcp/22", "from", "@tier=app"]);
+});

@@ -1,0 +1,16 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { kinds, poolOf } from "../src/pages/storage/poolkinds";
+
+test("the console sends the same target as clusterctl does for the command that the dialog shows", () => {
+  const table = readFileSync("../cluster/pool_kind.c", "utf8");
+  for (const { type, example } of kinds) {
+    const row = new RegExp(`\\{TYPE\\(${type.toUpperCase()}\\), "([^"]+)", "([^"]+)"`).exec(table);
+    assert.ok(row, `pool_kind.c has no row for ${type}`);
+    const [, written, stored] = row;
+    const { pool, typed } = poolOf({ name: "vms", type, [type]: example });
+    assert.ok(typed.startsWith(written), typed);
+    assert.equal(pool.target, stored + typed.slice(written.length));
+  }
+});

@@ -1,0 +1,48 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { actions, possible } from "../src/pages/domains/actions";
+import { grantedOn, hasRole, may, mayInAPool, me, RIGHTS } from "../src/api/rights";
+import type { Domain, Me } from "../src/api/types";
+
+function logIn(rights: string[], ...more: Me["more"]) {
+  me.value = {
+    user: { name: "anna", has_password: true, pam: false, grants: [] },
+    rights,
+    more,
+    tokens: [],
+    token: "",
+  };
+}
+
+test("a right on the cluster holds on everything, a right on an object only there", () => {
+  logIn(["view"], { kind: "domain", rights: ["operate"], names: ["web1", "vms"] });
+  assert.ok(may("view") && may("view", { pool: "vms" }) && may("operate", { domain: "web1" }));
+  assert.ok(!may("operate") && !may("operate", { domain: "db1" }) && !may("operate", { pool: "vms" }));
+  assert.deepEqual(grantedOn("operate", "domain"), ["web1", "vms"]);
+});
+
+test("the rights for a new domain must meet in one pool", () => {
+  const create = { kind: "pool", rights: ["create"], names: ["vms"] };
+  logIn([], create, { kind: "pool", rights: ["storage"], names: ["fast"] });
+  assert.ok(mayInAPool("create") && !mayInAPool("create", "storage"));
+  logIn(["storage"], create);
+  assert.ok(mayInAPool("create", "storage"));
+});
+
+test("saving a domain needs another right than stopping it", () => {
+  const web1 = { name: "web1", state: "paused" } as Domain;
+  const offered = () => actions.filter((action) => possible(action, web1)).map((action) => action.name);
+  logIn(["operate"]);
+  assert.deepEqual(offered(), ["unpause", "destroy"]);
+  logIn(["snapshot"]);
+  assert.deepEqual(offered(), ["save"]);
+  logIn([]);
+  assert.ok(offered().length === 0 && !hasRole.value);
+});
+
+test("the form for a role has all rights of the cluster", () => {
+  const table = readFileSync("../clusterd/core/model/access/access.c", "utf8");
+  const rights = [...table.matchAll(/\[RIGHT_\w+\] = "(\w+)"/g)].map(([, name]) => name);
+  assert.deepEqual(Object.keys(RIGHTS).sort(), rights.sort());
+});

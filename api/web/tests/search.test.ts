@@ -1,0 +1,60 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { search, searchFault } from "../src/components/search";
+import type { Domain } from "../src/api/types";
+
+const domain = (name: string, more: Partial<Domain> = {}) =>
+  ({ name, host: "hostA", state: "running", ha: true, memory_bytes: 2 ** 30, vcpus: 1, labels: [], ...more }) as Domain;
+
+const all = [
+  domain("web1", { labels: ["tier=web", "env=prod"] }),
+  domain("web2", { host: "hostB", labels: ["tier=web"], state: "paused" }),
+  domain("db1", { memory_bytes: 8 * 2 ** 30, vcpus: 4, ha: false }),
+  domain("oldweb", { host: "" }),
+];
+
+function found(line: string): string {
+  return all
+    .filter(search(line))
+    .map((d) => d.name)
+    .join(" ");
+}
+
+test("a search finds what all of its words say", () => {
+  assert.equal(found(""), "web1 web2 db1 oldweb");
+  assert.equal(found("web"), "web1 web2 oldweb");
+  assert.equal(found("web*"), "web1 web2");
+  assert.equal(found("web host:hostB"), "web2");
+  assert.equal(found("ha:no"), "db1");
+});
+
+test("labels are found by key, and by value", () => {
+  assert.equal(found("@tier=web"), "web1 web2");
+  assert.equal(found("label:env"), "web1");
+});
+
+test("NOT and a minus turn one word round", () => {
+  assert.equal(found("web NOT @tier=web"), "oldweb");
+  assert.equal(found("-web"), "db1");
+  assert.equal(found("NOT -db1"), "db1");
+  assert.equal(found("NOT state:running web"), "web2");
+});
+
+test("numbers are compared, with units", () => {
+  assert.equal(found("memory>4G"), "db1");
+  assert.equal(found("vcpus<2 memory=1G"), "web1 web2 oldweb");
+});
+
+test("a field that does not exist finds nothing, and signs are only signs", () => {
+  assert.equal(found("colour:red"), "");
+  assert.equal(found("web.*"), "");
+});
+
+test("a plain word also finds a whole state, host or label, and a wrong field is named", () => {
+  assert.equal(found("paused"), "web2");
+  assert.equal(found("hostB"), "web2");
+  assert.equal(found("env=prod"), "web1");
+  assert.equal(found("name:db"), "db1");
+  assert.match(searchFault("web -nonsense:3")!, /no field 'nonsense'/);
+  assert.equal(searchFault("host:hostB"), undefined);
+});

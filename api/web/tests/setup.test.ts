@@ -1,0 +1,30 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { commandsOf, patchOf, wishOf } from "../src/pages/cluster/setup";
+import type { Spec } from "../src/api/types";
+
+const spec = { name: "web1", memory_bytes: 2 ** 30, vcpus: 2, boot_order: "c" } as Spec;
+const was = wishOf({
+  name: "web1",
+  spec,
+  policy: { priority: 100, order: 0, restarts: 3 },
+  labels: ["os=a", "tier=db"],
+});
+
+test("what was not touched is not sent", () => {
+  assert.deepEqual(patchOf(was, { ...was }), {});
+  assert.deepEqual(patchOf(was, { ...was, memory: "2048", order: "1" }), {
+    spec: { memory_bytes: 2 ** 31 },
+    policy: { order: 1 },
+  });
+  assert.deepEqual(patchOf(was, { ...was, labels: "" }), { labels: [] });
+});
+
+test("the commands do the same", () => {
+  assert.equal(commandsOf("web1", was, { ...was }), "");
+  assert.equal(
+    commandsOf("web1", was, { ...was, vcpus: "4", boot: "dc", priority: "7", labels: "tier=web, new=1" }),
+    "clusterctl edit web1 vcpus=4 boot=dc && clusterctl ha set web1 --priority 7 && " +
+      "clusterctl rule label web1 tier=web new=1 os=",
+  );
+});

@@ -1,0 +1,203 @@
+#include "clusterctl/commands/backup/backup_find.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "clusterctl/cmd.h"
+#include "clusterctl/ctl_client.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/utc.h"
+#include "lib/pb/pb.h"
+
+#define LAST "last"
+
+/* ---- asking ---------------------------------------------------------------------- */
+
+int repository_ask(struct invocation *inv, Gantry__CtlRepositoryAsk *ask,
+		   void (*each)(void *data, const Gantry__BackupStep *step), void *data, Gantry__BackupStep **ret_last)
+{
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer;
+	struct ctl_client *c;
+	bool ended = false;
+	uint64_t id;
+	int rc = invocation_client(inv, &c);
+
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_REPOSITORY_ASK;
+	request.repository_ask = ask;
+	if (rc == 0)
+		rc = ctl_connect(c, &inv->err);
+	if (rc == 0)
+		rc = ctl_send(c, &request, &id, &inv->err);
+	while (rc == 0 && !ended) {
+		rc = ctl_receive(c, id, inv->timeout_s ? ctl_now_ms() + inv->timeout_s * 1000ull : 0, &answer,
+				 &inv->err);
+		if (rc < 0)
+			break;
+		if (answer->body_case == GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP) {
+			if (each)
+				each(data, answer->backup_step);
+			ended = answer->backup_step->ended;
+			if (ended && ret_last)
+				*ret_last = pb_clone(answer->backup_step);
+		}
+		gantry__ctl_message__free_unpacked(answer, NULL);
+	}
+	return rc;
+}
+
+/* ---- finding --------------------------------------------------------------------- */
+
+struct search {
+	struct found_backups *found;
+	const char *repository;
+	const char *name, *time; /* "" : any time */
+};
+
+static void take(void *data, const Gantry__BackupStep *step)
+{
+	struct search *s = data;
+	const Gantry__Backup *b = step->backup;
+	_cleanup_free_ char *time = b ? utc_text(b->time_ms) : NULL;
+
+	if (!b || (!s->found->uuid && strcmp(b->domain_name, s->name) != 0 && strcmp(b->domain_uuid, s->name) != 0) ||
+	    (strcmp(s->time, LAST) != 0 && strncmp(time, s->time, strlen(s->time)) != 0))
+		return;
+	s->found->list = mem_realloc(s->found->list, (s->found->n + 1) * sizeof(*s->found->list));
+	s->found->list[s->found->n++] =
+		(struct found_backup){.repository = str_dup(s->repository),
+				      .backup = pb_clone(b),
+				      .damage = step->n_damage ? str_dup(step->damage[0]) : NULL};
+}
+
+static int newest_first(const void *a, const void *b)
+{
+	const struct found_backup *x = a, *y = b;
+
+	if (x->backup->time_ms != y->backup->time_ms)
+		return x->backup->time_ms > y->backup->time_ms ? -1 : 1;
+	return x->damage && !y->damage ? 1 : !x->damage && y->damage ? -1 : strcmp(x->repository, y->repository);
+}
+
+/* Returns how many of the first backups are one and the same, in several repositories. */
+static size_t count_copies(const struct found_backups *f)
+{
+	size_t n = 1;
+
+	while (n < f->n && f->list[n].backup->time_ms == f->list[0].backup->time_ms &&
+	       strcmp(f->list[n].backup->domain_uuid, f->list[0].backup->domain_uuid) == 0)
+		n++;
+	return n;
+}
+
+static void keep_first(struct found_backups *f, size_t n)
+{
+	while (f->n > n) {
+		struct found_backup *b = &f->list[--f->n];
+
+		gantry__backup__free_unpacked(b->backup, NULL);
+		free(b->repository);
+		free(b->damage);
+	}
+}
+
+static int search_all(struct invocation *inv, const Gantry__ClusterModel *m, struct search *s)
+{
+	const char *only = invocation_option(inv, "repo");
+	Gantry__CtlRepositoryAsk ask = GANTRY__CTL_REPOSITORY_ASK__INIT;
+	int rc = 0;
+
+	ask.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_LIST;
+	if (s->found->uuid)
+		ask.domain = s->found->uuid;
+	if (only) {
+		ask.repository = (char *)(s->repository = only);
+		return repository_ask(inv, &ask, take, s, NULL);
+	}
+	if (!m->n_repositories)
+		return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
+				      "there is no repository for backups: add one with 'clusterctl repo add'");
+	for (size_t i = 0; rc == 0 && i < m->n_repositories; i++) {
+		ask.repository = (char *)(s->repository = m->repositories[i]->name);
+		rc = repository_ask(inv, &ask, take, s, NULL);
+	}
+	return rc;
+}
+
+/* A name may contain '@', too: a time begins with a digit. */
+static char *split(const char *what, const char **ret_time)
+{
+	const char *at = strrchr(what, '@');
+	bool has_time = at && ((at[1] >= '0' && at[1] <= '9') || strcmp(at + 1, LAST) == 0);
+
+	*ret_time = has_time ? at + 1 : "";
+	return has_time ? str_printf("%.*s", (int)(at - what), what) : str_dup(what);
+}
+
+int backups_find(struct invocation *inv, const char *what, struct found_backups *ret)
+{
+	struct search s = {.found = ret};
+	_cleanup_free_ char *name = split(what, &s.time);
+	const char *const names[] = {name};
+	Gantry__CtlModel *m = NULL;
+	const Gantry__Domain *d;
+	int rc = cmd_model_needed(
+		inv, &(struct model_needs){.kinds = NEEDS(DOMAIN), .domains = names, .n_domains = 1, .brief = true},
+		&m);
+
+	*ret = (struct found_backups){0};
+	if (rc < 0)
+		return rc;
+	s.name = name;
+	d = view_domain(m, name);
+	ret->uuid = d ? str_dup(d->spec->uuid) : NULL;
+	rc = search_all(inv, m->model, &s);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	if (rc == 0 && !ret->n)
+		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
+				    "no backup '%.100s'; see 'clusterctl backup list %.60s'", what, name);
+	if (rc < 0)
+		return rc;
+	qsort(ret->list, ret->n, sizeof(*ret->list), newest_first);
+	if (strcmp(s.time, LAST) == 0)
+		keep_first(ret, count_copies(ret));
+	return 0;
+}
+
+int backup_check_one(struct invocation *inv, const char *what, const struct found_backups *found)
+{
+	if (found->n > 1)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "'%.100s' names %zu backups: add the time, as in 'clusterctl backup list %.60s', "
+				      "or --repo",
+				      what, found->n, found->list[0].backup->domain_name);
+	return 0;
+}
+
+int backup_find_one(struct invocation *inv, const char *what, struct found_backups *ret)
+{
+	int rc = backups_find(inv, what, ret);
+
+	if (rc == 0 && count_copies(ret) == ret->n)
+		keep_first(ret, 1);
+	return rc == 0 ? backup_check_one(inv, what, ret) : rc;
+}
+
+void found_backups_free(struct found_backups *f)
+{
+	keep_first(f, 0);
+	free(f->list);
+	free(f->uuid);
+	*f = (struct found_backups){0};
+}
+
+void backup_ask_about(const struct found_backups *f, const struct found_backup *b, Gantry__CtlRepositoryAsk *ask)
+{
+	ask->repository = b->repository;
+	if (f->uuid)
+		ask->domain = f->uuid;
+	else
+		ask->uuid = b->backup->domain_uuid;
+	ask->time_ms = b->backup->time_ms;
+}

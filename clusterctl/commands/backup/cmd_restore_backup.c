@@ -1,0 +1,71 @@
+/* restore --backup: creates a domain from a backup, with new volumes. */
+#include <errno.h>
+#include <stdio.h>
+#include <sys/random.h>
+
+#include "clusterctl/cmd.h"
+#include "clusterctl/commands/backup/backup_find.h"
+#include "clusterctl/task_wait.h"
+#include "lib/spec/backup_restore.h"
+
+/* Labels decide who may do what, so restoring them needs more rights than the rest. */
+static int restore(struct invocation *inv, Gantry__CmdBackupRestore *body)
+{
+	size_t n = body->n_labels;
+	int rc = task_run(inv, &body->base, NULL);
+
+	if (n == 0 || inv->err.status != GANTRY__STATUS__STATUS_PERMISSION)
+		return rc;
+	body->n_labels = 0;
+	inv->err = (struct err){0};
+	rc = task_run(inv, &body->base, NULL);
+	body->n_labels = n;
+	if (rc == 0)
+		fprintf(stderr,
+			"clusterctl: warning: %s has not got its labels again: that needs the right 'cluster'\n",
+			body->spec->name);
+	return rc;
+}
+
+int restore_backup_run(struct invocation *inv, const char *what)
+{
+	struct restore_wish wish = {
+		.as = invocation_option(inv, "as"),
+		.pool = invocation_option(inv, "pool"),
+		.start = invocation_option(inv, "start"),
+		.live = invocation_option(inv, "live"),
+	};
+	Gantry__CtlRepositoryAsk ask = GANTRY__CTL_REPOSITORY_ASK__INIT;
+	Gantry__CmdBackupRestore *body = NULL;
+	Gantry__BackupStep *shown = NULL;
+	Gantry__CtlModel *m = NULL;
+	struct found_backups found;
+	uint8_t random[64];
+	int rc = backup_find_one(inv, what, &found);
+
+	if (rc == 0)
+		rc = cmd_model_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME), &m);
+	if (rc == 0) {
+		ask.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW;
+		backup_ask_about(&found, &found.list[0], &ask);
+		rc = repository_ask(inv, &ask, NULL, NULL, &shown);
+	}
+	if (rc == 0 && !shown->backup)
+		rc = err_set(&inv->err, EIO, "the repository did not show the backup");
+	if (rc == 0 && getrandom(random, sizeof(random), 0) != sizeof(random))
+		rc = err_set(&inv->err, EIO, "the system has no random numbers for the UUID");
+	if (rc == 0) {
+		wish.repository = found.list[0].repository;
+		rc = backup_restore_plan(m->model, shown->backup, &wish, random, &body, &inv->err);
+	}
+	if (rc == 0)
+		rc = restore(inv, body);
+	if (body)
+		gantry__cmd_backup_restore__free_unpacked(body, NULL);
+	if (shown)
+		gantry__backup_step__free_unpacked(shown, NULL);
+	if (m)
+		gantry__ctl_model__free_unpacked(m, NULL);
+	found_backups_free(&found);
+	return rc;
+}

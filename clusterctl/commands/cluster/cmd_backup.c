@@ -1,0 +1,235 @@
+/* cluster backup, cluster restore: the cluster's state, for the case that all hosts are lost. */
+#include <errno.h>
+#include <string.h>
+#include <time.h>
+
+#include "clusterctl/cmd.h"
+#include "clusterctl/commands/cluster/cmd_cluster.h"
+#include "clusterctl/hosts/backup_file.h"
+#include "clusterctl/import/file_target.h"
+#include "clusterd/core/model/model.h"
+#include "clusterd/store/store_db.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pb.h"
+
+static void wipe(struct buf *b)
+{
+	if (b->data)
+		explicit_bzero(b->data, b->len);
+	buf_free(b);
+}
+
+/* ---- backup */
+
+static int fetch(struct invocation *inv, struct buf *ret)
+{
+	struct ctl_client *c;
+	uint64_t total = 0;
+	int rc = invocation_client(inv, &c);
+
+	while (rc == 0 && (ret->len == 0 || ret->len < total)) {
+		Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+		Gantry__CtlBackup body = GANTRY__CTL_BACKUP__INIT;
+
+		body.offset = ret->len;
+		request.body_case = GANTRY__CTL_MESSAGE__BODY_BACKUP;
+		request.backup = &body;
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_BACKUP_PART, &answer, &inv->err);
+		if (rc < 0)
+			break;
+		if (answer->backup_part->data.len == 0)
+			rc = err_set(&inv->err, EBADMSG, "clusterd sent an empty part of the backup");
+		buf_append(ret, answer->backup_part->data.data, answer->backup_part->data.len);
+		total = answer->backup_part->total_bytes;
+		gantry__ctl_message__free_unpacked(answer, NULL);
+	}
+	return rc;
+}
+
+/* Warns if the host has no quorum, because its state may be outdated then. */
+static void warn_of_age(struct invocation *inv)
+{
+	Gantry__CtlStatus *status = NULL;
+	struct ctl_client *c;
+
+	if (invocation_client(inv, &c) < 0 || cmd_ask_status(c, &status, NULL) < 0)
+		return;
+	if (!status->quorate) {
+		_cleanup_free_ char *until = cmd_time(status->current_ms);
+		fprintf(stderr, "clusterctl: warning: host %s has no quorum; the backup has the state of %s\n",
+			status->host, until);
+	}
+	gantry__ctl_status__free_unpacked(status, NULL);
+}
+
+int cmd_cluster_backup(struct invocation *inv)
+{
+	struct file_target t = {.fd = -1};
+	struct buf packed = {0}, file = {0};
+	int rc = file_target_open(inv, inv->args[0], invocation_option(inv, "force") != NULL, &t);
+
+	if (rc == 0)
+		rc = fetch(inv, &packed);
+	if (rc == 0) {
+		backup_file_write(&packed, &file);
+		rc = atomic_file_write(t.file, file.data, file.len, 0600, &inv->err);
+	}
+	if (rc == 0)
+		rc = file_target_publish(inv, &t);
+	if (rc == 0)
+		warn_of_age(inv);
+	if (rc == 0 && inv->format == OUTPUT_TABLE)
+		fprintf(t.final ? stdout : stderr,
+			"The backup contains the cluster's keys and passwords: whoever can read it controls the "
+			"cluster. Store it in a safe place, not on the hosts.\n");
+	file_target_clear(&t);
+	wipe(&packed);
+	wipe(&file);
+	return rc;
+}
+
+/* ---- restore */
+
+struct restore {
+	struct host_setup setup;
+	struct host_identity identity;
+	Gantry__ClusterBackup *backup;
+	struct model model;
+	uint32_t node_id;
+	struct buf ran; /* names of the domains that ran at the time of the backup */
+};
+
+static int read_backup(struct invocation *inv, struct restore *r)
+{
+	struct buf file = {0};
+	int rc = cmd_read_file(inv->args[0], LIMIT_CLUSTER_STATE_BYTES, &file, &inv->err);
+
+	if (rc == 0)
+		rc = backup_file_read(&file, inv->args[0], &r->backup, &inv->err);
+	wipe(&file);
+	if (rc == 0)
+		rc = model_install(&r->model, r->backup->state.data, r->backup->state.len, &inv->err);
+	if (rc == -ENOTSUP)
+		return err_set_status(
+			&inv->err, ENOTSUP, STATUS(CONSTRAINT),
+			"%s was made by a later release (gantry %s) than this host has (%s): install that release",
+			inv->args[0], r->backup->release, GANTRY_VERSION);
+	if (rc == 0 && r->model.state->n_hosts == 0)
+		rc = err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA), "%s contains no cluster", inv->args[0]);
+	return rc;
+}
+
+/* Checks everything that can fail before anything changes on the host. */
+static int prepare(struct invocation *inv, struct restore *r)
+{
+	const Gantry__ClusterModel *s = r->model.state;
+	const Gantry__ClusterBackup *b = r->backup;
+	struct host_identity *id = &r->identity;
+
+	for (size_t i = 0; i < s->n_domains; i++)
+		if (s->domains[i]->goal != GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED)
+			buf_printf(&r->ran, " %s", s->domains[i]->spec->name);
+	int rc = model_begin_again(&r->model, r->setup.name, r->setup.address, (uint64_t)time(NULL) * 1000, &r->node_id,
+				   &inv->err);
+	if (rc < 0)
+		return err_prefix(&inv->err, rc, "cannot restore the cluster on this host");
+	buf_append(&id->ca, b->ca.data, b->ca.len);
+	buf_append(&id->ca_key, b->ca_key.data, b->ca_key.len);
+	buf_append(&id->authkey, b->authkey.data, b->authkey.len);
+	return host_identity_make(s->cluster_name, s->cluster_uuid, r->node_id, &r->setup, id, &inv->err);
+}
+
+/* Writes the state as the first snapshot of the new log. */
+static int write_log(const struct restore *r, struct err *err)
+{
+	const Gantry__ClusterModel *s = r->model.state;
+	struct buf packed = {0};
+	struct clog_disk_batch batch = {.promised_epoch = s->applied_epoch,
+					.commit_index = s->applied_index,
+					.replace_all = true,
+					.snapshot_index = s->applied_index,
+					.snapshot_epoch = s->applied_epoch,
+					.snapshot_voters = &r->node_id,
+					.n_snapshot_voters = 1};
+	struct store_db *db = NULL;
+	struct store_op *op;
+	int rc = path_make_dirs(PATH_STATE, 0700, err);
+
+	if (rc == 0)
+		rc = store_db_open(PATH_CLUSTER_DB, &db, err);
+	if (rc < 0)
+		return rc;
+	model_snapshot(&r->model, &packed);
+	batch.snapshot = packed.data;
+	batch.snapshot_len = packed.len;
+	op = store_op_from_batch(&batch);
+	rc = store_db_set_node_id(db, r->node_id, err);
+	if (rc == 0)
+		rc = store_db_write(db, op, err);
+	store_op_free(op);
+	store_db_close(db);
+	wipe(&packed);
+	return rc;
+}
+
+static int write_host(struct invocation *inv, const struct restore *r)
+{
+	int rc = r->setup.force ? host_setup_set_aside(&inv->err) : 0;
+
+	if (rc == 0)
+		rc = host_setup_take_corosync(&inv->err);
+	if (rc == 0)
+		rc = write_log(r, &inv->err);
+	return rc < 0 ? rc : host_setup_write(&r->setup, &r->identity, &inv->err);
+}
+
+static void tell(struct restore *r)
+{
+	_cleanup_free_ char *saved = cmd_time(r->backup->saved_ms);
+
+	printf("Cluster '%s' is restored as of %s, with this host as its only member. All domains are stopped.\n\n- "
+	       "First make sure that all old hosts are off: a domain that runs twice corrupts its disks.\n",
+	       r->model.state->cluster_name, saved);
+	if (r->ran.len)
+		printf("- These domains were running; start them with 'clusterctl start DOMAIN':%s\n",
+		       buf_str(&r->ran));
+	printf("- Let the other hosts join again, each with its own token ('clusterctl cluster token'): clusterctl "
+	       "cluster join %s --replace --token TOKEN\n- Remove the hosts that are lost for good with 'clusterctl "
+	       "host remove HOST'.\n",
+	       r->setup.address);
+}
+
+int cmd_cluster_restore(struct invocation *inv)
+{
+	struct restore r = {0};
+	struct ctl_client *c;
+	int rc = invocation_client(inv, &c);
+
+	model_init(&r.model);
+	if (rc == 0)
+		rc = cluster_read_first_host(inv, &r.setup);
+	if (rc == 0)
+		rc = cluster_check_no_member(inv, c, r.setup.force);
+	if (rc == 0)
+		rc = read_backup(inv, &r);
+	if (rc == 0)
+		rc = cmd_check_setup(inv, &r.setup, NULL);
+	if (rc == 0)
+		rc = prepare(inv, &r);
+	if (rc == 0)
+		rc = write_host(inv, &r);
+	if (rc == 0)
+		rc = cluster_bring_online(inv, c, r.setup.name);
+	if (rc == 0 && inv->format == OUTPUT_TABLE)
+		tell(&r);
+	host_setup_clear(&r.setup);
+	host_identity_free(&r.identity);
+	if (r.backup)
+		gantry__cluster_backup__free_unpacked(r.backup, NULL);
+	model_free(&r.model);
+	buf_free(&r.ran);
+	return rc;
+}

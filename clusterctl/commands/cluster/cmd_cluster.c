@@ -1,0 +1,457 @@
+/* cluster init, join, token: create a cluster and add hosts to it. */
+#include "clusterctl/commands/cluster/cmd_cluster.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "lib/cluster/feature_level.h"
+#include "lib/cluster/units.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/ctl_client.h"
+#include "clusterctl/hosts/host_peer.h"
+#include "clusterctl/hosts/host_rejoin.h"
+#include "clusterctl/hosts/host_setup.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/corosync_conf.h"
+#include "lib/base/hostconf.h"
+#include "lib/base/limits.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pb.h"
+#include "lib/rpc/tls.h"
+
+#define JOIN_TRIES 100
+#define START_TIMEOUT_MS 60000
+#define ASK_PAUSE_MS 200
+#define AGENT_WAIT_MS 15000
+
+static uint64_t start_deadline(const struct invocation *inv)
+{
+	return ctl_now_ms() + (inv->timeout_s ? inv->timeout_s * 1000ull : START_TIMEOUT_MS);
+}
+
+/* Waits until the newly started daemon answers. */
+static int wait_for_daemon(struct invocation *inv, struct ctl_client *c, uint64_t deadline)
+{
+	for (;;) {
+		Gantry__CtlStatus *status = NULL;
+		int rc = cmd_ask_status(c, &status, &inv->err);
+
+		if (rc == 0)
+			gantry__ctl_status__free_unpacked(status, NULL);
+		if (rc == 0 || rc == -EINTR)
+			return rc;
+		if (ctl_now_ms() >= deadline)
+			return err_prefix(&inv->err, rc,
+					  "this host is configured, but clusterd does not answer; once it runs, repeat "
+					  "the command");
+		rc = ctl_pause(c, ASK_PAUSE_MS, &inv->err);
+		if (rc < 0)
+			return rc;
+	}
+}
+
+/* Asks this host's own clusterd for the host's state; *ret_state describes it for users. */
+static void ask_own_state(struct invocation *inv, struct ctl_client *c, const char *name, bool *ret_online,
+			  bool *ret_agent, char ret_state[160])
+{
+	Gantry__CtlStatus *status = NULL;
+	Gantry__CtlModel *m = NULL;
+
+	*ret_online = *ret_agent = false;
+	snprintf(ret_state, 160, "clusterd is still receiving the cluster's log");
+	if (cmd_ask_status(c, &status, &inv->err) < 0)
+		return;
+	if (status->quorate && cmd_model_lists(inv, NEEDS(HOST), &m) == 0) {
+		const Gantry__Host *h = view_host(m, name);
+		*ret_online = h && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE;
+		*ret_agent = h && h->agent_connected && h->memory_bytes != 0;
+		if (h && h->state_reason[0])
+			snprintf(ret_state, 160, "%.150s", h->state_reason);
+		gantry__ctl_model__free_unpacked(m, NULL);
+	} else {
+		snprintf(ret_state, 160, "%.150s", status->log_state);
+	}
+	gantry__ctl_status__free_unpacked(status, NULL);
+}
+
+/* Waits until this host's own clusterd has the log and reports the host as online, and until its agent is connected.
+ * The host is a member even without its agent, so that is only a warning. */
+static int wait_until_online(struct invocation *inv, struct ctl_client *c, const char *name, uint64_t deadline)
+{
+	uint64_t online_at = 0;
+
+	for (;;) {
+		bool online, agent;
+		char state[160];
+
+		ask_own_state(inv, c, name, &online, &agent, state);
+		if (online && agent)
+			return 0;
+		uint64_t now = ctl_now_ms();
+		online_at = !online ? 0 : online_at ? online_at : now;
+		if (online && (now >= deadline || now - online_at >= AGENT_WAIT_MS)) {
+			fprintf(stderr,
+				"clusterctl: warning: the agent of host %s is not connected yet; check the service "
+				"gantry-agent\n",
+				name);
+			return 0;
+		}
+		if (now >= deadline)
+			return err_set_status(
+				&inv->err, ETIMEDOUT, STATUS(TIMEOUT),
+				"host %s has joined, but is not online yet: %s; see 'clusterctl cluster status'", name,
+				state);
+		int rc = ctl_pause(c, ASK_PAUSE_MS, &inv->err);
+		if (rc < 0)
+			return rc;
+	}
+}
+
+/* ---- token */
+
+static int ask_token(struct invocation *inv, char **ret)
+{
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+	Gantry__CtlToken body = GANTRY__CTL_TOKEN__INIT;
+	struct ctl_client *c;
+	int rc = invocation_client(inv, &c);
+
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_TOKEN;
+	request.token = &body;
+	if (rc == 0)
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_TOKEN_IS, &answer, &inv->err);
+	if (rc < 0)
+		return rc;
+	*ret = str_dup(answer->token_is->token);
+	gantry__ctl_message__free_unpacked(answer, NULL);
+	return 0;
+}
+
+/* Returns the address at which other hosts reach the host that answers. */
+static char *own_address(void)
+{
+	struct hostconf conf = {0};
+	char *address = NULL;
+
+	if (hostconf_read(PATH_HOST_CONFIG, &conf, NULL) == 0)
+		address = str_dup(conf.address);
+	hostconf_free(&conf);
+	return address ? address : str_dup("ADDRESS");
+}
+
+static int print_token(struct invocation *inv, const char *token)
+{
+	_cleanup_free_ char *address = inv->host ? str_dup(inv->host) : own_address();
+
+	if (inv->format == OUTPUT_NAME) {
+		puts(token);
+		return 0;
+	}
+	if (inv->format != OUTPUT_TABLE)
+		return output_object(inv->format, json_pack("{s:s, s:s}", "address", address, "token", token),
+				     &inv->err);
+	printf("This token is valid for one host and 24 hours; 'clusterctl cluster token' prints one for each further "
+	       "host.\nOn the host that joins:\n  clusterctl cluster join %s --token %s\n",
+	       address, token);
+	return 0;
+}
+
+int cmd_cluster_token(struct invocation *inv)
+{
+	_cleanup_free_ char *token = NULL;
+	int rc = ask_token(inv, &token);
+
+	return rc < 0 ? rc : print_token(inv, token);
+}
+
+/* ---- init */
+
+static int write_first_host(struct invocation *inv, const struct host_setup *s)
+{
+	struct host_identity id = {0};
+	int rc = s->set_aside ? host_setup_set_aside(&inv->err) : 0;
+
+	if (rc == 0)
+		rc = host_identity_make(inv->args[0], NULL, 1, s, &id, &inv->err);
+	if (rc == 0)
+		rc = host_setup_take_corosync(&inv->err);
+	if (rc == 0)
+		rc = host_setup_write(s, &id, &inv->err);
+	host_identity_free(&id);
+	return rc;
+}
+
+/* Proposes the first command of the log. It uses the name and address in host.yaml and the UUID in the certificate, so
+ * that an interrupted init can be repeated. */
+static int propose_init(struct invocation *inv, struct ctl_client *c, uint64_t deadline)
+{
+	Gantry__CmdClusterInit body = GANTRY__CMD_CLUSTER_INIT__INIT;
+	Gantry__Host host = GANTRY__HOST__INIT;
+	struct tls_context *tls = NULL;
+	struct hostconf conf = {0};
+	int rc = hostconf_read(PATH_HOST_CONFIG, &conf, &inv->err);
+
+	if (rc == 0)
+		rc = tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &tls, &inv->err);
+	if (rc == 0) {
+		host.node_id = 1;
+		host.name = conf.name;
+		host.address = conf.address;
+		body.name = (char *)inv->args[0];
+		body.uuid = tls->cluster_uuid;
+		body.host = &host;
+		/* corosync may need a while to start; until then clusterd refuses. */
+		do
+			rc = ctl_propose(c, &body.base, NULL, &inv->err);
+		while (rc < 0 && rc != -EINTR &&
+		       (rc == -EAGAIN || inv->err.status == STATUS(UNAVAILABLE) ||
+			inv->err.status == STATUS(NO_QUORUM)) &&
+		       ctl_now_ms() < deadline && ctl_pause(c, ASK_PAUSE_MS, NULL) == 0);
+	}
+	if (rc == 0)
+		rc = wait_until_online(inv, c, conf.name, deadline);
+	tls_context_free(tls);
+	hostconf_free(&conf);
+	return rc;
+}
+
+int cluster_check_no_member(struct invocation *inv, struct ctl_client *c, bool force)
+{
+	Gantry__CtlStatus *status = NULL;
+	int rc = cmd_ask_status(c, &status, NULL);
+
+	if (rc == -EINTR)
+		return rc;
+	if (rc < 0)
+		return 0;
+	if (status->cluster_name[0] == '\0')
+		rc = 0;
+	else if (force)
+		rc = err_set_status(&inv->err, EBUSY, STATUS(CONSTRAINT),
+				    "clusterd is already running here, as '%s' of cluster '%s': remove the host from "
+				    "that cluster ('clusterctl host remove %s' on another host), stop its services "
+				    "(systemctl stop clusterd gantry-agent corosync), then try again",
+				    status->host, status->cluster_name, status->host);
+	else
+		rc = err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
+				    "this host is already '%s' of cluster '%s'%s; see 'clusterctl cluster status'",
+				    status->host, status->cluster_name, status->worker ? ", as a worker" : "");
+	gantry__ctl_status__free_unpacked(status, NULL);
+	return rc;
+}
+
+/* Returns whether an init was interrupted: it writes host.yaml last. */
+static bool goes_on(const struct host_setup *s)
+{
+	if (s->force || !host_setup_exists() || access(PATH_PKI_CA_KEY, F_OK) < 0 || host_setup_names_others())
+		return false;
+	fprintf(stderr, "clusterctl: continuing with the existing files of this host (--force replaces them)\n");
+	return true;
+}
+
+int cluster_read_first_host(struct invocation *inv, struct host_setup *ret)
+{
+	const char *token = invocation_option(inv, "token");
+	uint64_t token_ms = 0;
+	int rc = host_setup_check_user(&inv->err);
+
+	if (rc == 0 && token)
+		rc = units_parse_number("--token", token, COROSYNC_CONF_TOKEN_MIN_MS, COROSYNC_CONF_TOKEN_MAX_MS,
+					&token_ms, &inv->err);
+	if (rc == 0)
+		rc = host_setup_read(inv, NULL, ret);
+	if (rc == 0)
+		ret->token_ms = (uint32_t)token_ms;
+	return rc;
+}
+
+static int set_up_first_host(struct invocation *inv, struct ctl_client *c)
+{
+	struct host_setup s = {0};
+	int rc = cluster_read_first_host(inv, &s);
+
+	if (rc < 0)
+		return rc;
+	rc = cluster_check_no_member(inv, c, s.force);
+	if (rc == 0 && !goes_on(&s)) {
+		rc = cmd_check_setup(inv, &s, NULL);
+		if (rc == 0)
+			rc = write_first_host(inv, &s);
+	}
+	host_setup_clear(&s);
+	return rc;
+}
+
+static void print_console(void)
+{
+	_cleanup_free_ char *address = own_address();
+	bool ipv6 = strchr(address, ':') != NULL;
+
+	printf("The web console is at https://%s%s%s:%d/. Create its first user:\n"
+	       "  clusterctl user add NAME\n  clusterctl grant NAME admin\n",
+	       ipv6 ? "[" : "", address, ipv6 ? "]" : "", PORT_HTTPS);
+}
+
+int cmd_cluster_init(struct invocation *inv)
+{
+	_cleanup_free_ char *token = NULL;
+	struct ctl_client *c;
+	int rc = invocation_client(inv, &c);
+
+	if (rc == 0)
+		rc = set_up_first_host(inv, c);
+	if (rc == 0)
+		rc = host_services_start(inv, invocation_option(inv, "no-start") != NULL);
+	if (rc < 0)
+		return rc;
+	uint64_t deadline = start_deadline(inv);
+	rc = wait_for_daemon(inv, c, deadline);
+	if (rc == 0)
+		rc = propose_init(inv, c, deadline);
+	if (rc == 0)
+		rc = ask_token(inv, &token);
+	if (rc < 0)
+		return rc;
+	if (inv->format != OUTPUT_TABLE)
+		return print_token(inv, token);
+	printf("Cluster '%s' is created, with this host as its first member.\n", inv->args[0]);
+	rc = print_token(inv, token);
+	print_console();
+	return rc;
+}
+
+/* ---- join */
+
+static int ask_join(struct invocation *inv, const struct host_setup *s, const char *token, const struct buf *csr,
+		    Gantry__CtlMessage **ret)
+{
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlJoin body = GANTRY__CTL_JOIN__INIT;
+	struct tls_context *tls = NULL;
+	struct ctl_client *c = NULL;
+	int rc = host_peer_connect(inv, token, &tls, &c);
+
+	if (rc == 0) {
+		body.token = (char *)token;
+		body.name = s->name;
+		body.address = s->address;
+		body.replace = s->replace;
+		body.worker = s->worker;
+		body.level = LEVEL_NEWEST;
+		body.certificate_request.data = csr->data;
+		body.certificate_request.len = csr->len;
+		request.body_case = GANTRY__CTL_MESSAGE__BODY_JOIN;
+		request.join = &body;
+		/* A member admits one host at a time, and many may join at once. */
+		for (unsigned tries = 0;; tries++) {
+			rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_JOINED, ret, &inv->err);
+			if (rc != -EAGAIN || tries == JOIN_TRIES || ctl_pause(c, CTL_RETRY_PAUSE_MS, &inv->err) < 0)
+				break;
+			inv->err = (struct err){0};
+		}
+	}
+	ctl_client_free(c);
+	tls_context_free(tls);
+	return rc;
+}
+
+static int join_and_write(struct invocation *inv, const struct host_setup *s)
+{
+	const char *token = invocation_option(inv, "token");
+	struct host_identity id = {0};
+	Gantry__CtlMessage *answer = NULL;
+	struct buf csr = {0};
+	int rc = pki_make_request(s->name, &csr, &id.key, &inv->err);
+
+	if (rc == 0)
+		rc = ask_join(inv, s, token, &csr, &answer);
+	buf_free(&csr);
+	if (rc == 0 && s->worker && !*answer->joined->worker_file)
+		rc = err_set_status(
+			&inv->err, ENOTSUP, STATUS(CONSTRAINT),
+			"the release of that cluster has no workers: run 'clusterctl host remove %s' there, "
+			"and upgrade it",
+			s->name);
+	if (rc == 0) {
+		const Gantry__CtlJoined *j = answer->joined;
+		buf_append(&id.ca, j->ca.data, j->ca.len);
+		buf_append(&id.cert, j->certificate.data, j->certificate.len);
+		buf_append(&id.authkey, j->authkey.data, j->authkey.len);
+		buf_append(&id.corosync_conf, j->corosync_conf, strlen(j->corosync_conf));
+		buf_append(&id.worker_file, j->worker_file, strlen(j->worker_file));
+		rc = s->set_aside ? host_setup_set_aside(&inv->err) : 0;
+		if (rc == 0)
+			rc = host_setup_take_corosync(&inv->err);
+		if (rc == 0)
+			rc = host_setup_write(s, &id, &inv->err);
+		if (rc == 0)
+			fprintf(stderr, "clusterctl: host %s joins cluster '%s' as node %u%s\n", s->name,
+				j->cluster_name, j->node_id, s->worker ? ", a worker" : "");
+		if (rc == 0 && !s->worker && j->members > LIMIT_MEMBERS_ADVISED)
+			fprintf(stderr,
+				"clusterctl: warning: the cluster has %u members now, and more than %d make it slower: "
+				"run 'clusterctl host demote %s', and join further hosts with --worker\n",
+				j->members, LIMIT_MEMBERS_ADVISED, s->name);
+	}
+	if (answer)
+		gantry__ctl_message__free_unpacked(answer, NULL);
+	host_identity_free(&id);
+	return rc;
+}
+
+int cluster_bring_online(struct invocation *inv, struct ctl_client *c, const char *name)
+{
+	int rc = host_services_start(inv, invocation_option(inv, "no-start") != NULL);
+	uint64_t deadline = start_deadline(inv);
+
+	if (rc == 0)
+		rc = wait_for_daemon(inv, c, deadline);
+	if (rc == 0)
+		rc = wait_until_online(inv, c, name, deadline);
+	if (rc == 0 && inv->format == OUTPUT_TABLE)
+		printf("Host %s is online.\n", name);
+	return rc;
+}
+
+/* Returns whether the cluster has removed this host, and its clusterd knows. */
+static bool is_out(struct ctl_client *c)
+{
+	Gantry__CtlStatus *status = NULL;
+	bool out = cmd_ask_status(c, &status, NULL) == 0 && status->out;
+
+	if (status)
+		gantry__ctl_status__free_unpacked(status, NULL);
+	return out;
+}
+
+int cmd_cluster_join(struct invocation *inv)
+{
+	struct host_setup s = {0};
+	struct ctl_client *c;
+	int rc = host_setup_check_user(&inv->err);
+
+	if (rc == 0 && !invocation_option(inv, "token"))
+		rc = err_set_status(
+			&inv->err, EINVAL, STATUS(USAGE),
+			"--token is missing; 'clusterctl cluster token' on a host of the cluster prints one");
+	if (rc == 0)
+		rc = invocation_client(inv, &c);
+	if (rc == 0)
+		rc = host_setup_read(inv, inv->args[0], &s);
+	if (rc < 0)
+		return rc;
+	s.replace = invocation_option(inv, "replace") != NULL;
+	s.worker = invocation_option(inv, "worker") != NULL;
+	rc = is_out(c) ? host_rejoin_prepare(inv, &s) : cluster_check_no_member(inv, c, s.force);
+	if (rc == 0)
+		rc = cmd_check_setup(inv, &s, invocation_option(inv, "token"));
+	if (rc == 0)
+		rc = join_and_write(inv, &s);
+	if (rc == 0)
+		rc = cluster_bring_online(inv, c, s.name);
+	host_setup_clear(&s);
+	return rc;
+}

@@ -1,0 +1,147 @@
+/* ha set, arm, disarm: HA policies and the switch for automatic actions. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "lib/cluster/domain_tag.h"
+#include "lib/cluster/feature_level.h"
+#include "lib/cluster/ha_defaults.h"
+#include "lib/cluster/units.h"
+#include "clusterctl/cluster_file/settings_write.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/commands/cluster/ha_policy.h"
+#include "clusterctl/task_wait.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pbjson.h"
+
+/* ---- set */
+
+static int show_policy(struct invocation *inv, const Gantry__Domain *d, const Gantry__HaPolicy *p)
+{
+	_cleanup_free_ char *text = ha_policy_text(p);
+
+	if (inv->format != OUTPUT_TABLE)
+		return output_object(inv->format,
+				     json_pack("{s:s, s:b, s:o}", "name", d->spec->name, "ha", d->ha, "policy",
+					       pbjson_from_message(&p->base, true)),
+				     &inv->err);
+	printf("%s: %s\n", d->spec->name, d->ha ? text : "not HA: it is not restarted if its host fails");
+	return 0;
+}
+
+/* The policy is written as a whole, so this is refused if somebody else has changed the domain since it was read. */
+static int write_policy(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d, Gantry__HaPolicy *p)
+{
+	_cleanup_free_ char *text = ha_policy_text(p), *done = str_printf("%s: %s", d->spec->name, text);
+	Gantry__CmdHaSet body = GANTRY__CMD_HA_SET__INIT;
+	Gantry__CmdDomainEdit edit = GANTRY__CMD_DOMAIN_EDIT__INIT;
+	char tag[DOMAIN_TAG_CHARS];
+
+	if (!d->ha)
+		fprintf(stderr,
+			"clusterctl: warning: %s is not HA (it was created with --no-ha): these settings have no "
+			"effect\n",
+			d->spec->name);
+	body.domain = edit.domain = d->spec->uuid;
+	body.policy = edit.policy = p;
+	domain_tag(d, tag);
+	edit.tag = tag;
+	edit.seen = edit.spec = d->spec;
+	return task_run(inv, m->model->format >= LEVEL_0_2 ? &edit.base : &body.base, done);
+}
+
+static int set_or_show(struct invocation *inv)
+{
+	Gantry__HaPolicy *p = NULL;
+	Gantry__CtlModel *m = NULL;
+	bool changed = false;
+	int rc = cmd_model_of_domain(inv, inv->args[0], &m);
+
+	if (rc < 0)
+		return rc;
+	const Gantry__Domain *d = view_domain(m, inv->args[0]);
+	if (!d) {
+		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no domain '%.60s'; see 'clusterctl list'",
+				    inv->args[0]);
+	} else {
+		p = ha_policy_of(d);
+		rc = ha_policy_change(inv, p, &changed, &inv->err);
+	}
+	if (rc == 0)
+		rc = changed ? write_policy(inv, m, d, p) : show_policy(inv, d, p);
+	if (p)
+		gantry__ha_policy__free_unpacked(p, NULL);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+int cmd_ha_set(struct invocation *inv)
+{
+	return settings_write(inv, set_or_show);
+}
+
+/* ---- arm, disarm */
+
+char *cmd_ha_disarmed(const Gantry__ClusterModel *m)
+{
+	uint64_t now_ms = (uint64_t)time(NULL) * 1000;
+
+	if (!m->ha || !m->ha->disarmed)
+		return NULL;
+	_cleanup_free_ char *until = cmd_time(m->ha->until_ms);
+	_cleanup_free_ char *left = units_format_ms(m->ha->until_ms > now_ms ? m->ha->until_ms - now_ms : 0);
+	return str_printf("HA is DISARMED until %s (%s left)%s%s: no fencing, no restarts, no balancing", until, left,
+			  m->ha->reason[0] ? ": " : "", m->ha->reason);
+}
+
+/* Says who disarmed the cluster, so that others know whom to ask. */
+static char *reason_text(const char *reason)
+{
+	const char *user = getenv("SUDO_USER");
+	char host[65] = "";
+
+	user = user && user[0] ? user : getenv("USER");
+	gethostname(host, sizeof(host) - 1);
+	return str_printf("%s%sby %s on %s", reason ? reason : "", reason ? ", " : "", user && user[0] ? user : "root",
+			  host);
+}
+
+static int propose_arm(struct invocation *inv, Gantry__CmdHaArm *body, const char *done)
+{
+	return task_run(inv, &body->base, done);
+}
+
+int cmd_ha_disarm(struct invocation *inv)
+{
+	const char *text = invocation_option(inv, "for");
+	_cleanup_free_ char *reason = reason_text(invocation_option(inv, "reason"));
+	Gantry__CmdHaArm body = GANTRY__CMD_HA_ARM__INIT;
+	uint64_t seconds = HA_DISARM_MS_DEFAULT / 1000;
+	int rc = text ? units_parse_seconds("--for", text, 1, HA_DISARM_MS_MAX / 1000, &seconds, &inv->err) : 0;
+
+	if (rc < 0)
+		return rc;
+	body.for_ms = seconds * 1000;
+	body.reason = reason;
+	_cleanup_free_ char *until = cmd_time((uint64_t)time(NULL) * 1000 + body.for_ms),
+			    *span = units_format_ms(seconds * 1000);
+	_cleanup_free_ char *done =
+		str_printf("HA is disarmed until %s (for %s).\nUntil then the cluster does nothing automatically: no "
+			   "host is fenced, no domain is restarted or stopped to make room,\nand a host without quorum "
+			   "keeps its domains running. Commands still work. 'clusterctl ha arm' ends this earlier.",
+			   until, span);
+	return propose_arm(inv, &body, done);
+}
+
+int cmd_ha_arm(struct invocation *inv)
+{
+	Gantry__CmdHaArm body = GANTRY__CMD_HA_ARM__INIT;
+
+	body.armed = true;
+	return propose_arm(inv, &body,
+			   "HA is armed: failed hosts are fenced, and their domains restart on other hosts");
+}

@@ -1,0 +1,26 @@
+/* metrics: prints metrics, or replaces a file atomically. */
+#include <stdio.h>
+
+#include "lib/view/metrics_text.h"
+#include "clusterctl/cmd.h"
+#include "lib/base/atomic_file.h"
+
+int cmd_metrics(struct invocation *inv)
+{
+	const char *path = invocation_option(inv, "file");
+	Gantry__CtlModel *m = NULL;
+	struct buf text = {0};
+	int rc = cmd_model(inv, &m);
+
+	if (rc < 0)
+		return rc;
+	metrics_text(m, &text);
+	/* The file must be readable for the collector, which is not root. */
+	if (path)
+		rc = atomic_file_write(path, text.data, text.len, 0644, &inv->err);
+	else
+		fputs(buf_str(&text), stdout);
+	buf_free(&text);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}

@@ -1,0 +1,77 @@
+/* cluster set: shows and changes the cluster's settings. */
+#include "lib/cluster/settings.h"
+#include "clusterctl/cluster_file/settings_write.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/task_wait.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+
+static int show(struct invocation *inv, const Gantry__ClusterModel *m)
+{
+	json_t *json = json_object();
+
+	for (Gantry__SettingKey key = 1; settings_name(key); key++) {
+		_cleanup_free_ char *value = settings_text(m, key);
+
+		if (inv->format == OUTPUT_TABLE)
+			printf("%s=%s\n", settings_name(key), value);
+		else if (inv->format == OUTPUT_NAME)
+			puts(settings_name(key));
+		json_object_set_new(json, settings_name(key), json_string(value));
+	}
+	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
+		return output_object(inv->format, json, &inv->err);
+	json_decref(json);
+	return 0;
+}
+
+static int read_arguments(struct invocation *inv, Gantry__CmdClusterSet *body)
+{
+	for (size_t i = 0; i < inv->n_args; i++) {
+		_cleanup_free_ char *name = NULL, *value = NULL;
+		Gantry__Setting *s;
+		int rc = cmd_split_pair(inv, inv->args[i], &name, &value);
+
+		if (rc == 0)
+			rc = settings_parse(name, value, &s, &inv->err);
+		if (rc < 0)
+			return rc;
+		PB_APPEND(body, settings, s);
+		if (s->key == GANTRY__SETTING_KEY__SETTING_MIGRATION_TRUSTED && s->number)
+			fprintf(stderr,
+				"clusterctl: warning: the migration network is marked as trusted: migrations may send "
+				"guest memory unencrypted\n");
+	}
+	return 0;
+}
+
+static int set_or_show(struct invocation *inv)
+{
+	Gantry__CmdClusterSet *body = PB_NEW(Gantry__CmdClusterSet, gantry__cmd_cluster_set__init), *older = NULL;
+	Gantry__CtlModel *m = NULL;
+	struct buf done = {0};
+	int rc = read_arguments(inv, body);
+
+	if (rc == 0)
+		rc = cmd_model_lists(inv, NEEDS(SETTINGS) | NEEDS(HOST), &m);
+	if (rc == 0 && !inv->n_args) {
+		rc = show(inv, m->model);
+	} else if (rc == 0) {
+		if (m->model->format < LEVEL_0_2)
+			older = settings_to_0_1(m->model, body);
+		for (size_t i = 0; i < inv->n_args; i++)
+			buf_printf(&done, "%s%s", i ? "\n" : "", inv->args[i]);
+		rc = task_run(inv, older ? &older->base : &body->base, buf_str(&done));
+	}
+	buf_free(&done);
+	gantry__cmd_cluster_set__free_unpacked(older, NULL);
+	gantry__cmd_cluster_set__free_unpacked(body, NULL);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+int cmd_cluster_set(struct invocation *inv)
+{
+	return settings_write(inv, set_or_show);
+}

@@ -1,0 +1,377 @@
+/* Changes to a domain's memory, vCPUs, disks, network cards and CD-ROMs, with xl's arguments. */
+#include <ctype.h>
+#include <errno.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "lib/cluster/units.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/import/domain_file.h"
+#include "clusterctl/task_wait.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
+#include "lib/spec/disk_limits.h"
+#include "lib/spec/spec.h"
+#include "lib/spec/vdev.h"
+#include "lib/spec/xlcfg_vif.h"
+
+#define WHAT(x) GANTRY__CMD_DOMAIN_CHANGE__WHAT_##x
+
+static int change(struct invocation *inv, Gantry__CmdDomainChange *body)
+{
+	body->domain = (char *)inv->args[0];
+	return task_run(inv, &body->base, NULL);
+}
+
+/* ---- memory and vCPUs ---- */
+
+/* Parses a size as xl does: without a unit it is in MiB; "b" means bytes. */
+static int read_memory(struct invocation *inv, uint64_t *ret)
+{
+	const char *text = inv->args[1];
+	size_t digits = strspn(text, "0123456789");
+	_cleanup_free_ char *upper = str_printf("%s%s", text, text[digits] == '\0' ? "M" : "");
+
+	if (upper[digits + 1] == '\0')
+		upper[digits] = (char)toupper((unsigned char)upper[digits]);
+	if (digits > 0 && strcmp(upper + digits, "B") == 0)
+		upper[digits] = '\0';
+	return units_parse_bytes("the memory", upper, 0, ret, &inv->err);
+}
+
+int cmd_mem_set(struct invocation *inv)
+{
+	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
+	int rc = read_memory(inv, &body.memory_bytes);
+
+	body.what_case = WHAT(MEMORY_BYTES);
+	return rc < 0 ? rc : change(inv, &body);
+}
+
+int cmd_mem_max(struct invocation *inv)
+{
+	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
+	int rc = read_memory(inv, &body.max_memory_bytes);
+
+	body.what_case = WHAT(MAX_MEMORY_BYTES);
+	return rc < 0 ? rc : change(inv, &body);
+}
+
+int cmd_vcpu_set(struct invocation *inv)
+{
+	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
+	uint64_t vcpus = 0;
+	int rc = units_parse_number("the number of vCPUs", inv->args[1], 1, LIMIT_DOMAIN_VCPUS, &vcpus, &inv->err);
+
+	body.what_case = WHAT(VCPUS);
+	body.vcpus = (uint32_t)vcpus;
+	return rc < 0 ? rc : change(inv, &body);
+}
+
+/* ---- disks ---- */
+
+/* Joins the arguments of one device, which may be one word or several. */
+static char *join(struct invocation *inv, size_t first)
+{
+	struct buf text = {0};
+
+	for (size_t i = first; i < inv->n_args; i++)
+		buf_printf(&text, "%s%s", i > first ? "," : "", inv->args[i]);
+	char *joined = str_dup(buf_str(&text));
+	buf_free(&text);
+	return joined;
+}
+
+static void say_note(void *data, size_t offset, const char *text)
+{
+	fprintf(stderr, "clusterctl: warning: %s\n", text);
+}
+
+static int bad_spec(struct invocation *inv, const char *what, const char *text)
+{
+	struct err why = inv->err;
+
+	return err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA), "%s '%s': %s", what, text, why.text);
+}
+
+char *cmd_free_vdev(const Gantry__DomainSpec *spec)
+{
+	struct vdev vdev;
+
+	for (char letter = 'a'; letter <= 'z'; letter++) {
+		bool taken = false;
+		/* Compares device names: xvda, sda and hda are all the first disk of a guest. */
+		for (size_t i = 0; i < spec->n_disks; i++)
+			taken |= vdev_parse(spec->disks[i]->vdev, &vdev) == 0 && vdev.disk == (uint32_t)(letter - 'a');
+		if (!taken)
+			return str_printf("xvd%c", letter);
+	}
+	return NULL;
+}
+
+/* Adds the next free device name if the disk has none. */
+static int parse_without_vdev(struct invocation *inv, const char *text, Gantry__Disk **ret)
+{
+	struct err first = inv->err;
+	Gantry__CtlModel *m = NULL;
+	size_t offset;
+	int rc = cmd_model_of_domain(inv, inv->args[0], &m);
+	const Gantry__Domain *d = NULL;
+
+	if (rc == 0)
+		rc = cmd_domain_named(inv, m, &d);
+	_cleanup_free_ char *vdev = rc == 0 ? cmd_free_vdev(d->spec) : NULL;
+	_cleanup_free_ char *whole = vdev ? str_printf("vdev=%s,%s", vdev, text) : NULL;
+	if (m)
+		gantry__ctl_model__free_unpacked(m, NULL);
+	if (rc < 0)
+		return rc;
+	if (whole && xlcfg_disk_parse(whole, ret, &offset, say_note, NULL, NULL) == 0)
+		return 0;
+	inv->err = first;
+	return bad_spec(inv, "disk", text);
+}
+
+int cmd_block_attach(struct invocation *inv)
+{
+	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
+	_cleanup_free_ char *text = join(inv, 1);
+	size_t offset;
+	int rc = xlcfg_disk_parse(text, &body.attach_disk, &offset, say_note, NULL, &inv->err);
+
+	if (rc < 0)
+		rc = parse_without_vdev(inv, text, &body.attach_disk);
+	if (rc < 0)
+		return rc;
+	body.what_case = WHAT(ATTACH_DISK);
+	rc = domain_file_place_disk(inv, body.attach_disk);
+	rc = rc < 0 ? rc : change(inv, &body);
+	gantry__disk__free_unpacked(body.attach_disk, NULL);
+	return rc;
+}
+
+/* *ret: the device name in the domain's specification; `text` may also be the device's number. Unknown names are
+ * returned unchanged. Owner: caller. */
+static int disk_name(struct invocation *inv, const char *text, char **ret)
+{
+	Gantry__CtlModel *m = NULL;
+	const Gantry__Domain *d;
+	struct vdev asked, vdev;
+	int rc;
+
+	*ret = str_dup(text);
+	if (!isdigit((unsigned char)text[0]) || vdev_parse(text, &asked) < 0)
+		return 0;
+	rc = cmd_model_of_domain(inv, inv->args[0], &m);
+	if (rc < 0)
+		return rc;
+	d = view_domain(m, inv->args[0]);
+	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
+		if (vdev_parse(d->spec->disks[i]->vdev, &vdev) < 0 || vdev_compare(&vdev, &asked) != 0)
+			continue;
+		free(*ret);
+		*ret = str_dup(d->spec->disks[i]->vdev);
+	}
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return 0;
+}
+
+int cmd_block_detach(struct invocation *inv)
+{
+	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
+	_cleanup_free_ char *vdev = NULL;
+	int rc = disk_name(inv, inv->args[1], &vdev);
+
+	body.what_case = WHAT(DETACH_DISK);
+	body.force = invocation_option(inv, "force") != NULL;
+	body.detach_disk = vdev;
+	return rc < 0 ? rc : change(inv, &body);
+}
+
+static int read_limits(struct invocation *inv, Gantry__DiskLimits **ret)
+{
+	_cleanup_free_ char *text = join(inv, 2);
+	int rc = 0;
+
+	for (char *rest = strcmp(text, "none") == 0 ? NULL : text; rc == 0 && rest;) {
+		char *value = strsep(&rest, ","), *key = strsep(&value, "=");
+
+		rc = disk_limits_set(ret, key, value ? value : "", &inv->err);
+	}
+	return rc < 0 ? bad_spec(inv, "disk", inv->args[1]) : 0;
+}
+
+int cmd_block_limit(struct invocation *inv)
+{
+	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
+	Gantry__Disk disk = GANTRY__DISK__INIT;
+	_cleanup_free_ char *vdev = NULL;
+	int rc = read_limits(inv, &disk.limits);
+
+	if (rc == 0)
+		rc = disk_name(inv, inv->args[1], &vdev);
+	disk.vdev = vdev;
+	body.what_case = WHAT(LIMIT_DISK);
+	body.limit_disk = &disk;
+	rc = rc < 0 ? rc : change(inv, &body);
+	free(disk.limits);
+	return rc;
+}
+
+int cmd_cd_insert(struct invocation *inv)
+{
+	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
+	/* The target comes last, because it may contain commas. Old scripts still use file:/x.iso. */
+	const char *target = inv->args[2], *path = strstr(target, ":/");
+	bool prefixed = path && (strncmp(target, "file:/", 6) == 0 || strncmp(target, "phy:/", 5) == 0 ||
+				 strncmp(target, "raw:/", 5) == 0);
+	_cleanup_free_ char *text =
+		str_printf("vdev=%s,devtype=cdrom,access=ro,target=%s", inv->args[1], prefixed ? path + 1 : target);
+	size_t offset;
+	int rc = xlcfg_disk_parse(text, &body.medium, &offset, say_note, NULL, &inv->err);
+
+	if (rc < 0)
+		return bad_spec(inv, "ISO image", inv->args[2]);
+	body.what_case = WHAT(MEDIUM);
+	rc = change(inv, &body);
+	gantry__disk__free_unpacked(body.medium, NULL);
+	return rc;
+}
+
+int cmd_cd_eject(struct invocation *inv)
+{
+	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
+	Gantry__Disk none = GANTRY__DISK__INIT;
+
+	none.vdev = (char *)inv->args[1];
+	none.empty = true;
+	body.what_case = WHAT(MEDIUM);
+	body.medium = &none;
+	return change(inv, &body);
+}
+
+/* ---- NICs ---- */
+
+int cmd_network_attach(struct invocation *inv)
+{
+	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
+	Gantry__DomainSpec *spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
+	_cleanup_free_ char *text = join(inv, 1);
+	Gantry__Nic *nic = NULL;
+	uint8_t random[64];
+	size_t offset;
+	int rc = xlcfg_vif_parse(text, &nic, &offset, say_note, NULL, &inv->err);
+
+	if (rc < 0)
+		rc = bad_spec(inv, "NIC", text);
+	else if (getrandom(random, sizeof(random), 0) != sizeof(random))
+		rc = err_set(&inv->err, EIO, "cannot get random numbers: %s", strerror(errno));
+	if (nic)
+		PB_APPEND(spec, nics, nic);
+	if (rc == 0) {
+		spec_choose_cards(spec, "virtio");
+		spec_complete(spec, random);
+		cmd_warn_of_bridges(inv, spec);
+		body.what_case = WHAT(ATTACH_NIC);
+		body.attach_nic = nic;
+		rc = change(inv, &body);
+	}
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	return rc;
+}
+
+int cmd_network_detach(struct invocation *inv)
+{
+	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
+
+	body.what_case = WHAT(DETACH_NIC);
+	body.detach_nic = (char *)inv->args[1];
+	return change(inv, &body);
+}
+
+/* ---- lists ---- */
+
+static int domain_named(struct invocation *inv, Gantry__CtlModel **ret_model, const Gantry__Domain **ret)
+{
+	int rc = cmd_model_of_domain(inv, inv->args[0], ret_model);
+
+	if (rc < 0)
+		return rc;
+	*ret = view_domain(*ret_model, inv->args[0]);
+	return *ret ? 0
+		    : err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'",
+				     inv->args[0]);
+}
+
+static void add_disk(struct output_table *t, const Gantry__Disk *disk)
+{
+	char *const cells[] = {
+		str_dup(disk->vdev),
+		disk->empty		? str_dup("-")
+		: disk->pool[0] != '\0' ? str_printf("%s/%s", disk->pool, disk->volume)
+					: str_dup(disk->path),
+		str_dup(disk->empty ? "-" : pbjson_enum_word(&gantry__disk_format__descriptor, disk->format)),
+		str_dup(disk->cdrom	 ? "cdrom"
+			: disk->readonly ? "ro"
+					 : "rw"),
+		disk->limits ? disk_limits_text(disk->limits) : str_dup("-"),
+	};
+
+	output_table_row(t, cells, pbjson_from_message(&disk->base, true));
+}
+
+int cmd_block_list(struct invocation *inv)
+{
+	static const struct output_column columns[] = {
+		{"Vdev", false}, {"Target", false}, {"Format", false}, {"Access", false}, {"Limits", false}};
+	const Gantry__Domain *d;
+	Gantry__CtlModel *m = NULL;
+	int rc = domain_named(inv, &m, &d);
+
+	if (rc == 0) {
+		struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
+		for (size_t i = 0; i < d->spec->n_disks; i++)
+			add_disk(t, d->spec->disks[i]);
+		rc = output_table_finish(t, &inv->err);
+	}
+	if (m)
+		gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+static void add_nic(struct output_table *t, const Gantry__Nic *nic, size_t i)
+{
+	uint32_t number = nic->number != 0 ? nic->number - 1 : (uint32_t)i;
+	char *const cells[] = {
+		str_printf("%u", number),
+		str_dup(nic->mac),
+		str_dup(nic->bridge[0] != '\0' ? nic->bridge : "(default)"),
+		str_dup(nic->model[0] != '\0' ? nic->model : "(default)"),
+	};
+	json_t *json = pbjson_from_message(&nic->base, true);
+
+	json_object_set_new(json, "idx", json_integer(number));
+	output_table_row(t, cells, json);
+}
+
+int cmd_network_list(struct invocation *inv)
+{
+	static const struct output_column columns[] = {
+		{"Idx", true}, {"Mac", false}, {"Bridge", false}, {"Model", false}};
+	const Gantry__Domain *d;
+	Gantry__CtlModel *m = NULL;
+	int rc = domain_named(inv, &m, &d);
+
+	if (rc == 0) {
+		struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
+		for (size_t i = 0; i < d->spec->n_nics; i++)
+			add_nic(t, d->spec->nics[i], i);
+		rc = output_table_finish(t, &inv->err);
+	}
+	if (m)
+		gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}

@@ -1,0 +1,78 @@
+/* cloud-init: shows or changes a domain's cloud-init data. */
+#include <errno.h>
+#include <string.h>
+
+#include "lib/cluster/next_spec.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/import/cloud_init_options.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
+#include "lib/spec/cloud_init.h"
+#include "lib/spec/spec.h"
+
+static int show(const struct invocation *inv, const Gantry__DomainSpec *spec, struct err *err)
+{
+	size_t n;
+
+	if (inv->format != OUTPUT_TABLE)
+		return output_object(inv->format, pbjson_from_message(&spec->cloud_init->base, true), err);
+	char **words = cloud_init_words(spec, &n);
+	for (size_t i = 0; i < n; i++) {
+		puts(words[i]);
+		free(words[i]);
+	}
+	free(words);
+	if (spec->cloud_init->user_data[0] != '\0')
+		printf("\n%s", spec->cloud_init->user_data);
+	return 0;
+}
+
+/* Keeps the instance ID, so that the guest does not run cloud-init again. */
+static void forget(Gantry__CloudInit *c)
+{
+	pb_set_string(&c->user_data, NULL);
+	pb_set_string(&c->password_hash, NULL);
+}
+
+static int change(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec *spec)
+{
+	static const uint8_t zeros[64]; /* there is nothing left to choose */
+	_cleanup_free_ char *text = NULL;
+	int rc = cloud_init_options_apply(inv, spec);
+
+	spec_complete(spec, zeros);
+	cloud_init_renew(spec, seen);
+	if (invocation_option(inv, "forget"))
+		forget(spec->cloud_init);
+	if (rc == 0)
+		rc = spec_check_edited(spec, seen, &inv->err);
+	if (rc == 0)
+		rc = cmd_edit_by_spec(inv, seen, spec, &text);
+	if (rc == 0 && inv->format == OUTPUT_TABLE)
+		printf("%s\n", text ? text : "nothing to change");
+	return rc;
+}
+
+int cmd_cloud_init(struct invocation *inv)
+{
+	bool shows = invocation_option(inv, "show") != NULL, forgets = invocation_option(inv, "forget") != NULL;
+	Gantry__DomainSpec *seen = NULL, *spec;
+
+	if (shows + forgets + cloud_init_options_given(inv) != 1)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "nothing to do: use --show, --forget or an option that changes the data");
+	int rc = cmd_next_spec(inv, &seen);
+	if (rc < 0)
+		return rc;
+	spec = pb_clone(seen);
+	if ((shows || forgets) && !seen->cloud_init)
+		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "domain '%s' has no cloud-init data",
+				    seen->name);
+	else
+		rc = shows ? show(inv, seen, &inv->err) : change(inv, seen, spec);
+	gantry__domain_spec__free_unpacked(seen, NULL);
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	return rc;
+}

@@ -1,0 +1,301 @@
+/* create FILE: reads a domain's file and creates the domain. As with xl, 'create' also starts a stopped domain that the
+ * cluster already knows. */
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "lib/cluster/derived.h"
+#include "lib/cluster/next_spec.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/import/cloud_init_options.h"
+#include "clusterctl/import/domain_file.h"
+#include "clusterctl/task_wait.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/hostconf.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pbjson.h"
+#include "lib/spec/domain_finish.h"
+#include "lib/spec/spec.h"
+
+/* ---- files of this host ---- */
+
+/* Returns the path of a disk or ISO image that is a file or device of this host, or NULL. */
+static const char *own_disk(const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		const Gantry__Disk *disk = spec->disks[i];
+		if (disk->pool[0] == '\0' && disk->path[0] == '/' && access(disk->path, F_OK) == 0)
+			return disk->path;
+	}
+	return NULL;
+}
+
+/* Finds the first file that this host lacks for the domain, with the reason; returns false if nothing is missing. */
+static bool lacks_file(const Gantry__DomainSpec *spec, char *buf, size_t size)
+{
+	const struct {
+		const char *key, *path;
+	} files[] = {{"kernel", spec_boots_kernel(spec) ? spec->kernel : ""},
+		     {"ramdisk", spec_boots_kernel(spec) ? spec->ramdisk : ""},
+		     {"firmware", spec->firmware},
+		     {"gantry_uefi_vars", spec->uefi_vars}};
+
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
+		if (files[i].path[0] != '/' || access(files[i].path, R_OK) == 0)
+			continue;
+		snprintf(buf, size, "%s %s: %s", files[i].key, files[i].path, strerror(errno));
+		return true;
+	}
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		const Gantry__Disk *disk = spec->disks[i];
+		if (disk->pool[0] != '\0' || disk->path[0] != '/' || disk->script[0] != '\0' ||
+		    access(disk->path, R_OK) == 0)
+			continue;
+		snprintf(buf, size, "disk %s, %s: %s", disk->vdev, disk->path, strerror(errno));
+		return true;
+	}
+	return false;
+}
+
+/* Refuses a start that would fail, because it would leave a failed domain behind. Only files of this host can be
+ * checked; the agents of other hosts check theirs. */
+static int check_files(struct invocation *inv, const Gantry__DomainSpec *spec, const struct hostconf *conf,
+		       const struct domain_file_way *way)
+{
+	bool is_asked = !way->host && !inv->host && !inv->socket;
+	char why[ERR_TEXT_MAX / 2];
+
+	if (!conf->name || (!is_asked && (!way->host || strcmp(way->host, conf->name) != 0)) ||
+	    !lacks_file(spec, why, sizeof(why)))
+		return 0;
+	if (way->start)
+		return err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA), "domain '%s': %s on this host, %s%s",
+				      spec->name, why, conf->name,
+				      is_asked ? "; if another host has it, select that host with --host" : "");
+	if (!inv->quiet)
+		fprintf(stderr,
+			"clusterctl: warning: %s: %s on this host, %s: the domain can only start where it exists\n",
+			spec->name, why, conf->name);
+	return 0;
+}
+
+int domain_file_check_host(struct invocation *inv, const Gantry__DomainSpec *spec, const struct domain_file_way *way)
+{
+	struct hostconf conf = {0};
+	int rc = hostconf_read(PATH_HOST_CONFIG, &conf, NULL) < 0 ? 0 : check_files(inv, spec, &conf, way);
+
+	hostconf_free(&conf);
+	return rc;
+}
+
+/* Starts a domain whose disk is on this host here, as xl does, unless --host is given. *way may then borrow from conf.
+ */
+static void choose_host(struct invocation *inv, const Gantry__DomainSpec *spec, const struct hostconf *conf,
+			struct domain_file_way *way)
+{
+	const char *disk = !inv->host && !inv->socket ? own_disk(spec) : NULL;
+
+	if (!conf->name || way->host || !disk || !way->start)
+		return;
+	way->host = conf->name;
+	if (!inv->quiet)
+		fprintf(stderr, "%s starts on this host, %s: it has %s\n", spec->name, conf->name, disk);
+}
+
+/* ---- an existing domain ---- */
+
+static bool same_target(const Gantry__Disk *a, const Gantry__Disk *b)
+{
+	return strcmp(a->pool, b->pool) == 0 && strcmp(a->volume, b->volume) == 0 && strcmp(a->path, b->path) == 0;
+}
+
+/* Two files can have the same name by mistake; the disks identify the domain. */
+static bool is_same_machine(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
+{
+	bool a_writes = false, b_writes = false;
+
+	for (size_t i = 0; i < a->n_disks; i++)
+		a_writes |= derived_is_written(a->disks[i]);
+	for (size_t k = 0; k < b->n_disks; k++) {
+		b_writes |= derived_is_written(b->disks[k]);
+		for (size_t i = 0; i < a->n_disks; i++)
+			if (derived_is_written(a->disks[i]) && derived_is_written(b->disks[k]) &&
+			    same_target(a->disks[i], b->disks[k]))
+				return true;
+	}
+	return !a_writes || !b_writes;
+}
+
+static int check_again(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d,
+		       const Gantry__DomainSpec *spec, bool no_ha)
+{
+	const char *name = d->spec->name;
+
+	if (d->host[0] != '\0')
+		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "domain '%s' is already %s on %s", name,
+				      pbjson_enum_word(&gantry__domain_state__descriptor, d->state), d->host);
+	if (d->goal != GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED)
+		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
+				      "domain '%s' is already waiting for a host: %s", name, d->reason);
+	if (view_image_of_domain(m, d))
+		return err_set_status(&inv->err, EEXIST, STATUS(CONSTRAINT),
+				      "domain '%s' is saved: continue it with 'clusterctl restore %s', or boot it with "
+				      "'clusterctl start %s --discard'",
+				      name, name, name);
+	if (strcmp(d->spec->uuid, spec->uuid) != 0 || !is_same_machine(d->spec, spec))
+		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
+				      "domain '%s' already exists, with %s: use another name, or undefine it first",
+				      name, strcmp(d->spec->uuid, spec->uuid) != 0 ? "another uuid" : "other disks");
+	if (no_ha && d->ha)
+		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
+				      "domain '%s' already exists with HA: omit --no-ha, or undefine it first", name);
+	return 0;
+}
+
+/* Updates the domain from its file, keeps its UUID and addresses, and starts it. */
+static int create_again(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d,
+			Gantry__DomainSpec *spec, const struct domain_file_way *way)
+{
+	Gantry__CmdDomainStart body = GANTRY__CMD_DOMAIN_START__INIT;
+	Gantry__DomainSpec *seen = next_spec_of(d);
+	_cleanup_free_ char *changed = NULL;
+	int rc = domain_finish(spec, seen, &inv->err);
+
+	if (rc == 0)
+		rc = check_again(inv, m, d, spec, way->no_ha);
+	if (rc == 0)
+		rc = domain_file_check_host(inv, spec, way);
+	if (rc == 0)
+		rc = cmd_edit_by_spec(inv, seen, spec, &changed);
+	if (rc == 0 && changed && !inv->quiet)
+		fprintf(stderr, "%s\n", changed);
+	body.domain = seen->uuid;
+	body.host = (char *)(way->host ? way->host : "");
+	body.paused = way->paused;
+	body.to_cordoned = way->to_cordoned;
+	body.break_reserve = way->break_reserve;
+	if (rc == 0)
+		rc = task_run(inv, &body.base, NULL);
+	gantry__domain_spec__free_unpacked(seen, NULL);
+	return rc;
+}
+
+static const Gantry__Domain *domain_of_name(const Gantry__CtlModel *m, const char *name)
+{
+	for (size_t i = 0; i < m->model->n_domains; i++)
+		if (strcmp(m->model->domains[i]->spec->name, name) == 0)
+			return m->model->domains[i];
+	return NULL;
+}
+
+/* ---- the command ---- */
+
+/* Attaches to the console like `clusterctl console NAME`. */
+static int attach_console(struct invocation *inv, const char *name)
+{
+	static const char *const words[] = {"console"};
+	struct invocation console = *inv;
+	size_t used;
+	int rc = command_find(words, 1, &console.command, &used, &inv->err);
+
+	if (rc < 0)
+		return rc;
+	console.args = &name;
+	console.n_args = 1;
+	memset(console.values, 0, sizeof(console.values));
+	rc = cmd_console(&console);
+	inv->client = console.client;
+	inv->err = console.err;
+	return rc;
+}
+
+static int define(struct invocation *inv, Gantry__DomainSpec *spec, struct domain_file_way *way)
+{
+	struct hostconf conf = {0};
+	Gantry__CtlModel *m = NULL;
+	int rc = 0;
+
+	if (hostconf_read(PATH_HOST_CONFIG, &conf, NULL) == 0)
+		choose_host(inv, spec, &conf, way);
+	cmd_warn_of_bridges(inv, spec);
+	if (way->start)
+		rc = cmd_model_with_secrets(inv, spec->name, &m);
+	if (m)
+		cmd_warn_of_default_bridge(inv, m, spec);
+	const Gantry__Domain *known = m ? domain_of_name(m, spec->name) : NULL;
+	if (rc == 0 && known) {
+		rc = create_again(inv, m, known, spec, way);
+	} else if (rc == 0) {
+		rc = domain_finish(spec, NULL, &inv->err);
+		rc = rc < 0 ? rc : domain_file_check_host(inv, spec, way);
+		rc = rc < 0 ? rc : domain_file_propose(inv, spec, way);
+	}
+	if (m)
+		gantry__ctl_model__free_unpacked(m, NULL);
+	hostconf_free(&conf);
+	return rc;
+}
+
+static int dry_run(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way)
+{
+	int rc = domain_finish(spec, NULL, &inv->err);
+
+	if (rc == 0)
+		rc = domain_file_check_host(inv, spec, way);
+	return rc < 0 ? rc
+		      : output_object(inv->format_given ? inv->format : OUTPUT_JSON, domain_file_json(spec), &inv->err);
+}
+
+/* xl accepts KEY=VALUE also before the file. Moves the file to the front. */
+static void put_file_first(const char **args, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		const char *file = args[i];
+		if (strchr(file, '='))
+			continue;
+		memmove(args + 1, args, i * sizeof(*args));
+		args[0] = file;
+		return;
+	}
+}
+
+int cmd_create(struct invocation *inv)
+{
+	const char *file = invocation_option(inv, "defconfig");
+	size_t first = !file ? 1 : 0;
+	bool dry = invocation_option(inv, "dry-run") || invocation_option(inv, "dryrun");
+	bool console = invocation_option(inv, "console") != NULL;
+	struct domain_file_way way = {
+		.host = invocation_option(inv, "host"),
+		.to_cordoned = invocation_option(inv, "force") != NULL,
+		.break_reserve = invocation_option(inv, "break-reserve") != NULL,
+		.start = !invocation_option(inv, "no-start"),
+		.paused = invocation_option(inv, "paused") != NULL,
+		.no_ha = invocation_option(inv, "no-ha") != NULL,
+	};
+	Gantry__DomainSpec *spec = NULL;
+
+	inv->quiet = invocation_option(inv, "quiet") != NULL;
+	inv->python = invocation_option(inv, "python") != NULL;
+	inv->progress = inv->quiet ? PROGRESS_NONE : inv->progress;
+	if (inv->n_args < first)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "the domain's file is missing: clusterctl create FILE [KEY=VALUE...]");
+	if ((console || way.paused) && !way.start)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--%s and --no-start exclude each other",
+				      console ? "console" : "paused");
+	if (console && inv->no_wait)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--console and --no-wait exclude each other");
+	if (!file)
+		put_file_first(inv->args, inv->n_args);
+	int rc = domain_file_parse(inv, file ? file : inv->args[0], inv->args + first, inv->n_args - first, &spec);
+	if (rc < 0)
+		return rc;
+	rc = cloud_init_options_apply(inv, spec);
+	if (rc == 0)
+		rc = dry ? dry_run(inv, spec, &way) : define(inv, spec, &way);
+	if (rc == 0 && console && !dry)
+		rc = attach_console(inv, spec->name);
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	return rc;
+}

@@ -1,0 +1,317 @@
+/* device add, list, delete: names for devices of the hosts. pci-attach, usbdev-attach and the like, as in xl. */
+#include <errno.h>
+#include <string.h>
+
+#include "lib/cluster/device_kind.h"
+#include "lib/view/device_view.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/task_wait.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+
+#define WHAT(x) GANTRY__CMD_DOMAIN_CHANGE__WHAT_##x
+
+static int read_model(struct invocation *inv, Gantry__CtlModel **ret)
+{
+	return cmd_model_needed(inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN), .host_facts = true},
+				ret);
+}
+
+static const char *text_of(const json_t *object, const char *key)
+{
+	return json_string_value(json_object_get(object, key));
+}
+
+static char *cell(const char *text)
+{
+	return str_dup(*text ? text : "-");
+}
+
+static char *list_cell(const json_t *list)
+{
+	struct buf text = {0};
+	const json_t *one;
+	char *joined;
+	size_t i;
+
+	json_array_foreach (list, i, one)
+		buf_printf(&text, "%s%s", i ? "," : "", json_string_value(one));
+	joined = cell(buf_str(&text));
+	buf_free(&text);
+	return joined;
+}
+
+/* ---- the cluster's devices ---- */
+
+/* Returns "hostA: 1 of 2 free; hostB: ...". The functions of an IOMMU group count once. Owner: caller. */
+static char *hosts_cell(const Gantry__ClusterModel *s, const json_t *device)
+{
+	struct buf text = {0};
+	char *joined;
+
+	for (size_t h = 0; h < s->n_hosts; h++) {
+		json_t *groups = json_object();
+		const char *obstacle = NULL;
+		json_int_t all = 0, free_ones = 0;
+		const json_t *one;
+		size_t i;
+
+		json_array_foreach (json_object_get(device, "devices"), i, one) {
+			json_int_t n = json_integer_value(json_object_get(one, "instances"));
+			json_int_t used = (json_int_t)json_array_size(json_object_get(one, "domains"));
+
+			if (strcmp(text_of(one, "host"), s->hosts[h]->name) ||
+			    json_object_get(groups, text_of(one, "group")))
+				continue;
+			if (*text_of(one, "obstacle")) {
+				obstacle = text_of(one, "obstacle");
+				continue;
+			}
+			if (*text_of(one, "group"))
+				json_object_set_new(groups, text_of(one, "group"), json_true());
+			all += n;
+			free_ones += used < n ? n - used : 0;
+		}
+		if (all)
+			buf_printf(&text, "%s%s: %lld of %lld free", text.len ? "; " : "", s->hosts[h]->name, free_ones,
+				   all);
+		else if (obstacle)
+			buf_printf(&text, "%s%s: %s", text.len ? "; " : "", s->hosts[h]->name, obstacle);
+		json_decref(groups);
+	}
+	joined = str_dup(text.len ? buf_str(&text) : "no host has one");
+	buf_free(&text);
+	return joined;
+}
+
+static int list_names(struct invocation *inv, const Gantry__ClusterModel *s)
+{
+	static const struct output_column columns[] = {{"Device", false}, {"Match", false}, {"Hosts", false}};
+	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
+
+	for (size_t i = 0; i < s->n_devices; i++) {
+		json_t *json = device_view(s, s->devices[i]);
+		char *const cells[] = {str_dup(s->devices[i]->name), str_dup(s->devices[i]->match),
+				       hosts_cell(s, json)};
+
+		output_table_row(t, cells, json);
+	}
+	return output_table_finish(t, &inv->err);
+}
+
+/* The second column is what 'device add' takes. */
+static int list_host(struct invocation *inv, const Gantry__ClusterModel *s, const Gantry__Host *h)
+{
+	static const struct output_column columns[] = {{"Address", false},    {"Match", false}, {"Group", true},
+						       {"Driver", false},     {"Names", false}, {"Domains", false},
+						       {"Description", false}};
+	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
+
+	for (size_t i = 0; h->facts && i < h->facts->n_devices; i++) {
+		const Gantry__HostDevice *d = h->facts->devices[i];
+		json_t *json = device_view_of_host(s, h, d);
+		char *const cells[] = {
+			str_dup(d->address),
+			str_printf("%s:%s%s%s", device_kind_word(d->kind), *d->mdev_type ? d->mdev_type : d->id,
+				   *d->serial ? ",serial=" : "", d->serial),
+			cell(d->group),
+			cell(d->driver),
+			list_cell(json_object_get(json, "names")),
+			list_cell(json_object_get(json, "domains")),
+			str_printf("%s%s%s%s%s", d->product, *d->card ? " of " : "", d->card,
+				   *d->obstacle ? "; not for domains: " : "", d->obstacle),
+		};
+
+		output_table_row(t, cells, json);
+	}
+	return output_table_finish(t, &inv->err);
+}
+
+static int device_list(struct invocation *inv)
+{
+	Gantry__CtlModel *m = NULL;
+	const Gantry__Host *h = NULL;
+	int rc = read_model(inv, &m);
+
+	if (rc < 0)
+		return rc;
+	if (inv->n_args)
+		rc = cmd_host_named(inv, m, &h);
+	if (rc == 0)
+		rc = h ? list_host(inv, m->model, h) : list_names(inv, m->model);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+static int device_add(struct invocation *inv)
+{
+	Gantry__CmdDeviceAdd body = GANTRY__CMD_DEVICE_ADD__INIT;
+	Gantry__Device device = GANTRY__DEVICE__INIT;
+	Gantry__CtlModel *m = NULL;
+	struct device_match match;
+	int rc = device_match_parse(inv->args[1], &match, &inv->err);
+
+	if (rc == 0)
+		rc = read_model(inv, &m);
+	if (rc < 0)
+		return rc;
+	device.name = (char *)inv->args[0];
+	device.match = (char *)inv->args[1];
+	body.device = &device;
+	body.change = invocation_option(inv, "change") != NULL;
+
+	json_t *json = device_view(m->model, &device);
+	_cleanup_free_ char *hosts = hosts_cell(m->model, json);
+	_cleanup_free_ char *done =
+		str_printf("device %s is added (%s); domains use it with %s = [ '%s' ]", device.name, hosts,
+			   match.kind == DEVICE(USB) ? "usbdev" : "pci", device.name);
+
+	json_decref(json);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return task_run(inv, &body.base, done);
+}
+
+static int device_delete(struct invocation *inv)
+{
+	Gantry__CmdDeviceRemove body = GANTRY__CMD_DEVICE_REMOVE__INIT;
+	_cleanup_free_ char *done = str_printf("device %s is deleted", inv->args[0]);
+
+	body.name = (char *)inv->args[0];
+	return task_run(inv, &body.base, done);
+}
+
+/* ---- the devices of a domain ---- */
+
+/* xl takes the parts of a USB device as separate arguments. */
+static int change(struct invocation *inv, Gantry__DeviceKind kind, Gantry__CmdDomainChange__WhatCase what)
+{
+	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
+	char item[DEVICE_TEXT_BYTES];
+	struct buf text = {0};
+	const char *ignored;
+	int rc;
+
+	for (size_t i = 1; i < inv->n_args; i++)
+		buf_printf(&text, "%s%s", i > 1 ? "," : "", inv->args[i]);
+	rc = device_item_parse(kind, buf_str(&text), item, &ignored, &inv->err);
+	if (rc == 0 && ignored)
+		fprintf(stderr, "clusterctl: warning: '%s' has no effect\n", ignored);
+	buf_free(&text);
+	body.domain = (char *)inv->args[0];
+	body.what_case = what;
+	body.attach_pci = item; /* a union: each of the four has this place */
+	return rc < 0 ? rc : task_run(inv, &body.base, NULL);
+}
+
+static int pci_attach(struct invocation *inv)
+{
+	return change(inv, DEVICE(PCI), WHAT(ATTACH_PCI));
+}
+
+static int pci_detach(struct invocation *inv)
+{
+	return change(inv, DEVICE(PCI), WHAT(DETACH_PCI));
+}
+
+static int usb_attach(struct invocation *inv)
+{
+	return change(inv, DEVICE(USB), WHAT(ATTACH_USB));
+}
+
+static int usb_detach(struct invocation *inv)
+{
+	return change(inv, DEVICE(USB), WHAT(DETACH_USB));
+}
+
+/* Returns what the domain has for items[i], or NULL. An item may be there several times. */
+static const Gantry__HeldDevice *held_for(const Gantry__DomainSpec *spec, char *const *items, size_t i)
+{
+	size_t before = 0;
+
+	for (size_t k = 0; k < i; k++)
+		before += !strcmp(items[k], items[i]);
+	for (size_t k = 0; k < spec->n_held; k++)
+		if (!strcmp(spec->held[k]->item, items[i]) && !before--)
+			return spec->held[k];
+	return NULL;
+}
+
+static int list_items(struct invocation *inv, const Gantry__Domain *d, char *const *items, size_t n)
+{
+	static const struct output_column columns[] = {{"Device", false}, {"Host", false}, {"Addresses", false}};
+	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
+
+	for (size_t i = 0; i < n; i++) {
+		const Gantry__HeldDevice *held = held_for(d->spec, items, i);
+		const char *host = held ? d->host : device_is_name(items[i]) ? "" : d->spec->device_host;
+		json_t *addresses = json_array();
+
+		for (size_t k = 0; held && k < held->n_addresses; k++)
+			json_array_append_new(addresses, json_string(held->addresses[k]));
+		char *const cells[] = {str_dup(items[i]), cell(host), list_cell(addresses)};
+
+		output_table_row(t, cells,
+				 json_pack("{s:s, s:s, s:o}", "name", items[i], "host", host, "addresses", addresses));
+	}
+	return output_table_finish(t, &inv->err);
+}
+
+static int list_of_domain(struct invocation *inv)
+{
+	bool usb = inv->command->name[0] == 'u';
+	const Gantry__Domain *d;
+	Gantry__CtlModel *m = NULL;
+	int rc = cmd_model_of_domain(inv, inv->args[0], &m);
+
+	if (rc < 0)
+		return rc;
+	rc = cmd_domain_named(inv, m, &d);
+	if (rc == 0)
+		rc = list_items(inv, d, usb ? d->spec->usb : d->spec->pci, usb ? d->spec->n_usb : d->spec->n_pci);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+#define OF_DOMAIN(name_, arguments_, least, most, run_)                                                                \
+	.name = name_, .xl = name_, .arguments = arguments_, .min_args = least, .max_args = most,                      \
+	.kinds = {ARG_DOMAIN, most > 1 ? ARG_TEXT : ARG_NONE}, .run = run_
+
+const struct command commands_device[] = {
+	{.name = "device list",
+	 .arguments = "[HOST]",
+	 .max_args = 1,
+	 .kinds = {ARG_HOST},
+	 .run = device_list,
+	 .summary = "List the cluster's devices, or all PCI and USB devices of a host"},
+	{.name = "device add",
+	 .arguments = "NAME MATCH",
+	 .min_args = 2,
+	 .max_args = 2,
+	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .run = device_add,
+	 .summary = "Give a name to devices of the hosts that can replace each other",
+	 .details = "MATCH is pci:VENDOR:PRODUCT, usb:VENDOR:PRODUCT[,serial=TEXT] or mdev:TYPE, as 'clusterctl device "
+		    "list HOST' shows it; ,host=HOST and ,address=ADDRESS narrow it. A domain with pci = [ 'NAME' ] or "
+		    "usbdev = [ 'NAME' ] starts on a host that has a free one. It cannot migrate while it runs.",
+	 .options = {{"change", 0, NULL, "replace the device of this name", ARG_NONE}}},
+	{.name = "device delete",
+	 .arguments = "NAME",
+	 .min_args = 1,
+	 .max_args = 1,
+	 .kinds = {ARG_TEXT},
+	 .run = device_delete,
+	 .summary = "Delete the name of a device that no domain has"},
+	{OF_DOMAIN("pci-attach", "DOMAIN NAME|ADDRESS", 2, 2, pci_attach),
+	 .summary = "Attach a PCI device or mediated device of the host to a domain"},
+	{OF_DOMAIN("pci-detach", "DOMAIN NAME|ADDRESS", 2, 2, pci_detach),
+	 .summary = "Detach a PCI device from a domain, and give it back to the host"},
+	{OF_DOMAIN("pci-list", "DOMAIN", 1, 1, list_of_domain), .summary = "List a domain's PCI devices"},
+	{OF_DOMAIN("usbdev-attach", "DOMAIN NAME|ADDRESS...", 2, 6, usb_attach),
+	 .summary = "Attach a USB device of the host to a domain",
+	 .details = "ADDRESS is hostbus=N hostaddr=N, or VENDOR:PRODUCT, as lsusb shows them."},
+	{OF_DOMAIN("usbdev-detach", "DOMAIN NAME|ADDRESS...", 2, 6, usb_detach),
+	 .summary = "Detach a USB device from a domain, and give it back to the host"},
+	{OF_DOMAIN("usb-list", "DOMAIN", 1, 1, list_of_domain), .summary = "List a domain's USB devices"},
+	{NULL},
+};

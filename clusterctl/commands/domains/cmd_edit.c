@@ -1,0 +1,433 @@
+/* rename, edit, autostart, protect, notes, enroll-keys, uptime. */
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "lib/cluster/next_spec.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/ctl_client.h"
+#include "clusterctl/import/domain_file.h"
+#include "clusterctl/task_wait.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/pb/pb.h"
+#include "lib/spec/cloud_init.h"
+#include "lib/spec/domain_finish.h"
+#include "lib/spec/spec.h"
+#include "lib/spec/xlcfg.h"
+
+#define EDITOR_WORDS_MAX 16
+
+int cmd_rename(struct invocation *inv)
+{
+	Gantry__CmdDomainRename body = GANTRY__CMD_DOMAIN_RENAME__INIT;
+	_cleanup_free_ char *done = str_printf("%s is now called %s", inv->args[0], inv->args[1]);
+
+	body.domain = (char *)inv->args[0];
+	body.name = (char *)inv->args[1];
+	return task_run(inv, &body.base, done);
+}
+
+/* ---- edit ---- */
+
+static int propose(struct invocation *inv, const char *uuid, Gantry__DomainSpec *seen, Gantry__DomainSpec *spec)
+{
+	Gantry__CmdDomainEdit body = GANTRY__CMD_DOMAIN_EDIT__INIT;
+
+	body.domain = (char *)uuid;
+	body.seen = seen;
+	body.spec = spec;
+	return task_run(inv, &body.base, NULL);
+}
+
+int cmd_next_spec(struct invocation *inv, Gantry__DomainSpec **ret)
+{
+	Gantry__CtlModel *m = NULL;
+	const Gantry__Domain *d;
+	int rc = cmd_model_with_secrets(inv, inv->args[0], &m);
+
+	if (rc < 0)
+		return rc;
+	rc = cmd_domain_named(inv, m, &d);
+	if (rc == 0)
+		*ret = next_spec_of(d);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+static char *as_file(const Gantry__DomainSpec *seen)
+{
+	Gantry__DomainSpec *shown = pb_clone(seen);
+
+	/* Limits that were not set explicitly follow the value that they limit. */
+	if (shown->max_memory_bytes == shown->memory_bytes)
+		shown->max_memory_bytes = 0;
+	if (shown->max_vcpus == shown->vcpus)
+		shown->max_vcpus = 0;
+	char *text = xlcfg_write(shown);
+	gantry__domain_spec__free_unpacked(shown, NULL);
+	return text;
+}
+
+/* The file may contain a VNC password, so only its owner may read it. */
+static int write_file(struct invocation *inv, const Gantry__DomainSpec *seen, char **ret_path)
+{
+	const char *folder = getenv("TMPDIR");
+	_cleanup_free_ char *path =
+		str_printf("%s/%s-XXXXXX.cfg", folder && folder[0] == '/' ? folder : "/tmp", seen->name);
+	_cleanup_free_ char *text = as_file(seen);
+	_cleanup_close_ int fd = mkstemps(path, 4);
+
+	if (fd < 0 || write(fd, text, strlen(text)) != (ssize_t)strlen(text))
+		return err_set(&inv->err, errno ? errno : EIO, "cannot write %s: %s", path, strerror(errno));
+	*ret_path = TAKE_PTR(path);
+	return 0;
+}
+
+/* Runs $VISUAL, $EDITOR or vi, with its arguments; no shell interprets them. */
+static int run_editor(struct invocation *inv, char *path)
+{
+	const char *editor = getenv("VISUAL") ? getenv("VISUAL") : getenv("EDITOR");
+	_cleanup_free_ char *copy = str_dup(editor && editor[0] != '\0' ? editor : "vi");
+	char *words[EDITOR_WORDS_MAX + 2] = {0}, *rest = NULL;
+	int n = 0, status = 0;
+	pid_t pid;
+
+	for (char *word = strtok_r(copy, " \t", &rest); word && n < EDITOR_WORDS_MAX;
+	     word = strtok_r(NULL, " \t", &rest))
+		words[n++] = word;
+	if (n == 0)
+		words[n++] = (char *)"vi";
+	words[n] = path;
+	/* Ctrl-C belongs to the editor meanwhile. */
+	void (*before)(int) = signal(SIGINT, SIG_IGN);
+	int rc = posix_spawnp(&pid, words[0], NULL, NULL, words, environ);
+	while (rc == 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR)
+		;
+	signal(SIGINT, before);
+	if (rc != 0)
+		return err_set(&inv->err, rc,
+			       "cannot run the editor '%s': %s; set EDITOR, or pass the changes as KEY=VALUE", words[0],
+			       strerror(rc));
+	if (status != 0)
+		return err_set(&inv->err, ECANCELED, "the editor '%s' failed; nothing was changed", words[0]);
+	return 0;
+}
+
+/* Applies the differences between the original and the edited file to *spec. Properties that the file cannot express
+ * stay unchanged. */
+static void merge(Gantry__DomainSpec *spec, const Gantry__DomainSpec *before, Gantry__DomainSpec *after)
+{
+	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
+
+	for (unsigned i = 0; i < kind->n_fields; i++)
+		if (!pb_field_equal(before, after, &kind->fields[i]))
+			pb_field_swap(spec, after, &kind->fields[i]);
+}
+
+/* Parses the domain's file; the caller looks for differences. */
+static int read_back(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec **ret)
+{
+	static const uint8_t zeros[64];
+	_cleanup_free_ char *text = as_file(seen);
+	int rc = xlcfg_read_back(seen->name, text, ret, &inv->err);
+
+	if (rc == 0)
+		spec_complete(*ret, zeros);
+	return rc;
+}
+
+int cmd_spec_change(struct invocation *inv, Gantry__DomainSpec *spec, const char *const *settings, size_t n)
+{
+	_cleanup_free_ char *text = as_file(spec);
+	Gantry__DomainSpec *before = NULL, *after = NULL;
+	struct xlcfg_warnings warnings = {0};
+	uint8_t random[64];
+	int rc = read_back(inv, spec, &before);
+
+	if (rc == 0)
+		rc = xlcfg_parse(spec->name, text, strlen(text), settings, n, &after, &warnings, &inv->err);
+	if (rc == 0 && getrandom(random, sizeof(random), 0) != sizeof(random))
+		rc = err_set(&inv->err, EIO, "cannot get random numbers for the MAC addresses");
+	if (rc == 0) {
+		/* A network card that is only connected to another network is the same card to the guest. */
+		for (size_t i = 0; i < after->n_nics && i < spec->n_nics; i++)
+			if (after->nics[i]->mac[0] == '\0')
+				pb_set_string(&after->nics[i]->mac, spec->nics[i]->mac);
+		spec_complete(after, random);
+		merge(spec, before, after);
+	}
+	if (after)
+		gantry__domain_spec__free_unpacked(after, NULL);
+	if (before)
+		gantry__domain_spec__free_unpacked(before, NULL);
+	xlcfg_warnings_free(&warnings);
+	return rc;
+}
+
+static int edit_file(struct invocation *inv, char *path, Gantry__DomainSpec *spec)
+{
+	Gantry__DomainSpec *before = NULL, *after = NULL;
+	int rc = read_back(inv, spec, &before);
+
+	if (rc == 0 && inv->n_args == 1) {
+		/* The editor's and our signal handling would conflict. */
+		ctl_client_free(inv->client);
+		inv->client = NULL;
+		rc = run_editor(inv, path);
+	}
+	if (rc == 0)
+		rc = domain_file_read(inv, path, inv->args + 1, inv->n_args - 1, NULL, &after);
+	if (rc == 0) {
+		cloud_init_renew(after, spec);
+		merge(spec, before, after);
+	}
+	if (before)
+		gantry__domain_spec__free_unpacked(before, NULL);
+	if (after)
+		gantry__domain_spec__free_unpacked(after, NULL);
+	return rc;
+}
+
+int cmd_edit_by_spec(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec *wanted,
+		     char **ret_text)
+{
+	Gantry__CmdDomainEdit body = GANTRY__CMD_DOMAIN_EDIT__INIT;
+	Gantry__DomainSpec *before = NULL, *spec = pb_clone(seen);
+	Gantry__CommandResult *result = NULL;
+	struct ctl_client *c;
+	int rc = read_back(inv, seen, &before);
+
+	if (rc == 0) {
+		merge(spec, before, wanted);
+		gantry__domain_spec__free_unpacked(before, NULL);
+		rc = invocation_client(inv, &c);
+	}
+	body.domain = seen->uuid;
+	body.seen = (Gantry__DomainSpec *)seen;
+	body.spec = spec;
+	if (rc == 0 && !pb_equal(seen, spec)) {
+		rc = ctl_propose(c, &body.base, &result, &inv->err);
+		*ret_text = rc == 0 ? str_dup(result->text) : NULL;
+	}
+	if (result)
+		gantry__command_result__free_unpacked(result, NULL);
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	return rc;
+}
+
+/* xl config-update DOMAIN FILE [KEY=VALUE...] */
+static int edit_by_file(struct invocation *inv)
+{
+	Gantry__DomainSpec *seen = NULL, *wanted = NULL;
+	_cleanup_free_ char *text = NULL;
+	int rc = cmd_next_spec(inv, &seen);
+
+	if (rc < 0)
+		return rc;
+	rc = domain_file_parse(inv, inv->args[1], inv->args + 2, inv->n_args - 2, &wanted);
+	if (rc == 0) {
+		/* The name is changed by 'rename' only. */
+		pb_set_string(&wanted->name, seen->name);
+		rc = domain_finish(wanted, seen, &inv->err);
+	}
+	if (rc == 0)
+		rc = cmd_edit_by_spec(inv, seen, wanted, &text);
+	if (rc == 0 && inv->format == OUTPUT_TABLE)
+		printf("%s\n", text ? text : "nothing to change: the domain already matches the file");
+	if (wanted)
+		gantry__domain_spec__free_unpacked(wanted, NULL);
+	gantry__domain_spec__free_unpacked(seen, NULL);
+	return rc;
+}
+
+static int edit_by_hand(struct invocation *inv)
+{
+	Gantry__DomainSpec *seen = NULL, *spec;
+	_cleanup_free_ char *path = NULL;
+	int rc = cmd_next_spec(inv, &seen);
+
+	if (rc < 0)
+		return rc;
+	spec = pb_clone(seen);
+	rc = write_file(inv, seen, &path);
+	if (rc == 0)
+		rc = edit_file(inv, path, spec);
+	if (rc == 0)
+		rc = propose(inv, seen->uuid, seen, spec);
+	/* Keeps the user's text if it has an error. */
+	if (rc < 0 && inv->n_args == 1 && path)
+		fprintf(stderr, "clusterctl: your changes are kept in %s\n", path);
+	else if (path)
+		unlink(path);
+	gantry__domain_spec__free_unpacked(seen, NULL);
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	return rc;
+}
+
+int cmd_edit(struct invocation *inv)
+{
+	return inv->n_args > 1 && !strchr(inv->args[1], '=') ? edit_by_file(inv) : edit_by_hand(inv);
+}
+
+int cmd_set_data(struct invocation *inv)
+{
+	Gantry__CmdDataSet body = GANTRY__CMD_DATA_SET__INIT;
+
+	body.remove = invocation_option(inv, "remove") != NULL;
+	if (inv->n_args != (body.remove ? 2 : 3))
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      body.remove ? "--remove takes a key, but no value"
+						  : "the value is missing: give '' for an empty one, or --remove");
+	body.domain = (char *)inv->args[0];
+	body.key = (char *)inv->args[1];
+	body.value = (char *)(body.remove ? "" : inv->args[2]);
+	return task_run(inv, &body.base, NULL);
+}
+
+/* Sets the flag at this offset of the specification to "on" or "off". */
+static int set_flag(struct invocation *inv, size_t offset)
+{
+	bool on = strcmp(inv->args[1], "on") == 0;
+	Gantry__DomainSpec *seen = NULL, *spec;
+
+	if (!on && strcmp(inv->args[1], "off") != 0)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "invalid value '%.20s': use on or off",
+				      inv->args[1]);
+	int rc = cmd_next_spec(inv, &seen);
+	if (rc < 0)
+		return rc;
+	spec = pb_clone(seen);
+	*(protobuf_c_boolean *)((char *)spec + offset) = on;
+	rc = propose(inv, seen->uuid, seen, spec);
+	gantry__domain_spec__free_unpacked(seen, NULL);
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	return rc;
+}
+
+int cmd_autostart(struct invocation *inv)
+{
+	return set_flag(inv, offsetof(Gantry__DomainSpec, autostart));
+}
+
+int cmd_protect(struct invocation *inv)
+{
+	return set_flag(inv, offsetof(Gantry__DomainSpec, protected_));
+}
+
+static int print_notes(struct invocation *inv)
+{
+	Gantry__CtlModel *m = NULL;
+	const Gantry__Domain *d;
+	int rc = cmd_model_of_domain(inv, inv->args[0], &m);
+
+	if (rc < 0)
+		return rc;
+	rc = cmd_domain_named(inv, m, &d);
+	if (rc == 0 && inv->format != OUTPUT_TABLE)
+		rc = output_object(inv->format, json_pack("{s:s}", "notes", d->spec->notes), &inv->err);
+	else if (rc == 0 && d->spec->notes[0] != '\0')
+		puts(d->spec->notes);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+int cmd_notes(struct invocation *inv)
+{
+	Gantry__DomainSpec *seen = NULL, *spec;
+
+	if (inv->n_args == 1)
+		return print_notes(inv);
+	int rc = cmd_next_spec(inv, &seen);
+	if (rc < 0)
+		return rc;
+	spec = pb_clone(seen);
+	pb_set_string(&spec->notes, inv->args[1]);
+	rc = spec_check_edited(spec, seen, &inv->err);
+	if (rc == 0)
+		rc = propose(inv, seen->uuid, seen, spec);
+	gantry__domain_spec__free_unpacked(seen, NULL);
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	return rc;
+}
+
+#define BITLOCKER_ASKS                                                                                                 \
+	"BitLocker will then ask for its recovery key, unless you first run 'manage-bde -protectors -disable C:' in "  \
+	"the guest"
+
+int cmd_enroll_keys(struct invocation *inv)
+{
+	Gantry__DomainSpec *seen = NULL, *spec;
+	int rc = cmd_next_spec(inv, &seen);
+
+	if (rc < 0)
+		return rc;
+	spec = pb_clone(seen);
+	spec->secure_boot = true;
+	spec->enroll_keys = spec->uefi_vars[0] != '\0';
+	rc = spec_check_edited(spec, seen, &inv->err);
+	if (rc == 0 && !pb_equal(spec, seen) && !invocation_option(inv, "yes"))
+		rc = err_set_status(
+			&inv->err, EPERM, STATUS(NEEDS_FORCE),
+			"domain '%s' would boot with Secure Boot and Microsoft's keys of 2011 and 2023 from "
+			"its next start on. " BITLOCKER_ASKS "; confirm with --yes",
+			seen->name);
+	if (rc == 0 && !pb_equal(spec, seen) && !inv->quiet)
+		fprintf(stderr, "clusterctl: the keys are enrolled at the next start. " BITLOCKER_ASKS "\n");
+	if (rc == 0)
+		rc = propose(inv, seen->uuid, seen, spec);
+	gantry__domain_spec__free_unpacked(seen, NULL);
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	return rc;
+}
+
+/* ---- uptime ---- */
+
+/* Formats a duration like uptime(1) and xl: "3 days, 4:05:06". */
+static char *format_uptime(uint64_t seconds)
+{
+	uint64_t days = seconds / 86400;
+	char clock[16];
+
+	snprintf(clock, sizeof(clock), "%u:%02u:%02u", (unsigned)(seconds / 3600 % 24), (unsigned)(seconds / 60 % 60),
+		 (unsigned)(seconds % 60));
+	return days ? str_printf("%" PRIu64 " day%s, %s", days, days == 1 ? "" : "s", clock) : str_dup(clock);
+}
+
+int cmd_uptime(struct invocation *inv)
+{
+	static const struct output_column columns[] = {{"Name", false}, {"ID", true}, {"Uptime", true}};
+	uint64_t now_ms = (uint64_t)time(NULL) * 1000;
+	const Gantry__Domain *one = NULL;
+	Gantry__CtlModel *m = NULL;
+	int rc = cmd_model_of_domain(inv, inv->n_args ? inv->args[0] : NULL, &m);
+
+	if (rc == 0 && inv->n_args > 0)
+		rc = cmd_domain_named(inv, m, &one);
+	if (rc == 0) {
+		struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
+		for (size_t i = 0; i < m->model->n_domains; i++) {
+			const Gantry__Domain *d = m->model->domains[i];
+			uint64_t up =
+				d->up_since_ms != 0 && now_ms > d->up_since_ms ? (now_ms - d->up_since_ms) / 1000 : 0;
+			if ((one && one != d) || (!one && d->up_since_ms == 0))
+				continue;
+			char *const cells[] = {str_dup(d->spec->name), str_printf("%u", d->id),
+					       d->up_since_ms ? format_uptime(up) : str_dup("-")};
+			output_table_row(t, cells,
+					 json_pack("{s:s, s:i, s:I}", "name", d->spec->name, "id", (int)d->id,
+						   "uptime_s", (json_int_t)up));
+		}
+		rc = output_table_finish(t, &inv->err);
+	}
+	if (m)
+		gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}

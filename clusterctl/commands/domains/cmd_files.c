@@ -1,0 +1,227 @@
+/* export, showcmd: convert domains to files and to QEMU's command line. */
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "lib/cluster/next_spec.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/import/domain_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/hostconf.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pb.h"
+#include "hypervisor/qemu/qemu_args.h"
+#include "lib/formats/libvirt_xml.h"
+#include "lib/spec/xlcfg.h"
+
+#define QEMU_VERSION 0x070200	   /* the oldest supported QEMU */
+#define QEMU_VERSION_HUGE 0x090000 /* QEMU that also supports huge pages without KVM */
+
+/* Returns the specification of DOMAIN|FILE. *ret_model: the model that has the domain, or NULL for a file. Owner of
+ * both: caller. */
+static int find_spec(struct invocation *inv, Gantry__DomainSpec **ret, Gantry__CtlModel **ret_model)
+{
+	int rc;
+
+	*ret_model = NULL;
+	if (cmd_is_file(inv->args[0]))
+		return domain_file_read(inv, inv->args[0], NULL, 0, NULL, ret);
+	rc = cmd_model_needed(inv,
+			      &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(POOL) | NEEDS(DOMAIN),
+						    .domains = inv->args,
+						    .n_domains = 1,
+						    .secrets_of = inv->args[0]},
+			      ret_model);
+	if (rc < 0)
+		return rc;
+	const Gantry__Domain *d = view_domain(*ret_model, inv->args[0]);
+	if (!d) {
+		gantry__ctl_model__free_unpacked(*ret_model, NULL);
+		*ret_model = NULL;
+		return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
+				      "no domain or file '%.60s'; see 'clusterctl list'", inv->args[0]);
+	}
+	*ret = pb_clone(d->spec);
+	return 0;
+}
+
+static void free_spec(Gantry__DomainSpec *spec, Gantry__CtlModel *model)
+{
+	if (spec)
+		gantry__domain_spec__free_unpacked(spec, NULL);
+	if (model)
+		gantry__ctl_model__free_unpacked(model, NULL);
+}
+
+int cmd_export(struct invocation *inv)
+{
+	const char *format = invocation_option(inv, "format");
+	Gantry__DomainSpec *spec = NULL;
+	Gantry__CtlModel *model;
+	int rc;
+
+	if (!format)
+		format = "xl";
+	if (strcmp(format, "xl") != 0 && strcmp(format, "xml") != 0 && strcmp(format, "json") != 0 &&
+	    strcmp(format, "ova") != 0)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "invalid --format '%.20s': use xl, xml, json or ova", format);
+	if (strcmp(format, "ova") != 0 && invocation_option(inv, "to"))
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "--to is only for --format ova; redirect the output with '>' instead");
+	rc = find_spec(inv, &spec, &model);
+	if (rc == 0 && strcmp(format, "ova") == 0) {
+		rc = model ? cmd_export_ova(inv, view_domain(model, inv->args[0]))
+			   : err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+					    "an OVA contains disks: export a domain, not a file");
+		free_spec(spec, model);
+		return rc;
+	}
+	if (rc == 0 && model)
+		next_spec_drop_choices(view_domain(model, inv->args[0]), spec);
+	if (rc == 0 && strcmp(format, "json") == 0) {
+		rc = output_object(OUTPUT_JSON, domain_file_json(spec), &inv->err);
+	} else if (rc == 0) {
+		_cleanup_free_ char *text = strcmp(format, "xl") == 0 ? xlcfg_write(spec) : libvirt_xml_write(spec);
+		fputs(text, stdout);
+	}
+	free_spec(spec, model);
+	return rc;
+}
+
+/* Returns the path that QEMU opens for a disk. Without the cluster the pool's location is unknown, so its name is used.
+ */
+static char *disk_uri(const Gantry__CtlModel *model, const Gantry__Disk *disk)
+{
+	const char *suffix = disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW ? "raw" : "qcow2";
+
+	if (disk->empty)
+		return NULL;
+	if (disk->script[0] != '\0')
+		return str_printf("/dev/from-script/%s", disk->vdev);
+	if (disk->pool[0] == '\0')
+		return str_dup(disk->path);
+	for (size_t i = 0; model && i < model->model->n_pools; i++) {
+		const Gantry__Pool *pool = model->model->pools[i];
+		if (strcmp(pool->name, disk->pool) == 0)
+			return str_printf("%s/%s.%s", pool->target, disk->volume, suffix);
+	}
+	return str_printf("/%s/%s.%s", disk->pool, disk->volume, suffix);
+}
+
+/* Uses the host's settings if there are any, and KVM if it is available. */
+static const char *accel_of(const Gantry__DomainSpec *spec, const struct hostconf *conf)
+{
+	const char *accel = spec->accel[0] != '\0' && strcmp(spec->accel, "auto") != 0 ? spec->accel
+			    : conf->accel					       ? conf->accel
+										       : "auto";
+
+	if (strcmp(accel, "auto") != 0)
+		return accel;
+	return access("/dev/kvm", R_OK | W_OK) == 0 ? "kvm" : "tcg";
+}
+
+/* Uses the QEMU version of the domain's host. A domain with huge pages needs a QEMU that supports them. */
+static uint32_t qemu_version_for(const char *domain, const Gantry__DomainSpec *spec, const Gantry__CtlModel *model)
+{
+	const Gantry__Domain *d = model ? view_domain(model, domain) : NULL;
+	const Gantry__Host *host = d ? view_host(model, d->host) : NULL;
+	unsigned major = 0, minor = 0;
+
+	if (host && sscanf(host->qemu_version, "%u.%u", &major, &minor) == 2 && major < 256 && minor < 256)
+		return major << 16 | minor << 8;
+	return spec->huge_pages ? QEMU_VERSION_HUGE : QEMU_VERSION;
+}
+
+static int build_arguments(struct invocation *inv, const Gantry__DomainSpec *spec, const Gantry__CtlModel *model,
+			   char ***ret)
+{
+	struct qemu_args_disk *disks = mem_alloc((spec->n_disks + 1) * sizeof(*disks));
+	struct qemu_args_nic *nics = mem_alloc((spec->n_nics + 1) * sizeof(*nics));
+	_cleanup_free_ char *run_dir = str_printf("%s/%s", PATH_DOMAINS, spec->uuid);
+	struct hostconf conf = {0};
+
+	if (hostconf_read(PATH_HOST_CONFIG, &conf, NULL) < 0)
+		conf = (struct hostconf){0};
+	for (size_t i = 0; i < spec->n_disks; i++)
+		disks[i].uri = disk_uri(model, spec->disks[i]);
+	for (size_t i = 0; i < spec->n_nics; i++)
+		nics[i].ifname =
+			spec->nics[i]->ifname[0] != '\0' ? str_dup(spec->nics[i]->ifname) : str_printf("tap%zu", i);
+	int rc = qemu_args_build(spec,
+				 &(struct qemu_args_host){
+					 .binary = conf.qemu_binary ? conf.qemu_binary : "qemu-system-x86_64",
+					 .accel = accel_of(spec, &conf),
+					 .qemu_version = qemu_version_for(inv->args[0], spec, model),
+					 .run_dir = run_dir,
+					 .log_dir = PATH_LOG,
+					 .disks = disks,
+					 .nics = nics,
+					 .now_s = time(NULL),
+				 },
+				 ret, &inv->err);
+	for (size_t i = 0; i < spec->n_disks; i++)
+		free((char *)disks[i].uri);
+	for (size_t i = 0; i < spec->n_nics; i++)
+		free((char *)nics[i].ifname);
+	free(disks);
+	free(nics);
+	hostconf_free(&conf);
+	return rc;
+}
+
+/* Quotes a word for a shell. */
+static void append_quoted(struct buf *out, const char *word)
+{
+	static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_@%+=:,./-";
+
+	if (word[0] != '\0' && word[strspn(word, plain)] == '\0') {
+		buf_append(out, word, strlen(word));
+		return;
+	}
+	buf_append(out, "'", 1);
+	for (; *word != '\0'; word++)
+		buf_append(out, *word == '\'' ? "'\\''" : word, *word == '\'' ? 4 : 1);
+	buf_append(out, "'", 1);
+}
+
+static int print_arguments(struct invocation *inv, char *const *v)
+{
+	json_t *list = json_array();
+	struct buf line = {0};
+
+	for (size_t i = 0; v[i]; i++) {
+		json_array_append_new(list, json_string(v[i]));
+		buf_append(&line, " ", i > 0);
+		append_quoted(&line, v[i]);
+	}
+	int rc = 0;
+	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
+		json_t *object = json_object();
+		json_object_set(object, "arguments", list);
+		rc = output_object(inv->format, object, &inv->err);
+	} else {
+		puts(buf_str(&line));
+	}
+	json_decref(list);
+	buf_free(&line);
+	return rc;
+}
+
+int cmd_showcmd(struct invocation *inv)
+{
+	Gantry__DomainSpec *spec = NULL;
+	Gantry__CtlModel *model;
+	char **v = NULL;
+	int rc = find_spec(inv, &spec, &model);
+
+	if (rc == 0)
+		rc = build_arguments(inv, spec, model, &v);
+	if (rc == 0)
+		rc = print_arguments(inv, v);
+	strv_free(v);
+	free_spec(spec, model);
+	return rc;
+}

@@ -1,0 +1,243 @@
+/* image add, list, check, delete: ISO images, which any domain can have in its CD-ROM drive, and the saved memory of
+ * domains. An ISO image is a raw volume whose name ends in .iso. */
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "lib/cluster/image_place.h"
+#include "lib/cluster/units.h"
+#include "lib/cluster/volume_name.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/import/file_target.h"
+#include "clusterctl/import/ova_package.h"
+#include "clusterctl/task_wait.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
+
+static bool is_disc(const Gantry__Volume *v)
+{
+	return v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && image_is_disc_name(v->name);
+}
+
+/* ---- add ---- */
+
+/* Returns "debian-12.iso" for --name debian-12 or for the file's own name. */
+static int disc_name(struct invocation *inv, char **ret)
+{
+	const char *given = invocation_option(inv, "name"), *slash = strrchr(inv->args[0], '/');
+	const char *name = given ? given : slash ? slash + 1 : inv->args[0];
+
+	*ret = str_printf("%s%s", name, image_is_disc_name(name) ? "" : IMAGE_DISC_SUFFIX);
+	return volume_name_ok(*ret) ? 0
+				    : err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
+						     "invalid volume name '%.60s': use " VOLUME_NAME_RULE
+						     "; choose another one with --name",
+						     *ret);
+}
+
+static int check_disc(struct invocation *inv, int fd, char *ret_sum, uint64_t *ret_bytes)
+{
+	const char *file = inv->args[0];
+	char mark[IMAGE_DISC_MARK_BYTES] = "";
+	struct stat st;
+
+	if (fstat(fd, &st) < 0)
+		return err_set(&inv->err, errno, "cannot read %s: %s", file, strerror(errno));
+	if (pread(fd, mark, sizeof(mark), IMAGE_DISC_MARK_AT) != sizeof(mark) || !image_is_disc_mark(mark))
+		return err_set_status(
+			&inv->err, EINVAL, STATUS(BAD_DATA),
+			"%s is not an ISO image (ISO 9660, UDF); to import a disk image use 'clusterctl vol import'",
+			file);
+	*ret_bytes = (uint64_t)st.st_size;
+	return ova_sum(file, fd, *ret_bytes, ret_sum, &inv->err);
+}
+
+int cmd_image_add(struct invocation *inv)
+{
+	Gantry__Volume volume = GANTRY__VOLUME__INIT;
+	const char *pool = invocation_option(inv, "pool");
+	_cleanup_free_ char *name = NULL;
+	_cleanup_close_ int fd = -1;
+	char sum[65] = "";
+
+	if (!pool)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "--pool is missing: it selects the pool for the ISO image");
+	int rc = disc_name(inv, &name);
+	if (rc == 0)
+		rc = cmd_open_image(inv, inv->args[0], &fd);
+	if (rc == 0)
+		rc = check_disc(inv, fd, sum, &volume.sha256_bytes);
+	volume.sha256 = sum;
+	volume.pool = (char *)pool;
+	volume.name = name;
+	volume.format = GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
+	inv->quiet = true;
+	if (rc == 0)
+		rc = cmd_volume_of_file(inv, &volume, fd, "raw");
+	if (rc != 0 || inv->progress == PROGRESS_JSON)
+		return rc;
+	if (inv->format == OUTPUT_TABLE)
+		printf("%s/%s is added; SHA-256 %s\n", pool, name, sum);
+	else
+		rc = output_object(inv->format,
+				   json_pack("{s:o, s:s}", "name", json_sprintf("%s/%s", pool, name), "sha256", sum),
+				   &inv->err);
+	return rc;
+}
+
+/* ---- list ---- */
+
+/* Returns the domains that use the image, as "web1, web2". Owner: caller. */
+static char *users_of(const Gantry__ClusterModel *m, const Gantry__Volume *v)
+{
+	struct buf users = {0};
+
+	for (size_t i = 0; i < m->n_domains; i++)
+		for (size_t k = 0; k < m->domains[i]->spec->n_disks; k++) {
+			const Gantry__Disk *disk = m->domains[i]->spec->disks[k];
+			if (strcmp(disk->pool, v->pool) == 0 && strcmp(disk->volume, v->name) == 0)
+				buf_printf(&users, "%s%s", users.len ? ", " : "", m->domains[i]->spec->name);
+		}
+	char *text = str_dup(buf_str(&users));
+	buf_free(&users);
+	return text;
+}
+
+static void add_disc(struct output_table *t, const Gantry__ClusterModel *m, const Gantry__Volume *v)
+{
+	char *users = users_of(m, v), *place = str_printf("%s/%s", v->pool, v->name);
+	json_t *json = json_pack("{s:s, s:s, s:I, s:s, s:s}", "place", place, "domain_name", users, "size_bytes",
+				 (json_int_t)v->size_bytes, "state", "disc", "sha256", v->sha256);
+	char *const cells[] = {
+		place, users, units_format_bytes(v->size_bytes),
+		str_dup(v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_READY ? "ISO image" : "ISO image, busy"),
+		str_dup("-")};
+
+	output_table_row(t, cells, json);
+}
+
+static void add_saved(struct output_table *t, const Gantry__SavedImage *image)
+{
+	char *const cells[] = {
+		str_dup(image->place),
+		str_dup(image->domain_name),
+		units_format_bytes(image->size_bytes),
+		/* The memory of a snapshot matches the snapshot's disks, whatever has run since. */
+		str_dup(image->snapshot[0] != '\0' ? "snapshot"
+						   : pbjson_enum_word(&gantry__image_state__descriptor, image->state)),
+		cmd_time(image->created_ms),
+	};
+
+	output_table_row(t, cells, pbjson_from_message(&image->base, true));
+}
+
+int cmd_image_list(struct invocation *inv)
+{
+	static const struct output_column columns[] = {
+		{"Image", false}, {"Domain", false}, {"Size", true}, {"State", false}, {"Saved", false}};
+	Gantry__CtlModel *m = NULL;
+	int rc = cmd_model_lists(inv, NEEDS(IMAGE) | NEEDS(VOLUME) | NEEDS(DOMAIN), &m);
+
+	if (rc < 0)
+		return rc;
+	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
+	for (size_t i = 0; i < m->model->n_volumes; i++)
+		if (is_disc(m->model->volumes[i]))
+			add_disc(t, m->model, m->model->volumes[i]);
+	for (size_t i = 0; i < m->model->n_images; i++)
+		add_saved(t, m->model->images[i]);
+	rc = output_table_finish(t, &inv->err);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+/* ---- check ---- */
+
+static const Gantry__Volume *find_disc(const Gantry__ClusterModel *m, const char *place)
+{
+	for (size_t i = 0; i < m->n_volumes; i++) {
+		_cleanup_free_ char *own = str_printf("%s/%s", m->volumes[i]->pool, m->volumes[i]->name);
+		if (is_disc(m->volumes[i]) && strcmp(own, place) == 0)
+			return m->volumes[i];
+	}
+	return NULL;
+}
+
+/* Copies the volume to a file, because only QEMU's tools can read some pools. */
+static int read_disc(struct invocation *inv, const Gantry__Volume *v, char *ret_sum)
+{
+	Gantry__ImageFile file = GANTRY__IMAGE_FILE__INIT;
+	struct file_target t = {.fd = -1};
+	_cleanup_close_ int fd = -1;
+	int rc = file_target_open(inv, NULL, false, &t);
+
+	file.format = "raw";
+	inv->quiet = true;
+	if (rc == 0)
+		rc = cmd_volume_to_file(inv, v->pool, v->name, &t, t.file, &file);
+	if (rc == 0 && (fd = open(t.file, O_RDONLY | O_CLOEXEC)) < 0)
+		rc = file_target_fail(inv, "read", t.file);
+	if (rc == 0)
+		rc = ova_sum(v->name, fd, v->sha256_bytes, ret_sum, &inv->err);
+	file_target_clear(&t);
+	return rc;
+}
+
+int cmd_image_check(struct invocation *inv)
+{
+	const char *place = inv->args[0];
+	const Gantry__Volume *v;
+	Gantry__CtlModel *m = NULL;
+	char sum[65] = "";
+	int rc = cmd_model_lists(inv, NEEDS(VOLUME), &m);
+
+	if (rc < 0)
+		return rc;
+	v = find_disc(m->model, place);
+	if (!v)
+		rc = err_set_status(
+			&inv->err, ENOENT, STATUS(NO_SUCH),
+			"no ISO image '%.200s'; to check the image of a saved domain use 'clusterctl restore --verify'",
+			place);
+	else if (v->sha256[0] == '\0')
+		rc = err_set_status(
+			&inv->err, ENODATA, STATUS(CONSTRAINT),
+			"%s has no checksum, because it was not created by 'image add'; add it again with that command",
+			place);
+	else
+		rc = read_disc(inv, v, sum);
+	if (rc == 0 && strcmp(sum, v->sha256) != 0)
+		rc = err_set_status(&inv->err, EBADMSG, STATUS(BAD_DATA),
+				    "%s is corrupt: its SHA-256 is %s instead of %s; delete it and add it again", place,
+				    sum, v->sha256);
+	else if (rc == 0 && inv->format == OUTPUT_TABLE)
+		printf("%s is intact; SHA-256 %s\n", place, sum);
+	else if (rc == 0)
+		rc = output_object(inv->format, json_pack("{s:s, s:s}", "name", place, "sha256", sum), &inv->err);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+/* ---- delete ---- */
+
+int cmd_image_delete(struct invocation *inv)
+{
+	Gantry__CmdImageRemove body = GANTRY__CMD_IMAGE_REMOVE__INIT;
+	_cleanup_free_ char *done = str_printf("%s is deleted", inv->args[0]);
+	Gantry__CtlModel *m = NULL;
+	int rc = cmd_model_lists(inv, NEEDS(VOLUME), &m);
+
+	if (rc < 0)
+		return rc;
+	bool disc = find_disc(m->model, inv->args[0]) != NULL;
+	gantry__ctl_model__free_unpacked(m, NULL);
+	if (disc)
+		return cmd_vol_delete(inv);
+	body.place = (char *)inv->args[0];
+	return task_run(inv, &body.base, done);
+}

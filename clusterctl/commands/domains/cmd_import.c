@@ -1,0 +1,218 @@
+/* import: imports machines of other platforms, from a file, a folder or an ESXi host. */
+#include <dirent.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "clusterctl/cmd.h"
+#include "clusterctl/import/esxi/esxi_import.h"
+#include "clusterctl/import/domain_file.h"
+#include "clusterctl/import/import_machine.h"
+#include "clusterctl/import/import_view.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+
+#define SETTINGS_MAX 20
+#define EXIT_INTERRUPTED 130 /* interrupted by Ctrl-C */
+
+/* ---- arguments ---- */
+
+static int take_options(struct invocation *inv, const char **settings, struct import_options *w)
+{
+	const char *networks = invocation_option(inv, "network"), *disks = invocation_option(inv, "disk"),
+		   *first = invocation_option(inv, "set");
+
+	w->name = invocation_option(inv, "name");
+	w->pool = invocation_option(inv, "pool");
+	if (!first && inv->n_args > 1)
+		return err_set_status(
+			&inv->err, EINVAL, STATUS(USAGE),
+			"unexpected argument '%.60s': import one file or folder at a time; settings follow --set",
+			inv->args[1]);
+	if (networks)
+		cmd_split_list(networks, &w->networks, &w->n_networks);
+	if (disks)
+		cmd_split_list(disks, &w->disks, &w->n_disks);
+	if (first)
+		settings[w->n_settings++] = first;
+	for (size_t i = 1; i < inv->n_args && w->n_settings < SETTINGS_MAX; i++)
+		settings[w->n_settings++] = inv->args[i];
+	w->settings = settings;
+	return 0;
+}
+
+/* A dry run also works without the cluster. */
+static int ask_cluster(struct invocation *inv, bool dry, Gantry__CtlModel **ret)
+{
+	int rc = cmd_model_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL), ret);
+
+	if (rc == 0 || !dry)
+		return rc;
+	fprintf(stderr, "clusterctl: warning: cannot check whether the names are already in use: %s\n", inv->err.text);
+	inv->err = (struct err){0};
+	return 0;
+}
+
+/* ---- one machine ---- */
+
+static int make(struct invocation *inv, const struct import_options *w, struct import_machine *m)
+{
+	struct domain_file_way way = {.start = invocation_option(inv, "start") != NULL};
+	int rc = 0;
+
+	if (m->n_disks == 0)
+		rc = domain_file_check_host(inv, m->spec, &way);
+	if (rc == 0)
+		rc = import_machine_volumes(inv, w->pool, m);
+	if (rc != 0)
+		return rc;
+	rc = domain_file_propose(inv, m->spec, &way);
+	/* A domain that is created but does not start is kept, with its disks. */
+	if (rc < 0 && !way.start)
+		import_machine_drop(inv, w->pool, m);
+	return rc;
+}
+
+/* *ret_name: the machine's name, if known; owner: caller. *ret_here: it was imported before */
+static int import_file(struct invocation *inv, const char *path, struct import_options *w, char **ret_name,
+		       bool *ret_here)
+{
+	bool dry = invocation_option(inv, "dry-run") != NULL;
+	struct import_machine m;
+	int rc = import_machine_read(inv, path, w, &m);
+
+	*ret_name = m.spec ? str_dup(m.spec->name) : NULL;
+	*ret_here = rc == 0 && w->model && import_machine_is_here(w, &m);
+	if (rc == 0 && !*ret_here)
+		rc = import_machine_check(inv, w, &m);
+	if (dry && (m.spec || w->many))
+		import_view_print(inv, w->pool, &m,
+				  !w->many    ? NULL
+				  : *ret_here ? "it already exists"
+				  : rc < 0    ? inv->err.text
+					      : NULL);
+	else if (rc == 0 && !*ret_here)
+		rc = make(inv, w, &m);
+	for (size_t i = 0; rc == 0 && i < m.spec->n_nics; i++)
+		pb_string_append(&w->macs, &w->n_macs, m.spec->nics[i]->mac);
+	import_machine_clear(&m);
+	return rc;
+}
+
+static int import_single(struct invocation *inv, struct import_options *w)
+{
+	_cleanup_free_ char *name = NULL;
+	bool here;
+	int rc = import_file(inv, inv->args[0], w, &name, &here);
+
+	if (here)
+		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
+				      "domain '%s' already exists, with these disks: start it with 'clusterctl start'",
+				      name);
+	return rc;
+}
+
+/* ---- a folder ---- */
+
+/* Matches files that describe a machine; xl.conf is Xen's own configuration. */
+static int is_machine(const struct dirent *entry)
+{
+	static const char *const ends[] = {".cfg", ".xml", ".ova", ".ovf", ".conf"};
+	const char *dot = strrchr(entry->d_name, '.');
+
+	for (size_t i = 0; dot && dot != entry->d_name && i < ARRAY_SIZE(ends); i++)
+		if (strcmp(dot, ends[i]) == 0)
+			return strcmp(entry->d_name, "xl.conf") != 0;
+	return 0;
+}
+
+/* Imports each machine on its own; errors do not stop the others. Returns the status of the first one that failed. */
+static int import_each(struct invocation *inv, struct dirent *const *entries, int n, struct import_options *w)
+{
+	static const struct output_column columns[] = {{"Machine", false}, {"File", false}, {"Result", false}};
+	bool dry = invocation_option(inv, "dry-run") != NULL, here, quiet = inv->quiet;
+	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
+	int first = 0, rc = 0;
+
+	w->many = true;
+	for (int i = 0; i < n && rc != EXIT_INTERRUPTED; i++) {
+		_cleanup_free_ char *path = str_printf("%s/%s", inv->args[0], entries[i]->d_name), *name = NULL;
+		inv->quiet = true;
+		inv->err = (struct err){0};
+		rc = import_file(inv, path, w, &name, &here);
+		inv->quiet = quiet;
+		if (rc == 0)
+			pb_string_append(&w->taken, &w->n_taken, name);
+		char *const cells[] = {str_dup(name ? name : "-"), str_dup(path),
+				       str_dup(rc < 0	? inv->err.text
+					       : rc > 0 ? "interrupted"
+					       : here	? "already exists"
+							: "imported")};
+		json_t *row = json_pack("{s:s?, s:s, s:s, s:b}", "name", name, "file", path, "result", cells[2], "ok",
+					rc == 0);
+		output_table_row(t, cells, row);
+		if (first == 0 && rc != 0)
+			first = rc < 0 ? err_status(&inv->err, rc) : rc;
+	}
+	inv->err = (struct err){0};
+	if (dry)
+		output_table_free(t);
+	else
+		rc = output_table_finish(t, &inv->err);
+	return first != 0 ? first : dry ? 0 : rc;
+}
+
+static int import_folder(struct invocation *inv, struct import_options *w)
+{
+	struct dirent **entries = NULL;
+	int n, rc;
+
+	if (w->name || w->n_disks > 0)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "--name and --disk are for a single machine, but %s is a folder", inv->args[0]);
+	n = scandir(inv->args[0], &entries, is_machine, alphasort);
+	if (n < 0)
+		return err_set(&inv->err, errno, "cannot read %s: %s", inv->args[0], strerror(errno));
+	rc = n > 0 ? import_each(inv, entries, n, w)
+		   : err_set_status(&inv->err, ENOENT, STATUS(BAD_DATA),
+				    "%s contains no machines: no file ends in .cfg, .conf, .xml, .ova or .ovf",
+				    inv->args[0]);
+	for (int i = 0; i < n; i++)
+		free(entries[i]);
+	free(entries);
+	return rc;
+}
+
+static int import_local(struct invocation *inv, struct import_options *w)
+{
+	const char *misplaced = esxi_option_given(inv);
+	Gantry__CtlModel *model = NULL;
+	struct stat st;
+
+	if (misplaced)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--%s is only for esxi://HOST", misplaced);
+	int rc = ask_cluster(inv, invocation_option(inv, "dry-run") != NULL, &model);
+	w->model = model;
+	if (rc == 0)
+		rc = stat(inv->args[0], &st) == 0 && S_ISDIR(st.st_mode) ? import_folder(inv, w)
+									 : import_single(inv, w);
+	if (model)
+		gantry__ctl_model__free_unpacked(model, NULL);
+	return rc;
+}
+
+int cmd_import(struct invocation *inv)
+{
+	const char *settings[SETTINGS_MAX];
+	struct import_options options = {0};
+	int rc = take_options(inv, settings, &options);
+
+	if (rc == 0)
+		rc = esxi_is_address(inv->args[0]) ? esxi_import(inv, &options) : import_local(inv, &options);
+	pb_strings_set(&options.networks, &options.n_networks, NULL, 0);
+	pb_strings_set(&options.taken, &options.n_taken, NULL, 0);
+	pb_strings_set(&options.disks, &options.n_disks, NULL, 0);
+	pb_strings_set(&options.macs, &options.n_macs, NULL, 0);
+	return rc;
+}

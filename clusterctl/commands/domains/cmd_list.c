@@ -1,0 +1,211 @@
+/* list and show: a table of domains like xl's, and all details of a domain. */
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "lib/cluster/derived.h"
+#include "lib/view/task_view.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/import/domain_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+
+#define IDLE_PERMILLE 50 /* percent of one CPU; below it the domain counts as blocked */
+#define WHY_MAX 10
+
+/* Returns xl's letters: running, blocked, paused, shutdown, crashed, dying. A nearly idle guest is blocked. */
+char *cmd_state_letters(const Gantry__CtlModel *m, const Gantry__Domain *d)
+{
+	const Gantry__DomainReport *report = view_domain_report(m, d);
+	char letters[] = "------";
+
+	switch (d->state) {
+	case GANTRY__DOMAIN_STATE__DOMAIN_STATE_RUNNING:
+		if (report && report->cpu_permille < IDLE_PERMILLE)
+			letters[1] = 'b';
+		else
+			letters[0] = 'r';
+		break;
+	case GANTRY__DOMAIN_STATE__DOMAIN_STATE_PAUSED:
+		letters[d->kept[0] != '\0' ? 3 : 2] = d->kept[0] != '\0' ? 's' : 'p';
+		if (strcmp(d->kept, "crash") == 0)
+			letters[4] = 'c';
+		break;
+	case GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPING:
+		if (strcmp(d->stop_how, "destroy") == 0)
+			letters[5] = 'd';
+		else
+			letters[3] = 's';
+		break;
+	case GANTRY__DOMAIN_STATE__DOMAIN_STATE_CRASHED:
+		letters[4] = 'c';
+		break;
+	default:
+		break;
+	}
+	return str_dup(letters);
+}
+
+char *cmd_why_not_running(const Gantry__CtlModel *m, const Gantry__Domain *d)
+{
+	const Gantry__SavedImage *image = view_image_of_domain(m, d);
+
+	if (d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING ||
+	    d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_FAILED)
+		return str_dup(d->reason[0] != '\0' ? d->reason : "see 'clusterctl events'");
+	if (derived_stands_still(d))
+		return str_dup(d->reason);
+	if (d->state != GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED || !image || !image->host_stops)
+		return NULL;
+	return d->reason[0] != '\0'
+		       ? str_dup(d->reason)
+		       : str_printf("its host %s was shutting down; it continues when the host returns", d->last_host);
+}
+
+/* Includes the configuration. */
+static json_t *long_json(const struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d)
+{
+	json_t *json = view_domain_json(m, d, inv->whole);
+
+	if (!inv->whole) {
+		json_object_set_new(json, "spec", domain_file_json(d->spec));
+		json_object_set_new(json, "pending", d->next_spec ? view_pending_json(d) : json_object());
+	}
+	return json;
+}
+
+static char *addresses_text(const Gantry__DomainReport *report)
+{
+	struct buf text = {0};
+
+	for (size_t i = 0; report && i < report->n_guest_addresses; i++)
+		buf_printf(&text, "%s%s", i > 0 ? "," : "", report->guest_addresses[i]);
+	return text.len > 0 ? (char *)buf_str(&text) : str_dup("-");
+}
+
+/* The table ignores cells beyond its columns. */
+static void add_row(const struct invocation *inv, struct output_table *t, const Gantry__CtlModel *m,
+		    const Gantry__Domain *d)
+{
+	bool verbose = invocation_option(inv, "verbose") != NULL, all = invocation_option(inv, "long") != NULL;
+	const Gantry__DomainReport *report = view_domain_report(m, d);
+	_cleanup_free_ char *why = cmd_why_not_running(m, d);
+	uint64_t cpu_ms = report ? report->cpu_time_ns / 1000000 : 0;
+	char *const cells[] = {
+		str_dup(d->spec->name),
+		str_printf("%u", d->id),
+		str_printf("%" PRIu64, d->spec->memory_bytes >> 20),
+		str_printf("%u", d->spec->vcpus),
+		cmd_state_letters(m, d),
+		str_printf("%" PRIu64 ".%" PRIu64, cpu_ms / 1000, cpu_ms % 1000 / 100),
+		str_dup(d->host[0] ? d->host : "-"),
+		str_dup(view_state_word(m, d)),
+		verbose ? str_dup(d->spec->uuid) : NULL,
+		verbose ? addresses_text(report) : NULL,
+		verbose ? why ? TAKE_PTR(why) : str_dup(d->reason) : NULL,
+	};
+
+	output_table_row(t, cells, all ? long_json(inv, m, d) : view_domain_json(m, d, inv->whole));
+}
+
+static void warn_disarmed(const struct invocation *inv, const Gantry__ClusterModel *m)
+{
+	_cleanup_free_ char *disarmed = cmd_ha_disarmed(m);
+
+	if (inv->format == OUTPUT_TABLE && disarmed)
+		fprintf(stderr, "clusterctl: warning: %s\n", disarmed);
+}
+
+/* Reasons are printed below the table, because a column for them would nearly always be empty. */
+static void tell_why(const struct invocation *inv, const Gantry__CtlModel *m)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; inv->format == OUTPUT_TABLE && i < m->model->n_domains; i++) {
+		const Gantry__Domain *d = m->model->domains[i];
+		_cleanup_free_ char *why = cmd_why_not_running(m, d);
+		bool asked = inv->n_args == 0;
+		for (size_t k = 0; k < inv->n_args; k++)
+			asked |= view_domain(m, inv->args[k]) == d;
+		if (!why || !asked || n++ >= WHY_MAX)
+			continue;
+		if (task_text_names(d->spec->name, why))
+			fprintf(stderr, "%s\n", why);
+		else
+			fprintf(stderr, "%s is %s: %s\n", d->spec->name, view_state_word(m, d), why);
+	}
+	if (n > WHY_MAX)
+		fprintf(stderr, "and %zu more; 'clusterctl list -v' shows all reasons\n", n - WHY_MAX);
+}
+
+/* Lists the named domains, or all; an unknown name is an error. */
+static int add_rows(struct invocation *inv, const Gantry__CtlModel *m, struct output_table *t)
+{
+	for (size_t i = 0; i < inv->n_args; i++) {
+		const Gantry__Domain *d = view_domain(m, inv->args[i]);
+		if (!d)
+			return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
+					      "no domain '%.60s'; see 'clusterctl list'", inv->args[i]);
+		add_row(inv, t, m, d);
+	}
+	for (size_t i = 0; inv->n_args == 0 && i < m->model->n_domains; i++)
+		if (!m->model->domains[i]->is_template)
+			add_row(inv, t, m, m->model->domains[i]);
+	return 0;
+}
+
+/* Completion only needs the names. */
+static int ask_listed(struct invocation *inv, Gantry__CtlModel **ret)
+{
+	struct model_needs needs = {
+		.kinds = NEEDS(HOST) | NEEDS(DOMAIN) | NEEDS(IMAGE), .domains = inv->args, .n_domains = inv->n_args};
+
+	if (inv->format == OUTPUT_NAME) {
+		needs.kinds = NEEDS(DOMAIN);
+		needs.brief = true;
+	}
+	return cmd_model_needed(inv, &needs, ret);
+}
+
+int cmd_list(struct invocation *inv)
+{
+	static const struct output_column columns[] = {{"Name", false},	     {"ID", true},	{"Mem", true},
+						       {"VCPUs", true},	     {"State", false},	{"Time(s)", true},
+						       {"Host", false},	     {"Status", false}, {"UUID", false},
+						       {"Addresses", false}, {"Reason", false}};
+	bool verbose = invocation_option(inv, "verbose") != NULL;
+	Gantry__CtlModel *m = NULL;
+	int rc = ask_listed(inv, &m);
+
+	if (rc < 0)
+		return rc;
+	if (invocation_option(inv, "long") && !inv->format_given)
+		inv->format = OUTPUT_JSON;
+	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns) - (verbose ? 0 : 3));
+	rc = add_rows(inv, m, t);
+	if (rc == 0) {
+		rc = output_table_finish(t, &inv->err);
+		if (!invocation_option(inv, "verbose"))
+			tell_why(inv, m);
+		warn_disarmed(inv, m->model);
+	} else {
+		output_table_free(t);
+	}
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+int cmd_show(struct invocation *inv)
+{
+	Gantry__CtlModel *m = NULL;
+	int rc = cmd_model_of_domain(inv, inv->args[0], &m);
+
+	if (rc < 0)
+		return rc;
+	const Gantry__Domain *d;
+	rc = cmd_domain_named(inv, m, &d);
+	if (rc == 0)
+		rc = output_object(inv->format, long_json(inv, m, d), &inv->err);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}

@@ -1,0 +1,159 @@
+/* vnc: shows the address of a domain's screen, or forwards a port of this host to it. Each viewer has its own process
+ * with its own connection to clusterd, which finds the domain again after each change of its host. */
+#include <arpa/inet.h>
+#include <errno.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "lib/cluster/units.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/ctl_client.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+
+#define VIEWERS_WAITING 8
+#define SCREEN_COMES_MS 5000 /* agents report their domains every half second */
+#define SCREEN_PAUSE_MS 200
+
+static bool has_screen(const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_displays; i++)
+		if (spec->displays[i]->vnc)
+			return true;
+	return false;
+}
+
+/* The domain was just assigned to its host, which has not reported it yet. */
+static bool screen_comes(const Gantry__CtlModel *m, const Gantry__Domain *d)
+{
+	const Gantry__DomainReport *report = view_domain_report(m, d);
+
+	return d->goal != GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED &&
+	       d->state != GANTRY__DOMAIN_STATE__DOMAIN_STATE_FAILED &&
+	       d->state != GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING && has_screen(d->spec) &&
+	       (!report || report->vnc[0] == '\0');
+}
+
+/* Waits until the domain has a screen, or will not get one, and returns the model. */
+static int ask_screen(struct invocation *inv, Gantry__CtlModel **ret)
+{
+	uint64_t deadline = 0;
+
+	for (;;) {
+		int rc = cmd_model_of_domain(inv, inv->args[0], ret);
+		const Gantry__Domain *d = rc == 0 ? view_domain(*ret, inv->args[0]) : NULL;
+		if (!d || !screen_comes(*ret, d))
+			return rc;
+		deadline = deadline ? deadline : ctl_now_ms() + SCREEN_COMES_MS;
+		if (ctl_now_ms() >= deadline)
+			return 0;
+		gantry__ctl_model__free_unpacked(*ret, NULL);
+		*ret = NULL;
+		rc = ctl_pause(inv->client, SCREEN_PAUSE_MS, &inv->err);
+		if (rc < 0)
+			return rc;
+	}
+}
+
+static int find_screen(struct invocation *inv, char **ret_address, char **ret_host)
+{
+	const Gantry__DomainReport *report;
+	const Gantry__Domain *d;
+	Gantry__CtlModel *m = NULL;
+	int rc = ask_screen(inv, &m);
+
+	if (rc < 0)
+		return rc;
+	rc = cmd_domain_named(inv, m, &d);
+	report = rc == 0 ? view_domain_report(m, d) : NULL;
+	if (rc == 0 && !report)
+		rc = err_set_status(&inv->err, ENOENT, STATUS(CONSTRAINT), "domain '%s' is not running", d->spec->name);
+	else if (rc == 0 && report->vnc[0] == '\0')
+		rc = err_set_status(
+			&inv->err, ENOENT, STATUS(CONSTRAINT),
+			"domain '%s' has no VNC screen; 'clusterctl edit %s vnc=1' adds one at its next start",
+			d->spec->name, d->spec->name);
+	if (rc == 0) {
+		*ret_address = str_dup(report->vnc);
+		*ret_host = str_dup(d->host);
+	}
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+static int listen_at(struct invocation *inv, const char *text, int *ret_port)
+{
+	struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	socklen_t len = sizeof(at);
+	uint64_t port = 0;
+	int rc = units_parse_number("--listen", text, 0, 65535, &port, &inv->err), one = 1;
+
+	if (rc < 0)
+		return rc;
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	at.sin_port = htons((uint16_t)port);
+	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one));
+	if (fd < 0 || bind(fd, (struct sockaddr *)&at, sizeof(at)) < 0 || listen(fd, VIEWERS_WAITING) < 0 ||
+	    getsockname(fd, (struct sockaddr *)&at, &len) < 0) {
+		rc = err_set(&inv->err, errno, "cannot listen on port %s of this host: %s", text, strerror(errno));
+		if (fd >= 0)
+			close(fd);
+		return rc;
+	}
+	*ret_port = ntohs(at.sin_port);
+	return fd;
+}
+
+static void serve(struct invocation *inv, int viewer)
+{
+	int rc = cmd_screen_serve(inv, viewer);
+	if (rc < 0)
+		fprintf(stderr, "clusterctl: %s\n", inv->err.text);
+	_exit(rc != 0);
+}
+
+static int take_viewers(struct invocation *inv, int fd)
+{
+	/* Their exit status does not matter. */
+	signal(SIGCHLD, SIG_IGN);
+	for (;;) {
+		int viewer = accept4(fd, NULL, NULL, SOCK_CLOEXEC);
+		if (viewer < 0 && (errno == EINTR || errno == ECONNABORTED))
+			continue;
+		if (viewer < 0)
+			return err_set(&inv->err, errno, "no more viewers can connect: %s", strerror(errno));
+		if (fork() == 0)
+			serve(inv, viewer);
+		close(viewer);
+	}
+}
+
+int cmd_vnc(struct invocation *inv)
+{
+	const char *port_text = invocation_option(inv, "listen");
+	_cleanup_free_ char *address = NULL, *host = NULL;
+	int port = 0, rc = find_screen(inv, &address, &host);
+
+	if (rc < 0)
+		return rc;
+	if (!port_text) {
+		if (inv->format == OUTPUT_TABLE || inv->format == OUTPUT_NAME) {
+			printf(inv->format == OUTPUT_TABLE ? "%s on %s\n" : "%s\n", address, host);
+			return 0;
+		}
+		return output_object(inv->format,
+				     json_pack("{s:s, s:s, s:s}", "name", inv->args[0], "vnc", address, "host", host),
+				     &inv->err);
+	}
+	_cleanup_close_ int fd = listen_at(inv, port_text, &port);
+	if (fd < 0)
+		return fd;
+	/* Each viewer's process opens its own connection. */
+	ctl_client_free(inv->client);
+	inv->client = NULL;
+	printf("127.0.0.1:%d shows the screen of %s; press Ctrl-C to stop\n", port, inv->args[0]);
+	fflush(stdout);
+	return take_viewers(inv, fd);
+}

@@ -1,0 +1,231 @@
+/* fence set, list, confirm, remove: the fence devices of hosts. */
+#include <errno.h>
+#include <string.h>
+
+#include "lib/cluster/object_words.h"
+#include "lib/cluster/units.h"
+#include "clusterctl/cluster_file/settings_write.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/task_wait.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
+
+#define LEVEL_MAX 16
+#define WATCHDOG "watchdog" /* FENCE_WATCHDOG of fencing/fence_agent.h */
+#define STORAGE "storage:"  /* Expands storage:POOL to fence_pool pool=POOL. */
+
+static char *params_text(const Gantry__Host *h, const Gantry__FenceDevice *d)
+{
+	struct buf text = {0};
+
+	if (strcmp(d->agent, WATCHDOG) == 0)
+		return h->watchdog[0] ? str_dup(h->watchdog)
+				      : str_dup("its agent does not report one, so it cannot confirm anything");
+	for (size_t i = 0; i < d->n_params; i++)
+		buf_printf(&text, "%s%s=%s", i ? " " : "", d->params[i]->key,
+			   d->params[i]->secret ? "***" : d->params[i]->value);
+	char *result = str_dup(buf_str(&text));
+	buf_free(&text);
+	return result;
+}
+
+int cmd_fence_list(struct invocation *inv)
+{
+	static const struct output_column columns[] = {
+		{"Host", false}, {"Level", true}, {"Agent", false}, {"Parameters", false}};
+	Gantry__CtlModel *m = NULL;
+	int rc = cmd_model_lists(inv, NEEDS(HOST), &m);
+
+	if (rc < 0)
+		return rc;
+	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
+	for (size_t i = 0; i < m->model->n_hosts; i++) {
+		const Gantry__Host *h = m->model->hosts[i];
+		for (size_t j = 0; j < h->n_fence; j++) {
+			const Gantry__FenceDevice *d = h->fence[j];
+			json_t *item = pbjson_from_message(&d->base, true);
+			char *const cells[] = {str_dup(h->name), str_printf("%u", d->level), str_dup(d->agent),
+					       params_text(h, d)};
+			json_object_set_new(item, "host", json_string(h->name));
+			output_table_row(t, cells, item);
+		}
+		if (h->n_fence == 0) {
+			char *const cells[] = {str_dup(h->name), str_dup("-"), str_dup("none"),
+					       str_dup("no fence device; see 'clusterctl help fence set'")};
+			output_table_row(t, cells, json_pack("{s:s, s:n}", "host", h->name, "agent"));
+		}
+	}
+	rc = output_table_finish(t, &inv->err);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+static int add_param(struct invocation *inv, Gantry__FenceDevice *d, const char *text)
+{
+	_cleanup_free_ char *key = NULL, *value = NULL;
+	int rc = cmd_split_pair(inv, text, &key, &value);
+
+	if (rc < 0)
+		return rc;
+	Gantry__FenceParam *param = PB_NEW(Gantry__FenceParam, gantry__fence_param__init);
+	pb_set_string(&param->key, key);
+	pb_set_string(&param->value, value);
+	param->secret = fence_param_is_secret(key);
+	PB_APPEND(d, params, param);
+	return 0;
+}
+
+static bool is_storage(const char *word)
+{
+	return strncmp(word, STORAGE, strlen(STORAGE)) == 0;
+}
+
+static int begin_device(struct invocation *inv, const char *word, uint32_t level, Gantry__CmdFenceSet *body)
+{
+	if (!is_storage(word) &&
+	    (strchr(word, '=') || (strncmp(word, "fence_", 6) != 0 && strcmp(word, WATCHDOG) != 0)))
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "invalid fence agent '%.60s': use the name of an agent such as fence_ipmilan, "
+				      "'watchdog', or storage:POOL",
+				      word);
+	Gantry__FenceDevice *d = PB_NEW(Gantry__FenceDevice, gantry__fence_device__init);
+	pb_set_string(&d->agent, is_storage(word) ? "fence_pool" : word);
+	d->level = level + (uint32_t)body->n_devices;
+	PB_APPEND(body, devices, d);
+	if (!is_storage(word))
+		return 0;
+	_cleanup_free_ char *pool = str_printf("pool=%s", word + strlen(STORAGE));
+	return add_param(inv, d, pool);
+}
+
+/* Parses AGENT k=v... [+ AGENT k=v...]..., with one device a level, beginning with `level`. */
+static int read_devices(struct invocation *inv, uint32_t level, Gantry__CmdFenceSet *body)
+{
+	bool begin = true;
+	int rc = 0;
+
+	for (size_t i = 1; rc == 0 && i < inv->n_args; i++) {
+		if (strcmp(inv->args[i], "+") == 0 && !begin) {
+			begin = true;
+		} else if (begin) {
+			rc = begin_device(inv, inv->args[i], level, body);
+			begin = false;
+		} else {
+			Gantry__FenceDevice *d = body->devices[body->n_devices - 1];
+			if (strcmp(d->agent, WATCHDOG) == 0)
+				return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+						      "'%.60s': the watchdog has no parameters here; the host's "
+						      "host.yaml selects the device",
+						      inv->args[i]);
+			rc = add_param(inv, d, inv->args[i]);
+		}
+	}
+	if (rc == 0 && begin)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "a fence agent is missing after the last '+'");
+	return rc;
+}
+
+/* Adds the current devices of the other levels. Users without the right to read their secrets have to specify all
+ * levels again. */
+static int keep_other_levels(struct invocation *inv, const Gantry__Host *h, uint32_t level, Gantry__CmdFenceSet *body)
+{
+	for (size_t i = 0; i < h->n_fence; i++) {
+		const Gantry__FenceDevice *d = h->fence[i];
+		if (d->level == level)
+			continue;
+		for (size_t j = 0; j < d->n_params; j++)
+			if (d->params[j]->secret && !*d->params[j]->value)
+				return err_set_status(
+					&inv->err, EINVAL, STATUS(CONSTRAINT),
+					"host '%s': %s of level %u has the secret %s, which you have no right to read; "
+					"specify all levels in one command: fence set %s AGENT k=v... + AGENT k=v...",
+					h->name, d->agent, d->level, d->params[j]->key, h->name);
+		PB_APPEND(body, devices, (Gantry__FenceDevice *)pb_clone(d));
+	}
+	return 0;
+}
+
+static char *devices_text(const struct invocation *inv, const Gantry__CmdFenceSet *body)
+{
+	return str_printf("host %s has %zu fence device%s", inv->args[0], body->n_devices,
+			  body->n_devices == 1 ? "" : "s");
+}
+
+static int set_level(struct invocation *inv, uint32_t level, Gantry__CmdFenceSet *body)
+{
+	Gantry__CtlModel *m = NULL;
+	const Gantry__Host *h;
+	int rc;
+
+	if (body->n_devices != 1)
+		return err_set_status(
+			&inv->err, EINVAL, STATUS(USAGE),
+			"--level sets a single device; devices separated by '+' get the levels 1, 2, ...");
+	rc = cmd_model_needed(inv, &(struct model_needs){.kinds = NEEDS(HOST), .fence_secrets = true}, &m);
+	if (rc < 0)
+		return rc;
+	rc = cmd_host_named(inv, m, &h);
+	if (rc == 0)
+		rc = keep_other_levels(inv, h, level, body);
+	if (rc == 0) {
+		_cleanup_free_ char *done = devices_text(inv, body);
+		pb_set_string(&body->host, inv->args[0]);
+		rc = settings_propose(inv, m, body, done);
+	}
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+static int propose_set(struct invocation *inv, Gantry__CmdFenceSet *body)
+{
+	_cleanup_free_ char *done = devices_text(inv, body);
+
+	pb_set_string(&body->host, inv->args[0]);
+	return task_run(inv, &body->base, done);
+}
+
+static int fence_set(struct invocation *inv)
+{
+	const char *level_text = invocation_option(inv, "level");
+	Gantry__CmdFenceSet *body = PB_NEW(Gantry__CmdFenceSet, gantry__cmd_fence_set__init);
+	uint64_t level = 1;
+	int rc = level_text ? units_parse_number("--level", level_text, 1, LEVEL_MAX, &level, &inv->err) : 0;
+
+	if (rc == 0)
+		rc = read_devices(inv, (uint32_t)level, body);
+	if (rc == 0)
+		rc = level_text ? set_level(inv, (uint32_t)level, body) : propose_set(inv, body);
+	gantry__cmd_fence_set__free_unpacked(body, NULL);
+	return rc;
+}
+
+int cmd_fence_set(struct invocation *inv)
+{
+	return settings_write(inv, fence_set);
+}
+
+int cmd_fence_remove(struct invocation *inv)
+{
+	Gantry__CmdFenceSet *body = PB_NEW(Gantry__CmdFenceSet, gantry__cmd_fence_set__init);
+	int rc = propose_set(inv, body);
+
+	gantry__cmd_fence_set__free_unpacked(body, NULL);
+	return rc;
+}
+
+int cmd_fence_confirm(struct invocation *inv)
+{
+	Gantry__CmdFenceConfirm body = GANTRY__CMD_FENCE_CONFIRM__INIT;
+	_cleanup_free_ char *done =
+		str_printf("host %s is confirmed off; its domains restart on other hosts", inv->args[0]);
+
+	if (!invocation_option(inv, "yes"))
+		return err_set_status(&inv->err, EPERM, STATUS(NEEDS_FORCE),
+				      "if host '%s' is still running, two hosts will write to the same disks and "
+				      "corrupt them: switch it off, check that it is off, then confirm with --yes",
+				      inv->args[0]);
+	body.host = (char *)inv->args[0];
+	return task_run(inv, &body.base, done);
+}

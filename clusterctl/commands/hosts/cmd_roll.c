@@ -1,0 +1,259 @@
+/* cluster roll: maintains one host after another. The leader carries this out (clusterd/core/manager/manager_roll.c);
+ * this file sends the request and shows the progress. */
+#include <errno.h>
+#include <string.h>
+
+#include "lib/cluster/derived.h"
+#include "lib/cluster/object_words.h"
+#include "lib/cluster/units.h"
+#include "lib/view/host_view.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/commands/hosts/cmd_host_drain.h"
+#include "clusterctl/ctl_client.h"
+#include "clusterctl/model_watch.h"
+#include "clusterctl/task_wait.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
+
+#define STEP(x) GANTRY__ROLL_STEP__ROLL_STEP_##x
+#define VERB(x) GANTRY__ROLL_VERB__ROLL_VERB_##x
+
+/* ---- progress */
+
+/* "hostA, hostB". Owner: caller. */
+static char *roll_hosts(const Gantry__Roll *roll)
+{
+	return words_joined(roll->hosts + roll->at, derived_in_hand(roll));
+}
+
+/* Owner: caller. */
+static char *drain_text(const Gantry__CtlModel *m, const Gantry__Roll *roll)
+{
+	struct buf out = {0};
+
+	for (size_t i = 0; i < derived_in_hand(roll); i++) {
+		const Gantry__Host *h = view_host(m, roll->hosts[roll->at + i]);
+		_cleanup_free_ char *state = h ? host_view_state(m, h) : str_dup("removed");
+
+		buf_printf(&out, "%s%s", i ? ", " : "", state);
+	}
+	char *text = str_dup(buf_str(&out));
+	buf_free(&out);
+	return text;
+}
+
+/* Owner: caller. */
+static char *step_text(const Gantry__CtlModel *m, const Gantry__Roll *roll)
+{
+	bool one = derived_in_hand(roll) == 1;
+
+	switch (roll->step) {
+	case STEP(DRAIN):
+		return drain_text(m, roll);
+	case STEP(WORK):
+		return str_dup(one ? "running its maintenance steps" : "running their maintenance steps");
+	case STEP(REBOOT):
+		return str_dup(one ? "it reboots" : "they reboot");
+	case STEP(HEALTH):
+		return str_dup(one ? "waiting until it accepts domains" : "waiting until they accept domains");
+	case STEP(RETURN):
+		return str_dup(one ? "migrating its domains back" : "migrating their domains back");
+	default:
+		return str_dup("");
+	}
+}
+
+/* Owner: caller. */
+static char *roll_text(const Gantry__CtlModel *m, const Gantry__Roll *roll)
+{
+	_cleanup_free_ char *step = step_text(m, roll), *hosts = roll_hosts(roll), *at = NULL;
+
+	if (roll->step == STEP(DONE))
+		return str_printf("finished: %zu host%s", roll->n_hosts, roll->n_hosts == 1 ? "" : "s");
+	if (roll->step == STEP(ABORTED))
+		return str_printf("aborted at %s", hosts);
+	at = derived_in_hand(roll) == 1 ? str_printf("%s (%u of %zu)", hosts, roll->at + 1, roll->n_hosts)
+					: str_printf("%s (%u to %zu of %zu)", hosts, roll->at + 1,
+						     roll->at + derived_in_hand(roll), roll->n_hosts);
+	if (roll->paused)
+		return str_printf("%s: paused: %s", at, roll->why_paused);
+	return str_printf("%s: %s", at, step);
+}
+
+static json_t *roll_json(const struct invocation *inv, const Gantry__Roll *roll)
+{
+	json_t *json = pbjson_from_message(&roll->base, true);
+
+	static const char *const inner[] = {"at", "step_index", "failed", "boots", "in_hand", "worked"};
+	_cleanup_free_ char *hosts = roll_hosts(roll);
+
+	json_object_set_new(json, "host", json_string(hosts));
+	for (size_t i = 0; i < ARRAY_SIZE(inner) && !inv->whole; i++)
+		json_object_del(json, inner[i]);
+	return json;
+}
+
+static int status(struct invocation *inv)
+{
+	Gantry__CtlModel *m = NULL;
+	int rc = cmd_model(inv, &m);
+
+	if (rc < 0)
+		return rc;
+	if (!m->model->roll) {
+		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
+				    "no maintenance has been run yet; start one with 'clusterctl cluster roll'");
+	} else if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
+		rc = output_object(inv->format, roll_json(inv, m->model->roll), &inv->err);
+	} else {
+		_cleanup_free_ char *text = roll_text(m, m->model->roll);
+		puts(text);
+	}
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+/* ---- watching */
+
+static char *progress(const void *data, const Gantry__CtlModel *m)
+{
+	const Gantry__Roll *roll = m->model->roll;
+	bool goes_on = roll && !roll->paused && roll->step != STEP(DONE) && roll->step != STEP(ABORTED);
+
+	return goes_on ? roll_text(m, roll) : NULL;
+}
+
+static int over(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
+{
+	const Gantry__Roll *roll = m->model->roll;
+
+	if (roll && roll->step == STEP(DONE)) {
+		if (inv->format == OUTPUT_TABLE && !inv->quiet)
+			printf("%zu host%s maintained\n", roll->n_hosts, roll->n_hosts == 1 ? " is" : "s are");
+		return 0;
+	}
+	if (roll && roll->paused) {
+		_cleanup_free_ char *hosts = roll_hosts(roll);
+
+		return err_set_status(&inv->err, ECANCELED, STATUS(FAILED),
+				      "the maintenance is paused at %s: %s; continue with 'clusterctl cluster roll "
+				      "resume', or cancel with 'abort'",
+				      hosts, roll->why_paused);
+	}
+	return err_set_status(&inv->err, ECANCELED, STATUS(FAILED),
+			      "the maintenance was aborted; see 'clusterctl events'");
+}
+
+static int watch(struct invocation *inv)
+{
+	const struct model_watch w = {
+		.progress = progress,
+		.over = over,
+		.left = "the maintenance continues in the background; 'clusterctl cluster roll status' shows the "
+			"progress, 'clusterctl cluster roll pause' and 'abort' stop it",
+	};
+
+	return model_watch(inv, &w);
+}
+
+/* ---- beforehand */
+
+/* Lists the domains that would be saved or shut down on each host. */
+static int predict_stops(struct invocation *inv, const Gantry__CmdRollStart *roll, const Gantry__CtlModel *m,
+			 size_t *ret_n)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < roll->n_hosts; i++)
+		rc = host_drain_predict_stops(inv, roll->hosts[i], true, false, ret_n);
+	for (size_t i = 0; rc == 0 && roll->n_hosts == 0 && i < m->model->n_hosts; i++)
+		rc = host_drain_predict_stops(inv, m->model->hosts[i]->name, true, false, ret_n);
+	return rc;
+}
+
+static int predict(struct invocation *inv, const Gantry__CmdRollStart *roll)
+{
+	Gantry__CtlModel *m = NULL;
+	size_t stops = 0;
+	int rc = roll->may_stop ? cmd_model(inv, &m) : 0;
+
+	if (rc == 0 && m)
+		rc = predict_stops(inv, roll, m, &stops);
+	if (m)
+		gantry__ctl_model__free_unpacked(m, NULL);
+	if (rc == 0 && roll->dry_run && !inv->quiet)
+		puts(stops == 0 ? "there are no obstacles" : "there are no other obstacles");
+	return rc;
+}
+
+/* ---- the commands */
+
+static int begin(struct invocation *inv)
+{
+	Gantry__CmdRollStart *body = PB_NEW(Gantry__CmdRollStart, gantry__cmd_roll_start__init);
+	const char *hosts = invocation_option(inv, "hosts"), *at_once = invocation_option(inv, "at-once");
+	uint64_t n = 0;
+	bool dry_run = invocation_option(inv, "dry-run") != NULL;
+	struct ctl_client *c;
+	int rc = invocation_client(inv, &c);
+
+	if (rc == 0 && at_once)
+		rc = units_parse_number("--at-once", at_once, 1, LIMIT_HOSTS, &n, &inv->err);
+	body->at_once = (uint32_t)n;
+	if (hosts)
+		cmd_split_list(hosts, &body->hosts, &body->n_hosts);
+	body->reboot = invocation_option(inv, "reboot") != NULL;
+	body->may_stop = invocation_option(inv, "may-stop") != NULL;
+	body->dry_run = dry_run;
+	pb_set_string(&body->reason, invocation_option(inv, "reason"));
+	/* Lists the domains that would be stopped before anything happens. */
+	body->dry_run = dry_run || body->may_stop;
+	if (rc == 0 && body->dry_run)
+		rc = ctl_propose(c, &body->base, NULL, &inv->err);
+	body->dry_run = dry_run;
+	if (rc == 0)
+		rc = predict(inv, body);
+	if (rc == 0 && !dry_run)
+		rc = ctl_propose(c, &body->base, NULL, &inv->err);
+	gantry__cmd_roll_start__free_unpacked(body, NULL);
+	return rc < 0 || dry_run || inv->no_wait ? rc : watch(inv);
+}
+
+static int control(struct invocation *inv, Gantry__RollVerb verb)
+{
+	Gantry__CmdRollControl body = GANTRY__CMD_ROLL_CONTROL__INIT;
+	const char *reason = invocation_option(inv, "reason");
+	struct ctl_client *c;
+	int rc = invocation_client(inv, &c);
+
+	body.verb = verb;
+	if (reason)
+		body.reason = (char *)reason;
+	if (rc == 0)
+		rc = ctl_propose(c, &body.base, NULL, &inv->err);
+	if (rc < 0 || verb != VERB(RESUME))
+		return rc < 0 ? rc : status(inv);
+	return inv->no_wait ? 0 : watch(inv);
+}
+
+int cmd_cluster_roll(struct invocation *inv)
+{
+	const char *word = inv->n_args != 0 ? inv->args[0] : NULL;
+
+	if (!word)
+		return begin(inv);
+	if (strcmp(word, "status") == 0)
+		return status(inv);
+	if (strcmp(word, "pause") == 0)
+		return control(inv, VERB(PAUSE));
+	if (strcmp(word, "resume") == 0)
+		return control(inv, VERB(RESUME));
+	if (strcmp(word, "abort") == 0)
+		return control(inv, VERB(ABORT));
+	return err_set_status(
+		&inv->err, EINVAL, STATUS(USAGE),
+		"invalid action '%s': use status, pause, resume or abort; to select hosts use --hosts A,B", word);
+}

@@ -1,0 +1,179 @@
+/* migrate --dry-run and cpu-baseline: what blocks a migration, its predicted duration, and the CPU model that allows
+ * guests to migrate. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "lib/cluster/units.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/ctl_client.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+
+static const char *const result_words[] = {"ok", "warning", "FAILED"};
+
+static const char *result_word(Gantry__CheckResult result)
+{
+	return (size_t)result < ARRAY_SIZE(result_words) ? result_words[result] : "?";
+}
+
+/* ---- as JSON */
+
+static json_t *prediction_json(const Gantry__MigrationPrediction *p)
+{
+	if (!p)
+		return json_null();
+	return json_pack("{s:I, s:i, s:I, s:I, s:I, s:I, s:b, s:b, s:b, s:s}", "total_ms", (json_int_t)p->total_ms,
+			 "rounds", (int)p->rounds, "downtime_ms", (json_int_t)p->downtime_ms, "bandwidth_bytes_per_s",
+			 (json_int_t)p->bandwidth_bytes_per_s, "dirty_rate_bytes_per_s",
+			 (json_int_t)p->dirty_rate_bytes_per_s, "working_set_bytes", (json_int_t)p->working_set_bytes,
+			 "converges", p->converges, "completes", p->completes, "post_copy", p->post_copy, "text",
+			 p->text);
+}
+
+static json_t *checked_json(const Gantry__CtlMigrateChecked *c)
+{
+	json_t *findings = json_array();
+
+	for (size_t i = 0; i < c->n_findings; i++)
+		json_array_append_new(findings, json_pack("{s:s, s:s, s:s}", "check", c->findings[i]->check, "result",
+							  c->findings[i]->result == GANTRY__CHECK_RESULT__CHECK_FAILED
+								  ? "failed"
+								  : result_word(c->findings[i]->result),
+							  "text", c->findings[i]->text));
+	return json_pack("{s:s, s:s, s:s, s:b, s:o, s:o}", "domain", c->domain, "source", c->source, "destination",
+			 c->destination, "failed", c->failed, "findings", findings, "prediction",
+			 prediction_json(c->prediction));
+}
+
+/* ---- as text */
+
+static void print_prediction(const Gantry__MigrationPrediction *p)
+{
+	_cleanup_free_ char *total = units_format_ms(p->total_ms), *downtime = units_format_ms(p->downtime_ms);
+	_cleanup_free_ char *way = units_format_bytes(p->bandwidth_bytes_per_s),
+			    *writes = units_format_bytes(p->dirty_rate_bytes_per_s);
+
+	if (p->completes)
+		printf("\nPredicted: %s in %u round%s, downtime %s%s\n", total, p->rounds, p->rounds == 1 ? "" : "s",
+		       downtime, p->post_copy ? ", then post-copy" : "");
+	else
+		printf("\nPredicted: fails to converge, aborted after %s\n", total);
+	printf("Measured: %s/s bandwidth to the other host; the guest dirties %s/s\n", way, writes);
+}
+
+static int print_checked(struct invocation *inv, const Gantry__CtlMigrateChecked *c)
+{
+	static const struct output_column columns[] = {{"Check", false}, {"Result", false}, {"Result", false}};
+	struct output_table *t;
+	int rc;
+
+	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
+		return output_object(inv->format, checked_json(c), &inv->err);
+	t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
+	for (size_t i = 0; i < c->n_findings; i++) {
+		char *const cells[] = {str_dup(c->findings[i]->check), str_dup(result_word(c->findings[i]->result)),
+				       str_dup(c->findings[i]->text)};
+		output_table_row(t, cells, json_null());
+	}
+	rc = output_table_finish(t, &inv->err);
+	if (rc == 0 && inv->format == OUTPUT_TABLE && c->prediction)
+		print_prediction(c->prediction);
+	return rc;
+}
+
+int migrate_check_ask(struct invocation *inv, const char *domain, const char *host,
+		      const Gantry__MigrationOptions *options, bool predict, Gantry__CtlMessage **ret)
+{
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlMigrateCheck body = GANTRY__CTL_MIGRATE_CHECK__INIT;
+	struct ctl_client *c;
+	int rc = invocation_client(inv, &c);
+
+	body.domain = (char *)domain;
+	body.destination = (char *)host;
+	body.options = (Gantry__MigrationOptions *)options;
+	body.predict = predict;
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_MIGRATE_CHECK;
+	request.migrate_check = &body;
+	return rc < 0 ? rc : ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_MIGRATE_CHECKED, ret, &inv->err);
+}
+
+int migrate_check_run(struct invocation *inv, const char *domain, const char *host,
+		      const Gantry__MigrationOptions *options)
+{
+	Gantry__CtlMessage *answer = NULL;
+	int rc = migrate_check_ask(inv, domain, host, options, true, &answer);
+
+	if (rc < 0)
+		return rc;
+	rc = print_checked(inv, answer->migrate_checked);
+	if (rc == 0 && answer->migrate_checked->failed)
+		rc = STATUS(CONSTRAINT);
+	gantry__ctl_message__free_unpacked(answer, NULL);
+	return rc;
+}
+
+/* ---- cpu-baseline */
+
+static json_t *baseline_json(const Gantry__CpuBaseline *b)
+{
+	json_t *hosts = json_array();
+
+	for (size_t i = 0; i < b->n_hosts; i++)
+		json_array_append_new(hosts, json_pack("{s:s, s:b, s:s}", "name", b->hosts[i]->name, "known",
+						       b->hosts[i]->known, "missing", b->hosts[i]->missing));
+	return json_pack("{s:s, s:s, s:s, s:o}", "accel", b->accel, "model", b->model, "best", b->best, "hosts", hosts);
+}
+
+static void add_baseline(struct output_table *t, const Gantry__CpuBaseline *b)
+{
+	for (size_t i = 0; i < b->n_hosts; i++) {
+		const Gantry__CpuBaselineHost *h = b->hosts[i];
+		char *const cells[] = {
+			str_dup(h->name),
+			str_dup(b->accel),
+			str_dup(*b->model ? b->model : "-"),
+			!h->known     ? str_dup("not reported yet")
+			: *h->missing ? str_printf("%s: lacks %s", b->best, h->missing)
+				      : str_dup("-"),
+		};
+		output_table_row(t, cells, json_null());
+	}
+}
+
+static int print_baselines(struct invocation *inv, const Gantry__CtlCpuBaselineIs *is)
+{
+	static const struct output_column columns[] = {
+		{"Host", false}, {"Accel", false}, {"Guests get", false}, {"Limited by", false}};
+	struct output_table *t;
+	json_t *all = json_array();
+
+	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
+		for (size_t i = 0; i < is->n_baselines; i++)
+			json_array_append_new(all, baseline_json(is->baselines[i]));
+		return output_object(inv->format, json_pack("{s:o}", "baselines", all), &inv->err);
+	}
+	json_decref(all);
+	t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
+	for (size_t i = 0; i < is->n_baselines; i++)
+		add_baseline(t, is->baselines[i]);
+	return output_table_finish(t, &inv->err);
+}
+
+int cmd_cpu_baseline(struct invocation *inv)
+{
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *answer = NULL;
+	Gantry__CtlCpuBaseline body = GANTRY__CTL_CPU_BASELINE__INIT;
+	struct ctl_client *c;
+	int rc = invocation_client(inv, &c);
+
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_CPU_BASELINE;
+	request.cpu_baseline = &body;
+	if (rc == 0)
+		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_CPU_BASELINE_IS, &answer, &inv->err);
+	if (rc < 0)
+		return rc;
+	rc = print_baselines(inv, answer->cpu_baseline_is);
+	gantry__ctl_message__free_unpacked(answer, NULL);
+	return rc;
+}

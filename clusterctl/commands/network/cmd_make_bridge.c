@@ -1,0 +1,196 @@
+/* cluster make-bridge: moves the host's only network card, with its address, to a bridge. A background process reverts
+ * this after a while unless somebody who can still reach the host runs it with --keep. Until then
+ * /etc/network/interfaces does not change, so that a reboot reverts it, too. */
+#include <errno.h>
+#include <fcntl.h>
+#include <net/if.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/wait.h>
+
+#include "clusterctl/cmd.h"
+#include "clusterctl/hosts/host_setup.h"
+#include "clusterctl/hosts/interfaces_file.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/paths.h"
+
+#define INTERFACES "/etc/network/interfaces"
+#define INTERFACES_BEFORE INTERFACES ".gantry-before"
+#define INTERFACES_MAX (256 << 10)
+#define WITHIN_S 60 /* time to confirm with --keep */
+/* Both sides rename the new file, and the one that succeeds decides. */
+#define WAITING PATH_RUN "/interfaces.waiting"
+#define KEPT PATH_RUN "/interfaces.kept"
+#define TAKEN_BACK PATH_RUN "/interfaces.taken-back"
+#define LOG PATH_LOG "/make-bridge.log"
+
+extern char **environ;
+
+static bool run(const char *const *argv)
+{
+	int status = -1;
+	pid_t pid;
+
+	if (posix_spawnp(&pid, argv[0], NULL, NULL, (char *const *)argv, environ) != 0)
+		return false;
+	while (waitpid(pid, &status, 0) < 0 && errno == EINTR)
+		;
+	return status == 0;
+}
+
+static bool set_up(const char *file, const char *interface)
+{
+	return run((const char *const[]){"ifup", "-i", file, interface, NULL});
+}
+
+/* --force: also replace what somebody else has configured */
+static void take_down(const char *file, const char *interface)
+{
+	run((const char *const[]){"ifdown", "--force", "-i", file, interface, NULL});
+}
+
+/* ---- the background process ---- */
+
+static void go_back(const char *bridge, const char *card)
+{
+	if (rename(WAITING, TAKEN_BACK) < 0)
+		return;
+	take_down(TAKEN_BACK, bridge);
+	/* Removes what may be only half set up. */
+	run((const char *const[]){"ip", "link", "delete", bridge, NULL});
+	set_up(INTERFACES, card);
+	unlink(TAKEN_BACK);
+}
+
+/* answer: receives one byte, whether the bridge is up */
+static void change_and_wait(const char *bridge, const char *card, int answer)
+{
+	int log = open(LOG, O_WRONLY | O_CREAT | O_TRUNC, 0640), null = open("/dev/null", O_RDONLY);
+	char up;
+
+	/* The terminal may disappear with the network. */
+	setsid();
+	signal(SIGHUP, SIG_IGN);
+	signal(SIGPIPE, SIG_IGN);
+	dup2(null, STDIN_FILENO);
+	dup2(log, STDOUT_FILENO);
+	dup2(log, STDERR_FILENO);
+	take_down(INTERFACES, card);
+	up = set_up(WAITING, bridge);
+	if (!up)
+		go_back(bridge, card);
+	/* The caller may have ended. */
+	if (write(answer, &up, 1) < 0)
+		fprintf(stderr, "the caller has ended\n");
+	if (!up)
+		_exit(1);
+	sleep(WITHIN_S);
+	go_back(bridge, card);
+	_exit(0);
+}
+
+/* ---- the command ---- */
+
+static int check(struct invocation *inv, const char *bridge, const char *card)
+{
+	int rc = host_setup_check_user(&inv->err);
+
+	if (rc < 0)
+		return rc;
+	if (!if_nametoindex(card))
+		return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no interface %s; see 'ip link'", card);
+	if (if_nametoindex(bridge))
+		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "interface %s already exists", bridge);
+	if (strlen(bridge) >= IFNAMSIZ || strpbrk(bridge, " \t/:#"))
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "invalid interface name '%s': use at most %d letters and digits", bridge,
+				      IFNAMSIZ - 1);
+	return 0;
+}
+
+static int write_waiting(struct invocation *inv, const char *bridge, const char *card)
+{
+	struct buf before = {0}, after = {0};
+	int rc = atomic_file_read(INTERFACES, INTERFACES_MAX, &before, &inv->err);
+
+	if (rc == 0)
+		rc = interfaces_file_bridge(buf_str(&before), card, bridge, &after, &inv->err);
+	if (rc == 0)
+		rc = path_make_dirs(PATH_RUN, 0755, &inv->err);
+	if (rc == 0)
+		rc = path_make_dirs(PATH_LOG, 0750, &inv->err);
+	if (rc == 0)
+		rc = atomic_file_write(WAITING, after.data, after.len, 0644, &inv->err);
+	buf_free(&before);
+	buf_free(&after);
+	return rc;
+}
+
+static int make(struct invocation *inv, const char *bridge, const char *card)
+{
+	int ends[2], rc = check(inv, bridge, card);
+	char up = 0;
+	pid_t pid;
+
+	if (rc == 0)
+		rc = write_waiting(inv, bridge, card);
+	if (rc < 0)
+		return rc;
+	if (pipe2(ends, O_CLOEXEC) < 0 || (pid = fork()) < 0)
+		return err_set(&inv->err, errno, "cannot start a process: %s", strerror(errno));
+	if (pid == 0) {
+		close(ends[0]);
+		change_and_wait(bridge, card, ends[1]);
+	}
+	close(ends[1]);
+	if (read(ends[0], &up, 1) != 1)
+		up = 0;
+	close(ends[0]);
+	if (!up)
+		return err_set(&inv->err, EIO, "cannot set up %s, so all changes are reverted; " LOG " says why",
+			       bridge);
+	printf("%s now has %s and its addresses. If you can still reach this host, confirm within %d s, or the change "
+	       "is reverted:\n  clusterctl cluster make-bridge --keep\n",
+	       bridge, card, WITHIN_S);
+	return 0;
+}
+
+static int keep(struct invocation *inv)
+{
+	struct buf before = {0}, after = {0};
+	int rc = host_setup_check_user(&inv->err);
+
+	if (rc < 0)
+		return rc;
+	if (rename(WAITING, KEPT) < 0)
+		return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
+				      "nothing to confirm: the bridge was already kept or reverted");
+	rc = atomic_file_read(INTERFACES, INTERFACES_MAX, &before, &inv->err);
+	if (rc == 0)
+		rc = atomic_file_write(INTERFACES_BEFORE, before.data, before.len, 0644, &inv->err);
+	if (rc == 0)
+		rc = atomic_file_read(KEPT, 2 * INTERFACES_MAX, &after, &inv->err);
+	if (rc == 0)
+		rc = atomic_file_write(INTERFACES, after.data, after.len, 0644, &inv->err);
+	buf_free(&before);
+	buf_free(&after);
+	if (rc == 0) {
+		unlink(KEPT);
+		printf(INTERFACES
+		       " creates the bridge at each boot; the previous configuration is in " INTERFACES_BEFORE "\n");
+	}
+	return rc;
+}
+
+int cmd_cluster_make_bridge(struct invocation *inv)
+{
+	bool kept = invocation_option(inv, "keep") != NULL;
+
+	if (kept != (inv->n_args == 0) || inv->n_args == 1)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "specify either a bridge and its network card, or --keep");
+	return kept ? keep(inv) : make(inv, inv->args[0], inv->args[1]);
+}

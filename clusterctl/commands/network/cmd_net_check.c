@@ -1,0 +1,137 @@
+/* net check: asks all hosts at the same time about a network. */
+#include <errno.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "lib/cluster/network_kind.h"
+#include "clusterctl/cluster_file/network_compare.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/ctl_client.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+
+#define ANSWER_MS 15000
+
+/* Each host gets its own connection, because a connection returns answers in order and the hosts answer in any order.
+ */
+struct asked {
+	struct ctl_client *client;
+	uint64_t id;
+	bool sent;
+	struct err err;
+	Gantry__CtlMessage *answer;
+};
+
+/* Returns the hosts that can answer. Owner of *ret: caller. */
+static void list_addresses(const Gantry__ClusterModel *s, const Gantry__Network *network, Gantry__NetworkCheck *ret)
+{
+	for (size_t i = 0; i < s->n_domains; i++) {
+		const Gantry__DomainSpec *spec = s->domains[i]->spec;
+
+		for (size_t k = 0; k < spec->n_nics; k++) {
+			_cleanup_free_ char *list = str_dup(spec->nics[k]->ip);
+			char *rest = NULL;
+
+			if (!network_has_card(network, spec->nics[k]))
+				continue;
+			for (char *ip = strtok_r(list, " ", &rest); ip; ip = strtok_r(NULL, " ", &rest))
+				if (ipv4_parse(ip) != 0)
+					pb_string_append(&ret->addresses, &ret->n_addresses, ip);
+		}
+	}
+}
+
+static void ask(const struct invocation *inv, const Gantry__NetworkCheck *check, struct asked *ret)
+{
+	const struct ctl_options options = {
+		.socket = inv->socket, .host = inv->host, .timeout_ms = inv->timeout_s * 1000};
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
+	int rc = ctl_client_new(&options, &ret->client, &ret->err);
+
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_NETWORK_CHECK;
+	request.network_check = (Gantry__NetworkCheck *)check;
+	if (rc == 0)
+		rc = ctl_connect(ret->client, &ret->err);
+	if (rc == 0)
+		rc = ctl_send(ret->client, &request, &ret->id, &ret->err);
+	ret->sent = rc == 0;
+}
+
+static void hear(uint64_t deadline_ms, struct asked *asked, struct network_said *said)
+{
+	int rc = asked->sent ? ctl_receive(asked->client, asked->id, deadline_ms, &asked->answer, &asked->err) : -EIO;
+
+	if (rc == 0 && asked->answer->body_case == GANTRY__CTL_MESSAGE__BODY_NETWORK_FACTS)
+		said->facts = asked->answer->network_facts;
+	else
+		said->no_answer = asked->err.text;
+}
+
+/* network: NULL for the hosts' own bridges */
+static int check(struct invocation *inv, const Gantry__ClusterModel *s, const Gantry__Network *network,
+		 struct findings *found)
+{
+	Gantry__NetworkCheck *body = PB_NEW(Gantry__NetworkCheck, gantry__network_check__init);
+	struct network_said *said = mem_alloc(s->n_hosts * sizeof(*said));
+	struct asked *asked = mem_alloc(s->n_hosts * sizeof(*asked));
+	uint8_t run[8];
+	size_t n = 0;
+	int rc = getrandom(run, sizeof(run), 0) == sizeof(run)
+			 ? 0
+			 : err_set(&inv->err, errno, "cannot get random numbers: %s", strerror(errno));
+
+	pb_set_bytes(&body->run, run, sizeof(run));
+	pb_set_string(&body->network, network ? network->name : NULL);
+	list_addresses(s, network, body);
+	for (size_t i = 0; rc == 0 && i < s->n_hosts; i++) {
+		if (s->hosts[i]->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE)
+			continue;
+		said[n].host = s->hosts[i];
+		pb_set_string(&body->host, s->hosts[i]->name);
+		body->node_id = s->hosts[i]->node_id;
+		ask(inv, body, &asked[n++]);
+	}
+	for (size_t i = 0; i < n; i++)
+		hear(ctl_now_ms() + ANSWER_MS, &asked[i], &said[i]);
+	network_compare(s, network, said, n, found);
+	for (size_t i = 0; i < n; i++) {
+		if (asked[i].answer)
+			gantry__ctl_message__free_unpacked(asked[i].answer, NULL);
+		ctl_client_free(asked[i].client);
+	}
+	free(said);
+	free(asked);
+	gantry__network_check__free_unpacked(body, NULL);
+	return rc;
+}
+
+int cmd_net_check(struct invocation *inv)
+{
+	const char *name = inv->n_args > 0 ? inv->args[0] : NULL;
+	struct findings found = {0};
+	Gantry__CtlModel *m = NULL;
+	bool known = !name;
+	int rc = cmd_model_lists(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
+
+	if (rc < 0)
+		return rc;
+	if (!name)
+		rc = check(inv, m->model, NULL, &found);
+	for (size_t i = 0; rc == 0 && i < m->model->n_networks; i++) {
+		if (name && strcmp(m->model->networks[i]->name, name) != 0)
+			continue;
+		known = true;
+		rc = check(inv, m->model, m->model->networks[i], &found);
+	}
+	if (!known)
+		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no network '%.60s'; see 'clusterctl net list'",
+				    name);
+	if (rc == 0)
+		rc = cmd_print_findings(inv, &found);
+	if (rc == 0 && found.n > 0)
+		rc = STATUS(FAILED);
+	findings_free(&found);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}

@@ -1,0 +1,80 @@
+/* pool check: asks all hosts about their access to a pool. */
+#include <errno.h>
+#include <string.h>
+
+#include "clusterctl/cluster_file/pool_compare.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/ctl_client.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+
+struct answer {
+	Gantry__CtlMessage *message;
+	struct err err;
+};
+
+static void ask(struct ctl_client *c, const Gantry__Pool *pool, const char *host, struct answer *ret,
+		struct pool_said *said)
+{
+	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__PoolCheck body = GANTRY__POOL_CHECK__INIT;
+	int rc;
+
+	body.pool = (Gantry__Pool *)pool;
+	body.host = (char *)host;
+	body.facts = true;
+	request.body_case = GANTRY__CTL_MESSAGE__BODY_POOL_CHECK;
+	request.pool_check = &body;
+	rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_POOL_CHECKED, &ret->message, &ret->err);
+	*said = (struct pool_said){
+		.host = host, .report = rc == 0 ? ret->message->pool_checked : NULL, .no_answer = ret->err.text};
+}
+
+static int check(struct invocation *inv, const Gantry__ClusterModel *s, const Gantry__Pool *pool)
+{
+	struct answer *answers = mem_alloc((s->n_hosts + 1) * sizeof(*answers));
+	struct pool_said *said = mem_alloc((s->n_hosts + 1) * sizeof(*said));
+	struct findings found = {0};
+	struct ctl_client *c;
+	int rc = invocation_client(inv, &c);
+	size_t n = 0;
+
+	for (size_t i = 0; rc == 0 && i < s->n_hosts; i++) {
+		if (s->hosts[i]->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE)
+			continue;
+		ask(c, pool, s->hosts[i]->name, &answers[n], &said[n]);
+		n++;
+	}
+	if (rc == 0) {
+		pool_compare(s, pool, said, n, &found);
+		rc = cmd_print_findings(inv, &found);
+	}
+	if (rc == 0 && found.n > 0)
+		rc = STATUS(FAILED);
+	findings_free(&found);
+	for (size_t i = 0; i < n; i++)
+		if (answers[i].message)
+			gantry__ctl_message__free_unpacked(answers[i].message, NULL);
+	free(answers);
+	free(said);
+	return rc;
+}
+
+int cmd_pool_check(struct invocation *inv)
+{
+	const Gantry__Pool *pool;
+	Gantry__CtlModel *m = NULL;
+	struct ctl_client *c;
+	int rc = cmd_pool_client(inv, &c);
+
+	if (rc == 0)
+		rc = cmd_model_lists(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(VOLUME), &m);
+	if (rc < 0)
+		return rc;
+	pool = view_pool(m, inv->args[0]);
+	rc = pool ? check(inv, m->model, pool)
+		  : err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'",
+				   inv->args[0]);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}

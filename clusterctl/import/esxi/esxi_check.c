@@ -1,0 +1,377 @@
+/* Plans the domain for a machine of ESXi, and finds what the user has to supply before anything is copied. */
+#include <errno.h>
+#include <net/if.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "lib/cluster/pool_kind.h"
+#include "lib/cluster/units.h"
+#include "clusterctl/import/esxi/esxi_internal.h"
+#include "clusterctl/import/file_target.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/key_value.h"
+#include "lib/pb/pb.h"
+
+#define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
+#define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING
+#define CONVERSION_BYTES (2ull << 30) /* the appliance of libguestfs, and what virt-v2v wants free */
+#define VIRT_TOOLS "/usr/share/virt-tools"
+
+#define find(job, severity, kind, subject, remedy, ...)                                                                \
+	findings_add(&(job)->findings, severity, kind, str_dup(subject), str_dup(remedy), __VA_ARGS__)
+
+static bool runs(const struct esxi_job *job)
+{
+	return job->source.summary.power == VSPHERE_ON;
+}
+
+/* ---- the plan ---- */
+
+/* Returns the network or bridge for a port group; "": the hosts' own bridge; NULL: there is none. */
+static const char *network_for(const struct esxi_job *job, const char *group)
+{
+	const char *chosen = key_value_find(job->options.networks, job->options.n_networks, group);
+
+	return chosen ?: view_network(job->model, group) ? group : NULL;
+}
+
+/* A guess could put the guest into a wrong VLAN. */
+static void plan_card(struct esxi_job *job, Gantry__Nic *nic)
+{
+	_cleanup_free_ char *group = str_dup(nic->bridge), *subject = str_printf("card %s", nic->mac),
+			    *remedy = str_printf("use --network '%s=NETWORK', or '%s=' for the hosts' own bridge",
+						 group, group);
+	const char *network = network_for(job, group);
+
+	if (!network)
+		find(job, ERROR, "network", subject, remedy, "the cluster has no network '%s'", group);
+	else if (*network && !view_network(job->model, network) && if_nametoindex(network) == 0)
+		find(job, ERROR, "network", subject, "create it with 'clusterctl net add'",
+		     "'%s' is neither a network of the cluster nor a bridge of this host", network);
+	if (!network)
+		pb_set_string(&nic->bridge, NULL);
+	if (job->convert)
+		pb_set_string(&nic->model, "virtio");
+	for (size_t i = 0; i < job->model->model->n_domains; i++) {
+		const Gantry__DomainSpec *other = job->model->model->domains[i]->spec;
+		for (size_t k = 0; k < other->n_nics && !job->copy_only; k++)
+			if (strcmp(other->nics[k]->mac, nic->mac) == 0)
+				find(job, ERROR, "mac", subject,
+				     other->isolated ? "end the trial with 'clusterctl destroy' and 'undefine', and "
+						       "delete its volumes"
+						     : "give that domain another address",
+				     "domain '%s' has its MAC address", other->name);
+	}
+}
+
+static int plan(struct esxi_job *job)
+{
+	_cleanup_free_ char *name = str_printf("%s%s", job->name, job->trial ? "-trial" : "");
+	Gantry__Display *screen = PB_NEW(Gantry__Display, gantry__display__init);
+	struct import_options options = job->options;
+	struct import_machine *m = &job->plan;
+
+	import_machine_clear(m);
+	m->file = str_dup(job->inv->args[0]);
+	m->spec = pb_clone(job->source.spec);
+	screen->vnc = screen->vnc_unused = true;
+	PB_APPEND(m->spec, displays, screen);
+	if (job->trial)
+		pb_set_string(&m->spec->uuid, NULL);
+	for (size_t i = 0; job->convert && i < job->source.n_disks; i++) {
+		char vdev[] = {'x', 'v', 'd', (char)('a' + i), '\0'};
+		pb_set_string(&m->spec->disks[i]->vdev, vdev);
+	}
+	for (size_t i = 0; i < m->spec->n_nics; i++)
+		plan_card(job, m->spec->nics[i]);
+	for (size_t i = 0; i < job->source.notes.n; i++)
+		xlcfg_warnings_add(&m->notes, str_dup(job->source.notes.lines[i]));
+	options.name = name;
+	options.model = job->model;
+	options.keep_macs = true;
+	int rc = import_machine_plan(job->inv, &options, m);
+	for (size_t i = 0; i < m->n_disks; i++)
+		m->disks[i].size_bytes = job->source.disks[i].size_bytes;
+	m->spec->isolated |= job->trial;
+	return rc;
+}
+
+/* ---- the source ---- */
+
+static void check_power(struct esxi_job *job)
+{
+	const char *name = job->source.summary.name;
+	bool frozen = false;
+
+	for (size_t i = 0; i < job->source.n_disks; i++)
+		frozen |= job->source.disks[i].n_layers > 1;
+	if (job->source.summary.power == VSPHERE_SUSPENDED)
+		find(job, ERROR, "suspended", name, "resume it on ESXi, or shut it down", "it is suspended");
+	if (runs(job) && !job->warm && !job->trial && !job->copy_only)
+		find(job, ERROR, "running", name, "shut it down, or use --warm", "it is running");
+	else if (runs(job) && !frozen && job->source.n_disks > 0)
+		find(job, ERROR, "snapshot", name, "take a snapshot on ESXi, without memory; or shut the machine down",
+		     "it has no snapshot, so its disks are locked and change while it runs");
+	for (size_t i = 0; runs(job) && frozen && i < job->source.n_disks; i++)
+		if (job->source.disks[i].n_layers == 1)
+			find(job, WARNING, "not-in-snapshot", job->source.disks[i].label,
+			     "take a new snapshot, unless the disk is independent",
+			     "it is in no snapshot: all of it is copied during the downtime, and it is empty in a "
+			     "trial");
+}
+
+/* Turns the error of a disk into a finding, unless the host cannot be reached or the user has given up. */
+static int note_disk(struct esxi_job *job, size_t i, int rc)
+{
+	const char *remedy = "repair it on ESXi, or move it to a VMFS or NFS datastore";
+
+	if (rc == 0 || rc == -EINTR || rc == -EAGAIN)
+		return rc;
+	if (rc == -EBUSY && runs(job))
+		remedy = "ESXi locks it while the machine runs: use --vddk, or --datastore for an NFS datastore; or "
+			 "shut the machine down";
+	else if (rc == -EBUSY)
+		remedy = "try again when no other machine or backup uses the file";
+	else if (rc == -EACCES)
+		remedy = "give the user the privileges to browse the datastore and for low level file operations";
+	else if (rc == -EIO && invocation_option(job->inv, "vddk"))
+		remedy = "install nbdkit's vddk plugin, and check the folder of --vddk and the way to port 902";
+	find(job, ERROR, rc == -EBUSY ? "locked" : "disk", job->source.disks[i].label, remedy, "%s",
+	     job->inv->err.text);
+	job->inv->err = (struct err){0};
+	return 0;
+}
+
+static int check_disks(struct esxi_job *job)
+{
+	size_t before = job->findings.n, n = job->source.n_disks;
+	int rc = 0;
+
+	free(job->layers);
+	job->layers = mem_alloc((n + 1) * sizeof(*job->layers));
+	for (size_t i = 0; rc == 0 && i < n; i++)
+		if (job->source.disks[i].obstacle)
+			find(job, ERROR, "disk", job->source.disks[i].label,
+			     "convert it to a plain disk on ESXi, or detach it there", "%s",
+			     job->source.disks[i].obstacle);
+		else
+			rc = note_disk(job, i, esxi__layers_read(job, i));
+	/* A descriptor that cannot be read just now is no reason to forget the work of hours. */
+	if (rc < 0 || job->findings.n > before)
+		return rc;
+	esxi__copies_review(job);
+	for (size_t i = 0; rc == 0 && i < n; i++)
+		rc = note_disk(job, i, esxi__layers_probe(job, i));
+	return rc;
+}
+
+/* ---- this host ---- */
+
+static bool has_program(const char *name)
+{
+	_cleanup_free_ char *folders = str_dup(getenv("PATH") ?: "/usr/bin");
+
+	for (char *rest = folders, *folder; (folder = strsep(&rest, ":"));) {
+		_cleanup_free_ char *path = str_printf("%s/%s", folder, name);
+		if (access(path, X_OK) == 0)
+			return true;
+	}
+	return false;
+}
+
+static void need_program(struct esxi_job *job, const char *program, const char *package)
+{
+	_cleanup_free_ char *remedy = str_printf("install the package %s", package);
+
+	if (!has_program(program))
+		find(job, ERROR, "package", "this host", remedy, "it does not have %s", program);
+}
+
+static void check_windows(struct esxi_job *job)
+{
+	const char *drivers = invocation_option(job->inv, "virtio-win") ?: ESXI_VIRTIO_WIN,
+		   *tools = getenv("VIRT_TOOLS_DATA_DIR") ?: VIRT_TOOLS;
+	_cleanup_free_ char *one = str_printf("%s/rhsrvany.exe", tools), *other = str_printf("%s/pvvxsvc.exe", tools);
+	struct stat st;
+
+	if (stat(drivers, &st) < 0 || !(st.st_mode & S_IROTH))
+		find(job, ERROR, "virtio-win", "this host",
+		     "get virtio-win.iso from the virtio-win project, and name it with --virtio-win",
+		     "Windows needs the virtio drivers, but %s is missing or not readable for all users", drivers);
+	if (access(one, F_OK) < 0 && access(other, F_OK) < 0)
+		find(job, ERROR, "rhsrvany", "this host", "get it from the rhsrvany project; Debian 12 has no package",
+		     "virt-v2v needs %s to complete a Windows guest at its first boot", one);
+	if (job->source.spec->n_nics > 0 && json_object_size(job->addresses) == 0)
+		find(job, WARNING, "addresses", job->source.summary.name,
+		     "if it has one, run the import or --copy-only while the machine and VMware Tools run",
+		     "ESXi reports no static IPv4 address, so its cards will use DHCP");
+}
+
+static void check_conversion(struct esxi_job *job)
+{
+	static const char *const foreign[] = {"freebsd", "solaris", "darwin", "vmkernel", "netware", "os2", "dos"};
+	const char *name = job->source.summary.name, *guest = job->source.summary.guest;
+
+	need_program(job, "qemu-nbd", "qemu-utils");
+	if (job->stage != ESXI_COPYING && (job->trial || job->convert != job->converted))
+		find(job, ERROR, "begun", job->folder, "repeat that command, or delete the folder",
+		     "it has the finished disks of an import %s --no-convert", job->converted ? "without" : "with");
+	if (!job->convert || job->copy_only)
+		return;
+	need_program(job, "virt-v2v-in-place", "virt-v2v");
+	need_program(job, "guestfish", "guestfish");
+	for (size_t i = 0; i < ARRAY_SIZE(foreign); i++)
+		if (strncmp(guest, foreign[i], strlen(foreign[i])) == 0)
+			find(job, ERROR, "guest", name, "use --no-convert",
+			     "virt-v2v converts only Linux and Windows, not %s", guest);
+	if (job->source.spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS)
+		check_windows(job);
+}
+
+/* ---- the cluster ---- */
+
+const Gantry__Volume *esxi__volume(const struct esxi_job *job, size_t i)
+{
+	const Gantry__ClusterModel *model = job->model->model;
+
+	for (size_t k = 0; k < model->n_volumes; k++)
+		if (strcmp(model->volumes[k]->pool, job->options.pool) == 0 &&
+		    strcmp(model->volumes[k]->name, job->plan.disks[i].volume) == 0)
+			return model->volumes[k];
+	return NULL;
+}
+
+static void check_names(struct esxi_job *job)
+{
+	_cleanup_free_ struct import_disk *disks = mem_alloc((job->plan.n_disks + 1) * sizeof(*disks));
+	struct import_options options = {.pool = job->options.pool, .model = job->model};
+	struct import_machine others = job->plan;
+
+	others.disks = disks;
+	others.n_disks = 0;
+	for (size_t i = 0; i < job->plan.n_disks; i++) {
+		const char *volume = job->plan.disks[i].volume;
+		_cleanup_free_ char *file = str_printf("%s/%s.qcow2", job->pool_folder ?: "", volume);
+		if (i < job->n_copies && job->copies[i].volume)
+			continue;
+		disks[others.n_disks++] = job->plan.disks[i];
+		if (job->pool_folder && !esxi__volume(job, i) && access(file, F_OK) == 0)
+			find(job, ERROR, "name", file, "delete it, or choose another name with --name",
+			     "the file is in the pool already");
+	}
+	if (import_machine_check(job->inv, &options, &others) < 0)
+		find(job, ERROR, "name", job->source.summary.name, "", "%s", job->inv->err.text);
+	job->inv->err = (struct err){0};
+}
+
+static void need_room(struct esxi_job *job, const char *place, uint64_t needed, uint64_t free_bytes, const char *remedy)
+{
+	_cleanup_free_ char *want = units_format_bytes(needed), *have = units_format_bytes(free_bytes);
+
+	if (needed > free_bytes)
+		find(job, invocation_option(job->inv, "force") ? WARNING : ERROR, "room", place, remedy,
+		     "the import may need %s there, but %s are free", want, have);
+}
+
+static void check_pool_room(struct esxi_job *job, const Gantry__Pool *pool, uint64_t needed)
+{
+	_cleanup_free_ char *subject = str_printf("pool %s", pool->name);
+	uint64_t most = 0;
+	bool known = false;
+
+	for (size_t i = 0; i < job->model->n_soft; i++)
+		for (size_t k = 0; k < job->model->soft[i]->n_pools; k++) {
+			const Gantry__PoolReport *r = job->model->soft[i]->pools[k];
+			if (strcmp(r->name, pool->name) != 0 || !r->ok || r->capacity_bytes == 0)
+				continue;
+			known = true;
+			most = r->free_bytes > most ? r->free_bytes : most;
+		}
+	if (known)
+		need_room(job, subject, needed, most, "make room, or use --force if the disks are mostly empty");
+	if (job->warm && runs(job))
+		find(job, WARNING, "slow-pool", subject,
+		     "import into a dir: or nfs4: pool, and move the volumes afterwards with 'clusterctl vol move'",
+		     "its volumes are no files of this host, so the downtime includes a local copy of all data");
+}
+
+static void check_room(struct esxi_job *job)
+{
+	const Gantry__Pool *pool = view_pool(job->model, job->options.pool);
+	const char *folder = job->pool_folder ?: file_target_spool_folder();
+	uint64_t sizes = 0, copied = 0, stored = job->source.summary.storage_bytes;
+	struct statvfs fs;
+	struct stat st;
+
+	for (size_t i = 0; i < job->source.n_disks; i++) {
+		_cleanup_free_ char *path = esxi__path(job, "guest/" ESXI_COPY, i);
+		sizes += job->source.disks[i].size_bytes;
+		copied += stat(path, &st) == 0 ? (uint64_t)st.st_blocks * 512 : 0;
+	}
+	uint64_t data = stored > 0 && stored < sizes ? stored : sizes;
+	uint64_t needed = (data > copied ? data - copied : 0) + (job->trial ? data : 0);
+	if (job->stage == ESXI_COPYING && statvfs(folder, &fs) == 0)
+		need_room(job, folder, needed + (job->convert ? CONVERSION_BYTES : 0), fs.f_bavail * fs.f_frsize,
+			  job->pool_folder
+				  ? "make room, or use --force if the disks are mostly empty"
+				  : "name another folder in TMPDIR, or use --force if the disks are mostly empty");
+	if (job->stage == ESXI_COPYING && pool && !job->pool_folder)
+		check_pool_room(job, pool, pool_kind_has_devices(pool) ? sizes : data);
+}
+
+/* ---- all ---- */
+
+static int read_both(struct esxi_job *job)
+{
+	struct vsphere_machine now;
+	Gantry__CtlModel *model;
+	int rc = esxi_machine(job->esxi, job->id, &now, &job->inv->err);
+
+	rc = rc ?: cmd_model_lists(job->inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(HOST), &model);
+	if (rc != 0) {
+		vsphere_machine_clear(&now);
+		return rc;
+	}
+	vsphere_machine_clear(&job->source);
+	job->source = now;
+	if (job->model)
+		gantry__ctl_model__free_unpacked(job->model, NULL);
+	job->model = model;
+	job->name = job->name ?: str_dup(job->options.name ?: now.spec->name);
+	job->convert &= now.n_disks > 0;
+	return 0;
+}
+
+int esxi__examine(struct esxi_job *job)
+{
+	findings_free(&job->findings);
+	job->findings = (struct findings){0};
+	/* The plan checks the name, which is part of the folder's. */
+	int rc = read_both(job) ?: plan(job);
+	if (rc == 0 && !job->folder)
+		rc = esxi__folder_find(job);
+	if (rc != 0)
+		return rc;
+	for (size_t i = 0; i < job->source.spec->n_nics; i++)
+		if (job->source.cards[i].address && *job->source.spec->nics[i]->mac)
+			json_object_set_new(job->addresses, job->source.spec->nics[i]->mac,
+					    json_string(job->source.cards[i].address));
+	if (import_machine_is_here(&(struct import_options){.model = job->model}, &job->plan))
+		return -EALREADY;
+	check_power(job);
+	rc = check_disks(job);
+	if (rc < 0)
+		return rc;
+	check_conversion(job);
+	check_names(job);
+	/* An estimate is no reason to stop in the middle of the downtime. */
+	if (job->begun)
+		return 0;
+	check_room(job);
+	if (esxi_starts_with_host(job->esxi, job->id))
+		find(job, WARNING, "autostart", job->source.summary.name, "disable its autostart on ESXi",
+		     "ESXi starts it at its next boot, and it would then run twice");
+	return 0;
+}

@@ -1,0 +1,482 @@
+/* Copies disks layer by layer. While the machine runs it writes only to its top layers, so the others can be copied;
+ * the top layers follow when it is off. qemu-nbd writes the copies. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <linux/openat2.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+
+#include "lib/cluster/units.h"
+#include "clusterctl/ctl_client.h"
+#include "clusterctl/import/esxi/esxi_internal.h"
+#include "clusterctl/import/esxi/esxi_libs.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/pb/pb.h"
+
+#define PART_BYTES (16u << 20) /* of one request; VDDK allows a little more */
+#define CLUSTER_BYTES (64u << 10)
+#define DESCRIPTOR_BYTES (64u << 10)
+#define SAVE_MS 10000 /* the work that a crash can lose */
+#define REPORTS 10    /* lines of progress for a layer, without a terminal */
+
+struct transfer {
+	struct esxi_job *job;
+	size_t disk;
+	struct esxi_copy *copy;
+	struct nbd_handle *target;
+	struct nbd_handle *vddk; /* NULL: the source is the file `path` */
+	char *path;
+	int delta; /* the file in which a delta arrives; -1: the data goes to the target */
+	uint64_t offset, size, first_offset, began_ms, saved_ms;
+};
+
+/* ---- the files of the source ---- */
+
+/* Returns the folder that --datastore gives for this datastore, or NULL. Owner: caller. */
+static char *mount_of(const struct esxi_job *job, const char *datastore)
+{
+	_cleanup_free_ char *list = str_dup(invocation_option(job->inv, "datastore") ?: "");
+	size_t len = strlen(datastore);
+
+	for (char *rest = list, *item; (item = strsep(&rest, ","));)
+		if (strncmp(item, datastore, len) == 0 && item[len] == '=')
+			return str_dup(item + len + 1);
+	return NULL;
+}
+
+static int read_mounted(struct esxi_job *job, const char *folder, const char *file, uint64_t offset, size_t len,
+			struct buf *out, uint64_t *ret_size)
+{
+	/* ESXi names the file, and must not lead this host to any outside of the folder. */
+	struct open_how how = {.flags = O_RDONLY | O_CLOEXEC | O_NONBLOCK, .resolve = RESOLVE_BENEATH};
+	_cleanup_free_ char *path = str_printf("%s/%.200s", folder, file);
+	_cleanup_close_ int top = open(folder, O_PATH | O_CLOEXEC),
+			    fd = top < 0 ? -1 : (int)syscall(SYS_openat2, top, file, &how, sizeof(how));
+	struct stat st;
+
+	out->len = 0;
+	if (fd < 0 || fstat(fd, &st) < 0)
+		return esxi__fail(job, "open", path);
+	ssize_t n = S_ISREG(st.st_mode) ? pread(fd, buf_reserve(out, len), len, (off_t)offset) : 0;
+	if (n < 0)
+		return esxi__fail(job, "read", path);
+	if (n == 0)
+		return err_set_status(&job->inv->err, EINVAL, STATUS(BAD_DATA), "%s is too short, or no file", path);
+	out->len = (size_t)n;
+	*ret_size = (uint64_t)st.st_size;
+	return 0;
+}
+
+/* Like esxi_read(), but from the datastore's mount if there is one. */
+static int read_file(struct esxi_job *job, const char *path, uint64_t offset, size_t len, struct buf *out,
+		     uint64_t *ret_size)
+{
+	_cleanup_free_ char *datastore = NULL, *folder = NULL;
+	const char *file;
+	int rc = esxi_path_split(path, &datastore, &file, &job->inv->err);
+
+	if (rc < 0)
+		return rc;
+	folder = mount_of(job, datastore);
+	return folder ? read_mounted(job, folder, file, offset, len, out, ret_size)
+		      : esxi_read(job->esxi, path, offset, len, out, ret_size, &job->inv->err);
+}
+
+static char *extent_path(const struct esxi_job *job, size_t disk, size_t layer)
+{
+	const char *path = job->source.disks[disk].layers[layer], *file = strstr(path, "] ") + 2,
+		   *slash = strrchr(file, '/');
+
+	return str_printf("%.*s%s", (int)((slash ? slash + 1 : file) - path), path,
+			  job->layers[disk].list[layer].extent);
+}
+
+/* The host's own descriptor decides. A mount has to show the same one: it might be that of an old replica. */
+static int read_descriptor(struct esxi_job *job, const char *path, struct vmdk_descriptor *ret)
+{
+	_cleanup_free_ char *datastore = NULL, *folder = NULL;
+	struct buf text = {0}, mounted = {0};
+	struct err *err = &job->inv->err;
+	const char *file;
+	uint64_t size;
+	int rc = esxi_path_split(path, &datastore, &file, err);
+
+	rc = rc ?: esxi_read(job->esxi, path, 0, DESCRIPTOR_BYTES, &text, &size, err);
+	if (rc == 0 && (rc = vmdk_descriptor_read(buf_str(&text), text.len, ret, err)) < 0)
+		err_prefix(err, rc, "%.200s", path);
+	folder = rc == 0 ? mount_of(job, datastore) : NULL;
+	if (folder)
+		rc = read_mounted(job, folder, file, 0, DESCRIPTOR_BYTES, &mounted, &size);
+	if (folder && rc == 0 && strcmp(buf_str(&text), buf_str(&mounted)) != 0)
+		rc = err_set_status(err, EINVAL, STATUS(BAD_DATA), "%s/%.200s is not the file that ESXi has", folder,
+				    file);
+	buf_free(&text);
+	buf_free(&mounted);
+	return rc;
+}
+
+int esxi__layers_read(struct esxi_job *job, size_t i)
+{
+	const struct vsphere_disk *disk = &job->source.disks[i];
+	size_t n = disk->n_layers - (job->source.summary.power != VSPHERE_OFF);
+	struct vmdk_descriptor *list = job->layers[i].list;
+
+	for (size_t k = 0; k < n; k++) {
+		int rc = read_descriptor(job, disk->layers[k], &list[k]);
+		if (rc < 0)
+			return rc;
+		if (list[k].size_bytes != disk->size_bytes || (list[k].kind == VMDK_FLAT) != (k == 0) ||
+		    list[k].parent_cid != (k == 0 ? VMDK_NO_PARENT : list[k - 1].cid))
+			return err_set_status(&job->inv->err, EINVAL, STATUS(BAD_DATA),
+					      "%.200s does not fit the disk's size or its other files",
+					      disk->layers[k]);
+	}
+	job->layers[i].n = n;
+	return 0;
+}
+
+/* ---- what is to do ---- */
+
+static bool uses_vddk(const struct esxi_job *job)
+{
+	return invocation_option(job->inv, "vddk") && job->source.summary.power != VSPHERE_OFF;
+}
+
+/* Returns how many layers the copy has after its next step. VDDK shows all layers of a snapshot as one disk, so it is
+ * only of use for the first step. */
+static size_t next_aim(const struct esxi_job *job, size_t i)
+{
+	size_t done = job->copies[i].done, n = job->layers[i].n;
+
+	if (uses_vddk(job))
+		return done == 0 ? n : done;
+	return done < n ? done + 1 : done;
+}
+
+static char *chain_of(const struct esxi_job *job, size_t i, size_t n)
+{
+	struct buf b = {0};
+
+	for (size_t k = 0; k < n && k < job->layers[i].n; k++)
+		buf_printf(&b, "%s %08x %" PRIu64 "\n", job->source.disks[i].layers[k], job->layers[i].list[k].cid,
+			   job->layers[i].list[k].size_bytes);
+	char *chain = str_dup(buf_str(&b));
+	buf_free(&b);
+	return chain;
+}
+
+static bool is_current(const struct esxi_job *job, size_t i)
+{
+	const struct esxi_copy *c = &job->copies[i];
+	_cleanup_free_ char *done = chain_of(job, i, c->done), *next = chain_of(job, i, next_aim(job, i));
+
+	if (job->stage != ESXI_COPYING && c->done != job->source.disks[i].n_layers)
+		return false;
+	return c->done <= job->layers[i].n && (strcmp(c->chain, done) == 0 || strcmp(c->chain, next) == 0);
+}
+
+/* To delete a snapshot, ESXi writes its delta into the layer below. */
+static bool lost_snapshot(const struct esxi_job *job)
+{
+	json_t *id;
+	size_t i;
+
+	json_array_foreach (job->snapshots, i, id)
+		if (!pb_string_among(job->source.snapshots, job->source.n_snapshots, json_string_value(id) ?: ""))
+			return true;
+	return false;
+}
+
+void esxi__copies_review(struct esxi_job *job)
+{
+	bool all = job->n_copies != job->source.n_disks || lost_snapshot(job), had = false;
+
+	for (size_t i = 0; i < job->n_copies; i++) {
+		struct esxi_copy *c = &job->copies[i];
+		if (!all && is_current(job, i))
+			continue;
+		had |= c->chain[0] != '\0';
+		all |= job->stage != ESXI_COPYING; /* a conversion is one for all disks */
+		free(c->chain);
+		*c = (struct esxi_copy){.chain = str_dup("")};
+	}
+	if (all)
+		esxi__state_reset(job, job->source.n_disks);
+	if (had)
+		esxi__say(job, "%s has changed on ESXi since it was copied: its copy begins again", job->name);
+	json_array_clear(job->snapshots);
+	for (size_t i = 0; i < job->source.n_snapshots; i++)
+		json_array_append_new(job->snapshots, json_string(job->source.snapshots[i]));
+}
+
+bool esxi__copies_complete(const struct esxi_job *job)
+{
+	for (size_t i = 0; i < job->n_copies; i++)
+		if (next_aim(job, i) != job->copies[i].done)
+			return false;
+	return true;
+}
+
+/* ---- NBD ---- */
+
+static int fail_nbd(struct esxi_job *job, const char *what)
+{
+	_cleanup_free_ char *why = str_dup(libnbd.get_error() ?: "no reason");
+
+	/* Ctrl-C ends the server as well. */
+	return esxi__pause(job, 0, &job->inv->err)
+		       ?: err_set_status(&job->inv->err, EIO, STATUS(FAILED), "cannot %s: %s", what, why);
+}
+
+/* Owner of *ret: caller (nbd_close()), also after an error. */
+static int serve(struct esxi_job *job, char **argv, struct nbd_handle **ret)
+{
+	_cleanup_free_ char *what = str_printf("open the disk with %s", argv[0]);
+
+	*ret = libnbd.create();
+	return *ret && libnbd.connect_systemd_socket_activation(*ret, argv) == 0 ? 0 : fail_nbd(job, what);
+}
+
+/* Opens the disk as it was at the current snapshot. */
+static int open_vddk(struct esxi_job *job, size_t i, struct nbd_handle **ret)
+{
+	const char *password = esxi_password(job->esxi);
+	_cleanup_close_ int secret = memfd_create("password", 0);
+	char *settings[] = {str_printf("libdir=%s", invocation_option(job->inv, "vddk")),
+			    str_printf("server=%s", job->address.host),
+			    str_printf("port=%s", job->address.port),
+			    str_printf("user=%s", job->address.user),
+			    str_printf("password=+/proc/self/fd/%d", secret),
+			    str_printf("thumbprint=%s", esxi_sha1_thumbprint(job->esxi)),
+			    str_printf("vm=moref=%s", job->id),
+			    str_printf("snapshot=%s", job->source.snapshot),
+			    str_printf("file=%s", job->source.disks[i].layers[job->layers[i].n - 1])};
+	char *argv[4 + ARRAY_SIZE(settings) + 1] = {"nbdkit", "--readonly", "--exit-with-parent", "vddk"};
+
+	memcpy(argv + 4, settings, sizeof(settings));
+	int rc = dprintf(secret, "%s", password) < 0 ? esxi__fail(job, "pass on", "the password")
+						     : serve(job, argv, ret);
+	for (size_t k = 0; k < ARRAY_SIZE(settings); k++)
+		free(settings[k]);
+	if (rc == 0 && libnbd.get_size(*ret) != (int64_t)job->source.disks[i].size_bytes)
+		return err_set_status(&job->inv->err, EINVAL, STATUS(BAD_DATA), "VDDK shows a disk of another size");
+	return rc;
+}
+
+int esxi__layers_probe(struct esxi_job *job, size_t i)
+{
+	struct nbd_handle *vddk = NULL;
+	struct buf data = {0};
+	uint64_t size;
+	int rc = 0;
+
+	if (uses_vddk(job) && next_aim(job, i) != job->copies[i].done)
+		rc = open_vddk(job, i, &vddk);
+	for (size_t k = job->copies[i].done; rc == 0 && !uses_vddk(job) && k < job->layers[i].n; k++) {
+		_cleanup_free_ char *path = extent_path(job, i, k);
+		rc = read_file(job, path, 0, 1, &data, &size);
+	}
+	libnbd.close(vddk);
+	buf_free(&data);
+	return rc;
+}
+
+/* ---- one step ---- */
+
+static int write_target(void *user, uint64_t offset, const void *data, size_t len)
+{
+	struct transfer *t = user;
+	int rc = data ? libnbd.pwrite(t->target, data, len, offset, 0) : libnbd.zero(t->target, len, offset, 0);
+
+	return rc < 0 ? fail_nbd(t->job, "write to the copy") : esxi__poll(t->job);
+}
+
+/* A new copy has zeros everywhere, and stays thin if they are not written. */
+static int write_base(struct transfer *t, const struct buf *part)
+{
+	size_t from = 0;
+	int rc = 0;
+
+	for (size_t at = 0; rc == 0 && at < part->len; at += CLUSTER_BYTES) {
+		size_t len = part->len - at < CLUSTER_BYTES ? part->len - at : CLUSTER_BYTES;
+		if (!mem_is_zero(part->data + at, len))
+			continue;
+		if (at > from)
+			rc = write_target(t, t->offset + from, part->data + from, at - from);
+		from = at + len;
+	}
+	return rc == 0 && from < part->len ? write_target(t, t->offset + from, part->data + from, part->len - from)
+					   : rc;
+}
+
+static int write_delta(struct transfer *t, const struct buf *part)
+{
+	errno = ENOSPC; /* of a short write */
+	if (pwrite(t->delta, part->data, part->len, (off_t)t->offset) != (ssize_t)part->len)
+		return esxi__fail(t->job, "write to", t->job->folder);
+	return 0;
+}
+
+static int read_part(struct transfer *t, struct buf *part)
+{
+	uint64_t disk_bytes = t->job->source.disks[t->disk].size_bytes, before = t->size;
+	int rc;
+
+	if (t->vddk) {
+		t->size = disk_bytes;
+		size_t len = t->size - t->offset < PART_BYTES ? t->size - t->offset : PART_BYTES;
+		part->len = 0;
+		rc = libnbd.pread(t->vddk, buf_reserve(part, len), len, t->offset, 0);
+		part->len = len;
+		return rc < 0 ? fail_nbd(t->job, "read with VDDK") : 0;
+	}
+	rc = read_file(t->job, t->path, t->offset, PART_BYTES, part, &t->size);
+	/* The tables of a delta need far less than its disk. */
+	if (rc == 0 && ((before && t->size != before) ||
+			(t->delta < 0 ? t->size != disk_bytes : t->size > 2 * disk_bytes + (1u << 30))))
+		return err_set_status(&t->job->inv->err, EINVAL, STATUS(BAD_DATA),
+				      "%.200s has an unexpected size, %" PRIu64 " bytes", t->path, t->size);
+	return rc;
+}
+
+static int save_progress(struct transfer *t)
+{
+	if (t->delta >= 0 && fdatasync(t->delta) < 0)
+		return esxi__fail(t->job, "write to", t->job->folder);
+	if (libnbd.flush(t->target, 0) < 0)
+		return fail_nbd(t->job, "write to the copy");
+	t->copy->offset = t->offset;
+	t->saved_ms = ctl_now_ms();
+	return esxi__state_save(t->job);
+}
+
+static void show_progress(struct transfer *t, uint64_t before)
+{
+	uint64_t rate = (t->offset - t->first_offset) * 1000 / (ctl_now_ms() - t->began_ms + 1) + 1;
+	_cleanup_free_ char *done = units_format_bytes(t->offset), *all = units_format_bytes(t->size),
+			    *speed = units_format_bytes(rate),
+			    *left = units_format_ms((t->size - t->offset) * 1000 / rate),
+			    *text = str_printf("%s: %s of %s, %s/s, %s left", t->job->source.disks[t->disk].label, done,
+					       all, speed, left);
+
+	if (t->job->progress.tty)
+		progress_line_live(&t->job->progress, text);
+	else if (t->job->progress.form == PROGRESS_ALL || before * REPORTS / t->size != t->offset * REPORTS / t->size)
+		esxi__say(t->job, "%s", text);
+}
+
+/* The saved offset stays before the last part, so that a next run has something to ask for and learns the size. */
+static int fetch(struct transfer *t)
+{
+	struct buf part = {0};
+	int rc = 0;
+
+	t->offset = t->first_offset = t->copy->offset;
+	t->size = 0;
+	t->began_ms = t->saved_ms = ctl_now_ms();
+	while (rc == 0 && (t->size == 0 || t->offset < t->size)) {
+		rc = ctl_now_ms() - t->saved_ms >= SAVE_MS ? save_progress(t) : esxi__poll(t->job);
+		rc = rc ?: read_part(t, &part);
+		rc = rc ?: t->delta < 0 ? write_base(t, &part) : write_delta(t, &part);
+		if (rc == 0) {
+			t->offset += part.len;
+			show_progress(t, t->offset - part.len);
+		}
+	}
+	buf_free(&part);
+	if (rc < 0) {
+		struct err why = t->job->inv->err;
+		save_progress(t);
+		t->job->inv->err = why;
+	}
+	return rc;
+}
+
+/* A delta is fetched whole, because its grains lie in the order in which the guest wrote them. */
+static int fetch_delta(struct transfer *t)
+{
+	_cleanup_free_ char *path = esxi__path(t->job, "delta%zu", t->disk);
+	_cleanup_close_ int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	struct err *err = &t->job->inv->err;
+
+	if (fd < 0 || ftruncate(fd, (off_t)t->copy->offset) < 0)
+		return esxi__fail(t->job, "create", path);
+	t->delta = fd;
+	int rc = fetch(t);
+	t->delta = -1;
+	if (rc < 0)
+		return rc;
+	rc = vmdk_delta_walk(fd, &t->job->layers[t->disk].list[t->copy->done], write_target, t, err);
+	/* The file is of no more use, whatever the result: a next run fetches it again. */
+	t->copy->offset = 0;
+	int saved = esxi__state_save(t->job);
+	if (saved == 0)
+		unlink(path);
+	return rc == -EINVAL ? err_prefix(err, rc, "%.200s", t->path) : rc ?: saved;
+}
+
+static int step(struct transfer *t)
+{
+	struct esxi_job *job = t->job;
+	size_t aim = next_aim(job, t->disk);
+	_cleanup_free_ char *path = t->path = extent_path(job, t->disk, aim - 1);
+
+	esxi__say(job, "%s %s%s", t->copy->offset ? "continuing to copy" : "copying", path,
+		  uses_vddk(job) ? " and the layers below it with VDDK" : "");
+	free(t->copy->chain);
+	t->copy->chain = chain_of(job, t->disk, aim);
+	int rc = esxi__state_save(job);
+	if (rc == 0 && uses_vddk(job))
+		rc = open_vddk(job, t->disk, &t->vddk);
+	rc = rc ?: t->copy->done == 0 ? fetch(t) : fetch_delta(t);
+	libnbd.close(TAKE_PTR(t->vddk));
+	if (rc < 0)
+		return rc;
+	t->copy->done = aim;
+	t->offset = 0;
+	return save_progress(t);
+}
+
+/* The old file may still be a volume's, so it is not overwritten. */
+static int create_copy(struct esxi_job *job, size_t i, const char *path)
+{
+	_cleanup_free_ char *name = str_printf(ESXI_COPY, i),
+			    *size = str_printf("%" PRIu64, job->source.disks[i].size_bytes);
+	int rc = esxi__state_save(job);
+
+	if (rc < 0)
+		return rc;
+	unlink(path);
+	if (mknod(path, S_IFREG | 0600, 0) < 0)
+		return esxi__fail(job, "create", path);
+	return esxi__run_on_copy(job, i, (const char *[]){"qemu-img", "create", "-q", "-f", "qcow2", name, size, NULL});
+}
+
+static int copy_disk(struct esxi_job *job, size_t i)
+{
+	_cleanup_free_ char *path = esxi__path(job, "guest/" ESXI_COPY, i);
+	struct transfer t = {.job = job, .disk = i, .copy = &job->copies[i], .delta = -1};
+	int rc = t.copy->chain[0] == '\0' ? create_copy(job, i, path) : 0;
+
+	if (rc < 0 || next_aim(job, i) == t.copy->done)
+		return rc;
+	/* No program that reads the guest's data has written this file yet. */
+	rc = serve(job, (char *[]){"qemu-nbd", "--format=qcow2", "--discard=unmap", path, NULL}, &t.target);
+	while (rc == 0 && next_aim(job, i) != t.copy->done)
+		rc = step(&t);
+	libnbd.close(t.target);
+	return rc;
+}
+
+int esxi__copy(struct esxi_job *job)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < job->n_copies; i++)
+		rc = copy_disk(job, i);
+	return rc;
+}

@@ -1,0 +1,133 @@
+/* What the steps of an import from ESXi share. All of them put their errors into job->inv->err. */
+#pragma once
+
+#include <jansson.h>
+
+#include "lib/view/cluster_verify.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/import/esxi/esxi_import.h"
+#include "clusterctl/import/esxi/esxi_session.h"
+#include "clusterctl/import/esxi/vmdk_layer.h"
+#include "clusterctl/progress_line.h"
+#include "lib/base/hostconf.h"
+#include "lib/base/limits.h"
+
+/* The work folder belongs to root. Programs in the sandbox see only its part "guest", at ESXI_SANDBOX. */
+#define ESXI_SANDBOX "/var/tmp"
+#define ESXI_COPY "disk%zu.qcow2" /* in "guest" */
+#define ESXI_TRIAL "scratch/trial%zu.qcow2"
+#define ESXI_VIRTIO_WIN "/usr/share/virtio-win" /* where virt-v2v looks by itself */
+/* The user of the sandbox, just below those of the domains. */
+#define ESXI_UID (HOSTCONF_QEMU_UIDS - 2)
+
+/* How far the copy of a disk has come. It is on disk before state.json says so. */
+struct esxi_copy {
+	char *chain;	 /* a line for each layer that it has, or is getting: path, content ID and size */
+	size_t done;	 /* number of complete layers */
+	uint64_t offset; /* bytes that have arrived for the others in the chain */
+	bool volume;	 /* the volume of its name is this import's */
+};
+
+enum esxi_stage {
+	ESXI_COPYING,
+	ESXI_MERGING, /* the conversion is complete, and its changes are being written to the copies */
+	ESXI_READY,
+};
+
+/* The layers of a disk that do not change while the machine stays in its power state. */
+struct esxi_layers {
+	struct vmdk_descriptor list[LIMIT_ESXI_LAYERS];
+	size_t n;
+};
+
+struct esxi_job {
+	struct invocation *inv;
+	struct import_options options;
+	struct esxi_address address;
+	struct esxi *esxi;
+	char *id, *name; /* on ESXi; of the domain, even if this is a trial */
+	bool dry, warm, trial, copy_only, convert;
+	struct progress_line progress;
+	bool begun;		     /* the first check has passed */
+	uint64_t polled_ms, down_ms; /* of ctl_now_ms(); down_ms: when the shutdown was asked for; 0: it was not */
+
+	/* What esxi__examine() has found. The arrays have an element for each disk of the source. */
+	struct vsphere_machine source;
+	struct esxi_layers *layers;
+	Gantry__CtlModel *model;
+	struct import_machine plan;
+	struct findings findings;
+
+	char *pool_folder; /* NULL: this host does not have the pool's volumes as files */
+	char *folder;	   /* the work folder: in the pool's folder if there is one */
+	int lock;	   /* -1: the folder does not exist. Children inherit it. */
+
+	/* state.json */
+	struct esxi_copy *copies;
+	size_t n_copies;
+	json_t *snapshots; /* array of the IDs that the source had while it was copied */
+	json_t *addresses; /* MAC -> vsphere_card.address, which ESXi forgets at the shutdown */
+	enum esxi_stage stage;
+	bool converted;
+};
+
+/* ---- esxi_job.c: the user, the work folder and its state ---- */
+
+/* Prints a step. */
+void esxi__say(struct esxi_job *job, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* Waits, and returns -EINTR after Ctrl-C. data: the job. */
+int esxi__pause(void *data, uint32_t ms, struct err *err);
+/* Looks for Ctrl-C, but not at each call. */
+int esxi__poll(struct esxi_job *job);
+/* Returns the path of a file in the work folder. Owner: caller. */
+char *esxi__path(const struct esxi_job *job, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* Sets the error to "cannot `what` `path`: " and the text of errno. */
+int esxi__fail(struct esxi_job *job, const char *what, const char *path);
+/* Chooses the work folder. If it exists, locks it and reads its state. */
+int esxi__folder_find(struct esxi_job *job);
+/* Creates and locks it, unless it exists. */
+int esxi__folder_make(struct esxi_job *job);
+int esxi__state_save(struct esxi_job *job);
+/* Forgets all progress, and makes room for n disks. */
+void esxi__state_reset(struct esxi_job *job, size_t n);
+/* Deletes a folder and all in it, without following links. */
+void esxi__remove(const char *folder);
+
+/* ---- esxi_check.c ---- */
+
+/* Reads the source and the cluster anew, plans the domain, forgets copies that are out of date, and lists in
+ * job->findings what is missing. Changes nothing on either side. -EALREADY, without a text, if the domain exists. */
+int esxi__examine(struct esxi_job *job);
+/* Returns the volume that disk i of the source becomes, or NULL if it does not exist. */
+const Gantry__Volume *esxi__volume(const struct esxi_job *job, size_t i);
+
+/* ---- esxi_copy.c ---- */
+
+/* Reads the descriptors of disk i into job->layers[i]. */
+int esxi__layers_read(struct esxi_job *job, size_t i);
+/* Tries to read the data of those layers that are not copied yet; -EBUSY if ESXi locks them. */
+int esxi__layers_probe(struct esxi_job *job, size_t i);
+/* Forgets the copies of layers that have changed on the source. */
+void esxi__copies_review(struct esxi_job *job);
+/* Returns whether nothing more can be copied in the source's present state. */
+bool esxi__copies_complete(const struct esxi_job *job);
+int esxi__copy(struct esxi_job *job);
+
+/* ---- esxi_sandbox.c ---- */
+
+/* Runs a program as ESXI_UID, without a network, in ESXI_SANDBOX. No process is left when this returns. The end of its
+ * output goes to "programs.log" in the work folder, and to `output` unless that is NULL. */
+int esxi__run(struct esxi_job *job, const char *const *argv, struct buf *output);
+/* The same with the right to write the copy of disk i, which it also syncs. */
+int esxi__run_on_copy(struct esxi_job *job, size_t i, const char *const *argv);
+
+/* ---- esxi_convert.c ---- */
+
+/* Checks before the downtime that libguestfs works and can read the guest. This also builds its appliance. */
+int esxi__convert_prepare(struct esxi_job *job);
+/* Puts the drivers into the copies, or continues with it. Ends in the stage ESXI_READY. */
+int esxi__convert(struct esxi_job *job);
+/* Writes converted disks to the files ESXI_TRIAL, and leaves the copies as they are. */
+int esxi__convert_trial(struct esxi_job *job);
+/* Opens and syncs a file in "guest" that the sandbox has written, or could have replaced. Owner of *ret: caller. */
+int esxi__open_result(struct esxi_job *job, const char *name, int *ret);

@@ -1,0 +1,211 @@
+/* The work folder of an import, the state from which an interrupted one continues, and its progress. */
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+
+#include "lib/cluster/pool_kind.h"
+#include "clusterctl/ctl_client.h"
+#include "clusterctl/import/esxi/esxi_internal.h"
+#include "clusterctl/import/file_target.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+
+#define POLL_MS 200
+#define LOCK_TRIES 25 /* the children of a killed import need a moment to end */
+#define OPEN_FOLDERS 16
+
+/* ---- the user ---- */
+
+void esxi__say(struct esxi_job *job, const char *fmt, ...)
+{
+	char text[2 * ERR_TEXT_MAX];
+	va_list args;
+
+	va_start(args, fmt);
+	vsnprintf(text, sizeof(text), fmt, args);
+	va_end(args);
+	progress_line_break(&job->progress);
+	if (job->progress.form == PROGRESS_JSON) {
+		output_record(OUTPUT_JSON, json_pack("{s:s, s:o?}", "name", job->name, "step", json_string(text)));
+		fflush(stdout);
+	} else if (job->progress.form != PROGRESS_NONE) {
+		fprintf(stderr, "%s\n", text);
+	}
+}
+
+int esxi__pause(void *data, uint32_t ms, struct err *err)
+{
+	struct esxi_job *job = data;
+
+	/* The client has the handlers of the signals, and notices one only while its loop runs. */
+	if (job->inv->client)
+		return ctl_pause(job->inv->client, ms + 2, err);
+	usleep(ms * 1000);
+	return 0;
+}
+
+int esxi__poll(struct esxi_job *job)
+{
+	if (ctl_now_ms() - job->polled_ms < POLL_MS)
+		return 0;
+	job->polled_ms = ctl_now_ms();
+	return esxi__pause(job, 0, &job->inv->err);
+}
+
+int esxi__fail(struct esxi_job *job, const char *what, const char *path)
+{
+	return err_set_status(&job->inv->err, errno, STATUS(FAILED), "cannot %s %s: %s", what, path, strerror(errno));
+}
+
+/* ---- the state ---- */
+
+char *esxi__path(const struct esxi_job *job, const char *fmt, ...)
+{
+	char name[NAME_MAX];
+	va_list args;
+
+	va_start(args, fmt);
+	vsnprintf(name, sizeof(name), fmt, args);
+	va_end(args);
+	return str_printf("%s/%s", job->folder, name);
+}
+
+void esxi__state_reset(struct esxi_job *job, size_t n)
+{
+	for (size_t i = 0; i < job->n_copies; i++)
+		free(job->copies[i].chain);
+	free(job->copies);
+	job->copies = n > 0 ? mem_alloc(n * sizeof(*job->copies)) : NULL;
+	job->n_copies = n;
+	for (size_t i = 0; i < n; i++)
+		job->copies[i].chain = str_dup("");
+	job->stage = ESXI_COPYING;
+	job->converted = false;
+}
+
+int esxi__state_save(struct esxi_job *job)
+{
+	_cleanup_free_ char *path = esxi__path(job, "state.json"), *text = NULL;
+	json_t *disks = json_array();
+
+	for (const struct esxi_copy *c = job->copies; c < job->copies + job->n_copies; c++)
+		json_array_append_new(disks, json_pack("{s:s, s:i, s:I, s:b}", "chain", c->chain, "done", (int)c->done,
+						       "offset", (json_int_t)c->offset, "volume", c->volume));
+	json_t *state = json_pack("{s:s, s:i, s:b, s:O, s:O, s:o}", "uuid", job->source.spec->uuid, "stage",
+				  (int)job->stage, "converted", job->converted, "snapshots", job->snapshots,
+				  "addresses", job->addresses, "disks", disks);
+	text = json_dumps(state, JSON_INDENT(1));
+	json_decref(state);
+	return atomic_file_write(path, text, strlen(text), 0600, &job->inv->err);
+}
+
+static bool state_take(struct esxi_job *job, json_t *state, const char **ret_uuid)
+{
+	json_t *disks, *disk, *snapshots, *addresses;
+	int stage, converted;
+	size_t i;
+
+	if (json_unpack(state, "{s:s, s:i, s:b, s:o, s:o, s:o}", "uuid", ret_uuid, "stage", &stage, "converted",
+			&converted, "snapshots", &snapshots, "addresses", &addresses, "disks", &disks) < 0)
+		return false;
+	esxi__state_reset(job, json_array_size(disks));
+	job->stage = (enum esxi_stage)stage;
+	job->converted = converted;
+	json_array_extend(job->snapshots, snapshots);
+	json_object_update(job->addresses, addresses);
+	json_array_foreach (disks, i, disk) {
+		const char *chain;
+		json_int_t offset;
+		int done, volume;
+		if (json_unpack(disk, "{s:s, s:i, s:I, s:b}", "chain", &chain, "done", &done, "offset", &offset,
+				"volume", &volume) < 0)
+			return false;
+		free(job->copies[i].chain);
+		job->copies[i] = (struct esxi_copy){str_dup(chain), (size_t)done, (uint64_t)offset, volume};
+	}
+	return true;
+}
+
+static int state_load(struct esxi_job *job)
+{
+	_cleanup_free_ char *path = esxi__path(job, "state.json");
+	json_t *state = json_load_file(path, 0, NULL);
+	const char *uuid;
+	int rc = 0;
+
+	if (!state && access(path, F_OK) < 0)
+		return 0;
+	if (!state || !state_take(job, state, &uuid))
+		rc = err_set_status(&job->inv->err, EINVAL, STATUS(BAD_DATA), "%s is damaged: delete its folder", path);
+	else if (strcmp(uuid, job->source.spec->uuid) != 0)
+		rc = err_set_status(&job->inv->err, EEXIST, STATUS(EXISTS),
+				    "%s has the copy of another machine: delete it, or choose another name with --name",
+				    job->folder);
+	json_decref(state);
+	return rc;
+}
+
+/* ---- the folder ---- */
+
+static int take_lock(struct esxi_job *job)
+{
+	_cleanup_free_ char *path = esxi__path(job, "lock");
+	struct stat st;
+	int rc = 0;
+
+	/* Every user can create names in /var/tmp. */
+	if (lstat(job->folder, &st) < 0 || !S_ISDIR(st.st_mode) || st.st_uid != 0 || (st.st_mode & 077))
+		return err_set_status(&job->inv->err, EPERM, STATUS(PERMISSION),
+				      "%s is no folder that only root can use: delete it", job->folder);
+	_cleanup_close_ int fd = open(path, O_RDWR | O_CREAT, 0600);
+	if (fd < 0)
+		return esxi__fail(job, "open", path);
+	for (int i = 0; rc == 0 && flock(fd, LOCK_EX | LOCK_NB) < 0; i++)
+		rc = i < LOCK_TRIES ? esxi__pause(job, POLL_MS, &job->inv->err)
+				    : err_set_status(&job->inv->err, EBUSY, STATUS(RETRY),
+						     "another clusterctl is importing %s", job->name);
+	if (rc == 0)
+		job->lock = TAKE_FD(fd);
+	return rc;
+}
+
+int esxi__folder_find(struct esxi_job *job)
+{
+	const Gantry__Pool *pool = view_pool(job->model, job->options.pool);
+	struct stat st;
+
+	if (pool && pool->target[0] == '/' && !pool_kind_has_devices(pool) && !pool_has_copies(pool) &&
+	    stat(pool->target, &st) == 0 && S_ISDIR(st.st_mode))
+		job->pool_folder = str_dup(pool->target);
+	job->folder = str_printf("%s/.gantry-import-%s", job->pool_folder ?: file_target_spool_folder(), job->name);
+	if (lstat(job->folder, &st) < 0)
+		return 0;
+	return take_lock(job) ?: state_load(job);
+}
+
+int esxi__folder_make(struct esxi_job *job)
+{
+	_cleanup_free_ char *guest = esxi__path(job, "guest");
+	int rc = 0;
+
+	if (job->lock < 0)
+		rc = mkdir(job->folder, 0700) < 0 ? esxi__fail(job, "create", job->folder) : take_lock(job);
+	if (rc == 0 && ((mkdir(guest, 0755) < 0 && errno != EEXIST) || chmod(guest, 0755) < 0))
+		rc = esxi__fail(job, "create", guest);
+	return rc;
+}
+
+static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *place)
+{
+	remove(path);
+	return 0;
+}
+
+void esxi__remove(const char *folder)
+{
+	nftw(folder, remove_entry, OPEN_FOLDERS, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+}

@@ -1,0 +1,212 @@
+/* Runs the programs that read a guest's disks. Each gets a user without rights and namespaces of its own. */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <sched.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+
+#include "lib/cluster/units.h"
+#include "clusterctl/ctl_client.h"
+#include "clusterctl/import/esxi/esxi_internal.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/paths.h"
+
+#define OUTPUT_BYTES (256u << 10)
+#define POLL_MS 200
+#define LOCK_FD 3
+#define DRIVERS "/tmp/virtio-win"
+#define VARIABLES_MAX 10
+
+struct sandbox {
+	const char *const *argv;
+	const char *environment[VARIABLES_MAX];
+	const char *folder, *drivers; /* drivers: NULL: none */
+	int output, lock;
+};
+
+/* ---- the child ---- */
+
+static void must(long result, const char *what)
+{
+	if (result >= 0)
+		return;
+	dprintf(STDERR_FILENO, "error: cannot %s: %s\n", what, strerror(errno));
+	_exit(127);
+}
+
+/* The folders above both may be closed to the sandbox's user. */
+static void mount_folders(const struct sandbox *s)
+{
+	int drivers = s->drivers ? open(s->drivers, O_PATH | O_CLOEXEC) : -1;
+	char path[32];
+	struct stat st;
+
+	must(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), "separate the mounts");
+	must(mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, NULL), "mount /proc");
+	must(mount(s->folder, ESXI_SANDBOX, NULL, MS_BIND, NULL), "mount the work folder");
+	must(mount("tmpfs", "/tmp", "tmpfs", MS_NOSUID | MS_NODEV, "size=1G"), "mount /tmp");
+	/* The host's services listen there, and a namespace for the network does not hide their sockets. */
+	must(mount("tmpfs", "/run", "tmpfs", MS_RDONLY, NULL), "hide /run");
+	must(chdir(ESXI_SANDBOX), "enter the work folder");
+	if (!s->drivers)
+		return;
+	must(fstat(drivers, &st), "open virtio-win");
+	must(S_ISDIR(st.st_mode) ? mkdir(DRIVERS, 0755) : mknod(DRIVERS, S_IFREG | 0644, 0), "create " DRIVERS);
+	snprintf(path, sizeof(path), "/proc/self/fd/%d", drivers);
+	must(mount(path, DRIVERS, NULL, MS_BIND, NULL), "mount virtio-win");
+}
+
+/* Calls the kernel directly, because the C library does not know of this process. */
+static void drop_rights(void)
+{
+	struct stat kvm = {0};
+
+	stat("/dev/kvm", &kvm);
+	must(syscall(SYS_setgroups, kvm.st_gid != 0, &kvm.st_gid), "set the groups");
+	must(syscall(SYS_setresgid, ESXI_UID, ESXI_UID, ESXI_UID), "change the group");
+	must(syscall(SYS_setresuid, ESXI_UID, ESXI_UID, ESXI_UID), "change the user");
+	must(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "give up privileges");
+	must(prctl(PR_SET_PDEATHSIG, SIGKILL), "end with clusterctl");
+}
+
+static void __attribute__((noreturn)) be_program(const struct sandbox *s)
+{
+	setsid();
+	umask(022);
+	signal(SIGPIPE, SIG_DFL);
+	dup2(s->output, STDOUT_FILENO);
+	dup2(s->output, STDERR_FILENO);
+	must(dup2(open("/dev/null", O_RDONLY), STDIN_FILENO), "open /dev/null");
+	mount_folders(s);
+	must(dup2(s->lock, LOCK_FD), "keep the lock");
+	closefrom(LOCK_FD + 1);
+	drop_rights();
+	must(execvpe(s->argv[0], (char *const *)s->argv, (char *const *)s->environment), "start it");
+	_exit(127);
+}
+
+/* ---- the parent ---- */
+
+/* /dev/kvm can exist and yet not work. */
+static bool host_emulates(void)
+{
+	struct hostconf conf;
+
+	if (hostconf_read(PATH_HOST_CONFIG, &conf, NULL) < 0)
+		return false;
+	bool tcg = strcmp(conf.accel, "tcg") == 0;
+	hostconf_free(&conf);
+	return tcg;
+}
+
+static void set_environment(struct sandbox *s)
+{
+	static const char *const kept[] = {"PATH=", "VIRT_TOOLS_DATA_DIR="};
+	const char **next = s->environment;
+
+	*next++ = "LC_ALL=C";
+	*next++ = "HOME=/tmp";
+	*next++ = "TMPDIR=" ESXI_SANDBOX "/cache";
+	*next++ = "LIBGUESTFS_BACKEND=direct";
+	*next++ = "LIBGUESTFS_CACHEDIR=" ESXI_SANDBOX "/cache";
+	if (host_emulates())
+		*next++ = "LIBGUESTFS_BACKEND_SETTINGS=force_tcg";
+	if (s->drivers)
+		*next++ = "VIRTIO_WIN=" DRIVERS;
+	for (size_t i = 0; i < ARRAY_SIZE(kept); i++) {
+		char **variable = environ;
+		while (*variable && strncmp(*variable, kept[i], strlen(kept[i])) != 0)
+			variable++;
+		if (*variable)
+			*next++ = *variable;
+	}
+}
+
+/* Keeps the end of the output, without what a guest could use to control the terminal. */
+static int collect(struct esxi_job *job, const char *program, int fd, struct buf *out)
+{
+	uint64_t began = ctl_now_ms();
+	int rc = 0;
+
+	while ((rc = esxi__poll(job)) == 0) {
+		_cleanup_free_ char *time = units_format_ms(ctl_now_ms() - began),
+				    *text = str_printf("%s has run for %s", program, time);
+		progress_line_live(&job->progress, text);
+		if (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, POLL_MS) <= 0)
+			continue;
+		uint8_t *data = buf_reserve(out, BUFSIZ);
+		ssize_t n = read(fd, data, BUFSIZ);
+		if (n <= 0)
+			break;
+		for (ssize_t i = 0; i < n; i++)
+			data[i] = data[i] == '\n' || (data[i] >= ' ' && data[i] <= '~') ? data[i] : '?';
+		out->len += (size_t)n;
+		if (out->len > OUTPUT_BYTES)
+			buf_consume(out, out->len - OUTPUT_BYTES);
+	}
+	progress_line_break(&job->progress);
+	return rc;
+}
+
+static int fail_program(struct esxi_job *job, const char *program, const char *output, const char *log)
+{
+	const char *error = strstr(output, "error: "), *why = error ? error + strlen("error: ") : output;
+	int len = (int)strcspn(why, "\n");
+
+	return err_set_status(&job->inv->err, EIO, STATUS(FAILED), "%s has failed: %.*s; see %s", program,
+			      len < 250 ? len : 250, why, log);
+}
+
+int esxi__run(struct esxi_job *job, const char *const *argv, struct buf *output)
+{
+	_cleanup_free_ char *folder = esxi__path(job, "guest"), *log = esxi__path(job, "programs.log");
+	struct sandbox s = {.argv = argv, .folder = folder, .lock = job->lock};
+	struct buf own = {0}, *out = output ?: &own;
+	int ends[2], status = 0;
+
+	s.drivers = invocation_option(job->inv, "virtio-win");
+	set_environment(&s);
+	if (pipe2(ends, O_CLOEXEC) < 0)
+		return esxi__fail(job, "start", argv[0]);
+	s.output = ends[1];
+	/* The program is the first process of its namespace: all others end with it. */
+	pid_t pid = (pid_t)syscall(SYS_clone, SIGCHLD | CLONE_NEWNS | CLONE_NEWPID | CLONE_NEWNET | CLONE_NEWIPC, 0, 0,
+				   0, 0);
+	if (pid == 0)
+		be_program(&s);
+	int rc = pid < 0 ? esxi__fail(job, "start", argv[0]) : 0;
+	close(ends[1]);
+	rc = rc ?: collect(job, argv[0], ends[0], out);
+	close(ends[0]);
+	while (rc == 0 && waitpid(pid, &status, WNOHANG) == 0)
+		rc = esxi__pause(job, 0, &job->inv->err);
+	if (rc < 0 && pid > 0 && kill(pid, SIGKILL) == 0)
+		TEMP_FAILURE_RETRY(waitpid(pid, NULL, 0));
+	if (out->len > 0)
+		atomic_file_write(log, out->data, out->len, 0600, NULL);
+	if (rc == 0 && status != 0)
+		rc = fail_program(job, argv[0], buf_str(out), log);
+	buf_free(&own);
+	return rc;
+}
+
+int esxi__run_on_copy(struct esxi_job *job, size_t i, const char *const *argv)
+{
+	_cleanup_free_ char *path = esxi__path(job, "guest/" ESXI_COPY, i);
+	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+	if (fd < 0 || fchown(fd, ESXI_UID, ESXI_UID) < 0)
+		return esxi__fail(job, "hand over", path);
+	int rc = esxi__run(job, argv, NULL);
+	if (fchown(fd, 0, 0) < 0 || fchmod(fd, 0644) < 0 || fsync(fd) < 0)
+		return rc ?: esxi__fail(job, "write", path);
+	return rc;
+}

@@ -1,0 +1,307 @@
+/* A host with libvirt and QEMU, through its virsh. A machine that is held is defined with a kernel that does not exist.
+ * It is not undefined: libvirt deletes the TPM of a transient domain when that shuts down. */
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "lib/cluster/network_kind.h"
+#include "clusterctl/import/takeover/source.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "lib/formats/libvirt_xml.h"
+#include "lib/spec/spec.h"
+#include "lib/formats/xmlfile_reader.h"
+
+#define NO_KERNEL "/taken-over-by-gantry"
+#define VARIABLES "/var/lib/libvirt/qemu/nvram/%s_VARS.fd"
+#define TPM_FOLDER "/var/lib/libvirt/swtpm/%s/tpm2"
+#define TPM_FILE "/tpm2-00.permall"
+#define VIRSH(...) WORDS("virsh", "--connect", "qemu:///system", "--quiet", __VA_ARGS__)
+
+/* Returns the names of the domains that `virsh list` selects by these options, as the keys of an object. *ret: a new
+ * reference. */
+static int names(struct source *s, const char *state, const char *more, json_t **ret)
+{
+	_cleanup_free_ char *out = NULL;
+	int rc = source_run(s, VIRSH("list", "--name", state, more), &out);
+
+	*ret = json_object();
+	FOR_LINES (line, out) {
+		if (line[0] != '\0')
+			json_object_set_new(*ret, line, json_true());
+	}
+	return rc;
+}
+
+static int read_config(struct source *s, const struct machine *m, char **ret)
+{
+	return source_run(s, VIRSH("dumpxml", "--inactive", "--security-info", "--domain", m->id), ret);
+}
+
+static int list(struct source *s)
+{
+	static const char *const groups[] = {"--transient", "--autostart", "--with-snapshot", "--with-managed-save"};
+	json_auto_t *all = NULL, *active = NULL;
+	const char *name;
+	struct machine *m;
+	json_t *value;
+	int rc = names(s, "--all", NULL, &all);
+
+	s->facts = json_object();
+	if (rc == 0)
+		rc = names(s, NULL, NULL, &active);
+	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(groups); i++) {
+		rc = names(s, "--all", groups[i], &value);
+		json_object_set_new(s->facts, groups[i], value);
+	}
+	json_object_foreach (all, name, value) {
+		if (rc < 0 || (rc = source_add(s, name, "", &m)) < 0)
+			break;
+		m->running = json_object_get(active, name) != NULL;
+		m->held = json_object_get(json_object_get(s->facts, "--transient"), name) != NULL;
+		if (m->held)
+			machine_block(m, "it is transient, so another program may manage it: define it first");
+		else
+			rc = machine_block_if(s, m, read_config(s, m, &m->config));
+		m->held |= m->config && strstr(m->config, "<kernel>" NO_KERNEL);
+	}
+	return rc;
+}
+
+/* ---- what a machine has ---- */
+
+static int find_volume(struct source *s, Gantry__Disk *disk)
+{
+	_cleanup_free_ char *path = NULL;
+	int rc = source_run(s, VIRSH("vol-path", "--pool", disk->pool, "--vol", disk->volume), &path);
+
+	if (rc < 0)
+		return rc;
+	path[strcspn(path, "\n")] = '\0';
+	pb_set_string(&disk->path, path);
+	pb_set_string(&disk->pool, NULL);
+	pb_set_string(&disk->volume, NULL);
+	return 0;
+}
+
+/* Looks at what libvirt_xml_read() leaves out. */
+static void examine_devices(struct machine *m, const xmlNode *devices)
+{
+	for (const xmlNode *device = devices ? devices->children : NULL; device; device = device->next) {
+		const char *mac = xmlfile__attribute(xmlfile__child(device, "mac"), "address"),
+			   *type = xmlfile__attribute(device, "type"),
+			   *network = xmlfile__attribute(xmlfile__child(device, "source"), "network");
+		Gantry__Nic *nic = (Gantry__Nic *)machine_card(m->spec, mac);
+
+		if (xmlfile__is(device, "hostdev") || xmlfile__is(device, "filesystem") || strcmp(type, "hostdev") == 0)
+			machine_block(
+				m, "it uses a device or folder of its host (<%s>): remove that, and add it again here",
+				device->name);
+		else if (xmlfile__is(device, "interface") && nic && nic->bridge[0] == '\0')
+			pb_set_string(&nic->bridge, network[0] != '\0' ? network : type);
+		else if (xmlfile__child(device, "shareable") || xmlfile__child(device, "encryption") ||
+			 xmlfile__child(xmlfile__child(device, "source"), "encryption"))
+			machine_block(m, "it has a disk that is shared, or encrypted by libvirt");
+	}
+}
+
+/* Before its first start, and in older releases, the definition does not name the file. */
+static void examine_variables(struct machine *m, const xmlNode *nvram)
+{
+	const char *file = xmlfile__attribute(xmlfile__child(nvram, "source"), "file");
+	_cleanup_free_ char *text = xmlfile__text(nvram), *usual = str_printf(VARIABLES, m->id);
+
+	machine_has_firmware(m, MACHINE_UEFI_VARS,
+			     file[0] == '/'   ? file
+			     : text[0] == '/' ? text
+					      : usual,
+			     strcmp(xmlfile__attribute(nvram, "format"), "qcow2") == 0);
+}
+
+static void examine_tpm(struct machine *m, const xmlNode *backend)
+{
+	const xmlNode *own = xmlfile__child(backend, "source");
+	const char *path = xmlfile__attribute(own, "path");
+	_cleanup_free_ char *usual = str_printf(TPM_FOLDER, m->spec->uuid),
+			    *file = str_printf("%s%s", path[0] == '/' ? path : usual,
+					       strcmp(xmlfile__attribute(own, "type"), "file") == 0 ? "" : TPM_FILE);
+
+	if (strcmp(xmlfile__attribute(backend, "type"), "emulator") == 0)
+		machine_has_firmware(m, MACHINE_TPM, file, false);
+}
+
+static int examine(struct source *s, struct machine *m)
+{
+	xmlDoc *doc = NULL;
+	int rc = libvirt_xml_read(m->id, m->config, strlen(m->config), &m->spec, &m->losses, s->err);
+
+	if (json_object_get(json_object_get(s->facts, "--with-snapshot"), m->id))
+		machine_block(m, "it has snapshots: delete them ('virsh snapshot-delete')");
+	if (json_object_get(json_object_get(s->facts, "--with-managed-save"), m->id))
+		machine_block(m, "it is saved: start it first");
+	if (rc == 0)
+		rc = xmlfile__open(m->id, m->config, strlen(m->config), "domain", "a libvirt domain", &doc, s->err);
+	if (rc < 0)
+		return machine_block_if(s, m, rc);
+	const xmlNode *root = xmlDocGetRootElement(doc), *devices = xmlfile__child(root, "devices");
+	examine_devices(m, devices);
+	examine_variables(m, xmlfile__child(xmlfile__child(root, "os"), "nvram"));
+	examine_tpm(m, xmlfile__child(xmlfile__child(devices, "tpm"), "backend"));
+	xmlFreeDoc(doc);
+	m->spec->autostart = json_object_get(json_object_get(s->facts, "--autostart"), m->id) != NULL;
+	for (size_t i = 0; rc == 0 && i < m->spec->n_disks; i++)
+		if (m->spec->disks[i]->pool[0] != '\0' && !m->spec->disks[i]->cdrom)
+			rc = find_volume(s, m->spec->disks[i]);
+	return machine_block_if(s, m, rc);
+}
+
+/* ---- taking it, and giving it back ---- */
+
+static int is_running(struct source *s, const struct machine *m, bool *ret)
+{
+	json_auto_t *active = NULL;
+	int rc = names(s, NULL, NULL, &active);
+
+	*ret = json_object_get(active, m->id) != NULL;
+	return rc;
+}
+
+static void drop(const xmlNode *node)
+{
+	xmlUnlinkNode((xmlNode *)node);
+	xmlFreeNode((xmlNode *)node);
+}
+
+/* Frees the document. Owner: caller. */
+static char *text_of(xmlDoc *doc)
+{
+	xmlChar *text = NULL;
+	int len;
+
+	xmlDocDumpMemoryEnc(doc, &text, &len, "UTF-8");
+	char *config = str_dup(text ? (const char *)text : "");
+	xmlFree(text);
+	xmlFreeDoc(doc);
+	return config;
+}
+
+static int define(struct source *s, const struct machine *m, const char *config)
+{
+	return source_feed(s, VIRSH("define", "/dev/stdin"), config);
+}
+
+static int hold(struct source *s, const struct machine *m)
+{
+	xmlDoc *doc = NULL;
+
+	if (m->held)
+		return 0;
+	int rc = xmlfile__open(m->id, m->config, strlen(m->config), "domain", "a libvirt domain", &doc, s->err);
+	if (rc < 0)
+		return rc;
+	xmlNode *os = (xmlNode *)xmlfile__child(xmlDocGetRootElement(doc), "os");
+	drop(xmlfile__child(os, "kernel"));
+	xmlNewTextChild(os, NULL, BAD_CAST "kernel", BAD_CAST NO_KERNEL);
+	_cleanup_free_ char *config = text_of(doc);
+	return define(s, m, config);
+}
+
+static int shut_down(struct source *s, const struct machine *m, uint32_t timeout_s)
+{
+	return source_run(s, VIRSH("shutdown", "--domain", m->id), NULL);
+}
+
+/* Replaces the child of this name by one with an attribute and a text (NULL: none). */
+static xmlNode *put(xmlNode *parent, const char *name, const char *attribute, const char *value, const char *text)
+{
+	drop(xmlfile__child(parent, name));
+	xmlNode *node = xmlNewTextChild(parent, NULL, BAD_CAST name, BAD_CAST text);
+	xmlSetProp(node, BAD_CAST attribute, BAD_CAST value);
+	return node;
+}
+
+/* networks: the names of libvirt's own networks, as the keys of an object. */
+static void connect_card(xmlNode *card, const Gantry__DomainSpec *spec, const Gantry__Nic *nic, const json_t *networks)
+{
+	const char *type = nic->bridge[0] == '\0' || json_object_get(networks, nic->bridge) ? "network" : "bridge";
+	_cleanup_free_ char *tag = str_printf("%u", vlan_without_tags(nic->vlan));
+
+	xmlSetProp(card, BAD_CAST "type", BAD_CAST type);
+	put(card, "mac", "address", nic->mac, NULL);
+	put(card, "source", type, nic->bridge[0] != '\0' ? nic->bridge : "default", NULL);
+	put(card, "model", "type", spec_nic_model(spec, nic), NULL);
+	drop(xmlfile__child(card, "vlan"));
+	if (vlan_without_tags(nic->vlan) != 0)
+		put(xmlNewChild(card, NULL, BAD_CAST "vlan", NULL), "tag", "id", tag, NULL);
+}
+
+static void rewrite_cards(xmlNode *devices, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
+{
+	json_auto_t *networks = json_object();
+
+	for (const xmlNode *card = devices->children; card; card = card->next)
+		json_object_set_new(networks, xmlfile__attribute(xmlfile__child(card, "source"), "network"),
+				    json_true());
+	for (xmlNode *card = devices->children, *next; card; card = next) {
+		const char *mac = xmlfile__attribute(xmlfile__child(card, "mac"), "address");
+		next = card->next;
+		if (!xmlfile__is(card, "interface") || !machine_card(was, mac) || machine_card_stays(was, now, mac))
+			continue;
+		if (machine_card(now, mac))
+			connect_card(card, now, machine_card(now, mac), networks);
+		else
+			drop(card);
+	}
+	for (size_t i = 0; i < now->n_nics; i++)
+		if (!machine_card(was, now->nics[i]->mac))
+			connect_card(xmlNewChild(devices, NULL, BAD_CAST "interface", NULL), now, now->nics[i],
+				     networks);
+}
+
+static char *rewrite(const struct machine *m, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
+{
+	_cleanup_free_ char *memory = str_printf("%" PRIu64, now->memory_bytes >> 10),
+			    *most = str_printf("%" PRIu64, now->max_memory_bytes >> 10),
+			    *vcpus = str_printf("%u", now->vcpus), *max_vcpus = str_printf("%u", now->max_vcpus);
+	xmlDoc *doc = NULL;
+
+	if (xmlfile__open(m->id, m->config, strlen(m->config), "domain", "a libvirt domain", &doc, NULL) < 0)
+		return str_dup(m->config);
+	xmlNode *root = xmlDocGetRootElement(doc), *devices = (xmlNode *)xmlfile__child(root, "devices");
+	if (was->memory_bytes != now->memory_bytes || was->max_memory_bytes != now->max_memory_bytes) {
+		put(root, "memory", "unit", "KiB", most);
+		put(root, "currentMemory", "unit", "KiB", memory);
+	}
+	if (was->vcpus != now->vcpus || was->max_vcpus != now->max_vcpus)
+		put(root, "vcpu", "current", vcpus, max_vcpus);
+	if (was->max_vcpus != now->max_vcpus)
+		drop(xmlfile__child(xmlfile__child(root, "cpu"), "topology"));
+	if (devices)
+		rewrite_cards(devices, was, now);
+	return text_of(doc);
+}
+
+static int start(struct source *s, const struct machine *m)
+{
+	return source_run(s, VIRSH("start", "--domain", m->id), NULL);
+}
+
+static int resume(struct source *s, const struct machine *m, bool autostart, bool running)
+{
+	return source_run(s, VIRSH("autostart", "--domain", m->id, autostart ? NULL : "--disable"), NULL);
+}
+
+const struct source_kind source_libvirt = {
+	.scheme = "qemu+ssh://",
+	.records = "/var/lib/gantry-takeover",
+	.list = list,
+	.read_config = read_config,
+	.examine = examine,
+	.is_running = is_running,
+	.hold = hold,
+	.shut_down = shut_down,
+	.rewrite = rewrite,
+	.release = define,
+	.start = start,
+	.resume = resume,
+};

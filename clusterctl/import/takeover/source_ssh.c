@@ -1,0 +1,299 @@
+#include "clusterctl/import/takeover/source_ssh.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/subprocess.h"
+#include "lib/pb/pb.h"
+
+#define SSH_FAILED 255
+#define CONNECT_TIMEOUT_MS 30000
+#define LOOK_EVERY_MS 2
+#define KEY_ALIAS "gantry-source"
+#define NAME_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
+
+/* A program on this host. */
+struct job {
+	struct subprocess *process; /* NULL: it has ended */
+	bool ready;		    /* it has printed something */
+	int rc;
+	bool unreached;
+	char *out;
+	struct err err;
+};
+
+struct source_ssh {
+	struct ctl_client *client;
+	char *user, *host, *port;
+	char *folder, *socket, *known_hosts;
+	char **words; /* of ssh, without the host and the command */
+	size_t n_words;
+	struct job master; /* holds the connection; it ends with its input, so also when clusterctl is killed */
+};
+
+static void on_end(void *data, const struct subprocess_result *result)
+{
+	struct job *job = data;
+	const char *said = result->err_out ? result->err_out : "";
+	size_t end = strlen(said), begin;
+
+	job->process = NULL;
+	job->out = str_dup(result->out ? result->out : "");
+	job->rc = subprocess_check(result, "ssh", &job->err);
+	job->unreached = result->rc < 0 || result->exit_status == SSH_FAILED;
+	/* The reason is in the last line, after warnings and banners. */
+	while (end > 0 && strchr(" \r\n", said[end - 1]))
+		end--;
+	for (begin = end; begin > 0 && said[begin - 1] != '\n'; begin--)
+		;
+	if (job->rc < 0 && result->rc == 0 && end > 0)
+		err_set(&job->err, EIO, "%.*s", (int)(end - begin), said + begin);
+}
+
+static void on_ready(void *data, const char *text, size_t len)
+{
+	((struct job *)data)->ready = true;
+}
+
+static void cancel(struct source_ssh *s, struct job *job)
+{
+	if (job->process)
+		subprocess_cancel(job->process);
+	while (job->process)
+		uv_run(ctl_client_loop(s->client), UV_RUN_ONCE);
+}
+
+/* Starts a program and waits until it has ended or is ready. */
+static int run_here(struct source_ssh *s, const struct subprocess_options *options, struct job *job, struct err *err)
+{
+	int rc = subprocess_run(ctl_client_loop(s->client), options, on_end, job, &job->process, err);
+
+	while (rc == 0 && job->process && !job->ready)
+		rc = ctl_pause(s->client, LOOK_EVERY_MS, err);
+	if (rc < 0)
+		cancel(s, job);
+	return rc;
+}
+
+/* Returns the arguments of ssh. Owner of the array: caller; it borrows the words. */
+static const char **ssh_argv(const struct source_ssh *s, const char *master, const char *command)
+{
+	const char *const last[] = {master, "--", s->host, command, NULL};
+	const char **argv = mem_alloc(s->n_words * sizeof(*argv) + sizeof(last));
+
+	memcpy(argv, s->words, s->n_words * sizeof(*argv));
+	memcpy(argv + s->n_words, last, sizeof(last));
+	return argv;
+}
+
+static void add_word(struct source_ssh *s, const char *begin, const char *value)
+{
+	_cleanup_free_ char *word = str_printf("%s%s", begin, value);
+
+	pb_string_append(&s->words, &s->n_words, word);
+}
+
+static bool consists_of(const char *text, const char *chars)
+{
+	return text[0] != '\0' && text[0] != '-' && text[strspn(text, chars)] == '\0';
+}
+
+static int take_address(struct source_ssh *s, const char *address, struct err *err)
+{
+	const char *at = strchr(address, '@'), *host = at ? at + 1 : address;
+	bool bracket = host[0] == '[' && strchr(host, ']');
+	size_t len = bracket ? strcspn(host, "]") + 1 : strcspn(host, ":");
+
+	s->user = at ? str_printf("%.*s", (int)(at - address), address) : str_dup("root");
+	s->host = str_printf("%.*s", (int)len - 2 * bracket, host + bracket);
+	s->port = host[len] != '\0' ? str_dup(host + len + 1) : NULL;
+	if (consists_of(s->user, NAME_CHARS) && consists_of(s->host, NAME_CHARS ":") &&
+	    (!s->port || (host[len] == ':' && consists_of(s->port, "0123456789"))))
+		return 0;
+	return err_set_status(err, EINVAL, STATUS(USAGE), "invalid address of the source: use [USER@]HOST[:PORT]");
+}
+
+/* Trusts the key in a line of ssh-keyscan if it has the fingerprint. Returns 1 if so. */
+static int trust_key(struct source_ssh *s, const char *line, const char *fingerprint, struct err *err)
+{
+	const char *argv[] = {"ssh-keygen", "-l", "-f", "-", NULL};
+	_cleanup_free_ char *key = str_printf(KEY_ALIAS "%s\n", line + strcspn(line, " ")),
+			    *wanted = str_printf(" %s ", fingerprint);
+	struct job job = {0};
+	int rc = run_here(s, &(struct subprocess_options){.argv = argv, .stdin_text = key}, &job, err);
+	_cleanup_free_ char *out = job.out;
+
+	/* "256 SHA256:... NAME (ED25519)" */
+	if (rc < 0 || job.rc < 0 || strncmp(out + strcspn(out, " "), wanted, strlen(wanted)) != 0)
+		return rc;
+	rc = atomic_file_write(s->known_hosts, key, strlen(key), 0600, err);
+	add_word(s, "-oUserKnownHostsFile=", s->known_hosts);
+	add_word(s, "-oGlobalKnownHostsFile=", "/dev/null");
+	add_word(s, "-oHostKeyAlias=", KEY_ALIAS);
+	return rc < 0 ? rc : 1;
+}
+
+static int trust_fingerprint(struct source_ssh *s, const char *fingerprint, struct err *err)
+{
+	const char *argv[] = {"ssh-keyscan", "-p", s->port ? s->port : "22", s->host, NULL};
+	struct job job = {0};
+	int rc = run_here(s, &(struct subprocess_options){.argv = argv, .timeout_ms = CONNECT_TIMEOUT_MS}, &job, err);
+	_cleanup_free_ char *keys = job.out;
+	char *rest = keys;
+
+	if (rc == 0 && keys[0] == '\0')
+		return err_set_status(err, ENOTCONN, STATUS(UNAVAILABLE), "no SSH server answers at %s", s->host);
+	while (rc == 0 && rest)
+		rc = trust_key(s, strsep(&rest, "\n"), fingerprint, err);
+	if (rc != 0)
+		return rc < 0 ? rc : 0;
+	return err_set_status(err, EPERM, STATUS(PERMISSION),
+			      "%s has no host key with the fingerprint %.60s: another machine may answer in its place; "
+			      "compare 'ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub' on its console",
+			      s->host, fingerprint);
+}
+
+static int connect_master(struct source_ssh *s, struct err *err)
+{
+	_cleanup_free_ const char **argv = ssh_argv(s, "-oControlMaster=yes", "echo ready; exec cat");
+	struct subprocess_options options = {.argv = argv, .stdin_text = "", .stdin_stays = true, .said = on_ready};
+	int rc = run_here(s, &options, &s->master, err);
+
+	if (rc < 0 || s->master.process)
+		return rc;
+	if (strstr(s->master.err.text, "Host key verification failed"))
+		return err_set_status(err, EPERM, STATUS(PERMISSION),
+				      "the host key of %s is unknown or has changed: run 'ssh-keygen -lf "
+				      "/etc/ssh/ssh_host_ed25519_key.pub' on its console, and pass the result as "
+				      "--fingerprint SHA256:...",
+				      s->host);
+	if (strstr(s->master.err.text, "Permission denied"))
+		return err_set_status(err, EPERM, STATUS(PERMISSION),
+				      "%s refuses the login of %s: install your key there ('ssh-copy-id'), or name "
+				      "another one with --identity",
+				      s->host, s->user);
+	return err_set_status(err, ENOTCONN, STATUS(UNAVAILABLE), "cannot reach %s: %s", s->host, s->master.err.text);
+}
+
+/* What the shell's start-up files print would become part of every file that is read. */
+static int check_silence(struct source_ssh *s, struct err *err)
+{
+	_cleanup_free_ char *out = NULL;
+	int rc = source_ssh_run(s, (const char *const[]){"true", NULL}, NULL, CONNECT_TIMEOUT_MS / 1000, &out, err);
+
+	if (rc == 0 && out[0] != '\0')
+		return err_set(err, EPROTO,
+			       "the shell of %s on %s prints text at each login: remove that from its .bashrc", s->user,
+			       s->host);
+	return rc;
+}
+
+int source_ssh_open(struct ctl_client *client, const struct source_ssh_options *options, struct source_ssh **ret,
+		    struct err *err)
+{
+	static const char *const always[] = {"ssh",
+					     "-T",
+					     "-oBatchMode=yes",
+					     "-oStrictHostKeyChecking=yes",
+					     "-oUpdateHostKeys=no",
+					     "-oForwardAgent=no",
+					     "-oForwardX11=no",
+					     "-oClearAllForwardings=yes",
+					     "-oControlPersist=no",
+					     "-oConnectTimeout=15",
+					     "-oServerAliveInterval=5"};
+	struct source_ssh *s = *ret = mem_alloc(sizeof(*s));
+	_cleanup_free_ char *folder = str_printf("%s/gantry-ssh-XXXXXX", geteuid() == 0 ? "/run" : "/tmp");
+	int rc = take_address(s, options->address, err);
+
+	s->client = client;
+	if (rc < 0)
+		return rc;
+	if (!mkdtemp(folder))
+		return err_set(err, errno, "cannot create %s: %s", folder, strerror(errno));
+	s->folder = str_dup(folder);
+	s->socket = str_printf("%s/socket", folder);
+	s->known_hosts = str_printf("%s/known_hosts", folder);
+	for (size_t i = 0; i < ARRAY_SIZE(always); i++)
+		add_word(s, always[i], "");
+	add_word(s, "-S", s->socket);
+	add_word(s, "-l", s->user);
+	if (s->port)
+		add_word(s, "-p", s->port);
+	if (options->identity) {
+		add_word(s, "-i", "");
+		add_word(s, options->identity, "");
+	}
+	rc = options->fingerprint ? trust_fingerprint(s, options->fingerprint, err) : 0;
+	if (rc == 0)
+		rc = connect_master(s, err);
+	return rc == 0 ? check_silence(s, err) : rc;
+}
+
+void source_ssh_close(struct source_ssh *s)
+{
+	if (!s)
+		return;
+	cancel(s, &s->master);
+	if (s->folder) {
+		unlink(s->socket);
+		unlink(s->known_hosts);
+		rmdir(s->folder);
+	}
+	pb_strings_set(&s->words, &s->n_words, NULL, 0);
+	char *const texts[] = {s->user, s->host, s->port, s->folder, s->socket, s->known_hosts, s->master.out};
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
+		free(texts[i]);
+	free(s);
+}
+
+/* sshd hands a command to the user's shell, so each word is quoted. Failures become status 1: Perl programs exit with
+ * 255, which ssh uses for its own errors. Owner: caller. */
+static char *command_line(const char *const *argv)
+{
+	struct buf line = {0};
+
+	buf_printf(&line, "umask 077; LC_ALL=C");
+	for (; *argv; argv++) {
+		buf_printf(&line, " '");
+		for (const char *p = *argv; *p != '\0'; p++)
+			buf_printf(&line, *p == '\'' ? "'\\%c'" : "%c", *p);
+		buf_printf(&line, "'");
+	}
+	char *text = str_printf("%s || exit 1", buf_str(&line));
+	buf_free(&line);
+	return text;
+}
+
+int source_ssh_run(void *ssh, const char *const *argv, const char *input, uint32_t timeout_s, char **ret,
+		   struct err *err)
+{
+	struct source_ssh *s = ssh;
+	_cleanup_free_ char *command = command_line(argv);
+	_cleanup_free_ const char **words = ssh_argv(s, "-oControlMaster=no", command);
+	struct subprocess_options options = {.argv = words,
+					     .stdin_text = input,
+					     .output_bytes = LIMIT_XLCFG_BYTES + 1,
+					     .timeout_ms = timeout_s * 1000};
+	struct job job = {0};
+	int rc = run_here(s, &options, &job, err);
+	_cleanup_free_ char *out = job.out;
+
+	if (rc < 0)
+		return rc;
+	if (job.unreached)
+		return err_set_status(err, ENOTCONN, STATUS(UNAVAILABLE), "lost the connection to %s during '%s': %s",
+				      s->host, argv[0], job.err.text);
+	if (job.rc < 0)
+		return err_set(err, EIO, "'%s' failed on %s: %s", argv[0], s->host, job.err.text);
+	if (strlen(out) > LIMIT_XLCFG_BYTES)
+		return err_set_status(err, EFBIG, STATUS(BAD_DATA), "'%s' on %s prints more than %u bytes", argv[0],
+				      s->host, LIMIT_XLCFG_BYTES);
+	*ret = TAKE_PTR(out);
+	return 0;
+}

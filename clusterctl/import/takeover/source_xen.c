@@ -1,0 +1,239 @@
+/* A Xen host with xl. Its machines are the files /etc/xen/NAME.cfg and those in /etc/xen/auto, which xendomains starts
+ * with the host. A machine that is held has neither: its file is /etc/xen/NAME.cfg.taken-over. */
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "clusterctl/import/takeover/source.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "lib/spec/xlcfg.h"
+
+#define FOLDER "/etc/xen"
+#define AUTO FOLDER "/auto"
+#define SAVED "/var/lib/xen/save"
+#define DEFAULT_BRIDGE "xenbr0"
+
+static const char *base_name(const char *path)
+{
+	const char *slash = strrchr(path, '/');
+
+	return slash ? slash + 1 : path;
+}
+
+static int read_config(struct source *s, const struct machine *m, char **ret)
+{
+	return source_run(s, WORDS("cat", "--", m->place), ret);
+}
+
+/* Returns the names of the running domains as the keys of an object. *ret: a new reference. */
+static int running_domains(struct source *s, json_t **ret)
+{
+	_cleanup_free_ char *table = NULL;
+	int rc = source_run(s, WORDS("xl", "list"), &table);
+
+	*ret = json_object();
+	FOR_LINES (line, table) {
+		/* A name may have blanks. It is followed by five columns: ID, Mem, VCPUs, State, Time(s). */
+		char *end = line + strlen(line);
+		for (int column = 0; column < 5; column++) {
+			while (end > line && end[-1] != ' ')
+				end--;
+			while (end > line && end[-1] == ' ')
+				end--;
+		}
+		*end = '\0';
+		if (line != table && line[0] != '\0' && strcmp(line, "Domain-0") != 0)
+			json_object_set_new(*ret, line, json_true());
+	}
+	return rc;
+}
+
+/* Adds the machine of a file. Its name is in the file, so the file is parsed now. */
+static int add_file(struct source *s, const char *path)
+{
+	_cleanup_free_ char *config = NULL;
+	struct xlcfg_warnings losses = {0};
+	Gantry__DomainSpec *spec = NULL;
+	struct machine *m;
+	int read = source_run(s, WORDS("cat", "--", path), &config);
+
+	if (read == 0)
+		read = xlcfg_parse(base_name(path), config, strlen(config), NULL, 0, &spec, &losses, s->err);
+	struct machine *same = spec ? source_find(s, spec->name) : NULL;
+	int rc = source_add(s, spec && !same ? spec->name : base_name(path), path, &m);
+	if (rc < 0) {
+		xlcfg_warnings_free(&losses);
+		if (spec)
+			gantry__domain_spec__free_unpacked(spec, NULL);
+		return rc;
+	}
+	m->config = TAKE_PTR(config);
+	m->spec = spec;
+	m->losses = losses;
+	if (same) {
+		machine_block(same, "%s describes the same domain: remove one of the files", path);
+		machine_block(m, "%s describes the same domain: remove one of the files", same->place);
+	}
+	return machine_block_if(s, m, read);
+}
+
+/* links: lines of "LINK\tTARGET". */
+static void note_links(struct source *s, char *links)
+{
+	FOR_LINES (line, links) {
+		const char *link = strsep(&line, "\t");
+		for (size_t i = 0; line && i < s->n_machines; i++)
+			if (strcmp(base_name(s->machines[i]->place), base_name(line)) == 0)
+				json_object_set_new(s->machines[i]->facts, "link", json_string(link));
+	}
+}
+
+static int list(struct source *s)
+{
+	_cleanup_free_ char *files = NULL, *links = NULL;
+	json_auto_t *running = NULL;
+	const char *name;
+	struct machine *m;
+	json_t *value;
+	int rc = running_domains(s, &running);
+
+	if (rc == 0)
+		rc = source_run(s,
+				WORDS("find", FOLDER, "-type", "f", "-regex", FOLDER "/\\([^/]*\\.cfg\\|auto/[^/]*\\)"),
+				&files);
+	if (rc == 0)
+		rc = source_run(s, WORDS("find", FOLDER, "-type", "l", "-path", AUTO "/*", "-printf", "%p\\t%l\\n"),
+				&links);
+	FOR_LINES (path, files) {
+		if (rc == 0 && path[0] != '\0')
+			rc = add_file(s, path);
+	}
+	note_links(s, links);
+	json_object_foreach (running, name, value) {
+		if (rc == 0 && !(m = source_find(s, name)) && (rc = source_add(s, name, "", &m)) == 0) {
+			m->held = true;
+			machine_block(m, "it runs, but has no file in " FOLDER ": copy its file there as NAME.cfg");
+		}
+		if (rc == 0)
+			m->running = true;
+	}
+	return rc;
+}
+
+static int examine(struct source *s, struct machine *m)
+{
+	_cleanup_free_ char *image = str_printf(SAVED "/%s", m->id);
+	bool saved;
+	int rc = source_has_file(s, image, &saved);
+
+	if (saved)
+		machine_block(m, "it is saved in %s, and would continue from there: restore it first", image);
+	if (!m->spec)
+		return rc;
+	m->spec->autostart = json_object_get(m->facts, "link") || source_begins(m->place, AUTO "/");
+	for (size_t i = 0; i < m->spec->n_nics; i++)
+		if (m->spec->nics[i]->bridge[0] == '\0')
+			pb_set_string(&m->spec->nics[i]->bridge, DEFAULT_BRIDGE);
+	if (m->spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM)
+		machine_lose(m, "Xen's paravirtual devices: the guest needs virtio drivers, and xvda becomes vda");
+	return rc;
+}
+
+static int is_running(struct source *s, const struct machine *m, bool *ret)
+{
+	json_auto_t *running = NULL;
+	int rc = running_domains(s, &running);
+
+	*ret = json_object_get(running, m->id) != NULL;
+	return rc;
+}
+
+/* Owner: caller. */
+static char *held_file(const struct machine *m)
+{
+	return str_printf(FOLDER "/%s.taken-over", base_name(m->place));
+}
+
+static int hold(struct source *s, const struct machine *m)
+{
+	_cleanup_free_ char *away = held_file(m);
+	const char *link = source_text(m->facts, "link");
+	int rc = m->held ? 0 : source_run(s, WORDS("mv", "-T", "--", m->place, away), NULL);
+
+	return rc == 0 && link[0] != '\0' ? source_run(s, WORDS("rm", "-f", "--", link), NULL) : rc;
+}
+
+/* -F: a guest without Xen's drivers gets the ACPI power button. */
+static int shut_down(struct source *s, const struct machine *m, uint32_t timeout_s)
+{
+	return source_run(s, WORDS("xl", "shutdown", "-F", m->id), NULL);
+}
+
+/* In xl.cfg the last assignment of a key counts, so the file keeps its lines and its comments. */
+static char *rewrite(const struct machine *m, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
+{
+	_cleanup_free_ char *whole = xlcfg_write(now), *changes = NULL;
+	const char *cards = strstr(whole, "\nvif = [\n"), *end = cards ? strstr(cards, "\n]\n") : NULL;
+	bool same_cards = was->n_nics == now->n_nics;
+	struct buf out = {0};
+
+	if (was->memory_bytes != now->memory_bytes || was->max_memory_bytes != now->max_memory_bytes)
+		buf_printf(&out, "memory = %" PRIu64 "\nmaxmem = %" PRIu64 "\n", now->memory_bytes >> 20,
+			   now->max_memory_bytes >> 20);
+	if (was->vcpus != now->vcpus || was->max_vcpus != now->max_vcpus)
+		buf_printf(&out, "vcpus = %u\nmaxvcpus = %u\n", now->vcpus, now->max_vcpus);
+	for (size_t i = 0; i < now->n_nics; i++)
+		same_cards = same_cards && machine_card_stays(was, now, now->nics[i]->mac);
+	if (!same_cards && end)
+		buf_printf(&out, "%.*s\n]\n", (int)(end - cards - 1), cards + 1);
+	else if (!same_cards)
+		buf_printf(&out, "vif = []\n");
+	changes = source_take(&out);
+	return changes[0] == '\0' ? str_dup(m->config)
+				  : str_printf("%s\n# Changed while it ran on Gantry:\n%s", m->config, changes);
+}
+
+static int release(struct source *s, const struct machine *m, const char *config)
+{
+	_cleanup_free_ char *away = held_file(m);
+	bool taken;
+	int rc = source_has_file(s, m->place, &taken);
+
+	if (rc == 0 && taken)
+		return err_set(s->err, EEXIST, "the source has a new %s: rename that", m->place);
+	if (rc == 0)
+		rc = source_write(s, m, away, config);
+	return rc == 0 ? source_run(s, WORDS("mv", "-T", "--", away, m->place), NULL) : rc;
+}
+
+static int start(struct source *s, const struct machine *m)
+{
+	return source_run(s, WORDS("xl", "create", m->place), NULL);
+}
+
+static int resume(struct source *s, const struct machine *m, bool autostart, bool running)
+{
+	_cleanup_free_ char *usual = str_printf(AUTO "/%s", base_name(m->place));
+	const char *link = source_text(m->facts, "link");
+
+	if (!autostart || source_begins(m->place, AUTO "/"))
+		return 0;
+	int rc = source_run(s, WORDS("mkdir", "-p", AUTO), NULL);
+	return rc == 0 ? source_run(s, WORDS("ln", "-sfT", "--", m->place, link[0] != '\0' ? link : usual), NULL) : rc;
+}
+
+const struct source_kind source_xen = {
+	.scheme = "xen://",
+	.records = "/var/lib/gantry-takeover",
+	.list = list,
+	.read_config = read_config,
+	.examine = examine,
+	.is_running = is_running,
+	.hold = hold,
+	.shut_down = shut_down,
+	.rewrite = rewrite,
+	.release = release,
+	.start = start,
+	.resume = resume,
+};

@@ -1,0 +1,618 @@
+#include "clusterd/daemon/api/api.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "clusterd/core/model/access/access.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/auth/login_limit.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/secrets.h"
+
+/* ---- answers */
+
+void api__send_whole(struct api_client *client, uint64_t id, Gantry__CtlMessage *message)
+{
+	int rc;
+
+	if (client->closing)
+		return;
+	message->id = id;
+	rc = rpc_send_message(client->conn, FRAME_CTL, &message->base);
+	if (rc == -EMSGSIZE)
+		api__error(client, id, STATUS(FAILED), "the answer is larger than a message may be (%u bytes)",
+			   LIMIT_FRAME_BYTES);
+}
+
+void api__send(struct api_client *client, uint64_t id, Gantry__CtlMessage *message)
+{
+	Gantry__CtlMessage *shown;
+
+	if (!secrets_any(message)) {
+		api__send_whole(client, id, message);
+		return;
+	}
+	/* The message may contain parts of the model, which must not be changed. */
+	shown = pb_clone(message);
+	secrets_hide(shown);
+	api__send_whole(client, id, shown);
+	gantry__ctl_message__free_unpacked(shown, NULL);
+}
+
+void api__error(struct api_client *client, uint64_t id, Gantry__Status status, const char *fmt, ...)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlError error = GANTRY__CTL_ERROR__INIT;
+	char text[ERR_TEXT_MAX];
+	va_list args;
+
+	va_start(args, fmt);
+	vsnprintf(text, sizeof(text), fmt, args);
+	va_end(args);
+	err_text_close(text, sizeof(text));
+	error.status = status;
+	error.text = text;
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_ERROR;
+	message.error = &error;
+	api__send(client, id, &message);
+}
+
+/* ---- proposals of clients */
+
+struct api_request *api__request_later(struct api_client *client, uint64_t id, const Gantry__Actor *by)
+{
+	struct api_request *r;
+
+	if (client->n_requests >= LIMIT_API_REQUESTS) {
+		api__error(client, id, STATUS(RETRY),
+			   "%d requests of this connection are under way: wait for their answers", LIMIT_API_REQUESTS);
+		return NULL;
+	}
+	r = mem_alloc(sizeof(*r));
+	r->api = client->api;
+	r->client = client;
+	r->id = id;
+	r->by = pb_clone(by);
+	r->next = client->requests;
+	client->requests = r;
+	client->n_requests++;
+	LIST_INSERT_HEAD(&r->api->requests, r, of_api);
+	return r;
+}
+
+struct api_request *api__request_new(struct api_client *client, uint64_t id)
+{
+	Gantry__Actor *by = api__actor(client);
+	struct api_request *r = api__request_later(client, id, by);
+
+	gantry__actor__free_unpacked(by, NULL);
+	return r;
+}
+
+void api__request_free(struct api_request *r)
+{
+	if (r->client) {
+		struct api_request **at = &r->client->requests;
+
+		while (*at != r)
+			at = &(*at)->next;
+		*at = r->next;
+		r->client->n_requests--;
+	}
+	if (r->api)
+		LIST_REMOVE(r, of_api);
+	if (r->joined)
+		gantry__ctl_joined__free_unpacked(r->joined, NULL);
+	free(r->user);
+	gantry__actor__free_unpacked(r->by, NULL);
+	buf_free(&r->command);
+	free(r->secret);
+	free(r->name);
+	free(r->address);
+	free(r);
+}
+
+void api__answer_result(struct api_request *r, const Gantry__CommandResult *result)
+{
+	const struct model *model = r->api->ops.model(r->api->data);
+	const Gantry__User *user = r->user ? access_user(model, r->user) : NULL;
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlResult body = GANTRY__CTL_RESULT__INIT;
+	Gantry__CommandResult shown = *result;
+
+	if (user)
+		shown.text = access_text(model, user, result->text, &r->command);
+	body.result = &shown;
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_RESULT;
+	message.result = &body;
+	api__send(r->client, r->id, &message);
+	if (user)
+		free(shown.text);
+}
+
+void api__on_result(void *data, const Gantry__CommandResult *result)
+{
+	struct api_request *r = data;
+
+	/* clusterd ends its API before it gives up the commands that wait. */
+	if (!r->api) {
+		api__request_free(r);
+		return;
+	}
+	api__audit_unlogged(r, result);
+	if (r->then)
+		r->then(r, result);
+	else if (r->client)
+		api__answer_result(r, result);
+	api__request_free(r);
+}
+
+void api__propose(struct api_request *r, Gantry__Command *command)
+{
+	/* Whatever a client has put into `by` and `object` is replaced. */
+	Gantry__Command own = *command;
+
+	api__sign(r, &own);
+	pb_pack(&own, &r->command);
+	r->api->ops.propose(r->api->data, &own, api__on_result, r);
+	free(own.object);
+}
+
+void api__refuse(struct api_request *r, Gantry__Status status, const char *text)
+{
+	Gantry__CommandResult result = GANTRY__COMMAND_RESULT__INIT;
+
+	result.status = status;
+	result.text = (char *)text;
+	api__on_result(r, &result);
+}
+
+/* ---- clients */
+
+/* Returns why the peer may not send this request, or NULL if it may. Local clients are checked by api__may(). */
+static const char *refusal(struct api_client *client, const Gantry__CtlMessage *m)
+{
+	const struct model *model = client->api->ops.model(client->api->data);
+	const char *peer;
+
+	if (!client->remote)
+		return NULL;
+	peer = rpc_conn_peer(client->conn);
+	/* Removed hosts send this to find out that they were removed. */
+	if (peer && m->body_case == GANTRY__CTL_MESSAGE__BODY_PLACE_ASK)
+		return NULL;
+	if (!peer)
+		return m->body_case == GANTRY__CTL_MESSAGE__BODY_JOIN ||
+				       m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_CALL ||
+				       m->body_case == GANTRY__CTL_MESSAGE__BODY_HOST_CHECK
+			       ? NULL
+			       : "without the certificate of a cluster host only joining is allowed: run this on a "
+				 "host of the cluster";
+	if (model->state->n_hosts && !model_host(model, peer))
+		return "this certificate belongs to a host that is not a member of the cluster (any more)";
+	return NULL;
+}
+
+static void deny(struct api_client *client, const char *why)
+{
+	/* Hosts send these by themselves, also before the others know them. */
+	if (client->message->body_case != GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCH &&
+	    client->message->body_case != GANTRY__CTL_MESSAGE__BODY_USAGE_PULL &&
+	    client->message->body_case != GANTRY__CTL_MESSAGE__BODY_CA_KEY &&
+	    client->message->body_case != GANTRY__CTL_MESSAGE__BODY_LINK)
+		api__audit(client, STATUS(PERMISSION), why);
+	api__error(client, client->message->id, STATUS(PERMISSION), "%s", why);
+}
+
+static void on_console(struct api_client *client, Gantry__CtlMessage *m)
+{
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_OPEN)
+		api__on_console_open(client, m->id, m->console_open);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA)
+		api__on_console_data(client, m->console_data);
+	else
+		api__on_console_close(client);
+}
+
+/* Handles requests that an agent, another program or a thread answers. */
+static void on_question(struct api_client *client, Gantry__CtlMessage *m)
+{
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_IMAGE_READ)
+		api__on_image_read(client, m->id, m->image_read);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_POOL_CHECK)
+		api__on_pool_check(client, m->id, m->pool_check);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_REPOSITORY_ASK)
+		api__on_repository_ask(client, m->id, m->repository_ask);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_NOTIFY_TEST)
+		api__on_notify_test(client, m->id, m->notify_test);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_NETWORK_CHECK)
+		api__on_network_check(client, m->id, m->network_check);
+	else
+		api__on_usage(client, m);
+}
+
+static void on_newcomer(struct api_client *client, Gantry__CtlMessage *m)
+{
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_JOIN)
+		api__on_join(client, m->id, m->join);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TOKEN)
+		api__on_token(client, m->id);
+	else
+		api__on_host_check(client, m->id, m->host_check);
+}
+
+/* Handles requests for disaster recovery. */
+static void on_loss(struct api_client *client, Gantry__CtlMessage *m)
+{
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PLACE_ASK)
+		api__on_place_ask(client, m->id, m->place_ask);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_RECOVER)
+		api__on_recover(client, m->id, m->recover);
+	else
+		api__on_backup(client, m->id, m->backup);
+}
+
+static void on_domain_act(struct api_client *client, Gantry__CtlMessage *m)
+{
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT)
+		api__on_domain_act(client, m->id, m->domain_act);
+	else
+		api__on_domain_act_more(client);
+}
+
+static void on_other(struct api_client *client, Gantry__CtlMessage *m)
+{
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_FACTORS)
+		api__on_factors(client, m->id, m->factors);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_ALLOW_TOKEN)
+		api__on_peer_allow(client, m->id, m->peer_allow_token);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_CALL)
+		api__on_peer_call(client, m->id, m->peer_call);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_OIDC_ASK)
+		api__on_oidc_ask(client, m->id, m->oidc_ask);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES)
+		api__on_member_files(client, m->id);
+	else if (!api__on_firewall(client, m))
+		api__error(client, m->id, STATUS(USAGE),
+			   "clusterd %s does not support this request: clusterctl may be of a newer release",
+			   GANTRY_VERSION);
+}
+
+static void on_request(struct api_client *client, Gantry__CtlMessage *m)
+{
+	switch (m->body_case) {
+	case GANTRY__CTL_MESSAGE__BODY_PROPOSE:
+		api__on_propose(client, m->id, NULL, m->propose->command);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_LOGIN:
+		api__on_login(client, m->id, m->login);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_STATUS_REQUEST:
+		api__on_status(client, m->id);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST:
+		api__on_model(client, m->id, m->model_request);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_WATCH_TASK:
+		api__on_watch_task(client, m->id, m->watch_task->task_id);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_WATCH_EVENTS:
+		api__on_watch_events(client, m->id, m->watch_events);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_JOIN:
+	case GANTRY__CTL_MESSAGE__BODY_HOST_CHECK:
+	case GANTRY__CTL_MESSAGE__BODY_TOKEN:
+		on_newcomer(client, m);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_CA_KEY:
+		api__on_ca_key(client, m->id);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_WHAT_IF:
+		api__on_what_if(client, m->id, m->what_if);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_PLAN_ASK:
+		api__on_plan_ask(client, m->id, m->plan_ask);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_FENCE_TEST:
+		api__on_fence_test(client, m->id, m->fence_test);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_MIGRATE_CHECK:
+		api__on_migrate_check(client, m->id, m->migrate_check);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_CPU_BASELINE:
+		api__on_cpu_baseline(client, m->id);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_IMAGE_READ:
+	case GANTRY__CTL_MESSAGE__BODY_POOL_CHECK:
+	case GANTRY__CTL_MESSAGE__BODY_USAGE_ASK:
+	case GANTRY__CTL_MESSAGE__BODY_USAGE_PULL:
+	case GANTRY__CTL_MESSAGE__BODY_NETWORK_CHECK:
+	case GANTRY__CTL_MESSAGE__BODY_REPOSITORY_ASK:
+	case GANTRY__CTL_MESSAGE__BODY_NOTIFY_TEST:
+		on_question(client, m);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT:
+	case GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT_MORE:
+		on_domain_act(client, m);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_PLACE_ASK:
+	case GANTRY__CTL_MESSAGE__BODY_RECOVER:
+	case GANTRY__CTL_MESSAGE__BODY_BACKUP:
+		on_loss(client, m);
+		break;
+	case GANTRY__CTL_MESSAGE__BODY_CONSOLE_OPEN:
+	case GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA:
+	case GANTRY__CTL_MESSAGE__BODY_CONSOLE_CLOSE:
+		on_console(client, m);
+		break;
+	default:
+		on_other(client, m);
+	}
+}
+
+/* Frees the client and cancels its requests. */
+static void client_free(struct api_client *client)
+{
+	struct api_client **at = &client->api->clients;
+
+	client->closing = true;
+	api__console_client_gone(client);
+	api__question_drop(client->image);
+	api__question_drop(client->guest_command);
+	api__question_drop(client->pool);
+	api__question_drop(client->network);
+	api__repository_drop(client->repository);
+	api__notify_test_drop(client->notify_test);
+	api__firewall_drop(client->firewall);
+	api__fence_tests_client_gone(client);
+	api__checks_client_gone(client);
+	api__transfers_client_gone(client);
+	api__usage_client_gone(client);
+	api__forwards_client_gone(client);
+	api__held_free(client);
+	api__host_check_client_gone(client);
+	for (struct api_request *r = client->requests; r; r = r->next)
+		r->client = NULL;
+	while (*at != client)
+		at = &(*at)->next;
+	*at = client->next;
+	api__watches_free(client);
+	api__backup_drop(client);
+	free(client->name);
+	free(client);
+}
+
+/* Hands the connection over to the log, as another host's clusterd has requested. */
+static void on_link(struct api_client *client, uint64_t id, const Gantry__CtlLink *link)
+{
+	struct api *api = client->api;
+	struct rpc_conn *conn = client->conn;
+	const Gantry__Host *host = api__link_host(client, id, link);
+
+	if (!host)
+		return;
+	client_free(client);
+	api->ops.take_link(api->data, host->node_id, link->worker != 0, conn);
+}
+
+static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+{
+	struct api_client *client = data;
+	Gantry__CtlMessage *m = frame->kind == FRAME_CTL
+					? pb_unpack(&gantry__ctl_message__descriptor, frame->len, frame->payload)
+					: NULL;
+
+	if (client->closing) {
+		if (m)
+			gantry__ctl_message__free_unpacked(m, NULL);
+		return;
+	}
+	if (!m) {
+		client->closing = true;
+		rpc_conn_close(conn, "clusterd cannot read this request, or a text in it is not UTF-8");
+		return;
+	}
+	if (refusal(client, m) || !api__hold(client, m))
+		api__handle(client, m);
+}
+
+void api__handle(struct api_client *client, Gantry__CtlMessage *m)
+{
+	const char *why = refusal(client, m);
+
+	if (!why && m->body_case == GANTRY__CTL_MESSAGE__BODY_LINK) {
+		on_link(client, m->id, m->link);
+	} else {
+		client->message = m;
+		if (why)
+			deny(client, why);
+		else if (api__may(client, m) && !api__refuse_worker(client, m) && !api__on_audit(client, m) &&
+			 !api__on_users(client, m) && !api__on_transfer(client, m))
+			on_request(client, m);
+		client->message = NULL;
+	}
+	gantry__ctl_message__free_unpacked(m, NULL);
+}
+
+static void on_open(struct rpc_conn *conn, void *data)
+{
+	const struct api_client *client = data;
+
+	if (client->refusal)
+		rpc_conn_turn_away(conn, client->refusal);
+}
+
+static void on_drain(struct rpc_conn *conn, void *data)
+{
+	api__console_client_drained(data);
+	api__repository_client_drained(data);
+}
+
+static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+{
+	struct api_client *client = data;
+	struct api *api = client->api;
+
+	if (rc < 0 && client->remote)
+		log_info("client %s: %s", rpc_conn_address(conn), err->text);
+	client_free(client);
+	api__maybe_closed(api);
+}
+
+static void accept_client(struct api *api, struct rpc_conn *conn, bool remote)
+{
+	static const struct rpc_callbacks callbacks = {
+		.on_open = on_open, .on_frame = on_frame, .on_close = on_close, .on_drain = on_drain};
+	struct api_client *client = mem_alloc(sizeof(*client));
+
+	client->api = api;
+	client->conn = conn;
+	client->remote = remote;
+	client->uid = rpc_conn_uid(conn);
+	client->stranger = !remote && client->uid != 0 && client->uid != geteuid();
+	client->next = api->clients;
+	api->clients = client;
+	rpc_conn_set_callbacks(conn, &callbacks, client);
+	api__admit(client);
+	if (api->closing)
+		client->refusal = "clusterd is shutting down";
+	client->closing = client->refusal != NULL;
+}
+
+static void on_accept_unix(struct rpc_conn *conn, void *data)
+{
+	accept_client(data, conn, false);
+}
+
+static void on_accept_tls(struct rpc_conn *conn, void *data)
+{
+	accept_client(data, conn, true);
+}
+
+/* ---- beginning and end */
+
+struct api *api_new(uv_loop_t *loop, const struct api_config *config, const struct api_ops *ops, void *data)
+{
+	struct api *api = mem_alloc(sizeof(*api));
+	struct err err = {0};
+
+	api->loop = loop;
+	api->config = *config;
+	api->ops = *ops;
+	api->data = data;
+	uv_timer_init(loop, &api->timer);
+	uv_timer_init(loop, &api->review);
+	api->timer.data = api->review.data = api;
+	api->login_limit = mem_alloc(sizeof(*api->login_limit));
+	api__transfers_start(api);
+	if (join_tokens_load(&api->tokens, config->tokens, &err) < 0)
+		log_warning("join tokens that were given out are not valid any more: %s", err.text);
+	return api;
+}
+
+int api_listen_unix(struct api *api, const char *path, struct err *err)
+{
+	int rc = rpc_listen_unix(api->loop, path, 1u << FRAME_CTL, on_accept_unix, api, &api->unix_listener, err);
+
+	/* All users may connect. Those other than root need a token (api_access.c), as over HTTPS. */
+	if (rc == 0 && chmod(path, 0666) < 0)
+		rc = err_set(err, errno, "%s: %s", path, strerror(errno));
+	return rc;
+}
+
+int api_listen_tls(struct api *api, const char *address, int port, struct tls_context *tls, struct err *err)
+{
+	int rc = rpc_listen_tls(api->loop, address, port, tls, false, 1u << FRAME_CTL | 1u << FRAME_LOG, on_accept_tls,
+				api, &api->tls_listener, err);
+
+	if (rc == 0) {
+		api->tls = tls;
+		if (!api->config.worker)
+			api__seek_ca_key(api);
+	}
+	return rc;
+}
+
+int api_port(const struct api *api)
+{
+	return api->tls_listener ? rpc_listener_port(api->tls_listener) : 0;
+}
+
+void api_model_changed(struct api *api)
+{
+	api__transfers_review(api);
+	for (struct api_client *c = api->clients; c; c = c->next)
+		api__watches_review(c);
+}
+
+void api_soft_changed(struct api *api)
+{
+	for (struct api_client *c = api->clients; c; c = c->next) {
+		api__held_review(c);
+		api__watches_review(c);
+	}
+}
+
+static void on_timer_closed(uv_handle_t *handle)
+{
+	struct api *api = handle->data;
+	void (*on_closed)(void *) = api->on_closed;
+	void *data = api->closed_data;
+
+	tls_context_free(api->tls);
+	join_tokens_free(&api->tokens);
+	free(api->transfers);
+	free(api->login_limit);
+	api__factors_free(api);
+	for (struct api_request *r = LIST_FIRST(&api->requests); r; r = LIST_NEXT(r, of_api))
+		r->api = NULL;
+	free(api);
+	on_closed(data);
+}
+
+static void on_review_closed(uv_handle_t *handle)
+{
+	struct api *api = handle->data;
+
+	uv_close((uv_handle_t *)&api->timer, on_timer_closed);
+}
+
+void api__maybe_closed(struct api *api)
+{
+	if (api->closing && !api->clients && !api->pending && !api->fence_tests && !api->checks && !api->key_conn &&
+	    !uv_is_closing((uv_handle_t *)&api->review))
+		uv_close((uv_handle_t *)&api->review, on_review_closed);
+}
+
+void api_close(struct api *api, void (*on_closed)(void *data), void *data)
+{
+	api->closing = true;
+	api->on_closed = on_closed;
+	api->closed_data = data;
+	uv_timer_stop(&api->timer);
+	if (api->key_conn)
+		rpc_conn_close(api->key_conn, NULL);
+	if (api->unix_listener)
+		rpc_listener_close(api->unix_listener);
+	if (api->tls_listener)
+		rpc_listener_close(api->tls_listener);
+	api__fence_tests_close(api);
+	api__checks_close(api);
+	api__transfers_close(api);
+	api__logins_close(api);
+	api__oidc_close(api);
+	for (struct api_client *c = api->clients; c; c = c->next) {
+		if (c->closing)
+			continue;
+		c->closing = true;
+		rpc_conn_close(c->conn, "clusterd is shutting down");
+	}
+	api__maybe_closed(api);
+}

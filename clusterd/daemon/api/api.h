@@ -1,0 +1,81 @@
+/* The API: CtlMessage requests over the unix socket (users of this host) and over TLS (hosts of the cluster; a peer
+ * without a certificate may only join). It uses the cluster only through api_ops, so that tests can replace it. Each
+ * answer has the id of its request. Errors say what failed, why, and what to do.
+ * Limits: LIMIT_RPC_CLIENTS; for each client, LIMIT_API_REQUESTS without an answer and LIMIT_API_WATCHES. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <uv.h>
+
+#include "clusterd/core/member/proposals.h"
+#include "clusterd/core/model/model.h"
+#include "clusterd/daemon/soft_state.h"
+#include "lib/base/err.h"
+#include "proto/ctl.pb-c.h"
+#include "lib/rpc/tls.h"
+
+struct api;
+struct audit_log;
+struct audit_peers;
+struct rpc_conn;
+struct usage_store;
+
+struct api_ops {
+	const struct model *(*model)(void *data);
+	const struct soft_state *(*soft)(void *data);
+	/* See cluster_node_want_soft(). Optional. */
+	bool (*want_soft)(void *data);
+	/* Returns whether this host is a worker; *ret: see node_member(). Optional. */
+	bool (*member)(void *data, uint32_t *ret);
+	bool (*is_current)(void *data);
+	/* Owner: caller. */
+	Gantry__CtlStatus *(*status)(void *data);
+	/* See cluster_node_propose(). */
+	void (*propose)(void *data, Gantry__Command *command, proposal_cb cb, void *cb_data);
+	/* node_place_of() */
+	bool (*place_of)(void *data, const Gantry__CtlPlaceAsk *ask, struct buf *why);
+	/* node_demoted() */
+	bool (*demoted)(void *data, const Gantry__CtlPlaceAsk *ask);
+	/* node_known_member() */
+	const Gantry__Host *(*known_member)(void *data, size_t i);
+	/* See cluster_node_recover(). */
+	void (*recover)(void *data, char *const *hosts, size_t n, proposal_cb cb, void *cb_data);
+	/* See member_links_take(), which takes ownership of the connection. */
+	void (*take_link)(void *data, uint32_t node_id, bool worker, struct rpc_conn *conn);
+	/* See usage_sync_note(). */
+	char *(*usage_note)(void *data);
+	/* See whatif_fail(). The caller frees *ret. */
+	int (*what_if)(void *data, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err);
+};
+
+/* The files that joining needs, and the addresses of agents. */
+struct api_config {
+	const char *host; /* name of this host */
+	bool worker;	  /* this host is one */
+	bool no_kvm;	  /* virtual machines on this host do without */
+	struct usage_store *usage;
+	const char *agent_socket;
+	int agent_port, port; /* of the other hosts' agents and clusterds */
+	const char *ca_cert, *ca_key;
+	const char *corosync_conf, *corosync_authkey;
+	const char *transfers;	   /* folder for the files of uploads and exports */
+	uint64_t transfer_idle_ms; /* LIMIT_TRANSFER_IDLE_MS; tests have less */
+
+	struct audit_log *audit; /* NULL: nothing is recorded */
+	struct audit_peers *audit_peers;
+	const char *tokens; /* file with the hashes of the join tokens that this host has created */
+	uid_t httpd_uid;    /* user of gantry-httpd, which may have more connections and reports its users' addresses */
+};
+
+/* The strings in config must stay valid until the API is closed. */
+struct api *api_new(uv_loop_t *loop, const struct api_config *config, const struct api_ops *ops, void *data);
+int api_listen_unix(struct api *api, const char *path, struct err *err);
+/* Takes ownership of tls, which also serves for connections to other hosts. */
+int api_listen_tls(struct api *api, const char *address, int port, struct tls_context *tls, struct err *err);
+int api_port(const struct api *api); /* of the TLS listener; 0: none */
+/* Call these after a change, so that watches report it to their clients. */
+void api_model_changed(struct api *api);
+void api_soft_changed(struct api *api);
+/* Closes listeners and clients, frees the API later, and then calls on_closed once. */
+void api_close(struct api *api, void (*on_closed)(void *data), void *data);

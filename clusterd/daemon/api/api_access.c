@@ -1,0 +1,83 @@
+/* Checks whether a client may send a request. Root of this host and the hosts of the cluster may do everything.
+ * Other users need a token, and their rights decide (clusterd/core/model/access/access.h). If a request of root
+ * contains a token, the rights of the token's user apply. */
+#include <errno.h>
+#include <time.h>
+
+#include "clusterd/core/model/access/access.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "lib/base/credential.h"
+
+/* ---- requests */
+
+uint64_t api__wall_ms(void)
+{
+	return (uint64_t)time(NULL) * 1000;
+}
+
+/* Returns whether the message needs no token: it belongs to a login, or continues something that was permitted
+ * before. */
+static bool goes_on(const Gantry__CtlMessage *m)
+{
+	return m->body_case == GANTRY__CTL_MESSAGE__BODY_LOGIN ||
+	       m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA ||
+	       m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_CLOSE ||
+	       m->body_case == GANTRY__CTL_MESSAGE__BODY_SETUP_ASK ||
+	       m->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT_MORE;
+}
+
+static void refuse_unauthenticated(struct api_client *client, const Gantry__CtlMessage *m)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlError error = GANTRY__CTL_ERROR__INIT;
+
+	error.status = STATUS(PERMISSION);
+	error.nobody = true;
+	error.text = (char *)(*m->credential ? "this token is invalid or has expired: log in again, or ask an "
+					       "administrator for a new one ('clusterctl token create')"
+					     : "only root can send requests without a token; 'clusterctl token create' "
+					       "creates one");
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_ERROR;
+	message.error = &error;
+	api__send(client, m->id, &message);
+}
+
+static bool may(struct api_client *client, const struct model *model, const Gantry__CtlMessage *m)
+{
+	char hash[CREDENTIAL_HEX + 1];
+	struct err err = {0};
+
+	client->user = NULL;
+	if (goes_on(m) || (!*m->credential && !client->stranger))
+		return true;
+	credential_hash(m->credential, hash);
+	client->user = access_by_token(model, hash, api__wall_ms());
+	if (!client->user) {
+		api__audit(client, STATUS(PERMISSION),
+			   *m->credential ? "the token is invalid or has expired" : "no token");
+		refuse_unauthenticated(client, m);
+		return false;
+	}
+	api__token_shown(client, hash);
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PRESENT)
+		return false; /* only registers the token */
+	if (access_check_question(model, client->user, m, &err) == 0)
+		return true;
+	api__audit_checked(client, &err);
+	api__error(client, m->id, (Gantry__Status)err.status, "%s", err.text);
+	return false;
+}
+
+/* Replaces names of domains by uuids, because another domain may have the name when the request is carried out. */
+bool api__may(struct api_client *client, Gantry__CtlMessage *m)
+{
+	const struct model *model = client->api->ops.model(client->api->data);
+
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE)
+		api__mark_fence_secrets(m->propose->command);
+	if (!may(client, model, m))
+		return false;
+	access_name_by_uuid(model, m);
+	api__audit_checked(client, NULL);
+	return true;
+}

@@ -1,0 +1,127 @@
+/* Every member has the key of the cluster's CA, so that hosts can join no matter which members are lost. A member
+ * without the key, such as one that has just joined, asks the others one by one, over TLS with the cluster's
+ * certificates. This gives it no further power: with corosync's key and its own certificate it already controls the
+ * cluster. If a host of an older release does not support the request, the next host is asked. */
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "clusterd/daemon/api/api_internal.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/log.h"
+
+#define SEEK_MS 2000
+#define CONNECT_MS 5000
+
+static void wipe(struct buf *key)
+{
+	if (key->data)
+		explicit_bzero(key->data, key->len);
+	buf_free(key);
+}
+
+void api__on_ca_key(struct api_client *client, uint64_t id)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlCaKeyIs body = GANTRY__CTL_CA_KEY_IS__INIT;
+	struct buf key = {0};
+	struct err err = {0};
+	int rc = atomic_file_read(client->api->config.ca_key, API_PEM_MAX, &key, &err);
+
+	if (rc < 0) {
+		api__error(client, id, STATUS(UNAVAILABLE), "host %s does not have the CA's key: %s",
+			   client->api->config.host, err.text);
+	} else {
+		body.key.data = key.data;
+		body.key.len = key.len;
+		message.body_case = GANTRY__CTL_MESSAGE__BODY_CA_KEY_IS;
+		message.ca_key_is = &body;
+		api__send_whole(client, id, &message);
+	}
+	wipe(&key);
+}
+
+/* ---- requesting the key */
+
+static void on_open(struct rpc_conn *conn, void *data)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlCaKey body = GANTRY__CTL_CA_KEY__INIT;
+
+	message.id = 1;
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_CA_KEY;
+	message.ca_key = &body;
+	rpc_send_message(conn, FRAME_CTL, &message.base);
+}
+
+static void take(struct api *api, const char *from, const ProtobufCBinaryData *received)
+{
+	const struct buf key = {.data = received->data, .len = received->len};
+	struct buf ca = {0};
+	struct err err = {0};
+	int rc = atomic_file_read(api->config.ca_cert, API_PEM_MAX, &ca, &err);
+
+	if (rc == 0)
+		rc = pki_check_ca_key(&ca, &key, &err);
+	if (rc == 0)
+		rc = atomic_file_write(api->config.ca_key, key.data, key.len, 0600, &err);
+	if (rc == 0)
+		log_notice("the key of the cluster's CA was taken over from %s: this host can let others in", from);
+	else
+		log_warning("the key of the cluster's CA could not be taken over from %s: %s", from, err.text);
+	buf_free(&ca);
+}
+
+static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+{
+	Gantry__CtlMessage *m = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
+
+	if (m && m->body_case == GANTRY__CTL_MESSAGE__BODY_CA_KEY_IS) {
+		take(data, rpc_conn_peer(conn), &m->ca_key_is->key);
+		explicit_bzero(m->ca_key_is->key.data, m->ca_key_is->key.len);
+	}
+	if (m)
+		gantry__ctl_message__free_unpacked(m, NULL);
+	rpc_conn_close(conn, NULL);
+}
+
+static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+{
+	struct api *api = data;
+
+	api->key_conn = NULL;
+	api__maybe_closed(api);
+}
+
+static void ask_next(struct api *api)
+{
+	static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
+	const Gantry__ClusterModel *s = api->ops.model(api->data)->state;
+
+	for (size_t i = 0; i < s->n_hosts; i++) {
+		const Gantry__Host *host = s->hosts[api->key_asked++ % s->n_hosts];
+
+		if (host->worker || strcmp(host->name, api->config.host) == 0)
+			continue;
+		rpc_connect_tls(api->loop, host->address, api->config.port, api->tls, host->name, CONNECT_MS,
+				1u << FRAME_CTL, &callbacks, api, &api->key_conn, NULL);
+		return;
+	}
+}
+
+static void on_seek(uv_timer_t *timer)
+{
+	struct api *api = timer->data;
+
+	if (access(api->config.ca_key, F_OK) == 0) {
+		uv_timer_stop(timer);
+		return;
+	}
+	if (!api->key_conn && api->ops.is_current(api->data))
+		ask_next(api);
+}
+
+void api__seek_ca_key(struct api *api)
+{
+	uv_timer_start(&api->timer, on_seek, 0, SEEK_MS);
+}

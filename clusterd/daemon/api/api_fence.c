@@ -1,0 +1,431 @@
+/* Tests each fence device of a host. A host that a test has switched off is switched on again, even if the client
+ * has disconnected. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/cluster/object_words.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "fencing/fence_agent.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
+
+#define SEEN_POLL_MS 500
+#define SEEN_STAYS_MS 10000 /* a host that is still online this long after it was switched off has another supply */
+#define SEEN_HELD_MS 20000  /* time after which a lost host counts as not fenced */
+#define SEEN_MAX_MS 60000
+
+enum step { STEP_STATUS, STEP_OFF, STEP_SEEN, STEP_ON };
+
+struct api_fence_test {
+	struct api_fence_test *next;
+	struct api *api;
+	struct api_client *client; /* NULL: disconnected */
+	uint64_t id;
+	Gantry__Host *host;
+	bool really, failed, device_failed, closing;
+	bool is_off; /* by this test */
+	size_t at;   /* index in host->fence */
+	enum step step;
+	uint64_t step_began_ms;
+	struct fence_run *run;
+	uv_timer_t timer;
+};
+
+/* ---- answers and events */
+
+static void send_result(struct api_fence_test *t, const char *action, bool ok, const char *text)
+{
+	const Gantry__FenceDevice *d = t->host->fence[t->at];
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlFenceTested body = GANTRY__CTL_FENCE_TESTED__INIT;
+
+	t->device_failed = t->device_failed || !ok;
+	t->failed = t->failed || !ok;
+	if (!t->client)
+		return;
+	body.agent = d->agent;
+	body.level = d->level;
+	body.action = (char *)action;
+	body.ok = ok;
+	body.text = (char *)text;
+	body.took_ms = uv_now(t->api->loop) - t->step_began_ms;
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_FENCE_TESTED;
+	message.fence_tested = &body;
+	api__send(t->client, t->id, &message);
+}
+
+static void send_end(struct api_fence_test *t)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlFenceTested body = GANTRY__CTL_FENCE_TESTED__INIT;
+
+	if (!t->client)
+		return;
+	body.ok = !t->failed;
+	body.ended = true;
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_FENCE_TESTED;
+	message.fence_tested = &body;
+	api__send(t->client, t->id, &message);
+}
+
+static void on_noted(void *data, const Gantry__CommandResult *result)
+{
+}
+
+/* Records the test in the event history, where users look for the reason why the host was lost for a while. */
+static void note(struct api_fence_test *t, Gantry__EventSeverity severity, const char *what)
+{
+	const Gantry__FenceDevice *d = t->host->fence[t->at];
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdEventNote body = GANTRY__CMD_EVENT_NOTE__INIT;
+
+	body.severity = severity;
+	body.subject = str_printf("host %s", t->host->name);
+	body.kind = (char *)"fence-test";
+	body.text = str_printf("test of %s at level %u, asked for on %s: %s", d->agent, d->level, t->api->config.host,
+			       what);
+	command.body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
+	command.event_note = &body;
+	t->api->ops.propose(t->api->data, &command, on_noted, NULL);
+	free(body.subject);
+	free(body.text);
+}
+
+/* ---- the end */
+
+static void on_timer_closed(uv_handle_t *handle)
+{
+	struct api_fence_test *t = handle->data, **at = &t->api->fence_tests;
+	struct api *api = t->api;
+
+	while (*at != t)
+		at = &(*at)->next;
+	*at = t->next;
+	gantry__host__free_unpacked(t->host, NULL);
+	free(t);
+	api__maybe_closed(api);
+}
+
+static void test_end(struct api_fence_test *t)
+{
+	if (t->is_off)
+		log_warning("host %s is off: a fence test switched it off, and did not get it on again", t->host->name);
+	uv_close((uv_handle_t *)&t->timer, on_timer_closed);
+}
+
+void api__fence_tests_client_gone(struct api_client *client)
+{
+	for (struct api_fence_test *t = client->api->fence_tests; t; t = t->next)
+		if (t->client == client)
+			t->client = NULL;
+}
+
+void api__fence_tests_close(struct api *api)
+{
+	for (struct api_fence_test *t = api->fence_tests; t; t = t->next) {
+		if (t->closing)
+			continue;
+		t->closing = true;
+		t->client = NULL;
+		uv_timer_stop(&t->timer);
+		if (t->run)
+			fence_cancel(t->run);
+		else if (!uv_is_closing((uv_handle_t *)&t->timer))
+			test_end(t);
+	}
+}
+
+/* ---- the steps */
+
+static bool is_watchdog(const Gantry__FenceDevice *d)
+{
+	return !strcmp(d->agent, FENCE_WATCHDOG);
+}
+
+static void go_on(struct api_fence_test *t, enum step step)
+{
+	t->step = step;
+	t->step_began_ms = uv_now(t->api->loop);
+	uv_timer_start(&t->timer, api__fence_test_step, 0, 0);
+}
+
+static void next_device(struct api_fence_test *t)
+{
+	if (t->really && !is_watchdog(t->host->fence[t->at]))
+		note(t, t->device_failed ? GANTRY__EVENT_SEVERITY__EVENT_WARNING : GANTRY__EVENT_SEVERITY__EVENT_INFO,
+		     t->device_failed ? "failed" : "it switched the host off and on again");
+	t->at++;
+	t->device_failed = false;
+	go_on(t, STEP_STATUS);
+}
+
+static void after_status(struct api_fence_test *t, int rc, const char *text)
+{
+	bool off = rc == 0 && !strcmp(text, "off");
+
+	if (t->really && off)
+		send_result(t, "status", false,
+			    "off already, so that switching would show nothing: switch it on and test again");
+	else
+		send_result(t, "status", rc == 0, text);
+	if (t->really && rc == 0 && !off)
+		go_on(t, STEP_OFF);
+	else
+		next_device(t);
+}
+
+static void after_off(struct api_fence_test *t, int rc, const char *text)
+{
+	send_result(t, "off", rc == 0, text);
+	/* The device may have switched the host off although it reported a failure. */
+	go_on(t, rc == 0 ? STEP_SEEN : STEP_ON);
+}
+
+static void after_on(struct api_fence_test *t, int rc, const char *text)
+{
+	t->is_off = rc != 0;
+	send_result(t, "on", rc == 0, text);
+	next_device(t);
+}
+
+static void on_run_end(void *data, int rc, Gantry__FenceProof proof_by, const char *proof, const struct err *err)
+{
+	struct api_fence_test *t = data;
+	const char *text = rc == 0 ? proof : err->text;
+
+	t->run = NULL;
+	if (t->closing)
+		test_end(t);
+	else if (t->step == STEP_STATUS)
+		after_status(t, rc, text);
+	else if (t->step == STEP_OFF)
+		after_off(t, rc, text);
+	else
+		after_on(t, rc, text);
+}
+
+/* Lists the domains that would be lost if the host were switched off now. */
+static void list_domains(struct api *api, const char *host, struct buf *out)
+{
+	const Gantry__ClusterModel *s = api->ops.model(api->data)->state;
+
+	for (size_t i = 0; i < s->n_domains; i++)
+		if (!strcmp(s->domains[i]->host, host))
+			buf_printf(out, "%s%s", out->len ? ", " : "", s->domains[i]->spec->name);
+	for (size_t i = 0; i < s->n_tasks; i++)
+		if (s->tasks[i]->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE &&
+		    s->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING &&
+		    !strcmp(s->tasks[i]->destination, host))
+			buf_printf(out, "%s%s (on its way there)", out->len ? ", " : "", s->tasks[i]->domain_name);
+}
+
+static const char *step_word(enum step step)
+{
+	static const char *const words[] = {
+		[STEP_STATUS] = "status", [STEP_OFF] = "off", [STEP_SEEN] = "seen", [STEP_ON] = "on"};
+
+	return words[step];
+}
+
+/* Checks again before switching off. Returns true if the host runs domains now, or the quorum was lost. */
+static bool may_not_switch_off(struct api_fence_test *t)
+{
+	struct buf names = {0};
+	char text[256] = "";
+
+	list_domains(t->api, t->host->name, &names);
+	if (!t->api->ops.is_current(t->api->data))
+		snprintf(text, sizeof(text),
+			 "not done: host %s has lost the quorum, and does not know which domains run there",
+			 t->api->config.host);
+	else if (names.len)
+		snprintf(text, sizeof(text), "not done: it has got domains meanwhile: %.160s", buf_str(&names));
+	buf_free(&names);
+	if (!text[0])
+		return false;
+	send_result(t, "off", false, text);
+	return true;
+}
+
+static void run_step(struct api_fence_test *t)
+{
+	struct fence_target target = {.host = t->host->name, .devices = &t->host->fence[t->at], .n_devices = 1};
+	struct err err = {0};
+	int rc;
+
+	if (t->step == STEP_OFF && may_not_switch_off(t)) {
+		next_device(t);
+		return;
+	}
+	if (t->step == STEP_OFF) {
+		note(t, GANTRY__EVENT_SEVERITY__EVENT_WARNING, "the host is switched off, and on again");
+		t->is_off = true;
+		rc = fence_off(t->api->loop, &target, on_run_end, t, &t->run, &err);
+	} else if (t->step == STEP_ON) {
+		rc = fence_on(t->api->loop, &target, on_run_end, t, &t->run, &err);
+	} else {
+		rc = fence_status(t->api->loop, &target, on_run_end, t, &t->run, &err);
+	}
+	if (rc < 0) {
+		send_result(t, step_word(t->step), false, err.text);
+		next_device(t);
+	}
+}
+
+static void send_watchdog(struct api_fence_test *t)
+{
+	const Gantry__Host *h = model_host(t->api->ops.model(t->api->data), t->host->name);
+	bool there = h && h->watchdog[0];
+	char *text = there ? str_printf("its agent feeds %s%s", h->watchdog,
+					t->really ? "; whether that resets the host is not tried" : "")
+			   : str_dup("its agent reports no watchdog: set 'watchdog' in its /etc/gantry/host.yaml, or "
+				     "take this device away");
+
+	send_result(t, "status", there, text);
+	free(text);
+	next_device(t);
+}
+
+/* Waits until the cluster has handled the loss of the host. If the host were switched on earlier, it would be fenced
+ * while it boots. */
+static void look_whether_seen(struct api_fence_test *t)
+{
+	const struct model *model = t->api->ops.model(t->api->data);
+	const Gantry__Host *h = model_host(model, t->host->name);
+	uint64_t since = uv_now(t->api->loop) - t->step_began_ms;
+	bool dead = !h || h->state == GANTRY__HOST_STATE__HOST_STATE_DEAD ||
+		    h->state == GANTRY__HOST_STATE__HOST_STATE_JOINING;
+	bool disarmed = model->state->ha && model->state->ha->disarmed;
+	bool held = h && h->state == GANTRY__HOST_STATE__HOST_STATE_LOST && (disarmed || since >= SEEN_HELD_MS);
+	bool stays = h && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && since >= SEEN_STAYS_MS;
+
+	if (!dead && !held && !stays && since < SEEN_MAX_MS) {
+		uv_timer_start(&t->timer, api__fence_test_step, SEEN_POLL_MS, 0);
+		return;
+	}
+	send_result(t, "seen", true,
+		    dead    ? "the cluster considers it dead"
+		    : held  ? "the cluster has lost it, but does not fence it: see 'clusterctl fence history'"
+		    : stays ? "it is still online: does it have another power supply?"
+			    : "the cluster has not fenced it on its own");
+	go_on(t, STEP_ON);
+}
+
+void api__fence_test_step(uv_timer_t *timer)
+{
+	struct api_fence_test *t = timer->data;
+
+	/* Starts no further test if the client has disconnected. */
+	if (t->at == t->host->n_fence || (!t->client && (t->step == STEP_STATUS || t->step == STEP_OFF))) {
+		send_end(t);
+		test_end(t);
+		return;
+	}
+	if (is_watchdog(t->host->fence[t->at]))
+		send_watchdog(t);
+	else if (t->step == STEP_SEEN)
+		look_whether_seen(t);
+	else
+		run_step(t);
+}
+
+/* ---- secrets */
+
+static void mark_secrets(const Gantry__CmdFenceSet *c)
+{
+	for (size_t i = 0; i < c->n_devices; i++)
+		for (size_t k = 0; k < c->devices[i]->n_params; k++)
+			c->devices[i]->params[k]->secret |= fence_param_is_secret(c->devices[i]->params[k]->key);
+}
+
+void api__mark_fence_secrets(Gantry__Command *command)
+{
+	if (command && command->body_case == GANTRY__COMMAND__BODY_FENCE_SET)
+		mark_secrets(command->fence_set);
+	if (!command || command->body_case != GANTRY__COMMAND__BODY_CLUSTER_APPLY)
+		return;
+	for (size_t i = 0; i < command->cluster_apply->n_changes; i++)
+		if (command->cluster_apply->changes[i]->body_case == GANTRY__CLUSTER_CHANGE__BODY_FENCE_SET)
+			mark_secrets(command->cluster_apply->changes[i]->fence_set);
+}
+
+/* ---- the request */
+
+static bool is_under_way(const struct api *api, const char *host)
+{
+	for (const struct api_fence_test *t = api->fence_tests; t; t = t->next)
+		if (!strcmp(t->host->name, host))
+			return true;
+	return false;
+}
+
+/* Returns whether the host may be switched off. If not, sends the reason to the client. */
+static bool may_switch(struct api_client *client, uint64_t id, const Gantry__Host *h)
+{
+	struct api *api = client->api;
+	struct buf names = {0};
+	bool may = false;
+
+	list_domains(api, h->name, &names);
+	if (!strcmp(h->name, api->config.host))
+		api__error(client, id, STATUS(CONSTRAINT),
+			   "host '%s' cannot test its own fence devices, because it could not switch itself on again: "
+			   "use another host (clusterctl --host ADDRESS fence test %s --really --yes)",
+			   h->name, h->name);
+	else if (!api->ops.is_current(api->data))
+		api__error(client, id, STATUS(NO_QUORUM),
+			   "host %s has no quorum, and does not know which domains run on host '%s': use a host that "
+			   "has one (clusterctl --host)",
+			   api->config.host, h->name);
+	else if (names.len)
+		api__error(client, id, STATUS(CONSTRAINT),
+			   "host '%s' is not switched off while it runs domains: %.300s; move them away ('clusterctl "
+			   "migrate') or shut them down first",
+			   h->name, buf_str(&names));
+	else if (h->leftovers)
+		api__error(client, id, STATUS(CONSTRAINT),
+			   "host '%s' is not switched off while it runs %u QEMUs that the cluster does not know; see "
+			   "'clusterctl cluster verify'",
+			   h->name, h->leftovers);
+	else
+		may = true;
+	buf_free(&names);
+	return may;
+}
+
+void api__on_fence_test(struct api_client *client, uint64_t id, const Gantry__CtlFenceTest *request)
+{
+	struct api *api = client->api;
+	const Gantry__Host *h = model_host(api->ops.model(api->data), request->host);
+	struct api_fence_test *t;
+
+	if (!h) {
+		api__error(client, id, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'", request->host);
+		return;
+	}
+	if (!h->n_fence) {
+		api__error(
+			client, id, STATUS(CONSTRAINT),
+			"host '%s' has no fence device: give it one with 'clusterctl fence set %s AGENT key=value...'",
+			h->name, h->name);
+		return;
+	}
+	if (is_under_way(api, h->name)) {
+		api__error(client, id, STATUS(RETRY),
+			   "host '%s': a test of its fence devices is under way: wait for its end", h->name);
+		return;
+	}
+	if (request->really && !may_switch(client, id, h))
+		return;
+	t = mem_alloc(sizeof(*t));
+	t->api = api;
+	t->client = client;
+	t->id = id;
+	t->host = pb_clone(h);
+	t->really = request->really;
+	t->next = api->fence_tests;
+	api->fence_tests = t;
+	uv_timer_init(api->loop, &t->timer);
+	t->timer.data = t;
+	go_on(t, STEP_STATUS);
+}

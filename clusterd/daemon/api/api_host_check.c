@@ -1,0 +1,101 @@
+/* Checks whether a host can join, before it changes anything: whether joining would be refused, and whether packets
+ * pass between the two hosts. */
+#include <errno.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "clusterd/daemon/api/api_internal.h"
+#include "lib/base/path_probe.h"
+#include "lib/base/paths.h"
+
+#define PROBE_MS 2500 /* a TCP connection takes 1 s more if its first packet is lost */
+
+struct api_host_check {
+	struct api *api;
+	struct api_client *client; /* NULL: disconnected */
+	uint64_t id;
+	char *address;
+	struct err refusal; /* empty text: the host may join */
+	bool waited_for;
+};
+
+static void answer(struct api_client *client, uint64_t id, const struct api_host_check *c,
+		   const struct path_probe_result *r)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlHostChecked body = GANTRY__CTL_HOST_CHECKED__INIT;
+	struct timespec now;
+
+	clock_gettime(CLOCK_REALTIME, &now);
+	body.host = (char *)client->api->config.host;
+	body.release = (char *)GANTRY_VERSION;
+	body.time_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+	body.refusal = (char *)c->refusal.text;
+	body.waited_for = c->waited_for;
+	if (r) {
+		body.probed = true;
+		body.mtu = path_probe_mtu(c->address);
+		body.heard = r->heard;
+		body.heard_full = r->heard_full;
+		body.ctl_open = r->tcp_open[0];
+		body.agent_open = r->tcp_open[1];
+	}
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_HOST_CHECKED;
+	message.host_checked = &body;
+	api__send(client, id, &message);
+}
+
+static void on_probed(void *data, const struct path_probe_result *result)
+{
+	struct api_host_check *c = data;
+	struct api *api = c->api;
+
+	if (c->client) {
+		c->client->host_check = NULL;
+		answer(c->client, c->id, c, result);
+	}
+	free(c->address);
+	free(c);
+	api->pending--;
+	api__maybe_closed(api);
+}
+
+void api__on_host_check(struct api_client *client, uint64_t id, const Gantry__CtlHostCheck *asked)
+{
+	struct api *api = client->api;
+	struct path_probe_options options = {.udp_port = PORT_COROSYNC,
+					     .tcp_ports = {PORT_CTL, PORT_MIGRATION},
+					     .secret = asked->probe,
+					     .timeout_ms = PROBE_MS};
+	struct api_host_check found = {.api = api, .client = client, .id = id}, *c;
+	struct err err = {0};
+
+	if (!asked->join || client->host_check) {
+		api__error(client, id, STATUS(USAGE), "a connection can check one host at a time, and has to name it");
+		return;
+	}
+	/* Without a valid token the client learns nothing, and nothing is sent to the address that it names. */
+	if (api__join_refusal(api, asked->join, &found.waited_for, &found.refusal) == -EACCES) {
+		api__audit(client, STATUS(PERMISSION), "the join token is not valid");
+		found.waited_for = false;
+		answer(client, id, &found, NULL);
+		return;
+	}
+	c = mem_dup(&found, sizeof(found));
+	c->address = str_dup(asked->join->address);
+	options.peer = c->address;
+	if (path_probe_start(api->loop, &options, on_probed, c, &err) < 0) {
+		api__error(client, id, STATUS(FAILED), "%s", err.text);
+		free(c->address);
+		free(c);
+		return;
+	}
+	client->host_check = c;
+	api->pending++;
+}
+
+void api__host_check_client_gone(struct api_client *client)
+{
+	if (client->host_check)
+		client->host_check->client = NULL;
+}

@@ -1,0 +1,382 @@
+/* The internal interface of the API, for the api*.c files only:
+ *   api.c           listeners, clients, which requests a peer may send
+ *   api_access.c    which requests users other than root may send
+ *   api_strangers.c limits for such users; ends what they have open when their token or right ends
+ *   api_login.c     exchanges a password for a token
+ *   api_factors.c   second factors: one-time codes and security keys
+ *   api_oidc.c      logins at the OpenID provider
+ *   api_audit.c     who has sent a request; entries and queries of the audit log
+ *   api_propose.c   commands of clients: which are allowed, what clusterd adds to them
+ *   api_users.c     who the client is; passwords and tokens for clients that cannot hash them
+ *   api_clone.c     whether the pools have room for full clones
+ *   api_read.c      status and model; secrets only of the requested domain
+ *   api_held.c      on a worker: holds requests until the reports of all hosts are here
+ *   api_forward.c   on a worker: passes on questions that only a member can answer
+ *   api_watch.c     sends tasks and events whenever they change
+ *   api_console.c   relays a console to the agent of the domain's host
+ *   api_question.c  requests to an agent
+ *   api_image.c     the contents of a saved image
+ *   api_transfer.c  uploads and exports of volumes; spool.c has their files
+ *   api_pool.c      whether a host can use a pool
+ *   api_repository.c     what is in a repository of backups
+ *   api_network.c   what a host finds at a network
+ *   api_firewall.c  what the hosts' firewalls have seen; tests of connections
+ *   api_guest_command.c  commands for a running guest
+ *   api_join.c      adds hosts; join_tokens.c stores the tokens
+ *   api_host_check.c     whether a host can join
+ *   api_ca_key.c    copies the CA's key to every member
+ *   api_workers.c   what workers cannot do or get; connections of other hosts' clusterds
+ *   api_recover.c   whether a host still belongs to the cluster; recovery without most hosts
+ *   api_backup.c    the cluster's state and keys, for a backup
+ *   api_fence.c     tests of fence devices
+ *   api_notify.c    tests of notification targets
+ *   api_peers.c     tokens for other clusters, their requests, and checks of migrations to them
+ *   api_usage.c     the usage history
+ *   api_whatif.c    predicts host failures, and explains the planner's decisions
+ *   api_migrate_check.c  checks a migration; the CPU model of guests */
+#pragma once
+
+#include <sys/queue.h>
+
+#include "lib/cluster/firmware_store.h"
+#include "clusterd/core/model/access/access.h"
+#include "clusterd/daemon/api/api.h"
+#include "clusterd/daemon/auth/join_tokens.h"
+#include "lib/base/uuid.h"
+#include "lib/base/credential.h"
+#include "lib/rpc/rpc.h"
+
+#define API_PEM_MAX (64u << 10)
+
+/* A proposal without a result yet. It may outlive its client. */
+struct api_request {
+	LIST_ENTRY(api_request) of_api;
+	struct api_request *next;
+	struct api *api;
+	struct api_client *client; /* NULL: disconnected */
+	uint64_t id;
+	void (*then)(struct api_request *r, const Gantry__CommandResult *result); /* NULL: answer with the result */
+	char *user;								  /* who sent the request; NULL: root */
+	Gantry__Actor *by;
+	struct buf command;	       /* what was proposed, packed */
+	Gantry__CtlJoined *joined;     /* join: the answer if the host is accepted */
+	bool worker;		       /* join: as a worker */
+	char *secret, *name, *address; /* join: the token, and the host that uses it; login: the new token */
+};
+
+struct api_watch {
+	uint64_t id;
+	char *user;  /* who gets the answers; NULL: root */
+	bool events; /* false: a task */
+	uint64_t task_id;
+	uint64_t after_id;	       /* events: the newest event that was sent */
+	uint64_t task_hash, soft_hash; /* task: hashes of what was sent last */
+};
+
+struct api_console;
+struct api_login;
+struct login_limit;
+struct api_fence_test;
+struct api_firewall;
+struct api_hashing;
+struct api_check;
+struct api_host_check;
+struct api_notify_test;
+struct api_question;
+struct api_repository;
+struct api_transfers;
+struct api_usage;
+
+struct api_client {
+	struct api_client *next;
+	struct api *api;
+	struct rpc_conn *conn;
+	bool remote, closing;
+	bool stranger;			   /* a user of this host other than root and clusterd's own */
+	const Gantry__User *user;	   /* the user of the current request; NULL: root */
+	uid_t uid;			   /* of a client on the unix socket */
+	const Gantry__CtlMessage *message; /* the current request; NULL between requests */
+	const char *refusal;		   /* why the connection is refused once it is open */
+	/* The last valid token that the client has sent. What the client has open ends with this token. */
+	char token[CREDENTIAL_HEX + 1]; /* its hash; "": none */
+	char *name;			/* the token's user */
+	bool session;
+	uint64_t expires_ms;
+	uint64_t reviewed; /* the model's index when the token was last found valid */
+	uint64_t since_ms; /* when the client connected, or its token ended */
+	struct api_request *requests;
+	size_t n_requests;
+	struct api_watch *watches;
+	size_t n_watches;
+	Gantry__CtlMessage **held; /* api_held.c */
+	size_t n_held;
+	struct api_console *console;
+	struct api_host_check *host_check;
+	struct api_question *image, *guest_command, *pool, *network;
+	struct api_repository *repository;
+	struct api_notify_test *notify_test;
+	struct api_firewall *firewall;
+	struct buf backup; /* the backup that the client is fetching */
+};
+
+/* The TPM key of a backup that was shown to a client without its secrets. */
+#define HIDDEN_TPM_KEYS 64
+struct hidden_tpm_key {
+	char uuid[UUID_CHARS + 1];
+	uint64_t time_ms;
+	uint8_t key[FIRMWARE_TPM_KEY_BYTES];
+};
+
+struct api {
+	uv_loop_t *loop;
+	struct api_config config;
+	struct api_ops ops;
+	void *data;
+	struct rpc_listener *unix_listener, *tls_listener;
+	struct tls_context *tls;
+	struct api_client *clients;
+	struct join_tokens tokens;
+	struct hidden_tpm_key tpm_keys[HIDDEN_TPM_KEYS]; /* api_tpm_keys.c; the oldest is replaced */
+	size_t n_tpm_keys;
+	struct api_hashing *hashing; /* api_users.c; the first one is in the thread pool */
+	size_t n_audit_questions;
+	LIST_HEAD(, api_request) requests; /* those that are left when the API ends get a NULL as their `api` */
+	bool join_running;
+	struct api_fence_test *fence_tests;
+	struct api_transfers *transfers;
+	struct api_check *checks; /* running checks of migrations */
+	unsigned n_peer_checks;	  /* the same, to other clusters */
+	LIST_HEAD(, api_forward) forwards;
+	struct api_usage *usage; /* questions that wait for the usage history's file */
+	bool closing;
+	uv_timer_t review;	  /* checks users' tokens and rights regularly */
+	struct api_login *logins; /* logins without an answer yet */
+	struct login_limit *login_limit;
+	struct api_factor_user *factor_users;
+	struct api_oidc_run *oidc_runs;
+	unsigned pending; /* consoles, requests to agents, logins and checks of hosts that have not ended */
+	uv_timer_t timer; /* used by api_ca_key.c; closed last */
+	struct rpc_conn *key_conn;
+	size_t key_asked;
+	void (*on_closed)(void *data);
+	void *closed_data;
+};
+
+static inline const struct model *api__model(const struct api *api)
+{
+	return api->ops.model(api->data);
+}
+
+/* ---- api_held.c */
+/* Call this when a client needs the reports of all hosts. Returns whether they are here. */
+bool api__want_soft(struct api *api);
+/* Returns true, and takes ownership of the request, if it has to wait for them. */
+bool api__hold(struct api_client *client, Gantry__CtlMessage *m);
+/* Handles the client's held requests if the reports have arrived. */
+void api__held_review(struct api_client *client);
+void api__held_free(struct api_client *client);
+
+/* ---- api_forward.c */
+/* On a worker, asks its member the client's current question, passes the answer on, and returns true. what: "the audit
+ * log". */
+bool api__forward(struct api_client *client, const char *what);
+void api__forwards_client_gone(struct api_client *client);
+
+/* ---- api_tpm_keys.c */
+/* Notes the key for a restore that this client may ask for next. */
+void api__tpm_key_note(struct api *api, const Gantry__Backup *backup);
+/* Gives the specifications in a command the keys of their TPMs. -EIO: there are no random numbers. */
+int api__tpm_keys_fill(struct api *api, Gantry__Command *command);
+
+/* ---- api_factors.c */
+void api__on_factors(struct api_client *client, uint64_t id, const Gantry__CtlFactors *c);
+/* Checks the second factor of a login whose password is right. use->name, borrowed from the model, stays "" if the user
+ * has none. -ENOKEY: the login has no code or key; -EACCES: it is wrong. */
+int api__check_factor(struct api *api, const Gantry__CtlLogin *login, Gantry__FactorUse *use, struct err *err);
+/* An api_request.then after -ENOKEY: sends the factors of the user r->name, and a challenge. */
+void api__ask_for_factor(struct api_request *r, const Gantry__CommandResult *result);
+void api__factors_free(struct api *api);
+
+/* ---- api_peers.c */
+void api__on_peer_allow(struct api_client *client, uint64_t id, const Gantry__CtlPeerAllow *asked);
+void api__on_peer_call(struct api_client *client, uint64_t id, const Gantry__CtlPeerCall *call);
+/* Checks a migration of the domain to another cluster. */
+void api__on_peer_check(struct api_client *client, uint64_t id, const Gantry__Domain *d,
+			const Gantry__CtlMigrateCheck *asked);
+
+/* ---- api_oidc.c */
+/* origin: the client's address, for the limits. */
+void api__on_oidc_login(struct api_client *client, uint64_t id, const Gantry__OidcLogin *asked, const char *origin);
+void api__on_oidc_ask(struct api_client *client, uint64_t id, const Gantry__CtlOidcAsk *ask);
+/* Ends all requests to the provider. */
+void api__oidc_close(struct api *api);
+
+/* ---- api_firewall.c */
+/* Returns false if the request is not about the firewall. */
+bool api__on_firewall(struct api_client *client, const Gantry__CtlMessage *m);
+/* Ends a question without an answer. NULL is allowed. */
+void api__firewall_drop(struct api_firewall *q);
+
+/* ---- api_transfer.c */
+void api__transfers_start(struct api *api);
+/* Deletes all transfers. */
+void api__transfers_close(struct api *api);
+/* Returns false if the request is not about a transfer. */
+bool api__on_transfer(struct api_client *client, const Gantry__CtlMessage *m);
+/* If this is the command of a transfer, lets the transfer have its result. */
+void api__transfer_follow(struct api_request *r, const Gantry__Command *command);
+/* Continues with the transfers whose tasks have ended. */
+void api__transfers_review(struct api *api);
+void api__transfers_client_gone(struct api_client *client);
+
+/* ---- api_audit.c */
+/* Returns who has sent the client's current request. Work that goes on later has to keep this. Owner: caller. */
+Gantry__Actor *api__actor(const struct api_client *client);
+/* Sets the command's `by`, which it borrows, and its `object`, which the caller frees. */
+void api__sign(const struct api_request *r, Gantry__Command *command);
+/* Records the client's current request. */
+void api__audit(struct api_client *client, Gantry__Status status, const char *why);
+/* Records a request that was received earlier. */
+void api__audit_later(struct api *api, const Gantry__Actor *by, const Gantry__CtlMessage *m, Gantry__Status status,
+		      const char *why);
+/* Records the client's current request by these words, for a request that does not name its object. */
+void api__audit_as(struct api_client *client, const char *action, const char *object, Gantry__Status status,
+		   const char *why);
+/* Records the current request if it is worth an entry, after its rights were checked. refusal NULL: it is allowed. */
+void api__audit_checked(struct api_client *client, const struct err *refusal);
+/* Records a client's command if it has ended without reaching the replicated log. */
+void api__audit_unlogged(struct api_request *r, const Gantry__CommandResult *result);
+/* Records a refused login. from: api_request.by of the login. user: the name that the client gave; it is left out
+ * unless such a user exists, because it may be a password; NULL: the user is that of `from`. why: for auditors, without
+ * secrets. A login that succeeds needs no call: the command of api__begin_session() records it. */
+void api__audit_login(struct api *api, const Gantry__Actor *from, const char *user, const char *why);
+/* Returns false if the request is not about the audit log. */
+bool api__on_audit(struct api_client *client, const Gantry__CtlMessage *m);
+
+/* ---- api.c */
+/* Checks and handles a request, and frees it. */
+void api__handle(struct api_client *client, Gantry__CtlMessage *m);
+/* Sends a message without the secrets in it (lib/pb/secrets.h). */
+void api__send(struct api_client *client, uint64_t id, Gantry__CtlMessage *message);
+/* Sends a message with its secrets. Use this only for secrets that the client has requested explicitly. */
+void api__send_whole(struct api_client *client, uint64_t id, Gantry__CtlMessage *message);
+void api__error(struct api_client *client, uint64_t id, Gantry__Status status, const char *fmt, ...)
+	__attribute__((format(printf, 4, 5)));
+/* Creates a request for a proposal. Returns NULL if the client has too many, after sending it an error. */
+struct api_request *api__request_new(struct api_client *client, uint64_t id);
+/* The same for a request that was received earlier. Copies `by`. */
+struct api_request *api__request_later(struct api_client *client, uint64_t id, const Gantry__Actor *by);
+/* Ends a request that was answered without a proposal. */
+void api__request_free(struct api_request *r);
+/* Proposes the command, and sends the result to the client if it is still connected. */
+void api__propose(struct api_request *r, Gantry__Command *command);
+/* Ends the request with this result, without proposing anything. */
+void api__refuse(struct api_request *r, Gantry__Status status, const char *text);
+/* Sends the result to the client, which has to be connected. */
+void api__answer_result(struct api_request *r, const Gantry__CommandResult *result);
+/* A proposal_cb for an api_request: sends the result to the client if it is still connected. */
+void api__on_result(void *data, const Gantry__CommandResult *result);
+/* Frees the API if it is closing and all its parts have ended. Call this when a part has ended. */
+void api__maybe_closed(struct api *api);
+
+/* ---- the other files */
+/* Returns whether the client may send this request; if not, sends it the reason. Sets client->user, and replaces
+ * names of domains by uuids. */
+bool api__may(struct api_client *client, Gantry__CtlMessage *m);
+uint64_t api__wall_ms(void);
+/* Sets the limits of a new client, or client->refusal. */
+void api__admit(struct api_client *client);
+/* Stores the valid token with this hash as the client's. */
+void api__token_shown(struct api_client *client, const char *hash);
+void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogin *login);
+/* Proposes a session for an authenticated user, and sends its token. factor: the second factor that was used, or NULL.
+ */
+void api__begin_session(struct api_request *r, const char *user, Gantry__FactorUse *factor);
+/* Ends all logins that wait for PAM or for their refusal. */
+void api__logins_close(struct api *api);
+void api__watches_free(struct api_client *client);
+/* Ends the client's watches and sends it the reason. */
+void api__watches_end(struct api_client *client, const char *why);
+/* An api_request.then: sends the token r->secret, whose name is r->name. */
+void api__send_token(struct api_request *r, const Gantry__CommandResult *result);
+/* Returns false if the request is not one of api_users.c. */
+bool api__on_users(struct api_client *client, const Gantry__CtlMessage *m);
+/* Marks the secret parameters of fence devices in a command, whether or not the client has. command may be NULL. */
+void api__mark_fence_secrets(Gantry__Command *command);
+/* by: who has asked for it earlier; NULL: it is the current request. command: NULL if the client sent none. */
+void api__on_propose(struct api_client *client, uint64_t id, const Gantry__Actor *by, Gantry__Command *command);
+/* Returns -ENOSPC with a text if the pools have no room for these clones. */
+int api__clone_room(const struct api *api, const Gantry__CmdDomainClone *c, struct err *err);
+void api__on_status(struct api_client *client, uint64_t id);
+void api__on_model(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request);
+void api__on_watch_task(struct api_client *client, uint64_t id, uint64_t task_id);
+void api__on_watch_events(struct api_client *client, uint64_t id, const Gantry__CtlWatchEvents *request);
+void api__watches_review(struct api_client *client);
+void api__on_token(struct api_client *client, uint64_t id);
+void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin *join);
+/* Returns 0 if the host may join, -EACCES if its token is not valid, or another error. *ret_waited_for: the host was
+ * accepted before, and has not joined yet. */
+int api__join_refusal(struct api *api, const Gantry__CtlJoin *join, bool *ret_waited_for, struct err *err);
+void api__on_host_check(struct api_client *client, uint64_t id, const Gantry__CtlHostCheck *asked);
+void api__host_check_client_gone(struct api_client *client);
+void api__on_member_files(struct api_client *client, uint64_t id);
+/* Returns true, after sending an error, if this host or the client is a worker and the request is not for workers. */
+bool api__refuse_worker(struct api_client *client, const Gantry__CtlMessage *m);
+/* Returns the host whose clusterd requests this connection, or NULL after sending an error. */
+const Gantry__Host *api__link_host(struct api_client *client, uint64_t id, const Gantry__CtlLink *link);
+void api__on_ca_key(struct api_client *client, uint64_t id);
+/* Requests the CA's key from other members until this host has it. */
+void api__seek_ca_key(struct api *api);
+void api__on_place_ask(struct api_client *client, uint64_t id, const Gantry__CtlPlaceAsk *ask);
+void api__on_recover(struct api_client *client, uint64_t id, const Gantry__CtlRecover *request);
+void api__on_backup(struct api_client *client, uint64_t id, const Gantry__CtlBackup *request);
+void api__backup_drop(struct api_client *client);
+void api__on_what_if(struct api_client *client, uint64_t id, const Gantry__CtlWhatIf *request);
+void api__on_plan_ask(struct api_client *client, uint64_t id, const Gantry__CtlPlanAsk *request);
+void api__on_usage(struct api_client *client, const Gantry__CtlMessage *m);
+void api__usage_client_gone(struct api_client *client);
+void api__on_fence_test(struct api_client *client, uint64_t id, const Gantry__CtlFenceTest *request);
+void api__fence_test_step(uv_timer_t *timer);
+void api__fence_tests_client_gone(struct api_client *client);
+void api__fence_tests_close(struct api *api);
+void api__on_notify_test(struct api_client *client, uint64_t id, const Gantry__CtlNotifyTest *request);
+/* The client is gone. NULL is allowed. */
+void api__notify_test_drop(struct api_notify_test *t);
+void api__on_migrate_check(struct api_client *client, uint64_t id, const Gantry__CtlMigrateCheck *asked);
+void api__on_cpu_baseline(struct api_client *client, uint64_t id);
+void api__checks_client_gone(struct api_client *client);
+void api__checks_close(struct api *api);
+void api__on_console_open(struct api_client *client, uint64_t id, Gantry__ConsoleOpen *open);
+void api__on_console_data(struct api_client *client, const Gantry__ConsoleData *data);
+void api__on_console_close(struct api_client *client);
+void api__console_client_gone(struct api_client *client);
+void api__console_end(struct api_client *client, const char *why);
+/* Returns the uuid of the domain whose console is open, or NULL. */
+const char *api__console_domain(const struct api_client *client);
+void api__on_image_read(struct api_client *client, uint64_t id, const Gantry__CtlImageRead *request);
+void api__on_pool_check(struct api_client *client, uint64_t id, const Gantry__PoolCheck *check);
+void api__on_repository_ask(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryAsk *ask);
+/* Call this when the client's connection has sent its queue: reads the answers again. */
+void api__repository_client_drained(struct api_client *client);
+/* The client is gone. NULL is allowed. */
+void api__repository_drop(struct api_repository *q);
+void api__on_network_check(struct api_client *client, uint64_t id, const Gantry__NetworkCheck *check);
+void api__on_domain_act(struct api_client *client, uint64_t id, const Gantry__DomainAct *act);
+void api__on_domain_act_more(struct api_client *client);
+/* Sends a request to the agent of a host, and passes answers and errors on to the client. *at points to the question
+ * until it has ended. Takes ownership of request and about, which names the object in error messages. */
+void api__ask_agent(struct api_client *client, struct api_question **at, uint64_t id, const Gantry__Host *host,
+		    Gantry__AgentMessage *request, char *about);
+/* Sends another message to the same agent. Does nothing if the question has ended or is NULL. */
+void api__question_more(struct api_question *q, const Gantry__AgentMessage *m);
+/* Cancels a question whose answer is not needed any more. q may be NULL. */
+void api__question_drop(struct api_question *q);
+/* Cancels a question and sends the client the reason. q may be NULL. */
+void api__question_end(struct api_question *q, const char *why);
+/* Returns the guest command, or NULL if the question is something else or NULL. */
+const Gantry__DomainAct *api__question_act(const struct api_question *q);
+/* Connects to a host's agent: through its socket on this host, over TLS otherwise. */
+int api__connect_agent(struct api *api, const Gantry__Host *host, const struct rpc_callbacks *callbacks, void *data,
+		       struct rpc_conn **ret, struct err *err);
+/* Call this when the client's connection has sent its queue: reads from the console again. */
+void api__console_client_drained(struct api_client *client);

@@ -1,0 +1,418 @@
+/* Adds a host to the cluster. The order of the steps ensures that no quorum is required that cannot be reached:
+ *   1. This host checks token, name and address, and signs the certificate request.
+ *   2. HOST_ADMIT is committed: the host is in the model as JOINING, without a vote. Every member rewrites
+ *      corosync.conf and reloads it.
+ *   3. The host receives certificate, CA, corosync.conf, authkey and node id, and starts corosync and clusterd.
+ *   4. The leader sees that the host is a member with a complete log, and proposes HOST_ADD (node_lead.c). Now the
+ *      host has a vote.
+ * If the host replaces a dead one of the same name (`replace`), that one is removed between steps 1 and 2.
+ * A worker gets its file (worker_file.h) in place of corosync's, and is online once it follows a member. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "lib/cluster/derived.h"
+#include "clusterd/core/model/level.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/corosync/corosync_config.h"
+#include "clusterd/daemon/worker_file.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
+
+#define AUTHKEY_MAX 4096
+
+static int read_file(const char *path, size_t max, struct buf *out, struct err *err)
+{
+	int rc = atomic_file_read(path, max, out, err);
+
+	if (rc == -ENOENT)
+		return err_set(err, ENOENT, "%s is not on this host", path);
+	return rc;
+}
+
+/* Every member can accept hosts, a few seconds after it has joined itself (api_ca_key.c). */
+static int read_ca(struct api *api, struct buf *cert, struct buf *key, struct err *err)
+{
+	int rc = read_file(api->config.ca_cert, API_PEM_MAX, cert, err);
+
+	if (rc == 0 && key)
+		rc = read_file(api->config.ca_key, API_PEM_MAX, key, err);
+	if (rc == -ENOENT)
+		return err_set_status(
+			err, ENOENT, STATUS(UNAVAILABLE),
+			"host %s cannot accept new hosts yet, because it is still fetching the key of the cluster's CA "
+			"(%s) from the other hosts: try again in a few seconds, or on another host",
+			api->config.host, api->config.ca_key);
+	return rc;
+}
+
+void api__on_token(struct api_client *client, uint64_t id)
+{
+	struct api *api = client->api;
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	const Gantry__Host *own = model_host(api->ops.model(api->data), api->config.host);
+	Gantry__CtlTokenIs body = GANTRY__CTL_TOKEN_IS__INIT;
+	char secret[JOIN_TOKEN_HEX + 1], fingerprint[65], token[JOIN_TOKEN_HEX + 67];
+	struct buf cert = {0}, key = {0};
+	struct err err = {0};
+	int rc = read_ca(api, &cert, &key, &err);
+
+	if (rc == 0)
+		rc = pki_fingerprint(&cert, fingerprint, &err);
+	if (rc == 0)
+		rc = join_tokens_make(&api->tokens, time(NULL), secret, &err);
+	buf_free(&cert);
+	buf_free(&key);
+	if (rc < 0) {
+		api__error(client, id, err_status(&err, rc), "%s", err.text);
+		return;
+	}
+	snprintf(token, sizeof(token), "%s.%s", fingerprint, secret);
+	if (client->user)
+		log_notice("user %s has created a join token", client->user->name);
+	body.token = token;
+	body.address = own ? own->address : (char *)"";
+	body.valid_s = JOIN_TOKEN_HOURS * 3600;
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_TOKEN_IS;
+	message.token_is = &body;
+	api__send(client, id, &message);
+}
+
+/* Returns the host of this name if it was accepted before and has not joined yet, so that it repeats its request. */
+static Gantry__Host *waiting_host(const struct model *model, const Gantry__CtlJoin *join)
+{
+	Gantry__Host *host = model_host(model, join->name);
+
+	if (!host || host->state != GANTRY__HOST_STATE__HOST_STATE_JOINING)
+		return NULL;
+	return !strcmp(host->address, join->address) && host->worker == join->worker ? host : NULL;
+}
+
+/* Returns 0 if the new host may replace the host that has its name, otherwise an error with the remedy. */
+static int check_taken(const struct model *model, const Gantry__CtlJoin *join, const Gantry__Host *host,
+		       struct err *err)
+{
+	struct buf lost = {0};
+	bool dead = host->state == GANTRY__HOST_STATE__HOST_STATE_DEAD;
+
+	if (dead && join->replace)
+		return 0;
+	if (!dead)
+		return err_set_status(
+			err, EEXIST, STATUS(EXISTS),
+			"a host %s is in the cluster already: take another name (--host-name), or remove that one "
+			"first ('clusterctl host remove %s'); if this is its machine, installed anew, say there that "
+			"it is off ('clusterctl fence confirm %s --yes') and join with --replace",
+			host->name, host->name, host->name);
+	if (model_host_has_alone(model, host->name, &lost))
+		err_set_status(err, EEXIST, STATUS(EXISTS),
+			       "a host %s is in the cluster already, and dead: --replace takes its place; what it "
+			       "alone had is forgotten then: %s",
+			       host->name, buf_str(&lost));
+	else
+		err_set_status(err, EEXIST, STATUS(EXISTS),
+			       "a host %s is in the cluster already, and dead: --replace takes its place, --host-name "
+			       "another name",
+			       host->name);
+	buf_free(&lost);
+	return -EEXIST;
+}
+
+/* A token is FINGERPRINT.SECRET. */
+static const char *secret_of(const Gantry__CtlJoin *join)
+{
+	const char *dot = strrchr(join->token, '.');
+
+	return dot ? dot + 1 : join->token;
+}
+
+static int check_join(struct api *api, const Gantry__CtlJoin *join, struct err *err)
+{
+	const struct model *model = api->ops.model(api->data);
+	const Gantry__Host *same;
+
+	if (api->config.worker)
+		return err_set_status(err, EPERM, STATUS(CONSTRAINT),
+				      "host %s is a worker: join at the member that has printed the token",
+				      api->config.host);
+	if (!model->state->n_hosts)
+		return err_set_status(err, EAGAIN, STATUS(UNAVAILABLE),
+				      "host %s is in no cluster yet: run 'clusterctl cluster init' there first",
+				      api->config.host);
+	if (join_tokens_check(&api->tokens, secret_of(join), join->name, time(NULL), err) < 0) {
+		err->status = STATUS(PERMISSION);
+		return -EACCES;
+	}
+	if (!pki_host_name_ok(join->name))
+		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
+				      "'%s' is no name for a host: use letters, digits, '-', '.', '_'", join->name);
+	if (!join->address[0] || strspn(join->address, "0123456789abcdefABCDEF.:") != strlen(join->address))
+		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "host %s: '%s' is not an IP address", join->name,
+				      join->address);
+	if (level_reported(join->level) < model_level(model))
+		return err_set_status(
+			err, ENOTSUP, STATUS(CONSTRAINT),
+			"host %s has gantry %s, and this cluster is at %s: install that release there first",
+			join->name, level_release(level_reported(join->level)), level_release(model_level(model)));
+	if (join->worker && model_level(model) < LEVEL_0_2)
+		return err_set_status(err, ENOTSUP, STATUS(CONSTRAINT),
+				      "this cluster is at %s, which has no workers: upgrade all its hosts first",
+				      level_release(model_level(model)));
+	if (waiting_host(model, join))
+		return 0;
+	same = model_host(model, join->name);
+	if (same && check_taken(model, join, same, err) < 0)
+		return -EEXIST;
+	for (size_t i = 0; i < model->state->n_hosts; i++)
+		if (model->state->hosts[i] != same && !strcmp(model->state->hosts[i]->address, join->address))
+			return err_set_status(err, EEXIST, STATUS(EXISTS), "address %s is that of host %s",
+					      join->address, model->state->hosts[i]->name);
+	return 0;
+}
+
+int api__join_refusal(struct api *api, const Gantry__CtlJoin *join, bool *ret_waited_for, struct err *err)
+{
+	*ret_waited_for = waiting_host(api->ops.model(api->data), join) != NULL;
+	return check_join(api, join, err);
+}
+
+/* Adds certificate, CA and authkey to the answer. corosync.conf is added when the host is in the model. */
+static int prepare_answer(struct api *api, const Gantry__CtlJoin *join, Gantry__CtlJoined *joined, struct err *err)
+{
+	const Gantry__ClusterModel *s = api->ops.model(api->data)->state;
+	struct buf ca = {0}, key = {0}, cert = {0}, authkey = {0};
+	struct buf request = {.data = join->certificate_request.data, .len = join->certificate_request.len};
+	int rc = read_ca(api, &ca, &key, err);
+
+	if (rc == 0 && !join->worker)
+		rc = read_file(api->config.corosync_authkey, AUTHKEY_MAX, &authkey, err);
+	if (rc == 0)
+		rc = pki_sign(&ca, &key, &request, join->name, s->cluster_uuid, &cert, err);
+	if (rc == 0) {
+		pb_set_bytes(&joined->certificate, cert.data, cert.len);
+		pb_set_bytes(&joined->ca, ca.data, ca.len);
+		pb_set_bytes(&joined->authkey, authkey.data, authkey.len);
+		pb_set_string(&joined->cluster_name, s->cluster_name);
+		pb_set_string(&joined->cluster_uuid, s->cluster_uuid);
+	}
+	if (key.data)
+		memset(key.data, 0, key.len);
+	buf_free(&ca);
+	buf_free(&key);
+	buf_free(&cert);
+	buf_free(&authkey);
+	return rc;
+}
+
+/* Adds the file that tells a host of the model where the members are. */
+static int add_members(struct api *api, const Gantry__Host *host, Gantry__CtlJoined *joined, struct err *err)
+{
+	const struct model *model = api__model(api);
+	struct buf old = {0}, text = {0};
+	int rc = 0;
+
+	for (size_t i = 0; i < model->state->n_hosts; i++)
+		joined->members += derived_is_member(model->state->hosts[i]);
+	if (host->worker) {
+		worker_file_render(model->state, host->node_id, &text);
+	} else {
+		/* Based on this host's file: all members need the same settings of the ring and the quorum device. */
+		rc = atomic_file_read(api->config.corosync_conf, COROSYNC_CONF_MAX, &old, err);
+		if (rc == 0 || rc == -ENOENT)
+			rc = corosync_config_render(model, rc == 0 ? buf_str(&old) : NULL, &text, err);
+	}
+	pb_set_string(host->worker ? &joined->worker_file : &joined->corosync_conf, buf_str(&text));
+	buf_free(&old);
+	buf_free(&text);
+	return rc;
+}
+
+/* api__refuse_worker() has checked that the host is no worker any more. */
+void api__on_member_files(struct api_client *client, uint64_t id)
+{
+	struct api *api = client->api;
+	const Gantry__Host *host = client->remote ? model_host(api__model(api), rpc_conn_peer(client->conn)) : NULL;
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	struct buf authkey = {0};
+	struct err err = {0};
+
+	if (!host || !derived_is_member(host) || !api->ops.is_current(api->data)) {
+		api__error(client, id, STATUS(UNAVAILABLE), "host %s has no quorum, or the asking host is no member",
+			   api->config.host);
+		return;
+	}
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_JOINED;
+	message.joined = PB_NEW(Gantry__CtlJoined, gantry__ctl_joined__init);
+	if (add_members(api, host, message.joined, &err) < 0 ||
+	    read_file(api->config.corosync_authkey, AUTHKEY_MAX, &authkey, &err) < 0) {
+		api__error(client, id, STATUS(FAILED), "host %s: %s", api->config.host, err.text);
+	} else {
+		log_notice("host %s is promoted, and has received corosync's key", host->name);
+		pb_set_bytes(&message.joined->authkey, authkey.data, authkey.len);
+		api__send_whole(client, id, &message);
+	}
+	buf_free(&authkey);
+	gantry__ctl_joined__free_unpacked(message.joined, NULL);
+}
+
+static void admitted(struct api_request *r, const Gantry__CommandResult *result)
+{
+	struct api *api = r->api;
+	const struct model *model = api->ops.model(api->data);
+	const Gantry__Host *host = model_host(model, r->name);
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	struct err err = {0};
+	int rc;
+
+	api->join_running = false;
+	if (result->status != STATUS(OK)) {
+		if (r->client)
+			api__error(r->client, r->id, result->status, "%s", result->text);
+		return;
+	}
+	if (!host) {
+		if (r->client)
+			api__error(r->client, r->id, STATUS(FAILED), "host %s was removed while it joined", r->name);
+		return;
+	}
+	rc = add_members(api, host, r->joined, &err);
+	if (rc == 0)
+		rc = join_tokens_use(&api->tokens, r->secret, r->name, &err);
+	if (rc < 0) {
+		if (r->client)
+			api__error(r->client, r->id, STATUS(FAILED), "%s", err.text);
+		return;
+	}
+	log_notice("host %s (%s) was let in as node %u", host->name, host->address, host->node_id);
+	r->joined->node_id = host->node_id;
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_JOINED;
+	message.joined = r->joined;
+	if (r->client)
+		api__send(r->client, r->id, &message);
+}
+
+static void admit(struct api_request *r)
+{
+	struct api *api = r->api;
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdHostAdmit admit = GANTRY__CMD_HOST_ADMIT__INIT;
+	Gantry__Host host = GANTRY__HOST__INIT;
+
+	host.node_id = model_free_node_id(api->ops.model(api->data));
+	host.name = r->name;
+	host.address = r->address;
+	host.worker = r->worker;
+	host.state = GANTRY__HOST_STATE__HOST_STATE_JOINING;
+	admit.host = &host;
+	command.body_case = GANTRY__COMMAND__BODY_HOST_ADMIT;
+	command.host_admit = &admit;
+	api__propose(r, &command);
+}
+
+/* Repeats the answer for a host that was accepted before. */
+static void answer_again(struct api_request *r, const Gantry__CtlJoin *join)
+{
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdEventNote note = GANTRY__CMD_EVENT_NOTE__INIT;
+	_cleanup_free_ char *subject = str_printf("host %s", join->name);
+	_cleanup_free_ char *text = str_printf("%s asked again to be let in", join->name);
+
+	/* Commits an event first, because no host may get a certificate without a quorum. */
+	note.subject = subject;
+	note.kind = (char *)"host-admitted-again";
+	note.text = text;
+	command.body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
+	command.event_note = &note;
+	api__propose(r, &command);
+}
+
+/* Continues when the dead host was removed. If the client has disconnected, the new host is not added; it can repeat
+ * its request, as the name is free now. */
+static void replaced(struct api_request *old, const Gantry__CommandResult *result)
+{
+	struct api_request *r =
+		result->status == STATUS(OK) && old->client ? api__request_later(old->client, old->id, old->by) : NULL;
+
+	if (!r) {
+		old->api->join_running = false;
+		if (result->status != STATUS(OK) && old->client)
+			api__error(old->client, old->id, result->status, "%s", result->text);
+		return;
+	}
+	r->joined = TAKE_PTR(old->joined);
+	r->secret = TAKE_PTR(old->secret);
+	r->name = TAKE_PTR(old->name);
+	r->address = TAKE_PTR(old->address);
+	r->worker = old->worker;
+	r->then = admitted;
+	admit(r);
+}
+
+static void replace(struct api_request *r, const Gantry__Host *dead)
+{
+	const struct model *model = r->api->ops.model(r->api->data);
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdHostRemove remove = GANTRY__CMD_HOST_REMOVE__INIT;
+	struct buf lost = {0};
+	struct err err = {0};
+
+	remove.name = dead->name;
+	remove.node_id = dead->node_id;
+	remove.lost = model_host_has_alone(model, dead->name, &lost);
+	buf_free(&lost);
+	command.body_case = GANTRY__COMMAND__BODY_HOST_REMOVE;
+	command.host_remove = &remove;
+	r->then = replaced;
+	/* The command takes away a vote as soon as it is in the log, even if the model then refuses it. */
+	if (model_check(model, &command, &err) < 0)
+		api__refuse(r, err_status(&err, -EINVAL), err.text);
+	else
+		api__propose(r, &command);
+}
+
+void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin *join)
+{
+	struct api *api = client->api;
+	const Gantry__Host *same;
+	Gantry__CtlJoined *joined;
+	struct api_request *r;
+	struct err err = {0};
+	int rc;
+
+	/* Only one host can join at a time, because two would get the same node id. */
+	if (api->join_running) {
+		api__error(client, id, STATUS(RETRY), "another host is being let in; try again");
+		return;
+	}
+	joined = PB_NEW(Gantry__CtlJoined, gantry__ctl_joined__init);
+	rc = check_join(api, join, &err);
+	if (rc == -EACCES)
+		api__audit(client, STATUS(PERMISSION), "the join token is not valid");
+	if (rc == 0)
+		rc = prepare_answer(api, join, joined, &err);
+	r = rc == 0 ? api__request_new(client, id) : NULL;
+	if (!r) {
+		if (rc < 0)
+			api__error(client, id, err_status(&err, rc), "%s", err.text);
+		gantry__ctl_joined__free_unpacked(joined, NULL);
+		return;
+	}
+	r->joined = joined;
+	r->then = admitted;
+	r->secret = str_dup(secret_of(join));
+	r->name = str_dup(join->name);
+	r->address = str_dup(join->address);
+	r->worker = join->worker;
+	api->join_running = true;
+	same = model_host(api->ops.model(api->data), join->name);
+	if (waiting_host(api->ops.model(api->data), join))
+		answer_again(r, join);
+	else if (same)
+		replace(r, same);
+	else
+		admit(r);
+}

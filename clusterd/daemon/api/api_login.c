@@ -1,0 +1,296 @@
+/* Exchanges a password for a token. Only one password of each origin is checked at a time, so that nobody can delay
+ * the logins of others for long. Failures are limited (login_limit.h). */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "clusterd/core/model/access/access.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/auth/login_limit.h"
+#include "clusterd/daemon/auth/pam_check.h"
+#include "lib/base/ip_prefix.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/base/credential.h"
+#include "lib/rpc/password.h"
+#include "lib/pb/pb.h"
+
+#define SESSION_MS (12ull * 3600 * 1000)
+/* A failed login is answered after this time, no matter whether PAM or a hash refused it or the user does not exist.
+ * This is longer than any of these checks takes, except with a slow directory server, which still reveals whether a
+ * user exists. */
+#define REFUSAL_MS 3000
+/* Checked for users without a password hash, so that an unknown name delays other logins as long as a wrong password
+ * does. */
+#define NOBODYS_HASH "$y$j9T$F5Jx5fExrKuPp53xLKQ..1$"
+
+struct api_login {
+	struct api_login *next;
+	struct api *api;
+	uv_work_t work;
+	uv_timer_t refusal; /* until a refusal may be sent */
+	struct api_request *request;
+	char *user, *password, *hash;
+	Gantry__CtlLogin *asked; /* without the password */
+	char origin[LOGIN_ORIGIN_CHARS];
+	struct pam_check pam;
+	bool by_pam, checking, checked, ok;
+};
+
+/* Runs in the thread pool, because hashing takes some hundredths of a second by design. */
+static void check_password(uv_work_t *work)
+{
+	struct api_login *l = work->data;
+
+	l->ok = password_matches(l->password, *l->hash ? l->hash : NOBODYS_HASH) && *l->hash;
+}
+
+static void send_token(struct api_request *r, const Gantry__CommandResult *result)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlLoggedIn in = GANTRY__CTL_LOGGED_IN__INIT;
+
+	if (!r->client)
+		return;
+	if (result->status != STATUS(OK)) {
+		api__error(r->client, r->id, result->status, "%s", result->text);
+		return;
+	}
+	in.token = r->secret;
+	in.user = r->name;
+	in.valid_ms = SESSION_MS;
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_LOGGED_IN;
+	message.logged_in = &in;
+	api__send_whole(r->client, r->id, &message);
+}
+
+void api__begin_session(struct api_request *r, const char *user, Gantry__FactorUse *factor)
+{
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdTokenAdd add = GANTRY__CMD_TOKEN_ADD__INIT;
+	Gantry__Token token = GANTRY__TOKEN__INIT;
+	char secret[CREDENTIAL_HEX + 1], hash[CREDENTIAL_HEX + 1], name[CREDENTIAL_LOGIN_CHARS];
+	struct err err = {0};
+
+	r->then = send_token;
+	r->name = str_dup(user);
+	if (credential_new(secret, &err) < 0) {
+		api__refuse(r, STATUS(FAILED), err.text);
+		return;
+	}
+	credential_hash(secret, hash);
+	credential_login_name(secret, name);
+	pb_set_string(&r->by->user, user);
+	pb_set_string(&r->by->token, name);
+	token.name = name;
+	token.user = r->name;
+	token.hash = hash;
+	token.session = true;
+	add.token = &token;
+	add.valid_ms = SESSION_MS;
+	add.factor = factor;
+	command.body_case = GANTRY__COMMAND__BODY_TOKEN_ADD;
+	command.token_add = &add;
+	r->secret = str_dup(secret);
+	api__propose(r, &command);
+}
+
+/* The password is right. The login still counts as failed until the second factor is right, too. */
+static void propose_session(struct api_login *l)
+{
+	Gantry__FactorUse use = GANTRY__FACTOR_USE__INIT;
+	struct err err = {0};
+	int rc = api__check_factor(l->api, l->asked, &use, &err);
+
+	if (rc == 0) {
+		login_limit_succeeded(l->api->login_limit, l->origin, l->user);
+		api__begin_session(l->request, l->user, *use.name ? &use : NULL);
+		return;
+	}
+	if (rc == -ENOKEY) {
+		l->request->then = api__ask_for_factor;
+		l->request->name = str_dup(l->user);
+	} else {
+		log_warning("a login as '%.60s' with the right password was refused: %s", l->user, err.text);
+		api__audit_login(l->api, l->request->by, l->user, err.text);
+	}
+	api__refuse(l->request, STATUS(PERMISSION), err.text);
+}
+
+static void on_refusal_closed(uv_handle_t *timer)
+{
+	struct api_login *l = timer->data, **at = &l->api->logins;
+	struct api *api = l->api;
+
+	while (*at != l)
+		at = &(*at)->next;
+	*at = l->next;
+	free(l->user);
+	free(l->hash);
+	gantry__ctl_login__free_unpacked(l->asked, NULL);
+	free(l);
+	api->pending--;
+	api__maybe_closed(api);
+}
+
+static void answer(struct api_login *l)
+{
+	if (l->ok && !l->api->closing)
+		propose_session(l);
+	else
+		api__refuse(l->request, STATUS(PERMISSION), "the user or the password is wrong");
+	uv_close((uv_handle_t *)&l->refusal, on_refusal_closed);
+}
+
+static void check_next(struct api *api);
+
+/* The client only learns that the login has failed, and the time of the answer does not reveal the reason. why: for
+ * the log. */
+static void finish(struct api_login *l, const char *why)
+{
+	l->checked = true;
+	l->checking = false;
+	explicit_bzero(l->password, strlen(l->password));
+	free(l->password);
+	if (!l->ok)
+		log_warning("a login as '%.60s' was refused%s%s", l->user, *why ? ": " : "", why);
+	if (!l->ok)
+		api__audit_login(l->api, l->request->by, l->user, *why ? why : "the password is wrong");
+	check_next(l->api);
+	if (l->ok || l->api->closing || !uv_is_active((uv_handle_t *)&l->refusal))
+		answer(l);
+}
+
+static void on_refusal(uv_timer_t *timer)
+{
+	struct api_login *l = timer->data;
+
+	if (l->checked)
+		answer(l);
+}
+
+static void on_checked(uv_work_t *work, int status)
+{
+	finish(work->data, "");
+}
+
+static void on_pam(void *data, bool ok, const char *why)
+{
+	struct api_login *l = data;
+
+	l->ok = ok;
+	finish(l, why);
+}
+
+static void begin_check(struct api_login *l)
+{
+	struct err err = {0};
+
+	l->checking = true;
+	if (!l->by_pam)
+		uv_queue_work(l->api->loop, &l->work, check_password, on_checked);
+	else if (pam_check_start(l->api->loop, &l->pam, l->user, l->password, on_pam, l, &err) < 0)
+		finish(l, err.text);
+}
+
+static bool is_checking(const struct api *api, const char *origin)
+{
+	for (const struct api_login *l = api->logins; l; l = l->next)
+		if (l->checking && strcmp(l->origin, origin) == 0)
+			return true;
+	return false;
+}
+
+/* Checks the oldest waiting login whose origin has no other check running. */
+static void check_next(struct api *api)
+{
+	struct api_login *next = NULL;
+	unsigned n = 0;
+
+	for (struct api_login *l = api->logins; l; l = l->next) {
+		n += l->checking;
+		if (!l->checking && !l->checked && !is_checking(api, l->origin))
+			next = l;
+	}
+	if (next && n < LIMIT_API_LOGINS && !api->closing)
+		begin_check(next);
+}
+
+void api__logins_close(struct api *api)
+{
+	for (struct api_login *l = api->logins; l; l = l->next)
+		if (l->checking && l->by_pam)
+			pam_check_cancel(&l->pam);
+		else if (!l->checking && !l->checked)
+			finish(l, "clusterd is shutting down");
+		else if (l->checked && uv_is_active((uv_handle_t *)&l->refusal))
+			answer(l);
+}
+
+/* Returns the origin of a login: the address that a trusted client reports, or otherwise the user of this host. */
+static void origin_of(const struct api_client *client, const char *address, char ret[LOGIN_ORIGIN_CHARS])
+{
+	if ((client->stranger && client->uid != client->api->config.httpd_uid) || !ip_prefix_site(address, ret))
+		snprintf(ret, LOGIN_ORIGIN_CHARS, "user %u of this host", (unsigned)client->uid);
+}
+
+static void refuse_many(struct api_client *client, uint64_t id)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlError error = GANTRY__CTL_ERROR__INIT;
+
+	error.status = STATUS(RETRY);
+	error.too_many = true;
+	error.text = (char *)"too many logins from here have failed: wait a minute";
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_ERROR;
+	message.error = &error;
+	api__send(client, id, &message);
+}
+
+void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogin *login)
+{
+	struct api *api = client->api;
+	const Gantry__User *user = access_user(api->ops.model(api->data), login->user);
+	char origin[LOGIN_ORIGIN_CHARS];
+	struct api_request *r;
+	struct api_login *l;
+	unsigned n = 0;
+
+	origin_of(client, login->address, origin);
+	if (login->oidc) {
+		api__on_oidc_login(client, id, login->oidc, origin);
+		return;
+	}
+	for (l = api->logins; l; l = l->next)
+		n++;
+	if (n >= LIMIT_API_LOGINS_WAITING) {
+		api__error(client, id, STATUS(RETRY), "too many logins are in progress: try again in a moment");
+		return;
+	}
+	if (!login_limit_begin(api->login_limit, origin, login->user, uv_now(api->loop))) {
+		refuse_many(client, id);
+		return;
+	}
+	r = api__request_new(client, id);
+	if (!r)
+		return;
+	r->then = send_token;
+	l = mem_alloc(sizeof(*l));
+	l->work.data = l->refusal.data = l;
+	l->api = api;
+	l->request = r;
+	l->user = str_dup(login->user);
+	l->password = str_dup(login->password);
+	l->asked = pb_clone(login);
+	explicit_bzero(l->asked->password, strlen(l->asked->password));
+	l->hash = str_dup(user && !*user->oidc_subject ? user->password_hash : "");
+	l->by_pam = strcmp(l->hash, CREDENTIAL_BY_PAM) == 0;
+	memcpy(l->origin, origin, sizeof(l->origin));
+	l->next = api->logins;
+	api->logins = l;
+	api->pending++;
+	uv_timer_init(api->loop, &l->refusal);
+	uv_timer_start(&l->refusal, on_refusal, REFUSAL_MS, 0);
+	check_next(api);
+}

@@ -1,0 +1,415 @@
+/* Checks a migration without changing anything: combines the findings of the model and of both hosts' agents. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "clusterd/core/manager/planner.h"
+#include "clusterd/core/model/hosts/cpu_baseline.h"
+#include "clusterd/core/model/migrations/migration_check.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+
+#define CONNECT_MS 5000
+#define ANSWER_MS 20000 /* the guest is measured for 4 s */
+#define MARK_BYTES 16
+#define FAILED GANTRY__CHECK_RESULT__CHECK_FAILED
+#define WARNING GANTRY__CHECK_RESULT__CHECK_WARNING
+#define OK GANTRY__CHECK_RESULT__CHECK_OK
+
+struct api_check;
+/* The connection to one host's agent. */
+struct side {
+	struct api_check *check;
+	Gantry__Host *host;
+	struct rpc_conn *conn; /* NULL: not connected */
+	bool open, done;
+	Gantry__MigrationChecked *answer; /* NULL: no answer; trouble has the reason */
+	char trouble[ERR_TEXT_MAX];
+};
+
+struct api_check {
+	struct api_check *next;
+	struct api *api;
+	struct api_client *client; /* NULL: disconnected */
+	uint64_t id;
+	Gantry__Domain *domain; /* copied when the check was requested */
+	Gantry__MigrationCheck *request;
+	struct side sides[2]; /* source, destination */
+	struct migration_findings findings;
+	bool answered, closing;
+	uv_timer_t timer;
+};
+
+/* ---- the answer */
+
+static Gantry__CheckFinding *finding_message(const struct migration_finding *f)
+{
+	Gantry__CheckFinding *m = PB_NEW(Gantry__CheckFinding, gantry__check_finding__init);
+
+	pb_set_string(&m->check, f->check);
+	m->result = f->result;
+	pb_set_string(&m->text, f->text);
+	return m;
+}
+
+static void answer(struct api_client *client, uint64_t id, const Gantry__Domain *d, const char *destination,
+		   const struct migration_findings *findings, const Gantry__MigrationPrediction *prediction)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlMigrateChecked *body = PB_NEW(Gantry__CtlMigrateChecked, gantry__ctl_migrate_checked__init);
+
+	pb_set_string(&body->domain, d->spec->name);
+	pb_set_string(&body->source, d->host);
+	pb_set_string(&body->destination, destination);
+	for (size_t i = 0; i < findings->n; i++) {
+		PB_APPEND(body, findings, finding_message(&findings->v[i]));
+		body->failed |= findings->v[i].result == FAILED;
+	}
+	if (prediction)
+		body->prediction = pb_clone(prediction);
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_MIGRATE_CHECKED;
+	message.migrate_checked = body;
+	api__send(client, id, &message);
+	gantry__ctl_migrate_checked__free_unpacked(body, NULL);
+}
+
+static void judge_prediction(const Gantry__MigrationChecked *source, struct migration_findings *findings)
+{
+	const Gantry__MigrationPrediction *p = source->prediction;
+
+	if (!p)
+		migration_check_add(findings, "prediction", WARNING, STATUS(OK), "no prediction is possible: %s",
+				    *source->no_prediction ? source->no_prediction : "its agent does not say why");
+	else if (!p->completes)
+		migration_check_add(findings, "prediction", FAILED, STATUS(CONSTRAINT),
+				    "the migration would be aborted: %s", p->text);
+	else
+		migration_check_add(findings, "prediction", OK, STATUS(OK), "%s",
+				    *p->text ? p->text : "the migration completes within the limits");
+}
+
+static void check_answer(struct api_check *c)
+{
+	const struct side *source = &c->sides[0], *destination = &c->sides[1];
+
+	c->answered = true;
+	for (int i = 0; i < 2; i++)
+		if (!c->sides[i].answer)
+			migration_check_add(&c->findings, "agents", FAILED, STATUS(RETRY),
+					    "the agent of %s does not answer: %s", c->sides[i].host->name,
+					    c->sides[i].trouble);
+	if (source->answer && destination->answer)
+		migration_check_agents(c->domain, source->host->name, source->answer, destination->host->name,
+				       destination->answer, 0, &c->findings);
+	if (source->answer && c->request->predict)
+		judge_prediction(source->answer, &c->findings);
+	if (c->client)
+		answer(c->client, c->id, c->domain, destination->host->name, &c->findings,
+		       source->answer ? source->answer->prediction : NULL);
+}
+
+/* ---- the end */
+
+static void on_timer_closed(uv_handle_t *handle)
+{
+	struct api_check *c = handle->data, **at = &c->api->checks;
+	struct api *api = c->api;
+
+	while (*at != c)
+		at = &(*at)->next;
+	*at = c->next;
+	for (int i = 0; i < 2; i++) {
+		gantry__host__free_unpacked(c->sides[i].host, NULL);
+		gantry__migration_checked__free_unpacked(c->sides[i].answer, NULL);
+	}
+	gantry__migration_check__free_unpacked(c->request, NULL);
+	gantry__domain__free_unpacked(c->domain, NULL);
+	free(c);
+	api__maybe_closed(api);
+}
+
+static void go_on(struct api_check *c)
+{
+	if (c->sides[0].done && c->sides[1].done && !c->answered)
+		check_answer(c);
+	if (!c->answered || c->sides[0].conn || c->sides[1].conn || c->closing)
+		return;
+	c->closing = true;
+	uv_close((uv_handle_t *)&c->timer, on_timer_closed);
+}
+
+static void side_end(struct side *s, const char *trouble)
+{
+	if (!s->done && trouble)
+		snprintf(s->trouble, sizeof(s->trouble), "%s", trouble);
+	s->done = true;
+	if (s->conn)
+		rpc_conn_close(s->conn, NULL);
+}
+
+static void on_timeout(uv_timer_t *timer)
+{
+	struct api_check *c = timer->data;
+
+	side_end(&c->sides[0], "it did not answer in time");
+	side_end(&c->sides[1], "it did not answer in time");
+	go_on(c);
+}
+
+/* ---- the agents */
+
+static void ask(struct side *s)
+{
+	Gantry__AgentMessage m = GANTRY__AGENT_MESSAGE__INIT;
+	struct api_check *c = s->check;
+	const Gantry__Host *peer = c->sides[s == &c->sides[0]].host;
+
+	c->request->incoming = s != &c->sides[0];
+	pb_set_string(&c->request->peer_host, peer->name);
+	pb_set_string(&c->request->peer_address, *peer->migration_address ? peer->migration_address : peer->address);
+	m.body_case = GANTRY__AGENT_MESSAGE__BODY_MIGRATION_CHECK;
+	m.migration_check = c->request;
+	rpc_send_message(s->conn, FRAME_AGENT, &m.base);
+}
+
+/* Asks both agents at the same time, because their clocks are compared and one waits for packets of the other. */
+static void on_open(struct rpc_conn *conn, void *data)
+{
+	struct side *s = data, *other = &s->check->sides[s == &s->check->sides[0]];
+
+	s->open = true;
+	if (!other->open)
+		return;
+	ask(&s->check->sides[1]);
+	ask(&s->check->sides[0]);
+}
+
+static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+{
+	struct side *s = data;
+	Gantry__AgentMessage *m = gantry__agent_message__unpack(NULL, frame->len, frame->payload);
+
+	if (m && !s->done && m->body_case == GANTRY__AGENT_MESSAGE__BODY_MIGRATION_CHECKED) {
+		s->answer = m->migration_checked;
+		m->migration_checked = NULL;
+		m->body_case = GANTRY__AGENT_MESSAGE__BODY__NOT_SET;
+		side_end(s, NULL);
+	} else if (!m || m->body_case != GANTRY__AGENT_MESSAGE__BODY_HELLO) {
+		side_end(s, m && m->body_case == GANTRY__AGENT_MESSAGE__BODY_ERROR
+				    ? m->error->text
+				    : "it sent an unexpected answer; it may be of an older release");
+	}
+	if (m)
+		gantry__agent_message__free_unpacked(m, NULL);
+	go_on(s->check);
+}
+
+static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+{
+	struct side *s = data;
+	struct side *other = &s->check->sides[s == &s->check->sides[0]];
+
+	s->conn = NULL;
+	side_end(s, rc < 0 ? err->text : "it closed the connection");
+	/* The other agent is not asked before both are connected. */
+	if (!s->open)
+		side_end(other, "it was not asked, as the other host does not answer");
+	go_on(s->check);
+}
+
+static int connect_agent(struct side *s, struct err *err)
+{
+	static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
+	struct api *api = s->check->api;
+
+	if (!strcmp(s->host->name, api->config.host))
+		return rpc_connect_unix(api->loop, api->config.agent_socket, 1u << FRAME_AGENT, &callbacks, s, &s->conn,
+					err);
+	if (!api->tls)
+		return err_set(err, ENOENT, "this host has no certificate of the cluster yet");
+	return rpc_connect_tls(api->loop, s->host->address, api->config.agent_port, api->tls, s->host->name, CONNECT_MS,
+			       1u << FRAME_AGENT, &callbacks, s, &s->conn, err);
+}
+
+static Gantry__MigrationCheck *make_request(const struct model *m, const Gantry__Domain *d,
+					    const Gantry__CtlMigrateCheck *asked)
+{
+	Gantry__MigrationCheck *r = PB_NEW(Gantry__MigrationCheck, gantry__migration_check__init);
+	uint8_t mark[MARK_BYTES];
+
+	r->spec = pb_clone(d->spec);
+	r->options = asked->options ? pb_clone(asked->options)
+				    : PB_NEW(Gantry__MigrationOptions, gantry__migration_options__init);
+	r->predict = asked->predict;
+	r->bandwidth_bytes_per_s = migration_check_bandwidth(m, d->host, asked->destination);
+	r->limit_bytes_per_s = migration_check_limit(m, d->host, r->options);
+	if (getrandom(mark, sizeof(mark), 0) == sizeof(mark))
+		pb_set_bytes(&r->segment, mark, sizeof(mark));
+	return r;
+}
+
+static void ask_agents(struct api_client *client, uint64_t id, const Gantry__Domain *d,
+		       const Gantry__CtlMigrateCheck *asked, const struct migration_findings *findings)
+{
+	struct api *api = client->api;
+	const struct model *m = api->ops.model(api->data);
+	struct api_check *c = mem_alloc(sizeof(*c));
+
+	*c = (struct api_check){.next = api->checks,
+				.api = api,
+				.client = client,
+				.id = id,
+				.domain = pb_clone(d),
+				.findings = *findings};
+	api->checks = c;
+	c->request = make_request(m, d, asked);
+	uv_timer_init(api->loop, &c->timer);
+	c->timer.data = c;
+	uv_timer_start(&c->timer, on_timeout, ANSWER_MS, 0);
+	for (int i = 0; i < 2; i++)
+		c->sides[i] =
+			(struct side){.check = c, .host = pb_clone(model_host(m, i ? asked->destination : d->host))};
+	for (int i = 0; i < 2; i++) {
+		struct err err = {0};
+
+		if (connect_agent(&c->sides[i], &err) < 0) {
+			side_end(&c->sides[i], err.text);
+			side_end(&c->sides[!i], "it was not asked, as the other host does not answer");
+			break;
+		}
+	}
+	go_on(c);
+}
+
+/* ---- requests */
+
+static bool agent_is_there(const struct model *m, const char *host)
+{
+	const Gantry__Host *h = model_host(m, host);
+
+	return h && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && h->agent_connected;
+}
+
+static unsigned under_way(const struct api *api)
+{
+	unsigned n = api->n_peer_checks;
+
+	for (const struct api_check *c = api->checks; c; c = c->next)
+		n++;
+	return n;
+}
+
+static bool refuse_stale(struct api_client *client, uint64_t id)
+{
+	struct api *api = client->api;
+
+	if (api->ops.is_current(api->data))
+		return false;
+	api__error(client, id, STATUS(NO_QUORUM),
+		   "host %s has no quorum, so its state may be outdated: use another host (clusterctl --host)",
+		   api->config.host);
+	return true;
+}
+
+/* Lets the planner choose the destination, as for the real migration. */
+static bool choose_destination(const struct model *m, const Gantry__Domain *d, Gantry__CtlMigrateCheck *asked,
+			       struct migration_findings *findings)
+{
+	struct buf why = {0};
+	struct planner *p = planner_new(m);
+	const Gantry__Host *h = planner_destination(p, d, "", &why);
+
+	if (h)
+		asked->destination = h->name;
+	migration_check_add(findings, "host", h ? OK : FAILED, STATUS(CONSTRAINT), "%s", buf_str(&why));
+	buf_free(&why);
+	planner_free(p);
+	return h;
+}
+
+static void check_rules(const struct model *m, const Gantry__Domain *d, const char *destination, bool forced,
+			struct migration_findings *findings)
+{
+	const Gantry__Host *h = model_host(m, destination);
+	struct planner *p;
+	struct buf why = {0};
+
+	if (!h || !m->state->n_rules || model_level(m) < LEVEL_0_2)
+		return;
+	p = planner_new(m);
+	if (!planner_rule_against(p, d, h, &why))
+		migration_check_add(findings, "rules", OK, STATUS(OK), "no rule keeps it from %s", h->name);
+	else if (forced)
+		migration_check_add(findings, "rules", WARNING, STATUS(OK), "%s", buf_str(&why));
+	else
+		migration_check_add(findings, "rules", FAILED, STATUS(CONSTRAINT),
+				    "%s: choose another host, or --force", buf_str(&why));
+	planner_free(p);
+	buf_free(&why);
+}
+
+void api__on_migrate_check(struct api_client *client, uint64_t id, const Gantry__CtlMigrateCheck *asked)
+{
+	struct api *api = client->api;
+	const struct model *m = api->ops.model(api->data);
+	const Gantry__Domain *d = model_domain(m, asked->domain);
+	struct migration_findings findings = {0};
+	Gantry__CtlMigrateCheck chosen = *asked;
+	bool forced;
+
+	if (refuse_stale(client, id))
+		return;
+	if (!d) {
+		api__error(client, id, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", asked->domain);
+		return;
+	}
+	if (under_way(api) >= LIMIT_API_CHECKS) {
+		api__error(client, id, STATUS(RETRY), "%d migrations are being checked already: try again",
+			   LIMIT_API_CHECKS);
+		return;
+	}
+	if (asked->options && *asked->options->cluster) {
+		api__on_peer_check(client, id, d, asked);
+		return;
+	}
+	if (!*asked->destination && !choose_destination(m, d, &chosen, &findings)) {
+		answer(client, id, d, "", &findings, NULL);
+		return;
+	}
+	forced = asked->options && asked->options->to_cordoned;
+	migration_check_model(m, d, chosen.destination, forced, &findings);
+	check_rules(m, d, chosen.destination, forced, &findings);
+	if (strcmp(d->host, chosen.destination) != 0 && agent_is_there(m, d->host) &&
+	    agent_is_there(m, chosen.destination))
+		ask_agents(client, id, d, &chosen, &findings);
+	else
+		answer(client, id, d, chosen.destination, &findings, NULL);
+}
+
+void api__on_cpu_baseline(struct api_client *client, uint64_t id)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+
+	if (refuse_stale(client, id))
+		return;
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_CPU_BASELINE_IS;
+	message.cpu_baseline_is = cpu_baseline_view(client->api->ops.model(client->api->data));
+	api__send(client, id, &message);
+	gantry__ctl_cpu_baseline_is__free_unpacked(message.cpu_baseline_is, NULL);
+}
+
+void api__checks_client_gone(struct api_client *client)
+{
+	for (struct api_check *c = client->api->checks; c; c = c->next)
+		if (c->client == client)
+			c->client = NULL;
+}
+
+void api__checks_close(struct api *api)
+{
+	for (struct api_check *c = api->checks; c; c = c->next)
+		if (!c->closing)
+			uv_timer_start(&c->timer, on_timeout, 0, 0);
+}

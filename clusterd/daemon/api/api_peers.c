@@ -1,0 +1,288 @@
+/* Other clusters: the token that lets one send domains here, its requests, and the check of a migration to one. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "clusterd/core/model/migrations/migrations_internal.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/jobs/peer_call.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "lib/rpc/tls.h"
+
+#define INVALID_TOKEN "the token is not valid (any more): get a new one with 'clusterctl peer allow' there"
+
+/* ---- the token */
+
+static int make_token(const struct api *api, char **ret_token, char ret_hash[CREDENTIAL_HEX + 1], struct err *err)
+{
+	char fingerprint[TLS_FINGERPRINT_HEX + 1], secret[CREDENTIAL_HEX + 1];
+	struct buf ca = {0};
+	int rc = atomic_file_read(api->config.ca_cert, API_PEM_MAX, &ca, err);
+
+	if (rc == 0)
+		rc = pki_fingerprint(&ca, fingerprint, err) ?: credential_new(secret, err);
+	buf_free(&ca);
+	if (rc < 0)
+		return rc;
+	credential_hash(secret, ret_hash);
+	*ret_token = str_printf("%s.%s", fingerprint, secret);
+	return 0;
+}
+
+void api__on_peer_allow(struct api_client *client, uint64_t id, const Gantry__CtlPeerAllow *asked)
+{
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdPeerAllow body = GANTRY__CMD_PEER_ALLOW__INIT;
+	struct api_request *r = api__request_new(client, id);
+	char hash[CREDENTIAL_HEX + 1];
+	struct err err = {0};
+
+	if (!r)
+		return;
+	if (make_token(client->api, &r->secret, hash, &err) < 0) {
+		api__refuse(r, STATUS(FAILED), err.text);
+		return;
+	}
+	body.name = r->name = str_dup(asked->name);
+	body.pools = asked->pools;
+	body.n_pools = asked->n_pools;
+	body.networks = asked->networks;
+	body.n_networks = asked->n_networks;
+	body.labels = asked->labels;
+	body.n_labels = asked->n_labels;
+	body.change = asked->change;
+	body.secret_hash = hash;
+	command.body_case = GANTRY__COMMAND__BODY_PEER_ALLOW;
+	command.peer_allow = &body;
+	r->then = api__send_token;
+	api__propose(r, &command);
+}
+
+/* ---- requests of a peer */
+
+/* Takes ownership of the answer. */
+static void say(struct api_client *client, uint64_t id, Gantry__PeerAnswer *answer)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_PEER_SAID;
+	message.peer_said = answer;
+	api__send(client, id, &message);
+	gantry__peer_answer__free_unpacked(answer, NULL);
+}
+
+/* Returns the answer to CHECK: WAITING with the host that would take the domain, and the labels that would stay behind
+ * as the reason; or REFUSED. Owner: caller. */
+static Gantry__PeerAnswer *try_offer(const struct model *m, const Gantry__Peer *peer, const Gantry__PeerAsk *ask)
+{
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdPeerAsk body = GANTRY__CMD_PEER_ASK__INIT;
+	Gantry__PeerAsk offer = *ask;
+	Gantry__PeerAnswer *answer;
+	struct model after;
+	struct err err = {0};
+
+	offer.verb = PEER_VERB(OFFER);
+	body.secret_hash = peer->secret_hash;
+	body.ask = &offer;
+	command.body_case = GANTRY__COMMAND__BODY_PEER_ASK;
+	command.peer_ask = &body;
+	if (model_after(m, &command, &after, &err) < 0)
+		return peer_refusal(m, ask, err.text);
+	answer = peer_answer(&after, model_peer(&after, peer->name), ask->id);
+	answer->state = PEER_STATE(WAITING);
+	if (ask->offer) {
+		_cleanup_free_ char *left = peer_labels_left(peer, ask->offer);
+
+		pb_set_string(&answer->reason, left);
+	}
+	model_free(&after);
+	return answer;
+}
+
+static void on_proposed(struct api_request *r, const Gantry__CommandResult *result)
+{
+	const struct model *m = api__model(r->api);
+	Gantry__Command *command = r->client ? gantry__command__unpack(NULL, r->command.len, r->command.data) : NULL;
+	const Gantry__Peer *peer = command ? model_peer_by_hash(m, command->peer_ask->secret_hash) : NULL;
+
+	if (!command)
+		return;
+	if (peer && result->status == STATUS(OK))
+		say(r->client, r->id, peer_answer(m, peer, command->peer_ask->ask->id));
+	else
+		say(r->client, r->id, peer_refusal(m, command->peer_ask->ask, peer ? result->text : INVALID_TOKEN));
+	gantry__command__free_unpacked(command, NULL);
+}
+
+static void propose(struct api_client *client, uint64_t id, const Gantry__Peer *peer, Gantry__PeerAsk *ask)
+{
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdPeerAsk body = GANTRY__CMD_PEER_ASK__INIT;
+	struct api_request *r = api__request_new(client, id);
+	/* No user has such a name. */
+	_cleanup_free_ char *who = str_printf("peer %s", peer->name);
+
+	if (!r)
+		return;
+	pb_set_string(&r->by->user, who);
+	body.secret_hash = peer->secret_hash;
+	body.ask = ask;
+	command.body_case = GANTRY__COMMAND__BODY_PEER_ASK;
+	command.peer_ask = &body;
+	if (api__tpm_keys_fill(client->api, &command) < 0) {
+		api__refuse(r, STATUS(FAILED), "no random numbers for the key of a TPM");
+		return;
+	}
+	r->then = on_proposed;
+	api__propose(r, &command);
+}
+
+void api__on_peer_call(struct api_client *client, uint64_t id, const Gantry__CtlPeerCall *call)
+{
+	struct api *api = client->api;
+	const struct model *m = api__model(api);
+	char hash[CREDENTIAL_HEX + 1];
+	const Gantry__Peer *peer;
+
+	credential_hash(call->secret, hash);
+	peer = model_peer_by_hash(m, hash);
+	if (!api->ops.is_current(api->data)) {
+		api__error(client, id, STATUS(NO_QUORUM), "this host has no quorum");
+	} else if (!call->ask) {
+		api__error(client, id, STATUS(BAD_DATA), "a call without a request");
+	} else if (!peer) {
+		api__audit(client, STATUS(PERMISSION), "the token of a peer is not valid");
+		say(client, id, peer_refusal(m, call->ask, INVALID_TOKEN));
+	} else if (call->ask->verb == PEER_VERB(CHECK)) {
+		say(client, id, try_offer(m, peer, call->ask));
+	} else if (peer_ask_is_news(m, peer, call->ask)) {
+		propose(client, id, peer, call->ask);
+	} else {
+		say(client, id, peer_answer(m, peer, call->ask->id));
+	}
+}
+
+/* ---- migrate --dry-run */
+
+struct check {
+	struct api *api;
+	struct api_request *request;
+	Gantry__CtlMigrateChecked *checked; /* `destination` is the peer */
+};
+
+static Gantry__CheckFinding *add_finding(Gantry__CtlMigrateChecked *checked, const char *check, bool ok,
+					 const char *text)
+{
+	Gantry__CheckFinding *f = PB_NEW(Gantry__CheckFinding, gantry__check_finding__init);
+
+	pb_set_string(&f->check, check);
+	f->result = ok ? GANTRY__CHECK_RESULT__CHECK_OK : GANTRY__CHECK_RESULT__CHECK_FAILED;
+	pb_set_string(&f->text, text);
+	PB_APPEND(checked, findings, f);
+	checked->failed |= !ok;
+	return f;
+}
+
+static void add_labels_left(Gantry__CtlMigrateChecked *checked, const char *labels)
+{
+	char said[ERR_TEXT_MAX];
+	_cleanup_free_ char *text =
+		str_printf("these stay behind, unless 'clusterctl peer allow --label' there names them: %s",
+			   model__peer_text(labels, said));
+
+	add_finding(checked, "labels", true, text)->result = GANTRY__CHECK_RESULT__CHECK_WARNING;
+}
+
+static void check_end(struct check *c)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	struct api *api = c->api;
+
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_MIGRATE_CHECKED;
+	message.migrate_checked = c->checked;
+	if (c->request->client)
+		api__send(c->request->client, c->request->id, &message);
+	api__request_free(c->request);
+	gantry__ctl_migrate_checked__free_unpacked(c->checked, NULL);
+	free(c);
+	api->n_peer_checks--;
+	api->pending--;
+	api__maybe_closed(api);
+}
+
+static void on_checked(void *data, const Gantry__PeerAnswer *answer, size_t address)
+{
+	struct check *c = data;
+	bool reached = answer->state != PEER_STATE(UNREACHABLE), fits = answer->state == PEER_STATE(WAITING);
+	char said[ERR_TEXT_MAX];
+	_cleanup_free_ char *text = str_printf(
+		fits ? "%s has room for it, and its name, pools, networks, CPU, machine type and QEMU fit" : "%s",
+		model__peer_text(fits ? answer->host : answer->reason, said));
+
+	add_finding(c->checked, "peer", reached, reached ? "it answers, and has the expected certificate" : text);
+	if (reached)
+		add_finding(c->checked, "destination", fits, text);
+	if (fits && *answer->reason)
+		add_labels_left(c->checked, answer->reason);
+	if (fits) {
+		_cleanup_free_ char *peer = str_dup(c->checked->destination);
+
+		model__peer_place(&c->checked->destination, peer, said);
+	}
+	check_end(c);
+}
+
+/* Returns the offer that the migration would make, or NULL with the refusal. Owner: caller. */
+static Gantry__PeerAsk *offer_of(const struct model *m, const Gantry__CtlMigrateCheck *asked, struct err *err)
+{
+	static uint8_t no_token[MIGRATION_TOKEN_BYTES_MIN];
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__CmdMigrateStart start = GANTRY__CMD_MIGRATE_START__INIT;
+	Gantry__PeerAsk *ask;
+	struct model after;
+
+	start.domain = asked->domain;
+	start.destination = asked->destination;
+	start.options = asked->options;
+	start.token = (ProtobufCBinaryData){sizeof(no_token), no_token};
+	command.body_case = GANTRY__COMMAND__BODY_MIGRATE_START;
+	command.migrate_start = &start;
+	if (model_after(m, &command, &after, err) < 0)
+		return NULL;
+	ask = peer_ask_due(&after, model_task(&after, m->state->next_task_id));
+	ask->verb = PEER_VERB(CHECK);
+	/* The peer needs the key only if the domain really comes. */
+	for (size_t i = 0; i < ask->offer->spec->tpm_key.len; i++)
+		ask->offer->spec->tpm_key.data[i] = 0;
+	model_free(&after);
+	return ask;
+}
+
+void api__on_peer_check(struct api_client *client, uint64_t id, const Gantry__Domain *d,
+			const Gantry__CtlMigrateCheck *asked)
+{
+	struct api *api = client->api;
+	struct api_request *r = api__request_new(client, id);
+	struct err err = {0};
+	Gantry__PeerAsk *ask;
+	struct check *c;
+
+	if (!r)
+		return;
+	c = mem_alloc(sizeof(*c));
+	*c = (struct check){api, r, PB_NEW(Gantry__CtlMigrateChecked, gantry__ctl_migrate_checked__init)};
+	api->n_peer_checks++;
+	api->pending++;
+	pb_set_string(&c->checked->domain, d->spec->name);
+	pb_set_string(&c->checked->source, d->host);
+	pb_set_string(&c->checked->destination, asked->options->cluster);
+	ask = offer_of(api__model(api), asked, &err);
+	add_finding(c->checked, "source", ask, ask ? "it runs, and all of its disks can go along" : err.text);
+	if (ask)
+		peer_call_start(api->loop, model_peer(api__model(api), asked->options->cluster), 0, ask, on_checked, c);
+	else
+		check_end(c);
+	gantry__peer_ask__free_unpacked(ask, NULL);
+}

@@ -1,0 +1,170 @@
+#include <errno.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "clusterd/core/model/model_commands.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+
+#define TOKEN_BYTES 32
+
+static int fill_token(ProtobufCBinaryData *token)
+{
+	uint8_t random[TOKEN_BYTES];
+
+	if (getrandom(random, sizeof(random), 0) != sizeof(random))
+		return -EIO;
+	pb_set_bytes(token, random, sizeof(random));
+	return 0;
+}
+
+/* Returns whether the model would refuse the command, and if so, sends the reason to the client. The log removes a
+ * voter as soon as it contains the command, even if the model then refuses it. So such a command must not get there. */
+static bool would_be_refused(struct api_client *client, uint64_t id, Gantry__Command *command)
+{
+	struct api *api = client->api;
+	const struct model *model = api->ops.model(api->data);
+	Gantry__CommandResult *result = NULL;
+	struct model trial = {0};
+	struct buf state = {0}, packed = {0};
+	struct err err = {0};
+	bool refused = false;
+
+	model_init(&trial);
+	model_snapshot(model, &state);
+	pb_pack(command, &packed);
+	if (model_install(&trial, state.data, state.len, &err) == 0 &&
+	    model_apply(&trial, model->state->applied_index + 1, model->state->applied_epoch, packed.data, packed.len,
+			&result, &err) == 0) {
+		refused = result->status != STATUS(OK);
+		if (refused)
+			api__error(client, id, result->status, "%s", result->text);
+		gantry__command_result__free_unpacked(result, NULL);
+	}
+	model_free(&trial);
+	buf_free(&state);
+	buf_free(&packed);
+	return refused;
+}
+
+/* Fills in what clients leave to clusterd. Returns false if this has failed, after sending the client an error. */
+static bool complete(struct api_client *client, uint64_t id, Gantry__Command *command)
+{
+	struct api *api = client->api;
+	const struct model *model = api->ops.model(api->data);
+	struct err err = {0};
+
+	if (api__tpm_keys_fill(api, command) < 0) {
+		api__error(client, id, STATUS(FAILED), "no random numbers for the key of a TPM: %s", strerror(errno));
+		return false;
+	}
+	switch (command->body_case) {
+	case GANTRY__COMMAND__BODY_MIGRATE_START:
+		if (fill_token(&command->migrate_start->token) == 0)
+			return true;
+		api__error(client, id, STATUS(FAILED), "no random numbers for the migration's token: %s",
+			   strerror(errno));
+		return false;
+	case GANTRY__COMMAND__BODY_VOLUME_CREATE:
+		if (command->volume_create->volume && !command->volume_create->volume->host[0])
+			pb_set_string(&command->volume_create->volume->host, api->config.host);
+		return true;
+	case GANTRY__COMMAND__BODY_BACKUP_RESTORE:
+		for (size_t i = 0; i < command->backup_restore->n_volumes; i++)
+			if (!command->backup_restore->volumes[i]->host[0])
+				pb_set_string(&command->backup_restore->volumes[i]->host, api->config.host);
+		return true;
+	case GANTRY__COMMAND__BODY_VOLUME_EXPORT:
+		pb_set_string(&command->volume_export->host, api->config.host);
+		return true;
+	case GANTRY__COMMAND__BODY_VOLUME_ADOPT:
+		if (!command->volume_adopt->host[0])
+			pb_set_string(&command->volume_adopt->host, api->config.host);
+		return true;
+	case GANTRY__COMMAND__BODY_DOMAIN_CLONE:
+		if (api__clone_room(api, command->domain_clone, &err) == 0)
+			return true;
+		api__error(client, id, (Gantry__Status)err.status, "%s", err.text);
+		return false;
+	case GANTRY__COMMAND__BODY_HOST_REMOVE: {
+		const Gantry__Host *host = model_host(model, command->host_remove->name);
+
+		if (host)
+			command->host_remove->node_id = host->node_id;
+		return !would_be_refused(client, id, command);
+	}
+	default:
+		return true;
+	}
+}
+
+/* Returns a text field that is too long, or NULL. Specifications and notification targets have their own limits. All
+ * other texts stay in the cluster's state as they are, some a thousand times. */
+static const ProtobufCFieldDescriptor *find_long_text(const ProtobufCMessage *m)
+{
+	const ProtobufCFieldDescriptor *found = NULL;
+
+	if (m->descriptor == &gantry__domain_spec__descriptor || m->descriptor == &gantry__notify_target__descriptor)
+		return NULL;
+	for (unsigned i = 0; !found && i < m->descriptor->n_fields; i++) {
+		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
+		const char *at = (const char *)m + f->offset, *count = (const char *)m + f->quantifier_offset;
+		bool repeated = f->label == PROTOBUF_C_LABEL_REPEATED;
+		size_t n = repeated ? *(const size_t *)count : 1;
+		const void *const *items = repeated ? *(const void *const *const *)at : (const void *const *)at;
+
+		if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) && *(const uint32_t *)count != f->id)
+			continue;
+		for (size_t k = 0; !found && k < n; k++) {
+			if (f->type == PROTOBUF_C_TYPE_MESSAGE && items[k])
+				found = find_long_text(items[k]);
+			else if (f->type == PROTOBUF_C_TYPE_STRING && strlen(items[k]) > LIMIT_PATH_CHARS)
+				found = f;
+		}
+	}
+	return found;
+}
+
+void api__on_propose(struct api_client *client, uint64_t id, const Gantry__Actor *by, Gantry__Command *command)
+{
+	const struct model *model = client->api->ops.model(client->api->data);
+	const char *only = command ? command_only_by(command, BY_USER) : NULL;
+	const ProtobufCFieldDescriptor *text;
+	struct api_request *r;
+
+	if (!command) {
+		api__error(client, id, STATUS(BAD_DATA), "a proposal without a command");
+		return;
+	}
+	if (only) {
+		api__error(client, id, STATUS(PERMISSION), "%s is not for clients: only %s proposes it",
+			   command_says(command), only);
+		return;
+	}
+	text = find_long_text(&command->base);
+	if (text) {
+		api__error(client, id, STATUS(BAD_DATA), "%s: '%s' has more than %d characters", command_says(command),
+			   text->name, LIMIT_PATH_CHARS);
+		return;
+	}
+	/* A client repeats a cluster_init whose answer was lost. The cluster exists by then, and the model returns
+	 * the first answer again. */
+	if (command->body_case == GANTRY__COMMAND__BODY_CLUSTER_INIT && model->state->n_hosts &&
+	    !(command->client[0] && command->seq)) {
+		api__error(client, id, STATUS(PERMISSION),
+			   "this host is in a cluster already; see 'clusterctl cluster status'");
+		return;
+	}
+	/* Not bound to an epoch: a user's command is valid under any leader. */
+	command->epoch = 0;
+	if (!complete(client, id, command))
+		return;
+	r = by ? api__request_later(client, id, by) : api__request_new(client, id);
+	if (!r)
+		return;
+	api__transfer_follow(r, command);
+	if (client->user)
+		r->user = str_dup(client->user->name);
+	api__propose(r, command);
+}

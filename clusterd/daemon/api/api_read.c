@@ -1,0 +1,118 @@
+#include <stdlib.h>
+#include <string.h>
+
+#include "clusterd/core/model/access/access_view.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/api/model_page.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+
+void api__on_status(struct api_client *client, uint64_t id)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlStatus *status = client->api->ops.status(client->api->data);
+
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_STATUS;
+	message.status = status;
+	api__send(client, id, &message);
+	gantry__ctl_status__free_unpacked(status, NULL);
+}
+
+/* Returns the current members. The model may still show hosts as online that were lost together with the quorum. */
+static size_t members_now(struct api *api, uint32_t *ret)
+{
+	Gantry__CtlStatus *status = api->ops.status(api->data);
+	size_t n = 0;
+
+	for (size_t i = 0; i < status->n_members && n < LIMIT_MEMBERS; i++)
+		if (status->members[i]->member)
+			ret[n++] = status->members[i]->node_id;
+	gantry__ctl_status__free_unpacked(status, NULL);
+	return n;
+}
+
+/* Shows domains as stopped that have ended on this host while it has no quorum, because the model cannot record
+ * this. */
+static void show_ended(Gantry__ClusterModel *m, const Gantry__HostSoft *own, const char *host)
+{
+	for (size_t i = 0; i < m->n_domains; i++) {
+		Gantry__Domain *d = m->domains[i];
+
+		for (size_t k = 0; k < own->n_domains && strcmp(d->host, host) == 0; k++) {
+			const Gantry__DomainReport *report = own->domains[k];
+
+			if (strcmp(report->uuid, d->spec->uuid) != 0 || report->generation != d->generation)
+				continue;
+			if (report->state != GANTRY__DOMAIN_STATE__DOMAIN_STATE_CRASHED &&
+			    report->state != GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED)
+				continue;
+			d->state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED;
+			gantry__reason__free_unpacked(d->why, NULL);
+			d->why = NULL;
+			pb_set_string(&d->reason,
+				      *report->reason
+					      ? report->reason
+					      : "it has ended here, and without a quorum the cluster does not know it");
+		}
+	}
+}
+
+/* Returns whether the request can be fulfilled. If not, sends the client an error. */
+static bool check_request(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request)
+{
+	struct api *api = client->api;
+
+	if (request->committed_only && !api->ops.is_current(api->data)) {
+		api__error(client, id, STATUS(NO_QUORUM),
+			   "host %s has no quorum, so its state may be outdated: use another host (clusterctl --host), "
+			   "or omit --committed",
+			   api->config.host);
+		return false;
+	}
+	if (request->n_domains > LIMIT_API_NAMES) {
+		api__error(client, id, STATUS(BAD_DATA), "%zu domains are named, and %d may be: ask for all",
+			   request->n_domains, LIMIT_API_NAMES);
+		return false;
+	}
+	return true;
+}
+
+/* Clients that do not request pages get everything in one message, or an error. */
+static bool is_too_large(const Gantry__CtlModelRequest *request, const Gantry__CtlMessage *message)
+{
+	return !request->n_kinds && protobuf_c_message_get_packed_size(&message->base) > LIMIT_FRAME_BYTES - 16;
+}
+
+void api__on_model(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request)
+{
+	struct api *api = client->api;
+	const struct soft_state *soft = api->ops.soft(api->data);
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	uint32_t members[LIMIT_MEMBERS];
+	Gantry__CtlModel *body;
+
+	if (!check_request(client, id, request))
+		return;
+	body = model_page(api->ops.model(api->data), soft, request, request->metrics ? NULL : client->user);
+	body->quorate = api->ops.is_current(api->data);
+	for (size_t i = 0; !body->quorate && i < soft->n; i++) {
+		const Gantry__Host *h = model_host_by_node(api->ops.model(api->data), soft->hosts[i].soft->node_id);
+
+		if (h && strcmp(h->name, api->config.host) == 0)
+			show_ended(body->model, soft->hosts[i].soft, h->name);
+	}
+	if (request->access_lists && !request->after)
+		body->access_lists = access_view_lists(api->ops.model(api->data), api__wall_ms());
+	pb_set_string(&body->host, api->config.host);
+	body->n_members = members_now(api, members);
+	body->members = mem_dup(members, body->n_members * sizeof(*members));
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_MODEL;
+	message.model = body;
+	if (is_too_large(request, &message))
+		api__error(client, id, STATUS(FAILED),
+			   "the cluster's state has become too large for this clusterctl: use that of release %s",
+			   GANTRY_VERSION);
+	else
+		api__send_whole(client, id, &message);
+	gantry__ctl_model__free_unpacked(body, NULL);
+}

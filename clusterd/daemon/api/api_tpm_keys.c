@@ -1,0 +1,100 @@
+/* The keys that encrypt the state of TPMs. The model has no random numbers, and most clients do not see secrets, so the
+ * clusterd that proposes a command fills them in. */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "clusterd/daemon/api/api_internal.h"
+#include "lib/pb/pb.h"
+
+/* Replaces what the client has sent: a clone must not get the key of its source. */
+static int fill_new(Gantry__DomainSpec *spec)
+{
+	uint8_t key[FIRMWARE_TPM_KEY_BYTES];
+
+	if (!spec)
+		return 0;
+	if (spec->tpm && getrandom(key, sizeof(key), 0) != sizeof(key))
+		return -EIO;
+	pb_set_bytes(&spec->tpm_key, key, spec->tpm ? sizeof(key) : 0);
+	return 0;
+}
+
+/* A domain keeps its key. It gets one with its first TPM. */
+static int fill_edited(const struct model *model, Gantry__CmdDomainEdit *c)
+{
+	const Gantry__Domain *d = model_domain(model, c->domain);
+
+	if (!d || !c->seen || !c->spec)
+		return 0;
+	pb_set_bytes(&c->seen->tpm_key, NULL, 0);
+	pb_set_bytes(&c->spec->tpm_key, NULL, 0);
+	return d->spec->tpm_key.len ? 0 : fill_new(c->spec);
+}
+
+/* The store gets a key that the other cluster does not know. The model refuses an offer without the stream's key. */
+static int fill_arriving(const Gantry__PeerAsk *ask)
+{
+	Gantry__DomainSpec *spec = ask && ask->offer ? ask->offer->spec : NULL;
+	uint8_t keys[2 * FIRMWARE_TPM_KEY_BYTES];
+
+	if (!spec || !firmware_tpm_has_keys(spec))
+		return 0;
+	if (getrandom(keys, FIRMWARE_TPM_KEY_BYTES, 0) != FIRMWARE_TPM_KEY_BYTES)
+		return -EIO;
+	memcpy(keys + FIRMWARE_TPM_KEY_BYTES, firmware_tpm_stream_key(spec), FIRMWARE_TPM_KEY_BYTES);
+	pb_set_bytes(&spec->tpm_key, keys, sizeof(keys));
+	return 0;
+}
+
+void api__tpm_key_note(struct api *api, const Gantry__Backup *backup)
+{
+	struct hidden_tpm_key *noted;
+
+	if (!backup->spec || !firmware_tpm_has_keys(backup->spec))
+		return;
+	noted = &api->tpm_keys[api->n_tpm_keys++ % HIDDEN_TPM_KEYS];
+	snprintf(noted->uuid, sizeof(noted->uuid), "%s", backup->domain_uuid);
+	noted->time_ms = backup->time_ms;
+	memcpy(noted->key, backup->spec->tpm_key.data, sizeof(noted->key));
+}
+
+/* A client looks at a backup just before it restores it. The model checks its right to that backup, and refuses a TPM
+ * without a key. */
+static void fill_restored(const struct api *api, Gantry__CmdBackupRestore *c)
+{
+	const Gantry__BackupPart *part = c->n_volumes ? c->volumes[0]->backup : NULL;
+
+	for (size_t i = 0; part && c->spec && i < api->n_tpm_keys && i < HIDDEN_TPM_KEYS; i++) {
+		const struct hidden_tpm_key *noted = &api->tpm_keys[i];
+
+		if (noted->time_ms == part->time_ms && strcmp(noted->uuid, part->domain_uuid) == 0)
+			pb_set_bytes(&c->spec->tpm_key, noted->key, sizeof(noted->key));
+	}
+}
+
+int api__tpm_keys_fill(struct api *api, Gantry__Command *command)
+{
+	int rc = 0;
+
+	switch (command->body_case) {
+	case GANTRY__COMMAND__BODY_DOMAIN_CREATE:
+		return fill_new(command->domain_create->spec);
+	case GANTRY__COMMAND__BODY_TEMPLATE_CREATE:
+		return fill_new(command->template_create->spec);
+	case GANTRY__COMMAND__BODY_DOMAIN_EDIT:
+		return fill_edited(api->ops.model(api->data), command->domain_edit);
+	case GANTRY__COMMAND__BODY_DOMAIN_CLONE:
+		for (size_t i = 0; rc == 0 && i < command->domain_clone->n_clones; i++)
+			rc = fill_new(command->domain_clone->clones[i]);
+		return rc;
+	case GANTRY__COMMAND__BODY_BACKUP_RESTORE:
+		fill_restored(api, command->backup_restore);
+		return 0;
+	case GANTRY__COMMAND__BODY_PEER_ASK:
+		return fill_arriving(command->peer_ask->ask);
+	default:
+		return 0;
+	}
+}

@@ -1,0 +1,734 @@
+/* Uploads and exports of volumes, for clients that have no files on a host. The image passes through a file of this
+ * clusterd (spool.h), which takes the place of clusterctl in `vol import` and `vol export`: the same commands name the
+ * file, and the agent checks and converts it in the same way for all kinds of pools.
+ *
+ * A transfer outlives its connections, but not this process. It belongs to its user, whose rights are checked again
+ * with each request. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/random.h>
+
+#include "lib/cluster/derived.h"
+#include "lib/cluster/image_place.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/api/spool.h"
+#include "clusterd/daemon/api/upload_check.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
+
+#define STATE(x) GANTRY__TRANSFER_STATE__TRANSFER_STATE_##x
+#define VERB(x) GANTRY__TRANSFER_VERB__TRANSFER_VERB_##x
+#define CHECKS_PER_IDLE 100
+#define REFUSED "the cluster has refused to import it"
+
+struct transfer {
+	struct transfer *next;
+	Gantry__Transfer *shown;
+	Gantry__CtlUploadBegin *upload; /* NULL: it is an export */
+	Gantry__ImageFile *image;	/* for its command */
+	Gantry__Actor *by;		/* who has begun it */
+	struct spool_file *file;
+	char sha256[SPOOL_SHA256_CHARS + 1]; /* of a complete upload */
+	bool is_disc, was_read;
+	struct api_request *proposed; /* its command, until that has a result */
+	bool deleted;		      /* an export that nobody wants, but whose task still writes the file */
+	uint64_t used_ms;
+};
+
+/* A request that waits for the spool. */
+struct step {
+	struct step *next;
+	struct api *api;
+	struct api_client *client; /* NULL: it is gone, or there was none */
+	uint64_t id;
+	char transfer[UUID_CHARS + 1];
+	void (*then)(const struct step *s, struct transfer *t, const struct spool_result *result);
+};
+
+struct api_transfers {
+	struct spool *spool;
+	struct transfer *all;
+	struct step *steps;
+	uv_timer_t timer;
+};
+
+/* ---- transfers */
+
+static struct transfer *find(const struct api *api, const char *id)
+{
+	struct transfer *t = api->transfers->all;
+
+	while (t && strcmp(t->shown->id, id) != 0)
+		t = t->next;
+	return t;
+}
+
+static const char *user_of(const struct api_client *client)
+{
+	return client->user ? client->user->name : "";
+}
+
+static bool is_own(const struct api_client *client, const struct transfer *t)
+{
+	return strcmp(t->shown->user, user_of(client)) == 0;
+}
+
+static void drop(struct api *api, struct transfer *t)
+{
+	struct transfer **at = &api->transfers->all;
+
+	while (*at != t)
+		at = &(*at)->next;
+	*at = t->next;
+	if (t->proposed) /* its result may come after the end of the API */
+		t->proposed->then = NULL;
+	spool_remove(t->file);
+	gantry__transfer__free_unpacked(t->shown, NULL);
+	gantry__ctl_upload_begin__free_unpacked(t->upload, NULL);
+	gantry__image_file__free_unpacked(t->image, NULL);
+	gantry__actor__free_unpacked(t->by, NULL);
+	free(t);
+	if (!api->transfers->all)
+		uv_timer_stop(&api->transfers->timer);
+}
+
+static bool is_busy(const struct transfer *t)
+{
+	return t->proposed || t->shown->task;
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+	struct api *api = timer->data;
+
+	for (struct transfer *t = api->transfers->all, *next; t; t = next) {
+		next = t->next;
+		if (is_busy(t) || uv_now(api->loop) - t->used_ms < api->config.transfer_idle_ms)
+			continue;
+		log_info("the abandoned transfer of %s/%s is deleted", t->shown->pool, t->shown->name);
+		drop(api, t);
+	}
+}
+
+/* ---- answers */
+
+static void show(struct api_client *client, uint64_t id, const struct transfer *t)
+{
+	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
+
+	m.body_case = GANTRY__CTL_MESSAGE__BODY_TRANSFER;
+	m.transfer = t->shown;
+	if (client)
+		api__send(client, id, &m);
+}
+
+static void refuse(struct api_client *client, uint64_t id, const struct transfer *t, const struct err *why)
+{
+	if (client)
+		api__error(client, id, (Gantry__Status)why->status, "%s of '%s/%s' on %s: %s",
+			   t->upload ? "upload" : "export", t->shown->pool, t->shown->name, t->shown->host, why->text);
+}
+
+static void refuse_unknown(struct api_client *client, uint64_t id, const char *transfer)
+{
+	api__error(client, id, STATUS(NO_SUCH),
+		   "%s has no transfer '%.40s': it has ended, or belongs to another host; begin it again",
+		   client->api->config.host, transfer);
+}
+
+/* Records the current request in the audit log. refusal NULL: it is allowed. */
+static void audit(struct api_client *client, const char *action, const struct transfer *t, const struct err *refusal)
+{
+	_cleanup_free_ char *volume = str_printf("%s/%s", t->shown->pool, t->shown->name);
+
+	api__audit_as(client, action, volume, refusal ? STATUS(PERMISSION) : STATUS(OK), refusal ? refusal->text : "");
+}
+
+/* ---- steps */
+
+static void on_step(void *data, const struct spool_result *result)
+{
+	struct step *s = data, **at = &s->api->transfers->steps;
+	struct transfer *t = find(s->api, s->transfer);
+
+	if (t)
+		s->then(s, t, result);
+	else if (s->client)
+		refuse_unknown(s->client, s->id, s->transfer);
+	while (*at != s)
+		at = &(*at)->next;
+	*at = s->next;
+	free(s);
+}
+
+/* Returns the data for on_step(). */
+static struct step *step_new(struct api *api, struct api_client *client, uint64_t id, const struct transfer *t,
+			     void (*then)(const struct step *, struct transfer *, const struct spool_result *))
+{
+	struct step *s = mem_alloc(sizeof(*s));
+
+	*s = (struct step){.next = api->transfers->steps, .api = api, .client = client, .id = id, .then = then};
+	strcpy(s->transfer, t->shown->id);
+	api->transfers->steps = s;
+	return s;
+}
+
+static int check_steps(const struct api *api, struct err *err)
+{
+	size_t n = 0;
+
+	for (const struct step *s = api->transfers->steps; s; s = s->next)
+		n++;
+	return n < LIMIT_TRANSFER_PARTS
+		       ? 0
+		       : err_set_status(err, EAGAIN, STATUS(RETRY), "the disk of %s is busy with transfers: try again",
+					api->config.host);
+}
+
+/* ---- commands and their tasks */
+
+static void on_measured(const struct step *s, struct transfer *t, const struct spool_result *result)
+{
+	t->shown->size_bytes = t->shown->done_bytes = result->bytes;
+	if (result->rc == 0)
+		return;
+	log_error("export of %s/%s: %s", t->shown->pool, t->shown->name, result->err.text);
+	drop(s->api, t);
+}
+
+/* An upload keeps its data, so that its user can try again, perhaps with another format. */
+static void give_up(struct api *api, struct transfer *t, const char *reason)
+{
+	if (!t->upload) {
+		drop(api, t);
+		return;
+	}
+	t->shown->state = STATE(UPLOADING);
+	pb_set_string(&t->shown->reason, reason);
+}
+
+static void review(struct api *api, struct transfer *t)
+{
+	const Gantry__Task *task = model_task(api->ops.model(api->data), t->shown->task);
+	_cleanup_free_ char *failure = NULL;
+
+	if (task && task->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
+		return;
+	if (!task || task->state != GANTRY__TASK_STATE__TASK_STATE_DONE)
+		failure =
+			str_printf("task %" PRIu64 " has not imported it; see 'clusterctl task list'", t->shown->task);
+	t->shown->task = 0;
+	t->used_ms = uv_now(api->loop);
+	if (failure) {
+		give_up(api, t, failure);
+	} else if (t->upload || t->deleted) {
+		drop(api, t);
+	} else {
+		t->shown->state = STATE(READY);
+		spool_measure(t->file, on_step, step_new(api, NULL, 0, t, on_measured));
+	}
+}
+
+void api__transfers_review(struct api *api)
+{
+	for (struct transfer *t = api->transfers->all, *next; t; t = next) {
+		next = t->next;
+		if (t->shown->task)
+			review(api, t);
+	}
+}
+
+static void on_result(struct api_request *r, const Gantry__CommandResult *result)
+{
+	struct transfer *t = r->api->transfers->all;
+	bool begun = result->status == STATUS(OK);
+
+	while (t->proposed != r)
+		t = t->next;
+	t->proposed = NULL;
+	t->shown->task = begun ? result->task_id : 0;
+	if (begun && !t->upload)
+		show(r->client, r->id, t);
+	else if (r->client)
+		api__answer_result(r, result);
+	if (!begun)
+		give_up(r->api, t, REFUSED);
+}
+
+void api__transfer_follow(struct api_request *r, const Gantry__Command *command)
+{
+	const Gantry__ImageFile *image = NULL;
+
+	if (command->body_case == GANTRY__COMMAND__BODY_VOLUME_EXPORT)
+		image = command->volume_export->file;
+	else if (command->body_case == GANTRY__COMMAND__BODY_VOLUME_CREATE && command->volume_create->volume)
+		image = command->volume_create->volume->file;
+	for (struct transfer *t = r->api->transfers->all; image && *image->path && t; t = t->next) {
+		if (is_busy(t) || strcmp(t->image->path, image->path) != 0)
+			continue;
+		t->proposed = r;
+		r->then = on_result;
+	}
+}
+
+/* The client gets the answer, and t may be gone afterwards. */
+static void propose(struct api_client *client, uint64_t id, struct transfer *t, const Gantry__Command *like)
+{
+	_cleanup_free_ char *name = str_dup(t->shown->id);
+	Gantry__Command *command = pb_clone(like);
+
+	/* An export is proposed when its file exists, which is after its request. */
+	api__on_propose(client, id, t->upload ? NULL : t->by, command);
+	gantry__command__free_unpacked(command, NULL);
+	t = find(client->api, name);
+	if (t && !is_busy(t))
+		give_up(client->api, t, REFUSED);
+}
+
+/* ---- the beginning */
+
+static int check_count(const struct api_client *client, struct err *err)
+{
+	size_t all = 0, own = 0;
+
+	for (const struct transfer *t = client->api->transfers->all; t; t = t->next, all++)
+		own += is_own(client, t);
+	if (own < LIMIT_USER_TRANSFERS && all < LIMIT_TRANSFERS)
+		return check_steps(client->api, err);
+	return err_set_status(err, ENOSPC, STATUS(CONSTRAINT),
+			      "%s has %zu uploads and exports%s, which is the limit: delete some, or use another host",
+			      client->api->config.host, all < LIMIT_TRANSFERS ? own : all,
+			      all < LIMIT_TRANSFERS ? " of yours" : "");
+}
+
+static void on_created(const struct step *s, struct transfer *t, const struct spool_result *result);
+
+/* Returns NULL after it has sent the client an error. */
+static struct transfer *begin(struct api_client *client, uint64_t id, const char *pool, const char *name,
+			      uint64_t size_bytes)
+{
+	struct api *api = client->api;
+	uint64_t check_ms = api->config.transfer_idle_ms / CHECKS_PER_IDLE;
+	char uuid[UUID_CHARS + 1];
+	struct err err = {0};
+	uint8_t random[16];
+	struct transfer *t;
+	int rc = check_count(client, &err);
+
+	if (rc == 0 && getrandom(random, sizeof(random), 0) != sizeof(random))
+		rc = err_set_status(&err, EIO, STATUS(FAILED), "no random numbers for the ID of a transfer");
+	if (rc < 0) {
+		api__error(client, id, (Gantry__Status)err.status, "%s", err.text);
+		return NULL;
+	}
+	uuid_make(random, uuid);
+	t = mem_alloc(sizeof(*t));
+	t->by = api__actor(client);
+	t->image = PB_NEW(Gantry__ImageFile, gantry__image_file__init);
+	t->shown = PB_NEW(Gantry__Transfer, gantry__transfer__init);
+	pb_set_string(&t->shown->id, uuid);
+	pb_set_string(&t->shown->host, api->config.host);
+	pb_set_string(&t->shown->user, user_of(client));
+	pb_set_string(&t->shown->pool, pool);
+	pb_set_string(&t->shown->name, name);
+	t->shown->size_bytes = size_bytes;
+	t->used_ms = uv_now(api->loop);
+	t->file = spool_create(api->transfers->spool, uuid, size_bytes, on_step,
+			       step_new(api, client, id, t, on_created));
+	if (!api->transfers->all)
+		uv_timer_start(&api->transfers->timer, on_timer, check_ms, check_ms);
+	t->next = api->transfers->all;
+	api->transfers->all = t;
+	return t;
+}
+
+static void propose_export(struct api_client *client, uint64_t id, struct transfer *t)
+{
+	Gantry__CmdVolumeExport body = GANTRY__CMD_VOLUME_EXPORT__INIT;
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+
+	body.pool = t->shown->pool;
+	body.name = t->shown->name;
+	body.file = t->image;
+	command.body_case = GANTRY__COMMAND__BODY_VOLUME_EXPORT;
+	command.volume_export = &body;
+	propose(client, id, t, &command);
+}
+
+static void on_created(const struct step *s, struct transfer *t, const struct spool_result *result)
+{
+	const Gantry__User *user = access_user(s->api->ops.model(s->api->data), t->shown->user);
+
+	pb_set_string(&t->image->path, result->path);
+	if (result->rc < 0) {
+		refuse(s->client, s->id, t, &result->err);
+		drop(s->api, t);
+	} else if (t->upload) {
+		show(s->client, s->id, t);
+	} else if (!s->client || (*t->shown->user && !user)) {
+		refuse(s->client, s->id, t, &(struct err){STATUS(PERMISSION), "your user was deleted"});
+		drop(s->api, t);
+	} else {
+		s->client->user = user; /* the model may have changed since the request */
+		propose_export(s->client, s->id, t);
+	}
+}
+
+/* ---- uploads */
+
+/* The file counts with its whole size. The agent checks again when it knows the size of the disk in it. */
+static int check_pool_room(const struct api *api, const Gantry__CtlUploadBegin *c, struct err *err)
+{
+	const Gantry__Pool *p = model_pool(api__model(api), c->pool);
+	const Gantry__Host *h = model_host(api->ops.model(api->data), api->config.host);
+	const Gantry__HostSoft *soft = h ? soft_state_host(api->ops.soft(api->data), h->node_id) : NULL;
+	const Gantry__PoolReport *report = soft ? derived_pool_report(soft, p) : NULL;
+	uint64_t need = c->size_bytes, room;
+
+	if (!report || !report->ok)
+		return 0;
+	room = report->free_bytes;
+	for (const struct transfer *t = api->transfers->all; t; t = t->next)
+		if (t->upload && strcmp(t->shown->pool, p->name) == 0)
+			room -= t->shown->size_bytes < room ? t->shown->size_bytes : room;
+	return need <= room ? 0
+			    : err_set_status(err, ENOSPC, STATUS(CONSTRAINT),
+					     "the file has %" PRIu64 " MiB, pool '%s' has room for %" PRIu64
+					     " MiB: make room there, or choose another pool",
+					     need >> 20, p->name, room >> 20);
+}
+
+static void on_upload(struct api_client *client, uint64_t id, const Gantry__CtlUploadBegin *c)
+{
+	struct transfer *t = client->api->transfers->all;
+	struct err err = {0};
+
+	while (t && !(t->upload && is_own(client, t) && strcmp(t->shown->pool, c->pool) == 0 &&
+		      strcmp(t->shown->name, c->name) == 0))
+		t = t->next;
+	/* The user has repaired a file that could not be imported. */
+	if (t && *t->sha256 && *t->shown->reason && t->shown->state == STATE(UPLOADING) &&
+	    !upload_is_same_file(t->upload, c)) {
+		drop(client->api, t);
+		t = NULL;
+	}
+	if (t && upload_is_same_file(t->upload, c)) {
+		t->used_ms = uv_now(client->api->loop);
+		show(client, id, t);
+	} else if (t) {
+		err_set_status(&err, EEXIST, STATUS(EXISTS),
+			       "you have begun it with another file or checksum: delete the transfer %s first",
+			       t->shown->id);
+		refuse(client, id, t, &err);
+	} else if (upload_check(api__model(client->api), c, &err) < 0 || check_pool_room(client->api, c, &err) < 0) {
+		api__error(client, id, (Gantry__Status)err.status, "%s", err.text);
+	} else if ((t = begin(client, id, c->pool, c->name, c->size_bytes))) {
+		t->upload = pb_clone(c);
+	}
+}
+
+static void on_written(const struct step *s, struct transfer *t, const struct spool_result *result)
+{
+	t->shown->done_bytes = result->bytes;
+	pb_set_string(&t->shown->reason, result->err.text);
+	if (*result->sha256) {
+		strcpy(t->sha256, result->sha256);
+		t->is_disc = result->is_disc;
+	}
+	if (result->rc < 0)
+		refuse(s->client, s->id, t, &result->err);
+	else
+		show(s->client, s->id, t);
+}
+
+/* -EBADMSG: the data are of no use. */
+static int check_finish(const struct transfer *t, const char *format, struct err *err)
+{
+	if (!*t->sha256)
+		return err_set_status(err, EAGAIN, STATUS(CONSTRAINT),
+				      "it has %" PRIu64 " of %" PRIu64 " bytes: send the rest first",
+				      t->shown->done_bytes, t->shown->size_bytes);
+	if (*format && !image_file_format_ok(format))
+		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "invalid format '%.40s': use " IMAGE_FILE_FORMATS,
+				      format);
+	if (*t->upload->sha256 && strcasecmp(t->upload->sha256, t->sha256) != 0)
+		return err_set_status(err, EBADMSG, STATUS(BAD_DATA),
+				      "the file's SHA-256 is %s instead of %s: check the file and upload it again",
+				      t->sha256, t->upload->sha256);
+	if (image_is_disc_name(t->shown->name) && !t->is_disc)
+		return err_set_status(err, EBADMSG, STATUS(BAD_DATA),
+				      "the file is not an ISO image (ISO 9660, UDF): upload a disk image under a name "
+				      "without " IMAGE_DISC_SUFFIX);
+	return 0;
+}
+
+static void propose_import(struct api_client *client, uint64_t id, struct transfer *t, const char *format)
+{
+	Gantry__CmdVolumeCreate body = GANTRY__CMD_VOLUME_CREATE__INIT;
+	Gantry__Command command = GANTRY__COMMAND__INIT;
+	Gantry__Volume volume = GANTRY__VOLUME__INIT;
+	bool disc = image_is_disc_name(t->shown->name);
+
+	pb_set_string(&t->image->format, disc ? "raw" : format);
+	volume.pool = t->shown->pool;
+	volume.name = t->shown->name;
+	volume.host = t->shown->host;
+	volume.file = t->image;
+	volume.format = disc ? GANTRY__DISK_FORMAT__DISK_FORMAT_RAW : GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
+	if (disc) {
+		volume.sha256 = t->sha256;
+		volume.sha256_bytes = t->shown->size_bytes;
+	}
+	body.volume = &volume;
+	command.body_case = GANTRY__COMMAND__BODY_VOLUME_CREATE;
+	command.volume_create = &body;
+	t->shown->state = STATE(IMPORTING);
+	pb_set_string(&t->shown->reason, NULL);
+	propose(client, id, t, &command);
+}
+
+static void finish(struct api_client *client, uint64_t id, struct transfer *t, const char *format)
+{
+	struct err err = {0};
+	int rc = check_finish(t, format, &err);
+
+	if (rc == 0)
+		propose_import(client, id, t, format);
+	else
+		refuse(client, id, t, &err);
+	if (rc == -EBADMSG)
+		drop(client->api, t);
+}
+
+/* ---- exports */
+
+/* Returns the most that a file of this disk can have. qcow2's tables take 10 bytes for each cluster of 64 KiB. */
+static uint64_t export_bytes(const Gantry__Volume *v)
+{
+	uint64_t bytes = v->size_bytes < INT64_MAX ? v->size_bytes : INT64_MAX;
+
+	return bytes + bytes / 4096 + (1u << 20);
+}
+
+static void on_export(struct api_client *client, uint64_t id, const Gantry__CtlExportBegin *c)
+{
+	const Gantry__Volume *v = model_volume(client->api->ops.model(client->api->data), c->pool, c->name);
+	bool disc = image_is_disc_name(c->name);
+	const char *format = *c->format ? c->format : disc ? "raw" : "qcow2";
+	bool raw = strcmp(format, "raw") == 0;
+	struct transfer *t;
+
+	if (!v) {
+		api__error(client, id, STATUS(NO_SUCH), "no volume '%.60s/%.200s'; see 'clusterctl vol list'", c->pool,
+			   c->name);
+	} else if (!raw && strcmp(format, "qcow2") != 0) {
+		api__error(client, id, STATUS(BAD_DATA), "invalid format '%.40s': use qcow2 or raw", format);
+	} else if (raw && c->compress) {
+		api__error(client, id, STATUS(BAD_DATA), "only qcow2 can be compressed");
+	} else if ((t = begin(client, id, c->pool, c->name, export_bytes(v)))) {
+		t->shown->state = STATE(EXPORTING);
+		t->shown->file = disc && raw ? str_dup(v->name) : str_printf("%s.%s", v->name, format);
+		pb_set_string(&t->image->format, format);
+		t->image->compress = c->compress;
+	}
+}
+
+static void on_read(const struct step *s, struct transfer *t, const struct spool_result *result)
+{
+	Gantry__CtlTransferPart part = GANTRY__CTL_TRANSFER_PART__INIT;
+	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
+
+	part.transfer = t->shown;
+	part.data = (ProtobufCBinaryData){.data = result->data.data, .len = result->data.len};
+	m.body_case = GANTRY__CTL_MESSAGE__BODY_TRANSFER_PART;
+	m.transfer_part = &part;
+	if (result->rc < 0)
+		refuse(s->client, s->id, t, &result->err);
+	else if (s->client)
+		api__send(s->client, s->id, &m);
+}
+
+/* ---- requests about a transfer */
+
+/* Those who administer the cluster can see and delete all transfers, as these take room on a host. */
+static bool sees(const struct api_client *client, const struct transfer *t)
+{
+	const struct model *m = client->api->ops.model(client->api->data);
+
+	return !t->deleted && (is_own(client, t) || !client->user ||
+			       access_check(m, client->user, RIGHT_CLUSTER, &(struct access_object){0}, NULL) == 0);
+}
+
+/* Data need the rights that began the transfer. */
+static int check_rights(const struct api_client *client, const struct transfer *t, struct err *err)
+{
+	Gantry__CtlExportBegin export = GANTRY__CTL_EXPORT_BEGIN__INIT;
+	Gantry__CtlMessage first = GANTRY__CTL_MESSAGE__INIT;
+
+	if (!is_own(client, t))
+		return err_set_status(err, EACCES, STATUS(PERMISSION), "it is another user's: begin one of your own");
+	export.pool = t->shown->pool;
+	first.body_case = t->upload ? GANTRY__CTL_MESSAGE__BODY_UPLOAD_BEGIN : GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN;
+	if (t->upload)
+		first.upload_begin = t->upload;
+	else
+		first.export_begin = &export;
+	return client->user
+		       ? access_check_question(client->api->ops.model(client->api->data), client->user, &first, err)
+		       : 0;
+}
+
+static int check_state(const struct transfer *t, Gantry__TransferState needed, struct err *err)
+{
+	static const char *const words[] = {[STATE(UPLOADING)] = "it cannot be downloaded",
+					    [STATE(IMPORTING)] = "it is being imported: wait for its task",
+					    [STATE(EXPORTING)] = "it is being written: wait for its task",
+					    [STATE(READY)] = "it can only be downloaded"};
+
+	return t->shown->state == needed ? 0
+					 : err_set_status(err, EBUSY, STATUS(CONSTRAINT), "%s", words[t->shown->state]);
+}
+
+static int check_use(struct api_client *client, const struct transfer *t, const Gantry__CtlTransferAsk *c,
+		     struct err *err)
+{
+	int rc = check_rights(client, t, err);
+
+	if (rc < 0)
+		audit(client, t->upload ? "volume_upload" : "volume_download", t, err);
+	else
+		rc = check_state(t, c->verb == VERB(READ) ? STATE(READY) : STATE(UPLOADING), err);
+	if (rc == 0 && c->data.len > LIMIT_TRANSFER_PART_BYTES)
+		rc = err_set_status(err, EMSGSIZE, STATUS(BAD_DATA), "a part has at most %u bytes",
+				    LIMIT_TRANSFER_PART_BYTES);
+	return rc == 0 ? check_steps(client->api, err) : rc;
+}
+
+static void use(struct api_client *client, uint64_t id, struct transfer *t, const Gantry__CtlTransferAsk *c)
+{
+	struct api *api = client->api;
+	struct err err = {0};
+
+	if (check_use(client, t, c, &err) < 0) {
+		refuse(client, id, t, &err);
+		return;
+	}
+	t->used_ms = uv_now(api->loop);
+	/* One entry for each download, not for each of its parts. */
+	if (c->verb == VERB(READ) && (c->offset == 0 || !t->was_read))
+		audit(client, "volume_download", t, NULL);
+	t->was_read |= c->verb == VERB(READ);
+	if (c->verb == VERB(FINISH))
+		finish(client, id, t, c->format);
+	else if (c->verb == VERB(READ))
+		spool_read(t->file, c->offset, on_step, step_new(api, client, id, t, on_read));
+	else
+		spool_write(t->file, c->offset, c->data.data, c->data.len, on_step,
+			    step_new(api, client, id, t, on_written));
+}
+
+static void delete_transfer(struct api_client *client, uint64_t id, struct transfer *t)
+{
+	struct err err = {0};
+
+	if (t->upload && check_state(t, STATE(UPLOADING), &err) < 0) {
+		refuse(client, id, t, &err);
+		return;
+	}
+	audit(client, "transfer_delete", t, NULL);
+	show(client, id, t);
+	t->deleted = true;
+	if (!is_busy(t))
+		drop(client->api, t);
+}
+
+static void list(struct api_client *client, uint64_t id)
+{
+	Gantry__CtlTransfers body = GANTRY__CTL_TRANSFERS__INIT;
+	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__Transfer *shown[LIMIT_TRANSFERS];
+
+	for (const struct transfer *t = client->api->transfers->all; t; t = t->next)
+		if (sees(client, t))
+			shown[body.n_transfers++] = t->shown;
+	body.transfers = shown;
+	m.body_case = GANTRY__CTL_MESSAGE__BODY_TRANSFERS;
+	m.transfers = &body;
+	api__send(client, id, &m);
+}
+
+static void on_ask(struct api_client *client, uint64_t id, const Gantry__CtlTransferAsk *c)
+{
+	struct transfer *t = find(client->api, c->id);
+
+	if (c->verb == VERB(LIST))
+		list(client, id);
+	else if (!t || !sees(client, t))
+		refuse_unknown(client, id, c->id);
+	else if (c->verb == VERB(SHOW))
+		show(client, id, t);
+	else if (c->verb == VERB(DELETE))
+		delete_transfer(client, id, t);
+	else if (c->verb == VERB(WRITE) || c->verb == VERB(FINISH) || c->verb == VERB(READ))
+		use(client, id, t, c);
+	else
+		api__error(client, id, STATUS(USAGE), "clusterd %s cannot do this with a transfer", GANTRY_VERSION);
+}
+
+bool api__on_transfer(struct api_client *client, const Gantry__CtlMessage *m)
+{
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_UPLOAD_BEGIN)
+		on_upload(client, m->id, m->upload_begin);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN)
+		on_export(client, m->id, m->export_begin);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFER_ASK)
+		on_ask(client, m->id, m->transfer_ask);
+	else
+		return false;
+	return true;
+}
+
+/* ---- beginning and end */
+
+void api__transfers_client_gone(struct api_client *client)
+{
+	for (struct step *s = client->api->transfers->steps; s; s = s->next)
+		if (s->client == client)
+			s->client = NULL;
+}
+
+void api__transfers_start(struct api *api)
+{
+	api->transfers = mem_alloc(sizeof(*api->transfers));
+	api->transfers->spool = spool_new(api->loop, api->config.transfers);
+	uv_timer_init(api->loop, &api->transfers->timer);
+	api->transfers->timer.data = api;
+	api->pending++;
+}
+
+static void on_spool_closed(void *data)
+{
+	struct api *api = data;
+
+	api->pending--;
+	api__maybe_closed(api);
+}
+
+static void on_timer_closed(uv_handle_t *handle)
+{
+	struct api *api = handle->data;
+
+	spool_close(api->transfers->spool, on_spool_closed, api);
+}
+
+void api__transfers_close(struct api *api)
+{
+	while (api->transfers->all)
+		drop(api, api->transfers->all);
+	uv_close((uv_handle_t *)&api->transfers->timer, on_timer_closed);
+}

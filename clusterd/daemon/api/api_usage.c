@@ -1,0 +1,173 @@
+/* Answers questions about the usage history from this host's file: those of users, and the pulls of other members. A
+ * worker asks its member. */
+#include <stdlib.h>
+
+#include "clusterd/daemon/api/api_internal.h"
+#include "clusterd/daemon/usage/usage_store.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+
+struct api_usage {
+	struct api_usage *next;
+	struct api *api;
+	struct api_client *client; /* NULL: disconnected */
+	uint64_t object;	   /* 0: totals */
+	uint64_t last_s;
+	Gantry__CtlUsagePull *pull; /* NULL: a user asks */
+	Gantry__CtlMessage *answer;
+};
+
+void api__usage_client_gone(struct api_client *client)
+{
+	for (struct api_usage *q = client->api->usage; q; q = q->next)
+		if (q->client == client)
+			q->client = NULL;
+}
+
+static struct api_usage *question_new(struct api_client *client, uint64_t id)
+{
+	struct api_usage *q = mem_alloc(sizeof(*q));
+
+	q->api = client->api;
+	q->client = client;
+	q->answer = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
+	q->answer->id = id;
+	return q;
+}
+
+static void question_free(struct api_usage *q)
+{
+	if (q->pull)
+		gantry__ctl_usage_pull__free_unpacked(q->pull, NULL);
+	gantry__ctl_message__free_unpacked(q->answer, NULL);
+	free(q);
+}
+
+static int read_answer(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
+{
+	struct api_usage *q = data;
+
+	if (q->pull)
+		return usage_db_differences(db, q->pull, q->answer->usage_pulled, err);
+	if (q->object)
+		return usage_db_history(db, q->object, q->last_s, now_s, q->answer->usage, err);
+	return usage_db_totals(db, q->last_s, now_s, q->answer->usage, err);
+}
+
+static void on_read(void *data, int rc, const struct err *err)
+{
+	struct api_usage *q = data, **at = &q->api->usage;
+	struct api *api = q->api;
+
+	while (*at != q)
+		at = &(*at)->next;
+	*at = q->next;
+	if (q->client && rc < 0)
+		api__error(q->client, q->answer->id, STATUS(FAILED),
+			   "%s cannot read its usage history; ask again, or ask another host. %s", api->config.host,
+			   err->text);
+	else if (q->client)
+		api__send_whole(q->client, q->answer->id, q->answer);
+	question_free(q);
+	api->pending--;
+	api__maybe_closed(api);
+}
+
+static void start(struct api_usage *q)
+{
+	struct api *api = q->api;
+
+	if (!usage_store_run(api->config.usage, &(struct usage_job){USAGE_JOB_READ, read_answer, on_read, q})) {
+		api__error(q->client, q->answer->id, STATUS(RETRY),
+			   "%s is busy with other questions about its usage history: try again", api->config.host);
+		question_free(q);
+		return;
+	}
+	q->next = api->usage;
+	api->usage = q;
+	api->pending++;
+}
+
+static Gantry__UsageSample *add_total(Gantry__CtlUsage *answer, uint64_t object)
+{
+	Gantry__UsageSample *sample = usage_sample_new(object, 0, &(struct usage){0});
+
+	PB_APPEND(answer, samples, sample);
+	return sample;
+}
+
+/* Adds an empty sample for each host and domain that the user may see. */
+static void list_objects(const struct model *m, const Gantry__User *user, Gantry__CtlUsage *answer)
+{
+	for (size_t i = 0; access_sees_all(m, user) && i < m->state->n_hosts; i++) {
+		const char *name = m->state->hosts[i]->name;
+
+		pb_set_string(&add_total(answer, usage_object_of_host(m->state->cluster_uuid, name))->host, name);
+	}
+	for (size_t i = 0; i < m->state->n_domains; i++) {
+		const Gantry__Domain *d = m->state->domains[i];
+
+		if (access_sees(m, user, d))
+			pb_set_string(&add_total(answer, usage_object_of_domain(d->spec->uuid, d->created_ms))->domain,
+				      d->spec->name);
+	}
+}
+
+/* Returns whether the question can be answered. If not, sends the client an error. */
+static bool check_ask(struct api_client *client, uint64_t id, const struct model *m, const Gantry__CtlUsageAsk *ask)
+{
+	if (*ask->domain && *ask->host)
+		api__error(client, id, STATUS(USAGE), "name a domain or a host, not both");
+	else if (ask->last_s > USAGE_KEPT_S)
+		api__error(client, id, STATUS(USAGE), "the usage history reaches back %d days: ask for less",
+			   USAGE_KEPT_S / 86400);
+	else if (*ask->domain && !model_domain(m, ask->domain))
+		api__error(client, id, STATUS(NO_SUCH), "no domain '%.60s'; see 'clusterctl list'", ask->domain);
+	else if (*ask->host && !model_host(m, ask->host))
+		api__error(client, id, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'", ask->host);
+	else
+		return true;
+	return false;
+}
+
+static void on_ask(struct api_client *client, uint64_t id, const Gantry__CtlUsageAsk *ask)
+{
+	const struct model *m = client->api->ops.model(client->api->data);
+	const Gantry__Domain *d = model_domain(m, ask->domain);
+	struct api_usage *q;
+
+	if (!check_ask(client, id, m, ask) || api__forward(client, "the usage history"))
+		return;
+	_cleanup_free_ char *note = client->api->ops.usage_note(client->api->data);
+
+	q = question_new(client, id);
+	q->last_s = ask->last_s ? ask->last_s : USAGE_DEFAULT_S;
+	q->answer->body_case = GANTRY__CTL_MESSAGE__BODY_USAGE;
+	q->answer->usage = PB_NEW(Gantry__CtlUsage, gantry__ctl_usage__init);
+	pb_set_string(&q->answer->usage->note, note);
+	if (d)
+		q->object = usage_object_of_domain(d->spec->uuid, d->created_ms);
+	else if (*ask->host)
+		q->object = usage_object_of_host(m->state->cluster_uuid, ask->host);
+	else
+		list_objects(m, client->user, q->answer->usage);
+	start(q);
+}
+
+static void on_pull(struct api_client *client, uint64_t id, const Gantry__CtlUsagePull *pull)
+{
+	struct api_usage *q = question_new(client, id);
+
+	q->pull = pb_clone(pull);
+	q->answer->body_case = GANTRY__CTL_MESSAGE__BODY_USAGE_PULLED;
+	q->answer->usage_pulled = PB_NEW(Gantry__CtlUsagePulled, gantry__ctl_usage_pulled__init);
+	start(q);
+}
+
+void api__on_usage(struct api_client *client, const Gantry__CtlMessage *m)
+{
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_USAGE_ASK)
+		on_ask(client, m->id, m->usage_ask);
+	else
+		on_pull(client, m->id, m->usage_pull);
+}

@@ -1,0 +1,66 @@
+#include <time.h>
+
+#include "clusterd/core/manager/explain.h"
+#include "clusterd/daemon/api/api_internal.h"
+
+static bool refuse_stale(struct api_client *client, uint64_t id)
+{
+	struct api *api = client->api;
+
+	if (api->ops.is_current(api->data))
+		return false;
+	api__error(client, id, STATUS(NO_QUORUM),
+		   "host %s has no quorum, so it cannot predict what the cluster would do: use a host that has one "
+		   "(clusterctl --host)",
+		   api->config.host);
+	return true;
+}
+
+void api__on_what_if(struct api_client *client, uint64_t id, const Gantry__CtlWhatIf *request)
+{
+	struct api *api = client->api;
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlPlan *plan = NULL;
+	struct err err = {0};
+	int rc;
+
+	if (refuse_stale(client, id))
+		return;
+	rc = api->ops.what_if(api->data, request->failed, request->n_failed, &plan, &err);
+	if (rc < 0) {
+		api__error(client, id, err_status(&err, rc), "%s", err.text);
+		return;
+	}
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_PLAN;
+	message.plan = plan;
+	api__send(client, id, &message);
+	gantry__ctl_plan__free_unpacked(plan, NULL);
+}
+
+void api__on_plan_ask(struct api_client *client, uint64_t id, const Gantry__CtlPlanAsk *request)
+{
+	struct api *api = client->api;
+	const struct soft_state *soft = api->ops.soft(api->data);
+	const Gantry__HostSoft *hosts[LIMIT_HOSTS];
+	struct explain_by by = {.loads = {.hosts = hosts}, .wall_ms = (uint64_t)time(NULL) * 1000};
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlPlanned *planned = NULL;
+	struct err err = {0};
+	int rc;
+
+	if (refuse_stale(client, id))
+		return;
+	while (by.loads.n < soft->n && by.loads.n < LIMIT_HOSTS) {
+		hosts[by.loads.n] = soft->hosts[by.loads.n].soft;
+		by.loads.n++;
+	}
+	rc = explain(api->ops.model(api->data), &by, request, &planned, &err);
+	if (rc < 0) {
+		api__error(client, id, err_status(&err, rc), "%s", err.text);
+		return;
+	}
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_PLANNED;
+	message.planned = planned;
+	api__send(client, id, &message);
+	gantry__ctl_planned__free_unpacked(planned, NULL);
+}

@@ -1,0 +1,11 @@
+/* Reduces an answer to what /metrics shows, for users who may only read metrics. Pure. */
+#pragma once
+
+#include <stdbool.h>
+
+#include "proto/ctl.pb-c.h"
+
+/* Removes everything that metrics_text() does not show (lib/view/metrics_text.h). */
+void metrics_only(Gantry__CtlModel *m);
+/* Returns whether metrics use items of this kind. */
+bool metrics_has_kind(Gantry__ModelKind kind);

@@ -1,0 +1,413 @@
+#include "clusterd/daemon/api/model_page.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/cluster/derived.h"
+#include "lib/cluster/reason.h"
+#include "clusterd/core/model/access/access.h"
+#include "clusterd/daemon/api/metrics_only.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/uuid.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/secrets.h"
+
+#define KIND(x) GANTRY__MODEL_KIND__MODEL_KIND_##x
+#define LIST(field) offsetof(Gantry__ClusterModel, field), offsetof(Gantry__ClusterModel, n_##field)
+
+/* The lists of the model, in the order of ModelKind. */
+static const struct list {
+	Gantry__ModelKind kind;
+	size_t items, n;
+} lists[] = {
+	{KIND(HOST), LIST(hosts)},     {KIND(POOL), LIST(pools)},   {KIND(TASK), LIST(tasks)},
+	{KIND(DOMAIN), LIST(domains)}, {KIND(IMAGE), LIST(images)}, {KIND(SNAPSHOT), LIST(snapshots)},
+	{KIND(VOLUME), LIST(volumes)}, {KIND(EVENT), LIST(events)},
+};
+
+struct page {
+	const struct model *m;
+	const struct soft_state *soft;
+	const Gantry__CtlModelRequest *request;
+	const Gantry__User *user; /* who gets the page; NULL: root */
+	bool sees_all;
+	const Gantry__Domain **named; /* the domains that request->domains names */
+	size_t n_named, bytes;
+	const Gantry__Domain *with_secrets;
+	Gantry__ModelPlace last; /* the place of the last item in the page */
+	Gantry__CtlModel *out;
+};
+
+/* ---- selection */
+
+static bool is_wanted(const struct page *p, Gantry__ModelKind kind)
+{
+	if (p->request->metrics && !metrics_has_kind(kind))
+		return false;
+	if (!p->request->n_kinds)
+		return kind != KIND(EVENT) || p->request->events;
+	for (size_t i = 0; i < p->request->n_kinds; i++)
+		if (p->request->kinds[i] == kind)
+			return true;
+	return false;
+}
+
+static bool is_id(uint32_t id, const char *text)
+{
+	char digits[16];
+
+	/* This avoids formatting the ID of each domain, as few names begin with a digit. */
+	if (*text < '0' || *text > '9')
+		return false;
+	snprintf(digits, sizeof(digits), "%u", id);
+	return !strcmp(digits, text);
+}
+
+/* Returns whether a name in the list is the domain's name, uuid or ID. clusterctl decides between several domains,
+ * because the ID of one may be the name of another. */
+static bool is_called(const Gantry__Domain *d, char *const *names, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (!strcmp(d->spec->name, names[i]) || !strcmp(d->spec->uuid, names[i]) || is_id(d->id, names[i]))
+			return true;
+	return false;
+}
+
+static void find_named(struct page *p)
+{
+	const Gantry__ClusterModel *s = p->m->state;
+	const char *only = p->request->n_domains == 1 ? p->request->domains[0] : NULL;
+	/* A word that is neither an ID nor a uuid names at most one domain, which the model finds by its index. */
+	bool plain = only && !isdigit((unsigned char)*only) && !uuid_is(only);
+	size_t n = plain || !p->request->n_domains ? 0 : s->n_domains;
+
+	p->named = mem_alloc((n + 1) * sizeof(*p->named));
+	if (plain && (p->named[0] = model_domain(p->m, only)))
+		p->n_named = 1;
+	for (size_t i = 0; i < n; i++)
+		if (is_called(s->domains[i], p->request->domains, p->request->n_domains))
+			p->named[p->n_named++] = s->domains[i];
+}
+
+static bool concerns_named(const struct page *p, Gantry__ModelKind kind, const void *item)
+{
+	const char *uuid = NULL;
+
+	if (kind == KIND(DOMAIN))
+		uuid = ((const Gantry__Domain *)item)->spec->uuid;
+	else if (kind == KIND(IMAGE))
+		uuid = ((const Gantry__SavedImage *)item)->domain_uuid;
+	else if (kind == KIND(SNAPSHOT))
+		uuid = ((const Gantry__Snapshot *)item)->domain_uuid;
+	else if (kind == KIND(TASK))
+		uuid = ((const Gantry__Task *)item)->domain_uuid;
+	for (size_t i = 0; uuid && i < p->n_named; i++)
+		if (!strcmp(p->named[i]->spec->uuid, uuid))
+			return true;
+	return !uuid || !p->request->n_domains;
+}
+
+/* ---- where a page begins and ends */
+
+/* Returns the task number in a snapshot's tag. Snapshots are sorted by it, as they were created in this order. */
+static uint64_t number_in(const char *tag)
+{
+	return strtoull(tag + strcspn(tag, "0123456789"), NULL, 10);
+}
+
+/* The result points into the item. */
+static Gantry__ModelPlace place_of(Gantry__ModelKind kind, const void *item)
+{
+	Gantry__ModelPlace at = GANTRY__MODEL_PLACE__INIT;
+
+	at.kind = kind;
+	if (kind == KIND(HOST)) {
+		at.id = ((const Gantry__Host *)item)->node_id;
+	} else if (kind == KIND(POOL)) {
+		at.name = ((const Gantry__Pool *)item)->name;
+	} else if (kind == KIND(DOMAIN)) {
+		at.id = ((const Gantry__Domain *)item)->id;
+	} else if (kind == KIND(IMAGE)) {
+		at.name = ((const Gantry__SavedImage *)item)->place;
+	} else if (kind == KIND(SNAPSHOT)) {
+		at.id = number_in(((const Gantry__Snapshot *)item)->tag);
+	} else if (kind == KIND(VOLUME)) {
+		at.pool = ((const Gantry__Volume *)item)->pool;
+		at.name = ((const Gantry__Volume *)item)->name;
+	} else if (kind == KIND(TASK)) {
+		at.id = ((const Gantry__Task *)item)->id;
+	} else if (kind == KIND(EVENT)) {
+		at.id = ((const Gantry__Event *)item)->id;
+	}
+	return at;
+}
+
+static bool is_behind(const Gantry__ModelPlace *a, const Gantry__ModelPlace *b)
+{
+	int pool = strcmp(a->pool, b->pool);
+
+	if (a->kind != b->kind)
+		return a->kind > b->kind;
+	if (a->id != b->id)
+		return a->id > b->id;
+	return pool ? pool > 0 : strcmp(a->name, b->name) > 0;
+}
+
+/* ---- contents */
+
+static void *copy_brief_domain(const struct page *p, const Gantry__Domain *d)
+{
+	Gantry__Domain copy = GANTRY__DOMAIN__INIT;
+	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
+
+	spec.name = d->spec->name;
+	spec.uuid = d->spec->uuid;
+	copy.spec = &spec;
+	copy.id = d->id;
+	copy.host = d->host;
+	if (p->request->metrics) {
+		spec.memory_bytes = d->spec->memory_bytes;
+		copy.generation = d->generation;
+		copy.state = d->state;
+		copy.starts = d->starts;
+		copy.promise = d->promise;
+		copy.proof = d->proof;
+	}
+	return pb_clone(&copy);
+}
+
+/* Copies the main fields of an item that is too large for a page, so that users can still see and delete it. */
+static void *copy_small(Gantry__ModelKind kind, const void *item)
+{
+	if (kind == KIND(DOMAIN)) {
+		Gantry__Domain copy = *(const Gantry__Domain *)item;
+		Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
+
+		spec.name = copy.spec->name;
+		spec.uuid = copy.spec->uuid;
+		spec.memory_bytes = copy.spec->memory_bytes;
+		spec.vcpus = copy.spec->vcpus;
+		copy.spec = &spec;
+		copy.change = copy.next_spec = NULL;
+		copy.why = NULL;
+		copy.reason = (char *)"its specification is too large to be shown whole";
+		return pb_clone(&copy);
+	}
+	if (kind == KIND(SNAPSHOT)) {
+		Gantry__Snapshot copy = *(const Gantry__Snapshot *)item;
+
+		copy.spec = NULL;
+		return pb_clone(&copy);
+	}
+	return pb_clone(item);
+}
+
+static void *copy_item(const struct page *p, Gantry__ModelKind kind, const void *item)
+{
+	void *copy;
+
+	/* Editing, exporting and cloning a domain require its passwords. All who can send this request may have
+	 * them: root of this host, and the hosts of the cluster, which have the whole state on their disks. */
+	if (item == p->with_secrets && !p->request->brief)
+		return pb_clone(item);
+	if (kind == KIND(DOMAIN) && (p->request->brief || p->request->metrics))
+		return copy_brief_domain(p, item);
+	if (kind == KIND(HOST)) {
+		Gantry__Host host = *(const Gantry__Host *)item;
+		/* The facts are long and rarely change; `cpu-baseline` shows them. */
+		if (!p->request->host_facts)
+			host.facts = NULL;
+		copy = pb_clone(&host);
+		if (p->request->fence_secrets)
+			return copy;
+	} else if (kind == KIND(SNAPSHOT) && p->request->brief) {
+		Gantry__Snapshot snapshot = *(const Gantry__Snapshot *)item;
+		snapshot.spec = NULL;
+		copy = pb_clone(&snapshot);
+	} else if (protobuf_c_message_get_packed_size(item) > LIMIT_API_ITEM_BYTES) {
+		copy = copy_small(kind, item);
+	} else {
+		copy = pb_clone(item);
+	}
+	secrets_hide(copy);
+	return copy;
+}
+
+/* Users who may not see the hosts learn nothing about them from a report. */
+static Gantry__DomainReport *copy_report(const struct page *p, const Gantry__DomainReport *report)
+{
+	Gantry__DomainReport part = GANTRY__DOMAIN_REPORT__INIT;
+
+	part.uuid = report->uuid;
+	part.generation = report->generation;
+	part.cpu_time_ns = report->cpu_time_ns;
+	part.cpu_permille = report->cpu_permille;
+	part.guest_addresses = report->guest_addresses;
+	part.n_guest_addresses = report->n_guest_addresses;
+	return pb_clone(p->sees_all ? report : &part);
+}
+
+/* Returns the host's HostSoft in the page, which is created without contents if it is missing. */
+static Gantry__HostSoft *soft_in_page(struct page *p, uint32_t node_id)
+{
+	size_t at = derived_soft_position(p->out, node_id);
+
+	if (at == p->out->n_soft || p->out->soft[at]->node_id != node_id) {
+		PB_INSERT(p->out, soft, at, PB_NEW(Gantry__HostSoft, gantry__host_soft__init));
+		p->out->soft[at]->node_id = node_id;
+	}
+	return p->out->soft[at];
+}
+
+/* Adds what the domain's host reports about it. */
+static void add_reports(struct page *p, const Gantry__Domain *d)
+{
+	const Gantry__Host *host = *d->host ? model_host(p->m, d->host) : NULL;
+	const Gantry__HostSoft *host_soft = host ? soft_state_host(p->soft, host->node_id) : NULL;
+
+	for (size_t i = 0; host_soft && i < host_soft->n_domains; i++) {
+		Gantry__HostSoft *to;
+
+		if (strcmp(host_soft->domains[i]->uuid, d->spec->uuid) != 0)
+			continue;
+		to = soft_in_page(p, p->sees_all ? host->node_id : 0);
+		p->bytes += protobuf_c_message_get_packed_size(&host_soft->domains[i]->base);
+		PB_APPEND(to, domains, copy_report(p, host_soft->domains[i]));
+	}
+}
+
+static void add_item(struct page *p, const struct list *list, const void *item)
+{
+	char *model = (char *)p->out->model;
+	ProtobufCMessage *copy = copy_item(p, list->kind, item);
+	size_t *n = (size_t *)(model + list->n);
+
+	reason_show(copy);
+	p->bytes += protobuf_c_message_get_packed_size(copy);
+	pb_array_insert(model + list->items, n, *n, copy);
+	if (list->kind == KIND(DOMAIN) && p->request->n_kinds && !p->request->brief)
+		add_reports(p, item);
+	p->last = place_of(list->kind, item);
+}
+
+/* Returns false if the page is full and more items follow. */
+static bool add_list(struct page *p, const struct list *list)
+{
+	const char *model = (const char *)p->m->state;
+	void *const *items = *(void *const *const *)(model + list->items);
+	size_t n = *(const size_t *)(model + list->n);
+
+	if (list->kind == KIND(DOMAIN) && p->request->n_domains) {
+		items = (void *const *)p->named;
+		n = p->n_named;
+	}
+	for (size_t i = 0; i < n; i++) {
+		Gantry__ModelPlace at = place_of(list->kind, items[i]);
+
+		if ((p->request->after && !is_behind(&at, p->request->after)) ||
+		    !concerns_named(p, list->kind, items[i]) || (!p->sees_all && !access_sees(p->m, p->user, items[i])))
+			continue;
+		if (p->request->n_kinds && p->bytes >= LIMIT_API_PAGE_BYTES)
+			return false;
+		add_item(p, list, items[i]);
+	}
+	return true;
+}
+
+/* Adds what hosts report about themselves, pools and migrations. This comes before the model's lists, at places of the
+ * kind SETTINGS. Returns false if the page is full. */
+static bool add_soft(struct page *p)
+{
+	/* Users who may not see the hosts get the reports on their domains in one HostSoft without a node id. */
+	if (!p->sees_all)
+		soft_in_page(p, 0);
+	for (size_t i = 0; p->sees_all && i < p->soft->n; i++) {
+		Gantry__HostSoft host_soft = *p->soft->hosts[i].soft;
+		Gantry__ModelPlace at = GANTRY__MODEL_PLACE__INIT;
+
+		at.kind = KIND(SETTINGS);
+		at.id = host_soft.node_id;
+		if (p->request->after && !is_behind(&at, p->request->after))
+			continue;
+		if (p->request->n_kinds && p->bytes >= LIMIT_API_PAGE_BYTES)
+			return false;
+		if (p->request->n_kinds)
+			host_soft.n_domains = 0;
+		if (!is_wanted(p, KIND(HOST))) {
+			host_soft.memory_free_bytes = 0;
+			host_soft.version = (char *)protobuf_c_empty_string;
+			host_soft.n_troubles = 0;
+		}
+		if (!is_wanted(p, KIND(POOL)))
+			host_soft.n_pools = 0;
+		if (!is_wanted(p, KIND(TASK)))
+			host_soft.n_progress = 0;
+		p->bytes += gantry__host_soft__get_packed_size(&host_soft);
+		p->last = at;
+		PB_APPEND(p->out, soft, pb_clone(&host_soft));
+	}
+	return true;
+}
+
+static Gantry__ClusterModel *copy_settings(const struct page *p)
+{
+	const Gantry__ClusterModel *state = p->m->state;
+	Gantry__ClusterModel settings = *state, *copy;
+
+	/* Further pages are merged into the first one, which has the rules, networks and settings. */
+	if (!p->sees_all || p->request->after) {
+		gantry__cluster_model__init(&settings);
+		settings.format = state->format;
+		settings.cluster_name = state->cluster_name;
+		settings.applied_index = state->applied_index;
+		return pb_clone(&settings);
+	}
+	if (!p->request->access)
+		settings.access = NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
+		*(size_t *)((char *)&settings + lists[i].n) = 0;
+	/* The stored answers to clients are internal, and so is the outbox. */
+	settings.n_requests = 0;
+	settings.notify = NULL;
+	copy = pb_clone(&settings);
+	secrets_hide(copy);
+	for (size_t i = 0; i < copy->n_peers; i++)
+		while (copy->peers[i]->n_outcomes)
+			PB_REMOVE(copy->peers[i], outcomes, copy->peers[i]->n_outcomes - 1);
+	for (size_t i = 0; p->request->fence_secrets && i < state->n_repositories; i++) {
+		const Gantry__Repository *r = state->repositories[i];
+
+		pb_set_bytes(&copy->repositories[i]->key, r->key.data, r->key.len);
+		pb_set_string(&copy->repositories[i]->secret_key, r->secret_key);
+	}
+	for (size_t i = 0; p->request->fence_secrets && i < state->n_notify_targets; i++) {
+		gantry__notify_target__free_unpacked(copy->notify_targets[i], NULL);
+		copy->notify_targets[i] = pb_clone(state->notify_targets[i]);
+	}
+	return copy;
+}
+
+Gantry__CtlModel *model_page(const struct model *m, const struct soft_state *soft,
+			     const Gantry__CtlModelRequest *request, const Gantry__User *user)
+{
+	struct page p = {.m = m, .soft = soft, .request = request, .user = user, .sees_all = access_sees_all(m, user)};
+	bool fits;
+
+	p.out = PB_NEW(Gantry__CtlModel, gantry__ctl_model__init);
+	p.out->model = copy_settings(&p);
+	p.with_secrets = *request->secrets_of ? model_domain(m, request->secrets_of) : NULL;
+	find_named(&p);
+	fits = add_soft(&p);
+	for (size_t i = 0; fits && i < ARRAY_SIZE(lists); i++)
+		fits = !is_wanted(&p, lists[i].kind) || add_list(&p, &lists[i]);
+	if (!fits)
+		p.out->last = pb_clone(&p.last);
+	if (request->metrics)
+		metrics_only(p.out);
+	free(p.named);
+	return p.out;
+}

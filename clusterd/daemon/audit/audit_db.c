@@ -1,0 +1,565 @@
+#include "clusterd/daemon/audit/audit_db_internal.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <openssl/sha.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "clusterd/daemon/audit/audit_entry.h"
+#include "lib/pb/pb.h"
+
+#define PAGE_BYTES 4096
+#define CHAIN_ID_BYTES 6 /* JavaScript's numbers have 53 bits */
+
+/* All columns beside `entry` and `head` repeat fields of these messages. Other hosts only get entries that are on the
+ * disk, so that a power failure never takes one back. Entries have no secrets, so free pages need not be erased. */
+static const char schema[] =
+	"PRAGMA page_size=4096; PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL; PRAGMA busy_timeout=2000;"
+	"PRAGMA secure_delete=FAST;"
+	"CREATE TABLE IF NOT EXISTS entries(chain INTEGER NOT NULL, number INTEGER NOT NULL, time_ms INTEGER NOT NULL, "
+	"log_index INTEGER NOT NULL, entry BLOB NOT NULL, UNIQUE(chain, number));"
+	"CREATE INDEX IF NOT EXISTS by_time ON entries(time_ms, log_index, chain, number);"
+	"CREATE TABLE IF NOT EXISTS heads(chain INTEGER PRIMARY KEY, own INTEGER NOT NULL, head BLOB NOT NULL);"
+	"CREATE TABLE IF NOT EXISTS waiting(time_ms INTEGER NOT NULL, log_index INTEGER NOT NULL, entry BLOB NOT NULL, "
+	"UNIQUE(time_ms, log_index));";
+
+/* ---- statements */
+
+static void check(struct audit_db *db, int sql_rc)
+{
+	if (sql_rc != SQLITE_OK && sql_rc != SQLITE_ROW && sql_rc != SQLITE_DONE && !db->rc)
+		db->rc = err_set(&db->err, sql_rc == SQLITE_FULL ? ENOSPC : EIO, "%s: %s", db->path,
+				 sqlite3_errmsg(db->sql));
+}
+
+int audit_db__result(struct audit_db *db, struct err *err)
+{
+	int rc = db->rc;
+
+	if (rc < 0 && err)
+		*err = db->err;
+	db->rc = 0;
+	return rc;
+}
+
+static sqlite3_stmt *statement(struct audit_db *db, const char *sql)
+{
+	sqlite3_stmt *s = NULL;
+
+	for (size_t i = 0; i < db->n_statements; i++)
+		if (db->statements[i].sql == sql)
+			return db->statements[i].s;
+	check(db, sqlite3_prepare_v3(db->sql, sql, -1, SQLITE_PREPARE_PERSISTENT, &s, NULL));
+	if (!s)
+		return NULL;
+	db->statements = mem_realloc(db->statements, (db->n_statements + 1) * sizeof(*db->statements));
+	db->statements[db->n_statements++] = (struct audit_statement){.sql = sql, .s = s};
+	return s;
+}
+
+sqlite3_stmt *audit_db__prepare(struct audit_db *db, const char *sql, const uint64_t *numbers, size_t n)
+{
+	sqlite3_stmt *s = db->rc ? NULL : statement(db, sql);
+
+	for (size_t i = 0; s && i < n; i++)
+		sqlite3_bind_int64(s, (int)i + 1, (sqlite3_int64)numbers[i]);
+	return s;
+}
+
+bool audit_db__row(struct audit_db *db, sqlite3_stmt *s)
+{
+	int rc = s && !db->rc ? sqlite3_step(s) : SQLITE_DONE;
+
+	check(db, rc);
+	return rc == SQLITE_ROW;
+}
+
+uint64_t audit_db__run(struct audit_db *db, sqlite3_stmt *s)
+{
+	uint64_t value = audit_db__row(db, s) ? (uint64_t)sqlite3_column_int64(s, 0) : 0;
+
+	sqlite3_reset(s);
+	return value;
+}
+
+/* Executes a statement whose last parameter gets the bytes. */
+static void run_with(struct audit_db *db, sqlite3_stmt *s, const void *bytes, size_t len)
+{
+	if (s)
+		sqlite3_bind_blob(s, sqlite3_bind_parameter_count(s), bytes, (int)len, SQLITE_STATIC);
+	audit_db__run(db, s);
+}
+
+static void run_with_message(struct audit_db *db, sqlite3_stmt *s, const void *message)
+{
+	struct buf packed = {0};
+
+	pb_pack(message, &packed);
+	run_with(db, s, packed.data, packed.len);
+	buf_free(&packed);
+}
+
+static void hash_of(const void *bytes, size_t len, char ret[HASH_CHARS])
+{
+	uint8_t digest[SHA256_DIGEST_LENGTH];
+
+	credential_hex(SHA256(bytes, len, digest), sizeof(digest), ret);
+}
+
+static void hash_of_entry(const Gantry__AuditEntry *e, char ret[HASH_CHARS])
+{
+	struct buf packed = {0};
+
+	pb_pack(e, &packed);
+	hash_of(packed.data, packed.len, ret);
+	buf_free(&packed);
+}
+
+static void *unpack_column(const ProtobufCMessageDescriptor *d, sqlite3_stmt *s, int column)
+{
+	const uint8_t *bytes = sqlite3_column_blob(s, column);
+
+	return bytes ? pb_unpack(d, (size_t)sqlite3_column_bytes(s, column), bytes) : NULL;
+}
+
+Gantry__AuditEntry *audit_db__entry(sqlite3_stmt *s, int column, char ret_hash[HASH_CHARS])
+{
+	const void *bytes = sqlite3_column_blob(s, column);
+
+	if (ret_hash)
+		hash_of(bytes ? bytes : "", (size_t)sqlite3_column_bytes(s, column), ret_hash);
+	return unpack_column(&gantry__audit_entry__descriptor, s, column);
+}
+
+void audit_db__note(char ***list, size_t *n, const char *fmt, ...)
+{
+	char text[2 * ERR_TEXT_MAX];
+	va_list args;
+
+	va_start(args, fmt);
+	vsnprintf(text, sizeof(text), fmt, args);
+	va_end(args);
+	if (*n < LIMIT_AUDIT_LOG_FAULTS && !pb_string_among(*list, *n, text))
+		pb_string_append(list, n, text);
+}
+
+/* ---- transactions */
+
+static void begin(struct audit_db *db)
+{
+	db->fresh = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
+	check(db, sqlite3_exec(db->sql, "BEGIN IMMEDIATE", NULL, NULL, NULL));
+}
+
+/* A host whose replicated log finds the disk full leaves the cluster, so this file must not take the last room. */
+static void check_room(struct audit_db *db)
+{
+	struct statvfs fs;
+
+	if (!db->rc && statvfs(db->path, &fs) == 0 && (uint64_t)fs.f_bfree * fs.f_frsize < LIMIT_AUDIT_LOG_FREE_BYTES)
+		db->rc = err_set(&db->err, ENOSPC, "%s: its disk is nearly full", db->path);
+}
+
+/* A series of entries of one chain writes its head only once. */
+static void write_head(struct audit_db *db)
+{
+	if (!db->head)
+		return;
+	run_with_message(db,
+			 PREPARE(db, "INSERT OR REPLACE INTO heads VALUES(?, ?, ?)", db->head->chain, db->head_is_own),
+			 db->head);
+	gantry__audit_head__free_unpacked(TAKE_PTR(db->head), NULL);
+}
+
+static int commit(struct audit_db *db, struct err *err)
+{
+	write_head(db);
+	if (!db->rc)
+		check(db, sqlite3_exec(db->sql, "COMMIT", NULL, NULL, NULL));
+	if (db->rc)
+		sqlite3_exec(db->sql, "ROLLBACK", NULL, NULL, NULL);
+	for (size_t i = 0; !db->rc && db->appended && i < db->fresh->n_entries; i++) {
+		char hash[HASH_CHARS];
+
+		hash_of_entry(db->fresh->entries[i], hash);
+		db->appended(db->data, db->fresh->entries[i], hash);
+	}
+	gantry__audit_page__free_unpacked(TAKE_PTR(db->fresh), NULL);
+	return audit_db__result(db, err);
+}
+
+int audit_db_open(const char *path, const char *host, audit_db_appended_cb appended, void *data, struct audit_db **ret,
+		  struct err *err)
+{
+	_cleanup_free_ char *most = str_printf("PRAGMA max_page_count=%llu", LIMIT_AUDIT_LOG_BYTES / PAGE_BYTES);
+	/* SQLite would let everybody read it. */
+	int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600), rc;
+	struct audit_db *db = mem_alloc(sizeof(*db));
+
+	if (fd >= 0)
+		close(fd);
+	*db = (struct audit_db){.path = str_dup(path), .host = str_dup(host), .appended = appended, .data = data};
+	check(db, sqlite3_open_v2(path, &db->sql, SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, NULL));
+	if (!db->rc)
+		check(db, sqlite3_exec(db->sql, schema, NULL, NULL, NULL));
+	if (!db->rc)
+		check(db, sqlite3_exec(db->sql, most, NULL, NULL, NULL));
+	rc = audit_db__result(db, err);
+	if (rc < 0)
+		audit_db_close(db);
+	else
+		*ret = db;
+	return rc;
+}
+
+void audit_db_close(struct audit_db *db)
+{
+	if (!db)
+		return;
+	for (size_t i = 0; i < db->n_statements; i++)
+		sqlite3_finalize(db->statements[i].s);
+	free(db->statements);
+	sqlite3_close(db->sql);
+	free(db->path);
+	free(db->host);
+	free(db);
+}
+
+/* ---- chains */
+
+/* Returns the head that the statement selects; one with number 0 if there is none. Owner: caller. */
+static Gantry__AuditHead *head_from(struct audit_db *db, sqlite3_stmt *s)
+{
+	Gantry__AuditHead *head = audit_db__row(db, s) ? unpack_column(&gantry__audit_head__descriptor, s, 0) : NULL;
+
+	sqlite3_reset(s);
+	return head ? head : PB_NEW(Gantry__AuditHead, gantry__audit_head__init);
+}
+
+static Gantry__AuditHead *head_of(struct audit_db *db, uint64_t chain)
+{
+	if (db->head && db->head->chain == chain)
+		return pb_clone(db->head);
+	return head_from(db, PREPARE(db, "SELECT head FROM heads WHERE chain = ?", chain));
+}
+
+static Gantry__AuditHead *own_head(struct audit_db *db)
+{
+	if (db->head && db->head_is_own)
+		return pb_clone(db->head);
+	write_head(db);
+	return head_from(db, PREPARE(db, "SELECT head FROM heads WHERE own = ?", 1));
+}
+
+void audit_db__heads(struct audit_db *db, Gantry__AuditHead ***ret, size_t *ret_n)
+{
+	sqlite3_stmt *s = audit_db__prepare(db, "SELECT head FROM heads ORDER BY chain", NULL, 0);
+
+	while (audit_db__row(db, s)) {
+		Gantry__AuditHead *head = unpack_column(&gantry__audit_head__descriptor, s, 0);
+
+		if (head)
+			pb_array_insert(ret, ret_n, *ret_n, head);
+	}
+	sqlite3_reset(s);
+}
+
+int audit_db_heads(struct audit_db *db, Gantry__AuditFetch *ret, uint64_t *ret_waiting, struct err *err)
+{
+	audit_db__heads(db, &ret->heads, &ret->n_heads);
+	*ret_waiting = audit_db__run(db, audit_db__prepare(db, "SELECT min(log_index) FROM waiting", NULL, 0));
+	return audit_db__result(db, err);
+}
+
+/* Stores a packed entry as the head of its chain. */
+static void store(struct audit_db *db, const Gantry__AuditEntry *e, const void *bytes, size_t len, bool own)
+{
+	Gantry__AuditHead head = GANTRY__AUDIT_HEAD__INIT;
+	char hash[HASH_CHARS];
+
+	hash_of(bytes, len, hash);
+	head.chain = e->chain;
+	head.writer = e->writer;
+	head.number = e->number;
+	head.hash = hash;
+	head.time_ms = e->time_ms;
+	run_with(db,
+		 PREPARE(db, "INSERT OR REPLACE INTO entries VALUES(?, ?, ?, ?, ?)", e->chain, e->number, e->time_ms,
+			 e->log_index),
+		 bytes, len);
+	if (db->head && db->head->chain != e->chain)
+		write_head(db);
+	gantry__audit_head__free_unpacked(db->head, NULL);
+	db->head = pb_clone(&head);
+	db->head_is_own = own;
+	if (e->log_index)
+		audit_db__run(db, PREPARE(db, "DELETE FROM waiting WHERE time_ms = ? AND log_index = ?", e->time_ms,
+					  e->log_index));
+}
+
+static void end_own_chain(struct audit_db *db)
+{
+	write_head(db);
+	audit_db__run(db, PREPARE(db, "UPDATE heads SET own = ?", 0));
+}
+
+static void append(struct audit_db *db, const Gantry__AuditEntry *entry)
+{
+	Gantry__AuditHead *head = own_head(db);
+	Gantry__AuditEntry *e = pb_clone(entry);
+	struct buf packed = {0};
+
+	e->number = 1;
+	if (strcmp(head->writer, db->host) == 0) {
+		e->chain = head->chain;
+		e->number = head->number + 1;
+		pb_set_string(&e->previous, head->hash);
+	} else {
+		end_own_chain(db);
+		if (getrandom(&e->chain, sizeof(e->chain), 0) != sizeof(e->chain) && !db->rc)
+			db->rc = err_set(&db->err, EIO, "no random numbers for a new chain: %s", strerror(errno));
+		e->chain >>= 8 * (sizeof(e->chain) - CHAIN_ID_BYTES);
+	}
+	pb_set_string(&e->writer, db->host);
+	pb_pack(e, &packed);
+	store(db, e, packed.data, packed.len, true);
+	PB_APPEND(db->fresh, entries, e);
+	buf_free(&packed);
+	gantry__audit_head__free_unpacked(head, NULL);
+}
+
+/* The time tells commands apart whose index was used again after a restore of the cluster. */
+static bool has_command(struct audit_db *db, const Gantry__AuditEntry *e)
+{
+	return audit_db__run(
+		db, PREPARE(db, "SELECT 1 FROM entries WHERE time_ms = ? AND log_index = ?", e->time_ms, e->log_index));
+}
+
+int audit_db_add(struct audit_db *db, Gantry__AuditEntry *const *entries, size_t n, struct err *err)
+{
+	begin(db);
+	check_room(db);
+	for (size_t i = 0; i < n; i++) {
+		const Gantry__AuditEntry *e = entries[i];
+
+		if (e->log_index && has_command(db, e))
+			continue;
+		if (e->log_index && strcmp(e->by->host, db->host) != 0)
+			run_with_message(
+				db,
+				PREPARE(db, "INSERT OR IGNORE INTO waiting VALUES(?, ?, ?)", e->time_ms, e->log_index),
+				e);
+		else
+			append(db, e);
+	}
+	return commit(db, err);
+}
+
+int audit_db_adopt(struct audit_db *db, uint64_t overdue, char *const *answered, size_t n, struct err *err)
+{
+	Gantry__AuditPage *waiting = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
+	sqlite3_stmt *s;
+
+	begin(db);
+	s = PREPARE(db, "SELECT entry FROM waiting ORDER BY log_index LIMIT ?", LIMIT_AUDIT_LOG_QUEUE);
+	while (audit_db__row(db, s)) {
+		Gantry__AuditEntry *e = audit_db__entry(s, 0, NULL);
+
+		if (e && e->by && (e->log_index <= overdue || !pb_string_among(answered, n, e->by->host)))
+			PB_APPEND(waiting, entries, e);
+		else
+			gantry__audit_entry__free_unpacked(e, NULL);
+	}
+	sqlite3_reset(s);
+	if (waiting->n_entries)
+		check_room(db);
+	for (size_t i = 0; i < waiting->n_entries; i++)
+		append(db, waiting->entries[i]);
+	gantry__audit_page__free_unpacked(waiting, NULL);
+	return commit(db, err);
+}
+
+/* The newest expired entry of a chain stays. Its age shows that the ones before it were not removed too early. */
+int audit_db_expire(struct audit_db *db, uint64_t now_ms, struct err *err)
+{
+	Gantry__AuditFetch *all = PB_NEW(Gantry__AuditFetch, gantry__audit_fetch__init);
+	uint64_t keep_ms = LIMIT_AUDIT_LOG_DAYS * DAY_MS;
+
+	begin(db);
+	audit_db__heads(db, &all->heads, &all->n_heads);
+	for (size_t i = 0; now_ms > keep_ms && i < all->n_heads; i++) {
+		const Gantry__AuditHead *h = all->heads[i];
+		uint64_t young = audit_db__run(
+			db, PREPARE(db, "SELECT number FROM entries WHERE chain = ? AND +time_ms >= ? ORDER BY number",
+				    h->chain, now_ms - keep_ms));
+
+		audit_db__run(db, PREPARE(db, "DELETE FROM entries WHERE chain = ? AND number < ?", h->chain,
+					  young ? young - 1 : h->number));
+	}
+	gantry__audit_fetch__free_unpacked(all, NULL);
+	return commit(db, err);
+}
+
+/* ---- copies between hosts */
+
+/* Returns whether this file has another entry at the place of that head. */
+static bool differs(struct audit_db *db, const Gantry__AuditHead *head)
+{
+	sqlite3_stmt *s =
+		PREPARE(db, "SELECT entry FROM entries WHERE chain = ? AND number = ?", head->chain, head->number);
+	char hash[HASH_CHARS];
+	bool found = audit_db__row(db, s);
+
+	if (found)
+		gantry__audit_entry__free_unpacked(audit_db__entry(s, 0, hash), NULL);
+	sqlite3_reset(s);
+	return found && strcmp(hash, head->hash) != 0;
+}
+
+static void give_entry(Gantry__AuditFetched *ret, struct buf *packed)
+{
+	ret->entries = mem_realloc(ret->entries, mem_room(ret->n_entries + 1) * sizeof(*ret->entries));
+	ret->entries[ret->n_entries++] = (ProtobufCBinaryData){.data = packed->data, .len = packed->len};
+	*packed = (struct buf){0};
+}
+
+/* Gives an entry only after the next one, or the head, has confirmed its hash. */
+static void give_chain(struct audit_db *db, const Gantry__AuditHead *head, uint64_t after, size_t *bytes,
+		       Gantry__AuditFetched *ret)
+{
+	sqlite3_stmt *s = PREPARE(db, "SELECT entry FROM entries WHERE chain = ? AND number > ? ORDER BY number",
+				  head->chain, after);
+	char held_hash[HASH_CHARS] = "", hash[HASH_CHARS];
+	struct buf held = {0};
+	bool linked = true;
+
+	while (linked && !ret->more && audit_db__row(db, s)) {
+		Gantry__AuditEntry *e = audit_db__entry(s, 0, hash);
+
+		linked = e && (!held.len || strcmp(e->previous, held_hash) == 0);
+		gantry__audit_entry__free_unpacked(e, NULL);
+		if (!linked)
+			break;
+		*bytes += held.len;
+		if (held.len)
+			give_entry(ret, &held);
+		ret->more = *bytes >= LIMIT_API_PAGE_BYTES;
+		buf_append(&held, sqlite3_column_blob(s, 0), (size_t)sqlite3_column_bytes(s, 0));
+		memcpy(held_hash, hash, sizeof(hash));
+	}
+	if (held.len && !ret->more && strcmp(held_hash, head->hash) == 0) {
+		*bytes += held.len;
+		give_entry(ret, &held);
+	}
+	buf_free(&held);
+	sqlite3_reset(s);
+}
+
+int audit_db_give(struct audit_db *db, const Gantry__AuditFetch *asked, Gantry__AuditFetched *ret, struct err *err)
+{
+	size_t bytes = 0;
+
+	audit_db__heads(db, &ret->heads, &ret->n_heads);
+	for (size_t i = ret->n_heads; asked->own_only && i > 0; i--)
+		if (strcmp(ret->heads[i - 1]->writer, db->host) != 0)
+			PB_REMOVE(ret, heads, i - 1);
+	for (size_t i = 0; i < ret->n_heads && !ret->more; i++) {
+		const Gantry__AuditHead *theirs = NULL;
+
+		for (size_t k = 0; k < asked->n_heads; k++)
+			if (asked->heads[k]->chain == ret->heads[i]->chain)
+				theirs = asked->heads[k];
+		if (!theirs || (theirs->number < ret->heads[i]->number && !differs(db, theirs)))
+			give_chain(db, ret->heads[i], theirs ? theirs->number : 0, &bytes, ret);
+	}
+	return audit_db__result(db, err);
+}
+
+/* Another host cannot know more of this host's chain than this host, unless a file was changed or replaced. Appending
+ * to that chain would make entries that the others refuse. So this host begins a new one, and notes the reason. */
+static void check_own_chain(struct audit_db *db, const char *from, const Gantry__AuditFetched *given, uint64_t now_ms)
+{
+	Gantry__AuditHead *own = own_head(db);
+
+	for (size_t i = 0; own->number && i < given->n_heads; i++) {
+		const Gantry__AuditHead *theirs = given->heads[i];
+		bool other = theirs->chain == own->chain && differs(db, theirs);
+
+		if (!other && (theirs->chain != own->chain || theirs->number <= own->number))
+			continue;
+		_cleanup_free_ char *text =
+			other ? str_printf("%s has another entry %" PRIu64 " of %s: one of the two files was changed",
+					   from, theirs->number, db->host)
+			      : str_printf("the file of %s was cut off after entry %" PRIu64 "; %s has %" PRIu64
+					   " entries of it",
+					   db->host, own->number, from, theirs->number);
+		Gantry__AuditEntry *note = audit_entry_new(NULL, "audit_damage", now_ms);
+
+		audit_entry_end(note, STATUS(FAILED), text);
+		end_own_chain(db);
+		append(db, note);
+		gantry__audit_entry__free_unpacked(note, NULL);
+		break;
+	}
+	gantry__audit_head__free_unpacked(own, NULL);
+}
+
+int audit_db_check_own(struct audit_db *db, const char *from, const Gantry__AuditFetch *asked, uint64_t now_ms,
+		       struct err *err)
+{
+	begin(db);
+	check_own_chain(db, from, &(Gantry__AuditFetched){.heads = asked->heads, .n_heads = asked->n_heads}, now_ms);
+	return commit(db, err);
+}
+
+/* Returns false if the entry does not continue its chain. */
+static bool take_entry(struct audit_db *db, const ProtobufCBinaryData *packed, uint64_t now_ms)
+{
+	Gantry__AuditEntry *e = pb_unpack(&gantry__audit_entry__descriptor, packed->len, packed->data);
+	Gantry__AuditHead *head;
+	bool known, follows, begins;
+
+	if (!e)
+		return false;
+	head = head_of(db, e->chain);
+	known = e->number <= head->number;
+	follows = e->number == head->number + 1 && strcmp(e->previous, head->hash) == 0;
+	/* The other host has deleted what is between. */
+	begins = e->number > head->number + 1 && audit_db__may_be_first(e, now_ms);
+	if (begins)
+		audit_db__run(db, PREPARE(db, "DELETE FROM entries WHERE chain = ?", e->chain));
+	if (follows || begins)
+		store(db, e, packed->data, packed->len, false);
+	gantry__audit_head__free_unpacked(head, NULL);
+	gantry__audit_entry__free_unpacked(e, NULL);
+	return known || follows || begins;
+}
+
+int audit_db_take(struct audit_db *db, const char *from, Gantry__AuditFetched *given, uint64_t now_ms, struct err *err)
+{
+	begin(db);
+	if (given->n_entries)
+		check_room(db);
+	check_own_chain(db, from, given, now_ms);
+	given->more = given->more && given->n_entries;
+	for (size_t i = 0; i < given->n_entries; i++)
+		if (!take_entry(db, &given->entries[i], now_ms))
+			given->more = false;
+	for (size_t i = 0; !given->more && !db->rc && i < given->n_heads; i++) {
+		const Gantry__AuditHead *theirs = given->heads[i];
+		Gantry__AuditHead *ours = head_of(db, theirs->chain);
+
+		if (ours->number < theirs->number || differs(db, theirs))
+			audit_db__note(&given->faults, &given->n_faults,
+				       "%s and %s do not have the same entries of %.64s (chain %" PRIu64
+				       "): one of the two files was changed",
+				       db->host, from, theirs->writer, theirs->chain);
+		gantry__audit_head__free_unpacked(ours, NULL);
+	}
+	return commit(db, err);
+}

@@ -1,0 +1,53 @@
+/* Shared by audit_db.c (writing, copying between hosts) and audit_db_read.c (queries, verifying). */
+#pragma once
+
+#include <sqlite3.h>
+
+#include "clusterd/daemon/audit/audit_db.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/credential.h"
+
+#define DAY_MS (24ull * 3600 * 1000)
+#define HASH_CHARS (CREDENTIAL_HEX + 1)
+
+struct audit_db {
+	sqlite3 *sql;
+	struct audit_statement {
+		const char *sql;
+		sqlite3_stmt *s;
+	} * statements; /* kept, because preparing one costs more than running it */
+	size_t n_statements;
+	char *path, *host;
+	audit_db_appended_cb appended;
+	void *data;
+	Gantry__AuditHead *head; /* of the chain that was extended last, until it is written; or NULL */
+	bool head_is_own;
+	Gantry__AuditPage *fresh; /* what the running transaction has appended */
+	int rc;			  /* its first error; nothing is executed after it */
+	struct err err;
+};
+
+/* Returns the statement of this string literal, with the numbers bound to ?1, ?2..., or NULL after an error. The caller
+ * resets it (sqlite3_reset()) before the same literal is used again; the file owns it. */
+sqlite3_stmt *audit_db__prepare(struct audit_db *db, const char *sql, const uint64_t *numbers, size_t n);
+#define PREPARE(db, sql, ...)                                                                                          \
+	audit_db__prepare(db, sql, (const uint64_t[]){__VA_ARGS__},                                                    \
+			  sizeof((const uint64_t[]){__VA_ARGS__}) / sizeof(uint64_t))
+/* Returns whether there is another row. s may be NULL. */
+bool audit_db__row(struct audit_db *db, sqlite3_stmt *s);
+/* Executes and resets the statement. Returns the first value of its result, or 0. */
+uint64_t audit_db__run(struct audit_db *db, sqlite3_stmt *s);
+/* Returns the entry in this column, and its hash unless ret_hash is NULL. NULL: it cannot be read. Owner: caller. */
+Gantry__AuditEntry *audit_db__entry(sqlite3_stmt *s, int column, char ret_hash[HASH_CHARS]);
+void audit_db__heads(struct audit_db *db, Gantry__AuditHead ***ret, size_t *ret_n);
+/* Returns the first error since the last call. */
+int audit_db__result(struct audit_db *db, struct err *err);
+/* Appends a text to a list, unless that has LIMIT_AUDIT_LOG_FAULTS. */
+void audit_db__note(char ***list, size_t *n, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+
+/* Returns whether the entries before this one may have been deleted. The clocks of the hosts may differ by a day. */
+static inline bool audit_db__may_be_first(const Gantry__AuditEntry *e, uint64_t now_ms)
+{
+	return e->number == 1 || e->time_ms + (LIMIT_AUDIT_LOG_DAYS - 1) * DAY_MS < now_ms;
+}

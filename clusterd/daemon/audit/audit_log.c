@@ -1,0 +1,386 @@
+#include "clusterd/daemon/audit/audit_log.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <time.h>
+
+#include "clusterd/daemon/audit/audit_entry.h"
+#include "clusterd/daemon/audit/audit_syslog.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
+
+#define GATHER_MS 200 /* entries share a transaction, because the replicated log needs the same disk */
+#define TIDY_MS 60000
+#define EXPIRE_TIDIES 60 /* not at the start, when the clock may still be wrong */
+#define LATER_BYTES 2048 /* a larger command is described at once, so that the queue stays small */
+#define KINDS 8		 /* of refusals: see kind_of() */
+
+struct job {
+	struct job *next;
+	int (*run)(struct audit_db *db, void *data, struct err *err);
+	void (*done)(void *data, int rc, const struct err *err);
+	void *data;
+};
+
+/* A command whose entry is in the queue. The worker adds the details, which cost more than applying the command. */
+struct undescribed {
+	struct undescribed *next;
+	Gantry__Command *command;
+	Gantry__AuditEntry *entry;
+};
+
+/* The limit of one kind of refusals. */
+struct refusals {
+	uint64_t free_ms;	  /* from this time of the loop on, a whole row may be recorded again */
+	Gantry__AuditEntry *held; /* the newest one that was only counted */
+};
+
+/* What the worker does in one turn. The loop does not touch it meanwhile. */
+struct turn {
+	Gantry__AuditPage *batch;
+	struct undescribed *undescribed;
+	uint64_t lost; /* to be noted before the batch */
+	struct job *job;
+	int write_rc, job_rc, syslog_rc;
+	struct err write_err, job_err;
+	struct audit_log_state state; /* heads NULL: not known */
+};
+
+struct audit_log {
+	uv_loop_t *loop;
+	struct audit_log_options options;
+	struct audit_db *db; /* the worker's; NULL: not open */
+	uv_work_t work;
+	bool busy;
+	struct turn turn;
+	Gantry__AuditPage *queue;
+	struct undescribed *undescribed;
+	struct job *jobs;
+	struct refusals refusals[KINDS];
+	uint64_t lost; /* entries that were not written, and that no entry tells of yet */
+	struct err why_lost;
+	bool syslog_hangs;
+	struct audit_log_state state;
+	uv_timer_t gather, tidy;
+	unsigned tidies;
+	void (*on_closed)(void *data); /* not NULL: it is being closed */
+	void *closed_data;
+};
+
+uint64_t audit_log_now(void)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_REALTIME, &now);
+	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+/* ---- the worker */
+
+/* Waits for a syslog that hangs only once in a turn. */
+static void to_syslog(struct audit_log *log, const Gantry__AuditEntry *e, const char *hash)
+{
+	if (!log->turn.syslog_rc)
+		log->turn.syslog_rc = audit_syslog_send(log->options.syslog, e, hash);
+}
+
+static void on_appended(void *data, const Gantry__AuditEntry *e, const char *hash)
+{
+	struct audit_log *log = data;
+
+	log->turn.state.appended++;
+	to_syslog(log, e, hash);
+}
+
+static void describe(struct undescribed *list)
+{
+	for (struct undescribed *next; list; list = next) {
+		next = list->next;
+		audit_entry_describe(list->entry, list->command);
+		gantry__command__free_unpacked(list->command, NULL);
+		free(list);
+	}
+}
+
+static void work(uv_work_t *request)
+{
+	struct audit_log *log = request->data;
+	struct turn *t = &log->turn;
+
+	describe(TAKE_PTR(t->undescribed));
+	if (!log->db)
+		t->write_rc =
+			audit_db_open(log->options.path, log->options.host, on_appended, log, &log->db, &t->write_err);
+	if (log->db && t->batch->n_entries)
+		t->write_rc = audit_db_add(log->db, t->batch->entries, t->batch->n_entries, &t->write_err);
+	for (size_t i = 0; t->write_rc < 0 && i < t->batch->n_entries; i++) {
+		const Gantry__AuditEntry *e = t->batch->entries[i];
+
+		if (e->by && strcmp(e->by->host, log->options.host) == 0)
+			to_syslog(log, e, "");
+	}
+	if (!log->db) {
+		t->job_rc = t->write_rc;
+		t->job_err = t->write_err;
+		return;
+	}
+	if (t->job)
+		t->job_rc = t->job->run(log->db, t->job->data, &t->job_err);
+	t->state.heads = PB_NEW(Gantry__AuditFetch, gantry__audit_fetch__init);
+	audit_db_heads(log->db, t->state.heads, &t->state.waiting, NULL);
+}
+
+/* ---- turns */
+
+static void go_on(struct audit_log *log);
+
+static void lose(struct audit_log *log, uint64_t n, const char *why)
+{
+	if (!log->lost && n)
+		log_error("the audit log loses entries: %s", why);
+	log->lost += n;
+	err_set(&log->why_lost, EIO, "%s", why);
+}
+
+static void on_worked(uv_work_t *request, int status)
+{
+	struct audit_log *log = request->data;
+	struct turn *t = &log->turn;
+
+	if (t->write_rc < 0)
+		lose(log, t->batch->n_entries - (t->lost > 0), t->write_err.text);
+	else
+		log->lost -= t->lost;
+	if (t->syslog_rc == -EAGAIN && !log->syslog_hangs)
+		log_warning("syslog takes no messages, and misses entries of the audit log");
+	if (t->state.appended)
+		log->syslog_hangs = t->syslog_rc == -EAGAIN;
+	if (t->state.heads) {
+		gantry__audit_fetch__free_unpacked(log->state.heads, NULL);
+		t->state.appended += log->state.appended;
+		log->state = t->state;
+	}
+	gantry__audit_page__free_unpacked(t->batch, NULL);
+	if (t->job)
+		t->job->done(t->job->data, t->job_rc, &t->job_err);
+	free(t->job);
+	log->busy = false;
+	go_on(log);
+}
+
+static char *lost_text(const struct audit_log *log)
+{
+	return str_printf("%s could not write %" PRIu64 " entries: %s", log->options.host, log->lost,
+			  log->why_lost.text);
+}
+
+static void begin_turn(struct audit_log *log)
+{
+	log->turn = (struct turn){.batch = log->queue, .job = log->jobs, .lost = log->lost};
+	log->turn.undescribed = TAKE_PTR(log->undescribed);
+	log->queue = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
+	log->jobs = log->jobs ? log->jobs->next : NULL;
+	if (log->lost) {
+		Gantry__AuditEntry *note = audit_entry_new(NULL, "audit_gap", audit_log_now());
+		_cleanup_free_ char *text = lost_text(log);
+
+		audit_entry_end(note, STATUS(FAILED), text);
+		PB_INSERT(log->turn.batch, entries, 0, note);
+	}
+	uv_timer_stop(&log->gather);
+	log->busy = true;
+	uv_queue_work(log->loop, &log->work, work, on_worked);
+}
+
+static void on_gathered(uv_timer_t *timer)
+{
+	begin_turn(timer->data);
+}
+
+static void on_gather_closed(uv_handle_t *handle)
+{
+	struct audit_log *log = handle->data;
+	void (*on_closed)(void *) = log->on_closed;
+	void *data = log->closed_data;
+
+	audit_db_close(log->db);
+	gantry__audit_page__free_unpacked(log->queue, NULL);
+	gantry__audit_fetch__free_unpacked(log->state.heads, NULL);
+	free(log);
+	on_closed(data);
+}
+
+static void on_tidy_closed(uv_handle_t *handle)
+{
+	uv_close((uv_handle_t *)&((struct audit_log *)handle->data)->gather, on_gather_closed);
+}
+
+static void go_on(struct audit_log *log)
+{
+	if (log->busy)
+		return;
+	if (log->jobs || (log->on_closed && log->queue->n_entries))
+		begin_turn(log);
+	else if (log->on_closed)
+		uv_close((uv_handle_t *)&log->tidy, on_tidy_closed);
+	else if (log->queue->n_entries && !uv_is_active((uv_handle_t *)&log->gather))
+		uv_timer_start(&log->gather, on_gathered, GATHER_MS, 0);
+}
+
+void audit_log_job(struct audit_log *log, int (*run)(struct audit_db *db, void *data, struct err *err),
+		   void (*done)(void *data, int rc, const struct err *err), void *data)
+{
+	struct job **end = &log->jobs;
+
+	while (*end)
+		end = &(*end)->next;
+	*end = mem_alloc(sizeof(**end));
+	**end = (struct job){.run = run, .done = done, .data = data};
+	go_on(log);
+}
+
+/* ---- entries */
+
+static void enqueue(struct audit_log *log, Gantry__AuditEntry *e)
+{
+	if (log->queue->n_entries >= LIMIT_AUDIT_LOG_QUEUE) {
+		lose(log, 1, "its disk is too slow");
+		gantry__audit_entry__free_unpacked(e, NULL);
+		return;
+	}
+	PB_APPEND(log->queue, entries, e);
+	go_on(log);
+}
+
+/* Strangers cannot use up the limit for wrong passwords of users by other requests, nor that for logged-in users. */
+static size_t kind_of(const Gantry__AuditEntry *e)
+{
+	if (!*e->by->user)
+		return 0;
+	return strcmp(e->action, "login") == 0 ? 1 : 2 + str_hash(e->by->user) % (KINDS - 2);
+}
+
+/* Records the held refusal if the limit allows it. */
+static void release(struct audit_log *log, struct refusals *r)
+{
+	uint64_t now_ms = uv_now(log->loop), free_ms = r->free_ms > now_ms ? r->free_ms : now_ms;
+
+	if (!r->held || free_ms - now_ms > (LIMIT_AUDIT_LOG_REFUSALS - 1ull) * LIMIT_AUDIT_LOG_REFUSAL_MS)
+		return;
+	r->free_ms = free_ms + LIMIT_AUDIT_LOG_REFUSAL_MS;
+	enqueue(log, TAKE_PTR(r->held));
+}
+
+void audit_log_add(struct audit_log *log, Gantry__AuditEntry *e)
+{
+	struct refusals *r = &log->refusals[kind_of(e)];
+
+	if (e->outcome == GANTRY__AUDIT_OUTCOME__AUDIT_OUTCOME_OK || e->log_index) {
+		enqueue(log, e);
+		return;
+	}
+	e->omitted = r->held ? r->held->omitted + 1 : 0;
+	gantry__audit_entry__free_unpacked(r->held, NULL);
+	r->held = e;
+	release(log, r);
+}
+
+void audit_log_applied(struct audit_log *log, uint64_t index, const uint8_t *command, size_t len,
+		       const Gantry__CommandResult *result, bool own_only)
+{
+	/* A request that a client has repeated gets the first result again. */
+	Gantry__Command *c = result->log_index == index ? gantry__command__unpack(NULL, len, command) : NULL;
+
+	/* A restart applies commands again whose entries may have expired. */
+	if (c && c->by && (!own_only || strcmp(c->by->host, log->options.host) == 0) &&
+	    c->time_ms + LIMIT_AUDIT_LOG_DAYS * 86400000ull > audit_log_now()) {
+		Gantry__AuditEntry *e = audit_entry_of_command(c);
+
+		audit_entry_end(e, result->status, result->text);
+		e->task = result->task_id;
+		e->log_index = index;
+		if (len > LATER_BYTES || log->queue->n_entries >= LIMIT_AUDIT_LOG_QUEUE) {
+			audit_entry_describe(e, c);
+		} else {
+			struct undescribed u = {.next = log->undescribed, .command = TAKE_PTR(c), .entry = e};
+
+			log->undescribed = mem_dup(&u, sizeof(u));
+		}
+		enqueue(log, e);
+	}
+	gantry__command__free_unpacked(c, NULL);
+}
+
+const struct audit_log_state *audit_log_state(const struct audit_log *log)
+{
+	return &log->state;
+}
+
+void audit_log_missing(const struct audit_log *log, char ***list, size_t *n)
+{
+	_cleanup_free_ char *lost = log->lost ? lost_text(log) : NULL, *counted = NULL;
+	uint64_t held = 0;
+
+	for (size_t i = 0; i < KINDS; i++)
+		held += log->refusals[i].held ? log->refusals[i].held->omitted + 1 : 0;
+	if (held) {
+		counted = str_printf("%s has only counted %" PRIu64 " recent refusals, because there were too many",
+				     log->options.host, held);
+		pb_string_append(list, n, counted);
+	}
+	if (lost)
+		pb_string_append(list, n, lost);
+}
+
+/* ---- beginning and end */
+
+static int expire(struct audit_db *db, void *data, struct err *err)
+{
+	return audit_db_expire(db, audit_log_now(), err);
+}
+
+static void on_expired(void *data, int rc, const struct err *err)
+{
+	if (rc < 0)
+		log_warning("old entries of the audit log were not deleted: %s", err->text);
+}
+
+static void on_tidy(uv_timer_t *timer)
+{
+	struct audit_log *log = timer->data;
+
+	for (size_t i = 0; i < KINDS; i++)
+		release(log, &log->refusals[i]);
+	if (++log->tidies % EXPIRE_TIDIES == 0)
+		audit_log_job(log, expire, on_expired, NULL);
+}
+
+struct audit_log *audit_log_new(uv_loop_t *loop, const struct audit_log_options *options)
+{
+	struct audit_log *log = mem_alloc(sizeof(*log));
+
+	log->loop = loop;
+	log->options = *options;
+	log->queue = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
+	log->state.heads = PB_NEW(Gantry__AuditFetch, gantry__audit_fetch__init);
+	uv_timer_init(loop, &log->gather);
+	uv_timer_init(loop, &log->tidy);
+	log->work.data = log->gather.data = log->tidy.data = log;
+	uv_timer_start(&log->tidy, on_tidy, TIDY_MS, TIDY_MS);
+	begin_turn(log); /* reads the heads */
+	return log;
+}
+
+void audit_log_close(struct audit_log *log, void (*on_closed)(void *data), void *data)
+{
+	for (size_t i = 0; i < KINDS; i++)
+		if (log->refusals[i].held)
+			enqueue(log, TAKE_PTR(log->refusals[i].held));
+	log->on_closed = on_closed;
+	log->closed_data = data;
+	uv_timer_stop(&log->tidy);
+	go_on(log);
+}

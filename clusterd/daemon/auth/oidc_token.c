@@ -1,0 +1,178 @@
+#include "clusterd/daemon/auth/oidc_token.h"
+
+#include <cjose/cjose.h>
+#include <ctype.h>
+#include <errno.h>
+#include <string.h>
+
+#include "clusterd/daemon/auth/json_text.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+
+#define CLOCKS_DIFFER_S 60
+#define USER_PREFIX "oidc:" /* keeps the names of local users free */
+
+/* ---- the signature */
+
+/* Returns the type of key for an algorithm, or NULL. With "none" and HMAC, others than the provider could sign. */
+static const char *key_type_of(const char *algorithm)
+{
+	static const char *const known[][2] = {{"RS256", "RSA"}, {"RS384", "RSA"}, {"RS512", "RSA"},
+					       {"PS256", "RSA"}, {"PS384", "RSA"}, {"PS512", "RSA"},
+					       {"ES256", "EC"},	 {"ES384", "EC"},  {"ES512", "EC"}};
+
+	for (size_t i = 0; i < ARRAY_SIZE(known); i++)
+		if (strcmp(known[i][0], algorithm) == 0)
+			return known[i][1];
+	return NULL;
+}
+
+static bool can_sign(const json_t *key)
+{
+	return (json_text_is(key, "kty", "RSA") || json_text_is(key, "kty", "EC")) &&
+	       (json_text_is(key, "use", "") || json_text_is(key, "use", "sig"));
+}
+
+size_t oidc_token_keys(const json_t *jwks)
+{
+	const json_t *key;
+	size_t i, n = 0;
+
+	json_array_foreach (json_object_get(jwks, "keys"), i, key)
+		n += can_sign(key);
+	return n;
+}
+
+static bool fits(const json_t *key, const json_t *header)
+{
+	const char *algorithm = json_text(header, "alg"), *id = json_text(header, "kid");
+
+	return can_sign(key) && json_text_is(key, "kty", key_type_of(algorithm)) &&
+	       (json_text_is(key, "alg", "") || json_text_is(key, "alg", algorithm)) &&
+	       (!*id || json_text_is(key, "kid", id));
+}
+
+/* Returns the claims, or NULL if the key has not signed them. */
+static json_t *open_with(const char *token, json_t *key)
+{
+	cjose_jwk_t *jwk = cjose_jwk_import_json(key, NULL);
+	cjose_jws_t *jws = jwk ? cjose_jws_import(token, strlen(token), NULL) : NULL;
+	json_t *claims = NULL;
+	uint8_t *text;
+	size_t len;
+
+	if (jws && cjose_jws_verify(jws, jwk, NULL) && cjose_jws_get_plaintext(jws, &text, &len, NULL))
+		claims = json_loadb((const char *)text, len, JSON_REJECT_DUPLICATES, NULL);
+	if (jws)
+		cjose_jws_release(jws);
+	if (jwk)
+		cjose_jwk_release(jwk);
+	return claims;
+}
+
+static json_t *header_of(const char *token)
+{
+	_cleanup_free_ uint8_t *text = NULL;
+	size_t len = strcspn(token, ".");
+
+	if (len == 0 || !cjose_base64url_decode(token, len, &text, &len, NULL))
+		return NULL;
+	return json_loadb((const char *)text, len, JSON_REJECT_DUPLICATES, NULL);
+}
+
+int oidc_token_open(const char *token, const json_t *jwks, json_t **ret_claims, struct err *err)
+{
+	json_t *header = header_of(token), *key;
+	int rc = 0;
+	size_t i;
+
+	*ret_claims = NULL;
+	if (!key_type_of(json_text(header, "alg")) || json_object_get(header, "crit") || json_object_get(header, "enc"))
+		rc = err_set(err, EACCES,
+			     "the ID token has the algorithm '%.20s': let the provider sign with RSA or ECDSA, and not "
+			     "encrypt",
+			     json_text(header, "alg"));
+	json_array_foreach (json_object_get(jwks, "keys"), i, key)
+		if (rc == 0 && !*ret_claims && fits(key, header))
+			*ret_claims = open_with(token, key);
+	if (rc == 0 && !*ret_claims)
+		rc = err_set(err, EACCES, "no key of the provider has signed the ID token");
+	json_decref(header);
+	return rc;
+}
+
+/* ---- the claims */
+
+/* With several audiences, azp has to say for which of them the token was made. */
+static bool is_for(const json_t *claims, const char *client)
+{
+	const json_t *audiences = json_object_get(claims, "aud"), *one;
+	bool found = json_text_is(claims, "aud", client);
+	size_t i;
+
+	json_array_foreach (audiences, i, one)
+		found |= json_is_string(one) && strcmp(json_string_value(one), client) == 0;
+	if (json_array_size(audiences) > 1 || json_object_get(claims, "azp"))
+		return found && json_text_is(claims, "azp", client);
+	return found;
+}
+
+int oidc_token_check(const json_t *claims, const Gantry__OidcProvider *p, const char *nonce, int64_t now_s,
+		     struct err *err)
+{
+	if (!json_text_is(claims, "iss", p->issuer))
+		return err_set(err, EACCES, "the ID token is from another issuer, '%.200s'", json_text(claims, "iss"));
+	if (!is_for(claims, p->client_id))
+		return err_set(err, EACCES, "the ID token is for another audience than the client '%s'", p->client_id);
+	if (!json_text_is(claims, "nonce", nonce))
+		return err_set(err, EACCES, "the ID token has the nonce of another login");
+	if (json_number_value(json_object_get(claims, "exp")) <= (double)(now_s - CLOCKS_DIFFER_S))
+		return err_set(err, EACCES,
+			       "the ID token has expired: compare the clocks of the provider and this host");
+	if (json_number_value(json_object_get(claims, "nbf")) > (double)(now_s + CLOCKS_DIFFER_S))
+		return err_set(err, EACCES,
+			       "the ID token is not valid yet: compare the clocks of the provider and this host");
+	if (!*json_text(claims, "sub") || strlen(json_text(claims, "sub")) > LIMIT_OIDC_WORD_CHARS)
+		return err_set(err, EACCES, "the ID token has no valid subject");
+	return 0;
+}
+
+json_t *oidc_token_claim(const json_t *claims, const char *name)
+{
+	size_t len = strcspn(name, ".");
+	json_t *claim = json_object_get(claims, name);
+
+	return claim || !name[len] ? claim : oidc_token_claim(json_object_getn(claims, name, len), name + len + 1);
+}
+
+int oidc_token_user(const json_t *claims, const Gantry__OidcProvider *p, json_t **ret, struct err *err)
+{
+	const char *given = json_string_value(oidc_token_claim(claims, p->user_claim));
+	json_t *claim = oidc_token_claim(claims, p->groups_claim), *groups, *one;
+	char name[LIMIT_NAME_CHARS + 1];
+	size_t i;
+
+	if (!given || !*given)
+		return err_set(err, EACCES,
+			       "the provider has not sent the claim '%s': see --user-claim and --scopes of 'clusterctl "
+			       "oidc set'",
+			       p->user_claim);
+	/* Entra does this for members of more than 200 groups. */
+	if (!claim && json_object_get(json_object_get(claims, "_claim_names"), p->groups_claim))
+		return err_set(err, EACCES,
+			       "the provider has left out the groups: let it send only those that are assigned to this "
+			       "client");
+	snprintf(name, sizeof(name), USER_PREFIX "%s", given);
+	for (char *c = name + strlen(USER_PREFIX); *c; c++)
+		if (!isalnum((unsigned char)*c) && !strchr(".-+@", *c))
+			*c = '_';
+	groups = json_array();
+	if (json_is_string(claim))
+		json_array_append(groups, claim);
+	json_array_foreach (claim, i, one)
+		if (json_is_string(one))
+			json_array_append(groups, one);
+	*ret = json_pack("{s:s, s:s, s:o}", "subject", json_text(claims, "sub"), "name", name, "groups", groups);
+	return 0;
+}

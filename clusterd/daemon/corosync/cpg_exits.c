@@ -1,0 +1,45 @@
+#include "clusterd/daemon/corosync/cpg_exits.h"
+
+#include <stdbool.h>
+
+static void forget_old(struct cpg_exits *e, uint64_t now_ms)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < e->n; i++)
+		if (now_ms - e->list[i].ms < CPG_EXITS_MS)
+			e->list[n++] = e->list[i];
+	e->n = n;
+}
+
+void cpg_exits_process(struct cpg_exits *e, uint32_t node, uint64_t now_ms)
+{
+	forget_old(e, now_ms);
+	if (e->n == LIMIT_MEMBERS)
+		return;
+	e->list[e->n].node = node;
+	e->list[e->n++].ms = now_ms;
+}
+
+static bool contains(const uint32_t *list, size_t n, uint32_t node)
+{
+	for (size_t i = 0; i < n; i++)
+		if (list[i] == node)
+			return true;
+	return false;
+}
+
+size_t cpg_exits_ring(struct cpg_exits *e, const uint32_t *members, size_t n, uint64_t now_ms, uint32_t *ret)
+{
+	size_t n_ret = 0, kept = 0;
+
+	forget_old(e, now_ms);
+	for (size_t i = 0; i < e->n; i++) {
+		if (contains(members, n, e->list[i].node))
+			e->list[kept++] = e->list[i];
+		else if (!contains(ret, n_ret, e->list[i].node))
+			ret[n_ret++] = e->list[i].node;
+	}
+	e->n = kept;
+	return n_ret;
+}

@@ -1,0 +1,27 @@
+/* What the keepers of backups, copies, proofs and notifications have in common: a timer, and jobs of other programs,
+ * which take some time to end. The first member of each of them. */
+#pragma once
+
+#include <uv.h>
+
+#include "clusterd/daemon/cluster_node.h"
+#include "lib/rpc/backup_program.h"
+
+struct keeper {
+	uv_loop_t *loop;
+	struct cluster_node *node;
+	uv_timer_t timer;
+	unsigned jobs;		       /* that run */
+	void (*on_closed)(void *data); /* not NULL: it is being closed */
+	void *closed_data;
+};
+
+/* Calls look() regularly, with the keeper as the timer's data. */
+void keeper_start(struct keeper *k, uv_loop_t *loop, struct cluster_node *node, uint64_t every_ms, uv_timer_cb look);
+/* As backup_program_start(). on_end() has to call keeper_job_ended() at its end. */
+int keeper_run(struct keeper *k, const Gantry__BackupJob *job, const struct backup_program_callbacks *callbacks,
+	       void *data, struct backup_program **ret, struct err *err);
+void keeper_job_ended(struct keeper *k);
+/* on_closed comes once, when the last job has ended; the caller ends them after this. The node may still answer
+ * proposals, so the memory is freed when that is closed. */
+void keeper_close(struct keeper *k, void (*on_closed)(void *data), void *data);

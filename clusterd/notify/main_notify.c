@@ -1,0 +1,218 @@
+/* gantry-notify: delivers one notice with libcurl (lib/rpc/notify_program.h). Prints the server's answer and ends with 0,
+ * or prints why it failed and ends with 1. */
+#include <curl/curl.h>
+#include <errno.h>
+#include <grp.h>
+#include <pwd.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#include "lib/cluster/notify_target.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "clusterd/notify/notify_message.h"
+#include "lib/pb/pb.h"
+
+#define JOB_BYTES (128u << 10)
+#define HEARD_BYTES 1024
+#define CONNECT_MS 15000
+
+struct delivery {
+	const Gantry__NotifyJob *job;
+	CURL *curl;
+	struct curl_slist *lines; /* recipients, or headers */
+	struct buf message;	  /* what is left to send */
+	struct buf heard;	  /* the last reply of a mail server, or the body of a webhook's answer */
+};
+
+/* ---- mail */
+
+static size_t read_message(char *into, size_t size, size_t n, void *data)
+{
+	struct buf *message = data;
+	size_t len = size * n < message->len ? size * n : message->len;
+
+	memcpy(into, message->data, len);
+	buf_consume(message, len);
+	return len;
+}
+
+/* The reply to QUIT says nothing about the mail. */
+static size_t hear_reply(char *line, size_t size, size_t n, void *data)
+{
+	struct buf *heard = data;
+
+	if (size * n >= 3 && memcmp(line, "221", 3) != 0) {
+		heard->len = 0;
+		buf_append(heard, line, size * n < HEARD_BYTES ? size * n : HEARD_BYTES);
+	}
+	return size * n;
+}
+
+static void prepare_mail(struct delivery *d)
+{
+	const Gantry__NotifyTarget *t = d->job->target;
+	_cleanup_free_ char *sender = notify_target_sender(t);
+
+	notify_message_mail(d->job, &d->message);
+	for (size_t i = 0; i < t->n_to; i++)
+		d->lines = curl_slist_append(d->lines, t->to[i]);
+	curl_easy_setopt(d->curl, CURLOPT_URL, t->server);
+	curl_easy_setopt(d->curl, CURLOPT_USE_SSL, (long)(t->no_tls ? CURLUSESSL_NONE : CURLUSESSL_ALL));
+	if (*t->user) {
+		curl_easy_setopt(d->curl, CURLOPT_USERNAME, t->user);
+		curl_easy_setopt(d->curl, CURLOPT_PASSWORD, t->password);
+	}
+	curl_easy_setopt(d->curl, CURLOPT_MAIL_FROM, sender);
+	curl_easy_setopt(d->curl, CURLOPT_MAIL_RCPT, d->lines);
+	/* One closed mailbox must not keep an alert from the others; a test reveals it. libcurl 7 spells the name so.
+	 */
+	curl_easy_setopt(d->curl, CURLOPT_MAIL_RCPT_ALLLOWFAILS, (long)!d->job->test);
+	curl_easy_setopt(d->curl, CURLOPT_UPLOAD, 1L);
+	curl_easy_setopt(d->curl, CURLOPT_READFUNCTION, read_message);
+	curl_easy_setopt(d->curl, CURLOPT_READDATA, &d->message);
+	curl_easy_setopt(d->curl, CURLOPT_HEADERFUNCTION, hear_reply);
+	curl_easy_setopt(d->curl, CURLOPT_HEADERDATA, &d->heard);
+}
+
+/* ---- webhooks */
+
+static size_t hear_body(char *bytes, size_t size, size_t n, void *data)
+{
+	struct buf *heard = data;
+	size_t room = HEARD_BYTES - heard->len;
+
+	buf_append(heard, bytes, size * n < room ? size * n : room);
+	return size * n;
+}
+
+static void add_header(struct delivery *d, const char *name, const char *value)
+{
+	_cleanup_free_ char *line = str_printf("%s: %s", name, value);
+
+	d->lines = curl_slist_append(d->lines, line);
+}
+
+static void prepare_webhook(struct delivery *d)
+{
+	const Gantry__NotifyTarget *t = d->job->target;
+	_cleanup_free_ char *body = notify_message_json(d->job);
+	_cleanup_free_ char *signature = *t->signing_key ? notify_message_signature(t->signing_key, body) : NULL;
+
+	add_header(d, "Content-Type", "application/json");
+	add_header(d, "Idempotency-Key", d->job->key);
+	if (signature)
+		add_header(d, "X-Gantry-Signature", signature);
+	if (*t->header)
+		d->lines = curl_slist_append(d->lines, t->header);
+	curl_easy_setopt(d->curl, CURLOPT_URL, t->url);
+	curl_easy_setopt(d->curl, CURLOPT_USERAGENT, "gantry/" GANTRY_VERSION);
+	curl_easy_setopt(d->curl, CURLOPT_HTTPHEADER, d->lines);
+	curl_easy_setopt(d->curl, CURLOPT_COPYPOSTFIELDS, body);
+	curl_easy_setopt(d->curl, CURLOPT_WRITEFUNCTION, hear_body);
+	curl_easy_setopt(d->curl, CURLOPT_WRITEDATA, &d->heard);
+}
+
+/* ---- both */
+
+static void prepare(struct delivery *d)
+{
+	const Gantry__NotifyTarget *t = d->job->target;
+	struct curl_blob ca = {.data = t->ca, .len = strlen(t->ca), .flags = CURL_BLOB_COPY};
+
+	curl_easy_setopt(d->curl, CURLOPT_PROTOCOLS_STR, t->n_to ? "smtp,smtps" : "http,https");
+	curl_easy_setopt(d->curl, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
+	curl_easy_setopt(d->curl, CURLOPT_CONNECTTIMEOUT_MS, (long)CONNECT_MS);
+	curl_easy_setopt(d->curl, CURLOPT_TIMEOUT_MS,
+			 (long)(d->job->test ? LIMIT_NOTIFY_TEST_MS : LIMIT_NOTIFY_SEND_MS));
+	if (ca.len) {
+		curl_easy_setopt(d->curl, CURLOPT_CAINFO_BLOB, &ca);
+		curl_easy_setopt(d->curl, CURLOPT_CAINFO, NULL);
+		curl_easy_setopt(d->curl, CURLOPT_CAPATH, NULL);
+	}
+	if (t->n_to)
+		prepare_mail(d);
+	else
+		prepare_webhook(d);
+}
+
+/* Prints the outcome, and returns whether the server has accepted the message. */
+static bool report(struct delivery *d, CURLcode code, const char *detail)
+{
+	const Gantry__NotifyTarget *t = d->job->target;
+	_cleanup_free_ char *heard = notify_message_answer(t, buf_str(&d->heard));
+	_cleanup_free_ char *why = notify_message_answer(t, detail);
+	long status = 0;
+
+	curl_easy_getinfo(d->curl, CURLINFO_RESPONSE_CODE, &status);
+	if (code != CURLE_OK) {
+		bool refused = t->n_to && (*heard == '4' || *heard == '5');
+
+		printf("%s%s%s%s\n", *why ? why : curl_easy_strerror(code), refused ? "; the server answered: " : "",
+		       refused ? heard : "",
+		       code == CURLE_PEER_FAILED_VERIFICATION ? "; check the server's name, or give its CA (--ca-file)"
+							      : "");
+		return false;
+	}
+	if (t->n_to) {
+		printf("%s\n", *heard ? heard : "250");
+		return true;
+	}
+	/* All who may view the cluster can read why a delivery failed, so only a test shows the body. */
+	printf("%sHTTP %ld%s%s\n", status / 100 == 2 ? "" : "the server answered: ", status,
+	       d->job->test && *heard ? " " : "", d->job->test ? heard : "");
+	return status / 100 == 2;
+}
+
+static bool deliver(const Gantry__NotifyJob *job)
+{
+	struct delivery d = {.job = job, .curl = curl_easy_init()};
+	char detail[CURL_ERROR_SIZE] = "";
+	bool ok;
+
+	if (!d.curl) {
+		puts("libcurl cannot be initialized");
+		return false;
+	}
+	prepare(&d);
+	curl_easy_setopt(d.curl, CURLOPT_ERRORBUFFER, detail);
+	ok = report(&d, curl_easy_perform(d.curl), detail);
+	curl_easy_cleanup(d.curl);
+	curl_slist_free_all(d.lines);
+	buf_free(&d.message);
+	buf_free(&d.heard);
+	return ok;
+}
+
+/* Talking to a foreign server needs no privileges. The process ends with clusterd, whose successor sends again. */
+static int confine(struct err *err)
+{
+	const struct passwd *nobody = geteuid() == 0 ? getpwnam("nobody") : NULL;
+
+	if (nobody && (setgroups(0, NULL) < 0 || setgid(nobody->pw_gid) < 0 || setuid(nobody->pw_uid) < 0))
+		return err_set(err, errno, "gantry-notify cannot become the user nobody: %s", strerror(errno));
+	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	return 0;
+}
+
+int main(int argc, char **argv)
+{
+	static uint8_t input[JOB_BYTES];
+	size_t len = argc == 1 ? fread(input, 1, sizeof(input), stdin) : 0;
+	Gantry__NotifyJob *job = pb_unpack(&gantry__notify_job__descriptor, len, input);
+	struct err err = {0};
+	bool ok = false;
+
+	if (!job || !job->target || !job->notice)
+		puts("gantry-notify is run by clusterd; see 'clusterctl help notify add'");
+	else if (confine(&err) < 0 || notify_target_check(job->target, &err) < 0)
+		puts(err.text);
+	else
+		ok = deliver(job);
+	gantry__notify_job__free_unpacked(job, NULL);
+	return ok ? EXIT_SUCCESS : EXIT_FAILURE;
+}

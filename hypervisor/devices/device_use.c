@@ -1,0 +1,141 @@
+/* Finds the devices that the host itself needs. Whoever got one of them would stop the host, or read and write its
+ * disks and its network. sysfs has each disk and interface below all devices that lead to it, so a controller is in use
+ * if anything behind it is. */
+#include <errno.h>
+#include <fcntl.h>
+#include <net/if.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "hypervisor/devices/devices_internal.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pb.h"
+
+#define MOUNTS_BYTES (16u << 20)
+
+static char *real_path(const struct device_tree *t, const char *folder, const char *name)
+{
+	_cleanup_free_ char *link = tree__path(t, "%s/%s", folder, name);
+
+	return realpath(link, NULL);
+}
+
+static void add(const struct device_tree *t, struct host_uses *uses, const char *folder, const char *name,
+		const char *what, const char *called)
+{
+	_cleanup_free_ char *path = real_path(t, folder, name), *why = str_printf("%s %s", what, called);
+
+	if (!path)
+		return;
+	pb_string_append(&uses->paths.v, &uses->paths.n, path);
+	pb_string_append(&uses->whys.v, &uses->whys.n, why);
+}
+
+static void find_interfaces(const struct device_tree *t, struct host_uses *uses)
+{
+	_cleanup_names_ struct names all = tree__list(t, "/sys/class/net");
+
+	for (size_t i = 0; i < all.n; i++)
+		if (tree__has(t, "/sys/class/net/%s/device", all.v[i]) &&
+		    (strtoul(tree__read(t, "/sys/class/net/%s/flags", all.v[i]).text, NULL, 16) & IFF_UP ||
+		     tree__has(t, "/sys/class/net/%s/master", all.v[i])))
+			add(t, uses, "/sys/class/net", all.v[i], "the host uses its interface", all.v[i]);
+}
+
+/* The usual file systems list their disks, also those that are mounted where the agent does not see it. */
+static bool has_file_system(const struct device_tree *t, const char *name)
+{
+	_cleanup_names_ struct names btrfs = tree__list(t, "/sys/fs/btrfs");
+
+	for (size_t i = 0; i < btrfs.n; i++)
+		if (tree__has(t, "/sys/fs/btrfs/%s/devices/%s", btrfs.v[i], name))
+			return true;
+	return tree__has(t, "/sys/fs/ext4/%s", name) || tree__has(t, "/sys/fs/xfs/%s", name);
+}
+
+/* mounts: /proc/self/mountinfo and /proc/swaps. */
+static bool disk_is_used(const struct device_tree *t, const char *name, const char *mounts, bool exclusive)
+{
+	_cleanup_names_ struct names holders = tree__list(t, "/sys/class/block/%s/holders", name);
+	_cleanup_free_ char *number = str_printf(" %s /", tree__read(t, "/sys/class/block/%s/dev", name).text);
+	_cleanup_free_ char *source = str_printf("/dev/%s ", name), *node = tree__path(t, "/dev/%s", name);
+	_cleanup_close_ int fd = -1;
+
+	if (holders.n || (number[1] != ' ' && strstr(mounts, number)) || strstr(mounts, source) ||
+	    has_file_system(t, name))
+		return true;
+	if (!exclusive)
+		return false;
+	fd = open(node, O_RDONLY | O_EXCL | O_NONBLOCK | O_CLOEXEC);
+	return fd < 0 && errno == EBUSY;
+}
+
+/* An NVMe disk that may have several paths is below no controller: nvme0n1 is reached through nvme0c3n1. */
+static void add_nvme_paths(const struct device_tree *t, struct host_uses *uses, const struct names *all,
+			   const char *name)
+{
+	unsigned subsystem, disk, other_subsystem, other_disk;
+
+	for (size_t i = 0; sscanf(name, "nvme%un%u", &subsystem, &disk) == 2 && i < all->n; i++)
+		if (sscanf(all->v[i], "nvme%uc%*un%u", &other_subsystem, &other_disk) == 2 &&
+		    other_subsystem == subsystem && other_disk == disk)
+			add(t, uses, "/sys/class/block", all->v[i], "the host uses its disk", name);
+}
+
+static void find_disks(const struct device_tree *t, struct host_uses *uses, bool exclusive)
+{
+	_cleanup_names_ struct names all = tree__list(t, "/sys/class/block");
+	_cleanup_free_ char *mountinfo = tree__path(t, "/proc/self/mountinfo"), *swaps = tree__path(t, "/proc/swaps");
+	struct buf mounts = {0};
+
+	atomic_file_read(mountinfo, MOUNTS_BYTES, &mounts, NULL);
+	atomic_file_read(swaps, MOUNTS_BYTES, &mounts, NULL);
+	for (size_t i = 0; i < all.n; i++) {
+		_cleanup_free_ char *path = real_path(t, "/sys/class/block", all.v[i]);
+
+		/* Logical volumes and the like hold the disks below them; iSCSI disks are behind an interface. */
+		if (!path || strstr(path, "/devices/virtual/block/") || strstr(path, "/devices/platform/host") ||
+		    !disk_is_used(t, all.v[i], buf_str(&mounts), exclusive))
+			continue;
+		add(t, uses, "/sys/class/block", all.v[i], "the host uses its disk", all.v[i]);
+		add_nvme_paths(t, uses, &all, all.v[i]);
+	}
+	buf_free(&mounts);
+}
+
+struct host_uses host_uses__find(const struct device_tree *t, bool exclusive)
+{
+	_cleanup_names_ struct names watchdogs = tree__list(t, "/sys/class/watchdog");
+	_cleanup_names_ struct names taken = tree__list(t, PATH_DEVICES);
+	struct host_uses uses = {0};
+
+	find_interfaces(t, &uses);
+	find_disks(t, &uses, exclusive);
+	for (size_t i = 0; i < watchdogs.n; i++)
+		add(t, &uses, "/sys/class/watchdog", watchdogs.v[i], "it is the host's", watchdogs.v[i]);
+	/* The controller of a USB device that a domain has. */
+	for (size_t i = 0; i < taken.n; i++)
+		add(t, &uses, USB_DEVICES, taken.v[i], "a domain has its USB device", taken.v[i]);
+	return uses;
+}
+
+const char *host_uses__of(const struct device_tree *t, const struct host_uses *uses, const char *bus,
+			  const char *address)
+{
+	_cleanup_free_ char *path = real_path(t, bus, address);
+
+	for (size_t i = 0; path && i < uses->paths.n; i++)
+		if (!strncmp(uses->paths.v[i], path, strlen(path)) && uses->paths.v[i][strlen(path)] == '/')
+			return uses->whys.v[i];
+	return NULL;
+}
+
+void host_uses__free(struct host_uses *uses)
+{
+	names_free(&uses->paths);
+	names_free(&uses->whys);
+}

@@ -1,0 +1,55 @@
+/* Shared by the files of this folder. Paths are those on a host; the functions put the tree's root before them. */
+#pragma once
+
+#include <limits.h>
+
+#include "hypervisor/devices/host_devices.h"
+
+#define PCI_DEVICES "/sys/bus/pci/devices"
+#define USB_DEVICES "/sys/bus/usb/devices"
+#define MDEV_DEVICES "/sys/bus/mdev/devices"
+#define VFIO_DRIVER "vfio-pci"
+#define PRINTF(at) __attribute__((format(printf, at, at + 1)))
+
+/* A short text, returned by value. */
+struct word {
+	char text[DEVICE_TEXT_BYTES];
+};
+struct names {
+	char **v;
+	size_t n;
+};
+void names_free(struct names *names);
+#define _cleanup_names_ __attribute__((cleanup(names_free)))
+
+/* ---- device_tree.c */
+/* Owner: caller. */
+char *tree__path(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
+bool tree__has(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
+/* Returns the first line of a file, or "". Devices choose some of these texts: only printable ASCII is kept. */
+struct word tree__read(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
+/* Returns the last part of a symbolic link's target, or "". */
+struct word tree__link(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
+/* Returns the sorted entries of a folder, without those that begin with a dot. */
+struct names tree__list(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
+int tree__write(const struct device_tree *t, const char *text, struct err *err, const char *fmt, ...) PRINTF(4);
+
+/* ---- device_use.c */
+/* What the host itself uses. */
+struct host_uses {
+	struct names paths; /* below /sys/devices */
+	struct names whys;
+};
+/* exclusive: also asks the kernel whether anything claims a disk, which disturbs a mount at the same moment. */
+struct host_uses host_uses__find(const struct device_tree *t, bool exclusive);
+/* Returns why the host needs the device with this link in sysfs, or NULL. */
+const char *host_uses__of(const struct device_tree *t, const struct host_uses *uses, const char *bus,
+			  const char *address);
+void host_uses__free(struct host_uses *uses);
+
+/* ---- device_scan.c */
+Gantry__HostFacts *device__scan(const struct device_tree *t, bool exclusive);
+/* Returns whether the PCI device is a bridge to another bus, which keeps its driver. */
+bool device__is_bridge(const struct device_tree *t, const char *address);
+/* Returns "VENDOR:PRODUCT" of a USB device. */
+struct word device__usb_id(const struct device_tree *t, const char *address);

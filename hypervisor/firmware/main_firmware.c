@@ -1,0 +1,92 @@
+/* gantry-firmware RUN_DIR QEMU...: enrolls Secure Boot's keys, starts the TPM, and then becomes QEMU. See README.md. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "hypervisor/firmware/swtpm_file.h"
+#include "hypervisor/firmware/tpm_relay.h"
+#include "hypervisor/firmware/tpm_slots.h"
+#include "hypervisor/firmware/uefi_keys.h"
+#include "lib/base/atomic_file.h"
+#include "hypervisor/qemu/qemu_args.h"
+
+static int enroll(struct store_file *f, struct err *err)
+{
+	struct buf template = {0};
+	int rc = atomic_file_read(UEFI_KEYS_TEMPLATE, FIRMWARE_VARS_BYTES, &template, err);
+
+	if (rc < 0 || template.len != FIRMWARE_VARS_BYTES)
+		rc = err_set(err, ENOENT, "Secure Boot needs " UEFI_KEYS_TEMPLATE "; the package is called ovmf");
+	if (rc == 0)
+		rc = uefi_keys_enroll(f->content, template.data, err);
+	buf_free(&template);
+	if (rc < 0)
+		return err_prefix(err, rc, "Microsoft's keys cannot be enrolled (secure_boot = 0 boots without)");
+	return rc > 0 ? store_file_write(f, 0, FIRMWARE_VARS_BYTES, err) : 0;
+}
+
+/* Encrypts a state that a takeover has brought. The second write replaces the plain one. */
+static int encrypt_tpm(const char *key, struct store_file *f, struct err *err)
+{
+	struct buf plain = {0}, state = {0};
+	size_t at, len;
+
+	if (tpm_slots_read(f->content, TPM_SLOTS_NO_KEY, &plain, NULL) < 0 || plain.len == 0)
+		return 0;
+	int rc = swtpm_file_encrypt(&plain, key, &state, err);
+	for (int slot = 0; rc == 0 && slot < 2; slot++)
+		rc = tpm_slots_write(f->content, key, &state, &at, &len, err) ?: store_file_write(f, at, len, err);
+	buf_free(&plain);
+	buf_free(&state);
+	return rc;
+}
+
+static int start_tpm(const char *run_dir, const struct firmware_job *job, const struct store_file *f, struct err *err)
+{
+	struct buf state = {0};
+	int rc = job->boots ? tpm_slots_read(f->content, job->tpm_key, &state, err) : 0;
+	int fd = rc < 0 ? rc : tpm_relay_start(run_dir, job, &state, err);
+
+	buf_free(&state);
+	if (fd < 0)
+		return fd;
+	if (dup2(fd, QEMU_TPM_FD) < 0 || fcntl(QEMU_TPM_FD, F_SETFD, 0) < 0)
+		return err_set(err, errno, "the socket of its TPM: %s", strerror(errno));
+	return 0;
+}
+
+static int prepare(const char *run_dir, struct err *err)
+{
+	static struct firmware_job job;
+	static struct store_file file;
+	int rc = firmware_job_read(run_dir, &job, err);
+
+	file.name = job.store;
+	file.qemu = -1;
+	if (rc == 0 && job.boots)
+		rc = store_file_read(&file, err);
+	if (rc == 0 && job.boots && job.enroll)
+		rc = enroll(&file, err);
+	if (rc == 0 && job.boots && job.tpm_key[0] != '\0')
+		rc = encrypt_tpm(job.tpm_key, &file, err);
+	return rc == 0 && job.tpm_key[0] != '\0' ? start_tpm(run_dir, &job, &file, err) : rc;
+}
+
+int main(int argc, char **argv)
+{
+	struct err err;
+
+	if (argc < 3) {
+		fputs(QEMU_FIRMWARE_PROGRAM " is started by gantry-agent for domains with Secure Boot or a TPM\n",
+		      stderr);
+		return 2;
+	}
+	if (prepare(argv[1], &err) == 0) {
+		execvp(argv[2], argv + 2);
+		err_set(&err, errno, "cannot start %s: %s", argv[2], strerror(errno));
+	}
+	fprintf(stderr, QEMU_FIRMWARE_PROGRAM ": %s\n", err.text);
+	return 1;
+}

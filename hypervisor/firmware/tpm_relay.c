@@ -1,0 +1,261 @@
+#include "hypervisor/firmware/tpm_relay.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <grp.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+
+#include "hypervisor/firmware/tpm_slots.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "hypervisor/qemu/qemu_args.h"
+
+#define STATE_FILE "tpm2-00.permall" /* swtpm's name */
+#define NOBODY 65534		     /* swtpm's user if QEMU has none of its own */
+#define AGAIN_MS 1000
+#define MESSAGE_BYTES 65536 /* a TPM's commands have at most 4096 */
+
+/* QEMU sends the socket for the guest's commands over the control socket. Ends that belong together are neighbours. */
+enum end { QEMU_CONTROL, SWTPM_CONTROL, QEMU_COMMANDS, SWTPM_COMMANDS, N_ENDS };
+
+struct relay {
+	const char *run_dir;
+	struct firmware_job job; /* its store is the one that has `stored` */
+	int folder;
+	struct pollfd ends[N_ENDS];
+	struct buf stored;
+	bool guest_ran; /* it has got an answer from a TPM with a state */
+	struct store_file file;
+};
+
+/* ---- the state ---- */
+
+/* swtpm is not trusted: its guest may have taken it over. Nothing is appended while it has no state. */
+static int read_state(const struct relay *r, struct buf *ret, struct err *err)
+{
+	_cleanup_close_ int fd = openat(r->folder, STATE_FILE, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+	ssize_t n = fd < 0 ? -1 : pread(fd, buf_reserve(ret, FIRMWARE_TPM_SLOT_BYTES), FIRMWARE_TPM_SLOT_BYTES, 0);
+
+	if (n < 0)
+		return errno == ENOENT ? 0 : err_set(err, errno, "swtpm's " STATE_FILE ": %s", strerror(errno));
+	ret->len = (size_t)n;
+	return 0;
+}
+
+static int write_state(struct relay *r, const char *store, const struct buf *state, struct err *err)
+{
+	size_t at, len;
+	int rc;
+
+	r->file.name = store;
+	rc = store_file_read(&r->file, err);
+	if (rc == 0)
+		rc = tpm_slots_write(r->file.content, r->job.tpm_key, state, &at, &len, err);
+	return rc < 0 ? rc : store_file_write(&r->file, at, len, err);
+}
+
+/* Writes the state if it has changed, or if the agent has moved the store to another pool. */
+static int store_once(struct relay *r, struct err *err)
+{
+	struct firmware_job now;
+	struct buf state = {0};
+	int rc = firmware_job_read(r->run_dir, &now, err);
+
+	if (rc == 0)
+		rc = read_state(r, &state, err);
+	if (rc < 0 || state.len == 0) {
+		buf_free(&state);
+		return rc;
+	}
+	r->guest_ran = true;
+	if (state.len != r->stored.len || memcmp(state.data, r->stored.data, state.len) != 0 ||
+	    strcmp(now.store, r->job.store) != 0)
+		rc = write_state(r, now.store, &state, err);
+	buf_free(rc == 0 ? &r->stored : &state);
+	if (rc == 0) {
+		r->stored = state;
+		strcpy(r->job.store, now.store);
+	}
+	return rc;
+}
+
+/* The guest waits for as long as the pool does not take the state. Returns false if QEMU has ended. */
+static bool store(struct relay *r)
+{
+	struct pollfd qemu = {.fd = r->ends[QEMU_CONTROL].fd, .events = POLLRDHUP};
+	struct err err;
+
+	for (int tries = 0; store_once(r, &err) < 0; tries++) {
+		if (poll(&qemu, 1, AGAIN_MS) > 0)
+			return false;
+		if (tries == 0)
+			fprintf(stderr, QEMU_FIRMWARE_PROGRAM ": the TPM waits: %s\n", err.text);
+	}
+	return true;
+}
+
+/* ---- relaying ---- */
+
+union one_fd {
+	struct cmsghdr header;
+	char bytes[CMSG_SPACE(sizeof(int))];
+};
+
+/* Keeps the socket that QEMU has sent, and puts another one for swtpm in its place. Returns that, or -1. */
+static int swap_socket(struct relay *r, struct cmsghdr *sent)
+{
+	int pair[2];
+
+	if (sent->cmsg_len != CMSG_LEN(sizeof(int)) || r->ends[QEMU_COMMANDS].fd >= 0 ||
+	    socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
+		return -1;
+	memcpy(&r->ends[QEMU_COMMANDS].fd, CMSG_DATA(sent), sizeof(int));
+	memcpy(CMSG_DATA(sent), &pair[1], sizeof(int));
+	r->ends[SWTPM_COMMANDS].fd = pair[0];
+	return pair[1];
+}
+
+/* The state that QEMU loads from another cluster is stored before QEMU has finished loading, and so before COMMIT. */
+static bool waits_for_store(const struct relay *r, enum end from)
+{
+	return from == SWTPM_COMMANDS || (from == SWTPM_CONTROL && r->job.arrives && r->stored.len == 0);
+}
+
+/* Passes on what has arrived at one end. Returns false if QEMU or swtpm has ended. */
+static bool pass_on(struct relay *r, enum end from)
+{
+	static uint8_t bytes[MESSAGE_BYTES];
+	union one_fd control;
+	struct iovec part = {.iov_base = bytes, .iov_len = sizeof(bytes)};
+	struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1};
+	_cleanup_close_ int for_swtpm = -1;
+	ssize_t n;
+
+	if (from == QEMU_CONTROL) {
+		message.msg_control = &control;
+		message.msg_controllen = CMSG_LEN(sizeof(int));
+	}
+	n = recvmsg(r->ends[from].fd, &message, MSG_CMSG_CLOEXEC);
+	if (n <= 0 || (waits_for_store(r, from) && !store(r)))
+		return false;
+	if (CMSG_FIRSTHDR(&message) && (for_swtpm = swap_socket(r, CMSG_FIRSTHDR(&message))) < 0)
+		return false;
+	part.iov_len = (size_t)n;
+	return sendmsg(r->ends[from ^ 1].fd, &message, MSG_NOSIGNAL) == n;
+}
+
+static void relay(struct relay *r)
+{
+	for (;;) {
+		int n = poll(r->ends, N_ENDS, AGAIN_MS);
+
+		/* A write may have gone to the old store while the agent was copying it to another pool. */
+		if (n == 0 && r->guest_ran && !store(r))
+			return;
+		for (enum end e = 0; n > 0 && e < N_ENDS; e++)
+			if (r->ends[e].revents && !pass_on(r, e))
+				return;
+	}
+}
+
+/* ---- swtpm ---- */
+
+/* Returns a pipe that has the key, for swtpm to inherit. */
+static int key_pipe(const char *key)
+{
+	int ends[2];
+
+	if (pipe(ends) < 0 || write(ends[1], key, strlen(key)) < 0)
+		return -1;
+	close(ends[1]);
+	return ends[0];
+}
+
+static uint32_t swtpm_user(const struct relay *r)
+{
+	return geteuid() != 0 ? geteuid() : r->job.uid ?: NOBODY;
+}
+
+/* The migration key keeps the state encrypted in QEMU's stream, and so in saved images. Returns only if it fails. */
+static void become_swtpm(const struct relay *r, int control, pid_t parent)
+{
+	uint32_t uid = swtpm_user(r);
+	char *ctrl = str_printf("type=unixio,clientfd=%d", dup(control)),
+	     *key = str_printf("fd=%d,mode=aes-256-cbc", key_pipe(r->job.tpm_key)),
+	     *migration_key = str_printf("fd=%d,mode=aes-256-cbc", key_pipe(r->job.tpm_stream_key));
+
+	if (fchdir(r->folder) < 0 || (geteuid() == 0 && (setgroups(0, NULL) < 0 || setgid(uid) < 0 || setuid(uid) < 0)))
+		return;
+	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 && prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent)
+		execlp("swtpm", "swtpm", "socket", "--tpm2", "--tpmstate", "dir=.,mode=0600", "--ctrl", ctrl, "--key",
+		       key, "--migration-key", migration_key, NULL);
+}
+
+static void run(struct relay *r)
+{
+	pid_t self = getpid(), pid;
+	int pair[2];
+
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0 || (pid = fork()) < 0) {
+		perror(QEMU_FIRMWARE_PROGRAM ": cannot start swtpm");
+		return;
+	}
+	if (pid == 0) {
+		become_swtpm(r, pair[1], self);
+		perror(QEMU_FIRMWARE_PROGRAM ": a TPM needs the package swtpm; it cannot be started");
+		return;
+	}
+	close(pair[1]);
+	r->ends[SWTPM_CONTROL].fd = pair[0];
+	relay(r);
+}
+
+/* Nobody else can enter the folder until it has the state. */
+static int make_folder(struct relay *r, struct err *err)
+{
+	_cleanup_free_ char *path = str_printf("%s/" QEMU_TPM_FOLDER, r->run_dir);
+	uint32_t uid = swtpm_user(r);
+	_cleanup_close_ int fd = -1;
+
+	if ((mkdir(path, 0700) < 0 && errno != EEXIST) || (r->folder = open(path, O_DIRECTORY | O_CLOEXEC)) < 0)
+		return err_set(err, errno, "folder %s: %s", path, strerror(errno));
+	unlinkat(r->folder, STATE_FILE, 0);
+	if (r->stored.len > 0 &&
+	    ((fd = openat(r->folder, STATE_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)) < 0 ||
+	     write(fd, r->stored.data, r->stored.len) != (ssize_t)r->stored.len || fchown(fd, uid, (gid_t)-1) < 0))
+		return err_set(err, errno, "%s/" STATE_FILE ": %s", path, strerror(errno));
+	return fchown(r->folder, uid, (gid_t)-1) < 0 ? err_set(err, errno, "folder %s: %s", path, strerror(errno)) : 0;
+}
+
+int tpm_relay_start(const char *run_dir, const struct firmware_job *job, const struct buf *state, struct err *err)
+{
+	static struct relay r;
+	int pair[2], rc;
+	pid_t pid;
+
+	r.run_dir = run_dir;
+	r.job = *job;
+	if (state->len > 0)
+		buf_append(&r.stored, state->data, state->len);
+	rc = make_folder(&r, err);
+	if (rc < 0)
+		return rc;
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0 || (pid = fork()) < 0)
+		return err_set(err, errno, "cannot start its TPM: %s", strerror(errno));
+	if (pid > 0) {
+		close(pair[0]);
+		return pair[1];
+	}
+	close(pair[1]);
+	for (enum end e = 0; e < N_ENDS; e++)
+		r.ends[e] = (struct pollfd){.fd = -1, .events = POLLIN};
+	r.ends[QEMU_CONTROL].fd = r.file.qemu = pair[0];
+	run(&r);
+	_exit(0);
+}

@@ -1,0 +1,440 @@
+/* The guests' firewall in the kernel: an eBPF program for each direction of a tap (docs/internals/firewall.md). */
+#include <linux/pkt_cls.h>
+
+#include "hypervisor/network/firewall/filter_parse.bpf.h"
+
+#define OTHER_IDLE_S 180 /* all but TCP, and TCP that is unanswered or has ended */
+#define FRAGMENTS_S 30
+#define SEEN_AGAIN_S 60
+#define FIRST_EPHEMERAL_PORT 32768
+
+#define TABLE(name, kind, key_type, value_type, entries, flags)                                                        \
+	struct {                                                                                                       \
+		__uint(type, kind);                                                                                    \
+		__uint(key_size, sizeof(key_type));                                                                    \
+		__uint(value_size, sizeof(value_type));                                                                \
+		__uint(max_entries, entries);                                                                          \
+		__uint(map_flags, flags);                                                                              \
+	} name SEC(".maps")
+#define HASH(name, key_type, value_type, entries)                                                                      \
+	TABLE(name, BPF_MAP_TYPE_HASH, key_type, value_type, entries, BPF_F_NO_PREALLOC)
+
+TABLE(state, BPF_MAP_TYPE_ARRAY, __u32, __u64, 1, BPF_F_MMAPABLE);
+HASH(cards, struct filter_card_key, struct filter_card, 2 * LIMIT_DOMAINS);
+HASH(owned, struct filter_owned_key, __u8, 8 * LIMIT_DOMAINS);
+HASH(rules, struct filter_rule_key, struct filter_rule, 2 * LIMIT_FIREWALL_RULES);
+HASH(members, struct filter_member_key, __u8, 4 * LIMIT_FIREWALL_MEMBERS); /* in their group and FILTER_ANY_GROUP */
+TABLE(FILTER_CONNECTIONS, BPF_MAP_TYPE_LRU_HASH, struct filter_connection_key, struct filter_connection,
+      LIMIT_FIREWALL_CONNECTIONS, 0);
+HASH(flows, struct filter_flow_key, __u64, 64 * LIMIT_FIREWALL_FLOWS);
+HASH(counters, struct filter_counter_key, __u64, 4 * LIMIT_DOMAINS);
+
+/* A connection as the rules see it, and what they say. Its first part is the key of its flow. */
+struct question {
+	struct filter_flow_key flow;
+	__u64 state;
+	__u32 now_s;
+	__u32 rule_id; /* of the rule that allows it; 0: none */
+	__u32 set;     /* the set that is being searched */
+};
+
+static __always_inline bool same_mac(const struct filter_mac *a, const struct filter_mac *b)
+{
+	return ((a->words[0] ^ b->words[0]) | (a->words[1] ^ b->words[1]) | (a->words[2] ^ b->words[2])) == 0;
+}
+
+static __always_inline __u32 ip_difference(const struct filter_ip *a, const struct filter_ip *b,
+					   const struct filter_ip *mask)
+{
+	__u32 bits = 0;
+
+	for (int i = 0; i < 4; i++)
+		bits |= (a->words[i] ^ b->words[i]) & (mask ? mask->words[i] : ~0u);
+	return bits;
+}
+
+static __always_inline const struct filter_card *card_of(const struct question *q)
+{
+	const struct filter_card_key key = {FILTER_HALF(q->state, FILTER_CARDS), q->flow.ifindex};
+
+	return bpf_map_lookup_elem(&cards, &key);
+}
+
+/* Looks for the MAC address if there is one, otherwise for the IP address. */
+static __always_inline bool is_member(const struct question *q, __u16 group, const struct filter_mac *mac,
+				      const struct filter_ip *ip)
+{
+	struct filter_member_key key = {FILTER_HALF(q->state, FILTER_MEMBERS), group, !ip, .ip = {{0}}};
+
+	if (ip)
+		key.ip = *ip;
+	else
+		key.mac = *mac;
+	return bpf_map_lookup_elem(&members, &key);
+}
+
+/* ---- the rules ---- */
+
+static __always_inline bool peer_matches(const struct filter_rule *rule, const struct question *q)
+{
+	if (rule->peer == FILTER_PEER_ANY)
+		return true;
+	if (rule->peer == FILTER_PEER_GROUP)
+		return is_member(q, rule->group, &q->flow.peer_mac, NULL) ||
+		       is_member(q, rule->group, NULL, &q->flow.peer);
+	return is_ipv4(&q->flow.peer) == (rule->peer == FILTER_PEER_IPV4) &&
+	       ip_difference(&q->flow.peer, &rule->ip, &rule->mask) == 0;
+}
+
+/* Like the next function, returns 1 to end its loop. */
+static long try_rule(__u32 position, struct question *q)
+{
+	const struct filter_rule_key key = {FILTER_HALF(q->state, FILTER_RULES), q->set, position};
+	const struct filter_rule *rule = bpf_map_lookup_elem(&rules, &key);
+	const __u8 protocol = is_icmp(q->flow.protocol) ? IPPROTO_ICMP : q->flow.protocol;
+
+	if (!rule)
+		return 1;
+	if (rule->direction != q->flow.direction || (rule->protocol != 0 && rule->protocol != protocol) ||
+	    q->flow.port < rule->port_first || q->flow.port > rule->port_last || !peer_matches(rule, q))
+		return 0;
+	q->rule_id = rule->id;
+	return 1;
+}
+
+static long try_set(__u32 position, struct question *q)
+{
+	const struct filter_card *card = card_of(q);
+
+	if (!card)
+		return 1;
+	q->set = card->sets[position % LIMIT_FIREWALL_SETS];
+	bpf_loop(LIMIT_FIREWALL_SET_RULES, try_rule, q, 0);
+	return q->rule_id != 0;
+}
+
+/* Returns whether the rules allow the connection, and sets q->rule_id. Global like parse_packet(). */
+__noinline int is_allowed(struct question *q)
+{
+	const struct filter_card *card = q ? card_of(q) : NULL;
+	struct question search;
+
+	if (!card)
+		return false;
+	q->rule_id = 0;
+	if (!card->closed[q->flow.direction & 1])
+		return true;
+	search = *q; /* a loop takes its data only from the stack */
+	bpf_loop(card->n_sets, try_set, &search, 0);
+	q->rule_id = search.rule_id;
+	return q->rule_id != 0;
+}
+
+/* ---- counters and flows ---- */
+
+/* Returns the new value, or the highest one if the table is full. */
+static __always_inline __u64 count(const struct question *q, enum filter_counter counter, __u32 which, __u64 more)
+{
+	const struct filter_counter_key key = {q->flow.ifindex, counter, which};
+	__u64 zero = 0, *value = bpf_map_lookup_elem(&counters, &key);
+
+	if (!value) {
+		bpf_map_update_elem(&counters, &key, &zero, BPF_NOEXIST);
+		value = bpf_map_lookup_elem(&counters, &key);
+	}
+	if (!value)
+		return ~0ull;
+	__sync_fetch_and_add(value, more);
+	return *value;
+}
+
+/* Adds `more` connections or refused frames to the flow; 0 only marks it as seen. A guest that scans ports fills only
+ * its own share of the table. */
+__noinline int record(const struct question *q, enum filter_verdict verdict, __u64 more)
+{
+	const bool refused = verdict != FILTER_ALLOWED;
+	struct filter_flow_key key; /* Linux 6.1 takes a key only from the stack */
+	__u64 *value;
+
+	if (!q)
+		return 0;
+	key = q->flow;
+	key.verdict = verdict;
+	if (refused)
+		count(q, FILTER_COUNT_REFUSED, q->flow.direction, more);
+	else if (q->rule_id != 0 && more != 0)
+		count(q, FILTER_COUNT_RULE, q->rule_id, more);
+	value = bpf_map_lookup_elem(&flows, &key);
+	if (value)
+		__sync_fetch_and_add(value, more);
+	else if (count(q, FILTER_COUNT_FLOWS, refused, 1) <= LIMIT_FIREWALL_FLOWS &&
+		 bpf_map_update_elem(&flows, &key, &more, BPF_ANY) != 0)
+		count(q, FILTER_COUNT_FLOWS, refused, LIMIT_FIREWALL_FLOWS);
+	return 0;
+}
+
+/* ---- connections ---- */
+
+static __always_inline void key_of(const struct frame *f, __u32 ifindex, struct filter_connection_key *key)
+{
+	const bool out = f->direction == FILTER_OUT;
+
+	*key = (struct filter_connection_key){.ifindex = ifindex, .protocol = f->protocol};
+	key->guest = out ? f->source : f->destination;
+	key->peer = out ? f->destination : f->source;
+	key->guest_port = out ? f->source_port : f->destination_port;
+	key->peer_port = out ? f->destination_port : f->source_port;
+}
+
+static __always_inline void key_of_fragments(const struct frame *f, __u32 ifindex, struct filter_connection_key *key)
+{
+	key_of(f, ifindex, key);
+	key->fragments = 1 + f->direction;
+	key->guest_port = f->fragment_id >> 16;
+	key->peer_port = f->fragment_id;
+	key->protocol = 0; /* in IPv6 only the first fragment tells it */
+}
+
+static __always_inline struct filter_connection *find(const struct filter_connection_key *key, __u32 now_s)
+{
+	struct filter_connection *c = bpf_map_lookup_elem(&FILTER_CONNECTIONS, key);
+
+	return c && c->expires_s > now_s ? c : NULL;
+}
+
+/* Turns the question to the connection of this key, begun in this direction. */
+static __always_inline void ask_about(struct question *q, const struct filter_connection_key *key, __u8 direction)
+{
+	q->flow.direction = direction;
+	q->flow.protocol = key->protocol;
+	q->flow.peer = key->peer;
+	q->flow.port = !has_ports(key->protocol) ? 0 : direction == FILTER_OUT ? key->peer_port : key->guest_port;
+}
+
+/* Returns whether the rules still allow the connection, with the MAC address that its peer has in this frame. */
+static __always_inline bool continues(struct filter_connection *c, const struct frame *f, struct question *q)
+{
+	const __u8 side = f->direction & 1;
+	bool lasts;
+
+	if (c->generation != FILTER_GENERATION(q->state) || !same_mac(&c->peer_macs[side], &q->flow.peer_mac)) {
+		if (!is_allowed(q))
+			return false;
+		if (c->generation != FILTER_GENERATION(q->state))
+			c->peer_macs[!side] = q->flow.peer_mac;
+		c->peer_macs[side] = q->flow.peer_mac;
+		c->generation = FILTER_GENERATION(q->state);
+	}
+	if (side == FILTER_OUT) {
+		c->guest_mac = f->from_mac;
+		c->guest_generation = FILTER_GENERATION(q->state);
+	}
+	if (side != c->direction)
+		c->answered = true;
+	if (f->tcp_flags & TCP_FIN)
+		c->finished[side] = true;
+	lasts = f->protocol == IPPROTO_TCP && c->answered && !(f->tcp_flags & TCP_RST) &&
+		!(c->finished[0] && c->finished[1]);
+	c->expires_s = q->now_s + (lasts ? FILTER_TCP_IDLE_S : OTHER_IDLE_S);
+	if (q->now_s - c->counted_s >= SEEN_AGAIN_S) {
+		c->counted_s = q->now_s;
+		record(q, FILTER_ALLOWED, 0);
+	}
+	return true;
+}
+
+/* The short way for most frames, with one look into a table: returns whether continues() has passed a frame with the
+ * same addresses in this second and generation, and would change nothing now. */
+__noinline int is_routine(const struct frame *f, const struct question *q)
+{
+	struct filter_connection_key key;
+	const struct filter_connection *c;
+
+	if (!f || !q || f->kind != FRAME_TRACKED || f->fragmented || f->tcp_flags & (TCP_FIN | TCP_RST))
+		return false;
+	key_of(f, q->flow.ifindex, &key);
+	c = bpf_map_lookup_elem(&FILTER_CONNECTIONS, &key);
+	if (!c || c->generation != FILTER_GENERATION(q->state) || !c->answered ||
+	    c->expires_s != q->now_s + (f->protocol == IPPROTO_TCP ? FILTER_TCP_IDLE_S : OTHER_IDLE_S))
+		return false;
+	if (f->direction == FILTER_IN)
+		return same_mac(&c->peer_macs[FILTER_IN], &f->from_mac);
+	return same_mac(&c->peer_macs[FILTER_OUT], &f->to_mac) && c->guest_generation == c->generation &&
+	       same_mac(&c->guest_mac, &f->from_mac);
+}
+
+static __always_inline void remember(const struct filter_connection_key *key, const struct question *q, __u32 idle_s)
+{
+	const struct filter_connection c = {
+		.generation = FILTER_GENERATION(q->state),
+		.expires_s = q->now_s + idle_s,
+		.counted_s = q->now_s,
+		.peer_macs = {q->flow.peer_mac, q->flow.peer_mac},
+		.direction = q->flow.direction,
+	};
+
+	bpf_map_update_elem(&FILTER_CONNECTIONS, key, &c, BPF_ANY);
+}
+
+/* For a TCP connection that is older than the firewall. Otherwise a server that may connect to anything would keep
+ * such a connection from a forbidden client alive by sending to it. */
+static __always_inline bool looks_like_reply(const struct frame *f)
+{
+	return f->protocol == IPPROTO_TCP && f->kind != FRAME_OPENS && f->source_port < FIRST_EPHEMERAL_PORT &&
+	       f->destination_port >= FIRST_EPHEMERAL_PORT;
+}
+
+/* Like the next two functions, returns whether the frame passes. */
+__noinline int pass_packet(const struct frame *f, struct question *q)
+{
+	struct filter_connection_key key;
+	struct filter_connection *c;
+
+	if (!f || !q)
+		return false;
+	key_of(f, q->flow.ifindex, &key);
+	c = f->kind == FRAME_TRACKED ? find(&key, q->now_s) : NULL;
+	if (c) {
+		ask_about(q, &key, c->direction);
+		if (continues(c, f, q))
+			return true;
+		if (f->protocol == IPPROTO_TCP) /* only a SYN begins it anew */
+			return false;
+	}
+	ask_about(q, &key, f->direction);
+	if (!is_allowed(q))
+		return false;
+	if (looks_like_reply(f)) {
+		ask_about(q, &key, !f->direction);
+		if (!is_allowed(q))
+			return false;
+	}
+	if (f->kind == FRAME_OPENS || !is_icmp(f->protocol))
+		remember(&key, q, OTHER_IDLE_S);
+	record(q, FILTER_ALLOWED, 1);
+	return true;
+}
+
+/* An ICMP error passes if it goes to the sender of the packet that it quotes, and that belongs to a connection. */
+__noinline int pass_error(struct __sk_buff *skb, const struct frame *f, const struct question *q)
+{
+	struct filter_connection_key key;
+	const struct filter_connection *c;
+	struct frame quoted;
+
+	if (!f || !q)
+		return false;
+	quoted = (struct frame){.at = f->at, .end = f->end, .ether_type = f->ether_type, .direction = !f->direction};
+	parse_packet(skb, &quoted);
+	if ((quoted.kind != FRAME_TRACKED && quoted.kind != FRAME_OPENS) ||
+	    ip_difference(&quoted.source, &f->destination, NULL) != 0)
+		return false;
+	key_of(&quoted, q->flow.ifindex, &key);
+	c = find(&key, q->now_s);
+	return c && c->generation == FILTER_GENERATION(q->state);
+}
+
+/* Only the first fragment has the ports; the others follow it. */
+__noinline int pass_fragment(const struct frame *f, struct question *q)
+{
+	struct filter_connection_key key;
+	const struct filter_connection *c;
+
+	if (!f || !q)
+		return false;
+	key_of_fragments(f, q->flow.ifindex, &key);
+	if (f->kind != FRAME_FRAGMENT) {
+		remember(&key, q, FRAGMENTS_S);
+		return true;
+	}
+	c = find(&key, q->now_s);
+	return (c && same_mac(&c->peer_macs[0], &q->flow.peer_mac)) || is_allowed(q);
+}
+
+/* ---- a frame ---- */
+
+static __always_inline bool is_foreign(const struct question *q, const struct filter_ip *ip)
+{
+	const struct filter_owned_key key = {FILTER_HALF(q->state, FILTER_OWNED), q->flow.ifindex, *ip};
+
+	return !bpf_map_lookup_elem(&owned, &key) && is_member(q, FILTER_ANY_GROUP, NULL, ip);
+}
+
+/* Returns whether the guest uses an address by which rules recognize another card, and puts it into the flow. */
+static __always_inline bool is_spoofed(const struct frame *f, const struct filter_card *card, struct question *q)
+{
+	if (f->claims && is_foreign(q, &f->claimed))
+		q->flow.peer = f->claimed;
+	else if ((f->is_ip && is_foreign(q, &f->source)) ||
+		 (!same_mac(&f->from_mac, &card->mac) && is_member(q, FILTER_ANY_GROUP, &f->from_mac, NULL)))
+		q->flow.peer = f->source;
+	else
+		return false;
+	q->flow.peer_mac = f->from_mac;
+	return true;
+}
+
+static __always_inline bool passes(struct __sk_buff *skb, const struct frame *f, const struct filter_card *card,
+				   struct question *q)
+{
+	switch (f->kind) {
+	case FRAME_HIDDEN:
+		return false;
+	case FRAME_FOREIGN:
+		return !card->closed[f->direction & 1];
+	case FRAME_BASIC:
+		return true;
+	case FRAME_FRAGMENT:
+		return pass_fragment(f, q);
+	}
+	if (!(f->kind == FRAME_ERROR && pass_error(skb, f, q)) && !pass_packet(f, q))
+		return false;
+	return !f->fragmented || pass_fragment(f, q);
+}
+
+static __always_inline int filter(struct __sk_buff *skb, const __u8 direction)
+{
+	const __u32 first = 0;
+	const volatile __u64 *current = bpf_map_lookup_elem(&state, &first);
+	struct question q = {.flow = {.ifindex = skb->ifindex, .direction = direction}};
+	struct frame f = {.direction = direction};
+	const struct filter_card *card;
+	bool spoofed;
+
+	if (!current)
+		return TC_ACT_SHOT;
+	q.state = *current;
+	q.now_s = bpf_ktime_get_coarse_ns() / 1000000000;
+	parse_frame(skb, &f);
+	if (is_routine(&f, &q))
+		return TC_ACT_UNSPEC;
+	card = card_of(&q);
+	if (!card)
+		return TC_ACT_SHOT;
+	q.flow.is_ip = f.is_ip;
+	q.flow.protocol = f.protocol;
+	q.flow.port = !f.is_ip ? f.ether_type : has_ports(f.protocol) ? f.destination_port : 0;
+	q.flow.peer = direction == FILTER_OUT ? f.destination : f.source;
+	q.flow.peer_mac = direction == FILTER_OUT ? f.to_mac : f.from_mac;
+	spoofed = direction == FILTER_OUT && is_spoofed(&f, card, &q);
+	if (spoofed || !passes(skb, &f, card, &q)) {
+		record(&q, spoofed ? FILTER_SPOOFED : FILTER_REFUSED, 1);
+		return TC_ACT_SHOT;
+	}
+	/* After one change the agent has begun another, in the halves that were read here. */
+	if (*current / FILTER_STEP > (q.state / FILTER_STEP & ~1ull) + 2)
+		return TC_ACT_SHOT;
+	return TC_ACT_UNSPEC; /* other filters may follow */
+}
+
+SEC("tc")
+int gantry_fw_in(struct __sk_buff *skb)
+{
+	return filter(skb, FILTER_IN);
+}
+
+SEC("tc")
+int gantry_fw_out(struct __sk_buff *skb)
+{
+	return filter(skb, FILTER_OUT);
+}

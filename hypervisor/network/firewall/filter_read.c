@@ -1,0 +1,148 @@
+/* The tables that the program fills: flows, counters and connections. */
+#include <bpf/bpf.h>
+#include <errno.h>
+#include <net/if.h>
+#include <string.h>
+#include <time.h>
+
+#include "lib/base/cleanup.h"
+#include "hypervisor/network/firewall/filter_internal.h"
+#include "lib/pb/pb.h"
+
+#define BATCH_ROWS 1024
+
+/* Reads a table in batches. */
+struct reader {
+	int table;
+	size_t key_size, value_size;
+	bool deletes;
+	uint8_t *keys, *values;
+	uint32_t position, at, n;
+	bool begun, ended;
+};
+
+/* False: there are no more rows, and the reader is freed. */
+static bool read_row(struct reader *r, void *key, void *value)
+{
+	if (!r->begun) {
+		r->keys = mem_alloc(BATCH_ROWS * r->key_size);
+		r->values = mem_alloc(BATCH_ROWS * r->value_size);
+	}
+	while (r->at == r->n && !r->ended) {
+		int rc;
+
+		r->at = 0;
+		r->n = BATCH_ROWS;
+		rc = (r->deletes ? bpf_map_lookup_and_delete_batch : bpf_map_lookup_batch)(
+			r->table, r->begun ? &r->position : NULL, &r->position, r->keys, r->values, &r->n, NULL);
+		r->begun = true;
+		r->ended = rc < 0;
+		if (rc < 0 && rc != -ENOENT) /* ENOENT comes with the last rows */
+			r->n = 0;
+	}
+	if (r->at == r->n) {
+		free(r->keys);
+		free(r->values);
+		return false;
+	}
+	memcpy(key, r->keys + r->at * r->key_size, r->key_size);
+	memcpy(value, r->values + r->at++ * r->value_size, r->value_size);
+	return true;
+}
+
+void port_filter_collect(struct port_filter *f, struct flow_log *log, uint64_t now_ms)
+{
+	struct filter_flow_key flow;
+	struct filter_counter_key counter;
+	uint64_t count;
+	struct reader flows = {f->flows, sizeof(flow), sizeof(count), .deletes = true};
+	struct reader counters = {f->counters, sizeof(counter), sizeof(count), .deletes = true};
+	const struct filter_tap *tap;
+
+	for (size_t i = 0; i < f->n_taps; i++)
+		flow_log_watch(log, f->taps[i].uuid, now_ms);
+	while (read_row(&flows, &flow, &count))
+		if ((tap = port_filter__tap(f, flow.ifindex)))
+			flow_log_add(log, tap->uuid, &flow, count, now_ms);
+	while (read_row(&counters, &counter, &count))
+		if ((tap = port_filter__tap(f, counter.ifindex)))
+			flow_log_count(log, tap->uuid, &counter, count, now_ms);
+	flow_log_trim(log, now_ms);
+}
+
+/* ---- connections ---- */
+
+/* The clock of the program. */
+static uint32_t now_s(void)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
+	return (uint32_t)now.tv_sec;
+}
+
+static uint32_t *ifindexes_of(char *const *taps, size_t n)
+{
+	uint32_t *ifindexes = mem_alloc((n + 1) * sizeof(*ifindexes));
+
+	for (size_t i = 0; i < n; i++)
+		ifindexes[i] = if_nametoindex(taps[i]);
+	return ifindexes;
+}
+
+Gantry__MigrationConnections *port_filter_export(struct port_filter *f, char *const *taps, size_t n, size_t most)
+{
+	Gantry__MigrationConnections *list = PB_NEW(Gantry__MigrationConnections, gantry__migration_connections__init);
+	_cleanup_free_ uint32_t *ifindexes = ifindexes_of(taps, n);
+	struct filter_connection_key key;
+	struct filter_connection value;
+	struct reader reader = {f->connections, sizeof(key), sizeof(value)};
+	const uint32_t now = now_s();
+
+	while (read_row(&reader, &key, &value)) {
+		Gantry__MigrationConnection *c;
+		size_t nic = 0;
+
+		while (nic < n && ifindexes[nic] != key.ifindex)
+			nic++;
+		if (nic == n || key.fragments || value.expires_s <= now || list->n_connections >= most)
+			continue;
+		c = PB_NEW(Gantry__MigrationConnection, gantry__migration_connection__init);
+		c->nic = nic;
+		c->ip_protocol = key.protocol;
+		pb_set_bytes(&c->guest_ip, &key.guest, sizeof(key.guest));
+		pb_set_bytes(&c->peer_ip, &key.peer, sizeof(key.peer));
+		c->guest_port = key.guest_port;
+		c->peer_port = key.peer_port;
+		c->direction = value.direction;
+		c->left_s = value.expires_s - now;
+		c->answered = value.answered;
+		PB_APPEND(list, connections, c);
+	}
+	return list;
+}
+
+void port_filter_import(struct port_filter *f, char *const *taps, size_t n, const Gantry__MigrationConnections *list)
+{
+	_cleanup_free_ uint32_t *ifindexes = ifindexes_of(taps, n);
+	const uint32_t now = now_s();
+
+	for (size_t i = 0; i < list->n_connections; i++) {
+		const Gantry__MigrationConnection *c = list->connections[i];
+		struct filter_connection_key key = {
+			.guest_port = c->guest_port, .peer_port = c->peer_port, .protocol = c->ip_protocol};
+		const struct filter_connection value = {
+			.expires_s = now + (c->left_s < FILTER_TCP_IDLE_S ? c->left_s : FILTER_TCP_IDLE_S),
+			.direction = (int)c->direction == FILTER_OUT,
+			.answered = c->answered,
+		};
+
+		if (c->nic >= n || c->guest_ip.len != sizeof(key.guest) || c->peer_ip.len != sizeof(key.peer))
+			continue;
+		key.ifindex = ifindexes[c->nic];
+		memcpy(&key.guest, c->guest_ip.data, sizeof(key.guest));
+		memcpy(&key.peer, c->peer_ip.data, sizeof(key.peer));
+		/* It cannot fail for lack of room: an old connection gives way. */
+		(void)bpf_map_update_elem(f->connections, &key, &value, BPF_ANY);
+	}
+}

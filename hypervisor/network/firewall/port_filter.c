@@ -1,0 +1,286 @@
+#include <bpf/bpf.h>
+#include <bpf/libbpf.h>
+#include <errno.h>
+#include <net/if.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "lib/base/cleanup.h"
+#include "hypervisor/network/firewall/filter_internal.h"
+
+/* filter.bpf.c, compiled. */
+extern const unsigned char filter_program[];
+extern const size_t filter_program_bytes;
+
+#define TEXT_OF_(name) #name
+#define TEXT_OF(name) TEXT_OF_(name)
+
+/* Where the program is among the filters of a tap. */
+#define TC_PRIORITY 1
+#define TC_HANDLE 0x6766
+
+/* What a tap sends goes to the guest. */
+static struct bpf_tc_hook hook_of(uint32_t ifindex, int direction)
+{
+	return (struct bpf_tc_hook){.sz = sizeof(struct bpf_tc_hook),
+				    .ifindex = (int)ifindex,
+				    .attach_point = direction == FILTER_IN ? BPF_TC_EGRESS : BPF_TC_INGRESS};
+}
+
+/* Returns the ID of the program at the tap; 0: there is none. */
+static uint32_t program_at(uint32_t ifindex, int direction)
+{
+	const struct bpf_tc_hook hook = hook_of(ifindex, direction);
+	LIBBPF_OPTS(bpf_tc_opts, place, .handle = TC_HANDLE, .priority = TC_PRIORITY);
+
+	return ifindex != 0 && bpf_tc_query(&hook, &place) == 0 ? place.prog_id : 0;
+}
+
+static int attach(const struct port_filter *f, struct filter_tap *tap, struct err *err)
+{
+	struct bpf_tc_hook hook = hook_of(tap->ifindex, FILTER_IN);
+	int rc = bpf_tc_hook_create(&hook);
+	char name[IF_NAMESIZE];
+
+	rc = rc == -EEXIST ? 0 : rc;
+	for (int direction = FILTER_IN; rc == 0 && direction <= FILTER_OUT; direction++) {
+		LIBBPF_OPTS(bpf_tc_opts, place, .handle = TC_HANDLE, .priority = TC_PRIORITY,
+			    .prog_fd = f->programs[direction], .flags = BPF_TC_F_REPLACE);
+
+		hook = hook_of(tap->ifindex, direction);
+		rc = bpf_tc_attach(&hook, &place);
+	}
+	/* The qdisc "ingress" takes both programs for the same direction, so that the second replaces the first. */
+	if (rc == 0 && program_at(tap->ifindex, FILTER_IN) != f->program_ids[FILTER_IN])
+		rc = -EBUSY;
+	tap->attached = rc == 0;
+	if (rc == 0 || !if_indextoname(tap->ifindex, name))
+		return 0;
+	return err_set(err, -rc, "the firewall cannot be attached to '%s': %s; see 'tc qdisc show dev %s'", name,
+		       strerror(-rc), name);
+}
+
+void port_filter_remove(const struct filter_port *ports, size_t n)
+{
+	libbpf_set_print(NULL);
+	for (size_t i = 0; i < n; i++) {
+		const uint32_t ifindex = if_nametoindex(ports[i].ifname);
+
+		for (int direction = FILTER_IN; ifindex != 0 && direction <= FILTER_OUT; direction++) {
+			const struct bpf_tc_hook hook = hook_of(ifindex, direction);
+			LIBBPF_OPTS(bpf_tc_opts, place, .handle = TC_HANDLE, .priority = TC_PRIORITY);
+
+			(void)bpf_tc_detach(&hook, &place); /* fails if there is none */
+		}
+	}
+}
+
+/* ---- loading ---- */
+
+/* Returns a descriptor of the program's table of connections, or -1 if it has none that fits. */
+static int connections_of(uint32_t program_id, const struct bpf_map *wanted)
+{
+	uint32_t ids[16], size = sizeof(struct bpf_prog_info);
+	struct bpf_prog_info program = {.nr_map_ids = ARRAY_SIZE(ids), .map_ids = (uintptr_t)ids};
+	int fd = bpf_prog_get_fd_by_id(program_id), rc = fd < 0 ? fd : bpf_obj_get_info_by_fd(fd, &program, &size);
+
+	if (fd >= 0)
+		close(fd);
+	for (uint32_t i = 0; rc == 0 && i < program.nr_map_ids && i < ARRAY_SIZE(ids); i++) {
+		struct bpf_map_info map = {0};
+
+		size = sizeof(map);
+		fd = bpf_map_get_fd_by_id(ids[i]);
+		if (fd < 0)
+			continue;
+		if (bpf_obj_get_info_by_fd(fd, &map, &size) == 0 && strcmp(map.name, bpf_map__name(wanted)) == 0 &&
+		    map.key_size == bpf_map__key_size(wanted) && map.value_size == bpf_map__value_size(wanted))
+			return fd;
+		close(fd);
+	}
+	return -1;
+}
+
+static int take_connections_over(struct port_filter *f, const struct filter_port *ports, size_t n)
+{
+	struct bpf_map *map = bpf_object__find_map_by_name(f->object, TEXT_OF(FILTER_CONNECTIONS));
+	uint32_t id = 0;
+	int fd, rc;
+
+	for (size_t i = 0; i < n && id == 0; i++)
+		id = program_at(if_nametoindex(ports[i].ifname), FILTER_IN);
+	fd = id != 0 ? connections_of(id, map) : -1;
+	if (fd < 0)
+		return 0;
+	rc = bpf_map__reuse_fd(map, fd);
+	close(fd);
+	return rc;
+}
+
+static int find_programs(struct port_filter *f)
+{
+	static const char *const names[] = {[FILTER_IN] = "gantry_fw_in", [FILTER_OUT] = "gantry_fw_out"};
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(names); i++) {
+		struct bpf_prog_info info = {0};
+		uint32_t size = sizeof(info);
+
+		f->programs[i] = bpf_program__fd(bpf_object__find_program_by_name(f->object, names[i]));
+		rc = bpf_obj_get_info_by_fd(f->programs[i], &info, &size);
+		f->program_ids[i] = info.id;
+	}
+	return rc;
+}
+
+static int find_tables(struct port_filter *f)
+{
+	static const char *const names[FILTER_TABLES] = {[FILTER_CARDS] = "cards",
+							 [FILTER_OWNED] = "owned",
+							 [FILTER_RULES] = "rules",
+							 [FILTER_MEMBERS] = "members"};
+	void *state = mmap(NULL, sizeof(*f->state), PROT_READ | PROT_WRITE, MAP_SHARED,
+			   bpf_object__find_map_fd_by_name(f->object, "state"), 0);
+	struct timespec now;
+
+	if (state == MAP_FAILED)
+		return -errno;
+	f->state = state;
+	/* Connections that were taken over should not find their generation again: it begins with the microseconds
+	 * since the boot. */
+	clock_gettime(CLOCK_MONOTONIC, &now);
+	*f->state = ((uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000) * 2 * FILTER_STEP;
+	for (size_t i = 0; i < FILTER_TABLES; i++)
+		f->tables[i] = bpf_object__find_map_fd_by_name(f->object, names[i]);
+	f->connections = bpf_object__find_map_fd_by_name(f->object, TEXT_OF(FILTER_CONNECTIONS));
+	f->flows = bpf_object__find_map_fd_by_name(f->object, "flows");
+	f->counters = bpf_object__find_map_fd_by_name(f->object, "counters");
+	return 0;
+}
+
+int port_filter_new(const struct filter_port *ports, size_t n, struct port_filter **ret, struct err *err)
+{
+	struct port_filter *f = mem_alloc(sizeof(*f));
+	int rc;
+
+	libbpf_set_print(NULL);
+	f->object = bpf_object__open_mem(filter_program, filter_program_bytes, NULL);
+	rc = f->object ? take_connections_over(f, ports, n) : -errno;
+	if (rc == 0)
+		rc = bpf_object__load(f->object);
+	if (rc == 0)
+		rc = find_programs(f);
+	if (rc == 0)
+		rc = find_tables(f);
+	if (rc == 0) {
+		*ret = f;
+		return 0;
+	}
+	port_filter_free(f);
+	return err_set(err, -rc,
+		       "the kernel refuses the firewall's program: %s; it needs Linux 5.17 or later with eBPF",
+		       strerror(-rc));
+}
+
+static void free_taps(struct port_filter *f)
+{
+	for (size_t i = 0; i < f->n_taps; i++)
+		free(f->taps[i].uuid);
+	free(f->taps);
+}
+
+void port_filter_free(struct port_filter *f)
+{
+	if (!f)
+		return;
+	if (f->state)
+		munmap(f->state, sizeof(*f->state));
+	bpf_object__close(f->object);
+	for (size_t i = 0; i < FILTER_TABLES; i++) {
+		filter_write__free(&f->written[i][0]);
+		filter_write__free(&f->written[i][1]);
+	}
+	free_taps(f);
+	free(f);
+}
+
+/* ---- the taps ---- */
+
+static int compare_taps(const void *a, const void *b)
+{
+	const struct filter_tap *x = a, *y = b;
+
+	return (x->ifindex > y->ifindex) - (x->ifindex < y->ifindex);
+}
+
+struct filter_tap *port_filter__tap(const struct port_filter *f, uint32_t ifindex)
+{
+	const struct filter_tap key = {.ifindex = ifindex};
+
+	return f->n_taps ? bsearch(&key, f->taps, f->n_taps, sizeof(key), compare_taps) : NULL;
+}
+
+/* A tap that fails does not keep the program from the others. */
+static int attach_missing(struct port_filter *f, struct err *err)
+{
+	int rc = 0;
+
+	for (size_t i = 0; i < f->n_taps; i++) {
+		int failed = f->taps[i].attached ? 0 : attach(f, &f->taps[i], err);
+
+		rc = failed < 0 ? failed : rc;
+	}
+	return rc;
+}
+
+static void replace_taps(struct port_filter *f, const struct filter_port *ports, const uint32_t *ifindexes, size_t n)
+{
+	struct filter_tap *taps = mem_alloc((n + 1) * sizeof(*taps));
+	size_t n_taps = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		const struct filter_tap *old = port_filter__tap(f, ifindexes[i]);
+
+		if (ifindexes[i] != 0)
+			taps[n_taps++] =
+				(struct filter_tap){ifindexes[i], str_dup(ports[i].uuid), old && old->attached};
+	}
+	qsort(taps, n_taps, sizeof(*taps), compare_taps);
+	free_taps(f);
+	f->taps = taps;
+	f->n_taps = n_taps;
+}
+
+int port_filter_set(struct port_filter *f, const Gantry__FirewallGoals *goals, const struct filter_port *ports,
+		    size_t n, struct err *err)
+{
+	_cleanup_free_ uint32_t *ifindexes = mem_alloc((n + 1) * sizeof(*ifindexes));
+	int rc;
+
+	for (size_t i = 0; i < n; i++)
+		ifindexes[i] = if_nametoindex(ports[i].ifname);
+	rc = filter_write__tables(f, goals, ports, ifindexes, n, err);
+	if (rc < 0)
+		return rc;
+	replace_taps(f, ports, ifindexes, n);
+	return attach_missing(f, err);
+}
+
+int port_filter_keep(struct port_filter *f, bool *ret_mended, struct err *err)
+{
+	char name[IF_NAMESIZE];
+
+	*ret_mended = false;
+	for (struct filter_tap *tap = f->taps; tap && tap < f->taps + f->n_taps; tap++) {
+		if (!tap->attached || (program_at(tap->ifindex, FILTER_IN) == f->program_ids[FILTER_IN] &&
+				       program_at(tap->ifindex, FILTER_OUT) == f->program_ids[FILTER_OUT]))
+			continue;
+		tap->attached = false;
+		if (if_indextoname(tap->ifindex, name))
+			*ret_mended = true;
+	}
+	return attach_missing(f, err);
+}

@@ -1,0 +1,47 @@
+/* The guests' firewall on one host (docs/internals/firewall.md): loads the program, attaches it to the taps, and writes
+ * its tables. Synchronous: system calls only. Needs root and Linux 5.17. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/base/err.h"
+#include "hypervisor/network/firewall/flow_log.h"
+#include "proto/agent.pb-c.h"
+#include "proto/migration.pb-c.h"
+
+/* A network card of a domain. One whose tap does not exist is ignored. */
+struct filter_port {
+	const char *ifname; /* the tap */
+	const char *uuid;
+	const char *mac;
+	const char *ip; /* Nic.ip */
+};
+
+struct port_filter;
+
+/* Loads the program. If one of these taps still has an earlier one, the new one continues its connections. No tap
+ * changes until port_filter_set(). Owner: caller. */
+int port_filter_new(const struct filter_port *ports, size_t n, struct port_filter **ret, struct err *err);
+/* The programs stay at their taps, with their rules. */
+void port_filter_free(struct port_filter *f);
+/* Removes the programs from these taps, whichever process has attached them. */
+void port_filter_remove(const struct filter_port *ports, size_t n);
+
+/* Replaces the rules of all taps, atomically for passing frames, and attaches the program to new taps. Only the tables
+ * that change are written. If the goals are invalid or too large, the old rules stay. Collect the flows first: those
+ * of taps that are no longer listed are lost. */
+int port_filter_set(struct port_filter *f, const Gantry__FirewallGoals *goals, const struct filter_port *ports,
+		    size_t n, struct err *err);
+/* Attaches the program again wherever somebody has removed it, and then sets *ret_mended. */
+int port_filter_keep(struct port_filter *f, bool *ret_mended, struct err *err);
+
+/* Moves the counters and flows from the kernel into the log. now_ms: wall clock. */
+void port_filter_collect(struct port_filter *f, struct flow_log *log, uint64_t now_ms);
+
+/* Returns the open connections of these taps, at most `most`; MigrationConnection.nic is the position in `taps`. Reads
+ * the connections of the whole host. Owner: caller. */
+Gantry__MigrationConnections *port_filter_export(struct port_filter *f, char *const *taps, size_t n, size_t most);
+/* Adds connections from another host, and skips invalid ones. The rules judge each at its next packet. */
+void port_filter_import(struct port_filter *f, char *const *taps, size_t n, const Gantry__MigrationConnections *list);

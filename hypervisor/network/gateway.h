@@ -1,0 +1,26 @@
+/* The configuration of dnsmasq and nftables on the gateway of networks. Pure. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "lib/base/buf.h"
+#include "proto/agent.pb-c.h"
+
+#define GATEWAY_FOLDER                                                                                                 \
+	"/run/gantry-net" /* GNET.conf, .hosts, .names, .leases, .pid: readable for dnsmasq, which runs as nobody */
+
+/* Returns dnsmasq's configuration, the addresses that it assigns, and their names. Owner: caller. */
+char *gateway_config(const Gantry__Network *n);
+char *gateway_hosts(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases);
+char *gateway_names(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases);
+/* dnsmasq keeps an address for an hour after its NIC was removed, and assigns it to no other one. */
+bool gateway_lease_is_stale(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases,
+			    const char *mac, const char *ip);
+/* Adds the rules of a network to the content of the table "ip gantry_networks", which gateway_rules_end() completes. */
+struct gateway_rules {
+	struct buf nat, forward;
+};
+void gateway_rules_add(struct gateway_rules *rules, const Gantry__Network *n);
+/* NULL: no rules are needed. Owner: caller. */
+char *gateway_rules_end(struct gateway_rules *rules);

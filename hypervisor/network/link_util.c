@@ -1,0 +1,118 @@
+#include "hypervisor/network/link_util.h"
+
+#include <errno.h>
+#include <linux/if.h>
+#include <string.h>
+
+#include <netlink/errno.h>
+
+#include "hypervisor/network/net_text.h"
+
+#define SIGN "gantry"
+
+/* Sends one request to the kernel, with a socket for this call. */
+int link_socket(struct nl_sock **ret, struct err *err)
+{
+	struct nl_sock *sock = nl_socket_alloc();
+	int rc = sock ? nl_connect(sock, NETLINK_ROUTE) : -NLE_NOMEM;
+
+	if (rc < 0) {
+		nl_socket_free(sock);
+		return err_set(err, EIO, "rtnetlink: %s", nl_geterror(rc));
+	}
+	*ret = sock;
+	return 0;
+}
+
+int link_errno(int nl_rc)
+{
+	switch (-nl_rc) {
+	case NLE_PERM:
+		return EPERM;
+	case NLE_EXIST:
+		return EEXIST;
+	case NLE_NODEV:
+	case NLE_OBJ_NOTFOUND:
+		return ENODEV;
+	case NLE_BUSY:
+		return EBUSY;
+	case NLE_OPNOTSUPP:
+		return ENOTSUP;
+	default:
+		return EIO;
+	}
+}
+
+int link_failed(struct err *err, int nl_rc, const char *name, const char *what)
+{
+	const char *remedy = nl_rc == -NLE_PERM	       ? "; this needs root (CAP_NET_ADMIN)"
+			     : nl_rc == -NLE_OPNOTSUPP ? "; does the kernel have the module 'bridge'?"
+						       : "";
+
+	return err_set(err, link_errno(nl_rc), "network interface '%s': %s: %s%s", name, what, nl_geterror(nl_rc),
+		       remedy);
+}
+
+int link_name_check(const char *name, struct err *err)
+{
+	/* The name is also used in the command lines of other programs. */
+	if (!net_text_is_ifname(name))
+		return err_set(err, EINVAL,
+			       "'%s' is not a valid name of a network interface here (1 to %d letters, digits and . _ "
+			       "- : @ +, not beginning with '-')",
+			       name, IFNAMSIZ - 1);
+	return 0;
+}
+
+/* Changes `link` to the values that are set in `change`. */
+int link_change(struct nl_sock *sock, struct rtnl_link *link, struct rtnl_link *change, const char *what,
+		struct err *err)
+{
+	int rc = rtnl_link_change(sock, link, change, 0);
+
+	return rc < 0 ? link_failed(err, rc, rtnl_link_get_name(link), what) : 0;
+}
+
+int link_sign(struct nl_sock *sock, struct rtnl_link *link, struct err *err)
+{
+	struct rtnl_link *change = rtnl_link_alloc();
+	int rc;
+
+	rtnl_link_set_ifalias(change, SIGN);
+	rc = link_change(sock, link, change, "mark it as Gantry's", err);
+	rtnl_link_put(change);
+	return rc;
+}
+
+bool link_is_signed(struct rtnl_link *link)
+{
+	const char *alias = rtnl_link_get_ifalias(link);
+
+	return alias && strcmp(alias, SIGN) == 0;
+}
+
+int link_up(struct nl_sock *sock, struct rtnl_link *link, uint32_t mtu, struct err *err)
+{
+	struct rtnl_link *change = rtnl_link_alloc();
+	int rc;
+
+	if (mtu)
+		rtnl_link_set_mtu(change, mtu);
+	rtnl_link_set_flags(change, IFF_UP);
+	rc = link_change(sock, link, change, "set up", err);
+	rtnl_link_put(change);
+	return rc;
+}
+
+int link_join(struct nl_sock *sock, struct rtnl_link *link, struct rtnl_link *bridge, struct err *err)
+{
+	int rc;
+
+	if (rtnl_link_get_master(link) == rtnl_link_get_ifindex(bridge))
+		return 0;
+	if (rtnl_link_get_master(link))
+		return err_set(err, EBUSY, "network interface '%s' is already part of another bridge",
+			       rtnl_link_get_name(link));
+	rc = rtnl_link_enslave(sock, bridge, link);
+	return rc < 0 ? link_failed(err, rc, rtnl_link_get_name(link), "add it to the bridge") : 0;
+}

@@ -1,0 +1,15 @@
+/* Finds out who has an IPv4 address in the segment of a bridge, with ARP requests like those that a host sends before
+ * it uses an address (RFC 5227, "ARP Probe"): they leave no false entries in other hosts. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lib/base/err.h"
+
+/* Opens a non-blocking socket for requests on this bridge. Owner: caller (close()). */
+int owner_probe_open(const char *bridge, struct err *err);
+/* address: in the host's byte order. */
+int owner_probe_ask(int fd, uint32_t address, struct err *err);
+/* Reads the next answer. false: there is none. */
+bool owner_probe_next(int fd, uint32_t *ret_address, char ret_mac[18]);

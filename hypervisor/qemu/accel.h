@@ -1,0 +1,23 @@
+/* Finds the accelerator that works on this host, and QEMU's version. `auto` starts a tiny guest with -accel kvm and a
+ * deadline, because a /dev/kvm may exist and hang guests. The result is cached in PATH_RUN until the next boot. `tcg`
+ * never touches /dev/kvm. */
+#pragma once
+
+#include <stddef.h>
+#include <uv.h>
+
+#include "lib/base/err.h"
+
+/* qemu_version: 0x070216 for 7.2.22. why: the reason for the choice, for people. */
+struct accel_info {
+	char accel[8];
+	uint32_t qemu_version;
+	char qemu_version_text[32];
+	char why[160];
+};
+typedef void (*accel_cb)(void *data, int rc, const struct accel_info *info, const struct err *err);
+/* wanted: auto, kvm or tcg. It is an error if kvm is wanted and does not work. Either fails at once, or calls back once
+ * from the loop. */
+int accel_probe(uv_loop_t *loop, const char *binary, const char *wanted, accel_cb cb, void *data, struct err *err);
+/* Reads the version from the first line of `QEMU --version`. -EINVAL: there is none. text: at least 32 bytes. */
+int accel_version_parse(const char *line, uint32_t *ret, char *ret_text, size_t size);

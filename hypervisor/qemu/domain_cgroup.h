@@ -1,0 +1,23 @@
+/* A control group (cgroup v2) for each domain's QEMU, below one common folder. Only differences are written, so that
+ * the functions can be called often. They block for some reads and writes of kernel files. */
+#pragma once
+
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "lib/base/err.h"
+
+struct domain_cgroup {
+	uint32_t cpu_weight;
+	uint64_t cpu_quota_us, cpu_period_us; /* quota 0: no limit */
+	uint64_t memory_bytes;
+};
+
+/* Creates the folder and enables the controllers cpu and memory in it. -ENOTSUP: the host has no cgroup v2 there;
+ * -EACCES, -EROFS, -EBUSY: access is denied. */
+int domain_cgroup_prepare(const char *root, struct err *err);
+/* Creates or updates the group `name` below root with this process (0: none yet) and these limits. If the kernel lacks
+ * a controller, the rest is done before the error is returned. */
+int domain_cgroup_set(const char *root, const char *name, pid_t pid, const struct domain_cgroup *want, struct err *err);
+/* Removes the group. -EBUSY: a process is still in it. Returns 0 if the group does not exist. */
+int domain_cgroup_remove(const char *root, const char *name);

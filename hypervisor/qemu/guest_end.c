@@ -1,0 +1,50 @@
+#include "hypervisor/qemu/guest_end.h"
+
+#define ACTION(x) GANTRY__LIFECYCLE_ACTION__LIFECYCLE_##x
+
+static Gantry__LifecycleAction action_of(const Gantry__DomainSpec *spec, enum guest_end end)
+{
+	switch (end) {
+	case GUEST_END_POWEROFF:
+		return spec->on_poweroff;
+	case GUEST_END_REBOOT:
+		return spec->on_reboot;
+	case GUEST_END_CRASH:
+		return spec->on_crash;
+	default:
+		return spec->on_watchdog;
+	}
+}
+
+enum guest_end_act guest_end_act(const Gantry__DomainSpec *spec, enum guest_end end)
+{
+	switch (action_of(spec, end)) {
+	case ACTION(PRESERVE):
+		return GUEST_END_KEEP;
+	case ACTION(COREDUMP_DESTROY):
+	case ACTION(COREDUMP_RESTART):
+	case ACTION(RENAME_RESTART):
+		return GUEST_END_CORE;
+	default:
+		return GUEST_END_GO;
+	}
+}
+
+bool guest_end_is_held(const Gantry__DomainSpec *spec)
+{
+	return guest_end_act(spec, GUEST_END_POWEROFF) != GUEST_END_GO ||
+	       guest_end_act(spec, GUEST_END_REBOOT) != GUEST_END_GO ||
+	       guest_end_act(spec, GUEST_END_CRASH) != GUEST_END_GO;
+}
+
+bool guest_end_by_reboot(const Gantry__DomainSpec *spec)
+{
+	return spec->on_reboot == ACTION(DESTROY) || guest_end_act(spec, GUEST_END_REBOOT) != GUEST_END_GO;
+}
+
+const char *guest_end_word(enum guest_end end)
+{
+	static const char *const words[] = {"poweroff", "reboot", "crash", "watchdog"};
+
+	return words[end];
+}

@@ -1,0 +1,90 @@
+/* DomainSpec -> QEMU's argument vector. Pure: `struct qemu_args_host` has what depends on the host. Both sides of a
+ * migration build the same devices at the same addresses from the same spec. Secrets are never arguments: a VNC
+ * password has to be set by QMP (`set_password`) before `cont`, and VNC refuses everyone until then. QEMU starts paused
+ * (-S) and waits for `cont`. Needs QEMU 7.2. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/base/err.h"
+#include "proto/domain.pb-c.h"
+
+/* IDs of the guest agent's port in QMP's answers and events: its chardev (RUN_DIR/agent.sock) and its device. */
+#define QEMU_GUEST_AGENT_ID "agent"
+/* Begins the ID of a device of the host; HeldDevice.slot, "-" and its function follow. */
+#define QEMU_DEVICE_ID "hostdev"
+/* In RUN_DIR: the host's end of the guest's port to XenStore. */
+#define QEMU_XENSTORE_SOCKET "xenstore.sock"
+
+/* Debian's OVMF (package ovmf): the firmware, and its build for Secure Boot. */
+#define QEMU_UEFI_CODE "/usr/share/OVMF/OVMF_CODE_4M.fd"
+#define QEMU_UEFI_SECURE_CODE "/usr/share/OVMF/OVMF_CODE_4M.secboot.fd"
+/* The block node of the UEFI variables. */
+#define QEMU_UEFI_NODE "uefi-vars"
+
+/* Comes before the QEMU of a domain with Secure Boot or a TPM (hypervisor/firmware/README.md). It reads this file in RUN_DIR,
+ * keeps the TPM's files in that folder, and hands QEMU the TPM's socket as this descriptor. */
+#define QEMU_FIRMWARE_PROGRAM "gantry-firmware"
+#define QEMU_FIRMWARE_JOB "firmware.json"
+#define QEMU_TPM_FOLDER "tpm"
+#define QEMU_TPM_FD 3
+
+/* Starts a program under an AppArmor profile (Debian's package apparmor). */
+#define QEMU_PROFILE_PROGRAM "/usr/bin/aa-exec"
+
+/* Begins the uri of a disk that a server on this host has: an absolute path follows. */
+#define QEMU_SOCKET_URI "nbd+unix://"
+
+#define QEMU_RAM_ID "pc.ram" /* the object that is the guest's memory */
+#define QEMU_VHOST_NET "/dev/vhost-net"
+
+struct qemu_args_disk {
+	const char *uri;    /* path, device or nfs://..., resolved by storage; NULL: an empty drive */
+	const char *filled; /* it is filled from this socket (qemu_fill.h); NULL: it is complete */
+	bool thread;	    /* a virtio disk gets an I/O thread; see "I/O threads" in docs/internals/agent.md */
+	bool io_uring;	    /* if it is a file */
+	bool linux_aio;	    /* it is a file that gets Linux AIO instead, as block devices always do */
+	bool emulated;	    /* QEMU runs without KVM */
+};
+struct qemu_args_nic {
+	const char *ifname; /* an existing tap; NULL if the domain is isolated */
+	bool vhost;	    /* the host has vhost-net, if the card can use it */
+	bool emulated;	    /* QEMU runs without KVM */
+};
+
+struct qemu_args_host {
+	const char *binary;
+	const char *profile;   /* AppArmor profile; NULL: none */
+	const char *accel;     /* kvm or tcg: already decided */
+	uint32_t qemu_version; /* 0x070216 for 7.2.22 */
+	const char *run_dir;   /* PATH_DOMAINS/UUID */
+	const char *log_dir;
+	const struct qemu_args_disk *disks; /* in the order of spec->disks */
+	const struct qemu_args_nic *nics;   /* in the order of spec->nics */
+	const char *uefi_vars; /* the domain's UEFI variables, as the uri of a disk; NULL: a file in run_dir */
+	bool incoming;	       /* -incoming defer */
+	uint32_t uid;	       /* user and group that QEMU switches to after the start; 0: none */
+	int64_t now_s;	       /* the host's time, for clocks with an offset */
+};
+/* Returns a NULL-terminated vector; free it with strv_free(). Under TCG with QEMU < 9.0 the RAM size is never a
+ * multiple of 256 KiB, which avoids a bug in migrations. -EINVAL: QEMU cannot do what the spec says; the text names the
+ * disk, NIC or key. */
+int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host *host, char ***ret, struct err *err);
+void strv_free(char **v);
+/* Returns the number of a NIC, which stays the same as long as it exists. Its tap, device and PCI slot depend on it. */
+unsigned qemu_args_nic_number(const Gantry__DomainSpec *spec, size_t i);
+/* Returns the number of queues of NIC i, and so of its tap. */
+unsigned qemu_args_nic_queues(const Gantry__DomainSpec *spec, size_t i);
+/* Returns the path of a file that belongs to share i. A virtiofsd listens at the one that ends in ".sock". Owner:
+ * caller. */
+char *qemu_args_share_path(const char *run_dir, size_t i, const char *ending);
+/* Whether QEMU has to examine each page by itself in a migration, which takes a quarter of a second per GiB at first.
+ */
+bool qemu_args_scans_slowly(const char *accel, uint32_t qemu_version);
+/* Returns the RAM size that QEMU gets for this spec on this host. Both sides of a migration have to agree. */
+uint64_t qemu_args_ram_bytes(const Gantry__DomainSpec *spec, const char *accel, uint32_t qemu_version);
+/* Returns the name by which qemu-img and qemu-io open the firmware store at uri while a QEMU has it open; NULL: the uri
+ * is invalid. Owner: caller. */
+char *qemu_args_store_name(const char *uri);

@@ -1,0 +1,349 @@
+#include <errno.h>
+#include <jansson.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "hypervisor/qemu/qemu_facts.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/paths.h"
+#include "lib/base/subprocess.h"
+#include "lib/pb/pb.h"
+
+#define FACTS_TIMEOUT_MS 15000 /* 0.2 s on an idle host */
+#define FACTS_CACHE PATH_RUN "/qemu-facts"
+#define MISSING_NAMED 6 /* of one processor; the number of the others follows */
+
+struct probe {
+	uv_loop_t *loop;
+	char *binary, *key;
+	char accel[8];
+	Gantry__HostFacts *facts;
+	qemu_facts_cb cb;
+	void *data;
+};
+
+/* ---- lists of words ---- */
+
+static int compare_words(const void *a, const void *b)
+{
+	return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+/* Joins the words in order, without duplicates, separated by blanks. words[] are borrowed. */
+static void join_words(const char **words, size_t n, char **field)
+{
+	struct buf text = {0};
+
+	qsort(words, n, sizeof(*words), compare_words);
+	for (size_t i = 0; i < n; i++)
+		if (!i || strcmp(words[i], words[i - 1]) != 0)
+			buf_printf(&text, "%s%s", text.len ? " " : "", words[i]);
+	pb_set_string(field, buf_str(&text));
+	buf_free(&text);
+}
+
+/* ---- what QEMU says ---- */
+
+/* Returns the answer to the command with this id, or NULL if there is none or an error. Owner: caller. */
+static json_t *answer_to(const char *lines, const char *id)
+{
+	for (const char *line = lines, *end; *line; line = end + (*end == '\n')) {
+		json_t *message, *value;
+
+		end = strchrnul(line, '\n');
+		message = json_loadb(line, (size_t)(end - line), 0, NULL);
+		value = json_object_get(message, "return");
+		if (value && json_is_string(json_object_get(message, "id")) &&
+		    !strcmp(json_string_value(json_object_get(message, "id")), id)) {
+			json_incref(value);
+			json_decref(message);
+			return value;
+		}
+		json_decref(message);
+	}
+	return NULL;
+}
+
+static const char *text_of(json_t *object, const char *key)
+{
+	const char *text = json_string_value(json_object_get(object, key));
+
+	return text ? text : "";
+}
+
+/* Counts the features that are on in a model's expansion. ret_words: gets their names, borrowed; or NULL. */
+static size_t features_on(json_t *expansion, const char **ret_words)
+{
+	json_t *props = json_object_get(json_object_get(expansion, "model"), "props"), *value;
+	const char *key;
+	size_t n = 0;
+
+	json_object_foreach (props, key, value) {
+		if (!json_is_true(value))
+			continue;
+		if (ret_words)
+			ret_words[n] = key;
+		n++;
+	}
+	return n;
+}
+
+static void set_missing(json_t *features, Gantry__CpuModel *model)
+{
+	struct buf text = {0};
+	size_t i, n = json_array_size(features);
+	json_t *feature;
+
+	json_array_foreach (features, i, feature) {
+		if (i == MISSING_NAMED) {
+			buf_printf(&text, " +%zu", n - i);
+			break;
+		}
+		buf_printf(&text, "%s%s", i ? " " : "", json_is_string(feature) ? json_string_value(feature) : "?");
+	}
+	pb_set_string(&model->missing, buf_str(&text));
+	buf_free(&text);
+}
+
+static Gantry__CpuModel *find_model(const Gantry__HostFacts *facts, const char *name)
+{
+	for (size_t i = 0; i < facts->n_cpu_models; i++)
+		if (!strcmp(facts->cpu_models[i]->name, name))
+			return facts->cpu_models[i];
+	return NULL;
+}
+
+/* Returns whether an alias adds nothing: Haswell is Haswell-v1. */
+static bool is_plain_alias(const char *alias, const char *name)
+{
+	size_t len = strlen(alias);
+
+	return !strncmp(alias, name, len) && !strcmp(name + len, "-v1");
+}
+
+/* Reads the models that are the same CPU on every host, so neither `host` nor `max`. */
+static void read_models(json_t *definitions, Gantry__HostFacts *facts)
+{
+	Gantry__CpuModel *model;
+	json_t *one;
+	size_t i;
+
+	json_array_foreach (definitions, i, one) {
+		if (!json_is_true(json_object_get(one, "migration-safe")) ||
+		    json_is_true(json_object_get(one, "static")) || *text_of(one, "alias-of") ||
+		    facts->n_cpu_models == LIMIT_CPU_MODELS)
+			continue;
+		model = PB_NEW(Gantry__CpuModel, gantry__cpu_model__init);
+		pb_set_string(&model->name, text_of(one, "name"));
+		set_missing(json_object_get(one, "unavailable-features"), model);
+		PB_APPEND(facts, cpu_models, model);
+	}
+	json_array_foreach (definitions, i, one) {
+		model = find_model(facts, text_of(one, "alias-of"));
+		if (model && !is_plain_alias(text_of(one, "name"), model->name))
+			pb_set_string(&model->alias, text_of(one, "name"));
+	}
+}
+
+static void read_machines(json_t *machines, Gantry__HostFacts *facts)
+{
+	_cleanup_free_ const char **words = mem_alloc((2 * json_array_size(machines) + 1) * sizeof(*words));
+	size_t i, n = 0;
+	json_t *one;
+
+	json_array_foreach (machines, i, one) {
+		words[n++] = text_of(one, "name");
+		if (*text_of(one, "alias"))
+			words[n++] = text_of(one, "alias");
+	}
+	join_words(words, n, &facts->machines);
+}
+
+int qemu_facts_read_first(const char *lines, Gantry__HostFacts *facts, struct err *err)
+{
+	json_t *definitions = answer_to(lines, "definitions"), *machines = answer_to(lines, "machines"),
+	       *all = answer_to(lines, "all");
+	int rc = 0;
+
+	if (definitions && machines && all) {
+		const char **words = mem_alloc((features_on(all, NULL) + 1) * sizeof(*words));
+
+		join_words(words, features_on(all, words), &facts->cpu_features);
+		free(words);
+		read_models(definitions, facts);
+		read_machines(machines, facts);
+	} else {
+		rc = err_set(err, EPROTO, "QEMU does not list the %s that it supports",
+			     !definitions ? "processors"
+			     : !machines  ? "machine types"
+					  : "CPU features");
+	}
+	json_decref(definitions);
+	json_decref(machines);
+	json_decref(all);
+	return rc;
+}
+
+int qemu_facts_read_second(const char *lines, Gantry__HostFacts *facts, struct err *err)
+{
+	for (size_t i = 0; i < facts->n_cpu_models; i++) {
+		Gantry__CpuModel *model = facts->cpu_models[i];
+		json_t *expansion;
+
+		if (*model->missing)
+			continue;
+		expansion = answer_to(lines, model->name);
+		if (!expansion)
+			return err_set(err, EPROTO, "QEMU does not list the features of its CPU model '%s'",
+				       model->name);
+		model->features = (uint32_t)features_on(expansion, NULL);
+		json_decref(expansion);
+	}
+	return 0;
+}
+
+/* ---- for the boot: "VERSION ACCEL", then the message ---- */
+
+static Gantry__HostFacts *cache_read(const char *key)
+{
+	Gantry__HostFacts *facts = NULL;
+	struct buf text = {0};
+	size_t len = strlen(key);
+
+	if (atomic_file_read(FACTS_CACHE, LIMIT_QEMU_FACTS_BYTES, &text, NULL) == 0 && text.len > len &&
+	    !memcmp(text.data, key, len))
+		facts = gantry__host_facts__unpack(NULL, text.len - len, text.data + len);
+	buf_free(&text);
+	return facts;
+}
+
+static void cache_write(const char *key, const Gantry__HostFacts *facts)
+{
+	struct buf text = {0};
+
+	buf_printf(&text, "%s", key);
+	pb_pack(facts, &text);
+	/* Without the cache the next agent only asks again. */
+	(void)atomic_file_write(FACTS_CACHE, text.data, text.len, 0644, NULL);
+	buf_free(&text);
+}
+
+/* ---- asking ---- */
+
+static void probe_end(struct probe *p, int rc, const struct err *err)
+{
+	if (rc < 0) {
+		gantry__host_facts__free_unpacked(p->facts, NULL);
+		p->facts = NULL;
+	}
+	p->cb(p->data, rc, p->facts, err);
+	free(p->binary);
+	free(p->key);
+	free(p);
+}
+
+/* Starts a QEMU that answers the commands on its input and exits. It has neither a guest nor memory, so it is fast. */
+static int ask(struct probe *p, const char *commands, subprocess_cb cb, struct err *err)
+{
+	const char *const argv[] = {p->binary,	       "-M",	   "none", "-accel", p->accel, "-S", "-nodefaults",
+				    "-no-user-config", "-display", "none", "-qmp",   "stdio",  NULL};
+	const struct subprocess_options options = {.argv = argv,
+						   .stdin_text = commands,
+						   .output_bytes = LIMIT_QEMU_FACTS_BYTES,
+						   .timeout_ms = FACTS_TIMEOUT_MS};
+
+	return subprocess_run(p->loop, &options, cb, p, NULL, err);
+}
+
+static int check_run(const struct probe *p, const struct subprocess_result *result, struct err *err)
+{
+	int rc = subprocess_check(result, p->binary, err);
+
+	return rc < 0 ? err_prefix(err, rc, "cannot query the features of %s", p->binary) : 0;
+}
+
+static void on_second(void *data, const struct subprocess_result *result)
+{
+	struct probe *p = data;
+	struct err err = {0};
+	int rc = check_run(p, result, &err);
+
+	if (rc == 0)
+		rc = qemu_facts_read_second(result->out, p->facts, &err);
+	if (rc == 0)
+		cache_write(p->key, p->facts);
+	probe_end(p, rc, &err);
+}
+
+static int ask_second(struct probe *p, struct err *err)
+{
+	struct buf commands = {0};
+	int rc;
+
+	buf_printf(&commands, "{\"execute\":\"qmp_capabilities\"}\n");
+	for (size_t i = 0; i < p->facts->n_cpu_models; i++)
+		if (!*p->facts->cpu_models[i]->missing)
+			buf_printf(&commands,
+				   "{\"execute\":\"query-cpu-model-expansion\",\"id\":\"%s\",\"arguments\":{\"type\":"
+				   "\"static\",\"model\":{\"name\":\"%s\"}}}\n",
+				   p->facts->cpu_models[i]->name, p->facts->cpu_models[i]->name);
+	buf_printf(&commands, "{\"execute\":\"quit\"}\n");
+	rc = ask(p, buf_str(&commands), on_second, err);
+	buf_free(&commands);
+	return rc;
+}
+
+static void on_first(void *data, const struct subprocess_result *result)
+{
+	struct probe *p = data;
+	struct err err = {0};
+	int rc = check_run(p, result, &err);
+
+	if (rc == 0)
+		rc = qemu_facts_read_first(result->out, p->facts, &err);
+	if (rc == 0)
+		rc = ask_second(p, &err);
+	if (rc < 0)
+		probe_end(p, rc, &err);
+}
+
+static int ask_first(struct probe *p, struct err *err)
+{
+	return ask(p,
+		   "{\"execute\":\"qmp_capabilities\"}\n"
+		   "{\"execute\":\"query-cpu-definitions\",\"id\":\"definitions\"}\n"
+		   "{\"execute\":\"query-machines\",\"id\":\"machines\"}\n"
+		   "{\"execute\":\"query-cpu-model-expansion\",\"id\":\"all\",\"arguments\":{\"type\":\"static\","
+		   "\"model\":{\"name\":\"max\"}}}\n"
+		   "{\"execute\":\"quit\"}\n",
+		   on_first, err);
+}
+
+int qemu_facts_probe(uv_loop_t *loop, const char *binary, const struct accel_info *accel, qemu_facts_cb cb, void *data,
+		     struct err *err)
+{
+	struct probe *p = mem_alloc(sizeof(*p));
+	int rc;
+
+	*p = (struct probe){.loop = loop, .binary = str_dup(binary), .cb = cb, .data = data};
+	p->key = str_printf("%s %s\n", accel->qemu_version_text, accel->accel);
+	snprintf(p->accel, sizeof(p->accel), "%s", accel->accel);
+	p->facts = cache_read(p->key);
+	if (p->facts) {
+		probe_end(p, 0, NULL);
+		return 0;
+	}
+	p->facts = PB_NEW(Gantry__HostFacts, gantry__host_facts__init);
+	rc = ask_first(p, err);
+	if (rc < 0) {
+		gantry__host_facts__free_unpacked(p->facts, NULL);
+		free(p->binary);
+		free(p->key);
+		free(p);
+	}
+	return rc;
+}

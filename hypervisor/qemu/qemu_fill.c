@@ -1,0 +1,56 @@
+#include "hypervisor/qemu/qemu_fill.h"
+
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "hypervisor/qemu/qemu_args_internal.h"
+
+/* Requests wait for a server that is started again, and must never fail: while a disk is streamed, QEMU 7.2 answers the
+ * guest's reads with garbage instead of an error. */
+#define RECONNECT_S (10 * 365 * 86400)
+
+char *qemu_fill_name(const Gantry__Disk *disk)
+{
+	return str_printf("fill-%s", disk->vdev);
+}
+
+char *qemu_fill_socket(const char *run_dir, const Gantry__Disk *disk)
+{
+	return str_printf("%s/fill-%s.sock", run_dir, disk->vdev);
+}
+
+int qemu_fill_disk(const Gantry__DomainSpec *spec, const char *job)
+{
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		_cleanup_free_ char *name = qemu_fill_name(spec->disks[i]);
+
+		if (strcmp(name, job) == 0)
+			return (int)i;
+	}
+	return -1;
+}
+
+json_t *qemu_fill_node(const Gantry__Disk *disk, const char *socket)
+{
+	_cleanup_free_ char *name = qemu_fill_name(disk);
+
+	return json_pack("{s:s, s:s, s:{s:s, s:s}, s:b, s:i}", "driver", "nbd", "node-name", name, "server", "type",
+			 "unix", "path", socket, "read-only", 1, "reconnect-delay", RECONNECT_S);
+}
+
+json_t *qemu_fill_stream(const Gantry__Disk *disk)
+{
+	_cleanup_free_ char *name = qemu_fill_name(disk), *node = str_printf("disk-%s", disk->vdev);
+
+	/* Its end stays visible, also for an agent that is started later. */
+	return json_pack("{s:s, s:s, s:s, s:b}", "job-id", name, "device", node, "on-error", "stop", "auto-dismiss", 0);
+}
+
+json_t *qemu_fill_flush(const Gantry__Disk *disk)
+{
+	json_t *node = qemu_args__format_node(disk);
+
+	json_object_set_new(node, "backing", json_null());
+	return json_pack("{s:[o]}", "options", node);
+}

@@ -1,0 +1,179 @@
+#include "hypervisor/qemu/qemu_mirror.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "hypervisor/qemu/qemu_args_internal.h"
+
+#define DISK "disk-"
+#define COPY "copy-"
+#define NOTHING "none-"
+
+static json_t *named(const char *key, const char *prefix, const Gantry__Disk *disk, const char *suffix)
+{
+	_cleanup_free_ char *name = str_printf("%s%s%s", prefix, disk->vdev, suffix);
+
+	return json_pack("{s:s}", key, name);
+}
+
+/* Renames disk-xvda-file to copy-xvda-file. */
+static void rename_node(json_t *node, const char *key)
+{
+	const char *name = json_string_value(json_object_get(node, key));
+
+	if (name && strncmp(name, DISK, strlen(DISK)) == 0)
+		json_object_set_new(node, key, json_sprintf(COPY "%s", name + strlen(DISK)));
+}
+
+int qemu_mirror_begin(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, uint64_t speed,
+		      struct qemu_steps *ret, struct err *err)
+{
+	const Gantry__Disk *disk = spec->disks[i];
+	Gantry__Disk open = *disk, *disks[] = {&open};
+	Gantry__DomainSpec one = *spec;
+	const struct qemu_args_host place = {.disks = &host->disks[i], .uid = host->uid};
+	int rc;
+
+	/* Blocks that the guest never wrote, or discarded, take no space in the copy. */
+	open.readonly = false;
+	open.discard = true;
+	one.disks = disks;
+	one.n_disks = 1;
+	rc = qemu_plug_nodes(&one, 0, &place, ret, err);
+	if (rc < 0)
+		return rc;
+	for (size_t k = 0; k < ret->n; k++) {
+		if (strcmp(ret->v[k].command, "blockdev-add") != 0)
+			continue;
+		rename_node(ret->v[k].args, "node-name");
+		rename_node(ret->v[k].args, "file");
+	}
+	/* write-blocking: the guest's writes go to both places, so that the copy always completes. domain_io.c finds
+	 * the disk of an I/O error by the name of the filter. stop: the job ends only in a pause of the guest
+	 * (docs/internals/agent.md, "Mirror jobs"). */
+	json_t *job = json_pack("{s:s, s:s, s:s, s:s, s:s, s:b, s:I}", "job-id", QEMU_MIRROR_JOB, "sync", "full",
+				"copy-mode", "write-blocking", "on-source-error", "stop", "on-target-error", "stop",
+				"auto-dismiss", 0, "speed", (json_int_t)speed);
+	json_object_set_new(job, "device", json_sprintf(DISK "%s", disk->vdev));
+	json_object_set_new(job, "target", json_sprintf(COPY "%s", disk->vdev));
+	json_object_set_new(job, "filter-node-name", json_sprintf(DISK "%s-copied", disk->vdev));
+	qemu_steps_add(ret, QEMU_STEP_DO, "blockdev-mirror", job);
+	return 0;
+}
+
+static bool has(json_t *job, const char *key, const char *value)
+{
+	const char *is = json_string_value(json_object_get(job, key));
+
+	return is && strcmp(is, value) == 0;
+}
+
+struct qemu_mirror_job qemu_mirror_job(json_t *jobs)
+{
+	struct qemu_mirror_job ret = {.state = QEMU_MIRROR_NONE};
+	json_t *job;
+	size_t i;
+
+	json_array_foreach (jobs, i, job) {
+		if (!has(job, "device", QEMU_MIRROR_JOB))
+			continue;
+		ret.error = json_string_value(json_object_get(job, "error"));
+		ret.total_bytes = (uint64_t)json_integer_value(json_object_get(job, "len"));
+		ret.done_bytes = (uint64_t)json_integer_value(json_object_get(job, "offset"));
+		if (has(job, "status", "created") || has(job, "status", "running"))
+			ret.state = QEMU_MIRROR_COPYING;
+		else if (has(job, "status", "ready"))
+			ret.state = QEMU_MIRROR_READY;
+		else if (has(job, "status", "paused") || has(job, "status", "standby"))
+			ret.state = QEMU_MIRROR_PAUSED;
+		else
+			ret.state = has(job, "status", "concluded") ? QEMU_MIRROR_CONCLUDED : QEMU_MIRROR_ENDING;
+		if (ret.state == QEMU_MIRROR_PAUSED)
+			ret.error = has(job, "io-status", "nospace") ? "No space left on device" : "Input/output error";
+	}
+	return ret;
+}
+
+static void shut(const char *prefix, const Gantry__Disk *disk, struct qemu_steps *ret)
+{
+	qemu_steps_add(ret, QEMU_STEP_SHUT, "blockdev-del", named("node-name", prefix, disk, ""));
+	qemu_steps_add(ret, QEMU_STEP_SHUT, "blockdev-del", named("node-name", prefix, disk, "-file"));
+}
+
+void qemu_mirror_close(const Gantry__Disk *disk, struct qemu_steps *ret)
+{
+	shut(COPY, disk, ret);
+}
+
+json_t *qemu_mirror_drive(const Gantry__Disk *disk)
+{
+	json_t *args = named("path", "/machine/peripheral/vdev-", disk, "");
+
+	json_object_set_new(args, "property", json_string("drive"));
+	return args;
+}
+
+bool qemu_mirror_is_disk(const Gantry__Disk *disk, const char *node)
+{
+	return strncmp(node, DISK, strlen(DISK)) == 0 && strcmp(node + strlen(DISK), disk->vdev) == 0;
+}
+
+static json_t *set_drive(const Gantry__Disk *disk, const char *prefix)
+{
+	json_t *args = qemu_mirror_drive(disk);
+
+	json_object_set_new(args, "value", json_sprintf("%s%s", prefix, disk->vdev));
+	return args;
+}
+
+/* Moves the flash chip to another file in the same way. Repeating it is harmless. */
+static int switch_uefi_vars(const Gantry__DomainSpec *spec, const struct qemu_args_host *host, struct qemu_steps *ret,
+			    struct err *err)
+{
+	static const char *const path = "/machine/system.flash1";
+	int rc;
+
+	qemu_steps_add(ret, QEMU_STEP_TRY, "blockdev-add",
+		       json_pack("{s:s, s:s}", "driver", "null-co", "node-name", NOTHING "uefi"));
+	qemu_steps_add(ret, QEMU_STEP_DO, "qom-set",
+		       json_pack("{s:s, s:s, s:s}", "path", path, "property", "drive", "value", NOTHING "uefi"));
+	qemu_steps_add(ret, QEMU_STEP_SHUT, "blockdev-del", json_pack("{s:s}", "node-name", QEMU_UEFI_NODE));
+	qemu_steps_add(ret, QEMU_STEP_SHUT, "blockdev-del", json_pack("{s:s}", "node-name", QEMU_UEFI_NODE "-file"));
+	rc = qemu_plug_uefi_vars(spec, host, ret, err);
+	if (rc < 0)
+		return rc;
+	qemu_steps_add(ret, QEMU_STEP_DO, "qom-set",
+		       json_pack("{s:s, s:s, s:s}", "path", path, "property", "drive", "value", QEMU_UEFI_NODE));
+	qemu_steps_add(ret, QEMU_STEP_TRY, "blockdev-del", json_pack("{s:s}", "node-name", NOTHING "uefi"));
+	return 0;
+}
+
+int qemu_mirror_switch(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, bool detached,
+		       struct qemu_steps *ret, struct err *err)
+{
+	const Gantry__Disk *disk = spec->disks[i];
+	json_t *nothing = named("node-name", NOTHING, disk, "");
+	int rc = host->uefi_vars ? switch_uefi_vars(spec, host, ret, err) : 0;
+
+	if (rc < 0) {
+		json_decref(nothing);
+		return rc;
+	}
+	/* The names are free only when the old nodes are unused, so the device gets an empty node in between. */
+	json_object_set_new(nothing, "driver", json_string("null-co"));
+	if (detached) {
+		json_decref(nothing);
+	} else {
+		qemu_steps_add(ret, QEMU_STEP_DO, "blockdev-add", nothing);
+		qemu_steps_add(ret, QEMU_STEP_DO, "qom-set", set_drive(disk, NOTHING));
+	}
+	shut(DISK, disk, ret);
+	rc = qemu_plug_nodes(spec, i, host, ret, err);
+	if (rc < 0)
+		return rc;
+	qemu_steps_add(ret, QEMU_STEP_DO, "qom-set", set_drive(disk, DISK));
+	qemu_steps_add(ret, QEMU_STEP_TRY, "blockdev-del", named("node-name", NOTHING, disk, ""));
+	return 0;
+}

@@ -1,0 +1,38 @@
+/* Moves a running guest's disk to other storage (agent/daemon/guest/domain_mirror.h), as a sequence of QMP commands.
+ * Pure. The disk's nodes have the same names before and afterwards (qemu_args_disk.c); the copy's nodes have their own
+ * names until then. Interrupted steps can be repeated. */
+#pragma once
+
+#include "hypervisor/qemu/qemu_plug.h"
+
+#define QEMU_MIRROR_JOB "move" /* a domain has one at a time */
+
+struct qemu_mirror_job {
+	enum {
+		QEMU_MIRROR_COPYING,
+		QEMU_MIRROR_READY,  /* both volumes are equal */
+		QEMU_MIRROR_PAUSED, /* by an I/O error */
+		QEMU_MIRROR_ENDING,
+		QEMU_MIRROR_CONCLUDED,
+		QEMU_MIRROR_NONE
+	} state;
+	const char *error; /* NULL: none so far */
+	uint64_t total_bytes, done_bytes;
+};
+
+/* Finds the job in an answer to query-block-jobs, which may be NULL. The error lives as long as the answer. */
+struct qemu_mirror_job qemu_mirror_job(json_t *jobs);
+/* i: index in spec, which already has the disk's new place. speed: bytes/s, 0: no limit. The last step starts the job.
+ */
+int qemu_mirror_begin(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, uint64_t speed,
+		      struct qemu_steps *ret, struct err *err);
+/* Removes the copy's nodes, if there are any, and closes its file. */
+void qemu_mirror_close(const Gantry__Disk *disk, struct qemu_steps *ret);
+/* Switches the paused guest from the old place to the copy. detached: this was interrupted before, and the node that
+ * qemu_mirror_drive() returns is not the disk. host->uefi_vars: the new place of the UEFI variables, or NULL if they do
+ * not move. */
+int qemu_mirror_switch(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, bool detached,
+		       struct qemu_steps *ret, struct err *err);
+/* Returns the arguments of qom-get for the name of the node that the guest's device uses. */
+json_t *qemu_mirror_drive(const Gantry__Disk *disk);
+bool qemu_mirror_is_disk(const Gantry__Disk *disk, const char *node);

@@ -1,0 +1,373 @@
+#include "hypervisor/qemu/qemu_plug.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/device_kind.h"
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "proto/model.pb-c.h"
+#include "hypervisor/qemu/qemu_args_internal.h"
+#include "hypervisor/qemu/qemu_limits.h"
+
+#define FDSET_FIRST 1000 /* QEMU's own numbers begin at 0 */
+#define FDSETS 1000000
+#define KEYRING_MAX_BYTES 4096
+
+static int refuse(const Gantry__DomainSpec *spec, const char *what, const char *name, const char *why, struct err *err)
+{
+	return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_CONSTRAINT,
+			      "domain '%s': %s %s %s; it can be changed while the domain is stopped", spec->name, what,
+			      name, why);
+}
+
+void qemu_steps_add(struct qemu_steps *steps, enum qemu_step_kind kind, const char *command, json_t *args)
+{
+	if (steps->n < QEMU_STEPS_MAX)
+		steps->v[steps->n++] = (struct qemu_step){.command = command, .args = args, .kind = kind};
+	else
+		json_decref(args);
+}
+
+void qemu_steps_clear(struct qemu_steps *steps)
+{
+	for (size_t i = 0; i < steps->n; i++)
+		json_decref(steps->v[i].args);
+	steps->n = 0;
+}
+
+static int set_of(const char *path)
+{
+	return FDSET_FIRST + (int)(str_hash(path) % FDSETS);
+}
+
+void qemu_plug_forget(const char *path, struct qemu_steps *ret)
+{
+	qemu_steps_add(ret, QEMU_STEP_TRY, "remove-fd", json_pack("{s:i}", "fdset-id", set_of(path)));
+}
+
+/* Passes a file to a QEMU that has given up root and cannot open it itself. The node keeps it open, so that it need not
+ * stay available afterwards. */
+static void add_handed_file(json_t *node, struct qemu_steps *ret)
+{
+	const char *path = json_string_value(json_object_get(node, "filename"));
+	bool writes = !json_is_true(json_object_get(node, "read-only"));
+	int set = set_of(path);
+	char name[32];
+
+	qemu_steps_add(ret, QEMU_STEP_DO, "add-fd", json_pack("{s:i, s:s}", "fdset-id", set, "opaque", path));
+	ret->v[ret->n - 1].opens = json_string_value(json_object_get(ret->v[ret->n - 1].args, "opaque"));
+	ret->v[ret->n - 1].writes = writes;
+	snprintf(name, sizeof(name), "/dev/fdset/%d", set);
+	qemu_steps_add(ret, QEMU_STEP_DO, "blockdev-add", node);
+	qemu_plug_forget(path, ret);
+	json_object_set_new(node, "filename", json_string(name));
+}
+
+/* Gives the key of a Ceph user to a QEMU that has given up root and cannot read it. The node keeps it. */
+static void add_with_key(json_t *node, struct qemu_steps *ret)
+{
+	_cleanup_free_ char *id = str_printf("key-%s", json_string_value(json_object_get(node, "node-name")));
+
+	qemu_steps_add(ret, QEMU_STEP_TRY, "object-del", json_pack("{s:s}", "id", id));
+	qemu_steps_add(ret, QEMU_STEP_DO, "object-add",
+		       json_pack("{s:s, s:s, s:s}", "qom-type", "secret", "id", id, "format", "base64"));
+	ret->v[ret->n - 1].key_of = json_string_value(json_object_get(node, "conf"));
+	json_object_set_new(node, "key-secret", json_string(id));
+	qemu_steps_add(ret, QEMU_STEP_DO, "blockdev-add", node);
+	qemu_steps_add(ret, QEMU_STEP_TRY, "object-del", json_pack("{s:s}", "id", id));
+}
+
+static const char *const queue_keys[] = {"fds", "vhostfds"};
+static_assert(QEMU_STEPS_MAX >= 2 * LIMIT_NIC_QUEUES + 2, "a card has two files for each queue");
+
+static json_t *queue_file(const char *netdev, size_t kind, unsigned queue)
+{
+	return json_pack("{s:o}", "fdname", json_sprintf("%s-%s%u", netdev, queue_keys[kind], queue));
+}
+
+/* Only root can open vhost-net. QEMU takes its descriptors only together with those of the tap's queues. */
+static void add_handed_tap(json_t *tap, const char *ifname, struct qemu_steps *ret)
+{
+	const char *id = json_string_value(json_object_get(tap, "id"));
+	json_int_t queues = json_integer_value(json_object_get(tap, "queues"));
+	json_t *handed = json_pack("{s:s, s:s, s:b}", "type", "tap", "id", id, "vhost", 1);
+
+	for (size_t kind = 0; kind < ARRAY_SIZE(queue_keys); kind++) {
+		struct buf names = {0};
+
+		for (unsigned q = 0; q == 0 || q < queues; q++) {
+			json_t *file = queue_file(id, kind, q);
+
+			buf_printf(&names, "%s%s", q ? ":" : "", json_string_value(json_object_get(file, "fdname")));
+			qemu_steps_add(ret, QEMU_STEP_DO, "getfd", file);
+			ret->v[ret->n - 1].opens = kind ? QEMU_VHOST_NET : ifname;
+			ret->v[ret->n - 1].writes = true;
+			ret->v[ret->n - 1].tap = !kind;
+		}
+		json_object_set_new(handed, queue_keys[kind], json_string(buf_str(&names)));
+		buf_free(&names);
+	}
+	qemu_steps_add(ret, QEMU_STEP_DO, "netdev_add", handed);
+	json_decref(tap);
+}
+
+json_t *qemu_step_args(const struct qemu_step *step)
+{
+	_cleanup_free_ char *path = step->key_of ? ceph_keyring_path(step->key_of) : NULL;
+	struct buf text = {0};
+	json_t *args = json_incref(step->args);
+	const char *key = path && atomic_file_read(path, KEYRING_MAX_BYTES, &text, NULL) == 0
+				  ? strstr(buf_str(&text), CEPH_KEY_IS)
+				  : NULL;
+
+	if (key) {
+		json_decref(args);
+		args = json_copy(step->args);
+		key += strlen(CEPH_KEY_IS);
+		json_object_set_new(args, "data", json_stringn(key, strcspn(key, "\n")));
+	}
+	buf_free(&text);
+	return args;
+}
+
+/* Turns options of the command line into QMP commands, which take the same JSON. ifname: the tap of a card. */
+static int take_arguments(struct qemu_args *a, const char *ifname, struct qemu_steps *ret)
+{
+	static const struct {
+		const char *option, *command;
+	} commands[] = {
+		{"-blockdev", "blockdev-add"},
+		{"-netdev", "netdev_add"},
+		{"-object", "object-add"},
+		{"-device", "device_add"},
+	};
+
+	for (size_t i = 0; i + 1 < a->n; i += 2) {
+		for (size_t k = 0; k < ARRAY_SIZE(commands); k++) {
+			if (strcmp(a->v[i], commands[k].option))
+				continue;
+			json_t *json = json_loads(a->v[i + 1], 0, NULL);
+			if (a->host->uid != 0 && json_object_get(json, "filename"))
+				add_handed_file(json, ret);
+			else if (a->host->uid != 0 && json_object_get(json, "conf"))
+				add_with_key(json, ret);
+			else if (a->host->uid != 0 && json_object_get(json, "vhost"))
+				add_handed_tap(json, ifname, ret);
+			else if (json_object_get(json, "qom-type")) /* an I/O thread stays when its disk goes */
+				qemu_steps_add(ret, QEMU_STEP_TRY, commands[k].command, json);
+			else
+				qemu_steps_add(ret, QEMU_STEP_DO, commands[k].command, json);
+		}
+	}
+	return qemu_args__check_texts(a);
+}
+
+static struct qemu_args begin(const Gantry__DomainSpec *spec, const struct qemu_args_host *host, struct err *err)
+{
+	return (struct qemu_args){.spec = spec,
+				  .host = host,
+				  .err = err,
+				  .plugged = true,
+				  .q35 = !*spec->machine || strstr(spec->machine, "q35")};
+}
+
+int qemu_plug_nodes(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
+		    struct err *err)
+{
+	struct qemu_args a = begin(spec, host, err);
+	int rc = qemu_args__blockdevs(&a, i);
+
+	if (rc == 0)
+		rc = take_arguments(&a, NULL, ret);
+	strv_free(a.v);
+	return rc;
+}
+
+int qemu_plug_uefi_vars(const Gantry__DomainSpec *spec, const struct qemu_args_host *host, struct qemu_steps *ret,
+			struct err *err)
+{
+	struct qemu_args a = begin(spec, host, err);
+	int rc = qemu_args__uefi_vars(&a, host->uefi_vars);
+
+	if (rc == 0)
+		rc = take_arguments(&a, NULL, ret);
+	strv_free(a.v);
+	return rc;
+}
+
+static int check_disk(const Gantry__DomainSpec *spec, size_t i, struct err *err)
+{
+	const Gantry__Disk *disk = spec->disks[i];
+
+	if (!qemu_args__disk_is_virtio(spec, disk))
+		return refuse(spec, "disk", disk->vdev,
+			      "is on a bus without hotplug (only xvd names can be attached and detached)", err);
+	if (!qemu_args__disks_have_slots(spec))
+		return refuse(spec, "disk", disk->vdev,
+			      "cannot be attached or detached, because not all disks are whole ones from xvda to xvdo",
+			      err);
+	return 0;
+}
+
+int qemu_plug_disk(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
+		   struct err *err)
+{
+	struct qemu_args a = begin(spec, host, err);
+	int rc = check_disk(spec, i, err);
+
+	if (rc == 0)
+		rc = qemu_args__disk(&a, i);
+	if (rc == 0)
+		rc = take_arguments(&a, NULL, ret);
+	if (rc == 0 && spec->disks[i]->limits)
+		qemu_plug_limits(spec, i, ret);
+	strv_free(a.v);
+	return rc;
+}
+
+void qemu_plug_limits(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret)
+{
+	qemu_steps_add(ret, QEMU_STEP_DO, QEMU_LIMITS_COMMAND, qemu_limits(spec, spec->disks[i]));
+}
+
+static void drop_nodes(const Gantry__Disk *disk, struct qemu_steps *ret)
+{
+	char name[40];
+
+	snprintf(name, sizeof(name), "disk-%s", disk->vdev);
+	qemu_steps_add(ret, QEMU_STEP_TRY, "blockdev-del", json_pack("{s:s}", "node-name", name));
+	snprintf(name, sizeof(name), "disk-%s-file", disk->vdev);
+	qemu_steps_add(ret, QEMU_STEP_TRY, "blockdev-del", json_pack("{s:s}", "node-name", name));
+}
+
+int qemu_unplug_disk(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err)
+{
+	char id[40];
+	int rc = check_disk(spec, i, err);
+
+	if (rc < 0)
+		return rc;
+	snprintf(id, sizeof(id), "vdev-%s", spec->disks[i]->vdev);
+	qemu_steps_add(ret, QEMU_STEP_GONE, "device_del", json_pack("{s:s}", "id", id));
+	drop_nodes(spec->disks[i], ret);
+	return 0;
+}
+
+static_assert(QEMU_NIC_SLOTS == 8 && QEMU_DISK_SLOTS == 15, "the texts say so");
+
+static int check_nic(const Gantry__DomainSpec *spec, size_t i, struct err *err)
+{
+	if (qemu_args__nics_have_slots(spec))
+		return 0;
+	return refuse(spec, "NIC", spec->nics[i]->mac, "cannot be attached or detached: only the first eight can", err);
+}
+
+int qemu_plug_nic(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
+		  struct err *err)
+{
+	struct qemu_args a = begin(spec, host, err);
+	int rc = check_nic(spec, i, err);
+
+	if (rc == 0)
+		rc = qemu_args__nic(&a, i);
+	if (rc == 0)
+		rc = take_arguments(&a, host->nics ? host->nics[i].ifname : NULL, ret);
+	strv_free(a.v);
+	return rc;
+}
+
+int qemu_unplug_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err)
+{
+	unsigned number = qemu_args_nic_number(spec, i);
+	char id[24];
+	int rc = check_nic(spec, i, err);
+
+	if (rc < 0)
+		return rc;
+	snprintf(id, sizeof(id), "nic%u", number);
+	qemu_steps_add(ret, QEMU_STEP_GONE, "device_del", json_pack("{s:s}", "id", id));
+	snprintf(id, sizeof(id), "net%u", number);
+	qemu_steps_add(ret, QEMU_STEP_TRY, "netdev_del", json_pack("{s:s}", "id", id));
+	return 0;
+}
+
+void qemu_plug_forget_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret)
+{
+	_cleanup_free_ char *id = str_printf("net%u", qemu_args_nic_number(spec, i));
+
+	for (size_t kind = 0; kind < ARRAY_SIZE(queue_keys); kind++)
+		for (unsigned q = 0; q < qemu_args_nic_queues(spec, i); q++)
+			qemu_steps_add(ret, QEMU_STEP_TRY, "closefd", queue_file(id, kind, q));
+}
+
+int qemu_plug_device(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err)
+{
+	struct qemu_args a = begin(spec, &(struct qemu_args_host){0}, err);
+	int rc = qemu_args__device(&a, spec->held[i]);
+
+	if (rc == 0)
+		rc = take_arguments(&a, NULL, ret);
+	strv_free(a.v);
+	return rc;
+}
+
+/* The guest releases the whole slot with function 0. If that never came, QEMU removes the others at once. */
+void qemu_unplug_device(const Gantry__HeldDevice *held, struct qemu_steps *ret)
+{
+	for (size_t i = 0; i < held->n_addresses && i < DEVICE_FUNCTIONS; i++) {
+		_cleanup_free_ char *id = qemu_args__device_id(held, i);
+
+		qemu_steps_add(ret, QEMU_STEP_GONE, "device_del", json_pack("{s:s}", "id", id));
+	}
+}
+
+int qemu_change_medium(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host,
+		       struct qemu_steps *ret, struct err *err)
+{
+	const Gantry__Disk *disk = spec->disks[i];
+	struct qemu_args a = begin(spec, host, err);
+	char id[40], node[40];
+	int rc = 0;
+
+	snprintf(id, sizeof(id), "vdev-%s", disk->vdev);
+	snprintf(node, sizeof(node), "disk-%s", disk->vdev);
+	/* If the tray is locked, this asks the guest to open it, and the next step fails. */
+	qemu_steps_add(ret, QEMU_STEP_DO, "blockdev-open-tray", json_pack("{s:s}", "id", id));
+	qemu_steps_add(ret, QEMU_STEP_TRAY, "blockdev-remove-medium", json_pack("{s:s}", "id", id));
+	drop_nodes(disk, ret);
+	if (qemu_args__has_medium(disk)) {
+		rc = qemu_args__blockdevs(&a, i);
+		if (rc == 0)
+			rc = take_arguments(&a, NULL, ret);
+		qemu_steps_add(ret, QEMU_STEP_DO, "blockdev-insert-medium",
+			       json_pack("{s:s, s:s}", "id", id, "node-name", node));
+	}
+	qemu_steps_add(ret, QEMU_STEP_DO, "blockdev-close-tray", json_pack("{s:s}", "id", id));
+	strv_free(a.v);
+	return rc;
+}
+
+enum qemu_step_result qemu_plug_result(enum qemu_step_kind kind, int rc)
+{
+	if (rc == -ECONNRESET)
+		return QEMU_STEP_AGAIN;
+	switch (kind) {
+	case QEMU_STEP_GONE:
+		return rc == -ENOENT ? QEMU_STEP_DONE : QEMU_STEP_AGAIN;
+	case QEMU_STEP_SHUT:
+		return rc == 0 || rc == -ENOENT ? QEMU_STEP_DONE : QEMU_STEP_AGAIN;
+	case QEMU_STEP_TRAY:
+		return rc == 0 ? QEMU_STEP_DONE : rc == -EAGAIN ? QEMU_STEP_AGAIN : QEMU_STEP_FAILED;
+	case QEMU_STEP_TRY:
+		return QEMU_STEP_DONE;
+	default:
+		/* It may have been added before the agent restarted. */
+		return rc == 0 || rc == -EEXIST ? QEMU_STEP_DONE : QEMU_STEP_FAILED;
+	}
+}

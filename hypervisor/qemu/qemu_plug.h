@@ -1,0 +1,74 @@
+/* Changes to the devices of a running QEMU, as a sequence of QMP commands. Pure. New devices are built by the same code
+ * as at the start (qemu_args.h), so that the other side of a migration builds the same device in the same place.
+ * Interrupted steps can be repeated: a device that already exists, or is already gone, is not an error
+ * (qemu_plug_result). */
+#pragma once
+
+#include <jansson.h>
+
+#include "hypervisor/qemu/qemu_args.h"
+
+#define QEMU_STEPS_MAX 24
+
+enum qemu_step_kind {
+	QEMU_STEP_DO,	/* has to succeed */
+	QEMU_STEP_TRY,	/* may fail */
+	QEMU_STEP_GONE, /* asks the guest to release a device; repeated until QEMU no longer has it */
+	QEMU_STEP_SHUT, /* removes a node and closes its file; repeated while it is in use */
+	QEMU_STEP_TRAY, /* repeated together with the step before, which opens the tray, while that is locked */
+};
+/* opens: a file that QEMU cannot open itself and gets with the command (in args), or NULL; writes: whether it is opened
+ * for writing. key_of: the file of a Ceph user, whose key qemu_step_args() adds; NULL: none. tap: `opens` names a tap,
+ * of which QEMU gets a queue. */
+struct qemu_step {
+	const char *command;
+	json_t *args;
+	enum qemu_step_kind kind;
+	const char *opens;
+	bool writes;
+	const char *key_of;
+	bool tap;
+};
+struct qemu_steps {
+	struct qemu_step v[QEMU_STEPS_MAX];
+	size_t n;
+};
+
+/* Returns the arguments of a step that passes no file. Owner: caller. */
+json_t *qemu_step_args(const struct qemu_step *step);
+
+/* These functions fill *ret, which has to be empty, or fail with -EINVAL and status 113. i: index in spec. The steps of
+ * a card borrow the name of its tap. */
+int qemu_plug_disk(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
+		   struct err *err);
+int qemu_plug_nic(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
+		  struct err *err);
+/* Gives disk i the limits that it has in spec. */
+void qemu_plug_limits(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret);
+/* Also reverts an addition that failed. */
+int qemu_unplug_disk(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err);
+int qemu_unplug_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err);
+/* Closes the files that an addition has passed to QEMU before it failed. */
+void qemu_plug_forget_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret);
+/* The same for a device of the host, spec->held[i]. */
+int qemu_plug_device(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err);
+void qemu_unplug_device(const Gantry__HeldDevice *held, struct qemu_steps *ret);
+/* Replaces the medium in the drive of disk i by the one in spec. */
+int qemu_change_medium(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host,
+		       struct qemu_steps *ret, struct err *err);
+/* Closes a file that was passed to QEMU. While its guest is paused QEMU keeps the file open, even if it is unused:
+ * repeat this when the guest runs (findings/qemu-fdset-while-paused.sh). */
+void qemu_plug_forget(const char *path, struct qemu_steps *ret);
+/* Adds the block nodes of disk i without a device (qemu_mirror.c). */
+int qemu_plug_nodes(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
+		    struct err *err);
+/* The same for the UEFI variables at host->uefi_vars. */
+int qemu_plug_uefi_vars(const Gantry__DomainSpec *spec, const struct qemu_args_host *host, struct qemu_steps *ret,
+			struct err *err);
+/* Takes args over. */
+void qemu_steps_add(struct qemu_steps *steps, enum qemu_step_kind kind, const char *command, json_t *args);
+void qemu_steps_clear(struct qemu_steps *steps);
+
+enum qemu_step_result { QEMU_STEP_DONE, QEMU_STEP_AGAIN, QEMU_STEP_FAILED };
+/* Interprets the answer to a step. rc: as for qmp_reply_cb. */
+enum qemu_step_result qemu_plug_result(enum qemu_step_kind kind, int rc);

@@ -1,0 +1,50 @@
+/* A QEMU process. It is started in its own session (setsid), so that it outlives the agent, with pid file, log and
+ * sockets in its run folder; it is supervised by pidfd and found again after a restart of the agent. Callbacks are
+ * called from the loop only, never from within a call, and not after qemu_process_free(). */
+#pragma once
+
+#include <stdbool.h>
+#include <sys/types.h>
+#include <uv.h>
+
+#include "lib/base/err.h"
+#include "hypervisor/qemu/qmp.h"
+
+/* The folder in the run folder where a QEMU that is not root can create files and sockets. */
+#define QEMU_OWN_FOLDER "own"
+
+struct qemu_process;
+struct qemu_process_callbacks {
+	void (*on_ready)(void *data, struct qemu_process *qp); /* both QMP sessions are up */
+	void (*on_event)(void *data, struct qemu_process *qp, const char *event, json_t *event_data);
+	/* The process has ended. exit_status: as wait(2) gave it, or -1 if it was not our child (adopted). log_tail:
+	 * the last lines of its log, for people. qp stays valid until qemu_process_free(). */
+	void (*on_exit)(void *data, struct qemu_process *qp, int exit_status, const char *log_tail);
+	/* QMP failed while the process lives; it may be frozen by a stalled migration. Both sessions are retried as
+	 * long as it lives, and on_ready is called when they are back. */
+	void (*on_error)(void *data, struct qemu_process *qp, const struct err *err);
+};
+/* Starts argv (from qemu_args_build). run_dir has to exist (0700). Appends to log_path. Either fails at once or reports
+ * by callbacks. */
+int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, const char *log_path,
+		       const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err);
+/* Finds a running QEMU by run_dir/pid; see pidfile.h. -ESRCH: there is none. */
+int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_path,
+		       const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err);
+/* Gives a QEMU that has just been started at least this long to answer. */
+void qemu_process_allow_ms(struct qemu_process *qp, uint64_t ms);
+struct qmp *qemu_process_qmp(struct qemu_process *qp); /* NULL until ready, and while a session is lost */
+/* Returns the out-of-band session, or NULL until it is up. It may work while the other one is frozen. QEMU keeps a copy
+ * of our end, so that a restarted agent can continue the session: a frozen QEMU does not negotiate a new one. */
+struct qmp *qemu_process_qmp_oob(struct qemu_process *qp);
+pid_t qemu_process_pid(const struct qemu_process *qp);
+const char *qemu_process_run_dir(const struct qemu_process *qp); /* borrowed */
+bool qemu_process_alive(const struct qemu_process *qp);
+/* Finds one of QEMU's sockets, such as one that it got from an earlier agent: calls is_it for a copy of each until it
+ * returns true. The caller owns that copy. -ENOENT: none fits; -EPERM: no right to copy them. */
+int qemu_process_find_socket(const struct qemu_process *qp, bool (*is_it)(int fd, void *data), void *data);
+int qemu_process_kill(struct qemu_process *qp,
+		      int signal); /* by pidfd, so never to another process; -ESRCH: it has ended */
+/* Releases our side only; a living QEMU keeps running. If it has ended, removes its pid file and sockets. NULL is
+ * allowed. */
+void qemu_process_free(struct qemu_process *qp);

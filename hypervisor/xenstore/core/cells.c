@@ -1,0 +1,94 @@
+#include "hypervisor/xenstore/core/cells.h"
+
+#include "lib/base/buf.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+/* The sanitizer sees through this allocator only if it is told what is free. */
+#ifdef __SANITIZE_ADDRESS__
+void __asan_poison_memory_region(const volatile void *address, size_t size);
+void __asan_unpoison_memory_region(const volatile void *address, size_t size);
+#define FORBID(address, size) __asan_poison_memory_region(address, size)
+#define ALLOW(address, size) __asan_unpoison_memory_region(address, size)
+#else
+#define FORBID(address, size) ((void)0)
+#define ALLOW(address, size) ((void)0)
+#endif
+
+enum { WORD = sizeof(uint32_t), CHUNK_WORDS = 1 << CELLS_CHUNK_BITS };
+
+static void add_chunk(struct cells *cells)
+{
+	assert(cells->n_chunks < CELLS_LARGE >> CELLS_CHUNK_BITS);
+	cells->chunks = mem_realloc(cells->chunks, mem_room(cells->n_chunks + 1) * sizeof(*cells->chunks));
+	cells->chunks[cells->n_chunks] = mem_realloc(NULL, CHUNK_WORDS * WORD);
+	FORBID(cells->chunks[cells->n_chunks], CHUNK_WORDS * WORD);
+	cells->next = cells->n_chunks++ ? 0 : 1;
+}
+
+static uint32_t take_large(struct cells *cells, size_t size)
+{
+	uint32_t handle = cells->free_large;
+
+	if (handle) {
+		cells->free_large = cells->large[handle & ~CELLS_LARGE].next_free;
+	} else {
+		cells->large = mem_realloc(cells->large, mem_room(cells->n_large + 1) * sizeof(*cells->large));
+		handle = CELLS_LARGE | cells->n_large++;
+	}
+	cells->large[handle & ~CELLS_LARGE].cell = mem_realloc(NULL, size);
+	return handle;
+}
+
+static uint32_t words_of(size_t size)
+{
+	return (uint32_t)(size + WORD - 1) / WORD;
+}
+
+uint32_t cells_take(struct cells *cells, size_t size)
+{
+	uint32_t words = words_of(size), handle;
+
+	cells->used += size;
+	if (words > CELLS_SMALL_WORDS)
+		return take_large(cells, size);
+	handle = cells->free[words];
+	if (handle) {
+		ALLOW(cells_at(cells, handle), words * WORD);
+		cells->free[words] = *(uint32_t *)cells_at(cells, handle);
+		return handle;
+	}
+	if (!cells->n_chunks || cells->next + words > CHUNK_WORDS)
+		add_chunk(cells);
+	handle = (uint32_t)(cells->n_chunks - 1) << CELLS_CHUNK_BITS | cells->next;
+	cells->next += words;
+	ALLOW(cells_at(cells, handle), words * WORD);
+	return handle;
+}
+
+void cells_give(struct cells *cells, uint32_t handle, size_t size)
+{
+	uint32_t words = words_of(size);
+
+	cells->used -= size;
+	if (handle & CELLS_LARGE) {
+		free(cells_at(cells, handle));
+		cells->large[handle & ~CELLS_LARGE].next_free = cells->free_large;
+		cells->free_large = handle;
+		return;
+	}
+	*(uint32_t *)cells_at(cells, handle) = cells->free[words];
+	cells->free[words] = handle;
+	FORBID(cells_at(cells, handle), words * WORD);
+}
+
+void cells_free(struct cells *cells)
+{
+	assert(!cells->used);
+	for (size_t i = 0; i < cells->n_chunks; i++)
+		free(cells->chunks[i]);
+	free(cells->chunks);
+	free(cells->large);
+	*cells = (struct cells){0};
+}

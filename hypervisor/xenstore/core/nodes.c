@@ -1,0 +1,283 @@
+/* The requests that read and change nodes. */
+#include "hypervisor/xenstore/core/xenstore_internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+static const char perm_letters[] = "nrwb";
+
+/* Where a request's path leads. */
+struct place {
+	const struct tree_node *node; /* the path's, or its nearest ancestor; NULL below an unknown special name */
+	size_t len;		      /* of that node's path */
+	size_t missing;		      /* nodes between it and the end of the path */
+};
+
+static struct place find_place(const struct tree *tree, struct tree_path path)
+{
+	struct place place = {0};
+
+	place.node = tree_nearest(tree, path, &place.len);
+	for (size_t i = place.len; i < path.len; i++)
+		place.missing += path.text[i] == '/';
+	return place;
+}
+
+/* Finds the request's place, and checks a right there. A transaction relies on what it finds, even if that is
+ * nothing. */
+static int reach(struct request *request, unsigned right, struct place *ret)
+{
+	struct tree_path path = request->path;
+	size_t end;
+
+	*ret = find_place(request->tree, path);
+	if (!ret->node)
+		return -ENOENT;
+	end = ret->len;
+	if (ret->missing) {
+		store__rely(request, ret->len, RELIES_ON_PERMS);
+		for (end++; end < path.len && path.text[end] != '/';)
+			end++;
+	}
+	store__rely(request, end, RELIES_ON_NODE);
+	return store__may(request->store, request->client->domid, tree_contents(ret->node), right) ? 0 : -EACCES;
+}
+
+/* A guest learns that a node is missing only if it may read the nearest ancestor. */
+static int reach_node(struct request *request, unsigned right, const struct tree_node **ret)
+{
+	struct place place;
+	int rc = reach(request, right, &place);
+
+	*ret = place.node;
+	if (!place.node || !place.missing)
+		return rc;
+	return store__may(request->store, request->client->domid, tree_contents(place.node), PERM_READ) ? -ENOENT
+													: -EACCES;
+}
+
+int store__read(struct request *request)
+{
+	const struct tree_node *node;
+	int rc = reach_node(request, PERM_READ, &node);
+
+	return rc < 0 ? rc : store__answer(request, tree_contents(node).value, node->value_len);
+}
+
+struct listing {
+	char text[XS_PAYLOAD_MAX];
+	size_t len;
+	size_t skip; /* bytes of names that earlier parts had */
+	bool full;
+};
+
+static void list_child(void *context, const struct tree_node *child)
+{
+	struct listing *listing = context;
+	size_t size = child->name_len + 1u;
+
+	if (listing->skip) {
+		listing->skip -= size < listing->skip ? size : listing->skip;
+	} else if (listing->full || size > sizeof(listing->text) - listing->len) {
+		listing->full = true;
+	} else {
+		memcpy(listing->text + listing->len, tree_name(child), child->name_len);
+		listing->len += size;
+	}
+}
+
+int store__directory(struct request *request)
+{
+	struct listing listing = {0};
+	const struct tree_node *node;
+	int rc = reach_node(request, PERM_READ, &node);
+
+	if (rc < 0)
+		return rc;
+	tree_children(request->tree, node, list_child, &listing);
+	return listing.full ? -E2BIG : store__answer(request, listing.text, listing.len);
+}
+
+int store__directory_part(struct request *request)
+{
+	struct listing listing = {0};
+	const struct tree_node *node;
+	const char *strings[2];
+	uint32_t offset;
+	int rc;
+
+	if (xs_strings(&request->message, strings, 2) != 2 || !store__number(strings[1], UINT32_MAX, &offset))
+		return -EINVAL;
+	if ((rc = reach_node(request, PERM_READ, &node)) < 0)
+		return rc;
+	listing.skip = offset;
+	listing.len = (size_t)snprintf(listing.text, sizeof(listing.text), "%u", node->generation) + 1;
+	tree_children(request->tree, node, list_child, &listing);
+	/* An empty name ends the list. If it does not fit, it is all that the next part has. */
+	if (!listing.full && listing.len < sizeof(listing.text))
+		listing.len++;
+	return store__answer(request, listing.text, listing.len);
+}
+
+int store__get_perms(struct request *request)
+{
+	char text[XS_PAYLOAD_MAX + HOME_SIZE];
+	const struct tree_node *node;
+	size_t len = 0;
+	int rc = reach_node(request, PERM_READ, &node);
+
+	if (rc < 0)
+		return rc;
+	for (size_t i = 0; i < node->n_perms && len <= XS_PAYLOAD_MAX; i++)
+		len += 1 + (size_t)snprintf(text + len, sizeof(text) - len, "%c%u",
+					    perm_letters[node->perms[i] & (PERM_READ | PERM_WRITE)],
+					    node->perms[i] >> PERM_BITS);
+	return len > XS_PAYLOAD_MAX ? -E2BIG : store__answer(request, text, len);
+}
+
+/* Whom the nodes count for that a change creates and removes. */
+struct account {
+	struct store *store;
+	struct transaction *transaction;
+	uint32_t domid;
+};
+
+static void count(const struct account *account, uint32_t owner, long change)
+{
+	if (!account->transaction)
+		store__count_nodes(account->store, owner, change);
+	else if (owner == account->domid)
+		account->transaction->grown += change;
+}
+
+static void count_removed(void *account, const struct tree_node *node)
+{
+	count(account, tree_owner(node), -1);
+}
+
+void store__apply(struct store *store, struct transaction *transaction, uint32_t domid, const struct change *change)
+{
+	struct account account = {store, transaction, domid};
+	struct tree *tree = transaction ? &transaction->view : &store->tree;
+	struct place place = find_place(tree, change->path);
+	struct tree_contents before = tree_contents(place.node), after = before;
+	uint32_t perms[PERMS_MAX];
+
+	if (change->type == XS_RM) {
+		tree_walk(tree, place.node, count_removed, &account);
+	} else if (change->type == XS_SET_PERMS) {
+		after.perms = memcpy(perms, change->data, change->size);
+		after.n_perms = change->size / sizeof(*perms);
+		count(&account, perms[0] >> PERM_BITS, 1);
+		count(&account, tree_owner(place.node), -1);
+	} else {
+		after.value = change->data;
+		after.value_len = change->size;
+	}
+	if (place.missing) {
+		after.perms = memcpy(perms, before.perms, before.n_perms * sizeof(*perms));
+		if (domid)
+			perms[0] = domid << PERM_BITS | (perms[0] & (PERM_READ | PERM_WRITE));
+		count(&account, perms[0] >> PERM_BITS, (long)place.missing);
+		before = after;
+	}
+	/* Nobody sees an event before this step has ended, so they can be made while the old nodes still exist. */
+	if (!transaction && change->type == XS_RM)
+		store__fire_below(store, change->path);
+	if (!transaction)
+		store__fire(store, change->path, before, after);
+	if (change->type == XS_RM)
+		tree_remove(tree, change->path);
+	else
+		tree_put(tree, change->path, after);
+}
+
+static int change(struct request *request, enum xs_type type, const void *data, size_t size)
+{
+	struct change change = {type, request->path, data, size};
+
+	store__log_change(request, &change);
+	store__apply(request->store, request->transaction, request->client->domid, &change);
+	return 0;
+}
+
+static int write_node(struct request *request, bool only_if_missing)
+{
+	const struct domain *guest = store__domain(request->store, request->client->domid);
+	long grown = request->transaction ? request->transaction->grown : 0;
+	struct place place;
+	int rc = reach(request, PERM_WRITE, &place);
+
+	if (rc < 0 || (only_if_missing && !place.missing))
+		return rc;
+	if (guest && (request->rest_len > LIMIT_XS_GUEST_VALUE_BYTES ||
+		      (place.missing && guest->nodes + grown + (long)place.missing > LIMIT_XS_GUEST_NODES)))
+		return -ENOSPC;
+	if (place.missing > 1 && (rc = store__touch(request, place.missing - 1)) < 0)
+		return rc;
+	return change(request, XS_WRITE, request->rest, request->rest_len);
+}
+
+int store__write(struct request *request)
+{
+	return write_node(request, false);
+}
+
+int store__mkdir(struct request *request)
+{
+	return write_node(request, true);
+}
+
+int store__rm(struct request *request)
+{
+	const struct tree_node *node;
+	int rc;
+
+	if (!request->path.len)
+		return -EINVAL;
+	rc = reach_node(request, PERM_WRITE, &node);
+	if (rc == -ENOENT && find_place(request->tree, request->path).missing == 1)
+		return 0;
+	if (rc < 0)
+		return rc;
+	store__rely(request, request->path.len, RELIES_ON_SUBTREE);
+	return change(request, XS_RM, NULL, 0);
+}
+
+/* Returns the number of entries, or -EINVAL. The last one may lack its NUL. */
+static int parse_perms(const struct request *request, uint32_t perms[PERMS_MAX])
+{
+	char text[XS_PAYLOAD_MAX];
+	int n = 0;
+
+	*(char *)mempcpy(text, request->rest, request->rest_len) = '\0';
+	for (const char *entry = text; entry < text + request->rest_len; entry += strlen(entry) + 1) {
+		const char *letter = *entry ? strchr(perm_letters, *entry) : NULL;
+		uint32_t domid;
+
+		if (!letter || !store__number(entry + 1, XS_DOMID_MAX, &domid))
+			return -EINVAL;
+		perms[n++] = domid << PERM_BITS | (uint32_t)(letter - perm_letters);
+	}
+	return n ? n : -EINVAL;
+}
+
+int store__set_perms(struct request *request)
+{
+	uint32_t perms[PERMS_MAX], domid = request->client->domid;
+	const struct tree_node *node;
+	int n = parse_perms(request, perms), rc;
+
+	if (n < 0)
+		return n;
+	if ((rc = reach_node(request, PERM_WRITE, &node)) < 0)
+		return rc;
+	if (!store__acts_for(request->store, domid, tree_owner(node)))
+		return -EACCES;
+	if (domid && perms[0] >> PERM_BITS != tree_owner(node))
+		return -EPERM;
+	if (domid && n > LIMIT_XS_GUEST_PERMS)
+		return -ENOSPC;
+	return change(request, XS_SET_PERMS, perms, (size_t)n * sizeof(*perms));
+}

@@ -1,0 +1,166 @@
+/* The table of requests, and the checks that they have in common. */
+#include "lib/base/cleanup.h"
+#include "hypervisor/xenstore/core/xenstore_internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+enum {
+	HAS_PATH = 1 << 0,
+	ONLY_PATH = 1 << 1,	 /* nothing follows the path */
+	IN_TRANSACTION = 1 << 2, /* tx_id counts */
+	SPECIAL_PATH = 1 << 3,	 /* the path may begin with @ */
+	HOST_ONLY = 1 << 4,
+	ON_NODE = HAS_PATH | IN_TRANSACTION,
+};
+
+static int reset_watches(struct request *request)
+{
+	store__reset(request->store, request->client);
+	return 0;
+}
+
+static const struct {
+	int (*handle)(struct request *request);
+	unsigned flags;
+} kinds[] = {
+	[XS_CONTROL] = {store__control, HOST_ONLY},
+	[XS_DIRECTORY] = {store__directory, ON_NODE | ONLY_PATH},
+	[XS_READ] = {store__read, ON_NODE | ONLY_PATH},
+	[XS_GET_PERMS] = {store__get_perms, ON_NODE | ONLY_PATH | SPECIAL_PATH},
+	[XS_WATCH] = {store__watch, HAS_PATH | SPECIAL_PATH},
+	[XS_UNWATCH] = {store__unwatch, HAS_PATH | SPECIAL_PATH},
+	[XS_TRANSACTION_START] = {store__transaction_start, IN_TRANSACTION},
+	[XS_TRANSACTION_END] = {store__transaction_end, IN_TRANSACTION},
+	[XS_INTRODUCE] = {store__introduce, HOST_ONLY},
+	[XS_RELEASE] = {store__release, HOST_ONLY},
+	[XS_GET_DOMAIN_PATH] = {store__domain_path, 0},
+	[XS_WRITE] = {store__write, ON_NODE},
+	[XS_MKDIR] = {store__mkdir, ON_NODE | ONLY_PATH},
+	[XS_RM] = {store__rm, ON_NODE | ONLY_PATH},
+	[XS_SET_PERMS] = {store__set_perms, ON_NODE | SPECIAL_PATH},
+	[XS_IS_DOMAIN_INTRODUCED] = {store__is_introduced, HOST_ONLY},
+	[XS_RESUME] = {store__resume, HOST_ONLY},
+	[XS_SET_TARGET] = {store__set_target, HOST_ONLY},
+	[XS_RESET_WATCHES] = {reset_watches, 0},
+	[XS_DIRECTORY_PART] = {store__directory_part, ON_NODE},
+};
+
+int store__answer(struct request *request, const void *payload, size_t len)
+{
+	struct xs_header header = request->message.header;
+	size_t start = request->client->out.len;
+
+	header.len = (uint32_t)len;
+	xs_append(&request->client->out, header, payload);
+	store__send(request->store, request->client, start);
+	return ANSWERED;
+}
+
+int store__answer_text(struct request *request, const char *text)
+{
+	return store__answer(request, text, strlen(text) + 1);
+}
+
+bool store__number(const char *text, uint64_t most, uint32_t *ret)
+{
+	uint64_t number;
+
+	if (!str_take_number(&text, &number) || *text || number > most)
+		return false;
+	*ret = (uint32_t)number;
+	return true;
+}
+
+static bool has_valid_names(struct tree_path path)
+{
+	for (size_t i = 0; i < path.len; i++) {
+		char c = path.text[i];
+
+		if (c == '/' ? i + 1 == path.len || path.text[i + 1] == '/'
+			     : !((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || (c >= '@' && c <= 'Z') ||
+				 c == '-' || c == '_'))
+			return false;
+	}
+	return true;
+}
+
+/* A domain's home does not count for the length of a path: what fits must still fit under another id. */
+static bool is_too_long(struct tree_path path)
+{
+	const struct tree_path homes = PATH_OF("/local/domain/");
+	size_t end = homes.len;
+
+	if (path.len <= LIMIT_XS_PATH_BYTES)
+		return false;
+	if (memcmp(path.text, homes.text, homes.len))
+		return true;
+	while (end < HOME_SIZE - 2 && path.text[end] >= '0' && path.text[end] <= '9')
+		end++;
+	return path.text[end] != '/' || path.len - end - 1 > LIMIT_XS_PATH_BYTES;
+}
+
+/* room: for the absolute form of a relative path. */
+static int take_path(struct request *request, unsigned flags, char room[HOME_SIZE + LIMIT_XS_PATH_BYTES])
+{
+	struct tree_path path = {request->message.payload,
+				 strnlen(request->message.payload, request->message.header.len)};
+
+	if (!path.len || path.len == request->message.header.len)
+		return -EINVAL;
+	request->rest = path.text + path.len + 1;
+	request->rest_len = request->message.header.len - path.len - 1;
+	if (path.len == 1 && path.text[0] == '/')
+		path.len = 0;
+	if (((flags & ONLY_PATH) && request->rest_len) || !has_valid_names(path) || is_too_long(path))
+		return -EINVAL;
+	if (path.text[0] == '@' && !(flags & SPECIAL_PATH))
+		return -EINVAL;
+	if (path.text[0] != '/' && path.text[0] != '@') {
+		request->home_len = (size_t)snprintf(room, HOME_SIZE, "/local/domain/%u/", request->client->domid);
+		memcpy(room + request->home_len, path.text, path.len);
+		path = (struct tree_path){room, request->home_len + path.len};
+	}
+	request->path = path;
+	return 0;
+}
+
+static int handle(struct request *request, char *room)
+{
+	const struct xs_header *header = &request->message.header;
+	unsigned flags;
+	int rc;
+
+	if (header->type >= ARRAY_SIZE(kinds) || !kinds[header->type].handle)
+		return -ENOSYS;
+	flags = kinds[header->type].flags;
+	if ((flags & HOST_ONLY) && request->client->domid)
+		return -EACCES;
+	if ((flags & IN_TRANSACTION) && header->tx_id) {
+		request->transaction = store__transaction(request->client, header->tx_id);
+		if (!request->transaction)
+			return -ENOENT;
+		request->tree = &request->transaction->view;
+	}
+	if ((flags & HAS_PATH) && ((rc = take_path(request, flags, room)) < 0 || (rc = store__touch(request, 1)) < 0))
+		return rc;
+	if (!request->tree->top && (flags & HAS_PATH)) /* doomed: it goes on with the store as it is now */
+		*request->tree = tree_snapshot(&request->store->tree);
+	return kinds[header->type].handle(request);
+}
+
+void store__request(struct store *store, struct store_client *client, const struct xs_message *message)
+{
+	struct request request = {.store = store, .client = client, .message = *message, .tree = &store->tree};
+	char room[HOME_SIZE + LIMIT_XS_PATH_BYTES];
+	int rc = handle(&request, room);
+
+	if (rc != ANSWERED) {
+		size_t start = client->out.len;
+
+		xs_append_result(&client->out, message->header, rc);
+		store__send(store, client, start);
+	}
+	store__limit_snapshots(store);
+}

@@ -1,0 +1,221 @@
+/* A transaction works on a snapshot and logs what it relies on and what it changes. At its end the store is compared
+ * with the snapshot in those places. If they are the same, the changes are made again in the store. */
+#include "hypervisor/xenstore/core/xenstore_internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* In the log; the path and the data follow. */
+struct entry {
+	bool is_change;
+	uint8_t kind; /* enum xs_type of a change, else enum reliance */
+	uint16_t path_len, size;
+};
+
+struct transaction *store__transaction(const struct store_client *client, uint32_t id)
+{
+	struct transaction *transaction = client->transactions;
+
+	while (transaction && transaction->id != id)
+		transaction = transaction->next;
+	return transaction;
+}
+
+int store__transaction_start(struct request *request)
+{
+	struct store_client *client = request->client;
+	struct transaction *transaction;
+	char id[16];
+
+	if (request->transaction)
+		return -EBUSY;
+	if ((client->domid && client->n_transactions >= LIMIT_XS_GUEST_TRANSACTIONS) ||
+	    request->store->n_transactions >= LIMIT_XS_TRANSACTIONS)
+		return -ENOSPC;
+	transaction = mem_alloc(sizeof(*transaction));
+	do
+		transaction->id = ++client->last_transaction;
+	while (!transaction->id || store__transaction(client, transaction->id));
+	transaction->base = tree_snapshot(&request->store->tree);
+	transaction->view = tree_snapshot(&request->store->tree);
+	transaction->since = request->store->forest.generation;
+	transaction->next = client->transactions;
+	client->transactions = transaction;
+	client->n_transactions++;
+	request->store->n_transactions++;
+	snprintf(id, sizeof(id), "%u", transaction->id);
+	return store__answer_text(request, id);
+}
+
+static void drop_snapshot(struct transaction *transaction)
+{
+	tree_drop(&transaction->base);
+	tree_drop(&transaction->view);
+}
+
+static void end(struct store *store, struct store_client *client, struct transaction *transaction)
+{
+	struct transaction **link = &client->transactions;
+
+	while (*link != transaction)
+		link = &(*link)->next;
+	*link = transaction->next;
+	client->n_transactions--;
+	store->n_transactions--;
+	drop_snapshot(transaction);
+	buf_free(&transaction->log);
+	free(transaction);
+}
+
+void store__end_transactions(struct store *store, struct store_client *client)
+{
+	while (client->transactions)
+		end(store, client, client->transactions);
+}
+
+int store__touch(struct request *request, size_t nodes)
+{
+	struct transaction *transaction = request->transaction;
+	size_t logged = 0;
+
+	if (!transaction || !request->client->domid)
+		return 0;
+	for (const struct transaction *open = request->client->transactions; open; open = open->next)
+		logged += open->log.len;
+	if (transaction->touched + nodes > LIMIT_XS_GUEST_TRANSACTION_NODES || logged > LIMIT_XS_GUEST_LOG_BYTES)
+		return -ENOSPC;
+	transaction->touched += nodes;
+	return 0;
+}
+
+static void log_entry(struct request *request, struct entry entry, const void *data)
+{
+	struct transaction *transaction = request->transaction;
+
+	if (!transaction || transaction->doomed)
+		return;
+	buf_append(&transaction->log, &entry, sizeof(entry));
+	buf_append(&transaction->log, request->path.text, entry.path_len);
+	buf_append(&transaction->log, data, entry.size);
+}
+
+void store__rely(struct request *request, size_t path_len, enum reliance reliance)
+{
+	log_entry(request, (struct entry){false, reliance, (uint16_t)path_len, 0}, NULL);
+}
+
+void store__log_change(struct request *request, const struct change *change)
+{
+	log_entry(request, (struct entry){true, change->type, (uint16_t)change->path.len, (uint16_t)change->size},
+		  change->data);
+}
+
+/* Reads the entry at *offset and moves behind it. */
+static struct entry next_entry(const struct buf *log, size_t *offset, struct change *ret)
+{
+	const char *path = (const char *)log->data + *offset + sizeof(struct entry);
+	struct entry entry;
+
+	memcpy(&entry, log->data + *offset, sizeof(entry));
+	*ret = (struct change){entry.kind, {path, entry.path_len}, path + entry.path_len, entry.size};
+	*offset += sizeof(entry) + entry.path_len + entry.size;
+	return entry;
+}
+
+static bool is_unchanged(const struct tree_node *then, const struct tree_node *now, enum reliance reliance)
+{
+	if (!then || !now)
+		return then == now;
+	if (reliance == RELIES_ON_PERMS)
+		return then->n_perms == now->n_perms &&
+		       !memcmp(then->perms, now->perms, now->n_perms * sizeof(*now->perms));
+	/* The snapshot shares its nodes, so any change below has copied the first of the children. */
+	return then->generation == now->generation && (reliance == RELIES_ON_NODE || then->children == now->children);
+}
+
+static bool has_conflict(const struct store *store, const struct transaction *transaction)
+{
+	if (transaction->doomed)
+		return true;
+	if (transaction->base.top == store->tree.top)
+		return false;
+	for (size_t offset = 0; offset < transaction->log.len;) {
+		struct change at;
+		struct entry entry = next_entry(&transaction->log, &offset, &at);
+
+		if (!entry.is_change &&
+		    !is_unchanged(tree_find(&transaction->base, at.path), tree_find(&store->tree, at.path), entry.kind))
+			return true;
+	}
+	return false;
+}
+
+static int commit(struct store *store, uint32_t domid, struct transaction *transaction)
+{
+	const struct domain *guest = store__domain(store, domid);
+
+	if (has_conflict(store, transaction))
+		return -EAGAIN;
+	if (guest && transaction->grown > 0 && guest->nodes + transaction->grown > LIMIT_XS_GUEST_NODES)
+		return -ENOSPC;
+	drop_snapshot(transaction); /* first, so that the changes need not copy nodes */
+	for (size_t offset = 0; offset < transaction->log.len;) {
+		struct change change;
+
+		if (next_entry(&transaction->log, &offset, &change).is_change)
+			store__apply(store, NULL, domid, &change);
+	}
+	return 0;
+}
+
+int store__transaction_end(struct request *request)
+{
+	const char *word;
+	int rc = 0;
+
+	if (xs_strings(&request->message, &word, 1) != 1 || (strcmp(word, "T") && strcmp(word, "F")))
+		return -EINVAL;
+	if (!request->transaction)
+		return -ENOENT;
+	if (*word == 'T')
+		rc = commit(request->store, request->client->domid, request->transaction);
+	end(request->store, request->client, request->transaction);
+	return rc;
+}
+
+/* Estimates what the snapshots of a client cost: the older a snapshot is, the less it shares with the store. */
+static uint64_t snapshots_age(const struct store *store, const struct store_client *client)
+{
+	uint64_t age = 0;
+
+	for (const struct transaction *open = client->transactions; open; open = open->next)
+		if (open->view.top)
+			age += 1 + (uint64_t)(store->forest.generation - open->since);
+	return age;
+}
+
+void store__limit_snapshots(struct store *store)
+{
+	while (store->forest.cells.used - store->tree.bytes > LIMIT_XS_SNAPSHOT_BYTES) {
+		struct store_client *worst = NULL;
+		uint64_t most = 0;
+
+		for (struct store_client *client = store->clients; client; client = client->next) {
+			uint64_t age = client->domid ? snapshots_age(store, client) : 0;
+
+			if (age > most) {
+				most = age;
+				worst = client;
+			}
+		}
+		if (!worst)
+			return;
+		for (struct transaction *open = worst->transactions; open; open = open->next) {
+			drop_snapshot(open);
+			buf_free(&open->log);
+			open->doomed = true;
+		}
+	}
+}

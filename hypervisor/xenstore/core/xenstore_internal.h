@@ -1,0 +1,152 @@
+/* What the files of the store share. */
+#pragma once
+
+#include "hypervisor/xenstore/core/xenstore.h"
+#include "hypervisor/xenstore/core/tree.h"
+#include "hypervisor/xenstore/wire.h"
+#include "hypervisor/xenstore/xenstore_limits.h"
+
+#define PATH_OF(literal) ((struct tree_path){literal, sizeof(literal) - 1})
+#define SPECIAL_INTRODUCE PATH_OF("@introduceDomain")
+#define SPECIAL_RELEASE PATH_OF("@releaseDomain")
+
+enum {
+	HOME_SIZE = sizeof("/local/domain/1073741823/"),
+	PERMS_MAX = XS_PAYLOAD_MAX / 3, /* as many as fit into a message */
+	ANSWERED = 1,			/* a handler's result if it has sent its answer; 0 sends "OK" */
+};
+
+/* A domain that is introduced, or owns nodes. */
+struct domain {
+	uint32_t id;
+	uint32_t target; /* it has the rights of this domain, too; its own id if there is none */
+	uint32_t nodes;	 /* that it owns */
+	bool introduced, shut_down;
+};
+
+struct transaction {
+	struct transaction *next;
+	uint32_t id;
+	uint32_t since;		/* the generation at its start */
+	struct tree base, view; /* the store at the start; the same with the transaction's changes */
+	struct buf log;		/* what it relied on and what it changed (transactions.c) */
+	size_t touched;		/* requests, and nodes that they created */
+	long grown;		/* nodes of the client's domain: created less removed */
+	bool doomed;		/* it has lost its snapshot and cannot commit */
+};
+
+struct store_client {
+	struct store_client *previous, *next;
+	struct store_client *next_to_serve;
+	void *owner;
+	uint32_t domid;
+	enum store_need need;
+	struct buf in, out;
+	struct transaction *transactions;
+	uint32_t n_transactions, last_transaction, n_watches;
+	uint32_t session; /* of its envelopes */
+	bool in_envelopes, to_serve;
+	bool missed_events; /* some of its watches have */
+};
+
+struct watch;
+
+struct store {
+	struct tree_forest forest;
+	struct tree tree;
+	struct store_client *clients, *first_to_serve, *last_to_serve;
+	struct buf domains; /* struct domain, ordered by id */
+	struct buf watches; /* struct watch *, ordered by path */
+	struct buf actions; /* struct store_action: attach and detach */
+	uint64_t last_watch;
+	size_t n_transactions;
+	bool host_lags; /* the current request made an event for a client of domain 0 with a backlog */
+};
+
+struct request {
+	struct store *store;
+	struct store_client *client;
+	struct xs_message message;
+	struct transaction *transaction;
+	struct tree *tree;     /* the store's, or the transaction's view */
+	struct tree_path path; /* absolute */
+	size_t home_len;       /* of what was put before a relative path */
+	const char *rest;      /* of the payload, behind the path */
+	size_t rest_len;
+};
+
+/* A change that has passed all checks. */
+struct change {
+	enum xs_type type; /* XS_WRITE, XS_SET_PERMS or XS_RM */
+	struct tree_path path;
+	const void *data; /* the value or the permissions */
+	size_t size;
+};
+
+/* How much of a node a transaction relies on. */
+enum reliance { RELIES_ON_PERMS, RELIES_ON_NODE, RELIES_ON_SUBTREE };
+
+/* xenstore.c */
+/* Sends a message whose plain bytes the caller has appended to client->out from start on. */
+void store__send(struct store *store, struct store_client *client, size_t start);
+/* Ends the watches and transactions of a client. */
+void store__reset(struct store *store, struct store_client *client);
+
+/* requests.c */
+void store__request(struct store *store, struct store_client *client, const struct xs_message *message);
+/* Both return ANSWERED. */
+int store__answer(struct request *request, const void *payload, size_t len);
+int store__answer_text(struct request *request, const char *text);
+bool store__number(const char *text, uint64_t most, uint32_t *ret);
+
+/* nodes.c */
+int store__read(struct request *request);
+int store__directory(struct request *request);
+int store__directory_part(struct request *request);
+int store__get_perms(struct request *request);
+int store__write(struct request *request);
+int store__mkdir(struct request *request);
+int store__rm(struct request *request);
+int store__set_perms(struct request *request);
+/* Carries out a change by a domain: in a transaction's view, or else in the store, with its events. */
+void store__apply(struct store *store, struct transaction *transaction, uint32_t domid, const struct change *change);
+
+/* transactions.c */
+int store__transaction_start(struct request *request);
+int store__transaction_end(struct request *request);
+struct transaction *store__transaction(const struct store_client *client, uint32_t id);
+void store__end_transactions(struct store *store, struct store_client *client);
+/* Counts a request and the nodes that it creates. Returns -ENOSPC if a guest's transaction is too large. */
+int store__touch(struct request *request, size_t nodes);
+/* These two do nothing outside a transaction. */
+void store__rely(struct request *request, size_t path_len, enum reliance reliance);
+void store__log_change(struct request *request, const struct change *change);
+/* Takes snapshots away from guests while those hold too much memory. */
+void store__limit_snapshots(struct store *store);
+
+/* watches.c */
+int store__watch(struct request *request);
+int store__unwatch(struct request *request);
+void store__end_watches(struct store *store, struct store_client *client);
+/* Reports a change to the watches at and above path whose domain may read by either list of permissions. */
+void store__fire(struct store *store, struct tree_path path, struct tree_contents before, struct tree_contents after);
+/* Reports to the watches below path that their nodes are about to be removed. */
+void store__fire_below(struct store *store, struct tree_path path);
+/* Gives one event to each watch of the client that has missed some. */
+void store__fire_missed(struct store *store, struct store_client *client);
+
+/* domains.c */
+int store__introduce(struct request *request);
+int store__release(struct request *request);
+int store__resume(struct request *request);
+int store__set_target(struct request *request);
+int store__is_introduced(struct request *request);
+int store__domain_path(struct request *request);
+int store__control(struct request *request);
+/* Returns NULL for an unknown domain. The pointer is valid until a domain is added or removed. */
+struct domain *store__domain(const struct store *store, uint32_t id);
+void store__count_nodes(struct store *store, uint32_t owner, long change);
+/* Returns whether the domain may do what the owner may. */
+bool store__acts_for(const struct store *store, uint32_t domid, uint32_t owner);
+/* Returns whether a list of permissions gives a right (PERM_READ, PERM_WRITE) to the domain. */
+bool store__may(const struct store *store, uint32_t domid, struct tree_contents node, unsigned right);

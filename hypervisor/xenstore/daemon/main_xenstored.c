@@ -1,0 +1,58 @@
+/* gantry-xenstored: options and the socket. */
+#include "hypervisor/xenstore/daemon/xenstored_server.h"
+#include "hypervisor/xenstore/service.h"
+#include "hypervisor/xenstore/wire.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+static const char usage[] = "Usage: gantry-xenstored [--help | --version]\n"
+			    "Serves this host's XenStore on $XENSTORED_PATH, or else on " XS_SOCKET ".\n"
+			    "It keeps nothing on disk: gantry-agent fills it again. See gantry-xenstored(8).\n";
+
+/* Each guest needs a descriptor. */
+static void raise_file_limit(void)
+{
+	struct rlimit limit;
+
+	if (getrlimit(RLIMIT_NOFILE, &limit) < 0)
+		return;
+	limit.rlim_cur = limit.rlim_max;
+	setrlimit(RLIMIT_NOFILE, &limit);
+}
+
+static int serve(const char *path)
+{
+	int signals = service_signals(), rc = service_listen("gantry-xenstored", path);
+
+	if (rc < 0)
+		return 1;
+	raise_file_limit();
+	rc = xenstored_serve(rc, signals);
+	unlink(path);
+	if (rc < 0)
+		fprintf(stderr, "gantry-xenstored: cannot wait for clients: %s\n", strerror(-rc));
+	return rc < 0;
+}
+
+int main(int argc, char **argv)
+{
+	char *path;
+	int status;
+
+	if (argc == 2 && (!strcmp(argv[1], "--help") || !strcmp(argv[1], "-h")))
+		return fputs(usage, stdout) < 0;
+	if (argc == 2 && !strcmp(argv[1], "--version"))
+		return puts("gantry-xenstored " GANTRY_VERSION) < 0;
+	if (argc > 1) {
+		fprintf(stderr, "gantry-xenstored: unexpected argument '%s'; try 'gantry-xenstored --help'\n", argv[1]);
+		return 2;
+	}
+	path = service_socket_path();
+	status = serve(path);
+	free(path);
+	return status;
+}

@@ -1,0 +1,151 @@
+#include "lib/base/atomic_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+
+/* Returns the directory of a path ("." if it has none). Owner: caller. */
+static char *atomic_folder(const char *path)
+{
+	const char *slash = strrchr(path, '/');
+
+	if (!slash)
+		return str_dup(".");
+	return slash == path ? str_dup("/") : str_printf("%.*s", (int)(slash - path), path);
+}
+
+static int atomic_write_all(int fd, const uint8_t *data, size_t len)
+{
+	while (len) {
+		ssize_t n = write(fd, data, len);
+
+		if (n < 0 && errno == EINTR)
+			continue;
+		if (n <= 0)
+			return n < 0 ? -errno : -EIO;
+		data += n;
+		len -= (size_t)n;
+	}
+	return 0;
+}
+
+/* Writes and syncs the new contents under a temporary name. */
+static int atomic_fill(int fd, const void *data, size_t len, mode_t mode)
+{
+	int rc = atomic_write_all(fd, data, len);
+
+	if (rc < 0)
+		return rc;
+	/* mkostemp() created the file with mode 0600; the caller's mode applies regardless of the umask. */
+	if (fchmod(fd, mode) < 0 || fsync(fd) < 0)
+		return -errno;
+	return 0;
+}
+
+int atomic_file_write(const char *path, const void *data, size_t len, mode_t mode, struct err *err)
+{
+	_cleanup_free_ char *folder = atomic_folder(path);
+	const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
+	/* The temporary name is hidden, so that programs that read all files of a directory ignore leftovers of a
+	 * crash. */
+	_cleanup_free_ char *temporary = str_printf("%s/.%s.XXXXXX", folder, name);
+	_cleanup_close_ int folder_fd = -1;
+	_cleanup_close_ int fd = -1;
+	int rc;
+
+	folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (folder_fd < 0)
+		return err_set(err, errno, "cannot write %s: %s", path, strerror(errno));
+	fd = mkostemp(temporary, O_CLOEXEC);
+	if (fd < 0)
+		return err_set(err, errno, "cannot write %s: %s", path, strerror(errno));
+	rc = atomic_fill(fd, data, len, mode);
+	if (rc == 0 && rename(temporary, path) < 0)
+		rc = -errno;
+	if (rc < 0) {
+		unlink(temporary);
+		return err_set(err, -rc, "cannot write %s: %s", path, strerror(-rc));
+	}
+	/* The new name is durable only after the directory is synced. */
+	if (fsync(folder_fd) < 0)
+		return err_set(err, errno, "cannot write %s: %s", path, strerror(errno));
+	return 0;
+}
+
+int atomic_file_delete(const char *path, struct err *err)
+{
+	_cleanup_free_ char *folder = atomic_folder(path);
+	_cleanup_close_ int folder_fd = -1;
+
+	if (unlink(path) < 0)
+		return errno == ENOENT ? 0 : err_set(err, errno, "cannot delete %s: %s", path, strerror(errno));
+	folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (folder_fd < 0 || fsync(folder_fd) < 0)
+		return err_set(err, errno, "cannot sync %s: %s", folder, strerror(errno));
+	return 0;
+}
+
+int atomic_file_read(const char *path, size_t max, struct buf *ret, struct err *err)
+{
+	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
+	size_t before = ret->len, got = 0;
+
+	if (fd < 0)
+		return err_set(err, errno, "cannot read %s: %s", path, strerror(errno));
+	for (;;) {
+		/* Reads one more byte than allowed, to notice that the file is too large. */
+		size_t want = max + 1 - got < 65536 ? max + 1 - got : 65536;
+		ssize_t n = read(fd, buf_reserve(ret, want), want);
+
+		if (n < 0 && errno == EINTR)
+			continue;
+		if (n < 0) {
+			ret->len = before;
+			return err_set(err, errno, "cannot read %s: %s", path, strerror(errno));
+		}
+		if (n == 0)
+			return 0;
+		got += (size_t)n;
+		ret->len += (size_t)n;
+		if (got > max) {
+			ret->len = before;
+			return err_set(err, EFBIG, "%s is larger than %zu bytes", path, max);
+		}
+	}
+}
+
+bool atomic_file_is(const char *path, const char *text)
+{
+	struct buf is = {0};
+	bool same = atomic_file_read(path, strlen(text) + 1, &is, NULL) == 0 && strcmp(buf_str(&is), text) == 0;
+
+	buf_free(&is);
+	return same;
+}
+
+int path_make_dirs(const char *path, mode_t mode, struct err *err)
+{
+	_cleanup_free_ char *copy = str_dup(path);
+	struct stat st;
+
+	for (char *slash = copy; (slash = strchr(slash + 1, '/'));) {
+		*slash = '\0';
+		if (mkdir(copy, 0755) < 0 && errno != EEXIST)
+			return err_set(err, errno, "cannot create the directory %s: %s", copy, strerror(errno));
+		*slash = '/';
+	}
+	if (mkdir(path, mode) < 0 && errno != EEXIST)
+		return err_set(err, errno, "cannot create the directory %s: %s", path, strerror(errno));
+	if (stat(path, &st) < 0)
+		return err_set(err, errno, "cannot create the directory %s: %s", path, strerror(errno));
+	if (!S_ISDIR(st.st_mode))
+		return err_set(err, ENOTDIR, "cannot create the directory %s: a file has this name", path);
+	return 0;
+}

@@ -1,0 +1,422 @@
+#include "lib/base/hostconf.h"
+
+#include <arpa/inet.h>
+#include <ctype.h>
+#include <cyaml/cyaml.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/atomic_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/deadlines.h"
+#include "lib/base/ip_prefix.h"
+#include "lib/base/limits.h"
+#include "lib/base/paths.h"
+
+#define HOSTCONF_TEXT(key, flags, min)                                                                                 \
+	CYAML_FIELD_STRING_PTR(#key, CYAML_FLAG_POINTER | (flags), struct hostconf, key, min, 255)
+#define HOSTCONF_NUMBER(key) CYAML_FIELD_UINT(#key, CYAML_FLAG_OPTIONAL, struct hostconf, key)
+
+static const cyaml_schema_value_t hostconf_prefix = {CYAML_VALUE_STRING(CYAML_FLAG_POINTER, char, 1, 63)};
+static const cyaml_schema_value_t hostconf_folder = {CYAML_VALUE_STRING(CYAML_FLAG_POINTER, char, 1, 255)};
+static const cyaml_schema_field_t hostconf_fields[] = {
+	HOSTCONF_TEXT(name, 0, 1),
+	HOSTCONF_TEXT(address, 0, 1),
+	HOSTCONF_TEXT(bridge, CYAML_FLAG_OPTIONAL, 1),
+	HOSTCONF_TEXT(uplink, CYAML_FLAG_OPTIONAL, 0),
+	HOSTCONF_TEXT(accel, CYAML_FLAG_OPTIONAL, 1),
+	HOSTCONF_NUMBER(memory_reserve_mib),
+	HOSTCONF_NUMBER(memory_mib),
+	HOSTCONF_NUMBER(cpus),
+	HOSTCONF_TEXT(qemu_binary, CYAML_FLAG_OPTIONAL, 1),
+	HOSTCONF_NUMBER(qemu_uid_first),
+	HOSTCONF_TEXT(watchdog, CYAML_FLAG_OPTIONAL, 0),
+	HOSTCONF_NUMBER(watchdog_timeout_s),
+	HOSTCONF_TEXT(ksm, CYAML_FLAG_OPTIONAL, 0),
+	HOSTCONF_TEXT(core_folder, CYAML_FLAG_OPTIONAL, 1),
+	HOSTCONF_NUMBER(core_limit_mib),
+	HOSTCONF_TEXT(migration_address, CYAML_FLAG_OPTIONAL, 0),
+	CYAML_FIELD_SEQUENCE("migration_hosts_allow", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct hostconf,
+			     migration_hosts_allow, &hostconf_prefix, 0, LIMIT_HOSTS_ALLOW),
+	HOSTCONF_TEXT(io_threads, CYAML_FLAG_OPTIONAL, 1),
+	HOSTCONF_TEXT(io_uring, CYAML_FLAG_OPTIONAL, 1),
+	HOSTCONF_TEXT(vhost_net, CYAML_FLAG_OPTIONAL, 1),
+	CYAML_FIELD_SEQUENCE("share_folders", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct hostconf, share_folders,
+			     &hostconf_folder, 0, LIMIT_SHARE_FOLDERS),
+	CYAML_FIELD_END,
+};
+static const cyaml_schema_value_t hostconf_schema = {
+	CYAML_VALUE_MAPPING(CYAML_FLAG_POINTER, struct hostconf, hostconf_fields),
+};
+
+enum { HOSTCONF_UID_MIN = 65536 }; /* lower IDs belong to the host's own users, and to nobody */
+enum { HOSTCONF_DEFAULT_RESERVE_MIB = 512, HOSTCONF_DEFAULT_CORES_MIB = 16384, HOSTCONF_IFNAME_MAX = 15 };
+enum { HOSTCONF_WATCHDOG_MIN_S = 5, HOSTCONF_WATCHDOG_MAX_S = DEADLINE_WATCHDOG_MS / 1000 };
+
+/* Extracts the first sentence and the line number from libcyaml's error. */
+struct hostconf_complaint {
+	char text[256];
+	unsigned line;
+};
+
+static void hostconf_on_log(cyaml_log_t level, void *data, const char *fmt, va_list args)
+{
+	struct hostconf_complaint *c = data;
+	const char *prefix = "Load: ", *place;
+	char line[256];
+
+	vsnprintf(line, sizeof(line), fmt, args);
+	line[strcspn(line, "\n")] = '\0';
+	place = strstr(line, "(line: ");
+	if (place && !c->line)
+		c->line = (unsigned)strtoul(place + strlen("(line: "), NULL, 10);
+	if (!*c->text)
+		strcpy(c->text, strncmp(line, prefix, strlen(prefix)) == 0 ? line + strlen(prefix) : line);
+}
+
+/* Returns the line (from 1) of the last "key:" at the top level, or 0. */
+static unsigned hostconf_line_of(const char *text, const char *key)
+{
+	size_t len = strlen(key);
+	unsigned found = 0, number = 1;
+
+	for (const char *line = text; line; number++) {
+		const char *after = line + (*line == '"' || *line == '\'');
+
+		if (strncmp(after, key, len) == 0 && strchr(":\"' \t", after[len]) && after[len])
+			found = number;
+		line = strchr(line, '\n');
+		if (line)
+			line++;
+	}
+	return found;
+}
+
+static int hostconf_bad_file(const char *path, const char *text, struct hostconf_complaint *c, struct err *err)
+{
+	static const char *const about_keys[] = {"Unexpected key: ", "Mapping field already seen: "};
+
+	/* libcyaml reports these at the previous value; this finds the line of the key itself. */
+	for (size_t i = 0; i < ARRAY_SIZE(about_keys); i++)
+		if (strncmp(c->text, about_keys[i], strlen(about_keys[i])) == 0)
+			c->line = hostconf_line_of(text, c->text + strlen(about_keys[i]));
+	if (strncmp(c->text, "Missing", strlen("Missing")) == 0 || !c->line)
+		return err_set(err, EINVAL, "%s: %s", path, *c->text ? c->text : "this is not valid YAML");
+	return err_set(err, EINVAL, "%s line %u: %s", path, c->line, c->text);
+}
+
+static bool hostconf_name_ok(const char *name)
+{
+	size_t len = strlen(name);
+
+	if (!len || len > LIMIT_HOST_NAME_CHARS || !isalnum((unsigned char)name[0]))
+		return false;
+	for (size_t i = 0; i < len; i++)
+		if (!isalnum((unsigned char)name[i]) && !strchr("-._", name[i]))
+			return false;
+	return true;
+}
+
+static bool hostconf_address_ok(const char *address)
+{
+	unsigned char ip[sizeof(struct in6_addr)];
+
+	return inet_pton(AF_INET, address, ip) == 1 || inet_pton(AF_INET6, address, ip) == 1;
+}
+
+static bool hostconf_ifname_ok(const char *name)
+{
+	return strlen(name) <= HOSTCONF_IFNAME_MAX && !strpbrk(name, "/ \t\n:");
+}
+
+static const char *hostconf_bad_prefix(const struct hostconf *conf)
+{
+	for (unsigned i = 0; i < conf->migration_hosts_allow_count; i++)
+		if (!ip_prefix_ok(conf->migration_hosts_allow[i]))
+			return conf->migration_hosts_allow[i];
+	return NULL;
+}
+
+static int hostconf_bad_value(const char *path, const char *text, const char *key, const char *value,
+			      const char *wanted, struct err *err)
+{
+	return err_set(err, EINVAL, "%s line %u: %s: '%s' is not %s", path, hostconf_line_of(text, key), key, value,
+		       wanted);
+}
+
+static bool hostconf_switch_ok(const char *value)
+{
+	return strcmp(value, "auto") == 0 || strcmp(value, "off") == 0;
+}
+
+static int hostconf_check_io(const struct hostconf *conf, const char *path, const char *text, struct err *err)
+{
+	if (!hostconf_switch_ok(conf->io_threads))
+		return hostconf_bad_value(path, text, "io_threads", conf->io_threads, "auto or off", err);
+	if (!hostconf_switch_ok(conf->io_uring))
+		return hostconf_bad_value(path, text, "io_uring", conf->io_uring, "auto or off", err);
+	if (!hostconf_switch_ok(conf->vhost_net) && strcmp(conf->vhost_net, "on") != 0)
+		return hostconf_bad_value(path, text, "vhost_net", conf->vhost_net, "auto, on or off", err);
+	for (unsigned i = 0; i < conf->share_folders_count; i++) {
+		const char *folder = conf->share_folders[i];
+
+		if (*folder != '/' || folder[strspn(folder, "/")] == '\0')
+			return hostconf_bad_value(path, text, "share_folders", folder,
+						  "the absolute path of a folder other than /", err);
+	}
+	return 0;
+}
+
+static int hostconf_check(const struct hostconf *conf, const char *path, const char *text, struct err *err)
+{
+	const char *key = NULL, *value = NULL, *wanted = NULL;
+	char number[16];
+
+	if (!hostconf_name_ok(conf->name)) {
+		key = "name", value = conf->name;
+		wanted = "1 to 63 letters, digits, '-', '.', '_', beginning with a letter or digit";
+	} else if (!hostconf_address_ok(conf->address)) {
+		key = "address", value = conf->address, wanted = "an IP address of this host";
+	} else if (strcmp(conf->accel, "auto") != 0 && strcmp(conf->accel, "kvm") != 0 &&
+		   strcmp(conf->accel, "tcg") != 0) {
+		key = "accel", value = conf->accel, wanted = "auto, kvm or tcg";
+	} else if (!*conf->bridge || !hostconf_ifname_ok(conf->bridge)) {
+		key = "bridge", value = conf->bridge, wanted = "the name of a bridge, at most 15 characters";
+	} else if (!hostconf_ifname_ok(conf->uplink)) {
+		key = "uplink", value = conf->uplink, wanted = "the name of a network card, or empty";
+	} else if (conf->qemu_uid_first &&
+		   (conf->qemu_uid_first < HOSTCONF_UID_MIN || conf->qemu_uid_first > UINT32_MAX - LIMIT_QEMU_UIDS)) {
+		snprintf(number, sizeof(number), "%u", conf->qemu_uid_first);
+		key = "qemu_uid_first", value = number,
+		wanted = "0, or the first of 65536 unused user IDs, from 65536 on";
+	} else if (*conf->watchdog && *conf->watchdog != '/') {
+		key = "watchdog", value = conf->watchdog, wanted = "the absolute path of a watchdog device, or empty";
+	} else if (conf->watchdog_timeout_s < HOSTCONF_WATCHDOG_MIN_S ||
+		   conf->watchdog_timeout_s > HOSTCONF_WATCHDOG_MAX_S) {
+		snprintf(number, sizeof(number), "%u", conf->watchdog_timeout_s);
+		key = "watchdog_timeout_s", value = number,
+		wanted = "5 to 10 seconds: it is fed every second, and the other hosts rely on the timeout";
+	} else if (*conf->ksm && strcmp(conf->ksm, "on") != 0 && strcmp(conf->ksm, "off") != 0) {
+		key = "ksm", value = conf->ksm, wanted = "on or off, or empty";
+	} else if (*conf->core_folder != '/') {
+		key = "core_folder", value = conf->core_folder, wanted = "the absolute path of a directory";
+	} else if (*conf->migration_address && !hostconf_address_ok(conf->migration_address)) {
+		key = "migration_address", value = conf->migration_address,
+		wanted = "an IP address of this host, or empty";
+	} else if (hostconf_bad_prefix(conf)) {
+		key = "migration_hosts_allow", value = hostconf_bad_prefix(conf),
+		wanted = "an IP address or a prefix such as 10.1.0.0/16";
+	} else {
+		return hostconf_check_io(conf, path, text, err);
+	}
+	return hostconf_bad_value(path, text, key, value, wanted, err);
+}
+
+static void hostconf_default(char **field, const char *value)
+{
+	if (!*field)
+		*field = str_dup(value);
+}
+
+static void hostconf_set_defaults(struct hostconf *conf, const char *text)
+{
+	hostconf_default(&conf->bridge, "gbr0");
+	hostconf_default(&conf->uplink, "");
+	hostconf_default(&conf->accel, "auto");
+	hostconf_default(&conf->qemu_binary, "qemu-system-x86_64");
+	/* An explicit 0 stays 0; only missing values get the default. */
+	if (!hostconf_line_of(text, "memory_reserve_mib"))
+		conf->memory_reserve_mib = HOSTCONF_DEFAULT_RESERVE_MIB;
+	if (!hostconf_line_of(text, "qemu_uid_first"))
+		conf->qemu_uid_first = HOSTCONF_QEMU_UIDS;
+	hostconf_default(&conf->watchdog, "");
+	hostconf_default(&conf->migration_address, "");
+	hostconf_default(&conf->ksm, "");
+	hostconf_default(&conf->io_threads, "auto");
+	hostconf_default(&conf->io_uring, "auto");
+	hostconf_default(&conf->vhost_net, "auto");
+	hostconf_default(&conf->core_folder, PATH_CORES);
+	if (!hostconf_line_of(text, "core_limit_mib"))
+		conf->core_limit_mib = HOSTCONF_DEFAULT_CORES_MIB;
+	if (!hostconf_line_of(text, "watchdog_timeout_s"))
+		conf->watchdog_timeout_s = HOSTCONF_WATCHDOG_MAX_S;
+}
+
+int hostconf_read(const char *path, struct hostconf *ret, struct err *err)
+{
+	struct hostconf_complaint complaint = {0};
+	cyaml_config_t config = {
+		.log_fn = hostconf_on_log,
+		.log_ctx = &complaint,
+		.log_level = CYAML_LOG_ERROR,
+		.mem_fn = cyaml_mem,
+	};
+	struct hostconf *conf = NULL;
+	struct buf text = {0};
+	int rc;
+
+	rc = atomic_file_read(path, LIMIT_HOSTCONF_BYTES, &text, err);
+	if (rc < 0)
+		goto out;
+	if (cyaml_load_data(text.data, text.len, &config, &hostconf_schema, (cyaml_data_t **)&conf, NULL) != CYAML_OK) {
+		rc = hostconf_bad_file(path, buf_str(&text), &complaint, err);
+		goto out;
+	}
+	if (!conf) {
+		rc = err_set(err, EINVAL, "%s is empty: 'name' and 'address' are required", path);
+		goto out;
+	}
+	hostconf_set_defaults(conf, buf_str(&text));
+	rc = hostconf_check(conf, path, buf_str(&text), err);
+	if (rc == 0)
+		*ret = *conf;
+	else
+		hostconf_free(conf);
+	free(conf);
+out:
+	buf_free(&text);
+	return rc;
+}
+
+/* Writes a double-quoted YAML scalar, which can hold any text. */
+static void hostconf_write_quoted(struct buf *out, const char *value)
+{
+	buf_printf(out, "\"");
+	for (const char *c = value; *c; c++) {
+		if (*c == '"' || *c == '\\')
+			buf_printf(out, "\\%c", *c);
+		else if ((unsigned char)*c < 0x20)
+			buf_printf(out, "\\x%02x", (unsigned char)*c);
+		else
+			buf_append(out, c, 1);
+	}
+	buf_printf(out, "\"\n");
+}
+
+static void hostconf_write_text(struct buf *out, const char *comment, const char *key, const char *value)
+{
+	buf_printf(out, "# %s\n%s: ", comment, key);
+	hostconf_write_quoted(out, value);
+}
+
+static void hostconf_write_number(struct buf *out, const char *comment, const char *key, uint32_t value)
+{
+	buf_printf(out, "# %s\n%s: %u\n", comment, key, value);
+}
+
+static void hostconf_write_allowed(struct buf *out, const struct hostconf *conf)
+{
+	buf_printf(out, "# Addresses and prefixes that may connect to this host's agent, checked before any "
+			"certificate. Default: the cluster's hosts.\n");
+	if (!conf->migration_hosts_allow_count)
+		buf_printf(out, "#migration_hosts_allow: [10.1.0.0/16]\n");
+	for (unsigned i = 0; i < conf->migration_hosts_allow_count; i++)
+		buf_printf(out, "%s\"%s\"", i ? ", " : "migration_hosts_allow: [", conf->migration_hosts_allow[i]);
+	if (conf->migration_hosts_allow_count)
+		buf_printf(out, "]\n");
+}
+
+/* Defaults are only comments: release 0.1 refuses keys that it does not know. */
+static void hostconf_write_switch(struct buf *out, const char *comment, const char *key, const char *value)
+{
+	bool is_default = !value || strcmp(value, "auto") == 0;
+
+	buf_printf(out, "# %s\n%s%s: \"%s\"\n", comment, is_default ? "#" : "", key, is_default ? "auto" : value);
+}
+
+static void hostconf_write_io(struct buf *out, const struct hostconf *conf)
+{
+	hostconf_write_switch(out, "auto: domains with gantry_io_threads get a thread for each disk. Or off.",
+			      "io_threads", conf->io_threads);
+	hostconf_write_switch(out, "auto: QEMU uses io_uring for files on local ext4 and XFS. Or off.", "io_uring",
+			      conf->io_uring);
+	hostconf_write_switch(out, "auto: with KVM the kernel copies the frames of virtio cards. Or on, or off.",
+			      "vhost_net", conf->vhost_net);
+	buf_printf(out, "# Domains may share the folders below these (docs/admin/shares.md). Default: none.\n%s",
+		   conf->share_folders_count ? "share_folders:\n" : "#share_folders: [/srv/shares]\n");
+	for (unsigned i = 0; i < conf->share_folders_count; i++) {
+		buf_printf(out, "  - ");
+		hostconf_write_quoted(out, conf->share_folders[i]);
+	}
+}
+
+int hostconf_write(const char *path, const struct hostconf *conf, struct err *err)
+{
+	struct buf out = {0};
+	int rc;
+
+	buf_printf(&out, "# Settings of this host. gantry-agent and clusterd read them when they start.\n\n");
+	hostconf_write_text(&out, "The name of this host in the cluster. It does not change once the host is a member.",
+			    "name", conf->name);
+	hostconf_write_text(&out,
+			    "Its IP address for corosync, the API and migrations. To change it, the host has to leave "
+			    "the cluster and join again: docs/admin/clusterd.md.",
+			    "address", conf->address);
+	hostconf_write_text(&out, "The default bridge for domains.", "bridge", conf->bridge ? conf->bridge : "gbr0");
+	hostconf_write_text(&out,
+			    "The network card that gantry-agent adds to that bridge when it starts; it must not have "
+			    "an address of this host. Empty: none.",
+			    "uplink", conf->uplink ? conf->uplink : "");
+	hostconf_write_text(&out, "auto: KVM if it works, otherwise tcg (QEMU's emulator). Or kvm, or tcg.", "accel",
+			    conf->accel ? conf->accel : "auto");
+	hostconf_write_number(&out, "Memory in MiB that is reserved for the host itself.", "memory_reserve_mib",
+			      conf->memory_reserve_mib);
+	hostconf_write_number(&out, "Memory in MiB that domains can use; 0: all except the reserve.", "memory_mib",
+			      conf->memory_mib);
+	hostconf_write_number(&out, "CPUs that domains can use; 0: all.", "cpus", conf->cpus);
+	hostconf_write_text(&out, "The QEMU that runs the domains.", "qemu_binary",
+			    conf->qemu_binary ? conf->qemu_binary : "qemu-system-x86_64");
+	hostconf_write_number(&out,
+			      "The first of 65536 user IDs, one for each domain's QEMU if possible "
+			      "(docs/internals/agent.md); 0: QEMU runs as root.",
+			      "qemu_uid_first", conf->qemu_uid_first);
+	hostconf_write_text(
+		&out, "A watchdog device (/dev/watchdog) that resets this host when it loses the quorum; empty: none.",
+		"watchdog", conf->watchdog ? conf->watchdog : "");
+	hostconf_write_number(&out, "Timeout of the watchdog in seconds, 5 to 10.", "watchdog_timeout_s",
+			      conf->watchdog_timeout_s ? conf->watchdog_timeout_s : HOSTCONF_WATCHDOG_MAX_S);
+	hostconf_write_text(&out, "Its IP address on a separate migration network; empty: the address above.",
+			    "migration_address", conf->migration_address ? conf->migration_address : "");
+	hostconf_write_text(&out,
+			    "on or off: kernel samepage merging (KSM) of the domains' memory; empty: do not change it.",
+			    "ksm", conf->ksm ? conf->ksm : "");
+	hostconf_write_text(&out,
+			    "Directory for the memory of crashed guests (on_crash = 'coredump-restart' and the like).",
+			    "core_folder", conf->core_folder ? conf->core_folder : PATH_CORES);
+	hostconf_write_number(&out, "Maximum size in MiB of all these files; 0: none are written.", "core_limit_mib",
+			      conf->core_folder ? conf->core_limit_mib : HOSTCONF_DEFAULT_CORES_MIB);
+	hostconf_write_allowed(&out, conf);
+	hostconf_write_io(&out, conf);
+	rc = atomic_file_write(path, out.data, out.len, 0644, err);
+	buf_free(&out);
+	return rc;
+}
+
+void hostconf_free(struct hostconf *conf)
+{
+	if (!conf)
+		return;
+	free(conf->name);
+	free(conf->address);
+	free(conf->bridge);
+	free(conf->uplink);
+	free(conf->accel);
+	free(conf->qemu_binary);
+	free(conf->ksm);
+	free(conf->io_threads);
+	free(conf->io_uring);
+	free(conf->vhost_net);
+	for (unsigned i = 0; i < conf->share_folders_count; i++)
+		free(conf->share_folders[i]);
+	free(conf->share_folders);
+	free(conf->watchdog);
+	free(conf->core_folder);
+	free(conf->migration_address);
+	for (unsigned i = 0; i < conf->migration_hosts_allow_count; i++)
+		free(conf->migration_hosts_allow[i]);
+	free(conf->migration_hosts_allow);
+	*conf = (struct hostconf){0};
+}

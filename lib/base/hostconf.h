@@ -1,0 +1,43 @@
+/* Reads /etc/gantry/host.yaml, the settings of this host, with libcyaml. Unknown keys and invalid values are errors
+ * with the file's line. Owner: caller; hostconf_free(). */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lib/base/err.h"
+
+/* User IDs that neither distributions nor systemd assign. */
+#define HOSTCONF_QEMU_UIDS 1900000000u
+
+struct hostconf {
+	char *name;		     /* required; the cluster's name of this host */
+	char *address;		     /* required; IP for corosync, API and migrations */
+	char *bridge;		     /* default bridge for domains; default gbr0 */
+	char *uplink;		     /* network card to add to the bridge; empty: none */
+	char *accel;		     /* auto (default), kvm, tcg */
+	uint32_t memory_reserve_mib; /* reserved for the host itself; default 512 */
+	uint32_t memory_mib;	     /* for domains; 0 (default): the host's RAM minus the reserve */
+	uint32_t cpus;		     /* 0 (default): all CPUs of the host */
+	char *qemu_binary;	     /* default qemu-system-x86_64 */
+	uint32_t qemu_uid_first;     /* first of LIMIT_QEMU_UIDS user ids, one for each domain's QEMU; default
+					HOSTCONF_QEMU_UIDS; 0: all run as the agent does */
+	char *watchdog; /* device that resets this host unless it is fed: /dev/watchdog; empty (default): none */
+	uint32_t watchdog_timeout_s; /* 5 to 10 (default): timeout of the watchdog */
+	char *ksm; /* on, off: the agent enables or disables the kernel's samepage merging; empty (default): unchanged
+		    */
+	char *core_folder;	      /* directory for core files of guests; default PATH_CORES */
+	uint32_t core_limit_mib;      /* maximum total size of these files; default 16384 */
+	char *migration_address;      /* IP on a separate migration network; empty (default): address */
+	char **migration_hosts_allow; /* addresses and prefixes that may connect to the agent; none (default): the
+					 cluster's hosts */
+	unsigned migration_hosts_allow_count;
+	char *io_threads, *io_uring; /* auto (default), off */
+	char *vhost_net;	     /* auto (default): with KVM; on: also without; off */
+	char **share_folders;	     /* domains may share what is below these; none (default): nothing */
+	unsigned share_folders_count;
+};
+int hostconf_read(const char *path, struct hostconf *ret, struct err *err);
+/* Writes a commented file for `cluster init`; durable (fsync, rename). */
+int hostconf_write(const char *path, const struct hostconf *conf, struct err *err);
+void hostconf_free(struct hostconf *conf);

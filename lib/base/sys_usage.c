@@ -1,0 +1,126 @@
+#include "lib/base/sys_usage.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+
+#define TEXT_BYTES 4096
+#define SECTOR_BYTES 512 /* in a disk's stat file, whatever its own sectors are */
+
+/* Takes ownership of path. Returns text, which is empty if the file cannot be read. */
+static const char *read_text(char *path, char text[TEXT_BYTES])
+{
+	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
+	ssize_t n = fd >= 0 ? read(fd, text, TEXT_BYTES - 1) : 0;
+
+	free(path);
+	text[n > 0 ? n : 0] = '\0';
+	return text;
+}
+
+/* Returns the name of the folder's next entry that is hardware, or NULL. */
+static const char *next_device(DIR *folder)
+{
+	for (const struct dirent *entry; folder && (entry = readdir(folder));) {
+		_cleanup_free_ char *link = str_printf("%s/device", entry->d_name);
+
+		if (entry->d_name[0] != '.' && faccessat(dirfd(folder), link, F_OK, 0) == 0)
+			return entry->d_name;
+	}
+	return NULL;
+}
+
+/* The fields: Linux, Documentation/block/stat.rst. */
+static void add_disk(const char *text, struct sys_disks *total)
+{
+	enum { READS, READ_MERGES, READ_SECTORS, READ_MS, WRITES, WRITE_MERGES, WRITE_SECTORS, WRITE_MS, FIELDS };
+	uint64_t field[FIELDS];
+
+	for (size_t i = 0; i < FIELDS; i++) {
+		text += strspn(text, " ");
+		if (!str_take_number(&text, &field[i]))
+			return;
+	}
+	total->reads += field[READS];
+	total->writes += field[WRITES];
+	total->read_bytes += field[READ_SECTORS] * SECTOR_BYTES;
+	total->written_bytes += field[WRITE_SECTORS] * SECTOR_BYTES;
+	total->read_us += field[READ_MS] * 1000;
+	total->write_us += field[WRITE_MS] * 1000;
+}
+
+struct sys_disks sys_usage_disks(const char *sys)
+{
+	_cleanup_free_ char *path = str_printf("%s/block", sys);
+	struct sys_disks total = {0};
+	DIR *folder = opendir(path);
+	char text[TEXT_BYTES];
+
+	for (const char *name; (name = next_device(folder));)
+		add_disk(read_text(str_printf("%s/%s/stat", path, name), text), &total);
+	if (folder)
+		closedir(folder);
+	return total;
+}
+
+static uint64_t interface_count(const char *sys, const char *name, const char *file)
+{
+	char text[TEXT_BYTES];
+
+	return strtoull(read_text(str_printf("%s/class/net/%s/statistics/%s", sys, name, file), text), NULL, 10);
+}
+
+void sys_usage_interface(const char *sys, const char *name, struct sys_traffic *total)
+{
+	total->received_bytes += interface_count(sys, name, "rx_bytes");
+	total->sent_bytes += interface_count(sys, name, "tx_bytes");
+}
+
+struct sys_traffic sys_usage_cards(const char *sys, const char *also)
+{
+	_cleanup_free_ char *path = str_printf("%s/class/net", sys);
+	struct sys_traffic total = {0};
+	DIR *folder = opendir(path);
+	bool found = false;
+
+	for (const char *name; (name = next_device(folder)); found = true)
+		sys_usage_interface(sys, name, &total);
+	if (folder)
+		closedir(folder);
+	if (!found && also)
+		sys_usage_interface(sys, also, &total);
+	return total;
+}
+
+/* Returns the bytes of a line such as "MemTotal:  16384 kB". */
+static uint64_t line_bytes(const char *text, const char *key)
+{
+	const char *line = strstr(text, key);
+
+	return line ? strtoull(line + strlen(key), NULL, 10) << 10 : 0;
+}
+
+void sys_usage_memory(uint64_t *ret_bytes, uint64_t *ret_used_bytes)
+{
+	char text[TEXT_BYTES];
+
+	read_text(str_dup("/proc/meminfo"), text);
+	*ret_bytes = line_bytes(text, "MemTotal:");
+	*ret_used_bytes = *ret_bytes - line_bytes(text, "MemAvailable:");
+}
+
+uint64_t sys_usage_process_bytes(pid_t pid)
+{
+	char text[TEXT_BYTES];
+
+	read_text(str_printf("/proc/%d/status", (int)pid), text);
+	return line_bytes(text, "\nVmRSS:") + line_bytes(text, "\nHugetlbPages:");
+}

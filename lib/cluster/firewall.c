@@ -1,0 +1,402 @@
+#include "lib/cluster/firewall.h"
+
+#include <arpa/inet.h>
+#include <ctype.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/cluster/derived.h"
+#include "lib/cluster/network_kind.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+
+#define IN GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_IN
+#define OUT GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_OUT
+#define PROTOCOL(x) GANTRY__FIREWALL_PROTOCOL__FIREWALL_PROTOCOL_##x
+#define INVALID(err, ...) err_set_status(err, EINVAL, STATUS(BAD_DATA), __VA_ARGS__)
+#define MAPPED_BYTES 12
+
+static const uint8_t mapped[MAPPED_BYTES] = {[10] = 0xff, [11] = 0xff};
+
+/* By FirewallProtocol. */
+static const struct protocol {
+	const char *word;
+	uint8_t number, number_v6; /* IANA's; 0: it is not one protocol */
+	bool ports;
+} protocols[] = {
+	[PROTOCOL(NONE)] = {"none"},
+	[PROTOCOL(ANY)] = {"any"},
+	[PROTOCOL(TCP)] = {"tcp", IPPROTO_TCP, IPPROTO_TCP, true},
+	[PROTOCOL(UDP)] = {"udp", IPPROTO_UDP, IPPROTO_UDP, true},
+	[PROTOCOL(ICMP)] = {"icmp", IPPROTO_ICMP, IPPROTO_ICMPV6},
+	[PROTOCOL(SCTP)] = {"sctp", IPPROTO_SCTP, IPPROTO_SCTP, true},
+};
+
+static bool is_protocol(const struct protocol *p, uint8_t number)
+{
+	return p->number && (p->number == number || p->number_v6 == number);
+}
+
+/* ---- addresses ----------------------------------------------------------------- */
+
+static bool parse_ip(const char *text, size_t len, uint8_t ret[FIREWALL_IP_BYTES])
+{
+	char copy[INET6_ADDRSTRLEN];
+
+	if (len >= sizeof(copy))
+		return false;
+	memcpy(copy, text, len);
+	copy[len] = '\0';
+	memcpy(ret, mapped, MAPPED_BYTES);
+	return inet_pton(AF_INET, copy, ret + MAPPED_BYTES) == 1 || inet_pton(AF_INET6, copy, ret) == 1;
+}
+
+bool firewall_ip_parse(const char *text, uint8_t ret[FIREWALL_IP_BYTES])
+{
+	return parse_ip(text, strlen(text), ret);
+}
+
+bool firewall_ip_next(const char **list, uint8_t ret[FIREWALL_IP_BYTES])
+{
+	while (*(*list += strspn(*list, " "))) {
+		const char *text = *list;
+
+		*list += strcspn(text, " ");
+		if (parse_ip(text, (size_t)(*list - text), ret))
+			return true;
+	}
+	return false;
+}
+
+bool firewall_mac_parse(const char *text, uint8_t ret[FIREWALL_MAC_BYTES])
+{
+	for (size_t i = 0; i < FIREWALL_MAC_BYTES; i++, text += 3) {
+		if (!isxdigit((unsigned char)text[0]) || !isxdigit((unsigned char)text[1]) ||
+		    text[2] != (i + 1 < FIREWALL_MAC_BYTES ? ':' : '\0'))
+			return false;
+		ret[i] = (uint8_t)strtoul(text, NULL, 16);
+	}
+	return true;
+}
+
+static bool is_ipv4(const uint8_t *ip)
+{
+	return memcmp(ip, mapped, MAPPED_BYTES) == 0;
+}
+
+static bool bit_of(const uint8_t *ip, unsigned bit)
+{
+	return ip[bit / 8] >> (7 - bit % 8) & 1;
+}
+
+static bool subnet_has(const struct firewall_peer *subnet, const uint8_t *ip)
+{
+	unsigned whole = subnet->bits / 8, rest = subnet->bits % 8;
+
+	return is_ipv4(subnet->ip) == is_ipv4(ip) && memcmp(subnet->ip, ip, whole) == 0 &&
+	       (!rest || !((subnet->ip[whole] ^ ip[whole]) >> (8 - rest)));
+}
+
+/* ---- peers --------------------------------------------------------------------- */
+
+static bool has_control(const char *text)
+{
+	for (; *text; text++)
+		if ((unsigned char)*text < ' ' || *text == '\x7f')
+			return true;
+	return false;
+}
+
+/* ret->ip has the address already. length: the text behind it. */
+static int parse_length(const char *text, const char *length, struct firewall_peer *ret, struct err *err)
+{
+	unsigned most = strchr(text, ':') ? 128 : 32;
+	uint64_t bits = most;
+
+	if (*length++ && (!str_take_number(&length, &bits) || *length || bits > most))
+		return INVALID(err, "subnet '%.60s': the length must be a number from 0 to %u", text, most);
+	if (most == 128 && is_ipv4(ret->ip))
+		return INVALID(err, "subnet '%.60s' is one of IPv4: write it as such", text);
+	ret->kind = FIREWALL_PEER_SUBNET;
+	ret->bits = (unsigned)bits + 128 - most;
+	for (unsigned bit = ret->bits; bit < 128; bit++)
+		if (bit_of(ret->ip, bit))
+			return INVALID(err,
+				       "subnet '%.60s' has bits set behind its length: name its first address, or "
+				       "leave out the length to mean this address alone",
+				       text);
+	return 0;
+}
+
+static bool is_label(const char *text)
+{
+	const char *value = strchr(text, '=');
+
+	return *text && strlen(text) <= LIMIT_NAME_CHARS && value != text && (!value || value[1]) &&
+	       !strpbrk(text, " @,") && !has_control(text);
+}
+
+static bool is_name(const char *text)
+{
+	for (const char *c = text; *c; c++)
+		if (!isalnum((unsigned char)*c) && !strchr("._-+:@", *c))
+			return false;
+	return *text && strlen(text) <= LIMIT_NAME_CHARS;
+}
+
+int firewall_peer_parse(const char *text, struct firewall_peer *ret, struct err *err)
+{
+	size_t len = strcspn(text, "/");
+
+	*ret = (struct firewall_peer){.kind = FIREWALL_PEER_ANY};
+	if (strcmp(text, "any") == 0)
+		return 0;
+	if (*text != '@' && parse_ip(text, len, ret->ip))
+		return parse_length(text, text + len, ret, err);
+	*ret = (struct firewall_peer){.kind = FIREWALL_PEER_DOMAINS};
+	if (*text == '@' ? is_label(text + 1) : is_name(text))
+		return 0;
+	return INVALID(err,
+		       "invalid peer '%.60s': use any, an address, a subnet (10.0.0.0/8), a domain, @KEY=VALUE, @KEY "
+		       "or @all",
+		       has_control(text) ? "?" : text);
+}
+
+bool firewall_is_domains(const char *word)
+{
+	struct firewall_peer peer;
+
+	return *word && firewall_peer_parse(word, &peer, NULL) == 0 && peer.kind == FIREWALL_PEER_DOMAINS;
+}
+
+bool firewall_is_name(const char *word)
+{
+	return *word != '@' && firewall_is_domains(word);
+}
+
+bool firewall_names(const char *word, const Gantry__Domain *d)
+{
+	return strcmp(word, "@all") == 0 ||
+	       derived_is_named(&word, 1, d->spec->name, (const char *const *)d->labels, d->n_labels);
+}
+
+bool firewall_set_protects(const Gantry__FirewallSet *set, const Gantry__Domain *d)
+{
+	for (size_t i = 0; i < set->n_who; i++)
+		if (firewall_names(set->who[i], d))
+			return true;
+	return false;
+}
+
+size_t firewall_sets_of(const Gantry__ClusterModel *s, const Gantry__Domain *d,
+			const Gantry__FirewallSet *ret[LIMIT_FIREWALL_SETS])
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < s->n_firewall_sets && n < LIMIT_FIREWALL_SETS; i++)
+		if (firewall_set_protects(s->firewall_sets[i], d))
+			ret[n++] = s->firewall_sets[i];
+	return n;
+}
+
+const Gantry__Nic *firewall_unfiltered_card(const Gantry__ClusterModel *s, const Gantry__Domain *d)
+{
+	for (size_t i = 0; i < s->n_networks; i++)
+		for (size_t k = 0; network_is_sriov(s->networks[i]) && k < d->spec->n_nics; k++)
+			if (strcmp(d->spec->nics[k]->bridge, s->networks[i]->name) == 0)
+				return d->spec->nics[k];
+	return NULL;
+}
+
+Gantry__FirewallSet *firewall_set_named(const Gantry__ClusterModel *s, const char *name)
+{
+	for (size_t i = 0; i < s->n_firewall_sets; i++)
+		if (strcmp(s->firewall_sets[i]->name, name) == 0)
+			return s->firewall_sets[i];
+	return NULL;
+}
+
+/* ---- rules --------------------------------------------------------------------- */
+
+const char *firewall_direction_word(Gantry__FirewallDirection direction)
+{
+	return direction == IN ? "in" : "out";
+}
+
+static const char *peer_word(Gantry__FirewallDirection direction)
+{
+	return direction == IN ? "from" : "to";
+}
+
+static bool take_port(const char **at, uint32_t *ret)
+{
+	uint64_t port;
+
+	if (!str_take_number(at, &port) || port < 1 || port > UINT16_MAX)
+		return false;
+	*ret = (uint32_t)port;
+	return true;
+}
+
+/* Reads "tcp/443", "udp/5000-5100" or "icmp". */
+static int parse_protocol(const char *text, Gantry__FirewallRule *rule, struct err *err)
+{
+	size_t len = strcspn(text, "/"), i = 0;
+	const char *at = text + len;
+	bool ok;
+
+	while (i < ARRAY_SIZE(protocols) && (strncmp(protocols[i].word, text, len) != 0 || protocols[i].word[len]))
+		i++;
+	if (i == ARRAY_SIZE(protocols))
+		return INVALID(err, "invalid protocol '%.40s': use tcp/PORT, udp/PORT, sctp/PORT, icmp, any or none",
+			       text);
+	rule->protocol = (Gantry__FirewallProtocol)i;
+	if (!*at++)
+		return 0;
+	ok = take_port(&at, &rule->port_first);
+	rule->port_last = rule->port_first;
+	if (ok && *at == '-') {
+		at++;
+		ok = take_port(&at, &rule->port_last);
+	}
+	if (ok && !*at)
+		return 0;
+	return INVALID(err, "invalid ports in '%.40s': a rule has one port from 1 to 65535, or one range (5000-5100)",
+		       text);
+}
+
+int firewall_rule_check(const Gantry__FirewallRule *rule, struct err *err)
+{
+	struct firewall_peer peer;
+
+	if ((rule->direction != IN && rule->direction != OUT) || (size_t)rule->protocol >= ARRAY_SIZE(protocols))
+		return INVALID(err, "a rule has an unknown direction or protocol");
+	if (strlen(rule->comment) > LIMIT_FIREWALL_COMMENT_CHARS || has_control(rule->comment))
+		return INVALID(err, "a comment must be one line of at most %d bytes", LIMIT_FIREWALL_COMMENT_CHARS);
+	if ((rule->port_first || rule->port_last) && !protocols[rule->protocol].ports)
+		return INVALID(err, "'%s' has no ports: only tcp, udp and sctp have", protocols[rule->protocol].word);
+	if (rule->port_first > rule->port_last || rule->port_last > UINT16_MAX || !rule->port_first != !rule->port_last)
+		return INVALID(err, "invalid ports %u-%u: they go from 1 to 65535, and the lower one comes first",
+			       rule->port_first, rule->port_last);
+	if (rule->protocol != PROTOCOL(NONE))
+		return firewall_peer_parse(rule->peer, &peer, err);
+	return *rule->peer ? INVALID(err, "a rule with the protocol 'none' allows nothing, so it has no peer") : 0;
+}
+
+static int read_words(const char *const *words, size_t n, Gantry__FirewallRule *rule, struct err *err)
+{
+	int rc;
+
+	if (n < 2 || (strcmp(words[0], "in") != 0 && strcmp(words[0], "out") != 0))
+		return INVALID(err, "a rule has the form 'in tcp/443 from PEER' or 'out udp/53 to PEER'");
+	rule->direction = strcmp(words[0], "in") == 0 ? IN : OUT;
+	rc = parse_protocol(words[1], rule, err);
+	if (rc < 0 || (n == 2 && rule->protocol == PROTOCOL(NONE)))
+		return rc;
+	if (n != 4 || strcmp(words[2], peer_word(rule->direction)) != 0)
+		return INVALID(err, "'%s %.40s' must be followed by '%s' and one peer, such as '%s any'", words[0],
+			       words[1], peer_word(rule->direction), peer_word(rule->direction));
+	pb_set_string(&rule->peer, words[3]);
+	return 0;
+}
+
+int firewall_rule_parse(const char *const *words, size_t n, Gantry__FirewallRule **ret, struct err *err)
+{
+	Gantry__FirewallRule *rule = PB_NEW(Gantry__FirewallRule, gantry__firewall_rule__init);
+	int rc = read_words(words, n, rule, err) ?: firewall_rule_check(rule, err);
+
+	if (rc < 0)
+		gantry__firewall_rule__free_unpacked(rule, NULL);
+	else
+		*ret = rule;
+	return rc;
+}
+
+char *firewall_rule_text(const Gantry__FirewallRule *rule)
+{
+	struct buf text = {0};
+
+	buf_printf(&text, "%s %s", firewall_direction_word(rule->direction),
+		   (size_t)rule->protocol < ARRAY_SIZE(protocols) ? protocols[rule->protocol].word : "?");
+	if (rule->port_first)
+		buf_printf(&text, "/%u", rule->port_first);
+	if (rule->port_last != rule->port_first)
+		buf_printf(&text, "-%u", rule->port_last);
+	if (*rule->peer)
+		buf_printf(&text, " %s %s", peer_word(rule->direction), rule->peer);
+	return (char *)buf_str(&text);
+}
+
+bool firewall_rule_same(const Gantry__FirewallRule *a, const Gantry__FirewallRule *b)
+{
+	return a->direction == b->direction && a->protocol == b->protocol && a->port_first == b->port_first &&
+	       a->port_last == b->port_last && strcmp(a->peer, b->peer) == 0;
+}
+
+/* ---- packets ------------------------------------------------------------------- */
+
+int firewall_service_parse(const char *text, struct firewall_packet *packet, struct err *err)
+{
+	_cleanup_free_ char *whole = str_printf("%s%s", isdigit((unsigned char)*text) ? "tcp/" : "", text);
+	Gantry__FirewallRule rule = GANTRY__FIREWALL_RULE__INIT;
+
+	if (parse_protocol(whole, &rule, NULL) < 0 || !protocols[rule.protocol].number ||
+	    protocols[rule.protocol].ports != (rule.port_first != 0) || rule.port_first != rule.port_last)
+		return INVALID(err, "invalid service '%.40s': use a TCP port, udp/PORT, sctp/PORT or icmp", text);
+	packet->ip_protocol = protocols[rule.protocol].number;
+	packet->port = (uint16_t)rule.port_first;
+	return 0;
+}
+
+char *firewall_service_text(uint8_t ip_protocol, uint16_t port)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(protocols); i++)
+		if (is_protocol(&protocols[i], ip_protocol))
+			return protocols[i].ports ? str_printf("%s/%u", protocols[i].word, port)
+						  : str_dup(protocols[i].word);
+	return str_printf("ip/%u", ip_protocol);
+}
+
+bool firewall_rule_covers(const Gantry__FirewallRule *rule, const struct firewall_packet *packet)
+{
+	if (rule->direction != packet->direction)
+		return false;
+	if (rule->protocol == PROTOCOL(ANY))
+		return true;
+	return is_protocol(&protocols[rule->protocol], packet->ip_protocol) &&
+	       (!rule->port_first || (rule->port_first <= packet->port && packet->port <= rule->port_last));
+}
+
+static bool has_peer(const Gantry__FirewallRule *rule, const struct firewall_packet *packet)
+{
+	struct firewall_peer peer;
+
+	if (firewall_peer_parse(rule->peer, &peer, NULL) < 0)
+		return false;
+	if (peer.kind == FIREWALL_PEER_SUBNET)
+		return packet->peer_ip && subnet_has(&peer, packet->peer_ip);
+	return peer.kind == FIREWALL_PEER_ANY || (packet->peer_is && packet->peer_is(packet->data, rule->peer));
+}
+
+bool firewall_closes(const Gantry__FirewallSet *const *sets, size_t n, Gantry__FirewallDirection direction)
+{
+	if (direction == IN)
+		return n > 0;
+	for (size_t i = 0; i < n; i++)
+		for (size_t k = 0; k < sets[i]->n_rules; k++)
+			if (sets[i]->rules[k]->direction == OUT)
+				return true;
+	return false;
+}
+
+struct firewall_verdict firewall_decide(const Gantry__FirewallSet *const *sets, size_t n,
+					const struct firewall_packet *packet)
+{
+	for (size_t i = 0; i < n; i++)
+		for (size_t k = 0; k < sets[i]->n_rules; k++)
+			if (firewall_rule_covers(sets[i]->rules[k], packet) && has_peer(sets[i]->rules[k], packet))
+				return (struct firewall_verdict){true, sets[i], sets[i]->rules[k]};
+	return (struct firewall_verdict){.allowed = !firewall_closes(sets, n, packet->direction)};
+}

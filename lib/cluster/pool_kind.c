@@ -1,0 +1,230 @@
+#include "lib/cluster/pool_kind.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/iscsi_lun.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+
+#define TYPE(x) GANTRY__POOL_TYPE__POOL_TYPE_##x
+/* Valid in the name of a volume group, see lvm(8). */
+#define GROUP_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+_.-"
+
+#define MOUNT_CHARS GROUP_CHARS "/:[]@=%~"
+#define GROUP_IS "?vg="
+
+static bool any_ok(const char *rest)
+{
+	return true;
+}
+
+static bool export_ok(const char *rest)
+{
+	return strchr(rest, '/') > rest;
+}
+
+/* The rest becomes the name of a folder on each host, and a line in the list of mounts. */
+static bool mount_ok(const char *rest)
+{
+	return export_ok(rest) && rest[strspn(rest, MOUNT_CHARS)] == '\0' && !strstr(rest, "/.") &&
+	       !strstr(rest, "//") && *rest != '.' && *rest != '-';
+}
+
+static bool group_ok(const char *rest)
+{
+	return *rest && *rest != '-' && *rest != '.' && rest[strspn(rest, GROUP_CHARS)] == '\0';
+}
+
+static const struct pool_kind kinds[] = {
+	{TYPE(DIR), "dir:/", "/", "dir:/PATH", any_ok, POOL_MAY_BE_SHARED, POOL_OF_FILES, LEVEL_0_1},
+	{TYPE(NFS), "nfs://", "nfs://", "nfs://ADDRESS/EXPORT[/PATH]", export_ok, POOL_IS_SHARED, POOL_OF_FILES,
+	 LEVEL_0_1},
+	{TYPE(NFS4), "nfs4://", POOL_NFS4_MOUNTS, "nfs4://ADDRESS/PATH", mount_ok, POOL_IS_SHARED, POOL_OF_FILES,
+	 LEVEL_0_2},
+	{TYPE(LVM), "lvm:", "/dev/", "lvm:VG", group_ok, POOL_OF_ONE_HOST, POOL_OF_DEVICES, LEVEL_0_2},
+	{TYPE(LVM_SHARED), "lvm-shared:", "/dev/", "lvm-shared:VG", group_ok, POOL_IS_SHARED, POOL_OF_DEVICES_OR_SAN,
+	 LEVEL_0_2},
+	{TYPE(CEPH), CEPH_SCHEME, CEPH_SCHEME, CEPH_SCHEME "POOL@MONITOR[,MONITOR]", ceph_place_ok, POOL_IS_SHARED,
+	 POOL_OF_FILES, LEVEL_0_2, true},
+};
+
+const char pool_kind_help[] =
+	"TARGET is dir:/PATH, a folder of each host; nfs://ADDRESS/EXPORT[/PATH]; nfs4://ADDRESS/PATH, which each host "
+	"mounts; lvm:VG, a volume group of each host's own disks; lvm-shared:VG, one that every host sees, with "
+	"lvmlockd; iscsi://PORTAL[,PORTAL]/IQN, such a group on a disk of a SAN that each host logs in to; or "
+	"rbd:POOL@MONITOR[,MONITOR], a pool of a Ceph cluster. The host that is asked tries it first.";
+
+const struct pool_kind *pool_kind(Gantry__PoolType type)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
+		if (kinds[i].type == type)
+			return &kinds[i];
+	return NULL;
+}
+
+bool pool_kind_has_devices(const Gantry__Pool *pool)
+{
+	const struct pool_kind *kind = pool_kind(pool->type);
+
+	return kind && kind->volumes != POOL_OF_FILES;
+}
+
+static bool makes_copies(const Gantry__Pool *pool)
+{
+	const struct pool_kind *kind = pool ? pool_kind(pool->type) : NULL;
+
+	return kind && kind->makes_copies;
+}
+
+Gantry__DiskFormat pool_kind_format(const Gantry__Pool *pool, Gantry__DiskFormat wanted)
+{
+	return makes_copies(pool) ? GANTRY__DISK_FORMAT__DISK_FORMAT_RAW : wanted;
+}
+
+bool pool_kind_has_snapshots(const Gantry__Pool *pool, Gantry__DiskFormat format)
+{
+	return makes_copies(pool) || format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
+}
+
+bool pool_kind_can_change(const Gantry__Pool *pool)
+{
+	return pool->lun[0] == '\0' && pool->type != TYPE(CEPH);
+}
+
+bool pool_kind_size_varies(const Gantry__Pool *pool)
+{
+	return pool->type == TYPE(CEPH);
+}
+
+bool pool_kind_needs_corosync(const Gantry__Pool *pool)
+{
+	return pool->type == TYPE(LVM_SHARED) && !pool->sanlock;
+}
+
+bool pool_kind_account_ok(const Gantry__Pool *pool)
+{
+	return pool->type == TYPE(CEPH) ? ceph_account_ok(pool->ceph_user, pool->ceph_key)
+					: !*pool->ceph_user && !*pool->ceph_key;
+}
+
+void pool_kind_keep_found(Gantry__Pool *pool, const Gantry__Pool *was)
+{
+	if (strcmp(was->lun, pool->lun) == 0) {
+		pb_set_string(&pool->wwid, was->wwid);
+		pb_set_string(&pool->chap_user, was->chap_user);
+		pb_set_string(&pool->chap_mutual_user, was->chap_mutual_user);
+	}
+	if (strcmp(was->target, pool->target) == 0) {
+		pb_set_string(&pool->mark, was->mark);
+		pool->sanlock = was->sanlock;
+		pb_set_string(&pool->ceph_user, was->ceph_user);
+	}
+}
+
+int pool_kind_check_copies(const Gantry__Pool *pool, struct err *err)
+{
+	if (pool->copies > POOL_COPIES_MAX)
+		return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
+				      "pool '%s': %u copies are too many: a volume can be on 1 or %d hosts", pool->name,
+				      pool->copies, POOL_COPIES_MAX);
+	if (pool_has_copies(pool) && pool->shared)
+		return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
+				      "pool '%s': all hosts share it, so they cannot keep copies of their own: use a "
+				      "pool on the hosts' own disks (lvm:VG or dir:/PATH)",
+				      pool->name);
+	return 0;
+}
+
+int pool_kind_parse_copies(const char *text, Gantry__Pool *pool, struct err *err)
+{
+	char *end;
+	unsigned long copies = strtoul(text, &end, 10);
+
+	if (*text < '1' || *text > '9' || *end != '\0')
+		return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_USAGE,
+				      "invalid number of copies '%.20s': use 1 or %d", text, POOL_COPIES_MAX);
+	/* One is what all pools had before. */
+	pool->copies = copies == 1 ? 0 : copies > UINT32_MAX ? UINT32_MAX : (uint32_t)copies;
+	return pool_kind_check_copies(pool, err);
+}
+
+bool pool_kind_target_ok(const struct pool_kind *kind, const char *target)
+{
+	size_t len = strlen(kind->stored);
+
+	return strncmp(target, kind->stored, len) == 0 && kind->rest_ok(target + len);
+}
+
+static int unknown(const char *text, struct err *err)
+{
+	struct buf forms = {0};
+	int rc;
+
+	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
+		buf_printf(&forms, "%s, ", kinds[i].form);
+	rc = err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_USAGE, "invalid pool '%.100s': use %sor %s", text,
+			    buf_str(&forms), ISCSI_SCHEME "PORTAL[,PORTAL]/IQN[/LUN]");
+	buf_free(&forms);
+	return rc;
+}
+
+/* Reads a shared volume group on a disk of a SAN. */
+static int parse_lun(const char *text, Gantry__Pool *pool, struct err *err)
+{
+	const char *vg = strstr(text, GROUP_IS), *group = vg ? vg + strlen(GROUP_IS) : pool->name;
+	_cleanup_free_ char *where = str_printf("%.*s", vg ? (int)(vg - text) : (int)strlen(text), text);
+	const struct pool_kind *kind = pool_kind(TYPE(LVM_SHARED));
+	struct iscsi_lun lun;
+	int rc = iscsi_lun_parse(where, &lun, err);
+
+	if (rc < 0)
+		return rc;
+	if (!kind->rest_ok(group))
+		return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_USAGE, "invalid volume group name '%.100s'",
+				      group);
+	pool->type = kind->type;
+	pool->target = str_printf("%s%s", kind->stored, group);
+	pool->lun = iscsi_lun_text(&lun);
+	pool->shared = true;
+	return 0;
+}
+
+int pool_kind_parse(const char *text, bool shared, Gantry__Pool *pool, struct err *err)
+{
+	if (strncmp(text, ISCSI_SCHEME, strlen(ISCSI_SCHEME)) == 0)
+		return parse_lun(text, pool, err);
+	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
+		const struct pool_kind *kind = &kinds[i];
+		size_t len = strlen(kind->written);
+
+		if (strncmp(text, kind->written, len) != 0 || !kind->rest_ok(text + len))
+			continue;
+		if (shared && kind->sharing == POOL_OF_ONE_HOST)
+			return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_USAGE,
+					      "%s is on the disks of one host; for a group that every host sees "
+					      "use lvm-shared:%s",
+					      text, text + len);
+		pool->type = kind->type;
+		pool->target = str_printf("%s%s", kind->stored, text + len);
+		pool->shared = kind->sharing == POOL_IS_SHARED || shared;
+		return 0;
+	}
+	return unknown(text, err);
+}
+
+char *pool_kind_text(const Gantry__Pool *pool)
+{
+	const struct pool_kind *kind = pool_kind(pool->type);
+
+	if (!kind || strncmp(pool->target, kind->stored, strlen(kind->stored)) != 0)
+		return str_dup(pool->target);
+	if (pool->lun[0] != '\0' && strcmp(pool->target + strlen(kind->stored), pool->name) == 0)
+		return str_dup(pool->lun);
+	if (pool->lun[0] != '\0')
+		return str_printf("%s" GROUP_IS "%s", pool->lun, pool->target + strlen(kind->stored));
+	return str_printf("%s%s", kind->written, pool->target + strlen(kind->stored));
+}

@@ -1,0 +1,71 @@
+/* The kinds of storage pools: how users write a pool, how the model stores it, and what all programs need to know about
+ * its kind. storage/driver.h has what a host does with one. docs/internals/new-pool-kind.md: how to add a kind. Pure.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+#include "lib/cluster/feature_level.h"
+#include "lib/base/err.h"
+#include "proto/model.pb-c.h"
+
+/* Hosts mount nfs4://SERVER/PATH below this folder, at SERVER/PATH. */
+#define POOL_NFS4_MOUNTS "/run/gantry/nfs4/"
+
+#define POOL_COPIES_MAX 2
+
+struct pool_kind {
+	Gantry__PoolType type;
+	/* How a pool begins: users write "lvm:vg0", the model stores "/dev/vg0". The rest is the same. */
+	const char *written, *stored;
+	const char *form;		   /* what users write, for messages: "lvm:VG" */
+	bool (*rest_ok)(const char *rest); /* is the rest valid? */
+	enum { POOL_OF_ONE_HOST, POOL_MAY_BE_SHARED, POOL_IS_SHARED } sharing;
+	/* What a volume is. A device gets its space when it is created, and is activated on each host that uses it.
+	 * OR_SAN: such a pool may be on a disk of a SAN that hosts log in to (Gantry__Pool.lun). */
+	enum { POOL_OF_FILES, POOL_OF_DEVICES, POOL_OF_DEVICES_OR_SAN } volumes;
+	enum level level; /* the first feature level with this kind */
+	/* All volumes are raw, and have snapshots and linked clones nevertheless: the storage itself makes them. */
+	bool makes_copies;
+};
+
+/* NULL: unknown. */
+const struct pool_kind *pool_kind(Gantry__PoolType type);
+/* Reads what users write: "dir:/srv/vm", or iscsi://... for a volume group on that disk, which has the name of the pool
+ * or that of ?vg=NAME. Sets type, target, lun (owner of both: caller) and shared. shared: the user says that all hosts
+ * see the same content. -EINVAL: the text lists what is valid. */
+int pool_kind_parse(const char *text, bool shared, Gantry__Pool *pool, struct err *err);
+/* Returns that text for a pool. Owner: caller. */
+char *pool_kind_text(const Gantry__Pool *pool);
+/* For `clusterctl help pool add`. */
+extern const char pool_kind_help[];
+/* Whether the volumes of the pool are devices, and not files. */
+bool pool_kind_has_devices(const Gantry__Pool *pool);
+/* Returns the format of a volume in the pool that should have the format `wanted`. */
+Gantry__DiskFormat pool_kind_format(const Gantry__Pool *pool, Gantry__DiskFormat wanted);
+/* Whether a volume of this format can have snapshots there. */
+bool pool_kind_has_snapshots(const Gantry__Pool *pool, Gantry__DiskFormat format);
+/* Whether type and target of the pool can be changed. Not on a disk of a SAN or in a Ceph cluster: these have a secret
+ * that cannot be read back, and a disk also an identity that a host has found. */
+bool pool_kind_can_change(const Gantry__Pool *pool);
+/* Whether the size of the pool is an estimate that changes as guests write: hosts that ask at different times report
+ * different sizes. */
+bool pool_kind_size_varies(const Gantry__Pool *pool);
+/* Whether the locks of the pool are those of dlm, as far as the cluster knows. Workers cannot use such a pool. */
+bool pool_kind_needs_corosync(const Gantry__Pool *pool);
+/* Whether the pool has the user and key that its kind needs, and no others. */
+bool pool_kind_account_ok(const Gantry__Pool *pool);
+/* Copies to `pool`, which was just read from what a user wrote, what users do not write: what hosts have found for the
+ * old version `was`, and the account. Skips what belongs to another target. */
+void pool_kind_keep_found(Gantry__Pool *pool, const Gantry__Pool *was);
+/* Whether each volume of the pool is on two hosts. NULL: no. */
+static inline bool pool_has_copies(const Gantry__Pool *pool)
+{
+	return pool && pool->copies > 1;
+}
+/* Reads a number of copies that a user has written, into a pool that is complete otherwise. */
+int pool_kind_parse_copies(const char *text, Gantry__Pool *pool, struct err *err);
+/* Checks the number of copies: only volumes on the hosts' own disks can have two. */
+int pool_kind_check_copies(const Gantry__Pool *pool, struct err *err);
+/* Whether the target is valid for this kind. */
+bool pool_kind_target_ok(const struct pool_kind *kind, const char *target);

@@ -1,0 +1,18 @@
+/* The kinds of backup repositories, and the rules for all that users write about one. Pure. */
+#pragma once
+
+#include "lib/base/err.h"
+#include "proto/model.pb-c.h"
+
+#define REPOSITORY_KEY_BYTES 32
+#define REPOSITORY_COPY_MIN_S 600 /* how often the cluster copies one into another */
+#define REPOSITORY_COPY_MAX_S (31 * 86400)
+/* For help texts. */
+#define REPOSITORY_FORMS "dir:/PATH, nfs://SERVER/EXPORT[/PATH] or s3://HOST[:PORT]/BUCKET[/PREFIX]"
+
+enum repository_kind { REPOSITORY_NONE, REPOSITORY_DIR, REPOSITORY_NFS, REPOSITORY_S3 };
+
+/* Returns REPOSITORY_NONE if the address has none of the forms, or characters that do not belong there. */
+enum repository_kind repository_kind(const char *url);
+/* Checks everything but the name. -EINVAL: the text says what is invalid. */
+int repository_check(const Gantry__Repository *r, struct err *err);

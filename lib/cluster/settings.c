@@ -1,0 +1,404 @@
+#include "lib/cluster/settings.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/cluster/ha_defaults.h"
+#include "lib/cluster/migration_defaults.h"
+#include "lib/cluster/units.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+
+#define KEY(x) GANTRY__SETTING_KEY__SETTING_##x
+
+enum kind { NUMBER, SECONDS, RATE, WORD, NAMES, HOURS }; /* the last two are lists */
+
+static const struct row {
+	const char *name;
+	enum kind kind;
+	uint64_t min, max; /* of the number, or of a list's length */
+	uint64_t unset;	   /* the default */
+	enum level since;  /* clusters with an older host refuse the setting */
+	const char *words; /* WORD: all of them, numbered from min on. Others: what 0 is called, if it is below min */
+	const char *help;
+} rows[] = {
+	[KEY(FENCE_SHARE)] = {"fence-share", NUMBER, 1, 100, 50, LEVEL_0_1, NULL,
+			      "percentage of the other hosts; if more of them are lost at once, no host is fenced"},
+	[KEY(ON_HOST_STOP)] = {"on-host-stop", WORD, 1, 3, 1, LEVEL_0_1, "migrate|save|shutdown",
+			       "what 'host empty' does with domains that do not set it themselves"},
+	[KEY(MIGRATION_PLANE)] = {"migration-plane", WORD, 1, 2, 1, LEVEL_0_1, "secure|direct",
+				  "how migrations send the memory of guests: encrypted, or faster and unencrypted"},
+	[KEY(MIGRATION_COMPRESSION)] = {"migration-compression", WORD, 1, 3, 1, LEVEL_0_1, "off|zstd|auto",
+					"compression of migrations that do not choose one"},
+	[KEY(MIGRATION_TRUSTED)] =
+		{"migration-trusted", WORD, 0, 1, 0, LEVEL_0_1, "no|yes",
+		 "whether only hosts have access to the migration network: migration-plane=direct needs it"},
+	[KEY(MIGRATION_CONCURRENT)] = {"migration-concurrent", NUMBER, 1, 32, 0, LEVEL_0_1, "auto",
+				       "maximum of concurrent migrations per host; auto: 2, and more while a host is "
+				       "drained"},
+	[KEY(MIGRATION_BANDWIDTH)] = {"migration-bandwidth", RATE, MIGRATION_BANDWIDTH_MIN, UINT64_MAX, 0, LEVEL_0_1,
+				      "0", "limit for all migrations from one host together; 0: no limit"},
+	[KEY(HOST_RETURN)] = {"host-return", SECONDS, HA_HOST_BOOT_S, 604800, 600, LEVEL_0_2, NULL,
+			      "how long HA domains that were stopped with their host wait for it, before they start "
+			      "on another one"},
+	[KEY(RESERVE_HOSTS)] = {"reserve-hosts", NUMBER, 0, HA_RESERVE_HOSTS_MAX, 1, LEVEL_0_2, NULL,
+				"number of hosts that can fail while there is room for all HA domains on the others; "
+				"with fewer than three hosts the default is 0"},
+	[KEY(BALANCE)] = {"balance", WORD, 1, 4, 1, LEVEL_0_2, "rules|even|pack|off",
+			  "why the cluster migrates domains by itself: to repair broken rules; also to balance the "
+			  "load; also to use as few hosts as possible"},
+	[KEY(BALANCE_MODE)] = {"balance-mode", WORD, 0, 1, 0, LEVEL_0_2, "auto|advise",
+			       "whether these migrations are done, or only proposed in an event"},
+	[KEY(BALANCE_POWER)] = {"balance-power", WORD, 0, 1, 0, LEVEL_0_2, "off|on",
+				"whether balance=pack switches off hosts that are not needed"},
+	[KEY(BALANCE_AT_ONCE)] = {"balance-at-once", NUMBER, 1, 16, 2, LEVEL_0_2, NULL,
+				  "maximum of concurrent migrations for balancing"},
+	[KEY(BALANCE_REST)] = {"balance-rest", SECONDS, 60, 604800, 1800, LEVEL_0_2, NULL,
+			       "how long balancing leaves a domain alone after a migration"},
+	[KEY(BALANCE_WARMUP)] = {"balance-warmup", SECONDS, 5, 600, 600, LEVEL_0_2, NULL,
+				 "how long every host must have measured its load before even and pack begin"},
+	[KEY(BALANCE_NEVER)] = {"balance-never", NAMES, 0, LIMIT_BALANCE_NEVER, 0, LEVEL_0_2, NULL,
+				"domains that balancing never migrates"},
+	[KEY(BALANCE_HOURS)] = {"balance-hours", HOURS, 0, LIMIT_BALANCE_NEVER, 0, LEVEL_0_2, NULL,
+				"domains that balancing migrates only at these hours (UTC)"},
+	[KEY(BACKUP_PER_HOST)] = {"backup-per-host", NUMBER, 1, 32, 2, LEVEL_0_2, NULL,
+				  "maximum of concurrent backups from one host that plans begin"},
+	[KEY(BACKUP_PER_REPOSITORY)] = {"backup-per-repository", NUMBER, 1, 256, 2, LEVEL_0_2, NULL,
+					"maximum of concurrent backups to one repository that plans begin"},
+	[KEY(BACKUP_START_WITHIN)] = {"backup-start-within", SECONDS, 60, 604800, 28800, LEVEL_0_2, NULL,
+				      "how long after the time of its plan a backup may begin; later it is left out"},
+	[KEY(BACKUP_BANDWIDTH)] = {"backup-bandwidth", RATE, 1 << 20, UINT64_MAX, 0, LEVEL_0_2, "0",
+				   "limit for the backups from one host; each gets the same share of it, one of "
+				   "backup-per-host; 0: no limit"},
+	[KEY(COPIES_REPLACE)] = {"copies-replace", SECONDS, 30, 604800, 3600, LEVEL_0_2, NULL,
+				 "how long the second copy of a volume may be on a host that is off, before another "
+				 "host gets one instead"},
+	[KEY(NOTIFY_AFTER)] = {"notify-after", SECONDS, 1, 86400, 60, LEVEL_0_2, NULL,
+			       "how long a finding of 'cluster verify' has to last before a notification is sent"},
+};
+
+static const struct row *row_of(Gantry__SettingKey key)
+{
+	return key && (size_t)key < ARRAY_SIZE(rows) ? &rows[key] : NULL;
+}
+
+const char *settings_name(Gantry__SettingKey key)
+{
+	return row_of(key) ? rows[key].name : NULL;
+}
+
+/* ---- in the model ------------------------------------------------------------ */
+
+const Gantry__Setting *settings_list(const Gantry__ClusterModel *m, Gantry__SettingKey key)
+{
+	for (size_t i = 0; i < m->n_settings; i++)
+		if (m->settings[i]->key == key)
+			return m->settings[i];
+	return NULL;
+}
+
+uint64_t settings_number(const Gantry__ClusterModel *m, Gantry__SettingKey key)
+{
+	const Gantry__Setting *s = settings_list(m, key);
+
+	if (s)
+		return s->number;
+	/* With two hosts a reserve would keep one of them empty. */
+	if (key == KEY(RESERVE_HOSTS) && m->n_hosts < 3)
+		return 0;
+	const Gantry__CmdClusterSet older = settings_model_0_1(m);
+	return settings_of_0_1(&older, key) ?: rows[key].unset;
+}
+
+void settings_put(Gantry__ClusterModel *m, Gantry__Setting *s)
+{
+	size_t i = 0;
+
+	while (i < m->n_settings && m->settings[i]->key < s->key)
+		i++;
+	if (i < m->n_settings && m->settings[i]->key == s->key)
+		PB_REMOVE(m, settings, i);
+	PB_INSERT(m, settings, i, s);
+}
+
+/* ---- as text ------------------------------------------------------------------- */
+
+/* The word with this number: "advise" of "auto|advise" for 1. */
+static char *word_text(const struct row *row, uint64_t number)
+{
+	const char *word = row->words;
+
+	for (uint64_t i = row->min; i < number; i++)
+		word += strcspn(word, "|") + 1;
+	return str_printf("%.*s", (int)strcspn(word, "|"), word);
+}
+
+static bool read_word(const struct row *row, const char *text, uint64_t *ret)
+{
+	for (*ret = row->min; *ret <= row->max; ++*ret) {
+		_cleanup_free_ char *word = word_text(row, *ret);
+
+		if (strcmp(word, text) == 0)
+			return true;
+	}
+	return false;
+}
+
+static char *list_text(const Gantry__Setting *s)
+{
+	struct buf out = {0};
+	char *text;
+
+	for (size_t i = 0; i < s->n_words; i++) {
+		buf_printf(&out, "%s%s", i ? "," : "", s->words[i]);
+		if (2 * i + 1 < s->n_hours)
+			buf_printf(&out, ":%u-%u", s->hours[2 * i], s->hours[2 * i + 1]);
+	}
+	text = str_dup(buf_str(&out));
+	buf_free(&out);
+	return text;
+}
+
+char *settings_format(const Gantry__Setting *s)
+{
+	const struct row *row = &rows[s->key];
+
+	if (row->kind == WORD)
+		return word_text(row, s->number);
+	if (row->kind >= NAMES)
+		return list_text(s);
+	if (!s->number && row->words)
+		return str_dup(row->words);
+	if (row->kind == RATE && s->number % (1 << 20) == 0)
+		return str_printf("%" PRIu64 "M", s->number >> 20);
+	return str_printf("%" PRIu64 "%s", s->number, row->kind == SECONDS ? "s" : "");
+}
+
+char *settings_text(const Gantry__ClusterModel *m, Gantry__SettingKey key)
+{
+	const Gantry__Setting *s = settings_list(m, key);
+	Gantry__Setting unset = GANTRY__SETTING__INIT;
+
+	unset.key = key;
+	unset.number = settings_number(m, key);
+	return settings_format(s ? s : &unset);
+}
+
+/* Moves the hours of "web1:22-6" from the word to the setting. Midnight may be 24. */
+static bool read_hours(char *word, Gantry__Setting *s)
+{
+	char *colon = strrchr(word, ':');
+	const char *text = colon ? colon + 1 : "";
+	uint64_t from, to;
+
+	if (!str_take_number(&text, &from) || *text++ != '-' || !str_take_number(&text, &to) || *text || from > 23 ||
+	    to > 24)
+		return false;
+	*colon = '\0';
+	pb_u32_append(&s->hours, &s->n_hours, (uint32_t)from);
+	pb_u32_append(&s->hours, &s->n_hours, (uint32_t)to % 24);
+	return true;
+}
+
+/* Reads "web1,@tier=db". An empty text is an empty list. */
+static bool read_list(const struct row *row, const char *text, Gantry__Setting *s)
+{
+	for (size_t len; *text; text += len + (text[len] == ',')) {
+		len = strcspn(text, ",");
+		_cleanup_free_ char *word = str_printf("%.*s", (int)len, text);
+
+		if (row->kind == HOURS && !read_hours(word, s))
+			return false;
+		pb_string_append(&s->words, &s->n_words, word);
+	}
+	return true;
+}
+
+static bool read_value(const struct row *row, const char *text, Gantry__Setting *s)
+{
+	if (row->kind == WORD)
+		return read_word(row, text, &s->number);
+	if (row->kind >= NAMES)
+		return read_list(row, text, s);
+	if (row->words && strcmp(text, row->words) == 0)
+		return true;
+	return (row->kind == RATE      ? units_parse_bytes("", text, 1, &s->number, NULL)
+		: row->kind == SECONDS ? units_parse_seconds("", text, row->min, row->max, &s->number, NULL)
+				       : units_parse_number("", text, row->min, row->max, &s->number, NULL)) == 0;
+}
+
+/* ---- limits -------------------------------------------------------------------- */
+
+static bool is_valid(const struct row *row, const Gantry__Setting *s)
+{
+	if (row->kind < NAMES)
+		return !s->n_words && !s->n_hours &&
+		       ((s->number >= row->min && s->number <= row->max) || (!s->number && row->words));
+	for (size_t i = 0; i < s->n_words; i++)
+		if (!*s->words[i] || strchr(s->words[i], ','))
+			return false;
+	for (size_t i = 0; i + 1 < s->n_hours; i += 2)
+		if (s->hours[i] > 23 || s->hours[i + 1] > 23 || s->hours[i] == s->hours[i + 1])
+			return false;
+	return !s->number && s->n_words <= row->max && s->n_hours == (row->kind == HOURS ? 2 * s->n_words : 0);
+}
+
+/* Returns which values are allowed: "a number from 1 to 100". Owner: caller. */
+static char *limits_text(const struct row *row)
+{
+	_cleanup_free_ char *least = units_format_ms(row->min * 1000), *most = units_format_ms(row->max * 1000);
+
+	switch (row->kind) {
+	case SECONDS:
+		return str_printf("a time such as 90s, 30m or 2h, from %s to %s", least, most);
+	case RATE:
+		return str_printf("a rate such as 100M, at least %" PRIu64 "M, or %s", row->min >> 20, row->words);
+	case WORD:
+		return str_printf("one of %s", row->words);
+	case NAMES:
+		return str_printf("a list of at most %" PRIu64 " domains or labels, such as web1,@tier=db", row->max);
+	case HOURS:
+		return str_printf("a list of at most %" PRIu64
+				  " domains or labels with full hours of UTC, such as web1:22-6,@tier=db:1-5",
+				  row->max);
+	default:
+		return str_printf("a number from %" PRIu64 " to %" PRIu64 "%s%s", row->min, row->max,
+				  row->words ? ", or " : "", row->words ? row->words : "");
+	}
+}
+
+static int refuse(const struct row *row, const char *text, struct err *err)
+{
+	_cleanup_free_ char *limits = limits_text(row);
+
+	return err_set_status(err, EINVAL, STATUS(USAGE), "%s '%.60s' must be %s", row->name, text, limits);
+}
+
+int settings_check(const Gantry__Setting *s, uint32_t level, struct err *err)
+{
+	const struct row *row = row_of(s->key);
+
+	if (!row || row->since > level)
+		return err_set_status(err, EINVAL, STATUS(USAGE), "the cluster has no setting with the number %d",
+				      s->key);
+	_cleanup_free_ char *text = row->kind == WORD ? str_printf("%" PRIu64, s->number) : settings_format(s);
+	return is_valid(row, s) ? 0 : refuse(row, text, err);
+}
+
+static int refuse_name(const char *name, struct err *err)
+{
+	struct buf known = {0};
+
+	for (Gantry__SettingKey key = 1; settings_name(key); key++)
+		buf_printf(&known, " %s", settings_name(key));
+	err_set_status(err, EINVAL, STATUS(USAGE), "the cluster has no setting '%.40s'; use one of:%s", name,
+		       buf_str(&known));
+	buf_free(&known);
+	return -EINVAL;
+}
+
+int settings_parse(const char *name, const char *text, Gantry__Setting **ret, struct err *err)
+{
+	Gantry__SettingKey key = 1;
+
+	while (settings_name(key) && strcmp(settings_name(key), name) != 0)
+		key++;
+	if (!settings_name(key))
+		return refuse_name(name, err);
+	*ret = PB_NEW(Gantry__Setting, gantry__setting__init);
+	(*ret)->key = key;
+	if (read_value(&rows[key], text, *ret) && is_valid(&rows[key], *ret))
+		return 0;
+	gantry__setting__free_unpacked(*ret, NULL);
+	*ret = NULL;
+	return refuse(&rows[key], text, err);
+}
+
+char *settings_explain(Gantry__SettingKey key)
+{
+	const struct row *row = &rows[key];
+	Gantry__ClusterModel unset = GANTRY__CLUSTER_MODEL__INIT;
+
+	unset.n_hosts = 3; /* see settings_number() */
+	_cleanup_free_ char *value = settings_text(&unset, key);
+	return str_printf("%s%s%s%s%s", row->kind == WORD ? row->words : "", row->kind == WORD ? "; " : "", row->help,
+			  *value ? "; default " : "", value);
+}
+
+char *settings_help(void)
+{
+	static const char *const values[] = {"N", "TIME", "RATE", "WORD", "WHO,...", "WHO:H-H,..."};
+	struct buf out = {0};
+	char *text;
+
+	for (Gantry__SettingKey key = 1; settings_name(key); key++) {
+		_cleanup_free_ char *left = str_printf("%s=%s", rows[key].name, values[rows[key].kind]);
+		_cleanup_free_ char *right = settings_explain(key);
+
+		buf_printf(&out, "%-26s  %s\n", left, right);
+	}
+	text = str_dup(buf_str(&out));
+	buf_free(&out);
+	return text;
+}
+
+/* ---- release 0.1 --------------------------------------------------------------- */
+
+/* Returns the field of a setting in the command of release 0.1 (32 bits, the bandwidth 64), or NULL if it has none. */
+static void *place_0_1(const Gantry__CmdClusterSet *c, Gantry__SettingKey key)
+{
+	const void *places[] = {
+		[KEY(FENCE_SHARE)] = &c->fence_share_percent,
+		[KEY(ON_HOST_STOP)] = &c->on_host_stop,
+		[KEY(MIGRATION_PLANE)] = c->migration ? &c->migration->plane : NULL,
+		[KEY(MIGRATION_COMPRESSION)] = c->migration ? &c->migration->compression : NULL,
+		[KEY(MIGRATION_TRUSTED)] = c->migration ? &c->migration->trusted_network : NULL,
+		[KEY(MIGRATION_CONCURRENT)] = c->migration ? &c->migration->host_concurrent : NULL,
+		[KEY(MIGRATION_BANDWIDTH)] = c->migration ? &c->migration->host_bandwidth_bytes_per_s : NULL,
+	};
+
+	return (size_t)key < ARRAY_SIZE(places) ? (void *)(uintptr_t)places[key] : NULL;
+}
+
+uint64_t settings_of_0_1(const Gantry__CmdClusterSet *c, Gantry__SettingKey key)
+{
+	const void *place = place_0_1(c, key);
+
+	return !place ? 0 : key == KEY(MIGRATION_BANDWIDTH) ? *(const uint64_t *)place : *(const uint32_t *)place;
+}
+
+Gantry__CmdClusterSet settings_model_0_1(const Gantry__ClusterModel *m)
+{
+	Gantry__CmdClusterSet c = GANTRY__CMD_CLUSTER_SET__INIT;
+
+	c.fence_share_percent = m->ha ? m->ha->fence_share_percent : 0;
+	c.on_host_stop = m->on_host_stop;
+	c.migration = m->migration;
+	return c;
+}
+
+Gantry__CmdClusterSet *settings_to_0_1(const Gantry__ClusterModel *m, const Gantry__CmdClusterSet *c)
+{
+	const Gantry__CmdClusterSet now = settings_model_0_1(m);
+	Gantry__CmdClusterSet *older = pb_clone(&now);
+
+	if (!older->migration)
+		older->migration = PB_NEW(Gantry__MigrationPolicy, gantry__migration_policy__init);
+	for (size_t i = 0; i < c->n_settings; i++) {
+		void *place = place_0_1(older, c->settings[i]->key);
+
+		if (!place) {
+			gantry__cmd_cluster_set__free_unpacked(older, NULL);
+			return NULL;
+		}
+		if (c->settings[i]->key == KEY(MIGRATION_BANDWIDTH))
+			*(uint64_t *)place = c->settings[i]->number;
+		else
+			*(uint32_t *)place = (uint32_t)c->settings[i]->number;
+	}
+	return older;
+}

@@ -1,0 +1,43 @@
+/* The settings of the whole cluster (`clusterctl cluster set`), as one table. The model checks them by it; clusterctl,
+ * gantry-httpd and the file of `cluster apply` read, show and explain them by it. docs/internals/new-setting.md says
+ * how to add a setting. Pure. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "lib/cluster/feature_level.h"
+#include "lib/base/err.h"
+#include "proto/model.pb-c.h"
+
+/* SETTING(m, BALANCE_REST): the value as a number, or the default if it was never set. Times are in seconds, rates in
+ * bytes per second, no and yes are 0 and 1. Other words have the numbers of their enum (GANTRY__HOST_STOP__*). */
+#define SETTING(m, key) settings_number(m, GANTRY__SETTING_KEY__SETTING_##key)
+uint64_t settings_number(const Gantry__ClusterModel *m, Gantry__SettingKey key);
+/* Returns a setting that is a list, or NULL if it was never set. */
+const Gantry__Setting *settings_list(const Gantry__ClusterModel *m, Gantry__SettingKey key);
+/* Changes a setting in the model. Takes ownership of s. */
+void settings_put(Gantry__ClusterModel *m, Gantry__Setting *s);
+
+/* Returns "balance-rest", or NULL after the last setting. Keys are numbered from 1 without gaps. */
+const char *settings_name(Gantry__SettingKey key);
+/* The value of s, or the current one in the model, as settings_parse() reads it. Owner: caller. */
+char *settings_format(const Gantry__Setting *s);
+char *settings_text(const Gantry__ClusterModel *m, Gantry__SettingKey key);
+/* Reads a value. -EINVAL, status 64: no such setting, or an invalid value. Owner of *ret: caller. */
+int settings_parse(const char *name, const char *text, Gantry__Setting **ret, struct err *err);
+/* Checks a setting that came as a message. -EINVAL: no such setting at this feature level, or an invalid value. */
+int settings_check(const Gantry__Setting *s, uint32_t level, struct err *err);
+/* Returns what a setting does, its words and its default. Owner: caller. */
+char *settings_explain(Gantry__SettingKey key);
+/* Returns the same for all settings, one per line, for `clusterctl help cluster set`. Owner: caller. */
+char *settings_help(void);
+
+/* Release 0.1 has a field for each of the first seven settings, both in its model and in its command. Returns the value
+ * of such a field, or 0 if it was never set. */
+uint64_t settings_of_0_1(const Gantry__CmdClusterSet *c, Gantry__SettingKey key);
+/* Returns these fields of the model as a command. Borrows from m. */
+Gantry__CmdClusterSet settings_model_0_1(const Gantry__ClusterModel *m);
+/* Converts changes to a command of release 0.1. Returns NULL if that release lacks one of the settings. Owner: caller.
+ */
+Gantry__CmdClusterSet *settings_to_0_1(const Gantry__ClusterModel *m, const Gantry__CmdClusterSet *c);

@@ -1,0 +1,30 @@
+/* The rule for names of volumes, shared by the cluster's model, agents and clusterctl. Pure. */
+#pragma once
+
+#include <ctype.h>
+#include <stdbool.h>
+#include <string.h>
+
+#include "lib/base/limits.h"
+
+/* For messages: "invalid volume name %s: use " VOLUME_NAME_RULE. */
+#define VOLUME_NAME_RULE "letters, digits, '.', '_' and '-', not starting with '.' or '-'"
+
+/* The name becomes part of a file name, which QEMU and qemu-img read as an address: a colon would end the name of a
+ * protocol. */
+static inline bool volume_name_has(char c)
+{
+	return isalnum((unsigned char)c) || (c && strchr("._-", c));
+}
+
+static inline bool volume_name_ok(const char *name)
+{
+	size_t len = strlen(name);
+
+	if (!len || len > LIMIT_NAME_CHARS || *name == '.' || *name == '-')
+		return false;
+	for (size_t i = 0; i < len; i++)
+		if (!volume_name_has(name[i]))
+			return false;
+	return true;
+}

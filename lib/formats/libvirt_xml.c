@@ -1,0 +1,392 @@
+#include "lib/formats/libvirt_xml.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "proto/model.pb-c.h"
+#include "lib/pb/pb.h"
+#include "lib/spec/boot_disk.h"
+#include "lib/formats/libvirt_devices.h"
+#include "lib/formats/libvirt_metadata.h"
+#include "lib/spec/spec.h"
+#include "lib/formats/xmlfile_reader.h"
+
+#define MIB (1024ull * 1024)
+#define SHARES_PER_WEIGHT 4 /* libvirt's 1024 shares are xl's weight of 256 */
+#define SHARES_MOST 262144  /* of libvirt, as its longest period */
+#define PERIOD_MOST_US 1000000
+
+/* Reads <memory unit='GiB'>2</memory>, rounded up to MiB; without a unit it is in KiB. */
+static int read_memory(struct xmlfile_reader *r, const xmlNode *node, uint64_t *ret)
+{
+	static const struct {
+		const char *unit;
+		uint64_t bytes;
+	} units[] = {{"", 1024},       {"k", 1024},	   {"KiB", 1024},	 {"KB", 1000},
+		     {"b", 1},	       {"bytes", 1},	   {"M", MIB},		 {"MiB", MIB},
+		     {"MB", 1000000},  {"G", 1024 * MIB},  {"GiB", 1024 * MIB},	 {"GB", 1000000000},
+		     {"T", MIB * MIB}, {"TiB", MIB * MIB}, {"TB", 1000000000000}};
+	const char *unit = xmlfile__attribute(node, "unit");
+	_cleanup_free_ char *text = xmlfile__text(node);
+	uint64_t value, bytes;
+
+	for (size_t i = 0; i < ARRAY_SIZE(units); i++) {
+		if (strcmp(units[i].unit, unit) != 0)
+			continue;
+		if (!xmlfile__number(text, &value) || __builtin_mul_overflow(value, units[i].bytes, &bytes) ||
+		    bytes > LIMIT_DOMAIN_MEMORY_BYTES)
+			return xmlfile__fail(r, node, "<%s>: '%.40s' is not a memory size", node->name, text);
+		*ret = (bytes + MIB - 1) / MIB * MIB;
+		return 0;
+	}
+	return xmlfile__fail(r, node, "<%s>: unknown unit '%.20s'", node->name, unit);
+}
+
+static int read_sizes(struct xmlfile_reader *r, const xmlNode *domain)
+{
+	const xmlNode *memory = xmlfile__child(domain, "memory"), *current = xmlfile__child(domain, "currentMemory");
+	const xmlNode *vcpu = xmlfile__child(domain, "vcpu");
+	_cleanup_free_ char *most = xmlfile__text(vcpu);
+	const char *now = xmlfile__attribute(vcpu, "current"), *cpuset = xmlfile__attribute(vcpu, "cpuset");
+	uint64_t max_vcpus = 1, vcpus;
+	int rc = memory ? read_memory(r, memory, &r->spec->max_memory_bytes)
+			: xmlfile__fail(r, domain, "<memory> is missing");
+
+	r->spec->memory_bytes = r->spec->max_memory_bytes;
+	if (rc == 0 && current)
+		rc = read_memory(r, current, &r->spec->memory_bytes);
+	if (rc < 0)
+		return rc;
+	if (vcpu && (!xmlfile__number(most, &max_vcpus) || max_vcpus == 0 || max_vcpus > LIMIT_DOMAIN_VCPUS))
+		return xmlfile__fail(r, vcpu, "<vcpu>: '%.20s' must be a number from 1 to %d", most,
+				     LIMIT_DOMAIN_VCPUS);
+	vcpus = max_vcpus;
+	if (now[0] != '\0' && (!xmlfile__number(now, &vcpus) || vcpus == 0 || vcpus > max_vcpus))
+		return xmlfile__fail(r, vcpu, "<vcpu current>: '%.20s' must be a number from 1 to %" PRIu64, now,
+				     max_vcpus);
+	r->spec->max_vcpus = (uint32_t)max_vcpus;
+	r->spec->vcpus = (uint32_t)vcpus;
+	if (cpuset[0] != '\0')
+		pb_string_append(&r->spec->cpus, &r->spec->n_cpus, cpuset);
+	return 0;
+}
+
+/* Reads the host CPUs of each vCPU. vCPUs without an entry are not pinned. */
+static int read_pins(struct xmlfile_reader *r, const xmlNode *cputune)
+{
+	const char *sets[LIMIT_DOMAIN_VCPUS] = {0};
+	size_t n = 0;
+
+	for (const xmlNode *c = cputune->children; c; c = c->next) {
+		uint64_t vcpu;
+		if (!xmlfile__is(c, "vcpupin"))
+			continue;
+		if (!xmlfile__number(xmlfile__attribute(c, "vcpu"), &vcpu) || vcpu >= r->spec->max_vcpus)
+			return xmlfile__fail(r, c, "<vcpupin>: there is no vCPU '%.20s'",
+					     xmlfile__attribute(c, "vcpu"));
+		sets[vcpu] = xmlfile__attribute(c, "cpuset");
+		n = vcpu + 1 > n ? vcpu + 1 : n;
+	}
+	if (n == 0)
+		return 0;
+	while (r->spec->n_cpus > 0)
+		free(r->spec->cpus[--r->spec->n_cpus]);
+	/* One text would pin all of them. */
+	n += n == 1 && r->spec->max_vcpus > 1;
+	for (size_t i = 0; i < n; i++)
+		pb_string_append(&r->spec->cpus, &r->spec->n_cpus, sets[i] ? sets[i] : "all");
+	return 0;
+}
+
+static int read_cputune(struct xmlfile_reader *r, const xmlNode *cputune)
+{
+	uint64_t shares = 0, quota = 0, period = 100000;
+
+	if (!cputune)
+		return 0;
+	_cleanup_free_ char *shares_text = xmlfile__text(xmlfile__child(cputune, "shares"));
+	_cleanup_free_ char *quota_text = xmlfile__text(xmlfile__child(cputune, "quota"));
+	_cleanup_free_ char *period_text = xmlfile__text(xmlfile__child(cputune, "period"));
+	xmlfile__number(shares_text, &shares);
+	xmlfile__number(quota_text, &quota); /* -1: no limit */
+	if (!xmlfile__number(period_text, &period) || period == 0 || period > PERIOD_MOST_US)
+		period = 100000;
+	if (shares > SHARES_MOST)
+		shares = SHARES_MOST;
+	shares = (shares + SHARES_PER_WEIGHT - 1) / SHARES_PER_WEIGHT;
+	r->spec->cpu_weight = (uint32_t)(shares > 65535 ? 65535 : shares);
+	/* libvirt's quota applies to each vCPU, xl's cap to the domain. */
+	uint64_t cap = quota > period * 1000 ? 0 : quota * 100 / period * r->spec->max_vcpus;
+	r->spec->cap_percent = (uint32_t)(cap > 100 * LIMIT_DOMAIN_VCPUS ? 0 : cap);
+	return read_pins(r, cputune);
+}
+
+/* UEFI is requested by firmware='efi', or by the path of its code. */
+static void read_firmware(struct xmlfile_reader *r, const xmlNode *os)
+{
+	const xmlNode *loader = xmlfile__child(os, "loader"), *nvram = xmlfile__child(os, "nvram");
+	_cleanup_free_ char *code = xmlfile__text(loader), *store = xmlfile__text(nvram);
+	const char *template = xmlfile__attribute(nvram, "template");
+	bool is_uefi = strcmp(xmlfile__attribute(os, "firmware"), "efi") == 0 || strstr(code, "OVMF") ||
+		       strstr(code, "edk2") || strcmp(xmlfile__attribute(loader, "type"), "pflash") == 0;
+
+	if (is_uefi)
+		pb_set_string(&r->spec->firmware, "uefi");
+	else if (code[0] == '/' && !strstr(code, "hvmloader"))
+		pb_set_string(&r->spec->firmware, code);
+	if (is_uefi && (store[0] != '\0' || template[0] != '\0'))
+		pb_set_string(&r->spec->uefi_vars, store[0] != '\0' ? store : template);
+}
+
+static void read_boot(struct xmlfile_reader *r, const xmlNode *os)
+{
+	static const struct {
+		const char *dev;
+		char letter;
+	} devices[] = {{"hd", 'c'}, {"cdrom", 'd'}, {"network", 'n'}};
+	char order[4] = "";
+
+	for (const xmlNode *c = os ? os->children : NULL; c; c = c->next) {
+		const char *dev = xmlfile__attribute(c, "dev");
+		bool known = !xmlfile__is(c, "boot");
+		for (size_t i = 0; !known && i < ARRAY_SIZE(devices); i++) {
+			if (strcmp(devices[i].dev, dev) != 0)
+				continue;
+			known = true;
+			if (!strchr(order, devices[i].letter))
+				order[strlen(order)] = devices[i].letter;
+		}
+		if (!known)
+			xmlfile__warn(r, c, "<boot dev='%.20s'> is ignored", dev);
+	}
+	pb_set_string(&r->spec->boot_order, order);
+}
+
+static void read_os(struct xmlfile_reader *r, const xmlNode *domain)
+{
+	const xmlNode *os = xmlfile__child(domain, "os"), *type = xmlfile__child(os, "type");
+	const struct {
+		const char *element;
+		char **field;
+	} texts[] = {{"kernel", &r->spec->kernel}, {"initrd", &r->spec->ramdisk}, {"cmdline", &r->spec->cmdline}};
+	_cleanup_free_ char *kind = xmlfile__text(type),
+			    *bootloader = xmlfile__text(xmlfile__child(domain, "bootloader"));
+	const char *machine = xmlfile__attribute(type, "machine"), *arch = xmlfile__attribute(type, "arch");
+
+	if (strcmp(kind, "linux") == 0 || strcmp(kind, "xen") == 0)
+		r->spec->type = GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV;
+	else if (strcmp(kind, "xenpvh") == 0)
+		r->spec->type = GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PVH;
+	if (strcmp(arch, "x86_64") != 0 && strcmp(arch, "i686") != 0 && arch[0] != '\0')
+		xmlfile__warn(r, type, "arch '%.20s' is not supported: the guest gets an x86-64 machine", arch);
+	if (strncmp(machine, "pc-q35-", 7) == 0 || strncmp(machine, "pc-i440fx-", 10) == 0)
+		pb_set_string(&r->spec->machine, machine);
+	else if (machine[0] != '\0' && strcmp(machine, "q35") != 0)
+		xmlfile__warn(r, type, "machine '%.40s' is not supported: the guest gets the default one", machine);
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
+		_cleanup_free_ char *text = xmlfile__text(xmlfile__child(os, texts[i].element));
+		pb_set_string(texts[i].field, text);
+	}
+	pb_set_string(&r->spec->bootloader, bootloader);
+	read_firmware(r, os);
+	read_boot(r, os);
+}
+
+static void read_cpu(struct xmlfile_reader *r, const xmlNode *cpu)
+{
+	const xmlNode *model = xmlfile__child(cpu, "model");
+	_cleanup_free_ char *name = xmlfile__text(model);
+	const char *mode = xmlfile__attribute(cpu, "mode");
+
+	if (strcmp(mode, "host-passthrough") == 0) {
+		pb_set_string(&r->spec->cpu_model, "host");
+		spec_choose_accel(r->spec);
+		xmlfile__warn(
+			r, cpu,
+			"<cpu mode='host-passthrough'>: the domain needs a host with KVM, and only migrates between "
+			"hosts with the same CPU; without <cpu>, it gets the features that all hosts have");
+	} else if (strcmp(mode, "maximum") == 0) {
+		pb_set_string(&r->spec->cpu_model, "max");
+	} else if (strcmp(mode, "host-model") != 0) {
+		pb_set_string(&r->spec->cpu_model, name);
+	}
+	for (const xmlNode *c = cpu ? cpu->children : NULL; c; c = c->next)
+		if (xmlfile__is(c, "feature") || xmlfile__is(c, "numa"))
+			xmlfile__warn(r, c, "<cpu>: <%s> is ignored", c->name);
+}
+
+static void read_topology(struct xmlfile_reader *r, const xmlNode *topology)
+{
+	uint64_t sockets, threads;
+
+	if (!xmlfile__number(xmlfile__attribute(topology, "sockets"), &sockets) ||
+	    !xmlfile__number(xmlfile__attribute(topology, "threads"), &threads))
+		return;
+	if (sockets == 0 || threads == 0 || sockets > LIMIT_DOMAIN_VCPUS || threads > LIMIT_DOMAIN_VCPUS ||
+	    r->spec->max_vcpus % (sockets * threads) != 0) {
+		xmlfile__warn(r, topology, "<topology> does not fit <vcpu>, and is ignored");
+		return;
+	}
+	r->spec->sockets = (uint32_t)sockets;
+	r->spec->threads = threads > 1 ? (uint32_t)threads : 0;
+}
+
+/* virt-manager notes the system. Hyper-V's interfaces also tell, unless the file is one of our own exports, which
+ * have no <emulator>. */
+static bool is_windows(const struct xmlfile_reader *r, const xmlNode *domain)
+{
+	const xmlNode *noted = xmlfile__child(xmlfile__child(xmlfile__child(domain, "metadata"), "libosinfo"), "os");
+
+	return noted ? strstr(xmlfile__attribute(noted, "id"), "microsoft.com/win") != NULL
+		     : r->spec->viridian && xmlfile__child(xmlfile__child(domain, "devices"), "emulator");
+}
+
+static void read_system(struct xmlfile_reader *r, const xmlNode *domain)
+{
+	const xmlNode *loader = xmlfile__child(xmlfile__child(domain, "os"), "loader");
+	bool localtime = r->spec->localtime;
+
+	xmlfile__import_os(
+		r, domain,
+		&(struct guest_os_import){.windows = r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM &&
+						     is_windows(r, domain),
+					  .secure_boot = strcmp(xmlfile__attribute(loader, "secure"), "yes") == 0,
+					  .tpm = xmlfile__child(xmlfile__child(domain, "devices"), "tpm")});
+	/* A Windows can be set to a clock in UTC. */
+	if (xmlfile__child(domain, "clock"))
+		r->spec->localtime = localtime;
+}
+
+static void read_features(struct xmlfile_reader *r, const xmlNode *domain)
+{
+	const xmlNode *features = xmlfile__child(domain, "features"), *clock = xmlfile__child(domain, "clock");
+
+	r->spec->no_acpi =
+		r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && features && !xmlfile__child(features, "acpi");
+	r->spec->viridian = xmlfile__child(features, "hyperv") != NULL;
+	for (const xmlNode *c = clock ? clock->children : NULL; c; c = c->next)
+		if (xmlfile__is(c, "timer") && strcmp(xmlfile__attribute(c, "name"), "hpet") == 0)
+			r->spec->no_hpet = strcmp(xmlfile__attribute(c, "present"), "no") == 0;
+}
+
+static void read_clock(struct xmlfile_reader *r, const xmlNode *clock)
+{
+	const char *offset = xmlfile__attribute(clock, "offset"), *adjustment = xmlfile__attribute(clock, "adjustment");
+
+	r->spec->localtime =
+		strcmp(offset, "localtime") == 0 || strcmp(xmlfile__attribute(clock, "basis"), "localtime") == 0;
+	if (strcmp(offset, "variable") == 0)
+		r->spec->rtc_offset_s = (int32_t)strtol(adjustment, NULL, 10);
+	else if (clock && strcmp(offset, "utc") != 0 && !r->spec->localtime)
+		xmlfile__warn(r, clock, "<clock offset='%.20s'> is not supported: the clock shows UTC", offset);
+}
+
+static void read_ends(struct xmlfile_reader *r, const xmlNode *domain)
+{
+	/* In the order of LifecycleAction. */
+	static const char *const actions[] = {"",	  "destroy",	      "restart",	 "rename-restart",
+					      "preserve", "coredump-destroy", "coredump-restart"};
+	const struct {
+		const char *element;
+		Gantry__LifecycleAction *field;
+	} events[] = {{"on_poweroff", &r->spec->on_poweroff},
+		      {"on_reboot", &r->spec->on_reboot},
+		      {"on_crash", &r->spec->on_crash}};
+
+	for (size_t i = 0; i < ARRAY_SIZE(events); i++) {
+		const xmlNode *node = xmlfile__child(domain, events[i].element);
+		_cleanup_free_ char *text = xmlfile__text(node);
+		size_t action = 0;
+		while (action < ARRAY_SIZE(actions) && strcmp(actions[action], text) != 0)
+			action++;
+		if (action < ARRAY_SIZE(actions))
+			*events[i].field = (Gantry__LifecycleAction)action;
+		else
+			xmlfile__warn(r, node, "<%s>: '%.40s' is ignored", events[i].element, text);
+	}
+}
+
+/* Warns of elements below <domain> that were not read. */
+static void warn_of_others(struct xmlfile_reader *r, const xmlNode *domain)
+{
+	static const char *const known[] = {
+		"name",		  "uuid",    "title",	 "description", "metadata",   "memory",
+		"currentMemory",  "vcpu",    "cputune",	 "os",		"bootloader", "bootloader_args",
+		"features",	  "cpu",     "clock",	 "on_poweroff", "on_reboot",  "on_crash",
+		"on_lockfailure", "devices", "resource", "pm",		"seclabel",   "genid"};
+
+	for (const xmlNode *c = domain->children; c; c = c->next) {
+		bool found = c->type != XML_ELEMENT_NODE;
+		for (size_t i = 0; !found && i < ARRAY_SIZE(known); i++)
+			found = strcmp((const char *)c->name, known[i]) == 0;
+		if (!found)
+			xmlfile__warn(r, c, "<%s> is ignored", c->name);
+	}
+}
+
+static int read_domain(struct xmlfile_reader *r, const xmlNode *domain)
+{
+	_cleanup_free_ char *name = xmlfile__text(xmlfile__child(domain, "name")),
+			    *uuid = xmlfile__text(xmlfile__child(domain, "uuid"));
+	size_t n = 0;
+
+	if (name[0] == '\0')
+		return xmlfile__fail(r, domain, "the domain has no <name>");
+	pb_set_string(&r->spec->name, name);
+	for (char *p = uuid; *p != '\0'; p++)
+		if (*p >= 'A' && *p <= 'F')
+			*p = (char)(*p - 'A' + 'a');
+	pb_set_string(&r->spec->uuid, uuid);
+	int rc = read_sizes(r, domain);
+	if (rc == 0)
+		rc = read_cputune(r, xmlfile__child(domain, "cputune"));
+	if (rc < 0)
+		return rc;
+	read_os(r, domain);
+	read_cpu(r, xmlfile__child(domain, "cpu"));
+	read_topology(r, xmlfile__child(xmlfile__child(domain, "cpu"), "topology"));
+	read_clock(r, xmlfile__child(domain, "clock"));
+	read_features(r, domain);
+	read_ends(r, domain);
+	warn_of_others(r, domain);
+	rc = libvirt__read_devices(r, xmlfile__child(domain, "devices"));
+	if (rc == 0 && r->boot_bus && boot_disk_of(r->spec) != r->spec->disks[r->boot_disk])
+		boot_disk_set(r->spec, r->boot_disk);
+	/* The boot order of single devices takes precedence over <os>. */
+	char order[4] = "";
+	for (size_t i = 0; i < sizeof(r->boot); i++)
+		if (r->boot[i] != '\0' && !strchr(order, r->boot[i]))
+			order[n++] = r->boot[i];
+	if (n > 0)
+		pb_set_string(&r->spec->boot_order, order);
+	if (rc == 0)
+		read_system(r, domain);
+	return rc == 0 ? libvirt__apply_metadata(r, domain) : rc;
+}
+
+int libvirt_xml_read(const char *name, const char *text, size_t len, Gantry__DomainSpec **ret,
+		     struct xlcfg_warnings *warnings, struct err *err)
+{
+	struct xmlfile_reader r = {.name = name, .warnings = warnings, .err = err};
+	xmlDoc *doc;
+	int rc = xmlfile__open(name, text, len, "domain", "a libvirt domain; 'virsh dumpxml NAME' prints one", &doc,
+			       err);
+
+	if (rc < 0)
+		return rc;
+	r.spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
+	rc = read_domain(&r, xmlDocGetRootElement(doc));
+	xmlFreeDoc(doc);
+	if (rc == 0)
+		*ret = r.spec;
+	else
+		gantry__domain_spec__free_unpacked(r.spec, NULL);
+	return rc;
+}

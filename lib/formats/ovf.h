@@ -1,0 +1,26 @@
+/* OVF's envelope (DMTF DSP0243), as VirtualBox and VMware write it <-> DomainSpec. Pure. */
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/base/err.h"
+#include "proto/domain.pb-c.h"
+#include "lib/spec/xlcfg_warnings.h"
+
+/* name: for messages. The path of each disk is the name of a file beside the envelope, without a folder; no two disks
+ * share a file. The bridge of a network card is the name of the other platform's network. What is not imported gives a
+ * warning. spec_complete() has to complete the result. -EINVAL with status 65. Owner of *ret: caller. */
+int ovf_read(const char *name, const char *text, size_t len, Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings,
+	     struct err *err);
+
+/* A disk's image beside the envelope, a stream-optimized vmdk. */
+struct ovf_file {
+	char *name;
+	uint64_t file_bytes, disk_bytes; /* disk_bytes: what the guest sees */
+};
+
+#define OVF_DISKS_MAX 4 /* places on IDE, which both platforms and every guest know */
+/* Writes the envelope of a machine with up to OVF_DISKS_MAX disks. What OVF cannot express is left out. Owner: caller.
+ */
+char *ovf_write(const Gantry__DomainSpec *spec, const struct ovf_file *disks, size_t n_disks);

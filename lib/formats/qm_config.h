@@ -1,0 +1,17 @@
+/* The configuration of a machine of Proxmox VE (/etc/pve/qemu-server/100.conf; qm.conf(5)) -> DomainSpec. Pure. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "lib/base/err.h"
+#include "proto/domain.pb-c.h"
+#include "lib/spec/xlcfg_warnings.h"
+
+/* Returns whether the text is such a file: its first setting is "key: value". */
+bool qm_config_is(const char *text, size_t len);
+/* name: for messages. disks: n times "scsi0=FILE", the images of disks that are on a storage of Proxmox. What is not
+ * imported gives a warning. spec_complete() has to complete the result. -EINVAL with status 65. Owner of *ret: caller.
+ */
+int qm_config_read(const char *name, const char *text, size_t len, char *const *disks, size_t n_disks,
+		   Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings, struct err *err);

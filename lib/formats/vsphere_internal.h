@@ -1,0 +1,24 @@
+/* What the readers of ESXi's answers share. Nodes that are passed in may be NULL. */
+#pragma once
+
+#include "lib/formats/vsphere.h"
+#include "lib/formats/xmlfile_reader.h"
+
+#define VSPHERE_EACH(child, parent, element)                                                                           \
+	for (const xmlNode *child = xmlfile__child(parent, element); child; child = child->next)                       \
+		if (xmlfile__is(child, element))
+
+/* Parses an answer and checks it as vsphere_check() does. *ret_value: its <returnval>, or NULL. Owner of *ret_doc:
+ * caller (xmlFreeDoc). */
+int vsphere__open(const char *text, size_t len, xmlDoc **ret_doc, const xmlNode **ret_value, struct err *err);
+/* Returns the first element at a path such as "backing/fileName", or NULL. */
+const xmlNode *vsphere__at(const xmlNode *node, const char *path);
+/* Returns that element's text, with '?' for control characters, or "". Owner: caller. */
+char *vsphere__text(const xmlNode *node, const char *path);
+bool vsphere__says(const xmlNode *node, const char *path, const char *text);
+/* Returns 0 if the element is missing or no number. */
+uint64_t vsphere__number(const xmlNode *node, const char *path);
+/* Returns the value of a property of <objects>, or NULL. */
+const xmlNode *vsphere__property(const xmlNode *object, const char *name);
+void vsphere__summary_read(const xmlNode *object, struct vsphere_summary *ret);
+void vsphere__summary_clear(struct vsphere_summary *s);

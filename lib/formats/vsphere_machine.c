@@ -1,0 +1,328 @@
+/* The properties of a VirtualMachine of ESXi -> DomainSpec, and where its disks are. */
+#include <arpa/inet.h>
+#include <errno.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "proto/model.pb-c.h"
+#include "lib/pb/pb.h"
+#include "lib/formats/foreign_text.h"
+#include "lib/formats/vsphere_internal.h"
+
+#define DISKS_MAX 26 /* of xmlfile__next_disk() */
+#define DNS_MAX 4
+/* A pciSlotNumber has the function of its bridge above these bits; systemd adds it to the slot. */
+#define SLOT_BITS 10
+#define SLOT_NUMBER_MAX (8u << SLOT_BITS)
+
+const char *const vsphere_machine_properties[] = {"name",
+						  "config.guestId",
+						  "config.uuid",
+						  "config.firmware",
+						  "config.bootOptions",
+						  "config.hardware.numCPU",
+						  "config.hardware.numCoresPerSocket",
+						  "config.hardware.memoryMB",
+						  "config.hardware.device",
+						  "runtime.powerState",
+						  "summary.storage",
+						  "snapshot",
+						  "guest.net",
+						  "guest.ipStack",
+						  NULL};
+
+struct reader {
+	struct xmlfile_reader r;
+	struct vsphere_machine *m;
+	const xmlNode *object;
+	bool tpm, drive;
+};
+
+static int fail(struct reader *v, const char *why)
+{
+	return err_set_status(v->r.err, EINVAL, STATUS(BAD_DATA), "%.100s: %s", v->m->summary.name, why);
+}
+
+static void note(struct reader *v, const xmlNode *device, const char *text)
+{
+	_cleanup_free_ char *label = vsphere__text(device, "deviceInfo/label");
+
+	if (v->m->notes.n < LIMIT_XLCFG_WARNINGS)
+		xlcfg_warnings_add(&v->m->notes,
+				   str_printf("%s: %s%s%s", v->r.spec->name, label, *label ? ": " : "", text));
+}
+
+/* ---- disks ---- */
+
+static const char *obstacle_of(const xmlNode *backing)
+{
+	const char *type = xmlfile__attribute(backing, "type");
+
+	if (strstr(type, "RawDisk"))
+		return "it is a raw device mapping";
+	if (!strstr(type, "FlatVer2") && !strstr(type, "SparseVer2") && !strstr(type, "SeSparse"))
+		return "it is no vmdk file";
+	if (xmlfile__child(backing, "keyId"))
+		return "it is encrypted";
+	if (vsphere__says(backing, "sharing", "sharingMultiWriter"))
+		return "other machines may write to it (multi-writer)";
+	return NULL;
+}
+
+static int read_disk(struct reader *v, const xmlNode *device)
+{
+	const xmlNode *backing = xmlfile__child(device, "backing"), *layers[LIMIT_ESXI_LAYERS];
+	uint64_t kib = vsphere__number(device, "capacityInKB"), bytes = vsphere__number(device, "capacityInBytes");
+	struct vsphere_machine *m = v->m;
+	size_t n = 0;
+
+	if (m->n_disks == DISKS_MAX)
+		return fail(v, "it has more than 26 disks");
+	for (const xmlNode *b = backing; b; b = xmlfile__child(b, "parent")) {
+		if (n == LIMIT_ESXI_LAYERS)
+			return fail(v, "a disk has more than 32 snapshots: delete some");
+		layers[n++] = b;
+	}
+	if (bytes == 0 && kib <= LIMIT_ESXI_DISK_BYTES >> 10)
+		bytes = kib << 10;
+	if (n == 0 || bytes == 0 || bytes > LIMIT_ESXI_DISK_BYTES || bytes % 512 != 0)
+		return fail(v, "a disk has no file or no valid size");
+	m->disks = mem_realloc(m->disks, (m->n_disks + 1) * sizeof(*m->disks));
+	struct vsphere_disk *disk = &m->disks[m->n_disks++];
+	*disk = (struct vsphere_disk){.label = vsphere__text(device, "deviceInfo/label"),
+				      .key = vsphere__number(device, "key"),
+				      .size_bytes = bytes,
+				      .obstacle = obstacle_of(backing)};
+	while (n-- > 0) {
+		_cleanup_free_ char *file = vsphere__text(layers[n], "fileName");
+		pb_string_append(&disk->layers, &disk->n_layers, file);
+	}
+	return disk->label[0] != '\0' ? 0 : fail(v, "a disk has no label");
+}
+
+/* The boot disk comes first. The keys of the others follow their controllers and units. */
+static int disk_order(const void *a, const void *b, void *boot_key)
+{
+	uint64_t x = ((const struct vsphere_disk *)a)->key, y = ((const struct vsphere_disk *)b)->key,
+		 boot = *(uint64_t *)boot_key;
+
+	return x == y ? 0 : x == boot ? -1 : y == boot ? 1 : x < y ? -1 : 1;
+}
+
+static void add_disks(struct reader *v)
+{
+	const xmlNode *options = vsphere__property(v->object, "config.bootOptions");
+	uint64_t boot = 0;
+
+	VSPHERE_EACH (entry, options, "bootOrder")
+		if (boot == 0 && strstr(xmlfile__attribute(entry, "type"), "Disk"))
+			boot = vsphere__number(entry, "deviceKey");
+	if (v->m->n_disks > 0)
+		qsort_r(v->m->disks, v->m->n_disks, sizeof(*v->m->disks), disk_order, &boot);
+	for (size_t i = 0; i < v->m->n_disks; i++)
+		pb_set_string(&xmlfile__next_disk(&v->r)->path, v->m->disks[i].label);
+	if (v->drive && !xmlfile__add_drive(&v->r, v->object))
+		note(v, NULL, "the CD-ROM drive is not imported: there is no slot left");
+}
+
+/* ---- cards ---- */
+
+/* Appends the prefix and the element's text if that is an IPv4 address. */
+static bool add_ipv4(struct buf *out, const char *prefix, const xmlNode *node, const char *path)
+{
+	_cleanup_free_ char *text = vsphere__text(node, path);
+	struct in_addr address;
+
+	if (inet_pton(AF_INET, text, &address) != 1)
+		return false;
+	buf_printf(out, "%s%s", prefix, text);
+	return true;
+}
+
+/* index: of the card in guest.net, by which routes name it */
+static char *address_text(const xmlNode *address, const xmlNode *card, const xmlNode *stack, uint64_t index)
+{
+	const xmlNode *routes = xmlfile__child(stack, "ipRouteConfig"),
+		      *dns = xmlfile__child(card, "dnsConfig") ?: xmlfile__child(stack, "dnsConfig");
+	uint64_t length = vsphere__number(address, "prefixLength");
+	struct buf out = {0};
+	bool routed = false;
+	unsigned n_dns = 0;
+
+	if (!vsphere__says(address, "origin", "manual") || length > 32 || !add_ipv4(&out, "", address, "ipAddress"))
+		return NULL;
+	buf_printf(&out, ",");
+	VSPHERE_EACH (route, routes, "ipRoute")
+		if (!routed && vsphere__says(route, "network", "0.0.0.0") &&
+		    vsphere__number(route, "gateway/device") == index)
+			routed = add_ipv4(&out, "", route, "gateway/ipAddress");
+	buf_printf(&out, ",%u", (unsigned)length);
+	VSPHERE_EACH (server, dns, "ipAddress")
+		n_dns += n_dns < DNS_MAX && add_ipv4(&out, ",", server, "");
+	char *text = str_dup(buf_str(&out));
+	buf_free(&out);
+	return text;
+}
+
+static char *static_address(const struct reader *v, uint64_t key)
+{
+	const xmlNode *cards = vsphere__property(v->object, "guest.net"),
+		      *stack = xmlfile__child(vsphere__property(v->object, "guest.ipStack"), "GuestStackInfo");
+	uint64_t index = 0;
+	char *text = NULL;
+
+	VSPHERE_EACH (card, cards, "GuestNicInfo") {
+		const xmlNode *config = xmlfile__child(card, "ipConfig");
+		VSPHERE_EACH (address, config, "ipAddress")
+			if (!text && vsphere__number(card, "deviceConfigId") == key)
+				text = address_text(address, card, stack, index);
+		index++;
+	}
+	return text;
+}
+
+static int read_card(struct reader *v, const xmlNode *device, const char *type)
+{
+	static const char *const models[][2] = {
+		{"VirtualVmxnet3", "vmxnet3"}, {"VirtualE1000e", "e1000e"}, {"VirtualPCNet32", "pcnet"}};
+	const xmlNode *backing = xmlfile__child(device, "backing");
+	_cleanup_free_ char *mac = vsphere__text(device, "macAddress"),
+			    *network = vsphere__text(backing, xmlfile__child(backing, "port") ? "port/portgroupKey"
+							      : xmlfile__child(backing, "opaqueNetworkId")
+								      ? "opaqueNetworkId"
+								      : "deviceName");
+	uint64_t slot = vsphere__number(device, "slotInfo/pciSlotNumber");
+	size_t n = v->r.spec->n_nics;
+
+	if (n == LIMIT_DOMAIN_NICS)
+		return fail(v, "it has too many network cards");
+	Gantry__Nic *nic = PB_NEW(Gantry__Nic, gantry__nic__init);
+	pb_set_string(&nic->model, "e1000");
+	for (size_t i = 0; i < ARRAY_SIZE(models); i++)
+		if (strcmp(type, models[i][0]) == 0)
+			pb_set_string(&nic->model, models[i][1]);
+	pb_set_string(&nic->bridge, *network ? network : "none");
+	xmlfile__set_mac(nic, mac);
+	PB_APPEND(v->r.spec, nics, nic);
+	v->m->cards = mem_realloc(v->m->cards, (n + 1) * sizeof(*v->m->cards));
+	v->m->cards[n] = (struct vsphere_card){
+		.slot = slot < SLOT_NUMBER_MAX ? (unsigned)(slot % (1u << SLOT_BITS) + (slot >> SLOT_BITS)) : 0,
+		.address = static_address(v, vsphere__number(device, "key"))};
+	if (vsphere__says(device, "connectable/startConnected", "false"))
+		note(v, device, "it is disconnected on ESXi, but will be connected here");
+	return 0;
+}
+
+/* ---- the machine ---- */
+
+static int read_device(struct reader *v, const xmlNode *device)
+{
+	static const char *const lost[] = {"VirtualPCIPassthrough", "VirtualSCSIPassthrough", "VirtualUSB",
+					   "VirtualSerialPort",	    "VirtualParallelPort",    "VirtualSoundCard",
+					   "VirtualHdAudioCard",    "VirtualNVDIMM"};
+	const char *type = xmlfile__attribute(device, "type");
+
+	if (strcmp(type, "VirtualDisk") == 0)
+		return read_disk(v, device);
+	if (xmlfile__child(device, "macAddress") || xmlfile__child(device, "addressType"))
+		return read_card(v, device, type);
+	v->tpm |= strcmp(type, "VirtualTPM") == 0;
+	v->drive |= strcmp(type, "VirtualCdrom") == 0;
+	for (size_t i = 0; i < ARRAY_SIZE(lost); i++)
+		if (strcmp(type, lost[i]) == 0)
+			note(v, device, "the device is not imported");
+	return 0;
+}
+
+/* libxml2 limits the depth. */
+static void read_snapshots(struct vsphere_machine *m, const xmlNode *parent, const char *list)
+{
+	VSPHERE_EACH (tree, parent, list) {
+		_cleanup_free_ char *id = vsphere__text(tree, "snapshot");
+		pb_string_append(&m->snapshots, &m->n_snapshots, id);
+		read_snapshots(m, tree, "childSnapshotList");
+	}
+}
+
+static void read_firmware(struct reader *v)
+{
+	const xmlNode *options = vsphere__property(v->object, "config.bootOptions");
+	struct guest_os_import was = {.windows = strncmp(v->m->summary.guest, "win", 3) == 0,
+				      .secure_boot = vsphere__says(options, "efiSecureBootEnabled", "true"),
+				      .tpm = v->tpm};
+
+	if (vsphere__says(vsphere__property(v->object, "config.firmware"), "", "efi")) {
+		pb_set_string(&v->r.spec->firmware, "uefi");
+		note(v, NULL, "the boot entries of UEFI are not imported: the guest starts from EFI/BOOT/BOOTX64.EFI");
+	}
+	const char *warning = guest_os_import(v->r.spec, &was);
+	if (warning)
+		note(v, NULL, warning);
+}
+
+static int read_machine(struct reader *v)
+{
+	const xmlNode *devices = vsphere__property(v->object, "config.hardware.device"),
+		      *snapshots = vsphere__property(v->object, "snapshot");
+	const struct vsphere_summary *s = &v->m->summary;
+	_cleanup_free_ char *name = foreign_text_name(s->name),
+			    *uuid = vsphere__text(vsphere__property(v->object, "config.uuid"), "");
+	int rc = 0;
+
+	if (s->vcpus == 0 || s->vcpus > LIMIT_DOMAIN_VCPUS || s->memory_bytes == 0 || s->power == VSPHERE_UNKNOWN)
+		return fail(v, "the host reports no valid CPUs, memory or power state: is the machine inaccessible?");
+	pb_set_string(&v->r.spec->name, name);
+	pb_set_string(&v->r.spec->uuid, uuid);
+	v->r.spec->vcpus = (uint32_t)s->vcpus;
+	v->r.spec->memory_bytes = s->memory_bytes;
+	xmlfile__set_cores(&v->r,
+			   vsphere__number(vsphere__property(v->object, "config.hardware.numCoresPerSocket"), ""));
+	VSPHERE_EACH (device, devices, "VirtualDevice")
+		rc = rc ?: read_device(v, device);
+	if (rc < 0)
+		return rc;
+	add_disks(v);
+	read_firmware(v);
+	v->m->snapshot = vsphere__text(snapshots, "currentSnapshot");
+	read_snapshots(v->m, snapshots, "rootSnapshotList");
+	return 0;
+}
+
+int vsphere_machine_read(const char *text, size_t len, struct vsphere_machine *m, struct err *err)
+{
+	struct reader v = {.r = {.name = "the answer", .err = err}, .m = m};
+	const xmlNode *value;
+	xmlDoc *doc;
+
+	*m = (struct vsphere_machine){0};
+	int rc = vsphere__open(text, len, &doc, &value, err);
+	if (rc < 0)
+		return rc;
+	v.object = xmlfile__child(value, "objects");
+	v.r.spec = m->spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
+	vsphere__summary_read(v.object, &m->summary);
+	rc = read_machine(&v);
+	xmlFreeDoc(doc);
+	return rc;
+}
+
+void vsphere_machine_clear(struct vsphere_machine *m)
+{
+	for (size_t i = 0; i < m->n_disks; i++) {
+		free(m->disks[i].label);
+		pb_strings_set(&m->disks[i].layers, &m->disks[i].n_layers, NULL, 0);
+	}
+	for (size_t i = 0; m->spec && i < m->spec->n_nics; i++)
+		free(m->cards[i].address);
+	if (m->spec)
+		gantry__domain_spec__free_unpacked(m->spec, NULL);
+	free(m->disks);
+	free(m->cards);
+	free(m->snapshot);
+	pb_strings_set(&m->snapshots, &m->n_snapshots, NULL, 0);
+	xlcfg_warnings_free(&m->notes);
+	vsphere__summary_clear(&m->summary);
+	*m = (struct vsphere_machine){0};
+}

@@ -1,0 +1,346 @@
+#include "lib/formats/xva.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+#include "lib/formats/foreign_text.h"
+#include "lib/spec/vdev.h"
+#include "lib/formats/xmlfile_reader.h"
+
+/* Of the archive's database: a machine, a disk's or card's place in it, a disk, a network. */
+struct object {
+	char *kind, *id;
+	const xmlNode *fields; /* <value> */
+};
+
+struct xva {
+	struct xmlfile_reader r;
+	struct object *objects;
+	size_t n_objects;
+	uint64_t *bytes; /* of each disk of the spec */
+};
+
+/* ---- XML-RPC ---- */
+
+/* The <value> of a member of a struct; NULL. value may be NULL. */
+static const xmlNode *field(const xmlNode *value, const char *name)
+{
+	const xmlNode *members = xmlfile__child(value, "struct");
+
+	for (const xmlNode *c = members ? members->children : NULL; c; c = c->next) {
+		_cleanup_free_ char *own = xmlfile__is(c, "member") ? xmlfile__text(xmlfile__child(c, "name")) : NULL;
+		if (own && strcmp(own, name) == 0)
+			return xmlfile__child(c, "value");
+	}
+	return NULL;
+}
+
+/* Returns a member's value as text, whatever its type, or "". Owner: caller. */
+static char *text_of(const xmlNode *value, const char *name)
+{
+	return xmlfile__text(field(value, name));
+}
+
+static bool is_set(const xmlNode *value, const char *name)
+{
+	_cleanup_free_ char *text = text_of(value, name);
+
+	return strcmp(text, "1") == 0 || strcmp(text, "true") == 0;
+}
+
+static uint64_t number_of(const xmlNode *value, const char *name)
+{
+	_cleanup_free_ char *text = text_of(value, name);
+	uint64_t n;
+
+	return xmlfile__number(text, &n) ? n : 0;
+}
+
+/* The first <value> of a list; NULL. */
+static const xmlNode *list_of(const xmlNode *value)
+{
+	return xmlfile__child(xmlfile__child(xmlfile__child(value, "array"), "data"), "value");
+}
+
+/* ---- the database ---- */
+
+static int take_objects(struct xva *x, const xmlNode *root)
+{
+	for (const xmlNode *c = list_of(field(root, "objects")); c; c = c->next) {
+		if (!xmlfile__is(c, "value"))
+			continue;
+		x->objects = mem_realloc(x->objects, (x->n_objects + 1) * sizeof(*x->objects));
+		x->objects[x->n_objects++] = (struct object){
+			.kind = text_of(c, "class"), .id = text_of(c, "id"), .fields = field(c, "snapshot")};
+	}
+	return x->n_objects
+		       ? 0
+		       : xmlfile__fail(&x->r, root, "it lists no objects, and is not an export of XenServer or XCP-ng");
+}
+
+static const struct object *find(const struct xva *x, const char *kind, const char *id)
+{
+	for (size_t i = 0; i < x->n_objects; i++)
+		if (strcasecmp(x->objects[i].kind, kind) == 0 && strcmp(x->objects[i].id, id) == 0)
+			return &x->objects[i];
+	return NULL;
+}
+
+/* Finds the machine among its snapshots, which have the same type. */
+static int find_machine(struct xva *x, const xmlNode *root, const struct object **ret)
+{
+	size_t snapshots = 0;
+
+	*ret = NULL;
+	for (size_t i = 0; i < x->n_objects; i++) {
+		const struct object *o = &x->objects[i];
+		if (strcmp(o->kind, "VM") != 0)
+			continue;
+		if (is_set(o->fields, "is_a_snapshot"))
+			snapshots++;
+		else if (*ret)
+			return xmlfile__fail(&x->r, o->fields, "it contains several VMs: export them one by one");
+		else
+			*ret = o;
+	}
+	if (!*ret)
+		return xmlfile__fail(&x->r, root, "it contains no VM%s",
+				     snapshots ? ", only a snapshot: create a VM from it, and export that" : "");
+	if (snapshots > 0)
+		xmlfile__warn(&x->r, (*ret)->fields, "snapshots are not imported");
+	return 0;
+}
+
+/* ---- disks and cards, in the order of their places ---- */
+
+struct place {
+	const struct object *o;
+	uint64_t no;
+	size_t line; /* which of the objects */
+};
+
+static int place_order(const void *a, const void *b)
+{
+	const struct place *x = a, *y = b;
+
+	if (x->no != y->no)
+		return x->no < y->no ? -1 : 1;
+	return x->line < y->line ? -1 : 1;
+}
+
+/* Returns the number of a place: "1" or, in older files, "xvdb". */
+static uint64_t place_number(const xmlNode *value, const char *name)
+{
+	_cleanup_free_ char *text = text_of(value, name);
+	struct vdev vdev;
+	uint64_t n;
+
+	if (xmlfile__number(text, &n))
+		return n;
+	return vdev_parse(text, &vdev) == 0 ? vdev.disk : UINT64_MAX;
+}
+
+/* Owner: caller. */
+static struct place *places_of(const struct xva *x, const struct object *machine, const char *kind, const char *number,
+			       size_t *ret_n)
+{
+	struct place *places = mem_alloc((x->n_objects + 1) * sizeof(*places));
+
+	*ret_n = 0;
+	for (size_t i = 0; i < x->n_objects; i++) {
+		const struct object *o = &x->objects[i];
+		_cleanup_free_ char *owner = text_of(o->fields, "VM");
+		if (strcmp(o->kind, kind) == 0 && strcmp(owner, machine->id) == 0)
+			places[(*ret_n)++] = (struct place){o, place_number(o->fields, number), i};
+	}
+	qsort(places, *ret_n, sizeof(*places), place_order);
+	return places;
+}
+
+static int read_disk(struct xva *x, const struct object *place)
+{
+	_cleanup_free_ char *id = text_of(place->fields, "VDI"), *mode = text_of(place->fields, "mode");
+	const struct object *disk = find(x, "VDI", id);
+	uint64_t bytes = disk ? number_of(disk->fields, "virtual_size") : 0;
+
+	if (bytes == 0)
+		return xmlfile__fail(&x->r, place->fields,
+				     "the disk '%.60s' is missing in the file: copy the file again", id);
+	/* The ID becomes a part of file names. */
+	if (strncmp(id, "Ref:", 4) != 0 || id[4 + strspn(id + 4, "0123456789")] != '\0' || id[4] == '\0')
+		return xmlfile__fail(&x->r, place->fields, "'%.60s' is not a disk ID", id);
+	for (size_t i = 0; i < x->r.spec->n_disks; i++)
+		if (strcmp(x->r.spec->disks[i]->path, id) == 0)
+			return xmlfile__fail(&x->r, place->fields, "two disks use the same image, %s", id);
+	Gantry__Disk *new = xmlfile__next_disk(&x->r);
+	if (!new)
+		return xmlfile__fail(&x->r, place->fields, "the machine has more than 26 disks");
+	pb_set_string(&new->path, id);
+	new->readonly = strcmp(mode, "RO") == 0;
+	x->bytes = mem_realloc(x->bytes, x->r.spec->n_disks * sizeof(*x->bytes));
+	x->bytes[x->r.spec->n_disks - 1] = bytes;
+	return 0;
+}
+
+/* A paravirtualized machine names its boot disk; a PC boots from the first one. */
+static void boot_disk_first(const struct object *machine, struct place *places, size_t n)
+{
+	_cleanup_free_ char *policy = text_of(machine->fields, "HVM_boot_policy");
+	size_t i = 0;
+
+	while (i < n && !is_set(places[i].o->fields, "bootable"))
+		i++;
+	if (policy[0] != '\0' || i == n)
+		return;
+	struct place boot = places[i];
+	memmove(places + 1, places, i * sizeof(*places));
+	places[0] = boot;
+}
+
+static int read_disks(struct xva *x, const struct object *machine)
+{
+	size_t n, discs = 0;
+	_cleanup_free_ struct place *places = places_of(x, machine, "VBD", "userdevice", &n);
+	int rc = 0;
+
+	boot_disk_first(machine, places, n);
+	for (size_t i = 0; i < n && rc == 0; i++) {
+		_cleanup_free_ char *type = text_of(places[i].o->fields, "type");
+		if (strcasecmp(type, "CD") != 0)
+			rc = read_disk(x, places[i].o);
+		else if (discs++ == 0 && !is_set(places[i].o->fields, "empty"))
+			xmlfile__warn(&x->r, places[i].o->fields, "the image in the CD-ROM drive is not imported");
+	}
+	if (rc == 0 && discs > 0)
+		xmlfile__add_drive(&x->r, machine->fields);
+	return rc;
+}
+
+static void read_cards(struct xva *x, const struct object *machine)
+{
+	size_t n;
+	_cleanup_free_ struct place *places = places_of(x, machine, "VIF", "device", &n);
+
+	for (size_t i = 0; i < n; i++) {
+		_cleanup_free_ char *id = text_of(places[i].o->fields, "network"),
+				    *mac = text_of(places[i].o->fields, "MAC");
+		const struct object *network = find(x, "network", id);
+		_cleanup_free_ char *name = network ? text_of(network->fields, "name_label") : str_dup("");
+		Gantry__Nic *nic = PB_NEW(Gantry__Nic, gantry__nic__init);
+		pb_set_string(&nic->model, "e1000");
+		pb_set_string(&nic->bridge, name);
+		xmlfile__set_mac(nic, mac);
+		PB_APPEND(x->r.spec, nics, nic);
+	}
+}
+
+/* ---- the machine ---- */
+
+static int read_sizes(struct xva *x, const xmlNode *vm)
+{
+	Gantry__DomainSpec *s = x->r.spec;
+	uint64_t most = number_of(vm, "memory_static_max"), now = number_of(vm, "memory_dynamic_max"),
+		 vcpus = number_of(vm, "VCPUs_max"), begun = number_of(vm, "VCPUs_at_startup");
+
+	if (most == 0 || most > LIMIT_DOMAIN_MEMORY_BYTES)
+		return xmlfile__fail(&x->r, vm, "memory_static_max is not a memory size");
+	if (vcpus == 0 || vcpus > LIMIT_DOMAIN_VCPUS)
+		return xmlfile__fail(&x->r, vm, "VCPUs_max must be a number from 1 to %d", LIMIT_DOMAIN_VCPUS);
+	s->memory_bytes = now == 0 || now > most ? most : now;
+	s->max_memory_bytes = most;
+	s->vcpus = (uint32_t)(begun == 0 || begun > vcpus ? vcpus : begun);
+	s->max_vcpus = (uint32_t)vcpus;
+	return 0;
+}
+
+static void note_the_rest(struct xva *x, const xmlNode *vm)
+{
+	_cleanup_free_ char *policy = text_of(vm, "HVM_boot_policy"), *power = text_of(vm, "power_state"),
+			    *ha = text_of(vm, "ha_restart_priority"), *pci = text_of(field(vm, "other_config"), "pci");
+
+	if (policy[0] == '\0')
+		xmlfile__warn(&x->r, vm,
+			      "the VM was paravirtualized; here it is a PC, and needs a boot loader at the beginning "
+			      "of its first disk");
+	if (strcmp(power, "Halted") != 0 && power[0] != '\0')
+		xmlfile__warn(&x->r, vm, "the VM was %.20s: it boots as after a power failure", power);
+	if (list_of(field(vm, "VGPUs")))
+		xmlfile__warn(&x->r, vm, "the graphics card is not imported");
+	if (pci[0] != '\0')
+		xmlfile__warn(&x->r, vm, "passed-through devices are not imported");
+	if (ha[0] != '\0')
+		xmlfile__warn(&x->r, vm, "the HA restart priority is not imported: see 'clusterctl ha set'");
+}
+
+/* XenServer's templates for Linux set viridian, too. Only those for Windows set device_id to 0002. */
+static void read_platform(struct xva *x, const xmlNode *vm)
+{
+	const xmlNode *platform = field(vm, "platform");
+	_cleanup_free_ char *template = text_of(field(vm, "other_config"), "base_template_name"),
+			    *device = text_of(platform, "device_id");
+
+	xmlfile__set_cores(&x->r, number_of(platform, "cores-per-socket"));
+	xmlfile__import_os(
+		&x->r, vm,
+		&(struct guest_os_import){.windows = strstr(template, "Windows") || strcmp(device, "0002") == 0,
+					  .secure_boot = is_set(platform, "secureboot"),
+					  .tpm = list_of(field(vm, "VTPMs"))});
+}
+
+static int read_machine(struct xva *x, const xmlNode *vm, const struct object *machine)
+{
+	_cleanup_free_ char *label = text_of(vm, "name_label"), *name = foreign_text_name(label),
+			    *uuid = text_of(vm, "uuid"), *firmware = text_of(field(vm, "HVM_boot_params"), "firmware");
+	int rc = read_sizes(x, vm);
+
+	pb_set_string(&x->r.spec->name, name);
+	if (strlen(uuid) == 36)
+		pb_set_string(&x->r.spec->uuid, uuid);
+	if (strcmp(firmware, "uefi") == 0)
+		pb_set_string(&x->r.spec->firmware, "uefi");
+	if (rc == 0)
+		rc = read_disks(x, machine);
+	if (rc == 0) {
+		read_cards(x, machine);
+		read_platform(x, vm);
+		note_the_rest(x, vm);
+	}
+	return rc;
+}
+
+int xva_read(const char *name, const char *text, size_t len, Gantry__DomainSpec **ret, uint64_t **ret_bytes,
+	     struct xlcfg_warnings *warnings, struct err *err)
+{
+	struct xva x = {.r = {.name = name, .warnings = warnings, .err = err}};
+	const struct object *machine;
+	xmlDoc *doc;
+	int rc = xmlfile__open(name, text, len, "value", "a XenServer database", &doc, err);
+
+	if (rc < 0)
+		return rc;
+	const xmlNode *root = xmlDocGetRootElement(doc);
+	x.r.spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
+	rc = take_objects(&x, root);
+	if (rc == 0)
+		rc = find_machine(&x, root, &machine);
+	if (rc == 0)
+		rc = read_machine(&x, machine->fields, machine);
+	for (size_t i = 0; i < x.n_objects; i++) {
+		free(x.objects[i].kind);
+		free(x.objects[i].id);
+	}
+	free(x.objects);
+	xmlFreeDoc(doc);
+	if (rc == 0) {
+		*ret = x.r.spec;
+		*ret_bytes = x.bytes;
+		return 0;
+	}
+	gantry__domain_spec__free_unpacked(x.r.spec, NULL);
+	free(x.bytes);
+	return rc;
+}

@@ -1,0 +1,16 @@
+/* ova.xml, the description of a machine of XenServer or XCP-ng (XVA) -> DomainSpec. Pure. It has the objects of the
+ * database that `xe vm-export` wrote, as XML-RPC: https://xapi-project.github.io/new-docs/xen-api/topics/importexport/
+ */
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/base/err.h"
+#include "proto/domain.pb-c.h"
+#include "lib/spec/xlcfg_warnings.h"
+
+/* As ovf_read(). The path of a disk is its ID, "Ref:4", which is also the name of its folder in the archive.
+ * (*ret_bytes)[i] is the size of disk i for the guest. Owner of both: caller. */
+int xva_read(const char *name, const char *text, size_t len, Gantry__DomainSpec **ret, uint64_t **ret_bytes,
+	     struct xlcfg_warnings *warnings, struct err *err);

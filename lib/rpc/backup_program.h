@@ -1,0 +1,31 @@
+/* Runs gantry-backup, the only program that reads and writes repositories: a BackupJob on its standard input,
+ * BackupSteps on its standard output. Its input stays open while it is wanted, so that it ends when this process dies.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <uv.h>
+
+#include "lib/base/err.h"
+#include "proto/backup.pb-c.h"
+
+struct backup_program;
+struct backup_program_callbacks {
+	/* Each step but the last one; borrowed. May be NULL. */
+	void (*on_step)(void *data, const Gantry__BackupStep *step);
+	/* Exactly once. last: the step with `ended`, borrowed; NULL if rc < 0. -ECANCELED after backup_program_end().
+	 */
+	void (*on_end)(void *data, int rc, const Gantry__BackupStep *last, const struct err *err);
+};
+
+/* Fails immediately (without a callback), or calls on_end() later. */
+int backup_program_start(uv_loop_t *loop, const Gantry__BackupJob *job,
+			 const struct backup_program_callbacks *callbacks, void *data, struct backup_program **ret,
+			 struct err *err);
+/* Stops reading its steps until the last ones were used, or goes on. */
+void backup_program_pause(struct backup_program *p, bool pause);
+/* Asks it to read no disk for so long, at most 255 units: a byte on its input is the number of units. */
+void backup_program_rest(struct backup_program *p, uint32_t ms);
+#define BACKUP_REST_UNIT_MS 50
+/* Ends it. on_end() follows when it has tidied up, after some seconds at the latest. */
+void backup_program_end(struct backup_program *p);

@@ -1,0 +1,13 @@
+/* Sends requests to clusterd within its limits for unauthenticated clients. */
+#pragma once
+
+#include <sys/types.h>
+
+#include "proto/ctl.pb-c.h"
+#include "lib/rpc/rpc.h"
+
+/* Like rpc_send_message(). A message that exceeds the limit for unauthenticated clients is preceded by one that
+ * contains the token. */
+int ctl_send_message(struct rpc_conn *conn, const Gantry__CtlMessage *message);
+/* The user that gantry-httpd runs as. clusterd only trusts this user to report the client address of a login. */
+uid_t ctl_httpd_uid(void);

@@ -1,0 +1,16 @@
+/* Runs gantry-notify, which delivers one notice to one target: a NotifyJob on its standard input, and one line on its
+ * standard output. It is a process of its own because name lookups and servers can hang. */
+#pragma once
+
+#include <uv.h>
+
+#include "lib/base/err.h"
+#include "lib/base/subprocess.h"
+#include "proto/ctl.pb-c.h"
+
+/* As subprocess_run(). Pass the result to notify_program_result(). */
+int notify_program_start(uv_loop_t *loop, const Gantry__NotifyJob *job, subprocess_cb cb, void *data,
+			 struct subprocess **ret, struct err *err);
+/* Returns 0 if the server has accepted the message. The text of `said` is the server's answer then, and otherwise why
+ * it failed. */
+int notify_program_result(const struct subprocess_result *result, struct err *said);

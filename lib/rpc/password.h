@@ -1,0 +1,13 @@
+/* The hashes of users' passwords. Both functions take some hundredths of a second by design, so daemons call them in a
+ * thread. */
+#pragma once
+
+#include <stdbool.h>
+
+#include "lib/base/err.h"
+
+/* Returns -EINVAL with a status if the password is too short or too long to become a user's. */
+int password_check(const char *password, struct err *err);
+/* Checks a new password, and hashes it for crypt(5) with a new salt. Owner of *ret: caller. */
+int password_hash(const char *password, char **ret, struct err *err);
+bool password_matches(const char *password, const char *hash);

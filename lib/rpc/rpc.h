@@ -1,0 +1,100 @@
+/* Framed messages over unix sockets and over TLS (TCP), on libuv. A connection belongs to its creator and exists until
+ * rpc_conn_close(); the close callback comes exactly once, and afterwards the pointer is invalid. Limits:
+ * LIMIT_FRAME_BYTES, LIMIT_RPC_QUEUE_BYTES, LIMIT_RPC_CLIENTS (or _LOCAL_), LIMIT_RPC_HANDSHAKE_MS. A peer that breaks
+ * the framing gets a FRAME_REFUSAL with the reason and is dropped. A refusal from the peer ends the connection with
+ * -ECONNREFUSED and the peer's text; on_frame never gets it. A TCP peer that acknowledges nothing, or does not read,
+ * for LIMIT_RPC_SILENT_MS is dropped (-ETIMEDOUT). Peers without a certificate (join) are limited in number, time,
+ * frame size and queue: LIMIT_RPC_ANONYMOUS*. A TLS stream without a proper end is -ECONNRESET: it was interrupted, or
+ * the peer was killed. Programs that use this ignore SIGPIPE (signal(SIGPIPE, SIG_IGN) at the beginning of main),
+ * because libuv uses plain write(). All callbacks of a connection may call these functions; none of them calls back
+ * before it returns. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <uv.h>
+#include <protobuf-c/protobuf-c.h>
+
+#include "lib/base/err.h"
+#include "lib/rpc/frame.h"
+
+struct rpc_conn;
+struct rpc_listener;
+struct tls_context; /* lib/rpc/tls.h */
+
+struct rpc_callbacks {
+	/* The connection is established (with TLS: after the handshake). For the peer's name see rpc_conn_peer().
+	 * Optional. */
+	void (*on_open)(struct rpc_conn *conn, void *data);
+	/* A complete frame. The payload is valid during the call. May close the connection. */
+	void (*on_frame)(struct rpc_conn *conn, const struct frame *frame, void *data);
+	/* Called exactly once. rc 0: closed by us, or a proper end; otherwise a negative errno with err->text
+	 * (including the text of a refusal). The connection is freed afterwards. */
+	void (*on_close)(struct rpc_conn *conn, int rc, const struct err *err, void *data);
+	/* Optional: the queue of unsent bytes fell below the low-water mark (1 MiB) after rpc_conn_queued() was above
+	 * it. */
+	void (*on_drain)(struct rpc_conn *conn, void *data);
+};
+
+/* Connects. Fails immediately or calls back (on_open, or on_close with the error). kinds: bit set of 1u << FRAME_* */
+int rpc_connect_unix(uv_loop_t *loop, const char *path, uint32_t kinds, const struct rpc_callbacks *cb, void *data,
+		     struct rpc_conn **ret, struct err *err);
+/* address: IP or name; expected_name: the host name that the peer's certificate must have (NULL: any host of the
+ * cluster, as decided by tls). The TLS context must outlive the connection. timeout_ms: for connect and handshake
+ * together. */
+int rpc_connect_tls(uv_loop_t *loop, const char *address, int port, struct tls_context *tls, const char *expected_name,
+		    uint32_t timeout_ms, uint32_t kinds, const struct rpc_callbacks *cb, void *data,
+		    struct rpc_conn **ret, struct err *err);
+
+/* Listens. on_accept comes before the handshake, and sets the callbacks of the new connection with
+ * rpc_conn_set_callbacks(); on_open comes after the handshake. The unix socket is created with mode 0600. A stale
+ * socket is replaced; a live one is -EADDRINUSE. */
+typedef void (*rpc_accept_cb)(struct rpc_conn *conn, void *data);
+int rpc_listen_unix(uv_loop_t *loop, const char *path, uint32_t kinds, rpc_accept_cb cb, void *data,
+		    struct rpc_listener **ret, struct err *err);
+/* client_cert_required false: also accepts peers without a certificate (for join); their rpc_conn_peer() is NULL. */
+int rpc_listen_tls(uv_loop_t *loop, const char *address, int port, struct tls_context *tls, bool client_cert_required,
+		   uint32_t kinds, rpc_accept_cb cb, void *data, struct rpc_listener **ret, struct err *err);
+void rpc_listener_close(
+	struct rpc_listener *l); /* Stops listening and frees the listener later; its connections remain. */
+/* For a TLS listener: peers whose IP address `admit` rejects are dropped immediately, before the handshake and
+ * on_accept. */
+typedef bool (*rpc_admit_cb)(void *data, const char *ip);
+void rpc_listener_set_admit(struct rpc_listener *l, rpc_admit_cb admit); /* data: as in on_accept */
+void rpc_conn_set_callbacks(struct rpc_conn *conn, const struct rpc_callbacks *cb, void *data);
+
+/* Returns the port that it listens on (for 0: the one that the kernel chose); 0 for unix sockets. */
+int rpc_listener_port(const struct rpc_listener *l);
+
+/* Sends a frame. -ENOTCONN before on_open, -EMSGSIZE above LIMIT_FRAME_BYTES (nothing is sent), -EPIPE while closing,
+ * -ENOBUFS if the queue limit is exceeded (the connection is then closed). */
+int rpc_send(struct rpc_conn *conn, enum frame_kind kind, const void *payload, size_t len);
+int rpc_send_message(struct rpc_conn *conn, enum frame_kind kind, const ProtobufCMessage *message);
+/* Sends a payload in two parts without joining them first (header + raw bytes). */
+int rpc_send_parts(struct rpc_conn *conn, enum frame_kind kind, const void *head, size_t head_len, const void *body,
+		   size_t body_len);
+size_t rpc_conn_queued(const struct rpc_conn *conn); /* Returns the number of unsent bytes. */
+void rpc_conn_pause_reading(struct rpc_conn *conn, bool paused);
+/* Sets the maximum size of the peer's frames, and of its unread data. The defaults are LIMIT_FRAME_BYTES and
+ * LIMIT_RPC_QUEUE_BYTES. Applies from the next frame on, including data that have already arrived. */
+void rpc_conn_set_limits(struct rpc_conn *conn, size_t frame_bytes, size_t queue_bytes);
+/* Ends the limits of a peer without a certificate, after it has authenticated itself in another way. */
+void rpc_conn_trust(struct rpc_conn *conn);
+/* The connection no longer counts against LIMIT_RPC_CLIENTS of its listener. The caller has a limit of its own. */
+void rpc_conn_leave_listener(struct rpc_conn *conn);
+/* Returns the host name in the certificate of a TLS peer; NULL for unix sockets and peers without a certificate. */
+const char *rpc_conn_peer(const struct rpc_conn *conn);
+/* Returns the user at the other end of a unix socket; (uid_t)-1: not known. */
+uid_t rpc_conn_uid(const struct rpc_conn *conn);
+/* Sends a refusal text (optional), flushes the queue for at most 1 s, and closes; on_close comes later with rc 0. */
+void rpc_conn_close(struct rpc_conn *conn, const char *refusal);
+/* Closes immediately, without waiting for the peer's end, so that repeated connections leave nothing behind. The text
+ * is lost if the kernel cannot send it now. */
+void rpc_conn_turn_away(struct rpc_conn *conn, const char *refusal);
+/* Takes the socket out of an open TLS connection for another protocol. *ret_fd: the caller's, blocking. secret:
+ * receives len bytes that only the two ends of this connection know (RFC 8446 section 7.5, with this label). Both sides
+ * must have agreed on this moment, and nothing may be in transit. -EBUSY: there are unsent or unread data. The
+ * connection itself then ends silently (on_close, rc 0). */
+int rpc_conn_detach(struct rpc_conn *conn, const char *label, void *secret, size_t len, int *ret_fd, struct err *err);
+/* Returns the other end for logs: "10.0.0.2:8001", "/run/gantry/ctl.sock". Never NULL. */
+const char *rpc_conn_address(const struct rpc_conn *conn);

@@ -1,0 +1,93 @@
+/* Shared by rpc.c (a connection), rpc_write.c (its output), rpc_connect.c and rpc_listen.c. Internal. */
+#pragma once
+
+#include "lib/base/limits.h"
+#include "lib/rpc/rpc.h"
+#include "lib/rpc/rpc_tls.h"
+
+enum rpc_state {
+	RPC_CONNECTING, /* resolving or connecting */
+	RPC_HANDSHAKE,	/* TLS */
+	RPC_OPEN,
+	RPC_CLOSING, /* flushes the queue, then waits for the peer's end; both for at most LIMIT_RPC_CLOSE_MS */
+	RPC_CLOSED,  /* handles are being closed */
+};
+
+struct rpc_conn {
+	enum rpc_state state;
+	uv_loop_t *loop;
+	union {
+		uv_handle_t handle;
+		uv_stream_t stream;
+		uv_pipe_t pipe;
+		uv_tcp_t tcp;
+	};
+	uv_timer_t timer; /* for connect and handshake, the time of anonymous peers, and closing */
+	uv_idle_t kick;	  /* delivers frames that were held back while reading was paused */
+	uv_write_t write_req;
+	uv_shutdown_t shutdown_req;
+	uv_connect_t connect_req;
+	uv_getaddrinfo_t resolve_req;
+	struct sockaddr_storage address;
+
+	struct rpc_callbacks cb;
+	void *data;
+	char *label; /* rpc_conn_address() */
+
+	struct rpc_tls *tls;
+	struct frame_parser parser;
+	uint8_t *cipher_in; /* TLS: the result of one read, LIMIT_RPC_READ_BYTES */
+	/* Output: libuv has `sending` (while `writing`); `pending` collects further data. */
+	struct buf pending, sending;
+	size_t max_queue;
+	bool writing;
+	bool above_low_water;
+	int write_rc; /* the first failed write; the peer's last data are still read */
+
+	struct rpc_listener *listener; /* the listener of an accepted connection; reference-counted */
+	struct rpc_conn *next_handshake, *prev_handshake;
+	unsigned heard_tick; /* handshake: the listener's tick when the peer last sent something or connected */
+	bool spoke;	     /* handshake: the peer has sent something */
+	bool in_handshakes, anonymous, timer_extended;
+
+	bool paused, ended; /* ended: the peer has ended properly; frames may still be in the parser */
+	bool resolving, shutdown_sent;
+	unsigned handles_open;
+	int close_rc;
+	struct err close_err;
+};
+
+/* ---- rpc.c */
+struct rpc_conn *rpc__conn_new(uv_loop_t *loop, uint32_t kinds, char *label);
+/* Called when the stream is connected: unix sockets are open, TLS starts its handshake. */
+int rpc__conn_start(struct rpc_conn *c, struct tls_context *tls, bool server, bool cert_required,
+		    const char *expected_name, struct err *err);
+/* Ends the connection immediately with this error; on_close comes later. The first error counts. */
+void rpc__conn_fail(struct rpc_conn *c, int rc, const struct err *err);
+/* Like rpc__fail(), after telling the peer the reason. */
+void rpc__conn_refuse(struct rpc_conn *c, int rc, const struct err *err);
+void rpc__conn_set_timer(struct rpc_conn *c, uint64_t timeout_ms);
+/* Returns whether the kernel has data of the peer that a busy loop has not read yet. */
+bool rpc__conn_has_unread(const struct rpc_conn *c);
+/* Initializes all handles except the stream, which the caller has initialized. */
+void rpc__conn_handles_init(struct rpc_conn *c);
+/* While closing, continues to read (and drop) data until the peer's end. */
+void rpc__conn_read_on(struct rpc_conn *c);
+void rpc__conn_on_resolved(struct rpc_conn *c);
+/* For uv_close() of one of its handles. */
+void rpc__conn_handle_closed(uv_handle_t *handle);
+void rpc__conn_free_unstarted(struct rpc_conn *c);
+
+/* ---- rpc_write.c */
+void rpc__write_flush(struct rpc_conn *c);
+size_t rpc__write_queued(const struct rpc_conn *c);
+/* Adds a refusal to the queue, if possible. */
+void rpc__write_refusal(struct rpc_conn *c, const char *text);
+
+/* ---- rpc_listen.c */
+void rpc__listener_handshake_heard(struct rpc_conn *c);
+void rpc__listener_handshake_done(struct rpc_conn *c);
+/* Returns false if there are too many peers without a certificate. */
+bool rpc__listener_admit_anonymous(struct rpc_conn *c);
+void rpc__listener_conn_gone(struct rpc_conn *c);
+void rpc__tcp_settings(uv_tcp_t *tcp);

@@ -1,0 +1,32 @@
+/* A TLS session between byte buffers, without sockets or loop. Internal to rpc. Received data are borrowed by
+ * rpc_tls_input() and used up by the next handshake or read; data to send are appended to the buffer from the start,
+ * which the owner empties. Errors name the peer by `label`. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/err.h"
+#include "lib/rpc/frame.h"
+#include "lib/rpc/tls.h"
+
+struct rpc_tls;
+
+/* out must outlive the session. cert_required: servers only. expected_name may be NULL. */
+int rpc_tls_new(const struct tls_context *tls, bool server, bool cert_required, const char *expected_name,
+		const char *label, struct buf *out, struct rpc_tls **ret, struct err *err);
+struct rpc_tls *rpc_tls_free(struct rpc_tls *t);
+void rpc_tls_input(struct rpc_tls *t, const void *data, size_t len);
+/* Returns 1 if the handshake is done and the peer is the expected one; 0 while waiting for the peer; negative if it
+ * failed. *ret_can_refuse: the session works (a refusal can be sent), only the peer's names are wrong. */
+int rpc_tls_handshake(struct rpc_tls *t, bool *ret_can_refuse, struct err *err);
+/* Decrypts all available data into the parser. Returns 1 if the peer has ended the session properly, 0 otherwise. */
+int rpc_tls_read(struct rpc_tls *t, struct frame_parser *parser, struct err *err);
+int rpc_tls_write(struct rpc_tls *t, const void *data, size_t len);
+/* Ends the output, so that the peer can tell this from an interruption. */
+void rpc_tls_goodbye(struct rpc_tls *t);
+/* Exports keying material for other purposes (RFC 8446 section 7.5). */
+int rpc_tls_export(struct rpc_tls *t, const char *label, void *out, size_t len);
+/* Returns the peer's host name; NULL without a certificate or before the handshake. */
+const char *rpc_tls_peer(const struct rpc_tls *t);

@@ -1,0 +1,47 @@
+/* TLS 1.3 contexts for the cluster's own CA, and the CA itself. A host's certificate has CN = host name, O = cluster
+ * UUID, SAN dns = host name; both sides check both. Keys are EC P-256. */
+#pragma once
+
+#include <stdbool.h>
+#include <openssl/ssl.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/err.h"
+
+struct tls_context {
+	SSL_CTX *ctx;
+	char *cluster_uuid;		  /* NULL: any (join) */
+	bool join;			  /* trusts a CA by its fingerprint */
+	bool short_packets;		  /* for a host that checks whether long ones are lost */
+	unsigned char ca_fingerprint[32]; /* join: SHA-256 of the only trusted CA */
+};
+
+/* SHA-256 fingerprints are 64 hexadecimal digits; colons and upper case are accepted, too. */
+#define TLS_FINGERPRINT_HEX 64
+
+/* Loads CA, certificate and key (paths); the cluster UUID comes from our own certificate. Errors name the file. */
+int tls_context_load(const char *ca_path, const char *cert_path, const char *key_path, struct tls_context **ret,
+		     struct err *err);
+/* Creates a context for a client without a certificate: it trusts a server only if the CA in its chain has this SHA-256
+ * fingerprint (hexadecimal). */
+int tls_context_for_join(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err);
+/* The same for a host of a peer cluster. */
+int tls_context_for_peer(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err);
+void tls_context_free(struct tls_context *tls);
+
+/* ---- the CA; all PEM ---- */
+int pki_make_ca(const char *cluster_name, const char *cluster_uuid, struct buf *ret_cert, struct buf *ret_key,
+		struct err *err);
+int pki_make_request(const char *host, struct buf *ret_csr, struct buf *ret_key, struct err *err);
+/* Signs a request for exactly this host name and cluster, and ignores everything else in it. Valid for 10 years. */
+int pki_sign(const struct buf *ca_cert, const struct buf *ca_key, const struct buf *csr, const char *host,
+	     const char *cluster_uuid, struct buf *ret_cert, struct err *err);
+/* Returns 0 if this is the key of that CA. */
+int pki_check_ca_key(const struct buf *ca_cert, const struct buf *ca_key, struct err *err);
+int pki_fingerprint(const struct buf *cert, char ret_hex[65], struct err *err);
+/* Reads common name and organization of a certificate. Owner: caller (free). There has to be exactly one of each, and
+ * the name must also be a subject alternative name; otherwise -EACCES. For rpc_tls.c, and to show a certificate. */
+int pki_certificate_names(X509 *cert, char **ret_host, char **ret_cluster_uuid, struct err *err);
+/* Checks a host name: letters, digits, '-', '.', '_'; 1 to LIMIT_HOST_NAME_CHARS characters, beginning with a letter or
+ * digit. */
+bool pki_host_name_ok(const char *host);

@@ -1,0 +1,22 @@
+/* What a restore creates from a backup: the same for clusterctl, gantry-httpd and clusterd. Pure. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lib/base/err.h"
+#include "proto/backup.pb-c.h"
+
+struct restore_wish {
+	const char *repository; /* that has the backup */
+	const char *as;		/* the name of a new domain beside the old one; NULL: the old domain again */
+	const char *pool;	/* for all volumes; NULL: those that they were in */
+	bool start;
+	bool live; /* it starts at once, and its volumes are filled while it runs */
+};
+
+/* Returns the command that restores the backup: a specification with free names for its volumes, and for a new domain
+ * with an own UUID and MAC addresses. m: needs the domains and volumes. random: 64 random bytes from the caller. Errors
+ * have a status. Owner of *ret: caller. */
+int backup_restore_plan(const Gantry__ClusterModel *m, const Gantry__Backup *b, const struct restore_wish *wish,
+			const uint8_t random[64], Gantry__CmdBackupRestore **ret, struct err *err);

@@ -1,0 +1,93 @@
+#include "lib/spec/domain_finish.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "lib/pb/pb.h"
+#include "lib/spec/cloud_init.h"
+#include "lib/spec/guest_os.h"
+#include "lib/spec/spec.h"
+#include "lib/spec/yaml_tree.h"
+
+#define BAD_DATA GANTRY__STATUS__STATUS_BAD_DATA
+#define CLOUD_CONFIG "#cloud-config"
+
+/* ---- user-data ---- */
+
+static int check_cloud_config(const char *name, const char *text, struct err *err)
+{
+	struct yaml_tree tree;
+	const yaml_node_t *root;
+	int rc = yaml_tree_read(&tree, name, text, strlen(text), err);
+
+	if (rc < 0)
+		return rc;
+	root = yaml_tree_root(&tree);
+	if (root && root->type != YAML_MAPPING_NODE)
+		rc = yaml_tree_refuse(&tree, root, err,
+				      "a " CLOUD_CONFIG " consists of lines such as 'packages: [nginx]'");
+	yaml_tree_free(&tree);
+	return rc;
+}
+
+int cloud_init_check_user_data(const char *name, const char *text, struct err *err)
+{
+	size_t begin = strlen(CLOUD_CONFIG);
+
+	if (text[0] == '\0' || strncmp(text, "#!", 2) == 0)
+		return 0;
+	if (strncmp(text, CLOUD_CONFIG, begin) == 0 && (text[begin] == '\0' || strchr(" \t\r\n", text[begin])))
+		return check_cloud_config(name, text, err);
+	return err_set_status(err, EINVAL, BAD_DATA,
+			      "%s:1:1: the first line must be " CLOUD_CONFIG ", or that of a script, such as #!/bin/sh",
+			      name);
+}
+
+/* ---- the whole ---- */
+
+/* Copies what the file leaves open: uuid, MAC addresses and the older model of network cards; and the formats of
+ * volumes, which the cluster decides. */
+static void take_identity(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like)
+{
+	if (spec->uuid[0] == '\0')
+		pb_set_string(&spec->uuid, like->uuid);
+	for (size_t i = 0; i < spec->n_nics && i < like->n_nics; i++) {
+		if (spec->nics[i]->mac[0] == '\0')
+			pb_set_string(&spec->nics[i]->mac, like->nics[i]->mac);
+		spec->nics[i]->number = like->nics[i]->number;
+		if (spec->nics[i]->model[0] == '\0' && like->nics[i]->model[0] == '\0')
+			pb_set_string(&spec->nics[i]->model, spec_nic_model(like, like->nics[i]));
+	}
+	for (size_t i = 0; i < spec->n_disks; i++)
+		for (size_t k = 0; k < like->n_disks; k++)
+			if (spec->disks[i]->volume[0] != '\0' &&
+			    strcmp(spec->disks[i]->volume, like->disks[k]->volume) == 0 &&
+			    strcmp(spec->disks[i]->pool, like->disks[k]->pool) == 0)
+				spec->disks[i]->format = like->disks[k]->format;
+	cloud_init_keep(spec, like);
+}
+
+int domain_finish(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like, struct err *err)
+{
+	uint8_t random[64];
+
+	if (getrandom(random, sizeof(random), 0) != sizeof(random))
+		return err_set(err, EIO, "the system has no random numbers for the uuid");
+	if (like)
+		take_identity(spec, like);
+	/* A specification that is not from a file, and only names its system. */
+	if (spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS && spec->firmware[0] == '\0') {
+		spec->type = GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
+		pb_set_string(&spec->firmware, "uefi");
+		guest_os_windows(spec);
+	}
+	spec_choose_cards(spec, "virtio");
+	spec_complete(spec, random);
+	if (like)
+		cloud_init_renew(spec, like);
+	int rc = spec_check_edited(spec, like, err);
+	if (rc == 0 && spec->cloud_init)
+		rc = cloud_init_check_user_data("user-data", spec->cloud_init->user_data, err);
+	return rc;
+}

@@ -1,0 +1,12 @@
+/* Completes a domain that was read from a file, in clusterctl or gantry-httpd. */
+#pragma once
+
+#include "lib/base/err.h"
+#include "proto/model.pb-c.h"
+
+/* Fills in what the file leaves open; the uuid and the MAC addresses come from `like` if there is one. -EINVAL, status
+ * 65: the result is not a valid domain. */
+int domain_finish(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like, struct err *err);
+/* Checks whether cloud-init will understand the user-data. name: for errors, which have line and column. -EINVAL,
+ * status 65. */
+int cloud_init_check_user_data(const char *name, const char *text, struct err *err);

@@ -1,0 +1,78 @@
+#include "lib/spec/guest_os.h"
+
+#include <string.h>
+
+#include "lib/cluster/firmware_store.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+
+#define IS(field) (f->offset == offsetof(Gantry__DomainSpec, field))
+
+static bool is_windows(const Gantry__DomainSpec *spec)
+{
+	return spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS && spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
+}
+
+bool guest_os_can_boot_securely(const Gantry__DomainSpec *spec)
+{
+	return firmware_has_store(spec) && (spec->machine[0] == '\0' || strstr(spec->machine, "q35"));
+}
+
+static bool can_have_tpm(const Gantry__DomainSpec *spec)
+{
+	return firmware_has_store(spec) && !spec->no_acpi;
+}
+
+bool guest_os_sets(const Gantry__DomainSpec *spec, const struct spec_field *f)
+{
+	return is_windows(spec) &&
+	       (IS(viridian) || IS(localtime) || (IS(secure_boot) && guest_os_can_boot_securely(spec)) ||
+		(IS(tpm) && can_have_tpm(spec)));
+}
+
+void guest_os_add_drive(Gantry__DomainSpec *spec)
+{
+	Gantry__Disk *drive;
+
+	if (!is_windows(spec) || spec->n_disks >= LIMIT_DOMAIN_DISKS)
+		return;
+	for (size_t i = 0; i < spec->n_disks; i++)
+		if (strcmp(spec->disks[i]->vdev, GUEST_OS_DRIVE) == 0)
+			return;
+	drive = PB_NEW(Gantry__Disk, gantry__disk__init);
+	pb_set_string(&drive->vdev, GUEST_OS_DRIVE);
+	drive->cdrom = drive->empty = drive->readonly = true;
+	drive->format = GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
+	PB_APPEND(spec, disks, drive);
+}
+
+void guest_os_windows(Gantry__DomainSpec *spec)
+{
+	spec->os = GANTRY__GUEST_OS__GUEST_OS_WINDOWS;
+	for (const struct spec_field *f = spec_fields; f->key; f++)
+		if (guest_os_sets(spec, f))
+			spec_field_set(spec, f, 1);
+	guest_os_add_drive(spec);
+}
+
+const char *guest_os_import(Gantry__DomainSpec *spec, const struct guest_os_import *was)
+{
+	spec->secure_boot = was->secure_boot && guest_os_can_boot_securely(spec);
+	spec->tpm = was->tpm && can_have_tpm(spec);
+	if (was->windows) {
+		/* Without a firmware, it would count as a new Windows and get UEFI. */
+		if (spec->firmware[0] == '\0')
+			pb_set_string(&spec->firmware, "bios");
+		guest_os_windows(spec);
+		spec->enroll_keys = spec->secure_boot && spec->uefi_vars[0] != '\0';
+	}
+	if (was->tpm && spec->tpm)
+		return GUEST_OS_EMPTY_TPM;
+	if (was->tpm)
+		return "the TPM is not imported: it needs UEFI and ACPI";
+	if (was->secure_boot && !spec->secure_boot)
+		return "Secure Boot is not imported: it needs UEFI and a q35 machine";
+	if (spec->secure_boot && !was->secure_boot)
+		return GUEST_OS_NEW_SECURE_BOOT;
+	return NULL;
+}

@@ -1,0 +1,193 @@
+#include "lib/spec/spec_text.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/cluster/device_kind.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cpu_mask.h"
+#include "lib/base/ip_prefix.h"
+#include "lib/base/limits.h"
+#include "lib/base/uuid.h"
+#include "proto/model.pb-c.h"
+#include "lib/spec/hotplug_script.h"
+
+#define DIGITS "0123456789"
+#define ALNUM "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" DIGITS
+#define VLAN_MAX 4094
+
+static bool is_among(const char *text, const char *const *words)
+{
+	while (*words && strcmp(*words, text) != 0)
+		words++;
+	return *words;
+}
+
+/* File names and command lines may have spaces, quotes, commas and UTF-8. */
+static bool is_line(const char *text)
+{
+	for (; *text; text++)
+		if ((unsigned char)*text < 0x20 || *text == 0x7f)
+			return false;
+	return true;
+}
+
+/* Terminals would carry out the other control characters, which include U+0080 to U+009F. */
+static bool is_lines(const char *text)
+{
+	for (const unsigned char *p = (const unsigned char *)text; *p; p++)
+		if ((*p < 0x20 && *p != '\n' && *p != '\t') || *p == 0x7f || (*p == 0xc2 && p[1] < 0xa0))
+			return false;
+	return true;
+}
+
+/* Any text is valid: it is only passed to QEMU, as one argument. */
+static bool is_any(const char *text)
+{
+	return true;
+}
+
+static bool is_word(const char *text)
+{
+	return *text != '-' && text[strspn(text, ALNUM "._-")] == '\0';
+}
+
+static bool is_interface(const char *text)
+{
+	return *text != '-' && strcmp(text, ".") && strcmp(text, "..") && text[strspn(text, ALNUM "._-:@+")] == '\0';
+}
+
+static bool is_path(const char *text)
+{
+	return (!*text || *text == '/') && is_line(text);
+}
+
+static bool is_firmware(const char *text)
+{
+	static const char *const words[] = {"", "bios", "seabios", "uefi", "ovmf", NULL};
+
+	return is_among(text, words) || is_path(text);
+}
+
+static bool is_vga(const char *text)
+{
+	static const char *const words[] = {"", "none", "std", "stdvga", "cirrus", "qxl", "virtio", NULL};
+
+	return is_among(text, words);
+}
+
+/* A model with features: "host,-vmx", "Skylake-Client-v1,+aes". */
+static bool is_cpu(const char *text)
+{
+	return *text != '-' && text[strspn(text, ALNUM "._-+,=:")] == '\0';
+}
+
+static bool is_cpu_set(const char *text)
+{
+	return !cpu_mask_read(text, NULL, NULL);
+}
+
+static bool is_mac(const char *text)
+{
+	return text[strspn(text, DIGITS "abcdefABCDEF:")] == '\0';
+}
+
+static bool is_uuid(const char *text)
+{
+	return !*text || uuid_is(text);
+}
+
+static bool is_listen_address(const char *text)
+{
+	return !*text || strcmp(text, "localhost") == 0 || (!strchr(text, '/') && ip_prefix_ok(text));
+}
+
+bool spec_text_is_addresses(const char *list)
+{
+	for (const char *at = list + strspn(list, " "); *at; at += strspn(at, " ")) {
+		_cleanup_free_ char *one = str_printf("%.*s", (int)strcspn(at, " "), at);
+
+		if (strchr(one, '/') || !ip_prefix_ok(one))
+			return false;
+		at += strlen(one);
+	}
+	return true;
+}
+
+static bool take_vlan_id(const char **p)
+{
+	uint64_t value;
+
+	return str_take_number(p, &value) && value >= 1 && value <= VLAN_MAX;
+}
+
+/* Reads one part of the list and moves *p after it. */
+static bool take_vlans(const char **p)
+{
+	uint64_t first = strtoul(*p, NULL, 10), offset, count;
+	const char *last;
+
+	if (!take_vlan_id(p))
+		return false;
+	if (**p == '-') {
+		last = ++*p;
+		if (!take_vlan_id(p) || strtoul(last, NULL, 10) < first)
+			return false;
+		*p += **p == 'u';
+	} else if (**p == '+') {
+		++*p;
+		if (!str_take_number(p, &offset) || *(*p)++ != 'x' || !str_take_number(p, &count) || !offset ||
+		    !count || offset > VLAN_MAX || count > VLAN_MAX || first + offset * (count - 1) > VLAN_MAX)
+			return false;
+		*p += **p == 'u';
+	} else {
+		*p += **p == 'p' || **p == 'u';
+	}
+	return true;
+}
+
+bool spec_text_is_vlan(const char *text)
+{
+	for (const char *p = text; take_vlans(&p); p++)
+		if (*p != '/')
+			return !*p;
+	return false;
+}
+
+static bool is_vlan(const char *text)
+{
+	return !*text || spec_text_is_vlan(text);
+}
+
+const struct text_form form_any = {is_any, "a text"},
+		       form_line = {is_line, "a text without line breaks and other control characters"},
+		       form_lines = {is_lines, "a text without control characters other than line feeds and tabs"},
+		       form_word = {is_word, "a word of letters, digits and . _ -"},
+		       form_path = {is_path, "an absolute path without control characters"},
+		       form_firmware = {is_firmware, "bios, uefi or an absolute path"},
+		       form_vga = {is_vga, "stdvga, cirrus, qxl, virtio or none"},
+		       form_cpu = {is_cpu, "a CPU model, with features after commas"},
+		       form_cpu_set = {is_cpu_set, "a set of CPUs, such as 0-3,^2"}, form_uuid = {is_uuid, "a uuid"},
+		       form_interface = {is_interface, "an interface's name: letters, digits and . _ - : @ +"},
+		       form_mac = {is_mac, "a MAC address"},
+		       form_listen = {is_listen_address, "an IP address or localhost"},
+		       form_addresses = {spec_text_is_addresses, "IPv4 or IPv6 addresses, separated by spaces"},
+		       form_script = {hotplug_script_is_valid, "the name of a file in " HOTPLUG_SCRIPTS},
+		       form_vlan = {is_vlan, "made of V[p|u], A-B[u] or V+OFFSETxCOUNT[u], joined by '/'"};
+
+static bool is_pci(const char *text)
+{
+	return device_item_ok(DEVICE(PCI), text);
+}
+
+static bool is_usb(const char *text)
+{
+	return device_item_ok(DEVICE(USB), text);
+}
+
+const struct text_form form_pci = {is_pci, "the name of a device, or an address such as 0000:03:00.0"};
+const struct text_form form_usb = {is_usb, "the name of a device, hostbus=N,hostaddr=N, or an ID such as 046d:c52b"};

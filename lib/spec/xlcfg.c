@@ -1,0 +1,234 @@
+#include "lib/spec/xlcfg.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "proto/model.pb-c.h"
+#include "lib/pb/pb.h"
+#include "lib/spec/spec.h"
+#include "lib/spec/vdev.h"
+#include "lib/spec/xlcfg_reader.h"
+#include "lib/spec/xm_settings.h"
+
+/* Warns if the kernel of a pv guest gets another command line than the file has. */
+static void warn_of_names(struct xlcfg_reader *r)
+{
+	static const char *const keys[] = {"cmdline", "root", "extra"};
+	_cleanup_free_ char *cmdline = spec_guest_cmdline(r->spec);
+	const struct xlcfg_setting *setting = NULL;
+
+	/* An added console needs no warning. */
+	if (!spec_boots_kernel(r->spec) || strncmp(cmdline, r->spec->cmdline, strlen(r->spec->cmdline)) == 0)
+		return;
+	for (size_t i = 0; i < ARRAY_SIZE(keys) && !setting; i++)
+		setting = xlcfg__find(r, keys[i]);
+	xlcfg__warn(r, &setting->pos,
+		    "disks and console have other names here, changed in the kernel command line: %.200s", cmdline);
+}
+
+/* Xen's pygrub could read a kernel from a disk that is a single partition; a PC's firmware needs a boot loader at the
+ * beginning of the disk. */
+static void warn_of_partition(struct xlcfg_reader *r)
+{
+	const Gantry__Disk *first = NULL;
+	struct vdev vdev, least;
+
+	for (size_t i = 0; i < r->spec->n_disks; i++) {
+		if (r->spec->disks[i]->cdrom || vdev_parse(r->spec->disks[i]->vdev, &vdev) < 0 ||
+		    (first && vdev_compare(&vdev, &least) > 0))
+			continue;
+		first = r->spec->disks[i];
+		least = vdev;
+	}
+	if (r->spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && !spec_boots_kernel(r->spec) && first &&
+	    least.partition != 0)
+		xlcfg__warn(r, &xlcfg__find(r, "disk")->pos,
+			    "%s is a single partition, and only boots with its own boot loader; copy the guest's "
+			    "kernel out and name it in 'kernel'",
+			    first->vdev);
+}
+
+/* For the check, relative paths count as absolute ones. */
+static void make_absolute(char **path)
+{
+	_cleanup_free_ char *whole = str_printf("/%s", *path);
+
+	if ((*path)[0] != '\0' && (*path)[0] != '/')
+		pb_set_string(path, whole);
+}
+
+/* Runs spec_check(), and reports the fault with its position in the file. */
+static int check_spec(struct xlcfg_reader *r)
+{
+	static const uint8_t zeros[64];
+	Gantry__DomainSpec *whole = pb_clone(r->spec);
+	struct spec_place place;
+	struct err why = {0};
+
+	make_absolute(&whole->kernel);
+	make_absolute(&whole->ramdisk);
+	for (size_t i = 0; i < whole->n_disks; i++)
+		if (strncmp(whole->disks[i]->path, XLCFG_HERE, strlen(XLCFG_HERE)) == 0)
+			make_absolute(&whole->disks[i]->path);
+	spec_complete(whole, zeros);
+	int rc = spec_find_fault(whole, &place, &why);
+	gantry__domain_spec__free_unpacked(whole, NULL);
+	if (rc == 0)
+		return 0;
+	const struct xlcfg_setting *setting = xlcfg__find(r, place.key);
+	if (!setting)
+		return err_set_status(r->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "%s: %s", r->file.sources[0],
+				      why.text);
+	return xlcfg__fail_at(place.item < setting->n_items ? &setting->items[place.item].pos : &setting->pos, r->err,
+			      "%s", why.text);
+}
+
+static int read_all(struct xlcfg_reader *r)
+{
+	static int (*const parts[])(struct xlcfg_reader *) = {
+		xlcfg__read_type,   xlcfg__check_keys,	 xlcfg__read_fields, xlcfg__complete_sizes,
+		xlcfg__read_cpus,   xlcfg__read_boot,	 xlcfg__read_parts,  xlcfg__read_display,
+		xlcfg__read_usb,    xlcfg__read_disks,	 xlcfg__read_nics,   xlcfg__read_cloud_init,
+		xlcfg__read_shares, xlcfg__read_devices, xlcfg__complete_os,
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
+		int rc = parts[i](r);
+		if (rc < 0)
+			return rc;
+	}
+	spec_choose_accel(r->spec);
+	warn_of_names(r);
+	warn_of_partition(r);
+	return 0;
+}
+
+/* Turns an argument into a line of the file. The shell removes quotes, so they are added to a value that can only be a
+ * text. xl refuses such arguments. */
+static char *argument_line(const char *argument)
+{
+	size_t key = strcspn(argument, "=");
+	const char *value = argument[key] ? argument + key + 1 : "";
+
+	if (*value == '\0' || strchr("\"'[ \t0123456789", *value) || strpbrk(value, "\"\\\n"))
+		return str_dup(argument);
+	return str_printf("%.*s=\"%s\"", (int)key, argument, value);
+}
+
+static int add_argument(struct xlcfg_file *file, const char *argument, struct err *err)
+{
+	_cleanup_free_ char *source = str_printf("argument '%.80s'", argument);
+	_cleanup_free_ char *line = argument_line(argument);
+
+	return xlcfg__file_add(file, source, line, strlen(line), err);
+}
+
+/* The program's output has the lines of the file but other columns. */
+static void forget_columns(struct xlcfg_file *file)
+{
+	for (size_t i = 0; i < file->n_settings; i++) {
+		file->settings[i].pos.column = 0;
+		for (size_t k = 0; k < file->settings[i].n_items; k++)
+			file->settings[i].items[k].pos.column = 0;
+	}
+}
+
+static bool is_item(const struct xlcfg_setting *list, const char *text)
+{
+	for (size_t i = 0; i < list->n_items; i++)
+		if (list->items[i].text && strcmp(list->items[i].text, text) == 0)
+			return true;
+	return false;
+}
+
+/* Drops names that are not keys but that the program has read: they are its variables. Others are mistakes, and are
+ * reported later. */
+static void drop_variables(struct xlcfg_file *file, const struct xlcfg_setting *variables)
+{
+	for (size_t i = 0; i < variables->n_items; i++)
+		if (variables->items[i].text && !xlcfg__key_matters(variables->items[i].text))
+			xlcfg__file_drop(file, variables->items[i].text);
+}
+
+static int read_xm(struct xlcfg_reader *r, const char *name, const char *text, size_t len, const char *const *extra,
+		   size_t n_extra)
+{
+	int rc = xlcfg__file_add(&r->file, name, text, len, r->err);
+	struct xlcfg_setting read = xlcfg__file_take(&r->file, "xm_read");
+
+	drop_variables(&r->file, &read);
+	forget_columns(&r->file);
+	for (size_t i = 0; rc == 0 && i < n_extra; i++) {
+		_cleanup_free_ char *key = str_printf("%.*s", (int)strcspn(extra[i], "+= "), extra[i]);
+		if (xlcfg__key_matters(key) || !is_item(&read, key))
+			rc = add_argument(&r->file, extra[i], r->err);
+	}
+	xlcfg__setting_clear(&read);
+	return rc == 0 && !xlcfg__find(r, "type") ? xm__translate(r, name) : rc;
+}
+
+static int read_xl(struct xlcfg_reader *r, const char *name, const char *text, size_t len, const char *const *extra,
+		   size_t n_extra)
+{
+	int rc = xlcfg__file_add(&r->file, name, text, len, r->err);
+
+	for (size_t i = 0; rc == 0 && i < n_extra; i++)
+		rc = add_argument(&r->file, extra[i], r->err);
+	return rc;
+}
+
+struct source {
+	int (*read)(struct xlcfg_reader *r, const char *name, const char *text, size_t len, const char *const *extra,
+		    size_t n_extra);
+	const char *name, *text;
+	size_t len;
+	const char *const *extra;
+	size_t n_extra;
+	bool exists; /* an existing domain, which is not checked */
+};
+
+static int parse(const struct source *source, Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings,
+		 struct err *err)
+{
+	struct xlcfg_reader r = {.warnings = warnings, .err = err};
+	int rc = source->read(&r, source->name, source->text, source->len, source->extra, source->n_extra);
+
+	if (rc == 0) {
+		r.spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
+		rc = read_all(&r);
+	}
+	if (rc == 0 && !source->exists)
+		rc = check_spec(&r);
+	if (r.warnings_dropped > 0 && warnings)
+		xlcfg_warnings_add(warnings, str_printf("%s: %zu more warnings", source->name, r.warnings_dropped));
+	xlcfg__file_free(&r.file);
+	if (rc < 0) {
+		if (r.spec)
+			gantry__domain_spec__free_unpacked(r.spec, NULL);
+		return rc;
+	}
+	*ret = r.spec;
+	return 0;
+}
+
+int xlcfg_parse(const char *name, const char *text, size_t len, const char *const *extra, size_t n_extra,
+		Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings, struct err *err)
+{
+	return parse(&(struct source){read_xl, name, text, len, extra, n_extra, false}, ret, warnings, err);
+}
+
+int xlcfg_parse_xm(const char *name, const char *text, size_t len, const char *const *extra, size_t n_extra,
+		   Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings, struct err *err)
+{
+	return parse(&(struct source){read_xm, name, text, len, extra, n_extra, false}, ret, warnings, err);
+}
+
+int xlcfg_read_back(const char *name, const char *text, Gantry__DomainSpec **ret, struct err *err)
+{
+	return parse(&(struct source){read_xl, name, text, strlen(text), NULL, 0, true}, ret, NULL, err);
+}

@@ -1,0 +1,66 @@
+/* Devices of the host in a domain's file: pci, usbdev, usbctrl, and the older usbdevice. */
+#include <string.h>
+
+#include "lib/cluster/device_kind.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "lib/spec/xlcfg_reader.h"
+
+static int add_item(struct xlcfg_reader *r, Gantry__DeviceKind kind, const char *key, const struct xlcfg_pos *pos,
+		    const char *text)
+{
+	char item[DEVICE_TEXT_BYTES];
+	const char *ignored;
+	struct err why;
+
+	if (device_item_parse(kind, text, item, &ignored, &why) < 0)
+		return xlcfg__fail_at(pos, r->err, "%s: %s", key, why.text);
+	if (ignored)
+		xlcfg__warn(r, pos, "%s: '%.60s' has no effect", key, ignored);
+	if (kind == DEVICE(PCI))
+		pb_string_append(&r->spec->pci, &r->spec->n_pci, item);
+	else
+		pb_string_append(&r->spec->usb, &r->spec->n_usb, item);
+	return 0;
+}
+
+static int read_items(struct xlcfg_reader *r, Gantry__DeviceKind kind, const char *key)
+{
+	const struct xlcfg_setting *setting = NULL;
+	int rc = xlcfg__read_list(r, key, &setting);
+
+	for (size_t i = 0; rc == 0 && setting && i < setting->n_items; i++)
+		rc = add_item(r, kind, key, &setting->items[i].pos, setting->items[i].text);
+	return rc;
+}
+
+/* "host:BUS.NUMBER" and "host:VENDOR:PRODUCT" are devices of the host. A domain with a screen always has a tablet. */
+static int read_old_usb(struct xlcfg_reader *r, const struct xlcfg_item *item)
+{
+	const char *device = strncmp(item->text, "host:", 5) ? NULL : item->text + 5;
+	const char *dot = device ? strchr(device, '.') : NULL;
+	_cleanup_free_ char *numbers =
+		dot ? str_printf("hostbus=%.*s,hostaddr=%s", (int)(dot - device), device, dot + 1) : NULL;
+
+	if (device)
+		return add_item(r, DEVICE(USB), "usbdevice", &item->pos, numbers ? numbers : device);
+	if (*item->text && strcmp(item->text, "tablet"))
+		xlcfg__warn(r, &item->pos, "usbdevice '%.60s' has no effect: only a tablet is supported", item->text);
+	return 0;
+}
+
+int xlcfg__read_devices(struct xlcfg_reader *r)
+{
+	const struct xlcfg_setting *old = xlcfg__find(r, "usbdevice"), *controllers = xlcfg__find(r, "usbctrl");
+	bool hvm = r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
+	int rc = read_items(r, DEVICE(PCI), "pci");
+
+	if (rc == 0)
+		rc = read_items(r, DEVICE(USB), "usbdev");
+	for (size_t i = 0; rc == 0 && hvm && old && i < old->n_items; i++)
+		rc = old->items[i].text ? read_old_usb(r, &old->items[i]) : 0;
+	if (rc == 0 && controllers && !r->spec->n_usb)
+		xlcfg__warn(r, &controllers->pos, "'usbctrl' is not needed: each USB device brings its own controller");
+	return rc;
+}

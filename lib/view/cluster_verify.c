@@ -1,0 +1,646 @@
+#include "lib/view/cluster_verify.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/cluster/derived.h"
+#include "lib/cluster/pool_full.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/cluster/settings.h"
+#include "lib/cluster/units.h"
+#include "lib/view/copy_view.h"
+#include "lib/view/host_view.h"
+#include "lib/view/plan_view.h"
+#include "lib/view/pool_room.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/pbjson.h"
+
+#define add findings_add
+#define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
+#define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING
+#define HOST(x) GANTRY__HOST_STATE__HOST_STATE_##x
+#define DOM(x) GANTRY__DOMAIN_STATE__DOMAIN_STATE_##x
+#define WATCHDOG "watchdog" /* FENCE_WATCHDOG of fencing/fence_agent.h */
+#define CLOCK_FAR_MS 10000  /* a host's report of its clock can arrive some seconds late */
+
+void findings_add(struct findings *f, Gantry__EventSeverity severity, const char *kind, char *subject, char *remedy,
+		  const char *fmt, ...)
+{
+	char text[512];
+	va_list args;
+
+	va_start(args, fmt);
+	vsnprintf(text, sizeof(text), fmt, args);
+	va_end(args);
+	f->list = mem_realloc(f->list, (f->n + 1) * sizeof(*f->list));
+	f->list[f->n++] = (struct finding){
+		.severity = severity, .kind = kind, .subject = subject, .text = str_dup(text), .remedy = remedy};
+}
+
+void findings_free(struct findings *f)
+{
+	for (size_t i = 0; i < f->n; i++) {
+		free(f->list[i].subject);
+		free(f->list[i].text);
+		free(f->list[i].remedy);
+	}
+	free(f->list);
+	*f = (struct findings){0};
+}
+
+json_t *findings_json(const struct findings *f)
+{
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < f->n; i++) {
+		const struct finding *x = &f->list[i];
+
+		json_array_append_new(
+			list, json_pack("{s:s, s:s, s:s, s:s, s:s}", "severity",
+					pbjson_enum_word(&gantry__event_severity__descriptor, x->severity), "kind",
+					x->kind, "subject", x->subject, "text", x->text, "remedy", x->remedy));
+	}
+	return json_pack("{s:o}", "findings", list);
+}
+
+static char *host_subject(const Gantry__Host *h)
+{
+	return str_printf("host %s", h->name);
+}
+
+static char *cluster_subject(const struct verify_input *in)
+{
+	return str_printf("cluster %s", in->m->model->cluster_name);
+}
+
+/* ---- hosts */
+
+static void check_mode(const Gantry__Host *h, struct findings *f)
+{
+	if (h->mode == GANTRY__HOST_MODE__HOST_MODE_CORDONED)
+		add(f, WARNING, "cordoned", host_subject(h),
+		    str_printf("%sclusterctl host uncordon %s", h->mode_until_boot ? "reboot it, or " : "", h->name),
+		    "it accepts no new domains%s%s%s", h->mode_until_boot ? " until it has rebooted" : "",
+		    h->mode_reason[0] ? ": " : "", h->mode_reason);
+	else if (h->mode != GANTRY__HOST_MODE__HOST_MODE_ACTIVE)
+		add(f, WARNING, "maintenance", host_subject(h), str_printf("clusterctl host return %s", h->name),
+		    "it is in maintenance and accepts no new domains%s%s", h->mode_reason[0] ? ": " : "",
+		    h->mode_reason);
+}
+
+static void check_state(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
+{
+	const char *word = pbjson_enum_word(&gantry__host_state__descriptor, h->state);
+
+	/* The host is switched off, or about to be, because it is not needed. */
+	if (h->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP)
+		return;
+	if (host_view_is_away(in->m, h)) {
+		check_mode(h, f);
+		return;
+	}
+	if (h->state == HOST(JOINING))
+		add(f, WARNING, "host-not-seen", host_subject(h),
+		    str_printf("start it, or run 'clusterctl host remove %s'", h->name),
+		    "it was added but has never been online");
+	else if (h->state != HOST(ONLINE))
+		add(f, ERROR, "host-not-online", host_subject(h),
+		    h->state == HOST(DEAD) ? str_printf("bring it back online, or if it is lost for good, run "
+							"'clusterctl host remove %s'",
+							h->name)
+					   : str_printf("bring it back online, or if it is off for good, run "
+							"'clusterctl fence confirm %s --yes'",
+							h->name),
+		    "%s%s%s", word, h->state_reason[0] ? ": " : "", h->state_reason);
+	else if (host_view_is_awaited(in->m, h))
+		add(f, ERROR, "host-awaited", host_subject(h),
+		    str_printf("start it, or check why it cannot reach the other hosts (run 'clusterctl cluster "
+			       "status' there)"),
+		    "%s", host_view_reason(in->m, h));
+	else if (!h->agent_connected)
+		add(f, ERROR, "agent-not-connected", host_subject(h),
+		    str_printf("check the service gantry-agent on %s", h->name),
+		    "its agent is not connected: its domains keep running, but it accepts no new ones");
+	if (h->unguarded && h->state != HOST(ONLINE))
+		add(f, WARNING, "host-unguarded", host_subject(h),
+		    str_printf("once it is off, run 'clusterctl fence confirm %s --yes'", h->name),
+		    "it failed while HA was disarmed, so its watchdog cannot confirm that it is off");
+	check_mode(h, f);
+	if (h->leftovers)
+		add(f, WARNING, "leftovers", host_subject(h),
+		    str_printf("its agent stops them; if they remain, check the journal of gantry-agent on %s",
+			       h->name),
+		    "%u unknown QEMU process%s there, so it accepts no new domains", h->leftovers,
+		    h->leftovers == 1 ? " runs" : "es run");
+}
+
+/* Adds the problems that the hosts report about themselves. */
+static void check_troubles(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
+{
+	for (size_t i = 0; i < in->m->n_soft; i++)
+		for (size_t k = 0; in->m->soft[i]->node_id == h->node_id && k < in->m->soft[i]->n_troubles; k++) {
+			const Gantry__HostTrouble *t = in->m->soft[i]->troubles[k];
+			add(f, WARNING, t->kind, host_subject(h), str_dup(t->remedy), "%s", t->text);
+		}
+}
+
+static void check_fence(const Gantry__Host *h, struct findings *f)
+{
+	size_t n_watchdog = 0;
+
+	for (size_t i = 0; i < h->n_fence; i++)
+		n_watchdog += strcmp(h->fence[i]->agent, WATCHDOG) == 0;
+	if (h->n_fence == 0)
+		add(f, ERROR, "no-fence-device", host_subject(h),
+		    str_printf("clusterctl fence set %s AGENT KEY=VALUE...", h->name),
+		    "no fence device: if it fails, its domains stay down until an administrator confirms that it is "
+		    "off");
+	else if (n_watchdog == h->n_fence && !h->watchdog[0])
+		add(f, ERROR, "no-watchdog", host_subject(h),
+		    str_printf("set 'watchdog' in its /etc/gantry/host.yaml, or run 'clusterctl fence set %s AGENT'",
+			       h->name),
+		    "its only fence device is a watchdog, but its agent does not report one: its failure cannot be "
+		    "confirmed");
+	else if (n_watchdog != 0 && !h->watchdog[0])
+		add(f, WARNING, "no-watchdog", host_subject(h),
+		    str_printf("set 'watchdog' in its /etc/gantry/host.yaml"),
+		    "one of its fence devices is a watchdog, but its agent does not report one: this level fails");
+}
+
+/* ---- pools */
+
+static const Gantry__PoolReport *pool_report(const Gantry__CtlModel *m, const Gantry__Host *h, const char *pool)
+{
+	for (size_t i = 0; i < m->n_soft; i++)
+		for (size_t k = 0; m->soft[i]->node_id == h->node_id && k < m->soft[i]->n_pools; k++)
+			if (strcmp(m->soft[i]->pools[k]->name, pool) == 0)
+				return m->soft[i]->pools[k];
+	return NULL;
+}
+
+static void check_pool_on(const struct verify_input *in, const Gantry__Pool *pool, const Gantry__Host *h,
+			  struct findings *f)
+{
+	const Gantry__PoolReport *report = pool_report(in->m, h, pool->name);
+	bool lost = pb_string_among(h->lost_pools, h->n_lost_pools, pool->name);
+	bool told = report && report->checked && !report->ok;
+	_cleanup_free_ char *place = pool_kind_text(pool);
+
+	if (lost || told)
+		add(f, ERROR, "pool-lost", host_subject(h),
+		    str_printf("repair the connection from %s to %s; see 'clusterctl pool list'", h->name, place),
+		    "it cannot use pool '%s'%s%s", pool->name, told ? ": " : "", told ? report->reason : "");
+}
+
+/* Warns before a guest has to wait for space. */
+static void check_pool_room(const struct verify_input *in, const Gantry__Pool *pool, const Gantry__PoolReport *report,
+			    struct findings *f)
+{
+	uint64_t promised = pool_promised_bytes(in->m->model, pool->name);
+	_cleanup_free_ char *free_text = units_format_bytes(report->free_bytes);
+	_cleanup_free_ char *size = units_format_bytes(report->capacity_bytes), *all = units_format_bytes(promised);
+	/* Ceph's own warning explains a pool that is nearly full although most of its disks have room. */
+	const char *why = pool_kind_size_varies(pool) ? report->reason : "";
+
+	if (pool_nearly_full(report, false))
+		add(f, WARNING, "pool-full", str_printf("pool %s", pool->name),
+		    str_dup("delete volumes, or enlarge the pool; guests are paused when it is full"),
+		    "%s%sonly %s of its %s are free, but its volumes can grow to %s", why, *why ? ": " : "", free_text,
+		    size, all);
+}
+
+static void check_pool(const struct verify_input *in, const Gantry__Pool *pool, struct findings *f)
+{
+	const Gantry__Host *first = NULL;
+	uint64_t capacity = 0;
+
+	for (size_t i = 0; i < in->m->model->n_hosts; i++) {
+		const Gantry__Host *h = in->m->model->hosts[i];
+		const Gantry__PoolReport *report = pool_report(in->m, h, pool->name);
+		if (h->state != HOST(ONLINE))
+			continue;
+		check_pool_on(in, pool, h, f);
+		if (!pool->shared || !report || !report->ok || report->capacity_bytes == 0)
+			continue;
+		if (first && report->capacity_bytes != capacity && !pool_kind_size_varies(pool))
+			add(f, WARNING, "pool-differs", str_printf("pool %s", pool->name),
+			    str_printf("compare what is mounted at %s on both hosts", pool->target),
+			    "%s and %s report different sizes: they may use different storage", first->name, h->name);
+		if (!first) {
+			first = h;
+			capacity = report->capacity_bytes;
+			check_pool_room(in, pool, report, f);
+		}
+	}
+}
+
+/* ---- domains */
+
+static const Gantry__Pool *pool_named(const Gantry__ClusterModel *s, const char *name)
+{
+	for (size_t i = 0; i < s->n_pools; i++)
+		if (strcmp(s->pools[i]->name, name) == 0)
+			return s->pools[i];
+	return NULL;
+}
+
+static void check_disks(const struct verify_input *in, const Gantry__Domain *d, struct findings *f)
+{
+	bool leave = d->policy && d->policy->isolation == GANTRY__ISOLATION__ISOLATION_LEAVE;
+
+	for (size_t i = 0; i < d->spec->n_disks; i++) {
+		const Gantry__Disk *disk = d->spec->disks[i];
+		const Gantry__Pool *pool = pool_named(in->m->model, disk->pool);
+		if (disk->empty)
+			continue;
+		if (pool && !pool->shared && !pool_has_copies(pool) && !(d->copy && derived_is_written(disk)))
+			add(f, WARNING, "one-host-only", str_printf("domain %s", d->spec->name),
+			    disk->cdrom ? str_printf("run 'clusterctl cd-eject %s %s', or store the ISO image in a "
+						     "shared pool ('clusterctl image add')",
+						     d->spec->name, disk->vdev)
+					: str_dup("move its volumes to a shared pool"),
+			    "its disk %s is in pool '%s', which is local to each host, so it cannot restart on another "
+			    "host",
+			    disk->vdev, pool->name);
+		if (disk->pool[0] == '\0' && disk->cdrom)
+			add(f, WARNING, "one-host-only", str_printf("domain %s", d->spec->name),
+			    str_printf("run 'clusterctl cd-eject %s %s', or store the ISO image in a pool ('clusterctl "
+				       "image add')",
+				       d->spec->name, disk->vdev),
+			    "the ISO image in its drive %s is a local file, %s: it cannot start on hosts without this "
+			    "file",
+			    disk->vdev, disk->path);
+		if (disk->pool[0] == '\0' && leave && derived_is_written(disk))
+			add(f, ERROR, "leave-without-lease", str_printf("domain %s", d->spec->name),
+			    str_printf("run 'clusterctl ha set %s --isolation stop', or move the disk to a pool",
+				       d->spec->name),
+			    "it keeps running on a host without quorum, but no lease protects its disk %s", disk->vdev);
+	}
+}
+
+static void check_copies(const struct verify_input *in, const Gantry__Domain *d, struct findings *f)
+{
+	const Gantry__Volume *v = copy_view_lone(in->m, d);
+	_cleanup_free_ char *text = v ? copy_view_lone_text(v) : NULL;
+
+	if (v)
+		add(f, WARNING, "one-copy", str_printf("domain %s", d->spec->name),
+		    v->copy ? str_printf("bring %s back online; the copy is then updated while the domain runs",
+					 v->copy->host)
+			    : str_printf("provide pool '%s' on another host", v->pool),
+		    "%s", text);
+}
+
+static void check_domain(const struct verify_input *in, const Gantry__Domain *d, struct findings *f)
+{
+	char *subject = str_printf("domain %s", d->spec->name),
+	     *start = str_printf("clusterctl start %s", d->spec->name);
+	const char *reason = d->reason[0] ? d->reason : "unknown reason";
+
+	if (d->quarantined)
+		add(f, ERROR, "quarantined", TAKE_PTR(subject),
+		    str_printf("find out why hosts fail while running it; then '%s'", start),
+		    "quarantined: %zu hosts in a row failed soon after it had started there", d->n_deaths);
+	else if (d->half_reverted[0] != '\0' && d->task_id == 0)
+		add(f, ERROR, "half-reverted", TAKE_PTR(subject),
+		    str_printf("clusterctl snapshot revert %s %s", d->spec->name, d->half_reverted),
+		    "reverting its disks to snapshot %s was interrupted, so it cannot start", d->half_reverted);
+	else if (d->state == DOM(FAILED))
+		add(f, ERROR, "failed", TAKE_PTR(subject), str_printf("fix the cause; then '%s'", start), "failed: %s",
+		    reason);
+	else if (d->state == DOM(CRASHED))
+		add(f, ERROR, "crashed", TAKE_PTR(subject), TAKE_PTR(start), "crashed: %s", reason);
+	else if (d->state == DOM(WAITING))
+		add(f, ERROR, "waiting", TAKE_PTR(subject),
+		    str_dup("add capacity or bring hosts back online; it then starts automatically"), "waits: %s",
+		    reason);
+	else if (derived_stands_still(d))
+		add(f, ERROR, "stands-still", TAKE_PTR(subject),
+		    str_dup(d->state == DOM(PAUSED)
+				    ? "repair its storage, or free some space; it then continues automatically"
+				    : "remove the cause; it then continues automatically"),
+		    "%s: %s", d->state == DOM(PAUSED) ? "paused" : "stands still", reason);
+	else if (d->state == DOM(STOPPED) && d->ended_by_host && d->ha && d->task_id == 0)
+		add(f, WARNING, "waits-for-host", TAKE_PTR(subject),
+		    str_printf("bring %s back online and uncordon it; or run '%s' to start it on any host",
+			       d->last_host, start),
+		    "stopped: %s", reason);
+	if (d->ha)
+		check_disks(in, d, f);
+	check_copies(in, d, f);
+	free(subject);
+	free(start);
+}
+
+/* ---- properties that should be the same on all hosts */
+
+static const char *clusterd_version(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	for (size_t i = 0; i < m->n_soft; i++)
+		if (m->soft[i]->node_id == h->node_id)
+			return m->soft[i]->version;
+	return "";
+}
+
+static const char *agent_version(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	return h->agent_version;
+}
+
+static const char *qemu_version(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	return h->qemu_version;
+}
+
+static const char *accel(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	return h->accel;
+}
+
+static const char *migration_network(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	return h->migration_address[0] ? "a separate one" : "the cluster's";
+}
+
+static void check_same(const struct verify_input *in, struct findings *f)
+{
+	static const struct {
+		const char *what, *remedy;
+		const char *(*get)(const Gantry__CtlModel *m, const Gantry__Host *h);
+	} things[] = {
+		{"versions of clusterd", "finish the upgrade", clusterd_version},
+		{"versions of gantry-agent", "finish the upgrade", agent_version},
+		{"versions of QEMU", "finish the upgrade: domains may be unable to migrate to an older version",
+		 qemu_version},
+		{"accelerations", "check why KVM does not work on some hosts (/dev/kvm); guests are slow there", accel},
+		{"migration networks", "set migration_address in host.yaml on all hosts, or on none",
+		 migration_network},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(things); i++) {
+		const char *first = NULL;
+		struct buf list = {0};
+		bool differ = false;
+		for (size_t k = 0; k < in->m->model->n_hosts; k++) {
+			const Gantry__Host *h = in->m->model->hosts[k];
+			const char *value = things[i].get(in->m, h);
+			if (value[0] == '\0' || h->state != HOST(ONLINE))
+				continue;
+			differ = differ || (first && strcmp(first, value) != 0);
+			first = first ? first : value;
+			buf_printf(&list, "%s%s %s", list.len ? ", " : "", h->name, value);
+		}
+		if (differ)
+			add(f, WARNING, "differ", cluster_subject(in), str_dup(things[i].remedy), "different %s: %s",
+			    things[i].what, buf_str(&list));
+		buf_free(&list);
+	}
+}
+
+/* ---- networks */
+
+static bool is_used(const Gantry__ClusterModel *s, const char *network)
+{
+	for (size_t i = 0; i < s->n_domains; i++)
+		for (size_t k = 0; k < s->domains[i]->spec->n_nics; k++)
+			if (strcmp(s->domains[i]->spec->nics[k]->bridge, network) == 0)
+				return true;
+	return false;
+}
+
+/* Compares with the clock of the host that answers. Returns false if the host does not report its clock. */
+static bool clock_ahead(const Gantry__HostSoft *soft, int64_t *ret_ms)
+{
+	*ret_ms = (int64_t)(soft->clock_ms - soft->heard_ms);
+	return soft->clock_ms != 0;
+}
+
+static int compare_clocks(const void *a, const void *b)
+{
+	const int64_t *x = a, *y = b;
+
+	return (*x > *y) - (*x < *y);
+}
+
+/* The median counts as correct, because the clock of the answering host may be wrong. */
+static int64_t right_clock(const Gantry__CtlModel *m)
+{
+	_cleanup_free_ int64_t *ahead = mem_alloc((m->n_soft + 1) * sizeof(*ahead));
+	size_t n = 0;
+
+	for (size_t i = 0; i < m->n_soft; i++)
+		n += clock_ahead(m->soft[i], &ahead[n]);
+	qsort(ahead, n, sizeof(*ahead), compare_clocks);
+	return n ? ahead[(n - 1) / 2] : 0;
+}
+
+static void check_clock(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
+{
+	for (size_t i = 0; i < in->m->n_soft; i++) {
+		int64_t off;
+
+		if (in->m->soft[i]->node_id != h->node_id || !clock_ahead(in->m->soft[i], &off))
+			continue;
+		off -= right_clock(in->m);
+		if (llabs(off) < CLOCK_FAR_MS)
+			continue;
+		_cleanup_free_ char *text = units_format_ms((uint64_t)llabs(off));
+		add(f, WARNING, "clock-differs", host_subject(h),
+		    str_dup("apt install chrony on all hosts; 'chronyc makestep' corrects the clock immediately"),
+		    "its clock is %s %s those of the other hosts", text, off < 0 ? "behind" : "ahead of");
+	}
+}
+
+static void check_networks(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
+{
+	for (size_t i = 0; i < in->m->n_soft; i++) {
+		const Gantry__HostSoft *soft = in->m->soft[i];
+
+		for (size_t k = 0; soft->node_id == h->node_id && k < soft->n_networks; k++)
+			if (!soft->networks[k]->ok && is_used(in->m->model, soft->networks[k]->name))
+				add(f, WARNING, "network-lost", host_subject(h),
+				    str_printf("see 'clusterctl net check %s'", soft->networks[k]->name),
+				    "domains in network %s cannot run there: %s", soft->networks[k]->name,
+				    soft->networks[k]->reason);
+	}
+}
+
+/* ---- the cluster */
+
+static void check_quorum(const struct verify_input *in, struct findings *f)
+{
+	const Gantry__CtlStatus *s = in->status;
+
+	if (!s->quorate)
+		add(f, ERROR, "no-quorum", cluster_subject(in),
+		    str_dup("bring hosts back online; see 'clusterctl cluster status'"), "no quorum: %s", s->log_state);
+	if (s->guests_end && s->guests_end_ms)
+		add(f, ERROR, "guests-end", str_printf("host %s", s->host),
+		    str_dup("bring hosts back online before that"),
+		    "its HA domains are stopped in %u s because it has no quorum",
+		    (unsigned)((s->guests_end_ms + 999) / 1000));
+	else if (s->guests_end)
+		add(f, ERROR, "guests-end", str_printf("host %s", s->host),
+		    str_dup("bring hosts back online; the domains then restart"),
+		    "its HA domains were stopped because it has no quorum");
+	if (s->faults[0])
+		add(f, ERROR, "state-wrong", cluster_subject(in),
+		    str_dup("report this bug with the journal of clusterd; domains keep running"),
+		    "its state is inconsistent: %s", s->faults);
+	for (size_t i = 0; i < s->n_members; i++)
+		if (s->members[i]->member && (!s->members[i]->synced || !s->members[i]->voter))
+			add(f, WARNING, "not-synced", str_printf("host %s", s->members[i]->name),
+			    str_dup("wait; if this persists, check the journal of its clusterd"), "%s",
+			    s->members[i]->synced ? "it has no vote yet" : "its log is not synchronized yet");
+}
+
+static void check_members(const struct verify_input *in, struct findings *f)
+{
+	const Gantry__ClusterModel *s = in->m->model;
+
+	if (s->n_voters > LIMIT_MEMBERS_ADVISED)
+		add(f, WARNING, "many-members", cluster_subject(in),
+		    str_dup("make the others workers with 'clusterctl host demote HOST'; their domains keep running"),
+		    "it has %zu members, and more than %d make commands and failovers slower", s->n_voters,
+		    LIMIT_MEMBERS_ADVISED);
+}
+
+static void check_disarmed(const struct verify_input *in, struct findings *f)
+{
+	const Gantry__HaState *ha = in->m->model->ha;
+
+	if (ha && ha->disarmed)
+		add(f, WARNING, "disarmed", cluster_subject(in), str_dup("clusterctl ha arm"), "HA is disarmed%s%s",
+		    ha->reason[0] ? ": " : "", ha->reason);
+}
+
+static void check_rules(const struct verify_input *in, struct findings *f)
+{
+	for (size_t i = 0; in->rules && i < in->rules->n_breaches; i++) {
+		const Gantry__PlanBreach *b = in->rules->breaches[i];
+		if (!b->soft)
+			add(f, WARNING, "rule-broken", str_printf("rule %s", b->rule),
+			    str_dup("see 'clusterctl plan balance', and migrate them, or delete the rule"), "%s",
+			    b->why);
+	}
+}
+
+/* The limit protects against fencing many hosts at once. */
+static void check_share(const struct verify_input *in, struct findings *f)
+{
+	unsigned share = (unsigned)SETTING(in->m->model, FENCE_SHARE);
+	size_t online = 0;
+
+	for (size_t i = 0; i < in->m->model->n_hosts; i++)
+		online += in->m->model->hosts[i]->state == HOST(ONLINE);
+	if (online > 2 && (online - 1) * share < 100)
+		add(f, ERROR, "fence-share", cluster_subject(in),
+		    str_printf("run 'clusterctl cluster set fence-share=%zu', or a higher value",
+			       (99 + online - 1) / (online - 1)),
+		    "failed hosts are never fenced, because a single host exceeds the limit of %u %% of the %zu others",
+		    share, online - 1);
+}
+
+/* ---- effects of one more host failure */
+
+static void check_room(const struct verify_input *in, const Gantry__Host *h, const Gantry__CtlPlan *plan,
+		       struct findings *f)
+{
+	struct plan_sum sum = plan_count(in->m, plan);
+	struct buf list = {0};
+
+	for (size_t i = 0; i < plan->n_moves; i++)
+		if (plan_finds_no_room(in->m, plan->moves[i]))
+			buf_printf(&list, "%s%s (%s)", list.len ? ", " : "", plan->moves[i]->domain,
+				   plan->moves[i]->reason);
+	if (sum.no_room)
+		add(f, WARNING, "no-room", host_subject(h),
+		    str_dup("add memory or hosts, stop domains, or let others give way ('clusterctl ha set "
+			    "--gives-way')"),
+		    "if it fails, %zu HA domain%s cannot restart for lack of room: %s", sum.no_room,
+		    sum.no_room == 1 ? "" : "s", buf_str(&list));
+	buf_free(&list);
+}
+
+/* Domains with a local disk already have a finding of their own. */
+static bool is_on_own_disk(const struct verify_input *in, const Gantry__Domain *d)
+{
+	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
+		const Gantry__Pool *pool = pool_named(in->m->model, d->spec->disks[i]->pool);
+		if (pool && !pool->shared && !pool_has_copies(pool))
+			return true;
+	}
+	return d && copy_view_lone(in->m, d);
+}
+
+static void check_bound(const struct verify_input *in, const Gantry__Host *h, const Gantry__CtlPlan *plan,
+			struct findings *f)
+{
+	for (size_t i = 0; i < plan->n_moves; i++) {
+		const Gantry__PlanMove *move = plan->moves[i];
+		if (move->fate == GANTRY__PLAN_FATE__PLAN_FATE_BOUND && !is_on_own_disk(in, plan_domain(in->m, move)))
+			add(f, WARNING, "no-other-host", str_printf("domain %s", move->domain),
+			    str_dup("provide what the other hosts lack"), "if %s fails, no other host can run it: %s",
+			    h->name, move->reason);
+	}
+}
+
+static void check_plans(const struct verify_input *in, struct findings *f)
+{
+	struct buf names = {0};
+	const char *text = "";
+
+	for (size_t i = 0; in->plans && i < in->m->model->n_hosts; i++) {
+		const Gantry__Host *h = in->m->model->hosts[i];
+		if (!in->plans[i])
+			continue;
+		check_room(in, h, in->plans[i], f);
+		check_bound(in, h, in->plans[i], f);
+		if (in->plans[i]->quorate)
+			continue;
+		buf_printf(&names, "%s%s", names.len ? ", " : "", h->name);
+		text = in->plans[i]->quorum_text;
+	}
+	if (names.len)
+		add(f, WARNING, "quorum-margin", cluster_subject(in),
+		    str_printf("%s or a quorum device, or bring missing hosts back online",
+			       in->status->workers ? "promote a worker, add a member" : "add a host"),
+		    "the quorum has no margin: if one of these hosts fails (%s), %s", buf_str(&names), text);
+	buf_free(&names);
+}
+
+void cluster_verify(const struct verify_input *in, struct findings *out)
+{
+	const Gantry__ClusterModel *s = in->m->model;
+
+	check_quorum(in, out);
+	check_members(in, out);
+	check_disarmed(in, out);
+	check_rules(in, out);
+	check_share(in, out);
+	for (size_t i = 0; i < s->n_hosts; i++) {
+		check_state(in, s->hosts[i], out);
+		check_troubles(in, s->hosts[i], out);
+		check_clock(in, s->hosts[i], out);
+		if (s->hosts[i]->state == HOST(ONLINE))
+			check_networks(in, s->hosts[i], out);
+		/* A single host needs no fencing, because no other host could take over. */
+		if (s->n_hosts > 1)
+			check_fence(s->hosts[i], out);
+	}
+	for (size_t i = 0; i < s->n_pools; i++)
+		check_pool(in, s->pools[i], out);
+	for (size_t i = 0; i < s->n_domains; i++)
+		if (!*s->domains[i]->proof_of)
+			check_domain(in, s->domains[i], out);
+	check_same(in, out);
+	check_plans(in, out);
+	verify_backups(in, out);
+	verify_notify(in, out);
+	verify_firewall(in, out);
+}

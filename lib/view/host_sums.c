@@ -1,0 +1,72 @@
+#include "lib/view/host_sums.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+
+#define HOST_AS_DOMAINS 16 /* what a prediction pays for a host, with its list of CPU models */
+
+struct place {
+	const char *name;
+	size_t at;
+	uint64_t bytes;
+};
+
+static int by_name(const void *a, const void *b)
+{
+	return strcmp(((const struct place *)a)->name, ((const struct place *)b)->name);
+}
+
+static int fullest_first(const void *a, const void *b)
+{
+	const struct place *x = a, *y = b;
+
+	return x->bytes == y->bytes ? by_name(a, b) : x->bytes < y->bytes ? 1 : -1;
+}
+
+struct host_sum *host_sums(const Gantry__CtlModel *m)
+{
+	const Gantry__ClusterModel *s = m->model;
+	_cleanup_free_ struct place *places = mem_alloc((s->n_hosts + 1) * sizeof(*places));
+	struct host_sum *sums = mem_alloc((s->n_hosts + 1) * sizeof(*sums));
+
+	for (size_t i = 0; i < s->n_hosts; i++)
+		places[i] = (struct place){.name = s->hosts[i]->name, .at = i};
+	qsort(places, s->n_hosts, sizeof(*places), by_name);
+	for (size_t i = 0; i < s->n_domains; i++) {
+		const Gantry__Domain *d = s->domains[i];
+		const struct place *p =
+			bsearch(&(struct place){.name = d->host}, places, s->n_hosts, sizeof(*places), by_name);
+
+		if (!p)
+			continue;
+		sums[p->at].domains++;
+		sums[p->at].ha_memory_bytes += d->ha ? d->spec->memory_bytes : 0;
+	}
+	return sums;
+}
+
+bool *host_sums_predicted(const Gantry__CtlModel *m)
+{
+	const Gantry__ClusterModel *s = m->model;
+	_cleanup_free_ struct place *workers = mem_alloc((s->n_hosts + 1) * sizeof(*workers));
+	_cleanup_free_ struct host_sum *sums = host_sums(m);
+	bool *predicted = mem_alloc((s->n_hosts + 1) * sizeof(*predicted));
+	size_t n = 0;
+
+	for (size_t i = 0; i < s->n_hosts; i++) {
+		const Gantry__Host *h = s->hosts[i];
+
+		if (h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && h->worker)
+			workers[n++] = (struct place){.name = h->name, .at = i, .bytes = sums[i].ha_memory_bytes};
+		else
+			predicted[i] = h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE;
+	}
+	qsort(workers, n, sizeof(*workers), fullest_first);
+	for (size_t i = 0; i < n && i * (s->n_domains + HOST_AS_DOMAINS * s->n_hosts) < HOST_SUMS_PREDICTED_DOMAINS;
+	     i++)
+		predicted[workers[i].at] = true;
+	return predicted;
+}

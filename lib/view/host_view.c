@@ -1,0 +1,123 @@
+#include "lib/view/host_view.h"
+
+#include <string.h>
+
+#include "lib/cluster/derived.h"
+#include "lib/base/buf.h"
+#include "lib/pb/pbjson.h"
+
+bool host_view_in_group(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	for (size_t i = 0; i < m->n_members; i++)
+		if (m->members[i] == h->node_id)
+			return true;
+	return false;
+}
+
+bool host_view_votes(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	for (size_t i = 0; i < m->model->n_voters; i++)
+		if (m->model->voters[i] == h->node_id)
+			return true;
+	return false;
+}
+
+/* A host that joins as a member gets its vote when it comes online. */
+static bool is_promoting(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	return derived_is_member(h) && h->state != GANTRY__HOST_STATE__HOST_STATE_JOINING && m->model->n_voters &&
+	       !host_view_votes(m, h);
+}
+
+const char *host_view_role(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	return h->worker ? "worker" : h->demoting ? "demoting" : is_promoting(m, h) ? "promoting" : "member";
+}
+
+bool host_view_is_awaited(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	/* Without members in the answer, nothing is known about them. Of a worker only the model knows. */
+	bool here = m->n_members == 0 || h->worker || is_promoting(m, h) || host_view_in_group(m, h);
+
+	return !here && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE &&
+	       h->mode != GANTRY__HOST_MODE__HOST_MODE_ASLEEP;
+}
+
+#define MODE(x) GANTRY__HOST_MODE__HOST_MODE_##x
+
+static uint32_t domains_on(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	uint32_t n = 0;
+
+	for (size_t i = 0; i < m->model->n_domains; i++)
+		n += strcmp(m->model->domains[i]->host, h->name) == 0;
+	return n;
+}
+
+bool host_view_is_away(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	return h->mode == MODE(MAINTENANCE) && h->state == GANTRY__HOST_STATE__HOST_STATE_LOST && !domains_on(m, h);
+}
+
+/* A host that is not online shows its state instead of its mode, unless it is off on purpose. */
+static bool has_mode(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	return h->mode == MODE(ASLEEP) || host_view_is_away(m, h) ||
+	       (h->mode != MODE(ACTIVE) && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE);
+}
+
+const char *host_view_word(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	if (host_view_is_awaited(m, h))
+		return "awaited";
+	return has_mode(m, h) ? pbjson_enum_word(&gantry__host_mode__descriptor, h->mode)
+			      : pbjson_enum_word(&gantry__host_state__descriptor, h->state);
+}
+
+const char *host_view_reason(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	if (host_view_is_awaited(m, h))
+		return "it is not reachable: it is off, disconnected, still booting, or its clusterd does not work";
+	return has_mode(m, h) ? h->mode_reason : h->state_reason;
+}
+
+char *host_view_state(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	uint32_t left;
+
+	if (host_view_is_awaited(m, h) || !has_mode(m, h) || h->mode != MODE(DRAINING) || !h->drain)
+		return str_dup(host_view_word(m, h));
+	left = domains_on(m, h);
+	return str_printf("draining %u of %u", h->drain->domains > left ? h->drain->domains - left : 0,
+			  h->drain->domains > left ? h->drain->domains : left);
+}
+
+/* Half of the voters are enough once the others are confirmed off. */
+static bool is_needed(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	size_t others = 0;
+
+	for (size_t i = 0; i < m->model->n_voters; i++)
+		for (size_t j = 0; j < m->n_members; j++)
+			others += m->model->voters[i] == m->members[j] && m->members[j] != h->node_id;
+	return !h->worker && m->n_members != 0 && 2 * others < m->model->n_voters;
+}
+
+char *host_view_why(const Gantry__CtlModel *m, const Gantry__Host *h)
+{
+	const char *reason = host_view_reason(m, h);
+
+	if (h->mode == MODE(ASLEEP))
+		return str_printf("%s%s%s",
+				  h->waking ? "it is being switched on"
+					    : "switched off to save power; switched on automatically when needed",
+				  reason[0] ? ": " : "", reason);
+	if (host_view_is_awaited(m, h) || !has_mode(m, h) || h->mode != MODE(MAINTENANCE))
+		return str_dup(reason);
+	return str_printf("%s%s%s",
+			  host_view_is_away(m, h) ? "off or booting, without domains"
+			  : domains_on(m, h)	  ? "a domain was started there with --force"
+			  : is_needed(m, h)	  ? "drained, but the cluster would lose its quorum without it"
+						  : "safe to switch off",
+			  reason[0] ? ": " : "", reason);
+}

@@ -1,0 +1,193 @@
+#include "lib/view/stable_json.h"
+
+#include <string.h>
+
+#include "lib/pb/pbjson.h"
+
+const struct stable_object stable_objects[STABLE_KINDS] = {
+	[STABLE_DOMAIN] = {"Domains",
+			   {{"name"},
+			    {"id"},
+			    {"uuid", "spec.uuid"},
+			    {"state"},
+			    {"reason"},
+			    {"reason_codes", "why.codes"},
+			    {"state_since_ms"},
+			    {"host"},
+			    {"last_host"},
+			    {"ha"},
+			    {"labels"},
+			    {"memory_bytes", "spec.memory_bytes"},
+			    {"max_memory_bytes", "spec.max_memory_bytes"},
+			    {"vcpus", "spec.vcpus"},
+			    {"max_vcpus", "spec.max_vcpus"},
+			    {"cpu_time_ns", "report.cpu_time_ns"},
+			    {"vnc", "report.vnc"},
+			    {"guest_addresses", "report.guest_addresses"},
+			    {"starts"},
+			    {"created_ms"},
+			    {"up_since_ms"},
+			    {"task", "task_id"},
+			    {"data"},
+			    {"data_cut"},
+			    {"backups", NULL, STABLE_BACKUPS},
+			    {"copy", NULL, STABLE_PERIODIC}}},
+	[STABLE_HOST] = {"Hosts",
+			 {{"name"},
+			  {"node_id"},
+			  {"address"},
+			  {"migration_address"},
+			  {"state"},
+			  {"reason", "state_reason"},
+			  {"reason_codes", "why.codes"},
+			  {"state_since_ms"},
+			  {"mode"},
+			  {"mode_reason"},
+			  {"role"},
+			  {"leader"},
+			  {"agent_connected"},
+			  {"memory_bytes"},
+			  {"memory_free_bytes"},
+			  {"cpus"},
+			  {"cpus_busy"},
+			  {"domains"},
+			  {"accel"},
+			  {"watchdog"},
+			  {"lost_pools"},
+			  {"qemu_version"},
+			  {"version", "agent_version"},
+			  {"labels"}}},
+	[STABLE_TASK] = {"Tasks",
+			 {{"id"},
+			  {"kind"},
+			  {"state"},
+			  {"stage"},
+			  {"reason"},
+			  {"reason_codes", "why.codes"},
+			  {"domain", "domain_name"},
+			  {"volume"},
+			  {"snapshot"},
+			  {"repository"},
+			  {"into"},
+			  {"source"},
+			  {"destination"},
+			  {"created_ms"},
+			  {"ended_ms"},
+			  {"by", NULL, STABLE_ACTOR},
+			  {"clones", NULL, STABLE_CLONE},
+			  {"progress", NULL, STABLE_PROGRESS},
+			  {"figures", NULL, STABLE_FIGURES}}},
+	[STABLE_PROGRESS] = {"Progress of a task",
+			     {{"round"},
+			      {"total_bytes"},
+			      {"remaining_bytes"},
+			      {"transferred_bytes"},
+			      {"dirty_rate_bytes_per_s"},
+			      {"throughput_bytes_per_s"},
+			      {"elapsed_ms"},
+			      {"expected_ms"},
+			      {"downtime_ms"},
+			      {"post_copy"},
+			      {"note"}}},
+	[STABLE_CLONE] = {"Clones of a task", {{"name"}, {"uuid"}, {"state"}, {"reason"}, {"host"}}},
+	[STABLE_FIGURES] = {"Figures of a migration",
+			    {{"total_ms"},
+			     {"downtime_ms"},
+			     {"rounds"},
+			     {"transferred_bytes"},
+			     {"throughput_bytes_per_s"},
+			     {"post_copy"},
+			     {"prediction", NULL, STABLE_PREDICTION}}},
+	[STABLE_PREDICTION] = {"Predicted figures", {{"total_ms"}, {"downtime_ms"}, {"rounds"}}},
+	[STABLE_BACKUPS] = {"Backups of a domain",
+			    {{"repository"}, {"plan"}, {"good_ms"}, {"tried_ms"}, {"reason"}, {"kept"}}},
+	[STABLE_PERIODIC] = {"Periodic copy of a domain",
+			     {{"host"}, {"from"}, {"every_s"}, {"may_lose_s"}, {"time_ms"}, {"reason"}}},
+	[STABLE_EVENT] =
+		{"Events",
+		 {{"id"}, {"time_ms"}, {"severity"}, {"subject"}, {"kind"}, {"text"}, {"by", NULL, STABLE_ACTOR}}},
+	[STABLE_ACTOR] = {"Who did it", {{"user"}, {"token"}, {"address"}, {"via"}, {"host"}}},
+	[STABLE_VOLUME] = {"Volumes",
+			   {{"pool"},
+			    {"name"},
+			    {"format"},
+			    {"size_bytes"},
+			    {"state"},
+			    {"reason"},
+			    {"reason_codes", "why.codes"},
+			    {"host"},
+			    {"copy_host", "copy.host"},
+			    {"copy_state", "copy.state"},
+			    {"copy_since_ms", "copy.since_ms"},
+			    {"used_by"}}},
+	[STABLE_POOL] = {"Pools",
+			 {{"name"},
+			  {"type"},
+			  {"target"},
+			  {"shared"},
+			  {"copies"},
+			  {"promised_bytes"},
+			  {"hosts", NULL, STABLE_POOL_HOST}}},
+	[STABLE_NETWORK] = {"Networks",
+			    {{"name"},
+			     {"kind"},
+			     {"gateway"},
+			     {"hosts", NULL, STABLE_NETWORK_HOST},
+			     {"members", NULL, STABLE_NETWORK_MEMBER}}},
+	[STABLE_NETWORK_HOST] = {"A network on a host", {{"host"}, {"ok"}, {"reason"}}},
+	[STABLE_NETWORK_MEMBER] = {"A network card in a network", {{"domain"}, {"mac"}, {"ip"}}},
+	[STABLE_USER] = {"Users", {{"name"}, {"roles"}, {"pam"}}},
+	[STABLE_POOL_HOST] = {"A pool on a host", {{"host"}, {"ok"}, {"reason"}, {"capacity_bytes"}, {"free_bytes"}}},
+};
+
+/* Returns a nested value such as "report.vnc", or NULL. Borrowed. */
+static json_t *find(const json_t *object, const char *path)
+{
+	for (;;) {
+		size_t len = strcspn(path, ".");
+		json_t *at = json_object_getn(object, path, len);
+
+		if (!at || path[len] == '\0')
+			return at;
+		object = at;
+		path += len + 1;
+	}
+}
+
+static json_t *inner_json(enum stable_kind kind, json_t *value)
+{
+	json_t *list, *item;
+	size_t i;
+
+	if (!json_is_array(value))
+		return stable_json(kind, json_incref(value));
+	list = json_array();
+	json_array_foreach (value, i, item)
+		json_array_append_new(list, stable_json(kind, json_incref(item)));
+	return list;
+}
+
+json_t *stable_json_with(enum stable_kind kind, json_t *computed, const ProtobufCMessage *message)
+{
+	json_t *shown = json_is_object(computed) ? json_object() : json_null();
+
+	for (const struct stable_key *k = stable_objects[kind].keys; json_is_object(computed) && k->key; k++) {
+		const char *path = k->from ? k->from : k->key;
+		json_t *value = json_incref(find(computed, path));
+
+		if (!value && message)
+			value = pbjson_from_path(message, path);
+		if (value && k->inner != STABLE_DOMAIN)
+			json_object_set_new_nocheck(shown, k->key, inner_json(k->inner, value));
+		else
+			json_object_set_nocheck(shown, k->key, value ? value : json_null());
+		json_decref(value);
+	}
+	json_decref(computed);
+	return shown;
+}
+
+json_t *stable_json(enum stable_kind kind, json_t *whole)
+{
+	return stable_json_with(kind, whole, NULL);
+}

@@ -1,0 +1,287 @@
+#include "lib/view/task_view.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "lib/cluster/units.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pbjson.h"
+
+const char *task_stage_word(Gantry__MigrationStage stage)
+{
+	static const char *const words[] = {"waiting",	     "pre-migration", "reservation", "pre-copy",
+					    "stop-and-copy", "commitment",    "activation"};
+
+	return (size_t)stage < ARRAY_SIZE(words) ? words[stage] : "unknown";
+}
+
+const char *task_subject(const Gantry__Task *task)
+{
+	return task->domain_name[0] ? task->domain_name : task->volume[0] ? task->volume : task->repository;
+}
+
+Gantry__MigrationStage task_stage(const Gantry__CtlTask *now)
+{
+	return now->progress && now->progress->stage > now->task->stage ? now->progress->stage : now->task->stage;
+}
+
+/* ---- as text */
+
+static void append_bytes(struct buf *out, const char *before, uint64_t bytes, const char *after)
+{
+	_cleanup_free_ char *text = units_format_bytes(bytes);
+
+	buf_printf(out, "%s%s%s", before, text, after);
+}
+
+static void append_ms(struct buf *out, const char *before, uint64_t ms, const char *after)
+{
+	_cleanup_free_ char *text = units_format_ms(ms);
+
+	buf_printf(out, "%s%s%s", before, text, after);
+}
+
+static char *take_text(struct buf *text)
+{
+	char *all = str_dup(buf_str(text));
+
+	buf_free(text);
+	return all;
+}
+
+bool task_text_names(const char *name, const char *text)
+{
+	size_t len = strlen(name);
+
+	return strncmp(text, name, len) == 0 && text[len] == ' ';
+}
+
+char *task_waiting_line(const Gantry__CtlTask *now)
+{
+	const Gantry__Domain *d = now->domain;
+	bool waits = d && d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING;
+	const char *reason = waits							    ? d->reason
+			     : d && d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_STARTING ? now->task->reason
+											    : "";
+
+	if (reason[0] == '\0')
+		return str_dup("");
+	bool named = task_text_names(d->spec->name, reason);
+	/* Without the name it would look as if the start had failed. */
+	return str_printf("%s%s%s%s", named ? "" : d->spec->name, named ? "" : ": ", reason,
+			  waits && d->start_failures > 0 ? "; trying another host" : "");
+}
+
+char *task_migration_line(const Gantry__CtlTask *now)
+{
+	const Gantry__MigrationProgress *p = now->progress;
+	Gantry__MigrationStage stage = task_stage(now);
+	struct buf line = {0};
+
+	if (stage == GANTRY__MIGRATION_STAGE__STAGE_NONE || (now->task->remote && now->task->remote->trouble))
+		return str_dup(now->task->reason[0] ? now->task->reason : "waiting for its turn");
+	buf_printf(&line, "stage %d/%d %s", (int)stage, TASK_STAGES, task_stage_word(stage));
+	/* The last progress of the copy is outdated once the domain runs on its new host, unless post-copy continues.
+	 */
+	if (!p || p->total_bytes == 0 || (stage == GANTRY__MIGRATION_STAGE__STAGE_ACTIVATION && !p->post_copy))
+		return take_text(&line);
+	if (p->post_copy)
+		buf_printf(&line, " (post-copy)");
+	else if (p->round != 0)
+		buf_printf(&line, ", round %u", p->round);
+	append_bytes(&line, ", ", p->remaining_bytes, " remaining");
+	append_bytes(&line, ", dirtied ", p->dirty_rate_bytes_per_s, "/s");
+	append_bytes(&line, ", sent ", p->throughput_bytes_per_s, "/s");
+	append_ms(&line, ", ", p->elapsed_ms, "");
+	if (p->expected_ms != 0)
+		append_ms(&line, ", ends in ", p->expected_ms, "");
+	if (p->downtime_ms != 0)
+		append_ms(&line, ", downtime ", p->downtime_ms, "");
+	return take_text(&line);
+}
+
+static void append_downtime(struct buf *out, const Gantry__MigrationFigures *f)
+{
+	const struct {
+		const char *name;
+		uint64_t us;
+	} parts[] = {{"last copy", f->last_copy_us},
+		     {"verification", f->verify_us},
+		     {"commit", f->commit_us},
+		     {"activation", f->activation_us}};
+	const char *between = "\n  of the downtime: ";
+
+	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
+		if (parts[i].us == 0 || f->downtime_ms == 0)
+			continue;
+		buf_printf(out, "%s%s %" PRIu64 ".%" PRIu64 " ms", between, parts[i].name, parts[i].us / 1000,
+			   parts[i].us % 1000 / 100);
+		between = ", ";
+	}
+}
+
+static void append_prediction(struct buf *out, const Gantry__MigrationPrediction *p)
+{
+	if (!p)
+		return;
+	append_ms(out, "\n  predicted: ", p->total_ms, "");
+	buf_printf(out, ", downtime %" PRIu64 " ms, %u round%s", p->downtime_ms, p->rounds, p->rounds == 1 ? "" : "s");
+}
+
+static char *migration_summary(const Gantry__Task *task)
+{
+	const Gantry__MigrationFigures *f = task->figures;
+	struct buf text = {0};
+
+	buf_printf(&text, "%s migrated from %s to %s", task->domain_name, task->source, task->destination);
+	if (!f)
+		return take_text(&text);
+	append_ms(&text, " in ", f->total_ms, "");
+	if (f->downtime_ms != 0)
+		buf_printf(&text, ", downtime %" PRIu64 " ms", f->downtime_ms);
+	else
+		buf_printf(&text, ", paused there");
+	buf_printf(&text, ", %u round%s%s", f->rounds, f->rounds == 1 ? "" : "s", f->post_copy ? " and post-copy" : "");
+	append_bytes(&text, ", ", f->transferred_bytes, " sent");
+	append_bytes(&text, " at ", f->throughput_bytes_per_s, "/s");
+	append_downtime(&text, f);
+	append_prediction(&text, f->prediction);
+	return take_text(&text);
+}
+
+static char *snapshot_summary(const Gantry__Task *task, const Gantry__Domain *d)
+{
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_SNAPSHOT_CREATE)
+		return str_printf("snapshot %s of %s is created", task->snapshot, task->domain_name);
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_SNAPSHOT_DELETE)
+		return str_printf("snapshot %s of %s is deleted", task->snapshot, task->domain_name);
+	return str_printf("%s is reverted to snapshot %s, and %s%s%s", task->domain_name, task->snapshot,
+			  d ? pbjson_enum_word(&gantry__domain_state__descriptor, d->state) : "gone",
+			  d && d->host[0] != '\0' ? " on " : "", d ? d->host : "");
+}
+
+/* ---- clones */
+
+char *task_failed_clones(const Gantry__Task *task)
+{
+	struct buf text = {0};
+
+	for (size_t i = 0; i < task->n_clones; i++)
+		if (task->clones[i]->state == GANTRY__CLONE_STATE__CLONE_STATE_FAILED)
+			buf_printf(&text, "%s: %s\n", task->clones[i]->name, task->clones[i]->reason);
+	return take_text(&text);
+}
+
+char *task_clones_line(const Gantry__Task *task)
+{
+	size_t done = 0;
+
+	for (size_t i = 0; i < task->n_clones; i++)
+		done += task->clones[i]->state == GANTRY__CLONE_STATE__CLONE_STATE_DONE;
+	return str_printf("%zu of %zu clones are created", done, task->n_clones);
+}
+
+static char *clones_summary(const Gantry__Task *task)
+{
+	struct buf text = {0};
+
+	for (size_t i = 0; i < task->n_clones; i++) {
+		const Gantry__Clone *clone = task->clones[i];
+		buf_printf(&text, "%s%s is %s%s", i ? "\n" : "", clone->name, clone->host[0] ? "on " : "made",
+			   clone->host);
+	}
+	return take_text(&text);
+}
+
+char *task_summary(const Gantry__CtlTask *end)
+{
+	const Gantry__Task *task = end->task;
+	const Gantry__Domain *d = end->domain;
+
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE)
+		return migration_summary(task);
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_CLONE)
+		return clones_summary(task);
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP_RESTORE && task->starts)
+		return str_printf("%s is restored, and runs on %s", task->domain_name, task->clones[0]->host);
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP_RESTORE)
+		return str_printf("%s is restored; start it with 'clusterctl start %s'", task->domain_name,
+				  task->domain_name);
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_SAVE)
+		return str_printf("%s is saved to %s", task->domain_name, task->volume);
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_VOLUME_MOVE)
+		return str_printf("%s is now in pool %s", task->volume, task->move_to);
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP)
+		return str_printf("%s is backed up to %s", task->domain_name, task->repository);
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_CHANGE ||
+	    task->kind == GANTRY__TASK_KIND__TASK_KIND_REPOSITORY_COPY)
+		return str_dup(task->reason);
+	if (task->snapshot[0] != '\0')
+		return snapshot_summary(task, d);
+	if (d && d->host[0] != '\0')
+		return str_printf("%s (ID %u) is %s on %s", d->spec->name, d->id,
+				  pbjson_enum_word(&gantry__domain_state__descriptor, d->state), d->host);
+	if (d)
+		return str_printf("%s is %s", d->spec->name,
+				  pbjson_enum_word(&gantry__domain_state__descriptor, d->state));
+	return str_printf("task %" PRIu64 " is done%s%s", task->id, task->reason[0] ? ": " : "", task->reason);
+}
+
+/* ---- for programs */
+
+static void set_text(json_t *json, const char *key, const char *text)
+{
+	json_object_set_new(json, key, json_string(text));
+}
+
+static void set_number(json_t *json, const char *key, uint64_t number)
+{
+	json_object_set_new(json, key, json_integer((json_int_t)number));
+}
+
+static void set_progress(json_t *json, const Gantry__MigrationProgress *p)
+{
+	static const Gantry__MigrationProgress none = GANTRY__MIGRATION_PROGRESS__INIT;
+
+	p = p ? p : &none;
+	set_number(json, "round", p->round);
+	set_number(json, "total_bytes", p->total_bytes);
+	set_number(json, "transferred_bytes", p->transferred_bytes);
+	set_number(json, "remaining_bytes", p->remaining_bytes);
+	set_number(json, "dirty_rate_bytes_per_s", p->dirty_rate_bytes_per_s);
+	set_number(json, "throughput_bytes_per_s", p->throughput_bytes_per_s);
+	set_number(json, "elapsed_ms", p->elapsed_ms);
+	json_object_set_new(json, "expected_ms",
+			    p->expected_ms ? json_integer((json_int_t)p->expected_ms) : json_null());
+	set_number(json, "downtime_ms", p->downtime_ms);
+	json_object_set_new(json, "post_copy", json_boolean(p->post_copy));
+	set_text(json, "note", p->note);
+}
+
+json_t *task_json(const Gantry__CtlTask *now)
+{
+	const Gantry__Task *task = now->task;
+	json_t *json = json_object();
+
+	set_number(json, "task", task->id);
+	set_text(json, "kind", pbjson_enum_word(&gantry__task_kind__descriptor, task->kind));
+	set_text(json, "domain", task->domain_name);
+	set_text(json, "source", task->source);
+	set_text(json, "destination", task->destination);
+	set_text(json, "state", pbjson_enum_word(&gantry__task_state__descriptor, task->state));
+	set_text(json, "reason", task->reason);
+	if (task->snapshot[0] != '\0')
+		set_text(json, "snapshot", task->snapshot);
+	if (now->progress && !now->ended && task->kind != GANTRY__TASK_KIND__TASK_KIND_MIGRATE)
+		set_progress(json, now->progress);
+	if (task->kind != GANTRY__TASK_KIND__TASK_KIND_MIGRATE)
+		return json;
+	set_text(json, "stage", task_stage_word(task_stage(now)));
+	set_number(json, "stage_number", (uint64_t)task_stage(now));
+	if (!now->ended)
+		set_progress(json, now->progress);
+	else if (task->figures)
+		json_object_set_new(json, "figures", pbjson_from_message(&task->figures->base, true));
+	return json;
+}

@@ -1,0 +1,146 @@
+#include "lib/view/view_find.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "lib/cluster/derived.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pbjson.h"
+
+const Gantry__Host *view_host(const Gantry__CtlModel *m, const char *name)
+{
+	for (size_t i = 0; i < m->model->n_hosts; i++)
+		if (strcmp(m->model->hosts[i]->name, name) == 0)
+			return m->model->hosts[i];
+	return NULL;
+}
+
+const Gantry__Host *view_host_by_node(const Gantry__CtlModel *m, uint32_t node_id)
+{
+	for (size_t i = 0; i < m->model->n_hosts; i++)
+		if (m->model->hosts[i]->node_id == node_id)
+			return m->model->hosts[i];
+	return NULL;
+}
+
+const Gantry__HostSoft *view_host_soft(const Gantry__CtlModel *m, uint32_t node_id)
+{
+	size_t at = derived_soft_position(m, node_id);
+
+	if (at < m->n_soft && m->soft[at]->node_id == node_id)
+		return m->soft[at];
+	/* Release 0.1 does not sort them. It has no more hosts than this. */
+	for (size_t i = 0; i < m->n_soft && i < LIMIT_MEMBERS; i++)
+		if (m->soft[i]->node_id == node_id)
+			return m->soft[i];
+	return NULL;
+}
+
+const Gantry__Pool *view_pool(const Gantry__CtlModel *m, const char *name)
+{
+	for (size_t i = 0; i < m->model->n_pools; i++)
+		if (strcmp(m->model->pools[i]->name, name) == 0)
+			return m->model->pools[i];
+	return NULL;
+}
+
+const Gantry__Network *view_network(const Gantry__CtlModel *m, const char *name)
+{
+	for (size_t i = 0; i < m->model->n_networks; i++)
+		if (strcmp(m->model->networks[i]->name, name) == 0)
+			return m->model->networks[i];
+	return NULL;
+}
+
+const Gantry__Domain *view_domain(const Gantry__CtlModel *m, const char *name)
+{
+	char id[16];
+
+	for (size_t i = 0; i < m->model->n_domains; i++) {
+		const Gantry__Domain *d = m->model->domains[i];
+		if (strcmp(d->spec->name, name) == 0 || strcmp(d->spec->uuid, name) == 0)
+			return d;
+		/* Compares IDs only if the name can be a number, because there may be thousands of domains. */
+		if (name[0] < '0' || name[0] > '9')
+			continue;
+		snprintf(id, sizeof(id), "%u", d->id);
+		if (strcmp(id, name) == 0)
+			return d;
+	}
+	return NULL;
+}
+
+const Gantry__DomainReport *view_domain_report(const Gantry__CtlModel *m, const Gantry__Domain *d)
+{
+	const Gantry__Host *host = view_host(m, d->host);
+	const Gantry__HostSoft *soft = view_host_soft(m, host ? host->node_id : 0); /* 0: the user sees no hosts */
+
+	for (size_t i = 0; soft && i < soft->n_domains; i++)
+		if (strcmp(soft->domains[i]->uuid, d->spec->uuid) == 0 && soft->domains[i]->generation == d->generation)
+			return soft->domains[i];
+	return NULL;
+}
+
+const Gantry__SavedImage *view_image_of_domain(const Gantry__CtlModel *m, const Gantry__Domain *d)
+{
+	for (size_t i = 0; d && i < m->model->n_images; i++) {
+		const Gantry__SavedImage *image = m->model->images[i];
+		if (strcmp(image->domain_uuid, d->spec->uuid) == 0 &&
+		    image->state == GANTRY__IMAGE_STATE__IMAGE_STATE_READY && !image->domain_stays)
+			return image;
+	}
+	return NULL;
+}
+
+const char *view_state_word(const Gantry__CtlModel *m, const Gantry__Domain *d)
+{
+	if (d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED && view_image_of_domain(m, d))
+		return "saved";
+	return pbjson_enum_word(&gantry__domain_state__descriptor, d->state);
+}
+
+const Gantry__NetworkReport *view_network_report(const Gantry__HostSoft *soft, const Gantry__Network *n)
+{
+	for (size_t i = 0; soft && i < soft->n_networks; i++)
+		if (strcmp(soft->networks[i]->name, n->name) == 0 && soft->networks[i]->number == n->number)
+			return soft->networks[i];
+	return NULL;
+}
+
+size_t view_domains_on(const Gantry__CtlModel *m, const char *host)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < m->model->n_domains; i++)
+		n += strcmp(m->model->domains[i]->host, host) == 0;
+	return n;
+}
+
+const Gantry__HostTrouble *view_host_trouble(const Gantry__CtlModel *m, uint32_t node_id, const char *kind)
+{
+	const Gantry__HostSoft *soft = view_host_soft(m, node_id);
+
+	for (size_t i = 0; soft && i < soft->n_troubles; i++)
+		if (strcmp(soft->troubles[i]->kind, kind) == 0)
+			return soft->troubles[i];
+	return NULL;
+}
+
+char *view_bridge_warning(const Gantry__CtlModel *m, const Gantry__DomainSpec *spec)
+{
+	const Gantry__HostTrouble *trouble = NULL;
+	bool wanted = false;
+
+	for (size_t i = 0; i < spec->n_nics; i++)
+		wanted = wanted || spec->nics[i]->bridge[0] == '\0';
+	for (size_t i = 0; wanted && i < m->model->n_hosts; i++) {
+		trouble = view_host_trouble(m, m->model->hosts[i]->node_id, "bridge-alone");
+		if (!trouble && m->model->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
+			return NULL;
+	}
+	return !trouble ? NULL
+			: str_printf("domain %s will have no network connection: no host has a bridge with an uplink; "
+				     "see 'clusterctl cluster verify'",
+				     spec->name);
+}

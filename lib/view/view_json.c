@@ -1,0 +1,253 @@
+#include "lib/view/view_json.h"
+
+#include <string.h>
+
+#include "lib/cluster/derived.h"
+#include "lib/cluster/network_kind.h"
+#include "lib/cluster/object_words.h"
+#include "lib/view/host_view.h"
+#include "lib/view/pool_room.h"
+#include "lib/view/stable_json.h"
+#include "lib/view/task_view.h"
+#include "lib/view/view_find.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pbjson.h"
+
+json_t *view_pending_json(const Gantry__Domain *d)
+{
+	json_t *next = pbjson_from_message(&d->next_spec->base, true), *pending = json_object();
+
+	for (size_t i = 0; i < d->n_pending; i++)
+		json_object_set(pending, d->pending[i], json_object_get(next, d->pending[i]));
+	json_decref(next);
+	return pending;
+}
+
+/* Keys are spelt as `set-data` takes them. Of a value that is no text, unprintable bytes are written as \xNN. */
+static json_t *data_json(const Gantry__DomainData *data)
+{
+	json_t *json = json_object();
+
+	for (size_t i = 0; data && i < data->n_nodes; i++) {
+		const Gantry__DataNode *node = data->nodes[i];
+		struct buf key = {0}, value = {0};
+		bool in_data = !strncmp(node->key, "data/", strlen("data/"));
+
+		buf_printf(&key, in_data ? "%s" : "/%s", node->key + (in_data ? strlen("data/") : 0));
+		buf_printf(&value, "%s", node->value);
+		for (const uint8_t *p = node->binary.data; p && p < node->binary.data + node->binary.len; p++)
+			buf_printf(&value, *p >= ' ' && *p <= '~' && *p != '\\' ? "%c" : "\\x%02x", *p);
+		json_object_set_new(json, buf_str(&key), json_string(buf_str(&value)));
+		buf_free(&key);
+		buf_free(&value);
+	}
+	return json;
+}
+
+json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, bool whole)
+{
+	const Gantry__DomainReport *report = m ? view_domain_report(m, d) : NULL;
+	json_t *json = whole ? pbjson_from_message(&d->base, true) : json_object();
+
+	if (whole) {
+		json_object_del(json, "next_spec");
+		json_object_set_new(json, "pending", d->next_spec ? view_pending_json(d) : json_object());
+	}
+	json_object_set_new(json, "name", json_string(d->spec->name));
+	if (report)
+		json_object_set_new(json, "report", pbjson_from_message(&report->base, true));
+	if (whole)
+		return json;
+	if (m)
+		json_object_set_new(json, "state", json_string(view_state_word(m, d)));
+	json_object_set_new(json, "data", data_json(d->data));
+	json_object_set_new(json, "data_cut", json_boolean(d->data && d->data->cut));
+	return stable_json_with(STABLE_DOMAIN, json, &d->base);
+}
+
+json_t *view_host_json(const Gantry__CtlModel *m, const Gantry__Host *h, bool whole)
+{
+	const Gantry__HostSoft *soft = view_host_soft(m, h->node_id);
+	json_t *json = pbjson_from_message(&h->base, true);
+
+	json_object_set_new(json, "domains", json_integer((json_int_t)view_domains_on(m, h->name)));
+	json_object_set_new(json, "role", json_string(host_view_role(m, h)));
+	json_object_set_new(json, "awaited", json_boolean(host_view_is_awaited(m, h)));
+	json_object_set_new(json, "leader", json_boolean(m->model->leader == h->node_id));
+	if (soft)
+		json_object_set_new(json, "memory_free_bytes", json_integer((json_int_t)soft->memory_free_bytes));
+	if (soft && soft->load)
+		json_object_set_new(json, "cpus_busy", json_real(soft->load->load_1m_permille / 1000.0));
+	return whole ? json : stable_json(STABLE_HOST, json);
+}
+
+/* Lists the domains that use it. */
+static json_t *volume_users(const Gantry__CtlModel *m, const Gantry__Volume *v)
+{
+	json_t *users = json_array();
+
+	for (size_t i = 0; i < m->model->n_domains; i++) {
+		const Gantry__DomainSpec *spec = m->model->domains[i]->spec;
+
+		for (size_t j = 0; j < spec->n_disks; j++)
+			if (strcmp(spec->disks[j]->pool, v->pool) == 0 && strcmp(spec->disks[j]->volume, v->name) == 0)
+				json_array_append_new(users, json_string(spec->name));
+	}
+	return users;
+}
+
+json_t *view_volume_json(const Gantry__CtlModel *m, const Gantry__Volume *v, bool whole)
+{
+	json_t *item = pbjson_from_message(&v->base, true);
+
+	json_object_set_new(item, "used_by", volume_users(m, v));
+	return whole ? item : stable_json(STABLE_VOLUME, item);
+}
+
+json_t *view_pool_json(const Gantry__CtlModel *m, const Gantry__Pool *p, bool whole)
+{
+	json_t *item = pbjson_from_message(&p->base, true), *hosts = json_array();
+
+	for (size_t i = 0; i < m->n_soft; i++) {
+		const Gantry__PoolReport *report = derived_pool_report(m->soft[i], p);
+		const Gantry__Host *host = view_host_by_node(m, m->soft[i]->node_id);
+		json_t *said = report ? pbjson_from_message(&report->base, true) : NULL;
+
+		if (!said)
+			continue;
+		json_object_set_new(said, "host", json_string(host ? host->name : "a removed host"));
+		json_array_append_new(hosts, said);
+	}
+	json_object_set_new(item, "promised_bytes", json_integer((json_int_t)pool_promised_bytes(m->model, p->name)));
+	json_object_set_new(item, "hosts", hosts);
+	return whole ? item : stable_json(STABLE_POOL, item);
+}
+
+/* Lists the network's domains with their addresses. */
+static json_t *members(const Gantry__CtlModel *m, const Gantry__Network *n)
+{
+	json_t *all = json_array();
+
+	for (size_t i = 0; i < m->model->n_domains; i++) {
+		const Gantry__DomainSpec *spec = m->model->domains[i]->spec;
+
+		for (size_t k = 0; k < spec->n_nics; k++)
+			if (strcmp(spec->nics[k]->bridge, n->name) == 0)
+				json_array_append_new(all, json_pack("{s:s, s:s, s:s}", "domain", spec->name, "mac",
+								     spec->nics[k]->mac, "ip", spec->nics[k]->ip));
+	}
+	return all;
+}
+
+/* Lists the network's state on the hosts. */
+static json_t *network_hosts(const Gantry__CtlModel *m, const Gantry__Network *n)
+{
+	json_t *hosts = json_array();
+
+	for (size_t i = 0; i < m->model->n_hosts; i++) {
+		const Gantry__Host *h = m->model->hosts[i];
+		const Gantry__NetworkReport *said = view_network_report(view_host_soft(m, h->node_id), n);
+
+		if (said)
+			json_array_append_new(hosts, json_pack("{s:s, s:b, s:s}", "host", h->name, "ok", said->ok,
+							       "reason", said->reason));
+	}
+	return hosts;
+}
+
+json_t *view_network_json(const Gantry__CtlModel *m, const Gantry__Network *n, bool whole)
+{
+	json_t *item = pbjson_from_message(&n->base, true);
+	_cleanup_free_ char *kind = network_kind_text(n);
+
+	json_object_set_new(item, "kind", json_string(kind));
+	json_object_set_new(item, "hosts", network_hosts(m, n));
+	json_object_set_new(item, "members", members(m, n));
+	return whole ? item : stable_json(STABLE_NETWORK, item);
+}
+
+static bool has_disk(const Gantry__Domain *d, const char *pool, const char *volume)
+{
+	for (size_t i = 0; i < d->spec->n_disks; i++)
+		if (strcmp(d->spec->disks[i]->pool, pool) == 0 && strcmp(d->spec->disks[i]->volume, volume) == 0)
+			return true;
+	return false;
+}
+
+/* Lists the volumes that use this one as their backing volume. */
+static json_t *users_json(const Gantry__ClusterModel *m, const Gantry__Domain *d)
+{
+	json_t *users = json_array();
+
+	for (size_t i = 0; i < m->n_volumes; i++)
+		if (m->volumes[i]->stands_on[0] != '\0' && has_disk(d, m->volumes[i]->pool, m->volumes[i]->stands_on))
+			json_array_append_new(users, json_sprintf("%s/%s", m->volumes[i]->pool, m->volumes[i]->name));
+	return users;
+}
+
+json_t *view_template_json(const Gantry__CtlModel *m, const Gantry__Domain *d)
+{
+	json_t *disks = json_array();
+
+	for (size_t i = 0; i < d->spec->n_disks; i++)
+		if (d->spec->disks[i]->volume[0] != '\0')
+			json_array_append_new(
+				disks, json_sprintf("%s/%s", d->spec->disks[i]->pool, d->spec->disks[i]->volume));
+	return json_pack("{s:s, s:s, s:I, s:I, s:o, s:o}", "name", d->spec->name, "uuid", d->spec->uuid, "memory_bytes",
+			 (json_int_t)d->spec->memory_bytes, "vcpus", (json_int_t)d->spec->vcpus, "volumes", disks,
+			 "used_by", users_json(m->model, d));
+}
+
+static Gantry__MigrationProgress *progress_of(const Gantry__CtlModel *m, const Gantry__Task *task)
+{
+	for (size_t i = 0; m && i < m->n_soft; i++)
+		for (size_t k = 0; k < m->soft[i]->n_progress; k++)
+			if (m->soft[i]->progress[k]->task_id == task->id)
+				return m->soft[i]->progress[k];
+	return NULL;
+}
+
+json_t *view_task_json(const Gantry__CtlModel *m, const Gantry__Task *task, bool whole)
+{
+	const Gantry__CtlTask now = {.task = (Gantry__Task *)task, .progress = progress_of(m, task)};
+	json_t *json = pbjson_from_message(&task->base, true);
+
+	if (whole)
+		return json;
+	json_object_set_new(json, "stage",
+			    task->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE
+				    ? json_string(task_stage_word(task_stage(&now)))
+				    : json_null());
+	if (now.progress && task->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
+		json_object_set_new(json, "progress", pbjson_from_message(&now.progress->base, true));
+	return stable_json(STABLE_TASK, json);
+}
+
+json_t *view_event_json(const Gantry__Event *e, bool whole)
+{
+	json_t *json = pbjson_from_message(&e->base, true);
+
+	return whole ? json : stable_json(STABLE_EVENT, json);
+}
+
+json_t *view_backup_json(const Gantry__Backup *b, const char *repository, const char *damage)
+{
+	Gantry__Backup copy = *b;
+	json_t *json;
+
+	copy.spec = NULL;
+	json = pbjson_from_message(&copy.base, true);
+	json_object_del(json, "spec");
+	json_object_set_new(json, "repository", json_string(repository));
+	json_object_set_new(json, "damage", damage ? json_string(damage) : json_null());
+	return json;
+}
+
+json_t *view_rule_json(const Gantry__PlacementRule *r)
+{
+	json_t *json = pbjson_from_message(&r->base, true);
+
+	json_object_set_new(json, "kind", json_string(rule_kind_word(r->kind)));
+	return json;
+}

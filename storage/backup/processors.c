@@ -1,0 +1,69 @@
+#include "storage/backup/processors.h"
+
+#include <limits.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <time.h>
+#include <unistd.h>
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
+static unsigned busy, most = UINT_MAX;
+
+/* Returns the seconds that all processors together have been idle; proc(5), "stat". */
+static double idle_s(void)
+{
+	FILE *f = fopen("/proc/stat", "re");
+	unsigned long long idle = 0, wait = 0;
+
+	if (f) {
+		if (fscanf(f, "cpu %*u %*u %*u %llu %llu", &idle, &wait) != 2)
+			idle = wait = 0;
+		fclose(f);
+	}
+	return (double)(idle + wait) / (double)sysconf(_SC_CLK_TCK);
+}
+
+/* Waits for those that still compute, but not long: one may read a disk that does not answer. */
+static void set_most(unsigned n)
+{
+	struct timespec until;
+
+	clock_gettime(CLOCK_REALTIME, &until);
+	until.tv_sec++;
+	pthread_mutex_lock(&lock);
+	most = n;
+	while (!most && busy && pthread_cond_timedwait(&changed, &lock, &until) == 0)
+		;
+	pthread_cond_broadcast(&changed);
+	pthread_mutex_unlock(&lock);
+}
+
+void processors_share(void)
+{
+	const struct timespec look = {.tv_nsec = PROCESSORS_LOOK_MS * 1000000};
+	double before, idle;
+
+	set_most(0);
+	before = idle_s();
+	nanosleep(&look, NULL);
+	idle = (idle_s() - before) * 1000 / PROCESSORS_LOOK_MS;
+	set_most(idle < 1.5 ? 1 : (unsigned)(idle + 0.5));
+}
+
+void processors_enter(void)
+{
+	pthread_mutex_lock(&lock);
+	while (busy >= most)
+		pthread_cond_wait(&changed, &lock);
+	busy++;
+	pthread_mutex_unlock(&lock);
+}
+
+void processors_leave(void)
+{
+	pthread_mutex_lock(&lock);
+	busy--;
+	pthread_cond_broadcast(&changed);
+	pthread_mutex_unlock(&lock);
+}

@@ -1,0 +1,206 @@
+/* Reads all chunks of one or all backups. The repository gets a list of damaged ones, and the next backups that have
+ * their content store them again. */
+#include <errno.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "storage/backup/disk_index.h"
+#include "storage/backup/name_set.h"
+#include "storage/backup/program/crew.h"
+#include "storage/backup/program/job.h"
+#include "storage/backup/program/verbs.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+
+/* Good chunks by the beginning of their names: those that many backups share are read once. A chunk may take the place
+ * of another one, which is then read again: that is only slower. */
+#define SEEN (4u << 20)
+
+struct verify {
+	const Gantry__BackupJob *job;
+	struct repo *repo;
+	struct crew *crew;
+	atomic_uint_fast64_t *seen; /* SEEN elements */
+	uint64_t found;		    /* backups */
+	struct err why;		    /* of the error that verify_backup() returned */
+
+	/* The backup in progress. */
+	const Gantry__BackupDisk *disk;
+	struct disk_index *index;
+	pthread_mutex_t lock; /* of index and all that follows */
+	char **damage;	      /* texts, at most LIMIT_BACKUP_DAMAGE and one */
+	size_t n_damage;
+	struct chunk_name *names; /* of damaged chunks */
+	size_t n_names;
+	bool list_damaged; /* the disk's list of chunks */
+};
+
+static bool is_damage(int rc)
+{
+	return rc == -ENOENT || rc == -EBADMSG;
+}
+
+static void add_name(struct verify *v, const struct chunk_name *name)
+{
+	v->names = mem_realloc(v->names, mem_room(v->n_names + 1) * sizeof(*v->names));
+	v->names[v->n_names++] = *name;
+}
+
+/* name: zeros if the chunk is not known, because the list of chunks is damaged */
+static void add_damage(struct verify *v, const struct chunk_name *name, const struct err *why)
+{
+	_cleanup_free_ char *text = str_printf("disk %s: %s", v->disk->vdev, why->text);
+
+	pthread_mutex_lock(&v->lock);
+	if (v->n_damage < LIMIT_BACKUP_DAMAGE)
+		pb_string_append(&v->damage, &v->n_damage, text);
+	else if (v->n_damage == LIMIT_BACKUP_DAMAGE)
+		pb_string_append(&v->damage, &v->n_damage, "and more");
+	if (chunk_name_is_zero(name))
+		v->list_damaged = true;
+	else
+		add_name(v, name);
+	pthread_mutex_unlock(&v->lock);
+}
+
+static int verify_chunk(void *data, struct crew_hand *hand, uint64_t chunk, struct err *err)
+{
+	struct verify *v = data;
+	uint64_t chunk_bytes = repo_mark(v->repo)->chunk_bytes, left = v->disk->size_bytes - chunk * chunk_bytes;
+	uint64_t len = left < chunk_bytes ? left : chunk_bytes, begin;
+	struct chunk_name name = {0};
+	int rc;
+
+	pthread_mutex_lock(&v->lock);
+	rc = disk_index_get(v->index, hand->repo, chunk, &name, err);
+	pthread_mutex_unlock(&v->lock);
+	memcpy(&begin, name.bytes, sizeof(begin));
+	if (!rc && !chunk_name_is_zero(&name) && atomic_load(&v->seen[begin % SEEN]) != begin) {
+		crew_pace(v->crew, len);
+		rc = repo_get(hand->repo, &name, hand->buffer, len, err);
+		if (!rc)
+			atomic_store(&v->seen[begin % SEEN], begin);
+	}
+	crew_done(v->crew, len);
+	if (!is_damage(rc))
+		return rc;
+	add_damage(v, &name, err);
+	return 0;
+}
+
+static int verify_disk(struct verify *v, const Gantry__BackupDisk *disk, struct err *err)
+{
+	const struct chunk_name *lists = (const struct chunk_name *)disk->index.data;
+	int rc;
+
+	v->disk = disk;
+	v->index = NULL;
+	v->list_damaged = false;
+	rc = disk_index_open(v->repo, disk, &v->index, err);
+	if (!rc)
+		rc = crew_run(v->crew, disk_index_chunks(v->index), verify_chunk, v, err);
+	disk_index_free(v->index);
+	if (is_damage(rc)) {
+		add_damage(v, &(struct chunk_name){0}, err);
+		rc = 0;
+	}
+	/* Which part of the list is damaged does not matter: good chunks may be stored again as well. */
+	for (size_t i = 0; v->list_damaged && i < disk->index.len / sizeof(*lists); i++)
+		if (!chunk_name_is_zero(&lists[i]))
+			add_name(v, &lists[i]);
+	return rc;
+}
+
+/* Reports a backup that is damaged, to the agent and in the repository. */
+static int report_damage(struct verify *v, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b)
+{
+	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
+	Gantry__Backup id = GANTRY__BACKUP__INIT;
+	int rc;
+
+	if (!v->n_damage)
+		return 0;
+	id.domain_uuid = (char *)domain_uuid;
+	id.domain_name = b ? b->domain_name : id.domain_name;
+	id.time_ms = time_ms;
+	step.backup = &id;
+	step.damage = v->damage;
+	step.n_damage = v->n_damage;
+	job_report(&step);
+	rc = repo_report_damage(v->repo, v->names, v->n_names, &v->why);
+	for (size_t i = 0; i < v->n_damage; i++)
+		free(v->damage[i]);
+	free(TAKE_PTR(v->damage));
+	free(TAKE_PTR(v->names));
+	v->n_damage = v->n_names = 0;
+	return rc;
+}
+
+static bool is_wanted(const struct verify *v, uint64_t time_ms)
+{
+	return !v->job->backup || !v->job->backup->time_ms || v->job->backup->time_ms == time_ms;
+}
+
+static int expect_backup(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
+			 const struct err *why)
+{
+	struct verify *v = data;
+
+	v->found += is_wanted(v, time_ms);
+	for (size_t i = 0; b && is_wanted(v, time_ms) && i < b->n_disks; i++)
+		crew_expect(v->crew, (int64_t)b->disks[i]->size_bytes);
+	return 0;
+}
+
+static int verify_backup(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
+			 const struct err *why)
+{
+	struct verify *v = data;
+	int rc = 0;
+
+	if (!is_wanted(v, time_ms))
+		return 0;
+	if (!b)
+		pb_string_append(&v->damage, &v->n_damage, why->text);
+	for (size_t i = 0; b && i < b->n_disks && !rc; i++)
+		rc = verify_disk(v, b->disks[i], &v->why);
+	rc = rc ?: report_damage(v, domain_uuid, time_ms, b);
+	if (!rc)
+		v->why = (struct err){0}; /* that of damage */
+	return rc;
+}
+
+static int verify_all(struct verify *v, const char *domain_uuid, struct err *err)
+{
+	struct repo *list;
+	int rc = repo_share(v->repo, &list, err);
+
+	if (rc)
+		return rc;
+	rc = repo_list(list, domain_uuid, expect_backup, v, err);
+	if (!rc && domain_uuid && !v->found)
+		rc = err_set(err, ENOENT, "the repository has no such backup of domain %s", domain_uuid);
+	if (!rc)
+		rc = repo_list(list, domain_uuid, verify_backup, v, err);
+	if (v->why.text[0] && err)
+		*err = v->why;
+	repo_close(list);
+	return rc;
+}
+
+int backup_verify(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+{
+	struct verify v = {.job = job, .repo = repo, .lock = PTHREAD_MUTEX_INITIALIZER};
+	int rc = crew_new(repo, NULL, job->bandwidth_bytes_per_s, &v.crew, err);
+
+	if (rc)
+		return rc;
+	v.seen = mem_alloc(SEEN * sizeof(*v.seen));
+	rc = verify_all(&v, job->backup ? job->backup->domain_uuid : NULL, err);
+	free(v.seen);
+	crew_free(v.crew);
+	return rc;
+}

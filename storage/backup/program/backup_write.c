@@ -1,0 +1,173 @@
+/* Writes a disk of a backup into a raw volume, with several threads. (Only QEMU can write other volumes: it reads the
+ * disk from backup_serve.c.) */
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "storage/backup/disk_index.h"
+#include "storage/backup/program/crew.h"
+#include "storage/backup/program/verbs.h"
+#include "lib/base/buf.h"
+
+#define BLOCK (64u << 10)
+
+struct volume {
+	int fd;
+	bool is_device; /* which may have old data */
+	uint64_t size;
+	uint32_t chunk_bytes;
+	struct crew *crew;
+	struct repo *repo; /* for index */
+	struct disk_index *index;
+	pthread_mutex_t lock; /* of index */
+};
+
+static int write_failed(struct err *err)
+{
+	return err_set(err, errno, "cannot write the volume: %s", strerror(errno));
+}
+
+static int open_volume(struct volume *v, const char *path, struct err *err)
+{
+	struct stat st;
+	off_t end;
+
+	v->fd = open(path, O_WRONLY | O_CLOEXEC);
+	if (v->fd < 0 || fstat(v->fd, &st) < 0)
+		return write_failed(err);
+	v->is_device = S_ISBLK(st.st_mode);
+	/* Past the page cache if the file system can: QEMU will not read the volume from there. */
+	(void)fcntl(v->fd, F_SETFL, O_DIRECT);
+	if (!v->is_device)
+		return ftruncate(v->fd, (off_t)v->size) < 0 ? write_failed(err) : 0;
+	end = lseek(v->fd, 0, SEEK_END);
+	if (end < 0 || (uint64_t)end < v->size)
+		return err_set(err, ENOSPC, "the volume is smaller than the disk in the backup");
+	return 0;
+}
+
+static int write_all(const struct volume *v, const uint8_t *data, size_t len, uint64_t offset, struct err *err)
+{
+	for (size_t done = 0; done < len;) {
+		ssize_t n = pwrite(v->fd, data + done, len - done, (off_t)(offset + done));
+
+		/* Direct I/O refuses a last block that is smaller than those of the device. */
+		if (n < 0 && errno == EINVAL && fcntl(v->fd, F_SETFL, 0) == 0)
+			n = pwrite(v->fd, data + done, len - done, (off_t)(offset + done));
+		if (n < 0 && errno != EINTR)
+			return write_failed(err);
+		done += n > 0 ? (size_t)n : 0;
+	}
+	return 0;
+}
+
+static size_t block_len(size_t left)
+{
+	return left < BLOCK ? left : BLOCK;
+}
+
+/* Frees blocks of zeros, so that a file takes no more room than the guest's data. They read as zeros in any case. */
+static int write_data(const struct volume *v, const uint8_t *data, size_t len, uint64_t offset, struct err *err)
+{
+	int rc = 0;
+
+	for (size_t at = 0, end; at < len && !rc; at = end) {
+		bool zeros = !v->is_device && mem_is_zero(data + at, block_len(len - at));
+
+		for (end = at + block_len(len - at); end < len; end += block_len(len - end))
+			if (!v->is_device && mem_is_zero(data + end, block_len(len - end)) != zeros)
+				break;
+		if (zeros)
+			(void)fallocate(v->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)(offset + at),
+					(off_t)(end - at));
+		else
+			rc = write_all(v, data + at, end - at, offset + at, err);
+	}
+	return rc;
+}
+
+/* Allocates the chunks that have data: ext4 takes direct writes into holes only one at a time. Errors are left to the
+ * writes. */
+static void allocate(const struct volume *v)
+{
+	uint64_t n = disk_index_chunks(v->index), from = 0;
+	struct chunk_name name;
+
+	for (uint64_t c = 0; c <= n; c++) {
+		uint64_t begin = from * v->chunk_bytes, end = c < n ? c * v->chunk_bytes : v->size;
+
+		if (c < n && disk_index_get(v->index, v->repo, c, &name, NULL) != 0)
+			return;
+		if (c < n && !chunk_name_is_zero(&name))
+			continue;
+		if (from < c && fallocate(v->fd, 0, (off_t)begin, (off_t)(end - begin)) < 0)
+			return;
+		from = c + 1;
+	}
+}
+
+/* Frees the blocks of a thin volume; other devices write zeros. */
+static int write_zeros(const struct volume *v, size_t len, uint64_t offset, struct err *err)
+{
+	if (fallocate(v->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)offset, (off_t)len) < 0 &&
+	    fallocate(v->fd, FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE, (off_t)offset, (off_t)len) < 0)
+		return write_failed(err);
+	return 0;
+}
+
+static int write_chunk(void *data, struct crew_hand *hand, uint64_t chunk, struct err *err)
+{
+	struct volume *v = data;
+	uint64_t offset = chunk * v->chunk_bytes, left = v->size - offset;
+	size_t len = left < v->chunk_bytes ? left : v->chunk_bytes;
+	struct chunk_name name;
+	int rc;
+
+	pthread_mutex_lock(&v->lock);
+	rc = disk_index_get(v->index, v->repo, chunk, &name, err);
+	pthread_mutex_unlock(&v->lock);
+	if (rc)
+		return rc;
+	if (!chunk_name_is_zero(&name))
+		rc = repo_get(hand->repo, &name, hand->buffer, len, err)
+			     ?: write_data(v, hand->buffer, len, offset, err);
+	else if (v->is_device)
+		rc = write_zeros(v, len, offset, err);
+	crew_done(v->crew, len);
+	return rc;
+}
+
+int backup_write(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+{
+	struct volume v = {
+		.fd = -1, .repo = repo, .chunk_bytes = repo_mark(repo)->chunk_bytes, .lock = PTHREAD_MUTEX_INITIALIZER};
+	Gantry__Backup *b = NULL;
+	int rc = repo_backup(repo, job->backup->domain_uuid, job->backup->time_ms, &b, err);
+
+	if (!rc && job->disk >= b->n_disks)
+		rc = err_set(err, ENOENT, "the backup has no disk %u, but %zu disks", job->disk, b->n_disks);
+	if (!rc)
+		rc = disk_index_open(repo, b->disks[job->disk], &v.index, err);
+	if (!rc) {
+		v.size = b->disks[job->disk]->size_bytes;
+		rc = open_volume(&v, job->path, err);
+	}
+	if (!rc && !v.is_device)
+		allocate(&v);
+	if (!rc)
+		rc = crew_new(repo, NULL, 0, &v.crew, err);
+	if (!rc)
+		rc = crew_run(v.crew, disk_index_chunks(v.index), write_chunk, &v, err);
+	if (!rc && fsync(v.fd) < 0)
+		rc = write_failed(err);
+	if (v.fd >= 0)
+		close(v.fd);
+	crew_free(v.crew);
+	disk_index_free(v.index);
+	if (b)
+		gantry__backup__free_unpacked(b, NULL);
+	return rc;
+}

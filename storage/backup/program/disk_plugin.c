@@ -1,0 +1,198 @@
+/* The plugin of nbdkit that serves a disk of a backup. gantry-backup replaces itself by nbdkit, so this continues the
+ * job of gantry-backup: it reports on standard output, and ends when standard input closes. */
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define NBDKIT_API_VERSION 2
+#include <nbdkit-plugin.h>
+
+#include "storage/backup/program/job.h"
+#include "storage/backup/program/disk_reader.h"
+#include "lib/base/buf.h"
+
+#define THREAD_MODEL NBDKIT_THREAD_MODEL_PARALLEL
+
+static Gantry__BackupJob *job;
+static int standard[2]; /* input and output, which nbdkit replaces by /dev/null */
+static Gantry__Backup *backup;
+static struct repo *repo; /* has the run; after the start only for the thread that renews it */
+static struct disk_reader *reader;
+
+/* Also on standard error: nbdkit fails without a reason of its own. */
+static int fail(const struct err *err)
+{
+	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
+
+	step.ended = true;
+	step.error = (char *)err->text;
+	job_report(&step);
+	nbdkit_error("%s", err->text);
+	return -1;
+}
+
+static int plugin_config(const char *key, const char *value)
+{
+	struct err err = {0};
+	int fd = atoi(value);
+
+	if (strcmp(key, "job") != 0 || job) {
+		nbdkit_error("unknown parameter '%s': gantry-backup starts this plugin", key);
+		return -1;
+	}
+	if (job_read(fd, &job, &err) != 0)
+		return fail(&err);
+	close(fd);
+	for (int i = 0; i < 2; i++)
+		standard[i] = fcntl(i, F_DUPFD_CLOEXEC, 3);
+	return 0;
+}
+
+static const Gantry__BackupDisk *plugin_disk(void)
+{
+	return backup->disks[job->disk];
+}
+
+static int open_backup(struct err *err)
+{
+	int rc = repo_open(job->repository, false, &repo, err);
+
+	if (!rc)
+		rc = repo_run_begin_reading(repo, job->run, err);
+	if (!rc)
+		rc = repo_backup(repo, job->backup->domain_uuid, job->backup->time_ms, &backup, err);
+	if (!rc && job->disk >= backup->n_disks)
+		rc = err_set(err, ENOENT, "the backup has no disk %u", job->disk);
+	return rc ?: disk_reader_open(repo, plugin_disk(), &reader, err);
+}
+
+static void stop(void)
+{
+	/* nbdkit answers requests with an error until it has ended. The socket may be that of the next process. */
+	if (job->never_fails) {
+		repo_run_end(repo, NULL);
+		_exit(EXIT_SUCCESS);
+	}
+	nbdkit_shutdown();
+}
+
+static void renew(void)
+{
+	struct err err = {0};
+
+	/* Others may delete chunks from now on. */
+	if (repo_run_renew(repo, &err) == -ESTALE) {
+		fail(&err);
+		stop();
+	}
+}
+
+static int plugin_after_fork(void)
+{
+	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
+	struct err err = {0};
+
+	if (!job) {
+		nbdkit_error("gantry-backup starts this plugin");
+		return -1;
+	}
+	for (int i = 0; i < 2; i++)
+		dup2(standard[i], i);
+	if (open_backup(&err) != 0)
+		return fail(&err);
+	if (job->never_fails)
+		signal(SIGTERM, SIG_DFL); /* ends at once, as in stop() */
+	job_watch(renew, stop);
+	step.ready = true;
+	step.total_bytes = plugin_disk()->size_bytes;
+	job_report(&step);
+	return 0;
+}
+
+static void plugin_cleanup(void)
+{
+	disk_reader_close(reader);
+	if (repo) {
+		repo_run_end(repo, NULL);
+		repo_close(repo);
+	}
+	if (job)
+		unlink(job->socket);
+}
+
+static void *plugin_open(int readonly)
+{
+	return NBDKIT_HANDLE_NOT_NEEDED;
+}
+
+static int64_t plugin_get_size(void *handle)
+{
+	return (int64_t)plugin_disk()->size_bytes;
+}
+
+/* A client may see each block in any of its connections, as nothing changes. */
+static int plugin_can_multi_conn(void *handle)
+{
+	return 1;
+}
+
+/* The client only gets an I/O error. The reason goes to the agent; whoever wants the rest of the disk can go on. */
+static int report_damage(const struct err *err)
+{
+	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
+
+	step.damage = &(char *){(char *)err->text};
+	step.n_damage = 1;
+	job_report(&step);
+	nbdkit_error("%s", err->text);
+	/* The client sends the request again to the next process. */
+	if (job->never_fails)
+		_exit(EXIT_FAILURE);
+	nbdkit_set_error(EIO);
+	return -1;
+}
+
+static int plugin_pread(void *handle, void *into, uint32_t count, uint64_t offset, uint32_t flags)
+{
+	struct err err = {0};
+
+	return disk_reader_read(reader, into, count, offset, &err) ? report_damage(&err) : 0;
+}
+
+static int plugin_extents(void *handle, uint32_t count, uint64_t offset, uint32_t flags, struct nbdkit_extents *extents)
+{
+	uint64_t end = offset + count;
+
+	while (offset < end) {
+		struct err err = {0};
+		bool zeros;
+		int64_t len = disk_reader_zeros(reader, offset, &zeros, &err);
+
+		if (len < 0)
+			return report_damage(&err);
+		if (nbdkit_add_extent(extents, offset, (uint64_t)len,
+				      zeros ? NBDKIT_EXTENT_HOLE | NBDKIT_EXTENT_ZERO : 0) < 0)
+			return -1;
+		offset += (uint64_t)len;
+	}
+	return 0;
+}
+
+static struct nbdkit_plugin plugin = {
+	.name = "gantry-backup-disk",
+	.longname = "a disk of a Gantry backup",
+	.version = GANTRY_VERSION,
+	.config = plugin_config,
+	.after_fork = plugin_after_fork,
+	.cleanup = plugin_cleanup,
+	.open = plugin_open,
+	.get_size = plugin_get_size,
+	.can_multi_conn = plugin_can_multi_conn,
+	.pread = plugin_pread,
+	.extents = plugin_extents,
+};
+
+NBDKIT_REGISTER_PLUGIN(plugin)

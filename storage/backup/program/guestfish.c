@@ -1,0 +1,244 @@
+#include "storage/backup/program/guestfish.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "storage/backup/program/job.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/base/limits.h"
+
+#define SILENT_S 600 /* without KVM, on a busy host, its start takes minutes */
+#define END_S 10
+#define PART_BYTES (256u << 10)
+
+struct guestfish {
+	pid_t pid;
+	int in, out; /* its standard input and output */
+	int errors;  /* a file with its standard error */
+	off_t errors_read;
+	char mark[17]; /* ends the output of each command: random, as the names of a guest's files are part of it */
+};
+
+/* ---- the process ---- */
+
+static void raise_oom_score(void)
+{
+	_cleanup_close_ int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
+
+	if (fd >= 0)
+		(void)!write(fd, "500", 3);
+}
+
+/* It gets a session of its own: when this process dies, a helper of guestfish ends the virtual machine, and must not be
+ * killed together with guestfish. */
+static void __attribute__((noreturn)) be_guestfish(int in, int out, int errors, bool no_kvm)
+{
+	setsid();
+	prctl(PR_SET_PDEATHSIG, SIGTERM);
+	signal(SIGPIPE, SIG_DFL);
+	raise_oom_score();
+	dup2(in, STDIN_FILENO);
+	dup2(out, STDOUT_FILENO);
+	dup2(errors, STDERR_FILENO);
+	setenv("LC_ALL", "C", 1);
+	setenv("LIBGUESTFS_BACKEND", "direct", 1);
+	if (no_kvm)
+		setenv("LIBGUESTFS_BACKEND_SETTINGS", "force_tcg", 1);
+	execlp("guestfish", "guestfish", (char *)NULL);
+	dprintf(STDERR_FILENO, "error: cannot start guestfish: %s; install the package guestfish on this host\n",
+		strerror(errno));
+	_exit(127);
+}
+
+int guestfish_start(bool no_kvm, struct guestfish **ret, struct err *err)
+{
+	int in[2] = {-1, -1}, out[2] = {-1, -1}, errors = memfd_create("errors", MFD_CLOEXEC);
+	unsigned long long random;
+	struct guestfish *g;
+	pid_t pid = -1;
+
+	if (errors >= 0 && pipe2(in, O_CLOEXEC) == 0 && pipe2(out, O_CLOEXEC) == 0)
+		pid = fork();
+	if (pid == 0)
+		be_guestfish(in[0], out[1], errors, no_kvm);
+	if (pid < 0) {
+		int rc = err_set(err, errno, "cannot start guestfish: %s", strerror(errno));
+
+		for (int i = 0; i < 2; i++) {
+			close(in[i]);
+			close(out[i]);
+		}
+		close(errors);
+		return rc;
+	}
+	close(in[0]);
+	close(out[1]);
+	g = mem_alloc(sizeof(*g));
+	*g = (struct guestfish){.pid = pid, .in = in[1], .out = out[0], .errors = errors};
+	if (getrandom(&random, sizeof(random), 0) != sizeof(random))
+		abort();
+	snprintf(g->mark, sizeof(g->mark), "%016llx", random);
+	*ret = g;
+	return 0;
+}
+
+void guestfish_end(struct guestfish *g)
+{
+	if (!g)
+		return;
+	close(g->in); /* it ends the virtual machine, and then itself */
+	for (int i = 0; waitpid(g->pid, NULL, WNOHANG) == 0; i++) {
+		if (i == END_S * 10 || job_cancelled())
+			kill(g->pid, SIGTERM);
+		nanosleep(&(struct timespec){.tv_nsec = 100000000}, NULL);
+	}
+	close(g->out);
+	close(g->errors);
+	free(g);
+}
+
+/* ---- commands ---- */
+
+/* Quotes all but the simplest characters, so that no word can become another command. */
+static void add_word(struct buf *line, const char *word)
+{
+	buf_printf(line, " \"");
+	for (const char *p = word; *p; p++)
+		if ((*p >= 'a' && *p <= 'z') || (*p >= 'A' && *p <= 'Z') || (*p >= '0' && *p <= '9') ||
+		    strchr("/.-_:", *p))
+			buf_printf(line, "%c", *p);
+		else
+			buf_printf(line, "\\x%02x", (uint8_t)*p);
+	buf_printf(line, "\"");
+}
+
+static int send_command(struct guestfish *g, const char *const *words, struct err *err)
+{
+	struct buf line = {0};
+	ssize_t n;
+
+	buf_printf(&line, "-%s", words[0]); /* '-': it goes on after an error */
+	for (int i = 1; words[i]; i++)
+		add_word(&line, words[i]);
+	buf_printf(&line, "\necho %s\n", g->mark);
+	n = write(g->in, line.data, line.len);
+	buf_free(&line);
+	return n < 0 && errno != EPIPE ? err_set(err, errno, "guestfish: %s", strerror(errno)) : 0;
+}
+
+/* Returns -EIO with the first error since the last call, or 0. */
+static int take_error(struct guestfish *g, struct err *err)
+{
+	char text[1024], *at;
+	ssize_t n = pread(g->errors, text, sizeof(text) - 1, g->errors_read);
+
+	g->errors_read = lseek(g->errors, 0, SEEK_END);
+	text[n > 0 ? n : 0] = '\0';
+	at = strstr(text, "error: ");
+	if (!at)
+		return 0;
+	at += strlen("error: ");
+	at[strcspn(at, "\n")] = '\0';
+	return err_set(err, EIO, "%s", at);
+}
+
+/* Reads what there is. Returns 0 at the end of the output. */
+static ssize_t read_into(int fd, struct buf *b)
+{
+	ssize_t n = read(fd, buf_reserve(b, PART_BYTES), PART_BYTES);
+
+	if (n > 0)
+		b->len += (size_t)n;
+	return n;
+}
+
+static bool is_complete(const struct guestfish *g, const struct buf *b)
+{
+	size_t len = strlen(g->mark);
+
+	return b->len > len && b->data[b->len - 1] == '\n' && memcmp(b->data + b->len - 1 - len, g->mark, len) == 0;
+}
+
+/* Passes on all that is in the pipe. */
+static void read_stream(int fd, void (*part)(const void *data, size_t len))
+{
+	struct buf b = {0};
+
+	while (read_into(fd, &b) > 0) {
+		part(b.data, b.len);
+		b.len = 0;
+	}
+	buf_free(&b);
+}
+
+/* stream: -1: none */
+static int await(struct guestfish *g, struct buf *out, int stream, void (*part)(const void *data, size_t len),
+		 struct err *err)
+{
+	time_t heard = time(NULL);
+
+	while (!is_complete(g, out)) {
+		struct pollfd fds[] = {{.fd = g->out, .events = POLLIN}, {.fd = stream, .events = POLLIN}};
+
+		if (job_cancelled())
+			return err_set(err, ECANCELED, "cancelled");
+		if (time(NULL) - heard > SILENT_S)
+			return err_set(err, ETIMEDOUT, "guestfish did not respond for %d minutes", SILENT_S / 60);
+		if (poll(fds, 2, 1000) <= 0)
+			continue;
+		heard = time(NULL);
+		if (fds[1].revents)
+			read_stream(stream, part);
+		if (fds[0].revents && read_into(g->out, out) <= 0)
+			return take_error(g, err) ?: err_set(err, EIO, "guestfish has ended");
+		if (out->len > LIMIT_BACKUP_FOLDER_BYTES)
+			return err_set(err, EFBIG, "the answer has more than %u MiB", LIMIT_BACKUP_FOLDER_BYTES >> 20);
+	}
+	out->len -= strlen(g->mark) + 1;
+	if (stream >= 0)
+		read_stream(stream, part);
+	return take_error(g, err);
+}
+
+static int run(struct guestfish *g, const char *const *words, struct buf *ret, int stream,
+	       void (*part)(const void *data, size_t len), struct err *err)
+{
+	struct buf out = {0};
+	int rc = send_command(g, words, err);
+
+	rc = rc ?: await(g, &out, stream, part, err);
+	if (!rc && ret)
+		buf_append(ret, out.data, out.len);
+	buf_free(&out);
+	return rc;
+}
+
+int guestfish_run(struct guestfish *g, const char *const *words, struct buf *ret, struct err *err)
+{
+	return run(g, words, ret, -1, NULL, err);
+}
+
+int guestfish_stream(struct guestfish *g, const char *const *words, const char *fifo,
+		     void (*part)(const void *data, size_t len), struct err *err)
+{
+	/* Also opened for writing: then nobody waits for the other side, even if guestfish never opens it. */
+	_cleanup_close_ int fd = mkfifo(fifo, 0600) < 0 ? -1 : open(fifo, O_RDWR | O_NONBLOCK | O_CLOEXEC);
+	int rc = fd < 0 ? err_set(err, errno, "cannot create '%s': %s", fifo, strerror(errno))
+			: run(g, words, NULL, fd, part, err);
+
+	unlink(fifo);
+	return rc;
+}

@@ -1,0 +1,22 @@
+/* A session with guestfish (libguestfs): a small virtual machine of its own reads the file systems of guests, which
+ * this host's kernel never does. All functions block until the answer is there, the job is cancelled, or guestfish has
+ * been silent for too long. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/err.h"
+
+struct guestfish;
+
+int guestfish_start(bool no_kvm, struct guestfish **ret, struct err *err);
+void guestfish_end(struct guestfish *g);
+/* Runs a command, a list of words that ends with NULL, and appends its output to ret (may be NULL). -EIO: err has
+ * guestfish's reason. */
+int guestfish_run(struct guestfish *g, const char *const *words, struct buf *ret, struct err *err);
+/* The same for a command that writes to the named pipe `fifo`, one of its words. Calls part() for what arrives there.
+ */
+int guestfish_stream(struct guestfish *g, const char *const *words, const char *fifo,
+		     void (*part)(const void *data, size_t len), struct err *err);

@@ -1,0 +1,146 @@
+/* gantry-backup: carries out one operation on a repository of backups for gantry-agent (proto/backup.proto). A process
+ * of its own, because a repository that does not answer may block it for any time. */
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "storage/backup/program/job.h"
+#include "storage/backup/program/round.h"
+#include "storage/backup/program/verbs.h"
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/fault.h"
+#include "lib/pb/pb.h"
+
+static int probe(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+{
+	last->mark = pb_clone(repo_mark(repo));
+	return 0;
+}
+
+/* One step a backup; of those that cannot be read only the name and the reason. */
+static int report_backup(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
+			 const struct err *why)
+{
+	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
+
+	step.backup = b ? pb_clone(b) : PB_NEW(Gantry__Backup, gantry__backup__init);
+	for (size_t i = 0; i < step.backup->n_disks; i++)
+		pb_set_bytes(&step.backup->disks[i]->index, NULL, 0);
+	pb_set_bytes(&step.backup->firmware, NULL, 0);
+	if (!b) {
+		pb_set_string(&step.backup->domain_uuid, domain_uuid);
+		step.backup->time_ms = time_ms;
+		step.n_damage = 1;
+		step.damage = &(char *){(char *)why->text};
+	}
+	job_report(&step);
+	gantry__backup__free_unpacked(step.backup, NULL);
+	return job_cancelled() ? -ECANCELED : 0;
+}
+
+static int list(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+{
+	return repo_list(repo, job->backup ? job->backup->domain_uuid : NULL, report_backup, NULL, err);
+}
+
+static int show(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+{
+	return repo_backup(repo, job->backup->domain_uuid, job->backup->time_ms, &last->backup, err);
+}
+
+static int delete_backup(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+{
+	return repo_delete(repo, job->backup->domain_uuid, job->backup->time_ms, err);
+}
+
+static int sweep(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+{
+	uint64_t waiting;
+
+	return repo_sweep(repo, &last->freed_bytes, &waiting, err);
+}
+
+static const struct {
+	int (*run)(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
+	int (*begin)(struct repo *repo, const char *who, struct err *err); /* of the run; NULL: it needs none */
+} verbs[] = {
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE] = {probe},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_CREATE] = {backup_create, repo_run_begin},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_LIST] = {list},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW] = {show},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_DELETE] = {delete_backup},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_VERIFY] = {backup_verify, repo_run_begin_reading},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_SWEEP] = {sweep},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE] = {backup_serve}, /* the plugin begins a run of its own */
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_FILES] = {backup_files}, /* so do the plugins here */
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_WRITE] = {backup_write, repo_run_begin_reading},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_COPY] = {backup_copy, repo_run_begin_reading},
+};
+
+static int run(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
+{
+	struct repo *repo;
+	int rc;
+
+	/* Also if the repository cannot be opened any more. */
+	if (job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_RECOVER)
+		return repo_recover(job->repository, job->since_ms, &last->recovered, err);
+	rc = repo_open(job->repository, job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE, &repo, err);
+	if (rc)
+		return rc;
+	if (verbs[job->verb].begin)
+		rc = verbs[job->verb].begin(repo, job->run, err);
+	if (!rc) {
+		rc = verbs[job->verb].run(job, repo, last, err);
+		/* The first error says more than one about the end of the run. */
+		if (verbs[job->verb].begin)
+			repo_run_end(repo, NULL);
+	}
+	repo_close(repo);
+	return rc;
+}
+
+/* A round can be interrupted anywhere, and a failover waits for the end of the receiver. */
+static void end_now(void)
+{
+	_exit(1);
+}
+
+static int run_round(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
+{
+	if (job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_SEND)
+		return round_send(job, last, err);
+	return job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_RECEIVE ? round_receive(job, last, err)
+								     : round_finish(job, last, err);
+}
+
+int main(int argc, char **argv)
+{
+	Gantry__BackupStep *last = PB_NEW(Gantry__BackupStep, gantry__backup_step__init);
+	Gantry__BackupJob *job = NULL;
+	struct err err = {0};
+	int rc;
+
+	if (argc > 1 || isatty(STDIN_FILENO)) {
+		fputs("gantry-backup is started by gantry-agent; use 'clusterctl backup'\n", stderr);
+		return 64;
+	}
+	signal(SIGPIPE, SIG_IGN);
+	fault_init();
+	rc = job_read(STDIN_FILENO, &job, &err);
+	if (!rc) {
+		job_watch(NULL, job->round ? end_now : NULL);
+		rc = job->round ? run_round(job, last, &err) : run(job, last, &err);
+	}
+	last->ended = true;
+	if (rc)
+		pb_set_string(&last->error, err.text[0] ? err.text : strerror(-rc));
+	job_report(last);
+	gantry__backup_step__free_unpacked(last, NULL);
+	gantry__backup_job__free_unpacked(job, NULL);
+	return rc ? 1 : 0;
+}

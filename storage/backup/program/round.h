@@ -1,0 +1,59 @@
+/* The rounds of a domain's periodic copy. The sender reads one moment of the disks from QEMU, as a backup does. For
+ * each chunk that may have changed it asks for the hashes of the receiver's blocks, and sends those that differ. QEMU's
+ * dirty bitmap says which chunks these are if the receiver has exactly the round at which the bitmap began; otherwise
+ * all are compared. The receiver's side is round_store.h. Everything blocks. */
+#pragma once
+
+#include <openssl/ssl.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lib/base/err.h"
+#include "proto/backup.pb-c.h"
+#include "lib/rpc/frame.h"
+#include "lib/rpc/tls.h"
+
+#define ROUND_CHUNK_BYTES (2u << 20) /* one bit of QEMU's bitmap */
+#define ROUND_BLOCK_BYTES (64u << 10)
+#define ROUND_HASH_BYTES 32
+#define ROUND_HASHES_BYTES (ROUND_CHUNK_BYTES / ROUND_BLOCK_BYTES * ROUND_HASH_BYTES)
+#define ROUND_FRAME_BYTES (8u << 20) /* more than a chunk, and than the UEFI variables */
+#define ROUND_STEP(x) GANTRY__ROUND_STEP__ROUND_STEP_##x
+
+/* The verbs. They fill in the last step; its `ended` and `error` are the caller's. */
+int round_send(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err);
+int round_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err);
+int round_finish(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err);
+
+/* ---- round_link.c */
+/* Hashes the blocks of a chunk, and returns the length of the hashes. A block of zeros has a hash of zeros. data NULL:
+ * all are such. */
+size_t round_hash(const uint8_t *data, size_t len, uint8_t hashes[ROUND_HASHES_BYTES]);
+/* Appends the message as a frame. */
+void round_pack(const Gantry__RoundFrame *frame, struct buf *out);
+/* Returns 1 and the next message of the parser (owner: caller), 0 if it needs more bytes, or -EPROTO. */
+int round_unpack(struct frame_parser *parser, Gantry__RoundFrame **ret, struct err *err);
+
+/* A TLS connection between the two hosts. A peer that says nothing for two minutes is an error. */
+struct round_link {
+	SSL *ssl;
+	int fd;
+	struct frame_parser parser;
+};
+int round_tls(const Gantry__RoundJob *job, struct tls_context **ret, struct err *err);
+/* Returns the listening socket. */
+int round_listen(const Gantry__RoundJob *job, struct err *err);
+/* Both make sure that the other side is job->peer. *ret has to be closed only after a success. */
+int round_accept(const Gantry__RoundJob *job, struct tls_context *tls, int listener, struct round_link *ret,
+		 struct err *err);
+int round_connect(const Gantry__RoundJob *job, struct tls_context *tls, struct round_link *ret, struct err *err);
+int round_write(struct round_link *l, const Gantry__RoundFrame *frame, struct err *err);
+/* Owner of *ret: caller. A message with `error` is -EREMOTEIO with that text. */
+int round_read(struct round_link *l, Gantry__RoundFrame **ret, struct err *err);
+void round_close(struct round_link *l);
+
+static inline void round_frame_free(Gantry__RoundFrame **frame)
+{
+	gantry__round_frame__free_unpacked(*frame, NULL);
+}
+#define _cleanup_frame_ __attribute__((cleanup(round_frame_free)))

@@ -1,0 +1,433 @@
+#include "storage/backup/repo_internal.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <openssl/crypto.h>
+#include <openssl/rand.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "storage/backup/processors.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/mutant.h"
+#include "lib/pb/pb.h"
+
+#define MARK_PATH "gantry-repository"
+#define FORMAT_VERSION 1
+#define CHUNK_BYTES (1u << 20)
+#define CHUNK_BYTES_MIN (256u << 10) /* disk_index.c divides lists into parts of this length */
+
+int repo__error(const struct repo *repo, int rc, struct err *err)
+{
+	return rc < 0 ? err_prefix(err, rc, "repository '%s'", repo->address->name) : rc;
+}
+
+uint64_t repo__now_ms(void)
+{
+	struct timespec t;
+
+	clock_gettime(CLOCK_REALTIME, &t);
+	return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
+}
+
+void repo__make_id(char ret[UUID_CHARS + 1])
+{
+	uint8_t random[16];
+
+	if (RAND_bytes(random, sizeof(random)) != 1)
+		abort();
+	uuid_make(random, ret);
+}
+
+/* Stores an object. What a backup needs gets the run's lock. */
+static int put(struct repo *repo, const char *path, const void *data, size_t len, struct err *err)
+{
+	bool kept = strncmp(path, "chunks/", 7) == 0 || strncmp(path, "backups/", 8) == 0 || !strchr(path, '/');
+	int rc;
+
+	repo->store->lock_until_s = kept && repo->run ? repo->run->locked_until_ms / 1000 : 0;
+	rc = repo->store->ops->put(repo->store, path, data, len, err);
+	repo->store->lock_until_s = 0;
+	return rc;
+}
+
+/* ---- records ---- */
+
+int repo__put_record(struct repo *repo, const char *path, const void *message, struct err *err)
+{
+	struct buf packed = {0};
+	int rc;
+
+	pb_pack(message, &packed);
+	if (packed.len > LIMIT_REPO_RECORD_BYTES) {
+		rc = err_set(err, EFBIG, "'%s' would be larger than %u MiB", path, LIMIT_REPO_RECORD_BYTES >> 20);
+	} else {
+		repo_crypt_seal(repo->crypt, path, packed.data, packed.len, &repo->object);
+		rc = put(repo, path, repo->object.data, repo->object.len, err);
+	}
+	buf_free(&packed);
+	return repo__error(repo, rc, err);
+}
+
+static int unpack_record(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type, void **ret)
+{
+	uint64_t size;
+	void *content;
+	int rc = repo_crypt_unseal(repo->crypt, path, &repo->object, &size);
+
+	if (rc < 0 || size > LIMIT_REPO_RECORD_BYTES)
+		return -EBADMSG;
+	content = mem_alloc(size + 1);
+	rc = repo_crypt_unpack(repo->crypt, &repo->object, content, size);
+	*ret = rc == 0 ? pb_unpack(type, size, content) : NULL;
+	free(content);
+	return *ret ? 0 : -EBADMSG;
+}
+
+int repo__get_record(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type, void *ret,
+		     struct err *err)
+{
+	int rc;
+
+	repo->object.len = 0;
+	rc = repo->store->ops->get(repo->store, path, repo_crypt_object_max(LIMIT_REPO_RECORD_BYTES), &repo->object,
+				   err);
+	if (rc == 0 && unpack_record(repo, path, type, ret) < 0)
+		rc = err_set(err, EBADMSG, "'%s' is damaged", path);
+	return repo__error(repo, rc, err);
+}
+
+struct listing {
+	char **names;
+	size_t n;
+};
+
+static int listing_add(void *data, const char *name, uint64_t size)
+{
+	struct listing *l = data;
+
+	l->names = mem_realloc(l->names, mem_room(l->n + 1) * sizeof(*l->names));
+	l->names[l->n++] = str_dup(name);
+	return 0;
+}
+
+static int by_name(const void *a, const void *b)
+{
+	return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+int repo__list(struct repo *repo, const char *folder, char ***ret, size_t *ret_n, struct err *err)
+{
+	struct listing l = {0};
+	int rc = repo->store->ops->list(repo->store, folder, listing_add, &l, err);
+
+	if (rc < 0) {
+		repo__free_list(l.names, l.n);
+		return repo__error(repo, rc, err);
+	}
+	if (l.n)
+		qsort(l.names, l.n, sizeof(*l.names), by_name);
+	*ret = l.names;
+	*ret_n = l.n;
+	return 0;
+}
+
+void repo__free_list(char **list, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		free(list[i]);
+	free(list);
+}
+
+/* ---- opening ---- */
+
+static int find_any(void *data, const char *name, uint64_t size)
+{
+	*(bool *)data = true;
+	return 0;
+}
+
+static int put_mark(struct repo *repo, const Gantry__RepositoryMark *mark, struct err *err)
+{
+	struct buf packed = {0};
+	int rc;
+
+	pb_pack(mark, &packed);
+	rc = put(repo, MARK_PATH, packed.data, packed.len, err);
+	buf_free(&packed);
+	return rc;
+}
+
+int repo__lock_mark(struct repo *repo, struct err *err)
+{
+	return repo__error(repo, put_mark(repo, repo->mark, err), err);
+}
+
+static int no_locks(const struct repo *repo, struct err *err)
+{
+	return err_set(err, ENOTSUP, "'%s' cannot lock objects: only S3 buckets can", repo->address->url);
+}
+
+static int create_mark(struct repo *repo, struct err *err)
+{
+	Gantry__RepositoryMark mark = GANTRY__REPOSITORY_MARK__INIT;
+	uint8_t check[REPO_DIGEST_BYTES];
+	char id[UUID_CHARS + 1];
+	bool used = false;
+	int rc = repo->store->ops->list(repo->store, "backups", find_any, &used, err);
+
+	if (rc < 0)
+		return rc;
+	if (used)
+		return err_set(err, ENOTEMPTY, "'%s' has backups, but its file '" MARK_PATH "' is missing; restore it",
+			       repo->address->url);
+	if (repo->address->lock_days)
+		rc = repo->store->ops->prove_lock ? repo->store->ops->prove_lock(repo->store, err)
+						  : no_locks(repo, err);
+	if (rc < 0)
+		return rc;
+	repo__make_id(id);
+	mark.version = FORMAT_VERSION;
+	mark.lock_days = repo->address->lock_days;
+	mark.id = id;
+	mark.chunk_bytes = CHUNK_BYTES;
+	repo_crypt_check(repo->address->key.data, &mark, check);
+	mark.key_check = (ProtobufCBinaryData){.data = check, .len = sizeof(check)};
+	return put_mark(repo, &mark, err);
+}
+
+static int read_mark(struct repo *repo, struct err *err)
+{
+	const Gantry__Repository *r = repo->address;
+	struct buf packed = {0};
+	uint8_t check[REPO_DIGEST_BYTES];
+	int rc = repo->store->ops->get(repo->store, MARK_PATH, LIMIT_REPO_MARK_BYTES, &packed, err);
+
+	if (rc == 0)
+		repo->mark = pb_unpack(&gantry__repository_mark__descriptor, packed.len, packed.data);
+	buf_free(&packed);
+	if (rc < 0)
+		return rc;
+	if (!repo->mark)
+		return err_set(err, EBADMSG, "its file '" MARK_PATH "' is damaged; restore it");
+	if (repo->mark->version != FORMAT_VERSION)
+		return err_set(err, ENOTSUP,
+			       "it has format version %" PRIu32 ", and this host knows version %d; "
+			       "upgrade this host",
+			       repo->mark->version, FORMAT_VERSION);
+	if (r->id[0] && strcmp(r->id, repo->mark->id) != 0)
+		return err_set(err, EMEDIUMTYPE,
+			       "another repository is at '%s' now (%.40s, expected %s); "
+			       "check what is mounted there",
+			       r->url, repo->mark->id, r->id);
+	repo_crypt_check(r->key.data, repo->mark, check);
+	if (repo->mark->key_check.len != sizeof(check) ||
+	    CRYPTO_memcmp(repo->mark->key_check.data, check, sizeof(check)) != 0)
+		return err_set(err, EKEYREJECTED, "the repository at '%s' has another key", r->url);
+	if (r->lock_days && r->lock_days != repo->mark->lock_days)
+		return err_set(err, EINVAL,
+			       "the repository at '%s' exists already and locks backups for %" PRIu32
+			       " days, which cannot be changed",
+			       r->url, repo->mark->lock_days);
+	if (repo->mark->chunk_bytes < CHUNK_BYTES_MIN || repo->mark->chunk_bytes > LIMIT_REPO_CHUNK_BYTES)
+		return err_set(err, EBADMSG, "its chunks have an invalid size of %" PRIu32 " bytes",
+			       repo->mark->chunk_bytes);
+	return 0;
+}
+
+int repo__open(struct store *store, const Gantry__Repository *r, bool create, struct repo **ret, struct err *err)
+{
+	struct repo *repo = mem_alloc(sizeof(*repo));
+	int rc;
+
+	repo->store = store;
+	repo->address = pb_clone(r);
+	if (r->key.len == REPO_KEY_BYTES) {
+		repo->crypt = repo_crypt_new(r->key.data);
+		rc = read_mark(repo, err);
+		if (rc == -ENOENT && create && !*r->id) {
+			rc = create_mark(repo, err);
+			if (rc == 0)
+				rc = read_mark(repo, err); /* another host may have created one at the same time */
+		} else if (rc == -ENOENT) {
+			err_set(err, ENOENT, "there is no repository at '%s'; mount it if it is not mounted", r->url);
+		}
+	} else {
+		rc = err_set(err, EINVAL, "its key has %zu bytes instead of %d", r->key.len, REPO_KEY_BYTES);
+	}
+	if (rc < 0) {
+		repo__error(repo, rc, err);
+		repo_close(repo);
+		return rc;
+	}
+	*ret = repo;
+	return 0;
+}
+
+int repo_open(const Gantry__Repository *r, bool create, struct repo **ret, struct err *err)
+{
+	struct store *store;
+	int rc = store_open(r, &store, err);
+
+	return rc < 0 ? err_prefix(err, rc, "repository '%s'", r->name) : repo__open(store, r, create, ret, err);
+}
+
+int repo_recover(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n, struct err *err)
+{
+	struct store *store;
+	int rc = store_open(r, &store, err);
+
+	if (rc == 0) {
+		rc = store->ops->recover ? store->ops->recover(store, since_ms / 1000, ret_n, err)
+					 : err_set(err, ENOTSUP, "only S3 buckets keep what was deleted");
+		store->ops->close(store);
+	}
+	return rc < 0 ? err_prefix(err, rc, "repository '%s'", r->name) : 0;
+}
+
+int repo_share(const struct repo *repo, struct repo **ret, struct err *err)
+{
+	int rc = repo_open(repo->address, false, ret, err);
+
+	if (rc == 0 && repo->run) {
+		(*ret)->run = repo->run;
+		repo->run->users++;
+	}
+	return rc;
+}
+
+void repo_close(struct repo *repo)
+{
+	if (!repo)
+		return;
+	repo__run_unref(repo);
+	repo->store->ops->close(repo->store);
+	OPENSSL_cleanse(repo->address->key.data, repo->address->key.len);
+	gantry__repository__free_unpacked(repo->address, NULL);
+	if (repo->mark)
+		gantry__repository_mark__free_unpacked(repo->mark, NULL);
+	repo_crypt_free(repo->crypt);
+	buf_free(&repo->object);
+	free(repo);
+}
+
+const Gantry__RepositoryMark *repo_mark(const struct repo *repo)
+{
+	return repo->mark;
+}
+
+/* ---- chunks ---- */
+
+void repo__chunk_path(const struct chunk_name *name, char ret[REPO_PATH_CHARS])
+{
+	char *p = ret + sprintf(ret, "chunks/%02x/", name->bytes[0]);
+
+	for (int i = 0; i < REPO_NAME_BYTES; i++)
+		p += sprintf(p, "%02x", name->bytes[i]);
+}
+
+bool repo__parse_chunk(const char *path, struct chunk_name *ret)
+{
+	size_t len;
+
+	return strlen(path) == strlen("chunks/00/") + 2 * REPO_NAME_BYTES &&
+	       OPENSSL_hexstr2buf_ex(ret->bytes, sizeof(*ret), &len, path + strlen("chunks/00/"), '\0') == 1 &&
+	       len == sizeof(*ret);
+}
+
+void repo__add_names(struct name_set *set, const ProtobufCBinaryData *names)
+{
+	for (size_t i = 0; i + REPO_NAME_BYTES <= names->len; i += REPO_NAME_BYTES)
+		name_set_add(set, (const struct chunk_name *)(names->data + i));
+}
+
+/* The name under which this run stores content. A name that may be deleted at any time is not used. */
+static void choose_name(struct repo *repo, const void *data, size_t len, struct chunk_name *ret)
+{
+	uint8_t digest[REPO_DIGEST_BYTES];
+	uint32_t round = repo->run->first_round;
+
+	repo_crypt_digest(data, len, digest);
+	do
+		repo_crypt_name(repo->crypt, digest, round++, ret);
+	while (name_set_has(&repo->run->avoid, ret) && !MUTANT(round_ignored));
+}
+
+static bool is_known(struct repo_run *run, const struct chunk_name *name)
+{
+	bool known;
+
+	pthread_mutex_lock(&run->lock);
+	known = name_set_has(&run->known, name);
+	pthread_mutex_unlock(&run->lock);
+	return known;
+}
+
+int repo_put(struct repo *repo, const void *data, size_t len, struct chunk_name *ret, uint64_t *stored, struct err *err)
+{
+	struct store *s = repo->store;
+	char path[REPO_PATH_CHARS];
+	int rc = -ENOENT;
+
+	if (!repo->run || len > repo->mark->chunk_bytes)
+		return repo__error(repo, err_set(err, EINVAL, "no run has begun, or a chunk is too large"), err);
+	*ret = (struct chunk_name){0};
+	if (mem_is_zero(data, len))
+		return 0;
+	processors_enter();
+	choose_name(repo, data, len, ret);
+	processors_leave();
+	if (is_known(repo->run, ret))
+		return 0;
+	repo__chunk_path(ret, path);
+	if (!name_set_has(&repo->run->damaged, ret))
+		rc = s->ops->exists(s, path, NULL, err);
+	if (rc == -ENOENT) {
+		processors_enter();
+		repo_crypt_seal(repo->crypt, path, data, len, &repo->object);
+		processors_leave();
+		rc = put(repo, path, repo->object.data, repo->object.len, err);
+		*stored += rc == 0 ? repo->object.len : 0;
+	}
+	if (rc == 0)
+		repo__set_known(repo, ret, 1);
+	return repo__error(repo, rc, err);
+}
+
+/* Reads an object into repo->object and decrypts it there. */
+static int fetch_chunk(struct repo *repo, const struct chunk_name *name, size_t max, struct err *err)
+{
+	char path[REPO_PATH_CHARS];
+	uint64_t size;
+	int rc;
+
+	repo__chunk_path(name, path);
+	repo->object.len = 0;
+	rc = repo->store->ops->get(repo->store, path, repo_crypt_object_max(max), &repo->object, err);
+	if (rc == -EFBIG || (rc == 0 && repo_crypt_unseal(repo->crypt, path, &repo->object, &size) < 0))
+		rc = err_set(err, EBADMSG, "'%s' is damaged", path);
+	return repo__error(repo, rc, err);
+}
+
+int repo__check_chunk(struct repo *repo, const struct chunk_name *name, struct err *err)
+{
+	return fetch_chunk(repo, name, repo->mark->chunk_bytes, err);
+}
+
+int repo_get(struct repo *repo, const struct chunk_name *name, void *into, size_t len, struct err *err)
+{
+	int rc;
+
+	if (chunk_name_is_zero(name)) {
+		memset(into, 0, len);
+		return 0;
+	}
+	rc = fetch_chunk(repo, name, len, err);
+	if (rc == 0 && repo_crypt_unpack(repo->crypt, &repo->object, into, len) < 0)
+		rc = err_set(err, EBADMSG, "repository '%s': a chunk has not the expected %zu bytes",
+			     repo->address->name, len);
+	return rc;
+}

@@ -1,0 +1,76 @@
+/* Shared by the files that implement repo.h: repo.c (opening, chunks), disk_index.c, repo_backups.c, repo_runs.c and
+ * repo_sweep.c.
+ * docs/internals/repository.md has the format. */
+#pragma once
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "storage/backup/repo.h"
+#include "storage/backup/repo_crypt.h"
+#include "storage/backup/repo_store.h"
+#include "lib/base/uuid.h"
+
+#define REPO_PATH_CHARS 128
+
+/* What the handles of a run share. The rest is constant once the run has begun. */
+struct repo_run {
+	atomic_uint users;
+	atomic_bool unsure; /* a backup may still appear, as its storage did not answer */
+	pthread_mutex_t lock;
+	struct name_set known; /* chunks that the repository has as long as the run lasts; under lock */
+	char id[UUID_CHARS + 1];
+	uint32_t first_round;	  /* of chunks' names: another one in each period of locks */
+	uint64_t locked_until_ms; /* what this run stores; 0: the repository does not lock */
+	Gantry__RepositoryRun *state;
+	struct name_set avoid;	 /* chunks that may be deleted at any time */
+	struct name_set damaged; /* chunks to store again */
+};
+
+struct repo {
+	struct store *store;
+	Gantry__Repository *address;
+	Gantry__RepositoryMark *mark;
+	struct repo_crypt *crypt;
+	struct repo_run *run; /* NULL: none */
+	struct buf object;
+};
+
+/* Opens a repository in this store, which it owns from now on, even if it fails. */
+int repo__open(struct store *store, const Gantry__Repository *r, bool create, struct repo **ret, struct err *err);
+/* Puts the name of the repository before the reason. */
+int repo__error(const struct repo *repo, int rc, struct err *err);
+uint64_t repo__now_ms(void);
+void repo__chunk_path(const struct chunk_name *name, char ret[REPO_PATH_CHARS]);
+bool repo__parse_chunk(const char *path, struct chunk_name *ret); /* false: not the path of a chunk */
+bool repo__parse_backup(const char *path, char ret_domain[UUID_CHARS + 1], uint64_t *ret_time_ms);
+void repo__add_names(struct name_set *set, const ProtobufCBinaryData *names);
+void repo__make_id(char ret[UUID_CHARS + 1]);
+
+/* Stores the repository's mark again, with a lock as long as that of the run's backup. */
+int repo__lock_mark(struct repo *repo, struct err *err);
+
+/* Objects that are messages. message: any struct of protobuf-c. */
+int repo__put_record(struct repo *repo, const char *path, const void *message, struct err *err);
+/* -ENOENT; -EBADMSG: it is damaged. *ret: owner is the caller. */
+int repo__get_record(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type, void *ret,
+		     struct err *err);
+/* Lists the names of the objects below a folder, sorted. Owner: caller, repo__free_list(). */
+int repo__list(struct repo *repo, const char *folder, char ***ret, size_t *ret_n, struct err *err);
+void repo__free_list(char **list, size_t n);
+
+/* -ENOENT; -EBADMSG: the chunk is damaged. */
+int repo__check_chunk(struct repo *repo, const struct chunk_name *name, struct err *err);
+/* Adds the chunks that a disk of a backup needs to used. parts: those parts of disks' lists that were read before. */
+int repo__disk_chunks(struct repo *repo, const Gantry__BackupDisk *disk, struct name_set *parts, struct name_set *used,
+		      struct err *err);
+
+/* Calls use() for each list in avoid/, until it fails. */
+typedef int (*repo_avoid_fn)(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err);
+int repo__each_avoid(struct repo *repo, repo_avoid_fn use, void *data, struct err *err);
+
+/* These chunks were stored or found in this run, or a backup has them. */
+void repo__set_known(struct repo *repo, const struct chunk_name *names, size_t n);
+/* -ESTALE: others have ended the run. */
+int repo__run_check(struct repo *repo, struct err *err);
+void repo__run_unref(struct repo *repo);

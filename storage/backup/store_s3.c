@@ -1,0 +1,494 @@
+/* Repositories in S3 buckets. S3 servers agree on little more than GET, HEAD, PUT and DELETE of whole objects and on
+ * the first version of listings, so the store uses nothing else. Requests are signed by libcurl (AWS Signature Version
+ * 4), which expects the query's parameters in alphabetical order and each with a '='. The signature covers the body's
+ * hash, so that servers refuse a damaged object. */
+#include "storage/backup/store_s3.h"
+
+#include <errno.h>
+#include <openssl/evp.h>
+#include <openssl/sha.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "storage/backup/store_s3_internal.h"
+#include "lib/cluster/repository_kind.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+
+#define S3_REGION "us-east-1"
+#define S3_RETRY_FIRST_MS 250
+#define S3_RETRY_LONGEST_MS 8000
+#define MD5_BYTES 16
+#define S3_STALLED_BYTES_PER_S 1024
+/* OpenStack Swift may update its lists some time after the object, in rounds of five minutes. */
+#define S3_SWIFT_HEADER "X-Trans-Id"
+#define S3_SWIFT_LIST_LAG_S 600
+
+struct store_s3_patience store_s3_patience = {.connect_ms = 10000, .stalled_s = 60, .retry_ms = 60000};
+
+struct s3_answer {
+	CURL *curl;
+	struct buf *body; /* the answer is appended */
+	size_t begin;	  /* of the answer in it */
+	size_t max;
+	bool too_large;
+};
+
+/* Errors of which the HTTP status says too little. EAGAIN: a later try may succeed. */
+static const struct s3_error {
+	const char *code;
+	int errnum;
+	const char *remedy;
+} s3_errors[] = {
+	{"AccessDenied", EACCES,
+	 "the access key needs the rights to list the bucket and to read, write and delete objects"},
+	{"AuthorizationHeaderMalformed", EINVAL, "set the repository's region to the bucket's"},
+	{"EntityTooLarge", ENOSPC, "the bucket may have reached its quota"},
+	{"InvalidAccessKeyId", EACCES, "check the access key and the secret key"},
+	{"NoSuchBucket", ENXIO, "create the bucket first"},
+	{"PermanentRedirect", EINVAL, "use the address of the bucket's region"},
+	{"QuotaExceeded", ENOSPC, NULL},
+	{"RequestTimeTooSkewed", EINVAL, "correct this host's clock"},
+	{"RequestTimeout", EAGAIN, NULL},
+	{"SignatureDoesNotMatch", EACCES, "check the access key and the secret key"},
+};
+
+static int64_t now_ms(void)
+{
+	struct timespec ts;
+
+	clock_gettime(CLOCK_MONOTONIC, &ts);
+	return (int64_t)ts.tv_sec * 1000 + ts.tv_nsec / 1000000;
+}
+
+void s3__encode(struct buf *to, const char *text, const char *keep)
+{
+	static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.~";
+
+	for (; *text; text++)
+		buf_printf(to, strchr(plain, *text) || strchr(keep, *text) ? "%c" : "%%%02X", (unsigned char)*text);
+}
+
+/* ---- Answers are XML documents. */
+
+xmlDoc *s3__parse(const struct buf *text, size_t begin)
+{
+	/* No options that expand entities, load DTDs or lift libxml2's limits. */
+	xmlDoc *doc = xmlReadMemory((const char *)text->data + begin, (int)(text->len - begin), NULL, NULL,
+				    XML_PARSE_NONET | XML_PARSE_NOERROR | XML_PARSE_NOWARNING);
+
+	if (doc && (doc->intSubset || !xmlDocGetRootElement(doc))) {
+		xmlFreeDoc(doc);
+		doc = NULL;
+	}
+	return doc;
+}
+
+char *s3__text(const xmlNode *node, const char *name)
+{
+	const xmlNode *child = node->children;
+
+	while (child && (child->type != XML_ELEMENT_NODE || strcmp((const char *)child->name, name) != 0))
+		child = child->next;
+	xmlChar *content = child ? xmlNodeGetContent(child) : NULL;
+	char *text = str_dup(content ? (const char *)content : "");
+	xmlFree(content);
+	for (char *p = text; *p; p++)
+		if ((unsigned char)*p < ' ' || *p == 0x7f)
+			*p = ' ';
+	return text;
+}
+
+/* ---- Requests */
+
+static size_t s3_receive(char *data, size_t size, size_t n, void *arg)
+{
+	struct s3_answer *a = arg;
+	long status = 0;
+
+	curl_easy_getinfo(a->curl, CURLINFO_RESPONSE_CODE, &status);
+	size_t room = (status < 300 ? a->max : LIMIT_S3_ERROR_BYTES) - (a->body->len - a->begin);
+	if (n > room && status < 300) {
+		a->too_large = true;
+		return 0;
+	}
+	buf_append(a->body, data, n < room ? n : room);
+	return n;
+}
+
+static int s3_fail_connection(const struct store_s3 *s, const struct s3_request *r, CURLcode code, const char *detail,
+			      struct err *err)
+{
+	const char *remedy = "";
+	int errnum = ECONNRESET;
+
+	if (code == CURLE_OPERATION_TIMEDOUT) {
+		errnum = ETIMEDOUT;
+	} else if (code == CURLE_PEER_FAILED_VERIFICATION) {
+		errnum = EPERM;
+		remedy = "; if the certificate is from a CA of your own, copy the CA's certificate to "
+			 "/usr/local/share/ca-certificates/NAME.crt on each host and run 'update-ca-certificates'";
+	} else if (code == CURLE_SSL_CONNECT_ERROR && !s->answered) {
+		errnum = EPROTO;
+		remedy = "; check the port, and whether the server uses TLS";
+	}
+	return err_set(err, errnum, "%.200s: cannot %s %.100s: %.150s%s", s->server, r->verb, r->what,
+		       *detail ? detail : curl_easy_strerror(code), remedy);
+}
+
+/* Explains an answer that is no success, with the server's own words if there are any: HEAD has none. */
+static int s3_fail_status(const struct store_s3 *s, const struct s3_request *r, long status, const struct s3_answer *a,
+			  struct err *err)
+{
+	xmlDoc *doc = s3__parse(a->body, a->begin);
+	_cleanup_free_ char *code = doc ? s3__text(xmlDocGetRootElement(doc), "Code") : str_dup("");
+	_cleanup_free_ char *message = doc ? s3__text(xmlDocGetRootElement(doc), "Message") : str_dup("");
+	_cleanup_free_ char *reason =
+		*code ? str_printf("%.40s: %.150s", code, message) : str_printf("HTTP status %ld", status);
+	struct s3_error e = {.errnum = EIO};
+
+	xmlFreeDoc(doc);
+	if (status == 403)
+		e.errnum = EACCES;
+	else if (status == 404)
+		e.errnum = ENOENT;
+	else if (status == 507)
+		e.errnum = ENOSPC;
+	else if (status == 429 || (status >= 500 && status != 501))
+		e.errnum = EAGAIN;
+	for (size_t i = 0; i < ARRAY_SIZE(s3_errors); i++)
+		if (strcmp(code, s3_errors[i].code) == 0)
+			e = s3_errors[i];
+	return err_set(err, e.errnum, "%.200s: cannot %s %.100s: %s%s%s", s->server, r->verb, r->what, reason,
+		       e.remedy ? "; " : "", e.remedy ? e.remedy : "");
+}
+
+/* Servers take a lock only with a checksum of the old kind. */
+static struct curl_slist *s3_lock_headers(struct curl_slist *headers, const struct s3_request *r, uint64_t until_s)
+{
+	uint8_t hash[EVP_MAX_MD_SIZE];
+	char text[2 * MD5_BYTES], line[120], date[40];
+	time_t until = (time_t)until_s;
+	struct tm tm;
+
+	if (EVP_Digest(r->body, r->body_len, hash, NULL, EVP_md5(), NULL) != 1)
+		abort();
+	EVP_EncodeBlock((uint8_t *)text, hash, MD5_BYTES);
+	snprintf(line, sizeof(line), "Content-MD5: %s", text);
+	headers = curl_slist_append(headers, line);
+	strftime(date, sizeof(date), "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&until, &tm));
+	snprintf(line, sizeof(line), "x-amz-object-lock-retain-until-date: %s", date);
+	headers = curl_slist_append(headers, "x-amz-object-lock-mode: COMPLIANCE");
+	return curl_slist_append(headers, line);
+}
+
+static struct curl_slist *s3_headers(const struct s3_request *r, uint64_t lock_until_s)
+{
+	uint8_t hash[SHA256_DIGEST_LENGTH];
+	char line[100] = "x-amz-content-sha256: ";
+	size_t at = strlen(line);
+	struct curl_slist *headers;
+
+	SHA256(r->body ? r->body : "", r->body_len, hash);
+	for (size_t i = 0; i < sizeof(hash); i++)
+		at += (size_t)snprintf(line + at, sizeof(line) - at, "%02x", hash[i]);
+	headers = curl_slist_append(NULL, line);
+	/* No header without a value, like "Expect:": libcurl 7.88 would sign it, but not send it. */
+	if (!headers || !curl_slist_append(headers, "Content-Type: application/octet-stream"))
+		abort();
+	if (r->body && lock_until_s)
+		headers = s3_lock_headers(headers, r, lock_until_s);
+	return headers;
+}
+
+static void s3_prepare(struct store_s3 *s, const struct s3_request *r, struct s3_answer *a)
+{
+	struct buf url = {0};
+
+	buf_printf(&url, "%s", s->bucket);
+	if (r->name) {
+		buf_printf(&url, "/");
+		s3__encode(&url, s->prefix, "/");
+		s3__encode(&url, r->name, "/");
+	}
+	if (r->query)
+		buf_printf(&url, "?%s", r->query);
+	curl_easy_reset(s->curl); /* keeps the connection */
+	curl_easy_setopt(s->curl, CURLOPT_URL, buf_str(&url));
+	buf_free(&url);
+	curl_easy_setopt(s->curl, CURLOPT_PROTOCOLS_STR, "http,https");
+	curl_easy_setopt(s->curl, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+	curl_easy_setopt(s->curl, CURLOPT_NOSIGNAL, 1L);
+	curl_easy_setopt(s->curl, CURLOPT_TCP_KEEPALIVE, 1L);
+	curl_easy_setopt(s->curl, CURLOPT_CONNECTTIMEOUT_MS, (long)store_s3_patience.connect_ms);
+	curl_easy_setopt(s->curl, CURLOPT_LOW_SPEED_LIMIT, (long)S3_STALLED_BYTES_PER_S);
+	curl_easy_setopt(s->curl, CURLOPT_LOW_SPEED_TIME, (long)store_s3_patience.stalled_s);
+	/* Not as "USER:PASSWORD": access keys may have colons. */
+	curl_easy_setopt(s->curl, CURLOPT_AWS_SIGV4, s->signer);
+	curl_easy_setopt(s->curl, CURLOPT_USERNAME, s->access_key);
+	curl_easy_setopt(s->curl, CURLOPT_PASSWORD, s->secret_key);
+	curl_easy_setopt(s->curl, CURLOPT_WRITEFUNCTION, s3_receive);
+	curl_easy_setopt(s->curl, CURLOPT_WRITEDATA, a);
+	if (r->method && strcmp(r->method, "HEAD") == 0) {
+		curl_easy_setopt(s->curl, CURLOPT_NOBODY, 1L);
+	} else if (r->method) {
+		if (r->body) {
+			curl_easy_setopt(s->curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)r->body_len);
+			curl_easy_setopt(s->curl, CURLOPT_POSTFIELDS, r->body);
+		}
+		curl_easy_setopt(s->curl, CURLOPT_CUSTOMREQUEST, r->method);
+	}
+}
+
+/* Sends a request once. -EAGAIN, -ETIMEDOUT and -ECONNRESET: a later try may succeed. */
+static int s3_try(struct store_s3 *s, const struct s3_request *r, struct buf *body, struct err *err)
+{
+	struct s3_answer a = {.curl = s->curl, .body = body, .begin = body->len, .max = r->max};
+	char detail[CURL_ERROR_SIZE] = "";
+	struct curl_slist *headers = s3_headers(r, s->store.lock_until_s);
+	long status = 0;
+	int rc = 0;
+
+	s3_prepare(s, r, &a);
+	curl_easy_setopt(s->curl, CURLOPT_HTTPHEADER, headers);
+	curl_easy_setopt(s->curl, CURLOPT_ERRORBUFFER, detail);
+	CURLcode code = curl_easy_perform(s->curl);
+	curl_easy_setopt(s->curl, CURLOPT_ERRORBUFFER, NULL);
+	curl_slist_free_all(headers);
+	curl_easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &status);
+	if (a.too_large)
+		rc = err_set(err, EFBIG, "%.200s: %.100s has more than %zu bytes", s->server, r->what, r->max);
+	else if (code != CURLE_OK)
+		rc = s3_fail_connection(s, r, code, detail, err);
+	else if (status < 200 || status >= 300)
+		rc = s3_fail_status(s, r, status, &a, err);
+	if (rc < 0)
+		body->len = a.begin;
+	s->answered |= status != 0;
+	return rc;
+}
+
+int s3__do(struct store_s3 *s, const struct s3_request *r, struct buf *body, struct err *err)
+{
+	int64_t until = now_ms() + store_s3_patience.retry_ms;
+	int64_t wait_ms = S3_RETRY_FIRST_MS;
+
+	for (;;) {
+		int rc = s3_try(s, r, body, err);
+
+		if ((rc != -EAGAIN && rc != -ETIMEDOUT && rc != -ECONNRESET) || !s->answered ||
+		    now_ms() + wait_ms > until)
+			return rc;
+		nanosleep(&(struct timespec){wait_ms / 1000, wait_ms % 1000 * 1000000}, NULL);
+		wait_ms = 2 * wait_ms < S3_RETRY_LONGEST_MS ? 2 * wait_ms : S3_RETRY_LONGEST_MS;
+	}
+}
+
+/* ---- The store's functions */
+
+static int s3_put(struct store *store, const char *name, const void *data, size_t len, struct err *err)
+{
+	struct buf answer = {0};
+	int rc = s3__do((struct store_s3 *)store,
+			&(struct s3_request){.verb = "store",
+					     .what = name,
+					     .method = "PUT",
+					     .name = name,
+					     .body = len > 0 ? data : "",
+					     .body_len = len,
+					     .max = LIMIT_S3_ERROR_BYTES},
+			&answer, err);
+
+	buf_free(&answer);
+	return rc;
+}
+
+static int s3_get(struct store *store, const char *name, size_t max, struct buf *ret, struct err *err)
+{
+	return s3__do((struct store_s3 *)store,
+		      &(struct s3_request){.verb = "read", .what = name, .name = name, .max = max}, ret, err);
+}
+
+static int s3_exists(struct store *store, const char *name, uint64_t *ret_size, struct err *err)
+{
+	struct store_s3 *s = (struct store_s3 *)store;
+	struct buf answer = {0};
+	curl_off_t size = 0;
+	int rc = s3__do(s, &(struct s3_request){.verb = "find", .what = name, .method = "HEAD", .name = name}, &answer,
+			err);
+
+	if (rc == 0 && curl_easy_getinfo(s->curl, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &size) == CURLE_OK && ret_size)
+		*ret_size = size > 0 ? (uint64_t)size : 0;
+	buf_free(&answer);
+	return rc;
+}
+
+static int s3_remove(struct store *store, const char *name, struct err *err)
+{
+	struct buf answer = {0};
+	int rc = s3__do(
+		(struct store_s3 *)store,
+		&(struct s3_request){
+			.verb = "delete", .what = name, .method = "DELETE", .name = name, .max = LIMIT_S3_ERROR_BYTES},
+		&answer, err);
+
+	buf_free(&answer);
+	return rc == -ENOENT ? 0 : rc;
+}
+
+/* Requests the objects below the folder ("": the prefix) whose keys are greater than the marker. */
+static int s3_list_page(struct store_s3 *s, const char *folder, const char *marker, xmlDoc **ret, struct err *err)
+{
+	struct s3_request r = {.verb = "list", .what = folder, .max = LIMIT_S3_LIST_BYTES};
+	struct buf query = {0}, answer = {0};
+
+	if (!*folder) {
+		r.verb = "list bucket";
+		r.what = strrchr(s->bucket, '/') + 1;
+	}
+	buf_printf(&query, "marker=");
+	s3__encode(&query, marker, "");
+	buf_printf(&query, "&prefix=");
+	s3__encode(&query, s->prefix, "");
+	s3__encode(&query, folder, "");
+	buf_printf(&query, *folder ? "%%2F" : "");
+	r.query = buf_str(&query);
+	int rc = s3__do(s, &r, &answer, err);
+	if (rc == 0) {
+		*ret = s3__parse(&answer, 0);
+		if (!*ret)
+			rc = err_set(err, EPROTO,
+				     "%.200s: the server's list of objects is not valid XML; check the address",
+				     s->server);
+	}
+	buf_free(&query);
+	buf_free(&answer);
+	return rc;
+}
+
+/* Calls add() for each object of a page. Sets *marker to the last key. */
+static int s3_list_add(const struct store_s3 *s, const xmlDoc *page, char **marker,
+		       int (*add)(void *data, const char *name, uint64_t size), void *data)
+{
+	size_t prefix_len = strlen(s->prefix);
+	int rc = 0;
+
+	for (const xmlNode *n = xmlDocGetRootElement(page)->children; n && rc == 0; n = n->next) {
+		if (n->type != XML_ELEMENT_NODE || strcmp((const char *)n->name, "Contents") != 0)
+			continue;
+		_cleanup_free_ char *key = s3__text(n, "Key");
+		_cleanup_free_ char *size = s3__text(n, "Size");
+		if (strncmp(key, s->prefix, prefix_len) == 0)
+			rc = add(data, key + prefix_len, strtoull(size, NULL, 10));
+		str_set(marker, key);
+	}
+	return rc;
+}
+
+static int s3_list(struct store *store, const char *folder, int (*add)(void *data, const char *name, uint64_t size),
+		   void *data, struct err *err)
+{
+	struct store_s3 *s = (struct store_s3 *)store;
+	_cleanup_free_ char *marker = str_dup("");
+	bool more = true;
+	int rc = 0;
+
+	while (more && rc == 0) {
+		_cleanup_free_ char *last = str_dup(marker);
+		xmlDoc *page;
+
+		rc = s3_list_page(s, folder, marker, &page, err);
+		if (rc < 0)
+			break;
+		_cleanup_free_ char *truncated = s3__text(xmlDocGetRootElement(page), "IsTruncated");
+		more = strcmp(truncated, "true") == 0;
+		rc = s3_list_add(s, page, &marker, add, data);
+		xmlFreeDoc(page);
+		if (rc == 0 && more && strcmp(marker, last) == 0)
+			rc = err_set(err, EPROTO, "%.200s: the server repeats a part of its list of objects",
+				     s->server);
+	}
+	return rc;
+}
+
+static void s3_close(struct store *store)
+{
+	struct store_s3 *s = (struct store_s3 *)store;
+
+	curl_easy_cleanup(s->curl);
+	free(s->server);
+	free(s->bucket);
+	free(s->prefix);
+	free(s->signer);
+	free(s->access_key);
+	free(s->secret_key);
+	free(s);
+}
+
+static const struct store_ops s3_ops = {
+	.close = s3_close,
+	.put = s3_put,
+	.get = s3_get,
+	.exists = s3_exists,
+	.remove = s3_remove,
+	.list = s3_list,
+	.prove_lock = s3__prove_lock,
+	.recover = s3__recover,
+};
+
+/* Returns the beginning of all keys for the rest of an address: "", "/" or "/PREFIX", maybe with a last '/'. */
+static char *s3_prefix(const char *path)
+{
+	size_t len = strlen(path += strspn(path, "/"));
+
+	while (len > 0 && path[len - 1] == '/')
+		len--;
+	return str_printf("%.*s%s", (int)len, path, len > 0 ? "/" : "");
+}
+
+/* Reads a page of the list, so that a wrong address, key or region is reported now and with the server's reason. Learns
+ * whether lists are late: those of Amazon and of most other servers are not. */
+static int s3_probe(struct store_s3 *s, struct err *err)
+{
+	struct curl_header *header;
+	xmlDoc *page = NULL;
+	int rc = s3_list_page(s, "", "", &page, err);
+
+	if (curl_easy_header(s->curl, S3_SWIFT_HEADER, 0, CURLH_HEADER, -1, &header) == CURLHE_OK)
+		s->ops.list_lag_s = S3_SWIFT_LIST_LAG_S;
+	xmlFreeDoc(page);
+	return rc;
+}
+
+int store_s3_open(const Gantry__Repository *r, struct store **ret, struct err *err)
+{
+	const char *server = r->url + strlen("s3://");
+	struct store_s3 *s;
+	int rc;
+
+	if (repository_kind(r->url) != REPOSITORY_S3)
+		return err_set(err, EINVAL, "'%.200s' is no address of a bucket; use s3://HOST[:PORT]/BUCKET[/PREFIX]",
+			       r->url);
+	s = mem_alloc(sizeof(*s));
+	s->ops = s3_ops;
+	s->store.ops = &s->ops;
+	s->curl = curl_easy_init();
+	if (!s->curl)
+		abort();
+	int server_len = (int)strcspn(server, "/");
+	int bucket_len = server_len + 1 + (int)strcspn(server + server_len + 1, "/");
+	s->server = str_printf("%.*s", server_len, server);
+	s->bucket = str_printf("%s://%.*s", r->http ? "http" : "https", bucket_len, server);
+	s->prefix = s3_prefix(server + bucket_len);
+	s->signer = str_printf("aws:amz:%s:s3", *r->region ? r->region : S3_REGION);
+	s->access_key = str_dup(r->access_key);
+	s->secret_key = str_dup(r->secret_key);
+	rc = s3_probe(s, err);
+	if (rc < 0)
+		s3_close(&s->store);
+	else
+		*ret = &s->store;
+	return rc;
+}

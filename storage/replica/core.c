@@ -1,0 +1,676 @@
+#include "storage/replica/core.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/mutant.h"
+
+#define COPIES 4	     /* parts that are copied at the same time */
+#define MARKED_MAX 4096	     /* parts; more of them are cleared as soon as possible */
+#define MARKED_IDLE_TICKS 10 /* without a write; then all are cleared */
+
+/* Flags of a part. */
+enum {
+	PART_WANTED = 1,   /* has to get into the map on the disk */
+	PART_WRITING = 2,  /* is on its way there */
+	PART_MARKED = 4,   /* is there */
+	PART_UNSENT = 8,   /* the other side lacks something */
+	PART_COPYING = 16, /* it is being sent */
+	PART_TOUCHED = 32, /* written since the running flush of both sides began */
+	PART_SUSPECT = 64, /* a write failed here, but not on the other side: stays in the map */
+	PART_IN_MAP = PART_WANTED | PART_WRITING | PART_MARKED,
+};
+
+struct core {
+	uint64_t size;
+	size_t n_parts, marked, unsent;
+	uint8_t *parts, *map;
+	size_t dirty_from, dirty_to;	 /* bytes of the map that differ from the disk */
+	size_t writing_from, writing_to; /* being written; equal: nothing is */
+	bool map_failed;
+	size_t copy_at;
+	unsigned copies;
+	bool resting; /* something failed here: try again at the next tick */
+	struct request *first, **end, *settling;
+	uint64_t next_id, instance, last;
+	unsigned links, settling_link, idle_ticks;
+	/* Counts what needs a flush: complete writes that were not durable, and new links. `flushed` is its value when
+	 * the last flush arrived that both sides have completed. */
+	uint64_t unflushed, flushed;
+	unsigned writes, writes_before; /* of clients, since their last flush, and between the last two */
+	bool serving, lost, link, equal, permitted;
+	uint64_t round, equal_round;
+	enum core_state state;
+	const struct core_io *io;
+	void *data;
+};
+
+/* ---- parts and the map ---- */
+
+size_t core_map_bytes(uint64_t size)
+{
+	return (size / PART_BYTES + (size % PART_BYTES != 0) + 7) / 8;
+}
+
+static size_t first_part(const struct request *r)
+{
+	return r->offset / PART_BYTES;
+}
+
+/* Behind the last one. */
+static size_t end_part(const struct request *r)
+{
+	return r->len ? (r->offset + r->len - 1) / PART_BYTES + 1 : first_part(r);
+}
+
+static void put_in_map(struct core *c, size_t part, bool set)
+{
+	size_t byte = part / 8;
+
+	c->map[byte] = set ? c->map[byte] | 1u << part % 8 : c->map[byte] & ~(1u << part % 8);
+	c->marked += set ? 1 : -1;
+	if (c->dirty_from == c->dirty_to) {
+		c->dirty_from = byte;
+		c->dirty_to = byte + 1;
+	}
+	c->dirty_from = byte < c->dirty_from ? byte : c->dirty_from;
+	c->dirty_to = byte + 1 > c->dirty_to ? byte + 1 : c->dirty_to;
+}
+
+static void set_sent(struct core *c, size_t part)
+{
+	c->unsent -= !!(c->parts[part] & PART_UNSENT);
+	c->parts[part] &= ~PART_UNSENT;
+}
+
+static void unmark(struct core *c, size_t part)
+{
+	if (!(c->parts[part] & PART_IN_MAP))
+		return;
+	c->parts[part] &= ~PART_IN_MAP;
+	put_in_map(c, part, false);
+}
+
+static void set_unsent(struct core *c, size_t part)
+{
+	c->unsent += !(c->parts[part] & PART_UNSENT);
+	c->parts[part] |= PART_UNSENT;
+}
+
+static bool all_have(const struct core *c, const struct request *r, unsigned flag)
+{
+	for (size_t p = first_part(r); p < end_part(r); p++)
+		if (!(c->parts[p] & flag))
+			return false;
+	return true;
+}
+
+static bool any_has(const struct core *c, const struct request *r, unsigned flag)
+{
+	for (size_t p = first_part(r); p < end_part(r); p++)
+		if (c->parts[p] & flag)
+			return true;
+	return false;
+}
+
+/* Returns whether the map on the disk has all parts of the request; otherwise they will get there. */
+static bool is_marked(struct core *c, const struct request *r)
+{
+	for (size_t p = first_part(r); p < end_part(r); p++) {
+		c->parts[p] |= PART_TOUCHED;
+		if (c->parts[p] & PART_IN_MAP)
+			continue;
+		c->parts[p] |= PART_WANTED;
+		put_in_map(c, p, true);
+	}
+	return MUTANT(mark_not_awaited) || all_have(c, r, PART_MARKED);
+}
+
+static void write_map(struct core *c)
+{
+	if (c->dirty_from == c->dirty_to || c->writing_from != c->writing_to || c->map_failed)
+		return;
+	c->writing_from = c->dirty_from;
+	c->writing_to = c->dirty_to;
+	c->dirty_from = c->dirty_to = 0;
+	for (size_t p = c->writing_from * 8; p < c->writing_to * 8 && p < c->n_parts; p++)
+		if (c->parts[p] & PART_WANTED)
+			c->parts[p] ^= PART_WANTED | PART_WRITING;
+	c->io->write_map(c->data, c->map, c->writing_from, c->writing_to - c->writing_from);
+}
+
+/* ---- when a request may run ---- */
+
+static bool writes(const struct request *r)
+{
+	return r->kind == REQUEST_WRITE || r->kind == REQUEST_TRIM || r->kind == REQUEST_ZERO ||
+	       r->kind == REQUEST_COPY;
+}
+
+/* A request of the core itself: nobody is waiting for it. */
+static bool is_own(const struct request *r)
+{
+	return !r->client && !r->peer && !r->orphan;
+}
+
+/* Returns whether everything that has to be done for the request is done. */
+static bool is_applied(const struct core *c, const struct request *r)
+{
+	if (!c->link && is_own(r) && r->local == SIDE_TO_DO)
+		return true;
+	if (r->local != SIDE_DONE)
+		return false;
+	if (r->peer || r->remote == SIDE_DONE)
+		return true;
+	return !c->link && (c->permitted || is_own(r) || (r->orphan && c->serving) || MUTANT(alone_without_permission));
+}
+
+/* Returns whether a request has to wait for an earlier one. */
+static bool is_behind(const struct core *c, const struct request *r)
+{
+	for (const struct request *q = c->first; q != r; q = q->next) {
+		bool overlap =
+			writes(q) && writes(r) && q->offset < r->offset + r->len && r->offset < q->offset + q->len;
+
+		if (q->local == SIDE_RUNS && (q->orphan || r->kind == REQUEST_HELLO) && !MUTANT(orphans_forgotten))
+			return true;
+		/* What QEMU still wants of a back must not stop the front. */
+		if (overlap && !MUTANT(ranges_not_locked) &&
+		    (r->peer && !q->peer ? q->local == SIDE_RUNS : !is_applied(c, q)))
+			return true;
+	}
+	return false;
+}
+
+static bool may_run_here(struct core *c, const struct request *r)
+{
+	if (is_behind(c, r))
+		return false;
+	if (r->peer)
+		return c->serving;
+	if (r->kind == REQUEST_READ)
+		return true;
+	if (c->serving || (!c->link && !c->permitted))
+		return false;
+	return r->kind == REQUEST_FLUSH || r->kind == REQUEST_COPY || is_marked(c, r);
+}
+
+static bool may_run_there(const struct core *c, const struct request *r)
+{
+	if (r->peer || !c->link)
+		return false;
+	if (r->kind == REQUEST_READ || r->kind == REQUEST_TRIM || r->kind == REQUEST_COPY)
+		return r->local == SIDE_DONE;
+	return r->local != SIDE_TO_DO;
+}
+
+/* The other side gets a request first, because it takes longer there. */
+static void run(struct core *c, struct request *r)
+{
+	bool begins = r->local == SIDE_TO_DO && may_run_here(c, r);
+
+	if (begins)
+		r->local = r->kind == REQUEST_HELLO ? SIDE_DONE : SIDE_RUNS;
+	if (r->remote == SIDE_TO_DO && may_run_there(c, r)) {
+		r->remote = SIDE_RUNS;
+		r->ticks = 0;
+		c->io->remote(c->data, r);
+	}
+	if (begins && r->local == SIDE_RUNS)
+		c->io->local(c->data, r);
+}
+
+/* A flush promises that its data survive the loss of either host. */
+static bool is_complete(const struct core *c, const struct request *r)
+{
+	bool flushes = r->kind == REQUEST_FLUSH || r->durable;
+
+	return is_applied(c, r) &&
+	       (!flushes || !r->client || r->peer || c->permitted || c->equal || MUTANT(flush_not_held));
+}
+
+/* ---- the core's own requests ---- */
+
+static void append(struct core *c, struct request *r)
+{
+	r->id = ++c->next_id;
+	r->next = NULL;
+	*c->end = r;
+	c->end = &r->next;
+}
+
+static struct request *append_own(struct core *c, enum request_kind kind)
+{
+	struct request *r = mem_alloc(sizeof(*r));
+
+	r->kind = kind;
+	append(c, r);
+	return r;
+}
+
+static void copy_part(struct core *c, size_t part)
+{
+	struct request *r = append_own(c, REQUEST_COPY);
+	uint64_t left = c->size - (uint64_t)part * PART_BYTES;
+
+	r->offset = (uint64_t)part * PART_BYTES;
+	r->len = left < PART_BYTES ? (uint32_t)left : PART_BYTES;
+	c->parts[part] |= PART_COPYING;
+	c->copies++;
+}
+
+/* Flushes both sides. What is equal and durable then leaves the map. */
+static void settle(struct core *c)
+{
+	for (size_t p = 0; p < c->n_parts; p++)
+		c->parts[p] &= ~PART_TOUCHED;
+	for (const struct request *r = c->first; r; r = r->next)
+		for (size_t p = first_part(r); writes(r) && p < end_part(r); p++)
+			c->parts[p] |= PART_TOUCHED;
+	c->settling = append_own(c, REQUEST_FLUSH);
+	c->settling_link = c->links;
+}
+
+/* Returns whether it has added requests. */
+static bool catch_up(struct core *c)
+{
+	unsigned before = c->copies;
+
+	if (!c->link || c->resting)
+		return false;
+	while (c->copies < COPIES && c->copies < c->unsent) {
+		if ((c->parts[c->copy_at] & (PART_UNSENT | PART_COPYING)) == PART_UNSENT)
+			copy_part(c, c->copy_at);
+		c->copy_at = (c->copy_at + 1) % c->n_parts;
+	}
+	if (c->settling || (c->unsent && !MUTANT(equal_too_early)))
+		return c->copies != before;
+	if (c->equal && c->marked <= MARKED_MAX && (!c->marked || c->idle_ticks < MARKED_IDLE_TICKS))
+		return false;
+	settle(c);
+	return true;
+}
+
+static void settled(struct core *c, const struct request *r)
+{
+	size_t before = c->marked;
+
+	c->settling = NULL;
+	c->idle_ticks = 0;
+	if (r->rc < 0)
+		c->resting = true;
+	if (r->rc < 0 || r->remote != SIDE_DONE || !c->link || c->settling_link != c->links)
+		return;
+	for (size_t p = 0; p < c->n_parts; p++)
+		if (!(c->parts[p] & (PART_TOUCHED | PART_SUSPECT)) || MUTANT(touched_cleared))
+			unmark(c, p);
+	if (c->equal) {
+		c->resting = c->marked == before;
+		return;
+	}
+	c->equal = true;
+	c->permitted = MUTANT(permission_kept) && c->permitted;
+	append_own(c, REQUEST_CLEAR)->local = SIDE_DONE;
+}
+
+static void copied(struct core *c, const struct request *r)
+{
+	size_t part = first_part(r);
+
+	c->copies--;
+	c->parts[part] &= ~PART_COPYING;
+	if (r->rc < 0)
+		c->resting = true;
+	else if (r->remote == SIDE_DONE)
+		set_sent(c, part);
+}
+
+/* ---- steps ---- */
+
+/* A database flushes after each write of its log. If such a write is durable at once, the flush has nothing to do, and
+ * the guest waits for the other host once instead of twice. */
+static void spare_flush(struct core *c, struct request *r)
+{
+	if (r->kind == REQUEST_WRITE && c->equal && c->writes == 0 && c->writes_before == 1)
+		r->durable = true;
+	c->writes += writes(r) && c->writes < 2;
+	if (r->kind != REQUEST_FLUSH)
+		return;
+	c->writes_before = c->writes;
+	c->writes = 0;
+	r->unflushed = c->unflushed;
+	if (c->equal && c->flushed == c->unflushed)
+		r->local = r->remote = SIDE_DONE;
+}
+
+static void count_unflushed(struct core *c, const struct request *r)
+{
+	bool both = r->rc == 0 && r->local == SIDE_DONE && r->remote == SIDE_DONE;
+
+	if (writes(r) && !(both && r->kind == REQUEST_WRITE && (r->durable || MUTANT(flush_spared))))
+		c->unflushed++;
+	else if (both && r->kind == REQUEST_FLUSH && r->unflushed > c->flushed)
+		c->flushed = r->unflushed;
+}
+
+static void finish(struct core *c, struct request **at)
+{
+	struct request *r = *at;
+
+	*at = r->next;
+	if (c->end == &r->next)
+		c->end = at;
+	count_unflushed(c, r);
+	if (r == c->settling)
+		settled(c, r);
+	else if (r->kind == REQUEST_COPY)
+		copied(c, r);
+	else if (writes(r) && !r->peer && r->local == SIDE_DONE)
+		for (size_t p = first_part(r); p < end_part(r); p++) {
+			if (r->remote != SIDE_DONE && !MUTANT(alone_not_unsent))
+				set_unsent(c, p);
+			if (r->rc < 0)
+				c->parts[p] |= PART_SUSPECT;
+		}
+	c->io->done(c->data, r);
+	free(r);
+}
+
+static void report(struct core *c)
+{
+	enum core_state state = core_state(c);
+
+	if (state == c->state)
+		return;
+	c->state = state;
+	c->round++;
+	if (state == CORE_EQUAL)
+		c->equal_round = c->round;
+	c->io->changed(c->data);
+}
+
+/* Does everything that is possible now. */
+static void advance(struct core *c)
+{
+	bool again;
+
+	do {
+		again = false;
+		for (struct request **at = &c->first; *at;) {
+			run(c, *at);
+			if (is_complete(c, *at)) {
+				finish(c, at);
+				again = true;
+			} else {
+				at = &(*at)->next;
+			}
+		}
+		again |= catch_up(c);
+	} while (again);
+	write_map(c);
+	report(c);
+}
+
+void core_add(struct core *c, struct request *r)
+{
+	append(c, r);
+	if (writes(r))
+		c->idle_ticks = 0;
+	if (!r->peer)
+		spare_flush(c, r);
+	if (r->kind == REQUEST_CLEAR) {
+		for (size_t p = 0; p < c->n_parts; p++) {
+			unmark(c, p);
+			set_sent(c, p);
+			c->parts[p] &= ~PART_SUSPECT;
+		}
+		r->local = SIDE_DONE;
+	}
+	advance(c);
+}
+
+void core_local_done(struct core *c, struct request *r, int rc)
+{
+	r->local = SIDE_DONE;
+	r->rc = rc;
+	if (r->kind == REQUEST_READ && (rc == 0 || !c->link || any_has(c, r, PART_UNSENT)))
+		r->remote = SIDE_DONE;
+	if ((r->kind == REQUEST_TRIM || r->kind == REQUEST_COPY) && rc < 0)
+		r->remote = SIDE_DONE;
+	/* Neither side has trimmed anything. */
+	if (r->kind == REQUEST_TRIM && rc == -EOPNOTSUPP)
+		r->rc = 0;
+	advance(c);
+}
+
+void core_remote_done(struct core *c, struct request *r, int rc)
+{
+	r->remote = SIDE_DONE;
+	if (r->kind == REQUEST_READ)
+		r->rc = rc;
+	advance(c);
+}
+
+void core_map_done(struct core *c, int rc)
+{
+	for (size_t p = c->writing_from * 8; p < c->writing_to * 8 && p < c->n_parts; p++)
+		if (c->parts[p] & PART_WRITING)
+			c->parts[p] ^= PART_WRITING | (rc < 0 ? PART_WANTED : PART_MARKED);
+	if (rc < 0) {
+		c->map_failed = true;
+		c->dirty_to = c->dirty_to > c->writing_to ? c->dirty_to : c->writing_to;
+		c->dirty_from = 0;
+	}
+	c->writing_from = c->writing_to = 0;
+	advance(c);
+}
+
+void core_drop(struct core *c, const void *client)
+{
+	for (struct request **at = &c->first; *at;) {
+		struct request *r = *at;
+
+		if (r->client == client) {
+			r->client = NULL;
+			r->orphan = true;
+			r->rc = -ECANCELED;
+			if (r->local == SIDE_TO_DO) {
+				finish(c, at);
+				continue;
+			}
+		}
+		at = &r->next;
+	}
+	advance(c);
+}
+
+/* ---- the other side ---- */
+
+struct core_hello core_hello(const struct core *c)
+{
+	return (struct core_hello){.instance = c->instance, .last = c->last};
+}
+
+struct core_hello core_answer(struct core *c, const struct core_hello *front, uint8_t *map)
+{
+	struct core_hello answer = core_hello(c);
+
+	answer.same = front->instance == c->last && front->last == c->instance;
+	c->last = front->instance;
+	if (!answer.same) {
+		memcpy(map, c->map, core_map_bytes(c->size));
+		return answer;
+	}
+	memset(map, 0, core_map_bytes(c->size));
+	for (const struct request *r = c->first; r; r = r->next)
+		for (size_t p = first_part(r); writes(r) && !r->peer && p < end_part(r); p++)
+			set_unsent(c, p);
+	for (size_t p = 0; p < c->n_parts; p++)
+		if (c->parts[p] & (PART_UNSENT | PART_SUSPECT))
+			map[p / 8] |= 1u << p % 8;
+	return answer;
+}
+
+void core_link_up(struct core *c, const struct core_hello *back, const uint8_t *map)
+{
+	c->last = back->instance;
+	c->link = true;
+	c->links++;
+	c->unflushed++;
+	for (size_t p = 0; p < c->n_parts; p++)
+		if ((!back->same && c->parts[p] & PART_IN_MAP) ||
+		    (map[p / 8] >> p % 8 & 1 && !MUTANT(other_map_ignored)))
+			set_unsent(c, p);
+	advance(c);
+}
+
+static void cut(struct core *c)
+{
+	c->link = c->equal = false;
+	for (struct request *r = c->first; r; r = r->next)
+		if (r->remote == SIDE_RUNS)
+			r->remote = r->kind == REQUEST_READ ? SIDE_DONE : SIDE_TO_DO;
+}
+
+void core_link_down(struct core *c)
+{
+	cut(c);
+	c->lost = true;
+	advance(c);
+}
+
+void core_serve(struct core *c)
+{
+	cut(c);
+	c->serving = true;
+	c->lost = c->permitted = false;
+	advance(c);
+}
+
+void core_lead(struct core *c)
+{
+	c->serving = false;
+	advance(c);
+}
+
+bool core_permit(struct core *c, uint64_t round)
+{
+	if (round > c->round || (round <= c->equal_round && !MUTANT(late_permission)))
+		return false;
+	c->serving = false;
+	c->permitted = true;
+	advance(c);
+	return true;
+}
+
+void core_tick(struct core *c)
+{
+	c->idle_ticks++;
+	c->resting = c->map_failed = false;
+	for (struct request *r = c->first; r; r = r->next)
+		r->ticks++;
+	advance(c);
+}
+
+void core_settle(struct core *c)
+{
+	c->idle_ticks = MARKED_IDLE_TICKS;
+	advance(c);
+}
+
+/* ---- the whole ---- */
+
+struct core *core_new(uint64_t size, const uint8_t *map, uint64_t round, uint64_t instance, const struct core_io *io,
+		      void *data)
+{
+	struct core *c = mem_alloc(sizeof(*c));
+
+	c->size = size;
+	c->n_parts = (size_t)(size / PART_BYTES + (size % PART_BYTES != 0));
+	c->parts = mem_alloc(c->n_parts + 1);
+	c->map = mem_alloc(core_map_bytes(size) + 1);
+	c->instance = instance;
+	c->round = round;
+	c->equal_round = round - 1;
+	c->end = &c->first;
+	c->io = io;
+	c->data = data;
+	for (size_t p = 0; p < c->n_parts; p++) {
+		if (!(map[p / 8] >> p % 8 & 1))
+			continue;
+		c->parts[p] = PART_MARKED;
+		c->map[p / 8] |= 1u << p % 8;
+		c->marked++;
+	}
+	return c;
+}
+
+void core_free(struct core *c)
+{
+	while (c->first) {
+		struct request *r = c->first;
+
+		c->first = r->next;
+		free(r);
+	}
+	free(c->parts);
+	free(c->map);
+	free(c);
+}
+
+enum core_state core_state(const struct core *c)
+{
+	if (c->serving)
+		return CORE_SERVING;
+	if (c->link)
+		return c->equal ? CORE_EQUAL : CORE_CATCHING_UP;
+	return c->permitted ? CORE_ALONE : c->lost ? CORE_LOST : CORE_NEW;
+}
+
+uint64_t core_round(const struct core *c)
+{
+	return c->round;
+}
+
+bool core_permitted(const struct core *c)
+{
+	return c->permitted;
+}
+
+uint64_t core_unsent_bytes(const struct core *c)
+{
+	return (uint64_t)c->unsent * PART_BYTES;
+}
+
+struct request *core_find_remote(const struct core *c, uint64_t id)
+{
+	for (struct request *r = c->first; r; r = r->next)
+		if (r->id == id && r->remote == SIDE_RUNS)
+			return r;
+	return NULL;
+}
+
+unsigned core_waits(const struct core *c)
+{
+	unsigned longest = 0;
+
+	for (const struct request *r = c->first; r; r = r->next)
+		if (r->remote == SIDE_RUNS && r->ticks > longest)
+			longest = r->ticks;
+	return longest;
+}
+
+unsigned core_flush_waits(const struct core *c)
+{
+	for (const struct request *r = c->first; r; r = r->next)
+		if (is_applied(c, r) && !is_complete(c, r))
+			return r->ticks;
+	return 0;
+}
+
+bool core_is_idle(const struct core *c)
+{
+	return !c->first && c->writing_from == c->writing_to && c->dirty_from == c->dirty_to;
+}

@@ -1,0 +1,116 @@
+/* The rules by which a volume is kept on two hosts: which request may run when, and when it is complete. Pure: no I/O
+ * and no clock, so that tests/unit/storage/replica/test_core.c can try all orders of events.
+ *
+ * Both sides use the same code. The front has the requests of QEMU: it carries them out here ("local") and sends them
+ * to the other side ("remote"), where they are requests of the peer. Requests that write the same bytes run one after
+ * the other, so that both sides have the same result.
+ *
+ * The map has a bit for each part of the volume that may differ between the two sides. A bit is durable before anything
+ * is written to its part, and cleared when both sides have flushed what they have in common. A front sends the parts in
+ * its own map and in that of the other side, and then both are equal.
+ *
+ * Permission: the cluster's log says that the other copy is old, so that no domain will ever start from it. Without
+ * that, requests wait for the other side, and a flush also waits until the other side lacks nothing. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define PART_BYTES (1u << 20)
+
+enum request_kind {
+	REQUEST_READ,
+	REQUEST_WRITE,
+	REQUEST_TRIM, /* the other side gets it as REQUEST_ZERO, so that both have the same afterwards */
+	REQUEST_ZERO,
+	REQUEST_FLUSH,
+	REQUEST_COPY,  /* front: a part that the other side lacks. It is read here and written there. */
+	REQUEST_HELLO, /* peer: complete when nothing of a former front is running any more */
+	REQUEST_CLEAR, /* peer: both sides are equal, so the map can be cleared */
+};
+enum side_progress { SIDE_TO_DO, SIDE_RUNS, SIDE_DONE };
+
+struct request {
+	enum request_kind kind;
+	bool durable; /* a write that includes a flush */
+	bool solid;   /* REQUEST_ZERO: allocate the space */
+	uint64_t offset;
+	uint32_t len;
+	void *data;   /* of the I/O around the core, which frees it in done() */
+	void *client; /* who gets the answer; NULL: nobody any more, or the core itself */
+	uint64_t tag; /* the client's */
+	bool peer;
+	bool digests;	 /* a read of the peer: it only wants the digests of the blocks */
+	unsigned pieces; /* REQUEST_COPY: writes that the other side has not answered; 0: it is still compared */
+	/* The core's. */
+	uint64_t id;
+	uint64_t unflushed; /* REQUEST_FLUSH: what it covers */
+	int rc;
+	bool orphan; /* its client is gone */
+	enum side_progress local, remote;
+	unsigned ticks; /* that the other side has been working on it */
+	struct request *next;
+};
+
+/* What the core wants done. None of these functions calls the core before it returns. */
+struct core_io {
+	void (*local)(void *data, struct request *r);  /* then core_local_done() */
+	void (*remote)(void *data, struct request *r); /* then core_remote_done(), or core_link_down() for all */
+	/* Makes these bytes of the map durable, which change meanwhile; then core_map_done(). */
+	void (*write_map)(void *data, const uint8_t *map, size_t from, size_t len);
+	/* rc is set; the core frees r afterwards. Of a REQUEST_HELLO: may call core_answer(). */
+	void (*done)(void *data, struct request *r);
+	void (*changed)(void *data); /* core_state() is another one, in a new round */
+};
+
+enum core_state { CORE_NEW, CORE_LOST, CORE_ALONE, CORE_CATCHING_UP, CORE_EQUAL, CORE_SERVING };
+
+struct core;
+/* map: core_map_bytes(size) bytes as read from the disk. round: greater
+ * than any round of an earlier core. instance: a number that no other core has. */
+struct core *core_new(uint64_t size, const uint8_t *map, uint64_t round, uint64_t instance, const struct core_io *io,
+		      void *data);
+void core_free(struct core *c); /* also frees the requests; without done() */
+size_t core_map_bytes(uint64_t size);
+
+/* Takes ownership of r (malloc). The range must be inside the volume. */
+void core_add(struct core *c, struct request *r);
+void core_local_done(struct core *c, struct request *r, int rc);
+/* rc: only reads may fail. If the other side cannot write, the link has to be closed. */
+void core_remote_done(struct core *c, struct request *r, int rc);
+void core_map_done(struct core *c, int rc);
+/* The client is gone. What has not begun never will; its next requests see all that has. */
+void core_drop(struct core *c, const void *client);
+
+/* What two sides say to each other before they work together. If each of them was the last that the other one worked
+ * with, they know exactly what differs; otherwise it may be all that their maps have. */
+struct core_hello {
+	uint64_t instance, last; /* of the core that says it, and of the last other one */
+	bool same;		 /* only in the answer: it was like that */
+};
+struct core_hello core_hello(const struct core *c);
+/* The back's answer, when its REQUEST_HELLO is done. map: receives the parts that may differ. */
+struct core_hello core_answer(struct core *c, const struct core_hello *front, uint8_t *map);
+/* The other side has answered and accepts requests. */
+void core_link_up(struct core *c, const struct core_hello *back, const uint8_t *map);
+void core_link_down(struct core *c); /* or could not be opened */
+void core_serve(struct core *c);     /* becomes the back */
+void core_lead(struct core *c);	     /* becomes a front */
+/* Gives permission if the round is one since which both sides were not equal. */
+bool core_permit(struct core *c, uint64_t round);
+void core_tick(struct core *c);	  /* once a second */
+void core_settle(struct core *c); /* Nothing more is written for now, so the map can be cleared soon. */
+
+enum core_state core_state(const struct core *c);
+uint64_t core_round(const struct core *c);
+bool core_permitted(const struct core *c);
+uint64_t core_unsent_bytes(const struct core *c);
+/* Finds a request that the other side is working on. */
+struct request *core_find_remote(const struct core *c, uint64_t id);
+/* Returns for how many seconds the other side has been working on its oldest request. */
+unsigned core_waits(const struct core *c);
+/* Returns for how many ticks a guest's flush has been there that waits for a permission, or until both are equal. */
+unsigned core_flush_waits(const struct core *c);
+/* Returns whether there are no requests, and nothing has to be written to the map. */
+bool core_is_idle(const struct core *c);

@@ -1,0 +1,571 @@
+#include "storage/replica/link.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <xxhash.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/pb/pb.h"
+#include "lib/rpc/rpc.h"
+#include "lib/rpc/tls.h"
+#include "storage/replica/disk.h"
+
+#define CONNECT_MS 4000
+#define SOON_MS 40
+#define SOON_TRIES 50		 /* after an order, which the back may get a little later */
+#define QUEUE_BYTES (320u << 20) /* more than all clients of a front can have under way */
+#define KINDS (1u << FRAME_COPY)
+
+/* Before the data of a read or write; of an answer only kind, rc and id are used. After a HELLO comes a CopyHello. */
+struct __attribute__((packed)) head {
+	uint32_t kind, flags, len, rc;
+	uint64_t id, offset;
+};
+enum { KIND_ARE_YOU_THERE = 100 };
+enum { FLAG_DURABLE = 1, FLAG_SOLID = 2, FLAG_DIGESTS = 4 };
+
+/* Of a part that may differ, the front only sends the blocks whose digests do. */
+#define BLOCK_BYTES 4096u
+#define BLOCKS (PART_BYTES / BLOCK_BYTES)
+typedef XXH128_canonical_t digest_t;
+
+struct link {
+	uv_loop_t *loop;
+	char *pki, *volume;
+	uint64_t size;
+	uint64_t seed; /* of the digests: the random number of the front, which no guest knows */
+	struct core *core;
+	struct tls_context *tls;
+	Gantry__ReplicaConnect *connect; /* NULL: not a front */
+	Gantry__ReplicaServe *serve;	 /* NULL: not the back */
+	struct rpc_listener *listener;
+	struct rpc_conn *conn; /* the other side; NULL: none */
+	bool open;	       /* front: the back has answered */
+	unsigned silent_s, soon_tries;
+	uv_timer_t soon;
+	char reason[ERR_TEXT_MAX];
+};
+
+static void send_head(struct link *l, const struct request *r, uint32_t kind, const void *data, size_t len)
+{
+	struct head head = {.kind = htobe32(kind)};
+
+	if (r) {
+		head.flags = htobe32((r->durable ? FLAG_DURABLE : 0) | (r->solid ? FLAG_SOLID : 0) |
+				     (r->digests ? FLAG_DIGESTS : 0));
+		head.len = htobe32(r->len);
+		head.rc = htobe32((uint32_t)-r->rc);
+		head.id = htobe64(r->peer ? r->tag : r->id);
+		head.offset = htobe64(r->offset);
+	}
+	/* If this fails, the connection ends, and on_close() follows. */
+	(void)rpc_send_parts(l->conn, FRAME_COPY, &head, sizeof(head), data, len);
+}
+
+static void send_hello(struct link *l, const struct core_hello *hello, uint8_t *map, size_t map_len)
+{
+	Gantry__CopyHello message = GANTRY__COPY_HELLO__INIT;
+	struct buf out = {0};
+
+	message.generation = l->connect ? l->connect->generation : l->serve->generation;
+	message.volume = l->volume;
+	message.size_bytes = l->size;
+	message.instance = hello->instance;
+	message.last = hello->last;
+	message.same = hello->same;
+	message.map.data = map;
+	message.map.len = map_len;
+	pb_pack(&message, &out);
+	send_head(l, NULL, REQUEST_HELLO, out.data, out.len);
+	buf_free(&out);
+}
+
+/* Returns the hello if it is about this volume. */
+static Gantry__CopyHello *read_hello(const struct link *l, const uint8_t *data, size_t len, uint64_t generation,
+				     struct err *err)
+{
+	Gantry__CopyHello *hello = pb_unpack(&gantry__copy_hello__descriptor, len, data);
+
+	if (!hello)
+		err_set(err, EPROTO, "its first message cannot be read");
+	else if (strcmp(hello->volume, l->volume) != 0)
+		err_set(err, ENOENT, "volume %s was expected, not %s", l->volume, hello->volume);
+	else if (hello->generation != generation)
+		err_set(err, ESTALE, "volume %s: generation %llu was expected, not %llu", l->volume,
+			(unsigned long long)generation, (unsigned long long)hello->generation);
+	else if (hello->size_bytes != l->size)
+		err_set(err, EINVAL, "volume %s has %llu bytes here, and %llu there", l->volume,
+			(unsigned long long)l->size, (unsigned long long)hello->size_bytes);
+	else
+		return hello;
+	gantry__copy_hello__free_unpacked(hello, NULL);
+	return NULL;
+}
+
+static struct core_hello core_words(const Gantry__CopyHello *hello)
+{
+	return (struct core_hello){.instance = hello->instance, .last = hello->last, .same = hello->same};
+}
+
+/* Fills in the digests of the request's data, and returns their number. */
+static size_t digest_blocks(const struct link *l, const struct request *r, digest_t ret[BLOCKS])
+{
+	size_t n = 0;
+
+	for (size_t at = 0; at < r->len; at += BLOCK_BYTES) {
+		size_t len = r->len - at < BLOCK_BYTES ? r->len - at : BLOCK_BYTES;
+
+		XXH128_canonicalFromHash(&ret[n++], XXH3_128bits_withSeed((uint8_t *)r->data + at, len, l->seed));
+	}
+	return n;
+}
+
+/* ---- the front ---- */
+
+static void try_to_connect(struct link *l);
+
+static void on_soon(uv_timer_t *timer)
+{
+	struct link *l = timer->data;
+
+	if (l->connect && !l->conn)
+		try_to_connect(l);
+}
+
+/* The front tries again at the next tick, if not sooner. */
+static void lose(struct link *l, const char *why)
+{
+	struct rpc_conn *conn = TAKE_PTR(l->conn);
+
+	if (strcmp(why, l->reason) != 0)
+		log_warning("lost host %s: %s", l->connect->host, why);
+	snprintf(l->reason, sizeof(l->reason), "%s", why);
+	l->open = false;
+	if (conn)
+		rpc_conn_turn_away(conn, "the front has ended the connection");
+	if (l->soon_tries) {
+		l->soon_tries--;
+		uv_timer_start(&l->soon, on_soon, SOON_MS, 0);
+	}
+	core_link_down(l->core);
+}
+
+static void on_back_open(struct rpc_conn *conn, void *data)
+{
+	struct link *l = data;
+	struct core_hello hello = core_hello(l->core);
+
+	if (conn != l->conn)
+		return;
+	l->seed = hello.instance;
+	send_hello(l, &hello, NULL, 0);
+}
+
+/* Sends each run of blocks that differ as a write. If the back could not read its part, all of them do. */
+static void send_differences(struct link *l, struct request *r, const uint8_t *theirs, size_t len)
+{
+	digest_t ours[BLOCKS];
+	size_t n = digest_blocks(l, r, ours), from = 0;
+
+	for (size_t i = 0; i <= n; i++) {
+		struct request piece = {.id = r->id, .offset = r->offset + from * BLOCK_BYTES};
+
+		if (i < n &&
+		    (len != n * sizeof(digest_t) || memcmp(&ours[i], theirs + i * sizeof(digest_t), sizeof(digest_t))))
+			continue;
+		if (from < i) {
+			piece.len = (uint32_t)((i < n ? i * BLOCK_BYTES : r->len) - from * BLOCK_BYTES);
+			send_head(l, &piece, REQUEST_WRITE, (uint8_t *)r->data + from * BLOCK_BYTES, piece.len);
+			r->pieces++;
+		}
+		from = i + 1;
+	}
+	if (!r->pieces)
+		core_remote_done(l->core, r, 0);
+}
+
+static void take_answer(struct link *l, const struct head *head, const uint8_t *data, size_t len)
+{
+	struct request *r = core_find_remote(l->core, be64toh(head->id));
+	int rc = -(int)be32toh(head->rc);
+	char why[ERR_TEXT_MAX];
+
+	if (!r || be32toh(head->kind) == KIND_ARE_YOU_THERE)
+		return;
+	if (r->kind == REQUEST_COPY && r->data && !r->pieces) {
+		send_differences(l, r, data, len);
+		return;
+	}
+	if (r->kind == REQUEST_READ && rc == 0 && len != r->len)
+		rc = -EPROTO;
+	if (rc < 0 && r->kind != REQUEST_READ) {
+		snprintf(why, sizeof(why), "host %s cannot write to its copy of volume %s: %s", l->connect->host,
+			 l->volume, strerror(-rc));
+		lose(l, why);
+		return;
+	}
+	if (r->kind == REQUEST_READ && rc == 0)
+		memcpy(r->data, data, len);
+	if (!r->pieces || !--r->pieces)
+		core_remote_done(l->core, r, rc);
+}
+
+static void on_back_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+{
+	struct link *l = data;
+	struct head head;
+	Gantry__CopyHello *hello;
+	struct core_hello words;
+	struct err err = {0};
+
+	if (conn != l->conn)
+		return;
+	l->silent_s = 0;
+	if (frame->len < sizeof(head)) {
+		lose(l, "its answer cannot be read");
+		return;
+	}
+	memcpy(&head, frame->payload, sizeof(head));
+	if (l->open) {
+		take_answer(l, &head, frame->payload + sizeof(head), frame->len - sizeof(head));
+		return;
+	}
+	if (be32toh(head.kind) == KIND_ARE_YOU_THERE)
+		return;
+	hello = read_hello(l, frame->payload + sizeof(head), frame->len - sizeof(head), l->connect->generation, &err);
+	if (!hello || hello->map.len != core_map_bytes(l->size)) {
+		lose(l, hello ? "its map has a wrong size" : err.text);
+	} else {
+		words = core_words(hello);
+		l->open = true;
+		l->soon_tries = 0;
+		l->reason[0] = '\0';
+		log_notice("connected to host %s", l->connect->host);
+		core_link_up(l->core, &words, hello->map.data);
+	}
+	if (hello)
+		gantry__copy_hello__free_unpacked(hello, NULL);
+}
+
+static void on_back_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+{
+	struct link *l = data;
+
+	if (conn != l->conn)
+		return;
+	l->conn = NULL;
+	lose(l, rc < 0 && err->text[0] ? err->text : "it has closed the connection");
+}
+
+static int load_tls(struct link *l, struct err *err)
+{
+	_cleanup_free_ char *ca = str_printf("%s/ca.crt", l->pki), *cert = str_printf("%s/host.crt", l->pki),
+			    *key = str_printf("%s/host.key", l->pki);
+
+	/* Connections of an earlier role may still be closing: they keep the first one. */
+	return l->tls ? 0 : tls_context_load(ca, cert, key, &l->tls, err);
+}
+
+static void try_to_connect(struct link *l)
+{
+	static const struct rpc_callbacks cb = {
+		.on_open = on_back_open, .on_frame = on_back_frame, .on_close = on_back_close};
+	const Gantry__ReplicaConnect *to = l->connect;
+	struct err err = {0};
+	int rc = load_tls(l, &err);
+
+	l->silent_s = 0;
+	if (rc == 0)
+		rc = rpc_connect_tls(l->loop, to->address, (int)to->port, l->tls, to->host, CONNECT_MS, KINDS, &cb, l,
+				     &l->conn, &err);
+	if (rc < 0)
+		lose(l, err.text);
+	else
+		rpc_conn_set_limits(l->conn, LIMIT_FRAME_BYTES, QUEUE_BYTES);
+}
+
+void link_send(struct link *l, struct request *r)
+{
+	bool has_data = r->kind == REQUEST_WRITE && r->data;
+	uint32_t kind = r->kind;
+
+	r->pieces = 0;
+	r->digests = kind == REQUEST_COPY && r->data;
+	if (kind == REQUEST_COPY)
+		kind = r->data ? REQUEST_READ : REQUEST_ZERO;
+	if (kind == REQUEST_TRIM)
+		kind = REQUEST_ZERO;
+	send_head(l, r, kind, has_data ? r->data : NULL, has_data ? r->len : 0);
+}
+
+/* ---- the back ---- */
+
+/* The front may be another one now, or connect again. */
+static void forget_front(struct link *l, const char *why)
+{
+	struct rpc_conn *conn = TAKE_PTR(l->conn);
+
+	if (!conn)
+		return;
+	core_drop(l->core, conn);
+	rpc_conn_turn_away(conn, why);
+}
+
+static void refuse(struct link *l, struct rpc_conn *conn, const char *why)
+{
+	log_warning("refused %s: %s", rpc_conn_address(conn), why);
+	snprintf(l->reason, sizeof(l->reason), "%s", why);
+	if (conn == l->conn)
+		forget_front(l, why);
+	else
+		rpc_conn_close(conn, why);
+}
+
+/* Checks a request of the front, whose kind has the same number here. */
+static struct request *read_request(const struct link *l, const struct head *head, const uint8_t *data, size_t len)
+{
+	struct request *r = mem_alloc(sizeof(*r));
+	bool has_data;
+
+	r->kind = (enum request_kind)be32toh(head->kind);
+	r->durable = be32toh(head->flags) & FLAG_DURABLE;
+	r->solid = be32toh(head->flags) & FLAG_SOLID;
+	r->digests = be32toh(head->flags) & FLAG_DIGESTS;
+	r->len = be32toh(head->len);
+	r->tag = be64toh(head->id);
+	r->offset = be64toh(head->offset);
+	r->peer = true;
+	r->client = l->conn;
+	has_data = r->kind == REQUEST_READ || r->kind == REQUEST_WRITE;
+	if (r->offset > l->size || r->len > l->size - r->offset || (has_data && (!r->len || r->len > PART_BYTES)) ||
+	    len != (r->kind == REQUEST_WRITE ? r->len : 0) ||
+	    (!has_data && r->kind != REQUEST_ZERO && r->kind != REQUEST_FLUSH && r->kind != REQUEST_CLEAR)) {
+		free(r);
+		return NULL;
+	}
+	if (r->kind == REQUEST_WRITE) {
+		r->data = disk_buffer(len);
+		memcpy(r->data, data, len);
+	}
+	return r;
+}
+
+/* The first message of a connection. The answer follows when nothing of a former front is running. */
+static void greet(struct link *l, struct rpc_conn *conn, const uint8_t *data, size_t len)
+{
+	struct err err = {0};
+	Gantry__CopyHello *hello = read_hello(l, data, len, l->serve->generation, &err);
+	struct core_hello *words;
+	struct request *r;
+
+	if (hello && strcmp(rpc_conn_peer(conn), l->serve->host) != 0) {
+		err_set(&err, EACCES, "volume %s is served to host %s, not to %s", l->volume, l->serve->host,
+			rpc_conn_peer(conn));
+		gantry__copy_hello__free_unpacked(TAKE_PTR(hello), NULL);
+	}
+	if (!hello) {
+		refuse(l, conn, err.text);
+		return;
+	}
+	forget_front(l, "the same host has connected again");
+	l->conn = conn;
+	l->reason[0] = '\0';
+	words = mem_alloc(sizeof(*words));
+	*words = core_words(hello);
+	l->seed = hello->instance;
+	gantry__copy_hello__free_unpacked(hello, NULL);
+	r = mem_alloc(sizeof(*r));
+	r->kind = REQUEST_HELLO;
+	r->peer = true;
+	r->client = conn;
+	r->data = words;
+	core_add(l->core, r);
+}
+
+static void on_front_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+{
+	struct link *l = data;
+	const uint8_t *rest = frame->payload + sizeof(struct head);
+	struct head head;
+	struct request *r;
+
+	if (!l->serve || frame->len < sizeof(head)) {
+		rpc_conn_close(conn, "this host does not serve the volume");
+		return;
+	}
+	memcpy(&head, frame->payload, sizeof(head));
+	if (be32toh(head.kind) == REQUEST_HELLO) {
+		greet(l, conn, rest, frame->len - sizeof(head));
+		return;
+	}
+	if (conn != l->conn)
+		return;
+	if (be32toh(head.kind) == KIND_ARE_YOU_THERE) {
+		send_head(l, NULL, KIND_ARE_YOU_THERE, NULL, 0);
+		return;
+	}
+	r = read_request(l, &head, rest, frame->len - sizeof(head));
+	if (r)
+		core_add(l->core, r);
+	else
+		refuse(l, conn, "a request is not valid");
+}
+
+static void on_front_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+{
+	struct link *l = data;
+
+	if (conn != l->conn)
+		return;
+	l->conn = NULL;
+	core_drop(l->core, conn);
+}
+
+static void on_front(struct rpc_conn *conn, void *data)
+{
+	static const struct rpc_callbacks cb = {.on_frame = on_front_frame, .on_close = on_front_close};
+
+	rpc_conn_set_callbacks(conn, &cb, data);
+	rpc_conn_set_limits(conn, LIMIT_FRAME_BYTES, QUEUE_BYTES);
+}
+
+void link_answer(struct link *l, struct request *r)
+{
+	bool has_data = r->kind == REQUEST_READ && r->rc == 0;
+	struct core_hello answer;
+	digest_t digests[BLOCKS];
+	uint8_t *map;
+
+	if (r->client != l->conn || !l->serve)
+		return;
+	if (has_data && r->digests) {
+		send_head(l, r, r->kind, digests, digest_blocks(l, r, digests) * sizeof(digest_t));
+		return;
+	}
+	if (r->kind != REQUEST_HELLO) {
+		send_head(l, r, r->kind, has_data ? r->data : NULL, has_data ? r->len : 0);
+		return;
+	}
+	map = mem_alloc(core_map_bytes(l->size));
+	answer = core_answer(l->core, r->data, map);
+	send_hello(l, &answer, map, core_map_bytes(l->size));
+	free(map);
+}
+
+/* ---- both ---- */
+
+void link_end(struct link *l)
+{
+	struct rpc_conn *conn = l->conn;
+
+	if (l->serve) {
+		forget_front(l, "this host does not serve the volume any more");
+	} else if (conn) {
+		l->conn = NULL;
+		rpc_conn_turn_away(conn, "the front has ended the connection");
+		core_link_down(l->core);
+	}
+	l->open = false;
+	rpc_listener_close(TAKE_PTR(l->listener));
+	if (l->connect)
+		gantry__replica_connect__free_unpacked(TAKE_PTR(l->connect), NULL);
+	if (l->serve)
+		gantry__replica_serve__free_unpacked(TAKE_PTR(l->serve), NULL);
+	l->reason[0] = '\0';
+}
+
+void link_connect(struct link *l, const Gantry__ReplicaConnect *order)
+{
+	if (l->connect && pb_equal(l->connect, order))
+		return;
+	link_end(l);
+	core_lead(l->core);
+	if (!order->host[0]) {
+		snprintf(l->reason, sizeof(l->reason), "its host is not online");
+		core_link_down(l->core);
+		return;
+	}
+	l->soon_tries = SOON_TRIES;
+	l->connect = pb_clone(order);
+	try_to_connect(l);
+}
+
+/* If this fails, each tick tries again: the address may not be up yet. */
+static int listen_to_front(struct link *l, struct err *err)
+{
+	const Gantry__ReplicaServe *order = l->serve;
+	int rc = load_tls(l, err);
+
+	if (rc == 0)
+		rc = rpc_listen_tls(l->loop, order->address, (int)order->port, l->tls, true, KINDS, on_front, l,
+				    &l->listener, err);
+	snprintf(l->reason, sizeof(l->reason), "%s", rc < 0 ? err->text : "");
+	return rc;
+}
+
+int link_serve(struct link *l, const Gantry__ReplicaServe *order, struct err *err)
+{
+	if (l->serve && pb_equal(l->serve, order))
+		return 0;
+	link_end(l);
+	core_serve(l->core);
+	l->serve = pb_clone(order);
+	return listen_to_front(l, err);
+}
+
+void link_tick(struct link *l)
+{
+	char why[128];
+	struct err err;
+
+	if (l->serve && !l->listener)
+		(void)listen_to_front(l, &err);
+	if (!l->connect)
+		return;
+	if (!l->conn) {
+		try_to_connect(l);
+		return;
+	}
+	/* The first answer waits until the back has completed what it was doing. */
+	if (++l->silent_s > (l->open ? LINK_SILENT_S : LINK_STUCK_S))
+		snprintf(why, sizeof(why), "host %s has been silent for %u s", l->connect->host, l->silent_s - 1);
+	else if (core_waits(l->core) > LINK_STUCK_S)
+		snprintf(why, sizeof(why), "host %s has not completed a request for %d s", l->connect->host,
+			 LINK_STUCK_S);
+	else
+		why[0] = '\0';
+	if (why[0])
+		lose(l, why);
+	else if (l->open)
+		send_head(l, NULL, KIND_ARE_YOU_THERE, NULL, 0);
+}
+
+struct link *link_new(uv_loop_t *loop, const char *pki, const char *volume, uint64_t size, struct core *core)
+{
+	struct link *l = mem_alloc(sizeof(*l));
+
+	l->loop = loop;
+	l->pki = str_dup(pki);
+	l->volume = str_dup(volume);
+	l->size = size;
+	l->core = core;
+	uv_timer_init(loop, &l->soon);
+	l->soon.data = l;
+	return l;
+}
+
+const char *link_reason(const struct link *l)
+{
+	return l->reason;
+}
+
+int link_port(const struct link *l)
+{
+	return l->listener ? rpc_listener_port(l->listener) : 0;
+}

@@ -1,0 +1,340 @@
+/* gantry-replica keeps a volume on two hosts: the front serves it to QEMU and writes to both, the back to its copy.
+ * replica_control.h says how the agent uses it, core.h what the rules are. */
+#include <errno.h>
+#include <getopt.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <time.h>
+#include <unistd.h>
+#include <uv.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/limits.h"
+#include "lib/base/log.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pb.h"
+#include "storage/replica/core.h"
+#include "storage/replica/disk.h"
+#include "storage/replica/link.h"
+#include "storage/replica/nbd.h"
+#include "storage/replica/replica_control.h"
+
+#define DISK_THREADS "16" /* requests that the disk gets at the same time */
+#define AGENTS_MAX 4
+#define END_TICKS 3 /* seconds to get both sides equal before the process ends */
+
+static struct replica {
+	uv_loop_t *loop;
+	struct disk *disk;
+	struct core *core;
+	struct link *link;
+	struct nbd *nbd;
+	struct rpc_listener *control;
+	struct rpc_conn *agents[AGENTS_MAX];
+	uv_timer_t tick;
+	uv_signal_t term;
+	uv_prepare_t ending;
+	const char *pair;
+	unsigned end_ticks; /* 0: not ending */
+	char disk_error[ERR_TEXT_MAX];
+} replica;
+
+/* ---- reports ---- */
+
+static const Gantry__ReplicaState states[] = {
+	[CORE_NEW] = GANTRY__REPLICA_STATE__REPLICA_STATE_NEW,
+	[CORE_LOST] = GANTRY__REPLICA_STATE__REPLICA_STATE_LOST,
+	[CORE_ALONE] = GANTRY__REPLICA_STATE__REPLICA_STATE_ALONE,
+	[CORE_CATCHING_UP] = GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP,
+	[CORE_EQUAL] = GANTRY__REPLICA_STATE__REPLICA_STATE_EQUAL,
+	[CORE_SERVING] = GANTRY__REPLICA_STATE__REPLICA_STATE_SERVING,
+};
+
+static void report_to(struct rpc_conn *agent)
+{
+	Gantry__ReplicaReport report = GANTRY__REPLICA_REPORT__INIT;
+	enum core_state state = core_state(replica.core);
+
+	report.state = states[state];
+	report.reason = (char *)link_reason(replica.link);
+	report.remaining_bytes = core_unsent_bytes(replica.core);
+	report.total_bytes = disk_size(replica.disk);
+	report.port = (uint32_t)link_port(replica.link);
+	report.round = core_round(replica.core);
+	report.disk_error = replica.disk_error;
+	report.needs_old = !core_permitted(replica.core) &&
+			   (state == CORE_LOST || (state == CORE_CATCHING_UP && core_flush_waits(replica.core) > 1));
+	report.pair = (char *)replica.pair;
+	rpc_send_message(agent, FRAME_REPLICA, &report.base);
+}
+
+static void report(void)
+{
+	for (unsigned i = 0; i < AGENTS_MAX; i++)
+		if (replica.agents[i])
+			report_to(replica.agents[i]);
+}
+
+/* ---- what the core wants ---- */
+
+static void on_local_done(void *data, struct request *r, int rc)
+{
+	static const char *const names[] = {"read", "write", "trim", "zero", "flush", "read"};
+
+	if (rc < 0 && !(r->kind == REQUEST_TRIM && rc == -EOPNOTSUPP)) {
+		snprintf(replica.disk_error, sizeof(replica.disk_error), "cannot %s %u bytes at %llu: %s",
+			 names[r->kind], r->len, (unsigned long long)r->offset, strerror(-rc));
+		log_error("%s", replica.disk_error);
+		report();
+	}
+	core_local_done(replica.core, r, rc);
+}
+
+static void run_here(void *data, struct request *r)
+{
+	disk_run(replica.disk, r, on_local_done, NULL);
+}
+
+static void run_there(void *data, struct request *r)
+{
+	link_send(replica.link, r);
+}
+
+static void on_map_written(void *data, int rc)
+{
+	if (rc < 0) {
+		snprintf(replica.disk_error, sizeof(replica.disk_error), "cannot write the map: %s", strerror(-rc));
+		log_error("%s", replica.disk_error);
+		report();
+	}
+	core_map_done(replica.core, rc);
+}
+
+static void write_map(void *data, const uint8_t *map, size_t from, size_t len)
+{
+	disk_write_map(replica.disk, map, from, len, on_map_written, NULL);
+}
+
+static void on_done(void *data, struct request *r)
+{
+	if (r->client && r->peer)
+		link_answer(replica.link, r);
+	else if (r->client)
+		nbd_answer(r);
+	free(r->data);
+}
+
+static void on_changed(void *data)
+{
+	static const char *const names[] = {"new",    "lost: the guest's writes wait", "alone", "catching up", "equal",
+					    "serving"};
+
+	log_notice("the volume is %s", names[core_state(replica.core)]);
+	report();
+}
+
+/* ---- QEMU ---- */
+
+static void on_request(void *data, struct request *r)
+{
+	core_add(replica.core, r);
+}
+
+static void on_gone(void *data, const void *client)
+{
+	core_drop(replica.core, client);
+}
+
+/* ---- the agent ---- */
+
+/* A guest waits for the next process. */
+static void end_if_idle(uv_prepare_t *handle)
+{
+	if (core_is_idle(replica.core))
+		uv_stop(replica.loop);
+}
+
+static void end(void)
+{
+	if (replica.end_ticks)
+		return;
+	replica.end_ticks = 1;
+	core_settle(replica.core);
+	uv_prepare_init(replica.loop, &replica.ending);
+	uv_prepare_start(&replica.ending, end_if_idle);
+}
+
+static void obey(const Gantry__ReplicaOrder *order)
+{
+	bool served = core_state(replica.core) == CORE_SERVING;
+	struct err err = {0};
+
+	switch (order->body_case) {
+	case GANTRY__REPLICA_ORDER__BODY_ALONE:
+		if (!core_permit(replica.core, order->alone->round))
+			log_notice("the order 'alone' is outdated");
+		else if (served)
+			link_end(replica.link); /* the former front may only be frozen */
+		break;
+	case GANTRY__REPLICA_ORDER__BODY_CONNECT:
+		link_connect(replica.link, order->connect);
+		break;
+	case GANTRY__REPLICA_ORDER__BODY_SERVE:
+		if (link_serve(replica.link, order->serve, &err) < 0)
+			log_error("%s", err.text);
+		break;
+	case GANTRY__REPLICA_ORDER__BODY_END:
+		end();
+		break;
+	default:
+		log_warning("the agent sent an unknown order");
+	}
+	report();
+}
+
+static void on_agent_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+{
+	Gantry__ReplicaOrder *order = pb_unpack(&gantry__replica_order__descriptor, frame->len, frame->payload);
+
+	if (!order) {
+		rpc_conn_close(conn, "the order cannot be read");
+		return;
+	}
+	obey(order);
+	gantry__replica_order__free_unpacked(order, NULL);
+}
+
+static void on_agent_open(struct rpc_conn *conn, void *data)
+{
+	for (unsigned i = 0; i < AGENTS_MAX; i++)
+		if (!replica.agents[i]) {
+			replica.agents[i] = conn;
+			report_to(conn);
+			return;
+		}
+	rpc_conn_close(conn, "too many connections");
+}
+
+static void on_agent_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+{
+	for (unsigned i = 0; i < AGENTS_MAX; i++)
+		if (replica.agents[i] == conn)
+			replica.agents[i] = NULL;
+}
+
+static void on_agent(struct rpc_conn *conn, void *data)
+{
+	static const struct rpc_callbacks cb = {
+		.on_open = on_agent_open, .on_frame = on_agent_frame, .on_close = on_agent_close};
+
+	rpc_conn_set_callbacks(conn, &cb, NULL);
+}
+
+/* ---- the process ---- */
+
+static void on_tick(uv_timer_t *timer)
+{
+	core_tick(replica.core);
+	link_tick(replica.link);
+	report();
+	if (replica.end_ticks && replica.end_ticks++ > END_TICKS)
+		uv_stop(replica.loop);
+}
+
+static void on_term(uv_signal_t *signal, int number)
+{
+	end();
+}
+
+static int start(const struct replica_paths *paths, const char *pki, struct err *err)
+{
+	static const struct core_io io = {run_here, run_there, write_map, on_done, on_changed};
+	static const struct nbd_callbacks nbd = {on_request, on_gone};
+	struct timespec now;
+	uint64_t instance, size;
+	int rc;
+
+	rc = disk_open(replica.loop, paths->image, paths->map, paths->pair, REPLICA_LOCK_S, &replica.disk, err);
+	if (rc < 0)
+		return rc;
+	size = disk_size(replica.disk);
+	if (core_map_bytes(size) > LIMIT_REPLICA_MAP_BYTES)
+		return err_set(err, EFBIG, "the image %s is too large: at most %llu TiB can be kept on two hosts",
+			       paths->image, LIMIT_REPLICA_MAP_BYTES * 8ull * PART_BYTES >> 40);
+	clock_gettime(CLOCK_REALTIME, &now);
+	if (getrandom(&instance, sizeof(instance), 0) != sizeof(instance))
+		return err_set(err, errno, "no random numbers: %s", strerror(errno));
+	replica.core = core_new(size, disk_map(replica.disk),
+				(uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000, instance, &io, NULL);
+	replica.link = link_new(replica.loop, pki, paths->volume, size, replica.core);
+	rc = nbd_listen(replica.loop, paths->disk, size, disk_block_bytes(replica.disk), &nbd, NULL, &replica.nbd, err);
+	if (rc < 0)
+		return rc;
+	return rpc_listen_unix(replica.loop, paths->control, 1u << FRAME_REPLICA, on_agent, NULL, &replica.control,
+			       err);
+}
+
+static bool read_options(int argc, char **argv, struct replica_paths *paths, const char **pki)
+{
+	static const struct option options[] = {
+		{"image", required_argument, NULL, 'i'},  {"map", required_argument, NULL, 'm'},
+		{"volume", required_argument, NULL, 'v'}, {"control", required_argument, NULL, 'c'},
+		{"disk", required_argument, NULL, 'd'},	  {"pair", required_argument, NULL, 'n'},
+		{"pki", required_argument, NULL, 'p'},	  {NULL, 0, NULL, 0},
+	};
+	int option;
+
+	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
+		const char **into = option == 'i'   ? &paths->image
+				    : option == 'm' ? &paths->map
+				    : option == 'v' ? &paths->volume
+				    : option == 'c' ? &paths->control
+				    : option == 'd' ? &paths->disk
+				    : option == 'n' ? &paths->pair
+				    : option == 'p' ? pki
+						    : NULL;
+
+		if (!into)
+			return false;
+		*into = optarg;
+	}
+	return optind == argc && paths->image && paths->map && paths->volume && paths->control && paths->disk &&
+	       paths->pair;
+}
+
+int main(int argc, char **argv)
+{
+	const char *pki = PATH_CONFIG "/pki";
+	struct replica_paths paths = {0};
+	struct err err = {0};
+
+	if (!read_options(argc, argv, &paths, &pki)) {
+		fputs("gantry-replica is started by gantry-agent; see 'clusterctl pool add --copies'\n", stderr);
+		return 64;
+	}
+	signal(SIGPIPE, SIG_IGN);
+	setenv("UV_THREADPOOL_SIZE", DISK_THREADS, 1);
+	log_open(REPLICA_PROGRAM, 0, NULL);
+	replica.loop = uv_default_loop();
+	replica.pair = paths.pair;
+	if (start(&paths, pki, &err) < 0) {
+		log_error("%s", err.text);
+		return 1;
+	}
+	uv_timer_init(replica.loop, &replica.tick);
+	uv_timer_start(&replica.tick, on_tick, 1000, 1000);
+	uv_signal_init(replica.loop, &replica.term);
+	uv_signal_start(&replica.term, on_term, SIGTERM);
+	uv_run(replica.loop, UV_RUN_DEFAULT);
+	link_end(replica.link);
+	/* While the map is locked, they are not those of the next process. */
+	unlink(paths.control);
+	unlink(paths.disk);
+	log_notice("ended");
+	log_close();
+	return 0;
+}

@@ -1,0 +1,20 @@
+/* The NBD server on a unix socket through which QEMU uses the volume. The protocol is NBD's "fixed newstyle" with
+ * simple replies; see doc/proto.md of https://github.com/NetworkBlockDevice/nbd. */
+#pragma once
+
+#include <uv.h>
+
+#include "lib/base/err.h"
+#include "storage/replica/core.h"
+
+struct nbd;
+struct nbd_callbacks {
+	/* A valid request, for core_add(). Its client is an address that on_gone() gets, too. */
+	void (*on_request)(void *data, struct request *r);
+	void (*on_gone)(void *data, const void *client); /* for core_drop() */
+};
+/* Replaces a stale socket. */
+int nbd_listen(uv_loop_t *loop, const char *path, uint64_t size, uint32_t block, const struct nbd_callbacks *cb,
+	       void *data, struct nbd **ret, struct err *err);
+/* Answers a request, and takes its data. For requests whose client is not NULL. */
+void nbd_answer(struct request *r);

@@ -1,0 +1,48 @@
+/* How the agent starts gantry-replica, which keeps a volume on two hosts, and talks to it.
+ *
+ *     gantry-replica --image PATH --map PATH --volume POOL/NAME --control SOCKET --disk SOCKET --pair ID
+ *
+ * image: the volume's file or device, raw. It must exist and keep its size.
+ * map: a small file that says where the two copies may differ. It belongs to the image: it is created with it, moved
+ *   with it and deleted with it. Without it the copies are compared as if they differed everywhere.
+ * pair: names the two copies. A map that was written for another pair is not used.
+ * control: for one or more agents: ReplicaOrders to the process, ReplicaReports from it (proto/replica.proto).
+ * disk: an NBD server for QEMU; the socket is this user's alone, and can be given to QEMU's.
+ *
+ * Start it in its own session with log files as standard output and error, as qemu_process.c does: it outlives the
+ * agent. The sockets exist when the control socket accepts a connection. The process locks the map, so a second one for
+ * the same image ends with an error, unless the first one ends within REPLICA_LOCK_S. SIGTERM is the order END; SIGKILL
+ * is safe, too: QEMU connects again to the next process and repeats its requests.
+ *
+ * Each host with a copy has one process. It answers reads of QEMU at any time, so the destination of a migration can
+ * open the disk while its process still SERVES the source. Writes wait until it is a front:
+ *
+ *     the log says that the other copy is   orders after the start
+ *     OLD                                    ALONE with the round of the first report, then CONNECT
+ *     CURRENT                                CONNECT. If that fails: OLD into the log, then ALONE
+ *
+ * After each report LOST the log has to say OLD once more before ALONE, even if it says so already: a command CURRENT
+ * may still be on its way. A front that fell back to ALONE by itself, because the other copy was OLD anyway, says so.
+ * EQUAL is the only report after which the other copy may be called CURRENT. */
+#pragma once
+
+#include <uv.h>
+
+#include "proto/replica.pb-c.h"
+#include "lib/rpc/rpc.h"
+
+#define REPLICA_PROGRAM "gantry-replica"
+#define REPLICA_LOCK_S 10
+
+struct replica_paths {
+	const char *image, *map, *volume, *control, *disk, *pair;
+};
+/* Returns the arguments for the program, NULL-terminated. Owner: caller, each of them and the array (free). */
+char **replica_arguments(const struct replica_paths *paths);
+
+/* Connects to a running process: reports arrive by cb->on_frame, replica_report() reads them. Orders are sent with
+ * rpc_send_message(conn, FRAME_REPLICA, &order->base). */
+int replica_connect(uv_loop_t *loop, const char *control, const struct rpc_callbacks *cb, void *data,
+		    struct rpc_conn **ret, struct err *err);
+/* Returns the report in a frame; NULL: it cannot be read. Owner: caller (gantry__replica_report__free_unpacked). */
+Gantry__ReplicaReport *replica_report(const struct frame *frame);

@@ -1,0 +1,321 @@
+"""Measures the main functions next to a baseline in the same run: medians, and every single run.
+
+    tools/bench migration [--json FILE] [--runs N]   clusterctl migrate beside raw QEMU over TCP, in turn
+    (bench_migration.py)
+                          [--peers]              and beside libvirt: plain, tunnelled, TLS (bench_libvirt.py)
+    tools/bench failover  [--json FILE] [--runs N]   host killed to domain running, by part, beside QEMU's own start
+    tools/bench log       [--json FILE] [--runs N]   commits of the replicated log, beside etcd and cibadmin
+    (bench_log.py)
+    tools/bench domains   [--json FILE] [--runs N]   N domains on one host: list, create, idle daemons
+    (bench_domains.py)
+    tools/bench api       [--json FILE] [--runs N]   the cluster over HTTPS beside clusterctl (bench_api.py)
+    tools/bench channel      [--json FILE] [--runs N]   a migration's data channel alone: processor time by part
+    (bench_channel.py)
+    tools/bench sim       [--json FILE] [--runs N] [--old REV]   the simulator, and a member's time for each command,
+    beside an older commit (bench_sim.py)
+    tools/bench scale     [--json FILE] [--runs N] [--old REV]   a leader with 1,000 hosts beside one with 32, and the
+    simulator beside an older commit (bench_scale.py)
+                          [--hosts N] [--lab-only]   and a lab with a hundred workers (bench_crowd.py)
+    tools/bench balance   [--json FILE] [--runs N]   the planner beside Ganeti's hbal, which scores both
+    (bench_balance.py)
+    tools/bench drain     [--json FILE] [--runs N]   `host drain` beside the same migrations by hand (bench_drain.py)
+    tools/bench storage   [--json FILE] [--runs N] [--vm-lab NAME]   volumes on a SAN beside QEMU, LVM and qemu-img by
+    hand (bench_storage.py)
+    tools/bench clone     [--json FILE] [--runs N]   twenty clones of a template beside qemu-img and QEMU by hand
+    (bench_clone.py)
+    tools/bench network   [--json FILE] [--runs N]   ports with rules: to attach one, and what its guest's throughput
+    loses (bench_network.py)
+    tools/bench firewall  [--json FILE] [--runs N]   the guests' firewall: throughput, the time of a change, leaks
+    (bench_firewall.py)
+    tools/bench rights    [--json FILE] [--runs N]   what it costs that not everybody may do everything
+    (bench_rights.py)
+    tools/bench backup    [--json FILE] [--runs N] [--size GIB]   backups of a Debian beside restic, borg and cp
+    (bench_backup.py)
+    tools/bench xenstore  [--json FILE] [--runs N]   gantry-xenstored beside Xen's xenstored (bench_xenstore.py)
+    tools/bench copies    [--json FILE] [--runs N]   a volume on two hosts beside a local disk, the network and NFS
+                          [--peers]              and beside DRBD, in virtual machines (bench_copies.py)
+    and a volume in Ceph beside QEMU by hand (bench_ceph.py)
+    tools/bench io        [--json FILE] [--runs N] [--seconds S] [--folder DIR]   a guest's disks and network card
+    beside QEMU with libvirt's arguments; with KVM if this machine has it (bench_io.py)
+"""
+
+import argparse
+import json
+import os
+import statistics
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from labkit import Lab
+from labkit.cluster import Cluster, wait_until
+from labkit.layout import GUEST_OPTIONS, TREE
+from labkit.qmp import Qmp
+
+from .bench_api import bench_api
+from .bench_backup import DISK_GIB, bench_backup
+from .bench_balance import bench_balance
+from .bench_domains import DOMAINS, bench_domains
+from .bench_clone import bench_clone
+from .bench_ceph import bench_ceph
+from .bench_channel import bench_channel
+from .bench_copies import bench_copies
+from .bench_crowd import HOSTS, bench_crowd
+from .bench_drain import bench_drain
+from .bench_firewall import bench_firewall
+from .bench_io import bench_io
+from .bench_log import bench_log
+from .bench_migration import bench_migration
+from .bench_network import bench_network
+from .bench_rights import bench_rights
+from .bench_scale import OLD as SCALE_OLD, bench_scale
+from .bench_sim import OLD, bench_sim
+from .bench_storage import bench_storage
+from .bench_xenstore import bench_xenstore
+
+
+def median(values):
+    return round(statistics.median(values), 1) if values else None
+
+
+def bench_failover(cluster, runs, memory, mb):
+    parts = {"total_s": [], "detect_s": [], "fence_s": [], "own_s": [], "raw_start_s": []}
+    cluster.add_guest("bench", host="hostB", memory=memory, mb=mb)
+    for run in range(runs):
+        pair_start = raw_start(cluster.lab, memory, mb)
+        home = cluster.domain("bench")["host"]
+        killed_ms = time.time() * 1000
+        cluster.lab.kill(home)
+        wait_until(
+            "it runs elsewhere",
+            lambda: (lambda d: d["state"] == "running" and d["host"] != home)(cluster.domain("bench")),
+            120,
+        )
+        at = {
+            kind: min(int(e["time_ms"]) for e in cluster.events(kind, killed_ms))
+            for kind in ("host-lost", "host-dead", "domain-started")
+        }
+        figures = {
+            "total_s": at["domain-started"] - killed_ms,
+            "detect_s": at["host-lost"] - killed_ms,
+            "fence_s": at["host-dead"] - at["host-lost"],
+            "own_s": at["domain-started"] - at["host-dead"],
+        }
+        for name, ms in figures.items():
+            parts[name].append(round(ms / 1000, 3))
+        parts["raw_start_s"].append(round(pair_start, 3))
+        print(f"run {run + 1}: {home} killed: " + ", ".join(f"{n} {v[-1]:.2f}" for n, v in parts.items()), flush=True)
+        cluster.switch_on(home)
+    return {"token1000": {"gantry": {name: statistics.median(values) for name, values in parts.items()}, "runs": parts}}
+
+
+def raw_start(lab, memory, mb):
+    """Seconds from QEMU's exec to an answer on QMP, in a host of the lab."""
+    kernel, initrd = lab.guest_files()
+    with tempfile.TemporaryDirectory(prefix="gantry-bench-") as folder:
+        began = time.monotonic()
+        process = lab.spawn(
+            "hostA",
+            [
+                "qemu-system-x86_64",
+                "-accel",
+                "tcg",
+                "-M",
+                "pc-q35-7.2",
+                "-display",
+                "none",
+                "-nodefaults",
+                "-no-user-config",
+                "-m",
+                f"{memory}",
+                "-kernel",
+                str(kernel),
+                "-initrd",
+                str(initrd),
+                "-append",
+                f"{GUEST_OPTIONS} gw.mb={mb}",
+                "-qmp",
+                f"unix:{folder}/qmp,server=on,wait=off",
+            ],
+        )
+        try:
+            Qmp(f"{folder}/qmp")
+            return time.monotonic() - began
+        finally:
+            process.kill()
+            process.wait()
+
+
+def failovers(options):
+    with Lab(f"bench-{os.getpid()}", hosts=3, build=options.build, with_parent=os.getpid()) as lab:
+        cluster = Cluster(lab, print)
+        cluster.create_all()
+        return bench_failover(cluster, options.runs, options.memory or 512, (options.memory or 512) // 2)
+
+
+def migrations(options):
+    options.memory = options.memory or 2048
+    return bench_migration(options)
+
+
+def logs(options):
+    return bench_log(options.build, options.runs, options.seconds or 5)
+
+
+def domains(options):
+    return bench_domains(options.build, options.runs, (options.seconds or 5) * 4)
+
+
+def apis(options):
+    return bench_api(options.build, options.runs)
+
+
+def data_channels(options):
+    return bench_channel(options.build, options.runs)
+
+
+def sims(options):
+    return bench_sim(options.build, options.runs, options.old or OLD)
+
+
+def scales(options):
+    result = {"figures": {}} if options.lab_only else bench_scale(options.build, options.runs, options.old or SCALE_OLD)
+    result["lab"] = bench_crowd(options.build, options.hosts)
+    result["figures"]["scale.lab_hosts"] = result["lab"]["hosts"]
+    return result
+
+
+def balances(options):
+    return bench_balance(options.build, options.runs)
+
+
+def drains(options):
+    return bench_drain(options.build, options.runs)
+
+
+def storages(options):
+    return bench_storage(options.vm_lab, options.build, options.runs)
+
+
+def clones(options):
+    return bench_clone(options.build, options.runs)
+
+
+def networks(options):
+    return bench_network(options.build, options.runs)
+
+
+def firewalls(options):
+    return bench_firewall(options.build, options.runs)
+
+
+def rights(options):
+    return bench_rights(options.build, options.runs)
+
+
+def backups(options):
+    return bench_backup(options.build, options.runs, options.size)
+
+
+def xenstores(options):
+    return bench_xenstore(options.build, options.runs)
+
+
+def copies(options):
+    result = bench_copies(options.build, options.runs, options.peers)
+    rbd = bench_ceph(options.build, options.runs)
+    return {**result, "rbd": rbd, "figures": {**result.get("figures", {}), "rbd.write_to_qemu": rbd["write_to_qemu"]}}
+
+
+def ios(options):
+    return bench_io(options.build, options.runs, options.seconds or 1, options.folder)
+
+
+BENCHES = {
+    "migration": (migrations, 7),
+    "failover": (failovers, 5),
+    "log": (logs, 5),
+    "domains": (domains, DOMAINS),
+    "api": (apis, 15),
+    "channel": (data_channels, 7),
+    "sim": (sims, 3),
+    "scale": (scales, 3),
+    "balance": (balances, 3),
+    "drain": (drains, 3),
+    "storage": (storages, 5),
+    "clone": (clones, 5),
+    "network": (networks, 3),
+    "firewall": (firewalls, 3),
+    "rights": (rights, 5),
+    "backup": (backups, 3),
+    "xenstore": (xenstores, 5),
+    "copies": (copies, 3),
+    "io": (ios, 8),
+}
+
+
+def flat(name, value):
+    """Every number of a result but those of single runs, as {"bench.part.number": number}."""
+    if isinstance(value, dict):
+        parts = (flat(f"{name}.{key}", part) for key, part in value.items() if key not in ("runs", "figures"))
+        return {key: number for part in parts for key, number in part.items()}
+    return {name: value} if isinstance(value, (int, float)) and not isinstance(value, bool) else {}
+
+
+def main():
+    parser = argparse.ArgumentParser(
+        prog="tools/bench", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("what", choices=list(BENCHES))
+    parser.add_argument("--json", metavar="FILE")
+    parser.add_argument(
+        "--runs",
+        type=int,
+        help="default: 7 migrations and channels, 100 domains, 3 seeds of sim, scale and balance, 3 backups, "
+        "15 of api, 8 of io, 5 others",
+    )
+    parser.add_argument("--memory", type=int, help="MiB of the guest; default: 2048 migration, 512 failover")
+    parser.add_argument("--rate", type=int, default=0, help="migration: MiB that the guest dirties in a second")
+    parser.add_argument(
+        "--unused",
+        action="store_true",
+        help="migration: of guests whose memory is mostly zeros: as booted, in the balloon, paused",
+    )
+    parser.add_argument(
+        "--peers", action="store_true", help="migration: measure libvirt too (tools/setup bench-libvirt); copies: DRBD"
+    )
+    parser.add_argument(
+        "--linux",
+        action="store_true",
+        help="migration: of a Linux guest; without KVM its pause is longer than the move's own",
+    )
+    parser.add_argument("--capabilities", action="store_true", help="migration: raw QEMU's downtime with each")
+    parser.add_argument("--qemu", metavar="PATH", help="migration: a QEMU other than the system's")
+    parser.add_argument("--build", default=str(TREE / "build-release"))
+    parser.add_argument("--old", metavar="REV", help=f"sim, scale: the commit beside it; default: {OLD}, {SCALE_OLD}")
+    parser.add_argument(
+        "--vm-lab", metavar="NAME", help="storage: in the lab of this name, made if it is not up, and left up"
+    )
+    parser.add_argument(
+        "--size", type=int, metavar="GIB", default=DISK_GIB, help="backup: GiB of the disk that are used; default: all"
+    )
+    parser.add_argument("--hosts", type=int, default=HOSTS, help="scale: in the lab; default: %(default)s")
+    parser.add_argument("--lab-only", action="store_true", help="scale: without the simulator's part")
+    parser.add_argument("--seconds", type=float, help="of each measurement; default: 5 for log, 1 for io")
+    parser.add_argument("--folder", metavar="DIR", default="/var/tmp", help="io: for the disks; default: %(default)s")
+    options = parser.parse_args()
+    if options.peers and (options.what not in ("migration", "copies") or options.rate):
+        parser.error("--peers goes with migration or copies, and without --rate: libvirt's pre-copy would not end")
+    bench, runs = BENCHES[options.what]
+    options.runs = options.runs or runs
+    result = bench(options)
+    result["figures"] = {**flat(options.what, result), **result.get("figures", {})}
+    print(json.dumps(result, indent=1))
+    if options.json:
+        Path(options.json).write_text(json.dumps(result, indent=1) + "\n")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

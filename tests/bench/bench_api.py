@@ -1,0 +1,113 @@
+"""tools/bench api: the HTTPS API compared with clusterctl, with a thousand stopped domains.
+
+`GET /domains` beside `clusterctl list -o json`; and one domain asked for again and again over a kept connection, beside
+as many starts of clusterctl. In turn, on the same host; what a scrape of /metrics costs, too. Then the memory of a
+thousand idle streams of events, and the web console's pages in a browser, also with ten thousand domains.
+`api.rate_to_before` compares reads and changes per second with the build of 2026-12-22, which had no audit log.
+Each of the thousand domains also gets the usage history of a whole year: the size of that file, and the time for one
+domain's history over HTTPS, in the slowest range. `history.query_ms` has the file in the kernel's cache,
+`history.query_cold_ms` has not.
+"""
+
+import contextlib
+import json
+import os
+import re
+import subprocess
+from pathlib import Path
+
+from labkit import Lab
+from labkit.cluster import Cluster, wait_until
+from labkit.layout import PYTHON, TREE
+
+from .bench_log import STATE_DIR, middle
+
+DOMAINS, MANY_DOMAINS = 1000, 10000
+HOST = "hostA"
+AT_LEAST = {"rate_to_clusterctl": 5, "api.rate_to_before": 1.0}
+AT_MOST = {
+    "list_to_clusterctl_1000": 2,
+    "web.usable_s_1000": 0.5,
+    "web.usable_s_10000": 1.5,
+    "history.disk_mib_year_1000_domains": 500,
+    "history.query_ms": 50,
+    "scrape_cpu_ms": 50,
+    "gantry-httpd_streams_mib": 30,
+}
+PASSWORD = "not-a-secret"
+
+
+def run_script(cluster, name, *arguments):
+    script = str(Path(__file__).with_name(name))
+    return json.loads(cluster.lab.exec(HOST, [PYTHON, "-IB", script, *map(str, arguments)], timeout=600).stdout)
+
+
+@contextlib.contextmanager
+def one_host(name, build):
+    """Yields a cluster with DOMAINS domains, and the token of an administrator."""
+    with Lab(f"bench-{name}-{os.getpid()}", hosts=1, build=build, with_parent=os.getpid()) as lab:
+        cluster = Cluster(lab, print)
+        cluster.create_all(pool=False, fence=False)
+        cluster.ctl("user", "add", "bench", "--no-password")
+        cluster.ctl("grant", "bench", "admin")
+        token = cluster.ctl("token", "create", "bench", "--user", "bench").stdout.strip()
+        wait_until("the server runs", lambda: lab.services(HOST)["gantry-httpd"]["pid"], 20)
+        run_script(cluster, "api_load.py", "create", token, 0, DOMAINS)
+        yield cluster, token
+
+
+def rates(cluster, token, runs):
+    """Returns the requests per second of this build and of the baseline, measured in turn."""
+    with one_host("before", TREE / "build-before") as before:
+        pairs = [[run_script(c, "api_load.py", "rate", t) for c, t in ((cluster, token), before)] for _ in range(runs)]
+    return {"rate": [now for now, _ in pairs], "rate_before": [before for _, before in pairs]}
+
+
+def usage_history(cluster, build, token, runs):
+    """Returns the figures, and the times of all queries."""
+    path = cluster.lab.host_path(HOST, "/var/lib/gantry/usage.db")
+    domains = "".join(f"{d['spec']['uuid']} {d['created_ms']}\n" for d in cluster.json("list"))
+    cluster.lab.service(HOST, "stop", "clusterd")
+    subprocess.run([Path(build) / "tests/bench/usage_load", path], input=domains, text=True, check=True)
+    cluster.lab.service(HOST, "start", "clusterd")
+    cluster.wait_quorate()
+    times = run_script(cluster, "usage_queries.py", token, DOMAINS, runs)
+    size = sum(file.stat().st_size for file in path.parent.glob(f"{path.name}*"))
+
+    def slowest(pattern):
+        return round(max(middle(values) for name, values in times.items() if re.fullmatch(pattern, name)), 1)
+
+    return {
+        "history.disk_mib_year_1000_domains": round(size / 2**20),
+        "history.query_ms": slowest(r"usage_\d+._ms"),
+        "history.query_cold_ms": slowest(r"usage_cold_.*"),
+        "history.totals_ms": slowest(r"usage_totals_.*"),
+    }, times
+
+
+def bench_api(build, runs):
+    os.environ.setdefault("GANTRY_LAB_DIR", STATE_DIR)
+    with one_host("api", build) as (cluster, token):
+        cluster.put_file(HOST, "/run/password", PASSWORD + "\n")
+        cluster.ctl("user", "add", "anna", "--password-file", "/run/password")
+        cluster.ctl("grant", "anna", "viewer")
+        # The rates come first, while this cluster is as new as the baseline's.
+        times = rates(cluster, token, runs) | run_script(cluster, "api_load.py", "measure", token, runs)
+        pages = {DOMAINS: run_script(cluster, "web_load.py", "anna", PASSWORD, runs)}
+        history, queries = usage_history(cluster, build, token, runs)
+        run_script(cluster, "api_load.py", "create", token, DOMAINS, MANY_DOMAINS)
+        pages[MANY_DOMAINS] = run_script(cluster, "web_load.py", "anna", PASSWORD, runs)
+    result = {name: middle(values, 2) for name, values in times.items()}
+    result["list_to_clusterctl_1000"] = round(result["list_ms"] / result["clusterctl_list_ms"], 2)
+    result["rate_to_clusterctl"] = round(result["clusterctl_one_ms"] / result["one_ms"], 1)
+    result["figures"] = {f"web.usable_s_{n}": round(max(map(middle, one.values())), 2) for n, one in pages.items()}
+    result["figures"]["api.rate_to_before"] = round(result["rate"] / result["rate_before"], 2)
+    result["figures"] |= history
+    result["runs"] = times | queries
+    result["runs"] |= {f"{name}_{n}": values for n, one in pages.items() for name, values in one.items()}
+    values = result | result["figures"]
+    for name, least in AT_LEAST.items():
+        print(f"{name}: {values[name]} (at least {least}: {'reached' if values[name] >= least else 'NOT reached'})")
+    for name, most in AT_MOST.items():
+        print(f"{name}: {values[name]} (at most {most}: {'reached' if values[name] <= most else 'NOT reached'})")
+    return result

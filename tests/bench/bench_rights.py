@@ -1,0 +1,55 @@
+"""tools/bench rights: the cost of permission checks in clusterd.
+
+Each figure is a function of the build folder that returns one number; FIGURES names it, and `tools/bench` gives the
+median of its runs as rights.NAME.
+"""
+
+import os
+import statistics
+import subprocess
+from pathlib import Path
+
+from labkit import Lab
+
+from .bench_log import STATE_DIR, Ours, schedule
+from .bench_sim import build_old
+from .bench_strangers import httpd_mib_200_strangers, memory_mib_250_strangers
+
+DOMAINS, ROLES, CHECKS = 1000, 100, 200_000
+BEFORE = "6232d0a"  # the last commit that asked for rights by name, and looked at specifications in the clients
+CLIENTS, ROUNDS, SECONDS = 64, 3, 2
+
+
+def check_us(build):
+    """Microseconds of processor time until it is known whether a user may do what a command says."""
+    load = Path(build) / "tests" / "bench" / "rights_load"
+    asked = [str(load), str(DOMAINS), str(ROLES), str(CHECKS)]
+    return float(subprocess.run(asked, check=True, capture_output=True, text=True, timeout=300).stdout)
+
+
+def commands_to_before(build):
+    """Commands that a cluster commits, to those of one of the commit BEFORE: two labs, measured in turn."""
+    os.environ.setdefault("GANTRY_LAB_DIR", STATE_DIR)
+    name = f"bench-rights-{os.getpid()}"
+    with (
+        Lab(f"{name}-old", hosts=3, build=build_old(build, BEFORE), with_parent=os.getpid()) as old,
+        Lab(f"{name}-new", hosts=3, build=build, with_parent=os.getpid()) as new,
+    ):
+        clusters = [Ours(lab, lambda text: None) for lab in (old, new)]
+        for lab in (old, new):
+            schedule(lab, realtime=False)
+        rates = [[cluster.run(CLIENTS, SECONDS)["per_s"] for cluster in clusters] for _ in range(ROUNDS)]
+    return statistics.median(after / before for before, after in rates)
+
+
+FIGURES = {
+    "check_us": check_us,
+    "memory_mib_250_strangers": memory_mib_250_strangers,
+    "httpd_mib_200_strangers": httpd_mib_200_strangers,
+    "commands_to_before": commands_to_before,
+}
+
+
+def bench_rights(build, runs):
+    found = {name: [figure(build) for _ in range(runs)] for name, figure in FIGURES.items()}
+    return {**{name: round(statistics.median(values), 2) for name, values in found.items()}, "runs": found}

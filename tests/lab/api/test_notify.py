@@ -1,0 +1,214 @@
+"""Notifications, with a real mail server and a webhook's receiver in the hub."""
+
+import email
+import email.policy
+import hashlib
+import hmac
+import json
+import re
+import subprocess
+
+import pytest
+
+from lab.support import notify_servers
+from conftest import make_lab
+from lab.support.failover import leader, make_cluster, move
+from labkit.cluster import wait_until
+from labkit.layout import HUB_ADDRESS as HUB
+from labkit.layout import PYTHON
+
+FILES = {
+    "password": notify_servers.PASSWORD,
+    "wrong": "wrong-password",
+    "url": f"https://{HUB}/hooks/path-of-the-chat",
+    "key": "key-that-signs",
+    "header": "Authorization: Bearer token-of-the-chat",
+}
+SECRETS = [notify_servers.PASSWORD, "path-of-the-chat", "key-that-signs", "token-of-the-chat"]
+CA = ["--ca-file", "/run/ca"]
+LOGIN = ["--user", notify_servers.USER, "--password-file", "/run/password"]
+
+
+class Servers:
+    def __init__(self, folder):
+        self.folder = folder
+
+    def got(self, way):
+        lines = (self.folder / "got").read_text().split("\n")[:-1]
+        return [message for message in map(json.loads, lines) if message["way"] == way]
+
+    def mails(self):
+        return [email.message_from_string(got["data"], policy=email.policy.default) for got in self.got("mail")]
+
+    def hooks(self):
+        return [json.loads(got["data"]) for got in self.got("hook")]
+
+    def forget(self):
+        (self.folder / "got").write_text("")
+
+    def wait_mail(self, words):
+        def find():
+            return next((mail for mail in self.mails() if words in mail["Subject"] + mail.get_content()), None)
+
+        return wait_until(f"a mail with '{words}'", find, 90)
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with make_lab("notify") as lab:
+        cluster = make_cluster(lab, {})
+        cluster.add_guest("web1", host=leader(cluster), memory=128, mb=8, rate=1, volume_mib=16, wait=False)
+        cluster.ctl("cluster", "set", "notify-after=1h")
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def hub(cluster):
+    folder = cluster.lab.state / "notify"
+    folder.mkdir()
+    certificate = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=hub"
+    files = f"-addext subjectAltName=IP:{HUB} -keyout server.key -out server.crt"
+    subprocess.run(f"{certificate} {files}".split(), cwd=folder, check=True, capture_output=True)
+    for name, text in {**FILES, "ca": (folder / "server.crt").read_text()}.items():
+        cluster.put_file("hostA", f"/run/{name}", text + "\n")
+    process = cluster.lab.spawn_in_hub([PYTHON, "-B", notify_servers.__file__, str(folder)], stderr=subprocess.DEVNULL)
+    try:
+        wait_until("the servers listen", (folder / "got").exists, 60)
+        yield Servers(folder)
+    finally:
+        process.kill()
+        process.wait()
+
+
+@pytest.fixture
+def servers(cluster, hub):
+    """With the targets ops and chat, and without old messages."""
+    if not targets(cluster):
+        add(cluster, "ops", "mail:ops@example.org,gone@example.org", "--server", f"smtps://{HUB}", *LOGIN, *CA)
+        add(cluster, "chat", "file:/run/url", "--signing-key-file", "/run/key", "--header-file", "/run/header", *CA)
+    wait_until("no message waits", lambda: not any(t["progress"]["waiting"] for t in targets(cluster).values()), 90)
+    hub.forget()
+    return hub
+
+
+def add(cluster, *arguments):
+    cluster.ctl("notify", "add", *arguments, host="hostA")
+
+
+def targets(cluster):
+    return {target["name"]: target for target in cluster.json("notify", "list")}
+
+
+def tried(cluster, *target):
+    """Returns whether the test of this target succeeds, and what it prints."""
+    add(cluster, "trial", *target, "--change")
+    done = cluster.ctl("notify", "test", "trial", host="hostB", check=False)
+    return done.returncode == 0, done.stdout + done.stderr
+
+
+def test_a_test_says_what_the_server_answers(cluster, hub):
+    to = ["mail:ops@example.org", "--server"]
+    queued = "hostB has sent a test message; the server answered: 250 2.0.0 queued in the hub"
+    for target, works, words in [
+        ([*to, f"smtps://{HUB}", *LOGIN, *CA], True, queued),
+        ([*to, f"smtp://{HUB}:587", *LOGIN, *CA], True, queued),
+        ([*to, f"smtp://{HUB}", "--no-tls", "--from", "lab@example.org"], True, queued),
+        ([*to, f"smtp://{HUB}", *LOGIN, *CA], False, "STARTTLS not supported"),
+        ([*to, f"smtps://{HUB}", *LOGIN], False, "--ca-file"),
+        ([*to, f"smtps://{HUB}", *LOGIN[:-1], "/run/wrong", *CA], False, "the server answered: 535"),
+        ([*to, f"smtps://{HUB}:1"], False, "Failed to connect"),
+        (["mail:ops@example.org,gone@example.org", "--server", f"smtp://{HUB}", "--no-tls"], False, "no such mailbox"),
+        (["file:/run/url", *CA], True, "the server answered: HTTP 200 ok"),
+        (["file:/run/url"], False, "--ca-file"),
+        ([f"https://{HUB}/old/path-of-the-chat", *CA], False, "the server answered: HTTP 404\n"),
+    ]:
+        worked, said = tried(cluster, *target)
+        assert worked == works and words in said, (target, said)
+    cluster.ctl("notify", "delete", "trial")
+    assert [got["sender"] for got in hub.got("mail")] == [notify_servers.USER, notify_servers.USER, "lab@example.org"]
+    assert {mail["Subject"] for mail in hub.mails()} == {"[demo] test of the notification target trial"}
+    assert [hook["severity"] for hook in hub.hooks()] == ["info"]
+
+
+def test_secrets_are_kept_and_never_shown(cluster, servers):
+    exported = cluster.ctl("cluster", "export").stdout
+    cluster.put_file("hostA", "/run/cluster.yaml", exported)
+    assert "nothing to change" in cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA").stdout
+    cluster.put_file("hostA", "/run/cluster.yaml", exported.replace("for: all", "for: errors", 1))
+    cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA")
+    assert targets(cluster)["chat"]["errors_only"]
+    cluster.ctl("notify", "test", "chat")
+    (got,) = servers.got("hook")
+    signature = hmac.new(FILES["key"].encode(), got["data"].encode(), hashlib.sha256).hexdigest()
+    assert got["path"] == "/hooks/path-of-the-chat" and got["headers"]["Authorization"] == "Bearer token-of-the-chat"
+    assert got["headers"]["X-Gantry-Signature"] == f"sha256={signature}"
+    asked = (["notify", "list"], ["notify", "list", "-o", "json"], ["events"], ["cluster", "export", "--state"])
+    shown = exported + "".join(cluster.ctl(*what).stdout for what in asked)
+    shown += "".join(log.read_text(errors="replace") for log in cluster.lab.state.glob("hosts/*/*/clusterd.log"))
+    assert f"webhook at https://{HUB} " in shown and not [secret for secret in SECRETS if secret in shown]
+
+
+def test_a_failed_backup_waits_for_the_mail_server_and_the_chat_hears_of_that(cluster, servers):
+    cluster.lab.exec("hostA", ["mkdir", "/run/backups"])
+    cluster.ctl("repo", "add", "nas", "dir:/run/backups", "--key-file", "/run/nas.key", host="hostA")
+    cluster.lab.exec("hostA", ["rm", "-r", "/run/backups"])
+    (servers.folder / "mail-down").touch()
+    assert cluster.ctl("backup", "create", "web1", check=False).returncode != 0
+    cluster.ctl("cluster", "set", "notify-after=1")
+    wait_until("the chat hears of it", lambda: any("notification ops" in h["body"] for h in servers.hooks()), 90)
+    assert re.search(r"FAILING since .*451 4.3.0 the\s+disk\s+is\s+full", cluster.ctl("notify", "list").stdout, re.S)
+    assert "notify-failing" in cluster.ctl("cluster", "verify", "-o", "name", check=False).stdout
+    (servers.folder / "mail-down").unlink()
+    servers.wait_mail("backup of web1 to nas")
+    wait_until("all is delivered", lambda: not targets(cluster)["ops"]["progress"]["waiting"], 90)
+    assert sum("backup of web1 to nas" in mail.get_content() for mail in servers.mails()) == 1
+    assert "notify-failing" not in cluster.ctl("cluster", "verify", "-o", "name", check=False).stdout
+
+
+def test_the_leaders_host_dies_and_one_message_says_what_became_of_it(cluster, servers):
+    victim = leader(cluster)
+    move(cluster, "web1", victim)
+    cluster.ctl("cluster", "set", "notify-after=1h")
+    cluster.lab.kill(victim)
+    mail = servers.wait_mail("was lost")
+    text = mail.get_content()
+    print(mail["Subject"], text, sep="\n")
+    assert mail["Subject"] == f"[demo] ERROR: {victim} was lost: 1 domain runs again"
+    assert re.search(rf"- {victim} was lost at .* It was fenced after .*fence_lab", text)
+    assert re.search(rf"- web1 on {cluster.domain('web1')['host']}, after [\d.]+ m?s", text)
+    assert f"ERROR host {victim}: dead" in text
+    # A later finding is told after all that the incident could still cause.
+    cluster.ctl("promise", "web1", "--lose", "1d", "--back-in", "1h")
+    cluster.ctl("cluster", "set", "notify-after=1")
+    servers.wait_mail("no plan backs it up")
+    wait_until("the chat has it", servers.hooks, 90)
+    assert [one.get_content() for one in servers.mails() if victim in one.get_content()] == [text]
+    assert [f"<{hook['id']}@example.org>" for hook in servers.hooks() if victim in hook["body"]] == [mail["Message-ID"]]
+
+
+def test_a_leader_dies_while_it_sends_and_the_next_one_repeats_the_key(cluster, servers):
+    cluster.ctl("cluster", "set", "notify-after=1")
+    for host in [host["name"] for host in cluster.status() if host["power"] != "on"]:
+        cluster.switch_on(host)
+        assert "Problems that are gone" in servers.wait_mail(f"- host {host}: dead").get_content()
+    victim = leader(cluster)
+    (servers.folder / "hook-hangs").touch()
+    cluster.put_file("hostA", "/run/ca", (servers.folder / "server.crt").read_text())
+    add(cluster, "slow", f"https://{HUB}/hooks/slow", *CA)
+    cluster.ctl("host", "cordon", victim)
+
+    def keys():
+        return [got["headers"]["Idempotency-Key"] for got in servers.got("hook") if got["path"] == "/hooks/slow"]
+
+    wait_until("the receiver has the request", keys, 90)
+    servers.wait_mail("it accepts no new domains")  # is not delayed by the other target
+    cluster.lab.kill(victim)
+    (servers.folder / "hook-hangs").unlink()
+    wait_until("the next leader has sent it", lambda: len(keys()) > 1, 90)
+    assert keys()[0] == keys()[1]
+    cluster.switch_on(victim)
+
+
+def test_the_last_host_tells_that_it_has_no_quorum(cluster, servers):
+    cluster.lab.kill("hostA", "hostB")
+    assert servers.wait_mail("has no quorum")["Subject"] == "[demo] ERROR: hostC has no quorum"

@@ -1,0 +1,220 @@
+"""Tests the Python package and the Ansible collection (python/) with a cluster. Both run in hostA."""
+
+import json
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from labkit.cluster import wait_until
+from labkit.codes import Status, assert_refused
+from labkit.linux import patience
+
+HERE = Path(__file__).resolve().parent
+PYTHON = HERE.parents[2] / "api/python"
+
+
+@pytest.fixture(scope="module")
+def env(cluster):
+    """What precedes a command, so that it finds the package and the cluster."""
+    tokens = []
+    for user, grant in (("boss", ["admin"]), ("anna", ["viewer", "--pool", "vms"])):
+        cluster.ctl("user", "add", user, "--no-password")
+        cluster.ctl("grant", user, *grant)
+        tokens.append(cluster.ctl("token", "create", user, "--user", user).stdout.strip())
+    return [
+        "env", f"PYTHONPATH={PYTHON}", "PYTHONDONTWRITEBYTECODE=1", "GANTRY_HOSTS=hostB,hostC",
+        f"GANTRY_TOKEN={tokens[0]}", f"NARROW_TOKEN={tokens[1]}", "HOME=/run", "ANSIBLE_REMOTE_TEMP=/run/ansible",
+        "ANSIBLE_PIPELINING=1", "ANSIBLE_MODULE_COMPRESSION=ZIP_STORED",
+    ]
+
+
+def play_scene(cluster, env, name):
+    argv = [*env, "timeout", str(patience(120)), "/usr/bin/python3", str(HERE / "python_scenes.py"), name]
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+    said = ""
+    with cluster.lab.spawn("hostA", argv, **pipes) as scene:
+        for line in scene.stdout:
+            said += line
+            if line.startswith("lab: kill "):
+                kill_and_wait(cluster, line.split()[-1])
+            elif line.startswith("lab: restart "):
+                for action in ("kill", "start"):
+                    cluster.lab.service(line.split()[-1], action, "gantry-httpd")
+            if line.startswith("lab: "):
+                print(file=scene.stdin, flush=True)
+    assert scene.returncode == 0, said
+
+
+def kill_and_wait(cluster, host):
+    """The cluster may refuse a change while its members change."""
+    cluster.lab.kill(host)
+    wait_until(f"{host} is missed", lambda: cluster.host(host, seen_from="hostA")["state"] != "online", 60)
+
+
+class Playbook:
+    """Tasks, each as (module, options)."""
+
+    def __init__(self, cluster, env, *tasks):
+        self.cluster, self.env = cluster, env
+        self.tasks = [{f"gantry.cluster.{module}": options, "ignore_errors": True} for module, options in tasks]
+
+    def run(self, *options):
+        """Returns what became of each task, and the whole output."""
+        play = {"hosts": "localhost", "gather_facts": False, "tasks": self.tasks,
+                "module_defaults": {"group/gantry.cluster.all": {"api_hosts": ["hostB"]}}}
+        self.cluster.put_file("hostA", "/run/play.yml", json.dumps([play]))
+        argv = [*self.env, "GANTRY_HOSTS=", "ansible-playbook", "/run/play.yml"]
+        said = self.cluster.lab.exec("hostA", [*argv, "--diff", *options], timeout=120).stdout
+        return re.findall(r"^(ok|changed|fatal): ", said, re.M), said
+
+    def changes_nothing(self, outcome, *options):
+        """Runs it and makes sure that the cluster has recorded no work of it. Returns the output."""
+        before = self.state()
+        outcomes, said = self.run(*options)
+        assert outcomes == [outcome] * len(self.tasks), said
+        assert self.state() == before
+        return said
+
+    def converges(self):
+        """Check mode announces a change for each task, the first run makes them, and the second has nothing to do."""
+        announced = self.changes_nothing("changed", "--check")
+        outcomes, said = self.run()
+        assert outcomes == ["changed"] * len(self.tasks), said
+        assert "\n+" not in self.changes_nothing("ok")
+        return announced
+
+    def state(self):
+        settings = self.cluster.ctl("cluster", "export").stdout
+        domains = [(domain["spec"], domain["labels"]) for domain in shown(self.cluster, "list", "--long")]
+        return settings, domains, [task["id"] for task in self.cluster.json("task", "list")]
+
+
+def shown(cluster, *command):
+    return json.loads(cluster.ctl(*command, "-o", "json").stdout)
+
+
+def test_the_package_passes_the_type_check(tmp_path):
+    argv = [sys.executable, "-m", "mypy", "--strict", "--cache-dir", tmp_path, PYTHON / "gantry"]
+    done = subprocess.run(argv, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("scene", ["pages", "users", "firewall", "errors", "lost_answer", "certificates"])
+def test_the_package(cluster, env, scene):
+    play_scene(cluster, env, scene)
+
+
+@pytest.mark.parametrize("scene", ["images_survive_a_restart", "a_disc_and_its_ranges", "images_that_are_refused"])
+def test_uploads_and_downloads(cluster, env, scene):
+    play_scene(cluster, env, scene)
+    folder = cluster.lab.host_path("hostB", "/var/lib/gantry/transfers")
+    wait_until("no file is left", lambda: not list(folder.iterdir()), 30)
+
+
+def test_a_protected_domain_is_not_deleted(cluster, env):
+    cluster.ctl("vol", "create", "vms/db1", "1M")
+    config = "name = 'db1'\ntype = 'hvm'\nmemory = 32\ndisk = ['vms/db1,qcow2,xvda,rw']\ngantry_notes = 'a\\nb'\n"
+    cluster.put_file("hostA", "/run/db1.cfg", config)
+    cluster.ctl("create", "/run/db1.cfg", host="hostA")
+    assert cluster.ctl("notes", "db1").stdout == "a\nb\n"
+    outcomes, said = Playbook(
+        cluster, env,
+        ("domain", {"name": "db1", "protected": True, "notes": 'ask "Anna"'}),
+        ("domain", {"name": "db1", "state": "absent", "force": True}),
+    ).run()
+    assert outcomes == ["changed", "fatal"] and "is protected" in said, said
+    now = shown(cluster, "show", "db1")
+    assert (now["state"], now["pending"], now["spec"]["notes"]) == ("running", {}, 'ask "Anna"')
+    cluster.ctl("notes", "db1", "")
+    cluster.ctl("destroy", "db1")
+    cluster.ctl("clone", "db1", "db2", "--no-start")
+    cluster.ctl("undefine", "db2")
+    for command in (["undefine", "db1"], ["block-detach", "db1", "xvda"]):
+        assert_refused(cluster.ctl(*command, check=False), Status.CONSTRAINT, "clusterctl protect db1 off")
+    cluster.ctl("template", "create", "db1", "--from", "db1")
+    done = cluster.ctl("template", "delete", "db1", check=False)
+    assert_refused(done, Status.CONSTRAINT, "clusterctl protect db1 off")
+    cluster.ctl("protect", "db1", "off")
+    cluster.ctl("template", "delete", "db1")
+    for name in ("db1", "db2"):
+        cluster.ctl("vol", "delete", f"vms/{name}")
+
+
+def test_a_playbook_creates_changes_and_removes(cluster, env):
+    web1 = {
+        "name": "web1", "state": "running", "memory": "64M", "disks": [{"vdev": "xvda", "volume": "vms/web1"}],
+        "nics": [{"bridge": "lan"}], "policy": {"priority": 150}, "labels": {"tier": "web", "old": 1},
+        "cloud_init": {"hostname": "web1", "user_data": "#!/bin/sh\necho hush\n"},
+    }
+    https = {"direction": "in", "protocol": "tcp", "port_first": 443, "peer": "any"}
+    said = Playbook(
+        cluster, env,
+        ("pool", {"name": "spare", "target": "dir:/var/lib/gantry", "copies": 1}),
+        ("network", {"name": "lan", "kind": "isolated:10.5.0.0/24"}),
+        ("volume", {"name": "vms/web1", "size": "8M"}),
+        ("rule", {"name": "away", "kind": "not-hosts", "who": ["@tier=web"], "hosts": ["hostA", "hostC"]}),
+        ("rule_set", {"name": "web", "who": ["@tier=web"], "rules": [https, {"direction": "out", "protocol": "none"}]}),
+        ("domain", web1),
+    ).converges()
+    assert '+    "kind": "isolated:10.5.0.0/24"' in said and "hush" not in said
+    was = shown(cluster, "list", "--long", "web1")[0]
+    assert (was["state"], was["host"]) == ("running", "hostB"), "the rule has seen its label"
+
+    cluster.ctl("rule", "label", "web1", "owner={{6*7}}")
+    cluster.ctl("vol", "create", "vms/data", "1M")
+    said = Playbook(
+        cluster, env,
+        ("volume", {"name": "vms/data", "size": "2M"}),
+        ("rule", {"name": "away", "soft": True}),
+        ("rule_set", {"name": "web", "rules": [{**https, "port_last": 444, "peer": "fd00::/8"}]}),
+        ("domain", {"name": "web1", "vcpus": 2, "disks": [{"vdev": "xvdb", "volume": "vms/data"}],
+                    "nics": [{}, {"bridge": "lan"}], "policy": {"order": 2}, "labels": {"old": None}}),
+    ).converges()
+    assert '-        "vcpus": 1\n' in said and '+        "vcpus": 2\n' in said
+    now = shown(cluster, "list", "--long", "web1")[0]
+    assert sorted(now["labels"]) == ["owner={{6*7}}", "tier=web"] and now["starts"] == was["starts"]
+    assert now["pending"]["vcpus"] == 2
+    for key in ("disks", "nics"):
+        first, _ = now["pending"][key]
+        assert first.items() >= was["spec"][key][0].items()
+    policy = cluster.domain("web1")["policy"]
+    assert (policy["priority"], policy["order"]) == (150, 2)
+    assert [(rule["soft"], rule["hosts"]) for rule in shown(cluster, "rule", "list")] == [(True, ["hostA", "hostC"])]
+    assert [volume["size_bytes"] for volume in shown(cluster, "vol", "list") if volume["name"] == "data"] == [2 << 20]
+    assert "in tcp/443-444 from fd00::/8" in cluster.ctl("fw", "show", "web").stdout
+    assert [(len(s["rules"]), s["who"]) for s in cluster.json("fw", "show")["sets"]] == [(1, ["@tier=web"])]
+
+    check_inventory(cluster, env, was["spec"]["nics"][0]["ip"])
+
+    said = Playbook(cluster, env, ("domain", {"name": "web1", "spec": {"colour": "red"}})).changes_nothing("fatal")
+    assert "colour" in said and "Traceback" not in said
+
+    Playbook(
+        cluster, env,
+        ("domain", {"name": "web1", "state": "absent", "force": True}),  # it has no system that could shut down
+        ("volume", {"name": "vms/web1", "state": "absent"}),
+        ("network", {"name": "lan", "state": "absent"}),
+        ("rule_set", {"name": "web", "state": "absent", "force": True}),
+    ).converges()
+    assert [volume["name"] for volume in shown(cluster, "vol", "list")] == ["data"]
+
+
+def check_inventory(cluster, env, address):
+    cluster.put_file("hostA", "/run/other.cfg", 'name = "other"\ntype = "hvm"\nmemory = 64\n')
+    cluster.ctl("create", "--no-start", "/run/other.cfg", host="hostA")
+    cluster.put_file("hostA", "/run/gantry.yml", "plugin: gantry.cluster.domains\nlabels: [tier]\n")
+    message = "msg='{{ groups.all }} {{ ansible_host }} {{ gantry_host }} {{ gantry_labels.owner }}'"
+    argv = [*env, "ansible", "-i", "/run/gantry.yml", "tier_web", "-m", "debug", "-a", message]
+    said = cluster.lab.exec("hostA", argv, timeout=60).stdout
+    assert f"['web1'] {address} hostB {{{{6*7}}}}" in said
+
+
+def test_the_package_goes_on_with_another_host(cluster, env):
+    """The last test: it takes the cluster apart."""
+    play_scene(cluster, env, "host_dies")
+    cluster.lab.kill("hostB")
+    wait_until("hostA has lost the quorum", lambda: not cluster.is_quorate("hostA"), 60)
+    play_scene(cluster, env, "no_quorum")

@@ -1,0 +1,104 @@
+"""Promises: a real backup is restored to try it, in a closed network, and nothing of it stays. What a loss would break
+is alarmed."""
+
+import json
+
+import pytest
+
+from conftest import make_lab
+from lab.support.failover import leader
+from labkit.cluster import STORE, Cluster, wait_until
+from labkit.codes import finding_kinds
+
+KEY = "/etc/gantry/nas.key"
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with make_lab("promises", hosts=3) as lab:
+        (lab.store_path("backup")).mkdir()
+        cluster = Cluster(lab)
+        cluster.create_all()
+        cluster.add_guest("shop", host="hostA", memory=160, mb=16, rate=1, volume_format="qcow2", extra="gw.disk_ms=10")
+        cluster.ctl("repo", "add", "nas", f"nfs://{STORE}/pool/backup", "--key-file", KEY, host="hostA")
+        cluster.ctl("backup", "plan", "nightly", "--for", "@all", "--at", "02:00")
+        cluster.ctl("backup", "create", "shop", timeout=300)
+        yield cluster
+
+
+def proof(cluster, seen_from=None):
+    return cluster.domain("shop", seen_from).get("proof") or {}
+
+
+def trial(cluster):
+    """The domain that tries a backup, once it runs."""
+    tried = [d for d in cluster.json("list") if d.get("proof_of")]
+    return tried[0] if tried and tried[0]["state"] == "running" else None
+
+
+def promise(cluster):
+    """From the next full minute on, by the hosts' clocks, the backup is tried."""
+    at = cluster.lab.exec("hostA", ["date", "-d", "+1 min", "+%H:%M"]).stdout.strip()
+    cluster.ctl("promise", "shop", "--lose", "24h", "--back-in", "15m", "--at", at)
+
+
+def wait_for_nothing_left(cluster):
+    def nothing():
+        return [d["name"] for d in cluster.json("list")] == ["shop"] and [
+            v["name"] for v in cluster.json("vol", "list")
+        ] == ["shop"]
+
+    wait_until("only the domain and its volume are there", nothing, 120)
+    for host in cluster.lab.hosts:
+        arguments = cluster.lab.exec(host, ["ps", "-eo", "args"]).stdout
+        assert "trial-of-" not in arguments, arguments
+
+
+def test_a_backup_is_tried_in_a_closed_network_and_thrown_away(cluster):
+    promise(cluster)
+    tried = wait_until("the restored domain runs", lambda: trial(cluster), 300)
+    assert tried["name"] == "trial-of-shop" and not tried["ha"], tried
+    arguments = next(
+        line
+        for line in cluster.lab.exec(tried["host"], ["ps", "-eo", "args", "-ww"]).stdout.splitlines()
+        if "qemu" in line and "trial-of-shop" in line
+    )
+    assert '"type":"hubport"' in arguments and '"type":"tap"' not in arguments, arguments
+    done = wait_until("it was ready", lambda: proof(cluster).get("good_ms") and proof(cluster), 300)
+    assert not done.get("reason") and int(done["took_ms"]) > 0, done
+    wait_for_nothing_left(cluster)
+    shown = cluster.ctl("promise").stdout
+    assert "kept; last proven at " in shown and " in " in shown, shown
+    assert "promise" not in cluster.ctl("cluster", "verify", check=False).stdout
+
+
+def test_another_leader_ends_the_trial(cluster):
+    before = proof(cluster)["good_ms"]
+    promise(cluster)
+    wait_until("the restored domain runs", lambda: trial(cluster), 300)
+    first = leader(cluster)
+    other = next(host for host in cluster.lab.hosts if host != first)
+    cluster.lab.service(first, "stop", "clusterd")
+    try:
+        wait_until("the trial has succeeded", lambda: proof(cluster, other)["good_ms"] != before, 300)
+    finally:
+        cluster.lab.service(first, "start", "clusterd")
+    cluster.wait_online(first)
+    wait_for_nothing_left(cluster)
+
+
+def test_a_backup_that_cannot_be_restored_is_an_alarm(cluster):
+    # Overwritten, not deleted: the NFS server keeps files open.
+    for chunk in (cluster.lab.store_path("backup") / "chunks").glob("*/*"):
+        chunk.write_bytes(bytes(chunk.stat().st_size))
+    promise(cluster)
+    failed = wait_until("the trial has failed", lambda: proof(cluster).get("reason"), 400)
+    wait_for_nothing_left(cluster)
+    shown = json.loads(cluster.ctl("promise", "-o", "json").stdout)[0]
+    assert not shown["kept"] and failed in shown["state"], shown
+    found = cluster.ctl("cluster", "verify", "-o", "json", check=False)
+    assert "promise-proof-failed" in finding_kinds(found), found
+    wait_until("there is an event", lambda: cluster.events("promise-broken"), 90)
+    assert 'gantry_promise_kept{domain="shop"} 0' in cluster.ctl("metrics").stdout
+    cluster.ctl("promise", "delete", "shop")
+    assert "promise-proof-failed" not in finding_kinds(cluster.ctl("cluster", "verify", "-o", "json", check=False))

@@ -1,0 +1,111 @@
+"""Upgrades a cluster from the previous release host by host, under load, with the real programs of both releases
+(tools/previous builds the old ones). The tests depend on each other, in order."""
+
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from lab.support import failover
+from conftest import make_lab
+from labkit.cluster import wait_until
+
+TREE = Path(__file__).resolve().parents[3]
+OLD, NEW = (
+    next(
+        line for line in (TREE / "tests/lab/previous-release").read_text().splitlines() if not line.startswith("#")
+    ).split()[0],
+    "0.2.0",
+)
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    subprocess.run([TREE / "tools/previous"], check=True, stdout=subprocess.DEVNULL)
+    with make_lab("upgrade") as lab:
+        for host in lab.hosts:
+            lab.install(host, TREE / "build-previous")
+        cluster = failover.make_cluster(lab, {"vm1": "hostA", "vm2": "hostC"})
+        yield cluster
+
+
+def upgrade(cluster, host, build=None):
+    """Both daemons of the host begin anew as the other release; it and its domains stay."""
+    cluster.lab.install(host, build or cluster.lab.build)
+    wait_until(f"{host} is back in the quorum", lambda: cluster.is_online(host), 60)
+
+
+def level(cluster, host="hostA"):
+    return cluster.word_of(host).get("release")
+
+
+def test_one_upgraded_host_stops_nobody(cluster):
+    watch = failover.Watch(cluster)
+    upgrade(cluster, "hostB")
+    assert cluster.word_of("hostB")["version"] == NEW and cluster.word_of("hostA")["version"] == OLD
+    cluster.wait_synced(3, host="hostB")
+    # From old to new, between old ones past it, and from new to old.
+    cluster.ctl("migrate", "vm1", "hostB", host="hostA")
+    cluster.ctl("migrate", "vm1", "hostA", host="hostB")
+    cluster.ctl("migrate", "vm1", "hostB", host="hostC")
+    watch.check(on={"vm1": "hostB"})
+
+
+def test_leader_of_the_new_release_leads_an_old_host(cluster):
+    upgrade(cluster, "hostA")
+    cluster.lab.service(
+        "hostC", "restart", "clusterd"
+    )  # who was away for a moment has not the newest log, and does not lead
+    wait_until(
+        "an upgraded host leads",
+        lambda: cluster.is_online("hostC") and failover.leader(cluster) in ("hostA", "hostB"),
+        60,
+    )
+    assert level(cluster) == OLD
+    assert f"hostC runs {OLD}" in cluster.ctl("cluster", "status").stdout
+    cluster.add_guest("vm3", host="hostC", memory=128, mb=8, rate=1, volume_mib=16)
+    cluster.ctl("migrate", "vm3", "hostA", host="hostC")
+    cluster.ctl("migrate", "vm3", "hostC")
+
+
+def test_lost_old_host_keeps_the_level_down_and_loses_no_domain(cluster):
+    watch = failover.Watch(cluster)
+    cluster.lab.kill("hostC")
+    for guest in ("vm2", "vm3"):
+        watch.wait_elsewhere(guest)
+    assert level(cluster) == OLD
+    assert f"hostC runs {OLD}" in cluster.ctl("cluster", "status").stdout
+    cluster.switch_on("hostC")
+    watch.check(started={"vm2": 1, "vm3": 1})
+
+
+def test_all_lose_power_while_some_are_upgraded(cluster):
+    cluster.lab.kill(*cluster.lab.hosts)
+    failover.whole_again(cluster)
+    cluster.wait_synced(3)
+    assert level(cluster) == OLD
+
+
+def test_last_host_brings_the_new_level(cluster):
+    upgrade(cluster, "hostC")
+    wait_until("the cluster is at the new level", lambda: level(cluster) == NEW, 30)
+    assert [event["subject"] for event in cluster.events("level-raised")] == ["cluster demo"]
+    assert all(level(cluster, host) == NEW for host in cluster.lab.hosts)
+
+
+def test_host_that_is_put_back_takes_no_part_and_keeps_its_domains(cluster):
+    failover.move(cluster, "vm1", "hostC")
+    watch = failover.Watch(cluster)
+    boots = failover.boots(cluster)
+    cluster.lab.install("hostC", TREE / "build-previous")
+    log = cluster.lab.host_path("hostC", "/var/log/gantry/clusterd.log")
+    wait_until(
+        "the old clusterd says that it is too old",
+        lambda: "upgrade gantry on this host" in log.read_text(errors="replace")[-4000:],
+        30,
+    )
+    assert not cluster.is_quorate("hostC")
+    cluster.wait_synced(2)
+    upgrade(cluster, "hostC")
+    assert failover.boots(cluster) == boots
+    watch.check()

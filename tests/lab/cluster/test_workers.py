@@ -1,0 +1,327 @@
+"""Workers: hosts without corosync and log, beside three members. The guests have no operating system."""
+
+import time
+
+import pytest
+
+from conftest import make_lab
+from labkit.cluster import Cluster, wait_until
+from labkit.codes import Status, assert_refused
+from labkit.layout import HOST_BIN, host_address
+from lab.api.test_api import Api
+
+MEMBERS = ("hostA", "hostB", "hostC")
+WORKERS = ("hostD", "hostE")
+BARE = {"bare": True, "memory": 64, "mb": 4, "rate": 1}
+WORKER_FILE = "/var/lib/gantry/worker"
+USAGE_FILE = "/var/lib/gantry/usage.db"
+MEMBER_FILES = (
+    "/etc/corosync/corosync.conf",
+    "/etc/corosync/authkey",
+    "/etc/gantry/pki/ca.key",
+    "/var/lib/gantry/clusterd.db",
+)
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    """web1 runs on hostD, with a volume. Each test leaves it so."""
+    with make_lab("workers", hosts=5) as lab:
+        cluster = Cluster(lab, workers=WORKERS)
+        cluster.create_all()
+        cluster.add_guest("web1", host="hostD", at="hostD", **BARE)
+        yield cluster
+
+
+def files_of(cluster, host):
+    return {path for path in (WORKER_FILE, *MEMBER_FILES) if cluster.lab.host_path(host, path).exists()}
+
+
+def wait_role(cluster, host, role):
+    """Until its files and its corosync are those of the role."""
+    files = {WORKER_FILE} if role == "worker" else set(MEMBER_FILES)
+    wait_until(f"{host} has the files of a {role}", lambda: files_of(cluster, host) == files, 30)
+    assert bool(cluster.lab.services(host)["corosync"]["pid"]) == (role == "member")
+    assert cluster.host(host)["role"] == role
+
+
+def ticks(cluster, name="web1"):
+    return cluster.lab.observer.wait_tick(cluster.guests[name], timeout=30)
+
+
+def run_of(cluster, name="web1"):
+    """What stays the same while nobody starts or moves the domain."""
+    domain = cluster.domain(name)
+    return domain["state"], domain["host"], domain["generation"]
+
+
+def uses_usage_file(cluster, host):
+    """Whether its clusterd has the file open. A worker that was once a member still has the file."""
+    pid = cluster.lab.services(host)["clusterd"]["pid"]
+    # find fails if clusterd closes another file meanwhile.
+    return bool(cluster.lab.exec(host, ["find", f"/proc/{pid}/fd", "-lname", USAGE_FILE], check=False).stdout)
+
+
+def now_ms():
+    return time.time() * 1000
+
+
+def move_home(cluster):
+    if cluster.domain("web1")["host"] != "hostD":
+        cluster.ctl("migrate", "web1", "hostD")
+
+
+def test_a_worker_has_no_corosync_no_log_and_no_keys(cluster):
+    for host in WORKERS:
+        wait_role(cluster, host, "worker")
+        assert cluster.lab.services(host)["corosync"]["starts"] == 0
+        assert "corosync" not in cluster.lab.host_path(host, "/var/log/gantry/clusterd.log").read_text()
+        assert host not in cluster.lab.host_path("hostA", MEMBER_FILES[0]).read_text()
+    status = cluster.word_of("hostD")
+    assert status["worker"] and status["follows"] in MEMBERS
+    assert tuple(member["name"] for member in status["members"]) == MEMBERS
+    assert "2 of 2 online" in cluster.ctl("cluster", "status").stdout
+    assert 'gantry_host_role{host="hostE",role="worker"} 1' in cluster.ctl("metrics").stdout
+    found = set(cluster.ctl("cluster", "verify", "-o", "name", check=False).stdout.split())
+    assert not found & {"host-awaited", "not-synced", "host-not-online", "role"}
+
+
+def test_a_worker_says_where_to_go(cluster):
+    for words in (["token"], ["backup", "/run/backup"], ["recover", "hostA", "--yes"]):
+        done = cluster.ctl("cluster", *words, host="hostD", check=False)
+        assert_refused(done, Status.CONSTRAINT, "hostD", "hostA, hostB, hostC")
+    done = cluster.ctl("--host", host_address("hostA"), "cluster", "backup", "/run/backup", host="hostD", check=False)
+    assert_refused(done, Status.PERMISSION, "hostD", "worker")
+
+
+def test_domains_migrate_between_workers_and_members(cluster):
+    began = time.monotonic()
+    for host in ("hostE", "hostB", "hostD"):
+        cluster.ctl("migrate", "web1", host, host="hostE")
+        assert cluster.domain("web1", "hostE")["host"] == host and ticks(cluster)
+    assert not cluster.lab.observer.faults(cluster.guests["web1"], since=began)
+
+
+def test_a_worker_has_networks_and_is_drained(cluster):
+    cluster.ctl("net", "add", "quiet", "isolated", host="hostE")
+    config = cluster.guest_config("lone", "10.80.0.99", disk=False, **BARE).replace("['']", "['bridge=quiet']")
+    cluster.put_file("hostE", "/run/lone.cfg", config)
+    cluster.ctl("create", "/run/lone.cfg", "--host", "hostE", host="hostE")
+    cluster.ctl("host", "drain", "hostE", host="hostE")
+    assert cluster.wait_state("lone", "running")["host"] != "hostE"
+    cluster.ctl("host", "return", "hostE", "--stay")
+    cluster.ctl("destroy", "lone")
+
+
+def test_a_worker_whose_clusterd_restarts_is_not_fenced(cluster):
+    before, began = run_of(cluster), now_ms()
+    cluster.lab.service("hostD", "kill", "clusterd")
+    cluster.wait_online("hostD")
+    assert run_of(cluster) == before and ticks(cluster)
+    assert not cluster.events("host-dead", began)
+
+
+def test_a_worker_without_power_loses_its_domain(cluster):
+    began = now_ms()
+    cluster.lab.kill_silently("hostD")
+    wait_until("web1 runs elsewhere", lambda: (run := run_of(cluster))[0] == "running" and run[1] != "hostD", 90)
+    assert ticks(cluster)
+    print(f"web1 runs elsewhere after {(now_ms() - began) / 1000:.1f} s")
+    assert [event["subject"] for event in cluster.events("host-dead", began)] == ["host hostD"]
+    cluster.lab.heal()
+    cluster.switch_on("hostD")
+    move_home(cluster)
+
+
+def test_a_worker_follows_another_member_when_its_own_dies(cluster):
+    before, member = run_of(cluster), cluster.word_of("hostD")["follows"]
+    log = cluster.lab.host_path("hostD", "/var/log/gantry/clusterd.log")
+    changes = log.read_text().count("this worker follows")
+    began = time.monotonic()
+    cluster.lab.kill_silently(member)
+    wait_until("it follows another", lambda: log.read_text().count("this worker follows") > changes, 60, 0.01)
+    print(f"hostD follows another member after {time.monotonic() - began:.2f} s")
+    wait_until(f"{member} is dead", lambda: cluster.host(member, "hostD")["state"] == "dead", 60)
+    assert cluster.word_of("hostD")["follows"] != member
+    assert run_of(cluster) == before and ticks(cluster)
+    cluster.lab.heal()
+    cluster.switch_on(member)
+
+
+def test_roles_change_while_the_domains_run(cluster):
+    before, began = run_of(cluster), now_ms()
+    assert cluster.json("host", "promote", "hostD", host="hostD")["role"] == "member"
+    wait_role(cluster, "hostD", "member")
+    cluster.wait_synced(4)
+    others = cluster.lab.host_path("hostE", WORKER_FILE)
+    wait_until("hostE knows the new member", lambda: "hostD" in others.read_text(), 30)
+    wait_until("it keeps the usage history", lambda: uses_usage_file(cluster, "hostD"), 30)
+    assert cluster.json("host", "demote", "hostD")["role"] == "worker"
+    wait_role(cluster, "hostD", "worker")
+    wait_until("hostE forgets it", lambda: "hostD" not in others.read_text(), 30)
+    cluster.wait_online("hostD")
+    assert cluster.lab.host_path("hostD", USAGE_FILE).exists(), "it may be the only copy of the history"
+    assert not uses_usage_file(cluster, "hostD")
+    assert run_of(cluster) == before and ticks(cluster)
+    assert not cluster.events("host-dead", began)
+
+
+def test_a_demoted_host_that_is_slow_to_stop_corosync_does_not_break_the_ring(cluster):
+    tool, log = f"{HOST_BIN}/corosync-cfgtool", cluster.lab.host_path("hostA", "/var/log/gantry/corosync.log")
+    cluster.ctl("host", "promote", "hostE")
+    wait_role(cluster, "hostE", "member")
+    cluster.put_file("hostE", tool, '#!/bin/sh\n[ "$1" != -H ] || sleep 3\nexec /usr/sbin/corosync-cfgtool "$@"\n')
+    cluster.lab.exec("hostE", ["chmod", "755", tool])
+    before = len(log.read_text())
+    cluster.ctl("host", "demote", "hostE")
+    wait_role(cluster, "hostE", "worker")
+    cluster.lab.exec("hostE", ["rm", tool])
+    wait_until("it has left the ring", lambda: "Members left: 5" in log.read_text()[before:], 30)
+    nodes = ["corosync-cmapctl", "nodelist"]
+    wait_until("corosync forgets it", lambda: "hostE" not in cluster.lab.exec("hostA", nodes).stdout, 30)
+    assert "failed: 5" not in log.read_text()[before:]
+    cluster.wait_online("hostE")
+
+
+def test_a_promotion_that_fails_says_why_and_goes_on(cluster):
+    before = run_of(cluster)
+    cluster.lab.service("hostD", "stop", "corosync")
+    cluster.ctl("host", "promote", "hostD", "--no-wait")
+    verify = ["cluster", "verify"]
+    wait_until("it says why", lambda: "corosync does not run" in cluster.ctl(*verify, check=False).stdout, 60)
+    assert cluster.host("hostD")["role"] == "promoting" and cluster.word_of("hostD")["quorate"]
+    cluster.ctl("host", "demote", "hostD")
+    wait_role(cluster, "hostD", "worker")
+    cluster.ctl("host", "promote", "hostD", "--no-wait")
+    wait_until("it has corosync's files", lambda: MEMBER_FILES[0] in files_of(cluster, "hostD"), 30)
+    cluster.lab.service("hostD", "kill", "clusterd")
+    cluster.lab.service("hostD", "start", "corosync")
+    cluster.ctl("host", "promote", "hostD")
+    wait_role(cluster, "hostD", "member")
+    cluster.ctl("host", "demote", "hostD", host="hostD")
+    wait_role(cluster, "hostD", "worker")
+    assert run_of(cluster) == before and ticks(cluster)
+
+
+def test_the_leader_and_a_member_that_is_off_are_demoted(cluster):
+    cluster.wait_synced(3)
+    leader = next(host["name"] for host in cluster.json("host", "list") if host["leader"])
+    cluster.ctl("host", "demote", leader, host="hostE")
+    wait_role(cluster, leader, "worker")
+    cluster.ctl("host", "promote", leader, host="hostE")
+    cluster.wait_synced(3)
+    cluster.lab.kill("hostC")
+    wait_until("hostC is dead", lambda: cluster.host("hostC")["state"] == "dead", 60)
+    cluster.ctl("host", "demote", "hostC")
+    cluster.switch_on("hostC")
+    wait_until("hostC is a worker", lambda: cluster.word_of("hostC").get("follows"), 60)
+    wait_role(cluster, "hostC", "worker")
+    cluster.ctl("host", "promote", "hostC")
+    wait_role(cluster, "hostC", "member")
+
+
+def test_a_worker_whose_members_were_demoted_is_told_the_new_ones(cluster):
+    cluster.lab.service("hostE", "stop", "clusterd")
+    file = cluster.lab.host_path("hostE", WORKER_FILE)
+    file.write_text(f"node {cluster.host('hostE')['node_id']}\nmember 4 hostD {host_address('hostD')}\n")
+    cluster.lab.service("hostE", "start", "clusterd")
+    cluster.switch_on("hostE")
+    wait_until("its file names the members", lambda: all(host in file.read_text() for host in MEMBERS), 30)
+
+
+def test_the_api_of_a_worker_changes_roles(cluster):
+    cluster.ctl("user", "add", "boss", "--no-password")
+    cluster.ctl("grant", "boss", "admin")
+    boss = Api(cluster, "hostD", cluster.ctl("token", "create", "boss-t", "--user", "boss").stdout.strip())
+    wait_until("it answers", lambda: boss.send("GET", "/api/v1/hosts").stdout.startswith("200"), 30, 1)
+    for verb, role in (("promote", "member"), ("demote", "worker")):
+        assert boss.ask("POST", f"hosts/hostE/{verb}", {})[0] == 200
+        wait_until(f"hostE is a {role}", lambda role=role: boss.get("hosts/hostE")["role"] == role, 60)
+        wait_role(cluster, "hostE", role)
+    cluster.wait_online("hostE")
+
+
+def test_a_roll_maintains_members_and_workers(cluster):
+    began = time.monotonic()
+    for host in cluster.hosts:
+        cluster.lab.exec(host, ["mkdir", "-p", "/etc/gantry/maintenance.d"])
+        cluster.put_file(host, "/etc/gantry/maintenance.d/mark", "#!/bin/sh\ntouch /etc/gantry/maintained\n")
+        cluster.lab.exec(host, ["chmod", "755", "/etc/gantry/maintenance.d/mark"])
+    cluster.ctl("cluster", "roll", host="hostE", timeout=240)
+    assert all(cluster.lab.host_path(host, "/etc/gantry/maintained").exists() for host in cluster.hosts)
+    assert cluster.domain("web1")["host"] == "hostD" and ticks(cluster)
+    assert not cluster.lab.observer.faults(cluster.guests["web1"], since=began)
+
+
+def test_a_worker_that_is_cut_off_ends_its_ha_domain(cluster):
+    """Nobody can fence it, so only the worker itself can."""
+    cluster.ctl("fence", "set", "hostD", "fence_lab", "ip=10.79.0.254", "ipport=1", "plug=hostD")
+    cluster.lab.cut("hostD")
+    qemu = ["pgrep", "-f", "guest=web1"]
+    wait_until("its QEMU ends", lambda: cluster.lab.exec("hostD", qemu, check=False).returncode, 60)
+    assert "reaches no member" in cluster.word_of("hostD")["log_state"]
+    cluster.lab.heal()
+    cluster.wait_online("hostD")
+    cluster.ctl("fence", "set", "hostD", "fence_lab", "ip=10.79.0.254", "ipport=6230", "plug=hostD")
+    wait_until("web1 runs again", lambda: cluster.lab.observer.wait_tick(cluster.guests["web1"], timeout=1), 90)
+    cluster.wait_state("web1", "running")
+    move_home(cluster)
+
+
+def test_a_worker_is_removed_and_replaced(cluster):
+    cluster.ctl("host", "remove", "hostE")
+    wait_until("hostE knows that it is out", lambda: cluster.word_of("hostE").get("out"), 60)
+    cluster.lab.kill("hostE")
+    cluster.lab.wipe("hostE")
+    cluster.lab.on("hostE")
+    cluster.join("hostE")
+    cluster.lab.kill_silently("hostE")
+    wait_until("hostE is missed", lambda: cluster.host("hostE")["state"] != "online", 60)
+    cluster.ctl("fence", "confirm", "hostE", "--yes")
+    cluster.lab.heal()
+    cluster.lab.wipe("hostE")
+    cluster.lab.on("hostE")
+    cluster.join("hostE", "--replace")
+    wait_role(cluster, "hostE", "worker")
+
+
+def test_a_worker_has_the_reports_of_the_others_at_its_first_question(cluster):
+    def reporting(host):
+        return {one["name"] for one in cluster.json("host", "list", host=host) if "memory_free_bytes" in one}
+
+    cluster.lab.service("hostE", "restart", "clusterd")  # it listens no more
+    wait_until("hostE is back", lambda: cluster.is_quorate("hostE"), 60)
+    member = cluster.word_of("hostE")["follows"]
+    wait_until("its member has all reports", lambda: reporting(member) == set(cluster.hosts), 60)
+    assert reporting("hostE") | {"hostE"} == set(cluster.hosts)
+
+
+def test_members_have_the_usage_of_workers_and_answer_for_them(cluster):
+    def measured(host):
+        totals = cluster.json("top", "--since", "1h", host=host)
+        return {one["name"] for one in totals["hosts"] + totals["domains"]}
+
+    wait_until("hostE was measured", lambda: {"hostE", "web1"} <= measured("hostB"), 60, 0.5)
+    wait_until("hostE knows of hostA", lambda: {"hostA", "hostE", "web1"} <= measured("hostE"), 60, 0.5)
+    assert uses_usage_file(cluster, "hostB") and not uses_usage_file(cluster, "hostE")
+
+
+def test_what_users_do_on_a_worker_is_in_the_audit_log(cluster):
+    def deeds(host):
+        found = cluster.json("audit", "--since", "1d", "--user", "thief", host=host)
+        return [(one["action"], one["outcome"], one["writer"]) for one in found]
+
+    cluster.ctl("user", "add", "thief", "--no-password", host="hostE")
+    token = cluster.ctl("token", "create", "loot", "--user", "thief", host="hostE").stdout.strip()
+    thief = Api(cluster, "hostE", token)
+    wait_until("it answers", lambda: thief.send("GET", "/api/v1/me").stdout.startswith("200"), 30, 0.5)
+    usage = thief.get("cluster/usage")
+    assert usage["hosts"] == usage["domains"] == [], "the member has answered with the rights of the worker's user"
+    assert thief.ask("GET", "audit")[0] == 403
+    refusal = [("audit_query", "refused", "hostE")]
+    wait_until("the members have fetched it", lambda: deeds("hostB") == refusal, 60, 0.5)
+    assert thief.ask("GET", "audit")[0] == 403
+    assert deeds("hostE") == 2 * refusal, "its own newest entries are in a worker's answer"
+    [added] = cluster.json("audit", "--since", "1d", "--action", "user_set", "--object", "thief", host="hostD")
+    assert added["by"]["host"] == "hostE"
+    assert cluster.json("audit", "verify", host="hostE")["faults"] == []

@@ -1,0 +1,161 @@
+"""Volumes that exist on two hosts: no guest loses a write that it was told is complete, whichever host dies."""
+
+import time
+
+import pytest
+
+from conftest import make_lab
+from lab.support.copied_disks import (
+    FOLDER,
+    acknowledged,
+    add_guest,
+    assert_both_have_all,
+    assert_nothing_lost,
+    copy,
+    image,
+    roles,
+    volume,
+    wait_copy,
+    wait_writes,
+)
+from lab.support.failover import Watch, look, qemus, whole_again
+from labkit.cluster import POOL, Cluster, wait_until
+
+
+class CopiesWatch(Watch):
+    def image(self, guest):
+        return image(self.cluster, look(self.cluster, guest)["host"])
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with make_lab("copies") as lab:
+        cluster = Cluster(lab)
+        cluster.create_all(pool=False)
+        for host in lab.hosts:
+            lab.exec(host, ["mkdir", "-p", FOLDER])
+        cluster.ctl("pool", "add", POOL, f"dir:{FOLDER}", "--copies", "2")
+        add_guest(cluster)
+        yield cluster
+
+
+@pytest.fixture(autouse=True)
+def whole(cluster):
+    whole_again(cluster)
+    wait_copy(cluster, "current")
+    wait_writes(cluster)
+
+
+def both_have_all(cluster, since):
+    assert_both_have_all(cluster, lambda host: image(cluster, host), since)
+
+
+def replicas(cluster, host):
+    return cluster.lab.exec(host, ["pgrep", "-x", "gantry-replica"], check=False).stdout.split()
+
+
+def test_gantry_replica_is_killed_and_the_guest_goes_on(cluster):
+    home, second, _ = roles(cluster)
+    watch = CopiesWatch(cluster)
+    for host in (home, second):
+        cluster.lab.exec(host, ["pkill", "-KILL", "-x", "gantry-replica"])
+        wait_writes(cluster)
+    socket = cluster.lab.exec(home, ["stat", "-c", "%a %u", f"/run/gantry/copies/{POOL}/shop.disk"]).stdout.split()
+    (pid,) = qemus(cluster, "shop")[home]
+    user = cluster.lab.exec(home, ["stat", "-c", "%u", f"/proc/{pid}"]).stdout.strip()
+    assert socket == ["600", user], "not only the domain's QEMU can open its disk"
+    watch.check(on={"shop": home})
+
+
+def test_the_host_dies_and_nothing_is_lost(cluster):
+    home, second, _ = roles(cluster)
+    watch = CopiesWatch(cluster)
+    cluster.lab.kill(home)
+    print(f"it runs again after {watch.wait_elsewhere('shop'):.2f} s")
+    assert look(cluster, "shop")["host"] == second
+    watch.check(started={"shop": 1}, on={"shop": second})
+    assert_nothing_lost(acknowledged(cluster, watch.began - 1), image(cluster, second))
+
+
+def test_the_other_host_dies_and_the_guest_goes_on(cluster):
+    began, (home, second, third) = time.monotonic(), roles(cluster)
+    cluster.lab.kill(second)
+    wait_copy(cluster, "old")
+    wait_writes(cluster)
+    # Whoever dies next: the old copy is never started.
+    cluster.lab.kill(home)
+    cluster.lab.on(second)
+    wait_until("the domain waits", lambda: (look(cluster, "shop", third) or {}).get("state") == "waiting", 60)
+    assert "old" in look(cluster, "shop", third)["reason"]
+    cluster.lab.on(home)
+    cluster.wait_state("shop", "running", 90, home)
+    both_have_all(cluster, began)
+
+
+def test_a_host_that_returns_gets_what_it_lacks(cluster):
+    began, second = time.monotonic(), roles(cluster)[1]
+    cluster.lab.kill(second)
+    wait_copy(cluster, "old")
+    cluster.switch_on(second)
+    both_have_all(cluster, began)
+
+
+def test_the_domain_migrates_to_its_other_copy_and_back(cluster):
+    home, second, _ = roles(cluster)
+    watch = CopiesWatch(cluster)
+    for there in (second, home):
+        cluster.ctl("migrate", "shop", there)
+        wait_copy(cluster, "current")
+        assert volume(cluster)["host"] == there
+    watch.check(on={"shop": home})
+
+
+def test_the_domain_migrates_to_a_third_host(cluster):
+    home, second, third = roles(cluster)
+    watch = CopiesWatch(cluster)
+    assert f"is copied to {third} first" in cluster.ctl("migrate", "shop", third, "--dry-run").stdout
+    # Its gantry-replica has to end, although no agent hears of the change.
+    cluster.lab.service(second, "stop", "gantry-agent")
+    cluster.ctl("migrate", "shop", third, host=home)
+    cluster.lab.service(second, "start", "gantry-agent")
+    assert roles(cluster) == (third, home, second)
+    watch.check(on={"shop": third})
+    both_have_all(cluster, watch.began)
+    wait_until("the former copy is deleted", lambda: not image(cluster, second).exists(), 60)
+    wait_until("its gantry-replica has ended", lambda: not replicas(cluster, second), 60)
+
+
+def test_a_drain_prefers_the_host_of_the_copy_and_takes_another_one_if_it_must(cluster):
+    home, second, third = roles(cluster)
+    watch = CopiesWatch(cluster)
+    assert second in cluster.ctl("plan", "drain", home).stdout
+    cluster.ctl("host", "cordon", second)
+    cluster.ctl("host", "drain", home)
+    watch.check(on={"shop": third})
+    cluster.ctl("host", "uncordon", second)
+    cluster.ctl("host", "return", home)
+    cluster.wait_state("shop", "running", 90, home)
+    watch.check(on={"shop": home})
+    both_have_all(cluster, watch.began)
+
+
+def test_a_frozen_host_delays_the_guest_but_loses_nothing(cluster):
+    home, second, _ = roles(cluster)
+    watch = CopiesWatch(cluster)
+    cluster.lab.freeze(second)
+    wait_copy(cluster, "old")
+    wait_writes(cluster)
+    watch.check(on={"shop": home})
+
+
+def test_another_host_gets_the_copy_of_one_that_is_away(cluster):
+    home, second, third = roles(cluster)
+    watch = CopiesWatch(cluster)
+    cluster.ctl("cluster", "set", "copies-replace=30")
+    cluster.lab.kill(second)
+    moved = {"host": third, "state": "current"}
+    wait_until("the third host has a copy", lambda: moved.items() <= copy(cluster).items(), 120)
+    wait_writes(cluster)
+    watch.check(on={"shop": home})
+    cluster.switch_on(second)
+    wait_until("the old copy is deleted", lambda: not image(cluster, second).exists(), 60)

@@ -1,0 +1,130 @@
+"""Two faults after each other, on the hosts of a volume's two copies and on the third one. Afterwards the guest runs,
+and both copies have every write that it was told is complete.
+
+A story is an ordered pair of faults. The seed decides how long the cluster has between them, whether the first one is
+healed before the second one, and the order of healing. --soak-steps of all stories run in the order of the
+seed; --soak-steps 200 --soak-minutes 120 runs all of them.
+"""
+
+import contextlib
+import itertools
+import random
+import subprocess
+import time
+
+import pytest
+
+from lab.support import copied_disks
+from conftest import keep_logs, make_lab
+from lab.support.copied_disks import FOLDER, GUEST, OwnDisks
+from lab.support.failover import power, quorate_host, whole_again
+from labkit.cluster import POOL, Cluster, wait_until
+from labkit.layout import LabError
+
+ROLES = ("home", "second", "third")
+FAULTS = list(itertools.product(("cut", "kill", "freeze", "fill"), ROLES))
+MIGRATIONS = [("migrate", "second"), ("migrate", "third")]
+STORIES = list(itertools.product(FAULTS + MIGRATIONS, FAULTS))
+PAUSES_S = (0, 0.3, 1.5, 4, 9)  # before anybody has noticed, up to after the failover
+
+
+@pytest.fixture(scope="module", params=["dir", "lvm"])
+def cluster(request, tmp_path_factory):
+    if request.param == "lvm" and subprocess.run(["losetup", "-f"], capture_output=True, check=False).returncode:
+        pytest.fail("this machine has no loop devices")
+    with make_lab("copies-orders") as lab, contextlib.ExitStack() as stack:
+        cluster = Cluster(lab)
+        cluster.disks = OwnDisks(lab, tmp_path_factory.mktemp("disks"))
+        place = FOLDER if request.param == "dir" else stack.enter_context(cluster.disks.as_volume_groups())
+        cluster.disks.boot_hosts()
+        cluster.create_all(pool=False)
+        cluster.ctl("pool", "add", POOL, f"{request.param}:{place}", "--copies", "2")
+        copied_disks.add_guest(cluster)
+        yield cluster
+
+
+def cause(cluster, fault, host, draw):
+    """Returns what heals it."""
+    lab = cluster.lab
+
+    def unless_fenced(action):
+        """The cluster may switch the host off at any moment."""
+        try:
+            action(host)
+        except LabError as error:
+            wait_until(f"{host} is off, which would explain: {error}", lambda: power(cluster, host) != "on", 10)
+
+    if fault == "fill":
+        cluster.disks.fill(host)
+        return lambda: cluster.disks.empty(host)
+    if fault == "migrate":
+        return cluster.start_ctl("migrate", GUEST, host, "--no-post-copy", host=quorate_host(cluster)).kill
+    if fault == "cut":
+        lab.cut(host, draw.choice(("both", "in", "out")))
+        return lambda: lab.heal(host)
+    if power(cluster, host) != "on":
+        return lambda: None
+    if fault == "freeze":
+        unless_fenced(lab.freeze)
+        return lambda: unless_fenced(lab.thaw)
+    lab.kill(host)
+    return lambda: power(cluster, host) == "on" or lab.on(host)
+
+
+def tell(cluster, story, seed):
+    draw = random.Random(f"{story} {seed}")
+    copied_disks.wait_copy(cluster, "current")
+    copied_disks.wait_writes(cluster)
+    if any(fault == "fill" for fault, _ in story):
+        cluster.disks.make_thin(cluster)
+    hosts, began, cures = dict(zip(ROLES, copied_disks.roles(cluster))), time.monotonic() - 1, []
+    for fault, role in story:
+        pause = draw.choice(PAUSES_S)
+        print(f"{time.strftime('%T')} {fault} {role} ({hosts[role]}), then {pause} s", flush=True)
+        cures.append(cause(cluster, fault, hosts[role], draw))
+        time.sleep(pause)
+        if draw.random() < 0.25:
+            print("healed", flush=True)
+            cures.pop()()
+    for cure in draw.sample(cures, len(cures)):
+        cure()
+        time.sleep(draw.choice(PAUSES_S[:3]))
+    whole_again(cluster, end_quarantine=True)
+    wait_until("no task works on the domain", lambda: not int(cluster.domain(GUEST).get("task_id", 0)), 90)
+    copied_disks.assert_both_have_all(cluster, cluster.disks.image, began)
+
+
+@pytest.mark.parametrize(
+    "story", [(("fill", "second"), ("kill", "home")), (("migrate", "third"), ("cut", "second"))], ids=str
+)
+def test_two_faults(cluster, story):
+    tell(cluster, story, 0)
+
+
+def test_a_migration_fails_if_its_destination_cannot_write_the_copy(cluster):
+    copied_disks.wait_copy(cluster, "current")
+    began, (home, second, _) = time.monotonic(), copied_disks.roles(cluster)
+    cluster.disks.make_thin(cluster)
+    cluster.disks.fill(second)
+    copied_disks.wait_copy(cluster, "old")
+    failed = cluster.ctl("migrate", GUEST, second, check=False)
+    assert failed.returncode and "cannot write to its copy" in failed.stderr, failed.stderr
+    cluster.disks.empty(second)
+    copied_disks.assert_both_have_all(cluster, cluster.disks.image, began)
+    assert cluster.domain(GUEST)["host"] == home
+
+
+def test_every_order(cluster, request):
+    option = request.config.getoption
+    seed = option("--soak-seed")
+    until = time.monotonic() + option("--soak-minutes") * 60
+    stories = random.Random(seed).sample(STORIES, len(STORIES))
+    for number, story in list(enumerate(stories))[option("--soak-first") :][: option("--soak-steps")]:
+        if time.monotonic() > until:
+            break
+        print(f"--soak-seed {seed} --soak-first {number}", flush=True)
+        try:
+            tell(cluster, story, seed)
+        except BaseException:
+            keep_logs(cluster, option("--soak-logs"))
+            raise

@@ -1,0 +1,138 @@
+/* The bare guest's checked memory: the pages of guest_pattern.h. See bareguest.h.
+ *
+ * Pages are rewritten, and touched, one after the other and then from the first again. So what each page must hold
+ * follows from how far that has come, and all of the memory can be noise: no table of versions is kept.
+ */
+#include "tests/lab/support/bareguest/bareguest.h"
+#include "tests/lab/support/guest/guest_pattern.h"
+
+#define PAGES ((uint64_t *)(UINT64_C(1) << 39))
+#define CHECKED_PER_S 400u  /* read back besides those that are rewritten, as in the Linux guest */
+#define SLICE_US_MAX 20000u /* a rate that cannot be kept is not caught up with later */
+#define FAULTS_SAID_MAX 10u
+
+/* A way over all pages, again and again. */
+struct sweep {
+	size_t next;
+	uint64_t rounds;
+	uint64_t owed; /* pages x microseconds */
+};
+
+static struct sweep rewritten, touched, checked;
+static size_t page_count;
+static uint64_t worked_us; /* the clock at the last slice */
+
+static uint64_t sweep_visits(const struct sweep *sweep, size_t page)
+{
+	return sweep->rounds + (page < sweep->next);
+}
+
+static size_t sweep_step(struct sweep *sweep)
+{
+	size_t page = sweep->next++;
+
+	if (sweep->next == page_count) {
+		sweep->next = 0;
+		sweep->rounds++;
+	}
+	return page;
+}
+
+/* How many pages are due after so many microseconds. */
+static size_t sweep_share(struct sweep *sweep, uint64_t pages_per_s, uint64_t us)
+{
+	uint64_t count;
+
+	sweep->owed += pages_per_s * us;
+	count = sweep->owed / 1000000;
+	sweep->owed %= 1000000;
+	return count;
+}
+
+static void page_write(size_t page)
+{
+	guest_page_write(PAGES + page * PAGE_WORDS, page, sweep_visits(&rewritten, page), sweep_visits(&touched, page));
+}
+
+/* A bad page is counted and said once, then repaired: the next count is the next fault. */
+static bool page_check(size_t page)
+{
+	const uint64_t *words = PAGES + page * PAGE_WORDS;
+
+	if (guest_page_is_good(words, page, sweep_visits(&rewritten, page), sweep_visits(&touched, page)))
+		return true;
+	if (guest.verify_errors++ < FAULTS_SAID_MAX)
+		say("MEMORY BAD page=%llu version=%llu found=%llu/%llu", (unsigned long long)page,
+		    (unsigned long long)sweep_visits(&rewritten, page), (unsigned long long)words[0],
+		    (unsigned long long)words[1]);
+	page_write(page);
+	return false;
+}
+
+size_t memory_pages(void)
+{
+	return page_count;
+}
+
+uint64_t memory_pages_rewritten(void)
+{
+	return rewritten.rounds * page_count + rewritten.next;
+}
+
+/* Take the memory and write every page for the first time. False, and it has none, if there is less than was asked for.
+ */
+bool memory_fill(const struct multiboot_info *info)
+{
+	uint64_t bytes = (uint64_t)guest.options.memory_mb << 20;
+
+	if (paging_take(info, (uint64_t)PAGES, bytes) < bytes)
+		return false;
+	page_count = bytes / PAGE_BYTES;
+	for (size_t page = 0; page < page_count; page++)
+		page_write(page);
+	checked.next = page_count / 2;
+	worked_us = machine_clock_ns() / 1000;
+	return true;
+}
+
+size_t memory_verify(void)
+{
+	size_t bad = 0;
+
+	for (size_t page = 0; page < page_count; page++)
+		bad += !page_check(page);
+	return bad;
+}
+
+/* Flip one bit, so that a test can see that a fault is found. */
+void memory_damage(void)
+{
+	if (page_count)
+		PAGES[page_count / 3 * PAGE_WORDS + 100] ^= 1;
+}
+
+/* What the rates ask for since the last call. */
+void memory_work(void)
+{
+	uint64_t now_us = machine_clock_ns() / 1000, us = now_us - worked_us;
+
+	worked_us = now_us;
+	if (page_count == 0)
+		return;
+	if (us > SLICE_US_MAX)
+		us = SLICE_US_MAX;
+	for (size_t left = sweep_share(&rewritten, guest.options.rate_mb * PAGES_PER_MB, us); left > 0; left--) {
+		page_check(rewritten.next);
+		page_write(sweep_step(&rewritten));
+	}
+	for (size_t left = sweep_share(&touched, guest.options.touch_mb * PAGES_PER_MB, us); left > 0; left--) {
+		uint64_t *word = PAGES + touched.next * PAGE_WORDS + TOUCHED_WORD;
+
+		if (*word != touched.rounds)
+			page_check(touched.next);
+		sweep_step(&touched);
+		(*word)++;
+	}
+	for (size_t left = sweep_share(&checked, CHECKED_PER_S, us); left > 0; left--)
+		page_check(sweep_step(&checked));
+}

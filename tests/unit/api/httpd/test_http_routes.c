@@ -1,0 +1,495 @@
+/* The table of HTTPS requests is complete and correct. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "clusterctl/command.h"
+#include "clusterd/core/model/model_commands.h"
+#include "api/httpd/byte_range.h"
+#include "api/httpd/cookie.h"
+#include "api/httpd/domain_config.h"
+#include "api/httpd/item_filter.h"
+#include "api/httpd/openapi.h"
+#include "api/httpd/problem.h"
+#include "api/httpd/routes.h"
+#include "lib/base/cleanup.h"
+#include "api/httpd/visitors.h"
+#include "lib/base/buf.h"
+#include "lib/base/limits.h"
+
+static bool has_route(const char *target)
+{
+	for (const struct route *r = routes; r->method; r++)
+		if (!r->question && strcmp(r->target, target) == 0)
+			return true;
+	return false;
+}
+
+static bool is_excused(const char *target)
+{
+	for (const struct route_missing *m = routes_missing; m->target; m++)
+		if (strcmp(m->target, target) == 0)
+			return true;
+	return false;
+}
+
+static void test_every_command_of_users_has_a_route_or_an_excuse(void **state)
+{
+	const ProtobufCMessageDescriptor *d = &gantry__command__descriptor;
+
+	for (unsigned i = 0; i < d->n_fields; i++) {
+		const ProtobufCFieldDescriptor *f = &d->fields[i];
+
+		if (!(f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) ||
+		    !(command_row((Gantry__Command__BodyCase)f->id)->by & BY_USER))
+			continue;
+		if (has_route(f->name) == is_excused(f->name))
+			fail_msg("%s: needs a row in routes[] or in routes_missing[], and not both", f->name);
+	}
+}
+
+/* The fields that a route fills in are there, and so is the command that it names. */
+static void test_routes_are_true(void **state)
+{
+	for (const struct route *r = routes; r->method; r++) {
+		struct route_match match = {.route = r};
+		Gantry__CtlMessage *m = NULL;
+		struct err err = {0};
+		const char *argv[2] = {0};
+		const struct command *c;
+		size_t used;
+
+		for (const char *p = r->path; (p = strstr(p, "{}")); p += 2)
+			match.names[match.n_names++] = str_dup("7");
+		if (route_message(&match, NULL, &m, &err) < 0)
+			fail_msg("%s %s: %s", r->method, r->path, err.text);
+		gantry__ctl_message__free_unpacked(m, NULL);
+		route_match_clear(&match);
+		if (!r->clusterctl)
+			continue;
+		char *words = str_dup(r->clusterctl), *second = strchr(words, ' ');
+		if (second)
+			*second++ = '\0';
+		argv[0] = words;
+		argv[1] = second;
+		if (command_find(argv, second && *second != '-' ? 2 : 1, &c, &used, &err) < 0)
+			fail_msg("%s: %s", r->clusterctl, err.text);
+		free(words);
+	}
+}
+
+static void test_ranges_of_transfers(void **state)
+{
+	static const char *const ignored[] = {
+		"", "bytes=-5", "bytes=5-4", "bytes=0-1,3-4", "bytes=5", "bytes=18446744073709551615-"};
+	uint64_t first = 0, end = 0;
+
+	assert_true(byte_range_wanted("bytes=5000000000-", &first, &end));
+	assert_true(first == 5000000000 && end == UINT64_MAX);
+	assert_true(byte_range_wanted("bytes=0-0", &first, &end));
+	assert_true(first == 0 && end == 1);
+	for (size_t i = 0; i < ARRAY_SIZE(ignored); i++)
+		assert_false(byte_range_wanted(ignored[i], &first, &end));
+	assert_true(byte_range_sent("bytes 10-19/*", 10, &first));
+	assert_int_equal(first, 10);
+	assert_false(byte_range_sent("bytes 10-19/20", 9, &first));
+	assert_false(byte_range_sent("bytes 10-19", 10, &first));
+}
+
+static bool has_option(const struct command *c, const char *name)
+{
+	for (const struct command_option *o = c->options; o->name; o++)
+		if (strcmp(o->name, name) == 0)
+			return true;
+	return false;
+}
+
+/* Each route whose command has --dry-run has it, too. */
+static void test_dry_runs_are_those_of_clusterctl(void **state)
+{
+	size_t found = 0;
+
+	for (const struct route *r = routes; r->method; r++) {
+		char *words = str_dup(r->clusterctl ? r->clusterctl : "list"), *second = strchr(words, ' ');
+		const char *argv[2] = {words, second ? second + 1 : NULL};
+		const struct command *c;
+		struct err err;
+		size_t used;
+
+		if (second)
+			*second = '\0';
+		assert_int_equal(command_find(argv, second && second[1] != '-' ? 2 : 1, &c, &used, &err), 0);
+		/* Others have a route of their own that only asks. */
+		if (has_option(c, "dry-run") && !r->question && strcmp(r->target, "domain_create") != 0 &&
+		    strcmp(r->target, "roll_control") != 0 && strcmp(r->target, "domain_next_host") != 0) {
+			if (!route_dry(r))
+				fail_msg("%s %s needs a row in routes_dry[]", r->method, r->path);
+			found++;
+		}
+		free(words);
+	}
+	assert_int_equal(found, 10);
+}
+
+static Gantry__CtlMessage *dry(const char *path, const char *body)
+{
+	json_t *json = json_loads(body, 0, NULL);
+	Gantry__CtlMessage *message = NULL;
+	struct route_match m;
+	struct err err = {0};
+
+	assert_true(route_find("POST", path, &m));
+	if (route_dry_message(&m, json, &message, &err) < 0)
+		assert_int_equal(err.status, GANTRY__STATUS__STATUS_USAGE);
+	json_decref(json);
+	route_match_clear(&m);
+	return message;
+}
+
+static void test_a_dry_run_changes_nothing(void **state)
+{
+	Gantry__CtlMessage *m = dry("hosts/hostA/mode", "{\"mode\": \"draining\", \"reason\": \"x\"}");
+
+	assert_int_equal(m->body_case, GANTRY__CTL_MESSAGE__BODY_PLAN_ASK);
+	assert_string_equal(m->plan_ask->name, "hostA");
+	assert_int_equal(m->plan_ask->question, GANTRY__PLAN_QUESTION__PLAN_QUESTION_MODE);
+	assert_int_equal(m->plan_ask->mode, GANTRY__HOST_MODE__HOST_MODE_DRAINING);
+	gantry__ctl_message__free_unpacked(m, NULL);
+	m = dry("rule-sets/db/unuse", "{\"who\": [\"@tier=db\"]}");
+	assert_int_equal(m->body_case, GANTRY__CTL_MESSAGE__BODY_FIREWALL_TRY);
+	assert_string_equal(m->firewall_try->command->firewall_use->set, "db");
+	assert_true(m->firewall_try->command->firewall_use->stop);
+	gantry__ctl_message__free_unpacked(m, NULL);
+	m = dry("cluster/roll", "{\"dry_run\": false, \"reboot\": true}");
+	assert_true(m->propose->command->roll_start->dry_run);
+	assert_true(m->propose->command->roll_start->reboot);
+	gantry__ctl_message__free_unpacked(m, NULL);
+	assert_null(dry("domains/web1/destroy", "{}"));
+}
+
+static void test_paths(void **state)
+{
+	struct route_match m;
+
+	assert_true(route_find("GET", "domains", &m));
+	assert_string_equal(m.collection->name, "domains");
+	assert_int_equal(m.n_names, 0);
+	assert_true(route_find("GET", "volumes/vms/web%2D1", &m));
+	assert_string_equal(m.names[1], "web-1");
+	route_match_clear(&m);
+	assert_true(route_find("POST", "domains/web1/start", &m));
+	assert_string_equal(m.route->target, "domain_start");
+	route_match_clear(&m);
+	assert_false(route_find("PUT", "domains/web1/start", &m));
+	assert_true(m.other_method);
+	route_match_clear(&m);
+	static const char *const none[] = {
+		"",	     "/",	   "domain",	  "domains/",	"domains//start", "domains/a/b/c/d/e",
+		"domains/%", "domains/%0", "domains/%00", "domains/%zz"};
+	for (size_t i = 0; i < sizeof(none) / sizeof(none[0]); i++) {
+		if (route_find("GET", none[i], &m))
+			fail_msg("'%s' is something", none[i]);
+		route_match_clear(&m);
+	}
+}
+
+static void test_body_and_path_make_the_message(void **state)
+{
+	json_t *body = json_pack("{s:s, s:s}", "destination", "hostB", "domain", "other");
+	Gantry__CtlMessage *message = NULL;
+	struct err err = {0};
+	struct route_match m;
+
+	assert_true(route_find("POST", "domains/web1/migrate", &m));
+	assert_int_equal(route_message(&m, body, &message, &err), 0);
+	/* The path is what counts: it is what a proxy has seen. */
+	assert_string_equal(message->propose->command->migrate_start->domain, "web1");
+	assert_string_equal(message->propose->command->migrate_start->destination, "hostB");
+	gantry__ctl_message__free_unpacked(message, NULL);
+	json_object_set_new(body, "nonsense", json_true());
+	assert_int_equal(route_message(&m, body, &message, &err), -EINVAL);
+	assert_non_null(strstr(err.text, "nonsense"));
+	json_decref(body);
+	body = json_array();
+	assert_int_equal(route_message(&m, body, &message, &err), -EINVAL);
+	json_decref(body);
+	route_match_clear(&m);
+}
+
+static void test_an_xl_file_makes_a_domain(void **state)
+{
+	static const char *const bad[][2] = {
+		{"name='a'\nmemory=", "config:2"},
+		{"name='a'\ntype='hvm'\nmemory=64\ndisk=['file:disk.img,xvda,w']", "absolute path"},
+		{"name='a'\nmemory=64\nkernel='vmlinuz'", "absolute path"}};
+	json_t *body = json_pack("{s:s, s:b}", "config", "name='web1'\nmemory=64\nvuart='x'\ntype='hvm'\nvif=['']",
+				 "start", 1);
+	json_t *warnings = json_array(), *spec;
+	Gantry__ClusterModel model = GANTRY__CLUSTER_MODEL__INIT;
+	Gantry__CtlModel m = GANTRY__CTL_MODEL__INIT;
+	struct err err = {0};
+
+	m.model = &model;
+	assert_int_equal(domain_config_read(&m, body, warnings, &err), 0);
+	spec = json_object_get(body, "spec");
+	assert_string_equal(json_string_value(json_object_get(spec, "name")), "web1");
+	assert_int_equal(json_string_length(json_object_get(spec, "uuid")), 36);
+	assert_null(json_object_get(body, "config"));
+	assert_true(json_is_true(json_object_get(body, "start")));
+	assert_int_equal(json_array_size(warnings), 1);
+	assert_non_null(strstr(json_string_value(json_array_get(warnings, 0)), "config:3"));
+	json_decref(body);
+	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+		body = json_pack("{s:s}", "config", bad[i][0]);
+		assert_int_equal(domain_config_read(&m, body, warnings, &err), -EINVAL);
+		assert_int_equal(err.status, GANTRY__STATUS__STATUS_BAD_DATA);
+		if (!strstr(err.text, bad[i][1]))
+			fail_msg("%s", err.text);
+		json_decref(body);
+	}
+	json_decref(warnings);
+}
+
+/* Returns the answer, or the status of the error. */
+static json_t *filtered(const char *key, const char *name, struct item_query query)
+{
+	const char *const keys[3] = {key, "id"};
+	char *names[] = {(char *)name};
+	struct item_filter f;
+	struct err err = {0};
+	json_t *out = NULL;
+
+	if (item_filter_set(&f, keys, names, name != NULL, &query, &err) == 0)
+		out = item_filter_apply(&f,
+					json_pack("[{s:s,s:i}, {s:s,s:i}, {s:s,s:i}]", "name", "c", "id", 2, "name",
+						  "a", "id", 9, "name", "e", "id", 10),
+					&err);
+	item_filter_clear(&f);
+	return out ? out : json_pack("[i]", problem_code(err.status, false));
+}
+
+static void expect(json_t *got, const char *want)
+{
+	char *text = json_dumps(got, JSON_COMPACT);
+
+	assert_string_equal(text, want);
+	free(text);
+	json_decref(got);
+}
+
+#define QUERY(fields, after, limit, order) ((struct item_query){fields, after, limit, order})
+
+static void test_parts_of_a_list(void **state)
+{
+	expect(filtered("name", NULL, QUERY("id", "", "", "")), "[{\"id\":2},{\"id\":9},{\"id\":10}]");
+	expect(filtered("name", NULL, QUERY("name", "a", "1", "")), "[{\"name\":\"c\"}]");
+	expect(filtered("name", NULL, QUERY("name", "e", "1", "")), "[]");
+	expect(filtered("name", "10", QUERY("", "", "", "")), "{\"name\":\"e\",\"id\":10}");
+	expect(filtered("name", "d", QUERY("", "", "", "")), "[404]");
+}
+
+static void test_a_page_follows_an_object_that_was_deleted(void **state)
+{
+	expect(filtered("name", NULL, QUERY("name", "d", "", "")), "[{\"name\":\"e\"}]");
+	expect(filtered("id", NULL, QUERY("id", "3", "", "")), "[{\"id\":9},{\"id\":10}]");
+	expect(filtered("id", NULL, QUERY("id", "", "2", "desc")), "[{\"id\":10},{\"id\":9}]");
+	expect(filtered("id", NULL, QUERY("id", "8", "", "desc")), "[{\"id\":2}]");
+}
+
+static void test_a_query_that_is_not_understood_is_refused(void **state)
+{
+	const struct item_query wrong[] = {{"", "", "x", ""},  {"", "", "0", ""},	{"", "", "-1", ""},
+					   {"", "", "", "up"}, {"id,nope", "", "", ""}, {"", "web1", "", ""}};
+
+	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++)
+		expect(filtered("id", NULL, wrong[i]), "[400]");
+}
+
+static void test_the_description_has_the_type_of_each_key_and_an_id_for_each_operation(void **state)
+{
+	json_t *doc = openapi_document(), *ids = json_object(), *path, *operation, *schema;
+	const char *name, *method;
+	size_t views = 0;
+
+	json_object_foreach (json_object_get(doc, "paths"), name, path)
+		json_object_foreach (path, method, operation) {
+			const char *id = json_string_value(json_object_get(operation, "operationId"));
+
+			if (json_object_get(ids, id))
+				fail_msg("two operations are called %s", id);
+			json_object_set_new(ids, id, json_true());
+		}
+	assert_non_null(json_object_get(ids, "post_domain_next_host"));
+	assert_non_null(json_object_get(ids, "get_repository_backups"));
+	json_object_foreach (json_object_get(json_object_get(doc, "components"), "schemas"), name, schema)
+		for (enum stable_kind kind = 0; kind < STABLE_KINDS; kind++) {
+			const char *title = json_string_value(json_object_get(schema, "description"));
+
+			if (!title || strcmp(title, stable_objects[kind].title) != 0)
+				continue;
+			views++;
+			for (const struct stable_key *k = stable_objects[kind].keys; k->key; k++)
+				if (!json_object_get(json_object_get(schema, "properties"), k->key))
+					fail_msg("%s has no type for '%s'", name, k->key);
+		}
+	assert_true(views >= 16);
+	json_decref(ids);
+	json_decref(doc);
+}
+
+/* Fails if a part of the document refers to a schema that it lacks, or leaves the type of a value open. */
+static void check_types(json_t *part, json_t *schemas, const char *where)
+{
+	const char *ref = json_string_value(json_object_get(part, "$ref")), *key;
+	const char *type = json_string_value(json_object_get(part, "type"));
+	json_t *schema = json_object_get(part, "schema"), *inner;
+	size_t i;
+
+	if (ref && !json_object_get(schemas, strrchr(ref, '/') + 1))
+		fail_msg("%s refers to %s, which is not described", where, ref);
+	if ((schema && json_object_size(schema) == 0) ||
+	    (type && strcmp(type, "object") == 0 && !json_object_get(part, "properties") &&
+	     !json_object_get(part, "additionalProperties")))
+		fail_msg("%s has a value without a type", where);
+	json_object_foreach (part, key, inner)
+		check_types(inner, schemas, where);
+	json_array_foreach (part, i, inner)
+		check_types(inner, schemas, where);
+}
+
+static void test_each_answer_has_a_type(void **state)
+{
+	json_t *doc = openapi_document(), *path, *operation, *schema;
+	json_t *schemas = json_object_get(json_object_get(doc, "components"), "schemas");
+	const char *name, *method;
+
+	json_object_foreach (json_object_get(doc, "paths"), name, path)
+		json_object_foreach (path, method, operation)
+			check_types(json_object_get(operation, "responses"), schemas, name);
+	json_object_foreach (schemas, name, schema) {
+		assert_true(json_is_object(schema));
+		check_types(schema, schemas, name);
+	}
+	json_decref(doc);
+}
+
+static void test_the_description_has_every_path(void **state)
+{
+	json_t *doc = openapi_document(), *paths = json_object_get(doc, "paths");
+
+	assert_non_null(doc);
+	assert_non_null(json_object_get(json_object_get(paths, "/domains/{domain}/snapshots/{snapshot}"), "delete"));
+	assert_non_null(json_object_get(json_object_get(paths, "/volumes/{pool}/{name}"), "get"));
+	assert_non_null(
+		json_object_get(json_object_get(paths, "/domains/{domain}/backups/{repository}/{time_ms}"), "delete"));
+	size_t operations = 0, wanted = 0;
+	const char *key;
+	json_t *path;
+	json_object_foreach (paths, key, path)
+		operations += json_object_size(path);
+	for (const struct route *r = routes; r->method; r++)
+		wanted++;
+	for (const struct collection *c = collections; c->name; c++)
+		wanted += 2;
+	assert_int_equal(operations, wanted);
+	json_decref(doc);
+}
+
+static void test_other_cookies_of_the_host_do_not_matter(void **state)
+{
+	static const char mine[] = "__Host-gantry";
+	char many[8192], got[65];
+
+	assert_true(cookie_find("__Host-gantry=abc", mine, got, sizeof(got)));
+	assert_string_equal(got, "abc");
+	memset(many, 'x', sizeof(many));
+	memcpy(many, "other=", 6);
+	strcpy(many + 8100, "; __Host-gantry=abc; last=1");
+	assert_true(cookie_find(many, mine, got, sizeof(got)));
+	assert_string_equal(got, "abc");
+	/* Nor do those that only look like it. */
+	assert_false(
+		cookie_find("x__Host-gantry=evil; a=__Host-gantry=evil; __Host-gantry2=evil", mine, got, sizeof(got)));
+	assert_true(cookie_find("x__Host-gantry=evil;__Host-gantry=abc", mine, got, sizeof(got)));
+	assert_string_equal(got, "abc");
+}
+
+static void test_strangers_bodies_leave_room_for_users(void **state)
+{
+	struct visitors *v = mem_alloc(sizeof(*v));
+	struct visitor *anna = visitor_new(v, "10.0.0.1", NULL), *stranger;
+	size_t n = 0;
+
+	visitor_accepted(v, anna, "anna's");
+	do
+		stranger = visitor_new(v, "10.0.0.2", NULL);
+	while (visitor_body_begin(v, stranger, "made up", 1 << 20) && ++n);
+	assert_int_equal(n, LIMIT_HTTPD_STRANGERS_BYTES >> 20);
+	assert_true(visitor_body_begin(v, anna, "anna's", 1 << 20));
+	while (v->newest)
+		visitor_free(v, v->newest);
+	assert_int_equal(v->bodies + v->strangers_bodies, 0);
+	free(v);
+}
+
+static void test_strangers_of_one_address_keep_nobody_else_out(void **state)
+{
+	struct visitors *v = mem_alloc(sizeof(*v));
+	struct visitor *lone = visitor_new(v, "10.0.0.9", NULL), *first = NULL;
+	char address[32];
+
+	/* An IPv6 /64 is one. */
+	for (int i = 0; i < LIMIT_HTTPD_SITE_STRANGERS; i++) {
+		snprintf(address, sizeof(address), "fd00::%x", i + 1);
+		assert_true(visitors_admit(v, address));
+		visitor_new(v, address, NULL);
+	}
+	assert_false(visitors_admit(v, "fd00::ffff"));
+	assert_true(visitors_admit(v, "fd00:0:0:1::1"));
+	assert_null(visitors_surplus(v));
+	for (int i = 0; i < LIMIT_HTTPD_SITE_STRANGERS; i++) {
+		struct visitor *next = visitor_new(v, "10.0.0.2", NULL);
+
+		first = !first ? next : first;
+	}
+	/* Who has one connection keeps it. */
+	assert_non_null(visitors_surplus(v));
+	assert_ptr_not_equal(visitors_surplus(v), lone);
+	/* Users are no strangers. */
+	visitor_accepted(v, first, "otto's");
+	assert_null(visitors_surplus(v));
+	while (v->newest)
+		visitor_free(v, v->newest);
+	free(v);
+}
+
+int main(void)
+{
+	static const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_every_command_of_users_has_a_route_or_an_excuse),
+		cmocka_unit_test(test_routes_are_true),
+		cmocka_unit_test(test_ranges_of_transfers),
+		cmocka_unit_test(test_dry_runs_are_those_of_clusterctl),
+		cmocka_unit_test(test_a_dry_run_changes_nothing),
+		cmocka_unit_test(test_an_xl_file_makes_a_domain),
+		cmocka_unit_test(test_paths),
+		cmocka_unit_test(test_body_and_path_make_the_message),
+		cmocka_unit_test(test_parts_of_a_list),
+		cmocka_unit_test(test_a_page_follows_an_object_that_was_deleted),
+		cmocka_unit_test(test_a_query_that_is_not_understood_is_refused),
+		cmocka_unit_test(test_the_description_has_the_type_of_each_key_and_an_id_for_each_operation),
+		cmocka_unit_test(test_each_answer_has_a_type),
+		cmocka_unit_test(test_the_description_has_every_path),
+		cmocka_unit_test(test_other_cookies_of_the_host_do_not_matter),
+		cmocka_unit_test(test_strangers_bodies_leave_room_for_users),
+		cmocka_unit_test(test_strangers_of_one_address_keep_nobody_else_out),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

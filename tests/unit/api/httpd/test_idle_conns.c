@@ -1,0 +1,204 @@
+/* Which requests share a connection to clusterd. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "api/httpd/exchange.h"
+#include "proto/ctl.pb-c.h"
+
+#define BODY(x) GANTRY__CTL_MESSAGE__BODY_##x
+
+/* Stands for clusterd. */
+struct peer {
+	uv_loop_t loop;
+	char path[64];
+	struct rpc_listener *listener;
+	struct exchange_upstream upstream;
+	struct rpc_conn *newest;
+	unsigned accepted, questions;
+	enum { ANSWERS, SILENT, DIES } mood;
+	int status;
+};
+
+static void on_question(struct rpc_conn *conn, const struct frame *frame, void *data)
+{
+	Gantry__CommandResult result = GANTRY__COMMAND_RESULT__INIT;
+	Gantry__CtlResult body = GANTRY__CTL_RESULT__INIT;
+	Gantry__CtlMessage answer = GANTRY__CTL_MESSAGE__INIT;
+	struct peer *p = data;
+
+	p->questions++;
+	body.result = &result;
+	answer.body_case = BODY(RESULT);
+	answer.result = &body;
+	if (p->mood == ANSWERS)
+		rpc_send_message(conn, FRAME_CTL, &answer.base);
+	else if (p->mood == DIES)
+		rpc_conn_close(conn, "clusterd is shutting down");
+}
+
+static void on_gone(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+{
+}
+
+static void on_accept(struct rpc_conn *conn, void *data)
+{
+	static const struct rpc_callbacks callbacks = {.on_frame = on_question, .on_close = on_gone};
+	struct peer *p = data;
+
+	p->accepted++;
+	p->newest = conn;
+	rpc_conn_set_callbacks(conn, &callbacks, p);
+}
+
+static void on_answer(void *data, struct exchange_answer *a)
+{
+	((struct peer *)data)->status = a->status;
+}
+
+static struct exchange *begin(struct peer *p, const char *method, const char *path, const char *token)
+{
+	static const struct exchange_callbacks callbacks = {.on_answer = on_answer};
+	const struct exchange_request r = {.method = method,
+					   .path = path,
+					   .token = token,
+					   .address = "",
+					   .wait = "",
+					   .dry_run = "",
+					   .if_match = "",
+					   .if_none_match = ""};
+
+	p->status = 0;
+	return exchange_begin(&p->upstream, &r, &callbacks, p);
+}
+
+static int ask(struct peer *p, const char *method, const char *path, const char *token)
+{
+	begin(p, method, path, token);
+	while (!p->status)
+		uv_run(&p->loop, UV_RUN_ONCE);
+	return p->status;
+}
+
+static int start(struct peer *p, const char *token)
+{
+	return ask(p, "POST", "domains/web1/start", token);
+}
+
+static int setup(void **state)
+{
+	struct peer *p = mem_alloc(sizeof(*p));
+	struct err err = {0};
+
+	snprintf(p->path, sizeof(p->path), "/tmp/test-idle-conns-%d", getpid());
+	uv_loop_init(&p->loop);
+	p->upstream = (struct exchange_upstream){.loop = &p->loop, .socket = p->path};
+	*state = p;
+	return rpc_listen_unix(&p->loop, p->path, 1u << FRAME_CTL, on_accept, p, &p->listener, &err);
+}
+
+static int teardown(void **state)
+{
+	struct peer *p = *state;
+	int rc;
+
+	idle_conns_close(&p->upstream.idle);
+	rpc_listener_close(p->listener);
+	uv_run(&p->loop, UV_RUN_DEFAULT);
+	rc = uv_loop_close(&p->loop);
+	unlink(p->path);
+	free(p);
+	return rc;
+}
+
+static void test_a_connection_serves_one_token(void **state)
+{
+	struct peer *p = *state;
+
+	for (int i = 0; i < 3; i++) {
+		assert_int_equal(start(p, "anna's"), 200);
+		assert_int_equal(start(p, "bob's"), 200);
+	}
+	assert_int_equal(p->accepted, 2);
+	start(p, "");
+	start(p, "");
+	assert_int_equal(p->accepted, 4);
+}
+
+static void test_only_few_are_kept(void **state)
+{
+	struct peer *p = *state;
+
+	for (int round = 0; round < 2; round++)
+		for (char token[] = "a"; *token <= 'a' + 2 * IDLE_CONNS_MAX; ++*token)
+			assert_int_equal(start(p, token), 200);
+	assert_true(p->accepted > 3 * IDLE_CONNS_MAX);
+}
+
+static void test_a_late_answer_does_not_reach_the_next_request(void **state)
+{
+	struct peer *p = *state;
+	struct exchange *x;
+
+	start(p, "t");
+	p->mood = SILENT;
+	x = begin(p, "POST", "domains/web1/start", "t");
+	while (p->questions < 2)
+		uv_run(&p->loop, UV_RUN_ONCE);
+	exchange_drop(x);
+	p->mood = ANSWERS;
+	start(p, "t");
+	assert_int_equal(p->accepted, 2);
+}
+
+static void test_a_question_that_may_leave_something_open_ends_its_connection(void **state)
+{
+	struct peer *p = *state;
+
+	ask(p, "POST", "domains/web1/reboot", "t");
+	start(p, "t");
+	assert_int_equal(p->accepted, 2);
+}
+
+static void test_a_get_is_repeated_if_the_idle_connection_has_ended(void **state)
+{
+	struct peer *p = *state;
+
+	start(p, "t");
+	rpc_conn_close(p->newest, "your token was deleted");
+	assert_int_equal(ask(p, "GET", "me", "t"), 200);
+	assert_int_equal(p->accepted, 2);
+	assert_int_equal(p->questions, 2);
+}
+
+static void test_a_command_is_never_repeated(void **state)
+{
+	struct peer *p = *state;
+
+	start(p, "t");
+	p->mood = DIES;
+	assert_int_equal(start(p, "t"), 503);
+	assert_int_equal(p->questions, 2);
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(test_a_connection_serves_one_token),
+		TEST(test_only_few_are_kept),
+		TEST(test_a_late_answer_does_not_reach_the_next_request),
+		TEST(test_a_question_that_may_leave_something_open_ends_its_connection),
+		TEST(test_a_get_is_repeated_if_the_idle_connection_has_ended),
+		TEST(test_a_command_is_never_repeated),
+	};
+
+	signal(SIGPIPE, SIG_IGN);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,339 @@
+/* Real frames against the guests' firewall. */
+#include <signal.h>
+#include <sys/wait.h>
+
+#include "tests/unit/hypervisor/network/filter_stage.h"
+
+#define TCP IPPROTO_TCP
+#define UDP IPPROTO_UDP
+#define ICMP(v6) ((v6) ? IPPROTO_ICMPV6 : IPPROTO_ICMP)
+
+static void protect_db(void)
+{
+	clear_goals();
+	add_set(1 << DB, "in tcp/5432 from @g1, in udp/53 from @g1, out none");
+	apply();
+}
+
+/* APP connects to DB. */
+static void connect_db(bool v6, uint16_t port)
+{
+	assert_true(ARRIVES(APP, DB, v6, TCP, port, 5432, SYN));
+	assert_true(ARRIVES(DB, APP, v6, TCP, 5432, port, SYN | ACK));
+}
+
+static bool db_can_send(uint16_t port)
+{
+	return ARRIVES(DB, APP, false, TCP, 5432, port, ACK);
+}
+
+static void only_allowed_connections_and_their_replies_pass(void **state)
+{
+	protect_db();
+	for (int v6 = 0; v6 < 2; v6++) {
+		assert_false(ARRIVES(DB, APP, v6, TCP, 5432, 40000, SYN | ACK));
+		connect_db(v6, 40000);
+		assert_false(ARRIVES(DB, APP, v6, TCP, 5432, 40000, SYN));
+		assert_false(ARRIVES(DB, APP, v6, TCP, 5432, 40001, ACK));
+		assert_false(ARRIVES(APP, DB, v6, TCP, 40000, 22, SYN));
+		assert_false(ARRIVES(APP, DB, v6, TCP, 40000, 22, ACK));
+		assert_false(ARRIVES(THIEF, DB, v6, TCP, 40000, 5432, SYN));
+		assert_true(ARRIVES(THIEF, APP, v6, TCP, 40000, 22, SYN));
+	}
+}
+
+static void a_connection_ends_with_its_rule(void **state)
+{
+	protect_db();
+	connect_db(false, 40000);
+	clear_goals();
+	add_set(1 << DB, "in tcp/5000-6000 from 10.0.0.0/31");
+	apply();
+	assert_true(db_can_send(40000));
+	clear_goals();
+	add_set(1 << DB, "in tcp/22 from any"); /* DB may connect to anything */
+	apply();
+	assert_false(db_can_send(40000));
+	assert_false(ARRIVES(APP, DB, false, TCP, 40000, 5432, ACK));
+	assert_false(db_can_send(40001)); /* one that is older than the firewall */
+}
+
+static void a_domain_that_the_goals_do_not_list_is_cut_off(void **state)
+{
+	PB_REMOVE(goals, domains, THIEF);
+	apply();
+	assert_false(ARRIVES(THIEF, APP, false, UDP, 1, 1));
+	assert_false(ARRIVES(APP, THIEF, false, UDP, 1, 1));
+	assert_true(ARRIVES(APP, DB, false, UDP, 1, 1));
+}
+
+static unsigned send_arp(int sender, const char *ip)
+{
+	struct buf frame = {0};
+
+	put_ethernet(&frame, sender, OUTSIDE, 0, ETH_P_ARP);
+	buf_append(&frame, "\0\1\x08\0\6\4\0\2", 8);
+	for (int i = 0; i < 2; i++) {
+		buf_append(&frame, ether_aton(ports[sender].mac), 6);
+		put_ip(&frame, ip);
+	}
+	return send_frame(sender, &frame);
+}
+
+static bool advertises(int sender, int to, const char *ip, unsigned options)
+{
+	struct buf target = {0};
+	bool heard;
+
+	put_ip(&target, ip);
+	heard = ARRIVES(sender, to, true, IPPROTO_ICMPV6, .flags = 136, .options = options, .more = &target);
+	buf_free(&target);
+	return heard;
+}
+
+static void what_a_network_needs_passes_and_nothing_else(void **state)
+{
+	struct buf frame = {0};
+
+	protect_db();
+	assert_true(send_arp(DB, "10.0.0.2") & 1 << OUTSIDE);
+	assert_true(send_arp(OUTSIDE, "192.0.2.4") & 1 << DB);
+	assert_true(advertises(DB, OUTSIDE, "fd00::2", 0) && advertises(OUTSIDE, DB, "2001:db8::4", 0));
+	assert_true(ARRIVES(DB, OUTSIDE, false, UDP, 68, 67) && ARRIVES(OUTSIDE, DB, false, UDP, 67, 68));
+	assert_true(ARRIVES(DB, OUTSIDE, true, UDP, 546, 547) && ARRIVES(OUTSIDE, DB, true, UDP, 547, 546));
+	assert_true(ARRIVES(OUTSIDE, DB, true, IPPROTO_ICMPV6, .flags = 134));
+	assert_false(ARRIVES(DB, OUTSIDE, true, IPPROTO_ICMPV6, .flags = 134));
+	assert_false(ARRIVES(DB, OUTSIDE, false, UDP, 67, 68));
+	assert_false(ARRIVES(OUTSIDE, DB, false, UDP, 67, 161));
+	put_ethernet(&frame, OUTSIDE, DB, 0, 0x88b5);
+	buf_append(&frame, (uint8_t[46]){0}, 46);
+	assert_int_equal(send_frame(OUTSIDE, &frame), 1 << APP | 1 << THIEF);
+}
+
+static void no_guest_can_pose_as_a_member(void **state)
+{
+	protect_db();
+	for (int v6 = 0; v6 < 2; v6++) {
+		const char *app = addresses[v6][APP];
+
+		for (unsigned tags = 0; tags < 5; tags++)
+			assert_false(ARRIVES(THIEF, OUTSIDE, v6, UDP, 1, 53, .source = app, .tags = tags));
+		assert_int_equal(
+			send_packet(THIEF, &(struct packet){APP, DB, v6, UDP, 1, 53, .source = addresses[v6][THIEF]}),
+			0);
+		assert_true(ARRIVES(OUTSIDE, DB, v6, UDP, 1, 53, .source = app)); /* by a router */
+		assert_true(ARRIVES(APP, DB, v6, UDP, 1, 53, .source = v6 ? "fe80::9" : "10.9.9.9", .tags = 1));
+	}
+	assert_false(ARRIVES(OUTSIDE, DB, true, UDP, 1, 53, .source = "::ffff:10.0.0.1"));
+	assert_int_equal(send_arp(THIEF, "10.0.0.1"), 0);
+	assert_int_not_equal(send_arp(APP, "10.0.0.1"), 0);
+	for (unsigned options = 0; options < 10; options++)
+		assert_false(advertises(THIEF, OUTSIDE, "fd00::1", options));
+	assert_true(advertises(APP, OUTSIDE, "fd00::1", 2));
+}
+
+static void a_connection_cannot_be_taken_over_by_its_ip_address(void **state)
+{
+	add_set(1 << APP, "in tcp/80 from @g2, out none"); /* the cluster does not know the IP address of DB */
+	apply();
+	assert_true(ARRIVES(DB, APP, false, TCP, 40000, 80, SYN));
+	assert_false(ARRIVES(THIEF, APP, false, TCP, 40000, 80, ACK, .source = "10.0.0.2"));
+	assert_true(ARRIVES(DB, APP, false, TCP, 40000, 80, ACK));
+}
+
+static void fragments_follow_the_first_one(void **state)
+{
+	protect_db();
+	for (int v6 = 0; v6 < 2; v6++) {
+		assert_false(ARRIVES(APP, DB, v6, UDP, 1, 53, .id = 7, .fragment = 3));
+		assert_true(ARRIVES(APP, DB, v6, UDP, 1, 53, .id = 7, .fragment = 0x2000, .options = v6));
+		assert_true(ARRIVES(APP, DB, v6, UDP, 9, 9, .id = 7, .fragment = 3, .options = v6));
+		assert_false(ARRIVES(APP, DB, v6, UDP, 1, 54, .id = 8, .fragment = 0x2000));
+		assert_false(ARRIVES(APP, DB, v6, UDP, 1, 53, .id = 8, .fragment = 3));
+	}
+}
+
+static void icmp_errors_pass_for_a_connection(void **state)
+{
+	protect_db();
+	for (int v6 = 0; v6 < 2; v6++) {
+		struct buf quoted = {0};
+
+		put_ip_packet(&quoted, &(struct packet){DB, APP, v6, TCP, 5432, 40000, ACK});
+		assert_false(ARRIVES(OUTSIDE, DB, v6, ICMP(v6), .flags = 3, .more = &quoted));
+		connect_db(v6, 40000);
+		assert_true(ARRIVES(OUTSIDE, DB, v6, ICMP(v6), .flags = 3, .more = &quoted));
+		buf_free(&quoted);
+		put_ip_packet(&quoted, &(struct packet){APP, DB, v6, TCP, 40000, 5432, ACK});
+		assert_true(ARRIVES(DB, APP, v6, ICMP(v6), .flags = 3, .more = &quoted));
+		assert_false(ARRIVES(DB, OUTSIDE, v6, ICMP(v6), .flags = 3, .more = &quoted));
+		buf_free(&quoted);
+	}
+}
+
+static void rules_and_connections_outlive_the_agent(void **state)
+{
+	protect_db();
+	connect_db(false, 40000);
+	port_filter_free(TAKE_PTR(filter));
+	assert_false(ARRIVES(THIEF, DB, false, TCP, 40000, 5432, SYN));
+	connect_db(false, 40001);
+	protect_db();
+	assert_true(db_can_send(40000) && db_can_send(40001));
+	port_filter_free(TAKE_PTR(filter));
+	clear_goals();
+	add_set(1 << DB, "out none");
+	apply();
+	assert_false(db_can_send(40000));
+}
+
+static void connections_move_to_another_host(void **state)
+{
+	char *names[] = {"gone", (char *)ports[DB].ifname};
+	Gantry__MigrationConnections *list;
+
+	protect_db();
+	connect_db(false, 40000);
+	connect_db(false, 40001);
+	list = port_filter_export(filter, names, 2, 1);
+	assert_int_equal(list->n_connections, 1);
+	gantry__migration_connections__free_unpacked(list, NULL);
+	list = port_filter_export(filter, names, 2, 9);
+	assert_int_equal(list->n_connections, 2);
+	remove_filter(state);
+	protect_db();
+	port_filter_import(filter, names, 1, list); /* it has no such card */
+	assert_false(db_can_send(40000));
+	port_filter_import(filter, names, 2, list);
+	assert_true(db_can_send(40000) && db_can_send(40001));
+	list->connections[0]->guest_port = 22; /* the rules here decide */
+	list->connections[1]->peer_ip.len = 3;
+	port_filter_import(filter, names, 2, list);
+	assert_false(ARRIVES(DB, APP, false, TCP, 22, list->connections[0]->peer_port, ACK));
+	gantry__migration_connections__free_unpacked(list, NULL);
+}
+
+static void a_program_that_was_removed_comes_back(void **state)
+{
+	bool mended;
+
+	protect_db();
+	assert_int_equal(port_filter_keep(filter, &mended, NULL), 0);
+	assert_false(mended);
+	assert_int_equal(system("tc qdisc del dev vif1 clsact"), 0);
+	assert_true(ARRIVES(THIEF, DB, false, UDP, 1, 1));
+	assert_int_equal(port_filter_keep(filter, &mended, NULL), 0);
+	assert_true(mended);
+	assert_false(ARRIVES(THIEF, DB, false, UDP, 1, 1));
+	assert_int_equal(system("tc qdisc del dev vif1 clsact && tc qdisc add dev vif1 ingress"), 0);
+	assert_true(port_filter_keep(filter, &mended, NULL) < 0);
+	assert_int_equal(system("tc qdisc del dev vif1 ingress"), 0);
+	assert_int_equal(port_filter_keep(filter, &mended, NULL), 0);
+}
+
+static void invalid_goals_leave_the_old_rules(void **state)
+{
+	protect_db();
+	goals->domains[DB]->sets[0] = 1;
+	assert_int_equal(port_filter_set(filter, goals, ports, GUESTS, NULL), -EINVAL);
+	goals->domains[DB]->sets[0] = 0;
+	PB_REMOVE(goals, groups, 0);
+	assert_int_equal(port_filter_set(filter, goals, ports, GUESTS, NULL), -EINVAL);
+	connect_db(false, 40000);
+	assert_false(ARRIVES(THIEF, DB, false, UDP, 1, 53));
+}
+
+/* Each version has the sets and groups at other positions: a mixture of two would let the thief in. */
+static void a_change_is_atomic(void **state)
+{
+	pid_t changer;
+	int status;
+
+	protect_db();
+	changer = fork();
+	for (int i = 0; changer == 0 && i < 5000; i++) {
+		clear_goals();
+		for (int k = i; k < i + 2; k++)
+			add_set(k % 2 ? 1 << DB : 1 << APP, k % 2 ? "in udp from @g1" : "in udp from @g4");
+		if (port_filter_set(filter, goals, ports, GUESTS, NULL) < 0)
+			_exit(1);
+	}
+	if (changer == 0)
+		_exit(0);
+	while (waitpid(changer, &status, WNOHANG) == 0) {
+		assert_false(ARRIVES(THIEF, DB, false, UDP, 1, 53));
+		assert_false(ARRIVES(THIEF, DB, false, UDP, 1, 53, .source = "10.0.0.1"));
+	}
+	assert_int_equal(status, 0);
+}
+
+static const Gantry__FirewallFlow *flow_of(const Gantry__FirewallSeen *seen, const char *peer, unsigned port)
+{
+	for (size_t i = 0; i < seen->n_flows; i++)
+		if (strcmp(seen->flows[i]->peer_ip, peer) == 0 && seen->flows[i]->port == port)
+			return seen->flows[i];
+	fail_msg("%s has no flow with %s, port %u", seen->uuid, peer, port);
+	return NULL;
+}
+
+static void flows_and_refusals_are_counted(void **state)
+{
+	Gantry__FirewallAsk ask = GANTRY__FIREWALL_ASK__INIT;
+	const Gantry__FirewallFlow *flow;
+	const Gantry__FirewallSeen *db;
+	Gantry__FirewallFacts *facts;
+	struct flow_log log = {0};
+
+	protect_db();
+	connect_db(true, 40000);
+	port_filter_collect(filter, &log, 1000);
+	connect_db(true, 40001);
+	for (int i = 0; i < 3; i++)
+		assert_false(ARRIVES(THIEF, DB, false, TCP, 40000 + i, 22, SYN));
+	assert_int_equal(send_arp(THIEF, "10.0.0.1"), 0);
+	for (int port = 1; port <= 2 * LIMIT_FIREWALL_FLOWS; port++)
+		assert_false(ARRIVES(DB, OUTSIDE, false, UDP, 1, port));
+	port_filter_collect(filter, &log, 2000);
+	ask.flows = true;
+	facts = flow_log_answer(&log, &ask, 2000);
+	db = facts->domains[DB];
+	assert_true(db->n_counters == 1 && db->counters[0]->rule_id == 1 && db->counters[0]->connections == 2);
+	assert_true(db->refused_in >= 3 && db->refused_out == 2 * LIMIT_FIREWALL_FLOWS && db->incomplete);
+	assert_int_equal(db->n_flows, 1 + LIMIT_FIREWALL_FLOWS);
+	flow = flow_of(db, "fd00::1", 5432);
+	assert_true(!flow->refused && flow->count == 2 && flow->last_ms == 2000 && flow->ip_protocol == TCP);
+	flow = flow_of(db, "10.0.0.3", 22);
+	assert_true(flow->refused && flow->count == 3 && (int)flow->direction == FILTER_IN);
+	assert_string_equal(flow->peer_mac, ports[THIEF].mac);
+	assert_true(flow_of(facts->domains[THIEF], "10.0.0.1", 0)->spoofed);
+	assert_int_equal(flow_of(facts->domains[APP], "fd00::2", 5432)->direction, FILTER_OUT); /* it has no rules */
+	gantry__firewall_facts__free_unpacked(facts, NULL);
+	flow_log_free(&log);
+}
+
+#define TEST(name) cmocka_unit_test_teardown(name, remove_filter)
+
+/* An argument is a pattern for the tests to run. */
+int main(int argc, char **argv)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(only_allowed_connections_and_their_replies_pass),
+		TEST(a_connection_ends_with_its_rule),
+		TEST(a_domain_that_the_goals_do_not_list_is_cut_off),
+		TEST(what_a_network_needs_passes_and_nothing_else),
+		TEST(no_guest_can_pose_as_a_member),
+		TEST(a_connection_cannot_be_taken_over_by_its_ip_address),
+		TEST(fragments_follow_the_first_one),
+		TEST(icmp_errors_pass_for_a_connection),
+		TEST(rules_and_connections_outlive_the_agent),
+		TEST(connections_move_to_another_host),
+		TEST(a_program_that_was_removed_comes_back),
+		TEST(invalid_goals_leave_the_old_rules),
+		TEST(a_change_is_atomic),
+		TEST(flows_and_refusals_are_counted),
+	};
+
+	if (argc > 1)
+		cmocka_set_test_filter(argv[1]);
+	return cmocka_run_group_tests(tests, build_hub, NULL);
+}

@@ -1,0 +1,187 @@
+/* Answers of guest agents, including hostile ones. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "hypervisor/qemu/qga_addresses.h"
+#include "hypervisor/qemu/qga_disks.h"
+#include "hypervisor/qemu/qga_parser.h"
+
+static const struct {
+	const char *text;
+	bool answers;
+} cases[] = {
+	{"\xff{\"return\": 41}\n", true},
+	{"\xff{\"return\": 42}\r\n", true},
+	{"{\"return\": 42}\n", true}, /* guest-sync's answer has no delimiter */
+	{"half a line \xff{\"return\": 42}\n", true},
+	{"\xff{\"return\": 40}\n", false},
+	{"\xff{\"return\": 43}\n", false},
+	{"\xff{\"return\": 42}", false}, /* not ended */
+	{"\xff{\"return\": \"42\"}\n", false},
+	{"\xff{\"return\": 42.0}\n", false},
+	{"\xff{\"return\": -42}\n", false},
+	{"\xff[42]\n", false},
+	{"\xff{\"error\": {\"class\": \"GenericError\", \"desc\": \"no\"}}\n", false},
+	{"\n\n\n", false},
+};
+
+static void test_answers(void **state)
+{
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		struct qga_parser whole, bytes;
+		bool by_bytes = false;
+
+		qga_parser_init(&whole);
+		qga_parser_init(&bytes);
+		for (const char *c = cases[i].text; *c; c++)
+			by_bytes |= qga_parser_feed(&bytes, c, 1, 41, 42);
+		if (qga_parser_feed(&whole, cases[i].text, strlen(cases[i].text), 41, 42) != cases[i].answers ||
+		    by_bytes != cases[i].answers)
+			fail_msg("%zu: %s", i, cases[i].text);
+	}
+}
+
+static void test_frozen_file_systems(void **state)
+{
+	static const struct {
+		const char *text;
+		enum qga_freeze freeze;
+	} said[] = {
+		{"{\"return\": \"frozen\"}\n", QGA_FREEZE_FROZEN},
+		{"{\"return\": 3}\n{\"return\": \"frozen\"}\n", QGA_FREEZE_FROZEN},
+		{"{\"return\": \"thawed\"}\n{\"return\": 3}\n", QGA_FREEZE_THAWED},
+		{"{\"error\": {\"class\": \"GenericError\", \"desc\": \"no\"}}\n", QGA_FREEZE_REFUSED},
+		{"{\"return\": \"melted\"}\n", QGA_FREEZE_UNSAID},
+		{"{\"return\": \"frozen\"}", QGA_FREEZE_UNSAID},
+	};
+
+	for (size_t i = 0; i < sizeof(said) / sizeof(said[0]); i++) {
+		struct qga_parser p = {0};
+		assert_false(qga_parser_feed(&p, said[i].text, strlen(said[i].text), 41, 42));
+		assert_int_equal(p.freeze, said[i].freeze);
+	}
+}
+
+static void test_a_flood_is_dropped(void **state)
+{
+	static const char answer[] = "{\"return\": 1}\n";
+	struct qga_parser p;
+
+	qga_parser_init(&p);
+	for (size_t i = 0; i < 100u * LIMIT_QGA_LINE_BYTES; i++) {
+		assert_false(qga_parser_feed(&p, "[", 1, 1, 1));
+		assert_true(p.len <= LIMIT_QGA_LINE_BYTES);
+	}
+	assert_false(qga_parser_feed(&p, answer, strlen(answer), 1, 1)); /* the end of the flood's own line */
+	assert_true(qga_parser_feed(&p, answer, strlen(answer), 1, 1));
+}
+
+static void test_the_question(void **state)
+{
+	char text[QGA_QUESTION_MAX];
+	size_t len = qga_question(text, sizeof(text), UINT32_MAX);
+
+	assert_int_equal(len, strlen(text));
+	assert_string_equal(text, "\xff{\"execute\":\"guest-sync-delimited\",\"arguments\":{\"id\":4294967295}}\n");
+}
+
+/* The first answer is shortened from that of QEMU 7.2's agent on Debian 12. */
+static void test_who_uses_a_disk(void **state)
+{
+	static const struct {
+		const char *line;
+		enum qga_disk said;
+		const char *where;
+	} rows[] = {
+		{"{\"return\": [{\"name\": \"vdb1\", \"total-bytes\": 1020702720, \"mountpoint\": \"/srv\", \"disk\": "
+		 "[{\"serial\": \"xvdb\", \"bus-type\": \"virtio\", \"bus\": 0, \"unit\": 0, \"pci-controller\": "
+		 "{\"bus\": 4, \"slot\": 0, \"domain\": 0, \"function\": 0}, \"dev\": \"/dev/vdb1\", \"target\": 0}], "
+		 "\"used-bytes\": 24576, \"type\": \"ext4\"}, {\"name\": \"vda1\", \"mountpoint\": \"/\", \"disk\": "
+		 "[{\"serial\": \"xvda\"}]}]}",
+		 QGA_DISK_MOUNTED, "/srv"},
+		{"{\"return\": [{\"mountpoint\": \"/a\", \"disk\": [{\"serial\": \"xvda\"}, {\"serial\": \"xvdb\"}]}, "
+		 "{\"mountpoint\": \"/b\\nc\", \"disk\": [{\"serial\": \"xvdb\"}]}]}",
+		 QGA_DISK_MOUNTED, "/a, /b?c"},
+		{"{\"return\": [{\"mountpoint\": \"/\", \"disk\": [{\"serial\": \"xvda\"}]}, {\"mountpoint\": "
+		 "\"/run\", \"disk\": []}, {}]}",
+		 QGA_DISK_FREE, NULL},
+		{"{\"return\": []}", QGA_DISK_FREE, NULL},
+		{"half \xff{\"return\": []}", QGA_DISK_FREE, NULL},
+		{"{\"error\": {\"class\": \"CommandNotFound\", \"desc\": \"disabled\"}}", QGA_DISK_UNKNOWN, NULL},
+		{"{\"return\": 42}", QGA_DISK_UNSAID, NULL},
+		{"{\"return\": {\"mountpoint\": \"/\"}}", QGA_DISK_UNSAID, NULL},
+		{"[[[", QGA_DISK_UNSAID, NULL},
+		{"", QGA_DISK_UNSAID, NULL},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *where = NULL;
+		if (qga_disk_read(rows[i].line, strlen(rows[i].line), "xvdb", &where) != rows[i].said ||
+		    (!!where) != (!!rows[i].where) || (where && strcmp(where, rows[i].where) != 0))
+			fail_msg("%s: %s", rows[i].line, where ? where : "-");
+	}
+}
+
+/* interfaces: with ' for ". Returns the addresses, each with a space after it, or "no list". Owner: caller. */
+static char *addresses_of(const char *interfaces)
+{
+	_cleanup_free_ char *line = str_printf("{'return': %s}", interfaces);
+	Gantry__Nic nic = {.mac = (char *)"00:16:3e:00:00:0a"}, *nics = &nic;
+	struct qga_addresses found;
+	struct buf text = {0};
+
+	for (char *quote; (quote = strchr(line, '\''));)
+		*quote = '"';
+	if (!qga_addresses_read(line, strlen(line), &(Gantry__DomainSpec){.nics = &nics, .n_nics = 1}, &found))
+		return str_dup("no list");
+	for (size_t i = 0; i < found.n; i++)
+		buf_printf(&text, "%s ", found.text[i]);
+	return text.len > 0 ? (char *)buf_str(&text) : str_dup("");
+}
+
+static void test_addresses(void **state)
+{
+#define IP(text) "{'ip-address': '" text "'}, "
+#define CARD(mac, addresses) "{'hardware-address': '" mac "', 'ip-addresses': [" addresses "{}]}"
+	/* clang-format off */
+	static const char *const rows[][2] = {
+		{"[" CARD("02:42:00:00:00:01", IP("172.17.0.1")) ","
+		 CARD("00:16:3E:00:00:0A", IP("2001:DB8:0::5") IP("10.0.0.5") IP("10.0.0.5")) "]",
+		 "10.0.0.5 2001:db8::5 172.17.0.1 "},
+		{"[" CARD("", IP("127.0.0.1") IP("::1") IP("fe80::1") IP("fe80::1%4") IP("169.254.0.9") IP("0.0.0.0")
+			  IP("224.0.0.1") IP("ff02::1")) "]", ""},
+		{"[" CARD("", IP("<b>10.0.0.5</b>") IP("10.0.0.5\\u001b[2J") IP("10.0.0.256") IP("")) "]", ""},
+		{"[" CARD("", IP("1.0.0.1") IP("1.0.0.2") IP("1.0.0.3") IP("1.0.0.4") IP("1.0.0.5") IP("1.0.0.6")
+			  IP("1.0.0.7") IP("1.0.0.8") IP("1.0.0.9")) "]",
+		 "1.0.0.1 1.0.0.2 1.0.0.3 1.0.0.4 1.0.0.5 1.0.0.6 1.0.0.7 1.0.0.8 "},
+		{"[1, null, {'ip-addresses': 2}, {'hardware-address': 3, 'ip-addresses': [{'ip-address': 4}]}]", ""},
+		{"42", "no list"},
+		{"[", "no list"},
+	};
+	/* clang-format on */
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *found = addresses_of(rows[i][0]);
+
+		assert_string_equal(found, rows[i][1]);
+	}
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_answers),
+		cmocka_unit_test(test_addresses),
+		cmocka_unit_test(test_frozen_file_systems),
+		cmocka_unit_test(test_a_flood_is_dropped),
+		cmocka_unit_test(test_the_question),
+		cmocka_unit_test(test_who_uses_a_disk),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,83 @@
+/* The kernel's counters, in a made-up /sys. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+#include <ftw.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "lib/base/atomic_file.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/sys_usage.h"
+
+static char sys[] = "/tmp/test_sys_usage.XXXXXX";
+
+static void put(const char *folder, const char *name, const char *text)
+{
+	_cleanup_free_ char *dir = str_printf("%s/%s", sys, folder), *path = str_printf("%s/%s", dir, name);
+	FILE *file;
+
+	assert_int_equal(path_make_dirs(dir, 0700, NULL), 0);
+	assert_non_null(file = fopen(path, "w"));
+	fputs(text, file);
+	fclose(file);
+}
+
+static void test_a_request_counts_on_its_disk_only(void **state)
+{
+	static const char stat[] = "     100        7     2000       30       50        9     4000       80        0\n";
+	struct sys_disks disks;
+
+	put("block/sda", "stat", stat);
+	put("block/sda", "device", "");
+	put("block/sdb", "stat", stat);
+	put("block/sdb", "device", "");
+	put("block/sdc", "stat", "1 2 3");
+	put("block/sdc", "device", "");
+	put("block/dm-0", "stat", stat);
+	disks = sys_usage_disks(sys);
+	assert_memory_equal(&disks, (&(struct sys_disks){2048000, 4096000, 200, 100, 60000, 160000}), sizeof(disks));
+}
+
+static void test_a_frame_counts_on_its_card_only(void **state)
+{
+	put("class/net/bond0/statistics", "rx_bytes", "7\n");
+	put("class/net/eno1/statistics", "rx_bytes", "5\n");
+	put("class/net/eno1/statistics", "tx_bytes", "3\n");
+	assert_int_equal(sys_usage_cards(sys, NULL).received_bytes, 0);
+	assert_int_equal(sys_usage_cards(sys, "bond0").received_bytes, 7);
+	put("class/net/eno1", "device", "");
+	assert_int_equal(sys_usage_cards(sys, "bond0").received_bytes, 5);
+	assert_int_equal(sys_usage_cards(sys, "bond0").sent_bytes, 3);
+}
+
+static void test_memory(void **state)
+{
+	uint64_t bytes, used_bytes;
+
+	sys_usage_memory(&bytes, &used_bytes);
+	assert_in_range(used_bytes, 1, bytes - 1);
+	assert_in_range(sys_usage_process_bytes(getpid()), 100 << 10, bytes);
+	assert_int_equal(sys_usage_process_bytes(-1), 0);
+}
+
+static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *at)
+{
+	return remove(path);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_a_request_counts_on_its_disk_only),
+		cmocka_unit_test(test_a_frame_counts_on_its_card_only),
+		cmocka_unit_test(test_memory),
+	};
+	int failed = mkdtemp(sys) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
+
+	nftw(sys, remove_one, 8, FTW_DEPTH | FTW_PHYS);
+	return failed;
+}

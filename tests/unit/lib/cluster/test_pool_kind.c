@@ -1,0 +1,317 @@
+/* Parsing the targets of pools, and how the model stores them. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/iscsi_lun.h"
+#include "lib/cluster/pool_kind.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/secrets.h"
+
+#define TYPE(x) GANTRY__POOL_TYPE__POOL_TYPE_##x
+
+static void test_each_kind_is_read_and_written_alike(void **state)
+{
+	static const struct {
+		const char *text, *target;
+		Gantry__PoolType type;
+		bool shared;
+	} cases[] = {
+		{"dir:/srv/vm", "/srv/vm", TYPE(DIR), false},
+		{"nfs://10.0.0.9/export/vm", "nfs://10.0.0.9/export/vm", TYPE(NFS), true},
+		{"nfs4://10.0.0.9/export/vm", "/run/gantry/nfs4/10.0.0.9/export/vm", TYPE(NFS4), true},
+		{"nfs4://[fd00::9]/", "/run/gantry/nfs4/[fd00::9]/", TYPE(NFS4), true},
+		{"lvm:vg0", "/dev/vg0", TYPE(LVM), false},
+		{"lvm-shared:san", "/dev/san", TYPE(LVM_SHARED), true},
+		{"rbd:vms@10.0.0.9", "rbd:vms@10.0.0.9", TYPE(CEPH), true},
+		{"rbd:a.b-c@10.0.0.9:6789,[fd00::9]:3300,[fd00::a]", "rbd:a.b-c@10.0.0.9:6789,[fd00::9]:3300,[fd00::a]",
+		 TYPE(CEPH), true},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		Gantry__Pool pool = GANTRY__POOL__INIT;
+		_cleanup_free_ char *text = NULL;
+		struct err err;
+
+		assert_int_equal(pool_kind_parse(cases[i].text, false, &pool, &err), 0);
+		assert_string_equal(pool.target, cases[i].target);
+		assert_int_equal(pool.type, cases[i].type);
+		assert_int_equal(pool.shared, cases[i].shared);
+		assert_true(pool_kind_target_ok(pool_kind(pool.type), pool.target));
+		text = pool_kind_text(&pool);
+		assert_string_equal(text, cases[i].text);
+		free(pool.target);
+	}
+}
+
+static void test_only_own_disks_of_hosts_have_copies(void **state)
+{
+	static const struct {
+		const char *target, *text, *why; /* NULL: it is accepted */
+		uint32_t copies;
+	} cases[] = {
+		{"lvm:vg0", "2", NULL, 2},
+		{"dir:/srv/vm", "1", NULL, 0},
+		{"dir:/srv/vm", "3", "too many", 0},
+		{"dir:/srv/vm", "4294967298", "too many", 0},
+		{"dir:/srv/vm", "-2", "use 1 or 2", 0},
+		{"dir:/srv/vm", "2x", "use 1 or 2", 0},
+		{"nfs://10.0.0.9/export/vm", "2", "all hosts share it", 0},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		Gantry__Pool pool = GANTRY__POOL__INIT;
+		struct err err;
+
+		assert_int_equal(pool_kind_parse(cases[i].target, false, &pool, &err), 0);
+		if (cases[i].why) {
+			assert_int_equal(pool_kind_parse_copies(cases[i].text, &pool, &err), -EINVAL);
+			assert_non_null(strstr(err.text, cases[i].why));
+		} else {
+			assert_int_equal(pool_kind_parse_copies(cases[i].text, &pool, &err), 0);
+			assert_int_equal(pool.copies, cases[i].copies);
+		}
+		free(pool.target);
+	}
+}
+
+static void test_what_is_no_pool_is_refused(void **state)
+{
+	static const char *const texts[] = {"nfs4://",
+					    "nfs4:///x",
+					    "nfs4://a",
+					    "nfs4://a/../../etc",
+					    "nfs4://a/b c",
+					    "",
+					    "/srv",
+					    "dir:srv",
+					    "nfs://",
+					    "nfs:///x",
+					    "lvm:",
+					    "lvm:a/b",
+					    "nfs4://-oexec:/x",
+					    "lvm:-a",
+					    "lvm:.",
+					    "lvm-shared:/dev/a",
+					    "rbd:",
+					    "rbd:vms",
+					    "rbd:vms@",
+					    "rbd:@10.0.0.9"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
+		Gantry__Pool pool = GANTRY__POOL__INIT;
+		struct err err;
+
+		assert_int_equal(pool_kind_parse(texts[i], false, &pool, &err), -EINVAL);
+		assert_non_null(strstr(err.text, "lvm-shared:VG"));
+	}
+}
+
+/* What is left of these texts goes into a file for librados, and into addresses for QEMU. */
+static void test_a_ceph_pool_has_plain_words(void **state)
+{
+	static const char *const texts[] = {
+		"vms@ceph.example.com",
+		"vms@10.0.0.9,",
+		"vms@,10.0.0.9",
+		"vms@10.0.0.9:",
+		"vms@10.0.0.9:x",
+		"vms@10.0.0.9\nkey = x",
+		"v/s@10.0.0.9",
+		"v:s@10.0.0.9",
+		"-v@10.0.0.9",
+		"vms@10.0.0.9 ",
+		"vms@[fd00::9",
+		"vms@1.1.1.1,1.1.1.2,1.1.1.3,1.1.1.4,1.1.1.5,1.1.1.6,1.1.1.7,1.1.1.8,1.1.1.9,"
+		"1.1.1.10"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
+		assert_false(ceph_place_ok(texts[i]));
+	assert_true(ceph_place_same_pool("vms@10.0.0.9", "vms@10.0.0.8,10.0.0.9"));
+	assert_true(ceph_place_same_pool("vms@10.0.0.7,10.0.0.9:6789", "vms@10.0.0.9"));
+	assert_false(ceph_place_same_pool("vms@10.0.0.9", "vms@10.0.0.99,10.0.0.9:6790"));
+	assert_false(ceph_place_same_pool("vms@10.0.0.9", "vm@10.0.0.9"));
+}
+
+static void test_a_ceph_user_has_a_key(void **state)
+{
+	static const char key[] = "AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk+Q==";
+
+	assert_true(ceph_account_ok("gantry", key));
+	assert_false(ceph_account_ok("", key));
+	assert_false(ceph_account_ok("gantry", ""));
+	assert_false(ceph_account_ok("a]\n[client.b", key));
+	assert_false(ceph_account_ok("gantry:conf=/x", key));
+	assert_false(ceph_account_ok("gantry", "AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk+Q=\n"));
+	assert_false(ceph_account_ok("gantry", "AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk===="));
+	assert_false(ceph_account_ok("gantry", "AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk+Q="));
+}
+
+static void test_only_a_ceph_pool_has_such_an_account(void **state)
+{
+	Gantry__Pool pool = GANTRY__POOL__INIT;
+
+	assert_true(pool_kind_account_ok(&pool));
+	pool.ceph_user = (char *)"gantry";
+	pool.ceph_key = (char *)"AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk+Q==";
+	assert_false(pool_kind_account_ok(&pool));
+	pool.type = TYPE(CEPH);
+	assert_true(pool_kind_account_ok(&pool));
+	assert_false(pool_kind_can_change(&pool));
+	pool.ceph_key = (char *)"";
+	assert_false(pool_kind_account_ok(&pool));
+}
+
+static void test_the_address_of_an_image(void **state)
+{
+	_cleanup_free_ char *text = ceph_address_text("vms", "web1.raw", "gantry", "/run/gantry/ceph/fast.conf");
+	_cleanup_free_ char *keyring = ceph_keyring_path("/run/gantry/ceph/fast.conf");
+	struct ceph_address at;
+
+	assert_string_equal(text, "rbd:vms/web1.raw:id=gantry:conf=/run/gantry/ceph/fast.conf");
+	assert_string_equal(keyring, "/run/gantry/ceph/fast.keyring");
+	assert_true(ceph_address_parse(text, &at));
+	assert_int_equal(at.pool_len, 3);
+	assert_int_equal(strncmp(at.image, "web1.raw:", 9), 0);
+	assert_int_equal(at.image_len, 8);
+	assert_int_equal(strncmp(at.user, "gantry:", 7), 0);
+	assert_int_equal(at.user_len, 6);
+	assert_string_equal(at.conf, "/run/gantry/ceph/fast.conf");
+	assert_false(ceph_address_parse("nfs://10.0.0.1/a", &at));
+	assert_false(ceph_address_parse("rbd:vms/a", &at));
+}
+
+static void test_one_hosts_disks_are_not_shared(void **state)
+{
+	Gantry__Pool pool = GANTRY__POOL__INIT;
+	struct err err;
+
+	assert_int_equal(pool_kind_parse("lvm:vg0", true, &pool, &err), -EINVAL);
+	assert_non_null(strstr(err.text, "lvm-shared:vg0"));
+}
+
+static void test_a_disk_of_a_san_has_a_shared_group(void **state)
+{
+	static const struct {
+		const char *text, *group, *again;
+	} cases[] = {
+		{"iscsi://10.0.0.1/iqn.2020-01.com.example:a", "/dev/san",
+		 "iscsi://10.0.0.1/iqn.2020-01.com.example:a/0"},
+		{"iscsi://10.0.0.1:3261,[fd00::1]:3260/iqn.2020-01.a:b/12?vg=fast", "/dev/fast",
+		 "iscsi://10.0.0.1:3261,[fd00::1]:3260/iqn.2020-01.a:b/12?vg=fast"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		_cleanup_free_ char *text = NULL;
+		Gantry__Pool pool = GANTRY__POOL__INIT;
+		struct err err;
+
+		pool.name = (char *)"san";
+		assert_int_equal(pool_kind_parse(cases[i].text, false, &pool, &err), 0);
+		assert_int_equal(pool.type, TYPE(LVM_SHARED));
+		assert_true(pool.shared);
+		assert_string_equal(pool.target, cases[i].group);
+		text = pool_kind_text(&pool);
+		assert_string_equal(text, cases[i].again);
+		free(pool.target);
+		free(pool.lun);
+	}
+}
+
+static void test_a_wrong_disk_of_a_san_is_refused(void **state)
+{
+	static const char *const texts[] = {
+		"iscsi://",
+		"iscsi:///iqn.2020-01.a:b",
+		"iscsi://san.example.com/iqn.2020-01.a:b",
+		"iscsi://10.0.0.1",
+		"iscsi://10.0.0.1,/iqn.2020-01.a:b",
+		"iscsi://10.0.0.1:x/iqn.2020-01.a:b",
+		"iscsi://[fd00::1/iqn.2020-01.a:b",
+		"iscsi://10.0.0.1/disk",
+		"iscsi://10.0.0.1/iqn.2020-01.a:b/",
+		"iscsi://10.0.0.1/iqn.2020-01.a:b/x",
+		"iscsi://10.0.0.1/iqn.2020-01.a:b/1/2",
+		"iscsi://10.0.0.1/iqn.2020-01.a:b/16384",
+		"iscsi://10.0.0.1/iqn.2020-01.a:b/1?vg=-x",
+		"iscsi://1.1.1.1,1.1.1.2,1.1.1.3,1.1.1.4,1.1.1.5/iqn.2020-01.a:b",
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
+		Gantry__Pool pool = GANTRY__POOL__INIT;
+		struct err err;
+
+		pool.name = (char *)"san";
+		assert_int_equal(pool_kind_parse(texts[i], false, &pool, &err), -EINVAL);
+	}
+}
+
+static void test_one_disk_by_other_portals(void **state)
+{
+	assert_true(iscsi_lun_same("iscsi://10.0.0.1,10.0.1.1/iqn.2020-01.a:b/1",
+				   "iscsi://10.0.1.1:3260/iqn.2020-01.a:b/1"));
+	assert_false(iscsi_lun_same("iscsi://10.0.0.1/iqn.2020-01.a:b/1", "iscsi://10.0.0.1/iqn.2020-01.a:b/2"));
+	assert_false(iscsi_lun_same("iscsi://10.0.0.1/iqn.2020-01.a:b/1", "iscsi://10.0.0.1/iqn.2020-01.a:c/1"));
+	assert_false(iscsi_lun_same("", ""));
+}
+
+/* A line end in one would be a setting of its own in open-iscsi's record. */
+static void test_accounts(void **state)
+{
+	assert_true(iscsi_account_ok("", ""));
+	assert_true(iscsi_account_ok("gantry", "a#b=c\"'"));
+	assert_false(iscsi_account_ok("gantry", ""));
+	assert_false(iscsi_account_ok("", "secret"));
+	assert_false(iscsi_account_ok("gantry", "secret\nnode.startup = manual"));
+	assert_false(iscsi_account_ok("gantry", " secret"));
+}
+
+static void test_secrets_of_a_pool_are_hidden(void **state)
+{
+	Gantry__Pool *pool = PB_NEW(Gantry__Pool, gantry__pool__init);
+
+	pb_set_string(&pool->chap_user, "gantry");
+	assert_false(secrets_any(pool));
+	pb_set_string(&pool->chap_secret, "one");
+	pb_set_string(&pool->chap_mutual_secret, "two");
+	pb_set_string(&pool->ceph_user, "gantry");
+	pb_set_string(&pool->ceph_key, "three");
+	assert_true(secrets_any(pool));
+	secrets_hide(pool);
+	assert_false(secrets_any(pool));
+	assert_string_equal(pool->chap_user, "gantry");
+	assert_string_equal(pool->chap_secret, "");
+	assert_string_equal(pool->chap_mutual_secret, "");
+	assert_string_equal(pool->ceph_user, "gantry");
+	assert_string_equal(pool->ceph_key, "");
+	gantry__pool__free_unpacked(pool, NULL);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_each_kind_is_read_and_written_alike),
+		cmocka_unit_test(test_only_own_disks_of_hosts_have_copies),
+		cmocka_unit_test(test_what_is_no_pool_is_refused),
+		cmocka_unit_test(test_a_ceph_pool_has_plain_words),
+		cmocka_unit_test(test_a_ceph_user_has_a_key),
+		cmocka_unit_test(test_only_a_ceph_pool_has_such_an_account),
+		cmocka_unit_test(test_the_address_of_an_image),
+		cmocka_unit_test(test_one_hosts_disks_are_not_shared),
+		cmocka_unit_test(test_one_disk_by_other_portals),
+		cmocka_unit_test(test_accounts),
+		cmocka_unit_test(test_secrets_of_a_pool_are_hidden),
+		cmocka_unit_test(test_a_disk_of_a_san_has_a_shared_group),
+		cmocka_unit_test(test_a_wrong_disk_of_a_san_is_refused),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

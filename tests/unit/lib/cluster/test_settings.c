@@ -1,0 +1,210 @@
+/* The table of the cluster's settings: each value comes back as it was set, each limit is kept; and a cluster with a
+ * host of release 0.1 has the state that this release computes, until it is upgraded. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "lib/cluster/settings.h"
+#include "lib/base/cleanup.h"
+#include "tests/unit/model_fixture.h"
+
+static const struct {
+	const char *name, *text, *shown;
+	const char *bad, *limits;
+} samples[] = {
+	{"fence-share", "30", "30", "101", "a number from 1 to 100"},
+	{"on-host-stop", "save", "save", "default", "one of migrate|save|shutdown"},
+	{"migration-plane", "secure", "secure", "fast", "one of secure|direct"},
+	{"migration-compression", "zstd", "zstd", "", "one of off|zstd|auto"},
+	{"migration-trusted", "yes", "yes", "1", "one of no|yes"},
+	{"migration-concurrent", "auto", "auto", "33", "a number from 1 to 32, or auto"},
+	{"migration-concurrent", "5", "5", "many", "a number from 1 to 32, or auto"},
+	{"migration-bandwidth", "1G", "1024M", "5K", "a rate such as 100M, at least 1M, or 0"},
+	{"migration-bandwidth", "0", "0", "1M/m", "a rate such as 100M, at least 1M, or 0"},
+	{"migration-bandwidth", "2000000", "2000000", "-1", "a rate such as 100M, at least 1M, or 0"},
+	{"host-return", "1h", "3600s", "59", "a time such as 90s, 30m or 2h, from 1 min 0 s to 7 d 0 h"},
+	{"reserve-hosts", "0", "0", "4", "a number from 0 to 3"},
+	{"balance", "pack", "pack", "default", "one of rules|even|pack|off"},
+	{"balance-mode", "advise", "advise", "on", "one of auto|advise"},
+	{"balance-power", "on", "on", "yes", "one of off|on"},
+	{"balance-at-once", "16", "16", "17", "a number from 1 to 16"},
+	{"balance-rest", "7d", "604800s", "8d", "a time such as 90s, 30m or 2h, from 1 min 0 s to 7 d 0 h"},
+	{"balance-never", "web1,@tier=db", "web1,@tier=db", "web1,,web2", "at most 64 domains or labels"},
+	{"balance-never", "", "", ",", "such as web1,@tier=db"},
+	{"balance-hours", "web1:22-6,@tier=db:3-24", "web1:22-6,@tier=db:3-0", "web1:6-6", "full hours of UTC"},
+	{"balance-hours", "web1:0-1", "web1:0-1", "web1", "such as web1:22-6,@tier=db:1-5"},
+	{"balance-hours", "", "", "web1:1-25", "at most 64 domains or labels"},
+	{"backup-per-host", "4", "4", "0", "a number from 1 to 32"},
+	{"backup-per-repository", "32", "32", "257", "a number from 1 to 256"},
+	{"backup-start-within", "90m", "5400s", "59", "a time such as 90s, 30m or 2h, from 1 min 0 s to 7 d 0 h"},
+	{"backup-bandwidth", "50M", "50M", "5K", "a rate such as 100M, at least 1M, or 0"},
+	{"notify-after", "5m", "300s", "0", "a time such as 90s, 30m or 2h, from 1.0 s to 1 d 0 h"},
+	{"balance-warmup", "1m", "60s", "11m", "a time such as 90s, 30m or 2h, from 5.0 s to 10 min 0 s"},
+	{"copies-replace", "2h", "7200s", "29", "a time such as 90s, 30m or 2h, from 30.0 s to 7 d 0 h"},
+};
+
+static void test_each_value_comes_back(void **state)
+{
+	Gantry__ClusterModel *m = PB_NEW(Gantry__ClusterModel, gantry__cluster_model__init);
+	struct err err = {0};
+	Gantry__Setting *s;
+
+	for (size_t i = 0; i < ARRAY_SIZE(samples); i++) {
+		if (settings_parse(samples[i].name, samples[i].text, &s, &err) < 0 ||
+		    settings_check(s, LEVEL_NEWEST, &err) < 0)
+			fail_msg("%s", err.text);
+		settings_put(m, s);
+		_cleanup_free_ char *shown = settings_text(m, s->key);
+		assert_string_equal(shown, samples[i].shown);
+	}
+	/* No row was left out, and all are in order. */
+	for (size_t i = 0; i < m->n_settings; i++)
+		assert_int_equal(m->settings[i]->key, i + 1);
+	assert_null(settings_name((Gantry__SettingKey)m->n_settings + 1));
+	gantry__cluster_model__free_unpacked(m, NULL);
+}
+
+static void test_defaults_are_values(void **state)
+{
+	static const Gantry__ClusterModel none = GANTRY__CLUSTER_MODEL__INIT;
+	struct err err = {0};
+	Gantry__Setting *s;
+
+	for (Gantry__SettingKey key = 1; settings_name(key); key++) {
+		_cleanup_free_ char *unset = settings_text(&none, key);
+
+		if (settings_parse(settings_name(key), unset, &s, &err) < 0)
+			fail_msg("%s", err.text);
+		assert_int_equal(s->number, settings_number(&none, key));
+		gantry__setting__free_unpacked(s, NULL);
+	}
+}
+
+static void test_what_is_refused_names_the_setting_and_its_limits(void **state)
+{
+	struct err err;
+	Gantry__Setting *s;
+
+	for (size_t i = 0; i < ARRAY_SIZE(samples); i++) {
+		_cleanup_free_ char *begin = str_printf("%s '%s' must be ", samples[i].name, samples[i].bad);
+
+		err = (struct err){0};
+		assert_int_equal(settings_parse(samples[i].name, samples[i].bad, &s, &err), -EINVAL);
+		assert_int_equal(err.status, STATUS(USAGE));
+		if (strncmp(err.text, begin, strlen(begin)) != 0 || !strstr(err.text, samples[i].limits))
+			fail_msg("%s", err.text);
+	}
+	assert_int_equal(settings_parse("colour", "red", &s, &err), -EINVAL);
+	assert_non_null(strstr(err.text, "no setting 'colour'"));
+}
+
+/* Programs may send what no text means. */
+static void test_the_model_keeps_the_limits(void **state)
+{
+	static const char *const refused[] = {
+		"",
+		"{}",
+		"{'key': 'fence_share'}",
+		"{'key': 'fence_share', 'number': 101}",
+		"{'key': 'fence_share', 'number': 5, 'words': ['web1']}",
+		"{'key': 'migration_bandwidth', 'number': 1000}",
+		"{'key': 'balance', 'number': 5}",
+		"{'key': 'balance_never', 'words': ['@a,b']}",
+		"{'key': 'balance_hours', 'words': ['@a']}",
+		"{'key': 'balance_hours', 'words': ['@a'], 'hours': [5]}",
+		"{'key': 'balance_hours', 'words': ['@a'], 'hours': [5, 24]}",
+		"{'key': 'balance_rest', 'number': 60}, {'key': 'reserve_hosts', 'number': 4}",
+	};
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	for (size_t i = 0; i < ARRAY_SIZE(refused); i++) {
+		_cleanup_free_ char *text = str_printf("{'cluster_set': {'settings': [%s]}}", refused[i]);
+		fixture_refused(&f, STATUS(BAD_DATA), i > 1 ? " must be " : "no setting", text);
+	}
+	assert_int_equal(SETTING(f.m.state, RESERVE_HOSTS), 1);
+	fixture_ok(&f, "{'cluster_set': {'settings': [{'key': 'reserve_hosts'}, {'key': 'migration_trusted', 'number': "
+		       "1}, {'key': 'migration_plane', 'number': 2}]}}");
+	assert_int_equal(SETTING(f.m.state, RESERVE_HOSTS), 0);
+	fixture_refused(&f, STATUS(CONSTRAINT), "migration-trusted=yes",
+			"{'cluster_set': {'settings': [{'key': 'migration_trusted'}]}}");
+	fixture_end(&f);
+}
+
+static void test_release_0_1_finds_its_settings_until_the_upgrade(void **state)
+{
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	f.m.state->format = LEVEL_0_1;
+	fixture_refused(&f, STATUS(BAD_DATA), "no setting", "{'cluster_set': {}}");
+	fixture_refused(&f, STATUS(BAD_DATA), "1 to 100", "{'cluster_set': {'fence_share_percent': 101}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "migration-trusted=yes",
+			"{'cluster_set': {'migration': {'plane': 'direct', 'host_concurrent': 33}}}");
+	fixture_ok(&f, "{'cluster_set': {'fence_share_percent': 30, 'on_host_stop': 'save', 'migration': "
+		       "{'compression': 'zstd', 'host_bandwidth_bytes_per_s': 8589934592}}}");
+	assert_int_equal(f.m.state->n_settings, 0);
+	assert_int_equal(f.m.state->ha->fence_share_percent, 30);
+	assert_int_equal(f.m.state->on_host_stop, GANTRY__HOST_STOP__HOST_STOP_SAVE);
+	assert_int_equal(f.m.state->migration->compression, GANTRY__COMPRESSION__COMPRESSION_ZSTD);
+	for (int upgraded = 0; upgraded <= 1; upgraded++) {
+		assert_int_equal(SETTING(f.m.state, FENCE_SHARE), 30);
+		assert_int_equal(SETTING(f.m.state, ON_HOST_STOP), GANTRY__HOST_STOP__HOST_STOP_SAVE);
+		assert_int_equal(SETTING(f.m.state, MIGRATION_COMPRESSION), GANTRY__COMPRESSION__COMPRESSION_ZSTD);
+		assert_int_equal(SETTING(f.m.state, MIGRATION_BANDWIDTH), UINT64_C(8) << 30);
+		assert_int_equal(SETTING(f.m.state, MIGRATION_PLANE), GANTRY__DATA_PLANE__DATA_PLANE_SECURE);
+		if (!upgraded)
+			fixture_ok(&f, "{'level_raise': {'level': 7}}");
+	}
+	assert_int_equal(f.m.state->n_settings, 4);
+	assert_null(f.m.state->migration);
+	/* From a clusterctl that has looked just before. */
+	fixture_refused(&f, STATUS(RETRY), "try again", "{'cluster_set': {'fence_share_percent': 40}}");
+	assert_true(f.result->overtaken);
+	fixture_end(&f);
+}
+
+/* As clusterctl asks a cluster that is not upgraded yet. */
+static void test_changes_have_the_form_of_release_0_1(void **state)
+{
+	Gantry__ClusterModel *m = PB_NEW(Gantry__ClusterModel, gantry__cluster_model__init);
+	Gantry__CmdClusterSet *c = PB_NEW(Gantry__CmdClusterSet, gantry__cmd_cluster_set__init), *older;
+	Gantry__Setting *s;
+
+	m->migration = PB_NEW(Gantry__MigrationPolicy, gantry__migration_policy__init);
+	m->migration->host_concurrent = 4;
+	assert_int_equal(settings_parse("migration-bandwidth", "8G", &s, NULL), 0);
+	PB_APPEND(c, settings, s);
+	assert_int_equal(settings_parse("on-host-stop", "shutdown", &s, NULL), 0);
+	PB_APPEND(c, settings, s);
+	older = settings_to_0_1(m, c);
+	assert_int_equal(older->migration->host_concurrent, 4);
+	assert_int_equal(older->migration->host_bandwidth_bytes_per_s, UINT64_C(8) << 30);
+	assert_int_equal(older->on_host_stop, GANTRY__HOST_STOP__HOST_STOP_SHUTDOWN);
+	assert_int_equal(older->n_settings, 0);
+	assert_int_equal(settings_parse("balance", "even", &s, NULL), 0);
+	PB_APPEND(c, settings, s);
+	assert_null(settings_to_0_1(m, c));
+	gantry__cmd_cluster_set__free_unpacked(older, NULL);
+	gantry__cmd_cluster_set__free_unpacked(c, NULL);
+	gantry__cluster_model__free_unpacked(m, NULL);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_each_value_comes_back),
+		cmocka_unit_test(test_defaults_are_values),
+		cmocka_unit_test(test_what_is_refused_names_the_setting_and_its_limits),
+		cmocka_unit_test(test_the_model_keeps_the_limits),
+		cmocka_unit_test(test_release_0_1_finds_its_settings_until_the_upgrade),
+		cmocka_unit_test(test_changes_have_the_form_of_release_0_1),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

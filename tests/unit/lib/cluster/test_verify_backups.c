@@ -1,0 +1,214 @@
+/* What `cluster verify` says about backups. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "lib/view/cluster_verify.h"
+#include "lib/view/promise_view.h"
+#include "lib/base/cleanup.h"
+#include "tests/unit/model_fixture.h"
+
+#define DAY UINT64_C(86400000)
+
+static void add_domain(struct fixture *f, unsigned n)
+{
+	_cleanup_free_ char *text = str_printf(
+		"{'domain_create': {'spec': {'name': 'vm%u', 'uuid': '00000000-0000-4000-8000-0000000000%02u', "
+		"'memory_bytes': 134217728, 'vcpus': 1, 'disks': [{'vdev': 'xvda', 'path': '/srv/vm%u', 'format': "
+		"'raw'}]}}}",
+		n, n, n);
+
+	fixture_ok(f, text);
+}
+
+/* Only for verify_backups(): the model itself would need a whole start. */
+static void set_hosts(const struct fixture *f, const char *host)
+{
+	for (size_t i = 0; i < f->m.state->n_domains; i++)
+		pb_set_string(&f->m.state->domains[i]->host, host);
+}
+
+/* Returns what is found at this time, a line each. */
+static char *verify(const struct fixture *f, uint64_t now_ms)
+{
+	Gantry__CtlModel m = GANTRY__CTL_MODEL__INIT;
+	Gantry__HostSoft soft = GANTRY__HOST_SOFT__INIT, *list = &soft;
+	struct verify_input in = {.m = &m};
+	struct findings found = {0};
+	struct buf out = {0};
+	char *text;
+
+	soft.heard_ms = now_ms;
+	m.model = f->m.state;
+	m.soft = &list;
+	m.n_soft = 1;
+	set_hosts(f, "hostA");
+	verify_backups(&in, &found);
+	set_hosts(f, "");
+	for (size_t i = 0; i < found.n; i++)
+		buf_printf(&out, "%s: %s\n", found.list[i].subject, found.list[i].text);
+	text = str_dup(buf_str(&out));
+	findings_free(&found);
+	buf_free(&out);
+	return text;
+}
+
+static void expect(const struct fixture *f, uint64_t now_ms, const char *want)
+{
+	_cleanup_free_ char *text = verify(f, now_ms);
+
+	assert_string_equal(text, want);
+}
+
+static void test_domains_without_backups_are_named(void **state)
+{
+	Gantry__BackupRecord *r = PB_NEW(Gantry__BackupRecord, gantry__backup_record__init);
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	add_domain(&f, 1);
+	add_domain(&f, 2);
+	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
+	expect(&f, 100 * DAY, "");
+	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['vm1'], 'at_minutes': [120]}}}");
+	expect(&f, DAY, "cluster test: no backup plan has vm2\n");
+	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@all'], 'at_minutes': [120]}}}");
+	expect(&f, DAY, "");
+
+	pb_set_string(&r->repository, "nas");
+	pb_set_string(&r->plan, "nightly");
+	pb_set_string(&r->reason, "nas is full");
+	r->good_ms = 9 * DAY;
+	PB_APPEND(f.m.state->domains[0], backups, r);
+	expect(&f, 10 * DAY, "domain vm2: plan nightly has made no backup for 9 d 23 h\n");
+	expect(&f, 12 * DAY,
+	       "domain vm1: plan nightly has made no backup for 3 d 0 h: nas is full\n"
+	       "domain vm2: plan nightly has made no backup for 11 d 23 h\n");
+	fixture_end(&f);
+}
+
+/* Each reason for which the next loss would break a promise, and what is no reason. */
+static void test_promises_that_would_be_broken(void **state)
+{
+	Gantry__BackupRecord *r = PB_NEW(Gantry__BackupRecord, gantry__backup_record__init);
+	Gantry__Proof *p = PB_NEW(Gantry__Proof, gantry__proof__init);
+	const uint64_t hour = DAY / 24;
+	Gantry__Domain *d;
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	add_domain(&f, 1);
+	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
+	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@all'], 'at_minutes': [120]}}}");
+	fixture_ok(&f, "{'promise_set': {'promise': {'who': 'vm1', 'lose_s': 86400, 'back_in_s': 900}}}");
+	expect(&f, DAY + 2 * hour, "");
+	expect(&f, DAY + 3 * hour,
+	       "domain vm1: a loss would cost the work of 1 d 2 h, and at most 1 d 0 h is "
+	       "promised: it has no backup\n");
+	d = f.m.state->domains[0];
+	pb_set_string(&r->repository, "nas");
+	pb_set_string(&r->plan, "nightly");
+	PB_APPEND(d, backups, r);
+	r->good_ms = 9 * DAY;
+	expect(&f, 9 * DAY + hour, "domain vm1: no restore of it has succeeded for 9 d 0 h\n");
+	d->proof = p;
+	p->good_ms = 9 * DAY;
+	p->took_ms = 250000;
+	expect(&f, 10 * DAY, "");
+	p->took_ms = 960000;
+	expect(&f, 10 * DAY, "domain vm1: its restore took 16 min 0 s, and at most 15 min 0 s is promised\n");
+	pb_set_string(&p->reason, "no bootable disk");
+	expect(&f, 10 * DAY,
+	       "domain vm1: its last backup could not be restored when that was tried: no bootable disk\n");
+	pb_set_string(&p->reason, NULL);
+	p->took_ms = 250000;
+
+	/* The strictest promise counts. */
+	fixture_ok(&f, "{'promise_set': {'promise': {'who': '@all', 'lose_s': 43200, 'back_in_s': 900}}}");
+	expect(&f, 9 * DAY + hour,
+	       "domain vm1: up to 1 d 0 h pass between its backups, and the work of at most 12 h 0 "
+	       "min may be lost\n");
+	fixture_ok(&f, "{'promise_delete': {'who': '@all'}}");
+	fixture_ok(&f, "{'promise_set': {'promise': {'who': 'gone', 'lose_s': 43200, 'back_in_s': 900}}}");
+	expect(&f, 10 * DAY, "promise gone: there is no such domain\n");
+	fixture_end(&f);
+}
+
+static void test_a_promise_is_shown_with_each_of_its_domains(void **state)
+{
+	const uint64_t now_ms = 10 * DAY;
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	add_domain(&f, 1);
+	add_domain(&f, 2);
+	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
+	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@all'], 'at_minutes': [120]}}}");
+	fixture_ok(&f, "{'promise_set': {'promise': {'who': '@all', 'lose_s': 86400, 'back_in_s': 900}}}");
+	fixture_ok(&f,
+		   "{'promise_set': {'promise': {'who': 'gone', 'lose_s': 60, 'back_in_s': 60, 'at_minutes': [0]}}}");
+	for (size_t i = 0; i < 2; i++) {
+		Gantry__Proof *proof = PB_NEW(Gantry__Proof, gantry__proof__init);
+
+		proof->good_ms = now_ms;
+		proof->took_ms = 5000;
+		f.m.state->domains[i]->proof = proof;
+	}
+	pb_set_string(&f.m.state->domains[0]->proof->reason, "no disk");
+	json_t *all = view_promise_json(f.m.state, f.m.state->promises[0], now_ms),
+	       *gone = view_promise_json(f.m.state, f.m.state->promises[1], now_ms), *breaches;
+	const char *at, *who;
+	int kept, first, second, took_ms;
+	assert_int_equal(json_unpack(all, "{s:s, s:s, s:b, s:[{s:b, s:o}, {s:b, s:i}!]}", "who", &who, "at", &at,
+				     "kept", &kept, "domains", "kept", &first, "breaches", &breaches, "kept", &second,
+				     "took_ms", &took_ms),
+			 0);
+	assert_string_equal(who, "@all");
+	assert_string_equal(at, "03:00");
+	assert_false(kept || first);
+	assert_true(second);
+	assert_int_equal(took_ms, 5000);
+	assert_non_null(strstr(json_string_value(json_array_get(breaches, 0)), "tried: no disk"));
+	assert_int_equal(json_unpack(gone, "{s:s, s:b, s:[!]}", "at", &at, "kept", &kept, "domains"), 0);
+	assert_string_equal(at, "00:00");
+	assert_false(kept);
+	json_decref(all);
+	json_decref(gone);
+	fixture_end(&f);
+}
+
+static void test_an_old_copy_of_a_repository_is_named(void **state)
+{
+	Gantry__RepositoryCopy *copy;
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
+	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'far', 'url': 'dir:/srv/far'}}}");
+	fixture_ok(&f, "{'repository_copy_set': {'name': 'nas', 'into': 'far', 'every_s': 86400}}");
+	copy = f.m.state->repositories[1]->copy;
+	expect(&f, copy->since_ms + 2 * DAY, "");
+	expect(&f, copy->since_ms + 3 * DAY, "repository nas: it was not copied completely to far for 3 d 0 h\n");
+	fixture_ok(&f, "{'repository_copied': {'name': 'nas', 'into': 'far', 'begun_ms': 864000000}}");
+	expect(&f, 12 * DAY, "");
+	fixture_ok(&f,
+		   "{'repository_copied': {'name': 'nas', 'into': 'far', 'begun_ms': 950400000, 'reason': 'full'}}");
+	expect(&f, 13 * DAY, "repository nas: it was not copied completely to far for 3 d 0 h: full\n");
+	fixture_end(&f);
+}
+
+int main(void)
+{
+	static const struct CMUnitTest tests[] = {cmocka_unit_test(test_domains_without_backups_are_named),
+						  cmocka_unit_test(test_promises_that_would_be_broken),
+						  cmocka_unit_test(test_a_promise_is_shown_with_each_of_its_domains),
+						  cmocka_unit_test(test_an_old_copy_of_a_repository_is_named)};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,210 @@
+/* os = "windows" in each format that can say it, and the layout of vCPUs. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <cmocka.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/pb/pb.h"
+#include "lib/spec/cpu_topology.h"
+#include "lib/spec/domain_finish.h"
+#include "lib/formats/libvirt_xml.h"
+#include "lib/formats/ovf.h"
+#include "lib/formats/qm_config.h"
+#include "lib/spec/xlcfg.h"
+#include "lib/formats/xva.h"
+
+#define ALL "uefi secure tpm hyperv local hdd "
+
+/* Compares what the guest gets, in short words. Frees the specification. */
+static void assert_gets(Gantry__DomainSpec *s, const char *expected)
+{
+	struct cpu_topology t;
+	struct err err = {0};
+
+	if (domain_finish(s, NULL, &err) < 0 || cpu_topology_of(s, &t, &err) < 0)
+		fail_msg("%s", err.text);
+	_cleanup_free_ char *gets = str_printf(
+		"%s%s%s%s%s%s%ux%ux%u", strcmp(s->firmware, "uefi") ? "" : "uefi ", s->secure_boot ? "secure " : "",
+		s->tpm ? "tpm " : "", s->viridian ? "hyperv " : "", s->localtime ? "local " : "",
+		s->n_disks && !strcmp(s->disks[s->n_disks - 1]->vdev, "hdd") ? "hdd " : "", t.sockets, t.cores,
+		t.threads);
+	assert_string_equal(gets, expected);
+	gantry__domain_spec__free_unpacked(s, NULL);
+}
+
+static void test_files(void **state)
+{
+	static const char *const cases[][2] = {
+		{"os='windows'; vcpus=4", ALL "1x4x1"},
+		{"os='windows'; vcpus=2; maxvcpus=8; threads=2", ALL "1x4x2"},
+		{"os='windows'; vcpus=8; sockets=2", ALL "2x4x1"},
+		{"os='windows'; tpm=0; localtime=0", "uefi secure hyperv hdd 1x1x1"},
+		{"os='windows'; secure_boot=0; viridian=0", "uefi tpm local hdd 1x1x1"},
+		{"os='windows'; firmware='bios'", "hyperv local hdd 1x1x1"},
+		{"os='windows'; disk=['/drivers.iso,raw,hdd,ro,cdrom']", ALL "1x1x1"},
+		{"type='hvm'; vcpus=4", "4x1x1"},
+		{"type='hvm'; vcpus=6; cores=2", "3x2x1"},
+		{"type='hvm'; sockets=2; cores=3; threads=2", "2x3x2"},
+		{"type='hvm'; firmware='uefi'; tpm=1", "uefi tpm 1x1x1"},
+		{"type='hvm'; vcpus=3; cores=2", "!cores: the domain has at most 3 vCPUs, which is not a multiple"},
+		{"type='hvm'; vcpus=8; sockets=2; cores=2",
+		 "!at most 8 vCPUs, which is not sockets x cores x threads (4)"},
+		{"type='hvm'; tpm=1", "!tpm: needs firmware = \"uefi\""},
+		{"os='windows'; type='pv'; kernel='/k'", "!os: Windows needs type = \"hvm\""},
+		{"os='windows'; secure_boot=1; gantry_machine='pc-i440fx-7.2'", "!secure_boot: needs a q35 machine"},
+		{"os='win11'", "!other or windows"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		_cleanup_free_ char *text = str_printf("name='a'; memory=64; %s", cases[i][0]);
+		Gantry__DomainSpec *spec = NULL, *again = NULL;
+		struct err err = {0};
+		int rc = xlcfg_parse("f", text, strlen(text), NULL, 0, &spec, NULL, &err);
+
+		if (cases[i][1][0] == '!' ? rc == 0 || !strstr(err.text, cases[i][1] + 1) : rc < 0)
+			fail_msg("%s: '%s'", cases[i][0], err.text);
+		if (rc < 0)
+			continue;
+		/* `edit` writes the file and reads it again. */
+		_cleanup_free_ char *written = xlcfg_write(spec);
+		assert_int_equal(xlcfg_read_back("f", written, &again, &err), 0);
+		assert_true(pb_equal(spec, again));
+		gantry__domain_spec__free_unpacked(again, NULL);
+		assert_gets(spec, cases[i][1]);
+	}
+}
+
+static void test_a_specification_that_only_names_the_system(void **state)
+{
+	Gantry__DomainSpec *spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
+
+	pb_set_string(&spec->name, "a");
+	spec->memory_bytes = 64 << 20;
+	spec->vcpus = 2;
+	spec->os = GANTRY__GUEST_OS__GUEST_OS_WINDOWS;
+	assert_gets(spec, ALL "1x2x1");
+}
+
+/* Checks whether the user hears of BitLocker. */
+static void assert_warned(struct xlcfg_warnings *w, bool expected)
+{
+	bool found = false;
+
+	for (size_t i = 0; i < w->n; i++)
+		found |= strstr(w->lines[i], "BitLocker") != NULL;
+	assert_int_equal(found, expected);
+	xlcfg_warnings_free(w);
+}
+
+static void test_proxmox(void **state)
+{
+	static const char *const cases[][2] = {
+		{"ostype: win11\nbios: ovmf\ncores: 4\ntpmstate0: local:vm-1-disk-2,version=v2.0\n", ALL "1x4x1"},
+		{"ostype: win7\ncores: 2\nsockets: 2\n", "hyperv local hdd 2x2x1"},
+		{"ostype: l26\nbios: ovmf\ncores: 4\nefidisk0: local:vm-1-disk-1,efitype=4m,pre-enrolled-keys=1\n",
+		 "uefi secure 1x4x1"},
+		/* Proxmox enrolls no keys in the older, smaller variables. */
+		{"ostype: l26\nbios: ovmf\ncores: 4\nefidisk0: local:vm-1-disk-1,pre-enrolled-keys=1\n", "uefi 1x4x1"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		struct xlcfg_warnings w = {0};
+		Gantry__DomainSpec *spec;
+
+		assert_int_equal(qm_config_read("a.conf", cases[i][0], strlen(cases[i][0]), NULL, 0, &spec, &w, NULL),
+				 0);
+		assert_warned(&w, i == 0);
+		assert_gets(spec, cases[i][1]);
+	}
+}
+
+static void test_libvirt(void **state)
+{
+	static const char text[] =
+		"<domain><name>a</name><memory unit='MiB'>64</memory><vcpu>8</vcpu><metadata><libosinfo><os "
+		"id='http://microsoft.com/win/11'/></libosinfo></metadata><os firmware='efi'><type>hvm</type>"
+		"<nvram>/v.fd</nvram></os><cpu><topology sockets='1' cores='4' threads='2'/></cpu>"
+		"<devices><tpm/></devices></domain>";
+	struct xlcfg_warnings w = {0};
+	Gantry__DomainSpec *spec, *again;
+
+	assert_int_equal(libvirt_xml_read("f", text, strlen(text), &spec, &w, NULL), 0);
+	assert_warned(&w, true);
+	assert_true(spec->enroll_keys);
+	assert_int_equal(domain_finish(spec, NULL, NULL), 0);
+
+	/* An export has all of it, but not the TPM's key. */
+	pb_set_bytes(&spec->tpm_key, "0123456789abcdef0123456789abcdef", 32);
+	_cleanup_free_ char *written = libvirt_xml_write(spec);
+	assert_non_null(strstr(written, "<topology sockets=\"1\" cores=\"4\" threads=\"2\"/>"));
+	assert_int_equal(libvirt_xml_read("f", written, strlen(written), &again, NULL, NULL), 0);
+	assert_int_equal(again->tpm_key.len, 0);
+	assert_gets(again, ALL "1x4x2");
+	assert_gets(spec, ALL "1x4x2");
+}
+
+static void test_ovf(void **state)
+{
+	static const char *const cases[][2] = {{"windows2019srv_64Guest", ALL "2x2x1"},
+					       {"darwin19_64Guest", "uefi tpm 2x2x1"}};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		_cleanup_free_ char *text = str_printf(
+			"<Envelope><VirtualSystem id='a'><OperatingSystemSection osType='%s'/><VirtualHardwareSection>"
+			"<Item><ResourceType>3</ResourceType><VirtualQuantity>4</VirtualQuantity><CoresPerSocket>2"
+			"</CoresPerSocket></Item><Item><ResourceType>4</ResourceType><AllocationUnits>byte * 2^20"
+			"</AllocationUnits><VirtualQuantity>64</VirtualQuantity></Item><Item><ResourceType>1</"
+			"ResourceType>"
+			"<ResourceSubType>vmware.vtpm</ResourceSubType></Item><Config key='firmware' value='efi'/>"
+			"</VirtualHardwareSection></VirtualSystem></Envelope>",
+			cases[i][0]);
+		struct xlcfg_warnings w = {0};
+		Gantry__DomainSpec *spec;
+
+		assert_int_equal(ovf_read("f", text, strlen(text), &spec, &w, NULL), 0);
+		assert_warned(&w, true);
+		assert_gets(spec, cases[i][1]);
+	}
+}
+
+#define MEMBER(name, value) "<member><name>" name "</name><value>" value "</value></member>"
+#define STRUCT(members) "<struct>" members "</struct>"
+
+static void test_xva(void **state)
+{
+	static const char *const cases[][2] = {{"0002", ALL "1x4x1"}, {"0001", "uefi 4x1x1"}};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		_cleanup_free_ char *machine = str_printf(
+			"%s" MEMBER("platform", STRUCT(MEMBER("viridian", "true") MEMBER("device_id", "%s"))),
+			MEMBER("name_label", "a") MEMBER("memory_static_max", "67108864") MEMBER("VCPUs_max", "4")
+				MEMBER("HVM_boot_params", STRUCT(MEMBER("firmware", "uefi"))),
+			cases[i][0]);
+		_cleanup_free_ char *object =
+			str_printf(STRUCT(MEMBER("class", "VM") MEMBER("snapshot", STRUCT("%s"))), machine);
+		_cleanup_free_ char *text = str_printf(
+			"<value>" STRUCT(MEMBER("objects", "<array><data><value>%s</value></data></array>")) "</value>",
+			object);
+		_cleanup_free_ uint64_t *bytes = NULL;
+		Gantry__DomainSpec *spec;
+
+		assert_int_equal(xva_read("f", text, strlen(text), &spec, &bytes, NULL, NULL), 0);
+		assert_gets(spec, cases[i][1]);
+	}
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_files),	cmocka_unit_test(test_a_specification_that_only_names_the_system),
+		cmocka_unit_test(test_proxmox), cmocka_unit_test(test_libvirt),
+		cmocka_unit_test(test_ovf),	cmocka_unit_test(test_xva),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

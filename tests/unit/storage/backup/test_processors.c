@@ -1,0 +1,52 @@
+#include <pthread.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "storage/backup/processors.h"
+
+#define THREADS 64
+
+static atomic_uint inside, most;
+
+static void *compute(void *unused)
+{
+	unsigned now;
+
+	processors_enter();
+	now = ++inside;
+	if (now > most)
+		most = now;
+	usleep(2000);
+	inside--;
+	processors_leave();
+	return NULL;
+}
+
+static void test_no_more_threads_compute_than_there_are_processors(void **state)
+{
+	pthread_t threads[THREADS];
+
+	processors_share();
+	for (int i = 0; i < THREADS; i++)
+		assert_int_equal(pthread_create(&threads[i], NULL, compute, NULL), 0);
+	processors_share();
+	for (int i = 0; i < THREADS; i++)
+		pthread_join(threads[i], NULL);
+	assert_int_equal(inside, 0);
+	assert_in_range(most, 1, sysconf(_SC_NPROCESSORS_ONLN));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_no_more_threads_compute_than_there_are_processors),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

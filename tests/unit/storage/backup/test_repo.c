@@ -1,0 +1,631 @@
+/* A repository in a folder: what is stored comes back, and nothing else is taken for it. */
+#include <errno.h>
+#include <pthread.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "storage/backup/disk_index.h"
+#include "storage/backup/repo_internal.h"
+#include "lib/pb/pb.h"
+#include "tests/unit/temp_folder.h"
+
+#define DOMAIN "11111111-2222-4333-8444-555555555555"
+#define CHUNK (1u << 20)
+
+static char folder[64], url[80];
+static uint8_t key[REPO_KEY_BYTES] = "a key of thirty-two bytes, or so";
+static struct err err;
+
+static int make_folder(void **state)
+{
+	temp_folder_make(folder, sizeof(folder));
+	snprintf(url, sizeof(url), "dir:%s", folder);
+	return 0;
+}
+
+static int remove_folder(void **state)
+{
+	temp_folder_remove(folder);
+	return 0;
+}
+
+static Gantry__Repository address(void)
+{
+	Gantry__Repository r = GANTRY__REPOSITORY__INIT;
+
+	r.name = (char *)"nas";
+	r.url = url;
+	r.key = (ProtobufCBinaryData){.data = key, .len = sizeof(key)};
+	return r;
+}
+
+static struct repo *open_repo(void)
+{
+	Gantry__Repository r = address();
+	struct repo *repo;
+
+	if (repo_open(&r, true, &repo, &err) < 0)
+		fail_msg("%s", err.text);
+	return repo;
+}
+
+static struct repo *begin_run(void)
+{
+	struct repo *repo = open_repo();
+
+	assert_int_equal(repo_run_begin(repo, "test", &err), 0);
+	return repo;
+}
+
+static void end_run(struct repo *repo)
+{
+	assert_int_equal(repo_run_end(repo, &err), 0);
+	repo_close(repo);
+}
+
+static char *file_path(const char *name)
+{
+	return str_printf("%s/%s", folder, name);
+}
+
+static char *chunk_file(const struct chunk_name *name)
+{
+	char path[REPO_PATH_CHARS];
+
+	repo__chunk_path(name, path);
+	return file_path(path);
+}
+
+/* Random enough not to be compressed, and the same for the same seed. */
+static uint8_t *content(uint64_t seed, size_t len)
+{
+	uint8_t *data = malloc(len);
+
+	for (size_t i = 0; i < len; i++) {
+		seed = seed * 6364136223846793005ull + 1442695040888963407ull;
+		data[i] = (uint8_t)(seed >> 56);
+	}
+	return data;
+}
+
+static void check_chunk(struct repo *repo, const void *data, size_t len)
+{
+	uint8_t *got = malloc(CHUNK);
+	struct chunk_name name;
+	uint64_t stored = 0;
+
+	assert_int_equal(repo_put(repo, data, len, &name, &stored, &err), 0);
+	assert_int_equal(repo_get(repo, &name, got, len, &err), 0);
+	assert_memory_equal(got, data, len);
+	free(got);
+}
+
+static void test_chunks_come_back(void **state)
+{
+	struct repo *repo = begin_run();
+	uint8_t *data = content(1, CHUNK);
+
+	check_chunk(repo, data, CHUNK);
+	check_chunk(repo, data, CHUNK - 512);
+	check_chunk(repo, data, 512);
+	memset(data, 'a', CHUNK); /* compressible */
+	check_chunk(repo, data, CHUNK);
+	memset(data, 0, CHUNK);
+	check_chunk(repo, data, CHUNK);
+	data[CHUNK - 1] = 1;
+	check_chunk(repo, data, CHUNK);
+	free(data);
+	end_run(repo);
+}
+
+static void test_equal_content_is_stored_once(void **state)
+{
+	uint8_t *data = content(1, CHUNK);
+	struct chunk_name first, again;
+	uint64_t stored = 0;
+
+	for (int i = 0; i < 2; i++) {
+		struct repo *repo = begin_run();
+
+		assert_int_equal(repo_put(repo, data, CHUNK, i == 0 ? &first : &again, &stored, &err), 0);
+		assert_in_range(stored, CHUNK, CHUNK + 1024);
+		assert_int_equal(repo_put(repo, data, CHUNK, &again, &stored, &err), 0);
+		assert_in_range(stored, CHUNK, CHUNK + 1024);
+		end_run(repo);
+	}
+	assert_memory_equal(&first, &again, sizeof(first));
+	free(data);
+}
+
+static void test_zeros_are_not_stored(void **state)
+{
+	struct repo *repo = begin_run();
+	uint8_t *data = calloc(1, CHUNK);
+	struct chunk_name name;
+	uint64_t stored = 0;
+	char *chunks = file_path("chunks");
+
+	assert_int_equal(repo_put(repo, data, CHUNK, &name, &stored, &err), 0);
+	assert_true(chunk_name_is_zero(&name));
+	assert_int_equal(stored, 0);
+	assert_int_equal(access(chunks, F_OK), -1);
+	free(chunks);
+	free(data);
+	end_run(repo);
+}
+
+static void test_another_place_is_refused(void **state)
+{
+	Gantry__Repository r = address();
+	struct repo *repo;
+	char *mark = file_path("gantry-repository");
+
+	/* An empty mount point stays empty. */
+	assert_int_equal(repo_open(&r, false, &repo, &err), -ENOENT);
+	/* One that is known is somewhere else: an empty one in its place would hide that. */
+	r.id = "00000000-0000-4000-8000-000000000001";
+	assert_int_equal(repo_open(&r, true, &repo, &err), -ENOENT);
+	r.id = "";
+	assert_non_null(strstr(err.text, "repository 'nas': there is no repository at"));
+	assert_int_equal(access(mark, F_OK), -1);
+	repo = open_repo();
+	r.id = strdup(repo_mark(repo)->id);
+	repo_close(repo);
+	assert_int_equal(repo_open(&r, false, &repo, &err), 0);
+	repo_close(repo);
+	r.id[0] ^= 1;
+	assert_int_equal(repo_open(&r, true, &repo, &err), -EMEDIUMTYPE);
+	r.id[0] ^= 1;
+	key[0] ^= 1;
+	assert_int_equal(repo_open(&r, true, &repo, &err), -EKEYREJECTED);
+	key[0] ^= 1;
+	r.key.len--;
+	assert_int_equal(repo_open(&r, true, &repo, &err), -EINVAL);
+	free(r.id);
+	r = address();
+	r.url = (char *)"ftp://x/y";
+	assert_int_equal(repo_open(&r, true, &repo, &err), -EINVAL);
+	free(mark);
+}
+
+/* Changes one byte of a file, or (at < 0) removes the last one. */
+static void damage(const char *file, long at)
+{
+	FILE *f = fopen(file, "r+");
+	int byte;
+
+	assert_non_null(f);
+	if (at >= 0) {
+		fseek(f, at, SEEK_SET);
+		byte = fgetc(f);
+		fseek(f, at, SEEK_SET);
+		fputc(byte ^ 1, f);
+	} else {
+		fseek(f, 0, SEEK_END);
+		assert_int_equal(ftruncate(fileno(f), ftell(f) - 1), 0);
+	}
+	fclose(f);
+}
+
+static void test_damaged_and_exchanged_chunks_are_refused(void **state)
+{
+	struct repo *repo = begin_run();
+	uint8_t *data = content(1, CHUNK), *got = malloc(CHUNK);
+	struct chunk_name a, b;
+	uint64_t stored = 0;
+
+	assert_int_equal(repo_put(repo, data, 4096, &a, &stored, &err), 0);
+	assert_int_equal(repo_put(repo, data + 4096, 4096, &b, &stored, &err), 0);
+	char *file_a = chunk_file(&a), *file_b = chunk_file(&b);
+	for (long at = 0; at < 4096; at += 64) {
+		damage(file_a, at);
+		assert_int_equal(repo_get(repo, &a, got, 4096, &err), -EBADMSG);
+		damage(file_a, at);
+	}
+	assert_int_equal(repo_get(repo, &a, got, 4096, &err), 0);
+	assert_int_equal(repo_get(repo, &a, got, 4095, &err), -EBADMSG);
+	assert_int_equal(repo_get(repo, &a, got, 4097, &err), -EBADMSG);
+	assert_int_equal(rename(file_b, file_a), 0);
+	assert_int_equal(repo_get(repo, &a, got, 4096, &err), -EBADMSG);
+	assert_int_equal(repo_get(repo, &b, got, 4096, &err), -ENOENT);
+	assert_int_equal(truncate(file_a, 10), 0);
+	assert_int_equal(repo_get(repo, &a, got, 4096, &err), -EBADMSG);
+	free(file_a);
+	free(file_b);
+	free(data);
+	free(got);
+	end_run(repo);
+}
+
+/* ---- backups ---- */
+
+static Gantry__Backup *new_backup(uint64_t time_ms)
+{
+	Gantry__Backup *b = PB_NEW(Gantry__Backup, gantry__backup__init);
+
+	pb_set_string(&b->domain_uuid, DOMAIN);
+	pb_set_string(&b->domain_name, "web1");
+	b->time_ms = time_ms;
+	return b;
+}
+
+static void publish(struct repo *repo, uint64_t time_ms, int expected)
+{
+	Gantry__Backup *b = new_backup(time_ms);
+
+	assert_int_equal(repo_publish(repo, b, &err), expected);
+	gantry__backup__free_unpacked(b, NULL);
+}
+
+struct seen {
+	int n, damaged;
+	uint64_t last_ms;
+};
+
+static int see(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b, const struct err *why)
+{
+	struct seen *s = data;
+
+	assert_string_equal(domain_uuid, DOMAIN);
+	assert_true(time_ms > s->last_ms);
+	s->last_ms = time_ms;
+	s->n++;
+	if (b)
+		assert_string_equal(b->domain_name, "web1");
+	else
+		s->damaged++;
+	assert_true(b || strstr(why->text, "damaged"));
+	return 0;
+}
+
+static struct seen list(struct repo *repo, const char *domain_uuid)
+{
+	struct seen s = {0};
+
+	assert_int_equal(repo_list(repo, domain_uuid, see, &s, &err), 0);
+	return s;
+}
+
+static void test_backups_are_listed_and_deleted(void **state)
+{
+	struct repo *repo = begin_run();
+	char *file = file_path("backups/" DOMAIN "/1700000002000"), *stranger = file_path("backups/README");
+	Gantry__Backup *b;
+
+	assert_int_equal(list(repo, NULL).n, 0);
+	for (uint64_t i = 1; i <= 3; i++)
+		publish(repo, 1700000000000 + i * 1000, 0);
+	publish(repo, 1700000001000, -EEXIST);
+	assert_int_equal(list(repo, NULL).n, 3);
+	assert_int_equal(list(repo, DOMAIN).n, 3);
+	assert_int_equal(list(repo, "11111111-2222-4333-8444-555555555556").n, 0);
+	assert_int_equal(repo_list(repo, "../x", see, NULL, &err), -EINVAL);
+	assert_int_equal(repo_backup(repo, DOMAIN, 1700000001000, &b, &err), 0);
+	assert_int_equal(b->time_ms, 1700000001000);
+	gantry__backup__free_unpacked(b, NULL);
+	damage(file, 30);
+	fclose(fopen(stranger, "w"));
+	assert_int_equal(list(repo, NULL).n, 3);
+	assert_int_equal(list(repo, NULL).damaged, 1);
+	assert_int_equal(repo_delete(repo, DOMAIN, 1700000002000, &err), 0);
+	assert_int_equal(repo_delete(repo, DOMAIN, 1700000002000, &err), -ENOENT);
+	assert_int_equal(repo_backup(repo, DOMAIN, 1700000002000, &b, &err), -ENOENT);
+	assert_int_equal(list(repo, NULL).n, 2);
+	free(file);
+	free(stranger);
+	end_run(repo);
+}
+
+static void test_disk_index(void **state)
+{
+	struct repo *repo = begin_run();
+	Gantry__BackupDisk disk = GANTRY__BACKUP_DISK__INIT;
+	struct chunk_name name = {.bytes = {1, 2, 3}}, got;
+	struct disk_index *ix;
+	uint64_t stored = 0;
+
+	disk.vdev = (char *)"xvda";
+	disk.size_bytes = (50ull << 30) + 512; /* the last part of the list has one chunk of 512 bytes */
+	disk.index.data = NULL;
+	ix = disk_index_new(repo, disk.size_bytes);
+	assert_int_equal(disk_index_chunks(ix), 51201);
+	disk_index_set(ix, 0, &name);
+	disk_index_set(ix, 51200, &name);
+	assert_int_equal(disk_index_store(ix, repo, &disk, &stored, &err), 0);
+	assert_in_range(stored, 1, 1000);
+	disk_index_free(ix);
+	assert_int_equal(disk.index.len, 7 * REPO_NAME_BYTES);
+	assert_int_equal(disk_index_open(repo, &disk, &ix, &err), 0);
+	for (uint64_t i = 0; i < 51201; i += 100) {
+		assert_int_equal(disk_index_get(ix, repo, i, &got, &err), 0);
+		assert_int_equal(chunk_name_is_zero(&got), i != 0 && i != 51200);
+	}
+	assert_memory_equal(&got, &name, sizeof(got));
+	disk_index_free(ix);
+	disk.size_bytes <<= 20;
+	assert_int_equal(disk_index_open(repo, &disk, &ix, &err), -EBADMSG);
+	free(disk.index.data);
+	end_run(repo);
+}
+
+/* ---- runs ---- */
+
+static void test_a_run_that_others_ended_has_no_result(void **state)
+{
+	struct repo *repo = begin_run(), *other;
+	char *token = str_printf("%s/runs/%s", folder, repo->run->id);
+
+	assert_int_equal(repo_share(repo, &other, &err), 0);
+	assert_int_equal(repo_run_renew(other, &err), 0);
+	assert_int_equal(unlink(token), 0);
+	assert_int_equal(repo_run_renew(repo, &err), -ESTALE);
+	assert_int_equal(repo_run_renew(other, &err), -ESTALE);
+	publish(repo, 1700000001000, -ESTALE);
+	assert_int_equal(list(repo, NULL).n, 0);
+	assert_int_equal(access(token, F_OK), -1);
+	free(token);
+	repo_close(other);
+	end_run(repo);
+}
+
+static void *put_many(void *data)
+{
+	struct repo *repo = data;
+	struct chunk_name name;
+	uint64_t stored = 0;
+
+	for (uint32_t i = 1; i <= 100; i++)
+		if (repo_put(repo, &i, sizeof(i), &name, &stored, NULL) < 0 || repo_run_renew(repo, NULL) < 0)
+			return repo;
+	return NULL;
+}
+
+static void test_threads_share_a_run(void **state)
+{
+	struct repo *repo = begin_run(), *other[4];
+	pthread_t threads[4];
+	void *failed;
+	char **chunks;
+	size_t n;
+
+	for (int i = 0; i < 4; i++) {
+		assert_int_equal(repo_share(repo, &other[i], &err), 0);
+		assert_int_equal(pthread_create(&threads[i], NULL, put_many, other[i]), 0);
+	}
+	for (int i = 0; i < 4; i++) {
+		assert_int_equal(pthread_join(threads[i], &failed), 0);
+		assert_null(failed);
+		repo_close(other[i]);
+	}
+	assert_int_equal(repo__list(repo, "chunks", &chunks, &n, &err), 0);
+	assert_int_equal(n, 100);
+	repo__free_list(chunks, n);
+	end_run(repo);
+}
+
+static void put_avoid(struct repo *repo, const struct chunk_name *name)
+{
+	Gantry__RepositoryAvoid list = GANTRY__REPOSITORY_AVOID__INIT;
+
+	list.names = (ProtobufCBinaryData){.data = (uint8_t *)name->bytes, .len = REPO_NAME_BYTES};
+	assert_int_equal(repo__put_record(repo, "avoid/sweep", &list, &err), 0);
+}
+
+static void test_chunks_that_may_be_deleted_get_another_name(void **state)
+{
+	struct chunk_name first, second, third;
+	struct repo *repo = begin_run();
+	uint64_t stored = 0;
+
+	assert_int_equal(repo_put(repo, "x", 1, &first, &stored, &err), 0);
+	assert_true(repo_may_reuse(repo, &first));
+	put_avoid(repo, &first);
+	end_run(repo);
+
+	repo = begin_run();
+	assert_false(repo_may_reuse(repo, &first));
+	stored = 0;
+	assert_int_equal(repo_put(repo, "x", 1, &second, &stored, &err), 0);
+	assert_true(stored > 0);
+	assert_memory_not_equal(&first, &second, sizeof(first));
+	assert_true(repo_may_reuse(repo, &second));
+	end_run(repo);
+
+	repo = begin_run();
+	stored = 0;
+	assert_int_equal(repo_put(repo, "x", 1, &third, &stored, &err), 0);
+	assert_int_equal(stored, 0);
+	assert_memory_equal(&second, &third, sizeof(third));
+	end_run(repo);
+}
+
+static void test_damaged_chunks_are_stored_again(void **state)
+{
+	struct repo *repo = begin_run();
+	struct chunk_name name, again;
+	uint64_t stored = 0;
+	char got, *file;
+
+	assert_int_equal(repo_put(repo, "x", 1, &name, &stored, &err), 0);
+	file = chunk_file(&name);
+	damage(file, 30);
+	assert_int_equal(repo_report_damage(repo, &name, 1, &err), 0);
+	end_run(repo);
+	repo = begin_run();
+	assert_false(repo_may_reuse(repo, &name));
+	for (int i = 0; i < 2; i++) {
+		stored = 0;
+		assert_int_equal(repo_put(repo, "x", 1, &again, &stored, &err), 0);
+		assert_int_equal(stored > 0, i == 0);
+	}
+	assert_memory_equal(&name, &again, sizeof(name));
+	assert_int_equal(repo_get(repo, &name, &got, 1, &err), 0);
+	assert_int_equal(got, 'x');
+	free(file);
+	end_run(repo);
+}
+
+/* ---- sweeps ---- */
+
+/* A backup of a disk with one chunk of len bytes. */
+static void back_up(struct repo *repo, uint64_t time_ms, const void *data, size_t len, struct chunk_name *ret)
+{
+	Gantry__Backup *b = new_backup(time_ms);
+	Gantry__BackupDisk *disk = PB_NEW(Gantry__BackupDisk, gantry__backup_disk__init);
+	struct disk_index *ix = disk_index_new(repo, len);
+	uint64_t stored = 0;
+
+	disk->size_bytes = len;
+	PB_APPEND(b, disks, disk);
+	assert_int_equal(repo_put(repo, data, len, ret, &stored, &err), 0);
+	disk_index_set(ix, 0, ret);
+	assert_int_equal(disk_index_store(ix, repo, disk, &stored, &err), 0);
+	disk_index_free(ix);
+	assert_int_equal(repo_publish(repo, b, &err), 0);
+	gantry__backup__free_unpacked(b, NULL);
+}
+
+static void sweep(struct repo *repo, int expected, uint64_t expected_freed, uint64_t expected_waiting)
+{
+	uint64_t freed, waiting;
+
+	assert_int_equal(repo_sweep(repo, &freed, &waiting, &err), expected);
+	assert_int_equal(freed > 0, expected_freed > 0);
+	assert_int_equal(waiting, expected_waiting);
+}
+
+static void test_sweep_frees_what_no_backup_has(void **state)
+{
+	struct repo *repo = begin_run();
+	struct chunk_name a, b;
+	char got;
+
+	back_up(repo, 1700000001000, "a", 1, &a);
+	back_up(repo, 1700000002000, "b", 1, &b);
+	end_run(repo);
+	repo = open_repo();
+	sweep(repo, 0, 0, 0);
+	assert_int_equal(repo_delete(repo, DOMAIN, 1700000001000, &err), 0);
+	sweep(repo, 0, 1, 0);
+	assert_int_equal(repo_get(repo, &a, &got, 1, &err), -ENOENT);
+	assert_int_equal(repo_get(repo, &b, &got, 1, &err), 0);
+	sweep(repo, 0, 0, 0);
+	repo_close(repo);
+}
+
+/* A restore goes on although the backup is deleted, even if it began after the sweep had listed its chunks. */
+static void test_sweep_waits_for_a_restore(void **state)
+{
+	struct repo *writer = begin_run(), *reader = open_repo(), *repo = open_repo();
+	struct chunk_name name;
+	uint64_t stored = 0;
+	char got;
+
+	assert_int_equal(repo_put(writer, "a", 1, &name, &stored, &err), 0);
+	sweep(repo, 0, 0, 1);
+	back_up(writer, 1700000001000, "a", 1, &name);
+	end_run(writer);
+	assert_int_equal(repo_run_begin_reading(reader, "restore", &err), 0);
+	assert_int_equal(repo_delete(repo, DOMAIN, 1700000001000, &err), 0);
+	sweep(repo, 0, 0, 2);
+	assert_int_equal(repo_get(reader, &name, &got, 1, &err), 0);
+	end_run(reader);
+	sweep(repo, 0, 1, 0);
+	assert_int_equal(repo_get(repo, &name, &got, 1, &err), -ENOENT);
+	repo_close(repo);
+}
+
+static void test_sweep_deletes_nothing_while_a_backup_is_damaged(void **state)
+{
+	struct repo *repo = begin_run();
+	char *file = file_path("backups/" DOMAIN "/1700000002000"), got;
+	struct chunk_name a, b;
+
+	back_up(repo, 1700000001000, "a", 1, &a);
+	back_up(repo, 1700000002000, "b", 1, &b);
+	end_run(repo);
+	repo = open_repo();
+	damage(file, 30);
+	assert_int_equal(repo_delete(repo, DOMAIN, 1700000001000, &err), 0);
+	sweep(repo, -EBADMSG, 0, 0);
+	assert_non_null(strstr(err.text, "delete this backup"));
+	assert_int_equal(repo_get(repo, &a, &got, 1, &err), 0);
+	assert_int_equal(repo_delete(repo, DOMAIN, 1700000002000, &err), 0);
+	sweep(repo, 0, 1, 0);
+	free(file);
+	repo_close(repo);
+}
+
+static size_t lists_in(const char *name)
+{
+	struct repo *repo = open_repo();
+	char **list;
+	size_t n;
+
+	assert_int_equal(repo__list(repo, name, &list, &n, &err), 0);
+	repo__free_list(list, n);
+	repo_close(repo);
+	return n;
+}
+
+/* The next backup with the same content repairs the old one, too. */
+static void test_missing_chunks_come_back(void **state)
+{
+	struct repo *repo = begin_run();
+	struct chunk_name name, again;
+	char *file, got;
+
+	back_up(repo, 1700000001000, "a", 1, &name);
+	end_run(repo);
+	file = chunk_file(&name);
+	assert_int_equal(unlink(file), 0);
+	repo = open_repo();
+	for (int i = 0; i < 2; i++) { /* it is listed once */
+		sweep(repo, -EBADMSG, 0, 0);
+		assert_non_null(strstr(err.text, "1 chunks of backups are missing"));
+		assert_int_equal(lists_in("avoid"), 1);
+	}
+	repo_close(repo);
+	repo = begin_run();
+	assert_false(repo_may_reuse(repo, &name));
+	back_up(repo, 1700000002000, "a", 1, &again);
+	assert_memory_equal(&name, &again, sizeof(name));
+	assert_int_equal(repo_get(repo, &name, &got, 1, &err), 0);
+	sweep(repo, 0, 0, 0);
+	assert_int_equal(lists_in("avoid"), 0);
+	free(file);
+	end_run(repo);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, make_folder, remove_folder)
+	const struct CMUnitTest tests[] = {
+		TEST(test_chunks_come_back),
+		TEST(test_equal_content_is_stored_once),
+		TEST(test_zeros_are_not_stored),
+		TEST(test_another_place_is_refused),
+		TEST(test_damaged_and_exchanged_chunks_are_refused),
+		TEST(test_backups_are_listed_and_deleted),
+		TEST(test_disk_index),
+		TEST(test_a_run_that_others_ended_has_no_result),
+		TEST(test_threads_share_a_run),
+		TEST(test_chunks_that_may_be_deleted_get_another_name),
+		TEST(test_damaged_chunks_are_stored_again),
+		TEST(test_sweep_frees_what_no_backup_has),
+		TEST(test_sweep_waits_for_a_restore),
+		TEST(test_sweep_deletes_nothing_while_a_backup_is_damaged),
+		TEST(test_missing_chunks_come_back),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

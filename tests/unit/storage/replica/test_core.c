@@ -1,0 +1,695 @@
+/* Two hosts with the rules of gantry-replica (storage/replica/core.c), and the cluster's log. A history is a text with a letter
+ * for each event; the test tries every order in which its events, the work of both disks, and the agent's orders can
+ * happen. After each step it asks what would be left if hosts failed now.
+ *
+ * The volume has two parts with one block each. Each write puts the next number into its block, so that a smaller one
+ * is an older content. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <cmocka.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/mutant.h"
+#include "storage/replica/core.h"
+
+enum mutant mutant_chosen = MUTANT_COUNT;
+
+#define BLOCKS 2
+#define QUEUE 64
+#define MAX_DEPTH 400
+#define ORDERS_MAX 400000
+#define SEEDS 40000
+
+static int client; /* an address */
+
+static struct host {
+	struct core *core;
+	uint8_t cache[BLOCKS], disk[BLOCKS]; /* what a read gets; what survives a loss of power */
+	unsigned cached, kept[BLOCKS];	     /* number of the newest write, and of the one in disk[] */
+	uint8_t map, next_map;
+	bool writes_map, lost_power;
+	struct request *runs[QUEUE];
+	unsigned n_runs;
+} hosts[2];
+
+struct message {
+	bool reply;
+	struct request request;
+};
+static struct command {
+	bool old;
+	uint64_t round;
+} commands[QUEUE];
+static struct message messages[QUEUE];
+static unsigned n_messages, n_commands, front;
+static bool linked, old; /* old: the log says so of the other host's copy */
+static uint64_t log_round, permission, next_round, next_instance;
+static uint8_t next[BLOCKS], completed[BLOCKS], flushed[BLOCKS];
+/* A guest that started again has read this; it has written nothing before own[]. */
+static uint8_t seen[BLOCKS], own[BLOCKS];
+static bool has_read[BLOCKS];
+static uint8_t before_flush[QUEUE][BLOCKS]; /* of the guest, by tag: what was complete */
+static unsigned n_flushes, n_begun, n_local;
+/* What a disk had when it began to flush; by request's data. */
+static struct {
+	uint8_t cache[BLOCKS];
+	unsigned cached;
+} begun[QUEUE * 4];
+static char violation[200], trace[4000];
+
+/* ---- choices: all of them one after the other, or drawn ---- */
+
+static struct {
+	uint8_t at[MAX_DEPTH], of[MAX_DEPTH];
+	unsigned depth, known;
+	uint64_t seed; /* 0: all */
+	bool first_only;
+} choices;
+
+static unsigned choose(unsigned n)
+{
+	unsigned i = choices.depth;
+
+	if (n <= 1 || choices.first_only)
+		return 0;
+	if (choices.seed) {
+		choices.seed ^= choices.seed << 13;
+		choices.seed ^= choices.seed >> 7;
+		choices.seed ^= choices.seed << 17;
+		return (unsigned)(choices.seed >> 20) % n;
+	}
+	assert_true(i < MAX_DEPTH);
+	if (i == choices.known) {
+		choices.at[i] = 0;
+		choices.known++;
+	}
+	choices.of[i] = (uint8_t)n;
+	choices.depth++;
+	return choices.at[i];
+}
+
+static bool next_choices(void)
+{
+	while (choices.known && choices.at[choices.known - 1] + 1 == choices.of[choices.known - 1])
+		choices.known--;
+	if (!choices.known)
+		return false;
+	choices.at[choices.known - 1]++;
+	return true;
+}
+
+static void note(const char *format, ...)
+{
+	size_t len = strlen(trace);
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(trace + len, sizeof(trace) - len, format, args);
+	va_end(args);
+}
+
+static void violated(const char *what)
+{
+	if (!violation[0])
+		snprintf(violation, sizeof(violation), "%s", what);
+}
+
+/* ---- the I/O around the cores ---- */
+
+static unsigned block(const struct request *r)
+{
+	return (unsigned)(r->offset / PART_BYTES);
+}
+
+static void io_local(void *data, struct request *r)
+{
+	struct host *h = data;
+
+	if (r->kind == REQUEST_FLUSH) {
+		assert_true(n_begun < ARRAY_SIZE(begun));
+		memcpy(begun[n_begun].cache, h->cache, BLOCKS);
+		begun[n_begun].cached = h->cached;
+		r->data = (void *)(uintptr_t)n_begun++;
+	}
+	assert_true(h->n_runs < QUEUE);
+	h->runs[h->n_runs++] = r;
+	n_local++;
+}
+
+static void send_message(bool reply, const struct request *r)
+{
+	assert_true(n_messages < QUEUE);
+	messages[n_messages++] = (struct message){.reply = reply, .request = *r};
+}
+
+static void io_remote(void *data, struct request *r)
+{
+	send_message(false, r);
+}
+
+static void io_write_map(void *data, const uint8_t *map, size_t from, size_t len)
+{
+	struct host *h = data;
+
+	h->next_map = map[0];
+	h->writes_map = true;
+}
+
+static void io_done(void *data, struct request *r)
+{
+	struct host *h = data;
+
+	if (r->peer) {
+		if (r->client && linked)
+			send_message(true, r);
+		return;
+	}
+	if (!r->client)
+		return;
+	if (r->kind == REQUEST_READ) {
+		has_read[block(r)] = true;
+		seen[block(r)] = (uint8_t)(uintptr_t)r->data;
+	}
+	if (r->kind == REQUEST_WRITE) {
+		uint8_t value = (uint8_t)(uintptr_t)r->data, *last = &completed[block(r)];
+
+		*last = value > *last ? value : *last;
+		if (r->durable)
+			flushed[block(r)] = value > flushed[block(r)] ? value : flushed[block(r)];
+	}
+	if (r->kind == REQUEST_FLUSH)
+		for (unsigned b = 0; b < BLOCKS; b++)
+			if (before_flush[r->tag][b] > flushed[b])
+				flushed[b] = before_flush[r->tag][b];
+	(void)h;
+}
+
+/* What the front's agent gets, and proposes. */
+static void io_changed(void *data)
+{
+	struct host *h = data;
+	enum core_state state = core_state(h->core);
+	bool lost = state == CORE_LOST || (state == CORE_CATCHING_UP && !core_permitted(h->core));
+
+	if (h != &hosts[front] || (!lost && state != CORE_EQUAL))
+		return;
+	assert_true(n_commands < QUEUE);
+	commands[n_commands++] = (struct command){.old = lost, .round = core_round(h->core)};
+	if (state == CORE_EQUAL)
+		hosts[!front].lost_power = false;
+}
+
+static const struct core_io io = {io_local, io_remote, io_write_map, io_done, io_changed};
+
+static void deliver_one(const struct message *m)
+{
+	struct core *c = hosts[m->reply ? front : !front].core;
+	struct request *r;
+
+	if (m->reply && m->request.kind == REQUEST_HELLO) {
+		struct core_hello hello = core_hello(c), answer;
+		uint8_t map;
+
+		answer = core_answer(hosts[!front].core, &hello, &map);
+		core_link_up(c, &answer, &map);
+		return;
+	}
+	if (m->reply) {
+		r = core_find_remote(c, m->request.tag);
+		if (r)
+			core_remote_done(c, r, m->request.rc);
+		return;
+	}
+	r = mem_dup(&m->request, sizeof(m->request));
+	r->tag = r->id;
+	r->peer = true;
+	r->orphan = false;
+	r->client = &linked;
+	r->rc = 0;
+	r->local = r->remote = SIDE_TO_DO;
+	r->kind = r->kind == REQUEST_COPY ? REQUEST_WRITE : r->kind;
+	core_add(c, r);
+}
+
+static void deliver(void)
+{
+	while (n_messages) {
+		struct message m = messages[0];
+
+		memmove(messages, messages + 1, --n_messages * sizeof(*messages));
+		if (linked)
+			deliver_one(&m);
+	}
+}
+
+static void keep(struct host *h, unsigned b, uint8_t value, unsigned number)
+{
+	if (number < h->kept[b])
+		return;
+	h->disk[b] = value;
+	h->kept[b] = number;
+}
+
+static void apply(struct host *h, const struct request *r)
+{
+	uintptr_t value = (uintptr_t)r->data;
+
+	if (r->kind == REQUEST_WRITE) {
+		h->cache[block(r)] = (uint8_t)value;
+		h->cached++;
+		if (r->durable)
+			keep(h, block(r), (uint8_t)value, h->cached);
+	}
+	for (unsigned b = 0; r->kind == REQUEST_FLUSH && b < BLOCKS; b++)
+		keep(h, b, begun[value].cache[b], begun[value].cached);
+}
+
+static void complete(struct host *h, unsigned i)
+{
+	struct request *r = h->runs[i];
+
+	apply(h, r);
+	if (r->kind == REQUEST_COPY || r->kind == REQUEST_READ)
+		r->data = (void *)(uintptr_t)h->cache[block(r)];
+	memmove(h->runs + i, h->runs + i + 1, (--h->n_runs - i) * sizeof(*h->runs));
+	core_local_done(h->core, r, 0);
+}
+
+/* ---- events ---- */
+
+static void new_core(struct host *h)
+{
+	next_round += 1000;
+	h->core = core_new(BLOCKS * PART_BYTES, &h->map, next_round, ++next_instance, &io, h);
+}
+
+static void cut(void)
+{
+	if (!linked)
+		return;
+	linked = false;
+	n_messages = 0;
+	core_drop(hosts[!front].core, &linked);
+	core_link_down(hosts[front].core);
+}
+
+static void link_hosts(void)
+{
+	struct request *hello;
+
+	if (linked)
+		return;
+	linked = true;
+	hello = mem_alloc(sizeof(*hello));
+	hello->kind = REQUEST_HELLO;
+	hello->peer = true;
+	hello->client = &linked;
+	core_add(hosts[!front].core, hello);
+}
+
+/* What the process was doing may have been done or not. */
+static void end_process(struct host *h, bool power)
+{
+	for (unsigned i = 0; i < h->n_runs; i++)
+		if (choose(2))
+			apply(h, h->runs[i]);
+	if (h->writes_map && choose(2))
+		h->map = h->next_map;
+	h->n_runs = 0;
+	h->writes_map = false;
+	if (power && choose(2))
+		memcpy(h->cache, h->disk, sizeof(h->cache));
+	h->lost_power |= power;
+	core_free(h->core);
+	new_core(h);
+}
+
+/* The guest has ended: what it wrote last may be gone, or only on one side until it flushes. */
+static void guest_starts(void)
+{
+	for (unsigned b = 0; b < BLOCKS; b++)
+		completed[b] = hosts[0].cache[b] < hosts[1].cache[b] ? hosts[0].cache[b] : hosts[1].cache[b];
+	permission = 0;
+	memset(has_read, 0, sizeof(has_read));
+}
+
+static void add_request(enum request_kind kind, unsigned b, bool durable)
+{
+	struct request *r = mem_alloc(sizeof(*r));
+
+	r->kind = kind;
+	r->client = &client;
+	r->durable = durable;
+	if (kind != REQUEST_FLUSH) {
+		r->offset = b * (uint64_t)PART_BYTES;
+		r->len = 4096;
+	}
+	if (kind == REQUEST_WRITE) {
+		r->data = (void *)(uintptr_t)++next[b];
+	} else if (kind == REQUEST_FLUSH) {
+		r->tag = n_flushes++;
+		memcpy(before_flush[r->tag], completed, sizeof(completed));
+	}
+	core_add(hosts[front].core, r);
+}
+
+static void fail_over(void)
+{
+	if (old)
+		return; /* its copy must not start */
+	cut();
+	end_process(&hosts[front], true);
+	front = !front;
+	core_serve(hosts[!front].core);
+	old = true;
+	n_commands = 0;
+	log_round = core_round(hosts[front].core);
+	guest_starts();
+	assert_true(core_permit(hosts[front].core, log_round));
+}
+
+static void hand_over(void)
+{
+	if (old || !linked || core_state(hosts[front].core) != CORE_EQUAL)
+		return;
+	core_drop(hosts[front].core, &client);
+	linked = false;
+	n_messages = 0;
+	core_drop(hosts[!front].core, &linked);
+	core_serve(hosts[front].core);
+	front = !front;
+	n_commands = 0;
+	log_round = 0;
+	core_lead(hosts[front].core);
+	guest_starts();
+	link_hosts();
+}
+
+static void event(char letter)
+{
+	switch (letter) {
+	case 'a':
+	case 'b':
+		add_request(REQUEST_WRITE, letter - 'a', false);
+		break;
+	case 'A':
+		add_request(REQUEST_WRITE, 0, true);
+		break;
+	case 'f':
+		add_request(REQUEST_FLUSH, 0, false);
+		break;
+	case 'x': /* the network fails */
+		cut();
+		break;
+	case 'l':
+		link_hosts();
+		break;
+	case 'i': /* nothing is written for a while */
+		for (unsigned i = 0; i < 10; i++)
+			core_tick(hosts[front].core);
+		break;
+	case 'd': /* QEMU is killed, and the guest starts again */
+		core_drop(hosts[front].core, &client);
+		guest_starts();
+		for (unsigned b = 0; b < BLOCKS; b++) {
+			own[b] = next[b] + 1;
+			add_request(REQUEST_READ, b, false);
+		}
+		break;
+	case 'k': /* the front's process is killed */
+		cut();
+		end_process(&hosts[front], false);
+		guest_starts();
+		break;
+	case 'p': /* the back's host loses its power */
+		cut();
+		end_process(&hosts[!front], true);
+		core_serve(hosts[!front].core);
+		break;
+	case 'F': /* the front's host loses its power; the domain starts on the other one */
+		fail_over();
+		break;
+	case 'm': /* the domain migrates */
+		hand_over();
+		break;
+	default:
+		fail_msg("no event '%c'", letter);
+	}
+}
+
+/* The log takes the agent's next command. */
+static void commit(void)
+{
+	struct command command = commands[0];
+
+	memmove(commands, commands + 1, --n_commands * sizeof(*commands));
+	if (command.round <= log_round)
+		return;
+	log_round = command.round;
+	old = command.old;
+	if (old)
+		permission = command.round;
+}
+
+/* ---- what must always be true ---- */
+
+static void check(void)
+{
+	const struct host *here = &hosts[front], *there = &hosts[!front];
+
+	for (unsigned b = 0; b < BLOCKS; b++) {
+		if (here->disk[b] < flushed[b])
+			violated("the front's disk lacks what was flushed");
+		if (has_read[b] && here->cache[b] != seen[b] && here->cache[b] < own[b])
+			violated("a block changes after a guest has started, by a write of the former one");
+		if (!old && there->disk[b] < flushed[b])
+			violated("the log calls a copy current that lacks what was flushed");
+		if (!old && !there->lost_power && there->cache[b] < completed[b])
+			violated("the log calls a copy current that lacks a complete write");
+	}
+}
+
+static void check_end(void)
+{
+	if (core_state(hosts[front].core) != CORE_EQUAL || !core_is_idle(hosts[front].core) ||
+	    !core_is_idle(hosts[!front].core))
+		violated("the two sides never become equal, or a request never ends");
+	else if (memcmp(hosts[0].cache, hosts[1].cache, BLOCKS) != 0)
+		violated("the two sides differ although they count as equal");
+}
+
+/* Takes one of the steps that are possible now; history: the events that are left. */
+static bool step(const char **history)
+{
+	unsigned n = hosts[0].n_runs + hosts[1].n_runs, maps = hosts[0].writes_map + hosts[1].writes_map, i;
+	bool commands_wait = n_commands > 0, event_waits = **history;
+
+	if (!(n + maps + commands_wait + event_waits + !!permission))
+		return false;
+	i = choose(n + maps + commands_wait + event_waits + !!permission);
+	note("%u", i);
+	if (i < n) {
+		bool second = i >= hosts[0].n_runs;
+
+		complete(&hosts[second], second ? i - hosts[0].n_runs : i);
+	} else if (i < n + maps) {
+		struct host *h = &hosts[i - n == 1 || !hosts[0].writes_map];
+
+		h->writes_map = false;
+		h->map = h->next_map;
+		core_map_done(h->core, 0);
+	} else if (i < n + maps + commands_wait) {
+		commit();
+	} else if (i < n + maps + commands_wait + event_waits) {
+		note("%c", **history);
+		event(*(*history)++);
+	} else {
+		uint64_t round = permission;
+
+		permission = 0;
+		core_permit(hosts[front].core, round);
+	}
+	note(" ");
+	deliver();
+	check();
+	return true;
+}
+
+/* new_copy: the other host's one has just been created. */
+static void begin_history(bool new_copy)
+{
+	const char *none = "";
+
+	memset(hosts, 0, sizeof(hosts));
+	memset(next, 0, sizeof(next));
+	memset(completed, 0, sizeof(completed));
+	memset(flushed, 0, sizeof(flushed));
+	n_messages = n_commands = n_flushes = n_begun = front = 0;
+	log_round = permission = 0;
+	linked = false;
+	memset(has_read, 0, sizeof(has_read));
+	old = new_copy;
+	violation[0] = trace[0] = '\0';
+	choices.depth = 0;
+	hosts[1].map = new_copy ? 3 : 0;
+	new_core(&hosts[0]);
+	new_core(&hosts[1]);
+	core_serve(hosts[1].core);
+	if (new_copy)
+		core_permit(hosts[0].core, core_round(hosts[0].core));
+	link_hosts();
+	deliver();
+	choices.first_only = !new_copy;
+	while (!new_copy && step(&none))
+		;
+	choices.first_only = false;
+}
+
+static void run_history(const char *history, bool new_copy)
+{
+	begin_history(new_copy);
+	while (!violation[0] && step(&history))
+		;
+	/* The network works again, and nothing else happens. */
+	for (unsigned i = 0; i < 4 && !violation[0]; i++) {
+		link_hosts();
+		core_tick(hosts[front].core);
+		deliver();
+		while (!violation[0] && step(&history))
+			;
+	}
+	if (!violation[0])
+		check_end();
+	core_free(hosts[0].core);
+	core_free(hosts[1].core);
+}
+
+static const char *const histories[] = {"ab",  "aaa", "abf", "Aaf",  "axf", "apf", "ak",  "aFb",
+					"adf", "axd", "am",  "aFaf", "xal", "aAx", "afaf"};
+
+/* Returns how many orders there were until one was a violation, or there are no more, or max. */
+static unsigned long try_all(const char *history, bool new_copy, unsigned long max)
+{
+	unsigned long runs = 0;
+
+	choices.known = 0;
+	do {
+		run_history(history, new_copy);
+		runs++;
+	} while (!violation[0] && runs < max && next_choices());
+	return runs;
+}
+
+static void test_every_order_of_small_histories(void **state)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(histories); i++) {
+		unsigned long runs = try_all(histories[i], false, ORDERS_MAX);
+
+		print_message("%s: %lu orders\n", histories[i], runs);
+		if (violation[0])
+			fail_msg("%s: %s: %s", histories[i], violation, trace);
+		assert_true(runs < ORDERS_MAX);
+	}
+}
+
+static void test_every_order_with_a_new_copy(void **state)
+{
+	try_all("a", true, ORDERS_MAX);
+	if (violation[0])
+		fail_msg("%s: %s", violation, trace);
+}
+
+/* Returns how many requests the two disks get for these events, one after the other. */
+static unsigned disk_requests(const char *history)
+{
+	const char *none = "";
+	unsigned before = n_local;
+
+	for (; *history; history++) {
+		event(*history);
+		deliver();
+		while (step(&none))
+			;
+	}
+	return n_local - before;
+}
+
+static void test_a_guest_that_flushes_each_write_waits_for_the_disks_once(void **state)
+{
+	begin_history(false);
+	choices.first_only = true;
+	assert_int_equal(disk_requests("af"), 4);
+	assert_int_equal(disk_requests("afbfaf"), 6);
+	assert_int_equal(disk_requests("abf"), 6);
+	assert_int_equal(disk_requests("af"), 4);
+	choices.first_only = false;
+	assert_string_equal(violation, "");
+	core_free(hosts[0].core);
+	core_free(hosts[1].core);
+}
+
+/* A history and an order of its steps, both from the seed. */
+static void run_seed(uint64_t seed, char history[16])
+{
+	static const char letters[] = "aabbAffxxllidkpFm";
+	unsigned len;
+
+	choices.seed = seed * 0x9e3779b97f4a7c15ull + 1;
+	len = 3 + choose(12);
+	for (unsigned i = 0; i < len; i++)
+		history[i] = letters[choose(sizeof(letters) - 1)];
+	history[len] = '\0';
+	run_history(history, choose(4) == 0);
+	choices.seed = 0;
+}
+
+static void test_random_histories(void **state)
+{
+	char history[16];
+
+	for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+		run_seed(seed, history);
+		if (violation[0])
+			fail_msg("seed %llu: %s: %s: %s", (unsigned long long)seed, history, violation, trace);
+	}
+}
+
+#define ROW(name, words) {MUTANT_##name, #name},
+static const struct {
+	enum mutant mutant;
+	const char *name;
+} mutants[] = {REPLICA_MUTANT_LIST(ROW)};
+
+static void test_planted_bugs_are_found(void **state)
+{
+	char history[16];
+
+	for (size_t i = 0; i < ARRAY_SIZE(mutants); i++) {
+		uint64_t seed = 0;
+
+		mutant_chosen = mutants[i].mutant;
+		do
+			run_seed(++seed, history);
+		while (!violation[0] && seed < SEEDS);
+		print_message("%s: seed %llu: %s: %s\n", mutants[i].name, (unsigned long long)seed, history, violation);
+		mutant_chosen = MUTANT_COUNT;
+		assert_true(violation[0]);
+	}
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_every_order_of_small_histories),
+		cmocka_unit_test(test_every_order_with_a_new_copy),
+		cmocka_unit_test(test_a_guest_that_flushes_each_write_waits_for_the_disks_once),
+		cmocka_unit_test(test_random_histories),
+		cmocka_unit_test(test_planted_bugs_are_found),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,399 @@
+/* Two gantry-replica that are killed, frozen, cut off from each other and without space. */
+#include <sys/resource.h>
+
+#include "tests/unit/storage/replica/replica_pair.h"
+
+#define SIZE (48u << 20)
+#define BLOCK 4096
+
+static int set_up(void **state)
+{
+	pki_set_up(state);
+	network_start();
+	return 0;
+}
+
+/* Both sides are equal, and the guest is on hostA. */
+static int begin(void **state)
+{
+	side_files(&a, SIZE);
+	side_files(&b, SIZE);
+	side_start(&a);
+	side_start(&b);
+	serve(&b, &a);
+	lead(&a, &b);
+	wait_state(&a, STATE(EQUAL));
+	return 0;
+}
+
+static int end(void **state)
+{
+	side_end(&a, SIGKILL);
+	side_end(&b, SIGKILL);
+	return 0;
+}
+
+/* The former content must not hide that nothing arrives. */
+static void test_all_requests_reach_both(void **state)
+{
+	const char *qemu_io[] = {"qemu-io",
+				 "-f",
+				 "raw",
+				 "-d",
+				 "unmap",
+				 "-c",
+				 "write -P 0x61 0 8M",
+				 "-c",
+				 "write -f -P 0x62 1M 64k",
+				 "-c",
+				 "write -z 2M 1M",
+				 "-c",
+				 "discard 4M 1M",
+				 "-c",
+				 "flush",
+				 "-c",
+				 "read -P 0x62 1M 64k",
+				 "-c",
+				 "read -P 0 2M 1M",
+				 "-c",
+				 "read -P 0x61 7M 1M",
+				 NULL,
+				 NULL};
+	char *uri = str_printf("nbd+unix:///?socket=%s", a.disk);
+	char block[BLOCK];
+	struct nbd_handle *nbd = guest(&b);
+
+	qemu_io[ARRAY_SIZE(qemu_io) - 2] = uri;
+	assert_int_equal(run_program(qemu_io), 0);
+	free(uri);
+	assert_same_images();
+	/* A QEMU that waits for a migration can read there. */
+	assert_int_equal(nbd_pread(nbd, block, BLOCK, 1 << 20, 0), 0);
+	assert_int_equal(block[0], 'b');
+	nbd_close(nbd);
+	/* After an order to end, nothing is left to compare. */
+	side_end(&a, 0);
+	side_start(&a);
+	lead(&a, &b);
+	wait_state(&a, STATE(EQUAL));
+	assert_same_images();
+}
+
+/* The requests arrive in pieces that end anywhere, and the answers are more than the socket takes at once. */
+static void test_requests_are_sent_without_waiting(void **state)
+{
+	enum { BYTES = 4 << 20, READ_BYTES = 1 << 20 };
+	char *written = mem_alloc(BYTES), *read = mem_alloc(BYTES);
+	struct nbd_handle *nbd = guest(&a);
+
+	for (size_t i = 0; i < BYTES; i++)
+		written[i] = (char)(i % 251);
+	for (size_t at = 0, len, n = 0; at < BYTES; at += len) {
+		len = (n++ % 4 + 1) * BLOCK;
+		len = len < BYTES - at ? len : BYTES - at;
+		assert_true(nbd_aio_pwrite(nbd, written + at, len, at, NBD_NULL_COMPLETION, 0) > 0);
+	}
+	while (nbd_aio_in_flight(nbd))
+		assert_int_equal(nbd_poll(nbd, 60000), 1);
+	for (size_t at = 0; at < BYTES; at += READ_BYTES)
+		assert_true(nbd_aio_pread(nbd, read + at, READ_BYTES, at, NBD_NULL_COMPLETION, 0) > 0);
+	while (nbd_aio_in_flight(nbd))
+		assert_int_equal(nbd_poll(nbd, 60000), 1);
+	assert_int_equal(memcmp(read, written, BYTES), 0);
+	assert_same_images();
+	nbd_close(nbd);
+	free(written);
+	free(read);
+}
+
+static void test_back_is_killed(void **state)
+{
+	static char block[BLOCK] = "written alone";
+	struct nbd_handle *nbd = guest(&a);
+	int64_t write;
+
+	guest_write(nbd, 'x', BLOCK, 0);
+	side_end(&b, SIGKILL);
+	write = guest_begin(nbd, block, BLOCK, 5 << 20);
+	wait_state(&a, STATE(LOST));
+	assert_true(a.report->needs_old && a.report->reason[0]);
+	assert_true(guest_waits(nbd, write, 1));
+	permit(&a);
+	assert_false(guest_waits(nbd, write, WAIT_S));
+	wait_state(&a, STATE(ALONE));
+	assert_int_equal(nbd_flush(nbd, 0), 0);
+	side_start(&b);
+	serve(&b, &a);
+	wait_state(&a, STATE(EQUAL));
+	assert_same_images();
+	nbd_close(nbd);
+}
+
+static void test_back_is_frozen(void **state)
+{
+	static char block[BLOCK] = "waits for the other side";
+	struct nbd_handle *nbd = guest(&a);
+	int64_t write;
+	double began = seconds();
+
+	kill(b.pid, SIGSTOP);
+	write = guest_begin(nbd, block, BLOCK, 5 << 20);
+	wait_state(&a, STATE(LOST));
+	assert_true(seconds() - began < 15);
+	assert_true(guest_waits(nbd, write, 1));
+	kill(b.pid, SIGCONT);
+	/* Without an order of the agent. */
+	assert_false(guest_waits(nbd, write, WAIT_S));
+	wait_state(&a, STATE(EQUAL));
+	assert_int_equal(nbd_flush(nbd, 0), 0);
+	assert_same_images();
+	nbd_close(nbd);
+}
+
+static void test_network_is_cut(void **state)
+{
+	struct nbd_handle *nbd = guest(&a);
+	int port = atomic_exchange(&network.to_port, 0);
+
+	wait_state(&a, STATE(LOST));
+	permit(&a);
+	for (unsigned i = 0; i < 20; i++)
+		guest_write(nbd, 'a' + (char)i, BLOCK, (uint64_t)i * (2 << 20));
+	atomic_store(&network.to_port, port);
+	for (unsigned i = 0; i < 200; i++)
+		guest_write(nbd, 'A' + (char)(i % 20), BLOCK, (uint64_t)(i % 20) * (2 << 20) + BLOCK);
+	wait_state(&a, STATE(EQUAL));
+	assert_same_images();
+	nbd_close(nbd);
+}
+
+/* Every part of the volume changes, but only a hundredth of its blocks. */
+static void test_only_blocks_that_differ_are_sent(void **state)
+{
+	struct nbd_handle *nbd = guest(&a);
+	int port;
+
+	for (uint64_t at = 0; at < SIZE; at += 1 << 20)
+		guest_write(nbd, 'x', 1 << 20, at);
+	port = atomic_exchange(&network.to_port, 0);
+	wait_state(&a, STATE(LOST));
+	permit(&a);
+	for (uint64_t at = 0; at < SIZE; at += 100 * BLOCK)
+		guest_write(nbd, 'y', BLOCK, at);
+	guest_write(nbd, 'z', 2 * BLOCK, SIZE - 2 * BLOCK);
+	atomic_store(&network.bytes, 0);
+	atomic_store(&network.to_port, port);
+	wait_state(&a, STATE(EQUAL));
+	assert_in_range(atomic_load(&network.bytes), SIZE / 100, SIZE * 3 / 100);
+	assert_same_images();
+	nbd_close(nbd);
+}
+
+/* Both maps say that nothing differs, but about other copies. */
+static void test_the_map_of_another_pair_is_not_used(void **state)
+{
+	struct nbd_handle *nbd = guest(&a);
+
+	guest_write(nbd, 'x', BLOCK, 5 << 20);
+	nbd_close(nbd);
+	side_end(&a, 0);
+	side_end(&b, 0);
+	assert_int_equal(truncate(b.image, 0) | truncate(b.image, SIZE), 0);
+	a.pair = b.pair = "2";
+	side_start(&a);
+	side_start(&b);
+	assert_string_equal(a.report->pair, "2");
+	a.pair = b.pair = NULL;
+	serve(&b, &a);
+	lead(&a, &b);
+	wait_state(&a, STATE(EQUAL));
+	assert_same_images();
+}
+
+static void set_file_limit(const struct side *s, rlim_t bytes)
+{
+	struct rlimit limit = {.rlim_cur = bytes, .rlim_max = RLIM_INFINITY};
+
+	assert_int_equal(prlimit(s->pid, RLIMIT_FSIZE, &limit, NULL), 0);
+}
+
+/* Its copy cannot grow any more, as on a full disk. */
+static void test_back_without_space(void **state)
+{
+	static char block[BLOCK] = "does not fit";
+	struct nbd_handle *nbd = guest(&a);
+	int64_t write;
+
+	set_file_limit(&b, 8 << 20);
+	write = guest_begin(nbd, block, BLOCK, 20 << 20);
+	wait_state(&a, STATE(LOST));
+	wait_reason(&a, "cannot write to its copy");
+	assert_true(guest_waits(nbd, write, 1));
+	permit(&a);
+	assert_false(guest_waits(nbd, write, WAIT_S));
+	set_file_limit(&b, RLIM_INFINITY);
+	wait_state(&a, STATE(EQUAL));
+	assert_same_images();
+	nbd_close(nbd);
+}
+
+/* The guest's own disk is full: it gets the error, and the other copy stays as good as it was. */
+static void test_front_without_space(void **state)
+{
+	struct nbd_handle *nbd = guest(&a);
+	char block[BLOCK] = "does not fit";
+
+	set_file_limit(&a, 8 << 20);
+	assert_int_equal(nbd_pwrite(nbd, block, BLOCK, 20 << 20, 0), -1);
+	while (!a.report->disk_error[0])
+		agent_read(&a, 100);
+	set_file_limit(&a, RLIM_INFINITY);
+	guest_write(nbd, 'y', BLOCK, 20 << 20);
+	wait_state(&a, STATE(EQUAL));
+	assert_same_images();
+	nbd_close(nbd);
+}
+
+/* Each write is on one side or on both when the process is killed; its map says where to look. */
+static void test_front_is_killed(void **state)
+{
+	static char blocks[16][BLOCK];
+
+	for (unsigned round = 0; round < 5; round++) {
+		struct nbd_handle *nbd = guest(&a);
+
+		for (unsigned i = 0; i < 16; i++) {
+			memset(blocks[i], 'a' + (int)(i + round), BLOCK);
+			guest_begin(nbd, blocks[i], BLOCK, (uint64_t)i * (3 << 20) + round * BLOCK);
+		}
+		usleep(round * 300);
+		side_end(&a, SIGKILL);
+		nbd_close(nbd);
+		side_start(&a);
+		lead(&a, &b);
+		wait_state(&a, STATE(EQUAL));
+		assert_same_images();
+	}
+}
+
+/* The domain goes on with the other copy, and the former host returns later. */
+static void test_failover_and_return(void **state)
+{
+	struct nbd_handle *nbd = guest(&a);
+	char block[BLOCK];
+
+	guest_write(nbd, 'x', BLOCK, 0);
+	side_end(&a, SIGKILL);
+	nbd_close(nbd);
+	permit(&b);
+	nbd = guest(&b);
+	assert_int_equal(nbd_pread(nbd, block, BLOCK, 0, 0), 0);
+	assert_int_equal(block[0], 'x');
+	guest_write(nbd, 'y', BLOCK, 9 << 20);
+	side_start(&a);
+	serve(&a, &b);
+	lead(&b, &a);
+	wait_state(&b, STATE(EQUAL));
+	assert_same_images();
+	nbd_close(nbd);
+}
+
+/* Its host hangs until the domain runs elsewhere. What its guest still writes must not get anywhere. */
+static void test_front_is_frozen(void **state)
+{
+	static char block[BLOCK] = "of the former guest";
+	struct nbd_handle *nbd = guest(&a), *there = guest(&b);
+	char now[BLOCK];
+	int64_t write;
+
+	guest_write(nbd, 'x', BLOCK, 0);
+	kill(a.pid, SIGSTOP);
+	write = guest_begin(nbd, block, BLOCK, 0);
+	permit(&b);
+	guest_write(there, 'y', BLOCK, 0);
+	kill(a.pid, SIGCONT);
+	assert_true(guest_waits(nbd, write, 3));
+	wait_state(&a, STATE(LOST));
+	nbd_close(nbd);
+	serve(&a, &b);
+	lead(&b, &a);
+	wait_state(&b, STATE(EQUAL));
+	assert_int_equal(nbd_pread(there, now, BLOCK, 0, 0), 0);
+	assert_int_equal(now[0], 'y');
+	assert_same_images();
+	nbd_close(there);
+}
+
+/* A part of the image cannot be read any more. */
+static void test_damaged_disk_is_read_there(void **state)
+{
+	struct nbd_handle *nbd = guest(&a);
+	char block[BLOCK];
+
+	guest_write(nbd, 'x', BLOCK, 20 << 20);
+	assert_int_equal(truncate(a.image, 8 << 20), 0);
+	assert_int_equal(nbd_pread(nbd, block, BLOCK, 20 << 20, 0), 0);
+	assert_int_equal(block[0], 'x');
+	while (!a.report->disk_error[0])
+		agent_read(&a, 100);
+	nbd_close(nbd);
+}
+
+/* A migration: both processes change their roles, and nothing has to be sent. */
+static void test_roles_change(void **state)
+{
+	struct nbd_handle *nbd = guest(&a), *there = guest(&b);
+	double began;
+
+	guest_write(nbd, 'x', BLOCK, 0);
+	nbd_close(nbd);
+	began = seconds();
+	serve(&a, &b);
+	lead(&b, &a);
+	guest_write(there, 'y', BLOCK, 0);
+	assert_int_equal(nbd_flush(there, 0), 0);
+	print_message("the guest wrote %.0f ms after the change of roles began\n", (seconds() - began) * 1000);
+	wait_state(&b, STATE(EQUAL));
+	assert_same_images();
+	nbd_close(there);
+}
+
+/* Only the host that the log names gets at the copy. */
+static void test_strangers_are_refused(void **state)
+{
+	struct side other = {.host = "hostC"};
+
+	serve(&b, &other);
+	wait_state(&a, STATE(LOST));
+	wait_reason(&a, "is served to host hostC");
+	lead(&a, &other);
+	wait_reason(&a, "'hostC' was expected");
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
+
+int main(int argc, char **argv)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(test_all_requests_reach_both),
+		TEST(test_requests_are_sent_without_waiting),
+		TEST(test_back_is_killed),
+		TEST(test_back_is_frozen),
+		TEST(test_network_is_cut),
+		TEST(test_only_blocks_that_differ_are_sent),
+		TEST(test_the_map_of_another_pair_is_not_used),
+		TEST(test_back_without_space),
+		TEST(test_front_without_space),
+		TEST(test_front_is_killed),
+		TEST(test_front_is_frozen),
+		TEST(test_damaged_disk_is_read_there),
+		TEST(test_failover_and_return),
+		TEST(test_roles_change),
+		TEST(test_strangers_are_refused),
+	};
+
+	signal(SIGPIPE, SIG_IGN);
+	if (argc > 1)
+		cmocka_set_test_filter(argv[1]);
+	return cmocka_run_group_tests(tests, set_up, pki_tear_down);
+}
