@@ -52,8 +52,8 @@ int ctl_receive(struct ctl_client *c, uint64_t id, uint64_t deadline_ms, Gantry_
 /* Sends a request and receives its answer, which has to be of kind `want`. */
 int ctl_call(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessage__BodyCase want,
 	     Gantry__CtlMessage **ret, struct err *err);
-/* Proposes a command, which the cluster applies once. body: one of the bodies of Command (proto/model.proto), borrowed;
- * each has its own type. ret may be NULL. -EREMOTEIO with text and status if the cluster refuses it. */
+/* Proposes a command, which the cluster applies once. body: one of the bodies of Command (proto/command.proto),
+ * borrowed; each has its own type. ret may be NULL. -EREMOTEIO with text and status if the cluster refuses it. */
 int ctl_propose(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandResult **ret, struct err *err);
 /* Returns which change of the last refused command was at fault, from 1 on, or 0. */
 uint32_t ctl_refused_change(const struct ctl_client *c);

@@ -4,6 +4,7 @@
 #include <stddef.h>
 
 #include "lib/base/err.h"
+#include "proto/command.pb-c.h"
 #include "proto/model.pb-c.h"
 
 enum cluster_plan_action { PLAN_ADD, PLAN_CHANGE, PLAN_REMOVE };

@@ -22,7 +22,8 @@ static bool interface_has(const char *interface, const char *file)
 	return access(path, F_OK) == 0;
 }
 
-/* Like the agent (hypervisor/network/bridge.h), counts a port that is not a tap, or an address of the host, which may route. */
+/* Like the agent (hypervisor/network/bridge.h), counts a port that is not a tap, or an address of the host, which may
+ * route. */
 static bool bridge_leads_out(const char *bridge)
 {
 	_cleanup_free_ char *path = str_printf(NET "/%s/brif", bridge);

@@ -1,5 +1,5 @@
-/* gantry-notify: delivers one notice with libcurl (lib/rpc/notify_program.h). Prints the server's answer and ends with 0,
- * or prints why it failed and ends with 1. */
+/* gantry-notify: delivers one notice with libcurl (lib/rpc/notify_program.h). Prints the server's answer and ends with
+ * 0, or prints why it failed and ends with 1. */
 #include <curl/curl.h>
 #include <errno.h>
 #include <grp.h>

@@ -1,5 +1,5 @@
-/* The file of the usage history, in SQLite: for each tier (lib/cluster/usage.h), step and object one row of sums. Rows are
- * sorted by time, so that new samples touch few pages. See docs/internals/usage.md.
+/* The file of the usage history, in SQLite: for each tier (lib/cluster/usage.h), step and object one row of sums. Rows
+ * are sorted by time, so that new samples touch few pages. See docs/internals/usage.md.
  *
  * All functions block, and only one thread may use the file at a time. Changes are visible at once, and written by
  * usage_db_commit(). Errors: -EBADMSG if the file is damaged, -ENOSPC, -EIO; close it after any of them. */

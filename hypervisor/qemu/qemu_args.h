@@ -24,8 +24,8 @@
 /* The block node of the UEFI variables. */
 #define QEMU_UEFI_NODE "uefi-vars"
 
-/* Comes before the QEMU of a domain with Secure Boot or a TPM (hypervisor/firmware/README.md). It reads this file in RUN_DIR,
- * keeps the TPM's files in that folder, and hands QEMU the TPM's socket as this descriptor. */
+/* Comes before the QEMU of a domain with Secure Boot or a TPM (hypervisor/firmware/README.md). It reads this file in
+ * RUN_DIR, keeps the TPM's files in that folder, and hands QEMU the TPM's socket as this descriptor. */
 #define QEMU_FIRMWARE_PROGRAM "gantry-firmware"
 #define QEMU_FIRMWARE_JOB "firmware.json"
 #define QEMU_TPM_FOLDER "tpm"

@@ -1,5 +1,5 @@
-/* The AppArmor profile for our QEMUs (hypervisor/qemu/gantry-qemu). It is applied at the start and not by the program's path, so
- * that other QEMUs on the host are not affected. */
+/* The AppArmor profile for our QEMUs (hypervisor/qemu/gantry-qemu). It is applied at the start and not by the program's
+ * path, so that other QEMUs on the host are not affected. */
 #pragma once
 
 #include "lib/base/err.h"

@@ -13,7 +13,8 @@
 
 struct qmp;
 /* ret: the "return" member (borrowed) or NULL with rc<0 and err, whose text names the command. rc: -ECONNRESET when the
- * session ended before the answer; otherwise QEMU's error (lib/base/qemu_error.h), with its own words and error class. */
+ * session ended before the answer; otherwise QEMU's error (lib/base/qemu_error.h), with its own words and error class.
+ */
 typedef void (*qmp_reply_cb)(void *data, int rc, json_t *ret, const struct err *err);
 struct qmp_callbacks {
 	void (*on_ready)(void *data, struct qmp *qmp); /* capabilities negotiated */

@@ -1,5 +1,5 @@
-/* The limits of XenStore. They are apart from lib/base/limits.h because the guest's program is built from them, too. Those
- * for guests are at least what both of Xen's daemons allow by default. */
+/* The limits of XenStore. They are apart from lib/base/limits.h because the guest's program is built from them, too.
+ * Those for guests are at least what both of Xen's daemons allow by default. */
 #pragma once
 
 #define LIMIT_XS_PATH_BYTES 2048		  /* not counting /local/domain/ID/ */

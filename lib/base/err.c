@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The numbers of enum Status in proto/model.proto, which this directory may not include. A unit test compares them. */
+/* The numbers of enum Status in proto/common.proto, which this directory may not include. A unit test compares them. */
 enum {
 	EXIT_STATUS_FAILED = 1,
 	EXIT_STATUS_USAGE = 64,

@@ -14,12 +14,12 @@
 #define LIMIT_RPC_ANONYMOUS 16		  /* concurrent peers without a certificate (join) per listener */
 #define LIMIT_RPC_ANONYMOUS_MS 60000	  /* their maximum time */
 #define LIMIT_RPC_ANONYMOUS_FRAME_BYTES (64u << 10)
-#define LIMIT_RPC_CLOSE_MS 1000			  /* time to send queued data and to see the peer close */
-#define LIMIT_RPC_SILENT_MS 10000		  /* a TCP peer that acknowledges nothing for this long is lost */
-#define LIMIT_RPC_READ_BYTES (256u << 10)	  /* maximum per read of a connection */
-#define LIMIT_HOST_NAME_CHARS 63		  /* X.509 allows 64 in a common name */
-#define LIMIT_QEMU_FACTS_BYTES (2u << 20)	  /* QEMU's description of its features (hypervisor/qemu/qemu_facts.h) */
-#define LIMIT_CPU_MODELS 256			  /* CPU models of one QEMU; 132 with their aliases in 7.2 */
+#define LIMIT_RPC_CLOSE_MS 1000		  /* time to send queued data and to see the peer close */
+#define LIMIT_RPC_SILENT_MS 10000	  /* a TCP peer that acknowledges nothing for this long is lost */
+#define LIMIT_RPC_READ_BYTES (256u << 10) /* maximum per read of a connection */
+#define LIMIT_HOST_NAME_CHARS 63	  /* X.509 allows 64 in a common name */
+#define LIMIT_QEMU_FACTS_BYTES (2u << 20) /* QEMU's description of its features (hypervisor/qemu/qemu_facts.h) */
+#define LIMIT_CPU_MODELS 256		  /* CPU models of one QEMU; 132 with their aliases in 7.2 */
 #define LIMIT_SUBPROCESS_OUTPUT_BYTES (64u << 10) /* of stdout and of stderr; the rest is read and dropped */
 #define LIMIT_HOSTCONF_BYTES (64u << 10)
 #define LIMIT_HOSTS_ALLOW 64		      /* entries of migration_hosts_allow in host.yaml */
@@ -176,14 +176,16 @@
 #define LIMIT_MANAGER_ACTIONS 512 /* actions per step of the leader's manager; the others follow in the next step */
 #define LIMIT_AGENT_CHECKS 16	  /* concurrent migration checks per agent */
 #define LIMIT_API_CHECKS 16	  /* the same per clusterd */
-#define LIMIT_PROBE_BYTES (1ull << 30)	     /* data of one bandwidth test; 200 ms at 40 Gbit/s */
-#define LIMIT_AGENT_CHANNELS_HELD 16	     /* migration channels that wait until the goals contain their task */
-#define LIMIT_API_REQUESTS 64		     /* unanswered proposals per client */
-#define LIMIT_CONSOLE_QUEUE_BYTES (2u << 20) /* unread output; then reading pauses (above the mark in lib/rpc/rpc.h) */
-#define LIMIT_CPG_WINDOW 128		     /* own messages that corosync has not delivered back yet */
-#define LIMIT_CPG_BUNDLE_BYTES (64u << 10)   /* messages of one turn of the loop are combined up to this size */
-#define LIMIT_RFB_UPDATE_BYTES (64u << 20)   /* one screen update; 5120x2160 uncompressed pixels have 44 MB */
-#define LIMIT_RFB_TEXT_BYTES (1u << 20) /* clipboard contents for or from a VNC viewer; the same limit as in QEMU */
+#define LIMIT_PROBE_BYTES (1ull << 30) /* data of one bandwidth test; 200 ms at 40 Gbit/s */
+#define LIMIT_AGENT_CHANNELS_HELD 16   /* migration channels that wait until the goals contain their task */
+#define LIMIT_API_REQUESTS 64	       /* unanswered proposals per client */
+#define LIMIT_CONSOLE_QUEUE_BYTES                                                                                      \
+	(2u << 20)			   /* unread output; then reading pauses (above the mark in lib/rpc/rpc.h)     \
+					    */
+#define LIMIT_CPG_WINDOW 128		   /* own messages that corosync has not delivered back yet */
+#define LIMIT_CPG_BUNDLE_BYTES (64u << 10) /* messages of one turn of the loop are combined up to this size */
+#define LIMIT_RFB_UPDATE_BYTES (64u << 20) /* one screen update; 5120x2160 uncompressed pixels have 44 MB */
+#define LIMIT_RFB_TEXT_BYTES (1u << 20)	   /* clipboard contents for or from a VNC viewer; the same limit as in QEMU */
 
 /* Uploads and exports on one host. */
 #define LIMIT_TRANSFERS 64

@@ -1,4 +1,5 @@
-/* Defaults and limits of migrations (MigrationOptions). The defaults that users can change are in lib/cluster/settings.c.
+/* Defaults and limits of migrations (MigrationOptions). The defaults that users can change are in
+ * lib/cluster/settings.c.
  */
 #pragma once
 

@@ -1,4 +1,4 @@
-/* Targets of notifications (NotifyTarget in proto/model.proto): mailboxes and webhooks. Pure. */
+/* Targets of notifications (NotifyTarget in proto/notify.proto): mailboxes and webhooks. Pure. */
 #pragma once
 
 #include <stdbool.h>

@@ -1,5 +1,5 @@
 /* Reasons for the states of domains, hosts and tasks. The cluster's state contains codes with arguments (Reason in
- * proto/model.proto), and this module has their words, so every release can change them. Pure.
+ * proto/common.proto), and this module has their words, so every release can change them. Pure.
  * docs/internals/reasons.md */
 #pragma once
 

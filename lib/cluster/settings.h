@@ -8,6 +8,7 @@
 
 #include "lib/cluster/feature_level.h"
 #include "lib/base/err.h"
+#include "proto/command.pb-c.h"
 #include "proto/model.pb-c.h"
 
 /* SETTING(m, BALANCE_REST): the value as a number, or the default if it was never set. Times are in seconds, rates in

@@ -6,6 +6,8 @@
 
 #include "lib/base/err.h"
 #include "proto/backup.pb-c.h"
+#include "proto/command.pb-c.h"
+#include "proto/model.pb-c.h"
 
 struct restore_wish {
 	const char *repository; /* that has the backup */

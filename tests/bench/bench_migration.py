@@ -8,7 +8,7 @@ downtime_ms is the guest's longest silence from the change of hosts on, as an ob
 setup_silence_ms is the longest one before: QEMU before 9.0 stands still for it under TCG (docs/admin/migration.md);
 --qemu measures another QEMU, --capabilities what each of QEMU's capabilities adds to its own downtime.
 
-The guest is the one without an operating system (tests/lab/support/bareguest): without KVM a good part of a Linux guest's
+The guest is the one without an operating system (bareguest): without KVM a good part of a Linux guest's
 silence is its new QEMU translating the kernel's code anew. --linux measures that too.
 """
 

@@ -3,12 +3,14 @@ programs += executable('gantry-observer', 'support/observer.c', include_director
 
 # The guest's init runs in an initramfs without libraries, so the sanitizers cannot go with it.
 guestwork = executable('guestwork',
-  'support/guest/guestwork.c', 'support/guest/guest_boot.c', 'support/guest/guest_memory.c', 'support/guest/guest_disk.c', 'support/guest/guest_console.c',
+  'support/guest/guestwork.c', 'support/guest/guest_boot.c', 'support/guest/guest_memory.c',
+  'support/guest/guest_disk.c', 'support/guest/guest_console.c',
   'support/guest/guest_ha.c',
   include_directories : root_inc, dependencies : dep_threads, c_args : '-O2', link_args : '-static',
   override_options : ['b_sanitize=none', 'b_pie=false'])
 
-lab_tools += executable('ioload', 'support/guest/ioload.c', dependencies : dep_threads, c_args : '-O2', link_args : '-static',
+lab_tools += executable('ioload', 'support/guest/ioload.c', dependencies : dep_threads, c_args : '-O2',
+  link_args : '-static',
   override_options : ['b_sanitize=none', 'b_pie=false'])
 
 guest_relay = executable('lab-gantry-guest', gantry_guest_sources, include_directories : root_inc,
@@ -21,7 +23,8 @@ programs += custom_target('lab-guest', output : ['guest.vmlinuz', 'guest.initrd'
 # A guest without an operating system: a flat image that QEMU's -kernel takes (bareguest/README.md).
 bareguest_script = files('support/bareguest/bareguest.ld')
 programs += executable('bareguest',
-  'support/bareguest/bare_entry.S', 'support/bareguest/bare_main.c', 'support/bareguest/bare_machine.c', 'support/bareguest/bare_paging.c',
+  'support/bareguest/bare_entry.S', 'support/bareguest/bare_main.c', 'support/bareguest/bare_machine.c',
+  'support/bareguest/bare_paging.c',
   'support/bareguest/bare_memory.c',
   'support/bareguest/bare_virtio.c', 'support/bareguest/bare_net.c', 'support/bareguest/bare_console.c',
   'support/bareguest/bare_disk.c',
@@ -37,11 +40,13 @@ lab_tools += executable('agent_poke', 'support/agent_poke.c', include_directorie
   dependencies : [dep_rpc, dep_uv, dep_jansson])
 
 # A local user of a host who talks to its clusterd: tests/lab/api/test_thief.py.
-lab_tools += executable('ctl_poke', 'support/ctl_poke.c', include_directories : root_inc, dependencies : [dep_rpc, dep_jansson])
+lab_tools += executable('ctl_poke', 'support/ctl_poke.c', include_directories : root_inc, dependencies : [dep_rpc,
+  dep_jansson])
 
 # A process in corosync's group, by clusterd's link to it: tests/lab/cluster/test_conformance.py.
 lab_tools += executable('cpg_probe', 'support/cpg_probe.c', include_directories : root_inc,
   dependencies : [dep_clusterd_daemon])
 
 # A wall clock that can be set for one host of a lab: Lab.clock().
-programs += shared_library('shift-clock', 'support/shift_clock.c', override_options : ['b_sanitize=none', 'b_lundef=false'])
+programs += shared_library('shift-clock', 'support/shift_clock.c', override_options : ['b_sanitize=none',
+  'b_lundef=false'])

@@ -1,6 +1,6 @@
 """What tests can rely on when a message is reworded: exit statuses, reason codes and the kinds of findings.
 
-Status and Reason are read from proto/model.proto, so a name that does not exist raises an error.
+Status and Reason are read from proto/common.proto, so a name that does not exist raises an error.
 """
 
 import enum
@@ -11,7 +11,7 @@ from .layout import TESTS
 
 
 def _read_enum(name, prefix):
-    proto = (TESTS.parent / "proto/model.proto").read_text()
+    proto = (TESTS.parent / "proto/common.proto").read_text()
     body = re.search(rf"^enum {name} {{(.*?)^}}", proto, re.M | re.S)[1]
     return {word: int(number) for word, number in re.findall(rf"^\s*{prefix}(\w+) = (\d+)", body, re.M)}
 

@@ -83,7 +83,8 @@ foreach name, check : {'same-seed-same-trace': 'same', 'independent-streams': 's
   test(name, check_sim, args : [check, gantry_sim], suite : 'scenario', timeout : 300)
 endforeach
 test('a-few-seeds', gantry_sim, args : ['--vary', '--seeds', '21-24'], suite : 'scenario', timeout : 600)
-# The simulated corosync by itself, judged by the rules that real ones are judged by (tests/lab/cluster/test_conformance.py).
+# The simulated corosync by itself, judged by the rules that real ones are judged by
+# (tests/lab/cluster/test_conformance.py).
 test('conform-group', find_program('../lab/support/group_rules.py'), args : [group_trace, '50'], suite : 'scenario',
   timeout : 300)
 

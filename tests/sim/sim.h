@@ -31,6 +31,7 @@
 
 #include "proto/agent.pb-c.h"
 #include "proto/clog.pb-c.h"
+#include "proto/model.pb-c.h"
 
 #define SIM_HOSTS_MAX 32
 

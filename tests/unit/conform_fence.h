@@ -1,6 +1,7 @@
-/* A fence device as a leader sees it: what test_conform_fence.c checks on the real runs (clusterd/daemon/jobs/fence_runner.c
- * over fencing/fence_agent.c and an agent that is a script, conform_fence_real.c) and on the simulator's
- * (tests/sim/sim_fence.c, conform_fence_sim.c). One host is fenced: it has a name, power, and a device in some mood. */
+/* A fence device as a leader sees it: what test_conform_fence.c checks on the real runs
+ * (clusterd/daemon/jobs/fence_runner.c over fencing/fence_agent.c and an agent that is a script, conform_fence_real.c)
+ * and on the simulator's (tests/sim/sim_fence.c, conform_fence_sim.c). One host is fenced: it has a name, power, and a
+ * device in some mood. */
 #pragma once
 
 #include <stdbool.h>

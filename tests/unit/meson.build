@@ -22,7 +22,8 @@ dep_conform_fence = declare_dependency(sources : files('sim/conform_fence_real.c
 dep_repo_mutants = declare_dependency(sources : backup_sources, compile_args : '-DGANTRY_MUTANTS',
   link_args : ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=repo__make_id'],
   dependencies : [dep_storage, dep_openssl, dep_zstd, dep_curl, dep_libxml])
-dep_replica_mutants = declare_dependency(sources : files('../../storage/replica/core.c'), compile_args : '-DGANTRY_MUTANTS',
+dep_replica_mutants = declare_dependency(sources : files('../../storage/replica/core.c'),
+  compile_args : '-DGANTRY_MUTANTS',
   dependencies : dep_base)
 # These files replace their objects in the library.
 dep_peer_mutants = declare_dependency(compile_args : '-DGANTRY_MUTANTS',

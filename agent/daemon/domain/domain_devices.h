@@ -1,5 +1,5 @@
-/* The devices of this host that domains have (hypervisor/devices/host_devices.h). One job at a time runs in the thread pool. It
- * gives back what no domain has any more, takes the devices of one domain, and lists all. */
+/* The devices of this host that domains have (hypervisor/devices/host_devices.h). One job at a time runs in the thread
+ * pool. It gives back what no domain has any more, takes the devices of one domain, and lists all. */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"

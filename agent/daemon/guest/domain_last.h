@@ -1,6 +1,6 @@
-/* What follows the end of a guest: its QEMU stays paused (hypervisor/qemu/guest_end.h) until its memory is written to a core, or
- * for as long as somebody wants to examine it. Also the guest's restart by `reboot`, which is a shutdown after which
- * the same QEMU boots again. */
+/* What follows the end of a guest: its QEMU stays paused (hypervisor/qemu/guest_end.h) until its memory is written to a
+ * core, or for as long as somebody wants to examine it. Also the guest's restart by `reboot`, which is a shutdown after
+ * which the same QEMU boots again. */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"

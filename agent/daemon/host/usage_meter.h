@@ -1,5 +1,5 @@
-/* Measures what this host and its domains use, at the start of each step of the usage history (lib/cluster/usage.h), and
- * sends the samples to clusterd. They wait while no clusterd is connected, up to LIMIT_USAGE_HELD. */
+/* Measures what this host and its domains use, at the start of each step of the usage history (lib/cluster/usage.h),
+ * and sends the samples to clusterd. They wait while no clusterd is connected, up to LIMIT_USAGE_HELD. */
 #pragma once
 
 #include "agent/daemon/host/agent_state.h"

@@ -1,5 +1,6 @@
 /* Carries a machine's UEFI variables and TPM over. They are copied into the firmware store of its domain
- * (lib/cluster/firmware_store.h), which the source writes into the pool of the first disk. The source's own are only read.
+ * (lib/cluster/firmware_store.h), which the source writes into the pool of the first disk. The source's own are only
+ * read.
  */
 #pragma once
 

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/model.pb-c.h"
+#include "proto/command.pb-c.h"
 
 /* Sends an ACK to one member over its connection; 0: to the group. */
 static void send_ack(struct clog *c, uint32_t to)

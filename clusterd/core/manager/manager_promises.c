@@ -1,5 +1,5 @@
-/* Keeps an eye on promises (lib/cluster/promise.h), and lets the backups of their domains be tried at night, one after the
- * other. clusterd/core/model/backups/model_proofs.c has the steps of a trial. */
+/* Keeps an eye on promises (lib/cluster/promise.h), and lets the backups of their domains be tried at night, one after
+ * the other. clusterd/core/model/backups/model_proofs.c has the steps of a trial. */
 #include <stdio.h>
 #include <stdlib.h>
 

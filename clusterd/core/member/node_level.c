@@ -1,5 +1,5 @@
-/* The feature levels (lib/cluster/feature_level.h) that the hosts support. Members send theirs with each message; for hosts
- * that are off the model has the last one. The host's agent must support the level, too. */
+/* The feature levels (lib/cluster/feature_level.h) that the hosts support. Members send theirs with each message; for
+ * hosts that are off the model has the last one. The host's agent must support the level, too. */
 #include "clusterd/core/member/node_internal.h"
 #include "clusterd/core/model/level.h"
 

@@ -1,10 +1,11 @@
 /* The replicated commands, one row each (model_commands.c): who may propose it, the feature level it needs, its
- * handler. A new command needs a body of Command in proto/model.proto, a row, a handler and a test. */
+ * handler. A new command needs a body of Command in proto/command.proto, a row, a handler and a test. */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "proto/command.pb-c.h"
 #include "proto/model.pb-c.h"
 
 struct model_apply;

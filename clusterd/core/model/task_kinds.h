@@ -1,4 +1,4 @@
-/* What each kind of task does, one row each. A new kind is a TaskKind in proto/model.proto and a row. */
+/* What each kind of task does, one row each. A new kind is a TaskKind in proto/task.proto and a row. */
 #pragma once
 
 #include "clusterd/core/model/backups/backups_internal.h"

@@ -25,7 +25,8 @@ struct crew;
  * crew_pace(); 0: no limit */
 int crew_new(struct repo *repo, struct repo *other, uint64_t bandwidth, struct crew **ret, struct err *err);
 void crew_free(struct crew *crew);
-/* From now on it leaves processors to others that need them (storage/backup/processors.h), as it looks every few seconds. */
+/* From now on it leaves processors to others that need them (storage/backup/processors.h), as it looks every few
+ * seconds. */
 void crew_share_processors(struct crew *crew);
 /* Calls work() for the chunks 0 to n - 1, about in this order, until one fails or the job is cancelled. Returns the
  * first error. */

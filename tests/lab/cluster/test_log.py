@@ -22,7 +22,7 @@ from labkit.log_load import LogLoad
 
 DISK = "/var/lib/gantry"
 CLIENTS = 64
-EVENT_NOTE = 35  # Command.event_note (proto/model.proto)
+EVENT_NOTE = 35  # Command.event_note (proto/command.proto)
 
 
 @pytest.fixture(scope="module")

@@ -107,7 +107,7 @@ def test_live_migration_keeps_the_guest_whole(cluster, guest):
 
 
 def test_the_guest_that_measures_moves_and_finds_what_is_damaged(cluster, guest):
-    """tests/lab/support/bareguest, without an operating system: its ticks are those of the Linux guest, and it hears its
+    """The bare guest, without an operating system: its ticks are those of the Linux guest, and it hears its
     power button."""
     began = time.monotonic()
     address = cluster.add_guest("bare", host="hostB", memory=64, mb=56, disk=False, bare=True, extra="gw.tick_ms=1")

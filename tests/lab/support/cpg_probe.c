@@ -1,5 +1,5 @@
-/* A process in corosync's group by the shipped link (clusterd/daemon/corosync/cpg_link.c), and nothing else: writes down what
- * the link tells it.
+/* A process in corosync's group by the shipped link (clusterd/daemon/corosync/cpg_link.c), and nothing else: writes
+ * down what the link tells it.
  *
  * Usage: cpg_probe TRACE. Commands on standard input: "send N" sends N messages; its end is the end of the probe.
  * group_rules.py reads the lines of TRACE:

@@ -303,7 +303,7 @@ def one_of_each(cluster):
 
 
 def test_a_viewer_is_offered_no_change_on_any_page(page, one_of_each):
-    """A button that changes something needs `offered` (api/web/src/api/rights.ts); add one that does not to `harmless`."""
+    """A button that changes something needs `offered` (rights.ts); add one that does not to `harmless`."""
     harmless = {"Copy", "Export…"}
     pages = {
         "hosts": "[data-fence=hostA]",

@@ -124,7 +124,8 @@ static void test_a_group_is_made_and_kept(void **state)
 	temp_folder_remove(tmp);
 }
 
-/* ---- the kernel's own groups, where this machine lends them (tests/lab/domains/test_own_kernel.py has a kernel that does) */
+/* ---- the kernel's own groups, where this machine lends them (tests/lab/domains/test_own_kernel.py has a kernel that
+ * does) */
 
 static bool kernel_offers(const char *controller)
 {

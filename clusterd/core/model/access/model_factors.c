@@ -1,5 +1,6 @@
 /* The second factors of users. clusterd verifies codes and signatures before it proposes these commands
- * (clusterd/daemon/api/api_factors.c). The model decides which use comes first, so a code works once in the whole cluster.
+ * (clusterd/daemon/api/api_factors.c). The model decides which use comes first, so a code works once in the whole
+ * cluster.
  */
 #include <string.h>
 

@@ -1,4 +1,5 @@
-/* Promises of what a loss may cost (lib/cluster/promise.h). model_proofs.c has the trials of backups that prove them. */
+/* Promises of what a loss may cost (lib/cluster/promise.h). model_proofs.c has the trials of backups that prove them.
+ */
 #include "lib/cluster/promise.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 

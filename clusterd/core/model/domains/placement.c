@@ -16,7 +16,8 @@
 /* Older releases need memory of an unusual size for the workaround in hypervisor/qemu/qemu_args.c. */
 #define QEMU_EMULATES_HUGE 9
 #define QEMU_RIGHT_TCG 900
-#define TCG_RAM_STEP (256u << 10) /* multiples of this are a little more memory before QEMU 9.0 (hypervisor/qemu/qemu_args.c) */
+#define TCG_RAM_STEP                                                                                                   \
+	(256u << 10) /* multiples of this are a little more memory before QEMU 9.0 (hypervisor/qemu/qemu_args.c) */
 
 uint64_t placement_size(const Gantry__Host *h, Gantry__HugePages pages)
 {

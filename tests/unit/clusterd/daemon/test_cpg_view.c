@@ -117,8 +117,8 @@ static void test_alike_on_all_members(void **state)
 	cpg_view_free(v);
 }
 
-/* Found on real corosyncs (tests/lab/cluster/test_conformance.py): a clusterd comes and goes, and the others would be in the
- * view that they were in before. */
+/* Found on real corosyncs (tests/lab/cluster/test_conformance.py): a clusterd comes and goes, and the others would be
+ * in the view that they were in before. */
 static void test_an_id_never_comes_back(void **state)
 {
 	struct cpg_view *b = fresh(), *c = fresh();

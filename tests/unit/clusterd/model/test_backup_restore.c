@@ -1,4 +1,5 @@
-/* Restores of backups: what a restore creates from a backup (lib/spec/backup_restore.c), and what the model makes of it. */
+/* Restores of backups: what a restore creates from a backup (lib/spec/backup_restore.c), and what the model makes of
+ * it. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>

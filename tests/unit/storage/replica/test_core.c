@@ -1,6 +1,6 @@
-/* Two hosts with the rules of gantry-replica (storage/replica/core.c), and the cluster's log. A history is a text with a letter
- * for each event; the test tries every order in which its events, the work of both disks, and the agent's orders can
- * happen. After each step it asks what would be left if hosts failed now.
+/* Two hosts with the rules of gantry-replica (storage/replica/core.c), and the cluster's log. A history is a text with
+ * a letter for each event; the test tries every order in which its events, the work of both disks, and the agent's
+ * orders can happen. After each step it asks what would be left if hosts failed now.
  *
  * The volume has two parts with one block each. Each write puts the next number into its block, so that a smaller one
  * is an older content. */
