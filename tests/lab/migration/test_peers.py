@@ -443,5 +443,7 @@ def test_no_failure_leaves_two(sites, point, fault):
         there.lab.heal()
     winner, _ = settled(here, there)
     after = winner.wait_stamps(before.counter)
-    # Only a guest whose own host has died boots again.
-    assert after.boots == before.boots + (winner is dead), (before, after, winner.name)
+    # Only a guest whose own host has died boots again. A destination that dies before the source connects, and is back
+    # in time, receives the running guest.
+    arrived_later = dead is there and point == "source.pre-migration"
+    assert after.boots == before.boots + (winner is dead and not arrived_later), (before, after, winner.name)
