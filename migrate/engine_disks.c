@@ -25,7 +25,7 @@
 #include "hypervisor/qemu/qemu_args.h"
 
 #define SOCKET_NAME "gantry-disks-"
-#define DISK "disk-" /* hypervisor/qemu/qemu_args_disk.c */
+#define DISK "disk-" /* hypervisor/qemu/qemu_args.c */
 #define LOOK_MS 500
 
 /* Both sides have the same list in the same order. */

@@ -2,25 +2,66 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 
-#include "lib/view/metrics_text.h"
-#include "lib/view/model_pages.h"
-#include "lib/view/view_json.h"
 #include "api/httpd/cluster_patch.h"
 #include "api/httpd/domain_config.h"
-#include "api/httpd/exchange_internal.h"
+#include "api/httpd/item_filter.h"
 #include "api/httpd/object_patch.h"
 #include "api/httpd/openapi.h"
 #include "api/httpd/problem.h"
+#include "api/httpd/routes.h"
 #include "api/httpd/verify_steps.h"
 #include "lib/base/cleanup.h"
-#include "lib/rpc/ctl_send.h"
+#include "lib/base/credential.h"
+#include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
+#include "lib/rpc/ctl_send.h"
 #include "lib/rpc/rpc.h"
+#include "lib/spec/backup_restore.h"
+#include "lib/view/metrics_text.h"
+#include "lib/view/model_pages.h"
+#include "lib/view/usage_view.h"
+#include "lib/view/view_find.h"
+#include "lib/view/view_json.h"
+
+struct exchange {
+	struct exchange_callbacks callbacks;
+	void *data;
+	uv_timer_t timer;
+	struct exchange_upstream *upstream;
+	struct rpc_conn *conn;
+	bool repeatable;  /* it only reads, and conn has brought nothing since it was idle */
+	bool outstanding; /* a question has no answer yet */
+	bool lasting;	  /* a question may have more answers, or may have left something open in clusterd */
+	unsigned handles; /* still open */
+	bool over, answered, is_stream;
+	bool begun; /* a part of the stream was sent */
+	struct route_match match;
+	struct item_filter filter;
+	char *token, *address, *if_match, *if_none_match;
+	json_t *body;	/* sent by the client; NULL: none */
+	unsigned tries; /* of a PATCH */
+	json_t *warnings;
+	json_t *status; /* of the cluster, without its settings */
+	bool dry_run;
+	uint64_t wait_s;
+	Gantry__CtlMessage *question;
+	Gantry__CtlModel *model;	       /* the pages so far */
+	void (*use_model)(struct exchange *x); /* called when all pages are there */
+	struct verify_steps *verify;
+	json_t *found;		  /* what the repositories, or the fence devices, have answered */
+	size_t asked;		  /* the repository that answers, in `found` */
+	Gantry__CtlMessage *next; /* sent when the repository or the pool has answered */
+	Gantry__Backup *backup;	  /* that is restored */
+	unsigned answer_ms;	  /* how long clusterd may take for an answer, or a part of it */
+	struct exchange_answer answer;
+};
 
 #define WAIT_MAX_S 600
 #define ALL_KINDS /* except events */                                                                                  \
@@ -100,7 +141,7 @@ static void answer(struct exchange *x, int status, const char *type)
 	uv_timer_start(&x->timer, deliver, 0, 0);
 }
 
-void exchange__answer_json(struct exchange *x, int status, json_t *json)
+static void answer_json(struct exchange *x, int status, json_t *json)
 {
 	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15));
 
@@ -110,7 +151,8 @@ void exchange__answer_json(struct exchange *x, int status, json_t *json)
 	answer(x, status, JSON_TYPE);
 }
 
-void exchange__answer_code(struct exchange *x, int code, Gantry__Status status, const char *text)
+/* The same with this HTTP status code. */
+static void answer_code(struct exchange *x, int code, Gantry__Status status, const char *text)
 {
 	if (x->begun) {
 		/* In a stream the error is an event. */
@@ -127,9 +169,9 @@ void exchange__answer_code(struct exchange *x, int code, Gantry__Status status, 
 	answer(x, code, "application/problem+json");
 }
 
-void exchange__answer_problem(struct exchange *x, Gantry__Status status, bool nobody, const char *text)
+static void answer_problem(struct exchange *x, Gantry__Status status, bool nobody, const char *text)
 {
-	exchange__answer_code(x, problem_code(status, nobody), status, text);
+	answer_code(x, problem_code(status, nobody), status, text);
 }
 
 /* Answers with an ETag, or with 304 if the client already has this version. setup: the tag of the object's
@@ -137,7 +179,7 @@ void exchange__answer_problem(struct exchange *x, Gantry__Status status, bool no
  * domain's state changes all the time. */
 static void answer_tagged(struct exchange *x, const char *setup, json_t *json)
 {
-	exchange__answer_json(x, 200, json);
+	answer_json(x, 200, json);
 	snprintf(x->answer.etag, sizeof(x->answer.etag), "\"%s%s%08x%08zx\"", setup, *setup ? "-" : "",
 		 str_hash(buf_str(&x->answer.body)), x->answer.body.len);
 	if (strcmp(x->if_none_match, x->answer.etag) == 0) {
@@ -146,7 +188,7 @@ static void answer_tagged(struct exchange *x, const char *setup, json_t *json)
 	}
 }
 
-void exchange__send_question(struct exchange *x)
+static void send_question(struct exchange *x)
 {
 	x->outstanding = true;
 	x->lasting |= x->question->body_case != GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST &&
@@ -157,15 +199,17 @@ void exchange__send_question(struct exchange *x)
 	x->question->credential = (char *)protobuf_c_empty_string;
 }
 
-void exchange__send_next(struct exchange *x)
+/* Makes x->next the question, and sends it. */
+static void send_next(struct exchange *x)
 {
 	gantry__ctl_message__free_unpacked(x->question, NULL);
 	x->question = x->next;
 	x->next = NULL;
-	exchange__send_question(x);
+	send_question(x);
 }
 
-void exchange__ask_model(struct exchange *x, unsigned kinds, void (*use)(struct exchange *x))
+/* Asks clusterd for these kinds of objects. `use` is called when all of them are there. */
+static void ask_model(struct exchange *x, unsigned kinds, void (*use)(struct exchange *x))
 {
 	Gantry__CtlModelRequest *r = PB_NEW(Gantry__CtlModelRequest, gantry__ctl_model_request__init);
 	const struct collection *c = x->match.collection;
@@ -208,8 +252,8 @@ static void verify_next(struct exchange *x)
 	gantry__ctl_message__free_unpacked(x->question, NULL);
 	x->question = next;
 	if (!next)
-		exchange__ask_model(x, ALL_KINDS, verify_next);
-	exchange__send_question(x);
+		ask_model(x, ALL_KINDS, verify_next);
+	send_question(x);
 }
 
 static void answer_items(struct exchange *x)
@@ -226,7 +270,7 @@ static void answer_items(struct exchange *x)
 	if (found)
 		answer_tagged(x, setup, found);
 	else
-		exchange__answer_problem(x, (Gantry__Status)err.status, false, err.text);
+		answer_problem(x, (Gantry__Status)err.status, false, err.text);
 }
 
 /* Adds the warnings that 'clusterctl create' would print. */
@@ -246,16 +290,15 @@ static void create_domain(struct exchange *x)
 	if (rc == 0)
 		rc = route_message(&x->match, x->body, &create, &err);
 	if (rc < 0) {
-		exchange__answer_problem(x, (Gantry__Status)err.status, false, err.text);
+		answer_problem(x, (Gantry__Status)err.status, false, err.text);
 		return;
 	}
 	gantry__ctl_message__free_unpacked(x->question, NULL);
 	x->question = create;
 	if (x->dry_run)
-		exchange__answer_json(x, 200,
-				      with_warnings(x, json_pack("{s:O}", "spec", json_object_get(x->body, "spec"))));
+		answer_json(x, 200, with_warnings(x, json_pack("{s:O}", "spec", json_object_get(x->body, "spec"))));
 	else
-		exchange__send_question(x);
+		send_question(x);
 }
 
 static void answer_status(struct exchange *x)
@@ -282,7 +325,7 @@ static void on_model(struct exchange *x, Gantry__CtlMessage *m)
 		if (x->question->model_request->after)
 			gantry__model_place__free_unpacked(x->question->model_request->after, NULL);
 		x->question->model_request->after = pb_clone(x->model->last);
-		exchange__send_question(x);
+		send_question(x);
 		return;
 	}
 	x->use_model(x);
@@ -297,7 +340,7 @@ static void watch_task(struct exchange *x, uint64_t task_id)
 	m->watch_task->task_id = task_id;
 	gantry__ctl_message__free_unpacked(x->question, NULL);
 	x->question = m;
-	exchange__send_question(x);
+	send_question(x);
 }
 
 /* The client's time to wait is over, and the task still runs. */
@@ -308,15 +351,583 @@ static void on_waited(uv_timer_t *timer)
 	answer(x, 202, JSON_TYPE);
 }
 
+/* ---- Logins and logouts. The token of a session goes into a cookie. */
+
+static int ask_login(struct exchange *x, const char *address, struct err *err)
+{
+	json_t *whole = json_pack("{s:O}", "login", x->body ? x->body : json_null());
+	ProtobufCMessage *message = NULL;
+	int rc = pbjson_to_message(whole, &gantry__ctl_message__descriptor, &message, err);
+
+	json_decref(whole);
+	x->question = (Gantry__CtlMessage *)message;
+	if (rc == 0 && !x->question->login)
+		rc = -EINVAL;
+	if (rc < 0)
+		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "a login needs 'user' and 'password'");
+	pb_set_string(&x->question->login->address, address);
+	return 0;
+}
+
+/* Ends the session of the client's token. */
+static void ask_logout(struct exchange *x)
+{
+	Gantry__CmdTokenDelete *end = PB_NEW(Gantry__CmdTokenDelete, gantry__cmd_token_delete__init);
+	Gantry__Command *command = PB_NEW(Gantry__Command, gantry__command__init);
+	char name[CREDENTIAL_LOGIN_CHARS];
+
+	credential_login_name(x->token, name);
+	pb_set_string(&end->name, name);
+	command->body_case = GANTRY__COMMAND__BODY_TOKEN_DELETE;
+	command->token_delete = end;
+	x->question = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
+	x->question->body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
+	x->question->propose = PB_NEW(Gantry__CtlPropose, gantry__ctl_propose__init);
+	x->question->propose->command = command;
+	x->answer.set_token = str_dup("");
+}
+
+static void on_logged_in(struct exchange *x, const Gantry__CtlLoggedIn *in)
+{
+	x->answer.set_token = str_dup(in->token);
+	x->answer.set_token_s = (unsigned)(in->valid_ms / 1000);
+	answer_json(x, 200, json_pack("{s:I, s:s}", "valid_s", (json_int_t)(in->valid_ms / 1000), "user", in->user));
+}
+
+/* ---- PATCH of an object: reads it, and sends the change. */
+
+#define PATCH_TRIES 10 /* when others keep changing the same object */
+
+/* Returns whether the object still has the tag that the client sent in If-Match; true without If-Match. */
+static bool matches(const struct exchange *x, const void *object)
+{
+	char tag[DOMAIN_TAG_CHARS];
+
+	x->match.route->patch->tag(object, tag);
+	return !*x->if_match || strcmp(x->if_match, "*") == 0 ||
+	       (x->if_match[0] == '"' && strncmp(x->if_match + 1, tag, DOMAIN_TAG_CHARS - 1) == 0);
+}
+
+static void answer_overtaken(struct exchange *x)
+{
+	_cleanup_free_ char *text =
+		str_printf("the %s has been changed in the meantime: read it again and repeat your change",
+			   x->match.route->patch->what);
+
+	answer_code(x, 412, STATUS(RETRY), text);
+}
+
+/* Changes the object that was read. clusterd refuses if it has changed since. */
+static void patch_object(struct exchange *x)
+{
+	const struct object_patch *patch = x->match.route->patch;
+	const void *object = patch->find(x->model->model, x->match.names[0]);
+	Gantry__CtlMessage *change;
+	struct err err = {0};
+
+	if (!object && x->match.n_names == 0) {
+		answer_problem(x, STATUS(PERMISSION), false,
+			       "the right 'view' on the cluster is missing; 'clusterctl grant' gives it");
+	} else if (!object) {
+		err_set(&err, ENOENT, "no %s '%s'; see 'clusterctl %s'", patch->what, x->match.names[0], patch->list);
+		answer_problem(x, STATUS(NO_SUCH), false, err.text);
+	} else if (!matches(x, object)) {
+		answer_overtaken(x);
+	} else if (patch->message_of(x->model->model, object, x->body, &change, &err) < 0) {
+		answer_problem(x, (Gantry__Status)err.status, false, err.text);
+	} else if (!change) {
+		answer_json(x, 200,
+			    json_pack("{s:o}", "text",
+				      json_sprintf("%s is unchanged",
+						   x->match.n_names > 0 ? x->match.names[0] : "the cluster")));
+	} else {
+		gantry__ctl_message__free_unpacked(x->question, NULL);
+		x->question = change;
+		send_question(x);
+	}
+}
+
+/* Makes the first question of a route with a patch. */
+static void ask_patch(struct exchange *x)
+{
+	ask_model(x, x->match.route->patch->kinds, patch_object);
+}
+
+/* Reads the object again and applies the PATCH to it, because another change came in between. Returns false if the
+ * request is not a PATCH.
+ * If the other change has changed this object, a client that sent If-Match gets an error then. */
+static bool patch_again(struct exchange *x)
+{
+	if (x->use_model != patch_object)
+		return false;
+	if (++x->tries == PATCH_TRIES) {
+		answer_overtaken(x);
+		return true;
+	}
+	gantry__ctl_model__free_unpacked(x->model, NULL);
+	x->model = NULL;
+	gantry__ctl_message__free_unpacked(x->question, NULL);
+	ask_patch(x);
+	send_question(x);
+	return true;
+}
+
+/* ---- The stream of events. */
+
+static void ask_stream(struct exchange *x, const struct exchange_request *request)
+{
+	x->is_stream = true;
+	x->question = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
+	x->question->body_case = GANTRY__CTL_MESSAGE__BODY_WATCH_EVENTS;
+	x->question->watch_events = PB_NEW(Gantry__CtlWatchEvents, gantry__ctl_watch_events__init);
+	x->question->watch_events->after_id =
+		strtoull(*request->last_event_id ? request->last_event_id : request->after, NULL, 10);
+	x->question->watch_events->follow = true;
+}
+
+/* Sends events in the format of EventSource, which reconnects with the last id that it received. The events have no
+ * names, so one listener receives all of them. */
+static void on_events(struct exchange *x, const Gantry__CtlEvents *events)
+{
+	struct buf part = {0};
+
+	for (size_t i = 0; i < events->n_events; i++) {
+		const Gantry__Event *e = events->events[i];
+		json_t *json = view_event_json(e, false);
+		_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
+
+		json_decref(json);
+		buf_printf(&part, "id: %" PRIu64 "\ndata: %s\n\n", e->id, text);
+	}
+	x->begun = true;
+	x->callbacks.on_part(x->data, part.len ? part.data : (const void *)"", part.len);
+	buf_free(&part);
+}
+
+/* ---- Adding a pool. As with 'clusterctl pool add', this host's agent first tries the storage: it must answer, and
+ * must not belong to another cluster. */
+
+/* Makes the first question of POST /pools. */
+static int ask_pool(struct exchange *x, struct err *err)
+{
+	const Gantry__Pool *pool;
+	int rc = route_message(&x->match, x->body, &x->next, err);
+
+	if (rc < 0)
+		return rc;
+	pool = x->next->propose->command->pool_add->pool;
+	if (!pool)
+		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
+				      "the body needs a 'pool' with 'name', 'type' and 'target'");
+	x->answer_ms = LIMIT_POOL_CHECK_MS;
+	x->question = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
+	x->question->body_case = GANTRY__CTL_MESSAGE__BODY_POOL_CHECK;
+	x->question->pool_check = PB_NEW(Gantry__PoolCheck, gantry__pool_check__init);
+	x->question->pool_check->pool = pb_clone(pool);
+	return 0;
+}
+
+static void on_pool_checked(struct exchange *x, const Gantry__PoolReport *report)
+{
+	Gantry__Pool *pool = x->next->propose->command->pool_add->pool;
+
+	if (!report->ok) {
+		_cleanup_free_ char *text = str_printf("%s; the pool is not added", report->reason);
+
+		answer_problem(x, report->facts ? STATUS(EXISTS) : STATUS(CONSTRAINT), false, text);
+		return;
+	}
+	pb_set_string(&pool->wwid, report->wwid);
+	pb_set_string(&pool->mark, report->mark);
+	send_next(x);
+}
+
+/* ---- The test of a host's fence devices. clusterd answers it step by step; the client gets a FenceTestResult. */
+
+static void exchange_wait(struct exchange *x);
+
+/* Collects the steps of a test of fence devices, and answers with all of them after the last one. */
+static void on_fence_tested(struct exchange *x, const Gantry__CtlFenceTested *step)
+{
+	if (!x->found)
+		x->found = json_array();
+	if (step->ended) {
+		answer_json(x, 200, json_pack("{s:b, s:O}", "ok", step->ok, "steps", x->found));
+		return;
+	}
+	json_array_append_new(x->found, pbjson_from_message(&step->base, true));
+	exchange_wait(x);
+}
+
+/* ---- Requests about uploads and exports. An exchange carries one part of their data; server.c makes as many as a
+ * request needs. */
+
+/* Makes the question for a request of which route_has_data() is true. */
+static int ask_data(struct exchange *x, const struct exchange_request *request, struct err *err)
+{
+	int rc;
+
+	route_find(request->method, request->path, &x->match);
+	rc = x->dry_run ? route_dry_message(&x->match, NULL, &x->question, err)
+			: route_message(&x->match, NULL, &x->question, err);
+	if (rc < 0)
+		return rc;
+	x->question->transfer_ask->offset = request->offset;
+	if (request->body_len > 0)
+		pb_set_bytes(&x->question->transfer_ask->data, request->body, request->body_len);
+	return 0;
+}
+
+static void answer_list(struct exchange *x, const Gantry__CtlTransfers *list)
+{
+	json_t *json = json_array();
+
+	for (size_t i = 0; i < list->n_transfers; i++)
+		json_array_append_new(json, pbjson_from_message(&list->transfers[i]->base, true));
+	answer_json(x, 200, json);
+}
+
+static void answer_part(struct exchange *x, const Gantry__CtlTransferPart *part)
+{
+	/* The answer is delivered later, so its body can still be replaced. */
+	answer_json(x, 200, json_null());
+	x->answer.type = "application/octet-stream";
+	x->answer.body.len = 0;
+	if (part->data.len > 0)
+		buf_append(&x->answer.body, part->data.data, part->data.len);
+	x->answer.file_bytes = part->transfer->size_bytes;
+	snprintf(x->answer.file, sizeof(x->answer.file), "%s", part->transfer->file);
+	/* Browsers resume only what has a tag. An export never changes. */
+	snprintf(x->answer.etag, sizeof(x->answer.etag), "\"%s\"", part->transfer->id);
+}
+
+/* Returns false if the message is not one that this file answers with. */
+static bool on_transfer(struct exchange *x, const Gantry__CtlMessage *m)
+{
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFERS)
+		answer_list(x, m->transfers);
+	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFER_PART)
+		answer_part(x, m->transfer_part);
+	return x->answered;
+}
+
+/* ---- Requests for the usage history of a domain or a host, and for the totals of all. */
+
+/* Makes the question of a route whose target is usage_ask. since: of the query. */
+static int ask_usage(struct exchange *x, const char *since, struct err *err)
+{
+	int rc = route_message(&x->match, NULL, &x->question, err);
+
+	return rc == 0 && *since ? usage_view_since("since", since, &x->question->usage_ask->last_s, err) : rc;
+}
+
+static void on_usage(struct exchange *x, const Gantry__CtlUsage *usage)
+{
+	answer_json(x, 200, x->match.n_names > 0 ? usage_view_history(usage) : usage_view_totals(usage));
+}
+
+/* ---- Requests about backups. They are in repositories, which answer clusterd in several steps; a domain may have some
+ * in more than one. */
+
+#define VERB(x) GANTRY__BACKUP_VERB__BACKUP_VERB_##x
+#define REPOSITORY_MS 300000 /* it may be far away, and has to be mounted */
+
+/* Returns whether the route asks a repository, or adds one. */
+static bool is_about_backups(const struct route *r)
+{
+	return strcmp(r->target, "repository_ask") == 0 || strcmp(r->target, "repository_add") == 0;
+}
+
+static Gantry__CtlRepositoryAsk *new_question(struct exchange *x, Gantry__BackupVerb verb)
+{
+	if (x->question)
+		gantry__ctl_message__free_unpacked(x->question, NULL);
+	x->question = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
+	x->question->body_case = GANTRY__CTL_MESSAGE__BODY_REPOSITORY_ASK;
+	x->question->repository_ask = PB_NEW(Gantry__CtlRepositoryAsk, gantry__ctl_repository_ask__init);
+	x->question->repository_ask->verb = verb;
+	return x->question->repository_ask;
+}
+
+/* ---- lists ------------------------------------------------------------------------ */
+
+static void add_repository(json_t *found, const char *name)
+{
+	json_t *one;
+	size_t i;
+
+	json_array_foreach (found, i, one)
+		if (strcmp(json_string_value(json_object_get(one, "repository")), name) == 0)
+			return;
+	json_array_append_new(found, json_pack("{s:s, s:s, s:[]}", "repository", name, "error", "", "backups"));
+}
+
+static void ask_next(struct exchange *x)
+{
+	const json_t *one = json_array_get(x->found, x->asked);
+	Gantry__CtlRepositoryAsk *ask;
+
+	if (!one) {
+		answer_json(x, 200, json_incref(x->found));
+		return;
+	}
+	ask = new_question(x, VERB(LIST));
+	pb_set_string(&ask->repository, json_string_value(json_object_get(one, "repository")));
+	pb_set_string(&ask->domain, x->match.names[0]);
+	exchange_wait(x);
+	send_question(x);
+}
+
+/* A user who may only see this domain learns of the repositories from the domain. */
+static void ask_all(struct exchange *x)
+{
+	const Gantry__Domain *d = view_domain(x->model, x->match.names[0]);
+	const Gantry__ClusterModel *m = x->model->model;
+	struct err err;
+
+	if (!d) {
+		err_set(&err, ENOENT, "no domain '%.60s'; see 'clusterctl list'", x->match.names[0]);
+		answer_problem(x, STATUS(NO_SUCH), false, err.text);
+		return;
+	}
+	for (size_t i = 0; i < m->n_repositories; i++)
+		add_repository(x->found, m->repositories[i]->name);
+	for (size_t i = 0; i < d->n_backups; i++)
+		add_repository(x->found, d->backups[i]->repository);
+	ask_next(x);
+}
+
+/* Labels decide who may do what, so restoring them needs more rights than the rest. */
+static bool leaves_out_labels(struct exchange *x, const Gantry__CtlError *error)
+{
+	Gantry__CmdBackupRestore *c = x->warnings ? x->question->propose->command->backup_restore : NULL;
+
+	if (!c || !c->n_labels || error->status != STATUS(PERMISSION))
+		return false;
+	pb_strings_set(&c->labels, &c->n_labels, NULL, 0);
+	json_array_append_new(x->warnings, json_string("its labels are not restored: that needs the right 'cluster'"));
+	send_question(x);
+	return true;
+}
+
+/* Returns false if the error ends the exchange. */
+static bool take_error(struct exchange *x, const Gantry__CtlError *error)
+{
+	json_t *one = json_array_get(x->found, x->asked);
+
+	if (leaves_out_labels(x, error))
+		return true;
+	/* A repository that cannot be read hides no other one. */
+	if (x->match.n_names != 1 || !x->model || error->status != STATUS(FAILED))
+		return false;
+	json_object_set_new(one, "error", json_string(error->text));
+	x->asked++;
+	ask_next(x);
+	return true;
+}
+
+static void on_listed(struct exchange *x, const Gantry__BackupStep *step)
+{
+	json_t *one = json_array_get(x->found, x->asked), *list = x->model ? json_object_get(one, "backups") : x->found;
+	const char *repository = x->question->repository_ask->repository;
+
+	if (step->backup)
+		json_array_append_new(
+			list, view_backup_json(step->backup, repository, step->n_damage ? step->damage[0] : NULL));
+	if (!step->ended)
+		return;
+	if (!x->model) {
+		answer_json(x, 200, json_incref(x->found));
+		return;
+	}
+	x->asked++;
+	ask_next(x);
+}
+
+/* ---- verifying, which can take hours ---------------------------------------------------- */
+
+static void on_verified(struct exchange *x, const Gantry__BackupStep *step)
+{
+	struct buf part = {0};
+	json_t *json;
+
+	for (size_t i = 0; i < step->n_damage; i++)
+		json_array_append_new(x->found, json_string(step->damage[i]));
+	json = step->ended ? json_pack("{s:O}", "damage", x->found)
+			   : json_pack("{s:I, s:I}", "done_bytes", (json_int_t)step->done_bytes, "total_bytes",
+				       (json_int_t)step->total_bytes);
+	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
+
+	json_decref(json);
+	buf_printf(&part, "%sdata: %s\n\n", step->ended ? "event: end\n" : "", text);
+	x->begun = true;
+	x->callbacks.on_part(x->data, part.data, part.len);
+	buf_free(&part);
+	if (!step->ended)
+		return;
+	x->callbacks.on_end(x->data);
+	exchange_drop(x);
+}
+
+/* ---- restoring ------------------------------------------------------------------------ */
+
+static bool restores(const struct route *r)
+{
+	return strstr(r->path, "/restore") != NULL;
+}
+
+/* The texts are borrowed from the client's request. */
+static int read_wish(const struct exchange *x, struct restore_wish *wish, struct err *err)
+{
+	const char *as = "", *pool = "";
+	json_error_t why;
+	int start = 0, live = 0;
+
+	if (x->body && json_unpack_ex(x->body, &why, 0, "{s?s, s?s, s?b, s?b !}", "as", &as, "pool", &pool, "start",
+				      &start, "live", &live))
+		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
+				      "a restore takes 'as', 'pool', 'start' and 'live' (both true or false): %s",
+				      why.text);
+	*wish = (struct restore_wish){.as = *as ? as : NULL, .pool = *pool ? pool : NULL, .start = start, .live = live};
+	return 0;
+}
+
+/* Only root on a host gets a backup with its passwords. A screen must not be open to everybody without its own. */
+static void close_screens(struct exchange *x, Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_displays; i++) {
+		if (!*spec->displays[i]->vnc_listen)
+			continue;
+		pb_set_string(&spec->displays[i]->vnc_listen, NULL);
+		json_array_append_new(
+			x->warnings,
+			json_string("its VNC password is not restored: set 'vnclisten' and 'vncpasswd' again "
+				    "with 'clusterctl edit'; until then its screen can only be reached over "
+				    "the console, and from its host"));
+	}
+}
+
+static void restore(struct exchange *x)
+{
+	Gantry__CtlMessage *m = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
+	Gantry__Command *command = PB_NEW(Gantry__Command, gantry__command__init);
+	struct restore_wish wish;
+	struct err err = {0};
+	uint8_t random[64];
+	int rc = read_wish(x, &wish, &err);
+
+	wish.repository = x->next->repository_ask->repository;
+	if (rc == 0 && getrandom(random, sizeof(random), 0) != sizeof(random))
+		rc = err_set(&err, EIO, "the host has no random numbers");
+	if (rc == 0)
+		rc = backup_restore_plan(x->model->model, x->backup, &wish, random, &command->backup_restore, &err);
+	if (rc == 0) {
+		command->body_case = GANTRY__COMMAND__BODY_BACKUP_RESTORE;
+		x->warnings = json_array();
+		close_screens(x, command->backup_restore->spec);
+	}
+	m->body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
+	m->propose = PB_NEW(Gantry__CtlPropose, gantry__ctl_propose__init);
+	m->propose->command = command;
+	gantry__ctl_message__free_unpacked(x->question, NULL);
+	x->question = m;
+	if (rc < 0)
+		answer_problem(x, (Gantry__Status)err.status, false, err.text);
+	else
+		send_question(x);
+}
+
+/* The names of the new volumes must be free. */
+static void on_shown(struct exchange *x, const Gantry__BackupStep *step)
+{
+	if (!step->backup) {
+		answer_problem(x, STATUS(NO_SUCH), false, "there is no such backup");
+		return;
+	}
+	x->backup = pb_clone(step->backup);
+	x->next = x->question;
+	ask_model(x, KIND(DOMAIN) | KIND(VOLUME), restore);
+	send_question(x);
+}
+
+/* ---- all of them ------------------------------------------------------------------------- */
+
+/* The repository was opened or created. */
+static void add_it(struct exchange *x, const Gantry__BackupStep *step)
+{
+	Gantry__Repository *r = x->next->propose->command->repository_add->repository;
+
+	if (step->mark) {
+		pb_set_string(&r->id, step->mark->id);
+		r->lock_days = step->mark->lock_days;
+	}
+	send_next(x);
+}
+
+static void on_backup_step(struct exchange *x, const Gantry__BackupStep *step)
+{
+	Gantry__BackupVerb verb = x->question->repository_ask->verb;
+
+	if (!x->is_stream)
+		exchange_wait(x);
+	if (verb == VERB(LIST))
+		on_listed(x, step);
+	else if (verb == VERB(VERIFY))
+		on_verified(x, step);
+	else if (step->ended && verb == VERB(SHOW))
+		on_shown(x, step);
+	else if (step->ended && verb == VERB(PROBE))
+		add_it(x, step);
+	else if (step->ended)
+		answer_json(x, 200,
+			    json_pack("{s:s}", "text",
+				      "the backup is deleted; the next sweep of the repository frees its "
+				      "room"));
+}
+
+/* Makes its first question. */
+static int ask_backups(struct exchange *x, struct err *err)
+{
+	const Gantry__Repository *added;
+	bool is_restore = restores(x->match.route);
+	struct restore_wish wish;
+	int rc = is_restore ? read_wish(x, &wish, err) : 0;
+
+	if (rc == 0)
+		rc = route_message(&x->match, is_restore ? NULL : x->body, &x->question, err);
+	if (rc < 0)
+		return rc;
+	x->answer_ms = REPOSITORY_MS;
+	x->found = json_array();
+	if (x->question->body_case == GANTRY__CTL_MESSAGE__BODY_REPOSITORY_ASK) {
+		x->is_stream = x->question->repository_ask->verb == VERB(VERIFY);
+		if (*x->question->repository_ask->domain && x->match.n_names == 1) {
+			gantry__ctl_message__free_unpacked(x->question, NULL);
+			ask_model(x, KIND(DOMAIN), ask_all);
+		}
+		return 0;
+	}
+	added = x->question->propose->command->repository_add->repository;
+	if (!added)
+		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
+				      "the body needs a 'repository' with 'name', 'url' and 'key'");
+	x->next = x->question;
+	x->question = NULL;
+	new_question(x, VERB(PROBE))->probe = pb_clone(added);
+	return 0;
+}
+
+/* ---- Replies from clusterd */
+
 static void on_result(struct exchange *x, const Gantry__CommandResult *result)
 {
 	json_t *json;
 
-	if (result && result->overtaken && exchange__patch_again(x))
+	if (result && result->overtaken && patch_again(x))
 		return;
 	if (!result || result->status != STATUS(OK)) {
-		exchange__answer_problem(x, result ? result->status : STATUS(FAILED), false,
-					 result ? result->text : "clusterd sent no result");
+		answer_problem(x, result ? result->status : STATUS(FAILED), false,
+			       result ? result->text : "clusterd sent no result");
 		return;
 	}
 	json = json_object();
@@ -331,7 +942,7 @@ static void on_result(struct exchange *x, const Gantry__CommandResult *result)
 			 result->task_id);
 	with_warnings(x, json);
 	if (result->task_id == 0 || x->wait_s == 0) {
-		exchange__answer_json(x, result->task_id != 0 ? 202 : 200, json);
+		answer_json(x, result->task_id != 0 ? 202 : 200, json);
 		return;
 	}
 	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
@@ -346,17 +957,17 @@ static void on_task(struct exchange *x, const Gantry__CtlTask *now)
 	if (!now->ended)
 		return;
 	if (now->task->state == GANTRY__TASK_STATE__TASK_STATE_DONE)
-		exchange__answer_json(x, 200, with_warnings(x, view_task_json(NULL, now->task, false)));
+		answer_json(x, 200, with_warnings(x, view_task_json(NULL, now->task, false)));
 	else
-		exchange__answer_problem(x, STATUS(FAILED), false, now->task->reason);
+		answer_problem(x, STATUS(FAILED), false, now->task->reason);
 }
 
 static void on_status(struct exchange *x, const Gantry__CtlStatus *status)
 {
 	x->status = pbjson_from_message(&status->base, true);
 	gantry__ctl_message__free_unpacked(x->question, NULL);
-	exchange__ask_model(x, patch_cluster.kinds, answer_status);
-	exchange__send_question(x);
+	ask_model(x, patch_cluster.kinds, answer_status);
+	send_question(x);
 }
 
 /* Answers with any other message as it is. Secrets are left out: they are bytes, which JSON does not have. */
@@ -368,15 +979,15 @@ static void on_other(struct exchange *x, const Gantry__CtlMessage *m)
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACTED && !m->domain_acted->ended)
 		return;
 	if (!f)
-		exchange__answer_problem(x, STATUS(FAILED), false,
-					 "clusterd sent an answer that this gantry-httpd does not understand");
+		answer_problem(x, STATUS(FAILED), false,
+			       "clusterd sent an answer that this gantry-httpd does not understand");
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_FENCE_TESTED)
-		exchange__on_fence_tested(x, m->fence_tested);
+		on_fence_tested(x, m->fence_tested);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_ME)
 		answer_tagged(x, "", pbjson_from_message(&m->me->base, true));
 	else
-		exchange__answer_json(x, m->body_case == GANTRY__CTL_MESSAGE__BODY_FACTOR_NEEDED ? 401 : 200,
-				      pbjson_from_message(&m->result->base, true));
+		answer_json(x, m->body_case == GANTRY__CTL_MESSAGE__BODY_FACTOR_NEEDED ? 401 : 200,
+			    pbjson_from_message(&m->result->base, true));
 }
 
 /* ---- the connection to clusterd ---------------------------------------------------- */
@@ -399,10 +1010,10 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	}
 	switch (m->body_case) {
 	case GANTRY__CTL_MESSAGE__BODY_ERROR:
-		if (x->found && exchange__take_error(x, m->error))
+		if (x->found && take_error(x, m->error))
 			break;
-		exchange__answer_code(x, m->error->too_many ? 429 : problem_code(m->error->status, m->error->nobody),
-				      m->error->status, m->error->text);
+		answer_code(x, m->error->too_many ? 429 : problem_code(m->error->status, m->error->nobody),
+			    m->error->status, m->error->text);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_MODEL:
 		on_model(x, m);
@@ -414,25 +1025,25 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		on_task(x, m->task);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_EVENTS:
-		exchange__on_events(x, m->events);
+		on_events(x, m->events);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_USAGE:
-		exchange__on_usage(x, m->usage);
+		on_usage(x, m->usage);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_LOGGED_IN:
-		exchange__on_logged_in(x, m->logged_in);
+		on_logged_in(x, m->logged_in);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_STATUS:
 		on_status(x, m->status);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP:
-		exchange__on_backup_step(x, m->backup_step);
+		on_backup_step(x, m->backup_step);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_POOL_CHECKED:
-		exchange__on_pool_checked(x, m->pool_checked);
+		on_pool_checked(x, m->pool_checked);
 		break;
 	default:
-		if (!exchange__on_transfer(x, m))
+		if (!on_transfer(x, m))
 			on_other(x, m);
 	}
 	gantry__ctl_message__free_unpacked(m, NULL);
@@ -440,10 +1051,11 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 
 static void on_late(uv_timer_t *timer)
 {
-	exchange__answer_problem(timer->data, STATUS(TIMEOUT), false, "clusterd has not answered in time");
+	answer_problem(timer->data, STATUS(TIMEOUT), false, "clusterd has not answered in time");
 }
 
-void exchange__wait(struct exchange *x)
+/* Gives clusterd x->answer_ms from now. */
+static void exchange_wait(struct exchange *x)
 {
 	uv_timer_start(&x->timer, on_late, route_answer_ms(x->match.route, x->answer_ms), 0);
 }
@@ -462,7 +1074,7 @@ static void on_open(struct rpc_conn *conn, void *data)
 
 	if (x->over)
 		return;
-	exchange__send_question(x);
+	send_question(x);
 	if (x->is_stream)
 		uv_timer_start(&x->timer, on_heartbeat, HEARTBEAT_MS, HEARTBEAT_MS);
 }
@@ -479,8 +1091,8 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 	if (waits && x->repeatable)
 		connect_upstream(x, NULL);
 	else if (waits)
-		exchange__answer_problem(x, STATUS(UNAVAILABLE), false,
-					 "clusterd on this host does not answer: try again, or use another host");
+		answer_problem(x, STATUS(UNAVAILABLE), false,
+			       "clusterd on this host does not answer: try again, or use another host");
 	maybe_free(x);
 }
 
@@ -494,12 +1106,11 @@ static void connect_upstream(struct exchange *x, struct rpc_conn *idle)
 	x->repeatable &= idle != NULL;
 	if (!idle &&
 	    rpc_connect_unix(x->upstream->loop, x->upstream->socket, 1u << FRAME_CTL, &rpc, x, &x->conn, &err) < 0) {
-		exchange__answer_problem(x, STATUS(UNAVAILABLE), false,
-					 "clusterd does not run on this host: use another host");
+		answer_problem(x, STATUS(UNAVAILABLE), false, "clusterd does not run on this host: use another host");
 		return;
 	}
 	x->handles++;
-	exchange__wait(x);
+	exchange_wait(x);
 	if (!idle)
 		return;
 	rpc_conn_set_callbacks(idle, &rpc, x);
@@ -534,7 +1145,7 @@ static int ask_route(struct exchange *x, const struct exchange_request *request,
 
 	if (r->patch && !x->dry_run) {
 		x->body = x->body ? x->body : json_object();
-		exchange__ask_patch(x);
+		ask_patch(x);
 		return 0;
 	}
 	if (*request->if_match)
@@ -543,15 +1154,15 @@ static int ask_route(struct exchange *x, const struct exchange_request *request,
 			"If-Match only works with PATCH of the cluster, a domain, pool, network or rule: leave it out");
 	if (strcmp(r->target, "domain_create") == 0 && (x->dry_run || json_object_get(x->body, "config"))) {
 		x->warnings = json_array();
-		exchange__ask_model(x, KIND(HOST), create_domain);
+		ask_model(x, KIND(HOST), create_domain);
 		return 0;
 	}
 	if (strcmp(r->target, "usage_ask") == 0)
-		return exchange__ask_usage(x, request->since, err);
-	if (exchange__is_about_backups(r) && !x->dry_run)
-		return exchange__ask_backups(x, err);
+		return ask_usage(x, request->since, err);
+	if (is_about_backups(r) && !x->dry_run)
+		return ask_backups(x, err);
 	if (strcmp(r->target, "pool_add") == 0 && !x->dry_run)
-		return exchange__ask_pool(x, err);
+		return ask_pool(x, err);
 	if (strcmp(r->path, "cluster/verify") == 0)
 		x->verify = verify_steps_new();
 	return x->dry_run ? route_dry_message(&x->match, x->body, &x->question, err)
@@ -578,20 +1189,20 @@ static int prepare(struct exchange *x, const struct exchange_request *request, s
 	int rc = check_query(request, err);
 
 	if (rc == 0 && route_has_data(request->method, request->path))
-		return exchange__ask_data(x, request, err);
+		return ask_data(x, request, err);
 	if (rc == 0 && request->body_len)
 		x->body = read_body(request, err);
 	if (rc < 0 || (request->body_len && !x->body))
 		return -EINVAL;
 	if (get && strcmp(request->path, "metrics") == 0) {
-		exchange__ask_model(x, ALL_KINDS, answer_metrics);
+		ask_model(x, ALL_KINDS, answer_metrics);
 		x->question->model_request->metrics = true;
 	} else if (get && strcmp(request->path, "stream") == 0) {
-		exchange__ask_stream(x, request);
+		ask_stream(x, request);
 	} else if (strcmp(request->method, "POST") == 0 && strcmp(request->path, "login") == 0) {
-		rc = exchange__ask_login(x, request->address, err);
+		rc = ask_login(x, request->address, err);
 	} else if (strcmp(request->method, "POST") == 0 && strcmp(request->path, "logout") == 0) {
-		exchange__ask_logout(x);
+		ask_logout(x);
 	} else if (!route_find(request->method, request->path, &x->match)) {
 		rc = not_found(x, request, err);
 	} else if (x->match.collection) {
@@ -599,7 +1210,7 @@ static int prepare(struct exchange *x, const struct exchange_request *request, s
 
 		rc = item_filter_set(&x->filter, x->match.collection->keys, x->match.names, x->match.n_names, &query,
 				     err);
-		exchange__ask_model(x, x->match.collection->kinds, answer_items);
+		ask_model(x, x->match.collection->kinds, answer_items);
 	} else {
 		rc = ask_route(x, request, err);
 	}
@@ -633,13 +1244,12 @@ struct exchange *exchange_begin(struct exchange_upstream *upstream, const struct
 	x->handles = 1;
 	x->answer_ms = ANSWER_MS;
 	if (is_description(request)) {
-		exchange__answer_json(x, 200, openapi_document());
+		answer_json(x, 200, openapi_document());
 		return x;
 	}
 	rc = prepare(x, request, &err);
 	if (rc < 0) {
-		exchange__answer_code(x, rc == -EOPNOTSUPP ? 405 : problem_code(err.status, false), err.status,
-				      err.text);
+		answer_code(x, rc == -EOPNOTSUPP ? 405 : problem_code(err.status, false), err.status, err.text);
 		return x;
 	}
 	x->repeatable = strcmp(request->method, "GET") == 0;

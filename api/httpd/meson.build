@@ -5,9 +5,8 @@ lib_httpd_words = static_library('httpd_words', ['cluster_patch.c', 'cookie.c', 
   'item_filter.c', 'object_lists.c', 'openapi.c', 'problem.c', 'routes.c', 'settings_patch.c', 'verify_steps.c',
   'visitors.c'], include_directories : root_inc, dependencies : [dep_cluster_view, dep_finish])
 dep_httpd_words = declare_dependency(link_with : lib_httpd_words, dependencies : [dep_cluster_view, dep_finish])
-lib_httpd = static_library('httpd', ['exchange.c', 'exchange_backups.c', 'exchange_events.c', 'exchange_fence.c',
-  'exchange_login.c', 'exchange_patch.c', 'exchange_pools.c', 'exchange_transfers.c', 'exchange_usage.c',
-  'idle_conns.c', 'screen_relay.c', 'server.c', 'server_socket.c', 'server_transfer.c'],
+lib_httpd = static_library('httpd', ['exchange.c',
+  'idle_conns.c', 'screen_relay.c', 'server.c'],
   include_directories : root_inc,
   dependencies : [dep_httpd_words, dep_rpc, dep_daemon, dep_websockets])
 dep_httpd = declare_dependency(link_with : lib_httpd, dependencies : [dep_httpd_words, dep_rpc, dep_daemon])

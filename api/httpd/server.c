@@ -1,22 +1,73 @@
 #include <errno.h>
+#include <inttypes.h>
+#include <libwebsockets.h>
 #include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <sys/param.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/httpd/byte_range.h"
 #include "api/httpd/cookie.h"
+#include "api/httpd/exchange.h"
 #include "api/httpd/problem.h"
 #include "api/httpd/routes.h"
-#include "api/httpd/server_internal.h"
+#include "api/httpd/screen_relay.h"
+#include "api/httpd/server.h"
+#include "api/httpd/visitors.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/credential.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
-#include "lib/base/credential.h"
 #include "lib/rpc/ctl_send.h"
+
+#define TOKEN_COOKIE "__Host-gantry"
+#define TOKEN_CHARS 128
+
+struct server {
+	uv_loop_t *loop;
+	struct server_config config;
+	struct lws_context *context;
+	struct visitors visitors;
+	struct exchange_upstream upstream;
+};
+
+/* The file in a request or in its answer. One part at a time is in memory. */
+struct http_file {
+	enum { FILE_NONE, FILE_UP, FILE_DOWN } way;
+	uint64_t offset;		  /* of the next part */
+	uint64_t to_come;		  /* FILE_UP: bytes that the client has not sent yet */
+	uint64_t to_fetch;		  /* FILE_DOWN: bytes that clusterd has not sent yet */
+	uint64_t end;			  /* of the range that the client wants; 0: it wants the whole file */
+	char range[80], disposition[300]; /* headers of the answer; "": none */
+};
+
+/* The state of a connection. libwebsockets allocates it, zeroed. */
+struct http_session {
+	struct server *server;
+	struct lws *wsi;
+	/* HTTP */
+	struct exchange *exchange;
+	char uri[512];	  /* of a request whose body has not arrived yet */
+	struct buf in;	  /* the body so far */
+	uint64_t late_ms; /* until when the body has to be complete */
+	struct buf out;	  /* the answer, of which `sent` bytes are sent */
+	size_t sent;
+	struct exchange_answer answer;
+	bool begun, ready, headers_sent, is_stream, ended, close_after;
+	struct http_file file;
+	char token[TOKEN_CHARS];
+	/* websocket */
+	struct screen_relay *relay;
+	char domain[256];
+	bool vnc, read_only;
+	bool opened; /* the client has to be told that it is open, even without output */
+	bool taken;  /* it ended because another client has taken over the console */
+	char reason[120];
+};
 
 #define FIELDS_CHARS 512 /* of a parameter with its name */
 #define AFTER_CHARS 256
@@ -57,7 +108,8 @@ static void if_match(struct lws *wsi, char *ret, size_t size)
 		lws_strncpy(ret, "?", size);
 }
 
-void server__argument(struct lws *wsi, const char *name, char *ret, size_t size)
+/* Reads an argument of the query, such as "limit=". "" if it is missing, or too long for size with its name. */
+static void server_argument(struct lws *wsi, const char *name, char *ret, size_t size)
 {
 	const char *value = lws_get_urlarg_by_name(wsi, name, ret, (int)size);
 
@@ -67,7 +119,8 @@ void server__argument(struct lws *wsi, const char *name, char *ret, size_t size)
 		memmove(ret, value, strlen(value) + 1);
 }
 
-void server__token(struct lws *wsi, char ret[TOKEN_CHARS], bool *ret_cookie)
+/* Reads the token of a request from its Authorization header or from the cookie (*ret_cookie). "" if it has none. */
+static void server_token(struct lws *wsi, char ret[TOKEN_CHARS], bool *ret_cookie)
 {
 	char text[REQUEST_HEADERS_BYTES + 1];
 
@@ -82,7 +135,8 @@ void server__token(struct lws *wsi, char ret[TOKEN_CHARS], bool *ret_cookie)
 	*ret_cookie = cookie_find(text, TOKEN_COOKIE, ret, TOKEN_CHARS);
 }
 
-bool server__same_origin(struct lws *wsi)
+/* Returns whether the request comes from a page of this server, and not from another site open in the browser. */
+static bool same_origin(struct lws *wsi)
 {
 	char origin[300], host[280], own[300];
 
@@ -99,7 +153,8 @@ static struct visitor *visitor_of(const struct http_session *s)
 	return lws_get_opaque_user_data(s->wsi);
 }
 
-void server__accepted(struct http_session *s)
+/* Notes that clusterd has accepted the token of this session. */
+static void server_accepted(struct http_session *s)
 {
 	visitor_accepted(&s->server->visitors, visitor_of(s), s->token);
 }
@@ -144,6 +199,260 @@ static void say(struct http_session *s, int code, Gantry__Status status, const c
 	want_write(s);
 }
 
+/* ---- Uploads and downloads of any size. Each part is an exchange of its own, and the next one begins only when
+ * clusterd has written this one, or the client has read it. */
+
+/* The library may deliver some more before it stops reading. */
+#define UPLOAD_PART_BYTES (LIMIT_TRANSFER_PART_BYTES / 2)
+
+/* Sets s->file for a request with a body of *len bytes, and reduces *len to what is in memory at a time. Returns false
+ * if its Content-Range is invalid. */
+static bool file_begin(struct http_session *s, const char *method, const char *path, unsigned long long *len)
+{
+	bool upload = strcmp(method, "PUT") == 0;
+	enum lws_token_indexes header = upload ? WSI_TOKEN_HTTP_CONTENT_RANGE : WSI_TOKEN_HTTP_RANGE;
+	char range[sizeof(s->file.range)] = "";
+
+	if (!route_has_data(method, path))
+		return true;
+	if (lws_hdr_copy(s->wsi, range, sizeof(range), header) < 0)
+		strcpy(range, "?");
+	if (!upload) {
+		s->file.way = FILE_DOWN;
+		byte_range_wanted(range, &s->file.offset, &s->file.end);
+		return true;
+	}
+	if (*len == 0 || (*range && !byte_range_sent(range, *len, &s->file.offset)))
+		return false;
+	s->file.way = FILE_UP;
+	s->file.to_come = *len;
+	*len = MIN(*len, LIMIT_TRANSFER_PART_BYTES);
+	return true;
+}
+
+/* ---- uploads */
+
+static void ask_part(struct http_session *s);
+
+/* len more bytes of an upload are in s->in. */
+static void file_received(struct http_session *s, size_t len)
+{
+	size_t part = s->in.len;
+
+	s->file.to_come -= len;
+	if (s->exchange || (part < UPLOAD_PART_BYTES && s->file.to_come > 0))
+		return;
+	/* If this part is refused, the rest of the body is not read. */
+	s->close_after = s->file.to_come > 0;
+	ask_part(s);
+	s->file.offset += part;
+}
+
+static bool upload_answered(struct http_session *s)
+{
+	if (s->answer.status != 200 || (s->file.to_come == 0 && s->in.len == 0))
+		return true;
+	buf_free(&s->out);
+	if (!visitor_body_begin(&s->server->visitors, lws_get_opaque_user_data(s->wsi), s->token,
+				LIMIT_TRANSFER_PART_BYTES)) {
+		s->ended = true;
+		return true;
+	}
+	s->late_ms = uv_now(s->server->loop) + LIMIT_HTTPD_BODY_MS;
+	lws_set_timeout(s->wsi, PENDING_TIMEOUT_HTTP_CONTENT, SLOW_CLIENT_S);
+	lws_rx_flow_control(s->wsi, LWS_RXFLOW_REASON_APPLIES_ENABLE | LWS_RXFLOW_REASON_USER_BOOL |
+					    LWS_RXFLOW_REASON_FLAG_PROCESS_NOW);
+	file_received(s, 0);
+	return false;
+}
+
+/* ---- downloads */
+
+static void refuse_range(struct http_session *s)
+{
+	snprintf(s->file.range, sizeof(s->file.range), "bytes */%" PRIu64, s->answer.file_bytes);
+	s->out.len = 0;
+	problem_text(416, STATUS(BAD_DATA), "the range begins at or behind the end of the file", &s->out);
+	s->answer.status = 416;
+	s->answer.type = "application/problem+json";
+}
+
+static void download_begin(struct http_session *s)
+{
+	struct http_file *f = &s->file;
+	uint64_t size = s->answer.file_bytes, end = f->end ? MIN(f->end, size) : size;
+
+	f->to_fetch = end - f->offset;
+	/* The name of a volume has no character that would need quoting. */
+	snprintf(f->disposition, sizeof(f->disposition), "attachment; filename=\"%s\"", s->answer.file);
+	if (f->end) {
+		snprintf(f->range, sizeof(f->range), "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64, f->offset, end - 1,
+			 size);
+		s->answer.status = 206;
+	}
+}
+
+static void download_answered(struct http_session *s)
+{
+	struct http_file *f = &s->file;
+
+	if (s->answer.status != 200 || s->out.len == 0) {
+		/* Once the headers are sent, only a short body can tell the client of an error. */
+		s->ended = s->headers_sent;
+		if (s->answer.status == 200)
+			refuse_range(s);
+		return;
+	}
+	if (!s->headers_sent)
+		download_begin(s);
+	s->out.len = MIN(s->out.len, f->to_fetch);
+	f->offset += s->out.len;
+	f->to_fetch -= s->out.len;
+	/* The headers of the request are released for a long download, so no other request can follow it. */
+	s->close_after |= f->to_fetch > 0;
+	lws_set_timeout(s->wsi, PENDING_TIMEOUT_HTTP_CONTENT, SLOW_CLIENT_S);
+}
+
+/* s->answer and s->out have clusterd's answer about a part. Returns whether the client gets them. */
+static bool file_answered(struct http_session *s)
+{
+	if (s->file.way == FILE_DOWN)
+		download_answered(s);
+	return s->file.way != FILE_UP || upload_answered(s);
+}
+
+/* ---- Websockets: /api/v1/domains/NAME/console and /vnc, whose messages are the bytes of the serial port and of VNC.
+ */
+
+#define SOCKET_PART_BYTES 16384
+#define CLOSE_TAKEN 4409	 /* another client has taken over the console; as 409 */
+#define QUEUE_BYTES (256u << 10) /* with more unsent, reading from the guest stops */
+#define DOMAINS ROUTE_PREFIX "domains/"
+
+static size_t queued(const struct http_session *s)
+{
+	return s->out.len - s->sent;
+}
+
+static void on_data(void *data, const void *bytes, size_t len)
+{
+	struct http_session *s = data;
+
+	server_accepted(s);
+	s->opened |= len == 0;
+	buf_append(&s->out, bytes, len);
+	if (queued(s) > QUEUE_BYTES)
+		screen_relay_pause(s->relay, true);
+	lws_callback_on_writable(s->wsi);
+}
+
+static void on_relay_end(void *data, const char *reason, bool taken)
+{
+	struct http_session *s = data;
+
+	lws_strncpy(s->reason, reason, sizeof(s->reason));
+	s->taken = taken;
+	s->relay = NULL;
+	s->ended = true;
+	lws_callback_on_writable(s->wsi);
+}
+
+/* Reads the token, the domain and the kind of screen from the request. Nonzero: refuse it. */
+static int admit(struct lws *wsi, struct http_session *s)
+{
+	char path[300], read_only[24];
+	bool cookie;
+	char *slash;
+
+	if (lws_hdr_copy(wsi, path, sizeof(path), WSI_TOKEN_GET_URI) <= 0)
+		return -1;
+	server_token(wsi, s->token, &cookie);
+	slash = strrchr(path, '/');
+	if (!*s->token || (cookie && !same_origin(wsi)) || strncmp(path, DOMAINS, strlen(DOMAINS)) != 0 ||
+	    slash <= path + strlen(DOMAINS))
+		return -1;
+	s->vnc = strcmp(slash, "/vnc") == 0;
+	if (!s->vnc && strcmp(slash, "/console") != 0)
+		return -1;
+	server_argument(wsi, "read_only=", read_only, sizeof(read_only));
+	s->read_only = strcmp(read_only, "true") == 0;
+	*slash = '\0';
+	lws_strncpy(s->domain, path + strlen(DOMAINS), sizeof(s->domain));
+	return 0;
+}
+
+/* Closes the connection with a reason. Called by a timer: if the callback for writing closes, the library takes the
+ * socket for broken and sends no reason. */
+static int say_goodbye(struct http_session *s)
+{
+	lws_close_reason(s->wsi, s->taken ? CLOSE_TAKEN : LWS_CLOSE_STATUS_NORMAL, (unsigned char *)s->reason,
+			 strlen(s->reason));
+	return -1;
+}
+
+static int write_socket_part(struct http_session *s)
+{
+	unsigned char part[LWS_PRE + SOCKET_PART_BYTES];
+	size_t len = queued(s) < SOCKET_PART_BYTES ? queued(s) : SOCKET_PART_BYTES;
+
+	if (len == 0 && !s->opened) {
+		if (s->ended)
+			lws_set_timer_usecs(s->wsi, 1);
+		return 0;
+	}
+	s->opened = false;
+	if (len > 0)
+		memcpy(part + LWS_PRE, s->out.data + s->sent, len);
+	if (lws_write(s->wsi, part + LWS_PRE, len, LWS_WRITE_BINARY) < (int)len)
+		return -1;
+	s->sent += len;
+	if (queued(s) == 0) {
+		s->out.len = s->sent = 0;
+		screen_relay_pause(s->relay, false);
+	}
+	if (queued(s) > 0 || s->ended)
+		lws_callback_on_writable(s->wsi);
+	return 0;
+}
+
+/* Handles a callback of libwebsockets. Returns nonzero to close the connection. */
+static int on_socket(struct lws *wsi, enum lws_callback_reasons reason, struct http_session *s, void *in, size_t len)
+{
+	static const struct screen_callbacks callbacks = {.on_data = on_data, .on_end = on_relay_end};
+	struct server *server = lws_context_user(lws_get_context(wsi));
+	struct screen_request request;
+	char peer[48];
+
+	switch (reason) {
+	case LWS_CALLBACK_FILTER_PROTOCOL_CONNECTION:
+		return admit(wsi, s);
+	case LWS_CALLBACK_ESTABLISHED:
+		s->server = server;
+		s->wsi = wsi;
+		lws_get_peer_simple(wsi, peer, sizeof(peer));
+		request = (struct screen_request){s->token, s->domain, s->vnc, s->read_only, peer};
+		s->relay = screen_relay_begin(server->loop, server->config.socket, &request, &callbacks, s);
+		return 0;
+	case LWS_CALLBACK_RECEIVE:
+		if (s->relay)
+			screen_relay_send(s->relay, in, len);
+		return 0;
+	case LWS_CALLBACK_SERVER_WRITEABLE:
+		return write_socket_part(s);
+	case LWS_CALLBACK_TIMER:
+		return say_goodbye(s);
+	case LWS_CALLBACK_CLOSED:
+		screen_relay_drop(s->relay);
+		s->relay = NULL;
+		buf_free(&s->out);
+		return 0;
+	default:
+		return 0;
+	}
+}
+
+/* ---- Sending a response */
+
 static void on_answer(void *data, struct exchange_answer *answer)
 {
 	struct http_session *s = data;
@@ -155,8 +464,8 @@ static void on_answer(void *data, struct exchange_answer *answer)
 	answer->set_token = NULL;
 	s->answer.body = (struct buf){0};
 	if (s->answer.accepted)
-		server__accepted(s);
-	if (!server__file_answered(s))
+		server_accepted(s);
+	if (!file_answered(s))
 		return;
 	s->ready = true;
 	want_write(s);
@@ -166,7 +475,7 @@ static void on_part(void *data, const void *part, size_t len)
 {
 	struct http_session *s = data;
 
-	server__accepted(s);
+	server_accepted(s);
 	s->is_stream = s->ready = true;
 	s->answer.status = 200;
 	s->answer.type = "text/event-stream";
@@ -247,7 +556,7 @@ static int write_part(struct http_session *s)
 	if (s->sent == s->out.len)
 		s->out.len = s->sent = 0;
 	if (s->out.len == 0 && s->file.to_fetch > 0)
-		server__ask_part(s);
+		ask_part(s);
 	else if (s->out.len > 0 || s->close_after || s->is_stream)
 		want_write(s);
 	return 0;
@@ -329,13 +638,13 @@ static void begin_exchange(struct http_session *s, const char *method, const cha
 	char fields[FIELDS_CHARS], after[AFTER_CHARS], limit[WORD_CHARS], order[WORD_CHARS], wait[WORD_CHARS];
 	char since[WORD_CHARS], dry[WORD_CHARS], seen[64], tag[64], peer[48], last[24] = "";
 
-	server__argument(s->wsi, "fields=", fields, sizeof(fields));
-	server__argument(s->wsi, "after=", after, sizeof(after));
-	server__argument(s->wsi, "limit=", limit, sizeof(limit));
-	server__argument(s->wsi, "order=", order, sizeof(order));
-	server__argument(s->wsi, "since=", since, sizeof(since));
-	server__argument(s->wsi, "wait=", wait, sizeof(wait));
-	server__argument(s->wsi, "dry_run=", dry, sizeof(dry));
+	server_argument(s->wsi, "fields=", fields, sizeof(fields));
+	server_argument(s->wsi, "after=", after, sizeof(after));
+	server_argument(s->wsi, "limit=", limit, sizeof(limit));
+	server_argument(s->wsi, "order=", order, sizeof(order));
+	server_argument(s->wsi, "since=", since, sizeof(since));
+	server_argument(s->wsi, "wait=", wait, sizeof(wait));
+	server_argument(s->wsi, "dry_run=", dry, sizeof(dry));
 	if_match(s->wsi, seen, sizeof(seen));
 	lws_get_peer_simple(s->wsi, peer, sizeof(peer));
 	header(s->wsi, WSI_TOKEN_HTTP_IF_NONE_MATCH, tag, sizeof(tag));
@@ -378,7 +687,7 @@ static bool precedes_login(const char *path)
 /* Reads the token. Returns false, after an error was sent, if the path needs a token and there is no possible one. */
 static bool has_token(struct http_session *s, const char *path, bool *ret_cookie)
 {
-	server__token(s->wsi, s->token, ret_cookie);
+	server_token(s->wsi, s->token, ret_cookie);
 	if (precedes_login(path) || strcmp(path, "openapi.json") == 0 ||
 	    (strlen(s->token) == CREDENTIAL_HEX && strspn(s->token, "0123456789abcdef") == CREDENTIAL_HEX))
 		return true;
@@ -399,13 +708,14 @@ static void begin(struct http_session *s, const char *uri)
 	s->begun = true;
 	if (!has_token(s, path, &cookie))
 		return;
-	if (cookie && strcmp(method, "GET") != 0 && !server__same_origin(s->wsi))
+	if (cookie && strcmp(method, "GET") != 0 && !same_origin(s->wsi))
 		say(s, 403, STATUS(PERMISSION), "the request came from a page of another server");
 	else if (is_by_query(method, path) ? query_as_body(s) : admit_query(s))
 		begin_exchange(s, method, path, precedes_login(path));
 }
 
-void server__ask_part(struct http_session *s)
+/* Asks clusterd about the next part of s->file, and does not read from the client meanwhile. */
+static void ask_part(struct http_session *s)
 {
 	rest(s);
 	s->ready = false;
@@ -511,7 +821,7 @@ static int on_request(struct http_session *s, const char *uri)
 		return serve_file(s, uri);
 	len = strtoull(length, NULL, 10);
 	lws_strncpy(s->uri, uri, sizeof(s->uri));
-	if (!server__file_begin(s, method_of(s->wsi), path_of(s->uri), &len)) {
+	if (!file_begin(s, method_of(s->wsi), path_of(s->uri), &len)) {
 		s->begun = s->close_after = true;
 		say(s, 400, STATUS(BAD_DATA),
 		    "data need a Content-Length, and to continue an upload a Content-Range of that length: bytes "
@@ -537,7 +847,7 @@ static int on_body(struct http_session *s, const void *in, size_t len)
 		return -1;
 	buf_append(&s->in, in, len);
 	if (s->file.way == FILE_UP)
-		server__file_received(s, len);
+		file_received(s, len);
 	return 0;
 }
 
@@ -606,7 +916,7 @@ static int on_event(struct lws *wsi, enum lws_callback_reasons reason, void *use
 	case LWS_CALLBACK_SERVER_WRITEABLE:
 	case LWS_CALLBACK_TIMER:
 	case LWS_CALLBACK_CLOSED:
-		return server__on_socket(wsi, reason, s, in, len);
+		return on_socket(wsi, reason, s, in, len);
 	default:
 		return 0;
 	}

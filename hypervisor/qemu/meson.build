@@ -1,7 +1,7 @@
 # ---- qemu's arguments: pure; clusterctl shows them.
 lib_qemu_args = static_library('qemu_args', ['cloud_init_seed.c',
-  'guest_end.c', 'qemu_args.c', 'qemu_args_disk.c', 'qemu_args_nic.c',
-  'qemu_args_device.c', 'qemu_args_share.c', 'qemu_args_uefi.c', 'qemu_limits.c',
+  'guest_end.c', 'qemu_args.c',
+  'qemu_limits.c',
   'qemu_backup.c', 'qemu_fill.c', 'qemu_mirror.c', 'qemu_plug.c'],
   include_directories : root_inc, dependencies : [dep_spec, dep_words, dep_jansson])
 dep_qemu_args = declare_dependency(link_with : lib_qemu_args, dependencies : [dep_spec, dep_words, dep_jansson])

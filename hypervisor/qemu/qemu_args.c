@@ -7,17 +7,22 @@
 #include <string.h>
 #include <time.h>
 
-#include "lib/cluster/firmware_store.h"
-#include "lib/cluster/guest_defaults.h"
-#include "lib/cluster/huge_pages.h"
+#include "hypervisor/qemu/cloud_init_seed.h"
+#include "hypervisor/qemu/guest_end.h"
+#include "hypervisor/qemu/qemu_args_internal.h"
+#include "hypervisor/qemu/qemu_fill.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
-#include "proto/model.pb-c.h"
-#include "hypervisor/qemu/guest_end.h"
-#include "hypervisor/qemu/qemu_args_internal.h"
+#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/device_kind.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/cluster/guest_defaults.h"
+#include "lib/cluster/huge_pages.h"
 #include "lib/spec/cpu_topology.h"
 #include "lib/spec/spec.h"
+#include "lib/spec/vdev.h"
+#include "proto/model.pb-c.h"
 
 #define KIB UINT64_C(1024)
 #define PLUG_BUS "plug"
@@ -44,7 +49,7 @@ static void push(struct qemu_args *a, char *owned)
 	a->v[a->n] = NULL;
 }
 
-void qemu_args__add(struct qemu_args *a, const char *option, const char *fmt, ...)
+__attribute__((format(printf, 3, 4))) static void add(struct qemu_args *a, const char *option, const char *fmt, ...)
 {
 	char *value = NULL;
 	va_list args;
@@ -59,7 +64,8 @@ void qemu_args__add(struct qemu_args *a, const char *option, const char *fmt, ..
 	push(a, value);
 }
 
-void qemu_args__add_json(struct qemu_args *a, const char *option, json_t *object)
+/* Adds an option as JSON (-device, -blockdev, -netdev), in which paths need no escaping. Takes object over. */
+static void add_json(struct qemu_args *a, const char *option, json_t *object)
 {
 	char *text = json_dumps(object, JSON_COMPACT);
 
@@ -81,7 +87,8 @@ int qemu_args__check_texts(const struct qemu_args *a)
 		a->spec->name, a->spec->name);
 }
 
-char *qemu_args__escape(const char *text)
+/* Doubles commas, for QEMU's key=value options. Owner: caller. */
+static char *qemu_args_escape(const char *text)
 {
 	struct buf out = {0};
 
@@ -91,7 +98,9 @@ char *qemu_args__escape(const char *text)
 	return (char *)out.data;
 }
 
-int qemu_args__check_word(struct qemu_args *a, const char *key, const char *word, const char *more)
+/* Checks the word before such options, where commas cannot be escaped: letters, digits and the characters in `more`.
+ * key: its name in xl.cfg. New domains are checked earlier (lib/spec/fields.h), those of older releases were not. */
+static int check_word(struct qemu_args *a, const char *key, const char *word, const char *more)
 {
 	const char *p = word;
 
@@ -104,7 +113,9 @@ int qemu_args__check_word(struct qemu_args *a, const char *key, const char *word
 			      a->spec->name, key, word, more);
 }
 
-int qemu_args__put_pci(struct qemu_args *a, json_t *device, int first, int slots, size_t place, size_t total)
+/* Puts a PCI device on the root bus: item `place` of `total` in `slots` slots from `first` on. Devices share slots only
+ * if there are too many. */
+static int put_pci(struct qemu_args *a, json_t *device, int first, int slots, size_t place, size_t total)
 {
 	size_t per_slot = (total + (size_t)slots - 1) / (size_t)slots;
 	char address[16];
@@ -122,7 +133,10 @@ int qemu_args__put_pci(struct qemu_args *a, json_t *device, int first, int slots
 	return 0;
 }
 
-void qemu_args__put_slot(struct qemu_args *a, json_t *device, unsigned slot)
+/* Disks and NICs can be added and removed while the guest runs. Each has its own slot, given by its name or number, so
+ * that both sides of a migration agree. On q35 they are on a bus behind a bridge: PCIe needs a port for each slot, and
+ * each port makes the pause of a migration longer (1 ms; a dozen of them 13 ms). */
+static void put_slot(struct qemu_args *a, json_t *device, unsigned slot)
 {
 	const char *driver = json_string_value(json_object_get(device, "driver"));
 	char address[16];
@@ -135,7 +149,9 @@ void qemu_args__put_slot(struct qemu_args *a, json_t *device, unsigned slot)
 		json_object_set_new(device, "disable-legacy", json_string("on"));
 }
 
-int qemu_args__bootindex(const Gantry__DomainSpec *spec, char kind, size_t i)
+/* Returns the place of a device in the boot order, or -1: kind c (disk), d (CD-ROM), n (NIC), item i of n of its kind.
+ */
+static int qemu_args_bootindex(const Gantry__DomainSpec *spec, char kind, size_t i)
 {
 	const char *at = strchr(spec->boot_order, kind);
 
@@ -172,7 +188,7 @@ static void add_clock(struct qemu_args *a)
 	if (spec->rtc_offset_s != 0 && a->host->now_s != 0 &&
 	    (spec->localtime ? localtime_r(&begin, &tm) : gmtime_r(&begin, &tm)))
 		strftime(date, sizeof(date), "%Y-%m-%dT%H:%M:%S", &tm);
-	qemu_args__add(a, "-rtc", "base=%s,driftfix=slew", date[0] ? date : spec->localtime ? "localtime" : "utc");
+	add(a, "-rtc", "base=%s,driftfix=slew", date[0] ? date : spec->localtime ? "localtime" : "utc");
 }
 
 /* The backend has the name of the machine's ordinary memory, so that a migration treats them as the same block. Huge
@@ -198,7 +214,7 @@ static int add_memory_backend(struct qemu_args *a)
 		json_object_update_new(backend, json_pack("{s:b, s:I}", "hugetlb", 1, "hugetlbsize", (json_int_t)page));
 	if (spec->n_shares)
 		json_object_set_new(backend, "share", json_true());
-	qemu_args__add_json(a, "-object", backend);
+	add_json(a, "-object", backend);
 	return 0;
 }
 
@@ -218,8 +234,8 @@ static int add_vcpus(struct qemu_args *a)
 		return err_prefix(a->err, -EINVAL, "domain '%s'", a->spec->name);
 	if (has_spare_vcpu(a))
 		t.sockets = 2;
-	qemu_args__add(a, "-smp", "cpus=%u,maxcpus=%u,sockets=%u,cores=%u,threads=%u", a->spec->vcpus,
-		       t.sockets * t.cores * t.threads, t.sockets, t.cores, t.threads);
+	add(a, "-smp", "cpus=%u,maxcpus=%u,sockets=%u,cores=%u,threads=%u", a->spec->vcpus,
+	    t.sockets * t.cores * t.threads, t.sockets, t.cores, t.threads);
 	return 0;
 }
 
@@ -229,83 +245,838 @@ static int add_machine(struct qemu_args *a)
 	const char *machine = *spec->machine ? spec->machine : GUEST_MACHINE_DEFAULT;
 	const char *model = *spec->cpu_model ? spec->cpu_model : GUEST_CPU_DEFAULT;
 	bool kvm = !strcmp(a->host->accel, "kvm");
-	int rc = qemu_args__check_word(a, "gantry_machine", machine, "._-");
+	int rc = check_word(a, "gantry_machine", machine, "._-");
 
 	/* Features may follow the model; they name nothing of the host. */
 	if (rc == 0)
-		rc = qemu_args__check_word(a, "gantry_cpu", model, "._-+=,:");
+		rc = check_word(a, "gantry_cpu", model, "._-+=,:");
 	if (rc < 0)
 		return rc;
-	qemu_args__add(a, "-machine", "%s,vmport=off,dump-guest-core=off%s%s%s%s%s", machine,
-		       spec->no_acpi ? ",acpi=off" : "", spec->no_hpet ? ",hpet=off" : "",
-		       firmware_has_store(spec) ? ",pflash0=uefi-code,pflash1=" QEMU_UEFI_NODE : "",
-		       spec->no_mem_merge ? ",mem-merge=off" : "",
-		       spec->huge_pages || spec->n_shares ? ",memory-backend=" QEMU_RAM_ID : "");
-	qemu_args__add(a, "-accel", "%s", a->host->accel);
+	add(a, "-machine", "%s,vmport=off,dump-guest-core=off%s%s%s%s%s", machine, spec->no_acpi ? ",acpi=off" : "",
+	    spec->no_hpet ? ",hpet=off" : "",
+	    firmware_has_store(spec) ? ",pflash0=uefi-code,pflash1=" QEMU_UEFI_NODE : "",
+	    spec->no_mem_merge ? ",mem-merge=off" : "",
+	    spec->huge_pages || spec->n_shares ? ",memory-backend=" QEMU_RAM_ID : "");
+	add(a, "-accel", "%s", a->host->accel);
 	/* enforce: a host that lacks a feature fails at the start, not in the guest after a migration. */
-	qemu_args__add(a, "-cpu", "%s,enforce%s", model, kvm && spec->viridian ? VIRIDIAN : "");
+	add(a, "-cpu", "%s,enforce%s", model, kvm && spec->viridian ? VIRIDIAN : "");
 	rc = add_vcpus(a);
-	qemu_args__add(a, "-m", "%" PRIu64 "K", qemu_args_ram_bytes(spec, a->host->accel, a->host->qemu_version) / KIB);
+	add(a, "-m", "%" PRIu64 "K", qemu_args_ram_bytes(spec, a->host->accel, a->host->qemu_version) / KIB);
 	add_clock(a);
 	/* QEMU handles a guest's reboot unless it ends the domain. A panic ends QEMU and is reported by an event. If
 	 * the watchdog fires, or if a core or the whole guest is to be kept, QEMU pauses and the agent decides. */
-	qemu_args__add(a, "-action", "reboot=%s,shutdown=%s,panic=%s,watchdog=pause",
-		       guest_end_by_reboot(spec) ? "shutdown" : "reset", guest_end_is_held(spec) ? "pause" : "poweroff",
-		       guest_end_is_held(spec) ? "pause" : "shutdown");
+	add(a, "-action", "reboot=%s,shutdown=%s,panic=%s,watchdog=pause",
+	    guest_end_by_reboot(spec) ? "shutdown" : "reset", guest_end_is_held(spec) ? "pause" : "poweroff",
+	    guest_end_is_held(spec) ? "pause" : "shutdown");
 	return rc;
 }
+
+/* ---- Disks: a -blockdev for the storage, one for the format, and a -device for the guest. */
+
+#define NFS_SCHEME "nfs://"
+#define IDE_PORTS_Q35 6
+#define IDE_PORTS_PC 4
+#define SCSI_TARGETS 256
+#define QUEUES_MAX 64 /* of a disk */
+
+enum bus { BUS_VIRTIO, BUS_SCSI, BUS_IDE };
+
+static bool is_nfs(const char *uri)
+{
+	return !strncmp(uri, NFS_SCHEME, strlen(NFS_SCHEME));
+}
+
+static int disk_fail(struct qemu_args *a, const Gantry__Disk *disk, const char *why)
+{
+	return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "domain '%s': disk %s: %s",
+			      a->spec->name, disk->vdev, why);
+}
+
+bool qemu_args__has_medium(const Gantry__Disk *disk)
+{
+	return !disk->empty && disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
+}
+
+/* virtio-blk needs a medium, so that paravirtual CD-ROM drives use virtio-scsi. */
+static enum bus bus_of(const Gantry__DomainSpec *spec, const Gantry__Disk *disk, const struct vdev *vdev)
+{
+	bool hvm = spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
+
+	if (hvm && vdev->family == VDEV_HD)
+		return BUS_IDE;
+	if (disk->cdrom || (hvm && vdev->family == VDEV_SD))
+		return BUS_SCSI;
+	return BUS_VIRTIO;
+}
+
+/* Sets the number of queues explicitly: by default it depends on the vCPUs at the start, which may differ between both
+ * sides of a migration. */
+static uint32_t queues_of(const Gantry__DomainSpec *spec)
+{
+	return spec->max_vcpus < QUEUES_MAX ? spec->max_vcpus : QUEUES_MAX;
+}
+
+/* Returns the disk's place among the virtio disks, which gives its name (vda, vdb, ...), and their number. */
+static size_t virtio_place(const Gantry__DomainSpec *spec, const struct vdev *mine, size_t *ret_total)
+{
+	size_t before = 0, total = 0;
+	struct vdev vdev;
+
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		if (vdev_parse(spec->disks[i]->vdev, &vdev) < 0 || bus_of(spec, spec->disks[i], &vdev) != BUS_VIRTIO)
+			continue;
+		total++;
+		before += vdev_compare(&vdev, mine) < 0;
+	}
+	*ret_total = total;
+	return before;
+}
+
+bool qemu_args__disk_is_virtio(const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
+{
+	struct vdev vdev;
+
+	return vdev_parse(disk->vdev, &vdev) == 0 && bus_of(spec, disk, &vdev) == BUS_VIRTIO;
+}
+
+bool qemu_args__disks_have_slots(const Gantry__DomainSpec *spec)
+{
+	unsigned taken = 0;
+	struct vdev vdev;
+
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		if (vdev_parse(spec->disks[i]->vdev, &vdev) < 0 || bus_of(spec, spec->disks[i], &vdev) != BUS_VIRTIO)
+			continue;
+		if (vdev.partition != 0 || vdev.disk >= QEMU_DISK_SLOTS || (taken & (1u << vdev.disk)))
+			return false;
+		taken |= 1u << vdev.disk;
+	}
+	return true;
+}
+
+static const char *format_driver(Gantry__DiskFormat format)
+{
+	switch (format) {
+	case GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2:
+		return "qcow2";
+	case GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW:
+		return "qcow";
+	case GANTRY__DISK_FORMAT__DISK_FORMAT_VHD:
+		return "vpc";
+	case GANTRY__DISK_FORMAT__DISK_FORMAT_QED:
+		return "qed";
+	default:
+		return "raw";
+	}
+}
+
+/* Splits nfs://HOST/PATH for QEMU's nfs driver. libnfs has no locks: the volume's lease protects it. */
+static json_t *nfs_node(const char *uri)
+{
+	const char *host = uri + strlen(NFS_SCHEME), *path = strchr(host, '/');
+	size_t len;
+
+	if (!path || path == host || !path[1])
+		return NULL;
+	len = (size_t)(path - host);
+	if (*host == '[' && host[len - 1] == ']') {
+		host++;
+		len -= 2;
+	}
+	return json_pack("{s:s, s:{s:s, s:s%}, s:s}", "driver", "nfs", "server", "type", "inet", "host", host, len,
+			 "path", path);
+}
+
+/* librados reads the monitors and the key in `conf`; qemu_plug.c has the key for a QEMU that cannot. */
+static json_t *rbd_node(const char *uri)
+{
+	struct ceph_address at;
+
+	return ceph_address_parse(uri, &at)
+		       ? json_pack("{s:s, s:s%, s:s%, s:s%, s:s}", "driver", "rbd", "pool", at.pool, at.pool_len,
+				   "image", at.image, at.image_len, "user", at.user, at.user_len, "conf", at.conf)
+		       : NULL;
+}
+
+static json_t *file_node(const char *path)
+{
+	bool device = !strncmp(path, "/dev/", 5) && strncmp(path, "/dev/shm/", 9);
+
+	return json_pack("{s:s, s:s}", "driver", device ? "host_device" : "file", "filename", path);
+}
+
+/* A server on this host. Requests wait for as long as it is away. */
+static json_t *socket_node(const char *path)
+{
+	return json_pack("{s:s, s:{s:s, s:s}, s:I}", "driver", "nbd", "server", "type", "unix", "path", path,
+			 "reconnect-delay", (json_int_t)UINT32_MAX);
+}
+
+/* Returns the block node for a path, device or nfs://..., or NULL if it is something else. Owner: caller. */
+static json_t *qemu_args_file_node(const struct qemu_args *a, const char *uri)
+{
+	json_t *node = is_nfs(uri) ? nfs_node(uri) : *uri == '/' ? file_node(uri) : rbd_node(uri);
+
+	if (!strncmp(uri, QEMU_SOCKET_URI, strlen(QEMU_SOCKET_URI)))
+		node = socket_node(uri + strlen(QEMU_SOCKET_URI));
+
+	/* QEMU accesses the server as the user that it had at its start. */
+	if (node && a->plugged && a->host->uid != 0 && is_nfs(uri)) {
+		json_object_set_new(node, "user", json_integer(0));
+		json_object_set_new(node, "group", json_integer(0));
+	}
+	return node;
+}
+
+static void set_common(json_t *node, const Gantry__Disk *disk)
+{
+	json_object_set_new(node, "read-only", json_boolean(disk->readonly || disk->cdrom));
+	json_object_set_new(node, "discard", json_string(disk->discard ? "unmap" : "ignore"));
+	/* Bypasses the host's page cache: the next host has to read what this one wrote. */
+	json_object_set_new(node, "cache", json_pack("{s:b, s:b}", "direct", 1, "no-flush", 0));
+}
+
+json_t *qemu_args__format_node(const Gantry__Disk *disk)
+{
+	json_t *node = json_pack("{s:s, s:s+, s:s++}", "driver", format_driver(disk->format), "node-name", "disk-",
+				 disk->vdev, "file", "disk-", disk->vdev, "-file");
+
+	set_common(node, disk);
+	return node;
+}
+
+int qemu_args__blockdevs(struct qemu_args *a, size_t i)
+{
+	const Gantry__Disk *disk = a->spec->disks[i];
+	const struct qemu_args_disk *from = &a->host->disks[i];
+	json_t *below = qemu_args_file_node(a, from->uri), *above;
+
+	if (!below)
+		return disk_fail(a, disk, "its target is neither an absolute path nor nfs://ADDRESS/PATH");
+	json_object_set_new(below, "node-name", json_sprintf("disk-%s-file", disk->vdev));
+	/* aio=native needs no thread for each request. It is not for files with holes: the whole guest would block
+	 * while the kernel allocates space. */
+	if (from->linux_aio || !strcmp(json_string_value(json_object_get(below, "driver")), "host_device"))
+		json_object_set_new(below, "aio", json_string("native"));
+	else if (from->io_uring && json_object_get(below, "filename"))
+		json_object_set_new(below, "aio", json_string("io_uring"));
+	set_common(below, disk);
+	above = qemu_args__format_node(disk);
+	if (from->filled) {
+		_cleanup_free_ char *name = qemu_fill_name(disk);
+
+		add_json(a, "-blockdev", qemu_fill_node(disk, from->filled));
+		json_object_set_new(above, "backing", json_string(name));
+	}
+	add_json(a, "-blockdev", below);
+	add_json(a, "-blockdev", above);
+	return 0;
+}
+
+static int put_ide(struct qemu_args *a, const Gantry__Disk *disk, const struct vdev *vdev, json_t *device)
+{
+	char bus[16];
+
+	if (vdev->disk >= (a->q35 ? IDE_PORTS_Q35 : IDE_PORTS_PC))
+		return disk_fail(a, disk,
+				 a->q35 ? "the machine has only hda to hdf; use xvd names"
+					: "the machine has only hda to hdd; use xvd names");
+	snprintf(bus, sizeof(bus), "ide.%u", a->q35 ? vdev->disk : vdev->disk / 2);
+	json_object_set_new(device, "bus", json_string(bus));
+	json_object_set_new(device, "unit", json_integer(a->q35 ? 0 : vdev->disk % 2));
+	return 0;
+}
+
+static int put_on_bus(struct qemu_args *a, const Gantry__Disk *disk, const struct vdev *vdev, enum bus bus,
+		      json_t *device)
+{
+	size_t place, total;
+
+	switch (bus) {
+	case BUS_IDE:
+		json_object_set_new(device, "driver", json_string(disk->cdrom ? "ide-cd" : "ide-hd"));
+		return put_ide(a, disk, vdev, device);
+	case BUS_SCSI:
+		json_object_set_new(device, "driver", json_string(disk->cdrom ? "scsi-cd" : "scsi-hd"));
+		json_object_set_new(device, "bus", json_string("scsi.0"));
+		if (vdev->disk >= SCSI_TARGETS)
+			return disk_fail(a, disk, "the SCSI bus has only 256 places");
+		json_object_set_new(device, "scsi-id", json_integer(vdev->disk));
+		/* A partition's name has its own unit beside the whole disk's, so that sda and sda1 do not collide. */
+		json_object_set_new(device, "lun", json_integer(vdev->partition));
+		return 0;
+	case BUS_VIRTIO:
+		break;
+	}
+	json_object_set_new(device, "driver", json_string("virtio-blk-pci"));
+	if (qemu_args__disks_have_slots(a->spec)) {
+		put_slot(a, device, QEMU_SLOT_DISKS + vdev->disk);
+		return 0;
+	}
+	place = virtio_place(a->spec, vdev, &total);
+	return put_pci(a, device, QEMU_SLOT_DISKS, QEMU_DISK_SLOTS, place, total);
+}
+
+/* The firmware tries disks and CD-ROM drives in the order of their names. */
+static size_t boot_place(const Gantry__DomainSpec *spec, size_t i, const struct vdev *mine)
+{
+	struct vdev vdev;
+	size_t before = 0;
+
+	for (size_t k = 0; k < spec->n_disks; k++)
+		if (spec->disks[k]->cdrom == spec->disks[i]->cdrom && vdev_parse(spec->disks[k]->vdev, &vdev) == 0)
+			before += vdev_compare(&vdev, mine) < 0;
+	return before;
+}
+
+static void add_queues(struct qemu_args *a, size_t i, json_t *device)
+{
+	_cleanup_free_ char *id = str_printf("io-%s", a->spec->disks[i]->vdev);
+
+	json_object_set_new(device, "num-queues", json_integer(queues_of(a->spec)));
+	if (a->host->disks[i].thread) {
+		add_json(a, "-object", json_pack("{s:s, s:s}", "qom-type", "iothread", "id", id));
+		json_object_set_new(device, "iothread", json_string(id));
+	} else if (a->host->disks[i].emulated) {
+		/* An ioeventfd saves KVM an exit to QEMU. An emulated vCPU is in QEMU, and can submit by itself. */
+		json_object_set_new(device, "ioeventfd", json_false());
+	}
+}
+
+int qemu_args__disk(struct qemu_args *a, size_t i)
+{
+	const Gantry__Disk *disk = a->spec->disks[i];
+	const char *uri = a->host->disks ? a->host->disks[i].uri : NULL;
+	bool medium = qemu_args__has_medium(disk);
+	struct vdev vdev;
+	char id[32];
+	json_t *device;
+	int rc, bootindex;
+
+	if (vdev_parse(disk->vdev, &vdev) < 0)
+		return disk_fail(a, disk, "is not a disk name");
+	if (medium && !uri)
+		return disk_fail(a, disk, "its target was not resolved");
+	if (!medium && !disk->cdrom)
+		return disk_fail(a, disk, "only a CD-ROM drive can be empty");
+	if (medium && (rc = qemu_args__blockdevs(a, i)) < 0)
+		return rc;
+	snprintf(id, sizeof(id), "vdev-%s", disk->vdev);
+	device = json_pack("{s:s}", "id", id);
+	rc = put_on_bus(a, disk, &vdev, bus_of(a->spec, disk, &vdev), device);
+	if (rc < 0) {
+		json_decref(device);
+		return rc;
+	}
+	if (medium) {
+		snprintf(id, sizeof(id), "disk-%s", disk->vdev);
+		json_object_set_new(device, "drive", json_string(id));
+	}
+	/* If storage is unreachable or full, the guest is paused: I/O errors could damage its file systems. CD-ROMs are
+	 * only read, and report errors to the guest. */
+	if (!disk->cdrom) {
+		json_object_set_new(device, "rerror", json_string("stop"));
+		json_object_set_new(device, "werror", json_string("stop"));
+	}
+	if (qemu_args__disk_is_virtio(a->spec, disk))
+		add_queues(a, i, device);
+	if (!disk->cdrom)
+		json_object_set_new(device, "serial", json_string(disk->vdev));
+	bootindex = qemu_args_bootindex(a->spec, disk->cdrom ? 'd' : 'c', boot_place(a->spec, i, &vdev));
+	if (bootindex >= 0 && !a->plugged)
+		json_object_set_new(device, "bootindex", json_integer(bootindex));
+	add_json(a, "-device", device);
+	return 0;
+}
+
+static bool needs_scsi(const Gantry__DomainSpec *spec)
+{
+	struct vdev vdev;
+
+	for (size_t i = 0; i < spec->n_disks; i++)
+		if (vdev_parse(spec->disks[i]->vdev, &vdev) == 0 && bus_of(spec, spec->disks[i], &vdev) == BUS_SCSI)
+			return true;
+	return false;
+}
+
+/* Adds the disk with cloud-init's data after all others, whose names do not change. It is not a CD-ROM: guests detect
+ * those late, maybe after cloud-init has looked for its data. */
+static void add_seed(struct qemu_args *a)
+{
+	_cleanup_free_ char *image = str_printf("%s/" CLOUD_INIT_IMAGE, a->host->run_dir);
+	json_t *device = json_pack("{s:s, s:s, s:s, s:i, s:s}", "driver", "virtio-blk-pci", "id", "vdev-cloud-init",
+				   "drive", "cloud-init", "num-queues", 1, "serial", "cloud-init");
+
+	add_json(a, "-blockdev",
+		 json_pack("{s:s, s:s, s:s, s:b}", "driver", "file", "filename", image, "node-name", "cloud-init",
+			   "read-only", 1));
+	put_slot(a, device, QEMU_SLOT_SEED);
+	add_json(a, "-device", device);
+}
+
+static int add_disks(struct qemu_args *a)
+{
+	int rc = 0;
+
+	if (needs_scsi(a->spec)) {
+		json_t *scsi = json_pack("{s:s, s:s, s:i}", "driver", "virtio-scsi-pci", "id", "scsi", "num_queues",
+					 (int)queues_of(a->spec));
+
+		put_pci(a, scsi, QEMU_SLOT_SCSI, 1, 0, 1);
+		add_json(a, "-device", scsi);
+	}
+	for (size_t i = 0; rc == 0 && i < a->spec->n_disks; i++)
+		rc = qemu_args__disk(a, i);
+	if (rc == 0 && a->spec->cloud_init)
+		add_seed(a);
+	return rc;
+}
+
+/* ---- Network cards and the screen. */
+
+#define SEND_BATCH_NS 300000 /* how long an emulated card collects frames */
+
+struct word_pair {
+	const char *word, *device;
+};
+
+/* Models of network cards in xl.cfg and QEMU. */
+static const struct word_pair nic_models[] = {
+	{"virtio", "virtio-net-pci"},
+	{"virtio-net", "virtio-net-pci"},
+	{"virtio-net-pci", "virtio-net-pci"},
+	{"netfront", "virtio-net-pci"},
+	{"e1000", "e1000"},
+	{"e1000e", "e1000e"},
+	{"rtl8139", "rtl8139"},
+	{"ne2k_pci", "ne2k_pci"},
+	{"pcnet", "pcnet"},
+	{"vmxnet3", "vmxnet3"},
+	{"tulip", "tulip"},
+	{"i82559er", "i82559er"},
+};
+
+static const struct word_pair screens[] = {
+	{"stdvga", "VGA"},  {"std", "VGA"},	      {"", "VGA"},    {"cirrus", "cirrus-vga"},
+	{"qxl", "qxl-vga"}, {"virtio", "virtio-vga"}, {"none", NULL},
+};
+
+static const struct word_pair *find_word(const struct word_pair *table, size_t n, const char *word)
+{
+	for (size_t i = 0; i < n; i++)
+		if (!strcmp(table[i].word, word))
+			return &table[i];
+	return NULL;
+}
+
+static int spec_fail(struct qemu_args *a, const char *what, const char *value, const char *remedy)
+{
+	return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
+			      "domain '%s': %s '%s' is unknown: use %s", a->spec->name, what, value, remedy);
+}
+
+unsigned qemu_args_nic_number(const Gantry__DomainSpec *spec, size_t i)
+{
+	return spec->nics[i]->number ? spec->nics[i]->number - 1 : (unsigned)i;
+}
+
+bool qemu_args__nics_have_slots(const Gantry__DomainSpec *spec)
+{
+	unsigned taken = 0;
+
+	for (size_t i = 0; i < spec->n_nics; i++) {
+		unsigned number = qemu_args_nic_number(spec, i);
+
+		if (number >= QEMU_NIC_SLOTS || (taken & (1u << number)))
+			return false;
+		taken |= 1u << number;
+	}
+	return true;
+}
+
+/* Whether it is a virtio card that was booted with queues. */
+static bool has_queues(const Gantry__DomainSpec *spec, size_t i)
+{
+	const struct word_pair *model =
+		find_word(nic_models, ARRAY_SIZE(nic_models), spec_nic_model(spec, spec->nics[i]));
+
+	return model && !strcmp(model->device, "virtio-net-pci") && spec->nic_queues > 0 && !spec->isolated;
+}
+
+unsigned qemu_args_nic_queues(const Gantry__DomainSpec *spec, size_t i)
+{
+	return !has_queues(spec, i) ? 1 : spec->nic_queues < LIMIT_NIC_QUEUES ? spec->nic_queues : LIMIT_NIC_QUEUES;
+}
+
+static json_t *tap_of(const struct qemu_args *a, size_t i, const char *id, json_t *device)
+{
+	json_t *tap = json_pack("{s:s, s:s, s:s, s:s, s:s}", "type", "tap", "id", id, "ifname", a->host->nics[i].ifname,
+				"script", "no", "downscript", "no");
+	int queues = (int)qemu_args_nic_queues(a->spec, i);
+
+	if (!has_queues(a->spec, i))
+		return tap;
+	/* QEMU offers this feature, but vhost-net of Linux 6.1 does not: a guest that uses it could not move there. */
+	json_object_set_new(device, "queue_reset", json_false());
+	if (a->host->nics[i].vhost)
+		json_object_set_new(tap, "vhost", json_true());
+	else if (a->host->nics[i].emulated) /* emulated interrupts are expensive; the vCPU starts the timer itself */
+		json_object_update_new(device, json_pack("{s:s, s:i, s:b}", "tx", "timer", "x-txtimer", SEND_BATCH_NS,
+							 "ioeventfd", 0));
+	if (queues > 1) {
+		/* An interrupt for each direction of each queue, for the control queue, and for the configuration. */
+		json_object_update_new(device, json_pack("{s:b, s:i}", "mq", 1, "vectors", 2 * queues + 2));
+		json_object_set_new(tap, "queues", json_integer(queues));
+	}
+	return tap;
+}
+
+int qemu_args__nic(struct qemu_args *a, size_t i)
+{
+	const Gantry__Nic *nic = a->spec->nics[i];
+	const struct word_pair *model = find_word(nic_models, ARRAY_SIZE(nic_models), spec_nic_model(a->spec, nic));
+	const char *ifname = a->host->nics && !a->spec->isolated ? a->host->nics[i].ifname : NULL;
+	int bootindex = qemu_args_bootindex(a->spec, 'n', i), rc = 0;
+	unsigned number = qemu_args_nic_number(a->spec, i);
+	char netdev[32], id[32];
+	json_t *device;
+
+	if (!model)
+		return spec_fail(a, "vif model", nic->model,
+				 "virtio, e1000e, e1000, rtl8139, vmxnet3, pcnet or ne2k_pci");
+	if (!ifname && !a->spec->isolated)
+		return err_set(a->err, EINVAL, "domain '%s': vif %s has no tap", a->spec->name, nic->mac);
+	snprintf(netdev, sizeof(netdev), "net%u", number);
+	snprintf(id, sizeof(id), "nic%u", number);
+	device =
+		json_pack("{s:s, s:s, s:s, s:s}", "driver", model->device, "id", id, "netdev", netdev, "mac", nic->mac);
+	if (qemu_args__nics_have_slots(a->spec))
+		put_slot(a, device, QEMU_SLOT_NICS + number);
+	else
+		rc = put_pci(a, device, QEMU_SLOT_NICS, QEMU_NIC_SLOTS, i, a->spec->n_nics);
+	if (rc < 0) {
+		json_decref(device);
+		return rc;
+	}
+	if (bootindex >= 0 && !a->plugged)
+		json_object_set_new(device, "bootindex", json_integer(bootindex));
+	else if (bootindex < 0) /* no boot ROM: it is part of a migration, and its size differs between hosts */
+		json_object_set_new(device, "romfile", json_string(""));
+	if (nic->mtu && !strcmp(model->device, "virtio-net-pci"))
+		json_object_set_new(device, "host_mtu", json_integer(nic->mtu));
+	if (ifname)
+		add_json(a, "-netdev", tap_of(a, i, netdev, device));
+	else /* a hub of QEMU with no other port */
+		add_json(a, "-netdev",
+			 json_pack("{s:s, s:s, s:i}", "type", "hubport", "id", netdev, "hubid", (int)number));
+	add_json(a, "-device", device);
+	return 0;
+}
+
+static int add_nics(struct qemu_args *a)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < a->spec->n_nics; i++)
+		rc = device_of_nic(a->spec, a->spec->nics[i]->mac) ? 0 : qemu_args__nic(a, i);
+	return rc;
+}
+
+static int add_vnc(struct qemu_args *a, const Gantry__Display *display)
+{
+	const char *listen = *display->vnc_listen ? display->vnc_listen : "127.0.0.1";
+	bool ipv6 = strchr(listen, ':') != NULL;
+	int rc = check_word(a, "vnclisten", listen, ".:-%");
+
+	if (rc == 0)
+		rc = check_word(a, "keymap", display->keymap, "-_");
+	if (rc < 0)
+		return rc;
+	/* QEMU would take this word for a type of socket. */
+	if (!strcmp(listen, "unix"))
+		return spec_fail(a, "vnclisten", listen, "an address");
+	add(a, "-vnc", "%s%s%s:%u%s%s", ipv6 ? "[" : "", listen, ipv6 ? "]" : "", display->vnc_display,
+	    display->vnc_unused ? ",to=99" : "", *display->vnc_password ? ",password=on" : "");
+	if (*display->keymap)
+		add(a, "-k", "%s", display->keymap);
+	return 0;
+}
+
+/* Adds a graphics card if there is a display or if one is configured. Without one, guests use their serial console. */
+static int add_display(struct qemu_args *a)
+{
+	const Gantry__Display *display = NULL;
+	const struct word_pair *screen = find_word(screens, ARRAY_SIZE(screens), a->spec->vga);
+	json_t *device;
+
+	for (size_t i = 0; !display && i < a->spec->n_displays; i++)
+		if (a->spec->displays[i]->vnc)
+			display = a->spec->displays[i];
+	if (!screen)
+		return spec_fail(a, "vga", a->spec->vga, "stdvga, cirrus, qxl, virtio or none");
+	if (display && add_vnc(a, display) < 0)
+		return -EINVAL;
+	if (!screen->device || (!display && !*a->spec->vga))
+		return 0;
+	device = json_pack("{s:s, s:s}", "driver", screen->device, "id", "video");
+	if (a->spec->video_memory_mib && !strcmp(screen->device, "VGA"))
+		json_object_set_new(device, "vgamem_mb", json_integer(a->spec->video_memory_mib));
+	put_pci(a, device, QEMU_SLOT_VGA, 1, 0, 1);
+	add_json(a, "-device", device);
+	/* A tablet: only absolute positions work on a remote screen. */
+	device = json_pack("{s:s, s:s}", "driver", "qemu-xhci", "id", "usb");
+	put_pci(a, device, QEMU_SLOT_USB, 1, 0, 1);
+	add_json(a, "-device", device);
+	add_json(a, "-device", json_pack("{s:s, s:s, s:s}", "driver", "usb-tablet", "id", "tablet", "bus", "usb.0"));
+	return 0;
+}
+
+/* ---- Devices of the host (DomainSpec.held). Each has a slot of its own, so that it can leave while the guest runs. */
+
+#define PORTS_PER_SLOT (QEMU_SLOT_FUNCTIONS - 1)
+
+_Static_assert(DEVICE_PORTS <= 2 * PORTS_PER_SLOT, "the ports are functions of two slots");
+_Static_assert(QEMU_SLOT_DEVICES + DEVICE_SLOTS - DEVICE_PORTS <= QEMU_SLOT_NICS, "the other slots are free");
+
+static bool has_ports_in(const struct qemu_args *a, int slot)
+{
+	return (slot == QEMU_SLOT_WATCHDOG && a->spec->device_ports) ||
+	       (slot == QEMU_SLOT_SERIAL && a->spec->device_ports > PORTS_PER_SLOT);
+}
+
+char *qemu_args__device_id(const Gantry__HeldDevice *held, size_t function)
+{
+	return str_printf(QEMU_DEVICE_ID "%u-%zu", held->slot, function);
+}
+
+/* Drivers of graphics cards need a PCI Express port; the bus of the disks is conventional PCI. */
+static void add_function(struct qemu_args *a, const Gantry__HeldDevice *held, size_t function, json_t *device)
+{
+	bool port = held->slot < DEVICE_PORTS;
+	_cleanup_free_ char *id = qemu_args__device_id(held, function);
+
+	if (port)
+		json_object_set_new(device, "bus", json_sprintf("port%u", held->slot));
+	else
+		put_slot(a, device, 0);
+	json_object_set_new(device, "addr",
+			    json_sprintf("%x.%zx", port ? 0 : QEMU_SLOT_DEVICES + held->slot - DEVICE_PORTS, function));
+	json_object_set_new(device, "id", json_string(id));
+	if (held->n_addresses > 1)
+		json_object_set_new(device, "multifunction", json_true());
+	add_json(a, "-device", device);
+}
+
+/* QEMU opens the device at this port whenever one with this ID appears there. */
+static void add_usb(struct qemu_args *a, const Gantry__HeldDevice *held)
+{
+	_cleanup_free_ char *controller = qemu_args__device_id(held, 0), *id = qemu_args__device_id(held, 1);
+	const char *port = strchr(held->addresses[0], '-');
+	unsigned vendor = 0, product = 0;
+
+	sscanf(held->id, "%4x:%4x", &vendor, &product);
+	add_function(a, held, 0, json_pack("{s:s}", "driver", "qemu-xhci"));
+	add_json(a, "-device",
+		 json_pack("{s:s, s:s, s:o, s:i, s:s, s:i, s:i}", "driver", "usb-host", "id", id, "bus",
+			   json_sprintf("%s.0", controller), "hostbus", atoi(held->addresses[0]), "hostport",
+			   port ? port + 1 : "0", "vendorid", (int)vendor, "productid", (int)product));
+}
+
+int qemu_args__device(struct qemu_args *a, const Gantry__HeldDevice *held)
+{
+	char mdev[DEVICE_TEXT_BYTES];
+
+	if (!a->q35 || !held->n_addresses || held->n_addresses > DEVICE_FUNCTIONS || held->slot >= DEVICE_SLOTS)
+		return err_set(a->err, EINVAL, "domain '%s': device '%s' has no place in this machine", a->spec->name,
+			       held->item);
+	if (held->kind == DEVICE(USB)) {
+		add_usb(a, held);
+	} else if (held->kind == DEVICE(MDEV)) {
+		device_mdev_name(a->spec->uuid, held, mdev);
+		add_function(a, held, 0,
+			     json_pack("{s:s, s:o}", "driver", "vfio-pci", "sysfsdev",
+				       json_sprintf("/sys/bus/mdev/devices/%s", mdev)));
+	}
+	/* A running guest looks at the slot when function 0 arrives. */
+	for (size_t i = held->n_addresses; held->kind == DEVICE(PCI) && i-- > 0;)
+		add_function(a, held, i,
+			     json_pack("{s:s, s:o}", "driver", "vfio-pci", "sysfsdev",
+				       json_sprintf("/sys/bus/pci/devices/%s", held->addresses[i])));
+	return 0;
+}
+
+/* Adds the devices of the host, and their ports. These are further functions in the slots of other devices, because the
+ * root bus has no free slot. */
+static int add_devices(struct qemu_args *a)
+{
+	int rc = 0;
+
+	for (unsigned i = 0; a->q35 && i < a->spec->device_ports && i < DEVICE_PORTS; i++)
+		add_json(a, "-device",
+			 json_pack("{s:s, s:o, s:s, s:o, s:i}", "driver", "pcie-root-port", "id",
+				   json_sprintf("port%u", i), "bus", "pcie.0", "addr",
+				   json_sprintf("%x.%x", i < PORTS_PER_SLOT ? QEMU_SLOT_WATCHDOG : QEMU_SLOT_SERIAL,
+						i % PORTS_PER_SLOT + 1),
+				   "chassis", (int)i + 1));
+	for (size_t i = 0; rc == 0 && i < a->spec->n_held; i++)
+		rc = qemu_args__device(a, a->spec->held[i]);
+	return rc;
+}
+
+/* ---- Shared folders: a virtiofs device for each, whose requests a virtiofsd answers. */
+
+char *qemu_args_share_path(const char *run_dir, size_t i, const char *ending)
+{
+	return str_printf("%s/share%zu%s", run_dir, i, ending);
+}
+
+/* They are further functions of the balloon's slot: not every machine has a slot left. */
+static int add_shares(struct qemu_args *a)
+{
+	if (a->spec->n_shares > LIMIT_DOMAIN_SHARES)
+		return err_set(a->err, EINVAL, "domain '%s': more than %d shares", a->spec->name, LIMIT_DOMAIN_SHARES);
+	for (size_t i = 0; i < a->spec->n_shares; i++) {
+		_cleanup_free_ char *id = str_printf("share%zu", i),
+				    *path = qemu_args_share_path(a->host->run_dir, i, ".sock"),
+				    *escaped = qemu_args_escape(path);
+		json_t *device = json_pack("{s:s, s:s, s:s, s:s, s:i}", "driver", "vhost-user-fs-pci", "id", id,
+					   "chardev", id, "tag", a->spec->shares[i]->tag, "queue-size", 1024);
+
+		add(a, "-chardev", "socket,id=%s,path=%s", id, escaped);
+		put_pci(a, device, QEMU_SLOT_BALLOON, 1, i + 1, QEMU_SLOT_FUNCTIONS);
+		add_json(a, "-device", device);
+	}
+	return 0;
+}
+
+/* ---- UEFI: the firmware, its variables, Secure Boot and the TPM. */
+
+/* As with disks: the next host must read what this one wrote. */
+static json_t *store_node(const struct qemu_args *a, const char *uri)
+{
+	json_t *node = qemu_args_file_node(a, uri);
+
+	if (node)
+		json_object_set_new(node, "cache", json_pack("{s:b, s:b}", "direct", 1, "no-flush", 0));
+	return node;
+}
+
+char *qemu_args_store_name(const char *uri)
+{
+	json_t *node = store_node(&(struct qemu_args){0}, uri), *raw;
+
+	if (!node)
+		return NULL;
+	/* QEMU writes only the variables, and gantry-firmware only what is behind them. */
+	if (json_object_get(node, "filename"))
+		json_object_set_new(node, "locking", json_string("off"));
+	raw = json_pack("{s:s, s:o}", "driver", "raw", "file", node);
+	_cleanup_free_ char *text = json_dumps(raw, JSON_COMPACT);
+	json_decref(raw);
+	return str_printf("json:%s", text);
+}
+
+int qemu_args__uefi_vars(struct qemu_args *a, const char *uri)
+{
+	json_t *file = store_node(a, uri);
+
+	if (!file)
+		return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
+				      "domain '%s': the path of its UEFI variable store is invalid: '%s'",
+				      a->spec->name, uri);
+	json_object_set_new(file, "node-name", json_string(QEMU_UEFI_NODE "-file"));
+	add_json(a, "-blockdev", file);
+	/* A device, or a store with the state of a TPM, is larger than the flash chip. QEMU requires the same size. */
+	add_json(a, "-blockdev",
+		 json_pack("{s:s, s:s, s:i, s:s}", "driver", "raw", "node-name", QEMU_UEFI_NODE, "size",
+			   FIRMWARE_VARS_BYTES, "file", QEMU_UEFI_NODE "-file"));
+	return 0;
+}
+
+/* Only the firmware's code in system management mode may write the variables. This build cannot wake from S3. */
+static void add_secure_boot(struct qemu_args *a)
+{
+	add(a, "-machine", "smm=on");
+	add(a, "-global", "driver=cfi.pflash01,property=secure,value=on");
+	add(a, "-global", "ICH9-LPC.disable_s3=1");
+}
+
+static void add_tpm(struct qemu_args *a)
+{
+	add(a, "-chardev", "socket,id=swtpm,fd=%d", QEMU_TPM_FD);
+	add(a, "-tpmdev", "emulator,id=tpm,chardev=swtpm");
+	add_json(a, "-device", json_pack("{s:s, s:s}", "driver", "tpm-crb", "tpmdev", "tpm"));
+}
+
+/* Adds the firmware with its variables, Secure Boot and the TPM.
+ * Adds two flash chips, as on the board of a PC: the firmware and its variables. */
+static int add_uefi(struct qemu_args *a)
+{
+	_cleanup_free_ char *shown = str_printf("%s/uefi-vars", a->host->run_dir);
+
+	add_json(a, "-blockdev",
+		 json_pack("{s:s, s:s, s:s, s:b}", "driver", "file", "filename",
+			   a->spec->secure_boot ? QEMU_UEFI_SECURE_CODE : QEMU_UEFI_CODE, "node-name", "uefi-code",
+			   "read-only", 1));
+	if (a->spec->secure_boot)
+		add_secure_boot(a);
+	if (a->spec->tpm)
+		add_tpm(a);
+	return qemu_args__uefi_vars(a, a->host->uefi_vars ? a->host->uefi_vars : shown);
+}
+
+/* ---- The whole command line */
 
 static int add_firmware_and_kernel(struct qemu_args *a)
 {
 	const Gantry__DomainSpec *spec = a->spec;
 	const char *fw = spec->firmware;
 
-	int rc = firmware_has_store(spec) ? qemu_args__uefi(a) : 0;
+	int rc = firmware_has_store(spec) ? add_uefi(a) : 0;
 
 	if (rc < 0)
 		return rc;
 	if (*fw == '/')
-		qemu_args__add(a, "-bios", "%s", fw);
+		add(a, "-bios", "%s", fw);
 	else if (*fw && !firmware_has_store(spec) && strcmp(fw, "bios") && strcmp(fw, "seabios"))
 		return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 				      "domain '%s': firmware '%s' is unknown: use bios, uefi or an absolute path",
 				      spec->name, fw);
 	if (spec_boots_kernel(spec)) {
 		_cleanup_free_ char *cmdline = spec_guest_cmdline(spec);
-		qemu_args__add(a, "-kernel", "%s", spec->kernel);
+		add(a, "-kernel", "%s", spec->kernel);
 		if (*spec->ramdisk)
-			qemu_args__add(a, "-initrd", "%s", spec->ramdisk);
+			add(a, "-initrd", "%s", spec->ramdisk);
 		if (*cmdline)
-			qemu_args__add(a, "-append", "%s", cmdline);
+			add(a, "-append", "%s", cmdline);
 	}
 	return 0;
 }
 
 static void add_control(struct qemu_args *a)
 {
-	_cleanup_free_ char *run = qemu_args__escape(a->host->run_dir), *log = qemu_args__escape(a->host->log_dir);
-	_cleanup_free_ char *name = qemu_args__escape(a->spec->name);
+	_cleanup_free_ char *run = qemu_args_escape(a->host->run_dir), *log = qemu_args_escape(a->host->log_dir);
+	_cleanup_free_ char *name = qemu_args_escape(a->spec->name);
 
 	/* Two monitors: the second one, out of band, still answers when the first is frozen by a stalled migration. */
-	qemu_args__add(a, "-chardev", "socket,id=qmp,path=%s/qmp.sock,server=on,wait=off", run);
-	qemu_args__add(a, "-mon", "chardev=qmp,mode=control");
-	qemu_args__add(a, "-chardev", "socket,id=oob,path=%s/oob.sock,server=on,wait=off", run);
-	qemu_args__add(a, "-mon", "chardev=oob,mode=control");
-	qemu_args__add(
-		a, "-chardev",
-		"socket,id=console,path=%s/console.sock,server=on,wait=off,logfile=%s/console-%s.log,logappend=on", run,
-		log, name);
-	qemu_args__add(a, "-serial", "chardev:console");
-	qemu_args__add(a, "-chardev", "socket,id=" QEMU_GUEST_AGENT_ID ",path=%s/agent.sock,server=on,wait=off", run);
+	add(a, "-chardev", "socket,id=qmp,path=%s/qmp.sock,server=on,wait=off", run);
+	add(a, "-mon", "chardev=qmp,mode=control");
+	add(a, "-chardev", "socket,id=oob,path=%s/oob.sock,server=on,wait=off", run);
+	add(a, "-mon", "chardev=oob,mode=control");
+	add(a, "-chardev",
+	    "socket,id=console,path=%s/console.sock,server=on,wait=off,logfile=%s/console-%s.log,logappend=on", run,
+	    log, name);
+	add(a, "-serial", "chardev:console");
+	add(a, "-chardev", "socket,id=" QEMU_GUEST_AGENT_ID ",path=%s/agent.sock,server=on,wait=off", run);
 }
 
 /* Adds a device that is alone in its slot, so that it always fits. */
 static void add_alone(struct qemu_args *a, int slot, json_t *device)
 {
-	qemu_args__put_pci(a, device, slot, 1, 0, 1);
-	if (qemu_args__has_ports_in(a, slot))
+	put_pci(a, device, slot, 1, 0, 1);
+	if (has_ports_in(a, slot))
 		json_object_set_new(device, "multifunction", json_true());
-	qemu_args__add_json(a, "-device", device);
+	add_json(a, "-device", device);
 }
 
 static void add_common_devices(struct qemu_args *a)
@@ -318,15 +1089,14 @@ static void add_common_devices(struct qemu_args *a)
 	if (a->q35)
 		add_alone(a, QEMU_SLOT_BRIDGE, json_pack("{s:s, s:s}", "driver", "pcie-pci-bridge", "id", PLUG_BUS));
 	add_alone(a, QEMU_SLOT_BALLOON, balloon);
-	qemu_args__add_json(a, "-device", json_pack("{s:s}", "driver", "pvpanic"));
+	add_json(a, "-device", json_pack("{s:s}", "driver", "pvpanic"));
 	/* With ioeventfd each of its 64 queues has a descriptor, which QEMU's main loop polls at every turn, and which
 	 * is removed and added again whenever the guest is paused. The guest does not see the difference. */
 	add_alone(a, QEMU_SLOT_SERIAL,
 		  json_pack("{s:s, s:s, s:b}", "driver", "virtio-serial-pci", "id", "serial", "ioeventfd", 0));
-	qemu_args__add_json(a, "-device",
-			    json_pack("{s:s, s:s, s:s, s:s, s:s}", "driver", "virtserialport", "id",
-				      QEMU_GUEST_AGENT_ID, "bus", "serial.0", "chardev", QEMU_GUEST_AGENT_ID, "name",
-				      "org.qemu.guest_agent.0"));
+	add_json(a, "-device",
+		 json_pack("{s:s, s:s, s:s, s:s, s:s}", "driver", "virtserialport", "id", QEMU_GUEST_AGENT_ID, "bus",
+			   "serial.0", "chardev", QEMU_GUEST_AGENT_ID, "name", "org.qemu.guest_agent.0"));
 	/* The watchdog is inactive until the guest starts it. */
 	add_alone(a, QEMU_SLOT_WATCHDOG, json_pack("{s:s, s:s}", "driver", "i6300esb", "id", "watchdog"));
 }
@@ -334,35 +1104,35 @@ static void add_common_devices(struct qemu_args *a)
 /* Comes after the guest agent's port, whose number on the bus must not change. */
 static void add_xenstore_port(struct qemu_args *a)
 {
-	_cleanup_free_ char *run = qemu_args__escape(a->host->run_dir);
+	_cleanup_free_ char *run = qemu_args_escape(a->host->run_dir);
 
 	if (!a->spec->xenstore_port)
 		return;
-	qemu_args__add(a, "-chardev", "socket,id=xenstore,path=%s/" QEMU_XENSTORE_SOCKET ",server=on,wait=off", run);
-	qemu_args__add_json(a, "-device",
-			    json_pack("{s:s, s:s, s:s, s:s, s:s}", "driver", "virtserialport", "id", "xenstore", "bus",
-				      "serial.0", "chardev", "xenstore", "name", "org.gantry.xenstore.0"));
+	add(a, "-chardev", "socket,id=xenstore,path=%s/" QEMU_XENSTORE_SOCKET ",server=on,wait=off", run);
+	add_json(a, "-device",
+		 json_pack("{s:s, s:s, s:s, s:s, s:s}", "driver", "virtserialport", "id", "xenstore", "bus", "serial.0",
+			   "chardev", "xenstore", "name", "org.gantry.xenstore.0"));
 }
 
 static void add_identity(struct qemu_args *a)
 {
-	_cleanup_free_ char *name = qemu_args__escape(a->spec->name);
+	_cleanup_free_ char *name = qemu_args_escape(a->spec->name);
 
-	qemu_args__add(a, "-name", "guest=%s,process=qemu:%s,debug-threads=on", name, name);
-	qemu_args__add(a, "-uuid", "%s", a->spec->uuid);
-	qemu_args__add(a, "-S", NULL);
-	qemu_args__add(a, "-no-user-config", NULL);
-	qemu_args__add(a, "-nodefaults", NULL);
+	add(a, "-name", "guest=%s,process=qemu:%s,debug-threads=on", name, name);
+	add(a, "-uuid", "%s", a->spec->uuid);
+	add(a, "-S", NULL);
+	add(a, "-no-user-config", NULL);
+	add(a, "-nodefaults", NULL);
 	/* To give up its privileges QEMU needs this permission. It cannot gain any, because it may not start programs.
 	 */
-	qemu_args__add(a, "-sandbox", SANDBOX, a->host->uid ? "allow" : "deny");
+	add(a, "-sandbox", SANDBOX, a->host->uid ? "allow" : "deny");
 	if (a->host->uid)
-		qemu_args__add(a, a->host->qemu_version < QEMU_9_1 ? "-runas" : "-run-with", "%s%" PRIu32 ":%" PRIu32,
-			       a->host->qemu_version < QEMU_9_1 ? "" : "user=", a->host->uid, a->host->uid);
-	qemu_args__add(a, "-msg", "timestamp=on");
-	qemu_args__add(a, "-display", "none");
+		add(a, a->host->qemu_version < QEMU_9_1 ? "-runas" : "-run-with", "%s%" PRIu32 ":%" PRIu32,
+		    a->host->qemu_version < QEMU_9_1 ? "" : "user=", a->host->uid, a->host->uid);
+	add(a, "-msg", "timestamp=on");
+	add(a, "-display", "none");
 	if (a->host->incoming)
-		qemu_args__add(a, "-incoming", "defer");
+		add(a, "-incoming", "defer");
 }
 
 int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host *host, char ***ret, struct err *err)
@@ -372,9 +1142,9 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
 
 	a.q35 = !*spec->machine || strstr(spec->machine, "q35");
 	if (spec->secure_boot || spec->tpm)
-		qemu_args__add(&a, QEMU_FIRMWARE_PROGRAM, "%s", host->run_dir);
+		add(&a, QEMU_FIRMWARE_PROGRAM, "%s", host->run_dir);
 	if (host->profile)
-		qemu_args__add(&a, QEMU_PROFILE_PROGRAM, "--profile=%s", host->profile);
+		add(&a, QEMU_PROFILE_PROGRAM, "--profile=%s", host->profile);
 	push(&a, str_dup(host->binary));
 	add_identity(&a);
 	rc = add_machine(&a);
@@ -386,15 +1156,15 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
 	add_common_devices(&a);
 	add_xenstore_port(&a);
 	if (rc == 0)
-		rc = qemu_args__display(&a);
+		rc = add_display(&a);
 	if (rc == 0)
-		rc = qemu_args__disks(&a);
+		rc = add_disks(&a);
 	if (rc == 0)
-		rc = qemu_args__shares(&a);
+		rc = add_shares(&a);
 	if (rc == 0)
-		rc = qemu_args__nics(&a);
+		rc = add_nics(&a);
 	if (rc == 0)
-		rc = qemu_args__devices(&a);
+		rc = add_devices(&a);
 	if (rc == 0)
 		rc = qemu_args__check_texts(&a);
 	if (rc < 0) {

@@ -1,4 +1,4 @@
-/* The parts of qemu_args_build(), a file for each topic. */
+/* The parts of qemu_args_build() that hot-plugging and block jobs use as well. */
 #pragma once
 
 #include <jansson.h>
@@ -33,36 +33,12 @@ struct qemu_args {
 	size_t n;
 };
 
-void qemu_args__add(struct qemu_args *a, const char *option, const char *fmt, ...)
-	__attribute__((format(printf, 3, 4)));
-/* Adds an option as JSON (-device, -blockdev, -netdev), in which paths need no escaping. Takes object over. */
-void qemu_args__add_json(struct qemu_args *a, const char *option, json_t *object);
 /* Checks at the end that all texts could be represented in JSON. */
 int qemu_args__check_texts(const struct qemu_args *a);
-/* Puts a PCI device on the root bus: item `place` of `total` in `slots` slots from `first` on. Devices share slots only
- * if there are too many. */
-int qemu_args__put_pci(struct qemu_args *a, json_t *device, int first, int slots, size_t place, size_t total);
-/* Doubles commas, for QEMU's key=value options. Owner: caller. */
-char *qemu_args__escape(const char *text);
-/* Checks the word before such options, where commas cannot be escaped: letters, digits and the characters in `more`.
- * key: its name in xl.cfg. New domains are checked earlier (lib/spec/fields.h), those of older releases were not. */
-int qemu_args__check_word(struct qemu_args *a, const char *key, const char *word, const char *more);
-/* Returns the place of a device in the boot order, or -1: kind c (disk), d (CD-ROM), n (NIC), item i of n of its kind.
- */
-int qemu_args__bootindex(const Gantry__DomainSpec *spec, char kind, size_t i);
-/* Returns the block node for a path, device or nfs://..., or NULL if it is something else. Owner: caller. */
-json_t *qemu_args__file_node(const struct qemu_args *a, const char *uri);
-bool qemu_args__is_nfs(const char *uri);
 
 /* Adds QEMU_UEFI_NODE, and the node below it. */
 int qemu_args__uefi_vars(struct qemu_args *a, const char *uri);
-/* Adds the firmware with its variables, Secure Boot and the TPM. */
-int qemu_args__uefi(struct qemu_args *a);
 
-/* Disks and NICs can be added and removed while the guest runs. Each has its own slot, given by its name or number, so
- * that both sides of a migration agree. On q35 they are on a bus behind a bridge: PCIe needs a port for each slot, and
- * each port makes the pause of a migration longer (1 ms; a dozen of them 13 ms). */
-void qemu_args__put_slot(struct qemu_args *a, json_t *device, unsigned slot);
 /* Adds a disk or NIC with its nodes. */
 int qemu_args__disk(struct qemu_args *a, size_t i);
 int qemu_args__nic(struct qemu_args *a, size_t i);
@@ -76,15 +52,7 @@ bool qemu_args__has_medium(const Gantry__Disk *disk);
 bool qemu_args__disks_have_slots(const Gantry__DomainSpec *spec);
 bool qemu_args__nics_have_slots(const Gantry__DomainSpec *spec);
 bool qemu_args__disk_is_virtio(const Gantry__DomainSpec *spec, const Gantry__Disk *disk);
-int qemu_args__disks(struct qemu_args *a);
-int qemu_args__shares(struct qemu_args *a);
-int qemu_args__nics(struct qemu_args *a);
-int qemu_args__display(struct qemu_args *a);
 
-/* Adds the devices of the host, and their ports. These are further functions in the slots of other devices, because the
- * root bus has no free slot. */
-int qemu_args__devices(struct qemu_args *a);
-bool qemu_args__has_ports_in(const struct qemu_args *a, int slot);
 int qemu_args__device(struct qemu_args *a, const Gantry__HeldDevice *held);
 /* Owner: caller. */
 char *qemu_args__device_id(const Gantry__HeldDevice *held, size_t function);

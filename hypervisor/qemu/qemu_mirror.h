@@ -1,5 +1,5 @@
 /* Moves a running guest's disk to other storage (agent/daemon/guest/domain_mirror.h), as a sequence of QMP commands.
- * Pure. The disk's nodes have the same names before and afterwards (qemu_args_disk.c); the copy's nodes have their own
+ * Pure. The disk's nodes have the same names before and afterwards (qemu_args.c); the copy's nodes have their own
  * names until then. Interrupted steps can be repeated. */
 #pragma once
 

@@ -1,19 +1,27 @@
-#include "lib/rpc/rpc_internal.h"
-
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include "lib/base/cleanup.h"
+#include "lib/base/cleanup_fd.h"
+#include "lib/pb/pb.h"
+#include "lib/rpc/rpc_internal.h"
 
 #define RPC_FIRST_READ_BYTES (16u << 10)
 
 static void rpc_finish(struct rpc_conn *c);
 static void rpc_deliver(struct rpc_conn *c);
+
+static bool conn_has_unread(const struct rpc_conn *c);
+static void conn_refuse(struct rpc_conn *c, int rc, const struct err *err);
 
 static void rpc_on_timer(uv_timer_t *timer)
 {
@@ -24,7 +32,7 @@ static void rpc_on_timer(uv_timer_t *timer)
 	case RPC_CONNECTING:
 	case RPC_HANDSHAKE:
 		/* The loop runs its timers before it reads, so if it was late, the peer may have answered in time. */
-		if (c->state == RPC_HANDSHAKE && !c->timer_extended && rpc__conn_has_unread(c)) {
+		if (c->state == RPC_HANDSHAKE && !c->timer_extended && conn_has_unread(c)) {
 			c->timer_extended = true;
 			rpc__conn_set_timer(c, LIMIT_RPC_HANDSHAKE_MS);
 			break;
@@ -42,7 +50,7 @@ static void rpc_on_timer(uv_timer_t *timer)
 		}
 		err_set(&err, ETIMEDOUT, "the time for a host without a certificate is over (%d s): join again",
 			LIMIT_RPC_ANONYMOUS_MS / 1000);
-		rpc__conn_refuse(c, -ETIMEDOUT, &err);
+		conn_refuse(c, -ETIMEDOUT, &err);
 		break;
 	case RPC_CLOSING:
 		rpc_finish(c);
@@ -59,7 +67,8 @@ void rpc__conn_set_timer(struct rpc_conn *c, uint64_t timeout_ms)
 	uv_timer_start(&c->timer, rpc_on_timer, timeout_ms, 0);
 }
 
-bool rpc__conn_has_unread(const struct rpc_conn *c)
+/* Returns whether the kernel has data of the peer that a busy loop has not read yet. */
+static bool conn_has_unread(const struct rpc_conn *c)
 {
 	uv_os_fd_t fd;
 	int unread = 0;
@@ -95,13 +104,15 @@ void rpc__conn_free_unstarted(struct rpc_conn *c)
 	rpc_conn_free(c);
 }
 
+static void listener_conn_gone(struct rpc_conn *c);
+
 /* The last step of a connection: all handles are closed and no request is pending. */
 static void rpc_maybe_gone(struct rpc_conn *c)
 {
 	if (c->handles_open || c->resolving)
 		return;
 	if (c->listener)
-		rpc__listener_conn_gone(c);
+		listener_conn_gone(c);
 	if (c->cb.on_close)
 		c->cb.on_close(c, c->close_rc, &c->close_err, c->data);
 	rpc_conn_free(c);
@@ -115,13 +126,15 @@ void rpc__conn_handle_closed(uv_handle_t *handle)
 	rpc_maybe_gone(c);
 }
 
+static void listener_handshake_done(struct rpc_conn *c);
+
 static void rpc_finish(struct rpc_conn *c)
 {
 	if (c->state == RPC_CLOSED)
 		return;
 	c->state = RPC_CLOSED;
 	if (c->in_handshakes)
-		rpc__listener_handshake_done(c);
+		listener_handshake_done(c);
 	if (c->resolving)
 		uv_cancel((uv_req_t *)&c->resolve_req);
 	if (!uv_is_closing(&c->handle)) /* otherwise between two addresses of a name */
@@ -161,6 +174,8 @@ static void rpc_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 	buf->len = len;
 }
 
+static void conn_read_on(struct rpc_conn *c);
+
 /* Flushes, shuts the output down and waits for the peer's end. After a plain close() with unread input the kernel would
  * reset the connection, and the peer could lose the last answer or the refusal. */
 static void rpc_begin_closing(struct rpc_conn *c, int rc, const struct err *err)
@@ -172,20 +187,23 @@ static void rpc_begin_closing(struct rpc_conn *c, int rc, const struct err *err)
 	}
 	c->state = RPC_CLOSING;
 	if (c->in_handshakes)
-		rpc__listener_handshake_done(c);
+		listener_handshake_done(c);
 	uv_idle_stop(&c->kick);
 	if (c->tls)
 		rpc_tls_goodbye(c->tls);
 	rpc__conn_set_timer(c, LIMIT_RPC_CLOSE_MS);
 	/* Reads even if reading was paused, because a peer that waits for us to read may not read itself. */
-	rpc__conn_read_on(c);
+	conn_read_on(c);
 	rpc__write_flush(c);
 }
 
-void rpc__conn_refuse(struct rpc_conn *c, int rc, const struct err *err)
+static void write_refusal(struct rpc_conn *c, const char *text);
+
+/* Like rpc__fail(), after telling the peer the reason. */
+static void conn_refuse(struct rpc_conn *c, int rc, const struct err *err)
 {
 	if (c->state == RPC_OPEN)
-		rpc__write_refusal(c, err->text);
+		write_refusal(c, err->text);
 	if (c->state < RPC_CLOSING)
 		rpc_begin_closing(c, rc, err);
 }
@@ -245,7 +263,7 @@ static void rpc_deliver(struct rpc_conn *c)
 		int rc = frame_parser_next(&c->parser, &frame, &err);
 
 		if (rc < 0)
-			rpc__conn_refuse(c, rc, &err);
+			conn_refuse(c, rc, &err);
 		else if (rc == 0)
 			break;
 		else if (frame.kind == FRAME_REFUSAL)
@@ -257,6 +275,8 @@ static void rpc_deliver(struct rpc_conn *c)
 		rpc_peer_ended(c);
 }
 
+static bool listener_admit_anonymous(struct rpc_conn *c);
+
 static void rpc_opened(struct rpc_conn *c)
 {
 	c->state = RPC_OPEN;
@@ -265,13 +285,13 @@ static void rpc_opened(struct rpc_conn *c)
 	else
 		uv_timer_stop(&c->timer);
 	if (c->in_handshakes)
-		rpc__listener_handshake_done(c);
+		listener_handshake_done(c);
 	if (c->listener && c->tls && !rpc_tls_peer(c->tls)) {
-		if (!rpc__listener_admit_anonymous(c)) {
+		if (!listener_admit_anonymous(c)) {
 			struct err err;
 
 			err_set(&err, EBUSY, "too many hosts are joining at the same time: try again in a minute");
-			rpc__conn_refuse(c, -EBUSY, &err);
+			conn_refuse(c, -EBUSY, &err);
 			return;
 		}
 		rpc_conn_set_limits(c, LIMIT_RPC_ANONYMOUS_FRAME_BYTES, LIMIT_RPC_ANONYMOUS_QUEUE_BYTES);
@@ -293,12 +313,15 @@ static void rpc_step_handshake(struct rpc_conn *c)
 	if (c->state != RPC_HANDSHAKE)
 		return;
 	if (rc < 0 && can_refuse)
-		rpc__write_refusal(c, err.text);
+		write_refusal(c, err.text);
 	if (rc < 0)
 		rpc_begin_closing(c, rc, &err); /* the TLS alert is queued */
 	else if (rc == 1)
 		rpc_opened(c);
 }
+
+static void listener_handshake_heard(struct rpc_conn *c);
+static size_t write_queued(const struct rpc_conn *c);
 
 static void rpc_on_cipher(struct rpc_conn *c, size_t len)
 {
@@ -307,7 +330,7 @@ static void rpc_on_cipher(struct rpc_conn *c, size_t len)
 
 	rpc_tls_input(c->tls, c->cipher_in, len);
 	if (c->in_handshakes)
-		rpc__listener_handshake_heard(c);
+		listener_handshake_heard(c);
 	if (c->state == RPC_HANDSHAKE)
 		rpc_step_handshake(c);
 	if (c->state != RPC_OPEN)
@@ -316,7 +339,7 @@ static void rpc_on_cipher(struct rpc_conn *c, size_t len)
 	if (rc == 1)
 		c->ended = true;
 	/* TLS key updates that the peer requests are answered, but it must not request them without reading. */
-	if (rpc__write_queued(c) > c->max_queue)
+	if (write_queued(c) > c->max_queue)
 		rc = err_set(&err, ENOBUFS, "%s sends requests without reading the answers", c->label);
 	rpc__write_flush(c);
 	/* Handles received data before the error: it may be a refusal that explains the error. */
@@ -363,7 +386,8 @@ static void rpc_on_kick(uv_idle_t *idle)
 		uv_read_start(&c->stream, rpc_alloc, rpc_on_read);
 }
 
-void rpc__conn_read_on(struct rpc_conn *c)
+/* While closing, continues to read (and drop) data until the peer's end. */
+static void conn_read_on(struct rpc_conn *c)
 {
 	uv_read_start(&c->stream, rpc_alloc, rpc_on_read);
 }
@@ -459,7 +483,7 @@ void rpc_conn_close(struct rpc_conn *conn, const char *refusal)
 		return;
 	}
 	if (refusal)
-		rpc__write_refusal(conn, refusal);
+		write_refusal(conn, refusal);
 	if (conn->state == RPC_OPEN)
 		rpc_begin_closing(conn, 0, NULL);
 }
@@ -467,7 +491,7 @@ void rpc_conn_close(struct rpc_conn *conn, const char *refusal)
 void rpc_conn_turn_away(struct rpc_conn *conn, const char *refusal)
 {
 	if (conn->state == RPC_OPEN)
-		rpc__write_refusal(conn, refusal);
+		write_refusal(conn, refusal);
 	rpc__conn_fail(conn, 0, NULL);
 }
 
@@ -493,7 +517,7 @@ int rpc_conn_detach(struct rpc_conn *conn, const char *label, void *secret, size
 
 	if (conn->state != RPC_OPEN || !conn->tls || conn->ended)
 		return err_set(err, ENOTCONN, "%s: the TLS connection is not open", conn->label);
-	if (rpc__write_queued(conn) || frame_parser_pending(&conn->parser))
+	if (write_queued(conn) || frame_parser_pending(&conn->parser))
 		return err_set(err, EBUSY, "%s: the connection is still in use", conn->label);
 	rc = rpc_tls_export(conn->tls, label, secret, len);
 	if (rc == 0) {
@@ -504,4 +528,751 @@ int rpc_conn_detach(struct rpc_conn *conn, const char *label, void *secret, size
 		return err_set(err, -rc, "%s: cannot take over the socket: %s", conn->label, strerror(-rc));
 	rpc__conn_fail(conn, 0, NULL);
 	return 0;
+}
+
+/* ---- Output */
+
+enum {
+	RPC_LOW_WATER_BYTES = 1 << 20,
+	RPC_KEEP_BYTES = 2 << 20,    /* larger buffers are freed when they are empty */
+	RPC_RECORD_BYTES = 16 << 10, /* TLS: smaller messages are combined to one record */
+	RPC_BATCH_BYTES = 256 << 10, /* TLS: amount that is encrypted before the kernel gets it */
+};
+
+static void rpc_trim(struct buf *b)
+{
+	/* After a large transfer a connection may stay idle for good, and a member has hundreds of them. */
+	bool calm = b->len < RPC_RECORD_BYTES && b->cap > RPC_BATCH_BYTES;
+
+	b->len = 0;
+	if (b->cap > RPC_KEEP_BYTES || calm)
+		buf_free(b);
+}
+
+static size_t write_queued(const struct rpc_conn *c)
+{
+	return c->pending.len + (c->writing ? uv_stream_get_write_queue_size(&c->stream) : 0);
+}
+
+/* The peer may have sent a reason before it disconnected, so its last data are read before giving up. */
+static void rpc_write_failed(struct rpc_conn *c, int rc)
+{
+	struct err err = {0};
+
+	if (c->write_rc)
+		return;
+	c->write_rc = rc;
+	rpc_trim(&c->pending);
+	if (c->state == RPC_OPEN && !c->paused) {
+		rpc__conn_set_timer(c, LIMIT_RPC_CLOSE_MS);
+		return;
+	}
+	if (c->state == RPC_HANDSHAKE)
+		return; /* its timer is already running, and an alert may arrive */
+	err_set(&err, -rc, "%s: %s", c->label, uv_strerror(rc));
+	rpc__conn_fail(c, rc, &err);
+}
+
+static void rpc_on_shutdown(uv_shutdown_t *req, int status)
+{
+	/* The peer's end or the timer finishes the connection. */
+}
+
+static void rpc_shutdown_if_flushed(struct rpc_conn *c)
+{
+	if (c->state != RPC_CLOSING || c->writing || c->pending.len || c->shutdown_sent)
+		return;
+	c->shutdown_sent = true;
+	if (uv_shutdown(&c->shutdown_req, &c->stream, rpc_on_shutdown) < 0)
+		rpc__conn_fail(c, 0, NULL);
+}
+
+static void rpc_on_written(uv_write_t *req, int status)
+{
+	struct rpc_conn *c = req->handle->data;
+
+	c->writing = false;
+	rpc_trim(&c->sending);
+	if (c->state == RPC_CLOSED)
+		return;
+	if (status < 0) {
+		rpc_write_failed(c, status);
+		return;
+	}
+	rpc__write_flush(c);
+	if (c->state == RPC_OPEN && c->above_low_water && write_queued(c) < RPC_LOW_WATER_BYTES) {
+		c->above_low_water = false;
+		if (c->cb.on_drain)
+			c->cb.on_drain(c, c->data);
+	}
+}
+
+/* Writes what the kernel accepts immediately; libuv gets the rest in a single write. */
+static void rpc_write_pending(struct rpc_conn *c)
+{
+	uv_buf_t buf = uv_buf_init((char *)c->pending.data, (unsigned)c->pending.len);
+	struct buf swap;
+	int rc = uv_try_write(&c->stream, &buf, 1);
+
+	if (rc < 0 && rc != UV_EAGAIN) {
+		rpc_write_failed(c, rc);
+		return;
+	}
+	if (rc > 0) {
+		buf.base += rc;
+		buf.len -= (size_t)rc;
+	}
+	if (!buf.len) {
+		rpc_trim(&c->pending);
+		return;
+	}
+	swap = c->sending;
+	c->sending = c->pending;
+	c->pending = swap;
+	c->writing = true;
+	rc = uv_write(&c->write_req, &c->stream, &buf, 1, rpc_on_written);
+	if (rc < 0) {
+		c->writing = false;
+		rpc_write_failed(c, rc);
+	}
+}
+
+void rpc__write_flush(struct rpc_conn *c)
+{
+	if (!c->writing && !c->write_rc && c->pending.len && c->state != RPC_CLOSED)
+		rpc_write_pending(c);
+	rpc_shutdown_if_flushed(c);
+}
+
+static int rpc_encrypt(struct rpc_conn *c, const uint8_t *data, size_t len)
+{
+	while (len) {
+		size_t now = len < RPC_BATCH_BYTES ? len : RPC_BATCH_BYTES;
+		int rc = rpc_tls_write(c->tls, data, now);
+
+		if (rc < 0)
+			return rc;
+		data += now;
+		len -= now;
+		if (c->pending.len >= RPC_BATCH_BYTES)
+			rpc__write_flush(c);
+	}
+	return 0;
+}
+
+/* The first record contains the header, the head and as much of the body as fits, because a record for 8 bytes would be
+ * wasteful. The rest of the body is encrypted in place. */
+static int rpc_send_tls(struct rpc_conn *c, const uint8_t *header, const void *head, size_t head_len, const void *body,
+			size_t body_len)
+{
+	uint8_t record[RPC_RECORD_BYTES];
+	size_t room = sizeof(record) - FRAME_HEADER_BYTES, from_head, from_body;
+	int rc;
+
+	from_head = head_len < room ? head_len : room;
+	from_body = body_len < room - from_head ? body_len : room - from_head;
+	memcpy(record, header, FRAME_HEADER_BYTES);
+	if (from_head)
+		memcpy(record + FRAME_HEADER_BYTES, head, from_head);
+	if (from_body)
+		memcpy(record + FRAME_HEADER_BYTES + from_head, body, from_body);
+	rc = rpc_tls_write(c->tls, record, FRAME_HEADER_BYTES + from_head + from_body);
+	if (rc == 0)
+		rc = rpc_encrypt(c, (const uint8_t *)head + from_head, head_len - from_head);
+	if (rc == 0)
+		rc = rpc_encrypt(c, (const uint8_t *)body + from_body, body_len - from_body);
+	rpc__write_flush(c);
+	return rc;
+}
+
+static void rpc_append_from(struct buf *out, const void *data, size_t len, size_t *skip)
+{
+	if (*skip >= len) {
+		*skip -= len;
+		return;
+	}
+	buf_append(out, (const uint8_t *)data + *skip, len - *skip);
+	*skip = 0;
+}
+
+static int rpc_send_plain(struct rpc_conn *c, const uint8_t *header, const void *head, size_t head_len,
+			  const void *body, size_t body_len)
+{
+	size_t sent = 0;
+
+	if (!c->writing && !c->pending.len) {
+		uv_buf_t bufs[3] = {
+			uv_buf_init((char *)(uintptr_t)header, FRAME_HEADER_BYTES),
+			uv_buf_init((char *)(uintptr_t)head, (unsigned)head_len),
+			uv_buf_init((char *)(uintptr_t)body, (unsigned)body_len),
+		};
+		int rc = uv_try_write(&c->stream, bufs, 3);
+
+		if (rc < 0 && rc != UV_EAGAIN) {
+			rpc_write_failed(c, rc);
+			return -EPIPE;
+		}
+		sent = rc > 0 ? (size_t)rc : 0;
+	}
+	rpc_append_from(&c->pending, header, FRAME_HEADER_BYTES, &sent);
+	rpc_append_from(&c->pending, head, head_len, &sent);
+	rpc_append_from(&c->pending, body, body_len, &sent);
+	rpc__write_flush(c);
+	return 0;
+}
+
+static int send_frame(struct rpc_conn *c, enum frame_kind kind, const void *head, size_t head_len, const void *body,
+		      size_t body_len)
+{
+	uint8_t header[FRAME_HEADER_BYTES];
+
+	frame_header_encode(header, kind, (uint32_t)(head_len + body_len));
+	return c->tls ? rpc_send_tls(c, header, head, head_len, body, body_len)
+		      : rpc_send_plain(c, header, head, head_len, body, body_len);
+}
+
+/* Adds a refusal to the queue, if possible. */
+static void write_refusal(struct rpc_conn *c, const char *text)
+{
+	if (!c->write_rc)
+		send_frame(c, FRAME_REFUSAL, text, strlen(text), NULL, 0);
+}
+
+int rpc_send_parts(struct rpc_conn *conn, enum frame_kind kind, const void *head, size_t head_len, const void *body,
+		   size_t body_len)
+{
+	struct err err = {0};
+	int rc;
+
+	if (conn->state < RPC_OPEN)
+		return -ENOTCONN;
+	if (conn->state != RPC_OPEN || conn->write_rc)
+		return -EPIPE;
+	if (head_len > LIMIT_FRAME_BYTES || body_len > LIMIT_FRAME_BYTES - head_len)
+		return -EMSGSIZE;
+	if (write_queued(conn) + head_len + body_len > conn->max_queue) {
+		rc = err_set(&err, ENOBUFS, "%s does not read: %zu bytes are waiting for it; the connection is dropped",
+			     conn->label, write_queued(conn));
+		rpc__conn_fail(conn, rc, &err);
+		return rc;
+	}
+	rc = send_frame(conn, kind, head, head_len, body, body_len);
+	if (write_queued(conn) > RPC_LOW_WATER_BYTES)
+		conn->above_low_water = true;
+	return rc;
+}
+
+int rpc_send(struct rpc_conn *conn, enum frame_kind kind, const void *payload, size_t len)
+{
+	return rpc_send_parts(conn, kind, payload, len, NULL, 0);
+}
+
+int rpc_send_message(struct rpc_conn *conn, enum frame_kind kind, const ProtobufCMessage *message)
+{
+	struct buf packed = {0};
+	int rc;
+
+	pb_pack(message, &packed);
+	rc = rpc_send(conn, kind, packed.data, packed.len);
+	buf_free(&packed);
+	return rc;
+}
+
+size_t rpc_conn_queued(const struct rpc_conn *conn)
+{
+	return write_queued(conn);
+}
+
+/* ---- Listeners */
+
+enum { RPC_BACKLOG = 128, RPC_RETRY_MS = 250 };
+
+struct rpc_listener {
+	union {
+		uv_handle_t handle;
+		uv_stream_t stream;
+		uv_pipe_t pipe;
+		uv_tcp_t tcp;
+	};
+	uv_timer_t timer; /* interval between checks for peers in the backlog */
+	uv_loop_t *loop;
+	struct tls_context *tls;
+	bool cert_required;
+	uint32_t kinds;
+	rpc_accept_cb cb;
+	rpc_admit_cb admit; /* NULL: admits all */
+	void *data;
+	char *path;
+	bool waiting; /* libuv holds a peer that is not accepted yet */
+	bool closing;
+	bool retrying;	/* the timer runs because a peer had to wait for room */
+	unsigned ticks; /* number of such ticks, at most one per turn of the loop, so that peers do not appear silent
+			   when the loop is busy */
+	unsigned handles_open, clients, handshakes, anonymous;
+	struct rpc_conn *oldest, *newest; /* running handshakes, in the order of their last data */
+};
+
+static void rpc_accept_waiting(struct rpc_listener *l);
+
+static void rpc_listener_maybe_free(struct rpc_listener *l)
+{
+	if (l->handles_open || l->clients)
+		return;
+	free(l->path);
+	free(l);
+}
+
+static void rpc_on_listener_closed(uv_handle_t *handle)
+{
+	struct rpc_listener *l = handle->data;
+
+	l->handles_open--;
+	rpc_listener_maybe_free(l);
+}
+
+void rpc_listener_close(struct rpc_listener *l)
+{
+	if (!l || l->closing)
+		return;
+	l->closing = true;
+	if (l->path)
+		unlink(l->path);
+	uv_close(&l->handle, rpc_on_listener_closed);
+	uv_close((uv_handle_t *)&l->timer, rpc_on_listener_closed);
+}
+
+static void rpc_on_listener_timer(uv_timer_t *timer)
+{
+	struct rpc_listener *l = timer->data;
+
+	if (l->retrying)
+		l->ticks++;
+	l->retrying = false;
+	rpc_accept_waiting(l);
+}
+
+static void rpc_look_again(struct rpc_listener *l, uint64_t in_ms)
+{
+	if (!l->waiting || l->closing)
+		return;
+	l->retrying = in_ms > 0;
+	uv_timer_start(&l->timer, rpc_on_listener_timer, in_ms, 0);
+}
+
+static void rpc_handshake_link(struct rpc_listener *l, struct rpc_conn *c)
+{
+	c->heard_tick = l->ticks;
+	c->next_handshake = NULL;
+	c->prev_handshake = l->newest;
+	if (l->newest)
+		l->newest->next_handshake = c;
+	else
+		l->oldest = c;
+	l->newest = c;
+}
+
+static void rpc_handshake_unlink(struct rpc_listener *l, struct rpc_conn *c)
+{
+	if (c->prev_handshake)
+		c->prev_handshake->next_handshake = c->next_handshake;
+	else
+		l->oldest = c->next_handshake;
+	if (c->next_handshake)
+		c->next_handshake->prev_handshake = c->prev_handshake;
+	else
+		l->newest = c->prev_handshake;
+	c->next_handshake = c->prev_handshake = NULL;
+}
+
+static void rpc_handshake_begin(struct rpc_listener *l, struct rpc_conn *c)
+{
+	c->in_handshakes = true;
+	l->handshakes++;
+	rpc_handshake_link(l, c);
+	rpc__conn_set_timer(c, LIMIT_RPC_HANDSHAKE_MS);
+}
+
+static void listener_handshake_heard(struct rpc_conn *c)
+{
+	c->spoke = true;
+	rpc_handshake_unlink(c->listener, c);
+	rpc_handshake_link(c->listener, c);
+}
+
+static void listener_handshake_done(struct rpc_conn *c)
+{
+	struct rpc_listener *l = c->listener;
+
+	c->in_handshakes = false;
+	rpc_handshake_unlink(l, c);
+	l->handshakes--;
+	rpc_look_again(l, 0);
+}
+
+/* Returns false if there are too many peers without a certificate. */
+static bool listener_admit_anonymous(struct rpc_conn *c)
+{
+	if (c->listener->anonymous >= LIMIT_RPC_ANONYMOUS)
+		return false;
+	c->listener->anonymous++;
+	c->anonymous = true;
+	return true;
+}
+
+void rpc_conn_trust(struct rpc_conn *conn)
+{
+	if (!conn->anonymous || conn->state != RPC_OPEN)
+		return;
+	conn->anonymous = false;
+	conn->listener->anonymous--;
+	uv_timer_stop(&conn->timer);
+	rpc_conn_set_limits(conn, LIMIT_FRAME_BYTES, LIMIT_RPC_QUEUE_BYTES);
+}
+
+static void listener_conn_gone(struct rpc_conn *c)
+{
+	struct rpc_listener *l = c->listener;
+
+	c->listener = NULL;
+	if (c->anonymous)
+		l->anonymous--;
+	l->clients--;
+	if (l->closing)
+		rpc_listener_maybe_free(l);
+}
+
+void rpc_conn_leave_listener(struct rpc_conn *conn)
+{
+	if (conn->listener && !conn->in_handshakes)
+		listener_conn_gone(conn);
+}
+
+/* Returns the port of an accepted TCP peer, or a negative value if it has disconnected. */
+static int rpc_peer_ip(const uv_tcp_t *tcp, char ip[INET6_ADDRSTRLEN])
+{
+	struct sockaddr_storage address = {0};
+	int len = sizeof(address);
+
+	if (uv_tcp_getpeername(tcp, (struct sockaddr *)&address, &len) < 0)
+		return -ENOTCONN;
+	if (address.ss_family == AF_INET6) {
+		uv_ip6_name((struct sockaddr_in6 *)&address, ip, INET6_ADDRSTRLEN);
+		return ntohs(((struct sockaddr_in6 *)&address)->sin6_port);
+	}
+	uv_ip4_name((struct sockaddr_in *)&address, ip, INET6_ADDRSTRLEN);
+	return ntohs(((struct sockaddr_in *)&address)->sin_port);
+}
+
+/* "10.0.0.2:40112" */
+static char *rpc_peer_label(const uv_tcp_t *tcp)
+{
+	char ip[INET6_ADDRSTRLEN];
+	int port = rpc_peer_ip(tcp, ip);
+
+	if (port < 0)
+		return str_dup("a disconnected peer");
+	return str_printf(strchr(ip, ':') ? "[%s]:%d" : "%s:%d", ip, port);
+}
+
+static bool rpc_is_admitted(const struct rpc_listener *l, const struct rpc_conn *c)
+{
+	char ip[INET6_ADDRSTRLEN];
+
+	return !l->tls || !l->admit || (rpc_peer_ip(&c->tcp, ip) >= 0 && l->admit(l->data, ip));
+}
+
+void rpc_listener_set_admit(struct rpc_listener *l, rpc_admit_cb admit)
+{
+	l->admit = admit;
+}
+
+void rpc__tcp_settings(uv_tcp_t *tcp)
+{
+	const int idle_s = LIMIT_RPC_SILENT_MS / 2000, interval_s = 2, count = 3;
+	const unsigned timeout_ms = LIMIT_RPC_SILENT_MS;
+	uv_os_fd_t fd;
+
+	/* If these options fail, silent peers are only detected later. */
+	uv_tcp_nodelay(tcp, 1);
+	uv_tcp_keepalive(tcp, 1, (unsigned)idle_s);
+	if (uv_fileno((uv_handle_t *)tcp, &fd) < 0)
+		return;
+	setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof(interval_s));
+	setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &count, sizeof(count));
+	/* Keep-alive does not run while data are unacknowledged; this option is the deadline for that case. */
+	setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
+}
+
+static struct rpc_conn *rpc_accept_one(struct rpc_listener *l)
+{
+	struct rpc_conn *c = rpc__conn_new(l->loop, l->kinds, NULL);
+	int rc;
+
+	if (l->tls)
+		rc = uv_tcp_init(l->loop, &c->tcp);
+	else
+		rc = uv_pipe_init(l->loop, &c->pipe, 0);
+	if (rc < 0) {
+		rpc__conn_free_unstarted(c);
+		return NULL;
+	}
+	rpc__conn_handles_init(c);
+	c->listener = l;
+	l->clients++;
+	l->waiting = false;
+	if (uv_accept(&l->stream, &c->stream) < 0) {
+		c->label = str_dup("a disconnected peer");
+		rpc__conn_fail(c, -ECONNABORTED, NULL);
+		return NULL;
+	}
+	c->label = l->tls ? rpc_peer_label(&c->tcp) : str_printf("the client of %s", l->path);
+	return c;
+}
+
+/* Only sends the reason on unix sockets; over TLS it would need a handshake first. */
+static void rpc_turn_away(struct rpc_conn *c)
+{
+	if (c->tls || c->listener->tls) {
+		rpc__conn_fail(c, -EBUSY, NULL);
+		return;
+	}
+	if (rpc__conn_start(c, NULL, true, false, NULL, NULL) < 0)
+		rpc__conn_fail(c, -EBUSY, NULL);
+	else
+		rpc_conn_turn_away(c, "too many connections: close some and try again");
+}
+
+/* Returns whether a peer has been silent for the grace time, and not only because we were too busy to read. */
+static bool rpc_is_silent(const struct rpc_conn *c)
+{
+	if (c->listener->ticks - c->heard_tick < LIMIT_RPC_HANDSHAKE_GRACE_MS / RPC_RETRY_MS)
+		return false;
+	return !conn_has_unread(c);
+}
+
+/* Returns whether a peer has connected and sent nothing, including unread data. */
+static bool rpc_is_mute(const struct rpc_conn *c)
+{
+	return !c->spoke && !conn_has_unread(c);
+}
+
+/* Labels are "ADDRESS:PORT". */
+static bool rpc_same_address(const struct rpc_conn *a, const struct rpc_conn *b)
+{
+	const char *port = strrchr(a->label, ':');
+
+	return port && !strncmp(a->label, b->label, (size_t)(port - a->label) + 1);
+}
+
+/* Finds the oldest silent connection of an address that has too many. A host of the cluster at the same address still
+ * gets in, because it sends data immediately. Returns NULL if no address has too many. */
+static struct rpc_conn *rpc_find_flood(const struct rpc_listener *l)
+{
+	for (struct rpc_conn *first = l->oldest; first; first = first->next_handshake) {
+		unsigned n = 0;
+
+		if (!rpc_is_mute(first))
+			continue;
+		for (const struct rpc_conn *c = first; c && n < LIMIT_RPC_HANDSHAKES_MUTE; c = c->next_handshake)
+			n += !c->spoke && rpc_same_address(first, c);
+		if (n == LIMIT_RPC_HANDSHAKES_MUTE)
+			return first;
+	}
+	return NULL;
+}
+
+/* Makes room for one more handshake, so that silent connections do not block others. */
+static bool rpc_make_room(struct rpc_listener *l)
+{
+	struct err err = {0};
+	struct rpc_conn *c;
+
+	if (l->handshakes < LIMIT_RPC_HANDSHAKES)
+		return true;
+	c = rpc_find_flood(l);
+	for (struct rpc_conn *at = l->oldest; at && !c; at = at->next_handshake)
+		c = rpc_is_silent(at) ? at : NULL;
+	if (!c)
+		return false;
+	err_set(&err, EBUSY, "%s sent nothing during its handshake while others were waiting", c->label);
+	rpc__conn_fail(c, -EBUSY, &err);
+	return true;
+}
+
+static void rpc_accept_waiting(struct rpc_listener *l)
+{
+	struct err err = {0};
+	struct rpc_conn *c;
+	int rc;
+
+	if (!l->waiting || l->closing)
+		return;
+	if (!rpc_make_room(l)) {
+		rpc_look_again(l, RPC_RETRY_MS);
+		return;
+	}
+	c = rpc_accept_one(l);
+	if (!c)
+		return;
+	if (!rpc_is_admitted(l, c)) {
+		rpc__conn_fail(c, -EACCES, NULL);
+		return;
+	}
+	if (l->clients > (l->tls ? LIMIT_RPC_CLIENTS : LIMIT_RPC_LOCAL_CLIENTS)) {
+		rpc_turn_away(c);
+		return;
+	}
+	if (l->tls) {
+		rpc__tcp_settings(&c->tcp);
+		rpc_handshake_begin(l, c);
+	}
+	l->cb(c, l->data);
+	if (c->state != RPC_CONNECTING)
+		return;
+	rc = rpc__conn_start(c, l->tls, true, l->cert_required, NULL, &err);
+	if (rc < 0)
+		rpc__conn_fail(c, rc, &err);
+}
+
+static void rpc_on_connection(uv_stream_t *stream, int status)
+{
+	struct rpc_listener *l = stream->data;
+
+	if (status < 0)
+		return;
+	l->waiting = true;
+	rpc_accept_waiting(l);
+}
+
+static struct rpc_listener *rpc_listener_new(uv_loop_t *loop, uint32_t kinds, rpc_accept_cb cb, void *data)
+{
+	struct rpc_listener *l = mem_alloc(sizeof(*l));
+
+	l->loop = loop;
+	l->kinds = kinds;
+	l->cb = cb;
+	l->data = data;
+	return l;
+}
+
+/* Both handles exist from here on, so an error closes them. */
+static void rpc_listener_handles_init(struct rpc_listener *l)
+{
+	uv_timer_init(l->loop, &l->timer);
+	l->handle.data = l->timer.data = l;
+	l->handles_open = 2;
+}
+
+/* A killed daemon leaves a socket file without a listener. */
+static int rpc_remove_stale(const struct sockaddr_un *address, struct err *err)
+{
+	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	const char *path = address->sun_path;
+	struct stat st;
+
+	if (lstat(path, &st) < 0)
+		return errno == ENOENT ? 0 : err_set(err, errno, "%s: %s", path, strerror(errno));
+	if (!S_ISSOCK(st.st_mode))
+		return err_set(err, EEXIST, "%s exists but is not a socket: move it away", path);
+	if (fd < 0)
+		return err_set(err, errno, "%s: %s", path, strerror(errno));
+	if (connect(fd, (const struct sockaddr *)address, sizeof(*address)) == 0 || errno == EAGAIN)
+		return err_set(err, EADDRINUSE, "%s: another daemon is already listening there", path);
+	if (errno != ECONNREFUSED)
+		return err_set(err, errno, "%s: %s", path, strerror(errno));
+	if (unlink(path) < 0)
+		return err_set(err, errno, "%s: %s", path, strerror(errno));
+	return 0;
+}
+
+static int rpc_unix_socket(const char *path, struct err *err)
+{
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+	_cleanup_close_ int fd = -1;
+	int rc;
+
+	if (strlen(path) >= sizeof(address.sun_path))
+		return err_set(err, ENAMETOOLONG, "socket path %s is too long", path);
+	strcpy(address.sun_path, path);
+	rc = rpc_remove_stale(&address, err);
+	if (rc < 0)
+		return rc;
+	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	/* Linux gives the file the mode of the socket, so it is never accessible to others, not even for a moment. */
+	if (fd < 0 || fchmod(fd, 0600) < 0 || bind(fd, (struct sockaddr *)&address, sizeof(address)) < 0)
+		return err_set(err, errno, "%s: %s", path, strerror(errno));
+	return TAKE_FD(fd);
+}
+
+int rpc_listen_unix(uv_loop_t *loop, const char *path, uint32_t kinds, rpc_accept_cb cb, void *data,
+		    struct rpc_listener **ret, struct err *err)
+{
+	struct rpc_listener *l;
+	int fd, rc;
+
+	fd = rpc_unix_socket(path, err);
+	if (fd < 0)
+		return fd;
+	l = rpc_listener_new(loop, kinds, cb, data);
+	l->path = str_dup(path);
+	rc = uv_pipe_init(loop, &l->pipe, 0);
+	if (rc < 0) {
+		close(fd);
+		unlink(path);
+		rpc_listener_maybe_free(l);
+		return err_set(err, -rc, "%s: %s", path, uv_strerror(rc));
+	}
+	rpc_listener_handles_init(l);
+	rc = uv_pipe_open(&l->pipe, fd);
+	if (rc < 0)
+		close(fd);
+	else
+		rc = uv_listen(&l->stream, RPC_BACKLOG, rpc_on_connection);
+	if (rc < 0) {
+		rpc_listener_close(l);
+		return err_set(err, -rc, "%s: %s", path, uv_strerror(rc));
+	}
+	*ret = l;
+	return 0;
+}
+
+int rpc_listen_tls(uv_loop_t *loop, const char *address, int port, struct tls_context *tls, bool client_cert_required,
+		   uint32_t kinds, rpc_accept_cb cb, void *data, struct rpc_listener **ret, struct err *err)
+{
+	struct sockaddr_storage bind_to = {0};
+	struct rpc_listener *l;
+	int rc;
+
+	if (uv_ip4_addr(address, port, (struct sockaddr_in *)&bind_to) < 0 &&
+	    uv_ip6_addr(address, port, (struct sockaddr_in6 *)&bind_to) < 0)
+		return err_set(err, EINVAL, "cannot listen on '%s': not an IP address", address);
+	l = rpc_listener_new(loop, kinds, cb, data);
+	l->tls = tls;
+	l->cert_required = client_cert_required;
+	rc = uv_tcp_init(loop, &l->tcp);
+	if (rc < 0) {
+		rpc_listener_maybe_free(l);
+		return err_set(err, -rc, "%s port %d: %s", address, port, uv_strerror(rc));
+	}
+	rpc_listener_handles_init(l);
+	rc = uv_tcp_bind(&l->tcp, (struct sockaddr *)&bind_to, 0);
+	if (rc == 0)
+		rc = uv_listen(&l->stream, RPC_BACKLOG, rpc_on_connection);
+	if (rc < 0) {
+		rpc_listener_close(l);
+		return err_set(err, -rc, "cannot listen on %s port %d: %s", address, port, uv_strerror(rc));
+	}
+	*ret = l;
+	return 0;
+}
+
+int rpc_listener_port(const struct rpc_listener *l)
+{
+	struct sockaddr_storage address = {0};
+	int len = sizeof(address);
+
+	if (!l->tls || uv_tcp_getsockname(&l->tcp, (struct sockaddr *)&address, &len) < 0)
+		return 0;
+	return ntohs(address.ss_family == AF_INET6 ? ((struct sockaddr_in6 *)&address)->sin6_port
+						   : ((struct sockaddr_in *)&address)->sin_port);
 }

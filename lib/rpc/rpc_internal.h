@@ -1,4 +1,4 @@
-/* Shared by rpc.c (a connection), rpc_write.c (its output), rpc_connect.c and rpc_listen.c. Internal. */
+/* Shared by rpc.c (connections and listeners) and rpc_connect.c (outgoing connections). */
 #pragma once
 
 #include "lib/base/limits.h"
@@ -64,30 +64,12 @@ int rpc__conn_start(struct rpc_conn *c, struct tls_context *tls, bool server, bo
 		    const char *expected_name, struct err *err);
 /* Ends the connection immediately with this error; on_close comes later. The first error counts. */
 void rpc__conn_fail(struct rpc_conn *c, int rc, const struct err *err);
-/* Like rpc__fail(), after telling the peer the reason. */
-void rpc__conn_refuse(struct rpc_conn *c, int rc, const struct err *err);
 void rpc__conn_set_timer(struct rpc_conn *c, uint64_t timeout_ms);
-/* Returns whether the kernel has data of the peer that a busy loop has not read yet. */
-bool rpc__conn_has_unread(const struct rpc_conn *c);
 /* Initializes all handles except the stream, which the caller has initialized. */
 void rpc__conn_handles_init(struct rpc_conn *c);
-/* While closing, continues to read (and drop) data until the peer's end. */
-void rpc__conn_read_on(struct rpc_conn *c);
 void rpc__conn_on_resolved(struct rpc_conn *c);
 /* For uv_close() of one of its handles. */
 void rpc__conn_handle_closed(uv_handle_t *handle);
 void rpc__conn_free_unstarted(struct rpc_conn *c);
-
-/* ---- rpc_write.c */
 void rpc__write_flush(struct rpc_conn *c);
-size_t rpc__write_queued(const struct rpc_conn *c);
-/* Adds a refusal to the queue, if possible. */
-void rpc__write_refusal(struct rpc_conn *c, const char *text);
-
-/* ---- rpc_listen.c */
-void rpc__listener_handshake_heard(struct rpc_conn *c);
-void rpc__listener_handshake_done(struct rpc_conn *c);
-/* Returns false if there are too many peers without a certificate. */
-bool rpc__listener_admit_anonymous(struct rpc_conn *c);
-void rpc__listener_conn_gone(struct rpc_conn *c);
 void rpc__tcp_settings(uv_tcp_t *tcp);

@@ -31,7 +31,6 @@ void cluster_verify(const struct verify_input *in, struct findings *out);
 /* Called by cluster_verify(). */
 void verify_backups(const struct verify_input *in, struct findings *out);
 void verify_firewall(const struct verify_input *in, struct findings *out);
-void verify_notify(const struct verify_input *in, struct findings *out);
 /* Adds a finding; takes over subject and remedy. */
 void findings_add(struct findings *f, Gantry__EventSeverity severity, const char *kind, char *subject, char *remedy,
 		  const char *fmt, ...) __attribute__((format(printf, 6, 7)));

@@ -142,6 +142,217 @@ void repo__free_list(char **list, size_t n)
 	free(list);
 }
 
+/* ---- The lists of chunks that are about to be deleted, or are damaged. */
+
+static int use_list(struct repo *repo, const char *path, repo_avoid_fn use, void *data, struct err *err)
+{
+	Gantry__RepositoryAvoid *list;
+	int rc = repo__get_record(repo, path, &gantry__repository_avoid__descriptor, &list, err);
+
+	if (rc == -ENOENT)
+		return 0;
+	if (rc == -EBADMSG)
+		err_set(err, EBADMSG, "repository '%s': '%s' is damaged; remove it when no sweep runs",
+			repo->address->name, path);
+	if (rc < 0)
+		return rc;
+	rc = use(data, path, list, err);
+	gantry__repository_avoid__free_unpacked(list, NULL);
+	return rc;
+}
+
+int repo__each_avoid(struct repo *repo, repo_avoid_fn use, void *data, struct err *err)
+{
+	char **paths;
+	size_t n;
+	int rc = repo__list(repo, "avoid", &paths, &n, err);
+
+	if (rc < 0)
+		return rc;
+	for (size_t i = 0; i < n && rc == 0; i++)
+		rc = use_list(repo, paths[i], use, data, err);
+	repo__free_list(paths, n);
+	return rc;
+}
+
+static int add_damaged(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
+{
+	if (list->damaged)
+		repo__add_names(data, &list->names);
+	return 0;
+}
+
+int repo_report_damage(struct repo *repo, const struct chunk_name *names, size_t n, struct err *err)
+{
+	_cleanup_free_ struct chunk_name *new = mem_alloc(n * sizeof(*new));
+	Gantry__RepositoryAvoid list = GANTRY__REPOSITORY_AVOID__INIT;
+	char id[UUID_CHARS + 1], path[REPO_PATH_CHARS];
+	struct name_set listed = {0};
+	int rc = repo__each_avoid(repo, add_damaged, &listed, err);
+
+	list.names.data = (uint8_t *)new;
+	for (size_t i = 0; i < n; i++) {
+		if (!name_set_add(&listed, &names[i]))
+			continue;
+		memcpy(list.names.data + list.names.len, &names[i], REPO_NAME_BYTES);
+		list.names.len += REPO_NAME_BYTES;
+	}
+	name_set_free(&listed);
+	if (rc < 0 || list.names.len == 0)
+		return rc;
+	repo__make_id(id);
+	snprintf(path, sizeof(path), "avoid/%s", id);
+	list.time_ms = repo__now_ms();
+	list.damaged = true;
+	return repo__put_record(repo, path, &list, err);
+}
+
+/* ---- Runs. runs/ID exists as long as the run does: it is written once, and whoever removes it ends the run. seen/ID
+ * is what the run says about itself. It has an object of its own because it is written again and again: that must not
+ * bring a run back that others have ended. */
+
+static void run_path(const struct repo *repo, const char *folder, char ret[REPO_PATH_CHARS])
+{
+	snprintf(ret, REPO_PATH_CHARS, "%s/%s", folder, repo->run->id);
+}
+
+static void run_free(struct repo_run *run)
+{
+	gantry__repository_run__free_unpacked(run->state, NULL);
+	name_set_free(&run->avoid);
+	name_set_free(&run->damaged);
+	name_set_free(&run->known);
+	pthread_mutex_destroy(&run->lock);
+	free(run);
+}
+
+static void run_unref(struct repo *repo)
+{
+	if (repo->run && --repo->run->users == 0)
+		run_free(repo->run);
+	repo->run = NULL;
+}
+
+static int write_state(struct repo *repo, const char *folder, struct err *err)
+{
+	Gantry__RepositoryRun now = *repo->run->state; /* other threads may read that */
+	char path[REPO_PATH_CHARS];
+
+	now.time_ms = repo__now_ms();
+	run_path(repo, folder, path);
+	return repo__put_record(repo, path, &now, err);
+}
+
+/* A list that is removed before it was read does not matter: nobody deletes its chunks any more. */
+static int avoid(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
+{
+	struct repo_run *run = data;
+
+	repo__add_names(list->damaged ? &run->damaged : &run->avoid, &list->names);
+	pb_string_append(&run->state->seen, &run->state->n_seen, path);
+	return 0;
+}
+
+/* What a run stores stays locked until the end of the next period. In each period chunks get other names, so that no
+ * backup ever depends on a chunk whose lock ends before its own: everything is stored again once in a period. */
+static void begin_period(const struct repo *repo)
+{
+	uint64_t length_ms = repo->mark->lock_days * UINT64_C(86400000);
+	uint64_t period = length_ms ? repo__now_ms() / length_ms : 0;
+
+	repo->run->first_round = (uint32_t)(period << 16);
+	repo->run->locked_until_ms = (period + 2) * length_ms;
+}
+
+uint64_t repo_locked_until(const struct repo *repo)
+{
+	return repo->run->locked_until_ms;
+}
+
+static int begin(struct repo *repo, const char *who, bool writes, struct err *err)
+{
+	int rc;
+
+	run_unref(repo);
+	repo->run = mem_alloc(sizeof(*repo->run));
+	repo->run->users = 1;
+	pthread_mutex_init(&repo->run->lock, NULL);
+	repo->run->state = PB_NEW(Gantry__RepositoryRun, gantry__repository_run__init);
+	pb_set_string(&repo->run->state->who, who);
+	repo__make_id(repo->run->id);
+	begin_period(repo);
+	rc = write_state(repo, "runs", err);
+	/* Only now, when every sweep knows about the run. */
+	if (rc == 0 && writes)
+		rc = repo__each_avoid(repo, avoid, repo->run, err);
+	if (rc == 0)
+		rc = write_state(repo, "seen", err);
+	if (rc < 0)
+		repo_run_end(repo, NULL);
+	return rc;
+}
+
+int repo_run_begin(struct repo *repo, const char *who, struct err *err)
+{
+	return begin(repo, who, true, err);
+}
+
+int repo_run_begin_reading(struct repo *repo, const char *who, struct err *err)
+{
+	return begin(repo, who, false, err);
+}
+
+int repo__run_check(struct repo *repo, struct err *err)
+{
+	char path[REPO_PATH_CHARS];
+	int rc;
+
+	run_path(repo, "runs", path);
+	rc = repo->store->ops->exists(repo->store, path, NULL, err);
+	if (rc == -ENOENT && MUTANT(publish_unchecked))
+		return 0;
+	if (rc == -ENOENT)
+		rc = err_set(err, ESTALE,
+			     "this run was taken for dead, as it was silent for a day; check the clocks of the hosts");
+	return repo__error(repo, rc, err);
+}
+
+int repo_run_renew(struct repo *repo, struct err *err)
+{
+	int rc = repo__run_check(repo, err);
+
+	return rc < 0 ? rc : write_state(repo, "seen", err);
+}
+
+int repo_run_end(struct repo *repo, struct err *err)
+{
+	char path[REPO_PATH_CHARS];
+	int rc = 0;
+
+	if (repo->run && !repo->run->unsure) {
+		run_path(repo, "runs", path);
+		rc = repo->store->ops->remove(repo->store, path, err);
+		run_path(repo, "seen", path);
+		if (rc == 0)
+			rc = repo->store->ops->remove(repo->store, path, err);
+	}
+	run_unref(repo);
+	return repo__error(repo, rc, err);
+}
+
+void repo__set_known(struct repo *repo, const struct chunk_name *names, size_t n)
+{
+	pthread_mutex_lock(&repo->run->lock);
+	for (size_t i = 0; i < n; i++)
+		name_set_add(&repo->run->known, &names[i]);
+	pthread_mutex_unlock(&repo->run->lock);
+}
+
+bool repo_may_reuse(const struct repo *repo, const struct chunk_name *name)
+{
+	return !name_set_has(&repo->run->avoid, name) && !name_set_has(&repo->run->damaged, name);
+}
+
 /* ---- opening ---- */
 
 static int find_any(void *data, const char *name, uint64_t size)
@@ -303,7 +514,7 @@ void repo_close(struct repo *repo)
 {
 	if (!repo)
 		return;
-	repo__run_unref(repo);
+	run_unref(repo);
 	repo->store->ops->close(repo->store);
 	OPENSSL_cleanse(repo->address->key.data, repo->address->key.len);
 	gantry__repository__free_unpacked(repo->address, NULL);

@@ -1,4 +1,4 @@
-/* Shared by the files that implement repo.h: repo.c (opening, chunks), disk_index.c, repo_backups.c, repo_runs.c and
+/* Shared by the files that implement repo.h: repo.c (opening, runs, chunks), disk_index.c, repo_backups.c and
  * repo_sweep.c.
  * docs/internals/repository.md has the format. */
 #pragma once
@@ -73,4 +73,3 @@ int repo__each_avoid(struct repo *repo, repo_avoid_fn use, void *data, struct er
 void repo__set_known(struct repo *repo, const struct chunk_name *names, size_t n);
 /* -ESTALE: others have ended the run. */
 int repo__run_check(struct repo *repo, struct err *err);
-void repo__run_unref(struct repo *repo);

@@ -4,7 +4,9 @@
  * hash, so that servers refuse a damaged object. */
 #include "storage/backup/store_s3.h"
 
+#include <curl/curl.h>
 #include <errno.h>
+#include <libxml/parser.h>
 #include <openssl/evp.h>
 #include <openssl/sha.h>
 #include <stdbool.h>
@@ -12,10 +14,32 @@
 #include <string.h>
 #include <time.h>
 
-#include "storage/backup/store_s3_internal.h"
-#include "lib/cluster/repository_kind.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/cluster/repository_kind.h"
+#include "storage/backup/repo_store.h"
+
+struct store_s3 {
+	struct store store;
+	struct store_ops ops; /* with the list_lag_s of this server */
+	CURL *curl;	      /* keeps its connection between requests */
+	char *server;	      /* "HOST:PORT" for messages */
+	char *bucket;	      /* "https://HOST:PORT/BUCKET" */
+	char *prefix;	      /* of the objects' keys: empty, or ends with '/' */
+	char *signer;	      /* for libcurl: "aws:amz:REGION:s3" */
+	char *access_key, *secret_key;
+	bool answered; /* the server has answered once, so that it is worth waiting for */
+};
+
+struct s3_request {
+	const char *verb, *what; /* for messages: "cannot VERB WHAT" */
+	const char *method;	 /* NULL: GET */
+	const char *name;	 /* of the object; NULL: the bucket */
+	const char *query;	 /* encoded; NULL: none */
+	const void *body;
+	size_t body_len;
+	size_t max; /* size of the answer's body */
+};
 
 #define S3_REGION "us-east-1"
 #define S3_RETRY_FIRST_MS 250
@@ -63,7 +87,8 @@ static int64_t now_ms(void)
 	return (int64_t)ts.tv_sec * 1000 + ts.tv_nsec / 1000000;
 }
 
-void s3__encode(struct buf *to, const char *text, const char *keep)
+/* Encodes everything but letters, digits, "-_.~" and the characters of keep, as signatures require it. */
+static void s3_encode(struct buf *to, const char *text, const char *keep)
 {
 	static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.~";
 
@@ -73,7 +98,8 @@ void s3__encode(struct buf *to, const char *text, const char *keep)
 
 /* ---- Answers are XML documents. */
 
-xmlDoc *s3__parse(const struct buf *text, size_t begin)
+/* Parses an answer; NULL: it is no valid XML. Owner: caller, xmlFreeDoc(). */
+static xmlDoc *s3_parse(const struct buf *text, size_t begin)
 {
 	/* No options that expand entities, load DTDs or lift libxml2's limits. */
 	xmlDoc *doc = xmlReadMemory((const char *)text->data + begin, (int)(text->len - begin), NULL, NULL,
@@ -86,7 +112,9 @@ xmlDoc *s3__parse(const struct buf *text, size_t begin)
 	return doc;
 }
 
-char *s3__text(const xmlNode *node, const char *name)
+/* Returns the text of a child element, "" if there is none. It may be printed on a terminal, and no key of ours has
+ * control characters, so they are replaced. Owner: caller. */
+static char *s3_text(const xmlNode *node, const char *name)
 {
 	const xmlNode *child = node->children;
 
@@ -142,9 +170,9 @@ static int s3_fail_connection(const struct store_s3 *s, const struct s3_request 
 static int s3_fail_status(const struct store_s3 *s, const struct s3_request *r, long status, const struct s3_answer *a,
 			  struct err *err)
 {
-	xmlDoc *doc = s3__parse(a->body, a->begin);
-	_cleanup_free_ char *code = doc ? s3__text(xmlDocGetRootElement(doc), "Code") : str_dup("");
-	_cleanup_free_ char *message = doc ? s3__text(xmlDocGetRootElement(doc), "Message") : str_dup("");
+	xmlDoc *doc = s3_parse(a->body, a->begin);
+	_cleanup_free_ char *code = doc ? s3_text(xmlDocGetRootElement(doc), "Code") : str_dup("");
+	_cleanup_free_ char *message = doc ? s3_text(xmlDocGetRootElement(doc), "Message") : str_dup("");
 	_cleanup_free_ char *reason =
 		*code ? str_printf("%.40s: %.150s", code, message) : str_printf("HTTP status %ld", status);
 	struct s3_error e = {.errnum = EIO};
@@ -210,8 +238,8 @@ static void s3_prepare(struct store_s3 *s, const struct s3_request *r, struct s3
 	buf_printf(&url, "%s", s->bucket);
 	if (r->name) {
 		buf_printf(&url, "/");
-		s3__encode(&url, s->prefix, "/");
-		s3__encode(&url, r->name, "/");
+		s3_encode(&url, s->prefix, "/");
+		s3_encode(&url, r->name, "/");
 	}
 	if (r->query)
 		buf_printf(&url, "?%s", r->query);
@@ -270,7 +298,8 @@ static int s3_try(struct store_s3 *s, const struct s3_request *r, struct buf *bo
 	return rc;
 }
 
-int s3__do(struct store_s3 *s, const struct s3_request *r, struct buf *body, struct err *err)
+/* Sends a request, also again if the server is busy. Appends the answer to body. */
+static int s3_do(struct store_s3 *s, const struct s3_request *r, struct buf *body, struct err *err)
 {
 	int64_t until = now_ms() + store_s3_patience.retry_ms;
 	int64_t wait_ms = S3_RETRY_FIRST_MS;
@@ -286,20 +315,242 @@ int s3__do(struct store_s3 *s, const struct s3_request *r, struct buf *body, str
 	}
 }
 
+/* ---- Object locks. A bucket with locks keeps every version of an object. DELETE without a version only hides the
+ * object, and PUT adds a version, so that whoever has the access key can hide backups or replace them, but not destroy
+ * them: removing the newer versions brings them back. */
+
+#define PROBE_NAME "probe/lock"
+#define PROBE_LOCK_S 60
+
+/* ---- one version */
+
+static int remove_version(struct store_s3 *s, const char *name, const char *version, struct err *err)
+{
+	struct buf query = {0}, answer = {0};
+	int rc;
+
+	buf_printf(&query, "versionId=");
+	s3_encode(&query, version, "");
+	rc = s3_do(s,
+		   &(struct s3_request){.verb = "delete a version of",
+					.what = name,
+					.method = "DELETE",
+					.name = name,
+					.query = buf_str(&query),
+					.max = LIMIT_S3_ERROR_BYTES},
+		   &answer, err);
+	buf_free(&query);
+	buf_free(&answer);
+	return rc;
+}
+
+static int prove_lock(struct store *store, struct err *err)
+{
+	static const char text[] = "proves that this bucket locks objects";
+	struct store_s3 *s = (struct store_s3 *)store;
+	_cleanup_free_ char *version = NULL;
+	struct curl_header *header;
+	int rc;
+
+	store->lock_until_s = (uint64_t)time(NULL) + PROBE_LOCK_S;
+	rc = store->ops->put(store, PROBE_NAME, text, strlen(text), err);
+	store->lock_until_s = 0;
+	if (rc < 0)
+		return err_prefix(err, rc, "the bucket may have no object locks");
+	if (curl_easy_header(s->curl, "x-amz-version-id", 0, CURLH_HEADER, -1, &header) == CURLHE_OK)
+		version = str_dup(header->value);
+	rc = version ? remove_version(s, PROBE_NAME, version, err) : 0;
+	store->ops->remove(store, PROBE_NAME, NULL);
+	if (rc == -EACCES)
+		return 0;
+	return rc < 0 ? rc
+		      : err_set(err, ENOTSUP,
+				"the bucket does not lock objects: create one with object locks, which cannot be "
+				"turned on later on most servers");
+}
+
+/* ---- all versions */
+
+struct version {
+	char *name; /* of the object, without the prefix */
+	char *id;
+	uint64_t time_s;
+	bool is_marker; /* the object was deleted then */
+};
+
+struct versions {
+	struct version *list;
+	size_t n;
+};
+
+static void versions_free(struct versions *v)
+{
+	for (size_t i = 0; i < v->n; i++) {
+		free(v->list[i].name);
+		free(v->list[i].id);
+	}
+	free(v->list);
+}
+
+static void add_versions(const struct store_s3 *s, const xmlDoc *page, struct versions *ret)
+{
+	size_t prefix_len = strlen(s->prefix);
+
+	for (const xmlNode *n = xmlDocGetRootElement(page)->children; n; n = n->next) {
+		bool is_marker = strcmp((const char *)n->name, "DeleteMarker") == 0;
+		struct tm tm = {0};
+
+		if (!is_marker && strcmp((const char *)n->name, "Version") != 0)
+			continue;
+		_cleanup_free_ char *key = s3_text(n, "Key");
+		_cleanup_free_ char *time = s3_text(n, "LastModified");
+		if (strncmp(key, s->prefix, prefix_len) != 0 || !strptime(time, "%Y-%m-%dT%H:%M:%S", &tm))
+			continue;
+		ret->list = mem_realloc(ret->list, mem_room(ret->n + 1) * sizeof(*ret->list));
+		ret->list[ret->n++] = (struct version){.name = str_dup(key + prefix_len),
+						       .id = s3_text(n, "VersionId"),
+						       .time_s = (uint64_t)timegm(&tm),
+						       .is_marker = is_marker};
+	}
+}
+
+/* Lists the versions of all objects of the repository. */
+static int list_versions(struct store_s3 *s, struct versions *ret, struct err *err)
+{
+	_cleanup_free_ char *key = str_dup(""), *id = str_dup("");
+	bool more = true;
+	int rc = 0;
+
+	while (more && rc == 0) {
+		struct buf query = {0}, answer = {0};
+		xmlDoc *page = NULL;
+
+		buf_printf(&query, "key-marker=");
+		s3_encode(&query, key, "");
+		buf_printf(&query, "&prefix=");
+		s3_encode(&query, s->prefix, "");
+		if (*id) {
+			buf_printf(&query, "&version-id-marker=");
+			s3_encode(&query, id, "");
+		}
+		buf_printf(&query, "&versions=");
+		rc = s3_do(s,
+			   &(struct s3_request){.verb = "list",
+						.what = "versions of objects",
+						.query = buf_str(&query),
+						.max = LIMIT_S3_LIST_BYTES},
+			   &answer, err);
+		if (rc == 0)
+			page = s3_parse(&answer, 0);
+		if (page) {
+			_cleanup_free_ char *truncated = s3_text(xmlDocGetRootElement(page), "IsTruncated");
+			_cleanup_free_ char *last = key;
+
+			add_versions(s, page, ret);
+			key = s3_text(xmlDocGetRootElement(page), "NextKeyMarker");
+			free(id);
+			id = s3_text(xmlDocGetRootElement(page), "NextVersionIdMarker");
+			more = strcmp(truncated, "true") == 0;
+			if (more && strcmp(key, last) == 0 && !*id)
+				rc = err_set(err, EPROTO, "%.200s: the server repeats a part of its list of versions",
+					     s->server);
+			xmlFreeDoc(page);
+		} else if (rc == 0) {
+			rc = err_set(err, EPROTO, "%.200s: the server's list of versions is not valid XML", s->server);
+		}
+		buf_free(&query);
+		buf_free(&answer);
+	}
+	return rc;
+}
+
+/* By name; of each object the newest version first, and the deletion of a version before it. */
+static int by_name_and_time(const void *a, const void *b)
+{
+	const struct version *x = a, *y = b;
+	int order = strcmp(x->name, y->name);
+
+	if (order || (x->time_s == y->time_s && x->is_marker == y->is_marker))
+		return order;
+	return x->time_s == y->time_s ? y->is_marker - x->is_marker : x->time_s < y->time_s ? 1 : -1;
+}
+
+/* Stores an old version again, because a newer one is locked, too. */
+static int store_again(struct store_s3 *s, const struct version *old, struct err *err)
+{
+	struct buf query = {0}, content = {0};
+	int rc;
+
+	buf_printf(&query, "versionId=");
+	s3_encode(&query, old->id, "");
+	rc = s3_do(s,
+		   &(struct s3_request){.verb = "read an old version of",
+					.what = old->name,
+					.name = old->name,
+					.query = buf_str(&query),
+					.max = 2 * LIMIT_REPO_RECORD_BYTES},
+		   &content, err);
+	if (rc == 0)
+		rc = s->store.ops->put(&s->store, old->name, content.data, content.len, err);
+	buf_free(&query);
+	buf_free(&content);
+	return rc;
+}
+
+/* Makes the version of that time the current one. v: all versions of an object. */
+static int recover_one(struct store_s3 *s, const struct version *v, size_t n, uint64_t since_s, uint64_t *ret_n,
+		       struct err *err)
+{
+	bool is_locked = false;
+	size_t newer = 0;
+
+	while (newer < n && v[newer].time_s > since_s)
+		newer++;
+	if (newer == 0 || newer == n || v[newer].is_marker)
+		return 0;
+	for (size_t i = 0; i < newer; i++) {
+		int rc = remove_version(s, v[i].name, v[i].id, err);
+
+		if (rc < 0 && rc != -EACCES)
+			return rc;
+		is_locked |= rc < 0;
+	}
+	++*ret_n;
+	return is_locked ? store_again(s, &v[newer], err) : 0;
+}
+
+static int s3_recover(struct store *store, uint64_t since_s, uint64_t *ret_n, struct err *err)
+{
+	struct store_s3 *s = (struct store_s3 *)store;
+	struct versions v = {0};
+	int rc = list_versions(s, &v, err);
+
+	*ret_n = 0;
+	if (v.n)
+		qsort(v.list, v.n, sizeof(*v.list), by_name_and_time);
+	for (size_t i = 0, end; i < v.n && rc == 0; i = end) {
+		for (end = i + 1; end < v.n && strcmp(v.list[end].name, v.list[i].name) == 0;)
+			end++;
+		rc = recover_one(s, v.list + i, end - i, since_s, ret_n, err);
+	}
+	versions_free(&v);
+	return rc;
+}
+
 /* ---- The store's functions */
 
 static int s3_put(struct store *store, const char *name, const void *data, size_t len, struct err *err)
 {
 	struct buf answer = {0};
-	int rc = s3__do((struct store_s3 *)store,
-			&(struct s3_request){.verb = "store",
-					     .what = name,
-					     .method = "PUT",
-					     .name = name,
-					     .body = len > 0 ? data : "",
-					     .body_len = len,
-					     .max = LIMIT_S3_ERROR_BYTES},
-			&answer, err);
+	int rc = s3_do((struct store_s3 *)store,
+		       &(struct s3_request){.verb = "store",
+					    .what = name,
+					    .method = "PUT",
+					    .name = name,
+					    .body = len > 0 ? data : "",
+					    .body_len = len,
+					    .max = LIMIT_S3_ERROR_BYTES},
+		       &answer, err);
 
 	buf_free(&answer);
 	return rc;
@@ -307,8 +558,8 @@ static int s3_put(struct store *store, const char *name, const void *data, size_
 
 static int s3_get(struct store *store, const char *name, size_t max, struct buf *ret, struct err *err)
 {
-	return s3__do((struct store_s3 *)store,
-		      &(struct s3_request){.verb = "read", .what = name, .name = name, .max = max}, ret, err);
+	return s3_do((struct store_s3 *)store,
+		     &(struct s3_request){.verb = "read", .what = name, .name = name, .max = max}, ret, err);
 }
 
 static int s3_exists(struct store *store, const char *name, uint64_t *ret_size, struct err *err)
@@ -316,8 +567,8 @@ static int s3_exists(struct store *store, const char *name, uint64_t *ret_size, 
 	struct store_s3 *s = (struct store_s3 *)store;
 	struct buf answer = {0};
 	curl_off_t size = 0;
-	int rc = s3__do(s, &(struct s3_request){.verb = "find", .what = name, .method = "HEAD", .name = name}, &answer,
-			err);
+	int rc = s3_do(s, &(struct s3_request){.verb = "find", .what = name, .method = "HEAD", .name = name}, &answer,
+		       err);
 
 	if (rc == 0 && curl_easy_getinfo(s->curl, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &size) == CURLE_OK && ret_size)
 		*ret_size = size > 0 ? (uint64_t)size : 0;
@@ -328,7 +579,7 @@ static int s3_exists(struct store *store, const char *name, uint64_t *ret_size, 
 static int s3_remove(struct store *store, const char *name, struct err *err)
 {
 	struct buf answer = {0};
-	int rc = s3__do(
+	int rc = s3_do(
 		(struct store_s3 *)store,
 		&(struct s3_request){
 			.verb = "delete", .what = name, .method = "DELETE", .name = name, .max = LIMIT_S3_ERROR_BYTES},
@@ -349,15 +600,15 @@ static int s3_list_page(struct store_s3 *s, const char *folder, const char *mark
 		r.what = strrchr(s->bucket, '/') + 1;
 	}
 	buf_printf(&query, "marker=");
-	s3__encode(&query, marker, "");
+	s3_encode(&query, marker, "");
 	buf_printf(&query, "&prefix=");
-	s3__encode(&query, s->prefix, "");
-	s3__encode(&query, folder, "");
+	s3_encode(&query, s->prefix, "");
+	s3_encode(&query, folder, "");
 	buf_printf(&query, *folder ? "%%2F" : "");
 	r.query = buf_str(&query);
-	int rc = s3__do(s, &r, &answer, err);
+	int rc = s3_do(s, &r, &answer, err);
 	if (rc == 0) {
-		*ret = s3__parse(&answer, 0);
+		*ret = s3_parse(&answer, 0);
 		if (!*ret)
 			rc = err_set(err, EPROTO,
 				     "%.200s: the server's list of objects is not valid XML; check the address",
@@ -378,8 +629,8 @@ static int s3_list_add(const struct store_s3 *s, const xmlDoc *page, char **mark
 	for (const xmlNode *n = xmlDocGetRootElement(page)->children; n && rc == 0; n = n->next) {
 		if (n->type != XML_ELEMENT_NODE || strcmp((const char *)n->name, "Contents") != 0)
 			continue;
-		_cleanup_free_ char *key = s3__text(n, "Key");
-		_cleanup_free_ char *size = s3__text(n, "Size");
+		_cleanup_free_ char *key = s3_text(n, "Key");
+		_cleanup_free_ char *size = s3_text(n, "Size");
 		if (strncmp(key, s->prefix, prefix_len) == 0)
 			rc = add(data, key + prefix_len, strtoull(size, NULL, 10));
 		str_set(marker, key);
@@ -402,7 +653,7 @@ static int s3_list(struct store *store, const char *folder, int (*add)(void *dat
 		rc = s3_list_page(s, folder, marker, &page, err);
 		if (rc < 0)
 			break;
-		_cleanup_free_ char *truncated = s3__text(xmlDocGetRootElement(page), "IsTruncated");
+		_cleanup_free_ char *truncated = s3_text(xmlDocGetRootElement(page), "IsTruncated");
 		more = strcmp(truncated, "true") == 0;
 		rc = s3_list_add(s, page, &marker, add, data);
 		xmlFreeDoc(page);
@@ -434,8 +685,8 @@ static const struct store_ops s3_ops = {
 	.exists = s3_exists,
 	.remove = s3_remove,
 	.list = s3_list,
-	.prove_lock = s3__prove_lock,
-	.recover = s3__recover,
+	.prove_lock = prove_lock,
+	.recover = s3_recover,
 };
 
 /* Returns the beginning of all keys for the rest of an address: "", "/" or "/PREFIX", maybe with a last '/'. */

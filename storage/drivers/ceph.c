@@ -8,13 +8,14 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "lib/cluster/ceph_place.h"
-#include "lib/cluster/pool_kind.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/fault.h"
+#include "lib/base/limits.h"
 #include "lib/base/paths.h"
+#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/pool_kind.h"
 #include "lib/pb/pb.h"
 #include "storage/drivers/ceph.h"
 #include "storage/pool_mark.h"
@@ -186,6 +187,229 @@ static int stream_read(struct pool_fs *fs, uint64_t offset, void *into, size_t m
 	return n < 0 ? ceph__error(err, (int)n, "read it") : 0;
 }
 
+/* ---- Linked clones by Ceph: images whose content begins as a snapshot of another one. Each has a
+ * snapshot of its own there, which is removed with it. */
+
+#define SNAPSHOTS_MAX 4096
+
+/* A snapshot that is the begin of a clone is protected. -EBUSY: the clone exists. */
+static int drop_snapshot(struct ceph *c, rbd_image_t image, const char *snapshot)
+{
+	int rc = c->lib->rbd_snap_unprotect(image, snapshot);
+
+	/* -EINVAL: it is not protected. */
+	if (rc == 0 || rc == -EINVAL)
+		rc = c->lib->rbd_snap_remove(image, snapshot);
+	return rc == -ENOENT ? 0 : rc;
+}
+
+/* As volume_ops.clone(). */
+static int ceph_clone(struct ceph *c, const char *base, const char *name, struct err *err)
+{
+	rbd_image_options_t options;
+	rbd_image_t image;
+	int rc = ceph__open_image(c, base, true, &image, err);
+
+	if (rc < 0)
+		return rc;
+	/* An attempt that was cut short has left one, which may be older than the content. */
+	rc = drop_snapshot(c, image, name);
+	if (rc == 0)
+		rc = c->lib->rbd_snap_create(image, name);
+	if (rc == 0)
+		rc = c->lib->rbd_snap_protect(image, name);
+	c->lib->rbd_image_options_create(&options);
+	if (rc == 0)
+		rc = c->lib->rbd_clone3(c->io, base, name, c->io, name, options);
+	c->lib->rbd_image_options_destroy(options);
+	c->lib->rbd_close(image);
+	return rc < 0 ? ceph__error(err, rc, "clone its backing volume") : 0;
+}
+
+/* Removes all snapshots of the open image. */
+static int drop_snapshots(struct ceph *c, rbd_image_t image)
+{
+	rbd_snap_info_t *snapshots = mem_alloc(SNAPSHOTS_MAX * sizeof(*snapshots));
+	int max = SNAPSHOTS_MAX, n = c->lib->rbd_snap_list(image, snapshots, &max), rc = n < 0 ? n : 0;
+
+	for (int i = 0; i < n && rc == 0; i++)
+		rc = drop_snapshot(c, image, snapshots[i].name);
+	if (n > 0)
+		c->lib->rbd_snap_list_end(snapshots);
+	free(snapshots);
+	return rc;
+}
+
+/* Returns the image that this one is a clone of, and the snapshot there. Owner of both: caller. NULL: none. */
+static char *parent_of(struct ceph *c, rbd_image_t image, char **ret_snapshot)
+{
+	rbd_linked_image_spec_t parent;
+	rbd_snap_spec_t snapshot;
+	char *name;
+
+	if (c->lib->rbd_get_parent(image, &parent, &snapshot) < 0)
+		return NULL;
+	name = str_dup(parent.image_name);
+	*ret_snapshot = str_dup(snapshot.name);
+	c->lib->rbd_linked_image_spec_cleanup(&parent);
+	c->lib->rbd_snap_spec_cleanup(&snapshot);
+	return name;
+}
+
+/* Removes the image with its snapshots, and the one that it stands on. -EBUSY: it is open. */
+static int remove_image(struct ceph *c, const char *name, struct err *err)
+{
+	_cleanup_free_ char *snapshot = NULL, *parent = NULL;
+	rbd_image_t image;
+	int rc = ceph__open_image(c, name, true, &image, err);
+
+	if (rc < 0)
+		return rc;
+	parent = parent_of(c, image, &snapshot);
+	rc = drop_snapshots(c, image);
+	c->lib->rbd_close(image);
+	if (rc < 0)
+		return ceph__error(err, rc, "remove its snapshots");
+	rc = c->lib->rbd_remove(c->io, name);
+	if (rc < 0)
+		return ceph__error(err, rc, "remove it");
+	/* If this is cut short, the snapshot goes with its image. */
+	if (parent && ceph__open_image(c, parent, true, &image, NULL) == 0) {
+		drop_snapshot(c, image, snapshot);
+		c->lib->rbd_close(image);
+	}
+	return 0;
+}
+
+/* ---- Records */
+
+int ceph__record_put(struct ceph *c, const char *folder, const char *key, const void *data, size_t len,
+		     enum ceph_put how, struct err *err)
+{
+	const struct ceph_lib *lib = c->lib;
+	rados_write_op_t op = lib->rados_create_write_op();
+	const char *value = data;
+	int rc;
+
+	if (how == CEPH_PUT_ANY)
+		lib->rados_write_op_create(op, LIBRADOS_CREATE_IDEMPOTENT, NULL);
+	else /* A missing record counts as an empty one. */
+		lib->rados_write_op_omap_cmp(
+			op, key, how == CEPH_PUT_NEW ? LIBRADOS_CMPXATTR_OP_EQ : LIBRADOS_CMPXATTR_OP_GT, "", 0, NULL);
+	lib->rados_write_op_omap_set(op, &key, &value, &len, 1);
+	rc = lib->rados_write_op_operate2(op, c->io, folder, NULL, LIBRADOS_OPERATION_NOFLAG);
+	lib->rados_release_write_op(op);
+	if (rc == -ECANCELED)
+		rc = how == CEPH_PUT_NEW ? -EEXIST : -ENOENT;
+	return rc < 0 ? ceph__error(err, rc, "write it") : 0;
+}
+
+static int record_get(struct ceph *c, const char *folder, const char *key, size_t max, struct buf *ret, struct err *err)
+{
+	rados_read_op_t op = c->lib->rados_create_read_op();
+	char *found = NULL, *value = NULL;
+	rados_omap_iter_t records;
+	size_t len = 0;
+	int rc;
+
+	c->lib->rados_read_op_omap_get_vals_by_keys(op, &key, 1, &records, NULL);
+	rc = c->lib->rados_read_op_operate(op, c->io, folder, LIBRADOS_OPERATION_NOFLAG);
+	if (rc == 0)
+		rc = c->lib->rados_omap_get_next(records, &found, &value, &len);
+	if (rc == 0 && !found)
+		rc = -ENOENT;
+	if (rc == 0)
+		buf_append(ret, value, len < max ? len : max);
+	c->lib->rados_omap_get_end(records);
+	c->lib->rados_release_read_op(op);
+	return rc < 0 ? ceph__error(err, rc, "read it") : 0;
+}
+
+int ceph__record_remove(struct ceph *c, const char *folder, const char *key, struct err *err)
+{
+	rados_write_op_t op = c->lib->rados_create_write_op();
+	int rc;
+
+	c->lib->rados_write_op_omap_cmp(op, key, LIBRADOS_CMPXATTR_OP_GT, "", 0, NULL);
+	c->lib->rados_write_op_omap_rm_keys(op, &key, 1);
+	rc = c->lib->rados_write_op_operate2(op, c->io, folder, NULL, LIBRADOS_OPERATION_NOFLAG);
+	c->lib->rados_release_write_op(op);
+	return rc < 0 ? ceph__error(err, rc == -ECANCELED ? -ENOENT : rc, "remove it") : 0;
+}
+
+/* Calls each() for the records behind `after`, as many as one answer of Ceph has. */
+static int list_some(struct ceph *c, const char *folder, char **after, bool *ret_more,
+		     int (*each)(void *data, const char *key, const char *value, size_t len), void *data)
+{
+	rados_read_op_t op = c->lib->rados_create_read_op();
+	char *key = NULL, *value = NULL;
+	unsigned char more = 0;
+	rados_omap_iter_t records;
+	size_t len = 0;
+	int rc;
+
+	c->lib->rados_read_op_omap_get_vals2(op, *after, "", LIMIT_POOL_FOLDER_ENTRIES, &records, &more, NULL);
+	rc = c->lib->rados_read_op_operate(op, c->io, folder, LIBRADOS_OPERATION_NOFLAG);
+	while (rc == 0 && (rc = c->lib->rados_omap_get_next(records, &key, &value, &len)) == 0 && key) {
+		str_set(after, key);
+		rc = each(data, key, value, len);
+	}
+	c->lib->rados_omap_get_end(records);
+	c->lib->rados_release_read_op(op);
+	*ret_more = more;
+	return rc;
+}
+
+int ceph__record_list(struct ceph *c, const char *folder,
+		      int (*each)(void *data, const char *key, const char *value, size_t len), void *data,
+		      struct err *err)
+{
+	char *after = str_dup("");
+	bool more = true;
+	int rc = 0;
+
+	while (rc == 0 && more)
+		rc = list_some(c, folder, &after, &more, each, data);
+	free(after);
+	return rc < 0 ? ceph__error(err, rc, "list it") : 0;
+}
+
+/* -EEXIST */
+static int folder_make(struct ceph *c, const char *folder, struct err *err)
+{
+	rados_write_op_t op = c->lib->rados_create_write_op();
+	int rc;
+
+	c->lib->rados_write_op_create(op, LIBRADOS_CREATE_EXCLUSIVE, NULL);
+	rc = c->lib->rados_write_op_operate2(op, c->io, folder, NULL, LIBRADOS_OPERATION_NOFLAG);
+	c->lib->rados_release_write_op(op);
+	return rc < 0 ? ceph__error(err, rc, "create it") : 0;
+}
+
+static int any(void *data, const char *key, const char *value, size_t len)
+{
+	return -ENOTEMPTY;
+}
+
+/* -ENOENT, -ENOTEMPTY */
+static int folder_remove(struct ceph *c, const char *folder, struct err *err)
+{
+	int rc = ceph__record_list(c, folder, any, NULL, err);
+	rados_write_op_t op;
+
+	if (rc < 0)
+		return rc;
+	/* Unless somebody has put something into it meanwhile. */
+	op = c->lib->rados_create_write_op();
+	c->lib->rados_write_op_assert_version(op, c->lib->rados_get_last_version(c->io));
+	c->lib->rados_write_op_remove(op);
+	rc = c->lib->rados_write_op_operate2(op, c->io, folder, NULL, LIBRADOS_OPERATION_NOFLAG);
+	c->lib->rados_release_write_op(op);
+	if (rc == -ERANGE || rc == -EOVERFLOW)
+		rc = -ENOTEMPTY;
+	return rc < 0 ? ceph__error(err, rc, "remove it") : 0;
+}
+
 /* ---- small files. One in a folder is a record, any other one an image. ---- */
 
 /* Returns the key of the record; NULL: it is an image. *ret_folder: owned by the caller. */
@@ -219,19 +443,19 @@ static int ceph_read(struct pool_fs *fs, const char *name, size_t max, struct bu
 	_cleanup_free_ char *folder = NULL;
 	const char *key = split(name, &folder);
 
-	return key ? ceph__record_get(ceph(fs), folder, key, max, ret, err) : image_read(ceph(fs), name, max, ret, err);
+	return key ? record_get(ceph(fs), folder, key, max, ret, err) : image_read(ceph(fs), name, max, ret, err);
 }
 
 /* No domain uses the image. A program that was killed, here or with its host, counts as a user for 30 s. */
 static int image_remove(struct ceph *c, const char *name, struct err *err)
 {
-	int rc = ceph__remove_image(c, name, err);
+	int rc = remove_image(c, name, err);
 
 	if (rc == -EBUSY && ceph__shut_out(c, name, false, err) == 0)
-		rc = ceph__remove_image(c, name, err);
+		rc = remove_image(c, name, err);
 	for (unsigned waited = 0; rc == -EBUSY && waited < CLOSED_WITHIN_MS; waited += TRY_EVERY_MS) {
 		command_pause(TRY_EVERY_MS);
-		rc = ceph__remove_image(c, name, err);
+		rc = remove_image(c, name, err);
 	}
 	return rc == -EBUSY ? err_set(err, EBUSY, "a program has it open: 'rbd status %s/%s' shows its address",
 				      c->pool, name)
@@ -291,7 +515,7 @@ static int ceph_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct
 
 	if (!key)
 		return image_length(ceph(fs), name, ret, err);
-	rc = ceph__record_get(ceph(fs), folder, key, SIZE_MAX, &content, err);
+	rc = record_get(ceph(fs), folder, key, SIZE_MAX, &content, err);
 	*ret = content.len;
 	buf_free(&content);
 	return rc;
@@ -320,12 +544,12 @@ static int ceph_list(struct pool_fs *fs, const char *folder, int (*add)(void *da
 
 static int ceph_mkdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return ceph__folder_make(ceph(fs), name, err);
+	return folder_make(ceph(fs), name, err);
 }
 
 static int ceph_rmdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return ceph__folder_remove(ceph(fs), name, err);
+	return folder_remove(ceph(fs), name, err);
 }
 
 /* Ceph has answered each write, so that it is durable. */
@@ -378,7 +602,7 @@ static int read_room(struct ceph *c, struct ceph_room *ret, struct err *err)
 static int check_osd(struct ceph *c, struct err *err)
 {
 	struct buf nothing = {0};
-	int rc = ceph__record_get(c, POOL_MARK_FOLDER, "-", 0, &nothing, NULL);
+	int rc = record_get(c, POOL_MARK_FOLDER, "-", 0, &nothing, NULL);
 
 	buf_free(&nothing);
 	return rc < 0 && rc != -ENOENT ? ceph__error(err, rc, "reach its OSDs") : 0;
@@ -474,7 +698,7 @@ static int image_forget_maker(struct pool_fs *fs, const char *name, uint64_t tas
 
 static int image_clone(struct pool_fs *fs, const char *base, const char *name, struct err *err)
 {
-	return ceph__clone(ceph(fs), base, name, err);
+	return ceph_clone(ceph(fs), base, name, err);
 }
 
 static int image_resize(struct pool_fs *fs, const char *name, uint64_t from, uint64_t *to, struct err *err)

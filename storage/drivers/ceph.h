@@ -106,14 +106,11 @@ int ceph__open_image(struct ceph *c, const char *name, bool writes, rbd_image_t 
 enum ceph_put { CEPH_PUT_NEW, CEPH_PUT_OLD, CEPH_PUT_ANY }; /* -EEXIST; -ENOENT; creates the folder as well */
 int ceph__record_put(struct ceph *c, const char *folder, const char *key, const void *data, size_t len,
 		     enum ceph_put how, struct err *err);
-int ceph__record_get(struct ceph *c, const char *folder, const char *key, size_t max, struct buf *ret, struct err *err);
 int ceph__record_remove(struct ceph *c, const char *folder, const char *key, struct err *err); /* -ENOENT */
 /* Calls each() until it fails. -ENOENT: no such folder. */
 int ceph__record_list(struct ceph *c, const char *folder,
 		      int (*each)(void *data, const char *key, const char *value, size_t len), void *data,
 		      struct err *err);
-int ceph__folder_make(struct ceph *c, const char *folder, struct err *err);   /* -EEXIST */
-int ceph__folder_remove(struct ceph *c, const char *folder, struct err *err); /* -ENOENT, -ENOTEMPTY */
 
 /* ---- ceph_clients.c: makes Ceph refuse former writers. A lease keeps a second host from writing as long as everybody
  * obeys it. But a host that was frozen, or cut off, and wrongly believed dead goes on with the write that it had begun.
@@ -123,11 +120,3 @@ int ceph__folder_remove(struct ceph *c, const char *folder, struct err *err); /*
 /* Nobody may use the image: refuses the clients of this host that have it open, which were killed; others: all. */
 int ceph__shut_out(struct ceph *c, const char *file, bool others, struct err *err);
 void ceph__clients_close(struct ceph *c);
-
-/* ---- ceph_copies.c: linked clones by Ceph, images whose content begins as a snapshot of another one. Each has a
- * snapshot of its own there, which is removed with it. */
-
-/* As volume_ops.clone(). */
-int ceph__clone(struct ceph *c, const char *base, const char *name, struct err *err);
-/* Removes the image with its snapshots, and the one that it stands on. -EBUSY: it is open. */
-int ceph__remove_image(struct ceph *c, const char *name, struct err *err);

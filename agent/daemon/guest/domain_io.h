@@ -7,7 +7,7 @@
 
 /* Returns the error with which the guest is paused, or was until a moment ago; NULL: none. Borrowed. */
 const char *domain_io_error(const struct domain *d);
-/* Finds the disk in d->spec for a block node of QEMU (hypervisor/qemu/qemu_args_disk.c); -1: none. */
+/* Finds the disk in d->spec for a block node of QEMU (hypervisor/qemu/qemu_args.c); -1: none. */
 int domain_io_disk(const struct domain *d, const char *node);
 /* Describes why a guest waits for room on this disk, and what to do. Owner: caller. */
 char *domain_io_full_text(const Gantry__Disk *disk);

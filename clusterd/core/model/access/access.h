@@ -40,7 +40,7 @@ struct access_object {
 	const char *pool;
 	uint64_t task_id;
 	const Gantry__DomainSpec *made; /* a new domain: the right is needed on the pools of its disks */
-	/* Domains need more rights for new devices, except those that the domain `like` has (access_parts.c). */
+	/* Domains need more rights for new devices, except those that the domain `like` has (access.c). */
 	Gantry__DomainSpec *const *specs;
 	size_t n_specs;
 	const char *like;

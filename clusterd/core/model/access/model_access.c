@@ -1,13 +1,15 @@
 /* The commands for users, roles and tokens. */
+#include <stdlib.h>
 #include <string.h>
 
-#include "lib/cluster/device_kind.h"
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/access/access_internal.h"
+#include "lib/cluster/device_kind.h"
 
 #define HASH_CHARS 64 /* SHA-256 */
 
-Gantry__Access *access__made(struct model_apply *a)
+/* Call it only after all checks, because it changes the state. */
+static Gantry__Access *access_made(struct model_apply *a)
 {
 	if (!a->s->access)
 		a->s->access = PB_NEW(Gantry__Access, gantry__access__init);
@@ -26,7 +28,8 @@ static Gantry__User *user_named(struct model_apply *a, const char *name)
 	return (Gantry__User *)access_user(a->m, name);
 }
 
-int access__no_user(struct model_apply *a, const char *name)
+/* Returns the refusal. */
+static int no_user(struct model_apply *a, const char *name)
 {
 	return model__refuse(a, STATUS(NO_SUCH), "no user '%s'; see 'clusterctl user list'", name);
 }
@@ -63,13 +66,15 @@ static int add_user(struct model_apply *a, const Gantry__CmdUserSet *c)
 	u = PB_NEW(Gantry__User, gantry__user__init);
 	pb_set_string(&u->name, c->name);
 	pb_set_string(&u->password_hash, c->password_hash);
-	access = access__made(a);
+	access = access_made(a);
 	while (at < access->n_users && strcmp(access->users[at]->name, c->name) < 0)
 		at++;
 	PB_INSERT(access, users, at, u);
 	note(a, c->name, "user-added", "was added");
 	return 0;
 }
+
+static int check_local(struct model_apply *a, const Gantry__User *u, const char *what);
 
 int model__user_set(struct model_apply *a, const Gantry__CmdUserSet *c)
 {
@@ -80,8 +85,8 @@ int model__user_set(struct model_apply *a, const Gantry__CmdUserSet *c)
 	if (c->is_new)
 		return add_user(a, c);
 	if (!u)
-		return access__no_user(a, c->name);
-	if (access__check_local(a, u, "a password"))
+		return no_user(a, c->name);
+	if (check_local(a, u, "a password"))
 		return a->result->status;
 	pb_set_string(&u->password_hash, c->password_hash);
 	end_tokens(a, c->name, true);
@@ -95,7 +100,7 @@ int model__user_delete(struct model_apply *a, const Gantry__CmdUserDelete *c)
 	const Gantry__User *u = user_named(a, c->name);
 
 	if (!u)
-		return access__no_user(a, c->name);
+		return no_user(a, c->name);
 	end_tokens(a, c->name, false);
 	for (size_t i = access->n_users; i-- > 0;)
 		if (access->users[i] == u)
@@ -122,7 +127,7 @@ int model__role_add(struct model_apply *a, const Gantry__CmdRoleAdd *c)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "role '%s': the cluster has %d roles already, which is the limit", r->name,
 				     LIMIT_USERS);
-	PB_APPEND(access__made(a), roles, pb_clone(r));
+	PB_APPEND(access_made(a), roles, pb_clone(r));
 	model__event(a, INFO, "role", r->name, "role-added", "role %s was added", r->name);
 	return 0;
 }
@@ -169,7 +174,7 @@ static int check_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 	if ((*c->group && *c->user) || (g && *g->group))
 		return model__refuse(a, STATUS(BAD_DATA), "a role is granted either to a 'user' or to a 'group'");
 	if (!*c->group && !user_named(a, c->user))
-		return access__no_user(a, c->user);
+		return no_user(a, c->user);
 	if (!g || !access_role(a->m, g->role))
 		return model__refuse(a, STATUS(NO_SUCH), "no role '%s'; see 'clusterctl role list'", g ? g->role : "");
 	if (!!*c->domain + !!*g->pool + !!*g->label + !!*g->network + !!*g->device > 1 || *g->domain_uuid)
@@ -184,6 +189,8 @@ static int check_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 		return model__refuse(a, STATUS(NO_SUCH), "no device '%s'; see 'clusterctl device list'", g->device);
 	return 0;
 }
+
+static int group_grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c, Gantry__Grant *g);
 
 int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 {
@@ -200,7 +207,7 @@ int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 	/* A role on a deleted domain is revoked by the domain's uuid. */
 	pb_set_string(&g->domain_uuid, d ? d->spec->uuid : c->domain);
 	if (*c->group)
-		return access__group_grant_set(a, c, g);
+		return group_grant_set(a, c, g);
 	while (i < u->n_grants && !pb_equal(u->grants[i], g))
 		i++;
 	if (!c->take && i == u->n_grants && i < LIMIT_GRANTS) {
@@ -227,7 +234,7 @@ int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 /* Removes expired tokens, and the oldest sessions of a user who has too many. */
 static void make_room(struct model_apply *a, const char *user)
 {
-	Gantry__Access *access = access__made(a);
+	Gantry__Access *access = access_made(a);
 	size_t sessions = 1;
 
 	for (size_t i = access->n_tokens; i-- > 0;) {
@@ -240,6 +247,8 @@ static void make_room(struct model_apply *a, const char *user)
 	}
 }
 
+static int access_check_factor(struct model_apply *a, const Gantry__CmdTokenAdd *c);
+
 static int check_token(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 {
 	const Gantry__Access *access = access_now(a);
@@ -249,8 +258,8 @@ static int check_token(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 	if (!t || !model__name_ok(t->name) || strlen(t->hash) != HASH_CHARS || !c->valid_ms)
 		return model__refuse(a, STATUS(BAD_DATA), "a token needs a name, a hash and a time");
 	if (!user_named(a, t->user))
-		return access__no_user(a, t->user);
-	if (t->session ? access__check_factor(a, c) : access__check_local(a, user_named(a, t->user), "API tokens"))
+		return no_user(a, t->user);
+	if (t->session ? access_check_factor(a, c) : check_local(a, user_named(a, t->user), "API tokens"))
 		return a->result->status;
 	for (size_t i = 0; i < access->n_tokens; i++) {
 		if (access->tokens[i]->expires_ms <= a->cmd->time_ms)
@@ -266,6 +275,8 @@ static int check_token(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 	return 0;
 }
 
+static void use_factor(struct model_apply *a, const Gantry__CmdTokenAdd *c);
+
 int model__token_add(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 {
 	int rc = check_token(a, c);
@@ -273,7 +284,7 @@ int model__token_add(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 
 	if (rc)
 		return rc;
-	access__use_factor(a, c);
+	use_factor(a, c);
 	make_room(a, c->token->user);
 	t = pb_clone(c->token);
 	t->created_ms = a->cmd->time_ms;
@@ -299,4 +310,357 @@ int model__token_delete(struct model_apply *a, const Gantry__CmdTokenDelete *c)
 		return 0;
 	}
 	return model__refuse(a, STATUS(NO_SUCH), "no token '%s'; see 'clusterctl token list'", c->name);
+}
+
+/* ---- The second factors of users. clusterd verifies codes and signatures before it proposes these commands
+ * (clusterd/daemon/api/api_factors.c). The model decides which use comes first, so a code works once in the whole
+ * cluster.
+ */
+
+static Gantry__SecondFactor *factor_named(const Gantry__User *u, const char *name)
+{
+	for (size_t i = 0; i < u->n_factors; i++)
+		if (model_is(u->factors[i]->name, name))
+			return u->factors[i];
+	return NULL;
+}
+
+/* Keys that do not count their signatures always say 0. Their challenge protects them from replays. */
+bool access_factor_is_fresh(const Gantry__SecondFactor *factor, uint64_t counter)
+{
+	return counter > factor->counter || (factor->key_id.len > 0 && counter == 0 && factor->counter == 0);
+}
+
+/* Refuses the session of a user with second factors, unless one of them is used for the first time. */
+static int access_check_factor(struct model_apply *a, const Gantry__CmdTokenAdd *c)
+{
+	const Gantry__User *u = access_user(a->m, c->token->user);
+	const Gantry__SecondFactor *f = c->factor ? factor_named(u, c->factor->name) : NULL;
+
+	if (!f && (u->n_factors > 0 || c->factor))
+		return model__refuse(a, STATUS(PERMISSION),
+				     "the second factors of user '%s' have changed: log in again", u->name);
+	if (f && !access_factor_is_fresh(f, c->factor->counter))
+		return model__refuse(a, STATUS(PERMISSION),
+				     "this second factor was just used for another login: try again");
+	return 0;
+}
+
+/* Stores the counter of the factor that access_check_factor() has accepted, if there is one. */
+static void use_factor(struct model_apply *a, const Gantry__CmdTokenAdd *c)
+{
+	if (c->token->session && c->factor)
+		factor_named(access_user(a->m, c->token->user), c->factor->name)->counter = c->factor->counter;
+}
+
+static void end_sessions(struct model_apply *a, const char *user, const char *except)
+{
+	Gantry__Access *access = a->s->access;
+
+	for (size_t i = access->n_tokens; i-- > 0;) {
+		const Gantry__Token *t = access->tokens[i];
+
+		if (t->session && model_is(t->user, user) && strcmp(t->name, except) != 0)
+			PB_REMOVE(access, tokens, i);
+	}
+}
+
+static bool is_whole(const Gantry__SecondFactor *f)
+{
+	if (*f->totp_secret)
+		return strlen(f->totp_secret) <= LIMIT_TOTP_SECRET_CHARS && !f->key_id.len && !f->public_key.len &&
+		       !*f->origin;
+	return f->key_id.len > 0 && f->key_id.len <= LIMIT_KEY_BYTES && f->public_key.len > 0 &&
+	       f->public_key.len <= LIMIT_KEY_BYTES && *f->origin && strlen(f->origin) <= LIMIT_ORIGIN_CHARS;
+}
+
+/* With the same secret under two names, each code would work twice. */
+static bool is_same(const Gantry__SecondFactor *f, const Gantry__SecondFactor *other)
+{
+	return *f->totp_secret ? model_is(f->totp_secret, other->totp_secret)
+			       : pb_same_bytes(&f->key_id, &other->key_id);
+}
+
+static int check_factor(struct model_apply *a, const Gantry__User *u, const Gantry__SecondFactor *f)
+{
+	if (!f || !is_whole(f))
+		return model__refuse(a, STATUS(BAD_DATA),
+				     "a second factor needs a secret for one-time codes, or a key");
+	if (!model__name_ok(f->name) || strlen(f->name) > LIMIT_FACTOR_NAME_CHARS)
+		return model__refuse(a, STATUS(BAD_DATA),
+				     "the name of a second factor has 1 to %d letters, digits, '.', '_' or '-'",
+				     LIMIT_FACTOR_NAME_CHARS);
+	for (size_t i = 0; i < u->n_factors; i++)
+		if (model_is(u->factors[i]->name, f->name) || is_same(f, u->factors[i]))
+			return model__refuse(a, STATUS(EXISTS), "user '%s' has the second factor '%s' already", u->name,
+					     u->factors[i]->name);
+	if (u->n_factors >= LIMIT_FACTORS)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "user '%s' has %d second factors already, which is the limit: delete one", u->name,
+				     LIMIT_FACTORS);
+	return check_local(a, u, "second factors");
+}
+
+int model__factor_add(struct model_apply *a, const Gantry__CmdFactorAdd *c)
+{
+	Gantry__User *u = (Gantry__User *)access_user(a->m, c->user);
+	int rc = u ? check_factor(a, u, c->factor) : no_user(a, c->user);
+	Gantry__SecondFactor *f;
+
+	if (rc)
+		return rc;
+	f = pb_clone(c->factor);
+	f->created_ms = a->cmd->time_ms;
+	PB_APPEND(u, factors, f);
+	end_sessions(a, u->name, c->session);
+	model__event(a, INFO, "user", u->name, "factor-added", "user %s has the second factor %s", u->name, f->name);
+	return 0;
+}
+
+int model__factor_delete(struct model_apply *a, const Gantry__CmdFactorDelete *c)
+{
+	Gantry__User *u = (Gantry__User *)access_user(a->m, c->user);
+
+	if (!u)
+		return no_user(a, c->user);
+	if (*c->name && !factor_named(u, c->name))
+		return model__refuse(a, STATUS(NO_SUCH),
+				     "user '%s' has no second factor '%.64s'; see 'clusterctl mfa list'", u->name,
+				     c->name);
+	for (size_t i = u->n_factors; i-- > 0;) {
+		if (*c->name && !model_is(u->factors[i]->name, c->name))
+			continue;
+		model__event(a, INFO, "user", u->name, "factor-deleted", "user %s no longer has the second factor %s",
+			     u->name, u->factors[i]->name);
+		PB_REMOVE(u, factors, i);
+	}
+	if (!*c->name)
+		end_sessions(a, u->name, "");
+	return 0;
+}
+
+/* ---- The OpenID provider, the roles of its groups, and its users. Such a user exists from the first login on, and
+ * only with a role. Each login replaces the user's copies of the groups' grants. */
+
+#define HTTPS "https://"
+
+const Gantry__OidcProvider *access_oidc(const struct model *m)
+{
+	return m->state->access ? m->state->access->oidc : NULL;
+}
+
+const Gantry__User *access_oidc_user(const struct model *m, const char *subject)
+{
+	const Gantry__Access *access = m->state->access;
+
+	for (size_t i = 0; access && *subject && i < access->n_users; i++)
+		if (model_is(access->users[i]->oidc_subject, subject))
+			return access->users[i];
+	return NULL;
+}
+
+bool access_group_has_role(const struct model *m, const char *group)
+{
+	const Gantry__Access *access = m->state->access;
+
+	for (size_t i = 0; access && i < access->n_group_grants; i++)
+		if (model_is(access->group_grants[i]->group, group))
+			return true;
+	return false;
+}
+
+/* Refuses what would let a user of the OpenID provider in without the provider. what: "a password". */
+static int check_local(struct model_apply *a, const Gantry__User *u, const char *what)
+{
+	if (!*u->oidc_subject)
+		return 0;
+	return model__refuse(a, STATUS(CONSTRAINT),
+			     "user '%s' logs in at the OpenID provider and cannot have %s here: use a local user "
+			     "('clusterctl user add')",
+			     u->name, what);
+}
+
+/* Returns whether the text is short enough and has no control characters. */
+static bool is_word(const char *text)
+{
+	for (const char *p = text; *p; p++)
+		if ((unsigned char)*p < ' ' || *p == 0x7f)
+			return false;
+	return strlen(text) <= LIMIT_OIDC_WORD_CHARS;
+}
+
+static void delete_user(struct model_apply *a, const Gantry__User *u)
+{
+	Gantry__CmdUserDelete c = GANTRY__CMD_USER_DELETE__INIT;
+
+	c.name = str_dup(u->name);
+	model__user_delete(a, &c);
+	free(c.name);
+}
+
+/* ---- the provider */
+
+/* A subject only means something at its own provider. */
+static void delete_its_users(struct model_apply *a)
+{
+	for (size_t i = a->s->access->n_users; i-- > 0;)
+		if (*a->s->access->users[i]->oidc_subject)
+			delete_user(a, a->s->access->users[i]);
+}
+
+static int check_provider(struct model_apply *a, const Gantry__OidcProvider *p)
+{
+	if (!p || strncmp(p->issuer, HTTPS, strlen(HTTPS)) != 0 || strchr("/", p->issuer[strlen(HTTPS)]) ||
+	    strpbrk(p->issuer, " ?#@") || !is_word(p->issuer))
+		return model__refuse(
+			a, STATUS(BAD_DATA),
+			"the issuer must be a URL like https://login.example.com/realms/main, without a query");
+	if (!*p->client_id)
+		return model__refuse(a, STATUS(BAD_DATA), "the client ID is missing: the provider shows it");
+	if (!is_word(p->client_id) || !is_word(p->client_secret) || !is_word(p->label) || !is_word(p->scopes) ||
+	    !is_word(p->user_claim) || !is_word(p->groups_claim))
+		return model__refuse(
+			a, STATUS(BAD_DATA),
+			"client ID, secret, label, scopes and claims have at most %d characters each, on one line",
+			LIMIT_OIDC_WORD_CHARS);
+	if (p->ca.len > LIMIT_OIDC_CA_BYTES ||
+	    (p->ca.len > 0 && (!memmem(p->ca.data, p->ca.len, "BEGIN CERTIFICATE", 17) ||
+			       memmem(p->ca.data, p->ca.len, "PRIVATE KEY", 11))))
+		return model__refuse(
+			a, STATUS(BAD_DATA),
+			"the provider's CA must be certificates in PEM format, at most %u KiB, without a key",
+			LIMIT_OIDC_CA_BYTES >> 10);
+	return 0;
+}
+
+static void set_default(char **field, const char *text)
+{
+	if (!**field)
+		pb_set_string(field, text);
+}
+
+int model__oidc_set(struct model_apply *a, const Gantry__CmdOidcSet *c)
+{
+	int rc = check_provider(a, c->provider);
+	Gantry__Access *access;
+
+	if (rc)
+		return rc;
+	access = access_made(a);
+	if (access->oidc && !model_is(access->oidc->issuer, c->provider->issuer))
+		delete_its_users(a);
+	gantry__oidc_provider__free_unpacked(access->oidc, NULL);
+	access->oidc = pb_clone(c->provider);
+	set_default(&access->oidc->label, "single sign-on");
+	set_default(&access->oidc->scopes, "profile");
+	set_default(&access->oidc->user_claim, "preferred_username");
+	set_default(&access->oidc->groups_claim, "groups");
+	model__event(a, INFO, "cluster", a->s->cluster_name, "oidc-set", "the OpenID provider is %s",
+		     access->oidc->issuer);
+	return 0;
+}
+
+int model__oidc_remove(struct model_apply *a, const Gantry__CmdOidcRemove *c)
+{
+	if (!access_oidc(a->m))
+		return model__refuse(a, STATUS(NO_SUCH), "the cluster has no OpenID provider");
+	delete_its_users(a);
+	gantry__oidc_provider__free_unpacked(a->s->access->oidc, NULL);
+	a->s->access->oidc = NULL;
+	model__event(a, INFO, "cluster", a->s->cluster_name, "oidc-removed", "the OpenID provider was removed");
+	return 0;
+}
+
+/* ---- groups */
+
+static void take_away(struct model_apply *a, size_t at)
+{
+	Gantry__Access *access = a->s->access;
+	const Gantry__Grant *g = access->group_grants[at];
+
+	for (size_t i = 0; i < access->n_users; i++)
+		for (size_t k = access->users[i]->n_grants; k-- > 0;)
+			if (pb_equal(access->users[i]->grants[k], g))
+				PB_REMOVE(access->users[i], grants, k);
+	model__event(a, INFO, "group", g->group, "role-revoked", "group %s no longer has the role %s", g->group,
+		     g->role);
+	PB_REMOVE(access, group_grants, at);
+}
+
+/* Gives c->group the checked grant, or takes it away. Takes ownership of g. */
+static int group_grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c, Gantry__Grant *g)
+{
+	size_t n = a->s->access ? a->s->access->n_group_grants : 0, at = 0;
+	int rc = 0;
+
+	pb_set_string(&g->group, c->group);
+	while (at < n && !pb_equal(a->s->access->group_grants[at], g))
+		at++;
+	if (!is_word(c->group)) {
+		rc = model__refuse(a, STATUS(BAD_DATA), "the name of a group has at most %d characters, on one line",
+				   LIMIT_OIDC_WORD_CHARS);
+	} else if (at < n) {
+		if (c->take)
+			take_away(a, at);
+	} else if (c->take) {
+		rc = model__refuse(a, STATUS(NO_SUCH),
+				   "group '%s' does not have the role '%s' there; see 'clusterctl oidc show'", c->group,
+				   g->role);
+	} else if (n >= LIMIT_GRANTS) {
+		rc = model__refuse(a, STATUS(CONSTRAINT), "the groups have %d roles already, which is the limit",
+				   LIMIT_GRANTS);
+	} else {
+		PB_APPEND(access_made(a), group_grants, pb_clone(g));
+		model__event(a, INFO, "group", g->group, "role-granted", "group %s has the role %s", g->group, g->role);
+	}
+	gantry__grant__free_unpacked(g, NULL);
+	return rc;
+}
+
+/* ---- users */
+
+/* Never takes over a user of the same name: at many providers, users can choose their names. */
+static int add_oidc_user(struct model_apply *a, const Gantry__CmdOidcUser *c)
+{
+	Gantry__CmdUserSet add = GANTRY__CMD_USER_SET__INIT;
+	int rc;
+
+	if (access_user(a->m, c->name))
+		return model__refuse(a, STATUS(PERMISSION),
+				     "user '%s' is somebody else: an administrator has to delete that user first",
+				     c->name);
+	add.name = c->name;
+	add.is_new = true;
+	rc = model__user_set(a, &add);
+	if (!rc)
+		pb_set_string(&((Gantry__User *)access_user(a->m, c->name))->oidc_subject, c->subject);
+	return rc;
+}
+
+int model__oidc_user(struct model_apply *a, const Gantry__CmdOidcUser *c)
+{
+	const Gantry__Access *access = a->s->access;
+	bool has_role = false;
+	Gantry__User *u;
+
+	if (!access_oidc(a->m) || !model_is(access->oidc->issuer, c->issuer))
+		return model__refuse(a, STATUS(PERMISSION), "the OpenID provider has changed: log in again");
+	if (!*c->subject || !is_word(c->subject))
+		return model__refuse(a, STATUS(PERMISSION), "the OpenID provider has sent an invalid subject");
+	for (size_t i = 0; i < c->n_groups; i++)
+		has_role |= access_group_has_role(a->m, c->groups[i]);
+	if (has_role && !access_oidc_user(a->m, c->subject) && add_oidc_user(a, c))
+		return a->result->status;
+	u = (Gantry__User *)access_oidc_user(a->m, c->subject);
+	if (!u)
+		return 0;
+	for (size_t i = u->n_grants; i-- > 0;)
+		if (*u->grants[i]->group)
+			PB_REMOVE(u, grants, i);
+	for (size_t i = 0; i < access->n_group_grants; i++)
+		if (pb_string_among(c->groups, c->n_groups, access->group_grants[i]->group))
+			PB_APPEND(u, grants, pb_clone(access->group_grants[i]));
+	if (u->n_grants == 0)
+		delete_user(a, u);
+	return 0;
 }

@@ -63,7 +63,8 @@ void model__volume_say_where(const Gantry__Volume *v, const char *host, char *bu
 			 v->pool, v->name, minutes / 60, minutes % 60, v->host);
 }
 
-const Gantry__LeftCopy *model__copy_left(const struct model *m, const char *pool, const char *name, const char *host)
+/* Returns the former copy of the volume that the host still has, or NULL. */
+static const Gantry__LeftCopy *copy_left(const struct model *m, const char *pool, const char *name, const char *host)
 {
 	for (size_t i = 0; i < m->state->n_left_copies; i++) {
 		const Gantry__LeftCopy *left = m->state->left_copies[i];
@@ -78,7 +79,7 @@ int model__copy_check_new(struct model_apply *a, const Gantry__Volume *v)
 {
 	const Gantry__Pool *p = model_pool(a->m, v->pool);
 
-	if (model__copy_left(a->m, v->pool, v->name, v->host))
+	if (copy_left(a->m, v->pool, v->name, v->host))
 		return model__refuse(a, STATUS(RETRY),
 				     "volume '%s/%s': %s is still deleting a copy of an earlier volume of that name: "
 				     "try again in a moment",
@@ -122,10 +123,12 @@ static const char *rack_of(const Gantry__Host *h)
 	return "";
 }
 
+static const char *copy_no_room(const struct model *m, const Gantry__Volume *v, const Gantry__Host *h);
+
 static bool can_have_copy(const struct model *m, const Gantry__Host *h, const Gantry__Volume *v)
 {
 	return model_can_work(h) && !model_is_cordoned(h) && !model_is(h->name, v->host) &&
-	       !pb_string_among(h->lost_pools, h->n_lost_pools, v->pool) && !model__copy_no_room(m, v, h);
+	       !pb_string_among(h->lost_pools, h->n_lost_pools, v->pool) && !copy_no_room(m, v, h);
 }
 
 struct choice {
@@ -164,7 +167,7 @@ const char *model_copy_host(const struct model *m, const Gantry__Volume *v, cons
 
 		if (!can_have_copy(m, c.host, v))
 			continue;
-		c.has_former = model__copy_left(m, v->pool, v->name, c.host->name) != NULL;
+		c.has_former = copy_left(m, v->pool, v->name, c.host->name) != NULL;
 		c.other_rack = !model_is(rack_of(c.host), rack);
 		for (size_t k = 0; k < m->state->n_volumes; k++) {
 			const Gantry__Volume *other = m->state->volumes[k];
@@ -252,25 +255,28 @@ static void leave(struct model_apply *a, Gantry__Volume *v, bool kept)
 	model__touch(a);
 }
 
+static void copy_keep_no_more(struct model_apply *a, const Gantry__Volume *v);
+
 void model__copy_leave(struct model_apply *a, Gantry__Volume *v)
 {
-	model__copy_keep_no_more(a, v);
+	copy_keep_no_more(a, v);
 	leave(a, v, false);
 }
 
-void model__copy_replace(struct model_apply *a, Gantry__Volume *v, const char *host)
+/* Gives the second copy to another host, which is not the volume's. The former one is kept if it was ever complete. */
+static void copy_replace(struct model_apply *a, Gantry__Volume *v, const char *host)
 {
 	bool whole = v->copy && !v->copy->partial, is_there = false;
 
 	model__event(a, INFO, "volume", v->name, "copy-placed", "%s gets a copy of %s/%s%s%s", host, v->pool, v->name,
 		     v->copy ? " instead of " : "", v->copy ? v->copy->host : "");
 	for (size_t i = 0; i < a->s->n_left_copies && !is_there; i++) {
-		is_there = a->s->left_copies[i] == model__copy_left(a->m, v->pool, v->name, host);
+		is_there = a->s->left_copies[i] == copy_left(a->m, v->pool, v->name, host);
 		if (is_there)
 			PB_REMOVE(a->s, left_copies, i);
 	}
 	if (whole)
-		model__copy_keep_no_more(a, v);
+		copy_keep_no_more(a, v);
 	leave(a, v, whole);
 	copy_begin(a, v, host);
 	if (!is_there)
@@ -297,7 +303,7 @@ int model__copy_place(struct model_apply *a, const Gantry__CmdCopyPlace *c)
 		if (model_domain_migration(a->m, a->s->domains[i]) && derived_disk_of(a->s->domains[i]->spec, v))
 			return model__refuse(a, STATUS(RETRY), "volume '%s/%s': domain '%s' is being migrated", c->pool,
 					     c->volume, a->s->domains[i]->spec->name);
-	model__copy_replace(a, v, h->name);
+	copy_replace(a, v, h->name);
 	return 0;
 }
 
@@ -332,6 +338,9 @@ static void end_migrations(struct model_apply *a, const Gantry__Volume *v)
 	}
 }
 
+static void copy_changed(struct model_apply *a, const Gantry__Volume *v);
+static void copy_stuck(struct model_apply *a, const Gantry__Volume *v, const char *reason);
+
 int model__copy_state(struct model_apply *a, const Gantry__CmdCopyState *c)
 {
 	Gantry__Volume *v = model_volume(a->m, c->pool, c->volume);
@@ -357,9 +366,9 @@ int model__copy_state(struct model_apply *a, const Gantry__CmdCopyState *c)
 	if (c->state == COPY(OLD))
 		end_migrations(a, v);
 	if (c->state == COPY(OLD) && c->stuck)
-		model__copy_stuck(a, v, c->reason);
+		copy_stuck(a, v, c->reason);
 	else
-		model__copy_changed(a, v);
+		copy_changed(a, v);
 	return 0;
 }
 
@@ -555,7 +564,7 @@ static bool is_new_copy(const Gantry__Volume *v, const char *host, uint64_t id)
 
 bool model__copy_is_in_work(const struct model *m, const char *pool, const char *name, const char *host, uint64_t id)
 {
-	const Gantry__LeftCopy *left = model__copy_left(m, pool, name, host);
+	const Gantry__LeftCopy *left = copy_left(m, pool, name, host);
 
 	return (left && left->id == id) || is_new_copy(model_volume(m, pool, name), host, id);
 }
@@ -565,7 +574,7 @@ static void copy_made(struct model_apply *a, Gantry__Volume *v, const Gantry__Cm
 	if (c->ok) {
 		set_state(a, v->copy, v->unwritten || MUTANT(new_copy_current) ? COPY(CURRENT) : COPY(OLD),
 			  v->unwritten ? NULL : "it is new");
-		model__copy_changed(a, v);
+		copy_changed(a, v);
 		return;
 	}
 	model__event(a, ERROR, "volume", v->name, "copy-failed", "%s could not create its copy of %s/%s: %s", c->host,
@@ -573,7 +582,7 @@ static void copy_made(struct model_apply *a, Gantry__Volume *v, const Gantry__Cm
 	gantry__volume_copy__free_unpacked(v->copy, NULL);
 	v->copy = NULL;
 	model__touch(a);
-	model__copy_stuck(a, v, c->reason);
+	copy_stuck(a, v, c->reason);
 }
 
 int model__copy_report(struct model_apply *a, const Gantry__CmdVolumeReport *c)
@@ -611,4 +620,223 @@ Gantry__CmdCopyState *model__copy_asked(const struct model *m, const char *host,
 	c->stuck = reported->stuck;
 	c->index = reported->index;
 	return c;
+}
+
+/* ---- The second copy of a volume goes to another host.
+ *
+ * A domain can only migrate to the host of its second copies. For any other host they go there first, and the migration
+ * waits in the queue until they are CURRENT. It also waits for a copy that is already there, but OLD.
+ *
+ * Until the new copy is complete only one host has the present content. So the former one is kept (LeftCopy.kept): it
+ * becomes the second copy again if the migration does not begin, and it is what remains if that host is lost for good.
+ */
+
+/* ---- the former copy ------------------------------------------------------------------------ */
+
+static Gantry__LeftCopy *kept_copy(const struct model *m, const Gantry__Volume *v)
+{
+	for (size_t i = 0; i < m->state->n_left_copies; i++) {
+		Gantry__LeftCopy *left = m->state->left_copies[i];
+
+		if (left->kept && model_is(left->pool, v->pool) && model_is(left->volume, v->name))
+			return left;
+	}
+	return NULL;
+}
+
+/* Lets the host of the volume's former copy delete it. */
+static void copy_keep_no_more(struct model_apply *a, const Gantry__Volume *v)
+{
+	Gantry__LeftCopy *left = kept_copy(a->m, v);
+
+	if (!left)
+		return;
+	left->kept = false;
+	model__touch(a);
+}
+
+/* Returns false if no former copy was kept. */
+static bool take_back(struct model_apply *a, Gantry__Volume *v)
+{
+	const Gantry__LeftCopy *left = kept_copy(a->m, v);
+	const Gantry__Host *h = left ? model_host(a->m, left->host) : NULL;
+
+	if (h)
+		copy_replace(a, v, h->name);
+	return h;
+}
+
+void model__copies_fall_back(struct model_apply *a, const char *host)
+{
+	for (size_t i = 0; i < a->s->n_volumes; i++) {
+		Gantry__Volume *v = a->s->volumes[i];
+
+		if (!model_is(v->host, host))
+			continue;
+		if ((!v->copy || v->copy->partial) && !take_back(a, v))
+			model__copy_leave(a, v);
+	}
+}
+
+/* ---- may it go there? ----------------------------------------------------------------------- */
+
+/* Returns why the host's pool cannot take a copy of the volume, or NULL. */
+static const char *copy_no_room(const struct model *m, const Gantry__Volume *v, const Gantry__Host *h)
+{
+	const Gantry__LeftCopy *left = copy_left(m, v->pool, v->name, h->name);
+
+	if (left && !left->kept)
+		return "its former copy is still being deleted there";
+	return pb_string_among(h->full_pools, h->n_full_pools, v->pool) ? "the pool is nearly full there" : NULL;
+}
+
+static bool has_copy_on(const Gantry__Volume *v, const char *host)
+{
+	return v->copy && model_is(v->copy->host, host);
+}
+
+static const char *cannot_follow(const struct model *m, const Gantry__Volume *v, const Gantry__Host *h)
+{
+	const Gantry__Host *from = model_host(m, v->host);
+
+	if (v->state != VOL(READY) || v->move_task)
+		return "another task works on the volume";
+	if (from && from->mode_until_boot)
+		return "the domain's host is going down and cannot wait for it";
+	return has_copy_on(v, h->name) ? NULL : copy_no_room(m, v, h);
+}
+
+/* Returns the volume of a disk if its pool is not shared, otherwise NULL. */
+static Gantry__Volume *own_volume(const struct model *m, const Gantry__Disk *disk)
+{
+	const Gantry__Pool *p = *disk->volume ? model_pool(m, disk->pool) : NULL;
+
+	return p && !p->shared ? model_volume(m, disk->pool, disk->volume) : NULL;
+}
+
+static Gantry__Volume *copied_volume(const struct model *m, const Gantry__Disk *disk)
+{
+	Gantry__Volume *v = own_volume(m, disk);
+
+	return v && pool_has_copies(model_pool(m, v->pool)) ? v : NULL;
+}
+
+const Gantry__Volume *model__volume_stays(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Host *h,
+					  char *buf, size_t size)
+{
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		const Gantry__Volume *v = own_volume(m, spec->disks[i]);
+		const char *why;
+
+		if (!v || model_volume_is_on(v, h->name))
+			continue;
+		if (!pool_has_copies(model_pool(m, v->pool))) {
+			model__volume_say_where(v, h->name, buf, size);
+			return v;
+		}
+		why = cannot_follow(m, v, h);
+		if (!why)
+			continue;
+		snprintf(buf, size, "it needs a current copy of volume %s/%s, but %s", v->pool, v->name, why);
+		return v;
+	}
+	return NULL;
+}
+
+const char *model_copies_host(const struct model *m, const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		const Gantry__Volume *v = own_volume(m, spec->disks[i]);
+
+		if (v && v->copy)
+			return v->copy->host;
+	}
+	return NULL;
+}
+
+/* ---- the migration --------------------------------------------------------------------------- */
+
+void model__copies_follow(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
+{
+	for (size_t i = 0; i < d->spec->n_disks; i++) {
+		Gantry__Volume *v = copied_volume(a->m, d->spec->disks[i]);
+
+		if (!v)
+			continue;
+		if (!has_copy_on(v, task->destination))
+			copy_replace(a, v, task->destination);
+		v->copy->awaited = true;
+		model__touch(a);
+	}
+}
+
+static bool are_current(const struct model *m, const Gantry__Domain *d, const char *host)
+{
+	for (size_t i = 0; i < d->spec->n_disks; i++) {
+		const Gantry__Volume *v = copied_volume(m, d->spec->disks[i]);
+
+		if (v && !model_volume_is_on(v, host))
+			return false;
+	}
+	return true;
+}
+
+/* goes_back: to the former copies. */
+static void await_no_more(struct model_apply *a, const Gantry__Domain *d, bool goes_back)
+{
+	for (size_t i = 0; i < d->spec->n_disks; i++) {
+		Gantry__Volume *v = copied_volume(a->m, d->spec->disks[i]);
+
+		if (!v || (v->copy && !v->copy->awaited) || (goes_back && take_back(a, v)) || !v->copy)
+			continue;
+		v->copy->awaited = false;
+		copy_changed(a, v);
+		model__touch(a);
+	}
+}
+
+bool model__copies_have_followed(struct model_apply *a, Gantry__Task *task)
+{
+	const Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
+
+	if (!d || are_current(a->m, d, task->destination))
+		return true;
+	KEEP_WHY(task, WHY(a, COPIES_AWAITED, task->destination));
+	return false;
+}
+
+void model__copies_awaited_no_more(struct model_apply *a, const Gantry__Task *task)
+{
+	const Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
+	const Gantry__Host *source = model_host(a->m, task->source);
+
+	/* If the source has failed, a complete new copy may be the newest one that is left. */
+	if (d)
+		await_no_more(a, d,
+			      source && source->state == HOST(ONLINE) && !are_current(a->m, d, task->destination));
+}
+
+/* The second copy has another state. */
+static void copy_changed(struct model_apply *a, const Gantry__Volume *v)
+{
+	if (v->copy->awaited)
+		a->migrations_changed = true;
+	else if (v->copy->state == COPY(CURRENT))
+		copy_keep_no_more(a, v);
+}
+
+/* The second copy will not become current: a migration that waits for it fails. */
+static void copy_stuck(struct model_apply *a, const Gantry__Volume *v, const char *reason)
+{
+	for (size_t i = 0; i < a->s->n_domains; i++) {
+		Gantry__Task *task = model_domain_migration(a->m, a->s->domains[i]);
+		const struct why *why;
+
+		if (!task || !model__migration_waits(task) || !derived_disk_of(a->s->domains[i]->spec, v))
+			continue;
+		why = WHY(a, COPY_STUCK, v->pool, v->name, task->destination, *reason ? reason : "it receives nothing");
+		model__event(a, ERROR, "domain", task->domain_name, "migration-failed",
+			     "task %" PRIu64 ", %s to %s: %s", task->id, task->source, task->destination, why->words);
+		model__task_end(a, task, TASK(FAILED), why);
+	}
 }

@@ -1,11 +1,9 @@
-/* Periodic copies of domains (model_periodic.c, model_periodic_goals.c). Shared within the model. */
+/* Periodic copies of domains (model_periodic.c). Shared within the model. */
 #pragma once
 
 #include "clusterd/core/model/model_internal.h"
 
 /* ---- model_periodic.c */
-/* Returns whether the copy has exactly the volumes that the domain writes, from the host that has them now. */
-bool model__periodic_fits(const struct model *m, const Gantry__Domain *d);
 /* Returns whether the domain may start from its copy on this host without an administrator. */
 bool model__periodic_may_start(const struct model *m, const Gantry__DomainSpec *spec, const char *host);
 /* Returns whether the host has a copy of the domain's disks, and then says why the domain cannot start from it. */
@@ -23,8 +21,6 @@ void model__periodic_volume_gone(struct model_apply *a, const Gantry__Volume *v)
 int model__periodic_check_remove(struct model_apply *a, const char *host);
 /* The host is removed. */
 void model__periodic_without(struct model_apply *a, const char *host);
-
-/* ---- model_periodic_goals.c */
 void model__goals_of_periodic(const struct model *m, Gantry__AgentGoals *goals, const char *host);
 /* Returns the domain for whose copy the host creates a volume under this number, or NULL. */
 Gantry__Domain *model__periodic_creating(const struct model *m, const char *host, uint64_t task_id);

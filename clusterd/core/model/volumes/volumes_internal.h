@@ -44,10 +44,6 @@ int model__copies_stay(struct model_apply *a, const Gantry__Volume *v, const cha
 void model__copy_create(struct model_apply *a, Gantry__Volume *v);
 /* Lets the host of the second copy delete it. */
 void model__copy_leave(struct model_apply *a, Gantry__Volume *v);
-/* Gives the second copy to another host, which is not the volume's. The former one is kept if it was ever complete. */
-void model__copy_replace(struct model_apply *a, Gantry__Volume *v, const char *host);
-/* Returns the former copy of the volume that the host still has, or NULL. */
-const Gantry__LeftCopy *model__copy_left(const struct model *m, const char *pool, const char *name, const char *host);
 /* A domain with these disks starts on the host, is migrated there, or gets one of them there. */
 void model__copies_take(struct model_apply *a, const Gantry__DomainSpec *spec, const char *host, uint64_t generation);
 /* It has ended. properly: each of its writes is complete. */
@@ -64,14 +60,8 @@ bool model__copy_is_in_work(const struct model *m, const char *pool, const char 
 int model__copy_report(struct model_apply *a, const Gantry__CmdVolumeReport *c);
 /* Returns the command that the report asks for, or NULL. The caller owns it. */
 Gantry__CmdCopyState *model__copy_asked(const struct model *m, const char *host, const Gantry__CopyReport *reported);
-
-/* ---- model_copies_move.c */
-/* Lets the host of the volume's former copy delete it. */
-void model__copy_keep_no_more(struct model_apply *a, const Gantry__Volume *v);
 /* The host is about to be removed: an incomplete copy of its volumes is replaced by the former one, or by none. */
 void model__copies_fall_back(struct model_apply *a, const char *host);
-/* Returns why the host's pool cannot take a copy of the volume, or NULL. */
-const char *model__copy_no_room(const struct model *m, const Gantry__Volume *v, const Gantry__Host *h);
 /* Returns a volume that keeps a running domain from migrating to h, with the reason in buf; or NULL. */
 const Gantry__Volume *model__volume_stays(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Host *h,
 					  char *buf, size_t size);
@@ -83,10 +73,6 @@ void model__copies_follow(struct model_apply *a, const Gantry__Domain *d, const 
 bool model__copies_have_followed(struct model_apply *a, Gantry__Task *task);
 /* The migration begins, or has ended. */
 void model__copies_awaited_no_more(struct model_apply *a, const Gantry__Task *task);
-/* The second copy has another state. */
-void model__copy_changed(struct model_apply *a, const Gantry__Volume *v);
-/* The second copy will not become current: a migration that waits for it fails. */
-void model__copy_stuck(struct model_apply *a, const Gantry__Volume *v, const char *reason);
 
 /* ---- model_storage.c */
 /* Checks that a domain can use its volumes: they exist, are ready, and no other domain has them. */
@@ -112,8 +98,11 @@ bool model_volume_waits_for_host(const struct model *m, const Gantry__Volume *v)
 int model__volume_no_worker(struct model_apply *a, const Gantry__Volume *v);
 /* Creates the task that works on the volume, on the volume's host. */
 Gantry__Task *model__volume_task(struct model_apply *a, Gantry__Volume *v, Gantry__TaskKind kind);
-/* Refuses if a domain writes to the volume or is about to. done: "copied". */
-int model__volume_not_written(struct model_apply *a, const Gantry__Volume *v, const char *done);
+/* Returns what is being done to the volume: "made". */
+const char *model_volume_doing(const Gantry__Volume *v);
+/* Returns a disk that is being resized, or NULL. Its domain can neither move nor change meanwhile. */
+const Gantry__Volume *model__volume_resizing(const struct model *m, const Gantry__DomainSpec *spec);
+int model__volumes_at_rest(struct model_apply *a, const Gantry__DomainSpec *spec);
 
 /* ---- model_volume_move.c */
 /* Handles VOLUME_REPORT for the new volume of a move. why: the reason in the report. */
@@ -154,14 +143,3 @@ int model__volume_is_filled(struct model_apply *a, const Gantry__Volume *v);
 int model__volume_fill_report(struct model_apply *a, Gantry__Volume *v, const Gantry__CmdVolumeReport *c);
 /* After the goals of the domains. */
 void model__goals_of_fills(const struct model *m, Gantry__AgentGoals *goals);
-
-/* ---- model_volume_work.c */
-void model__volume_no_file(Gantry__Volume *v);
-/* Returns what is being done to the volume: "made". */
-const char *model_volume_doing(const Gantry__Volume *v);
-/* Handles VOLUME_REPORT for a volume that was resized or exported, or the death of its host. */
-int model__volume_worked(struct model_apply *a, Gantry__Volume *v, Gantry__Task *task, const Gantry__CmdVolumeReport *c,
-			 const struct why *why);
-/* Returns a disk that is being resized, or NULL. Its domain can neither move nor change meanwhile. */
-const Gantry__Volume *model__volume_resizing(const struct model *m, const Gantry__DomainSpec *spec);
-int model__volumes_at_rest(struct model_apply *a, const Gantry__DomainSpec *spec);
