@@ -180,7 +180,7 @@ struct life_host {
 	bool answers, held; /* as in struct life_event */
 	const Gantry__MigrationGoal *migration;
 };
-/* After LIFE_REAP: compares goal and state (reconcile.h), and takes one step (domain_pass.c). */
+/* After LIFE_REAP: compares goal and state (reconcile.h), and takes one step. */
 struct life_todo domain_life_pass(struct domain_life *l, const struct life_host *host);
 /* When a pass may have something to do even if nothing has happened; UINT64_MAX: never. */
 uint64_t domain_life_next_ms(const struct domain_life *l, uint64_t now_ms);

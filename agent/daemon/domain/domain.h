@@ -133,7 +133,7 @@ struct domain {
 	struct domain_mirror *mirror; /* domain_mirror.h: moves a disk to another pool */
 	struct domain_backup *backup; /* domain_backup.h */
 	uint64_t mirrored_task; /* on record: only the cluster decides which of two volumes is the disk; 0: none */
-	int backup_tries;	/* domain_backup_firmware.c: backups in a row whose firmware store has changed */
+	int backup_tries;	/* domain_backup.c: backups in a row whose firmware store has changed */
 	size_t discs_checked;	/* domain_launch.c: the first ones of the spec are checked */
 
 	void *parts[N_DOMAIN_PARTS]; /* the data of each part: DOMAIN_PART_DATA() */

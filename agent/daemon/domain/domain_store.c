@@ -1,3 +1,5 @@
+#include "agent/daemon/domain/domain_store.h"
+
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -6,12 +8,77 @@
 
 #include "agent/daemon/domain/domain_plugs.h"
 #include "agent/daemon/domain/domain_ports.h"
-#include "agent/daemon/domain/store_internal.h"
+#include "agent/daemon/domain/store_scan.h"
+#include "hypervisor/qemu/qemu_args.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/log.h"
 #include "lib/base/uuid.h"
+#include "lib/cluster/domain_data.h"
 #include "lib/pb/pb.h"
-#include "hypervisor/qemu/qemu_args.h"
+#include "lib/spec/xen_tree.h"
+
+/* One generation of a domain in this host's store. It outlasts its `struct domain` by its last report. Times are
+ * monotonic. */
+struct stay {
+	struct stay *next;
+	struct host *host;
+	struct domain *domain; /* of any generation; NULL: the agent has none, or the stay is removed */
+	char *uuid;
+	uint32_t domid;
+	uint64_t generation;
+	uint64_t over_ms; /* when its guest had ceased to run here; 0: it has not */
+	bool removed;	  /* the store has nothing of it any more */
+
+	/* What the store has. All of this is forgotten with the connection. */
+	struct stay_in_store {
+		bool found;		   /* the tree was there before the connection */
+		struct xen_tree tree;	   /* as it was written */
+		bool has_data;		   /* the own part was written */
+		uint64_t written;	   /* DomainData.written */
+		Gantry__DomainData *given; /* what was written first, while an earlier host may still report; or NULL */
+		struct xs_client_watch *watch;
+		bool scanning;
+		bool armed; /* events of the watch are news */
+		bool seen;  /* nothing was written since the last scan began */
+		bool attached;
+	} store;
+	struct buf drawn; /* what store.tree was derived from */
+	uint64_t drawn_ms, drawn_goals;
+	enum actual_state drawn_actual;
+
+	/* The domain's own part. */
+	uint64_t awaited, await_ms; /* the generation whose last report has to come first, until then; 0: none */
+	uint64_t scan_ms;	    /* the next scan may begin */
+	bool last_scan;		    /* one has begun after over_ms */
+	Gantry__DomainData *latest; /* of the last scan; NULL: none */
+	uint64_t unsent_ms;	    /* since when `latest` waits to become the report; 0: it does not */
+	uint64_t send_ms;	    /* it may become that */
+	Gantry__CmdDataReport *report;
+	bool report_is_news;
+	uint64_t report_goals; /* host.goals_count when that was determined */
+
+	/* Writes that request a change. */
+	struct store_found values; /* of the last scan, without data */
+	bool values_are_new;
+	uint64_t shutdown_ms, invalid_ms, request_ms; /* since when; 0: not so */
+	Gantry__CmdDataRequest *request;	      /* NULL: none is under way */
+};
+
+struct host_store {
+	struct xs_client *client;
+	struct stay *stays;
+	bool known;	  /* the store was searched for trees */
+	unsigned asked;	  /* requests of that search without an answer */
+	uint64_t send_ms; /* the next report of any domain may be made */
+	uint64_t logged_ms;
+};
+
+static void store_data_tend(struct stay *s, const struct domain *d);
+static bool store_data_close(struct stay *s);
+static void store_data_send(struct host *h);
+static void store_requests_tend(struct stay *s, const struct domain *d);
+static bool store_is_requested(const struct stay *s, const Gantry__DomainSpec *spec, const char *path);
+static char *store_take_shutdown(struct stay *s);
 
 #define MARK "/libxl/%u/gantry" /* "DOMID UUID GENERATION HAS_DATA WRITTEN" */
 #define DRAW_EVERY_MS 1000
@@ -19,7 +86,8 @@
 #define LINGER_MS 60000 /* nothing confirms a last report: it is repeated for this long */
 #define LOG_EVERY_MS 10000
 
-void store__written(void *data, int rc, const char *answer, size_t len)
+/* The callback for writes: it logs failures. data: the host. */
+static void store_written(void *data, int rc, const char *answer, size_t len)
 {
 	struct host *h = data;
 
@@ -29,20 +97,22 @@ void store__written(void *data, int rc, const char *answer, size_t len)
 	log_warning("XenStore has refused a request: %s", strerror(-rc));
 }
 
-void store__write(struct stay *s, const char *key, const char *value)
+/* Writes a text below /local/domain/ID. */
+static void store_write(struct stay *s, const char *key, const char *value)
 {
 	_cleanup_free_ char *path = str_printf("/local/domain/%u/%s", s->domid, key);
 
-	xs_client_write(s->host->store->client, 0, path, value, strlen(value), store__written, s->host);
+	xs_client_write(s->host->store->client, 0, path, value, strlen(value), store_written, s->host);
 }
 
-void store__mark(struct stay *s)
+/* Records in the store how far the tree is, for the next agent. */
+static void store_mark(struct stay *s)
 {
 	_cleanup_free_ char *path = str_printf(MARK, s->domid);
 	_cleanup_free_ char *text = str_printf("%u %s %" PRIu64 " %d %" PRIu64, s->domid, s->uuid, s->generation,
 					       s->store.has_data, s->store.written);
 
-	xs_client_write(s->host->store->client, 0, path, text, strlen(text), store__written, s->host);
+	xs_client_write(s->host->store->client, 0, path, text, strlen(text), store_written, s->host);
 }
 
 /* ---- stays ---- */
@@ -142,11 +212,11 @@ static void stay_begin(struct domain *d)
 static void put_node(struct host *h, const struct xen_node *node, bool is_new)
 {
 	if (node->value)
-		xs_client_write(h->store->client, 0, node->path, node->value, strlen(node->value), store__written, h);
+		xs_client_write(h->store->client, 0, node->path, node->value, strlen(node->value), store_written, h);
 	else
-		xs_client_mkdir(h->store->client, 0, node->path, store__written, h);
+		xs_client_mkdir(h->store->client, 0, node->path, store_written, h);
 	if (is_new && node->permissions)
-		xs_client_set_permissions(h->store->client, 0, node->path, node->permissions, store__written, h);
+		xs_client_set_permissions(h->store->client, 0, node->path, node->permissions, store_written, h);
 }
 
 struct redraw {
@@ -161,8 +231,8 @@ static void on_difference(void *data, const struct xen_node *was, const struct x
 	bool is_old = s->store.found && !s->store.tree.n; /* its permissions may have been changed on purpose */
 
 	if (!is)
-		xs_client_rm(s->host->store->client, 0, was->path, store__written, s->host);
-	else if (!was || !store__is_requested(s, r->spec, is->path))
+		xs_client_rm(s->host->store->client, 0, was->path, store_written, s->host);
+	else if (!was || !store_is_requested(s, r->spec, is->path))
 		put_node(s->host, is, !was && !is_old);
 }
 
@@ -223,8 +293,8 @@ static void draw(struct stay *s, const struct domain *d)
 	s->values_are_new = s->store.seen = false;
 	if (!first)
 		return;
-	store__mark(s);
-	xs_client_introduce(s->host->store->client, s->domid, store__written, s->host);
+	store_mark(s);
+	xs_client_introduce(s->host->store->client, s->domid, store_written, s->host);
 }
 
 static void wipe(struct stay *s)
@@ -233,7 +303,7 @@ static void wipe(struct stay *s)
 
 	stay_forget_store(s);
 	for (size_t i = 0; i < roots.n; i++)
-		xs_client_rm(s->host->store->client, 0, roots.nodes[i].path, store__written, s->host);
+		xs_client_rm(s->host->store->client, 0, roots.nodes[i].path, store_written, s->host);
 	xen_tree_free(&roots);
 	/* Last, because those who watch @releaseDomain look which domain is gone. */
 	xs_client_release(s->host->store->client, s->domid, NULL, NULL);
@@ -252,7 +322,7 @@ static void attach(struct stay *s, const struct domain *d)
 		return;
 	run_dir = domain_run_dir(d->uuid);
 	socket = str_printf("%s/" QEMU_XENSTORE_SOCKET, run_dir);
-	xs_client_attach(s->host->store->client, s->domid, socket, store__written, s->host);
+	xs_client_attach(s->host->store->client, s->domid, socket, store_written, s->host);
 	s->store.attached = true;
 }
 
@@ -280,7 +350,7 @@ static void tend(struct stay *s, const struct domain *d)
 	}
 	if (s->store.scanning)
 		return;
-	if (s->over_ms && !store__data_close(s))
+	if (s->over_ms && !store_data_close(s))
 		return;
 	/* A start that is tried again has the same generation. */
 	if (s->over_ms && (!d || (d->life.actual == ACTUAL_STARTING && owned))) {
@@ -294,8 +364,8 @@ static void tend(struct stay *s, const struct domain *d)
 		return;
 	if (!s->await_ms)
 		s->await_ms = now + AWAIT_MS;
-	store__requests_tend(s, d);
-	store__data_tend(s, d);
+	store_requests_tend(s, d);
+	store_data_tend(s, d);
 	attach(s, d);
 }
 
@@ -317,7 +387,7 @@ void domain_store_update(struct host *h)
 			p = &s->next;
 		}
 	}
-	store__data_send(h);
+	store_data_send(h);
 }
 
 /* ---- the connection ---- */
@@ -440,5 +510,359 @@ char *domain_store_take_shutdown(struct domain *d)
 {
 	struct stay *s = stay_of(d);
 
-	return s && !s->over_ms ? store__take_shutdown(s) : NULL;
+	return s && !s->over_ms ? store_take_shutdown(s) : NULL;
+}
+
+/* Writes that ask for something: memory/target and cpu/N/availability, which only domain 0 can write, and
+ * control/shutdown. A change is made by the cluster, like that of `clusterctl mem-set`. If it is refused, the keys get
+ * their real values back. */
+
+#define SHUTDOWN_AFTER_MS 3000	/* time for the guest to take the request itself */
+#define INVALID_AFTER_MS 3000	/* time for a script that writes one key after the other */
+#define REQUEST_WITHIN_MS 60000 /* the cluster waits while another task works on the domain */
+
+/* Takes the values of a scan. */
+static void store_requests_found(struct stay *s, const struct store_found *found)
+{
+	if (!*found->shutdown)
+		s->shutdown_ms = 0;
+	else if (!s->shutdown_ms)
+		s->shutdown_ms = host_now_ms(s->host);
+	s->values = *found;
+	s->values.data = NULL;
+	s->values_are_new = true;
+}
+
+/* Empties control/shutdown and returns what it had, if that is due. Owner: caller. */
+static char *store_take_shutdown(struct stay *s)
+{
+	if (!s->shutdown_ms || s->store.scanning || host_now_ms(s->host) < s->shutdown_ms + SHUTDOWN_AFTER_MS)
+		return NULL;
+	s->shutdown_ms = 0;
+	store_write(s, "control/shutdown", "");
+	return str_dup(s->values.shutdown);
+}
+
+/* Returns whether the node's new value is what was requested: the store has it, or an even newer request. */
+static bool store_is_requested(const struct stay *s, const Gantry__DomainSpec *spec, const char *path)
+{
+	if (!s->request)
+		return false;
+	if (strstr(path, "/memory/target"))
+		return s->request->memory_bytes == spec->memory_bytes;
+	return strstr(path, "/availability") && s->request->vcpus == spec->vcpus;
+}
+
+static void put_back(struct stay *s, const Gantry__DomainSpec *spec, bool memory)
+{
+	_cleanup_free_ char *kib = str_printf("%" PRIu64, spec->memory_bytes >> 10);
+
+	if (memory)
+		store_write(s, "memory/target", kib);
+	for (uint32_t i = 0; !memory && i < spec->max_vcpus; i++) {
+		_cleanup_free_ char *key = str_printf("cpu/%u/availability", i);
+
+		store_write(s, key, i < spec->vcpus ? "online" : "offline");
+	}
+	s->values_are_new = s->store.seen = false;
+	s->invalid_ms = 0;
+}
+
+static void request(struct stay *s, uint64_t memory_kib, uint32_t vcpus)
+{
+	s->request = PB_NEW(Gantry__CmdDataRequest, gantry__cmd_data_request__init);
+	pb_set_string(&s->request->uuid, s->uuid);
+	s->request->generation = s->generation;
+	s->request->id = uv_hrtime();
+	s->request->memory_bytes = memory_kib << 10;
+	s->request->vcpus = vcpus;
+	s->request_ms = host_now_ms(s->host);
+}
+
+static void end_request(struct stay *s, const struct domain *d)
+{
+	const Gantry__DomainData *known = d->life.goal->data;
+	const Gantry__CmdDataRequest *r = s->request;
+
+	if ((!known || known->request_id != r->id) && host_now_ms(s->host) < s->request_ms + REQUEST_WITHIN_MS)
+		return;
+	if (r->memory_bytes ? r->memory_bytes == s->values.memory_kib << 10 && r->memory_bytes != d->spec->memory_bytes
+			    : r->vcpus == s->values.vcpus && r->vcpus != d->spec->vcpus)
+		put_back(s, d->spec, r->memory_bytes != 0);
+	gantry__cmd_data_request__free_unpacked(TAKE_PTR(s->request), NULL);
+}
+
+static void store_requests_tend(struct stay *s, const struct domain *d)
+{
+	const struct store_found *v = &s->values;
+	uint64_t now = host_now_ms(s->host);
+
+	if (!s->values_are_new || d->change || d->life.goal->change_task)
+		return;
+	if (s->request) {
+		end_request(s, d);
+	} else if (v->memory_kib && v->memory_kib != d->spec->memory_bytes >> 10) {
+		request(s, v->memory_kib, 0);
+	} else if (v->vcpus && v->vcpus != d->spec->vcpus) {
+		request(s, 0, v->vcpus);
+	} else if (v->memory_kib && v->vcpus) {
+		s->invalid_ms = 0;
+	} else if (!s->invalid_ms) {
+		s->invalid_ms = now;
+	} else if (now >= s->invalid_ms + INVALID_AFTER_MS) {
+		log_warning("domain %s: a write to XenStore is undone: %s", d->name,
+			    v->memory_kib ? "the vCPUs that are online must be the first ones"
+					  : "memory/target must be a number of KiB");
+		put_back(s, d->spec, !v->memory_kib);
+	}
+}
+
+/* Carries a domain's own part between the host's store and the cluster (lib/cluster/domain_data.h).
+ *
+ * A guest may write as fast as it likes. Its watch is removed at the first event and set again for the next scan, scans
+ * have pauses that grow with their work, and reports are limited for each domain and for the host. */
+
+#define SCAN_PAUSE_MS 100 /* and 1 ms for each request */
+/* A report uses up this much time, and more if it is large. Unused time is saved, up to the burst. */
+#define SEND_MS 2000
+#define SEND_BYTES_PER_MS 4
+#define SEND_BURST_MS 10000
+#define HOST_SEND_MS 100
+#define HOST_SEND_BYTES_PER_MS 4096 /* of all its domains, because each report brings new goals */
+#define HOST_SEND_BURST_MS 2000
+
+/* ---- into the store ---- */
+
+static void put(struct stay *s, const Gantry__DataNode *node, bool with_permissions)
+{
+	_cleanup_free_ char *path = str_printf("/local/domain/%u/%s", s->domid, node->key);
+	ProtobufCBinaryData value = domain_data_value(node);
+	struct xs_client *c = s->host->store->client;
+
+	xs_client_write(c, 0, path, value.data, value.len, store_written, s->host);
+	if (with_permissions && *node->permissions)
+		xs_client_set_permissions(c, 0, path, node->permissions, store_written, s->host);
+}
+
+static void rm(struct stay *s, const char *key)
+{
+	_cleanup_free_ char *path = str_printf("/local/domain/%u/%s", s->domid, key);
+
+	xs_client_rm(s->host->store->client, 0, path, store_written, s->host);
+}
+
+static void put_all(struct stay *s, const Gantry__DomainData *known)
+{
+	/* After a restart of the daemon, the last scan may be newer than what the cluster has. */
+	Gantry__DomainData *merged = s->latest ? domain_data_merge(known, s->latest) : NULL;
+	const Gantry__DomainData *data = merged ? merged : known;
+
+	for (size_t i = 0; data && i < data->n_nodes; i++)
+		put(s, data->nodes[i], true);
+	if (merged)
+		gantry__domain_data__free_unpacked(merged, NULL);
+	else if (!s->store.given)
+		s->store.given = known ? pb_clone(known) : PB_NEW(Gantry__DomainData, gantry__domain_data__init);
+}
+
+static void put_writes(struct stay *s, const Gantry__DomainData *known)
+{
+	for (size_t i = 0; i < known->n_writes; i++) {
+		const Gantry__DataWrite *write = known->writes[i];
+		const Gantry__DataNode *node = domain_data_find(known, write->key);
+
+		if (write->number <= s->store.written)
+			continue;
+		if (write->remove)
+			rm(s, write->key);
+		else if (node)
+			put(s, node, false);
+	}
+}
+
+/* Returns whether the previous host's last report has come after the own part was written. A start does not wait for
+ * it, and a guest that continues only for a while. */
+static bool is_late(const struct stay *s, const Gantry__DomainData *known)
+{
+	return s->store.given && known && known->generation < s->generation &&
+	       known->closed_generation > s->store.given->closed_generation;
+}
+
+static void put_late(struct stay *s, const Gantry__DomainData *known)
+{
+	const Gantry__DomainData *given = s->store.given;
+
+	for (size_t i = 0; i < given->n_nodes; i++)
+		if (!domain_data_find(known, given->nodes[i]->key) &&
+		    !domain_data_is_guest_folder(given->nodes[i]->key))
+			rm(s, given->nodes[i]->key);
+	for (size_t i = 0; i < known->n_nodes; i++)
+		put(s, known->nodes[i], true);
+	/* What was read before would undo that report. */
+	protobuf_c_message_free_unpacked((ProtobufCMessage *)TAKE_PTR(s->latest), NULL);
+	protobuf_c_message_free_unpacked((ProtobufCMessage *)TAKE_PTR(s->report), NULL);
+	s->unsent_ms = 0;
+	s->store.given->closed_generation = known->closed_generation;
+	s->store.seen = false;
+}
+
+/* ---- out of the store ---- */
+
+static void on_event(void *data, const char *path)
+{
+	struct stay *s = data;
+
+	if (!s->store.armed)
+		return;
+	xs_client_unwatch(s->host->store->client, TAKE_PTR(s->store.watch));
+	s->store.armed = s->store.seen = false;
+	host_wake(s->host);
+}
+
+static void on_begun(void *data)
+{
+	struct stay *s = data;
+
+	s->store.armed = s->store.seen = true;
+}
+
+static void on_scanned(void *data, struct store_found *found)
+{
+	struct stay *s = data;
+	uint64_t now = host_now_ms(s->host);
+
+	s->store.scanning = false;
+	s->scan_ms = now + SCAN_PAUSE_MS + (found ? found->requests : 0);
+	host_wake(s->host);
+	if (!found && xs_client_is_connected(s->host->store->client) && !s->over_ms) {
+		/* Somebody has removed the tree: it is written again. */
+		xen_tree_free(&s->store.tree);
+		buf_free(&s->drawn);
+		s->store.found = s->store.has_data = false;
+	}
+	if (!found)
+		return;
+	store_requests_found(s, found);
+	found->data->written = s->store.written;
+	if (s->latest && pb_equal(s->latest, found->data))
+		return;
+	if (s->latest)
+		gantry__domain_data__free_unpacked(s->latest, NULL);
+	s->latest = TAKE_PTR(found->data);
+	if (!s->unsent_ms)
+		s->unsent_ms = now;
+}
+
+static void scan(struct stay *s, uint32_t max_vcpus)
+{
+	static const struct store_scan_callbacks callbacks = {.begun = on_begun, .done = on_scanned};
+	_cleanup_free_ char *home = str_printf("/local/domain/%u", s->domid);
+
+	s->store.armed = false;
+	s->store.scanning = true;
+	if (!s->store.watch)
+		s->store.watch = xs_client_watch(s->host->store->client, home, on_event, s);
+	store_scan(s->host->store->client, s->domid, max_vcpus, &callbacks, s);
+}
+
+/* Brings the own part into the store, and reads it when it has changed. */
+static void store_data_tend(struct stay *s, const struct domain *d)
+{
+	const Gantry__DomainData *known = d->life.goal->data;
+	uint64_t now = host_now_ms(s->host), last = domain_data_last_write(known);
+
+	if (!s->store.has_data && s->awaited > (known ? known->closed_generation : 0) && now < s->await_ms)
+		return;
+	if (!s->store.has_data || s->store.written != last) {
+		if (s->store.has_data && s->store.written < last)
+			put_writes(s, known);
+		else
+			put_all(s, known);
+		s->store.has_data = true;
+		s->store.written = last;
+		s->store.seen = false;
+		store_mark(s);
+	}
+	if (is_late(s, known))
+		put_late(s, known);
+	/* After either report the cluster takes none of an earlier host. */
+	if (known && (known->generation == s->generation || known->closed_generation + 1 == s->generation))
+		protobuf_c_message_free_unpacked((ProtobufCMessage *)TAKE_PTR(s->store.given), NULL);
+	if (!s->store.seen && now >= s->scan_ms)
+		scan(s, d->spec->max_vcpus);
+}
+
+/* ---- to the cluster ---- */
+
+static void make_report(struct stay *s)
+{
+	if (!s->report)
+		s->report = PB_NEW(Gantry__CmdDataReport, gantry__cmd_data_report__init);
+	else
+		gantry__domain_data__free_unpacked(s->report->data, NULL);
+	pb_set_string(&s->report->uuid, s->uuid);
+	s->report->generation = s->generation;
+	s->report->data = pb_clone(s->latest);
+	s->report->last = s->over_ms != 0;
+	s->report_goals = s->unsent_ms = 0;
+}
+
+/* Reads the own part once more, and makes the last report. Returns true when that is done. */
+static bool store_data_close(struct stay *s)
+{
+	if (s->host->store->known && s->store.has_data && !s->last_scan) {
+		s->last_scan = true;
+		scan(s, 0);
+		return false;
+	}
+	if (s->latest && (!s->report || !s->report->last || s->unsent_ms))
+		make_report(s);
+	/* The search for trees may still find this one. */
+	return s->host->store->known || !xs_client_is_connected(s->host->store->client);
+}
+
+static bool is_news(const struct stay *s, const Gantry__DomainData *data)
+{
+	const Gantry__DomainGoal *goal = s->domain ? s->domain->life.goal : NULL;
+
+	return goal && !is_late(s, goal->data) && domain_data_is_news(goal->data, data);
+}
+
+/* A token bucket: *at_ms is when the next use is allowed. */
+static void spend(uint64_t *at_ms, uint64_t now, uint64_t cost_ms, uint64_t burst_ms)
+{
+	*at_ms = (*at_ms + burst_ms < now ? now - burst_ms : *at_ms) + cost_ms;
+}
+
+static void send_oldest(struct host *h)
+{
+	uint64_t now = host_now_ms(h), bytes = 0;
+	struct stay *oldest = NULL;
+
+	for (struct stay *s = h->store->stays; s; s = s->next)
+		if (s->unsent_ms && !s->over_ms && now >= s->send_ms && (!oldest || s->unsent_ms < oldest->unsent_ms))
+			oldest = s;
+	if (!oldest || now < h->store->send_ms)
+		return;
+	make_report(oldest);
+	host_wake(h);
+	if (!is_news(oldest, oldest->latest))
+		return;
+	for (size_t i = 0; i < h->goals->n_domains; i++)
+		bytes += domain_data_bytes(h->goals->domains[i]->data);
+	spend(&oldest->send_ms, now, SEND_MS + domain_data_bytes(oldest->latest) / SEND_BYTES_PER_MS, SEND_BURST_MS);
+	spend(&h->store->send_ms, now, HOST_SEND_MS + bytes / HOST_SEND_BYTES_PER_MS, HOST_SEND_BURST_MS);
+}
+
+/* Turns scans into reports, as fast as the limits allow. */
+static void store_data_send(struct host *h)
+{
+	send_oldest(h);
+	for (struct stay *s = h->store->stays; s; s = s->next) {
+		/* A report becomes news if an earlier one was still on its way. */
+		if (!s->report || s->report->last || s->report_goals == h->goals_count)
+			continue;
+		s->report_goals = h->goals_count;
+		s->report_is_news = is_news(s, s->report->data);
+	}
 }

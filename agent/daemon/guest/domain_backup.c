@@ -9,7 +9,7 @@
  * no name and vanish with QEMU's last use of them. If they cannot grow, the backup fails and the guest goes on.
  *
  * What is left of an earlier run is found in QEMU itself (qemu_backup.h), so that nothing is on record. */
-#include "agent/daemon/guest/domain_backup_internal.h"
+#include "agent/daemon/guest/domain_backup.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -22,10 +22,17 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "agent/core/backup_pace.h"
 #include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_firmware.h"
+#include "agent/daemon/domain/domain_launch.h"
+#include "agent/daemon/domain/firmware_moment.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/domain_round.h"
 #include "agent/daemon/guest/guest_agent.h"
+#include "hypervisor/qemu/qemu_args.h"
+#include "hypervisor/qemu/qemu_backup.h"
+#include "hypervisor/qemu/qemu_plug.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -34,10 +41,91 @@
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
+#include "lib/base/subprocess.h"
 #include "lib/base/unix_clients.h"
+#include "lib/cluster/firmware_store.h"
 #include "lib/pb/pb.h"
-#include "hypervisor/qemu/qemu_args.h"
+#include "lib/rpc/backup_program.h"
 #include "lib/spec/spec.h"
+
+enum backup_phase {
+	BACKUP_OPEN,	/* of a stopped domain: a program opens the disks and serves them */
+	BACKUP_LOOK,	/* what does QEMU know since the last backup? */
+	BACKUP_PREPARE, /* scratch files and filters, one disk after the other */
+	BACKUP_FREEZE,	/* the guest agent flushes and freezes the file systems */
+	BACKUP_SWITCH,	/* the moment */
+	BACKUP_EXPORT,
+	BACKUP_READ, /* gantry-backup works */
+	BACKUP_TIDY,
+	BACKUP_ENDED,
+};
+
+struct domain_backup {
+	struct domain *domain; /* NULL: it has forgotten this backup, which only waits for gantry-backup */
+	enum backup_phase phase;
+	uint64_t task_id; /* 0: a round, or only removes what an earlier agent left */
+	Gantry__BackupJob *job;
+	struct qemu_backup moment;
+	json_t *nodes;	  /* of LOOK */
+	size_t at;	  /* PREPARE, EXPORT: the next disk */
+	unsigned answers; /* commands that QEMU has not answered yet */
+	uint64_t began_ms, paused_ms, again_ms, look_ms, tidy_ms;
+	struct backup_program *program;
+	struct backup_pace pace;   /* READ */
+	struct subprocess *server; /* OPEN to TIDY */
+	bool on_disks, closing;
+	bool firmware_read; /* FREEZE: the firmware store was read before the moment */
+	bool again;	    /* it has changed since: the backup begins anew after TIDY */
+	uint64_t done_bytes, total_bytes;
+	Gantry__Backup *result; /* NULL: it failed */
+	struct err err;
+};
+
+/* Whether it is a round of a periodic copy (domain_round.h). */
+static inline bool backup_is_round(const struct domain_backup *b)
+{
+	return b->job && b->job->round;
+}
+
+static void backup_start_program(struct domain *d);
+
+/* ---- the input of gantry-backup ---- */
+
+static const Gantry__Repository *backup_repository(const struct domain *d, const char *name)
+{
+	const Gantry__AgentGoals *goals = d->host->goals;
+
+	for (size_t i = 0; i < goals->n_repositories; i++)
+		if (strcmp(goals->repositories[i]->name, name) == 0)
+			return goals->repositories[i];
+	return NULL;
+}
+
+static Gantry__BackupJob *program_job(const struct domain *d, const Gantry__DomainGoal *goal,
+				      const Gantry__Repository *repository)
+{
+	const Gantry__AgentGoals *goals = d->host->goals;
+	Gantry__BackupJob *job = PB_NEW(Gantry__BackupJob, gantry__backup_job__init);
+	Gantry__Backup *backup = PB_NEW(Gantry__Backup, gantry__backup__init);
+	_cleanup_free_ char *run =
+		str_printf("%s task %" PRIu64 " %s", goals->cluster_uuid, goal->backup->id, d->host->conf.name);
+
+	job->verb = GANTRY__BACKUP_VERB__BACKUP_VERB_CREATE;
+	job->repository = pb_clone(repository);
+	job->backup = backup;
+	job->bandwidth_bytes_per_s = goal->backup->bandwidth_bytes_per_s;
+	pb_set_string(&job->run, run);
+	pb_set_string(&backup->domain_uuid, d->uuid);
+	pb_set_string(&backup->domain_name, goal->spec->name);
+	pb_set_string(&backup->cluster_uuid, goals->cluster_uuid);
+	pb_set_string(&backup->cluster_name, goals->cluster_name);
+	pb_set_string(&backup->host, d->host->conf.name);
+	pb_set_string(&backup->plan, goal->backup->plan);
+	backup->spec = pb_clone(goal->spec);
+	backup->policy = goal->ha && goal->policy ? pb_clone(goal->policy) : NULL;
+	pb_strings_set(&backup->labels, &backup->n_labels, goal->labels, goal->n_labels);
+	return job;
+}
 
 #define FREEZE_MS 10000
 #define TIDY_AGAIN_MS 50
@@ -56,7 +144,7 @@ bool domain_backup_holds(const struct domain *d)
 bool domain_backups_active(const struct host *h)
 {
 	for (const struct domain *d = h->domains; d; d = d->next)
-		if (d->backup && d->backup->phase != BACKUP_ENDED && !domain_backup__is_round(d->backup))
+		if (d->backup && d->backup->phase != BACKUP_ENDED && !backup_is_round(d->backup))
 			return true;
 	return false;
 }
@@ -71,7 +159,7 @@ static void backup_free(struct domain_backup *b)
 	free(b);
 }
 
-void domain_backup__forget(struct domain *d)
+static void backup_forget(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
 
@@ -85,7 +173,7 @@ void domain_backup__forget(struct domain *d)
 		backup_free(b);
 }
 
-void domain_backup__next(struct domain *d, enum backup_phase phase)
+static void backup_next(struct domain *d, enum backup_phase phase)
 {
 	d->backup->phase = phase;
 	d->backup->at = 0;
@@ -93,22 +181,22 @@ void domain_backup__next(struct domain *d, enum backup_phase phase)
 	host_wake(d->host);
 }
 
-/* The guest goes on, whatever has failed. */
-void domain_backup__fail(struct domain *d, const char *reason)
+/* Does nothing from TIDY on. The guest goes on, whatever has failed. */
+static void backup_fail(struct domain *d, const char *reason)
 {
 	struct domain_backup *b = d->backup;
 
 	if (b->phase >= BACKUP_TIDY)
 		return;
 	err_set(&b->err, EIO, "%s", reason);
-	if (domain_backup__is_round(b))
+	if (backup_is_round(b))
 		domain_round_ended(d, b->job, NULL, domain_round_is_wanted(d, b->job) ? reason : NULL);
 	else
 		log_error("domain %s: task %" PRIu64 ": its backup failed: %s", d->name, b->task_id, reason);
 	guest_agent_thaw(d);
 	if (b->program)
 		backup_program_end(b->program);
-	domain_backup__next(d, BACKUP_TIDY);
+	backup_next(d, BACKUP_TIDY);
 }
 
 /* ---- QMP ---- */
@@ -130,12 +218,12 @@ static void backup_switched(struct domain *d)
 	struct domain_backup *b = d->backup;
 
 	guest_agent_thaw(d);
-	if (!domain_backup__is_round(b))
+	if (!backup_is_round(b))
 		log_notice("domain %s: task %" PRIu64 ": the moment of its backup took %" PRIu64 " ms%s", d->name,
 			   b->task_id, host_now_ms(d->host) - b->paused_ms,
 			   b->job->backup->guest_frozen ? ", with frozen file systems" : "");
 	fault_point("backup.switched");
-	domain_backup__next(d, BACKUP_EXPORT);
+	backup_next(d, BACKUP_EXPORT);
 }
 
 static void backup_on_answer(void *data, int rc, json_t *ret, const struct err *err)
@@ -151,7 +239,7 @@ static void backup_on_answer(void *data, int rc, json_t *ret, const struct err *
 	if (d->backup->phase == BACKUP_TIDY)
 		log_debug("domain %s: %s", d->name, err->text);
 	else
-		domain_backup__fail(d, err->text);
+		backup_fail(d, err->text);
 }
 
 /* Sends all commands at once; QEMU carries them out in this order. commands: taken over. */
@@ -170,7 +258,7 @@ static void backup_send(struct domain *d, json_t *commands)
 	json_decref(commands);
 	/* With many disks the end of a long list waits for the next look. */
 	if (rc < 0 && d->backup->phase != BACKUP_TIDY)
-		domain_backup__fail(d, "QEMU does not answer");
+		backup_fail(d, "QEMU does not answer");
 }
 
 static void backup_send_fd(struct domain *d, const char *command, json_t *args, int fd)
@@ -178,7 +266,7 @@ static void backup_send_fd(struct domain *d, const char *command, json_t *args, 
 	if (domain_ask_with_fd(d, command, args, fd, backup_on_answer) == 0)
 		d->backup->answers++;
 	else
-		domain_backup__fail(d, "QEMU does not answer");
+		backup_fail(d, "QEMU does not answer");
 }
 
 /* ---- LOOK ---- */
@@ -190,11 +278,11 @@ static void backup_on_look(void *data, int rc, json_t *ret, const struct err *er
 	if (!backup_answered(d) || d->backup->phase != BACKUP_LOOK)
 		return;
 	if (rc < 0) {
-		domain_backup__fail(d, err->text);
+		backup_fail(d, err->text);
 		return;
 	}
 	d->backup->nodes = json_incref(ret);
-	domain_backup__next(d, BACKUP_PREPARE);
+	backup_next(d, BACKUP_PREPARE);
 }
 
 /* Neither this nor query-blockstats reads the images. */
@@ -223,7 +311,7 @@ static bool backup_has_room(struct domain *d)
 		str_printf("less than %u MiB are free below " PATH_SCRATCH " of host '%s', where QEMU keeps what the "
 			   "guest overwrites during a backup; free some space there",
 			   (unsigned)(LIMIT_SCRATCH_FREE_BYTES >> 20), d->host->conf.name);
-	domain_backup__fail(d, why);
+	backup_fail(d, why);
 	return false;
 }
 
@@ -247,12 +335,12 @@ static void backup_prepare_disk(struct domain *d, size_t i)
 
 	if (size == 0) {
 		_cleanup_free_ char *why = str_printf("QEMU does not have disk %s", d->spec->disks[i]->vdev);
-		domain_backup__fail(d, why);
+		backup_fail(d, why);
 		return;
 	}
 	_cleanup_close_ int fd = backup_open_scratch(d, d->spec->disks[i], size, &err);
 	if (fd < 0) {
-		domain_backup__fail(d, err.text);
+		backup_fail(d, err.text);
 		return;
 	}
 	backup_send_fd(d, "add-fd", json_pack("{s:i}", "fdset-id", qemu_backup_fdset(i)), fd);
@@ -260,8 +348,8 @@ static void backup_prepare_disk(struct domain *d, size_t i)
 		backup_send(d, qemu_backup_prepare(d->spec, i));
 }
 
-/* Returns the next disk that backups have, or n_disks. */
-size_t domain_backup__disk_from(const struct domain *d, size_t i)
+/* Returns the next disk that backups have, from i on, or n_disks. */
+static size_t backup_disk_from(const struct domain *d, size_t i)
 {
 	while (i < d->spec->n_disks && !qemu_backup_has(d->spec->disks[i]))
 		i++;
@@ -271,16 +359,89 @@ size_t domain_backup__disk_from(const struct domain *d, size_t i)
 static void backup_prepare(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
-	size_t i = domain_backup__disk_from(d, b->at);
+	size_t i = backup_disk_from(d, b->at);
 
 	if (i == d->spec->n_disks && b->at == 0) {
-		domain_backup__fail(d, "the domain has no disk that could be copied");
+		backup_fail(d, "the domain has no disk that could be copied");
 	} else if (i == d->spec->n_disks) {
-		domain_backup__next(d, BACKUP_FREEZE);
+		backup_next(d, BACKUP_FREEZE);
 	} else {
 		b->at = i + 1;
 		backup_prepare_disk(d, i);
 	}
+}
+
+/* ---- the firmware store, of the same moment as the disks (firmware_moment.h) ---- */
+
+static void firmware_changed(struct domain *d)
+{
+	d->backup->again = ++d->backup_tries < FIRMWARE_MOMENT_TRIES;
+	if (!d->backup->again)
+		d->backup_tries = 0;
+	backup_fail(d, d->backup->again ? "the guest has just changed its UEFI variables or its TPM; the "
+					  "backup begins again"
+					: FIRMWARE_MOMENT_FAILED);
+}
+
+static void on_firmware(void *data, int rc, const struct buf *content, const struct err *err)
+{
+	struct domain *d = data;
+	struct domain_backup *b = d->backup;
+
+	d->life.pending--;
+	host_wake(d->host);
+	if (!b)
+		return;
+	b->answers--;
+	if (b->phase != BACKUP_FREEZE && b->phase != BACKUP_READ)
+		return;
+	/* A domain that has never run has no store. */
+	if (rc < 0 && rc != -ENOENT) {
+		backup_fail(d, err->text);
+		return;
+	}
+	ProtobufCBinaryData *kept = &b->job->backup->firmware;
+	if (b->firmware_read && !firmware_moment_holds(kept->data, kept->len, content)) {
+		firmware_changed(d);
+		return;
+	}
+	pb_set_bytes(kept, content->data, content->len);
+	b->firmware_read = true;
+	if (b->phase == BACKUP_READ) {
+		d->backup_tries = 0;
+		backup_start_program(d);
+	}
+}
+
+static void read_firmware(struct domain *d)
+{
+	struct err err;
+
+	if (domain_firmware_read(d, on_firmware, d, &err) < 0) {
+		backup_fail(d, err.text);
+		return;
+	}
+	d->life.pending++;
+	d->backup->answers++;
+}
+
+/* Reads the firmware store just before the moment. Returns false until that is done. */
+static bool backup_has_firmware(struct domain *d)
+{
+	if (!firmware_has_store(d->spec) || d->backup->firmware_read)
+		return true;
+	read_firmware(d);
+	return false;
+}
+
+/* Reads the firmware store after the moment, and starts gantry-backup. */
+static void backup_read(struct domain *d)
+{
+	backup_next(d, BACKUP_READ);
+	if (firmware_has_store(d->spec))
+		read_firmware(d);
+	else
+		backup_start_program(d);
 }
 
 /* ---- FREEZE and SWITCH ---- */
@@ -290,7 +451,7 @@ static void backup_switch(struct domain *d)
 	struct domain_backup *b = d->backup;
 	uint64_t base_ms = qemu_backup_base(d->spec, b->moment.repository, b->nodes);
 
-	domain_backup__next(d, BACKUP_SWITCH);
+	backup_next(d, BACKUP_SWITCH);
 	b->paused_ms = host_now_ms(d->host);
 	/* Later than the one before, even if the clock was set back. */
 	b->moment.time_ms = host_wall_ms() > base_ms ? host_wall_ms() : base_ms + 1;
@@ -307,13 +468,13 @@ static void backup_freeze(struct domain *d)
 	if (b->paused_ms == 0) {
 		b->paused_ms = host_now_ms(d->host);
 		/* A failover is like a power cut in any case. */
-		if (d->life.actual == ACTUAL_RUNNING && !domain_backup__is_round(b))
+		if (d->life.actual == ACTUAL_RUNNING && !backup_is_round(b))
 			guest_agent_freeze(d);
 	}
 	freeze = guest_agent_freeze_is(d);
 	if (freeze == GUEST_FREEZE_ASKED && host_now_ms(d->host) - b->paused_ms < FREEZE_MS)
 		return;
-	if (!domain_backup__has_firmware(d))
+	if (!backup_has_firmware(d))
 		return;
 	b->job->backup->guest_frozen = freeze == GUEST_FREEZE_DONE;
 	fault_point("backup.frozen");
@@ -352,7 +513,7 @@ static void backup_listen(struct domain *d)
 	_cleanup_close_ int fd = backup_socket(d, path, &err);
 
 	if (fd < 0) {
-		domain_backup__fail(d, err.text);
+		backup_fail(d, err.text);
 		return;
 	}
 	backup_send_fd(d, "getfd", json_pack("{s:s}", "fdname", QEMU_BACKUP_SOCKET), fd);
@@ -360,7 +521,8 @@ static void backup_listen(struct domain *d)
 		backup_send(d, qemu_backup_listen());
 }
 
-void domain_backup__add_disk(struct domain *d, size_t i, uint64_t size, const char *socket, const char *base)
+/* gantry-backup will read disk i there. base: see qemu_backup_export() */
+static void backup_add_disk(struct domain *d, size_t i, uint64_t size, const char *socket, const char *base)
 {
 	const Gantry__Disk *disk = d->spec->disks[i];
 	Gantry__BackupDisk *to = PB_NEW(Gantry__BackupDisk, gantry__backup_disk__init);
@@ -384,23 +546,23 @@ static void backup_export_disk(struct domain *d, size_t i)
 	_cleanup_free_ char *path = backup_socket_path(d),
 			    *base = qemu_backup_bitmap(d->spec, i, b->moment.repository, b->job->base_ms, b->nodes);
 
-	if (domain_backup__is_round(b) && d->spec->disks[i]->readonly)
+	if (backup_is_round(b) && d->spec->disks[i]->readonly)
 		return;
-	domain_backup__add_disk(d, i, qemu_backup_size(d->spec, i, b->nodes), path, base);
+	backup_add_disk(d, i, qemu_backup_size(d->spec, i, b->nodes), path, base);
 	backup_send(d, qemu_backup_export(d->spec, i, base));
 }
 
 static void backup_export(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
-	size_t i = domain_backup__disk_from(d, b->at);
+	size_t i = backup_disk_from(d, b->at);
 
 	if (b->at == 0)
 		backup_listen(d);
 	if (b->phase != BACKUP_EXPORT)
 		return;
 	if (i == d->spec->n_disks) {
-		domain_backup__read(d);
+		backup_read(d);
 	} else {
 		b->at = i + 1;
 		backup_export_disk(d, i);
@@ -438,7 +600,7 @@ static void backup_watch(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
 
-	if (backup_has_room(d) && b->total_bytes && !domain_backup__is_round(b) && host_now_ms(d->host) >= b->look_ms)
+	if (backup_has_room(d) && b->total_bytes && !backup_is_round(b) && host_now_ms(d->host) >= b->look_ms)
 		backup_ask(d, "query-blockstats", NULL, backup_on_requests);
 }
 
@@ -456,31 +618,31 @@ static void backup_on_end(void *data, int rc, const Gantry__BackupStep *last, co
 	if (b->phase != BACKUP_READ)
 		return;
 	if (rc < 0 || !last->backup) {
-		domain_backup__fail(d, rc < 0 ? err->text : "gantry-backup does not say what it has written");
+		backup_fail(d, rc < 0 ? err->text : "gantry-backup does not say what it has written");
 		return;
 	}
 	b->result = pb_clone(last->backup);
 	for (size_t i = 0; i < b->result->n_disks; i++)
 		pb_set_bytes(&b->result->disks[i]->index, NULL, 0);
 	pb_set_bytes(&b->result->firmware, NULL, 0);
-	if (domain_backup__is_round(b))
+	if (backup_is_round(b))
 		domain_round_ended(d, b->job, b->result, NULL);
 	else
 		log_notice("domain %s: task %" PRIu64 ": its backup is complete: %" PRIu64 " MiB read, %" PRIu64
 			   " MiB stored",
 			   d->name, b->task_id, b->result->read_bytes >> 20, b->result->stored_bytes >> 20);
 	fault_point("backup.complete");
-	domain_backup__next(d, BACKUP_TIDY);
+	backup_next(d, BACKUP_TIDY);
 }
 
-void domain_backup__start_program(struct domain *d)
+static void backup_start_program(struct domain *d)
 {
 	static const struct backup_program_callbacks callbacks = {.on_step = backup_on_step, .on_end = backup_on_end};
 	struct domain_backup *b = d->backup;
 	struct err err;
 
 	if (backup_program_start(d->host->loop, b->job, &callbacks, b, &b->program, &err) < 0)
-		domain_backup__fail(d, err.text);
+		backup_fail(d, err.text);
 }
 
 /* ---- TIDY ---- */
@@ -524,10 +686,10 @@ static void backup_on_devices(void *data, int rc, json_t *ret, const struct err 
 		return;
 	}
 	part_of(d)->looked = true;
-	domain_backup__next(d, BACKUP_ENDED);
+	backup_next(d, BACKUP_ENDED);
 	/* No earlier agent has left anything, or the next pass begins anew. */
 	if ((!b->job && b->tidy_ms == 0) || (b->again && !b->program))
-		domain_backup__forget(d);
+		backup_forget(d);
 }
 
 /* ---- beginning ---- */
@@ -545,14 +707,16 @@ static void backup_new(struct domain *d, uint64_t task_id, Gantry__BackupJob *jo
 		return;
 	b->moment.repository = job->round ? DOMAIN_ROUND_BITMAPS : job->repository->id;
 	if (path_make_dirs(PATH_SCRATCH, 0700, &err) < 0)
-		domain_backup__fail(d, err.text);
+		backup_fail(d, err.text);
 	else
 		backup_has_room(d);
 }
 
-void domain_backup__begin(struct domain *d, const Gantry__DomainGoal *goal)
+/* Fails at once if this host cannot make the backup; see its phase. */
+static void backup_begin(struct domain *d, const Gantry__DomainGoal *goal)
 {
-	Gantry__BackupJob *job = domain_backup__job(d, goal);
+	const Gantry__Repository *repository = backup_repository(d, goal->backup->repository);
+	Gantry__BackupJob *job = repository ? program_job(d, goal, repository) : NULL;
 	_cleanup_free_ char *why = str_printf("this host does not know repository '%s'", goal->backup->repository);
 
 	if (job)
@@ -560,7 +724,7 @@ void domain_backup__begin(struct domain *d, const Gantry__DomainGoal *goal)
 			   job->repository->name);
 	backup_new(d, goal->backup->id, job);
 	if (!job)
-		domain_backup__fail(d, why);
+		backup_fail(d, why);
 }
 
 static void backup_begin_round(struct domain *d)
@@ -580,7 +744,182 @@ static void backup_look_back(struct domain *d, const Gantry__Task *task)
 	b->domain = d;
 	b->task_id = task ? task->id : 0;
 	err_set(&b->err, EINTR, "the agent of host '%s' was restarted during the backup", d->host->conf.name);
-	domain_backup__next(d, BACKUP_TIDY);
+	backup_next(d, BACKUP_TIDY);
+}
+
+/* Whether the backups of other domains leave so much of the host's limit. Users can begin more than the limit was
+ * divided by. */
+static bool backup_has_bandwidth(const struct domain *d, uint64_t wanted)
+{
+	uint64_t most = d->host->goals->backup_bandwidth_bytes_per_s, used = 0;
+
+	for (const struct domain *other = d->host->domains; other; other = other->next) {
+		const struct domain_backup *b = other != d ? other->backup : NULL;
+		if (b && b->job && b->phase > BACKUP_OPEN && b->phase < BACKUP_TIDY)
+			used += b->job->bandwidth_bytes_per_s;
+	}
+	return most == 0 || used == 0 || used + wanted <= most;
+}
+
+/* ---- a stopped domain ---- */
+
+/* A backup of a domain that runs nowhere: OPEN -> READ -> TIDY -> ENDED. This host has its leases and volumes, as for a
+ * start, but another program than QEMU has the disks open, and only reads. */
+
+static char *disks_file(const struct domain *d, const char *end)
+{
+	return str_printf(PATH_SCRATCH "/%s%s", d->uuid, end);
+}
+
+struct words {
+	char **v; /* NULL-terminated */
+	size_t n;
+};
+
+static void add_word(struct words *w, char *word)
+{
+	w->v = mem_realloc(w->v, mem_room(w->n + 2) * sizeof(*w->v));
+	w->v[w->n++] = word;
+	w->v[w->n] = NULL;
+}
+
+/* Opens the disk as QEMU would, but does not write. */
+static int add_disk(const struct domain *d, size_t i, struct words *w, struct err *err)
+{
+	Gantry__DomainSpec *spec = pb_clone(d->spec);
+	struct qemu_args_disk *disks = mem_alloc(spec->n_disks * sizeof(*disks));
+	struct qemu_steps steps = {0};
+	_cleanup_free_ char *uri = NULL;
+	int rc = storage_disk_uri(d->host->storage, spec->disks[i], &uri, err);
+
+	disks[i].uri = uri;
+	spec->disks[i]->readonly = true;
+	if (rc == 0)
+		rc = qemu_plug_nodes(spec, i, &(struct qemu_args_host){.disks = disks}, &steps, err);
+	for (size_t k = 0; rc == 0 && k < steps.n; k++) {
+		add_word(w, str_dup("--blockdev"));
+		add_word(w, json_dumps(steps.v[k].args, JSON_COMPACT));
+	}
+	add_word(w, str_dup("--export"));
+	add_word(w, str_printf("type=nbd,id=%s,name=%s,node-name=disk-%s", spec->disks[i]->vdev, spec->disks[i]->vdev,
+			       spec->disks[i]->vdev));
+	qemu_steps_clear(&steps);
+	free(disks);
+	gantry__domain_spec__free_unpacked(spec, NULL);
+	return rc;
+}
+
+static void on_closed(void *data, const struct subprocess_result *result)
+{
+	struct domain *d = data;
+	struct err err;
+
+	d->life.pending--;
+	d->backup->server = NULL;
+	host_wake(d->host);
+	if (subprocess_check(result, "qemu-storage-daemon", &err) == 0)
+		err_set(&err, EIO, "qemu-storage-daemon has ended");
+	backup_fail(d, err.text);
+}
+
+static void open_disks(struct domain *d)
+{
+	static const char *const begin[] = {"setpriv", "--pdeathsig", "KILL", "--", "qemu-storage-daemon"};
+	_cleanup_free_ char *socket = disks_file(d, ".sock"), *pid = disks_file(d, ".pid");
+	struct words w = {0};
+	struct err err;
+	int rc = 0;
+
+	backup_next(d, BACKUP_OPEN);
+	unlink(socket);
+	unlink(pid);
+	/* If this agent dies, nobody else would close the disks. */
+	for (size_t i = 0; i < ARRAY_SIZE(begin); i++)
+		add_word(&w, str_dup(begin[i]));
+	add_word(&w, str_dup("--nbd-server"));
+	add_word(&w, str_printf("addr.type=unix,addr.path=%s", socket));
+	for (size_t i = backup_disk_from(d, 0); rc == 0 && i < d->spec->n_disks; i = backup_disk_from(d, i + 1))
+		rc = add_disk(d, i, &w, &err);
+	/* Written when all disks are served. */
+	add_word(&w, str_dup("--pidfile"));
+	add_word(&w, str_dup(pid));
+	if (rc == 0)
+		rc = subprocess_run(d->host->loop, &(struct subprocess_options){.argv = (const char *const *)w.v},
+				    on_closed, d, &d->backup->server, &err);
+	strv_free(w.v);
+	if (rc == 0)
+		d->life.pending++;
+	else
+		backup_fail(d, err.text);
+}
+
+bool domain_backup_first(struct domain *d)
+{
+	const Gantry__DomainGoal *goal = d->life.goal;
+
+	if (!goal || goal->generation != d->life.generation || !goal->backup || !goal->backup->on_disks)
+		return false;
+	backup_forget(d);
+	backup_begin(d, goal);
+	d->backup->on_disks = true;
+	if (d->backup->phase < BACKUP_TIDY)
+		open_disks(d);
+	return true;
+}
+
+static void read_disks(struct domain *d)
+{
+	_cleanup_free_ char *socket = disks_file(d, ".sock"), *pid = disks_file(d, ".pid");
+
+	if (access(pid, F_OK) < 0)
+		return;
+	d->backup->job->backup->time_ms = host_wall_ms();
+	/* gantry-backup finds out the sizes. */
+	for (size_t i = backup_disk_from(d, 0); i < d->spec->n_disks; i = backup_disk_from(d, i + 1))
+		backup_add_disk(d, i, 0, socket, NULL);
+	backup_read(d);
+}
+
+static void close_disks(struct domain *d)
+{
+	_cleanup_free_ char *socket = disks_file(d, ".sock"), *pid = disks_file(d, ".pid");
+
+	if (!d->backup->server) {
+		unlink(socket);
+		unlink(pid);
+		backup_next(d, BACKUP_ENDED);
+	} else if (!d->backup->closing) {
+		d->backup->closing = true;
+		subprocess_cancel(d->backup->server);
+	}
+}
+
+/* The cluster knows how the backup has ended. */
+static void go_on(struct domain *d, const Gantry__DomainGoal *goal)
+{
+	if (goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED) {
+		domain_end(d, END_STOPPED, "its backup has ended");
+	} else if (!goal->backup || goal->backup->id != d->backup->task_id) {
+		backup_forget(d);
+		domain_launch(d);
+	}
+}
+
+/* Once per pass, while the domain starts or has to end. */
+static void backup_tend_disks(struct domain *d)
+{
+	const Gantry__DomainGoal *goal = d->life.goal;
+	struct domain_backup *b = d->backup;
+	bool starts = d->life.actual == ACTUAL_STARTING && goal && goal->generation == d->life.generation;
+
+	if (!starts || !goal->backup || goal->backup->id != b->task_id || goal->backup->cancel_requested)
+		backup_fail(d, "it was cancelled");
+	if (b->phase == BACKUP_OPEN && backup_has_bandwidth(d, b->job->bandwidth_bytes_per_s))
+		read_disks(d);
+	else if (b->phase == BACKUP_TIDY)
+		close_disks(d);
+	else if (b->phase == BACKUP_ENDED && starts)
+		go_on(d, goal);
 }
 
 /* ---- once per pass ---- */
@@ -590,7 +929,7 @@ static void backup_go_on(struct domain *d)
 	switch (d->backup->phase) {
 	case BACKUP_LOOK:
 		if (d->spec->io_threads)
-			domain_backup__fail(d, SPEC_THREADS_KEEP_DISKS);
+			backup_fail(d, SPEC_THREADS_KEEP_DISKS);
 		else
 			backup_ask_nodes(d, backup_on_look);
 		break;
@@ -615,18 +954,6 @@ static void backup_go_on(struct domain *d)
 	}
 }
 
-bool domain_backup__has_bandwidth(const struct domain *d, uint64_t wanted)
-{
-	uint64_t most = d->host->goals->backup_bandwidth_bytes_per_s, used = 0;
-
-	for (const struct domain *other = d->host->domains; other; other = other->next) {
-		const struct domain_backup *b = other != d ? other->backup : NULL;
-		if (b && b->job && b->phase > BACKUP_OPEN && b->phase < BACKUP_TIDY)
-			used += b->job->bandwidth_bytes_per_s;
-	}
-	return most == 0 || used == 0 || used + wanted <= most;
-}
-
 /* Whether no other operation uses the QEMU, and the domain has its disks and leases. */
 static bool backup_may_begin(const struct domain *d)
 {
@@ -643,14 +970,14 @@ static void tend(struct domain *d)
 	struct domain_backup *b = d->backup;
 
 	if (b && b->on_disks) {
-		domain_backup__tend_disks(d);
+		backup_tend_disks(d);
 		return;
 	}
 	if (b && b->phase < BACKUP_TIDY &&
-	    (domain_backup__is_round(b) ? !domain_round_is_wanted(d, b->job) : !wanted || task->id != b->task_id))
-		domain_backup__fail(d, "it was cancelled");
+	    (backup_is_round(b) ? !domain_round_is_wanted(d, b->job) : !wanted || task->id != b->task_id))
+		backup_fail(d, "it was cancelled");
 	if (b && b->phase == BACKUP_ENDED && !b->program && (!task || task->id != b->task_id)) {
-		domain_backup__forget(d);
+		backup_forget(d);
 		b = NULL;
 	}
 	if (d->life.actual == ACTUAL_OUTGOING || d->life.actual == ACTUAL_OUTGOING_HELD)
@@ -664,8 +991,8 @@ static void tend(struct domain *d)
 		backup_look_back(d, task);
 	else if (!b && part_of(d)->leaves)
 		backup_look_back(d, NULL);
-	else if (!b && wanted && backup_may_begin(d) && domain_backup__has_bandwidth(d, task->bandwidth_bytes_per_s))
-		domain_backup__begin(d, goal);
+	else if (!b && wanted && backup_may_begin(d) && backup_has_bandwidth(d, task->bandwidth_bytes_per_s))
+		backup_begin(d, goal);
 	else if (!b && backup_may_begin(d))
 		backup_begin_round(d);
 }
@@ -695,7 +1022,7 @@ void domain_backup_report_progress(const struct domain *d, Gantry__DomainReport 
 	const struct domain_backup *b = d->backup;
 	Gantry__MigrationProgress *p;
 
-	if (!b || b->phase != BACKUP_READ || domain_backup__is_round(b))
+	if (!b || b->phase != BACKUP_READ || backup_is_round(b))
 		return;
 	p = r->backup_progress = PB_NEW(Gantry__MigrationProgress, gantry__migration_progress__init);
 	p->task_id = b->task_id;
@@ -707,8 +1034,5 @@ void domain_backup_report_progress(const struct domain *d, Gantry__DomainReport 
 	pb_set_string(&p->note, "copies");
 }
 
-const struct domain_part domain_backup_part = {.size = sizeof(struct backup_part),
-					       .tend = tend,
-					       .reason = reason,
-					       .report = report,
-					       .forget = domain_backup__forget};
+const struct domain_part domain_backup_part = {
+	.size = sizeof(struct backup_part), .tend = tend, .reason = reason, .report = report, .forget = backup_forget};

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "agent/core/domain_diff.h"
+#include "agent/daemon/domain/domain.h"
 #include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_discs.h"
 #include "agent/daemon/domain/domain_event.h"
@@ -17,16 +18,45 @@
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/domain_speed.h"
-#include "agent/daemon/guest/domain_change_internal.h"
 #include "agent/daemon/guest/domain_io.h"
+#include "agent/daemon/guest/guest_agent.h"
+#include "hypervisor/network/bridge.h"
+#include "hypervisor/qemu/qemu_args.h"
+#include "hypervisor/qemu/qemu_plug.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/limits.h"
 #include "lib/base/log.h"
-#include "hypervisor/network/bridge.h"
 #include "lib/pb/pb.h"
-#include "hypervisor/qemu/qemu_plug.h"
 #include "lib/spec/spec.h"
+
+#define CHANGE_GUEST_MS 20000
+#define CHANGE_TRAY_MS 5000 /* for the guest to unlock a drive */
+
+/* One difference that is being resolved. */
+struct domain_change {
+	struct domain_diff diff;
+	Gantry__DomainSpec *want;
+	uint64_t task_id; /* 0: no task requests it */
+	char word[80];	  /* the difference, for people */
+	struct qemu_steps steps, undo;
+	size_t step;
+	bool asked;	  /* a QMP command has no answer yet */
+	bool leased;	  /* the disk that is attached or detached has its lease */
+	bool failed;	  /* the change is being undone */
+	bool guest_asked; /* the guest has been asked */
+	uint64_t again_ms, until_ms;
+	uint64_t look_until_ms; /* until when the guest may say whether it uses the disk; 0: it is not asked */
+	char *tap;
+	char *tap_name; /* of a card that is attached, also before its tap exists; the steps refer to it */
+	struct err err;
+};
+
+#define ASK_MS 300
+#define NEAR_BYTES (1u << 20)
+#define LOOK_MS 3000 /* for a guest agent to list its file systems */
+#define LOOK_AGAIN_MS 50
 
 #define CHANGE_ASK_MS 500
 #define CHANGE_SILENT_MS 10000
@@ -45,9 +75,246 @@ struct past {
 
 DOMAIN_PART_DATA(struct past, past_of, domain_change)
 
-void domain_change_look(struct domain *d)
+/* Compares the domain with its goal again, although the goal has not changed. */
+static void change_look(struct domain *d)
 {
 	past_of(d)->alike_goals = 0;
+}
+
+static void change_fail(struct domain *d, const char *reason)
+{
+	struct domain_change *c = d->change;
+	_cleanup_free_ char *own = str_printf("domain '%s': ", d->name);
+	size_t said = strncmp(reason, own, strlen(own)) == 0 ? strlen(own) : 0;
+
+	c->failed = true;
+	c->step = 0;
+	err_set(&c->err, EIO, "%scannot %s: %s", own, c->word, reason + said);
+	host_wake(d->host);
+}
+
+/* ---- memory ---- */
+
+static uint64_t balloon_target(const struct domain *d, uint64_t bytes)
+{
+	const char *accel = "tcg";
+
+	(void)host_accel_for(d->host, d->spec, &accel, NULL);
+	uint64_t all = qemu_args_ram_bytes(d->spec, accel, d->host->accel.qemu_version);
+	return bytes < all ? bytes : all;
+}
+
+static void set_balloon(struct domain *d, uint64_t bytes)
+{
+	domain_ask(d, "balloon", json_pack("{s:I}", "value", (json_int_t)balloon_target(d, bytes)), domain_minor_done);
+}
+
+void domain_change_first(struct domain *d)
+{
+	if (d->spec->max_memory_bytes > d->spec->memory_bytes)
+		set_balloon(d, d->spec->memory_bytes);
+}
+
+static void balloon_is(void *data, int rc, json_t *ret, const struct err *err)
+{
+	struct domain *d = data;
+	struct domain_change *c = d->change;
+	uint64_t target = balloon_target(d, c->want->memory_bytes), now = host_now_ms(d->host);
+	uint64_t actual = rc == 0 ? (uint64_t)json_integer_value(json_object_get(ret, "actual")) : 0;
+	bool shrinks = c->want->memory_bytes < d->spec->memory_bytes;
+
+	d->life.pending--;
+	c->asked = false;
+	c->again_ms = now + ASK_MS;
+	host_wake(d->host);
+	if (rc == 0 && (shrinks ? actual <= target + NEAR_BYTES : actual + NEAR_BYTES >= target)) {
+		c->step = 1;
+		return;
+	}
+	if (now < c->until_ms)
+		return;
+	_cleanup_free_ char *text = rc < 0 ? str_dup(err->text)
+					   : str_printf("the guest has %" PRIu64 " MiB and does not shrink to %" PRIu64
+							" MiB: it needs a balloon driver, and free memory",
+							actual >> 20, target >> 20);
+	set_balloon(d, d->spec->memory_bytes);
+	change_fail(d, text);
+}
+
+/* Requests the next step if there is one, and returns true if nothing is left to do. */
+static bool change_balloon(struct domain *d)
+{
+	struct domain_change *c = d->change;
+
+	if (c->step == 1)
+		return true;
+	if (!c->guest_asked)
+		set_balloon(d, c->want->memory_bytes);
+	c->guest_asked = true;
+	c->asked = domain_ask(d, "query-balloon", NULL, balloon_is) == 0;
+	return false;
+}
+
+/* ---- vCPUs ---- */
+
+static json_int_t id_of(json_t *cpu, const char *name)
+{
+	return json_integer_value(json_object_get(json_object_get(cpu, "props"), name));
+}
+
+/* Returns a number that sorts vCPUs as QEMU creates them at a start: by socket, core and thread. */
+static json_int_t place_of(json_t *cpu)
+{
+	return (id_of(cpu, "socket-id") * LIMIT_DOMAIN_VCPUS + id_of(cpu, "core-id")) * LIMIT_DOMAIN_VCPUS +
+	       id_of(cpu, "thread-id");
+}
+
+/* The next vCPU to add is the lowest missing one, the next to remove the highest: both sides of a migration have the
+ * first ones. */
+static json_t *next_cpu(json_t *cpus, bool more)
+{
+	json_t *best = NULL, *cpu;
+	size_t i;
+
+	json_array_foreach (cpus, i, cpu) {
+		bool there = json_object_get(cpu, "qom-path") != NULL;
+
+		if (there == more)
+			continue;
+		if (!best || (more ? place_of(cpu) < place_of(best) : place_of(cpu) > place_of(best)))
+			best = cpu;
+	}
+	return best;
+}
+
+static uint32_t count_cpus(json_t *cpus)
+{
+	uint32_t there = 0;
+	json_t *cpu;
+	size_t i;
+
+	json_array_foreach (cpus, i, cpu)
+		there += json_object_get(cpu, "qom-path") != NULL;
+	return there;
+}
+
+static void on_cpu(void *data, int rc, json_t *ret, const struct err *err)
+{
+	struct domain *d = data;
+
+	d->life.pending--;
+	d->change->asked = false;
+	host_wake(d->host);
+	/* Asking again for one that is already being released is no error. */
+	if (rc < 0 && d->change->want->vcpus > d->spec->vcpus)
+		change_fail(d, err->text);
+}
+
+static void tell_cpu(struct domain *d, json_t *cpu, bool more)
+{
+	json_t *args;
+
+	if (more) {
+		_cleanup_free_ char *id = str_printf("vcpu%" PRIu64, (uint64_t)place_of(cpu));
+		args = json_copy(json_object_get(cpu, "props"));
+		json_object_set(args, "driver", json_object_get(cpu, "type"));
+		json_object_set_new(args, "id", json_string(id));
+	} else {
+		args = json_pack("{s:O}", "id", json_object_get(cpu, "qom-path"));
+	}
+	d->change->asked = domain_ask(d, more ? "device_add" : "device_del", args, on_cpu) == 0;
+}
+
+static void cpus_are(void *data, int rc, json_t *ret, const struct err *err)
+{
+	struct domain *d = data;
+	struct domain_change *c = d->change;
+	uint32_t there = rc == 0 ? count_cpus(ret) : 0;
+	bool more = there < c->want->vcpus;
+	uint64_t now = host_now_ms(d->host);
+
+	d->life.pending--;
+	c->asked = false;
+	host_wake(d->host);
+	if (rc == 0 && there == c->want->vcpus) {
+		c->step = 1;
+		return;
+	}
+	json_t *cpu = rc == 0 ? next_cpu(ret, more) : NULL;
+	if (now < c->until_ms && (cpu || rc < 0)) {
+		c->again_ms = now + (more ? 0 : ASK_MS);
+		if (cpu)
+			tell_cpu(d, cpu, more);
+		return;
+	}
+	_cleanup_free_ char *text =
+		rc < 0 ? str_dup(err->text)
+		       : str_printf("the guest keeps %u of them: has it booted, and does it support CPU hot-plug?",
+				    there);
+	/* Those that it did release are added again when the goal returns to the old number. */
+	if (rc == 0) {
+		d->spec->vcpus = there;
+		change_look(d);
+	}
+	change_fail(d, text);
+}
+
+/* Whether this QEMU supports the change at all. */
+static int change_check_vcpus(const struct domain *d, struct err *err)
+{
+	const char *accel = "tcg";
+
+	(void)host_accel_for(d->host, d->spec, &accel, NULL);
+	/* QEMU 7.2 with TCG does not tell its memory code that a vCPU has gone, and crashes at the next device that is
+	 * added or removed. */
+	if (d->change->want->vcpus < d->spec->vcpus && strcmp(accel, "tcg") == 0)
+		return err_set(err, ENOTSUP,
+			       "without KVM a vCPU cannot be removed from a running guest; stop the domain first");
+	/* The firmware takes part in this, in system management mode, and with TCG the guest then hangs. */
+	if (d->change->want->vcpus > d->spec->vcpus && d->spec->secure_boot && strcmp(accel, "tcg") == 0)
+		return err_set(err, ENOTSUP,
+			       "without KVM a vCPU cannot be added to a guest with Secure Boot; stop the domain first");
+	return 0;
+}
+
+static bool change_vcpus(struct domain *d)
+{
+	if (d->change->step == 1)
+		return true;
+	d->change->asked = domain_ask(d, "query-hotpluggable-cpus", NULL, cpus_are) == 0;
+	return false;
+}
+
+/* ---- a disk that is to be detached ---- */
+
+/* Asks the guest agent, if it answers, whether the guest uses the disk that is to be detached. */
+static void change_ask_disk(struct domain *d, const char *vdev)
+{
+	d->change->look_until_ms = guest_agent_ask_disk(d, vdev) ? host_now_ms(d->host) + LOOK_MS : 0;
+}
+
+static bool change_disk_free(struct domain *d)
+{
+	struct domain_change *c = d->change;
+	const char *where = NULL;
+
+	if (c->look_until_ms == 0)
+		return true;
+	enum qga_disk said = guest_agent_disk_is(d, &where);
+	if (said == QGA_DISK_UNSAID && host_now_ms(d->host) < c->look_until_ms) {
+		c->again_ms = host_now_ms(d->host) + LOOK_AGAIN_MS;
+		return false;
+	}
+	c->look_until_ms = 0;
+	/* One file system that does not answer can block the guest agent: the guest does not hang. */
+	if (said == QGA_DISK_UNSAID)
+		guest_watch_reset(guest_agent_watch(d));
+	if (said != QGA_DISK_MOUNTED)
+		return true;
+	_cleanup_free_ char *text =
+		str_printf("the guest has it mounted at %s: unmount it there first; --force detaches it anyway", where);
+	change_fail(d, text);
+	return false;
 }
 
 /* ---- the end of one difference ---- */
@@ -195,18 +462,6 @@ static bool unplug(struct domain *d)
 
 /* ---- QEMU's steps ---- */
 
-void domain_change_fail(struct domain *d, const char *reason)
-{
-	struct domain_change *c = d->change;
-	_cleanup_free_ char *own = str_printf("domain '%s': ", d->name);
-	size_t said = strncmp(reason, own, strlen(own)) == 0 ? strlen(own) : 0;
-
-	c->failed = true;
-	c->step = 0;
-	err_set(&c->err, EIO, "%scannot %s: %s", own, c->word, reason + said);
-	host_wake(d->host);
-}
-
 static const char *guest_reason(enum qemu_step_kind kind)
 {
 	return kind == QEMU_STEP_TRAY ? "the guest has locked the drive: unmount the medium there first"
@@ -240,7 +495,7 @@ static void step_answered(void *data, int rc, json_t *ret, const struct err *err
 		/* A drive that could not be opened keeps its medium. */
 		if (step->kind != QEMU_STEP_DO)
 			qemu_steps_clear(&c->undo);
-		domain_change_fail(d, result == QEMU_STEP_AGAIN ? guest_reason(step->kind) : err->text);
+		change_fail(d, result == QEMU_STEP_AGAIN ? guest_reason(step->kind) : err->text);
 	}
 }
 
@@ -255,7 +510,7 @@ static int ask_with_file(struct domain *d, const struct qemu_step *step)
 	if (fd >= 0)
 		return domain_ask_with_fd(d, step->command, json_incref(step->args), fd, step_answered);
 	if (!d->change->failed)
-		domain_change_fail(d, why);
+		change_fail(d, why);
 	else
 		d->change->step++; /* when undoing: the previous medium is no longer available */
 	return -EACCES;
@@ -281,19 +536,19 @@ static void go_on(struct domain *d)
 	if (c->asked || host_now_ms(d->host) < c->again_ms)
 		return;
 	if (!c->failed && host_now_ms(d->host) >= c->until_ms + CHANGE_SILENT_MS)
-		domain_change_fail(d, "QEMU does not answer");
+		change_fail(d, "QEMU does not answer");
 	if (c->failed) {
 		if (next_step(d, &c->undo) && (c->diff.op == DIFF_DISK_OUT || release_lease(d)) && unplug(d))
 			change_given_up(d);
 		return;
 	}
 	if (c->diff.op == DIFF_MEMORY) {
-		if (domain_change_balloon(d))
+		if (change_balloon(d))
 			change_done(d);
 	} else if (c->diff.op == DIFF_VCPUS) {
-		if (domain_change_vcpus(d))
+		if (change_vcpus(d))
 			change_done(d);
-	} else if (domain_change_disk_free(d) && next_step(d, &c->steps) &&
+	} else if (change_disk_free(d) && next_step(d, &c->steps) &&
 		   (c->diff.op != DIFF_DISK_OUT || release_lease(d)) && unplug(d)) {
 		change_done(d);
 	}
@@ -330,7 +585,7 @@ static int plan_disk(struct domain *d, const Gantry__DomainSpec *spec, size_t at
 	return rc;
 }
 
-static size_t place_of(const Gantry__DomainSpec *spec, const char *vdev)
+static size_t disk_index(const Gantry__DomainSpec *spec, const char *vdev)
 {
 	size_t i = 0;
 
@@ -355,7 +610,7 @@ static void plugged(void *data, int rc, const struct err *err)
 	}
 	if (rc < 0) {
 		qemu_steps_clear(&c->undo);
-		domain_change_fail(d, err->text);
+		change_fail(d, err->text);
 	}
 }
 
@@ -422,7 +677,7 @@ static void lease_added(void *data, int rc, const struct err *err)
 	d->change->leased = rc == 0;
 	if (rc < 0) {
 		qemu_steps_clear(&d->change->undo);
-		domain_change_fail(d, err->text);
+		change_fail(d, err->text);
 	}
 	host_wake(d->host);
 }
@@ -484,7 +739,7 @@ static int plan(struct domain *d, struct domain_change *c, struct err *err)
 		if (rc == 0)
 			rc = plan_disk(d, c->want, c->diff.at, &c->steps, err);
 		return rc < 0 ? rc
-			      : plan_disk(d, d->spec, place_of(d->spec, c->want->disks[c->diff.at]->vdev), &c->undo,
+			      : plan_disk(d, d->spec, disk_index(d->spec, c->want->disks[c->diff.at]->vdev), &c->undo,
 					  err);
 	case DIFF_LIMITS:
 		qemu_plug_limits(c->want, c->diff.at, &c->steps);
@@ -494,7 +749,7 @@ static int plan(struct domain *d, struct domain_change *c, struct err *err)
 	case DIFF_NIC_IN:
 		return plan_nic_in(d, c, err);
 	case DIFF_VCPUS:
-		return domain_change_check_vcpus(d, err);
+		return change_check_vcpus(d, err);
 	default:
 		return 0;
 	}
@@ -515,9 +770,9 @@ static void begin(struct domain *d, const Gantry__DomainGoal *goal, Gantry__Doma
 	d->change = c;
 	if (spec_check_texts(c->want, &err) < 0 || plan(d, c, &err) < 0) {
 		qemu_steps_clear(&c->undo);
-		domain_change_fail(d, err.text);
+		change_fail(d, err.text);
 	} else if (diff->op == DIFF_DISK_OUT && c->task_id != 0 && !goal->change_force) {
-		domain_change_ask_disk(d, d->spec->disks[diff->at]->vdev);
+		change_ask_disk(d, d->spec->disks[diff->at]->vdev);
 	}
 }
 
@@ -602,7 +857,7 @@ static void device_deleted(struct domain *d, const char *id)
 		log_warning("domain %s: the guest released device %s unasked or too late: it is attached again",
 			    d->name, d->spec->held[i]->item);
 		domain_diff_close(d->spec, d->spec, &(struct domain_diff){DIFF_DEVICE_OUT, i});
-		domain_change_look(d);
+		change_look(d);
 		return;
 	}
 }
@@ -616,12 +871,12 @@ static void on_deleted(struct domain *d, json_t *event_data)
 		device_deleted(d, device);
 	if (!device || d->change || !d->spec || strncmp(device, "vdev-", 5) != 0)
 		return;
-	size_t i = place_of(d->spec, device + 5);
+	size_t i = disk_index(d->spec, device + 5);
 	if (i == d->spec->n_disks)
 		return;
 	log_warning("domain %s: the guest released disk %s too late: it is attached again", d->name, device + 5);
 	PB_REMOVE(d->spec, disks, i);
-	domain_change_look(d);
+	change_look(d);
 }
 
 const struct domain_part domain_change_part = {

@@ -14,8 +14,7 @@
  * The UEFI variables are beside the first volume: they move with it, copied while the guest is paused.
  *
  * The decision is what the goal's specification says, not whether the task still exists. */
-#include "agent/daemon/guest/domain_io.h"
-#include "agent/daemon/guest/domain_mirror_internal.h"
+#include "agent/daemon/guest/domain_mirror.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -28,16 +27,123 @@
 #include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/domain_speed.h"
-#include "lib/cluster/firmware_store.h"
-#include "lib/cluster/pool_kind.h"
+#include "agent/daemon/guest/domain_io.h"
+#include "hypervisor/qemu/qemu_mirror.h"
+#include "hypervisor/qemu/qemu_plug.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/fault.h"
 #include "lib/base/log.h"
+#include "lib/cluster/firmware_store.h"
+#include "lib/cluster/pool_kind.h"
 #include "lib/pb/pb.h"
-#include "hypervisor/qemu/qemu_mirror.h"
 #include "lib/spec/spec.h"
+
+enum phase {
+	PHASE_LEASE,
+	PHASE_LOOK,
+	PHASE_OPEN,
+	PHASE_COPY,
+	PHASE_STOP,
+	PHASE_FINISH,
+	PHASE_CLOSE,
+	PHASE_FIRMWARE,
+	PHASE_WHOLE,
+	PHASE_DRIVE,
+	PHASE_SWITCH,
+	PHASE_FORGET,
+	PHASE_RELEASE,
+	PHASE_SWITCHED,
+	PHASE_CANCEL,
+	PHASE_SHUT,
+	PHASE_RETURN,
+	PHASE_FAILED,
+	PHASES
+};
+
+struct domain_mirror {
+	uint64_t task_id;
+	Gantry__Disk *from, *to;
+	uint64_t speed;
+	enum phase phase;
+	struct qemu_steps steps;
+	size_t step;
+	bool asked;	    /* a QMP command has no answer yet */
+	bool ending;	    /* FINISH, CANCEL: QEMU was told to end the job */
+	bool firmware;	    /* the UEFI variables are beside this disk */
+	bool firmware_turn; /* LEASE, RELEASE, RETURN: the disk's lease is done, and theirs is next */
+	uint64_t again_ms, began_ms, copying_ms, stopped_ms;
+	uint64_t total_bytes, done_bytes;
+	struct err err;
+};
+
+/* ---- reports ---- */
+
+static bool mirror_is(const Gantry__Disk *disk, const Gantry__Volume *v)
+{
+	return strcmp(disk->volume, v->name) == 0 && strcmp(disk->pool, v->pool) == 0;
+}
+
+bool domain_mirror_uses(const struct host *h, const Gantry__Volume *v)
+{
+	for (const struct domain *d = h->domains; d; d = d->next) {
+		if (d->life.actual == ACTUAL_ABSENT)
+			continue;
+		if (d->mirror && d->mirror->phase != PHASE_SWITCHED && d->mirror->phase != PHASE_FAILED &&
+		    (mirror_is(d->mirror->from, v) || mirror_is(d->mirror->to, v)))
+			return true;
+		for (size_t i = 0; d->spec && i < d->spec->n_disks; i++)
+			if (mirror_is(d->spec->disks[i], v))
+				return true;
+	}
+	return false;
+}
+
+void domain_mirror_report(const struct domain *d, Gantry__DomainReport *report)
+{
+	const struct domain_mirror *m = d->mirror;
+
+	if (!m || !domain_has_qemu(d) ||
+	    (m->phase != PHASE_WHOLE && m->phase != PHASE_SWITCHED && m->phase != PHASE_FAILED))
+		return;
+	report->move_task = m->task_id;
+	report->move_whole = m->phase == PHASE_WHOLE;
+	report->move_switched = m->phase == PHASE_SWITCHED;
+	report->move_failed = m->phase == PHASE_FAILED;
+	if (report->move_failed)
+		pb_set_string(&report->move_reason, m->err.text);
+}
+
+bool domain_mirror_active(const struct host *h)
+{
+	for (const struct domain *d = h->domains; d; d = d->next)
+		if (d->mirror)
+			return true;
+	return false;
+}
+
+void domain_mirror_report_progress(const struct host *h, Gantry__AgentReport *report, bool changing)
+{
+	for (const struct domain *d = h->domains; d; d = d->next) {
+		const struct domain_mirror *m = d->mirror;
+		Gantry__ImageReport *r;
+		Gantry__MigrationProgress *p;
+
+		if (!m || m->phase != PHASE_COPY || !changing)
+			continue;
+		r = PB_NEW(Gantry__ImageReport, gantry__image_report__init);
+		p = r->progress = PB_NEW(Gantry__MigrationProgress, gantry__migration_progress__init);
+		p->task_id = m->task_id;
+		p->total_bytes = m->total_bytes;
+		p->transferred_bytes = m->done_bytes;
+		p->remaining_bytes = m->total_bytes - m->done_bytes;
+		p->elapsed_ms = host_now_ms(h) - m->began_ms;
+		p->throughput_bytes_per_s = p->elapsed_ms ? m->done_bytes * 1000 / p->elapsed_ms : 0;
+		pb_set_string(&p->note, "copies");
+		PB_APPEND(report, images, r);
+	}
+}
 
 #define AGAIN_MS 200
 #define LOOK_EVERY_MS 200 /* while copying */
