@@ -1,3 +1,10 @@
+#include <sys/un.h>
+#include <sys/stat.h>
+#include <sys/socket.h>
+#include <fcntl.h>
+#include <unistd.h>
+#include <poll.h>
+#include <openssl/evp.h>
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -5,16 +12,24 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "migrate/qemu_channel.h"
+#include "lib/base/paths.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/fault.h"
 #include "lib/base/limits.h"
 #include "migrate/engine_internal.h"
 #include "lib/pb/pb.h"
+#include "lib/cluster/feature_level.h"
 
 #define TICK_MS 100
 #define REPORT_MS 250
 #define PEER_WORD_MS 400
+#define CONNECT_TIMEOUT_MS LIMIT_RPC_HANDSHAKE_MS
+#define RECONNECT_TIMEOUT_MS 3000 /* the guest is paused meanwhile */
+#define RELINK_EVERY_MS 1000
+#define EXPORTER "EXPORTER-gantry-migration"
+#define DROPS_MAX 3
 #define NEXT(state) (1u << (state))
 #define ENDINGS (NEXT(ENGINE_FAILED) | NEXT(ENGINE_SETTLING))
 
@@ -166,8 +181,11 @@ void engine__fail(struct engine *en, const char *fmt, ...)
 	engine_channels__close(en);
 	failed.reason = reason;
 	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_FAILED, &failed);
-	if (!engine__is_incoming(en))
-		engine_source__on_fail(en, was);
+	/* Before the leases were offered the guest runs here and can run nowhere else: the useless copying stops at
+	 * once. Later QEMU is left as it is, paused, with its stream open and idle, until the log has decided. */
+	if (!engine__is_incoming(en) && (was == ENGINE_PREPARING || was == ENGINE_COPYING) && en->qemu &&
+	    qemu_process_qmp(en->qemu))
+		engine__qmp(en, "migrate_cancel", NULL, NULL);
 	engine__report(en);
 }
 
@@ -294,16 +312,10 @@ static void take_message(struct engine *en, const struct frame *frame)
 		engine__fail(en, "host '%s' sent an invalid message", en->goal->peer_host);
 		return;
 	}
-	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_AHEAD) /* the last message may arrive in any state */
-		engine_catch_up__on_ahead(en, m->ahead);
-	else if (en->state == ENGINE_FOLLOWING)
-		engine_post_copy__on_message(en, m);
-	else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_FAILED)
+	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_FAILED && en->state != ENGINE_FOLLOWING)
 		on_failed(en, m->failed);
-	else if (engine__is_incoming(en))
-		engine_destination__on_message(en, m);
 	else
-		engine_source__on_message(en, m);
+		en->side->on_message(en, m);
 	gantry__migration_message__free_unpacked(m, NULL);
 }
 
@@ -312,8 +324,8 @@ static void on_open(struct rpc_conn *conn, void *data)
 	struct engine *en = data;
 
 	en->conn_open = true;
-	if (!engine__is_incoming(en))
-		engine_source__on_open(en);
+	if (en->side->on_open)
+		en->side->on_open(en);
 }
 
 static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -335,7 +347,7 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 	en->conn = NULL;
 	en->conn_open = false;
 	if (en->state == ENGINE_FOLLOWING)
-		engine_post_copy__unlink(en, err->text[0] ? err->text : "closed by the other side");
+		engine__unlink(en, err->text[0] ? err->text : "closed by the other side");
 	if (en->state < ENGINE_COMPLETE && !(engine__is_incoming(en) && en->state == ENGINE_GREETING))
 		engine__fail(en, "%s host '%s': %s", open ? "lost the connection to" : "no connection to",
 			     en->goal->peer_host, err->text[0] ? err->text : "closed by the other side");
@@ -355,6 +367,69 @@ void engine__close_peer(struct engine *en)
 	en->conn_open = false;
 }
 
+void engine__send_hello(struct engine *en, struct rpc_conn *conn, uint32_t channel)
+{
+	Gantry__MigrationMessage m = GANTRY__MIGRATION_MESSAGE__INIT;
+	Gantry__MigrationHello hello = GANTRY__MIGRATION_HELLO__INIT;
+	const Gantry__Task *task = en->goal->task;
+
+	hello.task_id = task->remote ? task->remote->task_id : task->id;
+	hello.domain_uuid = task->domain_uuid;
+	hello.generation = task->generation;
+	hello.source = en->host;
+	hello.destination = en->goal->peer_host;
+	hello.channel = channel;
+	hello.again = en->state == ENGINE_FOLLOWING;
+	hello.token = task->token;
+	hello.cluster_uuid = en->cluster_uuid;
+	hello.qemu_version = en->qemu_version;
+	hello.level = LEVEL_NEWEST;
+	m.body_case = GANTRY__MIGRATION_MESSAGE__BODY_HELLO;
+	m.hello = &hello;
+	(void)rpc_send_message(conn, FRAME_MIGRATION, &m.base);
+}
+
+/* A connection that was lost in post-copy is opened again alternately on the migration network and, if that does not
+ * answer, on the cluster's. */
+static int connect_peer(const struct engine *en, const struct rpc_callbacks *cb, void *data, struct rpc_conn **ret,
+			struct err *err)
+{
+	const Gantry__MigrationGoal *g = en->goal;
+	bool other = *g->other_address && en->relinks && en->relinks % 2 == 0;
+
+	return rpc_connect_tls(en->loop, other ? g->other_address : g->peer_address, PORT_MIGRATION, en->tls,
+			       g->task->remote ? g->task->remote->host : g->peer_host,
+			       en->relinks ? RECONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS, 1u << FRAME_MIGRATION, cb, data,
+			       ret, err);
+}
+
+int engine__connect(struct engine *en, struct err *err)
+{
+	return connect_peer(en, &engine__rpc_callbacks, en, &en->conn, err);
+}
+
+void engine__unlink(struct engine *en, const char *why)
+{
+	/* Tells QEMU that its stream is broken. A source keeps its stream open by copies, and in `direct` mode only
+	 * QEMU has it: it would wait for a dead peer. An error means that it has noticed by itself, or is complete. A
+	 * destination in `secure` mode sees the end of its stream, and QEMU 7.2 can crash if it is told at the same
+	 * moment. */
+	bool tells = !engine__is_incoming(en) || en->direct;
+
+	if (en->state != ENGINE_FOLLOWING || (!en->linked && !en->relinking))
+		return;
+	engine__close_peer(en);
+	engine_channels__close(en);
+	en->linked = en->relinking = false;
+	en->direct = false; /* a descriptor cannot be passed out of band */
+	en->relink_ms = uv_now(en->loop) + RELINK_EVERY_MS;
+	engine__note(en, "the connection to host '%s' is lost (%s): the guest may be blocked; connecting again",
+		     en->goal->peer_host, why);
+	if (tells && en->qemu && qemu_process_qmp_oob(en->qemu) && !en->qemu_completed)
+		engine__qmp_oob(en, "migrate-pause", NULL, NULL);
+	engine__report(en);
+}
+
 /* ---- time ---- */
 
 static void on_tick(uv_timer_t *tick)
@@ -371,17 +446,11 @@ static void on_tick(uv_timer_t *tick)
 		engine__fail(en, "no progress for %u s while %s", deadline_ms / 1000, states[en->state].name);
 		return;
 	}
-	if (en->state == ENGINE_FOLLOWING)
-		engine_post_copy__tick(en);
-	else if (en->error.text[0] && now - en->error_ms >= PEER_WORD_MS)
+	if (en->error.text[0] && now - en->error_ms >= PEER_WORD_MS)
 		engine__fail(en, "%s", en->error.text);
 	if (en->state >= ENGINE_FAILED)
 		return;
-	if (!engine__is_incoming(en)) {
-		engine_channels__tick(en);
-		engine_disks__tick(en);
-		engine_converge__tick(en);
-	}
+	en->side->on_tick(en);
 	if (en->state < ENGINE_FAILED && now - en->reported_ms >= REPORT_MS)
 		engine__report(en);
 }
@@ -408,11 +477,12 @@ void engine__settle_later(struct engine *en, int rc, const struct err *err)
 
 /* ---- the engine's life ---- */
 
-struct engine *engine__new(uv_loop_t *loop, const struct engine_options *o, const struct engine_callbacks *cb,
-			   void *data)
+struct engine *engine__new(const struct engine_side *side, uv_loop_t *loop, const struct engine_options *o,
+			   const struct engine_callbacks *cb, void *data)
 {
 	struct engine *en = mem_alloc(sizeof(*en));
 
+	en->side = side;
 	en->loop = loop;
 	en->cb = *cb;
 	en->data = data;
@@ -429,8 +499,6 @@ struct engine *engine__new(uv_loop_t *loop, const struct engine_options *o, cons
 		en->channels[i] = (struct engine_channel){.en = en, .net_fd = -1};
 	en->way = engine_channels__best_way(en);
 	engine_channels__use(en);
-	if (!o->follow)
-		engine_disks__init(en);
 	en->note = str_dup("");
 	en->report = PB_NEW(Gantry__MigrationReport, gantry__migration_report__init);
 	gantry__migration_progress__init(&en->progress);
@@ -498,18 +566,12 @@ const Gantry__MigrationReport *engine_report(const struct engine *en)
 
 void engine_qemu_event(struct engine *en, const char *event, json_t *event_data)
 {
-	const char *status = json_string_value(json_object_get(event_data, "status"));
 	json_t *pass = json_object_get(event_data, "pass");
 
 	/* A round is reported when it begins: a short migration would be over before the next request. */
 	if (!strcmp(event, "MIGRATION_PASS") && json_is_integer(pass))
 		en->progress.round = en->figures.rounds = (uint32_t)json_integer_value(pass);
-	if (engine__is_incoming(en)) {
-		engine_destination__on_event(en, event, status ? status : "");
-	} else {
-		engine_disks__on_event(en, event, event_data);
-		engine_source__on_event(en, event, status ? status : "");
-	}
+	en->side->on_event(en, event, event_data);
 }
 
 /* After COMMIT in post-copy: the missing memory is lost for good. */
@@ -555,16 +617,8 @@ void engine_qemu_died(struct engine *en, const char *log_tail)
 		     log_tail && *log_tail ? log_tail : "no reason given");
 }
 
-void engine_decide(struct engine *en, bool commit)
+void engine__decided(struct engine *en, bool commit)
 {
-	if (en->state >= ENGINE_SETTLING)
-		return;
-	/* The guest runs here, and its memory follows. */
-	if (commit && engine__is_incoming(en) && en->post_copy && !en->report->complete) {
-		if (en->state == ENGINE_COMPLETE)
-			engine_post_copy__follow(en);
-		return;
-	}
 	en->committed = commit;
 	en->report->ready_to_commit = false;
 	/* The guest stays paused: no RESUME event marks the end. */
@@ -574,11 +628,571 @@ void engine_decide(struct engine *en, bool commit)
 	}
 	engine__move(en, ENGINE_SETTLING);
 	engine__close_peer(en);
-	if (!engine__is_incoming(en)) {
-		engine_source__decide(en);
-		return;
-	}
-	/* The agent is in charge of the destination's guest: resumed on COMMIT, killed on ABORT. */
 	engine_channels__close(en);
-	engine__settle_later(en, 0, NULL);
+}
+
+void engine_decide(struct engine *en, bool commit)
+{
+	if (en->state < ENGINE_SETTLING)
+		en->side->decide(en, commit);
+}
+
+/* ---- data channels ---- */
+
+/* The data channels: each begins like the control channel (TLS 1.3, both certificates, hello with the task's token) and
+ * is then taken over, either by a data channel (`secure`) or by QEMU itself (`direct`). */
+
+/* ---- opening ---- */
+
+static int take_over(struct engine_channel *c, struct rpc_conn *conn, struct err *err)
+{
+	static const struct rpc_callbacks nobody = {0};
+	int rc = rpc_conn_detach(conn, EXPORTER, c->secret, sizeof(c->secret), &c->net_fd, err);
+
+	if (rc < 0)
+		return rc;
+	rpc_conn_set_callbacks(conn, &nobody, NULL);
+	qemu_channel_set_window(c->net_fd);
+	c->open = true;
+	return 0;
+}
+
+uint32_t engine_channels__number(const struct engine_channel *c)
+{
+	return (uint32_t)(c - c->en->channels) + 1;
+}
+
+/* Both sides compute the same number from the task's options. */
+enum engine_way engine_channels__best_way(const struct engine *en)
+{
+	const Gantry__MigrationOptions *o = en->goal->task->options;
+
+	if (o->channels > 1 && !en->direct)
+		return WAY_MULTIFD;
+	if (o->post_copy != GANTRY__POST_COPY__POST_COPY_AUTO)
+		return WAY_PRE_COPY;
+	return WAY_POST_COPY;
+}
+
+static unsigned channels_of(const struct engine *en)
+{
+	unsigned wanted = en->goal->task->options->channels;
+
+	if (en->way != WAY_MULTIFD)
+		return 1;
+	return wanted < LIMIT_MIGRATION_CHANNELS
+		       ? wanted + 1
+		       : LIMIT_MIGRATION_CHANNELS; /* the main channel, and those for memory */
+}
+
+static void not_opened(struct engine *en, const char *why)
+{
+	if (en->state == ENGINE_FOLLOWING)
+		engine__unlink(en, why);
+	else
+		engine__fail(en, "no data channel to host '%s': %s", en->goal->peer_host, why);
+}
+
+static void on_channel_open(struct rpc_conn *conn, void *data)
+{
+	struct engine_channel *c = data;
+	struct err err = {0};
+
+	engine__send_hello(c->en, conn, engine_channels__number(c));
+	c->conn = NULL;
+	if (take_over(c, conn, &err) < 0) {
+		rpc_conn_close(conn, NULL);
+		not_opened(c->en, err.text);
+	}
+}
+
+static void on_channel_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+{
+	struct engine_channel *c = data;
+
+	/* The channel is in use, or belongs to an earlier attempt. */
+	if (c->conn != conn)
+		return;
+	c->conn = NULL;
+	not_opened(c->en, err->text[0] ? err->text : "closed by the other side");
+}
+
+/* The channels of the memory come first, then those of the disks. */
+static struct engine_channel *channel_at(const struct engine *en, unsigned i)
+{
+	const struct engine_channel *c = en->channels;
+
+	return (struct engine_channel *)(i < en->n_channels ? c + i
+							    : c + LIMIT_MIGRATION_CHANNELS + i - en->n_channels);
+}
+
+bool engine_channels__has(const struct engine *en, uint32_t number)
+{
+	return number <= en->n_channels ||
+	       (number > LIMIT_MIGRATION_CHANNELS && number <= LIMIT_MIGRATION_CHANNELS + en->n_disks);
+}
+
+static int connect_one(struct engine_channel *c, struct err *err)
+{
+	static const struct rpc_callbacks callbacks = {.on_open = on_channel_open, .on_close = on_channel_close};
+
+	return connect_peer(c->en, &callbacks, c, &c->conn, err);
+}
+
+int engine_channels__connect(struct engine *en, struct err *err)
+{
+	for (unsigned i = 0; i < en->n_channels + en->n_disks; i++) {
+		int rc = connect_one(channel_at(en, i), err);
+
+		if (rc < 0)
+			return rc;
+	}
+	return 0;
+}
+
+/* The hello of a data channel gets no answer. If the destination drops the connection, as it does with a handshake that
+ * takes too long on a busy host, only the socket shows it. */
+void engine_channels__tick(struct engine *en)
+{
+	for (unsigned i = 0; en->state == ENGINE_RESERVING && i < en->n_channels + en->n_disks; i++) {
+		struct engine_channel *c = channel_at(en, i);
+		struct pollfd closed = {.fd = c->net_fd, .events = POLLRDHUP};
+		struct err err = {0};
+
+		if (!c->open || poll(&closed, 1, 0) != 1)
+			continue;
+		close(c->net_fd);
+		c->net_fd = -1;
+		c->open = false;
+		if (++c->drops == DROPS_MAX)
+			not_opened(en, "it has closed each new connection; the log of its agent says why");
+		else if (connect_one(c, &err) < 0)
+			not_opened(en, err.text);
+	}
+}
+
+int engine_channels__take(struct engine *en, struct rpc_conn *conn, uint32_t n, struct err *err)
+{
+	struct engine_channel *c = &en->channels[n - 1];
+
+	if (c->open || (en->state != ENGINE_GREETING && en->state != ENGINE_RESERVING && !en->relinking))
+		return err_set(err, EALREADY, "task %" PRIu64 ": channel %u is open already, or was",
+			       en->goal->task->id, n);
+	return take_over(c, conn, err);
+}
+
+bool engine_channels__are_open(const struct engine *en)
+{
+	for (unsigned i = 0; i < en->n_channels + en->n_disks; i++)
+		if (!channel_at(en, i)->open)
+			return false;
+	return true;
+}
+
+/* ---- totals ---- */
+
+uint64_t engine_channels__bytes(const struct engine *en)
+{
+	uint64_t bytes = en->closed_bytes + (en->direct ? en->qemu_bytes : 0);
+
+	for (unsigned i = 0; i < en->n_channels; i++)
+		bytes += en->channels[i].data_channel ? data_channel_bytes(en->channels[i].data_channel) : 0;
+	return bytes;
+}
+
+uint64_t engine_channels__moved(const struct engine *en)
+{
+	uint64_t bytes = engine_channels__bytes(en);
+
+	for (unsigned i = 0; i < en->n_channels + en->n_disks; i++) {
+		const struct data_channel *l = channel_at(en, i)->data_channel;
+
+		bytes += l ? data_channel_reply_bytes(l) : 0;
+		bytes += l && i >= en->n_channels ? data_channel_bytes(l) : 0;
+	}
+	return bytes;
+}
+
+uint64_t engine_channels__busy_ns(const struct engine *en)
+{
+	uint64_t ns = 0;
+
+	for (unsigned i = 0; i < en->n_channels; i++)
+		ns += en->channels[i].data_channel ? data_channel_busy_ns(en->channels[i].data_channel) : 0;
+	return ns / en->n_channels; /* the channels work in parallel */
+}
+
+uint64_t engine_channels__rate(const struct engine *en)
+{
+	uint64_t busy = engine_channels__busy_ns(en);
+
+	return busy ? (uint64_t)((double)(engine_channels__bytes(en) - en->closed_bytes) * 1e9 / (double)busy) : 0;
+}
+
+uint64_t engine_channels__buffered(const struct engine *en)
+{
+	uint64_t bytes = 0;
+
+	for (unsigned i = 0; i < en->n_channels; i++)
+		bytes += en->channels[i].data_channel ? data_channel_buffered(en->channels[i].data_channel) : 0;
+	return bytes;
+}
+
+Gantry__Compression engine_channels__compression(const struct engine *en)
+{
+	for (unsigned i = 0; i < en->n_channels; i++)
+		if (en->channels[i].data_channel && data_channel_is_compressed(en->channels[i].data_channel))
+			return GANTRY__COMPRESSION__COMPRESSION_ZSTD;
+	return GANTRY__COMPRESSION__COMPRESSION_OFF;
+}
+
+void engine_channels__sum(const struct engine *en, Gantry__MigrationEnd *ret, uint8_t *digest)
+{
+	EVP_MD_CTX *md = EVP_MD_CTX_new();
+
+	if (!md || EVP_DigestInit_ex(md, EVP_sha256(), NULL) != 1)
+		abort();
+	for (unsigned i = 0; i < en->n_channels; i++) {
+		const struct stream_sum *sum =
+			en->channels[i].data_channel ? data_channel_sum(en->channels[i].data_channel) : NULL;
+
+		if (!sum)
+			continue;
+		stream_sum_digest(sum, digest);
+		ret->bytes += sum->bytes;
+		ret->chunks += sum->chunks;
+		if (EVP_DigestUpdate(md, digest, STREAM_DIGEST_BYTES) != 1)
+			abort();
+	}
+	if (EVP_DigestFinal_ex(md, digest, NULL) != 1)
+		abort();
+	EVP_MD_CTX_free(md);
+	ret->digest = (ProtobufCBinaryData){STREAM_DIGEST_BYTES, digest};
+}
+
+/* ---- closing ---- */
+
+void engine_channels__close(struct engine *en)
+{
+	static const struct rpc_callbacks nobody = {0};
+
+	for (unsigned i = 0; i < en->n_channels + en->n_disks; i++) {
+		struct engine_channel *c = channel_at(en, i);
+
+		if (c->conn) {
+			rpc_conn_set_callbacks(c->conn, &nobody, NULL);
+			rpc_conn_close(c->conn, NULL);
+			c->conn = NULL;
+		}
+		if (c->net_fd >= 0)
+			close(c->net_fd);
+		c->net_fd = -1;
+		if (c->data_channel && i < en->n_channels)
+			en->closed_bytes += data_channel_bytes(c->data_channel);
+		data_channel_free(c->data_channel);
+		c->data_channel = NULL;
+		c->open = false;
+		OPENSSL_cleanse(c->secret, sizeof(c->secret));
+	}
+	en->n_ended = en->n_disks = 0;
+	engine_plug__close(en);
+}
+
+void engine_channels__use(struct engine *en)
+{
+	unsigned n = channels_of(en);
+
+	for (unsigned i = n; i < en->n_channels; i++) {
+		struct engine_channel *c = &en->channels[i];
+
+		if (c->net_fd >= 0)
+			close(c->net_fd);
+		*c = (struct engine_channel){.en = en, .net_fd = -1};
+	}
+	en->n_channels = n;
+}
+
+/* ---- QEMU's ends of the data channels ---- */
+
+/* Connects QEMU's stream to the data channels. With one channel, QEMU is given a descriptor. With several (multifd), or
+ * one that may have to be replaced (post-copy), QEMU connects to sockets by path, and the order of its connections
+ * tells which is which: the first is the main one, on both sides (QEMU of the destination would take whichever comes
+ * first for it).
+ *
+ * The source's QEMU gets a copy of each of our ends, so that it never sees the end of its stream, whatever happens to
+ * this agent: a dead agent stalls the stream, and QEMU does not resume the guest by itself
+ * (docs/internals/decisions/migration-keep-socket.md). The destination's QEMU gets none: a copy that will never be
+ * complete should end with its agent. */
+
+static bool is_disks(const struct engine *en, const struct data_channel *data_channel)
+{
+	for (unsigned i = 0; i < en->n_disks; i++)
+		if (en->channels[LIMIT_MIGRATION_CHANNELS + i].data_channel == data_channel)
+			return true;
+	return false;
+}
+
+static void on_data_channel_end(void *data, struct data_channel *data_channel)
+{
+	struct engine *en = data;
+
+	if (is_disks(en, data_channel))
+		return;
+	en->n_ended++;
+	en->side->on_ended(en);
+}
+
+/* The other side may have closed it for a reason, which will arrive on the control channel. */
+static void on_data_channel_fail(void *data, struct data_channel *data_channel, const struct err *err)
+{
+	struct engine *en = data;
+
+	if (en->state == ENGINE_FOLLOWING) {
+		engine__unlink(en, err->text);
+	} else if (en->conn_open && !en->error.text[0]) {
+		en->error = *err;
+		en->error_ms = uv_now(en->loop);
+	} else if (!en->conn_open) {
+		engine__fail(en, "%s", err->text);
+	}
+}
+
+int engine_plug__open(struct engine_channel *c, int qemu_fd, struct err *err)
+{
+	static const struct data_channel_callbacks callbacks = {.on_end = on_data_channel_end,
+								.on_fail = on_data_channel_fail};
+	struct engine *en = c->en;
+	struct data_channel_options o = {
+		.net_fd = c->net_fd,
+		.qemu_fd = qemu_fd,
+		.secret = c->secret,
+		.channel = engine_channels__number(c),
+		.source = !engine__is_incoming(en),
+		.compression = en->goal->task->options->compression,
+		.peer = en->goal->peer_host,
+		.test_damage_chunk = en->test_damage_chunk,
+	};
+
+	c->net_fd = -1;
+	return data_channel_open(en->loop, &o, &callbacks, en, &c->data_channel, err);
+}
+
+static bool by_path(const struct engine *en)
+{
+	return !en->direct && (en->n_channels > 1 || engine__can_post_copy(en));
+}
+
+static void plug_failed(struct engine *en, const char *why)
+{
+	if (en->state == ENGINE_FOLLOWING)
+		engine__unlink(en, why);
+	else
+		engine__fail(en, "%s", why);
+}
+
+static void keep_copy(struct engine_channel *c, int fd)
+{
+	char name[64];
+
+	snprintf(name, sizeof(name), ENGINE_FD_KEEP "-%u", engine_channels__number(c));
+	engine__qmp_fd(c->en, name, fd, NULL);
+}
+
+/* ---- one channel ---- */
+
+static void plug_descriptor(struct engine *en, engine_answer fn)
+{
+	bool source = !engine__is_incoming(en);
+	struct err err = {0};
+	char name[64];
+	int fds[2], rc;
+
+	snprintf(name, sizeof(name), "%d-%" PRIu64, (int)qemu_process_pid(en->qemu), en->goal->task->id);
+	rc = qemu_channel_pair(source ? name : NULL, fds, &err);
+	if (rc == 0) {
+		if (source)
+			keep_copy(&en->channels[0], fds[1]);
+		engine__qmp_fd(en, ENGINE_FD, fds[0], fn);
+		close(fds[0]);
+		rc = engine_plug__open(&en->channels[0], fds[1], &err);
+	}
+	if (rc < 0)
+		plug_failed(en, err.text);
+}
+
+/* QEMU's own status tells when everything has passed. */
+static void plug_socket(struct engine *en, engine_answer fn)
+{
+	struct engine_channel *c = &en->channels[0];
+
+	en->n_ended = en->n_channels;
+	engine__qmp_fd(en, ENGINE_FD, c->net_fd, fn);
+	if (engine__is_incoming(en)) /* engine_catch_up.c watches the socket */
+		return;
+	close(c->net_fd);
+	c->net_fd = -1;
+}
+
+/* ---- several channels: by path ---- */
+
+/* A QEMU that listens and does not run as root can only create its socket in a folder of its own, if it has one. */
+int engine_plug__address(const struct engine *en, const char *name, struct sockaddr_un *ret, struct err *err)
+{
+	_cleanup_free_ char *own = str_printf("%s/" QEMU_OWN_FOLDER, qemu_process_run_dir(en->qemu));
+	const char *folder = engine__is_incoming(en) && access(own, F_OK) == 0 ? own : qemu_process_run_dir(en->qemu);
+	int n = snprintf(ret->sun_path, sizeof(ret->sun_path), "%s/%s%" PRIu64, folder, name, en->goal->task->id);
+
+	ret->sun_family = AF_UNIX;
+	return n < (int)sizeof(ret->sun_path) ? 0
+					      : err_set(err, ENAMETOOLONG, "the folder %s is too long for a socket",
+							qemu_process_run_dir(en->qemu));
+}
+
+/* Finds QEMU's own ends: its sockets whose peer is our path. The buffer sizes of all are set. */
+static bool set_qemu_end(int fd, void *data)
+{
+	struct engine *en = data;
+	struct sockaddr_un peer = {0};
+	socklen_t len = sizeof(peer);
+
+	if (getpeername(fd, (struct sockaddr *)&peer, &len) == 0 && peer.sun_family == AF_UNIX && en->listen_path &&
+	    !strcmp(peer.sun_path, en->listen_path))
+		qemu_channel_set_ahead(fd, !en->post_copy_asked);
+	return false;
+}
+
+void engine_plug__set_ahead(struct engine *en)
+{
+	bool much = !en->post_copy_asked && !en->post_copy;
+
+	for (unsigned i = 0; i < en->n_channels; i++)
+		if (en->channels[i].data_channel)
+			data_channel_set_ahead(en->channels[i].data_channel, much);
+	if (en->listen_path)
+		(void)qemu_process_find_socket(en->qemu, set_qemu_end, en);
+}
+
+int engine_plug__accept(const struct engine *en, unsigned wanted)
+{
+	int fd = accept4(en->listen_fd, NULL, NULL, SOCK_CLOEXEC);
+
+	if (fd >= 0 && en->n_plugged >= wanted) {
+		close(fd);
+		return -1;
+	}
+	return fd;
+}
+
+static void on_connected(uv_poll_t *poll, int status, int events)
+{
+	struct engine *en = poll->data;
+	int fd = engine_plug__accept(en, en->n_channels);
+	struct err err = {0};
+
+	if (fd < 0)
+		return;
+	keep_copy(&en->channels[en->n_plugged], fd);
+	if (engine_plug__open(&en->channels[en->n_plugged++], fd, &err) < 0)
+		plug_failed(en, err.text);
+	else if (en->n_plugged == en->n_channels)
+		engine_plug__set_ahead(en);
+}
+
+int engine_plug__listen(struct engine *en, const char *name, uv_poll_cb on_connected, struct err *err)
+{
+	struct sockaddr_un address;
+	int rc = engine_plug__address(en, name, &address, err);
+
+	if (rc < 0)
+		return rc;
+	unlink(address.sun_path);
+	en->listen_fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	if (en->listen_fd < 0 || bind(en->listen_fd, (struct sockaddr *)&address, sizeof(address)) < 0 ||
+	    listen(en->listen_fd, LIMIT_MIGRATION_CHANNELS) < 0)
+		return err_set(err, errno, "socket %s: %s", address.sun_path, strerror(errno));
+	en->listen_path = str_dup(address.sun_path);
+	/* QEMU may run as another user; nobody else can enter the folder. */
+	if (chmod(address.sun_path, 0666) < 0)
+		return err_set(err, errno, "socket %s: %s", address.sun_path, strerror(errno));
+	en->listener = mem_alloc(sizeof(*en->listener));
+	rc = uv_poll_init(en->loop, en->listener, en->listen_fd);
+	if (rc < 0) {
+		free(en->listener);
+		en->listener = NULL;
+		return err_set(err, -rc, "socket %s: %s", address.sun_path, uv_strerror(rc));
+	}
+	en->listener->data = en;
+	uv_poll_start(en->listener, UV_READABLE, on_connected);
+	return 0;
+}
+
+/* QEMU listens: a connection that it has not accepted yet works anyway, and is accepted in order. */
+int engine_plug__connect(struct engine *en, struct err *err)
+{
+	struct sockaddr_un address;
+	int rc = by_path(en) ? engine_plug__address(en, QEMU_CHANNEL_NAME, &address, err) : 0;
+
+	for (unsigned i = 0; rc == 0 && by_path(en) && i < en->n_channels; i++) {
+		int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+		if (fd < 0 || connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0) {
+			rc = err_set(err, errno, "QEMU does not accept its migration channel %u: %s", i + 1,
+				     strerror(errno));
+			if (fd >= 0)
+				close(fd);
+		} else {
+			rc = engine_plug__open(&en->channels[i], fd, err);
+		}
+	}
+	if (by_path(en))
+		unlink(address.sun_path); /* no other client may connect */
+	engine_plug__set_ahead(en);
+	return rc;
+}
+
+/* ---- both ---- */
+
+void engine_plug__prepare(struct engine *en, engine_answer fn)
+{
+	struct err err = {0};
+
+	if (en->direct) {
+		plug_socket(en, fn);
+	} else if (!by_path(en)) {
+		plug_descriptor(en, fn);
+	} else if (!engine__is_incoming(en) && engine_plug__listen(en, QEMU_CHANNEL_NAME, on_connected, &err) < 0) {
+		plug_failed(en, err.text);
+	} else {
+		engine__qmp(en, "query-status", NULL,
+			    fn); /* nothing to be given: the next step follows in the same way */
+	}
+}
+
+json_t *engine_plug__uri(const struct engine *en)
+{
+	struct sockaddr_un address;
+
+	if (!by_path(en) || engine_plug__address(en, QEMU_CHANNEL_NAME, &address, NULL) < 0)
+		return json_string("fd:" ENGINE_FD);
+	return json_sprintf("unix:%s", address.sun_path);
+}
+
+static void on_listener_closed(uv_handle_t *handle)
+{
+	free(handle);
+}
+
+void engine_plug__close(struct engine *en)
+{
+	if (en->listener)
+		uv_close((uv_handle_t *)en->listener, on_listener_closed);
+	en->listener = NULL;
+	if (en->listen_fd >= 0)
+		close(en->listen_fd);
+	en->listen_fd = -1;
+	if (en->listen_path)
+		unlink(en->listen_path);
+	free(en->listen_path);
+	en->listen_path = NULL;
+	en->n_plugged = 0;
 }

@@ -167,7 +167,7 @@ static void on_progress(struct engine *en, int rc, json_t *ret, const struct err
 
 	en->asking_progress = false;
 	if (rc == 0 && en->post_copy && status && !strcmp(status, "completed"))
-		engine_post_copy__completed(en);
+		engine_converge__completed(en);
 	if (rc < 0 || !ram || en->state > ENGINE_FOLLOWING)
 		return;
 	en->progress.remaining_bytes = number(ram, "remaining");
@@ -260,4 +260,11 @@ static void on_last_figures(struct engine *en, int rc, json_t *ret, const struct
 void engine_converge__last_figures(struct engine *en)
 {
 	engine__qmp(en, "query-migrate", NULL, on_last_figures);
+}
+
+void engine_converge__completed(struct engine *en)
+{
+	en->qemu_completed = true;
+	if (en->state == ENGINE_FOLLOWING && !en->figures_asked)
+		engine_converge__last_figures(en);
 }

@@ -77,18 +77,6 @@ static void next_step(struct engine *en)
 	}
 }
 
-void engine_reserved(struct engine *en, int rc, struct qemu_process *qemu, const struct err *err)
-{
-	if (en->state != ENGINE_RESERVING)
-		return;
-	if (rc < 0) {
-		engine__fail(en, "%s", err ? err->text : strerror(-rc));
-		return;
-	}
-	en->qemu = qemu;
-	engine_destination__on_channel(en);
-}
-
 /* QEMU executes commands in order, so these are done before it begins to load. */
 static void map_bars(struct engine *en)
 {
@@ -99,13 +87,25 @@ static void map_bars(struct engine *en)
 		engine__qmp(en, "human-monitor-command", json_pack("{s:O}", "command-line", command), NULL);
 }
 
-void engine_destination__on_channel(struct engine *en)
+static void prepare_if_connected(struct engine *en)
 {
 	if (en->state != ENGINE_RESERVING || !en->qemu || !engine_channels__are_open(en))
 		return;
 	engine__move(en, ENGINE_PREPARING);
 	map_bars(en);
 	next_step(en);
+}
+
+void engine_reserved(struct engine *en, int rc, struct qemu_process *qemu, const struct err *err)
+{
+	if (en->state != ENGINE_RESERVING)
+		return;
+	if (rc < 0) {
+		engine__fail(en, "%s", err ? err->text : strerror(-rc));
+		return;
+	}
+	en->qemu = qemu;
+	prepare_if_connected(en);
 }
 
 /* ---- the end of the stream ---- */
@@ -202,7 +202,7 @@ static int compare_end(const struct engine *en, struct err *err)
 }
 
 /* The message about the end and the last bytes arrive on different connections: either may be first. */
-void engine_destination__on_ended(struct engine *en)
+static void on_ended(struct engine *en)
 {
 	struct err err;
 
@@ -243,7 +243,7 @@ static void take_figures(struct engine *en, const Gantry__MigrationSourceFigures
 		en->qemu_bytes = f->transferred_bytes;
 }
 
-void engine_destination__on_message(struct engine *en, const Gantry__MigrationMessage *m)
+static void take_message(struct engine *en, const Gantry__MigrationMessage *m)
 {
 	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVE && en->state == ENGINE_GREETING) {
 		take_reserve(en, m->reserve);
@@ -270,10 +270,22 @@ void engine_destination__on_message(struct engine *en, const Gantry__MigrationMe
 		en->end = pb_clone(m->end);
 		if (m->end->figures)
 			take_figures(en, m->end->figures);
-		engine_destination__on_ended(en);
+		on_ended(en);
 	} else {
 		engine__fail(en, "host '%s' sent message %d in the wrong state", en->goal->peer_host,
 			     (int)m->body_case);
+	}
+}
+
+static void on_message(struct engine *en, const Gantry__MigrationMessage *m)
+{
+	if (en->state != ENGINE_FOLLOWING) {
+		take_message(en, m);
+	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_ROUND ||
+		   m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_FIGURES) {
+		take_message(en, m);
+		if (en->qemu_completed)
+			engine_post_copy__completed(en);
 	}
 }
 
@@ -297,8 +309,10 @@ void engine_activating(struct engine *en)
 	en->activating_ns = uv_hrtime();
 }
 
-void engine_destination__on_event(struct engine *en, const char *event, const char *status)
+static void on_event(struct engine *en, const char *event, json_t *event_data)
 {
+	const char *status = json_string_value(json_object_get(event_data, "status")) ?: "";
+
 	if (!strcmp(event, "MIGRATION") && !strcmp(status, "completed")) {
 		if (en->post_copy) {
 			engine_post_copy__completed(en);
@@ -309,7 +323,7 @@ void engine_destination__on_event(struct engine *en, const char *event, const ch
 		engine_post_copy__begins(en);
 		take_machine(en);
 	} else if (!strcmp(event, "MIGRATION") && !strcmp(status, "postcopy-paused") && en->state == ENGINE_FOLLOWING) {
-		engine_post_copy__unlink(en, "QEMU has lost its stream");
+		engine__unlink(en, "QEMU has lost its stream");
 	} else if (!strcmp(event, "MIGRATION") && !strcmp(status, "failed")) {
 		engine__fail(en, "QEMU of the copy could not read the image");
 	} else if (!strcmp(event, "RESUME") && !en->report->running &&
@@ -321,6 +335,27 @@ void engine_destination__on_event(struct engine *en, const char *event, const ch
 		engine__report(en);
 	}
 }
+
+static void decide(struct engine *en, bool commit)
+{
+	/* The guest runs here, and its memory follows. */
+	if (commit && en->post_copy && !en->report->complete) {
+		if (en->state == ENGINE_COMPLETE)
+			engine_post_copy__follow(en);
+		return;
+	}
+	/* The agent is in charge of the guest: resumed on COMMIT, killed on ABORT. */
+	engine__decided(en, commit);
+	engine__settle_later(en, 0, NULL);
+}
+
+static const struct engine_side destination = {
+	.on_message = on_message,
+	.on_event = on_event,
+	.on_tick = engine_post_copy__tick,
+	.on_ended = on_ended,
+	.decide = decide,
+};
 
 /* ---- the beginning ---- */
 
@@ -371,6 +406,10 @@ int engine_destination_accept(struct engine *en, struct rpc_conn *conn, const Ga
 		rpc_conn_trust(conn);
 	if (rc == 0 && hello->channel)
 		rc = engine_channels__take(en, conn, hello->channel, err);
+	if (rc == 0 && hello->channel && en->relinking)
+		engine_post_copy__on_channel(en);
+	else if (rc == 0 && hello->channel)
+		prepare_if_connected(en);
 	if (rc < 0 || hello->channel)
 		return rc;
 	if (hello->again)
@@ -393,11 +432,13 @@ int engine_destination_new(uv_loop_t *loop, const struct engine_options *o, stru
 {
 	if (!o->goal->task->token.len)
 		return err_set(err, EINVAL, "task %" PRIu64 ": has no token", o->goal->task->id);
-	*ret = engine__new(loop, o, cb, data);
+	*ret = engine__new(&destination, loop, o, cb, data);
 	if (o->follow) {
 		(*ret)->qemu = qemu;
 		(*ret)->post_copy = true;
 		engine_post_copy__follow(*ret);
+	} else {
+		engine_disks__init(*ret);
 	}
 	return 0;
 }

@@ -271,26 +271,28 @@ void engine_disks__tick(struct engine *en)
 	engine__qmp(en, "query-jobs", NULL, on_jobs);
 }
 
-static void ended(struct engine *en, const char *vdev, const char *error)
+static bool ended(struct engine *en, const char *vdev, const char *error)
 {
 	engine__qmp(en, "blockdev-del", named("node-name", ENGINE_DISK_JOB, vdev), NULL);
 	if (en->state >= ENGINE_FAILED)
-		return;
+		return false;
 	if (error || !en->disks_end)
 		engine__fail(en, "disk %s cannot be copied to host '%s': %s", vdev, en->goal->peer_host,
 			     error ? error : "the job was cancelled");
 	else if (++en->disks_done == en->n_disks)
-		engine_source__disks_done(en);
+		return true;
+	return false;
 }
 
-void engine_disks__on_event(struct engine *en, const char *event, json_t *event_data)
+bool engine_disks__on_event(struct engine *en, const char *event, json_t *event_data)
 {
 	const char *job = json_string_value(json_object_get(event_data, "device"));
 
 	if (!job || strncmp(job, ENGINE_DISK_JOB, strlen(ENGINE_DISK_JOB)) != 0)
-		return;
+		return false;
 	if (!strcmp(event, "BLOCK_JOB_COMPLETED") || !strcmp(event, "BLOCK_JOB_CANCELLED")) {
-		ended(en, job + strlen(ENGINE_DISK_JOB), json_string_value(json_object_get(event_data, "error")));
+		return ended(en, job + strlen(ENGINE_DISK_JOB),
+			     json_string_value(json_object_get(event_data, "error")));
 	} else if (!strcmp(event, "BLOCK_JOB_ERROR")) {
 		const char *operation = json_string_value(json_object_get(event_data, "operation"));
 
@@ -305,6 +307,7 @@ void engine_disks__on_event(struct engine *en, const char *event, json_t *event_
 
 		engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_DISKS_COPIED, &copied);
 		engine_plug__close(en);
-		engine_source__disks_alike(en);
+		return true;
 	}
+	return false;
 }

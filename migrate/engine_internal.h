@@ -1,5 +1,5 @@
-/* Shared by the files of the engine. engine.c: states, reports, the peer's connection, QMP. engine_channels.c: the data
- * channels. engine_source.c and engine_destination.c: the two sides. */
+/* Shared by the files of the engine. engine.c has what both sides use: states, reports, connections and QMP. The files
+ * of the single stages use it, and engine_source.c and engine_destination.c use all of them. */
 #pragma once
 
 #include <sys/un.h>
@@ -13,11 +13,8 @@
 #include "migrate/stream.h"
 #include "proto/migration.pb-c.h"
 
-/* Names of descriptors handed to QEMU. */
+/* The name of the descriptor that is handed to QEMU. */
 #define ENGINE_FD "gantry-migration"
-#define ENGINE_FD_KEEP "gantry-migration-keep"
-/* Followed by a disk's name: the job that copies it to the destination, and the node to which the job writes. */
-#define ENGINE_DISK_JOB "away-"
 
 enum engine_state {
 	ENGINE_GREETING,     /* source: connecting, hello; destination: waiting for a connection */
@@ -62,7 +59,18 @@ struct engine_channel {
 	struct data_channel *data_channel;
 };
 
+/* What differs between the source and the destination. */
+struct engine_side {
+	void (*on_open)(struct engine *en); /* the control channel; may be NULL */
+	void (*on_message)(struct engine *en, const Gantry__MigrationMessage *m);
+	void (*on_event)(struct engine *en, const char *event, json_t *event_data);
+	void (*on_tick)(struct engine *en);
+	void (*on_ended)(struct engine *en); /* a data channel has carried all of its data */
+	void (*decide)(struct engine *en, bool commit);
+};
+
 struct engine {
+	const struct engine_side *side;
 	uv_loop_t *loop;
 	struct engine_callbacks cb;
 	void *data;
@@ -135,8 +143,8 @@ struct engine {
 };
 
 /* ---- engine.c ---- */
-struct engine *engine__new(uv_loop_t *loop, const struct engine_options *o, const struct engine_callbacks *cb,
-			   void *data);
+struct engine *engine__new(const struct engine_side *side, uv_loop_t *loop, const struct engine_options *o,
+			   const struct engine_callbacks *cb, void *data);
 void engine__move(struct engine *en, enum engine_state state);
 /* Reports the migration as failed with this reason, and tells the peer; has no effect in states in which nothing can
  * fail any more. */
@@ -159,9 +167,16 @@ void engine__send(struct engine *en, Gantry__MigrationMessage__BodyCase which, v
 void engine__settle_later(struct engine *en, int rc, const struct err *err);
 void engine__close_peer(struct engine *en);
 bool engine__is_incoming(const struct engine *en);
+/* The first frame of a channel: 0, or the number of a data channel. */
+void engine__send_hello(struct engine *en, struct rpc_conn *conn, uint32_t channel);
+int engine__connect(struct engine *en, struct err *err);
+/* A channel or the connection to the peer is lost: new ones are opened. */
+void engine__unlink(struct engine *en, const char *why);
+/* The log has decided: enters SETTLING and closes all connections. */
+void engine__decided(struct engine *en, bool commit);
 extern const struct rpc_callbacks engine__rpc_callbacks;
 
-/* ---- engine_channels.c ---- */
+/* ---- engine.c: the data channels ---- */
 /* Source: opens the connections; they are complete when the destination says RESERVED. */
 int engine_channels__connect(struct engine *en, struct err *err);
 /* Source, until RESERVED: opens those again that the destination has closed, or fails the migration. */
@@ -200,15 +215,16 @@ void engine_disks__export(struct engine *en, engine_answer fn);
 int engine_disks__connect(struct engine *en, struct err *err);
 /* Destination: the source has copied the disks, so the channels of the memory are connected to QEMU. */
 void engine_disks__on_copied(struct engine *en);
-/* Source: begins to copy; engine_source__disks_alike() is called when all copies are equal, and stay so. */
+/* Source: begins to copy. */
 void engine_disks__begin(struct engine *en);
-/* Source, paused: engine_source__disks_done() is called when the copies are flushed and closed. */
+/* Source, paused: flushes and closes the copies. */
 void engine_disks__end(struct engine *en);
 void engine_disks__set_speed(struct engine *en);
 void engine_disks__tick(struct engine *en);
-void engine_disks__on_event(struct engine *en, const char *event, json_t *event_data);
+/* Source. Returns true if the step that engine_disks__begin() or engine_disks__end() began is complete now. */
+bool engine_disks__on_event(struct engine *en, const char *event, json_t *event_data);
 
-/* ---- engine_plug.c ---- */
+/* ---- engine.c: QEMU's ends of the data channels ---- */
 /* Returns the path of the socket between QEMU and the agent: name and the task's number. */
 int engine_plug__address(const struct engine *en, const char *name, struct sockaddr_un *ret, struct err *err);
 /* Source: QEMU connects there; one socket at a time. */
@@ -241,6 +257,8 @@ void engine_converge__tick(struct engine *en);
 uint64_t engine_converge__way_rate(const struct engine *en);
 /* Adds the figures that are known only now; they are sent to the destination too. */
 void engine_converge__last_figures(struct engine *en);
+/* QEMU has completed a migration in post-copy. */
+void engine_converge__completed(struct engine *en);
 
 /* ---- engine_catch_up.c: lets the destination's QEMU keep up with the source ---- */
 /* Destination: the copying begins. */
@@ -257,35 +275,12 @@ void engine_catch_up__end(struct engine *en);
 void engine_post_copy__begins(struct engine *en);
 /* Committed: from now on only the rest of the memory matters. */
 void engine_post_copy__follow(struct engine *en);
-/* A channel or the connection to the peer is lost: new ones are opened. */
-void engine_post_copy__unlink(struct engine *en, const char *why);
 void engine_post_copy__tick(struct engine *en);
+/* Source. */
 void engine_post_copy__on_message(struct engine *en, const Gantry__MigrationMessage *m);
 /* Destination: the source has opened a new connection. */
 int engine_post_copy__accept(struct engine *en, struct rpc_conn *conn, struct err *err);
 /* Checks whether all channels are open. */
 void engine_post_copy__on_channel(struct engine *en);
-/* QEMU of this side has completed the migration. */
+/* Destination: QEMU has completed the migration. */
 void engine_post_copy__completed(struct engine *en);
-
-/* ---- the two sides ---- */
-void engine_source__on_message(struct engine *en, const Gantry__MigrationMessage *m);
-void engine_source__on_open(struct engine *en);
-/* The first frame of a channel: 0, or the number of a data channel. */
-void engine_source__send_hello(struct engine *en, struct rpc_conn *conn, uint32_t channel);
-int engine_source__connect(struct engine *en, struct err *err);
-/* Opens a new connection to the destination, for the control channel or a data channel. */
-int engine_source__call(const struct engine *en, const struct rpc_callbacks *cb, void *data, struct rpc_conn **ret,
-			struct err *err);
-void engine_source__on_event(struct engine *en, const char *event, const char *status);
-void engine_source__disks_alike(struct engine *en);
-void engine_source__disks_done(struct engine *en);
-void engine_source__on_fail(struct engine *en, enum engine_state was);
-/* All data of the guest have passed. */
-void engine_source__on_ended(struct engine *en);
-void engine_destination__on_ended(struct engine *en);
-/* Destination: a channel was added. */
-void engine_destination__on_channel(struct engine *en);
-void engine_source__decide(struct engine *en);
-void engine_destination__on_message(struct engine *en, const Gantry__MigrationMessage *m);
-void engine_destination__on_event(struct engine *en, const char *event, const char *status);

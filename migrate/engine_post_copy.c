@@ -14,7 +14,6 @@
 
 #define ASK_MS 250
 #define FIGURES_MS 500
-#define RELINK_EVERY_MS 1000
 #define RELINK_DEADLINE_MS 10000
 
 static void settle(struct engine *en)
@@ -43,12 +42,8 @@ void engine_post_copy__completed(struct engine *en)
 	if (!en->qemu_completed)
 		en->completed_ms = uv_now(en->loop);
 	en->qemu_completed = true;
-	if (en->state != ENGINE_FOLLOWING)
-		return;
-	if (!engine__is_incoming(en) && !en->figures_asked)
-		engine_converge__last_figures(en);
-	else if (engine__is_incoming(en) &&
-		 (en->figures.active_ms || !en->linked || uv_now(en->loop) - en->completed_ms >= FIGURES_MS))
+	if (en->state == ENGINE_FOLLOWING &&
+	    (en->figures.active_ms || !en->linked || uv_now(en->loop) - en->completed_ms >= FIGURES_MS))
 		complete(en);
 }
 
@@ -63,28 +58,6 @@ static void on_asked(struct engine *en, int rc, json_t *ret, const struct err *e
 }
 
 /* ---- broken and replaced connections ---- */
-
-void engine_post_copy__unlink(struct engine *en, const char *why)
-{
-	/* Tells QEMU that its stream is broken. A source keeps its stream open by copies, and in `direct` mode only
-	 * QEMU has it: it would wait for a dead peer. An error means that it has noticed by itself, or is complete. A
-	 * destination in `secure` mode sees the end of its stream, and QEMU 7.2 can crash if it is told at the same
-	 * moment. */
-	bool tells = !engine__is_incoming(en) || en->direct;
-
-	if (en->state != ENGINE_FOLLOWING || (!en->linked && !en->relinking))
-		return;
-	engine__close_peer(en);
-	engine_channels__close(en);
-	en->linked = en->relinking = false;
-	en->direct = false; /* a descriptor cannot be passed out of band */
-	en->relink_ms = uv_now(en->loop) + RELINK_EVERY_MS;
-	engine__note(en, "the connection to host '%s' is lost (%s): the guest may be blocked; connecting again",
-		     en->goal->peer_host, why);
-	if (tells && en->qemu && qemu_process_qmp_oob(en->qemu) && !en->qemu_completed)
-		engine__qmp_oob(en, "migrate-pause", NULL, NULL);
-	engine__report(en);
-}
 
 static void relinked(struct engine *en)
 {
@@ -102,12 +75,12 @@ static void on_resumed(struct engine *en, int rc, json_t *ret, const struct err 
 	if (en->state != ENGINE_FOLLOWING || !en->relinking)
 		return;
 	if (rc < 0) {
-		engine_post_copy__unlink(en, err->text);
+		engine__unlink(en, err->text);
 		return;
 	}
 	if (engine__is_incoming(en)) {
 		if (engine_plug__connect(en, &lost) < 0) {
-			engine_post_copy__unlink(en, lost.text);
+			engine__unlink(en, lost.text);
 			return;
 		}
 		engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVED, &reserved);
@@ -120,7 +93,7 @@ static void on_plugged(struct engine *en, int rc, json_t *ret, const struct err 
 	if (en->state != ENGINE_FOLLOWING || !en->relinking)
 		return;
 	if (rc < 0)
-		engine_post_copy__unlink(en, err->text);
+		engine__unlink(en, err->text);
 	else
 		engine__qmp(en, "migrate", json_pack("{s:o, s:b}", "uri", engine_plug__uri(en), "resume", 1),
 			    on_resumed);
@@ -145,7 +118,7 @@ int engine_post_copy__accept(struct engine *en, struct rpc_conn *conn, struct er
 	if (en->state != ENGINE_FOLLOWING || !en->qemu)
 		return err_set(err, EAGAIN, "task %" PRIu64 ": not yet committed here", en->goal->task->id);
 	/* The source notices first that a connection is dead. */
-	engine_post_copy__unlink(en, "the source has opened a new connection");
+	engine__unlink(en, "the source has opened a new connection");
 	en->conn = conn;
 	en->conn_open = en->relinking = true;
 	en->relink_ms = uv_now(en->loop) + RELINK_DEADLINE_MS;
@@ -163,12 +136,14 @@ static void relink(struct engine *en)
 	en->relinking = true;
 	en->relinks++;
 	en->relink_ms = uv_now(en->loop) + RELINK_DEADLINE_MS;
-	if (engine_source__connect(en, &err) < 0)
-		engine_post_copy__unlink(en, err.text);
+	if (engine__connect(en, &err) < 0)
+		engine__unlink(en, err.text);
 }
 
 void engine_post_copy__tick(struct engine *en)
 {
+	if (en->state != ENGINE_FOLLOWING)
+		return;
 	if (engine__is_incoming(en) && en->qemu && qemu_process_qmp(en->qemu) && !en->asking_progress &&
 	    uv_now(en->loop) - en->asked_ms >= ASK_MS) {
 		en->asked_ms = uv_now(en->loop);
@@ -180,37 +155,25 @@ void engine_post_copy__tick(struct engine *en)
 	if (en->linked || en->qemu_completed || uv_now(en->loop) < en->relink_ms)
 		return;
 	if (en->relinking)
-		engine_post_copy__unlink(en, "it did not answer in time");
+		engine__unlink(en, "it did not answer in time");
 	else if (!engine__is_incoming(en) && en->qemu)
 		relink(en);
 }
 
 /* ---- messages ---- */
 
-static void source_message(struct engine *en, const Gantry__MigrationMessage *m)
+void engine_post_copy__on_message(struct engine *en, const Gantry__MigrationMessage *m)
 {
 	struct err err = {0};
 
 	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_WELCOME && en->relinking) {
 		if (engine_channels__connect(en, &err) < 0)
-			engine_post_copy__unlink(en, err.text);
+			engine__unlink(en, err.text);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVED && en->relinking &&
 		   engine_channels__are_open(en)) {
 		engine_post_copy__on_channel(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_COMPLETE) {
 		settle(en);
-	}
-}
-
-void engine_post_copy__on_message(struct engine *en, const Gantry__MigrationMessage *m)
-{
-	if (!engine__is_incoming(en)) {
-		source_message(en, m);
-	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_ROUND ||
-		   m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_FIGURES) {
-		engine_destination__on_message(en, m);
-		if (en->qemu_completed)
-			engine_post_copy__completed(en);
 	}
 }
 
@@ -230,10 +193,12 @@ void engine_post_copy__follow(struct engine *en)
 	en->linked = true;
 	/* Lost while waiting for the decision, or never opened because the agent was restarted. */
 	if (!en->conn_open || en->error.text[0] || !engine_channels__are_open(en))
-		engine_post_copy__unlink(en, en->error.text[0] ? en->error.text : "it was closed");
+		engine__unlink(en, en->error.text[0] ? en->error.text : "it was closed");
 	engine__report(en);
-	if (en->qemu_completed)
+	if (en->qemu_completed && engine__is_incoming(en))
 		engine_post_copy__completed(en);
+	else if (en->qemu_completed)
+		engine_converge__completed(en);
 }
 
 void engine_serve(struct engine *en)

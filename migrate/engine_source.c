@@ -13,9 +13,6 @@
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_backup.h"
 
-#define CONNECT_TIMEOUT_MS LIMIT_RPC_HANDSHAKE_MS
-#define RECONNECT_TIMEOUT_MS 3000 /* the guest is paused meanwhile */
-
 static uint64_t wall_ms(void)
 {
 	struct timespec t;
@@ -47,7 +44,7 @@ static void send_end(struct engine *en)
 	engine_converge__last_figures(en);
 }
 
-void engine_source__on_ended(struct engine *en)
+static void on_ended(struct engine *en)
 {
 	if (en->state != ENGINE_SWITCHING || en->post_copy || !en->qemu_completed || en->n_ended < en->n_channels)
 		return;
@@ -114,35 +111,7 @@ static void next_step(struct engine *en)
 	}
 }
 
-void engine_source__disks_alike(struct engine *en)
-{
-	engine__move(en, ENGINE_PREPARING);
-	next_step(en);
-}
-
 /* ---- the peer ---- */
-
-void engine_source__send_hello(struct engine *en, struct rpc_conn *conn, uint32_t channel)
-{
-	Gantry__MigrationMessage m = GANTRY__MIGRATION_MESSAGE__INIT;
-	Gantry__MigrationHello hello = GANTRY__MIGRATION_HELLO__INIT;
-	const Gantry__Task *task = en->goal->task;
-
-	hello.task_id = task->remote ? task->remote->task_id : task->id;
-	hello.domain_uuid = task->domain_uuid;
-	hello.generation = task->generation;
-	hello.source = en->host;
-	hello.destination = en->goal->peer_host;
-	hello.channel = channel;
-	hello.again = en->state == ENGINE_FOLLOWING;
-	hello.token = task->token;
-	hello.cluster_uuid = en->cluster_uuid;
-	hello.qemu_version = en->qemu_version;
-	hello.level = LEVEL_NEWEST;
-	m.body_case = GANTRY__MIGRATION_MESSAGE__BODY_HELLO;
-	m.hello = &hello;
-	(void)rpc_send_message(conn, FRAME_MIGRATION, &m.base);
-}
 
 /* A device that cannot be migrated: known before the destination has copied anything, and reported with QEMU's text. */
 static void on_blockers(struct engine *en, int rc, json_t *ret, const struct err *err)
@@ -154,9 +123,9 @@ static void on_blockers(struct engine *en, int rc, json_t *ret, const struct err
 		engine__fail(en, "QEMU cannot migrate it as it is: %.400s", reason);
 }
 
-void engine_source__on_open(struct engine *en)
+static void on_open(struct engine *en)
 {
-	engine_source__send_hello(en, en->conn, 0);
+	engine__send_hello(en, en->conn, 0);
 	if (en->state == ENGINE_GREETING)
 		engine__qmp(en, "query-migrate", NULL, on_blockers);
 }
@@ -190,12 +159,16 @@ static void reserve(struct engine *en)
 	engine__qmp(en, "query-pci", NULL, on_pci);
 }
 
-void engine_source__on_message(struct engine *en, const Gantry__MigrationMessage *m)
+static void on_message(struct engine *en, const Gantry__MigrationMessage *m)
 {
 	Gantry__MigrationEnd sent = GANTRY__MIGRATION_END__INIT;
 	uint8_t digest[STREAM_DIGEST_BYTES];
 
-	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_WELCOME && en->state == ENGINE_GREETING) {
+	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_AHEAD) { /* the last one may arrive in any state */
+		engine_catch_up__on_ahead(en, m->ahead);
+	} else if (en->state == ENGINE_FOLLOWING) {
+		engine_post_copy__on_message(en, m);
+	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_WELCOME && en->state == ENGINE_GREETING) {
 		en->level = level_common(m->welcome->level);
 		reserve(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVED && en->state == ENGINE_RESERVING) {
@@ -252,9 +225,14 @@ static void hand_over(struct engine *en)
 	engine__report(en);
 }
 
-void engine_source__disks_done(struct engine *en)
+static void on_disks(struct engine *en)
 {
-	hand_over(en);
+	if (en->disks_end) {
+		hand_over(en);
+		return;
+	}
+	engine__move(en, ENGINE_PREPARING);
+	next_step(en);
 }
 
 /* Post-copy: the device state is being sent, and the destination can run as soon as the log says so. */
@@ -292,7 +270,7 @@ void engine_leases_handed(struct engine *en, int rc, const struct err *err)
 	if (en->post_copy)
 		post_copy_begins(en);
 	else
-		engine_source__on_ended(en);
+		on_ended(en);
 }
 
 /* ---- events and progress ---- */
@@ -304,10 +282,13 @@ static void on_failure_known(struct engine *en, int rc, json_t *ret, const struc
 	engine__fail(en, "QEMU's migration failed on host '%s': %s", en->host, desc ? desc : "no reason given");
 }
 
-void engine_source__on_event(struct engine *en, const char *event, const char *status)
+static void on_event(struct engine *en, const char *event, json_t *event_data)
 {
+	const char *status = json_string_value(json_object_get(event_data, "status")) ?: "";
 	bool alive = en->state >= ENGINE_COPYING && en->state < ENGINE_COMPLETE;
 
+	if (engine_disks__on_event(en, event, event_data))
+		on_disks(en);
 	if (!strcmp(event, "STOP") && en->state <= ENGINE_HANDING_OVER) {
 		en->stopped_ns = uv_hrtime();
 		engine_converge__on_stop(en);
@@ -328,30 +309,22 @@ void engine_source__on_event(struct engine *en, const char *event, const char *s
 			hand_over(en);
 	} else if (!strcmp(status, "completed")) {
 		if (en->post_copy) {
-			engine_post_copy__completed(en);
+			engine_converge__completed(en);
 			return;
 		}
 		en->qemu_completed = true;
-		engine_source__on_ended(en);
+		on_ended(en);
 	} else if (!strcmp(status, "postcopy-active") &&
 		   (en->state == ENGINE_HANDING_OVER || en->state == ENGINE_SWITCHING)) {
 		post_copy_begins(en);
 	} else if (!strcmp(status, "postcopy-paused") && en->state == ENGINE_FOLLOWING) {
-		engine_post_copy__unlink(en, "QEMU has lost its stream");
+		engine__unlink(en, "QEMU has lost its stream");
 	} else if ((!strcmp(status, "failed") || !strcmp(status, "cancelled")) && alive) {
 		engine__qmp(en, "query-migrate", NULL, on_failure_known);
 	}
 }
 
 /* ---- the end ---- */
-
-/* Before the leases were offered the guest runs here and can run nowhere else: the useless copying stops at once. Later
- * QEMU is left as it is, paused, with its stream open and idle, until the log has decided. */
-void engine_source__on_fail(struct engine *en, enum engine_state was)
-{
-	if ((was == ENGINE_PREPARING || was == ENGINE_COPYING) && en->qemu && qemu_process_qmp(en->qemu))
-		engine__qmp(en, "migrate_cancel", NULL, NULL);
-}
 
 static void on_rescued(void *data, int rc, const struct err *err)
 {
@@ -361,12 +334,12 @@ static void on_rescued(void *data, int rc, const struct err *err)
 	engine__settle_later(en, rc, err);
 }
 
-void engine_source__decide(struct engine *en)
+static void decide(struct engine *en, bool commit)
 {
 	struct err err = {0};
 
 	/* COMMIT: QEMU has a copy of our end, so that closing ours changes nothing for it until the agent kills it. */
-	engine_channels__close(en);
+	engine__decided(en, commit);
 	if (!en->committed && en->qemu && en->qemu_touched) {
 		en->rescue = rescue_start(en->loop, en->qemu, en->was_paused, en->post_copy, on_rescued, en);
 		return;
@@ -376,24 +349,31 @@ void engine_source__decide(struct engine *en)
 	engine__settle_later(en, err.text[0] ? -ESRCH : 0, &err);
 }
 
-/* A connection that was lost in post-copy is opened again alternately on the migration network and, if that does not
- * answer, on the cluster's. */
-int engine_source__call(const struct engine *en, const struct rpc_callbacks *cb, void *data, struct rpc_conn **ret,
-			struct err *err)
+int engine_rescue_source(uv_loop_t *loop, struct qemu_process *qemu,
+			 void (*cb)(void *data, int rc, const struct err *err), void *data, struct err *err)
 {
-	const Gantry__MigrationGoal *g = en->goal;
-	bool other = *g->other_address && en->relinks && en->relinks % 2 == 0;
-
-	return rpc_connect_tls(en->loop, other ? g->other_address : g->peer_address, PORT_MIGRATION, en->tls,
-			       g->task->remote ? g->task->remote->host : g->peer_host,
-			       en->relinks ? RECONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS, 1u << FRAME_MIGRATION, cb, data,
-			       ret, err);
+	if (!qemu_process_alive(qemu))
+		return err_set(err, ESRCH, "QEMU of the source has ended");
+	rescue_start(loop, qemu, false, false, cb, data);
+	return 0;
 }
 
-int engine_source__connect(struct engine *en, struct err *err)
+static void on_tick(struct engine *en)
 {
-	return engine_source__call(en, &engine__rpc_callbacks, en, &en->conn, err);
+	engine_post_copy__tick(en);
+	engine_channels__tick(en);
+	engine_disks__tick(en);
+	engine_converge__tick(en);
 }
+
+static const struct engine_side source = {
+	.on_open = on_open,
+	.on_message = on_message,
+	.on_event = on_event,
+	.on_tick = on_tick,
+	.on_ended = on_ended,
+	.decide = decide,
+};
 
 int engine_source_start(uv_loop_t *loop, const struct engine_options *o, struct qemu_process *qemu,
 			const struct engine_callbacks *cb, void *data, struct engine **ret, struct err *err)
@@ -403,7 +383,7 @@ int engine_source_start(uv_loop_t *loop, const struct engine_options *o, struct 
 
 	if (!qemu_process_qmp(qemu))
 		return err_set(err, ENOTCONN, "domain '%s': QEMU does not answer", o->goal->spec->name);
-	en = engine__new(loop, o, cb, data);
+	en = engine__new(&source, loop, o, cb, data);
 	en->qemu = qemu;
 	if (o->follow) {
 		en->post_copy = en->leases_gone = true;
@@ -411,7 +391,8 @@ int engine_source_start(uv_loop_t *loop, const struct engine_options *o, struct 
 		*ret = en;
 		return 0;
 	}
-	rc = engine_source__connect(en, err);
+	engine_disks__init(en);
+	rc = engine__connect(en, err);
 	if (rc < 0) {
 		engine_free(en);
 		return rc;

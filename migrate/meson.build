@@ -3,8 +3,8 @@ lib_migrate_sums = static_library('migrate_sums', ['convergence.c', 'dirty_curve
   include_directories : root_inc, dependencies : [dep_cluster, dep_m])
 dep_migrate_sums = declare_dependency(link_with : lib_migrate_sums, dependencies : [dep_cluster, dep_m])
 lib_migrate = static_library('migrate',
-  ['bandwidth_probe.c', 'engine.c', 'engine_catch_up.c', 'engine_channels.c', 'engine_converge.c',
-  'engine_destination.c', 'engine_disks.c', 'engine_plug.c', 'engine_post_copy.c',
+  ['bandwidth_probe.c', 'engine.c', 'engine_catch_up.c', 'engine_converge.c',
+  'engine_destination.c', 'engine_disks.c', 'engine_post_copy.c',
    'engine_source.c', 'image.c', 'data_channel.c', 'qemu_channel.c', 'rescue.c', 'cipher.c', 'compressor.c',
   'fake_destination.c', 'pci_bars.c',
    'stream.c'],

@@ -11,7 +11,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/paths.h"
-#include "migrate/engine_internal.h"
+#include "lib/base/limits.h"
 #include "migrate/fake_destination.h"
 #include "migrate/qemu_channel.h"
 #include "hypervisor/qemu/thread_hold.h"
@@ -418,13 +418,4 @@ struct rescue *rescue_start(uv_loop_t *loop, struct qemu_process *qemu, bool kee
 	r->open = 1;
 	uv_timer_start(&r->tick, on_tick, 0, RESCUE_TICK_MS);
 	return r;
-}
-
-int engine_rescue_source(uv_loop_t *loop, struct qemu_process *qemu,
-			 void (*cb)(void *data, int rc, const struct err *err), void *data, struct err *err)
-{
-	if (!qemu_process_alive(qemu))
-		return err_set(err, ESRCH, "QEMU of the source has ended");
-	rescue_start(loop, qemu, false, false, cb, data);
-	return 0;
 }

@@ -11,6 +11,11 @@
 #include "lib/base/err.h"
 #include "hypervisor/qemu/qemu_process.h"
 
+/* Followed by a channel's number: QEMU's copy of the agent's end of that channel. */
+#define ENGINE_FD_KEEP "gantry-migration-keep"
+/* Followed by a disk's name: the job that copies it to the destination, and the node to which the job writes. */
+#define ENGINE_DISK_JOB "away-"
+
 struct rescue;
 typedef void (*rescue_cb)(void *data, int rc, const struct err *err);
 /* keep_paused: the guest was paused before the migration began and stays so. post_copy: it is known to have begun; QMP
