@@ -45,15 +45,12 @@ struct domain *host_find_domain_named(const struct host *h, const char *name_or_
 	return NULL;
 }
 
-#define PART(name) &name##_part,
-const struct domain_part *const domain_parts[] = {DOMAIN_PARTS(PART)};
-
 void domain_parts_forget(struct domain *d)
 {
 	for (size_t i = 0; i < N_DOMAIN_PARTS; i++) {
-		if (domain_parts[i]->forget)
-			domain_parts[i]->forget(d);
-		memset(d->parts[i], 0, domain_parts[i]->size);
+		if (d->host->parts[i]->forget)
+			d->host->parts[i]->forget(d);
+		memset(d->parts[i], 0, d->host->parts[i]->size);
 	}
 }
 
@@ -71,7 +68,7 @@ int host_get_domain(struct host *h, const char *uuid, const char *name, struct d
 		d = mem_alloc(sizeof(*d));
 		d->host = h;
 		for (size_t i = 0; i < N_DOMAIN_PARTS; i++)
-			d->parts[i] = mem_alloc(domain_parts[i]->size);
+			d->parts[i] = mem_alloc(d->host->parts[i]->size);
 		d->uuid = str_dup(uuid);
 		d->name = str_dup(name);
 		d->life.goal = host_goal(h, uuid);

@@ -95,7 +95,6 @@ struct domain_part {
 };
 #define DOMAIN_PART_EXTERN(name) extern const struct domain_part name##_part;
 DOMAIN_PARTS(DOMAIN_PART_EXTERN)
-extern const struct domain_part *const domain_parts[N_DOMAIN_PARTS];
 /* Defines `type *fn(d)`, which returns this part's data of a domain. */
 #define DOMAIN_PART_DATA(type, fn, name)                                                                               \
 	static type *fn(const struct domain *d)                                                                        \
@@ -155,6 +154,7 @@ struct host {
 	 * (host/domain_actions.h, host/domain_qemu.h). */
 	int (*act)(struct domain *d, enum life_action action, const struct life_event *e, struct err *err);
 	const struct qemu_process_callbacks *qemu_callbacks;
+	const struct domain_part *const *parts; /* set by the agent: DOMAIN_PARTS */
 
 	struct nft_table ports, ovs_rules; /* domain_ports.h */
 	struct ovs_ports *ovs;

@@ -68,8 +68,8 @@ static void agent_pass_domain(struct domain *d)
 		return;
 	}
 	for (size_t i = 0; i < N_DOMAIN_PARTS; i++)
-		if (domain_parts[i]->tend)
-			domain_parts[i]->tend(d);
+		if (d->host->parts[i]->tend)
+			d->host->parts[i]->tend(d);
 }
 
 /* Removes taps of domains that are no longer here: an agent that was killed between creating a tap and its record

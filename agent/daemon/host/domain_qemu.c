@@ -38,7 +38,7 @@ static void on_event(void *data, struct qemu_process *qp, const char *event, jso
 	struct domain *d = data;
 
 	for (size_t i = 0; i < N_DOMAIN_PARTS; i++)
-		for (const struct qemu_event *e = domain_parts[i]->events; e && e->name; e++)
+		for (const struct qemu_event *e = d->host->parts[i]->events; e && e->name; e++)
 			if (strcmp(e->name, event) == 0)
 				e->fn(d, event_data);
 	migration_host_qemu_event(d, event, event_data);

@@ -34,6 +34,9 @@
 #define BLACKBOX PATH_LOG "/gantry-agent.blackbox"
 #define STOP_TAKES_MS 1500 /* time for connections to flush; then the process ends anyway */
 
+#define PART(name) &name##_part,
+static const struct domain_part *const parts[] = {DOMAIN_PARTS(PART)};
+
 static const char usage[] =
 	"gantry-agent: runs the domains of this host for the cluster\n\nusage: gantry-agent [--config FILE] "
 	"[--debug]\n  -c, --config FILE  this host's settings (" PATH_HOST_CONFIG
@@ -187,6 +190,7 @@ static int main_prepare(struct agent *a, const char *config, struct err *err)
 		host_bridge_init(a);
 		a->host.act = domain_actions_do;
 		a->host.qemu_callbacks = &domain_qemu_callbacks;
+		a->host.parts = parts;
 		domain_resources_init(&a->host);
 		domain_store_init(&a->host);
 	}

@@ -182,10 +182,10 @@ static Gantry__DomainReport *reporter_domain(struct domain *d, const Gantry__Dom
 	if (word.of == WORD_OF_OLDER)
 		pb_set_string(&r->reason, "an older QEMU of the domain is being ended");
 	for (size_t i = 0; i < N_DOMAIN_PARTS; i++) {
-		if (domain_parts[i]->reason && r->reason[0] == '\0')
-			pb_set_string(&r->reason, domain_parts[i]->reason(d));
-		if (domain_parts[i]->report && d->life.generation == goal->generation)
-			domain_parts[i]->report(d, r);
+		if (d->host->parts[i]->reason && r->reason[0] == '\0')
+			pb_set_string(&r->reason, d->host->parts[i]->reason(d));
+		if (d->host->parts[i]->report && d->life.generation == goal->generation)
+			d->host->parts[i]->report(d, r);
 	}
 	if (changing && d->life.generation == goal->generation)
 		domain_backup_report_progress(d, r);
