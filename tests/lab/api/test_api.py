@@ -77,7 +77,7 @@ def users(cluster):
     return boss, anna
 
 
-def test_lists_are_those_of_clusterctl(cluster, users):
+def test_api_lists_match_clusterctl_output(cluster, users):
     boss, _ = users
     for kind, command in (("hosts", ("host", "list")), ("pools", ("pool", "list")), ("volumes", ("vol", "list"))):
         assert {item["name"] for item in boss.get(kind)} == {item["name"] for item in cluster.json(*command)}
@@ -87,7 +87,7 @@ def test_lists_are_those_of_clusterctl(cluster, users):
     assert boss.get("domains?fields=name,state") == [{"name": "web1", "state": "running"}]
 
 
-def test_who_may_not_see_or_do_it(users):
+def test_api_denies_requests_without_permission(users):
     boss, anna = users
     assert [domain["name"] for domain in anna.get("domains")] == ["web1"]
     assert anna.get("hosts") == [] and anna.get("pools") == []
@@ -98,7 +98,7 @@ def test_who_may_not_see_or_do_it(users):
     assert Api(boss.cluster, "hostB", "").ask("GET", "domains")[0] == 401
 
 
-def test_the_storage_of_a_new_pool_is_tried(cluster, users):
+def test_pool_add_probes_storage_first(cluster, users):
     boss, anna = users
 
     def add(who, **pool):
@@ -117,7 +117,7 @@ def test_the_storage_of_a_new_pool_is_tried(cluster, users):
     cluster.ctl("pool", "delete", "more")
 
 
-def test_users_are_told_their_rights(users):
+def test_api_reports_user_permissions(users):
     boss, anna = users
     me = anna.get("me")
     assert (me["user"]["name"], me["token"], me["rights"]) == ("anna", "anna-t", [])
@@ -133,7 +133,7 @@ def test_users_are_told_their_rights(users):
     assert anna.get("fence-devices") == []
 
 
-def test_a_fence_device_keeps_its_secrets_and_is_tested(cluster, users):
+def test_fence_device_can_be_tested_and_hides_its_password(cluster, users):
     boss, _ = users
     devices = boss.get("fence-devices/hostA")["devices"]
     with_password = [{**devices[0], "params": [*devices[0]["params"], {"key": "password", "value": "hush"}]}]
@@ -146,7 +146,7 @@ def test_a_fence_device_keeps_its_secrets_and_is_tested(cluster, users):
     assert boss.ask("PUT", "hosts/hostA/fence/devices", {"devices": devices})[0] == 200
 
 
-def test_a_domain_moves(cluster, users):
+def test_api_migrates_domain(cluster, users):
     boss, _ = users
     status, task = boss.ask("POST", "domains/web1/migrate?wait=100", {"destination": "hostC"})
     assert status == 200 and task["state"] == "done", task
@@ -156,7 +156,7 @@ def test_a_domain_moves(cluster, users):
     cluster.ctl("task", "watch", str(answer["task"]))
 
 
-def test_who_changes_what_another_has_changed_is_told(users):
+def test_concurrent_domain_patch_reports_conflict(users):
     """Two clients have read the same domain. Only parts are sent, and all else stays."""
     boss, _ = users
     tag = boss.send("GET", "/api/v1/domains/web1", more=["ETag"]).stdout.split()[1]
@@ -173,7 +173,7 @@ def test_who_changes_what_another_has_changed_is_told(users):
     assert boss.ask("DELETE", "domains/web1", headers=if_match)[0] == 400, "it is not ignored"
 
 
-def test_pools_networks_and_rules_are_changed_in_parts(cluster, users):
+def test_patch_updates_pools_networks_and_rules_partially(cluster, users):
     """What is sent comes back, twice is as once, and who has read an older one is told."""
     boss, anna = users
     cluster.ctl("pool", "add", "spare", "dir:/var/lib/gantry")
@@ -202,7 +202,7 @@ def test_pools_networks_and_rules_are_changed_in_parts(cluster, users):
     assert boss.ask("PATCH", "pools/spare", {"hosts": []})[0] == 400
 
 
-def test_rule_sets_are_changed_by_the_administrator_and_explained(cluster, users):
+def test_admin_edits_and_explains_firewall_rule_sets(cluster, users):
     boss, anna = users
     rule = {"protocol": "any", "peer": "any"}
     assert anna.ask("PUT", "rule-sets/web", {"rules": [rule]})[0] == 403
@@ -223,7 +223,7 @@ def test_rule_sets_are_changed_by_the_administrator_and_explained(cluster, users
     assert boss.ask("DELETE", "rule-sets/web")[0] == 200
 
 
-def test_the_firewall_on_the_command_line(cluster, users):
+def test_clusterctl_manages_firewall_rules(cluster, users):
     def fw(*words, status=0):
         done = cluster.ctl("fw", *words, check=False)
         assert done.returncode == status, done.stderr
@@ -248,7 +248,7 @@ def test_the_firewall_on_the_command_line(cluster, users):
     fw("delete", "web", "--force")
 
 
-def test_the_clusters_settings_are_changed_in_parts(cluster, users):
+def test_cluster_patch_keeps_unnamed_settings(cluster, users):
     """By a client as by clusterctl: what was not named stays, also of what is kept together."""
     boss, anna = users
     cluster.ctl("cluster", "set", "balance=even", "balance-rest=1h", "migration-bandwidth=100M")
@@ -270,7 +270,7 @@ def test_the_clusters_settings_are_changed_in_parts(cluster, users):
     cluster.ctl("cluster", "set", "balance=rules", "reserve-hosts=0")
 
 
-def test_a_domain_is_backed_up(cluster, users):
+def test_api_backs_up_domain_without_exposing_repository_key(cluster, users):
     """The repository's key goes in and never out, and who may only see the domain learns nothing of its backups."""
     boss, anna = users
     cluster.lab.store_path("backup").mkdir()
@@ -338,7 +338,7 @@ def test_a_domain_is_backed_up(cluster, users):
     assert boss.ask("DELETE", "repositories/nas")[0] == 200 and boss.get("repositories") == []
 
 
-def test_a_domain_is_made_of_an_xl_file(cluster, users):
+def test_api_creates_domain_from_xl_config(cluster, users):
     boss, anna = users
     body = {"config": "name = 'small'\nmemory = 64\nvuart = 'sbsa_uart'\ntype = 'hvm'\n", "start": False}
     status, would_be = boss.ask("POST", "domains?dry_run=true", body)
@@ -354,7 +354,7 @@ def test_a_domain_is_made_of_an_xl_file(cluster, users):
     assert boss.ask("POST", "domains/small/destroy?dry_run=true")[0] == 400, "it is not done for want of a dry run"
 
 
-def test_what_would_come_of_it(cluster, users):
+def test_host_mode_dry_run_returns_plan(cluster, users):
     boss, _ = users
     host = boss.get("domains/web1")["host"]
     status, plan = boss.ask("POST", f"hosts/{host}/mode?dry_run=true", {"mode": "draining"})
@@ -364,7 +364,7 @@ def test_what_would_come_of_it(cluster, users):
     assert boss.get(f"hosts/{host}")["mode"] == "active"
 
 
-def test_the_stream_goes_on_where_it_ended_and_nothing_needs_the_server(cluster, users):
+def test_event_stream_resumes_after_httpd_restart(cluster, users):
     boss, _ = users
     last = cluster.events()[-1]["id"]
     boss.ask("POST", "events", {"subject": "test", "kind": "one", "text": "1"})
@@ -383,19 +383,19 @@ def test_the_stream_goes_on_where_it_ended_and_nothing_needs_the_server(cluster,
     assert cluster.domain("web1")["state"] == "running"
 
 
-def test_a_request_that_is_too_long_is_answered(users):
+def test_oversized_request_gets_error_response(users):
     boss, _ = users
     assert boss.ask("GET", "domains/" + "x" * 9000)[0] == 414
     assert boss.ask("GET", "domains", headers=[("Cookie", "x" * 9000)])[0] == 431
 
 
-def test_other_servers_cookies_log_nobody_out(users):
+def test_foreign_cookies_do_not_break_session(users):
     boss, _ = users
     cookies = f"a={'x' * 4000}; __Host-gantry={boss.token}; b={'x' * 4000}"
     assert Api(boss.cluster, "hostB", "").ask("GET", "hosts", headers=[("Cookie", cookies)])[0] == 200
 
 
-def test_a_stream_says_why_it_ends(cluster, users):
+def test_event_stream_ends_with_reason_when_token_is_deleted(cluster, users):
     """The token is deleted while somebody listens."""
     boss, _ = users
     token = cluster.ctl("token", "create", "short", "--user", "boss").stdout.strip()
@@ -406,7 +406,7 @@ def test_a_stream_says_why_it_ends(cluster, users):
         assert "your token was deleted" in said.result(30).stdout
 
 
-def test_a_token_makes_room_for_long_requests(users):
+def test_valid_token_raises_request_size_limit(users):
     """More than a stranger may send, over HTTPS and to clusterd."""
     boss, _ = users
     note = {"subject": "test", "kind": "long", "text": "x" * 100_000}
@@ -438,7 +438,7 @@ for _ in range(100):
 
 
 @pytest.mark.parametrize(("token", "connections", "status"), [("", 1, 401), ("0" * 64, 5, 503)])
-def test_bodies_of_strangers_take_little_memory(cluster, users, token, connections, status):
+def test_unauthenticated_request_bodies_use_bounded_memory(cluster, users, token, connections, status):
     """Without a token none is read, and those with an invalid one share 4 MiB."""
     program = ["/usr/bin/python3", "-c", HEADERS_ALONE, "hostB", token, str(connections)]
     said = cluster.lab.exec("hostB", program, check=False)
@@ -462,7 +462,7 @@ for name in ("pam.d", "passwd", "shadow"):
 """
 
 
-def test_a_hosts_own_accounts_log_in_by_pam(cluster):
+def test_host_accounts_log_in_through_pam(cluster):
     """hostA alone has them: the host that is asked decides. Who guesses has to wait, as with any password."""
     service = (layout.TREE / "debian" / "gantry.pam").read_text()
     cluster.lab.exec("hostA", ["/usr/bin/python3", "-W", "ignore", "-c", ACCOUNTS, service])
@@ -495,7 +495,7 @@ def test_a_hosts_own_accounts_log_in_by_pam(cluster):
     assert login(here, "emil", "any") == 429, "whoever is tried"
 
 
-def test_metrics_with_a_token_for_nothing_else(cluster, users):
+def test_metrics_token_reads_only_metrics(cluster, users):
     cluster.ctl("user", "add", "prometheus", "--no-password")
     cluster.ctl("grant", "prometheus", "scraper")
     token = cluster.ctl("token", "create", "scrape", "--user", "prometheus").stdout.strip()
@@ -539,7 +539,7 @@ def test_users_see_the_usage_and_the_addresses_of_their_domains_only(cluster, us
                60, 1)
 
 
-def test_the_server_is_as_described(users):
+def test_responses_match_openapi_schema(users):
     """Each GET of the description answers, and with the fields and types that it names."""
     boss, _ = users
     document = boss.get("openapi.json")
@@ -554,7 +554,7 @@ def test_the_server_is_as_described(users):
     assert fits(boss.get("domains/web1"), schemas["DomainInFull"], schemas)
 
 
-def test_what_is_not_understood_is_refused(users):
+def test_invalid_query_parameters_are_rejected(users):
     boss, _ = users
     for query in ("limit=x", "limit=0", "fields=nope", "limt=1", "order=up", f"fields={'name,' * 120}name"):
         assert boss.ask("GET", f"domains?{query}")[0] == 400, query
@@ -586,5 +586,5 @@ print(ticks() - before)
 """
 
 
-def test_the_server_rests_when_the_client_of_a_stream_has_gone(cluster, users):
+def test_httpd_is_idle_after_stream_client_disconnects(cluster, users):
     assert int(cluster.lab.exec("hostB", [layout.PYTHON, "-c", LEAVER, users[0].token]).stdout) < 5

@@ -79,7 +79,7 @@ def test_logins_and_bad_tokens_are_recorded_without_secrets(cluster, anna):
         assert secret.encode() not in stored
 
 
-def test_the_api_needs_the_right_and_has_pages(cluster, anna):
+def test_audit_api_requires_permission_and_paginates(cluster, anna):
     assert anna.ask("GET", "audit")[0] == anna.ask("GET", "audit/verify")[0] == 403
     cluster.ctl("grant", "anna", "auditor", host="hostB")
     found, page = [], {"next": ""}
@@ -94,7 +94,7 @@ def test_the_api_needs_the_right_and_has_pages(cluster, anna):
     assert anna.get("audit/verify")["faults"] == []
 
 
-def test_a_change_on_any_host_is_found_and_can_be_repaired(cluster, anna):
+def test_audit_log_tampering_is_detected_and_repairable(cluster, anna):
     before = entries(cluster, host="hostC")
     assert cluster.json("audit", "verify", host="hostA")["faults"] == []
     sql(cluster, "hostC", "DELETE FROM entries WHERE instr(entry, CAST('domain_destroy' AS BLOB))")
@@ -110,7 +110,7 @@ def test_a_change_on_any_host_is_found_and_can_be_repaired(cluster, anna):
     assert moments(entries(cluster, host="hostC")) == moments(before)
 
 
-def test_nothing_is_lost_with_a_host(cluster, anna):
+def test_audit_entries_survive_host_loss(cluster, anna):
     def reached_others():
         return sql(cluster, "hostA", "SELECT 1 FROM entries WHERE instr(entry, CAST('pool_remove' AS BLOB))")
 

@@ -106,7 +106,7 @@ def tried(cluster, *target):
     return done.returncode == 0, done.stdout + done.stderr
 
 
-def test_a_test_says_what_the_server_answers(cluster, hub):
+def test_notification_test_reports_server_response(cluster, hub):
     to = ["mail:ops@example.org", "--server"]
     queued = "hostB has sent a test message; the server answered: 250 2.0.0 queued in the hub"
     for target, works, words in [
@@ -130,7 +130,7 @@ def test_a_test_says_what_the_server_answers(cluster, hub):
     assert [hook["severity"] for hook in hub.hooks()] == ["info"]
 
 
-def test_secrets_are_kept_and_never_shown(cluster, servers):
+def test_notification_secrets_are_stored_but_never_shown(cluster, servers):
     exported = cluster.ctl("cluster", "export").stdout
     cluster.put_file("hostA", "/run/cluster.yaml", exported)
     assert "nothing to change" in cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA").stdout
@@ -148,7 +148,7 @@ def test_secrets_are_kept_and_never_shown(cluster, servers):
     assert f"webhook at https://{HUB} " in shown and not [secret for secret in SECRETS if secret in shown]
 
 
-def test_a_failed_backup_waits_for_the_mail_server_and_the_chat_hears_of_that(cluster, servers):
+def test_mail_outage_queues_notification_and_alerts_webhook(cluster, servers):
     cluster.lab.exec("hostA", ["mkdir", "/run/backups"])
     cluster.ctl("repo", "add", "nas", "dir:/run/backups", "--key-file", "/run/nas.key", host="hostA")
     cluster.lab.exec("hostA", ["rm", "-r", "/run/backups"])
@@ -165,7 +165,7 @@ def test_a_failed_backup_waits_for_the_mail_server_and_the_chat_hears_of_that(cl
     assert "notify-failing" not in cluster.ctl("cluster", "verify", "-o", "name", check=False).stdout
 
 
-def test_the_leaders_host_dies_and_one_message_says_what_became_of_it(cluster, servers):
+def test_leader_host_failure_sends_one_summary_notification(cluster, servers):
     victim = leader(cluster)
     move(cluster, "web1", victim)
     cluster.ctl("cluster", "set", "notify-after=1h")
@@ -186,7 +186,7 @@ def test_the_leaders_host_dies_and_one_message_says_what_became_of_it(cluster, s
     assert [f"<{hook['id']}@example.org>" for hook in servers.hooks() if victim in hook["body"]] == [mail["Message-ID"]]
 
 
-def test_a_leader_dies_while_it_sends_and_the_next_one_repeats_the_key(cluster, servers):
+def test_new_leader_resends_notification_with_same_deduplication_key(cluster, servers):
     cluster.ctl("cluster", "set", "notify-after=1")
     for host in [host["name"] for host in cluster.status() if host["power"] != "on"]:
         cluster.switch_on(host)
@@ -209,6 +209,6 @@ def test_a_leader_dies_while_it_sends_and_the_next_one_repeats_the_key(cluster, 
     cluster.switch_on(victim)
 
 
-def test_the_last_host_tells_that_it_has_no_quorum(cluster, servers):
+def test_last_host_sends_quorum_loss_notification(cluster, servers):
     cluster.lab.kill("hostA", "hostB")
     assert servers.wait_mail("has no quorum")["Subject"] == "[demo] ERROR: hostC has no quorum"

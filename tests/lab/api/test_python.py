@@ -96,25 +96,25 @@ def shown(cluster, *command):
     return json.loads(cluster.ctl(*command, "-o", "json").stdout)
 
 
-def test_the_package_passes_the_type_check(tmp_path):
+def test_python_client_passes_mypy(tmp_path):
     argv = [sys.executable, "-m", "mypy", "--strict", "--cache-dir", tmp_path, PYTHON / "gantry"]
     done = subprocess.run(argv, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
 @pytest.mark.parametrize("scene", ["pages", "users", "firewall", "errors", "lost_answer", "certificates"])
-def test_the_package(cluster, env, scene):
+def test_python_client_manages_cluster(cluster, env, scene):
     play_scene(cluster, env, scene)
 
 
 @pytest.mark.parametrize("scene", ["images_survive_a_restart", "a_disc_and_its_ranges", "images_that_are_refused"])
-def test_uploads_and_downloads(cluster, env, scene):
+def test_python_client_uploads_and_downloads_volumes(cluster, env, scene):
     play_scene(cluster, env, scene)
     folder = cluster.lab.host_path("hostB", "/var/lib/gantry/transfers")
     wait_until("no file is left", lambda: not list(folder.iterdir()), 30)
 
 
-def test_a_protected_domain_is_not_deleted(cluster, env):
+def test_protected_domain_is_not_deleted(cluster, env):
     cluster.ctl("vol", "create", "vms/db1", "1M")
     config = "name = 'db1'\ntype = 'hvm'\nmemory = 32\ndisk = ['vms/db1,qcow2,xvda,rw']\ngantry_notes = 'a\\nb'\n"
     cluster.put_file("hostA", "/run/db1.cfg", config)
@@ -143,7 +143,7 @@ def test_a_protected_domain_is_not_deleted(cluster, env):
         cluster.ctl("vol", "delete", f"vms/{name}")
 
 
-def test_a_playbook_creates_changes_and_removes(cluster, env):
+def test_ansible_playbook_creates_changes_and_removes_domain(cluster, env):
     web1 = {
         "name": "web1", "state": "running", "memory": "64M", "disks": [{"vdev": "xvda", "volume": "vms/web1"}],
         "nics": [{"bridge": "lan"}], "policy": {"priority": 150}, "labels": {"tier": "web", "old": 1},
@@ -212,7 +212,7 @@ def check_inventory(cluster, env, address):
     assert f"['web1'] {address} hostB {{{{6*7}}}}" in said
 
 
-def test_the_package_goes_on_with_another_host(cluster, env):
+def test_python_client_fails_over_to_another_host(cluster, env):
     """The last test: it takes the cluster apart."""
     play_scene(cluster, env, "host_dies")
     cluster.lab.kill("hostB")

@@ -124,7 +124,7 @@ def everything_about(name):
     ]
 
 
-def test_who_has_one_domain_does_nothing_to_another(cluster, mallory):
+def test_domain_scoped_user_cannot_affect_other_domains(cluster, mallory):
     """Nor by giving his the other one's ID or uuid as a name, or by changing names behind an allowed command."""
     victim = cluster.domain("victim")
     names = ["victim", str(victim["id"]), UUIDS["victim"]]
@@ -166,7 +166,7 @@ TRICKS = [
 ]
 
 
-def test_no_text_of_a_user_reaches_qemu_or_nft_as_more_than_a_value(cluster, boss):
+def test_user_input_cannot_inject_qemu_or_nft_syntax(cluster, boss):
     """Whoever may do everything is refused as well: so it is not for want of a right. By all doors."""
     api = Api(cluster, "hostA", boss.token)
     wait_until("it answers", lambda: api.send("GET", "/api/v1/hosts").stdout.startswith("200"), 30, 1)
@@ -187,7 +187,7 @@ def test_no_text_of_a_user_reaches_qemu_or_nft_as_more_than_a_value(cluster, bos
     boss.must({"domain_undefine": {"domain": "new"}})
 
 
-def test_a_text_that_is_no_utf8_reaches_nobody(cluster, boss):
+def test_invalid_utf8_is_rejected(cluster, boss):
     """It is in no model and with no agent: the domain starts afterwards."""
     for body in (
         {"domain_change": {"domain": "mine", "attach_nic": {"mac": "\u0080", "bridge": "lan"}}},
@@ -199,7 +199,7 @@ def test_a_text_that_is_no_utf8_reaches_nobody(cluster, boss):
     cluster.wait_state("mine", "running")
 
 
-def test_a_domain_with_too_much_in_it_is_refused_and_everything_can_be_destroyed(cluster, boss, mallory):
+def test_oversized_domain_spec_is_rejected_and_domains_stay_destroyable(cluster, boss, mallory):
     """Of each text that his commands may have: what he leaves in the cluster's state stays small."""
     much = "x" * 400_000
     nic = {"mac": "00:16:3e:00:00:07", "bridge": "lan"}
@@ -228,7 +228,7 @@ def test_a_domain_with_too_much_in_it_is_refused_and_everything_can_be_destroyed
     cluster.wait_state("mine", "stopped")
 
 
-def test_what_is_the_hosts_own_needs_the_right_cluster(cluster):
+def test_host_resources_require_cluster_permission(cluster):
     """Whoever may make and change domains everywhere, but has no more, reaches no file, program or bridge of a host."""
     cluster.ctl("role", "add", "maker", "view", "create", "operate", "change", "network")
     maker = User(cluster, "maker", ["maker"])
@@ -261,14 +261,14 @@ def test_what_is_the_hosts_own_needs_the_right_cluster(cluster):
     maker.must({"domain_undefine": {"domain": "new"}})
 
 
-def test_a_domain_does_not_move_into_a_pool_that_its_user_may_not_fill(cluster, mallory):
+def test_migration_requires_permission_on_destination_pool(cluster, mallory):
     for question in ("migrate_check", "migrate_start"):
         body = {question: {"domain": "mine", "destination": "hostB", "options": {"storage": POOL}}}
         answer = mallory.poke(body if question == "migrate_check" else {"propose": {"command": body}})[0]
         assert outcome(answer)[0] == "no_such", answer
 
 
-def test_who_may_read_numbers_reads_nothing_else(cluster):
+def test_metrics_role_reads_nothing_else(cluster):
     scraper = User(cluster, "prometheus", ["scraper"])
     kinds = ["settings", "host", "pool", "task", "domain", "image", "snapshot", "volume", "event"]
     asked = {"metrics": True, "events": True}
@@ -282,7 +282,7 @@ def test_who_may_read_numbers_reads_nothing_else(cluster):
             assert secret not in text, secret
 
 
-def test_a_stranger_sends_little_and_a_token_makes_room(cluster, boss):
+def test_large_messages_require_authentication(cluster, boss):
     note = {"propose": {"command": {"event_note": {"subject": "test", "kind": "long", "text": "x" * 100_000}}}}
     stranger = User.__new__(User)
     stranger.cluster, stranger.token = cluster, "0" * 64
@@ -291,7 +291,7 @@ def test_a_stranger_sends_little_and_a_token_makes_room(cluster, boss):
     assert outcome(boss.poke(note)[0])[0] != "hung up"
 
 
-def test_an_open_console_ends_with_its_token(cluster, boss, mallory):
+def test_console_closes_when_token_is_deleted(cluster, boss, mallory):
     boss.must({"domain_start": {"domain": "mine"}})
     cluster.wait_state("mine", "running")
     command = ["env", f"GANTRY_TOKEN={mallory.token}", "clusterctl", "console", "mine"]

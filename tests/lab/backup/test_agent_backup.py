@@ -157,7 +157,7 @@ def check_increment(guest, old, new):
         apply_dirty(guest.copy(old, disk), guest.copy(new, disk), guest.copy(new, disk).replace(".raw", ".json"))
 
 
-def test_disks_are_of_one_moment(guest):
+def test_backup_is_point_in_time_consistent_across_disks(guest):
     full = guest.backup()
     assert full["guest_frozen"] and full["domain_name"] == "dom1" and full["labels"] == ["tier=db"]
     assert [disk["vdev"] for disk in full["disks"]] == ["xvda", "xvdb", "xvdc"]
@@ -174,7 +174,7 @@ def test_disks_are_of_one_moment(guest):
     assert len(pauses) == 3
 
 
-def test_backups_wait_for_their_share_of_the_bandwidth(host):
+def test_concurrent_backups_share_bandwidth_limit(host):
     poke = poke_of(host)
     domains = []
     for n in (1, 2):
@@ -214,7 +214,7 @@ def restart(guest, programs):
     guest.console.open_console("dom1")
 
 
-def test_the_guest_goes_on_whatever_the_repository_does(guest):
+def test_guest_survives_repository_failures(guest):
     full = guest.backup()
     does(guest, "fail")
     guest.begin()
@@ -239,7 +239,7 @@ def test_the_guest_goes_on_whatever_the_repository_does(guest):
 
 
 @pytest.mark.parametrize("where", ["frozen", "switched", "complete"])
-def test_an_agent_that_dies_leaves_a_guest_that_writes(guest, programs, where):
+def test_guest_keeps_writing_after_agent_crash_during_backup(guest, programs, where):
     full = guest.backup()
     guest.box.write("/run/gantry/fault", f"backup.{where}=exit")
     guest.begin()
@@ -258,7 +258,7 @@ def test_an_agent_that_dies_leaves_a_guest_that_writes(guest, programs, where):
     check_increment(guest, full, more)
 
 
-def test_a_full_host_ends_the_backup_and_not_the_guest(guest):
+def test_full_scratch_space_fails_backup_but_not_guest(guest):
     guest.box.run("mkdir", "/var/lib/gantry/scratch")
     guest.box.run("mount", "-t", "tmpfs", "-o", "size=1100M", "none", "/var/lib/gantry/scratch")
     does(guest, "hang")
@@ -270,7 +270,7 @@ def test_a_full_host_ends_the_backup_and_not_the_guest(guest):
 
 
 @pytest.mark.parametrize("how", ["destroy", "shutdown"])
-def test_a_domain_can_end_during_its_backup(guest, how):
+def test_domain_can_stop_during_backup(guest, how):
     does(guest, "hang")
     guest.begin()
     wait_until("its progress", lambda: guest.poke.domain(DOM).get("backup_progress"))
@@ -307,7 +307,7 @@ def test_volumes_are_created_from_a_backup(guest):
     assert glob.glob(guest.box.path("/run/gantry/restore-*")) == []
 
 
-def test_a_stopped_domain_is_backed_up_without_a_start(guest):
+def test_stopped_domain_is_backed_up_without_a_start(guest):
     guest.must_write()
     guest.poke.push(domains=[goal(guest.spec, state="stopped", stop_how="destroy")])
     guest.poke.wait_domain(DOM, "stopped")
@@ -405,7 +405,7 @@ class Moving:
         return f"{self.pair.folder}/share/{backup['time_ms']}-{disk}.json"
 
 
-def test_what_a_backup_leaves_in_qemu_hinders_nothing(pair, programs):
+def test_backup_bitmaps_do_not_block_other_operations(pair, programs):
     """The bitmaps stay there for the next backup."""
     guest = Moving(pair, programs, "32M", "32M")
     poke, s = guest.poke, guest.spec
@@ -437,7 +437,7 @@ def test_what_a_backup_leaves_in_qemu_hinders_nothing(pair, programs):
     assert int(guest.backup()["base_ms"]) == int(third["time_ms"])
 
 
-def test_what_has_changed_is_known_after_migrations(pair, programs):
+def test_dirty_bitmap_survives_migrations(pair, programs):
     guest = Moving(pair, programs, "32M")
     old = guest.backup()
     for moves in (1, 2):
@@ -450,7 +450,7 @@ def test_what_has_changed_is_known_after_migrations(pair, programs):
         old = new
 
 
-def test_after_a_migration_that_failed_everything_is_read(pair, programs):
+def test_backup_is_full_after_failed_migration(pair, programs):
     guest = Moving(pair, programs, "32M")
     guest.backup()
     guest.begin_to_move()
@@ -462,7 +462,7 @@ def test_after_a_migration_that_failed_everything_is_read(pair, programs):
     assert int(guest.backup()["base_ms"]) == int(new["time_ms"])
 
 
-def test_an_idle_guest_with_a_huge_disk_can_move_after_a_backup(pair, programs):
+def test_huge_dirty_bitmap_does_not_stall_migration(pair, programs):
     """QEMU counts each bit of a bitmap as a byte that remains to be sent."""
     guest = Moving(pair, programs, "8T", idle=True)
     old = guest.backup()
@@ -470,7 +470,7 @@ def test_an_idle_guest_with_a_huge_disk_can_move_after_a_backup(pair, programs):
     assert int(guest.backup()["base_ms"]) == int(old["time_ms"])
 
 
-def test_uefi_variables_belong_to_a_backup(host):
+def test_backup_includes_uefi_variables(host):
     poke = poke_of(host)
     poke.push(pools=[{"name": "p", "type": "dir", "target": "/run/pool"}], repositories=[REPOSITORY])
     variables = os.urandom(540672)

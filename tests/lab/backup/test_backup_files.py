@@ -69,17 +69,17 @@ def read(cluster, *words, **more):
     return cluster.ctl("backup", "files", "web1@last", *words, timeout=TIMEOUT_S, **more)
 
 
-def test_file_systems_are_listed(cluster):
+def test_file_restore_lists_file_systems(cluster):
     lines = [line.split() for line in read(cluster).stdout.splitlines()[1:]]
     assert lines == [["xvda1", "ext4"], ["xvda2", "btrfs"], ["xvda3", "ntfs"], ["vg/data", "xfs"]]
 
 
-def test_a_file_is_found_where_the_guest_has_it_and_saved(cluster):
+def test_file_restore_resolves_guest_mount_points(cluster):
     """On a logical volume, which the guest mounts by its /etc/fstab."""
     assert read(cluster, "/data/xfs", "/run/saved").stdout == ""
     assert cluster.lab.exec("hostA", ["cat", "/run/saved"]).stdout == TEXT
 
 
 @pytest.mark.parametrize(("name", "path"), [("xvda2", "/btrfs"), ("xvda3", "/Program Files")])
-def test_a_file_system_that_the_guest_does_not_mount_is_read(cluster, name, path):
+def test_file_restore_reads_unmounted_file_system(cluster, name, path):
     assert read(cluster, path, "--on", name).stdout == TEXT

@@ -102,7 +102,7 @@ def same(one, other):
     return "identical" in run("qemu-img", "compare", "-f", "raw", "-F", "raw", one, other)
 
 
-def test_a_disk_comes_back_as_it_was_at_each_backup(world):
+def test_each_backup_restores_its_own_disk_state(world):
     first = world.copy("first")
     made = world.backup(FIRST)
     assert int(made["read_bytes"][0]) <= 25 * MIB, "holes were read"
@@ -118,7 +118,7 @@ def test_a_disk_comes_back_as_it_was_at_each_backup(world):
     assert "damage" not in world.run("VERIFY")[-1]
 
 
-def test_a_raw_volume_is_written_directly(world):
+def test_restore_writes_raw_volume_directly(world):
     first = world.copy("first")
     world.backup(FIRST)
     target = world.folder / "volume"
@@ -131,7 +131,7 @@ def test_a_raw_volume_is_written_directly(world):
         world.run("WRITE", backup=backup, path=str(world.folder))
 
 
-def test_old_data_on_a_device_does_not_stay(world):
+def test_restore_overwrites_stale_data_on_block_device(world):
     first = world.copy("first")
     world.backup(FIRST)
     below = world.folder / "below"
@@ -181,7 +181,7 @@ def export_moment(world, qmp, bitmap):
     return {"socket": socket, "export": "xvda"}
 
 
-def test_a_running_guest_is_backed_up_as_it_was_at_one_moment(world):
+def test_live_backup_is_point_in_time_consistent(world):
     world.backup(FIRST)
     with running_qemu(world) as qmp:
         qmp.run("block-dirty-bitmap-add", node="disk", name="since-first")
@@ -197,7 +197,7 @@ def test_a_running_guest_is_backed_up_as_it_was_at_one_moment(world):
     run("qemu-io", "-f", "raw", "-c", "read -P 5 12M 1M", "-c", "read -P 0 30M 1M", "-c", "read -P 0 45M 1M", disk)
 
 
-def test_a_lost_base_is_a_reason_to_read_everything(world):
+def test_missing_base_forces_full_backup(world):
     world.backup(FIRST)
     run("qemu-img", "bitmap", "--add", world.disk, "since-first")
     world.run("DELETE", backup={"domain_uuid": DOMAIN, "time_ms": FIRST})
@@ -211,7 +211,7 @@ def test_a_lost_base_is_a_reason_to_read_everything(world):
     [({"volume": "web1.1"}, True), ({"vdev": "xvdb"}, False), ({"volume": ""}, False)],
     ids=["migrated with the guest", "another disk", "a file"],
 )
-def test_only_the_base_of_the_same_disk_is_used(world, disk, known):
+def test_incremental_backup_uses_only_base_of_same_disk(world, disk, known):
     world.backup(FIRST)
     if not known:
         world.write(0, 100)
@@ -222,7 +222,7 @@ def test_only_the_base_of_the_same_disk_is_used(world, disk, known):
     assert same(world.restored(SECOND), world.copy("now"))
 
 
-def test_damage_is_named_and_healed_by_the_next_backup(world):
+def test_corrupt_chunk_is_reported_and_repaired_by_next_backup(world):
     world.backup(FIRST)
     run("qemu-img", "bitmap", "--add", world.disk, "since-first")
     largest = max((world.place / "chunks").glob("*/*"), key=lambda path: path.stat().st_size)
@@ -241,7 +241,7 @@ def test_damage_is_named_and_healed_by_the_next_backup(world):
     assert not [step for step in world.run("VERIFY") if "damage" in step], "the first backup has the same chunk"
 
 
-def test_a_killed_backup_leaves_nothing_that_is_listed(world):
+def test_killed_backup_is_not_listed(world):
     with world.exported() as source:
         job = world.job(source, FIRST)
         process = BackupProcess(
@@ -255,7 +255,7 @@ def test_a_killed_backup_leaves_nothing_that_is_listed(world):
         assert list((world.place / "chunks").glob("*/*")), "it was killed before it began"
 
 
-def test_it_ends_when_nobody_wants_the_job_any_more(world):
+def test_backup_process_exits_when_job_is_abandoned(world):
     with world.exported() as source:
         process = BackupProcess(
             world.build,
@@ -271,7 +271,7 @@ def test_it_ends_when_nobody_wants_the_job_any_more(world):
     assert not list((world.place / "runs").glob("*")), "sweeps would wait for it"
 
 
-def test_it_reads_nothing_while_it_has_to_rest(world):
+def test_throttled_backup_reads_nothing_while_paused(world):
     with world.exported() as source:
         job = world.job(source, FIRST)
         process = BackupProcess(
@@ -316,7 +316,7 @@ class NbdClient:
 
 
 @pytest.mark.parametrize("why", ["not wanted", "terminated", "damaged"])
-def test_a_server_that_never_fails_ends_without_an_answer(world, why):
+def test_live_restore_server_exits_instead_of_returning_io_error(world, why):
     """For a guest on a disk that is still restored, an error would be garbage."""
     backup = {"domain_uuid": DOMAIN, "time_ms": FIRST}
     world.backup(FIRST)
@@ -362,7 +362,7 @@ def far(world):
     return Far(world)
 
 
-def test_a_copy_gets_only_what_is_new_and_needs_nothing_of_the_first_repository(world, far):
+def test_repo_sync_is_incremental_and_self_contained(world, far):
     first = world.copy("first")
     world.backup(FIRST)
     assert far.copy()["copied"] == ["1"]
@@ -381,7 +381,7 @@ def test_a_copy_gets_only_what_is_new_and_needs_nothing_of_the_first_repository(
     assert not list((far.world.place / "runs").glob("*")), "sweeps would wait for it"
 
 
-def test_the_copy_keeps_what_the_plan_keeps_and_outlives_the_first_repository(world, far):
+def test_sync_target_applies_retention_and_outlives_source(world, far):
     def backup(time_ms, plan):
         with world.exported() as source:
             job = world.job(source, time_ms)
@@ -407,13 +407,13 @@ def test_the_copy_keeps_what_the_plan_keeps_and_outlives_the_first_repository(wo
     assert "damage" not in far.world.run("VERIFY")[-1]
 
 
-def test_other_clusters_backups_are_not_copied(world, far):
+def test_repo_sync_skips_backups_of_other_clusters(world, far):
     world.backup(FIRST)
     assert "copied" not in far.copy(cluster_uuid="another")
     assert far.world.listed() == []
 
 
-def test_a_damaged_backup_keeps_no_other_one_from_being_copied(world, far):
+def test_repo_sync_continues_past_corrupt_backup(world, far):
     world.backup(FIRST)
     before = set((world.place / "chunks").glob("*/*"))
     world.write(12, 100)
@@ -428,7 +428,7 @@ def test_a_damaged_backup_keeps_no_other_one_from_being_copied(world, far):
     assert same(far.world.restored(SECOND), world.copy("now"))
 
 
-def test_an_interrupted_copy_is_continued(world, far):
+def test_interrupted_repo_sync_resumes(world, far):
     world.backup(FIRST)
     process = BackupProcess(
         world.build,
@@ -450,12 +450,12 @@ def test_an_interrupted_copy_is_continued(world, far):
     assert there <= far.chunks()
 
 
-def test_a_repository_is_not_copied_into_itself(world):
+def test_repo_sync_to_itself_is_rejected(world):
     with pytest.raises(BackupError, match="both addresses lead to the same repository"):
         world.run("COPY", into=world.repository)
 
 
-def test_single_files_come_out_of_a_backup(world):
+def test_single_files_are_restored_from_backup(world):
     """Of a system with a file system on a partition and another one on a logical volume."""
     dump = random.Random(1).randbytes(300_000).hex()
     (world.folder / "dump").write_text(dump)
@@ -521,13 +521,13 @@ BACKUP = {"domain_uuid": DOMAIN, "time_ms": FIRST}
         ("PROBE", {"run": "x" * 300}, "name of the run"),
     ],
 )
-def test_an_invalid_job_is_refused(world, verb, job, reason):
+def test_invalid_backup_job_is_rejected(world, verb, job, reason):
     with pytest.raises(BackupError, match=reason):
         BackupProcess(world.build, verb, **{"repository": world.repository, "run": "test", **job}).wait()
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="mounts a small file system")
-def test_a_full_repository_is_the_reason_that_is_given(tmp_path):
+def test_full_repository_reports_no_space(tmp_path):
     place = tmp_path / "small"
     place.mkdir()
     run("mount", "-t", "tmpfs", "-o", "size=4m", "tmpfs", place)

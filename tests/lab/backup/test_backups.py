@@ -26,7 +26,7 @@ def records(cluster, name="shop"):
     return cluster.domain(name)["backups"]
 
 
-def test_a_repository_is_tried_before_it_is_added(cluster):
+def test_repo_add_probes_repository_first(cluster):
     url = f"nfs://{STORE}/pool/backup"
     wrong = cluster.ctl("repo", "add", "nas", url + "x", "--key-file", KEY, host="hostA", check=False)
     assert wrong.returncode != 0 and "repository nas cannot be used" in wrong.stderr, wrong.stderr
@@ -37,7 +37,7 @@ def test_a_repository_is_tried_before_it_is_added(cluster):
     assert json.loads(shown)["id"] and cluster.lab.exec("hostA", ["cat", KEY]).stdout.strip() not in shown
 
 
-def test_the_clusters_file_keeps_the_key_without_having_it(cluster):
+def test_cluster_export_omits_repository_key_and_apply_keeps_it(cluster):
     text = cluster.ctl("cluster", "export", host="hostA").stdout
     assert cluster.lab.exec("hostA", ["cat", KEY]).stdout.strip() not in text
     cluster.put_file("hostA", "/run/cluster.yaml", text)
@@ -52,7 +52,7 @@ def test_the_clusters_file_keeps_the_key_without_having_it(cluster):
     cluster.ctl("promise", "delete", "shop")
 
 
-def test_a_running_guest_is_backed_up_and_restored(cluster):
+def test_running_guest_is_backed_up_and_restored(cluster):
     made = json.loads(cluster.ctl("backup", "create", "shop", "-o", "json", timeout=300).stdout)["task"]
     assert (made["state"], made["repository"]) == ("done", "nas"), made
     cluster.ctl("backup", "create", "shop", timeout=300)
@@ -86,7 +86,7 @@ def test_uefi_variables_are_restored(cluster):
     assert uefi_guest.VARIABLE in old.read_bytes() and len(old.read_bytes()) == len(variables)
 
 
-def test_a_stopped_domain_is_backed_up_and_stays_stopped(cluster):
+def test_stopped_domain_is_backed_up_and_stays_stopped(cluster):
     cluster.ctl("destroy", "copy")
     cluster.ctl("backup", "create", "copy", timeout=300)
     assert cluster.domain("copy")["state"] == "stopped"
@@ -94,7 +94,7 @@ def test_a_stopped_domain_is_backed_up_and_stays_stopped(cluster):
     cluster.ctl("backup", "verify", "copy", timeout=300)
 
 
-def test_the_newest_backup_is_deleted_last(cluster):
+def test_deleting_newest_backup_leaves_older_one_valid(cluster):
     newest = cluster.json("backup", "list", "shop")[0]
     cluster.ctl("backup", "delete", "shop@last")
     wait_until("the leader has counted them", lambda: records(cluster)[0]["kept"] == 1, 60)
@@ -103,7 +103,7 @@ def test_the_newest_backup_is_deleted_last(cluster):
     cluster.ctl("backup", "verify", "shop", timeout=300)
 
 
-def test_a_second_site_has_the_same_backups(cluster):
+def test_repo_sync_mirrors_backups_to_second_site(cluster):
     cluster.lab.store_path("far").mkdir()
     cluster.ctl("repo", "add", "far", f"nfs://{STORE}/pool/far", "--key-file", "/etc/gantry/far.key", host="hostA")
 
@@ -155,7 +155,7 @@ def test_a_second_site_has_the_same_backups(cluster):
     cluster.ctl("repo", "remove", "far")
 
 
-def test_a_plan_makes_backups_and_keeps_the_last_one(cluster):
+def test_scheduled_backups_run_and_keep_last_prunes(cluster):
     """At the next two full minutes, by the hosts' clocks."""
     times = [cluster.lab.exec("hostA", ["date", "-d", f"+{n} min", "+%H:%M"]).stdout.strip() for n in (1, 2)]
     cluster.ctl("backup", "plan", "often", "--for", "shop", "--at", ",".join(sorted(times)), "--keep", "last=1")
@@ -170,7 +170,7 @@ def test_a_plan_makes_backups_and_keeps_the_last_one(cluster):
     cluster.ctl("backup", "plan", "often", "--delete")
 
 
-def test_a_repository_that_fails_holds_up_no_other(cluster):
+def test_failing_repository_does_not_block_others(cluster):
     """The leader cannot count the backups of 'old' any more, and still counts those of 'nas'."""
     store = cluster.lab.store_path("old")
     store.mkdir()

@@ -66,7 +66,7 @@ def is_increment(made, base):
     return made.get("base_ms") == base["time_ms"] and 0 < int(made["read_bytes"]) >> 20 <= 32
 
 
-def test_only_changes_are_read_after_migrations(cluster):
+def test_backup_stays_incremental_after_migrations(cluster):
     full = backup(cluster)
     assert int(full["read_bytes"]) >> 20 >= DATA_MIB
     migrate(cluster)
@@ -82,7 +82,7 @@ def test_only_changes_are_read_after_migrations(cluster):
     assert is_increment(twice, once), twice
 
 
-def test_a_disk_that_migrates_too_is_not_read_again(cluster):
+def test_backup_stays_incremental_after_storage_migration(cluster):
     cluster.ctl("vol", "move", f"{POOL}/shop", "own", timeout=300)
     moved = backup(cluster)
     assert int(moved["read_bytes"]) >> 20 >= DATA_MIB, "a disk that was moved is another one"
@@ -92,7 +92,7 @@ def test_a_disk_that_migrates_too_is_not_read_again(cluster):
     assert is_increment(backup(cluster), moved)
 
 
-def test_after_a_cancelled_migration_everything_is_read(cluster):
+def test_backup_is_full_after_cancelled_migration(cluster):
     backup(cluster)
     here = cluster.domain("shop")["host"]
     there = "hostB" if here == "hostA" else "hostA"

@@ -271,7 +271,7 @@ def world(tmp_path_factory):
         yield World(lab, tmp_path_factory.mktemp("restored"))
 
 
-def test_every_backup_is_of_one_moment_whatever_happens(world, request):
+def test_backups_stay_consistent_under_random_faults(world, request):
     """From --soak-first on."""
     seed, first = (request.config.getoption(f"--soak-{name}") for name in ("seed", "first"))
     end = time.monotonic() + request.config.getoption("--soak-minutes") * 60

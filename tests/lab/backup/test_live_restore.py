@@ -122,7 +122,7 @@ class Restore:
         self.cluster.ctl("vol", "delete", f"{self.pool}/{self.volume}")
 
 
-def test_the_guest_runs_before_its_disk_is_complete(cluster):
+def test_live_restore_boots_guest_before_disk_is_complete(cluster):
     restore = Restore(cluster, "early")
     other = next(host for host in cluster.lab.hosts if host != restore.host)
     refused = cluster.ctl("migrate", "early", other, check=False)
@@ -133,7 +133,7 @@ def test_the_guest_runs_before_its_disk_is_complete(cluster):
     restore.check()
 
 
-def test_the_guest_waits_for_a_repository_that_is_away(cluster):
+def test_live_restore_blocks_guest_io_during_repository_outage(cluster):
     """QEMU 7.2 would give it garbage if a request failed."""
     restore = Restore(cluster, "patient")
     restore.boot()
@@ -158,7 +158,7 @@ def test_the_guest_waits_for_a_repository_that_is_away(cluster):
     restore.check()
 
 
-def test_a_guest_that_waits_for_its_backup_does_not_count_as_hung(cluster):
+def test_guest_blocked_on_live_restore_is_not_considered_hung(cluster):
     """It is restarted for its silence only when the repository is back."""
     restore = Restore(cluster, "mute")
     restore.boot()
@@ -177,7 +177,7 @@ def test_a_guest_that_waits_for_its_backup_does_not_count_as_hung(cluster):
     restore.check()
 
 
-def test_all_disks_are_restored(cluster):
+def test_live_restore_completes_all_disks(cluster):
     """The second disk loses its server alone."""
     second = cluster.lab.store_path("second.qcow2")
     cluster.ctl("vol", "create", "vms/second", f"{SIZE_MIB}M", "--format", "qcow2")
@@ -206,7 +206,7 @@ def far(cluster):
     cluster.ctl("repo", "copy", "nas", "far", timeout=300)
 
 
-def test_the_repository_is_on_nfs_which_goes_away(cluster, far):
+def test_live_restore_survives_nfs_repository_outage(cluster, far):
     for host in cluster.lab.hosts:
         cluster.lab.exec(host, ["mkdir", "-p", OWN])
     cluster.ctl("pool", "add", "own", f"dir:{OWN}")
@@ -218,7 +218,7 @@ def test_the_repository_is_on_nfs_which_goes_away(cluster, far):
     restore.check()
 
 
-def test_a_damaged_backup_is_read_from_its_copy(cluster, far):
+def test_live_restore_reads_corrupt_chunks_from_synced_repository(cluster, far):
     cluster.ctl("repo", "copy", "nas", "far", "--every", "31d")
     chunks = cluster.backup / "chunks"
     restore = Restore(cluster, "mended")
@@ -229,7 +229,7 @@ def test_a_damaged_backup_is_read_from_its_copy(cluster, far):
     cluster.ctl("repo", "copy", "nas", "far", "--stop")  # or later restores fall back on it, too
 
 
-def test_the_next_start_continues(cluster):
+def test_live_restore_resumes_at_next_domain_start(cluster):
     restore = Restore(cluster, "later")
     cluster.ctl("destroy", "later")
     away = cluster.backup.rename(cluster.backup.with_name("away"))
@@ -243,7 +243,7 @@ def test_the_next_start_continues(cluster):
     restore.check()
 
 
-def test_another_agent_continues(cluster):
+def test_live_restore_resumes_after_agent_restart(cluster):
     restore = Restore(cluster, "handed")
     pid = cluster.lab.exec(restore.host, ["pgrep", "-f", "guest=handed,"]).stdout
     cluster.lab.service(restore.host, "kill", "gantry-agent")
@@ -251,7 +251,7 @@ def test_another_agent_continues(cluster):
     restore.check(pid)
 
 
-def test_another_host_continues(cluster):
+def test_live_restore_resumes_after_failover(cluster):
     restore = Restore(cluster, "moved")
     first = restore.host
     cluster.lab.kill(first)

@@ -44,7 +44,7 @@ def in_bucket(tmp_path, bucket, name, **more):
     return world
 
 
-def test_a_bucket_without_locks_is_refused(tmp_path, bucket):
+def test_bucket_without_object_lock_is_rejected(tmp_path, bucket):
     world = in_bucket(tmp_path, bucket, "plain", lock_days=30)
     with pytest.raises(BackupError, match="lock"):
         world.run("PROBE")
@@ -55,7 +55,7 @@ def test_a_bucket_without_locks_is_refused(tmp_path, bucket):
         world.run("PROBE")
 
 
-def test_what_a_thief_deletes_and_overwrites_comes_back(tmp_path, bucket):
+def test_object_lock_protects_backups_from_deletion_and_overwrite(tmp_path, bucket):
     world = in_bucket(tmp_path, bucket, "locked", lock_days=30)
     world.run("PROBE")
     now_ms = int(time.time() * 1000)

@@ -54,7 +54,7 @@ def wait_for_nothing_left(cluster):
         assert "trial-of-" not in arguments, arguments
 
 
-def test_a_backup_is_tried_in_a_closed_network_and_thrown_away(cluster):
+def test_restore_test_runs_isolated_and_cleans_up(cluster):
     promise(cluster)
     tried = wait_until("the restored domain runs", lambda: trial(cluster), 300)
     assert tried["name"] == "trial-of-shop" and not tried["ha"], tried
@@ -72,7 +72,7 @@ def test_a_backup_is_tried_in_a_closed_network_and_thrown_away(cluster):
     assert "promise" not in cluster.ctl("cluster", "verify", check=False).stdout
 
 
-def test_another_leader_ends_the_trial(cluster):
+def test_new_leader_finishes_restore_test(cluster):
     before = proof(cluster)["good_ms"]
     promise(cluster)
     wait_until("the restored domain runs", lambda: trial(cluster), 300)
@@ -87,7 +87,7 @@ def test_another_leader_ends_the_trial(cluster):
     wait_for_nothing_left(cluster)
 
 
-def test_a_backup_that_cannot_be_restored_is_an_alarm(cluster):
+def test_failed_restore_test_raises_alert(cluster):
     # Overwritten, not deleted: the NFS server keeps files open.
     for chunk in (cluster.lab.store_path("backup") / "chunks").glob("*/*"):
         chunk.write_bytes(bytes(chunk.stat().st_size))

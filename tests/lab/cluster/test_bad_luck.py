@@ -23,7 +23,7 @@ def config_of(cluster, name, host="hostA", **extra):
     return path
 
 
-def test_store_away_during_a_run_only_delays(cluster, guest):
+def test_storage_outage_only_delays_running_guest(cluster, guest):
     address, began = cluster.guests[guest], time.monotonic()
     before = cluster.lab.observer.last_tick(address)
     cluster.lab.store("kill")
@@ -39,7 +39,7 @@ def test_store_away_during_a_run_only_delays(cluster, guest):
     assert cluster.domain(guest)["state"] == "running"
 
 
-def test_store_away_at_create_names_the_pool(cluster, guest):
+def test_create_during_storage_outage_names_pool_in_error(cluster, guest):
     cluster.lab.store("kill")
     done = cluster.ctl("vol", "create", f"{POOL}/late", "8M", check=False, timeout=120)
     assert done.returncode != 0 and POOL in done.stderr, done.stderr
@@ -53,7 +53,7 @@ def test_store_away_at_create_names_the_pool(cluster, guest):
     cluster.ctl("vol", "delete", f"{POOL}/late")
 
 
-def test_qemu_that_dies_at_start_is_quoted(cluster):
+def test_qemu_startup_error_is_shown_to_user(cluster):
     path = config_of(cluster, "odd", gantry_cpu='"max,+nosuch"')
     done = cluster.ctl("create", path, "--host", "hostA", host="hostA", check=False)
     assert (
@@ -62,7 +62,7 @@ def test_qemu_that_dies_at_start_is_quoted(cluster):
     cluster.ctl("undefine", "odd")
 
 
-def test_destination_without_room_is_refused(cluster, guest):
+def test_migration_to_host_without_free_memory_is_rejected(cluster, guest):
     target = next(host for host in cluster.lab.hosts if host != cluster.domain(guest)["host"])
     conf = cluster.lab.host_path(target, "/etc/gantry/host.yaml")
     text = conf.read_text()
@@ -83,7 +83,7 @@ def test_destination_without_room_is_refused(cluster, guest):
         wait_until("its memory is known", lambda: int(cluster.host(target)["memory_bytes"]) > 64 << 20, 60)
 
 
-def test_destination_that_is_down_is_refused(cluster, guest):
+def test_migration_to_offline_host_is_rejected(cluster, guest):
     target = next(host for host in reversed(cluster.lab.hosts) if host != cluster.domain(guest)["host"])
     cluster.lab.kill(target)
     try:
@@ -97,7 +97,7 @@ def test_destination_that_is_down_is_refused(cluster, guest):
         cluster.switch_on(target)
 
 
-def test_volume_that_only_one_host_has_keeps_its_domain_there(cluster):
+def test_local_volume_pins_domain_to_its_host(cluster):
     cluster.lab.exec("hostA", ["mkdir", "-p", "/var/lib/gantry/local"])
     cluster.ctl("pool", "add", "local", "dir:/var/lib/gantry/local", host="hostA")
     cluster.ctl("vol", "create", "local/own", "8M", host="hostA")
@@ -115,7 +115,7 @@ def test_volume_that_only_one_host_has_keeps_its_domain_there(cluster):
     cluster.ctl("pool", "delete", "local")
 
 
-def test_full_disk_under_the_log_stops_only_that_host(cluster, guest):
+def test_full_log_disk_affects_only_that_host(cluster, guest):
     victim = next(host for host in reversed(cluster.lab.hosts) if host != cluster.domain(guest)["host"])
     other = next(host for host in cluster.lab.hosts if host != victim)
     run = lambda *argv: cluster.lab.exec(victim, list(argv))  # noqa: E731
@@ -145,7 +145,7 @@ def test_full_disk_under_the_log_stops_only_that_host(cluster, guest):
         cluster.switch_on(victim)
 
 
-def test_cluster_of_one_host():
+def test_single_host_cluster_works():
     with make_lab("one", hosts=1) as lab:
         cluster = Cluster(lab)
         cluster.create_all(fence=False)

@@ -51,7 +51,7 @@ def spoil(cluster, host):
     path.write_bytes(b"not a database at all" * 10 + path.read_bytes()[210:])
 
 
-def test_a_minority_says_so_and_keeps_what_it_knew(cluster):
+def test_minority_reports_no_quorum_and_keeps_last_state(cluster):
     cluster.ctl("pool", "add", "before", "dir:/srv")
     wait_pools(cluster, "hostC", "before")
     cluster.lab.cut("hostC")
@@ -70,7 +70,7 @@ def test_a_minority_says_so_and_keeps_what_it_knew(cluster):
     assert "lost" not in pool_names(cluster, "hostA")
 
 
-def test_a_corrupt_log_comes_back_from_the_others(cluster):
+def test_corrupt_log_is_recovered_from_other_members(cluster):
     cluster.ctl("pool", "add", "kept", "dir:/srv")
     cluster.lab.service("hostC", "stop", "clusterd")
     spoil(cluster, "hostC")
@@ -82,7 +82,7 @@ def test_a_corrupt_log_comes_back_from_the_others(cluster):
     assert list(folder.glob("clusterd.db.corrupt-*")), "the corrupt file is kept"
 
 
-def test_a_lost_log_does_not_count_for_the_quorum(cluster):
+def test_member_with_lost_log_does_not_count_for_quorum(cluster):
     """hostB alone has what hostB and hostC acknowledged. hostC loses it, hostB is off: hostA and hostC must wait."""
     cluster.lab.cut("hostA")
     wait_until("hostA is alone", lambda: not status(cluster, "hostA").get("quorate"), 30)
@@ -102,7 +102,7 @@ def test_a_lost_log_does_not_count_for_the_quorum(cluster):
         wait_pools(cluster, host, "precious")
 
 
-def test_a_corosync_that_hangs_is_noticed_and_stops_nobody(cluster):
+def test_hung_corosync_is_detected_and_does_not_block_cluster(cluster):
     cluster.lab.service("hostC", "pause", "corosync")
     try:
         cluster.ctl("pool", "add", "others", "dir:/srv", host="hostA")
@@ -117,7 +117,7 @@ def test_a_corosync_that_hangs_is_noticed_and_stops_nobody(cluster):
     wait_pools(cluster, "hostC", "others")
 
 
-def test_all_hosts_lose_their_power_at_once(cluster):
+def test_cluster_state_survives_total_power_loss(cluster):
     known = pool_names(cluster, "hostA")
     index = int(status(cluster, "hostA")["commit_index"])
     cluster.lab.kill(*cluster.lab.hosts)
@@ -129,19 +129,19 @@ def test_all_hosts_lose_their_power_at_once(cluster):
     assert int(status(cluster, "hostA")["commit_index"]) >= index
 
 
-def test_a_token_lets_one_host_in(cluster):
+def test_join_token_admits_one_host(cluster):
     token = cluster.ctl("cluster", "token", host="hostA").stdout.split()[-1]
     assert re.fullmatch(r"[0-9a-f]{64}\.[0-9a-f]{32}", token)
 
 
-def test_every_member_keeps_the_cas_key(cluster):
+def test_every_member_stores_ca_key(cluster):
     """So that hosts can be let in whichever of them burns down."""
     keys = [cluster.lab.host_path(host, "/etc/gantry/pki/ca.key") for host in cluster.lab.hosts]
     wait_until("all have it", lambda: all(key.exists() for key in keys), 30)
     assert len({key.read_bytes() for key in keys}) == 1 and {key.stat().st_mode & 0o777 for key in keys} == {0o600}
 
 
-def test_a_bridge_without_a_way_out_is_named_and_gets_its_uplink_at_the_agents_restart(cluster):
+def test_bridge_without_uplink_is_reported_and_fixed_at_agent_restart(cluster):
     path = cluster.lab.host_path("hostB", "/etc/gantry/host.yaml")
     before = path.read_text()
 
@@ -166,7 +166,7 @@ def test_a_bridge_without_a_way_out_is_named_and_gets_its_uplink_at_the_agents_r
         cluster.lab.service("hostB", "restart", "gantry-agent")
 
 
-def test_a_removed_host_steps_out_and_can_come_back(cluster):
+def test_removed_host_leaves_cluster_and_can_rejoin(cluster):
     """With another address, which is how a host gets one."""
     address = "10.79.0.203"
     cluster.ctl("pool", "add", "stays", "dir:/srv", host="hostA")
@@ -212,7 +212,7 @@ def test_a_removed_host_steps_out_and_can_come_back(cluster):
     assert cluster.host("hostC", "hostA")["address"] == address
 
 
-def test_a_join_names_closed_ports_and_goes_on_where_it_was_cut_off(cluster):
+def test_join_reports_blocked_ports_and_resumes_after_interruption(cluster):
     """hostC leaves. A firewall is in its way back, then its first try ends in the middle."""
     cluster.ctl("host", "remove", "hostC", host="hostA")
     wait_until("hostC knows", lambda: "not in cluster" in status(cluster, "hostC").get("log_state", ""), 60)
@@ -265,7 +265,7 @@ def test_a_join_names_closed_ports_and_goes_on_where_it_was_cut_off(cluster):
     cluster.wait_synced()
 
 
-def test_a_host_that_was_removed_while_it_was_away_joins_again_as_it_is_told(cluster):
+def test_host_removed_while_offline_can_rejoin(cluster):
     """Not while it is a member, nor while a domain still runs there."""
 
     def join(start=cluster.ctl, **options):
@@ -309,7 +309,7 @@ def test_a_host_that_was_removed_while_it_was_away_joins_again_as_it_is_told(clu
     assert settings.read_text() == before, "its settings are kept"
 
 
-def test_a_host_that_burned_down_is_replaced_in_one_step(cluster):
+def test_destroyed_host_is_replaced_in_one_step(cluster):
     cluster.ctl("pool", "add", "own", "dir:/var/lib/gantry", host="hostA")
     wait_until(
         "hostC made a volume of its own",

@@ -193,14 +193,14 @@ def in_one_ring(name, play):
             return before, trace, count
 
 
-def test_quiet():
+def test_corosync_membership_is_stable_without_faults():
     before, trace, count = in_one_ring("quiet", lambda group: group.send(300))
     assert changes(trace) == before
     assert not count["late"] and not count["kept_to_itself"]
     assert sum(len(view.messages) for view in trace.views()) >= 3 * 3 * 300
 
 
-def test_cut_and_merge(lab, group):
+def test_corosync_matches_model_across_partition_and_merge(lab, group):
     group.traffic(0.1, *HOSTS)
     group.send(200, "hostA", "hostB")
     group.send(6000, "hostC")  # so many that the cut falls into the middle of them
@@ -216,7 +216,7 @@ def test_cut_and_merge(lab, group):
 
 
 @pytest.mark.parametrize("seconds", [0.3, 1.3])
-def test_cut_briefly(lab, group, seconds):
+def test_corosync_matches_model_across_brief_partition(lab, group, seconds):
     """Over before it is noticed, or about when it is."""
     group.traffic(0.1, *HOSTS)
     group.send(200, "hostA", "hostB")
@@ -229,7 +229,7 @@ def test_cut_briefly(lab, group, seconds):
     judge(f"cut_briefly, {seconds} s", group)
 
 
-def test_frozen_long(lab, group):
+def test_corosync_matches_model_across_long_host_freeze(lab, group):
     group.traffic(0.1, *HOSTS)
     group.send(400, "hostC")
     lab.freeze("hostC")
@@ -242,7 +242,7 @@ def test_frozen_long(lab, group):
     judge("frozen_long", group)
 
 
-def test_frozen_briefly():
+def test_brief_host_freeze_changes_no_membership():
     """Shorter than the token: nobody notices."""
 
     def play(group):
@@ -258,7 +258,7 @@ def test_frozen_briefly():
     assert not count["late"] and not count["kept_to_itself"]
 
 
-def test_process_hung():
+def test_hung_cpg_client_changes_no_membership():
     def play(group):
         group.traffic(0.1, *HOSTS)
         group.lab.exec("hostC", ["pkill", "-STOP", "cpg_probe"])
@@ -269,7 +269,7 @@ def test_process_hung():
     assert changes(trace) == before
 
 
-def test_process_killed(group):
+def test_corosync_matches_model_when_cpg_client_is_killed(group):
     group.traffic(0.1, *HOSTS)
     group.send(400)
     group.kill("hostC")
@@ -281,7 +281,7 @@ def test_process_killed(group):
     judge("process_killed", group)
 
 
-def test_processes_come_and_go(group):
+def test_corosync_matches_model_when_cpg_clients_join_and_leave(group):
     """Within one ring: the others are in views of the same members again and again, and each is another view."""
     for _ in range(3):
         group.kill("hostC")
@@ -292,7 +292,7 @@ def test_processes_come_and_go(group):
     judge("processes_come_and_go", group)
 
 
-def test_corosync_killed(lab, group):
+def test_corosync_matches_model_when_it_is_killed(lab, group):
     group.traffic(0.1, *HOSTS)
     group.send(400)
     known = {host: len(group.views(host)) for host in ("hostA", "hostB")}

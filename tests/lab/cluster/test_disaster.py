@@ -39,7 +39,7 @@ def join(cluster, host, by):
     cluster.ctl("cluster", "join", host_address(by), "--replace", "--token", token, *own, host=host)
 
 
-def test_a_backup_is_whole_secret_and_replaces_nothing_unasked(cluster):
+def test_cluster_backup_is_complete_private_and_overwrites_nothing(cluster):
     said = cluster.ctl("cluster", "backup", BACKUP, host="hostB")
     path = cluster.lab.host_path("hostB", BACKUP)
     assert "keys and passwords" in said.stdout
@@ -51,7 +51,7 @@ def test_a_backup_is_whole_secret_and_replaces_nothing_unasked(cluster):
     assert_refused(member, Status.EXISTS, "'hostB'", "'demo'")
 
 
-def test_the_host_that_made_the_cluster_burns_down(cluster):
+def test_founding_host_can_be_replaced_after_loss(cluster):
     """Another member has the CA's key, too, and lets it in again."""
     cluster.lab.kill("hostA")
     wait_until("hostA is proven dead", lambda: cluster.host("hostA", "hostB")["state"] == "dead", 90)
@@ -60,7 +60,7 @@ def test_the_host_that_made_the_cluster_burns_down(cluster):
     cluster.wait_synced(host="hostB")
 
 
-def test_all_hosts_are_lost_and_the_cluster_begins_again(cluster):
+def test_cluster_is_restored_from_backup_after_losing_all_hosts(cluster):
     cluster.add_guest("web1", host="hostA")
     cluster.add_guest("web2", host="hostB")
     cluster.ctl("destroy", "web2")
@@ -95,7 +95,7 @@ def test_all_hosts_are_lost_and_the_cluster_begins_again(cluster):
     cluster.wait_state("web1", "running", 30, "hostC")
 
 
-def test_a_host_of_the_old_cluster_learns_that_it_is_out(cluster):
+def test_old_host_is_excluded_from_restored_cluster(cluster):
     """Not all were lost: hostC comes back with its old disk after hostA began again without it."""
     cluster.ctl("cluster", "backup", BACKUP, "--force", host="hostA")
     cluster.lab.kill("hostB", "hostC")

@@ -201,7 +201,7 @@ def kill_everywhere(cluster):
         killer.join()
 
 
-def test_every_clusterd_is_killed_at_once_again_and_again(cluster, tmp_path):
+def test_log_survives_repeated_kills_of_all_clusterds(cluster, tmp_path):
     acked = start_load(cluster, tmp_path, "killed", 9000)
     for count in (1000, 3000, 5000, 7000):  # the load must still be under way when the last kill comes
         acked.wait(count)
@@ -211,7 +211,7 @@ def test_every_clusterd_is_killed_at_once_again_and_again(cluster, tmp_path):
     check_all(cluster, acked, "killed", tmp_path)
 
 
-def test_a_host_and_then_the_leader_lose_power(cluster, tmp_path):
+def test_log_survives_power_loss_of_follower_then_leader(cluster, tmp_path):
     cluster.wait_synced()
     first = leader(cluster)
     for name, victim in (("follower", next(host for host in cluster.lab.hosts if host != first)), ("leader", first)):
@@ -252,7 +252,7 @@ def fill(folder):
             filler.write(bytes(64 << 10))
 
 
-def test_a_full_disk_stops_its_host_and_nobody_else(cluster, small_disk, tmp_path):
+def test_log_stays_writable_when_one_host_has_full_disk(cluster, small_disk, tmp_path):
     acked = start_load(cluster, tmp_path, "full", 8000, "--bytes", 500)  # more than the WAL has room for
     acked.wait(500)
     fill(small_disk)

@@ -20,7 +20,7 @@ def cluster():
         yield cluster
 
 
-def test_a_host_sleeps_until_a_domain_needs_it(cluster):
+def test_idle_host_is_powered_off_until_capacity_is_needed(cluster):
     cluster.ctl("cluster", "set", "balance=pack", "balance-power=on")
     for host in cluster.lab.hosts:
         cluster.lab.clock(host, 3600)  # all have rested by now

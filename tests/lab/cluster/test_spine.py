@@ -34,7 +34,7 @@ def usage(cluster, host, *what):
     return {step["time_ms"] // 1000: step for step in steps if step["measured_s"]}
 
 
-def test_every_host_says_the_same(cluster, guest):
+def test_all_hosts_report_same_domain_state(cluster, guest):
     for host in cluster.lab.hosts:
         wait_until(
             f"{host} says so",
@@ -44,7 +44,7 @@ def test_every_host_says_the_same(cluster, guest):
         )
 
 
-def test_what_a_script_types_arrives_however_long_that_takes(cluster, guest):
+def test_scripted_console_input_survives_slow_agent(cluster, guest):
     """The agent of the guest's host is held up for longer than a console without a terminal waits for more."""
     typed = ["sh", "-c", f"echo status | clusterctl console {guest}"]
     cluster.lab.exec("hostB", ["pkill", "-STOP", "-x", "gantry-agent"])
@@ -54,7 +54,7 @@ def test_what_a_script_types_arrives_however_long_that_takes(cluster, guest):
         assert "STATUS boot=" in console.communicate()[0]
 
 
-def test_dry_run_says_what_a_move_comes_to(cluster, guest):
+def test_migration_dry_run_reports_checks_and_estimate(cluster, guest):
     """Everything is looked at, on both hosts, and the guest is measured; what would be refused is refused with every
     reason."""
 
@@ -89,7 +89,7 @@ def test_dry_run_says_what_a_move_comes_to(cluster, guest):
     assert refused.returncode == Status.CONSTRAINT and "runs there already" in refused.stdout, refused
 
 
-def test_live_migration_keeps_the_guest_whole(cluster, guest):
+def test_live_migration_keeps_guest_intact(cluster, guest):
     began = time.monotonic()
     done = cluster.ctl("migrate", guest, "hostC", "--bandwidth", "20M")  # some seconds, in which its progress is told
     assert cluster.domain(guest)["host"] == "hostC"
@@ -106,7 +106,7 @@ def test_live_migration_keeps_the_guest_whole(cluster, guest):
     )
 
 
-def test_the_guest_that_measures_moves_and_finds_what_is_damaged(cluster, guest):
+def test_benchmark_guest_migrates_and_detects_corruption(cluster, guest):
     """The bare guest, without an operating system: its ticks are those of the Linux guest, and it hears its
     power button."""
     began = time.monotonic()
@@ -125,7 +125,7 @@ def test_the_guest_that_measures_moves_and_finds_what_is_damaged(cluster, guest)
     del cluster.guests["bare"]
 
 
-def test_a_guest_that_does_nothing_after_its_move_is_told_of(cluster, guest):
+def test_guest_stalled_after_migration_is_reported(cluster, guest):
     cluster.add_guest("frozen", host="hostB", memory=64, mb=8, disk=False, bare=True)
     cluster.console("frozen", "freeze", "FROZEN")
     cluster.ctl("migrate", "frozen", "hostC")
@@ -136,7 +136,7 @@ def test_a_guest_that_does_nothing_after_its_move_is_told_of(cluster, guest):
     del cluster.guests["frozen"]
 
 
-def test_pause_and_unpause(cluster, guest):
+def test_pause_stops_guest_and_unpause_resumes_it(cluster, guest):
     cluster.ctl("pause", guest)
     assert cluster.domain(guest)["state"] == "paused"
     time.sleep(0.3)
@@ -148,7 +148,7 @@ def test_pause_and_unpause(cluster, guest):
     assert cluster.lab.observer.wait_tick(cluster.guests[guest])
 
 
-def test_a_file_written_for_xen(cluster, guest):
+def test_xen_config_file_creates_domain_and_round_trips(cluster, guest):
     """`create -c` of a file with Xen's names: the guest's console is at hand. An export is the same domain again."""
     text = cluster.guest_config("xen1", "10.80.0.90", memory=96, mb=8, disk=False).replace(
         "console=ttyS0", "console=hvc0"
@@ -170,7 +170,7 @@ def test_a_file_written_for_xen(cluster, guest):
     cluster.ctl("undefine", "xen1")
 
 
-def test_the_usage_history_goes_on_over_a_migration(cluster, guest):
+def test_usage_history_continues_across_migration(cluster, guest):
     """The guest ran on hostB, and has moved to hostC. hostA has only heard of it."""
     tasks = json.loads(cluster.ctl("task", "list", "-o", "json").stdout)
     task = next(task for task in tasks if (task["kind"], task["domain"]) == ("migrate", guest))
@@ -209,7 +209,7 @@ def test_killed_daemons_leave_the_guest_running_and_managed(cluster, guest, host
     no_fault(cluster, guest)
 
 
-def test_corosync_killed_alone_is_healed(cluster, guest):
+def test_killed_corosync_is_restarted_and_host_recovers(cluster, guest):
     began = time.monotonic()
     home = cluster.domain(guest)["host"]
     other = next(host for host in cluster.lab.hosts if host != home)
@@ -221,7 +221,7 @@ def test_corosync_killed_alone_is_healed(cluster, guest):
     assert cluster.domain(guest)["host"] == home and len(boots_since(cluster, guest, began)) == 1
 
 
-def test_lost_host_comes_back_elsewhere_once(cluster, guest):
+def test_domain_of_failed_host_restarts_elsewhere_once(cluster, guest):
     home = cluster.domain(guest)["host"]
     starts = int(cluster.domain(guest)["starts"])
     history = usage(cluster, home, guest)
@@ -251,7 +251,7 @@ def test_lost_host_comes_back_elsewhere_once(cluster, guest):
     assert history.keys() <= usage(cluster, home, guest).keys()
 
 
-def test_no_quorum_is_said_at_once(cluster, guest):
+def test_commands_fail_fast_without_quorum(cluster, guest):
     """Two of three hosts without power: the last one accepts nothing and says why (exit status 106)."""
     here = cluster.domain(guest)["host"]
     others = [host for host in cluster.lab.hosts if host != here]
@@ -269,7 +269,7 @@ def test_no_quorum_is_said_at_once(cluster, guest):
         cluster.switch_on()
 
 
-def test_shutdown_and_destroy(cluster, guest):
+def test_shutdown_and_destroy_stop_domain(cluster, guest):
     wait_until("it runs", lambda: cluster.domain(guest)["state"] == "running", 60)
     cluster.lab.observer.wait_tick(cluster.guests[guest], timeout=60)
     cluster.ctl("shutdown", guest, timeout=90)

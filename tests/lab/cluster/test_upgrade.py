@@ -39,7 +39,7 @@ def level(cluster, host="hostA"):
     return cluster.word_of(host).get("release")
 
 
-def test_one_upgraded_host_stops_nobody(cluster):
+def test_cluster_works_with_one_host_upgraded(cluster):
     watch = failover.Watch(cluster)
     upgrade(cluster, "hostB")
     assert cluster.word_of("hostB")["version"] == NEW and cluster.word_of("hostA")["version"] == OLD
@@ -51,7 +51,7 @@ def test_one_upgraded_host_stops_nobody(cluster):
     watch.check(on={"vm1": "hostB"})
 
 
-def test_leader_of_the_new_release_leads_an_old_host(cluster):
+def test_upgraded_leader_manages_host_of_old_release(cluster):
     upgrade(cluster, "hostA")
     cluster.lab.service(
         "hostC", "restart", "clusterd"
@@ -68,7 +68,7 @@ def test_leader_of_the_new_release_leads_an_old_host(cluster):
     cluster.ctl("migrate", "vm3", "hostC")
 
 
-def test_lost_old_host_keeps_the_level_down_and_loses_no_domain(cluster):
+def test_failed_old_host_holds_feature_level_and_its_domains_fail_over(cluster):
     watch = failover.Watch(cluster)
     cluster.lab.kill("hostC")
     for guest in ("vm2", "vm3"):
@@ -79,21 +79,21 @@ def test_lost_old_host_keeps_the_level_down_and_loses_no_domain(cluster):
     watch.check(started={"vm2": 1, "vm3": 1})
 
 
-def test_all_lose_power_while_some_are_upgraded(cluster):
+def test_partly_upgraded_cluster_survives_total_power_loss(cluster):
     cluster.lab.kill(*cluster.lab.hosts)
     failover.whole_again(cluster)
     cluster.wait_synced(3)
     assert level(cluster) == OLD
 
 
-def test_last_host_brings_the_new_level(cluster):
+def test_upgrading_last_host_raises_feature_level(cluster):
     upgrade(cluster, "hostC")
     wait_until("the cluster is at the new level", lambda: level(cluster) == NEW, 30)
     assert [event["subject"] for event in cluster.events("level-raised")] == ["cluster demo"]
     assert all(level(cluster, host) == NEW for host in cluster.lab.hosts)
 
 
-def test_host_that_is_put_back_takes_no_part_and_keeps_its_domains(cluster):
+def test_downgraded_host_is_excluded_but_keeps_its_domains(cluster):
     failover.move(cluster, "vm1", "hostC")
     watch = failover.Watch(cluster)
     boots = failover.boots(cluster)

@@ -71,7 +71,7 @@ def move_home(cluster):
         cluster.ctl("migrate", "web1", "hostD")
 
 
-def test_a_worker_has_no_corosync_no_log_and_no_keys(cluster):
+def test_worker_has_no_corosync_no_log_and_no_keys(cluster):
     for host in WORKERS:
         wait_role(cluster, host, "worker")
         assert cluster.lab.services(host)["corosync"]["starts"] == 0
@@ -86,7 +86,7 @@ def test_a_worker_has_no_corosync_no_log_and_no_keys(cluster):
     assert not found & {"host-awaited", "not-synced", "host-not-online", "role"}
 
 
-def test_a_worker_says_where_to_go(cluster):
+def test_worker_refers_member_only_commands_to_members(cluster):
     for words in (["token"], ["backup", "/run/backup"], ["recover", "hostA", "--yes"]):
         done = cluster.ctl("cluster", *words, host="hostD", check=False)
         assert_refused(done, Status.CONSTRAINT, "hostD", "hostA, hostB, hostC")
@@ -102,7 +102,7 @@ def test_domains_migrate_between_workers_and_members(cluster):
     assert not cluster.lab.observer.faults(cluster.guests["web1"], since=began)
 
 
-def test_a_worker_has_networks_and_is_drained(cluster):
+def test_worker_has_networks_and_is_drained(cluster):
     cluster.ctl("net", "add", "quiet", "isolated", host="hostE")
     config = cluster.guest_config("lone", "10.80.0.99", disk=False, **BARE).replace("['']", "['bridge=quiet']")
     cluster.put_file("hostE", "/run/lone.cfg", config)
@@ -113,7 +113,7 @@ def test_a_worker_has_networks_and_is_drained(cluster):
     cluster.ctl("destroy", "lone")
 
 
-def test_a_worker_whose_clusterd_restarts_is_not_fenced(cluster):
+def test_worker_whose_clusterd_restarts_is_not_fenced(cluster):
     before, began = run_of(cluster), now_ms()
     cluster.lab.service("hostD", "kill", "clusterd")
     cluster.wait_online("hostD")
@@ -121,7 +121,7 @@ def test_a_worker_whose_clusterd_restarts_is_not_fenced(cluster):
     assert not cluster.events("host-dead", began)
 
 
-def test_a_worker_without_power_loses_its_domain(cluster):
+def test_worker_power_loss_fails_over_its_domain(cluster):
     began = now_ms()
     cluster.lab.kill_silently("hostD")
     wait_until("web1 runs elsewhere", lambda: (run := run_of(cluster))[0] == "running" and run[1] != "hostD", 90)
@@ -133,7 +133,7 @@ def test_a_worker_without_power_loses_its_domain(cluster):
     move_home(cluster)
 
 
-def test_a_worker_follows_another_member_when_its_own_dies(cluster):
+def test_worker_reconnects_to_another_member_after_member_failure(cluster):
     before, member = run_of(cluster), cluster.word_of("hostD")["follows"]
     log = cluster.lab.host_path("hostD", "/var/log/gantry/clusterd.log")
     changes = log.read_text().count("this worker follows")
@@ -148,7 +148,7 @@ def test_a_worker_follows_another_member_when_its_own_dies(cluster):
     cluster.switch_on(member)
 
 
-def test_roles_change_while_the_domains_run(cluster):
+def test_hosts_are_promoted_and_demoted_while_domains_run(cluster):
     before, began = run_of(cluster), now_ms()
     assert cluster.json("host", "promote", "hostD", host="hostD")["role"] == "member"
     wait_role(cluster, "hostD", "member")
@@ -166,7 +166,7 @@ def test_roles_change_while_the_domains_run(cluster):
     assert not cluster.events("host-dead", began)
 
 
-def test_a_demoted_host_that_is_slow_to_stop_corosync_does_not_break_the_ring(cluster):
+def test_demoted_host_that_is_slow_to_stop_corosync_does_not_break_the_ring(cluster):
     tool, log = f"{HOST_BIN}/corosync-cfgtool", cluster.lab.host_path("hostA", "/var/log/gantry/corosync.log")
     cluster.ctl("host", "promote", "hostE")
     wait_role(cluster, "hostE", "member")
@@ -183,7 +183,7 @@ def test_a_demoted_host_that_is_slow_to_stop_corosync_does_not_break_the_ring(cl
     cluster.wait_online("hostE")
 
 
-def test_a_promotion_that_fails_says_why_and_goes_on(cluster):
+def test_failed_promotion_reports_reason_and_is_retried(cluster):
     before = run_of(cluster)
     cluster.lab.service("hostD", "stop", "corosync")
     cluster.ctl("host", "promote", "hostD", "--no-wait")
@@ -203,7 +203,7 @@ def test_a_promotion_that_fails_says_why_and_goes_on(cluster):
     assert run_of(cluster) == before and ticks(cluster)
 
 
-def test_the_leader_and_a_member_that_is_off_are_demoted(cluster):
+def test_leader_and_offline_member_can_be_demoted(cluster):
     cluster.wait_synced(3)
     leader = next(host["name"] for host in cluster.json("host", "list") if host["leader"])
     cluster.ctl("host", "demote", leader, host="hostE")
@@ -220,7 +220,7 @@ def test_the_leader_and_a_member_that_is_off_are_demoted(cluster):
     wait_role(cluster, "hostC", "member")
 
 
-def test_a_worker_whose_members_were_demoted_is_told_the_new_ones(cluster):
+def test_worker_learns_new_members_after_old_ones_are_demoted(cluster):
     cluster.lab.service("hostE", "stop", "clusterd")
     file = cluster.lab.host_path("hostE", WORKER_FILE)
     file.write_text(f"node {cluster.host('hostE')['node_id']}\nmember 4 hostD {host_address('hostD')}\n")
@@ -229,7 +229,7 @@ def test_a_worker_whose_members_were_demoted_is_told_the_new_ones(cluster):
     wait_until("its file names the members", lambda: all(host in file.read_text() for host in MEMBERS), 30)
 
 
-def test_the_api_of_a_worker_changes_roles(cluster):
+def test_worker_api_promotes_and_demotes_hosts(cluster):
     cluster.ctl("user", "add", "boss", "--no-password")
     cluster.ctl("grant", "boss", "admin")
     boss = Api(cluster, "hostD", cluster.ctl("token", "create", "boss-t", "--user", "boss").stdout.strip())
@@ -241,7 +241,7 @@ def test_the_api_of_a_worker_changes_roles(cluster):
     cluster.wait_online("hostE")
 
 
-def test_a_roll_maintains_members_and_workers(cluster):
+def test_rolling_maintenance_covers_members_and_workers(cluster):
     began = time.monotonic()
     for host in cluster.hosts:
         cluster.lab.exec(host, ["mkdir", "-p", "/etc/gantry/maintenance.d"])
@@ -253,7 +253,7 @@ def test_a_roll_maintains_members_and_workers(cluster):
     assert not cluster.lab.observer.faults(cluster.guests["web1"], since=began)
 
 
-def test_a_worker_that_is_cut_off_ends_its_ha_domain(cluster):
+def test_isolated_worker_self_fences_its_ha_domain(cluster):
     """Nobody can fence it, so only the worker itself can."""
     cluster.ctl("fence", "set", "hostD", "fence_lab", "ip=10.79.0.254", "ipport=1", "plug=hostD")
     cluster.lab.cut("hostD")
@@ -268,7 +268,7 @@ def test_a_worker_that_is_cut_off_ends_its_ha_domain(cluster):
     move_home(cluster)
 
 
-def test_a_worker_is_removed_and_replaced(cluster):
+def test_worker_is_removed_and_replaced(cluster):
     cluster.ctl("host", "remove", "hostE")
     wait_until("hostE knows that it is out", lambda: cluster.word_of("hostE").get("out"), 60)
     cluster.lab.kill("hostE")
@@ -285,7 +285,7 @@ def test_a_worker_is_removed_and_replaced(cluster):
     wait_role(cluster, "hostE", "worker")
 
 
-def test_a_worker_has_the_reports_of_the_others_at_its_first_question(cluster):
+def test_first_query_on_worker_includes_status_of_all_hosts(cluster):
     def reporting(host):
         return {one["name"] for one in cluster.json("host", "list", host=host) if "memory_free_bytes" in one}
 
@@ -296,7 +296,7 @@ def test_a_worker_has_the_reports_of_the_others_at_its_first_question(cluster):
     assert reporting("hostE") | {"hostE"} == set(cluster.hosts)
 
 
-def test_members_have_the_usage_of_workers_and_answer_for_them(cluster):
+def test_members_serve_usage_history_of_workers(cluster):
     def measured(host):
         totals = cluster.json("top", "--since", "1h", host=host)
         return {one["name"] for one in totals["hosts"] + totals["domains"]}
@@ -306,7 +306,7 @@ def test_members_have_the_usage_of_workers_and_answer_for_them(cluster):
     assert uses_usage_file(cluster, "hostB") and not uses_usage_file(cluster, "hostE")
 
 
-def test_what_users_do_on_a_worker_is_in_the_audit_log(cluster):
+def test_user_actions_on_worker_are_audited(cluster):
     def deeds(host):
         found = cluster.json("audit", "--since", "1d", "--user", "thief", host=host)
         return [(one["action"], one["outcome"], one["writer"]) for one in found]

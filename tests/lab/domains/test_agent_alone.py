@@ -25,13 +25,13 @@ def running(poke, box, generation=1, **more):
     return poke.wait_domain(DOM, "running", generation)
 
 
-def test_host_is_described(box, poke):
+def test_agent_reports_host_capabilities(box, poke):
     host = poke.report()["host"]
     assert host["name"] == "hostA" and host["accel"] == "tcg" and host["qemu_version"].startswith("7.")
     assert int(host["memory_bytes"]) == 4096 << 20 and int(host["cpus"]) > 0
 
 
-def test_start_pause_unpause_destroy(box, poke):
+def test_agent_starts_pauses_unpauses_and_destroys_domain(box, poke):
     d = running(poke, box)
     assert int(d["pid"]) > 0 and d["accel"] == "tcg" and len(box.qemus()) == 1
     g = poke.goals["domains"]
@@ -48,7 +48,7 @@ def test_start_pause_unpause_destroy(box, poke):
     assert box.qemus() == [] and os.listdir(box.path("/run/gantry/domains")) == []
 
 
-def test_repeated_goals_change_nothing(box, poke):
+def test_repeated_desired_state_is_idempotent(box, poke):
     pid = running(poke, box)["pid"]
     for _ in range(20):
         poke.push()
@@ -56,7 +56,7 @@ def test_repeated_goals_change_nothing(box, poke):
     assert poke.domain(DOM)["pid"] == pid and len(box.qemus()) == 1
 
 
-def test_an_older_goal_is_refused_also_after_a_restart(box, poke):
+def test_stale_desired_state_is_rejected_even_after_agent_restart(box, poke):
     poke.push(epoch=5, index=10)
     running(poke, box)
     poke.goals.update(epoch=4, index=500)
@@ -74,7 +74,7 @@ def test_an_older_goal_is_refused_also_after_a_restart(box, poke):
     assert "older" in again.errors[0]["text"] and len(box.qemus()) == 1
 
 
-def test_a_newer_generation_replaces_the_qemu(box, poke):
+def test_newer_domain_generation_replaces_running_qemu(box, poke):
     pid = running(poke, box)["pid"]
     d = running(poke, box, 2)
     assert d["pid"] != pid and len(box.qemus()) == 1
@@ -83,14 +83,14 @@ def test_a_newer_generation_replaces_the_qemu(box, poke):
     assert len(box.qemus()) == 1, "a goal of an older generation touches nothing"
 
 
-def test_without_a_goal_it_is_killed(box, poke):
+def test_domain_missing_from_desired_state_is_killed(box, poke):
     running(poke, box)
     poke.push(domains=[])
     wait_until("no QEMU", lambda: not box.qemus())
     wait_until("a clean folder", lambda: os.listdir(box.path("/run/gantry/domains")) == [])
 
 
-def test_missing_files_are_named(box, poke):
+def test_start_error_names_missing_kernel_or_disk(box, poke):
     poke.push(
         domains=[
             goal(spec(1, kernel="/boot/no-such-kernel")),
@@ -104,7 +104,7 @@ def test_missing_files_are_named(box, poke):
     assert box.qemus() == [] and os.listdir(box.path("/run/gantry/domains")) == []
 
 
-def test_a_qemu_that_will_not_start_gives_its_last_words(box, poke):
+def test_failed_qemu_start_reports_its_stderr(box, poke):
     poke.push(domains=[goal(bios_spec(box, machine="pc-q35-99.9"))])
     reason = poke.wait_domain(DOM, "failed")["reason"]
     assert "unsupported machine type" in reason
@@ -114,7 +114,7 @@ def test_a_qemu_that_will_not_start_gives_its_last_words(box, poke):
     running(poke, box, 2)
 
 
-def test_guest_ends(box, poke):
+def test_guest_shutdown_panic_and_reboot_are_reported(box, poke):
     def typed(generation, key):
         running(poke, box, generation)
         console = Poke(box, "test")
@@ -138,7 +138,7 @@ def box_type(console, text):
     console.send("type " + text)
 
 
-def test_a_killed_qemu_is_a_crash(box, poke):
+def test_killed_qemu_is_reported_as_crash(box, poke):
     running(poke, box)
     os.kill(box.qemus()[0], signal.SIGKILL)
     assert "signal 9" in poke.wait_domain(DOM, "crashed", 1)["reason"]
@@ -166,7 +166,7 @@ def test_restarts_of_the_agent_do_not_touch_the_guest(box, poke):
         wait_until("history and dots", lambda: len(console.console) > 5)
 
 
-def test_an_end_that_was_reported_is_not_forgotten(box, poke):
+def test_restarted_agent_does_not_revive_domain_reported_stopped(box, poke):
     """The cluster may act on the word long after it was said: a new agent must not start the same generation again."""
     running(poke, box)
     os.kill(box.qemus()[0], signal.SIGKILL)
@@ -184,7 +184,7 @@ def test_an_end_that_was_reported_is_not_forgotten(box, poke):
     wait_until("the note is gone", lambda: not os.listdir(box.path("/run/gantry/ended")))
 
 
-def test_the_death_of_a_qemu_while_the_agent_is_away_is_a_crash(box, poke):
+def test_qemu_death_during_agent_downtime_is_reported_as_crash(box, poke):
     running(poke, box)
     box.kill_agent()
     qemu = box.qemus()[0]
@@ -199,7 +199,7 @@ def test_the_death_of_a_qemu_while_the_agent_is_away_is_a_crash(box, poke):
     running(again, box, 2)
 
 
-def test_self_fence_ends_ha_domains_only(box, poke):
+def test_self_fence_kills_only_ha_domains(box, poke):
     poke.push(domains=[goal(bios_spec(box)), {**goal(bios_spec(box, 2)), "ha": False}])
     poke.wait_domain(DOM, "running")
     poke.wait_domain(uuid_of(2), "running")
@@ -230,14 +230,14 @@ def test_self_fence_ends_ha_domains_only(box, poke):
     assert not again.report()["self_fenced"]
 
 
-def test_without_a_clusterd_nothing_is_fenced(box, poke):
+def test_agent_does_not_self_fence_while_clusterd_is_down(box, poke):
     running(poke, box)
     poke.close()
     time.sleep(23)
     assert len(box.qemus()) == 1, "a clusterd that is away must not cost a domain"
 
 
-def test_console_one_writer_many_readers(box, poke):
+def test_console_allows_one_writer_and_many_readers(box, poke):
     running(poke, box)
     first, second, third = (Poke(box, "test") for _ in range(3))
     first.send({"console_open": {"domain": "dom1", "history_bytes": 0}})
@@ -263,7 +263,7 @@ def test_console_one_writer_many_readers(box, poke):
     assert "nix" in nobody.errors[0]["text"]
 
 
-def test_a_uuid_means_its_domain_whatever_others_are_called(box, poke):
+def test_uuid_lookup_wins_over_domain_named_like_that_uuid(box, poke):
     """Release 0.1 lets users give their domain the uuid of another one as its name."""
     running(poke, box, name=uuid_of(2))
     console = Poke(box, "test")
@@ -273,7 +273,7 @@ def test_a_uuid_means_its_domain_whatever_others_are_called(box, poke):
     console.open_console(DOM)
 
 
-def test_garbage_is_dropped_and_named(box, poke):
+def test_agent_rejects_and_reports_malformed_messages(box, poke):
     pid = running(poke, box)["pid"]
     bad = Poke(box, "test")
     bad.send("raw ffffffffff")
@@ -291,7 +291,7 @@ def test_garbage_is_dropped_and_named(box, poke):
     assert len(poke.errors) == 1
 
 
-def test_a_qemu_whose_pid_file_was_never_written_is_found_and_ended(box, poke):
+def test_orphan_qemu_without_pid_file_is_killed(box, poke):
     running(poke, box)
     box.kill_agent()
     note = "/run/gantry/domains/" + DOM
@@ -305,7 +305,7 @@ def test_a_qemu_whose_pid_file_was_never_written_is_found_and_ended(box, poke):
     again.wait_domain(DOM, "running", 1)
 
 
-def test_taps_come_and_go_with_the_domain(box, poke):
+def test_tap_devices_are_created_and_removed_with_domain(box, poke):
     def taps():
         return [
             line.split(":")[1].strip()
@@ -335,7 +335,7 @@ def test_vnc_is_reported_and_its_password_set(box, poke):
     assert "secret" not in box.read("/var/log/gantry/qemu-dom1.log") and "not set" not in box.log()
 
 
-def test_it_ends_quickly_and_says_what_it_is(box, poke):
+def test_agent_handles_options_second_instance_and_sigterm(box, poke):
     assert subprocess.run([AGENT, "--version"], capture_output=True, text=True).stdout.startswith("gantry-agent ")
     assert "--config" in subprocess.run([AGENT, "--help"], capture_output=True, text=True).stdout
     assert subprocess.run([AGENT, "--nonsense"], capture_output=True).returncode == Status.USAGE

@@ -82,11 +82,11 @@ def guest(cluster):
 @pytest.mark.parametrize(
     "command", [["shutdown"], ["destroy"], ["pause"], ["unpause"], ["show"], ["start"], ["console"]]
 )
-def test_unknown_domain_is_named(cluster, command):
+def test_error_names_unknown_domain(cluster, command):
     refused(cluster, Status.NO_SUCH, ["nosuch"], *command, "nosuch")
 
 
-def test_unknown_things_are_named(cluster, guest):
+def test_error_names_unknown_host_pool_or_volume(cluster, guest):
     refused(cluster, Status.NO_SUCH, ["nosuch"], "migrate", "nosuch", "hostB")
     refused(cluster, Status.NO_SUCH, ["hostZ"], "migrate", guest, "hostZ")
     refused(cluster, Status.NO_SUCH, ["nopool"], "vol", "create", "nopool/x", "1M")
@@ -95,7 +95,7 @@ def test_unknown_things_are_named(cluster, guest):
     refused(cluster, Status.NO_SUCH, ["9999"], "task", "cancel", "9999")
 
 
-def test_an_image_that_lies_in_the_pool_becomes_a_volume(cluster):
+def test_existing_image_in_pool_is_adopted_as_volume(cluster):
     """By the commands of docs/admin/storage.md; each error on the way leads to the next one."""
     image = f"nfs://{STORE}/pool/debian.qcow2"
     refused(cluster, Status.FAILED, ["debian.qcow2", "copy the image there"], "vol", "adopt", "vms/debian")
@@ -118,7 +118,7 @@ def test_an_image_that_lies_in_the_pool_becomes_a_volume(cluster):
     cluster.ctl("vol", "delete", "vms/debian")
 
 
-def test_a_wrong_pool_is_refused_by_who_tries_it(cluster):
+def test_pool_add_rejects_unusable_target(cluster):
     refused(
         cluster, Status.CONSTRAINT, ["nosuch", "the pool is not added"], "pool", "add", "wrong", f"nfs://{STORE}/nosuch"
     )
@@ -136,7 +136,7 @@ def test_a_wrong_pool_is_refused_by_who_tries_it(cluster):
     cluster.ctl("pool", "delete", "wrong")
 
 
-def test_wrong_usage_says_how(cluster):
+def test_invalid_command_line_prints_usage_hint(cluster):
     refused(cluster, Status.USAGE, ["migrate"], "migrate")
     refused(cluster, Status.USAGE, ["frobnicate"], "frobnicate")
     refused(cluster, Status.USAGE, ["--nonsense"], "list", "--nonsense")
@@ -153,18 +153,18 @@ def test_syntax_error_has_file_line_column(cluster, config):
     )
 
 
-def test_slip_in_a_key_is_an_error_with_its_place(cluster, config):
+def test_misspelled_config_key_reports_position_and_suggestion(cluster, config):
     path = config("key", 'name = "key"\nmemroy = 64\nkernel = "/nope"\n')
     refused(
         cluster, Status.BAD_DATA, ["key.cfg:2:1", "did you mean 'memory'?"], "create", "--dry-run", path, host="hostA"
     )
 
 
-def test_missing_file_is_named(cluster):
+def test_error_names_missing_config_file(cluster):
     refused(cluster, Status.BAD_DATA, ["/run/not-there.cfg"], "create", "/run/not-there.cfg", host="hostA")
 
 
-def test_name_already_taken(cluster, config, guest):
+def test_duplicate_domain_name_is_rejected(cluster, config, guest):
     refused(
         cluster,
         Status.EXISTS,
@@ -175,7 +175,7 @@ def test_name_already_taken(cluster, config, guest):
     )
 
 
-def test_policies_and_plans_are_checked(cluster, guest):
+def test_invalid_ha_policies_and_settings_are_rejected(cluster, guest):
     refused(cluster, Status.NO_SUCH, ["nosuch"], "ha", "set", "nosuch", "--priority", "1")
     refused(cluster, Status.NO_SUCH, ["hostZ"], "whatif", "fail", "hostZ")
     refused(cluster, Status.USAGE, ["--priority", "256", "255"], "ha", "set", guest, "--priority", "256")
@@ -185,7 +185,7 @@ def test_policies_and_plans_are_checked(cluster, guest):
     refused(cluster, Status.USAGE, ["colour", "fence-share"], "cluster", "set", "colour=red")
 
 
-def test_hosts_are_not_switched_off_by_mistake(cluster, guest):
+def test_fence_commands_guard_against_accidental_power_off(cluster, guest):
     refused(cluster, Status.NEEDS_FORCE, ["hostB", "--yes"], "fence", "run", "hostB")
     refused(cluster, Status.NEEDS_FORCE, ["hostB", "--yes"], "fence", "test", "hostB", "--really")
     refused(cluster, Status.NEEDS_FORCE, ["hostB", "--yes"], "fence", "confirm", "hostB")
@@ -197,7 +197,7 @@ def test_hosts_are_not_switched_off_by_mistake(cluster, guest):
     assert {cluster.host(name)["state"] for name in cluster.lab.hosts} == {"online"}
 
 
-def test_the_clusters_file_does_all_or_nothing(cluster, guest):
+def test_cluster_apply_is_atomic(cluster, guest):
     """cluster export, changed, applied: a slip by its line, removals by --yes, a second time nothing."""
 
     def apply(text, *more, status=0, words=()):
@@ -226,7 +226,7 @@ def test_the_clusters_file_does_all_or_nothing(cluster, guest):
     assert "balance=rules" in cluster.ctl("cluster", "set").stdout
 
 
-def test_a_plan_needs_no_cluster_but_its_state(cluster, config, guest):
+def test_failover_plan_works_offline_from_saved_state(cluster, config, guest):
     """The same answer from the file as from the cluster; and of a domain that is not there yet. Both look at what hosts
     use, which changes: so a question is asked until nothing did between the two."""
     file = ["--state", "/run/state.json", "--socket", "/nowhere"]
@@ -244,14 +244,14 @@ def test_a_plan_needs_no_cluster_but_its_state(cluster, config, guest):
     refused(cluster, Status.BAD_DATA, ["/run/planned.cfg:1:"], "plan", "drain", "hostA", "--state", new, host="hostA")
 
 
-def test_missing_kernel_is_named(cluster, config):
+def test_error_names_missing_kernel(cluster, config):
     path = config("nokernel", 'name = "nokernel"\nmemory = 64\nkernel = "/boot/no-such-kernel"\n')
     done = cluster.ctl("create", path, "--host", "hostB", host="hostA", check=False)
     assert done.returncode != 0 and "/boot/no-such-kernel" in done.stderr, done.stderr
     cluster.ctl("undefine", "nokernel", check=False)
 
 
-def test_what_this_host_lacks_is_refused_before_a_domain_is_made(cluster, config):
+def test_create_fails_early_if_host_lacks_prerequisite(cluster, config):
     """The cluster would choose a host, and the start would fail there."""
     kernel, _ = cluster.lab.guest_files()
     nokernel = config("lacks", 'name = "lacks"\nmemory = 64\nkernel = "/boot/no-such-kernel"\n')
@@ -264,7 +264,7 @@ def test_what_this_host_lacks_is_refused_before_a_domain_is_made(cluster, config
     assert "lacks" not in cluster.ctl("list", "-o", "name").stdout.split()
 
 
-def test_hardwares_processor_wants_kvm(cluster):
+def test_host_passthrough_cpu_requires_kvm(cluster):
     """A file of libvirt that has host-passthrough, on hosts without KVM."""
     path = "/run/own.xml"
     cluster.put_file(
@@ -275,20 +275,20 @@ def test_hardwares_processor_wants_kvm(cluster):
     refused(cluster, Status.CONSTRAINT, ["<cpu mode='host-passthrough'>", "KVM"], "create", path, host="hostA")
 
 
-def test_disk_that_is_not_there_is_named(cluster, config):
+def test_error_names_missing_disk(cluster, config):
     kernel, _ = cluster.lab.guest_files()
     text = f'name = "nodisk"\nmemory = 64\nkernel = "{kernel}"\ndisk = ["vms/not-made,raw,xvda,rw"]\n'
     refused(cluster, Status.NO_SUCH, ["not-made"], "create", config("nodisk", text), host="hostA")
 
 
-def test_memory_that_no_host_has(cluster, config):
+def test_domain_larger_than_any_host_is_rejected(cluster, config):
     kernel, _ = cluster.lab.guest_files()
     text = f'name = "huge"\nmemory = 9000000\nkernel = "{kernel}"\n'
     refused(cluster, Status.CONSTRAINT, ["hostA", "hostB", "hostC"], "create", config("huge", text), host="hostA")
     assert cluster.domain("huge") is None
 
 
-def test_destination_is_the_source(cluster, guest):
+def test_migration_to_current_host_is_rejected(cluster, guest):
     refused(cluster, Status.CONSTRAINT, [guest, "hostA"], "migrate", guest, "hostA")
 
 
@@ -296,13 +296,13 @@ def test_volume_in_use_is_not_deleted(cluster, guest):
     refused(cluster, Status.CONSTRAINT, [guest], "vol", "delete", f"vms/{guest}")
 
 
-def test_second_writer_is_refused_by_name(cluster, config, guest):
+def test_second_writer_of_volume_is_rejected_naming_the_first(cluster, config, guest):
     kernel, _ = cluster.lab.guest_files()
     text = f'name = "second"\nmemory = 64\nkernel = "{kernel}"\ndisk = ["vms/{guest},raw,xvda,rw"]\n'
     refused(cluster, Status.CONSTRAINT, [guest], "create", config("second", text), host="hostA")
 
 
-def test_a_plain_file_has_one_writer(cluster, config, guest):
+def test_plain_disk_file_allows_only_one_writer(cluster, config, guest):
     """It has no lease: the host that runs both knows them."""
     text = 'name = "{}"\ntype = "hvm"\nmemory = 64\nvif = []\nvnc = 0\ndisk = ["/run/holds.boot,raw,hda,rw"]\n'
     refused(
@@ -329,7 +329,7 @@ def test_a_plain_file_has_one_writer(cluster, config, guest):
 ODD = "/run/" + "x" * 150 + "/it's \"one\", ü=日本 $(reboot);`x`|&"
 
 
-def test_odd_paths_work_everywhere(cluster, guest):
+def test_paths_with_special_characters_work(cluster, guest):
     """Kernels, disks and discs whose paths have spaces, quotes, commas, UTF-8 and 200 characters."""
     kernel, ramdisk = cluster.lab.guest_files()
     cluster.lab.exec("hostA", ["mkdir", "-p", ODD])
@@ -369,7 +369,7 @@ disk = ["format=raw,vdev=xvda,target={quoted}/disk'", "vdev=hdc,devtype=cdrom,fo
     cluster.ctl("destroy", "odd")
 
 
-def test_what_a_guest_does_not_give_back(cluster, sealed):
+def test_unplug_refused_by_guest_fails_without_changes(cluster, sealed):
     """A drive that it has locked, a disk in use, memory that it needs: the answer says so, and all is as it was."""
     for name, why in (
         ("locks", "has locked the drive"),
@@ -386,7 +386,7 @@ def test_what_a_guest_does_not_give_back(cluster, sealed):
         )
 
 
-def test_guest_is_untouched_by_all_that(cluster, guest):
+def test_rejected_commands_leave_guest_running(cluster, guest):
     """Runs last in this file: the domain that every refusal above was about is still the same boot."""
     assert cluster.domain(guest)["state"] == "running"
     assert not cluster.lab.observer.faults(cluster.guests[guest])
@@ -394,7 +394,7 @@ def test_guest_is_untouched_by_all_that(cluster, guest):
     assert len(boots) == 1
 
 
-def test_clusterd_not_running_says_so(cluster):
+def test_clusterctl_reports_clusterd_not_running(cluster):
     cluster.lab.service("hostC", "stop", "clusterd")
     try:
         refused(cluster, Status.UNAVAILABLE, ["clusterd"], "list", host="hostC")
@@ -414,7 +414,7 @@ def test_clusterd_not_running_says_so(cluster):
         ("empty message", b"Gy\x01\x01\x00\x00\x00\x00"),
     ],
 )
-def test_bad_frame_hurts_nobody_else(cluster, socket, name, data):
+def test_malformed_frame_does_not_affect_other_clients(cluster, socket, name, data):
     talk = (
         "import socket,sys\ns=socket.socket(socket.AF_UNIX)\ns.settimeout(30)\ns.connect(sys.argv[1])\n"
         "s.sendall(sys.stdin.buffer.read())\ns.shutdown(socket.SHUT_WR)\n"
@@ -437,7 +437,7 @@ def test_bad_frame_hurts_nobody_else(cluster, socket, name, data):
     cluster.ctl("list", host="hostA")
 
 
-def test_peer_that_stops_reading_hurts_nobody_else(cluster):
+def test_stalled_client_does_not_affect_other_clients(cluster):
     """Asks for the model again and again and never reads an answer."""
     talk = (
         "import socket,sys,time\ns=socket.socket(socket.AF_UNIX)\ns.settimeout(2)\ns.connect('/run/gantry/ctl.sock')\n"

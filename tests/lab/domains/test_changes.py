@@ -44,7 +44,7 @@ def has(cluster, guest, command, expect):
     wait_until(f"'{command}' says '{expect}'", said, 30)
 
 
-def test_changes_go_where_the_domain_goes(cluster, guest):
+def test_hotplugged_devices_persist_across_hosts(cluster, guest):
     cluster.ctl("block-attach", guest, "vms/data,raw,xvdb,rw")
     has(cluster, guest, "ls /sys/block", "vdb")
     cluster.ctl("network-attach", guest, "mac=00:16:3e:77:00:01")
@@ -65,7 +65,7 @@ def test_changes_go_where_the_domain_goes(cluster, guest):
     has(cluster, guest, "ls /sys/block | grep -c vd", " 1")
 
 
-def test_discs(cluster, guest):
+def test_cdrom_insert_and_eject(cluster, guest):
     cluster.ctl("cd-insert", guest, "xvdd", "vms/disc")
     assert "vms/disc" in cluster.ctl("block-list", guest).stdout
     cluster.ctl("save", guest)
@@ -74,7 +74,7 @@ def test_discs(cluster, guest):
     assert "no ISO image in xvdd" in refused(cluster, "cd-eject", guest, "xvdd")
 
 
-def test_what_cannot_be(cluster, guest):
+def test_invalid_hotplug_requests_are_rejected(cluster, guest):
     home = cluster.domain(guest)["host"]
     before = cluster.domain(guest)["spec"]
     done = cluster.ctl("block-attach", guest, "vms/none,raw,xvdb,rw", check=False)
@@ -91,7 +91,7 @@ def test_what_cannot_be(cluster, guest):
     has(cluster, guest, "ls /sys/block", "vdb")
 
 
-def test_changes_under_a_user_of_its_own(cluster, guest):
+def test_hotplug_works_with_unprivileged_qemu(cluster, guest):
     """QEMU has given its rights up when it gets something new: what only root may open is handed to it."""
     away = next(host for host in ("hostA", "hostB") if host != cluster.domain(guest)["host"])
     cluster.lab.exec(away, ["sh", "-c", "umask 077; truncate -s 16M /run/secret.raw; truncate -s 8M /run/disc.iso"])
@@ -115,7 +115,7 @@ def test_changes_under_a_user_of_its_own(cluster, guest):
     assert "Uid:\t19" in cluster.lab.exec(away, ["cat", f"/proc/{pid}/status"]).stdout
 
 
-def test_a_disc_that_only_its_last_host_has_is_left_out(cluster, guest):
+def test_host_local_iso_is_ejected_on_other_host(cluster, guest):
     home = cluster.domain(guest)["host"]
     cluster.ctl("cd-insert", guest, "xvdd", "/run/disc.iso")
     cluster.ctl("destroy", guest)
@@ -128,7 +128,7 @@ def test_a_disc_that_only_its_last_host_has_is_left_out(cluster, guest):
     assert any(event["kind"] == "disc-lost" for event in cluster.events())
 
 
-def test_a_disc_that_was_deleted_by_hand_holds_nobody(cluster, guest):
+def test_deleted_iso_does_not_block_migration(cluster, guest):
     """The domain moves, and its drive is empty there."""
     home = cluster.domain(guest)["host"]
     cluster.ctl("cd-insert", guest, "xvdd", "vms/disc")

@@ -33,7 +33,7 @@ def gone(cluster, *names):
         cluster.ctl("vol", "delete", f"vms/{name}")
 
 
-def test_six_in_one_command(cluster, template):
+def test_one_command_creates_six_linked_clones(cluster, template):
     names = [f"web{i}" for i in range(1, 7)]
     said = cluster.ctl("clone", template, "web[1-6]", "--set", "memory=48").stdout
     domains = [cluster.domain(name) for name in names]
@@ -53,7 +53,7 @@ def test_six_in_one_command(cluster, template):
     gone(cluster, *names)
 
 
-def test_they_are_made_whoever_dies(cluster, template):
+def test_cloning_survives_client_agent_and_host_failure(cluster, template):
     """The program that asked, an agent at its work, then a host with all that it had in hand."""
     names = [f"app{i}" for i in range(1, 7)]
     cluster.put_file("hostB", "/run/gantry/fault", "volume.named=exit")
@@ -69,7 +69,7 @@ def test_they_are_made_whoever_dies(cluster, template):
     assert not [path.name for path in cluster.lab.store_path().iterdir() if path.name.startswith("app")]
 
 
-def test_an_image_becomes_a_template(cluster):
+def test_image_becomes_a_template(cluster):
     cluster.lab.exec("hostA", ["qemu-img", "create", "-q", "-f", "qcow2", "/run/image.qcow2", "16M"])
     cluster.ctl("template", "create", "blank", "--from", "/run/image.qcow2", "--pool", "vms", "memory=64", host="hostA")
     assert json.loads(cluster.ctl("template", "show", "blank", "-o", "json").stdout)["volumes"] == ["vms/blank"]
@@ -86,7 +86,7 @@ def test_an_image_becomes_a_template(cluster):
     cluster.ctl("vol", "delete", "vms/bare")
 
 
-def test_a_clone_is_cancelled_while_it_is_copied(cluster):
+def test_full_clone_can_be_cancelled_midway(cluster):
     cluster.ctl("vol", "create", "vms/large", "400M", "--format", "raw")
     with cluster.lab.store_path("large.raw").open("r+b") as file:
         for _ in range(400):
@@ -106,7 +106,7 @@ def test_a_clone_is_cancelled_while_it_is_copied(cluster):
     assert cluster.events("volume-cancelled"), "no copy was ended: all were made before"
 
 
-def test_whole_copies_need_room(cluster):
+def test_full_clones_require_free_space(cluster):
     """Nothing is written: a raw volume takes its room as its guest writes."""
     reports = lambda: [host for host in cluster.json("pool", "list")[0]["hosts"] if host["ok"]]  # noqa: E731
     wait_until("the hosts know the pool", lambda: len(reports()) == 3, 30)

@@ -60,7 +60,7 @@ def devices(cluster):
     wait_until("both are listed", lambda: cluster.ctl("device", "list").stdout.count(both) == 2, 30)
 
 
-def test_a_domain_runs_where_its_device_is_free(cluster):
+def test_domain_is_placed_on_host_with_free_passthrough_device(cluster):
     create(cluster, "one", "usbdev = [ 'dongle' ]", "--host", "hostB", "--no-ha")
     assert '"hostbus":1,"hostport":"2"' in sh(cluster, "hostB", "cat /var/log/gantry/qemu-one.log")
     assert sh(cluster, "hostB", "stat -c %u /dev/bus/usb/001/004") != "0"
@@ -83,7 +83,7 @@ def test_a_domain_runs_where_its_device_is_free(cluster):
     cluster.ctl("undefine", "one")
 
 
-def test_a_start_that_fails_gives_the_device_back(cluster):
+def test_failed_start_releases_passthrough_device(cluster):
     said = create(cluster, "gamer", "pci = [ '03:00.0' ]", "--host", "hostA", check=False).stderr
     assert "vfio-pci does not accept 0000:03:00.0" in said
     wait_given_back(cluster, "hostA")
@@ -92,7 +92,7 @@ def test_a_start_that_fails_gives_the_device_back(cluster):
     cluster.ctl("undefine", "gamer")
 
 
-def test_cluster_apply_has_the_devices(cluster):
+def test_cluster_apply_manages_device_mappings(cluster):
     text = cluster.ctl("cluster", "export").stdout
     assert DONGLE in text
     cluster.put_file("hostA", "/run/c.yaml", "devices:\n  dongle: usb:0529:0001,host=hostB\n  vgpu: mdev:nvidia-259\n")
@@ -101,7 +101,7 @@ def test_cluster_apply_has_the_devices(cluster):
     cluster.ctl("device", "add", "dongle", DONGLE, "--change")
 
 
-def test_a_domain_migrates_when_its_device_is_detached_and_fails_over_with_it(cluster):
+def test_domain_migrates_when_its_device_is_detached_and_fails_over_with_it(cluster):
     cluster.add_guest("linux", host="hostA", disk=False, more=["usbdev = [ 'dongle' ]"])
     cluster.ctl("usbdev-detach", "linux", "dongle")
     wait_given_back(cluster, "hostA")

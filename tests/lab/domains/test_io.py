@@ -65,7 +65,7 @@ def has_virtiofsd(cluster):
     return bool(re.search(r"^[^Z]\S*\s+virtiofsd", cluster.lab.exec("hostA", ["ps", "-eo", "stat,comm"]).stdout, re.M))
 
 
-def test_queues_and_limits_go_to_a_host_without_threads_and_back(cluster):
+def test_queues_and_io_limits_survive_migration_to_host_without_iothreads(cluster):
     disk = "disk = ['vms/fast,raw,xvda,rw,iops=20']"
     add_guest(cluster, "fast", "vcpus = 2", "gantry_io_threads = 1", disk, extra="gw.disk=none")
     queues = "ls /sys/class/net/eth0/queues /sys/block/vda/mq"
@@ -89,7 +89,7 @@ def test_queues_and_limits_go_to_a_host_without_threads_and_back(cluster):
     remove(cluster, "fast")
 
 
-def test_a_busy_guest_with_threads_is_changed_saved_and_never_copied(cluster):
+def test_busy_guest_with_iothreads_supports_hotplug_snapshot_and_save(cluster):
     cluster.ctl("vol", "create", "vms/more", "32M", "--format", "qcow2")
     add_guest(cluster, "busy", "vcpus = 2", "gantry_io_threads = 1", volume_format="qcow2", extra="gw.disk_ms=1")
     for _ in range(2):
@@ -122,7 +122,7 @@ def test_a_busy_guest_with_threads_is_changed_saved_and_never_copied(cluster):
     cluster.ctl("undefine", "busy")
 
 
-def test_a_burst_ends_and_an_edit_limits_at_once(cluster):
+def test_iops_burst_expires_and_edited_limit_applies_live(cluster):
     add_guest(cluster, "bursts", extra="gw.disk=none")
     cluster.ctl("block-limit", "bursts", "xvda", "iops=10", "iops-burst=200", "burst-seconds=3")
     assert 200 < load(cluster, "bursts", "read 4096 4 8000 /dev/vda")[0] < 3 * 200 + 10 * 30
@@ -177,7 +177,7 @@ def test_discards_and_zeroes_free_space_in_the_file(cluster, tmp_path, volume_fo
 # ---- shared folders
 
 
-def test_a_guest_shares_folders_and_stays_on_its_host(cluster):
+def test_virtiofs_share_works_and_blocks_migration(cluster):
     cluster.put_file("hostA", f"{SHARES}/docs/note", "from the host\n")
     shares = f"share = ['tag=data,path={SHARES}/data', 'tag=docs,path={SHARES}/docs,access=ro']"
     add_guest(cluster, "files", shares, disk=True)
@@ -195,7 +195,7 @@ def test_a_guest_shares_folders_and_stays_on_its_host(cluster):
     wait_until("virtiofsd has ended", lambda: not has_virtiofsd(cluster), 30)
 
 
-def test_a_share_outlives_the_agent_and_a_reboot_and_its_loss_is_reported(cluster):
+def test_virtiofs_share_survives_restarts_and_its_loss_is_reported(cluster):
     add_guest(cluster, "keeps", f"share = ['tag=data,path={SHARES}/data']", volume_format="qcow2")
     mount = "virtiofs-start; mount -t virtiofs data /tmp"
     shell(cluster, "keeps", f"{mount}; echo kept > /tmp/file")
@@ -211,7 +211,7 @@ def test_a_share_outlives_the_agent_and_a_reboot_and_its_loss_is_reported(cluste
     remove(cluster, "keeps")
 
 
-def test_a_host_shares_only_what_it_allows(cluster):
+def test_virtiofs_share_outside_allowed_paths_is_rejected(cluster):
     def start(path, host="hostA", more=()):
         lines = [f"share = ['tag=x,path={path}']", *more]
         config = cluster.guest_config("thief", "10.80.0.50", disk=False, bare=True, more=lines)

@@ -49,7 +49,7 @@ def pid_of(cluster, guest):
     return wait_until("its host has told its pid", lambda: cluster.domain(guest).get("report", {}).get("pid"), 30)
 
 
-def test_restart_keeps_the_qemu_and_its_place(cluster, guest):
+def test_reboot_keeps_qemu_process_and_host(cluster, guest):
     pid, first = pid_of(cluster, guest), boots(cluster, guest, 0)[-1]
     assert "has restarted" in cluster.ctl("reboot", guest, host=AWAY).stdout
     cluster.ctl("reboot", "-F", guest, host=AWAY)  # it boots, and does so again
@@ -59,7 +59,7 @@ def test_restart_keeps_the_qemu_and_its_place(cluster, guest):
     assert not cluster.events("domain-guest-restarted"), "it did not restart itself: it was restarted"
 
 
-def test_what_is_done_to_it_and_taken_from_it(cluster, guest):
+def test_sysrq_nmi_keys_and_dumps_work_on_running_domain(cluster, guest):
     cluster.ctl("sysrq", guest, "h", host=AWAY)
     cluster.ctl("trigger", guest, "nmi", host=AWAY)
     cluster.ctl("send-key", guest, "ctrl-alt-f1", "ret", host=AWAY)
@@ -100,7 +100,7 @@ def typed(cluster, guest, word):
         console.wait()
 
 
-def test_a_guest_that_restarts_itself_is_in_the_history(cluster, guest):
+def test_guest_initiated_reboot_is_logged_as_event(cluster, guest):
     told, old, since = cluster.events()[-1]["id"], boots(cluster, guest, 0)[-1], time.monotonic()
     with typed(cluster, guest, "reboot"):
         wait_boot(cluster, guest, old, since)
@@ -148,7 +148,7 @@ class Viewer:
             process.wait()
 
 
-def test_console_and_screen_go_along(cluster, guest):
+def test_console_and_vnc_sessions_survive_migration_and_failover(cluster, guest):
     """The viewer's connection is the same to the end: over a migration, and over the death of the host."""
     watcher = cluster.lab.spawn(
         AWAY,
@@ -174,7 +174,7 @@ def test_console_and_screen_go_along(cluster, guest):
         cluster.ctl("migrate", guest, HOME)
 
 
-def test_an_edit_waits_for_the_end_and_a_crash_leaves_a_core(cluster, guest):
+def test_edit_stays_pending_until_restart_and_crash_dumps_core(cluster, guest):
     assert (
         "at its next start: memory_bytes"
         in cluster.ctl("edit", guest, "memory=144", "on_crash=preserve", host=AWAY).stdout
@@ -204,7 +204,7 @@ def test_an_edit_waits_for_the_end_and_a_crash_leaves_a_core(cluster, guest):
     assert cluster.domain(guest)["state"] == "stopped"
 
 
-def test_a_new_rule_moves_one_of_two(cluster, guest):
+def test_new_anti_affinity_rule_migrates_one_domain(cluster, guest):
     """Nobody asks for the move; and the one that balancing shall leave alone stays."""
     cluster.ctl("start", guest, "--host", HOME, check=False)  # it may run there already
     cluster.add_guest("mate", host=HOME, memory=128, mb=8)
@@ -219,7 +219,7 @@ def test_a_new_rule_moves_one_of_two(cluster, guest):
     cluster.ctl("destroy", "mate", host=AWAY)
 
 
-def test_a_host_is_maintained(cluster, guest):
+def test_maintenance_drains_host_and_migrates_domains_back(cluster, guest):
     """The leader empties it, and brings back what has left it; the guest notices nothing."""
     cluster.ctl("start", guest, "--host", HOME, check=False)  # it may run there already
     assert cluster.lab.observer.wait_tick(cluster.guests[guest], since=time.monotonic(), timeout=30)
@@ -258,7 +258,7 @@ def add_step(cluster, host, text):
     cluster.lab.exec(host, ["install", "-D", "-m", "755", "/dev/stdin", path], input=f"#!/bin/sh\n{text}\n")
 
 
-def test_a_roll_of_the_whole_cluster(cluster, guest):
+def test_rolling_maintenance_keeps_guest_tcp_connection(cluster, guest):
     """Each host is maintained, and somebody who talks to the guest by TCP all the time notices nothing."""
     cluster.ctl("start", guest, "--host", HOME, check=False)  # it may run there already
     assert cluster.lab.observer.wait_tick(cluster.guests[guest], since=time.monotonic(), timeout=30)
@@ -296,7 +296,7 @@ def test_two_hosts_are_maintained_at_the_same_time(cluster, guest):
     assert set(boots(cluster, guest, time.monotonic() - 1)) <= {boot}
 
 
-def test_a_step_that_fails_pauses_the_roll(cluster, guest):
+def test_failed_step_pauses_rolling_maintenance(cluster, guest):
     add_step(cluster, "hostC", "echo no image for this board; exit 3")
     failed = cluster.ctl("cluster", "roll", "--hosts", "hostC", host=AWAY, check=False)
     assert failed.returncode == 1 and "failed with status 3: no image for this board" in failed.stderr, failed
@@ -306,7 +306,7 @@ def test_a_step_that_fails_pauses_the_roll(cluster, guest):
     assert cluster.host("hostC")["mode"] == "active"
 
 
-def test_a_roll_reboots_a_host(cluster, guest):
+def test_rolling_maintenance_reboots_host_without_fencing(cluster, guest):
     """It is away for a while, and nobody fences it for that. Hosts of the lab have no systemd: the power controller
     does it."""
     reboot = f"#!/bin/bash\nexec 3<>/dev/tcp/{HUB_ADDRESS}/{POWER_PORT}\necho $1 hostC >&3\nread -u 3\n"
@@ -321,7 +321,7 @@ def test_a_roll_reboots_a_host(cluster, guest):
     assert not cluster.events("host-fencing", began, host=AWAY)
 
 
-def test_a_host_is_emptied(cluster, guest):
+def test_drain_saves_unmigratable_domain_and_resumes_it_after_reboot(cluster, guest):
     """One that may not move is saved, and goes on from there when the host has lost its power and is back."""
     cluster.ctl("destroy", guest, check=False)
     cluster.ctl("edit", guest, "nomigrate=1", "memory=128")

@@ -67,9 +67,9 @@ def run_guest(initrd, said):
     raise AssertionError(f"the guest hangs after this output:\n{text}")
 
 
-def test_groups_and_nodes(tmp_path):
+def test_cgroup_and_numa_unit_tests_pass_in_guest_kernel(tmp_path):
     make_initramfs(tmp_path / "root", tmp_path / "initrd")
     said = run_guest(tmp_path / "initrd", tmp_path / "said")
     for test in TESTS:
         assert f"{test} ended with 0" in said, said
-    assert "not seen" not in said and "test_a_real_group" in said, said
+    assert "not seen" not in said and "test_limits_apply_in_real_cgroup" in said, said

@@ -31,7 +31,7 @@ def allowed(cluster, guest):
     ).stdout.strip()
 
 
-def test_a_pin_goes_with_the_domain(cluster, guest):
+def test_vcpu_pinning_survives_migration(cluster, guest):
     everywhere = wait_until("its vCPU is found", lambda: allowed(cluster, guest), 30)
     assert len(everywhere.split()) > 1, "this machine has one processor: nothing can be seen here"
     cluster.ctl("vcpu-pin", guest, "0", "1", host="hostB")
@@ -63,7 +63,7 @@ def test_a_pin_goes_with_the_domain(cluster, guest):
     cluster.ctl("vcpu-pin", guest, "all", "-", "all")
 
 
-def test_weight_and_cap(cluster, guest):
+def test_cpu_weight_and_cap_are_applied(cluster, guest):
     cluster.ctl("sched", guest, "--weight", "512", "--cap", "150")
     assert cluster.json("sched", "-d", guest) == [
         {"name": guest, "id": cluster.domain(guest)["id"], "weight": 512, "cap": 150}
@@ -97,7 +97,7 @@ def setting_of_machine(request):
 
 
 @pytest.mark.alone
-def test_qemu_with_a_user_of_its_own(cluster, guest, setting_of_machine):
+def test_unprivileged_qemu_migrates_and_survives_agent_restart(cluster, guest, setting_of_machine):
     """It arrives, is found again by a new agent, and leaves, writing to its disk all the while."""
     setting_of_machine(Path("/proc/sys/vm/unprivileged_userfaultfd"), 1)
     began = time.monotonic()
@@ -127,7 +127,7 @@ def test_qemu_with_a_user_of_its_own(cluster, guest, setting_of_machine):
     assert not cluster.lab.observer.faults(cluster.guests[guest], since=began)
 
 
-def test_qemu_stays_root_where_its_disk_needs_that(cluster):
+def test_qemu_stays_root_if_nfs_needs_privileged_port(cluster):
     """A server that wants ports below 1024 would not have it back after a break."""
     cluster.ctl("pool", "add", "low", f"nfs://{STORE}/low-ports")
     cluster.put_file(
@@ -154,7 +154,7 @@ def test_qemu_stays_root_where_its_disk_needs_that(cluster):
 
 
 @pytest.mark.alone
-def test_huge_pages(cluster, setting_of_machine):
+def test_huge_pages_work_or_are_rejected_with_reason(cluster, setting_of_machine):
     """With GANTRY_NEW_QEMU=PROGRAM, a QEMU from 9 on, a domain runs in them and moves; older ones cannot without KVM,
     and the answer says so."""
     new_qemu = os.environ.get("GANTRY_NEW_QEMU")
@@ -197,7 +197,7 @@ def test_huge_pages(cluster, setting_of_machine):
     cluster.ctl("undefine", "huge")
 
 
-def test_uefi_remembers(cluster):
+def test_uefi_variables_persist_across_restart_and_migration(cluster):
     """The firmware writes its variables at the first boot; they are there at the next one, on another host, and after
     a migration."""
     store = cluster.lab.store_path(uefi_guest.create(cluster, "efi1"))
@@ -212,7 +212,7 @@ def test_uefi_remembers(cluster):
     wait_until("the store has gone with the domain", lambda: not store.exists(), 30)
 
 
-def test_clone(cluster, guest):
+def test_clone_duplicates_disk_and_stays_stopped(cluster, guest):
     refused = cluster.ctl("clone", guest, "twin", check=False)
     assert_refused(refused, Status.CONSTRAINT, "stopped")
     cluster.ctl("destroy", guest, host="hostB")

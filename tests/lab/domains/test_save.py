@@ -41,7 +41,7 @@ def flip(path, offset):
         file.write(bytes([byte ^ 0x10]))
 
 
-def test_saved_here_restored_there(cluster, guest):
+def test_domain_saved_on_one_host_restores_on_another(cluster, guest):
     began = time.monotonic()
     task = cluster.json("save", guest)["task"]
     assert (task["state"], task["volume"]) == ("done", "vms/sleeper"), task
@@ -65,7 +65,7 @@ def test_saved_here_restored_there(cluster, guest):
     wait_until("the image is deleted", lambda: not files(cluster) and not cluster.json("image", "list"), 30)
 
 
-def test_an_image_is_used_once(cluster, guest):
+def test_restoring_saved_image_twice_requires_force(cluster, guest):
     began = time.monotonic()
     cluster.ctl("save", guest, "vms/once")
     cluster.ctl("restore", "vms/once", "--keep", "--paused")
@@ -88,7 +88,7 @@ def test_an_image_is_used_once(cluster, guest):
     wait_until("the image is deleted", lambda: not files(cluster), 30)
 
 
-def test_full_disk_leaves_the_domain_running(cluster, guest):
+def test_save_to_full_disk_leaves_domain_running(cluster, guest):
     home, began = cluster.domain(guest)["host"], time.monotonic()
     cluster.lab.exec(home, ["mkdir", "-p", "/run/small"])
     cluster.lab.exec(home, ["mount", "-t", "tmpfs", "-o", "size=8m", "none", "/run/small"])
@@ -103,7 +103,7 @@ def test_full_disk_leaves_the_domain_running(cluster, guest):
 
 
 @pytest.mark.parametrize("point", ["copy", "finish"])
-def test_agent_killed_during_the_save(cluster, guest, point):
+def test_guest_survives_agent_crash_during_save(cluster, guest, point):
     home, began = cluster.domain(guest)["host"], time.monotonic()
     cluster.put_file(home, FAULT, f"save.{point}=exit\n")
     done = cluster.ctl("save", guest, check=False)
@@ -114,7 +114,7 @@ def test_agent_killed_during_the_save(cluster, guest, point):
 
 
 @pytest.mark.parametrize("point", ["feed", "used"])
-def test_agent_killed_during_the_restore(cluster, guest, point):
+def test_guest_survives_agent_crash_during_restore(cluster, guest, point):
     home, began = cluster.domain(guest)["host"], time.monotonic()
     cluster.ctl("save", guest)
     cluster.put_file(home, FAULT, f"restore.{point}=exit\n")
@@ -123,7 +123,7 @@ def test_agent_killed_during_the_restore(cluster, guest, point):
     wait_until("the image is deleted", lambda: not files(cluster), 60)
 
 
-def test_host_killed_during_the_save(cluster, guest):
+def test_host_failure_during_save_leaves_no_partial_image(cluster, guest):
     home = cluster.domain(guest)["host"]
     cluster.put_file(home, FAULT, "save.copy=pause\n")
     asker = next(host for host in cluster.lab.hosts if host != home)
@@ -151,7 +151,7 @@ def test_host_killed_during_the_save(cluster, guest):
     assert checked.returncode == 0, checked.stdout + checked.stderr
 
 
-def test_stopped_domain_is_sent_elsewhere(cluster, guest):
+def test_stopped_domain_is_migrated_offline(cluster, guest):
     cluster.ctl("destroy", guest, check=False)
     alive = [host["name"] for host in cluster.lab.status()["hosts"] if host["power"] == "on"]
     last = cluster.domain(guest)["last_host"]

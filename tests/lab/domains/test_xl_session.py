@@ -31,7 +31,7 @@ def refused(cluster, status, words, *command):
     assert done.returncode == status and words in done.stderr, done
 
 
-def test_create_starts_it_again(cluster, config):
+def test_create_restarts_existing_domain_with_updated_config(cluster, config):
     """Where its disk is; with what the file says by now, and as the same machine."""
     quiet = cluster.ctl("create", "-p", "-q", config, host=HERE)
     first = cluster.domain("own", HERE)  # another host may know of it a moment later
@@ -60,7 +60,7 @@ def own(cluster, config):
         cluster.ctl("create", config, host=HERE)
 
 
-def test_a_file_that_cannot_be_written_harms_nobody(cluster, own):
+def test_unwritable_output_file_does_not_crash_agent(cluster, own):
     """The agent once ended whenever it was to clean up in a folder that is not there."""
     starts = agent_starts(cluster, HERE)
     why = f"on {HERE}, where the folder /nowhere cannot be used"
@@ -69,7 +69,7 @@ def test_a_file_that_cannot_be_written_harms_nobody(cluster, own):
     assert agent_starts(cluster, HERE) == starts and cluster.domain("own", HERE)["state"] == "running"
 
 
-def test_a_start_waits_for_room(cluster):
+def test_start_waits_for_free_space_in_pool(cluster):
     """In a full pool; the user is told what to do, and it goes on by itself."""
     cluster.lab.exec(HERE, ["sh", "-c", "mkdir /run/small && mount -t tmpfs -o size=4m none /run/small"])
     cluster.ctl("pool", "add", "small", "dir:/run/small", host=HERE)
@@ -96,7 +96,7 @@ def test_a_start_waits_for_room(cluster):
         cluster.ctl(*words)
 
 
-def test_a_mounted_disk_stays(cluster):
+def test_mounted_disk_is_not_detached(cluster):
     cluster.ctl("vol", "create", "vms/data", "16M", "--format", "raw")
     cluster.add_guest("mounts", host="hostA", memory=128, mb=4)
     wait_until(
@@ -114,7 +114,7 @@ def test_a_mounted_disk_stays(cluster):
     assert "vms/data" not in cluster.ctl("block-list", "mounts").stdout
 
 
-def test_shutdown_of_all(cluster, own):
+def test_shutdown_all_stops_every_domain(cluster, own):
     if not cluster.domain("mounts"):
         cluster.add_guest("mounts", host="hostA", disk=False, memory=128, mb=4)
     done = cluster.ctl("shutdown", "-a", "-w", host="hostA")
@@ -128,7 +128,7 @@ def test_shutdown_of_all(cluster, own):
     assert json.loads(said)["task_id"], said
 
 
-def test_an_old_file_is_told_what_is_different_here(cluster):
+def test_xl_config_gets_hints_about_differences_from_xen(cluster):
     """To xl a disk that says nothing is raw, and its bridge is there or the domain does not start."""
     cluster.ctl("vol", "create", "vms/old", "16M")
     cluster.put_file(
@@ -145,7 +145,7 @@ def test_an_old_file_is_told_what_is_different_here(cluster):
     cluster.ctl("destroy", "old")
 
 
-def test_what_programs_read(cluster):
+def test_machine_readable_output_matches_man_page(cluster):
     """clusterctl(8), OUTPUT FOR PROGRAMS; typed where the domain is not."""
     waited, at_once, guest_command = (
         {"task", "ended", "domain"},

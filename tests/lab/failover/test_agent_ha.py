@@ -44,7 +44,7 @@ def first_report(poke, n, test=lambda d: True):
     return None
 
 
-def test_ready_by_policy_and_hung_guests(box, poke):
+def test_agent_detects_guest_readiness_and_hangs(box, poke):
     nics = [{"mac": "00:16:3e:00:00:02", "model": "virtio"}]
     # The bridge is made with the first guest on it; the host gets an address there afterwards.
     policies = {
@@ -103,7 +103,7 @@ def test_ready_by_policy_and_hung_guests(box, poke):
     assert len(box.qemus()) == 1
 
 
-def test_a_migrated_guest_is_ready_at_once_and_watched_on():
+def test_migrated_guest_stays_ready_and_monitored():
     s, policy = linux(1), {"policy": {"ready_by": "agent", "hung_s": 5}}
     with Pair() as pair:
         a, b = pair.pokes["hostA"], pair.pokes["hostB"]
@@ -131,7 +131,7 @@ def test_a_migrated_guest_is_ready_at_once_and_watched_on():
         assert b.wait_domain(uuid_of(1), "crashed", 2)["hung"]
 
 
-def test_a_full_disk_pauses_the_guest_until_there_is_room(box, poke):
+def test_enospc_pauses_guest_until_space_is_freed(box, poke):
     box.run("mkdir", "/run/small")
     box.run("mount", "-t", "tmpfs", "-o", "size=4m", "none", "/run/small")
     poke.push(pools=[{"name": "small", "type": "dir", "target": "/run/small", "shared": True}])
@@ -176,7 +176,7 @@ class Fed:
             self.last = got[-1:]
 
 
-def test_the_watchdog_is_fed_with_a_quorum_only(box):
+def test_watchdog_is_fed_with_a_quorum_only(box):
     """And beside it, for the same 20 s: a host without one leaves a domain whose policy says so."""
     with Box("hostB") as guarded:
         guarded.configure(watchdog="/run/wd", watchdog_timeout_s=5)
@@ -238,7 +238,7 @@ def test_the_watchdog_is_fed_with_a_quorum_only(box):
         wait_until("the magic close", lambda: fed.last == b"V")
 
 
-def test_a_watchdog_that_cannot_be_had_is_named(box):
+def test_unusable_watchdog_device_is_reported(box):
     box.kill_agent()
     box.configure(watchdog="/run/plain-file")
     box.write("/run/plain-file", "")

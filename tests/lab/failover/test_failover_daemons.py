@@ -38,7 +38,7 @@ def nobody_is_fenced(cluster, homes):
     assert not offs and boots(cluster) == before, offs
 
 
-def test_killed_clusterds_and_agents_cost_no_domain(cluster, nobody_is_fenced):
+def test_domains_survive_killed_clusterd_and_agent(cluster, nobody_is_fenced):
     watch = Watch(cluster)
     for service in ("clusterd", "gantry-agent"):
         for host in ("hostA", "hostB"):
@@ -48,7 +48,7 @@ def test_killed_clusterds_and_agents_cost_no_domain(cluster, nobody_is_fenced):
     watch.check()
 
 
-def test_an_agent_a_clusterd_and_a_qemu_that_hang_cost_no_domain(cluster, nobody_is_fenced):
+def test_domains_survive_hung_agent_clusterd_and_qemu(cluster, nobody_is_fenced):
     """On three hosts at once, for 10 s. The daemons are ended by their watchdogs, before the self-fence that their
     silence brings about."""
     watch = Watch(cluster)
@@ -75,7 +75,7 @@ def test_an_agent_a_clusterd_and_a_qemu_that_hang_cost_no_domain(cluster, nobody
     cluster.ctl("unpause", "web1")
 
 
-def test_a_host_is_lost_while_the_leaders_clusterd_hangs(cluster):
+def test_failover_completes_despite_hung_leader(cluster):
     """Nobody leads until the watchdog has ended it; then the failover goes on."""
     hung = leader(cluster)
     lost = next(host for host in cluster.lab.hosts if host != hung)
@@ -104,7 +104,7 @@ class CrashLoop(threading.Thread):
                 self.kills += 1
 
 
-def test_a_clusterd_that_crashes_at_each_start_while_the_store_is_away_costs_no_domain(cluster, nobody_is_fenced):
+def test_domains_survive_clusterd_crash_loop_during_storage_outage(cluster, nobody_is_fenced):
     """For longer than the self-fence takes. Its host keeps its domain; nobody is fenced for a store."""
     watch = Watch(cluster)
     loop = CrashLoop(cluster.lab, "hostB")
@@ -123,14 +123,14 @@ def test_a_clusterd_that_crashes_at_each_start_while_the_store_is_away_costs_no_
     watch.check()
 
 
-def test_a_killed_qemu_is_started_again(cluster, nobody_is_fenced):
+def test_killed_qemu_is_started_again(cluster, nobody_is_fenced):
     watch = Watch(cluster)
     pid = qemus(cluster, "web2")["hostB"][0]
     cluster.lab.exec("hostB", ["kill", "-KILL", str(pid)])
     watch.check(started={"web2": 1}, on={"web2": "hostB"})
 
 
-def test_a_corosync_that_is_restarted_costs_nothing(cluster, nobody_is_fenced):
+def test_corosync_restart_causes_no_failover(cluster, nobody_is_fenced):
     """As by systemctl and package upgrades: the leader's, then another one's that takes a while to return."""
     watch = Watch(cluster)
     first = leader(cluster)
@@ -151,7 +151,7 @@ def rings(cluster):
     return cluster.lab.exec("hostA", ["corosync-quorumtool", "-s"]).stdout.split("Ring ID:")[1].split()[0]
 
 
-def test_a_corosync_that_stalls_costs_nothing(cluster, nobody_is_fenced):
+def test_brief_corosync_stall_causes_no_failover(cluster, nobody_is_fenced):
     """For less than it takes to miss a host: no new ring, or one of the same members. A migration of its host goes
     on."""
     watch, before = Watch(cluster), rings(cluster)
@@ -169,7 +169,7 @@ def test_a_corosync_that_stalls_costs_nothing(cluster, nobody_is_fenced):
     watch.check(on={"web2": "hostC"})
 
 
-def test_corosync_killed_alone_starts_its_domain_at_most_once(cluster):
+def test_killed_corosync_restarts_domain_at_most_once(cluster):
     """The others may fence the host before its corosync is back: they cannot know."""
     watch = Watch(cluster)
     cluster.lab.service("hostB", "kill", "corosync")
@@ -179,7 +179,7 @@ def test_corosync_killed_alone_starts_its_domain_at_most_once(cluster):
     watch.check(started={"web2": 1} if fenced else {}, not_on=["hostB"] if fenced else [])
 
 
-def test_a_guest_moves_away_from_a_host_whose_clock_is_ahead(cluster, nobody_is_fenced):
+def test_guest_migrates_from_host_with_clock_ahead(cluster, nobody_is_fenced):
     """By an hour, since after its QEMU was started there."""
     cluster.lab.clock("hostB", 0)
     for service in ("gantry-agent", "clusterd"):
@@ -194,7 +194,7 @@ def test_a_guest_moves_away_from_a_host_whose_clock_is_ahead(cluster, nobody_is_
     cluster.lab.clock("hostB", 0)
 
 
-def test_a_clock_set_back_an_hour_changes_nothing(cluster):
+def test_failover_works_after_leader_clock_jumps_back(cluster):
     """The leader's, while its daemons run; a failover works as ever."""
     host = leader(cluster)
     lost = next(other for other in cluster.lab.hosts if other != host)

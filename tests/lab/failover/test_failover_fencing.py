@@ -38,7 +38,7 @@ def not_started(cluster, watch, deadline):
         time.sleep(0.5)
 
 
-def test_the_second_level_works_slowly_where_the_first_fails(cluster):
+def test_fencing_falls_back_to_slow_second_level(cluster):
     cluster.ctl("fence", "set", LOST, *BROKEN, "+", *GOOD)
     cluster.lab.power("delay 2")  # each of off and status
     try:
@@ -76,7 +76,7 @@ def watched(cluster):
     settings.write_text(text)
 
 
-def test_a_frozen_host_is_dead_before_its_domain_runs_elsewhere(cluster, watched):
+def test_frozen_host_is_reset_by_watchdog_before_failover(cluster, watched):
     """Its fence device fails; what it would write when it wakes up it cannot: its watchdog has reset it. Only then
     somebody vouches for it."""
     watch = Watch(cluster)
@@ -90,7 +90,7 @@ def test_a_frozen_host_is_dead_before_its_domain_runs_elsewhere(cluster, watched
     watch.check(started={"web2": 1}, not_on=[LOST])
 
 
-def test_a_device_that_lies_makes_no_second_writer(cluster):
+def test_false_fence_success_causes_no_second_disk_writer(cluster):
     """'Off', it says of a host that only the others do not hear: it still reaches the store."""
     watch = Watch(cluster)
     cluster.lab.power("lie on")

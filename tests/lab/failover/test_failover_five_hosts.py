@@ -18,7 +18,7 @@ def cluster():
 
 
 @pytest.mark.parametrize("seconds", (0.3, 1.6))
-def test_a_corosync_that_is_restarted_just_after_a_hosts_loss_costs_nothing(cluster, seconds):
+def test_corosync_restart_right_after_host_failure_causes_no_extra_fencing(cluster, seconds):
     whole_again(cluster)
     at_home(cluster, HOMES)
     watch = Watch(cluster)

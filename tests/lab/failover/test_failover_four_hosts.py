@@ -66,7 +66,7 @@ def one_half_goes_on(cluster, watch):
     part(cluster, "del")
 
 
-def test_two_and_two_without_a_device_start_nothing(cluster):
+def test_even_split_without_qdevice_starts_nothing(cluster):
     """Neither half may go on: each ends its domains in time, as it cannot know of the other. United, they run once
     more."""
     watch = Watch(cluster)
@@ -88,12 +88,12 @@ def test_two_and_two_without_a_device_start_nothing(cluster):
     assert {host: power(cluster, host) for host in cluster.lab.hosts} == dict.fromkeys(cluster.lab.hosts, "on")
 
 
-def test_two_and_two_with_a_device(cluster, device):
+def test_even_split_with_qdevice_keeps_one_half_running(cluster, device):
     device.attend()
     one_half_goes_on(cluster, Watch(cluster))
 
 
-def test_the_new_host_loses_power_during_the_failover(cluster, device):
+def test_failover_survives_power_loss_of_its_destination(cluster, device):
     """Half of the hosts and the device are left, both lost ones are proven dead: the domain runs on a third."""
     device.attend()
     watch = Watch(cluster)

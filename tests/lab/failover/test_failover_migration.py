@@ -30,7 +30,7 @@ def home(cluster):
 
 
 @pytest.mark.parametrize("stage", STAGES)
-def test_the_source_loses_power(cluster, stage):
+def test_source_power_loss_before_migration_commit_restarts_domain_once(cluster, stage):
     """Before COMMIT the domain is lost with it, and started once elsewhere."""
     watch = Watch(cluster)
     arm(cluster, SOURCE, f"migrate.source.{stage}", "pause")
@@ -42,7 +42,7 @@ def test_the_source_loses_power(cluster, stage):
     watch.check(started={"web1": 1}, not_on=[SOURCE])
 
 
-def test_the_source_loses_power_when_all_is_copied(cluster):
+def test_migration_completes_if_source_loses_power_after_transfer(cluster):
     """COMMIT needs nothing of it any more: the guest goes on and was not started."""
     watch = Watch(cluster)
     arm(cluster, SOURCE, "migrate.source.commitment", "pause")

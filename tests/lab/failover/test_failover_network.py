@@ -25,7 +25,7 @@ def homes(cluster):
 
 
 @pytest.mark.parametrize("host, direction", [("hostA", "both"), ("hostB", "out"), ("hostC", "in")])
-def test_a_host_alone_is_fenced_and_its_domain_runs_once(cluster, host, direction):
+def test_isolated_host_is_fenced_and_its_domain_restarts_once(cluster, host, direction):
     """Also if it hears and is not heard, or is heard and does not hear: a ring needs both."""
     watch = Watch(cluster)
     before = boots(cluster)
@@ -37,7 +37,7 @@ def test_a_host_alone_is_fenced_and_its_domain_runs_once(cluster, host, directio
     assert boots(cluster) == before, "of the rest nobody was fenced"
 
 
-def test_a_host_alone_that_cannot_be_fenced_ends_its_domain_by_itself(cluster):
+def test_isolated_host_self_fences_when_fence_device_fails(cluster):
     """Nothing is started without a proof; the cable back, the domain runs again."""
     watch = Watch(cluster)
     cluster.lab.power("fail on")
@@ -65,7 +65,7 @@ def test_a_host_alone_that_cannot_be_fenced_ends_its_domain_by_itself(cluster):
     assert power(cluster, "hostA") == "on"
 
 
-def test_a_flapping_link_starts_no_domain_twice(cluster):
+def test_flapping_link_starts_no_domain_twice(cluster):
     watch = Watch(cluster)
     deadline = time.monotonic() + 10
     while time.monotonic() < deadline:

@@ -75,7 +75,7 @@ def settings(cluster, host, **values):
     return before
 
 
-def test_whatif_and_verify_tell_what_would_be(cluster):
+def test_whatif_and_verify_predict_failover(cluster):
     plan = json_of(cluster, "whatif", "fail", "hostC")
     assert [(move["domain"], move["from"]) for move in plan["moves"]] == [("web3", "hostC")] and plan["moves"][0][
         "to"
@@ -93,7 +93,7 @@ def test_whatif_and_verify_tell_what_would_be(cluster):
     assert "a test" in status and "web1" in status, status
 
 
-def test_each_fence_device_is_tried(cluster):
+def test_fence_test_checks_each_device(cluster):
     done = ctl(cluster, "fence", "test", "hostC")
     assert "fence_lab" in done.stdout and "on" in done.stdout, done.stdout
     refused = cluster.ctl("fence", "test", "hostC", "--really", "--yes", host="hostA", check=False)
@@ -103,7 +103,7 @@ def test_each_fence_device_is_tried(cluster):
     assert failed.returncode == 1, failed.stdout
 
 
-def test_what_comes_later_waits_for_what_is_ready(cluster):
+def test_ha_start_order_waits_for_readiness(cluster):
     """web2 and web3 lose their host; web3 (order 2) is placed only when web2's guest agent has answered."""
     ctl(cluster, "migrate", "web2", "hostC")
     ctl(cluster, "ha", "set", "web2", "--order", "1", "--ready", "agent", "--delay", "1")
@@ -118,7 +118,7 @@ def test_what_comes_later_waits_for_what_is_ready(cluster):
     assert ("domain web3", "domain-waiting") in events
 
 
-def test_a_domain_gives_way_and_comes_back(cluster):
+def test_preemptible_domain_is_stopped_for_higher_priority_and_restarts_later(cluster):
     """Room for one on what is left: the one of the higher priority has it; the other one runs again when there is
     room."""
     before = {host: settings(cluster, host, memory_mib=200) for host in ("hostA", "hostB")}
@@ -150,7 +150,7 @@ def test_a_domain_gives_way_and_comes_back(cluster):
     watch.check(started={"web1": 1, "web3": 1})
 
 
-def test_a_host_that_dies_in_a_roll_is_failed_over_and_the_roll_waits(cluster):
+def test_host_failure_pauses_rolling_maintenance_and_fails_over(cluster):
     """hostA is empty and its step runs when hostC loses its power: what ran there goes on, but not on hostA."""
     step = "#!/bin/sh\ni=0; while [ ! -e /run/go-on ] && [ $((i+=1)) -lt 600 ]; do sleep 0.1; done\n"
     path = "/etc/gantry/maintenance.d/10-wait"
@@ -173,7 +173,7 @@ def test_a_host_that_dies_in_a_roll_is_failed_over_and_the_roll_waits(cluster):
     watch.check(started=dict.fromkeys(lost, 1), on=at_home, seen_from="hostB")
 
 
-def test_nothing_happens_while_it_is_disarmed(cluster):
+def test_disarmed_ha_does_no_failover(cluster):
     ctl(cluster, "ha", "disarm", "--for", "10m", "--reason", "a switch is replaced")
     watch = begin(cluster)
     cluster.lab.kill("hostC")
@@ -185,7 +185,7 @@ def test_nothing_happens_while_it_is_disarmed(cluster):
     watch.check(started={"web3": 1}, not_on=["hostC"], seen_from="hostA")
 
 
-def test_a_host_is_fenced_by_hand(cluster):
+def test_host_is_fenced_manually(cluster):
     refused = ctl(cluster, "fence", "run", "hostC", check=False)
     assert refused.returncode != 0 and "--yes" in refused.stderr, refused.stderr
     watch = begin(cluster)
@@ -195,7 +195,7 @@ def test_a_host_is_fenced_by_hand(cluster):
     assert "it smells" in cluster.ctl("fence", "history", "hostC", host="hostA").stdout
 
 
-def test_a_host_that_lost_the_pool_loses_the_domains_that_use_it(cluster):
+def test_domains_fail_over_from_host_that_lost_their_pool(cluster):
     watch = begin(cluster)
     for chain in ("input", "output"):
         side = "saddr" if chain == "input" else "daddr"
@@ -217,7 +217,7 @@ def test_a_host_that_lost_the_pool_loses_the_domains_that_use_it(cluster):
     wait_until("hostC has it again", lambda: not cluster.host("hostC").get("lost_pools"), 40)
 
 
-def test_a_hung_guest_is_restarted_where_it_was(cluster):
+def test_hung_guest_is_restarted_on_same_host(cluster):
     wait_until(
         "its guest agent is heard: one that never was does not hang",
         lambda: "web2: its guest agent answers"
@@ -233,7 +233,7 @@ def test_a_hung_guest_is_restarted_where_it_was(cluster):
     assert "domain-restarting" in kinds(cluster, watch, "domain web2")
 
 
-def test_time_proves_a_host_with_a_watchdog_dead(cluster):
+def test_watchdog_timeout_confirms_fencing(cluster):
     """Nothing can switch hostC off, and nobody hears it: its watchdog must have reset it by then."""
     before = settings(cluster, "hostC", watchdog="/run/lab/watchdog")
     wait_until("its watchdog is known", lambda: cluster.host("hostC").get("watchdog"), 60)
@@ -258,7 +258,7 @@ def test_time_proves_a_host_with_a_watchdog_dead(cluster):
         cluster.ctl("fence", "set", "hostC", "fence_lab", f"ip={STORE}", "ipport=6230", "plug=hostC", host="hostA")
 
 
-def test_a_domain_that_hosts_die_of_is_quarantined(cluster):
+def test_domain_that_keeps_crashing_hosts_is_quarantined(cluster):
     ctl(cluster, "shutdown", "web3")
     ctl(cluster, "start", "web3", "--host", "hostC")
     for victim in ("hostC", "hostA", "hostB"):

@@ -32,7 +32,7 @@ def state(cluster, host):
     return cluster.ctl("cluster", "status", host=host, check=False).stdout
 
 
-def test_a_member_loses_power(cluster):
+def test_member_power_loss_fails_over_its_domain(cluster):
     victim = next(host for host in cluster.lab.hosts if host != leader(cluster))
     guest = next(name for name, home in HOMES.items() if home == victim)
     watch = Watch(cluster)
@@ -42,7 +42,7 @@ def test_a_member_loses_power(cluster):
     assert "host-dead" in [event["kind"] for event in cluster.events()]
 
 
-def test_the_leaders_host_fails_three_times_in_a_row(cluster):
+def test_failover_survives_three_leader_failures_in_a_row(cluster):
     victim = leader(cluster)
     guest = next(name for name, home in HOMES.items() if home == victim)
     for _ in range(3):
@@ -75,7 +75,7 @@ def test_two_of_three_lose_power_and_nothing_starts_without_quorum(cluster):
     watch.check(started={"web1": 1, "web2": 1}, seen_from="hostC")
 
 
-def test_all_lose_power_and_start_in_another_order(cluster):
+def test_cluster_recovers_from_total_power_loss_in_different_boot_order(cluster):
     watch = Watch(cluster)
     cluster.lab.kill(*cluster.lab.hosts)
     for host in ("hostC", "hostA", "hostB"):
@@ -87,7 +87,7 @@ def test_all_lose_power_and_start_in_another_order(cluster):
     watch.check(started=dict.fromkeys(HOMES, 1))
 
 
-def test_a_cold_start_with_one_host_missing(cluster):
+def test_cold_start_fences_missing_host_after_grace_period(cluster):
     """It may yet come, so it is given time to boot; then it is proven dead, and its domains run elsewhere."""
     watch = Watch(cluster)
     cluster.lab.kill(*cluster.lab.hosts)
@@ -104,7 +104,7 @@ def test_a_cold_start_with_one_host_missing(cluster):
     assert offs and offs[0] > 20, f"hostB was fenced after {offs} s: it had no time to boot"
 
 
-def test_two_of_three_are_gone_for_good(cluster):
+def test_last_host_is_recovered_manually_after_permanent_quorum_loss(cluster):
     """The last one here: a person lets hostA go on alone. hostB returns with its old log, takes no part, and joins
     anew."""
     watch = Watch(cluster)

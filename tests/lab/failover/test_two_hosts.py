@@ -93,7 +93,7 @@ def runs_alone(cluster, host, lost_at):
 
 
 @pytest.mark.parametrize("which", ["leader", "other", "next-leader"])
-def test_one_loses_its_power_and_the_other_goes_on(cluster, which):
+def test_two_node_cluster_survives_power_loss_of_either_host(cluster, which):
     """Of the lower and the higher node id, leading or not: who survives leads from then on."""
     lost = other(leader(cluster)) if which == "other" else leader(cluster)
     left = other(lost)
@@ -121,7 +121,7 @@ def test_one_loses_its_power_and_the_other_goes_on(cluster, which):
         move_to(cluster, host)
 
 
-def test_a_clusterd_that_is_away_is_not_the_loss_of_its_host(cluster):
+def test_stopped_clusterd_does_not_get_its_host_fenced(cluster):
     """One voter of two is missing, but its corosync is in the ring: nobody is fenced."""
     move_to(cluster, "hostB")
     boots = {h["name"]: h["boots"] for h in cluster.lab.status()["hosts"]}
@@ -207,7 +207,7 @@ def unite(cluster, host):
 
 
 @pytest.mark.parametrize("cut", ["hostA", "hostB", "between", "slowly"])
-def test_of_two_halves_one_survives(cluster, cut):
+def test_two_node_split_leaves_exactly_one_survivor(cluster, cut):
     """Exactly one, and nothing that was acknowledged is lost."""
     move_to(cluster, "hostA" if cut == "hostA" else "hostB")
     writers = [Writer(cluster, host) for host in cluster.lab.hosts]
@@ -230,7 +230,7 @@ def test_of_two_halves_one_survives(cluster, cut):
         cluster.ctl("pool", "delete", name)
 
 
-def test_one_that_wakes_alone_waits_for_a_person(cluster):
+def test_host_booting_alone_waits_for_administrator(cluster):
     """All power is lost, one host comes back: it may have slept through what the other did, and says so."""
     cluster.ctl("pool", "add", "before-dark", "dir:/srv")
     cluster.lab.kill(*cluster.lab.hosts)
@@ -259,7 +259,7 @@ def test_one_that_wakes_alone_waits_for_a_person(cluster):
     assert cluster.domain(GUEST)["host"] == "hostB"
 
 
-def test_without_a_proof_nobody_goes_on(cluster):
+def test_two_node_cluster_blocks_without_fence_confirmation(cluster):
     move_to(cluster, "hostB")
     cluster.lab.power("fail on")
     cluster.lab.kill("hostB")
@@ -361,7 +361,7 @@ def device(cluster):
 
 
 @pytest.mark.parametrize("cut", ["hostA", "between"])
-def test_the_half_with_the_devices_vote_survives(cluster, device, cut):
+def test_partition_with_qdevice_vote_survives(cluster, device, cut):
     """Cut off from all, the lower node id does not win; with both in reach the device chooses (the lower one, if it
     hears both in time)."""
     device.attend()
@@ -374,7 +374,7 @@ def test_the_half_with_the_devices_vote_survives(cluster, device, cut):
     assert status(cluster, left)["log_state"] == "normal", "the device's vote is no host that is unknown"
 
 
-def test_without_the_devices_vote_nobody_goes_on(cluster, device):
+def test_no_partition_continues_without_qdevice_vote(cluster, device):
     device.attend()
     move_to(cluster, "hostB")
     device.stop_serving()

@@ -52,7 +52,7 @@ def guest(cluster):
     return "web1"
 
 
-def test_the_disc_goes_where_the_domain_goes(cluster, guest):
+def test_cloud_init_drive_follows_domain_across_hosts(cluster, guest):
     files, digest = disc(cluster, guest)
     uuid = cluster.domain(guest)["spec"]["uuid"]
     assert json.loads(files["meta-data"]) == {"instance-id": uuid, "local-hostname": "web1", "public-keys": [KEY]}
@@ -69,7 +69,7 @@ def test_the_disc_goes_where_the_domain_goes(cluster, guest):
     assert disc(cluster, guest)[1] == digest
 
 
-def test_only_who_asks_for_it_sees_what_is_secret(cluster, guest):
+def test_cloud_init_secrets_are_shown_only_on_request(cluster, guest):
     for command in (["list", "--long"], ["show", guest, "-o", "json"], ["events"], ["cluster", "export"]):
         shown = cluster.ctl(*command).stdout
         assert guest in shown or command[0] == "cluster"
@@ -81,7 +81,7 @@ def test_only_who_asks_for_it_sees_what_is_secret(cluster, guest):
         assert not logs.stdout, logs.stdout
 
 
-def test_a_change_makes_another_instance_at_the_next_start(cluster, guest):
+def test_cloud_init_change_renews_instance_id_at_next_start(cluster, guest):
     uuid = cluster.domain(guest)["spec"]["uuid"]
     cluster.put_file("hostA", "/run/bad", "#cloud-config\npackages: [nginx\nruncmd: []\n")
     refused = cluster.ctl("cloud-init", guest, "--user-data", "/run/bad", host="hostA", check=False)
@@ -120,7 +120,7 @@ def base(tmp_path_factory):
     return cloud_guest.image(tmp_path_factory.mktemp("debian"))
 
 
-def test_debian_is_reached_by_its_own_key_and_name(cluster, base, tmp_path):
+def test_cloud_init_sets_ssh_key_and_hostname_in_debian(cluster, base, tmp_path):
     """Two machines of one image, and a third with the disk of the first: each has its own name, users, host keys and
     machine-id."""
     keys = {name: cloud_guest.new_key(tmp_path / name) for name in ("deb1", "deb2", "deb3")}
@@ -151,7 +151,7 @@ def test_debian_is_reached_by_its_own_key_and_name(cluster, base, tmp_path):
     cluster.ctl("destroy", "deb2", "deb3")
 
 
-def test_debian_asks_for_its_address(cluster, base, tmp_path):
+def test_debian_gets_its_assigned_address_by_dhcp(cluster, base, tmp_path):
     """In a network of the cluster: what cloud-init leaves to DHCP is the address that the cluster has for the card."""
     disk = cloud_guest.overlay(base, base.with_name("asks.qcow2"))
     key = cloud_guest.new_key(tmp_path / "key")
@@ -164,7 +164,7 @@ def test_debian_asks_for_its_address(cluster, base, tmp_path):
     cluster.ctl("destroy", "asks")
 
 
-def test_twenty_clones_of_a_debian_are_twenty_machines(cluster, base, tmp_path):
+def test_twenty_debian_clones_get_distinct_identities(cluster, base, tmp_path):
     """From one image, by one command: all start, each with its own name and address on its disc. Only the first and
     the last boot to the end, because each boot takes the emulator two minutes."""
     key = cloud_guest.new_key(tmp_path / "key")

@@ -87,7 +87,7 @@ def helpers(cluster, host):
     return cluster.lab.exec(host, ["pgrep", "-r", "R,S,D", "-x", "swtpm|gantry-firmware"], check=False).stdout.split()
 
 
-def test_the_tpm_stays_the_same_from_host_to_host_and_is_encrypted(cluster):
+def test_tpm_state_is_encrypted_and_persists_across_hosts(cluster):
     create(cluster, "win", "vcpus=2", "maxvcpus=4")
     wait_written(cluster, "win")
     cluster.ctl("pause", "win")
@@ -110,7 +110,7 @@ def test_the_tpm_stays_the_same_from_host_to_host_and_is_encrypted(cluster):
     assert identity(path, key) == first
 
 
-def test_a_revert_brings_back_the_variables_and_the_tpm(cluster):
+def test_snapshot_revert_restores_uefi_variables_and_tpm(cluster):
     create(cluster, "back")
     path = store(cluster, "back")
     wait_written(cluster, "back")
@@ -127,12 +127,12 @@ def test_a_revert_brings_back_the_variables_and_the_tpm(cluster):
     wait_until("the store and its copy are deleted", lambda: not list(path.parent.glob(f"{path.stem}*.uefi")), 60)
 
 
-def test_a_domain_without_a_volume_gets_no_tpm(cluster):
+def test_domain_without_a_volume_gets_no_tpm(cluster):
     refused = create(cluster, "nowhere", "disk=[]", check=False)
     assert_refused(refused, Status.CONSTRAINT, "'nowhere'", "tpm = 0")
 
 
-def test_an_older_domain_gets_the_keys_and_a_tpm(cluster):
+def test_existing_domain_gains_secure_boot_keys_and_tpm(cluster):
     of_2011 = "gantry_uefi_vars=/usr/share/OVMF/OVMF_VARS_4M.ms.fd"
     create(cluster, "old", "os=other", "type=hvm", "firmware=uefi", of_2011)
     path = store(cluster, "old")
@@ -154,7 +154,7 @@ def test_an_older_domain_gets_the_keys_and_a_tpm(cluster):
     cluster.ctl("destroy", "old")
 
 
-def test_a_saved_image_has_no_key_and_outlives_its_domain(cluster):
+def test_saved_image_omits_tpm_key_and_outlives_domain(cluster):
     create(cluster, "saved")
     wait_written(cluster, "saved")
     key = key_of(cluster, "saved")
@@ -168,7 +168,7 @@ def test_a_saved_image_has_no_key_and_outlives_its_domain(cluster):
     cluster.ctl("destroy", "saved")
 
 
-def test_the_tpm_follows_its_volume_to_another_pool(cluster):
+def test_tpm_follows_its_volume_to_another_pool(cluster):
     create(cluster, "moves")
     wait_written(cluster, "moves")
     key, old = key_of(cluster, "moves"), store(cluster, "moves")
@@ -190,7 +190,7 @@ def test_the_tpm_follows_its_volume_to_another_pool(cluster):
     assert identity(old, key) == first
 
 
-def test_a_backup_begins_again_if_the_store_changes_and_is_restored_over_the_api(cluster):
+def test_backup_restarts_if_firmware_state_changes_and_restores_via_api(cluster):
     cluster.lab.store_path("backup").mkdir()
     cluster.ctl("repo", "add", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/run/nas.key")
     create(cluster, "kept")
@@ -222,7 +222,7 @@ def test_a_backup_begins_again_if_the_store_changes_and_is_restored_over_the_api
     cluster.ctl("destroy", "kept")
 
 
-def test_plugged_vcpus_are_those_that_the_next_host_creates(cluster):
+def test_hotplugged_vcpu_topology_matches_on_migration_destination(cluster):
     """A migration fails if the two QEMUs do not have the same sockets, cores and threads filled."""
     address = cluster.add_guest("cores", host="hostA", mb=8, more=["maxvcpus = 8", "sockets = 2", "threads = 2"])
     cluster.ctl("vcpu-set", "cores", "5", timeout=300)
@@ -233,7 +233,7 @@ def test_plugged_vcpus_are_those_that_the_next_host_creates(cluster):
     cluster.ctl("destroy", "cores")
 
 
-def test_an_emulated_guest_with_secure_boot_gets_no_vcpu_while_it_runs(cluster):
+def test_vcpu_hotplug_is_rejected_with_tcg_and_secure_boot(cluster):
     create(cluster, "fixed", "maxvcpus=2", "gantry_accel=tcg")
     refused = cluster.ctl("vcpu-set", "fixed", "2", check=False)
     assert refused.returncode != 0 and "with Secure Boot" in refused.stderr, refused.stderr

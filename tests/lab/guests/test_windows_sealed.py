@@ -57,25 +57,25 @@ def now(cluster):
     return at_boot(cluster)
 
 
-def test_the_guest_has_secure_boot_with_the_keys_of_both_years(cluster):
+def test_secure_boot_has_old_and_new_microsoft_keys(cluster):
     assert ask(cluster, "mokutil --sb-state", "SecureBoot") == "SecureBoot enabled"
     names = ask(cluster, "echo KEYS $( (mokutil --db; mokutil --kek) | sed -n 's/.*Subject:.*CN=//p')", "KEYS Mic")
     for name in ("Production PCA 2011", "Windows UEFI CA 2023", "KEK CA 2011", "KEK 2K CA 2023"):
         assert name in names
 
 
-def test_it_opens_after_a_migration(cluster):
+def test_tpm_sealed_disk_unlocks_after_migration(cluster):
     cluster.ctl("migrate", "win", "hostB", timeout=300)
     assert now(cluster) == "DISK open first"
 
 
-def test_it_opens_after_a_save_and_a_restore(cluster):
+def test_tpm_sealed_disk_unlocks_after_save_and_restore(cluster):
     cluster.ctl("save", "win", timeout=300)
     cluster.ctl("restore", "win", "--host", "hostC", timeout=300)
     assert now(cluster) == "DISK open first"
 
 
-def test_it_opens_after_an_upgrade(cluster):
+def test_tpm_sealed_disk_unlocks_after_upgrade(cluster):
     """The daemons begin anew, as a package has them do. There is no earlier release with a TPM to begin from."""
     for host in cluster.hosts:
         cluster.lab.install(host, cluster.lab.build)
@@ -86,7 +86,7 @@ def test_it_opens_after_an_upgrade(cluster):
     assert now(cluster) == "DISK open first"
 
 
-def test_it_opens_after_a_failover_with_what_the_tpm_wrote_while_no_agent_ran(cluster):
+def test_tpm_state_written_during_agent_downtime_survives_failover(cluster):
     """A cleared TPM has a new seed: the disk opens only with the very last state."""
     ask(cluster, "(sleep 8; clear_tpm && seal first | sed s/PUT/LATER/) & echo BEGUN $?", "BEGUN 0")
     cluster.lab.service("hostC", "stop", "gantry-agent")
@@ -101,7 +101,7 @@ def test_it_opens_after_a_failover_with_what_the_tpm_wrote_while_no_agent_ran(cl
 
 
 @pytest.mark.parametrize("how", [["--memory"], []], ids=["memory", "disks"])
-def test_it_opens_after_a_revert_although_the_tpm_was_cleared(cluster, how):
+def test_tpm_sealed_disk_unlocks_after_reverting_cleared_tpm(cluster, how):
     cluster.ctl("snapshot", "create", "win", "before", *how, timeout=300)
     ask(cluster, f"clear_tpm | sed s/CLEARED/CLEARED{len(how)}/", f"CLEARED{len(how)} 0")
     assert now(cluster) == "DISK locked"
@@ -110,7 +110,7 @@ def test_it_opens_after_a_revert_although_the_tpm_was_cleared(cluster, how):
     cluster.ctl("snapshot", "delete", "win", "before", timeout=300)
 
 
-def test_it_opens_after_a_backup_is_restored(cluster):
+def test_tpm_sealed_disk_unlocks_after_backup_restore(cluster):
     cluster.lab.store_path("backup").mkdir()
     cluster.ctl("repo", "add", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/run/nas.key")
     cluster.ctl("backup", "create", "win", timeout=300)
@@ -121,7 +121,7 @@ def test_it_opens_after_a_backup_is_restored(cluster):
     cluster.ctl("destroy", "restored")
 
 
-def test_it_does_not_open_on_a_clone(cluster):
+def test_tpm_sealed_disk_stays_locked_on_clone(cluster):
     cluster.ctl("clone", "win", "twin", timeout=300)
     assert at_boot(cluster, "twin") == "DISK locked"
     assert ask(cluster, "echo $(mokutil --sb-state) $(cryptsetup luksDump /dev/vdb | grep -c systemd-tpm2)",

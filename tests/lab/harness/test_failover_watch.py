@@ -49,7 +49,7 @@ FAILOVER = [*(tick(2 + n / 100, OLD, n) for n in range(10)), *(tick(5 + n / 100,
         ([tick(6, NEW, 3)], 1, False, "seq=3"),
     ],
 )
-def test_ticks(tmp_path, more, started, overlap, says):
+def test_failover_checker_validates_guest_heartbeats(tmp_path, more, started, overlap, says):
     made = watch(tmp_path, FAILOVER + more)
     if says is None:
         return made.check_ticks("web1", NEW, started, overlap)
@@ -80,7 +80,7 @@ def write_volume(path, boots, forget=None):
         ([OLD, NEW, NEW, NEW], 2, "record 2: the chain is broken"),
     ],
 )
-def test_volume(tmp_path, boots, forget, says):
+def test_failover_checker_validates_volume_contents(tmp_path, boots, forget, says):
     write_volume(tmp_path / "web1.raw", boots, forget)
     if says is None:
         return watch(tmp_path).check_volume("web1", NEW)

@@ -85,13 +85,13 @@ def whole_again(request):
     wait_until("the cluster is whole again", lambda: all(members(lab, host) == set(lab.hosts) for host in lab.hosts))
 
 
-def test_second_up_of_a_name_is_refused(lab):
+def test_duplicate_lab_name_is_rejected(lab):
     with pytest.raises(LabError, match="up already"):
         Lab(NAME).up()
     assert lab.is_up()
 
 
-def test_hosts_are_apart(lab):
+def test_lab_hosts_are_isolated_from_each_other(lab):
     assert lab.exec("hostB", ["hostname"]).stdout == "hostB\n"
     paths = (f"/run/{NAME}.only-here", f"/dev/shm/{NAME}.only-here")
     lab.exec("hostA", ["touch", *paths])
@@ -105,7 +105,7 @@ def test_hosts_are_apart(lab):
 
 
 @pytest.mark.alone
-def test_exec_is_fast_and_bounded(lab):
+def test_lab_exec_is_fast_and_times_out(lab):
     took = []
     for _ in range(10):
         started = time.monotonic()
@@ -119,7 +119,7 @@ def test_exec_is_fast_and_bounded(lab):
     )
 
 
-def test_kill_is_a_power_loss(lab):
+def test_lab_host_kill_acts_as_power_loss(lab):
     lab.exec("hostB", ["sh", "-c", "echo kept > /var/lib/gantry/disk; echo lost > /run/memory"])
     orphan = lab.spawn("hostB", ["sleep", "600"])
     lab.kill("hostB")
@@ -132,7 +132,7 @@ def test_kill_is_a_power_loss(lab):
     assert lab.exec("hostB", ["test", "-e", "/run/memory"], check=False).returncode == 1
 
 
-def test_a_rebooted_host_is_found_at_once(lab):
+def test_rebooted_lab_host_is_reachable_immediately(lab):
     """Cards and bridges keep their addresses: whatever the others remember of a neighbour stays true."""
     for _ in range(3):
         for host in ("hostB", "10.79.0.254"):
@@ -143,7 +143,7 @@ def test_a_rebooted_host_is_found_at_once(lab):
         assert reachable(lab, "hostA", "10.79.0.254")
 
 
-def test_cut_and_heal(lab):
+def test_lab_partitions_and_heals_network(lab):
     lab.cut("hostC")
     assert not reachable(lab, "hostA", "hostC")
     wait_until("the majority goes on", lambda: members(lab, "hostA") == {"hostA", "hostB"})
@@ -153,7 +153,7 @@ def test_cut_and_heal(lab):
 
 
 @pytest.mark.parametrize("direction, sent_arrives, received_arrives", [("out", False, True), ("in", True, False)])
-def test_one_way_cut(lab, direction, sent_arrives, received_arrives):
+def test_one_way_partition_drops_only_one_direction(lab, direction, sent_arrives, received_arrives):
     """Counts what really crosses: one datagram each way between hostA and hostC."""
     receiver = (
         "import socket; s=socket.socket(socket.AF_INET, socket.SOCK_DGRAM); s.bind(('', 7))\n"
@@ -175,7 +175,7 @@ def test_one_way_cut(lab, direction, sent_arrives, received_arrives):
         assert listening.communicate()[0] == ("datagram\n" if arrives else "")
 
 
-def test_a_capture_has_what_went_over_the_cable_of_its_host(lab):
+def test_packet_capture_records_host_traffic(lab):
     send = (
         "import socket,sys; word,there=sys.argv[1:]\n"
         "socket.socket(socket.AF_INET, socket.SOCK_DGRAM).sendto(word.encode() * 50, (there, 7))"
@@ -191,7 +191,7 @@ def test_a_capture_has_what_went_over_the_cable_of_its_host(lab):
     assert wire.holds(b"not-for-B") == 0
 
 
-def test_a_cut_outlasts_a_reboot(lab):
+def test_lab_partition_persists_across_reboot(lab):
     lab.cut("hostB")
     lab.kill("hostB")
     lab.on("hostB")
@@ -199,7 +199,7 @@ def test_a_cut_outlasts_a_reboot(lab):
     assert lab.status()["hosts"][1]["cuts"] == ["both"]
 
 
-def test_freeze_and_thaw(lab):
+def test_lab_freezes_and_thaws_host(lab):
     ticking = lab.spawn("hostC", ["sh", "-c", "while :; do echo x; sleep 0.02; done"], stdout=subprocess.PIPE)
     ticking.stdout.readline()
     brief = lab.spawn("hostC", ["sh", "-c", "echo; read word"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
@@ -230,7 +230,7 @@ def test_freeze_and_thaw(lab):
     ticking.wait(timeout=30)
 
 
-def test_a_frozen_host_can_be_switched_off(lab):
+def test_frozen_host_can_be_switched_off(lab):
     lab.spawn("hostB", ["sleep", "600"])
     time.sleep(0.5)
     lab.freeze("hostB")
@@ -238,7 +238,7 @@ def test_a_frozen_host_can_be_switched_off(lab):
     assert lab.power("status hostB") == "ok off"
 
 
-def test_services(lab):
+def test_lab_supervises_and_restarts_services(lab):
     before, killed = lab.services("hostA")["corosync"], time.monotonic()
     assert lab.service("hostA", "kill", "corosync")["pid"] == 0
     wait_until("it is restarted", lambda: lab.services("hostA")["corosync"]["pid"] != 0)
@@ -278,7 +278,7 @@ def power(lab, host):
     return next(known["power"] for known in lab.status()["hosts"] if known["name"] == host)
 
 
-def test_hardware_watchdog_takes_the_power_of_a_host_that_feeds_it_no_more(lab):
+def test_unfed_hardware_watchdog_powers_host_off(lab):
     settings = lab.host_path("hostB", "/etc/gantry/host.yaml")
     limit = int(patience(2))  # s; on a busy machine the food is late
     settings.write_text(
@@ -307,7 +307,7 @@ def test_hardware_watchdog_takes_the_power_of_a_host_that_feeds_it_no_more(lab):
         settings.unlink()
 
 
-def test_a_host_can_have_a_wrong_clock(lab):
+def test_lab_host_clock_can_be_skewed(lab):
     library = lab.build / "tests" / "lab" / "libshift-clock.so"
     read = ["env", f"LD_PRELOAD={library}", "LAB_CLOCK=/run/lab/clock", "date", "+%s"]
     for seconds in (0, -3600, 7200):
@@ -338,7 +338,7 @@ def fence(lab, action, plug, host="hostA"):
     return lab.exec(host, ["fence_lab"], check=False, input=f"action={action}\nplug={plug}\nip=10.79.0.254\n")
 
 
-def test_fence_agent(lab):
+def test_lab_fence_agent_controls_host_power(lab):
     assert fence(lab, "status", "hostB").returncode == 0
     assert fence(lab, "off", "hostB").returncode == 0
     with pytest.raises(LabError, match="is off"):
@@ -352,7 +352,7 @@ def test_fence_agent(lab):
     assert subprocess.run(["xmllint", "--noout", "-"], input=metadata, text=True).returncode == 0
 
 
-def test_power_controller_can_fail_lie_and_dawdle(lab):
+def test_power_controller_injects_failure_false_success_and_delay(lab):
     lab.power("fail on")
     assert fence(lab, "off", "hostB").returncode == 1
     lab.power("fail off")
@@ -368,7 +368,7 @@ def test_power_controller_can_fail_lie_and_dawdle(lab):
     assert [event for event in lab.events() if event["event"] == "power"][-1]["command"] == "status hostB"
 
 
-def test_power_off_answers_only_when_nothing_is_left(lab):
+def test_power_off_returns_only_after_all_processes_exit(lab):
     """The file stops growing before the answer: checked against the answer's own time."""
     mark = lab.host_path("hostB", "/var/lib/gantry/heart")
     writer = lab.spawn("hostB", ["sh", "-c", "while :; do echo x >> /var/lib/gantry/heart; done"])
@@ -380,7 +380,7 @@ def test_power_off_answers_only_when_nothing_is_left(lab):
     writer.wait(timeout=30)
 
 
-def test_store(lab):
+def test_lab_nfs_server_serves_images(lab):
     url = "nfs://10.79.0.254/pool/disk.qcow2"
     lab.exec("hostA", ["qemu-img", "create", "-f", "qcow2", url, "1G"])
     assert "virtual size: 1 GiB" in lab.exec("hostC", ["qemu-img", "info", url]).stdout
@@ -468,7 +468,7 @@ def ticks_sent(guest):
     return int(read_console(guest, "STATUS ").split("ticks=")[1].split()[0])
 
 
-def test_guest_observer_and_disk_log(lab):
+def test_lab_guest_reports_heartbeats_and_logs_disk_writes(lab):
     lab.exec("hostA", ["qemu-img", "create", "-f", "qcow2", "nfs://10.79.0.254/pool/guest.qcow2", "64M"])
     with running_guest(lab, "hostA") as guest:
         assert "DISK ok 0 records boots 0" in read_console(guest, "DISK")
@@ -509,7 +509,7 @@ def test_guest_observer_and_disk_log(lab):
         )
 
 
-def test_guest_finds_a_second_writer(lab):
+def test_lab_guest_detects_second_disk_writer(lab):
     lab.exec("hostB", ["qemu-img", "create", "-f", "raw", "nfs://10.79.0.254/pool/shared.raw", "16M"])
     volume = lab.store_path("shared.raw")
     with running_guest(lab, "hostB", "shared.raw") as guest:
@@ -530,7 +530,7 @@ def test_guest_finds_a_second_writer(lab):
         assert lab.observer.faults(GUEST, started.time)
 
 
-def test_disklog_finds_damage(tmp_path):
+def test_disklog_detects_corruption(tmp_path):
     """The checker against a log made here: whole, with a hole, with a changed record, and foreign data."""
     import importlib.machinery
     import importlib.util
@@ -594,7 +594,7 @@ def test_nothing_is_left_when_the_supervisor_is_killed():
     assert not lab.state.exists()
 
 
-def test_a_lab_follows_its_parent():
+def test_lab_stops_when_parent_process_exits():
     parent = subprocess.Popen(["sleep", "600"])
     lab = Lab(NAME + "p", hosts=1, with_parent=parent.pid).up()
     try:
@@ -620,7 +620,7 @@ runpy.run_module("labkit.supervisor", run_name="__main__", alter_sys=True)
 """
 
 
-def test_a_lab_whose_starter_is_slow_is_up(tmp_path, monkeypatch):
+def test_lab_starts_despite_slow_launcher(tmp_path, monkeypatch):
     """On a busy machine the new PID 1 may be ahead of the process that notes which one it is."""
     starter = tmp_path / "starter"
     starter.write_text(SLOW_STARTER)
@@ -630,7 +630,7 @@ def test_a_lab_whose_starter_is_slow_is_up(tmp_path, monkeypatch):
         assert lab.is_up()
 
 
-def test_two_labs_side_by_side(lab):
+def test_concurrent_labs_do_not_interfere(lab):
     with Lab(NAME + "b", hosts=1, with_parent=os.getpid()) as other:
         other.exec("hostA", ["qemu-img", "create", "-q", "nfs://10.79.0.254/pool/theirs", "1M"])
         assert other.store_path("theirs").exists() and not lab.store_path("theirs").exists()
@@ -648,7 +648,7 @@ def test_web_console_of_a_private_build_directory_is_readable_without_root(tmp_p
         assert other.exec("hostA", read).stdout == "console"
 
 
-def test_command_line():
+def test_lab_command_line_controls_hosts():
     def run(*words):
         return subprocess.run([TREE / "tools/lab", "--name", NAME + "c", *words], capture_output=True, text=True)
 

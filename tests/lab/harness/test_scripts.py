@@ -19,13 +19,13 @@ def assert_refused(done, remedy):
 
 
 @pytest.mark.parametrize("script", SCRIPTS)
-def test_user_without_root_is_told_to_use_sudo(script):
+def test_non_root_user_gets_sudo_hint(script):
     may_read = ["--inh-caps=+dac_read_search", "--ambient-caps=+dac_read_search"]  # the tree may be in /root
     assert_refused(run("setpriv", "--reuid=65534", *may_read, script), f"sudo {script}")
 
 
 @pytest.mark.parametrize("script", SCRIPTS)
-def test_unsupported_system_is_named(script, tmp_path):
+def test_error_names_unsupported_distribution(script, tmp_path):
     (tmp_path / "release").write_text("ID=fedora\nVERSION_ID=40\n")
     command = f"mount --bind {tmp_path}/release /etc/os-release && {script}"
     assert_refused(run("unshare", "--mount", "sh", "-c", command), "fedora 40")

@@ -97,7 +97,7 @@ def test_failures_are_shown_counted_and_do_not_end_the_run(run, tmp_path):
     ],
     ids=["import-error", "early-exit", "skip", "skipped-module", "no-test"],
 )
-def test_file_that_proves_nothing_fails(run, text):
+def test_file_without_passing_tests_fails_suite(run, text):
     assert_ends(run(test_one=text), passed=0, failed=1)
 
 
@@ -123,7 +123,7 @@ def test_interrupted_run_reports_its_earlier_failures(run):
     assert_ends(run("full", table=table), passed=0, failed=2)
 
 
-def test_after_a_failure_the_next_one_finds_everything_new(run):
+def test_shared_fixtures_are_recreated_after_failure(run):
     """Else one failure would be six: what the tests of a file share is as the failed one left it."""
     runner = run(
         test_shared="""
@@ -144,7 +144,7 @@ def test_shares_it(lab): assert lab == 2
     assert_ends(runner, passed=2, failed=1)
 
 
-def test_alone_is_beside_none_of_another_file(run, tmp_path):
+def test_exclusive_test_never_overlaps_other_files(run, tmp_path):
     text = TIMED.format(log=str(tmp_path / "log"))
     assert_ends(run(test_one=text, test_two=text), passed=10, failed=0)
     words = (tmp_path / "log").read_text().splitlines()
@@ -156,7 +156,7 @@ def test_alone_is_beside_none_of_another_file(run, tmp_path):
 
 
 @pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL])
-def test_nothing_is_left_when_it_is_stopped(run, tmp_path, how):
+def test_interrupted_run_leaves_no_lab_behind(run, tmp_path, how):
     lab = f"stopped{os.getpid()}"
     runner = run(
         test_quick="def test_a(): pass",

@@ -71,7 +71,7 @@ def ova(tmp_path_factory):
     return make_ova(tmp_path_factory.mktemp("ova"), "the ova has booted")
 
 
-def test_an_ova(cluster, ova):
+def test_ova_is_imported_and_boots(cluster, ova):
     cluster.ctl("import", ova, "--pool", "vms", "--start", "--set", "memory=96", host="hostA")
     wait_boot(cluster, "moved", "the ova has booted")
     assert int(cluster.domain("moved")["spec"]["memory_bytes"]) == 96 << 20
@@ -79,7 +79,7 @@ def test_an_ova(cluster, ova):
     assert_refused(again, Status.EXISTS, "'moved'")
 
 
-def test_a_damaged_ova_leaves_nothing(cluster, ova, tmp_path):
+def test_corrupt_ova_import_leaves_no_volumes(cluster, ova, tmp_path):
     before = volumes(cluster)
     damaged = bytearray(ova.read_bytes())
     damaged[damaged.index(b"KDMV") + 600] ^= 1
@@ -123,7 +123,7 @@ def make_xva(path, says):
     return path
 
 
-def test_a_machine_of_xenserver(cluster, tmp_path):
+def test_xenserver_xva_is_imported_and_boots(cluster, tmp_path):
     xva = make_xva(tmp_path / "xen.xva", "the xva has booted")
     cluster.ctl("import", xva, "--pool", "vms", "--start", host="hostA")
     wait_boot(cluster, "From-Xen", "the xva has booted")
@@ -136,7 +136,7 @@ def test_a_machine_of_xenserver(cluster, tmp_path):
         assert done.returncode == Status.BAD_DATA and says in done.stderr, done
 
 
-def test_a_folder_of_xl(cluster, tmp_path):
+def test_xl_directory_import_continues_past_broken_config(cluster, tmp_path):
     """One of three is broken: the others come, and it comes when it is mended."""
     for name in ("xen1", "xen2", "xen3"):
         disk = boot_disk(tmp_path / f"{name}.img", f"{name} has booted")
@@ -160,7 +160,7 @@ def test_a_folder_of_xl(cluster, tmp_path):
         wait_boot(cluster, name, f"{name} has booted")
 
 
-def test_there_and_back(cluster, ova, tmp_path):
+def test_ova_export_and_import_round_trip(cluster, ova, tmp_path):
     """What is exported is an OVA to us, and boots again; a domain that runs is not exported."""
     back = tmp_path / "back.ova"
     cluster.ctl("import", ova, "--pool", "vms", "--name", "first", "--start", host="hostA")
@@ -177,7 +177,7 @@ def test_there_and_back(cluster, ova, tmp_path):
     wait_boot(cluster, "second", "the ova has booted")
 
 
-def test_a_disc_for_all(cluster, tmp_path):
+def test_uploaded_iso_is_shared_by_domains(cluster, tmp_path):
     disc = tmp_path / "tools 1.iso"
     disc.write_bytes(bytes(32769) + b"CD001" + bytes(65536 - 32774))
     done = cluster.ctl("image", "add", disc, "--pool", "vms", "--name", "tools", host="hostB")
@@ -202,7 +202,7 @@ def test_a_disc_for_all(cluster, tmp_path):
     assert_refused(wrong, Status.BAD_DATA, "/run/cd.cfg", "vol import")
 
 
-def test_a_template_of_an_ova(cluster, ova):
+def test_ova_is_imported_as_template(cluster, ova):
     """What is set goes before what the OVA says, and its clones boot."""
     words = ["--from", ova, "--pool", "vms", "memory=96"]
     cluster.ctl("template", "create", "mould", *words, host="hostA")
@@ -240,7 +240,7 @@ LIBVIRT = """<domain type='kvm'>
 """
 
 
-def test_a_machine_of_libvirt(cluster, tmp_path):
+def test_libvirt_domain_is_imported_and_boots(cluster, tmp_path):
     raw = boot_disk(tmp_path / "disk.raw", "libvirt's has booted")
     subprocess.run(["qemu-img", "convert", "-O", "qcow2", raw, tmp_path / "a disk.qcow2"], check=True)
     (tmp_path / "web.xml").write_text(LIBVIRT.format(folder=tmp_path))

@@ -161,7 +161,7 @@ def world(shared_world):
     assert {request.split()[0] for request in shared_world.esxi.requests} <= READ_ONLY | {"ShutdownGuest"}
 
 
-def test_only_a_verified_host_gets_the_password(world):
+def test_esxi_password_is_sent_only_after_thumbprint_check(world):
     esxi = world.esxi
     for name in ("a", "b & c", "d"):
         world.machine(name, sizes=[2 * MIB])
@@ -183,7 +183,7 @@ def test_only_a_verified_host_gets_the_password(world):
     (world.folder / "password").write_text(PASSWORD)
 
 
-def test_the_check_names_what_is_missing(world):
+def test_esxi_precheck_lists_missing_prerequisites(world):
     web = world.machine("checked", sizes=[2 * MIB]).power_on()
     assert world.findings(web) == {"running"}
     assert world.findings(web, "--warm", network="Other=") == {"snapshot", "network"}
@@ -205,7 +205,7 @@ def test_the_check_names_what_is_missing(world):
     world.check_tidy()
 
 
-def test_a_machine_that_is_off(world):
+def test_powered_off_esxi_vm_with_snapshots_is_imported(world):
     """It has a delta of each kind, one with more than 4096 grains. The pool's volumes are no files of the host."""
     web = world.machine("cold").power_on().take_snapshot("vmfsSparse").take_snapshot()
     web.work(3000)
@@ -222,7 +222,7 @@ def test_a_machine_that_is_off(world):
     world.cluster.ctl("destroy", "cold")
 
 
-def test_a_trial_and_then_a_warm_import(world):
+def test_warm_import_follows_trial_import(world):
     cluster, esxi = world.cluster, world.esxi
     web = world.machine("warm").power_on().take_snapshot()
     world.run(web, "--trial", "--set", "memory=64")
@@ -249,7 +249,7 @@ def test_a_trial_and_then_a_warm_import(world):
     cluster.ctl("destroy", "warm")
 
 
-def test_a_cut_in_each_phase(world):
+def test_import_resumes_after_interruption_in_each_phase(world):
     """Each run gets a little further than the one before."""
     cluster, esxi = world.cluster, world.esxi
     web = world.machine("cut").power_on().take_snapshot()
@@ -300,7 +300,7 @@ def test_a_cut_in_each_phase(world):
     world.check_tidy()
 
 
-def test_a_bad_line_and_the_free_licence(world):
+def test_import_handles_flaky_network_and_free_esxi_license(world):
     esxi = world.esxi
     web = world.machine("free").power_on().take_snapshot()
     esxi.free_licence = True
@@ -324,7 +324,7 @@ def test_a_bad_line_and_the_free_licence(world):
     world.check_copy(web.disks[0], "own/free")
 
 
-def test_a_snapshot_is_deleted_during_the_copy(world):
+def test_import_handles_snapshot_deletion_during_transfer(world):
     web = world.machine("merged").power_on().take_snapshot()
 
     def renew():
@@ -338,7 +338,7 @@ def test_a_snapshot_is_deleted_during_the_copy(world):
     assert not any("flat" in request for request in world.esxi.requests[world.esxi.requests.index("ShutdownGuest") :])
 
 
-def test_a_source_that_is_started_again_never_runs_twice(world):
+def test_source_vm_restarted_during_import_never_runs_twice(world):
     web = world.machine("twice", sizes=[4 * MIB]).power_on().take_snapshot()
 
     def start_at_the_last_moment(_):
@@ -358,7 +358,7 @@ def test_a_source_that_is_started_again_never_runs_twice(world):
     world.check_copy(web.disks[0], "own/twice")
 
 
-def test_locked_snapshots_are_read_in_other_ways(world):
+def test_import_reads_locked_snapshots_through_fallback(world):
     esxi = world.esxi
     esxi.locks_snapshots = True
     web = world.machine("mounted", sizes=[4 * MIB]).power_on().take_snapshot()
@@ -377,7 +377,7 @@ def test_locked_snapshots_are_read_in_other_ways(world):
     assert world.fetched("vddk-flat.vmdk") == []
 
 
-def test_a_mount_leads_to_no_other_file(world):
+def test_import_follows_no_symlink_out_of_datastore(world):
     web = world.machine("thief", sizes=[2 * MIB])
     extent = web.disks[0].top.extent
     extent.rename(world.folder / "secret")
@@ -387,7 +387,7 @@ def test_a_mount_leads_to_no_other_file(world):
     assert "cannot open" in said and "thief-flat.vmdk" in said
 
 
-def test_windows_gets_its_drivers_and_its_address(world):
+def test_imported_windows_gets_virtio_drivers_and_keeps_address(world):
     sql = world.machine("SQL Server", "windows", [2 * MIB, 4 * MIB]).power_on().take_snapshot()
     networks = "Office=,dvportgroup-1014="
     drivers = world.folder / "virtio-win.iso"
@@ -403,7 +403,7 @@ def test_windows_gets_its_drivers_and_its_address(world):
     world.check_copy(sql.disks[0], "own/SQL-Server-xvdb")
 
 
-def test_debian_boots_on_virtio_and_keeps_its_card(world, tmp_path):
+def test_imported_debian_boots_on_virtio_and_keeps_its_nic(world, tmp_path):
     """With the real virt-v2v: tools/setup v2v."""
     web = world.esxi.add("debian", esxi_guest.sata_only_image(tmp_path))
     web.busy = False  # random writes would damage its file system

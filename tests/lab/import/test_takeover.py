@@ -180,7 +180,7 @@ def has(lines, *parts):
     return all(any(part in line for line in lines) for part in parts)
 
 
-def test_the_source_has_to_prove_who_it_is(source):
+def test_takeover_verifies_source_ssh_host_key(source):
     command = ["takeover", f"pve://{STORE}:{PORT}", "--identity", KEY]
     unknown = source.cluster.ctl(*command, check=False)
     assert_refused(unknown, Status.PERMISSION, "--fingerprint")
@@ -189,7 +189,7 @@ def test_the_source_has_to_prove_who_it_is(source):
     assert "Accepted" not in source.path(f"{HOME}/sshd.log").read_text()
 
 
-def test_the_plan_names_what_blocks_and_what_is_lost(source, web1):
+def test_takeover_plan_lists_blockers_and_lost_settings(source, web1):
     rows = plan(source, "pve", "--network", "vmbr0=lan")
     assert [(name, row["result"]) for name, row in rows.items() if row["result"] != "blocked"] == [("web1", "ready")]
     assert [disk["volume"] for disk in rows["web1"]["disks"]] == ["web1", "web1-sdb"]
@@ -203,13 +203,13 @@ def test_the_plan_names_what_blocks_and_what_is_lost(source, web1):
     web1.check_there()
 
 
-def test_a_source_cannot_name_files_or_volumes_of_the_cluster(source):
+def test_takeover_source_cannot_reference_cluster_files_or_volumes(source):
     thief = plan(source, "xen", "--network", "xenbr0=lan")["thief"]
     assert has(thief["obstacles"], "/etc/shadow", "host.key", "disk xvda", "another host may run it"), thief
     assert has(thief["losses"], "vif-evil")
 
 
-def test_a_rehearsal_leaves_the_machine_alone(source, web1):
+def test_takeover_rehearsal_leaves_source_vm_untouched(source, web1):
     before = web1.counts()
     source.cut_after(0)
     assert web1.do("takeover", "--rehearse", status=Status.UNAVAILABLE)["result"] == "interrupted"
@@ -223,14 +223,14 @@ def test_a_rehearsal_leaves_the_machine_alone(source, web1):
     web1.check_there()
 
 
-def test_a_guest_that_does_not_shut_down_stays_where_it_is(web1):
+def test_takeover_rolls_back_on_shutdown_timeout(web1):
     os.pwrite(web1.disk.fileno(), struct.pack("<H", 1), 512 + 6)
     assert web1.do("takeover", "--shutdown-timeout", "1", status=Status.TIMEOUT)["result"] == "failed, undone"
     web1.check_there()
     os.pwrite(web1.disk.fileno(), struct.pack("<H", 0), 512 + 6)
 
 
-def test_a_machine_that_cannot_start_here_runs_at_the_source_again(source, web1):
+def test_takeover_restarts_vm_at_source_if_start_fails(source, web1):
     boots = web1.counts().boots
     for host in source.cluster.hosts:
         source.cluster.ctl("host", "cordon", host)
@@ -256,7 +256,7 @@ def in_steps(machine, command):
 
 
 @pytest.mark.parametrize("kind", [Proxmox, Xen, Libvirt])
-def test_there_and_back(source, kind):
+def test_takeover_and_hand_back_round_trip(source, kind):
     machine = machine_of(source, kind)
     source.cut_after(2)  # the record has taken two changes; the next one holds the machine
     machine.do("takeover", status=Status.UNAVAILABLE)
@@ -268,7 +268,7 @@ def test_there_and_back(source, kind):
 
 
 @pytest.mark.parametrize("kind", [Proxmox, Xen, Libvirt])
-def test_there_and_back_with_a_cut_after_each_change(source, kind):
+def test_takeover_and_hand_back_resume_after_each_interruption(source, kind):
     machine, cluster = machine_of(source, kind), source.cluster
     boots = machine.counts().boots
     assert in_steps(machine, "takeover") >= 5
@@ -294,7 +294,7 @@ def die(machine, command, steps):
         machine.settle()
 
 
-def test_clusterctl_dies_after_each_command_and_changes_go_back(source, web1):
+def test_takeover_survives_clusterctl_crashes_and_hands_back_changes(source, web1):
     cluster = source.cluster
     die(web1, "takeover", TAKEOVER_COMMANDS)
     assert web1.do("takeover")["result"] == "taken over"
@@ -317,7 +317,7 @@ def test_clusterctl_dies_after_each_command_and_changes_go_back(source, web1):
 
 
 @pytest.mark.parametrize("kind", [Proxmox, Xen, Libvirt])
-def test_hand_back_undoes_each_step(source, kind):
+def test_hand_back_undoes_partial_takeover_at_any_step(source, kind):
     machine = machine_of(source, kind)
     steps = TAKEOVER_COMMANDS if kind is Proxmox else TAKEOVER_COMMANDS[:2] + TAKEOVER_COMMANDS[3:]
     for count in range(1, len(steps) + 1):
@@ -338,7 +338,7 @@ def test_hand_back_undoes_each_step(source, kind):
             break
 
 
-def test_a_deleted_domain_does_not_come_back_but_its_disks_can_be_returned(source, web1):
+def test_hand_back_of_deleted_domain_returns_only_its_disks(source, web1):
     cluster = source.cluster
     web1.do("takeover", "--rehearse")
     web1.do("takeover")
@@ -361,7 +361,7 @@ def test_a_deleted_domain_does_not_come_back_but_its_disks_can_be_returned(sourc
     web1.check_there()
 
 
-def test_libvirt_accepts_what_was_changed_here(source):
+def test_hand_back_writes_changed_config_that_libvirt_accepts(source):
     wiki, cluster = machine_of(source, Libvirt), source.cluster
     wiki.do("takeover")
     wiki.check_here()
@@ -374,7 +374,7 @@ def test_libvirt_accepts_what_was_changed_here(source):
     assert ">98304</memory>" in xml and ">2</vcpu>" in xml and "7a:22" in xml and "7a:21" not in xml, xml
 
 
-def test_a_disk_that_another_host_has_open_is_not_taken(source):
+def test_takeover_rejects_disk_open_on_another_host(source):
     mail = machine_of(source, Xen)
     argv = ["qemu-system-x86_64", "-S", "-nodefaults", "-display", "none", "-monitor", "stdio", "-drive"]
     argv.append(f"file={source.path(mail.disk_path)},format=raw,if=virtio")
@@ -389,7 +389,7 @@ def test_a_disk_that_another_host_has_open_is_not_taken(source):
     mail.check_there()
 
 
-def test_a_guest_that_xen_restarts_at_the_last_moment_is_not_taken(source):
+def test_takeover_aborts_if_xen_restarts_guest(source):
     mail = machine_of(source, Xen)
     # The last command before a disk is renamed.
     hook = source.write(f"{HOME}/bin/qemu-io", "#!/bin/sh\nexec xl create /etc/xen/mail.cfg.taken-over\n")
@@ -400,7 +400,7 @@ def test_a_guest_that_xen_restarts_at_the_last_moment_is_not_taken(source):
     mail.check_there()
 
 
-def test_a_start_that_fails_at_the_source_is_no_success(source, web1):
+def test_hand_back_fails_if_vm_does_not_start_at_source(source, web1):
     web1.do("takeover")
     web1.check_here()
     hook = source.write(f"{HOME}/bin/qemu-system-x86_64", "#!/bin/sh\nexit 1\n")
@@ -412,7 +412,7 @@ def test_a_start_that_fails_at_the_source_is_no_success(source, web1):
     web1.check_there()
 
 
-def test_a_new_file_of_the_same_name_is_not_replaced(source):
+def test_hand_back_does_not_overwrite_new_config_file(source):
     mail = machine_of(source, Xen)
     mail.do("takeover")
     mail.check_here()
@@ -462,7 +462,7 @@ def check_firmware(cluster, name, expected):
     assert cluster.domain(name)["spec"]["secure_boot"]
 
 
-def test_a_windows_of_proxmox_keeps_its_variables_and_its_tpm(source):
+def test_proxmox_windows_takeover_keeps_uefi_variables_and_tpm(source):
     cluster, folder = source.cluster, source.path(f"{STORAGE}/images/120")
     variables, state = folder / "vm-120-disk-0.qcow2", folder / "vm-120-disk-2.raw"
     make_boot_disk(folder / "vm-120-disk-1.raw")
@@ -487,7 +487,7 @@ def test_a_windows_of_proxmox_keeps_its_variables_and_its_tpm(source):
     config.unlink()
 
 
-def test_libvirt_keeps_the_tpm_of_a_machine_that_runs(source):
+def test_takeover_of_running_libvirt_vm_keeps_tpm(source):
     """Its variables are those of the older 2M build. The rehearsal and a second takeover get them, too."""
     cluster, uuid = source.cluster, "3f0c6a52-91d4-4b7e-a6c8-5d2e0b7f1a22"
     machine_of(source, Libvirt)
@@ -529,7 +529,7 @@ def rehearse_take_and_hand_back(machine):
     machine.check_there()
 
 
-def test_logical_volumes_of_xen(source, tmp_path):
+def test_takeover_adopts_xen_logical_volumes(source, tmp_path):
     """LVM is lvm_stand_in.py, with loop devices."""
     if subprocess.run(["losetup", "-f"], capture_output=True, check=False).returncode:
         pytest.fail("this machine has no loop devices")
@@ -567,7 +567,7 @@ def test_logical_volumes_of_xen(source, tmp_path):
         shutil.rmtree(Path("/dev", group), ignore_errors=True)
 
 
-def test_images_in_ceph(source, tmp_path):
+def test_takeover_adopts_ceph_rbd_images(source, tmp_path):
     class OnCeph(Proxmox):
         name, file = "erp", "/etc/pve/nodes/pve2/qemu-server/110.conf"
 

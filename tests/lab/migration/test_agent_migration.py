@@ -63,7 +63,7 @@ def commit_to_running(pair, s, source, task, generation):
     return ms
 
 
-def test_commit_moves_the_guest_and_back(pair, dom):
+def test_committed_migration_moves_guest_both_ways(pair, dom):
     ready(pair, dom)
     assert len(pair.a.qemus()) == 1 and len(pair.b.qemus()) == 1
     there = commit_to_running(pair, dom, pair.a, TASK, 2)
@@ -75,7 +75,7 @@ def test_commit_moves_the_guest_and_back(pair, dom):
     assert min(there, back) < patience(300), "one may have met a busy moment of this machine, but not both"
 
 
-def test_the_console_opens_before_the_guest_has_arrived(pair, dom):
+def test_console_opens_while_incoming_migration_finishes(pair, dom):
     """`clusterctl console` right after `migrate` may be here before QEMU has answered `cont`."""
     ready(pair, dom)
     console = Poke(pair.b, "test")
@@ -97,7 +97,7 @@ with tls.wrap_socket(socket.create_connection((sys.argv[1], 8002), 20)) as conne
 """
 
 
-def test_the_certificate_of_a_removed_host_opens_no_console(pair, dom):
+def test_certificate_of_a_removed_host_opens_no_console(pair, dom):
     def ask():
         return pair.b.run("/usr/bin/python3", "-c", OPEN_CONSOLE, pair.a.address)
 
@@ -106,7 +106,7 @@ def test_the_certificate_of_a_removed_host_opens_no_console(pair, dom):
     assert "does not belong to the cluster" in ask()
 
 
-def test_an_agent_without_goals_opens_no_console(pair, dom):
+def test_agent_denies_console_before_first_cluster_sync(pair, dom):
     """It does not know yet which hosts were removed."""
     pair.a.kill_agent()
     pair.a.start_agent()
@@ -115,7 +115,7 @@ def test_an_agent_without_goals_opens_no_console(pair, dom):
     assert "does not know the cluster's hosts yet" in answer
 
 
-def test_a_linux_guest_keeps_its_memory_and_disk(pair):
+def test_migrated_linux_guest_keeps_memory_and_disk(pair):
     s = spec(
         1,
         kernel=LINUX[0],
@@ -144,7 +144,7 @@ def test_a_linux_guest_keeps_its_memory_and_disk(pair):
     assert d["guest_shutdown"]
 
 
-def test_abort_when_complete_leaves_the_guest_on_the_source(pair, dom):
+def test_abort_after_transfer_leaves_guest_on_source(pair, dom):
     ready(pair, dom)
     pair.end()
     runs_only_on(pair, pair.a, 1)
@@ -159,7 +159,7 @@ def test_abort_when_complete_leaves_the_guest_on_the_source(pair, dom):
     runs_only_on(pair, pair.b, 2)
 
 
-def test_the_next_migration_comes_before_the_last_has_settled(pair, dom):
+def test_back_to_back_migrations_work(pair, dom):
     """A user who moves it there and back, or tries again at once: no side has heard of the end of the older task."""
     ready(pair, dom)
     ready(pair, dom, task=TASK + 1)
@@ -174,14 +174,14 @@ def test_the_next_migration_comes_before_the_last_has_settled(pair, dom):
     runs_only_on(pair, pair.a, 3)
 
 
-def test_abort_at_once(pair, dom):
+def test_immediate_abort_leaves_guest_on_source(pair, dom):
     pair.begin(dom, pair.a, TASK, 2)
     time.sleep(0.15)
     pair.end()
     runs_only_on(pair, pair.a, 1)
 
 
-def test_the_copy_dies(pair, dom):
+def test_destination_qemu_crash_leaves_guest_on_source(pair, dom):
     ready(pair, dom)
     os.kill(pair.b.qemus()[0], signal.SIGKILL)
     b_(pair).wait_migration(TASK, lambda m: m["failed"], "failed")
@@ -189,7 +189,7 @@ def test_the_copy_dies(pair, dom):
     runs_only_on(pair, pair.a, 1)
 
 
-def test_the_source_dies_when_complete(pair, dom):
+def test_migration_commits_if_source_qemu_dies_after_transfer(pair, dom):
     ready(pair, dom)
     os.kill(pair.a.qemus()[0], signal.SIGKILL)
     assert "signal 9" in a_(pair).wait_domain(DOM, "crashed", 1)["reason"]
@@ -199,7 +199,7 @@ def test_the_source_dies_when_complete(pair, dom):
 
 
 @pytest.mark.parametrize("decision", ["commit", "abort"])
-def test_the_cable_is_cut_when_complete(pair, dom, decision):
+def test_migration_survives_partition_after_transfer(pair, dom, decision):
     ready(pair, dom)
     pair.cable("down")
     time.sleep(0.5)
@@ -212,7 +212,7 @@ def test_the_cable_is_cut_when_complete(pair, dom, decision):
 
 @pytest.mark.parametrize("decision", ["commit", "abort"])
 @pytest.mark.parametrize("side", ["source", "destination"])
-def test_an_agent_is_killed_when_complete(pair, dom, side, decision):
+def test_migration_survives_agent_crash_after_transfer(pair, dom, side, decision):
     ready(pair, dom)
     box = pair.a if side == "source" else pair.b
     box.kill_agent()
@@ -231,7 +231,7 @@ def test_an_agent_is_killed_when_complete(pair, dom, side, decision):
     runs_only_on(pair, pair.b if decision == "commit" else pair.a, 2 if decision == "commit" else 1)
 
 
-def test_both_agents_are_killed_and_come_back_after_the_commit(pair, dom):
+def test_migration_completes_when_both_agents_restart_after_commit(pair, dom):
     ready(pair, dom)
     pair.a.kill_agent()
     pair.b.kill_agent()
@@ -244,7 +244,7 @@ def test_both_agents_are_killed_and_come_back_after_the_commit(pair, dom):
     runs_only_on(pair, pair.b, 2)
 
 
-def test_the_goals_of_the_source_come_first(pair, dom):
+def test_migration_works_if_source_is_notified_before_destination(pair, dom):
     a_(pair).push(migrations=[pair.migration(dom, pair.a, TASK, 2, False)])
     time.sleep(1)
     b_(pair).push(migrations=[pair.migration(dom, pair.a, TASK, 2, True)])
@@ -253,7 +253,7 @@ def test_the_goals_of_the_source_come_first(pair, dom):
     runs_only_on(pair, pair.b, 2)
 
 
-def test_no_room_on_the_destination_is_said(pair, dom):
+def test_migration_reports_lack_of_capacity_on_destination(pair, dom):
     pair.b.configure(memory_mib=16)
     pair.b.kill_agent()
     pair.start(pair.b)
@@ -265,7 +265,7 @@ def test_no_room_on_the_destination_is_said(pair, dom):
     runs_only_on(pair, pair.a, 1)
 
 
-def test_a_full_pool_takes_no_leases():
+def test_migration_handles_pool_too_full_for_leases():
     """Known before it starts; or, if the pool fills up while the guest is paused between two hosts, it waits for
     room, says so, and goes on by itself."""
     with Pair(pool_mib=8) as pair:
@@ -300,7 +300,7 @@ os.execvp("qemu-system-x86_64", ["qemu-system-x86_64", *sys.argv[1:]])
 """
 
 
-def test_the_destination_runs_out_of_memory(pair):
+def test_destination_oom_leaves_guest_on_source(pair):
     """Its QEMU gets none, or the kernel kills it during the copy: the guest goes on at the source, and the reason is
     told there."""
     pair.b.write("/run/small-qemu", SMALL_HOST)

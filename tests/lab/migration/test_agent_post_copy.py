@@ -49,7 +49,7 @@ def moved():
 
 
 @pytest.mark.parametrize("what", ["nothing", "cable", "source", "destination"])
-def test_memory_follows(moved, what):
+def test_post_copy_transfers_remaining_memory(moved, what):
     pair, s = moved
     source = pair.a.qemus()
     time.sleep(1)
@@ -73,7 +73,7 @@ def test_memory_follows(moved, what):
     assert console.wait_verdict() == "ok"
 
 
-def test_lost_memory_is_said_by_both_in_turn(moved):
+def test_post_copy_memory_loss_is_reported_by_both_agents(moved):
     pair, s = moved
     os.kill(pair.a.qemus()[0], signal.SIGKILL)
     reason = pair.pokes["hostA"].wait_migration(TASK, lambda m: m["lost"], "lost")["reason"]

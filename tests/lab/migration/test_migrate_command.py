@@ -44,7 +44,7 @@ def begin(cluster, *arguments):
     return int(cluster.ctl("migrate", *arguments, "--no-wait", "-o", "name").stdout)
 
 
-def test_a_migration_waits_for_its_turn(cluster, guests):
+def test_migration_is_queued_at_concurrency_limit(cluster, guests):
     cluster.ctl("cluster", "set", "migration-concurrent=1")
     first = begin(cluster, "vm1", "hostB", *SLOW)
     second, third = begin(cluster, "vm2", "hostC"), begin(cluster, "vm3", "hostC", "--paused")
@@ -69,7 +69,7 @@ def test_a_migration_waits_for_its_turn(cluster, guests):
     assert task(cluster, first)["state"] == "cancelled" and cluster.domain("vm1")["host"] == "hostA"
 
 
-def test_a_host_is_emptied(cluster, guests):
+def test_all_domains_are_migrated_off_host(cluster, guests):
     began = time.monotonic()
     done = json.loads(cluster.ctl("migrate", "--all", "hostA", "-o", "json").stdout)
     assert sorted(moved["domain"] for moved in done["moved"]) == guests and not done["stay"], done
@@ -81,7 +81,7 @@ def test_a_host_is_emptied(cluster, guests):
         assert not cluster.lab.observer.faults(address, since=began)
 
 
-def test_migrations_have_their_own_network(cluster, guests):
+def test_migration_uses_dedicated_network(cluster, guests):
     hosts = ["hostA", "hostB"]
     confs = {host: cluster.lab.host_path(host, "/etc/gantry/host.yaml") for host in hosts}
     texts = {host: conf.read_text() for host, conf in confs.items()}
@@ -132,7 +132,7 @@ def predicted_and_done(cluster, name, target):
     return predicted, [task for task in cluster.json("task", "list") if task["kind"] == "migrate"][-1]["figures"]
 
 
-def test_a_guest_that_has_hardly_been_used_needs_no_post_copy(cluster, guests):
+def test_guest_with_untouched_memory_needs_no_post_copy(cluster, guests):
     """Most of its memory is in the balloon and was never touched: hardly a byte on the wire, and no reason for any
     remedy."""
     cluster.add_guest("empty", host="hostA", disk=False, bare=True, memory=160, mb=16, more=["maxmem = 640"])

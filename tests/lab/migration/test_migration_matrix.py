@@ -122,7 +122,7 @@ def memory_sample(cluster, guest, host):
     return [bytes.fromhex(line) for line in random.Random(1).sample(sorted(set(lines)), 50)]
 
 
-def test_nothing_of_the_memory_goes_over_the_network_in_the_clear(cluster, guest):
+def test_migration_traffic_is_encrypted(cluster, guest):
     source = cluster.domain(guest)["host"]
     destination = other_than(cluster, source)
     sample = memory_sample(cluster, guest, source)
@@ -138,7 +138,7 @@ def test_nothing_of_the_memory_goes_over_the_network_in_the_clear(cluster, guest
 
 
 @pytest.mark.parametrize("stage", [*STAGES[:3], "hand-over", *STAGES[3:]])
-def test_source_agent_dies_and_is_started_again(cluster, guest, stage):
+def test_guest_survives_source_agent_crash_in_each_migration_stage(cluster, guest, stage):
     source = cluster.domain(guest)["host"]
     destination = other_than(cluster, source)
     began, starts = time.monotonic(), agent_starts(cluster, source)
@@ -156,7 +156,7 @@ def test_source_agent_dies_and_is_started_again(cluster, guest, stage):
 
 
 @pytest.mark.parametrize("stage", STAGES)
-def test_destination_loses_power(cluster, guest, stage):
+def test_guest_survives_destination_power_loss_before_commit(cluster, guest, stage):
     source = cluster.domain(guest)["host"]
     destination = other_than(cluster, source)
     began = time.monotonic()
@@ -170,7 +170,7 @@ def test_destination_loses_power(cluster, guest, stage):
     assert task["state"] == "failed" and destination in task["reason"], task
 
 
-def test_destination_loses_power_after_commit(cluster, guest):
+def test_destination_power_loss_after_commit_restarts_domain(cluster, guest):
     """COMMIT has made it the owner: the domain is lost with it, and restarted like any other."""
     source = cluster.domain(guest)["host"]
     destination = other_than(cluster, source)
@@ -192,7 +192,7 @@ def test_destination_loses_power_after_commit(cluster, guest):
     assert "VERIFY ok" in cluster.console(guest, "verify", "VERIFY", timeout=60)
 
 
-def test_every_clusterd_is_restarted_while_the_guest_stands_still(cluster, guest):
+def test_guest_survives_restart_of_all_clusterds_during_switchover(cluster, guest):
     source = cluster.domain(guest)["host"]
     began = time.monotonic()
     arm(cluster, source, "migrate.source.stop-and-copy", "pause")
@@ -207,7 +207,7 @@ def test_every_clusterd_is_restarted_while_the_guest_stands_still(cluster, guest
     assert domain["host"] == (task["destination"] if task["state"] == "done" else source), task
 
 
-def test_second_migration_of_a_moving_domain_is_refused(cluster, guest):
+def test_second_migration_of_migrating_domain_is_rejected(cluster, guest):
     source = cluster.domain(guest)["host"]
     destination = other_than(cluster, source)
     third = other_than(cluster, source, destination)
@@ -228,7 +228,7 @@ time.sleep(600)
 """
 
 
-def test_a_thousand_silent_connections_do_not_delay_it(cluster, guest):
+def test_idle_connection_flood_does_not_delay_migration(cluster, guest):
     """From a host of the cluster, be it the source itself."""
     source = cluster.domain(guest)["host"]
     destination = other_than(cluster, source)
@@ -261,7 +261,7 @@ def test_cancelled_migration_leaves_the_guest_where_it_was(cluster, guest):
     assert domain["host"] == source and last_task(cluster, guest)["state"] == "cancelled"
 
 
-def test_a_cancel_counts_in_every_stage_until_the_guest_is_handed_over(cluster, guest):
+def test_migration_can_be_cancelled_in_every_stage_before_handover(cluster, guest):
     source = cluster.domain(guest)["host"]
     destination = other_than(cluster, source)
     began = time.monotonic()
@@ -298,7 +298,7 @@ while wanted:
 """
 
 
-def test_the_network_learns_where_the_guest_is(cluster, guest):
+def test_migration_announces_guest_by_rarp_and_arp(cluster, guest):
     """QEMU says so by RARP, for the switches, and the guest by ARP, for its neighbours."""
     destination = other_than(cluster, cluster.domain(guest)["host"])
     mac = cluster.domain(guest)["spec"]["nics"][0]["mac"]
@@ -311,7 +311,7 @@ def test_the_network_learns_where_the_guest_is(cluster, guest):
         ear.kill()
 
 
-def test_destination_without_a_certificate_of_the_cluster(cluster, guest):
+def test_migration_fails_if_destination_lacks_cluster_certificate(cluster, guest):
     source = cluster.domain(guest)["host"]
     destination = other_than(cluster, source)
     pki = cluster.lab.host_path(destination, "/etc/gantry/pki")
@@ -329,7 +329,7 @@ def test_destination_without_a_certificate_of_the_cluster(cluster, guest):
     cluster.wait_online(destination)
 
 
-def test_guest_and_disk_are_whole_after_all_that(cluster, guest):
+def test_memory_and_disk_are_intact_after_migration_faults(cluster, guest):
     assert "VERIFY ok" in cluster.console(guest, "verify", "VERIFY", timeout=60)
     cluster.ctl("shutdown", guest, timeout=90)
     checked = subprocess.run(

@@ -70,11 +70,11 @@ def moved(state, committed, post_copy=False):
         ([], [("hostA", 5), ("hostC", 6)], 2),
     ],
 )
-def test_only_the_death_of_who_held_a_guest_explains_a_new_boot(tasks, lost, allowed):
+def test_soak_checker_allows_restart_only_after_failure_of_owning_host(tasks, lost, allowed):
     assert restarts_allowed("hostA", tasks, lost) == allowed
 
 
-def test_guests_are_whole_after_any_number_of_moves_and_deaths(cluster, guests, request):
+def test_guests_stay_intact_under_random_migrations_and_faults(cluster, guests, request):
     seed, steps, first, logs = (
         request.config.getoption(f"--soak-{name}") for name in ("seed", "steps", "first", "logs")
     )

@@ -66,7 +66,7 @@ def only_its_own_is_left(cluster, guest):
     assert [(v["pool"], v["name"]) for v in cluster.json("vol", "list")] == [place(cluster, guest)[1:]]
 
 
-def test_there_and_back(cluster, guest):
+def test_local_storage_migration_round_trip(cluster, guest):
     began = time.monotonic()
     tick(cluster, guest)
     refused = cluster.ctl("migrate", guest, "hostB", check=False)
@@ -90,7 +90,7 @@ def other(cluster, host):
     "point",
     ["source.disks", "source.pre-copy", "source.hand-over", "destination.pre-copy", "destination.verification"],
 )
-def test_agent_dies(cluster, guest, point):
+def test_agent_crash_during_storage_migration_leaves_one_disk(cluster, guest, point):
     """Before the commit: the guest goes on with the disk that it had, and of the new one nothing stays."""
     was, began = place(cluster, guest), time.monotonic()
     there = other(cluster, was[0])
@@ -104,7 +104,7 @@ def test_agent_dies(cluster, guest, point):
     only_its_own_is_left(cluster, guest)
 
 
-def test_a_paused_guest_stays_paused_when_the_copy_is_cancelled(cluster, guest):
+def test_paused_guest_stays_paused_after_cancelled_storage_migration(cluster, guest):
     was, began = place(cluster, guest), time.monotonic()
     cluster.ctl("pause", guest)
     paused = time.monotonic()
@@ -118,7 +118,7 @@ def test_a_paused_guest_stays_paused_when_the_copy_is_cancelled(cluster, guest):
     is_sound(cluster, guest, began)
 
 
-def test_destination_dies_while_disks_are_copied(cluster, guest):
+def test_guest_survives_destination_failure_during_disk_transfer(cluster, guest):
     was, began = place(cluster, guest), time.monotonic()
     there = other(cluster, was[0])
     moving = cluster.start_ctl("migrate", guest, there, "--storage", "local", "--bandwidth", "1M", host=was[0])
@@ -134,7 +134,7 @@ def test_destination_dies_while_disks_are_copied(cluster, guest):
     only_its_own_is_left(cluster, guest)
 
 
-def test_source_dies_after_the_commit(cluster, guest):
+def test_storage_migration_survives_source_failure_after_commit(cluster, guest):
     was, began = place(cluster, guest), time.monotonic()
     there = other(cluster, was[0])
     cluster.put_file(was[0], FAULT, "migrate.source.commitment=pause\n")
@@ -147,7 +147,7 @@ def test_source_dies_after_the_commit(cluster, guest):
     only_its_own_is_left(cluster, guest)
 
 
-def test_source_dies_before_the_commit(cluster, guest):
+def test_source_failure_before_commit_keeps_disk_on_source(cluster, guest):
     """Its disk is nowhere else: the domain waits for it, and boots with all that it had written."""
     was, records = place(cluster, guest), tick(cluster, guest).disk_records
     there = other(cluster, was[0])
@@ -165,7 +165,7 @@ def test_source_dies_before_the_commit(cluster, guest):
     only_its_own_is_left(cluster, guest)
 
 
-def test_in_post_copy(cluster, guest):
+def test_storage_migration_works_with_post_copy(cluster, guest):
     was, began = place(cluster, guest), time.monotonic()
     there = other(cluster, was[0])
     cluster.ctl("migrate", guest, there, "--storage", "local", "--deadline", "2s", "--bandwidth", "8M")

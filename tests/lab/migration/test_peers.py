@@ -151,7 +151,7 @@ def sites(both, cluster):
     return settled(*both)
 
 
-def test_a_guest_moves_with_its_disk_and_comes_back(sites):
+def test_cross_cluster_migration_with_disk_round_trip(sites):
     here, there = sites
     before, uuid = here.stamp(), here.domain("web1")["spec"]["uuid"]
     there.ctl("pool", "add", "nas", f"nfs://{STORE}/pool")
@@ -175,7 +175,7 @@ def test_a_guest_moves_with_its_disk_and_comes_back(sites):
     there.ctl("pool", "delete", "nas")
 
 
-def test_labels_come_along_if_they_are_allowed_and_bring_the_rule_sets(sites):
+def test_cross_cluster_migration_carries_allowed_labels_for_firewall(sites):
     here, there = sites
     here.ctl("rule", "label", "web1", "tier=web", "team=admins")
     for site in sites:
@@ -245,7 +245,7 @@ def win(sites):
                 site.ctl("vol", "delete", f"{volume['pool']}/{volume['name']}")
 
 
-def test_the_variables_and_the_tpm_are_stored_before_the_guest_continues(sites, win):
+def test_uefi_variables_and_tpm_are_persisted_before_guest_resumes(sites, win):
     """The guest arrives paused, so QEMU writes nothing by itself."""
     here, there = sites
     variables, key = win.variables(here), key_of(here, "win")
@@ -261,7 +261,7 @@ def test_the_variables_and_the_tpm_are_stored_before_the_guest_continues(sites, 
     wait_until("the source has deleted its store", lambda: not win.store(here).exists(), 60)
 
 
-def test_a_tpm_stays_the_same_after_a_cancelled_migration_a_return_and_restarts(sites, win):
+def test_tpm_state_survives_cancelled_and_repeated_cross_cluster_migration(sites, win):
     here, there = sites
     win.add_iso(there, "setup")
     here.ctl("unpause", "win")
@@ -286,7 +286,7 @@ def test_a_tpm_stays_the_same_after_a_cancelled_migration_a_return_and_restarts(
     assert win.tpm(here) == win.identity and all(name in win.variables(here) for name in KEYS)
 
 
-def test_a_pool_of_logical_volumes_takes_disks_variables_and_a_tpm(sites, win, tmp_path):
+def test_cross_cluster_migration_to_lvm_carries_disks_uefi_and_tpm(sites, win, tmp_path):
     """LVM is lvm_stand_in.py, with loop devices."""
     here, there = sites
     variables, boots = win.variables(here), here.stamp().boots
@@ -307,7 +307,7 @@ def test_a_pool_of_logical_volumes_takes_disks_variables_and_a_tpm(sites, win, t
         there.ctl("pool", "delete", "san")
 
 
-def test_a_peer_gets_only_what_is_allowed(sites):
+def test_peer_cluster_uses_only_allowed_pools_and_networks(sites):
     here, there = sites
     there.ctl("net", "add", "office", "isolated")
     refused = here.send(there, "--network", "office", "--dry-run", check=False)
@@ -326,7 +326,7 @@ def test_a_peer_gets_only_what_is_allowed(sites):
     introduce(there, here)
 
 
-def test_clusters_are_introduced_and_checked_by_the_api(sites):
+def test_api_pairs_and_checks_peer_clusters(sites):
     here, there = sites
     source, destination = here.api(), there.api()
     allowed = {"pools": ["own"], "networks": ["lan"], "change": True}
@@ -339,7 +339,7 @@ def test_clusters_are_introduced_and_checked_by_the_api(sites):
     assert checked["destination"] == f"{there.name}/{there.only}" and not checked["failed"], checked
 
 
-def test_a_cancelled_migration_leaves_nothing(sites):
+def test_cancelled_cross_cluster_migration_cleans_up(sites):
     here, there = sites
     boots = here.stamp().boots
     there.filter(NARROW)
@@ -368,7 +368,7 @@ def fall_into_doubt(here, there):
     return here.stamp()
 
 
-def test_a_source_in_doubt_does_not_restart_what_the_peer_has_taken(sites):
+def test_source_does_not_restart_domain_that_peer_cluster_may_own(sites):
     here, there = sites
     paused = fall_into_doubt(here, there)
     # The destination commits, and the source does not hear of that.
@@ -387,14 +387,14 @@ def test_a_source_in_doubt_does_not_restart_what_the_peer_has_taken(sites):
     assert settled(here, there) == (there, here) and there.stamp().boots == paused.boots
 
 
-def test_the_guest_continues_at_the_source_if_the_destination_dies_in_doubt(sites):
+def test_guest_resumes_at_source_if_destination_dies_during_handover(sites):
     here, there = sites
     paused = fall_into_doubt(here, there)
     there.reboot()
     assert settled(here, there) == (here, there) and here.stamp().boots == paused.boots
 
 
-def test_an_administrator_decides_for_a_lost_peer(sites):
+def test_administrator_resolves_migration_to_unreachable_peer_cluster(sites):
     here, there = sites
     paused = fall_into_doubt(here, there)
     there.lab.kill(there.only)
@@ -418,7 +418,7 @@ POINTS = [
 
 @pytest.mark.parametrize("fault", ["source dies", "destination dies", "line is cut"])
 @pytest.mark.parametrize("point", POINTS)
-def test_no_failure_leaves_two(sites, point, fault):
+def test_cross_cluster_migration_faults_never_duplicate_domain(sites, point, fault):
     here, there = sites
     held = here if point.startswith("source") else there
     held.lab.exec(held.only, ["rm", "-f", CONTINUE])

@@ -82,7 +82,7 @@ def migrations_cut(cluster, host):
         cluster.lab.exec(host, ["nft", "delete", "table", "inet", "cut"])
 
 
-def test_a_guest_faster_than_the_network_moves_within_its_deadline(cluster, at_home):
+def test_non_converging_guest_migrates_by_post_copy_within_deadline(cluster, at_home):
     watch = Watch(cluster)
     figures = move(cluster, DESTINATION, "--deadline", f"{DEADLINE_S}s", "--bandwidth", "40M")
     # By copying alone it would never end. A second beyond that is this machine's.
@@ -90,7 +90,7 @@ def test_a_guest_faster_than_the_network_moves_within_its_deadline(cluster, at_h
     whole(cluster, watch, on={GUEST: DESTINATION})
 
 
-def test_the_network_breaks_while_memory_follows(cluster, at_home):
+def test_post_copy_recovers_from_broken_connection(cluster, at_home):
     watch = Watch(cluster)
     task = begin_post_copy(cluster, "8M")
     refused = cluster.ctl("task", "cancel", task["id"], host="hostA", check=False)
@@ -102,7 +102,7 @@ def test_the_network_breaks_while_memory_follows(cluster, at_home):
     whole(cluster, watch, on={GUEST: DESTINATION})
 
 
-def test_the_source_is_cut_off_while_memory_follows(cluster, at_home):
+def test_post_copy_survives_long_source_partition(cluster, at_home):
     """All of its cables, for longer than any connection lives. Nobody ends it meanwhile: what it has is still wanted,
     and comes when the cable is back."""
     watch = Watch(cluster)
@@ -131,7 +131,7 @@ def test_the_source_is_cut_off_while_memory_follows(cluster, at_home):
     ],
     ids=lambda value: " ".join(value) if isinstance(value, list) else "",
 )
-def test_other_ways(cluster, options, figures):
+def test_busy_guest_migrates_with_each_migration_mode(cluster, options, figures):
     cluster.ctl("cluster", "set", "migration-trusted=yes")
     destination = next(host for host in cluster.lab.hosts if host != cluster.domain(GUEST)["host"])
     watch = Watch(cluster)
@@ -140,7 +140,7 @@ def test_other_ways(cluster, options, figures):
     whole(cluster, watch, on={GUEST: destination})
 
 
-def test_the_source_loses_power_while_memory_follows(cluster, at_home):
+def test_source_power_loss_during_post_copy_restarts_domain_once(cluster, at_home):
     """Half of the guest is gone with it: it is started again, once, and not before the source is known to be dead."""
     watch = Watch(cluster)
     begin_post_copy(cluster, "4M")

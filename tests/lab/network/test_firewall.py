@@ -105,7 +105,7 @@ def guests(cluster):
     assert_walls_hold(cluster)
 
 
-def test_counters_and_dry_runs_know_the_real_connection(cluster, guests):
+def test_firewall_counters_and_dry_run_reflect_real_connection(cluster, guests):
     def changed(*command):
         flows = cluster.json("fw", *command, "--dry-run")["flows"]
         return {(flow["domain"], flow["service"], flow["peer_domain"], flow["refused"]) for flow in flows}
@@ -116,7 +116,7 @@ def test_counters_and_dry_runs_know_the_real_connection(cluster, guests):
     assert int(db["rules"][0]["connections"]) > 0 and int(db["refused_in"]) > 0
 
 
-def test_nothing_passes_while_guests_migrate_and_their_connection_goes_on(cluster, guests):
+def test_firewall_holds_and_connections_survive_during_migration(cluster, guests):
     for name, host in (("db", "hostC"), ("app", "hostC")):
         cluster.ctl("migrate", name, host)
         assert_connection_lives(cluster)
@@ -129,7 +129,7 @@ def programs(cluster, host):
     return set(re.findall(r" id (\d+)", cluster.lab.exec(host, ["sh", "-c", show]).stdout))
 
 
-def test_rules_and_connections_outlive_the_agent_and_a_flush_of_nftables(cluster, guests):
+def test_firewall_survives_agent_restart_and_nftables_flush(cluster, guests):
     home = cluster.domain("db")["host"]
     old = programs(cluster, home)
     assert old
@@ -145,7 +145,7 @@ def sql_refusals(cluster):
     return sum(int(flow["count"]) for flow in cluster.json("fw", "log", "db")["flows"] if flow["service"] == "tcp/5432")
 
 
-def test_a_connection_ends_with_its_rule(cluster, guests):
+def test_removing_rule_cuts_established_connection(cluster, guests):
     before = sql_refusals(cluster)
     cluster.ctl("fw", "remove", "db", *SQL)
     wait_until("a word is refused", lambda: speak(cluster) and sql_refusals(cluster) > before, 30)
@@ -155,7 +155,7 @@ def test_a_connection_ends_with_its_rule(cluster, guests):
     wait_until("TCP has sent it again", heard, 120)
 
 
-def test_a_new_card_in_a_network_with_nat_has_the_rules(cluster, guests):
+def test_firewall_covers_hotplugged_nic_in_nat_network(cluster, guests):
     cluster.ctl("net", "add", "lan", "nat:10.5.0.0/24")
     for name, other in (("db", "thief"), ("thief", "db")):
         cluster.ctl("network-attach", name, f"bridge=lan,ip=10.5.0.{NUMBERS[name]}")
@@ -165,7 +165,7 @@ def test_a_new_card_in_a_network_with_nat_has_the_rules(cluster, guests):
     assert not was_pinged(cluster, "db") and not was_pinged(cluster, "thief")
 
 
-def test_the_rules_hold_in_an_overlay_between_two_hosts(cluster, guests):
+def test_firewall_filters_overlay_traffic_between_hosts(cluster, guests):
     if cluster.domain("db")["host"] == cluster.domain("thief")["host"]:
         cluster.ctl("migrate", "db", "hostC")
     cluster.ctl("net", "add", "far", "isolated")
@@ -187,7 +187,7 @@ def test_the_rules_hold_in_an_overlay_between_two_hosts(cluster, guests):
         wait_until(f"the rule lets thief connect to {to}", lambda c=connects: can(cluster, "thief", c), 60)
 
 
-def test_nothing_passes_in_a_failover(cluster, guests):
+def test_firewall_holds_during_failover(cluster, guests):
     lost = cluster.domain("db")["host"]
     moved = [name for name in NUMBERS if cluster.domain(name)["host"] == lost]
     cluster.lab.kill(lost)

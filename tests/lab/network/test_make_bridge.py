@@ -68,7 +68,7 @@ def make_bridge(lab, *words):
     return lab.exec("hostA", ["clusterctl", "cluster", "make-bridge", *words], timeout=60)
 
 
-def test_a_bridge_that_nobody_confirms_is_taken_back(lab):
+def test_unconfirmed_bridge_change_is_rolled_back(lab):
     with session(lab) as answers:
         assert "make-bridge --keep" in make_bridge(lab, "br0", "eth0").stdout
         assert ADDRESS in addresses(lab, "br0") and ADDRESS not in addresses(lab, "eth0")
@@ -78,7 +78,7 @@ def test_a_bridge_that_nobody_confirms_is_taken_back(lab):
     assert lab.exec("hostA", ["cat", "/etc/network/interfaces"]).stdout == FILE
 
 
-def test_a_bridge_that_is_confirmed_stays_and_is_made_at_each_boot(lab):
+def test_confirmed_bridge_persists_across_reboot(lab):
     with session(lab) as answers:
         make_bridge(lab, "br0", "eth0")
         make_bridge(lab, "--keep")

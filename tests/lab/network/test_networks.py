@@ -54,7 +54,7 @@ def guests(cluster):
     return "one", "two"
 
 
-def test_domains_reach_each_other_and_the_world_wherever_they_are(cluster, guests):
+def test_domains_reach_each_other_and_outside_from_any_host(cluster, guests):
     one, two = guests
     assert address(cluster, one) != address(cluster, two)
     assert reaches(cluster, two, address(cluster, one)) and reaches(cluster, two, HUB_ADDRESS)
@@ -63,7 +63,7 @@ def test_domains_reach_each_other_and_the_world_wherever_they_are(cluster, guest
     assert reaches(cluster, two, address(cluster, one)) and reaches(cluster, one, HUB_ADDRESS)
 
 
-def test_a_guest_has_its_own_address_only(cluster, guests):
+def test_guest_cannot_spoof_ip_address(cluster, guests):
     one, two = guests
     stolen = unused_address(cluster, guests, 250)
     assert can(cluster, one, f"ip addr add {stolen}/32 dev eth1")
@@ -75,7 +75,7 @@ def test_a_guest_has_its_own_address_only(cluster, guests):
     wait_until("the rules are back", lambda: "bridge gantry" in table(), 30, 1)
 
 
-def test_a_card_gets_another_address_while_it_runs(cluster, guests):
+def test_nic_address_changes_on_running_domain(cluster, guests):
     one, two = guests
     old, new = address(cluster, one), unused_address(cluster, guests, 70)
     host = cluster.domain(one)["host"]
@@ -90,7 +90,7 @@ def test_a_card_gets_another_address_while_it_runs(cluster, guests):
                              f"ip route add {HUB_ADDRESS} via 10.5.0.1; true")
 
 
-def test_a_new_card_has_the_address_of_one_that_is_gone_at_once(cluster, guests):
+def test_new_nic_reuses_address_of_detached_nic_immediately(cluster, guests):
     two = guests[1]
     card = cluster.domain(two)["spec"]["nics"][1]
     cluster.ctl("network-detach", two, card["mac"])
@@ -102,14 +102,14 @@ def test_a_new_card_has_the_address_of_one_that_is_gone_at_once(cluster, guests)
     assert can(cluster, two, f"ip addr add {card['ip']}/24 dev eth1 && ip route add {HUB_ADDRESS} via 10.5.0.1")
 
 
-def test_a_clone_has_an_address_of_its_own(cluster, guests):
+def test_clone_has_an_address_of_its_own(cluster, guests):
     cluster.ctl("shutdown", "two", timeout=120)
     cluster.ctl("clone", "two", "three", "--no-start")
     assert address(cluster, "three") not in {"", *(address(cluster, guest) for guest in guests)}
     cluster.ctl("start", "two")
 
 
-def test_another_host_is_the_gateway_when_the_first_is_lost(cluster, guests):
+def test_network_gateway_fails_over(cluster, guests):
     one, two = guests
     lost = network(cluster, "lan")["gateway"]
     other = one if cluster.domain(one)["host"] != lost else two
@@ -125,7 +125,7 @@ def found(cluster, name):
     return {(finding["kind"], finding["subject"]) for finding in json.loads(said.stdout)["findings"]}
 
 
-def test_a_check_says_what_is_wrong_between_the_hosts(cluster, guests):
+def test_net_check_reports_faults_between_hosts(cluster, guests):
     lab, one = cluster.lab, guests[0]
     assert found(cluster, "lan") == set(), found(cluster, "lan")
     gateway = network(cluster, "lan")["gateway"]
@@ -148,7 +148,7 @@ def test_a_check_says_what_is_wrong_between_the_hosts(cluster, guests):
     wait_until("all is well", lambda: found(cluster, "lan") == set(), 30, 1)
 
 
-def test_a_domain_goes_where_its_network_is(cluster):
+def test_domain_is_placed_on_host_that_has_its_network(cluster):
     cluster.lab.exec("hostB", ["ip", "link", "add", "br9", "type", "bridge"])
     cluster.ctl("net", "add", "office", "bridge:br9")
     lacks = lambda: {host["host"] for host in network(cluster, "office")["hosts"] if not host["ok"]}  # noqa: E731
@@ -161,7 +161,7 @@ def test_a_domain_goes_where_its_network_is(cluster):
     assert_refused(cluster.ctl("net", "delete", "office", check=False), Status.CONSTRAINT, "'clerk'", "network-detach")
 
 
-def test_what_cannot_be(cluster, guests):
+def test_invalid_network_definitions_are_rejected(cluster, guests):
     for kind, why in (
         ("nat:10.5.0.128/25", "overlaps with 10.5.0.0/24 of network 'lan'"),
         ("nat:10.79.0.0/24", "the hosts' own addresses"),
@@ -180,7 +180,7 @@ def ovs_ports(cluster, host):
     return dict(zip(*[iter(said.stdout.split())] * 2))
 
 
-def test_open_vswitch_keeps_vlans_apart(cluster):
+def test_open_vswitch_isolates_vlans(cluster):
     lab = cluster.lab
     cluster.ctl("net", "add", "red", "ovs:ovs0,vlan=42")
     cluster.ctl("net", "add", "ovs0", "ovs:ovs0,vlan=43")

@@ -8,7 +8,7 @@ def main_pids(cluster, host):
     return set(cluster.lab.exec(host, ask).stdout.split())
 
 
-def test_an_upgrade_touches_no_guest(cluster):
+def test_package_upgrade_leaves_guests_running(cluster):
     """One host after the other, back to the commit before and up again, with a client that is connected all the time.
 
     In the commit that raises the feature level it fails, as it must: there is no way back.

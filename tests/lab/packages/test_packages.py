@@ -65,7 +65,7 @@ def cluster():
         yield cluster
 
 
-def test_xenstore_comes_with_the_agent_and_comes_back(cluster):
+def test_xenstored_starts_with_agent_and_restarts_after_kill(cluster):
     host = home(cluster)
     assert cluster.lab.exec(host, ["systemctl", "is-active", "gantry-xenstored"], check=False).stdout == "active\n"
     wait_in_xenstore(cluster)
@@ -75,7 +75,7 @@ def test_xenstore_comes_with_the_agent_and_comes_back(cluster):
     wait_in_xenstore(cluster)
 
 
-def test_a_domain_moves_between_them(cluster):
+def test_domain_migrates_between_packaged_hosts(cluster):
     assert profile(cluster) == "gantry-qemu (enforce)\n"
     cluster.ctl("migrate", "web1", "hostA", timeout=180)
     assert home(cluster) == "hostA" and is_alive(cluster)
@@ -90,7 +90,7 @@ def test_https_is_served_without_root(cluster):
     assert cluster.lab.exec("hostA", ["python3", "-c", ASK_HTTPD]).stdout == "401\n"
 
 
-def test_the_sandbox_of_clusterd_leaves_room_for_backups(cluster):
+def test_clusterd_sandbox_permits_backups(cluster):
     """Its child gantry-backup writes into a folder, and guestfish makes a virtual machine of the host's kernel."""
     cluster.lab.exec("hostA", ["mkdir", "-p", "/srv/gantry-test"])
     cluster.ctl("repo", "add", "here", "dir:/srv/gantry-test", "--key-file", "/etc/gantry/here.key", host="hostA")
@@ -100,7 +100,7 @@ def test_the_sandbox_of_clusterd_leaves_room_for_backups(cluster):
     assert "modules.dep" in cluster.lab.exec("hostA", look).stdout
 
 
-def test_a_host_that_reboots_is_emptied_first_and_comes_back(cluster):
+def test_rebooting_host_is_drained_first_and_rejoins(cluster):
     host = home(cluster)
     other = next(name for name in cluster.hosts if name != host)  # its clusterd answers all the time
     boot, guest_boot = boot_id(cluster, host), is_alive(cluster).boot
@@ -111,7 +111,7 @@ def test_a_host_that_reboots_is_emptied_first_and_comes_back(cluster):
     assert is_alive(cluster).boot == guest_boot
 
 
-def test_a_host_without_power_loses_its_domain_to_another(cluster):
+def test_packaged_host_power_loss_fails_over_its_domain(cluster):
     lost = home(cluster)
     cluster.lab.kill(lost)
     wait_until("its domain runs elsewhere", lambda: home(cluster) not in (None, lost), 180, 1)
@@ -119,7 +119,7 @@ def test_a_host_without_power_loses_its_domain_to_another(cluster):
     cluster.switch_on(lost, timeout=300)
 
 
-def test_a_removal_is_refused_while_domains_run_and_leaves_volumes(cluster):
+def test_package_removal_is_refused_while_domains_run_and_keeps_volumes(cluster):
     host = home(cluster)
     remove = ["dpkg", "--purge", "gantry"]
     refused = cluster.lab.exec(host, remove, check=False, timeout=300)

@@ -54,7 +54,7 @@ def replicas(cluster, host):
     return cluster.lab.exec(host, ["pgrep", "-x", "gantry-replica"], check=False).stdout.split()
 
 
-def test_gantry_replica_is_killed_and_the_guest_goes_on(cluster):
+def test_guest_survives_killed_replication_daemon(cluster):
     home, second, _ = roles(cluster)
     watch = CopiesWatch(cluster)
     for host in (home, second):
@@ -67,7 +67,7 @@ def test_gantry_replica_is_killed_and_the_guest_goes_on(cluster):
     watch.check(on={"shop": home})
 
 
-def test_the_host_dies_and_nothing_is_lost(cluster):
+def test_primary_host_failure_loses_no_writes(cluster):
     home, second, _ = roles(cluster)
     watch = CopiesWatch(cluster)
     cluster.lab.kill(home)
@@ -77,7 +77,7 @@ def test_the_host_dies_and_nothing_is_lost(cluster):
     assert_nothing_lost(acknowledged(cluster, watch.began - 1), image(cluster, second))
 
 
-def test_the_other_host_dies_and_the_guest_goes_on(cluster):
+def test_guest_survives_secondary_host_failure(cluster):
     began, (home, second, third) = time.monotonic(), roles(cluster)
     cluster.lab.kill(second)
     wait_copy(cluster, "old")
@@ -92,7 +92,7 @@ def test_the_other_host_dies_and_the_guest_goes_on(cluster):
     both_have_all(cluster, began)
 
 
-def test_a_host_that_returns_gets_what_it_lacks(cluster):
+def test_returning_host_resyncs_its_replica(cluster):
     began, second = time.monotonic(), roles(cluster)[1]
     cluster.lab.kill(second)
     wait_copy(cluster, "old")
@@ -100,7 +100,7 @@ def test_a_host_that_returns_gets_what_it_lacks(cluster):
     both_have_all(cluster, began)
 
 
-def test_the_domain_migrates_to_its_other_copy_and_back(cluster):
+def test_domain_migrates_to_secondary_and_back(cluster):
     home, second, _ = roles(cluster)
     watch = CopiesWatch(cluster)
     for there in (second, home):
@@ -110,7 +110,7 @@ def test_the_domain_migrates_to_its_other_copy_and_back(cluster):
     watch.check(on={"shop": home})
 
 
-def test_the_domain_migrates_to_a_third_host(cluster):
+def test_replicated_domain_migrates_to_host_without_replica(cluster):
     home, second, third = roles(cluster)
     watch = CopiesWatch(cluster)
     assert f"is copied to {third} first" in cluster.ctl("migrate", "shop", third, "--dry-run").stdout
@@ -125,7 +125,7 @@ def test_the_domain_migrates_to_a_third_host(cluster):
     wait_until("its gantry-replica has ended", lambda: not replicas(cluster, second), 60)
 
 
-def test_a_drain_prefers_the_host_of_the_copy_and_takes_another_one_if_it_must(cluster):
+def test_drain_prefers_replica_host_and_falls_back_to_others(cluster):
     home, second, third = roles(cluster)
     watch = CopiesWatch(cluster)
     assert second in cluster.ctl("plan", "drain", home).stdout
@@ -139,7 +139,7 @@ def test_a_drain_prefers_the_host_of_the_copy_and_takes_another_one_if_it_must(c
     both_have_all(cluster, watch.began)
 
 
-def test_a_frozen_host_delays_the_guest_but_loses_nothing(cluster):
+def test_frozen_secondary_delays_guest_but_loses_no_writes(cluster):
     home, second, _ = roles(cluster)
     watch = CopiesWatch(cluster)
     cluster.lab.freeze(second)
@@ -148,7 +148,7 @@ def test_a_frozen_host_delays_the_guest_but_loses_nothing(cluster):
     watch.check(on={"shop": home})
 
 
-def test_another_host_gets_the_copy_of_one_that_is_away(cluster):
+def test_replica_of_absent_host_is_rebuilt_elsewhere(cluster):
     home, second, third = roles(cluster)
     watch = CopiesWatch(cluster)
     cluster.ctl("cluster", "set", "copies-replace=30")

@@ -97,11 +97,11 @@ def tell(cluster, story, seed):
 @pytest.mark.parametrize(
     "story", [(("fill", "second"), ("kill", "home")), (("migrate", "third"), ("cut", "second"))], ids=str
 )
-def test_two_faults(cluster, story):
+def test_replicas_survive_two_consecutive_faults(cluster, story):
     tell(cluster, story, 0)
 
 
-def test_a_migration_fails_if_its_destination_cannot_write_the_copy(cluster):
+def test_migration_fails_if_destination_cannot_write_replica(cluster):
     copied_disks.wait_copy(cluster, "current")
     began, (home, second, _) = time.monotonic(), copied_disks.roles(cluster)
     cluster.disks.make_thin(cluster)
@@ -114,7 +114,7 @@ def test_a_migration_fails_if_its_destination_cannot_write_the_copy(cluster):
     assert cluster.domain(GUEST)["host"] == home
 
 
-def test_every_order(cluster, request):
+def test_replicas_survive_every_order_of_faults(cluster, request):
     option = request.config.getoption
     seed = option("--soak-seed")
     until = time.monotonic() + option("--soak-minutes") * 60

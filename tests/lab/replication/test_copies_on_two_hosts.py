@@ -71,7 +71,7 @@ def runs_on(cluster, host):
     wait_writes(cluster)
 
 
-def test_from_cluster_init_to_the_first_failover(cluster):
+def test_two_node_guide_works_from_init_to_failover(cluster):
     volumes, whatif = follow(cluster, "4. Add the pool and a domain", first=3)
     assert "hostA, hostB" in volumes and re.search(f"{GUEST}.*hostB", whatif), (volumes, whatif)
     cluster.lab.kill("hostA")
@@ -83,7 +83,7 @@ def test_from_cluster_init_to_the_first_failover(cluster):
     runs_on(cluster, "hostA")
 
 
-def test_the_domain_returns_after_a_maintenance_with_a_reboot(cluster):
+def test_domain_returns_after_a_maintenance_with_a_reboot(cluster):
     if roles(cluster)[0] != "hostA":
         cluster.ctl("migrate", GUEST, "hostA")
     starts = cluster.domain(GUEST)["starts"]
@@ -98,14 +98,14 @@ def test_the_domain_returns_after_a_maintenance_with_a_reboot(cluster):
 
 @pytest.mark.parametrize("fault", ["kill", "cut", "freeze"])
 @pytest.mark.parametrize("role", [0, 1], ids=["home", "second"])
-def test_one_host_goes_on_alone(cluster, fault, role):
+def test_replicated_guest_runs_on_surviving_host(cluster, fault, role):
     getattr(cluster.lab, fault)(roles(cluster)[role])
     off = wait_until("one host is off", lambda: [h for h in cluster.lab.hosts if power(cluster, h) != "on"], 90)
     (left,) = set(cluster.lab.hosts) - set(off)
     runs_on(cluster, left)
 
 
-def test_writes_wait_until_a_person_confirms_that_the_other_host_is_off(cluster):
+def test_writes_block_until_manual_fence_confirmation(cluster):
     home, second = roles(cluster)
     cluster.lab.power("fail on")
     cluster.lab.kill(second)
@@ -115,5 +115,5 @@ def test_writes_wait_until_a_person_confirms_that_the_other_host_is_off(cluster)
     runs_on(cluster, home)
 
 
-def test_both_lose_their_power(cluster):
+def test_replicas_survive_power_loss_of_both_hosts(cluster):
     cluster.lab.kill(*cluster.lab.hosts)

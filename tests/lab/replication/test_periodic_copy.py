@@ -100,7 +100,7 @@ def runs_from_copy(cluster, host, records):
     has_data(cluster, host)
 
 
-def test_only_changes_are_sent_and_all_commands_know_the_copy(cluster):
+def test_async_replication_is_incremental_and_shown_by_commands(cluster):
     first = next_round(cluster)
     records = last_tick(cluster).disk_records
     second = next_round(cluster)
@@ -118,7 +118,7 @@ def test_only_changes_are_sent_and_all_commands_know_the_copy(cluster):
     assert copy(cluster)["may_lose_s"] == 660
 
 
-def test_a_failover_uses_the_last_complete_round_and_the_direction_turns(cluster):
+def test_failover_uses_last_complete_sync_and_reverses_replication(cluster):
     records = last_tick(cluster).disk_records
     was = next_round(cluster)
     home, there = was["from"], was["to"]
@@ -139,7 +139,7 @@ def test_a_failover_uses_the_last_complete_round_and_the_direction_turns(cluster
     wait_until("its stale disk is replaced", lambda: writers(image(cluster, home))[-1] == last_tick(cluster).boot, 30)
 
 
-def test_an_interrupted_round_leaves_the_copy_as_it_was(cluster):
+def test_interrupted_sync_leaves_replica_unchanged(cluster):
     was = next_round(cluster)
     home, there = was["from"], was["to"]
     stop_at(cluster, there, "round.received")
@@ -158,7 +158,7 @@ def test_an_interrupted_round_leaves_the_copy_as_it_was(cluster):
     runs_from_copy(cluster, there, records)
 
 
-def test_a_copy_that_is_too_old_needs_an_administrator(cluster):
+def test_replica_older_than_rpo_requires_manual_failover(cluster):
     records = last_tick(cluster).disk_records
     was = next_round(cluster)
     home, there = was["from"], was["to"]
@@ -176,7 +176,7 @@ def test_a_copy_that_is_too_old_needs_an_administrator(cluster):
     ctl(cluster, "copy", "db", "--may-lose", "10m")
 
 
-def test_everything_is_compared_after_a_crash_of_qemu(cluster):
+def test_replication_compares_whole_disk_after_qemu_crash(cluster):
     was = copy(cluster)
     ctl(cluster, "copy", "db", "--every", "9m")
     (pid,) = qemus(cluster, "db")[was["from"]]
@@ -186,7 +186,7 @@ def test_everything_is_compared_after_a_crash_of_qemu(cluster):
     ctl(cluster, "copy", "db", "--every", "5s")
 
 
-def test_a_round_gives_way_and_the_copy_follows_the_disks(cluster):
+def test_replication_yields_to_disk_changes_and_follows_them(cluster):
     home, there = copy(cluster)["from"], copy(cluster)["to"]
     stop_at(cluster, home, "round.disk-sent")
     ctl(cluster, "vol", "resize", f"{POOL}/data", "2G")
@@ -205,7 +205,7 @@ def test_a_round_gives_way_and_the_copy_follows_the_disks(cluster):
     writes_on(cluster)
 
 
-def test_an_ended_copy_is_deleted(cluster):
+def test_disabling_replication_deletes_replica(cluster):
     was = copy(cluster)
     ctl(cluster, "copy", "db", "--end")
     assert cluster.json("copy", host=quorate_host(cluster)) == []
@@ -215,7 +215,7 @@ def test_an_ended_copy_is_deleted(cluster):
     ctl(cluster, "copy", "db", "--to", was["to"], "--every", "5s", "--may-lose", "10m")
 
 
-def test_backups_and_migrations_work_between_rounds(cluster):
+def test_backups_and_migrations_work_between_replication_runs(cluster):
     home, there = copy(cluster)["from"], copy(cluster)["to"]
     cluster.lab.exec(home, ["mkdir", "-p", "/var/lib/gantry/repo"])
     cluster.ctl("repo", "add", "own", "dir:/var/lib/gantry/repo", "--key-file", "/run/own.key", host=home)
@@ -233,7 +233,7 @@ def test_backups_and_migrations_work_between_rounds(cluster):
     has_data(cluster, there)
 
 
-def test_uefi_variables_are_copied(cluster):
+def test_uefi_variables_are_replicated(cluster):
     home, there = copy(cluster)["from"], copy(cluster)["to"]
     cluster.ctl("vol", "create", f"{POOL}/efi", "8M", host=home)
     config = f"name = 'efi'\ntype = 'hvm'\nmemory = 128\nfirmware = 'uefi'\ndisk = ['{POOL}/efi,qcow2,xvda,rw']\n"

@@ -17,7 +17,7 @@ def dom(pair):
     return s
 
 
-def test_a_live_lease_keeps_the_other_host_out_until_it_is_released(pair, dom):
+def test_volume_lease_blocks_other_host_until_released(pair, dom):
     b = pair.pokes["hostB"]
     b.push(domains=[goal(dom, 2)])
     d = wait_until("the reason", lambda: b.domain(DOM).get("reason") and b.domain(DOM))
@@ -28,7 +28,7 @@ def test_a_live_lease_keeps_the_other_host_out_until_it_is_released(pair, dom):
     b.wait_domain(DOM, "running", 2)
 
 
-def test_a_proof_breaks_the_lease_and_the_old_holder_ends_itself(pair, dom):
+def test_fence_confirmation_breaks_lease_and_old_holder_stops(pair, dom):
     b = pair.pokes["hostB"]
     b.push(domains=[goal(dom, 2, lease_from="hostA", lease_from_generation=1, lease_proof="test: off confirmed")])
     # hostA still believes in generation 1; its next renewal tells it better. Until then the image lock of its QEMU,
@@ -40,7 +40,7 @@ def test_a_proof_breaks_the_lease_and_the_old_holder_ends_itself(pair, dom):
     b.wait_domain(DOM, "running", 2)
 
 
-def test_a_lost_pool_is_waited_for_then_named(pair, dom):
+def test_start_waits_for_unavailable_pool_then_reports_it(pair, dom):
     s = spec(2, disks=[{"vdev": "xvda", "pool": "p", "volume": "none", "format": "raw"}])
     a = pair.pokes["hostA"]
     a.push(domains=[goal(dom, 1), goal(s, 1)])
@@ -49,7 +49,7 @@ def test_a_lost_pool_is_waited_for_then_named(pair, dom):
     assert a.domain(DOM)["state"] == "running"
 
 
-def test_a_start_waits_for_room_in_a_full_pool():
+def test_start_waits_for_space_in_full_pool():
     """It is neither given up nor tried elsewhere, and says what to do; a stop ends the waiting."""
     with Pair(pool_mib=8) as pair:
         s = spec(1, disks=[pair.volume("v1", BOOT_SECTOR)])
@@ -89,7 +89,7 @@ def volume_report(poke, task):
     return next((v for v in poke.report().get("volumes", []) if int(v["task_id"]) == task), None)
 
 
-def test_volumes_are_made_once_and_deleted(pair):
+def test_agent_creates_volumes_idempotently_and_deletes_them(pair):
     a = pair.pokes["hostA"]
     path = f"{pair.folder}/share/made.qcow2"
     a.push(volumes=[volume_goal(3)])
@@ -112,13 +112,13 @@ def test_volumes_are_made_once_and_deleted(pair):
     assert wait_until("the report", lambda: volume_report(a, 5))["ok"] and not os.path.exists(path)
 
 
-def test_pools_are_reported(pair):
+def test_agent_reports_pool_capacity(pair):
     a = pair.pokes["hostA"]
     pools = wait_until("pools", lambda: [p for p in a.report().get("pools", []) if p["ok"]])
     assert pools[0]["name"] == "p" and int(pools[0]["free_bytes"]) > 0
 
 
-def test_a_disc_is_out_of_its_drive_while_its_pool_is_lost(pair):
+def test_cdrom_is_ejected_while_its_pool_is_unavailable(pair):
     """Its guest goes on, and the disc comes back; also to a guest that began without it."""
     a, discs = pair.pokes["hostA"], pair.a.path("/run/discs")
     os.mkdir(discs)

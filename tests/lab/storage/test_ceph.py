@@ -126,7 +126,7 @@ def remove(cluster, *domains):
         cluster.guests.pop(name, None)
 
 
-def test_a_migrated_guest_writes_on_and_nobody_is_blocklisted(cluster, ceph):
+def test_migration_on_ceph_blocklists_no_client(cluster, ceph):
     watch, before, there = CephWatch(cluster), ceph.refused(), other_host(cluster)
     writes_on(cluster)
     cluster.ctl("migrate", "shop", there)
@@ -134,7 +134,7 @@ def test_a_migrated_guest_writes_on_and_nobody_is_blocklisted(cluster, ceph):
     assert ceph.refused() == before
 
 
-def test_a_volume_grows_under_its_guest(cluster, ceph):
+def test_rbd_volume_is_resized_online(cluster, ceph):
     size = info(ceph, IMAGE)["size"] + 16 * MIB
     cluster.ctl("vol", "resize", f"{POOL}/shop", "+16M")
     assert info(ceph, IMAGE)["size"] == size
@@ -142,7 +142,7 @@ def test_a_volume_grows_under_its_guest(cluster, ceph):
     writes_on(cluster)
 
 
-def test_a_dead_hosts_client_is_blocklisted_before_another_opens_the_disk(cluster, ceph):
+def test_failed_host_is_blocklisted_before_rbd_image_is_reopened(cluster, ceph):
     acknowledged = writes_on(cluster).disk_records
     watch, client = CephWatch(cluster), ceph.writer(IMAGE)
     cluster.lab.kill(look(cluster, "shop")["host"])
@@ -155,14 +155,14 @@ def test_a_dead_hosts_client_is_blocklisted_before_another_opens_the_disk(cluste
     assert until - REFUSED_FOR < started_at(qemu_of(cluster))
 
 
-def test_the_driver_alone(cluster, ceph):
+def test_rbd_driver_unit_tests_pass_against_real_ceph(cluster, ceph):
     """tests/unit/storage/test_ceph.c, which needs an empty pool."""
     ceph.add_pool("empty")
     settings = [f"GANTRY_TEST_CEPH=rbd:empty@{STORE}", f"GANTRY_TEST_CEPH_KEY={ceph.key_file}"]
     cluster.lab.exec("hostA", ["env", *settings, f"{cluster.lab.build}/tests/unit/test_ceph"], timeout=120)
 
 
-def test_mistakes_in_pool_add_are_named(cluster, ceph):
+def test_ceph_pool_add_reports_configuration_errors(cluster, ceph):
     ceph.add_pool("second")
     wrong = ceph.shared / "wrong"
     wrong.write_text(f"[client.gantry]\n\tkey = {ceph.run('ceph-authtool', '--gen-print-key')}")
@@ -177,7 +177,7 @@ def test_mistakes_in_pool_add_are_named(cluster, ceph):
         assert key not in cluster.ctl(*words).stdout
 
 
-def test_snapshots_and_reverts(cluster, ceph):
+def test_rbd_snapshots_are_created_and_reverted(cluster, ceph):
     then = writes_on(cluster)
     cluster.ctl("snapshot", "create", "shop", "disks")
     cluster.ctl("snapshot", "create", "shop", "all", "--memory")
@@ -199,7 +199,7 @@ def test_snapshots_and_reverts(cluster, ceph):
     wait_until("the memory is deleted", lambda: images(ceph) == [IMAGE], 60)
 
 
-def test_ceph_makes_the_clones_of_a_template(cluster, ceph):
+def test_template_clones_use_rbd_cloning(cluster, ceph):
     cluster.add_guest("old", volume_mib=16, **GUEST)
     writes_on(cluster, "old")
     cluster.ctl("destroy", "old")
@@ -227,7 +227,7 @@ def test_ceph_makes_the_clones_of_a_template(cluster, ceph):
     assert images(ceph) == [IMAGE]
 
 
-def test_an_image_is_imported_attached_and_exported(cluster, ceph):
+def test_image_is_imported_attached_and_exported(cluster, ceph):
     given, packed, got = (ceph.shared / name for name in ("given.raw", "given.qcow2", "got.raw"))
     given.write_bytes(os.urandom(5 * MIB) + bytes(3 * MIB))
     subprocess.run(["qemu-img", "convert", "-O", "qcow2", given, packed], check=True)
@@ -246,7 +246,7 @@ def test_an_image_is_imported_attached_and_exported(cluster, ceph):
     assert images(ceph) == [IMAGE]
 
 
-def test_a_disk_moves_out_and_back_while_its_guest_writes(cluster, ceph):
+def test_disk_moves_out_of_ceph_and_back_under_write_load(cluster, ceph):
     watch = CephWatch(cluster)
     cluster.ctl("vol", "move", f"{POOL}/shop", "nfs")
     assert writes_on(cluster).disk_records <= records(cluster.lab.store_path(IMAGE))
@@ -257,7 +257,7 @@ def test_a_disk_moves_out_and_back_while_its_guest_writes(cluster, ceph):
 
 
 @pytest.mark.parametrize("runs", [True, False])
-def test_a_qcow2_volume_that_moves_in_becomes_raw(cluster, ceph, runs):
+def test_qcow2_volume_moved_to_ceph_becomes_raw(cluster, ceph, runs):
     cluster.ctl("vol", "create", "nfs/thin", "16M", "--format", "qcow2")
     cluster.add_guest("thin", disk=False, more=["disk = ['nfs/thin,qcow2,xvda,rw']"], **GUEST)
     written = writes_on(cluster, "thin").disk_records
@@ -299,7 +299,7 @@ def test_backups_are_restored_into_ceph(cluster, ceph):
     cluster.ctl("start", "shop")
 
 
-def test_a_domain_is_saved_in_ceph(cluster, ceph):
+def test_domain_is_saved_in_ceph(cluster, ceph):
     boot = writes_on(cluster).boot
     cluster.ctl("suspend", "shop")
     assert len(images(ceph)) == 2
@@ -312,7 +312,7 @@ def problems(cluster):
     return cluster.ctl("cluster", "verify", check=False).stdout
 
 
-def test_a_nearly_full_ceph_is_foreseen(cluster, ceph):
+def test_nearfull_ceph_warns_and_full_ceph_only_blocks_guest(cluster, ceph):
     """The guest has filled it beyond a low mark. If it becomes full nevertheless, the guest only waits."""
     watch, used = CephWatch(cluster), ceph.json("ceph", "df")["stats"]
     cluster.ctl("vol", "create", f"{POOL}/spare", "8M")
@@ -338,7 +338,7 @@ def test_a_nearly_full_ceph_is_foreseen(cluster, ceph):
     wait_until("the warning ends", lambda: "Ceph is" not in problems(cluster), 90)
 
 
-def test_guests_wait_for_a_ceph_that_does_not_answer(cluster, ceph):
+def test_guests_wait_for_unresponsive_ceph(cluster, ceph):
     """Its monitors still do. Hosts without a guest have to miss the pool, too, or the domain is moved to them."""
     watch = CephWatch(cluster)
     ceph.run("ceph", "osd", "pause")
@@ -347,7 +347,7 @@ def test_guests_wait_for_a_ceph_that_does_not_answer(cluster, ceph):
     watch.check()
 
 
-def test_a_frozen_host_that_was_believed_dead_cannot_write(cluster, ceph):
+def test_falsely_fenced_host_cannot_write_to_ceph(cluster, ceph):
     """Its fence device lies. Its QEMU wakes up before its agent does, so that only Ceph can stop the guest."""
 
     def block():
@@ -377,7 +377,7 @@ def test_a_frozen_host_that_was_believed_dead_cannot_write(cluster, ceph):
     writes_on(cluster)
 
 
-def test_a_host_that_has_booted_removes_its_blocklist_entries(cluster, ceph):
+def test_host_that_has_booted_removes_its_blocklist_entries(cluster, ceph):
     writes_on(cluster, more=100)
     watch, home, client = CephWatch(cluster), look(cluster, "shop")["host"], ceph.writer(IMAGE)
     cluster.lab.kill(home)
@@ -388,7 +388,7 @@ def test_a_host_that_has_booted_removes_its_blocklist_entries(cluster, ceph):
     wait_until("the entry is gone", lambda: client not in ceph.refused(), 120)
 
 
-def test_one_of_three_ceph_servers_dies():
+def test_guests_survive_loss_of_one_of_three_ceph_servers():
     """With the leader of the monitors, which is also the first one in the pool's address. Then a host dies, too."""
     with cluster_on_ceph("ceph-three", 3) as cluster:
         watch = CephWatch(cluster)

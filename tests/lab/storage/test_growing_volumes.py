@@ -82,7 +82,7 @@ def writer(cluster, group):
     cluster.ctl("vol", "delete", "san/thin")
 
 
-def test_it_grows_before_the_guest_has_filled_it(cluster, group, writer):
+def test_thin_volume_is_extended_before_it_fills(cluster, group, writer):
     """While the guest stays, while it moves, and once a full group has room again."""
     wait_until("it has grown", lambda: size_mib(group, "thin.qcow2") > 80, 60)
     cluster.ctl("migrate", writer, "hostA")
@@ -100,7 +100,7 @@ def test_it_grows_before_the_guest_has_filled_it(cluster, group, writer):
     wait_until("all is as it was written", lambda: checked in log(cluster, "hostA", "console-thin"), 180)
 
 
-def test_a_guest_that_fills_a_pool_of_files_goes_on_when_there_is_room(cluster):
+def test_guest_resumes_when_full_file_pool_has_space_again(cluster):
     for host in cluster.lab.hosts:
         cluster.lab.exec(host, ["mkdir", "/run/small"])
         cluster.lab.exec(host, ["mount", "-t", "tmpfs", "-o", "size=24m", "none", "/run/small"])
@@ -130,7 +130,7 @@ def test_a_guest_that_fills_a_pool_of_files_goes_on_when_there_is_room(cluster):
     ],
     ids=["idm", "sanlock"],
 )
-def test_a_group_whose_lock_manager_does_not_run_is_refused(cluster, group, manager, reason, remedy):
+def test_shared_volume_group_without_lock_manager_is_rejected(cluster, group, manager, reason, remedy):
     (group / "shared").write_text(manager)
     refusal = cluster.ctl("pool", "add", "other", f"lvm-shared:lab{os.getpid()}", check=False).stderr
     (group / "shared").write_text("")
@@ -138,7 +138,7 @@ def test_a_group_whose_lock_manager_does_not_run_is_refused(cluster, group, mana
     assert reason in refusal and remedy in refusal, refusal
 
 
-def test_it_moves_to_a_pool_of_files_and_back(cluster, group):
+def test_thin_volume_moves_to_file_pool_and_back(cluster, group):
     cluster.ctl("vol", "create", "san/mover", "64M", "--format", "qcow2")
     disk = ["disk = ['san/mover,qcow2,xvda,rw']"]
     cluster.add_guest("mover", host="hostB", memory=64, mb=4, disk=False, bare=True, extra="gw.disk_rate=30", more=disk)
@@ -161,7 +161,7 @@ def test_it_moves_to_a_pool_of_files_and_back(cluster, group):
     cluster.ctl("vol", "delete", f"{POOL}/mover")
 
 
-def test_clones_of_a_template_grow_by_themselves(cluster, group):
+def test_linked_clones_are_extended_automatically(cluster, group):
     """Each has what the template had, and what it writes is its own."""
     content = os.urandom(100 << 20)
     command = ["clusterctl", "vol", "import", "san/old", "-", "--format", "raw", "--to", "raw"]
@@ -197,7 +197,7 @@ def test_clones_of_a_template_grow_by_themselves(cluster, group):
     cluster.ctl("vol", "delete", "san/old")
 
 
-def test_uefi_variables_go_there_too(cluster, group):
+def test_uefi_variables_move_into_lvm_pool(cluster, group):
     """In a group they are a device of their own."""
     name = uefi_guest.create(cluster, "efi3")
     here, there = cluster.lab.store_path(name), group / f"{name}.volume"

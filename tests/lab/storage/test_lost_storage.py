@@ -15,7 +15,7 @@ def refused(cluster, *words, host=None):
     return done.stderr
 
 
-def test_an_empty_mount_point_is_not_the_pool(cluster, tmp_path):
+def test_unmounted_pool_directory_is_detected(cluster, tmp_path):
     folder = str(tmp_path)
     cluster.ctl("pool", "add", "mounted", f"dir:{folder}", "--shared")
     cluster.lab.exec("hostB", ["mount", "-t", "tmpfs", "none", folder])
@@ -28,7 +28,7 @@ def test_an_empty_mount_point_is_not_the_pool(cluster, tmp_path):
     cluster.ctl("pool", "delete", "mounted")
 
 
-def test_the_volume_of_a_dead_hosts_domain_is_free(cluster):
+def test_volume_is_unlocked_after_its_host_is_fenced(cluster):
     cluster.ctl("vol", "create", f"{POOL}/gone", "64M", "--format", "raw")
     cluster.put_file("hostC", "/run/gone.cfg", cluster.guest_config("gone", "10.80.0.99"))
     cluster.ctl("create", "/run/gone.cfg", "--host", "hostC", "--no-ha", host="hostC")
@@ -54,7 +54,7 @@ def moving(cluster):
     cluster.lab.store("start")
 
 
-def test_a_move_to_a_store_that_stops_answering_is_cancelled(cluster, moving):
+def test_volume_move_to_unresponsive_storage_can_be_cancelled(cluster, moving):
     copy = cluster.lab.store_path(f"{moving}.qcow2")
     wait_until("the volume that it had is deleted", lambda: len(cluster.json("vol", "list")) == 1, 60)
     # One that has hardly begun leaves nothing either.
@@ -81,7 +81,7 @@ def test_a_move_to_a_store_that_stops_answering_is_cancelled(cluster, moving):
     assert cluster.lab.observer.wait_tick(cluster.guests[moving], timeout=90)
 
 
-def test_a_storage_that_never_comes_back_is_forgotten(cluster, tmp_path):
+def test_pool_forget_removes_permanently_lost_storage(cluster, tmp_path):
     folder = tmp_path / "old"
     folder.mkdir()
     cluster.ctl("pool", "add", "old", f"dir:{folder}", "--shared")

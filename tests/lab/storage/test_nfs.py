@@ -25,7 +25,7 @@ def assert_passes(process):
     assert process.returncode == 0 and "SKIPPED" not in output, output
 
 
-def test_file_operations_work_and_survive_a_server_restart(lab):
+def test_nfs_file_operations_survive_server_restart(lab):
     process = start(lab, "test_pool_fs", "GANTRY_TEST_NFS_RESTART=8")
     written = lab.store_path("r")
     wait_until("it writes", lambda: written.exists() and written.read_text() == "1", 120)
@@ -35,5 +35,5 @@ def test_file_operations_work_and_survive_a_server_restart(lab):
     assert_passes(process)
 
 
-def test_volumes_are_created_and_deleted(lab):
+def test_nfs_volumes_are_created_and_deleted(lab):
     assert_passes(start(lab, "test_storage_async"))

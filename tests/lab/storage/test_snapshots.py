@@ -54,7 +54,7 @@ def in_volume(cluster, guest):
     ).stdout.count("gantry-")
 
 
-def test_back_with_memory_on_another_host(cluster, guest):
+def test_memory_snapshot_reverts_on_another_host(cluster, guest):
     then = tick(cluster, guest)
     assert "is created" in cluster.ctl("snapshot", "create", guest, "before-upgrade", "--memory", host="hostB").stdout
     kept = tick(cluster, guest)
@@ -77,7 +77,7 @@ def test_back_with_memory_on_another_host(cluster, guest):
     is_sound(cluster, guest, began)
 
 
-def test_a_disk_that_grows_on_the_way(cluster, guest):
+def test_qcow2_growth_during_migration_is_visible_on_destination(cluster, guest):
     """Its file gets new clusters after the new host has opened it: QEMU's nfs driver would read zeros there."""
     first, file = writes_on(cluster, guest), cluster.lab.store_path(f"{guest}.qcow2")
     there = "hostC" if cluster.domain(guest)["host"] != "hostC" else "hostB"
@@ -99,7 +99,7 @@ def test_a_disk_that_grows_on_the_way(cluster, guest):
     is_sound(cluster, guest, first.time)
 
 
-def test_a_paused_guest_that_has_moved_takes_further_work(cluster, guest):
+def test_paused_guest_accepts_disk_operations_after_migration(cluster, guest):
     """Its new QEMU would not use its disks before it runs, and end at whatever works on them."""
     before = writes_on(cluster, guest)
     home = cluster.domain(guest)["host"]
@@ -120,7 +120,7 @@ def test_a_paused_guest_that_has_moved_takes_further_work(cluster, guest):
     cluster.ctl("snapshot", "delete", guest, "paused-memory")
 
 
-def test_disks_alone(cluster, guest):
+def test_disk_only_snapshot_reverts_despite_agent_crash(cluster, guest):
     have(cluster, guest, "before-upgrade")
     began = time.monotonic()
     cluster.ctl("snapshot", "create", guest, "disks")
@@ -141,7 +141,7 @@ def test_disks_alone(cluster, guest):
     is_sound(cluster, guest, began)
 
 
-def test_host_dies_in_the_middle_of_a_revert(cluster, guest):
+def test_snapshot_revert_survives_host_failure(cluster, guest):
     have(cluster, guest, "before-upgrade")
     cluster.ctl("destroy", guest)
     cluster.put_file("hostC", FAULT, "snapshot.disks=pause\n")
@@ -159,7 +159,7 @@ def test_host_dies_in_the_middle_of_a_revert(cluster, guest):
     is_sound(cluster, guest, killed)
 
 
-def test_deleted(cluster, guest):
+def test_snapshot_delete_removes_disk_and_memory_state(cluster, guest):
     have(cluster, guest, "before-upgrade", "disks", "cold")
     assert [s["name"] for s in cluster.json("snapshot", "list", guest)] == ["before-upgrade", "disks", "cold"]
     cluster.ctl("snapshot", "delete", guest, "disks")

@@ -56,7 +56,7 @@ def only_one_is_left(cluster, guest):
     assert [path.exists() for path in files] == [pool_of(cluster, guest) == POOL, pool_of(cluster, guest) == SECOND]
 
 
-def test_while_it_runs(cluster, guest):
+def test_volume_moves_while_guest_runs(cluster, guest):
     began = time.monotonic()
     boot = tick(cluster, guest).boot
     said = cluster.ctl("vol", "move", f"{POOL}/{guest}", SECOND)
@@ -74,7 +74,7 @@ def test_while_it_runs(cluster, guest):
 
 
 @pytest.mark.parametrize("point", ["move.copy", "move.closed", "move.committed", "move.switched"])
-def test_agent_dies(cluster, guest, point):
+def test_volume_move_survives_agent_crash(cluster, guest, point):
     """Its QEMU goes on, and the next agent finds out how far it was."""
     home, was, began = cluster.domain(guest)["host"], pool_of(cluster, guest), time.monotonic()
     boot = tick(cluster, guest).boot
@@ -86,7 +86,7 @@ def test_agent_dies(cluster, guest, point):
 
 
 @pytest.mark.parametrize("point", ["move.closed", "move.committed"])
-def test_host_dies(cluster, guest, point):
+def test_host_failure_during_volume_move_leaves_one_complete_disk(cluster, guest, point):
     """Before the commit it is the old volume that the domain starts with, after it the new one."""
     home, was, began = cluster.domain(guest)["host"], pool_of(cluster, guest), time.monotonic()
     records = tick(cluster, guest).disk_records
@@ -106,7 +106,7 @@ def test_host_dies(cluster, guest, point):
     cluster.switch_on(home)
 
 
-def test_cancelled_and_stopped(cluster, guest):
+def test_volume_move_can_be_cancelled_and_works_offline(cluster, guest):
     was, began = pool_of(cluster, guest), time.monotonic()
     moving = cluster.start_ctl("vol", "move", f"{was}/{guest}", other(was), "--bandwidth", "64K")
     wait_until("it has begun", lambda: any(t["state"] == "running" for t in cluster.json("task", "list")), 30)
@@ -124,7 +124,7 @@ def test_cancelled_and_stopped(cluster, guest):
     is_sound(cluster, guest, time.monotonic())
 
 
-def test_a_full_destination_ends_the_move(cluster, guest):
+def test_volume_move_fails_on_full_destination(cluster, guest):
     was, began, small = pool_of(cluster, guest), time.monotonic(), "/var/lib/gantry/small"
     boot, home = tick(cluster, guest).boot, cluster.domain(guest)["host"]
     for host in cluster.lab.hosts:
@@ -140,7 +140,7 @@ def test_a_full_destination_ends_the_move(cluster, guest):
     only_one_is_left(cluster, guest)
 
 
-def test_to_the_own_disks_of_another_host(cluster, guest):
+def test_volume_moves_to_local_pool_of_another_host(cluster, guest):
     for host in cluster.lab.hosts:
         cluster.lab.exec(host, ["mkdir", "-p", "/var/lib/gantry/local"])
     cluster.ctl("pool", "add", "local", "dir:/var/lib/gantry/local")
@@ -154,7 +154,7 @@ def test_to_the_own_disks_of_another_host(cluster, guest):
     is_sound(cluster, guest, began)
 
 
-def test_uefi_variables_go_with_the_first_disk(cluster, guest):
+def test_uefi_variables_move_with_first_disk(cluster, guest):
     """They are beside it, whether its domain runs or not, and the old place keeps none."""
     name = uefi_guest.create(cluster, "efi2")
     here, there = cluster.lab.store_path(name), cluster.lab.store_path(f"{SECOND}/{name}")

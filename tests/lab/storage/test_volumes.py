@@ -40,7 +40,7 @@ def left(cluster):
     return [path.name for path in cluster.lab.store_path().iterdir() if path.name.endswith(".copy")]
 
 
-def test_a_running_guest_sees_its_disks_grow(cluster, guest):
+def test_running_guest_sees_its_disks_grow(cluster, guest):
     cluster.ctl("vol", "create", "vms/more", "32M", "--format", "raw")
     cluster.ctl("vol", "attach", "vms/more", guest, "--as", "xvdb")
     assert volume(cluster, "more")["used_by"] == [guest]
@@ -66,7 +66,7 @@ def test_a_running_guest_sees_its_disks_grow(cluster, guest):
     assert (cluster.lab.store_path() / "more.raw").stat().st_size == 160 * MIB
 
 
-def test_a_volume_is_copied_also_into_another_pool(cluster, guest):
+def test_volume_is_cloned_within_and_across_pools(cluster, guest):
     content = os.urandom(8 * MIB)
     cluster.lab.exec("hostB", ["mkdir", "-p", "/var/lib/gantry/mine"])
     cluster.lab.exec("hostB", ["tee", "/var/lib/gantry/mine/seed.raw"], input=content, text=False)
@@ -83,7 +83,7 @@ def test_a_volume_is_copied_also_into_another_pool(cluster, guest):
     assert left(cluster) == []
 
 
-def test_an_import_whose_host_dies_leaves_nothing(cluster, guest):
+def test_host_failure_during_import_leaves_no_volume(cluster, guest):
     """It had its name already, and nobody knew."""
     cluster.put_file("hostC", FAULT, "volume.named=pause")
     cluster.lab.exec("hostC", ["sh", "-c", "head -c 4M /dev/urandom > /run/in.raw"])
@@ -99,7 +99,7 @@ def test_an_import_whose_host_dies_leaves_nothing(cluster, guest):
     cluster.wait_online("hostC")
 
 
-def test_images_come_in_and_go_out(cluster, guest):
+def test_disk_images_are_imported_and_exported(cluster, guest):
     content = os.urandom(8 * MIB)
     digest = hashlib.sha256(content).hexdigest()
 

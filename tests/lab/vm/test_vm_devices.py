@@ -120,14 +120,14 @@ def inner(cluster):
     speaks(cluster)
 
 
-def test_a_host_keeps_the_disk_that_it_has_mounted(cluster):
+def test_disk_mounted_by_host_is_not_passed_through(cluster):
     sh(cluster, "head -c 512 /dev/nvme0n1 > /run/first; mkfs.ext2 -q /dev/nvme0n1; mount /dev/nvme0n1 /mnt")
     wait_until("it stays", lambda: listed(cluster, NVME)["obstacle"] == "the host uses its disk nvme0n1", 120, 2)
     sh(cluster, "umount /mnt; dd if=/run/first of=/dev/nvme0n1 conv=fsync")
     wait_until("it is free again", lambda: not listed(cluster, NVME).get("obstacle"), 120, 2)
 
 
-def test_devices_return_after_a_crash_of_qemu(cluster):
+def test_passthrough_devices_return_to_host_after_qemu_crash(cluster):
     config = "name = 'brief'\ntype = 'hvm'\nmemory = 64\non_crash = 'destroy'\npci = ['fast']\nusbdev = ['stick']\n"
     cluster.put_file(HERE, "/run/brief.cfg", config)
     ctl(cluster, "create", "/run/brief.cfg", "--no-ha", "--paused")
@@ -138,13 +138,13 @@ def test_devices_return_after_a_crash_of_qemu(cluster):
     wait_until("the host reads it", lambda: sh(cluster, "head -n 1 /dev/nvme?n1 || true") == "from-nvme", 120, 2)
 
 
-def test_the_guest_reads_and_writes_a_pci_and_a_usb_disk(cluster, inner):
+def test_guest_reads_and_writes_a_pci_and_a_usb_disk(cluster, inner):
     uses(cluster, "/dev/nvme0n1", "nvme", 1)
     uses(cluster, "/dev/sda", "stick", 1)
     wait_driver(cluster, NVME, "vfio-pci")
 
 
-def test_detached_devices_return_to_the_host_and_to_the_guest(cluster, inner):
+def test_passthrough_devices_detach_to_host_and_reattach(cluster, inner):
     ctl(cluster, "pci-detach", "inner", "fast")
     ctl(cluster, "usbdev-detach", "inner", "stick")
     wait_driver(cluster, NVME, "nvme")
@@ -158,7 +158,7 @@ def test_detached_devices_return_to_the_host_and_to_the_guest(cluster, inner):
     ctl(cluster, "usbdev-detach", "inner", "stick")
 
 
-def test_vhost_net_serves_each_queue_and_a_new_card(cluster, inner):
+def test_vhost_net_serves_each_queue_and_hotplugged_nic(cluster, inner):
     assert any('"vhost":true' in word for word in qemu_arguments(cluster, "inner"))
     assert vhost_threads(cluster, HERE) == 2
     speaks(cluster)

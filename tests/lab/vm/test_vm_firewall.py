@@ -77,16 +77,16 @@ def assert_firewall_holds(cluster, kind, link=None, card=""):
     cluster.ctl("net", "delete", "lan")
 
 
-def test_the_firewall_in_open_vswitch(one_host):
+def test_firewall_filters_open_vswitch_network(one_host):
     shell(one_host, "modprobe openvswitch")
     start_ovs(one_host.lab, HOST, "system")
     shell(one_host, "ovs-vsctl add-port ovs0 seen tag=42 -- set interface seen type=internal")
     assert_firewall_holds(one_host, "ovs:ovs0,vlan=42", "seen")
 
 
-def test_the_firewall_in_a_vlan(one_host):
+def test_firewall_filters_vlan_network(one_host):
     assert_firewall_holds(one_host, "vlan:gbr0.42", "gbr0v42")
 
 
-def test_the_firewall_in_a_routed_network(one_host):
+def test_firewall_filters_routed_network(one_host):
     assert_firewall_holds(one_host, f"routed:{SUBNET}.0/24", card=f",ip={SUBNET}.5")

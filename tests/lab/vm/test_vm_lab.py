@@ -11,7 +11,7 @@ from labkit.layout import SAN_PORTALS, SAN_TARGET
 GUEST = "10.80.0.50"
 
 
-def test_a_path_less_is_no_disk_less(cluster, disk):
+def test_multipath_survives_path_loss(cluster, disk):
     lab = cluster.lab
     lab.san("portal", number=2, up=False)
     read = ["dd", f"if=/dev/mapper/{disk}", "of=/dev/null", "bs=64k", "count=16", "iflag=direct"]
@@ -22,7 +22,7 @@ def test_a_path_less_is_no_disk_less(cluster, disk):
     wait_until("it is back", lambda: "failed" not in paths(lab, "hostA", disk), 90, 1)
 
 
-def test_a_host_whose_reservation_is_pre_empted_writes_no_more(cluster, disk):
+def test_preempted_scsi_reservation_blocks_writes(cluster, disk):
     """SCSI-3, as a fence device uses it: write exclusive, registrants only."""
     path = f"/dev/disk/by-path/ip-{SAN_PORTALS[0]}:3260-iscsi-{SAN_TARGET}-lun-1"
 
@@ -43,7 +43,7 @@ def test_a_host_whose_reservation_is_pre_empted_writes_no_more(cluster, disk):
     assert write("hostA")
 
 
-def test_a_domain_runs_on_a_folder_of_its_host(cluster):
+def test_domain_runs_from_local_directory_pool(cluster):
     on_all(cluster.lab, lambda host: cluster.lab.exec(host, ["mkdir", "-p", "/srv/vm"]))
     cluster.ctl("pool", "add", "local", "dir:/srv/vm")
     cluster.ctl("vol", "create", "local/tiny", "16M", host="hostB")

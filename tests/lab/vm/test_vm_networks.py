@@ -48,14 +48,14 @@ def office(cluster):
 
 
 @pytest.mark.parametrize("vif", ["bridge=office", "vlan=42p"])
-def test_a_domain_in_a_vlan(cluster, office, vif):
+def test_domain_is_reachable_in_vlan(cluster, office, vif):
     run_guest(cluster, THERE, vif, "10.90.0.2", "10.90.0.1")
     wait_known(cluster, HERE, office, "10.90.0.2")
     assert "10.90.0.2" not in cluster.lab.exec(HERE, ["ip", "neigh", "show", "dev", "gbr0"]).stdout
     end_guest(cluster)
 
 
-def test_a_domain_reaches_the_gateway_of_a_routed_network(cluster):
+def test_domain_reaches_the_gateway_of_a_routed_network(cluster):
     cluster.ctl("net", "add", "far", "routed:10.6.0.0/24")
     wait_until("the hosts have it, joined", lambda: in_order(cluster, "far"), 60, 1)
     gateway = cluster.json("net", "show", "far")["gateway"]
@@ -76,7 +76,7 @@ def vhost(cluster):
     configure_host(cluster, HERE)
 
 
-def test_a_domain_moves_to_a_host_without_vhost_net_and_back(cluster, vhost):
+def test_domain_migrates_to_host_without_vhost_net_and_back(cluster, vhost):
     run_guest(cluster, HERE, "", "10.80.0.52", "10.80.0.254")
     boots = set()
     for host in (HERE, THERE, HERE):
@@ -108,7 +108,7 @@ def red(cluster):
         stop_ovs(cluster.lab, host)
 
 
-def test_a_domain_in_open_vswitch_has_its_own_address_only(cluster, red):
+def test_open_vswitch_guest_cannot_spoof_address(cluster, red):
     """Rules of nftables see its frames before Open vSwitch does."""
     count = f"/sys/class/net/{red}/statistics/rx_packets"
     heard = lambda: int(cluster.lab.exec(HERE, ["cat", count]).stdout)  # noqa: E731

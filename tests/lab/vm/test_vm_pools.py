@@ -54,7 +54,7 @@ def second(cluster):
         yield device
 
 
-def test_a_volume_group_of_a_hosts_own_disks(cluster, device):
+def test_local_lvm_pool_is_created_without_harming_existing_data(cluster, device):
     """Made on an empty disk only; what others have in it stays as it is."""
     add = ["pool", "add", "own", "lvm:own", "--create", device]
     cluster.lab.exec("hostA", ["mkswap", device])
@@ -74,7 +74,7 @@ def test_a_volume_group_of_a_hosts_own_disks(cluster, device):
     cluster.lab.exec("hostA", ["vgremove", "-ff", "-y", "own"])
 
 
-def test_a_raw_disk_is_restored_into_a_group(cluster, device):
+def test_restore_to_lvm_overwrites_stale_data(cluster, device):
     """Where it has zeros, the group still has what a deleted volume left there."""
     cluster.ctl("pool", "add", "own", "lvm:own", "--create", device, host="hostA", timeout=120)
     content = "(head -c 4M /dev/urandom; head -c 8M /dev/zero; head -c 4M /dev/urandom) > /run/image"
@@ -103,7 +103,7 @@ def test_a_raw_disk_is_restored_into_a_group(cluster, device):
     cluster.lab.exec("hostA", ["vgremove", "-ff", "-y", "own"])
 
 
-def test_a_domain_takes_its_disk_into_another_hosts_group(cluster, device, second):
+def test_domain_migrates_between_local_lvm_pools(cluster, device, second):
     for host, disk in (("hostA", device), ("hostB", second)):
         cluster.ctl("pool", "add", "own", "lvm:own", "--create", disk, host=host, timeout=120)
     run_guest(cluster, "own1", "own/disk", "hostA")
@@ -117,7 +117,7 @@ def test_a_domain_takes_its_disk_into_another_hosts_group(cluster, device, secon
         cluster.lab.exec(host, ["vgremove", "-ff", "-y", "own"])
 
 
-def test_a_shared_group_is_made_on_a_disk_that_every_host_sees(cluster, disk):
+def test_shared_volume_group_is_created_on_shared_disk(cluster, disk):
     add = ["pool", "add", "theirs", "lvm-shared:theirs", "--create", f"/dev/mapper/{disk}"]
     cluster.ctl(*add, host="hostA", timeout=120)
     wait_pool(cluster, "theirs")
@@ -128,7 +128,7 @@ def test_a_shared_group_is_made_on_a_disk_that_every_host_sees(cluster, disk):
     cluster.ctl("pool", "delete", "theirs")
 
 
-def test_a_domain_moves_on_a_mount_of_nfs_4(cluster):
+def test_domain_migrates_on_nfs4_pool(cluster):
     os.makedirs(cluster.lab.store_path("nfs42"), exist_ok=True)
     cluster.ctl("pool", "add", "nfs42", f"nfs4://{STORE}/pool/nfs42", host="hostA", timeout=120)
     wait_until("every host has it", lambda: cluster.ctl("pool", "check", "nfs42", check=False).returncode == 0, 60, 1)

@@ -12,7 +12,7 @@ from labkit.vm_lab import wait_pool
 FAULT = "/run/gantry/fault"
 
 
-def test_another_disk_is_refused(cluster, san):
+def test_pool_add_rejects_used_or_uninitialized_lun(cluster, san):
     """A second pool on the disk; a disk without a volume group, of which nothing stays on the host."""
     where = f"iscsi://{SAN_PORTALS[0]}/{SAN_TARGET}"
     answer = cluster.ctl("pool", "add", "twice", where, "--lun", LUN, "--vg", "other", "--force", check=False)
@@ -24,13 +24,13 @@ def test_another_disk_is_refused(cluster, san):
     cluster.lab.san("remove", number=LUN + 1)
 
 
-def test_a_domain_moves_with_its_disk(cluster, guest):
+def test_domain_on_san_migrates(cluster, guest):
     cluster.ctl("migrate", guest, "hostA", timeout=180)
     assert cluster.domain(guest)["host"] == "hostA"
     assert cluster.lab.observer.wait_tick(GUEST, since=time.monotonic(), timeout=60)
 
 
-def test_what_belongs_to_a_domain_is_beside_its_disk(cluster, guest, san):
+def test_saved_memory_and_uefi_variables_are_stored_on_san(cluster, guest, san):
     """Its saved memory, and the UEFI variables of another one."""
     cluster.ctl("save", guest, timeout=180)
     assert "web1.image" in volumes(cluster)
@@ -50,7 +50,7 @@ def test_what_belongs_to_a_domain_is_beside_its_disk(cluster, guest, san):
     wait_until("nothing is left of them", lambda: not {store, "web1.image"} & volumes(cluster), 60, 1)
 
 
-def test_a_volume_is_found_done_whose_maker_died(cluster, san):
+def test_volume_creation_survives_agent_and_host_failure(cluster, san):
     """Right after it got its name: the agent, then its whole host. Whoever goes on has it, and nobody else has."""
     tags = lambda name: run_lvm(cluster, "lvs", "--noheadings", "-o", "lv_tags", f"{san}/{name}.qcow2")  # noqa: E731
     cluster.put_file("hostB", FAULT, "volume.named=exit")
@@ -70,7 +70,7 @@ def test_a_volume_is_found_done_whose_maker_died(cluster, san):
     wait_pool(cluster, san)
 
 
-def test_a_disk_grows_while_its_domain_runs(cluster, san, guest):
+def test_online_resize_on_san_exposes_only_zeros(cluster, san, guest):
     """What is new reads as zeros, whatever another guest has left there."""
     home = cluster.domain(guest)["host"]
 
@@ -88,7 +88,7 @@ def test_a_disk_grows_while_its_domain_runs(cluster, san, guest):
     assert "grown_from" not in run(f"lvm lvs --config global/use_lvmlockd=1 -o lv_tags {san}")
 
 
-def test_a_portal_less_is_warned_of_and_no_more(cluster, guest):
+def test_iscsi_portal_loss_only_warns(cluster, guest):
     cluster.lab.san("portal", number=2, up=False)
     wait_until("it is told", lambda: f"works, but portal {SAN_PORTALS[1]}" in condition(cluster), 90, 1)
     assert cluster.lab.observer.wait_tick(GUEST, since=time.monotonic(), timeout=60)
@@ -96,7 +96,7 @@ def test_a_portal_less_is_warned_of_and_no_more(cluster, guest):
     wait_until("it is back", lambda: "works, but" not in condition(cluster), 120, 1)
 
 
-def test_a_lost_hosts_domain_goes_on_with_its_disk(cluster, guest):
+def test_domain_on_san_fails_over(cluster, guest):
     """dlm gives the disk's lock away when the cluster has proven the host dead, and nobody has to help."""
     lost = cluster.domain(guest)["host"]
     cluster.lab.kill(lost)

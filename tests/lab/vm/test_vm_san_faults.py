@@ -43,7 +43,7 @@ def wait_written(cluster, guest):
 
 
 @pytest.mark.parametrize("seconds", [30, 300])
-def test_guests_wait_while_no_portal_answers(cluster, san, guest, seconds):
+def test_guests_wait_while_all_iscsi_portals_are_down(cluster, san, guest, seconds):
     """Also for longer than open-iscsi waits for a session (some 2 minutes), and multipath then has no path left."""
     fill(cluster, guest)
     down = time.monotonic()
@@ -59,7 +59,7 @@ def test_guests_wait_while_no_portal_answers(cluster, san, guest, seconds):
     wait_pool(cluster, san)
 
 
-def test_guests_go_on_when_the_target_restarts(cluster, san, guest):
+def test_guests_survive_iscsi_target_restart(cluster, san, guest):
     fill(cluster, guest)
     cluster.lab.san("kill")
     assert not is_filled(cluster, guest)
@@ -68,7 +68,7 @@ def test_guests_go_on_when_the_target_restarts(cluster, san, guest):
     wait_pool(cluster, san)
 
 
-def test_a_disk_that_is_taken_away_is_named(cluster, san, guest):
+def test_removed_lun_is_reported(cluster, san, guest):
     fill(cluster, guest)
     cluster.lab.san("remove", number=LUN)
     wait_until("it is named", lambda: f"LUN {LUN}" in condition(cluster), 120, 1)
@@ -78,7 +78,7 @@ def test_a_disk_that_is_taken_away_is_named(cluster, san, guest):
     wait_pool(cluster, san)
 
 
-def test_a_pool_is_left_whose_disk_is_gone(cluster, san):
+def test_pool_can_be_removed_after_its_lun_is_gone(cluster, san):
     """Whoever deletes a pool may have taken its disk away before; another one of the target stays in use."""
     where = f"iscsi://{','.join(SAN_PORTALS)}/{SAN_TARGET}"
     for _ in range(2):  # of the first one nothing is left that the second would meet
@@ -91,7 +91,7 @@ def test_a_pool_is_left_whose_disk_is_gone(cluster, san):
             wait_until(f"{host} has left it", lambda host=host: not has_disk(cluster, host, LUN + 2), 120, 1)
 
 
-def test_a_host_that_starts_without_its_target_takes_the_pool_later(cluster, san):
+def test_pool_activates_when_iscsi_target_appears_after_boot(cluster, san):
     cluster.lab.kill("hostC")
     wait_until("it is dead", lambda: cluster.host("hostC")["state"] == "dead", 120, 1)
     cluster.lab.san("kill")
@@ -111,7 +111,7 @@ def cut_off(cluster, host):
     cluster.lab.exec(host, ["nft", "-f", "-"], input="\n".join([*rules, ""]))
 
 
-def test_a_host_is_fenced_by_the_disk_that_it_writes_to(cluster, san, guest):
+def test_host_is_fenced_by_scsi_reservation(cluster, san, guest):
     """It is cut off from the others and not from the SAN, and its guest goes on elsewhere."""
     home = cluster.domain(guest)["host"]
     cluster.ctl("fence", "set", home, f"storage:{san}")

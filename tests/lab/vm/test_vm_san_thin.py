@@ -14,7 +14,7 @@ def digest_of(cluster, volume, host):
     return cluster.lab.exec(host, ["sh", "-c", script], timeout=300).stdout
 
 
-def test_clones_on_all_hosts_stand_on_one_volume(cluster, san):
+def test_linked_clones_on_all_hosts_share_one_base_volume(cluster, san):
     """They write at once, one of them moves, and the template's volume goes when the last one has gone."""
     cluster.lab.exec("hostA", ["sh", "-c", "head -c 16M /dev/urandom > /run/image"])
     image = ["/run/image", "--format", "raw", "--to", "raw"]
@@ -73,7 +73,7 @@ def writer(cluster, san):
     cluster.ctl("vol", "delete", f"{san}/thin", timeout=120)
 
 
-def test_a_volume_grows_before_its_guest_has_filled_it(cluster, writer, san):
+def test_thin_san_volume_is_extended_before_it_fills(cluster, writer, san):
     """While it stays, while it moves, and once a full group has room again."""
     wait_until("it has grown", lambda: device_mib(cluster, "hostB") > 80, 180, 1)
     assert f"volume '{san}/thin' (xvda) has to grow" not in log(cluster, "hostB")

@@ -68,7 +68,7 @@ def cluster():
         wait_logged_out(lab)
 
 
-def test_a_domain_moves_between_workers_and_members(cluster):
+def test_domain_on_sanlock_pool_migrates_between_workers_and_members(cluster):
     cluster.ctl("pool", "check", "san", timeout=120)
     for host in ("hostC", "hostA", "hostB"):
         cluster.ctl("migrate", "web1", host, timeout=180)
@@ -76,12 +76,12 @@ def test_a_domain_moves_between_workers_and_members(cluster):
     wait_until("its lock is exclusive again", lambda: is_locked_out(cluster, "hostC"), 90, 7)
 
 
-def test_a_worker_extends_a_volume(cluster):
+def test_worker_extends_a_volume(cluster):
     cluster.ctl("vol", "resize", "san/web1", "32M", timeout=120)
     assert int(cluster.lab.exec("hostB", ["blockdev", "--getsize64", "/dev/san/web1.raw"]).stdout) == 32 << 20
 
 
-def test_a_second_pool_is_made_on_a_disk_that_was_set_up_by_hand(cluster):
+def test_second_pool_uses_manually_configured_lun(cluster):
     lab = cluster.lab
     wwid = san_by_hand.create_disk(lab, LUN + 1, mib=512)
 
@@ -112,7 +112,7 @@ def test_a_second_pool_is_made_on_a_disk_that_was_set_up_by_hand(cluster):
     assert ticks(cluster)
 
 
-def test_a_member_may_become_a_worker_once_its_dlm_is_stopped(cluster):
+def test_member_may_become_a_worker_once_its_dlm_is_stopped(cluster):
     """The lab starts dlm_controld on every member."""
     dlm = lambda word: cluster.lab.exec("hostA", ["dlm_tool", word]).stdout  # noqa: E731
     generation = cluster.domain("web1")["generation"]
@@ -127,7 +127,7 @@ def test_a_member_may_become_a_worker_once_its_dlm_is_stopped(cluster):
     assert ticks(cluster) and cluster.domain("web1")["generation"] == generation
 
 
-def test_a_host_takes_its_locks_again_after_its_lease_has_expired(cluster):
+def test_host_takes_its_locks_again_after_its_lease_has_expired(cluster):
     """Only the volume with the leases is unreachable, so that the guest's writes show that it goes on."""
     lab = cluster.lab
     lab.exec("hostB", ["dmsetup", "suspend", "san-lvmlock"])
@@ -141,7 +141,7 @@ def test_a_host_takes_its_locks_again_after_its_lease_has_expired(cluster):
     assert cluster.domain("web1")["host"] == "hostB" and ticks(cluster)
 
 
-def test_the_locks_of_a_dead_worker_are_released(cluster):
+def test_locks_of_a_dead_worker_are_released(cluster):
     """They would expire by themselves much later. The lease of a living host stays as it is."""
 
     def timestamp(node):
@@ -157,7 +157,7 @@ def test_the_locks_of_a_dead_worker_are_released(cluster):
     bring_back(cluster)
 
 
-def test_an_outage_of_the_array_resets_only_the_host_with_a_volume(cluster):
+def test_san_outage_resets_only_host_holding_volume_lock(cluster):
     lab = cluster.lab
     boots = lambda: [lab.exec(host, ["cat", BOOT_ID]).stdout for host in ("hostA", "hostC")]  # noqa: E731
     # The source of the last migration releases its lock some seconds later, and would be reset until then.

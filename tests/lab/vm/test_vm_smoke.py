@@ -17,10 +17,10 @@ def cluster():
         yield cluster
 
 
-def test_the_kernel_of_debian_accepts_the_firewall(cluster):
+def test_debian_kernel_verifier_accepts_firewall_bpf(cluster):
     """Its verifier accepts less than that of a newer kernel."""
     test = cluster.lab.build / "tests/unit/test_port_filter"
-    assert "1 test(s) run" in cluster.lab.exec("hostA", [str(test), "only_allowed_*"], timeout=300).stdout
+    assert "1 test(s) run" in cluster.lab.exec("hostA", [str(test), "test_only_allowed_*"], timeout=300).stdout
 
 
 def test_domain_with_an_iscsi_volume_migrates(cluster):

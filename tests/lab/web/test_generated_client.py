@@ -77,7 +77,7 @@ def folder(boss, tmp_path_factory):
     return folder
 
 
-def test_the_client_passes_mypy(folder):
+def test_generated_client_passes_mypy(folder):
     (folder / "use.py").write_text(USE)
     for arguments in (["--follow-imports=silent", "models.py", "client.py", "use.py"], [*LENIENT, "api.py"]):
         argv = [sys.executable, "-m", "mypy", "--strict", *arguments]
@@ -85,7 +85,7 @@ def test_the_client_passes_mypy(folder):
         assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_the_client_reads_real_answers_and_writes_a_request(boss, folder, monkeypatch):
+def test_generated_client_parses_responses_and_sends_request(boss, folder, monkeypatch):
     def send(method, path, query, body):
         given = urlencode({key: value for key, value in query.items() if value is not None})
         status, send.answer = boss.ask(method, f"{path[1:]}?{given}".rstrip("?"), body)

@@ -91,7 +91,7 @@ WEBHOOK = {"kind": "webhook", "url": "https://[::1]:1/hush", "ca": "-----BEGIN C
     [(MAIL, "smtps://[::1]:1"), (WEBHOOK, "https://[::1]:1")],
     ids=["mail", "webhook"],
 )
-def test_a_notification_target_is_added_tested_and_deleted(cluster, page, fields, server):
+def test_notification_target_is_added_tested_and_deleted(cluster, page, fields, server):
     page.go("#/notifications")
     page.ask("button", "New target", name="ops", **fields)
     assert "hush" not in page.find("[data-target=ops]", server).text
@@ -102,7 +102,7 @@ def test_a_notification_target_is_added_tested_and_deleted(cluster, page, fields
     assert cluster.json("notify", "list") == []
 
 
-def test_the_parts_of_a_page_share_their_requests(page):
+def test_page_components_share_api_requests(page):
     def requests(path):
         names = page.driver.execute_script("return performance.getEntriesByType('resource').map((one) => one.name)")
         return sum(name.endswith(f"/api/v1/{path}") for name in names)
@@ -128,7 +128,7 @@ def test_many_domains_are_labelled_snapshotted_migrated_and_deleted(cluster, pag
         assert "before" in cluster.ctl("snapshot", "list", name).stdout
 
 
-def test_a_rule_shows_whether_it_is_kept(cluster, page):
+def test_placement_rule_shows_whether_it_is_violated(cluster, page):
     page.go("#/rules")
     page.ask("button", "New rule", name="away", who="db1", kind="not-hosts", hosts="hostB")
     page.find("[data-rule=away]", "Not on these hosts: hostB")
@@ -141,7 +141,7 @@ def test_a_rule_shows_whether_it_is_kept(cluster, page):
     assert [rule["name"] for rule in cluster.json("rule", "list")] == ["away"]
 
 
-def test_a_rule_set_is_tried_used_tested_and_deleted(cluster, page):
+def test_firewall_rule_set_is_previewed_enabled_tested_and_deleted(cluster, page):
     panel = "[data-set=db]"
     page.go("#/firewall")
     page.ask("button", "New rule", set="db", ports="5432", peer="db2", comment="replication")
@@ -166,7 +166,7 @@ def test_a_rule_set_is_tried_used_tested_and_deleted(cluster, page):
     assert cluster.json("fw", "list") == []
 
 
-def test_an_exported_configuration_creates_the_same_domain(cluster, page, tmp_path):
+def test_exported_configuration_creates_the_same_domain(cluster, page, tmp_path):
     page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
     page.go("#/domain/db1")
     page.ask("button", "Export")
@@ -177,7 +177,7 @@ def test_an_exported_configuration_creates_the_same_domain(cluster, page, tmp_pa
     assert json.loads(again) == json.loads(cluster.ctl("export", "db1", "--format", "json").stdout)
 
 
-def test_an_uploaded_image_becomes_a_domain(cluster, page, tmp_path):
+def test_uploaded_image_becomes_a_domain(cluster, page, tmp_path):
     def choose(name):
         page.click("button", "Upload an image")
         page.type("[name=file]", str(tmp_path / name))
@@ -217,7 +217,7 @@ def test_an_uploaded_image_becomes_a_domain(cluster, page, tmp_path):
     cluster.ctl("vol", "delete", "vms/my_disk")
 
 
-def test_a_domain_gets_notes_and_protection_and_its_disk_is_downloaded(cluster, page, tmp_path):
+def test_domain_gets_notes_and_protection_and_its_disk_is_downloaded(cluster, page, tmp_path):
     content, folder = os.urandom(3 << 20), cluster.lab.host_path("hostA", "/var/lib/gantry/transfers")
     cluster.lab.host_path("hostA", "/var/lib/gantry/disk").write_bytes(content)
     cluster.ctl("vol", "import", "vms/my_disk", "/var/lib/gantry/disk", "--format", "raw", host="hostA")
@@ -243,7 +243,7 @@ def test_a_domain_gets_notes_and_protection_and_its_disk_is_downloaded(cluster, 
     page.ask("[data-volume='vms/my_disk'] button", "Delete")
 
 
-def test_tasks_history_and_the_audit_page_say_who_did_it(cluster, page):
+def test_tasks_history_and_audit_pages_show_acting_user(cluster, page):
     cluster.put_file("hostA", "/run/who.cfg", "name = 'who'\ntype = 'hvm'\nmemory = 32\n")
     cluster.ctl("create", "/run/who.cfg", host="hostA")
     page.go("#/domain/who/console")
@@ -268,7 +268,7 @@ def test_tasks_history_and_the_audit_page_say_who_did_it(cluster, page):
     cluster.ctl("undefine", "who")
 
 
-def test_a_user_is_named_and_not_offered_what_needs_a_role_on_the_cluster(cluster, page):
+def test_user_without_cluster_role_sees_no_cluster_actions(cluster, page):
     cluster.ctl("user", "add", "dora", "--password-file", "/run/password", host="hostA")
     page.log_in("dora")
     page.find(".empty", "you have no role yet")
@@ -302,7 +302,7 @@ def one_of_each(cluster):
     cluster.ctl("fw", "add", "base", "in", "tcp/22", "from", "10.0.0.0/8", "--comment", "ssh")
 
 
-def test_a_viewer_is_offered_no_change_on_any_page(page, one_of_each):
+def test_read_only_user_sees_no_modifying_buttons(page, one_of_each):
     """A button that changes something needs `offered` (rights.ts); add one that does not to `harmless`."""
     harmless = {"Copy", "Export…"}
     pages = {
@@ -350,7 +350,7 @@ def test_domains_and_hosts_have_graphs_of_their_usage(page):
     page.find("[aria-label='Memory of hostA over time'] canvas", timeout=90)
 
 
-def test_a_host_that_cannot_be_fenced_is_confirmed_to_be_off(cluster, page):
+def test_host_that_cannot_be_fenced_is_confirmed_to_be_off(cluster, page):
     cluster.ctl("fence", "remove", "hostB")
     page.go("#/hosts")
     cluster.lab.kill("hostB")
@@ -364,7 +364,7 @@ def test_a_host_that_cannot_be_fenced_is_confirmed_to_be_off(cluster, page):
     cluster.switch_on("hostB")
 
 
-def test_a_host_is_labelled_and_fenced_by_a_new_device(cluster, page):
+def test_host_is_labelled_and_fenced_by_a_new_device(cluster, page):
     row = "[data-host=hostB]"
     cluster.ctl("fence", "remove", "hostB")
     page.go("#/hosts")
@@ -380,7 +380,7 @@ def test_a_host_is_labelled_and_fenced_by_a_new_device(cluster, page):
 
 
 @pytest.mark.parametrize("phone, desktop", [("light", "dark"), ("dark", "light")])
-def test_axe_finds_nothing_serious_on_any_page(page, one_of_each, phone, desktop):
+def test_pages_pass_axe_accessibility_check(page, one_of_each, phone, desktop):
     found = {}
 
     def check(what):

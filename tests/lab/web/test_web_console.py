@@ -7,7 +7,7 @@ from labkit.cluster import STORE, wait_until
 from labkit.layout import host_address
 
 
-def test_who_logs_in_sees_the_cluster(cluster, page):
+def test_login_shows_cluster_overview(cluster, page):
     page.log_in("boss", "wrong-password")
     page.find("[role=alert]")
     page.log_in("boss")
@@ -16,7 +16,7 @@ def test_who_logs_in_sees_the_cluster(cluster, page):
     assert not [line for line in page.driver.get_log("browser") if "Content Security" in line["message"]]
 
 
-def test_a_domain_is_made_of_a_template(cluster, page):
+def test_domain_is_created_from_template(cluster, page):
     cluster.add_guest("mould", volume_format="qcow2", memory=128, mb=32, rate=8)
     cluster.ctl("destroy", "mould")
     cluster.ctl("template", "create", "linux", "--from", "mould")
@@ -30,7 +30,7 @@ def test_a_domain_is_made_of_a_template(cluster, page):
     page.find(".state", "running")
 
 
-def test_the_console_shows_the_guests_text(cluster, page):
+def test_serial_console_shows_guest_output(cluster, page):
     page.log_in("boss")
     page.go("#/domain/web1/console")
     page.find(".state", "connected")
@@ -44,7 +44,7 @@ def test_the_console_shows_the_guests_text(cluster, page):
     wait_until("the guest answers on its console", answered, 60, 2)
 
 
-def test_a_console_has_a_window_of_its_own(page):
+def test_console_opens_in_separate_window(page):
     page.log_in("boss")
     page.go("#/domain/web1/console")
     page.click("a.button", "Open in new window")
@@ -65,7 +65,7 @@ def test_a_console_has_a_window_of_its_own(page):
     page.find(".state", "connected")
 
 
-def test_many_windows_do_not_keep_each_other_waiting(page):
+def test_many_windows_do_not_exhaust_browser_connections(page):
     """A browser has six connections for one server, and a stream of events takes one for good."""
     page.log_in("boss")
     first = page.driver.current_window_handle
@@ -81,7 +81,7 @@ def test_many_windows_do_not_keep_each_other_waiting(page):
     page.driver.switch_to.window(first)
 
 
-def test_who_changes_a_domain_sees_what_another_has_changed(cluster, page):
+def test_edit_dialog_shows_concurrent_change(cluster, page):
     page.log_in("boss")
     page.go("#/domain/web1")
     page.click("button", "Edit")
@@ -99,7 +99,7 @@ def test_who_changes_a_domain_sees_what_another_has_changed(cluster, page):
     wait_until("the dialog is closed", lambda: not page.look("dialog"), 20)
 
 
-def test_a_domain_is_made_of_a_file(cluster, page):
+def test_domain_is_created_from_config_file(cluster, page):
     page.log_in("boss")
     page.go("#/create/file")
     page.type("[name=config]", "name = 'filed'\ntype = 'hvm'\nmemory = 64\nvuart = 'x'\n")
@@ -116,7 +116,7 @@ def test_a_domain_is_made_of_a_file(cluster, page):
     cluster.ctl("undefine", "filed")
 
 
-def test_a_domain_is_dragged_to_another_host_and_its_migration_drawn(cluster, page):
+def test_drag_and_drop_migrates_domain_and_shows_progress(cluster, page):
     cluster.ctl("cluster", "set", "migration-bandwidth=24M")  # else it can be over before there is anything to draw
     page.log_in("boss")
     source = cluster.domain("web1")["host"]
@@ -133,14 +133,14 @@ def test_a_domain_is_dragged_to_another_host_and_its_migration_drawn(cluster, pa
     page.find(f"[data-host={target}] [data-domain=web1]")
 
 
-def test_who_lacks_a_right_is_not_offered_its_actions(page):
+def test_actions_are_hidden_without_permission(page):
     page.log_in("anna")
     page.go("#/domain/web1")
     page.find("button", "Export")
     assert not page.look("button", "Pause") and not page.look(".tabs a", "Console")
 
 
-def test_who_has_a_role_on_one_domain_sees_it_alone(cluster, page):
+def test_domain_scoped_user_sees_only_that_domain(cluster, page):
     cluster.ctl("user", "add", "carl", "--password-file", "/run/password", host="hostA")
     cluster.ctl("grant", "carl", "viewer", "--domain", "web1")
     page.log_in("carl")
@@ -148,7 +148,7 @@ def test_who_has_a_role_on_one_domain_sees_it_alone(cluster, page):
     assert not page.look("[data-host]")
 
 
-def test_a_domain_is_backed_up_and_restored(cluster, page):
+def test_domain_is_backed_up_and_restored(cluster, page):
     cluster.lab.store_path("backup").mkdir()
     page.log_in("boss")
     page.go("#/backups")
@@ -180,7 +180,7 @@ def test_a_domain_is_backed_up_and_restored(cluster, page):
     page.find("[data-backup=web1]", "ago")
 
 
-def test_a_deleted_domain_is_restored_to_a_day_and_a_time(cluster, page):
+def test_deleted_domain_is_restored_to_point_in_time(cluster, page):
     cluster.ctl("backup", "create", "web1-restored", timeout=300)
     cluster.ctl("undefine", "web1-restored")
     cluster.ctl("vol", "delete", "vms/web1-restored-xvda")
@@ -195,7 +195,7 @@ def test_a_deleted_domain_is_restored_to_a_day_and_a_time(cluster, page):
     assert cluster.domain("web1-restored")["state"] == "stopped"
 
 
-def test_a_promise_is_made_and_a_repository_copied(cluster, page):
+def test_recovery_objective_and_repo_sync_are_configured(cluster, page):
     def click_in(repository, text):
         wait_until("no notification covers the button", lambda: not page.look(".note"), 30)
         page.click(f"[data-repository={repository}] button", text)
@@ -230,7 +230,7 @@ def test_a_promise_is_made_and_a_repository_copied(cluster, page):
     wait_until("it is removed", lambda: not page.look("[data-repository=far]"), 30)
 
 
-def test_an_action_on_many_names_each_and_concerns_only_those_in_the_list(cluster, page):
+def test_bulk_action_names_and_affects_only_listed_domains(cluster, page):
     names = [f"a-long-name-for-the-application-{n}" for n in range(3)]
     cluster.ctl("clone", "linux", "a-long-name-for-the-application-[0-2]", "--no-start")
     page.log_in("boss")
@@ -249,7 +249,7 @@ def test_an_action_on_many_names_each_and_concerns_only_those_in_the_list(cluste
         cluster.ctl("undefine", name)
 
 
-def test_the_whole_life_of_a_domain(cluster, page):
+def test_domain_lifecycle_works_from_iso_install_to_deletion(cluster, page):
     def disks(name):
         return {disk["vdev"]: disk.get("volume", "") for disk in cluster.domain(name)["spec"]["disks"]}
 
@@ -300,7 +300,7 @@ def test_the_whole_life_of_a_domain(cluster, page):
     assert "life-xvdb" not in volumes() and "model" not in cluster.ctl("template", "list").stdout
 
 
-def test_a_running_domain_is_resized_and_its_migration_cancelled(cluster, page):
+def test_running_domain_is_resized_and_its_migration_cancelled(cluster, page):
     cluster.ctl("cluster", "set", "migration-bandwidth=1M")
     source = cluster.domain("web1")["host"]
     page.log_in("boss")
@@ -325,7 +325,7 @@ def test_a_running_domain_is_resized_and_its_migration_cancelled(cluster, page):
     assert cluster.domain("web1")["host"] == source
 
 
-def test_a_page_whose_host_fails_says_so_and_another_host_tells_the_story(cluster, page):
+def test_page_reports_outage_of_its_host_and_other_host_shows_incident(cluster, page):
     if cluster.domain("web1")["host"] == "hostA":  # where the browser is
         cluster.ctl("migrate", "web1", "hostB")
     lost = cluster.domain("web1")["host"]

@@ -49,7 +49,7 @@ def manual():
     return {title: (int(ours), None if theirs == "–" else int(theirs), path) for title, ours, theirs, path in rows}
 
 
-def test_the_manual_has_40_jobs_and_none_takes_more_clicks_than_in_proxmox():
+def test_documented_workflows_take_no_more_clicks_than_in_proxmox():
     compared = {title: row for title, row in manual().items() if row[1] is not None}
     assert set(manual()) == set(re.findall(r' job\("(.+?)"', Path(__file__).read_text()))
     assert len(compared) >= 40
@@ -184,7 +184,7 @@ def open_page(hand, title):
 # ---- looking
 
 
-def test_log_in(page, hand, job):
+def test_ui_logs_in(page, hand, job):
     with job("log in"):
         hand.click("button", "Log out")
         hand.clicks = 0
@@ -193,7 +193,7 @@ def test_log_in(page, hand, job):
         page.find(".user", "boss")
 
 
-def test_see_whether_all_is_well(cluster, page, job, picture):
+def test_ui_shows_cluster_health(cluster, page, job, picture):
     with job("see whether all is well"):
         page.find("h1", "No problems")
         picture("phone", 390)
@@ -204,7 +204,7 @@ def test_see_whether_all_is_well(cluster, page, job, picture):
     cluster.ctl("fence", "set", "hostC", "fence_lab", f"ip={STORE}", "ipport=6230", "plug=hostC")
 
 
-def test_a_page_opens_at_its_top(page, hand):
+def test_navigation_resets_scroll_position(page, hand):
     """With the offset of the page before, its title and its buttons would be behind the menu."""
     open_page(hand, "Cluster")
     page.find(".summary")
@@ -214,7 +214,7 @@ def test_a_page_opens_at_its_top(page, hand):
     assert page.driver.execute_script("const offset = scrollY; document.body.style.minHeight = ''; return offset") == 0
 
 
-def test_type_at_the_console(page, hand, job):
+def test_ui_serial_console_accepts_input(page, hand, job):
     def answered():
         hand.keys("status\n")
         return page.look(".xterm-rows", "STATUS boot=")
@@ -226,7 +226,7 @@ def test_type_at_the_console(page, hand, job):
         wait_until("the guest answers", answered, 60, 2)
 
 
-def test_see_the_screen(page, hand, job):
+def test_ui_shows_vnc_display(page, hand, job):
     has_text = """
     const canvas = document.querySelector(".screen canvas");
     const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width || 1, canvas.height || 1);
@@ -239,7 +239,7 @@ def test_see_the_screen(page, hand, job):
         wait_until("the firmware's text is there", lambda: page.driver.execute_script(has_text), 60)
 
 
-def test_see_graphs_and_free_space(cluster, page, hand, job):
+def test_ui_shows_usage_graphs_and_free_space(cluster, page, hand, job):
     with job("see the graphs of a domain"):
         open_domain(hand, "web1")
         page.find("[aria-label='CPU of web1 over time'] canvas", timeout=90)
@@ -252,7 +252,7 @@ def test_see_graphs_and_free_space(cluster, page, hand, job):
         assert re.search(r"[\d.]+ \wiB free of [\d.]+ \wiB", page.find("[data-pool=vms]", " of ").text)
 
 
-def test_ask_what_if_a_host_fails(cluster, page, hand, job):
+def test_ui_simulates_host_failure(cluster, page, hand, job):
     host = cluster.domain("app1")["host"]
     with job("see what happens if a host fails"):
         open_page(hand, "What if")
@@ -263,7 +263,7 @@ def test_ask_what_if_a_host_fails(cluster, page, hand, job):
 # ---- domains
 
 
-def test_create_from_a_template(cluster, page, hand, job):
+def test_ui_creates_domain_from_template(cluster, page, hand, job):
     with job("create a domain from a template"):
         open_page(hand, "Domains")
         hand.click("a", "New domain")
@@ -273,7 +273,7 @@ def test_create_from_a_template(cluster, page, hand, job):
     cluster.wait_state("mail", "running")
 
 
-def test_install_from_an_iso_image(cluster, page, hand, job, tmp_path):
+def test_ui_installs_domain_from_iso(cluster, page, hand, job, tmp_path):
     iso = tmp_path / "setup.iso"
     subprocess.run(["xorriso", "-as", "mkisofs", "-quiet", "-o", iso, __file__], check=True)
     with job("upload an ISO image"):
@@ -306,7 +306,7 @@ def test_install_from_an_iso_image(cluster, page, hand, job, tmp_path):
     assert spec_of(cluster, "git")["disks"][1]["volume"] == "tools.iso"
 
 
-def test_pause_resume_power_off_and_start(cluster, page, hand, job):
+def test_ui_pauses_resumes_powers_off_and_starts_domain(cluster, page, hand, job):
     with job("pause a domain"):
         open_domain(hand, "app3")
         hand.click("[role=toolbar] button", "Pause")
@@ -327,7 +327,7 @@ def test_pause_resume_power_off_and_start(cluster, page, hand, job):
         cluster.wait_state("app3", "running")
 
 
-def test_change_the_hardware_of_a_running_domain(cluster, page, hand, job):
+def test_ui_changes_hardware_of_running_domain(cluster, page, hand, job):
     with job("add a disk"):
         open_domain(hand, "web1")
         ask(hand, "button", "Add disk", size="1")
@@ -365,7 +365,7 @@ def test_change_the_hardware_of_a_running_domain(cluster, page, hand, job):
     assert int(spec_of(cluster, "web1")["memory_bytes"]) == 120 << 20
 
 
-def test_describe_a_domain(cluster, page, hand, job, tmp_path):
+def test_ui_edits_domain_vcpus_labels_notes_and_name(cluster, page, hand, job, tmp_path):
     define(cluster, "wiki")
     with job("change the number of vCPUs"):
         open_domain(hand, "wiki")
@@ -398,7 +398,7 @@ def test_describe_a_domain(cluster, page, hand, job, tmp_path):
     assert json.loads(saved.read_text()).items() >= {"name": "docs", "vcpus": 2, "notes": "Ask Eva"}.items()
 
 
-def test_take_revert_to_and_delete_a_snapshot(cluster, page, hand, job):
+def test_ui_takes_reverts_and_deletes_snapshot(cluster, page, hand, job):
     with job("take a snapshot with memory"):
         open_domain(hand, "app1")
         hand.type("[aria-label='Name of the new snapshot']", "before")
@@ -417,7 +417,7 @@ def test_take_revert_to_and_delete_a_snapshot(cluster, page, hand, job):
     assert "before" not in cluster.ctl("snapshot", "list", "app1").stdout
 
 
-def test_clone_convert_and_delete(cluster, page, hand, job):
+def test_ui_clones_converts_to_template_and_deletes_domain(cluster, page, hand, job):
     define(cluster, "old")
     with job("clone a stopped domain"):
         open_domain(hand, "old")
@@ -438,7 +438,7 @@ def test_clone_convert_and_delete(cluster, page, hand, job):
     assert not cluster.domain("old")
 
 
-def test_migrate_and_cancel(cluster, page, hand, job, picture):
+def test_ui_starts_and_cancels_migration(cluster, page, hand, job, picture):
     source = cluster.domain("web1")["host"]
     cluster.ctl("cluster", "set", "migration-bandwidth=1M")
     with cluster.start_ctl("migrate", "web1") as migration, job("cancel a task"):
@@ -456,7 +456,7 @@ def test_migrate_and_cancel(cluster, page, hand, job, picture):
     assert cluster.wait_state("web1", "running")["host"] != source
 
 
-def test_act_on_many(cluster, page, hand, job):
+def test_ui_runs_bulk_actions_on_domains(cluster, page, hand, job):
     def on_apps(action):
         open_page(hand, "Domains")
         hand.type("[type=search]", "app*")
@@ -485,7 +485,7 @@ def test_act_on_many(cluster, page, hand, job):
 # ---- storage, networks, rules, backups
 
 
-def test_add_a_pool_and_move_a_disk_to_it(cluster, page, hand, job):
+def test_ui_adds_pool_and_moves_disk_to_it(cluster, page, hand, job):
     cluster.lab.store_path("more").mkdir()
     with job("add a pool"):
         open_page(hand, "Storage")
@@ -498,7 +498,7 @@ def test_add_a_pool_and_move_a_disk_to_it(cluster, page, hand, job):
     assert cluster.wait_state("web1", "running")["spec"]["disks"][0]["pool"] == "more"
 
 
-def test_add_a_network_and_a_rule(cluster, page, hand, job):
+def test_ui_adds_network_and_anti_affinity_rule(cluster, page, hand, job):
     with job("add a network"):
         open_page(hand, "Networks")
         hand.click("button", "New network")
@@ -515,7 +515,7 @@ def test_add_a_network_and_a_rule(cluster, page, hand, job):
     cluster.ctl("rule", "delete", "apps")
 
 
-def test_back_up_and_restore(cluster, page, hand, job):
+def test_ui_backs_up_and_restores_domain(cluster, page, hand, job):
     cluster.lab.store_path("backup").mkdir()
     with job("add a repository for backups"):
         open_page(hand, "Backups")
@@ -545,7 +545,7 @@ def test_back_up_and_restore(cluster, page, hand, job):
     cluster.ctl("backup", "plan", "nightly", "--delete")  # else it could run during another job
 
 
-def test_add_a_notification_target(cluster, page, hand, job):
+def test_ui_adds_notification_target(cluster, page, hand, job):
     with job("add a mail address for notifications"):
         open_page(hand, "Notifications")
         ask(hand, "button", "New target", name="ops", to="ops@example.com", server="smtps://[::1]:1")
@@ -557,7 +557,7 @@ def test_add_a_notification_target(cluster, page, hand, job):
 # ---- users
 
 
-def test_manage_a_user(cluster, page, hand, job):
+def test_ui_manages_user_and_roles(cluster, page, hand, job):
     with job("create a user"):
         open_page(hand, "Users")
         ask(hand, "button", "New user", name="otto", password=PASSWORD)
@@ -583,7 +583,7 @@ def test_manage_a_user(cluster, page, hand, job):
     assert "this token is invalid" in as_token(cluster, token, "list").stderr
 
 
-def test_create_a_token_and_find_what_it_did(cluster, page, hand, job):
+def test_ui_creates_token_and_shows_its_audit_entries(cluster, page, hand, job):
     with job("create a token"):
         hand.click(".user")
         ask(hand, "button", "New token", name="script", password=PASSWORD)
@@ -595,7 +595,7 @@ def test_create_a_token_and_find_what_it_did(cluster, page, hand, job):
         assert "app3" in page.find("[data-action=domain_destroy]", "token boss.script").text
 
 
-def test_change_the_password(cluster, page, hand, job):
+def test_ui_changes_password(cluster, page, hand, job):
     with job("change your password"):
         hand.click(".user")
         hand.click("button", "Change password")
@@ -611,7 +611,7 @@ def test_change_the_password(cluster, page, hand, job):
 # ---- hosts
 
 
-def test_maintain_a_host(cluster, page, hand, job):
+def test_ui_starts_and_ends_host_maintenance(cluster, page, hand, job):
     row = ".hosts tr:nth-child(2)"
     put_on(cluster, "hostB", "app2")
     with job("drain a host for maintenance"):
@@ -627,7 +627,7 @@ def test_maintain_a_host(cluster, page, hand, job):
     wait_until("all domains are back", lambda: not cluster.json("task", "list", "--running"), 90)
 
 
-def test_set_and_test_a_fence_device(cluster, page, hand, job):
+def test_ui_sets_and_tests_fence_device(cluster, page, hand, job):
     cluster.ctl("fence", "remove", "hostB")
     params = f"ip={STORE} ipport=6230 plug=hostB"
     with job("set a fence device"):
@@ -640,7 +640,7 @@ def test_set_and_test_a_fence_device(cluster, page, hand, job):
         page.find("dialog .findings li:has(.good)", "fence_lab", timeout=120)
 
 
-def test_understand_a_failure(cluster, page, hand, job, picture):
+def test_ui_shows_timeline_of_host_failure(cluster, page, hand, job, picture):
     put_on(cluster, "hostB", "web1")
     lost = [domain["name"] for domain in cluster.json("list") if domain.get("host") == "hostB"]
     with job("see what happened after a host has failed"):
@@ -657,7 +657,7 @@ def test_understand_a_failure(cluster, page, hand, job, picture):
     cluster.switch_on("hostB")
 
 
-def test_add_a_host(cluster, page, hand, job):
+def test_ui_adds_host(cluster, page, hand, job):
     of_the_lab = ["--address", host_address("hostD"), "--host-name", "hostD", "--uplink", "eth1", "--accel", "tcg"]
     with job("get the token for a new host"):
         open_page(hand, "Hosts")
@@ -668,7 +668,7 @@ def test_add_a_host(cluster, page, hand, job):
     assert "hostD" in names(cluster, "host", "list")
 
 
-def test_shut_down(cluster, page, hand, job):
+def test_ui_shuts_down_domain(cluster, page, hand, job):
     """It must be the last test: the others need web1."""
     cluster.console("web1", "status", "STATUS boot=", timeout=90)  # Linux has booted, and hears the power button
     with job("shut a domain down"):

@@ -92,7 +92,7 @@ def type_password(page, user, address):
     page.click("button", "Log in")
 
 
-def test_a_code_works_once_in_the_whole_cluster(cluster, page):
+def test_totp_code_cannot_be_replayed_on_any_host(cluster, page):
     carl = add_user(cluster, "carl")
     before = ask("POST", "login", carl)[2]
     adding = cluster.lab.spawn("hostA", ["clusterctl", "mfa", "add", "carl", "phone"], text=True,
@@ -114,7 +114,7 @@ def test_a_code_works_once_in_the_whole_cluster(cluster, page):
     assert ask("POST", "login", carl)[0] == 200
 
 
-def test_a_user_adds_an_app_logs_in_with_it_and_deletes_it(cluster, page):
+def test_user_enrolls_uses_and_deletes_totp_app(cluster, page):
     add_user(cluster, "dora")
     type_password(page, "dora", CONSOLE + "#/account")
     page.click("a", "Second factors")
@@ -136,7 +136,7 @@ def test_a_user_adds_an_app_logs_in_with_it_and_deletes_it(cluster, page):
     page.find(".panel", "Your password is enough")
 
 
-def test_a_security_key_works_at_all_hosts_and_nowhere_else(cluster, page):
+def test_webauthn_key_works_only_on_cluster_origins(cluster, page):
     erik = add_user(cluster, "erik")
     page.driver.add_virtual_authenticator(VirtualAuthenticatorOptions())
     type_password(page, "erik", "https://hosta.lab.test:8443/#/security")
@@ -172,7 +172,7 @@ def at_provider(provider, user, change=lambda url: url):
     return {"oidc": {"redirect_uri": CONSOLE, "ticket": offer["ticket"], "code": query["code"][0]}}
 
 
-def test_a_user_of_the_provider_logs_in_with_the_browser(cluster, page, provider):
+def test_oidc_user_logs_in_with_browser(cluster, page, provider):
     assert "has 1 signing key" in cluster.ctl("oidc", "test").stdout
     assert openid.CLIENT_SECRET not in cluster.ctl("oidc", "show").stdout
     provider.set_user("olga", ["staff", "ops"])
@@ -198,7 +198,7 @@ def test_a_user_of_the_provider_logs_in_with_the_browser(cluster, page, provider
     assert "olga" not in page.find("dialog [name=user]", "boss").text
 
 
-def test_groups_decide_and_no_role_means_nothing(cluster, provider):
+def test_oidc_login_requires_group_with_role(cluster, provider):
     provider.set_user("nils", [])  # without groups in the ID token, the cluster also asks for the UserInfo
     assert "no group that has a role" in refusal(at_provider(provider, "nils"))
     assert "nils" not in cluster.ctl("user", "list").stdout
@@ -213,7 +213,7 @@ def test_groups_decide_and_no_role_means_nothing(cluster, provider):
     assert ask("GET", "hosts", token=token)[0] == 401
 
 
-def test_a_stolen_code_is_useless(cluster, provider):
+def test_stolen_oidc_authorization_code_is_rejected(cluster, provider):
     provider.set_user("vera", ["ops"])
     login = at_provider(provider, "vera")
     assert "refuses the code" in refusal({"oidc": {**login["oidc"], "ticket": "0" * 64}}), "PKCE"
@@ -224,7 +224,7 @@ def test_a_stolen_code_is_useless(cluster, provider):
     assert "nonce of another login" in refusal(login)
 
 
-def test_an_administrator_sets_the_provider_in_the_api(provider):
+def test_admin_configures_oidc_provider_via_api(provider):
     def as_boss(method, path, body=None):
         status, answer, _ = ask(method, path, body, token)
         assert status == 200, answer
@@ -243,7 +243,7 @@ def test_an_administrator_sets_the_provider_in_the_api(provider):
     assert as_boss("GET", "users/oidc:gus/factors") == {"user": "oidc:gus", "factors": [], "oidc": True}
 
 
-def test_only_the_configured_provider_counts(cluster, provider):
+def test_only_configured_oidc_issuer_is_trusted(cluster, provider):
     set_provider(cluster, ca="/etc/gantry/pki/ca.crt")
     assert "certificate" in cluster.ctl("oidc", "test", host="hostA", check=False).stderr
     set_provider(cluster, issuer=openid.ISSUER + "/")
@@ -251,7 +251,7 @@ def test_only_the_configured_provider_counts(cluster, provider):
     set_provider(cluster)
 
 
-def test_local_users_log_in_while_the_provider_hangs(cluster, provider):
+def test_local_login_works_while_oidc_provider_hangs(cluster, provider):
     with socket.create_server((host_address("hostA"), 4594)) as silent:
         set_provider(cluster, issuer=f"https://{host_address('hostA')}:4594")
         waiting = cluster.start_ctl("oidc", "test", host="hostA")

@@ -43,7 +43,7 @@ def as_token(cluster, token, *words):
     return cluster.lab.exec("hostA", ["env", f"GANTRY_TOKEN={token}", "clusterctl", *words], check=False)
 
 
-def test_a_new_cluster_says_how_to_log_in(cluster, browser):
+def test_new_cluster_shows_first_login_instructions(cluster, browser):
     """It must be the first test: the fixture `page` creates users."""
     address = f"https://{host_address('hostA')}:8443/"
     assert address in cluster.greeting.splitlines()[-3]
@@ -68,7 +68,7 @@ def test_a_new_cluster_says_how_to_log_in(cluster, browser):
     browser.find("[data-host=hostA]")
 
 
-def test_an_administrator_manages_users_roles_and_tokens(cluster, page):
+def test_administrator_manages_users_roles_and_tokens(cluster, page):
     row = "[data-user=otto]"
     cluster.ctl("net", "add", "lan", "isolated:10.77.0.0/24")
     page.log_in("boss")
@@ -103,7 +103,7 @@ def test_an_administrator_manages_users_roles_and_tokens(cluster, page):
     assert "otto" not in cluster.ctl("user", "list").stdout
 
 
-def test_a_user_creates_a_token_and_changes_the_password(cluster, page):
+def test_user_creates_a_token_and_changes_the_password(cluster, page):
     cluster.put_file("hostA", "/run/old", "old password\n")
     cluster.ctl("user", "add", "eva", "--password-file", "/run/old")
     page.log_in("eva", "old password")
@@ -127,7 +127,7 @@ def test_a_user_creates_a_token_and_changes_the_password(cluster, page):
     assert as_token(cluster, token, "list").returncode != 0
 
 
-def test_a_host_joins_with_the_command_in_the_browser_and_its_fence_device_is_tested(cluster, page):
+def test_host_joins_with_the_command_in_the_browser_and_its_fence_device_is_tested(cluster, page):
     page.log_in("boss")
     page.click(".top nav a", "Hosts")
     page.press("button", "Add a host")

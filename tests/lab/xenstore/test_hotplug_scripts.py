@@ -102,7 +102,7 @@ def root(cluster, image):
     return disk
 
 
-def test_scripts_provide_disk_and_network_on_each_host_of_a_migration(cluster, root):
+def test_hotplug_scripts_run_on_both_hosts_of_migration(cluster, root):
     domid = cluster.domain("web")["id"]
     for here, there in (HOSTS, HOSTS[::-1]):
         assert [node(cluster, "web", "vbd", XVDA, "physical-device-path")] == root.loops()
@@ -118,7 +118,7 @@ def test_scripts_provide_disk_and_network_on_each_host_of_a_migration(cluster, r
     assert cluster.domain("web")["host"] == "hostA" and ticks(cluster, "web")
 
 
-def test_what_was_plugged_in_is_removed_after_restarts_of_agent_and_store(cluster, root, image):
+def test_hotplugged_devices_are_cleaned_up_after_agent_and_xenstored_restart(cluster, root, image):
     more, tap = image("more"), f"vif{cluster.domain('web')['id']}.1"
     cluster.ctl("block-attach", "web", f"script=block,vdev=xvdb,target={more.path}")
     cluster.ctl("network-attach", "web", "script=vif-nat,ip=10.9.0.5")
@@ -141,7 +141,7 @@ def test_what_was_plugged_in_is_removed_after_restarts_of_agent_and_store(cluste
     wait_until("the backend is gone", lambda: not node(cluster, "web", "vbd", XVDB, "params"), 60)
 
 
-def test_the_user_learns_why_a_script_failed(cluster, root):
+def test_hotplug_script_error_is_shown_to_user(cluster, root):
     def attach(script, target):
         return refusal(cluster, "block-attach", "web", f"script={script},vdev=xvdb,target={target}")
 
@@ -158,14 +158,14 @@ def test_the_user_learns_why_a_script_failed(cluster, root):
     assert sh(cluster, "hostA", "ls /sys/class/net | grep -c ^vif") == "1" and ticks(cluster, "web")
 
 
-def test_a_failed_start_leaves_nothing(cluster, image):
+def test_failed_start_undoes_hotplug_scripts(cluster, image):
     disk = image("failed")
     more = f"disk = ['script=block,vdev=xvda,target={disk.path}', 'script=block-dummy,vdev=xvdb,target=x:y']"
     assert "Invalid type: x" in refusal(cluster, "create", config(cluster, "failed", more), "--host", "hostA")
     assert not disk.loops()
 
 
-def test_a_routed_guest_is_reached_and_restricted(cluster, image):
+def test_vif_route_guest_is_reachable_and_filtered(cluster, image):
     card = "vif = ['script=vif-route,ip=10.79.0.77,gatewaydev=eth0,vifname=routed0']"
     cluster.add_guest("routed", host="hostB", address="10.79.0.77", wait=False, disk=False, mb=8, more=[card])
     wait_until("it answers", lambda: "1 packets rec" in sh(cluster, "hostB", "busybox ping -c1 -W1 10.79.0.77"), 90)
@@ -175,7 +175,7 @@ def test_a_routed_guest_is_reached_and_restricted(cluster, image):
     assert "10.79.0.77" not in sh(cluster, "hostB", "ip route")
 
 
-def test_a_start_that_the_agent_left_in_a_script_is_undone_and_repeated(cluster, image):
+def test_start_is_retried_after_agent_crash_in_hotplug_script(cluster, image):
     disk = image("cut")
     sh(cluster, "hostA", "rm -f /run/calls; touch /run/hold")
     more = f"disk = ['script=own,vdev=xvda,target={disk.path}']"
@@ -193,7 +193,7 @@ def test_a_start_that_the_agent_left_in_a_script_is_undone_and_repeated(cluster,
     assert not disk.loops()
 
 
-def test_a_script_that_hangs_is_killed_and_holds_nothing_up(cluster, root, image):
+def test_hung_hotplug_script_is_killed_and_blocks_nothing(cluster, root, image):
     sh(cluster, "hostA", "touch /run/hold")
     text = refusal(cluster, "block-attach", "web", f"script=own,vdev=xvdb,target={image('hung').path}")
     assert "did not end within 40 s" in text and not sh(cluster, "hostA", "pgrep -x own")
@@ -205,7 +205,7 @@ def has_its_devices(cluster, name, disk):
     return statuses == ["connected"] * 2 and node(cluster, name, "vbd", XVDA, "physical-device-path") in disk.loops()
 
 
-def test_a_save_removes_the_devices_and_a_restore_adds_them(cluster, root):
+def test_save_removes_the_devices_and_a_restore_adds_them(cluster, root):
     cluster.ctl("save", "web", f"{POOL}/web-saved")
     root.wait_loops(0)
     wait_until("the tap is gone", lambda: not sh(cluster, "hostA", "ls /sys/class/net | grep ^vif"), 60)
@@ -214,7 +214,7 @@ def test_a_save_removes_the_devices_and_a_restore_adds_them(cluster, root):
     assert ticks(cluster, "web") and has_its_devices(cluster, "web", root) and len(root.loops()) == 1
 
 
-def test_block_nbd_gets_no_server(cluster, root):
+def test_block_nbd_script_gets_no_server_arguments(cluster, root):
     """It wants the server as arguments, which xl does not give either. The stand-in for nbd-client notes its own."""
     host = cluster.domain("web")["host"]
     sh(cluster, host, "mount -t tmpfs none /usr/local/bin")
@@ -225,12 +225,12 @@ def test_block_nbd_gets_no_server(cluster, root):
     assert "block-nbd add' failed" in text and calls.startswith("/dev/nbd") and "192.0.2.1" not in calls
 
 
-def test_the_end_of_a_domain_removes_its_devices(cluster, root):
+def test_stopping_domain_removes_its_script_devices(cluster, root):
     cluster.ctl("destroy", "web")
     assert not root.loops()
 
 
-def test_a_failover_adds_the_devices_on_a_host_that_has_the_scripts(cluster, image):
+def test_failover_picks_host_with_hotplug_scripts(cluster, image):
     """The lost host's loop device stays, because it belongs to the machine."""
     disk = image("ha")
     more = [f"disk = ['script=block-dummy,vdev=xvda,target=dummy:{disk.path}']", "vif = ['script=vif-bridge']"]

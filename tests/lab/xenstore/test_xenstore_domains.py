@@ -116,7 +116,7 @@ def web(cluster):
     return domain
 
 
-def test_the_tree_describes_the_domain(cluster, web):
+def test_xenstore_tree_describes_domain(cluster, web):
     shown = web.shown()
     assert web.read("name") == NAME and web.read("domid") == cluster.ctl("domid", NAME).stdout.strip()
     assert web.read(web.read("vm") + "/uuid") == shown["uuid"]
@@ -137,7 +137,7 @@ def test_the_tree_describes_the_domain(cluster, web):
     assert web.read("device/vif/1") is None
 
 
-def test_writes_change_the_domain(cluster, web):
+def test_xenstore_writes_change_memory_and_vcpus(cluster, web):
     web.xs("write", "memory/target", str(160 << 10))
     wait_until("the cluster has the memory", lambda: web.shown()["memory_bytes"] == 160 << 20, 60, 0.3)
     web.xs("write", "cpu/1/availability", "online")
@@ -150,7 +150,7 @@ def test_writes_change_the_domain(cluster, web):
     web.wait("memory/target", str(MEMORY_KIB))
 
 
-def test_data_goes_both_ways(cluster, web):
+def test_xenstore_data_syncs_between_guest_and_cluster(cluster, web):
     cluster.ctl("set-data", NAME, "db/host", "db1", host=web.other_host())
     web.wait("data/db/host", "db1")
     assert web.inside("xenstore-read data/db/host; xenstore-write data/db/user me") == "db1"
@@ -161,7 +161,7 @@ def test_data_goes_both_ways(cluster, web):
     assert not [key for key in web.shown()["data"] if key.startswith("db")]
 
 
-def test_a_guest_gains_nothing(cluster, web):
+def test_guest_cannot_write_protected_xenstore_keys(cluster, web):
     cluster.ctl("set-data", NAME, "/vm-data/site", "north")
     web.wait("vm-data/site", "north")
     keys = "memory/target cpu/0/availability name vm-data/site new /local/domain/0/name"
@@ -175,7 +175,7 @@ def test_a_guest_gains_nothing(cluster, web):
     assert "\x1b" not in cluster.ctl("show", NAME).stdout
 
 
-def test_a_migration_takes_the_last_write_along(cluster, web):
+def test_migration_preserves_last_xenstore_write(cluster, web):
     source, destination = web.host(), web.other_host()
     web.xs("write", "data/fixed", "a\\x00b")
     web.xs("chmod", "data/fixed", "n0", f"r{web.id}")
@@ -194,7 +194,7 @@ def test_a_migration_takes_the_last_write_along(cluster, web):
     assert f"/{web.id} " not in left and web.shown()["uuid"] not in left, left
 
 
-def test_data_survives_the_agent_and_the_daemon(cluster, web):
+def test_xenstore_data_survives_agent_and_xenstored_restart(cluster, web):
     host = web.host()
     cluster.lab.service(host, "stop", "gantry-agent")
     web.xs("write", "data/local", "1", host=host)
@@ -211,7 +211,7 @@ def test_data_survives_the_agent_and_the_daemon(cluster, web):
     web.check_watch()
 
 
-def test_data_survives_save_and_restore(cluster, web):
+def test_xenstore_data_survives_save_and_restore(cluster, web):
     source, destination = web.host(), web.other_host()
     web.inside("xenstore-write data/saved yes")
     cluster.ctl("save", NAME)
@@ -221,7 +221,7 @@ def test_data_survives_save_and_restore(cluster, web):
     web.check_watch()
 
 
-def test_a_guest_without_gantry_guest_is_shut_down(cluster):
+def test_guest_without_agent_shuts_down_through_xenstore(cluster):
     cluster.add_guest("plain", host="hostC", memory=128, mb=8, disk=False)
     plain = Domain(cluster, "plain")
     plain.xs("write", "data/last", "words")
@@ -234,7 +234,7 @@ def test_a_guest_without_gantry_guest_is_shut_down(cluster):
     assert watch.communicate(timeout=60)[0] == b"@releaseDomain\n" * 2  # it has shut down; it is gone
 
 
-def test_a_folder_too_long_to_list_is_cut_like_any_other(small):
+def test_unlistable_xenstore_directory_is_truncated(small):
     domain = small()
     domain.write_many("drivers/%02000d", 900, "hostC")
     domain.xs("write", "data/key", "1")
@@ -242,7 +242,7 @@ def test_a_folder_too_long_to_list_is_cut_like_any_other(small):
     domain.wait_data("key", "1")
 
 
-def test_a_last_report_that_comes_after_the_next_start_reaches_the_guest(cluster, small):
+def test_late_xenstore_report_reaches_restarted_guest(cluster, small):
     domain = small()
     with contextlib.ExitStack() as stack:
         with paused(cluster, "hostC", "gantry-agent"):
@@ -259,7 +259,7 @@ def test_a_last_report_that_comes_after_the_next_start_reaches_the_guest(cluster
     assert domain.shown()["data"] == {"last": "words", "next": "1"}
 
 
-def test_a_write_that_is_taken_back_before_its_report_arrives(cluster, small):
+def test_xenstore_write_reverted_before_report_stays_reverted(cluster, small):
     domain = small()
     with paused(cluster, "hostC", "clusterd"):
         for value in ("1", "0"):
@@ -269,7 +269,7 @@ def test_a_write_that_is_taken_back_before_its_report_arrives(cluster, small):
     domain.wait_data("key", "0")
 
 
-def test_the_agent_reads_again_after_it_has_missed_events(cluster, small):
+def test_agent_rereads_xenstore_after_missed_watch_events(cluster, small):
     """The events of one domain fill the 16 MiB that the daemon keeps for the agent."""
     loud, quiet = small(), small()
     with paused(cluster, "hostC", "gantry-agent"):
@@ -278,7 +278,7 @@ def test_the_agent_reads_again_after_it_has_missed_events(cluster, small):
     quiet.wait_data("key", "1")
 
 
-def test_a_guest_without_gantry_guest_is_rebooted(cluster):
+def test_guest_without_agent_reboots_through_xenstore(cluster):
     cluster.add_guest("again", host="hostC", memory=128, mb=8, disk=False)
     again = Domain(cluster, "again")
     again.inside("echo >/tmp/first-boot")
@@ -288,7 +288,7 @@ def test_a_guest_without_gantry_guest_is_rebooted(cluster):
     cluster.ctl("destroy", "again")
 
 
-def test_a_flood_stays_out_of_the_log(cluster, web):
+def test_xenstore_write_flood_does_not_flood_cluster_log(cluster, web):
     def index():
         return int(cluster.json("cluster", "status")["applied_index"])
 
@@ -304,7 +304,7 @@ def test_a_flood_stays_out_of_the_log(cluster, web):
     wait_until("all fits again", lambda: not web.shown()["data_cut"], 60, 0.3)
 
 
-def test_a_hung_daemon_stops_no_domain(cluster, web):
+def test_hung_xenstored_stops_no_domain(cluster, web):
     host = web.other_host()
     cluster.ctl("set-data", NAME, "hung", "no")
     with paused(cluster, host, "gantry-xenstored"):
@@ -316,7 +316,7 @@ def test_a_hung_daemon_stops_no_domain(cluster, web):
     assert web.read("name") == NAME and cluster.lab.services(host)["gantry-agent"]["hangs"] == 0
 
 
-def test_data_survives_a_failover(cluster, web):
+def test_xenstore_data_survives_failover(cluster, web):
     home = web.host()
     web.xs("write", "data/before", "failure")
     web.wait_data("before", "failure")

@@ -14,7 +14,7 @@ from xenstore_library import LibraryClient
 
 
 @only_plain
-def test_the_socket_is_for_root_and_has_one_server(server, host):
+def test_xenstored_socket_is_root_only_and_exclusive(server, host):
     assert server.path.stat().st_mode & 0o777 == 0o600
     second = subprocess.run(server.argv, env=server.environment, capture_output=True, text=True, timeout=60)
     assert second.returncode == 1 and "stop the other XenStore daemon" in second.stderr
@@ -22,7 +22,7 @@ def test_the_socket_is_for_root_and_has_one_server(server, host):
 
 
 @only_plain
-def test_requests_come_in_pieces_and_many_at_once(host):
+def test_fragmented_and_batched_requests_are_parsed(host):
     for byte in xs.pack(xs.WRITE, b"/a\0x", 77):
         host.socket.sendall(bytes([byte]))
     assert host.receive() == (xs.WRITE, 77, 0, b"OK\0")
@@ -31,14 +31,14 @@ def test_requests_come_in_pieces_and_many_at_once(host):
 
 
 @only_plain
-def test_a_client_need_not_wait_for_its_answers(host, other):
+def test_client_can_pipeline_requests(host, other):
     other.socket.sendall(b"".join(xs.pack(xs.WRITE, b"/a\0%d" % i) for i in range(1000)))
     other.close()
     wait_until("the last one is written", lambda: host.read("/a") == "999", 60, 0.01)
 
 
 @only_plain
-def test_a_payload_over_4096_cuts_the_connection(host, other):
+def test_payload_over_4096_bytes_closes_connection(host, other):
     host.socket.sendall(xs.HEADER.pack(xs.WRITE, 1, 0, 4097))
     assert host.receive() is None
     value = bytes(range(256)) * 16
@@ -115,7 +115,7 @@ ANSWERS_TO_PLAIN = [  # after those; no real client sends these requests
 ]
 
 
-def test_each_request_has_its_answer(host, speaks):
+def test_each_xenstore_request_type_gets_expected_reply(host, speaks):
     for path, value in (("/a/c", ""), ("/a/b", ""), ("/a", "v")):
         host.write(path, value)
     for domid in (3, 4):
@@ -134,7 +134,7 @@ def part(host, path, offset):
 
 @pytest.mark.parametrize("count, length", [(111, 36), (300, 36), (4, 2040), (1024, 4)])
 @only_plain
-def test_a_long_listing_comes_in_parts(server, host, count, length):
+def test_long_directory_listing_is_returned_in_parts(server, host, count, length):
     names = [f"{i:0{length}}" for i in range(count)]
     for name in names:
         host.write(f"/vm/{name}")
@@ -151,7 +151,7 @@ def test_a_long_listing_comes_in_parts(server, host, count, length):
 
 
 @only_plain
-def test_the_generation_of_a_listing(host):
+def test_directory_generation_tracks_changes(host):
     host.write("/a/x")
     for change, changes in ("write /a/x", False), ("write /a/y", True), ("rm /a/y", True), ("write /a", True):
         before = part(host, "/a", 0)[0]
@@ -194,7 +194,7 @@ def do(client, steps, tx=0):
         ("rm /a, write /b", "write /a/x", "EAGAIN"),
     ],
 )
-def test_what_interferes_with_a_transaction(host, other, inside, meanwhile, result):
+def test_conflicting_writes_abort_transaction(host, other, inside, meanwhile, result):
     do(host, "write /a/x, write /a/y")
     tx = host.start()
     do(host, inside, tx)
@@ -204,7 +204,7 @@ def test_what_interferes_with_a_transaction(host, other, inside, meanwhile, resu
     assert host.commit(tx) == host.read("/", tx) == "ENOENT"
 
 
-def test_a_transaction_is_a_snapshot_of_its_own_connection(host, other):
+def test_transaction_is_isolated_snapshot_private_to_connection(host, other):
     host.write("/a", 1)
     tx = host.start()
     assert other.read("/a", tx) == "ENOENT" and other.start() == tx == 1
@@ -215,12 +215,12 @@ def test_a_transaction_is_a_snapshot_of_its_own_connection(host, other):
 
 
 @only_plain
-def test_a_transaction_outlasts_bad_requests(host):
+def test_transaction_outlasts_bad_requests(host):
     tx = host.start()
     assert (host.ask(xs.START, "", tx=tx), host.ask(xs.END, "X", tx=tx), host.commit(tx)) == ("EBUSY", "EINVAL", "OK")
 
 
-def test_a_closed_connection_writes_nothing(host, other):
+def test_disconnect_discards_open_transaction(host, other):
     assert other.write("/a", 1, other.start()) == "OK"
     other.close()
     assert host.read("/a") == "ENOENT"
@@ -253,7 +253,7 @@ def test_reset_and_close_end_watches_and_transactions(host, other):
         ("write /tt, write /t-, write /", []),
     ],
 )
-def test_the_events_of_a_change(host, other, change, events):
+def test_changes_fire_expected_watch_events(host, other, change, events):
     do(host, "write /t/x/y")
     host.watch("/t")
     tx = other.start()
@@ -269,7 +269,7 @@ def test_the_events_of_a_change(host, other, change, events):
     assert host.events() == events
 
 
-def test_watches_below_a_removed_node(host):
+def test_removing_node_fires_watches_on_descendants(host):
     do(host, "write /t/b/c/d, write /t/b-")
     for path in ("/t/b", "/t/b/c", "/t/b/c/d", "/t/b/none", "/t/b-"):
         host.watch(path)
@@ -277,7 +277,7 @@ def test_watches_below_a_removed_node(host):
     assert host.events() == ["/t/b/c/d", "/t/b/c", "/t/b"]
 
 
-def test_paths_and_tokens_of_watches(host, other):
+def test_watch_paths_and_tokens_follow_xen_semantics(host, other):
     watches = [("data", ""), ("/", "ä b"), ("data", "2"), ("@introduceDomain", "i"), ("@other", "o")]
     for path, token in watches:
         host.watch(path, token)
@@ -296,14 +296,14 @@ def test_paths_and_tokens_of_watches(host, other):
     assert host.events() == ["data", "/local/domain/0/data"]
 
 
-def test_an_event_always_fits_into_a_message(host):
+def test_watch_event_never_exceeds_message_size(host):
     host.watch("/a", "t" * 4092)
     host.write("/a/b")
     assert host.events() == ["/a"]
 
 
 @only_plain
-def test_unread_events_are_kept(host, other):
+def test_unread_watch_events_are_queued(host, other):
     host.watch("/a")
     other.socket.sendall(b"".join(xs.pack(xs.WRITE, b"/a/%d\0" % i) for i in range(20000)))
     for _ in range(20000):
@@ -315,7 +315,7 @@ def test_unread_events_are_kept(host, other):
 
 
 @only_plain
-def test_xenstore_utils(server, host):
+def test_xenstore_utils_work_with_xenstored(server, host):
     def says(*arguments):
         done = server.tool(*arguments)
         assert done.returncode == 0, done.stderr
@@ -337,7 +337,7 @@ def test_xenstore_utils(server, host):
         assert watch.stdout.readline() == b"/a/f\n"
 
 
-def test_clients_and_server_agree_on_the_run_folder(server, monkeypatch):
+def test_clients_and_server_honor_xenstored_rundir(server, monkeypatch):
     monkeypatch.setenv("XENSTORED_RUNDIR", str(server.folder / "run"))
     second = xs.Server(server.folder / "run", ["env", "-u", "XENSTORED_PATH", *server.argv])
     del second.environment["XENSTORED_PATH"]
@@ -345,7 +345,7 @@ def test_clients_and_server_agree_on_the_run_folder(server, monkeypatch):
 
 
 @only_plain
-def test_pyxs(server, other):
+def test_pyxs_client_works_with_xenstored(server, other):
     with pyxs.Client(unix_socket_path=str(server.path)) as client:
         client[b"/a/b"] = b"1"
         client.mkdir(b"/a/c")

@@ -81,7 +81,7 @@ def migrate(host, cable, old, new):
     xs.add_domain(host, new, cable.host_port.path)
 
 
-def test_xens_clients_work_with_the_rights_of_the_domain(host, relay):
+def test_relayed_xen_clients_get_domain_permissions(host, relay):
     host.write("/local/domain/3/name", "web1")
     assert relay.tool("read", "name").stdout == "web1\n"
     assert relay.tool("write", "data/a", "1", "data/b", "2").returncode == 0
@@ -94,7 +94,7 @@ def test_xens_clients_work_with_the_rights_of_the_domain(host, relay):
     assert relay.path.stat().st_mode & 0o777 == 0o600
 
 
-def test_errors_are_those_of_the_host(relay):
+def test_relay_passes_on_xenstored_errors(relay):
     client = relay.client()
     client.watch("data")
     tx = client.start()
@@ -112,7 +112,7 @@ def test_errors_are_those_of_the_host(relay):
     assert client.events() == []
 
 
-def test_clients_have_their_own_watches_and_leave_nothing(host, relay):
+def test_relay_isolates_and_cleans_up_client_watches(host, relay):
     first, second, rude = relay.client(), relay.client(), relay.client()
     first.watch("data")
     second.watch("data")
@@ -126,7 +126,7 @@ def test_clients_have_their_own_watches_and_leave_nothing(host, relay):
     assert second.events() == ["data/y"]
 
 
-def test_more_clients_than_transactions_take_turns(relay):
+def test_relay_queues_clients_beyond_transaction_quota(relay):
     holders = [relay.client() for _ in range(10)]
     open_ones = [client.start() for client in holders]
     assert holders[0].ask(xs.START, "") == "ENOSPC"
@@ -137,7 +137,7 @@ def test_more_clients_than_transactions_take_turns(relay):
     assert late.answer().type == xs.START
 
 
-def test_a_client_that_never_reads_gets_its_watch_path_later(host, relay):
+def test_slow_client_gets_coalesced_watch_event(host, relay):
     deaf, other = relay.client(), relay.client()
     deaf.watch("data", "t" * 3000)
     for _ in range(300):
@@ -148,7 +148,7 @@ def test_a_client_that_never_reads_gets_its_watch_path_later(host, relay):
     assert 50 < len(seen) < 300
 
 
-def test_watches_go_on_after_a_migration_that_the_guest_did_not_notice(host, cable, relay):
+def test_watches_survive_migration(host, cable, relay):
     client = relay.client()
     client.watch("data/a", "relative")
     client.watch("/local/domain/3/data/b", "absolute")
@@ -161,7 +161,7 @@ def test_watches_go_on_after_a_migration_that_the_guest_did_not_notice(host, cab
     assert relay.client().read("/local/domain/3/data/b/2") == "EACCES"
 
 
-def test_an_open_transaction_ends_with_eagain_after_a_migration(host, cable, relay):
+def test_open_transaction_ends_with_eagain_after_a_migration(host, cable, relay):
     client = relay.client()
     tx = client.start()
     assert client.write("data/a", 1, tx=tx) == "OK"
@@ -189,7 +189,7 @@ def write_and_read(relay, name, rounds):
         assert client.raw(xs.READ, xs.strings(name)) == value
 
 
-def test_the_port_is_cut_at_random_bytes(host, cable, relay, request):
+def test_relay_survives_disconnects_at_random_offsets(host, cable, relay, request):
     seed = request.config.getoption("--soak-seed")
     print(f"seed {seed}")
     draw, watcher = random.Random(seed), relay.client()
@@ -211,7 +211,7 @@ def test_the_port_is_cut_at_random_bytes(host, cable, relay, request):
 
 
 @pytest.mark.parametrize("word, program", [("poweroff", "poweroff"), ("halt", "poweroff"), ("reboot", "reboot")])
-def test_it_answers_control_shutdown(server, host, cable, word, program):
+def test_guest_agent_handles_control_shutdown(server, host, cable, word, program):
     ran, control = server.folder / "ran", "/local/domain/3/control"
     (server.folder / program).write_text(f"#!/bin/sh\n: > {ran}\n")
     (server.folder / program).chmod(0o755)
@@ -269,7 +269,7 @@ def type_until(qemu, line, expected):
         seen += more
 
 
-def test_a_real_guest_outlives_its_host_daemon(server, qemu):
+def test_real_guest_survives_xenstored_restart(server, qemu):
     host = fill_store(server, 3)
     type_until(qemu, "", "gw> ")
     # Half a plain message stays in the port, as after a program that has crashed.

@@ -17,7 +17,7 @@ def make(host, path, *perms):
     [("n0", ""), ("n3", "rw"), ("r0", "r"), ("b0", "rw"), ("n0 r3", "r"), ("n0 w3", "w"), ("n0 r4 b3", "rw"),
      ("r0 n3", ""), ("r0 n4", "r")],
 )  # fmt: skip
-def test_only_the_list_of_the_node_counts(host, guest, perms, rights):
+def test_access_depends_only_on_acl_of_node_itself(host, guest, perms, rights):
     make(host, "/x/y", *perms.split())
     reads = [guest.ask(kind, "/x/y") for kind in (xs.READ, xs.DIRECTORY, xs.GET_PERMS)]
     assert reads == (["v", "", perms] if "r" in rights else ["EACCES"] * 3)
@@ -27,7 +27,7 @@ def test_only_the_list_of_the_node_counts(host, guest, perms, rights):
     assert writes == ["OK" if "w" in rights else "EACCES"] * 4
 
 
-def test_a_guest_owns_what_it_creates_and_cannot_give_it_away(host, guest):
+def test_guest_owns_its_nodes_and_cannot_transfer_ownership(host, guest):
     make(host, "/x", "n0", "b3")
     guest.write("/x/a/b")
     host.write("/x/c")
@@ -35,7 +35,7 @@ def test_a_guest_owns_what_it_creates_and_cannot_give_it_away(host, guest):
     assert [guest.ask(xs.SET_PERMS, "/x/a", owner) for owner in ("n4", "n0", "r3")] == ["EPERM", "EPERM", "OK"]
 
 
-def test_a_right_that_is_taken_away_stops_an_open_transaction(host, guest):
+def test_revoked_permission_aborts_open_transaction(host, guest):
     make(host, "/x", "n0", "b3")
     tx = guest.start()
     assert guest.write("/x/new", 1, tx) == "OK"
@@ -43,7 +43,7 @@ def test_a_right_that_is_taken_away_stops_an_open_transaction(host, guest):
     assert (guest.commit(tx), host.read("/x/new")) == ("EAGAIN", "ENOENT")
 
 
-def test_requests_of_the_host_are_refused(guest):
+def test_guest_cannot_send_privileged_requests(guest):
     for kind in (xs.RELEASE, xs.RESUME, xs.IS_INTRODUCED, xs.CONTROL):
         assert guest.ask(kind, 3) == "EACCES"
     assert guest.ask(xs.INTRODUCE, 4, 0, 0) == guest.ask(xs.SET_TARGET, 3, 3) == "EACCES"
@@ -51,7 +51,7 @@ def test_requests_of_the_host_are_refused(guest):
     assert guest.ask(xs.GET_DOMAIN_PATH, 4) == "/local/domain/4"
 
 
-def test_a_watch_shows_only_what_the_guest_may_read(host, guest):
+def test_watch_shows_only_what_the_guest_may_read(host, guest):
     make(host, "/x/open", "n0", "r3")
     for path in ("/x", "/x/secret/below", "@introduceDomain"):
         guest.watch(path)
@@ -67,7 +67,7 @@ def test_a_watch_shows_only_what_the_guest_may_read(host, guest):
     assert guest.events() == ["@introduceDomain"]
 
 
-def test_a_device_model_has_the_rights_of_its_target_while_that_lives(host, guest, guest_of):
+def test_device_model_has_permissions_of_target_until_release(host, guest, guest_of):
     guest_of(4)
     assert guest.write("/local/domain/4/data/x") == "EACCES"
     assert host.ask(xs.SET_TARGET, 3, 4) == "OK"
@@ -77,7 +77,7 @@ def test_a_device_model_has_the_rights_of_its_target_while_that_lives(host, gues
     assert guest.read("/next") == "EACCES"
 
 
-def test_the_end_of_a_domain(host, guest, speaks):
+def test_domain_release_removes_its_nodes_and_permissions(host, guest, speaks):
     make(host, "/x/its", "n3")
     make(host, "/x/its/below", "n0")
     make(host, "/x/shared", "n0", "r3", "b4")
@@ -101,7 +101,7 @@ def test_the_end_of_a_domain(host, guest, speaks):
 
 
 @only_plain
-def test_attach_waits_for_the_socket_and_then_changes_nothing(server, host):
+def test_attach_waits_for_socket_and_is_idempotent(server, host):
     xs.add_domain(host, 3, server.folder / "late")
     guest = xs.Port(server.folder / "late").accept()
     guest.watch("data")
@@ -110,14 +110,14 @@ def test_attach_waits_for_the_socket_and_then_changes_nothing(server, host):
 
 
 @only_plain
-def test_a_port_belongs_to_one_domain(host, guest):
+def test_xenstore_port_belongs_to_one_domain(host, guest):
     xs.add_domain(host, 4, guest.port.path)
     assert guest.receive() is None
     assert guest.port.accept().write("data/x", 1) == "OK" and host.read("/local/domain/4/data/x") == "1"
 
 
 @only_plain
-def test_the_port_recovers_from_garbage(host, guest):
+def test_xenstore_port_recovers_from_garbage(host, guest):
     guest.socket.sendall(b"garbage " * 4)
     assert guest.receive() is None
     again = guest.port.accept()
@@ -129,7 +129,7 @@ def test_the_port_recovers_from_garbage(host, guest):
 # ---- quotas
 
 
-def test_the_quota_of_nodes(host, guest):
+def test_xenstore_node_quota_is_enforced(host, guest):
     assert guest.write("data" + "/x" * 1000) == "ENOSPC"
     assert guest.write("data" + "/x" * 998) == "OK"
     first, second = guest.start(), guest.start()
@@ -140,7 +140,7 @@ def test_the_quota_of_nodes(host, guest):
     assert [guest.ask(xs.RM, "data/x"), guest.write("data/d")] == ["OK", "OK"]
 
 
-def test_the_other_quotas(host, guest):
+def test_xenstore_size_watch_and_transaction_quotas_are_enforced(host, guest):
     assert [guest.write("data/a", "v" * n) for n in (2048, 2049)] == ["OK", "ENOSPC"]
     # Unlike in Xen's C daemon, the names of its children do not count for a node's size.
     assert {guest.write(f"data/a/{i:0100}") for i in range(30)} == {guest.write("data/a", "v" * 2048)} == {"OK"}
@@ -183,7 +183,7 @@ def flood(guest, request):
 
 
 @only_plain
-def test_a_guest_that_never_reads_is_not_read(host, guest, guest_of):
+def test_guest_that_never_reads_gets_backpressure(host, guest, guest_of):
     guest.write("data/a", "v" * 2048)
     with flood(guest, xs.pack(xs.READ, b"data/a\0")) as blocked:
         assert blocked.wait(60)
@@ -203,7 +203,7 @@ def test_events_for_a_guest_that_does_not_read_are_merged(host, guest):
 
 
 @only_plain
-def test_a_flood_does_not_cost_a_slow_watcher_of_the_host_its_events(host, guest, guest_of):
+def test_guest_flood_drops_no_events_of_slow_host_watcher(host, guest, guest_of):
     quiet = guest_of(4)
     host.watch("/local/domain", "t" * 3000)
     with flood(guest, xs.pack(xs.WRITE, b"data/a\0")) as blocked:

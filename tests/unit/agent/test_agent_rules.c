@@ -18,7 +18,7 @@
 #define GOAL(x) GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_##x
 #define ROWS(t) (sizeof(t) / sizeof((t)[0]))
 
-static void test_goals_are_ordered_within_a_cluster(void **state)
+static void test_desired_state_versions_are_ordered_within_cluster(void **state)
 {
 	static const struct {
 		uint64_t epoch, index;
@@ -41,7 +41,7 @@ static void test_goals_are_ordered_within_a_cluster(void **state)
 	}
 }
 
-static void test_a_quorum_of_an_older_epoch_does_not_count(void **state)
+static void test_quorum_of_an_older_epoch_does_not_count(void **state)
 {
 	struct goals_order known = {"c1", 5, 50};
 	Gantry__AgentQuorum quorum = GANTRY__AGENT_QUORUM__INIT;
@@ -66,7 +66,7 @@ static const Gantry__DomainSpec *only_web3_runs(void *data, const char *uuid)
 }
 
 /* Its host does all else that it is told, and says what is wrong with that one. */
-static void test_one_bad_domain_is_refused_alone(void **state)
+static void test_invalid_domain_does_not_block_other_domains(void **state)
 {
 	static const struct {
 		const char *uuid, *name, *mac;
@@ -118,7 +118,7 @@ static void test_one_bad_domain_is_refused_alone(void **state)
 	gantry__agent_report__free_unpacked(refused, NULL);
 }
 
-static void test_an_exit_is_read(void **state)
+static void test_qemu_exit_is_classified_by_domain_state(void **state)
 {
 	static const struct {
 		struct domain_exit x;
@@ -142,7 +142,7 @@ static void test_an_exit_is_read(void **state)
 		assert_int_equal(domain_outcome_of_exit(&rows[i].x), rows[i].end);
 }
 
-static void test_a_kill_says_why(void **state)
+static void test_killed_domain_reports_stop_reason(void **state)
 {
 	Gantry__DomainGoal goal = GANTRY__DOMAIN_GOAL__INIT;
 	Gantry__MigrationGoal migration = GANTRY__MIGRATION_GOAL__INIT;
@@ -179,7 +179,7 @@ static void test_a_kill_says_why(void **state)
 	assert_false(domain_outcome_image_lost(&in, false));
 }
 
-static void test_a_note_says_what_is_found(void **state)
+static void test_state_file_determines_state_of_adopted_qemu(void **state)
 {
 	assert_int_equal(domain_outcome_adopted(RECORD_RUNNING), ACTUAL_STARTING);
 	assert_int_equal(domain_outcome_adopted(RECORD_OUTGOING), ACTUAL_OUTGOING_HELD);
@@ -193,7 +193,7 @@ static void test_a_note_says_what_is_found(void **state)
 	assert_int_equal(domain_outcome_unseen(RECORD_SERVING), END_GONE);
 }
 
-static void test_what_is_said_of_a_domain(void **state)
+static void test_internal_state_maps_to_reported_domain_state(void **state)
 {
 	Gantry__DomainGoal run = GANTRY__DOMAIN_GOAL__INIT, stop = GANTRY__DOMAIN_GOAL__INIT;
 	struct {
@@ -233,7 +233,7 @@ static void test_what_is_said_of_a_domain(void **state)
 	}
 }
 
-static void test_a_migration_is_decided_by_goals(void **state)
+static void test_migration_outcome_follows_desired_state(void **state)
 {
 	Gantry__DomainGoal owner = GANTRY__DOMAIN_GOAL__INIT, newer = GANTRY__DOMAIN_GOAL__INIT;
 	Gantry__MigrationGoal open = GANTRY__MIGRATION_GOAL__INIT, done = GANTRY__MIGRATION_GOAL__INIT,
@@ -274,7 +274,7 @@ static void test_a_migration_is_decided_by_goals(void **state)
 		assert_int_equal(migration_rule_decision(&rows[i].f), rows[i].decision);
 }
 
-static void test_a_destination_that_was_restarted_says_so(void **state)
+static void test_restarted_migration_destination_reports_restart(void **state)
 {
 	static const struct {
 		Gantry__MigrationStage own, task;
@@ -296,7 +296,7 @@ static void test_a_destination_that_was_restarted_says_so(void **state)
 	}
 }
 
-static void test_memory_on_two_hosts(void **state)
+static void test_post_copy_memory_is_classified_as_lost_or_pending(void **state)
 {
 	static const struct {
 		bool committed, post_copy, incoming, source_lost, whole, lost;
@@ -336,7 +336,7 @@ static void test_memory_on_two_hosts(void **state)
 	assert_false(migration_rule_memory_is_awaited(NULL));
 }
 
-static void test_a_guest_that_restarts_again_and_again_is_told_of_less_often(void **state)
+static void test_reboot_loop_events_are_rate_limited(void **state)
 {
 	struct guest_restarts r = {0};
 	unsigned words = 0;
@@ -363,7 +363,7 @@ static void test_a_guest_that_restarts_again_and_again_is_told_of_less_often(voi
 	assert_int_equal(restarts, 55 * 30 + 1);
 }
 
-static void test_the_firmware_resets_too(void **state)
+static void test_firmware_reset_is_not_counted_as_guest_reboot(void **state)
 {
 	struct guest_restarts by_user = {0}, by_guest = {0};
 
@@ -378,18 +378,18 @@ static void test_the_firmware_resets_too(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_goals_are_ordered_within_a_cluster),
-		cmocka_unit_test(test_a_quorum_of_an_older_epoch_does_not_count),
-		cmocka_unit_test(test_one_bad_domain_is_refused_alone),
-		cmocka_unit_test(test_an_exit_is_read),
-		cmocka_unit_test(test_a_kill_says_why),
-		cmocka_unit_test(test_a_note_says_what_is_found),
-		cmocka_unit_test(test_what_is_said_of_a_domain),
-		cmocka_unit_test(test_a_migration_is_decided_by_goals),
-		cmocka_unit_test(test_a_destination_that_was_restarted_says_so),
-		cmocka_unit_test(test_memory_on_two_hosts),
-		cmocka_unit_test(test_the_firmware_resets_too),
-		cmocka_unit_test(test_a_guest_that_restarts_again_and_again_is_told_of_less_often),
+		cmocka_unit_test(test_desired_state_versions_are_ordered_within_cluster),
+		cmocka_unit_test(test_quorum_of_an_older_epoch_does_not_count),
+		cmocka_unit_test(test_invalid_domain_does_not_block_other_domains),
+		cmocka_unit_test(test_qemu_exit_is_classified_by_domain_state),
+		cmocka_unit_test(test_killed_domain_reports_stop_reason),
+		cmocka_unit_test(test_state_file_determines_state_of_adopted_qemu),
+		cmocka_unit_test(test_internal_state_maps_to_reported_domain_state),
+		cmocka_unit_test(test_migration_outcome_follows_desired_state),
+		cmocka_unit_test(test_restarted_migration_destination_reports_restart),
+		cmocka_unit_test(test_post_copy_memory_is_classified_as_lost_or_pending),
+		cmocka_unit_test(test_firmware_reset_is_not_counted_as_guest_reboot),
+		cmocka_unit_test(test_reboot_loop_events_are_rate_limited),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

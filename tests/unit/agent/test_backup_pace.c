@@ -33,28 +33,28 @@ static struct outcome run(struct world *w, uint64_t alone, uint64_t beside)
 				(unsigned)(worked_ms * 100 / ms)};
 }
 
-static void test_a_backup_never_rests_for_an_idle_guest(void **state)
+static void test_backup_is_not_throttled_for_idle_guest(void **state)
 {
 	assert_int_equal(run(&(struct world){0}, 3, 1).backup_percent, 100);
 }
 
-static void test_it_only_rests_to_measure_if_it_costs_the_guest_nothing(void **state)
+static void test_backup_pauses_only_to_measure_if_guest_is_unaffected(void **state)
 {
 	assert_in_range(run(&(struct world){0}, 5000, 5000).backup_percent, 75, 80);
 }
 
-static void test_a_guest_that_is_slowed_keeps_its_share_and_no_more(void **state)
+static void test_backup_throttling_preserves_guest_io_share(void **state)
 {
 	for (uint64_t beside = 2000; beside <= 4000; beside += 500)
 		assert_in_range(run(&(struct world){0}, 5000, beside).guest_percent, 90, 93);
 }
 
-static void test_it_goes_on_whatever_it_costs(void **state)
+static void test_throttled_backup_always_makes_progress(void **state)
 {
 	assert_in_range(run(&(struct world){0}, 5000, 20).backup_percent, 12, 15);
 }
 
-static void test_it_is_fast_again_when_the_guest_has_finished(void **state)
+static void test_backup_speeds_up_when_guest_io_ends(void **state)
 {
 	struct world w = {0};
 
@@ -62,7 +62,7 @@ static void test_it_is_fast_again_when_the_guest_has_finished(void **state)
 	assert_in_range(run(&w, 1, 1).backup_percent, 94, 100);
 }
 
-static void test_counters_that_begin_again_are_no_rate(void **state)
+static void test_backup_throttle_ignores_counter_reset(void **state)
 {
 	struct backup_pace pace = {0};
 
@@ -73,12 +73,12 @@ static void test_counters_that_begin_again_are_no_rate(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_backup_never_rests_for_an_idle_guest),
-		cmocka_unit_test(test_it_only_rests_to_measure_if_it_costs_the_guest_nothing),
-		cmocka_unit_test(test_a_guest_that_is_slowed_keeps_its_share_and_no_more),
-		cmocka_unit_test(test_it_goes_on_whatever_it_costs),
-		cmocka_unit_test(test_it_is_fast_again_when_the_guest_has_finished),
-		cmocka_unit_test(test_counters_that_begin_again_are_no_rate),
+		cmocka_unit_test(test_backup_is_not_throttled_for_idle_guest),
+		cmocka_unit_test(test_backup_pauses_only_to_measure_if_guest_is_unaffected),
+		cmocka_unit_test(test_backup_throttling_preserves_guest_io_share),
+		cmocka_unit_test(test_throttled_backup_always_makes_progress),
+		cmocka_unit_test(test_backup_speeds_up_when_guest_io_ends),
+		cmocka_unit_test(test_backup_throttle_ignores_counter_reset),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

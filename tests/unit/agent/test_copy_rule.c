@@ -48,7 +48,7 @@ static void expect(int order, bool asks, Gantry__CopyState state)
 #define OLD GANTRY__COPY_STATE__COPY_STATE_OLD
 #define CURRENT GANTRY__COPY_STATE__COPY_STATE_CURRENT
 
-static void test_nobody_goes_on_alone_before_the_log_says_so(void **state)
+static void test_degraded_writes_wait_for_cluster_approval(void **state)
 {
 	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_LOST;
 	expect(COPY_NOTHING, true, OLD);
@@ -57,7 +57,7 @@ static void test_nobody_goes_on_alone_before_the_log_says_so(void **state)
 	expect(COPY_GO_ALONE, false, 0);
 }
 
-static void test_an_old_entry_does_not_count_for_a_new_loss(void **state)
+static void test_stale_approval_does_not_cover_new_replica_loss(void **state)
 {
 	/* A request CURRENT may be on its way. */
 	log_says(OLD, 10);
@@ -71,7 +71,7 @@ static void test_an_old_entry_does_not_count_for_a_new_loss(void **state)
 	expect(COPY_NOTHING, true, OLD);
 }
 
-static void test_a_copy_becomes_current_once_both_are_equal(void **state)
+static void test_replica_becomes_current_after_resync(void **state)
 {
 	log_says(OLD, 10);
 	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP;
@@ -82,7 +82,7 @@ static void test_a_copy_becomes_current_once_both_are_equal(void **state)
 	expect(COPY_CONNECT, false, 0);
 }
 
-static void test_a_start_waits_for_the_other_copy_if_it_is_current(void **state)
+static void test_start_waits_for_current_peer_replica(void **state)
 {
 	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_NEW;
 	expect(COPY_CONNECT, false, 0);
@@ -90,14 +90,14 @@ static void test_a_start_waits_for_the_other_copy_if_it_is_current(void **state)
 	expect(COPY_NOTHING, true, OLD);
 }
 
-static void test_the_host_with_the_other_copy_serves_it(void **state)
+static void test_secondary_host_serves_its_replica(void **state)
 {
 	volume.host = "hostB";
 	copy.host = "hostA";
 	expect(COPY_SERVE, false, 0);
 }
 
-static void test_nobody_waits_for_a_copy_that_does_not_exist(void **state)
+static void test_missing_replica_is_not_waited_for(void **state)
 {
 	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_NEW;
 	volume.copy = NULL;
@@ -114,7 +114,7 @@ static void test_nobody_waits_for_a_copy_that_does_not_exist(void **state)
 	expect(COPY_NOTHING, true, OLD);
 }
 
-static void test_a_guest_does_not_wait_until_the_copies_are_compared(void **state)
+static void test_guest_does_not_wait_for_replica_comparison(void **state)
 {
 	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP;
 	expect(COPY_CONNECT, false, 0);
@@ -124,7 +124,7 @@ static void test_a_guest_does_not_wait_until_the_copies_are_compared(void **stat
 	expect(COPY_GO_ALONE, false, 0);
 }
 
-static void test_a_migration_waits_for_a_copy_as_long_as_it_makes_progress(void **state)
+static void test_migration_waits_for_resync_while_it_progresses(void **state)
 {
 	log_says(OLD, 10);
 	copy.awaited = true;
@@ -143,7 +143,7 @@ static void test_a_migration_waits_for_a_copy_as_long_as_it_makes_progress(void 
 }
 
 /* Otherwise each start and each migration would leave the volume with one current copy for a moment. */
-static void test_the_other_host_has_time_to_learn_of_a_new_generation(void **state)
+static void test_secondary_gets_grace_period_after_domain_start_or_migration(void **state)
 {
 	copy.generation = 2;
 	said.state = GANTRY__REPLICA_STATE__REPLICA_STATE_LOST;
@@ -155,15 +155,15 @@ static void test_the_other_host_has_time_to_learn_of_a_new_generation(void **sta
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(test_nobody_goes_on_alone_before_the_log_says_so, set_up),
-		cmocka_unit_test_setup(test_an_old_entry_does_not_count_for_a_new_loss, set_up),
-		cmocka_unit_test_setup(test_a_copy_becomes_current_once_both_are_equal, set_up),
-		cmocka_unit_test_setup(test_a_start_waits_for_the_other_copy_if_it_is_current, set_up),
-		cmocka_unit_test_setup(test_the_host_with_the_other_copy_serves_it, set_up),
-		cmocka_unit_test_setup(test_nobody_waits_for_a_copy_that_does_not_exist, set_up),
-		cmocka_unit_test_setup(test_a_guest_does_not_wait_until_the_copies_are_compared, set_up),
-		cmocka_unit_test_setup(test_a_migration_waits_for_a_copy_as_long_as_it_makes_progress, set_up),
-		cmocka_unit_test_setup(test_the_other_host_has_time_to_learn_of_a_new_generation, set_up),
+		cmocka_unit_test_setup(test_degraded_writes_wait_for_cluster_approval, set_up),
+		cmocka_unit_test_setup(test_stale_approval_does_not_cover_new_replica_loss, set_up),
+		cmocka_unit_test_setup(test_replica_becomes_current_after_resync, set_up),
+		cmocka_unit_test_setup(test_start_waits_for_current_peer_replica, set_up),
+		cmocka_unit_test_setup(test_secondary_host_serves_its_replica, set_up),
+		cmocka_unit_test_setup(test_missing_replica_is_not_waited_for, set_up),
+		cmocka_unit_test_setup(test_guest_does_not_wait_for_replica_comparison, set_up),
+		cmocka_unit_test_setup(test_migration_waits_for_resync_while_it_progresses, set_up),
+		cmocka_unit_test_setup(test_secondary_gets_grace_period_after_domain_start_or_migration, set_up),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

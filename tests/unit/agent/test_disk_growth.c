@@ -11,7 +11,7 @@
 #define MIB (1ull << 20)
 #define GIB (1ull << 30)
 
-static void test_a_disk_that_nobody_writes_stays_small(void **state)
+static void test_idle_thin_disk_is_not_extended(void **state)
 {
 	struct disk_growth g = {0};
 	struct disk_room room = {.device_bytes = 1024 * MIB};
@@ -26,7 +26,7 @@ static void test_a_disk_that_nobody_writes_stays_small(void **state)
 
 /* QEMU counts what it wrote itself: a write near the end means that it is needed, whoever wrote what is before it; and
  * the next QEMU, for which the same is written again, finds it large enough. */
-static void test_another_start_is_no_reason_to_grow(void **state)
+static void test_restart_does_not_extend_thin_disk(void **state)
 {
 	struct disk_room room = {.device_bytes = 100 * MIB, .end_bytes = 90 * MIB};
 	struct disk_growth g = {0}, again = {0};
@@ -36,7 +36,7 @@ static void test_another_start_is_no_reason_to_grow(void **state)
 	assert_int_equal(disk_growth_look(&again, &room, 1000).grow_to, 0);
 }
 
-static void test_a_full_pool_is_asked_for_little(void **state)
+static void test_extension_shrinks_when_pool_is_full(void **state)
 {
 	struct disk_room room = {.device_bytes = 10 * GIB, .end_bytes = 10 * GIB, .scarce = true};
 	struct disk_growth g = {0};
@@ -81,7 +81,7 @@ static unsigned write_steadily(uint64_t rate, uint64_t takes_ms, uint64_t bytes,
 	return growths;
 }
 
-static void test_a_guest_that_writes_steadily_never_waits(void **state)
+static void test_thin_disk_extension_keeps_ahead_of_steady_writer(void **state)
 {
 	static const struct {
 		uint64_t rate, takes_ms, bytes;
@@ -99,7 +99,7 @@ static void test_a_guest_that_writes_steadily_never_waits(void **state)
 	}
 }
 
-static void test_an_image_has_an_end(void **state)
+static void test_thin_volume_size_is_capped_at_qcow2_maximum(void **state)
 {
 	assert_int_equal(volume_first_bytes(20 * GIB), 1 * GIB + volume_qcow2_tables(20 * GIB));
 	assert_int_equal(volume_first_bytes(16 * MIB), 16 * MIB + volume_qcow2_tables(16 * MIB));
@@ -107,7 +107,7 @@ static void test_an_image_has_an_end(void **state)
 	assert_int_equal(volume_qcow2_most(20 * GIB, 2), 3 * volume_qcow2_most(20 * GIB, 0));
 }
 
-static void test_who_found_no_room_gets_more_than_its_image_needs_only_if_it_has_that(void **state)
+static void test_enospc_extends_past_qcow2_maximum_only_once_it_is_reached(void **state)
 {
 	const uint64_t most = volume_qcow2_most(256 * MIB, 0);
 
@@ -121,12 +121,12 @@ static void test_who_found_no_room_gets_more_than_its_image_needs_only_if_it_has
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_disk_that_nobody_writes_stays_small),
-		cmocka_unit_test(test_another_start_is_no_reason_to_grow),
-		cmocka_unit_test(test_a_full_pool_is_asked_for_little),
-		cmocka_unit_test(test_a_guest_that_writes_steadily_never_waits),
-		cmocka_unit_test(test_an_image_has_an_end),
-		cmocka_unit_test(test_who_found_no_room_gets_more_than_its_image_needs_only_if_it_has_that),
+		cmocka_unit_test(test_idle_thin_disk_is_not_extended),
+		cmocka_unit_test(test_restart_does_not_extend_thin_disk),
+		cmocka_unit_test(test_extension_shrinks_when_pool_is_full),
+		cmocka_unit_test(test_thin_disk_extension_keeps_ahead_of_steady_writer),
+		cmocka_unit_test(test_thin_volume_size_is_capped_at_qcow2_maximum),
+		cmocka_unit_test(test_enospc_extends_past_qcow2_maximum_only_once_it_is_reached),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

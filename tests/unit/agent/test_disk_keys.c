@@ -64,7 +64,7 @@ static void pass(struct agent *a, unsigned seconds, bool quorate)
 	}
 }
 
-static void test_a_host_gets_its_key_back_when_it_was_kept_for_long_enough(void **state)
+static void test_scsi_key_is_reregistered_only_after_safe_delay(void **state)
 {
 	char *pools[] = {(char *)"san"};
 	Gantry__AgentGoals goals = GANTRY__AGENT_GOALS__INIT;
@@ -101,7 +101,7 @@ static void test_a_host_gets_its_key_back_when_it_was_kept_for_long_enough(void 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_host_gets_its_key_back_when_it_was_kept_for_long_enough),
+		cmocka_unit_test(test_scsi_key_is_reregistered_only_after_safe_delay),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -56,7 +56,7 @@ static void expect(Gantry__DomainSpec *have, Gantry__DomainSpec *want, const cha
 	gantry__domain_spec__free_unpacked(want, NULL);
 }
 
-static void test_nothing_and_words(void **state)
+static void test_diff_separates_no_change_from_metadata_change(void **state)
 {
 	Gantry__DomainSpec *have = spec_new(), *want = spec_new();
 
@@ -67,7 +67,7 @@ static void test_nothing_and_words(void **state)
 }
 
 /* The host's rules for it change, and no device. */
-static void test_a_card_stays_when_its_address_changes(void **state)
+static void test_ip_address_change_does_not_replug_nic(void **state)
 {
 	Gantry__DomainSpec *have = spec_new(), *want = spec_new();
 
@@ -80,7 +80,7 @@ static void test_a_card_stays_when_its_address_changes(void **state)
 	expect(have, want, "detach NIC aa; attach NIC aa; ");
 }
 
-static void test_disks(void **state)
+static void test_diff_lists_disk_and_cdrom_changes(void **state)
 {
 	Gantry__DomainSpec *have = spec_new(), *want = spec_new();
 
@@ -94,7 +94,7 @@ static void test_disks(void **state)
 	       "detach disk xvda; detach disk xvdb; change the medium in hdc; attach disk xvda; attach disk xvdc; ");
 }
 
-static void test_nics_memory_and_vcpus(void **state)
+static void test_diff_lists_nic_memory_and_vcpu_changes(void **state)
 {
 	Gantry__DomainSpec *have = spec_new(), *want = spec_new();
 
@@ -110,7 +110,7 @@ static void test_nics_memory_and_vcpus(void **state)
 }
 
 /* One that goes leaves the others their numbers, also if its task was ended before the whole was done. */
-static void test_numbers_stay(void **state)
+static void test_detach_keeps_numbers_of_other_devices(void **state)
 {
 	Gantry__DomainSpec *have = spec_new(), *want = spec_new();
 
@@ -127,11 +127,11 @@ static void test_numbers_stay(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_nothing_and_words),
-		cmocka_unit_test(test_a_card_stays_when_its_address_changes),
-		cmocka_unit_test(test_disks),
-		cmocka_unit_test(test_nics_memory_and_vcpus),
-		cmocka_unit_test(test_numbers_stay),
+		cmocka_unit_test(test_diff_separates_no_change_from_metadata_change),
+		cmocka_unit_test(test_ip_address_change_does_not_replug_nic),
+		cmocka_unit_test(test_diff_lists_disk_and_cdrom_changes),
+		cmocka_unit_test(test_diff_lists_nic_memory_and_vcpu_changes),
+		cmocka_unit_test(test_detach_keeps_numbers_of_other_devices),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -84,7 +84,7 @@ static void finish(void)
 	assert_int_equal(life.actual, ACTUAL_ENDED);
 }
 
-static void test_it_starts_with_its_leases_and_ends_without_them(void **state)
+static void test_domain_acquires_leases_at_start_and_releases_them_at_stop(void **state)
 {
 	start();
 	goal.goal = GOAL(STOPPED);
@@ -99,7 +99,7 @@ static void test_it_starts_with_its_leases_and_ends_without_them(void **state)
 	DOES(pass());
 }
 
-static void test_a_qemu_that_does_not_quit_is_killed(void **state)
+static void test_qemu_that_does_not_quit_is_killed(void **state)
 {
 	start();
 	goal.goal = GOAL(STOPPED);
@@ -112,7 +112,7 @@ static void test_a_qemu_that_does_not_quit_is_killed(void **state)
 }
 
 /* Its disks do not answer, and no signal ends a process that waits for them. */
-static void test_a_qemu_that_cannot_be_killed_is_told_of(void **state)
+static void test_unkillable_qemu_is_reported(void **state)
 {
 	start();
 	domain_life_step(&life, &(struct life_event){.kind = LIFE_END, .end = END_CRASHED, .text = "fenced"});
@@ -127,7 +127,7 @@ static void test_a_qemu_that_cannot_be_killed_is_told_of(void **state)
 	assert_null(life.error);
 }
 
-static void test_a_start_that_may_work_later_is_tried_again(void **state)
+static void test_transient_start_failure_is_retried(void **state)
 {
 	DOES(pass(), DO_CHECK);
 	DOES(on(LIFE_CHECKED, -ETIMEDOUT));
@@ -144,7 +144,7 @@ static void test_a_start_that_may_work_later_is_tried_again(void **state)
 	assert_int_equal(life.run.end, END_FAILED);
 }
 
-static void test_what_ends_in_the_middle_of_its_start_gives_its_leases_back(void **state)
+static void test_aborted_start_releases_leases(void **state)
 {
 	DOES(pass(), DO_CHECK);
 	DOES(on(LIFE_CHECKED, 0), DO_TAKE_LEASES);
@@ -167,7 +167,7 @@ static void leaves(void)
 }
 
 /* QEMU gives a migration up by itself and lets the guest go on: right before the leases were offered, wrong after. */
-static void test_only_the_log_resumes_a_source(void **state)
+static void test_migration_source_resumes_only_on_cluster_decision(void **state)
 {
 	leaves();
 	DOES(on(LIFE_GUEST_STOPS, 0));
@@ -187,7 +187,7 @@ static void test_only_the_log_resumes_a_source(void **state)
 	assert_int_equal(life.run.end, END_GONE);
 }
 
-static void test_after_an_abort_the_leases_come_back_first(void **state)
+static void test_aborted_migration_reacquires_leases_before_resuming(void **state)
 {
 	leaves();
 	DOES(on(LIFE_HANDS_OVER, 0));
@@ -204,7 +204,7 @@ static void test_after_an_abort_the_leases_come_back_first(void **state)
 	DOES(pass(), DO_CONT);
 }
 
-static void test_a_copy_runs_after_the_commit_alone(void **state)
+static void test_migration_destination_runs_only_after_commit(void **state)
 {
 	life.goal = NULL;
 	host.migration = &migration;
@@ -229,7 +229,7 @@ static void test_a_copy_runs_after_the_commit_alone(void **state)
 }
 
 /* QEMU of the destination does not use its disks before `cont`, which a paused guest does not get. */
-static void test_a_paused_guest_gets_its_disks_where_it_arrives(void **state)
+static void test_paused_guest_activates_disks_on_destination(void **state)
 {
 	host.migration = &migration;
 	migration.incoming = true;
@@ -266,7 +266,7 @@ static void test_a_paused_guest_gets_its_disks_where_it_arrives(void **state)
 	assert_false(life.run.memory_sent);
 }
 
-static void test_a_found_qemu_decides_by_what_it_does(void **state)
+static void test_adopted_domain_state_follows_qemu_run_state(void **state)
 {
 	static const struct {
 		enum record_stage stage;
@@ -295,7 +295,7 @@ static void test_a_found_qemu_decides_by_what_it_does(void **state)
 	DOES(on(LIFE_LEASED, -ESTALE), DO_KILL);
 }
 
-static void test_what_is_not_said_in_time_means_nothing(void **state)
+static void test_late_lifecycle_events_are_ignored(void **state)
 {
 	start();
 	DOES(domain_life_step(&life, &(struct life_event){.kind = LIFE_END, .end = END_CRASHED, .text = "x"}), DO_KILL);
@@ -310,17 +310,17 @@ static void test_what_is_not_said_in_time_means_nothing(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(test_it_starts_with_its_leases_and_ends_without_them, setup),
-		cmocka_unit_test_setup(test_a_qemu_that_does_not_quit_is_killed, setup),
-		cmocka_unit_test_setup(test_a_qemu_that_cannot_be_killed_is_told_of, setup),
-		cmocka_unit_test_setup(test_a_start_that_may_work_later_is_tried_again, setup),
-		cmocka_unit_test_setup(test_what_ends_in_the_middle_of_its_start_gives_its_leases_back, setup),
-		cmocka_unit_test_setup(test_only_the_log_resumes_a_source, setup),
-		cmocka_unit_test_setup(test_after_an_abort_the_leases_come_back_first, setup),
-		cmocka_unit_test_setup(test_a_copy_runs_after_the_commit_alone, setup),
-		cmocka_unit_test_setup(test_a_paused_guest_gets_its_disks_where_it_arrives, setup),
-		cmocka_unit_test_setup(test_a_found_qemu_decides_by_what_it_does, setup),
-		cmocka_unit_test_setup(test_what_is_not_said_in_time_means_nothing, setup),
+		cmocka_unit_test_setup(test_domain_acquires_leases_at_start_and_releases_them_at_stop, setup),
+		cmocka_unit_test_setup(test_qemu_that_does_not_quit_is_killed, setup),
+		cmocka_unit_test_setup(test_unkillable_qemu_is_reported, setup),
+		cmocka_unit_test_setup(test_transient_start_failure_is_retried, setup),
+		cmocka_unit_test_setup(test_aborted_start_releases_leases, setup),
+		cmocka_unit_test_setup(test_migration_source_resumes_only_on_cluster_decision, setup),
+		cmocka_unit_test_setup(test_aborted_migration_reacquires_leases_before_resuming, setup),
+		cmocka_unit_test_setup(test_migration_destination_runs_only_after_commit, setup),
+		cmocka_unit_test_setup(test_paused_guest_activates_disks_on_destination, setup),
+		cmocka_unit_test_setup(test_adopted_domain_state_follows_qemu_run_state, setup),
+		cmocka_unit_test_setup(test_late_lifecycle_events_are_ignored, setup),
 	};
 	int rc = cmocka_run_group_tests(tests, NULL, NULL);
 

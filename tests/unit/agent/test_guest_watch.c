@@ -24,7 +24,7 @@ static uint64_t silence(struct guest_watch *w, uint64_t from_ms, uint64_t for_ms
 	return 0;
 }
 
-static void test_silence_after_an_answer(void **state)
+static void test_guest_agent_silence_after_reply_means_hang(void **state)
 {
 	struct guest_watch w = {0};
 
@@ -37,7 +37,7 @@ static void test_silence_after_an_answer(void **state)
 	assert_int_equal(silence(&w, 300000, 60000, true, 1), 1000); /* two questions, at 0 and 1 s */
 }
 
-static void test_answers_keep_it(void **state)
+static void test_responding_guest_is_never_considered_hung(void **state)
 {
 	struct guest_watch w = {0};
 
@@ -47,7 +47,7 @@ static void test_answers_keep_it(void **state)
 	}
 }
 
-static void test_time_without_vcpus_does_not_count(void **state)
+static void test_paused_time_does_not_count_toward_guest_hang(void **state)
 {
 	struct guest_watch w = {0};
 
@@ -57,7 +57,7 @@ static void test_time_without_vcpus_does_not_count(void **state)
 	assert_int_equal(silence(&w, 69200, 60000, true, 10), 9900);
 }
 
-static void test_this_agents_own_pause_does_not_count(void **state)
+static void test_host_agent_stall_does_not_count_toward_guest_hang(void **state)
 {
 	struct guest_watch w = {0};
 
@@ -73,7 +73,7 @@ static void test_this_agents_own_pause_does_not_count(void **state)
 		assert_false(guest_watch_tick(&w, t, true, 10));
 }
 
-static void test_a_reset_forgets(void **state)
+static void test_guest_reset_clears_hang_detection(void **state)
 {
 	struct guest_watch w = {0};
 
@@ -82,7 +82,7 @@ static void test_a_reset_forgets(void **state)
 	assert_int_equal(silence(&w, 0, 60000, true, 10), 0);
 }
 
-static void test_how_often_it_is_asked(void **state)
+static void test_guest_ping_interval_follows_hang_timeout(void **state)
 {
 	assert_int_equal(guest_watch_ask_every_ms(0), 5000);
 	assert_int_equal(guest_watch_ask_every_ms(600), 5000);
@@ -94,12 +94,12 @@ static void test_how_often_it_is_asked(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_silence_after_an_answer),
-		cmocka_unit_test(test_answers_keep_it),
-		cmocka_unit_test(test_time_without_vcpus_does_not_count),
-		cmocka_unit_test(test_this_agents_own_pause_does_not_count),
-		cmocka_unit_test(test_a_reset_forgets),
-		cmocka_unit_test(test_how_often_it_is_asked),
+		cmocka_unit_test(test_guest_agent_silence_after_reply_means_hang),
+		cmocka_unit_test(test_responding_guest_is_never_considered_hung),
+		cmocka_unit_test(test_paused_time_does_not_count_toward_guest_hang),
+		cmocka_unit_test(test_host_agent_stall_does_not_count_toward_guest_hang),
+		cmocka_unit_test(test_guest_reset_clears_hang_detection),
+		cmocka_unit_test(test_guest_ping_interval_follows_hang_timeout),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

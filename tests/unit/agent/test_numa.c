@@ -33,7 +33,7 @@ static struct cpu_mask cpus(const char *text)
 	return mask;
 }
 
-static void test_the_fewest_nodes(void **state)
+static void test_numa_placement_uses_fewest_nodes(void **state)
 {
 	static const struct {
 		const char *about, *cpus[4]; /* of each node; NULL: no more */
@@ -76,7 +76,7 @@ static void test_the_fewest_nodes(void **state)
 	}
 }
 
-static void test_strays_are_gathered(void **state)
+static void test_vcpu_outside_soft_affinity_is_moved_back(void **state)
 {
 	struct cpu_mask hard = cpus("0-5"), soft = cpus("4-7"), away = cpus("8"), got = cpus("9");
 
@@ -99,7 +99,7 @@ static void put(const char *root, const char *folder, const char *name, const ch
 	assert_int_equal(atomic_file_write(file, text, strlen(text), 0644, &err), 0);
 }
 
-static void test_nodes_are_read(void **state)
+static void test_numa_nodes_are_read_from_sysfs(void **state)
 {
 	struct host_node *nodes = mem_alloc(HOST_NODES_MAX * sizeof(*nodes));
 	char sys[64];
@@ -154,7 +154,7 @@ static int node_of_memory(void)
 
 /* The kernel's own word, of the last node that this machine has (tests/lab/domains/test_own_kernel.py has one with
  * two). */
-static void test_memory_comes_from_there(void **state)
+static void test_memory_is_allocated_from_preferred_numa_node(void **state)
 {
 	struct host_node *nodes = mem_alloc(HOST_NODES_MAX * sizeof(*nodes));
 	size_t n = host_nodes_read("/sys", nodes);
@@ -173,10 +173,10 @@ static void test_memory_comes_from_there(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_the_fewest_nodes),
-		cmocka_unit_test(test_strays_are_gathered),
-		cmocka_unit_test(test_nodes_are_read),
-		cmocka_unit_test(test_memory_comes_from_there),
+		cmocka_unit_test(test_numa_placement_uses_fewest_nodes),
+		cmocka_unit_test(test_vcpu_outside_soft_affinity_is_moved_back),
+		cmocka_unit_test(test_numa_nodes_are_read_from_sysfs),
+		cmocka_unit_test(test_memory_is_allocated_from_preferred_numa_node),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -172,7 +172,7 @@ static const struct expectation expectations[] = {
 	{"fenced, undecided copy", {G_NONE, M_DEST, ACTUAL_COMPLETE, SAME, false, true}, OP_NONE},
 };
 
-static void test_rows(void **state)
+static void test_reconcile_picks_expected_action_for_each_state(void **state)
 {
 	for (size_t i = 0; i < sizeof(expectations) / sizeof(expectations[0]); i++) {
 		struct reconcile_decision d = decide(&expectations[i].s);
@@ -246,7 +246,7 @@ static void check_scene(const struct scene *s)
 	}
 }
 
-static void test_invariants_over_all_inputs(void **state)
+static void test_reconcile_invariants_hold_for_all_inputs(void **state)
 {
 	size_t n = 0;
 
@@ -263,8 +263,8 @@ static void test_invariants_over_all_inputs(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_rows),
-		cmocka_unit_test(test_invariants_over_all_inputs),
+		cmocka_unit_test(test_reconcile_picks_expected_action_for_each_state),
+		cmocka_unit_test(test_reconcile_invariants_hold_for_all_inputs),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -21,7 +21,7 @@
 
 /* ---- the rule */
 
-static void test_limits_of_a_spec(void **state)
+static void test_domain_spec_maps_to_cgroup_limits(void **state)
 {
 	static const struct {
 		uint32_t weight, cap;
@@ -78,7 +78,7 @@ static void expect(const char *root, const char *name, const char *want)
 	assert_string_equal(got, want);
 }
 
-static void test_a_group_is_made_and_kept(void **state)
+static void test_domain_cgroup_is_created_and_updated(void **state)
 {
 	static const char *const files[] = {"cpu.weight", "cpu.max", "memory.max", "cgroup.procs"};
 	struct domain_cgroup want = {200, 50000, 100000, 64 * MIB};
@@ -139,7 +139,7 @@ static bool kernel_offers(const char *controller)
 	return strstr(line, controller) != NULL;
 }
 
-static void test_a_real_group(void **state)
+static void test_limits_apply_in_real_cgroup(void **state)
 {
 	struct domain_cgroup want = {200, 50000, 100000, 64 * MIB};
 	char root[64], group[80], line[16]; /* skip() frees nothing */
@@ -181,7 +181,7 @@ static const Gantry__DomainSpec *spec_of(struct fixture *f)
 	return model_domain(&f->m, "web1")->spec;
 }
 
-static void test_pins_are_kept_in_the_model(void **state)
+static void test_vcpu_pinning_is_stored_in_cluster_state(void **state)
 {
 	struct fixture f;
 
@@ -220,7 +220,7 @@ static void test_pins_are_kept_in_the_model(void **state)
 	fixture_end(&f);
 }
 
-static void test_weight_and_cap_change_alone(void **state)
+static void test_cpu_weight_and_cap_change_independently(void **state)
 {
 	struct fixture f;
 
@@ -247,7 +247,7 @@ static void test_weight_and_cap_change_alone(void **state)
 	"{'domain_create': {'spec': {'name': 'efi1', 'uuid': '00000000-0000-4000-8000-000000000007', 'memory_bytes': " \
 	"1073741824, 'vcpus': 1, 'firmware': 'uefi'}}}"
 
-static void test_the_variable_store_goes_with_the_domain(void **state)
+static void test_uefi_variable_store_is_deleted_with_domain(void **state)
 {
 	const char *store = "hostB:/var/lib/gantry/uefi/00000000-0000-4000-8000-000000000007.uefi";
 	struct fixture f;
@@ -283,7 +283,7 @@ static void test_the_variable_store_goes_with_the_domain(void **state)
 	" 'memory_bytes': 1073741824, 'max_memory_bytes': 1073741824, 'vcpus': 1, 'huge_pages': '2m'}, 'start': "      \
 	"true}}"
 
-static void test_huge_pages_are_counted(void **state)
+static void test_placement_accounts_for_huge_pages(void **state)
 {
 	struct fixture f;
 	uint64_t memory;
@@ -322,7 +322,7 @@ static void test_huge_pages_are_counted(void **state)
 
 /* ---- copies of volumes */
 
-static void test_a_copied_volume_is_not_written_meanwhile(void **state)
+static void test_volume_is_not_writable_while_being_cloned(void **state)
 {
 	struct fixture f;
 
@@ -363,7 +363,7 @@ static void test_a_copied_volume_is_not_written_meanwhile(void **state)
 }
 
 /* What only one host has is copied by that one; should it die, nobody can go on. */
-static void test_copy_into_another_pool(void **state)
+static void test_cross_pool_volume_clone_runs_on_host_with_access(void **state)
 {
 	struct fixture f;
 	const Gantry__Volume *copy;
@@ -402,15 +402,15 @@ static void test_copy_into_another_pool(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_limits_of_a_spec),
-		cmocka_unit_test(test_a_group_is_made_and_kept),
-		cmocka_unit_test(test_a_real_group),
-		cmocka_unit_test(test_pins_are_kept_in_the_model),
-		cmocka_unit_test(test_weight_and_cap_change_alone),
-		cmocka_unit_test(test_the_variable_store_goes_with_the_domain),
-		cmocka_unit_test(test_huge_pages_are_counted),
-		cmocka_unit_test(test_a_copied_volume_is_not_written_meanwhile),
-		cmocka_unit_test(test_copy_into_another_pool),
+		cmocka_unit_test(test_domain_spec_maps_to_cgroup_limits),
+		cmocka_unit_test(test_domain_cgroup_is_created_and_updated),
+		cmocka_unit_test(test_limits_apply_in_real_cgroup),
+		cmocka_unit_test(test_vcpu_pinning_is_stored_in_cluster_state),
+		cmocka_unit_test(test_cpu_weight_and_cap_change_independently),
+		cmocka_unit_test(test_uefi_variable_store_is_deleted_with_domain),
+		cmocka_unit_test(test_placement_accounts_for_huge_pages),
+		cmocka_unit_test(test_volume_is_not_writable_while_being_cloned),
+		cmocka_unit_test(test_cross_pool_volume_clone_runs_on_host_with_access),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

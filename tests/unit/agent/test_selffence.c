@@ -6,7 +6,7 @@
 
 #include "agent/core/selffence.h"
 
-static void test_counts_from_the_start(void **state)
+static void test_self_fence_timer_runs_from_agent_start(void **state)
 {
 	struct selffence sf;
 
@@ -17,7 +17,7 @@ static void test_counts_from_the_start(void **state)
 	assert_false(sf.ever_quorate);
 }
 
-static void test_heartbeat_defers_and_lifts(void **state)
+static void test_heartbeat_defers_and_lifts_self_fence(void **state)
 {
 	struct selffence sf;
 
@@ -35,7 +35,7 @@ static void test_heartbeat_defers_and_lifts(void **state)
 	assert_false(selffence_tick(&sf, last + SELFFENCE_KILL_MS + 2));
 }
 
-static void test_heartbeats_without_quorum_do_not_count(void **state)
+static void test_heartbeat_without_quorum_does_not_defer_self_fence(void **state)
 {
 	struct selffence sf;
 
@@ -50,7 +50,7 @@ static void test_heartbeats_without_quorum_do_not_count(void **state)
 	assert_true(selffence_tick(&sf, SELFFENCE_KILL_MS + 1));
 }
 
-static void test_a_clock_that_goes_back_is_harmless(void **state)
+static void test_self_fence_tolerates_clock_going_backwards(void **state)
 {
 	struct selffence sf;
 
@@ -62,7 +62,7 @@ static void test_a_clock_that_goes_back_is_harmless(void **state)
 	assert_true(selffence_tick(&sf, 60000 + SELFFENCE_KILL_MS));
 }
 
-static void test_countdown_stands_still_without_a_clusterd(void **state)
+static void test_self_fence_timer_pauses_while_clusterd_is_down(void **state)
 {
 	struct selffence sf;
 
@@ -81,7 +81,7 @@ static void test_countdown_stands_still_without_a_clusterd(void **state)
 	assert_true(selffence_tick(&sf, 12 * SELFFENCE_KILL_MS));
 }
 
-static void test_a_strict_host_counts_without_a_clusterd(void **state)
+static void test_strict_self_fence_timer_runs_while_clusterd_is_down(void **state)
 {
 	struct selffence sf;
 
@@ -105,7 +105,7 @@ static void test_a_strict_host_counts_without_a_clusterd(void **state)
 }
 
 /* Step by step as the drawing in selffence.c has it: the host is reset before the others may take time for a proof. */
-static void test_the_worst_case_ends_before_the_others_act(void **state)
+static void test_worst_case_self_fence_finishes_before_failover(void **state)
 {
 	struct selffence sf;
 	uint64_t lost = 100000, heard = lost + DEADLINE_HEARD_MS + SELFFENCE_HEARTBEAT_MS, fed = 0, now;
@@ -125,13 +125,13 @@ static void test_the_worst_case_ends_before_the_others_act(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_counts_from_the_start),
-		cmocka_unit_test(test_heartbeat_defers_and_lifts),
-		cmocka_unit_test(test_heartbeats_without_quorum_do_not_count),
-		cmocka_unit_test(test_a_clock_that_goes_back_is_harmless),
-		cmocka_unit_test(test_countdown_stands_still_without_a_clusterd),
-		cmocka_unit_test(test_a_strict_host_counts_without_a_clusterd),
-		cmocka_unit_test(test_the_worst_case_ends_before_the_others_act),
+		cmocka_unit_test(test_self_fence_timer_runs_from_agent_start),
+		cmocka_unit_test(test_heartbeat_defers_and_lifts_self_fence),
+		cmocka_unit_test(test_heartbeat_without_quorum_does_not_defer_self_fence),
+		cmocka_unit_test(test_self_fence_tolerates_clock_going_backwards),
+		cmocka_unit_test(test_self_fence_timer_pauses_while_clusterd_is_down),
+		cmocka_unit_test(test_strict_self_fence_timer_runs_while_clusterd_is_down),
+		cmocka_unit_test(test_worst_case_self_fence_finishes_before_failover),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -31,7 +31,7 @@ static void make_file(struct buf *ret)
 	buf_free(&packed);
 }
 
-static void test_a_file_is_read_as_it_was_written(void **state)
+static void test_cluster_backup_file_round_trips(void **state)
 {
 	Gantry__ClusterBackup *read = NULL;
 	struct buf file = {0};
@@ -44,7 +44,7 @@ static void test_a_file_is_read_as_it_was_written(void **state)
 	buf_free(&file);
 }
 
-static void test_a_file_that_was_touched_is_refused(void **state)
+static void test_modified_cluster_backup_file_is_rejected(void **state)
 {
 	Gantry__ClusterBackup *read = NULL;
 	struct buf file = {0};
@@ -106,7 +106,7 @@ static void assert_all_stopped(const struct model *m)
 	}
 }
 
-static void test_a_cluster_begins_again_with_one_of_its_hosts(void **state)
+static void test_cluster_is_restored_on_one_of_its_hosts(void **state)
 {
 	const Gantry__Host *first;
 	struct err err = {0};
@@ -136,7 +136,7 @@ static void test_a_cluster_begins_again_with_one_of_its_hosts(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_new_host_can_be_the_first_but_not_at_anothers_address(void **state)
+static void test_cluster_restore_on_new_host_requires_unused_address(void **state)
 {
 	struct err err = {0};
 	struct fixture f;
@@ -157,10 +157,10 @@ static void test_a_new_host_can_be_the_first_but_not_at_anothers_address(void **
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_file_is_read_as_it_was_written),
-		cmocka_unit_test(test_a_file_that_was_touched_is_refused),
-		cmocka_unit_test(test_a_cluster_begins_again_with_one_of_its_hosts),
-		cmocka_unit_test(test_a_new_host_can_be_the_first_but_not_at_anothers_address),
+		cmocka_unit_test(test_cluster_backup_file_round_trips),
+		cmocka_unit_test(test_modified_cluster_backup_file_is_rejected),
+		cmocka_unit_test(test_cluster_is_restored_on_one_of_its_hosts),
+		cmocka_unit_test(test_cluster_restore_on_new_host_requires_unused_address),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

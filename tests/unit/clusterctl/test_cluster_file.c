@@ -89,7 +89,7 @@ static void apply(struct fixture *f, const char *text, const char *want)
 	cluster_plan_free(&plan);
 }
 
-static void test_each_section_changes_what_it_names(void **state)
+static void test_cluster_apply_changes_only_listed_objects(void **state)
 {
 	struct fixture f;
 
@@ -126,7 +126,7 @@ static void refuse_firewall(const struct fixture *f, const char *text, const cha
 		fail_msg("%s", err.text);
 }
 
-static void test_rule_sets_change_rule_by_rule(void **state)
+static void test_cluster_apply_diffs_firewall_rules_individually(void **state)
 {
 	struct fixture f;
 
@@ -155,7 +155,7 @@ static void test_rule_sets_change_rule_by_rule(void **state)
 }
 
 /* Whatever stands first in the file, and when both go in one. */
-static void test_a_pool_is_there_before_it_fences_a_host(void **state)
+static void test_cluster_apply_adds_pool_before_fence_device_that_uses_it(void **state)
 {
 	struct fixture f;
 
@@ -173,7 +173,7 @@ static void test_a_pool_is_there_before_it_fences_a_host(void **state)
 	fixture_end(&f);
 }
 
-static void test_passwords_are_kept_or_come_from_elsewhere(void **state)
+static void test_cluster_apply_keeps_passwords_or_reads_them_externally(void **state)
 {
 	struct fixture f;
 	const Gantry__Host *h;
@@ -204,7 +204,7 @@ static char *exported(const struct fixture *f)
 	return text;
 }
 
-static void test_repositories_and_plans_of_backups(void **state)
+static void test_cluster_apply_manages_repositories_and_backup_plans(void **state)
 {
 	const Gantry__Repository *s3;
 	struct fixture f;
@@ -249,7 +249,7 @@ static void test_repositories_and_plans_of_backups(void **state)
 	fixture_end(&f);
 }
 
-static void test_promises_and_copies_of_repositories(void **state)
+static void test_cluster_apply_manages_recovery_objectives_and_repo_sync(void **state)
 {
 	struct fixture f;
 
@@ -293,7 +293,7 @@ static void test_promises_and_copies_of_repositories(void **state)
 	fixture_end(&f);
 }
 
-static void test_what_is_exported_changes_nothing(void **state)
+static void test_applying_cluster_export_changes_nothing(void **state)
 {
 	struct fixture f;
 
@@ -307,7 +307,7 @@ static void test_what_is_exported_changes_nothing(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_change_by_somebody_else_is_not_taken_back(void **state)
+static void test_cluster_apply_does_not_revert_concurrent_change(void **state)
 {
 	static const char *const changes[] = {
 		"{'cluster_set': {'settings': [{'key': 'balance_never', 'words': ['db1']}]}}",
@@ -415,7 +415,7 @@ static void test_errors_name_line_and_column(void **state)
 /* ---- the whole state in a file */
 
 /* Asked twice: of a domain that is there, and of one that is not yet. */
-static void test_a_saved_state_is_planned_without_a_cluster(void **state)
+static void test_planning_works_offline_from_saved_state(void **state)
 {
 	Gantry__CtlPlanAsk ask = GANTRY__CTL_PLAN_ASK__INIT;
 	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
@@ -505,16 +505,16 @@ static void test_man_page_has_every_key_and_default(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_each_section_changes_what_it_names),
-		cmocka_unit_test(test_rule_sets_change_rule_by_rule),
-		cmocka_unit_test(test_a_pool_is_there_before_it_fences_a_host),
-		cmocka_unit_test(test_passwords_are_kept_or_come_from_elsewhere),
-		cmocka_unit_test(test_repositories_and_plans_of_backups),
-		cmocka_unit_test(test_promises_and_copies_of_repositories),
-		cmocka_unit_test(test_what_is_exported_changes_nothing),
-		cmocka_unit_test(test_a_change_by_somebody_else_is_not_taken_back),
+		cmocka_unit_test(test_cluster_apply_changes_only_listed_objects),
+		cmocka_unit_test(test_cluster_apply_diffs_firewall_rules_individually),
+		cmocka_unit_test(test_cluster_apply_adds_pool_before_fence_device_that_uses_it),
+		cmocka_unit_test(test_cluster_apply_keeps_passwords_or_reads_them_externally),
+		cmocka_unit_test(test_cluster_apply_manages_repositories_and_backup_plans),
+		cmocka_unit_test(test_cluster_apply_manages_recovery_objectives_and_repo_sync),
+		cmocka_unit_test(test_applying_cluster_export_changes_nothing),
+		cmocka_unit_test(test_cluster_apply_does_not_revert_concurrent_change),
 		cmocka_unit_test(test_errors_name_line_and_column),
-		cmocka_unit_test(test_a_saved_state_is_planned_without_a_cluster),
+		cmocka_unit_test(test_planning_works_offline_from_saved_state),
 		cmocka_unit_test(test_man_page_has_every_key_and_default),
 	};
 

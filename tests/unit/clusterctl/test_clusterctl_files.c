@@ -103,7 +103,7 @@ static bool check_forms(const char *file)
 	return true;
 }
 
-static void test_every_form_reads_back(void **state)
+static void test_every_domain_config_format_round_trips(void **state)
 {
 	DIR *dir = opendir(XLCFG_CORPUS);
 	int taken = 0;
@@ -129,7 +129,7 @@ static void write_file(const char *path, const char *text)
 	fclose(f);
 }
 
-static void test_dry_run_is_json_with_arguments(void **state)
+static void test_create_dry_run_prints_json_with_overrides(void **state)
 {
 	_cleanup_free_ char *cfg = in_folder("web.cfg"), *out = in_folder("out");
 
@@ -148,7 +148,7 @@ static void test_dry_run_is_json_with_arguments(void **state)
 
 /* As xl takes them: settings in front of the file, letters together, a file: from here. Nothing is asked of a cluster.
  */
-static void test_xl_forms_of_create(void **state)
+static void test_create_accepts_xl_argument_syntax(void **state)
 {
 	_cleanup_free_ char *cfg = in_folder("web.cfg"), *out = in_folder("out"), *here = getcwd(NULL, 0);
 	_cleanup_free_ char *want = str_printf("%s/images/a.img", here);
@@ -172,7 +172,7 @@ static void test_xl_forms_of_create(void **state)
 
 /* A domain of 0.1 has an e1000e where its file names no model: 'create' of the same file, and a file made of it, leave
  * it that. */
-static void test_an_older_domain_keeps_its_card(void **state)
+static void test_existing_domain_keeps_its_nic_model(void **state)
 {
 	_cleanup_free_ char *cfg = in_folder("old.cfg");
 	struct invocation inv = {0};
@@ -213,7 +213,7 @@ static void test_showcmd_is_one_quoted_line(void **state)
 	json_decref(json);
 }
 
-static void test_refusals(void **state)
+static void test_invalid_create_arguments_are_rejected(void **state)
 {
 	_cleanup_free_ char *xml = in_folder("x.xml"), *json = in_folder("x.json"), *out = in_folder("out");
 	const struct {
@@ -247,12 +247,12 @@ static void test_refusals(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_every_form_reads_back),
-		cmocka_unit_test(test_dry_run_is_json_with_arguments),
-		cmocka_unit_test(test_xl_forms_of_create),
-		cmocka_unit_test(test_an_older_domain_keeps_its_card),
+		cmocka_unit_test(test_every_domain_config_format_round_trips),
+		cmocka_unit_test(test_create_dry_run_prints_json_with_overrides),
+		cmocka_unit_test(test_create_accepts_xl_argument_syntax),
+		cmocka_unit_test(test_existing_domain_keeps_its_nic_model),
 		cmocka_unit_test(test_showcmd_is_one_quoted_line),
-		cmocka_unit_test(test_refusals),
+		cmocka_unit_test(test_invalid_create_arguments_are_rejected),
 	};
 
 	temp_folder_make(folder, sizeof(folder));

@@ -42,7 +42,7 @@ static char *change(Gantry__HaPolicy *p, bool *ret_changed, char *const *options
 
 #define DEFAULTS "priority 100, order 0, ready by running, 3 restarts on one host, stopped on a host without quorum"
 
-static void test_policy_options(void **state)
+static void test_ha_policy_options_are_parsed(void **state)
 {
 	static char *const rows[][8] = {
 		{NULL, NULL, NULL, NULL, NULL, NULL, NULL, DEFAULTS},
@@ -101,7 +101,7 @@ static void test_policy_options(void **state)
 }
 
 /* Only what is named changes, and the port goes with the readiness by it. */
-static void test_the_rest_of_a_policy_stays(void **state)
+static void test_ha_policy_update_keeps_unnamed_fields(void **state)
 {
 	Gantry__HaPolicy own = GANTRY__HA_POLICY__INIT;
 	Gantry__Domain d = GANTRY__DOMAIN__INIT;
@@ -133,7 +133,7 @@ static void test_the_rest_of_a_policy_stays(void **state)
 	gantry__ha_policy__free_unpacked(p, NULL);
 }
 
-static void test_seconds(void **state)
+static void test_durations_are_parsed_to_seconds(void **state)
 {
 	static const struct {
 		const char *text;
@@ -277,7 +277,7 @@ static Gantry__PlanMove *add_move(Gantry__CtlPlan *plan, const char *domain, con
 	return move;
 }
 
-static void test_plan_in_numbers(void **state)
+static void test_failover_plan_summary_counts_outcomes(void **state)
 {
 	static const char *const one[] = {"hostA"}, *const two[] = {"hostA", "hostB"};
 	struct world *w = *state;
@@ -328,13 +328,13 @@ static void expect(struct world *w, const char *want)
 	buf_free(&got);
 }
 
-static void test_nothing_is_wrong(void **state)
+static void test_verify_finds_nothing_in_healthy_cluster(void **state)
 {
 	expect(*state, "");
 }
 
 /* Where a domain would miss its network. */
-static void test_networks(void **state)
+static void test_verify_reports_missing_networks(void **state)
 {
 	struct world *w = *state;
 	Gantry__NetworkReport *report = PB_NEW(Gantry__NetworkReport, gantry__network_report__init);
@@ -349,7 +349,7 @@ static void test_networks(void **state)
 	expect(w, "warning network-lost host hostA: domains in network office cannot run there: no bridge\n");
 }
 
-static void test_a_clock_that_is_far_off_is_named(void **state)
+static void test_verify_reports_clock_skew(void **state)
 {
 	static const uint64_t now = 1700000000000;
 	struct world *w = *state;
@@ -368,7 +368,7 @@ static void test_a_clock_that_is_far_off_is_named(void **state)
 	expect(w, "warning clock-differs host hostB: its clock is 2 h 0 min behind those of the other hosts\n");
 }
 
-static void test_hosts(void **state)
+static void test_verify_reports_unhealthy_hosts(void **state)
 {
 	struct world *w = *state;
 	Gantry__Host **h = w->m->model->hosts;
@@ -395,7 +395,7 @@ static void test_hosts(void **state)
 
 /* Two of three lost their power, with the quorum, and one is back: nobody could say in the model that the third is off.
  */
-static void test_a_host_that_is_online_and_not_here_is_awaited(void **state)
+static void test_online_host_missing_from_membership_is_shown_as_awaited(void **state)
 {
 	struct world *w = *state;
 	Gantry__Host **h = w->m->model->hosts;
@@ -420,7 +420,7 @@ static void assert_seen(struct world *w, const Gantry__Host *h, const char *stat
 	assert_string_equal(reason, why);
 }
 
-static void test_a_host_says_how_far_its_maintenance_is(void **state)
+static void test_host_status_shows_drain_progress(void **state)
 {
 	struct world *w = *state;
 	Gantry__Host *h = w->m->model->hosts[2];
@@ -452,7 +452,7 @@ static void test_a_host_says_how_far_its_maintenance_is(void **state)
 	assert_seen(w, h, "asleep", "switched off to save power; switched on automatically when needed: it is empty");
 }
 
-static void test_what_can_be_fenced(void **state)
+static void test_verify_reports_hosts_that_cannot_be_fenced(void **state)
 {
 	struct world *w = *state;
 	Gantry__Host **h = w->m->model->hosts;
@@ -476,7 +476,7 @@ static void test_what_can_be_fenced(void **state)
 	expect(w, "");
 }
 
-static void test_what_a_host_finds_wrong_with_itself(void **state)
+static void test_verify_includes_host_self_check_findings(void **state)
 {
 	struct world *w = *state;
 	Gantry__HostTrouble *trouble = PB_NEW(Gantry__HostTrouble, gantry__host_trouble__init);
@@ -488,7 +488,7 @@ static void test_what_a_host_finds_wrong_with_itself(void **state)
 	expect(w, "warning quorum-device host hostB: it does not have the quorum device's vote\n");
 }
 
-static void test_a_pool_that_fills(void **state)
+static void test_verify_warns_of_nearly_full_pool(void **state)
 {
 	struct world *w = *state;
 
@@ -497,7 +497,7 @@ static void test_a_pool_that_fills(void **state)
 	expect(w, "warning pool-full pool vms: only 100 MiB of its 1 GiB are free, but its volumes can grow to 0 B\n");
 }
 
-static void test_a_ceph_pool_that_fills_has_the_same_size_nowhere(void **state)
+static void test_verify_warns_of_nearfull_ceph_but_not_of_size_mismatch(void **state)
 {
 	struct world *w = *state;
 
@@ -512,7 +512,7 @@ static void test_a_ceph_pool_that_fills_has_the_same_size_nowhere(void **state)
 		  "but its volumes can grow to 0 B\n");
 }
 
-static void test_pools(void **state)
+static void test_verify_reports_unusable_and_mismatched_pools(void **state)
 {
 	struct world *w = *state;
 	Gantry__HostSoft **soft = w->m->soft;
@@ -533,7 +533,7 @@ static void test_pools(void **state)
 	expect(w, "");
 }
 
-static void test_domains(void **state)
+static void test_verify_reports_failed_waiting_and_paused_domains(void **state)
 {
 	struct world *w = *state;
 	Gantry__Domain *bad = add_domain(w, "bad1", true), *d;
@@ -592,7 +592,7 @@ static void test_domains(void **state)
 		  "start\n");
 }
 
-static void test_the_cluster(void **state)
+static void test_verify_reports_quorum_loss_and_inconsistent_state(void **state)
 {
 	struct world *w = *state;
 
@@ -618,7 +618,7 @@ static void test_the_cluster(void **state)
 		  "networks: hostA the cluster's, hostB a separate one, hostC the cluster's\n");
 }
 
-static void test_a_brake_that_is_always_on(void **state)
+static void test_verify_reports_fence_limit_that_blocks_all_fencing(void **state)
 {
 	struct world *w = *state;
 
@@ -635,7 +635,7 @@ static void test_a_brake_that_is_always_on(void **state)
 }
 
 /* More memory would help neither. */
-static void test_who_could_run_nowhere_else(void **state)
+static void test_verify_reports_domains_without_failover_host(void **state)
 {
 	struct world *w = *state;
 
@@ -650,7 +650,7 @@ static void test_who_could_run_nowhere_else(void **state)
 		  "it cannot restart on another host\n");
 }
 
-static void test_a_host_without_quorum_says_what_it_ends(void **state)
+static void test_verify_without_quorum_warns_of_self_fencing(void **state)
 {
 	struct world *w = *state;
 
@@ -666,7 +666,7 @@ static void test_a_host_without_quorum_says_what_it_ends(void **state)
 		  "domains were stopped because it has no quorum\n");
 }
 
-static void test_one_more_failure(void **state)
+static void test_verify_warns_if_next_host_failure_is_not_tolerated(void **state)
 {
 	struct world *w = *state;
 
@@ -686,27 +686,27 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-		cmocka_unit_test(test_policy_options),
-		cmocka_unit_test(test_the_rest_of_a_policy_stays),
-		cmocka_unit_test(test_seconds),
-		T(test_plan_in_numbers),
-		T(test_nothing_is_wrong),
-		T(test_networks),
-		T(test_a_clock_that_is_far_off_is_named),
-		T(test_hosts),
-		T(test_a_host_that_is_online_and_not_here_is_awaited),
-		T(test_a_host_says_how_far_its_maintenance_is),
-		T(test_what_can_be_fenced),
-		T(test_pools),
-		T(test_a_pool_that_fills),
-		T(test_a_ceph_pool_that_fills_has_the_same_size_nowhere),
-		T(test_what_a_host_finds_wrong_with_itself),
-		T(test_domains),
-		T(test_the_cluster),
-		T(test_a_brake_that_is_always_on),
-		T(test_one_more_failure),
-		T(test_who_could_run_nowhere_else),
-		T(test_a_host_without_quorum_says_what_it_ends),
+		cmocka_unit_test(test_ha_policy_options_are_parsed),
+		cmocka_unit_test(test_ha_policy_update_keeps_unnamed_fields),
+		cmocka_unit_test(test_durations_are_parsed_to_seconds),
+		T(test_failover_plan_summary_counts_outcomes),
+		T(test_verify_finds_nothing_in_healthy_cluster),
+		T(test_verify_reports_missing_networks),
+		T(test_verify_reports_clock_skew),
+		T(test_verify_reports_unhealthy_hosts),
+		T(test_online_host_missing_from_membership_is_shown_as_awaited),
+		T(test_host_status_shows_drain_progress),
+		T(test_verify_reports_hosts_that_cannot_be_fenced),
+		T(test_verify_reports_unusable_and_mismatched_pools),
+		T(test_verify_warns_of_nearly_full_pool),
+		T(test_verify_warns_of_nearfull_ceph_but_not_of_size_mismatch),
+		T(test_verify_includes_host_self_check_findings),
+		T(test_verify_reports_failed_waiting_and_paused_domains),
+		T(test_verify_reports_quorum_loss_and_inconsistent_state),
+		T(test_verify_reports_fence_limit_that_blocks_all_fencing),
+		T(test_verify_warns_if_next_host_failure_is_not_tolerated),
+		T(test_verify_reports_domains_without_failover_host),
+		T(test_verify_without_quorum_warns_of_self_fencing),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

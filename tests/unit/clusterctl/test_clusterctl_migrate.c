@@ -43,7 +43,7 @@ static char *read_options(char *const *options)
 	return text;
 }
 
-static void test_options(void **state)
+static void test_migrate_options_are_parsed(void **state)
 {
 	static char *const rows[][8] = {
 		{NULL, NULL, NULL, NULL, NULL, NULL, NULL, "{}"},
@@ -88,7 +88,7 @@ static void test_options(void **state)
 
 /* ---- progress */
 
-static void test_a_line_of_progress(void **state)
+static void test_migration_progress_line_shows_stage(void **state)
 {
 	Gantry__MigrationProgress p = GANTRY__MIGRATION_PROGRESS__INIT;
 	Gantry__CtlTask now = GANTRY__CTL_TASK__INIT;
@@ -125,7 +125,7 @@ static void test_a_line_of_progress(void **state)
 				  "MiB/s, 2.3 s, ends in 700 ms, downtime 12 ms");
 }
 
-static void test_figures_stand_beside_the_prediction(void **state)
+static void test_migration_summary_compares_result_with_estimate(void **state)
 {
 	Gantry__MigrationPrediction prediction = GANTRY__MIGRATION_PREDICTION__INIT;
 	Gantry__MigrationFigures f = GANTRY__MIGRATION_FIGURES__INIT;
@@ -159,7 +159,7 @@ static void test_figures_stand_beside_the_prediction(void **state)
 }
 
 /* Scripts rely on these names. */
-static void test_progress_as_json(void **state)
+static void test_migration_progress_json_has_stable_keys(void **state)
 {
 	Gantry__MigrationFigures f = GANTRY__MIGRATION_FIGURES__INIT;
 	Gantry__CtlTask now = GANTRY__CTL_TASK__INIT;
@@ -195,10 +195,10 @@ static void test_progress_as_json(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_options),
-		cmocka_unit_test(test_a_line_of_progress),
-		cmocka_unit_test(test_figures_stand_beside_the_prediction),
-		cmocka_unit_test(test_progress_as_json),
+		cmocka_unit_test(test_migrate_options_are_parsed),
+		cmocka_unit_test(test_migration_progress_line_shows_stage),
+		cmocka_unit_test(test_migration_summary_compares_result_with_estimate),
+		cmocka_unit_test(test_migration_progress_json_has_stable_keys),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -20,7 +20,7 @@
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 
-static void test_lines_end_between_words(void **state)
+static void test_output_wraps_at_whitespace(void **state)
 {
 	static const struct {
 		size_t width;
@@ -49,7 +49,7 @@ static void test_lines_end_between_words(void **state)
 	buf_free(&out);
 }
 
-static void test_columns_without_room_stand_below(void **state)
+static void test_columns_that_do_not_fit_are_printed_below_row(void **state)
 {
 	static const struct output_column columns[] = {{"Name", false}, {"ID", true}, {"Reason", false}};
 	struct output_table *t = output_table_new(OUTPUT_TABLE, columns, ARRAY_SIZE(columns));
@@ -68,7 +68,7 @@ static void test_columns_without_room_stand_below(void **state)
 	buf_free(&narrow);
 }
 
-static void test_events_of_some_names(void **state)
+static void test_events_are_filtered_by_object_name(void **state)
 {
 	static const struct {
 		const char *name, *subject, *text;
@@ -97,7 +97,7 @@ static void test_events_of_some_names(void **state)
 	}
 }
 
-static void test_since(void **state)
+static void test_since_option_parses_times_and_dates(void **state)
 {
 	struct err err = {0};
 	uint64_t now_s = 1763706600, ms = 0; /* 2025-11-21 06:30 UTC */
@@ -140,7 +140,7 @@ static size_t count_keys(const char *text)
 }
 
 /* A key that is shown and not described, or described and not shown, would break a script some day. */
-static void test_the_page_has_every_key_and_no_other(void **state)
+static void test_man_page_lists_exactly_the_json_output_keys(void **state)
 {
 	char page[32768];
 	FILE *f = fopen(JSON_PAGE, "r");
@@ -160,7 +160,7 @@ static void test_the_page_has_every_key_and_no_other(void **state)
 	}
 }
 
-static void test_only_these_keys_are_shown(void **state)
+static void test_json_output_hides_internal_fields(void **state)
 {
 	Gantry__Task *task = PB_NEW(Gantry__Task, gantry__task__init);
 	Gantry__Domain *d = PB_NEW(Gantry__Domain, gantry__domain__init);
@@ -196,7 +196,7 @@ static void test_only_these_keys_are_shown(void **state)
 	gantry__domain__free_unpacked(d, NULL);
 }
 
-static void test_a_saved_domain_is_called_saved(void **state)
+static void test_saved_domain_is_listed_as_saved(void **state)
 {
 	Gantry__Domain d = GANTRY__DOMAIN__INIT, *domains[] = {&d};
 	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
@@ -236,7 +236,7 @@ static void test_a_saved_domain_is_called_saved(void **state)
 	assert_string_equal(full, "pool 'vms' is full");
 }
 
-static void test_a_start_that_fails_on_one_host_says_that_another_is_tried(void **state)
+static void test_failed_start_reports_retry_on_another_host(void **state)
 {
 	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
 	Gantry__Domain d = GANTRY__DOMAIN__INIT;
@@ -261,7 +261,7 @@ static void test_a_start_that_fails_on_one_host_says_that_another_is_tried(void 
 	assert_string_equal(runs, "");
 }
 
-static void test_the_next_disk_is_one_that_is_free(void **state)
+static void test_next_free_disk_name_is_chosen(void **state)
 {
 	static const char *const rows[][4] = {{"xvda", "xvda", "hdc"}, {"xvdb"}, {"xvda", "sda1", "xvdb"}, {"xvda"}};
 	static const char *const want[] = {"xvdb", "xvda", "xvdc", "xvdb"};
@@ -282,15 +282,15 @@ static void test_the_next_disk_is_one_that_is_free(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_lines_end_between_words),
-		cmocka_unit_test(test_columns_without_room_stand_below),
-		cmocka_unit_test(test_events_of_some_names),
-		cmocka_unit_test(test_since),
-		cmocka_unit_test(test_the_page_has_every_key_and_no_other),
-		cmocka_unit_test(test_only_these_keys_are_shown),
-		cmocka_unit_test(test_a_saved_domain_is_called_saved),
-		cmocka_unit_test(test_a_start_that_fails_on_one_host_says_that_another_is_tried),
-		cmocka_unit_test(test_the_next_disk_is_one_that_is_free),
+		cmocka_unit_test(test_output_wraps_at_whitespace),
+		cmocka_unit_test(test_columns_that_do_not_fit_are_printed_below_row),
+		cmocka_unit_test(test_events_are_filtered_by_object_name),
+		cmocka_unit_test(test_since_option_parses_times_and_dates),
+		cmocka_unit_test(test_man_page_lists_exactly_the_json_output_keys),
+		cmocka_unit_test(test_json_output_hides_internal_fields),
+		cmocka_unit_test(test_saved_domain_is_listed_as_saved),
+		cmocka_unit_test(test_failed_start_reports_retry_on_another_host),
+		cmocka_unit_test(test_next_free_disk_name_is_chosen),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -19,7 +19,7 @@
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
 
-static void test_prefixes(void **state)
+static void test_command_prefixes_resolve_or_report_ambiguity(void **state)
 {
 	static const struct {
 		const char *words[2];
@@ -70,7 +70,7 @@ static void test_prefixes(void **state)
 }
 
 /* A session typed from memory, with clusterctl for xl: it works, or the answer says what to use instead. */
-static void test_an_xl_users_session(void **state)
+static void test_xl_commands_work_or_suggest_replacement(void **state)
 {
 	static const char *const rows[][2] = {
 		{"list -l", "list"},
@@ -144,7 +144,7 @@ static void test_an_xl_users_session(void **state)
 }
 
 /* No name is a prefix trap, no group is torn apart, and no letter or option has two meanings. */
-static void test_table_is_sound(void **state)
+static void test_command_table_has_no_ambiguous_names_or_options(void **state)
 {
 	for (size_t i = 0; command_at(i); i++) {
 		const struct command *c = command_at(i), *found = NULL;
@@ -182,7 +182,7 @@ static int parse(struct invocation *inv, struct err *err, char *const *argv)
 
 #define PARSE(inv, err, ...) parse(inv, err, (char *const[]){__VA_ARGS__, NULL})
 
-static void test_options(void **state)
+static void test_command_line_options_are_parsed(void **state)
 {
 	struct invocation inv;
 	struct err err = {0};
@@ -225,7 +225,7 @@ static void test_options(void **state)
 	invocation_clear(&inv);
 }
 
-static void test_option_errors(void **state)
+static void test_invalid_options_give_helpful_errors(void **state)
 {
 	static char *const rows[][5] = {
 		{"list", "--foo", NULL, NULL, "list: unknown option '--foo'; see 'clusterctl help list'"},
@@ -288,7 +288,7 @@ static Gantry__ClusterModel *small_cluster(void)
 	return m;
 }
 
-static void test_a_wrong_name_leads_to_the_right_one(void **state)
+static void test_misspelled_name_gets_suggestion(void **state)
 {
 	static const char *const rows[][2] = {
 		{"start web22", "did you mean 'web2'?"},
@@ -327,7 +327,7 @@ static void test_a_wrong_name_leads_to_the_right_one(void **state)
 }
 
 /* The script knows every command and option, and bash can read it. */
-static void test_completion(void **state)
+static void test_bash_completion_covers_all_commands_and_options(void **state)
 {
 	struct buf text = {0};
 	FILE *bash = popen("bash -n", "w");
@@ -349,7 +349,7 @@ static void test_completion(void **state)
 }
 
 /* What is asked of clusterd depends on the domain that stands there already. */
-static void test_completion_of_a_domains_own(void **state)
+static void test_bash_completion_offers_devices_of_given_domain(void **state)
 {
 	static const char check[] = "clusterctl() { case \"$*\" in 'block-list web1 -o name'*) echo xvda hdc;; "
 				    "'network-list web1 -o name'*) echo 0 1;; esac; }\n"
@@ -368,7 +368,7 @@ static void test_completion_of_a_domains_own(void **state)
 	buf_free(&text);
 }
 
-static void test_help_names_everything(void **state)
+static void test_help_lists_all_commands_and_options(void **state)
 {
 	struct buf all = {0};
 
@@ -386,7 +386,7 @@ static void test_help_names_everything(void **state)
 }
 
 /* A man page that lacks a command or an option is wrong the day it is read. */
-static void test_man_page_names_everything(void **state)
+static void test_man_page_lists_all_commands_and_options(void **state)
 {
 	static char text[1 << 20];
 	FILE *f = fopen(CLUSTERCTL_MAN, "r");
@@ -408,7 +408,7 @@ static void test_man_page_names_everything(void **state)
 		assert_non_null(strstr(text, command_globals[i].name));
 }
 
-static void test_sizes(void **state)
+static void test_sizes_with_units_are_parsed(void **state)
 {
 	static const struct {
 		const char *text;
@@ -449,7 +449,7 @@ static void test_sizes(void **state)
 	}
 }
 
-static void test_formats(void **state)
+static void test_sizes_and_durations_are_formatted(void **state)
 {
 	static const struct {
 		uint64_t value;
@@ -471,7 +471,7 @@ static void test_formats(void **state)
 	}
 }
 
-static void test_seconds_are_written_as_they_are_read(void **state)
+static void test_duration_format_round_trips(void **state)
 {
 	static const struct {
 		uint64_t seconds;
@@ -488,7 +488,7 @@ static void test_seconds_are_written_as_they_are_read(void **state)
 	}
 }
 
-static void test_yaml(void **state)
+static void test_yaml_output_quotes_ambiguous_scalars(void **state)
 {
 	json_t *json = json_pack("{s:s, s:s, s:s, s:s, s:i, s:b, s:n, s:[s,{s:s}], s:[], s:s}", "name", "web1", "truth",
 				 "yes", "number", "12", "time", "10:20", "n", 5, "b", 1, "none", "list", "a", "k",
@@ -509,20 +509,20 @@ static void test_yaml(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_an_xl_users_session),
-		cmocka_unit_test(test_prefixes),
-		cmocka_unit_test(test_table_is_sound),
-		cmocka_unit_test(test_options),
-		cmocka_unit_test(test_option_errors),
-		cmocka_unit_test(test_completion_of_a_domains_own),
-		cmocka_unit_test(test_a_wrong_name_leads_to_the_right_one),
-		cmocka_unit_test(test_completion),
-		cmocka_unit_test(test_help_names_everything),
-		cmocka_unit_test(test_man_page_names_everything),
-		cmocka_unit_test(test_sizes),
-		cmocka_unit_test(test_formats),
-		cmocka_unit_test(test_seconds_are_written_as_they_are_read),
-		cmocka_unit_test(test_yaml),
+		cmocka_unit_test(test_xl_commands_work_or_suggest_replacement),
+		cmocka_unit_test(test_command_prefixes_resolve_or_report_ambiguity),
+		cmocka_unit_test(test_command_table_has_no_ambiguous_names_or_options),
+		cmocka_unit_test(test_command_line_options_are_parsed),
+		cmocka_unit_test(test_invalid_options_give_helpful_errors),
+		cmocka_unit_test(test_bash_completion_offers_devices_of_given_domain),
+		cmocka_unit_test(test_misspelled_name_gets_suggestion),
+		cmocka_unit_test(test_bash_completion_covers_all_commands_and_options),
+		cmocka_unit_test(test_help_lists_all_commands_and_options),
+		cmocka_unit_test(test_man_page_lists_all_commands_and_options),
+		cmocka_unit_test(test_sizes_with_units_are_parsed),
+		cmocka_unit_test(test_sizes_and_durations_are_formatted),
+		cmocka_unit_test(test_duration_format_round_trips),
+		cmocka_unit_test(test_yaml_output_quotes_ambiguous_scalars),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -327,7 +327,7 @@ static int propose(const struct fake *f, uint32_t timeout_ms, struct err *err)
 	return rc;
 }
 
-static void test_lost_answer_is_asked_again_with_the_same_id(void **state)
+static void test_request_is_retried_with_same_id_after_lost_reply(void **state)
 {
 	static const enum act lost[] = {HANG_UP, HANG_UP, ANSWER, END};
 	struct err err = {0};
@@ -345,7 +345,7 @@ static void test_lost_answer_is_asked_again_with_the_same_id(void **state)
 	assert_int_equal(f.seqs[0], 1);
 }
 
-static void test_retry_status_is_retried(void **state)
+static void test_transient_error_is_retried(void **state)
 {
 	static const enum act script[] = {RETRY_ERROR, RETRY_ERROR, ANSWER, END};
 	struct err err = {0};
@@ -359,7 +359,7 @@ static void test_retry_status_is_retried(void **state)
 }
 
 /* The model has decided: asking again would give the same answer for ever. */
-static void test_applied_refusal_is_final(void **state)
+static void test_rejected_command_is_not_retried(void **state)
 {
 	static const enum act script[] = {APPLIED_REFUSAL, ANSWER, END};
 	struct err err = {0};
@@ -381,7 +381,7 @@ static int attempt(struct invocation *inv)
 }
 
 /* Another command each time, made of what there is then; any other refusal is the end. */
-static void test_settings_are_written_again_on_top_of_those_of_others(void **state)
+static void test_settings_update_is_rebased_after_conflict(void **state)
 {
 	static const enum act twice[] = {OVERTAKEN, OVERTAKEN, ANSWER, END},
 			      refused[] = {OVERTAKEN, APPLIED_REFUSAL, END};
@@ -416,7 +416,7 @@ static void test_retries_end_at_the_timeout(void **state)
 	assert_true(f.n_proposed >= 2 && f.n_proposed <= 5);
 }
 
-static void test_silence_is_a_timeout(void **state)
+static void test_unresponsive_clusterd_causes_timeout(void **state)
 {
 	static const enum act script[] = {SILENCE, END};
 	struct err err = {0};
@@ -429,7 +429,7 @@ static void test_silence_is_a_timeout(void **state)
 }
 
 /* 'pool add' reads the model before it logs in to a SAN. */
-static void test_storage_gets_more_time_on_a_connection_that_exists(void **state)
+static void test_storage_request_extends_timeout_on_open_connection(void **state)
 {
 	static const enum act script[] = {SLOW_ANSWER, END};
 	Gantry__CmdDomainUndefine body = GANTRY__CMD_DOMAIN_UNDEFINE__INIT;
@@ -446,7 +446,7 @@ static void test_storage_gets_more_time_on_a_connection_that_exists(void **state
 	fake_stop(&f);
 }
 
-static void test_no_daemon(void **state)
+static void test_missing_socket_reports_clusterd_not_running(void **state)
 {
 	struct fake f = {.path = "no-such.sock"};
 	struct err err = {0};
@@ -513,7 +513,7 @@ static int wait_task(const enum act *script, uint32_t timeout_s, struct invocati
 	return rc;
 }
 
-static void test_task_is_watched_over_a_lost_connection(void **state)
+static void test_task_watch_survives_reconnect(void **state)
 {
 	static const enum act script[] = {TASK_RUNS, HANG_UP, TASK_DONE, END};
 	struct invocation inv;
@@ -523,7 +523,7 @@ static void test_task_is_watched_over_a_lost_connection(void **state)
 	assert_int_equal(requests, 2);
 }
 
-static void test_a_restarted_clusterd_gets_time_to_learn_of_the_task(void **state)
+static void test_restarted_clusterd_gets_time_to_learn_of_the_task(void **state)
 {
 	static const enum act restarted[] = {TASK_RUNS, HANG_UP, TASK_UNKNOWN, TASK_DONE, END};
 	static const enum act mistyped[] = {TASK_UNKNOWN, TASK_DONE, END};
@@ -535,7 +535,7 @@ static void test_a_restarted_clusterd_gets_time_to_learn_of_the_task(void **stat
 	assert_int_equal(requests, 1);
 }
 
-static void test_failed_task_says_why(void **state)
+static void test_failed_task_reports_reason(void **state)
 {
 	static const enum act script[] = {TASK_FAILED, END};
 	struct invocation inv;
@@ -546,7 +546,7 @@ static void test_failed_task_says_why(void **state)
 	assert_string_equal(inv.err.text, "web1: task 5 (start) failed: no kernel");
 }
 
-static void test_task_wait_has_an_end(void **state)
+static void test_task_wait_times_out(void **state)
 {
 	static const enum act script[] = {TASK_RUNS, END};
 	struct invocation inv;
@@ -562,7 +562,7 @@ static void *interrupt_soon(void *data)
 	return NULL;
 }
 
-static void test_ctrl_c_leaves_the_task(void **state)
+static void test_ctrl_c_leaves_task_running(void **state)
 {
 	static const enum act script[] = {TASK_RUNS, END};
 	struct invocation inv;
@@ -597,7 +597,7 @@ static int run_command(const enum act *script, struct fake *f, struct err *err, 
 
 #define RUN(script, f, err, ...) run_command(script, f, err, (char *const[]){__VA_ARGS__, NULL})
 
-static void test_fence_test_follows_the_steps(void **state)
+static void test_fence_test_command_reports_each_step(void **state)
 {
 	static const enum act good[] = {STEPS_OK, END}, bad[] = {STEPS_FAILED, END}, cut[] = {STEPS_CUT, END},
 			      slow[] = {SILENCE, END};
@@ -615,7 +615,7 @@ static void test_fence_test_follows_the_steps(void **state)
 	assert_int_equal(err.status, GANTRY__STATUS__STATUS_NEEDS_FORCE);
 }
 
-static void test_fence_run_waits_for_the_death_of_that_host(void **state)
+static void test_fence_command_waits_until_host_is_confirmed_off(void **state)
 {
 	static const enum act dead[] = {MODEL, ANSWER, EVENTS_OTHER, HANG_UP, EVENTS_DEAD, END},
 			      gone[] = {MODEL, ANSWER, EVENTS_GONE, END}, back[] = {MODEL, ANSWER, EVENTS_BACK, END},
@@ -647,22 +647,22 @@ static void test_fence_run_waits_for_the_death_of_that_host(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_lost_answer_is_asked_again_with_the_same_id),
-		cmocka_unit_test(test_retry_status_is_retried),
-		cmocka_unit_test(test_applied_refusal_is_final),
-		cmocka_unit_test(test_settings_are_written_again_on_top_of_those_of_others),
+		cmocka_unit_test(test_request_is_retried_with_same_id_after_lost_reply),
+		cmocka_unit_test(test_transient_error_is_retried),
+		cmocka_unit_test(test_rejected_command_is_not_retried),
+		cmocka_unit_test(test_settings_update_is_rebased_after_conflict),
 		cmocka_unit_test(test_retries_end_at_the_timeout),
-		cmocka_unit_test(test_silence_is_a_timeout),
-		cmocka_unit_test(test_storage_gets_more_time_on_a_connection_that_exists),
-		cmocka_unit_test(test_no_daemon),
+		cmocka_unit_test(test_unresponsive_clusterd_causes_timeout),
+		cmocka_unit_test(test_storage_request_extends_timeout_on_open_connection),
+		cmocka_unit_test(test_missing_socket_reports_clusterd_not_running),
 		cmocka_unit_test(test_restarting_daemon_is_waited_for),
-		cmocka_unit_test(test_task_is_watched_over_a_lost_connection),
-		cmocka_unit_test(test_a_restarted_clusterd_gets_time_to_learn_of_the_task),
-		cmocka_unit_test(test_failed_task_says_why),
-		cmocka_unit_test(test_task_wait_has_an_end),
-		cmocka_unit_test(test_ctrl_c_leaves_the_task),
-		cmocka_unit_test(test_fence_test_follows_the_steps),
-		cmocka_unit_test(test_fence_run_waits_for_the_death_of_that_host),
+		cmocka_unit_test(test_task_watch_survives_reconnect),
+		cmocka_unit_test(test_restarted_clusterd_gets_time_to_learn_of_the_task),
+		cmocka_unit_test(test_failed_task_reports_reason),
+		cmocka_unit_test(test_task_wait_times_out),
+		cmocka_unit_test(test_ctrl_c_leaves_task_running),
+		cmocka_unit_test(test_fence_test_command_reports_each_step),
+		cmocka_unit_test(test_fence_command_waits_until_host_is_confirmed_off),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

@@ -43,7 +43,7 @@ static int read_machine(const char *name, const char *from, const char *to, stru
 	return vsphere_machine_read(text, strlen(text), m, err);
 }
 
-static void test_addresses(void **state)
+static void test_esxi_urls_are_parsed(void **state)
 {
 	static const char *const cases[][2] = {
 		{"esxi://esx1", "root esx1 443 "},
@@ -69,7 +69,7 @@ static void test_addresses(void **state)
 	}
 }
 
-static void test_a_windows_server(void **state)
+static void test_vsphere_windows_vm_is_parsed(void **state)
 {
 	struct vsphere_machine m;
 
@@ -103,7 +103,7 @@ static void test_a_windows_server(void **state)
 	vsphere_machine_clear(&m);
 }
 
-static void test_a_real_machine(void **state)
+static void test_real_vsphere_vm_description_is_parsed(void **state)
 {
 	struct vsphere_machine m;
 	struct buf text = {0};
@@ -119,7 +119,7 @@ static void test_a_real_machine(void **state)
 	buf_free(&text);
 }
 
-static void test_disks_that_cannot_be_copied(void **state)
+static void test_rdm_shared_and_encrypted_disks_are_not_importable(void **state)
 {
 	static const char *const cases[][3] = {
 		{"VirtualDiskFlatVer2", "VirtualDiskRawDiskMappingVer1", "raw device mapping"},
@@ -135,7 +135,7 @@ static void test_disks_that_cannot_be_copied(void **state)
 	}
 }
 
-static void test_bad_answers(void **state)
+static void test_invalid_vsphere_responses_are_rejected(void **state)
 {
 	static const struct {
 		const char *from, *to, *says;
@@ -162,7 +162,7 @@ static void test_bad_answers(void **state)
 	vsphere_machine_clear(&m);
 }
 
-static void test_descriptors(void **state)
+static void test_vmdk_descriptors_are_parsed_and_validated(void **state)
 {
 	static const struct {
 		const char *from, *to;
@@ -211,7 +211,7 @@ static void walk(size_t at, size_t cut, const char *expected)
 	buf_free(&writes);
 }
 
-static void test_a_delta(void **state)
+static void test_vmdk_delta_extents_are_mapped_and_validated(void **state)
 {
 	walk(0, 0, "c0+4 a8+8 016+8 ");
 	walk(0, 1, "beyond its end");
@@ -222,10 +222,13 @@ static void test_a_delta(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_addresses),      cmocka_unit_test(test_a_windows_server),
-		cmocka_unit_test(test_a_real_machine), cmocka_unit_test(test_disks_that_cannot_be_copied),
-		cmocka_unit_test(test_bad_answers),    cmocka_unit_test(test_descriptors),
-		cmocka_unit_test(test_a_delta),
+		cmocka_unit_test(test_esxi_urls_are_parsed),
+		cmocka_unit_test(test_vsphere_windows_vm_is_parsed),
+		cmocka_unit_test(test_real_vsphere_vm_description_is_parsed),
+		cmocka_unit_test(test_rdm_shared_and_encrypted_disks_are_not_importable),
+		cmocka_unit_test(test_invalid_vsphere_responses_are_rejected),
+		cmocka_unit_test(test_vmdk_descriptors_are_parsed_and_validated),
+		cmocka_unit_test(test_vmdk_delta_extents_are_mapped_and_validated),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

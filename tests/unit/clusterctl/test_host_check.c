@@ -41,7 +41,7 @@ static struct host_setup setup(const char *bridge, const char *uplink, const cha
 				   .accel = (char *)accel};
 }
 
-static void test_facts_of_the_host(void **state)
+static void test_join_precheck_reports_local_host_problems(void **state)
 {
 	const struct host_setup plain = setup("gbr0", "", "auto"), card = setup("gbr0", "eth1", "auto"),
 				tcg = setup("gbr0", "", "tcg"), kvm = setup("gbr0", "", "kvm");
@@ -80,7 +80,7 @@ static void test_facts_of_the_host(void **state)
 }
 
 /* hostA answers; what is wrong with that? */
-static void test_facts_of_the_other_host(void **state)
+static void test_join_precheck_reports_peer_problems(void **state)
 {
 	const struct host_setup plain = setup("gbr0", "", "auto");
 	const struct path_probe_result all = {true, true, {true, true}};
@@ -133,7 +133,7 @@ static void test_facts_of_the_other_host(void **state)
 }
 
 /* Its files are no leftovers: the cluster waits for this very host. */
-static void test_a_join_that_was_cut_off_goes_on(void **state)
+static void test_join_precheck_allows_resuming_interrupted_join(void **state)
 {
 	const struct host_setup plain = setup("gbr0", "", "auto");
 	Gantry__CtlHostChecked said = GANTRY__CTL_HOST_CHECKED__INIT;
@@ -146,7 +146,7 @@ static void test_a_join_that_was_cut_off_goes_on(void **state)
 	expect(&facts, "", NULL);
 }
 
-static void test_all_at_once_and_errors_first(void **state)
+static void test_join_precheck_lists_all_findings_errors_first(void **state)
 {
 	const struct host_setup plain = setup("gbr0", "", "auto");
 	const struct host_facts bad = {.setup = &plain,
@@ -166,10 +166,10 @@ static void test_all_at_once_and_errors_first(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_facts_of_the_host),
-		cmocka_unit_test(test_facts_of_the_other_host),
-		cmocka_unit_test(test_a_join_that_was_cut_off_goes_on),
-		cmocka_unit_test(test_all_at_once_and_errors_first),
+		cmocka_unit_test(test_join_precheck_reports_local_host_problems),
+		cmocka_unit_test(test_join_precheck_reports_peer_problems),
+		cmocka_unit_test(test_join_precheck_allows_resuming_interrupted_join),
+		cmocka_unit_test(test_join_precheck_lists_all_findings_errors_first),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -47,7 +47,7 @@ static bool is_noted(const struct xlcfg_warnings *notes, const char *text)
 
 /* ---- OVF ---- */
 
-static void test_a_machine_of_vmware(void **state)
+static void test_vmware_ovf_is_parsed(void **state)
 {
 	_cleanup_free_ char *text = sample("ovf/vmware.ovf");
 	struct xlcfg_warnings notes = {0};
@@ -72,7 +72,7 @@ static void test_a_machine_of_vmware(void **state)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_a_machine_of_virtualbox(void **state)
+static void test_virtualbox_ovf_is_parsed(void **state)
 {
 	_cleanup_free_ char *text = sample("ovf/virtualbox.ovf");
 	struct xlcfg_warnings notes = {0};
@@ -98,7 +98,7 @@ static char *changed(const char *text, const char *from, const char *to)
 	return str_printf("%.*s%s%s", (int)(at - text), text, to, at + strlen(from));
 }
 
-static void test_bad_envelopes(void **state)
+static void test_invalid_ovf_is_rejected(void **state)
 {
 	static const struct {
 		const char *from, *to, *want;
@@ -132,7 +132,7 @@ static void test_bad_envelopes(void **state)
 
 /* ---- Proxmox ---- */
 
-static void test_a_machine_of_proxmox(void **state)
+static void test_proxmox_vm_config_is_parsed(void **state)
 {
 	_cleanup_free_ char *text = sample("qm_config/db.conf");
 	char *disks[] = {"scsi0=/srv/db.raw"}, *wrong[] = {"scsi0=/srv/db.raw", "sata1=x"};
@@ -174,7 +174,7 @@ static void test_a_machine_of_proxmox(void **state)
 
 /* ---- XenServer ---- */
 
-static void test_a_machine_of_xenserver(void **state)
+static void test_xenserver_xva_metadata_is_parsed(void **state)
 {
 	_cleanup_free_ char *text = sample("xva/web-server.xml");
 	_cleanup_free_ uint64_t *bytes = NULL;
@@ -204,7 +204,7 @@ static void test_a_machine_of_xenserver(void **state)
 	xlcfg_warnings_free(&notes);
 }
 
-static void test_bad_machines_of_xenserver(void **state)
+static void test_invalid_xva_metadata_is_rejected(void **state)
 {
 	static const struct {
 		const char *old, *new, *want;
@@ -233,7 +233,7 @@ static void test_bad_machines_of_xenserver(void **state)
 }
 
 /* Number 1 and 4 are zeros, 3 is empty and stands for nothing, and the last one is short. */
-static void test_a_disk_in_pieces(void **state)
+static void test_xva_disk_is_assembled_from_chunks(void **state)
 {
 	_cleanup_free_ char *path = str_printf("%s/ova_package/pieces.xva", IMPORT_SAMPLES),
 			    *out = str_printf("%s/disk.raw", folder);
@@ -280,7 +280,7 @@ static void check_package(const char *name, const char *disk)
 	ova_close(&p);
 }
 
-static void test_archives(void **state)
+static void test_ova_tar_variants_are_read(void **state)
 {
 	char name[126];
 
@@ -317,7 +317,7 @@ static void check_damage(const char *name, size_t len, size_t at, const char *wa
 	ova_close(&p);
 }
 
-static void test_damaged_archives(void **state)
+static void test_corrupt_ova_and_xva_archives_are_rejected(void **state)
 {
 	check_damage("plain.ova", 0, 512, "the checksum of a.ovf is wrong");
 	check_damage("plain.ova", 0, 1024, "is damaged at byte 1024");
@@ -335,7 +335,7 @@ static void run_in_folder(const char *command)
 }
 
 /* What a long name was said for is a folder, and the file behind it has its own. */
-static void test_names_are_of_the_next_entry_alone(void **state)
+static void test_tar_long_name_applies_only_to_next_entry(void **state)
 {
 	static const char *const forms[] = {"pax", "gnu"};
 	_cleanup_free_ char *path = str_printf("%s/b.ova", folder);
@@ -356,7 +356,7 @@ static void test_names_are_of_the_next_entry_alone(void **state)
 }
 
 /* Who unpacked a stranger's machine does not copy his own files into it. */
-static void test_a_disk_beside_an_envelope_is_no_link(void **state)
+static void test_ovf_disk_symlink_is_rejected(void **state)
 {
 	_cleanup_free_ char *path = str_printf("%s/l.ovf", folder);
 	const struct ova_part *part;
@@ -566,7 +566,7 @@ static int import_text(const char *file, const char *text, struct import_options
 	return rc;
 }
 
-static void test_machines_have_addresses_of_their_own(void **state)
+static void test_imported_vms_get_unique_mac_addresses(void **state)
 {
 	static const char *const other_card[] = {"vif=['bridge=br0','bridge=br1']"};
 	static const char text[] = "name='x'\ntype='hvm'\nmemory=64\nvif=['mac=00:16:3e:01:02:03']\n";
@@ -589,7 +589,7 @@ static void test_machines_have_addresses_of_their_own(void **state)
 	import_machine_clear(&b);
 }
 
-static void test_no_disk_is_left_out_by_a_setting(void **state)
+static void test_import_override_cannot_drop_disks(void **state)
 {
 	static const char *const no_disk[] = {"disk=[]"};
 	_cleanup_free_ char *disk = str_printf("%s/a.raw", folder),
@@ -609,23 +609,23 @@ static void test_no_disk_is_left_out_by_a_setting(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_machine_of_vmware),
-		cmocka_unit_test(test_a_machine_of_virtualbox),
-		cmocka_unit_test(test_bad_envelopes),
-		cmocka_unit_test(test_a_machine_of_proxmox),
-		cmocka_unit_test(test_a_machine_of_xenserver),
-		cmocka_unit_test(test_bad_machines_of_xenserver),
-		cmocka_unit_test(test_a_disk_in_pieces),
-		cmocka_unit_test(test_archives),
-		cmocka_unit_test(test_damaged_archives),
-		cmocka_unit_test(test_names_are_of_the_next_entry_alone),
-		cmocka_unit_test(test_a_disk_beside_an_envelope_is_no_link),
+		cmocka_unit_test(test_vmware_ovf_is_parsed),
+		cmocka_unit_test(test_virtualbox_ovf_is_parsed),
+		cmocka_unit_test(test_invalid_ovf_is_rejected),
+		cmocka_unit_test(test_proxmox_vm_config_is_parsed),
+		cmocka_unit_test(test_xenserver_xva_metadata_is_parsed),
+		cmocka_unit_test(test_invalid_xva_metadata_is_rejected),
+		cmocka_unit_test(test_xva_disk_is_assembled_from_chunks),
+		cmocka_unit_test(test_ova_tar_variants_are_read),
+		cmocka_unit_test(test_corrupt_ova_and_xva_archives_are_rejected),
+		cmocka_unit_test(test_tar_long_name_applies_only_to_next_entry),
+		cmocka_unit_test(test_ovf_disk_symlink_is_rejected),
 		cmocka_unit_test(test_disks_of_proxmox_keep_their_order),
 		cmocka_unit_test(test_disks_of_an_ovf_keep_their_order),
 		cmocka_unit_test(test_disks_of_xenserver_keep_their_order),
 		cmocka_unit_test(test_disks_of_libvirt_keep_their_order),
-		cmocka_unit_test(test_machines_have_addresses_of_their_own),
-		cmocka_unit_test(test_no_disk_is_left_out_by_a_setting),
+		cmocka_unit_test(test_imported_vms_get_unique_mac_addresses),
+		cmocka_unit_test(test_import_override_cannot_drop_disks),
 	};
 
 	temp_folder_make(folder, sizeof(folder));

@@ -26,7 +26,7 @@ static void becomes(const char *text, const char *wanted)
 	buf_free(&got);
 }
 
-static void test_the_bridge_gets_what_the_card_had(void **state)
+static void test_bridge_inherits_nic_configuration(void **state)
 {
 	becomes("auto lo\niface lo inet loopback\n\n# the office\nallow-hotplug eno1\niface eno1 inet dhcp\n",
 		"auto lo\niface lo inet loopback\n\n# the office\nauto br0\niface br0 inet dhcp\n" BRIDGE GONE);
@@ -46,7 +46,7 @@ static void refused(const char *text, int rc, const char *part)
 	buf_free(&got);
 }
 
-static void test_what_is_not_understood_is_left_to_the_administrator(void **state)
+static void test_unsupported_interfaces_file_is_not_rewritten(void **state)
 {
 	refused("", -ENOENT, "systemd-networkd");
 	refused("source /etc/network/interfaces.d/*\niface eno10 inet dhcp\n", -ENOENT, "no address for eno1");
@@ -61,8 +61,8 @@ static void test_what_is_not_understood_is_left_to_the_administrator(void **stat
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_the_bridge_gets_what_the_card_had),
-		cmocka_unit_test(test_what_is_not_understood_is_left_to_the_administrator),
+		cmocka_unit_test(test_bridge_inherits_nic_configuration),
+		cmocka_unit_test(test_unsupported_interfaces_file_is_not_rewritten),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

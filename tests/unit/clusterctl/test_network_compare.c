@@ -113,12 +113,12 @@ static void expect(struct world *w, const char *kinds, const char *subject)
 	findings_free(&found);
 }
 
-static void test_a_network_in_order(void **state)
+static void test_net_check_finds_nothing_in_healthy_network(void **state)
 {
 	expect(*state, "", NULL);
 }
 
-static void test_one_way_is_enough(void **state)
+static void test_net_check_accepts_probe_heard_in_one_direction(void **state)
 {
 	struct world *w = *state;
 
@@ -128,7 +128,7 @@ static void test_one_way_is_enough(void **state)
 	expect(w, "other-segment ", "network lan on hostB");
 }
 
-static void test_open_vswitch_has_to_be_joined_too(void **state)
+static void test_net_check_reports_disconnected_open_vswitch(void **state)
 {
 	struct world *w = *state;
 
@@ -141,7 +141,7 @@ static void test_open_vswitch_has_to_be_joined_too(void **state)
 	expect(w, "not-heard ", "network lan on hostB");
 }
 
-static void test_frames_that_are_too_long(void **state)
+static void test_net_check_reports_mtu_mismatch(void **state)
 {
 	struct world *w = *state;
 
@@ -151,7 +151,7 @@ static void test_frames_that_are_too_long(void **state)
 	expect(w, "small-mtu other-mtu ", "network lan on hostB");
 }
 
-static void test_hosts_that_lack_it(void **state)
+static void test_net_check_reports_hosts_without_network(void **state)
 {
 	struct world *w = *state;
 
@@ -161,7 +161,7 @@ static void test_hosts_that_lack_it(void **state)
 	expect(w, "network-lost not-asked ", "network lan on hostA");
 }
 
-static void test_a_gateway_that_does_not_forward(void **state)
+static void test_net_check_reports_gateway_that_does_not_forward(void **state)
 {
 	struct world *w = *state;
 
@@ -171,7 +171,7 @@ static void test_a_gateway_that_does_not_forward(void **state)
 	expect(w, "", NULL);
 }
 
-static void test_addresses_of_two(void **state)
+static void test_net_check_reports_duplicate_addresses(void **state)
 {
 	struct world *w = *state;
 
@@ -184,13 +184,14 @@ static void test_addresses_of_two(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(test_a_network_in_order, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_one_way_is_enough, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_open_vswitch_has_to_be_joined_too, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_frames_that_are_too_long, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_hosts_that_lack_it, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_a_gateway_that_does_not_forward, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_addresses_of_two, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_net_check_finds_nothing_in_healthy_network, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_net_check_accepts_probe_heard_in_one_direction, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_net_check_reports_disconnected_open_vswitch, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_net_check_reports_mtu_mismatch, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_net_check_reports_hosts_without_network, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_net_check_reports_gateway_that_does_not_forward, set_up,
+						tear_down),
+		cmocka_unit_test_setup_teardown(test_net_check_reports_duplicate_addresses, set_up, tear_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -99,12 +99,12 @@ static void expect(struct world *w, const char *want)
 	buf_free(&got);
 }
 
-static void test_nothing_is_wrong(void **state)
+static void test_pool_check_finds_nothing_in_healthy_pool(void **state)
 {
 	expect(*state, "");
 }
 
-static void test_the_size_of_a_ceph_pool_differs_by_the_time(void **state)
+static void test_pool_check_ignores_ceph_size_differences(void **state)
 {
 	struct world *w = *state;
 
@@ -118,7 +118,7 @@ static void test_the_size_of_a_ceph_pool_differs_by_the_time(void **state)
 	expect(w, "");
 }
 
-static void test_a_host_that_cannot_use_it(void **state)
+static void test_pool_check_reports_host_without_access(void **state)
 {
 	struct world *w = *state;
 
@@ -129,7 +129,7 @@ static void test_a_host_that_cannot_use_it(void **state)
 }
 
 /* Nobody can mend a way to /dev/san. */
-static void test_the_target_of_a_lost_pool_is_named(void **state)
+static void test_pool_check_names_target_of_unavailable_pool(void **state)
 {
 	struct world *w = *state;
 	struct findings found = {0};
@@ -143,7 +143,7 @@ static void test_the_target_of_a_lost_pool_is_named(void **state)
 	findings_free(&found);
 }
 
-static void test_another_disk_or_size(void **state)
+static void test_pool_check_reports_lun_or_size_mismatch(void **state)
 {
 	struct world *w = *state;
 	Gantry__PoolDevice *second = w->reports[1]->facts->devices[0];
@@ -158,7 +158,7 @@ static void test_another_disk_or_size(void **state)
 	expect(w, "other-disk host hostB; other-group host hostC; ");
 }
 
-static void test_paths_locks_and_time_outs(void **state)
+static void test_pool_check_reports_path_lock_and_timeout_problems(void **state)
 {
 	struct world *w = *state;
 	Gantry__PoolFacts *a = w->reports[0]->facts, *b = w->reports[1]->facts, *c = w->reports[2]->facts;
@@ -173,7 +173,7 @@ static void test_paths_locks_and_time_outs(void **state)
 		  "no-locks host hostC; ");
 }
 
-static void test_the_remedy_names_the_lock_manager_of_the_pool(void **state)
+static void test_pool_check_hint_names_right_lock_manager(void **state)
 {
 	struct world *w = *state;
 
@@ -189,7 +189,7 @@ static void test_the_remedy_names_the_lock_manager_of_the_pool(void **state)
 	}
 }
 
-static void test_volumes_that_belong_to_nobody(void **state)
+static void test_pool_check_reports_orphaned_volumes(void **state)
 {
 	struct world *w = *state;
 	Gantry__PoolFacts *a = w->reports[0]->facts;
@@ -203,7 +203,7 @@ static void test_volumes_that_belong_to_nobody(void **state)
 }
 
 /* Removing them would remove disks that the other cluster's domains use. */
-static void test_files_in_a_pool_that_another_cluster_uses_are_no_strays(void **state)
+static void test_pool_check_does_not_call_files_of_other_cluster_orphans(void **state)
 {
 	struct world *w = *state;
 	Gantry__PoolFacts *a = w->reports[0]->facts;
@@ -215,7 +215,7 @@ static void test_files_in_a_pool_that_another_cluster_uses_are_no_strays(void **
 	expect(w, "");
 }
 
-static void test_a_volume_that_is_gone(void **state)
+static void test_pool_check_reports_missing_volume(void **state)
 {
 	struct world *w = *state;
 
@@ -226,7 +226,7 @@ static void test_a_volume_that_is_gone(void **state)
 	expect(w, "stray-volume pool san; stray-volume pool san; ");
 }
 
-static void test_a_mount_that_leases_cannot_be_kept_on(void **state)
+static void test_pool_check_reports_mount_options_unsafe_for_leases(void **state)
 {
 	struct world *w = *state;
 
@@ -237,18 +237,20 @@ static void test_a_mount_that_leases_cannot_be_kept_on(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(test_nothing_is_wrong, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_the_size_of_a_ceph_pool_differs_by_the_time, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_a_host_that_cannot_use_it, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_the_target_of_a_lost_pool_is_named, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_another_disk_or_size, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_paths_locks_and_time_outs, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_the_remedy_names_the_lock_manager_of_the_pool, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_volumes_that_belong_to_nobody, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_files_in_a_pool_that_another_cluster_uses_are_no_strays, set_up,
+		cmocka_unit_test_setup_teardown(test_pool_check_finds_nothing_in_healthy_pool, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_pool_check_ignores_ceph_size_differences, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_pool_check_reports_host_without_access, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_pool_check_names_target_of_unavailable_pool, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_pool_check_reports_lun_or_size_mismatch, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_pool_check_reports_path_lock_and_timeout_problems, set_up,
 						tear_down),
-		cmocka_unit_test_setup_teardown(test_a_volume_that_is_gone, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_a_mount_that_leases_cannot_be_kept_on, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_pool_check_hint_names_right_lock_manager, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_pool_check_reports_orphaned_volumes, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_pool_check_does_not_call_files_of_other_cluster_orphans, set_up,
+						tear_down),
+		cmocka_unit_test_setup_teardown(test_pool_check_reports_missing_volume, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_pool_check_reports_mount_options_unsafe_for_leases, set_up,
+						tear_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

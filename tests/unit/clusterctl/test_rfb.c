@@ -57,7 +57,7 @@ static const struct sample samples[] = {
 };
 
 /* Whole when its last byte has come, not before; and the next message behind it changes nothing. */
-static void test_where_messages_end(void **state)
+static void test_rfb_message_boundaries_are_found_in_fragments(void **state)
 {
 	for (size_t i = 0; i < sizeof(samples) / sizeof(*samples); i++) {
 		const struct sample *s = &samples[i];
@@ -80,7 +80,7 @@ static void test_where_messages_end(void **state)
 	}
 }
 
-static void test_what_cannot_be_read(void **state)
+static void test_unsupported_rfb_messages_are_rejected(void **state)
 {
 	static const struct {
 		struct sample s;
@@ -184,7 +184,7 @@ static void viewer_comes(struct rfb_relay *r)
 #define ASKS_ALL(w, h) 3, 0, 0, 0, 0, 0, 0, w, 0, h
 #define PICTURE 0, 0, 0, 1, RECT(1, 1, 0), 0xab, 0xcd
 
-static void test_screen_is_changed(void **state)
+static void test_vnc_relay_switches_server_without_dropping_viewer(void **state)
 {
 	struct rfb_relay r;
 
@@ -210,7 +210,7 @@ static void test_screen_is_changed(void **state)
 	rfb_relay_free(&r);
 }
 
-static void test_new_screen_has_another_size(void **state)
+static void test_vnc_relay_handles_new_server_with_other_resolution(void **state)
 {
 	struct err err = {0};
 	struct rfb_relay r;
@@ -243,7 +243,7 @@ static void test_new_screen_has_another_size(void **state)
 static const uint8_t sesame[RFB_CHALLENGE_BYTES] = {0xbc, 0x2c, 0x97, 0x74, 0xce, 0x4c, 0x8f, 0x47,
 						    0xf2, 0xf7, 0xab, 0xf0, 0x63, 0xa6, 0xe0, 0x32};
 
-static void test_password(void **state)
+static void test_vnc_relay_authenticates_with_password(void **state)
 {
 	uint8_t answer[RFB_CHALLENGE_BYTES];
 	struct err err = {0};
@@ -282,9 +282,11 @@ static void test_password(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_where_messages_end), cmocka_unit_test(test_what_cannot_be_read),
-		cmocka_unit_test(test_screen_is_changed),  cmocka_unit_test(test_new_screen_has_another_size),
-		cmocka_unit_test(test_password),
+		cmocka_unit_test(test_rfb_message_boundaries_are_found_in_fragments),
+		cmocka_unit_test(test_unsupported_rfb_messages_are_rejected),
+		cmocka_unit_test(test_vnc_relay_switches_server_without_dropping_viewer),
+		cmocka_unit_test(test_vnc_relay_handles_new_server_with_other_resolution),
+		cmocka_unit_test(test_vnc_relay_authenticates_with_password),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -64,7 +64,7 @@ static void check_changed(Gantry__DomainSpec *spec)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_proxmox(void **state)
+static void test_hand_back_writes_proxmox_config(void **state)
 {
 	static const char config[] =
 		"#note\nballoon: 32\ncores: 1\nmemory: 64\nnet0: virtio=52:54:00:00:00:01,bridge=br0\n"
@@ -80,7 +80,7 @@ static void test_proxmox(void **state)
 				     "\n[special:cloudinit]\nmemory: 1\n");
 }
 
-static void test_xen(void **state)
+static void test_hand_back_writes_xl_config(void **state)
 {
 	_cleanup_free_ char *same = written(&source_xen, before, before),
 			    *changed = written(&source_xen, before, after);
@@ -90,7 +90,7 @@ static void test_xen(void **state)
 	check_changed(spec_of(changed));
 }
 
-static void test_libvirt(void **state)
+static void test_hand_back_writes_libvirt_xml(void **state)
 {
 #define INTERFACE(number)                                                                                              \
 	"<interface type='network'><mac address='52:54:00:00:00:0" #number "'/><source network='br0'/></interface>"
@@ -109,9 +109,9 @@ static void test_libvirt(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_proxmox),
-		cmocka_unit_test(test_xen),
-		cmocka_unit_test(test_libvirt),
+		cmocka_unit_test(test_hand_back_writes_proxmox_config),
+		cmocka_unit_test(test_hand_back_writes_xl_config),
+		cmocka_unit_test(test_hand_back_writes_libvirt_xml),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -125,7 +125,7 @@ static bool says(const struct xlcfg_warnings *lines, const char *text)
 	return false;
 }
 
-static void test_real_machines_of_proxmox(void **state)
+static void test_takeover_plans_real_proxmox_configs(void **state)
 {
 	static const struct {
 		const char *file, *obstacle, *boots_from;
@@ -152,7 +152,7 @@ static void test_real_machines_of_proxmox(void **state)
 	}
 }
 
-static void test_the_plan_names_firmware_that_does_not_come_along(void **state)
+static void test_takeover_plan_reports_firmware_state_that_is_lost(void **state)
 {
 	_cleanup_free_ char *config = text_of(REAL_SAMPLES "/uefi.conf", false),
 			    *no_keys = text_of("/usr/share/OVMF/OVMF_VARS_4M.fd", true);
@@ -171,7 +171,7 @@ static void test_the_plan_names_firmware_that_does_not_come_along(void **state)
 	source_clear(&w.s);
 }
 
-static void test_settings_that_change_what_a_machine_is(void **state)
+static void test_takeover_plan_reports_guest_visible_differences(void **state)
 {
 	struct world w = {.config = "scsi0: sda1:100/a.raw,ro=1,serial=ledger\n"};
 	struct machine *m = plan(&w, &source_pve);
@@ -182,7 +182,7 @@ static void test_settings_that_change_what_a_machine_is(void **state)
 	source_clear(&w.s);
 }
 
-static void test_a_name_that_is_a_number_would_shut_down_another_domain(void **state)
+static void test_takeover_rejects_numeric_name_matching_other_domain_id(void **state)
 {
 	struct world w = {.config = "<domain type='kvm'><name>other</name><memory>65536</memory></domain>"};
 
@@ -190,7 +190,7 @@ static void test_a_name_that_is_a_number_would_shut_down_another_domain(void **s
 	source_clear(&w.s);
 }
 
-static void test_a_source_cannot_fill_the_memory(void **state)
+static void test_takeover_limits_size_of_source_responses(void **state)
 {
 	_cleanup_free_ char *config = memset(mem_alloc(LIMIT_XLCFG_BYTES + 1), '#', LIMIT_XLCFG_BYTES);
 	struct buf resources = {0};
@@ -205,7 +205,7 @@ static void test_a_source_cannot_fill_the_memory(void **state)
 	buf_free(&resources);
 }
 
-static void test_records_and_domains_with_the_same_uuid(void **state)
+static void test_takeover_plan_handles_uuid_collisions(void **state)
 {
 	_cleanup_free_ char *config = text_of(REAL_SAMPLES "/linux.conf", false);
 	struct world w = {.config = config};
@@ -241,12 +241,12 @@ static void test_records_and_domains_with_the_same_uuid(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_real_machines_of_proxmox),
-		cmocka_unit_test(test_the_plan_names_firmware_that_does_not_come_along),
-		cmocka_unit_test(test_settings_that_change_what_a_machine_is),
-		cmocka_unit_test(test_a_name_that_is_a_number_would_shut_down_another_domain),
-		cmocka_unit_test(test_a_source_cannot_fill_the_memory),
-		cmocka_unit_test(test_records_and_domains_with_the_same_uuid),
+		cmocka_unit_test(test_takeover_plans_real_proxmox_configs),
+		cmocka_unit_test(test_takeover_plan_reports_firmware_state_that_is_lost),
+		cmocka_unit_test(test_takeover_plan_reports_guest_visible_differences),
+		cmocka_unit_test(test_takeover_rejects_numeric_name_matching_other_domain_id),
+		cmocka_unit_test(test_takeover_limits_size_of_source_responses),
+		cmocka_unit_test(test_takeover_plan_handles_uuid_collisions),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -3,7 +3,7 @@
 
 #define BY(x) GANTRY__FENCE_PROOF__FENCE_PROOF_##x
 
-static void test_off_then_status_is_the_proof(void **state)
+static void test_fencing_is_confirmed_by_off_then_status(void **state)
 {
 	struct bench *b = *state;
 
@@ -16,7 +16,7 @@ static void test_off_then_status_is_the_proof(void **state)
 	assert_int_equal(b->proof_by, BY(DEVICE));
 }
 
-static void test_already_off_counts(void **state)
+static void test_already_off_host_counts_as_fenced(void **state)
 {
 	struct bench *b = *state;
 
@@ -25,7 +25,7 @@ static void test_already_off_counts(void **state)
 	assert_int_equal(fence(b), 0);
 }
 
-static void test_status_is_asked_until_it_says_off(void **state)
+static void test_fence_status_is_polled_until_off(void **state)
 {
 	struct bench *b = *state;
 
@@ -38,7 +38,7 @@ static void test_status_is_asked_until_it_says_off(void **state)
 	assert_true(b->took_ms >= 900 && b->took_ms < 8000);
 }
 
-static void test_off_that_stays_on_is_no_proof(void **state)
+static void test_fencing_fails_if_host_stays_on(void **state)
 {
 	struct bench *b = *state;
 
@@ -51,7 +51,7 @@ static void test_off_that_stays_on_is_no_proof(void **state)
 	assert_true(b->took_ms >= 1000 && b->took_ms < 4000);
 }
 
-static void test_a_failing_agent_is_quoted(void **state)
+static void test_fence_agent_error_output_is_reported(void **state)
 {
 	struct bench *b = *state;
 
@@ -72,7 +72,7 @@ static void test_a_failing_agent_is_quoted(void **state)
 	assert_string_equal(b->err, "hostB is not proven off: fence_mute (level 1): 'status' failed with status 7");
 }
 
-static void test_what_is_quoted_can_be_shown(void **state)
+static void test_fence_agent_output_is_sanitized(void **state)
 {
 	struct bench *b = *state;
 
@@ -83,7 +83,7 @@ static void test_what_is_quoted_can_be_shown(void **state)
 	assert_true(strlen(b->err) < 240);
 }
 
-static void test_a_killed_agent_is_no_proof(void **state)
+static void test_killed_fence_agent_does_not_confirm_fencing(void **state)
 {
 	struct bench *b = *state;
 
@@ -93,7 +93,7 @@ static void test_a_killed_agent_is_no_proof(void **state)
 	assert_has(b->err, "'off' was killed by signal 9 (Killed)");
 }
 
-static void test_an_agent_that_is_missing(void **state)
+static void test_missing_fence_agent_is_reported(void **state)
 {
 	struct bench *b = *state;
 
@@ -112,7 +112,7 @@ static void assert_gone(struct bench *b)
 	assert_int_equal(errno, ESRCH);
 }
 
-static void test_an_agent_that_hangs_is_killed(void **state)
+static void test_hung_fence_agent_is_killed(void **state)
 {
 	struct bench *b = *state;
 
@@ -130,7 +130,7 @@ static void test_an_agent_that_hangs_is_killed(void **state)
 	assert_has(b->err, "'status' did not end within 1 s");
 }
 
-static void test_a_large_timeout_does_not_wrap(void **state)
+static void test_large_fence_timeout_does_not_overflow(void **state)
 {
 	struct bench *b = *state;
 
@@ -140,7 +140,7 @@ static void test_a_large_timeout_does_not_wrap(void **state)
 	assert_int_equal(fence(b), 0);
 }
 
-static void test_all_of_a_level_must_agree(void **state)
+static void test_all_devices_of_fence_level_must_succeed(void **state)
 {
 	struct bench *b = *state;
 
@@ -154,7 +154,7 @@ static void test_all_of_a_level_must_agree(void **state)
 	assert_has(b->proof, "; fence_psu2 at level 1: off");
 }
 
-static void test_one_that_disagrees_fails_its_level(void **state)
+static void test_one_failing_device_fails_its_fence_level(void **state)
 {
 	struct bench *b = *state;
 
@@ -167,7 +167,7 @@ static void test_one_that_disagrees_fails_its_level(void **state)
 			    "hostB is not proven off: fence_psu2 (level 1): 'off' failed with status 1: no answer");
 }
 
-static void test_the_next_level_is_tried_after_a_failure(void **state)
+static void test_next_fence_level_is_tried_after_failure(void **state)
 {
 	struct bench *b = *state;
 
@@ -188,7 +188,7 @@ static void test_the_next_level_is_tried_after_a_failure(void **state)
 	assert_has_not(b->proof, "fence_good");
 }
 
-static void test_every_level_that_failed_is_told(void **state)
+static void test_every_failed_fence_level_is_reported(void **state)
 {
 	struct bench *b = *state;
 
@@ -200,7 +200,7 @@ static void test_every_level_that_failed_is_told(void **state)
 	assert_has(b->err, "; fence_bad (level 2): 'off' failed");
 }
 
-static void test_no_device_is_said_with_the_remedy(void **state)
+static void test_missing_fence_device_error_suggests_fix(void **state)
 {
 	struct bench *b = *state;
 	struct fence_target target = target_of(b);
@@ -213,7 +213,7 @@ static void test_no_device_is_said_with_the_remedy(void **state)
 	assert_int_equal(b->calls, 0);
 }
 
-static void test_parameters_go_to_stdin_only(void **state)
+static void test_fence_parameters_are_passed_only_on_stdin(void **state)
 {
 	struct bench *b = *state;
 
@@ -226,7 +226,7 @@ static void test_parameters_go_to_stdin_only(void **state)
 	assert_has_not(b->proof, "geheim");
 }
 
-static void test_a_plug_that_is_given_stands(void **state)
+static void test_explicit_fence_plug_is_not_overridden(void **state)
 {
 	struct bench *b = *state;
 
@@ -239,7 +239,7 @@ static void test_a_plug_that_is_given_stands(void **state)
 	assert_file(b, "fence_port.stdin", "action=off\nport=8\naction=status\nport=8\n");
 }
 
-static void test_the_action_cannot_be_overridden(void **state)
+static void test_fence_action_cannot_be_overridden(void **state)
 {
 	struct bench *b = *state;
 
@@ -251,7 +251,7 @@ static void test_the_action_cannot_be_overridden(void **state)
 		    "action=off\nip=192.0.2.7\nplug=hostB\naction=status\nip=192.0.2.7\nplug=hostB\n");
 }
 
-static void test_a_parameter_that_would_be_another_is_refused(void **state)
+static void test_fence_parameter_injection_is_rejected(void **state)
 {
 	static const char *const bad[] = {"ip=a\naction=on",
 					  "ip=a\raction=on",
@@ -276,7 +276,7 @@ static void test_a_parameter_that_would_be_another_is_refused(void **state)
 	assert_file(b, "calls", "");
 }
 
-static void test_a_secret_is_never_repeated(void **state)
+static void test_secrets_are_redacted_from_fence_agent_output(void **state)
 {
 	struct bench *b = *state;
 
@@ -311,7 +311,7 @@ static void on_cancel_timer(uv_timer_t *timer)
 	fence_cancel(b->run);
 }
 
-static void test_cancelled_while_the_agent_runs(void **state)
+static void test_cancel_kills_running_fence_agent(void **state)
 {
 	struct bench *b = *state;
 
@@ -331,7 +331,7 @@ static void test_cancelled_while_the_agent_runs(void **state)
 	assert_gone(b);
 }
 
-static void test_cancelled_before_it_began(void **state)
+static void test_fencing_can_be_cancelled_before_it_starts(void **state)
 {
 	struct bench *b = *state;
 
@@ -345,7 +345,7 @@ static void test_cancelled_before_it_began(void **state)
 	assert_file(b, "calls", "");
 }
 
-static void test_cancelled_between_two_looks(void **state)
+static void test_fencing_can_be_cancelled_between_status_polls(void **state)
 {
 	struct bench *b = *state;
 
@@ -396,7 +396,7 @@ static int status_of(struct bench *b, const char *name)
 	return b->rc;
 }
 
-static void test_status_asks_only(void **state)
+static void test_fence_status_does_not_change_power(void **state)
 {
 	struct bench *b = *state;
 
@@ -425,7 +425,7 @@ static int look(struct bench *b)
 }
 
 /* A host with two power supplies is off when both are. */
-static void test_a_look_is_a_proof_when_a_whole_level_says_off(void **state)
+static void test_status_confirms_fencing_if_whole_level_is_off(void **state)
 {
 	struct bench *b = *state;
 
@@ -453,7 +453,7 @@ static int switch_on(struct bench *b)
 	return b->rc;
 }
 
-static void test_on_then_status_until_it_is_on(void **state)
+static void test_power_on_polls_status_until_on(void **state)
 {
 	struct bench *b = *state;
 
@@ -502,7 +502,7 @@ static void pass_the_watchdogs_time(struct bench *b)
 	uv_timer_start(wait, wait->timer_cb, 0, 0);
 }
 
-static void test_a_watchdog_agrees_when_its_time_is_over(void **state)
+static void test_watchdog_confirms_fencing_after_its_timeout(void **state)
 {
 	struct bench *b = *state;
 	_cleanup_free_ char *proof =
@@ -528,7 +528,7 @@ static void test_a_watchdog_agrees_when_its_time_is_over(void **state)
 	assert_int_equal(b->proof_by, BY(DEVICE));
 }
 
-static void test_where_there_is_no_watchdog_time_proves_nothing(void **state)
+static void test_timeout_does_not_confirm_fencing_without_watchdog(void **state)
 {
 	struct bench *b = *state;
 
@@ -547,7 +547,7 @@ static void test_where_there_is_no_watchdog_time_proves_nothing(void **state)
 	assert_int_equal(b->proof_by, BY(DEVICE));
 }
 
-static void test_a_level_with_a_watchdog_rests_on_time(void **state)
+static void test_fence_level_with_watchdog_counts_as_time_based(void **state)
 {
 	struct bench *b = *state;
 
@@ -576,7 +576,7 @@ static void test_a_level_with_a_watchdog_rests_on_time(void **state)
 }
 
 /* A host that its disks alone hold off may still run. */
-static void test_disks_prove_less_than_a_switch(void **state)
+static void test_storage_fencing_does_not_confirm_power_off(void **state)
 {
 	static const struct {
 		const char *first, *second;
@@ -605,37 +605,37 @@ static void test_disks_prove_less_than_a_switch(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		CASE(test_off_then_status_is_the_proof),
-		CASE(test_already_off_counts),
-		CASE(test_status_is_asked_until_it_says_off),
-		CASE(test_off_that_stays_on_is_no_proof),
-		CASE(test_a_failing_agent_is_quoted),
-		CASE(test_what_is_quoted_can_be_shown),
-		CASE(test_a_killed_agent_is_no_proof),
-		CASE(test_an_agent_that_is_missing),
-		CASE(test_an_agent_that_hangs_is_killed),
-		CASE(test_a_large_timeout_does_not_wrap),
-		CASE(test_all_of_a_level_must_agree),
-		CASE(test_one_that_disagrees_fails_its_level),
-		CASE(test_the_next_level_is_tried_after_a_failure),
-		CASE(test_every_level_that_failed_is_told),
-		CASE(test_no_device_is_said_with_the_remedy),
-		CASE(test_parameters_go_to_stdin_only),
-		CASE(test_a_plug_that_is_given_stands),
-		CASE(test_the_action_cannot_be_overridden),
-		CASE(test_a_parameter_that_would_be_another_is_refused),
-		CASE(test_a_secret_is_never_repeated),
-		CASE(test_cancelled_while_the_agent_runs),
-		CASE(test_cancelled_before_it_began),
-		CASE(test_cancelled_between_two_looks),
+		CASE(test_fencing_is_confirmed_by_off_then_status),
+		CASE(test_already_off_host_counts_as_fenced),
+		CASE(test_fence_status_is_polled_until_off),
+		CASE(test_fencing_fails_if_host_stays_on),
+		CASE(test_fence_agent_error_output_is_reported),
+		CASE(test_fence_agent_output_is_sanitized),
+		CASE(test_killed_fence_agent_does_not_confirm_fencing),
+		CASE(test_missing_fence_agent_is_reported),
+		CASE(test_hung_fence_agent_is_killed),
+		CASE(test_large_fence_timeout_does_not_overflow),
+		CASE(test_all_devices_of_fence_level_must_succeed),
+		CASE(test_one_failing_device_fails_its_fence_level),
+		CASE(test_next_fence_level_is_tried_after_failure),
+		CASE(test_every_failed_fence_level_is_reported),
+		CASE(test_missing_fence_device_error_suggests_fix),
+		CASE(test_fence_parameters_are_passed_only_on_stdin),
+		CASE(test_explicit_fence_plug_is_not_overridden),
+		CASE(test_fence_action_cannot_be_overridden),
+		CASE(test_fence_parameter_injection_is_rejected),
+		CASE(test_secrets_are_redacted_from_fence_agent_output),
+		CASE(test_cancel_kills_running_fence_agent),
+		CASE(test_fencing_can_be_cancelled_before_it_starts),
+		CASE(test_fencing_can_be_cancelled_between_status_polls),
 		CASE(test_only_fence_agents_are_run),
-		CASE(test_status_asks_only),
-		CASE(test_a_look_is_a_proof_when_a_whole_level_says_off),
-		CASE(test_on_then_status_until_it_is_on),
-		CASE(test_a_watchdog_agrees_when_its_time_is_over),
-		CASE(test_where_there_is_no_watchdog_time_proves_nothing),
-		CASE(test_a_level_with_a_watchdog_rests_on_time),
-		CASE(test_disks_prove_less_than_a_switch),
+		CASE(test_fence_status_does_not_change_power),
+		CASE(test_status_confirms_fencing_if_whole_level_is_off),
+		CASE(test_power_on_polls_status_until_on),
+		CASE(test_watchdog_confirms_fencing_after_its_timeout),
+		CASE(test_timeout_does_not_confirm_fencing_without_watchdog),
+		CASE(test_fence_level_with_watchdog_counts_as_time_based),
+		CASE(test_storage_fencing_does_not_confirm_power_off),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -69,7 +69,7 @@ static void measure(struct way *w, const char *host)
 	assert_int_equal(w->calls, 1);
 }
 
-static void test_a_way_is_measured(void **state)
+static void test_bandwidth_probe_measures_link(void **state)
 {
 	struct way w = {0};
 
@@ -80,7 +80,7 @@ static void test_a_way_is_measured(void **state)
 	assert_in_range(w.took_ms, BANDWIDTH_PROBE_MS, 3000);
 }
 
-static void test_a_refusal_is_told(void **state)
+static void test_bandwidth_probe_reports_refusal(void **state)
 {
 	struct way w = {.deaf = true};
 
@@ -89,7 +89,7 @@ static void test_a_refusal_is_told(void **state)
 	assert_non_null(strstr(w.err.text, "not today"));
 }
 
-static void test_only_the_host_that_is_meant(void **state)
+static void test_bandwidth_probe_verifies_peer_host(void **state)
 {
 	struct way w = {0};
 
@@ -101,9 +101,9 @@ static void test_only_the_host_that_is_meant(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_way_is_measured),
-		cmocka_unit_test(test_a_refusal_is_told),
-		cmocka_unit_test(test_only_the_host_that_is_meant),
+		cmocka_unit_test(test_bandwidth_probe_measures_link),
+		cmocka_unit_test(test_bandwidth_probe_reports_refusal),
+		cmocka_unit_test(test_bandwidth_probe_verifies_peer_host),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

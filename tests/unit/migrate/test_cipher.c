@@ -38,7 +38,7 @@ static int opened(struct cipher *s, struct record r, const char *text)
 	return rc;
 }
 
-static void test_what_was_sent_opens_in_order_only(void **state)
+static void test_frames_decrypt_only_in_order(void **state)
 {
 	struct cipher *a = cipher_new(secret, false), *b = cipher_new(secret, false);
 	struct record one = sealed(a, "one"), two = sealed(a, "two");
@@ -53,7 +53,7 @@ static void test_what_was_sent_opens_in_order_only(void **state)
 	cipher_free(b);
 }
 
-static void test_other_keys_do_not_open(void **state)
+static void test_wrong_key_fails_decryption(void **state)
 {
 	uint8_t other[CIPHER_SECRET_BYTES];
 	struct cipher *a = cipher_new(secret, false), *back = cipher_new(secret, true), *stranger;
@@ -69,7 +69,7 @@ static void test_other_keys_do_not_open(void **state)
 	cipher_free(stranger);
 }
 
-static void test_each_flipped_bit_is_found(void **state)
+static void test_cipher_detects_every_bit_flip(void **state)
 {
 	struct cipher *a = cipher_new(secret, false);
 	struct record r = sealed(a, "the guest's memory");
@@ -104,7 +104,7 @@ static void expand(const char *info, uint8_t out[64])
 	HMAC(EVP_sha256(), secret, sizeof(secret), block, 32 + len + 1, out + 32, NULL);
 }
 
-static void test_it_is_the_standard_construction(void **state)
+static void test_cipher_matches_standard_aes_gcm(void **state)
 {
 	struct cipher *a = cipher_new(secret, false);
 	struct record r;
@@ -130,10 +130,10 @@ static void test_it_is_the_standard_construction(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_what_was_sent_opens_in_order_only),
-		cmocka_unit_test(test_other_keys_do_not_open),
-		cmocka_unit_test(test_each_flipped_bit_is_found),
-		cmocka_unit_test(test_it_is_the_standard_construction),
+		cmocka_unit_test(test_frames_decrypt_only_in_order),
+		cmocka_unit_test(test_wrong_key_fails_decryption),
+		cmocka_unit_test(test_cipher_detects_every_bit_flip),
+		cmocka_unit_test(test_cipher_matches_standard_aes_gcm),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -144,7 +144,7 @@ static void play(struct play *p, const struct migration *m)
 	}
 }
 
-static void test_migrations(void **state)
+static void test_migration_converges_as_expected_for_dirty_rate_and_link(void **state)
 {
 	int wrong = 0;
 
@@ -198,7 +198,7 @@ static const struct look nearly_empty[][10] = {
 	},
 };
 
-static void test_a_guest_that_is_nearly_empty_is_idle(void **state)
+static void test_nearly_empty_guest_is_treated_as_idle(void **state)
 {
 	for (size_t i = 0; i < sizeof(nearly_empty) / sizeof(*nearly_empty); i++) {
 		const struct convergence_limits limits = {.post_copy = true};
@@ -235,7 +235,7 @@ static void test_a_guest_that_is_nearly_empty_is_idle(void **state)
 
 /* Buffers took the first bytes at once, so that the way seemed to be a hundred times as fast as it is. */
 /* An idle guest has its busy moments: the next round is over before any remedy would be. */
-static void test_a_small_rest_is_tried_again(void **state)
+static void test_small_dirty_remainder_gets_another_pre_copy_round(void **state)
 {
 	struct convergence_limits limits = {.post_copy = true};
 	struct convergence_sample s = {.elapsed_ms = 500,
@@ -264,7 +264,7 @@ static void test_a_small_rest_is_tried_again(void **state)
 	assert_int_equal(a.action, CONVERGENCE_POST_COPY);
 }
 
-static void test_without_a_deadline_there_is_none(void **state)
+static void test_migration_without_deadline_never_times_out(void **state)
 {
 	const struct convergence_limits limits = {.post_copy = true};
 	struct convergence_answer a;
@@ -283,7 +283,7 @@ static void test_without_a_deadline_there_is_none(void **state)
 	}
 }
 
-static void test_dirty_curves(void **state)
+static void test_dirty_rate_curve_is_fitted_to_samples(void **state)
 {
 	static const struct {
 		struct dirty_point a, b;
@@ -313,11 +313,11 @@ static void test_dirty_curves(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_dirty_curves),
-		cmocka_unit_test(test_migrations),
-		cmocka_unit_test(test_without_a_deadline_there_is_none),
-		cmocka_unit_test(test_a_small_rest_is_tried_again),
-		cmocka_unit_test(test_a_guest_that_is_nearly_empty_is_idle),
+		cmocka_unit_test(test_dirty_rate_curve_is_fitted_to_samples),
+		cmocka_unit_test(test_migration_converges_as_expected_for_dirty_rate_and_link),
+		cmocka_unit_test(test_migration_without_deadline_never_times_out),
+		cmocka_unit_test(test_small_dirty_remainder_gets_another_pre_copy_round),
+		cmocka_unit_test(test_nearly_empty_guest_is_treated_as_idle),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -176,12 +176,12 @@ static void all_arrives(Gantry__Compression compression, bool smaller)
 	wire_close(w);
 }
 
-static void test_all_arrives(void **state)
+static void test_data_channel_delivers_all_bytes(void **state)
 {
 	all_arrives(GANTRY__COMPRESSION__COMPRESSION_OFF, false);
 }
 
-static void test_all_arrives_compressed(void **state)
+static void test_compressed_data_channel_delivers_all_bytes(void **state)
 {
 	all_arrives(GANTRY__COMPRESSION__COMPRESSION_ZSTD, true);
 }
@@ -196,7 +196,7 @@ static void expect_failure(struct wire *w, const char *text)
 	wire_close(w);
 }
 
-static void test_an_end_without_its_word_is_a_cut(void **state)
+static void test_data_channel_eof_without_end_marker_is_error(void **state)
 {
 	struct wire *w = wire_open(GANTRY__COMPRESSION__COMPRESSION_OFF, NULL);
 
@@ -208,7 +208,7 @@ static void test_an_end_without_its_word_is_a_cut(void **state)
 	expect_failure(w, "lost the connection to host 'hostX'");
 }
 
-static void test_garbage_is_refused(void **state)
+static void test_data_channel_rejects_garbage(void **state)
 {
 	static const struct {
 		const char *bytes;
@@ -239,10 +239,10 @@ static void test_garbage_is_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_all_arrives),
-		cmocka_unit_test(test_all_arrives_compressed),
-		cmocka_unit_test(test_an_end_without_its_word_is_a_cut),
-		cmocka_unit_test(test_garbage_is_refused),
+		cmocka_unit_test(test_data_channel_delivers_all_bytes),
+		cmocka_unit_test(test_compressed_data_channel_delivers_all_bytes),
+		cmocka_unit_test(test_data_channel_eof_without_end_marker_is_error),
+		cmocka_unit_test(test_data_channel_rejects_garbage),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -53,12 +53,12 @@ static void committed(Gantry__DataPlane plane, uint32_t channels, Gantry__Compre
 	pair_close(p);
 }
 
-static void test_committed(void **state)
+static void test_encrypted_migration_completes(void **state)
 {
 	committed(GANTRY__DATA_PLANE__DATA_PLANE_SECURE, 0, GANTRY__COMPRESSION__COMPRESSION_OFF);
 }
 
-static void test_full_guest_gets_its_memory_in_advance(void **state)
+static void test_destination_preallocates_memory_for_full_guest(void **state)
 {
 	fixture_full = true;
 	committed(GANTRY__DATA_PLANE__DATA_PLANE_SECURE, 0, GANTRY__COMPRESSION__COMPRESSION_OFF);
@@ -77,7 +77,7 @@ static Gantry__MigrationReserve *bars_of(struct side *s)
 	return reserve;
 }
 
-static void test_bars_are_mapped_before_the_guest_is_paused(void **state)
+static void test_pci_bars_are_mapped_before_switchover(void **state)
 {
 	Gantry__MigrationReserve *source = NULL, *destination;
 	struct pair *p;
@@ -101,17 +101,17 @@ static void test_bars_are_mapped_before_the_guest_is_paused(void **state)
 	pair_close(p);
 }
 
-static void test_committed_direct(void **state)
+static void test_direct_migration_completes(void **state)
 {
 	committed(GANTRY__DATA_PLANE__DATA_PLANE_DIRECT, 0, GANTRY__COMPRESSION__COMPRESSION_OFF);
 }
 
-static void test_committed_by_several_channels_compressed(void **state)
+static void test_compressed_multichannel_migration_completes(void **state)
 {
 	committed(GANTRY__DATA_PLANE__DATA_PLANE_SECURE, 3, GANTRY__COMPRESSION__COMPRESSION_ZSTD);
 }
 
-static void test_aborted_when_complete(void **state)
+static void test_migration_can_be_aborted_after_transfer(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -130,7 +130,7 @@ static void test_aborted_when_complete(void **state)
 	pair_close(p);
 }
 
-static void test_paused_guest_stays_paused(void **state)
+static void test_paused_guest_stays_paused_after_migration(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -144,7 +144,7 @@ static void test_paused_guest_stays_paused(void **state)
 }
 
 /* Its end has no RESUME, and is timed all the same. */
-static void test_it_arrives_paused(void **state)
+static void test_migration_that_arrives_paused_is_timed(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -157,7 +157,7 @@ static void test_it_arrives_paused(void **state)
 	pair_close(p);
 }
 
-static void test_cancelled_while_copying(void **state)
+static void test_cancel_during_pre_copy_keeps_source_running(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -171,7 +171,7 @@ static void test_cancelled_while_copying(void **state)
 	pair_close(p);
 }
 
-static void test_not_live(void **state)
+static void test_non_live_migration_pauses_guest_first(void **state)
 {
 	struct pair *p;
 
@@ -187,7 +187,7 @@ static void test_not_live(void **state)
 	pair_close(p);
 }
 
-static void test_cancelled_before_anything(void **state)
+static void test_migration_can_be_cancelled_before_it_starts(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -213,7 +213,7 @@ static void expect_refusal(struct pair *p, const char *text)
 	pair_close(p);
 }
 
-static void test_strangers_are_refused(void **state)
+static void test_unauthorized_migration_source_is_rejected(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -235,7 +235,7 @@ static void test_strangers_are_refused(void **state)
 }
 
 /* Who has seen the token, and even has the source's certificate, comes too late with it. */
-static void test_a_token_is_used_once(void **state)
+static void test_migration_token_is_single_use(void **state)
 {
 	struct pair *p = pair_open();
 	struct side again;
@@ -255,7 +255,7 @@ static void test_a_token_is_used_once(void **state)
 	pair_close(p);
 }
 
-static void test_wrong_host_answers(void **state)
+static void test_migration_fails_if_wrong_host_responds(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -267,7 +267,7 @@ static void test_wrong_host_answers(void **state)
 	pair_close(p);
 }
 
-static void test_no_room(void **state)
+static void test_migration_fails_without_destination_capacity(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -279,7 +279,7 @@ static void test_no_room(void **state)
 	pair_close(p);
 }
 
-static void test_device_that_cannot_move(void **state)
+static void test_unmigratable_device_fails_migration(void **state)
 {
 	struct pair *p;
 
@@ -295,7 +295,7 @@ static void test_device_that_cannot_move(void **state)
 	pair_close(p);
 }
 
-static void test_damaged_chunk_is_found(void **state)
+static void test_corrupt_migration_chunk_is_detected(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -310,7 +310,7 @@ static void test_damaged_chunk_is_found(void **state)
 	pair_close(p);
 }
 
-static void test_wrong_digest_is_found(void **state)
+static void test_migration_digest_mismatch_is_detected(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -325,7 +325,7 @@ static void test_wrong_digest_is_found(void **state)
 	pair_close(p);
 }
 
-static void test_leases_not_handed(void **state)
+static void test_failed_lease_handover_aborts_migration(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -340,7 +340,7 @@ static void test_leases_not_handed(void **state)
 
 /* ---- QEMU dies ---- */
 
-static void test_destination_qemu_dies(void **state)
+static void test_destination_qemu_crash_aborts_migration(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -355,7 +355,7 @@ static void test_destination_qemu_dies(void **state)
 	pair_close(p);
 }
 
-static void test_complete_destination_dies(void **state)
+static void test_destination_crash_after_transfer_is_reported(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -368,7 +368,7 @@ static void test_complete_destination_dies(void **state)
 	pair_close(p);
 }
 
-static void test_source_qemu_dies(void **state)
+static void test_source_qemu_crash_fails_migration(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -386,28 +386,28 @@ static void test_source_qemu_dies(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_committed),
-		cmocka_unit_test(test_committed_direct),
-		cmocka_unit_test(test_full_guest_gets_its_memory_in_advance),
-		cmocka_unit_test(test_bars_are_mapped_before_the_guest_is_paused),
-		cmocka_unit_test(test_committed_by_several_channels_compressed),
-		cmocka_unit_test(test_aborted_when_complete),
-		cmocka_unit_test(test_paused_guest_stays_paused),
-		cmocka_unit_test(test_it_arrives_paused),
-		cmocka_unit_test(test_cancelled_while_copying),
-		cmocka_unit_test(test_not_live),
-		cmocka_unit_test(test_cancelled_before_anything),
-		cmocka_unit_test(test_strangers_are_refused),
-		cmocka_unit_test(test_a_token_is_used_once),
-		cmocka_unit_test(test_wrong_host_answers),
-		cmocka_unit_test(test_no_room),
-		cmocka_unit_test(test_device_that_cannot_move),
-		cmocka_unit_test(test_damaged_chunk_is_found),
-		cmocka_unit_test(test_wrong_digest_is_found),
-		cmocka_unit_test(test_leases_not_handed),
-		cmocka_unit_test(test_destination_qemu_dies),
-		cmocka_unit_test(test_complete_destination_dies),
-		cmocka_unit_test(test_source_qemu_dies),
+		cmocka_unit_test(test_encrypted_migration_completes),
+		cmocka_unit_test(test_direct_migration_completes),
+		cmocka_unit_test(test_destination_preallocates_memory_for_full_guest),
+		cmocka_unit_test(test_pci_bars_are_mapped_before_switchover),
+		cmocka_unit_test(test_compressed_multichannel_migration_completes),
+		cmocka_unit_test(test_migration_can_be_aborted_after_transfer),
+		cmocka_unit_test(test_paused_guest_stays_paused_after_migration),
+		cmocka_unit_test(test_migration_that_arrives_paused_is_timed),
+		cmocka_unit_test(test_cancel_during_pre_copy_keeps_source_running),
+		cmocka_unit_test(test_non_live_migration_pauses_guest_first),
+		cmocka_unit_test(test_migration_can_be_cancelled_before_it_starts),
+		cmocka_unit_test(test_unauthorized_migration_source_is_rejected),
+		cmocka_unit_test(test_migration_token_is_single_use),
+		cmocka_unit_test(test_migration_fails_if_wrong_host_responds),
+		cmocka_unit_test(test_migration_fails_without_destination_capacity),
+		cmocka_unit_test(test_unmigratable_device_fails_migration),
+		cmocka_unit_test(test_corrupt_migration_chunk_is_detected),
+		cmocka_unit_test(test_migration_digest_mismatch_is_detected),
+		cmocka_unit_test(test_failed_lease_handover_aborts_migration),
+		cmocka_unit_test(test_destination_qemu_crash_aborts_migration),
+		cmocka_unit_test(test_destination_crash_after_transfer_is_reported),
+		cmocka_unit_test(test_source_qemu_crash_fails_migration),
 	};
 
 	return fixture_run(tests, sizeof(tests) / sizeof(tests[0]));

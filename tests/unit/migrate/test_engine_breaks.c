@@ -15,7 +15,7 @@ static void both_fail_then_abort(struct pair *p, bool runs_meanwhile)
 	pair_close(p);
 }
 
-static void test_cut_while_reserving(void **state)
+static void test_disconnect_during_reservation_aborts_migration(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -43,7 +43,7 @@ static void test_dropped_data_channel_is_opened_again(void **state)
 	pair_close(p);
 }
 
-static void test_data_channel_that_is_always_dropped_is_named(void **state)
+static void test_repeatedly_dropped_data_channel_fails_migration(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -54,7 +54,7 @@ static void test_data_channel_that_is_always_dropped_is_named(void **state)
 	both_fail_then_abort(p, true);
 }
 
-static void test_cut_while_copying(void **state)
+static void test_disconnect_during_pre_copy_aborts_migration(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -65,7 +65,7 @@ static void test_cut_while_copying(void **state)
 	both_fail_then_abort(p, true);
 }
 
-static void test_cut_at_the_hand_over(void **state)
+static void test_disconnect_at_handover_aborts_migration(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -85,7 +85,7 @@ static void hold_the_answer(struct pair *p)
 	data_channel_test_hold(p->destination.engine->channels[0].data_channel, true);
 }
 
-static void test_cut_before_the_answer(void **state)
+static void test_disconnect_before_final_ack_aborts_migration(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -98,7 +98,7 @@ static void test_cut_before_the_answer(void **state)
 	both_fail_then_abort(p, false);
 }
 
-static void test_cut_when_complete_decides_nothing(void **state)
+static void test_disconnect_after_transfer_leaves_decision_to_cluster(void **state)
 {
 	for (int commit = 0; commit < 2; commit++) {
 		struct pair *p = pair_open();
@@ -153,7 +153,7 @@ static void on_frozen_answer(void *data, int rc, json_t *ret, const struct err *
 	*(int *)data += rc == 0;
 }
 
-static void test_frozen_source_is_brought_back(void **state)
+static void test_source_stalled_in_migration_is_resumed(void **state)
 {
 	struct pair *p = pair_frozen();
 	int answers = 0;
@@ -167,7 +167,7 @@ static void test_frozen_source_is_brought_back(void **state)
 	pair_close(p);
 }
 
-static void test_agent_restart_with_frozen_source(void **state)
+static void test_stalled_source_resumes_after_agent_restart(void **state)
 {
 	struct pair *p = pair_frozen();
 
@@ -178,7 +178,7 @@ static void test_agent_restart_with_frozen_source(void **state)
 	pair_close(p);
 }
 
-static void test_agent_restart_at_the_hand_over(void **state)
+static void test_source_guest_survives_agent_restart_at_handover(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -193,7 +193,7 @@ static void test_agent_restart_at_the_hand_over(void **state)
 	pair_close(p);
 }
 
-static void test_agent_restart_before_the_answer(void **state)
+static void test_source_guest_survives_agent_restart_before_final_ack(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -210,17 +210,17 @@ static void test_agent_restart_before_the_answer(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_cut_while_reserving),
+		cmocka_unit_test(test_disconnect_during_reservation_aborts_migration),
 		cmocka_unit_test(test_dropped_data_channel_is_opened_again),
-		cmocka_unit_test(test_data_channel_that_is_always_dropped_is_named),
-		cmocka_unit_test(test_cut_while_copying),
-		cmocka_unit_test(test_cut_at_the_hand_over),
-		cmocka_unit_test(test_cut_before_the_answer),
-		cmocka_unit_test(test_cut_when_complete_decides_nothing),
-		cmocka_unit_test(test_frozen_source_is_brought_back),
-		cmocka_unit_test(test_agent_restart_with_frozen_source),
-		cmocka_unit_test(test_agent_restart_at_the_hand_over),
-		cmocka_unit_test(test_agent_restart_before_the_answer),
+		cmocka_unit_test(test_repeatedly_dropped_data_channel_fails_migration),
+		cmocka_unit_test(test_disconnect_during_pre_copy_aborts_migration),
+		cmocka_unit_test(test_disconnect_at_handover_aborts_migration),
+		cmocka_unit_test(test_disconnect_before_final_ack_aborts_migration),
+		cmocka_unit_test(test_disconnect_after_transfer_leaves_decision_to_cluster),
+		cmocka_unit_test(test_source_stalled_in_migration_is_resumed),
+		cmocka_unit_test(test_stalled_source_resumes_after_agent_restart),
+		cmocka_unit_test(test_source_guest_survives_agent_restart_at_handover),
+		cmocka_unit_test(test_source_guest_survives_agent_restart_before_final_ack),
 	};
 
 	return fixture_run(tests, sizeof(tests) / sizeof(tests[0]));

@@ -44,7 +44,7 @@ static void pair_all_followed(struct pair *p)
 	pair_close(p);
 }
 
-static void test_post_copy(void **state)
+static void test_post_copy_migration_completes(void **state)
 {
 	struct pair *p = pair_post_copy();
 
@@ -53,7 +53,7 @@ static void test_post_copy(void **state)
 }
 
 /* A page that is allocated does not fault, so QEMU has to release those that have not arrived. */
-static void test_post_copy_into_memory_that_was_allocated_in_advance(void **state)
+static void test_post_copy_works_with_preallocated_memory(void **state)
 {
 	struct pair *p;
 
@@ -65,7 +65,7 @@ static void test_post_copy_into_memory_that_was_allocated_in_advance(void **stat
 	pair_all_followed(p);
 }
 
-static void test_post_copy_aborted(void **state)
+static void test_post_copy_abort_resumes_source(void **state)
 {
 	struct pair *p = pair_post_copy();
 
@@ -74,7 +74,7 @@ static void test_post_copy_aborted(void **state)
 }
 
 /* The stream that nobody reads is full by then, so that QEMU waits in the middle of a page. */
-static void test_post_copy_aborted_after_a_restart(void **state)
+static void test_post_copy_abort_works_after_agent_restart(void **state)
 {
 	struct pair *p = pair_post_copy();
 
@@ -101,13 +101,13 @@ static void post_copy_aborted_as_the_destination_ended(Gantry__DataPlane plane)
 	pair_close(p);
 }
 
-static void test_post_copy_aborted_as_the_destination_ended(void **state)
+static void test_post_copy_aborts_when_destination_exits(void **state)
 {
 	post_copy_aborted_as_the_destination_ended(GANTRY__DATA_PLANE__DATA_PLANE_SECURE);
 	post_copy_aborted_as_the_destination_ended(GANTRY__DATA_PLANE__DATA_PLANE_DIRECT);
 }
 
-static void test_post_copy_connection_is_made_anew_on_another_way(void **state)
+static void test_post_copy_reconnects_over_another_address(void **state)
 {
 	struct pair *p = pair_post_copy();
 
@@ -136,7 +136,7 @@ static void post_copy_goes_on_after_a_restart(bool incoming)
 	pair_all_followed(p);
 }
 
-static void test_post_copy_outlives_the_agents(void **state)
+static void test_post_copy_survives_agent_restarts(void **state)
 {
 	post_copy_goes_on_after_a_restart(false);
 	post_copy_goes_on_after_a_restart(true);
@@ -145,13 +145,13 @@ static void test_post_copy_outlives_the_agents(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_post_copy),
-		cmocka_unit_test(test_post_copy_into_memory_that_was_allocated_in_advance),
-		cmocka_unit_test(test_post_copy_aborted),
-		cmocka_unit_test(test_post_copy_aborted_after_a_restart),
-		cmocka_unit_test(test_post_copy_aborted_as_the_destination_ended),
-		cmocka_unit_test(test_post_copy_connection_is_made_anew_on_another_way),
-		cmocka_unit_test(test_post_copy_outlives_the_agents),
+		cmocka_unit_test(test_post_copy_migration_completes),
+		cmocka_unit_test(test_post_copy_works_with_preallocated_memory),
+		cmocka_unit_test(test_post_copy_abort_resumes_source),
+		cmocka_unit_test(test_post_copy_abort_works_after_agent_restart),
+		cmocka_unit_test(test_post_copy_aborts_when_destination_exits),
+		cmocka_unit_test(test_post_copy_reconnects_over_another_address),
+		cmocka_unit_test(test_post_copy_survives_agent_restarts),
 	};
 
 	return fixture_run(tests, sizeof(tests) / sizeof(tests[0]));

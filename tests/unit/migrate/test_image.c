@@ -92,7 +92,7 @@ static int read_all(const struct buf *file, size_t step, struct buf *ret_bytes, 
 	return rc;
 }
 
-static void test_round_trip(void **state)
+static void test_save_image_round_trips(void **state)
 {
 	static const size_t sizes[] = {1, 300, 65536, LIMIT_IMAGE_RECORD_BYTES};
 
@@ -119,7 +119,7 @@ static void test_round_trip(void **state)
 	}
 }
 
-static void test_each_flipped_bit_and_each_cut_is_found(void **state)
+static void test_save_image_detects_bit_flips_and_truncation(void **state)
 {
 	struct buf file = {0};
 	struct err err;
@@ -184,7 +184,7 @@ static const struct {
 	{"", -EBADMSG, "the file ends here"},
 };
 
-static void test_records_lost_doubled_moved(void **state)
+static void test_save_image_detects_lost_duplicate_and_reordered_records(void **state)
 {
 	struct buf file = {0}, other = {0};
 	struct parts own, alien;
@@ -225,7 +225,7 @@ static void test_records_lost_doubled_moved(void **state)
 	buf_free(&other);
 }
 
-static void test_the_place_is_named(void **state)
+static void test_save_image_error_names_corrupt_offset(void **state)
 {
 	struct buf file = {0};
 	struct err err = {0};
@@ -246,7 +246,7 @@ static void test_the_place_is_named(void **state)
 	buf_free(&file);
 }
 
-static void test_no_image_and_a_newer_one(void **state)
+static void test_foreign_or_newer_save_image_is_rejected(void **state)
 {
 	struct buf file = {0}, text = {0};
 	struct err err = {0};
@@ -273,7 +273,7 @@ static int full(void *data, const void *bytes, size_t len, struct err *err)
 	return 0;
 }
 
-static void test_a_full_disk_is_told_at_once(void **state)
+static void test_save_image_writer_reports_full_disk_immediately(void **state)
 {
 	Gantry__ImageHeader header = GANTRY__IMAGE_HEADER__INIT;
 	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
@@ -292,12 +292,12 @@ static void test_a_full_disk_is_told_at_once(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_round_trip),
-		cmocka_unit_test(test_each_flipped_bit_and_each_cut_is_found),
-		cmocka_unit_test(test_records_lost_doubled_moved),
-		cmocka_unit_test(test_the_place_is_named),
-		cmocka_unit_test(test_no_image_and_a_newer_one),
-		cmocka_unit_test(test_a_full_disk_is_told_at_once),
+		cmocka_unit_test(test_save_image_round_trips),
+		cmocka_unit_test(test_save_image_detects_bit_flips_and_truncation),
+		cmocka_unit_test(test_save_image_detects_lost_duplicate_and_reordered_records),
+		cmocka_unit_test(test_save_image_error_names_corrupt_offset),
+		cmocka_unit_test(test_foreign_or_newer_save_image_is_rejected),
+		cmocka_unit_test(test_save_image_writer_reports_full_disk_immediately),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

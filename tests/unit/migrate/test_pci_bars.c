@@ -19,7 +19,7 @@ static const char machine[] =
 	"   {\"bar\": 1, \"type\": \"io\", \"address\": 49152},"
 	"   {\"bar\": 4, \"type\": \"memory\", \"address\": 34359754752}]}]}}]}]";
 
-static void test_bridge_comes_before_its_devices_and_all_are_bus_masters(void **state)
+static void test_pci_bridge_is_programmed_first_and_bus_mastering_enabled(void **state)
 {
 	static const char *const wanted[][2] = {
 		{"o/w 0xcf8 0x80000810", "o/w 0xcfc 0xfe600000"}, {"o/w 0xcf8 0x80000818", "o/w 0xcfc 0x10100"},
@@ -49,7 +49,7 @@ static size_t count_commands(Gantry__MigrationBar **bars, size_t n)
 	return count;
 }
 
-static void test_nothing_is_mapped_if_a_bar_is_invalid(void **state)
+static void test_nothing_is_mapped_if_pci_bar_is_invalid(void **state)
 {
 	Gantry__MigrationBar valid = {.function = 8, .number = 5, .address = 0xfe000000};
 	Gantry__MigrationBar invalid[] = {
@@ -66,7 +66,7 @@ static void test_nothing_is_mapped_if_a_bar_is_invalid(void **state)
 		assert_int_equal(count_commands((Gantry__MigrationBar *[]){&valid, &invalid[i]}, 2), 0);
 }
 
-static void test_a_peer_cannot_send_more_than_the_maximum(void **state)
+static void test_pci_bar_count_from_peer_is_limited(void **state)
 {
 	Gantry__MigrationBar bar = {.function = 8, .address = 0xfe000000}, *bars[10 * PCI_BARS_MAX];
 
@@ -78,9 +78,9 @@ static void test_a_peer_cannot_send_more_than_the_maximum(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_bridge_comes_before_its_devices_and_all_are_bus_masters),
-		cmocka_unit_test(test_nothing_is_mapped_if_a_bar_is_invalid),
-		cmocka_unit_test(test_a_peer_cannot_send_more_than_the_maximum),
+		cmocka_unit_test(test_pci_bridge_is_programmed_first_and_bus_mastering_enabled),
+		cmocka_unit_test(test_nothing_is_mapped_if_pci_bar_is_invalid),
+		cmocka_unit_test(test_pci_bar_count_from_peer_is_limited),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

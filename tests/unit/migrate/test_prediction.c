@@ -159,7 +159,7 @@ static const struct guest guests[] = {
 	 ""},
 };
 
-static void test_guests(void **state)
+static void test_migration_estimate_matches_guest_workloads(void **state)
 {
 	for (size_t i = 0; i < sizeof(guests) / sizeof(*guests); i++) {
 		const struct guest *g = &guests[i];
@@ -186,7 +186,7 @@ static void test_guests(void **state)
 	}
 }
 
-static void test_nothing_known(void **state)
+static void test_migration_estimate_handles_missing_measurements(void **state)
 {
 	assert_null(prediction_make(&(struct prediction_input){.copy_bytes = 1}));
 	assert_null(prediction_make(&(struct prediction_input){.bytes_per_s = 1}));
@@ -195,8 +195,8 @@ static void test_nothing_known(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_guests),
-		cmocka_unit_test(test_nothing_known),
+		cmocka_unit_test(test_migration_estimate_matches_guest_workloads),
+		cmocka_unit_test(test_migration_estimate_handles_missing_measurements),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -69,12 +69,12 @@ static void check_last_byte(bool still_wanted)
 	close(reader);
 }
 
-static void test_the_rest_of_a_batch_is_delivered_when_the_data_stop(void **state)
+static void test_partial_batch_is_delivered_when_stream_goes_idle(void **state)
 {
 	check_last_byte(true);
 }
 
-static void test_the_rest_of_a_batch_is_delivered_when_the_guest_is_paused(void **state)
+static void test_partial_batch_is_delivered_when_guest_pauses(void **state)
 {
 	check_last_byte(false);
 }
@@ -82,8 +82,8 @@ static void test_the_rest_of_a_batch_is_delivered_when_the_guest_is_paused(void 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_the_rest_of_a_batch_is_delivered_when_the_data_stop),
-		cmocka_unit_test(test_the_rest_of_a_batch_is_delivered_when_the_guest_is_paused),
+		cmocka_unit_test(test_partial_batch_is_delivered_when_stream_goes_idle),
+		cmocka_unit_test(test_partial_batch_is_delivered_when_guest_pauses),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

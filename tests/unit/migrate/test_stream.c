@@ -29,7 +29,7 @@ static size_t make(uint8_t *out, uint64_t sequence, bool reply, const char *text
 	return len + strlen(text);
 }
 
-static void test_round_trip(void **state)
+static void test_migration_chunk_round_trips(void **state)
 {
 	struct stream_chunk chunk;
 	uint8_t frame[256];
@@ -43,7 +43,7 @@ static void test_round_trip(void **state)
 	assert_memory_equal(chunk.data, "123456789", 9);
 }
 
-static void test_each_flipped_bit_is_found(void **state)
+static void test_migration_chunk_detects_every_bit_flip(void **state)
 {
 	uint8_t frame[256];
 	struct stream_chunk chunk, good;
@@ -65,7 +65,7 @@ static void test_each_flipped_bit_is_found(void **state)
 		assert_true(stream_chunk_parse(frame, cut, &chunk, &err) < 0);
 }
 
-static void test_order(void **state)
+static void test_migration_stream_detects_reordered_chunks(void **state)
 {
 	uint8_t a[STREAM_DIGEST_BYTES], b[STREAM_DIGEST_BYTES], frame[64];
 	struct stream_sum one, two;
@@ -95,7 +95,7 @@ static void test_order(void **state)
 }
 
 /* What a QEMU says that its guest has taken over may cost this host no memory. */
-static void test_a_lost_destination_answers_within_bounds(void **state)
+static void test_stand_in_for_lost_destination_uses_bounded_memory(void **state)
 {
 	static const uint8_t asks[] = {8, 0, 10, 0, 7, 6, 'p', 'c', '.', 'r', 'a', 'm'};
 	static const char *const lists[] = {
@@ -119,10 +119,10 @@ static void test_a_lost_destination_answers_within_bounds(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_round_trip),
-		cmocka_unit_test(test_each_flipped_bit_is_found),
-		cmocka_unit_test(test_order),
-		cmocka_unit_test(test_a_lost_destination_answers_within_bounds),
+		cmocka_unit_test(test_migration_chunk_round_trips),
+		cmocka_unit_test(test_migration_chunk_detects_every_bit_flip),
+		cmocka_unit_test(test_migration_stream_detects_reordered_chunks),
+		cmocka_unit_test(test_stand_in_for_lost_destination_uses_bounded_memory),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

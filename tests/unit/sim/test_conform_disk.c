@@ -351,7 +351,7 @@ static void all_answered(struct bench *b)
 
 #define SIDE(state) ((const struct disk_side *)*(state))
 
-static void test_nothing_is_there_at_first(void **state)
+static void test_new_log_store_is_empty(void **state)
 {
 	struct bench b;
 
@@ -362,7 +362,7 @@ static void test_nothing_is_there_at_first(void **state)
 	bench_end(&b);
 }
 
-static void test_what_was_answered_is_there(void **state)
+static void test_acknowledged_log_writes_survive_crash(void **state)
 {
 	struct bench b;
 
@@ -379,7 +379,7 @@ static void test_what_was_answered_is_there(void **state)
 	}
 }
 
-static void test_a_tail_is_cut_and_replaced(void **state)
+static void test_log_tail_is_truncated_and_replaced(void **state)
 {
 	struct step st;
 	struct bench b;
@@ -429,7 +429,7 @@ static struct step replacement(uint64_t index, uint64_t epoch, size_t n)
 			     .len = 40};
 }
 
-static void test_snapshots_never_go_back(void **state)
+static void test_log_snapshot_index_never_decreases(void **state)
 {
 	struct bench b;
 
@@ -452,7 +452,7 @@ static void test_snapshots_never_go_back(void **state)
 	bench_end(&b);
 }
 
-static void test_entries_far_behind_a_snapshot_go(void **state)
+static void test_log_is_compacted_behind_snapshot(void **state)
 {
 	struct bench b;
 	uint64_t kept = SIDE(state)->kept;
@@ -472,7 +472,7 @@ static void test_entries_far_behind_a_snapshot_go(void **state)
 	bench_end(&b);
 }
 
-static void test_a_promise_never_falls(void **state)
+static void test_stored_election_epoch_never_decreases(void **state)
 {
 	struct bench b;
 
@@ -486,7 +486,7 @@ static void test_a_promise_never_falls(void **state)
 	bench_end(&b);
 }
 
-static void test_a_forgetful_log_is_so_until_it_adopts(void **state)
+static void test_log_stays_marked_lost_until_it_adopts_epoch(void **state)
 {
 	struct bench b;
 
@@ -505,7 +505,7 @@ static void test_a_forgetful_log_is_so_until_it_adopts(void **state)
 	bench_end(&b);
 }
 
-static void test_after_a_failure_nothing_succeeds(void **state)
+static void test_log_store_fails_all_writes_after_first_error(void **state)
 {
 	struct bench b;
 	size_t failed;
@@ -541,7 +541,7 @@ static void test_after_a_failure_nothing_succeeds(void **state)
 	bench_end(&b);
 }
 
-static void test_many_wait_at_once(void **state)
+static void test_log_store_completes_many_queued_writes(void **state)
 {
 	struct bench b;
 
@@ -555,7 +555,7 @@ static void test_many_wait_at_once(void **state)
 }
 
 /* As the log does: what has become durable is acked, and brings the next. */
-static void test_an_answer_brings_the_next_write(void **state)
+static void test_log_write_can_be_issued_from_completion_callback(void **state)
 {
 	struct bench b;
 
@@ -578,7 +578,7 @@ static void test_an_answer_brings_the_next_write(void **state)
 }
 
 /* The log never asks for it; if it did, no disk may take it in silence. */
-static void test_a_log_against_its_rules_is_refused(void **state)
+static void test_log_store_rejects_invalid_operations(void **state)
 {
 	const struct step bad[] = {
 		{.promised = 2, .first = 6, .epoch = 2, .n = 2, .len = 5},		/* a gap */
@@ -659,7 +659,7 @@ static void random_run(const struct disk_side *side, uint64_t seed, unsigned *lo
 	bench_end(&b);
 }
 
-static void test_random_runs(void **state)
+static void test_log_store_survives_random_operations_and_crashes(void **state)
 {
 	unsigned n = SIDE(state)->seeds, lost = 0, got_there = 0;
 
@@ -673,12 +673,15 @@ static void test_random_runs(void **state)
 }
 
 #define CASES(side)                                                                                                    \
-	T(test_nothing_is_there_at_first, side), T(test_what_was_answered_is_there, side),                             \
-		T(test_a_tail_is_cut_and_replaced, side), T(test_snapshots_never_go_back, side),                       \
-		T(test_entries_far_behind_a_snapshot_go, side), T(test_a_promise_never_falls, side),                   \
-		T(test_a_forgetful_log_is_so_until_it_adopts, side), T(test_after_a_failure_nothing_succeeds, side),   \
-		T(test_many_wait_at_once, side), T(test_an_answer_brings_the_next_write, side),                        \
-		T(test_a_log_against_its_rules_is_refused, side), T(test_random_runs, side)
+	T(test_new_log_store_is_empty, side), T(test_acknowledged_log_writes_survive_crash, side),                     \
+		T(test_log_tail_is_truncated_and_replaced, side), T(test_log_snapshot_index_never_decreases, side),    \
+		T(test_log_is_compacted_behind_snapshot, side), T(test_stored_election_epoch_never_decreases, side),   \
+		T(test_log_stays_marked_lost_until_it_adopts_epoch, side),                                             \
+		T(test_log_store_fails_all_writes_after_first_error, side),                                            \
+		T(test_log_store_completes_many_queued_writes, side),                                                  \
+		T(test_log_write_can_be_issued_from_completion_callback, side),                                        \
+		T(test_log_store_rejects_invalid_operations, side),                                                    \
+		T(test_log_store_survives_random_operations_and_crashes, side)
 #define T(f, side)                                                                                                     \
 	{                                                                                                              \
 #f " (" #side ")", f, NULL, NULL, (void *)&side                                                        \

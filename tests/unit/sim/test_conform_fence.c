@@ -71,7 +71,7 @@ static void bench_end(struct bench *b)
 	b->side->free(b->device);
 }
 
-static void test_off_before_the_proof(void **state)
+static void test_host_is_off_before_fencing_is_confirmed(void **state)
 {
 	struct bench b;
 
@@ -82,7 +82,7 @@ static void test_off_before_the_proof(void **state)
 	bench_end(&b);
 }
 
-static void test_already_off_is_a_proof(void **state)
+static void test_already_off_host_confirms_fencing(void **state)
 {
 	struct bench b;
 
@@ -93,7 +93,7 @@ static void test_already_off_is_a_proof(void **state)
 	bench_end(&b);
 }
 
-static void test_a_failure_is_no_proof(void **state)
+static void test_device_failure_does_not_confirm_fencing(void **state)
 {
 	struct bench b;
 
@@ -113,7 +113,7 @@ static void test_a_failure_is_no_proof(void **state)
 	bench_end(&b);
 }
 
-static void test_slow_answers_come(void **state)
+static void test_slow_fence_device_still_completes(void **state)
 {
 	struct bench b;
 
@@ -124,7 +124,7 @@ static void test_slow_answers_come(void **state)
 	bench_end(&b);
 }
 
-static void test_a_look_switches_nothing(void **state)
+static void test_fence_status_query_leaves_power_unchanged(void **state)
 {
 	struct bench b;
 
@@ -142,7 +142,7 @@ static void test_a_look_switches_nothing(void **state)
 }
 
 /* What no agent can see: the assumption that docs/internals/proof.md names. */
-static void test_a_liar_is_believed(void **state)
+static void test_false_success_of_fence_device_is_trusted(void **state)
 {
 	struct bench b;
 
@@ -153,7 +153,7 @@ static void test_a_liar_is_believed(void **state)
 	bench_end(&b);
 }
 
-static void test_a_cancelled_run_says_nothing(void **state)
+static void test_cancelled_fencing_reports_no_result(void **state)
 {
 	static const enum fence_side_mood moods[] = {DEVICE_WORKS, DEVICE_SLOW, DEVICE_FAILS, DEVICE_LIES};
 	struct bench b;
@@ -173,7 +173,7 @@ static void test_a_cancelled_run_says_nothing(void **state)
 	}
 }
 
-static void test_one_that_is_begun_after_a_cancel_is_answered_once(void **state)
+static void test_fencing_restarted_after_cancel_reports_once(void **state)
 {
 	struct bench b;
 
@@ -190,7 +190,7 @@ static void test_one_that_is_begun_after_a_cancel_is_answered_once(void **state)
 	bench_end(&b);
 }
 
-static void test_one_run_for_a_host_at_a_time(void **state)
+static void test_one_fence_operation_per_host_at_a_time(void **state)
 {
 	struct bench b;
 
@@ -202,7 +202,7 @@ static void test_one_run_for_a_host_at_a_time(void **state)
 	bench_end(&b);
 }
 
-static void test_without_a_device_it_fails_later(void **state)
+static void test_fencing_without_device_fails_asynchronously(void **state)
 {
 	struct bench b;
 
@@ -216,11 +216,15 @@ static void test_without_a_device_it_fails_later(void **state)
 }
 
 #define CASES(side)                                                                                                    \
-	T(test_off_before_the_proof, side), T(test_already_off_is_a_proof, side), T(test_a_failure_is_no_proof, side), \
-		T(test_slow_answers_come, side), T(test_a_look_switches_nothing, side),                                \
-		T(test_a_liar_is_believed, side), T(test_a_cancelled_run_says_nothing, side),                          \
-		T(test_one_that_is_begun_after_a_cancel_is_answered_once, side),                                       \
-		T(test_one_run_for_a_host_at_a_time, side), T(test_without_a_device_it_fails_later, side)
+	T(test_host_is_off_before_fencing_is_confirmed, side), T(test_already_off_host_confirms_fencing, side),        \
+		T(test_device_failure_does_not_confirm_fencing, side),                                                 \
+		T(test_slow_fence_device_still_completes, side),                                                       \
+		T(test_fence_status_query_leaves_power_unchanged, side),                                               \
+		T(test_false_success_of_fence_device_is_trusted, side),                                                \
+		T(test_cancelled_fencing_reports_no_result, side),                                                     \
+		T(test_fencing_restarted_after_cancel_reports_once, side),                                             \
+		T(test_one_fence_operation_per_host_at_a_time, side),                                                  \
+		T(test_fencing_without_device_fails_asynchronously, side)
 #define T(f, side)                                                                                                     \
 	{                                                                                                              \
 #f " (" #side ")", f, NULL, NULL, (void *)&side                                                        \

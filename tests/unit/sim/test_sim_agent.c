@@ -61,7 +61,7 @@ static void commit_held(void)
 
 /* ---- the plain life of a domain ---- */
 
-static void test_starts_pauses_stops(void **state)
+static void test_sim_agent_starts_pauses_and_stops_domain(void **state)
 {
 	world_new(2, 1);
 	world_domain(1, "host1");
@@ -89,7 +89,7 @@ static void test_starts_pauses_stops(void **state)
 	world_end();
 }
 
-static void test_ends_are_told(void **state)
+static void test_sim_agent_reports_shutdown_and_crash(void **state)
 {
 	world_new(2, 2);
 	world_domain(1, "host1");
@@ -108,7 +108,7 @@ static void test_ends_are_told(void **state)
 	world_end();
 }
 
-static void test_a_start_that_fails_goes_elsewhere(void **state)
+static void test_failed_start_is_retried_on_another_host(void **state)
 {
 	world_new(2, 3);
 	world_domain(1, "host1");
@@ -119,7 +119,7 @@ static void test_a_start_that_fails_goes_elsewhere(void **state)
 	world_end();
 }
 
-static void test_a_qemu_that_hangs_is_killed_by_a_destroy(void **state)
+static void test_qemu_that_hangs_is_killed_by_a_destroy(void **state)
 {
 	world_new(2, 4);
 	world_domain(1, "host1");
@@ -135,7 +135,7 @@ static void test_a_qemu_that_hangs_is_killed_by_a_destroy(void **state)
 
 /* ---- the agent's restart ---- */
 
-static void test_an_agent_restart_touches_nothing(void **state)
+static void test_agent_restart_leaves_domains_running(void **state)
 {
 	uint64_t serial;
 
@@ -165,7 +165,7 @@ static void test_an_agent_restart_touches_nothing(void **state)
 	world_end();
 }
 
-static void test_older_goals_are_refused_after_a_restart_too(void **state)
+static void test_stale_desired_state_is_rejected_after_restart(void **state)
 {
 	Gantry__AgentGoals *old;
 	struct sim_host *h;
@@ -187,7 +187,7 @@ static void test_older_goals_are_refused_after_a_restart_too(void **state)
 
 /* ---- quorum ---- */
 
-static void test_lost_quorum_ends_ha_domains_and_no_others(void **state)
+static void test_quorum_loss_stops_only_ha_domains(void **state)
 {
 	world_new(2, 7);
 	world_domain(1, "host1");
@@ -210,7 +210,7 @@ static void test_lost_quorum_ends_ha_domains_and_no_others(void **state)
 	world_end();
 }
 
-static void test_the_countdown_stands_still_without_a_clusterd(void **state)
+static void test_self_fence_timer_pauses_without_clusterd(void **state)
 {
 	world_new(2, 8);
 	world_domain(1, "host1");
@@ -229,7 +229,7 @@ static void test_the_countdown_stands_still_without_a_clusterd(void **state)
 
 /* ---- migrations ---- */
 
-static void test_a_migration_is_committed(void **state)
+static void test_simulated_migration_completes(void **state)
 {
 	for (uint64_t seed = 1; seed <= 20; seed++) {
 		world_new(2, seed);
@@ -246,7 +246,7 @@ static void test_a_migration_is_committed(void **state)
 	}
 }
 
-static void test_an_abort_at_any_stage_leaves_the_guest_where_it_was(void **state)
+static void test_migration_abort_at_any_stage_keeps_guest_on_source(void **state)
 {
 	bool (*const stages[])(void) = {is_greeting,  is_reserving, is_copying,	  is_handing_over,
 					is_switching, is_verifying, both_complete};
@@ -269,7 +269,7 @@ static void test_an_abort_at_any_stage_leaves_the_guest_where_it_was(void **stat
 	}
 }
 
-static void test_a_paused_guest_migrates_paused(void **state)
+static void test_paused_guest_migrates_paused(void **state)
 {
 	world_new(2, 9);
 	world_domain(1, "host1");
@@ -288,7 +288,7 @@ static void test_a_paused_guest_migrates_paused(void **state)
 }
 
 /* Whoever dies at whichever stage: in the end the guest runs once, or was started again, and nothing is left over. */
-static void test_whoever_dies_in_whichever_stage(void **state)
+static void test_guest_runs_once_after_any_crash_in_any_migration_stage(void **state)
 {
 	bool (*const stages[])(void) = {is_greeting,  is_reserving, is_copying,	  is_handing_over, is_switching,
 					is_verifying, is_held,	    is_committed, is_activating};
@@ -321,7 +321,7 @@ static void test_whoever_dies_in_whichever_stage(void **state)
 	}
 }
 
-static void test_a_source_that_qemu_resumes_is_stopped_again(void **state)
+static void test_migration_source_resumed_by_qemu_is_paused_again(void **state)
 {
 	unsigned seen = 0;
 
@@ -348,7 +348,7 @@ static void fence_and_wait(unsigned target)
 	world_ms(45000);
 }
 
-static void test_fences(void **state)
+static void test_simulated_fence_device_works_fails_or_lies(void **state)
 {
 	struct sim_host *t;
 
@@ -378,7 +378,7 @@ static void test_fences(void **state)
 	world_end();
 }
 
-static void test_a_failover_with_proof(void **state)
+static void test_failover_follows_confirmed_fencing(void **state)
 {
 	world_new(3, 11);
 	world_domain(1, "host1");
@@ -412,7 +412,7 @@ static void declare_dead_without_proof(void)
 	world_ms(5000);
 }
 
-static void test_checkers_see_a_start_without_proof(void **state)
+static void test_checker_detects_restart_without_fencing(void **state)
 {
 	world_new(3, 12);
 	world_domain(1, "host1");
@@ -429,7 +429,7 @@ static void test_checkers_see_a_start_without_proof(void **state)
 	world_end();
 }
 
-static void test_checkers_see_a_commit_to_nothing(void **state)
+static void test_checker_detects_commit_to_incomplete_destination(void **state)
 {
 	world_new(2, 13);
 	world_domain(1, "host1");
@@ -439,7 +439,7 @@ static void test_checkers_see_a_commit_to_nothing(void **state)
 	expect_violation("migration-lost");
 }
 
-static void test_checkers_see_older_goals_obeyed(void **state)
+static void test_checker_detects_obeyed_stale_generation(void **state)
 {
 	Gantry__AgentGoals *old;
 
@@ -452,7 +452,7 @@ static void test_checkers_see_older_goals_obeyed(void **state)
 	expect_violation("stale-generation");
 }
 
-static void test_checkers_see_bad_fences(void **state)
+static void test_checker_detects_needless_fencing_and_fence_storm(void **state)
 {
 	world_new(3, 15);
 	world->s.host[1].healthy_us = 1;
@@ -466,7 +466,7 @@ static void test_checkers_see_bad_fences(void **state)
 	expect_violation("fence-storm");
 }
 
-static void test_checkers_see_a_guest_that_is_missing(void **state)
+static void test_checker_detects_missing_guest(void **state)
 {
 	world_new(2, 17);
 	world_domain(1, "host1");
@@ -476,7 +476,7 @@ static void test_checkers_see_a_guest_that_is_missing(void **state)
 	expect_violation("liveness");
 }
 
-static void test_checkers_see_a_self_fence_that_does_not_come(void **state)
+static void test_checker_detects_missed_self_fence(void **state)
 {
 	world_new(2, 18);
 	world_domain(1, "host1");
@@ -501,7 +501,7 @@ static uint64_t hash_of(uint64_t seed)
 	return hash;
 }
 
-static void test_a_seed_gives_the_same_run(void **state)
+static void test_simulation_is_deterministic_per_seed(void **state)
 {
 	assert_int_equal(hash_of(5), hash_of(5));
 	assert_int_not_equal(hash_of(5), hash_of(6));
@@ -510,28 +510,28 @@ static void test_a_seed_gives_the_same_run(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_starts_pauses_stops),
-		cmocka_unit_test(test_ends_are_told),
-		cmocka_unit_test(test_a_start_that_fails_goes_elsewhere),
-		cmocka_unit_test(test_a_qemu_that_hangs_is_killed_by_a_destroy),
-		cmocka_unit_test(test_an_agent_restart_touches_nothing),
-		cmocka_unit_test(test_older_goals_are_refused_after_a_restart_too),
-		cmocka_unit_test(test_lost_quorum_ends_ha_domains_and_no_others),
-		cmocka_unit_test(test_the_countdown_stands_still_without_a_clusterd),
-		cmocka_unit_test(test_a_migration_is_committed),
-		cmocka_unit_test(test_an_abort_at_any_stage_leaves_the_guest_where_it_was),
-		cmocka_unit_test(test_a_paused_guest_migrates_paused),
-		cmocka_unit_test(test_whoever_dies_in_whichever_stage),
-		cmocka_unit_test(test_a_source_that_qemu_resumes_is_stopped_again),
-		cmocka_unit_test(test_fences),
-		cmocka_unit_test(test_a_failover_with_proof),
-		cmocka_unit_test(test_checkers_see_a_start_without_proof),
-		cmocka_unit_test(test_checkers_see_a_commit_to_nothing),
-		cmocka_unit_test(test_checkers_see_older_goals_obeyed),
-		cmocka_unit_test(test_checkers_see_bad_fences),
-		cmocka_unit_test(test_checkers_see_a_guest_that_is_missing),
-		cmocka_unit_test(test_checkers_see_a_self_fence_that_does_not_come),
-		cmocka_unit_test(test_a_seed_gives_the_same_run),
+		cmocka_unit_test(test_sim_agent_starts_pauses_and_stops_domain),
+		cmocka_unit_test(test_sim_agent_reports_shutdown_and_crash),
+		cmocka_unit_test(test_failed_start_is_retried_on_another_host),
+		cmocka_unit_test(test_qemu_that_hangs_is_killed_by_a_destroy),
+		cmocka_unit_test(test_agent_restart_leaves_domains_running),
+		cmocka_unit_test(test_stale_desired_state_is_rejected_after_restart),
+		cmocka_unit_test(test_quorum_loss_stops_only_ha_domains),
+		cmocka_unit_test(test_self_fence_timer_pauses_without_clusterd),
+		cmocka_unit_test(test_simulated_migration_completes),
+		cmocka_unit_test(test_migration_abort_at_any_stage_keeps_guest_on_source),
+		cmocka_unit_test(test_paused_guest_migrates_paused),
+		cmocka_unit_test(test_guest_runs_once_after_any_crash_in_any_migration_stage),
+		cmocka_unit_test(test_migration_source_resumed_by_qemu_is_paused_again),
+		cmocka_unit_test(test_simulated_fence_device_works_fails_or_lies),
+		cmocka_unit_test(test_failover_follows_confirmed_fencing),
+		cmocka_unit_test(test_checker_detects_restart_without_fencing),
+		cmocka_unit_test(test_checker_detects_commit_to_incomplete_destination),
+		cmocka_unit_test(test_checker_detects_obeyed_stale_generation),
+		cmocka_unit_test(test_checker_detects_needless_fencing_and_fence_storm),
+		cmocka_unit_test(test_checker_detects_missing_guest),
+		cmocka_unit_test(test_checker_detects_missed_self_fence),
+		cmocka_unit_test(test_simulation_is_deterministic_per_seed),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

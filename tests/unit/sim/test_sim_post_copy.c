@@ -56,7 +56,7 @@ static void test_post_copy_waits_for_all_memory(void **state)
 }
 
 /* What can be mended costs the guest nothing; whoever has taken memory with him costs it a restart, and never more. */
-static void test_whoever_dies_in_post_copy(void **state)
+static void test_any_crash_in_post_copy_costs_at_most_one_restart(void **state)
 {
 	for (enum victim v = 0; v < VICTIMS; v++) {
 		bool mended = v == SOURCE_AGENT || v == DESTINATION_AGENT || v == NETWORK || v == STORE;
@@ -77,7 +77,7 @@ static void test_whoever_dies_in_post_copy(void **state)
 	}
 }
 
-static void test_post_copy_and_users(void **state)
+static void test_domain_can_be_stopped_during_post_copy(void **state)
 {
 	for (int destroy = 0; destroy < 2; destroy++) {
 		post_copy_begins(430 + destroy);
@@ -94,7 +94,7 @@ static void test_post_copy_and_users(void **state)
 }
 
 /* Both agents begin anew, and the network is cut meanwhile: all is found again. */
-static void test_post_copy_survives_both_agents(void **state)
+static void test_post_copy_survives_restart_of_both_agents(void **state)
 {
 	uint64_t serial = post_copy_begins_with(540, true);
 
@@ -113,7 +113,7 @@ static void test_post_copy_survives_both_agents(void **state)
 }
 
 /* Nobody can bring it the page: its guest is started again, after a while. */
-static void test_post_copy_with_a_qemu_that_speaks_to_no_new_agent(void **state)
+static void test_post_copy_with_unresponsive_qemu_restarts_guest(void **state)
 {
 	post_copy_begins_with(560, false);
 	strike(DESTINATION_AGENT);
@@ -132,10 +132,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_post_copy_waits_for_all_memory),
-		cmocka_unit_test(test_whoever_dies_in_post_copy),
-		cmocka_unit_test(test_post_copy_and_users),
-		cmocka_unit_test(test_post_copy_survives_both_agents),
-		cmocka_unit_test(test_post_copy_with_a_qemu_that_speaks_to_no_new_agent),
+		cmocka_unit_test(test_any_crash_in_post_copy_costs_at_most_one_restart),
+		cmocka_unit_test(test_domain_can_be_stopped_during_post_copy),
+		cmocka_unit_test(test_post_copy_survives_restart_of_both_agents),
+		cmocka_unit_test(test_post_copy_with_unresponsive_qemu_restarts_guest),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

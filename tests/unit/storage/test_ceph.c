@@ -64,7 +64,7 @@ static int close_pool(void **state)
 	return pool_fs_forget(&pool, &err);
 }
 
-static void test_records(void **state)
+static void test_ceph_metadata_records_support_file_operations(void **state)
 {
 	struct buf b = {0};
 	char **names;
@@ -99,7 +99,7 @@ static void test_records(void **state)
 }
 
 /* More records than one answer has. */
-static void test_a_folder_with_many_records(void **state)
+static void test_large_ceph_directory_is_listed_completely(void **state)
 {
 	enum { MANY = 150 }; /* the lab's Ceph answers with 100 */
 	char name[32], **names;
@@ -120,7 +120,7 @@ static void test_a_folder_with_many_records(void **state)
 	OK(pool_fs_rmdir(fs, "many", &err));
 }
 
-static void test_a_file_that_qemu_opens(void **state)
+static void test_uefi_variable_file_is_stored_in_ceph(void **state)
 {
 	static char data[540672];
 	struct buf b = {0};
@@ -137,7 +137,7 @@ static void test_a_file_that_qemu_opens(void **state)
 	assert_int_equal(pool_fs_exists(fs, "a.uefi", NULL, &err), -ENOENT);
 }
 
-static void test_a_large_file(void **state)
+static void test_large_file_is_streamed_to_and_from_ceph(void **state)
 {
 	enum { PART = 1000000, PARTS = 20 };
 	char *data = malloc(PART), *got = malloc(PART);
@@ -167,7 +167,7 @@ static void test_a_large_file(void **state)
 	free(got);
 }
 
-static void test_a_clone_and_what_it_stands_on(void **state)
+static void test_rbd_clone_reads_from_its_parent(void **state)
 {
 	const struct volume_ops *volumes = fs->driver->volumes;
 	uint64_t task = 0;
@@ -199,7 +199,7 @@ static struct volume_lock lock_of(struct lease_id *id, const char *host, uint64_
 }
 
 /* A client of hostA writes. Once hostA is proven dead and hostB has the lease, Ceph refuses the client. */
-static void test_a_dead_hosts_client_is_refused(void **state)
+static void test_ceph_rejects_client_of_fenced_host(void **state)
 {
 	const struct lease_break brk = {.host = "hostA", .generation = 1, .proof = "off"};
 	const struct volume_locks *locks = fs->driver->locks;
@@ -246,12 +246,12 @@ static void test_a_dead_hosts_client_is_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_records),
-		cmocka_unit_test(test_a_folder_with_many_records),
-		cmocka_unit_test(test_a_file_that_qemu_opens),
-		cmocka_unit_test(test_a_large_file),
-		cmocka_unit_test(test_a_clone_and_what_it_stands_on),
-		cmocka_unit_test(test_a_dead_hosts_client_is_refused),
+		cmocka_unit_test(test_ceph_metadata_records_support_file_operations),
+		cmocka_unit_test(test_large_ceph_directory_is_listed_completely),
+		cmocka_unit_test(test_uefi_variable_file_is_stored_in_ceph),
+		cmocka_unit_test(test_large_file_is_streamed_to_and_from_ceph),
+		cmocka_unit_test(test_rbd_clone_reads_from_its_parent),
+		cmocka_unit_test(test_ceph_rejects_client_of_fenced_host),
 	};
 
 	if (!getenv("GANTRY_TEST_CEPH"))

@@ -43,7 +43,7 @@ static bool nearly_full(const struct ceph_room *room)
 	return pool_nearly_full(&report, false);
 }
 
-static void test_other_pools_on_the_same_disks_count(void **state)
+static void test_ceph_capacity_accounts_for_other_pools(void **state)
 {
 	struct ceph_room room = room_of(df_of(3000, 1500, 10, 500, 0), json_object());
 
@@ -62,7 +62,7 @@ static struct ceph_room half_full_with(const char *check, const char *message)
 		       json_pack("{s:{s:{s:{s:s}}}}", "checks", check, "summary", "message", message));
 }
 
-static void test_the_quota_of_another_pool_is_no_limit(void **state)
+static void test_ceph_quota_of_other_pool_is_ignored(void **state)
 {
 	struct ceph_room room = half_full_with("POOL_FULL", "1 pool(s) full");
 
@@ -70,7 +70,7 @@ static void test_the_quota_of_another_pool_is_no_limit(void **state)
 	assert_false(nearly_full(&room));
 }
 
-static void test_one_full_disk_is_enough(void **state)
+static void test_one_full_osd_marks_pool_full(void **state)
 {
 	struct ceph_room room = half_full_with("OSD_NEARFULL", "1 nearfull osd(s)");
 
@@ -81,7 +81,7 @@ static void test_one_full_disk_is_enough(void **state)
 	assert_string_equal(room.warning, "Ceph is full (1 full osd(s))");
 }
 
-static void test_a_quota_is_a_limit(void **state)
+static void test_ceph_quota_limits_pool_capacity(void **state)
 {
 	struct ceph_room room = room_of(df_of(3000, 1500, 95, 500, 100), json_object());
 
@@ -92,7 +92,7 @@ static void test_a_quota_is_a_limit(void **state)
 	assert_true(nearly_full(&room));
 }
 
-static void test_a_full_pool_has_a_size(void **state)
+static void test_full_ceph_pool_still_reports_size(void **state)
 {
 	struct ceph_room room = room_of(df_of(3000, 0, 900, 0, 0), json_object());
 
@@ -100,7 +100,7 @@ static void test_a_full_pool_has_a_size(void **state)
 	assert_true(nearly_full(&room));
 }
 
-static void test_without_a_manager_nobody_counts(void **state)
+static void test_ceph_capacity_is_unknown_without_mgr(void **state)
 {
 	struct ceph_room room = room_of(df_of(0, 0, 0, 0, 0), json_object());
 
@@ -114,12 +114,12 @@ static void test_without_a_manager_nobody_counts(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_other_pools_on_the_same_disks_count),
-		cmocka_unit_test(test_one_full_disk_is_enough),
-		cmocka_unit_test(test_the_quota_of_another_pool_is_no_limit),
-		cmocka_unit_test(test_a_quota_is_a_limit),
-		cmocka_unit_test(test_a_full_pool_has_a_size),
-		cmocka_unit_test(test_without_a_manager_nobody_counts),
+		cmocka_unit_test(test_ceph_capacity_accounts_for_other_pools),
+		cmocka_unit_test(test_one_full_osd_marks_pool_full),
+		cmocka_unit_test(test_ceph_quota_of_other_pool_is_ignored),
+		cmocka_unit_test(test_ceph_quota_limits_pool_capacity),
+		cmocka_unit_test(test_full_ceph_pool_still_reports_size),
+		cmocka_unit_test(test_ceph_capacity_is_unknown_without_mgr),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

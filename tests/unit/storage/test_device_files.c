@@ -206,7 +206,7 @@ static int remove_folder(void **state)
 	return 0;
 }
 
-static void test_a_small_file_is_as_long_as_it_was_written(void **state)
+static void test_small_file_on_block_device_keeps_its_length(void **state)
 {
 	struct pool_fs *fs = open_pool();
 	struct buf b = {0};
@@ -219,7 +219,7 @@ static void test_a_small_file_is_as_long_as_it_was_written(void **state)
 	pool_fs_close(fs);
 }
 
-static void test_a_firmware_store_is_read_with_its_tpm(void **state)
+static void test_firmware_store_is_read_with_its_tpm(void **state)
 {
 	struct pool_fs *fs = open_pool();
 	char *vars = mem_alloc(FIRMWARE_VARS_BYTES), *path = path_of("vm.uefi");
@@ -241,7 +241,7 @@ static void test_a_firmware_store_is_read_with_its_tpm(void **state)
 	pool_fs_close(fs);
 }
 
-static void test_a_stream_makes_its_device_grow(void **state)
+static void test_streamed_write_extends_block_device(void **state)
 {
 	char *data = malloc(PART), *got = malloc(PART * PARTS + 1);
 	struct pool_fs *fs = open_pool();
@@ -271,7 +271,7 @@ static void test_a_stream_makes_its_device_grow(void **state)
 	pool_fs_close(fs);
 }
 
-static void test_what_was_never_synced_is_no_file(void **state)
+static void test_unsynced_file_on_block_device_is_not_readable(void **state)
 {
 	struct pool_fs *fs = open_pool();
 	struct pool_stream *s;
@@ -327,7 +327,7 @@ static int of_task(volume_verb op, uint64_t task, bool give_up)
 }
 
 /* Its maker died before he could say so: the same task finds it done, on whichever host, and no other one takes it. */
-static void test_a_volume_that_was_made_and_not_told_of_is_no_stranger(void **state)
+static void test_retried_create_recognizes_its_finished_device(void **state)
 {
 	assert_int_equal(of_task(volume_create, 35, false), 0);
 	assert_int_equal(released, 0);
@@ -339,7 +339,7 @@ static void test_a_volume_that_was_made_and_not_told_of_is_no_stranger(void **st
 }
 
 /* Its maker's host died, and nobody goes on with it: what that task had named goes, and nothing else. */
-static void test_what_a_dead_maker_had_named_is_deleted(void **state)
+static void test_device_of_abandoned_create_is_deleted(void **state)
 {
 	Gantry__Volume half = qcow2("web1", 1 << 20);
 
@@ -353,7 +353,7 @@ static void test_what_a_dead_maker_had_named_is_deleted(void **state)
 	assert_int_equal(set_size("web1.qcow2", 5, 0), -ENOENT);
 }
 
-static void test_a_volume_is_given_up_unless_it_was_made(void **state)
+static void test_cancel_discards_only_unfinished_volume(void **state)
 {
 	assert_int_equal(set_size("web1.qcow2.copy", 5, O_CREAT), 0);
 	assert_int_equal(of_task(volume_create, 35, true), -ECANCELED);
@@ -362,7 +362,7 @@ static void test_a_volume_is_given_up_unless_it_was_made(void **state)
 	assert_int_equal(of_task(volume_create, 35, true), 0);
 }
 
-static void test_a_volume_stands_on_another(void **state)
+static void test_linked_clone_on_block_device_has_backing_file(void **state)
 {
 	Gantry__Volume linked = qcow2("web1", 2 << 20), copy = qcow2("web2", 3 << 20);
 	char *base = path_of("base.raw"), *path = path_of("web1.qcow2"), *copied = path_of("web2.qcow2"), *below;
@@ -396,7 +396,7 @@ static void test_a_volume_stands_on_another(void **state)
 }
 
 /* Its host died, and the domain was undefined: nobody will ever release the lease, which lies on that host. */
-static void test_a_volume_of_a_hosts_own_group_outlives_its_domain(void **state)
+static void test_local_lvm_volume_is_usable_after_its_domain_is_undefined(void **state)
 {
 	const struct lease_id id = {
 		.volume = "web1", .host = "hostA", .domain_uuid = "d-1", .domain_name = "web1", .generation = 3};
@@ -416,7 +416,7 @@ static void test_a_volume_of_a_hosts_own_group_outlives_its_domain(void **state)
 }
 
 /* Its domain was just stopped there: the agent tries again. */
-static void test_an_export_waits_for_the_host_that_deactivates_the_volume(void **state)
+static void test_export_waits_for_the_host_that_deactivates_the_volume(void **state)
 {
 	Gantry__ImageFile file = GANTRY__IMAGE_FILE__INIT;
 	Gantry__Volume volume = qcow2("web1", 1 << 20);
@@ -431,7 +431,7 @@ static void test_an_export_waits_for_the_host_that_deactivates_the_volume(void *
 }
 
 /* A guest that writes beyond the old end of its image must not lose that to zeros. */
-static void test_a_name_does_not_make_an_image_a_raw_one(void **state)
+static void test_volume_format_is_taken_from_last_file_extension(void **state)
 {
 	assert_true(volume_file_is("web1.raw", "raw"));
 	assert_true(volume_file_is("web1.raw.copy", "raw"));
@@ -445,17 +445,17 @@ static void test_a_name_does_not_make_an_image_a_raw_one(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_FOLDER(test_a_small_file_is_as_long_as_it_was_written),
-		WITH_FOLDER(test_a_firmware_store_is_read_with_its_tpm),
-		WITH_FOLDER(test_a_stream_makes_its_device_grow),
-		WITH_FOLDER(test_what_was_never_synced_is_no_file),
-		WITH_FOLDER(test_a_volume_that_was_made_and_not_told_of_is_no_stranger),
-		WITH_FOLDER(test_what_a_dead_maker_had_named_is_deleted),
-		WITH_FOLDER(test_a_volume_is_given_up_unless_it_was_made),
-		WITH_FOLDER(test_a_volume_stands_on_another),
-		WITH_FOLDER(test_a_volume_of_a_hosts_own_group_outlives_its_domain),
-		cmocka_unit_test(test_an_export_waits_for_the_host_that_deactivates_the_volume),
-		cmocka_unit_test(test_a_name_does_not_make_an_image_a_raw_one),
+		WITH_FOLDER(test_small_file_on_block_device_keeps_its_length),
+		WITH_FOLDER(test_firmware_store_is_read_with_its_tpm),
+		WITH_FOLDER(test_streamed_write_extends_block_device),
+		WITH_FOLDER(test_unsynced_file_on_block_device_is_not_readable),
+		WITH_FOLDER(test_retried_create_recognizes_its_finished_device),
+		WITH_FOLDER(test_device_of_abandoned_create_is_deleted),
+		WITH_FOLDER(test_cancel_discards_only_unfinished_volume),
+		WITH_FOLDER(test_linked_clone_on_block_device_has_backing_file),
+		WITH_FOLDER(test_local_lvm_volume_is_usable_after_its_domain_is_undefined),
+		cmocka_unit_test(test_export_waits_for_the_host_that_deactivates_the_volume),
+		cmocka_unit_test(test_volume_format_is_taken_from_last_file_extension),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -39,21 +39,21 @@ static void expect(const char *target, const char *script, const char *output)
 	assert_string_equal(said, output);
 }
 
-static void test_it_reads_the_image_and_writes_the_volume(void **state)
+static void test_sandbox_can_read_image_and_write_volume(void **state)
 {
 	expect(volume, "cat " SANDBOX_IMAGE " > $0", "");
 	expect(volume, "cat $0", "a disk");
 	expect(NFS_VOLUME, "cat " SANDBOX_IMAGE, "a disk");
 }
 
-static void test_it_sees_nothing_else_of_the_host(void **state)
+static void test_sandbox_hides_host_file_system(void **state)
 {
 	expect(NULL, "for f in $0 $1 /etc/passwd /run /var /sys /proc/9; do [ ! -e $f ] || echo $f; done", "");
 	expect(NULL, "for f in / /usr /proc/sys/vm/swappiness; do [ ! -w $f ] || echo $f; done", "");
 	expect(volume, "tail -n +2 /proc/net/route; ulimit -d", "4194304\n");
 }
 
-static void test_it_lacks_the_powers_of_root(void **state)
+static void test_sandbox_drops_root_capabilities(void **state)
 {
 	if (geteuid() != 0)
 		skip();
@@ -63,9 +63,9 @@ static void test_it_lacks_the_powers_of_root(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_it_reads_the_image_and_writes_the_volume),
-		cmocka_unit_test(test_it_sees_nothing_else_of_the_host),
-		cmocka_unit_test(test_it_lacks_the_powers_of_root),
+		cmocka_unit_test(test_sandbox_can_read_image_and_write_volume),
+		cmocka_unit_test(test_sandbox_hides_host_file_system),
+		cmocka_unit_test(test_sandbox_drops_root_capabilities),
 	};
 	int failed = write(mkstemp(image), "a disk", 6) != 6 || mkstemp(volume) < 0 ||
 		     cmocka_run_group_tests(tests, NULL, NULL);

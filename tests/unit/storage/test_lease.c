@@ -129,7 +129,7 @@ static void tear_records(void)
 	pool_fs_free_list(names, n);
 }
 
-static void test_refusal_names_holder_domain_and_generation(void **state)
+static void test_lease_conflict_names_holder_domain_and_generation(void **state)
 {
 	assert_int_equal(take("hostA", 3), 0);
 	assert_described("held by hostA for domain web1 (generation 3)");
@@ -152,7 +152,7 @@ static void test_released_lease_is_free_for_the_next_generation(void **state)
 	assert_non_null(strstr(err.text, "hostB has generation 2"));
 }
 
-static void test_taking_what_we_have_is_no_change(void **state)
+static void test_reacquiring_own_lease_is_idempotent(void **state)
 {
 	assert_int_equal(take("hostA", 1), 0);
 	for (int i = 0; i < 20; i++)
@@ -164,14 +164,14 @@ static void test_taking_what_we_have_is_no_change(void **state)
 	assert_int_equal(take("hostB", 2), 0);
 }
 
-static void test_the_lease_of_a_domain_that_is_no_more_is_void(void **state)
+static void test_lease_of_deleted_domain_is_void(void **state)
 {
 	assert_int_equal(take("hostA", 1), 0);
 	assert_int_equal(lease_void(fs, "disk", "d-1", 1, &err), 0);
 	assert_int_equal(renew("hostA", 1), -ESTALE);
 }
 
-static void test_hand_over_is_for_one_host_and_generation(void **state)
+static void test_lease_handover_is_for_one_host_and_generation(void **state)
 {
 	assert_int_equal(take("hostA", 1), 0);
 	assert_int_equal(hand_over("hostA", 1, "hostB", 2), 0);
@@ -185,7 +185,7 @@ static void test_hand_over_is_for_one_host_and_generation(void **state)
 	assert_int_equal(hand_over("hostA", 1, "hostC", 3), -ESTALE);
 }
 
-static void test_hand_over_is_undone_by_taking_back(void **state)
+static void test_lease_handover_can_be_reverted(void **state)
 {
 	assert_int_equal(take("hostA", 1), 0);
 	assert_int_equal(hand_over("hostA", 1, "hostB", 2), 0);
@@ -197,7 +197,7 @@ static void test_hand_over_is_undone_by_taking_back(void **state)
 	assert_int_equal(take("hostC", 2), 0);
 }
 
-static void test_only_what_was_proven_is_broken(void **state)
+static void test_only_lease_of_fenced_host_is_broken(void **state)
 {
 	assert_int_equal(take("hostA", 5), 0);
 	assert_int_equal(take_breaking("hostB", 6, "hostC", 5), -EBUSY);
@@ -208,7 +208,7 @@ static void test_only_what_was_proven_is_broken(void **state)
 }
 
 /* hostB died before it held: who breaks hostB may also pass hostA, whom hostB was allowed to break. */
-static void test_proof_given_to_an_earlier_taker_counts(void **state)
+static void test_lease_breaker_inherits_earlier_fence_confirmation(void **state)
 {
 	assert_int_equal(take("hostA", 1), 0);
 	put("hostX", 9, 7, LEASE_CLAIM); /* makes the next taking fail after its claim */
@@ -217,7 +217,7 @@ static void test_proof_given_to_an_earlier_taker_counts(void **state)
 	assert_int_equal(take("hostB", 2), 0);
 }
 
-static void test_handed_to_one_who_was_proven_dead(void **state)
+static void test_lease_handed_to_fenced_host_can_be_broken(void **state)
 {
 	assert_int_equal(take("hostA", 1), 0);
 	assert_int_equal(hand_over("hostA", 1, "hostB", 2), 0);
@@ -227,7 +227,7 @@ static void test_handed_to_one_who_was_proven_dead(void **state)
 }
 
 /* A claim that is given up says nothing about those before it. */
-static void test_released_claim_does_not_settle_the_holder(void **state)
+static void test_withdrawn_claim_does_not_release_lease_of_holder(void **state)
 {
 	assert_int_equal(take("hostA", 1), 0);
 	put("hostB", 2, 7, LEASE_CLAIM);
@@ -237,7 +237,7 @@ static void test_released_claim_does_not_settle_the_holder(void **state)
 	assert_int_equal(renew("hostA", 1), 0);
 }
 
-static void test_leftovers_of_settled_generations_are_passed(void **state)
+static void test_obsolete_lease_records_are_ignored(void **state)
 {
 	put("hostA", 1, 7, LEASE_HELD);
 	put("hostB", 2, 7, LEASE_HELD);
@@ -248,7 +248,7 @@ static void test_leftovers_of_settled_generations_are_passed(void **state)
 	assert_int_equal(count_records(), 1);
 }
 
-static void test_torn_record_counts_as_held(void **state)
+static void test_torn_lease_record_counts_as_held(void **state)
 {
 	assert_int_equal(take("hostA", 1), 0);
 	tear_records();
@@ -259,7 +259,7 @@ static void test_torn_record_counts_as_held(void **state)
 	assert_int_equal(take_breaking("hostB", 2, "hostA", 1), 0);
 }
 
-static void test_torn_record_is_healed_by_taking_again(void **state)
+static void test_torn_lease_record_is_repaired_by_reacquire(void **state)
 {
 	assert_int_equal(take("hostA", 1), 0);
 	tear_records();
@@ -269,7 +269,7 @@ static void test_torn_record_is_healed_by_taking_again(void **state)
 	assert_int_equal(take("hostB", 2), 0);
 }
 
-static void test_generations_of_another_domain_are_not_compared(void **state)
+static void test_lease_generations_are_compared_only_within_domain(void **state)
 {
 	struct lease_id other = {
 		.volume = "disk", .host = "hostB", .domain_uuid = "d-2", .domain_name = "db1", .generation = 1};
@@ -287,7 +287,7 @@ static void test_generations_of_another_domain_are_not_compared(void **state)
 	assert_int_equal(take("hostA", 8), 0);
 }
 
-static void test_retries_do_not_fill_the_folder(void **state)
+static void test_lease_retries_do_not_accumulate_records(void **state)
 {
 	assert_int_equal(take("hostA", 1), 0);
 	for (int i = 0; i < 50; i++)
@@ -295,7 +295,7 @@ static void test_retries_do_not_fill_the_folder(void **state)
 	assert_true(count_records() <= 3);
 }
 
-static void test_clock_that_went_back_does_not_matter(void **state)
+static void test_lease_tolerates_clock_going_backwards(void **state)
 {
 	put("hostA", 1, UINT64_MAX / 2, LEASE_HANDED);
 	assert_int_equal(take("hostA", 1), 0);
@@ -303,7 +303,7 @@ static void test_clock_that_went_back_does_not_matter(void **state)
 	assert_int_equal(take("hostB", 2), -EBUSY);
 }
 
-static void test_records_go_with_the_volume(void **state)
+static void test_lease_records_are_deleted_with_volume(void **state)
 {
 	assert_int_equal(lease_remove_all(fs, "disk", NULL, &err), 0);
 	assert_int_equal(take("hostA", 1), 0);
@@ -316,7 +316,7 @@ static void test_records_go_with_the_volume(void **state)
 	assert_int_equal(take("hostB", 1), 0);
 }
 
-static void test_bad_names_are_refused(void **state)
+static void test_lease_rejects_invalid_names(void **state)
 {
 	struct lease_id id = {.volume = "../x", .host = "hostA", .domain_uuid = "d-1", .generation = 1};
 
@@ -326,7 +326,7 @@ static void test_bad_names_are_refused(void **state)
 	assert_int_equal(take("hostA", 0), -EINVAL);
 }
 
-static void test_record_survives_its_way_through_the_file(void **state)
+static void test_lease_record_round_trips(void **state)
 {
 	struct lease_record r = {.state = LEASE_HANDED,
 				 .next = {"hostB", UINT64_MAX},
@@ -357,7 +357,7 @@ static void test_record_survives_its_way_through_the_file(void **state)
 	assert_false(got.readable);
 }
 
-static void test_names_of_records(void **state)
+static void test_lease_file_names_are_parsed_strictly(void **state)
 {
 	static const char *const bad[] = {"lease.1.2.u",
 					  "lease.01.2.u.h",
@@ -387,26 +387,26 @@ static void test_names_of_records(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_POOL(test_refusal_names_holder_domain_and_generation),
+		WITH_POOL(test_lease_conflict_names_holder_domain_and_generation),
 		WITH_POOL(test_released_lease_is_free_for_the_next_generation),
-		WITH_POOL(test_taking_what_we_have_is_no_change),
-		WITH_POOL(test_the_lease_of_a_domain_that_is_no_more_is_void),
-		WITH_POOL(test_hand_over_is_for_one_host_and_generation),
-		WITH_POOL(test_hand_over_is_undone_by_taking_back),
-		WITH_POOL(test_only_what_was_proven_is_broken),
-		WITH_POOL(test_proof_given_to_an_earlier_taker_counts),
-		WITH_POOL(test_handed_to_one_who_was_proven_dead),
-		WITH_POOL(test_released_claim_does_not_settle_the_holder),
-		WITH_POOL(test_leftovers_of_settled_generations_are_passed),
-		WITH_POOL(test_torn_record_counts_as_held),
-		WITH_POOL(test_torn_record_is_healed_by_taking_again),
-		WITH_POOL(test_generations_of_another_domain_are_not_compared),
-		WITH_POOL(test_retries_do_not_fill_the_folder),
-		WITH_POOL(test_clock_that_went_back_does_not_matter),
-		WITH_POOL(test_records_go_with_the_volume),
-		WITH_POOL(test_bad_names_are_refused),
-		cmocka_unit_test(test_record_survives_its_way_through_the_file),
-		cmocka_unit_test(test_names_of_records),
+		WITH_POOL(test_reacquiring_own_lease_is_idempotent),
+		WITH_POOL(test_lease_of_deleted_domain_is_void),
+		WITH_POOL(test_lease_handover_is_for_one_host_and_generation),
+		WITH_POOL(test_lease_handover_can_be_reverted),
+		WITH_POOL(test_only_lease_of_fenced_host_is_broken),
+		WITH_POOL(test_lease_breaker_inherits_earlier_fence_confirmation),
+		WITH_POOL(test_lease_handed_to_fenced_host_can_be_broken),
+		WITH_POOL(test_withdrawn_claim_does_not_release_lease_of_holder),
+		WITH_POOL(test_obsolete_lease_records_are_ignored),
+		WITH_POOL(test_torn_lease_record_counts_as_held),
+		WITH_POOL(test_torn_lease_record_is_repaired_by_reacquire),
+		WITH_POOL(test_lease_generations_are_compared_only_within_domain),
+		WITH_POOL(test_lease_retries_do_not_accumulate_records),
+		WITH_POOL(test_lease_tolerates_clock_going_backwards),
+		WITH_POOL(test_lease_records_are_deleted_with_volume),
+		WITH_POOL(test_lease_rejects_invalid_names),
+		cmocka_unit_test(test_lease_record_round_trips),
+		cmocka_unit_test(test_lease_file_names_are_parsed_strictly),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -116,7 +116,7 @@ static void prepare_contest(struct world *w)
 	world_add(w, "hostB", take_2);
 }
 
-static void test_two_generations_at_once(void **state)
+static void test_lease_is_exclusive_between_racing_generations(void **state)
 {
 	struct totals t = run_all_orders(prepare_contest);
 
@@ -131,7 +131,7 @@ static void prepare_same_generation(struct world *w)
 	world_add(w, "hostB", take_2);
 }
 
-static void test_one_generation_on_two_hosts(void **state)
+static void test_lease_is_exclusive_between_hosts_of_same_generation(void **state)
 {
 	struct totals t = run_all_orders(prepare_same_generation);
 
@@ -158,7 +158,7 @@ static void prepare_abort_race(struct world *w)
 	w->holders = 1;
 }
 
-static void test_hand_over_taken_back_against_taken(void **state)
+static void test_lease_is_exclusive_when_handover_races_with_revert(void **state)
 {
 	struct totals t = run_all_orders(prepare_abort_race);
 
@@ -195,7 +195,7 @@ static void prepare_stale_owner(struct world *w)
 	world_add(w, "hostB", take_2_by_proof);
 }
 
-static void test_stale_owner_is_told_once_it_was_overtaken(void **state)
+static void test_stale_owner_detects_lost_lease(void **state)
 {
 	struct totals t = run_all_orders(prepare_stale_owner);
 
@@ -344,7 +344,7 @@ static void run_seed(uint64_t seed, struct totals *t)
 	world_free(w);
 }
 
-static void test_three_hosts_with_faults(void **state)
+static void test_lease_is_exclusive_among_three_hosts_with_faults(void **state)
 {
 	const char *one = getenv("GANTRY_SEED"), *many = getenv("GANTRY_SEEDS");
 	uint64_t seeds = many ? strtoull(many, NULL, 10) : 2000;
@@ -364,11 +364,11 @@ static void test_three_hosts_with_faults(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_two_generations_at_once),
-		cmocka_unit_test(test_one_generation_on_two_hosts),
-		cmocka_unit_test(test_hand_over_taken_back_against_taken),
-		cmocka_unit_test(test_stale_owner_is_told_once_it_was_overtaken),
-		cmocka_unit_test(test_three_hosts_with_faults),
+		cmocka_unit_test(test_lease_is_exclusive_between_racing_generations),
+		cmocka_unit_test(test_lease_is_exclusive_between_hosts_of_same_generation),
+		cmocka_unit_test(test_lease_is_exclusive_when_handover_races_with_revert),
+		cmocka_unit_test(test_stale_owner_detects_lost_lease),
+		cmocka_unit_test(test_lease_is_exclusive_among_three_hosts_with_faults),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

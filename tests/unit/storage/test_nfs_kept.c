@@ -14,7 +14,7 @@ static struct nfsfh *handle(uintptr_t n)
 	return (struct nfsfh *)(n * 16); /* never looked into */
 }
 
-static void test_files_are_found_by_path_and_taken_once(void **state)
+static void test_nfs_handle_cache_returns_each_file_once_by_path(void **state)
 {
 	struct nfs_kept k = {0};
 
@@ -28,7 +28,7 @@ static void test_files_are_found_by_path_and_taken_once(void **state)
 	assert_null(nfs_kept_take(&k, NULL));
 }
 
-static void test_the_one_that_was_not_used_for_longest_makes_way(void **state)
+static void test_nfs_handle_cache_evicts_least_recently_used(void **state)
 {
 	struct nfs_kept k = {0};
 	char path[16];
@@ -47,8 +47,8 @@ static void test_the_one_that_was_not_used_for_longest_makes_way(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_files_are_found_by_path_and_taken_once),
-		cmocka_unit_test(test_the_one_that_was_not_used_for_longest_makes_way),
+		cmocka_unit_test(test_nfs_handle_cache_returns_each_file_once_by_path),
+		cmocka_unit_test(test_nfs_handle_cache_evicts_least_recently_used),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -319,7 +319,7 @@ static struct pool_fs *opened(const Gantry__Pool *pool)
 	return fs;
 }
 
-static void test_folder_does_all(void **state)
+static void test_directory_pool_supports_all_file_operations(void **state)
 {
 	Gantry__Pool pool = dir_pool();
 
@@ -334,7 +334,7 @@ static struct pool_fs *in_memory(struct mem_files *files)
 	return &p->fs;
 }
 
-static void test_memory_does_all(void **state)
+static void test_in_memory_pool_supports_all_file_operations(void **state)
 {
 	struct mem_files files = {0};
 
@@ -342,7 +342,7 @@ static void test_memory_does_all(void **state)
 	mem_files_clear(&files);
 }
 
-static void test_nfs_does_all(void **state)
+static void test_nfs_pool_supports_all_file_operations(void **state)
 {
 	const char *target = getenv("GANTRY_TEST_NFS");
 	Gantry__Pool pool = nfs_pool(target);
@@ -355,7 +355,7 @@ static void test_nfs_does_all(void **state)
 }
 
 /* GANTRY_TEST_NFS_RESTART=SECONDS: somebody else stops and starts the server meanwhile (docs/internals/storage.md). */
-static void test_nfs_server_that_restarts_only_delays(void **state)
+static void test_nfs_server_restart_only_delays_io(void **state)
 {
 	const char *target = getenv("GANTRY_TEST_NFS"), *seconds = getenv("GANTRY_TEST_NFS_RESTART");
 	Gantry__Pool pool = nfs_pool(target);
@@ -391,7 +391,7 @@ static void loopback_up(void)
 }
 
 /* A server that takes the connection and says nothing, and one that is not there at all. */
-static void test_dead_server_is_given_up(void **state)
+static void test_dead_nfs_server_times_out(void **state)
 {
 	struct sockaddr_in at = {
 		.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK), .sin_port = htons(111)};
@@ -418,7 +418,7 @@ static void test_dead_server_is_given_up(void **state)
 	}
 }
 
-static void test_targets_are_checked(void **state)
+static void test_pool_open_rejects_invalid_targets(void **state)
 {
 	static const char *const bad[] = {
 		"", "nfs://", "nfs://host", "nfs://host/", "nfs:///pool", "http://host/pool", "nfs://host/p?uid=0"};
@@ -437,7 +437,7 @@ static void test_targets_are_checked(void **state)
 	}
 }
 
-static void test_link_out_of_the_pool_is_not_followed(void **state)
+static void test_symlink_out_of_pool_is_not_followed(void **state)
 {
 	Gantry__Pool pool = dir_pool();
 	struct pool_fs *fs;
@@ -454,7 +454,7 @@ static void test_link_out_of_the_pool_is_not_followed(void **state)
 	pool_fs_close(fs);
 }
 
-static void test_folder_that_was_mounted_over_is_noticed(void **state)
+static void test_replaced_pool_directory_is_detected(void **state)
 {
 	Gantry__Pool pool = dir_pool();
 	struct pool_fs *fs;
@@ -475,14 +475,14 @@ static void test_folder_that_was_mounted_over_is_noticed(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_FOLDER(test_folder_does_all),
-		cmocka_unit_test(test_memory_does_all),
-		cmocka_unit_test(test_nfs_does_all),
-		cmocka_unit_test(test_nfs_server_that_restarts_only_delays),
-		WITH_FOLDER(test_targets_are_checked),
-		WITH_FOLDER(test_link_out_of_the_pool_is_not_followed),
-		WITH_FOLDER(test_folder_that_was_mounted_over_is_noticed),
-		cmocka_unit_test(test_dead_server_is_given_up), /* last: it leaves the network namespace */
+		WITH_FOLDER(test_directory_pool_supports_all_file_operations),
+		cmocka_unit_test(test_in_memory_pool_supports_all_file_operations),
+		cmocka_unit_test(test_nfs_pool_supports_all_file_operations),
+		cmocka_unit_test(test_nfs_server_restart_only_delays_io),
+		WITH_FOLDER(test_pool_open_rejects_invalid_targets),
+		WITH_FOLDER(test_symlink_out_of_pool_is_not_followed),
+		WITH_FOLDER(test_replaced_pool_directory_is_detected),
+		cmocka_unit_test(test_dead_nfs_server_times_out), /* last: it leaves the network namespace */
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -94,7 +94,7 @@ static unsigned names_in(const char *path)
 	return n;
 }
 
-static void test_an_empty_mount_point_is_not_the_pool(void **state)
+static void test_empty_mount_point_is_not_mistaken_for_pool(void **state)
 {
 	char aside[100];
 	struct pool_fs *fs = NULL;
@@ -141,7 +141,7 @@ static const char *mark_seen_by(struct storage *host)
 }
 
 /* Of a cluster that is older than marks: hostB looks into an empty mount point. */
-static void test_an_old_pool_is_marked_by_a_host_that_finds_its_volume(void **state)
+static void test_unmarked_pool_is_marked_only_by_host_that_sees_its_volume(void **state)
 {
 	Gantry__Pool *here = pools[0], *there = pb_clone(pools[0]);
 
@@ -201,8 +201,9 @@ static void test_two_clusters_on_one_export_notice_each_other(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(test_an_empty_mount_point_is_not_the_pool, setup_shared, teardown),
-		cmocka_unit_test_setup_teardown(test_an_old_pool_is_marked_by_a_host_that_finds_its_volume,
+		cmocka_unit_test_setup_teardown(test_empty_mount_point_is_not_mistaken_for_pool, setup_shared,
+						teardown),
+		cmocka_unit_test_setup_teardown(test_unmarked_pool_is_marked_only_by_host_that_sees_its_volume,
 						setup_shared, teardown),
 		cmocka_unit_test_setup_teardown(test_two_clusters_on_one_export_notice_each_other, setup_shared,
 						teardown),

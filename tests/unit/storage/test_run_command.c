@@ -30,7 +30,7 @@ static int next_file(void)
 	return fd;
 }
 
-static void test_a_program_that_cannot_be_killed_is_left_alone_until_it_has_ended(void **state)
+static void test_unkillable_command_does_not_block_caller(void **state)
 {
 	const char *lasts[] = {"sleep", "5", NULL}, *quick[] = {"true", NULL}, *waits[] = {"sleep", "3", NULL};
 	int files = next_file();
@@ -48,7 +48,7 @@ static void test_a_program_that_cannot_be_killed_is_left_alone_until_it_has_ende
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_program_that_cannot_be_killed_is_left_alone_until_it_has_ended),
+		cmocka_unit_test(test_unkillable_command_does_not_block_caller),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -18,7 +18,7 @@
 	"s lvm_old:2:/dev/mapper/old-lvmlock:0\n    list=spaces\n    host_generation=3\n    space_dead=1\n"            \
 	"r lvm_sa:qyhbsS:/dev/mapper/sa-lvmlock:70254592:3 p 159\n    list=held\n"
 
-static void test_each_group_has_its_own_state(void **state)
+static void test_sanlock_status_is_parsed_per_lockspace(void **state)
 {
 	const struct {
 		const char *group;
@@ -40,7 +40,7 @@ static void test_each_group_has_its_own_state(void **state)
 	}
 }
 
-static void test_a_watchdog_counts_only_if_sanlock_names_it(void **state)
+static void test_sanlock_watchdog_is_detected_from_status(void **state)
 {
 	const char *const texts[] = {PRINTED("0"), "", "s lvm_san:"};
 	struct sanlock_status s;
@@ -61,7 +61,7 @@ int __wrap_command_run(const struct subprocess_options *options, subprocess_cb c
 	return 0;
 }
 
-static void test_sanlock_is_asked_for_leases_only_while_a_host_is_dead(void **state)
+static void test_sanlock_leases_are_queried_only_while_host_is_dead(void **state)
 {
 	Gantry__AgentGoals goals = GANTRY__AGENT_GOALS__INIT;
 
@@ -78,9 +78,9 @@ static void test_sanlock_is_asked_for_leases_only_while_a_host_is_dead(void **st
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_each_group_has_its_own_state),
-		cmocka_unit_test(test_a_watchdog_counts_only_if_sanlock_names_it),
-		cmocka_unit_test(test_sanlock_is_asked_for_leases_only_while_a_host_is_dead),
+		cmocka_unit_test(test_sanlock_status_is_parsed_per_lockspace),
+		cmocka_unit_test(test_sanlock_watchdog_is_detected_from_status),
+		cmocka_unit_test(test_sanlock_leases_are_queried_only_while_host_is_dead),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

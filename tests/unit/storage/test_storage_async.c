@@ -42,7 +42,7 @@ static void test_volumes_are_made_and_deleted(void **state)
 	assert_int_equal(delete_volume("two", "raw1", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW), 0);
 }
 
-static void test_file_that_is_there_is_not_overwritten(void **state)
+static void test_volume_create_does_not_overwrite_existing_file(void **state)
 {
 	put_file("one/web1.qcow2", "precious", 0644);
 	assert_int_equal(create_volume("one", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 8 << 20), -EEXIST);
@@ -53,7 +53,7 @@ static void test_file_that_is_there_is_not_overwritten(void **state)
 }
 
 /* Its agent, or its host, ended in the middle: whoever is to make it then does so. */
-static void test_a_volume_that_was_cut_short_is_made_anew(void **state)
+static void test_interrupted_volume_create_starts_over(void **state)
 {
 	put_file("one/early.qcow2.copy", "half", 0644);
 	assert_int_equal(create_volume("one", "early", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 8 << 20), 0);
@@ -78,7 +78,7 @@ static int of_task(volume_verb verb, uint64_t task_id)
 }
 
 /* Its maker died before he could say so: the same task finds it done, on whichever host, and no other one takes it. */
-static void test_a_volume_that_was_made_and_not_told_of_is_no_stranger(void **state)
+static void test_retried_create_recognizes_its_finished_volume(void **state)
 {
 	assert_int_equal(of_task(volume_create, 35), 0);
 	assert_int_equal(of_task(volume_create, 35), 0);
@@ -93,7 +93,7 @@ static void test_a_volume_that_was_made_and_not_told_of_is_no_stranger(void **st
 }
 
 /* Its maker's host died, and nobody goes on with it: what that task had named goes, and nothing else. */
-static void test_what_a_dead_maker_had_named_is_deleted(void **state)
+static void test_volume_of_abandoned_create_is_deleted(void **state)
 {
 	Gantry__Volume *v = volume_new("one", "told", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 8 << 20);
 
@@ -137,7 +137,7 @@ static void run_in_folder(const char *script)
 	free(command);
 }
 
-static void test_an_image_that_lies_there_is_taken_over(void **state)
+static void test_existing_image_is_adopted_as_volume(void **state)
 {
 	Gantry__Volume *v = NULL;
 
@@ -155,7 +155,7 @@ static void test_an_image_that_lies_there_is_taken_over(void **state)
 }
 
 /* Each with what is to be done about it. */
-static void test_images_that_cannot_be_volumes_are_refused(void **state)
+static void test_unsuitable_images_are_not_adopted(void **state)
 {
 	static const struct {
 		const char *make, *reason;
@@ -196,7 +196,7 @@ static void test_images_that_cannot_be_volumes_are_refused(void **state)
 	assert_int_equal(adopt("we+b", NULL), -EINVAL);
 }
 
-static void test_a_copy_has_what_its_source_has(void **state)
+static void test_full_clone_matches_source_volume(void **state)
 {
 	Gantry__Volume *v = volume_new("one", "web2", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW, 4096);
 	char content[4097];
@@ -221,7 +221,7 @@ static void test_a_copy_has_what_its_source_has(void **state)
 	gantry__volume__free_unpacked(v, NULL);
 }
 
-static void test_a_raw_volume_from_a_backup_is_filled_by_the_caller(void **state)
+static void test_restored_raw_volume_is_written_by_caller(void **state)
 {
 	Gantry__Volume *v = volume_new("one", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW, 4096);
 
@@ -247,7 +247,7 @@ static void test_a_raw_volume_from_a_backup_is_filled_by_the_caller(void **state
 	gantry__volume__free_unpacked(v, NULL);
 }
 
-static void test_a_copy_goes_into_another_pool_and_says_how_far_it_is(void **state)
+static void test_cross_pool_clone_reports_progress(void **state)
 {
 	Gantry__Volume *v = volume_new("two", "web2", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW, 4 << 20);
 
@@ -264,7 +264,7 @@ static void test_a_copy_goes_into_another_pool_and_says_how_far_it_is(void **sta
 	gantry__volume__free_unpacked(v, NULL);
 }
 
-static void test_a_volume_stands_on_another(void **state)
+static void test_linked_clone_reads_from_backing_volume(void **state)
 {
 	Gantry__Volume *v = volume_new("one", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 1 << 20);
 
@@ -298,7 +298,7 @@ static int work_on(Gantry__Volume *v, bool resize)
 }
 
 /* Its host lost its power in the middle, and who had the file open is no more. */
-static void test_a_volume_of_a_file_that_is_gone_leaves_nothing(void **state)
+static void test_import_of_vanished_file_leaves_no_volume(void **state)
 {
 	Gantry__Volume *v = volume_new("one", "late", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 0);
 
@@ -311,7 +311,7 @@ static void test_a_volume_of_a_file_that_is_gone_leaves_nothing(void **state)
 	gantry__volume__free_unpacked(v, NULL);
 }
 
-static void test_a_volume_grows(void **state)
+static void test_volume_is_resized(void **state)
 {
 	struct lease_id id = {.volume = "web1",
 			      .host = "hostB",
@@ -365,7 +365,7 @@ static int copy_file(Gantry__Volume *v, const char *name, const char *format)
 	return rc;
 }
 
-static void test_a_volume_goes_out_and_comes_in(void **state)
+static void test_volume_export_and_import_round_trip(void **state)
 {
 	static const char *const formats[] = {"qcow2", "vmdk", "vhdx", "vdi", "raw"};
 	Gantry__Volume *v = volume_new("one", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW, 4 << 20);
@@ -392,7 +392,7 @@ static void test_a_volume_goes_out_and_comes_in(void **state)
 	gantry__volume__free_unpacked(v, NULL);
 }
 
-static void test_images_that_are_not_whole_are_not_imported(void **state)
+static void test_images_that_are_not_self_contained_are_not_imported(void **state)
 {
 	static const struct {
 		const char *make, *reason;
@@ -435,7 +435,7 @@ static int put(const char *name, const char *content, struct answer *a)
 	return wait_answer(a, 20);
 }
 
-static void test_a_small_file_is_made_once_or_replaced(void **state)
+static void test_uefi_variable_file_is_created_once_or_replaced(void **state)
 {
 	char got[8] = "";
 
@@ -457,7 +457,7 @@ static void test_a_small_file_is_made_once_or_replaced(void **state)
 	}
 }
 
-static void test_volumes_that_cannot_be_are_refused(void **state)
+static void test_invalid_volume_create_is_rejected(void **state)
 {
 	assert_int_equal(create_volume("one", "big", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW, 1ull << 60), -ENOSPC);
 	assert_non_null(strstr(err.text, "pool 'one'"));
@@ -492,7 +492,7 @@ static void test_qemu_img_that_fails_leaves_nothing(void **state)
 }
 
 /* GANTRY_TEST_NFS as in test_pool_fs.c. */
-static void test_volumes_on_nfs(void **state)
+static void test_volumes_are_created_and_deleted_on_nfs(void **state)
 {
 	Gantry__Pool *nfs = pool_new("nfs", getenv("GANTRY_TEST_NFS"));
 	Gantry__DomainSpec *s = spec_new();
@@ -517,7 +517,7 @@ static void test_volumes_on_nfs(void **state)
 		skip();
 }
 
-static void test_what_qemu_calls_a_volume(void **state)
+static void test_volume_maps_to_qemu_path_or_url(void **state)
 {
 	Gantry__Pool *nfs = pool_new("nfs", "nfs://10.79.0.254/pool/");
 	Gantry__Volume *v = volume_new("nfs", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 0);
@@ -546,7 +546,7 @@ static void test_what_qemu_calls_a_volume(void **state)
 	gantry__pool__free_unpacked(nfs, NULL);
 }
 
-static void test_volumes_out_of_reach_are_named(void **state)
+static void test_unreachable_volumes_are_reported(void **state)
 {
 	Gantry__DomainSpec *s = spec_new();
 	Gantry__Disk *second;
@@ -578,7 +578,7 @@ static void on_tried(void *data, const Gantry__PoolReport *report)
 	on_answer(data, report->ok ? 0 : err_set(&err, EIO, "%s", report->reason), &err);
 }
 
-static void test_a_pool_is_tried_before_it_is_one(void **state)
+static void test_pool_is_probed_without_being_added(void **state)
 {
 	Gantry__Pool *there = pool_new("new", folder), *wrong = pool_new("new", "/no/such/folder");
 	Gantry__PoolCheck first = GANTRY__POOL_CHECK__INIT, second = GANTRY__POOL_CHECK__INIT;
@@ -606,7 +606,7 @@ static void on_look(void *data, const Gantry__PoolReport *report)
 	on_answer(data, 0, &err);
 }
 
-static void test_a_look_at_a_pool(void **state)
+static void test_pool_inspection_lists_volume_files(void **state)
 {
 	struct err err;
 
@@ -618,7 +618,7 @@ static void test_a_look_at_a_pool(void **state)
 	assert_int_equal(storage_pool_look(host_a, "none", on_look, &answers[1], &err), -ENOENT);
 }
 
-static void test_options_of_a_mount(void **state)
+static void test_missing_nfs_mount_options_are_detected(void **state)
 {
 	assert_string_equal(
 		file_facts_mount_lacks("rw,vers=4.2,acregmin=0,acregmax=0,acdirmin=0,acdirmax=0,lookupcache=none"), "");
@@ -627,7 +627,7 @@ static void test_options_of_a_mount(void **state)
 	assert_string_equal(file_facts_mount_lacks("rw,vers=4.2,noac,lookupcache=pos"), "lookupcache=none");
 }
 
-static void test_pools_are_reported(void **state)
+static void test_pool_status_is_reported(void **state)
 {
 	Gantry__Pool *changed[2] = {pools[0], pool_new("two", "/no/such/folder")};
 	Gantry__PoolReport *const *reports;
@@ -654,7 +654,7 @@ static void test_pools_are_reported(void **state)
 	gantry__pool__free_unpacked(changed[1], NULL);
 }
 
-static void test_an_image_that_is_open_elsewhere_is_tried_again(void **state)
+static void test_image_lock_conflict_is_retried(void **state)
 {
 	struct subprocess_result result = {
 		.exit_status = 1,
@@ -669,31 +669,31 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		ON_LOOP(test_volumes_are_made_and_deleted),
-		ON_LOOP(test_file_that_is_there_is_not_overwritten),
-		ON_LOOP(test_a_volume_that_was_cut_short_is_made_anew),
-		ON_LOOP(test_a_volume_that_was_made_and_not_told_of_is_no_stranger),
-		ON_LOOP(test_what_a_dead_maker_had_named_is_deleted),
-		ON_LOOP(test_an_image_that_lies_there_is_taken_over),
-		ON_LOOP(test_images_that_cannot_be_volumes_are_refused),
-		ON_LOOP(test_volumes_that_cannot_be_are_refused),
-		ON_LOOP(test_a_copy_has_what_its_source_has),
-		ON_LOOP(test_a_raw_volume_from_a_backup_is_filled_by_the_caller),
-		ON_LOOP(test_a_copy_goes_into_another_pool_and_says_how_far_it_is),
-		ON_LOOP(test_a_volume_stands_on_another),
-		ON_LOOP(test_a_volume_grows),
-		ON_LOOP(test_a_volume_of_a_file_that_is_gone_leaves_nothing),
-		ON_LOOP(test_a_volume_goes_out_and_comes_in),
-		ON_LOOP(test_images_that_are_not_whole_are_not_imported),
-		ON_LOOP(test_a_small_file_is_made_once_or_replaced),
+		ON_LOOP(test_volume_create_does_not_overwrite_existing_file),
+		ON_LOOP(test_interrupted_volume_create_starts_over),
+		ON_LOOP(test_retried_create_recognizes_its_finished_volume),
+		ON_LOOP(test_volume_of_abandoned_create_is_deleted),
+		ON_LOOP(test_existing_image_is_adopted_as_volume),
+		ON_LOOP(test_unsuitable_images_are_not_adopted),
+		ON_LOOP(test_invalid_volume_create_is_rejected),
+		ON_LOOP(test_full_clone_matches_source_volume),
+		ON_LOOP(test_restored_raw_volume_is_written_by_caller),
+		ON_LOOP(test_cross_pool_clone_reports_progress),
+		ON_LOOP(test_linked_clone_reads_from_backing_volume),
+		ON_LOOP(test_volume_is_resized),
+		ON_LOOP(test_import_of_vanished_file_leaves_no_volume),
+		ON_LOOP(test_volume_export_and_import_round_trip),
+		ON_LOOP(test_images_that_are_not_self_contained_are_not_imported),
+		ON_LOOP(test_uefi_variable_file_is_created_once_or_replaced),
 		ON_LOOP(test_qemu_img_that_fails_leaves_nothing),
-		ON_LOOP(test_volumes_on_nfs),
-		ON_LOOP(test_what_qemu_calls_a_volume),
-		ON_LOOP(test_volumes_out_of_reach_are_named),
-		ON_LOOP(test_a_pool_is_tried_before_it_is_one),
-		ON_LOOP(test_a_look_at_a_pool),
-		ON_LOOP(test_options_of_a_mount),
-		ON_LOOP(test_pools_are_reported),
-		cmocka_unit_test(test_an_image_that_is_open_elsewhere_is_tried_again),
+		ON_LOOP(test_volumes_are_created_and_deleted_on_nfs),
+		ON_LOOP(test_volume_maps_to_qemu_path_or_url),
+		ON_LOOP(test_unreachable_volumes_are_reported),
+		ON_LOOP(test_pool_is_probed_without_being_added),
+		ON_LOOP(test_pool_inspection_lists_volume_files),
+		ON_LOOP(test_missing_nfs_mount_options_are_detected),
+		ON_LOOP(test_pool_status_is_reported),
+		cmocka_unit_test(test_image_lock_conflict_is_retried),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

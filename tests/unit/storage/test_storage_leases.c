@@ -91,7 +91,7 @@ static void test_leases_are_taken_all_or_none(void **state)
 }
 
 /* Its host died with the lease, and it was undefined: nobody would ever release it. */
-static void test_a_domain_that_is_no_more_holds_nothing(void **state)
+static void test_undefined_domain_holds_no_leases(void **state)
 {
 	Gantry__AgentGoals *goals = PB_NEW(Gantry__AgentGoals, gantry__agent_goals__init);
 	Gantry__Volume *v = volume_new("one", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 0);
@@ -147,7 +147,7 @@ static void test_leases_move_with_a_migration_and_back(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_dead_hosts_leases_are_broken_and_it_is_told(void **state)
+static void test_fenced_host_loses_its_leases_and_notices(void **state)
 {
 	Gantry__DomainSpec *s = two_disks();
 	struct storage_lease_set *a = take(host_a, s, 1), *b = NULL;
@@ -169,7 +169,7 @@ static void test_dead_hosts_leases_are_broken_and_it_is_told(void **state)
 }
 
 /* Disks that come and go while the domain runs: the others' leases are never in doubt. */
-static void test_one_disk_more_and_less(void **state)
+static void test_disk_hotplug_keeps_leases_of_other_disks(void **state)
 {
 	Gantry__DomainSpec *both = two_disks(), *s = two_disks(), *other = two_disks();
 	struct storage_lease_set *a, *b;
@@ -219,7 +219,7 @@ static void test_domain_without_volumes_needs_no_lease(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_taking_that_is_given_up_leaves_nothing_held(void **state)
+static void test_cancelled_acquire_leaves_no_lease_held(void **state)
 {
 	Gantry__DomainSpec *s = two_disks();
 	struct storage_lease_set *a = ask(host_a, s, 1, &answers[0]);
@@ -235,7 +235,7 @@ static void test_taking_that_is_given_up_leaves_nothing_held(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_asked_in_a_row_is_done_in_that_row(void **state)
+static void test_lease_operations_run_in_request_order(void **state)
 {
 	Gantry__DomainSpec *s = two_disks();
 	struct storage_lease_set *a = take(host_a, s, 1);
@@ -250,7 +250,7 @@ static void test_asked_in_a_row_is_done_in_that_row(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_leases_outlive_their_pool_in_the_goals(void **state)
+static void test_lease_can_be_released_after_pool_removal(void **state)
 {
 	Gantry__DomainSpec *s = two_disks();
 	struct storage_lease_set *a = take(host_a, s, 1);
@@ -266,7 +266,7 @@ static void test_leases_outlive_their_pool_in_the_goals(void **state)
 }
 
 /* Two domains on a server that is away: the second one's answer does not take as long again. */
-static void test_pool_that_does_not_answer_is_asked_once(void **state)
+static void test_unresponsive_pool_times_out_only_once(void **state)
 {
 	Gantry__Pool *gone = pool_new("gone", "nfs://127.0.0.1:1/pool");
 	Gantry__DomainSpec *s = spec_new();
@@ -305,7 +305,7 @@ static void nothing(struct storage_op *op)
 
 /* A host with a hundred domains renews their leases all the time; a guest that stands still between two hosts does not
  * wait for that. */
-static void test_who_hurries_passes_those_that_can_wait(void **state)
+static void test_urgent_lease_operations_overtake_renewals(void **state)
 {
 	static const struct {
 		const char *name;
@@ -334,16 +334,16 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		ON_LOOP(test_leases_are_taken_all_or_none),
-		ON_LOOP(test_a_domain_that_is_no_more_holds_nothing),
+		ON_LOOP(test_undefined_domain_holds_no_leases),
 		ON_LOOP(test_leases_move_with_a_migration_and_back),
-		ON_LOOP(test_dead_hosts_leases_are_broken_and_it_is_told),
-		ON_LOOP(test_one_disk_more_and_less),
+		ON_LOOP(test_fenced_host_loses_its_leases_and_notices),
+		ON_LOOP(test_disk_hotplug_keeps_leases_of_other_disks),
 		ON_LOOP(test_domain_without_volumes_needs_no_lease),
-		ON_LOOP(test_taking_that_is_given_up_leaves_nothing_held),
-		ON_LOOP(test_asked_in_a_row_is_done_in_that_row),
-		ON_LOOP(test_leases_outlive_their_pool_in_the_goals),
-		ON_LOOP(test_pool_that_does_not_answer_is_asked_once),
-		ON_LOOP(test_who_hurries_passes_those_that_can_wait),
+		ON_LOOP(test_cancelled_acquire_leaves_no_lease_held),
+		ON_LOOP(test_lease_operations_run_in_request_order),
+		ON_LOOP(test_lease_can_be_released_after_pool_removal),
+		ON_LOOP(test_unresponsive_pool_times_out_only_once),
+		ON_LOOP(test_urgent_lease_operations_overtake_renewals),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -165,7 +165,7 @@ static struct answer snapshot(enum storage_snapshot_op op, const char *tag, bool
 	return a;
 }
 
-static void test_all_disks_go_back(void **state)
+static void test_offline_snapshot_reverts_all_disks(void **state)
 {
 	add_disk("one", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2);
 	add_disk("old", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW);
@@ -192,7 +192,7 @@ static void test_all_disks_go_back(void **state)
 	assert_int_equal(count("one") + count("two"), 0);
 }
 
-static void test_one_disk_without_it_keeps_all_as_they_are(void **state)
+static void test_revert_changes_nothing_if_one_disk_lacks_snapshot(void **state)
 {
 	struct answer a;
 
@@ -209,7 +209,7 @@ static void test_one_disk_without_it_keeps_all_as_they_are(void **state)
 	assert_int_equal(snapshot(STORAGE_SNAPSHOT_APPLY, "gantry-7", false).rc, -ENOENT);
 }
 
-static void test_cut_short_and_begun_again(void **state)
+static void test_interrupted_offline_snapshot_can_be_retried(void **state)
 {
 	add_disk("one", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2);
 	writes("one", "1");
@@ -221,7 +221,7 @@ static void test_cut_short_and_begun_again(void **state)
 }
 
 /* A device that is shorter than its image would be read as zeros: so its end has to be known. */
-static void test_where_an_image_ends(void **state)
+static void test_qcow2_end_offset_matches_qemu_img(void **state)
 {
 	char *path = path_of("one");
 	const char *const check[] = {"qemu-img", "check", path, NULL};
@@ -246,10 +246,11 @@ static void test_where_an_image_ends(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(test_all_disks_go_back, setup, teardown),
-		cmocka_unit_test_setup_teardown(test_one_disk_without_it_keeps_all_as_they_are, setup, teardown),
-		cmocka_unit_test_setup_teardown(test_cut_short_and_begun_again, setup, teardown),
-		cmocka_unit_test_setup_teardown(test_where_an_image_ends, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_offline_snapshot_reverts_all_disks, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_revert_changes_nothing_if_one_disk_lacks_snapshot, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(test_interrupted_offline_snapshot_can_be_retried, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_qcow2_end_offset_matches_qemu_img, setup, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -58,7 +58,7 @@ static int apply(struct fixture *f, Gantry__CtlMessage *m)
 	return status;
 }
 
-static void test_what_is_sent_comes_back_and_all_else_stays(void **state)
+static void test_domain_patch_changes_only_sent_fields(void **state)
 {
 	const Gantry__Domain *d;
 	struct fixture f;
@@ -87,7 +87,7 @@ static void test_what_is_sent_comes_back_and_all_else_stays(void **state)
 	fixture_end(&f);
 }
 
-static void test_who_has_seen_an_older_domain_is_refused(void **state)
+static void test_domain_patch_with_stale_etag_is_rejected(void **state)
 {
 	static const char *const meanwhile[] = {
 		"{'label_set': {'domain': 'web', 'labels': ['tier=db']}}",
@@ -113,7 +113,7 @@ static void test_who_has_seen_an_older_domain_is_refused(void **state)
 }
 
 /* One part that cannot be keeps the others from being changed. */
-static void test_all_of_it_or_nothing(void **state)
+static void test_domain_patch_is_atomic(void **state)
 {
 	struct fixture f;
 
@@ -131,7 +131,7 @@ static void test_all_of_it_or_nothing(void **state)
 	fixture_end(&f);
 }
 
-static void test_what_makes_no_domain_is_not_even_asked(void **state)
+static void test_malformed_domain_patch_is_rejected_early(void **state)
 {
 	static const char *const bad[][2] = {
 		{"{'memory_bytes': 1}", "'spec' and 'policy'"},
@@ -161,10 +161,10 @@ static void test_what_makes_no_domain_is_not_even_asked(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_what_is_sent_comes_back_and_all_else_stays),
-		cmocka_unit_test(test_who_has_seen_an_older_domain_is_refused),
-		cmocka_unit_test(test_all_of_it_or_nothing),
-		cmocka_unit_test(test_what_makes_no_domain_is_not_even_asked),
+		cmocka_unit_test(test_domain_patch_changes_only_sent_fields),
+		cmocka_unit_test(test_domain_patch_with_stale_etag_is_rejected),
+		cmocka_unit_test(test_domain_patch_is_atomic),
+		cmocka_unit_test(test_malformed_domain_patch_is_rejected_early),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -163,7 +163,7 @@ static void expect(const char *got, const char *part)
 }
 
 /* One cannot be read, and one is only known from the domain. */
-static void test_each_repository_is_asked(void **state)
+static void test_backup_list_queries_every_repository(void **state)
 {
 	static const struct turn turns[] = {
 		{"'model_request':{'kinds':['domain'],'domains':['web1']",
@@ -188,7 +188,7 @@ static void test_each_repository_is_asked(void **state)
 	expect(got, "{'repository':'off','error':'no route to host','backups':[]}");
 }
 
-static void test_a_missing_right_is_no_fault_of_the_repository(void **state)
+static void test_permission_error_is_not_reported_as_repository_failure(void **state)
 {
 	static const struct turn turns[] = {
 		{"'model_request'",
@@ -204,7 +204,7 @@ static void test_a_missing_right_is_no_fault_of_the_repository(void **state)
 	expect(other, "no domain");
 }
 
-static void test_a_repository_is_opened_before_it_is_added(void **state)
+static void test_repository_is_opened_before_it_is_added(void **state)
 {
 	static const char body[] =
 		"{'repository': {'name': 'nas', 'url': 'dir:/srv', 'key': '" KEY "', 'access_key': ''}}";
@@ -225,7 +225,7 @@ static void test_a_repository_is_opened_before_it_is_added(void **state)
 	expect(empty, "the body needs");
 }
 
-static void test_verifying_answers_with_events(void **state)
+static void test_backup_verify_streams_progress_events(void **state)
 {
 	static const struct turn turns[] = {{"{'verb':'verify','repository':'nas','domain':'web1','time_ms':5000}",
 					     {"{'backup_step': {'done_bytes': 1, 'total_bytes': 4}}",
@@ -238,7 +238,7 @@ static void test_verifying_answers_with_events(void **state)
 	expect(got, "event: end\ndata: {'damage':['a','b']}\n\n");
 }
 
-static void test_a_backup_is_deleted(void **state)
+static void test_api_deletes_backup(void **state)
 {
 	static const struct turn turns[] = {{"{'verb':'delete','repository':'nas','domain':'web1','time_ms':5000}",
 					     {"{'backup_step': {'ended': true}}"}},
@@ -252,7 +252,7 @@ static void test_a_backup_is_deleted(void **state)
 }
 
 /* The user may not restore labels, and gets no passwords: the screen must not be open to everybody. */
-static void test_a_backup_is_restored(void **state)
+static void test_api_restores_backup_within_user_permissions(void **state)
 {
 	static const struct turn turns[] = {
 		{"{'verb':'show','repository':'nas','domain':'web1','time_ms':5000}",
@@ -285,12 +285,12 @@ static void test_a_backup_is_restored(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_each_repository_is_asked),
-		cmocka_unit_test(test_a_missing_right_is_no_fault_of_the_repository),
-		cmocka_unit_test(test_a_repository_is_opened_before_it_is_added),
-		cmocka_unit_test(test_verifying_answers_with_events),
-		cmocka_unit_test(test_a_backup_is_deleted),
-		cmocka_unit_test(test_a_backup_is_restored),
+		cmocka_unit_test(test_backup_list_queries_every_repository),
+		cmocka_unit_test(test_permission_error_is_not_reported_as_repository_failure),
+		cmocka_unit_test(test_repository_is_opened_before_it_is_added),
+		cmocka_unit_test(test_backup_verify_streams_progress_events),
+		cmocka_unit_test(test_api_deletes_backup),
+		cmocka_unit_test(test_api_restores_backup_within_user_permissions),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

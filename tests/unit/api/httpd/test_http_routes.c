@@ -39,7 +39,7 @@ static bool is_excused(const char *target)
 	return false;
 }
 
-static void test_every_command_of_users_has_a_route_or_an_excuse(void **state)
+static void test_every_user_command_has_http_route_or_exemption(void **state)
 {
 	const ProtobufCMessageDescriptor *d = &gantry__command__descriptor;
 
@@ -55,7 +55,7 @@ static void test_every_command_of_users_has_a_route_or_an_excuse(void **state)
 }
 
 /* The fields that a route fills in are there, and so is the command that it names. */
-static void test_routes_are_true(void **state)
+static void test_routes_reference_existing_fields_and_commands(void **state)
 {
 	for (const struct route *r = routes; r->method; r++) {
 		struct route_match match = {.route = r};
@@ -84,7 +84,7 @@ static void test_routes_are_true(void **state)
 	}
 }
 
-static void test_ranges_of_transfers(void **state)
+static void test_http_byte_ranges_are_parsed(void **state)
 {
 	static const char *const ignored[] = {
 		"", "bytes=-5", "bytes=5-4", "bytes=0-1,3-4", "bytes=5", "bytes=18446744073709551615-"};
@@ -111,7 +111,7 @@ static bool has_option(const struct command *c, const char *name)
 }
 
 /* Each route whose command has --dry-run has it, too. */
-static void test_dry_runs_are_those_of_clusterctl(void **state)
+static void test_routes_offer_same_dry_runs_as_clusterctl(void **state)
 {
 	size_t found = 0;
 
@@ -152,7 +152,7 @@ static Gantry__CtlMessage *dry(const char *path, const char *body)
 	return message;
 }
 
-static void test_a_dry_run_changes_nothing(void **state)
+static void test_dry_run_changes_nothing(void **state)
 {
 	Gantry__CtlMessage *m = dry("hosts/hostA/mode", "{\"mode\": \"draining\", \"reason\": \"x\"}");
 
@@ -173,7 +173,7 @@ static void test_a_dry_run_changes_nothing(void **state)
 	assert_null(dry("domains/web1/destroy", "{}"));
 }
 
-static void test_paths(void **state)
+static void test_url_paths_are_decoded_and_matched_to_routes(void **state)
 {
 	struct route_match m;
 
@@ -199,7 +199,7 @@ static void test_paths(void **state)
 	}
 }
 
-static void test_body_and_path_make_the_message(void **state)
+static void test_request_message_merges_body_and_path_parameters(void **state)
 {
 	json_t *body = json_pack("{s:s, s:s}", "destination", "hostB", "domain", "other");
 	Gantry__CtlMessage *message = NULL;
@@ -222,7 +222,7 @@ static void test_body_and_path_make_the_message(void **state)
 	route_match_clear(&m);
 }
 
-static void test_an_xl_file_makes_a_domain(void **state)
+static void test_xl_config_in_request_body_becomes_domain_spec(void **state)
 {
 	static const char *const bad[][2] = {
 		{"name='a'\nmemory=", "config:2"},
@@ -285,7 +285,7 @@ static void expect(json_t *got, const char *want)
 
 #define QUERY(fields, after, limit, order) ((struct item_query){fields, after, limit, order})
 
-static void test_parts_of_a_list(void **state)
+static void test_lists_are_filtered_and_paginated(void **state)
 {
 	expect(filtered("name", NULL, QUERY("id", "", "", "")), "[{\"id\":2},{\"id\":9},{\"id\":10}]");
 	expect(filtered("name", NULL, QUERY("name", "a", "1", "")), "[{\"name\":\"c\"}]");
@@ -294,7 +294,7 @@ static void test_parts_of_a_list(void **state)
 	expect(filtered("name", "d", QUERY("", "", "", "")), "[404]");
 }
 
-static void test_a_page_follows_an_object_that_was_deleted(void **state)
+static void test_pagination_continues_after_deleted_object(void **state)
 {
 	expect(filtered("name", NULL, QUERY("name", "d", "", "")), "[{\"name\":\"e\"}]");
 	expect(filtered("id", NULL, QUERY("id", "3", "", "")), "[{\"id\":9},{\"id\":10}]");
@@ -302,7 +302,7 @@ static void test_a_page_follows_an_object_that_was_deleted(void **state)
 	expect(filtered("id", NULL, QUERY("id", "8", "", "desc")), "[{\"id\":2}]");
 }
 
-static void test_a_query_that_is_not_understood_is_refused(void **state)
+static void test_invalid_list_query_is_rejected(void **state)
 {
 	const struct item_query wrong[] = {{"", "", "x", ""},  {"", "", "0", ""},	{"", "", "-1", ""},
 					   {"", "", "", "up"}, {"id,nope", "", "", ""}, {"", "web1", "", ""}};
@@ -311,7 +311,7 @@ static void test_a_query_that_is_not_understood_is_refused(void **state)
 		expect(filtered("id", NULL, wrong[i]), "[400]");
 }
 
-static void test_the_description_has_the_type_of_each_key_and_an_id_for_each_operation(void **state)
+static void test_openapi_has_typed_keys_and_unique_operation_ids(void **state)
 {
 	json_t *doc = openapi_document(), *ids = json_object(), *path, *operation, *schema;
 	const char *name, *method;
@@ -363,7 +363,7 @@ static void check_types(json_t *part, json_t *schemas, const char *where)
 		check_types(inner, schemas, where);
 }
 
-static void test_each_answer_has_a_type(void **state)
+static void test_openapi_types_every_response(void **state)
 {
 	json_t *doc = openapi_document(), *path, *operation, *schema;
 	json_t *schemas = json_object_get(json_object_get(doc, "components"), "schemas");
@@ -379,7 +379,7 @@ static void test_each_answer_has_a_type(void **state)
 	json_decref(doc);
 }
 
-static void test_the_description_has_every_path(void **state)
+static void test_openapi_lists_every_route(void **state)
 {
 	json_t *doc = openapi_document(), *paths = json_object_get(doc, "paths");
 
@@ -401,7 +401,7 @@ static void test_the_description_has_every_path(void **state)
 	json_decref(doc);
 }
 
-static void test_other_cookies_of_the_host_do_not_matter(void **state)
+static void test_session_cookie_is_found_among_other_cookies(void **state)
 {
 	static const char mine[] = "__Host-gantry";
 	char many[8192], got[65];
@@ -420,7 +420,7 @@ static void test_other_cookies_of_the_host_do_not_matter(void **state)
 	assert_string_equal(got, "abc");
 }
 
-static void test_strangers_bodies_leave_room_for_users(void **state)
+static void test_unauthenticated_bodies_cannot_exhaust_buffer_budget(void **state)
 {
 	struct visitors *v = mem_alloc(sizeof(*v));
 	struct visitor *anna = visitor_new(v, "10.0.0.1", NULL), *stranger;
@@ -438,7 +438,7 @@ static void test_strangers_bodies_leave_room_for_users(void **state)
 	free(v);
 }
 
-static void test_strangers_of_one_address_keep_nobody_else_out(void **state)
+static void test_unauthenticated_connections_are_limited_per_address(void **state)
 {
 	struct visitors *v = mem_alloc(sizeof(*v));
 	struct visitor *lone = visitor_new(v, "10.0.0.9", NULL), *first = NULL;
@@ -472,23 +472,23 @@ static void test_strangers_of_one_address_keep_nobody_else_out(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_every_command_of_users_has_a_route_or_an_excuse),
-		cmocka_unit_test(test_routes_are_true),
-		cmocka_unit_test(test_ranges_of_transfers),
-		cmocka_unit_test(test_dry_runs_are_those_of_clusterctl),
-		cmocka_unit_test(test_a_dry_run_changes_nothing),
-		cmocka_unit_test(test_an_xl_file_makes_a_domain),
-		cmocka_unit_test(test_paths),
-		cmocka_unit_test(test_body_and_path_make_the_message),
-		cmocka_unit_test(test_parts_of_a_list),
-		cmocka_unit_test(test_a_page_follows_an_object_that_was_deleted),
-		cmocka_unit_test(test_a_query_that_is_not_understood_is_refused),
-		cmocka_unit_test(test_the_description_has_the_type_of_each_key_and_an_id_for_each_operation),
-		cmocka_unit_test(test_each_answer_has_a_type),
-		cmocka_unit_test(test_the_description_has_every_path),
-		cmocka_unit_test(test_other_cookies_of_the_host_do_not_matter),
-		cmocka_unit_test(test_strangers_bodies_leave_room_for_users),
-		cmocka_unit_test(test_strangers_of_one_address_keep_nobody_else_out),
+		cmocka_unit_test(test_every_user_command_has_http_route_or_exemption),
+		cmocka_unit_test(test_routes_reference_existing_fields_and_commands),
+		cmocka_unit_test(test_http_byte_ranges_are_parsed),
+		cmocka_unit_test(test_routes_offer_same_dry_runs_as_clusterctl),
+		cmocka_unit_test(test_dry_run_changes_nothing),
+		cmocka_unit_test(test_xl_config_in_request_body_becomes_domain_spec),
+		cmocka_unit_test(test_url_paths_are_decoded_and_matched_to_routes),
+		cmocka_unit_test(test_request_message_merges_body_and_path_parameters),
+		cmocka_unit_test(test_lists_are_filtered_and_paginated),
+		cmocka_unit_test(test_pagination_continues_after_deleted_object),
+		cmocka_unit_test(test_invalid_list_query_is_rejected),
+		cmocka_unit_test(test_openapi_has_typed_keys_and_unique_operation_ids),
+		cmocka_unit_test(test_openapi_types_every_response),
+		cmocka_unit_test(test_openapi_lists_every_route),
+		cmocka_unit_test(test_session_cookie_is_found_among_other_cookies),
+		cmocka_unit_test(test_unauthenticated_bodies_cannot_exhaust_buffer_budget),
+		cmocka_unit_test(test_unauthenticated_connections_are_limited_per_address),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

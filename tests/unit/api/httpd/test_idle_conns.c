@@ -116,7 +116,7 @@ static int teardown(void **state)
 	return rc;
 }
 
-static void test_a_connection_serves_one_token(void **state)
+static void test_pooled_connection_is_reused_only_for_same_token(void **state)
 {
 	struct peer *p = *state;
 
@@ -130,7 +130,7 @@ static void test_a_connection_serves_one_token(void **state)
 	assert_int_equal(p->accepted, 4);
 }
 
-static void test_only_few_are_kept(void **state)
+static void test_idle_connection_pool_is_bounded(void **state)
 {
 	struct peer *p = *state;
 
@@ -140,7 +140,7 @@ static void test_only_few_are_kept(void **state)
 	assert_true(p->accepted > 3 * IDLE_CONNS_MAX);
 }
 
-static void test_a_late_answer_does_not_reach_the_next_request(void **state)
+static void test_late_reply_does_not_reach_next_request(void **state)
 {
 	struct peer *p = *state;
 	struct exchange *x;
@@ -156,7 +156,7 @@ static void test_a_late_answer_does_not_reach_the_next_request(void **state)
 	assert_int_equal(p->accepted, 2);
 }
 
-static void test_a_question_that_may_leave_something_open_ends_its_connection(void **state)
+static void test_connection_is_not_reused_after_stateful_request(void **state)
 {
 	struct peer *p = *state;
 
@@ -165,7 +165,7 @@ static void test_a_question_that_may_leave_something_open_ends_its_connection(vo
 	assert_int_equal(p->accepted, 2);
 }
 
-static void test_a_get_is_repeated_if_the_idle_connection_has_ended(void **state)
+static void test_get_is_retried_if_pooled_connection_was_closed(void **state)
 {
 	struct peer *p = *state;
 
@@ -176,7 +176,7 @@ static void test_a_get_is_repeated_if_the_idle_connection_has_ended(void **state
 	assert_int_equal(p->questions, 2);
 }
 
-static void test_a_command_is_never_repeated(void **state)
+static void test_mutating_request_is_never_retried(void **state)
 {
 	struct peer *p = *state;
 
@@ -191,12 +191,12 @@ static void test_a_command_is_never_repeated(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(test_a_connection_serves_one_token),
-		TEST(test_only_few_are_kept),
-		TEST(test_a_late_answer_does_not_reach_the_next_request),
-		TEST(test_a_question_that_may_leave_something_open_ends_its_connection),
-		TEST(test_a_get_is_repeated_if_the_idle_connection_has_ended),
-		TEST(test_a_command_is_never_repeated),
+		TEST(test_pooled_connection_is_reused_only_for_same_token),
+		TEST(test_idle_connection_pool_is_bounded),
+		TEST(test_late_reply_does_not_reach_next_request),
+		TEST(test_connection_is_not_reused_after_stateful_request),
+		TEST(test_get_is_retried_if_pooled_connection_was_closed),
+		TEST(test_mutating_request_is_never_retried),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

@@ -55,7 +55,7 @@ static int apply(struct fixture *f, Gantry__CtlMessage *m)
 	return status;
 }
 
-static void test_what_is_sent_is_so_and_the_second_time_changes_nothing(void **state)
+static void test_settings_patch_applies_and_is_idempotent(void **state)
 {
 	static const struct {
 		const struct object_patch *patch;
@@ -111,7 +111,7 @@ static char *setting(const struct fixture *f, const char *key)
 	} while (0)
 
 /* Of the cluster's settings, too: also those that are kept in one message with the one that is sent. */
-static void test_settings_that_are_not_sent_stay(void **state)
+static void test_patch_keeps_omitted_settings(void **state)
 {
 	static const char *const patches[] = {"{'reserve-hosts': 1}", "{'balance-at-once': '5'}",
 					      "{'migration-concurrent': 6}"};
@@ -144,7 +144,7 @@ static void test_settings_that_are_not_sent_stay(void **state)
 }
 
 /* The description names all that there are. */
-static void test_each_setting_is_described(void **state)
+static void test_openapi_lists_every_setting(void **state)
 {
 	json_t *api = openapi_document(), *fields;
 	struct fixture f;
@@ -165,7 +165,7 @@ static void test_each_setting_is_described(void **state)
 }
 
 /* Also if it was another object that changed: then he reads again, and finds his tag. */
-static void test_who_has_read_older_settings_is_refused(void **state)
+static void test_settings_patch_with_stale_etag_is_rejected(void **state)
 {
 	char before[DOMAIN_TAG_CHARS], beside[DOMAIN_TAG_CHARS], after[DOMAIN_TAG_CHARS];
 	Gantry__CtlMessage *late;
@@ -186,7 +186,7 @@ static void test_who_has_read_older_settings_is_refused(void **state)
 	fixture_end(&f);
 }
 
-static void test_what_is_in_use_stays(void **state)
+static void test_patch_cannot_retarget_pool_in_use(void **state)
 {
 	struct err err = {0};
 	struct fixture f;
@@ -201,7 +201,7 @@ static void test_what_is_in_use_stays(void **state)
 	fixture_end(&f);
 }
 
-static void test_what_cannot_be_is_not_even_asked(void **state)
+static void test_invalid_settings_patch_is_rejected_early(void **state)
 {
 	static const struct {
 		const struct object_patch *patch;
@@ -239,12 +239,12 @@ static void test_what_cannot_be_is_not_even_asked(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_what_is_sent_is_so_and_the_second_time_changes_nothing),
-		cmocka_unit_test(test_who_has_read_older_settings_is_refused),
-		cmocka_unit_test(test_settings_that_are_not_sent_stay),
-		cmocka_unit_test(test_each_setting_is_described),
-		cmocka_unit_test(test_what_is_in_use_stays),
-		cmocka_unit_test(test_what_cannot_be_is_not_even_asked),
+		cmocka_unit_test(test_settings_patch_applies_and_is_idempotent),
+		cmocka_unit_test(test_settings_patch_with_stale_etag_is_rejected),
+		cmocka_unit_test(test_patch_keeps_omitted_settings),
+		cmocka_unit_test(test_openapi_lists_every_setting),
+		cmocka_unit_test(test_patch_cannot_retarget_pool_in_use),
+		cmocka_unit_test(test_invalid_settings_patch_is_rejected_early),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -144,7 +144,7 @@ static void tamper(int at, const char *sql)
 			fail_msg("'%s' lacks '%s'", text_, part);                                                      \
 	} while (0)
 
-static void test_only_root_can_read_the_file(void **state)
+static void test_audit_log_is_readable_only_by_root(void **state)
 {
 	struct stat st;
 
@@ -152,7 +152,7 @@ static void test_only_root_can_read_the_file(void **state)
 	assert_int_equal(st.st_mode & 0777, 0600);
 }
 
-static void test_entries_of_a_lost_host_come_from_another_one(void **state)
+static void test_audit_entries_of_lost_host_are_fetched_from_peer(void **state)
 {
 	add(A, "ab", NOW);
 	add(B, "c", NOW + 5);
@@ -162,7 +162,7 @@ static void test_entries_of_a_lost_host_come_from_another_one(void **state)
 	assert_string_equal(FAULTS(C), "");
 }
 
-static void test_a_long_history_is_copied_in_parts(void **state)
+static void test_long_audit_log_is_replicated_in_pages(void **state)
 {
 	char action[2000] = "";
 
@@ -176,7 +176,7 @@ static void test_a_long_history_is_copied_in_parts(void **state)
 	HAS(PAGES(B, q.limit = LIMIT_AUDIT_LOG_PAGE), "x|x");
 }
 
-static void test_each_change_of_the_file_is_found(void **state)
+static void test_any_audit_log_tampering_is_detected(void **state)
 {
 	static const char *const changes[][2] = {
 		{RENAME(2), "entry 2 of hostA"},
@@ -200,7 +200,7 @@ static void test_each_change_of_the_file_is_found(void **state)
 	}
 }
 
-static void test_a_changed_entry_is_not_passed_on(void **state)
+static void test_tampered_audit_entry_is_not_replicated(void **state)
 {
 	add(A, "abcd", NOW);
 	assert_string_equal(fetch(C, A), "");
@@ -222,7 +222,7 @@ static void cut_off_after_two(void)
 	assert_string_equal(FAULTS(A), "");
 }
 
-static void test_a_file_that_was_cut_off_is_found_and_completed(void **state)
+static void test_truncated_audit_log_is_detected_and_refilled(void **state)
 {
 	cut_off_after_two();
 	assert_string_equal(fetch(A, B), "");
@@ -233,7 +233,7 @@ static void test_a_file_that_was_cut_off_is_found_and_completed(void **state)
 	assert_string_equal(ALL(A), "abcdaudit_damagee");
 }
 
-static void test_a_worker_gives_only_its_own_chains_and_finds_its_damage(void **state)
+static void test_worker_serves_and_verifies_only_its_own_audit_chains(void **state)
 {
 	Gantry__AuditFetch *asked = PB_NEW(Gantry__AuditFetch, gantry__audit_fetch__init);
 	Gantry__AuditFetched *given = PB_NEW(Gantry__AuditFetched, gantry__audit_fetched__init);
@@ -252,7 +252,7 @@ static void test_a_worker_gives_only_its_own_chains_and_finds_its_damage(void **
 	gantry__audit_fetched__free_unpacked(given, NULL);
 }
 
-static void test_a_chain_that_was_written_anew_is_found(void **state)
+static void test_rewritten_audit_chain_is_detected(void **state)
 {
 	cut_off_after_two();
 	add(A, "xyz", NOW - 8);
@@ -263,7 +263,7 @@ static void test_a_chain_that_was_written_anew_is_found(void **state)
 	assert_string_equal(ALL(B), "abcdaudit_damagee");
 }
 
-static void test_a_hash_from_elsewhere_proves_an_entry(void **state)
+static void test_external_hash_verifies_audit_entry(void **state)
 {
 	Gantry__AuditFetch *now = PB_NEW(Gantry__AuditFetch, gantry__audit_fetch__init);
 	uint64_t waiting;
@@ -277,7 +277,7 @@ static void test_a_hash_from_elsewhere_proves_an_entry(void **state)
 	gantry__audit_fetch__free_unpacked(now, NULL);
 }
 
-static void test_entries_expire_after_a_year(void **state)
+static void test_audit_entries_expire_after_a_year(void **state)
 {
 	add(A, "a", NOW - 400 * DAY_MS);
 	assert_string_equal(fetch(B, A), "");
@@ -294,7 +294,7 @@ static void test_entries_expire_after_a_year(void **state)
 	HAS(FAULTS(A), "entries 1 to 4");
 }
 
-static void test_a_command_is_shown_once_also_if_its_host_died_before_writing_it(void **state)
+static void test_command_is_audited_once_even_if_its_host_died(void **state)
 {
 	add_from(A, A, "anna", "a", NOW, 7);
 	add_from(A, A, "anna", "a", NOW, 7); /* applied again after a restart */
@@ -314,7 +314,7 @@ static void test_a_command_is_shown_once_also_if_its_host_died_before_writing_it
 	assert_string_equal(PAGES(B, q.limit = 1; q.order = UP), "a|b|c");
 }
 
-static void test_a_false_copy_of_a_command_does_not_hide_it(void **state)
+static void test_forged_duplicate_does_not_hide_audit_entry(void **state)
 {
 	add_from(A, A, "anna", "a", NOW, 7);
 	add_from(B, B, "otto", "a", NOW, 7);
@@ -322,7 +322,7 @@ static void test_a_false_copy_of_a_command_does_not_hide_it(void **state)
 	assert_string_equal(ALL(A), "aa");
 }
 
-static void test_filters_and_pages(void **state)
+static void test_audit_query_filters_and_paginates(void **state)
 {
 	Gantry__AuditQuery query = GANTRY__AUDIT_QUERY__INIT;
 	Gantry__AuditPage page = GANTRY__AUDIT_PAGE__INIT;
@@ -345,19 +345,19 @@ static void test_filters_and_pages(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(test_only_root_can_read_the_file),
-		TEST(test_entries_of_a_lost_host_come_from_another_one),
-		TEST(test_a_long_history_is_copied_in_parts),
-		TEST(test_each_change_of_the_file_is_found),
-		TEST(test_a_changed_entry_is_not_passed_on),
-		TEST(test_a_file_that_was_cut_off_is_found_and_completed),
-		TEST(test_a_worker_gives_only_its_own_chains_and_finds_its_damage),
-		TEST(test_a_chain_that_was_written_anew_is_found),
-		TEST(test_a_hash_from_elsewhere_proves_an_entry),
-		TEST(test_entries_expire_after_a_year),
-		TEST(test_a_command_is_shown_once_also_if_its_host_died_before_writing_it),
-		TEST(test_a_false_copy_of_a_command_does_not_hide_it),
-		TEST(test_filters_and_pages),
+		TEST(test_audit_log_is_readable_only_by_root),
+		TEST(test_audit_entries_of_lost_host_are_fetched_from_peer),
+		TEST(test_long_audit_log_is_replicated_in_pages),
+		TEST(test_any_audit_log_tampering_is_detected),
+		TEST(test_tampered_audit_entry_is_not_replicated),
+		TEST(test_truncated_audit_log_is_detected_and_refilled),
+		TEST(test_worker_serves_and_verifies_only_its_own_audit_chains),
+		TEST(test_rewritten_audit_chain_is_detected),
+		TEST(test_external_hash_verifies_audit_entry),
+		TEST(test_audit_entries_expire_after_a_year),
+		TEST(test_command_is_audited_once_even_if_its_host_died),
+		TEST(test_forged_duplicate_does_not_hide_audit_entry),
+		TEST(test_audit_query_filters_and_paginates),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -100,7 +100,7 @@ static int end(void **state)
 
 /* ---- passwords and second factors */
 
-static void test_a_wrong_code_is_recorded_but_not_the_question_for_one(void **state)
+static void test_wrong_totp_code_is_audited_but_prompt_is_not(void **state)
 {
 	happen("{'factor_add': {'user': 'anna', 'factor': {'name': 'phone', "
 	       "'totp_secret': 'GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ'}}}");
@@ -119,7 +119,7 @@ static void test_a_wrong_code_is_recorded_but_not_the_question_for_one(void **st
 	expect("factor_delete", ALLOWED, "anna", "anna");
 }
 
-static void test_requests_with_passwords_keep_their_user(void **state)
+static void test_password_requests_are_audited_with_acting_user(void **state)
 {
 	ask(SECRET, "{'user_add': {'name': 'otto', 'password': 'other horse'}}");
 	commit();
@@ -136,7 +136,7 @@ static void test_requests_with_passwords_keep_their_user(void **state)
 	assert_non_null(strstr(expect("user_set", REFUSED, "anna", "anna")->reason, "password is wrong"));
 }
 
-static void test_a_token_that_misses_the_replicated_log_is_recorded(void **state)
+static void test_failed_token_creation_is_audited(void **state)
 {
 	Gantry__CommandResult result = GANTRY__COMMAND_RESULT__INIT;
 
@@ -171,7 +171,7 @@ static void log_in_at_provider(const char *code)
 	    code);
 }
 
-static void test_a_login_at_the_provider_names_its_user(void **state)
+static void test_oidc_login_is_audited_with_user_name(void **state)
 {
 	const Gantry__UserInfo *user;
 
@@ -186,14 +186,14 @@ static void test_a_login_at_the_provider_names_its_user(void **state)
 	assert_int_equal(expect("login", ALLOWED, "oidc:otto", "")->by->via, WAY(CONSOLE));
 }
 
-static void test_a_refusal_of_the_provider_is_recorded_without_its_words(void **state)
+static void test_oidc_refusal_is_audited_without_provider_message(void **state)
 {
 	log_in_at_provider("horse");
 	EXPECT_ERROR(&c, PERMISSION, "no code horse");
 	assert_string_equal(expect("login", REFUSED, "", "")->reason, "the provider refuses");
 }
 
-static void test_a_person_without_a_role_is_recorded(void **state)
+static void test_oidc_login_without_role_is_audited(void **state)
 {
 	log_in_at_provider("guests");
 	commit();
@@ -201,7 +201,7 @@ static void test_a_person_without_a_role_is_recorded(void **state)
 	assert_non_null(strstr(expect("login", REFUSED, "", "")->reason, "'oidc:otto' is in no group"));
 }
 
-static void test_a_namesake_at_the_provider_is_not_taken_for_the_user(void **state)
+static void test_oidc_namesake_is_not_audited_as_existing_user(void **state)
 {
 	add_user("oidc:otto", "");
 	log_in_at_provider("ops");
@@ -230,7 +230,7 @@ static void end_task(void)
 	happen(report);
 }
 
-static void test_an_upload_has_an_entry_for_its_beginning_and_its_import(void **state)
+static void test_upload_start_and_import_are_audited(void **state)
 {
 	const char *id;
 
@@ -246,7 +246,7 @@ static void test_an_upload_has_an_entry_for_its_beginning_and_its_import(void **
 	assert_int_equal(page->n_entries, 2);
 }
 
-static void test_an_export_and_its_download_name_their_user(void **state)
+static void test_export_and_download_are_audited_with_user(void **state)
 {
 	const Gantry__Transfer *t;
 
@@ -276,7 +276,7 @@ static void test_an_export_and_its_download_name_their_user(void **state)
 
 /* ---- hosts */
 
-static void test_a_host_that_pulls_the_usage_history_too_early_is_not_recorded(void **state)
+static void test_early_usage_pull_by_joining_host_is_not_audited(void **state)
 {
 	drop_client(&c);
 	open_tls(&c, w.host_z);
@@ -291,16 +291,16 @@ static void test_a_host_that_pulls_the_usage_history_too_early_is_not_recorded(v
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
-		T(test_a_wrong_code_is_recorded_but_not_the_question_for_one),
-		T(test_requests_with_passwords_keep_their_user),
-		T(test_a_token_that_misses_the_replicated_log_is_recorded),
-		T(test_a_login_at_the_provider_names_its_user),
-		T(test_a_refusal_of_the_provider_is_recorded_without_its_words),
-		T(test_a_person_without_a_role_is_recorded),
-		T(test_a_namesake_at_the_provider_is_not_taken_for_the_user),
-		T(test_an_upload_has_an_entry_for_its_beginning_and_its_import),
-		T(test_an_export_and_its_download_name_their_user),
-		T(test_a_host_that_pulls_the_usage_history_too_early_is_not_recorded),
+		T(test_wrong_totp_code_is_audited_but_prompt_is_not),
+		T(test_password_requests_are_audited_with_acting_user),
+		T(test_failed_token_creation_is_audited),
+		T(test_oidc_login_is_audited_with_user_name),
+		T(test_oidc_refusal_is_audited_without_provider_message),
+		T(test_oidc_login_without_role_is_audited),
+		T(test_oidc_namesake_is_not_audited_as_existing_user),
+		T(test_upload_start_and_import_are_audited),
+		T(test_export_and_download_are_audited_with_user),
+		T(test_early_usage_pull_by_joining_host_is_not_audited),
 	};
 
 	if (argc == 2 && strcmp(argv[1], OIDC_CLIENT_ARGUMENT) == 0)

@@ -10,7 +10,7 @@
 
 /* ---- who may ask what */
 
-static void test_status_and_result(void **state)
+static void test_api_returns_status_and_command_result(void **state)
 {
 	Gantry__CtlStatusRequest request = GANTRY__CTL_STATUS_REQUEST__INIT;
 	Gantry__CtlMessage *a;
@@ -27,7 +27,7 @@ static void test_status_and_result(void **state)
 	drop_client(&c);
 }
 
-static void test_daemons_commands_are_refused(void **state)
+static void test_clients_cannot_send_internal_commands(void **state)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdHostState host_state = GANTRY__CMD_HOST_STATE__INIT;
@@ -57,7 +57,7 @@ static void test_daemons_commands_are_refused(void **state)
 	drop_client(&c);
 }
 
-static void test_users_command_is_bound_to_no_epoch(void **state)
+static void test_user_command_is_not_tied_to_leader_epoch(void **state)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdPoolRemove remove = GANTRY__CMD_POOL_REMOVE__INIT;
@@ -74,7 +74,7 @@ static void test_users_command_is_bound_to_no_epoch(void **state)
 	drop_client(&c);
 }
 
-static void test_tls_needs_a_members_certificate(void **state)
+static void test_tls_api_requires_member_certificate(void **state)
 {
 	Gantry__CtlStatusRequest request = GANTRY__CTL_STATUS_REQUEST__INIT;
 	struct tls_context *anonymous = NULL;
@@ -104,7 +104,7 @@ static void test_tls_needs_a_members_certificate(void **state)
 }
 
 /* hostB has joined and wants to be able to let others in. */
-static void test_a_member_gets_the_cas_key(void **state)
+static void test_new_member_fetches_ca_key(void **state)
 {
 	struct api_config config = {.host = "hostB",
 				    .agent_port = 1,
@@ -145,7 +145,7 @@ static void test_a_member_gets_the_cas_key(void **state)
 	w.api_closed = false;
 }
 
-static void test_garbage_is_dropped(void **state)
+static void test_malformed_api_frame_is_dropped(void **state)
 {
 	struct client c;
 
@@ -159,7 +159,7 @@ static void test_garbage_is_dropped(void **state)
 
 /* ---- what is filled in, what is held back */
 
-static void test_host_removal_is_tried_first(void **state)
+static void test_host_removal_is_validated_first(void **state)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdHostRemove remove = GANTRY__CMD_HOST_REMOVE__INIT;
@@ -179,7 +179,7 @@ static void test_host_removal_is_tried_first(void **state)
 	drop_client(&c);
 }
 
-static void test_migration_token_and_volume_host(void **state)
+static void test_api_fills_in_migration_token_and_volume_host(void **state)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT, *sent;
 	Gantry__CmdMigrateStart start = GANTRY__CMD_MIGRATE_START__INIT;
@@ -213,7 +213,7 @@ static void test_migration_token_and_volume_host(void **state)
 	drop_client(&c);
 }
 
-static void test_client_that_leaves_before_the_answer(void **state)
+static void test_client_disconnect_before_reply_is_harmless(void **state)
 {
 	struct client c, d;
 
@@ -230,7 +230,7 @@ static void test_client_that_leaves_before_the_answer(void **state)
 	drop_client(&d);
 }
 
-static void test_too_many_requests(void **state)
+static void test_concurrent_requests_per_client_are_limited(void **state)
 {
 	struct client c;
 
@@ -250,7 +250,7 @@ static void test_too_many_requests(void **state)
 
 /* ---- reading */
 
-static void test_a_worker_answers_when_it_has_the_reports_of_all_hosts(void **state)
+static void test_worker_delays_reply_until_all_hosts_have_reported(void **state)
 {
 	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
 	Gantry__CtlStatusRequest status = GANTRY__CTL_STATUS_REQUEST__INIT;
@@ -277,7 +277,7 @@ static void test_a_worker_answers_when_it_has_the_reports_of_all_hosts(void **st
 	drop_client(&c[0]);
 }
 
-static void test_model_without_secrets(void **state)
+static void test_cluster_state_reply_omits_secrets(void **state)
 {
 	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
 	Gantry__FenceDevice *device = PB_NEW(Gantry__FenceDevice, gantry__fence_device__init);
@@ -343,7 +343,7 @@ static Gantry__DomainSpec *spec_with_password(const char *name, const char *pass
 	return spec;
 }
 
-static void test_passwords_leave_only_for_the_domain_that_is_named(void **state)
+static void test_passwords_are_returned_only_for_requested_domain(void **state)
 {
 	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
 	Gantry__CtlWatchTask watch = GANTRY__CTL_WATCH_TASK__INIT;
@@ -384,7 +384,7 @@ static void test_passwords_leave_only_for_the_domain_that_is_named(void **state)
 }
 
 /* It cannot ask for pages. */
-static void test_old_clusterctl_is_told_that_the_cluster_is_too_large(void **state)
+static void test_client_without_paging_gets_cluster_too_large_error(void **state)
 {
 	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
 	Gantry__ModelKind kind = GANTRY__MODEL_KIND__MODEL_KIND_TASK;
@@ -410,7 +410,7 @@ static void test_old_clusterctl_is_told_that_the_cluster_is_too_large(void **sta
 	drop_client(&c);
 }
 
-static void test_watch_task(void **state)
+static void test_task_watch_streams_progress_and_result(void **state)
 {
 	Gantry__CtlModelRequest all = GANTRY__CTL_MODEL_REQUEST__INIT;
 	Gantry__CtlWatchTask request = GANTRY__CTL_WATCH_TASK__INIT;
@@ -465,7 +465,7 @@ static void test_watch_task(void **state)
 	drop_client(&c);
 }
 
-static void test_watch_events(void **state)
+static void test_event_watch_streams_past_and_new_events(void **state)
 {
 	Gantry__CtlWatchEvents request = GANTRY__CTL_WATCH_EVENTS__INIT;
 	struct client c, other;
@@ -492,7 +492,7 @@ static void test_watch_events(void **state)
 
 /* ---- users ------------------------------------------------------------------------- */
 
-static void test_a_token_has_its_users_rights(void **state)
+static void test_token_has_permissions_of_its_user(void **state)
 {
 	Gantry__CtlMessage status = GANTRY__CTL_MESSAGE__INIT, propose_it = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlStatusRequest request = GANTRY__CTL_STATUS_REQUEST__INIT;
@@ -539,7 +539,7 @@ static void ask_backup(struct client *c, const char *credential, uint64_t offset
 	ask_as(c, credential, &m);
 }
 
-static void test_a_backup_comes_in_parts_of_one_moment(void **state)
+static void test_paged_cluster_backup_is_consistent(void **state)
 {
 	char *reason = mem_alloc(2 * LIMIT_API_PAGE_BYTES);
 	Gantry__ClusterBackup *backup;
@@ -574,7 +574,7 @@ static void test_a_backup_comes_in_parts_of_one_moment(void **state)
 	drop_client(&c);
 }
 
-static void test_a_backup_is_for_who_may_do_everything(void **state)
+static void test_cluster_backup_requires_full_permissions(void **state)
 {
 	struct client c;
 
@@ -585,7 +585,7 @@ static void test_a_backup_is_for_who_may_do_everything(void **state)
 	drop_client(&c);
 }
 
-static void test_a_user_sees_his_part_and_no_hash(void **state)
+static void test_user_sees_only_permitted_objects_and_no_password_hashes(void **state)
 {
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
@@ -633,7 +633,7 @@ static void expect_refusal(struct client *c, uint64_t id)
 }
 
 /* A refusal waits, what is right does not. */
-static void test_logging_in(void **state)
+static void test_only_failed_login_is_delayed(void **state)
 {
 	Gantry__CtlMessage *a;
 	struct client c;
@@ -653,7 +653,7 @@ static void test_logging_in(void **state)
 }
 
 /* Whatever has to be asked, and however long it takes, refusals come in the order of the logins. */
-static void test_the_time_of_a_refusal_does_not_tell_who_exists(void **state)
+static void test_login_timing_does_not_reveal_user_existence(void **state)
 {
 	struct client c;
 
@@ -682,28 +682,28 @@ int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-		T(test_status_and_result),
-		T(test_daemons_commands_are_refused),
-		T(test_users_command_is_bound_to_no_epoch),
-		T(test_tls_needs_a_members_certificate),
-		T(test_garbage_is_dropped),
-		T(test_a_member_gets_the_cas_key),
-		T(test_host_removal_is_tried_first),
-		T(test_migration_token_and_volume_host),
-		T(test_client_that_leaves_before_the_answer),
-		T(test_too_many_requests),
-		T(test_a_worker_answers_when_it_has_the_reports_of_all_hosts),
-		T(test_model_without_secrets),
-		T(test_passwords_leave_only_for_the_domain_that_is_named),
-		T(test_old_clusterctl_is_told_that_the_cluster_is_too_large),
-		T(test_watch_task),
-		T(test_watch_events),
-		T(test_a_token_has_its_users_rights),
-		T(test_a_backup_comes_in_parts_of_one_moment),
-		T(test_a_backup_is_for_who_may_do_everything),
-		T(test_a_user_sees_his_part_and_no_hash),
-		T(test_logging_in),
-		T(test_the_time_of_a_refusal_does_not_tell_who_exists),
+		T(test_api_returns_status_and_command_result),
+		T(test_clients_cannot_send_internal_commands),
+		T(test_user_command_is_not_tied_to_leader_epoch),
+		T(test_tls_api_requires_member_certificate),
+		T(test_malformed_api_frame_is_dropped),
+		T(test_new_member_fetches_ca_key),
+		T(test_host_removal_is_validated_first),
+		T(test_api_fills_in_migration_token_and_volume_host),
+		T(test_client_disconnect_before_reply_is_harmless),
+		T(test_concurrent_requests_per_client_are_limited),
+		T(test_worker_delays_reply_until_all_hosts_have_reported),
+		T(test_cluster_state_reply_omits_secrets),
+		T(test_passwords_are_returned_only_for_requested_domain),
+		T(test_client_without_paging_gets_cluster_too_large_error),
+		T(test_task_watch_streams_progress_and_result),
+		T(test_event_watch_streams_past_and_new_events),
+		T(test_token_has_permissions_of_its_user),
+		T(test_paged_cluster_backup_is_consistent),
+		T(test_cluster_backup_requires_full_permissions),
+		T(test_user_sees_only_permitted_objects_and_no_password_hashes),
+		T(test_only_failed_login_is_delayed),
+		T(test_login_timing_does_not_reveal_user_existence),
 	};
 
 	if (argc == 2 && strcmp(argv[1], PAM_CHECK_ARGUMENT) == 0)

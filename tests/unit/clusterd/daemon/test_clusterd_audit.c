@@ -35,7 +35,7 @@ static const Gantry__Actor *actor_of_forged_note(struct client *c, const char *c
 	return w.model.state->events[w.model.state->n_events - 1]->by;
 }
 
-static void test_clients_cannot_forge_who_they_are(void **state)
+static void test_clients_cannot_forge_audit_identity(void **state)
 {
 	struct client c;
 
@@ -51,7 +51,7 @@ static void test_clients_cannot_forge_who_they_are(void **state)
 }
 
 /* Hosts of release 0.1 would derive another state. */
-static void test_the_state_names_nobody_below_level_0_2(void **state)
+static void test_state_names_nobody_below_level_0_2(void **state)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdEventNote n = GANTRY__CMD_EVENT_NOTE__INIT;
@@ -66,7 +66,7 @@ static void test_the_state_names_nobody_below_level_0_2(void **state)
 	assert_null(w.model.state->events[w.model.state->n_events - 1]->by);
 }
 
-static void test_refusals_are_recorded(void **state)
+static void test_denied_requests_are_audited(void **state)
 {
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__AuditQuery q = GANTRY__AUDIT_QUERY__INIT;
@@ -94,7 +94,7 @@ static void test_refusals_are_recorded(void **state)
 	drop_client(&c);
 }
 
-static void test_a_password_in_place_of_a_name_is_not_recorded(void **state)
+static void test_password_typed_as_user_name_is_not_audited(void **state)
 {
 	Gantry__Actor from = GANTRY__ACTOR__INIT;
 
@@ -106,7 +106,7 @@ static void test_a_password_in_place_of_a_name_is_not_recorded(void **state)
 	assert_string_equal(page->entries[1]->by->user, "");
 }
 
-static void test_a_flood_of_refusals_is_counted_and_hides_no_user(void **state)
+static void test_denial_flood_is_summarized_without_hiding_users(void **state)
 {
 	Gantry__Actor from = GANTRY__ACTOR__INIT;
 
@@ -124,7 +124,7 @@ static void test_a_flood_of_refusals_is_counted_and_hides_no_user(void **state)
 	assert_int_equal(page->entries[0]->omitted + page->entries[1]->omitted, 4999);
 }
 
-static void test_a_file_that_cannot_be_written_is_admitted(void **state)
+static void test_unwritable_audit_log_is_reported(void **state)
 {
 	Gantry__Actor from = GANTRY__ACTOR__INIT;
 
@@ -159,7 +159,7 @@ static void check_no_secret(const Gantry__CtlMessage *m, const char *action, con
 	gantry__audit_entry__free_unpacked(e, NULL);
 }
 
-static void test_entries_name_the_object_and_no_secret(void **state)
+static void test_audit_entries_name_object_and_omit_secrets(void **state)
 {
 	static const char *const requests[][3] = {
 		{"{'propose':{'command':{'user_set':{'name':'anna','password_hash':'hush'}}}}", "user_set", "anna"},
@@ -224,14 +224,14 @@ static bool note_has_details(const char *user, int text_bytes)
 	return has;
 }
 
-static void test_commands_of_strangers_and_oversized_ones_are_not_described(void **state)
+static void test_unauthenticated_and_oversized_commands_are_audited_without_details(void **state)
 {
 	assert_true(note_has_details("anna", LIMIT_CLOG_COMMAND_BYTES / 2));
 	assert_false(note_has_details("anna", LIMIT_CLOG_COMMAND_BYTES));
 	assert_false(note_has_details("", 1));
 }
 
-static void test_syslog_gets_each_entry_and_cannot_hold_the_log_up(void **state)
+static void test_audit_entries_reach_syslog_without_blocking(void **state)
 {
 	int fd = socket(AF_UNIX, SOCK_DGRAM, 0);
 	Gantry__Actor by = GANTRY__ACTOR__INIT;
@@ -257,15 +257,15 @@ static void test_syslog_gets_each_entry_and_cannot_hold_the_log_up(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		AUDIT_TEST(test_clients_cannot_forge_who_they_are),
-		AUDIT_TEST(test_the_state_names_nobody_below_level_0_2),
-		AUDIT_TEST(test_refusals_are_recorded),
-		AUDIT_TEST(test_a_password_in_place_of_a_name_is_not_recorded),
-		AUDIT_TEST(test_a_flood_of_refusals_is_counted_and_hides_no_user),
-		AUDIT_TEST(test_a_file_that_cannot_be_written_is_admitted),
-		AUDIT_TEST(test_entries_name_the_object_and_no_secret),
-		AUDIT_TEST(test_commands_of_strangers_and_oversized_ones_are_not_described),
-		AUDIT_TEST(test_syslog_gets_each_entry_and_cannot_hold_the_log_up),
+		AUDIT_TEST(test_clients_cannot_forge_audit_identity),
+		AUDIT_TEST(test_state_names_nobody_below_level_0_2),
+		AUDIT_TEST(test_denied_requests_are_audited),
+		AUDIT_TEST(test_password_typed_as_user_name_is_not_audited),
+		AUDIT_TEST(test_denial_flood_is_summarized_without_hiding_users),
+		AUDIT_TEST(test_unwritable_audit_log_is_reported),
+		AUDIT_TEST(test_audit_entries_name_object_and_omit_secrets),
+		AUDIT_TEST(test_unauthenticated_and_oversized_commands_are_audited_without_details),
+		AUDIT_TEST(test_audit_entries_reach_syslog_without_blocking),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

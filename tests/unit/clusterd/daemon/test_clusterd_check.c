@@ -87,7 +87,7 @@ static void check(struct client *c, const char *domain, const char *destination)
 	ASK(c, 9, MIGRATE_CHECK, migrate_check, &body);
 }
 
-static void test_both_agents_answer(void **state)
+static void test_migration_precheck_queries_both_agents(void **state)
 {
 	struct tls_context *host_b = context_of("hostB");
 	struct rpc_listener *far = NULL;
@@ -119,7 +119,7 @@ static void test_both_agents_answer(void **state)
 }
 
 /* hostB's agent is looked for by TLS, where nobody listens. */
-static void test_an_agent_that_is_not_there(void **state)
+static void test_migration_precheck_reports_unreachable_agent(void **state)
 {
 	Gantry__CtlMessage *a;
 	struct err err = {0};
@@ -151,7 +151,7 @@ static void test_an_agent_that_is_not_there(void **state)
 }
 
 /* A client that goes, and an API that ends, while agents are being asked. */
-static void test_nobody_waits_for_the_answer(void **state)
+static void test_migration_precheck_survives_client_disconnect_and_shutdown(void **state)
 {
 	struct err err = {0};
 	struct client c;
@@ -168,7 +168,7 @@ static void test_nobody_waits_for_the_answer(void **state)
 	drop_client(&c);
 }
 
-static void test_baseline_of_nothing_known(void **state)
+static void test_cpu_baseline_handles_hosts_without_cpu_data(void **state)
 {
 	Gantry__CtlCpuBaseline body = GANTRY__CTL_CPU_BASELINE__INIT;
 	Gantry__CtlMessage *a;
@@ -226,7 +226,7 @@ static void add_stopped(void)
 }
 
 /* Of any client: clusterctl, the console, programs. */
-static void test_whole_copies_need_room_together(void **state)
+static void test_full_clones_need_space_for_their_total_size(void **state)
 {
 	Gantry__DomainSpec clone = GANTRY__DOMAIN_SPEC__INIT, *clones[] = {&clone, &clone, &clone};
 	Gantry__Command command = GANTRY__COMMAND__INIT;
@@ -263,11 +263,11 @@ static void test_whole_copies_need_room_together(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(test_both_agents_answer),
-		T(test_an_agent_that_is_not_there),
-		T(test_nobody_waits_for_the_answer),
-		T(test_baseline_of_nothing_known),
-		T(test_whole_copies_need_room_together),
+		T(test_migration_precheck_queries_both_agents),
+		T(test_migration_precheck_reports_unreachable_agent),
+		T(test_migration_precheck_survives_client_disconnect_and_shutdown),
+		T(test_cpu_baseline_handles_hosts_without_cpu_data),
+		T(test_full_clones_need_space_for_their_total_size),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

@@ -116,7 +116,7 @@ static size_t count_notes(const char *part)
 	return n;
 }
 
-static void test_each_device_is_asked(void **state)
+static void test_fence_test_queries_each_device(void **state)
 {
 	Gantry__Host *h = add_host(2, "hostB");
 	struct client c;
@@ -142,7 +142,7 @@ static void test_each_device_is_asked(void **state)
 	drop_client(&c);
 }
 
-static void test_really_switches_off_and_on_again(void **state)
+static void test_real_fence_test_power_cycles_host(void **state)
 {
 	Gantry__Host *h = add_host(2, "hostB");
 	struct client c;
@@ -166,7 +166,7 @@ static void test_really_switches_off_and_on_again(void **state)
 	drop_client(&c);
 }
 
-static void test_a_device_that_does_not_switch_is_told_and_switched_on(void **state)
+static void test_fence_test_reports_stuck_device_and_powers_on(void **state)
 {
 	Gantry__Host *h = add_host(2, "hostB");
 	struct client c;
@@ -191,7 +191,7 @@ static void test_a_device_that_does_not_switch_is_told_and_switched_on(void **st
 	drop_client(&c);
 }
 
-static void test_a_host_that_is_off_already_stays_off(void **state)
+static void test_fence_test_leaves_powered_off_host_off(void **state)
 {
 	_cleanup_free_ char *path = str_printf("%s/is_off", folder);
 	struct client c;
@@ -217,7 +217,7 @@ static void add_domain(const char *name, const char *host)
 	PB_APPEND(w.model.state, domains, d);
 }
 
-static void test_what_is_refused(void **state)
+static void test_unsafe_or_invalid_fence_test_is_rejected(void **state)
 {
 	Gantry__Host *a = w.model.state->hosts[0], *b = add_host(2, "hostB"), *d = add_host(4, "hostD"),
 		     *e = add_host(5, "hostE");
@@ -280,7 +280,7 @@ static bool was_called(void)
 	return access(path, F_OK) == 0;
 }
 
-static void test_what_came_meanwhile_is_not_switched_off(void **state)
+static void test_fence_test_aborts_if_domain_arrives_on_host(void **state)
 {
 	struct client c;
 
@@ -305,7 +305,7 @@ static bool is_off(void)
 	return access(path, F_OK) == 0;
 }
 
-static void test_a_client_that_leaves_does_not_leave_the_host_off(void **state)
+static void test_fence_test_powers_host_on_after_client_disconnect(void **state)
 {
 	Gantry__Host *h = add_host(2, "hostB");
 	struct client c;
@@ -331,7 +331,7 @@ static void test_a_client_that_leaves_does_not_leave_the_host_off(void **state)
 }
 
 /* tear_down() sees that nothing is left behind. */
-static void test_the_daemon_may_end_meanwhile(void **state)
+static void test_clusterd_shutdown_during_fence_test_leaks_nothing(void **state)
 {
 	struct client c;
 
@@ -342,7 +342,7 @@ static void test_the_daemon_may_end_meanwhile(void **state)
 	drop_client(&c);
 }
 
-static void test_what_if(void **state)
+static void test_what_if_request_returns_failover_plan(void **state)
 {
 	char *names[] = {(char *)"hostA", (char *)"hostB"};
 	Gantry__CtlWhatIf request = GANTRY__CTL_WHAT_IF__INIT;
@@ -370,15 +370,15 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up_fence, tear_down_fence)
-		T(test_each_device_is_asked),
-		T(test_really_switches_off_and_on_again),
-		T(test_a_device_that_does_not_switch_is_told_and_switched_on),
-		T(test_a_host_that_is_off_already_stays_off),
-		T(test_what_is_refused),
-		T(test_what_came_meanwhile_is_not_switched_off),
-		T(test_a_client_that_leaves_does_not_leave_the_host_off),
-		T(test_the_daemon_may_end_meanwhile),
-		T(test_what_if),
+		T(test_fence_test_queries_each_device),
+		T(test_real_fence_test_power_cycles_host),
+		T(test_fence_test_reports_stuck_device_and_powers_on),
+		T(test_fence_test_leaves_powered_off_host_off),
+		T(test_unsafe_or_invalid_fence_test_is_rejected),
+		T(test_fence_test_aborts_if_domain_arrives_on_host),
+		T(test_fence_test_powers_host_on_after_client_disconnect),
+		T(test_clusterd_shutdown_during_fence_test_leaks_nothing),
+		T(test_what_if_request_returns_failover_plan),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

@@ -124,7 +124,7 @@ static void expect_flows(struct client *c, const char *want)
 
 #define NO_HOST_B "what hostB has seen is missing: it is not online|"
 
-static void test_counters_and_refusals_of_all_pages_are_added_up(void **state)
+static void test_firewall_counters_and_drops_are_summed_across_pages(void **state)
 {
 	const Gantry__CtlFirewallSets *status;
 	struct client c;
@@ -141,7 +141,7 @@ static void test_counters_and_refusals_of_all_pages_are_added_up(void **state)
 	drop_client(&c);
 }
 
-static void test_a_dry_run_lists_the_flows_that_get_another_verdict(void **state)
+static void test_firewall_dry_run_lists_flows_with_changed_verdict(void **state)
 {
 	uint64_t index = w.model.state->applied_index;
 	struct client c;
@@ -162,7 +162,7 @@ static void test_a_dry_run_lists_the_flows_that_get_another_verdict(void **state
 	drop_client(&c);
 }
 
-static void test_a_tenant_reads_no_names_of_others_in_his_log(void **state)
+static void test_firewall_log_hides_names_of_other_tenants(void **state)
 {
 	Gantry__Command *grant =
 		world_message("{'grant_set': {'user': 'anna', 'domain': 'db1', 'grant': {'role': 'viewer'}}}",
@@ -180,7 +180,7 @@ static void test_a_tenant_reads_no_names_of_others_in_his_log(void **state)
 	drop_client(&c);
 }
 
-static void test_a_long_log_has_the_newest_flows(void **state)
+static void test_long_firewall_log_keeps_newest_flows(void **state)
 {
 	const Gantry__CtlFirewallFlows *log;
 	struct client c;
@@ -196,7 +196,7 @@ static void test_a_long_log_has_the_newest_flows(void **state)
 	drop_client(&c);
 }
 
-static void test_a_question_ends_with_its_agent_or_its_client(void **state)
+static void test_firewall_query_ends_when_agent_or_client_disconnects(void **state)
 {
 	struct client c;
 
@@ -219,11 +219,11 @@ static void test_a_question_ends_with_its_agent_or_its_client(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(test_counters_and_refusals_of_all_pages_are_added_up),
-		TEST(test_a_dry_run_lists_the_flows_that_get_another_verdict),
-		TEST(test_a_tenant_reads_no_names_of_others_in_his_log),
-		TEST(test_a_long_log_has_the_newest_flows),
-		TEST(test_a_question_ends_with_its_agent_or_its_client),
+		TEST(test_firewall_counters_and_drops_are_summed_across_pages),
+		TEST(test_firewall_dry_run_lists_flows_with_changed_verdict),
+		TEST(test_firewall_log_hides_names_of_other_tenants),
+		TEST(test_long_firewall_log_keeps_newest_flows),
+		TEST(test_firewall_query_ends_when_agent_or_client_disconnects),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

@@ -38,7 +38,7 @@ static void ask_join(struct client *c, const char *token, const char *name, cons
 	ask_join_as(c, LEVEL_NEWEST, token, name, address, false);
 }
 
-static void test_join_is_let_in(void **state)
+static void test_join_with_valid_token_is_accepted(void **state)
 {
 	struct tls_context *anonymous = NULL;
 	struct client local, c;
@@ -75,7 +75,7 @@ static void test_join_is_let_in(void **state)
 	tls_context_free(anonymous);
 }
 
-static void test_join_is_refused(void **state)
+static void test_join_with_bad_token_name_address_or_release_is_rejected(void **state)
 {
 	struct client c;
 	char *token;
@@ -128,7 +128,7 @@ static void make_lost_host(void)
 	PB_APPEND(w.model.state, volumes, volume);
 }
 
-static void test_join_again_of_a_dead_host(void **state)
+static void test_failed_host_rejoins_only_after_fence_confirmation(void **state)
 {
 	struct client c;
 	char *token;
@@ -151,7 +151,7 @@ static void test_join_again_of_a_dead_host(void **state)
 	drop_client(&c);
 }
 
-static void test_join_without_the_ca_key(void **state)
+static void test_join_is_unavailable_without_ca_key(void **state)
 {
 	Gantry__CtlToken request = GANTRY__CTL_TOKEN__INIT;
 	struct client c;
@@ -163,7 +163,7 @@ static void test_join_without_the_ca_key(void **state)
 	drop_client(&c);
 }
 
-static void test_tokens_are_kept_as_hashes(void **state)
+static void test_join_tokens_are_stored_hashed(void **state)
 {
 	struct buf text = {0};
 	struct client c;
@@ -237,7 +237,7 @@ static void type(struct client *c, const char *text)
 	ASK(c, 5, CONSOLE_DATA, console_data, &data);
 }
 
-static void test_console_is_relayed(void **state)
+static void test_console_is_relayed_to_agent(void **state)
 {
 	Gantry__ConsoleOpen open = GANTRY__CONSOLE_OPEN__INIT;
 	Gantry__CtlMessage *a;
@@ -270,7 +270,7 @@ static void test_console_is_relayed(void **state)
 	UNTIL(!w.agent_conn);
 }
 
-static void test_console_that_cannot_be(void **state)
+static void test_console_open_fails_without_running_domain_or_agent(void **state)
 {
 	Gantry__ConsoleOpen open = GANTRY__CONSOLE_OPEN__INIT;
 	struct client c;
@@ -294,9 +294,13 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-		T(test_join_is_let_in),		 T(test_join_is_refused),	    T(test_join_again_of_a_dead_host),
-		T(test_join_without_the_ca_key), T(test_tokens_are_kept_as_hashes), T(test_console_is_relayed),
-		T(test_console_that_cannot_be),
+		T(test_join_with_valid_token_is_accepted),
+		T(test_join_with_bad_token_name_address_or_release_is_rejected),
+		T(test_failed_host_rejoins_only_after_fence_confirmation),
+		T(test_join_is_unavailable_without_ca_key),
+		T(test_join_tokens_are_stored_hashed),
+		T(test_console_is_relayed_to_agent),
+		T(test_console_open_fails_without_running_domain_or_agent),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

@@ -19,7 +19,7 @@
 
 /* ---- one-time codes */
 
-static void test_codes_are_those_of_the_rfc(void **state)
+static void test_totp_codes_match_rfc_vectors(void **state)
 {
 	assert_int_equal(totp_step_of(RFC_SECRET, "287082", 59000), 1);
 	assert_int_equal(totp_step_of(RFC_SECRET, "081 804", 1111111109000), 37037036);
@@ -87,7 +87,7 @@ static void start_with_codes(struct client *c)
 	assert_int_equal(result_of(c)->status, STATUS(OK));
 }
 
-static void test_guessing_codes_from_many_addresses_is_slow(void **state)
+static void test_totp_guessing_is_rate_limited_across_addresses(void **state)
 {
 	struct client c;
 
@@ -101,7 +101,7 @@ static void test_guessing_codes_from_many_addresses_is_slow(void **state)
 	drop_client(&c);
 }
 
-static void test_the_password_alone_does_not_clear_the_failures_of_an_address(void **state)
+static void test_password_without_second_factor_does_not_reset_rate_limit(void **state)
 {
 	struct client c;
 
@@ -117,7 +117,7 @@ static void test_the_password_alone_does_not_clear_the_failures_of_an_address(vo
 	drop_client(&c);
 }
 
-static void test_only_a_fresh_session_changes_the_own_factors(void **state)
+static void test_changing_second_factors_requires_recent_login(void **state)
 {
 	Gantry__Token *token;
 	struct client c;
@@ -144,7 +144,7 @@ static void test_only_a_fresh_session_changes_the_own_factors(void **state)
 
 /* ---- security keys */
 
-static void test_where_a_key_works(void **state)
+static void test_webauthn_relying_party_id_follows_origin(void **state)
 {
 	static const char *const cases[][3] = {
 		{ORIGIN, ORIGIN, "console.example.com"},
@@ -242,7 +242,7 @@ static void sign_in(struct client *c, EVP_PKEY *key, const struct claim *claim)
 	gantry__key_response__free_unpacked(r, NULL);
 }
 
-static void test_a_key_signs_one_login_at_its_origin(void **state)
+static void test_webauthn_assertion_is_single_use_and_origin_bound(void **state)
 {
 	static const struct claim claims[] = {
 		{"wrong type", .type = "webauthn.create", .counter = 4},
@@ -271,7 +271,7 @@ static void test_a_key_signs_one_login_at_its_origin(void **state)
 	drop_client(&c);
 }
 
-static void test_eddsa_and_rsa_keys_work_but_no_weak_ones(void **state)
+static void test_webauthn_accepts_eddsa_and_rsa_but_no_weak_keys(void **state)
 {
 	EVP_PKEY *keys[] = {EVP_RSA_gen(1024), EVP_RSA_gen(2048), EVP_PKEY_Q_keygen(NULL, NULL, "ED25519")};
 	struct client c;
@@ -294,7 +294,7 @@ static void test_eddsa_and_rsa_keys_work_but_no_weak_ones(void **state)
 /* ---- the OpenID provider */
 
 /* The processes never answer (main()), and clusterd ends while they run (tear_down()). */
-static void test_a_provider_that_hangs_costs_few_processes_and_no_local_login(void **state)
+static void test_hung_oidc_provider_is_bounded_and_spares_local_login(void **state)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdOidcSet set = GANTRY__CMD_OIDC_SET__INIT;
@@ -328,14 +328,14 @@ static void test_a_provider_that_hangs_costs_few_processes_and_no_local_login(vo
 int main(int argc, char **argv)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_codes_are_those_of_the_rfc),
-		T(test_guessing_codes_from_many_addresses_is_slow),
-		T(test_the_password_alone_does_not_clear_the_failures_of_an_address),
-		T(test_only_a_fresh_session_changes_the_own_factors),
-		T(test_where_a_key_works),
-		T(test_a_key_signs_one_login_at_its_origin),
-		T(test_eddsa_and_rsa_keys_work_but_no_weak_ones),
-		T(test_a_provider_that_hangs_costs_few_processes_and_no_local_login),
+		cmocka_unit_test(test_totp_codes_match_rfc_vectors),
+		T(test_totp_guessing_is_rate_limited_across_addresses),
+		T(test_password_without_second_factor_does_not_reset_rate_limit),
+		T(test_changing_second_factors_requires_recent_login),
+		T(test_webauthn_relying_party_id_follows_origin),
+		T(test_webauthn_assertion_is_single_use_and_origin_bound),
+		T(test_webauthn_accepts_eddsa_and_rsa_but_no_weak_keys),
+		T(test_hung_oidc_provider_is_bounded_and_spares_local_login),
 	};
 
 	if (argc == 2 && strcmp(argv[1], OIDC_CLIENT_ARGUMENT) == 0)

@@ -14,7 +14,7 @@ static void rename_domain(struct client *c, uint64_t id, const char *old, const 
 }
 
 /* Somebody gives his own domain the name of another one while that one's end is on its way. */
-static void test_a_name_means_the_domain_that_had_it_when_it_was_said(void **state)
+static void test_domain_name_is_resolved_at_request_time(void **state)
 {
 	static const char *const names[] = {"victim", "mine"};
 	Gantry__Command create = GANTRY__COMMAND__INIT, undefine = GANTRY__COMMAND__INIT;
@@ -53,7 +53,7 @@ static void test_a_name_means_the_domain_that_had_it_when_it_was_said(void **sta
 }
 
 /* What the model says about others is told to root, and not to users who may not see them. */
-static void test_a_refusal_does_not_name_domains_of_others(void **state)
+static void test_error_does_not_leak_names_of_other_users_domains(void **state)
 {
 	static const char *const want[] = {"that of domain '(not yours)'", "that of domain 'victim'"};
 	static char *rights[] = {(char *)"create"};
@@ -100,7 +100,7 @@ static void test_a_refusal_does_not_name_domains_of_others(void **state)
 }
 
 /* Who has one domain must not fill the cluster's state. */
-static void test_a_command_has_no_text_without_end(void **state)
+static void test_command_strings_have_length_limits(void **state)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdHaSet ha = GANTRY__CMD_HA_SET__INIT;
@@ -139,10 +139,10 @@ static void test_a_command_has_no_text_without_end(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(test_a_name_means_the_domain_that_had_it_when_it_was_said, set_up,
+		cmocka_unit_test_setup_teardown(test_domain_name_is_resolved_at_request_time, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_error_does_not_leak_names_of_other_users_domains, set_up,
 						tear_down),
-		cmocka_unit_test_setup_teardown(test_a_refusal_does_not_name_domains_of_others, set_up, tear_down),
-		cmocka_unit_test_setup_teardown(test_a_command_has_no_text_without_end, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_command_strings_have_length_limits, set_up, tear_down),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

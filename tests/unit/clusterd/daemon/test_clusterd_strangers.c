@@ -49,7 +49,7 @@ static void ask_status(struct client *c, const char *credential)
 
 /* ---- what they cost */
 
-static void test_only_a_valid_token_makes_room_for_large_messages(void **state)
+static void test_large_messages_require_valid_token(void **state)
 {
 	char *text = mem_alloc(1 << 20);
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
@@ -77,7 +77,7 @@ static void test_only_a_valid_token_makes_room_for_large_messages(void **state)
 	free(text);
 }
 
-static void test_one_user_takes_no_connections_from_others(void **state)
+static void test_connections_are_limited_per_user(void **state)
 {
 	struct client *c = mem_alloc((LIMIT_API_USER + 1) * sizeof(*c)), other, httpd;
 
@@ -99,7 +99,7 @@ static void test_one_user_takes_no_connections_from_others(void **state)
 	free(c);
 }
 
-static void test_a_connection_without_a_token_is_closed_after_a_while(void **state)
+static void test_connection_without_a_token_is_closed_after_a_while(void **state)
 {
 	struct client idle, anna;
 
@@ -119,7 +119,7 @@ static void test_a_connection_without_a_token_is_closed_after_a_while(void **sta
 }
 
 /* clusterd would have to keep the answers in memory. */
-static void test_a_stranger_who_reads_no_answers_is_dropped(void **state)
+static void test_unauthenticated_client_that_never_reads_is_dropped(void **state)
 {
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlStatusRequest request = GANTRY__CTL_STATUS_REQUEST__INIT;
@@ -222,7 +222,7 @@ static void expect_end(struct client *console, struct client *events, const char
 	drop_client(events);
 }
 
-static void test_what_is_open_ends_with_the_token(void **state)
+static void test_sessions_close_when_token_is_deleted(void **state)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdTokenDelete delete = GANTRY__CMD_TOKEN_DELETE__INIT;
@@ -238,7 +238,7 @@ static void test_what_is_open_ends_with_the_token(void **state)
 	expect_end(&console, &events, "your token was deleted");
 }
 
-static void test_what_is_open_ends_when_the_token_expires(void **state)
+static void test_sessions_close_when_token_expires(void **state)
 {
 	struct client console, events;
 
@@ -250,7 +250,7 @@ static void test_what_is_open_ends_when_the_token_expires(void **state)
 }
 
 /* Whoever stole the old one is out. */
-static void test_what_is_open_ends_with_a_new_password(void **state)
+static void test_sessions_close_on_password_change(void **state)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdUserSet set = GANTRY__CMD_USER_SET__INIT;
@@ -268,7 +268,7 @@ static void test_what_is_open_ends_with_a_new_password(void **state)
 	expect_end(&console, &events, "you were logged out, or your password was changed: log in again");
 }
 
-static void test_what_is_open_ends_with_the_user(void **state)
+static void test_sessions_close_when_user_is_deleted(void **state)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdUserDelete delete = GANTRY__CMD_USER_DELETE__INIT;
@@ -284,7 +284,7 @@ static void test_what_is_open_ends_with_the_user(void **state)
 	expect_end(&console, &events, "your user was deleted");
 }
 
-static void test_a_console_ends_with_the_right_to_it(void **state)
+static void test_console_closes_when_permission_is_revoked(void **state)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdGrantSet take = GANTRY__CMD_GRANT_SET__INIT;
@@ -333,7 +333,7 @@ char *crypt_rn(const char *password, const char *setting, void *data, int size)
 	return crypt_ra(password, setting, &data, &size);
 }
 
-static void test_one_user_does_not_take_all_checks_of_passwords(void **state)
+static void test_one_user_cannot_monopolize_password_checks(void **state)
 {
 	struct client slow, anna;
 
@@ -351,7 +351,7 @@ static void test_one_user_does_not_take_all_checks_of_passwords(void **state)
 	drop_client(&anna);
 }
 
-static void test_a_guesser_waits_and_nobody_else(void **state)
+static void test_login_rate_limit_affects_only_attacker(void **state)
 {
 	struct client guesser, anna, httpd;
 	Gantry__CtlMessage *a;
@@ -377,7 +377,7 @@ static void test_a_guesser_waits_and_nobody_else(void **state)
 }
 
 /* Whoever has one IPv6 address has 2^64. */
-static void test_guesses_from_one_ipv6_network_are_counted_together(void **state)
+static void test_failed_logins_are_counted_per_ipv6_prefix(void **state)
 {
 	struct client httpd;
 	char address[32];
@@ -395,7 +395,7 @@ static void test_guesses_from_one_ipv6_network_are_counted_together(void **state
 	drop_client(&httpd);
 }
 
-static void test_guesses_are_counted_by_user_and_origin(void **state)
+static void test_failed_logins_are_counted_by_user_and_origin(void **state)
 {
 	struct login_limit *l = mem_alloc(sizeof(*l));
 	char origin[LOGIN_ORIGIN_CHARS];
@@ -426,19 +426,19 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up_strangers, tear_down)
-		T(test_only_a_valid_token_makes_room_for_large_messages),
-		T(test_one_user_takes_no_connections_from_others),
-		T(test_a_connection_without_a_token_is_closed_after_a_while),
-		T(test_a_stranger_who_reads_no_answers_is_dropped),
-		T(test_what_is_open_ends_with_the_token),
-		T(test_what_is_open_ends_when_the_token_expires),
-		T(test_what_is_open_ends_with_a_new_password),
-		T(test_what_is_open_ends_with_the_user),
-		T(test_a_console_ends_with_the_right_to_it),
-		T(test_one_user_does_not_take_all_checks_of_passwords),
-		T(test_a_guesser_waits_and_nobody_else),
-		T(test_guesses_from_one_ipv6_network_are_counted_together),
-		cmocka_unit_test(test_guesses_are_counted_by_user_and_origin),
+		T(test_large_messages_require_valid_token),
+		T(test_connections_are_limited_per_user),
+		T(test_connection_without_a_token_is_closed_after_a_while),
+		T(test_unauthenticated_client_that_never_reads_is_dropped),
+		T(test_sessions_close_when_token_is_deleted),
+		T(test_sessions_close_when_token_expires),
+		T(test_sessions_close_on_password_change),
+		T(test_sessions_close_when_user_is_deleted),
+		T(test_console_closes_when_permission_is_revoked),
+		T(test_one_user_cannot_monopolize_password_checks),
+		T(test_login_rate_limit_affects_only_attacker),
+		T(test_failed_logins_are_counted_per_ipv6_prefix),
+		cmocka_unit_test(test_failed_logins_are_counted_by_user_and_origin),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

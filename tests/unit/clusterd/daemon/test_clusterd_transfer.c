@@ -114,7 +114,7 @@ static int end(void **state)
 	return tear_down(state);
 }
 
-static void test_an_upload_continues_and_outlasts_a_failed_import(void **state)
+static void test_upload_resumes_and_survives_failed_import(void **state)
 {
 	const char *id = upload(SECRET, "disk", SHA256_OF_ABC);
 	struct buf content = {0};
@@ -147,7 +147,7 @@ static void test_an_upload_continues_and_outlasts_a_failed_import(void **state)
 	UNTIL(!has_file(id));
 }
 
-static void test_a_wrong_file_is_deleted_and_never_proposed(void **state)
+static void test_invalid_upload_is_deleted_and_not_imported(void **state)
 {
 	const char *sum = upload(SECRET, "disk", SHA256_OF_ABC), *disc = upload(SECRET, "a.iso", "");
 
@@ -163,7 +163,7 @@ static void test_a_wrong_file_is_deleted_and_never_proposed(void **state)
 	assert_int_equal(w.n_proposed, 0);
 }
 
-static void test_a_transfer_is_its_users_while_the_right_lasts(void **state)
+static void test_transfer_requires_owner_with_current_permission(void **state)
 {
 	static const char *const verbs[] = {"show", "delete", "write", "finish", "read"};
 	const char *roots = upload(ROOT, "disk", ""), *annas = upload(SECRET, "disk", "");
@@ -187,7 +187,7 @@ static void test_a_transfer_is_its_users_while_the_right_lasts(void **state)
 	assert_true(has_file(roots));
 }
 
-static void test_what_does_not_fit_is_refused(void **state)
+static void test_upload_with_invalid_name_checksum_or_size_is_rejected(void **state)
 {
 	ask(SECRET, "{'upload_begin': {'pool': 'vms', 'name': '../a', 'size_bytes': 3}}");
 	EXPECT_ERROR(&c, BAD_DATA, "invalid volume name");
@@ -205,7 +205,7 @@ static void test_what_does_not_fit_is_refused(void **state)
 	upload(ROOT, "a", "");
 }
 
-static void test_what_is_abandoned_is_deleted(void **state)
+static void test_abandoned_transfer_is_deleted(void **state)
 {
 	_cleanup_free_ char *path = str_printf("%s/" UUID, w.path[P_TRANSFERS]);
 	const char *id;
@@ -220,7 +220,7 @@ static void test_what_is_abandoned_is_deleted(void **state)
 	EXPECT_ERROR(&c, NO_SUCH, "no transfer");
 }
 
-static void test_an_export_keeps_its_file_until_its_task_has_ended(void **state)
+static void test_export_keeps_its_file_until_its_task_has_ended(void **state)
 {
 	const char *id;
 
@@ -243,7 +243,7 @@ static void test_an_export_keeps_its_file_until_its_task_has_ended(void **state)
 }
 
 /* clusterd ends its API before it gives up the commands that wait. */
-static void test_a_result_may_come_after_the_end(void **state)
+static void test_transfer_result_after_api_shutdown_is_harmless(void **state)
 {
 	const Gantry__CommandResult result = GANTRY__COMMAND_RESULT__INIT;
 	const char *id;
@@ -262,13 +262,13 @@ static void test_a_result_may_come_after_the_end(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(test_an_upload_continues_and_outlasts_a_failed_import, begin, end),
-		cmocka_unit_test_setup_teardown(test_a_wrong_file_is_deleted_and_never_proposed, begin, end),
-		cmocka_unit_test_setup_teardown(test_a_transfer_is_its_users_while_the_right_lasts, begin, end),
-		cmocka_unit_test_setup_teardown(test_what_does_not_fit_is_refused, begin, end),
-		cmocka_unit_test_setup_teardown(test_what_is_abandoned_is_deleted, begin, end),
-		cmocka_unit_test_setup_teardown(test_an_export_keeps_its_file_until_its_task_has_ended, begin, end),
-		cmocka_unit_test(test_a_result_may_come_after_the_end),
+		cmocka_unit_test_setup_teardown(test_upload_resumes_and_survives_failed_import, begin, end),
+		cmocka_unit_test_setup_teardown(test_invalid_upload_is_deleted_and_not_imported, begin, end),
+		cmocka_unit_test_setup_teardown(test_transfer_requires_owner_with_current_permission, begin, end),
+		cmocka_unit_test_setup_teardown(test_upload_with_invalid_name_checksum_or_size_is_rejected, begin, end),
+		cmocka_unit_test_setup_teardown(test_abandoned_transfer_is_deleted, begin, end),
+		cmocka_unit_test_setup_teardown(test_export_keeps_its_file_until_its_task_has_ended, begin, end),
+		cmocka_unit_test(test_transfer_result_after_api_shutdown_is_harmless),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

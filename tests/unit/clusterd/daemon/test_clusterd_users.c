@@ -51,7 +51,7 @@ static bool has_password(const char *user, const char *password)
 	return password_matches(password, access_user(&w.model, user)->password_hash);
 }
 
-static void test_a_user_changes_the_own_password_with_the_current_one(void **state)
+static void test_password_change_requires_current_password(void **state)
 {
 	struct client c;
 
@@ -66,7 +66,7 @@ static void test_a_user_changes_the_own_password_with_the_current_one(void **sta
 	drop_client(&c);
 }
 
-static void test_a_session_cannot_be_used_to_guess_the_password(void **state)
+static void test_session_cannot_be_used_to_guess_the_password(void **state)
 {
 	struct client c;
 
@@ -81,7 +81,7 @@ static void test_a_session_cannot_be_used_to_guess_the_password(void **state)
 	drop_client(&c);
 }
 
-static void test_neither_a_token_nor_a_user_of_pam_renews_its_access(void **state)
+static void test_token_or_pam_login_cannot_create_new_tokens(void **state)
 {
 	struct client c;
 
@@ -99,7 +99,7 @@ static void test_neither_a_token_nor_a_user_of_pam_renews_its_access(void **stat
 	drop_client(&c);
 }
 
-static void test_own_tokens_are_limited(void **state)
+static void test_self_service_tokens_are_limited_in_count_and_lifetime(void **state)
 {
 	Gantry__Access *access;
 	char hash[CREDENTIAL_HEX + 1];
@@ -124,7 +124,7 @@ static void test_own_tokens_are_limited(void **state)
 	drop_client(&c);
 }
 
-static void test_what_is_wrong_reaches_no_log(void **state)
+static void test_invalid_user_requests_are_rejected_before_replication(void **state)
 {
 	static const char *const wrong[][2] = {
 		{"{'user_add': {'name': 'otto', 'password': 'short'}}", "too short"},
@@ -154,7 +154,7 @@ static void until_it_is_hashed(void)
 		uv_run(&w.loop, UV_RUN_ONCE);
 }
 
-static void test_a_right_that_ends_during_the_hashing_counts(void **state)
+static void test_permission_revoked_during_password_hashing_is_enforced(void **state)
 {
 	struct client c;
 
@@ -168,7 +168,7 @@ static void test_a_right_that_ends_during_the_hashing_counts(void **state)
 }
 
 /* The sanitizers check that the requests outlive their client, and end before the API. */
-static void test_a_client_may_leave_while_its_passwords_wait(void **state)
+static void test_client_disconnect_during_password_hashing_is_harmless(void **state)
 {
 	unsigned idle = w.api->pending;
 	struct client c;
@@ -183,7 +183,7 @@ static void test_a_client_may_leave_while_its_passwords_wait(void **state)
 	assert_true(has_password("otto", "long enough"));
 }
 
-static void test_the_server_marks_the_secrets_of_fence_devices(void **state)
+static void test_server_marks_fence_passwords_as_secret(void **state)
 {
 #define FENCE_SET                                                                                                      \
 	"'fence_set': {'host': 'hostA', 'devices': [{'agent': 'fence_x', 'level': 1, 'params': [{'key': 'ip', "        \
@@ -210,14 +210,14 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-		T(test_a_user_changes_the_own_password_with_the_current_one),
-		T(test_a_session_cannot_be_used_to_guess_the_password),
-		T(test_neither_a_token_nor_a_user_of_pam_renews_its_access),
-		T(test_own_tokens_are_limited),
-		T(test_what_is_wrong_reaches_no_log),
-		T(test_a_right_that_ends_during_the_hashing_counts),
-		T(test_a_client_may_leave_while_its_passwords_wait),
-		T(test_the_server_marks_the_secrets_of_fence_devices),
+		T(test_password_change_requires_current_password),
+		T(test_session_cannot_be_used_to_guess_the_password),
+		T(test_token_or_pam_login_cannot_create_new_tokens),
+		T(test_self_service_tokens_are_limited_in_count_and_lifetime),
+		T(test_invalid_user_requests_are_rejected_before_replication),
+		T(test_permission_revoked_during_password_hashing_is_enforced),
+		T(test_client_disconnect_during_password_hashing_is_harmless),
+		T(test_server_marks_fence_passwords_as_secret),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

@@ -6,7 +6,7 @@
 #include "clusterd/daemon/worker_file.h"
 #include "lib/base/cleanup.h"
 
-static void test_a_damaged_file_is_refused(void **state)
+static void test_corrupt_worker_config_file_is_rejected(void **state)
 {
 	static const char *const texts[] = {"",
 					    "node 4\n",
@@ -46,7 +46,7 @@ static Gantry__CtlJoined *join_worker(struct client *c)
 	return c->answers[1]->joined;
 }
 
-static void test_a_worker_gets_the_members_and_no_key(void **state)
+static void test_joining_worker_gets_member_list_but_no_keys(void **state)
 {
 	Gantry__CtlMemberFiles files = GANTRY__CTL_MEMBER_FILES__INIT;
 	Gantry__CtlBackup backup = GANTRY__CTL_BACKUP__INIT;
@@ -81,7 +81,7 @@ static void test_a_worker_gets_the_members_and_no_key(void **state)
 	drop_client(&local);
 }
 
-static void test_a_worker_cannot_connect_as_another(void **state)
+static void test_worker_cannot_impersonate_another_host(void **state)
 {
 	Gantry__CtlLink link = GANTRY__CTL_LINK__INIT;
 	struct client local, c;
@@ -138,7 +138,7 @@ static void count_frame(struct rpc_conn *conn, const struct frame *frame, void *
 	many.frames += frame->kind == FRAME_LOG;
 }
 
-static void test_a_member_holds_more_workers_than_clients(void **state)
+static void test_worker_connections_are_exempt_from_client_limit(void **state)
 {
 	static const struct rpc_callbacks worker = {.on_open = greet, .on_frame = count_frame};
 	static const struct member_links_callbacks callbacks = {.on_link = on_link};
@@ -174,10 +174,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-		cmocka_unit_test(test_a_damaged_file_is_refused),
-		T(test_a_worker_gets_the_members_and_no_key),
-		T(test_a_worker_cannot_connect_as_another),
-		T(test_a_member_holds_more_workers_than_clients),
+		cmocka_unit_test(test_corrupt_worker_config_file_is_rejected),
+		T(test_joining_worker_gets_member_list_but_no_keys),
+		T(test_worker_cannot_impersonate_another_host),
+		T(test_worker_connections_are_exempt_from_client_limit),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

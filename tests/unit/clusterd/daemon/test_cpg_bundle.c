@@ -20,7 +20,7 @@ static void assert_next(const struct buf *b, size_t *at, const char *want)
 	assert_memory_equal(part, want, len);
 }
 
-static void test_messages_come_out_in_their_order(void **state)
+static void test_bundled_cpg_messages_keep_their_order(void **state)
 {
 	struct buf b = {0};
 	const uint8_t *part;
@@ -39,7 +39,7 @@ static void test_messages_come_out_in_their_order(void **state)
 	buf_free(&b);
 }
 
-static void test_a_message_alone_is_no_bundle(void **state)
+static void test_single_cpg_message_is_not_parsed_as_bundle(void **state)
 {
 	static const uint8_t message[] = {0x08, 0x01};
 
@@ -47,7 +47,7 @@ static void test_a_message_alone_is_no_bundle(void **state)
 	assert_false(cpg_bundle_is(message, 0));
 }
 
-static void test_a_damaged_bundle_ends_before_the_damage(void **state)
+static void test_corrupt_cpg_bundle_is_read_only_up_to_corruption(void **state)
 {
 	struct buf whole = {0};
 
@@ -73,9 +73,9 @@ static void test_a_damaged_bundle_ends_before_the_damage(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_messages_come_out_in_their_order),
-		cmocka_unit_test(test_a_message_alone_is_no_bundle),
-		cmocka_unit_test(test_a_damaged_bundle_ends_before_the_damage),
+		cmocka_unit_test(test_bundled_cpg_messages_keep_their_order),
+		cmocka_unit_test(test_single_cpg_message_is_not_parsed_as_bundle),
+		cmocka_unit_test(test_corrupt_cpg_bundle_is_read_only_up_to_corruption),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

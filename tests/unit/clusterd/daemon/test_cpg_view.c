@@ -56,7 +56,7 @@ static struct cpg_view *fresh(void)
 	return cpg_view_new(&sink, NULL);
 }
 
-static void test_own_join_waits_for_the_ring(void **state)
+static void test_own_cpg_join_is_delivered_after_ring_id_arrives(void **state)
 {
 	struct cpg_view *v = fresh();
 
@@ -70,7 +70,7 @@ static void test_own_join_waits_for_the_ring(void **state)
 	cpg_view_free(v);
 }
 
-static void test_messages_wait_with_the_view(void **state)
+static void test_cpg_messages_are_held_until_membership_is_delivered(void **state)
 {
 	struct cpg_view *v = fresh();
 
@@ -90,7 +90,7 @@ static void test_messages_wait_with_the_view(void **state)
 	cpg_view_free(v);
 }
 
-static void test_alike_on_all_members(void **state)
+static void test_membership_view_id_is_same_on_all_members(void **state)
 {
 	struct cpg_view *v = fresh();
 	uint64_t one, two;
@@ -119,7 +119,7 @@ static void test_alike_on_all_members(void **state)
 
 /* Found on real corosyncs (tests/lab/cluster/test_conformance.py): a clusterd comes and goes, and the others would be
  * in the view that they were in before. */
-static void test_an_id_never_comes_back(void **state)
+static void test_membership_view_id_is_never_reused(void **state)
 {
 	struct cpg_view *b = fresh(), *c = fresh();
 	struct cpg_view_member a1 = {1, 100}, a2 = {1, 101}, joiner = {3, 300};
@@ -150,7 +150,7 @@ static void test_an_id_never_comes_back(void **state)
 	cpg_view_free(c);
 }
 
-static void test_ring_alone_is_a_view(void **state)
+static void test_ring_change_alone_creates_new_membership_view(void **state)
 {
 	struct cpg_view *v = fresh();
 
@@ -167,7 +167,7 @@ static void test_ring_alone_is_a_view(void **state)
 }
 
 /* A host that slept: alone, then all, and one ring only. */
-static void test_two_changes_one_ring(void **state)
+static void test_two_membership_changes_in_one_ring_give_two_views(void **state)
 {
 	struct cpg_view *v = fresh();
 	uint64_t before;
@@ -188,7 +188,7 @@ static void test_two_changes_one_ring(void **state)
 	cpg_view_free(v);
 }
 
-static void test_late_ring(void **state)
+static void test_membership_view_is_delivered_if_ring_id_is_late(void **state)
 {
 	struct cpg_view *v = fresh();
 
@@ -209,7 +209,7 @@ static void test_late_ring(void **state)
 	cpg_view_free(v);
 }
 
-static void test_flood_does_not_wait(void **state)
+static void test_held_cpg_messages_are_flushed_at_size_limit(void **state)
 {
 	struct cpg_view *v = fresh();
 	size_t len = 1 << 20, n = 0;
@@ -229,7 +229,7 @@ static void test_flood_does_not_wait(void **state)
 }
 
 /* Two processes of one node, as while clusterd is restarted: the node counts once. */
-static void test_node_counts_once(void **state)
+static void test_node_with_two_cpg_processes_counts_once(void **state)
 {
 	struct cpg_view *v = fresh();
 
@@ -240,7 +240,7 @@ static void test_node_counts_once(void **state)
 }
 
 /* As corosync 3.1.7 tells it: the process leaves the group, and 7 ms later a ring without its node is there. */
-static void test_an_orderly_end_is_told_from_a_loss(void **state)
+static void test_clean_corosync_shutdown_is_distinguished_from_host_loss(void **state)
 {
 	uint32_t ended[LIMIT_MEMBERS];
 	const uint32_t all[] = {1, 2, 3}, two[] = {1, 2};
@@ -262,16 +262,16 @@ static void test_an_orderly_end_is_told_from_a_loss(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_own_join_waits_for_the_ring),
-		cmocka_unit_test(test_messages_wait_with_the_view),
-		cmocka_unit_test(test_alike_on_all_members),
-		cmocka_unit_test(test_an_id_never_comes_back),
-		cmocka_unit_test(test_ring_alone_is_a_view),
-		cmocka_unit_test(test_two_changes_one_ring),
-		cmocka_unit_test(test_late_ring),
-		cmocka_unit_test(test_flood_does_not_wait),
-		cmocka_unit_test(test_node_counts_once),
-		cmocka_unit_test(test_an_orderly_end_is_told_from_a_loss),
+		cmocka_unit_test(test_own_cpg_join_is_delivered_after_ring_id_arrives),
+		cmocka_unit_test(test_cpg_messages_are_held_until_membership_is_delivered),
+		cmocka_unit_test(test_membership_view_id_is_same_on_all_members),
+		cmocka_unit_test(test_membership_view_id_is_never_reused),
+		cmocka_unit_test(test_ring_change_alone_creates_new_membership_view),
+		cmocka_unit_test(test_two_membership_changes_in_one_ring_give_two_views),
+		cmocka_unit_test(test_membership_view_is_delivered_if_ring_id_is_late),
+		cmocka_unit_test(test_held_cpg_messages_are_flushed_at_size_limit),
+		cmocka_unit_test(test_node_with_two_cpg_processes_counts_once),
+		cmocka_unit_test(test_clean_corosync_shutdown_is_distinguished_from_host_loss),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

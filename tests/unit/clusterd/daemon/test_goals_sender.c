@@ -93,7 +93,7 @@ static void add(uint64_t index, size_t bytes)
 }
 
 /* More than a connection holds back, and others meanwhile: the newest come last. */
-static void test_goals_of_any_size_arrive(void **state)
+static void test_desired_state_of_any_size_reaches_agent(void **state)
 {
 	struct end clusterd = {0};
 	struct fixture *f = connected(&clusterd);
@@ -108,7 +108,7 @@ static void test_goals_of_any_size_arrive(void **state)
 	disconnect(f, &clusterd);
 }
 
-static void test_an_agent_of_release_0_1_gets_them_as_before(void **state)
+static void test_agent_of_release_0_1_gets_them_as_before(void **state)
 {
 	struct end clusterd = {0};
 	struct fixture *f = connected(&clusterd);
@@ -128,7 +128,7 @@ static void test_an_agent_of_release_0_1_gets_them_as_before(void **state)
 }
 
 /* Only what can be taken no more is said to be untaken. */
-static void test_goals_that_are_not_taken_are_a_trouble(void **state)
+static void test_desired_state_not_accepted_by_agent_is_reported(void **state)
 {
 	Gantry__AgentReport report = GANTRY__AGENT_REPORT__INIT;
 	Gantry__HostTrouble trouble = GANTRY__HOST_TROUBLE__INIT;
@@ -161,9 +161,9 @@ static void test_goals_that_are_not_taken_are_a_trouble(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_goals_of_any_size_arrive),
-		cmocka_unit_test(test_an_agent_of_release_0_1_gets_them_as_before),
-		cmocka_unit_test(test_goals_that_are_not_taken_are_a_trouble),
+		cmocka_unit_test(test_desired_state_of_any_size_reaches_agent),
+		cmocka_unit_test(test_agent_of_release_0_1_gets_them_as_before),
+		cmocka_unit_test(test_desired_state_not_accepted_by_agent_is_reported),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -61,7 +61,7 @@ static void start(struct fixture *f, struct soft_state *soft)
 	buf_free(&packed);
 }
 
-static void test_metrics_are_all_that_is_told(void **state)
+static void test_metrics_role_gets_no_other_cluster_state(void **state)
 {
 	static const char *const hidden[] = {"hidden-", "10.79.0.", "fence_", "it is here", "tcg"};
 	struct soft_state soft = {0};
@@ -90,7 +90,7 @@ static void test_metrics_are_all_that_is_told(void **state)
 
 int main(void)
 {
-	static const struct CMUnitTest tests[] = {cmocka_unit_test(test_metrics_are_all_that_is_told)};
+	static const struct CMUnitTest tests[] = {cmocka_unit_test(test_metrics_role_gets_no_other_cluster_state)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

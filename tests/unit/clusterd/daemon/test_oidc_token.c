@@ -103,7 +103,7 @@ static void expect(char *token, const char *why)
 		fail_msg("expected '%s', got '%s'", why ?: "", err.text);
 }
 
-static void test_only_the_keys_of_the_provider_sign(void **state)
+static void test_id_token_must_be_signed_by_provider_key(void **state)
 {
 	cjose_jwk_t *shared = cjose_jwk_import_json(json_array_get(json_object_get(jwks, "keys"), 0), NULL);
 	_cleanup_free_ char *good = sign(rsa, "{'alg': 'RS256'}", "{}"),
@@ -124,7 +124,7 @@ static void test_only_the_keys_of_the_provider_sign(void **state)
 	cjose_jwk_release(shared);
 }
 
-static void test_a_token_is_for_one_login_at_this_cluster(void **state)
+static void test_id_token_is_bound_to_issuer_audience_and_login(void **state)
 {
 	static const char *const cases[][2] = {
 		{"{'iss': 'https://idp/'}", "another issuer"},
@@ -149,7 +149,7 @@ static void test_a_token_is_for_one_login_at_this_cluster(void **state)
 		expect(sign(ec, "{'alg': 'ES256'}", cases[i][0]), cases[i][1]);
 }
 
-static void test_names_and_groups_as_providers_send_them(void **state)
+static void test_oidc_name_and_group_claims_are_parsed(void **state)
 {
 	static const char *const cases[][3] = {
 		{"groups", "{'groups': ['/ops', 7]}", "\"oidc:olga\", \"groups\": [\"/ops\"]"},
@@ -176,9 +176,9 @@ static void test_names_and_groups_as_providers_send_them(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_only_the_keys_of_the_provider_sign),
-		cmocka_unit_test(test_a_token_is_for_one_login_at_this_cluster),
-		cmocka_unit_test(test_names_and_groups_as_providers_send_them),
+		cmocka_unit_test(test_id_token_must_be_signed_by_provider_key),
+		cmocka_unit_test(test_id_token_is_bound_to_issuer_audience_and_login),
+		cmocka_unit_test(test_oidc_name_and_group_claims_are_parsed),
 	};
 
 	return cmocka_run_group_tests(tests, set_up, tear_down);

@@ -46,7 +46,7 @@ static size_t send_to(struct soft_state *s, struct soft_pace *pace, const Gantry
 	return len;
 }
 
-static void test_a_thousand_workers_keep_to_the_budget_and_stay_in_the_table(void **state)
+static void test_status_reports_of_thousand_workers_fit_bandwidth_budget(void **state)
 {
 	static struct soft_pace paces[LIMIT_HOSTS];
 	Gantry__HostSoft *reports[LIMIT_HOSTS];
@@ -79,7 +79,7 @@ static void test_a_thousand_workers_keep_to_the_budget_and_stay_in_the_table(voi
 	soft_state_free(&s);
 }
 
-static void test_changes_and_progress_do_not_wait(void **state)
+static void test_status_changes_and_progress_bypass_report_pacing(void **state)
 {
 	Gantry__MigrationProgress *progress = PB_NEW(Gantry__MigrationProgress, gantry__migration_progress__init);
 	Gantry__HostSoft *soft = report_new(15, 20);
@@ -110,7 +110,7 @@ static void test_changes_and_progress_do_not_wait(void **state)
 	soft_state_free(&s);
 }
 
-static void test_a_repeated_report_does_not_look_like_a_wrong_clock(void **state)
+static void test_repeated_report_is_not_mistaken_for_clock_skew(void **state)
 {
 	Gantry__HostSoft *soft = report_new(4, 0);
 	struct soft_state member = {0}, worker = {0};
@@ -127,7 +127,7 @@ static void test_a_repeated_report_does_not_look_like_a_wrong_clock(void **state
 	soft_state_free(&worker);
 }
 
-static void test_a_worker_awaits_the_table_whenever_it_begins_to_listen(void **state)
+static void test_worker_waits_for_full_status_table_on_subscribe(void **state)
 {
 	struct soft_state s = {0};
 
@@ -145,10 +145,10 @@ static void test_a_worker_awaits_the_table_whenever_it_begins_to_listen(void **s
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_thousand_workers_keep_to_the_budget_and_stay_in_the_table),
-		cmocka_unit_test(test_changes_and_progress_do_not_wait),
-		cmocka_unit_test(test_a_repeated_report_does_not_look_like_a_wrong_clock),
-		cmocka_unit_test(test_a_worker_awaits_the_table_whenever_it_begins_to_listen),
+		cmocka_unit_test(test_status_reports_of_thousand_workers_fit_bandwidth_budget),
+		cmocka_unit_test(test_status_changes_and_progress_bypass_report_pacing),
+		cmocka_unit_test(test_repeated_report_is_not_mistaken_for_clock_skew),
+		cmocka_unit_test(test_worker_waits_for_full_status_table_on_subscribe),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -228,7 +228,7 @@ static void check_after_crash(int done)
 	store_db_close(db);
 }
 
-static void test_crash_at_every_write(void **state)
+static void test_log_store_survives_crash_at_every_write(void **state)
 {
 	int done, seen_steps = 0;
 	long n = 1;
@@ -245,7 +245,7 @@ static void test_crash_at_every_write(void **state)
 	assert_true(n > 3 * STEPS);
 }
 
-static void test_killed_at_any_moment(void **state)
+static void test_log_store_survives_kill_at_any_moment(void **state)
 {
 	for (int i = 0; i < 40; i++) {
 		int done = run_until(0, true, (useconds_t)(i * 700));
@@ -256,7 +256,7 @@ static void test_killed_at_any_moment(void **state)
 }
 
 /* Killing a process does not empty the page cache: that each step reaches the disk is seen by its sync. */
-static void test_every_step_is_synced(void **state)
+static void test_log_store_fsyncs_every_operation(void **state)
 {
 	pid_t pid = fork();
 	int status;
@@ -322,7 +322,7 @@ static void overwrite(off_t at, const void *data, size_t len)
 }
 
 /* One bit in the middle of a command: SQLite does not see it, the checksum does. */
-static void test_flipped_bit_is_found(void **state)
+static void test_log_store_detects_bit_flip(void **state)
 {
 	struct err err = {0};
 	uint8_t bytes[64];
@@ -352,7 +352,7 @@ static void test_flipped_bit_is_found(void **state)
 	assert_non_null(strstr(err.text, "checksum"));
 }
 
-static void test_garbage_is_found_and_set_aside(void **state)
+static void test_corrupt_log_store_is_detected_and_moved_aside(void **state)
 {
 	struct err err = {0};
 	char *aside = NULL;
@@ -373,7 +373,7 @@ static void test_garbage_is_found_and_set_aside(void **state)
 	free(aside);
 }
 
-static void test_missing_entries_are_found(void **state)
+static void test_log_store_detects_missing_entries(void **state)
 {
 	struct err err = {0};
 	sqlite3 *sql;
@@ -386,7 +386,7 @@ static void test_missing_entries_are_found(void **state)
 	assert_non_null(strstr(err.text, "missing"));
 }
 
-static void test_second_process_is_refused(void **state)
+static void test_log_store_is_locked_against_second_process(void **state)
 {
 	struct store_db *db = open_db();
 	int status;
@@ -402,7 +402,7 @@ static void test_second_process_is_refused(void **state)
 	store_db_close(db);
 }
 
-static void test_newer_format_is_refused(void **state)
+static void test_log_store_rejects_newer_format(void **state)
 {
 	struct err err = {0};
 	sqlite3 *sql;
@@ -415,7 +415,7 @@ static void test_newer_format_is_refused(void **state)
 	assert_int_equal(open_and_load(&err), -ENOTSUP);
 }
 
-static void test_node_id_is_kept(void **state)
+static void test_log_store_persists_node_id(void **state)
 {
 	struct store_db *db = open_db();
 	struct err err = {0};
@@ -587,7 +587,7 @@ static void write_batch(struct store *store, uint64_t serial, uint64_t index, si
 static const struct store_callbacks callbacks = {
 	.on_batch = on_batch, .on_snapshot = on_snapshot, .on_closed = on_closed};
 
-static void test_queue_in_order_and_merged(void **state)
+static void test_log_store_batches_queued_writes_in_order(void **state)
 {
 	struct watcher w = {0};
 	struct err err = {0};
@@ -617,7 +617,7 @@ static void test_queue_in_order_and_merged(void **state)
 	assert_int_equal(open_and_load(&err), 0);
 }
 
-static void test_full_disk(void **state)
+static void test_log_store_reports_full_disk_and_stays_readable(void **state)
 {
 	struct rlimit old, small;
 	struct watcher w = {0};
@@ -666,17 +666,17 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define T(f) cmocka_unit_test_setup_teardown(f, make_folder, remove_folder)
-		T(test_crash_at_every_write),
-		T(test_killed_at_any_moment),
-		T(test_every_step_is_synced),
-		T(test_flipped_bit_is_found),
-		T(test_garbage_is_found_and_set_aside),
-		T(test_missing_entries_are_found),
-		T(test_second_process_is_refused),
-		T(test_newer_format_is_refused),
-		T(test_node_id_is_kept),
-		T(test_queue_in_order_and_merged),
-		T(test_full_disk),
+		T(test_log_store_survives_crash_at_every_write),
+		T(test_log_store_survives_kill_at_any_moment),
+		T(test_log_store_fsyncs_every_operation),
+		T(test_log_store_detects_bit_flip),
+		T(test_corrupt_log_store_is_detected_and_moved_aside),
+		T(test_log_store_detects_missing_entries),
+		T(test_log_store_is_locked_against_second_process),
+		T(test_log_store_rejects_newer_format),
+		T(test_log_store_persists_node_id),
+		T(test_log_store_batches_queued_writes_in_order),
+		T(test_log_store_reports_full_disk_and_stays_readable),
 		T(test_preallocated_wal_does_not_grow_and_loses_nothing),
 		T(test_release_0_1_uses_the_same_file),
 		T(test_append_writes_one_page_with_one_sync),

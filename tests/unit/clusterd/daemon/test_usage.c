@@ -78,7 +78,7 @@ static uint64_t measured_s(struct usage_db *db, uint64_t object, uint64_t last_s
 	return ms / 1000;
 }
 
-static void test_two_hosts_share_the_step_of_a_migration_and_a_gap_stays_one(void **state)
+static void test_usage_samples_merge_across_migration_and_gaps_stay_empty(void **state)
 {
 	struct usage_db *db = new_db();
 
@@ -99,7 +99,7 @@ static void test_two_hosts_share_the_step_of_a_migration_and_a_gap_stays_one(voi
 	usage_db_close(db);
 }
 
-static void test_each_sum_has_its_figure(void **state)
+static void test_each_usage_counter_yields_its_metric(void **state)
 {
 	struct usage_reading before = {.at_ms = 1000, .value[USAGE_SENT_BYTES] = 1 << 30};
 	struct usage_reading now = {11000, {0, 2, 3, 1, 500, 40, 50, 60, 70, 80, 90, 20000, 45000}};
@@ -116,7 +116,7 @@ static void test_each_sum_has_its_figure(void **state)
 	usage_db_close(db);
 }
 
-static void test_totals_count_each_second_once(void **state)
+static void test_usage_totals_count_each_second_once(void **state)
 {
 	struct usage_db *db = new_db();
 	uint64_t now_s = T0 + 3600 + 130;
@@ -131,7 +131,7 @@ static void test_totals_count_each_second_once(void **state)
 	usage_db_close(db);
 }
 
-static void test_old_steps_are_deleted_but_not_by_a_clock_that_jumps(void **state)
+static void test_old_usage_samples_expire_but_not_on_clock_jump(void **state)
 {
 	struct usage_db *db = new_db();
 
@@ -170,7 +170,7 @@ static size_t pull(struct usage_db *to, struct usage_db *from, size_t *most)
 }
 
 /* Both know the first ten minutes. Then each hears only of its own domain. */
-static void test_hosts_that_were_apart_complete_each_other(void **state)
+static void test_usage_history_merges_after_partition(void **state)
 {
 	struct usage_db *hosts[] = {new_db(), new_db()};
 	size_t most = 0;
@@ -193,7 +193,7 @@ static void test_hosts_that_were_apart_complete_each_other(void **state)
 	usage_db_close(hosts[1]);
 }
 
-static void test_a_new_host_gets_everything_in_parts(void **state)
+static void test_new_host_fetches_usage_history_in_pages(void **state)
 {
 	struct usage_db *old = new_db(), *joined = new_db();
 	size_t most = 0;
@@ -207,7 +207,7 @@ static void test_a_new_host_gets_everything_in_parts(void **state)
 	usage_db_close(joined);
 }
 
-static void test_a_domain_does_not_inherit_the_history_of_its_uuid(void **state)
+static void test_reused_uuid_does_not_inherit_usage_history(void **state)
 {
 	assert_int_not_equal(usage_object_of_domain("u", 1), usage_object_of_domain("u", 2));
 	assert_int_not_equal(usage_object_of_host("one", "hostA"), usage_object_of_host("other", "hostA"));
@@ -299,7 +299,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static void test_the_history_outlasts_a_restart_and_only_root_reads_it(void **state)
+static void test_usage_history_persists_and_is_root_only(void **state)
 {
 	struct disk *d = *state;
 	struct stat st;
@@ -311,7 +311,7 @@ static void test_the_history_outlasts_a_restart_and_only_root_reads_it(void **st
 	assert_int_equal(st.st_mode & 0777, 0600);
 }
 
-static void test_a_damaged_file_is_begun_anew(void **state)
+static void test_corrupt_usage_database_is_recreated(void **state)
 {
 	struct disk *d = *state;
 	char garbage[4096];
@@ -334,7 +334,7 @@ static void test_a_damaged_file_is_begun_anew(void **state)
 	}
 }
 
-static void test_the_last_room_is_left_to_the_log(void **state)
+static void test_usage_history_leaves_last_disk_space_to_cluster_log(void **state)
 {
 	struct disk *d = *state;
 
@@ -346,7 +346,7 @@ static void test_the_last_room_is_left_to_the_log(void **state)
 	assert_int_equal(usage_store_losses(d->store), 1);
 }
 
-static void test_writing_goes_on_after_the_disk_has_refused_it(void **state)
+static void test_usage_recording_resumes_after_write_error(void **state)
 {
 	struct disk *d = *state;
 	struct rlimit before;
@@ -364,7 +364,7 @@ static void test_writing_goes_on_after_the_disk_has_refused_it(void **state)
 	assert_int_equal(stored_s(d), 20);
 }
 
-static void test_few_questions_wait_and_they_keep_no_measurement_out(void **state)
+static void test_usage_queries_are_limited_and_do_not_block_samples(void **state)
 {
 	struct disk *d = *state;
 	const struct usage_job question = {USAGE_JOB_READ, read_job, on_done, d};
@@ -380,18 +380,18 @@ int main(void)
 {
 #define ON_DISK(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_two_hosts_share_the_step_of_a_migration_and_a_gap_stays_one),
-		cmocka_unit_test(test_each_sum_has_its_figure),
-		cmocka_unit_test(test_totals_count_each_second_once),
-		cmocka_unit_test(test_old_steps_are_deleted_but_not_by_a_clock_that_jumps),
-		cmocka_unit_test(test_hosts_that_were_apart_complete_each_other),
-		cmocka_unit_test(test_a_new_host_gets_everything_in_parts),
-		cmocka_unit_test(test_a_domain_does_not_inherit_the_history_of_its_uuid),
-		ON_DISK(test_the_history_outlasts_a_restart_and_only_root_reads_it),
-		ON_DISK(test_a_damaged_file_is_begun_anew),
-		ON_DISK(test_the_last_room_is_left_to_the_log),
-		ON_DISK(test_writing_goes_on_after_the_disk_has_refused_it),
-		ON_DISK(test_few_questions_wait_and_they_keep_no_measurement_out),
+		cmocka_unit_test(test_usage_samples_merge_across_migration_and_gaps_stay_empty),
+		cmocka_unit_test(test_each_usage_counter_yields_its_metric),
+		cmocka_unit_test(test_usage_totals_count_each_second_once),
+		cmocka_unit_test(test_old_usage_samples_expire_but_not_on_clock_jump),
+		cmocka_unit_test(test_usage_history_merges_after_partition),
+		cmocka_unit_test(test_new_host_fetches_usage_history_in_pages),
+		cmocka_unit_test(test_reused_uuid_does_not_inherit_usage_history),
+		ON_DISK(test_usage_history_persists_and_is_root_only),
+		ON_DISK(test_corrupt_usage_database_is_recreated),
+		ON_DISK(test_usage_history_leaves_last_disk_space_to_cluster_log),
+		ON_DISK(test_usage_recording_resumes_after_write_error),
+		ON_DISK(test_usage_queries_are_limited_and_do_not_block_samples),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

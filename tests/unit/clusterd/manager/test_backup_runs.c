@@ -110,7 +110,7 @@ static void end_all(struct fixture *f, bool good)
 	}
 }
 
-static void test_each_domain_once_for_each_moment(void **state)
+static void test_backup_plan_runs_once_per_domain_and_scheduled_time(void **state)
 {
 	struct fixture f;
 
@@ -138,7 +138,7 @@ static void test_each_domain_once_for_each_moment(void **state)
 	fixture_end(&f);
 }
 
-static void test_settings_limit_the_runs(void **state)
+static void test_scheduled_backups_obey_concurrency_and_bandwidth_limits(void **state)
 {
 	struct fixture f;
 
@@ -163,7 +163,7 @@ static void test_settings_limit_the_runs(void **state)
 	fixture_end(&f);
 }
 
-static void test_what_was_missed_for_long_is_left_out(void **state)
+static void test_long_overdue_scheduled_backup_is_skipped(void **state)
 {
 	struct fixture f;
 
@@ -176,7 +176,7 @@ static void test_what_was_missed_for_long_is_left_out(void **state)
 }
 
 /* A drain cancels the backup. The same run begins again on the domain's new host. */
-static void test_a_drained_host_makes_none(void **state)
+static void test_backup_cancelled_by_drain_restarts_on_new_host(void **state)
 {
 	const Gantry__Task *t;
 	struct fixture f;
@@ -200,7 +200,7 @@ static void test_a_drained_host_makes_none(void **state)
 }
 
 /* Its last changes are backed up, and then nothing more until it runs again. */
-static void test_a_stopped_domain_gets_one_backup(void **state)
+static void test_stopped_domain_gets_only_one_scheduled_backup(void **state)
 {
 	const Gantry__Domain *d;
 	struct fixture f;
@@ -226,7 +226,7 @@ static void test_a_stopped_domain_gets_one_backup(void **state)
 }
 
 /* No QEMU starts for it, so it does not matter where the domain may run. */
-static void test_a_rule_keeps_no_stopped_domain_from_its_backup(void **state)
+static void test_placement_rules_do_not_block_offline_backup(void **state)
 {
 	const Gantry__Domain *d;
 	struct fixture f;
@@ -245,7 +245,7 @@ static void test_a_rule_keeps_no_stopped_domain_from_its_backup(void **state)
 }
 
 /* A host that only reads a domain's disks does not run it: others that must be apart from it may start there. */
-static void test_a_backup_of_a_stopped_domain_takes_no_place(void **state)
+static void test_offline_backup_does_not_affect_placement(void **state)
 {
 	struct fixture f;
 
@@ -264,7 +264,7 @@ static void test_a_backup_of_a_stopped_domain_takes_no_place(void **state)
 	fixture_end(&f);
 }
 
-static void test_no_user_starts_the_run_of_a_plan(void **state)
+static void test_user_cannot_forge_scheduled_backup_run(void **state)
 {
 	struct fixture f;
 
@@ -339,7 +339,7 @@ static void report_trial(struct fixture *f, const Gantry__Domain *d, const char 
 		    d->host, state, ready ? "true" : "false");
 }
 
-static void test_backups_are_tried_one_after_the_other_and_leave_nothing(void **state)
+static void test_restore_tests_run_sequentially_and_clean_up(void **state)
 {
 	const Gantry__Domain *first, *second, *trial;
 	struct fixture f;
@@ -377,7 +377,7 @@ static void test_backups_are_tried_one_after_the_other_and_leave_nothing(void **
 }
 
 /* A trial that does not end counts as a failure, and its domain goes, whoever leads. */
-static void test_a_backup_that_is_not_ready_in_time_breaks_the_promise(void **state)
+static void test_restore_test_timeout_violates_recovery_objective(void **state)
 {
 	const Gantry__Domain *d, *trial;
 	struct fixture f;
@@ -397,7 +397,7 @@ static void test_a_backup_that_is_not_ready_in_time_breaks_the_promise(void **st
 	fixture_end(&f);
 }
 
-static void test_a_backup_that_cannot_be_read_breaks_the_promise(void **state)
+static void test_unreadable_backup_violates_recovery_objective(void **state)
 {
 	const Gantry__Domain *d;
 	struct fixture f;
@@ -413,7 +413,7 @@ static void test_a_backup_that_cannot_be_read_breaks_the_promise(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_trial_gives_way_to_those_who_need_its_room(void **state)
+static void test_restore_test_is_preempted_when_capacity_is_needed(void **state)
 {
 	const Gantry__Domain *d;
 	struct fixture f;
@@ -432,7 +432,7 @@ static void test_a_trial_gives_way_to_those_who_need_its_room(void **state)
 }
 
 /* It meets nothing of the old domain, and says when it is ready. */
-static void test_a_trial_reaches_nothing(void **state)
+static void test_restore_test_domain_is_isolated(void **state)
 {
 	static const struct {
 		const char *by;
@@ -484,7 +484,7 @@ static void test_a_trial_reaches_nothing(void **state)
 }
 
 /* What the leader alone may do, and only while it tries this backup. */
-static void test_only_the_trial_in_progress_is_restored(void **state)
+static void test_leader_may_restore_only_for_current_restore_test(void **state)
 {
 #define RESTORE(epoch, isolated)                                                                                       \
 	"{'epoch': " epoch ", 'backup_restore': {'proof_of': '" SUBJECT                                                \
@@ -501,7 +501,7 @@ static void test_only_the_trial_in_progress_is_restored(void **state)
 }
 
 /* After the loss of a host, the last one needs room for its HA domain. */
-static void test_no_backup_is_tried_in_the_room_for_failovers(void **state)
+static void test_restore_test_does_not_use_ha_reserve(void **state)
 {
 	static const uint64_t mib[] = {300, 200};
 	struct fixture f;
@@ -519,21 +519,21 @@ static void test_no_backup_is_tried_in_the_room_for_failovers(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_each_domain_once_for_each_moment),
-		cmocka_unit_test(test_settings_limit_the_runs),
-		cmocka_unit_test(test_what_was_missed_for_long_is_left_out),
-		cmocka_unit_test(test_a_drained_host_makes_none),
-		cmocka_unit_test(test_a_stopped_domain_gets_one_backup),
-		cmocka_unit_test(test_a_rule_keeps_no_stopped_domain_from_its_backup),
-		cmocka_unit_test(test_a_backup_of_a_stopped_domain_takes_no_place),
-		cmocka_unit_test(test_no_user_starts_the_run_of_a_plan),
-		cmocka_unit_test(test_backups_are_tried_one_after_the_other_and_leave_nothing),
-		cmocka_unit_test(test_a_backup_that_is_not_ready_in_time_breaks_the_promise),
-		cmocka_unit_test(test_a_backup_that_cannot_be_read_breaks_the_promise),
-		cmocka_unit_test(test_a_trial_gives_way_to_those_who_need_its_room),
-		cmocka_unit_test(test_a_trial_reaches_nothing),
-		cmocka_unit_test(test_only_the_trial_in_progress_is_restored),
-		cmocka_unit_test(test_no_backup_is_tried_in_the_room_for_failovers),
+		cmocka_unit_test(test_backup_plan_runs_once_per_domain_and_scheduled_time),
+		cmocka_unit_test(test_scheduled_backups_obey_concurrency_and_bandwidth_limits),
+		cmocka_unit_test(test_long_overdue_scheduled_backup_is_skipped),
+		cmocka_unit_test(test_backup_cancelled_by_drain_restarts_on_new_host),
+		cmocka_unit_test(test_stopped_domain_gets_only_one_scheduled_backup),
+		cmocka_unit_test(test_placement_rules_do_not_block_offline_backup),
+		cmocka_unit_test(test_offline_backup_does_not_affect_placement),
+		cmocka_unit_test(test_user_cannot_forge_scheduled_backup_run),
+		cmocka_unit_test(test_restore_tests_run_sequentially_and_clean_up),
+		cmocka_unit_test(test_restore_test_timeout_violates_recovery_objective),
+		cmocka_unit_test(test_unreadable_backup_violates_recovery_objective),
+		cmocka_unit_test(test_restore_test_is_preempted_when_capacity_is_needed),
+		cmocka_unit_test(test_restore_test_domain_is_isolated),
+		cmocka_unit_test(test_leader_may_restore_only_for_current_restore_test),
+		cmocka_unit_test(test_restore_test_does_not_use_ha_reserve),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

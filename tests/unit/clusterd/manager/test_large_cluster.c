@@ -26,7 +26,7 @@ static Gantry__CtlPlanned *ask(struct large *l, Gantry__PlanQuestion question, c
 	return planned;
 }
 
-static void domains_of_a_dead_host_restart_where_their_rules_allow(void **state)
+static void test_domains_of_a_dead_host_restart_where_their_rules_allow(void **state)
 {
 	struct large l;
 	const Gantry__Domain *bound, *apart;
@@ -47,7 +47,7 @@ static void domains_of_a_dead_host_restart_where_their_rules_allow(void **state)
 	large_end(&l);
 }
 
-static void a_plan_names_every_host_and_a_reason_only_some(void **state)
+static void test_plan_lists_all_hosts_but_reason_text_is_truncated(void **state)
 {
 	Gantry__CtlPlanned *planned;
 	struct large l;
@@ -67,7 +67,7 @@ static void a_plan_names_every_host_and_a_reason_only_some(void **state)
 	large_end(&l);
 }
 
-static void the_reserve_counts_the_last_hosts_too(void **state)
+static void test_ha_reserve_covers_last_hosts_of_large_cluster(void **state)
 {
 	struct sched_gap gap;
 	struct planner *p;
@@ -90,7 +90,7 @@ static void the_reserve_counts_the_last_hosts_too(void **state)
 	large_end(&l);
 }
 
-static void a_reserve_of_three_hosts_does_not_try_every_combination(void **state)
+static void test_three_host_ha_reserve_avoids_exhaustive_search(void **state)
 {
 	struct planner *p;
 	struct large l;
@@ -125,7 +125,7 @@ static void make_room_for_waiting(struct large *l, size_t domains)
 	large_step(l, (struct manager_event){.type = MANAGER_EVENT_MODEL});
 }
 
-static void few_waiting_domains_are_placed_by_the_command_that_makes_room(void **state)
+static void test_few_pending_domains_are_placed_as_soon_as_capacity_frees(void **state)
 {
 	struct large l;
 
@@ -135,7 +135,7 @@ static void few_waiting_domains_are_placed_by_the_command_that_makes_room(void *
 	large_end(&l);
 }
 
-static void many_waiting_domains_are_placed_after_a_rest(void **state)
+static void test_placement_of_many_pending_domains_is_deferred(void **state)
 {
 	struct large l;
 
@@ -176,7 +176,7 @@ static unsigned in_hand(struct large *l, size_t first, unsigned at_once)
 	return c.in_hand;
 }
 
-static void a_roll_reboots_few_voters_but_many_others_at_once(void **state)
+static void test_rolling_reboot_limits_concurrency_only_for_voters(void **state)
 {
 	struct large l;
 
@@ -190,7 +190,7 @@ static void a_roll_reboots_few_voters_but_many_others_at_once(void **state)
 	large_end(&l);
 }
 
-static void a_roll_pauses_for_the_quorum_only_at_a_voter(void **state)
+static void test_rolling_maintenance_pauses_for_quorum_only_at_voter(void **state)
 {
 	struct large l;
 
@@ -208,7 +208,7 @@ static void a_roll_pauses_for_the_quorum_only_at_a_voter(void **state)
 	large_end(&l);
 }
 
-static void the_check_before_a_roll_names_only_some_domains_that_stay(void **state)
+static void test_maintenance_precheck_truncates_list_of_unmovable_domains(void **state)
 {
 	Gantry__CmdRollStart c = GANTRY__CMD_ROLL_START__INIT;
 	struct buf why = {0};
@@ -232,7 +232,7 @@ static void give_loads(struct large *l)
 	large_settle(l);
 }
 
-static void workers_sleep_although_the_quorum_needs_every_voter(void **state)
+static void test_power_saving_turns_off_workers_when_all_voters_are_needed(void **state)
 {
 	Gantry__Host *const *hosts;
 	struct large l;
@@ -257,7 +257,7 @@ static void workers_sleep_although_the_quorum_needs_every_voter(void **state)
 	large_end(&l);
 }
 
-static void what_if_keeps_the_quorum_without_any_host_that_has_no_vote(void **state)
+static void test_what_if_keeps_quorum_when_only_workers_fail(void **state)
 {
 	Gantry__CtlPlan *plan = NULL;
 	char *failed[97];
@@ -278,7 +278,7 @@ static void what_if_keeps_the_quorum_without_any_host_that_has_no_vote(void **st
 
 /* ---- limits */
 
-static void what_if_counts_the_domains_that_do_not_fit_into_its_answer(void **state)
+static void test_oversized_what_if_reply_counts_omitted_domains(void **state)
 {
 	char *leader = "host0", name[LIMIT_NAME_CHARS + 1];
 	Gantry__CtlPlan *plan = NULL;
@@ -300,7 +300,7 @@ static void what_if_counts_the_domains_that_do_not_fit_into_its_answer(void **st
 	large_end(&l);
 }
 
-static void the_hosts_of_several_racks_are_fenced_in_turns(void **state)
+static void test_mass_host_failure_is_fenced_in_batches(void **state)
 {
 	uint32_t ids[200];
 	struct large l;
@@ -319,7 +319,7 @@ static void the_hosts_of_several_racks_are_fenced_in_turns(void **state)
 	large_end(&l);
 }
 
-static void no_member_is_demoted_while_it_has_the_locks_of_a_san(void **state)
+static void test_member_holding_san_locks_cannot_be_demoted(void **state)
 {
 	struct large l;
 
@@ -331,7 +331,7 @@ static void no_member_is_demoted_while_it_has_the_locks_of_a_san(void **state)
 	large_end(&l);
 }
 
-static void a_host_joins_only_while_there_is_room_among_the_members(void **state)
+static void test_join_as_member_is_rejected_at_member_limit(void **state)
 {
 	struct large l;
 
@@ -355,21 +355,21 @@ static void a_host_joins_only_while_there_is_room_among_the_members(void **state
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(domains_of_a_dead_host_restart_where_their_rules_allow),
-		cmocka_unit_test(a_plan_names_every_host_and_a_reason_only_some),
-		cmocka_unit_test(the_reserve_counts_the_last_hosts_too),
-		cmocka_unit_test(a_reserve_of_three_hosts_does_not_try_every_combination),
-		cmocka_unit_test(few_waiting_domains_are_placed_by_the_command_that_makes_room),
-		cmocka_unit_test(many_waiting_domains_are_placed_after_a_rest),
-		cmocka_unit_test(a_roll_reboots_few_voters_but_many_others_at_once),
-		cmocka_unit_test(a_roll_pauses_for_the_quorum_only_at_a_voter),
-		cmocka_unit_test(the_check_before_a_roll_names_only_some_domains_that_stay),
-		cmocka_unit_test(workers_sleep_although_the_quorum_needs_every_voter),
-		cmocka_unit_test(what_if_keeps_the_quorum_without_any_host_that_has_no_vote),
-		cmocka_unit_test(what_if_counts_the_domains_that_do_not_fit_into_its_answer),
-		cmocka_unit_test(the_hosts_of_several_racks_are_fenced_in_turns),
-		cmocka_unit_test(no_member_is_demoted_while_it_has_the_locks_of_a_san),
-		cmocka_unit_test(a_host_joins_only_while_there_is_room_among_the_members),
+		cmocka_unit_test(test_domains_of_a_dead_host_restart_where_their_rules_allow),
+		cmocka_unit_test(test_plan_lists_all_hosts_but_reason_text_is_truncated),
+		cmocka_unit_test(test_ha_reserve_covers_last_hosts_of_large_cluster),
+		cmocka_unit_test(test_three_host_ha_reserve_avoids_exhaustive_search),
+		cmocka_unit_test(test_few_pending_domains_are_placed_as_soon_as_capacity_frees),
+		cmocka_unit_test(test_placement_of_many_pending_domains_is_deferred),
+		cmocka_unit_test(test_rolling_reboot_limits_concurrency_only_for_voters),
+		cmocka_unit_test(test_rolling_maintenance_pauses_for_quorum_only_at_voter),
+		cmocka_unit_test(test_maintenance_precheck_truncates_list_of_unmovable_domains),
+		cmocka_unit_test(test_power_saving_turns_off_workers_when_all_voters_are_needed),
+		cmocka_unit_test(test_what_if_keeps_quorum_when_only_workers_fail),
+		cmocka_unit_test(test_oversized_what_if_reply_counts_omitted_domains),
+		cmocka_unit_test(test_mass_host_failure_is_fenced_in_batches),
+		cmocka_unit_test(test_member_holding_san_locks_cannot_be_demoted),
+		cmocka_unit_test(test_join_as_member_is_rejected_at_member_limit),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

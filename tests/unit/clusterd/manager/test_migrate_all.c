@@ -350,7 +350,7 @@ static json_t *drain_output(struct drain *d)
 	return json;
 }
 
-static void test_a_host_is_emptied_two_at_a_time(void **state)
+static void test_drain_migrates_two_domains_at_a_time(void **state)
 {
 	struct cluster c;
 	struct drain d = {.c = &c, .from = "hostA"};
@@ -370,7 +370,7 @@ static void test_a_host_is_emptied_two_at_a_time(void **state)
 	fixture_end(&c.f);
 }
 
-static void test_who_cannot_move_is_named(void **state)
+static void test_drain_reports_unmigratable_domains(void **state)
 {
 	struct cluster c;
 	struct drain d = {.c = &c, .from = "hostB", .to = "hostC"};
@@ -401,7 +401,7 @@ static void run_both(struct drain *one, struct drain *other)
 }
 
 /* Neither goes on for ever, and no domain goes to and fro. */
-static void test_two_hosts_are_emptied_into_each_other(void **state)
+static void test_two_hosts_draining_into_each_other_do_not_loop(void **state)
 {
 	struct cluster c;
 	struct drain a = {.c = &c, .from = "hostA", .to = "hostB"}, b = {.c = &c, .from = "hostB", .to = "hostA"};
@@ -422,7 +422,7 @@ static void test_two_hosts_are_emptied_into_each_other(void **state)
 }
 
 /* What is on its way to a host when that begins to be emptied goes on from there. */
-static void test_what_still_comes_is_moved_on(void **state)
+static void test_drain_also_evacuates_incoming_domains(void **state)
 {
 	struct cluster c;
 	struct drain b = {.c = &c, .from = "hostB"};
@@ -465,7 +465,7 @@ static const Gantry__SavedImage *image_of(struct cluster *c, const char *name)
 
 /* In a cluster whose leader cannot do it yet: a1 moves, a2 is saved, a3 is shut down, a4 should be saved and cannot be,
  * a5 does not hear, a6 comes last in the order. */
-static void test_a_host_goes_down(void **state)
+static void test_host_shutdown_migrates_saves_or_stops_each_domain(void **state)
 {
 	struct cluster c;
 
@@ -521,7 +521,7 @@ static void *interrupt(void *data)
 	return NULL;
 }
 
-static void test_ctrl_c_leaves_the_moves_to_the_cluster(void **state)
+static void test_ctrl_c_leaves_migrations_running(void **state)
 {
 	struct cluster c;
 	struct drain d = {.c = &c, .from = "hostA"};
@@ -543,12 +543,12 @@ static void test_ctrl_c_leaves_the_moves_to_the_cluster(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_host_is_emptied_two_at_a_time),
-		cmocka_unit_test(test_who_cannot_move_is_named),
-		cmocka_unit_test(test_two_hosts_are_emptied_into_each_other),
-		cmocka_unit_test(test_what_still_comes_is_moved_on),
-		cmocka_unit_test(test_a_host_goes_down),
-		cmocka_unit_test(test_ctrl_c_leaves_the_moves_to_the_cluster),
+		cmocka_unit_test(test_drain_migrates_two_domains_at_a_time),
+		cmocka_unit_test(test_drain_reports_unmigratable_domains),
+		cmocka_unit_test(test_two_hosts_draining_into_each_other_do_not_loop),
+		cmocka_unit_test(test_drain_also_evacuates_incoming_domains),
+		cmocka_unit_test(test_host_shutdown_migrates_saves_or_stops_each_domain),
+		cmocka_unit_test(test_ctrl_c_leaves_migrations_running),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

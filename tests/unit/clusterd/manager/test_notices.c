@@ -165,7 +165,7 @@ static void note(struct world *w, const char *kind, const char *text)
 
 /* ---- incidents */
 
-static void test_an_incident_is_one_notice_with_its_outcome_and_its_findings(void **state)
+static void test_incident_yields_one_notification_with_outcome_and_findings(void **state)
 {
 	struct world *w = *state;
 
@@ -193,7 +193,7 @@ static void test_an_incident_is_one_notice_with_its_outcome_and_its_findings(voi
 	assert_true(w->last->resolved && w->last->severity == ERROR);
 }
 
-static void test_an_incident_that_goes_on_is_told_and_so_is_its_end(void **state)
+static void test_ongoing_incident_and_its_end_are_both_notified(void **state)
 {
 	struct world *w = *state;
 
@@ -215,7 +215,7 @@ static void test_an_incident_that_goes_on_is_told_and_so_is_its_end(void **state
 	assert_null(w->f.m.state->notify->incident);
 }
 
-static void test_hosts_that_fail_together_share_a_notice_even_if_verify_fails(void **state)
+static void test_simultaneous_host_failures_share_one_notification(void **state)
 {
 	struct world *w = *state;
 
@@ -228,7 +228,7 @@ static void test_hosts_that_fail_together_share_a_notice_even_if_verify_fails(vo
 	says(w, "hostB was lost at 00:00:01 UTC. It was online again after 10.0 s.");
 }
 
-static void test_a_host_in_maintenance_may_go_off(void **state)
+static void test_powering_off_host_in_maintenance_sends_no_alert(void **state)
 {
 	struct world *w = *state;
 
@@ -238,7 +238,7 @@ static void test_a_host_in_maintenance_may_go_off(void **state)
 	expect(w, 10 * MINUTE, NULL);
 }
 
-static void test_an_incident_may_cause_more_events_than_the_cluster_keeps(void **state)
+static void test_incident_summary_survives_event_log_overflow(void **state)
 {
 	struct world *w = *state;
 
@@ -256,7 +256,7 @@ static void test_an_incident_may_cause_more_events_than_the_cluster_keeps(void *
 
 /* ---- findings */
 
-static void test_a_finding_that_flaps_is_told_once(void **state)
+static void test_flapping_alert_is_sent_once(void **state)
 {
 	struct world *w = *state;
 
@@ -281,7 +281,7 @@ static void test_a_finding_that_flaps_is_told_once(void **state)
 	assert_true(w->last->resolved);
 }
 
-static void test_a_second_finding_of_the_same_kind_and_subject_is_news(void **state)
+static void test_second_alert_of_same_kind_and_subject_is_sent(void **state)
 {
 	struct world *w = *state;
 
@@ -291,7 +291,7 @@ static void test_a_second_finding_of_the_same_kind_and_subject_is_news(void **st
 	expect(w, 10 * MINUTE, "host hostA: no pool a; no pool b");
 }
 
-static void test_many_findings_of_one_kind_hide_no_other_one(void **state)
+static void test_alert_flood_of_one_kind_hides_no_other_alert(void **state)
 {
 	struct world *w = *state;
 
@@ -308,7 +308,7 @@ static void test_many_findings_of_one_kind_hide_no_other_one(void **state)
 
 /* ---- events */
 
-static void test_failures_are_collected(void **state)
+static void test_failure_events_are_batched_into_one_notification(void **state)
 {
 	struct world *w = *state;
 
@@ -336,7 +336,7 @@ static void put(struct world *w, const char *severity)
 		    (int)w->f.m.state->notify->last_id + 1, severity);
 }
 
-static void test_a_notice_stays_until_each_target_has_it(void **state)
+static void test_notification_is_kept_until_delivered_to_all_targets(void **state)
 {
 	struct world *w = *state;
 	const Gantry__ClusterModel *s = w->f.m.state;
@@ -368,7 +368,7 @@ static void test_a_notice_stays_until_each_target_has_it(void **state)
 	assert_int_equal(notify_target_next(s, ops)->id, 6);
 }
 
-static void test_targets_are_checked_and_limited(void **state)
+static void test_notification_targets_are_validated_and_limited(void **state)
 {
 	struct world *w = *state;
 
@@ -385,7 +385,7 @@ static void test_targets_are_checked_and_limited(void **state)
 			"{'notify_add': {'target': {'name': 'a', 'url': 'http://x'}}}");
 }
 
-static void test_a_cluster_without_targets_records_nothing(void **state)
+static void test_no_notifications_are_queued_without_targets(void **state)
 {
 	struct world *w = *state;
 
@@ -398,7 +398,7 @@ static void test_a_cluster_without_targets_records_nothing(void **state)
 	expect(w, 10 * MINUTE, NULL);
 }
 
-static void test_backoff_and_who_speaks_without_quorum(void **state)
+static void test_notifications_back_off_and_one_host_sends_without_quorum(void **state)
 {
 	static const uint32_t members[] = {4, 2};
 
@@ -415,19 +415,19 @@ static void test_backoff_and_who_speaks_without_quorum(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(test_an_incident_is_one_notice_with_its_outcome_and_its_findings),
-		TEST(test_an_incident_that_goes_on_is_told_and_so_is_its_end),
-		TEST(test_hosts_that_fail_together_share_a_notice_even_if_verify_fails),
-		TEST(test_a_host_in_maintenance_may_go_off),
-		TEST(test_an_incident_may_cause_more_events_than_the_cluster_keeps),
-		TEST(test_a_finding_that_flaps_is_told_once),
-		TEST(test_a_second_finding_of_the_same_kind_and_subject_is_news),
-		TEST(test_many_findings_of_one_kind_hide_no_other_one),
-		TEST(test_failures_are_collected),
-		TEST(test_a_notice_stays_until_each_target_has_it),
-		TEST(test_targets_are_checked_and_limited),
-		TEST(test_a_cluster_without_targets_records_nothing),
-		cmocka_unit_test(test_backoff_and_who_speaks_without_quorum),
+		TEST(test_incident_yields_one_notification_with_outcome_and_findings),
+		TEST(test_ongoing_incident_and_its_end_are_both_notified),
+		TEST(test_simultaneous_host_failures_share_one_notification),
+		TEST(test_powering_off_host_in_maintenance_sends_no_alert),
+		TEST(test_incident_summary_survives_event_log_overflow),
+		TEST(test_flapping_alert_is_sent_once),
+		TEST(test_second_alert_of_same_kind_and_subject_is_sent),
+		TEST(test_alert_flood_of_one_kind_hides_no_other_alert),
+		TEST(test_failure_events_are_batched_into_one_notification),
+		TEST(test_notification_is_kept_until_delivered_to_all_targets),
+		TEST(test_notification_targets_are_validated_and_limited),
+		TEST(test_no_notifications_are_queued_without_targets),
+		cmocka_unit_test(test_notifications_back_off_and_one_host_sends_without_quorum),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

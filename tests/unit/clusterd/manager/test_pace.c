@@ -43,7 +43,7 @@ static void start(struct fixture *f)
 	fixture_three_hosts(f);
 }
 
-static void test_more_at_once_as_long_as_it_is_quicker(void **state)
+static void test_drain_concurrency_rises_while_throughput_improves(void **state)
 {
 	struct fixture f;
 
@@ -63,7 +63,7 @@ static void test_more_at_once_as_long_as_it_is_quicker(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_full_link_is_not_shared_by_more(void **state)
+static void test_drain_concurrency_stops_rising_on_saturated_link(void **state)
 {
 	struct fixture f;
 
@@ -74,7 +74,7 @@ static void test_a_full_link_is_not_shared_by_more(void **state)
 	fixture_end(&f);
 }
 
-static void test_what_was_measured_long_ago_says_nothing(void **state)
+static void test_drain_concurrency_ignores_stale_measurements(void **state)
 {
 	struct fixture f;
 
@@ -84,7 +84,7 @@ static void test_what_was_measured_long_ago_says_nothing(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_limit_that_was_set_is_kept(void **state)
+static void test_drain_obeys_configured_migration_limit(void **state)
 {
 	struct fixture f;
 
@@ -98,10 +98,10 @@ static void test_a_limit_that_was_set_is_kept(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_more_at_once_as_long_as_it_is_quicker),
-		cmocka_unit_test(test_a_full_link_is_not_shared_by_more),
-		cmocka_unit_test(test_what_was_measured_long_ago_says_nothing),
-		cmocka_unit_test(test_a_limit_that_was_set_is_kept),
+		cmocka_unit_test(test_drain_concurrency_rises_while_throughput_improves),
+		cmocka_unit_test(test_drain_concurrency_stops_rising_on_saturated_link),
+		cmocka_unit_test(test_drain_concurrency_ignores_stale_measurements),
+		cmocka_unit_test(test_drain_obeys_configured_migration_limit),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

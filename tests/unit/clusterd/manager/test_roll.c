@@ -39,7 +39,7 @@ static unsigned in_hand(const struct fixture *f, unsigned at_once, bool reboot, 
 	return c.in_hand;
 }
 
-static void test_as_many_as_the_others_have_room_for(void **state)
+static void test_parallel_maintenance_is_limited_by_spare_capacity(void **state)
 {
 	struct buf why = {0};
 	struct fixture f;
@@ -56,7 +56,7 @@ static void test_as_many_as_the_others_have_room_for(void **state)
 	fixture_end(&f);
 }
 
-static void test_who_boots_leaves_a_quorum(void **state)
+static void test_parallel_reboots_preserve_quorum(void **state)
 {
 	struct buf why = {0};
 	struct fixture f;
@@ -73,8 +73,8 @@ static void test_who_boots_leaves_a_quorum(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_as_many_as_the_others_have_room_for),
-		cmocka_unit_test(test_who_boots_leaves_a_quorum),
+		cmocka_unit_test(test_parallel_maintenance_is_limited_by_spare_capacity),
+		cmocka_unit_test(test_parallel_reboots_preserve_quorum),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -9,7 +9,7 @@ static void corrupt(struct member *m)
 	((Gantry__ClusterModel *)node_model(m->node)->state)->hosts[0]->cpus = 99;
 }
 
-static void test_state_that_differs_steps_out_and_the_others_go_on(void **state)
+static void test_member_with_diverged_state_stops_and_others_continue(void **state)
 {
 	make_cluster(3);
 	give(&w.m[2], (struct node_event){.type = NODE_EVENT_AGENT, .u.agent.connected = true});
@@ -34,7 +34,7 @@ static void test_state_that_differs_steps_out_and_the_others_go_on(void **state)
 	end();
 }
 
-static void test_leader_whose_state_differs_steps_out(void **state)
+static void test_leader_with_diverged_state_stops(void **state)
 {
 	struct clog_status st;
 
@@ -53,7 +53,7 @@ static void test_leader_whose_state_differs_steps_out(void **state)
 	end();
 }
 
-static void test_two_that_differ_both_step_out(void **state)
+static void test_both_members_stop_if_two_node_state_diverges(void **state)
 {
 	make_cluster(2);
 	corrupt(&w.m[2]);
@@ -64,7 +64,7 @@ static void test_two_that_differ_both_step_out(void **state)
 	end();
 }
 
-static void test_difference_shows_at_the_next_sync(void **state)
+static void test_state_divergence_is_detected_at_next_sync(void **state)
 {
 	make_cluster(3);
 	corrupt(&w.m[3]);
@@ -76,7 +76,7 @@ static void test_difference_shows_at_the_next_sync(void **state)
 
 /* ---- what cannot go on ------------------------------------------------------------------ */
 
-static void test_winner_that_hangs_after_its_statement_is_left_out(void **state)
+static void test_hung_election_winner_is_excluded(void **state)
 {
 	make_cluster(3);
 	/* It still states where it is, and is not heard of again, although corosync goes on counting it in. */
@@ -92,7 +92,7 @@ static void test_winner_that_hangs_after_its_statement_is_left_out(void **state)
 	end();
 }
 
-static void test_lost_log_is_taken_over_from_a_winner_that_was_silent(void **state)
+static void test_lost_log_is_recovered_from_temporarily_silent_leader(void **state)
 {
 	make_cluster(3);
 	node_free(w.m[3].node);
@@ -111,7 +111,7 @@ static void test_lost_log_is_taken_over_from_a_winner_that_was_silent(void **sta
 
 /* Its power goes before another command comes: it must still know the hosts, to ask them whether it is in the cluster.
  */
-static void test_log_that_was_taken_over_is_known_to_be_committed(void **state)
+static void test_recovered_log_persists_its_commit_index(void **state)
 {
 	struct clog_status before;
 
@@ -125,7 +125,7 @@ static void test_log_that_was_taken_over_is_known_to_be_committed(void **state)
 	end();
 }
 
-static void test_full_disk_steps_out_and_says_so(void **state)
+static void test_member_with_full_disk_stops_and_reports_it(void **state)
 {
 	make_cluster(3);
 	w.m[3].disk_fails = true;
@@ -139,7 +139,7 @@ static void test_full_disk_steps_out_and_says_so(void **state)
 }
 
 /* An ACK costs every member a wakeup, and corosync a turn of its token. */
-static void test_ack_that_nobody_waits_for_is_not_said(void **state)
+static void test_unneeded_log_ack_is_not_sent(void **state)
 {
 	make_cluster(3);
 	w.answers = 0;
@@ -157,7 +157,7 @@ static void test_ack_that_nobody_waits_for_is_not_said(void **state)
 	end();
 }
 
-static void test_newer_command_is_not_applied(void **state)
+static void test_command_of_newer_feature_level_is_not_applied(void **state)
 {
 	struct clog_disk_state disk = {.promised_epoch = 1, .commit_index = 1};
 	Gantry__Command *c = command(GANTRY__COMMAND__BODY_EVENT_NOTE);
@@ -194,7 +194,7 @@ static void fenced(uint32_t by, uint32_t target, int rc)
 	settle();
 }
 
-static void test_one_of_two_goes_on_once_the_other_is_proven_dead(void **state)
+static void test_one_of_two_continues_after_fence_confirmation(void **state)
 {
 	make_cluster(2);
 	lose(2);
@@ -234,7 +234,7 @@ static struct clog_disk_state disk_of_voters(void)
 	return disk;
 }
 
-static void test_one_that_has_just_begun_waits_for_a_person(void **state)
+static void test_freshly_started_half_waits_for_manual_fence_confirmation(void **state)
 {
 	struct clog_disk_state disk = disk_of_voters();
 	struct buf snapshot = {0};
@@ -265,7 +265,7 @@ static void test_one_that_has_just_begun_waits_for_a_person(void **state)
 	end();
 }
 
-static void test_wrong_state_is_said_and_nobody_steps_out(void **state)
+static void test_invariant_violation_is_reported_without_stopping_members(void **state)
 {
 	struct clog_disk_state disk = disk_of_voters();
 	struct node_options o = {.host = "host1", .act = act, .data = &w.m[1]};
@@ -289,7 +289,7 @@ static void test_wrong_state_is_said_and_nobody_steps_out(void **state)
 	end();
 }
 
-static void test_two_of_four_need_the_quorum_device(void **state)
+static void test_two_of_four_hosts_need_qdevice_for_quorum(void **state)
 {
 	struct node_event device = {
 		.type = NODE_EVENT_VOTEQUORUM,
@@ -317,7 +317,7 @@ static void test_two_of_four_need_the_quorum_device(void **state)
 }
 
 /* The member refuses, whoever asks: a stale or foolish decision that is no leader's does not get into the log. */
-static void test_leaders_command_is_refused_from_others(void **state)
+static void test_leader_only_command_from_follower_is_rejected(void **state)
 {
 	Gantry__Command *c = command(GANTRY__COMMAND__BODY_DOMAIN_PLACE);
 	uint64_t index;
@@ -335,21 +335,21 @@ static void test_leaders_command_is_refused_from_others(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_state_that_differs_steps_out_and_the_others_go_on),
-		cmocka_unit_test(test_leader_whose_state_differs_steps_out),
-		cmocka_unit_test(test_two_that_differ_both_step_out),
-		cmocka_unit_test(test_difference_shows_at_the_next_sync),
-		cmocka_unit_test(test_winner_that_hangs_after_its_statement_is_left_out),
-		cmocka_unit_test(test_lost_log_is_taken_over_from_a_winner_that_was_silent),
-		cmocka_unit_test(test_log_that_was_taken_over_is_known_to_be_committed),
-		cmocka_unit_test(test_full_disk_steps_out_and_says_so),
-		cmocka_unit_test(test_ack_that_nobody_waits_for_is_not_said),
-		cmocka_unit_test(test_newer_command_is_not_applied),
-		cmocka_unit_test(test_one_of_two_goes_on_once_the_other_is_proven_dead),
-		cmocka_unit_test(test_one_that_has_just_begun_waits_for_a_person),
-		cmocka_unit_test(test_wrong_state_is_said_and_nobody_steps_out),
-		cmocka_unit_test(test_two_of_four_need_the_quorum_device),
-		cmocka_unit_test(test_leaders_command_is_refused_from_others),
+		cmocka_unit_test(test_member_with_diverged_state_stops_and_others_continue),
+		cmocka_unit_test(test_leader_with_diverged_state_stops),
+		cmocka_unit_test(test_both_members_stop_if_two_node_state_diverges),
+		cmocka_unit_test(test_state_divergence_is_detected_at_next_sync),
+		cmocka_unit_test(test_hung_election_winner_is_excluded),
+		cmocka_unit_test(test_lost_log_is_recovered_from_temporarily_silent_leader),
+		cmocka_unit_test(test_recovered_log_persists_its_commit_index),
+		cmocka_unit_test(test_member_with_full_disk_stops_and_reports_it),
+		cmocka_unit_test(test_unneeded_log_ack_is_not_sent),
+		cmocka_unit_test(test_command_of_newer_feature_level_is_not_applied),
+		cmocka_unit_test(test_one_of_two_continues_after_fence_confirmation),
+		cmocka_unit_test(test_freshly_started_half_waits_for_manual_fence_confirmation),
+		cmocka_unit_test(test_invariant_violation_is_reported_without_stopping_members),
+		cmocka_unit_test(test_two_of_four_hosts_need_qdevice_for_quorum),
+		cmocka_unit_test(test_leader_only_command_from_follower_is_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -52,7 +52,7 @@ static void assert_all_have(uint64_t index)
 		assert_int_equal(applied(i), index);
 }
 
-static void test_commands_need_no_turn_of_the_token(void **state)
+static void test_direct_connections_commit_without_corosync_token(void **state)
 {
 	uint64_t before;
 
@@ -68,7 +68,7 @@ static void test_commands_need_no_turn_of_the_token(void **state)
 }
 
 /* The leader hears no ACK, so it announces nothing. */
-static void test_follower_commits_its_command_without_the_leaders_word(void **state)
+static void test_follower_commits_own_command_without_leader_announcement(void **state)
 {
 	for (uint32_t n = 3; n <= 4; n++) {
 		uint64_t before;
@@ -92,7 +92,7 @@ static void test_follower_commits_its_command_without_the_leaders_word(void **st
 	}
 }
 
-static void test_only_a_stream_of_commands_delays_announcements(void **state)
+static void test_commit_announcements_are_batched_only_under_load(void **state)
 {
 	make_connected_cluster();
 	w.now_ms += CLOG_STREAM_MS + 1;
@@ -118,7 +118,7 @@ static void note_until(uint64_t index)
 		note(&w.m[1], "a text that makes the log and the state longer than a few chunks");
 }
 
-static void test_snapshots_wait_for_a_pause_or_take_turns(void **state)
+static void test_log_snapshots_wait_for_idle_or_are_staggered(void **state)
 {
 	const uint64_t every = LIMIT_STORE_SNAPSHOT_EVERY;
 
@@ -143,7 +143,7 @@ static void catch_up_in_small_chunks(void)
 	assert_in_range(w.most_queued, CLOG_PACED_CHUNK_BYTES / 2, 2 * CLOG_PACED_CHUNK_BYTES);
 }
 
-static void test_member_that_catches_up_leaves_room_in_the_group(void **state)
+static void test_log_catch_up_does_not_saturate_corosync(void **state)
 {
 	make_connected_cluster();
 	lose(3);
@@ -164,7 +164,7 @@ static void test_member_that_catches_up_leaves_room_in_the_group(void **state)
 	end();
 }
 
-static void test_group_takes_over_where_a_connection_ends(void **state)
+static void test_log_falls_back_to_corosync_when_connection_closes(void **state)
 {
 	uint64_t before;
 
@@ -190,7 +190,7 @@ static void test_group_takes_over_where_a_connection_ends(void **state)
 	end();
 }
 
-static void test_connection_that_says_nothing_is_left(void **state)
+static void test_silent_direct_connection_is_abandoned(void **state)
 {
 	uint64_t before;
 
@@ -207,7 +207,7 @@ static void test_connection_that_says_nothing_is_left(void **state)
 	end();
 }
 
-static void test_append_that_overtakes_others_waits_for_them(void **state)
+static void test_out_of_order_log_append_waits_for_predecessors(void **state)
 {
 	uint64_t before;
 
@@ -226,7 +226,7 @@ static void test_append_that_overtakes_others_waits_for_them(void **state)
 	end();
 }
 
-static void test_command_that_is_lost_with_its_connection_is_done_once(void **state)
+static void test_command_lost_with_connection_is_applied_exactly_once(void **state)
 {
 	uint64_t before;
 
@@ -255,7 +255,7 @@ static void corosync_ends_unheard(uint32_t id)
 	regroup();
 }
 
-static void test_host_that_says_itself_that_its_corosync_ended_may_return(void **state)
+static void test_host_announcing_corosync_shutdown_gets_grace_period(void **state)
 {
 	make_connected_cluster();
 	corosync_ends_unheard(3);
@@ -271,7 +271,7 @@ static void test_host_that_says_itself_that_its_corosync_ended_may_return(void *
 	end();
 }
 
-static void test_host_that_says_nothing_is_fenced_at_once(void **state)
+static void test_host_leaving_unannounced_is_fenced_immediately(void **state)
 {
 	make_connected_cluster();
 	w.m[1].way_is_shut = w.m[2].way_is_shut = true;
@@ -284,17 +284,17 @@ static void test_host_that_says_nothing_is_fenced_at_once(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_commands_need_no_turn_of_the_token),
-		cmocka_unit_test(test_follower_commits_its_command_without_the_leaders_word),
-		cmocka_unit_test(test_only_a_stream_of_commands_delays_announcements),
-		cmocka_unit_test(test_snapshots_wait_for_a_pause_or_take_turns),
-		cmocka_unit_test(test_member_that_catches_up_leaves_room_in_the_group),
-		cmocka_unit_test(test_group_takes_over_where_a_connection_ends),
-		cmocka_unit_test(test_connection_that_says_nothing_is_left),
-		cmocka_unit_test(test_append_that_overtakes_others_waits_for_them),
-		cmocka_unit_test(test_command_that_is_lost_with_its_connection_is_done_once),
-		cmocka_unit_test(test_host_that_says_itself_that_its_corosync_ended_may_return),
-		cmocka_unit_test(test_host_that_says_nothing_is_fenced_at_once),
+		cmocka_unit_test(test_direct_connections_commit_without_corosync_token),
+		cmocka_unit_test(test_follower_commits_own_command_without_leader_announcement),
+		cmocka_unit_test(test_commit_announcements_are_batched_only_under_load),
+		cmocka_unit_test(test_log_snapshots_wait_for_idle_or_are_staggered),
+		cmocka_unit_test(test_log_catch_up_does_not_saturate_corosync),
+		cmocka_unit_test(test_log_falls_back_to_corosync_when_connection_closes),
+		cmocka_unit_test(test_silent_direct_connection_is_abandoned),
+		cmocka_unit_test(test_out_of_order_log_append_waits_for_predecessors),
+		cmocka_unit_test(test_command_lost_with_connection_is_applied_exactly_once),
+		cmocka_unit_test(test_host_announcing_corosync_shutdown_gets_grace_period),
+		cmocka_unit_test(test_host_leaving_unannounced_is_fenced_immediately),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -35,7 +35,7 @@ static uint32_t level_on(uint32_t id)
 	return model_level(node_model(w.m[id].node));
 }
 
-static void test_level_rises_once_every_host_speaks_it(void **state)
+static void test_feature_level_rises_once_all_hosts_support_it(void **state)
 {
 	struct buf who = {0};
 
@@ -68,7 +68,7 @@ static void test_level_rises_once_every_host_speaks_it(void **state)
 	end();
 }
 
-static void test_host_that_is_put_back_takes_no_part_and_says_so(void **state)
+static void test_downgraded_host_stops_participating_and_reports_why(void **state)
 {
 	make_cluster(3);
 	restart_as(3, LEVEL_0_1);
@@ -84,8 +84,8 @@ static void test_host_that_is_put_back_takes_no_part_and_says_so(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_level_rises_once_every_host_speaks_it),
-		cmocka_unit_test(test_host_that_is_put_back_takes_no_part_and_says_so),
+		cmocka_unit_test(test_feature_level_rises_once_all_hosts_support_it),
+		cmocka_unit_test(test_downgraded_host_stops_participating_and_reports_why),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -28,7 +28,7 @@ static void corosync_of_b_is_stopped(struct world *w)
 
 /* ---- two hosts */
 
-static void test_lower_id_goes_first_and_alone(void **state)
+static void test_lower_node_id_wins_fence_race(void **state)
 {
 	struct world w;
 
@@ -55,7 +55,7 @@ static void test_lower_id_goes_first_and_alone(void **state)
 	end_world(&w);
 }
 
-static void test_higher_id_is_courteous(void **state)
+static void test_higher_node_id_delays_fencing(void **state)
 {
 	struct world w;
 
@@ -76,7 +76,7 @@ static void test_higher_id_is_courteous(void **state)
 
 /* The other one may be at it, and its device takes as long: whoever had it cut the power in the meantime would lose
  * both. */
-static void test_higher_id_is_as_patient_as_the_device_is_slow(void **state)
+static void test_fence_delay_grows_with_device_latency(void **state)
 {
 	struct world w;
 
@@ -93,7 +93,7 @@ static void test_higher_id_is_as_patient_as_the_device_is_slow(void **state)
 	end_world(&w);
 }
 
-static void test_who_is_off_already_is_not_waited_for(void **state)
+static void test_fence_delay_is_skipped_if_peer_is_already_off(void **state)
 {
 	struct world w;
 
@@ -111,7 +111,7 @@ static void test_who_is_off_already_is_not_waited_for(void **state)
 }
 
 /* A clusterd that crashed, or is being upgraded. */
-static void test_who_is_in_the_ring_is_not_fenced(void **state)
+static void test_host_in_corosync_membership_is_not_fenced(void **state)
 {
 	struct world w;
 
@@ -128,7 +128,7 @@ static void test_who_is_in_the_ring_is_not_fenced(void **state)
 }
 
 /* It sees itself alone until the rings merge. */
-static void test_a_corosync_that_has_just_begun_has_patience(void **state)
+static void test_fencing_is_delayed_after_corosync_start(void **state)
 {
 	struct world w;
 
@@ -166,7 +166,7 @@ static void confirm(struct world *w, size_t id, char *host, Gantry__Status *stat
 	pass(w, 500);
 }
 
-static void test_one_that_has_just_begun_waits_for_a_person(void **state)
+static void test_freshly_started_host_waits_for_manual_fence_confirmation(void **state)
 {
 	char host[] = "hostB";
 	Gantry__Status status;
@@ -188,7 +188,7 @@ static void test_one_that_has_just_begun_waits_for_a_person(void **state)
 	end_world(&w);
 }
 
-static void test_a_host_that_was_renamed_in_its_file_says_what_is_wrong(void **state)
+static void test_host_name_mismatch_in_config_is_reported(void **state)
 {
 	struct world w;
 
@@ -202,7 +202,7 @@ static void test_a_host_that_was_renamed_in_its_file_says_what_is_wrong(void **s
 	end_world(&w);
 }
 
-static void test_a_corosync_that_is_restarted_is_waited_for(void **state)
+static void test_fencing_waits_for_restarting_corosync(void **state)
 {
 	struct world w;
 
@@ -222,7 +222,7 @@ static void test_a_corosync_that_is_restarted_is_waited_for(void **state)
 	end_world(&w);
 }
 
-static void test_no_proof_no_going_on(void **state)
+static void test_half_cluster_blocks_without_fence_confirmation(void **state)
 {
 	char host[] = "hostB";
 	Gantry__Status status;
@@ -255,7 +255,7 @@ static void test_no_proof_no_going_on(void **state)
 
 /* ---- with a quorum device */
 
-static void test_the_devices_vote_of_an_earlier_view_does_not_count(void **state)
+static void test_stale_qdevice_vote_is_ignored(void **state)
 {
 	struct world w;
 
@@ -276,7 +276,7 @@ static void test_the_devices_vote_of_an_earlier_view_does_not_count(void **state
 	end_world(&w);
 }
 
-static void test_of_four_two_go_on_with_a_device_only(void **state)
+static void test_two_of_four_hosts_continue_only_with_qdevice(void **state)
 {
 	struct world w;
 
@@ -320,7 +320,7 @@ static void three(struct world *w)
 }
 
 /* The log had no quorum meanwhile, the hosts had one all the time. */
-static void test_a_clusterd_that_hangs_makes_nobody_wait_for_a_lost_host(void **state)
+static void test_hung_clusterd_adds_no_boot_grace_before_fencing(void **state)
 {
 	struct world w;
 
@@ -337,7 +337,7 @@ static void test_a_clusterd_that_hangs_makes_nobody_wait_for_a_lost_host(void **
 }
 
 /* Nor did the hosts: the third may be booting like the second. */
-static void test_after_a_loss_of_most_hosts_the_rest_may_be_booting(void **state)
+static void test_missing_hosts_get_boot_grace_after_majority_loss(void **state)
 {
 	struct world w;
 
@@ -355,7 +355,7 @@ static void test_after_a_loss_of_most_hosts_the_rest_may_be_booting(void **state
 	end_world(&w);
 }
 
-static void test_a_watchdog_proves_nothing_to_half_of_two(void **state)
+static void test_watchdog_timeout_does_not_confirm_fencing_with_two_nodes(void **state)
 {
 	struct world w;
 
@@ -376,7 +376,7 @@ static void test_a_watchdog_proves_nothing_to_half_of_two(void **state)
 	end_world(&w);
 }
 
-static void test_half_of_two_fences_nobody_while_it_is_disarmed(void **state)
+static void test_disarmed_two_node_cluster_does_not_fence(void **state)
 {
 	struct world w;
 
@@ -400,22 +400,22 @@ static void test_half_of_two_fences_nobody_while_it_is_disarmed(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_lower_id_goes_first_and_alone),
-		cmocka_unit_test(test_higher_id_is_courteous),
-		cmocka_unit_test(test_higher_id_is_as_patient_as_the_device_is_slow),
-		cmocka_unit_test(test_who_is_off_already_is_not_waited_for),
-		cmocka_unit_test(test_a_clusterd_that_hangs_makes_nobody_wait_for_a_lost_host),
-		cmocka_unit_test(test_after_a_loss_of_most_hosts_the_rest_may_be_booting),
-		cmocka_unit_test(test_a_watchdog_proves_nothing_to_half_of_two),
-		cmocka_unit_test(test_half_of_two_fences_nobody_while_it_is_disarmed),
-		cmocka_unit_test(test_who_is_in_the_ring_is_not_fenced),
-		cmocka_unit_test(test_a_corosync_that_has_just_begun_has_patience),
-		cmocka_unit_test(test_one_that_has_just_begun_waits_for_a_person),
-		cmocka_unit_test(test_a_host_that_was_renamed_in_its_file_says_what_is_wrong),
-		cmocka_unit_test(test_a_corosync_that_is_restarted_is_waited_for),
-		cmocka_unit_test(test_no_proof_no_going_on),
-		cmocka_unit_test(test_the_devices_vote_of_an_earlier_view_does_not_count),
-		cmocka_unit_test(test_of_four_two_go_on_with_a_device_only),
+		cmocka_unit_test(test_lower_node_id_wins_fence_race),
+		cmocka_unit_test(test_higher_node_id_delays_fencing),
+		cmocka_unit_test(test_fence_delay_grows_with_device_latency),
+		cmocka_unit_test(test_fence_delay_is_skipped_if_peer_is_already_off),
+		cmocka_unit_test(test_hung_clusterd_adds_no_boot_grace_before_fencing),
+		cmocka_unit_test(test_missing_hosts_get_boot_grace_after_majority_loss),
+		cmocka_unit_test(test_watchdog_timeout_does_not_confirm_fencing_with_two_nodes),
+		cmocka_unit_test(test_disarmed_two_node_cluster_does_not_fence),
+		cmocka_unit_test(test_host_in_corosync_membership_is_not_fenced),
+		cmocka_unit_test(test_fencing_is_delayed_after_corosync_start),
+		cmocka_unit_test(test_freshly_started_host_waits_for_manual_fence_confirmation),
+		cmocka_unit_test(test_host_name_mismatch_in_config_is_reported),
+		cmocka_unit_test(test_fencing_waits_for_restarting_corosync),
+		cmocka_unit_test(test_half_cluster_blocks_without_fence_confirmation),
+		cmocka_unit_test(test_stale_qdevice_vote_is_ignored),
+		cmocka_unit_test(test_two_of_four_hosts_continue_only_with_qdevice),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

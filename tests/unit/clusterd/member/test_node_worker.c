@@ -26,7 +26,7 @@ static void set_role(uint32_t id, bool worker)
 	propose(&w.m[1], c);
 }
 
-static void test_worker_is_online_without_a_vote_and_proposes(void **state)
+static void test_worker_is_online_and_submits_commands_without_vote(void **state)
 {
 	struct member *worker;
 
@@ -41,7 +41,7 @@ static void test_worker_is_online_without_a_vote_and_proposes(void **state)
 	end();
 }
 
-static void test_silent_member_is_replaced_within_a_second(void **state)
+static void test_worker_replaces_silent_member_within_a_second(void **state)
 {
 	struct member *worker;
 	uint32_t first;
@@ -65,7 +65,7 @@ static void on_connect(void *data, const struct node_action *a)
 		*(uint32_t *)data = *(uint32_t *)data << 4 | a->u.connect->node_id;
 }
 
-static void test_workers_of_a_member_spread_over_the_others(void **state)
+static void test_workers_of_failed_member_spread_over_other_members(void **state)
 {
 	unsigned counts[0x100] = {0}; /* by the first and the second choice */
 
@@ -87,7 +87,7 @@ static void test_workers_of_a_member_spread_over_the_others(void **state)
 	end();
 }
 
-static void test_lease_has_ended_when_a_worker_is_lost(void **state)
+static void test_worker_lease_expires_before_worker_is_declared_lost(void **state)
 {
 	struct member *worker;
 
@@ -106,7 +106,7 @@ static void test_lease_has_ended_when_a_worker_is_lost(void **state)
 }
 
 /* The two others are a quorum, and still take the leader for present. */
-static void test_no_lease_is_granted_that_the_leader_has_not_heard_of(void **state)
+static void test_worker_lease_is_granted_only_with_leader_knowledge(void **state)
 {
 	struct member *worker;
 	uint64_t since_ms;
@@ -125,7 +125,7 @@ static void test_no_lease_is_granted_that_the_leader_has_not_heard_of(void **sta
 	end();
 }
 
-static void test_lease_needs_the_entries(void **state)
+static void test_worker_lease_requires_up_to_date_log(void **state)
 {
 	struct member *worker;
 
@@ -139,7 +139,7 @@ static void test_lease_needs_the_entries(void **state)
 	end();
 }
 
-static void test_state_that_differs_is_fetched_again(void **state)
+static void test_worker_refetches_diverged_state(void **state)
 {
 	struct member *worker;
 
@@ -156,7 +156,7 @@ static void test_state_that_differs_is_fetched_again(void **state)
 }
 
 /* As after a recovery: its last entry is of an epoch that the log does not have there. */
-static void test_state_with_lost_entries_is_replaced(void **state)
+static void test_worker_state_with_discarded_log_entries_is_replaced(void **state)
 {
 	struct member *worker;
 
@@ -186,7 +186,7 @@ static void give_long_fence_device(uint32_t id, size_t len)
 	STATUS_IS(OK);
 }
 
-static void test_large_state_and_many_entries_come_in_parts(void **state)
+static void test_worker_receives_large_state_in_chunks(void **state)
 {
 	const size_t each = 400 << 10, most = 5 << 20;
 	struct member *worker;
@@ -287,7 +287,7 @@ static Gantry__Command *note_of(uint32_t proposer, uint32_t version)
 	return c;
 }
 
-static void test_member_refuses_what_a_worker_may_not_propose(void **state)
+static void test_member_rejects_commands_not_allowed_for_workers(void **state)
 {
 	Gantry__Command *demote = command(GANTRY__COMMAND__BODY_HOST_DEMOTE);
 	struct member *worker;
@@ -345,18 +345,18 @@ static void test_only_an_online_worker_is_promoted(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_worker_is_online_without_a_vote_and_proposes),
-		cmocka_unit_test(test_silent_member_is_replaced_within_a_second),
-		cmocka_unit_test(test_workers_of_a_member_spread_over_the_others),
-		cmocka_unit_test(test_lease_has_ended_when_a_worker_is_lost),
-		cmocka_unit_test(test_no_lease_is_granted_that_the_leader_has_not_heard_of),
-		cmocka_unit_test(test_lease_needs_the_entries),
-		cmocka_unit_test(test_state_that_differs_is_fetched_again),
-		cmocka_unit_test(test_state_with_lost_entries_is_replaced),
-		cmocka_unit_test(test_large_state_and_many_entries_come_in_parts),
+		cmocka_unit_test(test_worker_is_online_and_submits_commands_without_vote),
+		cmocka_unit_test(test_worker_replaces_silent_member_within_a_second),
+		cmocka_unit_test(test_workers_of_failed_member_spread_over_other_members),
+		cmocka_unit_test(test_worker_lease_expires_before_worker_is_declared_lost),
+		cmocka_unit_test(test_worker_lease_is_granted_only_with_leader_knowledge),
+		cmocka_unit_test(test_worker_lease_requires_up_to_date_log),
+		cmocka_unit_test(test_worker_refetches_diverged_state),
+		cmocka_unit_test(test_worker_state_with_discarded_log_entries_is_replaced),
+		cmocka_unit_test(test_worker_receives_large_state_in_chunks),
 		cmocka_unit_test(test_workers_that_are_cut_off_together_are_not_fenced),
 		cmocka_unit_test(test_new_leader_awaits_workers_that_are_lost_or_being_fenced),
-		cmocka_unit_test(test_member_refuses_what_a_worker_may_not_propose),
+		cmocka_unit_test(test_member_rejects_commands_not_allowed_for_workers),
 		cmocka_unit_test(test_members_are_demoted_until_one_is_left),
 		cmocka_unit_test(test_only_an_online_worker_is_promoted),
 	};

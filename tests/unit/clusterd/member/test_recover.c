@@ -48,7 +48,7 @@ static void assert_refused(const struct said *said, Gantry__Status status, const
 		fail_msg("'%s' is not in: %s", words, said->text);
 }
 
-static void test_one_of_three_goes_on_when_the_others_are_given_up(void **state)
+static void test_forced_recovery_lets_one_of_three_hosts_continue(void **state)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdFenceRun fence = GANTRY__CMD_FENCE_RUN__INIT;
@@ -84,7 +84,7 @@ static void test_one_of_three_goes_on_when_the_others_are_given_up(void **state)
 }
 
 /* They are two of the three voters that they remember. */
-static void test_those_given_up_return_and_take_no_part(void **state)
+static void test_hosts_dropped_by_recovery_cannot_form_old_quorum(void **state)
 {
 	struct said said;
 	struct world w;
@@ -107,7 +107,7 @@ static void test_those_given_up_return_and_take_no_part(void **state)
 }
 
 /* The way between them was cut at first: they learn it once it is whole. */
-static void test_those_given_up_learn_it_later_too(void **state)
+static void test_hosts_dropped_by_recovery_stop_once_partition_heals(void **state)
 {
 	struct said said;
 	struct world w;
@@ -130,7 +130,7 @@ static void test_those_given_up_learn_it_later_too(void **state)
 	end_world(&w);
 }
 
-static void test_nobody_is_given_up_who_lives(void **state)
+static void test_recovery_refuses_to_drop_live_hosts(void **state)
 {
 	struct said said;
 	struct world w;
@@ -157,7 +157,7 @@ static void test_nobody_is_given_up_who_lives(void **state)
 	end_world(&w);
 }
 
-static void test_two_of_five_go_on_together(void **state)
+static void test_forced_recovery_lets_two_of_five_hosts_continue(void **state)
 {
 	struct said said;
 	struct world w;
@@ -181,7 +181,7 @@ static void test_two_of_five_go_on_together(void **state)
 }
 
 /* Half of the voters had gone on alone, and were lost before those that came back had their votes again. */
-static void test_hosts_that_have_the_log_and_no_vote_go_on(void **state)
+static void test_forced_recovery_works_from_non_voting_members(void **state)
 {
 	struct said said;
 	struct world w;
@@ -200,7 +200,7 @@ static void test_hosts_that_have_the_log_and_no_vote_go_on(void **state)
 }
 
 /* The others do not name it in their corosync.conf any more. */
-static void test_a_removed_host_that_returns_alone_learns_it(void **state)
+static void test_removed_host_detects_its_removal_on_return(void **state)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdHostRemove body = GANTRY__CMD_HOST_REMOVE__INIT;
@@ -231,13 +231,13 @@ static void test_a_removed_host_that_returns_alone_learns_it(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_one_of_three_goes_on_when_the_others_are_given_up),
-		cmocka_unit_test(test_those_given_up_return_and_take_no_part),
-		cmocka_unit_test(test_those_given_up_learn_it_later_too),
-		cmocka_unit_test(test_nobody_is_given_up_who_lives),
-		cmocka_unit_test(test_two_of_five_go_on_together),
-		cmocka_unit_test(test_hosts_that_have_the_log_and_no_vote_go_on),
-		cmocka_unit_test(test_a_removed_host_that_returns_alone_learns_it),
+		cmocka_unit_test(test_forced_recovery_lets_one_of_three_hosts_continue),
+		cmocka_unit_test(test_hosts_dropped_by_recovery_cannot_form_old_quorum),
+		cmocka_unit_test(test_hosts_dropped_by_recovery_stop_once_partition_heals),
+		cmocka_unit_test(test_recovery_refuses_to_drop_live_hosts),
+		cmocka_unit_test(test_forced_recovery_lets_two_of_five_hosts_continue),
+		cmocka_unit_test(test_forced_recovery_works_from_non_voting_members),
+		cmocka_unit_test(test_removed_host_detects_its_removal_on_return),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

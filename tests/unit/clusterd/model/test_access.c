@@ -77,7 +77,7 @@ static int ask(struct fixture *f, const char *command, const char *text)
 #define START_DB "{'domain_start': {'domain': 'db1'}}"
 #define GRANT(role, where) "{'grant_set': {'user': 'anna', 'grant': {'role': '" role "'" where "}}}"
 
-static void test_every_command_of_users_needs_a_right(void **state)
+static void test_every_user_command_requires_permission(void **state)
 {
 	const ProtobufCMessageDescriptor *d = &gantry__command__descriptor;
 
@@ -100,7 +100,7 @@ static void test_every_command_of_users_needs_a_right(void **state)
 	}
 }
 
-static void test_nothing_exists_without_a_role(void **state)
+static void test_user_without_role_sees_no_objects(void **state)
 {
 	struct fixture f;
 
@@ -112,7 +112,7 @@ static void test_nothing_exists_without_a_role(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_role_everywhere(void **state)
+static void test_cluster_wide_role_applies_to_all_objects(void **state)
 {
 	struct fixture f;
 
@@ -130,7 +130,7 @@ static void test_a_role_everywhere(void **state)
 }
 
 /* Nobody learns from a refusal that there is another pool. */
-static void test_a_role_on_a_pool(void **state)
+static void test_pool_scoped_role_covers_only_that_pool(void **state)
 {
 	const Gantry__User *anna;
 	struct fixture f;
@@ -154,7 +154,7 @@ static void test_a_role_on_a_pool(void **state)
 }
 
 /* Who may make domains in a pool does not get at the hosts' own files by them. */
-static void test_files_of_hosts_are_the_clusters(void **state)
+static void test_host_paths_require_cluster_permission(void **state)
 {
 	struct fixture f;
 
@@ -174,7 +174,7 @@ static void test_files_of_hosts_are_the_clusters(void **state)
 	fixture_end(&f);
 }
 
-static void test_the_saved_memory_of_an_undefined_domain_is_nobodys_by_its_uuid(void **state)
+static void test_reusing_uuid_gives_no_access_to_old_saved_memory(void **state)
 {
 	static const char create[] = "{'domain_create': {'spec': {'name': 'x', 'uuid': "
 				     "'22222222-2222-4222-8222-222222222222', 'disks': [{'pool': 'vms', 'volume': "
@@ -196,7 +196,7 @@ static void test_the_saved_memory_of_an_undefined_domain_is_nobodys_by_its_uuid(
 	fixture_end(&f);
 }
 
-static void test_a_role_on_a_label_and_on_a_domain(void **state)
+static void test_roles_can_be_scoped_to_label_or_domain(void **state)
 {
 	struct fixture f;
 
@@ -215,7 +215,7 @@ static void test_a_role_on_a_label_and_on_a_domain(void **state)
 }
 
 /* A refusal of the model's names whatever it is about. */
-static void test_a_refusal_names_no_domain_that_he_may_not_see(void **state)
+static void test_errors_do_not_name_invisible_domains(void **state)
 {
 	static const char text[] = "domain 'web1': MAC address 00:16:3e:00:00:01 is that of domain 'db1'";
 	struct buf said = {0};
@@ -236,7 +236,7 @@ static void test_a_refusal_names_no_domain_that_he_may_not_see(void **state)
 }
 
 /* All that is in it already may stay, also what only an administrator of the cluster could put into it. */
-static void test_who_may_change_a_domain_edits_it_and_gets_nothing_new_by_that(void **state)
+static void test_editing_domain_cannot_escalate_privileges(void **state)
 {
 	static const char edit[] =
 		"{'domain_edit': {'domain': 'own', 'seen': {'vcpus': 1}, 'spec': {'vcpus': 2, 'kernel': '%s', 'disks': "
@@ -273,7 +273,7 @@ static void test_who_may_change_a_domain_edits_it_and_gets_nothing_new_by_that(v
 	fixture_end(&f);
 }
 
-static void test_own_roles(void **state)
+static void test_custom_roles_are_validated_and_enforced(void **state)
 {
 	struct fixture f;
 
@@ -292,7 +292,7 @@ static void test_own_roles(void **state)
 	fixture_end(&f);
 }
 
-static void test_tokens_end(void **state)
+static void test_tokens_expire_and_can_be_deleted(void **state)
 {
 	struct fixture f;
 
@@ -328,7 +328,7 @@ static bool is_told(const Gantry__CtlMe *me, enum right right, const char *kind,
 	return told;
 }
 
-static void test_users_are_told_the_rights_that_the_checks_find(void **state)
+static void test_reported_permissions_match_enforced_ones(void **state)
 {
 	static const char *const grants[] = {"'grant': {'role': 'scraper'}",
 					     "'grant': {'role': 'operator', 'label': 'tier=db'}",
@@ -360,7 +360,7 @@ static void test_users_are_told_the_rights_that_the_checks_find(void **state)
 	fixture_end(&f);
 }
 
-static void test_users_are_not_told_of_domains_that_they_may_not_see(void **state)
+static void test_permission_list_omits_invisible_domains(void **state)
 {
 	Gantry__CtlMe *me;
 	struct fixture f;
@@ -375,7 +375,7 @@ static void test_users_are_not_told_of_domains_that_they_may_not_see(void **stat
 	fixture_end(&f);
 }
 
-static void test_a_role_on_a_deleted_domain_can_be_revoked(void **state)
+static void test_role_on_a_deleted_domain_can_be_revoked(void **state)
 {
 	_cleanup_free_ char *take = str_printf(
 		"{'grant_set': {'user': 'anna', 'grant': {'role': 'admin'}, 'domain': '%s', 'take': true}}", uuids[1]);
@@ -392,20 +392,20 @@ static void test_a_role_on_a_deleted_domain_can_be_revoked(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_every_command_of_users_needs_a_right),
-		cmocka_unit_test(test_nothing_exists_without_a_role),
-		cmocka_unit_test(test_a_role_everywhere),
-		cmocka_unit_test(test_a_role_on_a_pool),
-		cmocka_unit_test(test_files_of_hosts_are_the_clusters),
-		cmocka_unit_test(test_the_saved_memory_of_an_undefined_domain_is_nobodys_by_its_uuid),
-		cmocka_unit_test(test_a_role_on_a_label_and_on_a_domain),
-		cmocka_unit_test(test_a_refusal_names_no_domain_that_he_may_not_see),
-		cmocka_unit_test(test_who_may_change_a_domain_edits_it_and_gets_nothing_new_by_that),
-		cmocka_unit_test(test_users_are_told_the_rights_that_the_checks_find),
-		cmocka_unit_test(test_users_are_not_told_of_domains_that_they_may_not_see),
-		cmocka_unit_test(test_a_role_on_a_deleted_domain_can_be_revoked),
-		cmocka_unit_test(test_own_roles),
-		cmocka_unit_test(test_tokens_end),
+		cmocka_unit_test(test_every_user_command_requires_permission),
+		cmocka_unit_test(test_user_without_role_sees_no_objects),
+		cmocka_unit_test(test_cluster_wide_role_applies_to_all_objects),
+		cmocka_unit_test(test_pool_scoped_role_covers_only_that_pool),
+		cmocka_unit_test(test_host_paths_require_cluster_permission),
+		cmocka_unit_test(test_reusing_uuid_gives_no_access_to_old_saved_memory),
+		cmocka_unit_test(test_roles_can_be_scoped_to_label_or_domain),
+		cmocka_unit_test(test_errors_do_not_name_invisible_domains),
+		cmocka_unit_test(test_editing_domain_cannot_escalate_privileges),
+		cmocka_unit_test(test_reported_permissions_match_enforced_ones),
+		cmocka_unit_test(test_permission_list_omits_invisible_domains),
+		cmocka_unit_test(test_role_on_a_deleted_domain_can_be_revoked),
+		cmocka_unit_test(test_custom_roles_are_validated_and_enforced),
+		cmocka_unit_test(test_tokens_expire_and_can_be_deleted),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

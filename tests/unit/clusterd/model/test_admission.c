@@ -69,7 +69,7 @@ static char *create(int number, const char *more)
 }
 
 /* Of three hosts with room for one such domain each, one is kept free. */
-static void test_by_itself_a_start_that_takes_the_reserve_is_refused(void **state)
+static void test_start_that_uses_ha_reserve_is_rejected_by_default(void **state)
 {
 	char *third = create(3, ""), *plain = create(3, ", 'no_ha': true");
 
@@ -88,7 +88,7 @@ static void test_by_itself_a_start_that_takes_the_reserve_is_refused(void **stat
 	free(plain);
 }
 
-static void test_without_a_reserve_every_start_goes(void **state)
+static void test_every_start_is_admitted_without_ha_reserve(void **state)
 {
 	three_hosts();
 	asked_and_done("{'cluster_set': {'settings': [{'key': 'reserve_hosts', 'number': 0}]}}");
@@ -97,7 +97,7 @@ static void test_without_a_reserve_every_start_goes(void **state)
 	end();
 }
 
-static void test_a_migration_by_name_keeps_the_rules(void **state)
+static void test_migration_to_explicit_host_obeys_placement_rules(void **state)
 {
 	three_hosts();
 	done(create(1, ", 'host': 'host1'"));
@@ -119,7 +119,7 @@ static char *all_at_once(const char *first, const char *second)
 }
 
 /* The rule that goes is in nobody's way, the one that comes with it is. */
-static void test_rules_that_come_together_have_to_hold_together(void **state)
+static void test_rules_applied_together_must_be_jointly_satisfiable(void **state)
 {
 	static const char only[] = "{'rule_add': {'rule': {'name': 'only', 'kind': 'apart', 'who': ['d1', 'd2']}}}",
 			  near[] = "{'rule_add': {'rule': {'name': 'near', 'kind': 'together', 'who': ['d1', 'd2']}}}";
@@ -137,7 +137,7 @@ static void test_rules_that_come_together_have_to_hold_together(void **state)
 }
 
 /* The manager postpones its decisions while so many domains wait; its member has to ask it again. */
-static void test_many_waiting_domains_start_before_the_managers_next_tick(void **state)
+static void test_deferred_placements_run_before_next_manager_tick(void **state)
 {
 	const Gantry__ClusterModel *s;
 
@@ -165,11 +165,11 @@ static void test_many_waiting_domains_start_before_the_managers_next_tick(void *
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_by_itself_a_start_that_takes_the_reserve_is_refused),
-		cmocka_unit_test(test_a_migration_by_name_keeps_the_rules),
-		cmocka_unit_test(test_rules_that_come_together_have_to_hold_together),
-		cmocka_unit_test(test_without_a_reserve_every_start_goes),
-		cmocka_unit_test(test_many_waiting_domains_start_before_the_managers_next_tick),
+		cmocka_unit_test(test_start_that_uses_ha_reserve_is_rejected_by_default),
+		cmocka_unit_test(test_migration_to_explicit_host_obeys_placement_rules),
+		cmocka_unit_test(test_rules_applied_together_must_be_jointly_satisfiable),
+		cmocka_unit_test(test_every_start_is_admitted_without_ha_reserve),
+		cmocka_unit_test(test_deferred_placements_run_before_next_manager_tick),
 	};
 
 	return cmocka_run_group_tests_name("admission", tests, NULL, NULL);

@@ -89,7 +89,7 @@ static void answer(struct fixture *f, const char *name, bool ok)
 	fixture_ok(f, text);
 }
 
-static void test_the_old_domain_returns(void **state)
+static void test_restore_recreates_deleted_domain_with_its_identity(void **state)
 {
 	const Gantry__Domain *d;
 	Gantry__Task *task;
@@ -119,7 +119,7 @@ static void test_the_old_domain_returns(void **state)
 	end(&w);
 }
 
-static void test_another_domain_beside_the_old_one(void **state)
+static void test_restore_under_new_name_gets_new_identity(void **state)
 {
 	const struct restore_wish again = {.repository = "nas"};
 	Gantry__CmdBackupRestore *none = NULL;
@@ -147,7 +147,7 @@ static void test_another_domain_beside_the_old_one(void **state)
 }
 
 /* Also the other volume, which could take hours. */
-static void test_a_failure_leaves_nothing(void **state)
+static void test_failed_restore_cleans_up(void **state)
 {
 	Gantry__Task *task;
 	struct world w;
@@ -167,7 +167,7 @@ static void test_a_failure_leaves_nothing(void **state)
 	end(&w);
 }
 
-static void test_a_cancelled_restore_leaves_nothing(void **state)
+static void test_cancelled_restore_leaves_nothing(void **state)
 {
 	_cleanup_free_ char *cancel = NULL;
 	Gantry__Task *task;
@@ -189,7 +189,7 @@ static void test_a_cancelled_restore_leaves_nothing(void **state)
 }
 
 /* Its volumes would stay, and nobody would know them. */
-static void test_a_domain_is_not_undefined_while_it_is_restored(void **state)
+static void test_domain_is_not_undefined_while_it_is_restored(void **state)
 {
 	struct world w;
 
@@ -202,7 +202,7 @@ static void test_a_domain_is_not_undefined_while_it_is_restored(void **state)
 	end(&w);
 }
 
-static void test_uefi_variables_come_and_go_with_the_domain(void **state)
+static void test_uefi_variables_are_restored_and_deleted_with_domain(void **state)
 {
 	struct world w;
 
@@ -221,7 +221,7 @@ static void test_uefi_variables_come_and_go_with_the_domain(void **state)
 }
 
 /* The host that restores a disk dies, and so does the leader: the next one continues from the state that it has. */
-static void test_another_host_and_leader_continue(void **state)
+static void test_restore_continues_after_host_and_leader_failure(void **state)
 {
 	_cleanup_free_ char *take_over = NULL;
 	struct buf snapshot = {0};
@@ -291,7 +291,7 @@ static size_t n_fills(const struct fixture *f, const char *host)
 	return n;
 }
 
-static void test_a_live_restore_ends_when_its_volumes_are_filled(void **state)
+static void test_live_restore_ends_when_all_volumes_are_complete(void **state)
 {
 	_cleanup_free_ char *first = NULL, *second = NULL, *elsewhere = NULL;
 	struct world w;
@@ -319,7 +319,7 @@ static void test_a_live_restore_ends_when_its_volumes_are_filled(void **state)
 }
 
 /* Others would read a disk that lacks something, or a QEMU that does not know the backup would. */
-static void test_what_a_live_restore_prevents(void **state)
+static void test_live_restore_blocks_migration_and_snapshots(void **state)
 {
 	static const char *const commands[] = {
 		"{'migrate_start': {'domain': 'web', 'destination': 'hostB'}}",
@@ -362,7 +362,7 @@ static void test_what_a_live_restore_prevents(void **state)
 	end(&w);
 }
 
-static void test_who_undefines_the_domain_gives_a_live_restore_up(void **state)
+static void test_undefining_domain_aborts_live_restore(void **state)
 {
 	struct world w;
 	uint64_t task = start_live(&w);
@@ -402,7 +402,7 @@ static void test_live_restores_need_qcow2_files(void **state)
 	"{'pool': 'vms', 'name': '" name "', 'host': 'hostA', 'size_bytes': 512, 'backup': {'repository': 'nas', "     \
 	"'domain_uuid': '" WEB "'" more "}}"
 
-static void test_only_whole_restores_are_accepted(void **state)
+static void test_incomplete_restore_request_is_rejected(void **state)
 {
 	static const struct {
 		const char *text, *why;
@@ -438,17 +438,17 @@ static void test_only_whole_restores_are_accepted(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_the_old_domain_returns),
-		cmocka_unit_test(test_another_domain_beside_the_old_one),
-		cmocka_unit_test(test_a_failure_leaves_nothing),
-		cmocka_unit_test(test_a_cancelled_restore_leaves_nothing),
-		cmocka_unit_test(test_a_domain_is_not_undefined_while_it_is_restored),
-		cmocka_unit_test(test_uefi_variables_come_and_go_with_the_domain),
-		cmocka_unit_test(test_another_host_and_leader_continue),
-		cmocka_unit_test(test_only_whole_restores_are_accepted),
-		cmocka_unit_test(test_a_live_restore_ends_when_its_volumes_are_filled),
-		cmocka_unit_test(test_what_a_live_restore_prevents),
-		cmocka_unit_test(test_who_undefines_the_domain_gives_a_live_restore_up),
+		cmocka_unit_test(test_restore_recreates_deleted_domain_with_its_identity),
+		cmocka_unit_test(test_restore_under_new_name_gets_new_identity),
+		cmocka_unit_test(test_failed_restore_cleans_up),
+		cmocka_unit_test(test_cancelled_restore_leaves_nothing),
+		cmocka_unit_test(test_domain_is_not_undefined_while_it_is_restored),
+		cmocka_unit_test(test_uefi_variables_are_restored_and_deleted_with_domain),
+		cmocka_unit_test(test_restore_continues_after_host_and_leader_failure),
+		cmocka_unit_test(test_incomplete_restore_request_is_rejected),
+		cmocka_unit_test(test_live_restore_ends_when_all_volumes_are_complete),
+		cmocka_unit_test(test_live_restore_blocks_migration_and_snapshots),
+		cmocka_unit_test(test_undefining_domain_aborts_live_restore),
 		cmocka_unit_test(test_live_restores_need_qcow2_files),
 	};
 

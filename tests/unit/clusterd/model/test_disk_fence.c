@@ -36,7 +36,7 @@ static void fence(struct fixture *f, const char *pools)
 	free(text);
 }
 
-static void test_only_a_disk_of_a_san_can_refuse_a_host(void **state)
+static void test_storage_fencing_requires_san_pool(void **state)
 {
 	struct fixture f;
 
@@ -63,7 +63,7 @@ static void assert_elsewhere(struct fixture *f, const char *words)
 }
 
 /* One guest with a disk elsewhere, and the proof is worth nothing. */
-static void test_the_proof_counts_only_if_the_disks_have_all_that_the_host_writes(void **state)
+static void test_storage_fencing_counts_only_if_it_covers_all_disks(void **state)
 {
 	struct fixture f;
 
@@ -79,7 +79,7 @@ static void test_the_proof_counts_only_if_the_disks_have_all_that_the_host_write
 	fixture_end(&f);
 }
 
-static void test_every_host_is_told_where_it_needs_a_key(void **state)
+static void test_hosts_learn_which_pools_need_reservation_key(void **state)
 {
 	Gantry__AgentGoals *goals;
 	struct fixture f;
@@ -106,7 +106,7 @@ static void test_every_host_is_told_where_it_needs_a_key(void **state)
 }
 
 /* Its guests would write again. */
-static void test_a_host_that_is_held_off_its_disks_keeps_the_device(void **state)
+static void test_storage_fence_device_cannot_be_removed_while_host_is_fenced(void **state)
 {
 	struct fixture f;
 
@@ -131,7 +131,7 @@ static void say_boot(struct fixture *f, const char *boot)
 }
 
 /* Without a boot it has lost its locks, whatever it thinks. */
-static void test_a_host_that_was_held_off_its_disks_gets_nothing_before_it_has_booted(void **state)
+static void test_storage_fenced_host_gets_no_domains_until_reboot(void **state)
 {
 	const Gantry__Host *h;
 	struct fixture f;
@@ -156,11 +156,11 @@ static void test_a_host_that_was_held_off_its_disks_gets_nothing_before_it_has_b
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_only_a_disk_of_a_san_can_refuse_a_host),
-		cmocka_unit_test(test_the_proof_counts_only_if_the_disks_have_all_that_the_host_writes),
-		cmocka_unit_test(test_every_host_is_told_where_it_needs_a_key),
-		cmocka_unit_test(test_a_host_that_is_held_off_its_disks_keeps_the_device),
-		cmocka_unit_test(test_a_host_that_was_held_off_its_disks_gets_nothing_before_it_has_booted),
+		cmocka_unit_test(test_storage_fencing_requires_san_pool),
+		cmocka_unit_test(test_storage_fencing_counts_only_if_it_covers_all_disks),
+		cmocka_unit_test(test_hosts_learn_which_pools_need_reservation_key),
+		cmocka_unit_test(test_storage_fence_device_cannot_be_removed_while_host_is_fenced),
+		cmocka_unit_test(test_storage_fenced_host_gets_no_domains_until_reboot),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

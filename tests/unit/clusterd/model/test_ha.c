@@ -79,7 +79,7 @@ static void three(struct fixture *f)
 
 /* ---- policies ------------------------------------------------------------------ */
 
-static void test_a_bad_policy_is_refused_with_its_reason(void **state)
+static void test_invalid_ha_policy_is_rejected_with_reason(void **state)
 {
 	struct fixture f;
 
@@ -111,7 +111,7 @@ static void test_a_bad_policy_is_refused_with_its_reason(void **state)
 	fixture_end(&f);
 }
 
-static void test_disarming_needs_an_end(void **state)
+static void test_disarming_ha_requires_time_limit(void **state)
 {
 	struct fixture f;
 
@@ -130,7 +130,7 @@ static const Gantry__DomainGoal *goal_of(const Gantry__AgentGoals *goals, const 
 	return NULL;
 }
 
-static void test_agents_are_told_of_evictions_and_of_disarming(void **state)
+static void test_agents_receive_evictions_and_ha_disarm_state(void **state)
 {
 	Gantry__AgentGoals *goals;
 	uint64_t life;
@@ -184,7 +184,7 @@ static const Gantry__PlanMove *move_of(const Gantry__CtlPlan *plan, const char *
 	return NULL;
 }
 
-static void test_what_if_knows_where_memory_is(void **state)
+static void test_what_if_accounts_for_post_copy_memory_location(void **state)
 {
 	char *source[] = {(char *)"hostA"};
 	struct err err = {0};
@@ -271,7 +271,7 @@ static void crash_on(struct fixture *f, const char *host, unsigned generation)
 }
 
 /* It pauses after each further crash: for some time, not for ever. */
-static void test_what_if_finds_room_for_one_that_has_crashed(void **state)
+static void test_what_if_places_crashed_domain_in_restart_backoff(void **state)
 {
 	char *one[] = {(char *)"hostA"};
 	struct err err = {0};
@@ -290,7 +290,7 @@ static void test_what_if_finds_room_for_one_that_has_crashed(void **state)
 }
 
 /* That waits for the proof that its host is off, and is nothing that another host's failure does. */
-static void test_what_if_leaves_out_one_that_is_destroyed_on_a_lost_host(void **state)
+static void test_what_if_skips_destroyed_domain_on_lost_host(void **state)
 {
 	char *one[] = {(char *)"hostC"};
 	struct err err = {0};
@@ -314,12 +314,12 @@ static void test_what_if_leaves_out_one_that_is_destroyed_on_a_lost_host(void **
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_bad_policy_is_refused_with_its_reason),
-		cmocka_unit_test(test_disarming_needs_an_end),
-		cmocka_unit_test(test_agents_are_told_of_evictions_and_of_disarming),
-		cmocka_unit_test(test_what_if_finds_room_for_one_that_has_crashed),
-		cmocka_unit_test(test_what_if_leaves_out_one_that_is_destroyed_on_a_lost_host),
-		cmocka_unit_test(test_what_if_knows_where_memory_is),
+		cmocka_unit_test(test_invalid_ha_policy_is_rejected_with_reason),
+		cmocka_unit_test(test_disarming_ha_requires_time_limit),
+		cmocka_unit_test(test_agents_receive_evictions_and_ha_disarm_state),
+		cmocka_unit_test(test_what_if_places_crashed_domain_in_restart_backoff),
+		cmocka_unit_test(test_what_if_skips_destroyed_domain_on_lost_host),
+		cmocka_unit_test(test_what_if_accounts_for_post_copy_memory_location),
 		cmocka_unit_test(test_what_if_shows_moves_and_changes_nothing),
 	};
 

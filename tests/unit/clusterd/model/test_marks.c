@@ -31,7 +31,7 @@ static void assert_same(const struct marks *set, const bool *flags, size_t n)
 	assert_int_equal(set->count, count);
 }
 
-static void marks_follow_their_list(void **state)
+static void test_position_set_tracks_list_inserts_and_deletes(void **state)
 {
 	for (uint64_t seed = 0, round = 0; round < 40; round++) {
 		size_t n = round < 4 ? 64 * round : draw(&seed, MOST);
@@ -65,7 +65,7 @@ static void marks_follow_their_list(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(marks_follow_their_list)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(test_position_set_tracks_list_inserts_and_deletes)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

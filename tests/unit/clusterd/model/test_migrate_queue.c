@@ -80,7 +80,7 @@ static void five_on_a(struct fixture *f)
 	add_domain(f, 6, "c1", "hostC");
 }
 
-static void test_the_third_waits_and_begins_by_itself(void **state)
+static void test_third_migration_is_queued_and_starts_automatically(void **state)
 {
 	uint64_t first, second, third, fourth, memory;
 	struct fixture f;
@@ -110,7 +110,7 @@ static void test_the_third_waits_and_begins_by_itself(void **state)
 	fixture_end(&f);
 }
 
-static void test_who_waits_for_his_source_holds_nobody_up(void **state)
+static void test_migration_queued_for_busy_source_does_not_block_others(void **state)
 {
 	struct fixture f;
 
@@ -124,7 +124,7 @@ static void test_who_waits_for_his_source_holds_nobody_up(void **state)
 }
 
 /* What a new leader, or a host that was restarted, finds. */
-static void test_the_queue_is_in_the_snapshot(void **state)
+static void test_migration_queue_survives_state_snapshot(void **state)
 {
 	struct buf snapshot = {0};
 	struct err err = {0};
@@ -143,7 +143,7 @@ static void test_the_queue_is_in_the_snapshot(void **state)
 	fixture_end(&f);
 }
 
-static void test_who_waits_can_be_cancelled_or_stopped(void **state)
+static void test_queued_migration_can_be_cancelled_or_its_domain_stopped(void **state)
 {
 	struct fixture f;
 	char text[96];
@@ -165,7 +165,7 @@ static void test_who_waits_can_be_cancelled_or_stopped(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_higher_limit_lets_them_begin(void **state)
+static void test_raising_limit_starts_queued_migrations(void **state)
 {
 	struct fixture f;
 
@@ -182,7 +182,7 @@ static void test_a_higher_limit_lets_them_begin(void **state)
 }
 
 /* The leader empties a host with more at once: who waits for it as well is not overtaken. */
-static void test_a_drain_may_have_more(void **state)
+static void test_drain_may_exceed_default_migration_concurrency(void **state)
 {
 	struct fixture f;
 
@@ -201,7 +201,7 @@ static void test_a_drain_may_have_more(void **state)
 	fixture_end(&f);
 }
 
-static void test_the_death_of_a_host_ends_those_that_wait_for_it(void **state)
+static void test_host_failure_ends_its_queued_migrations(void **state)
 {
 	struct fixture f;
 
@@ -255,7 +255,7 @@ static void test_migrations_out_of_a_host_share_its_bandwidth(void **state)
 	fixture_end(&f);
 }
 
-static void test_the_migration_network_is_used(void **state)
+static void test_migration_network_is_used(void **state)
 {
 	Gantry__AgentGoals *goals;
 	struct fixture f;
@@ -278,7 +278,7 @@ static void test_the_migration_network_is_used(void **state)
 
 /* ---- options ------------------------------------------------------------------------ */
 
-static void test_options_are_completed_by_the_settings(void **state)
+static void test_migration_options_default_to_cluster_settings(void **state)
 {
 	const Gantry__MigrationOptions *o;
 	struct fixture f;
@@ -312,7 +312,7 @@ static void test_options_are_completed_by_the_settings(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_guest_arrives_paused_where_that_was_asked_for(void **state)
+static void test_guest_arrives_paused_on_request(void **state)
 {
 	struct fixture f;
 
@@ -330,7 +330,7 @@ static void test_a_guest_arrives_paused_where_that_was_asked_for(void **state)
 
 /* ---- without a destination ------------------------------------------------------------ */
 
-static void test_the_cluster_chooses_a_host_and_says_why(void **state)
+static void test_migration_destination_is_chosen_and_explained(void **state)
 {
 	struct fixture f;
 
@@ -363,7 +363,7 @@ static void test_at_the_level_of_0_1_the_destination_is_chosen_while_it_is_appli
 	fixture_end(&f);
 }
 
-static void test_nothing_is_moved_to_a_host_that_is_being_emptied(void **state)
+static void test_migration_to_draining_host_is_rejected(void **state)
 {
 	struct fixture f;
 
@@ -386,20 +386,20 @@ static void test_nothing_is_moved_to_a_host_that_is_being_emptied(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_the_third_waits_and_begins_by_itself),
-		cmocka_unit_test(test_who_waits_for_his_source_holds_nobody_up),
-		cmocka_unit_test(test_the_queue_is_in_the_snapshot),
-		cmocka_unit_test(test_who_waits_can_be_cancelled_or_stopped),
-		cmocka_unit_test(test_a_higher_limit_lets_them_begin),
-		cmocka_unit_test(test_a_drain_may_have_more),
-		cmocka_unit_test(test_the_death_of_a_host_ends_those_that_wait_for_it),
+		cmocka_unit_test(test_third_migration_is_queued_and_starts_automatically),
+		cmocka_unit_test(test_migration_queued_for_busy_source_does_not_block_others),
+		cmocka_unit_test(test_migration_queue_survives_state_snapshot),
+		cmocka_unit_test(test_queued_migration_can_be_cancelled_or_its_domain_stopped),
+		cmocka_unit_test(test_raising_limit_starts_queued_migrations),
+		cmocka_unit_test(test_drain_may_exceed_default_migration_concurrency),
+		cmocka_unit_test(test_host_failure_ends_its_queued_migrations),
 		cmocka_unit_test(test_migrations_out_of_a_host_share_its_bandwidth),
-		cmocka_unit_test(test_the_migration_network_is_used),
-		cmocka_unit_test(test_options_are_completed_by_the_settings),
-		cmocka_unit_test(test_a_guest_arrives_paused_where_that_was_asked_for),
-		cmocka_unit_test(test_the_cluster_chooses_a_host_and_says_why),
+		cmocka_unit_test(test_migration_network_is_used),
+		cmocka_unit_test(test_migration_options_default_to_cluster_settings),
+		cmocka_unit_test(test_guest_arrives_paused_on_request),
+		cmocka_unit_test(test_migration_destination_is_chosen_and_explained),
 		cmocka_unit_test(test_at_the_level_of_0_1_the_destination_is_chosen_while_it_is_applied),
-		cmocka_unit_test(test_nothing_is_moved_to_a_host_that_is_being_emptied),
+		cmocka_unit_test(test_migration_to_draining_host_is_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -67,7 +67,7 @@ static const Gantry__Domain *start(struct fixture *f, const char *more, const ch
 	return model_domain(&f->m, "web1");
 }
 
-static void test_baseline(void **state)
+static void test_cpu_baseline_is_best_model_common_to_hosts(void **state)
 {
 	static const struct {
 		const char *a, *b, *c, *model;
@@ -95,7 +95,7 @@ static void test_baseline(void **state)
 }
 
 /* While it runs it has one processor, written down; the next start may bring a better one. */
-static void test_domain_gets_the_baseline(void **state)
+static void test_domain_gets_baseline_cpu_model_at_start(void **state)
 {
 	const Gantry__Domain *d;
 	struct fixture f;
@@ -137,7 +137,7 @@ static const struct migration_finding *failed(const struct migration_findings *f
 #define FAILED GANTRY__CHECK_RESULT__CHECK_FAILED
 #define WARNING GANTRY__CHECK_RESULT__CHECK_WARNING
 
-static void test_all_reasons_at_once(void **state)
+static void test_migration_precheck_lists_all_blockers(void **state)
 {
 	struct migration_findings found = {0};
 	struct buf text = {0};
@@ -168,7 +168,7 @@ static void test_all_reasons_at_once(void **state)
 }
 
 /* Said by `migrate` itself, before there is a task. */
-static void test_disks_that_cannot_be_moved(void **state)
+static void test_unmigratable_disk_formats_are_rejected_early(void **state)
 {
 	static const struct {
 		const char *format, *word;
@@ -196,7 +196,7 @@ static void test_disks_that_cannot_be_moved(void **state)
 }
 
 /* With the host's own processor it goes only where there is all of it. */
-static void test_own_processor(void **state)
+static void test_host_cpu_model_migrates_only_to_feature_superset(void **state)
 {
 	static const struct {
 		const char *there;
@@ -277,7 +277,7 @@ static Gantry__MigrationChecked *answer(const char *text)
 	return c;
 }
 
-static void test_answers_of_agents(void **state)
+static void test_agent_replies_become_migration_precheck_findings(void **state)
 {
 	const Gantry__Domain *d;
 	struct fixture f;
@@ -305,12 +305,12 @@ static void test_answers_of_agents(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_baseline),
-		cmocka_unit_test(test_domain_gets_the_baseline),
-		cmocka_unit_test(test_all_reasons_at_once),
-		cmocka_unit_test(test_disks_that_cannot_be_moved),
-		cmocka_unit_test(test_own_processor),
-		cmocka_unit_test(test_answers_of_agents),
+		cmocka_unit_test(test_cpu_baseline_is_best_model_common_to_hosts),
+		cmocka_unit_test(test_domain_gets_baseline_cpu_model_at_start),
+		cmocka_unit_test(test_migration_precheck_lists_all_blockers),
+		cmocka_unit_test(test_unmigratable_disk_formats_are_rejected_early),
+		cmocka_unit_test(test_host_cpu_model_migrates_only_to_feature_superset),
+		cmocka_unit_test(test_agent_replies_become_migration_precheck_findings),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -28,7 +28,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-static void test_nothing_before_the_cluster(void **state)
+static void test_commands_are_rejected_before_cluster_init(void **state)
 {
 	fixture_refused(*state, 105, "no cluster yet", "{'domain_start': {'domain': 'web1'}}");
 	fixture_refused(*state, 65, "node id",
@@ -37,7 +37,7 @@ static void test_nothing_before_the_cluster(void **state)
 			"{'cluster_init': {'name': '', 'uuid': 'u', 'host': {'name': 'hostA'}}}");
 }
 
-static void test_older_epoch_is_refused(void **state)
+static void test_command_from_older_leader_epoch_is_rejected(void **state)
 {
 	struct fixture *f = *state;
 
@@ -51,7 +51,7 @@ static void test_older_epoch_is_refused(void **state)
 	assert_int_equal(f->m.state->applied_epoch, 7);
 }
 
-static void test_a_decision_about_an_earlier_life(void **state)
+static void test_decision_about_earlier_host_incarnation_is_rejected(void **state)
 {
 	struct fixture *f = *state;
 
@@ -70,7 +70,7 @@ static void test_a_decision_about_an_earlier_life(void **state)
 			"{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'proof': 'too late'}}");
 }
 
-static void test_a_request_is_done_once(void **state)
+static void test_retried_request_is_applied_once(void **state)
 {
 	struct fixture *f = *state;
 	Gantry__CommandResult *first;
@@ -87,7 +87,7 @@ static void test_a_request_is_done_once(void **state)
 }
 
 /* All domains may be on one host, and their goals are one message. */
-static void test_user_data_has_a_sum(void **state)
+static void test_total_cloud_init_user_data_is_limited(void **state)
 {
 	struct fixture *f = *state;
 	const size_t size = LIMIT_CLOUD_INIT_BYTES / 2;
@@ -129,7 +129,7 @@ static bool makes_an_event(struct fixture *f, const char *client, int seq)
 }
 
 /* What an earlier one left behind fills the memory: a client that asks for several things at once keeps them all. */
-static void test_what_others_left_behind_goes_before_ones_own_requests(void **state)
+static void test_request_dedup_cache_evicts_stale_clients_first(void **state)
 {
 	struct fixture *f = *state;
 
@@ -144,7 +144,7 @@ static void test_what_others_left_behind_goes_before_ones_own_requests(void **st
 	assert_int_equal(f->m.state->n_requests, LIMIT_REQUESTS_KEPT);
 }
 
-static void test_busy_clients_do_not_push_out_the_request_of_a_slow_one(void **state)
+static void test_busy_clients_do_not_evict_dedup_entry_of_slow_client(void **state)
 {
 	struct fixture *f = *state;
 	struct buf packed = {0};
@@ -199,7 +199,7 @@ static Gantry__Command *command_of(const char *text)
 	return c;
 }
 
-static void test_only_membership_commands_name_voters(void **state)
+static void test_only_membership_commands_change_voters(void **state)
 {
 	static const struct {
 		const char *json;
@@ -265,7 +265,7 @@ static void apply_raw(struct fixture *f, const void *data, size_t len, int rc)
 	buf_free(&before);
 }
 
-static void test_newer_commands_stop_this_program(void **state)
+static void test_command_from_newer_release_halts_state_machine(void **state)
 {
 	struct fixture *f = *state;
 	Gantry__Command c = GANTRY__COMMAND__INIT;
@@ -287,7 +287,7 @@ static void test_newer_commands_stop_this_program(void **state)
 	buf_free(&packed);
 }
 
-static void test_a_newer_snapshot_is_not_installed(void **state)
+static void test_state_snapshot_from_newer_release_is_rejected(void **state)
 {
 	struct fixture *f = *state;
 	struct model other;
@@ -334,7 +334,7 @@ static void voters_after(struct fixture *f, const char *text, const uint32_t *ol
 	free(copy);
 }
 
-static void test_voters(void **state)
+static void test_voter_set_follows_host_add_and_remove(void **state)
 {
 	static const uint32_t two[] = {2, 5}, one[] = {2};
 	struct fixture *f = *state;
@@ -351,7 +351,7 @@ static void test_voters(void **state)
 }
 
 /* The log has counted a removal by the time the model refuses it: both must name the same voters. */
-static void test_voters_follow_the_log(void **state)
+static void test_state_and_log_agree_on_voters_after_rejected_removal(void **state)
 {
 	struct fixture *f = *state;
 	Gantry__Command c = GANTRY__COMMAND__INIT;
@@ -386,7 +386,7 @@ static void test_voters_follow_the_log(void **state)
 
 /* ---- look-ups and limits ---------------------------------------------------------- */
 
-static void test_look_ups(void **state)
+static void test_model_lookups_find_objects(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t memory;
@@ -420,7 +420,7 @@ static void test_look_ups(void **state)
 	}
 }
 
-static void test_rings_are_bounded(void **state)
+static void test_event_and_request_histories_are_bounded(void **state)
 {
 	struct fixture *f = *state;
 
@@ -443,7 +443,7 @@ static void test_rings_are_bounded(void **state)
 	assert_int_equal(f->m.state->tasks[f->m.state->n_tasks - 1]->id, LIMIT_TASKS_KEPT + 10);
 }
 
-static void test_secrets_stay_out_of_the_history(void **state)
+static void test_secrets_stay_out_of_event_log(void **state)
 {
 	struct fixture *f = *state;
 
@@ -526,7 +526,7 @@ static size_t events_of(const struct fixture *f, const char *kind)
 	return n;
 }
 
-static void test_a_pool_that_fills_is_said_once(void **state)
+static void test_pool_full_event_is_emitted_once(void **state)
 {
 	struct fixture *f = *state;
 
@@ -570,23 +570,23 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
-		T(test_nothing_before_the_cluster),
-		T(test_older_epoch_is_refused),
-		T(test_a_decision_about_an_earlier_life),
-		T(test_user_data_has_a_sum),
-		T(test_a_request_is_done_once),
-		T(test_what_others_left_behind_goes_before_ones_own_requests),
-		T(test_busy_clients_do_not_push_out_the_request_of_a_slow_one),
-		T(test_only_membership_commands_name_voters),
-		T(test_newer_commands_stop_this_program),
-		T(test_a_newer_snapshot_is_not_installed),
-		T(test_voters),
-		T(test_voters_follow_the_log),
-		T(test_look_ups),
-		T(test_rings_are_bounded),
-		T(test_secrets_stay_out_of_the_history),
+		T(test_commands_are_rejected_before_cluster_init),
+		T(test_command_from_older_leader_epoch_is_rejected),
+		T(test_decision_about_earlier_host_incarnation_is_rejected),
+		T(test_total_cloud_init_user_data_is_limited),
+		T(test_retried_request_is_applied_once),
+		T(test_request_dedup_cache_evicts_stale_clients_first),
+		T(test_busy_clients_do_not_evict_dedup_entry_of_slow_client),
+		T(test_only_membership_commands_change_voters),
+		T(test_command_from_newer_release_halts_state_machine),
+		T(test_state_snapshot_from_newer_release_is_rejected),
+		T(test_voter_set_follows_host_add_and_remove),
+		T(test_state_and_log_agree_on_voters_after_rejected_removal),
+		T(test_model_lookups_find_objects),
+		T(test_event_and_request_histories_are_bounded),
+		T(test_secrets_stay_out_of_event_log),
 		T(test_restarts_of_a_guest_are_not_told_at_the_old_level),
-		T(test_a_pool_that_fills_is_said_once),
+		T(test_pool_full_event_is_emitted_once),
 		T(test_volumes_of_a_dead_host_at_the_old_level),
 	};
 

@@ -97,7 +97,7 @@ static Gantry__TaskState backup_state(const struct fixture *f)
 	return last_task(f, GANTRY__TASK_KIND__TASK_KIND_BACKUP)->state;
 }
 
-static void test_a_backup_is_made_by_the_domains_host(void **state)
+static void test_backup_is_made_by_the_domains_host(void **state)
 {
 	_cleanup_free_ char *done = NULL;
 	struct fixture f;
@@ -130,7 +130,7 @@ static void test_a_backup_is_made_by_the_domains_host(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_failure_keeps_what_is_known_of_the_last_good_one(void **state)
+static void test_failed_backup_keeps_record_of_last_good_one(void **state)
 {
 	const Gantry__BackupRecord *r;
 	struct fixture f;
@@ -156,7 +156,7 @@ static void test_a_failure_keeps_what_is_known_of_the_last_good_one(void **state
 }
 
 /* What a backup gives way to, or is ended by. */
-static void test_nothing_waits_for_hours(void **state)
+static void test_backup_is_cancelled_by_migration_save_or_eviction(void **state)
 {
 	static const struct {
 		const char *command;
@@ -191,7 +191,7 @@ static void test_nothing_waits_for_hours(void **state)
 	}
 }
 
-static void test_it_ends_with_its_host(void **state)
+static void test_backup_fails_when_its_host_dies(void **state)
 {
 	static const char *const states[] = {"lost", "fencing", "dead"};
 	struct fixture f;
@@ -211,7 +211,7 @@ static void test_it_ends_with_its_host(void **state)
 }
 
 /* It gets a host for its disks alone, and is as stopped afterwards as before. */
-static void test_a_stopped_domain(void **state)
+static void test_offline_backup_leaves_domain_stopped(void **state)
 {
 	static const char *const ends[] = {
 		"{'backup_report': {'task_id': %llu, 'host': 'hostB', 'generation': 2, 'ok': true, 'time_ms': 5000}}",
@@ -247,7 +247,7 @@ static void test_a_stopped_domain(void **state)
 }
 
 /* Nor does it start when its backup is cancelled before it has a host. */
-static void test_a_stopped_domain_without_a_host(void **state)
+static void test_cancelling_unplaced_offline_backup_does_not_start_domain(void **state)
 {
 	struct fixture f;
 
@@ -261,7 +261,7 @@ static void test_a_stopped_domain_without_a_host(void **state)
 	fixture_end(&f);
 }
 
-static void test_balancing_is_not_worth_a_backup(void **state)
+static void test_balancing_does_not_interrupt_backup(void **state)
 {
 	struct fixture f;
 
@@ -275,7 +275,7 @@ static void test_balancing_is_not_worth_a_backup(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_repository_changes_but_for_its_key(void **state)
+static void test_repository_can_be_changed_except_its_key(void **state)
 {
 	const Gantry__Repository *r;
 	struct fixture f;
@@ -298,7 +298,7 @@ static void test_a_repository_changes_but_for_its_key(void **state)
 	fixture_end(&f);
 }
 
-static void test_which_repository(void **state)
+static void test_repository_add_and_selection_are_validated(void **state)
 {
 	struct fixture f;
 
@@ -318,7 +318,7 @@ static void test_which_repository(void **state)
 	fixture_end(&f);
 }
 
-static void test_promises_are_sorted_and_follow_a_name(void **state)
+static void test_recovery_objectives_are_sorted_and_follow_rename(void **state)
 {
 	static const char *const bad[][2] = {
 		{"{'promise_set': {'promise': {'who': '', 'lose_s': 60, 'back_in_s': 60}}}", "no name of a domain"},
@@ -350,7 +350,7 @@ static void test_promises_are_sorted_and_follow_a_name(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_repository_has_one_second_site(void **state)
+static void test_repository_has_one_sync_target(void **state)
 {
 	const Gantry__Repository *nas;
 	struct fixture f;
@@ -378,7 +378,7 @@ static void test_a_repository_has_one_second_site(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_user_copies_a_repository_now(void **state)
+static void test_user_starts_repo_sync_on_demand(void **state)
 {
 	static const char now[] = "{'repository_copy': {'name': 'nas', 'into': 'far'}}";
 	const Gantry__Repository *nas;
@@ -425,18 +425,18 @@ static void test_a_user_copies_a_repository_now(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_backup_is_made_by_the_domains_host),
-		cmocka_unit_test(test_a_failure_keeps_what_is_known_of_the_last_good_one),
-		cmocka_unit_test(test_nothing_waits_for_hours),
-		cmocka_unit_test(test_it_ends_with_its_host),
-		cmocka_unit_test(test_a_stopped_domain),
-		cmocka_unit_test(test_a_stopped_domain_without_a_host),
-		cmocka_unit_test(test_balancing_is_not_worth_a_backup),
-		cmocka_unit_test(test_a_repository_changes_but_for_its_key),
-		cmocka_unit_test(test_which_repository),
-		cmocka_unit_test(test_a_repository_has_one_second_site),
-		cmocka_unit_test(test_a_user_copies_a_repository_now),
-		cmocka_unit_test(test_promises_are_sorted_and_follow_a_name),
+		cmocka_unit_test(test_backup_is_made_by_the_domains_host),
+		cmocka_unit_test(test_failed_backup_keeps_record_of_last_good_one),
+		cmocka_unit_test(test_backup_is_cancelled_by_migration_save_or_eviction),
+		cmocka_unit_test(test_backup_fails_when_its_host_dies),
+		cmocka_unit_test(test_offline_backup_leaves_domain_stopped),
+		cmocka_unit_test(test_cancelling_unplaced_offline_backup_does_not_start_domain),
+		cmocka_unit_test(test_balancing_does_not_interrupt_backup),
+		cmocka_unit_test(test_repository_can_be_changed_except_its_key),
+		cmocka_unit_test(test_repository_add_and_selection_are_validated),
+		cmocka_unit_test(test_repository_has_one_sync_target),
+		cmocka_unit_test(test_user_starts_repo_sync_on_demand),
+		cmocka_unit_test(test_recovery_objectives_are_sorted_and_follow_rename),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

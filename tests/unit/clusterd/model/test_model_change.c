@@ -58,7 +58,7 @@ static void run_web(struct fixture *f)
 
 /* A machine that was made by 0.1 is made like that again for its memory, and gets the room for another vCPU when it
  * boots. */
-static void test_a_saved_machine_stays_as_it_was(void **state)
+static void test_saved_domain_keeps_its_hardware_until_next_boot(void **state)
 {
 	struct fixture f;
 
@@ -101,7 +101,7 @@ static void answer(struct fixture *f, uint64_t task, bool ok)
 #define CHANGE(domain, what) "{'domain_change': {'domain': '" domain "', " what "}}"
 #define DATA "'attach_disk': {'vdev': 'xvdb', 'pool': 'vms', 'volume': 'data'}"
 
-static void test_refusals(void **state)
+static void test_invalid_domain_changes_are_rejected(void **state)
 {
 	static const struct {
 		int status;
@@ -149,7 +149,7 @@ static void test_refusals(void **state)
 	fixture_end(&f);
 }
 
-static void test_stopped_domain_has_it_at_once(void **state)
+static void test_change_to_stopped_domain_applies_immediately(void **state)
 {
 	const Gantry__Domain *d;
 	struct fixture f;
@@ -169,7 +169,7 @@ static void test_stopped_domain_has_it_at_once(void **state)
 	fixture_end(&f);
 }
 
-static void test_running_domain_has_it_when_its_host_says_so(void **state)
+static void test_live_change_applies_when_host_confirms(void **state)
 {
 	const Gantry__Domain *d;
 	Gantry__AgentGoals *goals;
@@ -208,7 +208,7 @@ static void test_running_domain_has_it_when_its_host_says_so(void **state)
 	fixture_end(&f);
 }
 
-static void test_memory_is_promised_before_it_is_given(void **state)
+static void test_memory_is_reserved_before_live_increase(void **state)
 {
 	uint64_t memory, task;
 	uint32_t vcpus;
@@ -239,7 +239,7 @@ static void test_memory_is_promised_before_it_is_given(void **state)
 	fixture_end(&f);
 }
 
-static void test_the_end_of_the_domain_ends_it(void **state)
+static void test_pending_change_fails_when_domain_stops(void **state)
 {
 	uint64_t memory, task;
 	uint32_t vcpus;
@@ -260,7 +260,7 @@ static void test_the_end_of_the_domain_ends_it(void **state)
 }
 
 /* A NIC keeps its number, whatever comes and goes before it. */
-static void test_numbers_of_nics(void **state)
+static void test_nic_numbers_are_stable_across_attach_and_detach(void **state)
 {
 	const Gantry__Domain *d;
 	struct fixture f;
@@ -281,7 +281,7 @@ static void test_numbers_of_nics(void **state)
 
 /* What the agent is told beside the specification: that the guest shall not run yet, and that a disk goes although the
  * guest uses it. */
-static void test_goals_of_paused_and_forced(void **state)
+static void test_agent_receives_start_paused_and_force_detach_flags(void **state)
 {
 	struct fixture f;
 
@@ -307,7 +307,7 @@ static void test_goals_of_paused_and_forced(void **state)
 }
 
 /* To xl a disk is raw that says nothing; a volume made without more ado is qcow2. */
-static void test_a_volume_has_its_own_format(void **state)
+static void test_disk_takes_format_of_its_volume(void **state)
 {
 	struct fixture f;
 	char text[256];
@@ -333,7 +333,7 @@ static void test_a_volume_has_its_own_format(void **state)
 #define WEB_DISK "{'vdev': 'xvda', 'pool': 'vms', 'volume': 'web'}"
 #define DRIVE "{'vdev': 'hdc', 'cdrom': true, 'empty': true, 'readonly': true}"
 
-static void test_a_protected_domain_keeps_itself_and_its_disks(void **state)
+static void test_protection_blocks_undefine_and_disk_detach(void **state)
 {
 	struct fixture f;
 
@@ -354,7 +354,7 @@ static void test_a_protected_domain_keeps_itself_and_its_disks(void **state)
 	fixture_end(&f);
 }
 
-static void test_notes_and_protection_count_at_once_and_outlast_a_change(void **state)
+static void test_notes_and_protection_apply_at_once_and_survive_pending_change(void **state)
 {
 	const Gantry__Domain *d;
 	struct fixture f;
@@ -381,17 +381,17 @@ static void test_notes_and_protection_count_at_once_and_outlast_a_change(void **
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_goals_of_paused_and_forced),
-		cmocka_unit_test(test_refusals),
-		cmocka_unit_test(test_a_saved_machine_stays_as_it_was),
-		cmocka_unit_test(test_stopped_domain_has_it_at_once),
-		cmocka_unit_test(test_running_domain_has_it_when_its_host_says_so),
-		cmocka_unit_test(test_memory_is_promised_before_it_is_given),
-		cmocka_unit_test(test_the_end_of_the_domain_ends_it),
-		cmocka_unit_test(test_numbers_of_nics),
-		cmocka_unit_test(test_a_volume_has_its_own_format),
-		cmocka_unit_test(test_a_protected_domain_keeps_itself_and_its_disks),
-		cmocka_unit_test(test_notes_and_protection_count_at_once_and_outlast_a_change),
+		cmocka_unit_test(test_agent_receives_start_paused_and_force_detach_flags),
+		cmocka_unit_test(test_invalid_domain_changes_are_rejected),
+		cmocka_unit_test(test_saved_domain_keeps_its_hardware_until_next_boot),
+		cmocka_unit_test(test_change_to_stopped_domain_applies_immediately),
+		cmocka_unit_test(test_live_change_applies_when_host_confirms),
+		cmocka_unit_test(test_memory_is_reserved_before_live_increase),
+		cmocka_unit_test(test_pending_change_fails_when_domain_stops),
+		cmocka_unit_test(test_nic_numbers_are_stable_across_attach_and_detach),
+		cmocka_unit_test(test_disk_takes_format_of_its_volume),
+		cmocka_unit_test(test_protection_blocks_undefine_and_disk_detach),
+		cmocka_unit_test(test_notes_and_protection_apply_at_once_and_survive_pending_change),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

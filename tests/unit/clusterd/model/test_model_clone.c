@@ -94,7 +94,7 @@ static void test_clones_are_made_and_started(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_clone_that_is_removed_holds_nothing_up(void **state)
+static void test_removed_clone_does_not_block_clone_task(void **state)
 {
 	struct fixture f;
 
@@ -108,7 +108,7 @@ static void test_a_clone_that_is_removed_holds_nothing_up(void **state)
 	fixture_end(&f);
 }
 
-static void test_what_was_half_made_is_removed(void **state)
+static void test_partially_created_clone_is_removed(void **state)
 {
 	struct fixture f;
 
@@ -149,7 +149,7 @@ static size_t count_events(const struct fixture *f, const char *kind, Gantry__Ev
 }
 
 /* One is whole by then; one's maker stops, and the other's was quicker. */
-static void test_a_clone_is_cancelled(void **state)
+static void test_cancelled_clone_task_removes_unfinished_clones(void **state)
 {
 	struct fixture f;
 
@@ -179,7 +179,7 @@ static void test_a_clone_is_cancelled(void **state)
 	fixture_end(&f);
 }
 
-static void test_another_host_goes_on(void **state)
+static void test_cloning_continues_on_another_host_after_failure(void **state)
 {
 	struct fixture f;
 
@@ -200,7 +200,7 @@ static void test_another_host_goes_on(void **state)
 	fixture_end(&f);
 }
 
-static void test_what_others_stand_on_stays(void **state)
+static void test_template_with_linked_clones_is_immutable(void **state)
 {
 	struct fixture f;
 
@@ -238,7 +238,7 @@ static void test_what_others_stand_on_stays(void **state)
 }
 
 /* A device that another stands on can only be opened by a QEMU that begins. */
-static void test_clones_in_a_volume_group(void **state)
+static void test_linked_clones_work_in_lvm_but_cannot_be_hotplugged(void **state)
 {
 	struct fixture f;
 
@@ -262,7 +262,7 @@ static void test_clones_in_a_volume_group(void **state)
 	fixture_end(&f);
 }
 
-static void test_refused_before_anything_is_made(void **state)
+static void test_invalid_clone_request_creates_nothing(void **state)
 {
 	struct fixture f;
 
@@ -292,7 +292,7 @@ static void test_refused_before_anything_is_made(void **state)
 	fixture_end(&f);
 }
 
-static void test_full_copies_need_no_template(void **state)
+static void test_full_clones_do_not_depend_on_template(void **state)
 {
 	struct fixture f;
 
@@ -307,7 +307,7 @@ static void test_full_copies_need_no_template(void **state)
 	fixture_end(&f);
 }
 
-static void test_names_in_one_word(void **state)
+static void test_name_ranges_are_expanded(void **state)
 {
 	static const struct {
 		const char *text, *first, *last;
@@ -343,15 +343,15 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_clones_are_made_and_started),
-		cmocka_unit_test(test_a_clone_that_is_removed_holds_nothing_up),
-		cmocka_unit_test(test_what_was_half_made_is_removed),
-		cmocka_unit_test(test_a_clone_is_cancelled),
-		cmocka_unit_test(test_another_host_goes_on),
-		cmocka_unit_test(test_what_others_stand_on_stays),
-		cmocka_unit_test(test_clones_in_a_volume_group),
-		cmocka_unit_test(test_refused_before_anything_is_made),
-		cmocka_unit_test(test_full_copies_need_no_template),
-		cmocka_unit_test(test_names_in_one_word),
+		cmocka_unit_test(test_removed_clone_does_not_block_clone_task),
+		cmocka_unit_test(test_partially_created_clone_is_removed),
+		cmocka_unit_test(test_cancelled_clone_task_removes_unfinished_clones),
+		cmocka_unit_test(test_cloning_continues_on_another_host_after_failure),
+		cmocka_unit_test(test_template_with_linked_clones_is_immutable),
+		cmocka_unit_test(test_linked_clones_work_in_lvm_but_cannot_be_hotplugged),
+		cmocka_unit_test(test_invalid_clone_request_creates_nothing),
+		cmocka_unit_test(test_full_clones_do_not_depend_on_template),
+		cmocka_unit_test(test_name_ranges_are_expanded),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

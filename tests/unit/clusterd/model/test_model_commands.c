@@ -24,7 +24,7 @@ static const ProtobufCFieldDescriptor *next_body(unsigned *at)
 	return NULL;
 }
 
-static void test_every_body_of_the_message_has_one_row(void **state)
+static void test_every_command_type_has_one_table_row(void **state)
 {
 	const ProtobufCFieldDescriptor *f;
 	unsigned at = 0, bodies = 0, rows = 0;
@@ -51,7 +51,7 @@ static Gantry__Command *parse(const char *text)
 	return c;
 }
 
-static void test_level_depends_on_the_fields_that_are_set(void **state)
+static void test_required_feature_level_depends_on_set_fields(void **state)
 {
 	static const struct {
 		const char *command;
@@ -102,7 +102,7 @@ static void test_level_depends_on_the_fields_that_are_set(void **state)
 	}
 }
 
-static void test_who_may_propose(void **state)
+static void test_commands_are_restricted_to_user_host_or_leader(void **state)
 {
 	Gantry__Command *place = parse("{\"domain_place\": {}}"), *none = parse("{}");
 
@@ -116,9 +116,9 @@ static void test_who_may_propose(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_every_body_of_the_message_has_one_row),
-		cmocka_unit_test(test_level_depends_on_the_fields_that_are_set),
-		cmocka_unit_test(test_who_may_propose),
+		cmocka_unit_test(test_every_command_type_has_one_table_row),
+		cmocka_unit_test(test_required_feature_level_depends_on_set_fields),
+		cmocka_unit_test(test_commands_are_restricted_to_user_host_or_leader),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

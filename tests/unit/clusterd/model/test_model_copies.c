@@ -123,7 +123,7 @@ static void start(struct fixture *f)
 		      "'db1'}]}}}");
 }
 
-static void test_both_hosts_create_and_delete_a_volume(void **state)
+static void test_replicated_volume_is_created_and_deleted_on_both_hosts(void **state)
 {
 	struct fixture f;
 
@@ -146,7 +146,7 @@ static void test_both_hosts_create_and_delete_a_volume(void **state)
 	fixture_end(&f);
 }
 
-static void test_only_raw_volumes_on_own_disks_have_copies(void **state)
+static void test_only_raw_local_volumes_can_be_replicated(void **state)
 {
 	struct fixture f;
 
@@ -173,7 +173,7 @@ static void test_only_raw_volumes_on_own_disks_have_copies(void **state)
 }
 
 /* The one rule. */
-static void test_no_domain_starts_from_an_old_copy(void **state)
+static void test_domain_never_starts_from_stale_replica(void **state)
 {
 	struct fixture f;
 	uint64_t index;
@@ -198,7 +198,7 @@ static void test_no_domain_starts_from_an_old_copy(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_domain_restarts_from_the_copy_of_a_dead_host(void **state)
+static void test_domain_fails_over_to_host_of_its_replica(void **state)
 {
 	struct fixture f;
 
@@ -216,7 +216,7 @@ static void test_a_domain_restarts_from_the_copy_of_a_dead_host(void **state)
 	fixture_end(&f);
 }
 
-static void test_copies_change_sides_when_their_domain_stops_and_starts_elsewhere(void **state)
+static void test_replicas_swap_roles_when_domain_starts_on_secondary(void **state)
 {
 	struct fixture f;
 
@@ -244,7 +244,7 @@ static const Gantry__Task *migrate(struct fixture *f, const char *to)
 	return model_task(&f->m, f->result->task_id);
 }
 
-static void test_a_migration_goes_to_the_other_copy(void **state)
+static void test_migration_targets_secondary_replica_host(void **state)
 {
 	const Gantry__Task *task;
 	struct fixture f;
@@ -279,7 +279,7 @@ static bool waits(struct fixture *f, uint64_t id)
 	return task->stage == GANTRY__MIGRATION_STAGE__STAGE_NONE;
 }
 
-static void test_a_migration_to_a_third_host_waits_for_a_copy_there(void **state)
+static void test_migration_to_third_host_waits_for_replica_there(void **state)
 {
 	struct fixture f;
 	uint64_t id;
@@ -301,7 +301,7 @@ static void test_a_migration_to_a_third_host_waits_for_a_copy_there(void **state
 	fixture_end(&f);
 }
 
-static void test_a_migration_waits_for_a_copy_that_catches_up(void **state)
+static void test_migration_waits_for_replica_resync(void **state)
 {
 	struct fixture f;
 	uint64_t id;
@@ -315,7 +315,7 @@ static void test_a_migration_waits_for_a_copy_that_catches_up(void **state)
 	fixture_end(&f);
 }
 
-static void test_the_copy_goes_back_if_the_migration_does_not_begin(void **state)
+static void test_replica_moves_back_if_migration_does_not_start(void **state)
 {
 	for (int how = 0; how < 4; how++) {
 		struct fixture f;
@@ -341,7 +341,7 @@ static void test_the_copy_goes_back_if_the_migration_does_not_begin(void **state
 	}
 }
 
-static void test_a_copy_that_was_never_complete_is_not_what_remains_of_a_volume(void **state)
+static void test_never_synced_replica_is_not_promoted(void **state)
 {
 	struct fixture f;
 
@@ -356,7 +356,7 @@ static void test_a_copy_that_was_never_complete_is_not_what_remains_of_a_volume(
 	fixture_end(&f);
 }
 
-static void test_another_host_gets_the_copy_of_one_that_is_gone(void **state)
+static void test_replica_of_lost_host_is_placed_elsewhere(void **state)
 {
 	struct fixture f;
 
@@ -378,7 +378,7 @@ static void test_another_host_gets_the_copy_of_one_that_is_gone(void **state)
 	fixture_end(&f);
 }
 
-static void test_the_last_copy_of_a_removed_host_is_used_even_if_it_is_old(void **state)
+static void test_stale_last_replica_is_used_after_host_removal(void **state)
 {
 	struct buf alone = {0};
 	struct fixture f;
@@ -401,7 +401,7 @@ static void test_the_last_copy_of_a_removed_host_is_used_even_if_it_is_old(void 
 	fixture_end(&f);
 }
 
-static void test_a_host_that_cannot_create_its_copy_has_none(void **state)
+static void test_failed_replica_creation_leaves_host_without_replica(void **state)
 {
 	struct fixture f;
 
@@ -417,7 +417,7 @@ static void test_a_host_that_cannot_create_its_copy_has_none(void **state)
 	fixture_end(&f);
 }
 
-static void test_each_copy_of_a_host_has_a_port_of_its_own(void **state)
+static void test_each_replica_on_host_has_its_own_port(void **state)
 {
 	struct fixture f;
 	uint64_t first;
@@ -435,20 +435,20 @@ static void test_each_copy_of_a_host_has_a_port_of_its_own(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_both_hosts_create_and_delete_a_volume),
-		cmocka_unit_test(test_only_raw_volumes_on_own_disks_have_copies),
-		cmocka_unit_test(test_no_domain_starts_from_an_old_copy),
-		cmocka_unit_test(test_a_domain_restarts_from_the_copy_of_a_dead_host),
-		cmocka_unit_test(test_copies_change_sides_when_their_domain_stops_and_starts_elsewhere),
-		cmocka_unit_test(test_a_migration_goes_to_the_other_copy),
-		cmocka_unit_test(test_a_migration_to_a_third_host_waits_for_a_copy_there),
-		cmocka_unit_test(test_a_migration_waits_for_a_copy_that_catches_up),
-		cmocka_unit_test(test_the_copy_goes_back_if_the_migration_does_not_begin),
-		cmocka_unit_test(test_a_copy_that_was_never_complete_is_not_what_remains_of_a_volume),
-		cmocka_unit_test(test_another_host_gets_the_copy_of_one_that_is_gone),
-		cmocka_unit_test(test_the_last_copy_of_a_removed_host_is_used_even_if_it_is_old),
-		cmocka_unit_test(test_a_host_that_cannot_create_its_copy_has_none),
-		cmocka_unit_test(test_each_copy_of_a_host_has_a_port_of_its_own),
+		cmocka_unit_test(test_replicated_volume_is_created_and_deleted_on_both_hosts),
+		cmocka_unit_test(test_only_raw_local_volumes_can_be_replicated),
+		cmocka_unit_test(test_domain_never_starts_from_stale_replica),
+		cmocka_unit_test(test_domain_fails_over_to_host_of_its_replica),
+		cmocka_unit_test(test_replicas_swap_roles_when_domain_starts_on_secondary),
+		cmocka_unit_test(test_migration_targets_secondary_replica_host),
+		cmocka_unit_test(test_migration_to_third_host_waits_for_replica_there),
+		cmocka_unit_test(test_migration_waits_for_replica_resync),
+		cmocka_unit_test(test_replica_moves_back_if_migration_does_not_start),
+		cmocka_unit_test(test_never_synced_replica_is_not_promoted),
+		cmocka_unit_test(test_replica_of_lost_host_is_placed_elsewhere),
+		cmocka_unit_test(test_stale_last_replica_is_used_after_host_removal),
+		cmocka_unit_test(test_failed_replica_creation_leaves_host_without_replica),
+		cmocka_unit_test(test_each_replica_on_host_has_its_own_port),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

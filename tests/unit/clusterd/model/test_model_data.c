@@ -99,7 +99,7 @@ static bool is_proposed(struct fixture *f, const char *field, const char *item)
 	return found;
 }
 
-static void test_keys_are_set_and_removed(void **state)
+static void test_xenstore_keys_are_set_and_removed(void **state)
 {
 	struct fixture f;
 
@@ -129,7 +129,7 @@ static int set_long(struct fixture *f, unsigned key, int len)
 	return status;
 }
 
-static void test_data_is_limited(void **state)
+static void test_xenstore_data_size_is_limited(void **state)
 {
 	struct fixture f;
 	unsigned n = 0;
@@ -156,7 +156,7 @@ static void test_data_is_limited(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_write_wins_until_the_host_has_it(void **state)
+static void test_admin_xenstore_write_wins_until_host_acknowledges(void **state)
 {
 	struct fixture f;
 
@@ -181,7 +181,7 @@ static void test_a_write_wins_until_the_host_has_it(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_former_host_has_one_last_report(void **state)
+static void test_previous_host_may_send_one_final_xenstore_report(void **state)
 {
 	struct fixture f;
 
@@ -206,7 +206,7 @@ static void test_a_former_host_has_one_last_report(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_request_is_a_change(void **state)
+static void test_xenstore_request_becomes_domain_change(void **state)
 {
 	struct fixture f;
 	const Gantry__Domain *d;
@@ -257,11 +257,11 @@ static void test_release_0_1_sees_nothing_new(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_keys_are_set_and_removed),
-		cmocka_unit_test(test_data_is_limited),
-		cmocka_unit_test(test_a_write_wins_until_the_host_has_it),
-		cmocka_unit_test(test_a_former_host_has_one_last_report),
-		cmocka_unit_test(test_a_request_is_a_change),
+		cmocka_unit_test(test_xenstore_keys_are_set_and_removed),
+		cmocka_unit_test(test_xenstore_data_size_is_limited),
+		cmocka_unit_test(test_admin_xenstore_write_wins_until_host_acknowledges),
+		cmocka_unit_test(test_previous_host_may_send_one_final_xenstore_report),
+		cmocka_unit_test(test_xenstore_request_becomes_domain_change),
 		cmocka_unit_test(test_release_0_1_sees_nothing_new),
 	};
 

@@ -77,7 +77,7 @@ static void refused(struct fixture *f, const char *words, const char *command)
 	fixture_refused(f, STATUS(CONSTRAINT), words, command);
 }
 
-static void test_items_are_read_as_xl_does(void **state)
+static void test_pci_and_usb_specs_are_parsed_like_xl(void **state)
 {
 	static const char *const rows[][3] = {
 		{"pci", "3:0.1", "0000:03:00.1"},
@@ -108,7 +108,7 @@ static void test_items_are_read_as_xl_does(void **state)
 	}
 }
 
-static void test_a_name_gives_a_whole_group_to_one_domain(void **state)
+static void test_device_mapping_assigns_whole_iommu_group(void **state)
 {
 	struct fixture *f = *state;
 	const Gantry__Domain *d = run(f, 1, "hostA", GPU);
@@ -126,14 +126,14 @@ static void test_a_name_gives_a_whole_group_to_one_domain(void **state)
 	assert_int_equal(run(f, 3, "hostA", "'pci': ['0000:03:00.0', '0000:03:00.1']")->spec->n_held, 2);
 }
 
-static void test_names_with_a_device_in_common_are_both_met(void **state)
+static void test_overlapping_device_mappings_are_both_satisfied(void **state)
 {
 	fixture_ok(*state, "{'device_add': {'device': {'name': 'first', 'match': 'pci:10de:2204,address=03:00.0'}}}");
 	assert_string_equal(run(*state, 1, "hostA", "'pci': ['gpu', 'first']")->spec->held[0]->addresses[0],
 			    "0000:04:00.0");
 }
 
-static void test_an_address_belongs_to_one_host(void **state)
+static void test_pci_address_pins_domain_to_one_host(void **state)
 {
 	struct fixture *f = *state;
 
@@ -142,7 +142,7 @@ static void test_an_address_belongs_to_one_host(void **state)
 	refused(f, "is one of hostB", "{'domain_place': {'uuid': '" UUID "1', 'host': 'hostA', 'generation': 1}}");
 }
 
-static void test_what_cannot_work_is_refused(void **state)
+static void test_invalid_passthrough_config_is_rejected(void **state)
 {
 	struct fixture *f = *state;
 
@@ -161,7 +161,7 @@ static void test_what_cannot_work_is_refused(void **state)
 	refused(f, "domain 'd1' has it", "{'device_remove': {'name': 'gpu'}}");
 }
 
-static void test_mediated_devices_are_counted_and_exclude_their_card(void **state)
+static void test_mediated_devices_are_counted_and_exclude_parent_device(void **state)
 {
 	struct fixture *f = *state;
 
@@ -172,7 +172,7 @@ static void test_mediated_devices_are_counted_and_exclude_their_card(void **stat
 	refused(f, "no free device 'vgpu'", creation(3, "", "'pci': ['vgpu']"));
 }
 
-static void test_a_card_in_an_sriov_network_is_a_virtual_function(void **state)
+static void test_nic_in_sriov_network_is_virtual_function(void **state)
 {
 	struct fixture *f = *state;
 	const Gantry__Domain *d = run(f, 1, "hostA", "'nics': []");
@@ -200,7 +200,7 @@ static void test_a_card_in_an_sriov_network_is_a_virtual_function(void **state)
 	gantry__domain_spec__free_unpacked(have, NULL);
 }
 
-static void test_a_device_that_comes_later_is_reserved_and_gets_a_slot(void **state)
+static void test_hotplugged_pci_device_is_reserved_and_gets_slot(void **state)
 {
 	struct fixture *f = *state;
 	const Gantry__Domain *d = run(f, 1, "hostA", "'pci': ['0000:04:00.0']");
@@ -218,7 +218,7 @@ static void test_a_device_that_comes_later_is_reserved_and_gets_a_slot(void **st
 	run(f, 2, "hostA", GPU);
 }
 
-static void test_a_failover_and_a_drain_count_the_free_devices(void **state)
+static void test_failover_and_a_drain_count_the_free_devices(void **state)
 {
 	struct fixture *f = *state;
 	Gantry__CtlPlanned *planned = PB_NEW(Gantry__CtlPlanned, gantry__ctl_planned__init);
@@ -243,7 +243,7 @@ static void test_a_failover_and_a_drain_count_the_free_devices(void **state)
 	planner_free(planner);
 }
 
-static void test_rules_and_the_reserve_count_them(void **state)
+static void test_rules_and_ha_reserve_account_for_passthrough_devices(void **state)
 {
 	struct fixture *f = *state;
 	struct planner *planner;
@@ -281,7 +281,7 @@ static bool may_edit(struct fixture *f, const char *fields)
 	return rc == 0;
 }
 
-static void test_a_thief_gets_no_device(void **state)
+static void test_unauthorized_user_cannot_claim_host_device(void **state)
 {
 	struct fixture *f = *state;
 	const char *forged = "'held': [{'item': 'x', 'addresses': ['0000:04:00.0']}], 'device_ports': 99";
@@ -308,17 +308,17 @@ static void test_a_thief_gets_no_device(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_items_are_read_as_xl_does),
-		TEST(test_a_name_gives_a_whole_group_to_one_domain),
-		TEST(test_names_with_a_device_in_common_are_both_met),
-		TEST(test_an_address_belongs_to_one_host),
-		TEST(test_what_cannot_work_is_refused),
-		TEST(test_mediated_devices_are_counted_and_exclude_their_card),
-		TEST(test_a_card_in_an_sriov_network_is_a_virtual_function),
-		TEST(test_a_device_that_comes_later_is_reserved_and_gets_a_slot),
-		TEST(test_a_failover_and_a_drain_count_the_free_devices),
-		TEST(test_rules_and_the_reserve_count_them),
-		TEST(test_a_thief_gets_no_device),
+		cmocka_unit_test(test_pci_and_usb_specs_are_parsed_like_xl),
+		TEST(test_device_mapping_assigns_whole_iommu_group),
+		TEST(test_overlapping_device_mappings_are_both_satisfied),
+		TEST(test_pci_address_pins_domain_to_one_host),
+		TEST(test_invalid_passthrough_config_is_rejected),
+		TEST(test_mediated_devices_are_counted_and_exclude_parent_device),
+		TEST(test_nic_in_sriov_network_is_virtual_function),
+		TEST(test_hotplugged_pci_device_is_reserved_and_gets_slot),
+		TEST(test_failover_and_a_drain_count_the_free_devices),
+		TEST(test_rules_and_ha_reserve_account_for_passthrough_devices),
+		TEST(test_unauthorized_user_cannot_claim_host_device),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -64,7 +64,7 @@ static void run_on(struct fixture *f, const char *name, const char *host)
 
 /* ---- commands ------------------------------------------------------------------ */
 
-static void test_ids_of_rules_are_kept_and_never_reused(void **state)
+static void test_firewall_rule_ids_are_stable_and_never_reused(void **state)
 {
 	struct fixture *f = *state;
 
@@ -82,7 +82,7 @@ static void test_ids_of_rules_are_kept_and_never_reused(void **state)
 	assert_int_equal(f->m.state->n_firewall_sets, 0);
 }
 
-static void test_wrong_commands_change_nothing(void **state)
+static void test_invalid_firewall_commands_change_nothing(void **state)
 {
 	struct fixture *f = *state;
 
@@ -104,7 +104,7 @@ static void test_wrong_commands_change_nothing(void **state)
 }
 
 /* The goals have arrays of these sizes. */
-static void test_sets_and_groups_have_limits(void **state)
+static void test_firewall_rule_sets_and_groups_are_limited(void **state)
 {
 	struct fixture *f = *state;
 
@@ -141,7 +141,7 @@ static void expect_goals(const struct fixture *f, const char *host, const char *
 	gantry__agent_goals__free_unpacked(goals, NULL);
 }
 
-static void test_a_host_gets_the_sets_of_its_domains_and_all_groups(void **state)
+static void test_host_gets_rule_sets_of_its_domains_and_all_groups(void **state)
 {
 	struct fixture *f = *state;
 
@@ -174,7 +174,7 @@ static bool sends_goals(struct fixture *f, struct goals_sent *sent)
 	return sends;
 }
 
-static void test_a_group_that_changes_elsewhere_reaches_this_host(void **state)
+static void test_firewall_group_change_reaches_other_hosts(void **state)
 {
 	struct fixture *f = *state;
 	struct goals_sent sent = {0};
@@ -203,7 +203,7 @@ static void test_a_group_that_changes_elsewhere_reaches_this_host(void **state)
 
 /* ---- a tenant ------------------------------------------------------------------ */
 
-static void test_no_name_leads_into_a_rule_or_out_of_a_set(void **state)
+static void test_domain_rename_cannot_bypass_firewall(void **state)
 {
 	static const char *const names[] = {"any", "@all", "10.0.0.1", "fd00::1"};
 	struct fixture *f = *state;
@@ -228,7 +228,7 @@ static void test_no_name_leads_into_a_rule_or_out_of_a_set(void **state)
 	expect_set(f, "own", "db1: 4 out none");
 }
 
-static void test_a_change_of_hardware_does_not_undo_a_rename(void **state)
+static void test_change_of_hardware_does_not_undo_a_rename(void **state)
 {
 	struct fixture *f = *state;
 	unsigned long long task;
@@ -255,7 +255,7 @@ static int attach_as_tenant(const struct fixture *f, const char *card, struct er
 	return rc;
 }
 
-static void test_a_tenant_chooses_no_address_that_the_firewall_trusts(void **state)
+static void test_tenant_chooses_no_address_that_the_firewall_trusts(void **state)
 {
 	static const char *const cards[] = {"'ip': '10.1.0.2'", "'bridge': 'flat', 'ip': '10.5.0.5'",
 					    "'bridge': 'lan', 'mac': '52:54:00:00:00:01'", "'bridge': 'fast'"};
@@ -275,7 +275,7 @@ static void test_a_tenant_chooses_no_address_that_the_firewall_trusts(void **sta
 		assert_int_equal(attach_as_tenant(f, cards[i], NULL), 0);
 }
 
-static void test_verify_finds_ways_around_the_rules(void **state)
+static void test_verify_reports_firewall_bypasses(void **state)
 {
 	struct fixture *f = *state;
 	const Gantry__CtlModel model = {.model = f->m.state};
@@ -315,7 +315,7 @@ static void expect_test(const struct fixture *f, const char *from, const char *t
 	buf_free(&text);
 }
 
-static void test_a_test_says_which_set_refuses_and_why(void **state)
+static void test_fw_test_names_denying_rule_set_and_reason(void **state)
 {
 	struct fixture *f = *state;
 
@@ -344,16 +344,16 @@ static void test_a_test_says_which_set_refuses_and_why(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(test_ids_of_rules_are_kept_and_never_reused),
-		TEST(test_wrong_commands_change_nothing),
-		TEST(test_sets_and_groups_have_limits),
-		TEST(test_a_host_gets_the_sets_of_its_domains_and_all_groups),
-		TEST(test_a_group_that_changes_elsewhere_reaches_this_host),
-		TEST(test_no_name_leads_into_a_rule_or_out_of_a_set),
-		TEST(test_a_change_of_hardware_does_not_undo_a_rename),
-		TEST(test_a_tenant_chooses_no_address_that_the_firewall_trusts),
-		TEST(test_verify_finds_ways_around_the_rules),
-		TEST(test_a_test_says_which_set_refuses_and_why),
+		TEST(test_firewall_rule_ids_are_stable_and_never_reused),
+		TEST(test_invalid_firewall_commands_change_nothing),
+		TEST(test_firewall_rule_sets_and_groups_are_limited),
+		TEST(test_host_gets_rule_sets_of_its_domains_and_all_groups),
+		TEST(test_firewall_group_change_reaches_other_hosts),
+		TEST(test_domain_rename_cannot_bypass_firewall),
+		TEST(test_change_of_hardware_does_not_undo_a_rename),
+		TEST(test_tenant_chooses_no_address_that_the_firewall_trusts),
+		TEST(test_verify_reports_firewall_bypasses),
+		TEST(test_fw_test_names_denying_rule_set_and_reason),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

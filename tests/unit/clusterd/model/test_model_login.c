@@ -37,7 +37,7 @@ static bool may(const struct fixture *f, const char *user, enum right right)
 }
 
 /* Two hosts may have verified the same code before either knows of the other. */
-static void test_only_the_first_use_of_a_code_gives_a_session(void **state)
+static void test_totp_code_creates_only_one_session(void **state)
 {
 	struct fixture f;
 
@@ -53,7 +53,7 @@ static void test_only_the_first_use_of_a_code_gives_a_session(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_key_need_not_count_but_must_not_count_backwards(void **state)
+static void test_webauthn_counter_is_optional_but_must_not_decrease(void **state)
 {
 	struct fixture f;
 
@@ -66,7 +66,7 @@ static void test_a_key_need_not_count_but_must_not_count_backwards(void **state)
 	fixture_end(&f);
 }
 
-static void test_factors_are_checked_and_end_other_sessions(void **state)
+static void test_new_second_factor_is_validated_and_ends_other_sessions(void **state)
 {
 	struct fixture f;
 
@@ -89,7 +89,7 @@ static void test_factors_are_checked_and_end_other_sessions(void **state)
 	fixture_end(&f);
 }
 
-static void test_each_login_replaces_the_roles_of_groups(void **state)
+static void test_oidc_login_refreshes_group_roles(void **state)
 {
 	struct fixture f;
 
@@ -113,7 +113,7 @@ static void test_each_login_replaces_the_roles_of_groups(void **state)
 	fixture_end(&f);
 }
 
-static void test_users_of_the_provider_depend_on_it(void **state)
+static void test_oidc_users_are_bound_to_their_provider(void **state)
 {
 	struct fixture f;
 
@@ -138,7 +138,7 @@ static void test_users_of_the_provider_depend_on_it(void **state)
 	fixture_end(&f);
 }
 
-static void test_bad_providers_and_grants_are_refused(void **state)
+static void test_invalid_oidc_providers_and_grants_are_rejected(void **state)
 {
 	struct fixture f;
 
@@ -164,12 +164,12 @@ static void test_bad_providers_and_grants_are_refused(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_only_the_first_use_of_a_code_gives_a_session),
-		cmocka_unit_test(test_a_key_need_not_count_but_must_not_count_backwards),
-		cmocka_unit_test(test_factors_are_checked_and_end_other_sessions),
-		cmocka_unit_test(test_each_login_replaces_the_roles_of_groups),
-		cmocka_unit_test(test_users_of_the_provider_depend_on_it),
-		cmocka_unit_test(test_bad_providers_and_grants_are_refused),
+		cmocka_unit_test(test_totp_code_creates_only_one_session),
+		cmocka_unit_test(test_webauthn_counter_is_optional_but_must_not_decrease),
+		cmocka_unit_test(test_new_second_factor_is_validated_and_ends_other_sessions),
+		cmocka_unit_test(test_oidc_login_refreshes_group_roles),
+		cmocka_unit_test(test_oidc_users_are_bound_to_their_provider),
+		cmocka_unit_test(test_invalid_oidc_providers_and_grants_are_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

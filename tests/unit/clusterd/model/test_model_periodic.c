@@ -183,7 +183,7 @@ static int end(void **state)
 	return 0;
 }
 
-static void test_senseless_copies_are_refused(void **state)
+static void test_invalid_replication_settings_are_rejected(void **state)
 {
 	struct fixture *f = *state;
 
@@ -204,7 +204,7 @@ static void test_senseless_copies_are_refused(void **state)
 			"{'domain_copy_set': {'domain': 'web', 'host': 'hostC', 'every_s': 60}}");
 }
 
-static void test_a_failover_uses_a_young_copy_and_turns_it_round(void **state)
+static void test_failover_uses_replica_within_rpo_and_reverses_replication(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t id = db1(f)->copy->id;
@@ -230,7 +230,7 @@ static void test_a_failover_uses_a_young_copy_and_turns_it_round(void **state)
 	fixture_refused(f, STATUS(CONSTRAINT), "is not complete", COPY_USE);
 }
 
-static void test_an_older_copy_needs_an_administrator(void **state)
+static void test_replica_older_than_rpo_needs_administrator(void **state)
 {
 	struct fixture *f = *state;
 
@@ -247,7 +247,7 @@ static void test_an_older_copy_needs_an_administrator(void **state)
 	fixture_ok(f, PLACE("hostC", 2));
 }
 
-static void test_nothing_is_lost_unless_it_is_allowed_and_needed(void **state)
+static void test_lossy_failover_happens_only_if_allowed_and_needed(void **state)
 {
 	struct fixture *f = *state;
 
@@ -262,7 +262,7 @@ static void test_nothing_is_lost_unless_it_is_allowed_and_needed(void **state)
 	assert_true(db1(f)->copy->time_ms != 0);
 }
 
-static void test_the_last_copy_is_not_deleted_by_the_way(void **state)
+static void test_last_replica_is_not_deleted_implicitly(void **state)
 {
 	json_t *json = fixture_json("{\"host_remove\": {\"name\": \"hostA\", \"node_id\": 1, \"lost\": true}}");
 	Gantry__Command *removal = fixture_message(json, &gantry__command__descriptor);
@@ -287,7 +287,7 @@ static void test_the_last_copy_is_not_deleted_by_the_way(void **state)
 	assert_int_equal(roles(f, "hostC"), ROLE(FINISH));
 }
 
-static void test_the_copy_follows_the_disks(void **state)
+static void test_replica_follows_disk_changes(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t id = db1(f)->copy->id;
@@ -305,7 +305,7 @@ static void test_the_copy_follows_the_disks(void **state)
 	assert_string_equal(work(f, "hostB", NULL), "-db1(half)");
 }
 
-static void test_a_foreign_file_is_not_deleted(void **state)
+static void test_replication_never_deletes_preexisting_file(void **state)
 {
 	struct fixture *f = *state;
 
@@ -335,7 +335,7 @@ static bool predicts(struct fixture *f, const char *host, unsigned minutes, cons
 	return found;
 }
 
-static void test_whatif_knows_the_age(void **state)
+static void test_what_if_reports_replica_age(void **state)
 {
 	assert_true(predicts(*state, "hostA", 9, "db1 would start from its copy on hostC and lose the last 9 min"));
 	assert_false(predicts(*state, "hostA", 11, "would start"));
@@ -347,16 +347,16 @@ static void test_whatif_knows_the_age(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(test_senseless_copies_are_refused, start, end),
-		cmocka_unit_test_setup_teardown(test_a_failover_uses_a_young_copy_and_turns_it_round, start_copied,
+		cmocka_unit_test_setup_teardown(test_invalid_replication_settings_are_rejected, start, end),
+		cmocka_unit_test_setup_teardown(test_failover_uses_replica_within_rpo_and_reverses_replication,
+						start_copied, end),
+		cmocka_unit_test_setup_teardown(test_replica_older_than_rpo_needs_administrator, start_copied, end),
+		cmocka_unit_test_setup_teardown(test_lossy_failover_happens_only_if_allowed_and_needed, start_copied,
 						end),
-		cmocka_unit_test_setup_teardown(test_an_older_copy_needs_an_administrator, start_copied, end),
-		cmocka_unit_test_setup_teardown(test_nothing_is_lost_unless_it_is_allowed_and_needed, start_copied,
-						end),
-		cmocka_unit_test_setup_teardown(test_the_last_copy_is_not_deleted_by_the_way, start_copied, end),
-		cmocka_unit_test_setup_teardown(test_the_copy_follows_the_disks, start_copied, end),
-		cmocka_unit_test_setup_teardown(test_a_foreign_file_is_not_deleted, start, end),
-		cmocka_unit_test_setup_teardown(test_whatif_knows_the_age, start_copied, end),
+		cmocka_unit_test_setup_teardown(test_last_replica_is_not_deleted_implicitly, start_copied, end),
+		cmocka_unit_test_setup_teardown(test_replica_follows_disk_changes, start_copied, end),
+		cmocka_unit_test_setup_teardown(test_replication_never_deletes_preexisting_file, start, end),
+		cmocka_unit_test_setup_teardown(test_what_if_reports_replica_age, start_copied, end),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -63,7 +63,7 @@ static size_t known_to(struct fixture *f, const char *host, const char *void_uui
 	return n;
 }
 
-static void test_the_leases_of_an_undefined_domain_are_void(void **state)
+static void test_leases_of_an_undefined_domain_are_void(void **state)
 {
 	struct fixture f;
 
@@ -81,7 +81,7 @@ static void test_the_leases_of_an_undefined_domain_are_void(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_pool_gets_its_mark_once_and_of_this_cluster(void **state)
+static void test_pool_ownership_marker_is_set_once_by_this_cluster(void **state)
 {
 	struct fixture f;
 
@@ -100,7 +100,7 @@ static void test_a_pool_gets_its_mark_once_and_of_this_cluster(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_storage_that_is_gone_for_good_is_forgotten(void **state)
+static void test_pool_forget_removes_permanently_lost_pool(void **state)
 {
 	struct fixture f;
 	uint64_t task;
@@ -128,7 +128,7 @@ static void test_a_storage_that_is_gone_for_good_is_forgotten(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_cancelled_move_ends_at_once(void **state)
+static void test_cancelled_volume_move_ends_immediately(void **state)
 {
 	struct fixture f;
 	uint64_t task;
@@ -151,7 +151,7 @@ static void test_a_cancelled_move_ends_at_once(void **state)
 
 /* A host loses power for a moment while it makes the copy. What it has written has no name yet: the task's number says
  * that it may be removed. */
-static void test_a_move_that_its_host_interrupts_leaves_no_half_of_a_copy(void **state)
+static void test_interrupted_volume_move_leaves_no_partial_volume(void **state)
 {
 	const Gantry__Volume *copy;
 	struct fixture f;
@@ -181,7 +181,7 @@ static void expect_reason(const struct fixture *f, const char *text, const char 
 	gantry__volume__free_unpacked(shown, NULL);
 }
 
-static void test_a_volume_has_a_code_for_what_failed(void **state)
+static void test_failed_volume_operation_has_reason_code(void **state)
 {
 	const char *export = "{'volume_export': {'pool': 'vms', 'name': 'a', 'host': 'hostC', 'file': "
 			     "{'path': '/proc/9/fd/3', 'format': 'raw'}}}";
@@ -219,7 +219,7 @@ static void test_a_volume_has_a_code_for_what_failed(void **state)
 #define QCOW2 GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2
 #define RAW GANTRY__DISK_FORMAT__DISK_FORMAT_RAW
 
-static void test_a_ceph_pool_needs_its_key(void **state)
+static void test_ceph_pool_needs_its_key(void **state)
 {
 	struct fixture f;
 
@@ -267,7 +267,7 @@ static void test_volumes_in_ceph_are_raw(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_disk_that_moves_to_ceph_becomes_raw(void **state)
+static void test_disk_that_moves_to_ceph_becomes_raw(void **state)
 {
 	struct fixture f;
 	uint64_t task;
@@ -297,15 +297,15 @@ static void test_a_disk_that_moves_to_ceph_becomes_raw(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_the_leases_of_an_undefined_domain_are_void),
-		cmocka_unit_test(test_a_pool_gets_its_mark_once_and_of_this_cluster),
-		cmocka_unit_test(test_a_storage_that_is_gone_for_good_is_forgotten),
-		cmocka_unit_test(test_a_cancelled_move_ends_at_once),
-		cmocka_unit_test(test_a_volume_has_a_code_for_what_failed),
-		cmocka_unit_test(test_a_ceph_pool_needs_its_key),
+		cmocka_unit_test(test_leases_of_an_undefined_domain_are_void),
+		cmocka_unit_test(test_pool_ownership_marker_is_set_once_by_this_cluster),
+		cmocka_unit_test(test_pool_forget_removes_permanently_lost_pool),
+		cmocka_unit_test(test_cancelled_volume_move_ends_immediately),
+		cmocka_unit_test(test_failed_volume_operation_has_reason_code),
+		cmocka_unit_test(test_ceph_pool_needs_its_key),
 		cmocka_unit_test(test_volumes_in_ceph_are_raw),
-		cmocka_unit_test(test_a_disk_that_moves_to_ceph_becomes_raw),
-		cmocka_unit_test(test_a_move_that_its_host_interrupts_leaves_no_half_of_a_copy),
+		cmocka_unit_test(test_disk_that_moves_to_ceph_becomes_raw),
+		cmocka_unit_test(test_interrupted_volume_move_leaves_no_partial_volume),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

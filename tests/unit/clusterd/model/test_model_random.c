@@ -676,7 +676,7 @@ static void run_seed(uint64_t seed, unsigned *moves, unsigned *accepted)
 	free(log);
 }
 
-static void test_random(void **state)
+static void test_model_is_deterministic_under_random_commands(void **state)
 {
 	const char *one = getenv("MODEL_SEED");
 	unsigned moves = 0, accepted = 0;
@@ -700,7 +700,7 @@ static void test_random(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_random)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(test_model_is_deterministic_under_random_commands)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -234,7 +234,7 @@ static void removal_refused(struct fixture *f, int status, const char *words, co
 	free(copy);
 }
 
-static void test_remedies(void **state)
+static void test_remedies_suggested_by_errors_work(void **state)
 {
 	for (size_t i = 0; i < sizeof(situations) / sizeof(*situations); i++) {
 		struct fixture f;
@@ -274,7 +274,7 @@ static void test_older_level_keeps_the_old_refusals(void **state)
 	fixture_end(&f);
 }
 
-static void test_there_are_more_domains_once_all_hosts_can_have_them(void **state)
+static void test_domain_limit_rises_with_feature_level(void **state)
 {
 	static const char create[] =
 		"{'domain_create': {'spec': {'name': 'one-more', 'uuid': "
@@ -303,9 +303,9 @@ static void test_there_are_more_domains_once_all_hosts_can_have_them(void **stat
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_remedies),
+	const struct CMUnitTest tests[] = {cmocka_unit_test(test_remedies_suggested_by_errors_work),
 					   cmocka_unit_test(test_older_level_keeps_the_old_refusals),
-					   cmocka_unit_test(test_there_are_more_domains_once_all_hosts_can_have_them)};
+					   cmocka_unit_test(test_domain_limit_rises_with_feature_level)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -99,7 +99,7 @@ static Gantry__TaskState task_state(const struct fixture *f, uint64_t id)
 	return model_task(&f->m, id)->state;
 }
 
-static void test_of_a_running_domain(void **state)
+static void test_snapshot_of_running_domain_is_created_and_deleted(void **state)
 {
 	struct fixture f;
 	uint64_t task;
@@ -130,7 +130,7 @@ static void test_of_a_running_domain(void **state)
 	fixture_end(&f);
 }
 
-static void test_its_host_dies_meanwhile(void **state)
+static void test_host_failure_marks_snapshot_incomplete(void **state)
 {
 	struct fixture f;
 	char *tag;
@@ -155,7 +155,7 @@ static void test_its_host_dies_meanwhile(void **state)
 }
 
 /* Given to a host for its disks alone: it takes no room there, and is stopped afterwards. */
-static void test_of_a_stopped_domain(void **state)
+static void test_offline_snapshot_uses_no_capacity_and_leaves_domain_stopped(void **state)
 {
 	struct fixture f;
 	uint64_t task, memory = 1;
@@ -181,7 +181,7 @@ static void test_of_a_stopped_domain(void **state)
 	fixture_end(&f);
 }
 
-static void test_disks_half_reverted_are_never_started(void **state)
+static void test_partly_reverted_domain_is_never_started(void **state)
 {
 	struct fixture f;
 
@@ -228,7 +228,7 @@ static void test_disks_half_reverted_are_never_started(void **state)
 }
 
 /* Its disks do not have the snapshot: nobody can do it, and nothing was changed. */
-static void test_a_snapshot_that_is_not_there(void **state)
+static void test_revert_to_missing_snapshot_changes_nothing(void **state)
 {
 	struct fixture f;
 	uint64_t task;
@@ -262,7 +262,7 @@ static void saved(struct fixture *f)
 		    (unsigned long long)web(f)->task_id);
 }
 
-static void test_with_memory(void **state)
+static void test_memory_snapshot_owns_its_image_and_restores_hardware(void **state)
 {
 	struct fixture f;
 	bool restores = false;
@@ -320,7 +320,7 @@ static void test_with_memory(void **state)
 	fixture_end(&f);
 }
 
-static void test_other_disks(void **state)
+static void test_snapshot_checks_disk_formats_and_changed_disk_set(void **state)
 {
 	static const char attach[] = "{'domain_change': {'domain': 'web', 'attach_disk': {'vdev': 'xvdb', 'pool': "
 				     "'vms', 'volume': '%s', 'format': '%s'}}}";
@@ -352,7 +352,7 @@ static void test_other_disks(void **state)
 	"'firmware': 'uefi', 'tpm': true, " rest "}}}"
 #define FIRST_DISK "'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'web', 'format': 'qcow2'}]"
 
-static void test_with_a_tpm(void **state)
+static void test_snapshot_handles_domain_with_tpm(void **state)
 {
 	struct fixture f;
 
@@ -398,14 +398,14 @@ static void test_with_a_tpm(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_of_a_running_domain),
-		cmocka_unit_test(test_its_host_dies_meanwhile),
-		cmocka_unit_test(test_of_a_stopped_domain),
-		cmocka_unit_test(test_disks_half_reverted_are_never_started),
-		cmocka_unit_test(test_a_snapshot_that_is_not_there),
-		cmocka_unit_test(test_with_memory),
-		cmocka_unit_test(test_other_disks),
-		cmocka_unit_test(test_with_a_tpm),
+		cmocka_unit_test(test_snapshot_of_running_domain_is_created_and_deleted),
+		cmocka_unit_test(test_host_failure_marks_snapshot_incomplete),
+		cmocka_unit_test(test_offline_snapshot_uses_no_capacity_and_leaves_domain_stopped),
+		cmocka_unit_test(test_partly_reverted_domain_is_never_started),
+		cmocka_unit_test(test_revert_to_missing_snapshot_changes_nothing),
+		cmocka_unit_test(test_memory_snapshot_owns_its_image_and_restores_hardware),
+		cmocka_unit_test(test_snapshot_checks_disk_formats_and_changed_disk_set),
+		cmocka_unit_test(test_snapshot_handles_domain_with_tpm),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -102,7 +102,7 @@ static Gantry__PeerAsk *changed(const Gantry__PeerAsk *real, const char *changes
 #define DISK(fields) "{'spec': {'disks': [{'vdev': 'xvda', " fields "}]}}"
 #define NIC(fields) "{'spec': {'nics': [{'mac': '00:16:3e:00:00:01', " fields "}]}}"
 
-static void test_a_peer_gets_nothing_but_its_pools_and_networks(void **state)
+static void test_peer_cluster_gets_only_allowed_pools_and_networks(void **state)
 {
 	static const char *const rows[][2] = {
 		{"{'spec': {'kernel': '/etc/shadow'}}", "belongs to the hosts"},
@@ -176,7 +176,7 @@ static void test_a_peer_gets_nothing_but_its_pools_and_networks(void **state)
 	gantry__peer_ask__free_unpacked(real, NULL);
 }
 
-static void test_deleting_a_peer_ends_what_it_sends(void **state)
+static void test_deleting_peer_cluster_aborts_its_incoming_migrations(void **state)
 {
 	struct pair *p = *state;
 	Gantry__PeerAnswer *said;
@@ -196,7 +196,7 @@ static void test_deleting_a_peer_ends_what_it_sends(void **state)
 }
 
 /* The simulated failure removes the arriving domain, so the others change their places. */
-static void test_a_failure_is_predicted_while_a_domain_arrives(void **state)
+static void test_what_if_works_during_incoming_cross_cluster_migration(void **state)
 {
 	struct pair *p = *state;
 	Gantry__CtlPlan *plan = NULL;
@@ -217,7 +217,7 @@ static void test_a_failure_is_predicted_while_a_domain_arrives(void **state)
 	gantry__peer_ask__free_unpacked(ask, NULL);
 }
 
-static void test_pools_and_networks_are_mapped(void **state)
+static void test_cross_cluster_migration_maps_pools_and_networks(void **state)
 {
 	struct pair *p = *state;
 	Gantry__PeerAsk *ask;
@@ -245,7 +245,7 @@ static void assert_offer(struct pair *p, const char *changes, const char *refusa
 	gantry__peer_ask__free_unpacked(real, NULL);
 }
 
-static void test_a_domain_keeps_only_the_allowed_labels(void **state)
+static void test_incoming_domain_keeps_only_allowed_labels(void **state)
 {
 	struct pair *p = *state;
 	const Gantry__Domain *d;
@@ -269,7 +269,7 @@ static void protect(struct fixture *f, const char *set)
 	fixture_okf(f, "{'firewall_use': {'set': '%s', 'who': ['@tier=web']}}", set);
 }
 
-static void test_a_domain_arrives_only_under_its_rule_sets(void **state)
+static void test_incoming_domain_requires_its_firewall_rule_sets(void **state)
 {
 	struct pair *p = *state;
 
@@ -286,7 +286,7 @@ static void test_a_domain_arrives_only_under_its_rule_sets(void **state)
 	assert_offer(p, NULL, NULL);
 }
 
-static void test_a_domain_leaves_its_firewall_if_asked(void **state)
+static void test_without_firewall_option_drops_rule_sets_on_migration(void **state)
 {
 	struct pair *p = *state;
 
@@ -311,7 +311,7 @@ static void add_volume(struct fixture *f, const char *pool, const char *name)
 	"], 'spec': {'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'web1', 'format': 'raw'}, "                   \
 	"{'vdev': 'hdc', 'pool': 'fast', 'volume': '" name "', 'cdrom': true}]}}"
 
-static void test_a_drive_gets_only_an_iso_image_of_an_allowed_pool(void **state)
+static void test_incoming_cdrom_uses_only_iso_from_allowed_pool(void **state)
 {
 	struct pair *p = *state;
 	const Gantry__Disk *drive;
@@ -332,7 +332,7 @@ static void test_a_drive_gets_only_an_iso_image_of_an_allowed_pool(void **state)
 	assert_int_equal(model_volume(&p->south.m, "vms", "a.iso")->state, VOL(READY));
 }
 
-static void test_a_volume_group_takes_only_whole_extents(void **state)
+static void test_incoming_disk_must_fit_whole_lvm_extents(void **state)
 {
 	struct pair *p = *state;
 
@@ -342,7 +342,7 @@ static void test_a_volume_group_takes_only_whole_extents(void **state)
 }
 
 /* It has come from a third cluster, with two keys, and it is a clone with a template of its own. */
-static void test_an_offer_has_neither_the_key_of_the_store_nor_files_of_the_source(void **state)
+static void test_migration_offer_omits_firmware_key_and_source_paths(void **state)
 {
 	struct pair *p = *state;
 	Gantry__DomainSpec *spec = model_domain(&p->north.m, "web1")->spec;
@@ -366,7 +366,7 @@ static void test_an_offer_has_neither_the_key_of_the_store_nor_files_of_the_sour
 	assert_offer(p, NULL, "UEFI variables of its last stay");
 }
 
-static void test_a_peer_cannot_take_what_was_not_released(void **state)
+static void test_peer_cluster_cannot_claim_unreleased_domain(void **state)
 {
 	struct pair *p = *state;
 
@@ -380,7 +380,7 @@ static void test_a_peer_cannot_take_what_was_not_released(void **state)
 }
 
 /* The peer may have been restored from a backup, and run the domain all the same. */
-static void test_a_peer_without_a_record_decides_nothing(void **state)
+static void test_handover_stays_in_doubt_if_peer_has_no_record(void **state)
 {
 	struct pair *p = *state;
 
@@ -394,7 +394,7 @@ static void test_a_peer_without_a_record_decides_nothing(void **state)
 	assert_int_equal(model_volume(&p->north.m, "vms", "web1")->state, VOL(READY));
 }
 
-static void test_a_backup_of_the_cluster_keeps_the_doubt(void **state)
+static void test_cluster_restore_keeps_handover_in_doubt(void **state)
 {
 	struct pair *p = *state;
 	struct err err = {0};
@@ -410,19 +410,19 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	static const struct CMUnitTest tests[] = {
-		TEST(test_a_peer_gets_nothing_but_its_pools_and_networks),
-		TEST(test_deleting_a_peer_ends_what_it_sends),
-		TEST(test_a_failure_is_predicted_while_a_domain_arrives),
-		TEST(test_pools_and_networks_are_mapped),
-		TEST(test_a_domain_keeps_only_the_allowed_labels),
-		TEST(test_a_domain_arrives_only_under_its_rule_sets),
-		TEST(test_a_domain_leaves_its_firewall_if_asked),
-		TEST(test_a_drive_gets_only_an_iso_image_of_an_allowed_pool),
-		TEST(test_a_volume_group_takes_only_whole_extents),
-		TEST(test_an_offer_has_neither_the_key_of_the_store_nor_files_of_the_source),
-		TEST(test_a_peer_cannot_take_what_was_not_released),
-		TEST(test_a_peer_without_a_record_decides_nothing),
-		TEST(test_a_backup_of_the_cluster_keeps_the_doubt),
+		TEST(test_peer_cluster_gets_only_allowed_pools_and_networks),
+		TEST(test_deleting_peer_cluster_aborts_its_incoming_migrations),
+		TEST(test_what_if_works_during_incoming_cross_cluster_migration),
+		TEST(test_cross_cluster_migration_maps_pools_and_networks),
+		TEST(test_incoming_domain_keeps_only_allowed_labels),
+		TEST(test_incoming_domain_requires_its_firewall_rule_sets),
+		TEST(test_without_firewall_option_drops_rule_sets_on_migration),
+		TEST(test_incoming_cdrom_uses_only_iso_from_allowed_pool),
+		TEST(test_incoming_disk_must_fit_whole_lvm_extents),
+		TEST(test_migration_offer_omits_firmware_key_and_source_paths),
+		TEST(test_peer_cluster_cannot_claim_unreleased_domain),
+		TEST(test_handover_stays_in_doubt_if_peer_has_no_record),
+		TEST(test_cluster_restore_keeps_handover_in_doubt),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

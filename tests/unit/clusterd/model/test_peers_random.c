@@ -508,7 +508,7 @@ static const char *run(uint64_t seed)
 	return w.broken;
 }
 
-static void test_no_failure_leaves_two(void **state)
+static void test_random_faults_never_run_domain_in_both_clusters(void **state)
 {
 	const char *more = getenv("GANTRY_TEST_SEEDS");
 	unsigned seeds = more ? (unsigned)atoi(more) : SEEDS;
@@ -524,7 +524,7 @@ static void test_no_failure_leaves_two(void **state)
 	assert_true(seen.arrived && seen.taken && seen.aborted_in_doubt && seen.lost_in_doubt);
 }
 
-static void test_each_planted_bug_is_found(void **state)
+static void test_cross_cluster_checker_catches_each_mutant(void **state)
 {
 #define BUG(name, words) {MUTANT_##name, #name},
 	static const struct {
@@ -549,8 +549,8 @@ static void test_each_planted_bug_is_found(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_no_failure_leaves_two),
-		cmocka_unit_test(test_each_planted_bug_is_found),
+		cmocka_unit_test(test_random_faults_never_run_domain_in_both_clusters),
+		cmocka_unit_test(test_cross_cluster_checker_catches_each_mutant),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

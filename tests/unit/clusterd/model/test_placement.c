@@ -170,7 +170,7 @@ static void test_case(void **state)
 }
 
 /* Two that are decided one after the other, before the model knows of the first. */
-static void test_what_is_promised_is_not_given_again(void **state)
+static void test_placement_does_not_double_book_capacity(void **state)
 {
 	const struct placement_case two = {.hosts = {{.memory_bytes = 3 * GIB, .cpus = 4, ON},
 						     {.memory_bytes = 2 * GIB, .cpus = 4, ON},
@@ -201,7 +201,7 @@ static void test_what_is_promised_is_not_given_again(void **state)
 }
 
 /* What each of them has free changes all the time: the reason of one that waits does not. */
-static void test_many_hosts_without_room_are_one_reason(void **state)
+static void test_no_capacity_reason_is_aggregated_over_hosts(void **state)
 {
 	const struct placement_case none = {.memory_bytes = 2 * GIB, .vcpus = 1};
 	struct buf why = {0};
@@ -239,7 +239,7 @@ int main(void)
 	for (size_t i = 0; i < N; i++)
 		tests[i] = (struct CMUnitTest){
 			.name = cases[i].name, .test_func = test_case, .initial_state = (void *)(uintptr_t)&cases[i]};
-	tests[N] = (struct CMUnitTest)cmocka_unit_test(test_what_is_promised_is_not_given_again);
-	tests[N + 1] = (struct CMUnitTest)cmocka_unit_test(test_many_hosts_without_room_are_one_reason);
+	tests[N] = (struct CMUnitTest)cmocka_unit_test(test_placement_does_not_double_book_capacity);
+	tests[N + 1] = (struct CMUnitTest)cmocka_unit_test(test_no_capacity_reason_is_aggregated_over_hosts);
 	return _cmocka_run_group_tests("placement", tests, N + 2, NULL, NULL);
 }

@@ -45,7 +45,7 @@ static void assert_goes(const struct fixture *f, const char *domain, const char 
 	planner_free(p);
 }
 
-static void test_a_rule_decides_where_a_domain_goes(void **state)
+static void test_placement_obeys_affinity_rules(void **state)
 {
 	struct fixture f;
 
@@ -68,7 +68,7 @@ static void test_a_rule_decides_where_a_domain_goes(void **state)
 }
 
 /* db1 has a disc that hostA alone has; db2 runs by KVM, which only hostB has, and web can begin there, not move. */
-static void test_the_planner_knows_what_keeps_each_domain_where(void **state)
+static void test_planner_knows_host_constraints_of_each_domain(void **state)
 {
 	struct sched_result verdicts[3];
 	struct fixture f;
@@ -102,7 +102,7 @@ static void test_the_planner_knows_what_keeps_each_domain_where(void **state)
 	fixture_end(&f);
 }
 
-static void test_what_is_no_rule_is_refused(void **state)
+static void test_invalid_placement_rule_is_rejected(void **state)
 {
 	static const struct {
 		const char *rule, *words;
@@ -134,7 +134,7 @@ static void test_what_is_no_rule_is_refused(void **state)
 	fixture_end(&f);
 }
 
-static void test_of_many_changes_all_come_or_none(void **state)
+static void test_batch_of_changes_is_atomic(void **state)
 {
 	struct fixture f;
 
@@ -150,7 +150,7 @@ static void test_of_many_changes_all_come_or_none(void **state)
 	fixture_end(&f);
 }
 
-static void test_rules_that_contradict_each_other_are_named(void **state)
+static void test_conflicting_placement_rules_are_reported(void **state)
 {
 	char *who[] = {(char *)"db2", (char *)"db1"}, name[] = "near";
 	Gantry__PlacementRule rule = GANTRY__PLACEMENT_RULE__INIT;
@@ -179,7 +179,7 @@ static const Gantry__PlacementRule *rule_at(const struct fixture *f, size_t i)
 	return f->m.state->rules[i];
 }
 
-static void test_rules_follow_what_they_name(void **state)
+static void test_placement_rules_follow_renames_and_removals(void **state)
 {
 	struct fixture f;
 
@@ -237,7 +237,7 @@ static Gantry__CtlPlanned *asked(const struct fixture *f, Gantry__PlanQuestion q
 }
 
 /* Both run on hostA when the rule comes. */
-static void test_a_broken_rule_is_named_with_what_it_costs(void **state)
+static void test_violated_rule_is_reported_with_needed_migrations(void **state)
 {
 	struct planner *p;
 	struct buf why = {0};
@@ -308,7 +308,7 @@ static char *mode_steps(const struct fixture *f, Gantry__HostMode mode, bool no_
 			fail_msg("%s", got_);                                                                          \
 	} while (0)
 
-static void test_a_hosts_mode_is_predicted(void **state)
+static void test_host_mode_change_is_previewed(void **state)
 {
 	struct fixture f;
 
@@ -342,7 +342,7 @@ static size_t moves_at(const struct fixture *f, unsigned hour)
 	return n;
 }
 
-static void test_a_domain_moves_at_its_hours_only(void **state)
+static void test_balancing_migrates_only_within_time_window(void **state)
 {
 	struct fixture f;
 
@@ -364,15 +364,15 @@ static void test_a_domain_moves_at_its_hours_only(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_rule_decides_where_a_domain_goes),
-		cmocka_unit_test(test_the_planner_knows_what_keeps_each_domain_where),
-		cmocka_unit_test(test_what_is_no_rule_is_refused),
-		cmocka_unit_test(test_of_many_changes_all_come_or_none),
-		cmocka_unit_test(test_rules_that_contradict_each_other_are_named),
-		cmocka_unit_test(test_rules_follow_what_they_name),
-		cmocka_unit_test(test_a_broken_rule_is_named_with_what_it_costs),
-		cmocka_unit_test(test_a_hosts_mode_is_predicted),
-		cmocka_unit_test(test_a_domain_moves_at_its_hours_only),
+		cmocka_unit_test(test_placement_obeys_affinity_rules),
+		cmocka_unit_test(test_planner_knows_host_constraints_of_each_domain),
+		cmocka_unit_test(test_invalid_placement_rule_is_rejected),
+		cmocka_unit_test(test_batch_of_changes_is_atomic),
+		cmocka_unit_test(test_conflicting_placement_rules_are_reported),
+		cmocka_unit_test(test_placement_rules_follow_renames_and_removals),
+		cmocka_unit_test(test_violated_rule_is_reported_with_needed_migrations),
+		cmocka_unit_test(test_host_mode_change_is_previewed),
+		cmocka_unit_test(test_balancing_migrates_only_within_time_window),
 	};
 
 	return cmocka_run_group_tests_name("rules", tests, NULL, NULL);

@@ -20,7 +20,7 @@ static void start(struct fixture *f)
 		"{'pool_add': {'pool': {'name': 'san', 'type': 'lvm_shared', 'target': '/dev/san', 'sanlock': true}}}");
 }
 
-static void test_a_member_is_demoted_only_after_a_host_has_found_sanlock(void **state)
+static void test_demotion_waits_until_pool_is_known_to_use_sanlock(void **state)
 {
 	struct fixture f;
 
@@ -34,7 +34,7 @@ static void test_a_member_is_demoted_only_after_a_host_has_found_sanlock(void **
 
 #define RUNS_DLM(word) "{'host_info': {'host': {'name': 'hostC', 'memory_bytes': 8589934592, 'runs_dlm': " word "}}}"
 
-static void test_a_member_with_dlm_is_demoted_only_after_dlm_or_the_host_has_ended(void **state)
+static void test_demotion_waits_until_dlm_or_its_host_has_stopped(void **state)
 {
 	const char *const ends[] = {RUNS_DLM("false"),
 				    "{'host_state': {'name': 'hostC', 'state': 'lost', 'incarnation': 1}}"};
@@ -72,7 +72,7 @@ static size_t count_commands(struct fixture *f)
 	return n;
 }
 
-static void test_only_the_first_host_reports_it(void **state)
+static void test_only_first_host_reports_lock_manager(void **state)
 {
 	struct fixture f;
 
@@ -95,7 +95,7 @@ static uint32_t dead_node(struct fixture *f)
 	return id;
 }
 
-static void test_agents_release_the_locks_of_a_host_only_while_it_is_proven_dead(void **state)
+static void test_sanlock_leases_are_released_only_while_host_is_fenced(void **state)
 {
 	struct fixture f;
 
@@ -115,10 +115,10 @@ static void test_agents_release_the_locks_of_a_host_only_while_it_is_proven_dead
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_member_is_demoted_only_after_a_host_has_found_sanlock),
-		cmocka_unit_test(test_a_member_with_dlm_is_demoted_only_after_dlm_or_the_host_has_ended),
-		cmocka_unit_test(test_only_the_first_host_reports_it),
-		cmocka_unit_test(test_agents_release_the_locks_of_a_host_only_while_it_is_proven_dead),
+		cmocka_unit_test(test_demotion_waits_until_pool_is_known_to_use_sanlock),
+		cmocka_unit_test(test_demotion_waits_until_dlm_or_its_host_has_stopped),
+		cmocka_unit_test(test_only_first_host_reports_lock_manager),
+		cmocka_unit_test(test_sanlock_leases_are_released_only_while_host_is_fenced),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -33,7 +33,7 @@ static void start(struct fixture *f)
 	fixture_ok(f, "{'domain_create': {'spec': " SPEC("1", "") "}}");
 }
 
-static void test_no_way_leads_past_the_check(void **state)
+static void test_every_command_validates_domain_spec(void **state)
 {
 	static const char *const faults[] = {
 		", 'machine': 'pc-q35-7.2,kernel=/etc/hostname'",
@@ -73,7 +73,7 @@ static void test_no_way_leads_past_the_check(void **state)
 }
 
 /* What a domain is given one by one adds up to no more than a whole specification may have. */
-static void test_attached_devices_are_checked_too(void **state)
+static void test_attached_devices_are_validated(void **state)
 {
 	_cleanup_free_ char *long_text = mem_alloc(LIMIT_SPEC_BYTES + 1);
 	struct fixture f;
@@ -93,7 +93,7 @@ static void test_attached_devices_are_checked_too(void **state)
 	fixture_end(&f);
 }
 
-static void test_only_a_script_takes_a_target_that_is_no_path(void **state)
+static void test_non_path_disk_target_requires_hotplug_script(void **state)
 {
 	static const char *const attach = "{'domain_change': {" VM1 ", 'attach_disk': {'vdev': 'xvdb', 'script': "
 					  "'/etc/xen/scripts/block-iscsi', 'path': 'iqn=iqn.2001-04.a:b,portal=c'}}}";
@@ -113,7 +113,7 @@ static void test_only_a_script_takes_a_target_that_is_no_path(void **state)
 	fixture_end(&f);
 }
 
-static void test_only_machines_and_processors_that_a_host_knows(void **state)
+static void test_unknown_machine_types_and_cpu_models_are_rejected(void **state)
 {
 	struct fixture f;
 
@@ -132,7 +132,7 @@ static void test_only_machines_and_processors_that_a_host_knows(void **state)
 }
 
 /* Release 0.1 let it be called so, and only a rename makes it another one. */
-static void test_a_name_that_a_domain_has_keeps_nobody_from_editing_it(void **state)
+static void test_legacy_name_does_not_block_domain_edit(void **state)
 {
 	static const char *const names[] = {"17", UUID("9"), "vm:1"};
 
@@ -167,11 +167,11 @@ static void test_release_0_1_looked_at_less(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_no_way_leads_past_the_check),
-		cmocka_unit_test(test_attached_devices_are_checked_too),
-		cmocka_unit_test(test_only_a_script_takes_a_target_that_is_no_path),
-		cmocka_unit_test(test_only_machines_and_processors_that_a_host_knows),
-		cmocka_unit_test(test_a_name_that_a_domain_has_keeps_nobody_from_editing_it),
+		cmocka_unit_test(test_every_command_validates_domain_spec),
+		cmocka_unit_test(test_attached_devices_are_validated),
+		cmocka_unit_test(test_non_path_disk_target_requires_hotplug_script),
+		cmocka_unit_test(test_unknown_machine_types_and_cpu_models_are_rejected),
+		cmocka_unit_test(test_legacy_name_does_not_block_domain_edit),
 		cmocka_unit_test(test_release_0_1_looked_at_less),
 	};
 

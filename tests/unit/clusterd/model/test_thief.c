@@ -480,7 +480,7 @@ static bool has_row(const char *target)
 	return false;
 }
 
-static void test_all_that_can_be_asked_has_a_row(void **state)
+static void test_permission_table_covers_every_request(void **state)
 {
 	const ProtobufCMessageDescriptor *commands = &gantry__command__descriptor,
 					 *messages = &gantry__ctl_message__descriptor;
@@ -507,7 +507,7 @@ static void test_all_that_can_be_asked_has_a_row(void **state)
 }
 
 /* Who has them all may, and who lacks one may not. */
-static void test_each_thing_takes_its_rights(void **state)
+static void test_each_request_needs_exactly_its_permissions(void **state)
 {
 	struct fixture f;
 
@@ -534,7 +534,7 @@ static void test_each_thing_takes_its_rights(void **state)
 	fixture_end(&f);
 }
 
-static void test_what_others_have_does_not_exist(void **state)
+static void test_foreign_objects_are_indistinguishable_from_missing_ones(void **state)
 {
 	struct person thief;
 	struct fixture f;
@@ -573,7 +573,7 @@ static void look(const struct fixture *f, const Gantry__User *user, void *const 
 	}
 }
 
-static void test_he_sees_nothing_of_others(void **state)
+static void test_user_sees_no_objects_of_other_users(void **state)
 {
 	const Gantry__ClusterModel *s;
 	struct person thief;
@@ -594,7 +594,7 @@ static void test_he_sees_nothing_of_others(void **state)
 
 /* ---- names ----------------------------------------------------------------------------- */
 
-static void test_a_domain_cannot_be_called_like_an_id_or_a_uuid(void **state)
+static void test_domain_name_cannot_resemble_id_or_uuid(void **state)
 {
 	const char *const bad[] = {"2", uuids[1], "33333333-3333-4333-8333-333333333333"};
 	char text[1024];
@@ -622,7 +622,7 @@ static void test_a_domain_cannot_be_called_like_an_id_or_a_uuid(void **state)
 }
 
 /* One of release 0.1 may be called so already: a uuid means the domain that has it. */
-static void test_a_uuid_is_nobodys_name(void **state)
+static void test_uuid_never_resolves_as_domain_name(void **state)
 {
 	struct fixture f;
 
@@ -635,7 +635,7 @@ static void test_a_uuid_is_nobodys_name(void **state)
 }
 
 /* Whatever domains are called when it is done, it is done to the one that was meant when it was asked. */
-static void test_names_are_looked_up_once(void **state)
+static void test_rename_cannot_redirect_authorized_command(void **state)
 {
 	struct fixture f;
 
@@ -663,13 +663,13 @@ static void test_names_are_looked_up_once(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_all_that_can_be_asked_has_a_row),
-		cmocka_unit_test(test_each_thing_takes_its_rights),
-		cmocka_unit_test(test_what_others_have_does_not_exist),
-		cmocka_unit_test(test_he_sees_nothing_of_others),
-		cmocka_unit_test(test_a_domain_cannot_be_called_like_an_id_or_a_uuid),
-		cmocka_unit_test(test_a_uuid_is_nobodys_name),
-		cmocka_unit_test(test_names_are_looked_up_once),
+		cmocka_unit_test(test_permission_table_covers_every_request),
+		cmocka_unit_test(test_each_request_needs_exactly_its_permissions),
+		cmocka_unit_test(test_foreign_objects_are_indistinguishable_from_missing_ones),
+		cmocka_unit_test(test_user_sees_no_objects_of_other_users),
+		cmocka_unit_test(test_domain_name_cannot_resemble_id_or_uuid),
+		cmocka_unit_test(test_uuid_never_resolves_as_domain_name),
+		cmocka_unit_test(test_rename_cannot_redirect_authorized_command),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

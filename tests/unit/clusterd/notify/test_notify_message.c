@@ -34,7 +34,7 @@ static void *message_of(const ProtobufCMessageDescriptor *descriptor, const char
 	return message;
 }
 
-static void test_targets(void **state)
+static void test_notification_targets_are_validated(void **state)
 {
 	static const struct {
 		const char *fields, *refusal;
@@ -86,7 +86,7 @@ static Gantry__NotifyJob *job_of(const char *target, const char *notice)
 	return message_of(&gantry__notify_job__descriptor, fields);
 }
 
-static void test_mail(void **state)
+static void test_notification_mail_is_formatted_and_encoded(void **state)
 {
 	Gantry__NotifyJob *job = job_of("'to': ['a@x.org', 'b@y.org']",
 					"'time_ms': 86400000, 'severity': 'error', 'title': 'lost\\r\\nBcc: c', "
@@ -108,7 +108,7 @@ static void test_mail(void **state)
 	gantry__notify_job__free_unpacked(job, NULL);
 }
 
-static void test_webhook(void **state)
+static void test_webhook_payload_is_signed_json(void **state)
 {
 	Gantry__NotifyJob *job =
 		job_of("'url': 'https://x.org'",
@@ -125,7 +125,7 @@ static void test_webhook(void **state)
 	gantry__notify_job__free_unpacked(job, NULL);
 }
 
-static void test_answers_repeat_no_secret(void **state)
+static void test_secrets_are_redacted_from_server_responses(void **state)
 {
 	static const char *const rows[][2] = {{"no_service\x1b[2J\xff\r\n", "no_service [2J?"},
 					      {"Cannot POST %2Fhooks%2F0123456789", ""},
@@ -144,9 +144,10 @@ static void test_answers_repeat_no_secret(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_targets), cmocka_unit_test(test_mail),
-					   cmocka_unit_test(test_webhook),
-					   cmocka_unit_test(test_answers_repeat_no_secret)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(test_notification_targets_are_validated),
+					   cmocka_unit_test(test_notification_mail_is_formatted_and_encoded),
+					   cmocka_unit_test(test_webhook_payload_is_signed_json),
+					   cmocka_unit_test(test_secrets_are_redacted_from_server_responses)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

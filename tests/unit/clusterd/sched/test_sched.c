@@ -48,7 +48,7 @@ static bool keeps_from(void *data, size_t domain, int host, bool runs, char *why
 	return true;
 }
 
-static void the_filter_that_forbids_a_host_has_the_word(void **state)
+static void test_scheduler_reports_filter_that_excludes_host(void **state)
 {
 	static const char *const db[] = {"tier=db"};
 	struct constraint constraint = {1, {{1 << 2}}, "pool 'fast' is not there"};
@@ -104,7 +104,7 @@ static void the_filter_that_forbids_a_host_has_the_word(void **state)
 	}
 }
 
-static void the_best_host_is_the_idlest_or_the_fullest(void **state)
+static void test_scheduler_picks_idlest_or_fullest_host_by_policy(void **state)
 {
 	struct sched_domain domains[] = {test_domain("a", 0, 8, 1), test_domain("b", 1, 1, 6),
 					 test_domain("c", 2, 2, 1), test_domain("new", -1, 1, 0)};
@@ -121,7 +121,7 @@ static void the_best_host_is_the_idlest_or_the_fullest(void **state)
 	sched_free(s);
 }
 
-static void a_wish_decides_between_hosts_and_forbids_none(void **state)
+static void test_soft_rule_ranks_hosts_but_excludes_none(void **state)
 {
 	struct sched_rule request = {.name = "w", .kind = SCHED_APART, .soft = true, WHO("a", "new")};
 	struct sched_domain domains[] = {test_domain("a", 0, 1, 0), test_domain("b", 1, 9, 4),
@@ -142,7 +142,7 @@ static void a_wish_decides_between_hosts_and_forbids_none(void **state)
 	sched_free(s);
 }
 
-static void who_is_being_moved_counts_on_both_hosts(void **state)
+static void test_migrating_domain_counts_on_both_hosts(void **state)
 {
 	const struct sched_rule apart = {.name = "r", .kind = SCHED_APART, WHO("a", "new")};
 	struct sched_domain domains[] = {test_domain("a", 0, 9, 0), test_domain("new", -1, 8, 0)};
@@ -168,7 +168,7 @@ static void who_is_being_moved_counts_on_both_hosts(void **state)
 
 /* ---- the reserve */
 
-static void the_reserve_is_a_packing_not_a_sum(void **state)
+static void test_ha_reserve_uses_bin_packing_not_total_memory(void **state)
 {
 	const struct sched_rule apart = {.name = "r", .kind = SCHED_APART, WHO("a", "b", "c")};
 	const struct {
@@ -211,7 +211,7 @@ static void the_reserve_is_a_packing_not_a_sum(void **state)
 	}
 }
 
-static void a_packing_that_first_fit_misses_is_found(void **state)
+static void test_ha_reserve_finds_packing_that_first_fit_misses(void **state)
 {
 	/* hostA is lost: 6, 5, 5 GiB into holes of 10 and 6. The largest first takes the hole of 10. */
 	struct sched_domain domains[] = {test_domain("a", 0, 6, 0), test_domain("b", 0, 5, 0),
@@ -229,7 +229,7 @@ static void a_packing_that_first_fit_misses_is_found(void **state)
 	sched_free(s);
 }
 
-static void a_domain_that_one_host_alone_can_run_needs_no_reserve(void **state)
+static void test_host_bound_domain_needs_no_ha_reserve(void **state)
 {
 	/* Its disc is on hostA, or a rule keeps it there: room elsewhere is of no use to it. */
 	struct constraint constraint = {.hosts = {{6}}, .why = "its disc is on hostA"};
@@ -255,7 +255,7 @@ static void a_domain_that_one_host_alone_can_run_needs_no_reserve(void **state)
 	}
 }
 
-static void a_start_that_would_take_from_the_reserve_is_named(void **state)
+static void test_start_that_would_use_ha_reserve_is_reported(void **state)
 {
 	/* Only hostB can take a if hostA is lost. */
 	struct sched_domain domains[] = {test_domain("a", 0, 10, 0), test_domain("b", 1, 4, 0),
@@ -296,7 +296,7 @@ static void a_start_that_would_take_from_the_reserve_is_named(void **state)
 
 /* ---- rules */
 
-static void a_broken_rule_says_what_must_move(void **state)
+static void test_violated_rule_lists_domains_to_migrate(void **state)
 {
 	struct sched_domain domains[] = {test_domain("a", 0, 1, 0), test_domain("b", 1, 1, 0),
 					 test_domain("c", 1, 1, 0)};
@@ -342,7 +342,7 @@ static void a_broken_rule_says_what_must_move(void **state)
 	}
 }
 
-static void rules_that_cannot_hold_together_name_each_other(void **state)
+static void test_conflicting_rules_name_each_other(void **state)
 {
 	struct sched_domain domains[] = {test_domain("a", 0, 1, 0), test_domain("b", 1, 1, 0),
 					 test_domain("c", 1, 1, 0), test_domain("d", 1, 1, 0)};
@@ -402,16 +402,16 @@ static void rules_that_cannot_hold_together_name_each_other(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_filter_that_forbids_a_host_has_the_word),
-		cmocka_unit_test(the_best_host_is_the_idlest_or_the_fullest),
-		cmocka_unit_test(a_wish_decides_between_hosts_and_forbids_none),
-		cmocka_unit_test(who_is_being_moved_counts_on_both_hosts),
-		cmocka_unit_test(the_reserve_is_a_packing_not_a_sum),
-		cmocka_unit_test(a_packing_that_first_fit_misses_is_found),
-		cmocka_unit_test(a_domain_that_one_host_alone_can_run_needs_no_reserve),
-		cmocka_unit_test(a_start_that_would_take_from_the_reserve_is_named),
-		cmocka_unit_test(a_broken_rule_says_what_must_move),
-		cmocka_unit_test(rules_that_cannot_hold_together_name_each_other),
+		cmocka_unit_test(test_scheduler_reports_filter_that_excludes_host),
+		cmocka_unit_test(test_scheduler_picks_idlest_or_fullest_host_by_policy),
+		cmocka_unit_test(test_soft_rule_ranks_hosts_but_excludes_none),
+		cmocka_unit_test(test_migrating_domain_counts_on_both_hosts),
+		cmocka_unit_test(test_ha_reserve_uses_bin_packing_not_total_memory),
+		cmocka_unit_test(test_ha_reserve_finds_packing_that_first_fit_misses),
+		cmocka_unit_test(test_host_bound_domain_needs_no_ha_reserve),
+		cmocka_unit_test(test_start_that_would_use_ha_reserve_is_reported),
+		cmocka_unit_test(test_violated_rule_lists_domains_to_migrate),
+		cmocka_unit_test(test_conflicting_rules_name_each_other),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

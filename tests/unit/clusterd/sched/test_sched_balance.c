@@ -45,7 +45,7 @@ static size_t moves(struct test_cluster *t)
 	return n;
 }
 
-static void a_pair_that_must_be_apart_costs_one_move(void **state)
+static void test_anti_affinity_violation_is_fixed_with_one_migration(void **state)
 {
 	static const char *const who[] = {"a", "b"};
 	const struct sched_domain domains[] = {test_domain("a", 0, 4, 1), test_domain("b", 0, 4, 1),
@@ -68,7 +68,7 @@ static void a_pair_that_must_be_apart_costs_one_move(void **state)
 	}
 }
 
-static void only_lasting_load_that_pays_is_evened_out(void **state)
+static void test_balancer_acts_only_on_sustained_significant_imbalance(void **state)
 {
 	static const struct {
 		const char *what;
@@ -113,7 +113,7 @@ static void only_lasting_load_that_pays_is_evened_out(void **state)
 }
 
 /* Two domains beside others; which of them is busy changes each minute. The averages are as the agents make them. */
-static void a_load_that_jumps_causes_no_ping_pong(void **state)
+static void test_fluctuating_load_causes_no_migration_ping_pong(void **state)
 {
 	const struct sched_domain domains[] = {test_domain("a", 0, 4, 0), test_domain("b", 1, 4, 0),
 					       test_domain("c", 0, 4, 2), test_domain("d", 1, 4, 2),
@@ -139,7 +139,7 @@ static void a_load_that_jumps_causes_no_ping_pong(void **state)
 	test_cluster_free(&t);
 }
 
-static void packing_empties_hosts_as_far_as_the_reserve_allows(void **state)
+static void test_packing_empties_hosts_as_far_as_the_reserve_allows(void **state)
 {
 	const struct sched_domain domains[] = {test_domain("a", 0, 8, 1), test_domain("b", 1, 8, 1),
 					       test_domain("c", 2, 8, 1), test_domain("d", 3, 6, 1)};
@@ -176,7 +176,7 @@ static size_t follow_plan(struct test_cluster *t)
 	return n;
 }
 
-static void a_large_cluster_reaches_its_goal_in_several_short_plans(void **state)
+static void test_large_cluster_is_balanced_in_several_short_plans(void **state)
 {
 	enum { HOSTS = 2 * SCHED_COMPLETE_HOSTS, DOMAINS = 2 * HOSTS };
 
@@ -206,11 +206,11 @@ static void a_large_cluster_reaches_its_goal_in_several_short_plans(void **state
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_pair_that_must_be_apart_costs_one_move),
-		cmocka_unit_test(only_lasting_load_that_pays_is_evened_out),
-		cmocka_unit_test(a_load_that_jumps_causes_no_ping_pong),
-		cmocka_unit_test(packing_empties_hosts_as_far_as_the_reserve_allows),
-		cmocka_unit_test(a_large_cluster_reaches_its_goal_in_several_short_plans),
+		cmocka_unit_test(test_anti_affinity_violation_is_fixed_with_one_migration),
+		cmocka_unit_test(test_balancer_acts_only_on_sustained_significant_imbalance),
+		cmocka_unit_test(test_fluctuating_load_causes_no_migration_ping_pong),
+		cmocka_unit_test(test_packing_empties_hosts_as_far_as_the_reserve_allows),
+		cmocka_unit_test(test_large_cluster_is_balanced_in_several_short_plans),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -235,7 +235,7 @@ static size_t balance(struct test_cluster *t, const struct sched_balance *how, u
 	return steps;
 }
 
-static void balancing_breaks_nothing_and_ends(void **state)
+static void test_balancing_terminates_and_violates_no_constraint(void **state)
 {
 	size_t moves[4] = {0};
 
@@ -319,7 +319,7 @@ static void make_crowd(struct test_cluster *t, uint64_t *seed)
 	add_rules(t, seed);
 }
 
-static void skipping_harmless_losses_changes_no_answer(void **state)
+static void test_pruned_ha_reserve_search_matches_full_search(void **state)
 {
 	size_t skipping = 0, short_of_room = 0;
 
@@ -352,7 +352,7 @@ static void skipping_harmless_losses_changes_no_answer(void **state)
 }
 
 /* Each of them alone would find room on any other host. */
-static void domains_that_are_lost_together_must_still_be_apart(void **state)
+static void test_ha_reserve_keeps_anti_affinity_among_failed_domains(void **state)
 {
 	enum { HOSTS = 12 };
 
@@ -384,9 +384,9 @@ static void domains_that_are_lost_together_must_still_be_apart(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(balancing_breaks_nothing_and_ends),
-		cmocka_unit_test(skipping_harmless_losses_changes_no_answer),
-		cmocka_unit_test(domains_that_are_lost_together_must_still_be_apart),
+		cmocka_unit_test(test_balancing_terminates_and_violates_no_constraint),
+		cmocka_unit_test(test_pruned_ha_reserve_search_matches_full_search),
+		cmocka_unit_test(test_ha_reserve_keeps_anti_affinity_among_failed_domains),
 	};
 
 	int failed = cmocka_run_group_tests(tests, NULL, NULL);

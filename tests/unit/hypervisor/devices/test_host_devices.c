@@ -190,7 +190,7 @@ static int give_back_all(void)
 	return host_devices_give_back(&tree, NULL, 0, &(struct err){0});
 }
 
-static void test_the_list_has_no_bridges_and_hubs(void **state)
+static void test_device_list_omits_pci_bridges_and_usb_hubs(void **state)
 {
 	Gantry__HostFacts *all = host_devices_scan(&tree);
 	const Gantry__HostDevice *gpu = device_at(all, DEVICE(PCI), GPU), *usb = device_at(all, DEVICE(USB), "1-2");
@@ -206,7 +206,7 @@ static void test_the_list_has_no_bridges_and_hubs(void **state)
 	gantry__host_facts__free_unpacked(all, NULL);
 }
 
-static void test_the_host_keeps_what_it_needs(void **state)
+static void test_devices_used_by_host_are_not_assignable(void **state)
 {
 	add_pci("0000:04:00.0", "0x8086", "0x020000", 4, "own");
 	add_class("net", "eno1", "pci/0000:04:00.0", "flags", "0x1002");
@@ -241,7 +241,7 @@ static void test_the_host_keeps_what_it_needs(void **state)
 			"the host has no IOMMU: switch it on in the firmware, and boot with intel_iommu=on");
 }
 
-static void test_a_whole_group_is_taken_and_given_back(void **state)
+static void test_whole_iommu_group_is_bound_to_vfio_and_released(void **state)
 {
 	const struct device_owner owner = {ONE, getuid(), HELD(PCI, GPU, "10de:2204")};
 
@@ -260,7 +260,7 @@ static void test_a_whole_group_is_taken_and_given_back(void **state)
 	assert_done("");
 }
 
-static void test_what_was_half_taken_or_half_given_back_is_finished(void **state)
+static void test_interrupted_vfio_bind_or_release_is_completed(void **state)
 {
 	refuses = "drivers_probe";
 	assert_int_equal(take(ONE, HELD(PCI, GPU, "10de:2204")), -EIO);
@@ -271,7 +271,7 @@ static void test_what_was_half_taken_or_half_given_back_is_finished(void **state
 	assert_done("reset=1 driver_override= drivers_probe=" GPU " ");
 }
 
-static void test_a_device_of_the_administrator_stays_with_vfio(void **state)
+static void test_device_prebound_to_vfio_stays_bound(void **state)
 {
 	bind_driver("0000:00:14.0", "vfio-pci");
 	put(at(BUS "0000:00:14.0/driver_override"), "vfio-pci");
@@ -280,7 +280,7 @@ static void test_a_device_of_the_administrator_stays_with_vfio(void **state)
 	assert_done("reset=1 driver_override=vfio-pci ");
 }
 
-static void test_the_host_does_not_trust_the_choice(void **state)
+static void test_host_revalidates_assigned_devices(void **state)
 {
 	assert_int_equal(take(ONE, HELD(PCI, GPU, "1002:0001")), -ENODEV);
 	assert_int_equal(take(ONE, HELD(PCI, "0000:00:01.0", "8086:2204")), -ENODEV);
@@ -290,7 +290,7 @@ static void test_the_host_does_not_trust_the_choice(void **state)
 	assert_done("");
 }
 
-static void test_a_usb_device_keeps_its_controller_on_the_host(void **state)
+static void test_assigned_usb_device_blocks_passthrough_of_its_controller(void **state)
 {
 	assert_int_equal(take(ONE, HELD(USB, "1-2", "0529:0001")), 0);
 	assert_obstacle(DEVICE(PCI), "0000:00:14.0", "a domain has its USB device 1-2");
@@ -304,7 +304,7 @@ static void test_a_usb_device_keeps_its_controller_on_the_host(void **state)
 	assert_done("");
 }
 
-static void test_a_mediated_device_is_created_and_removed(void **state)
+static void test_mediated_device_is_created_and_removed(void **state)
 {
 	Gantry__HeldDevice *held = HELD(MDEV, "0000:06:00.0", "10de:2204");
 	char name[DEVICE_TEXT_BYTES];
@@ -326,7 +326,7 @@ static void test_a_mediated_device_is_created_and_removed(void **state)
 	assert_done(wanted);
 }
 
-static void test_a_virtual_function_gets_address_and_vlan(void **state)
+static void test_virtual_function_gets_address_and_vlan(void **state)
 {
 	Gantry__HeldDevice *held = HELD(PCI, "0000:08:10.1", "8086:2204");
 
@@ -354,15 +354,15 @@ static void test_a_virtual_function_gets_address_and_vlan(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(test_the_list_has_no_bridges_and_hubs, setup),
-		cmocka_unit_test_setup(test_the_host_keeps_what_it_needs, setup),
-		cmocka_unit_test_setup(test_a_whole_group_is_taken_and_given_back, setup),
-		cmocka_unit_test_setup(test_what_was_half_taken_or_half_given_back_is_finished, setup),
-		cmocka_unit_test_setup(test_a_device_of_the_administrator_stays_with_vfio, setup),
-		cmocka_unit_test_setup(test_the_host_does_not_trust_the_choice, setup),
-		cmocka_unit_test_setup(test_a_usb_device_keeps_its_controller_on_the_host, setup),
-		cmocka_unit_test_setup(test_a_mediated_device_is_created_and_removed, setup),
-		cmocka_unit_test_setup(test_a_virtual_function_gets_address_and_vlan, setup),
+		cmocka_unit_test_setup(test_device_list_omits_pci_bridges_and_usb_hubs, setup),
+		cmocka_unit_test_setup(test_devices_used_by_host_are_not_assignable, setup),
+		cmocka_unit_test_setup(test_whole_iommu_group_is_bound_to_vfio_and_released, setup),
+		cmocka_unit_test_setup(test_interrupted_vfio_bind_or_release_is_completed, setup),
+		cmocka_unit_test_setup(test_device_prebound_to_vfio_stays_bound, setup),
+		cmocka_unit_test_setup(test_host_revalidates_assigned_devices, setup),
+		cmocka_unit_test_setup(test_assigned_usb_device_blocks_passthrough_of_its_controller, setup),
+		cmocka_unit_test_setup(test_mediated_device_is_created_and_removed, setup),
+		cmocka_unit_test_setup(test_virtual_function_gets_address_and_vlan, setup),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -45,7 +45,7 @@ static void assert_keys_of_2023(const uint8_t *vars)
 	assert_null(in_variable(vars, "db", "KEK 2K"));
 }
 
-static void test_empty_variables_get_the_keys_of_both_years_once(void **state)
+static void test_empty_uefi_store_enrolls_old_and_new_keys_once(void **state)
 {
 	_cleanup_free_ uint8_t *vars = vars_of(FIRMWARE_VARS_TEMPLATE), *template = vars_of(UEFI_KEYS_TEMPLATE);
 
@@ -63,7 +63,7 @@ static void test_empty_variables_get_the_keys_of_both_years_once(void **state)
 	assert_memory_equal(vars, before, FIRMWARE_VARS_BYTES);
 }
 
-static void test_an_owner_keeps_its_keys(void **state)
+static void test_custom_secure_boot_keys_are_preserved(void **state)
 {
 	_cleanup_free_ uint8_t *vars = vars_of(UEFI_KEYS_TEMPLATE), *template = vars_of(UEFI_KEYS_TEMPLATE);
 
@@ -75,7 +75,7 @@ static void test_an_owner_keeps_its_keys(void **state)
 	assert_non_null(in_variable(vars, "db", "Owner2"));
 }
 
-static void test_what_a_guest_can_do_to_its_variables(void **state)
+static void test_key_enrollment_handles_guest_corrupted_variables(void **state)
 {
 	_cleanup_free_ uint8_t *template = vars_of(UEFI_KEYS_TEMPLATE), *vars = vars_of(FIRMWARE_VARS_TEMPLATE);
 	unsigned seed = 1;
@@ -114,7 +114,7 @@ static void assert_state(const uint8_t *store, const char *key, int rc, const ch
 	buf_free(&state);
 }
 
-static void test_a_write_that_is_cut_short_leaves_the_state_before(void **state)
+static void test_torn_tpm_write_keeps_previous_state(void **state)
 {
 	_cleanup_free_ uint8_t *store = mem_alloc(FIRMWARE_STORE_BYTES);
 
@@ -136,7 +136,7 @@ static void test_a_write_that_is_cut_short_leaves_the_state_before(void **state)
 	assert_state(store, "key", -EBADMSG, "");
 }
 
-static void test_a_state_has_to_fit(void **state)
+static void test_oversized_tpm_state_is_rejected(void **state)
 {
 	_cleanup_free_ uint8_t *store = mem_alloc(FIRMWARE_STORE_BYTES), *big = mem_alloc(FIRMWARE_TPM_SLOT_BYTES);
 	size_t at, len;
@@ -148,7 +148,7 @@ static void test_a_state_has_to_fit(void **state)
 	assert_int_equal(at + len, FIRMWARE_STORE_BYTES);
 }
 
-static void test_the_variables_of_the_older_build_are_taken_over(void **state)
+static void test_variables_of_older_ovmf_build_are_converted(void **state)
 {
 	_cleanup_free_ uint8_t *vars = vars_of(FIRMWARE_VARS_TEMPLATE), *enrolled = vars_of(UEFI_KEYS_TEMPLATE);
 	struct buf old = {0};
@@ -164,7 +164,7 @@ static void test_the_variables_of_the_older_build_are_taken_over(void **state)
 }
 
 /* test_takeover.py has the states of a real swtpm. */
-static void test_states_that_swtpm_could_not_use_here(void **state)
+static void test_unsupported_swtpm_state_is_rejected(void **state)
 {
 	static const struct {
 		size_t at;
@@ -186,13 +186,13 @@ static void test_states_that_swtpm_could_not_use_here(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_empty_variables_get_the_keys_of_both_years_once),
-		cmocka_unit_test(test_an_owner_keeps_its_keys),
-		cmocka_unit_test(test_what_a_guest_can_do_to_its_variables),
-		cmocka_unit_test(test_a_write_that_is_cut_short_leaves_the_state_before),
-		cmocka_unit_test(test_a_state_has_to_fit),
-		cmocka_unit_test(test_the_variables_of_the_older_build_are_taken_over),
-		cmocka_unit_test(test_states_that_swtpm_could_not_use_here),
+		cmocka_unit_test(test_empty_uefi_store_enrolls_old_and_new_keys_once),
+		cmocka_unit_test(test_custom_secure_boot_keys_are_preserved),
+		cmocka_unit_test(test_key_enrollment_handles_guest_corrupted_variables),
+		cmocka_unit_test(test_torn_tpm_write_keeps_previous_state),
+		cmocka_unit_test(test_oversized_tpm_state_is_rejected),
+		cmocka_unit_test(test_variables_of_older_ovmf_build_are_converted),
+		cmocka_unit_test(test_unsupported_swtpm_state_is_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

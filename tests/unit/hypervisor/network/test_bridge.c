@@ -50,7 +50,7 @@ static bool there(const char *name)
 	return found;
 }
 
-static void test_bridge_is_made_once_and_kept(void **state)
+static void test_bridge_creation_is_idempotent(void **state)
 {
 	struct err err = {0};
 
@@ -60,7 +60,7 @@ static void test_bridge_is_made_once_and_kept(void **state)
 	assert_true(bridge_exists("gbr0"));
 }
 
-static void test_uplink_that_is_not_there_is_named(void **state)
+static void test_error_names_missing_uplink(void **state)
 {
 	struct err err = {0};
 
@@ -68,7 +68,7 @@ static void test_uplink_that_is_not_there_is_named(void **state)
 	assert_non_null(strstr(err.text, "nic9"));
 }
 
-static void test_name_that_is_too_long_is_refused(void **state)
+static void test_overlong_bridge_name_is_rejected(void **state)
 {
 	struct err err = {0};
 
@@ -85,7 +85,7 @@ static void test_interface_that_is_no_bridge_is_refused(void **state)
 	assert_non_null(strstr(err.text, "is not a bridge"));
 }
 
-static void test_tap_lives_and_dies(void **state)
+static void test_tap_is_created_and_deleted(void **state)
 {
 	struct err err = {0};
 
@@ -97,7 +97,7 @@ static void test_tap_lives_and_dies(void **state)
 	assert_int_equal(tap_delete("vif1.0", &err), 0);
 }
 
-static void test_tap_without_its_bridge_leaves_nothing(void **state)
+static void test_tap_creation_cleans_up_if_bridge_is_missing(void **state)
 {
 	struct err err = {0};
 
@@ -106,7 +106,7 @@ static void test_tap_without_its_bridge_leaves_nothing(void **state)
 	assert_false(there("vif2.0"));
 }
 
-static void test_tap_with_queues(void **state)
+static void test_multiqueue_tap_is_created(void **state)
 {
 	struct err err = {0};
 	int one, other;
@@ -170,7 +170,7 @@ static void make_card(const char *ifname)
 	close(fd);
 }
 
-static void test_uplink_is_part_of_one_bridge(void **state)
+static void test_uplink_belongs_to_only_one_bridge(void **state)
 {
 	struct err err = {0};
 
@@ -182,7 +182,7 @@ static void test_uplink_is_part_of_one_bridge(void **state)
 }
 
 /* Guests in a bridge of taps alone reach only each other. */
-static void test_what_is_behind_a_bridge(void **state)
+static void test_bridge_without_uplink_is_detected(void **state)
 {
 	struct nl_sock *sock = nl_socket_alloc();
 	struct nl_addr *local = NULL;
@@ -245,7 +245,7 @@ static void test_only_taps_are_listed_and_deleted(void **state)
 	assert_true(bridge_exists("vifbr"));
 }
 
-static void test_names_are_stable_and_short(void **state)
+static void test_tap_names_are_stable_and_short(void **state)
 {
 	char *a = tap_name("0f1e2d3c-0000-4000-8000-000000000001", 0),
 	     *b = tap_name("0f1e2d3c-0000-4000-8000-000000000001", 0);
@@ -279,7 +279,7 @@ static bool heard(const char *from, const char *to, uint32_t vlan, const uint8_t
 	return yes;
 }
 
-static void test_joined_bridges_hear_each_other(void **state)
+static void test_probe_crosses_connected_bridges(void **state)
 {
 	static const uint8_t mark[SEGMENT_MARK_BYTES] = "0123456789abcde",
 			     other[SEGMENT_MARK_BYTES] = "0123456789abcdf";
@@ -298,7 +298,7 @@ static void test_joined_bridges_hear_each_other(void **state)
 }
 
 /* Behind the joined bridges of the test before. */
-static void test_what_comes_says_how_long_it_was_and_who_has_an_address(void **state)
+static void test_probe_reports_frame_size_and_address_owner(void **state)
 {
 	static const uint8_t mark[SEGMENT_MARK_BYTES] = "0123456789abcde";
 	uint8_t got[SEGMENT_MARK_BYTES], seg1[6];
@@ -338,7 +338,7 @@ static void test_what_comes_says_how_long_it_was_and_who_has_an_address(void **s
 }
 
 /* What stands for the administrator's VLAN is a bridge: not every kernel has VLANs. */
-static void test_what_others_have_made_stays(void **state)
+static void test_interfaces_created_by_administrator_are_kept(void **state)
 {
 	Gantry__Network network = GANTRY__NETWORK__INIT;
 	struct err err = {0};
@@ -361,22 +361,22 @@ static void test_what_others_have_made_stays(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_bridge_is_made_once_and_kept),
-		cmocka_unit_test(test_uplink_that_is_not_there_is_named),
-		cmocka_unit_test(test_name_that_is_too_long_is_refused),
+		cmocka_unit_test(test_bridge_creation_is_idempotent),
+		cmocka_unit_test(test_error_names_missing_uplink),
+		cmocka_unit_test(test_overlong_bridge_name_is_rejected),
 		cmocka_unit_test(test_interface_that_is_no_bridge_is_refused),
-		cmocka_unit_test(test_tap_lives_and_dies),
-		cmocka_unit_test(test_tap_without_its_bridge_leaves_nothing),
+		cmocka_unit_test(test_tap_is_created_and_deleted),
+		cmocka_unit_test(test_tap_creation_cleans_up_if_bridge_is_missing),
 		cmocka_unit_test(test_tap_in_use_is_refused),
-		cmocka_unit_test(test_tap_with_queues),
-		cmocka_unit_test(test_uplink_is_part_of_one_bridge),
-		cmocka_unit_test(test_what_is_behind_a_bridge),
+		cmocka_unit_test(test_multiqueue_tap_is_created),
+		cmocka_unit_test(test_uplink_belongs_to_only_one_bridge),
+		cmocka_unit_test(test_bridge_without_uplink_is_detected),
 		cmocka_unit_test(test_taps_do_not_change_the_address_of_the_bridge),
 		cmocka_unit_test(test_only_taps_are_listed_and_deleted),
-		cmocka_unit_test(test_names_are_stable_and_short),
-		cmocka_unit_test(test_joined_bridges_hear_each_other),
-		cmocka_unit_test(test_what_comes_says_how_long_it_was_and_who_has_an_address),
-		cmocka_unit_test(test_what_others_have_made_stays),
+		cmocka_unit_test(test_tap_names_are_stable_and_short),
+		cmocka_unit_test(test_probe_crosses_connected_bridges),
+		cmocka_unit_test(test_probe_reports_frame_size_and_address_owner),
+		cmocka_unit_test(test_interfaces_created_by_administrator_are_kept),
 	};
 
 	return cmocka_run_group_tests(tests, enter_namespace, NULL);

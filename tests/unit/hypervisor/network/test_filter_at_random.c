@@ -172,7 +172,7 @@ static struct packet draw_packet(int sender)
 	return p;
 }
 
-static void the_kernel_decides_like_the_model(void **state)
+static void test_bpf_firewall_matches_reference_model(void **state)
 {
 	const char *seed = getenv("GANTRY_TEST_SEED");
 	unsigned arrived = 0;
@@ -204,7 +204,8 @@ static void the_kernel_decides_like_the_model(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(the_kernel_decides_like_the_model, remove_filter)};
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(test_bpf_firewall_matches_reference_model, remove_filter)};
 
 	return cmocka_run_group_tests(tests, build_hub, NULL);
 }

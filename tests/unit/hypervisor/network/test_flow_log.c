@@ -41,7 +41,7 @@ static int begin(void **state)
 	return 0;
 }
 
-static void flows_and_domains_are_kept_for_an_hour(void **state)
+static void test_flow_log_keeps_entries_for_an_hour(void **state)
 {
 	add("a", 80, 1, FILTER_ALLOWED, 1000);
 	add("a", 22, 1, FILTER_REFUSED, 1000);
@@ -56,7 +56,7 @@ static void flows_and_domains_are_kept_for_an_hour(void **state)
 	assert_int_equal(facts->n_domains, 0);
 }
 
-static void a_busy_port_does_not_hide_a_quiet_one(void **state)
+static void test_busy_port_does_not_evict_flows_of_quiet_one(void **state)
 {
 	unsigned quiet = 0;
 
@@ -75,7 +75,7 @@ static void a_busy_port_does_not_hide_a_quiet_one(void **state)
 	assert_int_equal(quiet, 1);
 }
 
-static void answers_are_selected_and_come_in_pages(void **state)
+static void test_flow_log_is_filtered_and_paginated(void **state)
 {
 	size_t domains = 0, pages = 0;
 	char uuid[8], *wanted = "07";
@@ -103,9 +103,9 @@ static void answers_are_selected_and_come_in_pages(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(flows_and_domains_are_kept_for_an_hour, begin),
-		cmocka_unit_test_setup(a_busy_port_does_not_hide_a_quiet_one, begin),
-		cmocka_unit_test_setup(answers_are_selected_and_come_in_pages, begin),
+		cmocka_unit_test_setup(test_flow_log_keeps_entries_for_an_hour, begin),
+		cmocka_unit_test_setup(test_busy_port_does_not_evict_flows_of_quiet_one, begin),
+		cmocka_unit_test_setup(test_flow_log_is_filtered_and_paginated, begin),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -27,7 +27,7 @@ static bool db_can_send(uint16_t port)
 	return ARRIVES(DB, APP, false, TCP, 5432, port, ACK);
 }
 
-static void only_allowed_connections_and_their_replies_pass(void **state)
+static void test_only_allowed_connections_and_their_replies_pass(void **state)
 {
 	protect_db();
 	for (int v6 = 0; v6 < 2; v6++) {
@@ -42,7 +42,7 @@ static void only_allowed_connections_and_their_replies_pass(void **state)
 	}
 }
 
-static void a_connection_ends_with_its_rule(void **state)
+static void test_removing_rule_drops_its_connections(void **state)
 {
 	protect_db();
 	connect_db(false, 40000);
@@ -58,7 +58,7 @@ static void a_connection_ends_with_its_rule(void **state)
 	assert_false(db_can_send(40001)); /* one that is older than the firewall */
 }
 
-static void a_domain_that_the_goals_do_not_list_is_cut_off(void **state)
+static void test_firewall_blocks_unknown_domain(void **state)
 {
 	PB_REMOVE(goals, domains, THIEF);
 	apply();
@@ -91,7 +91,7 @@ static bool advertises(int sender, int to, const char *ip, unsigned options)
 	return heard;
 }
 
-static void what_a_network_needs_passes_and_nothing_else(void **state)
+static void test_firewall_passes_only_essential_control_traffic(void **state)
 {
 	struct buf frame = {0};
 
@@ -110,7 +110,7 @@ static void what_a_network_needs_passes_and_nothing_else(void **state)
 	assert_int_equal(send_frame(OUTSIDE, &frame), 1 << APP | 1 << THIEF);
 }
 
-static void no_guest_can_pose_as_a_member(void **state)
+static void test_guest_cannot_spoof_firewall_group_member(void **state)
 {
 	protect_db();
 	for (int v6 = 0; v6 < 2; v6++) {
@@ -132,7 +132,7 @@ static void no_guest_can_pose_as_a_member(void **state)
 	assert_true(advertises(APP, OUTSIDE, "fd00::1", 2));
 }
 
-static void a_connection_cannot_be_taken_over_by_its_ip_address(void **state)
+static void test_connection_cannot_be_hijacked_by_ip_address(void **state)
 {
 	add_set(1 << APP, "in tcp/80 from @g2, out none"); /* the cluster does not know the IP address of DB */
 	apply();
@@ -141,7 +141,7 @@ static void a_connection_cannot_be_taken_over_by_its_ip_address(void **state)
 	assert_true(ARRIVES(DB, APP, false, TCP, 40000, 80, ACK));
 }
 
-static void fragments_follow_the_first_one(void **state)
+static void test_ip_fragments_share_verdict_of_first_fragment(void **state)
 {
 	protect_db();
 	for (int v6 = 0; v6 < 2; v6++) {
@@ -153,7 +153,7 @@ static void fragments_follow_the_first_one(void **state)
 	}
 }
 
-static void icmp_errors_pass_for_a_connection(void **state)
+static void test_icmp_errors_pass_for_a_connection(void **state)
 {
 	protect_db();
 	for (int v6 = 0; v6 < 2; v6++) {
@@ -171,7 +171,7 @@ static void icmp_errors_pass_for_a_connection(void **state)
 	}
 }
 
-static void rules_and_connections_outlive_the_agent(void **state)
+static void test_firewall_state_survives_agent_restart(void **state)
 {
 	protect_db();
 	connect_db(false, 40000);
@@ -187,7 +187,7 @@ static void rules_and_connections_outlive_the_agent(void **state)
 	assert_false(db_can_send(40000));
 }
 
-static void connections_move_to_another_host(void **state)
+static void test_connection_tracking_state_moves_to_another_host(void **state)
 {
 	char *names[] = {"gone", (char *)ports[DB].ifname};
 	Gantry__MigrationConnections *list;
@@ -213,7 +213,7 @@ static void connections_move_to_another_host(void **state)
 	gantry__migration_connections__free_unpacked(list, NULL);
 }
 
-static void a_program_that_was_removed_comes_back(void **state)
+static void test_removed_bpf_program_is_reattached(void **state)
 {
 	bool mended;
 
@@ -231,7 +231,7 @@ static void a_program_that_was_removed_comes_back(void **state)
 	assert_int_equal(port_filter_keep(filter, &mended, NULL), 0);
 }
 
-static void invalid_goals_leave_the_old_rules(void **state)
+static void test_invalid_firewall_update_keeps_old_rules(void **state)
 {
 	protect_db();
 	goals->domains[DB]->sets[0] = 1;
@@ -244,7 +244,7 @@ static void invalid_goals_leave_the_old_rules(void **state)
 }
 
 /* Each version has the sets and groups at other positions: a mixture of two would let the thief in. */
-static void a_change_is_atomic(void **state)
+static void test_firewall_update_is_atomic(void **state)
 {
 	pid_t changer;
 	int status;
@@ -276,7 +276,7 @@ static const Gantry__FirewallFlow *flow_of(const Gantry__FirewallSeen *seen, con
 	return NULL;
 }
 
-static void flows_and_refusals_are_counted(void **state)
+static void test_firewall_counts_flows_and_drops(void **state)
 {
 	Gantry__FirewallAsk ask = GANTRY__FIREWALL_ASK__INIT;
 	const Gantry__FirewallFlow *flow;
@@ -317,20 +317,20 @@ static void flows_and_refusals_are_counted(void **state)
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(only_allowed_connections_and_their_replies_pass),
-		TEST(a_connection_ends_with_its_rule),
-		TEST(a_domain_that_the_goals_do_not_list_is_cut_off),
-		TEST(what_a_network_needs_passes_and_nothing_else),
-		TEST(no_guest_can_pose_as_a_member),
-		TEST(a_connection_cannot_be_taken_over_by_its_ip_address),
-		TEST(fragments_follow_the_first_one),
-		TEST(icmp_errors_pass_for_a_connection),
-		TEST(rules_and_connections_outlive_the_agent),
-		TEST(connections_move_to_another_host),
-		TEST(a_program_that_was_removed_comes_back),
-		TEST(invalid_goals_leave_the_old_rules),
-		TEST(a_change_is_atomic),
-		TEST(flows_and_refusals_are_counted),
+		TEST(test_only_allowed_connections_and_their_replies_pass),
+		TEST(test_removing_rule_drops_its_connections),
+		TEST(test_firewall_blocks_unknown_domain),
+		TEST(test_firewall_passes_only_essential_control_traffic),
+		TEST(test_guest_cannot_spoof_firewall_group_member),
+		TEST(test_connection_cannot_be_hijacked_by_ip_address),
+		TEST(test_ip_fragments_share_verdict_of_first_fragment),
+		TEST(test_icmp_errors_pass_for_a_connection),
+		TEST(test_firewall_state_survives_agent_restart),
+		TEST(test_connection_tracking_state_moves_to_another_host),
+		TEST(test_removed_bpf_program_is_reattached),
+		TEST(test_invalid_firewall_update_keeps_old_rules),
+		TEST(test_firewall_update_is_atomic),
+		TEST(test_firewall_counts_flows_and_drops),
 	};
 
 	if (argc > 1)

@@ -177,7 +177,7 @@ static int take_the_other_family(void **state)
 }
 
 /* The old rules do not see it. */
-static void test_a_tap_that_is_made_anew_needs_other_rules(void **state)
+static void test_recreated_tap_needs_new_anti_spoofing_rules(void **state)
 {
 	_cleanup_free_ char *before = port_guard_text(&port, 1, GUARD_NETDEV), *after = NULL;
 	struct err err = {0};
@@ -189,7 +189,7 @@ static void test_a_tap_that_is_made_anew_needs_other_rules(void **state)
 	assert_string_not_equal(before, after);
 }
 
-static void test_a_port_without_an_address_takes_anything(void **state)
+static void test_port_without_assigned_ip_allows_any_source(void **state)
 {
 	const struct port_guard free_port = {.ifname = port.ifname, .mac = port.mac, .ip = ""};
 
@@ -198,7 +198,7 @@ static void test_a_port_without_an_address_takes_anything(void **state)
 	assert_true(udp_passes("10.0.0.6", 9, 9));
 }
 
-static void test_a_guest_speaks_as_itself_only(void **state)
+static void test_guest_cannot_spoof_source_address(void **state)
 {
 	guard(&port);
 	assert_true(arp_passes(OURS, OURS, "10.0.0.5"));
@@ -215,7 +215,7 @@ static void test_a_guest_speaks_as_itself_only(void **state)
 	assert_false(icmp6_passes("2001:db8::5", 136, "2001:db8::6"));
 }
 
-static void test_a_guest_gives_no_addresses_and_no_routes(void **state)
+static void test_rogue_dhcp_and_router_advertisements_are_dropped(void **state)
 {
 	guard(&port);
 	assert_true(udp_passes("0.0.0.0", 68, 67));
@@ -247,7 +247,7 @@ static void advertise_router(const char *ip)
 }
 
 /* Routers are known by addresses of their links alone, and guests may have any of those but theirs. */
-static void test_a_guest_does_not_pose_as_a_router(void **state)
+static void test_guest_does_not_pose_as_a_router(void **state)
 {
 	const struct port_guard more = {.ifname = port.ifname, .mac = port.mac, .ip = "10.0.0.5 10.0.0.7"};
 	struct err err = {0};
@@ -269,7 +269,7 @@ static void test_a_guest_does_not_pose_as_a_router(void **state)
 	}
 }
 
-static void test_a_text_for_an_address_closes_the_port(void **state)
+static void test_malformed_address_blocks_port(void **state)
 {
 	static const char *const texts[] = {"", "02:16:3e:00:00:05 }", "x}\n\tchain other { }\n#", "02:16:3e:00:00:0g",
 					    "02:16:3e:00:00:05:06"};
@@ -287,7 +287,7 @@ static void test_a_text_for_an_address_closes_the_port(void **state)
 	assert_false(arp_passes(OURS, OURS, "10.0.0.7"));
 }
 
-static void test_the_announcement_after_a_migration_passes(void **state)
+static void test_rarp_announcement_after_migration_passes(void **state)
 {
 	uint8_t rarp[28] = {0, 1, 8, 0, 6, 4, 0, 3};
 
@@ -298,7 +298,7 @@ static void test_the_announcement_after_a_migration_passes(void **state)
 	assert_false(passes(OTHERS, ETH_P_RARP, rarp, sizeof(rarp)));
 }
 
-static void test_a_frame_in_a_vlan_does_not_go_around_the_rules(void **state)
+static void test_vlan_tag_does_not_bypass_anti_spoofing(void **state)
 {
 	uint8_t tagged[46] = {0, 7, 8, 0, 0x45};
 
@@ -306,7 +306,7 @@ static void test_a_frame_in_a_vlan_does_not_go_around_the_rules(void **state)
 	assert_false(passes(OURS, ETH_P_8021Q, tagged, sizeof(tagged)));
 }
 
-static void test_a_rate_lets_so_much_pass(void **state)
+static void test_nic_rate_limit_is_enforced(void **state)
 {
 	const struct port_guard slow = {
 		.ifname = port.ifname, .mac = port.mac, .ip = "", .rate_bytes_per_s = 1000, .burst_bytes = 1};
@@ -320,7 +320,7 @@ static void test_a_rate_lets_so_much_pass(void **state)
 	assert_in_range(n, 180, 200);
 }
 
-static void test_rules_that_somebody_flushed_are_made_again(void **state)
+static void test_flushed_nftables_rules_are_restored(void **state)
 {
 	struct err err = {0};
 	bool mended;
@@ -345,7 +345,7 @@ static void test_rules_that_somebody_flushed_are_made_again(void **state)
 }
 
 /* Such as the FORWARD of iptables on a host with Docker. */
-static void test_a_firewall_that_forwards_nothing_is_found(void **state)
+static void test_host_firewall_that_drops_forwarding_is_detected(void **state)
 {
 	struct err err = {0};
 	char **chains;
@@ -369,18 +369,18 @@ static void test_a_firewall_that_forwards_nothing_is_found(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_port_without_an_address_takes_anything),
-		cmocka_unit_test(test_a_guest_speaks_as_itself_only),
-		cmocka_unit_test(test_a_guest_gives_no_addresses_and_no_routes),
-		cmocka_unit_test(test_a_guest_does_not_pose_as_a_router),
-		cmocka_unit_test(test_a_text_for_an_address_closes_the_port),
-		cmocka_unit_test(test_the_announcement_after_a_migration_passes),
-		cmocka_unit_test(test_a_frame_in_a_vlan_does_not_go_around_the_rules),
-		cmocka_unit_test(test_a_rate_lets_so_much_pass),
-		cmocka_unit_test(test_rules_that_somebody_flushed_are_made_again),
-		cmocka_unit_test(test_a_firewall_that_forwards_nothing_is_found),
+		cmocka_unit_test(test_port_without_assigned_ip_allows_any_source),
+		cmocka_unit_test(test_guest_cannot_spoof_source_address),
+		cmocka_unit_test(test_rogue_dhcp_and_router_advertisements_are_dropped),
+		cmocka_unit_test(test_guest_does_not_pose_as_a_router),
+		cmocka_unit_test(test_malformed_address_blocks_port),
+		cmocka_unit_test(test_rarp_announcement_after_migration_passes),
+		cmocka_unit_test(test_vlan_tag_does_not_bypass_anti_spoofing),
+		cmocka_unit_test(test_nic_rate_limit_is_enforced),
+		cmocka_unit_test(test_flushed_nftables_rules_are_restored),
+		cmocka_unit_test(test_host_firewall_that_drops_forwarding_is_detected),
 	};
-	const struct CMUnitTest last[] = {cmocka_unit_test(test_a_tap_that_is_made_anew_needs_other_rules)};
+	const struct CMUnitTest last[] = {cmocka_unit_test(test_recreated_tap_needs_new_anti_spoofing_rules)};
 	int failed = cmocka_run_group_tests_name("in bridges", tests, wait_for_bridge, NULL) +
 		     cmocka_run_group_tests_name("in Open vSwitch", tests, take_the_other_family, NULL) +
 		     cmocka_run_group_tests(last, NULL, NULL);

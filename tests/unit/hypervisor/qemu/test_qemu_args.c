@@ -93,7 +93,7 @@ static char *joined(const Gantry__DomainSpec *s, const struct qemu_args_host *ho
 			fail_msg("'%s' should not be in: %s", part, text);                                             \
 	} while (0)
 
-static void test_few_rights(void **state)
+static void test_qemu_args_drop_privileges(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV);
 	struct qemu_args_host host = host_tcg(NULL, NULL);
@@ -115,7 +115,7 @@ static void test_few_rights(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_uefi_remembers(void **state)
+static void test_qemu_args_attach_persistent_uefi_variables(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM);
 	struct qemu_args_host host = host_tcg(NULL, NULL);
@@ -137,7 +137,7 @@ static void test_uefi_remembers(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_windows(void **state)
+static void test_qemu_args_for_windows_enable_secure_boot_and_tpm(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM);
 	struct qemu_args_host host = host_tcg(NULL, NULL);
@@ -159,7 +159,7 @@ static void test_windows(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_a_disc_for_cloud_init(void **state)
+static void test_qemu_args_attach_cloud_init_drive(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV);
 	struct qemu_args_host host = host_tcg(NULL, NULL);
@@ -172,7 +172,7 @@ static void test_a_disc_for_cloud_init(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_every_domain(void **state)
+static void test_qemu_args_include_common_defaults(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV);
 	struct qemu_args_host host = host_tcg(NULL, NULL);
@@ -207,7 +207,7 @@ static void test_every_domain(void **state)
 }
 
 /* What xl.cfg wants at the end of a guest: what QEMU does by itself, and what is left to its owner. */
-static void test_ends_of_a_guest(void **state)
+static void test_lifecycle_actions_map_to_qemu_or_agent(void **state)
 {
 	enum {
 		POWEROFF = GUEST_END_POWEROFF,
@@ -258,7 +258,7 @@ static void test_ends_of_a_guest(void **state)
 	}
 }
 
-static void test_memory_under_tcg(void **state)
+static void test_ram_size_is_adjusted_under_tcg(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV);
 
@@ -274,7 +274,7 @@ static void test_memory_under_tcg(void **state)
 }
 
 /* QEMU makes barriers only where there can be a second one. */
-static void test_a_single_vcpu_under_tcg(void **state)
+static void test_single_vcpu_under_tcg_gets_spare_cpu_slot(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV);
 	struct qemu_args_host host = host_tcg(NULL, NULL);
@@ -302,7 +302,7 @@ static void test_a_single_vcpu_under_tcg(void **state)
 }
 
 /* A guest that comes from release 0.1 has no such port, and the guest agent's port keeps its number. */
-static void test_the_port_to_xenstore(void **state)
+static void test_qemu_args_add_xenstore_port(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV);
 	struct qemu_args_host host = host_tcg(NULL, NULL);
@@ -318,7 +318,7 @@ static void test_the_port_to_xenstore(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_clock_and_parts(void **state)
+static void test_qemu_args_set_rtc_acpi_hpet_and_hyperv(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM);
 	struct qemu_args_host host = host_tcg(NULL, NULL);
@@ -340,7 +340,7 @@ static void test_clock_and_parts(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_pages_of_the_memory(void **state)
+static void test_qemu_args_set_huge_pages_and_ksm(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM);
 	struct qemu_args_host host = host_tcg(NULL, NULL);
@@ -367,7 +367,7 @@ static void test_pages_of_the_memory(void **state)
 }
 
 /* Even if a tap is at hand. */
-static void test_an_isolated_domain_has_no_tap(void **state)
+static void test_isolated_domain_has_no_tap(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM);
 	const struct qemu_args_nic nics[] = {{.ifname = "vif1.0"}, {0}};
@@ -386,7 +386,7 @@ static void test_an_isolated_domain_has_no_tap(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_a_text_that_json_cannot_hold_ends_this_start_only(void **state)
+static void test_invalid_utf8_fails_domain_start_without_crash(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM);
 	const struct qemu_args_nic nics[] = {{.ifname = "vif1.0"}};
@@ -401,7 +401,7 @@ static void test_a_text_that_json_cannot_hold_ends_this_start_only(void **state)
 }
 
 /* What stands for Xen's boot loaders is the loader on the disk. */
-static void test_kernel_or_loader(void **state)
+static void test_qemu_args_select_direct_kernel_or_disk_boot(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV);
 	struct qemu_args_host host = host_tcg(NULL, NULL);
@@ -423,7 +423,7 @@ static void test_kernel_or_loader(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_pv_disks(void **state)
+static void test_qemu_args_attach_pv_disks(void **state)
 {
 	static const struct qemu_args_disk disks[] = {
 		{"/vol/b,1.qcow2"}, {"nfs://10.0.0.9/export/a.raw"}, {"/dev/vg/lv"}, {NULL}};
@@ -460,7 +460,7 @@ static void test_pv_disks(void **state)
 }
 
 /* What a disk does not have yet comes from a server, which may be started again. */
-static void test_a_disk_that_is_filled(void **state)
+static void test_live_restore_disk_gets_reconnecting_nbd_backing(void **state)
 {
 	const struct qemu_args_disk disk = {"/vol/a.qcow2", .filled = "/run/g/u/fill-xvda.sock"};
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV);
@@ -486,7 +486,7 @@ static void test_a_disk_that_is_filled(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_hvm(void **state)
+static void test_qemu_args_attach_hvm_devices(void **state)
 {
 	static const struct qemu_args_disk disks[] = {{"/v/a"}, {"/v/cd.iso"}, {"/v/s"}, {"/v/x"}};
 	static const struct qemu_args_nic nics[] = {{"gtap0"}, {"gtap1"}};
@@ -522,7 +522,7 @@ static void test_hvm(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_many_disks_share_slots(void **state)
+static void test_many_disks_share_pci_slots(void **state)
 {
 	struct qemu_args_disk disks[64] = {0};
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV);
@@ -558,7 +558,7 @@ static void expect_refusal(Gantry__DomainSpec *s, const char *uri, const char *p
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_refusals(void **state)
+static void test_qemu_args_reject_unsupported_specs(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM);
 
@@ -582,7 +582,7 @@ static void test_refusals(void **state)
 }
 
 /* Options of QEMU are words with commas between them: what a user writes does not become another one. */
-static void test_no_text_becomes_an_option(void **state)
+static void test_user_input_cannot_inject_qemu_options(void **state)
 {
 	static const struct {
 		const char *machine, *cpu, *listen, *keymap, *why;
@@ -661,7 +661,7 @@ static void make_image(char *ret, size_t size, const char *dir, const char *name
 	fclose(f);
 }
 
-static void test_qemu_takes_them(void **state)
+static void test_installed_qemu_accepts_generated_args(void **state)
 {
 	static const Gantry__DomainType types[] = {GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM,
 						   GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV,
@@ -721,27 +721,27 @@ static void test_qemu_takes_them(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_clock_and_parts),
-		cmocka_unit_test(test_the_port_to_xenstore),
-		cmocka_unit_test(test_a_single_vcpu_under_tcg),
-		cmocka_unit_test(test_kernel_or_loader),
-		cmocka_unit_test(test_every_domain),
-		cmocka_unit_test(test_ends_of_a_guest),
-		cmocka_unit_test(test_few_rights),
-		cmocka_unit_test(test_uefi_remembers),
-		cmocka_unit_test(test_windows),
-		cmocka_unit_test(test_a_disc_for_cloud_init),
-		cmocka_unit_test(test_memory_under_tcg),
-		cmocka_unit_test(test_pages_of_the_memory),
-		cmocka_unit_test(test_pv_disks),
-		cmocka_unit_test(test_a_disk_that_is_filled),
-		cmocka_unit_test(test_hvm),
-		cmocka_unit_test(test_refusals),
-		cmocka_unit_test(test_no_text_becomes_an_option),
-		cmocka_unit_test(test_an_isolated_domain_has_no_tap),
-		cmocka_unit_test(test_a_text_that_json_cannot_hold_ends_this_start_only),
-		cmocka_unit_test(test_many_disks_share_slots),
-		cmocka_unit_test(test_qemu_takes_them),
+		cmocka_unit_test(test_qemu_args_set_rtc_acpi_hpet_and_hyperv),
+		cmocka_unit_test(test_qemu_args_add_xenstore_port),
+		cmocka_unit_test(test_single_vcpu_under_tcg_gets_spare_cpu_slot),
+		cmocka_unit_test(test_qemu_args_select_direct_kernel_or_disk_boot),
+		cmocka_unit_test(test_qemu_args_include_common_defaults),
+		cmocka_unit_test(test_lifecycle_actions_map_to_qemu_or_agent),
+		cmocka_unit_test(test_qemu_args_drop_privileges),
+		cmocka_unit_test(test_qemu_args_attach_persistent_uefi_variables),
+		cmocka_unit_test(test_qemu_args_for_windows_enable_secure_boot_and_tpm),
+		cmocka_unit_test(test_qemu_args_attach_cloud_init_drive),
+		cmocka_unit_test(test_ram_size_is_adjusted_under_tcg),
+		cmocka_unit_test(test_qemu_args_set_huge_pages_and_ksm),
+		cmocka_unit_test(test_qemu_args_attach_pv_disks),
+		cmocka_unit_test(test_live_restore_disk_gets_reconnecting_nbd_backing),
+		cmocka_unit_test(test_qemu_args_attach_hvm_devices),
+		cmocka_unit_test(test_qemu_args_reject_unsupported_specs),
+		cmocka_unit_test(test_user_input_cannot_inject_qemu_options),
+		cmocka_unit_test(test_isolated_domain_has_no_tap),
+		cmocka_unit_test(test_invalid_utf8_fails_domain_start_without_crash),
+		cmocka_unit_test(test_many_disks_share_pci_slots),
+		cmocka_unit_test(test_installed_qemu_accepts_generated_args),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -69,7 +69,7 @@ static char *words_of(json_t *list)
 	return words;
 }
 
-static void test_the_moment_is_one_for_all_disks(void **state)
+static void test_backup_starts_atomically_on_all_disks(void **state)
 {
 	Gantry__DomainSpec *spec = spec_of((const char *const[]){"xvda", "xvdb", "xvdc"}, 3);
 	json_t *nodes = json_array();
@@ -88,7 +88,7 @@ static void test_the_moment_is_one_for_all_disks(void **state)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_what_is_known_since_the_last_backup(void **state)
+static void test_backup_finds_dirty_bitmaps_since_last_backup(void **state)
 {
 	Gantry__DomainSpec *spec = spec_of((const char *const[]){"xvda", "xvdb", "xvdc"}, 3);
 	json_t *nodes = json_array();
@@ -129,7 +129,7 @@ static const struct {
 	{"mine", "backup-me-x", true, false, ""},
 };
 
-static void test_one_bitmap_stays(void **state)
+static void test_backup_cleanup_keeps_one_dirty_bitmap(void **state)
 {
 	Gantry__DomainSpec *spec = one_disk();
 	const struct qemu_backup run = {NAS, 2000};
@@ -147,7 +147,7 @@ static void test_one_bitmap_stays(void **state)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_all_bitmaps_are_forgotten(void **state)
+static void test_backup_reset_removes_all_dirty_bitmaps(void **state)
 {
 	Gantry__DomainSpec *spec = one_disk();
 	json_t *nodes = json_array();
@@ -160,7 +160,7 @@ static void test_all_bitmaps_are_forgotten(void **state)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_the_bits_of_named_bitmaps_are_counted(void **state)
+static void test_bits_of_named_bitmaps_are_counted(void **state)
 {
 	json_t *nodes = json_pack("[{s:s, s:{s:i}, s:[{s:i}, {s:s, s:i}, {s:s, s:i}]}, {s:s}]", "node-name",
 				  "disk-xvda", "image", "virtual-size", 1000, "dirty-bitmaps", "granularity", 1, "name",
@@ -170,7 +170,7 @@ static void test_the_bits_of_named_bitmaps_are_counted(void **state)
 	json_decref(nodes);
 }
 
-static void test_filters_are_removed(void **state)
+static void test_backup_cleanup_removes_filter_nodes(void **state)
 {
 	Gantry__DomainSpec *spec = one_disk();
 	json_t *nodes = json_array(), *devices = json_array();
@@ -199,12 +199,12 @@ static void test_filters_are_removed(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_the_moment_is_one_for_all_disks),
-		cmocka_unit_test(test_what_is_known_since_the_last_backup),
-		cmocka_unit_test(test_one_bitmap_stays),
-		cmocka_unit_test(test_all_bitmaps_are_forgotten),
-		cmocka_unit_test(test_the_bits_of_named_bitmaps_are_counted),
-		cmocka_unit_test(test_filters_are_removed),
+		cmocka_unit_test(test_backup_starts_atomically_on_all_disks),
+		cmocka_unit_test(test_backup_finds_dirty_bitmaps_since_last_backup),
+		cmocka_unit_test(test_backup_cleanup_keeps_one_dirty_bitmap),
+		cmocka_unit_test(test_backup_reset_removes_all_dirty_bitmaps),
+		cmocka_unit_test(test_bits_of_named_bitmaps_are_counted),
+		cmocka_unit_test(test_backup_cleanup_removes_filter_nodes),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -94,7 +94,7 @@ static const char answers[] =
 														 "N\"}"
 														 "\n";
 
-static void test_answers(void **state)
+static void test_qemu_cpu_models_and_machine_types_are_parsed(void **state)
 {
 	Gantry__HostFacts *f = PB_NEW(Gantry__HostFacts, gantry__host_facts__init);
 	struct err err = {0};
@@ -117,7 +117,7 @@ static void test_answers(void **state)
 	gantry__host_facts__free_unpacked(f, NULL);
 }
 
-static void test_no_answers(void **state)
+static void test_incomplete_qemu_capability_replies_are_rejected(void **state)
 {
 	static const char *const broken[] = {"", "\n", "{", "{\"id\":\"definitions\",\"error\":{}}\n",
 					     "{\"id\":3,\"return\":{}}\n[]\n"};
@@ -143,7 +143,7 @@ static void on_facts(void *data, int rc, Gantry__HostFacts *facts, const struct 
 	v->facts = facts;
 }
 
-static void test_installed_qemu(void **state)
+static void test_installed_qemu_capabilities_are_probed(void **state)
 {
 	const struct accel_info accel = {.accel = "tcg", .qemu_version_text = "of-this-test"};
 	struct verdict v = {0};
@@ -177,9 +177,9 @@ static void test_installed_qemu(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_answers),
-		cmocka_unit_test(test_no_answers),
-		cmocka_unit_test(test_installed_qemu),
+		cmocka_unit_test(test_qemu_cpu_models_and_machine_types_are_parsed),
+		cmocka_unit_test(test_incomplete_qemu_capability_replies_are_rejected),
+		cmocka_unit_test(test_installed_qemu_capabilities_are_probed),
 	};
 
 	signal(SIGPIPE, SIG_IGN); /* as the agent does */

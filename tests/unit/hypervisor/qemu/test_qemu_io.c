@@ -77,7 +77,7 @@ static void expect_arguments(Gantry__DomainSpec *spec, const struct qemu_args_ho
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_arguments(void **state)
+static void test_io_tuning_options_map_to_qemu_args(void **state)
 {
 	static const struct {
 		const char *lines;
@@ -108,7 +108,7 @@ static void test_arguments(void **state)
 	}
 }
 
-static void test_notifications_suit_the_accelerator(void **state)
+static void test_ioeventfd_setting_matches_accelerator(void **state)
 {
 	static const struct {
 		bool emulated, thread_and_vhost;
@@ -150,7 +150,7 @@ static void expect_steps(struct qemu_steps *steps, const char *const *words)
 	qemu_steps_clear(steps);
 }
 
-static void test_what_is_attached_later(void **state)
+static void test_hotplugged_devices_get_queues_and_io_limits(void **state)
 {
 	Gantry__DomainSpec *spec =
 		domain("vcpus = 12\nvif = ['']\n" DISK("read-bps=1M,iops=10,iops-burst=30,burst-seconds=5"), NULL);
@@ -168,7 +168,7 @@ static void test_what_is_attached_later(void **state)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_files_keep_them(void **state)
+static void test_io_tuning_options_round_trip_through_xl_config(void **state)
 {
 	static const char *const lines[] = {DISK("write-bps=1500,write-bps-burst=2G,read-iops=7"),
 					    "share = ['tag=t,path=/srv/a b', 'access=ro, tag=u, path=/srv/..u']",
@@ -186,7 +186,7 @@ static void test_files_keep_them(void **state)
 	}
 }
 
-static void test_refusals(void **state)
+static void test_invalid_io_tuning_options_are_rejected(void **state)
 {
 	static const char *const cases[][2] = {
 		{DISK("iops=many"), "iops"},
@@ -218,11 +218,11 @@ static void test_refusals(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_arguments),
-		cmocka_unit_test(test_notifications_suit_the_accelerator),
-		cmocka_unit_test(test_what_is_attached_later),
-		cmocka_unit_test(test_files_keep_them),
-		cmocka_unit_test(test_refusals),
+		cmocka_unit_test(test_io_tuning_options_map_to_qemu_args),
+		cmocka_unit_test(test_ioeventfd_setting_matches_accelerator),
+		cmocka_unit_test(test_hotplugged_devices_get_queues_and_io_limits),
+		cmocka_unit_test(test_io_tuning_options_round_trip_through_xl_config),
+		cmocka_unit_test(test_invalid_io_tuning_options_are_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -105,7 +105,7 @@ static void expect_same(const Gantry__DomainSpec *s, const char *id, struct qemu
 	qemu_steps_clear(steps);
 }
 
-static void test_in_is_as_at_a_start(void **state)
+static void test_hotplugged_device_matches_coldplugged_one(void **state)
 {
 	static const char *const machines[] = {"pc-q35-7.2", "pc-i440fx-7.2"};
 	struct qemu_steps steps = {0};
@@ -127,7 +127,7 @@ static void test_in_is_as_at_a_start(void **state)
 }
 
 /* The places of those that stay are the same when others have gone. */
-static void test_places_stay(void **state)
+static void test_pci_addresses_are_stable_after_unplug(void **state)
 {
 	Gantry__DomainSpec *s = spec_new("pc-q35-7.2");
 
@@ -150,7 +150,7 @@ static void test_places_stay(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_out_and_discs(void **state)
+static void test_unplug_and_media_change_send_expected_qmp_commands(void **state)
 {
 	Gantry__DomainSpec *s = spec_new("pc-q35-7.2");
 	struct qemu_steps steps = {0};
@@ -177,7 +177,7 @@ static void test_out_and_discs(void **state)
 }
 
 /* QEMU is another user by now. */
-static void test_files_are_handed_over(void **state)
+static void test_hotplug_passes_disk_to_qemu_by_descriptor(void **state)
 {
 	const struct qemu_args_disk targets[] = {{"/dev/vg/a"}, {"nfs://10.0.0.1/v/b"}};
 	struct qemu_args_host lowly = {.accel = "kvm", .qemu_version = 0x070216, .disks = targets, .uid = 700000};
@@ -208,7 +208,7 @@ static void test_files_are_handed_over(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_a_key_is_handed_over(void **state)
+static void test_hotplug_passes_ceph_key_as_qemu_secret(void **state)
 {
 	static const char uri[] = "rbd:vms/web1.raw:id=gantry:conf=/run/gantry/ceph/fast.conf";
 	static const char keyring[] = "[client.x]\n\tkey = AQ==\n";
@@ -248,7 +248,7 @@ static void test_a_key_is_handed_over(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_what_stays(void **state)
+static void test_non_hotpluggable_devices_are_rejected(void **state)
 {
 	Gantry__DomainSpec *s = spec_new("pc-q35-7.2");
 	struct qemu_steps steps = {0};
@@ -270,7 +270,7 @@ static void test_what_stays(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_answers(void **state)
+static void test_qmp_hotplug_replies_are_classified(void **state)
 {
 	static const struct {
 		enum qemu_step_kind kind;
@@ -299,7 +299,7 @@ static void test_answers(void **state)
 }
 
 /* The names are the same before and after it, and no device is given the node that it has already. */
-static void test_another_place(void **state)
+static void test_disk_mirror_keeps_node_names(void **state)
 {
 	Gantry__DomainSpec *s = spec_new("q35");
 	struct qemu_steps steps = {0};
@@ -336,7 +336,7 @@ static void test_another_place(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_a_paused_mirror_job_has_failed(void **state)
+static void test_paused_mirror_job_counts_as_failed(void **state)
 {
 	json_t *jobs =
 		json_pack("[{s:s, s:s}, {s:s, s:s, s:s, s:i, s:i}]", "device", "other", "status", "ready", "device",
@@ -357,15 +357,15 @@ static void test_a_paused_mirror_job_has_failed(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_in_is_as_at_a_start),
-		cmocka_unit_test(test_places_stay),
-		cmocka_unit_test(test_out_and_discs),
-		cmocka_unit_test(test_files_are_handed_over),
-		cmocka_unit_test(test_a_key_is_handed_over),
-		cmocka_unit_test(test_another_place),
-		cmocka_unit_test(test_a_paused_mirror_job_has_failed),
-		cmocka_unit_test(test_what_stays),
-		cmocka_unit_test(test_answers),
+		cmocka_unit_test(test_hotplugged_device_matches_coldplugged_one),
+		cmocka_unit_test(test_pci_addresses_are_stable_after_unplug),
+		cmocka_unit_test(test_unplug_and_media_change_send_expected_qmp_commands),
+		cmocka_unit_test(test_hotplug_passes_disk_to_qemu_by_descriptor),
+		cmocka_unit_test(test_hotplug_passes_ceph_key_as_qemu_secret),
+		cmocka_unit_test(test_disk_mirror_keeps_node_names),
+		cmocka_unit_test(test_paused_mirror_job_counts_as_failed),
+		cmocka_unit_test(test_non_hotpluggable_devices_are_rejected),
+		cmocka_unit_test(test_qmp_hotplug_replies_are_classified),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

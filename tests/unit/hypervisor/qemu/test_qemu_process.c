@@ -133,7 +133,7 @@ static void on_answer(void *data, int rc, json_t *ret, const struct err *err)
 	*(int *)data += rc == 0;
 }
 
-static void test_start_and_kill(void **state)
+static void test_qemu_process_is_started_and_killed(void **state)
 {
 	struct host h;
 	struct err err;
@@ -155,7 +155,7 @@ static void test_start_and_kill(void **state)
 	host_close(&h);
 }
 
-static void test_inherits_nothing(void **state)
+static void test_qemu_inherits_no_file_descriptors(void **state)
 {
 	char path[64], link[256];
 	int leak = open("/dev/zero", O_RDONLY); /* on purpose without O_CLOEXEC */
@@ -184,7 +184,7 @@ static void test_inherits_nothing(void **state)
 	close(leak);
 }
 
-static void test_last_words(void **state)
+static void test_qemu_exit_reports_its_stderr(void **state)
 {
 	struct host h;
 	struct err err;
@@ -199,7 +199,7 @@ static void test_last_words(void **state)
 	host_close(&h);
 }
 
-static void test_missing_binary(void **state)
+static void test_missing_qemu_binary_fails_start(void **state)
 {
 	char *argv[] = {"qemu-system-none", NULL};
 	struct host h;
@@ -211,7 +211,7 @@ static void test_missing_binary(void **state)
 	host_close(&h);
 }
 
-static void test_a_later_agent_adopts(void **state)
+static void test_restarted_agent_adopts_running_qemu(void **state)
 {
 	struct host h, later;
 	struct err err;
@@ -262,7 +262,7 @@ static void test_a_later_agent_adopts(void **state)
 	host_close(&h);
 }
 
-static void test_strangers_are_not_adopted(void **state)
+static void test_unrelated_process_is_not_adopted_as_qemu(void **state)
 {
 	struct host h;
 	struct err err;
@@ -292,7 +292,7 @@ static void test_strangers_are_not_adopted(void **state)
 	host_close(&h);
 }
 
-static void test_frozen_qemu_is_told_and_comes_back(void **state)
+static void test_frozen_qemu_is_reported_and_reconnected(void **state)
 {
 	struct host h;
 	struct err err;
@@ -315,7 +315,7 @@ static void test_frozen_qemu_is_told_and_comes_back(void **state)
 	host_close(&h);
 }
 
-static void test_a_thread_is_held(void **state)
+static void test_qemu_thread_is_suspended_and_released(void **state)
 {
 	int answers = 0;
 	struct host h;
@@ -361,7 +361,7 @@ static void on_accel(void *data, int rc, const struct accel_info *info, const st
 		v->err = *err;
 }
 
-static void test_accel(void **state)
+static void test_qemu_version_and_accelerator_are_probed(void **state)
 {
 	struct verdict v = {0};
 	uv_loop_t loop;
@@ -394,15 +394,15 @@ static void test_accel(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_start_and_kill),
-		cmocka_unit_test(test_inherits_nothing),
-		cmocka_unit_test(test_last_words),
-		cmocka_unit_test(test_missing_binary),
-		cmocka_unit_test(test_a_later_agent_adopts),
-		cmocka_unit_test(test_strangers_are_not_adopted),
-		cmocka_unit_test(test_frozen_qemu_is_told_and_comes_back),
-		cmocka_unit_test(test_a_thread_is_held),
-		cmocka_unit_test(test_accel),
+		cmocka_unit_test(test_qemu_process_is_started_and_killed),
+		cmocka_unit_test(test_qemu_inherits_no_file_descriptors),
+		cmocka_unit_test(test_qemu_exit_reports_its_stderr),
+		cmocka_unit_test(test_missing_qemu_binary_fails_start),
+		cmocka_unit_test(test_restarted_agent_adopts_running_qemu),
+		cmocka_unit_test(test_unrelated_process_is_not_adopted_as_qemu),
+		cmocka_unit_test(test_frozen_qemu_is_reported_and_reconnected),
+		cmocka_unit_test(test_qemu_thread_is_suspended_and_released),
+		cmocka_unit_test(test_qemu_version_and_accelerator_are_probed),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

@@ -26,7 +26,7 @@ static int check(const char *loaded, struct err *err)
 	return rc;
 }
 
-static void test_only_the_profile_of_this_name_counts(void **state)
+static void test_apparmor_profile_is_matched_by_exact_name(void **state)
 {
 	struct err err;
 
@@ -41,7 +41,7 @@ static void test_only_the_profile_of_this_name_counts(void **state)
 	}
 }
 
-static void test_a_kernel_without_apparmor(void **state)
+static void test_kernel_without_apparmor_is_reported(void **state)
 {
 	struct err err;
 
@@ -52,8 +52,8 @@ static void test_a_kernel_without_apparmor(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_only_the_profile_of_this_name_counts),
-		cmocka_unit_test(test_a_kernel_without_apparmor),
+		cmocka_unit_test(test_apparmor_profile_is_matched_by_exact_name),
+		cmocka_unit_test(test_kernel_without_apparmor_is_reported),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -31,7 +31,7 @@ static const struct {
 	{"\n\n\n", false},
 };
 
-static void test_answers(void **state)
+static void test_guest_agent_replies_are_parsed(void **state)
 {
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		struct qga_parser whole, bytes;
@@ -47,7 +47,7 @@ static void test_answers(void **state)
 	}
 }
 
-static void test_frozen_file_systems(void **state)
+static void test_fsfreeze_replies_are_parsed(void **state)
 {
 	static const struct {
 		const char *text;
@@ -68,7 +68,7 @@ static void test_frozen_file_systems(void **state)
 	}
 }
 
-static void test_a_flood_is_dropped(void **state)
+static void test_oversized_guest_agent_reply_is_dropped(void **state)
 {
 	static const char answer[] = "{\"return\": 1}\n";
 	struct qga_parser p;
@@ -82,7 +82,7 @@ static void test_a_flood_is_dropped(void **state)
 	assert_true(qga_parser_feed(&p, answer, strlen(answer), 1, 1));
 }
 
-static void test_the_question(void **state)
+static void test_guest_agent_request_is_formatted(void **state)
 {
 	char text[QGA_QUESTION_MAX];
 	size_t len = qga_question(text, sizeof(text), UINT32_MAX);
@@ -92,7 +92,7 @@ static void test_the_question(void **state)
 }
 
 /* The first answer is shortened from that of QEMU 7.2's agent on Debian 12. */
-static void test_who_uses_a_disk(void **state)
+static void test_guest_fsinfo_reveals_mounted_disks(void **state)
 {
 	static const struct {
 		const char *line;
@@ -145,7 +145,7 @@ static char *addresses_of(const char *interfaces)
 	return text.len > 0 ? (char *)buf_str(&text) : str_dup("");
 }
 
-static void test_addresses(void **state)
+static void test_guest_ip_addresses_are_parsed(void **state)
 {
 #define IP(text) "{'ip-address': '" text "'}, "
 #define CARD(mac, addresses) "{'hardware-address': '" mac "', 'ip-addresses': [" addresses "{}]}"
@@ -176,12 +176,12 @@ static void test_addresses(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_answers),
-		cmocka_unit_test(test_addresses),
-		cmocka_unit_test(test_frozen_file_systems),
-		cmocka_unit_test(test_a_flood_is_dropped),
-		cmocka_unit_test(test_the_question),
-		cmocka_unit_test(test_who_uses_a_disk),
+		cmocka_unit_test(test_guest_agent_replies_are_parsed),
+		cmocka_unit_test(test_guest_ip_addresses_are_parsed),
+		cmocka_unit_test(test_fsfreeze_replies_are_parsed),
+		cmocka_unit_test(test_oversized_guest_agent_reply_is_dropped),
+		cmocka_unit_test(test_guest_agent_request_is_formatted),
+		cmocka_unit_test(test_guest_fsinfo_reveals_mounted_disks),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -120,7 +120,7 @@ static bool is_real(void **state)
 	return *(bool *)*state;
 }
 
-static void test_answers_in_order(void **state)
+static void test_qmp_replies_arrive_in_order(void **state)
 {
 	struct session s;
 
@@ -140,7 +140,7 @@ static void test_answers_in_order(void **state)
 	assert_int_equal(s.close_rc, 0);
 }
 
-static void test_events_come_before_the_answer(void **state)
+static void test_qmp_events_are_delivered_before_reply(void **state)
 {
 	struct session s;
 
@@ -152,7 +152,7 @@ static void test_events_come_before_the_answer(void **state)
 	session_end(&s);
 }
 
-static void test_descriptor_is_handed_over(void **state)
+static void test_qmp_passes_file_descriptor(void **state)
 {
 	int fds[2];
 	struct session s;
@@ -171,7 +171,7 @@ static void test_descriptor_is_handed_over(void **state)
 	close(fds[1]);
 }
 
-static void test_out_of_band(void **state)
+static void test_qmp_runs_out_of_band_command(void **state)
 {
 	struct session s;
 
@@ -187,7 +187,7 @@ static void test_out_of_band(void **state)
 	session_end(&s);
 }
 
-static void test_close_answers_what_is_pending(void **state)
+static void test_qmp_close_fails_pending_commands(void **state)
 {
 	struct session s;
 
@@ -202,7 +202,7 @@ static void test_close_answers_what_is_pending(void **state)
 	assert_non_null(strstr(s.err[0].text, "'query-version'"));
 }
 
-static void test_peer_dies(void **state)
+static void test_qemu_death_fails_pending_qmp_commands(void **state)
 {
 	struct session s;
 
@@ -219,7 +219,7 @@ static void test_peer_dies(void **state)
 /* ---- only with a real QEMU ---- */
 
 /* Another release may word its errors differently: lib/base/qemu_error.c has to follow. */
-static void test_errors_by_which_we_decide(void **state)
+static void test_qemu_error_messages_are_classified(void **state)
 {
 	static const struct {
 		const char *command, *args;
@@ -287,7 +287,7 @@ static void expect_failure(int fault, int rc, const char *text)
 	session_end(&s);
 }
 
-static void test_faults(void **state)
+static void test_qmp_protocol_violations_close_connection(void **state)
 {
 	expect_failure(FAKE_SILENT, -ETIMEDOUT, "frozen");
 	expect_failure(FAKE_GARBAGE, -EPROTO, "not JSON");
@@ -297,7 +297,7 @@ static void test_faults(void **state)
 	expect_failure(FAKE_ENDLESS, -EFBIG, "line of more than");
 }
 
-static void test_nobody_listens(void **state)
+static void test_qmp_connect_fails_without_listener(void **state)
 {
 	struct session s = {0};
 	struct err err;
@@ -312,7 +312,7 @@ static void test_nobody_listens(void **state)
 	uv_loop_close(&s.loop);
 }
 
-static void test_waits_for_the_socket_and_reads_single_bytes(void **state)
+static void test_qmp_handles_late_socket_and_fragmented_input(void **state)
 {
 	static const int faults[] = {FAKE_LATE_SOCKET, FAKE_DRIP};
 	struct session s;
@@ -327,7 +327,7 @@ static void test_waits_for_the_socket_and_reads_single_bytes(void **state)
 	}
 }
 
-static void test_pending_commands_are_limited(void **state)
+static void test_pending_qmp_commands_are_limited(void **state)
 {
 	struct session s;
 	int rc = 0, n = 0;
@@ -341,7 +341,7 @@ static void test_pending_commands_are_limited(void **state)
 	session_end(&s);
 }
 
-static void test_parser_limits_a_line(void **state)
+static void test_qmp_parser_limits_line_length(void **state)
 {
 	struct qmp_parser p;
 	struct qmp_message m;
@@ -371,21 +371,21 @@ int main(void)
 {
 	static bool fake = false, real = true;
 #define CONFORMANCE(peer)                                                                                              \
-	cmocka_unit_test_prestate(test_answers_in_order, peer),                                                        \
-		cmocka_unit_test_prestate(test_events_come_before_the_answer, peer),                                   \
-		cmocka_unit_test_prestate(test_descriptor_is_handed_over, peer),                                       \
-		cmocka_unit_test_prestate(test_out_of_band, peer),                                                     \
-		cmocka_unit_test_prestate(test_close_answers_what_is_pending, peer),                                   \
-		cmocka_unit_test_prestate(test_peer_dies, peer)
+	cmocka_unit_test_prestate(test_qmp_replies_arrive_in_order, peer),                                             \
+		cmocka_unit_test_prestate(test_qmp_events_are_delivered_before_reply, peer),                           \
+		cmocka_unit_test_prestate(test_qmp_passes_file_descriptor, peer),                                      \
+		cmocka_unit_test_prestate(test_qmp_runs_out_of_band_command, peer),                                    \
+		cmocka_unit_test_prestate(test_qmp_close_fails_pending_commands, peer),                                \
+		cmocka_unit_test_prestate(test_qemu_death_fails_pending_qmp_commands, peer)
 	const struct CMUnitTest tests[] = {
 		CONFORMANCE(&fake),
 		CONFORMANCE(&real),
-		cmocka_unit_test(test_errors_by_which_we_decide),
-		cmocka_unit_test(test_faults),
-		cmocka_unit_test(test_nobody_listens),
-		cmocka_unit_test(test_waits_for_the_socket_and_reads_single_bytes),
-		cmocka_unit_test(test_pending_commands_are_limited),
-		cmocka_unit_test(test_parser_limits_a_line),
+		cmocka_unit_test(test_qemu_error_messages_are_classified),
+		cmocka_unit_test(test_qmp_protocol_violations_close_connection),
+		cmocka_unit_test(test_qmp_connect_fails_without_listener),
+		cmocka_unit_test(test_qmp_handles_late_socket_and_fragmented_input),
+		cmocka_unit_test(test_pending_qmp_commands_are_limited),
+		cmocka_unit_test(test_qmp_parser_limits_line_length),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

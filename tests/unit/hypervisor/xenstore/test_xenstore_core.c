@@ -218,7 +218,7 @@ static void run_at_random(unsigned seed, size_t results[2])
 	xenstore_free(store);
 }
 
-static void test_transactions_at_random_agree_with_a_plain_model(void **state)
+static void test_random_xenstore_transactions_match_reference_model(void **state)
 {
 	size_t results[2] = {0};
 
@@ -246,7 +246,7 @@ static void close_all(struct store_client **clients, size_t n)
 	xenstore_free(store);
 }
 
-static void test_a_guest_has_short_turns_and_a_small_backlog(void **state)
+static void test_xenstore_limits_guest_time_slice_and_backlog(void **state)
 {
 	struct store_client *host = xenstore_open(store = xenstore_new(1), 0, NULL), *guest = add_guest(host, 3);
 	struct store_action action;
@@ -267,7 +267,7 @@ static void test_a_guest_has_short_turns_and_a_small_backlog(void **state)
 	close_all((struct store_client *[]){host, guest}, 2);
 }
 
-static void test_guests_that_hoard_snapshots_lose_them(void **state)
+static void test_xenstore_aborts_transactions_that_hoard_memory(void **state)
 {
 	struct store_client *clients[5] = {xenstore_open(store = xenstore_new(1), 0, NULL)};
 	char value[LIMIT_XS_GUEST_VALUE_BYTES + 1] = "", path[16];
@@ -292,7 +292,7 @@ static void test_guests_that_hoard_snapshots_lose_them(void **state)
 	close_all(clients, ARRAY_SIZE(clients));
 }
 
-static void test_values_of_changing_sizes_leave_no_memory_behind(void **state)
+static void test_xenstore_value_resizing_leaks_no_memory(void **state)
 {
 	enum { AT_ONCE = 1000 };
 	struct cells cells = {0};
@@ -314,10 +314,10 @@ static void test_values_of_changing_sizes_leave_no_memory_behind(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_transactions_at_random_agree_with_a_plain_model),
-		cmocka_unit_test(test_a_guest_has_short_turns_and_a_small_backlog),
-		cmocka_unit_test(test_guests_that_hoard_snapshots_lose_them),
-		cmocka_unit_test(test_values_of_changing_sizes_leave_no_memory_behind),
+		cmocka_unit_test(test_random_xenstore_transactions_match_reference_model),
+		cmocka_unit_test(test_xenstore_limits_guest_time_slice_and_backlog),
+		cmocka_unit_test(test_xenstore_aborts_transactions_that_hoard_memory),
+		cmocka_unit_test(test_xenstore_value_resizing_leaks_no_memory),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

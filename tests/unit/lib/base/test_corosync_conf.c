@@ -21,7 +21,7 @@ static int render(const char *name, uint32_t token_ms, const struct corosync_con
 	return corosync_conf_render(&c, out);
 }
 
-static void test_nodes_and_token(void **state)
+static void test_corosync_conf_lists_nodes_and_token_timeout(void **state)
 {
 	struct buf out = {0};
 
@@ -35,7 +35,7 @@ static void test_nodes_and_token(void **state)
 }
 
 /* corosync reads a brace only at the end of its line. */
-static void test_braces_have_lines_of_their_own(void **state)
+static void test_corosync_conf_puts_braces_at_line_ends(void **state)
 {
 	struct buf out = {0};
 	int depth = 0;
@@ -60,7 +60,7 @@ static void test_braces_have_lines_of_their_own(void **state)
 }
 
 /* Else a stall shorter than the token costs a new membership. */
-static void test_a_link_is_given_up_after_the_token(void **state)
+static void test_knet_link_timeout_outlasts_token_timeout(void **state)
 {
 	static const struct {
 		uint32_t token_ms;
@@ -81,7 +81,7 @@ static void test_a_link_is_given_up_after_the_token(void **state)
 	}
 }
 
-static void test_refusals_append_nothing(void **state)
+static void test_invalid_corosync_values_produce_no_output(void **state)
 {
 	static const struct corosync_conf_node no_id[] = {{"hostA", "10.79.0.1", 0}},
 					       brace[] = {{"a}", "10.79.0.1", 1}},
@@ -105,7 +105,7 @@ static const struct corosync_conf_node three[] = {
 	{"hostA", "10.79.0.1", 1}, {"hostB", "fd00::2", 2}, {"hostC", "10.79.0.3", 3}};
 
 /* corosync is quorate with one of two; with three or one it must not have two_node. */
-static void test_two_node_for_exactly_two(void **state)
+static void test_two_node_option_is_set_for_exactly_two_hosts(void **state)
 {
 	for (size_t n = 1; n <= 3; n++) {
 		struct buf out = {0};
@@ -133,7 +133,7 @@ static char *update(const struct corosync_conf_node *nodes, size_t n, const char
 }
 
 /* From one to three hosts and back, each file from the one before: as if it had been rendered. */
-static void test_an_update_is_what_a_new_file_would_be(void **state)
+static void test_updated_corosync_conf_equals_fresh_one(void **state)
 {
 	static const size_t steps[] = {1, 1, 2, 3, 3, 2, 1};
 	struct buf first = {0};
@@ -173,7 +173,7 @@ static void file(char *out, size_t size, const char *quorum)
 	snprintf(out, size, "%.*s%s%s", (int)(at - administrators), administrators, quorum, at + 2);
 }
 
-static void test_an_update_keeps_what_is_not_ours(void **state)
+static void test_corosync_conf_update_keeps_manual_settings(void **state)
 {
 	char old[2048];
 	char *text;
@@ -200,7 +200,7 @@ static void test_an_update_keeps_what_is_not_ours(void **state)
 }
 
 /* votequorum takes either: a device that was added to two hosts ends two_node. */
-static void test_a_device_excludes_two_node(void **state)
+static void test_qdevice_disables_two_node_option(void **state)
 {
 	char old[2048], want[2048];
 	char *text;
@@ -218,7 +218,7 @@ static void test_a_device_excludes_two_node(void **state)
 }
 
 /* While qnetd hangs, by default a lost host is missed 10 s later than it could be. */
-static void test_a_device_has_short_time_outs(void **state)
+static void test_qdevice_gets_short_timeouts(void **state)
 {
 	char *text =
 		update(three, 3, "quorum {\n\tdevice {\n\t\tmodel: net\n\t\tnet {\n\t\t\ttimeout: 1\n\t\t}\n\t}\n}\n");
@@ -227,7 +227,7 @@ static void test_a_device_has_short_time_outs(void **state)
 	free(text);
 }
 
-static void test_an_update_of_poor_files(void **state)
+static void test_corosync_conf_update_handles_incomplete_files(void **state)
 {
 	char *text = update(three, 2, "totem {\n\tversion: 2\n}");
 
@@ -244,16 +244,16 @@ static void test_an_update_of_poor_files(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_nodes_and_token),
-		cmocka_unit_test(test_braces_have_lines_of_their_own),
-		cmocka_unit_test(test_a_link_is_given_up_after_the_token),
-		cmocka_unit_test(test_refusals_append_nothing),
-		cmocka_unit_test(test_two_node_for_exactly_two),
-		cmocka_unit_test(test_an_update_is_what_a_new_file_would_be),
-		cmocka_unit_test(test_an_update_keeps_what_is_not_ours),
-		cmocka_unit_test(test_a_device_excludes_two_node),
-		cmocka_unit_test(test_a_device_has_short_time_outs),
-		cmocka_unit_test(test_an_update_of_poor_files),
+		cmocka_unit_test(test_corosync_conf_lists_nodes_and_token_timeout),
+		cmocka_unit_test(test_corosync_conf_puts_braces_at_line_ends),
+		cmocka_unit_test(test_knet_link_timeout_outlasts_token_timeout),
+		cmocka_unit_test(test_invalid_corosync_values_produce_no_output),
+		cmocka_unit_test(test_two_node_option_is_set_for_exactly_two_hosts),
+		cmocka_unit_test(test_updated_corosync_conf_equals_fresh_one),
+		cmocka_unit_test(test_corosync_conf_update_keeps_manual_settings),
+		cmocka_unit_test(test_qdevice_disables_two_node_option),
+		cmocka_unit_test(test_qdevice_gets_short_timeouts),
+		cmocka_unit_test(test_corosync_conf_update_handles_incomplete_files),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -17,7 +17,7 @@ static void run(struct cpu_load *l, double load, unsigned seconds)
 		cpu_load_add(l, l->cpu_ns + (uint64_t)(load * 2e9), l->at_ms + 2000);
 }
 
-static void test_a_steady_load(void **state)
+static void test_steady_cpu_load_averages_to_itself(void **state)
 {
 	struct cpu_load l = {0};
 
@@ -30,7 +30,7 @@ static void test_a_steady_load(void **state)
 	assert_float_equal(l.load_10m, 1.5, 0.001);
 }
 
-static void test_a_peak_is_over_soon(void **state)
+static void test_cpu_load_spike_decays_quickly(void **state)
 {
 	struct cpu_load l = {0};
 
@@ -43,7 +43,7 @@ static void test_a_peak_is_over_soon(void **state)
 	assert_true(l.load_1m < 0.15);
 }
 
-static void test_another_process_begins_anew(void **state)
+static void test_cpu_load_average_resets_for_new_process(void **state)
 {
 	struct cpu_load l = {0};
 
@@ -53,7 +53,7 @@ static void test_another_process_begins_anew(void **state)
 	assert_true(l.load_10m == 0 && l.age_ms == 0);
 }
 
-static void test_the_kernels_figures(void **state)
+static void test_proc_stat_and_cpu_pressure_are_parsed(void **state)
 {
 	uint64_t ns = 7, tick_ns = 1000000000u / (uint64_t)sysconf(_SC_CLK_TCK);
 
@@ -72,10 +72,10 @@ static void test_the_kernels_figures(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_steady_load),
-		cmocka_unit_test(test_a_peak_is_over_soon),
-		cmocka_unit_test(test_another_process_begins_anew),
-		cmocka_unit_test(test_the_kernels_figures),
+		cmocka_unit_test(test_steady_cpu_load_averages_to_itself),
+		cmocka_unit_test(test_cpu_load_spike_decays_quickly),
+		cmocka_unit_test(test_cpu_load_average_resets_for_new_process),
+		cmocka_unit_test(test_proc_stat_and_cpu_pressure_are_parsed),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -22,7 +22,7 @@ static void make_host(struct cpu_host *host, struct cpu_mask nodes[2])
 	}
 }
 
-static void test_on_a_host(void **state)
+static void test_cpu_list_is_resolved_against_host_topology(void **state)
 {
 	static const struct {
 		const char *text, *want; /* the processors' digits, or the beginning of what is wrong */
@@ -66,7 +66,7 @@ static void test_on_a_host(void **state)
 	}
 }
 
-static void test_on_any_host(void **state)
+static void test_cpu_list_is_parsed_without_host_topology(void **state)
 {
 	struct cpu_mask mask;
 
@@ -78,7 +78,7 @@ static void test_on_any_host(void **state)
 	assert_true(cpu_mask_has(&mask, 9)); /* untouched */
 }
 
-static void test_which_text_is_whose(void **state)
+static void test_each_vcpu_gets_its_own_affinity_entry(void **state)
 {
 	char *texts[] = {"1", "2-3"};
 
@@ -91,9 +91,9 @@ static void test_which_text_is_whose(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_on_a_host),
-		cmocka_unit_test(test_on_any_host),
-		cmocka_unit_test(test_which_text_is_whose),
+		cmocka_unit_test(test_cpu_list_is_resolved_against_host_topology),
+		cmocka_unit_test(test_cpu_list_is_parsed_without_host_topology),
+		cmocka_unit_test(test_each_vcpu_gets_its_own_affinity_entry),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -38,7 +38,7 @@ static int read_text(const char *text, struct hostconf *conf, struct err *err)
 	return hostconf_read(path, conf, err);
 }
 
-static void test_least(void **state)
+static void test_minimal_host_config_gets_defaults(void **state)
 {
 	struct hostconf conf = {0};
 	struct err err = {0};
@@ -60,7 +60,7 @@ static void test_least(void **state)
 	assert_null(conf.name);
 }
 
-static void test_all(void **state)
+static void test_all_host_config_keys_are_parsed(void **state)
 {
 	struct hostconf conf = {0};
 	struct err err = {0};
@@ -87,7 +87,7 @@ static void test_all(void **state)
 	hostconf_free(&conf);
 }
 
-static void test_errors_name_the_line(void **state)
+static void test_host_config_errors_name_line(void **state)
 {
 	static const struct {
 		const char *text, *error;
@@ -134,7 +134,7 @@ static void test_errors_name_the_line(void **state)
 	}
 }
 
-static void test_missing_and_huge(void **state)
+static void test_missing_or_oversized_host_config_is_rejected(void **state)
 {
 	struct hostconf conf = {0};
 	struct err err = {0};
@@ -147,7 +147,7 @@ static void test_missing_and_huge(void **state)
 	free(huge);
 }
 
-static void test_written_is_read(void **state)
+static void test_host_config_round_trips(void **state)
 {
 	char *allowed[] = {(char *)"10.1.0.0/16", (char *)"10.2.0.1"};
 	struct hostconf conf = {.name = "hostA",
@@ -181,7 +181,7 @@ static void test_written_is_read(void **state)
 	hostconf_free(&back);
 }
 
-static void test_prefixes(void **state)
+static void test_addresses_are_matched_against_cidr_prefixes(void **state)
 {
 	static const struct {
 		const char *prefix, *address;
@@ -215,7 +215,7 @@ static void test_prefixes(void **state)
 
 /* ---- atomic_file ---- */
 
-static void test_file_write_and_read(void **state)
+static void test_atomic_file_write_round_trips(void **state)
 {
 	struct buf got = {0};
 	struct err err = {0};
@@ -249,7 +249,7 @@ static unsigned files_in_dir(void)
 	return n - 2;
 }
 
-static void test_file_failure_leaves_the_old(void **state)
+static void test_failed_atomic_write_keeps_old_file(void **state)
 {
 	struct buf got = {0};
 	struct err err = {0};
@@ -269,7 +269,7 @@ static void test_file_failure_leaves_the_old(void **state)
 	buf_free(&got);
 }
 
-static void test_make_dirs(void **state)
+static void test_nested_directories_are_created(void **state)
 {
 	struct err err = {0};
 	char deep[80];
@@ -291,15 +291,15 @@ static void test_make_dirs(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_least),
-		cmocka_unit_test(test_all),
-		cmocka_unit_test(test_errors_name_the_line),
-		cmocka_unit_test(test_missing_and_huge),
-		cmocka_unit_test(test_written_is_read),
-		cmocka_unit_test(test_prefixes),
-		cmocka_unit_test(test_file_write_and_read),
-		cmocka_unit_test(test_file_failure_leaves_the_old),
-		cmocka_unit_test(test_make_dirs),
+		cmocka_unit_test(test_minimal_host_config_gets_defaults),
+		cmocka_unit_test(test_all_host_config_keys_are_parsed),
+		cmocka_unit_test(test_host_config_errors_name_line),
+		cmocka_unit_test(test_missing_or_oversized_host_config_is_rejected),
+		cmocka_unit_test(test_host_config_round_trips),
+		cmocka_unit_test(test_addresses_are_matched_against_cidr_prefixes),
+		cmocka_unit_test(test_atomic_file_write_round_trips),
+		cmocka_unit_test(test_failed_atomic_write_keeps_old_file),
+		cmocka_unit_test(test_nested_directories_are_created),
 	};
 	return cmocka_run_group_tests(tests, dir_set_up, dir_tear_down);
 }

@@ -68,7 +68,7 @@ static void crashing_daemon(void)
 	abort();
 }
 
-static void test_stderr(void **state)
+static void test_log_writes_to_stderr_by_level(void **state)
 {
 	struct buf out = {0};
 
@@ -80,7 +80,7 @@ static void test_stderr(void **state)
 	buf_free(&out);
 }
 
-static void test_journal(void **state)
+static void test_log_adds_priority_prefix_for_journald(void **state)
 {
 	struct buf out = {0};
 
@@ -89,7 +89,7 @@ static void test_journal(void **state)
 	buf_free(&out);
 }
 
-static void test_crash_keeps_the_recorder(void **state)
+static void test_crash_dumps_flight_recorder(void **state)
 {
 	struct buf out = {0};
 	char *content = mem_alloc(1 << 20);
@@ -115,9 +115,9 @@ static void test_crash_keeps_the_recorder(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_stderr),
-		cmocka_unit_test(test_journal),
-		cmocka_unit_test(test_crash_keeps_the_recorder),
+		cmocka_unit_test(test_log_writes_to_stderr_by_level),
+		cmocka_unit_test(test_log_adds_priority_prefix_for_journald),
+		cmocka_unit_test(test_crash_dumps_flight_recorder),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -69,19 +69,19 @@ static void run(int family, const char *peer)
 	assert_true(path_probe_mtu(peer) > 1500);
 }
 
-static void test_what_comes_through(void **state)
+static void test_path_probe_finds_open_and_blocked_ports(void **state)
 {
 	run(AF_INET, "127.0.0.1");
 }
 
-static void test_what_comes_through_over_ipv6(void **state)
+static void test_path_probe_works_over_ipv6(void **state)
 {
 	if (access("/proc/net/if_inet6", F_OK) < 0)
 		skip();
 	run(AF_INET6, "::1");
 }
 
-static void test_a_peer_that_is_none(void **state)
+static void test_path_probe_rejects_invalid_peer_address(void **state)
 {
 	struct path_probe_options options = {.peer = "hostB"};
 	struct err err = {0};
@@ -93,9 +93,9 @@ static void test_a_peer_that_is_none(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_what_comes_through),
-		cmocka_unit_test(test_what_comes_through_over_ipv6),
-		cmocka_unit_test(test_a_peer_that_is_none),
+		cmocka_unit_test(test_path_probe_finds_open_and_blocked_ports),
+		cmocka_unit_test(test_path_probe_works_over_ipv6),
+		cmocka_unit_test(test_path_probe_rejects_invalid_peer_address),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -70,7 +70,7 @@ static struct run run_script(const char *script, const char *stdin_text, uint32_
 	return r;
 }
 
-static void test_output_and_status(void **state)
+static void test_subprocess_returns_output_and_exit_status(void **state)
 {
 	struct run r = run_script("echo out; echo err >&2; exit 3", NULL, 5000);
 
@@ -81,7 +81,7 @@ static void test_output_and_status(void **state)
 	run_free(&r);
 }
 
-static void test_stdin(void **state)
+static void test_subprocess_receives_stdin(void **state)
 {
 	struct run r = run_script("cat; echo end", "action=status\nplug=1\n", 5000);
 
@@ -93,7 +93,7 @@ static void test_stdin(void **state)
 	run_free(&r);
 }
 
-static void test_stdin_with_zeros(void **state)
+static void test_subprocess_stdin_may_contain_nul_bytes(void **state)
 {
 	const char *const argv[] = {"od", "-An", "-tx1", NULL};
 	struct run r;
@@ -111,7 +111,7 @@ static void test_stdin_with_zeros(void **state)
 }
 
 /* The program notices by the end of its input that it is no longer wanted, and may still tidy up. */
-static void test_stdin_stays_until_the_end(void **state)
+static void test_subprocess_stdin_stays_open_until_cancel(void **state)
 {
 	const char *const argv[] = {"sh", "-c", "trap '' TERM; read a; echo $a; read b; echo over", NULL};
 	struct subprocess *sp;
@@ -135,7 +135,7 @@ static void test_stdin_stays_until_the_end(void **state)
 	run_free(&r);
 }
 
-static void test_stdin_that_nobody_reads(void **state)
+static void test_subprocess_may_ignore_stdin(void **state)
 {
 	char *big = mem_alloc((1 << 20) + 1);
 	struct run r;
@@ -149,7 +149,7 @@ static void test_stdin_that_nobody_reads(void **state)
 	free(big);
 }
 
-static void test_output_is_bounded_and_drained(void **state)
+static void test_subprocess_output_is_bounded_and_drained(void **state)
 {
 	struct run r = run_script("head -c 3000000 /dev/zero | tr '\\0' x; head -c 100 /dev/zero | tr '\\0' y >&2",
 				  NULL, 20000);
@@ -161,7 +161,7 @@ static void test_output_is_bounded_and_drained(void **state)
 	run_free(&r);
 }
 
-static void test_killed_by_a_signal(void **state)
+static void test_subprocess_death_by_signal_is_reported(void **state)
 {
 	struct run r = run_script("kill -9 $$", NULL, 5000);
 
@@ -170,7 +170,7 @@ static void test_killed_by_a_signal(void **state)
 	run_free(&r);
 }
 
-static void test_deadline_kills_the_group(void **state)
+static void test_subprocess_timeout_kills_process_group(void **state)
 {
 	/* The child has its own child, and both would outlive a signal to the leader alone. */
 	struct run r = run_script("sleep 1000 & echo $!; wait", NULL, 200);
@@ -193,7 +193,7 @@ static void test_deadline_kills_the_group(void **state)
 	run_free(&r);
 }
 
-static void test_deadline_insists(void **state)
+static void test_subprocess_timeout_escalates_to_sigkill(void **state)
 {
 	struct run r = run_script("trap '' TERM; echo up; while :; do sleep 0.1; done", NULL, 200);
 
@@ -203,7 +203,7 @@ static void test_deadline_insists(void **state)
 	run_free(&r);
 }
 
-static void test_leftover_child_does_not_hold_us(void **state)
+static void test_background_child_does_not_delay_subprocess_completion(void **state)
 {
 	struct run r = run_script("sleep 3 & echo started", NULL, 10000);
 
@@ -213,7 +213,7 @@ static void test_leftover_child_does_not_hold_us(void **state)
 	run_free(&r);
 }
 
-static void test_no_such_program(void **state)
+static void test_missing_program_is_reported(void **state)
 {
 	const char *const argv[] = {"fence_nonexistent", NULL};
 	struct run r;
@@ -228,7 +228,7 @@ static void test_no_such_program(void **state)
 	assert_int_equal(r.calls, 0);
 }
 
-static void test_environment(void **state)
+static void test_subprocess_gets_given_environment(void **state)
 {
 	const char *const argv[] = {"env", NULL}, *const env[] = {"PATH=/usr/bin:/bin", "A=b", NULL};
 	struct run r;
@@ -242,7 +242,7 @@ static void test_environment(void **state)
 	run_free(&r);
 }
 
-static void test_cancel(void **state)
+static void test_subprocess_can_be_cancelled(void **state)
 {
 	const char *const argv[] = {"sleep", "1000", NULL};
 	struct subprocess *sp = NULL;
@@ -267,7 +267,7 @@ static void on_checked(void *data, const struct subprocess_result *result)
 }
 
 /* Whatever a program does, there are words for it: a reason is never empty. */
-static void test_every_end_has_a_reason(void **state)
+static void test_subprocess_failure_message_is_never_empty(void **state)
 {
 	static const struct {
 		const char *script, *reason;
@@ -322,7 +322,7 @@ static void go_on(uv_timer_t *timer)
 }
 
 /* Also if the program has ended long before that. */
-static void test_output_waits_for_a_slow_reader(void **state)
+static void test_subprocess_output_waits_for_slow_reader(void **state)
 {
 	static const char *const argv[] = {"sh", "-c", "head -c 50000 /dev/zero", NULL};
 	struct slow s = {0};
@@ -344,21 +344,21 @@ static void test_output_waits_for_a_slow_reader(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_output_and_status),
-		cmocka_unit_test(test_stdin),
-		cmocka_unit_test(test_stdin_with_zeros),
-		cmocka_unit_test(test_stdin_stays_until_the_end),
-		cmocka_unit_test(test_stdin_that_nobody_reads),
-		cmocka_unit_test(test_output_is_bounded_and_drained),
-		cmocka_unit_test(test_killed_by_a_signal),
-		cmocka_unit_test(test_deadline_kills_the_group),
-		cmocka_unit_test(test_deadline_insists),
-		cmocka_unit_test(test_leftover_child_does_not_hold_us),
-		cmocka_unit_test(test_no_such_program),
-		cmocka_unit_test(test_environment),
-		cmocka_unit_test(test_cancel),
-		cmocka_unit_test(test_every_end_has_a_reason),
-		cmocka_unit_test(test_output_waits_for_a_slow_reader),
+		cmocka_unit_test(test_subprocess_returns_output_and_exit_status),
+		cmocka_unit_test(test_subprocess_receives_stdin),
+		cmocka_unit_test(test_subprocess_stdin_may_contain_nul_bytes),
+		cmocka_unit_test(test_subprocess_stdin_stays_open_until_cancel),
+		cmocka_unit_test(test_subprocess_may_ignore_stdin),
+		cmocka_unit_test(test_subprocess_output_is_bounded_and_drained),
+		cmocka_unit_test(test_subprocess_death_by_signal_is_reported),
+		cmocka_unit_test(test_subprocess_timeout_kills_process_group),
+		cmocka_unit_test(test_subprocess_timeout_escalates_to_sigkill),
+		cmocka_unit_test(test_background_child_does_not_delay_subprocess_completion),
+		cmocka_unit_test(test_missing_program_is_reported),
+		cmocka_unit_test(test_subprocess_gets_given_environment),
+		cmocka_unit_test(test_subprocess_can_be_cancelled),
+		cmocka_unit_test(test_subprocess_failure_message_is_never_empty),
+		cmocka_unit_test(test_subprocess_output_waits_for_slow_reader),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

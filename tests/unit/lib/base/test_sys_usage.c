@@ -26,7 +26,7 @@ static void put(const char *folder, const char *name, const char *text)
 	fclose(file);
 }
 
-static void test_a_request_counts_on_its_disk_only(void **state)
+static void test_host_io_counts_only_physical_disks(void **state)
 {
 	static const char stat[] = "     100        7     2000       30       50        9     4000       80        0\n";
 	struct sys_disks disks;
@@ -42,7 +42,7 @@ static void test_a_request_counts_on_its_disk_only(void **state)
 	assert_memory_equal(&disks, (&(struct sys_disks){2048000, 4096000, 200, 100, 60000, 160000}), sizeof(disks));
 }
 
-static void test_a_frame_counts_on_its_card_only(void **state)
+static void test_host_traffic_counts_only_physical_nics(void **state)
 {
 	put("class/net/bond0/statistics", "rx_bytes", "7\n");
 	put("class/net/eno1/statistics", "rx_bytes", "5\n");
@@ -54,7 +54,7 @@ static void test_a_frame_counts_on_its_card_only(void **state)
 	assert_int_equal(sys_usage_cards(sys, "bond0").sent_bytes, 3);
 }
 
-static void test_memory(void **state)
+static void test_host_and_process_memory_usage_are_read(void **state)
 {
 	uint64_t bytes, used_bytes;
 
@@ -72,9 +72,9 @@ static int remove_one(const char *path, const struct stat *st, int kind, struct 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_request_counts_on_its_disk_only),
-		cmocka_unit_test(test_a_frame_counts_on_its_card_only),
-		cmocka_unit_test(test_memory),
+		cmocka_unit_test(test_host_io_counts_only_physical_disks),
+		cmocka_unit_test(test_host_traffic_counts_only_physical_nics),
+		cmocka_unit_test(test_host_and_process_memory_usage_are_read),
 	};
 	int failed = mkdtemp(sys) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 

@@ -12,7 +12,7 @@
 
 #include "lib/base/unix_clients.h"
 
-static void test_a_client_counts_until_the_server_has_closed(void **state)
+static void test_unix_client_is_listed_until_server_closes(void **state)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	char folder[] = "/tmp/unix-clients-XXXXXX";
@@ -41,7 +41,7 @@ static void test_a_client_counts_until_the_server_has_closed(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_client_counts_until_the_server_has_closed)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(test_unix_client_is_listed_until_server_closes)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

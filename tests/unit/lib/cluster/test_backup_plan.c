@@ -18,7 +18,7 @@
 /* Tuesday, 2026-12-22, 00:00 UTC */
 #define TUESDAY (UINT64_C(1797897600) * 1000)
 
-static void test_moments(void **state)
+static void test_backup_schedule_computes_run_times(void **state)
 {
 	static const struct {
 		const char *at, *on;
@@ -78,7 +78,7 @@ static char *kept(const char *rules, uint64_t last_ms, uint64_t step_ms, size_t 
 	return text;
 }
 
-static void test_what_is_kept(void **state)
+static void test_retention_policy_selects_backups_to_keep(void **state)
 {
 	static const struct {
 		const char *rules;
@@ -111,7 +111,7 @@ static void test_what_is_kept(void **state)
 	}
 }
 
-static void test_words(void **state)
+static void test_schedule_and_retention_syntax_is_parsed(void **state)
 {
 	static const char *const bad_keeps[] = {"", "daily", "daily=0", "daily=x", "dayly=1", "daily=1,"},
 				 *const bad_times[] = {"", "2", "24:00", "02:60", "02:00,", "02:00x"},
@@ -136,7 +136,7 @@ static void test_words(void **state)
 	free(p.weekdays);
 }
 
-static void test_whom_it_names(void **state)
+static void test_backup_plan_selects_domains_by_name_and_label(void **state)
 {
 	char *labels[] = {(char *)"tier=db", (char *)"tierless=1"}, *who[1];
 	Gantry__Domain d = GANTRY__DOMAIN__INIT;
@@ -161,7 +161,7 @@ static void test_whom_it_names(void **state)
 	}
 }
 
-static void test_the_longest_time_between_backups(void **state)
+static void test_longest_gap_between_scheduled_backups_is_computed(void **state)
 {
 	static const struct {
 		const char *at[2], *on[2]; /* of two plans */
@@ -205,7 +205,7 @@ static void test_the_longest_time_between_backups(void **state)
 	}
 }
 
-static void test_what_a_lock_allows(void **state)
+static void test_retention_is_checked_against_object_lock_period(void **state)
 {
 	uint32_t at[] = {120, 840}, sunday = 0;
 	static const struct {
@@ -236,12 +236,12 @@ static void test_what_a_lock_allows(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_moments),
-		cmocka_unit_test(test_what_is_kept),
-		cmocka_unit_test(test_words),
-		cmocka_unit_test(test_whom_it_names),
-		cmocka_unit_test(test_the_longest_time_between_backups),
-		cmocka_unit_test(test_what_a_lock_allows),
+		cmocka_unit_test(test_backup_schedule_computes_run_times),
+		cmocka_unit_test(test_retention_policy_selects_backups_to_keep),
+		cmocka_unit_test(test_schedule_and_retention_syntax_is_parsed),
+		cmocka_unit_test(test_backup_plan_selects_domains_by_name_and_label),
+		cmocka_unit_test(test_longest_gap_between_scheduled_backups_is_computed),
+		cmocka_unit_test(test_retention_is_checked_against_object_lock_period),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

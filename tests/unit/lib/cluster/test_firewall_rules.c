@@ -26,7 +26,7 @@ static int parse(const char *text, Gantry__FirewallRule **ret, struct err *err)
 	return firewall_rule_parse(words, n, ret, err);
 }
 
-static void test_a_rule_is_written_as_it_was_read(void **state)
+static void test_firewall_rule_text_round_trips(void **state)
 {
 	static const char *const texts[] = {"in tcp/443 from any",	 "out udp/5000-5100 to 10.0.0.0/8",
 					    "in icmp from @tier=app",	 "out any to db1",
@@ -45,7 +45,7 @@ static void test_a_rule_is_written_as_it_was_read(void **state)
 	}
 }
 
-static void test_a_wrong_rule_is_refused_with_the_reason(void **state)
+static void test_invalid_firewall_rule_is_rejected_with_reason(void **state)
 {
 	static const char *const rows[][2] = {
 		{"tcp/443 from any", "has the form"},
@@ -91,7 +91,7 @@ static bool is_app(void *data, const char *peer)
 	return data && strcmp(peer, "@app") == 0;
 }
 
-static void test_only_what_a_rule_allows_passes_a_closed_direction(void **state)
+static void test_filtered_direction_denies_by_default(void **state)
 {
 	static const struct {
 		const char *rule, *service, *ip;
@@ -138,7 +138,7 @@ static void test_only_what_a_rule_allows_passes_a_closed_direction(void **state)
 	}
 }
 
-static void test_a_service_is_one_port_of_one_protocol(void **state)
+static void test_firewall_service_is_one_protocol_and_port(void **state)
 {
 	static const char *const wrong[] = {"", "tcp", "any", "none", "80-90", "icmp/8", "0", "ssh"};
 	struct firewall_packet packet = {0};
@@ -153,10 +153,10 @@ static void test_a_service_is_one_port_of_one_protocol(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_rule_is_written_as_it_was_read),
-		cmocka_unit_test(test_a_wrong_rule_is_refused_with_the_reason),
-		cmocka_unit_test(test_only_what_a_rule_allows_passes_a_closed_direction),
-		cmocka_unit_test(test_a_service_is_one_port_of_one_protocol),
+		cmocka_unit_test(test_firewall_rule_text_round_trips),
+		cmocka_unit_test(test_invalid_firewall_rule_is_rejected_with_reason),
+		cmocka_unit_test(test_filtered_direction_denies_by_default),
+		cmocka_unit_test(test_firewall_service_is_one_protocol_and_port),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

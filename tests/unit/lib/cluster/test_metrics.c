@@ -138,7 +138,7 @@ static unsigned read_all(char *text)
 	return r.n_samples;
 }
 
-static void test_what_it_says(void **state)
+static void test_metrics_match_cluster_state(void **state)
 {
 	static const char *const lines[] = {
 		"gantry_cluster_info{cluster=\"a \\\"b\\\\\\nc\",host=\"hostA\"} 1",
@@ -198,7 +198,7 @@ static bool is_measured(const char *text, const char *name)
 }
 
 /* Whoever renames a metric finds here who looks at it. */
-static void test_alerts_and_dashboard_name_what_there_is(void **state)
+static void test_alerts_and_dashboard_use_existing_metrics(void **state)
 {
 	static const char *const files[] = {MONITORING "/gantry-alerts.yml", MONITORING "/gantry-dashboard.json"};
 	char *text = text_of(model);
@@ -225,7 +225,7 @@ static void test_alerts_and_dashboard_name_what_there_is(void **state)
 	json_decref(dashboard);
 }
 
-static void test_empty_cluster(void **state)
+static void test_empty_cluster_gives_valid_metrics(void **state)
 {
 	char *text = text_of("{'model': {}}");
 
@@ -236,9 +236,9 @@ static void test_empty_cluster(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_what_it_says),
-		cmocka_unit_test(test_alerts_and_dashboard_name_what_there_is),
-		cmocka_unit_test(test_empty_cluster),
+		cmocka_unit_test(test_metrics_match_cluster_state),
+		cmocka_unit_test(test_alerts_and_dashboard_use_existing_metrics),
+		cmocka_unit_test(test_empty_cluster_gives_valid_metrics),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

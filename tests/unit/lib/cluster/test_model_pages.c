@@ -219,7 +219,7 @@ static void test_ten_thousand_domains_are_listed(void **state)
 	server_end(&s);
 }
 
-static void test_one_domain_costs_the_same_among_ten_thousand(void **state)
+static void test_single_domain_query_cost_is_independent_of_cluster_size(void **state)
 {
 	static const char *const commands[] = {"show", "list", "block-list", "vcpu-list", "uptime"};
 	size_t few[ARRAY_SIZE(commands)];
@@ -238,7 +238,7 @@ static void test_one_domain_costs_the_same_among_ten_thousand(void **state)
 	}
 }
 
-static void test_a_clusterd_of_the_old_release_is_understood(void **state)
+static void test_clusterd_of_the_old_release_is_understood(void **state)
 {
 	struct server s;
 
@@ -256,7 +256,7 @@ static void test_a_clusterd_of_the_old_release_is_understood(void **state)
 	server_end(&s);
 }
 
-static void test_a_clusterctl_of_the_old_release_gets_everything(void **state)
+static void test_clusterctl_of_the_old_release_gets_everything(void **state)
 {
 	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
 	struct server s;
@@ -272,7 +272,7 @@ static void test_a_clusterctl_of_the_old_release_gets_everything(void **state)
 	server_end(&s);
 }
 
-static void test_the_reports_of_many_hosts_are_paged(void **state)
+static void test_reports_of_many_hosts_are_paged(void **state)
 {
 	Gantry__ModelKind kinds[] = {GANTRY__MODEL_KIND__MODEL_KIND_POOL, GANTRY__MODEL_KIND__MODEL_KIND_DOMAIN};
 	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
@@ -306,7 +306,7 @@ static void test_the_reports_of_many_hosts_are_paged(void **state)
 	server_end(&s);
 }
 
-static void test_a_large_cluster_predicts_the_failure_of_its_members_and_fullest_workers(void **state)
+static void test_large_cluster_predicts_the_failure_of_its_members_and_fullest_workers(void **state)
 {
 	Gantry__CtlModel m = GANTRY__CTL_MODEL__INIT;
 	struct server s;
@@ -368,7 +368,7 @@ static void add_long_items(Gantry__ClusterModel *m, unsigned n)
 
 /* The item that a page ended with is gone when the next one is asked for: all others come, each once, and so do the
  * cluster's settings. */
-static void test_what_goes_between_two_pages_takes_nobody_along(void **state)
+static void test_deletion_between_pages_skips_no_items(void **state)
 {
 	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
 	Gantry__ModelKind kinds[] = {GANTRY__MODEL_KIND__MODEL_KIND_SNAPSHOT, GANTRY__MODEL_KIND__MODEL_KIND_VOLUME};
@@ -404,7 +404,7 @@ static void test_what_goes_between_two_pages_takes_nobody_along(void **state)
 }
 
 /* One domain that is larger than a message hides nobody, itself neither: it has to be got rid of. */
-static void test_an_item_larger_than_a_page_is_shown_in_brief(void **state)
+static void test_item_larger_than_page_is_abbreviated(void **state)
 {
 	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
 	Gantry__ModelKind kind = GANTRY__MODEL_KIND__MODEL_KIND_DOMAIN;
@@ -452,14 +452,14 @@ static void test_keys_of_repositories_are_only_sent_on_request(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_an_item_larger_than_a_page_is_shown_in_brief),
+		cmocka_unit_test(test_item_larger_than_page_is_abbreviated),
 		cmocka_unit_test(test_ten_thousand_domains_are_listed),
-		cmocka_unit_test(test_one_domain_costs_the_same_among_ten_thousand),
-		cmocka_unit_test(test_a_clusterd_of_the_old_release_is_understood),
-		cmocka_unit_test(test_the_reports_of_many_hosts_are_paged),
-		cmocka_unit_test(test_a_large_cluster_predicts_the_failure_of_its_members_and_fullest_workers),
-		cmocka_unit_test(test_a_clusterctl_of_the_old_release_gets_everything),
-		cmocka_unit_test(test_what_goes_between_two_pages_takes_nobody_along),
+		cmocka_unit_test(test_single_domain_query_cost_is_independent_of_cluster_size),
+		cmocka_unit_test(test_clusterd_of_the_old_release_is_understood),
+		cmocka_unit_test(test_reports_of_many_hosts_are_paged),
+		cmocka_unit_test(test_large_cluster_predicts_the_failure_of_its_members_and_fullest_workers),
+		cmocka_unit_test(test_clusterctl_of_the_old_release_gets_everything),
+		cmocka_unit_test(test_deletion_between_pages_skips_no_items),
 		cmocka_unit_test(test_keys_of_repositories_are_only_sent_on_request),
 	};
 

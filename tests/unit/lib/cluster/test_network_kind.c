@@ -13,7 +13,7 @@
 #include "hypervisor/network/gateway.h"
 #include "lib/pb/pb.h"
 
-static void test_kinds_are_read_and_written(void **state)
+static void test_network_types_round_trip(void **state)
 {
 	static const struct {
 		const char *text, *bridge; /* bridge NULL: it is refused */
@@ -78,7 +78,7 @@ static void test_kinds_are_read_and_written(void **state)
 	}
 }
 
-static void test_a_subnet_has_a_gateway_and_places(void **state)
+static void test_subnet_yields_gateway_and_address_range(void **state)
 {
 	struct subnet all, half, next;
 	char text[16];
@@ -95,7 +95,7 @@ static void test_a_subnet_has_a_gateway_and_places(void **state)
 }
 
 /* They stand in files in which a comma or a line's end begins something else. */
-static void test_only_leases_of_the_right_form_are_written(void **state)
+static void test_malformed_dhcp_leases_are_not_written(void **state)
 {
 	Gantry__Network n = GANTRY__NETWORK__INIT;
 	Gantry__NetworkLease good = GANTRY__NETWORK_LEASE__INIT, mac = good, ip = good, name = good;
@@ -121,9 +121,9 @@ static void test_only_leases_of_the_right_form_are_written(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_kinds_are_read_and_written),
-		cmocka_unit_test(test_a_subnet_has_a_gateway_and_places),
-		cmocka_unit_test(test_only_leases_of_the_right_form_are_written),
+		cmocka_unit_test(test_network_types_round_trip),
+		cmocka_unit_test(test_subnet_yields_gateway_and_address_range),
+		cmocka_unit_test(test_malformed_dhcp_leases_are_not_written),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

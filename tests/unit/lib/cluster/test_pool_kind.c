@@ -18,7 +18,7 @@
 
 #define TYPE(x) GANTRY__POOL_TYPE__POOL_TYPE_##x
 
-static void test_each_kind_is_read_and_written_alike(void **state)
+static void test_pool_targets_round_trip(void **state)
 {
 	static const struct {
 		const char *text, *target;
@@ -52,7 +52,7 @@ static void test_each_kind_is_read_and_written_alike(void **state)
 	}
 }
 
-static void test_only_own_disks_of_hosts_have_copies(void **state)
+static void test_only_local_pools_can_have_replicas(void **state)
 {
 	static const struct {
 		const char *target, *text, *why; /* NULL: it is accepted */
@@ -83,7 +83,7 @@ static void test_only_own_disks_of_hosts_have_copies(void **state)
 	}
 }
 
-static void test_what_is_no_pool_is_refused(void **state)
+static void test_invalid_pool_target_is_rejected(void **state)
 {
 	static const char *const texts[] = {"nfs4://",
 					    "nfs4:///x",
@@ -116,7 +116,7 @@ static void test_what_is_no_pool_is_refused(void **state)
 }
 
 /* What is left of these texts goes into a file for librados, and into addresses for QEMU. */
-static void test_a_ceph_pool_has_plain_words(void **state)
+static void test_ceph_target_rejects_special_characters(void **state)
 {
 	static const char *const texts[] = {
 		"vms@ceph.example.com",
@@ -141,7 +141,7 @@ static void test_a_ceph_pool_has_plain_words(void **state)
 	assert_false(ceph_place_same_pool("vms@10.0.0.9", "vm@10.0.0.9"));
 }
 
-static void test_a_ceph_user_has_a_key(void **state)
+static void test_ceph_user_and_key_are_validated(void **state)
 {
 	static const char key[] = "AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk+Q==";
 
@@ -155,7 +155,7 @@ static void test_a_ceph_user_has_a_key(void **state)
 	assert_false(ceph_account_ok("gantry", "AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk+Q="));
 }
 
-static void test_only_a_ceph_pool_has_such_an_account(void **state)
+static void test_only_ceph_pool_accepts_ceph_credentials(void **state)
 {
 	Gantry__Pool pool = GANTRY__POOL__INIT;
 
@@ -170,7 +170,7 @@ static void test_only_a_ceph_pool_has_such_an_account(void **state)
 	assert_false(pool_kind_account_ok(&pool));
 }
 
-static void test_the_address_of_an_image(void **state)
+static void test_rbd_image_address_round_trips(void **state)
 {
 	_cleanup_free_ char *text = ceph_address_text("vms", "web1.raw", "gantry", "/run/gantry/ceph/fast.conf");
 	_cleanup_free_ char *keyring = ceph_keyring_path("/run/gantry/ceph/fast.conf");
@@ -189,7 +189,7 @@ static void test_the_address_of_an_image(void **state)
 	assert_false(ceph_address_parse("rbd:vms/a", &at));
 }
 
-static void test_one_hosts_disks_are_not_shared(void **state)
+static void test_local_lvm_pool_cannot_be_shared(void **state)
 {
 	Gantry__Pool pool = GANTRY__POOL__INIT;
 	struct err err;
@@ -198,7 +198,7 @@ static void test_one_hosts_disks_are_not_shared(void **state)
 	assert_non_null(strstr(err.text, "lvm-shared:vg0"));
 }
 
-static void test_a_disk_of_a_san_has_a_shared_group(void **state)
+static void test_iscsi_pool_maps_to_shared_volume_group(void **state)
 {
 	static const struct {
 		const char *text, *group, *again;
@@ -226,7 +226,7 @@ static void test_a_disk_of_a_san_has_a_shared_group(void **state)
 	}
 }
 
-static void test_a_wrong_disk_of_a_san_is_refused(void **state)
+static void test_invalid_iscsi_target_is_rejected(void **state)
 {
 	static const char *const texts[] = {
 		"iscsi://",
@@ -254,7 +254,7 @@ static void test_a_wrong_disk_of_a_san_is_refused(void **state)
 	}
 }
 
-static void test_one_disk_by_other_portals(void **state)
+static void test_same_lun_is_recognized_through_other_portals(void **state)
 {
 	assert_true(iscsi_lun_same("iscsi://10.0.0.1,10.0.1.1/iqn.2020-01.a:b/1",
 				   "iscsi://10.0.1.1:3260/iqn.2020-01.a:b/1"));
@@ -264,7 +264,7 @@ static void test_one_disk_by_other_portals(void **state)
 }
 
 /* A line end in one would be a setting of its own in open-iscsi's record. */
-static void test_accounts(void **state)
+static void test_iscsi_chap_credentials_are_validated(void **state)
 {
 	assert_true(iscsi_account_ok("", ""));
 	assert_true(iscsi_account_ok("gantry", "a#b=c\"'"));
@@ -298,19 +298,19 @@ static void test_secrets_of_a_pool_are_hidden(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_each_kind_is_read_and_written_alike),
-		cmocka_unit_test(test_only_own_disks_of_hosts_have_copies),
-		cmocka_unit_test(test_what_is_no_pool_is_refused),
-		cmocka_unit_test(test_a_ceph_pool_has_plain_words),
-		cmocka_unit_test(test_a_ceph_user_has_a_key),
-		cmocka_unit_test(test_only_a_ceph_pool_has_such_an_account),
-		cmocka_unit_test(test_the_address_of_an_image),
-		cmocka_unit_test(test_one_hosts_disks_are_not_shared),
-		cmocka_unit_test(test_one_disk_by_other_portals),
-		cmocka_unit_test(test_accounts),
+		cmocka_unit_test(test_pool_targets_round_trip),
+		cmocka_unit_test(test_only_local_pools_can_have_replicas),
+		cmocka_unit_test(test_invalid_pool_target_is_rejected),
+		cmocka_unit_test(test_ceph_target_rejects_special_characters),
+		cmocka_unit_test(test_ceph_user_and_key_are_validated),
+		cmocka_unit_test(test_only_ceph_pool_accepts_ceph_credentials),
+		cmocka_unit_test(test_rbd_image_address_round_trips),
+		cmocka_unit_test(test_local_lvm_pool_cannot_be_shared),
+		cmocka_unit_test(test_same_lun_is_recognized_through_other_portals),
+		cmocka_unit_test(test_iscsi_chap_credentials_are_validated),
 		cmocka_unit_test(test_secrets_of_a_pool_are_hidden),
-		cmocka_unit_test(test_a_disk_of_a_san_has_a_shared_group),
-		cmocka_unit_test(test_a_wrong_disk_of_a_san_is_refused),
+		cmocka_unit_test(test_iscsi_pool_maps_to_shared_volume_group),
+		cmocka_unit_test(test_invalid_iscsi_target_is_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

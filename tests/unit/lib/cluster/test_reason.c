@@ -19,7 +19,7 @@
 		__VA_ARGS__, NULL                                                                                      \
 	}
 
-static void test_each_code_takes_its_own_arguments(void **state)
+static void test_reason_codes_format_their_arguments(void **state)
 {
 	Gantry__Domain *d = PB_NEW(Gantry__Domain, gantry__domain__init);
 
@@ -49,7 +49,7 @@ static char *words_of(Gantry__ReasonCode code, bool as_0_1)
 	return reason_words(&why, as_0_1);
 }
 
-static void test_each_code_has_words(void **state)
+static void test_every_reason_code_has_message(void **state)
 {
 	const ProtobufCEnumDescriptor *codes = &gantry__reason_code__descriptor;
 
@@ -122,8 +122,8 @@ static void test_release_0_1_finds_its_own_words(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_each_code_takes_its_own_arguments),
-		cmocka_unit_test(test_each_code_has_words),
+		cmocka_unit_test(test_reason_codes_format_their_arguments),
+		cmocka_unit_test(test_every_reason_code_has_message),
 		cmocka_unit_test(test_release_0_1_finds_its_own_words),
 	};
 

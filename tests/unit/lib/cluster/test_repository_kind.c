@@ -13,7 +13,7 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
-static void test_addresses(void **state)
+static void test_repository_urls_are_parsed(void **state)
 {
 	static const struct {
 		const char *url;
@@ -71,7 +71,7 @@ static void check(const char *url, char **field, const char *value, Gantry__Repo
 	*field = was;
 }
 
-static void test_keys_and_accounts(void **state)
+static void test_repository_keys_and_credentials_are_validated(void **state)
 {
 	const char *const s3 = "s3://s3.example.com/gantry", *const dir = "dir:/srv";
 	Gantry__Repository r = GANTRY__REPOSITORY__INIT;
@@ -99,8 +99,8 @@ static void test_keys_and_accounts(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_addresses),
-		cmocka_unit_test(test_keys_and_accounts),
+		cmocka_unit_test(test_repository_urls_are_parsed),
+		cmocka_unit_test(test_repository_keys_and_credentials_are_validated),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

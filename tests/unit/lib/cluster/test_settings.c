@@ -46,7 +46,7 @@ static const struct {
 	{"copies-replace", "2h", "7200s", "29", "a time such as 90s, 30m or 2h, from 30.0 s to 7 d 0 h"},
 };
 
-static void test_each_value_comes_back(void **state)
+static void test_every_setting_round_trips(void **state)
 {
 	Gantry__ClusterModel *m = PB_NEW(Gantry__ClusterModel, gantry__cluster_model__init);
 	struct err err = {0};
@@ -67,7 +67,7 @@ static void test_each_value_comes_back(void **state)
 	gantry__cluster_model__free_unpacked(m, NULL);
 }
 
-static void test_defaults_are_values(void **state)
+static void test_setting_defaults_are_valid(void **state)
 {
 	static const Gantry__ClusterModel none = GANTRY__CLUSTER_MODEL__INIT;
 	struct err err = {0};
@@ -83,7 +83,7 @@ static void test_defaults_are_values(void **state)
 	}
 }
 
-static void test_what_is_refused_names_the_setting_and_its_limits(void **state)
+static void test_invalid_setting_error_names_its_limits(void **state)
 {
 	struct err err;
 	Gantry__Setting *s;
@@ -102,7 +102,7 @@ static void test_what_is_refused_names_the_setting_and_its_limits(void **state)
 }
 
 /* Programs may send what no text means. */
-static void test_the_model_keeps_the_limits(void **state)
+static void test_setting_limits_are_enforced_server_side(void **state)
 {
 	static const char *const refused[] = {
 		"",
@@ -198,10 +198,10 @@ static void test_changes_have_the_form_of_release_0_1(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_each_value_comes_back),
-		cmocka_unit_test(test_defaults_are_values),
-		cmocka_unit_test(test_what_is_refused_names_the_setting_and_its_limits),
-		cmocka_unit_test(test_the_model_keeps_the_limits),
+		cmocka_unit_test(test_every_setting_round_trips),
+		cmocka_unit_test(test_setting_defaults_are_valid),
+		cmocka_unit_test(test_invalid_setting_error_names_its_limits),
+		cmocka_unit_test(test_setting_limits_are_enforced_server_side),
 		cmocka_unit_test(test_release_0_1_finds_its_settings_until_the_upgrade),
 		cmocka_unit_test(test_changes_have_the_form_of_release_0_1),
 	};

@@ -62,7 +62,7 @@ static void expect(const struct fixture *f, uint64_t now_ms, const char *want)
 	assert_string_equal(text, want);
 }
 
-static void test_domains_without_backups_are_named(void **state)
+static void test_verify_reports_domains_without_backups(void **state)
 {
 	Gantry__BackupRecord *r = PB_NEW(Gantry__BackupRecord, gantry__backup_record__init);
 	struct fixture f;
@@ -91,7 +91,7 @@ static void test_domains_without_backups_are_named(void **state)
 }
 
 /* Each reason for which the next loss would break a promise, and what is no reason. */
-static void test_promises_that_would_be_broken(void **state)
+static void test_verify_reports_recovery_objectives_at_risk(void **state)
 {
 	Gantry__BackupRecord *r = PB_NEW(Gantry__BackupRecord, gantry__backup_record__init);
 	Gantry__Proof *p = PB_NEW(Gantry__Proof, gantry__proof__init);
@@ -138,7 +138,7 @@ static void test_promises_that_would_be_broken(void **state)
 	fixture_end(&f);
 }
 
-static void test_a_promise_is_shown_with_each_of_its_domains(void **state)
+static void test_recovery_objective_is_shown_per_domain(void **state)
 {
 	const uint64_t now_ms = 10 * DAY;
 	struct fixture f;
@@ -182,7 +182,7 @@ static void test_a_promise_is_shown_with_each_of_its_domains(void **state)
 	fixture_end(&f);
 }
 
-static void test_an_old_copy_of_a_repository_is_named(void **state)
+static void test_verify_reports_overdue_repo_sync(void **state)
 {
 	Gantry__RepositoryCopy *copy;
 	struct fixture f;
@@ -205,10 +205,10 @@ static void test_an_old_copy_of_a_repository_is_named(void **state)
 
 int main(void)
 {
-	static const struct CMUnitTest tests[] = {cmocka_unit_test(test_domains_without_backups_are_named),
-						  cmocka_unit_test(test_promises_that_would_be_broken),
-						  cmocka_unit_test(test_a_promise_is_shown_with_each_of_its_domains),
-						  cmocka_unit_test(test_an_old_copy_of_a_repository_is_named)};
+	static const struct CMUnitTest tests[] = {cmocka_unit_test(test_verify_reports_domains_without_backups),
+						  cmocka_unit_test(test_verify_reports_recovery_objectives_at_risk),
+						  cmocka_unit_test(test_recovery_objective_is_shown_per_domain),
+						  cmocka_unit_test(test_verify_reports_overdue_repo_sync)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

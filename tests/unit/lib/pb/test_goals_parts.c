@@ -32,7 +32,7 @@ static Gantry__AgentGoals *goals_of(size_t bytes, uint64_t index)
 	return goals;
 }
 
-static void test_large_goals_come_whole(void **state)
+static void test_large_desired_state_is_split_and_reassembled(void **state)
 {
 	Gantry__AgentGoals *goals = goals_of(3 * LIMIT_FRAME_BYTES, 7), *got = NULL;
 	struct goals_parts parts = {0};
@@ -57,7 +57,7 @@ static void test_large_goals_come_whole(void **state)
 }
 
 /* The first half of old goals, then new ones; and a part that is missing. */
-static void test_half_goals_are_never_put_together(void **state)
+static void test_partial_desired_state_is_never_assembled(void **state)
 {
 	Gantry__AgentGoals *old = goals_of(4 * LIMIT_GOALS_PART_BYTES, 7), *new = goals_of(1000, 8), *got = NULL;
 	struct buf old_packed = {0}, new_packed = {0};
@@ -97,8 +97,8 @@ static void test_half_goals_are_never_put_together(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_large_goals_come_whole),
-		cmocka_unit_test(test_half_goals_are_never_put_together),
+		cmocka_unit_test(test_large_desired_state_is_split_and_reassembled),
+		cmocka_unit_test(test_partial_desired_state_is_never_assembled),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

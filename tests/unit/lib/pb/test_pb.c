@@ -26,7 +26,7 @@ static Gantry__Host *host_new(const char *name, uint32_t node_id)
 	return h;
 }
 
-static void test_strings_and_bytes(void **state)
+static void test_protobuf_string_and_bytes_fields_are_set(void **state)
 {
 	Gantry__Task *task = PB_NEW(Gantry__Task, gantry__task__init);
 
@@ -109,7 +109,7 @@ static void *any_message(const ProtobufCMessageDescriptor *d, unsigned depth)
 }
 
 /* Hashes of packed states are compared between releases: each byte counts. */
-static void test_packs_like_protobuf_c(void **state)
+static void test_packed_bytes_match_protobuf_c(void **state)
 {
 	const ProtobufCMessageDescriptor *kinds[] = {
 		&gantry__cluster_model__descriptor, &gantry__command__descriptor, &gantry__agent_report__descriptor,
@@ -132,7 +132,7 @@ static void test_packs_like_protobuf_c(void **state)
 	}
 }
 
-static void test_arrays(void **state)
+static void test_protobuf_repeated_fields_are_edited(void **state)
 {
 	Gantry__ClusterModel *m = PB_NEW(Gantry__ClusterModel, gantry__cluster_model__init);
 
@@ -157,7 +157,7 @@ static void test_arrays(void **state)
 	gantry__cluster_model__free_unpacked(m, NULL);
 }
 
-static void test_clone_and_equal(void **state)
+static void test_protobuf_clone_equals_original(void **state)
 {
 	Gantry__Host *a = host_new("a", 1), *b;
 	Gantry__Domain *d = PB_NEW(Gantry__Domain, gantry__domain__init);
@@ -180,7 +180,7 @@ static void test_clone_and_equal(void **state)
 	gantry__domain__free_unpacked(e, NULL);
 }
 
-static void test_clone_copies_every_kind_of_field(void **state)
+static void test_protobuf_clone_covers_every_field_type(void **state)
 {
 	Gantry__Command *c = PB_NEW(Gantry__Command, gantry__command__init), *copy;
 
@@ -211,7 +211,7 @@ static void test_clone_copies_every_kind_of_field(void **state)
 }
 
 /* Found by the fuzzer: protobuf-c reads field number 0 in a long form and writes it in one that it refuses. */
-static void test_unknown_fields_end_here(void **state)
+static void test_unknown_protobuf_fields_are_dropped(void **state)
 {
 	static const uint8_t strange[] = {0x0a, 0x0c, 0x0a, 4, 'w', 'e', 'b', '1', 0x80, 0x00, 0x0e, 0x98, 0x3f, 0x01};
 	Gantry__CmdDomainCreate *c = gantry__cmd_domain_create__unpack(NULL, sizeof(strange), strange), *again;
@@ -232,7 +232,7 @@ static void test_unknown_fields_end_here(void **state)
 	buf_free(&out);
 }
 
-static void test_pack_appends(void **state)
+static void test_protobuf_pack_appends_to_buffer(void **state)
 {
 	Gantry__Host *a = host_new("a", 1), *b;
 	struct buf out = {0};
@@ -248,7 +248,7 @@ static void test_pack_appends(void **state)
 	buf_free(&out);
 }
 
-static void test_buf(void **state)
+static void test_buffer_appends_formats_and_consumes(void **state)
 {
 	struct buf b = {0};
 
@@ -272,7 +272,7 @@ static void test_buf(void **state)
 	assert_null(str_dup(NULL));
 }
 
-static void test_no_text_ends_before_its_reason(void **state)
+static void test_error_message_never_ends_with_empty_reason(void **state)
 {
 	struct err err = {0};
 
@@ -289,7 +289,7 @@ static void test_no_text_ends_before_its_reason(void **state)
 	assert_string_equal(err.text, "");
 }
 
-static void test_err_text(void **state)
+static void test_error_message_is_formatted_and_prefixed(void **state)
 {
 	struct err err = {0};
 	char big[2 * ERR_TEXT_MAX];
@@ -310,7 +310,7 @@ static void test_err_text(void **state)
 	assert_int_equal(strlen(err.text), ERR_TEXT_MAX - 1);
 }
 
-static void test_err_status_agrees_with_proto(void **state)
+static void test_errno_maps_to_protocol_status(void **state)
 {
 	struct err err = {0};
 
@@ -336,7 +336,7 @@ static const ProtobufCFieldDescriptor *field(const char *name)
 	return protobuf_c_message_descriptor_get_field_by_name(&gantry__domain_spec__descriptor, name);
 }
 
-static void test_single_fields(void **state)
+static void test_protobuf_fields_are_compared_and_swapped(void **state)
 {
 	Gantry__DomainSpec *a = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init), *b;
 
@@ -369,7 +369,7 @@ static void test_single_fields(void **state)
 }
 
 /* A saved domain may be edited so, and its memory still fits. */
-static void test_wishes_are_no_part_of_a_run(void **state)
+static void test_policy_fields_can_change_on_saved_domain(void **state)
 {
 	Gantry__DomainSpec *saved = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init), *now;
 
@@ -431,7 +431,7 @@ static void fill(ProtobufCMessage *m)
 	}
 }
 
-static void test_no_secret_stays_in_a_model(void **state)
+static void test_redaction_removes_all_secrets_from_state(void **state)
 {
 	Gantry__ClusterModel *m = PB_NEW(Gantry__ClusterModel, gantry__cluster_model__init);
 	struct buf packed = {0};
@@ -454,7 +454,7 @@ static void test_no_secret_stays_in_a_model(void **state)
 	gantry__cluster_model__free_unpacked(m, NULL);
 }
 
-static void test_each_marked_field_is_hidden(void **state)
+static void test_every_field_marked_secret_is_redacted(void **state)
 {
 	size_t n = 0;
 
@@ -510,7 +510,7 @@ static void check_marks(const ProtobufCMessageDescriptor *of)
 	}
 }
 
-static void test_what_sounds_secret_is_marked(void **state)
+static void test_fields_with_secret_like_names_are_marked_secret(void **state)
 {
 	check_marks(&gantry__ctl_message__descriptor);
 	check_marks(&gantry__agent_message__descriptor);
@@ -519,7 +519,7 @@ static void test_what_sounds_secret_is_marked(void **state)
 
 /* In each place where a message can have one: alone, in a list, in a message below, and in the chosen one of several.
  */
-static void test_a_text_that_is_not_utf8_is_refused_with_its_message(void **state)
+static void test_message_with_invalid_utf8_is_rejected(void **state)
 {
 	static const struct {
 		const char *text;
@@ -568,7 +568,7 @@ static void test_a_text_that_is_not_utf8_is_refused_with_its_message(void **stat
 	gantry__ctl_message__free_unpacked(m, NULL);
 }
 
-static void test_an_error_that_was_cut_ends_with_a_whole_character(void **state)
+static void test_truncated_error_stays_valid_utf8(void **state)
 {
 	struct err err;
 	Gantry__AgentError error = GANTRY__AGENT_ERROR__INIT;
@@ -602,7 +602,7 @@ static bool unpacks_with_empty_clones(size_t n)
 	return true;
 }
 
-static void test_a_small_message_cannot_take_much_memory(void **state)
+static void test_small_message_cannot_amplify_memory_use(void **state)
 {
 	assert_true(unpacks_with_empty_clones(LIMIT_DOMAINS));
 	assert_false(unpacks_with_empty_clones(8 * LIMIT_DOMAINS));
@@ -611,25 +611,25 @@ static void test_a_small_message_cannot_take_much_memory(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_strings_and_bytes),
-		cmocka_unit_test(test_a_small_message_cannot_take_much_memory),
-		cmocka_unit_test(test_packs_like_protobuf_c),
-		cmocka_unit_test(test_arrays),
-		cmocka_unit_test(test_clone_and_equal),
-		cmocka_unit_test(test_single_fields),
-		cmocka_unit_test(test_wishes_are_no_part_of_a_run),
-		cmocka_unit_test(test_clone_copies_every_kind_of_field),
-		cmocka_unit_test(test_unknown_fields_end_here),
-		cmocka_unit_test(test_pack_appends),
-		cmocka_unit_test(test_no_secret_stays_in_a_model),
-		cmocka_unit_test(test_each_marked_field_is_hidden),
-		cmocka_unit_test(test_what_sounds_secret_is_marked),
-		cmocka_unit_test(test_buf),
-		cmocka_unit_test(test_no_text_ends_before_its_reason),
-		cmocka_unit_test(test_err_text),
-		cmocka_unit_test(test_a_text_that_is_not_utf8_is_refused_with_its_message),
-		cmocka_unit_test(test_an_error_that_was_cut_ends_with_a_whole_character),
-		cmocka_unit_test(test_err_status_agrees_with_proto),
+		cmocka_unit_test(test_protobuf_string_and_bytes_fields_are_set),
+		cmocka_unit_test(test_small_message_cannot_amplify_memory_use),
+		cmocka_unit_test(test_packed_bytes_match_protobuf_c),
+		cmocka_unit_test(test_protobuf_repeated_fields_are_edited),
+		cmocka_unit_test(test_protobuf_clone_equals_original),
+		cmocka_unit_test(test_protobuf_fields_are_compared_and_swapped),
+		cmocka_unit_test(test_policy_fields_can_change_on_saved_domain),
+		cmocka_unit_test(test_protobuf_clone_covers_every_field_type),
+		cmocka_unit_test(test_unknown_protobuf_fields_are_dropped),
+		cmocka_unit_test(test_protobuf_pack_appends_to_buffer),
+		cmocka_unit_test(test_redaction_removes_all_secrets_from_state),
+		cmocka_unit_test(test_every_field_marked_secret_is_redacted),
+		cmocka_unit_test(test_fields_with_secret_like_names_are_marked_secret),
+		cmocka_unit_test(test_buffer_appends_formats_and_consumes),
+		cmocka_unit_test(test_error_message_never_ends_with_empty_reason),
+		cmocka_unit_test(test_error_message_is_formatted_and_prefixed),
+		cmocka_unit_test(test_message_with_invalid_utf8_is_rejected),
+		cmocka_unit_test(test_truncated_error_stays_valid_utf8),
+		cmocka_unit_test(test_errno_maps_to_protocol_status),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

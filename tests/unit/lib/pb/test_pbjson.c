@@ -43,7 +43,7 @@ static Gantry__Task *task_new(void)
 	return task;
 }
 
-static void test_message_to_json(void **state)
+static void test_protobuf_converts_to_json(void **state)
 {
 	Gantry__Task *task = task_new();
 
@@ -58,7 +58,7 @@ static void test_message_to_json(void **state)
 	gantry__task__free_unpacked(task, NULL);
 }
 
-static void test_secrets_stay_secret(void **state)
+static void test_json_output_redacts_secrets(void **state)
 {
 	Gantry__FenceParam *p = PB_NEW(Gantry__FenceParam, gantry__fence_param__init);
 
@@ -73,7 +73,7 @@ static void test_secrets_stay_secret(void **state)
 	gantry__fence_param__free_unpacked(p, NULL);
 }
 
-static void test_enum_words(void **state)
+static void test_enums_convert_to_short_json_names(void **state)
 {
 	assert_string_equal(pbjson_enum_word(&gantry__domain_state__descriptor, 2), "running");
 	assert_string_equal(pbjson_enum_word(&gantry__domain_goal_state__descriptor, 1), "running");
@@ -84,7 +84,7 @@ static void test_enum_words(void **state)
 			 pbjson_enum_word(&gantry__host_state__descriptor, 1));
 }
 
-static void test_oneof(void **state)
+static void test_oneof_round_trips_through_json(void **state)
 {
 	Gantry__CtlMessage *m = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
 	ProtobufCMessage *back = NULL;
@@ -102,7 +102,7 @@ static void test_oneof(void **state)
 	gantry__ctl_message__free_unpacked(m, NULL);
 }
 
-static void test_round_trip(void **state)
+static void test_protobuf_round_trips_through_json(void **state)
 {
 	Gantry__ClusterModel *m = PB_NEW(Gantry__ClusterModel, gantry__cluster_model__init);
 	ProtobufCMessage *back = NULL;
@@ -132,7 +132,7 @@ static void test_round_trip(void **state)
 	gantry__cluster_model__free_unpacked(m, NULL);
 }
 
-static void test_bad_utf8_is_not_lost(void **state)
+static void test_invalid_utf8_string_still_appears_in_json(void **state)
 {
 	Gantry__Event *e = PB_NEW(Gantry__Event, gantry__event__init);
 
@@ -141,7 +141,7 @@ static void test_bad_utf8_is_not_lost(void **state)
 	gantry__event__free_unpacked(e, NULL);
 }
 
-static void test_bad_json(void **state)
+static void test_invalid_json_is_rejected_with_reason(void **state)
 {
 	static const struct {
 		const char *json, *text;
@@ -179,7 +179,7 @@ static void test_bad_json(void **state)
 	}
 }
 
-static void test_two_alternatives(void **state)
+static void test_json_with_two_oneof_members_is_rejected(void **state)
 {
 	json_t *j = json_loads("{\"token\":{},\"status_request\":{}}", 0, NULL);
 	ProtobufCMessage *m = NULL;
@@ -193,10 +193,14 @@ static void test_two_alternatives(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_message_to_json), cmocka_unit_test(test_secrets_stay_secret),
-		cmocka_unit_test(test_enum_words),	cmocka_unit_test(test_oneof),
-		cmocka_unit_test(test_round_trip),	cmocka_unit_test(test_bad_utf8_is_not_lost),
-		cmocka_unit_test(test_bad_json),	cmocka_unit_test(test_two_alternatives),
+		cmocka_unit_test(test_protobuf_converts_to_json),
+		cmocka_unit_test(test_json_output_redacts_secrets),
+		cmocka_unit_test(test_enums_convert_to_short_json_names),
+		cmocka_unit_test(test_oneof_round_trips_through_json),
+		cmocka_unit_test(test_protobuf_round_trips_through_json),
+		cmocka_unit_test(test_invalid_utf8_string_still_appears_in_json),
+		cmocka_unit_test(test_invalid_json_is_rejected_with_reason),
+		cmocka_unit_test(test_json_with_two_oneof_members_is_rejected),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -99,7 +99,7 @@ static struct run run_program(const struct buf *output, const char *script)
 	return r;
 }
 
-static void test_steps_and_result(void **state)
+static void test_backup_helper_reports_progress_and_result(void **state)
 {
 	struct buf output = {0};
 	struct run r;
@@ -115,7 +115,7 @@ static void test_steps_and_result(void **state)
 	buf_free(&output);
 }
 
-static void test_its_own_reason_counts(void **state)
+static void test_backup_helper_error_takes_precedence_over_stderr(void **state)
 {
 	struct buf output = {0};
 	struct run r;
@@ -127,7 +127,7 @@ static void test_its_own_reason_counts(void **state)
 	buf_free(&output);
 }
 
-static void test_ends_without_a_result(void **state)
+static void test_backup_helper_exit_without_result_is_error(void **state)
 {
 	struct buf output = {0};
 	struct run r;
@@ -141,7 +141,7 @@ static void test_ends_without_a_result(void **state)
 	buf_free(&output);
 }
 
-static void test_output_that_is_none(void **state)
+static void test_malformed_backup_helper_output_is_error(void **state)
 {
 	struct buf output = {0};
 	struct run r;
@@ -155,10 +155,10 @@ static void test_output_that_is_none(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_steps_and_result),
-		cmocka_unit_test(test_its_own_reason_counts),
-		cmocka_unit_test(test_ends_without_a_result),
-		cmocka_unit_test(test_output_that_is_none),
+		cmocka_unit_test(test_backup_helper_reports_progress_and_result),
+		cmocka_unit_test(test_backup_helper_error_takes_precedence_over_stderr),
+		cmocka_unit_test(test_backup_helper_exit_without_result_is_error),
+		cmocka_unit_test(test_malformed_backup_helper_output_is_error),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -16,7 +16,7 @@ static int feed_all(const void *data, size_t len, struct frame_parser *p, struct
 	return frame_parser_next(p, f, err);
 }
 
-static void test_byte_by_byte(void **state)
+static void test_frames_are_parsed_byte_by_byte(void **state)
 {
 	struct frame_parser p;
 	struct buf out = {0};
@@ -57,7 +57,7 @@ static void test_byte_by_byte(void **state)
 	buf_free(&out);
 }
 
-static void test_many_in_one_read(void **state)
+static void test_many_frames_are_parsed_from_one_read(void **state)
 {
 	struct frame_parser p;
 	struct buf out = {0};
@@ -85,7 +85,7 @@ static void test_many_in_one_read(void **state)
 	buf_free(&out);
 }
 
-static void test_oversized_is_refused_before_payload(void **state)
+static void test_oversized_frame_is_rejected_before_payload(void **state)
 {
 	struct frame_parser p;
 	struct frame f;
@@ -106,7 +106,7 @@ static void test_oversized_is_refused_before_payload(void **state)
 	frame_parser_free(&p);
 }
 
-static void test_truncated_waits(void **state)
+static void test_truncated_frame_waits_for_more_data(void **state)
 {
 	struct frame_parser p;
 	struct buf out = {0};
@@ -120,7 +120,7 @@ static void test_truncated_waits(void **state)
 	buf_free(&out);
 }
 
-static void test_strangers(void **state)
+static void test_frame_parser_rejects_foreign_protocols(void **state)
 {
 	static const struct {
 		const char *bytes;
@@ -177,11 +177,11 @@ static void test_memory_is_not_held_by_consumed_frames(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_byte_by_byte),
-		cmocka_unit_test(test_many_in_one_read),
-		cmocka_unit_test(test_oversized_is_refused_before_payload),
-		cmocka_unit_test(test_truncated_waits),
-		cmocka_unit_test(test_strangers),
+		cmocka_unit_test(test_frames_are_parsed_byte_by_byte),
+		cmocka_unit_test(test_many_frames_are_parsed_from_one_read),
+		cmocka_unit_test(test_oversized_frame_is_rejected_before_payload),
+		cmocka_unit_test(test_truncated_frame_waits_for_more_data),
+		cmocka_unit_test(test_frame_parser_rejects_foreign_protocols),
 		cmocka_unit_test(test_memory_is_not_held_by_consumed_frames),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -5,7 +5,7 @@
 
 #include "tests/unit/pki_fixture.h"
 
-static void test_bad_fingerprints(void **state)
+static void test_malformed_ca_fingerprint_is_rejected(void **state)
 {
 	struct tls_context *join = NULL;
 	struct err err = {0};
@@ -31,7 +31,7 @@ static X509 *read_cert(const struct buf *pem)
 }
 
 /* What the request asks for beyond its key counts for nothing. */
-static void test_sign_ignores_the_requests_wishes(void **state)
+static void test_ca_uses_only_public_key_from_csr(void **state)
 {
 	struct buf csr = {0}, key = {0}, cert = {0};
 	char *host = NULL, *uuid = NULL;
@@ -53,7 +53,7 @@ static void test_sign_ignores_the_requests_wishes(void **state)
 	buf_free(&cert);
 }
 
-static void test_sign_refuses(void **state)
+static void test_ca_rejects_invalid_csr_or_host_name(void **state)
 {
 	struct buf csr = {0}, key = {0}, cert = {0}, junk = {0};
 	struct err err = {0};
@@ -71,7 +71,7 @@ static void test_sign_refuses(void **state)
 	buf_free(&junk);
 }
 
-static void test_load_names_the_file(void **state)
+static void test_certificate_load_error_names_file(void **state)
 {
 	struct tls_context *tls = NULL;
 	struct err err = {0};
@@ -90,10 +90,10 @@ static void test_load_names_the_file(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_bad_fingerprints),
-		cmocka_unit_test(test_sign_ignores_the_requests_wishes),
-		cmocka_unit_test(test_sign_refuses),
-		cmocka_unit_test(test_load_names_the_file),
+		cmocka_unit_test(test_malformed_ca_fingerprint_is_rejected),
+		cmocka_unit_test(test_ca_uses_only_public_key_from_csr),
+		cmocka_unit_test(test_ca_rejects_invalid_csr_or_host_name),
+		cmocka_unit_test(test_certificate_load_error_names_file),
 	};
 	return cmocka_run_group_tests(tests, pki_set_up, pki_tear_down);
 }

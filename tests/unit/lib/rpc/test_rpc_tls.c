@@ -71,7 +71,7 @@ static void end_close(struct fixture *f, struct end *e)
 	buf_free(&e->got);
 }
 
-static void test_good_peers(void **state)
+static void test_tls_peers_of_same_cluster_exchange_frames(void **state)
 {
 	struct fixture *f = listening(true);
 	struct end c = {0};
@@ -116,7 +116,7 @@ static bool admit_odd_ones(void *data, const char *ip)
 }
 
 /* Not even a handshake is spent on him, and the program does not hear of him. */
-static void test_who_is_not_admitted_is_dropped(void **state)
+static void test_disallowed_address_is_dropped_before_tls_handshake(void **state)
 {
 	struct fixture *f = fixture_new();
 	struct end good = {0};
@@ -138,7 +138,7 @@ static void test_who_is_not_admitted_is_dropped(void **state)
 	fixture_free(f);
 }
 
-static void test_other_clusters_client(void **state)
+static void test_tls_client_of_other_cluster_is_rejected(void **state)
 {
 	struct fixture *f = listening(true);
 	struct end c = {0};
@@ -157,7 +157,7 @@ static void test_other_clusters_client(void **state)
 }
 
 /* A client that would trust anybody, with the certificate of another CA: the server must refuse it. */
-static void test_server_verifies_the_client(void **state)
+static void test_tls_server_verifies_client_certificate(void **state)
 {
 	struct fixture *f = listening(true);
 	struct end c = {0};
@@ -177,7 +177,7 @@ static void test_server_verifies_the_client(void **state)
 	fixture_free(f);
 }
 
-static void test_right_ca_wrong_cluster(void **state)
+static void test_certificate_with_right_ca_but_wrong_cluster_is_rejected(void **state)
 {
 	struct fixture *f = listening(true);
 	struct end c = {0};
@@ -193,7 +193,7 @@ static void test_right_ca_wrong_cluster(void **state)
 }
 
 /* The same seen by the server: the client does not look, and is told in words. */
-static void test_wrong_cluster_is_told(void **state)
+static void test_client_of_wrong_cluster_gets_explanation(void **state)
 {
 	struct fixture *f = listening(true);
 	struct end c = {0};
@@ -210,7 +210,7 @@ static void test_wrong_cluster_is_told(void **state)
 	fixture_free(f);
 }
 
-static void test_wrong_name(void **state)
+static void test_certificate_with_wrong_host_name_is_rejected(void **state)
 {
 	struct fixture *f = listening(true);
 	struct end c = {0};
@@ -224,7 +224,7 @@ static void test_wrong_name(void **state)
 	fixture_free(f);
 }
 
-static void test_no_certificate_where_one_is_required(void **state)
+static void test_client_without_required_certificate_is_rejected(void **state)
 {
 	struct fixture *f = listening(true);
 	struct tls_context *join = NULL;
@@ -242,7 +242,7 @@ static void test_no_certificate_where_one_is_required(void **state)
 	fixture_free(f);
 }
 
-static void test_join(void **state)
+static void test_joining_host_connects_by_ca_fingerprint(void **state)
 {
 	struct fixture *f = listening(false);
 	struct tls_context *join = NULL;
@@ -288,7 +288,7 @@ static void test_join(void **state)
 	fixture_free(f);
 }
 
-static void test_too_many_join_at_once(void **state)
+static void test_concurrent_join_connections_are_limited(void **state)
 {
 	struct fixture *f = listening(false);
 	struct tls_context *join = NULL;
@@ -321,7 +321,7 @@ static void test_too_many_join_at_once(void **state)
 	fixture_free(f);
 }
 
-static void test_garbage_on_the_port(void **state)
+static void test_non_tls_data_closes_connection(void **state)
 {
 	static const char *const texts[] = {"GET / HTTP/1.1\r\n\r\n", "Gy\1\1aaaaaaaaaaaaaaaaa",
 					    "\x16\x03\x01\x40\x00"
@@ -398,7 +398,7 @@ static void test_silent_server_times_out(void **state)
 }
 
 /* Silent strangers from everywhere take all the places for handshakes: a host of the cluster still gets in, soon. */
-static void test_silent_crowd_does_not_keep_hosts_out(void **state)
+static void test_idle_handshake_flood_does_not_lock_out_hosts(void **state)
 {
 	struct fixture *f = listening(true);
 	int fds[LIMIT_RPC_HANDSHAKES + 8];
@@ -426,7 +426,7 @@ static void test_silent_crowd_does_not_keep_hosts_out(void **state)
 
 /* All from one address, be it that of a host of the cluster: nobody waits for them, neither that host nor another one.
  */
-static void test_a_thousand_silent_connections_delay_nobody(void **state)
+static void test_thousand_silent_connections_delay_nobody(void **state)
 {
 	struct rlimit files;
 	struct fixture *f = listening(true);
@@ -460,7 +460,7 @@ static void test_a_thousand_silent_connections_delay_nobody(void **state)
 }
 
 /* Between two releases that do not understand each other: refused, and whoever asked reads both versions. */
-static void test_other_version_is_refused_by_name(void **state)
+static void test_protocol_version_mismatch_is_reported(void **state)
 {
 	static const uint8_t newer[] = {'G', 'y', FRAME_VERSION + 6, FRAME_CTL, 0, 0, 0, 1, 'x'};
 	struct fixture *f = listening(true);
@@ -479,7 +479,7 @@ static void test_other_version_is_refused_by_name(void **state)
 }
 
 /* The server refuses in the middle of a stream that it does not read to its end. */
-static void test_refusal_reaches_a_sender(void **state)
+static void test_refusal_reaches_peer_that_is_still_sending(void **state)
 {
 	struct fixture *f = listening(true);
 	static char mib[1 << 20];
@@ -499,7 +499,7 @@ static void test_refusal_reaches_a_sender(void **state)
 	fixture_free(f);
 }
 
-static void test_cut_without_goodbye(void **state)
+static void test_abrupt_tls_disconnect_is_reported(void **state)
 {
 	struct fixture *f = listening(true);
 	struct end c = {0};
@@ -545,7 +545,7 @@ static void test_peer_that_stops_reading_is_dropped(void **state)
 }
 
 /* As a migration uses it: frames of 1 MiB, held below a bound by rpc_conn_queued() and on_drain. */
-static void test_bulk_with_back_pressure(void **state)
+static void test_bulk_tls_transfer_honors_backpressure(void **state)
 {
 	struct fixture *f = listening(true);
 	static char mib[1 << 20];
@@ -581,7 +581,7 @@ static void fail_of(struct fixture *f, int i, const struct end *e)
 	fail_msg("client %d: %s", i, e->err.text);
 }
 
-static void test_many_clients(void **state)
+static void test_tls_server_handles_many_clients(void **state)
 {
 	struct fixture *f = listening(true);
 	struct end *c = mem_alloc((LIMIT_RPC_CLIENTS + 1) * sizeof(*c));
@@ -669,7 +669,7 @@ static void test_each_address_of_a_name_is_tried(void **state)
 	fixture_free(f);
 }
 
-static void test_nobody_listens(void **state)
+static void test_tls_connect_fails_without_listener(void **state)
 {
 	struct fixture *f = listening(true);
 	int port = rpc_listener_port(f->listener);
@@ -687,7 +687,7 @@ static void test_nobody_listens(void **state)
 
 /* In a network namespace of its own, whose choice is BBR as it is on some systems: the last test, as there is no way
  * back. */
-static void test_connections_are_not_paced(void **state)
+static void test_connections_avoid_bbr_pacing(void **state)
 {
 	struct ifreq lo = {.ifr_name = "lo", .ifr_flags = IFF_UP};
 	FILE *setting = unshare(CLONE_NEWNET) == 0 ? fopen("/proc/sys/net/ipv4/tcp_congestion_control", "w") : NULL;
@@ -719,32 +719,32 @@ static void test_connections_are_not_paced(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_good_peers),
-		cmocka_unit_test(test_who_is_not_admitted_is_dropped),
-		cmocka_unit_test(test_other_clusters_client),
-		cmocka_unit_test(test_server_verifies_the_client),
-		cmocka_unit_test(test_right_ca_wrong_cluster),
-		cmocka_unit_test(test_wrong_cluster_is_told),
-		cmocka_unit_test(test_wrong_name),
-		cmocka_unit_test(test_no_certificate_where_one_is_required),
-		cmocka_unit_test(test_join),
-		cmocka_unit_test(test_too_many_join_at_once),
-		cmocka_unit_test(test_garbage_on_the_port),
+		cmocka_unit_test(test_tls_peers_of_same_cluster_exchange_frames),
+		cmocka_unit_test(test_disallowed_address_is_dropped_before_tls_handshake),
+		cmocka_unit_test(test_tls_client_of_other_cluster_is_rejected),
+		cmocka_unit_test(test_tls_server_verifies_client_certificate),
+		cmocka_unit_test(test_certificate_with_right_ca_but_wrong_cluster_is_rejected),
+		cmocka_unit_test(test_client_of_wrong_cluster_gets_explanation),
+		cmocka_unit_test(test_certificate_with_wrong_host_name_is_rejected),
+		cmocka_unit_test(test_client_without_required_certificate_is_rejected),
+		cmocka_unit_test(test_joining_host_connects_by_ca_fingerprint),
+		cmocka_unit_test(test_concurrent_join_connections_are_limited),
+		cmocka_unit_test(test_non_tls_data_closes_connection),
 		cmocka_unit_test(test_silent_client_times_out),
 		cmocka_unit_test(test_overloaded_client_completes_its_handshake),
 		cmocka_unit_test(test_silent_server_times_out),
-		cmocka_unit_test(test_silent_crowd_does_not_keep_hosts_out),
-		cmocka_unit_test(test_a_thousand_silent_connections_delay_nobody),
-		cmocka_unit_test(test_other_version_is_refused_by_name),
-		cmocka_unit_test(test_refusal_reaches_a_sender),
-		cmocka_unit_test(test_cut_without_goodbye),
+		cmocka_unit_test(test_idle_handshake_flood_does_not_lock_out_hosts),
+		cmocka_unit_test(test_thousand_silent_connections_delay_nobody),
+		cmocka_unit_test(test_protocol_version_mismatch_is_reported),
+		cmocka_unit_test(test_refusal_reaches_peer_that_is_still_sending),
+		cmocka_unit_test(test_abrupt_tls_disconnect_is_reported),
 		cmocka_unit_test(test_peer_that_stops_reading_is_dropped),
-		cmocka_unit_test(test_bulk_with_back_pressure),
-		cmocka_unit_test(test_many_clients),
+		cmocka_unit_test(test_bulk_tls_transfer_honors_backpressure),
+		cmocka_unit_test(test_tls_server_handles_many_clients),
 		cmocka_unit_test(test_host_names_are_resolved),
 		cmocka_unit_test(test_each_address_of_a_name_is_tried),
-		cmocka_unit_test(test_nobody_listens),
-		cmocka_unit_test(test_connections_are_not_paced),
+		cmocka_unit_test(test_tls_connect_fails_without_listener),
+		cmocka_unit_test(test_connections_avoid_bbr_pacing),
 	};
 	return cmocka_run_group_tests(tests, pki_set_up, pki_tear_down);
 }

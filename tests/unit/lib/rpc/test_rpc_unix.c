@@ -36,7 +36,7 @@ static int raw_client(struct fixture *f)
 	return fd;
 }
 
-static void test_echo(void **state)
+static void test_unix_socket_echoes_frames(void **state)
 {
 	struct fixture *f = listening();
 	struct end c = {0};
@@ -70,7 +70,7 @@ static void test_echo(void **state)
 	fixture_free(f);
 }
 
-static void test_nobody_listens(void **state)
+static void test_unix_connect_fails_without_listener(void **state)
 {
 	struct fixture *f = fixture_new();
 	struct end c = {0};
@@ -83,7 +83,7 @@ static void test_nobody_listens(void **state)
 	fixture_free(f);
 }
 
-static void test_path_too_long(void **state)
+static void test_overlong_socket_path_is_rejected(void **state)
 {
 	struct fixture *f = fixture_new();
 	struct rpc_conn *conn = NULL;
@@ -134,7 +134,7 @@ static void read_refusal(struct fixture *f, int fd, const char *text)
 	assert_non_null(strstr((char *)in + FRAME_HEADER_BYTES, text));
 }
 
-static void test_strangers_are_told_and_dropped(void **state)
+static void test_client_with_wrong_protocol_gets_error_and_is_dropped(void **state)
 {
 	static const struct {
 		const char *bytes;
@@ -174,7 +174,7 @@ static void test_refusal_of_a_newer_peer_is_understood(void **state)
 	fixture_free(f);
 }
 
-static void test_cut_in_a_message(void **state)
+static void test_disconnect_mid_message_is_reported(void **state)
 {
 	struct fixture *f = listening();
 	int fd = raw_client(f);
@@ -212,7 +212,7 @@ static void test_peer_that_stops_reading_is_dropped(void **state)
 	fixture_free(f);
 }
 
-static void test_drain_and_unpause(void **state)
+static void test_send_queue_drains_when_reader_resumes(void **state)
 {
 	struct fixture *f = listening();
 	static char mib[1 << 20];
@@ -263,7 +263,7 @@ static void test_pause_holds_frames_already_read(void **state)
 	fixture_free(f);
 }
 
-static void test_close_flushes(void **state)
+static void test_close_flushes_queued_frames(void **state)
 {
 	struct fixture *f = listening();
 	static char mib[1 << 20];
@@ -282,7 +282,7 @@ static void test_close_flushes(void **state)
 	fixture_free(f);
 }
 
-static void test_close_does_not_wait_for_a_deaf_peer(void **state)
+static void test_close_times_out_if_peer_does_not_read(void **state)
 {
 	struct fixture *f = listening();
 	static char mib[1 << 20];
@@ -302,7 +302,7 @@ static void test_close_does_not_wait_for_a_deaf_peer(void **state)
 	fixture_free(f);
 }
 
-static void test_close_before_open(void **state)
+static void test_connection_can_be_closed_before_it_opens(void **state)
 {
 	struct fixture *f = listening();
 	struct end c = {0};
@@ -316,7 +316,7 @@ static void test_close_before_open(void **state)
 	fixture_free(f);
 }
 
-static void test_too_large_is_not_sent(void **state)
+static void test_oversized_frame_is_not_sent(void **state)
 {
 	struct fixture *f = listening();
 	struct end c = {0};
@@ -330,7 +330,7 @@ static void test_too_large_is_not_sent(void **state)
 	fixture_free(f);
 }
 
-static void test_client_limit(void **state)
+static void test_local_client_connections_are_limited(void **state)
 {
 	struct fixture *f = listening();
 	struct end *c = mem_alloc((LIMIT_RPC_LOCAL_CLIENTS + 1) * sizeof(*c));
@@ -367,7 +367,7 @@ static void test_client_limit(void **state)
 	fixture_free(f);
 }
 
-static void test_socket_file(void **state)
+static void test_only_stale_socket_file_is_replaced(void **state)
 {
 	struct fixture *f = listening();
 	struct rpc_listener *second = NULL;
@@ -426,7 +426,7 @@ static void refuse_at_accept(struct rpc_conn *conn, void *data)
 	rpc_conn_close(conn, NULL);
 }
 
-static void test_close_at_accept(void **state)
+static void test_connection_can_be_closed_in_accept_callback(void **state)
 {
 	struct fixture *f = fixture_new();
 	struct end c = {0};
@@ -442,24 +442,24 @@ static void test_close_at_accept(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_echo),
-		cmocka_unit_test(test_nobody_listens),
-		cmocka_unit_test(test_path_too_long),
+		cmocka_unit_test(test_unix_socket_echoes_frames),
+		cmocka_unit_test(test_unix_connect_fails_without_listener),
+		cmocka_unit_test(test_overlong_socket_path_is_rejected),
 		cmocka_unit_test(test_refusal_reaches_the_peer),
-		cmocka_unit_test(test_strangers_are_told_and_dropped),
+		cmocka_unit_test(test_client_with_wrong_protocol_gets_error_and_is_dropped),
 		cmocka_unit_test(test_refusal_of_a_newer_peer_is_understood),
-		cmocka_unit_test(test_cut_in_a_message),
+		cmocka_unit_test(test_disconnect_mid_message_is_reported),
 		cmocka_unit_test(test_peer_that_stops_reading_is_dropped),
-		cmocka_unit_test(test_drain_and_unpause),
+		cmocka_unit_test(test_send_queue_drains_when_reader_resumes),
 		cmocka_unit_test(test_pause_holds_frames_already_read),
-		cmocka_unit_test(test_close_flushes),
-		cmocka_unit_test(test_close_does_not_wait_for_a_deaf_peer),
-		cmocka_unit_test(test_close_before_open),
-		cmocka_unit_test(test_too_large_is_not_sent),
-		cmocka_unit_test(test_client_limit),
-		cmocka_unit_test(test_socket_file),
+		cmocka_unit_test(test_close_flushes_queued_frames),
+		cmocka_unit_test(test_close_times_out_if_peer_does_not_read),
+		cmocka_unit_test(test_connection_can_be_closed_before_it_opens),
+		cmocka_unit_test(test_oversized_frame_is_not_sent),
+		cmocka_unit_test(test_local_client_connections_are_limited),
+		cmocka_unit_test(test_only_stale_socket_file_is_replaced),
 		cmocka_unit_test(test_connections_outlive_the_listener),
-		cmocka_unit_test(test_close_at_accept),
+		cmocka_unit_test(test_connection_can_be_closed_in_accept_callback),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

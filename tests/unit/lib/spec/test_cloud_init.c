@@ -41,7 +41,7 @@ static Gantry__DomainSpec *spec_with(const char *const *words)
 	return spec;
 }
 
-static void test_rules(void **state)
+static void test_cloud_init_fields_are_validated(void **state)
 {
 	static const struct {
 		const char *word, *want; /* NULL: it is right */
@@ -74,7 +74,7 @@ static void test_rules(void **state)
 	}
 }
 
-static void test_network_and_size_go_together(void **state)
+static void test_cloud_init_network_and_total_size_are_validated(void **state)
 {
 	Gantry__DomainSpec *spec = spec_with((const char *const[]){"ip=192.0.2.7/24", "gateway=192.0.3.1", NULL});
 	_cleanup_free_ char *text = mem_alloc(LIMIT_CLOUD_INIT_BYTES + 1);
@@ -97,7 +97,7 @@ static void test_network_and_size_go_together(void **state)
 }
 
 /* A guest looks at its data once for each instance-id. */
-static void test_an_instance_is_new_when_its_data_is(void **state)
+static void test_instance_id_changes_with_cloud_init_data(void **state)
 {
 	Gantry__DomainSpec *was = spec_with((const char *const[]){"ssh_key=" KEY, NULL}), *now = pb_clone(was);
 
@@ -131,7 +131,7 @@ static void test_an_instance_is_new_when_its_data_is(void **state)
 	gantry__domain_spec__free_unpacked(was, NULL);
 }
 
-static void test_a_copy_is_another_machine(void **state)
+static void test_clone_drops_cloud_init_identity(void **state)
 {
 	Gantry__DomainSpec *spec = spec_with((const char *const[]){
 		"ssh_key=" KEY, "ip=192.0.2.7/24", "gateway=192.0.2.1", "dns=192.0.2.1", "instance_id=old", NULL});
@@ -172,7 +172,7 @@ static void check_json(json_t *have, const char *want)
 	json_decref(have);
 }
 
-static void test_files_of_the_disc(void **state)
+static void test_cloud_init_drive_has_expected_files(void **state)
 {
 	Gantry__DomainSpec *spec = spec_with((const char *const[]){"ssh_key=" KEY, "instance_id=007", NULL});
 
@@ -197,7 +197,7 @@ static void test_files_of_the_disc(void **state)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_user_data_is_understood(void **state)
+static void test_cloud_init_user_data_syntax_is_checked(void **state)
 {
 	static const struct {
 		const char *text, *want; /* NULL: it is right */
@@ -239,7 +239,7 @@ static int apply(const char *const *words, Gantry__DomainSpec **ret, struct err 
 	return rc;
 }
 
-static void test_options(void **state)
+static void test_cloud_init_options_are_parsed(void **state)
 {
 	char folder[100];
 	Gantry__DomainSpec *spec;
@@ -281,7 +281,7 @@ static void test_options(void **state)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_secrets_are_hidden(void **state)
+static void test_cloud_init_secrets_are_redacted(void **state)
 {
 	Gantry__DomainSpec *spec = spec_with((const char *const[]){"password=$6$a$b", "ssh_key=" KEY, NULL});
 
@@ -296,14 +296,14 @@ static void test_secrets_are_hidden(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_rules),
-		cmocka_unit_test(test_network_and_size_go_together),
-		cmocka_unit_test(test_an_instance_is_new_when_its_data_is),
-		cmocka_unit_test(test_a_copy_is_another_machine),
-		cmocka_unit_test(test_files_of_the_disc),
-		cmocka_unit_test(test_user_data_is_understood),
-		cmocka_unit_test(test_options),
-		cmocka_unit_test(test_secrets_are_hidden),
+		cmocka_unit_test(test_cloud_init_fields_are_validated),
+		cmocka_unit_test(test_cloud_init_network_and_total_size_are_validated),
+		cmocka_unit_test(test_instance_id_changes_with_cloud_init_data),
+		cmocka_unit_test(test_clone_drops_cloud_init_identity),
+		cmocka_unit_test(test_cloud_init_drive_has_expected_files),
+		cmocka_unit_test(test_cloud_init_user_data_syntax_is_checked),
+		cmocka_unit_test(test_cloud_init_options_are_parsed),
+		cmocka_unit_test(test_cloud_init_secrets_are_redacted),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -22,7 +22,7 @@ static char *value_of(const struct spec_field *f)
 	return str_printf("%lld", f->flags & FIELD_ON ? 0 : f->max ? (long long)f->max : 1);
 }
 
-static void test_each_plain_key_is_read_and_written(void **state)
+static void test_simple_config_keys_round_trip(void **state)
 {
 	for (const struct spec_field *f = spec_fields; f->key; f++) {
 		_cleanup_free_ char *value = f->flags & FIELD_COMPOSED ? NULL : value_of(f);
@@ -59,7 +59,7 @@ static void expect_keys(const char *path, char quote)
 }
 
 /* xl's own keys are in xl.cfg(5). */
-static void test_our_keys_are_in_the_pages(void **state)
+static void test_gantry_config_keys_are_documented(void **state)
 {
 	expect_keys(XL_CFG_PAGE, '`');
 	expect_keys(XL_CFG_MAN, '*');
@@ -68,8 +68,8 @@ static void test_our_keys_are_in_the_pages(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_each_plain_key_is_read_and_written),
-		cmocka_unit_test(test_our_keys_are_in_the_pages),
+		cmocka_unit_test(test_simple_config_keys_round_trip),
+		cmocka_unit_test(test_gantry_config_keys_are_documented),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

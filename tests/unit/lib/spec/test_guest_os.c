@@ -37,7 +37,7 @@ static void assert_gets(Gantry__DomainSpec *s, const char *expected)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_files(void **state)
+static void test_xl_config_sets_windows_defaults_and_cpu_topology(void **state)
 {
 	static const char *const cases[][2] = {
 		{"os='windows'; vcpus=4", ALL "1x4x1"},
@@ -79,7 +79,7 @@ static void test_files(void **state)
 	}
 }
 
-static void test_a_specification_that_only_names_the_system(void **state)
+static void test_os_type_alone_implies_windows_defaults(void **state)
 {
 	Gantry__DomainSpec *spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
 
@@ -101,7 +101,7 @@ static void assert_warned(struct xlcfg_warnings *w, bool expected)
 	xlcfg_warnings_free(w);
 }
 
-static void test_proxmox(void **state)
+static void test_guest_os_and_topology_are_read_from_proxmox_config(void **state)
 {
 	static const char *const cases[][2] = {
 		{"ostype: win11\nbios: ovmf\ncores: 4\ntpmstate0: local:vm-1-disk-2,version=v2.0\n", ALL "1x4x1"},
@@ -123,7 +123,7 @@ static void test_proxmox(void **state)
 	}
 }
 
-static void test_libvirt(void **state)
+static void test_guest_os_and_topology_are_read_from_libvirt_xml(void **state)
 {
 	static const char text[] =
 		"<domain><name>a</name><memory unit='MiB'>64</memory><vcpu>8</vcpu><metadata><libosinfo><os "
@@ -148,7 +148,7 @@ static void test_libvirt(void **state)
 	assert_gets(spec, ALL "1x4x2");
 }
 
-static void test_ovf(void **state)
+static void test_guest_os_and_topology_are_read_from_ovf(void **state)
 {
 	static const char *const cases[][2] = {{"windows2019srv_64Guest", ALL "2x2x1"},
 					       {"darwin19_64Guest", "uefi tpm 2x2x1"}};
@@ -175,7 +175,7 @@ static void test_ovf(void **state)
 #define MEMBER(name, value) "<member><name>" name "</name><value>" value "</value></member>"
 #define STRUCT(members) "<struct>" members "</struct>"
 
-static void test_xva(void **state)
+static void test_guest_os_and_topology_are_read_from_xva(void **state)
 {
 	static const char *const cases[][2] = {{"0002", ALL "1x4x1"}, {"0001", "uefi 4x1x1"}};
 
@@ -201,9 +201,12 @@ static void test_xva(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_files),	cmocka_unit_test(test_a_specification_that_only_names_the_system),
-		cmocka_unit_test(test_proxmox), cmocka_unit_test(test_libvirt),
-		cmocka_unit_test(test_ovf),	cmocka_unit_test(test_xva),
+		cmocka_unit_test(test_xl_config_sets_windows_defaults_and_cpu_topology),
+		cmocka_unit_test(test_os_type_alone_implies_windows_defaults),
+		cmocka_unit_test(test_guest_os_and_topology_are_read_from_proxmox_config),
+		cmocka_unit_test(test_guest_os_and_topology_are_read_from_libvirt_xml),
+		cmocka_unit_test(test_guest_os_and_topology_are_read_from_ovf),
+		cmocka_unit_test(test_guest_os_and_topology_are_read_from_xva),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

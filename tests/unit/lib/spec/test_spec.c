@@ -44,7 +44,7 @@ static void add_nic(Gantry__DomainSpec *spec, const char *mac)
 	PB_APPEND(spec, nics, nic);
 }
 
-static void test_complete(void **state)
+static void test_spec_defaults_fill_uuid_macs_and_machine_type(void **state)
 {
 	uint8_t random[64];
 	Gantry__DomainSpec *spec = spec_new();
@@ -69,7 +69,7 @@ static void test_complete(void **state)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_complete_keeps_what_is_there(void **state)
+static void test_spec_defaults_keep_explicit_values(void **state)
 {
 	Gantry__DomainSpec *spec = spec_new();
 
@@ -82,7 +82,7 @@ static void test_complete_keeps_what_is_there(void **state)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_complete_makes_macs_unique(void **state)
+static void test_generated_macs_are_unique(void **state)
 {
 	Gantry__DomainSpec *spec = spec_new();
 
@@ -211,7 +211,7 @@ static void change_bridge_space(Gantry__DomainSpec *s)
 	pb_set_string(&s->nics[0]->bridge, "br 0");
 }
 
-static void test_check_refuses(void **state)
+static void test_invalid_domain_spec_is_rejected(void **state)
 {
 	static const struct {
 		void (*change)(Gantry__DomainSpec *);
@@ -277,7 +277,7 @@ static void assert_refused(Gantry__DomainSpec *spec)
 }
 
 /* A text that no rule knows is refused: with a new field comes its rule. */
-static void test_every_text_has_a_rule(void **state)
+static void test_every_spec_string_has_validator(void **state)
 {
 	static const ProtobufCMessageDescriptor *const kinds[] = {&gantry__domain_spec__descriptor,
 								  &gantry__disk__descriptor, &gantry__nic__descriptor,
@@ -292,7 +292,7 @@ static void test_every_text_has_a_rule(void **state)
 }
 
 /* Each text is tried with what would mean something to QEMU, nftables or a shell, and with far too much. */
-static void test_no_text_says_more_than_it_may(void **state)
+static void test_spec_strings_reject_injection(void **state)
 {
 	static const struct {
 		const char *field, *value;
@@ -346,7 +346,7 @@ static void test_no_text_says_more_than_it_may(void **state)
 	}
 }
 
-static void test_each_text_has_a_most(void **state)
+static void test_every_spec_string_has_length_limit(void **state)
 {
 	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
 	_cleanup_free_ char *long_text = mem_alloc(LIMIT_SPEC_BYTES / 2 + 1);
@@ -367,7 +367,7 @@ static void test_each_text_has_a_most(void **state)
 	}
 }
 
-static void test_a_whole_specification_has_a_most(void **state)
+static void test_total_spec_size_is_limited(void **state)
 {
 	char mask[LIMIT_CPU_MASK_CHARS + 1];
 	Gantry__DomainSpec *spec = spec_new();
@@ -384,14 +384,14 @@ static void test_a_whole_specification_has_a_most(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_complete),
-		cmocka_unit_test(test_complete_keeps_what_is_there),
-		cmocka_unit_test(test_complete_makes_macs_unique),
-		cmocka_unit_test(test_check_refuses),
-		cmocka_unit_test(test_every_text_has_a_rule),
-		cmocka_unit_test(test_no_text_says_more_than_it_may),
-		cmocka_unit_test(test_each_text_has_a_most),
-		cmocka_unit_test(test_a_whole_specification_has_a_most),
+		cmocka_unit_test(test_spec_defaults_fill_uuid_macs_and_machine_type),
+		cmocka_unit_test(test_spec_defaults_keep_explicit_values),
+		cmocka_unit_test(test_generated_macs_are_unique),
+		cmocka_unit_test(test_invalid_domain_spec_is_rejected),
+		cmocka_unit_test(test_every_spec_string_has_validator),
+		cmocka_unit_test(test_spec_strings_reject_injection),
+		cmocka_unit_test(test_every_spec_string_has_length_limit),
+		cmocka_unit_test(test_total_spec_size_is_limited),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -79,7 +79,7 @@ static const char *permissions_of(const struct xen_tree *tree, const char *path)
 	return found;
 }
 
-static void test_nodes_are_where_xl_has_them(void **state)
+static void test_xenstore_layout_matches_xl(void **state)
 {
 	static const char *const rows[][3] = {
 		{HOME "/name", "web", "n0 r7"},
@@ -125,7 +125,7 @@ static void test_nodes_are_where_xl_has_them(void **state)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_the_roots_cover_every_node(void **state)
+static void test_xenstore_cleanup_roots_cover_every_node(void **state)
 {
 	Gantry__DomainSpec *spec = web();
 	struct xen_tree tree = xen_tree_of_domain(spec, &running), roots = xen_tree_roots(7, UUID);
@@ -148,7 +148,7 @@ static void note(void *data, const struct xen_node *was, const struct xen_node *
 	buf_printf(data, "%s%s\n", !was ? "+" : !is ? "-" : "=", (is ? is : was)->path);
 }
 
-static void test_only_changes_are_written(void **state)
+static void test_only_changed_xenstore_nodes_are_written(void **state)
 {
 	Gantry__DomainSpec *spec = web();
 	struct xen_tree before = xen_tree_of_domain(spec, &running), after;
@@ -174,7 +174,7 @@ static void test_only_changes_are_written(void **state)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_disks_have_xens_numbers(void **state)
+static void test_disks_get_xen_device_numbers(void **state)
 {
 	static const struct {
 		const char *name;
@@ -193,10 +193,10 @@ static void test_disks_have_xens_numbers(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_nodes_are_where_xl_has_them),
-		cmocka_unit_test(test_the_roots_cover_every_node),
-		cmocka_unit_test(test_only_changes_are_written),
-		cmocka_unit_test(test_disks_have_xens_numbers),
+		cmocka_unit_test(test_xenstore_layout_matches_xl),
+		cmocka_unit_test(test_xenstore_cleanup_roots_cover_every_node),
+		cmocka_unit_test(test_only_changed_xenstore_nodes_are_written),
+		cmocka_unit_test(test_disks_get_xen_device_numbers),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -58,7 +58,7 @@ static char *parse(const char *text, const char *extra, Gantry__DomainSpec **ret
 #define PV "name='a';memory=64\n"
 #define HVM "name='a';type='hvm';memory=64;vnc=0\n"
 
-static void test_grammar_errors(void **state)
+static void test_xl_config_syntax_errors_have_positions(void **state)
 {
 	static const struct {
 		const char *text, *want;
@@ -111,7 +111,7 @@ static void test_grammar_errors(void **state)
 	}
 }
 
-static void test_grammar_accepts(void **state)
+static void test_valid_xl_config_syntax_is_accepted(void **state)
 {
 	static const struct {
 		const char *text, *extra, *cmdline;
@@ -262,7 +262,7 @@ static void check_keys(const struct key_row *rows, size_t n)
 	}
 }
 
-static void test_keys(void **state)
+static void test_xl_config_keys_are_validated(void **state)
 {
 	check_keys(size_rows, ARRAY_SIZE(size_rows));
 	check_keys(boot_rows, ARRAY_SIZE(boot_rows));
@@ -340,7 +340,7 @@ static const struct {
 	{"", "error: vdev is missing: name the disk as the guest sees it, e.g. vdev=xvda"},
 };
 
-static void test_disks(void **state)
+static void test_xl_disk_specs_are_parsed(void **state)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(disk_rows); i++) {
 		Gantry__Disk *disk = NULL;
@@ -356,7 +356,7 @@ static void test_disks(void **state)
 	}
 }
 
-static void test_vdevs(void **state)
+static void test_virtual_disk_names_are_parsed(void **state)
 {
 	static const struct {
 		const char *text;
@@ -386,7 +386,7 @@ static void test_vdevs(void **state)
 	}
 }
 
-static void test_rates(void **state)
+static void test_vif_rates_are_parsed(void **state)
 {
 	static const struct {
 		const char *text;
@@ -429,7 +429,7 @@ static void test_rates(void **state)
 	}
 }
 
-static void test_nics(void **state)
+static void test_vif_specs_are_parsed(void **state)
 {
 	static const struct {
 		const char *text, *want;
@@ -476,7 +476,7 @@ static void test_nics(void **state)
 	}
 }
 
-static void test_screens(void **state)
+static void test_vnc_options_are_parsed(void **state)
 {
 	static const struct {
 		const char *text, *want;
@@ -512,7 +512,7 @@ static void test_screens(void **state)
 
 /* virtio calls the disks vda, vdb...: a paravirtual guest's kernel is told so, and the specification keeps what the
  * file says. */
-static void test_guest_cmdline(void **state)
+static void test_kernel_cmdline_maps_xen_disk_names_to_virtio(void **state)
 {
 	static const struct {
 		const char *text, *cmdline;
@@ -549,7 +549,7 @@ static void test_guest_cmdline(void **state)
 	}
 }
 
-static void test_affinity_list_of_one_pins_one(void **state)
+static void test_single_item_cpus_list_pins_only_first_vcpu(void **state)
 {
 	Gantry__DomainSpec *spec;
 	_cleanup_free_ char *a = parse(HVM "vcpus=2;cpus=[0]", NULL, &spec);
@@ -566,7 +566,7 @@ static void test_affinity_list_of_one_pins_one(void **state)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_limits(void **state)
+static void test_xl_config_size_limits_are_enforced(void **state)
 {
 	struct buf text = {0};
 	Gantry__DomainSpec *spec;
@@ -598,12 +598,17 @@ static void test_limits(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_grammar_errors), cmocka_unit_test(test_grammar_accepts),
-		cmocka_unit_test(test_keys),	       cmocka_unit_test(test_disks),
-		cmocka_unit_test(test_vdevs),	       cmocka_unit_test(test_rates),
-		cmocka_unit_test(test_nics),	       cmocka_unit_test(test_screens),
-		cmocka_unit_test(test_guest_cmdline),  cmocka_unit_test(test_affinity_list_of_one_pins_one),
-		cmocka_unit_test(test_limits),
+		cmocka_unit_test(test_xl_config_syntax_errors_have_positions),
+		cmocka_unit_test(test_valid_xl_config_syntax_is_accepted),
+		cmocka_unit_test(test_xl_config_keys_are_validated),
+		cmocka_unit_test(test_xl_disk_specs_are_parsed),
+		cmocka_unit_test(test_virtual_disk_names_are_parsed),
+		cmocka_unit_test(test_vif_rates_are_parsed),
+		cmocka_unit_test(test_vif_specs_are_parsed),
+		cmocka_unit_test(test_vnc_options_are_parsed),
+		cmocka_unit_test(test_kernel_cmdline_maps_xen_disk_names_to_virtio),
+		cmocka_unit_test(test_single_item_cpus_list_pins_only_first_vcpu),
+		cmocka_unit_test(test_xl_config_size_limits_are_enforced),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -160,7 +160,7 @@ static void check_file(const char *name)
 	json_decref(xl);
 }
 
-static void test_means_the_same(void **state)
+static void test_configs_parse_the_same_as_in_xl(void **state)
 {
 	DIR *dir = opendir(XLCFG_CORPUS);
 	int n = 0;
@@ -179,7 +179,7 @@ static void test_means_the_same(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_means_the_same)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(test_configs_parse_the_same_as_in_xl)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

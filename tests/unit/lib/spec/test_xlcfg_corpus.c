@@ -139,7 +139,7 @@ static void check_file(const char *name)
 	json_decref(want);
 }
 
-static void test_corpus(void **state)
+static void test_sample_configs_match_expected_specs(void **state)
 {
 	DIR *dir = opendir(XLCFG_CORPUS);
 	int n = 0;
@@ -159,7 +159,7 @@ static void test_corpus(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_corpus)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(test_sample_configs_match_expected_specs)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -35,7 +35,7 @@ static char *read_text(const char *text, const char *const *args, size_t n_args,
 }
 
 /* Nothing of a program is passed over: a domain would have other disks than its file says. */
-static void test_a_program_is_an_error_with_its_line(void **state)
+static void test_python_code_in_config_is_error_with_line_number(void **state)
 {
 	static const struct {
 		const char *text;
@@ -88,7 +88,7 @@ static char *summary(const Gantry__DomainSpec *s)
 	return text;
 }
 
-static void test_keys_of_xm(void **state)
+static void test_xm_config_keys_are_translated(void **state)
 {
 	static const struct {
 		const char *text, *want;
@@ -130,7 +130,7 @@ static void test_keys_of_xm(void **state)
 }
 
 /* A name that the program reads is its own; one that nobody reads was meant as a key. */
-static void test_arguments_are_variables(void **state)
+static void test_xm_arguments_become_config_variables(void **state)
 {
 	static const char *const args[] = {"vmid=3", "memory=256", "frob=1"};
 	Gantry__DomainSpec *spec;
@@ -146,7 +146,7 @@ static void test_arguments_are_variables(void **state)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_errors_of_values_name_the_line(void **state)
+static void test_xm_value_errors_name_line(void **state)
 {
 	static const struct {
 		const char *text, *want;
@@ -168,7 +168,7 @@ static void test_errors_of_values_name_the_line(void **state)
 }
 
 /* One key that is left over from xm does not make a file of xl one of xm. */
-static void test_a_leftover_key_changes_nothing(void **state)
+static void test_stray_xm_key_does_not_change_config_dialect(void **state)
 {
 	static const char text[] = "name='a'\nmemory=64\nkernel='/k'\nhostname='a'\ndisk=['/a.img,raw,xvda,rw']\n";
 	struct xlcfg_warnings w = {0};
@@ -187,11 +187,11 @@ static void test_a_leftover_key_changes_nothing(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_program_is_an_error_with_its_line),
-		cmocka_unit_test(test_keys_of_xm),
-		cmocka_unit_test(test_arguments_are_variables),
-		cmocka_unit_test(test_errors_of_values_name_the_line),
-		cmocka_unit_test(test_a_leftover_key_changes_nothing),
+		cmocka_unit_test(test_python_code_in_config_is_error_with_line_number),
+		cmocka_unit_test(test_xm_config_keys_are_translated),
+		cmocka_unit_test(test_xm_arguments_become_config_variables),
+		cmocka_unit_test(test_xm_value_errors_name_line),
+		cmocka_unit_test(test_stray_xm_key_does_not_change_config_dialect),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

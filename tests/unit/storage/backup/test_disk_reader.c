@@ -109,7 +109,7 @@ static void *read_anywhere(void *seed)
 	return (void *)wrong;
 }
 
-static void test_many_readers_at_random_places(void **state)
+static void test_backup_disk_serves_concurrent_random_reads(void **state)
 {
 	pthread_t threads[READERS];
 
@@ -123,7 +123,7 @@ static void test_many_readers_at_random_places(void **state)
 	}
 }
 
-static void test_from_the_beginning_to_the_last_byte(void **state)
+static void test_backup_disk_reads_sequentially_to_last_byte(void **state)
 {
 	for (uint64_t offset = 0, len = 3 * chunk_bytes / 4; offset < SIZE; offset += len) {
 		size_t part = SIZE - offset < len ? SIZE - offset : len;
@@ -134,7 +134,7 @@ static void test_from_the_beginning_to_the_last_byte(void **state)
 	}
 }
 
-static void test_holes_are_known_without_reading(void **state)
+static void test_backup_holes_are_detected_without_reading(void **state)
 {
 	bool zeros = false;
 
@@ -145,7 +145,7 @@ static void test_holes_are_known_without_reading(void **state)
 }
 
 /* The chunk is found again when its file is back: nobody has to start anew after an NFS server has. */
-static void test_a_failed_read_is_tried_again(void **state)
+static void test_failed_chunk_read_can_be_retried(void **state)
 {
 	char *chunks = str_printf("%s/chunks", folder), *gone = str_printf("%s/gone", folder);
 	struct disk_reader *fresh;
@@ -167,10 +167,10 @@ static void test_a_failed_read_is_tried_again(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_many_readers_at_random_places),
-		cmocka_unit_test(test_from_the_beginning_to_the_last_byte),
-		cmocka_unit_test(test_holes_are_known_without_reading),
-		cmocka_unit_test(test_a_failed_read_is_tried_again),
+		cmocka_unit_test(test_backup_disk_serves_concurrent_random_reads),
+		cmocka_unit_test(test_backup_disk_reads_sequentially_to_last_byte),
+		cmocka_unit_test(test_backup_holes_are_detected_without_reading),
+		cmocka_unit_test(test_failed_chunk_read_can_be_retried),
 	};
 
 	return cmocka_run_group_tests(tests, store_disk, remove_disk);

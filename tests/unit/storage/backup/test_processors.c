@@ -28,7 +28,7 @@ static void *compute(void *unused)
 	return NULL;
 }
 
-static void test_no_more_threads_compute_than_there_are_processors(void **state)
+static void test_compute_threads_are_limited_to_cpu_count(void **state)
 {
 	pthread_t threads[THREADS];
 
@@ -45,7 +45,7 @@ static void test_no_more_threads_compute_than_there_are_processors(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_no_more_threads_compute_than_there_are_processors),
+		cmocka_unit_test(test_compute_threads_are_limited_to_cpu_count),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -109,7 +109,7 @@ static void check_chunk(struct repo *repo, const void *data, size_t len)
 	free(got);
 }
 
-static void test_chunks_come_back(void **state)
+static void test_backup_chunks_round_trip(void **state)
 {
 	struct repo *repo = begin_run();
 	uint8_t *data = content(1, CHUNK);
@@ -127,7 +127,7 @@ static void test_chunks_come_back(void **state)
 	end_run(repo);
 }
 
-static void test_equal_content_is_stored_once(void **state)
+static void test_identical_chunks_are_deduplicated(void **state)
 {
 	uint8_t *data = content(1, CHUNK);
 	struct chunk_name first, again;
@@ -146,7 +146,7 @@ static void test_equal_content_is_stored_once(void **state)
 	free(data);
 }
 
-static void test_zeros_are_not_stored(void **state)
+static void test_zero_chunks_are_not_stored(void **state)
 {
 	struct repo *repo = begin_run();
 	uint8_t *data = calloc(1, CHUNK);
@@ -163,7 +163,7 @@ static void test_zeros_are_not_stored(void **state)
 	end_run(repo);
 }
 
-static void test_another_place_is_refused(void **state)
+static void test_missing_or_foreign_repository_is_rejected(void **state)
 {
 	Gantry__Repository r = address();
 	struct repo *repo;
@@ -216,7 +216,7 @@ static void damage(const char *file, long at)
 	fclose(f);
 }
 
-static void test_damaged_and_exchanged_chunks_are_refused(void **state)
+static void test_corrupt_and_swapped_chunks_are_rejected(void **state)
 {
 	struct repo *repo = begin_run();
 	uint8_t *data = content(1, CHUNK), *got = malloc(CHUNK);
@@ -325,7 +325,7 @@ static void test_backups_are_listed_and_deleted(void **state)
 	end_run(repo);
 }
 
-static void test_disk_index(void **state)
+static void test_backup_disk_index_round_trips(void **state)
 {
 	struct repo *repo = begin_run();
 	Gantry__BackupDisk disk = GANTRY__BACKUP_DISK__INIT;
@@ -359,7 +359,7 @@ static void test_disk_index(void **state)
 
 /* ---- runs ---- */
 
-static void test_a_run_that_others_ended_has_no_result(void **state)
+static void test_expired_backup_session_cannot_publish(void **state)
 {
 	struct repo *repo = begin_run(), *other;
 	char *token = str_printf("%s/runs/%s", folder, repo->run->id);
@@ -389,7 +389,7 @@ static void *put_many(void *data)
 	return NULL;
 }
 
-static void test_threads_share_a_run(void **state)
+static void test_threads_share_one_backup_session(void **state)
 {
 	struct repo *repo = begin_run(), *other[4];
 	pthread_t threads[4];
@@ -420,7 +420,7 @@ static void put_avoid(struct repo *repo, const struct chunk_name *name)
 	assert_int_equal(repo__put_record(repo, "avoid/sweep", &list, &err), 0);
 }
 
-static void test_chunks_that_may_be_deleted_get_another_name(void **state)
+static void test_chunks_pending_gc_are_stored_under_new_name(void **state)
 {
 	struct chunk_name first, second, third;
 	struct repo *repo = begin_run();
@@ -503,7 +503,7 @@ static void sweep(struct repo *repo, int expected, uint64_t expected_freed, uint
 	assert_int_equal(waiting, expected_waiting);
 }
 
-static void test_sweep_frees_what_no_backup_has(void **state)
+static void test_gc_frees_unreferenced_chunks(void **state)
 {
 	struct repo *repo = begin_run();
 	struct chunk_name a, b;
@@ -523,7 +523,7 @@ static void test_sweep_frees_what_no_backup_has(void **state)
 }
 
 /* A restore goes on although the backup is deleted, even if it began after the sweep had listed its chunks. */
-static void test_sweep_waits_for_a_restore(void **state)
+static void test_gc_waits_for_running_restore(void **state)
 {
 	struct repo *writer = begin_run(), *reader = open_repo(), *repo = open_repo();
 	struct chunk_name name;
@@ -544,7 +544,7 @@ static void test_sweep_waits_for_a_restore(void **state)
 	repo_close(repo);
 }
 
-static void test_sweep_deletes_nothing_while_a_backup_is_damaged(void **state)
+static void test_gc_deletes_nothing_while_a_backup_is_corrupt(void **state)
 {
 	struct repo *repo = begin_run();
 	char *file = file_path("backups/" DOMAIN "/1700000002000"), got;
@@ -578,7 +578,7 @@ static size_t lists_in(const char *name)
 }
 
 /* The next backup with the same content repairs the old one, too. */
-static void test_missing_chunks_come_back(void **state)
+static void test_next_backup_repairs_missing_chunks(void **state)
 {
 	struct repo *repo = begin_run();
 	struct chunk_name name, again;
@@ -610,21 +610,21 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, make_folder, remove_folder)
 	const struct CMUnitTest tests[] = {
-		TEST(test_chunks_come_back),
-		TEST(test_equal_content_is_stored_once),
-		TEST(test_zeros_are_not_stored),
-		TEST(test_another_place_is_refused),
-		TEST(test_damaged_and_exchanged_chunks_are_refused),
+		TEST(test_backup_chunks_round_trip),
+		TEST(test_identical_chunks_are_deduplicated),
+		TEST(test_zero_chunks_are_not_stored),
+		TEST(test_missing_or_foreign_repository_is_rejected),
+		TEST(test_corrupt_and_swapped_chunks_are_rejected),
 		TEST(test_backups_are_listed_and_deleted),
-		TEST(test_disk_index),
-		TEST(test_a_run_that_others_ended_has_no_result),
-		TEST(test_threads_share_a_run),
-		TEST(test_chunks_that_may_be_deleted_get_another_name),
+		TEST(test_backup_disk_index_round_trips),
+		TEST(test_expired_backup_session_cannot_publish),
+		TEST(test_threads_share_one_backup_session),
+		TEST(test_chunks_pending_gc_are_stored_under_new_name),
 		TEST(test_damaged_chunks_are_stored_again),
-		TEST(test_sweep_frees_what_no_backup_has),
-		TEST(test_sweep_waits_for_a_restore),
-		TEST(test_sweep_deletes_nothing_while_a_backup_is_damaged),
-		TEST(test_missing_chunks_come_back),
+		TEST(test_gc_frees_unreferenced_chunks),
+		TEST(test_gc_waits_for_running_restore),
+		TEST(test_gc_deletes_nothing_while_a_backup_is_corrupt),
+		TEST(test_next_backup_repairs_missing_chunks),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -500,7 +500,7 @@ static uint64_t from_environment(const char *name, uint64_t otherwise)
 	return value ? strtoull(value, NULL, 10) : otherwise;
 }
 
-static void test_backups_are_whole_and_nothing_is_left(void **state)
+static void test_concurrent_repo_operations_lose_and_leak_no_chunks(void **state)
 {
 	uint64_t first = from_environment("GANTRY_SEED", 1);
 	uint64_t last = getenv("GANTRY_SEED") ? first : from_environment("GANTRY_SEEDS", 300);
@@ -561,7 +561,7 @@ static const struct {
 	const char *name;
 } mutants[] = {REPO_MUTANT_LIST(ROW)};
 
-static void test_planted_bugs_are_found(void **state)
+static void test_repository_checker_catches_each_mutant(void **state)
 {
 	char violation[300];
 
@@ -581,9 +581,9 @@ static void test_planted_bugs_are_found(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_backups_are_whole_and_nothing_is_left),
+		cmocka_unit_test(test_concurrent_repo_operations_lose_and_leak_no_chunks),
 		cmocka_unit_test(test_every_chunk_is_locked_as_long_as_its_backup),
-		cmocka_unit_test(test_planted_bugs_are_found),
+		cmocka_unit_test(test_repository_checker_catches_each_mutant),
 	};
 
 	world_trace = getenv("GANTRY_TRACE") != NULL;

@@ -131,7 +131,7 @@ static void assert_error(int rc, int expected, const char *words)
 		fail_msg("%d instead of %d, or no '%s' in: %s", rc, expected, words, err.text);
 }
 
-static void test_objects(void **state)
+static void test_s3_objects_are_written_read_and_deleted(void **state)
 {
 	struct store *s = open_store("backups/a+b@c=d~/e/");
 	uint8_t *chunk = mem_alloc(CHUNK_BYTES);
@@ -159,7 +159,7 @@ static void test_objects(void **state)
 	free(chunk);
 }
 
-static void test_late_lists(void **state)
+static void test_s3_eventually_consistent_listing_is_detected(void **state)
 {
 	struct store *s = open_store("backups");
 	char path[100];
@@ -181,7 +181,7 @@ static int count(void *data, const char *domain_uuid, uint64_t time_ms, const Ga
 	return 0;
 }
 
-static void test_repository(void **state)
+static void test_backup_repository_works_on_s3(void **state)
 {
 	static uint8_t key[32] = "a key of thirty-two bytes, or so", chunk[4096] = "data";
 	Gantry__Repository r = repository("backups/cluster-1");
@@ -228,7 +228,7 @@ static int stop(void *data, const char *name, uint64_t size)
 	return -ECANCELED;
 }
 
-static void test_lists(void **state)
+static void test_s3_objects_are_listed_by_prefix(void **state)
 {
 	struct store *s = open_store("backups/lists"), *other = open_store("backups");
 	bool seen[LISTED] = {false};
@@ -251,7 +251,7 @@ static void test_lists(void **state)
 	other->ops->close(other);
 }
 
-static void test_refusals(void **state)
+static void test_s3_credential_and_bucket_errors_give_hints(void **state)
 {
 	Gantry__Repository r = repository("backups");
 	struct store *s;
@@ -294,7 +294,7 @@ static void *restart_later(void *data)
 	return NULL;
 }
 
-static void test_failures_that_pass(void **state)
+static void test_transient_s3_failures_are_retried(void **state)
 {
 	struct store *s = open_store("backups/passes");
 	pthread_t thread;
@@ -310,7 +310,7 @@ static void test_failures_that_pass(void **state)
 	s->ops->close(s);
 }
 
-static void test_failures_that_stay(void **state)
+static void test_persistent_s3_failures_return_error(void **state)
 {
 	static const struct store_s3_patience little = {.connect_ms = 500, .stalled_s = 1, .retry_ms = 1000};
 	const struct store_s3_patience usual = store_s3_patience;
@@ -339,13 +339,13 @@ static void test_failures_that_stay(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_objects),
-		cmocka_unit_test(test_lists),
-		cmocka_unit_test(test_late_lists),
-		cmocka_unit_test(test_repository),
-		cmocka_unit_test(test_refusals),
-		cmocka_unit_test(test_failures_that_pass),
-		cmocka_unit_test(test_failures_that_stay),
+		cmocka_unit_test(test_s3_objects_are_written_read_and_deleted),
+		cmocka_unit_test(test_s3_objects_are_listed_by_prefix),
+		cmocka_unit_test(test_s3_eventually_consistent_listing_is_detected),
+		cmocka_unit_test(test_backup_repository_works_on_s3),
+		cmocka_unit_test(test_s3_credential_and_bucket_errors_give_hints),
+		cmocka_unit_test(test_transient_s3_failures_are_retried),
+		cmocka_unit_test(test_persistent_s3_failures_return_error),
 	};
 
 	return cmocka_run_group_tests(tests, set_up, tear_down);

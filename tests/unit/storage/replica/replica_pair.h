@@ -266,7 +266,7 @@ static inline void side_start(struct side *s)
 		int fd = open(s->log, O_CREAT | O_WRONLY | O_APPEND, 0600);
 
 		dup2(fd, STDERR_FILENO);
-		signal(SIGXFSZ, SIG_IGN); /* see test_back_without_space */
+		signal(SIGXFSZ, SIG_IGN); /* see test_full_secondary_stalls_writes_then_resyncs */
 		execv(REPLICA, argv);
 		_exit(127);
 	}

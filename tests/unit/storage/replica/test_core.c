@@ -584,7 +584,7 @@ static unsigned long try_all(const char *history, bool new_copy, unsigned long m
 	return runs;
 }
 
-static void test_every_order_of_small_histories(void **state)
+static void test_replication_is_consistent_in_every_interleaving(void **state)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(histories); i++) {
 		unsigned long runs = try_all(histories[i], false, ORDERS_MAX);
@@ -596,7 +596,7 @@ static void test_every_order_of_small_histories(void **state)
 	}
 }
 
-static void test_every_order_with_a_new_copy(void **state)
+static void test_initial_resync_is_consistent_in_every_interleaving(void **state)
 {
 	try_all("a", true, ORDERS_MAX);
 	if (violation[0])
@@ -618,7 +618,7 @@ static unsigned disk_requests(const char *history)
 	return n_local - before;
 }
 
-static void test_a_guest_that_flushes_each_write_waits_for_the_disks_once(void **state)
+static void test_replicated_write_with_flush_waits_for_disks_once(void **state)
 {
 	begin_history(false);
 	choices.first_only = true;
@@ -647,7 +647,7 @@ static void run_seed(uint64_t seed, char history[16])
 	choices.seed = 0;
 }
 
-static void test_random_histories(void **state)
+static void test_replication_is_consistent_under_random_faults(void **state)
 {
 	char history[16];
 
@@ -664,7 +664,7 @@ static const struct {
 	const char *name;
 } mutants[] = {REPLICA_MUTANT_LIST(ROW)};
 
-static void test_planted_bugs_are_found(void **state)
+static void test_replication_checker_catches_each_mutant(void **state)
 {
 	char history[16];
 
@@ -684,11 +684,11 @@ static void test_planted_bugs_are_found(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_every_order_of_small_histories),
-		cmocka_unit_test(test_every_order_with_a_new_copy),
-		cmocka_unit_test(test_a_guest_that_flushes_each_write_waits_for_the_disks_once),
-		cmocka_unit_test(test_random_histories),
-		cmocka_unit_test(test_planted_bugs_are_found),
+		cmocka_unit_test(test_replication_is_consistent_in_every_interleaving),
+		cmocka_unit_test(test_initial_resync_is_consistent_in_every_interleaving),
+		cmocka_unit_test(test_replicated_write_with_flush_waits_for_disks_once),
+		cmocka_unit_test(test_replication_is_consistent_under_random_faults),
+		cmocka_unit_test(test_replication_checker_catches_each_mutant),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -34,7 +34,7 @@ static int end(void **state)
 }
 
 /* The former content must not hide that nothing arrives. */
-static void test_all_requests_reach_both(void **state)
+static void test_all_write_types_reach_both_replicas(void **state)
 {
 	const char *qemu_io[] = {"qemu-io",
 				 "-f",
@@ -80,7 +80,7 @@ static void test_all_requests_reach_both(void **state)
 }
 
 /* The requests arrive in pieces that end anywhere, and the answers are more than the socket takes at once. */
-static void test_requests_are_sent_without_waiting(void **state)
+static void test_replica_handles_pipelined_requests(void **state)
 {
 	enum { BYTES = 4 << 20, READ_BYTES = 1 << 20 };
 	char *written = mem_alloc(BYTES), *read = mem_alloc(BYTES);
@@ -106,7 +106,7 @@ static void test_requests_are_sent_without_waiting(void **state)
 	free(read);
 }
 
-static void test_back_is_killed(void **state)
+static void test_killed_secondary_resyncs_after_restart(void **state)
 {
 	static char block[BLOCK] = "written alone";
 	struct nbd_handle *nbd = guest(&a);
@@ -129,7 +129,7 @@ static void test_back_is_killed(void **state)
 	nbd_close(nbd);
 }
 
-static void test_back_is_frozen(void **state)
+static void test_frozen_secondary_stalls_writes_then_resyncs(void **state)
 {
 	static char block[BLOCK] = "waits for the other side";
 	struct nbd_handle *nbd = guest(&a);
@@ -150,7 +150,7 @@ static void test_back_is_frozen(void **state)
 	nbd_close(nbd);
 }
 
-static void test_network_is_cut(void **state)
+static void test_replicas_resync_after_network_partition(void **state)
 {
 	struct nbd_handle *nbd = guest(&a);
 	int port = atomic_exchange(&network.to_port, 0);
@@ -168,7 +168,7 @@ static void test_network_is_cut(void **state)
 }
 
 /* Every part of the volume changes, but only a hundredth of its blocks. */
-static void test_only_blocks_that_differ_are_sent(void **state)
+static void test_resync_sends_only_differing_blocks(void **state)
 {
 	struct nbd_handle *nbd = guest(&a);
 	int port;
@@ -190,7 +190,7 @@ static void test_only_blocks_that_differ_are_sent(void **state)
 }
 
 /* Both maps say that nothing differs, but about other copies. */
-static void test_the_map_of_another_pair_is_not_used(void **state)
+static void test_dirty_bitmap_of_other_replica_pair_is_ignored(void **state)
 {
 	struct nbd_handle *nbd = guest(&a);
 
@@ -218,7 +218,7 @@ static void set_file_limit(const struct side *s, rlim_t bytes)
 }
 
 /* Its copy cannot grow any more, as on a full disk. */
-static void test_back_without_space(void **state)
+static void test_full_secondary_stalls_writes_then_resyncs(void **state)
 {
 	static char block[BLOCK] = "does not fit";
 	struct nbd_handle *nbd = guest(&a);
@@ -238,7 +238,7 @@ static void test_back_without_space(void **state)
 }
 
 /* The guest's own disk is full: it gets the error, and the other copy stays as good as it was. */
-static void test_front_without_space(void **state)
+static void test_full_primary_returns_error_and_keeps_secondary_valid(void **state)
 {
 	struct nbd_handle *nbd = guest(&a);
 	char block[BLOCK] = "does not fit";
@@ -255,7 +255,7 @@ static void test_front_without_space(void **state)
 }
 
 /* Each write is on one side or on both when the process is killed; its map says where to look. */
-static void test_front_is_killed(void **state)
+static void test_killed_primary_resyncs_from_dirty_bitmap(void **state)
 {
 	static char blocks[16][BLOCK];
 
@@ -277,7 +277,7 @@ static void test_front_is_killed(void **state)
 }
 
 /* The domain goes on with the other copy, and the former host returns later. */
-static void test_failover_and_return(void **state)
+static void test_old_primary_resyncs_after_failover(void **state)
 {
 	struct nbd_handle *nbd = guest(&a);
 	char block[BLOCK];
@@ -299,7 +299,7 @@ static void test_failover_and_return(void **state)
 }
 
 /* Its host hangs until the domain runs elsewhere. What its guest still writes must not get anywhere. */
-static void test_front_is_frozen(void **state)
+static void test_frozen_old_primary_cannot_write_after_failover(void **state)
 {
 	static char block[BLOCK] = "of the former guest";
 	struct nbd_handle *nbd = guest(&a), *there = guest(&b);
@@ -325,7 +325,7 @@ static void test_front_is_frozen(void **state)
 }
 
 /* A part of the image cannot be read any more. */
-static void test_damaged_disk_is_read_there(void **state)
+static void test_read_error_on_primary_falls_back_to_secondary(void **state)
 {
 	struct nbd_handle *nbd = guest(&a);
 	char block[BLOCK];
@@ -340,7 +340,7 @@ static void test_damaged_disk_is_read_there(void **state)
 }
 
 /* A migration: both processes change their roles, and nothing has to be sent. */
-static void test_roles_change(void **state)
+static void test_replica_role_swap_needs_no_resync(void **state)
 {
 	struct nbd_handle *nbd = guest(&a), *there = guest(&b);
 	double began;
@@ -359,7 +359,7 @@ static void test_roles_change(void **state)
 }
 
 /* Only the host that the log names gets at the copy. */
-static void test_strangers_are_refused(void **state)
+static void test_replica_rejects_unauthorized_hosts(void **state)
 {
 	struct side other = {.host = "hostC"};
 
@@ -375,21 +375,21 @@ static void test_strangers_are_refused(void **state)
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(test_all_requests_reach_both),
-		TEST(test_requests_are_sent_without_waiting),
-		TEST(test_back_is_killed),
-		TEST(test_back_is_frozen),
-		TEST(test_network_is_cut),
-		TEST(test_only_blocks_that_differ_are_sent),
-		TEST(test_the_map_of_another_pair_is_not_used),
-		TEST(test_back_without_space),
-		TEST(test_front_without_space),
-		TEST(test_front_is_killed),
-		TEST(test_front_is_frozen),
-		TEST(test_damaged_disk_is_read_there),
-		TEST(test_failover_and_return),
-		TEST(test_roles_change),
-		TEST(test_strangers_are_refused),
+		TEST(test_all_write_types_reach_both_replicas),
+		TEST(test_replica_handles_pipelined_requests),
+		TEST(test_killed_secondary_resyncs_after_restart),
+		TEST(test_frozen_secondary_stalls_writes_then_resyncs),
+		TEST(test_replicas_resync_after_network_partition),
+		TEST(test_resync_sends_only_differing_blocks),
+		TEST(test_dirty_bitmap_of_other_replica_pair_is_ignored),
+		TEST(test_full_secondary_stalls_writes_then_resyncs),
+		TEST(test_full_primary_returns_error_and_keeps_secondary_valid),
+		TEST(test_killed_primary_resyncs_from_dirty_bitmap),
+		TEST(test_frozen_old_primary_cannot_write_after_failover),
+		TEST(test_read_error_on_primary_falls_back_to_secondary),
+		TEST(test_old_primary_resyncs_after_failover),
+		TEST(test_replica_role_swap_needs_no_resync),
+		TEST(test_replica_rejects_unauthorized_hosts),
 	};
 
 	signal(SIGPIPE, SIG_IGN);
