@@ -163,6 +163,8 @@ int cmd_domid(struct invocation *inv);
 int cmd_domname(struct invocation *inv);
 int cmd_show(struct invocation *inv);
 int cmd_console(struct invocation *inv);
+/* Runs `console` with its default options, for another command. Errors: as cmd_console(). */
+int cmd_console_attach(struct invocation *inv);
 int cmd_shutdown(struct invocation *inv);
 int cmd_destroy(struct invocation *inv);
 int cmd_pause(struct invocation *inv);
@@ -236,7 +238,6 @@ int cmd_audit(struct invocation *inv);
 int cmd_task_list(struct invocation *inv);
 int cmd_task_watch(struct invocation *inv);
 int cmd_task_cancel(struct invocation *inv);
-int cmd_help(struct invocation *inv);
 /* cmd_edit.c, cmd_guest_command.c, cmd_top.c, cmd_vnc.c */
 int cmd_rename(struct invocation *inv);
 int cmd_edit(struct invocation *inv);
@@ -322,5 +323,4 @@ int cmd_backup_plans(struct invocation *inv);
 int cmd_copy(struct invocation *inv);
 /* cmd_promise.c */
 int cmd_promise(struct invocation *inv);
-int cmd_completion(struct invocation *inv);
 int cmd_version(struct invocation *inv);

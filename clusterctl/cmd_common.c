@@ -3,11 +3,14 @@
 #include <inttypes.h>
 #include <net/if.h>
 #include <string.h>
+#include <termios.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "clusterctl/cluster_file/cluster_file.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
+#include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/hostconf.h"
@@ -162,4 +165,50 @@ int cmd_read_file(const char *path, size_t max, struct buf *out, struct err *err
 		if (out->len > max)
 			return err_set_status(err, EFBIG, STATUS(BAD_DATA), "%s is larger than %zu bytes", path, max);
 	}
+}
+
+#define PASSWORD_MAX 1024
+
+static void cut_line_end(struct buf *text)
+{
+	while (text->len > 0 && (text->data[text->len - 1] == '\n' || text->data[text->len - 1] == '\r'))
+		text->len--;
+}
+
+/* Reads a password from the terminal, even if stdin is redirected. */
+static int ask_password(const char *what, struct buf *text, struct err *err)
+{
+	_cleanup_close_ int tty = open("/dev/tty", O_RDWR | O_CLOEXEC);
+	struct termios before, silent;
+	ssize_t n;
+
+	if (tty < 0 || tcgetattr(tty, &before) < 0)
+		return err_set_status(err, ENOTTY, STATUS(USAGE),
+				      "cannot ask for the password without a terminal: pass it in a file");
+	silent = before;
+	silent.c_lflag &= ~(tcflag_t)ECHO;
+	dprintf(tty, "Password (%s): ", what);
+	tcsetattr(tty, TCSAFLUSH, &silent);
+	n = read(tty, buf_reserve(text, PASSWORD_MAX), PASSWORD_MAX);
+	tcsetattr(tty, TCSAFLUSH, &before);
+	dprintf(tty, "\n");
+	if (n <= 0)
+		return err_set(err, n < 0 ? errno : ECANCELED, "the password is empty");
+	text->len += (size_t)n;
+	return 0;
+}
+
+int cmd_get_password(void *data, const char *what, const char *how, char **ret, struct err *err)
+{
+	struct buf text = {0};
+	int rc = strcmp(how, CLUSTER_FILE_ASK) == 0
+			 ? ask_password(what, &text, err)
+			 : cmd_read_file(how + strlen(CLUSTER_FILE_FILE), PASSWORD_MAX, &text, err);
+
+	if (rc == 0) {
+		cut_line_end(&text);
+		*ret = str_dup(text.len ? buf_str(&text) : "");
+	}
+	buf_free(&text);
+	return rc;
 }

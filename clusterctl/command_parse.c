@@ -1,13 +1,13 @@
-#include <assert.h>
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "lib/cluster/units.h"
+#include "clusterctl/cmd.h"
 #include "clusterctl/command.h"
-#include "clusterctl/ctl_client.h"
+#include "clusterctl/text_wrap.h"
 #include "clusterctl/xl_words.h"
 #include "lib/base/cleanup.h"
+#include "lib/cluster/settings.h"
+#include "lib/cluster/units.h"
 #include "proto/model.pb-c.h"
 
 /* Finds the n-th word of a command's name; returns its length, or 0 if there is none. */
@@ -128,15 +128,6 @@ int command_find(const char *const *words, size_t n, const struct command **ret,
 	*ret = second;
 	*ret_used = 2;
 	return 0;
-}
-
-const char *invocation_option(const struct invocation *inv, const char *name)
-{
-	for (size_t i = 0; i < COMMAND_OPTIONS_MAX && inv->command->options[i].name; i++)
-		if (strcmp(inv->command->options[i].name, name) == 0)
-			return inv->values[i];
-	assert(!"an option in the table");
-	return NULL;
 }
 
 /* ---- options */
@@ -340,22 +331,387 @@ int command_parse(int argc, char *const *argv, struct invocation *inv, struct er
 	return 0;
 }
 
-void invocation_clear(struct invocation *inv)
+/* ---- Help */
+
+#define HELP_WIDTH_MAX 80
+
+static void append_options(struct buf *out, const struct command_option *options, size_t max)
 {
-	ctl_client_free(inv->client);
-	free(inv->args);
-	*inv = (struct invocation){0};
+	for (size_t i = 0; i < max && options[i].name; i++) {
+		const struct command_option *o = &options[i];
+		struct buf left = {0};
+		if (o->letter)
+			buf_printf(&left, "-%c, ", o->letter);
+		buf_printf(&left, "--%s%s%s", o->name, o->value ? " " : "", o->value ? o->value : "");
+		buf_printf(out, "  %-26s  %s\n", buf_str(&left), o->help);
+		buf_free(&left);
+	}
 }
 
-int invocation_client(struct invocation *inv, struct ctl_client **ret)
+void command_help_print(struct buf *text)
 {
-	struct ctl_options options = {.socket = inv->socket,
-				      .host = inv->host,
-				      .credential = getenv("GANTRY_TOKEN"),
-				      .timeout_ms = inv->timeout_s * 1000};
-	int rc = inv->client ? 0 : ctl_client_new(&options, &inv->client, &inv->err);
+	struct buf joined = {0}, wrapped = {0};
+	size_t width = output_width();
 
-	if (rc == 0)
-		*ret = inv->client;
-	return rc;
+	text_join(&joined, buf_str(text));
+	/* Longer lines are hard to read; a pager gets a width that fits everywhere. */
+	text_wrap(&wrapped, buf_str(&joined), width == 0 || width > HELP_WIDTH_MAX ? HELP_WIDTH_MAX : width);
+	fputs(buf_str(&wrapped), stdout);
+	buf_free(&joined);
+	buf_free(&wrapped);
+	buf_free(text);
+}
+
+void command_help_all(struct buf *out)
+{
+	buf_printf(out, "clusterctl manages a cluster of hosts that run virtual machines (domains).\n\nUsage: "
+			"clusterctl [OPTIONS] COMMAND [ARGUMENTS] [OPTIONS]\n\nCommands:\n");
+	for (size_t i = 0; command_at(i); i++)
+		buf_printf(out, "  %-16s  %s\n", command_at(i)->name, command_at(i)->summary);
+	buf_printf(out, "\nCommands can be abbreviated if they stay unique: 'clusterctl mig web1 hostB'.\n\nOptions of "
+			"every command:\n");
+	append_options(out, command_globals, SIZE_MAX);
+	buf_printf(out, "\nFor details of a command: clusterctl help COMMAND. Manual: man clusterctl.\n");
+}
+
+void command_help_one(const struct command *command, struct buf *out)
+{
+	buf_printf(out, "Usage: clusterctl %s%s%s%s\n\n%s.\n", command->name, command->arguments[0] ? " " : "",
+		   command->arguments, command->options[0].name ? " [OPTIONS]" : "", command->summary);
+	if (command->details)
+		buf_printf(out, "\n%s\n", command->details);
+	if (command->kinds[0] == ARG_SETTING) {
+		_cleanup_free_ char *settings = settings_help();
+		buf_printf(out, "\n%s", settings);
+	}
+	if (command->xl)
+		buf_printf(out, "\nEquivalent for Xen: xl %s\n", command->xl);
+	if (command->options[0].name) {
+		buf_printf(out, "\nOptions:\n");
+		append_options(out, command->options, COMMAND_OPTIONS_MAX);
+	}
+	buf_printf(out, "\nOptions of every command:\n");
+	append_options(out, command_globals, SIZE_MAX);
+}
+
+/* ---- Completion for bash. The script contains all words and options, and runs clusterctl for names. */
+
+static const char *kind_function(enum arg_kind kind)
+{
+	switch (kind) {
+	case ARG_FILE:
+		return "_clusterctl_files";
+	case ARG_DOMAIN:
+		return "_clusterctl_ask list";
+	case ARG_HOST:
+		return "_clusterctl_ask host list";
+	case ARG_POOL:
+		return "_clusterctl_ask pool list";
+	case ARG_VOLUME:
+		return "_clusterctl_ask vol list";
+	case ARG_IMAGE:
+		return "_clusterctl_ask image list";
+	case ARG_DISK:
+		return "_clusterctl_ask block-list \"$first\"";
+	case ARG_NIC:
+		return "_clusterctl_ask network-list \"$first\"";
+	case ARG_SNAPSHOT:
+		return "_clusterctl_ask snapshot list \"$first\"";
+	case ARG_RULE_SET:
+		return "_clusterctl_ask fw list";
+	case ARG_DIRECTION:
+		return "_clusterctl_words \"in out\"";
+	case ARG_TASK:
+		return "_clusterctl_ask task list";
+	case ARG_COMMAND:
+		return "_clusterctl_words \"$_clusterctl_commands\"";
+	case ARG_READY:
+		return "_clusterctl_words \"running agent time port:\"";
+	case ARG_ISOLATION:
+		return "_clusterctl_words \"stop leave\"";
+	case ARG_YES_NO:
+		return "_clusterctl_words \"yes no\"";
+	case ARG_SETTING:
+		return "_clusterctl_words \"$_clusterctl_settings\"";
+	case ARG_PLANE:
+		return "_clusterctl_words \"secure direct\"";
+	case ARG_COMPRESSION:
+		return "_clusterctl_words \"off zstd auto\"";
+	case ARG_PROGRESS:
+		return "_clusterctl_words \"text all json none\"";
+	case ARG_ON_OFF:
+		return "_clusterctl_words \"on off\"";
+	case ARG_TRIGGER:
+		return "_clusterctl_words \"nmi reset power sleep s3resume\"";
+	case ARG_VOLUME_FORMAT:
+		return "_clusterctl_words \"raw qcow2\"";
+	case ARG_IMAGE_FORMAT:
+		return "_clusterctl_words \"qcow2 raw vmdk vhdx vdi vpc\"";
+	case ARG_ACCEL:
+		return "_clusterctl_words \"auto kvm tcg\"";
+	case ARG_CONSOLE:
+		return "_clusterctl_words \"pv serial\"";
+	case ARG_DOMAIN_FORMAT:
+		return "_clusterctl_words \"xl xml json ova\"";
+	case ARG_FORMAT:
+		return "_clusterctl_words \"table json yaml name\"";
+	default:
+		return "COMPREPLY=()";
+	}
+}
+
+static void append_names(struct buf *out, const struct command_option *options, size_t max, bool valued)
+{
+	for (size_t i = 0; i < max && options[i].name; i++)
+		if (!valued || options[i].value)
+			buf_printf(out, "%s--%s", out->len ? " " : "", options[i].name);
+}
+
+/* Collects the distinct first words, or the second words of a group. */
+static void append_words(struct buf *out, const char *below)
+{
+	size_t below_len = below ? strcspn(below, " ") : 0;
+	const char *last = "";
+	size_t last_len = 0;
+
+	for (size_t i = 0; command_at(i); i++) {
+		const char *name = command_at(i)->name;
+		size_t len = strcspn(name, " ");
+		if (below) {
+			if (len != below_len || strncmp(name, below, len) != 0)
+				continue;
+			buf_printf(out, "%s%s", out->len ? " " : "", name + len + 1);
+		} else if (len != last_len || strncmp(name, last, len) != 0) {
+			buf_printf(out, "%s%.*s", out->len ? " " : "", (int)len, name);
+			last = name;
+			last_len = len;
+		}
+	}
+}
+
+static void append_command(struct buf *out, const struct command *c)
+{
+	struct buf names = {0};
+
+	append_names(&names, c->options, COMMAND_OPTIONS_MAX, false);
+	append_names(&names, command_globals, SIZE_MAX, false);
+	buf_printf(out, "\t\"%s\")\n\t\toptions=\"%s\"\n", c->name, buf_str(&names));
+	buf_free(&names);
+	for (size_t i = 0; i < COMMAND_OPTIONS_MAX && c->options[i].name; i++)
+		if (c->options[i].value)
+			buf_printf(out, "\t\t[ \"$previous\" = --%s ] && { %s; return; }\n", c->options[i].name,
+				   kind_function(c->options[i].kind));
+	buf_printf(out, "\t\tcase $n in\n");
+	for (size_t i = 0; i < 3; i++)
+		buf_printf(out, "\t\t%s) argument='%s' ;;\n",
+			   i == 0   ? "0"
+			   : i == 1 ? "1"
+				    : "*",
+			   kind_function(c->kinds[i]));
+	buf_printf(out, "\t\tesac ;;\n");
+}
+
+static void append_groups(struct buf *out)
+{
+	const char *last = "";
+
+	buf_printf(out, "\tcase $verb in\n");
+	for (size_t i = 0; command_at(i); i++) {
+		const char *name = command_at(i)->name;
+		size_t len = strcspn(name, " ");
+		struct buf words = {0};
+		if (name[len] == '\0' || strncmp(name, last, len + 1) == 0)
+			continue;
+		last = name;
+		append_words(&words, name);
+		buf_printf(out, "\t%.*s) _clusterctl_words \"%s\"; return ;;\n", (int)len, name, buf_str(&words));
+		buf_free(&words);
+	}
+	buf_printf(out, "\tesac\n");
+}
+
+static const char helpers[] =
+	"_clusterctl_words() { COMPREPLY=($(compgen -W \"$1\" -- \"$current\")); }\n"
+	"_clusterctl_ask() { _clusterctl_words \"$(clusterctl \"$@\" -o name --timeout 2 2>/dev/null)\"; }\n"
+	"_clusterctl_files() { compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -f -- \"$current\")); }\n";
+
+/* The script finds the command's words, its first argument, and the number of arguments before the cursor. */
+static const char scan[] =
+	"_clusterctl() {\n"
+	"\tlocal current=${COMP_WORDS[COMP_CWORD]} previous=${COMP_WORDS[COMP_CWORD-1]} verb= first= options= "
+	"argument= n=-1 i word skip=\n"
+	"\tCOMPREPLY=()\n"
+	"\tfor ((i = 1; i < COMP_CWORD; i++)); do\n"
+	"\t\tword=${COMP_WORDS[i]}\n"
+	"\t\tif [ -n \"$skip\" ]; then skip=; continue; fi\n"
+	"\t\tcase $word in\n"
+	"\t\t-*=*) continue ;;\n"
+	"\t\t-*) [[ \" $_clusterctl_valued \" == *\" $word \"* ]] && skip=1; continue ;;\n"
+	"\t\tesac\n"
+	"\t\tif [ -z \"$verb\" ]; then verb=$word; [[ \" $_clusterctl_groups \" == *\" $word \"* ]] || n=0\n"
+	"\t\telif [ $n -lt 0 ]; then verb=\"$verb $word\"; n=0\n"
+	"\t\telse n=$((n + 1)); first=${first:-$word}; fi\n"
+	"\tdone\n";
+
+static void append_lists(struct buf *out)
+{
+	struct buf words = {0}, groups = {0}, valued = {0}, settings = {0};
+	const char *last = "";
+
+	append_words(&words, NULL);
+	append_names(&valued, command_globals, SIZE_MAX, true);
+	buf_printf(&valued, " -o");
+	for (size_t i = 0; command_at(i); i++) {
+		const char *name = command_at(i)->name;
+		size_t len = strcspn(name, " ");
+		append_names(&valued, command_at(i)->options, COMMAND_OPTIONS_MAX, true);
+		if (name[len] != '\0' && strncmp(name, last, len + 1) != 0) {
+			buf_printf(&groups, "%s%.*s", groups.len ? " " : "", (int)len, name);
+			last = name;
+		}
+	}
+	for (Gantry__SettingKey key = 1; settings_name(key); key++)
+		buf_printf(&settings, "%s%s=", key > 1 ? " " : "", settings_name(key));
+	buf_printf(out,
+		   "_clusterctl_commands=\"%s\"\n_clusterctl_groups=\"%s\"\n_clusterctl_valued=\"%s\"\n_clusterctl_"
+		   "settings=\"%s\"\n",
+		   buf_str(&words), buf_str(&groups), buf_str(&valued), buf_str(&settings));
+	buf_free(&words);
+	buf_free(&groups);
+	buf_free(&valued);
+	buf_free(&settings);
+}
+
+void completion_bash(struct buf *out)
+{
+	struct buf names = {0};
+
+	buf_printf(out, "# bash completion for clusterctl %s\n", GANTRY_VERSION);
+	append_lists(out);
+	buf_printf(out, "%s%s", helpers, scan);
+	append_names(&names, command_globals, SIZE_MAX, false);
+	buf_printf(out, "\tif [ -z \"$verb\" ]; then _clusterctl_words \"$_clusterctl_commands %s\"; return; fi\n",
+		   buf_str(&names));
+	buf_free(&names);
+	buf_printf(out, "\tif [ $n -lt 0 ]; then\n");
+	append_groups(out);
+	buf_printf(out, "\tfi\n\tcase $verb in\n");
+	for (size_t i = 0; command_at(i); i++)
+		append_command(out, command_at(i));
+	buf_printf(out, "\tesac\n\tcase $previous in\n");
+	buf_printf(out,
+		   "\t-o|--output) %s; return ;;\n\t--timeout) return ;;\n\t--socket) %s; return ;;\n\t--progress) %s; "
+		   "return ;;\n",
+		   kind_function(ARG_FORMAT), kind_function(ARG_FILE), kind_function(ARG_PROGRESS));
+	buf_printf(out, "\tesac\n\tcase $current in\n\t-*) _clusterctl_words \"$options\" ;;\n"
+			"\t*) [ -n \"$argument\" ] && eval \"$argument\" ;;\n\tesac\n}\n"
+			"complete -F _clusterctl clusterctl\n");
+}
+
+/* ---- help, completion, version. */
+
+/* Lists all commands that begin with "vol". */
+static bool help_group(const char *word, struct buf *text)
+{
+	size_t len = strlen(word);
+
+	for (size_t i = 0; command_at(i); i++)
+		if (strncmp(command_at(i)->name, word, len) == 0 && command_at(i)->name[len] == ' ')
+			buf_printf(text, "  %-16s  %s\n", command_at(i)->name, command_at(i)->summary);
+	return text->len > 0;
+}
+
+static int cmd_help(struct invocation *inv)
+{
+	const struct command *command;
+	struct buf text = {0};
+	size_t used;
+
+	if (inv->n_args == 0) {
+		command_help_all(&text);
+		command_help_print(&text);
+		return 0;
+	}
+	if (inv->n_args == 1 && help_group(inv->args[0], &text)) {
+		command_help_print(&text);
+		return 0;
+	}
+	int rc = command_find(inv->args, inv->n_args, &command, &used, &inv->err);
+	if (rc < 0)
+		return rc;
+	command_help_one(command, &text);
+	command_help_print(&text);
+	return 0;
+}
+
+static int cmd_completion(struct invocation *inv)
+{
+	struct buf text = {0};
+
+	if (strcmp(inv->args[0], "bash") != 0)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "completion is only available for bash, not for '%.40s'", inv->args[0]);
+	completion_bash(&text);
+	fputs(buf_str(&text), stdout);
+	buf_free(&text);
+	return 0;
+}
+
+int cmd_version(struct invocation *inv)
+{
+	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
+		return output_object(inv->format, json_pack("{s:s}", "version", GANTRY_VERSION), &inv->err);
+	printf("clusterctl %s\n", GANTRY_VERSION);
+	return 0;
+}
+
+static const struct command commands_builtin[] = {
+	{.name = "completion",
+	 .arguments = "bash",
+	 .min_args = 1,
+	 .max_args = 1,
+	 .kinds = {ARG_TEXT},
+	 .run = cmd_completion,
+	 .summary = "Print a shell script that completes commands and names"},
+	{.name = "help",
+	 .xl = "help",
+	 .arguments = "[COMMAND]",
+	 .max_args = 2,
+	 .kinds = {ARG_COMMAND, ARG_TEXT},
+	 .run = cmd_help,
+	 .summary = "List the commands, or explain one",
+	 .options = {{"long", 0, NULL, "(xl) ignored: the help is always complete", ARG_NONE}}},
+	{.name = "version", .arguments = "", .run = cmd_version, .summary = "Print the version"},
+	{.name = NULL}};
+
+/* ---- All commands, and the options that they have in common. */
+
+const struct command_option command_globals[] = {
+	{"output", 'o', "FORMAT", "table, json, yaml or name", ARG_FORMAT},
+	{"timeout", 0, "S", "timeout in seconds; default: 30 for answers, none for tasks", ARG_TEXT},
+	{"progress", 0, "FORM", "progress of a task: text, all (every report), json (one line each, on stdout) or none",
+	 ARG_PROGRESS},
+	{"no-wait", 0, NULL, "do not wait for the task; print its number", ARG_NONE},
+	{"committed", 0, NULL,
+	 "fail if the host has no quorum, instead of answering with possibly outdated information", ARG_NONE},
+	{"socket", 0, "PATH", "clusterd's socket on this host", ARG_FILE},
+	{"host", 0, "ADDRESS", "(before the command) send it to another host's clusterd, with this host's certificate",
+	 ARG_HOST},
+	{"help", 'h', NULL, "show help for the command", ARG_NONE},
+	{"version", 0, NULL, "print the version", ARG_NONE},
+	{NULL},
+};
+
+const struct command *command_at(size_t i)
+{
+	static const struct command *const parts[] = {commands_domain,	 commands_storage,  commands_cluster,
+						      commands_device,	 commands_access,   commands_backup,
+						      commands_notify,	 commands_firewall, commands_peer,
+						      commands_takeover, commands_builtin};
+
+	for (size_t part = 0; part < ARRAY_SIZE(parts); part++)
+		for (const struct command *c = parts[part]; c->name; c++)
+			if (i-- == 0)
+				return c;
+	return NULL;
 }

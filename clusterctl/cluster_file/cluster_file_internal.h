@@ -27,6 +27,28 @@ struct file_section {
 extern const struct file_section file_host, file_domain, file_device, file_repository, file_plan, file_promise,
 	file_copy, file_notify, file_firewall;
 
+/* ---- cluster_file_members.c */
+int file_read_hosts(struct reading *r, void *into, const yaml_node_t *value);
+int file_read_domains(struct reading *r, void *into, const yaml_node_t *value);
+
+/* ---- cluster_file_copy.c */
+int file_read_copy(struct reading *r, const Gantry__Domain *d, const yaml_node_t *value);
+
+/* ---- cluster_file_devices.c */
+int file_read_devices(struct reading *r, void *into, const yaml_node_t *value);
+
+/* ---- cluster_file_firewall.c */
+int file_read_firewall(struct reading *r, void *into, const yaml_node_t *value);
+
+/* ---- cluster_file_notify.c */
+int file_read_notifications(struct reading *r, void *into, const yaml_node_t *value);
+
+/* ---- cluster_file_backups.c */
+int file_read_repositories(struct reading *r, void *into, const yaml_node_t *value);
+int file_read_plans(struct reading *r, void *into, const yaml_node_t *value);
+int file_read_promises(struct reading *r, void *into, const yaml_node_t *value);
+
+/* ---- cluster_file_values.c */
 struct cluster_plan_place file_place(const yaml_node_t *at);
 /* Reads KEY: VALUE lines, each with the function of its key. Refuses unknown keys and suggests a known one. */
 int file_read_section(struct reading *r, const yaml_node_t *node, const struct file_section *section, void *into);
@@ -51,24 +73,3 @@ int file_read_secret(struct reading *r, const yaml_node_t *value, const char *of
 /* Returns an object by its name. Refuses unknown names. */
 int file_find_domain(struct reading *r, const yaml_node_t *at, const char *name, const Gantry__Domain **ret);
 int file_find_host(struct reading *r, const yaml_node_t *at, const char *name, const Gantry__Host **ret);
-
-/* cluster_file_members.c */
-int file_read_hosts(struct reading *r, void *into, const yaml_node_t *value);
-int file_read_domains(struct reading *r, void *into, const yaml_node_t *value);
-
-/* cluster_file_copy.c */
-int file_read_copy(struct reading *r, const Gantry__Domain *d, const yaml_node_t *value);
-
-/* cluster_file_devices.c */
-int file_read_devices(struct reading *r, void *into, const yaml_node_t *value);
-
-/* cluster_file_firewall.c */
-int file_read_firewall(struct reading *r, void *into, const yaml_node_t *value);
-
-/* cluster_file_notify.c */
-int file_read_notifications(struct reading *r, void *into, const yaml_node_t *value);
-
-/* cluster_file_backups.c */
-int file_read_repositories(struct reading *r, void *into, const yaml_node_t *value);
-int file_read_plans(struct reading *r, void *into, const yaml_node_t *value);
-int file_read_promises(struct reading *r, void *into, const yaml_node_t *value);

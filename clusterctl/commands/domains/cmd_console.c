@@ -268,6 +268,11 @@ static int run_console(struct invocation *inv, struct console *con)
 	return rc;
 }
 
+int cmd_console_attach(struct invocation *inv)
+{
+	return run_console(inv, &(struct console){.history = LIMIT_CONSOLE_HISTORY_BYTES});
+}
+
 int cmd_console(struct invocation *inv)
 {
 	struct console con = {.history = LIMIT_CONSOLE_HISTORY_BYTES,

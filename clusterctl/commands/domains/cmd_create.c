@@ -193,17 +193,12 @@ static const Gantry__Domain *domain_of_name(const Gantry__CtlModel *m, const cha
 /* Attaches to the console like `clusterctl console NAME`. */
 static int attach_console(struct invocation *inv, const char *name)
 {
-	static const char *const words[] = {"console"};
 	struct invocation console = *inv;
-	size_t used;
-	int rc = command_find(words, 1, &console.command, &used, &inv->err);
+	int rc;
 
-	if (rc < 0)
-		return rc;
 	console.args = &name;
 	console.n_args = 1;
-	memset(console.values, 0, sizeof(console.values));
-	rc = cmd_console(&console);
+	rc = cmd_console_attach(&console);
 	inv->client = console.client;
 	inv->err = console.err;
 	return rc;
