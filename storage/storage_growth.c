@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/cluster/pool_kind.h"
 #include "storage/driver.h"
 #include "storage/qcow2_header.h"
 #include "storage/storage_internal.h"
@@ -161,4 +162,10 @@ uint64_t storage_disk_device_bytes(const struct storage *st, const Gantry__Disk 
 		return 0;
 	folder = str_printf("/sys/dev/block/%u:%u", major(is.st_rdev), minor(is.st_rdev));
 	return strtoull(sysfs_line(folder, "size", sectors), NULL, 10) * SECTOR_BYTES;
+}
+
+bool storage_disk_has_snapshots(const struct storage *st, const Gantry__Disk *disk)
+{
+	return storage_disk_needs_lease(disk) && !disk->cdrom &&
+	       pool_kind_has_snapshots(storage_find_pool(st, disk->pool), disk->format);
 }

@@ -4,12 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/cluster/ceph_place.h"
-#include "lib/cluster/pool_kind.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/qemu_error.h"
 #include "lib/base/subprocess.h"
+#include "lib/cluster/ceph_place.h"
 #include "lib/pb/pb.h"
 #include "storage/storage_internal.h"
 #include "storage/volume.h"
@@ -38,12 +37,6 @@ struct storage_snapshot {
 	void *data;
 	struct err err;
 };
-
-bool storage_disk_has_snapshots(const struct storage *st, const Gantry__Disk *disk)
-{
-	return storage_disk_needs_lease(disk) && !disk->cdrom &&
-	       pool_kind_has_snapshots(storage_find_pool(st, disk->pool), disk->format);
-}
 
 static void finish(struct storage_snapshot *s, int rc)
 {

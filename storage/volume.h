@@ -13,16 +13,11 @@
 /* Returns what QEMU and qemu-img open: "/srv/vm/web1.qcow2" or "nfs://10.79.0.254/pool/web1.qcow2". Owner: caller
  * (free). */
 char *volume_uri(const Gantry__Pool *pool, const Gantry__Volume *volume);
-/* NAME.qcow2 or NAME.raw. Owner: caller (free). */
-char *volume_file_name(const Gantry__Volume *volume);
 /* Returns the file or device of a raw volume while it is created; NULL: only QEMU can write it. Owner: caller (free).
  */
 char *volume_half_path(const Gantry__Pool *pool, const Gantry__Volume *volume);
 /* Where the disk of a backup is served from which the volume is created. Owner: caller (free). */
 char *volume_restore_socket(const Gantry__Volume *volume);
-/* Whether the file of a volume has this format ("raw"), by its name, which may end with VOLUME_HALF (driver.h). */
-bool volume_file_is(const char *file, const char *format);
-int volume_check_name(const char *name, struct err *err);
 /* Checks how a qemu-img has ended, as subprocess_check() does. -EAGAIN: another program has the image open. The text
  * for a timeout names the pool's server as a possible cause. */
 struct subprocess_result;
@@ -92,3 +87,11 @@ volume_verb volume_delete;
  * removed.
  */
 void volume_give_up(const Gantry__Volume *volume);
+
+/* ---- volume_name.c */
+/* NAME.qcow2 or NAME.raw. Owner: caller (free). */
+char *volume_file_name(const Gantry__Volume *volume);
+/* Whether the file of a volume has this format ("raw"), by its name, which may end with VOLUME_HALF (driver.h). */
+bool volume_file_is(const char *file, const char *format);
+int volume_check_name(const char *name, struct err *err);
+const char *volume_format_name(Gantry__DiskFormat format);

@@ -10,7 +10,6 @@
 #include "hypervisor/qemu/cloud_init_seed.h"
 #include "hypervisor/qemu/guest_end.h"
 #include "hypervisor/qemu/qemu_args_internal.h"
-#include "hypervisor/qemu/qemu_fill.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
@@ -1173,4 +1172,21 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
 	}
 	*ret = a.v;
 	return 0;
+}
+
+/* Requests wait for a server that is started again, and must never fail: while a disk is streamed, QEMU 7.2 answers the
+ * guest's reads with garbage instead of an error. */
+#define RECONNECT_S (10 * 365 * 86400)
+
+char *qemu_fill_name(const Gantry__Disk *disk)
+{
+	return str_printf("fill-%s", disk->vdev);
+}
+
+json_t *qemu_fill_node(const Gantry__Disk *disk, const char *socket)
+{
+	_cleanup_free_ char *name = qemu_fill_name(disk);
+
+	return json_pack("{s:s, s:s, s:{s:s, s:s}, s:b, s:i}", "driver", "nbd", "node-name", name, "server", "type",
+			 "unix", "path", socket, "read-only", 1, "reconnect-delay", RECONNECT_S);
 }

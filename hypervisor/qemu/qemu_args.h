@@ -88,3 +88,8 @@ uint64_t qemu_args_ram_bytes(const Gantry__DomainSpec *spec, const char *accel, 
 /* Returns the name by which qemu-img and qemu-io open the firmware store at uri while a QEMU has it open; NULL: the uri
  * is invalid. Owner: caller. */
 char *qemu_args_store_name(const char *uri);
+
+/* Returns the node for this socket. The disk has qemu_fill_name() as its `backing`. */
+json_t *qemu_fill_node(const Gantry__Disk *disk, const char *socket);
+/* Name of the node and of the job. Owner: caller. */
+char *qemu_fill_name(const Gantry__Disk *disk);

@@ -6,15 +6,6 @@
 #include "lib/base/cleanup.h"
 #include "hypervisor/qemu/qemu_args_internal.h"
 
-/* Requests wait for a server that is started again, and must never fail: while a disk is streamed, QEMU 7.2 answers the
- * guest's reads with garbage instead of an error. */
-#define RECONNECT_S (10 * 365 * 86400)
-
-char *qemu_fill_name(const Gantry__Disk *disk)
-{
-	return str_printf("fill-%s", disk->vdev);
-}
-
 char *qemu_fill_socket(const char *run_dir, const Gantry__Disk *disk)
 {
 	return str_printf("%s/fill-%s.sock", run_dir, disk->vdev);
@@ -29,14 +20,6 @@ int qemu_fill_disk(const Gantry__DomainSpec *spec, const char *job)
 			return (int)i;
 	}
 	return -1;
-}
-
-json_t *qemu_fill_node(const Gantry__Disk *disk, const char *socket)
-{
-	_cleanup_free_ char *name = qemu_fill_name(disk);
-
-	return json_pack("{s:s, s:s, s:{s:s, s:s}, s:b, s:i}", "driver", "nbd", "node-name", name, "server", "type",
-			 "unix", "path", socket, "read-only", 1, "reconnect-delay", RECONNECT_S);
 }
 
 json_t *qemu_fill_stream(const Gantry__Disk *disk)

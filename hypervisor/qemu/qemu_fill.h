@@ -9,10 +9,6 @@
 
 /* Where the server has to listen; run_dir: as in struct qemu_args_host. Owner: caller. */
 char *qemu_fill_socket(const char *run_dir, const Gantry__Disk *disk);
-/* Returns the node for this socket. The disk has qemu_fill_name() as its `backing`. */
-json_t *qemu_fill_node(const Gantry__Disk *disk, const char *socket);
-/* Name of the node and of the job. Owner: caller. */
-char *qemu_fill_name(const Gantry__Disk *disk);
 /* Returns the disk of such a job as an index in spec, or -1; job: its id. */
 int qemu_fill_disk(const Gantry__DomainSpec *spec, const char *job);
 

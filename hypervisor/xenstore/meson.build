@@ -5,8 +5,9 @@ lib_xenstore_service = static_library('xenstore_service', ['service.c'], depende
 dep_xenstore_service = declare_dependency(link_with : lib_xenstore_service, dependencies : [dep_xenstore_wire])
 
 # The store is pure.
-lib_xenstore_core = static_library('xenstore_core', ['core/cells.c', 'core/domains.c', 'core/nodes.c',
-  'core/requests.c', 'core/xenstore.c', 'core/transactions.c', 'core/tree.c', 'core/watches.c'],
+lib_xenstore_core = static_library('xenstore_core', ['core/cells.c', 'core/domains.c', 'core/domain_table.c',
+  'core/nodes.c', 'core/changes.c',
+  'core/requests.c', 'core/xenstore.c', 'core/messages.c', 'core/transactions.c', 'core/tree.c', 'core/watches.c'],
   dependencies : [dep_xenstore_wire])
 dep_xenstore_core = declare_dependency(link_with : lib_xenstore_core, dependencies : [dep_xenstore_wire])
 

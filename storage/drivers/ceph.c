@@ -12,7 +12,6 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/fault.h"
-#include "lib/base/limits.h"
 #include "lib/base/paths.h"
 #include "lib/cluster/ceph_place.h"
 #include "lib/cluster/pool_kind.h"
@@ -47,21 +46,7 @@ static char *conf_of(const Gantry__Pool *pool)
 	return path;
 }
 
-int ceph__error(struct err *err, int rc, const char *what)
-{
-	return err_set(err, -rc, "cannot %s: %s", what,
-		       rc == -ESHUTDOWN ? "Ceph refuses this host, as another one has taken over from it"
-					: strerror(-rc));
-}
-
 /* ---- images ---- */
-
-int ceph__open_image(struct ceph *c, const char *name, bool writes, rbd_image_t *ret, struct err *err)
-{
-	int rc = writes ? c->lib->rbd_open(c->io, name, ret, NULL) : c->lib->rbd_open_read_only(c->io, name, ret, NULL);
-
-	return rc < 0 ? ceph__error(err, rc, "open it") : 0;
-}
 
 /* *ret: 0 if the image has no such number. */
 static int get_number(struct ceph *c, rbd_image_t image, const char *key, uint64_t *ret)
@@ -281,135 +266,6 @@ static int remove_image(struct ceph *c, const char *name, struct err *err)
 	return 0;
 }
 
-/* ---- Records */
-
-int ceph__record_put(struct ceph *c, const char *folder, const char *key, const void *data, size_t len,
-		     enum ceph_put how, struct err *err)
-{
-	const struct ceph_lib *lib = c->lib;
-	rados_write_op_t op = lib->rados_create_write_op();
-	const char *value = data;
-	int rc;
-
-	if (how == CEPH_PUT_ANY)
-		lib->rados_write_op_create(op, LIBRADOS_CREATE_IDEMPOTENT, NULL);
-	else /* A missing record counts as an empty one. */
-		lib->rados_write_op_omap_cmp(
-			op, key, how == CEPH_PUT_NEW ? LIBRADOS_CMPXATTR_OP_EQ : LIBRADOS_CMPXATTR_OP_GT, "", 0, NULL);
-	lib->rados_write_op_omap_set(op, &key, &value, &len, 1);
-	rc = lib->rados_write_op_operate2(op, c->io, folder, NULL, LIBRADOS_OPERATION_NOFLAG);
-	lib->rados_release_write_op(op);
-	if (rc == -ECANCELED)
-		rc = how == CEPH_PUT_NEW ? -EEXIST : -ENOENT;
-	return rc < 0 ? ceph__error(err, rc, "write it") : 0;
-}
-
-static int record_get(struct ceph *c, const char *folder, const char *key, size_t max, struct buf *ret, struct err *err)
-{
-	rados_read_op_t op = c->lib->rados_create_read_op();
-	char *found = NULL, *value = NULL;
-	rados_omap_iter_t records;
-	size_t len = 0;
-	int rc;
-
-	c->lib->rados_read_op_omap_get_vals_by_keys(op, &key, 1, &records, NULL);
-	rc = c->lib->rados_read_op_operate(op, c->io, folder, LIBRADOS_OPERATION_NOFLAG);
-	if (rc == 0)
-		rc = c->lib->rados_omap_get_next(records, &found, &value, &len);
-	if (rc == 0 && !found)
-		rc = -ENOENT;
-	if (rc == 0)
-		buf_append(ret, value, len < max ? len : max);
-	c->lib->rados_omap_get_end(records);
-	c->lib->rados_release_read_op(op);
-	return rc < 0 ? ceph__error(err, rc, "read it") : 0;
-}
-
-int ceph__record_remove(struct ceph *c, const char *folder, const char *key, struct err *err)
-{
-	rados_write_op_t op = c->lib->rados_create_write_op();
-	int rc;
-
-	c->lib->rados_write_op_omap_cmp(op, key, LIBRADOS_CMPXATTR_OP_GT, "", 0, NULL);
-	c->lib->rados_write_op_omap_rm_keys(op, &key, 1);
-	rc = c->lib->rados_write_op_operate2(op, c->io, folder, NULL, LIBRADOS_OPERATION_NOFLAG);
-	c->lib->rados_release_write_op(op);
-	return rc < 0 ? ceph__error(err, rc == -ECANCELED ? -ENOENT : rc, "remove it") : 0;
-}
-
-/* Calls each() for the records behind `after`, as many as one answer of Ceph has. */
-static int list_some(struct ceph *c, const char *folder, char **after, bool *ret_more,
-		     int (*each)(void *data, const char *key, const char *value, size_t len), void *data)
-{
-	rados_read_op_t op = c->lib->rados_create_read_op();
-	char *key = NULL, *value = NULL;
-	unsigned char more = 0;
-	rados_omap_iter_t records;
-	size_t len = 0;
-	int rc;
-
-	c->lib->rados_read_op_omap_get_vals2(op, *after, "", LIMIT_POOL_FOLDER_ENTRIES, &records, &more, NULL);
-	rc = c->lib->rados_read_op_operate(op, c->io, folder, LIBRADOS_OPERATION_NOFLAG);
-	while (rc == 0 && (rc = c->lib->rados_omap_get_next(records, &key, &value, &len)) == 0 && key) {
-		str_set(after, key);
-		rc = each(data, key, value, len);
-	}
-	c->lib->rados_omap_get_end(records);
-	c->lib->rados_release_read_op(op);
-	*ret_more = more;
-	return rc;
-}
-
-int ceph__record_list(struct ceph *c, const char *folder,
-		      int (*each)(void *data, const char *key, const char *value, size_t len), void *data,
-		      struct err *err)
-{
-	char *after = str_dup("");
-	bool more = true;
-	int rc = 0;
-
-	while (rc == 0 && more)
-		rc = list_some(c, folder, &after, &more, each, data);
-	free(after);
-	return rc < 0 ? ceph__error(err, rc, "list it") : 0;
-}
-
-/* -EEXIST */
-static int folder_make(struct ceph *c, const char *folder, struct err *err)
-{
-	rados_write_op_t op = c->lib->rados_create_write_op();
-	int rc;
-
-	c->lib->rados_write_op_create(op, LIBRADOS_CREATE_EXCLUSIVE, NULL);
-	rc = c->lib->rados_write_op_operate2(op, c->io, folder, NULL, LIBRADOS_OPERATION_NOFLAG);
-	c->lib->rados_release_write_op(op);
-	return rc < 0 ? ceph__error(err, rc, "create it") : 0;
-}
-
-static int any(void *data, const char *key, const char *value, size_t len)
-{
-	return -ENOTEMPTY;
-}
-
-/* -ENOENT, -ENOTEMPTY */
-static int folder_remove(struct ceph *c, const char *folder, struct err *err)
-{
-	int rc = ceph__record_list(c, folder, any, NULL, err);
-	rados_write_op_t op;
-
-	if (rc < 0)
-		return rc;
-	/* Unless somebody has put something into it meanwhile. */
-	op = c->lib->rados_create_write_op();
-	c->lib->rados_write_op_assert_version(op, c->lib->rados_get_last_version(c->io));
-	c->lib->rados_write_op_remove(op);
-	rc = c->lib->rados_write_op_operate2(op, c->io, folder, NULL, LIBRADOS_OPERATION_NOFLAG);
-	c->lib->rados_release_write_op(op);
-	if (rc == -ERANGE || rc == -EOVERFLOW)
-		rc = -ENOTEMPTY;
-	return rc < 0 ? ceph__error(err, rc, "remove it") : 0;
-}
-
 /* ---- small files. One in a folder is a record, any other one an image. ---- */
 
 /* Returns the key of the record; NULL: it is an image. *ret_folder: owned by the caller. */
@@ -443,7 +299,7 @@ static int ceph_read(struct pool_fs *fs, const char *name, size_t max, struct bu
 	_cleanup_free_ char *folder = NULL;
 	const char *key = split(name, &folder);
 
-	return key ? record_get(ceph(fs), folder, key, max, ret, err) : image_read(ceph(fs), name, max, ret, err);
+	return key ? ceph__record_get(ceph(fs), folder, key, max, ret, err) : image_read(ceph(fs), name, max, ret, err);
 }
 
 /* No domain uses the image. A program that was killed, here or with its host, counts as a user for 30 s. */
@@ -515,7 +371,7 @@ static int ceph_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct
 
 	if (!key)
 		return image_length(ceph(fs), name, ret, err);
-	rc = record_get(ceph(fs), folder, key, SIZE_MAX, &content, err);
+	rc = ceph__record_get(ceph(fs), folder, key, SIZE_MAX, &content, err);
 	*ret = content.len;
 	buf_free(&content);
 	return rc;
@@ -544,12 +400,12 @@ static int ceph_list(struct pool_fs *fs, const char *folder, int (*add)(void *da
 
 static int ceph_mkdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return folder_make(ceph(fs), name, err);
+	return ceph__folder_make(ceph(fs), name, err);
 }
 
 static int ceph_rmdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return folder_remove(ceph(fs), name, err);
+	return ceph__folder_remove(ceph(fs), name, err);
 }
 
 /* Ceph has answered each write, so that it is durable. */
@@ -602,7 +458,7 @@ static int read_room(struct ceph *c, struct ceph_room *ret, struct err *err)
 static int check_osd(struct ceph *c, struct err *err)
 {
 	struct buf nothing = {0};
-	int rc = record_get(c, POOL_MARK_FOLDER, "-", 0, &nothing, NULL);
+	int rc = ceph__record_get(c, POOL_MARK_FOLDER, "-", 0, &nothing, NULL);
 
 	buf_free(&nothing);
 	return rc < 0 && rc != -ENOENT ? ceph__error(err, rc, "reach its OSDs") : 0;

@@ -101,6 +101,15 @@ const struct ceph_lib *ceph__lib(struct err *err);
 int ceph__error(struct err *err, int rc, const char *what);
 int ceph__open_image(struct ceph *c, const char *name, bool writes, rbd_image_t *ret, struct err *err);
 
+/* ---- ceph_clients.c: makes Ceph refuse former writers. A lease keeps a second host from writing as long as everybody
+ * obeys it. But a host that was frozen, or cut off, and wrongly believed dead goes on with the write that it had begun.
+ * So each agent notes the clients of Ceph that its QEMUs are, and who takes over a lease first has the noted ones
+ * blocklisted. RBD's own lock does not replace this: librbd hands it over to whoever writes. */
+
+/* Nobody may use the image: refuses the clients of this host that have it open, which were killed; others: all. */
+int ceph__shut_out(struct ceph *c, const char *file, bool others, struct err *err);
+void ceph__clients_close(struct ceph *c);
+
 /* ---- records: up to some hundred bytes, with a key in a folder. An object of RADOS is the folder, its omap the
  * records: so all of them are read at once, and nothing searches the whole pool. No content is empty. */
 enum ceph_put { CEPH_PUT_NEW, CEPH_PUT_OLD, CEPH_PUT_ANY }; /* -EEXIST; -ENOENT; creates the folder as well */
@@ -111,12 +120,8 @@ int ceph__record_remove(struct ceph *c, const char *folder, const char *key, str
 int ceph__record_list(struct ceph *c, const char *folder,
 		      int (*each)(void *data, const char *key, const char *value, size_t len), void *data,
 		      struct err *err);
-
-/* ---- ceph_clients.c: makes Ceph refuse former writers. A lease keeps a second host from writing as long as everybody
- * obeys it. But a host that was frozen, or cut off, and wrongly believed dead goes on with the write that it had begun.
- * So each agent notes the clients of Ceph that its QEMUs are, and who takes over a lease first has the noted ones
- * blocklisted. RBD's own lock does not replace this: librbd hands it over to whoever writes. */
-
-/* Nobody may use the image: refuses the clients of this host that have it open, which were killed; others: all. */
-int ceph__shut_out(struct ceph *c, const char *file, bool others, struct err *err);
-void ceph__clients_close(struct ceph *c);
+int ceph__record_get(struct ceph *c, const char *folder, const char *key, size_t max, struct buf *ret, struct err *err);
+/* -EEXIST */
+int ceph__folder_make(struct ceph *c, const char *folder, struct err *err);
+/* -ENOENT, -ENOTEMPTY */
+int ceph__folder_remove(struct ceph *c, const char *folder, struct err *err);

@@ -1,6 +1,9 @@
 #include <dlfcn.h>
 #include <errno.h>
+#include <jansson.h>
 #include <pthread.h>
+#include <string.h>
+#include <unistd.h>
 
 #include "lib/base/cleanup.h"
 #include "storage/drivers/ceph.h"
@@ -34,4 +37,18 @@ const struct ceph_lib *ceph__lib(struct err *err)
 		return &lib;
 	err_set(err, ENOTSUP, "this host lacks Ceph's libraries (%s): install librbd1", why);
 	return NULL;
+}
+
+int ceph__error(struct err *err, int rc, const char *what)
+{
+	return err_set(err, -rc, "cannot %s: %s", what,
+		       rc == -ESHUTDOWN ? "Ceph refuses this host, as another one has taken over from it"
+					: strerror(-rc));
+}
+
+int ceph__open_image(struct ceph *c, const char *name, bool writes, rbd_image_t *ret, struct err *err)
+{
+	int rc = writes ? c->lib->rbd_open(c->io, name, ret, NULL) : c->lib->rbd_open_read_only(c->io, name, ret, NULL);
+
+	return rc < 0 ? ceph__error(err, rc, "open it") : 0;
 }

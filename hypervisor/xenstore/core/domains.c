@@ -1,86 +1,9 @@
-/* Domains: their rights, their coming and going, and CONTROL. */
+/* The requests that introduce and release domains, and CONTROL. */
 #include "hypervisor/xenstore/core/xenstore_internal.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-
-static struct domain *all(const struct store *store)
-{
-	return (struct domain *)store->domains.data;
-}
-
-static size_t count(const struct store *store)
-{
-	return store->domains.len / sizeof(struct domain);
-}
-
-static size_t position(const struct store *store, uint32_t id)
-{
-	size_t low = 0;
-
-	for (size_t high = count(store); low < high;) {
-		size_t middle = low + (high - low) / 2;
-
-		if (all(store)[middle].id < id)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
-}
-
-struct domain *store__domain(const struct store *store, uint32_t id)
-{
-	size_t i = id ? position(store, id) : count(store);
-
-	return i < count(store) && all(store)[i].id == id ? &all(store)[i] : NULL;
-}
-
-static struct domain *find_or_add(struct store *store, uint32_t id)
-{
-	struct domain fresh = {.id = id, .target = id}, *domain = store__domain(store, id);
-	size_t i;
-
-	if (domain)
-		return domain;
-	i = position(store, id);
-	buf_append(&store->domains, &fresh, sizeof(fresh));
-	memmove(all(store) + i + 1, all(store) + i, (count(store) - 1 - i) * sizeof(fresh));
-	all(store)[i] = fresh;
-	return &all(store)[i];
-}
-
-void store__count_nodes(struct store *store, uint32_t owner, long change)
-{
-	struct domain *domain;
-
-	if (!owner)
-		return;
-	domain = find_or_add(store, owner);
-	domain->nodes += (uint32_t)change;
-	if (domain->nodes || domain->introduced)
-		return;
-	store->domains.len -= sizeof(*domain);
-	memmove(domain, domain + 1, (size_t)(all(store) + count(store) - domain) * sizeof(*domain));
-}
-
-bool store__acts_for(const struct store *store, uint32_t domid, uint32_t owner)
-{
-	const struct domain *domain;
-
-	return !domid || domid == owner || ((domain = store__domain(store, domid)) && domain->target == owner);
-}
-
-bool store__may(const struct store *store, uint32_t domid, struct tree_contents node, unsigned right)
-{
-	if (store__acts_for(store, domid, node.perms[0] >> PERM_BITS))
-		return true;
-	for (size_t i = 1; i < node.n_perms; i++)
-		if (store__acts_for(store, domid, node.perms[i] >> PERM_BITS))
-			return node.perms[i] & right;
-	return node.perms[0] & right;
-}
 
 static void fire_special(struct store *store, struct tree_path path)
 {
@@ -123,7 +46,7 @@ int store__introduce(struct request *request)
 
 	if (take_numbers(request, 3, strings, &id) < 0 || !id)
 		return -EINVAL;
-	domain = find_or_add(request->store, id);
+	domain = store__domain_ensure(request->store, id);
 	if (!domain->introduced) {
 		domain->introduced = true;
 		fire_special(request->store, SPECIAL_INTRODUCE);
@@ -204,9 +127,9 @@ int store__release(struct request *request)
 	sweep.domid = domain->id;
 	*domain = (struct domain){.id = domain->id, .target = domain->id, .nodes = domain->nodes};
 	store__count_nodes(store, sweep.domid, 0);
-	for (size_t i = 0; i < count(store); i++)
-		if (all(store)[i].target == sweep.domid)
-			all(store)[i].target = all(store)[i].id;
+	for (size_t i = 0; i < store__domain_count(store); i++)
+		if (store__domains(store)[i].target == sweep.domid)
+			store__domains(store)[i].target = store__domains(store)[i].id;
 	for (struct store_client *client = store->clients; client; client = client->next) {
 		if (client->domid == sweep.domid) {
 			store__reset(store, client);

@@ -7,23 +7,6 @@
 
 static const char perm_letters[] = "nrwb";
 
-/* Where a request's path leads. */
-struct place {
-	const struct tree_node *node; /* the path's, or its nearest ancestor; NULL below an unknown special name */
-	size_t len;		      /* of that node's path */
-	size_t missing;		      /* nodes between it and the end of the path */
-};
-
-static struct place find_place(const struct tree *tree, struct tree_path path)
-{
-	struct place place = {0};
-
-	place.node = tree_nearest(tree, path, &place.len);
-	for (size_t i = place.len; i < path.len; i++)
-		place.missing += path.text[i] == '/';
-	return place;
-}
-
 /* Finds the request's place, and checks a right there. A transaction relies on what it finds, even if that is
  * nothing. */
 static int reach(struct request *request, unsigned right, struct place *ret)
@@ -31,7 +14,7 @@ static int reach(struct request *request, unsigned right, struct place *ret)
 	struct tree_path path = request->path;
 	size_t end;
 
-	*ret = find_place(request->tree, path);
+	*ret = store__find_place(request->tree, path);
 	if (!ret->node)
 		return -ENOENT;
 	end = ret->len;
@@ -136,64 +119,7 @@ int store__get_perms(struct request *request)
 	return len > XS_PAYLOAD_MAX ? -E2BIG : store__answer(request, text, len);
 }
 
-/* Whom the nodes count for that a change creates and removes. */
-struct account {
-	struct store *store;
-	struct transaction *transaction;
-	uint32_t domid;
-};
-
-static void count(const struct account *account, uint32_t owner, long change)
-{
-	if (!account->transaction)
-		store__count_nodes(account->store, owner, change);
-	else if (owner == account->domid)
-		account->transaction->grown += change;
-}
-
-static void count_removed(void *account, const struct tree_node *node)
-{
-	count(account, tree_owner(node), -1);
-}
-
-void store__apply(struct store *store, struct transaction *transaction, uint32_t domid, const struct change *change)
-{
-	struct account account = {store, transaction, domid};
-	struct tree *tree = transaction ? &transaction->view : &store->tree;
-	struct place place = find_place(tree, change->path);
-	struct tree_contents before = tree_contents(place.node), after = before;
-	uint32_t perms[PERMS_MAX];
-
-	if (change->type == XS_RM) {
-		tree_walk(tree, place.node, count_removed, &account);
-	} else if (change->type == XS_SET_PERMS) {
-		after.perms = memcpy(perms, change->data, change->size);
-		after.n_perms = change->size / sizeof(*perms);
-		count(&account, perms[0] >> PERM_BITS, 1);
-		count(&account, tree_owner(place.node), -1);
-	} else {
-		after.value = change->data;
-		after.value_len = change->size;
-	}
-	if (place.missing) {
-		after.perms = memcpy(perms, before.perms, before.n_perms * sizeof(*perms));
-		if (domid)
-			perms[0] = domid << PERM_BITS | (perms[0] & (PERM_READ | PERM_WRITE));
-		count(&account, perms[0] >> PERM_BITS, (long)place.missing);
-		before = after;
-	}
-	/* Nobody sees an event before this step has ended, so they can be made while the old nodes still exist. */
-	if (!transaction && change->type == XS_RM)
-		store__fire_below(store, change->path);
-	if (!transaction)
-		store__fire(store, change->path, before, after);
-	if (change->type == XS_RM)
-		tree_remove(tree, change->path);
-	else
-		tree_put(tree, change->path, after);
-}
-
-static int change(struct request *request, enum xs_type type, const void *data, size_t size)
+static int make_change(struct request *request, enum xs_type type, const void *data, size_t size)
 {
 	struct change change = {type, request->path, data, size};
 
@@ -216,7 +142,7 @@ static int write_node(struct request *request, bool only_if_missing)
 		return -ENOSPC;
 	if (place.missing > 1 && (rc = store__touch(request, place.missing - 1)) < 0)
 		return rc;
-	return change(request, XS_WRITE, request->rest, request->rest_len);
+	return make_change(request, XS_WRITE, request->rest, request->rest_len);
 }
 
 int store__write(struct request *request)
@@ -237,12 +163,12 @@ int store__rm(struct request *request)
 	if (!request->path.len)
 		return -EINVAL;
 	rc = reach_node(request, PERM_WRITE, &node);
-	if (rc == -ENOENT && find_place(request->tree, request->path).missing == 1)
+	if (rc == -ENOENT && store__find_place(request->tree, request->path).missing == 1)
 		return 0;
 	if (rc < 0)
 		return rc;
 	store__rely(request, request->path.len, RELIES_ON_SUBTREE);
-	return change(request, XS_RM, NULL, 0);
+	return make_change(request, XS_RM, NULL, 0);
 }
 
 /* Returns the number of entries, or -EINVAL. The last one may lack its NUL. */
@@ -279,5 +205,5 @@ int store__set_perms(struct request *request)
 		return -EPERM;
 	if (domid && n > LIMIT_XS_GUEST_PERMS)
 		return -ENOSPC;
-	return change(request, XS_SET_PERMS, perms, (size_t)n * sizeof(*perms));
+	return make_change(request, XS_SET_PERMS, perms, (size_t)n * sizeof(*perms));
 }

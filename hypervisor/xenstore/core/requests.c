@@ -47,32 +47,6 @@ static const struct {
 	[XS_DIRECTORY_PART] = {store__directory_part, ON_NODE},
 };
 
-int store__answer(struct request *request, const void *payload, size_t len)
-{
-	struct xs_header header = request->message.header;
-	size_t start = request->client->out.len;
-
-	header.len = (uint32_t)len;
-	xs_append(&request->client->out, header, payload);
-	store__send(request->store, request->client, start);
-	return ANSWERED;
-}
-
-int store__answer_text(struct request *request, const char *text)
-{
-	return store__answer(request, text, strlen(text) + 1);
-}
-
-bool store__number(const char *text, uint64_t most, uint32_t *ret)
-{
-	uint64_t number;
-
-	if (!str_take_number(&text, &number) || *text || number > most)
-		return false;
-	*ret = (uint32_t)number;
-	return true;
-}
-
 static bool has_valid_names(struct tree_path path)
 {
 	for (size_t i = 0; i < path.len; i++) {

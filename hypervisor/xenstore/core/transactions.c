@@ -219,3 +219,9 @@ void store__limit_snapshots(struct store *store)
 		}
 	}
 }
+
+void store__reset(struct store *store, struct store_client *client)
+{
+	store__end_watches(store, client);
+	store__end_transactions(store, client);
+}

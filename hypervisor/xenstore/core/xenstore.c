@@ -57,29 +57,6 @@ struct store_client *xenstore_open(struct store *store, uint32_t domid, void *ow
 	return client;
 }
 
-static void serve_later(struct store *store, struct store_client *client)
-{
-	if (client->to_serve)
-		return;
-	client->to_serve = true;
-	client->next_to_serve = NULL;
-	*(store->first_to_serve ? &store->last_to_serve->next_to_serve : &store->first_to_serve) = client;
-	store->last_to_serve = client;
-}
-
-void store__send(struct store *store, struct store_client *client, size_t start)
-{
-	if (client->in_envelopes)
-		envelope_wrap(&client->out, start, client->session);
-	serve_later(store, client);
-}
-
-void store__reset(struct store *store, struct store_client *client)
-{
-	store__end_watches(store, client);
-	store__end_transactions(store, client);
-}
-
 static void close_client(struct store *store, struct store_client *client)
 {
 	store__reset(store, client);
@@ -106,7 +83,7 @@ static void send_signal(struct store *store, struct store_client *client, uint32
 
 	xs_append(&client->out, (struct xs_header){.type = type, .tx_id = client->domid}, NULL);
 	envelope_wrap(&client->out, start, session);
-	serve_later(store, client);
+	store__serve_later(store, client);
 }
 
 static size_t take_envelope(struct store *store, struct store_client *client, const uint8_t *data, size_t size)
@@ -181,7 +158,7 @@ static size_t run(struct store *store, struct store_client *client, const uint8_
 				client->need = STORE_NEEDS_PAUSE;
 		}
 	}
-	serve_later(store, client);
+	store__serve_later(store, client);
 	return done;
 }
 
@@ -217,7 +194,7 @@ static void sent(struct store *store, struct store_client *client, size_t size)
 		store__fire_missed(store, client);
 	if (client->need == STORE_NEEDS_READER) {
 		client->need = STORE_NEEDS_TURN;
-		serve_later(store, client);
+		store__serve_later(store, client);
 	}
 }
 
@@ -235,7 +212,7 @@ void xenstore_step(struct store *store, const struct store_event *event)
 	case STORE_TURN:
 		if (client->need == STORE_NEEDS_TURN || client->need == STORE_NEEDS_PAUSE)
 			consume(&client->in, run(store, client, client->in.data, client->in.len));
-		serve_later(store, client);
+		store__serve_later(store, client);
 		break;
 	case STORE_CLOSED:
 		close_client(store, client);

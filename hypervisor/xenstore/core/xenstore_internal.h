@@ -86,20 +86,17 @@ struct change {
 /* How much of a node a transaction relies on. */
 enum reliance { RELIES_ON_PERMS, RELIES_ON_NODE, RELIES_ON_SUBTREE };
 
-/* xenstore.c */
-/* Sends a message whose plain bytes the caller has appended to client->out from start on. */
-void store__send(struct store *store, struct store_client *client, size_t start);
-/* Ends the watches and transactions of a client. */
-void store__reset(struct store *store, struct store_client *client);
+/* Where a request's path leads. */
+struct place {
+	const struct tree_node *node; /* the path's, or its nearest ancestor; NULL below an unknown special name */
+	size_t len;		      /* of that node's path */
+	size_t missing;		      /* nodes between it and the end of the path */
+};
 
-/* requests.c */
+/* ---- requests.c */
 void store__request(struct store *store, struct store_client *client, const struct xs_message *message);
-/* Both return ANSWERED. */
-int store__answer(struct request *request, const void *payload, size_t len);
-int store__answer_text(struct request *request, const char *text);
-bool store__number(const char *text, uint64_t most, uint32_t *ret);
 
-/* nodes.c */
+/* ---- nodes.c */
 int store__read(struct request *request);
 int store__directory(struct request *request);
 int store__directory_part(struct request *request);
@@ -108,10 +105,8 @@ int store__write(struct request *request);
 int store__mkdir(struct request *request);
 int store__rm(struct request *request);
 int store__set_perms(struct request *request);
-/* Carries out a change by a domain: in a transaction's view, or else in the store, with its events. */
-void store__apply(struct store *store, struct transaction *transaction, uint32_t domid, const struct change *change);
 
-/* transactions.c */
+/* ---- transactions.c */
 int store__transaction_start(struct request *request);
 int store__transaction_end(struct request *request);
 struct transaction *store__transaction(const struct store_client *client, uint32_t id);
@@ -123,8 +118,10 @@ void store__rely(struct request *request, size_t path_len, enum reliance relianc
 void store__log_change(struct request *request, const struct change *change);
 /* Takes snapshots away from guests while those hold too much memory. */
 void store__limit_snapshots(struct store *store);
+/* Ends the watches and transactions of a client. */
+void store__reset(struct store *store, struct store_client *client);
 
-/* watches.c */
+/* ---- watches.c */
 int store__watch(struct request *request);
 int store__unwatch(struct request *request);
 void store__end_watches(struct store *store, struct store_client *client);
@@ -135,7 +132,7 @@ void store__fire_below(struct store *store, struct tree_path path);
 /* Gives one event to each watch of the client that has missed some. */
 void store__fire_missed(struct store *store, struct store_client *client);
 
-/* domains.c */
+/* ---- domains.c */
 int store__introduce(struct request *request);
 int store__release(struct request *request);
 int store__resume(struct request *request);
@@ -143,6 +140,17 @@ int store__set_target(struct request *request);
 int store__is_introduced(struct request *request);
 int store__domain_path(struct request *request);
 int store__control(struct request *request);
+
+/* ---- messages.c */
+/* Sends a message whose plain bytes the caller has appended to client->out from start on. */
+void store__send(struct store *store, struct store_client *client, size_t start);
+void store__serve_later(struct store *store, struct store_client *client);
+/* Both return ANSWERED. */
+int store__answer(struct request *request, const void *payload, size_t len);
+int store__answer_text(struct request *request, const char *text);
+bool store__number(const char *text, uint64_t most, uint32_t *ret);
+
+/* ---- domain_table.c */
 /* Returns NULL for an unknown domain. The pointer is valid until a domain is added or removed. */
 struct domain *store__domain(const struct store *store, uint32_t id);
 void store__count_nodes(struct store *store, uint32_t owner, long change);
@@ -150,3 +158,11 @@ void store__count_nodes(struct store *store, uint32_t owner, long change);
 bool store__acts_for(const struct store *store, uint32_t domid, uint32_t owner);
 /* Returns whether a list of permissions gives a right (PERM_READ, PERM_WRITE) to the domain. */
 bool store__may(const struct store *store, uint32_t domid, struct tree_contents node, unsigned right);
+struct domain *store__domains(const struct store *store);
+size_t store__domain_count(const struct store *store);
+struct domain *store__domain_ensure(struct store *store, uint32_t id);
+
+/* ---- changes.c */
+/* Carries out a change by a domain: in a transaction's view, or else in the store, with its events. */
+void store__apply(struct store *store, struct transaction *transaction, uint32_t domid, const struct change *change);
+struct place store__find_place(const struct tree *tree, struct tree_path path);

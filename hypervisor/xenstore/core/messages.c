@@ -1,0 +1,48 @@
+/* Sends replies and events to a client, and parses the numbers in its requests. */
+#include <string.h>
+
+#include "hypervisor/xenstore/core/xenstore_internal.h"
+#include "hypervisor/xenstore/envelope.h"
+
+void store__serve_later(struct store *store, struct store_client *client)
+{
+	if (client->to_serve)
+		return;
+	client->to_serve = true;
+	client->next_to_serve = NULL;
+	*(store->first_to_serve ? &store->last_to_serve->next_to_serve : &store->first_to_serve) = client;
+	store->last_to_serve = client;
+}
+
+void store__send(struct store *store, struct store_client *client, size_t start)
+{
+	if (client->in_envelopes)
+		envelope_wrap(&client->out, start, client->session);
+	store__serve_later(store, client);
+}
+
+int store__answer(struct request *request, const void *payload, size_t len)
+{
+	struct xs_header header = request->message.header;
+	size_t start = request->client->out.len;
+
+	header.len = (uint32_t)len;
+	xs_append(&request->client->out, header, payload);
+	store__send(request->store, request->client, start);
+	return ANSWERED;
+}
+
+int store__answer_text(struct request *request, const char *text)
+{
+	return store__answer(request, text, strlen(text) + 1);
+}
+
+bool store__number(const char *text, uint64_t most, uint32_t *ret)
+{
+	uint64_t number;
+
+	if (!str_take_number(&text, &number) || *text || number > most)
+		return false;
+	*ret = (uint32_t)number;
+	return true;
+}
