@@ -1,10 +1,11 @@
 # The core of clusterd: pure (tools/check-pure).
 clusterd_core_sources = files(
   # log
-  'log/clog.c', 'log/clog_adopt.c', 'log/clog_direct.c', 'log/clog_log.c', 'log/clog_normal.c', 'log/clog_sync.c',
+  'log/clog.c', 'log/clog_actions.c', 'log/clog_adopt.c', 'log/clog_log.c', 'log/clog_normal.c', 'log/clog_sync.c',
+  'log/clog_round.c',
   # model
   'model/goals_sent.c', 'model/level.c', 'model/model.c', 'model/model_apply.c', 'model/model_check_state.c',
-  'model/model_commands.c', 'model/model_goals.c', 'model/model_index.c', 'model/model_reason.c',
+  'model/model_commands.c', 'model/model_goals.c', 'model/model_reason.c',
   'model/marks.c', 'model/model_report.c',
   'model/model_requests.c', 'model/tasks.c',
   'model/access/access.c', 'model/access/access_commands.c',
@@ -26,6 +27,7 @@ clusterd_core_sources = files(
   'model/domains/model_rules.c', 'model/domains/placement.c',
   'model/hosts/cpu_baseline.c', 'model/hosts/host_mode.c', 'model/hosts/host_use.c', 'model/hosts/model_disk_fence.c',
   'model/hosts/model_host_remove.c', 'model/hosts/model_host_role.c', 'model/hosts/model_hosts.c',
+  'model/hosts/model_epoch.c',
   'model/hosts/model_roll.c',
   'model/images/model_firmware.c', 'model/images/model_restore.c', 'model/images/model_save.c',
   'model/images/model_snapshot.c', 'model/images/saved_images.c',
@@ -34,7 +36,8 @@ clusterd_core_sources = files(
   'model/migrations/model_arrival.c', 'model/migrations/model_departure.c', 'model/migrations/peers.c',
   'model/volumes/model_periodic.c',
   'model/volumes/model_copies.c',
-  'model/volumes/model_pools.c', 'model/volumes/model_storage.c',
+  'model/volumes/model_storage.c',
+  'model/volumes/model_volume_report.c',
   'model/volumes/model_volume_fill.c', 'model/volumes/model_volume_move.c',
   # sched
   'sched/sched_balance.c', 'sched/sched_conflicts.c', 'sched/sched_doubt.c',
@@ -42,7 +45,8 @@ clusterd_core_sources = files(
   'sched/sched_place.c', 'sched/sched_plan.c', 'sched/sched_reserve.c', 'sched/sched_rules.c',
   'sched/sched_state.c',
   # manager
-  'manager/explain.c', 'manager/manager.c', 'manager/manager_backups.c', 'manager/manager_balance.c',
+  'manager/explain.c', 'manager/manager.c', 'manager/manager_planner.c', 'manager/manager_liveness.c',
+  'manager/manager_propose.c', 'manager/manager_backups.c', 'manager/manager_balance.c',
   'manager/manager_domains.c',
   'manager/manager_power.c', 'manager/manager_promises.c',
   'manager/manager_drain.c', 'manager/manager_hosts.c', 'manager/manager_pace.c',

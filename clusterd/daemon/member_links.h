@@ -1,7 +1,7 @@
 /* TLS connections to other clusterds, at most one to each. The API of the other side hands a connection over
  * (member_links_take()). Messages of one loop iteration to a host are sent as one frame. There are two sets:
  *   - Between the members of the view, in addition to corosync. The host with the lower node id connects.
- *     clusterd/core/log/clog_direct.c explains their purpose, and what happens when one ends.
+ *     clusterd/core/log/clog_normal.c explains their purpose, and what happens when one ends.
  *   - Between workers and members. The worker connects when the core says so (docs/internals/workers.md). */
 #pragma once
 

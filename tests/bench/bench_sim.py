@@ -16,7 +16,7 @@ from pathlib import Path
 
 from labkit.layout import TREE, LabError
 
-OLD = "ba0cbc7"  # before members had an index (clusterd/core/model/model_index.c)
+OLD = "ba0cbc7"  # before members had an index (clusterd/core/model/model.c)
 HOSTS, DOMAINS, MINUTES = 32, 1000, 1
 VIOLATIONS = 1  # how a simulator ends that has found a broken rule
 BAD_SEEDS_MAX = 5  # one more, and the old commit is none to compare with

@@ -16,7 +16,7 @@
  *
  * All members decide alike because of the total order, but safety does not depend on it: when the membership changes,
  * corosync may deliver messages to some members in another order, or never. In NORMAL, PROPOSE, APPEND and ACK need no
- * order between their senders and use direct connections while the leader has one to each member (clog_direct.c).
+ * order between their senders and use direct connections while the leader has one to each member (clog_normal.c).
  *
  * Ownership: actions are valid until the next clog_step(); their pointers belong to the clog unless stated otherwise.
  */

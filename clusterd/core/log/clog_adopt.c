@@ -6,34 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void outgoing_end(struct clog_outgoing **at)
-{
-	struct clog_outgoing *o = *at;
-
-	*at = o->next;
-	gantry__clog_snapshot__free_unpacked(o->chunk, NULL);
-	buf_free(&o->data);
-	free(o);
-}
-
-void clog__adopt_reset(struct clog *c)
-{
-	while (c->outgoing)
-		outgoing_end(&c->outgoing);
-	for (size_t i = 0; i < c->n_tail; i++)
-		gantry__log_entry__free_unpacked(c->tail[i].e, NULL);
-	for (size_t i = 0; i < c->in.n_entries; i++)
-		gantry__log_entry__free_unpacked(c->in.entries[i].e, NULL);
-	c->n_tail = 0;
-	free(c->in.entries);
-	free(c->in.voters);
-	buf_free(&c->in.data);
-	c->in = (struct clog_incoming){0};
-	c->caught_up = c->own_durable = false;
-	c->asking = 0;
-	c->snapshot_for = 0;
-}
-
 /* Returns the last index needed before newly delivered entries can be appended. */
 static uint64_t need_until(const struct clog *c)
 {
@@ -240,18 +212,6 @@ void clog__adopt_tick(struct clog *c)
 		clog__next_round(c, "the winner of the sync is silent");
 }
 
-void clog__tail_push(struct clog *c, struct clog_entry entry)
-{
-	if (c->n_tail >= CLOG_TAIL_MAX || (c->n_tail && c->tail[c->n_tail - 1].e->index + 1 != entry.e->index)) {
-		for (size_t i = 0; i < c->n_tail; i++)
-			gantry__log_entry__free_unpacked(c->tail[i].e, NULL);
-		c->n_tail = 0;
-	}
-	if (!c->n_tail)
-		c->tail_from = entry.e->index;
-	clog__entries_push(&c->tail, &c->n_tail, &c->cap_tail, entry);
-}
-
 static bool same_round(const struct clog *c, uint64_t view, uint32_t round, uint64_t epoch, uint32_t to)
 {
 	return c->decided && view == c->view && round == c->round && epoch == c->epoch && to == c->node;
@@ -403,7 +363,7 @@ void clog__snapshot_given(struct clog *c, uint64_t index, uint64_t epoch, const 
 	first.voters_index = voters->index;
 	at = outgoing_to(c, first.to);
 	if (*at)
-		outgoing_end(at);
+		clog__outgoing_end(at);
 	o = mem_alloc(sizeof(*o));
 	o->chunk = pb_clone(&first);
 	buf_append(&o->data, data, len);
@@ -423,7 +383,7 @@ static void on_own_chunk(struct clog *c, const Gantry__ClogSnapshot *m)
 	if (o->chunk->offset < o->data.len)
 		send_snapshot_chunk(c, o);
 	else
-		outgoing_end(at);
+		clog__outgoing_end(at);
 }
 
 /* Drops buffered entries that the snapshot includes. */

@@ -1,10 +1,11 @@
 /* Shared by the files of the replicated log:
  *   clog_log.c      the entries in memory, epochs of entries, voters
- *   clog_sync.c     SYNC: statements, the decision, rounds
+ *   clog_sync.c     SYNC: statements, the decision, status
  *   clog_adopt.c    ADOPT: make the own log equal to the winner's; send entries to late members
  *   clog_normal.c   NORMAL: propose, append, ack, commit
- *   clog_direct.c   which messages use direct connections
- *   clog.c          events in, actions out, status */
+ *   clog_round.c    begins a round
+ *   clog_actions.c  the actions of a step
+ *   clog.c          events in, actions out */
 #pragma once
 
 #include "lib/cluster/feature_level.h"
@@ -209,23 +210,6 @@ struct clog {
 	char text[160];
 };
 
-/* ---- clog.c */
-struct clog_action *clog__action(struct clog *c, enum clog_action_type type, const char *reason);
-void *clog__keep(struct clog *c, void *p); /* frees p at the next step; returns it */
-/* Sends to the group. */
-void clog__send(struct clog *c, Gantry__ClogMessage *message, const char *reason);
-/* Sends over the direct connection to one member; 0: to each. */
-void clog__send_direct(struct clog *c, uint32_t to, Gantry__ClogMessage *message, const char *reason);
-void clog__set_phase(struct clog *c, enum clog_phase phase, const char *reason);
-void clog__fail(struct clog *c, const char *why);
-/* Adds a disk batch; the caller fills in its changes. */
-struct clog_disk_batch *clog__batch(struct clog *c, const char *reason);
-/* The same; the batch appends the log's entries [from, last]. */
-struct clog_disk_batch *clog__batch_from(struct clog *c, uint64_t from, const char *reason);
-struct clog_batch_note *clog__batch_note(struct clog *c); /* of the newest batch */
-void clog__dropped(struct clog *c, uint64_t cookie, int rc, const char *reason);
-struct clog_peer *clog__peer(struct clog *c, uint32_t node);
-
 /* ---- clog_log.c */
 uint64_t clog__last_index(const struct clog *c);
 uint64_t clog__last_epoch(const struct clog *c);
@@ -246,22 +230,23 @@ void clog__voters_add(struct clog *c, uint64_t index, uint32_t *ids, size_t n);
 bool clog__is_voter(const uint32_t *voters, size_t n, uint32_t node);
 Gantry__LogEntry *clog__entry_new(uint64_t index, uint64_t epoch, const uint8_t *command, size_t len);
 void clog__entries_push(struct clog_entry **array, size_t *n, size_t *cap, struct clog_entry entry);
+/* Adds a disk batch; the caller fills in its changes. */
+struct clog_disk_batch *clog__batch(struct clog *c, const char *reason);
+/* The same; the batch appends the log's entries [from, last]. */
+struct clog_disk_batch *clog__batch_from(struct clog *c, uint64_t from, const char *reason);
+struct clog_batch_note *clog__batch_note(struct clog *c); /* of the newest batch */
+void clog__tail_push(struct clog *c, struct clog_entry entry);
 
 /* ---- clog_sync.c */
 void clog__view(struct clog *c, uint64_t id, const uint32_t *members, size_t n);
-void clog__round(struct clog *c, uint32_t round, const char *reason);
-void clog__next_round(struct clog *c, const char *reason);
 void clog__on_sync(struct clog *c, uint32_t sender, const Gantry__ClogSync *sync);
 void clog__sync_tick(struct clog *c);
 void clog__proven(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms);
-bool clog__bootstrap(struct clog *c, const uint8_t *command, size_t len, uint64_t cookie);
 
 /* ---- clog_adopt.c */
 void clog__adopt_begin(struct clog *c);
-void clog__adopt_reset(struct clog *c);
 void clog__adopt_durable(struct clog *c);
 void clog__adopt_tick(struct clog *c);
-void clog__tail_push(struct clog *c, struct clog_entry entry);
 void clog__on_catchup(struct clog *c, uint32_t sender, const Gantry__ClogCatchup *m);
 void clog__on_entries(struct clog *c, uint32_t sender, const Gantry__ClogEntries *m);
 void clog__on_snapshot(struct clog *c, uint32_t sender, const Gantry__ClogSnapshot *m);
@@ -277,21 +262,29 @@ void clog__on_ack(struct clog *c, uint32_t sender, const Gantry__ClogAck *m, boo
 void clog__normal_durable(struct clog *c);
 void clog__normal_tick(struct clog *c);
 void clog__apply_committed(struct clog *c);
-void clog__drop_proposals(struct clog *c);
-
-/* ---- clog_direct.c */
-void clog__direct_reset(struct clog *c); /* in a new view or round */
 void clog__link(struct clog *c, uint32_t node, bool up);
-/* Returns whether the leader sends its next APPEND over the direct connections. */
-bool clog__orders_directly(struct clog *c);
-/* Returns whether this member can send its PROPOSE to the leader alone. */
-bool clog__proposes_directly(const struct clog *c);
-/* Returns whether the node has proposed one of the entries (after, last]. */
-bool clog__has_proposed(const struct clog *c, uint32_t node, uint64_t after, uint64_t last);
-/* Keeps an APPEND that arrived before its predecessors. */
-void clog__keep_early(struct clog *c, const Gantry__ClogAppend *append);
-/* Appends those kept APPENDs that follow the log's end. */
-void clog__take_early(struct clog *c);
 /* Announces commits that the leader has not announced yet. */
 void clog__send_commit(struct clog *c);
-void clog__direct_tick(struct clog *c);
+
+/* ---- clog_actions.c */
+struct clog_action *clog__action(struct clog *c, enum clog_action_type type, const char *reason);
+void *clog__keep(struct clog *c, void *p); /* frees p at the next step; returns it */
+/* Sends to the group. */
+void clog__send(struct clog *c, Gantry__ClogMessage *message, const char *reason);
+/* Sends over the direct connection to one member; 0: to each. */
+void clog__send_direct(struct clog *c, uint32_t to, Gantry__ClogMessage *message, const char *reason);
+void clog__set_phase(struct clog *c, enum clog_phase phase, const char *reason);
+void clog__dropped(struct clog *c, uint64_t cookie, int rc, const char *reason);
+struct clog_peer *clog__peer(struct clog *c, uint32_t node);
+
+/* ---- clog_round.c */
+void clog__round(struct clog *c, uint32_t round, const char *reason);
+void clog__next_round(struct clog *c, const char *reason);
+bool clog__bootstrap(struct clog *c, const uint8_t *command, size_t len, uint64_t cookie);
+void clog__send_sync(struct clog *c);
+void clog__adopt_reset(struct clog *c);
+void clog__outgoing_end(struct clog_outgoing **at);
+void clog__drop_proposals(struct clog *c);
+void clog__direct_reset(struct clog *c); /* in a new view or round */
+bool clog__has_link(const struct clog *c, uint32_t node);
+void clog__fail(struct clog *c, const char *why);

@@ -177,3 +177,52 @@ void clog__log_compact(struct clog *c, uint64_t snapshot_index)
 		memmove(c->voters, c->voters + 1, --c->n_voters * sizeof(*c->voters));
 	}
 }
+
+struct clog_disk_batch *clog__batch(struct clog *c, const char *reason)
+{
+	struct clog_disk_batch *b = clog__keep(c, mem_alloc(sizeof(*b)));
+
+	if (c->n_batches == c->cap_batches) {
+		c->cap_batches = c->cap_batches ? 2 * c->cap_batches : 32;
+		c->batches = mem_realloc(c->batches, c->cap_batches * sizeof(*c->batches));
+	}
+	b->serial = ++c->next_batch;
+	b->promised_epoch = c->promised;
+	b->commit_index = c->commit;
+	c->batches[c->n_batches++] = (struct clog_batch_note){
+		.serial = b->serial, .last_index = clog__last_index(c), .view = c->view, .round = c->round};
+	clog__action(c, CLOG_ACTION_DISK, reason)->u.disk = b;
+	return b;
+}
+
+struct clog_batch_note *clog__batch_note(struct clog *c)
+{
+	return &c->batches[c->n_batches - 1];
+}
+
+struct clog_disk_batch *clog__batch_from(struct clog *c, uint64_t from, const char *reason)
+{
+	struct clog_disk_batch *b = clog__batch(c, reason);
+	uint64_t last = clog__last_index(c);
+	Gantry__LogEntry **list;
+
+	if (from > last)
+		return b;
+	list = clog__keep(c, mem_alloc((last - from + 1) * sizeof(*list)));
+	for (uint64_t i = from; i <= last; i++)
+		list[b->n_entries++] = clog__entry(c, i)->e;
+	b->entries = list;
+	return b;
+}
+
+void clog__tail_push(struct clog *c, struct clog_entry entry)
+{
+	if (c->n_tail >= CLOG_TAIL_MAX || (c->n_tail && c->tail[c->n_tail - 1].e->index + 1 != entry.e->index)) {
+		for (size_t i = 0; i < c->n_tail; i++)
+			gantry__log_entry__free_unpacked(c->tail[i].e, NULL);
+		c->n_tail = 0;
+	}
+	if (!c->n_tail)
+		c->tail_from = entry.e->index;
+	clog__entries_push(&c->tail, &c->n_tail, &c->cap_tail, entry);
+}

@@ -30,6 +30,8 @@ static void send_ack(struct clog *c, uint32_t to)
 	c->ack_ms = c->now_ms;
 }
 
+static bool orders_directly(struct clog *c);
+
 /* The leader assigns indices to the commands and sends them to all members, itself included. */
 static void order_commands(struct clog *c, ProtobufCBinaryData *commands, size_t n, uint32_t origin, uint64_t serial)
 {
@@ -48,7 +50,7 @@ static void order_commands(struct clog *c, ProtobufCBinaryData *commands, size_t
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_APPEND;
 	m.append = &append;
 	c->next_index += n;
-	if (!clog__orders_directly(c)) {
+	if (!orders_directly(c)) {
 		clog__send(c, &m, "the leader orders commands");
 		return;
 	}
@@ -145,6 +147,8 @@ void clog__normal_enter(struct clog *c)
 	clog__normal_durable(c);
 }
 
+static bool proposes_directly(const struct clog *c);
+
 /* Sends the first waiting commands, as many as fit, in one PROPOSE. */
 static void send_next(struct clog *c)
 {
@@ -164,7 +168,7 @@ static void send_next(struct clog *c)
 	}
 	c->n_queue -= sent.n;
 	memmove(c->queue, c->queue + sent.n, c->n_queue * sizeof(*c->queue));
-	if (c->leader != c->node && clog__proposes_directly(c))
+	if (c->leader != c->node && proposes_directly(c))
 		sent.direct_ms = c->now_ms;
 	c->sent = mem_realloc(c->sent, (c->n_sent + 1) * sizeof(*c->sent));
 	c->sent[c->n_sent++] = sent;
@@ -209,20 +213,6 @@ void clog__propose(struct clog *c, const uint8_t *command, size_t len, uint64_t 
 	}
 	c->queue[c->n_queue++] = (struct clog_proposal){.data = mem_dup(command, len), .len = len, .cookie = cookie};
 	flush(c);
-}
-
-void clog__drop_proposals(struct clog *c)
-{
-	for (size_t i = 0; i < c->n_sent; i++) {
-		for (size_t k = 0; k < c->sent[i].n; k++)
-			clog__dropped(c, c->sent[i].cookies[k], -EAGAIN, "sent, but the configuration changed");
-		free(c->sent[i].cookies);
-	}
-	for (size_t i = 0; i < c->n_queue; i++) {
-		clog__dropped(c, c->queue[i].cookie, -ENOTCONN, "not sent before the configuration changed");
-		free(c->queue[i].data);
-	}
-	c->n_sent = c->n_queue = 0;
 }
 
 void clog__on_propose(struct clog *c, uint32_t sender, const Gantry__ClogPropose *m)
@@ -270,6 +260,9 @@ static void append_commands(struct clog *c, const Gantry__ClogAppend *m, size_t 
 		clog__batch_from(c, m->first_index + skip, "commands in their order");
 }
 
+static void keep_early(struct clog *c, const Gantry__ClogAppend *append);
+static void take_early(struct clog *c);
+
 void clog__on_append(struct clog *c, uint32_t sender, const Gantry__ClogAppend *m, bool direct)
 {
 	uint64_t skip = 0, end = m->first_index + m->n_commands;
@@ -289,7 +282,7 @@ void clog__on_append(struct clog *c, uint32_t sender, const Gantry__ClogAppend *
 	if (m->commit_index > c->leader_commit)
 		c->leader_commit = m->commit_index;
 	if (c->caught_up && m->first_index > clog__last_index(c) + 1) {
-		clog__keep_early(c, m);
+		keep_early(c, m);
 		return;
 	}
 	/* It may have arrived over the other way before. */
@@ -300,7 +293,7 @@ void clog__on_append(struct clog *c, uint32_t sender, const Gantry__ClogAppend *
 	if (MUTANT(ack_before_fsync) && c->phase == CLOG_NORMAL)
 		send_ack(c, c->direct ? c->leader : 0);
 	clog__normal_durable(c);
-	clog__take_early(c);
+	take_early(c);
 	if (m->origin == c->node)
 		flush(c);
 }
@@ -391,6 +384,8 @@ static void advance_commit(struct clog *c)
 	clog__apply_committed(c);
 }
 
+static bool has_proposed(const struct clog *c, uint32_t node, uint64_t after, uint64_t last);
+
 /* Acks to the leader, and to the followers whose commands have become durable. These count the ACKs themselves, which
  * saves them the wait for the leader's announcement. Of three voters the leader and the proposer are a quorum. */
 static void send_direct_acks(struct clog *c)
@@ -401,8 +396,7 @@ static void send_direct_acks(struct clog *c)
 	for (size_t i = 0; i < c->n_members; i++) {
 		uint32_t to = c->members[i];
 
-		if (to != c->node &&
-		    (to == c->leader || (proposers_need_it && clog__has_proposed(c, to, after, c->durable))))
+		if (to != c->node && (to == c->leader || (proposers_need_it && has_proposed(c, to, after, c->durable))))
 			send_ack(c, to);
 	}
 	c->ack_sent = c->durable;
@@ -452,6 +446,8 @@ void clog__on_ack(struct clog *c, uint32_t sender, const Gantry__ClogAck *m, boo
 		clog__normal_durable(c);
 }
 
+static void direct_tick(struct clog *c);
+
 void clog__normal_tick(struct clog *c)
 {
 	struct clog_peer *leader = c->leader ? clog__peer(c, c->leader) : NULL;
@@ -460,7 +456,248 @@ void clog__normal_tick(struct clog *c)
 		return;
 	if (c->now_ms - c->ack_ms >= CLOG_HEARTBEAT_MS && !c->ack_flying)
 		send_ack(c, 0);
-	clog__direct_tick(c);
+	direct_tick(c);
 	if (leader && c->leader != c->node && c->now_ms - leader->heard_ms >= CLOG_LEADER_SILENT_MS)
 		clog__next_round(c, "the leader is silent");
+}
+
+/* ---- NORMAL with direct connections. Waiting for corosync's token is most of the cost of a commit, and within an
+ * epoch the leader alone orders the commands. So while the leader has a direct connection to each member of the view,
+ * and all of them have its log, it sends APPEND over these, receives the ACKs, and announces commits (as in Raft,
+ * section 3.5 of Ongaro's dissertation). Membership, elections and a heartbeat each second stay with the group.
+ *
+ * If a connection ends or is silent, the leader repeats to the group, unchanged, all that some member has not acked,
+ * and continues there. So an APPEND can arrive twice or before its predecessors. That is harmless, because (epoch,
+ * index) identifies one command. */
+
+/* Returns whether the leader sends its next APPEND over the direct connections. */
+static bool orders_directly(struct clog *c)
+{
+	if (c->phase == CLOG_NORMAL && c->n_linked + 1 == c->n_members && c->n_synced == c->n_members &&
+	    c->now_ms >= c->direct_not_before_ms)
+		c->direct = true;
+	return c->direct;
+}
+
+/* Returns whether this member can send its PROPOSE to the leader alone. */
+static bool proposes_directly(const struct clog *c)
+{
+	return clog__has_link(c, c->leader) && c->now_ms >= c->direct_not_before_ms;
+}
+
+/* Returns whether the node has proposed one of the entries (after, last]. */
+static bool has_proposed(const struct clog *c, uint32_t node, uint64_t after, uint64_t last)
+{
+	const struct clog_entry *e;
+
+	for (; last > after && (e = clog__entry(c, last)); last--)
+		if (e->origin == node)
+			return true;
+	return false;
+}
+
+/* ---- order of messages that arrive over two ways */
+
+/* Keeps an APPEND that arrived before its predecessors. */
+static void keep_early(struct clog *c, const Gantry__ClogAppend *append)
+{
+	if (!c->n_early)
+		c->early_ms = c->now_ms;
+	if (c->n_early == CLOG_EARLY_MAX) {
+		clog__next_round(c, "too many APPENDs came before what is ahead of them");
+		return;
+	}
+	c->early = mem_realloc(c->early, (c->n_early + 1) * sizeof(*c->early));
+	c->early[c->n_early++] = pb_clone(append);
+}
+
+/* Appends those kept APPENDs that follow the log's end. */
+static void take_early(struct clog *c)
+{
+	for (size_t i = 0; i < c->n_early;) {
+		Gantry__ClogAppend *append = c->early[i];
+
+		if (append->first_index > clog__last_index(c) + 1) {
+			i++;
+			continue;
+		}
+		c->early[i] = c->early[--c->n_early];
+		c->early_ms = c->now_ms;
+		/* Also takes its successors. */
+		clog__on_append(c, c->winner, append, c->direct);
+		gantry__clog_append__free_unpacked(append, NULL);
+		return;
+	}
+}
+
+/* ---- back to the group */
+
+static void send_append(struct clog *c, Gantry__ClogAppend *append)
+{
+	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
+
+	append->commit_index = c->commit;
+	m.body_case = GANTRY__CLOG_MESSAGE__BODY_APPEND;
+	m.append = append;
+	clog__send(c, &m, "not every member has it by its connection");
+}
+
+/* Repeats the entries from `at` on that one APPEND contained. Returns the index after them. */
+static uint64_t send_again(struct clog *c, uint64_t at)
+{
+	const struct clog_entry *first = clog__entry(c, at), *e = first;
+	Gantry__ClogAppend append = GANTRY__CLOG_APPEND__INIT;
+
+	append.view = c->view;
+	append.round = c->round;
+	append.epoch = c->epoch;
+	append.first_index = at;
+	append.origin = first->origin;
+	append.serial = first->serial;
+	append.commands = mem_alloc((clog__last_index(c) - at + 1) * sizeof(*append.commands));
+	for (; e && e->origin == first->origin && e->serial == first->serial; e = clog__entry(c, ++at))
+		append.commands[append.n_commands++] = e->e->command;
+	send_append(c, &append);
+	free(append.commands);
+	return at;
+}
+
+/* Returns the highest index that every member has acked. */
+static uint64_t all_have(const struct clog *c)
+{
+	uint64_t all = clog__last_index(c);
+
+	for (size_t i = 0; i < c->n_members; i++)
+		if (c->peers[i].node != c->node && c->peers[i].acked < all)
+			all = c->peers[i].acked;
+	return all > c->base_index ? all : c->base_index;
+}
+
+static void back_to_group(struct clog *c)
+{
+	uint64_t at = all_have(c) + 1;
+
+	c->direct = false;
+	c->waits_for = 0;
+	/* A member that needs older entries finds the gap and requests a new round. */
+	at = at < c->first_index ? c->first_index : at;
+	while (at <= clog__last_index(c))
+		at = send_again(c, at);
+	for (size_t i = 0; i < c->n_early; i++)
+		send_append(c, c->early[i]);
+	/* The ACK must be repeated, because the other members count it, too, from now on. */
+	c->ack_sent = 0;
+	clog__normal_durable(c);
+}
+
+/* Drops PROPOSEs that went over the lost connection to the leader, because they may not have arrived. */
+static void drop_sent(struct clog *c)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < c->n_sent; i++) {
+		struct clog_sent *sent = &c->sent[i];
+
+		if (!sent->direct_ms) {
+			c->sent[kept++] = *sent;
+			continue;
+		}
+		for (size_t k = 0; k < sent->n; k++)
+			clog__dropped(c, sent->cookies[k], -EAGAIN, "sent, but the connection to the leader ended");
+		free(sent->cookies);
+	}
+	c->n_sent = kept;
+}
+
+static void link_lost(struct clog *c, uint32_t node)
+{
+	if (c->leader == c->node) {
+		if (c->direct)
+			back_to_group(c);
+		return;
+	}
+	if (c->leader != node)
+		return;
+	drop_sent(c);
+	if (!c->direct)
+		return;
+	c->direct = false;
+	c->ack_sent = 0;
+	clog__normal_durable(c);
+}
+
+void clog__link(struct clog *c, uint32_t node, bool up)
+{
+	size_t at = 0;
+
+	while (at < c->n_links && c->links[at] != node)
+		at++;
+	if (up == (at < c->n_links))
+		return;
+	if (up) {
+		c->links = mem_realloc(c->links, (c->n_links + 1) * sizeof(*c->links));
+		c->links[c->n_links++] = node;
+	} else {
+		c->links[at] = c->links[--c->n_links];
+	}
+	if (!clog__peer(c, node))
+		return;
+	c->n_linked = up ? c->n_linked + 1 : c->n_linked - 1;
+	if (!up && c->established)
+		link_lost(c, node);
+}
+
+/* ---- commit announcements and timeouts */
+
+/* In a stream of commands the announcement travels with the next APPEND, unless the member has a client that waits. */
+void clog__send_commit(struct clog *c)
+{
+	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
+	Gantry__ClogAck ack = GANTRY__CLOG_ACK__INIT;
+	size_t first = c->n_actions;
+
+	if (!c->direct || c->leader != c->node || c->commit <= c->commit_sent || c->n_members < 2)
+		return;
+	ack.epoch = c->epoch;
+	ack.index = c->durable;
+	ack.commit_index = c->commit;
+	m.body_case = GANTRY__CLOG_MESSAGE__BODY_ACK;
+	m.ack = &ack;
+	clog__send_direct(c, 0, &m, "committed");
+	for (size_t i = first; i < c->n_actions && c->now_ms - c->announced_ms <= CLOG_STREAM_MS; i++)
+		c->actions[i].u.send.may_wait = !has_proposed(c, c->actions[i].u.send.to, c->commit_sent, c->commit);
+	c->commit_sent = c->commit;
+	c->announced_ms = c->now_ms;
+}
+
+/* Detects a silent connection earlier than its own timeouts do. */
+static bool is_silent(struct clog *c)
+{
+	uint64_t all;
+
+	if (c->leader != c->node)
+		return c->n_sent && c->sent[0].direct_ms && c->now_ms - c->sent[0].direct_ms >= CLOG_DIRECT_WAIT_MS;
+	if (!c->direct)
+		return false;
+	all = all_have(c);
+	if (c->waits_for <= all) {
+		c->waits_for = all < clog__last_index(c) ? clog__last_index(c) : 0;
+		c->waits_since_ms = c->now_ms;
+	}
+	return c->waits_for && c->now_ms - c->waits_since_ms >= CLOG_DIRECT_WAIT_MS;
+}
+
+static void direct_tick(struct clog *c)
+{
+	if (c->n_early && c->now_ms - c->early_ms >= CLOG_EARLY_MS) {
+		clog__next_round(c, "an APPEND was missed");
+		return;
+	}
+	if (!is_silent(c))
+		return;
+	c->direct_not_before_ms = c->now_ms + CLOG_DIRECT_AGAIN_MS;
+	if (c->leader == c->node)
+		back_to_group(c);
+	else
+		drop_sent(c);
 }

@@ -6,105 +6,10 @@
  * deciding quorum includes a member with the entry, and the most advanced log (last epoch, last index) contains it.
  * Entries of the new epoch exist only after a quorum has made that epoch durable, so no two logs differ at the same
  * (epoch, index). */
-#include "clusterd/core/log/clog_internal.h"
-
 #include <assert.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/sorted.h"
-
-static uint64_t epoch_at(const void *list, size_t at)
-{
-	return ((const struct clog_entry *)list)[at].e->epoch;
-}
-
-/* Returns the position behind the last entry that has the epoch of this one. Epochs never decrease in a log. */
-static size_t end_of_epoch(const struct clog *c, size_t at)
-{
-	return sorted_position(c->log, c->n_log, epoch_at, c->log[at].e->epoch + 1);
-}
-
-static void send_sync(struct clog *c)
-{
-	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
-	Gantry__ClogSync sync = GANTRY__CLOG_SYNC__INIT;
-	const struct clog_voters *voters = clog__voters(c), *old = clog__old_voters(c);
-	Gantry__EpochMark *marks = NULL, **mark_ptrs = NULL;
-	size_t n = 0;
-
-	c->sync_sent_ms = c->now_ms;
-	if (c->mute && !MUTANT(forgetful_speaks))
-		return;
-	for (size_t i = 0; i < c->n_log; i = end_of_epoch(c, i)) {
-		marks = mem_realloc(marks, (n + 1) * sizeof(*marks));
-		gantry__epoch_mark__init(&marks[n]);
-		marks[n].epoch = c->log[i].e->epoch;
-		marks[n++].first_index = c->log[i].e->index;
-	}
-	if (n)
-		mark_ptrs = mem_alloc(n * sizeof(*mark_ptrs));
-	for (size_t i = 0; i < n; i++)
-		mark_ptrs[i] = &marks[i];
-	sync.view = c->view;
-	sync.round = c->round;
-	sync.promised_epoch = c->promised;
-	sync.last_epoch = clog__last_epoch(c);
-	sync.last_index = clog__last_index(c);
-	sync.commit_index = c->commit;
-	sync.first_index = c->first_index;
-	sync.marks = mark_ptrs;
-	sync.n_marks = n;
-	sync.voters = voters->ids;
-	sync.n_voters = voters->n;
-	sync.voters_index = voters->index;
-	if (old) {
-		sync.old_voters = old->ids;
-		sync.n_old_voters = old->n;
-	}
-	sync.proven = c->proven;
-	sync.n_proven = c->n_proven;
-	sync.recovery_ms = c->recovery_ms;
-	m.body_case = GANTRY__CLOG_MESSAGE__BODY_SYNC;
-	m.sync = &sync;
-	clog__send(c, &m, "statement for the sync");
-	free(marks);
-	free(mark_ptrs);
-}
-
-/* Discards the decision and begins round `round` of this view. */
-void clog__round(struct clog *c, uint32_t round, const char *reason)
-{
-	c->round = round;
-	c->decided = c->established = false;
-	c->leader = 0;
-	c->winner = 0;
-	c->n_statements = 0;
-	c->n_synced = 0;
-	c->ack_flying = false;
-	c->ack_sent = c->confirmed_ms = 0;
-	for (size_t i = 0; i < c->n_members; i++) {
-		struct clog_peer *p = &c->peers[i];
-
-		if (p->sync)
-			gantry__clog_sync__free_unpacked(p->sync, NULL);
-		*p = (struct clog_peer){.node = p->node, .heard_ms = c->now_ms};
-	}
-	clog__direct_reset(c);
-	clog__adopt_reset(c);
-	clog__drop_proposals(c);
-	clog__set_phase(c, CLOG_SYNC, reason);
-	c->sync_since_ms = c->now_ms;
-	send_sync(c);
-}
-
-/* Begins a new round on this member's initiative. A muted member cannot: the others would not receive its statement,
- * and it would ignore theirs. */
-void clog__next_round(struct clog *c, const char *reason)
-{
-	if (!c->mute)
-		clog__round(c, c->round + 1, reason);
-}
+#include "clusterd/core/log/clog_internal.h"
 
 void clog_mute(struct clog *c, bool mute)
 {
@@ -334,31 +239,7 @@ void clog__sync_tick(struct clog *c)
 	if (status.phase == CLOG_SYNC && status.n_voters && c->now_ms - c->sync_since_ms >= CLOG_SYNC_STUCK_MS)
 		clog__next_round(c, "the sync does not come to a decision");
 	else if (c->now_ms - c->sync_sent_ms >= CLOG_SYNC_REPEAT_MS)
-		send_sync(c);
-}
-
-/* Makes the first command of a cluster. Only a host without a log accepts it, and becomes the only voter. */
-bool clog__bootstrap(struct clog *c, const uint8_t *command, size_t len, uint64_t cookie)
-{
-	uint32_t *ids = NULL;
-	size_t n = 0;
-	bool ok;
-
-	if (c->phase != CLOG_SYNC || clog__last_index(c) || c->promised || clog__voters(c)->n)
-		return false;
-	for (size_t i = 0; i < c->n_statements; i++)
-		if (clog__peer(c, c->statements[i])->sync->last_index)
-			return false;
-	ok = c->voters_of(command, len, NULL, 0, &ids, &n) && n == 1 && ids[0] == c->node;
-	free(ids);
-	if (!ok)
-		return false;
-	c->promised = 1;
-	clog__log_append(c,
-			 (struct clog_entry){.e = clog__entry_new(1, 1, command, len), .own = true, .cookie = cookie});
-	clog__batch_from(c, 1, "the first entry of a new cluster");
-	clog__round(c, c->round + 1, "a new cluster");
-	return true;
+		clog__send_sync(c);
 }
 
 void clog__proven(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms)
@@ -372,4 +253,67 @@ void clog__proven(struct clog *c, const uint32_t *nodes, size_t n, uint64_t reco
 		if (!clog__is_voter(c->members, c->n_members, nodes[i]))
 			c->proven[c->n_proven++] = nodes[i];
 	clog__next_round(c, "the other voters are proven dead");
+}
+
+/* Returns the voters by the newest log known here: the decision's, the best statement's, or our own. */
+static void known_voters(const struct clog *c, const uint32_t **ids, size_t *n)
+{
+	const struct clog_voters *own = clog__voters(c);
+	uint64_t best = own->index;
+
+	*ids = own->ids;
+	*n = own->n;
+	for (size_t i = 0; !c->caught_up && i < c->n_members; i++) {
+		const Gantry__ClogSync *s = c->peers[i].sync;
+
+		if (s && s->voters_index > best) {
+			best = s->voters_index;
+			*ids = s->voters;
+			*n = s->n_voters;
+		}
+	}
+}
+
+void clog_get_status(const struct clog *c, struct clog_status *ret)
+{
+	size_t here = 0;
+
+	*ret = (struct clog_status){.phase = c->phase,
+				    .quorate = c->phase == CLOG_NORMAL,
+				    .view = c->view,
+				    .epoch = c->epoch,
+				    .promised_epoch = c->promised,
+				    .last_index = clog__last_index(c),
+				    .last_epoch = clog__last_epoch(c),
+				    .commit_index = c->commit,
+				    .confirmed_ms = c->confirmed_ms,
+				    .leader = c->established ? c->leader : 0,
+				    .members = c->members,
+				    .n_members = c->n_members,
+				    .synced = c->synced,
+				    .n_synced = c->n_synced};
+	known_voters(c, &ret->voters, &ret->n_voters);
+	ret->quorum = ret->n_voters / 2 + 1;
+	for (size_t i = 0; c->phase == CLOG_SYNC && i < c->n_members; i++)
+		here += clog__is_voter(ret->voters, ret->n_voters, c->members[i]);
+	if (c->phase == CLOG_SYNC && !c->decided && ret->n_voters && here < ret->quorum)
+		ret->phase = CLOG_IDLE;
+	switch (ret->phase) {
+	case CLOG_IDLE:
+		ret->text = c->n_members ? "no quorum: too few voters are here" : "corosync is not connected";
+		break;
+	case CLOG_SYNC:
+		ret->text =
+			ret->n_voters ? "sync: waiting for a quorum's statements" : "empty: not part of a cluster yet";
+		break;
+	case CLOG_ADOPT:
+		ret->text = c->asking ? "catching up" : "sync: waiting for a quorum to adopt the log";
+		break;
+	case CLOG_NORMAL:
+		ret->text = "normal";
+		break;
+	case CLOG_FAULTY:
+		ret->text = c->faulty;
+		break;
+	}
 }

@@ -1,19 +1,14 @@
 /* The leader's decisions. Each step examines hosts (lost, returning, to be fenced), then migrations (to be aborted),
  * then domains (to be started). A proposal is not repeated until the model has changed there, the proposal was refused,
  * or some time has passed. */
-#include "clusterd/core/manager/manager_internal.h"
-#include "clusterd/core/model/migrations/peers.h"
-
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#define PROPOSAL_PATIENCE_MS 10000 /* after which an unanswered proposal is repeated */
-#define PENDING_KEPT_MS 600000
-#define PRUNE_EVERY_MS 60000 /* not after each command, because it examines all entries */
+#include "clusterd/core/manager/manager_internal.h"
+#include "clusterd/core/model/migrations/peers.h"
+
 #define REFUSED_PAUSE_MS 500
-#define SINCE_GAP_MS 4000 /* if the state was not seen for this long, it has changed meanwhile */
 
 struct manager *manager_new(void)
 {
@@ -70,152 +65,6 @@ void manager_free(struct manager *mgr)
 	free(mgr);
 }
 
-/* ---- actions --------------------------------------------------------------- */
-
-static const char *text_new(struct manager *mgr, const char *fmt, va_list args)
-{
-	char text[ERR_TEXT_MAX];
-
-	vsnprintf(text, sizeof(text), fmt, args);
-	mgr->texts = mem_realloc(mgr->texts, (mgr->n_texts + 1) * sizeof(*mgr->texts));
-	return mgr->texts[mgr->n_texts++] = str_dup(text);
-}
-
-struct manager_action *manager__action(struct manager *mgr, enum manager_action_type type, const char *reason)
-{
-	struct manager_action *a;
-
-	mgr->actions = mem_realloc(mgr->actions, (mgr->n_actions + 1) * sizeof(*mgr->actions));
-	a = &mgr->actions[mgr->n_actions++];
-	*a = (struct manager_action){.type = type, .reason = reason};
-	return a;
-}
-
-static void pending_link(struct manager *mgr, size_t i)
-{
-	uint32_t *first = &mgr->buckets[mgr->pending[i].hash & (mgr->n_buckets - 1)];
-
-	mgr->pending[i].next = *first;
-	*first = (uint32_t)i + 1;
-}
-
-/* Makes the buckets anew, with room for one more entry. */
-static void pending_rehash(struct manager *mgr)
-{
-	mgr->n_buckets = mem_room(mgr->n_pending + 1);
-	mgr->pending = mem_realloc(mgr->pending, mgr->n_buckets * sizeof(*mgr->pending));
-	free(mgr->buckets);
-	mgr->buckets = mem_alloc(mgr->n_buckets * sizeof(*mgr->buckets));
-	for (size_t i = 0; i < mgr->n_pending; i++)
-		pending_link(mgr, i);
-}
-
-/* Removes expired entries; otherwise those of deleted objects would accumulate. */
-static void pending_prune(struct manager *mgr)
-{
-	size_t n = 0;
-
-	if (mgr->now_ms < mgr->prune_ms)
-		return;
-	mgr->prune_ms = mgr->now_ms + PRUNE_EVERY_MS;
-	for (size_t i = 0; i < mgr->n_pending; i++)
-		if (mgr->pending[i].again_ms > mgr->now_ms || mgr->now_ms - mgr->pending[i].again_ms < PENDING_KEPT_MS)
-			mgr->pending[n++] = mgr->pending[i];
-		else
-			free(mgr->pending[i].name);
-	mgr->n_pending = n;
-	pending_rehash(mgr);
-}
-
-struct pending *manager__pending(struct manager *mgr, const char *kind, const char *name)
-{
-	/* Called for each waiting domain after each command. Two letters tell most kinds apart. */
-	uint32_t hash = model_hash(name) + 31u * (uint8_t)kind[0] + (uint8_t)kind[1];
-	struct pending *p;
-
-	for (uint32_t i = mgr->n_buckets ? mgr->buckets[hash & (mgr->n_buckets - 1)] : 0; i; i = p->next) {
-		p = &mgr->pending[i - 1];
-		if (p->hash == hash && (p->kind == kind || model_is(p->kind, kind)) && model_is(p->name, name))
-			return p;
-	}
-	if (mgr->n_pending == mgr->n_buckets)
-		pending_rehash(mgr);
-	p = &mgr->pending[mgr->n_pending++];
-	*p = (struct pending){.kind = kind, .name = str_dup(name), .hash = hash, .state = PENDING_NONE};
-	pending_link(mgr, mgr->n_pending - 1);
-	return p;
-}
-
-bool manager__may_repeat(struct manager *mgr, const char *kind, const char *name, uint64_t state, uint64_t pause_ms)
-{
-	struct pending *p = manager__pending(mgr, kind, name);
-
-	/* Decisions above the limit of a step are made in the next one. */
-	if (mgr->n_actions >= LIMIT_MANAGER_ACTIONS || (p->state == state && mgr->now_ms < p->again_ms))
-		return false;
-	p->state = state;
-	p->again_ms = pause_ms < UINT64_MAX - mgr->now_ms ? mgr->now_ms + pause_ms : UINT64_MAX;
-	return true;
-}
-
-bool manager__may_propose(struct manager *mgr, const char *kind, const char *name, uint64_t state)
-{
-	return manager__may_repeat(mgr, kind, name, state, PROPOSAL_PATIENCE_MS);
-}
-
-Gantry__Command *manager__propose(struct manager *mgr, const char *fmt, ...)
-{
-	Gantry__Command *c = PB_NEW(Gantry__Command, gantry__command__init);
-	const char *reason;
-	va_list args;
-
-	va_start(args, fmt);
-	reason = text_new(mgr, fmt, args);
-	va_end(args);
-	c->epoch = mgr->epoch;
-	mgr->commands = mem_realloc(mgr->commands, (mgr->n_commands + 1) * sizeof(*mgr->commands));
-	mgr->commands[mgr->n_commands++] = c;
-	manager__action(mgr, MANAGER_ACTION_PROPOSE, reason)->command = c;
-	return c;
-}
-
-void manager__note(struct manager *mgr, Gantry__EventSeverity severity, const char *subject, const char *name,
-		   const char *kind, const char *text)
-{
-	Gantry__Command *c = manager__propose(mgr, "%s: %s", name, text);
-	char what[LIMIT_NAME_CHARS + 16];
-
-	snprintf(what, sizeof(what), "%s %s", subject, name);
-	c->body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
-	c->event_note = PB_NEW(Gantry__CmdEventNote, gantry__cmd_event_note__init);
-	c->event_note->severity = severity;
-	pb_set_string(&c->event_note->subject, what);
-	pb_set_string(&c->event_note->kind, kind);
-	pb_set_string(&c->event_note->text, text);
-}
-
-static int by_id(const void *a, const void *b)
-{
-	uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-
-	return x < y ? -1 : x > y;
-}
-
-bool manager__contains(const uint32_t *ids, size_t n, uint32_t id)
-{
-	return n && bsearch(&id, ids, n, sizeof(*ids), by_id);
-}
-
-bool manager__is_member(const struct manager *mgr, const Gantry__Host *h)
-{
-	return manager__contains(mgr->members, mgr->n_members, h->node_id) || MUTANT(placed_on_absent);
-}
-
-bool manager__can_work(const struct manager *mgr, const Gantry__Host *h)
-{
-	return h->state == HOST(ONLINE) && h->agent_connected && manager__is_member(mgr, h);
-}
-
 /* ---- what is kept between steps (docs/internals/model.md) -------------------- */
 
 /* Returns false if no decision about the host can be due. */
@@ -238,34 +87,6 @@ static void watch_hosts(struct manager *mgr, const struct model *m)
 			mgr->watched[mgr->n_watched++] = m->state->hosts[i];
 }
 
-static struct planner *new_planner(const struct manager *mgr, const struct model *m)
-{
-	struct sched_hosts absent = {0};
-
-	for (size_t i = 0; i < m->state->n_hosts; i++)
-		sched_hosts_put(&absent, (int)i, !manager__is_member(mgr, m->state->hosts[i]));
-	return planner_new_measured(m, &absent, &mgr->loads, mgr->wall_ms);
-}
-
-static void update_planner(struct manager *mgr, const struct model *m)
-{
-	if (mgr->planner && !planner_follow(mgr->planner, m))
-		mgr->planner = planner_free(mgr->planner);
-	if (!mgr->planner)
-		mgr->planner = new_planner(mgr, m);
-	model_forget_changes(m, MODEL_SET_NEW_TO_PLANNER);
-}
-
-struct planner *manager__planner(struct manager *mgr, const struct model *m)
-{
-	if (mgr->planner_is_current)
-		return mgr->planner;
-	update_planner(mgr, m);
-	mgr->planner_is_current = true;
-	manager__promise_places(mgr, m);
-	return mgr->planner;
-}
-
 bool manager_is_right(struct manager *mgr, const struct model *m)
 {
 	struct planner *fresh;
@@ -278,45 +99,14 @@ bool manager_is_right(struct manager *mgr, const struct model *m)
 			right = n < mgr->n_watched && mgr->watched[n++] == m->state->hosts[i];
 	if (!right || !mgr->planner)
 		return right;
-	update_planner(mgr, m);
-	fresh = new_planner(mgr, m);
+	manager__update_planner(mgr, m);
+	fresh = manager__new_planner(mgr, m);
 	right = planner_equals(mgr->planner, fresh);
 	planner_free(fresh);
 	return right;
 }
 
-/* ---- times ----------------------------------------------------------------- */
-
-uint64_t manager__since(struct manager *mgr, const char *kind, const char *name, uint64_t state)
-{
-	struct pending *p = manager__pending(mgr, kind, name);
-
-	/* again_ms: the last call; since_ms: the beginning of the state. */
-	if (p->state != state || mgr->now_ms - p->again_ms > SINCE_GAP_MS) {
-		p->state = state;
-		p->since_ms = mgr->now_ms;
-	}
-	p->again_ms = mgr->now_ms;
-	return p->since_ms;
-}
-
 /* ---- migrations ------------------------------------------------------------ */
-
-Gantry__CmdMigrateStart *manager__move(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-				       const Gantry__Host *to, uint64_t state, const char *why)
-{
-	Gantry__Command *c;
-
-	planner_promise(manager__planner(mgr, m), d, to);
-	if (!manager__may_propose(mgr, "move", d->spec->uuid, state))
-		return NULL;
-	c = manager__propose(mgr, "%s moves from %s to %s: %s", d->spec->name, d->host, to->name, why);
-	c->body_case = GANTRY__COMMAND__BODY_MIGRATE_START;
-	c->migrate_start = PB_NEW(Gantry__CmdMigrateStart, gantry__cmd_migrate_start__init);
-	pb_set_string(&c->migrate_start->domain, d->spec->uuid);
-	pb_set_string(&c->migrate_start->destination, to->name);
-	return c->migrate_start;
-}
 
 static void propose_abort(struct manager *mgr, const Gantry__Task *j, bool cancelled, const char *reason)
 {
@@ -407,7 +197,7 @@ static void take_ids(uint32_t **ids, size_t *n, const uint32_t *from, size_t n_f
 	free(*ids);
 	*ids = mem_dup(from, n_from * sizeof(*from));
 	*n = n_from;
-	qsort(*ids, *n, sizeof(**ids), by_id);
+	qsort(*ids, *n, sizeof(**ids), manager__compare_ids);
 }
 
 static void take_members(struct manager *mgr, const struct manager_event *event)
@@ -466,7 +256,7 @@ void manager_step(struct manager *mgr, const struct model *m, const struct manag
 	mgr->began_ms = mgr->began_ms ?: event->now_ms;
 	mgr->wall_ms = event->wall_ms;
 	mgr->zone_s = event->zone_s;
-	pending_prune(mgr);
+	manager__pending_prune(mgr);
 	mgr->epoch = event->epoch;
 	if (event->type == MANAGER_EVENT_MEMBERS)
 		take_members(mgr, event);

@@ -72,24 +72,6 @@ static void propose_place(struct manager *mgr, const Gantry__Domain *d, const Ga
 	pb_set_string(&c->domain_place->proof, d->previous_proof);
 }
 
-void manager__evict(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
-		    bool shutdown)
-{
-	Gantry__Command *c;
-
-	if (!manager__may_propose(mgr, "evict", d->spec->uuid, d->generation << 1 | shutdown))
-		return;
-	c = manager__propose(mgr, "%s leaves %s: %s", d->spec->name, d->host, reason);
-	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_EVICT;
-	c->domain_evict = PB_NEW(Gantry__CmdDomainEvict, gantry__cmd_domain_evict__init);
-	c->domain_evict->generation = d->generation;
-	c->domain_evict->shutdown = shutdown;
-	pb_set_string(&c->domain_evict->uuid, d->spec->uuid);
-	pb_set_string(&c->domain_evict->host, d->host);
-	pb_set_string(&c->domain_evict->reason, reason);
-	pb_set_string(&c->domain_evict->lost_pool, lost_pool);
-}
-
 /* ---- delays ----------------------------------------------------------------------- */
 
 static void retry_later(struct manager *mgr, const Gantry__Domain *d)
@@ -498,36 +480,6 @@ static void wait_no_longer(struct manager *mgr, const struct model *m)
 
 /* ---- domains that want a host ------------------------------------------------------- */
 
-/* Returns the host of a proposed start that is not applied yet, or NULL. */
-static const Gantry__Host *place_proposed(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
-{
-	const struct pending *p = manager__pending(mgr, "place", d->spec->uuid);
-
-	return p->state == (d->generation << 8 | d->state) && mgr->now_ms < p->again_ms && !manager__is_off(m)
-		       ? model_host_by_node(m, p->host)
-		       : NULL;
-}
-
-/* Reserves the room for it. */
-static void promise(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const Gantry__Host *h)
-{
-	const Gantry__Task *task = model_domain_task(m, d);
-
-	if (!model_task_starts(task) || !task->stays_stopped)
-		planner_promise(manager__planner(mgr, m), d, h);
-}
-
-void manager__promise_places(struct manager *mgr, const struct model *m)
-{
-	MODEL_EACH (i, m, MODEL_SET_LEADER) {
-		const Gantry__Domain *d = m->state->domains[i];
-		const Gantry__Host *h = model_domain_wants_place(d) ? place_proposed(mgr, m, d) : NULL;
-
-		if (h)
-			promise(mgr, m, d, h);
-	}
-}
-
 static void place_or_hold(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
 			  const char *reason)
 {
@@ -535,7 +487,7 @@ static void place_or_hold(struct manager *mgr, const struct model *m, const Gant
 	char text[LIMIT_NAME_CHARS + 64];
 
 	set_room(mgr, d, PENDING_NONE);
-	promise(mgr, m, d, h);
+	manager__promise_place(mgr, m, d, h);
 	if (!first) {
 		propose_place(mgr, d, h, reason);
 		return;
@@ -695,7 +647,7 @@ void manager__decide_domains(struct manager *mgr, const struct model *m)
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (!model_domain_wants_place(d) || place_proposed(mgr, m, d))
+		if (!model_domain_wants_place(d) || manager__place_proposed(mgr, m, d))
 			continue;
 		wanting = mem_realloc(wanting, mem_room(n + 1) * sizeof(*wanting));
 		wanting[n++] = d;
@@ -704,7 +656,7 @@ void manager__decide_domains(struct manager *mgr, const struct model *m)
 		qsort(wanting, n, sizeof(*wanting), by_priority);
 	for (size_t i = 0; i < n; i++) {
 		decide_domain(mgr, m, wanting[i]);
-		left += !place_proposed(mgr, m, wanting[i]);
+		left += !manager__place_proposed(mgr, m, wanting[i]);
 	}
 	free(wanting);
 	mgr->rest_until_ms = left < REST_FROM_DOMAINS ? 0 : mgr->now_ms + (left < REST_MAX_MS ? left : REST_MAX_MS);

@@ -1,10 +1,9 @@
 /* Decides about hosts: lost, returning, to be fenced. */
-#include "lib/cluster/settings.h"
-#include "clusterd/core/manager/manager_internal.h"
-
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
+
+#include "clusterd/core/manager/manager_internal.h"
+#include "lib/cluster/settings.h"
 
 #define ABSENT_MS 2000
 #define FENCE_RETRY_MS 5000 /* doubled after each failure */
@@ -17,95 +16,7 @@ static bool note_due(struct manager *mgr, const Gantry__Host *h, uint64_t state)
 	return manager__may_repeat(mgr, "note", h->name, state, UINT64_MAX);
 }
 
-void manager__propose_host(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
-			   const char *proof)
-{
-	Gantry__Command *c;
-
-	if (!manager__may_propose(mgr, "host", h->name, h->state << 8 | to | h->incarnation << 16))
-		return;
-	c = manager__propose(mgr, "%s %s: %s", h->name,
-			     to == HOST(DEAD) && !model_is_asleep(h) ? "is proven dead" : model_host_state_string(to),
-			     reason);
-	c->body_case = GANTRY__COMMAND__BODY_HOST_STATE;
-	c->host_state = PB_NEW(Gantry__CmdHostState, gantry__cmd_host_state__init);
-	c->host_state->state = to;
-	c->host_state->incarnation = h->incarnation + (to == HOST(ONLINE));
-	pb_set_string(&c->host_state->name, h->name);
-	pb_set_string(&c->host_state->reason, reason);
-	pb_set_string(&c->host_state->proof, proof);
-	if (to == HOST(DEAD))
-		c->host_state->proof_by = manager__fence_of(mgr, h)->proof_by;
-}
-
 /* ---- information about hosts ---------------------------------------------- */
-
-static int by_host(const void *name, const void *f)
-{
-	return strcmp(name, ((const struct fence_state *)f)->host);
-}
-
-static struct fence_state *add_fence(struct manager *mgr, const Gantry__Host *h)
-{
-	struct fence_state *f;
-
-	mgr->fences = mem_realloc(mgr->fences, mem_room(mgr->n_fences + 1) * sizeof(*mgr->fences));
-	for (f = &mgr->fences[mgr->n_fences++]; f > mgr->fences && by_host(h->name, f - 1) < 0; f--)
-		f[0] = f[-1];
-	*f = (struct fence_state){.incarnation = h->incarnation};
-	snprintf(f->host, sizeof(f->host), "%s", h->name);
-	return f;
-}
-
-struct fence_state *manager__fence_of(struct manager *mgr, const Gantry__Host *h)
-{
-	struct fence_state *f =
-		mgr->n_fences ? bsearch(h->name, mgr->fences, mgr->n_fences, sizeof(*f), by_host) : NULL;
-
-	if (!f)
-		f = add_fence(mgr, h);
-	/* Discards what was known of an earlier incarnation, but waits for a run in progress. */
-	if (f->incarnation != h->incarnation && !f->running) {
-		f->incarnation = h->incarnation;
-		f->proven = false;
-		f->failures = f->wakes = 0;
-		f->again_ms = 0;
-	}
-	return f;
-}
-
-/* Returns whether only the host's corosync has ended, usually to restart. */
-static bool may_return(const struct manager *mgr, const Gantry__Host *h)
-{
-	for (size_t i = 0; i < mgr->n_returning; i++)
-		if (mgr->returning[i].node_id == h->node_id)
-			return mgr->now_ms < mgr->returning[i].until_ms;
-	return false;
-}
-
-bool manager__is_alive(const struct manager *mgr, const Gantry__Host *h)
-{
-	return may_return(mgr, h) || manager__contains(mgr->members, mgr->n_members, h->node_id) ||
-	       manager__contains(mgr->nodes, mgr->n_nodes, h->node_id);
-}
-
-static bool nobody_needs(const struct model *m, const Gantry__Host *h)
-{
-	if (h->mode != GANTRY__HOST_MODE__HOST_MODE_MAINTENANCE || !model_is_drained(m, h))
-		return false;
-	MODEL_EACH (i, m, MODEL_SET_VOLUMES)
-		if (model_volume_in_work(m->state->volumes[i]) && model_is(m->state->volumes[i]->host, h->name))
-			return false;
-	for (size_t i = 0; i < m->state->n_networks; i++)
-		if (model_is(m->state->networks[i]->gateway, h->name))
-			return false;
-	return true;
-}
-
-bool manager__is_away(const struct model *m, const Gantry__Host *h)
-{
-	return h->state == HOST(LOST) && nobody_needs(m, h);
-}
 
 /* Workers fall silent one after the other, also if one switch has cut them all off. A new leader has yet to hear any.
  */
@@ -241,7 +152,7 @@ static void decide_absent(struct manager *mgr, const Gantry__Host *h)
 		return;
 	if (!h->agent_connected || !manager__may_propose(mgr, "info", h->name, h->incarnation))
 		return;
-	if (may_return(mgr, h))
+	if (manager__may_return(mgr, h))
 		manager__note(mgr, WARNING, "host", h->name, "corosync-stopped",
 			      "its corosync has ended: its domains keep running. If it does not return within 20 "
 			      "seconds, the host ends its HA domains, and is fenced");
@@ -276,7 +187,8 @@ static void propose_lost(struct manager *mgr, const struct model *m, const Gantr
 {
 	char reason[80];
 
-	snprintf(reason, sizeof(reason), "%s%s", how_lost(h), nobody_needs(m, h) ? ", empty: it is not fenced" : "");
+	snprintf(reason, sizeof(reason), "%s%s", how_lost(h),
+		 manager__nobody_needs(m, h) ? ", empty: it is not fenced" : "");
 	manager__propose_host(mgr, h, HOST(LOST), reason, "");
 }
 

@@ -1,5 +1,6 @@
 /* Shared by the manager*.c files:
- *   manager.c          decisions in progress, proposals, migrations, the step
+ *   manager.c          the step, which calls the files that decide
+ *   manager_propose.c, manager_liveness.c, manager_planner.c: what those have in common
  *   manager_hosts.c    lost and returning hosts, fencing
  *   manager_power.c    hosts that are switched off to save power, and on again
  *   manager_volumes.c  unfinished volume work of dead hosts
@@ -95,34 +96,6 @@ struct manager {
 /* ---- manager.c */
 /* Returns the entry and creates it if necessary. PENDING_NONE is a state that never occurs. */
 #define PENDING_NONE UINT64_MAX
-struct pending *manager__pending(struct manager *mgr, const char *kind, const char *name);
-/* Returns true if this has not been proposed for this state of the object, or only long ago. */
-bool manager__may_propose(struct manager *mgr, const char *kind, const char *name, uint64_t state);
-/* The same with a different time until it may be proposed again; UINT64_MAX: never. */
-bool manager__may_repeat(struct manager *mgr, const char *kind, const char *name, uint64_t state, uint64_t pause_ms);
-/* Returns since when (monotonic) this leader has seen the object in this state. It must be called in each step;
- * otherwise the time starts again. */
-uint64_t manager__since(struct manager *mgr, const char *kind, const char *name, uint64_t state);
-/* Proposes a command of this epoch with a reason. The caller fills in its body. */
-Gantry__Command *manager__propose(struct manager *mgr, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-/* Records an event "SUBJECT NAME". */
-void manager__note(struct manager *mgr, Gantry__EventSeverity severity, const char *subject, const char *name,
-		   const char *kind, const char *text);
-struct manager_action *manager__action(struct manager *mgr, enum manager_action_type type, const char *reason);
-/* Proposes a migration; the caller fills in its options. state: as for manager__may_propose(). Returns NULL if it has
- * been proposed already. Either way the planner reserves the room. */
-Gantry__CmdMigrateStart *manager__move(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-				       const Gantry__Host *to, uint64_t state, const char *why);
-/* ids: sorted. */
-bool manager__contains(const uint32_t *ids, size_t n, uint32_t id);
-/* Returns whether the host's clusterd is in the group now. A host that lost its power together with the quorum is still
- * online in the model. */
-bool manager__is_member(const struct manager *mgr, const Gantry__Host *h);
-/* Returns whether the host's agent can receive work. */
-bool manager__can_work(const struct manager *mgr, const Gantry__Host *h);
-
-/* Returns the planner of this step. */
-struct planner *manager__planner(struct manager *mgr, const struct model *m);
 
 /* Returns whether automatic action is off. */
 static inline bool manager__is_off(const struct model *m)
@@ -146,16 +119,6 @@ static inline bool manager__is_huge(const struct model *m)
 /* ---- manager_hosts.c */
 void manager__decide_hosts(struct manager *mgr, const struct model *m);
 void manager__fenced(struct manager *mgr, const struct model *m, const struct manager_event *event);
-void manager__propose_host(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
-			   const char *proof);
-/* Returns what is known about fencing the host since it last joined. */
-struct fence_state *manager__fence_of(struct manager *mgr, const Gantry__Host *h);
-/* Returns whether the host's clusterd is in the group, or its corosync in the ring or about to return. If only clusterd
- * crashed or is being upgraded, the host's domains keep running and nothing is decided about them. */
-bool manager__is_alive(const struct manager *mgr, const Gantry__Host *h);
-/* Returns whether the host left the membership in maintenance and no domain runs there or waits for it. It may boot or
- * stay off for any time. */
-bool manager__is_away(const struct model *m, const Gantry__Host *h);
 
 /* ---- manager_power.c */
 /* loads: new loads have arrived. Hosts are switched off only then. */
@@ -183,11 +146,6 @@ void manager__decide_networks(struct manager *mgr, const struct model *m);
 
 /* ---- manager_domains.c */
 void manager__decide_domains(struct manager *mgr, const struct model *m);
-/* Tells the new planner of a step which starts have been proposed but not applied yet. */
-void manager__promise_places(struct manager *mgr, const struct model *m);
-/* Proposes to end the domain on its host; it starts again where it can. lost_pool: the reason, or NULL. */
-void manager__evict(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
-		    bool shutdown);
 /* Returns whether the domain uses a file or device outside of all pools. Only its last host may have it. */
 bool manager__has_own_files(const Gantry__DomainSpec *spec);
 
@@ -213,3 +171,63 @@ unsigned manager__pace(const struct manager *mgr, const struct model *m, const c
 
 /* ---- manager_roll.c */
 void manager__decide_roll(struct manager *mgr, const struct model *m);
+
+/* ---- manager_propose.c */
+/* Returns since when (monotonic) this leader has seen the object in this state. It must be called in each step;
+ * otherwise the time starts again. */
+uint64_t manager__since(struct manager *mgr, const char *kind, const char *name, uint64_t state);
+struct pending *manager__pending(struct manager *mgr, const char *kind, const char *name);
+/* Returns true if this has not been proposed for this state of the object, or only long ago. */
+bool manager__may_propose(struct manager *mgr, const char *kind, const char *name, uint64_t state);
+/* The same with a different time until it may be proposed again; UINT64_MAX: never. */
+bool manager__may_repeat(struct manager *mgr, const char *kind, const char *name, uint64_t state, uint64_t pause_ms);
+/* Proposes a command of this epoch with a reason. The caller fills in its body. */
+Gantry__Command *manager__propose(struct manager *mgr, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* Records an event "SUBJECT NAME". */
+void manager__note(struct manager *mgr, Gantry__EventSeverity severity, const char *subject, const char *name,
+		   const char *kind, const char *text);
+struct manager_action *manager__action(struct manager *mgr, enum manager_action_type type, const char *reason);
+/* Removes expired entries; otherwise those of deleted objects would accumulate. */
+void manager__pending_prune(struct manager *mgr);
+/* Proposes to end the domain on its host; it starts again where it can. lost_pool: the reason, or NULL. */
+void manager__evict(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
+		    bool shutdown);
+
+/* ---- manager_liveness.c */
+/* ids: sorted. */
+bool manager__contains(const uint32_t *ids, size_t n, uint32_t id);
+/* Returns whether the host's clusterd is in the group now. A host that lost its power together with the quorum is still
+ * online in the model. */
+bool manager__is_member(const struct manager *mgr, const Gantry__Host *h);
+/* Returns whether the host's agent can receive work. */
+bool manager__can_work(const struct manager *mgr, const Gantry__Host *h);
+int manager__compare_ids(const void *a, const void *b);
+void manager__propose_host(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
+			   const char *proof);
+/* Returns what is known about fencing the host since it last joined. */
+struct fence_state *manager__fence_of(struct manager *mgr, const Gantry__Host *h);
+/* Returns whether the host's clusterd is in the group, or its corosync in the ring or about to return. If only clusterd
+ * crashed or is being upgraded, the host's domains keep running and nothing is decided about them. */
+bool manager__is_alive(const struct manager *mgr, const Gantry__Host *h);
+/* Returns whether the host left the membership in maintenance and no domain runs there or waits for it. It may boot or
+ * stay off for any time. */
+bool manager__is_away(const struct model *m, const Gantry__Host *h);
+/* Returns whether only the host's corosync has ended, usually to restart. */
+bool manager__may_return(const struct manager *mgr, const Gantry__Host *h);
+bool manager__nobody_needs(const struct model *m, const Gantry__Host *h);
+
+/* ---- manager_planner.c */
+/* Proposes a migration; the caller fills in its options. state: as for manager__may_propose(). Returns NULL if it has
+ * been proposed already. Either way the planner reserves the room. */
+Gantry__CmdMigrateStart *manager__move(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				       const Gantry__Host *to, uint64_t state, const char *why);
+/* Returns the planner of this step. */
+struct planner *manager__planner(struct manager *mgr, const struct model *m);
+struct planner *manager__new_planner(const struct manager *mgr, const struct model *m);
+void manager__update_planner(struct manager *mgr, const struct model *m);
+/* Tells the new planner of a step which starts have been proposed but not applied yet. */
+void manager__promise_places(struct manager *mgr, const struct model *m);
+/* Returns the host of a proposed start that is not applied yet, or NULL. */
+const Gantry__Host *manager__place_proposed(struct manager *mgr, const struct model *m, const Gantry__Domain *d);
+/* Reserves the room for it. */
+void manager__promise_place(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const Gantry__Host *h);

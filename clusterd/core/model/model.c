@@ -6,7 +6,10 @@
 #include <stdlib.h>
 
 #include "clusterd/core/model/hosts/hosts_internal.h"
+#include "clusterd/core/model/marks.h"
+#include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/uuid.h"
+#include "lib/cluster/pool_kind.h"
 
 /* ClusterModel.format is the level. Release 0.1 had no levels, wrote 1 and refuses newer formats. */
 #define FORMAT_0_1 1
@@ -104,13 +107,15 @@ size_t model__volume_position(const struct model *m, const char *pool, const cha
 	return low;
 }
 
+static void index_volume_looked_up(const struct model *m, size_t at);
+
 Gantry__Volume *model_volume(const struct model *m, const char *pool, const char *name)
 {
 	size_t at = model__volume_position(m, pool, name);
 
 	if (at == m->state->n_volumes || volume_order(m->state->volumes[at], pool, name) != 0)
 		return NULL;
-	model__index_volume_looked_up(m, at);
+	index_volume_looked_up(m, at);
 	return m->state->volumes[at];
 }
 
@@ -292,4 +297,580 @@ const char *model_mode_string(const Gantry__Host *h)
 	default:
 		return "cordoned";
 	}
+}
+
+/* ---- Indexes domains by uuid and name and hosts by name, and keeps sets of domains, volumes and tasks that must be
+ * examined repeatedly. It is not part of the state: each host builds its own, and without it all objects are searched.
+ * Look-ups are verified against the state; model_check_state.c checks that they find everything. */
+
+#define SLOTS_MIN 64 /* a power of two */
+
+enum by { BY_UUID, BY_NAME, BY_HOST, BY_KINDS };
+
+struct slot {
+	uint32_t hash, at; /* position + 1; 0: free */
+};
+
+struct model_index {
+	const Gantry__ClusterModel *s; /* the indexed state; NULL: must be rebuilt */
+	size_t n_domains, n_hosts, n_volumes, n_tasks;
+	size_t n_slots; /* of each table: more than twice the number of entries */
+	struct slot *slots[BY_KINDS];
+	/* All members of a set are marked; other objects may be, until the set is read. */
+	struct marks sets[MODEL_SETS];
+	struct marks *on; /* the domains of each host; without words until somebody asks for those of any */
+	/* For each domain a Bloom filter of its volumes' names, unless it is in MODEL_SET_NEW_TO_DISKS; n_slots of
+	 * them. */
+	uint64_t *volumes_of;
+	uint64_t layout;
+	bool untidy; /* a command has read sets that only commands read, and could not remove their marks */
+	bool watch;  /* a command is being applied */
+};
+
+struct model_index *model__index_new(void)
+{
+	return mem_alloc(sizeof(struct model_index));
+}
+
+static void empty(struct model_index *x)
+{
+	for (size_t i = 0; i < BY_KINDS; i++)
+		free(x->slots[i]);
+	for (size_t i = 0; i < MODEL_SETS; i++)
+		marks_free(&x->sets[i]);
+	for (size_t i = 0; i < x->n_hosts; i++)
+		marks_free(&x->on[i]);
+	free(x->on);
+	free(x->volumes_of);
+	*x = (struct model_index){.watch = x->watch, .layout = x->layout + 1};
+}
+
+void model__index_free(struct model_index *x)
+{
+	if (x)
+		empty(x);
+	free(x);
+}
+
+void model__index_forget(const struct model *m)
+{
+	if (m->index)
+		m->index->s = NULL;
+}
+
+uint32_t model_hash(const char *key)
+{
+	uint64_t hash = 0xcbf29ce484222325u, word;
+	size_t left = strlen(key);
+
+	for (; left; key += word, left -= word) {
+		uint64_t part = 0;
+
+		word = left < sizeof(part) ? left : sizeof(part);
+		if (word == sizeof(part))
+			memcpy(&part, key, sizeof(part));
+		for (size_t i = 0; word < sizeof(part) && i < word; i++)
+			part = part << 8 | (uint8_t)key[i];
+		hash = (hash ^ part) * 0x9e3779b97f4a7c15u;
+		hash ^= hash >> 32;
+	}
+	return (uint32_t)hash;
+}
+
+static const char *key_of(const Gantry__ClusterModel *s, enum by by, size_t at)
+{
+	if (by == BY_HOST)
+		return s->hosts[at]->name;
+	return by == BY_UUID ? s->domains[at]->spec->uuid : s->domains[at]->spec->name;
+}
+
+static void add(struct model_index *x, enum by by, size_t at)
+{
+	uint32_t hash = model_hash(key_of(x->s, by, at));
+	size_t i = hash & (x->n_slots - 1);
+
+	while (x->slots[by][i].at)
+		i = (i + 1) & (x->n_slots - 1);
+	x->slots[by][i] = (struct slot){hash, (uint32_t)at + 1};
+}
+
+static bool is_of_domains(enum model_set set)
+{
+	return set < MODEL_SET_VOLUMES;
+}
+
+static bool is_of_volumes(enum model_set set)
+{
+	return set == MODEL_SET_VOLUMES || set == MODEL_SET_LINKED;
+}
+
+static size_t size_of_list(const Gantry__ClusterModel *s, enum model_set set)
+{
+	return is_of_domains(set) ? s->n_domains : is_of_volumes(set) ? s->n_volumes : s->n_tasks;
+}
+
+static void build(struct model_index *x, const Gantry__ClusterModel *s)
+{
+	size_t n = s->n_domains > s->n_hosts ? s->n_domains : s->n_hosts, n_slots = SLOTS_MIN;
+
+	while (n_slots <= 3 * n)
+		n_slots *= 2;
+	empty(x);
+	x->s = s;
+	x->n_domains = s->n_domains;
+	x->n_hosts = s->n_hosts;
+	x->n_volumes = s->n_volumes;
+	x->n_tasks = s->n_tasks;
+	x->n_slots = n_slots;
+	for (size_t i = 0; i < BY_KINDS; i++)
+		x->slots[i] = mem_alloc(n_slots * sizeof(struct slot));
+	for (size_t i = 0; i < MODEL_SETS; i++)
+		marks_fill(&x->sets[i], size_of_list(s, i));
+	for (size_t i = 0; i < s->n_tasks; i++)
+		if (s->tasks[i]->state != TASK(RUNNING))
+			marks_remove(&x->sets[MODEL_SET_RUNNING], i);
+	x->on = mem_alloc(s->n_hosts * sizeof(*x->on));
+	x->volumes_of = mem_alloc(n_slots * sizeof(*x->volumes_of));
+	for (size_t i = 0; i < s->n_domains; i++) {
+		add(x, BY_UUID, i);
+		add(x, BY_NAME, i);
+	}
+	for (size_t i = 0; i < s->n_hosts; i++)
+		add(x, BY_HOST, i);
+}
+
+/* Returns NULL if this model has no index. */
+static inline struct model_index *index_of(const struct model *m)
+{
+	struct model_index *x = m->index;
+
+	if (x && (x->s != m->state || x->n_domains != m->state->n_domains || x->n_hosts != m->state->n_hosts ||
+		  x->n_volumes != m->state->n_volumes || x->n_tasks != m->state->n_tasks))
+		build(x, m->state);
+	return x;
+}
+
+static void looked_up(struct model_index *x, size_t at)
+{
+	for (enum model_set i = 0; is_of_domains(i); i++)
+		if (i != MODEL_SET_NEW_TO_GOALS || !MUTANT(change_not_told))
+			marks_add(&x->sets[i], at);
+}
+
+void model__index_domain_added(const struct model *m)
+{
+	struct model_index *x = m->index;
+
+	if (!x || !x->s)
+		return;
+	if (x->n_domains + 1 != m->state->n_domains || 2 * m->state->n_domains > x->n_slots) {
+		x->s = NULL;
+		return;
+	}
+	x->layout++;
+	add(x, BY_UUID, x->n_domains);
+	add(x, BY_NAME, x->n_domains++);
+	model__index_domain_changed(m, m->state->domains[x->n_domains - 1]);
+}
+
+/* Returns n if there is none. */
+static size_t find(const struct model *m, enum by by, const char *key, size_t n)
+{
+	struct model_index *x = index_of(m);
+	uint32_t hash;
+	size_t i = 0;
+
+	if (!x) {
+		while (i < n && !model_is(key_of(m->state, by, i), key))
+			i++;
+		return i;
+	}
+	hash = model_hash(key);
+	for (i = hash & (x->n_slots - 1); x->slots[by][i].at; i = (i + 1) & (x->n_slots - 1))
+		if (x->slots[by][i].hash == hash && model_is(key_of(x->s, by, x->slots[by][i].at - 1), key)) {
+			if (x->watch && by != BY_HOST)
+				looked_up(x, x->slots[by][i].at - 1);
+			return x->slots[by][i].at - 1;
+		}
+	return n;
+}
+
+size_t model_host_position(const struct model *m, const char *name)
+{
+	return find(m, BY_HOST, name, m->state->n_hosts);
+}
+
+Gantry__Domain *model_domain_by_uuid(const struct model *m, const char *uuid)
+{
+	size_t at = find(m, BY_UUID, uuid, m->state->n_domains);
+
+	return at < m->state->n_domains ? m->state->domains[at] : NULL;
+}
+
+Gantry__Domain *model__domain_by_name(const struct model *m, const char *name)
+{
+	size_t at = find(m, BY_NAME, name, m->state->n_domains);
+
+	return at < m->state->n_domains ? m->state->domains[at] : NULL;
+}
+
+typedef uint64_t id_fn(const Gantry__ClusterModel *s, size_t at);
+
+static uint64_t host_id(const Gantry__ClusterModel *s, size_t at)
+{
+	return s->hosts[at]->node_id;
+}
+
+static uint64_t domain_id(const Gantry__ClusterModel *s, size_t at)
+{
+	return s->domains[at]->id;
+}
+
+static uint64_t task_id(const Gantry__ClusterModel *s, size_t at)
+{
+	return s->tasks[at]->id;
+}
+
+/* Returns the position of an id in a list of n ascending ones, or n. The first and the last id narrow the search: in a
+ * list without gaps one place is left. */
+static inline size_t find_id(const Gantry__ClusterModel *s, id_fn *id_at, size_t n, uint64_t id)
+{
+	uint64_t first, last;
+	size_t low, high;
+
+	if (!n || id < (first = id_at(s, 0)) || id > (last = id_at(s, n - 1)))
+		return n;
+	low = last - id < n ? n - 1 - (last - id) : 0;
+	high = id - first < n ? id - first : n - 1;
+	while (low < high) {
+		size_t mid = low + (high - low) / 2;
+
+		if (id_at(s, mid) < id)
+			low = mid + 1;
+		else
+			high = mid;
+	}
+	return id_at(s, low) == id ? low : n;
+}
+
+Gantry__Host *model_host_by_node(const struct model *m, uint32_t node_id)
+{
+	size_t at = find_id(m->state, host_id, m->state->n_hosts, node_id);
+
+	return at < m->state->n_hosts ? m->state->hosts[at] : NULL;
+}
+
+static size_t task_position(const struct model *m, uint64_t id)
+{
+	return find_id(m->state, task_id, m->state->n_tasks, id);
+}
+
+Gantry__Task *model_task(const struct model *m, uint64_t id)
+{
+	size_t at = task_position(m, id);
+
+	return at < m->state->n_tasks ? m->state->tasks[at] : NULL;
+}
+
+size_t model_domain_position(const struct model *m, uint32_t id)
+{
+	size_t at = find_id(m->state, domain_id, m->state->n_domains, id);
+
+	if (at < m->state->n_domains && m->index && m->index->watch)
+		looked_up(index_of(m), at);
+	return at;
+}
+
+/* ---- sets ------------------------------------------------------------------------ */
+
+static bool domain_belongs(const struct model *m, enum model_set set, const Gantry__Domain *d)
+{
+	switch (set) {
+	case MODEL_SET_AGENT:
+		return !m->own_host || model_is(d->host, m->own_host) || d->memory_task_id ||
+		       (d->task_id && model_domain_migration(m, d));
+	case MODEL_SET_LEADER:
+		return model_domain_wants_place(d) || d->ended_by_host || !model_empty(d->evicted) ||
+		       !model_empty(d->home);
+	case MODEL_SET_YIELDS:
+		return (d->policy && d->policy->gives_way) || !model_empty(d->evicted);
+	case MODEL_SET_ORDER:
+		return d->policy && d->policy->order;
+	case MODEL_SET_COPIED:
+		return d->copy || d->used_copy;
+	default:
+		return true;
+	}
+}
+
+static inline bool belongs(const struct model *m, enum model_set set, size_t at)
+{
+	const Gantry__ClusterModel *s = m->state;
+	const Gantry__Volume *v;
+
+	if (is_of_domains(set))
+		return domain_belongs(m, set, s->domains[at]);
+	if (!is_of_volumes(set))
+		return s->tasks[at]->state == TASK(RUNNING) &&
+		       (set == MODEL_SET_RUNNING || s->tasks[at]->kind == KIND(MIGRATE));
+	v = s->volumes[at];
+	if (set == MODEL_SET_LINKED)
+		return !model_empty(v->stands_on);
+	return model_volume_in_work(v) || v->fill_task || v->copy || !model_empty(v->void_uuid) ||
+	       pool_has_copies(model_pool(m, v->pool));
+}
+
+void model__index_domain_changed(const struct model *m, const Gantry__Domain *d)
+{
+	struct model_index *x = index_of(m);
+	size_t at = x ? model_domain_position(m, d->id) : 0, host;
+
+	if (!x || at == x->n_domains)
+		return;
+	looked_up(x, at);
+	host = *d->host ? model_host_position(m, d->host) : x->n_hosts;
+	if (host < x->n_hosts && x->on[host].words)
+		marks_add(&x->on[host], at);
+}
+
+void model__index_volume_changed(const struct model *m, size_t at)
+{
+	struct model_index *x = index_of(m);
+
+	for (enum model_set i = MODEL_SET_VOLUMES; x && at < x->n_volumes && is_of_volumes(i); i++)
+		marks_add(&x->sets[i], at);
+}
+
+static void index_volume_looked_up(const struct model *m, size_t at)
+{
+	if (m->index && m->index->watch)
+		model__index_volume_changed(m, at);
+}
+
+static void shift(struct marks *set, size_t at, bool more)
+{
+	if (more)
+		marks_insert(set, at);
+	else
+		marks_delete(set, at);
+}
+
+/* If the index was out of date before, its count still differs from the state's, and it is rebuilt. */
+void model__index_volumes_shifted(const struct model *m, size_t at, bool more)
+{
+	if (!m->index || !m->index->s)
+		return;
+	m->index->n_volumes += more ? 1 : SIZE_MAX;
+	shift(&m->index->sets[MODEL_SET_VOLUMES], at, more);
+	shift(&m->index->sets[MODEL_SET_LINKED], at, more);
+}
+
+void model__index_tasks_shifted(const struct model *m, size_t at, bool more)
+{
+	if (!m->index || !m->index->s)
+		return;
+	m->index->n_tasks += more ? 1 : SIZE_MAX;
+	shift(&m->index->sets[MODEL_SET_RUNNING], at, more);
+	shift(&m->index->sets[MODEL_SET_MIGRATIONS], at, more);
+}
+
+void model__index_task_ended(const struct model *m, const Gantry__Task *task)
+{
+	struct model_index *x = index_of(m);
+
+	if (x)
+		marks_remove(&x->sets[MODEL_SET_RUNNING], task_position(m, task->id));
+}
+
+/* Unlike the other sets, that of the running tasks has no marks too many. */
+size_t model__running_tasks(const struct model *m)
+{
+	const struct model_index *x = index_of(m);
+	size_t n = 0;
+
+	if (x)
+		return x->sets[MODEL_SET_RUNNING].count;
+	MODEL_EACH (i, m, MODEL_SET_RUNNING)
+		n++;
+	return n;
+}
+
+size_t model_next(const struct model *m, enum model_set set, size_t from)
+{
+	struct model_index *x = index_of(m);
+
+	if (!x) {
+		while (from < size_of_list(m->state, set) && !belongs(m, set, from))
+			from++;
+		return from < size_of_list(m->state, set) ? from : SIZE_MAX;
+	}
+	x->untidy |= set == MODEL_SET_LINKED && x->watch;
+	/* A command that has looked an object up may still change it, so it stays marked. An ended task stays so. */
+	for (; (from = marks_next(&x->sets[set], from)) != SIZE_MAX && !belongs(m, set, from); from++)
+		if (!x->watch || set >= MODEL_SET_RUNNING)
+			marks_remove(&x->sets[set], from);
+	return from;
+}
+
+static void find_domains_of_hosts(const struct model *m, struct model_index *x)
+{
+	for (size_t i = 0; i < x->n_hosts; i++)
+		marks_fill(&x->on[i], 0);
+	for (size_t i = 0; i < x->n_domains; i++) {
+		size_t host = model_host_position(m, m->state->domains[i]->host);
+
+		if (host < x->n_hosts)
+			marks_add(&x->on[host], i);
+	}
+}
+
+size_t model_next_on(const struct model *m, const char *host, size_t from)
+{
+	struct model_index *x = index_of(m);
+	size_t at = x ? model_host_position(m, host) : m->state->n_hosts;
+	Gantry__Domain *const *domains = m->state->domains;
+
+	if (at == m->state->n_hosts) {
+		while (from < m->state->n_domains && !model_is(domains[from]->host, host))
+			from++;
+		return from < m->state->n_domains ? from : SIZE_MAX;
+	}
+	if (!x->on[at].words)
+		find_domains_of_hosts(m, x);
+	while ((from = marks_next(&x->on[at], from)) != SIZE_MAX && !model_is(domains[from]->host, host))
+		marks_remove(&x->on[at], from);
+	return from;
+}
+
+/* Returns three of 64 bits. */
+static uint64_t bits_of(const char *volume)
+{
+	uint32_t hash = model_hash(volume);
+
+	return UINT64_C(1) << hash % 64 | UINT64_C(1) << hash / 64 % 64 | UINT64_C(1) << hash / 4096 % 64;
+}
+
+static uint64_t volumes_of(const Gantry__Domain *d)
+{
+	uint64_t bits = 0;
+
+	for (size_t i = 0; i < d->spec->n_disks; i++)
+		bits |= bits_of(d->spec->disks[i]->volume);
+	for (size_t i = 0; d->change && i < d->change->n_disks; i++)
+		bits |= bits_of(d->change->disks[i]->volume);
+	return bits;
+}
+
+size_t model__next_user(const struct model *m, const char *volume, size_t from)
+{
+	struct model_index *x = index_of(m);
+	uint64_t bits = bits_of(volume);
+	size_t changed;
+
+	if (!x)
+		return from < m->state->n_domains ? from : SIZE_MAX;
+	x->untidy = true;
+	changed = marks_next(&x->sets[MODEL_SET_NEW_TO_DISKS], from);
+	for (size_t i = from; i < x->n_domains && i < changed; i++)
+		if ((x->volumes_of[i] & bits) == bits)
+			return i;
+	return changed;
+}
+
+static void tidy(const struct model *m)
+{
+	struct model_index *x = index_of(m);
+
+	x->untidy = false;
+	MODEL_EACH (i, m, MODEL_SET_NEW_TO_DISKS)
+		x->volumes_of[i] = volumes_of(m->state->domains[i]);
+	marks_clear(&x->sets[MODEL_SET_NEW_TO_DISKS]);
+	MODEL_EACH (i, m, MODEL_SET_LINKED)
+		;
+}
+
+void model_forget_changes(const struct model *m, enum model_set set)
+{
+	struct model_index *x = index_of(m);
+
+	if (x)
+		marks_clear(&x->sets[set]);
+}
+
+void model_checked(const struct model *m)
+{
+	model_forget_changes(m, MODEL_SET_NEW_TO_CHECK);
+}
+
+void model__index_watch(const struct model *m, bool on)
+{
+	/* Removes the marks of the previous command. On most members only commands read this set. */
+	if (m->index && on)
+		model_next(m, MODEL_SET_VOLUMES, 0);
+	if (m->index && on && m->index->untidy)
+		tidy(m);
+	if (m->index)
+		m->index->watch = on;
+}
+
+uint64_t model_layout(const struct model *m)
+{
+	const struct model_index *x = index_of(m);
+
+	return x ? x->layout : 0;
+}
+
+void model__index_layout_changed(const struct model *m)
+{
+	if (m->index)
+		m->index->layout++;
+}
+
+/* ---- checks ---------------------------------------------------------------------- */
+
+static bool has_all(const struct model *m, enum model_set set, size_t from, size_t end)
+{
+	const struct model_index *x = index_of(m);
+
+	for (size_t i = from; x && i < end; i++)
+		if (!marks_has(&x->sets[set], i) && belongs(m, set, i))
+			return false;
+	return true;
+}
+
+bool model__index_has_tasks(const struct model *m, size_t from)
+{
+	const struct model_index *x = index_of(m);
+
+	for (size_t i = from; x && i < m->state->n_tasks; i++)
+		if (marks_has(&x->sets[MODEL_SET_RUNNING], i) != belongs(m, MODEL_SET_RUNNING, i))
+			return false;
+	return has_all(m, MODEL_SET_MIGRATIONS, from, m->state->n_tasks);
+}
+
+bool model__index_has_volumes(const struct model *m)
+{
+	return has_all(m, MODEL_SET_VOLUMES, 0, m->state->n_volumes) &&
+	       has_all(m, MODEL_SET_LINKED, 0, m->state->n_volumes);
+}
+
+bool model__index_is_right(const struct model *m, size_t at)
+{
+	const Gantry__Domain *d = m->state->domains[at];
+	const struct model_index *x = index_of(m);
+	size_t host = x && *d->host ? model_host_position(m, d->host) : m->state->n_hosts;
+
+	for (enum model_set i = 0; i < MODEL_SET_NEW_TO_GOALS; i++)
+		if (!has_all(m, i, at, at + 1))
+			return false;
+	if (host < m->state->n_hosts && x->on[host].words && !marks_has(&x->on[host], at))
+		return false;
+	if (x && !marks_has(&x->sets[MODEL_SET_NEW_TO_DISKS], at) && x->volumes_of[at] != volumes_of(d))
+		return false;
+	return model_domain_by_uuid(m, d->spec->uuid) == d && model__domain_by_name(m, d->spec->name) == d;
+}
+
+struct model_use *model__use_new(void)
+{
+	return mem_alloc(sizeof(struct model_use));
 }

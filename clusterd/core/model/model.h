@@ -27,7 +27,7 @@ struct model {
 			    ones */
 	struct model_requests *requests; /* an index of state->requests (model_requests.c); NULL: built when needed */
 	struct model_use *use;		 /* sums of promised resources per host (host_use.c); NULL: counted each time */
-	struct model_index *index;	 /* index of domains and hosts (model_index.c); NULL: linear search */
+	struct model_index *index;	 /* index of domains and hosts (model.c); NULL: linear search */
 	const char *own_host;		 /* NULL, or the host for which `touched` is maintained */
 	bool touched;			 /* a command may have changed its goals or what its agent's report requires */
 	bool touched_more; /* more goals may have changed than those of the domains that were looked up (goals_sent.h)

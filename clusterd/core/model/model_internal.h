@@ -131,6 +131,74 @@ static inline void model__touch(struct model_apply *a)
 {
 	a->m->touched = a->m->touched_more = true;
 }
+struct model_index *model__index_new(void);
+/* Hashes eight bytes at a time. The result differs between machines. */
+uint32_t model_hash(const char *key);
+/* Objects that somebody has to examine repeatedly; the others are skipped. docs/internals/model.md */
+enum model_set {
+	MODEL_SET_AGENT,  /* domains on this host, or being migrated */
+	MODEL_SET_LEADER, /* domains that want a host, make room, or wait for their host */
+	MODEL_SET_YIELDS, /* domains that may make room for others, or are doing so */
+	MODEL_SET_ORDER,  /* domains that have an order, so others may wait for them */
+	MODEL_SET_COPIED, /* domains that have a periodic copy, or have started from one */
+	/* Domains that commands have looked up since the reader of the set last called model_forget_changes(). */
+	MODEL_SET_NEW_TO_GOALS,
+	MODEL_SET_NEW_TO_PLANNER,
+	MODEL_SET_NEW_TO_CHECK,
+	MODEL_SET_NEW_TO_DISKS, /* read by model__next_user() */
+	MODEL_SET_VOLUMES,    /* volumes that are in work, being filled, in a pool with copies, or have a void lease */
+	MODEL_SET_LINKED,     /* volumes that have a backing volume */
+	MODEL_SET_RUNNING,    /* tasks that have not ended */
+	MODEL_SET_MIGRATIONS, /* the migrations among them */
+	MODEL_SETS
+};
+void model__index_free(struct model_index *x);
+/* Discards the index after hosts or domains were removed or renamed. It is rebuilt when needed. */
+void model__index_forget(const struct model *m);
+/* The last domain of the state is new. */
+void model__index_domain_added(const struct model *m);
+/* Updates the sets after a domain has got another host, or has changed without being looked up. Objects that no longer
+ * belong to a set are removed when it is read. */
+void model__index_domain_changed(const struct model *m, const Gantry__Domain *d);
+void model__index_volume_changed(const struct model *m, size_t at);
+/* Returns the first domain from this position on that may have a volume of this name, in its specification or in the
+ * change of that; or SIZE_MAX. It skips nearly all others. */
+size_t model__next_user(const struct model *m, const char *volume, size_t from);
+/* A volume or task was inserted at this position of its list (more), or removed from there. */
+void model__index_volumes_shifted(const struct model *m, size_t at, bool more);
+void model__index_tasks_shifted(const struct model *m, size_t at, bool more);
+void model__index_task_ended(const struct model *m, const Gantry__Task *task);
+size_t model__running_tasks(const struct model *m);
+/* Returns the position of the next object in the set, starting at `from`; SIZE_MAX: none. */
+size_t model_next(const struct model *m, enum model_set set, size_t from);
+#define MODEL_EACH(i, m, set) for (size_t i = model_next(m, set, 0); i != SIZE_MAX; i = model_next(m, set, i + 1))
+/* The same for the domains that a host owns. */
+size_t model_next_on(const struct model *m, const char *host, size_t from);
+#define MODEL_EACH_ON(i, m, host)                                                                                      \
+	for (size_t i = model_next_on(m, host, 0); i != SIZE_MAX; i = model_next_on(m, host, i + 1))
+/* The same for the agent of one host. It returns all domains for another host than model.own_host. */
+static inline size_t model__agent_domain(const struct model *m, const char *host, size_t from)
+{
+	return m->own_host && model_is(m->own_host, host) ? model_next(m, MODEL_SET_AGENT, from) : from;
+}
+/* Empties one of the sets MODEL_SET_NEW_TO_*. */
+void model_forget_changes(const struct model *m, enum model_set set);
+/* Starts or ends recording: each domain and volume that a command looks up counts as changed. */
+void model__index_watch(const struct model *m, bool on);
+void model__index_layout_changed(const struct model *m);
+/* Returns whether the sets have all of their volumes, and exactly their tasks from this position on. */
+bool model__index_has_tasks(const struct model *m, size_t from);
+bool model__index_has_volumes(const struct model *m);
+/* Returns whether the domain at this position can be found and is in its sets. */
+bool model__index_is_right(const struct model *m, size_t at);
+/* Look-ups for the cluster's own commands; NULL if there is none. */
+Gantry__Domain *model_domain_by_uuid(const struct model *m, const char *uuid);
+Gantry__Domain *model__domain_by_name(const struct model *m, const char *name);
+/* Returns the domain's position, or n_domains if there is none. */
+size_t model_domain_position(const struct model *m, uint32_t id);
+size_t model_host_position(const struct model *m, const char *name);
+/* Returns the position of the volume, or where it would have to be inserted. */
+size_t model__volume_position(const struct model *m, const char *pool, const char *name);
 
 /* ---- model_reason.c */
 /* A reason, valid while its command is applied. docs/internals/reasons.md */
@@ -227,78 +295,9 @@ static inline const Gantry__Task *model_domain_held_by(const struct model *m, co
 
 	return model_task_gives_way(task) ? NULL : task;
 }
+/* Returns the task that still creates the domain's volumes from a backup, or NULL. */
+const Gantry__Task *model__restore_of(const struct model *m, const Gantry__Domain *d);
 
 /* ---- model_goals.c */
 /* Borrowed from the model. */
 void model__goal_of_domain(const struct model *m, const Gantry__Domain *d, Gantry__DomainGoal *ret);
-
-/* ---- model_index.c */
-struct model_index *model__index_new(void);
-/* Hashes eight bytes at a time. The result differs between machines. */
-uint32_t model_hash(const char *key);
-/* Objects that somebody has to examine repeatedly; the others are skipped. docs/internals/model.md */
-enum model_set {
-	MODEL_SET_AGENT,  /* domains on this host, or being migrated */
-	MODEL_SET_LEADER, /* domains that want a host, make room, or wait for their host */
-	MODEL_SET_YIELDS, /* domains that may make room for others, or are doing so */
-	MODEL_SET_ORDER,  /* domains that have an order, so others may wait for them */
-	MODEL_SET_COPIED, /* domains that have a periodic copy, or have started from one */
-	/* Domains that commands have looked up since the reader of the set last called model_forget_changes(). */
-	MODEL_SET_NEW_TO_GOALS,
-	MODEL_SET_NEW_TO_PLANNER,
-	MODEL_SET_NEW_TO_CHECK,
-	MODEL_SET_NEW_TO_DISKS, /* read by model__next_user() */
-	MODEL_SET_VOLUMES,    /* volumes that are in work, being filled, in a pool with copies, or have a void lease */
-	MODEL_SET_LINKED,     /* volumes that have a backing volume */
-	MODEL_SET_RUNNING,    /* tasks that have not ended */
-	MODEL_SET_MIGRATIONS, /* the migrations among them */
-	MODEL_SETS
-};
-void model__index_free(struct model_index *x);
-/* Discards the index after hosts or domains were removed or renamed. It is rebuilt when needed. */
-void model__index_forget(const struct model *m);
-/* The last domain of the state is new. */
-void model__index_domain_added(const struct model *m);
-/* Updates the sets after a domain has got another host, or has changed without being looked up. Objects that no longer
- * belong to a set are removed when it is read. */
-void model__index_domain_changed(const struct model *m, const Gantry__Domain *d);
-void model__index_volume_changed(const struct model *m, size_t at);
-/* Returns the first domain from this position on that may have a volume of this name, in its specification or in the
- * change of that; or SIZE_MAX. It skips nearly all others. */
-size_t model__next_user(const struct model *m, const char *volume, size_t from);
-/* A volume or task was inserted at this position of its list (more), or removed from there. */
-void model__index_volumes_shifted(const struct model *m, size_t at, bool more);
-void model__index_tasks_shifted(const struct model *m, size_t at, bool more);
-void model__index_task_ended(const struct model *m, const Gantry__Task *task);
-size_t model__running_tasks(const struct model *m);
-/* Returns the position of the next object in the set, starting at `from`; SIZE_MAX: none. */
-size_t model_next(const struct model *m, enum model_set set, size_t from);
-#define MODEL_EACH(i, m, set) for (size_t i = model_next(m, set, 0); i != SIZE_MAX; i = model_next(m, set, i + 1))
-/* The same for the domains that a host owns. */
-size_t model_next_on(const struct model *m, const char *host, size_t from);
-#define MODEL_EACH_ON(i, m, host)                                                                                      \
-	for (size_t i = model_next_on(m, host, 0); i != SIZE_MAX; i = model_next_on(m, host, i + 1))
-/* The same for the agent of one host. It returns all domains for another host than model.own_host. */
-static inline size_t model__agent_domain(const struct model *m, const char *host, size_t from)
-{
-	return m->own_host && model_is(m->own_host, host) ? model_next(m, MODEL_SET_AGENT, from) : from;
-}
-/* Empties one of the sets MODEL_SET_NEW_TO_*. */
-void model_forget_changes(const struct model *m, enum model_set set);
-/* Starts or ends recording: each domain and volume that a command looks up counts as changed. */
-void model__index_watch(const struct model *m, bool on);
-void model__index_volume_looked_up(const struct model *m, size_t at);
-void model__index_layout_changed(const struct model *m);
-/* Returns whether the sets have all of their volumes, and exactly their tasks from this position on. */
-bool model__index_has_tasks(const struct model *m, size_t from);
-bool model__index_has_volumes(const struct model *m);
-/* Returns whether the domain at this position can be found and is in its sets. */
-bool model__index_is_right(const struct model *m, size_t at);
-/* Look-ups for the cluster's own commands; NULL if there is none. */
-Gantry__Domain *model_domain_by_uuid(const struct model *m, const char *uuid);
-Gantry__Domain *model__domain_by_name(const struct model *m, const char *name);
-/* Returns the domain's position, or n_domains if there is none. */
-size_t model_domain_position(const struct model *m, uint32_t id);
-size_t model_host_position(const struct model *m, const char *name);
-/* Returns the position of the volume, or where it would have to be inserted. */
-size_t model__volume_position(const struct model *m, const char *pool, const char *name);

@@ -2,6 +2,7 @@
 #include <assert.h>
 #include <stdio.h>
 
+#include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/core/model/model_internal.h"
 #include "clusterd/core/model/task_kinds.h"
 #include "lib/spec/spec.h"
@@ -180,4 +181,17 @@ void model__task_give_way(struct model_apply *a, const Gantry__Domain *d)
 
 	if (model_task_gives_way(task))
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, BACKUP_GAVE_WAY));
+}
+
+const Gantry__Task *model__restore_of(const struct model *m, const Gantry__Domain *d)
+{
+	for (size_t i = 0; i < m->state->n_tasks; i++) {
+		const Gantry__Task *task = m->state->tasks[i];
+
+		if (task->kind == KIND(BACKUP_RESTORE) && task->state == TASK(RUNNING) &&
+		    task->clones[0]->state == GANTRY__CLONE_STATE__CLONE_STATE_MAKING &&
+		    model_is(task->clones[0]->uuid, d->spec->uuid))
+			return task;
+	}
+	return NULL;
 }

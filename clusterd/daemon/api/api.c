@@ -1,177 +1,58 @@
 #include "clusterd/daemon/api/api.h"
 
 #include <errno.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "clusterd/core/model/access/access.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/auth/login_limit.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
-#include "lib/pb/secrets.h"
 
-/* ---- answers */
+/* ---- A worker follows the reports of the other hosts only while its clients need them (soft_state.h). So the first
+ * such request waits a moment, until the member has sent them. */
 
-void api__send_whole(struct api_client *client, uint64_t id, Gantry__CtlMessage *message)
+static bool needs_soft(const struct api_client *client, const Gantry__CtlMessage *m)
 {
-	int rc;
+	/* Such a request is refused anyway. */
+	if (client->stranger && !*m->credential)
+		return false;
+	return m->body_case == GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST ||
+	       m->body_case == GANTRY__CTL_MESSAGE__BODY_PLAN_ASK;
+}
 
-	if (client->closing)
+/* Returns true, and takes ownership of the request, if it has to wait for them. */
+static bool hold_request(struct api_client *client, Gantry__CtlMessage *m)
+{
+	if (!needs_soft(client, m) || api__want_soft(client->api) || client->n_held == LIMIT_API_REQUESTS)
+		return false;
+	PB_APPEND(client, held, m);
+	return true;
+}
+
+static void handle_request(struct api_client *client, Gantry__CtlMessage *m);
+
+/* Handles the client's held requests if the reports have arrived. */
+static void held_review(struct api_client *client)
+{
+	if (!client->n_held || !api__want_soft(client->api))
 		return;
-	message->id = id;
-	rc = rpc_send_message(client->conn, FRAME_CTL, &message->base);
-	if (rc == -EMSGSIZE)
-		api__error(client, id, STATUS(FAILED), "the answer is larger than a message may be (%u bytes)",
-			   LIMIT_FRAME_BYTES);
-}
+	while (client->n_held && !client->closing) {
+		Gantry__CtlMessage *m = client->held[0];
 
-void api__send(struct api_client *client, uint64_t id, Gantry__CtlMessage *message)
-{
-	Gantry__CtlMessage *shown;
-
-	if (!secrets_any(message)) {
-		api__send_whole(client, id, message);
-		return;
+		pb_array_remove(&client->held, &client->n_held, 0);
+		handle_request(client, m);
 	}
-	/* The message may contain parts of the model, which must not be changed. */
-	shown = pb_clone(message);
-	secrets_hide(shown);
-	api__send_whole(client, id, shown);
-	gantry__ctl_message__free_unpacked(shown, NULL);
 }
 
-void api__error(struct api_client *client, uint64_t id, Gantry__Status status, const char *fmt, ...)
+static void held_free(struct api_client *client)
 {
-	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
-	Gantry__CtlError error = GANTRY__CTL_ERROR__INIT;
-	char text[ERR_TEXT_MAX];
-	va_list args;
-
-	va_start(args, fmt);
-	vsnprintf(text, sizeof(text), fmt, args);
-	va_end(args);
-	err_text_close(text, sizeof(text));
-	error.status = status;
-	error.text = text;
-	message.body_case = GANTRY__CTL_MESSAGE__BODY_ERROR;
-	message.error = &error;
-	api__send(client, id, &message);
-}
-
-/* ---- proposals of clients */
-
-struct api_request *api__request_later(struct api_client *client, uint64_t id, const Gantry__Actor *by)
-{
-	struct api_request *r;
-
-	if (client->n_requests >= LIMIT_API_REQUESTS) {
-		api__error(client, id, STATUS(RETRY),
-			   "%d requests of this connection are under way: wait for their answers", LIMIT_API_REQUESTS);
-		return NULL;
-	}
-	r = mem_alloc(sizeof(*r));
-	r->api = client->api;
-	r->client = client;
-	r->id = id;
-	r->by = pb_clone(by);
-	r->next = client->requests;
-	client->requests = r;
-	client->n_requests++;
-	LIST_INSERT_HEAD(&r->api->requests, r, of_api);
-	return r;
-}
-
-struct api_request *api__request_new(struct api_client *client, uint64_t id)
-{
-	Gantry__Actor *by = api__actor(client);
-	struct api_request *r = api__request_later(client, id, by);
-
-	gantry__actor__free_unpacked(by, NULL);
-	return r;
-}
-
-void api__request_free(struct api_request *r)
-{
-	if (r->client) {
-		struct api_request **at = &r->client->requests;
-
-		while (*at != r)
-			at = &(*at)->next;
-		*at = r->next;
-		r->client->n_requests--;
-	}
-	if (r->api)
-		LIST_REMOVE(r, of_api);
-	if (r->joined)
-		gantry__ctl_joined__free_unpacked(r->joined, NULL);
-	free(r->user);
-	gantry__actor__free_unpacked(r->by, NULL);
-	buf_free(&r->command);
-	free(r->secret);
-	free(r->name);
-	free(r->address);
-	free(r);
-}
-
-void api__answer_result(struct api_request *r, const Gantry__CommandResult *result)
-{
-	const struct model *model = r->api->ops.model(r->api->data);
-	const Gantry__User *user = r->user ? access_user(model, r->user) : NULL;
-	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
-	Gantry__CtlResult body = GANTRY__CTL_RESULT__INIT;
-	Gantry__CommandResult shown = *result;
-
-	if (user)
-		shown.text = access_text(model, user, result->text, &r->command);
-	body.result = &shown;
-	message.body_case = GANTRY__CTL_MESSAGE__BODY_RESULT;
-	message.result = &body;
-	api__send(r->client, r->id, &message);
-	if (user)
-		free(shown.text);
-}
-
-void api__on_result(void *data, const Gantry__CommandResult *result)
-{
-	struct api_request *r = data;
-
-	/* clusterd ends its API before it gives up the commands that wait. */
-	if (!r->api) {
-		api__request_free(r);
-		return;
-	}
-	api__audit_unlogged(r, result);
-	if (r->then)
-		r->then(r, result);
-	else if (r->client)
-		api__answer_result(r, result);
-	api__request_free(r);
-}
-
-void api__propose(struct api_request *r, Gantry__Command *command)
-{
-	/* Whatever a client has put into `by` and `object` is replaced. */
-	Gantry__Command own = *command;
-
-	api__sign(r, &own);
-	pb_pack(&own, &r->command);
-	r->api->ops.propose(r->api->data, &own, api__on_result, r);
-	free(own.object);
-}
-
-void api__refuse(struct api_request *r, Gantry__Status status, const char *text)
-{
-	Gantry__CommandResult result = GANTRY__COMMAND_RESULT__INIT;
-
-	result.status = status;
-	result.text = (char *)text;
-	api__on_result(r, &result);
+	while (client->n_held)
+		PB_REMOVE(client, held, client->n_held - 1);
+	free(client->held);
 }
 
 /* ---- clients */
@@ -285,11 +166,21 @@ static void on_other(struct api_client *client, Gantry__CtlMessage *m)
 			   GANTRY_VERSION);
 }
 
+static void on_propose(struct api_client *client, uint64_t id, Gantry__Command *command)
+{
+	struct api_request *r = api__prepare_proposal(client, id, NULL, command);
+
+	if (!r)
+		return;
+	api__transfer_follow(r, command);
+	api__propose(r, command);
+}
+
 static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 {
 	switch (m->body_case) {
 	case GANTRY__CTL_MESSAGE__BODY_PROPOSE:
-		api__on_propose(client, m->id, NULL, m->propose->command);
+		on_propose(client, m->id, m->propose->command);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_LOGIN:
 		api__on_login(client, m->id, m->login);
@@ -376,7 +267,7 @@ static void client_free(struct api_client *client)
 	api__transfers_client_gone(client);
 	api__usage_client_gone(client);
 	api__forwards_client_gone(client);
-	api__held_free(client);
+	held_free(client);
 	api__host_check_client_gone(client);
 	for (struct api_request *r = client->requests; r; r = r->next)
 		r->client = NULL;
@@ -419,11 +310,12 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		rpc_conn_close(conn, "clusterd cannot read this request, or a text in it is not UTF-8");
 		return;
 	}
-	if (refusal(client, m) || !api__hold(client, m))
-		api__handle(client, m);
+	if (refusal(client, m) || !hold_request(client, m))
+		handle_request(client, m);
 }
 
-void api__handle(struct api_client *client, Gantry__CtlMessage *m)
+/* Checks and handles a request, and frees it. */
+static void handle_request(struct api_client *client, Gantry__CtlMessage *m)
 {
 	const char *why = refusal(client, m);
 
@@ -555,40 +447,9 @@ void api_model_changed(struct api *api)
 void api_soft_changed(struct api *api)
 {
 	for (struct api_client *c = api->clients; c; c = c->next) {
-		api__held_review(c);
+		held_review(c);
 		api__watches_review(c);
 	}
-}
-
-static void on_timer_closed(uv_handle_t *handle)
-{
-	struct api *api = handle->data;
-	void (*on_closed)(void *) = api->on_closed;
-	void *data = api->closed_data;
-
-	tls_context_free(api->tls);
-	join_tokens_free(&api->tokens);
-	free(api->transfers);
-	free(api->login_limit);
-	api__factors_free(api);
-	for (struct api_request *r = LIST_FIRST(&api->requests); r; r = LIST_NEXT(r, of_api))
-		r->api = NULL;
-	free(api);
-	on_closed(data);
-}
-
-static void on_review_closed(uv_handle_t *handle)
-{
-	struct api *api = handle->data;
-
-	uv_close((uv_handle_t *)&api->timer, on_timer_closed);
-}
-
-void api__maybe_closed(struct api *api)
-{
-	if (api->closing && !api->clients && !api->pending && !api->fence_tests && !api->checks && !api->key_conn &&
-	    !uv_is_closing((uv_handle_t *)&api->review))
-		uv_close((uv_handle_t *)&api->review, on_review_closed);
 }
 
 void api_close(struct api *api, void (*on_closed)(void *data), void *data)

@@ -10,11 +10,6 @@
 
 /* ---- requests */
 
-uint64_t api__wall_ms(void)
-{
-	return (uint64_t)time(NULL) * 1000;
-}
-
 /* Returns whether the message needs no token: it belongs to a login, or continues something that was permitted
  * before. */
 static bool goes_on(const Gantry__CtlMessage *m)

@@ -10,53 +10,11 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
-/* What this host remembers about a user who has shown a password or a token. Times are those of the loop. */
-struct api_factor_user {
-	struct api_factor_user *next;
-	char *name;
-	char challenge[CREDENTIAL_HEX + 1]; /* the newest one; "": none */
-	uint64_t challenge_ms;
-	unsigned failures; /* wrong codes in a row */
-	uint64_t retry_ms; /* no code is checked before */
-	uint32_t password; /* a hash of the password with which they were sent */
-};
-
-static void forget(struct api_factor_user **at)
-{
-	struct api_factor_user *u = *at;
-
-	*at = u->next;
-	free(u->name);
-	free(u);
-}
-
-void api__factors_free(struct api *api)
-{
-	while (api->factor_users)
-		forget(&api->factor_users);
-}
-
-static struct api_factor_user *remembered(struct api *api, const char *name)
-{
-	struct api_factor_user **at = &api->factor_users;
-
-	while (*at && strcmp((*at)->name, name) != 0)
-		if (access_user(api__model(api), (*at)->name))
-			at = &(*at)->next;
-		else
-			forget(at);
-	if (!*at) {
-		*at = mem_alloc(sizeof(**at));
-		(*at)->name = str_dup(name);
-	}
-	return *at;
-}
-
 /* ---- challenges */
 
 static int new_challenge(struct api *api, const char *user, char **field, struct err *err)
 {
-	struct api_factor_user *u = remembered(api, user);
+	struct api_factor_user *u = api__factor_state(api, user);
 	int rc = credential_new(u->challenge, err);
 
 	u->challenge_ms = uv_now(api->loop);
@@ -68,7 +26,7 @@ static int new_challenge(struct api *api, const char *user, char **field, struct
 /* Returns the user's challenge only once; "" if there is none. Owner: caller. */
 static char *take_challenge(struct api *api, const char *user)
 {
-	struct api_factor_user *u = remembered(api, user);
+	struct api_factor_user *u = api__factor_state(api, user);
 	char *challenge = str_dup(uv_now(api->loop) - u->challenge_ms < LIMIT_KEY_CHALLENGE_MS ? u->challenge : "");
 
 	*u->challenge = '\0';
@@ -124,7 +82,7 @@ static void count_failure(struct api_factor_user *u, uint64_t now_ms)
 static int check_code(struct api *api, const Gantry__User *user, const char *code, Gantry__FactorUse *use,
 		      struct err *err)
 {
-	struct api_factor_user *u = remembered(api, user->name);
+	struct api_factor_user *u = api__factor_state(api, user->name);
 	uint64_t now_ms = uv_now(api->loop);
 	bool used = false;
 

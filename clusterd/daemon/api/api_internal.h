@@ -10,7 +10,7 @@
  *   api_users.c     who the client is; passwords and tokens for clients that cannot hash them
  *   api_clone.c     whether the pools have room for full clones
  *   api_read.c      status and model; secrets only of the requested domain
- *   api_held.c      on a worker: holds requests until the reports of all hosts are here
+ *   api_client.c    replies; api_request.c: commands on their way through the log
  *   api_forward.c   on a worker: passes on questions that only a member can answer
  *   api_watch.c     sends tasks and events whenever they change
  *   api_console.c   relays a console to the agent of the domain's host
@@ -108,7 +108,7 @@ struct api_client {
 	size_t n_requests;
 	struct api_watch *watches;
 	size_t n_watches;
-	Gantry__CtlMessage **held; /* api_held.c */
+	Gantry__CtlMessage **held; /* requests that wait for the reports of all hosts */
 	size_t n_held;
 	struct api_console *console;
 	struct api_host_check *host_check;
@@ -167,14 +167,16 @@ static inline const struct model *api__model(const struct api *api)
 	return api->ops.model(api->data);
 }
 
-/* ---- api_held.c */
-/* Call this when a client needs the reports of all hosts. Returns whether they are here. */
-bool api__want_soft(struct api *api);
-/* Returns true, and takes ownership of the request, if it has to wait for them. */
-bool api__hold(struct api_client *client, Gantry__CtlMessage *m);
-/* Handles the client's held requests if the reports have arrived. */
-void api__held_review(struct api_client *client);
-void api__held_free(struct api_client *client);
+/* What this host remembers about a user who has shown a password or a token. Times are those of the loop. */
+struct api_factor_user {
+	struct api_factor_user *next;
+	char *name;
+	char challenge[CREDENTIAL_HEX + 1]; /* the newest one; "": none */
+	uint64_t challenge_ms;
+	unsigned failures; /* wrong codes in a row */
+	uint64_t retry_ms; /* no code is checked before */
+	uint32_t password; /* a hash of the password with which they were sent */
+};
 
 /* ---- api_forward.c */
 /* On a worker, asks its member the client's current question, passes the answer on, and returns true. what: "the audit
@@ -195,7 +197,6 @@ void api__on_factors(struct api_client *client, uint64_t id, const Gantry__CtlFa
 int api__check_factor(struct api *api, const Gantry__CtlLogin *login, Gantry__FactorUse *use, struct err *err);
 /* An api_request.then after -ENOKEY: sends the factors of the user r->name, and a challenge. */
 void api__ask_for_factor(struct api_request *r, const Gantry__CommandResult *result);
-void api__factors_free(struct api *api);
 
 /* ---- api_peers.c */
 void api__on_peer_allow(struct api_client *client, uint64_t id, const Gantry__CtlPeerAllow *asked);
@@ -250,48 +251,16 @@ void api__audit_unlogged(struct api_request *r, const Gantry__CommandResult *res
  * unless such a user exists, because it may be a password; NULL: the user is that of `from`. why: for auditors, without
  * secrets. A login that succeeds needs no call: the command of api__begin_session() records it. */
 void api__audit_login(struct api *api, const Gantry__Actor *from, const char *user, const char *why);
-/* Returns false if the request is not about the audit log. */
-bool api__on_audit(struct api_client *client, const Gantry__CtlMessage *m);
-
-/* ---- api.c */
-/* Checks and handles a request, and frees it. */
-void api__handle(struct api_client *client, Gantry__CtlMessage *m);
-/* Sends a message without the secrets in it (lib/pb/secrets.h). */
-void api__send(struct api_client *client, uint64_t id, Gantry__CtlMessage *message);
-/* Sends a message with its secrets. Use this only for secrets that the client has requested explicitly. */
-void api__send_whole(struct api_client *client, uint64_t id, Gantry__CtlMessage *message);
-void api__error(struct api_client *client, uint64_t id, Gantry__Status status, const char *fmt, ...)
-	__attribute__((format(printf, 4, 5)));
-/* Creates a request for a proposal. Returns NULL if the client has too many, after sending it an error. */
-struct api_request *api__request_new(struct api_client *client, uint64_t id);
-/* The same for a request that was received earlier. Copies `by`. */
-struct api_request *api__request_later(struct api_client *client, uint64_t id, const Gantry__Actor *by);
-/* Ends a request that was answered without a proposal. */
-void api__request_free(struct api_request *r);
-/* Proposes the command, and sends the result to the client if it is still connected. */
-void api__propose(struct api_request *r, Gantry__Command *command);
-/* Ends the request with this result, without proposing anything. */
-void api__refuse(struct api_request *r, Gantry__Status status, const char *text);
-/* Sends the result to the client, which has to be connected. */
-void api__answer_result(struct api_request *r, const Gantry__CommandResult *result);
-/* A proposal_cb for an api_request: sends the result to the client if it is still connected. */
-void api__on_result(void *data, const Gantry__CommandResult *result);
-/* Frees the API if it is closing and all its parts have ended. Call this when a part has ended. */
-void api__maybe_closed(struct api *api);
 
 /* ---- the other files */
 /* Returns whether the client may send this request; if not, sends it the reason. Sets client->user, and replaces
  * names of domains by uuids. */
 bool api__may(struct api_client *client, Gantry__CtlMessage *m);
-uint64_t api__wall_ms(void);
 /* Sets the limits of a new client, or client->refusal. */
 void api__admit(struct api_client *client);
 /* Stores the valid token with this hash as the client's. */
 void api__token_shown(struct api_client *client, const char *hash);
 void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogin *login);
-/* Proposes a session for an authenticated user, and sends its token. factor: the second factor that was used, or NULL.
- */
-void api__begin_session(struct api_request *r, const char *user, Gantry__FactorUse *factor);
 /* Ends all logins that wait for PAM or for their refusal. */
 void api__logins_close(struct api *api);
 void api__watches_free(struct api_client *client);
@@ -303,8 +272,6 @@ void api__send_token(struct api_request *r, const Gantry__CommandResult *result)
 bool api__on_users(struct api_client *client, const Gantry__CtlMessage *m);
 /* Marks the secret parameters of fence devices in a command, whether or not the client has. command may be NULL. */
 void api__mark_fence_secrets(Gantry__Command *command);
-/* by: who has asked for it earlier; NULL: it is the current request. command: NULL if the client sent none. */
-void api__on_propose(struct api_client *client, uint64_t id, const Gantry__Actor *by, Gantry__Command *command);
 /* Returns -ENOSPC with a text if the pools have no room for these clones. */
 int api__clone_room(const struct api *api, const Gantry__CmdDomainClone *c, struct err *err);
 void api__on_status(struct api_client *client, uint64_t id);
@@ -380,3 +347,52 @@ int api__connect_agent(struct api *api, const Gantry__Host *host, const struct r
 		       struct rpc_conn **ret, struct err *err);
 /* Call this when the client's connection has sent its queue: reads from the console again. */
 void api__console_client_drained(struct api_client *client);
+
+/* ---- api_client.c */
+/* Sends a message without the secrets in it (lib/pb/secrets.h). */
+void api__send(struct api_client *client, uint64_t id, Gantry__CtlMessage *message);
+/* Sends a message with its secrets. Use this only for secrets that the client has requested explicitly. */
+void api__send_whole(struct api_client *client, uint64_t id, Gantry__CtlMessage *message);
+void api__error(struct api_client *client, uint64_t id, Gantry__Status status, const char *fmt, ...)
+	__attribute__((format(printf, 4, 5)));
+/* Frees the API if it is closing and all its parts have ended. Call this when a part has ended. */
+void api__maybe_closed(struct api *api);
+uint64_t api__wall_ms(void);
+/* Call this when a client needs the reports of all hosts. Returns whether they are here. */
+bool api__want_soft(struct api *api);
+
+/* ---- api_request.c */
+/* Creates a request for a proposal. Returns NULL if the client has too many, after sending it an error. */
+struct api_request *api__request_new(struct api_client *client, uint64_t id);
+/* The same for a request that was received earlier. Copies `by`. */
+struct api_request *api__request_later(struct api_client *client, uint64_t id, const Gantry__Actor *by);
+/* Ends a request that was answered without a proposal. */
+void api__request_free(struct api_request *r);
+/* Proposes the command, and sends the result to the client if it is still connected. */
+void api__propose(struct api_request *r, Gantry__Command *command);
+/* Ends the request with this result, without proposing anything. */
+void api__refuse(struct api_request *r, Gantry__Status status, const char *text);
+/* Sends the result to the client, which has to be connected. */
+void api__answer_result(struct api_request *r, const Gantry__CommandResult *result);
+/* A proposal_cb for an api_request: sends the result to the client if it is still connected. */
+void api__on_result(void *data, const Gantry__CommandResult *result);
+
+/* ---- api_audit_query.c */
+/* Returns false if the request is not about the audit log. */
+bool api__on_audit(struct api_client *client, const Gantry__CtlMessage *m);
+
+/* ---- api_factor_state.c */
+void api__factors_free(struct api *api);
+struct api_factor_user *api__factor_state(struct api *api, const char *name);
+
+/* ---- api_session.c */
+/* Proposes a session for an authenticated user, and sends its token. factor: the second factor that was used, or NULL.
+ */
+void api__begin_session(struct api_request *r, const char *user, Gantry__FactorUse *factor);
+void api__send_session(struct api_request *r, const Gantry__CommandResult *result);
+
+/* ---- api_propose.c */
+/* Checks and completes a client's command, and returns the request for api__propose(), or NULL after replying with an
+ * error. by: the actor, if the client's message was handled earlier; otherwise NULL. */
+struct api_request *api__prepare_proposal(struct api_client *client, uint64_t id, const Gantry__Actor *by,
+					  Gantry__Command *command);

@@ -16,7 +16,6 @@
 #include "lib/rpc/password.h"
 #include "lib/pb/pb.h"
 
-#define SESSION_MS (12ull * 3600 * 1000)
 /* A failed login is answered after this time, no matter whether PAM or a hash refused it or the user does not exist.
  * This is longer than any of these checks takes, except with a slow directory server, which still reveals whether a
  * user exists. */
@@ -44,56 +43,6 @@ static void check_password(uv_work_t *work)
 	struct api_login *l = work->data;
 
 	l->ok = password_matches(l->password, *l->hash ? l->hash : NOBODYS_HASH) && *l->hash;
-}
-
-static void send_token(struct api_request *r, const Gantry__CommandResult *result)
-{
-	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
-	Gantry__CtlLoggedIn in = GANTRY__CTL_LOGGED_IN__INIT;
-
-	if (!r->client)
-		return;
-	if (result->status != STATUS(OK)) {
-		api__error(r->client, r->id, result->status, "%s", result->text);
-		return;
-	}
-	in.token = r->secret;
-	in.user = r->name;
-	in.valid_ms = SESSION_MS;
-	message.body_case = GANTRY__CTL_MESSAGE__BODY_LOGGED_IN;
-	message.logged_in = &in;
-	api__send_whole(r->client, r->id, &message);
-}
-
-void api__begin_session(struct api_request *r, const char *user, Gantry__FactorUse *factor)
-{
-	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdTokenAdd add = GANTRY__CMD_TOKEN_ADD__INIT;
-	Gantry__Token token = GANTRY__TOKEN__INIT;
-	char secret[CREDENTIAL_HEX + 1], hash[CREDENTIAL_HEX + 1], name[CREDENTIAL_LOGIN_CHARS];
-	struct err err = {0};
-
-	r->then = send_token;
-	r->name = str_dup(user);
-	if (credential_new(secret, &err) < 0) {
-		api__refuse(r, STATUS(FAILED), err.text);
-		return;
-	}
-	credential_hash(secret, hash);
-	credential_login_name(secret, name);
-	pb_set_string(&r->by->user, user);
-	pb_set_string(&r->by->token, name);
-	token.name = name;
-	token.user = r->name;
-	token.hash = hash;
-	token.session = true;
-	add.token = &token;
-	add.valid_ms = SESSION_MS;
-	add.factor = factor;
-	command.body_case = GANTRY__COMMAND__BODY_TOKEN_ADD;
-	command.token_add = &add;
-	r->secret = str_dup(secret);
-	api__propose(r, &command);
 }
 
 /* The password is right. The login still counts as failed until the second factor is right, too. */
@@ -275,7 +224,7 @@ void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogi
 	r = api__request_new(client, id);
 	if (!r)
 		return;
-	r->then = send_token;
+	r->then = api__send_session;
 	l = mem_alloc(sizeof(*l));
 	l->work.data = l->refusal.data = l;
 	l->api = api;

@@ -126,7 +126,8 @@ static const ProtobufCFieldDescriptor *find_long_text(const ProtobufCMessage *m)
 	return found;
 }
 
-void api__on_propose(struct api_client *client, uint64_t id, const Gantry__Actor *by, Gantry__Command *command)
+struct api_request *api__prepare_proposal(struct api_client *client, uint64_t id, const Gantry__Actor *by,
+					  Gantry__Command *command)
 {
 	const struct model *model = client->api->ops.model(client->api->data);
 	const char *only = command ? command_only_by(command, BY_USER) : NULL;
@@ -135,18 +136,18 @@ void api__on_propose(struct api_client *client, uint64_t id, const Gantry__Actor
 
 	if (!command) {
 		api__error(client, id, STATUS(BAD_DATA), "a proposal without a command");
-		return;
+		return NULL;
 	}
 	if (only) {
 		api__error(client, id, STATUS(PERMISSION), "%s is not for clients: only %s proposes it",
 			   command_says(command), only);
-		return;
+		return NULL;
 	}
 	text = find_long_text(&command->base);
 	if (text) {
 		api__error(client, id, STATUS(BAD_DATA), "%s: '%s' has more than %d characters", command_says(command),
 			   text->name, LIMIT_PATH_CHARS);
-		return;
+		return NULL;
 	}
 	/* A client repeats a cluster_init whose answer was lost. The cluster exists by then, and the model returns
 	 * the first answer again. */
@@ -154,17 +155,16 @@ void api__on_propose(struct api_client *client, uint64_t id, const Gantry__Actor
 	    !(command->client[0] && command->seq)) {
 		api__error(client, id, STATUS(PERMISSION),
 			   "this host is in a cluster already; see 'clusterctl cluster status'");
-		return;
+		return NULL;
 	}
 	/* Not bound to an epoch: a user's command is valid under any leader. */
 	command->epoch = 0;
 	if (!complete(client, id, command))
-		return;
+		return NULL;
 	r = by ? api__request_later(client, id, by) : api__request_new(client, id);
 	if (!r)
-		return;
-	api__transfer_follow(r, command);
+		return NULL;
 	if (client->user)
 		r->user = str_dup(client->user->name);
-	api__propose(r, command);
+	return r;
 }

@@ -281,9 +281,13 @@ static void propose(struct api_client *client, uint64_t id, struct transfer *t, 
 {
 	_cleanup_free_ char *name = str_dup(t->shown->id);
 	Gantry__Command *command = pb_clone(like);
-
 	/* An export is proposed when its file exists, which is after its request. */
-	api__on_propose(client, id, t->upload ? NULL : t->by, command);
+	struct api_request *r = api__prepare_proposal(client, id, t->upload ? NULL : t->by, command);
+
+	if (r) {
+		api__transfer_follow(r, command);
+		api__propose(r, command);
+	}
 	gantry__command__free_unpacked(command, NULL);
 	t = find(client->api, name);
 	if (t && !is_busy(t))

@@ -37,15 +37,9 @@ void model_proof_name(const Gantry__Domain *d, char ret[LIMIT_NAME_CHARS + 1]);
 int model_proof_restore(const struct model *m, const Gantry__Backup *b, const char *repository,
 			const uint8_t random[64], Gantry__CmdBackupRestore **ret, struct err *err);
 
-/* ---- model_backup_restore.c */
-/* Returns the task that still creates the domain's volumes from a backup, or NULL. */
-const Gantry__Task *model__restore_of(const struct model *m, const Gantry__Domain *d);
-
 /* ---- model_domain_backup.c */
 /* Returns the domain's record of the backups that this plan ("": users) has made in this repository, or NULL. */
 Gantry__BackupRecord *model_backup_record(const Gantry__Domain *d, const char *repository, const char *plan);
-/* The domain starts, or its disks change: the last backups no longer have all of it. */
-void model__backups_outdated(const Gantry__Domain *d);
 /* Returns the backup that the domain's host should make now, or NULL. */
 Gantry__Task *model__backup_to_make(const struct model *m, const Gantry__Domain *d);
 /* Returns whether a volume is being restored from this backup, which must not be deleted until then. uuid NULL: from

@@ -131,19 +131,6 @@ static void restore_firmware(struct model_apply *a, const Gantry__DomainSpec *sp
 	pb_set_string(&model_domain_by_uuid(a->m, spec->uuid)->last_host, v->host);
 }
 
-const Gantry__Task *model__restore_of(const struct model *m, const Gantry__Domain *d)
-{
-	for (size_t i = 0; i < m->state->n_tasks; i++) {
-		const Gantry__Task *task = m->state->tasks[i];
-
-		if (task->kind == KIND(BACKUP_RESTORE) && task->state == TASK(RUNNING) &&
-		    task->clones[0]->state == GANTRY__CLONE_STATE__CLONE_STATE_MAKING &&
-		    model_is(task->clones[0]->uuid, d->spec->uuid))
-			return task;
-	}
-	return NULL;
-}
-
 int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore *c)
 {
 	bool starts = c->start || c->live;

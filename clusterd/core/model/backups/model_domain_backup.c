@@ -31,12 +31,6 @@ static Gantry__BackupRecord *record_of(Gantry__Domain *d, const Gantry__Task *ta
 	return r;
 }
 
-void model__backups_outdated(const Gantry__Domain *d)
-{
-	for (size_t i = 0; i < d->n_backups; i++)
-		d->backups[i]->at_rest = false;
-}
-
 /* ---- start ------------------------------------------------------------------ */
 
 /* Only the leader starts the runs of plans, each once. */

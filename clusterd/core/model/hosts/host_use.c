@@ -3,11 +3,6 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "lib/base/cleanup.h"
 
-struct model_use *model__use_new(void)
-{
-	return mem_alloc(sizeof(struct model_use));
-}
-
 void model__use_forget(const struct model *m)
 {
 	if (m->use)

@@ -80,7 +80,6 @@ struct model_use {
 		uint32_t vcpus, domains;
 	} host[LIMIT_HOSTS]; /* in the order of state->hosts */
 };
-struct model_use *model__use_new(void);
 
 /* ---- host_use.c */
 /* Discards the sums after the hosts have changed. They are counted again when needed. */
@@ -91,3 +90,6 @@ void model__use_remove(const struct model *m, const char *host, const Gantry__Do
 /* Memory: only of domains with this page size. */
 void model__host_use(const struct model *m, const char *host, Gantry__HugePages pages, uint64_t *ret_memory,
 		     uint32_t *ret_vcpus, uint32_t *ret_domains);
+
+/* ---- model.c */
+struct model_use *model__use_new(void);

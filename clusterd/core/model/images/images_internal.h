@@ -84,3 +84,5 @@ void model__snapshot_placed(struct model_apply *a, Gantry__Task *task, Gantry__D
 void model__snapshot_stopped(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 void model__snapshot_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 int model__snapshot_cancel(struct model_apply *a, Gantry__Task *task);
+/* The domain starts, or its disks change: the last backups no longer have all of it. */
+void model__backups_outdated(const Gantry__Domain *d);

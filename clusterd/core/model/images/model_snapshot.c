@@ -571,3 +571,9 @@ void model__snapshot_ended(struct model_apply *a, Gantry__Task *task, Gantry__Do
 	s->state = SNAP(INCOMPLETE);
 	KEEP_WHY(s, WHY_OF(a, task));
 }
+
+void model__backups_outdated(const Gantry__Domain *d)
+{
+	for (size_t i = 0; i < d->n_backups; i++)
+		d->backups[i]->at_rest = false;
+}

@@ -3,29 +3,6 @@
 
 #include "clusterd/core/model/model_internal.h"
 
-/* ---- model_pools.c */
-/* Refuses if the template has volumes that are backing volumes of others. */
-int model__template_is_free(struct model_apply *a, const Gantry__Domain *d);
-/* Refuses if the volume is a backing volume of others, because it must not change. */
-int model__volume_bears_none(struct model_apply *a, const Gantry__Volume *v);
-/* Returns whether the pool (or NULL) is the shared group `target`, and not yet known to use sanlock. */
-bool model__is_new_sanlock(const Gantry__Pool *p, const char *target);
-/* Sets node_id and dead_nodes. Owner of the list: caller. */
-void model__goals_of_sanlock(const struct model *m, Gantry__AgentGoals *goals);
-/* Refuses a pool that belongs to another cluster. An empty mark is valid. */
-int model__pool_check_mark(struct model_apply *a, const Gantry__Pool *p);
-/* Returns the command for a mark that a host has found or written in a pool without one, or NULL. The caller owns
- * it. */
-Gantry__CmdPoolMark *model__pool_mark_found(const struct model *m, const Gantry__PoolReport *reported);
-void model__goals_of_known_volumes(const struct model *m, Gantry__AgentGoals *goals);
-/* Marks the leases of a domain that is being undefined as void, because its host will not release them. */
-void model__leases_void(struct model_apply *a, const Gantry__Domain *d);
-/* Returns the last generation of an undefined domain with this uuid that had these disks, or 0. */
-uint64_t model__generation_of_void(const struct model *m, const Gantry__DomainSpec *spec);
-/* Removes a volume whose storage is permanently lost. */
-int model__volume_forget(struct model_apply *a, const Gantry__CmdVolumeDelete *c);
-int model__pool_forget_all(struct model_apply *a, const Gantry__Pool *p);
-
 /* ---- model_copies.c: pools with copies (lib/cluster/pool_kind.h) */
 /* Returns whether a domain can start on the host with the present content of the volume. */
 bool model_volume_is_on(const Gantry__Volume *v, const char *host);
@@ -103,6 +80,20 @@ const char *model_volume_doing(const Gantry__Volume *v);
 /* Returns a disk that is being resized, or NULL. Its domain can neither move nor change meanwhile. */
 const Gantry__Volume *model__volume_resizing(const struct model *m, const Gantry__DomainSpec *spec);
 int model__volumes_at_rest(struct model_apply *a, const Gantry__DomainSpec *spec);
+/* Refuses if the template has volumes that are backing volumes of others. */
+int model__template_is_free(struct model_apply *a, const Gantry__Domain *d);
+/* Returns whether the pool (or NULL) is the shared group `target`, and not yet known to use sanlock. */
+bool model__is_new_sanlock(const Gantry__Pool *p, const char *target);
+/* Sets node_id and dead_nodes. Owner of the list: caller. */
+void model__goals_of_sanlock(const struct model *m, Gantry__AgentGoals *goals);
+/* Returns the command for a mark that a host has found or written in a pool without one, or NULL. The caller owns
+ * it. */
+Gantry__CmdPoolMark *model__pool_mark_found(const struct model *m, const Gantry__PoolReport *reported);
+void model__goals_of_known_volumes(const struct model *m, Gantry__AgentGoals *goals);
+/* Marks the leases of a domain that is being undefined as void, because its host will not release them. */
+void model__leases_void(struct model_apply *a, const Gantry__Domain *d);
+/* Returns the last generation of an undefined domain with this uuid that had these disks, or 0. */
+uint64_t model__generation_of_void(const struct model *m, const Gantry__DomainSpec *spec);
 
 /* ---- model_volume_move.c */
 /* Handles VOLUME_REPORT for the new volume of a move. why: the reason in the report. */

@@ -1,0 +1,163 @@
+/* The manager's proposals, and the table that keeps it from repeating them too soon. */
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "clusterd/core/manager/manager_internal.h"
+
+#define PROPOSAL_PATIENCE_MS 10000 /* after which an unanswered proposal is repeated */
+#define PENDING_KEPT_MS 600000
+#define PRUNE_EVERY_MS 60000 /* not after each command, because it examines all entries */
+#define SINCE_GAP_MS 4000    /* if the state was not seen for this long, it has changed meanwhile */
+
+static const char *text_new(struct manager *mgr, const char *fmt, va_list args)
+{
+	char text[ERR_TEXT_MAX];
+
+	vsnprintf(text, sizeof(text), fmt, args);
+	mgr->texts = mem_realloc(mgr->texts, (mgr->n_texts + 1) * sizeof(*mgr->texts));
+	return mgr->texts[mgr->n_texts++] = str_dup(text);
+}
+
+struct manager_action *manager__action(struct manager *mgr, enum manager_action_type type, const char *reason)
+{
+	struct manager_action *a;
+
+	mgr->actions = mem_realloc(mgr->actions, (mgr->n_actions + 1) * sizeof(*mgr->actions));
+	a = &mgr->actions[mgr->n_actions++];
+	*a = (struct manager_action){.type = type, .reason = reason};
+	return a;
+}
+
+static void pending_link(struct manager *mgr, size_t i)
+{
+	uint32_t *first = &mgr->buckets[mgr->pending[i].hash & (mgr->n_buckets - 1)];
+
+	mgr->pending[i].next = *first;
+	*first = (uint32_t)i + 1;
+}
+
+/* Makes the buckets anew, with room for one more entry. */
+static void pending_rehash(struct manager *mgr)
+{
+	mgr->n_buckets = mem_room(mgr->n_pending + 1);
+	mgr->pending = mem_realloc(mgr->pending, mgr->n_buckets * sizeof(*mgr->pending));
+	free(mgr->buckets);
+	mgr->buckets = mem_alloc(mgr->n_buckets * sizeof(*mgr->buckets));
+	for (size_t i = 0; i < mgr->n_pending; i++)
+		pending_link(mgr, i);
+}
+
+void manager__pending_prune(struct manager *mgr)
+{
+	size_t n = 0;
+
+	if (mgr->now_ms < mgr->prune_ms)
+		return;
+	mgr->prune_ms = mgr->now_ms + PRUNE_EVERY_MS;
+	for (size_t i = 0; i < mgr->n_pending; i++)
+		if (mgr->pending[i].again_ms > mgr->now_ms || mgr->now_ms - mgr->pending[i].again_ms < PENDING_KEPT_MS)
+			mgr->pending[n++] = mgr->pending[i];
+		else
+			free(mgr->pending[i].name);
+	mgr->n_pending = n;
+	pending_rehash(mgr);
+}
+
+struct pending *manager__pending(struct manager *mgr, const char *kind, const char *name)
+{
+	/* Called for each waiting domain after each command. Two letters tell most kinds apart. */
+	uint32_t hash = model_hash(name) + 31u * (uint8_t)kind[0] + (uint8_t)kind[1];
+	struct pending *p;
+
+	for (uint32_t i = mgr->n_buckets ? mgr->buckets[hash & (mgr->n_buckets - 1)] : 0; i; i = p->next) {
+		p = &mgr->pending[i - 1];
+		if (p->hash == hash && (p->kind == kind || model_is(p->kind, kind)) && model_is(p->name, name))
+			return p;
+	}
+	if (mgr->n_pending == mgr->n_buckets)
+		pending_rehash(mgr);
+	p = &mgr->pending[mgr->n_pending++];
+	*p = (struct pending){.kind = kind, .name = str_dup(name), .hash = hash, .state = PENDING_NONE};
+	pending_link(mgr, mgr->n_pending - 1);
+	return p;
+}
+
+bool manager__may_repeat(struct manager *mgr, const char *kind, const char *name, uint64_t state, uint64_t pause_ms)
+{
+	struct pending *p = manager__pending(mgr, kind, name);
+
+	/* Decisions above the limit of a step are made in the next one. */
+	if (mgr->n_actions >= LIMIT_MANAGER_ACTIONS || (p->state == state && mgr->now_ms < p->again_ms))
+		return false;
+	p->state = state;
+	p->again_ms = pause_ms < UINT64_MAX - mgr->now_ms ? mgr->now_ms + pause_ms : UINT64_MAX;
+	return true;
+}
+
+bool manager__may_propose(struct manager *mgr, const char *kind, const char *name, uint64_t state)
+{
+	return manager__may_repeat(mgr, kind, name, state, PROPOSAL_PATIENCE_MS);
+}
+
+Gantry__Command *manager__propose(struct manager *mgr, const char *fmt, ...)
+{
+	Gantry__Command *c = PB_NEW(Gantry__Command, gantry__command__init);
+	const char *reason;
+	va_list args;
+
+	va_start(args, fmt);
+	reason = text_new(mgr, fmt, args);
+	va_end(args);
+	c->epoch = mgr->epoch;
+	mgr->commands = mem_realloc(mgr->commands, (mgr->n_commands + 1) * sizeof(*mgr->commands));
+	mgr->commands[mgr->n_commands++] = c;
+	manager__action(mgr, MANAGER_ACTION_PROPOSE, reason)->command = c;
+	return c;
+}
+
+void manager__note(struct manager *mgr, Gantry__EventSeverity severity, const char *subject, const char *name,
+		   const char *kind, const char *text)
+{
+	Gantry__Command *c = manager__propose(mgr, "%s: %s", name, text);
+	char what[LIMIT_NAME_CHARS + 16];
+
+	snprintf(what, sizeof(what), "%s %s", subject, name);
+	c->body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
+	c->event_note = PB_NEW(Gantry__CmdEventNote, gantry__cmd_event_note__init);
+	c->event_note->severity = severity;
+	pb_set_string(&c->event_note->subject, what);
+	pb_set_string(&c->event_note->kind, kind);
+	pb_set_string(&c->event_note->text, text);
+}
+
+uint64_t manager__since(struct manager *mgr, const char *kind, const char *name, uint64_t state)
+{
+	struct pending *p = manager__pending(mgr, kind, name);
+
+	/* again_ms: the last call; since_ms: the beginning of the state. */
+	if (p->state != state || mgr->now_ms - p->again_ms > SINCE_GAP_MS) {
+		p->state = state;
+		p->since_ms = mgr->now_ms;
+	}
+	p->again_ms = mgr->now_ms;
+	return p->since_ms;
+}
+
+void manager__evict(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
+		    bool shutdown)
+{
+	Gantry__Command *c;
+
+	if (!manager__may_propose(mgr, "evict", d->spec->uuid, d->generation << 1 | shutdown))
+		return;
+	c = manager__propose(mgr, "%s leaves %s: %s", d->spec->name, d->host, reason);
+	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_EVICT;
+	c->domain_evict = PB_NEW(Gantry__CmdDomainEvict, gantry__cmd_domain_evict__init);
+	c->domain_evict->generation = d->generation;
+	c->domain_evict->shutdown = shutdown;
+	pb_set_string(&c->domain_evict->uuid, d->spec->uuid);
+	pb_set_string(&c->domain_evict->host, d->host);
+	pb_set_string(&c->domain_evict->reason, reason);
+	pb_set_string(&c->domain_evict->lost_pool, lost_pool);
+}

@@ -1,0 +1,199 @@
+/* The end of the work on a volume: its agent reports it, or its host has died. */
+#include <errno.h>
+
+#include "clusterd/core/model/volumes/periodic.h"
+#include "clusterd/core/model/volumes/volumes_internal.h"
+
+#define MIB(bytes) ((unsigned long long)(bytes) >> 20)
+
+static void volume_no_file(Gantry__Volume *v)
+{
+	if (v->file)
+		gantry__image_file__free_unpacked(v->file, NULL);
+	v->file = NULL;
+	if (v->backup)
+		gantry__backup_part__free_unpacked(v->backup, NULL);
+	v->backup = NULL;
+	v->fill_task = 0;
+	pb_set_string(&v->firmware_of, NULL);
+}
+
+/* Handles VOLUME_REPORT for a volume that was resized or exported, or the death of its host. */
+static int volume_worked(struct model_apply *a, Gantry__Volume *v, Gantry__Task *task, const Gantry__CmdVolumeReport *c,
+			 const struct why *why)
+{
+	if (!c->ok)
+		model__event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s by %s: %s",
+			     task->volume, model_volume_doing(v), c->host, c->reason);
+	else if (v->state == VOL(EXPORTING))
+		model__event(a, INFO, "volume", task->volume, "volume-exported", "%s was exported on %s", task->volume,
+			     c->host);
+	if (c->ok && v->state == VOL(RESIZING)) {
+		v->size_bytes = c->size_bytes > v->size_bytes ? c->size_bytes : v->new_size_bytes;
+		model__event(a, INFO, "volume", task->volume, "volume-resized", "%s has %llu MiB now", task->volume,
+			     MIB(v->size_bytes));
+	}
+	model__task_end(a, task, c->ok ? TASK(DONE) : TASK(FAILED), why);
+	v->state = VOL(READY);
+	v->task_id = v->new_size_bytes = 0;
+	v->holder_dead = false;
+	volume_no_file(v);
+	KEEP_WHY(v, c->ok ? NULL : why);
+	return 0;
+}
+
+/* Returns the reason in the host's report. */
+static const struct why *reported_reason(struct model_apply *a, const Gantry__Volume *v, const Gantry__Task *task,
+					 const Gantry__CmdVolumeReport *c)
+{
+	if (c->ok)
+		return SAID(a, c->reason);
+	if (v->give_up)
+		return WHY(a, CANCELLED);
+	return v->adopt ? WHY(a, ADOPT_FAILED, c->host, c->reason)
+			: model__why(a, NULL, model_task_facts(task)->failed,
+				     (const char *const[]){c->host, c->reason, NULL});
+}
+
+int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c)
+{
+	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
+	Gantry__Task *task = v ? model_task(a->m, v->task_id) : NULL;
+	Gantry__Domain *copied = model__periodic_creating(a->m, c->host, c->task_id);
+	const struct why *why;
+	const char *did;
+	bool creating;
+
+	if (copied)
+		return model__periodic_volume_report(a, copied, c);
+	if (model__copy_is_in_work(a->m, c->pool, c->name, c->host, c->task_id))
+		return model__copy_report(a, c);
+	if (v && model__volume_fills(v) && v->fill_task == c->task_id)
+		return model__volume_fill_report(a, v, c);
+	if (!v || v->task_id != c->task_id || !task || task->state != TASK(RUNNING) || !model_is(v->host, c->host))
+		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': %s does nothing with it by task %llu", c->pool,
+				     c->name, c->host, (unsigned long long)c->task_id);
+	why = reported_reason(a, v, task, c);
+	if (v->state == VOL(RESIZING) || v->state == VOL(EXPORTING))
+		return volume_worked(a, v, task, c, why);
+	creating = v->state == VOL(CREATING);
+	if (creating && v->move_task)
+		return model__volume_move_made(a, v, task, c, why);
+	did = v->adopt ? "taken over" : creating ? "made" : "deleted";
+	if (c->ok)
+		model__event(a, INFO, "volume", task->volume,
+			     v->adopt	? "volume-adopted"
+			     : creating ? "volume-created"
+					: "volume-deleted",
+			     "%s was %s by %s", task->volume, did, c->host);
+	else if (v->give_up)
+		model__event(a, INFO, "volume", task->volume, "volume-cancelled", "%s is not made: it was cancelled",
+			     task->volume);
+	else
+		model__event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s by %s: %s",
+			     task->volume, did, c->host, c->reason);
+	model__task_end(a, task, c->ok ? TASK(DONE) : v->give_up ? TASK(CANCELLED) : TASK(FAILED), why);
+	if (creating != c->ok || v->half) {
+		/* It was deleted or never created. */
+		model__volume_remove(a, v);
+		return 0;
+	}
+	v->state = VOL(READY);
+	v->task_id = 0;
+	v->give_up = false;
+	pb_set_string(&v->copy_of, NULL);
+	pb_set_string(&v->copy_from, NULL);
+	if (creating && c->size_bytes)
+		v->size_bytes = c->size_bytes;
+	if (v->adopt)
+		v->format = c->format;
+	v->adopt = v->adopt_shared = false;
+	if (!v->fill_task)
+		volume_no_file(v);
+	pb_set_string(&v->firmware_of, NULL);
+	KEEP_WHY(v, c->ok ? NULL : why);
+	return 0;
+}
+
+/* No other host reaches the pool. A partial file may remain on the dead host's disk; the event tells how to remove
+ * it. */
+static void volume_given_up(struct model_apply *a, Gantry__Volume *v, Gantry__Task *task, const Gantry__Host *next)
+{
+	bool creating = v->state == VOL(CREATING);
+	const struct why *why = v->file		   ? WHY(a, IMPORTER_DIED, v->host)
+				: creating && next ? WHY(a, COPIER_DIED, v->host, v->copy_from, v->copy_of)
+				: creating	   ? WHY(a, MAKER_DIED, v->host)
+						   : WHY(a, DELETER_DIED, v->host, task->volume);
+
+	model__event(a, creating ? ERROR : WARNING, "volume", task->volume, "volume-failed", "%s: %s", task->volume,
+		     why->words);
+	model__task_end(a, task, TASK(FAILED), why);
+	if (!next) {
+		model__volume_remove(a, v);
+		return;
+	}
+	/* Deletes the parts that exist. */
+	v->state = VOL(DELETING);
+	v->half = true;
+	v->half_of = task->id;
+	volume_no_file(v);
+	pb_set_string(&v->host, next->name);
+	model__volume_task(a, v, KIND(VOLUME_DELETE));
+}
+
+/* Returns whether only its host has the source of the volume. */
+static bool made_of_own(const struct model *m, const Gantry__Volume *v)
+{
+	const Gantry__Pool *from = model_pool(m, v->copy_from);
+
+	return v->file || (from && !from->shared);
+}
+
+int model__volume_take_over(struct model_apply *a, const Gantry__CmdVolumeTakeOver *c)
+{
+	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
+	Gantry__Task *task = v ? model_task(a->m, v->task_id) : NULL;
+	const Gantry__Host *was = v ? model_host(a->m, v->host) : NULL, *next = model_host(a->m, c->host);
+	const Gantry__Pool *p = model_pool(a->m, c->pool);
+
+	if (!v || v->task_id != c->task_id || !task || task->state != TASK(RUNNING))
+		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is not being changed by task %llu (any more)",
+				     c->pool, c->name, (unsigned long long)c->task_id);
+	/* Half of the new volume is deleted; the original is unchanged. */
+	if (v->state == VOL(CREATING) && v->move_task) {
+		model__task_end(a, task, TASK(FAILED), WHY(a, HOST_DIED));
+		return 0;
+	}
+	/* Two hosts would write to the same file. */
+	if (was && was->state != HOST(DEAD))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "volume '%s/%s' is used by %s, which is %s and not proven dead", c->pool, c->name,
+				     was->name, model_host_state_string(was->state));
+	if (model_volume_waits_for_host(a->m, v))
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "volume '%s/%s' is on %s alone, which continues when it is back", c->pool, c->name,
+				     v->host);
+	if (v->state == VOL(EXPORTING)) {
+		const struct why *why = WHY(a, EXPORTER_DIED);
+
+		return volume_worked(a, v, task,
+				     &(const Gantry__CmdVolumeReport){.host = v->host, .reason = why->words}, why);
+	}
+	if (!p || !p->shared) {
+		volume_given_up(a, v, task, NULL);
+		return 0;
+	}
+	if (!next || next->state != HOST(ONLINE) || !next->agent_connected)
+		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': '%s' cannot continue with it now", c->pool,
+				     c->name, c->host);
+	if (made_of_own(a->m, v)) {
+		volume_given_up(a, v, task, next);
+		return 0;
+	}
+	model__event(a, WARNING, "volume", task->volume, "volume-taken-over", "%s died while it %s %s: %s does it",
+		     v->host, model_volume_doing(v), task->volume, next->name);
+	v->holder_dead = v->state == VOL(RESIZING);
+	pb_set_string(&v->host, next->name);
+	pb_set_string(&task->destination, next->name);
+	return 0;
+}

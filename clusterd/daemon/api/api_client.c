@@ -1,0 +1,100 @@
+/* What every handler needs: replies to a client, and the end of the API once no handler is busy. */
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "clusterd/daemon/api/api_internal.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+#include "lib/pb/secrets.h"
+
+void api__send_whole(struct api_client *client, uint64_t id, Gantry__CtlMessage *message)
+{
+	int rc;
+
+	if (client->closing)
+		return;
+	message->id = id;
+	rc = rpc_send_message(client->conn, FRAME_CTL, &message->base);
+	if (rc == -EMSGSIZE)
+		api__error(client, id, STATUS(FAILED), "the answer is larger than a message may be (%u bytes)",
+			   LIMIT_FRAME_BYTES);
+}
+
+void api__send(struct api_client *client, uint64_t id, Gantry__CtlMessage *message)
+{
+	Gantry__CtlMessage *shown;
+
+	if (!secrets_any(message)) {
+		api__send_whole(client, id, message);
+		return;
+	}
+	/* The message may contain parts of the model, which must not be changed. */
+	shown = pb_clone(message);
+	secrets_hide(shown);
+	api__send_whole(client, id, shown);
+	gantry__ctl_message__free_unpacked(shown, NULL);
+}
+
+void api__error(struct api_client *client, uint64_t id, Gantry__Status status, const char *fmt, ...)
+{
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlError error = GANTRY__CTL_ERROR__INIT;
+	char text[ERR_TEXT_MAX];
+	va_list args;
+
+	va_start(args, fmt);
+	vsnprintf(text, sizeof(text), fmt, args);
+	va_end(args);
+	err_text_close(text, sizeof(text));
+	error.status = status;
+	error.text = text;
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_ERROR;
+	message.error = &error;
+	api__send(client, id, &message);
+}
+
+static void on_timer_closed(uv_handle_t *handle)
+{
+	struct api *api = handle->data;
+	void (*on_closed)(void *) = api->on_closed;
+	void *data = api->closed_data;
+
+	tls_context_free(api->tls);
+	join_tokens_free(&api->tokens);
+	free(api->transfers);
+	free(api->login_limit);
+	api__factors_free(api);
+	for (struct api_request *r = LIST_FIRST(&api->requests); r; r = LIST_NEXT(r, of_api))
+		r->api = NULL;
+	free(api);
+	on_closed(data);
+}
+
+static void on_review_closed(uv_handle_t *handle)
+{
+	struct api *api = handle->data;
+
+	uv_close((uv_handle_t *)&api->timer, on_timer_closed);
+}
+
+void api__maybe_closed(struct api *api)
+{
+	if (api->closing && !api->clients && !api->pending && !api->fence_tests && !api->checks && !api->key_conn &&
+	    !uv_is_closing((uv_handle_t *)&api->review))
+		uv_close((uv_handle_t *)&api->review, on_review_closed);
+}
+
+uint64_t api__wall_ms(void)
+{
+	return (uint64_t)time(NULL) * 1000;
+}
+
+bool api__want_soft(struct api *api)
+{
+	return !api->ops.want_soft || api->ops.want_soft(api->data);
+}

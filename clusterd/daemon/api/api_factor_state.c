@@ -1,0 +1,36 @@
+/* What this host remembers of a user's second factors between requests. */
+#include <string.h>
+#include <sys/param.h>
+
+#include "clusterd/daemon/api/api_internal.h"
+
+static void forget(struct api_factor_user **at)
+{
+	struct api_factor_user *u = *at;
+
+	*at = u->next;
+	free(u->name);
+	free(u);
+}
+
+void api__factors_free(struct api *api)
+{
+	while (api->factor_users)
+		forget(&api->factor_users);
+}
+
+struct api_factor_user *api__factor_state(struct api *api, const char *name)
+{
+	struct api_factor_user **at = &api->factor_users;
+
+	while (*at && strcmp((*at)->name, name) != 0)
+		if (access_user(api__model(api), (*at)->name))
+			at = &(*at)->next;
+		else
+			forget(at);
+	if (!*at) {
+		*at = mem_alloc(sizeof(**at));
+		(*at)->name = str_dup(name);
+	}
+	return *at;
+}

@@ -1,0 +1,117 @@
+/* A client's command on its way through the log, and its result. */
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "clusterd/core/model/access/access.h"
+#include "clusterd/daemon/api/api_internal.h"
+#include "lib/base/limits.h"
+#include "lib/pb/pb.h"
+
+struct api_request *api__request_later(struct api_client *client, uint64_t id, const Gantry__Actor *by)
+{
+	struct api_request *r;
+
+	if (client->n_requests >= LIMIT_API_REQUESTS) {
+		api__error(client, id, STATUS(RETRY),
+			   "%d requests of this connection are under way: wait for their answers", LIMIT_API_REQUESTS);
+		return NULL;
+	}
+	r = mem_alloc(sizeof(*r));
+	r->api = client->api;
+	r->client = client;
+	r->id = id;
+	r->by = pb_clone(by);
+	r->next = client->requests;
+	client->requests = r;
+	client->n_requests++;
+	LIST_INSERT_HEAD(&r->api->requests, r, of_api);
+	return r;
+}
+
+struct api_request *api__request_new(struct api_client *client, uint64_t id)
+{
+	Gantry__Actor *by = api__actor(client);
+	struct api_request *r = api__request_later(client, id, by);
+
+	gantry__actor__free_unpacked(by, NULL);
+	return r;
+}
+
+void api__request_free(struct api_request *r)
+{
+	if (r->client) {
+		struct api_request **at = &r->client->requests;
+
+		while (*at != r)
+			at = &(*at)->next;
+		*at = r->next;
+		r->client->n_requests--;
+	}
+	if (r->api)
+		LIST_REMOVE(r, of_api);
+	if (r->joined)
+		gantry__ctl_joined__free_unpacked(r->joined, NULL);
+	free(r->user);
+	gantry__actor__free_unpacked(r->by, NULL);
+	buf_free(&r->command);
+	free(r->secret);
+	free(r->name);
+	free(r->address);
+	free(r);
+}
+
+void api__answer_result(struct api_request *r, const Gantry__CommandResult *result)
+{
+	const struct model *model = r->api->ops.model(r->api->data);
+	const Gantry__User *user = r->user ? access_user(model, r->user) : NULL;
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlResult body = GANTRY__CTL_RESULT__INIT;
+	Gantry__CommandResult shown = *result;
+
+	if (user)
+		shown.text = access_text(model, user, result->text, &r->command);
+	body.result = &shown;
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_RESULT;
+	message.result = &body;
+	api__send(r->client, r->id, &message);
+	if (user)
+		free(shown.text);
+}
+
+void api__on_result(void *data, const Gantry__CommandResult *result)
+{
+	struct api_request *r = data;
+
+	/* clusterd ends its API before it gives up the commands that wait. */
+	if (!r->api) {
+		api__request_free(r);
+		return;
+	}
+	api__audit_unlogged(r, result);
+	if (r->then)
+		r->then(r, result);
+	else if (r->client)
+		api__answer_result(r, result);
+	api__request_free(r);
+}
+
+void api__propose(struct api_request *r, Gantry__Command *command)
+{
+	/* Whatever a client has put into `by` and `object` is replaced. */
+	Gantry__Command own = *command;
+
+	api__sign(r, &own);
+	pb_pack(&own, &r->command);
+	r->api->ops.propose(r->api->data, &own, api__on_result, r);
+	free(own.object);
+}
+
+void api__refuse(struct api_request *r, Gantry__Status status, const char *text)
+{
+	Gantry__CommandResult result = GANTRY__COMMAND_RESULT__INIT;
+
+	result.status = status;
+	result.text = (char *)text;
+	api__on_result(r, &result);
+}
