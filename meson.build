@@ -82,6 +82,8 @@ subdir('docs/man')
 install_data('api/monitoring/gantry-alerts.yml', 'api/monitoring/gantry-dashboard.json',
   install_dir : get_option('datadir') / 'gantry')
 if get_option('tests')
+  dep_next_release = declare_dependency(sources : files('tests/next_release.c'),
+    link_args : ['-Wl,--wrap=level_supported', '-Wl,--wrap=command_level'])
   subdir('tests/sim')
   subdir('tests/unit')
   subdir('tests/lab')

@@ -22,7 +22,7 @@ struct model_needs {
 	bool access;		/* include users, roles and tokens */
 };
 
-/* Reads the cluster's state; `needs` selects the parts, but a clusterd of release 0.1 sends everything. A large state
+/* Reads the cluster's state; `needs` selects the parts. A large state
  * arrives in several answers, each from its own moment (ModelKind in proto/ctl.proto). Owner of *ret: caller
  * (gantry__ctl_model__free_unpacked). */
 int cmd_model_needed(struct invocation *inv, const struct model_needs *needs, Gantry__CtlModel **ret);

@@ -383,7 +383,7 @@ void engine__send_hello(struct engine *en, struct rpc_conn *conn, uint32_t chann
 	hello.token = task->token;
 	hello.cluster_uuid = en->cluster_uuid;
 	hello.qemu_version = en->qemu_version;
-	hello.level = LEVEL_NEWEST;
+	hello.level = level_supported();
 	m.body_case = GANTRY__MIGRATION_MESSAGE__BODY_HELLO;
 	m.hello = &hello;
 	(void)rpc_send_message(conn, FRAME_MIGRATION, &m.base);

@@ -8,12 +8,10 @@
  * destination limits how far the source may go: as far as that QEMU gets in BEHIND_MS. Real data arrive slower than
  * QEMU reads them, and are never delayed.
  *
- * There is no such limit in `direct` mode, where the source's agent cannot hold QEMU back, nor if one of the hosts runs
- * release 0.1. */
+ * There is no such limit in `direct` mode, where the source's agent cannot hold QEMU back. */
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "lib/cluster/feature_level.h"
 #include "migrate/engine_internal.h"
 #include "migrate/qemu_channel.h"
 #include "hypervisor/qemu/qemu_args.h"
@@ -82,7 +80,7 @@ static void on_poll(uv_timer_t *timer)
 	struct engine *en = timer->data;
 	uint64_t arrived;
 
-	if (!en->direct && en->level >= LEVEL_0_2)
+	if (!en->direct)
 		send_limit(en);
 	if (en->state != ENGINE_COPYING) {
 		uv_timer_stop(timer);

@@ -419,10 +419,9 @@ int engine_destination_accept(struct engine *en, struct rpc_conn *conn, const Ga
 			       en->goal->task->id);
 	en->conn = conn;
 	en->conn_open = true;
-	en->level = level_common(hello->level);
 	rpc_conn_set_callbacks(conn, &engine__rpc_callbacks, en);
 	welcome.qemu_version = en->qemu_version;
-	welcome.level = LEVEL_NEWEST;
+	welcome.level = level_supported();
 	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_WELCOME, &welcome);
 	return 0;
 }

@@ -123,7 +123,6 @@ struct engine {
 	unsigned figures_asked;
 	uint64_t completed_ms;				 /* destination, post-copy */
 	struct pace pace;				 /* source */
-	uint32_t level;					 /* the feature level of both sides */
 	uint64_t taken_since_ms, taken_then, taken_rate; /* destination: how fast QEMU reads, in bytes per ms */
 	uint64_t received_bytes;			 /* destination, `direct`: at the last look */
 	uint64_t allowed_bytes;				 /* destination: the limit for the source */

@@ -124,7 +124,7 @@ int engine_post_copy__accept(struct engine *en, struct rpc_conn *conn, struct er
 	en->relink_ms = uv_now(en->loop) + RELINK_DEADLINE_MS;
 	rpc_conn_set_callbacks(conn, &engine__rpc_callbacks, en);
 	welcome.qemu_version = en->qemu_version;
-	welcome.level = LEVEL_NEWEST;
+	welcome.level = level_supported();
 	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_WELCOME, &welcome);
 	return 0;
 }

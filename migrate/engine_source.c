@@ -169,7 +169,6 @@ static void on_message(struct engine *en, const Gantry__MigrationMessage *m)
 	} else if (en->state == ENGINE_FOLLOWING) {
 		engine_post_copy__on_message(en, m);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_WELCOME && en->state == ENGINE_GREETING) {
-		en->level = level_common(m->welcome->level);
 		reserve(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVED && en->state == ENGINE_RESERVING) {
 		/* Post-copy needs support by the destination's kernel. */
@@ -247,7 +246,7 @@ static void post_copy_begins(struct engine *en)
 
 void engine_send_connections(struct engine *en, const Gantry__MigrationConnections *list)
 {
-	if (en->state == ENGINE_HANDING_OVER && en->level >= LEVEL_0_2)
+	if (en->state == ENGINE_HANDING_OVER)
 		engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_CONNECTIONS, (void *)list);
 }
 

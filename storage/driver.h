@@ -12,7 +12,7 @@
 #include "lib/base/err.h"
 #include "proto/agent.pb-c.h"
 
-/* The file name of a volume ends with this while the volume is being created. (Release 0.1 did so for copies only.) */
+/* The file name of a volume ends with this while the volume is being created. */
 #define VOLUME_HALF ".copy"
 
 struct pool_fs;

@@ -629,7 +629,6 @@ void volume_give_up(const Gantry__Volume *volume)
 int volume_create(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
 		  volume_cb cb, void *data, struct err *err)
 {
-	/* A clusterd of release 0.1 sets copy_of alone, and would take done_bytes for the size. */
 	bool copy = volume->copy_from[0] != '\0';
 
 	if (copy && !from)

@@ -23,7 +23,8 @@ agent_sources = [
   'host/network_task.c', 'host/pool_task.c', 'host/reporter.c', 'host/usage_meter.c',
   'host/volume_copies.c', 'host/volume_task.c',
 ]
-programs += executable('gantry-agent', ['host/main_agent.c'] + agent_sources, include_directories : root_inc,
-  dependencies : [dep_agent_core, dep_migrate, dep_hypervisor, dep_storage, dep_network, dep_rpc, dep_backup_program,
-    dep_devices, dep_firewall, dep_replica_control, dep_xenstore_client, dep_daemon, dep_systemd, dep_uv, dep_jansson],
-  install : true, install_dir : get_option('sbindir'))
+agent_deps = [dep_agent_core, dep_migrate, dep_hypervisor, dep_storage, dep_network, dep_rpc, dep_backup_program,
+  dep_devices, dep_firewall, dep_replica_control, dep_xenstore_client, dep_daemon, dep_systemd, dep_uv, dep_jansson]
+gantry_agent = executable('gantry-agent', ['host/main_agent.c'] + agent_sources, include_directories : root_inc,
+  dependencies : agent_deps, install : true, install_dir : get_option('sbindir'))
+programs += gantry_agent

@@ -70,7 +70,6 @@ static json_t *fence_devices_of(const Gantry__Host *h)
 	return pbjson_from_message(&set.base, true);
 }
 
-/* An older clusterd sends no lists. */
 #define ACCESS_LIST(name, field)                                                                                       \
 	json_t *name(const Gantry__CtlModel *m)                                                                        \
 	{                                                                                                              \

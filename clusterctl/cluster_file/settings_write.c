@@ -1,6 +1,5 @@
 #include "clusterctl/cluster_file/settings_write.h"
 
-#include "lib/cluster/feature_level.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/task_wait.h"
 
@@ -22,8 +21,6 @@ int settings_propose(struct invocation *inv, const Gantry__CtlModel *m, Gantry__
 	Gantry__CmdClusterApply apply = GANTRY__CMD_CLUSTER_APPLY__INIT;
 	Gantry__ClusterChange change = GANTRY__CLUSTER_CHANGE__INIT, *changes = &change;
 
-	if (m->model->format < LEVEL_0_2)
-		return task_run(inv, &body->base, done);
 	change.body_case = GANTRY__CLUSTER_CHANGE__BODY_FENCE_SET;
 	change.fence_set = body;
 	apply.revision = m->model->revision;

@@ -7,6 +7,6 @@
 
 /* Calls attempt(), which reads and writes, until it succeeds or fails for another reason than a concurrent change. */
 int settings_write(struct invocation *inv, int (*attempt)(struct invocation *inv));
-/* Ends an attempt: sets the fence devices of a host, unless the cluster has changed since m was read (release 0.1 does
- * not check that). done: printed on success. */
+/* Ends an attempt: sets the fence devices of a host, unless the cluster has changed since m was read.
+ * done: printed on success. */
 int settings_propose(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CmdFenceSet *body, const char *done);

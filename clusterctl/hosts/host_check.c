@@ -181,9 +181,8 @@ static void check_peer(const struct host_facts *f, struct findings *out)
 	const struct path_probe_result *got = &f->answer->here;
 
 	if (!said && f->answer->unable) {
-		/* Release 0.1 would accept a worker as a member. */
-		findings_add(out, f->setup->worker ? ERROR : WARNING, "peer-unable", peer_name(f),
-			     str_dup("install this release there first, if that host is older than " GANTRY_VERSION),
+		findings_add(out, WARNING, "peer-unable", peer_name(f),
+			     str_dup("see 'journalctl -u clusterd' there, or name another host of the cluster"),
 			     "it cannot check this host: %s", f->answer->error);
 		return;
 	}

@@ -103,7 +103,7 @@ static int ask(struct invocation *inv, struct ctl_client *c, const struct host_s
 	join.address = s->address;
 	join.replace = s->replace;
 	join.worker = s->worker;
-	join.level = LEVEL_NEWEST;
+	join.level = level_supported();
 	body.join = &join;
 	body.probe = secret;
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_HOST_CHECK;
@@ -119,7 +119,6 @@ static int ask(struct invocation *inv, struct ctl_client *c, const struct host_s
 		ret->clock_ahead_ms = wall_ms() - (int64_t)ret->said->time_ms;
 		gantry__ctl_message__free_unpacked(answer, NULL);
 	} else {
-		/* Release 0.1 accepts only join requests from hosts outside of the cluster. */
 		ret->unable = rc == -EREMOTEIO;
 		snprintf(ret->error, sizeof(ret->error), "%s", err.text);
 	}

@@ -13,7 +13,7 @@
 struct host_peer {
 	char ip[INET6_ADDRSTRLEN];
 	char error[ERR_TEXT_MAX];      /* why it did not answer; "": it answered */
-	bool unable;		       /* it answers but cannot run the check: its release is older, or see error */
+	bool unable;		       /* it answers but cannot run the check: see error */
 	Gantry__CtlHostChecked *said;  /* NULL: no answer */
 	int64_t clock_ahead_ms;	       /* this host's clock relative to the peer's */
 	uint32_t mtu;		       /* MTU towards the peer */

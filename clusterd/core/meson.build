@@ -4,7 +4,7 @@ clusterd_core_sources = files(
   'log/clog.c', 'log/clog_actions.c', 'log/clog_adopt.c', 'log/clog_log.c', 'log/clog_normal.c', 'log/clog_sync.c',
   'log/clog_round.c',
   # model
-  'model/goals_sent.c', 'model/level.c', 'model/model.c', 'model/model_apply.c', 'model/model_check_state.c',
+  'model/goals_sent.c', 'model/model.c', 'model/model_apply.c', 'model/model_check_state.c',
   'model/model_commands.c', 'model/model_goals.c', 'model/model_reason.c',
   'model/marks.c', 'model/model_report.c',
   'model/model_requests.c', 'model/tasks.c',

@@ -194,7 +194,7 @@ static void on_open(struct rpc_conn *conn, void *data)
 	hello.program = (char *)"clusterd";
 	hello.version = (char *)GANTRY_VERSION;
 	hello.host = (char *)cluster_node_host(al->node);
-	hello.level = LEVEL_NEWEST;
+	hello.level = level_supported();
 	m.body_case = GANTRY__AGENT_MESSAGE__BODY_HELLO;
 	m.hello = &hello;
 	send_agent(al, &m);
@@ -239,11 +239,11 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		if (m->hello->host[0] && strcmp(m->hello->host, cluster_node_host(al->node)) != 0)
 			log_warning("the agent says that this is host %s, host.yaml says %s", m->hello->host,
 				    cluster_node_host(al->node));
-		if (level_reported(m->hello->level) < model_level(cluster_node_model(al->node)))
+		if (m->hello->level < model_level(cluster_node_model(al->node)))
 			log_error("this host's gantry-agent is %s, older than the cluster: what came since does not "
 				  "work here; install the cluster's release and restart it",
 				  m->hello->version);
-		goals_sender_open(&al->goals, conn, level_common(m->hello->level));
+		goals_sender_open(&al->goals, conn);
 		break;
 	case GANTRY__AGENT_MESSAGE__BODY_REPORT:
 		take_report(al, m);

@@ -459,7 +459,6 @@ static void on_fenced(void *data, const char *host, int rc, Gantry__FenceProof p
 
 /* ---- questions to other hosts */
 
-/* A clusterd of an older release does not know the question. Its answer only shows that it is running. */
 static void on_place(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *answer, const char *text)
 {
 	struct node_event event = {.type = NODE_EVENT_ANSWER, .u.answer = {.node_id = node_id, .rc = rc, .text = text}};

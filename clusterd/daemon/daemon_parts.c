@@ -7,7 +7,6 @@
 
 #include "lib/cluster/derived.h"
 #include "clusterd/core/manager/whatif.h"
-#include "clusterd/core/model/level.h"
 #include "clusterd/daemon/agent_link.h"
 #include "clusterd/daemon/api/api.h"
 #include "clusterd/daemon/audit/audit_peers.h"
@@ -213,8 +212,9 @@ static Gantry__CtlStatus *ops_status(void *data)
 	pb_set_string(&status->faults, node_faults(cluster_node_core(parts->node)));
 	pb_set_string(&status->release, level_release(model_level(cluster_node_model(parts->node))));
 	text.len = 0;
-	if (s->n_hosts && model_level(cluster_node_model(parts->node)) < LEVEL_NEWEST)
-		pb_set_string(&status->held_back, node_level_text(cluster_node_core(parts->node), LEVEL_NEWEST, &text));
+	if (s->n_hosts && model_level(cluster_node_model(parts->node)) < level_supported())
+		pb_set_string(&status->held_back,
+			      node_level_text(cluster_node_core(parts->node), level_supported(), &text));
 	status->quorate = node_is_current(cluster_node_core(parts->node));
 	status->out = node_is_out(cluster_node_core(parts->node));
 	status->guests_end = node_agent_ends_guests(cluster_node_core(parts->node), &status->guests_end_ms);

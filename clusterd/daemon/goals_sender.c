@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "lib/cluster/feature_level.h"
 #include "lib/base/log.h"
 #include "lib/pb/goals_parts.h"
 #include "lib/pb/pb.h"
@@ -15,22 +14,6 @@ static void refused(struct goals_sender *s, const char *why)
 		log_error("this host's agent does not take its goals: %s%s%s", why,
 			  s->largest[0] ? "; the largest of them is that of domain " : "", s->largest);
 	snprintf(s->refused, sizeof(s->refused), "%s", why);
-}
-
-/* Sends the goals in one message, because an agent of release 0.1 does not accept parts. */
-static void send_whole(struct goals_sender *s)
-{
-	Gantry__AgentMessage m = GANTRY__AGENT_MESSAGE__INIT;
-
-	m.body_case = GANTRY__AGENT_MESSAGE__BODY_GOALS;
-	m.goals = gantry__agent_goals__unpack(NULL, s->next.len, s->next.data);
-	buf_free(&s->next);
-	if (rpc_send_message(s->conn, FRAME_AGENT, &m.base) == -EMSGSIZE)
-		refused(s, "they are more than an agent of release 0.1 can take: install the cluster's release, and "
-			   "restart gantry-agent");
-	else
-		s->sent_index = s->index;
-	gantry__agent_goals__free_unpacked(m.goals, NULL);
 }
 
 void goals_sender_go_on(struct goals_sender *s)
@@ -52,20 +35,15 @@ void goals_sender_go_on(struct goals_sender *s)
 		s->sent = 0;
 		if (!s->next.len)
 			return;
-		if (s->level < LEVEL_0_2) {
-			send_whole(s);
-			return;
-		}
 		s->sending = s->next;
 		s->sending_index = s->index;
 		s->next = (struct buf){0};
 	}
 }
 
-void goals_sender_open(struct goals_sender *s, struct rpc_conn *conn, uint32_t level)
+void goals_sender_open(struct goals_sender *s, struct rpc_conn *conn)
 {
 	s->conn = conn;
-	s->level = level;
 	goals_sender_go_on(s);
 }
 

@@ -16,8 +16,7 @@
 #define GOALS_TROUBLE_CHARS (ERR_TEXT_MAX + LIMIT_NAME_CHARS + 128)
 
 struct goals_sender {
-	struct rpc_conn *conn; /* NULL: the agent's feature level is not known yet */
-	uint32_t level;
+	struct rpc_conn *conn;	       /* NULL: the agent has not sent its hello yet */
 	struct buf sending, next;      /* packed goals; next: newer ones, which are sent afterwards */
 	size_t sent;		       /* bytes of `sending` */
 	uint64_t sending_index, index; /* index of the goals in `sending`; index: of the newest ones */
@@ -27,8 +26,8 @@ struct goals_sender {
 	char refused[ERR_TEXT_MAX];	    /* why the goals cannot be sent, or are not accepted */
 };
 
-/* Call this when the agent has reported its feature level. */
-void goals_sender_open(struct goals_sender *s, struct rpc_conn *conn, uint32_t level);
+/* Call this when the agent has sent its hello. */
+void goals_sender_open(struct goals_sender *s, struct rpc_conn *conn);
 void goals_sender_add(struct goals_sender *s, const Gantry__AgentGoals *goals, uint64_t now_ms);
 /* Sends as much as the connection accepts. Call this again when the connection has sent its queue. */
 void goals_sender_go_on(struct goals_sender *s);

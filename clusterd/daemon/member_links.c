@@ -15,8 +15,7 @@
 #include "lib/rpc/tls.h"
 
 #define LINK_CONNECT_MS 2000
-#define LINK_AGAIN_MS 1000 /* after a connection that failed or ended */
-#define LINK_UNKNOWN_MS 30000
+#define LINK_AGAIN_MS 1000	     /* after a connection that failed or ended */
 #define LINK_KEPT_BYTES (128u << 10) /* of an empty buffer */
 #define LINK_FRAMES_PER_MS 5	     /* of messages that may wait, to all hosts together */
 #define LINK_COMPLAIN_MS 30000	     /* between two warnings of a worker that cannot connect */
@@ -31,7 +30,6 @@ struct link {
 	struct tls_context *tls; /* of a connection that this host has opened */
 	bool up;
 	bool dropped; /* it is in no bucket, and only waits for its connection to end */
-	bool unknown; /* the other clusterd is of an older release without direct connections */
 	struct buf
 		out; /* messages of this loop iteration, and those that wait; if any, the link is in a list of unsent */
 	bool due;    /* one of them must not wait */
@@ -205,7 +203,6 @@ static void on_answer(struct link *l, const struct frame *frame)
 	} else {
 		const Gantry__CtlError *error = m && m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR ? m->error : NULL;
 
-		l->unknown = error && error->status == GANTRY__STATUS__STATUS_USAGE;
 		if (error && l->worker)
 			complain(l, error->text);
 		rpc_conn_close(l->conn, NULL);
@@ -240,7 +237,7 @@ static void ended(struct link *l, int rc, const struct err *err)
 	else if (was_up || rc < 0)
 		log_info("direct connection to node %" PRIu32 ": %s", l->node_id, rc < 0 ? err->text : "ended");
 	if (!l->worker)
-		wait_for(links, l->node_id, l->unknown ? LINK_UNKNOWN_MS : LINK_AGAIN_MS);
+		wait_for(links, l->node_id, LINK_AGAIN_MS);
 	unlist(l);
 	if (was_up || l->worker)
 		links->callbacks.on_link(links->data, l->node_id, false, closed);

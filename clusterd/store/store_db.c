@@ -52,7 +52,8 @@ static const char *const statement_text[SQL_COUNT] = {
 static const char schema[] =
 	"CREATE TABLE IF NOT EXISTS meta(key TEXT PRIMARY KEY, value INTEGER NOT NULL) WITHOUT ROWID;CREATE TABLE IF "
 	"NOT EXISTS entries(idx INTEGER PRIMARY KEY, epoch INTEGER NOT NULL, crc INTEGER NOT NULL, command BLOB NOT "
-	"NULL);CREATE TABLE IF NOT EXISTS snapshot(one INTEGER PRIMARY KEY CHECK (one = 1), idx INTEGER NOT NULL, "
+	"NULL, committed INTEGER);"
+	"CREATE TABLE IF NOT EXISTS snapshot(one INTEGER PRIMARY KEY CHECK (one = 1), idx INTEGER NOT NULL, "
 	"epoch INTEGER NOT NULL, crc INTEGER NOT NULL, data BLOB NOT NULL, voters BLOB NOT NULL);";
 
 struct store_db {
@@ -207,10 +208,7 @@ static int open_settled(struct store_db *db, struct err *err)
 			       "%s has format %" PRIu64
 			       ", this clusterd knows up to %d: install the newer clusterd again",
 			       db->path, format, STORE_DB_FORMAT);
-	if (sqlite3_table_column_metadata(db->sql, NULL, "entries", "committed", NULL, NULL, NULL, NULL, NULL) !=
-	    SQLITE_OK)
-		rc = sqlite3_exec(db->sql, "ALTER TABLE entries ADD COLUMN committed INTEGER", NULL, NULL, NULL);
-	return rc == SQLITE_OK ? 0 : fail(db, rc, "preparing its tables", err);
+	return 0;
 }
 
 int store_db_open(const char *path, struct store_db **ret, struct err *err)

@@ -7,7 +7,7 @@
  *   snapshot  one row: idx, epoch, crc, data, voters
  *
  * A transaction that only appends changes one page: its last entry has the commit index in `committed`, and `meta`
- * stays as it is. Release 0.1 ignores that column, and reads the older commit index in `meta`, which is only a hint.
+ * stays as it is.
  *
  * Errors: -EBADMSG the file is corrupt or not a log (the text says what was found), -ENOSPC disk full, -EIO other
  * I/O, -EBUSY another process uses it, -ENOTSUP a newer format. */

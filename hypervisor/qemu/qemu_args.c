@@ -98,7 +98,7 @@ static char *qemu_args_escape(const char *text)
 }
 
 /* Checks the word before such options, where commas cannot be escaped: letters, digits and the characters in `more`.
- * key: its name in xl.cfg. New domains are checked earlier (lib/spec/fields.h), those of older releases were not. */
+ * key: its name in xl.cfg. */
 static int check_word(struct qemu_args *a, const char *key, const char *word, const char *more)
 {
 	const char *p = word;

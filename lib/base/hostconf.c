@@ -319,7 +319,7 @@ static void hostconf_write_allowed(struct buf *out, const struct hostconf *conf)
 		buf_printf(out, "]\n");
 }
 
-/* Defaults are only comments: release 0.1 refuses keys that it does not know. */
+/* Writes a default as a comment. */
 static void hostconf_write_switch(struct buf *out, const char *comment, const char *key, const char *value)
 {
 	bool is_default = !value || strcmp(value, "auto") == 0;

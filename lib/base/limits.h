@@ -40,9 +40,7 @@
 #define LIMIT_RULES 256			       /* rules for domains and hosts */
 #define LIMIT_BALANCE_NEVER 64		       /* domains and labels that balancing ignores */
 #define LIMIT_DOMAINS 20000
-#define LIMIT_DOMAINS_0_1 4096 /* while the cluster has a host of release 0.1 */
 #define LIMIT_VOLUMES 65536
-#define LIMIT_VOLUMES_0_1 16384
 #define LIMIT_POOLS 256
 #define LIMIT_NETWORKS 256
 #define LIMIT_FIREWALL_SETS 256

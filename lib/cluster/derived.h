@@ -86,8 +86,7 @@ static inline uint64_t derived__soft_id(const void *list, size_t at)
 	return ((Gantry__HostSoft *const *)list)[at]->node_id;
 }
 
-/* Returns where the host's report is in m->soft, or belongs. The list is sorted by node id, unless it comes from a
- * clusterd of release 0.1. */
+/* Returns where the host's report is in m->soft, or belongs. The list is sorted by node id. */
 static inline size_t derived_soft_position(const Gantry__CtlModel *m, uint32_t node_id)
 {
 	return sorted_position(m->soft, m->n_soft, derived__soft_id, node_id);

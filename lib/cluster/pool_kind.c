@@ -40,9 +40,9 @@ static bool group_ok(const char *rest)
 }
 
 static const struct pool_kind kinds[] = {
-	{TYPE(DIR), "dir:/", "/", "dir:/PATH", any_ok, POOL_MAY_BE_SHARED, POOL_OF_FILES, LEVEL_0_1},
+	{TYPE(DIR), "dir:/", "/", "dir:/PATH", any_ok, POOL_MAY_BE_SHARED, POOL_OF_FILES, LEVEL_0_2},
 	{TYPE(NFS), "nfs://", "nfs://", "nfs://ADDRESS/EXPORT[/PATH]", export_ok, POOL_IS_SHARED, POOL_OF_FILES,
-	 LEVEL_0_1},
+	 LEVEL_0_2},
 	{TYPE(NFS4), "nfs4://", POOL_NFS4_MOUNTS, "nfs4://ADDRESS/PATH", mount_ok, POOL_IS_SHARED, POOL_OF_FILES,
 	 LEVEL_0_2},
 	{TYPE(LVM), "lvm:", "/dev/", "lvm:VG", group_ok, POOL_OF_ONE_HOST, POOL_OF_DEVICES, LEVEL_0_2},

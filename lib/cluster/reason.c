@@ -13,7 +13,6 @@
 static const struct row {
 	unsigned n_args;
 	const char *words;
-	const char *words_0_1; /* of release 0.1, if they differ */
 } rows[] = {
 	[CODE(TEXT)] = {1, "$1"},
 
@@ -22,29 +21,22 @@ static const struct row {
 	[CODE(HUNG)] = {3, "$1 hung on $2: $3"},
 	[CODE(GUEST_ENDED)] = {3, "$1 on $2: $3"},
 	[CODE(GUEST_SHUT_DOWN)] = {2, "$1 on $2: the guest shut down"},
-	[CODE(ENDED)] = {3, "$1 stopped on $2: $3", "$1 ended on $2: $3"},
-	[CODE(ENDED_BY_HOST)] = {2, "$1 was stopped by its host $2", "$1 ended on $2: its host ended it"},
-	[CODE(START_FAILED)] = {3, "$1 failed to start on $2: $3", "$1 could not be started on $2: $3"},
-	[CODE(DISKS_FAILED)] = {3, "$2 failed to change the disks of $1: $3",
-				"the disks of $1 could not be worked on by $2: $3"},
-	[CODE(MEMORY_LOST)] = {4, "memory of $1 was lost during its migration from $2 to $3: $4",
-			       "memory of $1 was lost on its way from $2 to $3: $4"},
+	[CODE(ENDED)] = {3, "$1 stopped on $2: $3"},
+	[CODE(ENDED_BY_HOST)] = {2, "$1 was stopped by its host $2"},
+	[CODE(START_FAILED)] = {3, "$1 failed to start on $2: $3"},
+	[CODE(DISKS_FAILED)] = {3, "$2 failed to change the disks of $1: $3"},
+	[CODE(MEMORY_LOST)] = {4, "memory of $1 was lost during its migration from $2 to $3: $4"},
 	[CODE(HOST_DEAD)] = {2, "$1 died ($2)"},
-	[CODE(HOST_CONFIRMED_OFF)] = {1, "$1 was confirmed to be off", "$1 died (confirmed by hand: it is off)"},
-	[CODE(HOST_GIVEN_UP)] = {1, "$1 was given up with 'cluster recover'",
-				 "$1 died (given up by a person ('cluster recover'))"},
-	[CODE(HOST_LEFT_OUT)] = {1, "$1 was fenced before half of the voters continued alone",
-				 "$1 died (proven off before half of the voters went on alone)"},
+	[CODE(HOST_CONFIRMED_OFF)] = {1, "$1 was confirmed to be off"},
+	[CODE(HOST_GIVEN_UP)] = {1, "$1 was given up with 'cluster recover'"},
+	[CODE(HOST_LEFT_OUT)] = {1, "$1 was fenced before half of the voters continued alone"},
 	[CODE(DISK_LOST)] = {5, "disk $1 was lost with host $2: restore a copy to a new volume $3/$4, or detach the "
 				"disk ('clusterctl block-detach $5 $1')"},
 	[CODE(OLD_COPY_LEFT)] = {5, "disk $1 was lost with host $2: volume $3/$4 has the old content of its other copy "
 				    "now; if that will do, start the domain ('clusterctl start $5')"},
-	[CODE(QUARANTINED)] = {2,
-			       "quarantined: $1 failed one after the other, each shortly after the domain started "
-			       "there; if the domain is not the cause, start it ('clusterctl start $2')",
-			       "quarantine: $1 died in a row, each soon after it began to run there; if it is not to "
-			       "blame, start it ('clusterctl start $2')"},
-	[CODE(DESTROYED)] = {0, "it was powered off", "it was destroyed"},
+	[CODE(QUARANTINED)] = {2, "quarantined: $1 failed one after the other, each shortly after the domain started "
+				  "there; if the domain is not the cause, start it ('clusterctl start $2')"},
+	[CODE(DESTROYED)] = {0, "it was powered off"},
 	[CODE(POOL_LOST)] = {2, "$1 cannot reach pool $2, and other hosts can"},
 	[CODE(HOST_DRAINED)] = {1, "$1 was drained"},
 	[CODE(HOST_DRAINED_WAITS)] = {1, "$1 was drained: the domain starts when it is back"},
@@ -53,24 +45,21 @@ static const struct row {
 	/* What follows from that. */
 	[CODE(NEVER_RESTARTED)] = {1, "its policy allows no restart after a crash ('clusterctl ha set $1 --restarts "
 				      "N'): find the cause, then start it"},
-	[CODE(RESTARTED_OFTEN)] = {1, "it was restarted $1 time$+ in a row: find the cause, then start it",
-				   "it was restarted $1 times in a row: look for the cause, then start it"},
-	[CODE(NO_OTHER_HOST)] = {1, "no other host can run it: $1", "no other host can take it: $1"},
-	[CODE(DISCARD_INSTEAD)] = {1, "'clusterctl start --discard $1' boots it without its saved memory",
-				   "'clusterctl start --discard $1' boots it instead"},
+	[CODE(RESTARTED_OFTEN)] = {1, "it was restarted $1 time$+ in a row: find the cause, then start it"},
+	[CODE(NO_OTHER_HOST)] = {1, "no other host can run it: $1"},
+	[CODE(DISCARD_INSTEAD)] = {1, "'clusterctl start --discard $1' boots it without its saved memory"},
 	[CODE(WAITS_FOR_HOST)] = {0, "it is not HA: it starts when its host is back"},
-	[CODE(NOT_HA)] = {0, "it is not HA: start it manually", "it is not HA: start it by hand"},
+	[CODE(NOT_HA)] = {0, "it is not HA: start it manually"},
 
 	/* A domain is on its way. */
 	[CODE(BEING_DESTROYED)] = {0, "is being destroyed"},
 	[CODE(BEING_SHUT_DOWN)] = {0, "is being shut down"},
-	[CODE(BEING_SAVED)] = {0, "is being saved", "is saved"},
-	[CODE(BEING_REVERTED)] = {0, "is being reverted to a snapshot", "goes back to a snapshot"},
+	[CODE(BEING_SAVED)] = {0, "is being saved"},
+	[CODE(BEING_REVERTED)] = {0, "is being reverted to a snapshot"},
 
 	/* A task waits. */
-	[CODE(HOST_BUSY)] = {2, "queued: $2 migration$+ running on $1", "waits: $1 has $2 migration$+ under way"},
-	[CODE(HOST_BUSY_BEHIND)] = {3, "queued behind $3 other$+: $2 migration$+ running on $1",
-				    "waits behind $3 other$+: $1 has $2 migration$+ under way"},
+	[CODE(HOST_BUSY)] = {2, "queued: $2 migration$+ running on $1"},
+	[CODE(HOST_BUSY_BEHIND)] = {3, "queued behind $3 other$+: $2 migration$+ running on $1"},
 	[CODE(VOLUMES_BEING_MADE)] = {1, "waiting for $1 to create its volumes"},
 	[CODE(PEER_ASKED)] = {1, "waiting for cluster $1 to prepare for it"},
 	[CODE(PEER_SAID)] = {2, "cluster $1: $2"},
@@ -82,16 +71,16 @@ static const struct row {
 				   "there"},
 
 	/* A task has ended: what it came to, or why it did not. */
-	[CODE(MEMORY_CHANGED)] = {2, "$1 has $2 MiB of memory", "$1 has $2 MiB"},
+	[CODE(MEMORY_CHANGED)] = {2, "$1 has $2 MiB of memory"},
 	[CODE(VCPUS_CHANGED)] = {2, "$1 has $2 vCPU$+"},
 	[CODE(DISK_ATTACHED)] = {4, "$1 has disk $2 ($3/$4)"},
 	[CODE(FILE_ATTACHED)] = {3, "$1 has disk $2 ($3)"},
 	[CODE(DISK_LIMITED)] = {3, "$1 has these limits on disk $2: $3"},
-	[CODE(DISK_DETACHED)] = {2, "$1 no longer has disk $2", "$1 has no disk $2 any more"},
-	[CODE(DISC_INSERTED)] = {2, "$1 has another ISO image in drive $2", "$1 has another disc in $2"},
-	[CODE(DISC_EJECTED)] = {2, "$1 has no ISO image in drive $2", "$1 has no disc in $2"},
+	[CODE(DISK_DETACHED)] = {2, "$1 no longer has disk $2"},
+	[CODE(DISC_INSERTED)] = {2, "$1 has another ISO image in drive $2"},
+	[CODE(DISC_EJECTED)] = {2, "$1 has no ISO image in drive $2"},
 	[CODE(NIC_ATTACHED)] = {3, "$1 has NIC $2 ($3)"},
-	[CODE(NIC_DETACHED)] = {3, "$1 no longer has NIC $2 ($3)", "$1 has no NIC $2 ($3) any more"},
+	[CODE(NIC_DETACHED)] = {3, "$1 no longer has NIC $2 ($3)"},
 	[CODE(DEVICE_ATTACHED)] = {2, "$1 has the device $2"},
 	[CODE(DEVICE_DETACHED)] = {2, "$1 no longer has the device $2"},
 	[CODE(ALREADY_SO)] = {0, "it already was in that state"},
@@ -110,9 +99,9 @@ static const struct row {
 	[CODE(SOURCE_DIED)] = {1, "the source $1 failed"},
 	[CODE(DESTINATION_DIED)] = {1, "the destination $1 failed"},
 	[CODE(DESTINATION_DIED_LATE)] = {1, "the destination $1 failed after the commit"},
-	[CODE(CREATE_FAILED)] = {2, "$1 failed to create the volume: $2", "$2"},
+	[CODE(CREATE_FAILED)] = {2, "$1 failed to create the volume: $2"},
 	[CODE(ADOPT_FAILED)] = {2, "$1 failed to adopt the volume: $2"},
-	[CODE(DELETE_FAILED)] = {2, "$1 failed to delete the volume: $2", "$2"},
+	[CODE(DELETE_FAILED)] = {2, "$1 failed to delete the volume: $2"},
 	[CODE(RESIZE_FAILED)] = {2, "$1 failed to resize the volume: $2"},
 	[CODE(EXPORT_FAILED)] = {2, "$1 failed to export the volume: $2"},
 	[CODE(MOVE_FAILED)] = {2, "$1 failed to move the volume: $2"},
@@ -120,10 +109,8 @@ static const struct row {
 	[CODE(VOLUME_FORGOTTEN)] = {0, "the volume was forgotten"},
 	[CODE(IMPORTER_DIED)] = {1, "$1 failed while importing the volume from a local file: import it again"},
 	[CODE(COPIER_DIED)] = {3, "$1 failed while copying volume '$2/$3', which no other host can read"},
-	[CODE(MAKER_DIED)] = {1,
-			      "$1 failed while creating the volume, and no other host can reach the pool: create it "
-			      "again on another host",
-			      "$1 died while it made the volume"},
+	[CODE(MAKER_DIED)] = {1, "$1 failed while creating the volume, and no other host can reach the pool: create it "
+				 "again on another host"},
 	[CODE(DELETER_DIED)] =
 		{2, "$1 failed while deleting the volume, which the cluster has removed; if its file is still there "
 		    "when the host is back, delete it, or take it over with 'clusterctl vol adopt $2'"},
@@ -143,8 +130,8 @@ static const struct row {
 	[CODE(DISK_OF_SNAPSHOT_LOST)] = {4, "disk $1 ($2/$3) was lost with host $4"},
 
 	/* A host. */
-	[CODE(HOST_NOT_SEEN)] = {0, "it has not joined yet", "it has not been seen yet"},
-	[CODE(FENCE_ASKED)] = {0, "requested by an administrator", "a person asked for it"},
+	[CODE(HOST_NOT_SEEN)] = {0, "it has not joined yet"},
+	[CODE(FENCE_ASKED)] = {0, "requested by an administrator"},
 	[CODE(HOST_SLEEPS_ON)] = {1, "powered off to save energy, and does not wake up: $1"},
 };
 
@@ -177,7 +164,7 @@ static void write_words(struct buf *out, const char *words, char *const *args, s
 	}
 }
 
-char *reason_words(const Gantry__Reason *why, bool as_0_1)
+char *reason_words(const Gantry__Reason *why)
 {
 	struct buf out = {0};
 	size_t at = 0;
@@ -186,8 +173,7 @@ char *reason_words(const Gantry__Reason *why, bool as_0_1)
 		const struct row *row = &rows[(size_t)why->codes[i] < ARRAY_SIZE(rows) ? why->codes[i] : CODE(TEXT)];
 
 		buf_printf(&out, "%s", i ? "; " : "");
-		write_words(&out, as_0_1 && row->words_0_1 ? row->words_0_1 : row->words, why->args + at,
-			    at < why->n_args ? why->n_args - at : 0);
+		write_words(&out, row->words, why->args + at, at < why->n_args ? why->n_args - at : 0);
 		at += row->n_args;
 	}
 	buf_str(&out);
@@ -203,7 +189,7 @@ void reason_show(void *object)
 	const Gantry__Reason *reason = why ? *(Gantry__Reason **)((char *)object + why->offset) : NULL;
 	const Gantry__Task *task = kind == &gantry__task__descriptor ? object : NULL;
 	const Gantry__Domain *domain = kind == &gantry__domain__descriptor ? object : NULL;
-	_cleanup_free_ char *words = reason ? reason_words(reason, false) : NULL;
+	_cleanup_free_ char *words = reason ? reason_words(reason) : NULL;
 
 	if (words)
 		pb_set_string((char **)((char *)object + text->offset), words);

@@ -9,7 +9,7 @@
 
 /* Appends a code and copies of its arguments, which end with NULL. */
 void reason_add(Gantry__Reason *why, Gantry__ReasonCode code, const char *const *args);
-/* Returns the words of a reason: "this; that". as_0_1: the words that release 0.1 has in its state. Owner: caller. */
-char *reason_words(const Gantry__Reason *why, bool as_0_1);
+/* Returns the words of a reason: "this; that". Owner: caller. */
+char *reason_words(const Gantry__Reason *why);
 /* Sets the reason's text in a copy of an object of the state, if the object has a reason with codes. */
 void reason_show(void *object);

@@ -26,21 +26,21 @@ static const struct row {
 	const char *words; /* WORD: all of them, numbered from min on. Others: what 0 is called, if it is below min */
 	const char *help;
 } rows[] = {
-	[KEY(FENCE_SHARE)] = {"fence-share", NUMBER, 1, 100, 50, LEVEL_0_1, NULL,
+	[KEY(FENCE_SHARE)] = {"fence-share", NUMBER, 1, 100, 50, LEVEL_0_2, NULL,
 			      "percentage of the other hosts; if more of them are lost at once, no host is fenced"},
-	[KEY(ON_HOST_STOP)] = {"on-host-stop", WORD, 1, 3, 1, LEVEL_0_1, "migrate|save|shutdown",
+	[KEY(ON_HOST_STOP)] = {"on-host-stop", WORD, 1, 3, 1, LEVEL_0_2, "migrate|save|shutdown",
 			       "what 'host empty' does with domains that do not set it themselves"},
-	[KEY(MIGRATION_PLANE)] = {"migration-plane", WORD, 1, 2, 1, LEVEL_0_1, "secure|direct",
+	[KEY(MIGRATION_PLANE)] = {"migration-plane", WORD, 1, 2, 1, LEVEL_0_2, "secure|direct",
 				  "how migrations send the memory of guests: encrypted, or faster and unencrypted"},
-	[KEY(MIGRATION_COMPRESSION)] = {"migration-compression", WORD, 1, 3, 1, LEVEL_0_1, "off|zstd|auto",
+	[KEY(MIGRATION_COMPRESSION)] = {"migration-compression", WORD, 1, 3, 1, LEVEL_0_2, "off|zstd|auto",
 					"compression of migrations that do not choose one"},
 	[KEY(MIGRATION_TRUSTED)] =
-		{"migration-trusted", WORD, 0, 1, 0, LEVEL_0_1, "no|yes",
+		{"migration-trusted", WORD, 0, 1, 0, LEVEL_0_2, "no|yes",
 		 "whether only hosts have access to the migration network: migration-plane=direct needs it"},
-	[KEY(MIGRATION_CONCURRENT)] = {"migration-concurrent", NUMBER, 1, 32, 0, LEVEL_0_1, "auto",
+	[KEY(MIGRATION_CONCURRENT)] = {"migration-concurrent", NUMBER, 1, 32, 0, LEVEL_0_2, "auto",
 				       "maximum of concurrent migrations per host; auto: 2, and more while a host is "
 				       "drained"},
-	[KEY(MIGRATION_BANDWIDTH)] = {"migration-bandwidth", RATE, MIGRATION_BANDWIDTH_MIN, UINT64_MAX, 0, LEVEL_0_1,
+	[KEY(MIGRATION_BANDWIDTH)] = {"migration-bandwidth", RATE, MIGRATION_BANDWIDTH_MIN, UINT64_MAX, 0, LEVEL_0_2,
 				      "0", "limit for all migrations from one host together; 0: no limit"},
 	[KEY(HOST_RETURN)] = {"host-return", SECONDS, HA_HOST_BOOT_S, 604800, 600, LEVEL_0_2, NULL,
 			      "how long HA domains that were stopped with their host wait for it, before they start "
@@ -110,8 +110,7 @@ uint64_t settings_number(const Gantry__ClusterModel *m, Gantry__SettingKey key)
 	/* With two hosts a reserve would keep one of them empty. */
 	if (key == KEY(RESERVE_HOSTS) && m->n_hosts < 3)
 		return 0;
-	const Gantry__CmdClusterSet older = settings_model_0_1(m);
-	return settings_of_0_1(&older, key) ?: rows[key].unset;
+	return rows[key].unset;
 }
 
 void settings_put(Gantry__ClusterModel *m, Gantry__Setting *s)
@@ -344,61 +343,4 @@ char *settings_help(void)
 	text = str_dup(buf_str(&out));
 	buf_free(&out);
 	return text;
-}
-
-/* ---- release 0.1 --------------------------------------------------------------- */
-
-/* Returns the field of a setting in the command of release 0.1 (32 bits, the bandwidth 64), or NULL if it has none. */
-static void *place_0_1(const Gantry__CmdClusterSet *c, Gantry__SettingKey key)
-{
-	const void *places[] = {
-		[KEY(FENCE_SHARE)] = &c->fence_share_percent,
-		[KEY(ON_HOST_STOP)] = &c->on_host_stop,
-		[KEY(MIGRATION_PLANE)] = c->migration ? &c->migration->plane : NULL,
-		[KEY(MIGRATION_COMPRESSION)] = c->migration ? &c->migration->compression : NULL,
-		[KEY(MIGRATION_TRUSTED)] = c->migration ? &c->migration->trusted_network : NULL,
-		[KEY(MIGRATION_CONCURRENT)] = c->migration ? &c->migration->host_concurrent : NULL,
-		[KEY(MIGRATION_BANDWIDTH)] = c->migration ? &c->migration->host_bandwidth_bytes_per_s : NULL,
-	};
-
-	return (size_t)key < ARRAY_SIZE(places) ? (void *)(uintptr_t)places[key] : NULL;
-}
-
-uint64_t settings_of_0_1(const Gantry__CmdClusterSet *c, Gantry__SettingKey key)
-{
-	const void *place = place_0_1(c, key);
-
-	return !place ? 0 : key == KEY(MIGRATION_BANDWIDTH) ? *(const uint64_t *)place : *(const uint32_t *)place;
-}
-
-Gantry__CmdClusterSet settings_model_0_1(const Gantry__ClusterModel *m)
-{
-	Gantry__CmdClusterSet c = GANTRY__CMD_CLUSTER_SET__INIT;
-
-	c.fence_share_percent = m->ha ? m->ha->fence_share_percent : 0;
-	c.on_host_stop = m->on_host_stop;
-	c.migration = m->migration;
-	return c;
-}
-
-Gantry__CmdClusterSet *settings_to_0_1(const Gantry__ClusterModel *m, const Gantry__CmdClusterSet *c)
-{
-	const Gantry__CmdClusterSet now = settings_model_0_1(m);
-	Gantry__CmdClusterSet *older = pb_clone(&now);
-
-	if (!older->migration)
-		older->migration = PB_NEW(Gantry__MigrationPolicy, gantry__migration_policy__init);
-	for (size_t i = 0; i < c->n_settings; i++) {
-		void *place = place_0_1(older, c->settings[i]->key);
-
-		if (!place) {
-			gantry__cmd_cluster_set__free_unpacked(older, NULL);
-			return NULL;
-		}
-		if (c->settings[i]->key == KEY(MIGRATION_BANDWIDTH))
-			*(uint64_t *)place = c->settings[i]->number;
-		else
-			*(uint32_t *)place = (uint32_t)c->settings[i]->number;
-	}
-	return older;
 }

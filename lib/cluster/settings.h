@@ -33,12 +33,3 @@ int settings_check(const Gantry__Setting *s, uint32_t level, struct err *err);
 char *settings_explain(Gantry__SettingKey key);
 /* Returns the same for all settings, one per line, for `clusterctl help cluster set`. Owner: caller. */
 char *settings_help(void);
-
-/* Release 0.1 has a field for each of the first seven settings, both in its model and in its command. Returns the value
- * of such a field, or 0 if it was never set. */
-uint64_t settings_of_0_1(const Gantry__CmdClusterSet *c, Gantry__SettingKey key);
-/* Returns these fields of the model as a command. Borrows from m. */
-Gantry__CmdClusterSet settings_model_0_1(const Gantry__ClusterModel *m);
-/* Converts changes to a command of release 0.1. Returns NULL if that release lacks one of the settings. Owner: caller.
- */
-Gantry__CmdClusterSet *settings_to_0_1(const Gantry__ClusterModel *m, const Gantry__CmdClusterSet *c);

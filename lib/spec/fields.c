@@ -35,22 +35,18 @@ static const char *const page_sizes[] = {"0", "2M", "1G", "1", NULL}; /* 1: the 
 const struct spec_field spec_fields[] = {
 	{"name", FIELD(name), "name of the domain", TEXT(LIMIT_NAME_CHARS, form_line)},
 	{"uuid", FIELD(uuid), "unique ID of the domain", TEXT(36, form_uuid)},
-	{"gantry_notes", FIELD(notes), "notes for people", TEXT(LIMIT_DOMAIN_NOTES_BYTES, form_lines),
-	 .level = LEVEL_0_2},
-	{"gantry_protected", FIELD(protected_), "refuse to delete the domain and to detach its disks",
-	 .level = LEVEL_0_2},
+	{"gantry_notes", FIELD(notes), "notes for people", TEXT(LIMIT_DOMAIN_NOTES_BYTES, form_lines)},
+	{"gantry_protected", FIELD(protected_), "refuse to delete the domain and to detach its disks"},
 	{"type", FIELD(type), "hvm: a full PC; pv and pvh: a paravirtual guest", COMPOSED, .words = types},
-	{"os", FIELD(os), "the guest's operating system; windows sets what it needs", COMPOSED, .words = systems,
-	 .level = LEVEL_0_2},
+	{"os", FIELD(os), "the guest's operating system; windows sets what it needs", COMPOSED, .words = systems},
 	{"memory", FIELD(memory_bytes), "memory at boot", RANGE(0, LIMIT_DOMAIN_MEMORY_BYTES / MIB)},
 	{"maxmem", FIELD(max_memory_bytes), "most memory while the guest runs",
 	 RANGE(0, LIMIT_DOMAIN_MEMORY_BYTES / MIB)},
 	{"vcpus", FIELD(vcpus), "vCPUs at boot", RANGE(0, LIMIT_DOMAIN_VCPUS)},
 	{"maxvcpus", FIELD(max_vcpus), "most vCPUs while the guest runs", RANGE(0, LIMIT_DOMAIN_VCPUS)},
-	{"sockets", FIELD(sockets), "CPU sockets that the guest sees", RANGE(0, LIMIT_DOMAIN_VCPUS),
-	 .level = LEVEL_0_2},
-	{"cores", FIELD(cores), "cores of each socket", RANGE(0, LIMIT_DOMAIN_VCPUS), .level = LEVEL_0_2},
-	{"threads", FIELD(threads), "threads of each core", RANGE(0, LIMIT_DOMAIN_VCPUS), .level = LEVEL_0_2},
+	{"sockets", FIELD(sockets), "CPU sockets that the guest sees", RANGE(0, LIMIT_DOMAIN_VCPUS)},
+	{"cores", FIELD(cores), "cores of each socket", RANGE(0, LIMIT_DOMAIN_VCPUS)},
+	{"threads", FIELD(threads), "threads of each core", RANGE(0, LIMIT_DOMAIN_VCPUS)},
 	{"cpus", FIELD(cpus), "host CPUs that the vCPUs are pinned to", COMPOSED,
 	 TEXT(LIMIT_CPU_MASK_CHARS, form_cpu_set)},
 	{"cpus_soft", FIELD(cpus_soft), "host CPUs that the vCPUs prefer", COMPOSED,
@@ -67,25 +63,24 @@ const struct spec_field spec_fields[] = {
 	{"firmware", FIELD(firmware), "bios, uefi or a path on the hosts", HVM | COMPOSED,
 	 TEXT(LIMIT_PATH_CHARS, form_firmware)},
 	{"gantry_uefi_vars", FIELD(uefi_vars), "initial UEFI variables, a path on the hosts", HVM, PATH},
-	{"secure_boot", FIELD(secure_boot), "the UEFI firmware starts only signed programs", HVM, .level = LEVEL_0_2},
+	{"secure_boot", FIELD(secure_boot), "the UEFI firmware starts only signed programs", HVM},
 	{"gantry_enroll_keys", FIELD(enroll_keys), "add Microsoft's keys also to the variables of gantry_uefi_vars",
-	 HVM, .level = LEVEL_0_2},
-	{"tpm", FIELD(tpm), "a TPM 2.0; needs UEFI", HVM, .level = LEVEL_0_2},
+	 HVM},
+	{"tpm", FIELD(tpm), "a TPM 2.0; needs UEFI", HVM},
 	{"acpi", FIELD(no_acpi), "no ACPI", HVM | ON},
 	{"hpet", FIELD(no_hpet), "no HPET timer", HVM | ON},
 	{"viridian", FIELD(viridian), "Hyper-V enlightenments for Windows guests; KVM only", HVM | COMPOSED},
 	{"vga", FIELD(vga), "graphics card: std, cirrus, qxl, virtio or none", HVM | COMPOSED,
 	 TEXT(LIMIT_WORD_CHARS, form_vga)},
 	{"disk", FIELD(disks), "disks and CD-ROM drives", COMPOSED},
-	{"share", FIELD(shares), "folders of the host that the guest mounts with virtiofs", COMPOSED,
-	 .level = LEVEL_0_2},
+	{"share", FIELD(shares), "folders of the host that the guest mounts with virtiofs", COMPOSED},
 	{"vif", FIELD(nics), "network cards", COMPOSED},
 	{"pci", FIELD(pci), "PCI devices of the host: names of the cluster's devices, or addresses", COMPOSED,
-	 TEXT(LIMIT_WORD_CHARS, form_pci), .level = LEVEL_0_2},
+	 TEXT(LIMIT_WORD_CHARS, form_pci)},
 	{"usbdev", FIELD(usb), "USB devices of the host: names of the cluster's devices, or addresses", COMPOSED,
-	 TEXT(LIMIT_WORD_CHARS, form_usb), .level = LEVEL_0_2},
+	 TEXT(LIMIT_WORD_CHARS, form_usb)},
 	{"gantry_device_host", FIELD(device_host), "the host that addresses in pci and usbdev refer to",
-	 TEXT(LIMIT_HOST_NAME_CHARS, form_line), .level = LEVEL_0_2},
+	 TEXT(LIMIT_HOST_NAME_CHARS, form_line)},
 	{"vfb", FIELD(displays), "screen, shown over VNC", COMPOSED},
 	{"videoram", FIELD(video_memory_mib), "video memory in MiB", RANGE(0, 4096)},
 	{"on_poweroff", FIELD(on_poweroff), "action when the guest shuts down", .words = actions},
@@ -108,9 +103,9 @@ const struct spec_field spec_fields[] = {
 	{"gantry_hugepages", FIELD(huge_pages), "size of the huge pages that back the memory", .words = page_sizes},
 	{"gantry_mem_merge", FIELD(no_mem_merge), "do not merge memory pages with those of other domains (KSM)", ON},
 	{"gantry_io_threads", FIELD(io_threads),
-	 "give each virtio disk a thread; its disks cannot be copied while it runs", .level = LEVEL_0_2},
-	{"gantry_isolated", FIELD(isolated), "connect its network cards to nothing", .level = LEVEL_0_2},
-	{"gantry_cloud_init", FIELD(cloud_init), "data for the guest's cloud-init", COMPOSED, .level = LEVEL_0_2},
+	 "give each virtio disk a thread; its disks cannot be copied while it runs"},
+	{"gantry_isolated", FIELD(isolated), "connect its network cards to nothing"},
+	{"gantry_cloud_init", FIELD(cloud_init), "data for the guest's cloud-init", COMPOSED},
 	{NULL},
 };
 
@@ -219,17 +214,11 @@ void spec_field_set(Gantry__DomainSpec *spec, const struct spec_field *f, int64_
 uint32_t spec_level(const Gantry__DomainSpec *spec)
 {
 	static const Gantry__DomainSpec nothing = GANTRY__DOMAIN_SPEC__INIT;
-	/* The image of a saved domain has the port and the queues, which no key stands for. */
-	uint32_t level = spec && (spec->xenstore_port || spec->nic_queues || spec->device_ports || spec->n_held)
-				 ? LEVEL_0_2
-				 : LEVEL_OLDEST;
+	uint32_t level = LEVEL_OLDEST;
 
 	for (const struct spec_field *f = spec_fields; spec && f->key; f++)
 		if (f->level > level && !pb_field_equal(spec, &nothing, descriptor_of(f)))
 			level = f->level;
-	for (size_t i = 0; spec && i < spec->n_disks; i++)
-		if (spec->disks[i]->limits && level < LEVEL_0_2)
-			level = LEVEL_0_2;
 	return level;
 }
 

@@ -26,7 +26,7 @@ struct spec_field {
 	int64_t min, max;	      /* of a number, as the key has it: memory in MiB; of a text: its characters */
 	const struct text_form *form; /* of a text */
 	const char *const *words; /* the only values of a text, or those of an enumeration in its order; "" is none */
-	uint32_t level;		  /* the feature level that brought it; 0: release 0.1 has it */
+	uint32_t level;		  /* the feature level that brought it; 0: LEVEL_OLDEST */
 };
 
 /* In the order in which xlcfg_write() writes them. The last one has no key. */

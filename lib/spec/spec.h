@@ -12,8 +12,7 @@
 /* Fills in what is missing: uuid, MACs (00:16:3e), machine, max_memory, max_vcpus, boot order, cloud-init's instance.
  * `random`: 64 random bytes from the caller. */
 void spec_complete(Gantry__DomainSpec *spec, const uint8_t random[64]);
-/* Returns the model of a network card. Without one it is e1000e in an hvm domain, as release 0.1 had it: domains keep
- * the card that they were created with. */
+/* Returns the model of a network card. Without one it is e1000e in an hvm domain (type=ioemu). */
 const char *spec_nic_model(const Gantry__DomainSpec *spec, const Gantry__Nic *nic);
 /* Sets the model of an hvm domain's network cards that have neither a model nor type=ioemu. New domains get virtio. */
 void spec_choose_cards(Gantry__DomainSpec *spec, const char *model);
@@ -23,11 +22,11 @@ void spec_choose_accel(Gantry__DomainSpec *spec);
  * length of each text, the total size. The model checks every specification with it. -EINVAL, status 65; the text names
  * the key. */
 int spec_check(const Gantry__DomainSpec *spec, struct err *err);
-/* The same for an existing domain, whose name is not checked again: release 0.1 accepted names that are refused now.
+/* The same for an existing domain, whose name is not checked again: a rename accepts more characters.
  * was NULL: a new domain. */
 int spec_check_edited(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *was, struct err *err);
 /* Checks only the form and length of each text. The agent calls it before it passes a specification to QEMU, the kernel
- * or a tool; domains that release 0.1 accepted keep running. -EINVAL; the text begins with the key. */
+ * or a tool. -EINVAL; the text begins with the key. */
 int spec_check_texts(const Gantry__DomainSpec *spec, struct err *err);
 /* Where a fault is: the key of xl.cfg, and the item if it is a list. */
 struct spec_place {

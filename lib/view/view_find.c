@@ -28,13 +28,7 @@ const Gantry__HostSoft *view_host_soft(const Gantry__CtlModel *m, uint32_t node_
 {
 	size_t at = derived_soft_position(m, node_id);
 
-	if (at < m->n_soft && m->soft[at]->node_id == node_id)
-		return m->soft[at];
-	/* Release 0.1 does not sort them. It has no more hosts than this. */
-	for (size_t i = 0; i < m->n_soft && i < LIMIT_MEMBERS; i++)
-		if (m->soft[i]->node_id == node_id)
-			return m->soft[i];
-	return NULL;
+	return at < m->n_soft && m->soft[at]->node_id == node_id ? m->soft[at] : NULL;
 }
 
 const Gantry__Pool *view_pool(const Gantry__CtlModel *m, const char *name)

@@ -401,7 +401,7 @@ const struct volume_locks lvm__locks = {
 
 /* ---- what was left active ---- */
 
-/* Tags a volume that was created by hand and adopted, or by a release that did not tag volumes. */
+/* Tags a volume that was created by hand and adopted. */
 static void mark(struct pool_fs *fs, struct held *h)
 {
 	_cleanup_free_ char *path = path_of(fs, h->name);

@@ -18,11 +18,14 @@ from pathlib import Path
 
 from labkit import Lab
 from labkit.cluster import Cluster, wait_until
-from labkit.layout import PYTHON, TREE
+from labkit.layout import PYTHON
 
 from .bench_log import STATE_DIR, middle
+from .bench_sim import build_old
 
 DOMAINS, MANY_DOMAINS = 1000, 10000
+BEFORE = "6f45fef3a4c555036499d1c4dc53062d4a4e3e23"
+TARGETS = ("clusterd/daemon/clusterd", "agent/daemon/gantry-agent", "clusterctl/clusterctl", "httpd/gantry-httpd")
 HOST = "hostA"
 AT_LEAST = {"rate_to_clusterctl": 5, "api.rate_to_before": 1.0}
 AT_MOST = {
@@ -58,7 +61,7 @@ def one_host(name, build):
 
 def rates(cluster, token, runs):
     """Returns the requests per second of this build and of the baseline, measured in turn."""
-    with one_host("before", TREE / "build-before") as before:
+    with one_host("before", build_old(cluster.lab.build, BEFORE, *TARGETS)) as before:
         pairs = [[run_script(c, "api_load.py", "rate", t) for c, t in ((cluster, token), before)] for _ in range(runs)]
     return {"rate": [now for now, _ in pairs], "rate_before": [before for _, before in pairs]}
 

@@ -14,7 +14,7 @@ import statistics
 import subprocess
 from pathlib import Path
 
-from labkit.layout import TREE, LabError
+from labkit.layout import PROGRAMS, TREE, LabError
 
 OLD = "ba0cbc7"  # before members had an index (clusterd/core/model/model.c)
 HOSTS, DOMAINS, MINUTES = 32, 1000, 1
@@ -39,10 +39,20 @@ def add_load(source):
         )
 
 
+def link_programs(build):
+    """Links the programs of a tree with another layout to the paths where the lab expects them."""
+    for program, directory in PROGRAMS.items():
+        expected = build / directory / program
+        built = next(filter(Path.is_file, build.rglob(program)), None)
+        if built and not expected.exists():
+            expected.parent.mkdir(parents=True, exist_ok=True)
+            expected.symlink_to(built.absolute())
+
+
 def build_old(build, revision, *targets):
-    """The folder with the programs of a commit; targets: which of them, and none is all."""
+    """The folder with the programs of a commit or a git tree; targets: which of them, and none is all."""
     try:
-        commit = run("git", "-C", TREE, "rev-parse", "--verify", f"{revision}^{{commit}}").strip()
+        commit = run("git", "-C", TREE, "rev-parse", "--verify", f"{revision}^{{tree}}").strip()
     except subprocess.CalledProcessError as error:
         raise LabError(f"no commit '{revision}' in this clone: name one with --old") from error
     folder = Path(build) / f"old-{commit[:12]}"
@@ -56,6 +66,7 @@ def build_old(build, revision, *targets):
             add_load(source)
         run("meson", "setup", folder / "build", source)
     run("ninja", "-C", folder / "build", *targets)
+    link_programs(folder / "build")
     return folder / "build"
 
 

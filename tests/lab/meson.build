@@ -47,6 +47,12 @@ lab_tools += executable('ctl_poke', 'support/ctl_poke.c', include_directories : 
 lab_tools += executable('cpg_probe', 'support/cpg_probe.c', include_directories : root_inc,
   dependencies : [dep_clusterd_daemon])
 
+# The daemons, linked once more as the next release: tests/lab/cluster/test_upgrade.py.
+lab_tools += executable('next-clusterd', '../../clusterd/daemon/main_clusterd.c', include_directories : root_inc,
+  dependencies : [dep_clusterd_daemon, dep_systemd, dep_next_release])
+lab_tools += executable('next-gantry-agent', objects : gantry_agent.extract_all_objects(recursive : false),
+  include_directories : root_inc, dependencies : [agent_deps, dep_next_release])
+
 # A wall clock that can be set for one host of a lab: Lab.clock().
 programs += shared_library('shift-clock', 'support/shift_clock.c', override_options : ['b_sanitize=none',
   'b_lundef=false'])

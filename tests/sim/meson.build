@@ -23,7 +23,7 @@ dep_sim_group = declare_dependency(sources : files('sim_clock.c', 'sim_group.c')
   dep_cluster])
 # The cores exactly as they are shipped.
 gantry_sim = executable('gantry-sim', sim_sources, include_directories : root_inc, link_args : sim_clock,
-  dependencies : [dep_clusterd_core, dep_agent_core, dep_storage_lease, dep_cluster, dep_pbjson],
+  dependencies : [dep_clusterd_core, dep_agent_core, dep_storage_lease, dep_cluster, dep_pbjson, dep_next_release],
   build_by_default : false)
 # And once more with the planted bugs (lib/base/mutant.h), of which --mutant turns one on.
 lib_mutants = static_library('mutants', clusterd_core_sources, agent_core_sources, storage_lease_sources,
@@ -31,7 +31,8 @@ lib_mutants = static_library('mutants', clusterd_core_sources, agent_core_source
   c_args : '-DGANTRY_MUTANTS', build_by_default : false)
 gantry_sim_mutant = executable('gantry-sim-mutant', sim_sources, include_directories : root_inc,
   link_args : sim_clock, c_args : '-DGANTRY_MUTANTS',
-  link_with : lib_mutants, dependencies : [dep_spec_rules, dep_isal, dep_pbjson, dep_m], build_by_default : false)
+  link_with : lib_mutants, dependencies : [dep_spec_rules, dep_isal, dep_pbjson, dep_m, dep_next_release],
+  build_by_default : false)
 
 group_trace = executable('gantry-group-trace', 'group_trace.c', include_directories : root_inc,
   dependencies : [dep_sim_group], build_by_default : false)

@@ -4,8 +4,7 @@
 #include <stdlib.h>
 
 #include "tests/sim/sim_agent_internal.h"
-
-#include "clusterd/core/model/level.h"
+#include "lib/cluster/feature_level.h"
 
 #define TICK_US (500 * MS)
 #define TICK_MIGRATING_US (250 * MS)
@@ -210,7 +209,7 @@ static Gantry__Host *report_host(const struct sim *s, const struct sim_agent *a)
 	pb_set_string(&h->watchdog, host_has_watchdog(a->host) ? "/dev/watchdog" : "");
 	pb_set_string(&h->accel, "tcg");
 	pb_set_string(&h->agent_version, level_release(a->host->speaks));
-	h->level = a->host->speaks == LEVEL_0_1 ? 0 : a->host->speaks; /* which that release did not say */
+	h->level = a->host->speaks;
 	h->agent_connected = true;
 	/* Without drains nobody asks for it, and those seeds keep their stories. */
 	if (s->o.drains) {

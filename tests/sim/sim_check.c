@@ -270,14 +270,13 @@ static bool is_left(const struct model *m)
 	return false;
 }
 
-/* Any host can make and delete the volumes of a shared pool; release 0.1.0 left what a dead host was deleting to its
- * return. Each leader gets its time anew: until there is one nobody decides. */
+/* Any host can make and delete the volumes of a shared pool. */
 static void look_at_volumes(struct sim *s, const Gantry__ClusterModel *m, const Gantry__Command *cmd, bool of_now)
 {
 	struct sim_checks *c = s->checks;
 	const struct model model = {.state = (Gantry__ClusterModel *)m};
 
-	if (model_level(&model) < LEVEL_0_2 || !is_left(&model))
+	if (!is_left(&model))
 		c->left_us = 0;
 	else if (!c->left_us || cmd->body_case == GANTRY__COMMAND__BODY_EPOCH_START)
 		c->left_us = s->now_us;

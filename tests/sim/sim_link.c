@@ -325,7 +325,7 @@ void links_look(struct sim *s, struct sim_host *h)
 			p->stopped_until_us = s->now_us + sim_random(sim_rng(s, RNG_LINK_FAULT, h->id), 2 * SILENT_US);
 		else if (!p->no && !h->worker && !to->worker && group_same_ring(h, to) && group_is_connected(h) &&
 			 group_is_connected(to) && host_clusterd_answers(to) && passes(s, p, h, to) &&
-			 h->speaks >= LEVEL_0_2 && to->speaks >= LEVEL_0_2 && sim_chance(rng(s, h), 0.5))
+			 sim_chance(rng(s, h), 0.5))
 			connects(s, h, to, KNOWS_MEMBERS);
 	}
 }

@@ -1,11 +1,11 @@
-/* Every fourth seed is a rolling upgrade: the cluster is made by programs of the release before, and its hosts get the
- * present one at some time each, in any order, while everything else goes on. Some are put back for a while. */
+/* Every fourth seed is a rolling upgrade: the cluster is made by programs of this release, and its hosts get the
+ * next one (tests/next_release.c) at some time each, in any order, while everything else goes on. Some are put back for
+ * a while. */
 #include "tests/sim/sim.h"
 
 #include <string.h>
 
 #include "clusterd/core/member/node.h"
-#include "clusterd/core/model/level.h"
 
 #define BACK_US 40000000
 #define FROZEN_US 1000000
@@ -35,7 +35,7 @@ static void upgrade(struct sim *s, struct sim_host *none, uint64_t id, void *p)
 {
 	if (waits(s, id, upgrade))
 		return;
-	install(s, &s->host[id], LEVEL_NEWEST);
+	install(s, &s->host[id], level_supported());
 }
 
 static void put_back(struct sim *s, struct sim_host *none, uint64_t id, void *p)
@@ -43,7 +43,7 @@ static void put_back(struct sim *s, struct sim_host *none, uint64_t id, void *p)
 	if (s->quiet || waits(s, id, put_back))
 		return;
 	s->host[id].put_back = true;
-	install(s, &s->host[id], LEVEL_0_1);
+	install(s, &s->host[id], LEVEL_NEWEST);
 	sim_after(s, sim_random(sim_rng(s, RNG_UPGRADE, id), BACK_US), NULL, LIFE_POWER, upgrade, id, NULL, NULL);
 }
 
@@ -69,7 +69,7 @@ void upgrades_new(struct sim *s)
 void upgrades_end(struct sim *s)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++)
-		if (s->host[i].speaks != LEVEL_NEWEST)
+		if (s->host[i].speaks != level_supported())
 			upgrade(s, NULL, i, NULL);
 }
 
@@ -87,7 +87,8 @@ void check_level_settled(struct sim *s)
 	if (s->disaster)
 		return;
 	for (unsigned i = 1; i <= s->o.hosts; i++)
-		if (host_node(&s->host[i]) && model_level(node_model(host_node(&s->host[i]))) != LEVEL_NEWEST)
+		if (host_node(&s->host[i]) && model_level(node_model(host_node(&s->host[i]))) != level_supported())
 			sim_violation(s, "liveness", "every host has %s, and the cluster stays at level %u",
-				      level_release(LEVEL_NEWEST), model_level(node_model(host_node(&s->host[i]))));
+				      level_release(level_supported()),
+				      model_level(node_model(host_node(&s->host[i]))));
 }

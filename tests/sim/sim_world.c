@@ -27,7 +27,7 @@ static void hosts_new(struct sim *s)
 		h->wall_skew_ms = (int64_t)sim_random(sim_rng(s, RNG_HOST, i), 2000) - 1000;
 		/* All domains have room on all hosts but two; a domain takes 1 GiB. */
 		h->memory_bytes = (s->o.domains / room + 4) << 30;
-		h->speaks = upgrade_is_run(s) ? LEVEL_0_1 : LEVEL_NEWEST;
+		h->speaks = upgrade_is_run(s) ? LEVEL_NEWEST : level_supported();
 		h->worker = i + s->o.workers > s->o.hosts;
 		host_new(s, h);
 	}

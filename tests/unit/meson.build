@@ -197,7 +197,7 @@ unit_tests = {
   'clusterd/manager/test_roll': [dep_scenarios],
   'clusterd/member/test_node': [dep_clusterd_core],
   'clusterd/member/test_node_direct': [dep_clusterd_core],
-  'clusterd/member/test_node_level': [dep_clusterd_core],
+  'clusterd/member/test_node_level': [dep_clusterd_core, dep_next_release],
   'clusterd/member/test_node_tie': [dep_scenarios],
   'clusterd/member/test_node_worker': [dep_clusterd_core],
   'clusterd/member/test_recover': [dep_scenarios],

@@ -55,8 +55,7 @@ static inline void fixture_end(struct fixture *f)
  * refused. */
 static inline bool fixture_choose(struct fixture *f, Gantry__Command *c)
 {
-	const Gantry__Domain *d = c->body_case == GANTRY__COMMAND__BODY_MIGRATE_START &&
-						  !*c->migrate_start->destination && model_level(&f->m) >= LEVEL_0_2
+	const Gantry__Domain *d = c->body_case == GANTRY__COMMAND__BODY_MIGRATE_START && !*c->migrate_start->destination
 					  ? model_domain(&f->m, c->migrate_start->domain)
 					  : NULL;
 	bool leaves = d && c->migrate_start->options && *c->migrate_start->options->cluster;

@@ -104,7 +104,6 @@ static char *path_of(const char *script)
 	return str_printf(HOTPLUG_SCRIPTS "/%s", hotplug_script_name(script));
 }
 
-/* 0: the host's clusterd is of release 0.1. */
 static uint32_t domid_of(const struct domain *d)
 {
 	const Gantry__MigrationGoal *migration = host_migration_goal(d->host, d->uuid);
@@ -148,14 +147,13 @@ char *domain_plugs_tap(const struct domain *d, const Gantry__DomainSpec *spec, s
 		return NULL;
 	if (p)
 		return str_dup(p->tap);
-	/* It was connected without its script: by release 0.1, or before the host had that. */
+	/* It was connected without its script, before the host had that. */
 	plain = *card->ifname ? str_dup(card->ifname) : tap_name(d->uuid, number);
 	for (char **tap = d->taps; tap && *tap; tap++)
 		if (!strcmp(*tap, plain))
 			return NULL;
 	path = path_of(card->script);
-	if (hotplug_script_is_built_in(card->script) &&
-	    (access(path, F_OK) < 0 || is_in_ovs_network(d->host, card) || !domid_of(d)))
+	if (hotplug_script_is_built_in(card->script) && (access(path, F_OK) < 0 || is_in_ovs_network(d->host, card)))
 		return NULL;
 	return *card->ifname ? TAKE_PTR(plain) : str_printf("vif%u.%u", domid_of(d), number);
 }
@@ -188,9 +186,6 @@ static int want(struct domain *d, const Gantry__DomainSpec *spec, struct xen_fac
 	facts->name = d->name;
 	facts->state = XEN_INITIALISING;
 	facts->domid = plug.domid = domid_of(d);
-	if (!plug.domid)
-		return err_set(err, ENOTSUP, "scripts need release 0.2 of clusterd on host '%s': restart it there",
-			       d->host->conf.name);
 	plug.given = nodes_of(spec, facts, &plug);
 	if (old && json_equal(old->given, plug.given)) {
 		json_decref(plug.given);
@@ -211,7 +206,6 @@ int domain_plugs_want_disk(struct domain *d, const Gantry__DomainSpec *spec, siz
 	struct xen_facts facts = {0};
 	struct vdev vdev;
 
-	/* Release 0.1 has let such domains into the model. */
 	if (vdev_parse(it->vdev, &vdev) < 0 || *it->pool || it->cdrom || !hotplug_script_takes_target(it->path))
 		return err_set(err, EINVAL,
 			       "disk %s: its script cannot be given this target: remove script=", it->vdev);

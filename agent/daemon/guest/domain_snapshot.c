@@ -221,7 +221,7 @@ static void on_all(void *data, int rc, const struct err *err)
 		domain_start_failed(d, rc, err);
 }
 
-/* A domain that had never run has no store, and a snapshot of release 0.1 no copy of it. */
+/* A domain that had never run has no store. */
 static void on_store(void *data, int rc, const struct err *err)
 {
 	on_all(data, rc == -ENOENT ? 0 : rc, err);

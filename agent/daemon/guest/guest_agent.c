@@ -207,7 +207,6 @@ static void guest_agent_on_connected(uv_connect_t *connect, int status)
 
 	if (!ga->domain)
 		return;
-	/* A QEMU that was started by an older agent has no such port. */
 	ga->up = status == 0;
 	ga->failed = status < 0;
 }

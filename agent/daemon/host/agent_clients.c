@@ -99,7 +99,7 @@ static void agent_clients_hello(struct client *c, const Gantry__AgentHello *hell
 	mine.program = "gantry-agent";
 	mine.version = GANTRY_VERSION;
 	mine.host = c->host->conf.name;
-	mine.level = LEVEL_NEWEST;
+	mine.level = level_supported();
 	message.body_case = BODY(HELLO);
 	message.hello = &mine;
 	client_send(c, &message);

@@ -112,7 +112,7 @@ Gantry__Host *host_info_message(const struct agent *a)
 	pb_set_string(&host->name, a->host.conf.name);
 	pb_set_string(&host->address, a->host.conf.address);
 	pb_set_string(&host->agent_version, GANTRY_VERSION);
-	host->level = LEVEL_NEWEST;
+	host->level = level_supported();
 	pb_set_string(&host->default_bridge, a->host.conf.bridge);
 	pb_set_string(&host->migration_address, a->host.conf.migration_address);
 	pb_set_string(&host->watchdog, host_watchdog_guard(a));

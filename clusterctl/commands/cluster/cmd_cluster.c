@@ -340,7 +340,7 @@ static int ask_join(struct invocation *inv, const struct host_setup *s, const ch
 		body.address = s->address;
 		body.replace = s->replace;
 		body.worker = s->worker;
-		body.level = LEVEL_NEWEST;
+		body.level = level_supported();
 		body.certificate_request.data = csr->data;
 		body.certificate_request.len = csr->len;
 		request.body_case = GANTRY__CTL_MESSAGE__BODY_JOIN;

@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "lib/cluster/domain_tag.h"
-#include "lib/cluster/feature_level.h"
 #include "lib/cluster/ha_defaults.h"
 #include "lib/cluster/units.h"
 #include "clusterctl/cluster_file/settings_write.h"
@@ -34,10 +33,9 @@ static int show_policy(struct invocation *inv, const Gantry__Domain *d, const Ga
 }
 
 /* The policy is written as a whole, so this is refused if somebody else has changed the domain since it was read. */
-static int write_policy(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d, Gantry__HaPolicy *p)
+static int write_policy(struct invocation *inv, const Gantry__Domain *d, Gantry__HaPolicy *p)
 {
 	_cleanup_free_ char *text = ha_policy_text(p), *done = str_printf("%s: %s", d->spec->name, text);
-	Gantry__CmdHaSet body = GANTRY__CMD_HA_SET__INIT;
 	Gantry__CmdDomainEdit edit = GANTRY__CMD_DOMAIN_EDIT__INIT;
 	char tag[DOMAIN_TAG_CHARS];
 
@@ -46,12 +44,12 @@ static int write_policy(struct invocation *inv, const Gantry__CtlModel *m, const
 			"clusterctl: warning: %s is not HA (it was created with --no-ha): these settings have no "
 			"effect\n",
 			d->spec->name);
-	body.domain = edit.domain = d->spec->uuid;
-	body.policy = edit.policy = p;
+	edit.domain = d->spec->uuid;
+	edit.policy = p;
 	domain_tag(d, tag);
 	edit.tag = tag;
 	edit.seen = edit.spec = d->spec;
-	return task_run(inv, m->model->format >= LEVEL_0_2 ? &edit.base : &body.base, done);
+	return task_run(inv, &edit.base, done);
 }
 
 static int set_or_show(struct invocation *inv)
@@ -72,7 +70,7 @@ static int set_or_show(struct invocation *inv)
 		rc = ha_policy_change(inv, p, &changed, &inv->err);
 	}
 	if (rc == 0)
-		rc = changed ? write_policy(inv, m, d, p) : show_policy(inv, d, p);
+		rc = changed ? write_policy(inv, d, p) : show_policy(inv, d, p);
 	if (p)
 		gantry__ha_policy__free_unpacked(p, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);

@@ -48,24 +48,21 @@ static int read_arguments(struct invocation *inv, Gantry__CmdClusterSet *body)
 
 static int set_or_show(struct invocation *inv)
 {
-	Gantry__CmdClusterSet *body = PB_NEW(Gantry__CmdClusterSet, gantry__cmd_cluster_set__init), *older = NULL;
+	Gantry__CmdClusterSet *body = PB_NEW(Gantry__CmdClusterSet, gantry__cmd_cluster_set__init);
 	Gantry__CtlModel *m = NULL;
 	struct buf done = {0};
 	int rc = read_arguments(inv, body);
 
-	if (rc == 0)
+	if (rc == 0 && !inv->n_args)
 		rc = cmd_model_lists(inv, NEEDS(SETTINGS) | NEEDS(HOST), &m);
 	if (rc == 0 && !inv->n_args) {
 		rc = show(inv, m->model);
 	} else if (rc == 0) {
-		if (m->model->format < LEVEL_0_2)
-			older = settings_to_0_1(m->model, body);
 		for (size_t i = 0; i < inv->n_args; i++)
 			buf_printf(&done, "%s%s", i ? "\n" : "", inv->args[i]);
-		rc = task_run(inv, older ? &older->base : &body->base, buf_str(&done));
+		rc = task_run(inv, &body->base, buf_str(&done));
 	}
 	buf_free(&done);
-	gantry__cmd_cluster_set__free_unpacked(older, NULL);
 	gantry__cmd_cluster_set__free_unpacked(body, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;

@@ -17,7 +17,7 @@
 
 #define ESCAPE_KEY 0x1d /* Ctrl-] */
 #define SILENCE_MS 1000 /* silence that ends it without a terminal */
-#define OPEN_MS 10000	/* for another host; agents of release 0.1 do not report an open console */
+#define OPEN_MS 10000	/* for another host to open the console */
 #define READ_BYTES 4096
 #define FOLLOW_TRIES 40 /* attempts to find a guest whose console was closed */
 #define FOLLOW_PAUSE_MS 250

@@ -130,7 +130,6 @@ static int verify(struct invocation *inv, const char *place)
 
 	if (rc < 0)
 		return rc;
-	/* Progress messages are not shown or logged; clusterd 0.1 sends them. */
 	secrets_hide(is);
 	if (inv->format == OUTPUT_TABLE) {
 		_cleanup_free_ char *text = image_is_text(place, is, true);

@@ -197,7 +197,7 @@ static void on_message(struct clog *c, const struct clog_event *event)
 		/* Detects a corosync that delivers nothing while the direct connections work. */
 		if (!event->u.message.direct)
 			p->heard_ms = c->now_ms;
-		p->level = level_reported(m->level);
+		p->level = m->level;
 	}
 	if (m->version > CLOG_PROTOCOL)
 		clog__fail(c, "the cluster's log uses a newer protocol than this program: install the cluster's "

@@ -8,7 +8,6 @@
 
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
-#include "clusterd/core/model/level.h"
 #include "clusterd/core/sched/sched_balance.h"
 
 #define POLICY(x) GANTRY__BALANCE_POLICY__BALANCE_POLICY_##x
@@ -156,7 +155,7 @@ void manager__decide_balance(struct manager *mgr, const struct model *m)
 {
 	struct sched_plan plan = {0};
 
-	if (model_level(m) < LEVEL_0_2 || (is_rules_only(m) && !m->state->n_rules) || !manager__is_quiet(mgr, m) ||
+	if ((is_rules_only(m) && !m->state->n_rules) || !manager__is_quiet(mgr, m) ||
 	    manager_balance_waits(m, &mgr->loads))
 		return;
 	if (manager_balance_plan(m, manager__planner(mgr, m), &plan) == 0 && plan.n_steps &&

@@ -409,7 +409,7 @@ static void leave_lost_pool(struct manager *mgr, const struct model *m, const Ga
 	    !usable_elsewhere(mgr, m, d))
 		return;
 	snprintf(reason, sizeof(reason), "%s cannot reach pool %s, and other hosts can", d->host, lost);
-	manager__evict(mgr, d, reason, model_level(m) >= LEVEL_0_2 ? lost : NULL, false);
+	manager__evict(mgr, d, reason, lost, false);
 }
 
 /* If a pool is lost on all hosts, its domains stay paused and continue when it returns; otherwise they move to hosts

@@ -10,7 +10,6 @@
 #include "lib/cluster/derived.h"
 #include "lib/cluster/ha_defaults.h"
 #include "clusterd/core/manager/manager_internal.h"
-#include "clusterd/core/model/level.h"
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "lib/base/paths.h"
 
@@ -116,7 +115,7 @@ static void propose_move(struct manager *mgr, const struct model *m, const Gantr
 	if (!c)
 		return;
 	c->drain = drain;
-	c->at_once = model_level(m) < LEVEL_0_2 ? 0 : at_once;
+	c->at_once = at_once;
 }
 
 /* drain NULL: uses the defaults. */

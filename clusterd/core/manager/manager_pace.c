@@ -8,7 +8,6 @@
 #include "lib/cluster/migration_defaults.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
-#include "clusterd/core/model/level.h"
 
 #define KNOWN_MS 1800000
 #define GAIN_PERCENT 110 /* less is noise, and guests are paused longer if more share the link */
@@ -48,7 +47,7 @@ unsigned manager__pace(const struct manager *mgr, const struct model *m, const c
 	unsigned at_once = model_migrations_at_once(m->state);
 	struct pace now, next;
 
-	if (model_level(m) < LEVEL_0_2 || SETTING(m->state, MIGRATION_CONCURRENT))
+	if (SETTING(m->state, MIGRATION_CONCURRENT))
 		return at_once;
 	now = pace_of(mgr, m, host, at_once);
 	/* Enough must have ended to have run concurrently. */

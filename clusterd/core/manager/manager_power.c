@@ -12,7 +12,6 @@
 
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
-#include "clusterd/core/model/level.h"
 #include "clusterd/core/model/domains/placement.h"
 
 #define SETTLE_MS 30000
@@ -407,8 +406,6 @@ static void decide_sleeping(struct manager *mgr, const struct model *m)
 
 void manager__decide_power(struct manager *mgr, const struct model *m, bool loads)
 {
-	if (model_level(m) < LEVEL_0_2)
-		return;
 	decide_waking(mgr, m, loads);
 	if (loads)
 		decide_sleeping(mgr, m);

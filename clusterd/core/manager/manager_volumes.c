@@ -123,8 +123,6 @@ static void decide_copies(struct manager *mgr, const struct model *m)
 
 void manager__decide_volumes(struct manager *mgr, const struct model *m)
 {
-	if (model_level(m) < LEVEL_0_2)
-		return;
 	MODEL_EACH (i, m, MODEL_SET_VOLUMES)
 		decide_volume(mgr, m, m->state->volumes[i]);
 	decide_copies(mgr, m);

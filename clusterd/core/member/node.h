@@ -264,7 +264,7 @@ struct node_options {
 	void *data;
 	uint64_t snapshot_every; /* applied commands between two snapshots; 0: LIMIT_STORE_SNAPSHOT_EVERY */
 	uint64_t audit_every;	 /* applied commands between two comparisons of the state; 0: LIMIT_AUDIT_EVERY */
-	uint32_t speaks;	 /* the newest feature level of this program; 0: LEVEL_NEWEST */
+	uint32_t speaks;	 /* the newest feature level of this program; 0: level_supported() */
 };
 
 struct node *node_new(const struct node_options *options);
@@ -324,5 +324,5 @@ const Gantry__AgentReport *node_agent_report(const struct node *n); /* NULL: non
 bool node_agent_ends_guests(const struct node *n, uint64_t *ret_ms);
 /* Returns the state for users: "normal", "no quorum: 1 of 3 voters is here (hostA); hostB, hostC are missing", ... */
 const char *node_state_text(const struct node *n, struct buf *out);
-/* Returns which hosts keep the cluster below a feature level: "hostB runs 0.1.0, hostC was never seen"; "": none. */
+/* Returns which hosts keep the cluster below a feature level: "hostB runs 0.2.0, hostC was never seen"; "": none. */
 const char *node_level_text(const struct node *n, uint32_t level, struct buf *out);

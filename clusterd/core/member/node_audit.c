@@ -105,11 +105,9 @@ static uint64_t state_hash(const struct model *m, bool whole, size_t *len)
 		view.n_domains = view.n_volumes = 0;
 	}
 	buf_reserve(&packed, *len);
-	if (model_level(m) >= LEVEL_0_2)
-		swap_texts(&view, others);
+	swap_texts(&view, others);
 	pb_pack(&view, &packed);
-	if (model_level(m) >= LEVEL_0_2)
-		swap_texts(&view, others);
+	swap_texts(&view, others);
 	*len = packed.len;
 	for (; i + sizeof(word) <= packed.len; i += sizeof(word)) {
 		memcpy(&word, packed.data + i, sizeof(word));
@@ -225,8 +223,7 @@ void node__audit_applied(struct node *n, bool epoch_start)
 	struct clog_event event = {.type = CLOG_EVENT_SOFT};
 	struct node_audit *a = &n->audit;
 	uint64_t index = n->model.state->applied_index;
-	/* Release 0.1 always hashes the whole state. */
-	bool whole = index % n->audit_every == 0 || model_level(&n->model) < LEVEL_0_2;
+	bool whole = index % n->audit_every == 0;
 	uint8_t message[AUDIT_BYTES];
 
 	/* While the log is replayed after a start there is no hash to compare with. */

@@ -207,7 +207,7 @@ bool node__choose(struct node *n, struct proposal *p)
 	bool goes;
 
 	/* Only once: a repeated proposal is the same request. */
-	if (!p->asks || model_level(&n->model) < LEVEL_0_2)
+	if (!p->asks)
 		return true;
 	p->asks = false;
 	c = gantry__command__unpack(NULL, p->packed.len, p->packed.data);

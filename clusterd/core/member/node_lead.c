@@ -2,7 +2,6 @@
  * decisions, makes new hosts voters once they have the log, and takes the vote of those that are demoted. Each epoch
  * begins with a new manager, because the model contains everything it needs. */
 #include "clusterd/core/member/node_internal.h"
-#include "clusterd/core/model/level.h"
 
 #include <inttypes.h>
 #include <stdio.h>

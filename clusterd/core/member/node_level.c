@@ -1,11 +1,10 @@
 /* The feature levels (lib/cluster/feature_level.h) that the hosts support. Members send theirs with each message; for
  * hosts that are off the model has the last one. The host's agent must support the level, too. */
 #include "clusterd/core/member/node_internal.h"
-#include "clusterd/core/model/level.h"
 
 static uint32_t host_speaks(const struct node *n, const Gantry__Host *h)
 {
-	uint32_t recorded = h->level ? h->level : level_of_release(h->agent_version), here = 0;
+	uint32_t recorded = h->level ? h->level : model_level(&n->model), here = 0;
 
 	if (h->node_id == n->node_id)
 		here = model_speaks(&n->model);

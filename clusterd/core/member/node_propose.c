@@ -1,5 +1,4 @@
 #include "clusterd/core/member/node_internal.h"
-#include "clusterd/core/model/level.h"
 
 #include <errno.h>
 

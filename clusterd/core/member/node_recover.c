@@ -216,7 +216,7 @@ void node__recover_tick(struct node *n)
 	else if (n->now_ms >= r->until_ms)
 		refuse(n, STATUS(RETRY),
 		       "the remaining hosts have not agreed to continue within %d s: if the disk or the log of one of "
-		       "them was lost, or it runs an older release, switch it off and name it too",
+		       "them was lost, switch it off and name it too",
 		       RECOVER_MAX_MS / 1000);
 	else if (!r->n_asked && st.phase == CLOG_IDLE && n->now_ms >= r->try_ms)
 		give(n); /* the view has changed, or this host's statement has not arrived yet */

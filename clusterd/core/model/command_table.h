@@ -6,22 +6,22 @@
 /*	    body              field             proposed by          level       concerns  what it does */
 #define COMMANDS(ROW) \
 	/* the log, the cluster, hosts */ \
-	ROW(EPOCH_START,      epoch_start,      BY_LOG,              LEVEL_0_1,  ANY,  "beginning an epoch") \
-	ROW(CLUSTER_INIT,     cluster_init,     BY_USER,             LEVEL_0_1,  ANY,  "making the cluster") \
-	ROW(CLUSTER_SET,      cluster_set,      BY_USER,             NEW_IF(c->n_settings), ANY, \
+	ROW(EPOCH_START,      epoch_start,      BY_LOG,              LEVEL_0_2,  ANY,  "beginning an epoch") \
+	ROW(CLUSTER_INIT,     cluster_init,     BY_USER,             LEVEL_0_2,  ANY,  "making the cluster") \
+	ROW(CLUSTER_SET,      cluster_set,      BY_USER,             LEVEL_0_2,  ANY, \
 	    "setting up the cluster") \
 	ROW(CLUSTER_APPLY,    cluster_apply,    BY_USER,             LEVEL_0_2,  ANY, \
 	    "changing the cluster as a file says") \
 	ROW(LEVEL_RAISE,      level_raise,      BY_LEADER,           LEVEL_0_2,  ANY,  "raising the feature level") \
-	ROW(EVENT_NOTE,       event_note,       BY_USER | BY_HOST | BY_LEADER, LEVEL_0_1, NONE, "noting an event") \
-	ROW(HOST_ADMIT,       host_admit,       BY_HOST,             NEW_IF(c->host && c->host->worker), ANY, \
+	ROW(EVENT_NOTE,       event_note,       BY_USER | BY_HOST | BY_LEADER, LEVEL_0_2, NONE, "noting an event") \
+	ROW(HOST_ADMIT,       host_admit,       BY_HOST,             LEVEL_0_2,  ANY, \
 	    "letting a host in") \
-	ROW(HOST_ADD,         host_add,         BY_LEADER,           LEVEL_0_1,  ANY,  "giving a host its vote") \
-	ROW(HOST_REMOVE,      host_remove,      BY_USER | BY_HOST,   NEW_IF(c->lost), ANY, "removing a host") \
+	ROW(HOST_ADD,         host_add,         BY_LEADER,           LEVEL_0_2,  ANY,  "giving a host its vote") \
+	ROW(HOST_REMOVE,      host_remove,      BY_USER | BY_HOST,   LEVEL_0_2,  ANY, "removing a host") \
 	ROW(HOST_ROLE,        host_role,        BY_USER,             LEVEL_0_2,  ANY,  "promoting or demoting a host") \
 	ROW(HOST_DEMOTE,      host_demote,      BY_LEADER,           LEVEL_0_2,  ANY,  "taking a host's vote") \
-	ROW(HOST_STATE,       host_state,       BY_LEADER,           LEVEL_0_1,  ANY,  "changing a host's state") \
-	ROW(HOST_INFO,        host_info,        BY_HOST | BY_LEADER, LEVEL_0_1,  OWN(c->host ? c->host->name : ""), \
+	ROW(HOST_STATE,       host_state,       BY_LEADER,           LEVEL_0_2,  ANY,  "changing a host's state") \
+	ROW(HOST_INFO,        host_info,        BY_HOST | BY_LEADER, LEVEL_0_2,  OWN(c->host ? c->host->name : ""), \
 	    "reporting what a host has") \
 	ROW(HOST_MODE,        host_mode,        BY_USER | BY_LEADER, LEVEL_0_2,  ANY,  "setting a host's mode") \
 	ROW(DOMAIN_SETTLE,    domain_settle,    BY_LEADER,           LEVEL_0_2,  NONE, \
@@ -57,26 +57,26 @@
 	ROW(NOTIFY_QUEUE,     notify_queue,     BY_HOST,             LEVEL_0_2,  NONE, "queueing a notification") \
 	ROW(NOTIFY_SENT,      notify_sent,      BY_HOST,             LEVEL_0_2,  NONE, "reporting on a notification") \
 	/* high availability */ \
-	ROW(FENCE_SET,        fence_set,        BY_USER,             NEW_IF(model__sets_disk_fence(c)), ANY, \
+	ROW(FENCE_SET,        fence_set,        BY_USER,             LEVEL_0_2,  ANY, \
 	    "setting a host's fence devices") \
-	ROW(FENCE_CONFIRM,    fence_confirm,    BY_USER,             LEVEL_0_1,  ANY, \
+	ROW(FENCE_CONFIRM,    fence_confirm,    BY_USER,             LEVEL_0_2,  ANY, \
 	    "confirming that a host is off") \
-	ROW(FENCE_RUN,        fence_run,        BY_USER,             LEVEL_0_1,  ANY,  "fencing a host") \
-	ROW(HA_SET,           ha_set,           BY_USER,             LEVEL_0_1,  NAMED(c->domain), \
+	ROW(FENCE_RUN,        fence_run,        BY_USER,             LEVEL_0_2,  ANY,  "fencing a host") \
+	ROW(HA_SET,           ha_set,           BY_USER,             LEVEL_0_2,  NAMED(c->domain), \
 	    "setting a domain's HA policy") \
-	ROW(HA_ARM,           ha_arm,           BY_USER | BY_LEADER, LEVEL_0_1,  ANY, \
+	ROW(HA_ARM,           ha_arm,           BY_USER | BY_LEADER, LEVEL_0_2,  ANY, \
 	    "turning automatic action on or off") \
-	ROW(DOMAIN_PLACE,     domain_place,     BY_LEADER,           LEVEL_0_1,  UUID(c->uuid), "placing a domain") \
-	ROW(DOMAIN_WAIT,      domain_wait,      BY_LEADER,           LEVEL_0_1,  NONE, \
+	ROW(DOMAIN_PLACE,     domain_place,     BY_LEADER,           LEVEL_0_2,  UUID(c->uuid), "placing a domain") \
+	ROW(DOMAIN_WAIT,      domain_wait,      BY_LEADER,           LEVEL_0_2,  NONE, \
 	    "letting a domain wait for a host") \
-	ROW(DOMAIN_EVICT,     domain_evict,     BY_LEADER,           NEW_IF(*c->lost_pool), ANY, \
+	ROW(DOMAIN_EVICT,     domain_evict,     BY_LEADER,           LEVEL_0_2,  ANY, \
 	    "evicting a domain") \
 	/* storage */ \
-	ROW(POOL_ADD,         pool_add,         BY_USER,             NEW_IF(c->pool && c->pool->copies), ANY, \
+	ROW(POOL_ADD,         pool_add,         BY_USER,             LEVEL_0_2,  ANY, \
 	    "adding a pool") \
 	ROW(POOL_DISK,        pool_disk,        BY_HOST,             LEVEL_0_2,  ANY,  "reporting a pool's disk") \
 	ROW(POOL_MARK,        pool_mark,        BY_HOST,             LEVEL_0_2,  ANY,  "reporting a pool's mark") \
-	ROW(POOL_REMOVE,      pool_remove,      BY_USER,             NEW_IF(c->forget), ANY,  "removing a pool") \
+	ROW(POOL_REMOVE,      pool_remove,      BY_USER,             LEVEL_0_2,  ANY,  "removing a pool") \
 	ROW(NETWORK_ADD,      network_add,      BY_USER,             LEVEL_0_2,  ANY,  "adding a network") \
 	ROW(NETWORK_REMOVE,   network_remove,   BY_USER,             LEVEL_0_2,  ANY,  "removing a network") \
 	ROW(NETWORK_GATEWAY,  network_gateway,  BY_LEADER,           LEVEL_0_2,  ANY,  "choosing a network's gateway") \
@@ -89,10 +89,9 @@
 	ROW(DEVICE_ADD,       device_add,       BY_USER,             LEVEL_0_2,  NONE, "naming a device") \
 	ROW(DEVICE_REMOVE,    device_remove,    BY_USER,             LEVEL_0_2,  NONE, "removing a device's name") \
 	/* a copy is made where its source is */ \
-	ROW(VOLUME_CREATE,    volume_create,    BY_USER, \
-	    NEW_IF(c->volume && (c->volume->file || c->volume->backup || *c->volume->copy_from)), \
+	ROW(VOLUME_CREATE,    volume_create,    BY_USER,             LEVEL_0_2, \
 	    c->volume && !*c->volume->copy_of ? OWN(c->volume->host) : ANY, "creating a volume") \
-	ROW(VOLUME_DELETE,    volume_delete,    BY_USER,             NEW_IF(c->forget), ANY,  "deleting a volume") \
+	ROW(VOLUME_DELETE,    volume_delete,    BY_USER,             LEVEL_0_2,  ANY,  "deleting a volume") \
 	ROW(VOLUME_ADOPT,     volume_adopt,     BY_USER,             LEVEL_0_2,  ANY,  "adopting a volume") \
 	ROW(VOLUME_TAKE_OVER, volume_take_over, BY_LEADER,           LEVEL_0_2,  ANY, \
 	    "taking over a dead host's volume") \
@@ -101,7 +100,7 @@
 	    "reporting on a volume that moves") \
 	ROW(VOLUME_RESIZE,    volume_resize,    BY_USER,             LEVEL_0_2,  ANY,  "resizing a volume") \
 	ROW(VOLUME_EXPORT,    volume_export,    BY_USER,             LEVEL_0_2,  ANY,  "exporting a volume") \
-	ROW(VOLUME_REPORT,    volume_report,    BY_HOST,             LEVEL_0_1,  ANY, \
+	ROW(VOLUME_REPORT,    volume_report,    BY_HOST,             LEVEL_0_2,  ANY, \
 	    "reporting on a volume") \
 	ROW(COPY_STATE,       copy_state,       BY_HOST,             LEVEL_0_2,  ANY, \
 	    "reporting on the other copy of a volume") \
@@ -115,30 +114,29 @@
 	    "reporting on a domain's copy") \
 	/* domains */ \
 	ROW(DOMAIN_CREATE,    domain_create,    BY_USER, \
-	    with_specs(NEW_IF(c->to_cordoned), &c->spec, 1), NONE, "creating a domain") \
+	    with_specs(LEVEL_0_2, &c->spec, 1), NONE, "creating a domain") \
 	ROW(DOMAIN_CLONE,     domain_clone,     BY_USER, \
 	    with_specs(LEVEL_0_2, c->clones, c->n_clones), ANY, "cloning a domain") \
 	ROW(TEMPLATE_CREATE,  template_create,  BY_USER,             with_specs(LEVEL_0_2, &c->spec, 1), ANY, \
 	    "making a template") \
-	ROW(DOMAIN_UNDEFINE,  domain_undefine,  BY_USER,             LEVEL_0_1,  ANY,  "undefining a domain") \
-	ROW(DOMAIN_START,     domain_start,     BY_USER | BY_LEADER, NEW_IF(c->to_cordoned), NAMED(c->domain), \
+	ROW(DOMAIN_UNDEFINE,  domain_undefine,  BY_USER,             LEVEL_0_2,  ANY,  "undefining a domain") \
+	ROW(DOMAIN_START,     domain_start,     BY_USER | BY_LEADER, LEVEL_0_2,  NAMED(c->domain), \
 	    "starting a domain") \
-	ROW(DOMAIN_GOAL,      domain_goal,      BY_USER | BY_LEADER, LEVEL_0_1,  NAMED(c->domain), \
+	ROW(DOMAIN_GOAL,      domain_goal,      BY_USER | BY_LEADER, LEVEL_0_2,  NAMED(c->domain), \
 	    "stopping, pausing or resuming a domain") \
-	ROW(DOMAIN_NEXT_HOST, domain_next_host, BY_USER,             LEVEL_0_1,  ANY, \
+	ROW(DOMAIN_NEXT_HOST, domain_next_host, BY_USER,             LEVEL_0_2,  ANY, \
 	    "choosing a domain's next host") \
-	ROW(DOMAIN_RENAME,    domain_rename,    BY_USER,             LEVEL_0_1,  ANY,  "renaming a domain") \
+	ROW(DOMAIN_RENAME,    domain_rename,    BY_USER,             LEVEL_0_2,  ANY,  "renaming a domain") \
 	ROW(DOMAIN_EDIT,      domain_edit,      BY_USER, \
-	    with_specs(NEW_IF(*c->tag || c->policy || c->n_labels), &c->spec, 1), ANY, "editing a domain") \
-	ROW(DOMAIN_CHANGE,    domain_change,    BY_USER, \
-	    NEW_IF(model__sets_limits(c) || c->what_case >= GANTRY__CMD_DOMAIN_CHANGE__WHAT_ATTACH_PCI), ANY, \
+	    with_specs(LEVEL_0_2, &c->spec, 1), ANY, "editing a domain") \
+	ROW(DOMAIN_CHANGE,    domain_change,    BY_USER,             LEVEL_0_2,  ANY, \
 	    "changing a domain") \
-	ROW(DOMAIN_CHANGED,   domain_changed,   BY_HOST,             LEVEL_0_1,  ANY, \
+	ROW(DOMAIN_CHANGED,   domain_changed,   BY_HOST,             LEVEL_0_2,  ANY, \
 	    "reporting a domain's change") \
-	ROW(DOMAIN_PIN,       domain_pin,       BY_USER,             LEVEL_0_1,  ANY,  "pinning a domain's vCPUs") \
-	ROW(DOMAIN_SCHED,     domain_sched,     BY_USER,             LEVEL_0_1,  ANY, \
+	ROW(DOMAIN_PIN,       domain_pin,       BY_USER,             LEVEL_0_2,  ANY,  "pinning a domain's vCPUs") \
+	ROW(DOMAIN_SCHED,     domain_sched,     BY_USER,             LEVEL_0_2,  ANY, \
 	    "setting a domain's share of CPUs") \
-	ROW(DOMAIN_REPORT,    domain_report,    BY_HOST,             LEVEL_0_1, \
+	ROW(DOMAIN_REPORT,    domain_report,    BY_HOST,             LEVEL_0_2, \
 	    is_own(a, c->host) ? CONCERNS_HOST : UUID(c->uuid), "reporting a domain's state") \
 	ROW(GUEST_RESTARTED,  guest_restarted,  BY_HOST,             LEVEL_0_2,  NONE, \
 	    "reporting that a guest restarted") \
@@ -149,21 +147,19 @@
 	ROW(DATA_REQUEST,     data_request,     BY_HOST,             LEVEL_0_2,  ANY, \
 	    "changing a domain through XenStore") \
 	/* tasks, migrations */ \
-	ROW(MIGRATE_START,    migrate_start,    BY_USER | BY_LEADER, \
-	    NEW_IF(*c->why || c->balance || c->at_once || \
-		   (c->options && (c->options->to_cordoned || *c->options->storage || *c->options->cluster))), \
+	ROW(MIGRATE_START,    migrate_start,    BY_USER | BY_LEADER, LEVEL_0_2, \
 	    NAMED(c->domain) ? ANY : NONE, "migrating a domain") \
-	ROW(MIGRATE_COMMIT,   migrate_commit,   BY_HOST,             LEVEL_0_1,  TASK_ID(c->task_id), \
+	ROW(MIGRATE_COMMIT,   migrate_commit,   BY_HOST,             LEVEL_0_2,  TASK_ID(c->task_id), \
 	    "committing a migration") \
-	ROW(MIGRATE_ABORT,    migrate_abort,    BY_HOST | BY_LEADER, LEVEL_0_1,  TASK_ID(c->task_id), \
+	ROW(MIGRATE_ABORT,    migrate_abort,    BY_HOST | BY_LEADER, LEVEL_0_2,  TASK_ID(c->task_id), \
 	    "aborting a migration") \
-	ROW(MIGRATE_LOST,     migrate_lost,     BY_HOST,             LEVEL_0_1,  TASK_ID(c->task_id), \
+	ROW(MIGRATE_LOST,     migrate_lost,     BY_HOST,             LEVEL_0_2,  TASK_ID(c->task_id), \
 	    "reporting a guest lost in post-copy") \
-	ROW(TASK_STAGE,       task_stage,       BY_HOST,             LEVEL_0_1,  TASK_ID(c->task_id), \
+	ROW(TASK_STAGE,       task_stage,       BY_HOST,             LEVEL_0_2,  TASK_ID(c->task_id), \
 	    "reporting a task's progress") \
-	ROW(TASK_DONE,        task_done,        BY_HOST,             LEVEL_0_1,  TASK_ID(c->task_id), \
+	ROW(TASK_DONE,        task_done,        BY_HOST,             LEVEL_0_2,  TASK_ID(c->task_id), \
 	    "ending a task") \
-	ROW(TASK_CANCEL,      task_cancel,      BY_USER,             LEVEL_0_1,  TASK_ID(c->task_id), \
+	ROW(TASK_CANCEL,      task_cancel,      BY_USER,             LEVEL_0_2,  TASK_ID(c->task_id), \
 	    "cancelling a task") \
 	/* other clusters */ \
 	ROW(PEER_ADD,         peer_add,         BY_USER,             LEVEL_0_2,  ANY,  "adding a peer cluster") \
@@ -177,18 +173,18 @@
 	    "taking an answer of a peer cluster") \
 	ROW(PEER_RESOLVE,     peer_resolve,     BY_USER,             LEVEL_0_2,  ANY,  "resolving a domain in doubt") \
 	/* saved images, snapshots */ \
-	ROW(DOMAIN_SAVE,      domain_save,      BY_USER | BY_LEADER, LEVEL_0_1,  ANY,  "saving a domain") \
-	ROW(DOMAIN_RESTORE,   domain_restore,   BY_USER,             with_specs(LEVEL_0_1, &c->spec, 1), ANY, \
+	ROW(DOMAIN_SAVE,      domain_save,      BY_USER | BY_LEADER, LEVEL_0_2,  ANY,  "saving a domain") \
+	ROW(DOMAIN_RESTORE,   domain_restore,   BY_USER,             with_specs(LEVEL_0_2, &c->spec, 1), ANY, \
 	    "restoring a domain") \
-	ROW(IMAGE_REPORT,     image_report,     BY_HOST,             LEVEL_0_1,  ANY,  "reporting on a saved image") \
-	ROW(IMAGE_USE,        image_use,        BY_HOST,             LEVEL_0_1,  ANY,  "using up a saved image") \
-	ROW(IMAGE_REMOVE,     image_remove,     BY_USER,             LEVEL_0_1,  ANY,  "removing a saved image") \
-	ROW(IMAGE_GONE,       image_gone,       BY_HOST,             LEVEL_0_1,  ANY, \
+	ROW(IMAGE_REPORT,     image_report,     BY_HOST,             LEVEL_0_2,  ANY,  "reporting on a saved image") \
+	ROW(IMAGE_USE,        image_use,        BY_HOST,             LEVEL_0_2,  ANY,  "using up a saved image") \
+	ROW(IMAGE_REMOVE,     image_remove,     BY_USER,             LEVEL_0_2,  ANY,  "removing a saved image") \
+	ROW(IMAGE_GONE,       image_gone,       BY_HOST,             LEVEL_0_2,  ANY, \
 	    "reporting that a saved image is gone") \
-	ROW(SNAPSHOT_CREATE,  snapshot_create,  BY_USER,             LEVEL_0_1,  ANY,  "taking a snapshot") \
-	ROW(SNAPSHOT_REVERT,  snapshot_revert,  BY_USER,             LEVEL_0_1,  ANY,  "going back to a snapshot") \
-	ROW(SNAPSHOT_DELETE,  snapshot_delete,  BY_USER,             LEVEL_0_1,  ANY,  "deleting a snapshot") \
-	ROW(SNAPSHOT_REPORT,  snapshot_report,  BY_HOST,             LEVEL_0_1,  ANY,  "reporting on a snapshot") \
+	ROW(SNAPSHOT_CREATE,  snapshot_create,  BY_USER,             LEVEL_0_2,  ANY,  "taking a snapshot") \
+	ROW(SNAPSHOT_REVERT,  snapshot_revert,  BY_USER,             LEVEL_0_2,  ANY,  "going back to a snapshot") \
+	ROW(SNAPSHOT_DELETE,  snapshot_delete,  BY_USER,             LEVEL_0_2,  ANY,  "deleting a snapshot") \
+	ROW(SNAPSHOT_REPORT,  snapshot_report,  BY_HOST,             LEVEL_0_2,  ANY,  "reporting on a snapshot") \
 	/* backups */ \
 	ROW(REPOSITORY_ADD,   repository_add,   BY_USER,             LEVEL_0_2,  ANY,  "adding a repository") \
 	ROW(REPOSITORY_REMOVE, repository_remove, BY_USER,           LEVEL_0_2,  ANY,  "removing a repository") \

@@ -11,17 +11,14 @@
 #include "lib/base/uuid.h"
 #include "lib/cluster/pool_kind.h"
 
-/* ClusterModel.format is the level. Release 0.1 had no levels, wrote 1 and refuses newer formats. */
-#define FORMAT_0_1 1
-
 uint32_t model_level(const struct model *m)
 {
-	return m->state->format == FORMAT_0_1 ? LEVEL_0_1 : m->state->format;
+	return m->state->format;
 }
 
 uint32_t model_speaks(const struct model *m)
 {
-	return m->speaks ? m->speaks : LEVEL_NEWEST;
+	return m->speaks ? m->speaks : level_supported();
 }
 
 void model_init(struct model *m)
@@ -29,7 +26,7 @@ void model_init(struct model *m)
 	*m = (struct model){.state = PB_NEW(Gantry__ClusterModel, gantry__cluster_model__init),
 			    .use = model__use_new(),
 			    .index = model__index_new()};
-	m->state->format = FORMAT_0_1;
+	m->state->format = LEVEL_OLDEST;
 	m->state->next_task_id = 1;
 	m->state->next_event_id = 1;
 	m->state->next_domain_id = 1;
@@ -63,9 +60,7 @@ Gantry__Host *model_host(const struct model *m, const char *name)
 
 Gantry__Domain *model_domain(const struct model *m, const char *key)
 {
-	/* Release 0.1 allowed names that look like another domain's uuid. */
-	bool is_uuid = !model_empty(key) && model_level(m) >= LEVEL_0_2 && uuid_is(key);
-	Gantry__Domain *d = model_empty(key) || is_uuid ? NULL : model__domain_by_name(m, key);
+	Gantry__Domain *d = model_empty(key) || uuid_is(key) ? NULL : model__domain_by_name(m, key);
 	char *end = NULL;
 	unsigned long id;
 	size_t at;
@@ -151,7 +146,7 @@ bool model__has_word(const char *words, const char *word)
 
 int model__domain_name_check(struct model_apply *a, const char *name)
 {
-	if (!model__speaks(a, LEVEL_0_2) || (name[strspn(name, "0123456789")] && !uuid_is(name)))
+	if (name[strspn(name, "0123456789")] && !uuid_is(name))
 		return 0;
 	return model__refuse(a, STATUS(BAD_DATA),
 			     "'%s' cannot be the name of a domain: it would be taken for the %s of one; add a letter",

@@ -23,8 +23,8 @@ struct model_index;
 /* Only `state` is replicated. */
 struct model {
 	Gantry__ClusterModel *state;
-	uint32_t speaks; /* the newest level that this program supports; 0: LEVEL_NEWEST. The simulator also uses older
-			    ones */
+	uint32_t speaks; /* the newest level that this program supports; 0: level_supported(). The simulator also uses
+			    older ones */
 	struct model_requests *requests; /* an index of state->requests (model_requests.c); NULL: built when needed */
 	struct model_use *use;		 /* sums of promised resources per host (host_use.c); NULL: counted each time */
 	struct model_index *index;	 /* index of domains and hosts (model.c); NULL: linear search */

@@ -33,10 +33,6 @@ int model_install(struct model *m, const uint8_t *data, size_t len, struct err *
 	index = TAKE_PTR(m->index); /* kept, so that model_layout() does not begin again */
 	model_free(m);
 	m->state = s;
-	/* The state of a release without policies. */
-	for (size_t i = 0; i < s->n_domains; i++)
-		if (!s->domains[i]->policy)
-			model__policy_default(s->domains[i]);
 	m->use = model__use_new();
 	m->index = index ? index : model__index_new();
 	model__index_forget(m);
@@ -50,7 +46,7 @@ static void note_proposer(struct model_apply *a)
 {
 	Gantry__Host *h = model_host_by_node(a->m, a->cmd->proposer);
 
-	if (h && !h->in_step && model__speaks(a, LEVEL_0_2))
+	if (h && !h->in_step)
 		h->in_step = true;
 }
 
@@ -70,7 +66,7 @@ static void note_actor(struct model_apply *a, uint64_t first_task, uint64_t firs
 	const Gantry__Task *done = a->done_task && !a->cmd->by ? model_task(a->m, a->done_task) : NULL;
 	const Gantry__Actor *by = done ? done->by : a->cmd->by;
 
-	if (!by || !model__speaks(a, LEVEL_0_2))
+	if (!by)
 		return;
 	for (size_t i = s->n_tasks; !done && i > 0 && s->tasks[i - 1]->id >= first_task; i--)
 		s->tasks[i - 1]->by = pb_clone(by);

@@ -29,8 +29,6 @@ static bool on_domain(const struct model_apply *a, const Gantry__Domain *d)
 #define NAMED(name) (on_domain(a, model_domain(m, name)) ? CONCERNS_HOST : NONE)
 #define UUID(uuid) (on_domain(a, model_domain_by_uuid(m, uuid)) ? CONCERNS_HOST : NONE)
 #define TASK_ID(id) (on_task(a, model_task(m, id)) ? ANY : NONE)
-/* A field that is new in this release; older ones would ignore it. */
-#define NEW_IF(field) ((field) ? LEVEL_0_2 : LEVEL_0_1)
 
 /* Returns the level of a command that contains specifications of domains. */
 static uint32_t with_specs(uint32_t level, Gantry__DomainSpec *const *specs, size_t n)

@@ -6,7 +6,6 @@
 #include "lib/cluster/huge_pages.h"
 #include "clusterd/core/model/access/access.h"
 #include "clusterd/core/model/command_table.h"
-#include "clusterd/core/model/level.h"
 #include "clusterd/core/model/model.h"
 #include "lib/base/limits.h"
 #include "lib/base/mutant.h"
@@ -112,12 +111,6 @@ const char *model_mode_string(const Gantry__Host *h);
 /* Returns whether the migration is queued; agents do not know it yet. */
 bool model__migration_waits(const Gantry__Task *task);
 
-/* Returns whether this command may use features of the level. At a lower one all hosts must behave like the older
- * release. */
-static inline bool model__speaks(const struct model_apply *a, enum level level)
-{
-	return model_level(a->m) >= level;
-}
 static inline bool model_is(const char *a, const char *b)
 {
 	return strcmp(a, b) == 0;
@@ -204,8 +197,7 @@ size_t model__volume_position(const struct model *m, const char *pool, const cha
 /* A reason, valid while its command is applied. docs/internals/reasons.md */
 struct why {
 	char *words;		/* for events and answers */
-	Gantry__Reason *reason; /* for the state; NULL: the state gets the words, because a command contained them or
-				   release 0.1 expects them */
+	Gantry__Reason *reason; /* for the state; NULL: the state gets the words, because a command contained them */
 	struct why *next;
 };
 /* Returns a reason: its code and the arguments, which are strings and are copied. Example: WHY(a, CRASHED, name, host,
@@ -272,8 +264,6 @@ const char *model__way_on(const struct model_apply *a, const Gantry__Domain *d, 
 int model__in_hand(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task);
 /* Refuses to copy the disks of a domain that runs with I/O threads. d may be NULL. */
 int model__threads_keep_disks(struct model_apply *a, const Gantry__Domain *d);
-/* Whether the change has limits of a disk, which release 0.1 does not know. */
-bool model__sets_limits(const Gantry__CmdDomainChange *c);
 
 /* NULL: no task; all facts are 0. */
 const struct task_facts *model_task_facts(const Gantry__Task *task);

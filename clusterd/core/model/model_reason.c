@@ -19,19 +19,11 @@ const struct why *model__why(struct model_apply *a, const struct why *first, Gan
 {
 	Gantry__Reason *reason =
 		first && first->reason ? pb_clone(first->reason) : PB_NEW(Gantry__Reason, gantry__reason__init);
-	bool as_0_1 = !model__speaks(a, LEVEL_0_2);
-	char *words;
 
 	if (first && !first->reason)
 		reason_add(reason, REASON(TEXT), (const char *const[]){first->words, NULL});
 	reason_add(reason, code, args);
-	words = reason_words(reason, as_0_1);
-	if (as_0_1) {
-		gantry__reason__free_unpacked(reason, NULL);
-		reason = NULL;
-		words[strnlen(words, ERR_TEXT_MAX - 1)] = '\0';
-	}
-	return remember(a, words, reason);
+	return remember(a, reason_words(reason), reason);
 }
 
 const struct why *model__why_number(struct model_apply *a, uint64_t n)
@@ -41,7 +33,7 @@ const struct why *model__why_number(struct model_apply *a, uint64_t n)
 
 const struct why *model__why_was(struct model_apply *a, const char *text, const Gantry__Reason *reason)
 {
-	return reason ? remember(a, reason_words(reason, false), pb_clone(reason)) : remember(a, str_dup(text), NULL);
+	return reason ? remember(a, reason_words(reason), pb_clone(reason)) : remember(a, str_dup(text), NULL);
 }
 
 void model__why_keep(const struct why *why, char **text, Gantry__Reason **reason)

@@ -41,7 +41,7 @@ static bool pool_is_lost(const struct findings *f, const Gantry__PoolReport *rep
 
 static bool pool_is_full(const struct findings *f, const Gantry__Host *h, const Gantry__PoolReport *reported)
 {
-	return model_level(f->m) >= LEVEL_0_2 && model_pool(f->m, reported->name) &&
+	return model_pool(f->m, reported->name) &&
 	       pool_nearly_full(reported, pb_string_among(h->full_pools, h->n_full_pools, reported->name));
 }
 
@@ -113,19 +113,12 @@ static bool guards_again(const struct findings *f, const Gantry__Host *h)
 	       f->report->goals_index >= f->m->state->ha->armed_index;
 }
 
-static bool has_new_facts(const struct model *m, const Gantry__Host *h, const Gantry__Host *reported)
+static bool has_new_facts(const Gantry__Host *h, const Gantry__Host *reported)
 {
-	Gantry__HostFacts known;
-
-	if (!reported->facts || !h->facts)
-		return reported->facts;
-	known = *reported->facts;
-	if (model_level(m) < LEVEL_0_2)
-		known.n_devices = 0;
-	return !pb_equal(h->facts, &known);
+	return reported->facts && (!h->facts || !pb_equal(h->facts, reported->facts));
 }
 
-/* Returns the level that both of the host's daemons support; 0: the agent has not reported one. */
+/* Returns the level that both of the host's daemons support. */
 static uint32_t level_here(const struct findings *f)
 {
 	uint32_t agent = f->report->host->level, own = model_speaks(f->m);
@@ -148,16 +141,15 @@ static void report_host(struct findings *f)
 	    h->huge_2m_bytes == reported->huge_2m_bytes && h->huge_1g_bytes == reported->huge_1g_bytes &&
 	    h->cpus == reported->cpus && model_is(h->qemu_version, reported->qemu_version) &&
 	    model_is(h->accel, reported->accel) && model_is(h->agent_version, reported->agent_version) &&
-	    model_is(h->default_bridge, reported->default_bridge) && !has_new_facts(f->m, h, reported) &&
-	    ((h->level == level_here(f) && model_is(h->boot, reported->boot) && h->runs_dlm == reported->runs_dlm) ||
-	     model_level(f->m) < LEVEL_0_2))
+	    model_is(h->default_bridge, reported->default_bridge) && !has_new_facts(h, reported) &&
+	    h->level == level_here(f) && model_is(h->boot, reported->boot) && h->runs_dlm == reported->runs_dlm)
 		return;
 	c = add(f, GANTRY__COMMAND__BODY_HOST_INFO);
 	c->host_info = PB_NEW(Gantry__CmdHostInfo, gantry__cmd_host_info__init);
 	c->host_info->host = pb_clone(reported);
 	c->host_info->host->agent_connected = ready;
 	c->host_info->host->level = level_here(f);
-	if (reported->facts && !has_new_facts(f->m, h, reported)) {
+	if (reported->facts && !has_new_facts(h, reported)) {
 		gantry__host_facts__free_unpacked(c->host_info->host->facts, NULL);
 		c->host_info->host->facts = NULL;
 	}
@@ -383,18 +375,18 @@ static void report_absent(struct findings *f, const Gantry__Domain *d)
 }
 
 /* Reports ISO images that have become unavailable or available. */
-static bool has_moved_discs(const struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static bool has_moved_discs(const Gantry__Domain *d, const Gantry__DomainReport *reported)
 {
 	bool moved = reported->n_away_discs != d->n_away_discs;
 
 	for (size_t i = 0; i < reported->n_away_discs; i++)
 		moved = moved || !pb_string_among(d->away_discs, d->n_away_discs, reported->away_discs[i]);
-	return moved && !d->change && model_level(f->m) >= LEVEL_0_2;
+	return moved && !d->change;
 }
 
-static bool has_lost_discs(const struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static bool has_lost_discs(const Gantry__Domain *d, const Gantry__DomainReport *reported)
 {
-	for (size_t i = 0; i < reported->n_lost_discs && !d->change && model_level(f->m) >= LEVEL_0_2; i++)
+	for (size_t i = 0; i < reported->n_lost_discs && !d->change; i++)
 		if (model__has_disc(d, reported->lost_discs[i]))
 			return true;
 	return false;
@@ -416,8 +408,8 @@ static void report_alive(struct findings *f, const Gantry__Domain *d, const Gant
 				 (reported->still && !model_is(reported->reason, d->reason))
 		       : !model_is(reported->reason, d->reason) ||
 				 (!model_empty(reported->kept) && !model_is(reported->kept, d->kept));
-	if (reported->state == d->state && reported->state != DOM(STARTING) && !news &&
-	    !has_lost_discs(f, d, reported) && !has_moved_discs(f, d, reported))
+	if (reported->state == d->state && reported->state != DOM(STARTING) && !news && !has_lost_discs(d, reported) &&
+	    !has_moved_discs(d, reported))
 		return;
 	add_domain(f, d, reported->state, reported->reason, false, reported);
 }
@@ -496,8 +488,7 @@ static void report_restarts(struct findings *f, const Gantry__Domain *d, const G
 	Gantry__CmdGuestRestarted *c;
 
 	/* 0: no restart, or reported by an agent that was started since, or by another host's. */
-	if (!reported->guest_restarts_ms || reported->guest_restarts_ms == d->guest_restarted_ms ||
-	    model_level(f->m) < LEVEL_0_2)
+	if (!reported->guest_restarts_ms || reported->guest_restarts_ms == d->guest_restarted_ms)
 		return;
 	c = PB_NEW(Gantry__CmdGuestRestarted, gantry__cmd_guest_restarted__init);
 	add(f, GANTRY__COMMAND__BODY_GUEST_RESTARTED)->guest_restarted = c;
@@ -589,7 +580,6 @@ static void report_volume(struct findings *f, const Gantry__VolumeReport *report
 	r->ok = reported->ok;
 	pb_set_string(&r->reason, reported->ok ? reported->reason : why(reported->reason));
 	r->size_bytes = reported->size_bytes;
-	/* Release 0.1 does not know adopted volumes. */
 	if (v && v->adopt)
 		r->format = reported->format;
 }

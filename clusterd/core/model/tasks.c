@@ -89,8 +89,8 @@ void model__tasks_host_died(struct model_apply *a, const char *host)
 
 		if (task->state == TASK(RUNNING) && a->kinds[task->kind].host_died)
 			a->kinds[task->kind].host_died(a, task, host);
-		/* The end of a task may have removed older ones. Release 0.1 skipped a task in this case. */
-		while (model__speaks(a, LEVEL_0_2) && i > 0 && (i >= a->s->n_tasks || a->s->tasks[i]->id > id))
+		/* The end of a task may have removed older ones. */
+		while (i > 0 && (i >= a->s->n_tasks || a->s->tasks[i]->id > id))
 			i--;
 	}
 }
@@ -114,12 +114,12 @@ const char *model__way_on(const struct model_apply *a, const Gantry__Domain *d, 
 	const Gantry__Host *h = model_host(a->m, d->host);
 
 	*ret = '\0';
-	if (h && (h->state == HOST(LOST) || h->state == HOST(FENCING)) && model__speaks(a, LEVEL_0_2))
+	if (h && (h->state == HOST(LOST) || h->state == HOST(FENCING)))
 		snprintf(ret, MODEL_WAY_ON_MAX,
 			 ". Its host %s is %s, and may still run it: look at that machine, and once it is off, say so "
 			 "with 'clusterctl fence confirm %s'",
 			 h->name, model_host_state_string(h->state), h->name);
-	else if (h && h->state == HOST(ONLINE) && !h->agent_connected && model__speaks(a, LEVEL_0_2))
+	else if (h && h->state == HOST(ONLINE) && !h->agent_connected)
 		snprintf(ret, MODEL_WAY_ON_MAX,
 			 ". The agent of its host %s does not answer, and the domain may still run there: see "
 			 "gantry-agent on that host",

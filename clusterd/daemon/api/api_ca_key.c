@@ -1,7 +1,7 @@
 /* Every member has the key of the cluster's CA, so that hosts can join no matter which members are lost. A member
  * without the key, such as one that has just joined, asks the others one by one, over TLS with the cluster's
  * certificates. This gives it no further power: with corosync's key and its own certificate it already controls the
- * cluster. If a host of an older release does not support the request, the next host is asked. */
+ * cluster. */
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>

@@ -13,7 +13,6 @@
 #include <time.h>
 
 #include "lib/cluster/derived.h"
-#include "clusterd/core/model/level.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/corosync/corosync_config.h"
 #include "clusterd/daemon/worker_file.h"
@@ -153,15 +152,10 @@ static int check_join(struct api *api, const Gantry__CtlJoin *join, struct err *
 	if (!join->address[0] || strspn(join->address, "0123456789abcdefABCDEF.:") != strlen(join->address))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "host %s: '%s' is not an IP address", join->name,
 				      join->address);
-	if (level_reported(join->level) < model_level(model))
-		return err_set_status(
-			err, ENOTSUP, STATUS(CONSTRAINT),
-			"host %s has gantry %s, and this cluster is at %s: install that release there first",
-			join->name, level_release(level_reported(join->level)), level_release(model_level(model)));
-	if (join->worker && model_level(model) < LEVEL_0_2)
+	if (join->level < model_level(model))
 		return err_set_status(err, ENOTSUP, STATUS(CONSTRAINT),
-				      "this cluster is at %s, which has no workers: upgrade all its hosts first",
-				      level_release(model_level(model)));
+				      "host %s runs %s, and this cluster is at %s: install that release there first",
+				      join->name, level_release(join->level), level_release(model_level(model)));
 	if (waiting_host(model, join))
 		return 0;
 	same = model_host(model, join->name);

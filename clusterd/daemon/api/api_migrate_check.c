@@ -197,9 +197,8 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		m->body_case = GANTRY__AGENT_MESSAGE__BODY__NOT_SET;
 		side_end(s, NULL);
 	} else if (!m || m->body_case != GANTRY__AGENT_MESSAGE__BODY_HELLO) {
-		side_end(s, m && m->body_case == GANTRY__AGENT_MESSAGE__BODY_ERROR
-				    ? m->error->text
-				    : "it sent an unexpected answer; it may be of an older release");
+		side_end(s, m && m->body_case == GANTRY__AGENT_MESSAGE__BODY_ERROR ? m->error->text
+										   : "it sent an unexpected answer");
 	}
 	if (m)
 		gantry__agent_message__free_unpacked(m, NULL);
@@ -336,7 +335,7 @@ static void check_rules(const struct model *m, const Gantry__Domain *d, const ch
 	struct planner *p;
 	struct buf why = {0};
 
-	if (!h || !m->state->n_rules || model_level(m) < LEVEL_0_2)
+	if (!h || !m->state->n_rules)
 		return;
 	p = planner_new(m);
 	if (!planner_rule_against(p, d, h, &why))

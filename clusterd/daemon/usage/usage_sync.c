@@ -334,9 +334,9 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		return;
 	m = p->answer = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
 	if (!m || m->body_case != GANTRY__CTL_MESSAGE__BODY_USAGE_PULLED) {
-		/* A host of release 0.1 has no history (USAGE), nor has one that cannot read its file (FAILED). */
-		p->complete = m && m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR &&
-			      (m->error->status == STATUS(USAGE) || m->error->status == STATUS(FAILED));
+		/* A host that cannot read its file has no history. */
+		p->complete =
+			m && m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR && m->error->status == STATUS(FAILED);
 		end_pull(sync);
 	} else if (m->usage_pulled->n_samples == 0) {
 		on_merged(sync, 0, NULL);

@@ -1,38 +1,39 @@
-"""Upgrades a cluster from the previous release host by host, under load, with the real programs of both releases
-(tools/previous builds the old ones). The tests depend on each other, in order."""
-
-import subprocess
-from pathlib import Path
+"""Upgrades a cluster host by host, under running guests, to a release with the next feature level: the daemons of this
+tree, linked with tests/next_release.c. The tests depend on each other, in order."""
 
 import pytest
 
 from lab.support import failover
 from conftest import make_lab
 from labkit.cluster import wait_until
+from labkit.layout import PROGRAMS
 
-TREE = Path(__file__).resolve().parents[3]
-OLD, NEW = (
-    next(
-        line for line in (TREE / "tests/lab/previous-release").read_text().splitlines() if not line.startswith("#")
-    ).split()[0],
-    "0.2.0",
-)
+OLD, NEW = "0.2.0", "a newer release"
+NEW_FEATURE = ("host", "label", "hostA", "feature=next")
+
+
+def next_release(lab):
+    """Returns a directory with the layout of a build directory, and with the daemons of the next release."""
+    release = lab.build / "next-release"
+    for program, directory in PROGRAMS.items():
+        link = release / directory / program
+        target = f"tests/lab/next-{program}" if program in ("clusterd", "gantry-agent") else f"{directory}/{program}"
+        link.parent.mkdir(parents=True, exist_ok=True)
+        if not link.is_symlink():
+            link.symlink_to(lab.build / target)
+    return release
 
 
 @pytest.fixture(scope="module")
 def cluster():
-    subprocess.run([TREE / "tools/previous"], check=True, stdout=subprocess.DEVNULL)
     with make_lab("upgrade") as lab:
-        for host in lab.hosts:
-            lab.install(host, TREE / "build-previous")
-        cluster = failover.make_cluster(lab, {"vm1": "hostA", "vm2": "hostC"})
-        yield cluster
+        yield failover.make_cluster(lab, {"vm1": "hostA", "vm2": "hostC"})
 
 
-def upgrade(cluster, host, build=None):
-    """Both daemons of the host begin anew as the other release; it and its domains stay."""
-    cluster.lab.install(host, build or cluster.lab.build)
-    wait_until(f"{host} is back in the quorum", lambda: cluster.is_online(host), 60)
+def upgrade(cluster, host):
+    """Restarts both daemons of the host as the next release; its domains keep running."""
+    cluster.lab.install(host, next_release(cluster.lab))
+    cluster.wait_online(host)
 
 
 def level(cluster, host="hostA"):
@@ -42,7 +43,6 @@ def level(cluster, host="hostA"):
 def test_cluster_works_with_one_host_upgraded(cluster):
     watch = failover.Watch(cluster)
     upgrade(cluster, "hostB")
-    assert cluster.word_of("hostB")["version"] == NEW and cluster.word_of("hostA")["version"] == OLD
     cluster.wait_synced(3, host="hostB")
     # From old to new, between old ones past it, and from new to old.
     cluster.ctl("migrate", "vm1", "hostB", host="hostA")
@@ -87,21 +87,26 @@ def test_partly_upgraded_cluster_survives_total_power_loss(cluster):
 
 
 def test_upgrading_last_host_raises_feature_level(cluster):
+    watch = failover.Watch(cluster)
+    refused = cluster.ctl(*NEW_FEATURE, check=False)
+    assert refused.returncode != 0 and f"not yet: hostC runs {OLD}" in refused.stderr
     upgrade(cluster, "hostC")
     wait_until("the cluster is at the new level", lambda: level(cluster) == NEW, 30)
     assert [event["subject"] for event in cluster.events("level-raised")] == ["cluster demo"]
     assert all(level(cluster, host) == NEW for host in cluster.lab.hosts)
+    cluster.ctl(*NEW_FEATURE)
+    watch.check()
 
 
 def test_downgraded_host_is_excluded_but_keeps_its_domains(cluster):
     failover.move(cluster, "vm1", "hostC")
     watch = failover.Watch(cluster)
     boots = failover.boots(cluster)
-    cluster.lab.install("hostC", TREE / "build-previous")
+    cluster.lab.install("hostC", cluster.lab.build)
     log = cluster.lab.host_path("hostC", "/var/log/gantry/clusterd.log")
     wait_until(
         "the old clusterd says that it is too old",
-        lambda: "upgrade gantry on this host" in log.read_text(errors="replace")[-4000:],
+        lambda: "install the cluster's release" in log.read_text(errors="replace")[-4000:],
         30,
     )
     assert not cluster.is_quorate("hostC")

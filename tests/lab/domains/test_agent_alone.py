@@ -264,7 +264,7 @@ def test_console_allows_one_writer_and_many_readers(box, poke):
 
 
 def test_uuid_lookup_wins_over_domain_named_like_that_uuid(box, poke):
-    """Release 0.1 lets users give their domain the uuid of another one as its name."""
+    """The agent does not rely on the model, which refuses a name that is a uuid."""
     running(poke, box, name=uuid_of(2))
     console = Poke(box, "test")
     console.send({"console_open": {"domain": uuid_of(2)}})

@@ -170,8 +170,8 @@ static void test_create_accepts_xl_argument_syntax(void **state)
 	json_decref(spec);
 }
 
-/* A domain of 0.1 has an e1000e where its file names no model: 'create' of the same file, and a file made of it, leave
- * it that. */
+/* An hvm domain whose specification names no model has an e1000e: 'create' of the same file, and a file made of it,
+ * leave it that. */
 static void test_existing_domain_keeps_its_nic_model(void **state)
 {
 	_cleanup_free_ char *cfg = in_folder("old.cfg");

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <cmocka.h>
 
+#include "lib/cluster/settings.h"
 #include "lib/cluster/units.h"
 #include "lib/view/cluster_verify.h"
 #include "lib/view/host_view.h"
@@ -622,14 +623,16 @@ static void test_verify_reports_fence_limit_that_blocks_all_fencing(void **state
 {
 	struct world *w = *state;
 
-	w->m->model->ha = PB_NEW(Gantry__HaState, gantry__ha_state__init);
-	w->m->model->ha->fence_share_percent = 49;
+	Gantry__Setting *share;
+
+	assert_int_equal(settings_parse("fence-share", "49", &share, NULL), 0);
+	settings_put(w->m->model, share);
 	expect(w, "error fence-share cluster demo: failed hosts are never fenced, because a single host exceeds the "
 		  "limit of 49 % of the 2 others\n");
-	w->m->model->ha->fence_share_percent = 50;
+	share->number = 50;
 	expect(w, "");
 	/* Of two hosts the brake does not speak. */
-	w->m->model->ha->fence_share_percent = 1;
+	share->number = 1;
 	w->m->model->hosts[2]->state = GANTRY__HOST_STATE__HOST_STATE_JOINING;
 	expect(w, "warning host-not-seen host hostC: it was added but has never been online\n");
 }

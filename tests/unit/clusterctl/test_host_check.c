@@ -119,7 +119,7 @@ static void test_join_precheck_reports_peer_problems(void **state)
 		{PEER(.said = &good, .clock_ahead_ms = -2500), "warning clock-differs", "2.5 s behind"},
 		{PEER(.said = &good, .clock_ahead_ms = 86400000), "ERROR clock-differs", "ahead"},
 		{PEER(.error = "timed out"), "ERROR peer-silent", "ip saddr 10.0.0.2"},
-		{PEER(.error = "only joining is allowed", .unable = true), "warning peer-unable", "older"},
+		{PEER(.error = "no free port", .unable = true), "warning peer-unable", "journalctl"},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {

@@ -46,10 +46,6 @@ int model__devices_keep_memory(struct model_apply *a, const Gantry__Domain *d);
 /* Called after each successful command. */
 void model__note_revision(struct model_apply *a);
 
-/* ---- model_settings.c */
-/* Moves the settings to their new fields when the cluster leaves LEVEL_0_1. */
-void model__settings_leave_0_1(struct model_apply *a);
-
 /* ---- model_recovery.c */
 /* Applies an epoch that an administrator started without most of the hosts. */
 void model__recovered(struct model_apply *a, const Gantry__CmdEpochStart *c);

@@ -113,8 +113,6 @@ int model__cluster_apply(struct model_apply *a, const Gantry__CmdClusterApply *c
 
 void model__note_revision(struct model_apply *a)
 {
-	if (!model__speaks(a, LEVEL_0_2))
-		return;
 	switch (a->cmd->body_case) {
 	case GANTRY__COMMAND__BODY_CLUSTER_APPLY:
 		if (a->cmd->cluster_apply->check)

@@ -84,9 +84,9 @@ Gantry__Task *model__domain_begin(struct model_apply *a, Gantry__Domain *d, Gant
 	return task;
 }
 
-bool model__start_may_be_dropped(const struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
+bool model__start_may_be_dropped(const Gantry__Domain *d, const Gantry__Task *task)
 {
-	return task && task->with_host && !*d->host && model__speaks(a, LEVEL_0_2);
+	return task && task->with_host && !*d->host;
 }
 
 void model__start_drop(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why)

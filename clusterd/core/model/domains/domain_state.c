@@ -68,7 +68,7 @@ static void end_for_good(struct model_apply *a, Gantry__Domain *d, Gantry__Domai
 
 static void end_to_restart(struct model_apply *a, Gantry__Domain *d, const struct why *why, const char *proof)
 {
-	bool paused = d->state == DOM(PAUSED) && d->goal == GOAL(PAUSED) && model__speaks(a, LEVEL_0_2);
+	bool paused = d->state == DOM(PAUSED) && d->goal == GOAL(PAUSED);
 
 	fail_other_task(a, d, true, why);
 	model__domain_leave(a, d, DOM(WAITING), why, proof);
@@ -89,11 +89,11 @@ static const struct why *why_ended(struct model_apply *a, const Gantry__Domain *
 {
 	bool waits = d->ha || d->spec->autostart || model_image_saved(a->m, d);
 
-	if (model__speaks(a, LEVEL_0_2) && d->ended_by_host)
+	if (d->ended_by_host)
 		return waits ? WHY(a, HOST_DRAINED_WAITS, d->host) : WHY(a, HOST_DRAINED, d->host);
 	if (task && task->kind == KIND(SAVE))
 		return SAID(a, "");
-	if (model__speaks(a, LEVEL_0_2) && model_is(d->stop_how, "destroy"))
+	if (model_is(d->stop_how, "destroy"))
 		return WHY(a, DESTROYED);
 	return reported;
 }
@@ -117,7 +117,7 @@ static void ended_as_requested(struct model_apply *a, Gantry__Domain *d, const s
 /* Returns why it is not restarted again. */
 static const struct why *why_no_more(struct model_apply *a, const Gantry__Domain *d, const struct why *last)
 {
-	if (d->restart_failures == 1 && model__speaks(a, LEVEL_0_2))
+	if (d->restart_failures == 1)
 		return WHY_AND(a, last, NEVER_RESTARTED, d->spec->name);
 	return WHY_AND(a, last, RESTARTED_OFTEN, NUMBER(a, d->restart_failures - 1));
 }
@@ -292,7 +292,7 @@ void model__start_host_died(struct model_apply *a, Gantry__Task *task, const cha
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 
-	if (!model__speaks(a, LEVEL_0_2) || !d || !d->ha || !model_is(task->destination, host))
+	if (!d || !d->ha || !model_is(task->destination, host))
 		return;
 	pb_set_string(&task->destination, NULL);
 	/* This applied to the previous host only. */
@@ -396,10 +396,10 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 		cpu_baseline_fix(a->m, d, h);
 		model__change_boot(a, d);
 		/* The virtual hardware stays the same from a start on, also after a migration or a restore. */
-		if (!model_image_to_restore(a->m, d))
-			d->spec->spare_vcpu = d->spec->xenstore_port = model__speaks(a, LEVEL_0_2);
-		if (!model_image_to_restore(a->m, d))
-			d->spec->nic_queues = model__speaks(a, LEVEL_0_2) ? spec_queues_at_boot(d->spec) : 0;
+		if (!model_image_to_restore(a->m, d)) {
+			d->spec->spare_vcpu = d->spec->xenstore_port = true;
+			d->spec->nic_queues = spec_queues_at_boot(d->spec);
+		}
 		devices_assign(a->m, h, d->spec, !model_image_to_restore(a->m, d), text, sizeof(text));
 	}
 	model__domain_move(a, d, DOM(STARTING), h->name, c->generation, SAID(a, c->reason));
@@ -468,8 +468,7 @@ static void note_pause(struct model_apply *a, const Gantry__Domain *d, const Gan
 	const char *name = d->spec->name;
 
 	if (c->restarting)
-		model__event(a, d->goal == GOAL(PAUSED) || model__speaks(a, LEVEL_0_2) ? INFO : WARNING, "domain", name,
-			     "domain-paused", "%s is rebooting", name);
+		model__event(a, INFO, "domain", name, "domain-paused", "%s is rebooting", name);
 	else
 		model__event(a, d->goal == GOAL(PAUSED) ? INFO : WARNING, "domain", name, "domain-paused",
 			     "%s is paused%s%s", name, *c->reason ? ": " : "", c->reason);
@@ -482,11 +481,11 @@ static void reported_alive(struct model_apply *a, Gantry__Domain *d, const Gantr
 	const char *name = d->spec->name;
 	bool restarted = d->restarting;
 	/* For example, a volume cannot grow because its pool is full. */
-	bool other_reason = from == DOM(PAUSED) && d->goal == GOAL(RUNNING) && *c->reason &&
-			    !model_is(d->reason, c->reason) && model__speaks(a, LEVEL_0_2);
+	bool other_reason =
+		from == DOM(PAUSED) && d->goal == GOAL(RUNNING) && *c->reason && !model_is(d->reason, c->reason);
 
 	model__domain_move(a, d, to, d->host, d->generation, SAID(a, c->reason));
-	d->restarting = c->restarting && model__speaks(a, LEVEL_0_2);
+	d->restarting = c->restarting;
 	if (from == DOM(STARTING)) {
 		d->starts++;
 		d->start_failures = 0;
@@ -593,10 +592,9 @@ int model__domain_report(struct model_apply *a, const Gantry__CmdDomainReport *c
 		if (d->state == DOM(PAUSED))
 			model__domain_kept(a, d, c->kept);
 		reported_still(a, d, c->still, c->reason);
-		for (size_t i = 0; i < c->n_lost_discs && model__speaks(a, LEVEL_0_2); i++)
+		for (size_t i = 0; i < c->n_lost_discs; i++)
 			model__disc_lost(a, d, c->lost_discs[i]);
-		if (model__speaks(a, LEVEL_0_2))
-			model__discs_away(a, d, c->away_discs, c->n_away_discs);
+		model__discs_away(a, d, c->away_discs, c->n_away_discs);
 		if (c->ready && d->state == DOM(RUNNING))
 			reported_ready(a, d);
 		return 0;

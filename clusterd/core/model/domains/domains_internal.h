@@ -20,7 +20,7 @@ void model__deaths_forget(Gantry__Domain *d);
 void model__generation_lift(struct model_apply *a, Gantry__Domain *d);
 /* Returns whether the task is a start that has not begun and that no user requested (its host had returned), so that a
  * user's command can replace it. */
-bool model__start_may_be_dropped(const struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task);
+bool model__start_may_be_dropped(const Gantry__Domain *d, const Gantry__Task *task);
 void model__start_drop(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why);
 /* Refuses if an unfinished revert left the disks inconsistent: only another revert may use them. */
 int model__half_reverted(struct model_apply *a, const Gantry__Domain *d);
@@ -35,7 +35,7 @@ void model__domain_forget(struct model_apply *a, const Gantry__Domain *d);
 /* Checks a specification. self: the domain that is changed; NULL: a new one. */
 int model__spec_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
 /* The part of the check that needs no other objects: spec_check(), and whether some host knows the machine type and the
- * processor. Release 0.1 did not check these. */
+ * processor. */
 int model__spec_form_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
 
 /* ---- model_clone.c */

@@ -109,7 +109,7 @@ static int check_here(struct model_apply *a, const struct wanted *w, const Gantr
 
 static int want_disk(struct model_apply *a, struct wanted *w, const Gantry__Disk *disk)
 {
-	bool scripted = *disk->script && model__speaks(a, LEVEL_0_2);
+	bool scripted = *disk->script;
 
 	if (model_empty(disk->vdev) ||
 	    (model_empty(disk->volume) && !scripted && *disk->path != '/' && strncmp(disk->path, "nfs://", 6) != 0))
@@ -181,12 +181,6 @@ static int want_limits(struct model_apply *a, struct wanted *w, const Gantry__Di
 	w->spec->disks[i]->limits = asked->limits ? pb_clone(asked->limits) : NULL;
 	w->what = WHY(a, DISK_LIMITED, w->spec->name, asked->vdev, *text ? text : "none");
 	return 0;
-}
-
-bool model__sets_limits(const Gantry__CmdDomainChange *c)
-{
-	return c->what_case == WHAT(LIMIT_DISK) || (c->what_case == WHAT(ATTACH_DISK) && c->attach_disk->limits) ||
-	       (c->what_case == WHAT(MEDIUM) && c->medium->limits);
 }
 
 static int want_medium(struct model_apply *a, struct wanted *w, const Gantry__Disk *medium)
@@ -444,7 +438,7 @@ static int check_state(struct model_apply *a, const Gantry__Domain *d)
 				     "('clusterctl restore %s')",
 				     d->spec->name, d->spec->name);
 	/* A waiting or failed domain can be changed, to remove what prevents its start. */
-	if (*d->host ? d->state != DOM(RUNNING) : model_domain_wants_place(d) && !model__speaks(a, LEVEL_0_2))
+	if (*d->host && d->state != DOM(RUNNING))
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s' is %s: it can be changed while it runs or is stopped", d->spec->name,
 				     model__domain_state_string(d->state));
@@ -523,8 +517,7 @@ int model__domain_changed(struct model_apply *a, const Gantry__CmdDomainChanged 
 		/* These may have been edited while the host made the change. */
 		pb_set_string(&spec->notes, d->spec->notes);
 		spec->protected_ = d->spec->protected_;
-		if (model__speaks(a, LEVEL_0_2))
-			pb_set_string(&spec->name, d->spec->name);
+		pb_set_string(&spec->name, d->spec->name);
 		d->change = NULL;
 		take_spec(a, d, spec);
 	}

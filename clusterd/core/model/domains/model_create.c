@@ -17,7 +17,6 @@
 
 static int check_identity(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
 {
-	size_t most = model__speaks(a, LEVEL_0_2) ? LIMIT_DOMAINS : LIMIT_DOMAINS_0_1;
 	const Gantry__Domain *other;
 	int rc;
 
@@ -34,10 +33,10 @@ static int check_identity(struct model_apply *a, const Gantry__DomainSpec *spec,
 	if (!spec->memory_bytes || !spec->vcpus)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': it needs memory and at least one vCPU",
 				     spec->name);
-	if (!self && a->s->n_domains >= most)
+	if (!self && a->s->n_domains >= LIMIT_DOMAINS)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s': the cluster has %zu domains already, which is the limit", spec->name,
-				     most);
+				     "domain '%s': the cluster has %d domains already, which is the limit", spec->name,
+				     LIMIT_DOMAINS);
 	other = model__domain_by_name(a->m, spec->name);
 	if (other && other != self)
 		return model__refuse(a, STATUS(EXISTS),
@@ -131,8 +130,6 @@ int model__spec_form_check(struct model_apply *a, const Gantry__DomainSpec *spec
 {
 	struct err err = {0};
 
-	if (!model__speaks(a, LEVEL_0_2))
-		return 0;
 	if (spec_check_edited(spec, self ? self->spec : NULL, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
 	return model__devices_check(a, spec, self) ? (int)a->result->status : check_known(a, spec, self);
@@ -179,9 +176,9 @@ Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpe
 
 	model__firmware_keep(a, spec->uuid);
 	d->spec = pb_clone(spec);
-	if (model__speaks(a, LEVEL_0_2) && !d->spec->max_memory_bytes)
+	if (!d->spec->max_memory_bytes)
 		d->spec->max_memory_bytes = d->spec->memory_bytes;
-	if (model__speaks(a, LEVEL_0_2) && !d->spec->max_vcpus)
+	if (!d->spec->max_vcpus)
 		d->spec->max_vcpus = d->spec->vcpus;
 	model__volumes_take_formats(a->m, d->spec);
 	model__addresses_give(a, d->spec, NULL);

@@ -93,7 +93,7 @@ bool model__data_report_is_due(const struct model *m, const Gantry__CmdDataRepor
 {
 	const Gantry__Domain *d = model_domain_by_uuid(m, c->uuid);
 
-	if (!d || model_level(m) < LEVEL_0_2 || !report_counts(d, c))
+	if (!d || !report_counts(d, c))
 		return false;
 	/* The host that continues the guest waits for the last report, even if it has no news. */
 	return domain_data_is_news(d->data, c->data) ||
@@ -128,7 +128,7 @@ static bool request_counts(const Gantry__Domain *d, const Gantry__CmdDataRequest
 
 bool model__data_request_is_due(const struct model *m, const Gantry__CmdDataRequest *c)
 {
-	return model_level(m) >= LEVEL_0_2 && request_counts(model_domain_by_uuid(m, c->uuid), c);
+	return request_counts(model_domain_by_uuid(m, c->uuid), c);
 }
 
 /* Nobody waits for the result, so a refusal goes into the history. */

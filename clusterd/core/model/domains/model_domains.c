@@ -73,7 +73,7 @@ int model__domain_start(struct model_apply *a, const Gantry__CmdDomainStart *c)
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	wanted = *c->host ? c->host : d->next_host;
 	task = model_domain_task(a->m, d);
-	if (task && !model__start_may_be_dropped(a, d, task))
+	if (task && !model__start_may_be_dropped(d, task))
 		return model__in_hand(a, d, task);
 	if (*d->host)
 		return model__refuse(a, STATUS(EXISTS), "domain '%s' is %s on %s already", d->spec->name,
@@ -137,7 +137,7 @@ static int stop_check_task(struct model_apply *a, const Gantry__Domain *d, const
 	    (task->committed && task->post_copy))
 		return 0;
 	/* The new host continues the guest in a moment, but may also have failed. */
-	if (task->committed && !(destroy && model__speaks(a, LEVEL_0_2)))
+	if (task->committed && !destroy)
 		return model__in_hand(a, d, task);
 	if (!destroy)
 		return model__refuse(a, STATUS(RETRY),

@@ -54,7 +54,7 @@ static int take_changes(struct model_apply *a, const Gantry__CmdDomainEdit *c, G
 			rc = model__refuse(a, STATUS(CONSTRAINT),
 					   "domain '%s': its uuid is what it is known by, and stays", next->name);
 		/* Rules refer to the name, and only follow a rename. */
-		else if (model_is(f->name, "name") && model__speaks(a, LEVEL_0_2))
+		else if (model_is(f->name, "name"))
 			rc = model__refuse(a, STATUS(CONSTRAINT),
 					   "domain '%s': an edit cannot change its name: use 'clusterctl rename'",
 					   next->name);
@@ -134,9 +134,7 @@ static void put_changes(struct model_apply *a, Gantry__Domain *d, Gantry__Domain
 			 model_is(f->name, "device_ports");
 		if (chosen || pb_field_equal(d->spec, next, f))
 			continue;
-		/* Agents of release 0.1 would remove and add the card to change its address. */
-		if (!waits || (next_spec_is_wish(f, d->spec, next) &&
-			       (model__speaks(a, LEVEL_0_2) || !model_is(f->name, "nics")))) {
+		if (!waits || next_spec_is_wish(f, d->spec, next)) {
 			pb_field_swap(d->spec, next, f);
 			buf_printf(now, "%s%s", now->len ? ", " : "", f->name);
 		} else {
@@ -228,8 +226,7 @@ int model__domain_edit(struct model_apply *a, const Gantry__CmdDomainEdit *c)
 	if (!rc)
 		rc = change_beside(a, c, &now);
 	if (!rc && changed) {
-		if (model__speaks(a, LEVEL_0_2))
-			keep_numbers(d->spec, next);
+		keep_numbers(d->spec, next);
 		model__addresses_give(a, next, d->spec);
 		model__device_host_set(a, next, d);
 		put_changes(a, d, next, &now, &later);

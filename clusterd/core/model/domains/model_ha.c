@@ -208,7 +208,7 @@ int model__fence_run(struct model_apply *a, const Gantry__CmdFenceRun *c)
 			"host '%s' has no fence device: give it one with 'clusterctl fence set %s AGENT key=value...'",
 			h->name, h->name);
 	/* The host would fence itself, miss the result, and repeat it after each start. */
-	if (model__speaks(a, LEVEL_0_2) && a->s->n_voters == 1 && model_is_voter(a->s, h->node_id))
+	if (a->s->n_voters == 1 && model_is_voter(a->s, h->node_id))
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
 			"host '%s' is the only one that is left: no other host could confirm that it is off; "
@@ -220,7 +220,7 @@ int model__fence_run(struct model_apply *a, const Gantry__CmdFenceRun *c)
 	if (h->state != HOST(FENCING)) {
 		h->state = HOST(FENCING);
 		h->state_since_ms = a->cmd->time_ms;
-		KEEP_HOST_WHY(h, model__speaks(a, LEVEL_0_2) ? why : WHY(a, FENCE_ASKED));
+		KEEP_HOST_WHY(h, why);
 	}
 	model__event(a, WARNING, "host", h->name, "host-fencing", "%s is being fenced: %s", h->name, why->words);
 	return 0;

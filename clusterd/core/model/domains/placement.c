@@ -13,7 +13,7 @@
 #include "clusterd/core/model/domains/placement.h"
 
 #define MIB(bytes) ((bytes) >> 20)
-/* Older releases need memory of an unusual size for the workaround in hypervisor/qemu/qemu_args.c. */
+/* Older QEMUs need memory of an unusual size for the workaround in hypervisor/qemu/qemu_args.c. */
 #define QEMU_EMULATES_HUGE 9
 #define QEMU_RIGHT_TCG 900
 #define TCG_RAM_STEP                                                                                                   \
@@ -44,11 +44,9 @@ void placement_room(const struct model *m, const Gantry__Host *h, Gantry__HugePa
 
 const char *placement_lost_pool(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec)
 {
-	bool discs = model_level(m) < LEVEL_0_2;
-
 	for (size_t i = 0; i < h->n_lost_pools; i++)
 		for (size_t k = 0; k < spec->n_disks; k++)
-			if (model_is(spec->disks[k]->pool, h->lost_pools[i]) && (discs || !spec->disks[k]->cdrom))
+			if (model_is(spec->disks[k]->pool, h->lost_pools[i]) && !spec->disks[k]->cdrom)
 				return h->lost_pools[i];
 	return NULL;
 }

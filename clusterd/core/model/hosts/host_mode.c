@@ -29,7 +29,7 @@ void model__host_starts_end(struct model_apply *a, const Gantry__Host *h)
 		Gantry__Domain *d = a->s->domains[i];
 		Gantry__Task *task = model_domain_task(a->m, d);
 
-		if (model__start_may_be_dropped(a, d, task) && model_is(d->last_host, h->name))
+		if (model__start_may_be_dropped(d, task) && model_is(d->last_host, h->name))
 			model__start_drop(a, d, task, WHY(a, HOST_AWAY_AGAIN, h->name));
 	}
 }
@@ -328,7 +328,7 @@ void model__host_booted(struct model_apply *a, Gantry__Host *h, const char *boot
 {
 	bool again = !model_empty(h->boot) && !model_empty(boot) && !model_is(h->boot, boot);
 
-	if (!model__speaks(a, LEVEL_0_2) || model_empty(boot))
+	if (model_empty(boot))
 		return;
 	pb_set_string(&h->boot, boot);
 	if (again && (h->mode_until_boot || model_is_asleep(h)))
@@ -349,6 +349,5 @@ void model__autostart(struct model_apply *a, Gantry__Domain *d, const Gantry__Ho
 		model__image_go_on(a, d, image, h);
 	else
 		model__domain_begin(a, d, KIND(START), h->name);
-	if (model__speaks(a, LEVEL_0_2))
-		model_domain_task(a->m, d)->with_host = true;
+	model_domain_task(a->m, d)->with_host = true;
 }

@@ -34,7 +34,6 @@ const Gantry__Host *model__host_fenced_by(const struct model *m, const char *poo
 /* Returns whether the disks of its pools keep the host out. They would accept its writes again without the fence
  * device. */
 bool model__is_held_by_disk(const Gantry__Host *h);
-bool model__sets_disk_fence(const Gantry__CmdFenceSet *c);
 int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const Gantry__FenceDevice *d);
 void model__goals_of_disk_fences(const struct model *m, Gantry__AgentGoals *goals);
 

@@ -41,14 +41,6 @@ bool model__is_held_by_disk(const Gantry__Host *h)
 	return h->state == HOST(DEAD) && h->proof_by == GANTRY__FENCE_PROOF__FENCE_PROOF_DISKS;
 }
 
-bool model__sets_disk_fence(const Gantry__CmdFenceSet *c)
-{
-	for (size_t i = 0; i < c->n_devices; i++)
-		if (model_is(c->devices[i]->agent, MODEL_DISK_DEVICE))
-			return true;
-	return false;
-}
-
 int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const Gantry__FenceDevice *d)
 {
 	const char *at = pools_of(d);

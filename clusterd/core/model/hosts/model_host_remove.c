@@ -86,7 +86,7 @@ static bool needs_host(const struct model_apply *a, const Gantry__Task *j, const
 
 	if (j->state != TASK(RUNNING) || (!model_is(j->source, h->name) && !model_is(j->destination, h->name)))
 		return false;
-	if (!model__speaks(a, LEVEL_0_2) || j->kind == KIND(MIGRATE))
+	if (j->kind == KIND(MIGRATE))
 		return true;
 	for (size_t i = 0; i < a->s->n_volumes; i++)
 		if (a->s->volumes[i]->task_id == j->id)
@@ -117,27 +117,11 @@ static int check_tasks(struct model_apply *a, const Gantry__Host *h)
 	return 0;
 }
 
-/* The check of release 0.1, in any state of the host. */
-static int check_volumes(struct model_apply *a, const Gantry__Host *h)
-{
-	for (size_t i = 0; i < a->s->n_volumes; i++) {
-		const Gantry__Volume *v = a->s->volumes[i];
-
-		if (is_alone(a->m, v->pool, v->host, h->name))
-			return model__refuse(a, STATUS(CONSTRAINT),
-					     "host '%s' alone has volume '%s/%s': delete it first", h->name, v->pool,
-					     v->name);
-	}
-	return 0;
-}
-
 static int check_alone(struct model_apply *a, const Gantry__Host *h, bool lost)
 {
 	struct buf things = {0};
 	int rc = 0;
 
-	if (!model__speaks(a, LEVEL_0_2))
-		return check_volumes(a, h);
 	if (!model_host_has_alone(a->m, h->name, &things))
 		rc = 0;
 	else if (h->state == HOST(ONLINE))
@@ -292,16 +276,14 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 	if (rc)
 		return rc;
 	model__event(a, INFO, "host", h->name, "host-removed", "%s is not a member any more", h->name);
-	if (model__speaks(a, LEVEL_0_2)) {
-		h->state = HOST(DEAD); /* for those that are notified now */
-		model__periodic_without(a, h->name);
-		model__copies_fall_back(a, h->name);
-		storage_lost(a, h->name);
-		awaited_no_more(a, h);
-		model__rules_forget(a, NULL, h->name);
-		if (a->s->removed_node_id < h->node_id)
-			a->s->removed_node_id = h->node_id;
-	}
+	h->state = HOST(DEAD); /* for those that are notified now */
+	model__periodic_without(a, h->name);
+	model__copies_fall_back(a, h->name);
+	storage_lost(a, h->name);
+	awaited_no_more(a, h);
+	model__rules_forget(a, NULL, h->name);
+	if (a->s->removed_node_id < h->node_id)
+		a->s->removed_node_id = h->node_id;
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
 		if (a->s->hosts[i] == h) {
 			PB_REMOVE(a->s, hosts, i);

@@ -7,9 +7,8 @@ bool model__members_are_full(const struct model_apply *a)
 {
 	size_t members = 0;
 
-	/* Release 0.1 counts the hosts that were given up, too. */
 	for (size_t i = 0; i < a->s->n_hosts; i++)
-		members += !a->s->hosts[i]->worker && !(a->s->hosts[i]->given_up && model__speaks(a, LEVEL_0_2));
+		members += !a->s->hosts[i]->worker && !a->s->hosts[i]->given_up;
 	return members >= LIMIT_MEMBERS;
 }
 

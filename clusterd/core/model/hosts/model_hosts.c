@@ -179,7 +179,7 @@ static int host_check_new(struct model_apply *a, const Gantry__Host *h)
 		return model__refuse(a, STATUS(EXISTS), "host '%s': node id %u is that of '%s'", h->name, h->node_id,
 				     other->name);
 	/* Logs, certificates and fence histories identify hosts by their node id. */
-	if (model__speaks(a, LEVEL_0_2) && h->node_id <= a->s->removed_node_id)
+	if (h->node_id <= a->s->removed_node_id)
 		return model__refuse(
 			a, STATUS(EXISTS),
 			"host '%s': node id %u was that of a host that was removed, and is not given again", h->name,
@@ -209,7 +209,7 @@ int model__cluster_init(struct model_apply *a, const Gantry__CmdClusterInit *c)
 	if (c->host->worker)
 		return model__refuse(a, STATUS(BAD_DATA), "the first host of a cluster cannot be a worker");
 	/* A new cluster starts at the level of the program that creates it. */
-	if (a->cmd->version > LEVEL_0_1)
+	if (a->cmd->version > LEVEL_OLDEST)
 		a->s->format = a->cmd->version;
 	pb_set_string(&a->s->cluster_name, c->name);
 	pb_set_string(&a->s->cluster_uuid, c->uuid);
@@ -227,8 +227,6 @@ int model__level_raise(struct model_apply *a, const Gantry__CmdLevelRaise *c)
 	if (c->level <= was)
 		return model__refuse(a, STATUS(EXISTS), "the cluster is at level %u (%s) already", was,
 				     level_release(was));
-	if (was == LEVEL_0_1)
-		model__settings_leave_0_1(a);
 	a->s->format = c->level;
 	for (size_t i = 0; i < a->s->n_hosts; i++)
 		a->s->hosts[i]->level =
@@ -308,25 +306,6 @@ static void host_set_state(struct model_apply *a, Gantry__Host *h, Gantry__HostS
 	KEEP_HOST_WHY(h, SAID(a, reason));
 }
 
-/* The behaviour of release 0.1. Later releases let the leader reassign or abandon such volumes (manager_volumes.c). */
-static void host_volumes_died(struct model_apply *a, const char *host)
-{
-	for (size_t i = a->s->n_volumes; i-- > 0;) {
-		Gantry__Volume *v = a->s->volumes[i];
-		Gantry__Task *task = model_task(a->m, v->task_id);
-		const struct why *why;
-
-		if (v->state != VOL(CREATING) || !model_is(v->host, host))
-			continue;
-		why = WHY(a, MAKER_DIED, host);
-		if (task && task->state == TASK(RUNNING))
-			model__task_end(a, task, TASK(FAILED), why);
-		model__event(a, ERROR, "pool", v->pool, "volume-failed", "%s/%s: %s", v->pool, v->name, why->words);
-		PB_REMOVE(a->s, volumes, i);
-		model__index_volumes_shifted(a->m, i, false);
-	}
-}
-
 /* Releases everything that the host used in the same command that records the proof. */
 void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode code, const char *proof)
 {
@@ -351,8 +330,6 @@ void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode
 	MODEL_EACH_ON (i, a->m, h->name)
 		if (i || !MUTANT(failover_forgets_domain))
 			model__domain_host_died(a, a->s->domains[i], why);
-	if (!model__speaks(a, LEVEL_0_2))
-		host_volumes_died(a, h->name);
 }
 
 static void host_online(struct model_apply *a, Gantry__Host *h, const char *reason)
@@ -405,7 +382,7 @@ int model__host_state(struct model_apply *a, const Gantry__CmdHostState *c)
 		model__event(a, WARNING, "host", h->name, "host-fencing", "%s is being fenced: %s", h->name, c->reason);
 		break;
 	default:
-		h->proof_by = model__speaks(a, LEVEL_0_2) ? c->proof_by : 0;
+		h->proof_by = c->proof_by;
 		model__host_died(a, h, REASON(HOST_DEAD), c->proof);
 		break;
 	}
@@ -426,7 +403,7 @@ int model__fence_confirm(struct model_apply *a, const Gantry__CmdFenceConfirm *c
 				     "host '%s' is %s: only a lost host can be confirmed to be off", h->name,
 				     model_host_state_string(h->state));
 	/* The host has returned since the confirmation was sent. */
-	if (h->in_step || (h->node_id == a->cmd->proposer && model__speaks(a, LEVEL_0_2)))
+	if (h->in_step || h->node_id == a->cmd->proposer)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "host '%s' is not off: it is a member of the cluster again; to have it off: "
 				     "'clusterctl fence run %s'",
@@ -521,14 +498,12 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 	if (c->host->facts) {
 		gantry__host_facts__free_unpacked(h->facts, NULL);
 		h->facts = pb_clone(c->host->facts);
-		while (h->facts->n_devices > (model__speaks(a, LEVEL_0_2) ? LIMIT_HOST_DEVICES : 0))
+		while (h->facts->n_devices > LIMIT_HOST_DEVICES)
 			PB_REMOVE(h->facts, devices, h->facts->n_devices - 1);
 	}
-	if (model__speaks(a, LEVEL_0_2)) {
-		h->level = c->host->level;
-		h->runs_dlm = c->host->runs_dlm;
-		info_of_room(a, h, c->host);
-	}
+	h->level = c->host->level;
+	h->runs_dlm = c->host->runs_dlm;
+	info_of_room(a, h, c->host);
 	model__host_booted(a, h, c->host->boot);
 	info_of_pools(a, h, c->host);
 	info_of_networks(a, h, c->host);

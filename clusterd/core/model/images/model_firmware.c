@@ -63,7 +63,7 @@ void model__firmware_drop_snapshot(struct model_apply *a, const Gantry__Snapshot
 	const char *pool = firmware_store_pool(s->spec);
 	_cleanup_free_ char *name = firmware_store_of_snapshot(s->domain_uuid, s->tag);
 
-	if (d && *pool && model__speaks(a, LEVEL_0_2))
+	if (d && *pool)
 		drop_file(a, d, pool, name, *d->host ? d->host : d->last_host);
 }
 

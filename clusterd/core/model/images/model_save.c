@@ -112,7 +112,7 @@ void model__image_begin(struct model_apply *a, const Gantry__Domain *d, Gantry__
 	pb_set_string(&image->domain_uuid, d->spec->uuid);
 	pb_set_string(&image->domain_name, d->spec->name);
 	pb_set_string(&image->cpu_model, d->cpu_by_cluster ? d->spec->cpu_model : NULL);
-	image->spare_vcpu = d->spec->spare_vcpu && model__speaks(a, LEVEL_0_2);
+	image->spare_vcpu = d->spec->spare_vcpu;
 	image->xenstore_port = d->spec->xenstore_port;
 	image->nic_queues = d->spec->nic_queues;
 	image->device_ports = d->spec->device_ports;

@@ -463,10 +463,8 @@ void model__snapshot_stopped(struct model_apply *a, Gantry__Task *task, Gantry__
 	if (!s || revert_check(a, d, s, task->destination, false)) {
 		if (!s)
 			why = WHY(a, SNAPSHOT_GONE);
-		else if (model__speaks(a, LEVEL_0_2))
-			why = WHY(a, REVERT_REFUSED, d->spec->name, s->name);
 		else
-			why = SAID(a, a->result->text);
+			why = WHY(a, REVERT_REFUSED, d->spec->name, s->name);
 		a->result->status = STATUS(OK);
 		pb_set_string(&a->result->text, NULL);
 		model__task_end(a, task, TASK(FAILED), WHY_AND(a, why, DISKS_UNCHANGED, d->spec->name));

@@ -87,85 +87,6 @@ const char *model_migration_unlike(const struct model *m, const Gantry__Host *h,
 	return buf;
 }
 
-/* Returns why the domain should not be migrated there, or NULL. */
-static const char *no_destination(const struct model *m, const Gantry__Domain *d, const char *avoid,
-				  const Gantry__Host *h, char *buf, size_t size)
-{
-	const Gantry__Task *task = model_emptied_by(m, h->name);
-	const char *obstacle = model_is(h->name, d->host)			 ? "it runs there"
-			       : !model_empty(avoid) && model_is(h->name, avoid) ? "it has just come from there"
-										 : placement_cordon(h, buf, size);
-
-	if (!obstacle)
-		obstacle = placement_obstacle(m, h, d->spec, buf, size);
-	if (obstacle)
-		return obstacle;
-	if (!task)
-		return model_migration_unlike(m, h, d, buf, size);
-	snprintf(buf, size, "it is being drained itself (task %llu)", (unsigned long long)task->id);
-	return buf;
-}
-
-struct candidate {
-	const Gantry__Host *host;
-	uint64_t free_bytes, free_permille;
-	uint32_t domains;
-};
-
-static struct candidate candidate(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec)
-{
-	struct candidate c = {.host = h};
-	uint64_t all = placement_size(h, spec->huge_pages), memory;
-	uint32_t vcpus;
-
-	model__host_use(m, h->name, spec->huge_pages, &memory, &vcpus, &c.domains);
-	c.free_bytes = all > memory + spec->memory_bytes ? all - memory - spec->memory_bytes : 0;
-	c.free_permille = all ? c.free_bytes * 1000 / all : 0;
-	return c;
-}
-
-static bool better(const struct candidate *a, const struct candidate *b)
-{
-	if (!b->host || a->free_permille != b->free_permille)
-		return !b->host || a->free_permille > b->free_permille;
-	if (a->domains != b->domains)
-		return a->domains < b->domains;
-	return a->host->node_id < b->host->node_id;
-}
-
-/* The behaviour of release 0.1.0, whose hosts propose migrations without a destination. Later releases ask the planner
- * before they propose one (clusterd/core/manager/planner.h). */
-static int choose_as_0_1(struct model_apply *a, const Gantry__Domain *d, const char *avoid, const char **ret)
-{
-	struct candidate best = {0};
-	struct buf why = {0};
-	unsigned fitting = 0;
-
-	for (size_t i = 0; i < a->s->n_hosts; i++) {
-		const Gantry__Host *h = a->s->hosts[i];
-		struct candidate c = candidate(a->m, h, d->spec);
-		char text[256];
-		const char *obstacle = no_destination(a->m, d, avoid, h, text, sizeof(text));
-
-		if (obstacle)
-			buf_printf(&why, "%s%s: %s", why.len ? "; " : "", h->name, obstacle);
-		else if (fitting++ == 0 || better(&c, &best))
-			best = c;
-	}
-	if (best.host) {
-		*ret = best.host->name;
-		buf_consume(&why, why.len);
-		buf_printf(&why, "%s keeps the most memory free (%" PRIu64 " MiB after it) of %u host%s with room",
-			   best.host->name, best.free_bytes >> 20, fitting, fitting == 1 ? "" : "s");
-		pb_set_string(&a->result->text, buf_str(&why));
-	} else {
-		model__refuse(a, STATUS(CONSTRAINT), "domain '%s' finds no other host: %s", d->spec->name,
-			      buf_str(&why));
-	}
-	buf_free(&why);
-	return (int)a->result->status;
-}
-
 int model__migration_place(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdMigrateStart *c,
 			   const char **ret)
 {
@@ -181,7 +102,5 @@ int model__migration_place(struct model_apply *a, const Gantry__Domain *d, const
 	*ret = c->destination;
 	if (!model_empty(c->destination))
 		return 0;
-	if (!model__speaks(a, LEVEL_0_2))
-		return choose_as_0_1(a, d, c->avoid, ret);
 	return model__refuse(a, STATUS(RETRY), "domain '%s': no host was chosen for it yet; try again", d->spec->name);
 }

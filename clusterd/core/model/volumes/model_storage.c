@@ -119,7 +119,7 @@ int model__pool_remove(struct model_apply *a, const Gantry__CmdPoolRemove *c)
 				     "set' or 'fence remove'",
 				     c->name, model__host_fenced_by(a->m, c->name)->name);
 	/* A later pool of this name is a different one. */
-	for (size_t i = 0; model__speaks(a, LEVEL_0_2) && i < a->s->n_hosts; i++) {
+	for (size_t i = 0; i < a->s->n_hosts; i++) {
 		forget(a->s->hosts[i]->lost_pools, &a->s->hosts[i]->n_lost_pools, c->name);
 		forget(a->s->hosts[i]->full_pools, &a->s->hosts[i]->n_full_pools, c->name);
 	}
@@ -498,12 +498,10 @@ void model__volume_take_format(const struct model *m, Gantry__Volume *v)
 
 int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 {
-	size_t most = model__speaks(a, LEVEL_0_2) ? LIMIT_VOLUMES : LIMIT_VOLUMES_0_1;
 	const Gantry__Volume *same;
 	const Gantry__Host *h;
 
-	/* Release 0.1 accepted more names than its agents could use. */
-	if (!v || !(model__speaks(a, LEVEL_0_2) ? volume_name_ok(v->name) : model__name_ok(v->name)))
+	if (!v || !volume_name_ok(v->name))
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "invalid volume name '%.60s': use " VOLUME_NAME_RULE ", at most %d characters",
 				     v ? v->name : "", LIMIT_NAME_CHARS);
@@ -512,7 +510,7 @@ int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 				     v->name, v->pool);
 	same = model_volume(a->m, v->pool, v->name);
 	/* A volume that was moved is deleted after the command has ended. */
-	if (same && same->state == VOL(DELETING) && model__speaks(a, LEVEL_0_2))
+	if (same && same->state == VOL(DELETING))
 		return model__refuse(a, STATUS(RETRY),
 				     "volume '%s/%s' is being deleted by task %llu: wait for it ('clusterctl task "
 				     "watch %llu')",
@@ -524,15 +522,15 @@ int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s': invalid file to import", v->pool, v->name);
 	if (v->backup && (!model_repository(a->m, v->backup->repository) || !uuid_is(v->backup->domain_uuid) ||
 			  (*v->backup->domain_name && !model__name_ok(v->backup->domain_name)) || v->file ||
-			  *v->copy_of || v->adopt || !model__speaks(a, LEVEL_0_2)))
+			  *v->copy_of || v->adopt))
 		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s': invalid backup to restore", v->pool,
 				     v->name);
 	if (!v->size_bytes && !v->adopt && !v->file)
 		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s': it needs a size", v->pool, v->name);
-	if (a->s->n_volumes >= most)
+	if (a->s->n_volumes >= LIMIT_VOLUMES)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "volume '%s/%s': the cluster has %zu volumes already, which is the limit", v->pool,
-				     v->name, most);
+				     "volume '%s/%s': the cluster has %d volumes already, which is the limit", v->pool,
+				     v->name, LIMIT_VOLUMES);
 	h = model_host(a->m, v->host);
 	if (!h)
 		return model__refuse(a, STATUS(NO_SUCH), "volume '%s/%s': no host '%s'; see 'clusterctl host list'",
@@ -602,7 +600,7 @@ static int volume_check_copy(struct model_apply *a, Gantry__Volume *v)
 	v->size_bytes = source->size_bytes;
 	if (!p || !p->shared)
 		pb_set_string(&v->host, source->host);
-	pb_set_string(&v->copy_from, model__speaks(a, LEVEL_0_2) ? pool : NULL);
+	pb_set_string(&v->copy_from, pool);
 	return 0;
 }
 
@@ -642,10 +640,6 @@ static int volume_begin(struct model_apply *a, Gantry__Volume *v)
 	pb_set_string(&v->stands_on, NULL);
 	pb_set_string(&v->void_uuid, NULL);
 	v->void_generation = 0;
-	if (!model__speaks(a, LEVEL_0_2)) {
-		pb_set_string(&v->sha256, NULL);
-		v->sha256_bytes = 0;
-	}
 	v->move_task = v->fill_task = 0;
 	model__volume_insert(a, v);
 	model__volume_task(a, v, KIND(VOLUME_CREATE));
@@ -804,7 +798,7 @@ Gantry__CmdPoolMark *model__pool_mark_found(const struct model *m, const Gantry_
 	const Gantry__Pool *p = model_pool(m, reported->name);
 	Gantry__CmdPoolMark *c;
 
-	if (!p || !reported->ok || model_level(m) < LEVEL_0_2 || !model_empty(p->mark) || !mark_ok(m, reported->mark) ||
+	if (!p || !reported->ok || !model_empty(p->mark) || !mark_ok(m, reported->mark) ||
 	    !model_is(reported->target, p->target))
 		return NULL;
 	c = PB_NEW(Gantry__CmdPoolMark, gantry__cmd_pool_mark__init);
@@ -827,8 +821,6 @@ static Gantry__Volume *first_ready(const struct model *m, const char *pool)
 
 void model__goals_of_known_volumes(const struct model *m, Gantry__AgentGoals *goals)
 {
-	if (model_level(m) < LEVEL_0_2)
-		return;
 	MODEL_EACH (i, m, MODEL_SET_VOLUMES)
 		if (m->state->volumes[i]->state == VOL(READY) && !model_empty(m->state->volumes[i]->void_uuid))
 			PB_APPEND(goals, known_volumes, m->state->volumes[i]);
@@ -845,7 +837,7 @@ void model__goals_of_known_volumes(const struct model *m, Gantry__AgentGoals *go
 
 void model__leases_void(struct model_apply *a, const Gantry__Domain *d)
 {
-	for (size_t i = 0; d->generation && model__speaks(a, LEVEL_0_2) && i < d->spec->n_disks; i++) {
+	for (size_t i = 0; d->generation && i < d->spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
 		Gantry__Volume *v = disk->readonly || disk->cdrom ? NULL : model_volume(a->m, disk->pool, disk->volume);
 
@@ -1049,7 +1041,6 @@ static int pool_check_others(struct model_apply *a, const Gantry__Pool *p)
 int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct err *err)
 {
 	const struct pool_kind *kind = p ? pool_kind(p->type) : NULL;
-	bool strict = model_level(m) >= LEVEL_0_2;
 
 	if (!p || !model__name_ok(p->name))
 		return err_set(err, EINVAL,
@@ -1057,12 +1048,10 @@ int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct er
 			       LIMIT_NAME_CHARS);
 	if (!kind || model_level(m) < kind->level)
 		return err_set(err, EINVAL, "pool '%s': an unknown type (%d)", p->name, p->type);
-	/* Release 0.1 checked only the beginning. */
-	if (strict ? !pool_kind_target_ok(kind, p->target)
-		   : strncmp(p->target, kind->stored, strlen(kind->stored)) != 0)
+	if (!pool_kind_target_ok(kind, p->target))
 		return err_set(err, EINVAL, "pool '%s': '%s' is no target of one like %s", p->name, p->target,
 			       kind->form);
-	if (strict && p->lun[0] != '\0' &&
+	if (p->lun[0] != '\0' &&
 	    (kind->volumes != POOL_OF_DEVICES_OR_SAN || iscsi_lun_parse(p->lun, &(struct iscsi_lun){0}, NULL) < 0))
 		return err_set(err, EINVAL, "pool '%s': '%.200s' is no disk of a SAN", p->name, p->lun);
 	if (!iscsi_account_ok(p->chap_user, p->chap_secret) ||
@@ -1072,7 +1061,7 @@ int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct er
 			       "pool '%s': a CHAP account has a user and a secret, without blanks; 'clusterctl pool "
 			       "add --chap-user' asks for the secret",
 			       p->name);
-	if (strict && !pool_kind_account_ok(p))
+	if (!pool_kind_account_ok(p))
 		return err_set(err, EINVAL,
 			       "pool '%s': a pool of a Ceph cluster, and only that, has a user and its key: "
 			       "'clusterctl pool add --user USER --key-file FILE'",
@@ -1093,8 +1082,8 @@ int model__pool_add(struct model_apply *a, const Gantry__CmdPoolAdd *c)
 	kind = pool_kind(c->pool->type);
 	if (model_pool(a->m, c->pool->name))
 		return model__refuse(a, STATUS(EXISTS), "pool '%s' exists already", c->pool->name);
-	rc = model__speaks(a, LEVEL_0_2) ? pool_check_others(a, c->pool) : 0;
-	if (rc == 0 && model__speaks(a, LEVEL_0_2))
+	rc = pool_check_others(a, c->pool);
+	if (rc == 0)
 		rc = pool_check_mark(a, c->pool);
 	if (rc != 0)
 		return rc;

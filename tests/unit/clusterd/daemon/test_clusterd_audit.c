@@ -50,22 +50,6 @@ static void test_clients_cannot_forge_audit_identity(void **state)
 	check_actor(actor_of_forged_note(&c, ""), "root", "", "hostA", WAY(CLI));
 }
 
-/* Hosts of release 0.1 would derive another state. */
-static void test_state_names_nobody_below_level_0_2(void **state)
-{
-	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdEventNote n = GANTRY__CMD_EVENT_NOTE__INIT;
-	Gantry__Actor by = GANTRY__ACTOR__INIT;
-
-	w.model.state->format = LEVEL_0_1;
-	n.kind = by.user = (char *)"anna";
-	command.by = &by;
-	command.body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
-	command.event_note = &n;
-	command_now(&command);
-	assert_null(w.model.state->events[w.model.state->n_events - 1]->by);
-}
-
 static void test_denied_requests_are_audited(void **state)
 {
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
@@ -258,7 +242,6 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		AUDIT_TEST(test_clients_cannot_forge_audit_identity),
-		AUDIT_TEST(test_state_names_nobody_below_level_0_2),
 		AUDIT_TEST(test_denied_requests_are_audited),
 		AUDIT_TEST(test_password_typed_as_user_name_is_not_audited),
 		AUDIT_TEST(test_denial_flood_is_summarized_without_hiding_users),

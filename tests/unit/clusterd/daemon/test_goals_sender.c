@@ -99,31 +99,12 @@ static void test_desired_state_of_any_size_reaches_agent(void **state)
 	struct fixture *f = connected(&clusterd);
 
 	add(7, LIMIT_RPC_QUEUE_BYTES + 2 * LIMIT_FRAME_BYTES);
-	goals_sender_open(&sender, clusterd.conn, LEVEL_0_2);
+	goals_sender_open(&sender, clusterd.conn);
 	add(8, 10);
 	add(9, LIMIT_RPC_QUEUE_BYTES);
 	RUN_UNTIL(f, agent.goals && agent.goals->index == 9);
 	assert_int_equal(strlen(agent.goals->domains[0]->spec->cmdline), LIMIT_RPC_QUEUE_BYTES);
 	assert_int_equal(agent.whole, 0);
-	disconnect(f, &clusterd);
-}
-
-static void test_agent_of_release_0_1_gets_them_as_before(void **state)
-{
-	struct end clusterd = {0};
-	struct fixture *f = connected(&clusterd);
-	Gantry__HostTrouble trouble = GANTRY__HOST_TROUBLE__INIT;
-	char text[GOALS_TROUBLE_CHARS];
-
-	add(7, 10);
-	goals_sender_open(&sender, clusterd.conn, LEVEL_0_1);
-	RUN_UNTIL(f, agent.whole == 1);
-	assert_int_equal(agent.goals->index, 7);
-	assert_false(goals_sender_trouble(&sender, 1000, &trouble, text));
-	/* And what it cannot take is not kept quiet. */
-	add(8, LIMIT_FRAME_BYTES);
-	assert_true(goals_sender_trouble(&sender, 1000, &trouble, text));
-	assert_non_null(strstr(text, "web1"));
 	disconnect(f, &clusterd);
 }
 
@@ -137,7 +118,7 @@ static void test_desired_state_not_accepted_by_agent_is_reported(void **state)
 	struct fixture *f = connected(&clusterd);
 	char text[GOALS_TROUBLE_CHARS];
 
-	goals_sender_open(&sender, clusterd.conn, LEVEL_0_2);
+	goals_sender_open(&sender, clusterd.conn);
 	add(7, 10);
 	report.goals_index = 6;
 	goals_sender_report(&sender, &report, 1000 + GOALS_PATIENCE_MS);
@@ -162,7 +143,6 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_desired_state_of_any_size_reaches_agent),
-		cmocka_unit_test(test_agent_of_release_0_1_gets_them_as_before),
 		cmocka_unit_test(test_desired_state_not_accepted_by_agent_is_reported),
 	};
 

@@ -508,33 +508,6 @@ static void test_preallocated_wal_does_not_grow_and_loses_nothing(void **state)
 	assert_int_equal(commit_index_on_disk(60), 59);
 }
 
-/* With the table and the statements of release 0.1, before an upgrade and after a downgrade. */
-static void test_release_0_1_uses_the_same_file(void **state)
-{
-	struct store_db *db;
-	sqlite3 *sql;
-
-	fill_and_close();
-	assert_int_equal(sqlite3_open(path, &sql), SQLITE_OK);
-	assert_int_equal(sqlite3_exec(sql, "ALTER TABLE entries DROP COLUMN committed", NULL, NULL, NULL), SQLITE_OK);
-	sqlite3_close(sql);
-	assert_int_equal(commit_index_on_disk(9), 5);
-	db = open_db();
-	for (uint64_t i = 10; i <= 12; i++)
-		write_and_free(db, op_append(i, 1, 2, 200));
-	store_db_close(db);
-	assert_int_equal(commit_index_on_disk(12), 11);
-	assert_int_equal(sqlite3_open(path, &sql), SQLITE_OK);
-	assert_int_equal(
-		sqlite3_exec(sql,
-			     "REPLACE INTO entries(idx, epoch, crc, command) SELECT idx, epoch, crc, command "
-			     "FROM entries WHERE idx = 12; UPDATE meta SET value = 12 WHERE key = 'commit_index'",
-			     NULL, NULL, NULL),
-		SQLITE_OK);
-	sqlite3_close(sql);
-	assert_int_equal(commit_index_on_disk(12), 12);
-}
-
 /* ---- the queue */
 
 struct watcher {
@@ -678,7 +651,6 @@ int main(void)
 		T(test_log_store_batches_queued_writes_in_order),
 		T(test_log_store_reports_full_disk_and_stays_readable),
 		T(test_preallocated_wal_does_not_grow_and_loses_nothing),
-		T(test_release_0_1_uses_the_same_file),
 		T(test_append_writes_one_page_with_one_sync),
 	};
 

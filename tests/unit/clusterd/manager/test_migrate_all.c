@@ -477,11 +477,9 @@ static void test_host_shutdown_migrates_saves_or_stops_each_domain(void **state)
 	model_domain(&c.f.m, "a3")->spec->on_host_stop = GANTRY__HOST_STOP__HOST_STOP_SHUTDOWN;
 	model_domain(&c.f.m, "a5")->spec->on_host_stop = GANTRY__HOST_STOP__HOST_STOP_SHUTDOWN;
 	model_domain(&c.f.m, "a6")->policy->order = 1;
-	c.f.m.state->format = LEVEL_0_1;
 	cluster_run(&c);
 	assert_int_equal(host_empty(&c), 0);
 	cluster_stop(&c);
-	c.f.m.state->format = LEVEL_0_2;
 
 	assert_int_equal(domains_on(&c, "hostA"), 0);
 	assert_int_equal(domains_on(&c, "hostB") + domains_on(&c, "hostC"), 1);

@@ -1,17 +1,16 @@
-/* Members of two releases in one cluster. */
+/* Members of this release and the next one (tests/next_release.c) in one cluster. */
 #include "tests/unit/node_world.h"
 
-#include "clusterd/core/model/level.h"
-
 /* What its agent says; its clusterd is the program that runs. */
-static void agent_is_of(uint32_t id, const char *version)
+static void agent_is_of(uint32_t id, uint32_t level)
 {
 	Gantry__Command *c = command(GANTRY__COMMAND__BODY_HOST_INFO);
 
 	c->host_info = PB_NEW(Gantry__CmdHostInfo, gantry__cmd_host_info__init);
 	c->host_info->host = new_host(id);
 	c->host_info->host->memory_bytes = 1 << 30;
-	pb_set_string(&c->host_info->host->agent_version, version);
+	pb_set_string(&c->host_info->host->agent_version, level_release(level));
+	c->host_info->host->level = level;
 	propose(&w.m[1], c);
 	assert_int_equal(w.status, GANTRY__STATUS__STATUS_OK);
 }
@@ -30,6 +29,17 @@ static void restart_as(uint32_t id, uint32_t speaks)
 	regroup();
 }
 
+/* Proposes a command that needs the next level. */
+static void set_new_label(void)
+{
+	Gantry__Command *c = command(GANTRY__COMMAND__BODY_LABEL_SET);
+
+	c->label_set = PB_NEW(Gantry__CmdLabelSet, gantry__cmd_label_set__init);
+	pb_set_string(&c->label_set->host, "host1");
+	pb_string_append(&c->label_set->labels, &c->label_set->n_labels, "feature=next");
+	propose(&w.m[1], c);
+}
+
 static uint32_t level_on(uint32_t id)
 {
 	return model_level(node_model(w.m[id].node));
@@ -39,39 +49,43 @@ static void test_feature_level_rises_once_all_hosts_support_it(void **state)
 {
 	struct buf who = {0};
 
-	make_cluster_of(3, LEVEL_0_1);
+	make_cluster_of(3, LEVEL_NEWEST);
 	for (uint32_t i = 1; i <= 3; i++)
-		agent_is_of(i, "0.1.0");
+		agent_is_of(i, LEVEL_NEWEST);
 	restart_as(1, 0);
-	agent_is_of(1, "0.2.0");
+	agent_is_of(1, level_supported());
 	restart_as(2, 0);
-	agent_is_of(2, "0.2.0");
+	agent_is_of(2, level_supported());
 	pass_time(2000);
-	assert_int_equal(level_on(1), LEVEL_0_1);
-	assert_string_equal(node_level_text(w.m[1].node, LEVEL_0_2, &who), "host3 runs 0.1.0");
+	assert_int_equal(level_on(1), LEVEL_NEWEST);
+	assert_string_equal(node_level_text(w.m[1].node, level_supported(), &who), "host3 runs " GANTRY_VERSION);
 	buf_free(&who);
+	set_new_label();
+	assert_int_equal(w.status, GANTRY__STATUS__STATUS_CONSTRAINT);
 	/* One that is off counts by what it said last. */
 	lose(3);
 	pass_time(2000);
-	assert_int_equal(level_on(1), LEVEL_0_1);
+	assert_int_equal(level_on(1), LEVEL_NEWEST);
 	note(&w.m[2], "n");
 	assert_int_equal(w.status, GANTRY__STATUS__STATUS_OK);
 	restart_as(3, 0);
 	pass_time(2000);
-	assert_int_equal(level_on(1), LEVEL_0_1); /* its agent is the old one yet */
-	agent_is_of(3, "0.2.0");
+	assert_int_equal(level_on(1), LEVEL_NEWEST); /* its agent is the old one yet */
+	agent_is_of(3, level_supported());
 	pass_time(2000);
 	for (uint32_t i = 1; i <= 3; i++) {
-		assert_int_equal(level_on(i), LEVEL_NEWEST);
+		assert_int_equal(level_on(i), level_supported());
 		assert_false(w.m[i].stopped);
 	}
+	set_new_label();
+	assert_int_equal(w.status, GANTRY__STATUS__STATUS_OK);
 	end();
 }
 
 static void test_downgraded_host_stops_participating_and_reports_why(void **state)
 {
 	make_cluster(3);
-	restart_as(3, LEVEL_0_1);
+	restart_as(3, LEVEL_NEWEST);
 	assert_true(w.m[3].stopped);
 	assert_state(3, "install the cluster's release on this host");
 	note(&w.m[2], "n");

@@ -187,7 +187,6 @@ static void test_drain_may_exceed_default_migration_concurrency(void **state)
 	struct fixture f;
 
 	five_on_a(&f);
-	f.m.state->format = LEVEL_0_2;
 	for (unsigned i = 0; i < 3; i++)
 		move(&f, (const char *const[]){"a1", "a2", "a3"}[i], "hostB");
 	assert_int_equal(moves_of(&f, "hostA"), 2);
@@ -349,20 +348,6 @@ static void test_migration_destination_is_chosen_and_explained(void **state)
 	fixture_end(&f);
 }
 
-/* Its hosts propose migrations without a destination, and all must choose the same one. */
-static void test_at_the_level_of_0_1_the_destination_is_chosen_while_it_is_applied(void **state)
-{
-	struct fixture f;
-
-	five_on_a(&f);
-	f.m.state->format = 1; /* as release 0.1.0 makes it */
-	fixture_ok(&f, "{'version': 6, 'migrate_start': {'domain': 'a1'}}");
-	assert_string_equal(model_task(&f.m, f.result->task_id)->destination, "hostB");
-	assert_string_equal(f.result->text,
-			    "hostB keeps the most memory free (7168 MiB after it) of 2 hosts with room");
-	fixture_end(&f);
-}
-
 static void test_migration_to_draining_host_is_rejected(void **state)
 {
 	struct fixture f;
@@ -398,7 +383,6 @@ int main(void)
 		cmocka_unit_test(test_migration_options_default_to_cluster_settings),
 		cmocka_unit_test(test_guest_arrives_paused_on_request),
 		cmocka_unit_test(test_migration_destination_is_chosen_and_explained),
-		cmocka_unit_test(test_at_the_level_of_0_1_the_destination_is_chosen_while_it_is_applied),
 		cmocka_unit_test(test_migration_to_draining_host_is_rejected),
 	};
 

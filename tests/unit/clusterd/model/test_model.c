@@ -460,37 +460,6 @@ static void test_secrets_stay_out_of_event_log(void **state)
 
 #define WEB1 "00000000-0000-4000-8000-000000000001"
 
-/* Members of release 0.1 could not read it. */
-static void test_restarts_of_a_guest_are_not_told_at_the_old_level(void **state)
-{
-	struct fixture *f = *state;
-	Gantry__DomainReport said = GANTRY__DOMAIN_REPORT__INIT, *list[] = {&said};
-	Gantry__AgentReport report = GANTRY__AGENT_REPORT__INIT;
-	Gantry__Command **commands = NULL;
-
-	fixture_three_hosts(f);
-	fixture_ok(f, "{'domain_create': {'start': true, 'spec': {'name': 'web1', 'uuid': '" WEB1
-		      "', 'memory_bytes': 1073741824, 'vcpus': 1}}}");
-	fixture_ok(f, "{'domain_place': {'uuid': '" WEB1 "', 'host': 'hostB', 'generation': 1}}");
-	fixture_ok(f, "{'domain_report': {'uuid': '" WEB1 "', 'host': 'hostB', 'generation': 1, 'state': 'running'}}");
-	said.uuid = WEB1;
-	said.generation = said.guest_restarts = 1;
-	said.guest_restarts_ms = 1000;
-	said.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_RUNNING;
-	report.domains = list;
-	report.n_domains = 1;
-	for (uint32_t level = LEVEL_0_1; level <= LEVEL_0_2; level++) {
-		size_t n;
-
-		f->m.state->format = level;
-		model_commands_for_report(&f->m, "hostB", &report, &commands, &n);
-		assert_int_equal(n, level >= LEVEL_0_2);
-		for (size_t i = 0; i < n; i++)
-			gantry__command__free_unpacked(commands[i], NULL);
-		free(commands);
-	}
-}
-
 /* The host's agent tells how much of the pool is free; returns how many commands follow, and applies them. */
 static size_t pool_has_free(struct fixture *f, const char *host, uint64_t free_bytes)
 {
@@ -531,7 +500,6 @@ static void test_pool_full_event_is_emitted_once(void **state)
 	struct fixture *f = *state;
 
 	fixture_three_hosts(f);
-	f->m.state->format = LEVEL_0_2;
 	fixture_ok(f, "{'pool_add': {'pool': {'name': 'fast', 'type': 'nfs', 'target': 'nfs://192.0.2.1/x', 'shared': "
 		      "true}}}");
 	pool_has_free(f, "hostB", 100);
@@ -546,24 +514,6 @@ static void test_pool_full_event_is_emitted_once(void **state)
 	assert_int_equal(events_of(f, "pool-has-room"), 0);
 	pool_has_free(f, "hostC", 130);
 	assert_int_equal(events_of(f, "pool-has-room"), 1);
-}
-
-/* While a member of release 0.1 is there, all do as it does: it would leave a cluster whose state differs from its own.
- */
-static void test_volumes_of_a_dead_host_at_the_old_level(void **state)
-{
-	struct fixture *f = *state;
-
-	fixture_three_hosts(f);
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'fast', 'type': 'nfs', 'target': 'nfs://192.0.2.1/x'}}}");
-	f->m.state->format = 1;
-	fixture_ok(f, "{'volume_create': {'volume': {'pool': 'fast', 'name': 'a+b', 'size_bytes': 1048576, 'host': "
-		      "'hostB'}}}");
-	fixture_refused(f, 113, "not yet", "{'volume_adopt': {'pool': 'fast', 'name': 'c', 'host': 'hostB'}}");
-	fixture_ok(f, "{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1}}");
-	fixture_ok(f, "{'host_state': {'name': 'hostB', 'state': 'fencing', 'incarnation': 1}}");
-	fixture_ok(f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'proof': 'fence: off'}}");
-	assert_int_equal(f->m.state->n_volumes, 0);
 }
 
 int main(void)
@@ -585,9 +535,7 @@ int main(void)
 		T(test_model_lookups_find_objects),
 		T(test_event_and_request_histories_are_bounded),
 		T(test_secrets_stay_out_of_event_log),
-		T(test_restarts_of_a_guest_are_not_told_at_the_old_level),
 		T(test_pool_full_event_is_emitted_once),
-		T(test_volumes_of_a_dead_host_at_the_old_level),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

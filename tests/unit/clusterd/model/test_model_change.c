@@ -56,17 +56,15 @@ static void run_web(struct fixture *f)
 	fixture_ok(f, "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 1, 'state': 'running'}}");
 }
 
-/* A machine that was made by 0.1 is made like that again for its memory, and gets the room for another vCPU when it
- * boots. */
+/* A restored guest gets the hardware that it was saved with, and the current hardware at its next boot. */
 static void test_saved_domain_keeps_its_hardware_until_next_boot(void **state)
 {
 	struct fixture f;
 
 	start(&f);
-	f.m.state->format = LEVEL_0_1;
 	run_web(&f);
-	assert_false(model_domain(&f.m, "web")->spec->spare_vcpu);
-	assert_int_equal(model_domain(&f.m, "web")->spec->nic_queues, 0);
+	model_domain(&f.m, "web")->spec->spare_vcpu = false;
+	model_domain(&f.m, "web")->spec->nic_queues = 0;
 	fixture_ok(&f, "{'domain_save': {'domain': 'web'}}");
 	char text[160];
 	snprintf(text, sizeof(text),
@@ -74,7 +72,6 @@ static void test_saved_domain_keeps_its_hardware_until_next_boot(void **state)
 		 (unsigned long long)f.result->task_id);
 	fixture_ok(&f, text);
 	fixture_ok(&f, "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 1}}");
-	f.m.state->format = LEVEL_0_2;
 	fixture_ok(&f, "{'domain_restore': {'image': 'web', 'host': 'hostA'}}");
 	fixture_ok(&f, "{'domain_place': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 2}}");
 	assert_false(model_domain(&f.m, "web")->spec->spare_vcpu);

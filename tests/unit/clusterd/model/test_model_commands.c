@@ -51,57 +51,6 @@ static Gantry__Command *parse(const char *text)
 	return c;
 }
 
-static void test_required_feature_level_depends_on_set_fields(void **state)
-{
-	static const struct {
-		const char *command;
-		uint32_t level;
-	} rows[] = {
-		{"{\"domain_start\": {\"domain\": \"a\"}}", LEVEL_0_1},
-		{"{\"domain_start\": {\"domain\": \"a\", \"to_cordoned\": true}}", LEVEL_0_2},
-		{"{\"domain_create\": {\"to_cordoned\": true}}", LEVEL_0_2},
-		{"{\"domain_create\": {\"spec\": {\"cloud_init\": {}}}}", LEVEL_0_2},
-		{"{\"domain_edit\": {\"spec\": {\"name\": \"a\"}}}", LEVEL_0_1},
-		{"{\"domain_edit\": {\"spec\": {\"cloud_init\": {}}}}", LEVEL_0_2},
-		{"{\"migrate_start\": {\"domain\": \"a\"}}", LEVEL_0_1},
-		{"{\"migrate_start\": {\"domain\": \"a\", \"options\": {\"to_cordoned\": true}}}", LEVEL_0_2},
-		{"{\"host_remove\": {\"name\": \"a\"}}", LEVEL_0_1},
-		{"{\"host_remove\": {\"name\": \"a\", \"lost\": true}}", LEVEL_0_2},
-		{"{\"cluster_set\": {\"migration\": {}}}", LEVEL_0_1},
-		{"{\"cluster_set\": {\"settings\": [{}]}}", LEVEL_0_2},
-		{"{\"migrate_start\": {\"domain\": \"a\", \"balance\": true}}", LEVEL_0_2},
-		{"{\"pool_disk\": {}}", LEVEL_0_2},
-		{"{\"pool_mark\": {}}", LEVEL_0_2},
-		{"{\"host_mode\": {}}", LEVEL_0_2},
-		{"{\"domain_settle\": {}}", LEVEL_0_2},
-		{"{\"guest_restarted\": {}}", LEVEL_0_2},
-		{"{\"data_set\": {}}", LEVEL_0_2},
-		{"{\"data_report\": {}}", LEVEL_0_2},
-		{"{\"data_request\": {}}", LEVEL_0_2},
-		{"{\"domain_restore\": {\"spec\": {\"xenstore_port\": true}}}", LEVEL_0_2},
-		{"{\"domain_restore\": {\"spec\": {\"nic_queues\": 2}}}", LEVEL_0_2},
-		{"{\"domain_change\": {\"limit_disk\": {}}}", LEVEL_0_2},
-		{"{\"domain_change\": {\"attach_disk\": {\"limits\": {}}}}", LEVEL_0_2},
-		{"{\"level_raise\": {}}", LEVEL_0_2},
-		{"{\"volume_adopt\": {}}", LEVEL_0_2},
-		{"{\"volume_move\": {}}", LEVEL_0_2},
-		{"{\"volume_moved\": {}}", LEVEL_0_2},
-		{"{\"volume_take_over\": {}}", LEVEL_0_2},
-		{"{\"volume_resize\": {}}", LEVEL_0_2},
-		{"{\"volume_export\": {}}", LEVEL_0_2},
-		{"{\"volume_create\": {\"volume\": {\"file\": {}}}}", LEVEL_0_2},
-		{"{}", LEVEL_0_1},
-	};
-
-	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-		Gantry__Command *c = parse(rows[i].command);
-
-		if (command_level(c) != rows[i].level)
-			fail_msg("%s: level %u", rows[i].command, command_level(c));
-		gantry__command__free_unpacked(c, NULL);
-	}
-}
-
 static void test_commands_are_restricted_to_user_host_or_leader(void **state)
 {
 	Gantry__Command *place = parse("{\"domain_place\": {}}"), *none = parse("{}");
@@ -117,7 +66,6 @@ int main(void)
 {
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_every_command_type_has_one_table_row),
-		cmocka_unit_test(test_required_feature_level_depends_on_set_fields),
 		cmocka_unit_test(test_commands_are_restricted_to_user_host_or_leader),
 	};
 

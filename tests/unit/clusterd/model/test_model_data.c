@@ -226,34 +226,6 @@ static void test_xenstore_request_becomes_domain_change(void **state)
 	fixture_end(&f);
 }
 
-static void test_release_0_1_sees_nothing_new(void **state)
-{
-	struct fixture f;
-	_cleanup_free_ char *saved = NULL;
-
-	define(&f);
-	f.m.state->format = LEVEL_0_1;
-	start(&f, "hostA", 1);
-	assert_false(model_domain(&f.m, "web")->spec->xenstore_port);
-	assert_false(is_proposed(&f, "data_reports", DATA(1, "'data': {'nodes': [" NODE("data/a", "1") "]}")));
-	assert_false(is_proposed(&f, "data_requests", DATA(1, "'id': 6, 'vcpus': 2")));
-
-	/* Its image still fits after the domain has booted with the port. */
-	fixture_ok(&f, "{'domain_save': {'domain': 'web', 'path': '/srv/web.save', 'stays': true}}");
-	saved = str_printf("{'image_report': {'task_id': %u, 'host': 'hostA', 'ok': true, 'size_bytes': 4711}}",
-			   (unsigned)f.result->task_id);
-	fixture_ok(&f, saved);
-	destroy(&f);
-	f.m.state->format = LEVEL_0_2;
-	start(&f, "hostA", 2);
-	assert_true(model_domain(&f.m, "web")->spec->xenstore_port);
-	destroy(&f);
-	fixture_ok(&f, "{'domain_restore': {'image': 'hostA:/srv/web.save'}}");
-	place(&f, "hostA", 3);
-	assert_false(model_domain(&f.m, "web")->spec->xenstore_port);
-	fixture_end(&f);
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -262,7 +234,6 @@ int main(void)
 		cmocka_unit_test(test_admin_xenstore_write_wins_until_host_acknowledges),
 		cmocka_unit_test(test_previous_host_may_send_one_final_xenstore_report),
 		cmocka_unit_test(test_xenstore_request_becomes_domain_change),
-		cmocka_unit_test(test_release_0_1_sees_nothing_new),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -191,12 +191,6 @@ static void test_failed_volume_operation_has_reason_code(void **state)
 	start(&f);
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'a', 'size_bytes': 9, 'host': 'hostC'}}}");
 	answer(&f, "vms", "a", true);
-	/* Release 0.1 compares the text. It stays when the cluster is upgraded. */
-	f.m.state->format = LEVEL_0_1;
-	fixture_ok(&f, "{'volume_delete': {'pool': 'vms', 'name': 'a'}}");
-	answer(&f, "vms", "a", false);
-	f.m.state->format = LEVEL_0_2;
-	expect_reason(&f, "no answer", "no answer");
 	fixture_ok(&f, "{'volume_delete': {'pool': 'vms', 'name': 'a'}}");
 	answer(&f, "vms", "a", false);
 	expect_reason(&f, "", "hostC failed to delete the volume: no answer");

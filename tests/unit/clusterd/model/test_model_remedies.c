@@ -256,56 +256,9 @@ static void test_remedies_suggested_by_errors_work(void **state)
 	}
 }
 
-/* While a host of release 0.1 is in the cluster all do as it does. */
-static void test_older_level_keeps_the_old_refusals(void **state)
-{
-	static const char *const before[] = {LOCAL_POOL, VOLUME("local", "hostC", "1"), LOST("hostC"), OFF("hostC")};
-	struct fixture f;
-
-	fixture_start(&f);
-	fixture_three_hosts(&f);
-	f.m.state->format = 1;
-	assert_int_equal(model_level(&f.m), LEVEL_0_1);
-	for (size_t i = 0; i < sizeof(before) / sizeof(*before); i++)
-		fixture_ok(&f, before[i]);
-	removal_refused(&f, STATUS(CONSTRAINT), "host 'hostC' alone has volume 'local/data': delete it first",
-			REMOVE_C);
-	removal_refused(&f, STATUS(CONSTRAINT), "not yet: this needs 0.2.0", REMOVE_C_YES);
-	fixture_end(&f);
-}
-
-static void test_domain_limit_rises_with_feature_level(void **state)
-{
-	static const char create[] =
-		"{'domain_create': {'spec': {'name': 'one-more', 'uuid': "
-		"'00000000-0000-4000-8000-000000000001', 'memory_bytes': 1073741824, 'vcpus': 1}}}";
-	struct fixture f;
-
-	fixture_start(&f);
-	fixture_three_hosts(&f);
-	while (f.m.state->n_domains < LIMIT_DOMAINS_0_1) {
-		Gantry__Domain *d = PB_NEW(Gantry__Domain, gantry__domain__init);
-
-		d->id = (uint32_t)f.m.state->n_domains + 1;
-		d->spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
-		d->spec->name = str_printf("web%u", (unsigned)d->id);
-		d->spec->uuid = str_printf("00000000-0000-4000-9000-%012u", (unsigned)d->id);
-		d->policy = PB_NEW(Gantry__HaPolicy, gantry__ha_policy__init);
-		PB_APPEND(f.m.state, domains, d);
-		f.m.state->next_domain_id = d->id + 1;
-	}
-	f.m.state->format = 1;
-	fixture_refused(&f, STATUS(CONSTRAINT), "the cluster has 4096 domains already", create);
-	f.m.state->format = LEVEL_NEWEST;
-	fixture_ok(&f, create);
-	fixture_end(&f);
-}
-
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_remedies_suggested_by_errors_work),
-					   cmocka_unit_test(test_older_level_keeps_the_old_refusals),
-					   cmocka_unit_test(test_domain_limit_rises_with_feature_level)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(test_remedies_suggested_by_errors_work)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -106,9 +106,6 @@ static void test_non_path_disk_target_requires_hotplug_script(void **state)
 	fixture_refused(&f, STATUS(BAD_DATA), "cannot be given",
 			"{'domain_change': {" VM1
 			", 'attach_disk': {'vdev': 'xvdb', 'script': 'block', 'path': 'a|b'}}}");
-	f.m.state->format = LEVEL_0_1;
-	fixture_refused(&f, STATUS(BAD_DATA), "needs a name", attach);
-	f.m.state->format = LEVEL_0_2;
 	fixture_ok(&f, attach);
 	fixture_end(&f);
 }
@@ -131,19 +128,17 @@ static void test_unknown_machine_types_and_cpu_models_are_rejected(void **state)
 	fixture_end(&f);
 }
 
-/* Release 0.1 let it be called so, and only a rename makes it another one. */
+/* A rename accepts more characters than a new domain. */
 static void test_legacy_name_does_not_block_domain_edit(void **state)
 {
-	static const char *const names[] = {"17", UUID("9"), "vm:1"};
+	static const char *const names[] = {"vm:1", "vm@1"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
 		_cleanup_free_ char *named = str_printf("{'domain_rename': {'domain': 'vm1', 'name': '%s'}}", names[i]);
 		struct fixture f;
 
 		start(&f);
-		f.m.state->format = LEVEL_0_1;
 		fixture_ok(&f, named);
-		f.m.state->format = LEVEL_0_2;
 		fixture_ok(&f, "{'domain_edit': {" VM1 ", 'seen': {'autostart': false}, 'spec': {'autostart': true}}}");
 		assert_true(f.m.state->domains[0]->spec->autostart);
 		fixture_ok(&f, "{'domain_change': {" VM1 ", 'attach_nic': {'mac': '00:16:3e:00:00:09'}}}");
@@ -151,17 +146,6 @@ static void test_legacy_name_does_not_block_domain_edit(void **state)
 		fixture_ok(&f, "{'domain_rename': {" VM1 ", 'name': 'vm1'}}");
 		fixture_end(&f);
 	}
-}
-
-/* Hosts of that release take what it let in: all members have to come to the same. */
-static void test_release_0_1_looked_at_less(void **state)
-{
-	struct fixture f;
-
-	start(&f);
-	f.m.state->format = 1;
-	fixture_ok(&f, "{'version': 6, 'domain_create': {'spec': " SPEC("2", ", 'machine': 'a,b'") "}}");
-	fixture_end(&f);
 }
 
 int main(void)
@@ -172,7 +156,6 @@ int main(void)
 		cmocka_unit_test(test_non_path_disk_target_requires_hotplug_script),
 		cmocka_unit_test(test_unknown_machine_types_and_cpu_models_are_rejected),
 		cmocka_unit_test(test_legacy_name_does_not_block_domain_edit),
-		cmocka_unit_test(test_release_0_1_looked_at_less),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -621,19 +621,6 @@ static void test_domain_name_cannot_resemble_id_or_uuid(void **state)
 	fixture_end(&f);
 }
 
-/* One of release 0.1 may be called so already: a uuid means the domain that has it. */
-static void test_uuid_never_resolves_as_domain_name(void **state)
-{
-	struct fixture f;
-
-	start(&f);
-	f.m.state->format = LEVEL_0_1;
-	add(&f, "{'domain_rename': {'domain': 'mine', 'name': '%s'}}", uuids[1]);
-	f.m.state->format = LEVEL_0_2;
-	assert_string_equal(model_domain(&f.m, uuids[1])->spec->name, "victim");
-	fixture_end(&f);
-}
-
 /* Whatever domains are called when it is done, it is done to the one that was meant when it was asked. */
 static void test_rename_cannot_redirect_authorized_command(void **state)
 {
@@ -668,7 +655,6 @@ int main(void)
 		cmocka_unit_test(test_foreign_objects_are_indistinguishable_from_missing_ones),
 		cmocka_unit_test(test_user_sees_no_objects_of_other_users),
 		cmocka_unit_test(test_domain_name_cannot_resemble_id_or_uuid),
-		cmocka_unit_test(test_uuid_never_resolves_as_domain_name),
 		cmocka_unit_test(test_rename_cannot_redirect_authorized_command),
 	};
 

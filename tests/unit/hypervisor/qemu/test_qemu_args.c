@@ -286,7 +286,6 @@ static void test_single_vcpu_under_tcg_gets_spare_cpu_slot(void **state)
 		{"tcg", "cpus=1,maxcpus=2,sockets=2,", 1, true},
 		{"tcg", "cpus=1,maxcpus=4,sockets=4,", 4, true},
 		{"kvm", "cpus=1,maxcpus=1,sockets=1,", 1, true},
-		/* Was started by 0.1, and comes from there. */
 		{"tcg", "cpus=1,maxcpus=1,sockets=1,", 1, false},
 	};
 
@@ -301,7 +300,7 @@ static void test_single_vcpu_under_tcg_gets_spare_cpu_slot(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-/* A guest that comes from release 0.1 has no such port, and the guest agent's port keeps its number. */
+/* The guest agent's port keeps its number. */
 static void test_qemu_args_add_xenstore_port(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV);

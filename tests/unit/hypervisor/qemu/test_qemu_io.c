@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/cluster/feature_level.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
@@ -86,7 +85,7 @@ static void test_io_tuning_options_map_to_qemu_args(void **state)
 	} cases[] = {
 		{"vif = ['']", 3, {"'mq':true,'vectors':8", "'vhost':true,'queues':3", "'queue_reset':false"}},
 		{"vif = ['']", 1, {"'vhost':true", "'queue_reset':false", "!'mq'", "!'queues'"}},
-		/* Booted by release 0.1: its guest may use a feature that vhost-net lacks. */
+		/* Booted without queues: its guest may use a feature that vhost-net lacks. */
 		{"vif = ['']", 0, {"!vhost", "!queue_reset", "!'mq'"}},
 		{"vif = ['model=e1000']", 3, {"!vhost", "!queue"}},
 		{"vif = ['']\ngantry_isolated = 1", 3, {"!vhost", "!'mq'"}},
@@ -180,7 +179,6 @@ static void test_io_tuning_options_round_trip_through_xl_config(void **state)
 		Gantry__DomainSpec *again = parse(text, NULL);
 
 		assert_true(pb_equal(spec, again));
-		assert_int_equal(spec_level(again), LEVEL_0_2);
 		gantry__domain_spec__free_unpacked(spec, NULL);
 		gantry__domain_spec__free_unpacked(again, NULL);
 	}

@@ -1,5 +1,4 @@
-/* The table of the cluster's settings: each value comes back as it was set, each limit is kept; and a cluster with a
- * host of release 0.1 has the state that this release computes, until it is upgraded. */
+/* The table of the cluster's settings: each value comes back as it was set, each limit is kept. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -135,66 +134,6 @@ static void test_setting_limits_are_enforced_server_side(void **state)
 	fixture_end(&f);
 }
 
-static void test_release_0_1_finds_its_settings_until_the_upgrade(void **state)
-{
-	struct fixture f;
-
-	fixture_start(&f);
-	fixture_three_hosts(&f);
-	f.m.state->format = LEVEL_0_1;
-	fixture_refused(&f, STATUS(BAD_DATA), "no setting", "{'cluster_set': {}}");
-	fixture_refused(&f, STATUS(BAD_DATA), "1 to 100", "{'cluster_set': {'fence_share_percent': 101}}");
-	fixture_refused(&f, STATUS(CONSTRAINT), "migration-trusted=yes",
-			"{'cluster_set': {'migration': {'plane': 'direct', 'host_concurrent': 33}}}");
-	fixture_ok(&f, "{'cluster_set': {'fence_share_percent': 30, 'on_host_stop': 'save', 'migration': "
-		       "{'compression': 'zstd', 'host_bandwidth_bytes_per_s': 8589934592}}}");
-	assert_int_equal(f.m.state->n_settings, 0);
-	assert_int_equal(f.m.state->ha->fence_share_percent, 30);
-	assert_int_equal(f.m.state->on_host_stop, GANTRY__HOST_STOP__HOST_STOP_SAVE);
-	assert_int_equal(f.m.state->migration->compression, GANTRY__COMPRESSION__COMPRESSION_ZSTD);
-	for (int upgraded = 0; upgraded <= 1; upgraded++) {
-		assert_int_equal(SETTING(f.m.state, FENCE_SHARE), 30);
-		assert_int_equal(SETTING(f.m.state, ON_HOST_STOP), GANTRY__HOST_STOP__HOST_STOP_SAVE);
-		assert_int_equal(SETTING(f.m.state, MIGRATION_COMPRESSION), GANTRY__COMPRESSION__COMPRESSION_ZSTD);
-		assert_int_equal(SETTING(f.m.state, MIGRATION_BANDWIDTH), UINT64_C(8) << 30);
-		assert_int_equal(SETTING(f.m.state, MIGRATION_PLANE), GANTRY__DATA_PLANE__DATA_PLANE_SECURE);
-		if (!upgraded)
-			fixture_ok(&f, "{'level_raise': {'level': 7}}");
-	}
-	assert_int_equal(f.m.state->n_settings, 4);
-	assert_null(f.m.state->migration);
-	/* From a clusterctl that has looked just before. */
-	fixture_refused(&f, STATUS(RETRY), "try again", "{'cluster_set': {'fence_share_percent': 40}}");
-	assert_true(f.result->overtaken);
-	fixture_end(&f);
-}
-
-/* As clusterctl asks a cluster that is not upgraded yet. */
-static void test_changes_have_the_form_of_release_0_1(void **state)
-{
-	Gantry__ClusterModel *m = PB_NEW(Gantry__ClusterModel, gantry__cluster_model__init);
-	Gantry__CmdClusterSet *c = PB_NEW(Gantry__CmdClusterSet, gantry__cmd_cluster_set__init), *older;
-	Gantry__Setting *s;
-
-	m->migration = PB_NEW(Gantry__MigrationPolicy, gantry__migration_policy__init);
-	m->migration->host_concurrent = 4;
-	assert_int_equal(settings_parse("migration-bandwidth", "8G", &s, NULL), 0);
-	PB_APPEND(c, settings, s);
-	assert_int_equal(settings_parse("on-host-stop", "shutdown", &s, NULL), 0);
-	PB_APPEND(c, settings, s);
-	older = settings_to_0_1(m, c);
-	assert_int_equal(older->migration->host_concurrent, 4);
-	assert_int_equal(older->migration->host_bandwidth_bytes_per_s, UINT64_C(8) << 30);
-	assert_int_equal(older->on_host_stop, GANTRY__HOST_STOP__HOST_STOP_SHUTDOWN);
-	assert_int_equal(older->n_settings, 0);
-	assert_int_equal(settings_parse("balance", "even", &s, NULL), 0);
-	PB_APPEND(c, settings, s);
-	assert_null(settings_to_0_1(m, c));
-	gantry__cmd_cluster_set__free_unpacked(older, NULL);
-	gantry__cmd_cluster_set__free_unpacked(c, NULL);
-	gantry__cluster_model__free_unpacked(m, NULL);
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -202,8 +141,6 @@ int main(void)
 		cmocka_unit_test(test_setting_defaults_are_valid),
 		cmocka_unit_test(test_invalid_setting_error_names_its_limits),
 		cmocka_unit_test(test_setting_limits_are_enforced_server_side),
-		cmocka_unit_test(test_release_0_1_finds_its_settings_until_the_upgrade),
-		cmocka_unit_test(test_changes_have_the_form_of_release_0_1),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
