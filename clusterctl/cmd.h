@@ -257,8 +257,7 @@ int cmd_screenshot(struct invocation *inv);
 int cmd_dump_core(struct invocation *inv);
 int cmd_vnc(struct invocation *inv);
 int cmd_metrics(struct invocation *inv);
-int cmd_host_empty(struct invocation *inv);
-int cmd_host_drain(struct invocation *inv); /* and host maintenance */
+int cmd_host_drain(struct invocation *inv);
 int cmd_host_return(struct invocation *inv);
 int cmd_cluster_roll(struct invocation *inv);
 int cmd_rule_add(struct invocation *inv);

@@ -212,7 +212,7 @@ static enum arg_kind kind_of(const struct invocation *inv, size_t i)
 {
 	const struct command *c = inv->command;
 
-	/* In migrate and shutdown, --all refers to a host. */
+	/* In shutdown, --all refers to a host. */
 	for (size_t k = 0; k < COMMAND_OPTIONS_MAX && c->options[k].name; k++)
 		if (strcmp(c->options[k].name, "all") == 0 && inv->values[k])
 			return ARG_HOST;

@@ -52,13 +52,11 @@ static bool changed(char **last, const char *text)
 	return true;
 }
 
-static void say(struct progress_line *p, const Gantry__Task *task, const char *text)
+static void say(struct progress_line *p, const char *text)
 {
 	progress_line_break(p);
-	if (p->named)
-		fprintf(stderr, "%s: %s\n", task->domain_name, text);
-	else
-		fprintf(stderr, "%s\n", text);
+
+	fprintf(stderr, "%s\n", text);
 }
 
 static void show_migration(struct progress_line *p, const Gantry__CtlTask *now)
@@ -71,7 +69,7 @@ static void show_migration(struct progress_line *p, const Gantry__CtlTask *now)
 
 	/* A change of strategy gets a line that stays. */
 	if (changed(&p->note, m ? m->note : "") && p->note[0] != '\0')
-		say(p, now->task, p->note);
+		say(p, p->note);
 	if (stage == 0 || (now->task->remote && now->task->remote->trouble))
 		news = changed(&p->reason, line) || p->form == PROGRESS_ALL;
 	p->stage = stage;
@@ -79,7 +77,7 @@ static void show_migration(struct progress_line *p, const Gantry__CtlTask *now)
 	if (p->tty)
 		progress_line_live(p, line);
 	else if (news)
-		say(p, now->task, line);
+		say(p, line);
 }
 
 /* Shows a save or restore; without a terminal only one line per step. Returns false if it has not started yet. */
@@ -92,7 +90,7 @@ static bool show_image(struct progress_line *p, const Gantry__CtlTask *now)
 	if (p->tty)
 		progress_line_live(p, line);
 	else if (changed(&p->note, now->progress->note) || p->form == PROGRESS_ALL)
-		say(p, now->task, line);
+		say(p, line);
 	return true;
 }
 

@@ -8,7 +8,6 @@
 struct progress_line {
 	enum progress_form form;
 	bool tty, open; /* open: the current line has no newline yet */
-	bool named;	/* several tasks are shown: each line begins with its task */
 	int stage;
 	uint32_t round;
 	char *reason, *note; /* last printed values */

@@ -141,7 +141,7 @@ const struct route routes[] = {
 	{"POST",   "images/remove",             "image_remove",     {0},                NULL, "image delete"},
 	{"POST",   "templates/{}/clone",        "domain_clone",     {"source"},         NULL, "clone"},
 	{"DELETE", "templates/{}",              "domain_undefine",  {"domain"},         NULL, "template delete"},
-	{"POST",   "hosts/{}/mode",             "host_mode",        {"host"},           NULL, "host maintenance"},
+	{"POST",   "hosts/{}/mode",             "host_mode",        {"host"},           NULL, "host drain"},
 	{"GET",    "hosts/{}/usage",            "usage_ask",        {"host"},           NULL, "top --of-host",
 	 .question = true},
 	{"POST",   "hosts/{}/labels",           "label_set",        {"host"},           NULL, "host label"},

@@ -4,6 +4,7 @@
 
 #include "lib/cluster/image_place.h"
 #include "clusterctl/cmd.h"
+#include "clusterctl/commands/migration/migrate_options.h"
 
 #define MANY UINT_MAX
 
@@ -82,55 +83,32 @@ const struct command commands_cluster[] = {
 	 .run = cmd_host_show,
 	 .summary = "Show all details of a host",
 	 .details = "Default: the host that answers the command."},
-	{.name = "host empty",
-	 .arguments = "HOST",
-	 .min_args = 1,
-	 .max_args = 1,
-	 .kinds = {ARG_HOST},
-	 .run = cmd_host_empty,
-	 .summary = "Evacuate a host before it shuts down",
-	 .details = "Like 'host maintenance', until 'host return'. HOST can be '.', the host that answers the command. "
-		    "Domains that can migrate are migrated. The others are saved, or shut down if that fails, or "
-		    "stopped as a last resort, in reverse start order ('ha set --order'). When the host returns, saved "
-		    "domains continue; of the others, HA domains and those with 'autostart on' start again. The "
-		    "service gantry-domains does this when the host shuts down. To change what happens to all domains "
-		    "or to one:\n\n  clusterctl cluster set on-host-stop=save\n  clusterctl edit web1 "
-		    "gantry_on_host_stop=shutdown",
-	 .options = {{"time", 0, "TIME", "time for a guest to shut down, such as 90s; default 60s", ARG_TEXT},
-		     {"save-time", 0, "TIME", "time for a domain to be saved; default 5m", ARG_TEXT},
-		     {"stay", 0, NULL, "do not migrate domains", ARG_NONE},
-		     {"shutdown", 0, NULL, "shut down all domains; do not migrate or save them", ARG_NONE},
-		     {"reboot", 0, NULL, "end the maintenance when the host has booted", ARG_NONE},
-		     {"switch-on", 0, NULL, "power the host on again if it has to be fenced in the meantime", ARG_NONE},
-		     {"dry-run", 'N', NULL, "only show what would happen to each domain", ARG_NONE}}},
-	{.name = "host maintenance",
-	 .arguments = "HOST",
-	 .min_args = 1,
-	 .max_args = 1,
-	 .kinds = {ARG_HOST},
-	 .run = cmd_host_drain,
-	 .summary = "Drain a host and keep it empty until 'host return'",
-	 .details = "HOST can be '.', the host that answers the command. Domains that cannot migrate are listed first, "
-		    "with the reason. They are saved or shut down, and continue when the host returns. The cluster "
-		    "carries this out even if the leader changes; Ctrl-C only ends the progress display. 'host list' "
-		    "shows the progress, and when the host can be switched off.",
-	 .options = {{"reason", 0, "TEXT", "reason, for 'host list' and the history", ARG_TEXT},
-		     {"time", 0, "TIME", "time for a guest to shut down, such as 90s; default 60s", ARG_TEXT},
-		     {"save-time", 0, "TIME", "time for a domain to be saved; default 5m", ARG_TEXT},
-		     {"shutdown", 0, NULL, "shut down domains that cannot migrate; do not save them", ARG_NONE},
-		     {"dry-run", 'N', NULL, "only list the domains that cannot migrate, and why", ARG_NONE}}},
 	{.name = "host drain",
 	 .arguments = "HOST",
 	 .min_args = 1,
 	 .max_args = 1,
 	 .kinds = {ARG_HOST},
 	 .run = cmd_host_drain,
-	 .summary = "The same as 'host maintenance'",
+	 .summary = "Migrate all domains off a host, and keep it empty until 'host return'",
+	 .details = "HOST can be '.', the host that receives the command. Domains that cannot migrate are listed "
+		    "first, with the reason. They are saved, or shut down if that fails, in reverse start order ('ha "
+		    "set --order'). When the host returns, saved domains continue; of the others, HA domains and those "
+		    "with 'autostart on' start again. The cluster carries this out even if the leader changes; Ctrl-C "
+		    "only ends the progress display. 'host list' shows when the host can be switched off. To change "
+		    "what happens to all domains or to one:\n\n"
+		    "  clusterctl cluster set on-host-stop=save\n"
+		    "  clusterctl edit web1 gantry_on_host_stop=shutdown",
 	 .options = {{"reason", 0, "TEXT", "reason, for 'host list' and the history", ARG_TEXT},
+		     {"dry-run", 'N', NULL, "only show what would happen to each domain", ARG_NONE},
+		     {"migrate-only", 0, NULL, "leave domains running that cannot migrate, and fail", ARG_NONE},
+		     {"to", 0, "HOST", "migrate all domains to this host; implies --migrate-only", ARG_HOST},
+		     {"no-migrate", 0, NULL, "save or shut down all domains", ARG_NONE},
+		     {"no-save", 0, NULL, "shut domains down instead of saving them", ARG_NONE},
 		     {"time", 0, "TIME", "time for a guest to shut down, such as 90s; default 60s", ARG_TEXT},
 		     {"save-time", 0, "TIME", "time for a domain to be saved; default 5m", ARG_TEXT},
-		     {"shutdown", 0, NULL, "shut down domains that cannot migrate; do not save them", ARG_NONE},
-		     {"dry-run", 'N', NULL, "only list the domains that cannot migrate, and why", ARG_NONE}}},
+		     {"until-boot", 0, NULL, "end the maintenance when the host has booted again", ARG_NONE},
+		     {"switch-on", 0, NULL, "power the host on again if it has to be fenced in the meantime", ARG_NONE},
+		     MIGRATE_OPTIONS}},
 	{.name = "host return",
 	 .arguments = "HOST",
 	 .min_args = 1,
@@ -372,7 +350,7 @@ const struct command commands_cluster[] = {
 	 .run = cmd_plan_drain,
 	 .summary = "Show where the domains of a host would migrate, and which cannot",
 	 .details = "Nothing changes. The exit status is 113 if a domain cannot migrate:\n\n  clusterctl plan drain "
-		    "hostB && clusterctl host maintenance hostB",
+		    "hostB && clusterctl host drain hostB",
 	 .options = {STATE_OPTION}},
 	{.name = "plan balance",
 	 .arguments = "",
@@ -546,7 +524,7 @@ const struct command commands_cluster[] = {
 		     {"at-once", 0, "N", "maintain up to N hosts at the same time if the others have enough room",
 		      ARG_TEXT},
 		     {"reboot", 0, NULL, "reboot each host after its steps", ARG_NONE},
-		     {"may-stop", 0, NULL, "save or shut down domains that cannot migrate, like 'host maintenance'",
+		     {"may-stop", 0, NULL, "save or shut down domains that cannot migrate, like 'host drain'",
 		      ARG_NONE},
 		     {"reason", 0, "TEXT", "reason, for 'host list' and the history", ARG_TEXT},
 		     {"dry-run", 'N', NULL, "only list the obstacles", ARG_NONE}}},

@@ -2,6 +2,7 @@
 #include <limits.h>
 
 #include "clusterctl/cmd.h"
+#include "clusterctl/commands/migration/migrate_options.h"
 #include "clusterctl/import/cloud_init_options.h"
 
 #define MANY UINT_MAX
@@ -176,27 +177,19 @@ const struct command commands_domain[] = {
 	 .summary = "Resume a paused domain"},
 	{.name = "migrate",
 	 .xl = "migrate",
-	 .arguments = "DOMAIN [HOST] | --all FROM [TO]",
+	 .arguments = "DOMAIN [HOST]",
 	 .min_args = 1,
 	 .max_args = 2,
 	 .kinds = {ARG_DOMAIN, ARG_HOST},
 	 .run = cmd_migrate,
-	 .summary = "Migrate a running domain to another host, or all domains of a host",
+	 .summary = "Migrate a running domain to another host",
 	 .details = "Without HOST the cluster chooses one and explains the choice. Progress goes to stderr, the result "
 		    "to stdout. If the migration fails,\nthe domain continues on its old host.\n\n  clusterctl migrate "
-		    "web1 hostB --max-downtime 50 --deadline 10m\n  clusterctl migrate --all hostA\n"
+		    "web1 hostB --max-downtime 50 --deadline 10m\n"
 		    "  clusterctl migrate web1 --to-cluster south --storage ssd --network lan",
-	 .options = {{"all", 'a', NULL, "migrate --all FROM [TO]: all running domains of host FROM", ARG_NONE},
-		     {"force", 0, NULL, "migrate even if HOST is cordoned or a rule forbids it", ARG_NONE},
+	 .options = {MIGRATE_OPTIONS,
 		     {"dry-run", 'N', NULL,
 		      "only check whether the domain can migrate, and predict duration and downtime", ARG_NONE},
-		     {"max-downtime", 0, "MS", "maximum downtime; default 100", ARG_TEXT},
-		     {"deadline", 0, "TIME", "maximum duration of the migration, such as 90s or 10m", ARG_TEXT},
-		     {"max-pause", 0, "TIME", "longest downtime to accept if the migration does not converge otherwise",
-		      ARG_TEXT},
-		     {"no-post-copy", 0, NULL,
-		      "do not use post-copy: the guest continues on HOST only with all of its memory there", ARG_NONE},
-		     {"offline", 0, NULL, "pause the guest during the whole copy", ARG_NONE},
 		     {"storage", 0, "POOL", "also move its disks to this pool", ARG_POOL},
 		     {"to-cluster", 0, "PEER", "migrate it with its disks to another cluster; see 'peer add'",
 		      ARG_TEXT},
@@ -206,12 +199,6 @@ const struct command commands_domain[] = {
 		     {"without-firewall", 0, NULL, "--to-cluster: even if its rule sets do not protect it there",
 		      ARG_NONE},
 		     {"cold", 0, NULL, "migrate a stopped domain", ARG_NONE},
-		     {"paused", 'p', NULL, "leave it paused on the destination", ARG_NONE},
-		     {"bandwidth", 0, "RATE", "maximum bandwidth per second, such as 100M", ARG_TEXT},
-		     {"plane", 0, "WORD", "secure (encrypted), or direct on a trusted network", ARG_PLANE},
-		     {"compression", 0, "WORD", "off, zstd, or auto (only where it helps)", ARG_COMPRESSION},
-		     {"channels", 0, "N", "parallel connections; default 1; more than one disables post-copy",
-		      ARG_TEXT},
 		     {"live", 'l', NULL, "(xm) ignored: migrations are always live", ARG_NONE},
 		     {"no-monitor", 'e', NULL, "(xl) ignored", ARG_NONE},
 		     {"preserve-domid", 'D', NULL, "(xl) ignored: a domain always keeps its ID", ARG_NONE},

@@ -116,7 +116,7 @@ change, the domain stays as it was.
 
 *shutdown* *-a*|*--all* [_HOST_]
 	Shut down all domains of a host (default: the one that answers the command). They stay off, even if they are
-	HA. To restart a host use *host empty*.
+	HA. To restart a host use *host drain*.
 
 *reboot* _DOMAIN_ [*-F*|*--force*]
 	Restart the guest through ACPI, in the same QEMU on the same host. *--force* resets it immediately.
@@ -211,11 +211,6 @@ change, the domain stays as it was.
 	all, or _HERE_=_THERE_, separated by commas. Post-copy is not used, and *--dry-run* predicts nothing. An ISO
 	image must be there already, with the same size; *--iso* gives its name there in the same way. Each rule set
 	of the domain must have one of the same name there that protects it, unless *--without-firewall* is given.
-
-*migrate* *-a*|*--all* _FROM_ [_TO_] [options]
-	Migrate all running domains of host _FROM_, each to the best host, or all to _TO_. Domains that cannot
-	migrate are listed with the reason, and the status is 1. Ctrl-C leaves the migrations to the cluster and
-	shows how to cancel them.
 
 *save* _DOMAIN_ [_POOL/NAME_|_/PATH_] [*-c*|*--leave-running*] [*-p*|*--leave-paused*]
 	Save the domain's memory to an image and stop it. By default the image is stored in the pool of its first
@@ -656,20 +651,20 @@ the last hour that would get another verdict.
 	again, and a drained one stays in maintenance. JSON: _host_ (or "hostA, hostB"), _step_ (_drain_, _work_,
 	_reboot_, _health_, _return_, _done_, _aborted_), _paused_, _why_paused_, _hosts_.
 
-*host empty* _HOST_ [*--time* _TIME_] [*--save-time* _TIME_] [*--stay*] [*--shutdown*] [*--reboot*] [*--switch-on*] [*-N*|*--dry-run*]
-	Evacuate a host (_._: the one that answers the command) before it shuts down, like *host maintenance*. With
-	*--reboot* or *--stay* the maintenance ends when the host has booted again. *--stay* does not migrate
-	domains, and *--shutdown* does not save them either. A drained host is not fenced, however long it is away.
-	Only in a cluster of two hosts without a quorum device the other host needs the proof that it is off;
-	*--switch-on* powers it on again afterwards. The service *gantry-domains* runs this command when the host
-	shuts down or reboots.
+*host drain* _HOST_ [*--reason* _TEXT_] [*--migrate-only*] [*--to* _HOST_] [*--no-migrate*] [*--no-save*] [*--time* _TIME_] [*--save-time* _TIME_] [*--until-boot*] [*--switch-on*] [*-N*|*--dry-run*]
+	Migrate all domains off a host (_._: the one that receives the command), and keep it empty until *host
+	return*, or with *--until-boot* until it has booted again. A failed migration is repeated with another host.
+	Domains that cannot migrate are listed first, with the reason. They are saved or shut down (*cluster set
+	on-host-stop=*, _gantry_on_host_stop_), and continue when the host returns. *--no-migrate* treats all domains
+	like that, and *--no-save* always shuts them down. With *--migrate-only* they keep running instead, and the
+	status is 1. *--to* names the only destination, and implies *--migrate-only*. *--force*, *--max-downtime*,
+	*--deadline*, *--max-pause*, *--no-post-copy*, *--offline*, *-p*|*--paused*, *--bandwidth*, *--plane*,
+	*--compression* and *--channels* apply to each migration as in *migrate*.
 
-*host maintenance* _HOST_ [*--reason* _TEXT_] [*--time* _TIME_] [*--save-time* _TIME_] [*--shutdown*] [*-N*|*--dry-run*], *host drain* _HOST_ ...
-	Drain a host and keep it empty until *host return*. Domains that cannot migrate are listed first, with the
-	reason. They are saved or shut down (*cluster set on-host-stop=*, _gantry_on_host_stop_; with *--shutdown*
-	always shut down), and continue when the host returns. A failed migration is repeated with another host.
 	Ctrl-C only ends the progress display. *host list* shows the progress, and when the host can be switched
-	off.
+	off. A drained host is not fenced, however long it is away. Only in a cluster of two hosts without a quorum
+	device the other host has to fence it; *--switch-on* powers it on again afterwards. The service
+	*gantry-domains* runs this command when the host shuts down or reboots.
 
 *host return* _HOST_ [*--stay*]
 	End a host's maintenance and migrate its domains back, except those that somebody has migrated since or that
@@ -1009,7 +1004,7 @@ clusterctl pool add vms nfs://10.0.0.9/export/vms
 clusterctl vol create vms/web1 20G
 clusterctl create web1.cfg memory=2048
 clusterctl migrate web1 hostB
-clusterctl migrate --all hostA
+clusterctl host drain hostA --migrate-only
 clusterctl list -o json
 clusterctl fence set hostB fence_ipmilan ip=192.0.2.102 username=admin password=... + watchdog
 clusterctl fence test hostB

@@ -98,7 +98,7 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 		If a host loses contact with more than this share of the other hosts at once, it fences none of them: it
 		is probably cut off itself. Default: 50.
 	*on-host-stop*: migrate, save or shutdown
-		What *host empty* does with domains whose file does not say it. Default: migrate.
+		What *host drain* does with domains whose file does not say it. Default: migrate.
 	*migration-plane*: secure or direct
 		How migrations send the memory of guests: encrypted, or faster and unencrypted. Default: secure.
 	*migration-compression*: off, zstd or auto

@@ -29,7 +29,7 @@ static const struct row {
 	[KEY(FENCE_SHARE)] = {"fence-share", NUMBER, 1, 100, 50, LEVEL_0_2, NULL,
 			      "percentage of the other hosts; if more of them are lost at once, no host is fenced"},
 	[KEY(ON_HOST_STOP)] = {"on-host-stop", WORD, 1, 3, 1, LEVEL_0_2, "migrate|save|shutdown",
-			       "what 'host empty' does with domains that do not set it themselves"},
+			       "what 'host drain' does with domains that do not set it themselves"},
 	[KEY(MIGRATION_PLANE)] = {"migration-plane", WORD, 1, 2, 1, LEVEL_0_2, "secure|direct",
 				  "how migrations send the memory of guests: encrypted, or faster and unencrypted"},
 	[KEY(MIGRATION_COMPRESSION)] = {"migration-compression", WORD, 1, 3, 1, LEVEL_0_2, "off|zstd|auto",

@@ -146,7 +146,8 @@ static inline void large_first(struct fixture *f)
 	fixture_ok(f, "{'cluster_init': {'name': 'test', 'uuid': '11111111-2222-4333-8444-555555555555', 'host': "
 		      "{'node_id': 1, 'name': 'host0', 'address': '10.79.0.1'}}}");
 	fixture_ok(f, "{'epoch_start': {'epoch': 1, 'leader': 1, 'synced': [1]}}");
-	fixture_ok(f, "{'host_state': {'name': 'host0', 'state': 'online', 'incarnation': 1, 'reason': 'it is here'}}");
+	fixture_ok(f,
+		   "{'host_state': {'name': 'host0', 'state': 'online', 'incarnation': 1, 'reason': 'it has joined'}}");
 	fixture_ok(f, "{'host_info': {'host': {'name': 'host0', 'memory_bytes': 274877906944, 'cpus': 64, "
 		      "'accel': 'kvm', 'qemu_version': '7.2', 'agent_connected': true}}}");
 	large_facts(f->m.state->hosts[0]);

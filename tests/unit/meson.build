@@ -189,7 +189,6 @@ unit_tests = {
   'clusterd/model/test_spec_gate': [dep_scenarios],
   'clusterd/model/test_model_login': [dep_scenarios],
   'clusterd/model/test_thief': [dep_httpd_words, dep_clusterctl, dep_clusterd_core],
-  'clusterd/manager/test_migrate_all': [dep_clusterctl, dep_clusterd_core, dep_threads],
   'clusterd/manager/test_large_cluster': [dep_scenarios],
   'clusterd/manager/test_pace': [dep_scenarios],
   'clusterd/manager/test_notices': [dep_scenarios],

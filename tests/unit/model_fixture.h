@@ -197,9 +197,9 @@ static inline void fixture_three_hosts(struct fixture *f)
 	fixture_ok(f, "{'host_add': {'host': {'node_id': 2, 'name': 'hostB', 'address': '10.79.0.2'}}}");
 	fixture_ok(f, "{'host_add': {'host': {'node_id': 3, 'name': 'hostC', 'address': '10.79.0.3'}}}");
 	for (int i = 0; i < 3; i++) {
-		char *online = str_printf(
-			"{'host_state': {'name': '%s', 'state': 'online', 'incarnation': 1, 'reason': 'it is here'}}",
-			names[i]);
+		char *online = str_printf("{'host_state': {'name': '%s', 'state': 'online', 'incarnation': 1, "
+					  "'reason': 'it has joined'}}",
+					  names[i]);
 		char *info = str_printf("{'host_info': {'host': {'name': '%s', 'memory_bytes': 8589934592, 'cpus': 4, "
 					"'accel': 'tcg', 'qemu_version': '7.2', 'agent_connected': true}}}",
 					names[i]);

@@ -1,24 +1,24 @@
-/* host drain, host maintenance, host return. The leader carries them out (clusterd/core/manager/manager_drain.c); this
+/* host drain, host return. The leader carries them out (clusterd/core/manager/manager_drain.c); this
  * file predicts the result, sends the request and shows the progress. */
 #include <errno.h>
 #include <string.h>
 #include <time.h>
 
-#include "lib/cluster/derived.h"
 #include "lib/cluster/ha_defaults.h"
 #include "lib/cluster/units.h"
 #include "lib/view/host_view.h"
 #include "lib/view/periodic_view.h"
 #include "clusterctl/cmd.h"
+#include "clusterctl/commands/migration/migrate_options.h"
 #include "clusterctl/commands/hosts/cmd_host_drain.h"
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/model_watch.h"
 #include "clusterctl/task_wait.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/pb/pbjson.h"
 
 #define MODE(x) GANTRY__HOST_MODE__HOST_MODE_##x
-#define STOP(x) GANTRY__HOST_STOP__HOST_STOP_##x
 
 /* ---- prediction */
 
@@ -28,32 +28,48 @@ static void say_stop(const char *domain, const char *host, bool save, const char
 		save ? "saved" : "shut down", why[0] != '\0' ? ", because " : "", why);
 }
 
-int host_drain_predict_stops(struct invocation *inv, const char *host, bool name_host, bool no_save, size_t *ret_n)
+/* Plans a new drain with these options, or (NULL) the host's current or default one. One query covers all domains:
+ * checking each like a migration would delay the drain of a large host by minutes. */
+static int plan_drain(struct invocation *inv, const char *host, Gantry__HostDrain *how, Gantry__CtlPlanned **ret)
 {
-	Gantry__CtlPlanAsk ask = GANTRY__CTL_PLAN_ASK__INIT;
-	Gantry__CtlPlanned *plan = NULL;
-	int rc;
+	Gantry__CtlPlanAsk query = GANTRY__CTL_PLAN_ASK__INIT;
 
-	ask.question = GANTRY__PLAN_QUESTION__PLAN_QUESTION_DRAIN;
-	ask.name = (char *)host;
-	rc = cmd_ask_planner(inv, &ask, &plan);
-	if (rc < 0)
-		return rc;
+	query.question = how ? GANTRY__PLAN_QUESTION__PLAN_QUESTION_MODE : GANTRY__PLAN_QUESTION__PLAN_QUESTION_DRAIN;
+	query.name = (char *)host;
+	query.mode = MODE(DRAINING);
+	query.drain = how;
+	return cmd_ask_planner(inv, &query, ret);
+}
+
+/* Returns the number of domains that stop. */
+static size_t print_stops(const Gantry__CtlPlanned *plan, bool name_host)
+{
+	size_t n = 0;
+
 	for (size_t i = 0; i < plan->n_steps; i++) {
 		const Gantry__PlanStep *s = plan->steps[i];
 
 		if (strcmp(s->action, "migrate") == 0)
 			continue;
 		if (strcmp(s->action, "restart") == 0)
-			fprintf(stderr, "%s will be shut down on %s and started on %s, because %s\n", s->domain, host,
-				s->to, s->reason);
+			fprintf(stderr, "%s will be shut down on %s and started on %s, because %s\n", s->domain,
+				s->from, s->to, s->reason);
 		else
-			say_stop(s->domain, name_host ? host : "", strcmp(s->action, "save") == 0 && !no_save,
-				 s->reason);
-		++*ret_n;
+			say_stop(s->domain, name_host ? s->from : "", strcmp(s->action, "save") == 0, s->reason);
+		n++;
 	}
+	return n;
+}
+
+int host_drain_predict_stops(struct invocation *inv, const char *host, size_t *ret_n)
+{
+	Gantry__CtlPlanned *plan = NULL;
+	int rc = plan_drain(inv, host, NULL, &plan);
+
+	if (rc == 0)
+		*ret_n += print_stops(plan, true);
 	gantry__ctl_planned__free_unpacked(plan, NULL);
-	return 0;
+	return rc;
 }
 
 static void say_copies(const Gantry__CtlModel *m, const char *host)
@@ -65,59 +81,102 @@ static void say_copies(const Gantry__CtlModel *m, const char *host)
 	buf_free(&lines);
 }
 
-/* One query covers all domains. Checking each one like a migration would delay the drain of a large host by minutes. */
-int host_drain_predict(struct invocation *inv, const Gantry__CtlModel *m, const char *host,
-		       const Gantry__HostDrain *how)
+static int fail_blocked(struct invocation *inv, const char *host, const Gantry__CtlPlanned *plan)
 {
-	size_t n = 0;
+	for (size_t i = 0; i < plan->n_blocked; i++)
+		fprintf(stderr, "%s stays: %s\n", plan->blocked[i]->domain, plan->blocked[i]->why);
+	return err_set_status(&inv->err, EBUSY, STATUS(FAILED), "%zu domain%s cannot leave %s", plan->n_blocked,
+			      plan->n_blocked == 1 ? "" : "s", host);
+}
 
-	say_copies(m, host);
-	if (!how->no_move)
-		return host_drain_predict_stops(inv, host, false, how->no_save, &n);
-	for (size_t i = 0; i < m->model->n_domains; i++) {
-		const Gantry__Domain *d = m->model->domains[i];
+static int print_dry_run(struct invocation *inv, const Gantry__CmdHostMode *body, const Gantry__CtlPlanned *plan)
+{
+	int rc = 0;
 
-		if (strcmp(d->host, host) == 0)
-			say_stop(d->spec->name, "",
-				 !how->no_save && !d->spec->n_held &&
-					 derived_host_stop(m->model, d->spec) != STOP(SHUTDOWN),
-				 "");
-	}
-	return 0;
+	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
+		rc = output_object(inv->format, pbjson_from_message(&plan->base, true), &inv->err);
+	for (size_t i = 0; inv->format == OUTPUT_TABLE && i < plan->n_steps; i++)
+		if (strcmp(plan->steps[i]->action, "migrate") == 0)
+			printf("%s would migrate to %s\n", plan->steps[i]->domain, plan->steps[i]->to);
+	return rc == 0 && body->drain->move_only && plan->n_blocked ? fail_blocked(inv, body->host, plan) : rc;
 }
 
 /* ---- watching */
 
-static char *progress(const void *host, const Gantry__CtlModel *m)
+struct drain {
+	struct invocation *inv;
+	const char *host;
+	const Gantry__CtlModel *before;
+	Gantry__CtlPlanned **stalled; /* set when only domains are left that cannot migrate and must not stop */
+};
+
+static bool is_stalled(const struct drain *d, const Gantry__Host *h)
 {
-	const Gantry__Host *h = view_host(m, host);
-	_cleanup_free_ char *state = h && h->mode == MODE(DRAINING) ? host_view_state(m, h) : NULL;
+	Gantry__CtlPlanned *plan = NULL;
+
+	if (h->drain && h->drain->move_only && plan_drain(d->inv, d->host, NULL, &plan) == 0 && plan->n_blocked &&
+	    !plan->n_steps && !*plan->waits)
+		*d->stalled = TAKE_PTR(plan);
+	gantry__ctl_planned__free_unpacked(plan, NULL);
+	return *d->stalled;
+}
+
+static char *progress(const void *data, const Gantry__CtlModel *m)
+{
+	const struct drain *d = data;
+	const Gantry__Host *h = view_host(m, d->host);
+	_cleanup_free_ char *state = h && h->mode == MODE(DRAINING) && !is_stalled(d, h) ? host_view_state(m, h) : NULL;
 
 	return state ? str_printf("%s: %s", h->name, state) : NULL;
 }
 
-static int over(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
+static json_t *result_json(const struct drain *d, const Gantry__CtlModel *m)
 {
-	const char *host = data;
-	const Gantry__Host *h = view_host(m, host);
+	const Gantry__CtlPlanned *plan = *d->stalled;
+	json_t *moved = json_array(), *stay = json_array();
 
-	if (h && h->mode == MODE(MAINTENANCE)) {
-		if (inv->format == OUTPUT_TABLE && !inv->quiet)
-			printf("%s is drained; it accepts new domains after 'clusterctl host return %s'\n", host, host);
-		return 0;
+	for (size_t i = 0; i < d->before->model->n_domains; i++) {
+		const Gantry__Domain *was = d->before->model->domains[i];
+		const Gantry__Domain *now = strcmp(was->host, d->host) == 0 ? view_domain(m, was->spec->uuid) : NULL;
+
+		if (now && *now->host && strcmp(now->host, d->host) != 0)
+			json_array_append_new(
+				moved, json_pack("{s:s, s:s}", "domain", now->spec->name, "destination", now->host));
 	}
-	return err_set_status(&inv->err, ECANCELED, STATUS(FAILED),
-			      "another user has cancelled the drain of %s; see 'clusterctl events'", host);
+	for (size_t i = 0; plan && i < plan->n_blocked; i++)
+		json_array_append_new(stay, json_pack("{s:s, s:s}", "domain", plan->blocked[i]->domain, "reason",
+						      plan->blocked[i]->why));
+	return json_pack("{s:s, s:o, s:o}", "host", d->host, "moved", moved, "stay", stay);
 }
 
-static int watch(struct invocation *inv, const char *host)
+static int over(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
+{
+	const struct drain *d = data;
+	const Gantry__Host *h = view_host(m, d->host);
+	int rc = 0;
+
+	if (!*d->stalled && (!h || h->mode != MODE(MAINTENANCE)))
+		return err_set_status(&inv->err, ECANCELED, STATUS(FAILED),
+				      "another user has cancelled the drain of %s; see 'clusterctl events'", d->host);
+	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
+		rc = output_object(inv->format, result_json(d, m), &inv->err);
+	else if (inv->format == OUTPUT_TABLE && !inv->quiet)
+		printf("%s is %s; it accepts new domains after 'clusterctl host return %s'\n", d->host,
+		       *d->stalled ? "still draining" : "drained", d->host);
+	return *d->stalled ? fail_blocked(inv, d->host, *d->stalled) : rc;
+}
+
+static int watch(struct invocation *inv, const char *host, const Gantry__CtlModel *before)
 {
 	_cleanup_free_ char *left = str_printf("the drain of %s continues in the background; 'clusterctl host list' "
 					       "shows the progress, 'clusterctl host return %s' cancels it",
 					       host, host);
-	const struct model_watch w = {.data = host, .progress = progress, .over = over, .left = left};
+	Gantry__CtlPlanned *stalled = NULL;
+	const struct drain d = {.inv = inv, .host = host, .before = before, .stalled = &stalled};
+	int rc = model_watch(inv, &(struct model_watch){.data = &d, .progress = progress, .over = over, .left = left});
 
-	return model_watch(inv, &w);
+	gantry__ctl_planned__free_unpacked(stalled, NULL);
+	return rc;
 }
 
 /* ---- the commands */
@@ -133,48 +192,61 @@ static int read_time(struct invocation *inv, const char *option, uint32_t *ret_s
 	return rc;
 }
 
-int host_drain_run(struct invocation *inv, const char *host, const Gantry__HostDrain *how, const char *reason,
-		   bool until_boot)
+static int read_options(struct invocation *inv, Gantry__HostDrain *how)
 {
-	Gantry__CmdHostMode body = GANTRY__CMD_HOST_MODE__INIT;
+	how->destination = (char *)(invocation_option(inv, "to") ?: "");
+	how->move_only = *how->destination || invocation_option(inv, "migrate-only");
+	how->no_move = invocation_option(inv, "no-migrate") != NULL;
+	how->no_save = invocation_option(inv, "no-save") != NULL;
+	how->boots = invocation_option(inv, "switch-on") != NULL;
+	if (how->move_only && (how->no_move || how->no_save))
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
+				      "--migrate-only and --to stop no domain: leave out --no-migrate and --no-save");
+	if (invocation_option(inv, "force") && !*how->destination)
+		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--force needs a destination: add --to HOST");
+	int rc = read_time(inv, "time", &how->shutdown_s) ?: read_time(inv, "save-time", &how->save_s);
+	return rc ?: migrate_options_read_common(inv, how->migration, &inv->err);
+}
 
-	body.host = (char *)host;
-	body.mode = MODE(DRAINING);
-	body.drain = (Gantry__HostDrain *)how;
-	body.until_boot = until_boot;
-	if (reason)
-		body.reason = (char *)reason;
-	int rc = ctl_propose(inv->client, &body.base, NULL, &inv->err);
-	return rc < 0 || inv->no_wait ? rc : watch(inv, host);
+static int run_drain(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CmdHostMode *body)
+{
+	bool dry_run = invocation_option(inv, "dry-run");
+	Gantry__CtlPlanned *plan = NULL;
+	int rc = plan_drain(inv, body->host, body->drain, &plan);
+
+	if (rc < 0)
+		return rc;
+	say_copies(m, body->host);
+	print_stops(plan, false);
+	rc = dry_run ? print_dry_run(inv, body, plan) : ctl_propose(inv->client, &body->base, NULL, &inv->err);
+	gantry__ctl_planned__free_unpacked(plan, NULL);
+	return rc < 0 || dry_run || inv->no_wait ? rc : watch(inv, body->host, m);
 }
 
 int cmd_host_drain(struct invocation *inv)
 {
+	Gantry__CmdHostMode body = GANTRY__CMD_HOST_MODE__INIT;
 	Gantry__HostDrain how = GANTRY__HOST_DRAIN__INIT;
-	_cleanup_free_ char *host = NULL;
-	const Gantry__Host *h;
+	Gantry__MigrationOptions migration;
 	Gantry__CtlModel *m = NULL;
-	int rc = read_time(inv, "time", &how.shutdown_s);
+	const Gantry__Host *h = NULL;
+	int rc;
 
-	if (rc == 0)
-		rc = read_time(inv, "save-time", &how.save_s);
-	if (rc == 0)
-		rc = cmd_model(inv, &m);
+	how.migration = &migration;
+	rc = read_options(inv, &how) ?: cmd_model(inv, &m);
 	if (rc < 0)
 		return rc;
-	how.no_save = invocation_option(inv, "shutdown") != NULL;
-	if (strcmp(inv->args[0], ".") == 0)
-		inv->args[0] = m->host;
-	rc = cmd_host_named(inv, m, &h);
-	if (rc == 0) {
-		host = str_dup(h->name);
-		rc = host_drain_predict(inv, m, host, &how);
-	}
-	inv->args[0] = host;
+	if (strcmp(inv->args[0], ".") != 0)
+		rc = cmd_host_named(inv, m, &h);
+	body.host = h ? h->name : m->host;
+	body.mode = MODE(DRAINING);
+	body.drain = &how;
+	body.until_boot = invocation_option(inv, "until-boot") != NULL;
+	body.reason = (char *)(invocation_option(inv, "reason") ?: body.until_boot ? "it is shutting down" : "");
+	if (rc == 0)
+		rc = run_drain(inv, m, &body);
 	gantry__ctl_model__free_unpacked(m, NULL);
-	if (rc < 0 || invocation_option(inv, "dry-run"))
-		return rc;
-	return host_drain_run(inv, host, &how, invocation_option(inv, "reason"), false);
+	return rc;
 }
 
 int cmd_host_return(struct invocation *inv)

@@ -168,9 +168,9 @@ static int predict_stops(struct invocation *inv, const Gantry__CmdRollStart *rol
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < roll->n_hosts; i++)
-		rc = host_drain_predict_stops(inv, roll->hosts[i], true, false, ret_n);
+		rc = host_drain_predict_stops(inv, roll->hosts[i], ret_n);
 	for (size_t i = 0; rc == 0 && roll->n_hosts == 0 && i < m->model->n_hosts; i++)
-		rc = host_drain_predict_stops(inv, m->model->hosts[i]->name, true, false, ret_n);
+		rc = host_drain_predict_stops(inv, m->model->hosts[i]->name, ret_n);
 	return rc;
 }
 

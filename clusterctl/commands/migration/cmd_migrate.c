@@ -59,9 +59,9 @@ static int run_to_cluster(struct invocation *inv, const Gantry__MigrationOptions
 	Gantry__MigrationOptions *o;
 	int rc;
 
-	if (!*invocation_option(inv, "to-cluster") || invocation_option(inv, "all") || invocation_option(inv, "cold"))
+	if (!*invocation_option(inv, "to-cluster") || invocation_option(inv, "cold"))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-				      "--to-cluster needs the name of a peer, and a single running domain");
+				      "--to-cluster needs the name of a peer, and a running domain");
 	o = pb_clone(read);
 	pb_set_string(&o->cluster, invocation_option(inv, "to-cluster"));
 	o->without_firewall = invocation_option(inv, "without-firewall") != NULL;
@@ -123,12 +123,9 @@ int cmd_migrate(struct invocation *inv)
 		rc = host_name(inv, inv->n_args > 1 ? inv->args[1] : "", &host);
 	if (rc < 0)
 		return rc;
-	if (storage &&
-	    (invocation_option(inv, "all") || invocation_option(inv, "dry-run") || invocation_option(inv, "cold")))
+	if (storage && (invocation_option(inv, "dry-run") || invocation_option(inv, "cold")))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-				      "--storage is only for the migration of a single running domain");
-	if (invocation_option(inv, "all"))
-		return migrate_all_run(inv, domain, host, &options, NULL);
+				      "--storage is only for the migration of a running domain");
 	if (invocation_option(inv, "dry-run"))
 		return migrate_check_run(inv, domain, host, &options);
 	if (invocation_option(inv, "cold"))

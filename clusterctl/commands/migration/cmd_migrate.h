@@ -4,11 +4,6 @@
 #include "clusterctl/command.h"
 #include "proto/ctl.pb-c.h"
 
-/* --all: migrates all domains of a host that `which` accepts (NULL: all); to "": each to the best host. Returns the
- * result of a command. */
-typedef bool (*migrate_which_fn)(const Gantry__CtlModel *m, const Gantry__Domain *d);
-int migrate_all_run(struct invocation *inv, const char *from, const char *to, const Gantry__MigrationOptions *options,
-		    migrate_which_fn which);
 /* --storage: whether the domain's disks can move to this pool. ALONG: from one host's local pool to another's. */
 enum disks_move { DISKS_BEFORE, DISKS_ALONG, DISKS_AFTER };
 int migrate_disks_way(struct invocation *inv, const char *to, enum disks_move *ret);

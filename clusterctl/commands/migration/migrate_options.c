@@ -66,17 +66,23 @@ static int check_pair(const struct invocation *inv, const char *with, const char
 	return 0;
 }
 
+static int check_kind(const struct invocation *inv, struct err *err)
+{
+	static const char *const live[] = {"live", NULL};
+	static const char *const running[] = {"offline",  "max-downtime", "max-pause", "no-post-copy",
+					      "live",	  "paused",	  "plane",     "compression",
+					      "channels", "bandwidth",	  "deadline",  NULL};
+
+	return check_pair(inv, "offline", live, "the guest is paused during the whole copy", err)
+		       ?: check_pair(inv, "cold", running, "a stopped domain has no memory to migrate", err);
+}
+
 static int check_pairs(const struct invocation *inv, const Gantry__MigrationOptions *o, struct err *err)
 {
-	static const char *const live[] = {"max-downtime", "max-pause", "no-post-copy", "live", NULL};
-	static const char *const running[] = {"offline",  "max-downtime", "max-pause",	 "no-post-copy", "live",
-					      "paused",	  "plane",	  "compression", "channels",	 "bandwidth",
-					      "deadline", "all",	  NULL};
+	static const char *const live[] = {"max-downtime", "max-pause", "no-post-copy", NULL};
 	uint64_t downtime = o->max_downtime_ms ? o->max_downtime_ms : MIGRATION_DOWNTIME_MS_DEFAULT;
 	int rc = check_pair(inv, "offline", live, "the guest is paused during the whole copy", err);
 
-	if (rc == 0)
-		rc = check_pair(inv, "cold", running, "a stopped domain has no memory to migrate", err);
 	if (rc == 0 && o->max_pause_ms != 0 && o->max_pause_ms <= downtime)
 		rc = err_set_status(
 			err, EINVAL, STATUS(USAGE),
@@ -86,7 +92,7 @@ static int check_pairs(const struct invocation *inv, const Gantry__MigrationOpti
 	return rc;
 }
 
-int migrate_options_read(const struct invocation *inv, Gantry__MigrationOptions *ret, struct err *err)
+int migrate_options_read_common(const struct invocation *inv, Gantry__MigrationOptions *ret, struct err *err)
 {
 	Gantry__MigrationOptions o = GANTRY__MIGRATION_OPTIONS__INIT;
 	int rc = read_times(inv, &o, err);
@@ -104,4 +110,9 @@ int migrate_options_read(const struct invocation *inv, Gantry__MigrationOptions 
 	o.arrive_paused = invocation_option(inv, "paused") != NULL;
 	*ret = o;
 	return 0;
+}
+
+int migrate_options_read(const struct invocation *inv, Gantry__MigrationOptions *ret, struct err *err)
+{
+	return migrate_options_read_common(inv, ret, err) ?: check_kind(inv, err);
 }

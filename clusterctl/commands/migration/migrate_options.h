@@ -1,8 +1,28 @@
-/* Reads the options of `migrate`. Pure. */
+/* Reads the options of migrations. Pure. */
 #pragma once
 
 #include "clusterctl/command.h"
 #include "proto/model.pb-c.h"
 
+/* The options that `migrate` and `host drain` have in common. */
+/* clang-format off */
+#define MIGRATE_OPTIONS \
+	{"force", 0, NULL, "migrate even if the destination is cordoned or a rule forbids it", ARG_NONE}, \
+	{"max-downtime", 0, "MS", "maximum downtime; default 100", ARG_TEXT}, \
+	{"deadline", 0, "TIME", "maximum duration of the migration, such as 90s or 10m", ARG_TEXT}, \
+	{"max-pause", 0, "TIME", "longest downtime to accept if the migration does not converge otherwise", \
+	 ARG_TEXT}, \
+	{"no-post-copy", 0, NULL, "do not use post-copy: the guest continues only when all memory has arrived", \
+	 ARG_NONE}, \
+	{"offline", 0, NULL, "pause the guest during the whole copy", ARG_NONE}, \
+	{"paused", 'p', NULL, "leave it paused on the destination", ARG_NONE}, \
+	{"bandwidth", 0, "RATE", "maximum bandwidth per second, such as 100M", ARG_TEXT}, \
+	{"plane", 0, "WORD", "secure (encrypted), or direct on a trusted network", ARG_PLANE}, \
+	{"compression", 0, "WORD", "off, zstd, or auto (only where it helps)", ARG_COMPRESSION}, \
+	{"channels", 0, "N", "parallel connections; default 1; more than one disables post-copy", ARG_TEXT}
+/* clang-format on */
+
 /* Fills *ret without allocating. -EINVAL, status 64: an invalid value, or options that exclude each other. */
+int migrate_options_read_common(const struct invocation *inv, Gantry__MigrationOptions *ret, struct err *err);
+/* The same for `migrate`, which also has --cold and --live. */
 int migrate_options_read(const struct invocation *inv, Gantry__MigrationOptions *ret, struct err *err);

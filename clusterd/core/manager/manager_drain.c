@@ -25,6 +25,7 @@
 struct target_rule {
 	const Gantry__Domain *domain;
 	unsigned tries; /* excludes hosts that have failed this often in the drain; 0: not a drain */
+	bool forced;	/* the host may be cordoned */
 };
 
 /* Counts the failed moves of this drain to the destination; NULL: to any. */
@@ -56,7 +57,7 @@ static const char *no_target(const void *data, const struct model *m, const Gant
 	}
 	findings.n = 0;
 	findings.failed_only = true;
-	migration_check_model(m, rule->domain, h->name, false, &findings);
+	migration_check_model(m, rule->domain, h->name, rule->forced, &findings);
 	if (!findings.n)
 		return NULL;
 	snprintf(buf, size, "%s", findings.v[0].text);
@@ -76,17 +77,33 @@ static const Gantry__Host *target(struct planner *planner, const Gantry__Domain 
 		ret_why);
 }
 
+/* Returns the host if the domain can move there, whatever the rules and a cordon demand; otherwise NULL and why. */
+static const Gantry__Host *forced_target(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
+					 struct buf *ret_why)
+{
+	const struct target_rule rule = {.domain = d, .tries = TRIES, .forced = true};
+	char text[ERR_TEXT_MAX];
+	const char *obstacle = no_target(&rule, m, h, text, sizeof(text));
+
+	buf_printf(ret_why, "%s: %s", h->name, obstacle ?: "the drain forces this destination");
+	return obstacle ? NULL : h;
+}
+
 /* Returns the destination of a drained domain and the reason for it, or NULL and why there is none. Hosts without
  * failures are preferred. */
-static const Gantry__Host *drain_target(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+static const Gantry__Host *drain_target(struct planner *planner, const struct model *m, const Gantry__Domain *d,
 					struct buf *ret_why)
 {
+	const Gantry__HostDrain *drain = model_host(m, d->host)->drain;
+	const char *only = drain && *drain->destination ? drain->destination : NULL;
 	const Gantry__Host *h = NULL;
-	bool failed = failures(m, d, NULL);
+	bool failed = drain && failures(m, d, NULL);
 
+	if (only && drain->migration && drain->migration->to_cordoned && model_host(m, only))
+		return forced_target(m, d, model_host(m, only), ret_why);
 	for (unsigned tries = 1; !h && tries <= TRIES; tries++) {
 		ret_why->len = 0;
-		h = target(manager__planner(mgr, m), d, NULL, failed ? tries : 0, ret_why);
+		h = target(planner, d, only, failed ? tries : 0, ret_why);
 	}
 	return h;
 }
@@ -107,14 +124,15 @@ static unsigned moves_of(const struct model *m, const char *host)
 }
 
 static void propose_move(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const Gantry__Host *to,
-			 unsigned at_once, bool drain, const char *why)
+			 unsigned at_once, const Gantry__HostDrain *drain, const char *why)
 {
 	Gantry__CmdMigrateStart *c =
 		manager__move(mgr, m, d, to, d->generation << 8 | (drain ? failures(m, d, NULL) : 255), why);
 
 	if (!c)
 		return;
-	c->drain = drain;
+	c->drain = drain != NULL;
+	c->options = drain && drain->migration ? pb_clone(drain->migration) : NULL;
 	c->at_once = at_once;
 }
 
@@ -171,9 +189,9 @@ static bool move_away(struct manager *mgr, const struct model *m, const Gantry__
 			continue;
 		if (d->spec->n_held && !h->drain->move_only)
 			continue;
-		to = drain_target(mgr, m, d, &why);
+		to = drain_target(manager__planner(mgr, m), m, d, &why);
 		if (to)
-			propose_move(mgr, m, d, to, at_once, true, buf_str(&why));
+			propose_move(mgr, m, d, to, at_once, h->drain, buf_str(&why));
 		else
 			note_stays(mgr, m, h, d, buf_str(&why));
 		moves += to != NULL;
@@ -424,7 +442,7 @@ bool manager__drain_stays(struct manager *mgr, const struct model *m, const Gant
 		struct buf why = {0};
 		bool may;
 
-		may = !can_be_asked(m, d) || drain_target(mgr, m, d, &why);
+		may = !can_be_asked(m, d) || drain_target(manager__planner(mgr, m), m, d, &why);
 		if (!may)
 			buf_printf(ret_who, "%s%s cannot leave %s: %s", ret_who->len ? "; " : "", d->spec->name,
 				   h->name, buf_str(&why));
@@ -461,13 +479,13 @@ static void add_step(Gantry__CtlPlanned *planned, const char *action, const Gant
 	PB_APPEND(planned, steps, step);
 }
 
-/* host NULL: any. */
+/* host NULL: where the drain sends it. */
 static void add_move(const struct model *m, struct planner *planner, const Gantry__Domain *d, const char *host,
 		     Gantry__CtlPlanned *planned)
 {
 	unsigned at_once = model_migrations_at_once(m->state);
 	struct buf why = {0};
-	const Gantry__Host *to = target(planner, d, host, 0, &why);
+	const Gantry__Host *to = host ? target(planner, d, host, 0, &why) : drain_target(planner, m, d, &why);
 	Gantry__PlanBlock *block;
 
 	if (to) {
@@ -512,6 +530,14 @@ static void add_stop(const struct model *m, struct planner *planner, const Gantr
 	buf_free(&elsewhere);
 }
 
+static bool is_busy(const struct model *m, const Gantry__Host *h)
+{
+	MODEL_EACH_ON (i, m, h->name)
+		if (!can_be_asked(m, m->state->domains[i]))
+			return true;
+	return moves_of(m, h->name);
+}
+
 void manager_drain_predict(const struct model *m, struct planner *planner, const Gantry__Host *h,
 			   Gantry__CtlPlanned *planned)
 {
@@ -521,8 +547,10 @@ void manager_drain_predict(const struct model *m, struct planner *planner, const
 		if (shall_move(m, h->drain, m->state->domains[i]) &&
 		    (!m->state->domains[i]->spec->n_held || (h->drain && h->drain->move_only)))
 			add_move(m, planner, m->state->domains[i], NULL, planned);
-	if (h->drain && h->drain->move_only)
+	if (h->drain && h->drain->move_only) {
+		pb_set_string(&planned->waits, is_busy(m, h) ? "tasks of its domains are in progress" : NULL);
 		return;
+	}
 	/* Then the others in the order of stop_rest(): domains that start last stop first. */
 	for (unsigned order = next; next; order = next) {
 		size_t after = planned->n_steps;
@@ -586,7 +614,7 @@ static bool bring_home(struct manager *mgr, const struct model *m, const Gantry_
 		return false;
 	moves = target(manager__planner(mgr, m), d, home->name, 0, &why);
 	if (moves)
-		propose_move(mgr, m, d, home, at_once, false, "its host is back from maintenance");
+		propose_move(mgr, m, d, home, at_once, NULL, "its host is back from maintenance");
 	else
 		propose_settle(mgr, d, buf_str(&why));
 	buf_free(&why);

@@ -169,7 +169,7 @@ static void decide_absent(struct manager *mgr, const Gantry__Host *h)
 			      "it has not come yet since the quorum formed, and is awaited: it gets nothing new, and "
 			      "is lost if it does not come soon");
 	c = manager__propose(mgr, "%s takes nothing new until %s", h->name,
-			     headless ? "its clusterd is back" : "it is here");
+			     headless ? "its clusterd is back" : "it has joined");
 	c->body_case = GANTRY__COMMAND__BODY_HOST_INFO;
 	c->host_info = PB_NEW(Gantry__CmdHostInfo, gantry__cmd_host_info__init);
 	c->host_info->host = PB_NEW(Gantry__Host, gantry__host__init);
@@ -220,7 +220,7 @@ static void decide_host(struct manager *mgr, const struct model *m, const Gantry
 	case HOST(UNKNOWN):
 		if (synced)
 			manager__propose_host(mgr, h, HOST(ONLINE),
-					      h->state == HOST(DEAD) ? "it is back" : "it is here", "");
+					      h->state == HOST(DEAD) ? "it is back" : "it has joined", "");
 		else if ((model_is_asleep(h) && h->waking) || manager__boots(h))
 			manager__wake(mgr, h);
 		break;

@@ -74,9 +74,8 @@ const Gantry__Host *planner_choose(struct planner *p, const Gantry__Domain *d, c
 /* The same for a migration. The host of the domain's second copies is preferred; to another one they go first. */
 const Gantry__Host *planner_choose_move(struct planner *p, const Gantry__Domain *d, struct planner_request request,
 					struct buf *ret_reason);
-/* The same for a migration without a named destination. avoid: a host that is excluded, or "". */
-const Gantry__Host *planner_destination(struct planner *p, const Gantry__Domain *d, const char *avoid,
-					struct buf *ret_reason);
+/* The same for a migration without a named destination. */
+const Gantry__Host *planner_destination(struct planner *p, const Gantry__Domain *d, struct buf *ret_reason);
 /* Fills in the destination that the command leaves open, and the reason. Returns false if there is none; ret_refusal:
  * why, for the user. */
 bool planner_complete(struct planner *p, const Gantry__Domain *d, Gantry__CmdMigrateStart *c, struct buf *ret_refusal);

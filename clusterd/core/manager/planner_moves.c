@@ -36,11 +36,9 @@ struct sched_balance planner_balancing(const struct model *m)
 	return how;
 }
 
-const Gantry__Host *planner_destination(struct planner *p, const Gantry__Domain *d, const char *avoid,
-					struct buf *ret_reason)
+const Gantry__Host *planner_destination(struct planner *p, const Gantry__Domain *d, struct buf *ret_reason)
 {
-	const struct planner_request request = {
-		.exclude = {avoid}, .exclude_why = {"it has just come from there"}, .live = true};
+	const struct planner_request request = {.live = true};
 
 	return planner_choose_move(p, d, request, ret_reason);
 }
@@ -48,7 +46,7 @@ const Gantry__Host *planner_destination(struct planner *p, const Gantry__Domain 
 bool planner_complete(struct planner *p, const Gantry__Domain *d, Gantry__CmdMigrateStart *c, struct buf *ret_refusal)
 {
 	struct buf why = {0};
-	const Gantry__Host *h = planner_destination(p, d, c->avoid, &why);
+	const Gantry__Host *h = planner_destination(p, d, &why);
 
 	if (h) {
 		pb_set_string(&c->destination, h->name);

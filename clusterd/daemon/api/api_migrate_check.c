@@ -318,7 +318,7 @@ static bool choose_destination(const struct model *m, const Gantry__Domain *d, G
 {
 	struct buf why = {0};
 	struct planner *p = planner_new(m);
-	const Gantry__Host *h = planner_destination(p, d, "", &why);
+	const Gantry__Host *h = planner_destination(p, d, &why);
 
 	if (h)
 		asked->destination = h->name;

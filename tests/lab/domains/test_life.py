@@ -224,7 +224,7 @@ def test_maintenance_drains_host_and_migrates_domains_back(cluster, guest):
     cluster.ctl("start", guest, "--host", HOME, check=False)  # it may run there already
     assert cluster.lab.observer.wait_tick(cluster.guests[guest], since=time.monotonic(), timeout=30)
     boot = boots(cluster, guest, 0)[-1]
-    done = cluster.ctl("host", "maintenance", HOME, "--reason", "new disks", host=AWAY)
+    done = cluster.ctl("host", "drain", HOME, "--reason", "new disks", host=AWAY)
     assert f"{HOME} is drained" in done.stdout and "draining 0 of 1" in done.stderr, done
     assert cluster.domain(guest)["host"] != HOME
     assert "safe to switch off: new disks" in cluster.ctl("host", "list", host=AWAY).stdout
@@ -327,8 +327,8 @@ def test_drain_saves_unmigratable_domain_and_resumes_it_after_reboot(cluster, gu
     cluster.ctl("edit", guest, "nomigrate=1", "memory=128")
     cluster.ctl("start", guest, "--host", HOME)
     assert cluster.lab.observer.wait_tick(cluster.guests[guest], since=time.monotonic(), timeout=30)
-    assert f"{guest} would be saved" in cluster.ctl("host", "empty", "--dry-run", HOME, host=AWAY, check=False).stdout
-    done = cluster.ctl("host", "empty", "--reboot", HOME, host=AWAY)
+    assert f"{guest} will be saved" in cluster.ctl("host", "drain", "--dry-run", HOME, host=AWAY).stderr
+    done = cluster.ctl("host", "drain", "--until-boot", HOME, host=AWAY)
     assert f"{HOME} is drained" in done.stdout and f"{guest} will be saved, because it cannot move" in done.stderr, done
     boot, domain = boots(cluster, guest, 0)[-1], cluster.domain(guest)
     assert domain["state"] == "stopped" and domain["ended_by_host"]

@@ -26,11 +26,11 @@ WAYS = {
     "direct post-copy": (2, ["--plane", "direct", "--deadline", "2s", "--bandwidth", "16M"]),
     "cancelled": (1, ["--bandwidth", "8M", "--no-post-copy"]),
     "saved": (1, []),
-    "migrate --all": (1, []),
-    "host empty": (1, []),
+    "host drain --migrate-only": (1, []),
+    "host drain": (1, []),
 }
 POST_COPY = ("post-copy", "direct post-copy")
-DRAINS = ("migrate --all", "host empty")
+DRAINS = ("host drain --migrate-only", "host drain")
 
 # kind -> (weight, parts of the hosts that it can strike, seconds that it lasts)
 FAULTS = {

@@ -14,7 +14,7 @@ from soak_plan import FOLLOWS, WAYS
 FAULT, CONTINUE = "/run/gantry/fault", "/run/gantry/fault-continue"
 POINT_WITHIN_S = 25  # else the migration has ended before its point, or never began
 COMMAND_S = 150  # of a clusterctl that waits for its end
-SAVING = ("saved", "host empty")
+SAVING = ("saved", "host drain")
 MIGRATIONS = "tcp dport 8002 drop; tcp sport 8002 drop"
 
 
@@ -98,10 +98,11 @@ class Performance:
         self.say(f"{move.guest}: {home} -> {there}, {move.way}")
         if move.way == "saved":
             self.commands.start(asker, ["save", move.guest], ["restore", move.guest, "--host", there])
-        elif move.way == "migrate --all":
-            self.commands.start(asker, ["migrate", "--all", home])
-        elif move.way == "host empty":
-            self.commands.start(asker, ["host", "empty", "--reboot", home])
+        elif move.way == "host drain --migrate-only":
+            self.commands.start(asker, ["host", "drain", "--migrate-only", home])
+            self.emptied.add(home)
+        elif move.way == "host drain":
+            self.commands.start(asker, ["host", "drain", "--until-boot", home])
             self.emptied.add(home)
         else:
             self.commands.start(asker, ["migrate", move.guest, there, *WAYS[move.way][1]])

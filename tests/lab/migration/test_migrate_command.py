@@ -31,6 +31,8 @@ def all_on_a(cluster, guests):
             "no task is left", lambda: not cluster.ctl("task", "list", "--running", "-o", "name").stdout.split(), 30
         )
     cluster.ctl("cluster", "set", "migration-concurrent=2")
+    for host in cluster.lab.hosts:
+        cluster.ctl("host", "return", host, "--stay")
     for name in guests:
         if cluster.domain(name)["host"] != "hostA":
             cluster.ctl("migrate", name, "hostA")
@@ -71,7 +73,7 @@ def test_migration_is_queued_at_concurrency_limit(cluster, guests):
 
 def test_all_domains_are_migrated_off_host(cluster, guests):
     began = time.monotonic()
-    done = json.loads(cluster.ctl("migrate", "--all", "hostA", "-o", "json").stdout)
+    done = json.loads(cluster.ctl("host", "drain", "hostA", "--migrate-only", "-o", "json").stdout)
     assert sorted(moved["domain"] for moved in done["moved"]) == guests and not done["stay"], done
     assert {moved["destination"] for moved in done["moved"]} == {"hostB", "hostC"}
     for name in guests:
@@ -149,3 +151,16 @@ def test_guest_with_untouched_memory_needs_no_post_copy(cluster, guests):
     assert predicted["completes"] and not predicted["post_copy"] and predicted["rounds"] <= 2, predicted
     assert not done["post_copy"], done
     cluster.ctl("destroy", "empty")
+
+
+def test_drain_to_a_cordoned_host_needs_force_and_stops_no_domain(cluster, guests):
+    drain = ("host", "drain", "hostA", "--to", "hostC", "--max-downtime", "250", "-o", "json")
+    cluster.ctl("host", "cordon", "hostC")
+    blocked = cluster.ctl(*drain, check=False)
+    assert blocked.returncode == 1, blocked
+    assert {domain["domain"] for domain in json.loads(blocked.stdout)["stay"]} >= set(guests)
+    assert all(cluster.domain(name)["state"] == "running" for name in guests)
+    cluster.ctl(*drain, "--force", timeout=180)
+    assert all(cluster.domain(name)["host"] == "hostC" for name in guests)
+    last = max(cluster.json("task", "list"), key=lambda task: int(task["id"]))
+    assert int(last["options"]["max_downtime_ms"]) == 250

@@ -111,7 +111,7 @@ def test_async_replication_is_incremental_and_shown_by_commands(cluster):
     assert f"copy on {there}: " in ctl(cluster, "ha", "status").stdout
     assert f"db would start from its copy on {there} and lose" in ctl(cluster, "whatif", "fail", home).stdout
     assert f"left of db (on {home})" in ctl(cluster, "whatif", "fail", there).stdout
-    assert "db has one copy left" in ctl(cluster, "host", "maintenance", there, "--dry-run").stderr
+    assert "db has one copy left" in ctl(cluster, "host", "drain", there, "--dry-run").stderr
     assert "domain db" not in ctl(cluster, "cluster", "verify", check=False).stdout
     cluster.put_file(home, "/run/cluster.yaml", ctl(cluster, "cluster", "export").stdout.replace("10m", "11m"))
     cluster.ctl("cluster", "apply", "/run/cluster.yaml", host=home)

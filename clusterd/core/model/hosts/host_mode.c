@@ -16,6 +16,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "clusterd/core/model/migrations/migrations_internal.h"
 
 void model__host_starts(struct model_apply *a, const Gantry__Host *h)
 {
@@ -157,10 +158,24 @@ static void activate(struct model_apply *a, Gantry__Host *h, const char *why, bo
 
 static int check_drain(struct model_apply *a, const Gantry__Host *h, const Gantry__HostDrain *request)
 {
-	if (request && (request->shutdown_s > DRAIN_TIME_S_MAX || request->save_s > DRAIN_TIME_S_MAX))
+	if (!request)
+		return 0;
+	if (request->shutdown_s > DRAIN_TIME_S_MAX || request->save_s > DRAIN_TIME_S_MAX)
 		return model__refuse(a, STATUS(BAD_DATA), "host '%s': a drain waits for a domain for %d s at most",
 				     h->name, DRAIN_TIME_S_MAX);
-	return 0;
+	if (*request->destination && !model_host(a->m, request->destination))
+		return model__refuse(a, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'",
+				     request->destination);
+	if (model_is(request->destination, h->name))
+		return model__refuse(a, STATUS(BAD_DATA), "host '%s' cannot be the destination of its own drain",
+				     h->name);
+	if (!request->migration)
+		return 0;
+	/* These need rights that a drain does not check. */
+	if (*request->migration->storage || *request->migration->cluster)
+		return model__refuse(a, STATUS(BAD_DATA),
+				     "host '%s': a drain cannot migrate domains to another pool or cluster", h->name);
+	return model__migration_check_options(a, "host", h->name, request->migration);
 }
 
 /* Cancels migrations to this host. */

@@ -210,7 +210,7 @@ static int check_others(struct model_apply *a)
 		if (h->state != HOST(ONLINE) && h->mode == MODE(ACTIVE))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "host '%s' is %s: bring it back first, or say that it is to be away: "
-					     "'clusterctl host maintenance %s'",
+					     "'clusterctl host drain %s'",
 					     h->name, model_host_state_string(h->state), h->name);
 	}
 	return 0;

@@ -16,6 +16,9 @@ void model__migration_host_died(struct model_apply *a, Gantry__Task *task, const
  * owns *ret. */
 int model__migration_options(struct model_apply *a, const Gantry__Domain *d, const Gantry__MigrationOptions *asked,
 			     Gantry__MigrationOptions **ret);
+/* Refuses invalid options. kind and name: the subject of the message, such as "domain" and "web1". */
+int model__migration_check_options(struct model_apply *a, const char *kind, const char *name,
+				   const Gantry__MigrationOptions *o);
 /* Returns the task that drains this host, or NULL. */
 const Gantry__Task *model_emptied_by(const struct model *m, const char *host);
 /* Returns the destination's name, borrowed. */

@@ -12,29 +12,28 @@
 
 /* ---- the options ------------------------------------------------------------- */
 
-static int check_options(struct model_apply *a, const Gantry__Domain *d, const Gantry__MigrationOptions *o)
+int model__migration_check_options(struct model_apply *a, const char *kind, const char *name,
+				   const Gantry__MigrationOptions *o)
 {
-	const char *name = d->spec->name;
-
 	if (!protobuf_c_enum_descriptor_get_value(&gantry__data_plane__descriptor, o->plane))
-		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': unknown data plane (%d)", name, o->plane);
+		return model__refuse(a, STATUS(BAD_DATA), "%s '%s': unknown data plane (%d)", kind, name, o->plane);
 	if (!protobuf_c_enum_descriptor_get_value(&gantry__compression__descriptor, o->compression))
-		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': unknown compression (%d)", name,
+		return model__refuse(a, STATUS(BAD_DATA), "%s '%s': unknown compression (%d)", kind, name,
 				     o->compression);
 	if (o->plane == PLANE(DIRECT) && !SETTING(a->s, MIGRATION_TRUSTED))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s': the direct plane sends its memory in the clear, and the cluster's "
+				     "%s '%s': the direct plane sends its memory in the clear, and the cluster's "
 				     "migration network is not trusted; if no one else has access to it: "
 				     "clusterctl cluster set migration-trusted=yes",
-				     name);
+				     kind, name);
 	if (o->max_downtime_ms > MIGRATION_DOWNTIME_MS_MAX || o->deadline_ms > MIGRATION_DEADLINE_MS_MAX ||
 	    o->max_pause_ms > MIGRATION_PAUSE_MS_MAX)
 		return model__refuse(a, STATUS(BAD_DATA),
-				     "domain '%s': at most %d ms of downtime, %d ms until the deadline, %d ms of pause",
-				     name, MIGRATION_DOWNTIME_MS_MAX, MIGRATION_DEADLINE_MS_MAX,
+				     "%s '%s': at most %d ms of downtime, %d ms until the deadline, %d ms of pause",
+				     kind, name, MIGRATION_DOWNTIME_MS_MAX, MIGRATION_DEADLINE_MS_MAX,
 				     MIGRATION_PAUSE_MS_MAX);
 	if (o->channels > LIMIT_MIGRATION_CHANNELS)
-		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': %u channels are more than %d", name,
+		return model__refuse(a, STATUS(BAD_DATA), "%s '%s': %u channels are more than %d", kind, name,
 				     o->channels, LIMIT_MIGRATION_CHANNELS);
 	return 0;
 }
@@ -52,7 +51,7 @@ int model__migration_options(struct model_apply *a, const Gantry__Domain *d, con
 		o->plane = (Gantry__DataPlane)SETTING(a->s, MIGRATION_PLANE);
 	if (!o->compression)
 		o->compression = (Gantry__Compression)SETTING(a->s, MIGRATION_COMPRESSION);
-	rc = check_options(a, d, o);
+	rc = model__migration_check_options(a, "domain", d->spec->name, o);
 	if (rc)
 		gantry__migration_options__free_unpacked(o, NULL);
 	else

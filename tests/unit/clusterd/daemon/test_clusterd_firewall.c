@@ -77,7 +77,7 @@ static int begin(void **state)
 	memset(&agent, 0, sizeof(agent));
 	f = (struct fixture){.m = w.model, .index = w.model.state->applied_index, .epoch = 1};
 	fixture_ok(&f,
-		   "{'host_state': {'name': 'hostA', 'state': 'online', 'incarnation': 1, 'reason': 'it is here'}}");
+		   "{'host_state': {'name': 'hostA', 'state': 'online', 'incarnation': 1, 'reason': 'it has joined'}}");
 	fixture_ok(&f, "{'host_add': {'host': {'node_id': 2, 'name': 'hostB', 'address': '10.0.0.2'}}}");
 	world_fill(&f);
 	fixture_ok(&f, "{'role_add': {'role': {'name': 'nothing', 'rights': ['metrics']}}}");

@@ -63,7 +63,7 @@ static void start(struct fixture *f, struct soft_state *soft)
 
 static void test_metrics_role_gets_no_other_cluster_state(void **state)
 {
-	static const char *const hidden[] = {"hidden-", "10.79.0.", "fence_", "it is here", "tcg"};
+	static const char *const hidden[] = {"hidden-", "10.79.0.", "fence_", "it has joined", "tcg"};
 	struct soft_state soft = {0};
 	struct buf all = {0}, reduced = {0}, packed = {0};
 	Gantry__CtlModel *whole, *numbers;

@@ -70,9 +70,26 @@ static void test_parallel_reboots_preserve_quorum(void **state)
 	fixture_end(&f);
 }
 
+static void test_drain_with_invalid_options_is_refused(void **state)
+{
+#define DRAIN(options) "{'host_mode': {'host': 'hostA', 'mode': 'draining', 'drain': {" options "}}}"
+	struct fixture f;
+
+	fixture_start(&f);
+	fixture_three_hosts(&f);
+	fixture_refused(&f, STATUS(NO_SUCH), "no host", DRAIN("'destination': 'hostX'"));
+	fixture_refused(&f, STATUS(BAD_DATA), "its own drain", DRAIN("'destination': 'hostA'"));
+	fixture_refused(&f, STATUS(BAD_DATA), "pool or cluster", DRAIN("'migration': {'cluster': 'south'}"));
+	fixture_refused(&f, STATUS(BAD_DATA), "pool or cluster", DRAIN("'migration': {'storage': 'ssd'}"));
+	fixture_refused(&f, STATUS(CONSTRAINT), "not trusted", DRAIN("'migration': {'plane': 'direct'}"));
+	fixture_ok(&f, DRAIN("'destination': 'hostB', 'migration': {'max_downtime_ms': 50}"));
+	fixture_end(&f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_drain_with_invalid_options_is_refused),
 		cmocka_unit_test(test_parallel_maintenance_is_limited_by_spare_capacity),
 		cmocka_unit_test(test_parallel_reboots_preserve_quorum),
 	};

@@ -50,7 +50,7 @@ function Prediction({ plan }: { plan: Drain }) {
 
 function DrainDialog({ host, onClose }: { host: string; onClose: () => void }) {
   const plan = useAnswer(() => post<Drain>("cluster/plan", { question: "drain", name: host }), [host]);
-  const line = command("host", "maintenance", host);
+  const line = command("host", "drain", host);
   return (
     <Dialog wide title={`Maintenance of ${host}`} onClose={onClose}>
       {!plan && <p class="muted">Planning the migrations…</p>}
@@ -93,7 +93,7 @@ function HostRow({ host, drain }: { host: Host; drain: () => void }) {
         {host.mode === "active" && <Button {...does(`Cordon ${host.name}`, "cordon", "cordoned")}>Cordon</Button>}
         {host.mode === "cordoned" && <Button {...does(`Uncordon ${host.name}`, "uncordon", "active")}>Uncordon</Button>}
         {["active", "cordoned"].includes(host.mode) && (
-          <Button offered={may("hosts")} command={command("host", "maintenance", host.name)} onClick={drain}>
+          <Button offered={may("hosts")} command={command("host", "drain", host.name)} onClick={drain}>
             Maintenance…
           </Button>
         )}
