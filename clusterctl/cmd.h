@@ -304,22 +304,22 @@ int cmd_repo_add(struct invocation *inv);
 int cmd_repo_list(struct invocation *inv);
 int cmd_repo_show(struct invocation *inv);
 int cmd_repo_remove(struct invocation *inv);
-int cmd_repo_copy(struct invocation *inv);
+int cmd_repo_sync(struct invocation *inv);
 int cmd_backup_create(struct invocation *inv);
 int cmd_backup_list(struct invocation *inv);
 int cmd_backup_show(struct invocation *inv);
 int cmd_backup_verify(struct invocation *inv);
 int cmd_backup_delete(struct invocation *inv);
 int cmd_backup_files(struct invocation *inv); /* cmd_backup_files.c */
-int cmd_repo_sweep(struct invocation *inv);
+int cmd_repo_gc(struct invocation *inv);
 int cmd_repo_recover(struct invocation *inv);
 /* Carries out `restore --backup`. */
 int restore_backup_run(struct invocation *inv, const char *what);
 /* cmd_backup_plan.c */
 int cmd_backup_plan(struct invocation *inv);
 int cmd_backup_plans(struct invocation *inv);
-/* cmd_copy.c */
-int cmd_copy(struct invocation *inv);
-/* cmd_promise.c */
-int cmd_promise(struct invocation *inv);
+/* cmd_replication.c */
+int cmd_replication(struct invocation *inv);
+/* cmd_objective.c */
+int cmd_objective(struct invocation *inv);
 int cmd_version(struct invocation *inv);

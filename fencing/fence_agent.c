@@ -17,7 +17,7 @@
 #define STATUS_REPEAT_MS 500
 #define QUOTE_MAX 160 /* length of quoted agent output */
 
-#define DEVICE GANTRY__FENCE_PROOF__FENCE_PROOF_DEVICE
+#define DEVICE GANTRY__FENCE_METHOD__FENCE_METHOD_DEVICE
 
 enum goal { GOAL_OFF, GOAL_ON, GOAL_TELL, GOAL_LOOK };
 
@@ -30,7 +30,7 @@ struct fence_run {
 	size_t n, at;
 	enum goal goal;
 	bool asking_status, cancelled, done;
-	Gantry__FenceProof proof_by; /* belongs to the proof in `agreed` */
+	Gantry__FenceMethod confirmed_by; /* belongs to the confirmation in `agreed` */
 	uint64_t device_started_ms;
 	struct buf agreed, failed; /* the texts of the result */
 	fence_cb cb;
@@ -56,7 +56,7 @@ static void finish(struct fence_run *r, int rc, const struct err *err)
 	if (r->done)
 		return;
 	r->done = true;
-	r->cb(r->data, rc, rc ? DEVICE : r->proof_by, rc ? NULL : buf_str(&r->agreed), err);
+	r->cb(r->data, rc, rc ? DEVICE : r->confirmed_by, rc ? NULL : buf_str(&r->agreed), err);
 	uv_close((uv_handle_t *)&r->timer, run_free);
 }
 
@@ -65,14 +65,14 @@ static bool is_watchdog(const Gantry__FenceDevice *d)
 	return !strcmp(d->agent, FENCE_WATCHDOG);
 }
 
-/* What this device proves together with those of its level that have agreed before. */
-static Gantry__FenceProof proof_with(const struct fence_run *r, const Gantry__FenceDevice *d)
+/* What this device confirms together with those of its level that have agreed before. */
+static Gantry__FenceMethod method_with(const struct fence_run *r, const Gantry__FenceDevice *d)
 {
-	bool by_disks = !r->agreed.len || r->proof_by == GANTRY__FENCE_PROOF__FENCE_PROOF_DISKS;
+	bool by_disks = !r->agreed.len || r->confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_DISKS;
 
-	if (is_watchdog(d) || r->proof_by == GANTRY__FENCE_PROOF__FENCE_PROOF_TIME)
-		return GANTRY__FENCE_PROOF__FENCE_PROOF_TIME;
-	return by_disks && !strcmp(d->agent, FENCE_DISKS) ? GANTRY__FENCE_PROOF__FENCE_PROOF_DISKS : DEVICE;
+	if (is_watchdog(d) || r->confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_TIME)
+		return GANTRY__FENCE_METHOD__FENCE_METHOD_TIME;
+	return by_disks && !strcmp(d->agent, FENCE_DISKS) ? GANTRY__FENCE_METHOD__FENCE_METHOD_DISKS : DEVICE;
 }
 
 static uint32_t timeout_ms(const Gantry__FenceDevice *d)
@@ -133,7 +133,7 @@ static void level_failed(struct fence_run *r, const char *why)
 	while (r->at < r->n && r->devices[r->at]->level == level)
 		r->at++;
 	buf_consume(&r->agreed, r->agreed.len);
-	r->proof_by = DEVICE;
+	r->confirmed_by = DEVICE;
 }
 
 static void device_failed(struct fence_run *r, const char *why)
@@ -147,10 +147,10 @@ static void device_agreed(struct fence_run *r)
 	const Gantry__FenceDevice *d = r->devices[r->at];
 	double seconds = (uv_now(r->loop) - r->device_started_ms) / 1000.0;
 
-	r->proof_by = proof_with(r, d);
+	r->confirmed_by = method_with(r, d);
 	buf_printf(&r->agreed, "%s%s at level %u: ", r->agreed.len ? "; " : "", d->agent, d->level);
 	if (is_watchdog(d))
-		buf_printf(&r->agreed, "no keepalive for %u s", DEADLINE_PROOF_BY_TIME_MS / 1000);
+		buf_printf(&r->agreed, "no keepalive for %u s", DEADLINE_WATCHDOG_FENCE_MS / 1000);
 	else if (r->goal == GOAL_LOOK)
 		buf_printf(&r->agreed, "already off, %.1f s", seconds);
 	else
@@ -350,17 +350,17 @@ static void ask_status(struct fence_run *r)
 }
 
 /* The watchdog device runs no program: a host without keepalives has been reset when this time is over
- * (agent/core/selffence.h). If no watchdog was reported, nothing resets the host, and time proves nothing. */
+ * (agent/core/selffence.h). If no watchdog was reported, nothing resets the host, and time confirms nothing. */
 static int run_watchdog(struct fence_run *r, struct err *err)
 {
 	if (r->goal != GOAL_OFF)
 		return err_set(err, EINVAL, "a watchdog cannot report a status, nor switch a host on");
 	if (!r->watchdog || !*r->watchdog)
-		return err_set(err, ENODEV, "%s has reported no watchdog, so time alone does not prove that it is off",
-			       r->host);
+		return err_set(err, ENODEV,
+			       "%s has reported no watchdog, so time alone does not confirm that it is off", r->host);
 	/* The loop's time may be old, and a deadline based on it too early. */
 	uv_update_time(r->loop);
-	return uv_timer_start(&r->timer, on_timer, DEADLINE_PROOF_BY_TIME_MS, 0);
+	return uv_timer_start(&r->timer, on_timer, DEADLINE_WATCHDOG_FENCE_MS, 0);
 }
 
 static int run_device(struct fence_run *r, struct err *err)
@@ -374,9 +374,9 @@ static int run_device(struct fence_run *r, struct err *err)
 
 static void next_device(struct fence_run *r)
 {
-	static const char *const texts[] = {[GOAL_OFF] = "%s is not proven off: %s",
+	static const char *const texts[] = {[GOAL_OFF] = "%s is not confirmed off: %s",
 					    [GOAL_LOOK] = "%s is not off yet: %s",
-					    [GOAL_ON] = "%s is not proven on: %s",
+					    [GOAL_ON] = "%s is not confirmed on: %s",
 					    [GOAL_TELL] = "the status of %s cannot be determined: %s"};
 	struct err err = {0};
 

@@ -1,4 +1,4 @@
-/* Proves that a host is off. With a fence agent of Debian's fence-agents (or any with its interface): key=value lines
+/* Confirms that a host is off. With a fence agent of Debian's fence-agents (or any with its interface): key=value lines
  * on stdin, exit status. It switches the host off, then asks for the status until it is off (exit 2); a host that is
  * off already counts. Or by time: a host's watchdog resets it when it gets no keepalives (a device "watchdog", which
  * runs no program). There is exactly one callback. */
@@ -14,7 +14,7 @@
  * again. */
 #define FENCE_TIMEOUT_DEFAULT_S 60
 #define FENCE_TIMEOUT_MAX_S 3600
-/* The device that stands for the host's own watchdog: it agrees DEADLINE_PROOF_BY_TIME_MS after its turn has begun. */
+/* The device that stands for the host's own watchdog: it agrees DEADLINE_WATCHDOG_FENCE_MS after its turn has begun. */
 #define FENCE_WATCHDOG "watchdog"
 /* The device that is the disks of the host's pools: they refuse its writes. */
 #define FENCE_DISKS "fence_pool"
@@ -28,21 +28,22 @@ struct fence_target {
 };
 
 struct fence_run;
-/* rc 0: the host is proven off, `proof` says how ("fence_ipmilan at level 1: off, status off, 1.9 s"); proof_by:
- * FENCE_PROOF_TIME if one of the devices that had to agree was a watchdog, so the proof holds only for a host whose
- * self-fence was on. Otherwise err says what failed. */
-typedef void (*fence_cb)(void *data, int rc, Gantry__FenceProof proof_by, const char *proof, const struct err *err);
+/* rc 0: the host is confirmed off, `confirmation` says how ("fence_ipmilan at level 1: off, status off, 1.9 s");
+ * confirmed_by: FENCE_METHOD_TIME if one of the devices that had to agree was a watchdog, so the confirmation holds
+ * only for a host whose self-fence was on. Otherwise err says what failed. */
+typedef void (*fence_cb)(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,
+			 const struct err *err);
 /* Tries the devices by level: all of a level must agree; after a failure the next level follows. Secrets never reach a
  * log or an error text. -ENODEV if there is no device. */
 int fence_off(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
 	      struct err *err);
-/* Proves like fence_off() that a host is off already, without switching anything; fails if a device reports "on". */
+/* Confirms like fence_off() that a host is off already, without switching anything; fails if a device reports "on". */
 int fence_look(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
 	       struct err *err);
 /* Switches the host on, in the same way. */
 int fence_on(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
 	     struct err *err);
-/* Only asks for the status; the first device that answers counts: proof is "on" or "off". */
+/* Only asks for the status; the first device that answers counts: confirmation is "on" or "off". */
 int fence_status(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
 		 struct err *err);
 void fence_cancel(struct fence_run *run); /* cb is called with -ECANCELED, from within this call if no agent runs */

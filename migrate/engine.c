@@ -84,7 +84,7 @@ static const struct {
 			      "migrate.destination.stop-and-copy",
 			      NEXT(ENGINE_VERIFYING) | NEXT(ENGINE_COMPLETE) | ENDINGS,
 			      {30000, 30000}},
-	[ENGINE_VERIFYING] = {"verifying the copy",
+	[ENGINE_VERIFYING] = {"verifying the memory",
 			      GANTRY__MIGRATION_STAGE__STAGE_STOP_AND_COPY,
 			      "migrate.source.verification",
 			      "migrate.destination.verification",
@@ -169,7 +169,7 @@ void engine__fail(struct engine *en, const char *fmt, ...)
 	char reason[ERR_TEXT_MAX];
 	va_list args;
 
-	/* A complete copy does not fail because of the source or the connection: the log decides. */
+	/* A complete destination does not fail because of the source or the connection: the log decides. */
 	if (en->state >= ENGINE_COMPLETE)
 		return;
 	va_start(args, fmt);
@@ -609,7 +609,7 @@ void engine_qemu_died(struct engine *en, const char *log_tail)
 		engine__move(en, ENGINE_FAILED);
 		en->report->ready_to_commit = false;
 		en->report->failed = true;
-		pb_set_string(&en->report->reason, "QEMU of the complete copy has ended");
+		pb_set_string(&en->report->reason, "the destination QEMU has ended");
 		engine__report(en);
 		return;
 	}

@@ -126,7 +126,7 @@ static void confirm_if_whole(struct engine *en)
 	Gantry__MigrationEnd come = GANTRY__MIGRATION_END__INIT;
 	uint8_t digest[STREAM_DIGEST_BYTES];
 
-	if (en->state != ENGINE_VERIFYING || !en->copy_waits)
+	if (en->state != ENGINE_VERIFYING || !en->destination_waits)
 		return;
 	engine_channels__sum(en, &come, digest);
 	complete.bytes = come.bytes;
@@ -147,7 +147,7 @@ static void on_machine(struct engine *en, int rc, json_t *ret, const struct err 
 	} else if (en->post_copy) {
 		can_run(en);
 	} else {
-		en->copy_waits = true;
+		en->destination_waits = true;
 		confirm_if_whole(en);
 	}
 }
@@ -168,7 +168,7 @@ static void on_status(struct engine *en, int rc, json_t *ret, const struct err *
 		return;
 	}
 	if (!status || (strcmp(status, "paused") && strcmp(status, "prelaunch"))) {
-		engine__fail(en, "QEMU of the copy is '%s' and should be paused", status ? status : "unknown");
+		engine__fail(en, "the destination QEMU is '%s' and should be paused", status ? status : "unknown");
 		return;
 	}
 	/* Not earlier: QEMU 7.2 hangs if it gets this command while it reads the device state. */
@@ -325,7 +325,7 @@ static void on_event(struct engine *en, const char *event, json_t *event_data)
 	} else if (!strcmp(event, "MIGRATION") && !strcmp(status, "postcopy-paused") && en->state == ENGINE_FOLLOWING) {
 		engine__unlink(en, "QEMU has lost its stream");
 	} else if (!strcmp(event, "MIGRATION") && !strcmp(status, "failed")) {
-		engine__fail(en, "QEMU of the copy could not read the image");
+		engine__fail(en, "the destination QEMU could not read the image");
 	} else if (!strcmp(event, "RESUME") && !en->report->running &&
 		   (en->state == ENGINE_COMPLETE || en->committed)) {
 		en->report->running = true;

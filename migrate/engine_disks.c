@@ -1,6 +1,6 @@
 /* Disks that migrate with the guest, from the source's own pools into one of the destination (Task.arrives_as).
  * Each has a data channel of its own, encrypted and checked like those of the memory, through which QEMU of the source
- * writes to the disk of the copy, by NBD.
+ * writes to the destination's disk, by NBD.
  *
  *   source: RESERVED -> jobs copy the existing data, and whatever the guest writes meanwhile goes to both disks -> all
  *   are equal -> the memory is copied -> the guest is paused: the jobs end, which flushes the copies and reports

@@ -106,7 +106,7 @@ struct engine {
 	bool leases_gone;    /* source: from the hand-over on only a decision may resume the guest */
 	bool qemu_completed; /* QEMU of the source has sent everything; in post-copy QEMU of either side is done */
 	bool asking_progress;
-	bool copy_waits; /* destination: QEMU has read everything, and is paused */
+	bool destination_waits; /* destination: QEMU has read everything, and is paused */
 	bool committed;
 	bool full, slow_start; /* see engine_options */
 	uint64_t started_ms, state_since_ms, moved_ms, moved_bytes, asked_ms, reported_ms;

@@ -50,12 +50,12 @@ struct pool_fs_ops {
 
 /* What this host is about to do with a volume. */
 enum volume_use {
-	VOLUME_READ,	    /* read it, while nobody writes */
-	VOLUME_RUN,	    /* start a domain, which takes the volume's lock afterwards */
-	VOLUME_COPY,	    /* migrate a domain to this host: the source still runs and writes */
-	VOLUME_COPY_BESIDE, /* the same for a small file beside the volumes */
-	VOLUME_CHANGE,	    /* change the image, while no domain runs with it */
-	VOLUME_CHANGE_DEAD, /* the same, but the last user's host is proven dead, and its lock will be free soon */
+	VOLUME_READ,		/* read it, while nobody writes */
+	VOLUME_RUN,		/* start a domain, which takes the volume's lock afterwards */
+	VOLUME_INCOMING,	/* migrate a domain to this host: the source still runs and writes */
+	VOLUME_INCOMING_BESIDE, /* the same for a small file beside the volumes */
+	VOLUME_CHANGE,		/* change the image, while no domain runs with it */
+	VOLUME_CHANGE_DEAD, /* the same, but the last user's host is confirmed dead, and its lock will be free soon */
 };
 
 struct volume_ops {
@@ -103,7 +103,7 @@ struct volume_lock {
 	const struct lease_id *id; /* lease.h */
 	const char *file;
 	bool beside;		       /* it is a small file beside the volumes, which QEMU writes as well */
-	const struct lease_break *brk; /* the last holder, which is proven dead; NULL: it is not */
+	const struct lease_break *brk; /* the last holder, which is confirmed dead; NULL: it is not */
 	bool moved;		       /* the domain was migrated here, or stays after a migration that failed: the
 					  other host may still have the volume open */
 	const char *void_uuid;	       /* the leases of this deleted domain no longer count; NULL: none */

@@ -191,8 +191,8 @@ static bool covers(const struct lease_owner *broken, const struct lease_owner *o
 				   (o->generation == broken->generation && strcmp(o->host, broken->host) == 0));
 }
 
-/* Which holder may be broken: as the cluster says now, or as it said for an earlier acquisition of our domain. A proof
- * stays true. */
+/* Which holder may be broken: as the cluster says now, or as it said for an earlier acquisition of our domain. A
+ * confirmation stays true. */
 static struct lease_owner broken_of(const struct records *all, const struct lease_record *mine)
 {
 	struct lease_owner best = mine->breaks;
@@ -250,13 +250,13 @@ static bool may_pass(const struct lease_record *r, const struct lease_record *mi
 	bool ours = same_domain(r, mine->uuid);
 
 	if (ours && r->owner.generation < mine->owner.generation &&
-	    (covers(broken, &r->owner) || MUTANT(lease_without_proof)))
+	    (covers(broken, &r->owner) || MUTANT(lease_without_confirmation)))
 		return true;
 	if (!r->readable)
 		return false;
 	if (r->state == LEASE_RELEASED)
 		return true;
-	/* The lease was handed to a host that is proven dead: neither that host will write nor the one that gave it,
+	/* The lease was handed to a host that is confirmed dead: neither that host will write nor the one that gave it,
 	 * which would have to take it back first. */
 	return r->state == LEASE_HANDED && ours &&
 	       ((strcmp(r->next.host, mine->owner.host) == 0 && r->next.generation == mine->owner.generation) ||
@@ -409,7 +409,7 @@ static void claim_init(const struct lease_id *id, const struct lease_break *brk,
 		return;
 	snprintf(ret->breaks.host, sizeof(ret->breaks.host), "%s", brk->host);
 	ret->breaks.generation = brk->generation;
-	snprintf(ret->proof, sizeof(ret->proof), "%s", brk->proof ? brk->proof : "");
+	snprintf(ret->confirmation, sizeof(ret->confirmation), "%s", brk->confirmation ? brk->confirmation : "");
 }
 
 static uint64_t newest_own(const struct records *all, const struct lease_id *id)

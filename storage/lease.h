@@ -1,9 +1,9 @@
 /* The lease of a volume says who may write it. Each acquisition creates a record, a file in the pool:
  * .gantry/VOLUME/lease.GENERATION.INCARNATION.UUID.HOST. To acquire is "say, then look": make the own record durable as
  * a claim, then read all records. A newer generation of the domain means that we are stale. An older one that is live
- * is the holder, unless the cluster has proved that it cannot write (struct lease_break), or it has handed the lease to
- * us. What is live is decided by the content of records, never by their age: the clocks of hosts are not compared. The
- * holder renews its lease every LEASE_RENEW_MS, and so learns when it was superseded. Late effects on a server are
+ * is the holder, unless the cluster has confirmed that it cannot write (struct lease_break), or it has handed the lease
+ * to us. What is live is decided by the content of records, never by their age: the clocks of hosts are not compared.
+ * The holder renews its lease every LEASE_RENEW_MS, and so learns when it was superseded. Late effects on a server are
  * harmless: a write or removal that was abandoned and is carried out afterwards only hits a record that no longer
  * counts (docs/internals/storage.md has the argument, tests/unit/storage/test_lease_model.c checks it). All functions
  * block: call them in the thread pool. Calls for one host and volume must not overlap. */
@@ -25,12 +25,12 @@ struct lease_id {
 	const char *domain_name; /* for messages */
 	uint64_t generation;
 };
-/* A holder whose live lease may be broken, as the cluster has proved that it cannot write: this generation on that
+/* A holder whose live lease may be broken, as the cluster has confirmed that it cannot write: this generation on that
  * host, and all earlier generations, which were over before it was given out. */
 struct lease_break {
 	const char *host;
 	uint64_t generation;
-	const char *proof;
+	const char *confirmation;
 };
 
 /* -EBUSY: the text names holder, domain, generation and age. -ESTALE: a newer generation exists. Can be repeated for

@@ -121,8 +121,8 @@ void lease_record_format(const struct lease_record *r, char ret[LEASE_RECORD_BYT
 	fprintf(f, "state=%s\n", state_words[r->state]);
 	print_owner(f, "next", &r->next);
 	print_owner(f, "breaks", &r->breaks);
-	if (r->proof[0])
-		print_text(f, "proof", r->proof);
+	if (r->confirmation[0])
+		print_text(f, "fence", r->confirmation);
 	fprintf(f, "time=%" PRIu64 "\nrenewals=%" PRIu64 "\n", r->time_ms, r->renewals);
 	print_text(f, "domain", r->domain_name);
 	fclose(f);
@@ -168,8 +168,8 @@ static bool parse_line(const char *key, const char *value, struct lease_record *
 		return take_number(&value, '\0', &r->time_ms);
 	if (strcmp(key, "renewals") == 0)
 		return take_number(&value, '\0', &r->renewals);
-	if (strcmp(key, "proof") == 0)
-		snprintf(r->proof, sizeof(r->proof), "%s", value);
+	if (strcmp(key, "fence") == 0)
+		snprintf(r->confirmation, sizeof(r->confirmation), "%s", value);
 	if (strcmp(key, "domain") == 0)
 		snprintf(r->domain_name, sizeof(r->domain_name), "%s", value);
 	return true;

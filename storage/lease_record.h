@@ -39,7 +39,7 @@ struct lease_record {
 	enum lease_state state;
 	struct lease_owner next;   /* LEASE_HANDED */
 	struct lease_owner breaks; /* the holder that its owner was allowed to break */
-	char proof[97];
+	char confirmation[97];
 	char domain_name[49]; /* for people */
 	uint64_t time_ms;     /* wall clock of the owner, for people only */
 	uint64_t renewals;

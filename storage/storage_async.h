@@ -41,9 +41,9 @@ struct storage_lease_set;
 struct storage_lease_request {
 	const Gantry__DomainSpec *spec;
 	uint64_t generation;
-	const char *break_host; /* the last holder, if that host is proven dead; empty or NULL: it is not */
+	const char *break_host; /* the last holder, if that host is confirmed dead; empty or NULL: it is not */
 	uint64_t break_generation;
-	const char *break_proof;
+	const char *break_confirmation;
 	bool moved; /* the domain was migrated to this host */
 };
 /* *ret may be used after cb was called with 0, and is renewed every LEASE_RENEW_MS until it is released. It is freed by
@@ -80,8 +80,8 @@ void storage_leases_drop(struct storage_lease_set *ls);
 int storage_check_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
 			  struct err *err);
 /* The same for the destination of a live migration, while the source still writes. */
-int storage_check_volumes_of_copy(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
-				  struct err *err);
+int storage_check_incoming_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
+				   struct err *err);
 /* Returns what QEMU opens for the disk. -ENOENT names the pool. Owner: caller. */
 int storage_disk_uri(struct storage *st, const Gantry__Disk *disk, char **ret, struct err *err);
 /* Creates a small file beside the volumes of the pool, unless it exists: as a copy of the file `like` if that exists

@@ -1,5 +1,5 @@
 /* The leases of all writable volumes of one domain: taken together, renewed while they are held. Each operation on a
- * set goes over its volumes one after the other (a "sweep"); sweeps run in the order in which they were asked for. */
+ * set goes over its volumes one after the other (a "batch"); batches run in the order in which they were asked for. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,8 +25,8 @@ struct lease_item {
 	bool beside; /* it is a small file beside the volumes, which QEMU writes as well */
 };
 
-struct sweep {
-	struct sweep *next;
+struct batch {
+	struct batch *next;
 	struct storage_lease_set *set;
 	storage_work work;
 	size_t at, end, succeeded;
@@ -34,9 +34,9 @@ struct sweep {
 	uint64_t next_generation;
 	int rc; /* of the first failure, but -ESTALE takes precedence */
 	struct err err;
-	int cause_rc; /* why the acquisition that this sweep undoes has failed */
+	int cause_rc; /* why the acquisition that this batch undoes has failed */
 	struct err cause;
-	void (*done)(struct sweep *s);
+	void (*done)(struct batch *s);
 	storage_cb cb;
 	void *data;
 };
@@ -47,13 +47,13 @@ struct storage_lease_set {
 	size_t n, room;
 	char *host, *uuid, *name;
 	uint64_t generation;
-	char *break_host, *break_proof;
+	char *break_host, *break_confirmation;
 	uint64_t break_generation;
 	uv_timer_t renewal;
-	uv_timer_t turn; /* starts or ends the next sweep on the next turn of the loop */
+	uv_timer_t turn; /* starts or ends the next batch on the next turn of the loop */
 	unsigned open_timers;
-	struct sweep *sweeps; /* the first one is running */
-	bool in_step;	      /* the running one waits for its pool or for `turn` */
+	struct batch *batches; /* the first one is running */
+	bool in_step;	       /* the running one waits for its pool or for `turn` */
 	bool held, given_up, lost_said;
 	bool moved; /* the domain was migrated here, or stays after a migration that failed: the other host may still
 		       have the volumes open */
@@ -88,7 +88,7 @@ static void on_timer_closed(uv_handle_t *handle)
 	free(ls->uuid);
 	free(ls->name);
 	free(ls->break_host);
-	free(ls->break_proof);
+	free(ls->break_confirmation);
 	free(ls);
 }
 
@@ -109,7 +109,7 @@ static void set_close(struct storage_lease_set *ls)
 static int ask_lock(struct pool_fs *fs, int (*verb)(struct pool_fs *fs, const struct volume_lock *l, struct err *err),
 		    struct storage_op *op)
 {
-	const struct sweep *s = op->data;
+	const struct batch *s = op->data;
 	const struct storage_lease_set *ls = s->set;
 	const struct lease_item *item = &ls->items[s->at];
 	struct lease_id id = {.volume = item->volume,
@@ -117,7 +117,8 @@ static int ask_lock(struct pool_fs *fs, int (*verb)(struct pool_fs *fs, const st
 			      .domain_uuid = ls->uuid,
 			      .domain_name = ls->name,
 			      .generation = ls->generation};
-	struct lease_break brk = {.host = ls->break_host, .generation = ls->break_generation, .proof = ls->break_proof};
+	struct lease_break brk = {
+		.host = ls->break_host, .generation = ls->break_generation, .confirmation = ls->break_confirmation};
 
 	return verb(fs,
 		    &(struct volume_lock){.id = &id,
@@ -139,14 +140,14 @@ LOCK_WORK(hand_over)
 LOCK_WORK(release)
 LOCK_WORK(drop)
 
-/* ---- sweeps ---- */
+/* ---- batches ---- */
 
-static void sweep_step(struct sweep *s);
+static void batch_step(struct batch *s);
 
-static struct sweep *sweep_new(struct storage_lease_set *ls, storage_work work, void (*done)(struct sweep *),
+static struct batch *batch_new(struct storage_lease_set *ls, storage_work work, void (*done)(struct batch *),
 			       storage_cb cb, void *data)
 {
-	struct sweep *s = mem_alloc(sizeof(*s));
+	struct batch *s = mem_alloc(sizeof(*s));
 
 	s->set = ls;
 	s->work = work;
@@ -159,13 +160,13 @@ static struct sweep *sweep_new(struct storage_lease_set *ls, storage_work work, 
 
 /* Skips hand_over() where locks need none: the guest is paused meanwhile, and the queue of the pool may be busy, for
  * example with an lvextend. */
-static bool has_part(const struct sweep *s, const struct lease_item *item)
+static bool has_part(const struct batch *s, const struct lease_item *item)
 {
 	return item->volume && (s->work != hand_over_work || storage__pool_driver(item->pool)->locks->hand_over);
 }
 
 /* Skips disks that were removed. */
-static bool sweep_has_more(struct sweep *s)
+static bool batch_has_more(struct batch *s)
 {
 	while (s->at < s->end && !has_part(s, &s->set->items[s->at]))
 		s->at++;
@@ -177,8 +178,8 @@ static void on_turn(uv_timer_t *timer)
 	struct storage_lease_set *ls = timer->data;
 
 	ls->in_step = false;
-	if (ls->sweeps)
-		sweep_step(ls->sweeps);
+	if (ls->batches)
+		batch_step(ls->batches);
 }
 
 static void on_next_turn(struct storage_lease_set *ls)
@@ -187,11 +188,11 @@ static void on_next_turn(struct storage_lease_set *ls)
 	uv_timer_start(&ls->turn, on_turn, 0, 0);
 }
 
-/* Starts at once if no other sweep runs, as the guest may be waiting; but never calls back before it returns. */
-static void sweep_submit(struct sweep *s)
+/* Starts at once if no other batch runs, as the guest may be waiting; but never calls back before it returns. */
+static void batch_submit(struct batch *s)
 {
 	struct storage_lease_set *ls = s->set;
-	struct sweep **end = &ls->sweeps;
+	struct batch **end = &ls->batches;
 
 	while (*end) {
 		/* A renewal is cut short when something else is asked for. */
@@ -200,35 +201,35 @@ static void sweep_submit(struct sweep *s)
 		end = &(*end)->next;
 	}
 	*end = s;
-	if (ls->sweeps == s && !ls->in_step) {
-		if (sweep_has_more(s))
-			sweep_step(s);
+	if (ls->batches == s && !ls->in_step) {
+		if (batch_has_more(s))
+			batch_step(s);
 		else
 			on_next_turn(ls);
 	}
 }
 
-static void sweep_end(struct sweep *s)
+static void batch_end(struct batch *s)
 {
 	struct storage_lease_set *ls = s->set;
 
-	/* It stays the first one during the callback, so that new sweeps come after it. done() may add sweeps; without
-	 * any the set may be closed. */
+	/* It stays the first one during the callback, so that new batches come after it. done() may add batches;
+	 * without any the set may be closed. */
 	ls->in_step = true;
 	s->done(s);
-	ls->sweeps = s->next;
+	ls->batches = s->next;
 	ls->in_step = false;
 	free(s->next_host);
 	free(s);
-	if (ls->sweeps)
+	if (ls->batches)
 		on_next_turn(ls);
 	else if (ls->given_up)
 		set_close(ls);
 }
 
-static void sweep_after(struct storage_op *op)
+static void batch_after(struct storage_op *op)
 {
-	struct sweep *s = op->data;
+	struct batch *s = op->data;
 	const struct pool_handle *pool = s->set->items[s->at].pool;
 
 	if (op->rc < 0 && (s->rc == 0 || op->rc == -ESTALE)) {
@@ -244,21 +245,21 @@ static void sweep_after(struct storage_op *op)
 	while (op->rc == -ETIMEDOUT && s->at < s->end && s->set->items[s->at].pool == pool)
 		s->at++;
 	s->set->in_step = false;
-	sweep_step(s);
+	batch_step(s);
 }
 
-static void sweep_step(struct sweep *s)
+static void batch_step(struct batch *s)
 {
 	struct storage_lease_set *ls = s->set;
 	struct storage_op *op;
 	struct err err;
 	int rc;
 
-	if (!sweep_has_more(s)) {
-		sweep_end(s);
+	if (!batch_has_more(s)) {
+		batch_end(s);
 		return;
 	}
-	op = storage__op_new(s->work, sweep_after, s);
+	op = storage__op_new(s->work, batch_after, s);
 	if (s->work == renew_work)
 		op->turn = TURN_CAN_WAIT;
 	else if (s->work == take_work || s->work == hand_over_work)
@@ -276,7 +277,7 @@ static void sweep_step(struct sweep *s)
 	on_next_turn(ls);
 }
 
-static void call_back(struct sweep *s)
+static void call_back(struct batch *s)
 {
 	if (s->cb)
 		s->cb(s->data, s->rc, s->rc < 0 ? &s->err : NULL);
@@ -284,7 +285,7 @@ static void call_back(struct sweep *s)
 
 /* ---- renewal ---- */
 
-static void renewed(struct sweep *s)
+static void renewed(struct batch *s)
 {
 	struct storage_lease_set *ls = s->set;
 	uint64_t now = uv_now(storage__loop(ls->storage));
@@ -310,8 +311,8 @@ static void on_renewal(uv_timer_t *timer)
 	struct storage_lease_set *ls = timer->data;
 
 	/* If the pool hangs, one renewal waits, not many. */
-	if (ls->held && ls->n > 0 && !ls->sweeps)
-		sweep_submit(sweep_new(ls, renew_work, renewed, NULL, NULL));
+	if (ls->held && ls->n > 0 && !ls->batches)
+		batch_submit(batch_new(ls, renew_work, renewed, NULL, NULL));
 }
 
 /* Other pools are left alone: QEMU is about to use them, and its guest waits. */
@@ -341,16 +342,16 @@ static void became_held(struct storage_lease_set *ls)
 
 /* The callback for an acquisition that failed, or was cancelled, comes after the leases that it had taken were
  * released: the caller may acquire again at once, and the old set must not release the new leases. */
-static void undone(struct sweep *s)
+static void undone(struct batch *s)
 {
 	s->set->given_up = true;
 	s->cb(s->data, s->cause_rc, &s->cause);
 }
 
-static void acquired(struct sweep *s)
+static void acquired(struct batch *s)
 {
 	struct storage_lease_set *ls = s->set;
-	struct sweep *undo;
+	struct batch *undo;
 
 	if (ls->given_up) {
 		s->rc = err_set(&s->err, ECANCELED, "domain '%s': its leases are no longer needed", ls->name);
@@ -363,16 +364,16 @@ static void acquired(struct sweep *s)
 		return;
 	}
 	/* No lease was taken, and the server does not answer: to withdraw the claim would take as long again. The next
-	 * acquisition replaces it, and a new owner has a proof. */
+	 * acquisition replaces it, and a new owner has a confirmation. */
 	if (s->rc == -ETIMEDOUT && s->succeeded == 0) {
 		ls->given_up = true;
 		call_back(s);
 		return;
 	}
-	undo = sweep_new(ls, release_work, undone, s->cb, s->data);
+	undo = batch_new(ls, release_work, undone, s->cb, s->data);
 	undo->cause_rc = s->rc;
 	undo->cause = s->err;
-	sweep_submit(undo);
+	batch_submit(undo);
 }
 
 bool storage_disk_needs_lease(const Gantry__Disk *disk)
@@ -434,7 +435,7 @@ static struct storage_lease_set *set_new(struct storage *st, const struct storag
 	ls->moved = rq->moved;
 	if (rq->break_host && *rq->break_host) {
 		ls->break_host = str_dup(rq->break_host);
-		ls->break_proof = str_dup(rq->break_proof ? rq->break_proof : "");
+		ls->break_confirmation = str_dup(rq->break_confirmation ? rq->break_confirmation : "");
 		ls->break_generation = rq->break_generation;
 	}
 	ls->room = (rq->spec->n_disks > LIMIT_DOMAIN_DISKS ? rq->spec->n_disks : LIMIT_DOMAIN_DISKS) + 2;
@@ -467,43 +468,43 @@ int storage_leases_acquire(struct storage *st, const struct storage_lease_reques
 		return rc;
 	}
 	*ret = ls;
-	sweep_submit(sweep_new(ls, take_work, acquired, cb, data));
+	batch_submit(batch_new(ls, take_work, acquired, cb, data));
 	return 0;
 }
 
 /* ---- single disks ---- */
 
-static struct sweep *sweep_one(struct storage_lease_set *ls, size_t i, storage_work work, void (*done)(struct sweep *),
+static struct batch *batch_one(struct storage_lease_set *ls, size_t i, storage_work work, void (*done)(struct batch *),
 			       storage_cb cb, void *data)
 {
-	struct sweep *s = sweep_new(ls, work, done, cb, data);
+	struct batch *s = batch_new(ls, work, done, cb, data);
 
 	s->at = i;
 	s->end = i + 1;
 	return s;
 }
 
-static void one_undone(struct sweep *s)
+static void one_undone(struct batch *s)
 {
 	item_clear(&s->set->items[s->end - 1]);
 	s->cb(s->data, s->cause_rc, &s->cause);
 }
 
-static void one_acquired(struct sweep *s)
+static void one_acquired(struct batch *s)
 {
-	struct sweep *undo;
+	struct batch *undo;
 
 	if (s->rc == 0 || s->set->given_up) {
 		call_back(s);
 		return;
 	}
-	undo = sweep_one(s->set, s->end - 1, release_work, one_undone, s->cb, s->data);
+	undo = batch_one(s->set, s->end - 1, release_work, one_undone, s->cb, s->data);
 	undo->cause_rc = s->rc;
 	undo->cause = s->err;
-	sweep_submit(undo);
+	batch_submit(undo);
 }
 
-static void one_released(struct sweep *s)
+static void one_released(struct batch *s)
 {
 	if (s->rc == 0)
 		item_clear(&s->set->items[s->end - 1]);
@@ -530,18 +531,18 @@ static int add_one(struct storage_lease_set *ls, const Gantry__Disk *disk, const
 
 	/* The guest had ejected the disk without being asked, and the disk comes back. */
 	if (i < ls->n) {
-		sweep_submit(sweep_one(ls, i, take_work, call_back, cb, data));
+		batch_submit(batch_one(ls, i, take_work, call_back, cb, data));
 		return 0;
 	}
 	i = 0;
-	/* The place of a removed disk is free only while no sweep runs. */
-	while (i < ls->n && (ls->items[i].volume || ls->sweeps))
+	/* The place of a removed disk is free only while no batch runs. */
+	while (i < ls->n && (ls->items[i].volume || ls->batches))
 		i++;
 	if (i == ls->room)
 		return err_set(err, EBUSY, "domain '%s': the leases of its disks are being renewed", ls->name);
 	rc = disk ? item_set(ls, i, disk, err) : item_set_firmware(ls, i, pool, err);
 	if (rc == 0)
-		sweep_submit(sweep_one(ls, i, take_work, one_acquired, cb, data));
+		batch_submit(batch_one(ls, i, take_work, one_acquired, cb, data));
 	return rc;
 }
 
@@ -549,7 +550,7 @@ static int remove_one(struct storage_lease_set *ls, size_t i, storage_cb cb, voi
 {
 	if (i == ls->n)
 		return -ENOENT;
-	sweep_submit(sweep_one(ls, i, release_work, one_released, cb, data));
+	batch_submit(batch_one(ls, i, release_work, one_released, cb, data));
 	return 0;
 }
 
@@ -578,22 +579,22 @@ int storage_leases_remove_firmware(struct storage_lease_set *ls, const char *poo
 void storage_leases_share(struct storage_lease_set *ls)
 {
 	ls->moved = true;
-	sweep_submit(sweep_new(ls, share_work, call_back, NULL, NULL));
+	batch_submit(batch_new(ls, share_work, call_back, NULL, NULL));
 }
 
 int storage_leases_hand_over(struct storage_lease_set *ls, const char *next_host, uint64_t next_generation,
 			     storage_cb cb, void *data)
 {
-	struct sweep *s = sweep_new(ls, hand_over_work, call_back, cb, data);
+	struct batch *s = batch_new(ls, hand_over_work, call_back, cb, data);
 
 	ls->held = false;
 	s->next_host = str_dup(next_host);
 	s->next_generation = next_generation;
-	sweep_submit(s);
+	batch_submit(s);
 	return 0;
 }
 
-static void taken_back(struct sweep *s)
+static void taken_back(struct batch *s)
 {
 	if (s->rc == 0 && !s->set->given_up)
 		became_held(s->set);
@@ -602,7 +603,7 @@ static void taken_back(struct sweep *s)
 
 int storage_leases_take_back(struct storage_lease_set *ls, storage_cb cb, void *data)
 {
-	sweep_submit(sweep_new(ls, take_work, taken_back, cb, data));
+	batch_submit(batch_new(ls, take_work, taken_back, cb, data));
 	return 0;
 }
 
@@ -611,8 +612,8 @@ static void give_up(struct storage_lease_set *ls, storage_work work, storage_cb 
 	if (!ls || ls->given_up)
 		return;
 	ls->held = false;
-	sweep_submit(sweep_new(ls, work, call_back, cb, data));
-	ls->given_up = true; /* freed when the last sweep has ended */
+	batch_submit(batch_new(ls, work, call_back, cb, data));
+	ls->given_up = true; /* freed when the last batch has ended */
 }
 
 void storage_leases_release(struct storage_lease_set *ls, storage_cb cb, void *data)

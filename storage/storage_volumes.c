@@ -131,7 +131,7 @@ static int reach_file(struct reach *r, struct pool_handle *pool, char *file, enu
 	return rc;
 }
 
-static int reach_disk(struct storage *st, struct reach *r, const Gantry__Disk *disk, bool copy, struct err *err)
+static int reach_disk(struct storage *st, struct reach *r, const Gantry__Disk *disk, bool incoming, struct err *err)
 {
 	struct pool_handle *pool = NULL;
 	Gantry__Volume *v;
@@ -149,7 +149,7 @@ static int reach_disk(struct storage *st, struct reach *r, const Gantry__Disk *d
 	gantry__volume__free_unpacked(v, NULL);
 	return reach_file(r, pool, file,
 			  !storage_disk_needs_lease(disk) ? VOLUME_READ
-			  : copy			  ? VOLUME_COPY
+			  : incoming			  ? VOLUME_INCOMING
 							  : VOLUME_RUN,
 			  err);
 }
@@ -160,9 +160,9 @@ static int reach_firmware(struct storage *st, struct reach *r, const Gantry__Dom
 	struct pool_handle *pool;
 	int rc = *name ? storage__pool_ref(st, name, &pool, err) : 0;
 
-	return rc < 0 || !*name
-		       ? rc
-		       : reach_file(r, pool, str_printf("%s" FIRMWARE_STORE_END, spec->uuid), VOLUME_COPY_BESIDE, err);
+	return rc < 0 || !*name ? rc
+				: reach_file(r, pool, str_printf("%s" FIRMWARE_STORE_END, spec->uuid),
+					     VOLUME_INCOMING_BESIDE, err);
 }
 
 static void reach_begun(uv_timer_t *timer)
@@ -170,7 +170,7 @@ static void reach_begun(uv_timer_t *timer)
 	reach_count(timer->data, 0, NULL);
 }
 
-static int reach_all(struct storage *st, const Gantry__DomainSpec *spec, bool copy, storage_cb cb, void *data)
+static int reach_all(struct storage *st, const Gantry__DomainSpec *spec, bool incoming, storage_cb cb, void *data)
 {
 	struct reach *r = mem_alloc(sizeof(*r));
 
@@ -182,8 +182,8 @@ static int reach_all(struct storage *st, const Gantry__DomainSpec *spec, bool co
 	r->timer.data = r;
 	for (size_t i = 0; i < spec->n_disks && r->rc == 0; i++)
 		if (uses_pool(spec->disks[i]))
-			r->rc = reach_disk(st, r, spec->disks[i], copy, &r->err);
-	if (r->rc == 0 && copy)
+			r->rc = reach_disk(st, r, spec->disks[i], incoming, &r->err);
+	if (r->rc == 0 && incoming)
 		r->rc = reach_firmware(st, r, spec, &r->err);
 	uv_timer_start(&r->timer, reach_begun, 0, 0);
 	return 0;
@@ -195,8 +195,8 @@ int storage_check_volumes(struct storage *st, const Gantry__DomainSpec *spec, st
 	return reach_all(st, spec, false, cb, data);
 }
 
-int storage_check_volumes_of_copy(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
-				  struct err *err)
+int storage_check_incoming_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
+				   struct err *err)
 {
 	return reach_all(st, spec, true, cb, data);
 }

@@ -32,7 +32,7 @@ enum fact {
 	RUNS = 1 << 3,	  /* QEMU reports a running guest */
 	HELD = 1 << 4,	  /* the guest must not continue now */
 	PAUSED = 1 << 5,  /* the goal is a paused guest */
-	COPY = 1 << 6,
+	DESTINATION = 1 << 6,
 	ACTIVATING = 1 << 7,
 	SETTLING = 1 << 8,
 	HAS_RUN = 1 << 9,
@@ -155,7 +155,7 @@ static void on_exit_unasked(struct domain_life *l, const struct life_event *e)
 	struct life_run *run = &l->run;
 	enum domain_end end = domain_outcome_of_exit(&(struct domain_exit){
 		.actual = l->actual,
-		.copy = run->copy,
+		.incoming = run->incoming,
 		.activating = run->activating,
 		.has_run = run->has_run,
 		.guest_shutdown = run->guest_shutdown,
@@ -181,7 +181,7 @@ static void start_failed(struct domain_life *l, const struct life_event *e, stru
 static void on_exited(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.lives = false;
-	if (e->rc < 0 && l->run.end == END_NONE && l->actual == ACTUAL_STARTING && !l->run.copy && !l->run.has_run)
+	if (e->rc < 0 && l->run.end == END_NONE && l->actual == ACTUAL_STARTING && !l->run.incoming && !l->run.has_run)
 		start_failed(l, e, todo);
 	if (l->run.end == END_NONE)
 		on_exit_unasked(l, e);
@@ -219,7 +219,7 @@ static void on_released(struct domain_life *l, const struct life_event *e, struc
 	l->run = (struct life_run){0};
 }
 
-static void on_copy_lost(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_incoming_lost(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	end_on_record(l, l->goal->generation, GANTRY__DOMAIN_STATE__DOMAIN_STATE_CRASHED, e->text, todo);
 }
@@ -273,9 +273,9 @@ static void on_start(struct domain_life *l, const struct life_event *e, struct l
 	on_policy(l, e, todo);
 }
 
-static void on_copy_wanted(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_incoming_wanted(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
-	l->run.copy = true;
+	l->run.incoming = true;
 	l->run.task_id = e->task_id;
 	begin(l, e->generation, todo);
 }
@@ -292,7 +292,7 @@ static void start_failed(struct domain_life *l, const struct life_event *e, stru
 	bool no_room = waits_for_room(e->rc) && !works_on_disks(l);
 	_cleanup_free_ char *text = NULL;
 
-	if (l->run.copy) {
+	if (l->run.incoming) {
 		add(todo, DO_TELL_RESERVED);
 		end(l, END_GONE, e->text, todo);
 		return;
@@ -429,7 +429,7 @@ static void on_activate(struct domain_life *l, const struct life_event *e, struc
 	l->run.activating = true;
 	add(todo, DO_TELL_ACTIVATING);
 	/* After a restart of the agent there may be no QMP session yet; QEMU itself waits paused. */
-	if (e->answers && MUTANT(copy_runs_unleased))
+	if (e->answers && MUTANT(destination_runs_unleased))
 		add(todo, DO_CONT);
 	else if (e->answers)
 		take_leases(l, LIFE_LEASED_ACTIVATE, todo);
@@ -523,7 +523,7 @@ static void on_serve(struct domain_life *l, const struct life_event *e, struct l
 	add(todo, DO_LEAVE);
 }
 
-static void on_copy_whole(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_incoming_complete(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.post_copy = e->post_copy;
 	record(l, RECORD_COMPLETE, todo);
@@ -536,16 +536,16 @@ static void on_copy_whole(struct domain_life *l, const struct life_event *e, str
 static const struct row table[] = {
 	/* start */
 	{LIFE_START, IS(ABSENT), DUE | IDLE, 0, STAYS, .also = on_start},
-	{LIFE_COPY_WANTED, IS(ABSENT), IDLE, 0, STAYS, .also = on_copy_wanted},
+	{LIFE_INCOMING_WANTED, IS(ABSENT), IDLE, 0, STAYS, .also = on_incoming_wanted},
 	{LIFE_CHECKED, IS(STARTING), FAILED, 0, STAYS, .also = start_failed},
 	/* The leases belong to the source until the hand-over. */
-	{LIFE_CHECKED, IS(STARTING), COPY, 0, STAYS, {DO_LAUNCH}},
+	{LIFE_CHECKED, IS(STARTING), DESTINATION, 0, STAYS, {DO_LAUNCH}},
 	{LIFE_CHECKED, IS(STARTING), 0, 0, STAYS, .also = for_start},
 	{LIFE_LEASED_START, IS(STARTING), FAILED, 0, STAYS, .also = start_failed},
 	{LIFE_LEASED_START, IS(STARTING), 0, 0, STAYS, {DO_LAUNCH}},
 	{LIFE_LAUNCHED, IS(STARTING), FAILED, 0, STAYS, .also = start_failed},
 	{LIFE_START_FAILED, IS_HERE, 0, 0, STAYS, .also = start_failed},
-	{LIFE_READY, IS(STARTING), COPY, ADOPTED, ACTUAL_INCOMING, {DO_TELL_RESERVED}},
+	{LIFE_READY, IS(STARTING), DESTINATION, ADOPTED, ACTUAL_INCOMING, {DO_TELL_RESERVED}},
 	{LIFE_READY, IS(STARTING), IMAGE, ADOPTED, STAYS, {DO_RESTORE}},
 	{LIFE_READY, IS(STARTING), PAUSED, ADOPTED, ACTUAL_PAUSED, {DO_PREPARE}, on_first_run},
 	{LIFE_READY, IS(STARTING), 0, ADOPTED, STAYS, {DO_PREPARE, DO_CONT}},
@@ -588,7 +588,7 @@ static const struct row table[] = {
 	{LIFE_STATUS, IS(RUNNING) | IS(PAUSED), 0, 0, ACTUAL_PAUSED},
 
 	/* Changes that QEMU makes by itself. A source that resumes on its own has given up its migration: before its
-	 * leases were offered no copy can be complete, and after that only the log may let it continue. */
+	 * leases were offered no destination QEMU can be complete, and after that only the log may let it continue. */
 	{LIFE_GUEST_STOPS, IS(RUNNING), 0, 0, ACTUAL_PAUSED},
 	{LIFE_GUEST_STOPS, IS(OUTGOING), 0, 0, ACTUAL_OUTGOING_HELD},
 	{LIFE_GUEST_RESUMES, IS(PAUSED), 0, 0, ACTUAL_RUNNING},
@@ -613,7 +613,7 @@ static const struct row table[] = {
 	{LIFE_SERVE, IS(OUTGOING_HELD) | IS(PAUSED), 0, 0, ACTUAL_SERVING, .also = on_serve},
 
 	/* the destination; after COMMIT it takes the leases and resumes the guest */
-	{LIFE_COPY_WHOLE, IS(INCOMING), 0, 0, ACTUAL_COMPLETE, .also = on_copy_whole},
+	{LIFE_INCOMING_COMPLETE, IS(INCOMING), 0, 0, ACTUAL_COMPLETE, .also = on_incoming_complete},
 	{LIFE_ACTIVATE, IS(COMPLETE), DUE, 0, ACTUAL_STARTING, .also = on_activate},
 	{LIFE_LEASED_ACTIVATE, IS_HERE, FAILED, 0, STAYS, .also = activation_failed},
 	{LIFE_LEASED_ACTIVATE, IS_HERE, PAUSED, 0, ACTUAL_PAUSED, {DO_PREPARE}, on_activated},
@@ -632,7 +632,7 @@ static const struct row table[] = {
 	{LIFE_REAP, IS(STOPPING), IDLE, LIVES, ACTUAL_ENDED},
 	{LIFE_REAP, IS(STOPPING), LIVES | QUIT_DUE, 0, STAYS, {DO_KILL}, on_kill_late},
 	{LIFE_REAP, IS(STOPPING), LIVES, 0, STAYS, .also = on_lives},
-	{LIFE_COPY_LOST, IS(ABSENT), 0, 0, STAYS, .also = on_copy_lost},
+	{LIFE_INCOMING_LOST, IS(ABSENT), 0, 0, STAYS, .also = on_incoming_lost},
 	/* The domain no longer belongs to this host: the records on the volumes are the next generation's. */
 	{LIFE_CLEAN, IS(ENDED), IDLE | DISOWNED, 0, ACTUAL_STOPPING, {DO_DETACH, DO_DROP_LEASES}},
 	{LIFE_CLEAN, IS(ENDED), IDLE, 0, ACTUAL_STOPPING, {DO_DETACH, DO_RELEASE_LEASES}},
@@ -645,7 +645,7 @@ static unsigned facts_of(const struct domain_life *l, const struct life_event *e
 	bool paused = l->goal && l->goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_PAUSED;
 
 	return (e->rc < 0 ? FAILED : 0) | (e->answers ? ANSWERS : 0) | (l->not_before_ms <= e->now_ms ? DUE : 0) |
-	       (e->runs ? RUNS : 0) | (e->held ? HELD : 0) | (paused ? PAUSED : 0) | (run->copy ? COPY : 0) |
+	       (e->runs ? RUNS : 0) | (e->held ? HELD : 0) | (paused ? PAUSED : 0) | (run->incoming ? DESTINATION : 0) |
 	       (run->activating ? ACTIVATING : 0) | (run->settling ? SETTLING : 0) | (run->has_run ? HAS_RUN : 0) |
 	       (run->adopted ? ADOPTED : 0) | (run->cut_short ? CUT_SHORT : 0) | (run->from_image ? IMAGE : 0) |
 	       (run->leases == LEASES_OFFERED ? OFFERED : 0) |
@@ -766,14 +766,14 @@ static struct life_event without_goals(const struct domain_life *l, const struct
 	return (struct life_event){0};
 }
 
-/* A copy in progress, and a source that has not settled yet, take part in their own task only: a newer one waits until
- * they have ended. */
+/* A destination QEMU in progress, and a source that has not settled yet, take part in their own task only: a newer one
+ * waits until they have ended. */
 static bool of_older_task(const struct domain_life *l, const Gantry__MigrationGoal *migration)
 {
 	bool source = l->actual == ACTUAL_OUTGOING || l->actual == ACTUAL_OUTGOING_HELD;
 
 	return migration && l->run.task_id != migration->task->id &&
-	       (source || (l->run.copy && l->actual != ACTUAL_ABSENT));
+	       (source || (l->run.incoming && l->actual != ACTUAL_ABSENT));
 }
 
 static struct life_event killed(const struct reconcile_input *in, const char *reason, const struct life_host *host,
@@ -809,7 +809,7 @@ static struct life_event wanted(struct domain_life *l, const struct life_host *h
 	if (domain_outcome_image_lost(&in, ended)) {
 		step(l, host,
 		     (struct life_event){
-			     .kind = LIFE_COPY_LOST,
+			     .kind = LIFE_INCOMING_LOST,
 			     .text = "the guest was lost on its new host after the migration was committed"},
 		     todo);
 		ended = true;
@@ -850,14 +850,14 @@ struct life_todo domain_life_pass(struct domain_life *l, const struct life_host 
 void domain_life_adopt(struct domain_life *l, enum record_stage stage, bool lives)
 {
 	static const char *const texts[] = {
-		[END_GONE] = "the copy ended while the agent was away",
+		[END_GONE] = "the destination QEMU ended while the agent was away",
 		[END_RETRY] = "the start was cut short by the end of the agent",
 		[END_CRASHED] = "QEMU ended while the agent was away",
 	};
 	enum domain_end outcome = domain_outcome_unseen(stage);
 
 	l->stage = stage;
-	l->run.copy = stage == RECORD_INCOMING || stage == RECORD_COMPLETE;
+	l->run.incoming = stage == RECORD_INCOMING || stage == RECORD_COMPLETE;
 	l->run.adopted = true;
 	l->run.cut_short = stage == RECORD_STARTING;
 	l->run.lives = lives;

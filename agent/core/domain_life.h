@@ -40,20 +40,20 @@ enum life_event_kind {
 	LIFE_GUEST_RESUMES,
 	LIFE_EXITED, /* text: how it exited */
 	/* Migrations and images. */
-	LIFE_COPY_WANTED, /* reserves room for a copy: generation, task_id */
-	LIFE_COPY_WHOLE,  /* the copy is complete and verified: generation is kept; post_copy */
-	LIFE_LEAVES,	  /* the migration task_id begins with this domain as its source */
-	LIFE_STAYS,	  /* that migration could not begin */
-	LIFE_HANDS_OVER,  /* the leases are offered to the destination from now on */
-	LIFE_SAVES,	  /* the memory is being written into an image */
-	LIFE_SAVE_MISSED, /* the save ended before the guest was stopped for it */
-	LIFE_SAVE_OVER,	  /* the save is over, and QEMU can continue */
+	LIFE_INCOMING_WANTED,	/* reserves room for a destination QEMU: generation, task_id */
+	LIFE_INCOMING_COMPLETE, /* the destination QEMU is complete and verified: generation is kept; post_copy */
+	LIFE_LEAVES,		/* the migration task_id begins with this domain as its source */
+	LIFE_STAYS,		/* that migration could not begin */
+	LIFE_HANDS_OVER,	/* the leases are offered to the destination from now on */
+	LIFE_SAVES,		/* the memory is being written into an image */
+	LIFE_SAVE_MISSED,	/* the save ended before the guest was stopped for it */
+	LIFE_SAVE_OVER,		/* the save is over, and QEMU can continue */
 	/* Sent at each pass in which they apply. */
-	LIFE_REAP,	  /* the end that is under way continues */
-	LIFE_POLICY,	  /* takes over the policy of the goal */
-	LIFE_LEASE_AGAIN, /* a QEMU that was found has no leases yet */
-	LIFE_DISKS_AWAY,  /* the leases are here, and QEMU does not use its disks */
-	LIFE_COPY_LOST,	  /* the migration was committed, but there is no copy here; text */
+	LIFE_REAP,	    /* the end that is under way continues */
+	LIFE_POLICY,	    /* takes over the policy of the goal */
+	LIFE_LEASE_AGAIN,   /* a QEMU that was found has no leases yet */
+	LIFE_DISKS_AWAY,    /* the leases are here, and QEMU does not use its disks */
+	LIFE_INCOMING_LOST, /* the migration was committed, but there is no destination QEMU here; text */
 	/* Requests to end the domain. */
 	LIFE_END,	 /* end, text */
 	LIFE_QUIT,	 /* ends as stopped, and QEMU writes its caches; text */
@@ -64,7 +64,7 @@ enum life_event_kind {
 /* Actions, carried out in this order. Those that may answer at once come last. */
 enum life_action {
 	DO_NOTHING,
-	DO_CHECK, /* checks whether the domain can start here: files and volumes. Also for a copy */
+	DO_CHECK, /* checks whether the domain can start here: files and volumes. Also for a destination QEMU */
 	DO_TAKE_LEASES,
 	DO_TAKE_LEASES_BACK, /* the leases that were offered to a destination */
 	DO_RELEASE_LEASES,
@@ -109,7 +109,7 @@ struct life_event {
 	bool runs;	     /* LIFE_STATUS */
 	bool held;	     /* LIFE_UNPAUSE: the guest must not continue now */
 	bool disowned;	     /* LIFE_CLEAN: the domain no longer belongs to this host */
-	bool post_copy;	     /* LIFE_COPY_WHOLE */
+	bool post_copy;	     /* LIFE_INCOMING_COMPLETE */
 	enum domain_end end; /* LIFE_END */
 	uint64_t generation, task_id;
 };
@@ -122,15 +122,15 @@ enum life_leases {
 
 /* One QEMU process, from the request for it until nothing of it is left. All zero: there is none. */
 struct life_run {
-	uint64_t task_id; /* the migration of which this is the copy or the source; 0: none */
+	uint64_t task_id; /* the migration of which this is the destination or the source; 0: none */
 	bool lives;	  /* whether the process is alive, as far as is known */
 	bool killed;	  /* the process should have ended by now */
 	bool has_run;	  /* the guest has run */
 	bool adopted;	  /* found by this agent, not started by it */
 	bool cut_short;	  /* found in the middle of its start */
 	bool from_image;  /* it restores a saved guest */
-	bool copy;	  /* it was started as the copy of an incoming migration */
-	bool post_copy;	  /* a copy that may run before all of its memory has arrived */
+	bool incoming;	  /* it was started as the destination of a migration */
+	bool post_copy;	  /* a destination QEMU that may run before all of its memory has arrived */
 	bool activating;  /* the migration is committed: leases and `cont` are under way */
 	bool settling;	  /* an abort is being carried out */
 	bool disks_away;  /* QEMU releases its disks together with its memory, until `cont`. An operation on them would

@@ -6,7 +6,7 @@ enum domain_end domain_outcome_of_exit(const struct domain_exit *x)
 {
 	bool waiting = x->actual == ACTUAL_STARTING || x->actual == ACTUAL_INCOMING || x->actual == ACTUAL_COMPLETE;
 
-	if ((x->copy && waiting && !x->activating) || x->actual == ACTUAL_SERVING)
+	if ((x->incoming && waiting && !x->activating) || x->actual == ACTUAL_SERVING)
 		return END_GONE;
 	if (x->guest_panicked)
 		return END_CRASHED;
@@ -17,14 +17,14 @@ enum domain_end domain_outcome_of_exit(const struct domain_exit *x)
 
 struct domain_kill domain_outcome_of_kill(const struct reconcile_input *in)
 {
-	bool copy = in->actual == ACTUAL_INCOMING || in->actual == ACTUAL_COMPLETE;
+	bool incoming = in->actual == ACTUAL_INCOMING || in->actual == ACTUAL_COMPLETE;
 	bool committed = in->migration && in->migration->incoming && in->migration->task->committed;
 
 	if (reconcile_is_fenced(in))
 		return (struct domain_kill){.end = END_CRASHED, .fenced = true};
 	if (!in->goal || in->actual_generation < in->goal->generation)
 		return (struct domain_kill){.end = END_GONE};
-	if (copy)
+	if (incoming)
 		return (struct domain_kill){.end = committed ? END_CRASHED : END_GONE};
 	return (struct domain_kill){.end = END_STOPPED, .quit = true};
 }

@@ -25,7 +25,7 @@ enum record_stage {
 
 struct domain_exit {
 	enum actual_state actual; /* before the process exited */
-	bool copy;		  /* it was started as the copy of an incoming migration */
+	bool incoming;		  /* it was started as the destination of a migration */
 	bool activating;	  /* COMMIT was applied and is being carried out */
 	bool has_run;
 	bool guest_shutdown, guest_reboot, guest_panicked;

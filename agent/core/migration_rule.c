@@ -22,7 +22,7 @@ enum migration_decision migration_rule_decision(const struct migration_facts *f)
 	return f->domain_here ? MIGRATION_WAITS_FOR_DOMAIN : MIGRATION_ABORTED;
 }
 
-bool migration_rule_copy_is_lost(const Gantry__Task *task, Gantry__MigrationStage own)
+bool migration_rule_destination_is_lost(const Gantry__Task *task, Gantry__MigrationStage own)
 {
 	/* The source sends memory only after the destination has said that it is ready. */
 	return own < GANTRY__MIGRATION_STAGE__STAGE_PRE_COPY && task->stage >= GANTRY__MIGRATION_STAGE__STAGE_PRE_COPY;

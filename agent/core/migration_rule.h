@@ -8,7 +8,7 @@ struct migration_facts {
 	uint64_t task_id;
 	bool incoming;
 	uint64_t source_generation;
-	bool domain_here;		   /* the copy or source of this very task is on this host */
+	bool domain_here;		   /* the destination or source of this very task is on this host */
 	const Gantry__MigrationGoal *goal; /* the task of this domain in the goals in force; NULL: none */
 	const Gantry__DomainGoal *owner;   /* NULL: this host does not own the domain */
 };
@@ -26,10 +26,10 @@ enum migration_decision {
 };
 enum migration_decision migration_rule_decision(const struct migration_facts *f);
 
-/* For a destination at stage `own` whose task is further: the copy was received before this host or its agent
- * restarted, and is lost. The source may be complete and wait for a decision; without this rule nobody would ever fail
- * the task. */
-bool migration_rule_copy_is_lost(const Gantry__Task *task, Gantry__MigrationStage own);
+/* For a destination at stage `own` whose task is further: the destination QEMU was received before this host or its
+ * agent restarted, and is lost. The source may be complete and wait for a decision; without this rule nobody would ever
+ * fail the task. */
+bool migration_rule_destination_is_lost(const Gantry__Task *task, Gantry__MigrationStage own);
 
 /* After a COMMIT in post-copy: whether the memory that the destination lacks is lost for good. Reported as `lost`.
  * whole: on the source, its QEMU exists; on the destination, QEMU has reported all memory as received since the source

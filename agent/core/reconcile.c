@@ -47,7 +47,7 @@ enum ban { BAN_NONE = 1 << 0, BAN_FENCED = 1 << 1, BAN_FAILED = 1 << 2 };
 	(IS(STARTING) | IS(RUNNING) | IS(PAUSED) | IS(INCOMING) | IS(COMPLETE) | IS(OUTGOING) | IS(OUTGOING_HELD) |    \
 	 IS(SAVING) | IS(SERVING))
 #define IS_LEFT (IS(SAVING) | IS(STARTING) | IS(RUNNING) | IS(PAUSED) | IS(OUTGOING) | IS(OUTGOING_HELD))
-#define IS_COPY (IS(INCOMING) | IS(COMPLETE))
+#define IS_DESTINATION (IS(INCOMING) | IS(COMPLETE))
 #define IS_SOURCE (IS(OUTGOING) | IS(OUTGOING_HELD))
 
 struct row {
@@ -67,11 +67,13 @@ static const struct row table[] = {
 	{WANT_OWN, PART_ANY, IS_PROCESS, AGE_ANY, BAN_FENCED, OP_KILL, "this host has had no quorum for too long"},
 	{WANT_OWN, PART_ANY, IS(ABSENT), AGE_ANY, BAN_FENCED, OP_NONE, "this host has no quorum"},
 
-	/* The domain does not belong to this host. An undecided copy may wait; everything else ends at once. */
-	{WANT_NONE, PART_DESTINATION, IS_COPY | IS(STARTING) | IS(ABSENT), AGE_ANY, BAN_ANY, OP_NONE,
+	/* The domain does not belong to this host. An undecided destination QEMU may wait; everything else ends at
+	   once. */
+	{WANT_NONE, PART_DESTINATION, IS_DESTINATION | IS(STARTING) | IS(ABSENT), AGE_ANY, BAN_ANY, OP_NONE,
 	 "the migration to this host is not decided"},
 	{WANT_NONE, PART_ANY, IS(ABSENT), AGE_ANY, BAN_ANY, OP_NONE, "it is not on this host"},
-	/* A copy that runs has changed memory on which the other host relies: it ends, as does everything else here. */
+	/* A destination QEMU that runs has changed memory on which the other host relies: it ends, as does everything
+	   else here. */
 	{WANT_NONE, PART_SOURCE_SERVES, IS(SERVING), AGE_ANY, BAN_ANY, OP_NONE, "it serves memory to its new host"},
 	{WANT_NONE, PART_SOURCE_SERVES, IS(OUTGOING_HELD) | IS(PAUSED), AGE_ANY, BAN_ANY, OP_SERVE,
 	 "its new host still needs its memory"},
@@ -83,11 +85,12 @@ static const struct row table[] = {
 	{WANT_OWN, PART_ANY, IS_PROCESS, AGE_NEWER, BAN_ANY, OP_NONE, "the goal is of an older generation"},
 	{WANT_OWN, PART_ANY, IS(SERVING), AGE_SAME, BAN_ANY, OP_KILL, "its ownership was given to another host"},
 
-	/* The domain belongs to this host: a copy counts only after the COMMIT of its own migration, and only if it is
-	 * complete. */
+	/* The domain belongs to this host: a destination QEMU counts only after the COMMIT of its own migration, and
+	 * only if it is complete. */
 	{WANT_GO | WANT_SHUTDOWN, PART_DESTINATION_OWN, IS(COMPLETE), AGE_SAME, BAN_UNFENCED, OP_ACTIVATE,
 	 "the migration was committed"},
-	{WANT_OWN, PART_ANY, IS_COPY, AGE_SAME, BAN_ANY, OP_KILL, "the copy belongs to no committed migration"},
+	{WANT_OWN, PART_ANY, IS_DESTINATION, AGE_SAME, BAN_ANY, OP_KILL,
+	 "the destination QEMU belongs to no committed migration"},
 	/* The image is lost: a fresh start would hide that the migration lost the guest. */
 	{WANT_OWN, PART_DESTINATION_OWN, IS(ABSENT), AGE_ANY, BAN_ANY, OP_NONE, "its image was lost after the commit"},
 
@@ -189,7 +192,7 @@ struct reconcile_decision reconcile_domain(const struct reconcile_input *in)
 		return (struct reconcile_decision){.op = OP_UNPAUSE, .reason = "mutant"};
 	if (MUTANT(source_survives_commit) && want == WANT_NONE && (IS_SOURCE & (1u << in->actual)))
 		return (struct reconcile_decision){.op = OP_NONE, .reason = "mutant"};
-	if (MUTANT(abort_keeps_copy) && part == PART_NONE && (IS_COPY & (1u << in->actual)))
+	if (MUTANT(abort_keeps_destination) && part == PART_NONE && (IS_DESTINATION & (1u << in->actual)))
 		return (struct reconcile_decision){.op = OP_NONE, .reason = "mutant"};
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
 		const struct row *r = &table[i];

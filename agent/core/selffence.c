@@ -9,7 +9,7 @@
  *   L  25500     the latest keepalive of the watchdog; earlier if the agent hung
  *   L  35500     the watchdog resets the host (SELFFENCE_WATCHDOG_MS)
  *   L  37500     in the worst case (SELFFENCE_WATCHDOG_LATE_MS)
- *   O  45000     a proof by time alone may count, for a host with a watchdog (SELFFENCE_OTHERS_WAIT_MS)
+ *   O  45000     a confirmation by timeout may count, for a host with a watchdog (SELFFENCE_OTHERS_WAIT_MS)
  *
  * If only corosync ends while its host keeps running, clusterd notices at once, and tells the others.
  *

@@ -13,7 +13,7 @@
 #define SELFFENCE_FEED_MS 1000		   /* between two keepalives of the watchdog */
 #define SELFFENCE_WATCHDOG_MS DEADLINE_WATCHDOG_MS /* from the last keepalive to the reset, as set in the device */
 #define SELFFENCE_WATCHDOG_LATE_MS 2000 /* the largest measured delay of i6300esb and softdog (LAB: 0.9 and 1.5 s) */
-#define SELFFENCE_OTHERS_WAIT_MS DEADLINE_PROOF_BY_TIME_MS
+#define SELFFENCE_OTHERS_WAIT_MS DEADLINE_WATCHDOG_FENCE_MS
 _Static_assert(DEADLINE_HEARD_MS + SELFFENCE_HEARTBEAT_MS + SELFFENCE_KILL_MS + SELFFENCE_KILL_TAKES_MS <
 		       SELFFENCE_OTHERS_WAIT_MS,
 	       "the self-fence must end before the others act");
@@ -41,9 +41,9 @@ void selffence_init(struct selffence *sf, uint64_t now_ms);
 void selffence_be_strict(struct selffence *sf);
 /* clusterd connected (present) or disconnected. Without a clusterd the countdown of a host that is not strict pauses: a
  * clusterd that crashed or is being upgraded must not cost a domain, and its host stays in corosync's ring, so the
- * others do not act either. If the host is lost at the same time they act on a fence agent's proof, which needs nothing
- * from this host. A proof by time alone must not be used for a host that is not strict: its agent cannot see the quorum
- * by itself. */
+ * others do not act either. If the host is lost at the same time they act on a fence agent's confirmation, which needs
+ * nothing from this host. A confirmation by timeout must not be used for a host that is not strict: its agent cannot
+ * see the quorum by itself. */
 void selffence_clusterd(struct selffence *sf, bool present, uint64_t now_ms);
 void selffence_heartbeat(struct selffence *sf, bool quorate, uint64_t now_ms);
 /* True exactly while HA domains must not run and the watchdog must not get keepalives. */

@@ -18,10 +18,10 @@ agent_sources = [
   'migration/guest_measure.c', 'migration/migration_facts.c', 'migration/migration_host.c',
   'host/agent_clients.c', 'host/agent_goals.c', 'host/agent_pass.c', 'host/agent_state.c', 'host/boot_mark.c',
   'host/disk_keys.c', 'host/domain_actions.c', 'host/domain_adopt.c', 'host/domain_qemu.c', 'host/goals_record.c',
-  'host/copy_receivers.c', 'host/host_bridge.c', 'host/host_networks.c',
+  'host/replica_receivers.c', 'host/host_bridge.c', 'host/host_networks.c',
   'host/host_info.c', 'host/host_watchdog.c', 'host/image_task.c', 'host/maintenance.c', 'host/maintenance_run.c',
   'host/network_task.c', 'host/pool_task.c', 'host/reporter.c', 'host/usage_meter.c',
-  'host/volume_copies.c', 'host/volume_task.c',
+  'host/volume_replicas.c', 'host/volume_task.c',
 ]
 agent_deps = [dep_agent_core, dep_migrate, dep_hypervisor, dep_storage, dep_network, dep_rpc, dep_backup_program,
   dep_devices, dep_firewall, dep_replica_control, dep_xenstore_client, dep_daemon, dep_systemd, dep_uv, dep_jansson]

@@ -25,9 +25,9 @@ static const struct shape {
 			   "names:[string] domains:[string]"},
 	{"DeviceView", "name:string match:string devices:[HostDeviceView]"},
 	{"HostDevicesView", "name:string devices:[HostDeviceView]"},
-	{"PromisedDomain", "domain:string kept:boolean breaches:[string] backup_ms:integer proven_ms:integer "
-			   "took_ms:integer tried_now:boolean"},
-	{"PromiseView", "who:string lose_s:integer back_in_s:integer at:string kept:boolean domains:[PromisedDomain]"},
+	{"ObjectiveDomain", "domain:string met:boolean breaches:[string] backup_ms:integer tested_ms:integer "
+			    "took_ms:integer test_running:boolean"},
+	{"ObjectiveView", "who:string rpo_s:integer rto_s:integer at:string met:boolean domains:[ObjectiveDomain]"},
 	{"BackupView", "repository:string damage:string?", "Backup"},
 	{"RepositoryBackups", "repository:string error:string backups:[BackupView]"},
 };

@@ -879,10 +879,11 @@ static void on_backup_step(struct exchange *x, const Gantry__BackupStep *step)
 	else if (step->ended && verb == VERB(PROBE))
 		add_it(x, step);
 	else if (step->ended)
-		answer_json(x, 200,
-			    json_pack("{s:s}", "text",
-				      "the backup is deleted; the next sweep of the repository frees its "
-				      "room"));
+		answer_json(
+			x, 200,
+			json_pack(
+				"{s:s}", "text",
+				"the backup is deleted; the next garbage collection of the repository frees its room"));
 }
 
 /* Makes its first question. */

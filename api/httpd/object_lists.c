@@ -4,7 +4,7 @@
 #include <time.h>
 
 #include "lib/view/device_view.h"
-#include "lib/view/promise_view.h"
+#include "lib/view/objective_view.h"
 #include "lib/view/view_json.h"
 #include "api/httpd/domain_patch.h"
 #include "lib/pb/pbjson.h"
@@ -98,7 +98,7 @@ LIST(list_rules, rules, true, view_rule_json(x))
 LIST(list_rule_sets, firewall_sets, true, pbjson_from_message(&x->base, true))
 LIST(list_repositories, repositories, true, pbjson_from_message(&x->base, true))
 LIST(list_backup_plans, plans, true, pbjson_from_message(&x->base, true))
-LIST(list_promises, promises, true, view_promise_json(m->model, x, (uint64_t)time(NULL) * 1000))
+LIST(list_objectives, objectives, true, view_objective_json(m->model, x, (uint64_t)time(NULL) * 1000))
 LIST(list_peers, peers, true, pbjson_from_message(&x->base, true))
 LIST(list_notify, notify_targets, true, pbjson_from_message(&x->base, true))
 LIST(list_devices, devices, true, device_view(m->model, x))

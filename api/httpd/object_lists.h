@@ -1,4 +1,4 @@
-/* The lists that GET returns: arrays of the objects that clusterctl -o json shows. Pure, but that promises are kept or
+/* The lists that GET returns: arrays of the objects that clusterctl -o json shows. Pure, but that objectives are met or
  * broken at this moment. */
 #pragma once
 
@@ -18,7 +18,7 @@ json_t *list_rules(const Gantry__CtlModel *m);
 json_t *list_rule_sets(const Gantry__CtlModel *m);
 json_t *list_repositories(const Gantry__CtlModel *m);
 json_t *list_backup_plans(const Gantry__CtlModel *m);
-json_t *list_promises(const Gantry__CtlModel *m);
+json_t *list_objectives(const Gantry__CtlModel *m);
 json_t *list_peers(const Gantry__CtlModel *m);
 json_t *list_notify(const Gantry__CtlModel *m);
 json_t *list_devices(const Gantry__CtlModel *m);

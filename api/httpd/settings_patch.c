@@ -42,7 +42,7 @@ static json_t *pool_shown(const void *object)
 	const Gantry__Pool *p = object;
 
 	return json_pack("{s:s, s:s, s:b, s:i}", "type", pbjson_enum_word(&gantry__pool_type__descriptor, (int)p->type),
-			 "target", p->target, "shared", p->shared, "copies", (int)p->copies);
+			 "target", p->target, "shared", p->shared, "replicas", (int)p->replicas);
 }
 
 static int pool_read(json_t *fields, ProtobufCMessage **ret, struct err *err)
@@ -277,7 +277,7 @@ FIND(find_network, networks)
 FIND(find_rule, rules)
 
 const struct object_patch patch_pool = {
-	"pool",	   "pool list", KIND(POOL), &gantry__pool__descriptor, {"type", "target", "shared", "copies"},
+	"pool",	   "pool list", KIND(POOL), &gantry__pool__descriptor, {"type", "target", "shared", "replicas"},
 	find_pool, tag_of,	message_of};
 const struct object_patch patch_network = {"network", "net list",   KIND(SETTINGS), &gantry__network__descriptor,
 					   {"kind"},  find_network, tag_of,	    message_of};

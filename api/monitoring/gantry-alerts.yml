@@ -68,13 +68,13 @@ groups:
         annotations:
           summary: "Pool {{ $labels.pool }} has only {{ $value | humanizePercentage }} free space"
           description: Domains are paused when it is full. Delete volumes, or move some ('clusterctl vol move').
-      - alert: GantryPromiseBroken
-        expr: max by (domain) (gantry_promise_kept and on (instance) gantry_quorate == 1) == 0
+      - alert: GantryObjectiveViolated
+        expr: max by (domain) (gantry_objective_met and on (instance) gantry_quorate == 1) == 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A loss now would break what is promised for {{ $labels.domain }}"
-          description: "'clusterctl promise' shows why."
+          summary: "A loss now would violate the recovery objective of {{ $labels.domain }}"
+          description: "'clusterctl objective list' shows why."
       - alert: GantryMigrationsFail
         expr: max(increase(gantry_migrations_total{result="failed"}[1h])) > 3
         labels: {severity: warning}

@@ -7,7 +7,7 @@
 #include "lib/cluster/network_kind.h"
 #include "lib/cluster/object_words.h"
 #include "lib/cluster/pool_kind.h"
-#include "lib/cluster/promise.h"
+#include "lib/cluster/objective.h"
 #include "lib/cluster/repository_kind.h"
 #include "lib/cluster/settings.h"
 #include "lib/cluster/units.h"
@@ -56,8 +56,8 @@ static json_t *pools_json(const Gantry__ClusterModel *m)
 		json_object_set_new(pool, "target", value_json(pool_kind_text(p)));
 		if (pool_kind(p->type) && pool_kind(p->type)->sharing == POOL_MAY_BE_SHARED)
 			json_object_set_new(pool, "shared", json_string(p->shared ? "yes" : "no"));
-		if (pool_has_copies(p))
-			json_object_set_new(pool, "copies", json_integer(p->copies));
+		if (pool_is_replicated(p))
+			json_object_set_new(pool, "replicas", json_integer(p->replicas));
 		json_object_set_new(json, p->name, pool);
 	}
 	return json;
@@ -136,10 +136,10 @@ static json_t *repositories_json(const Gantry__ClusterModel *m)
 		}
 		if (r->lock_days)
 			json_object_set_new(repository, "lock-days", json_integer(r->lock_days));
-		if (r->copy) {
-			_cleanup_free_ char *every = units_format_seconds(r->copy->every_s);
-			json_object_set_new(repository, "copy-to", json_string(r->copy->into));
-			json_object_set_new(repository, "copy-every", json_string(every));
+		if (r->sync) {
+			_cleanup_free_ char *every = units_format_seconds(r->sync->every_s);
+			json_object_set_new(repository, "sync-to", json_string(r->sync->into));
+			json_object_set_new(repository, "sync-every", json_string(every));
 		}
 		json_object_set_new(json, r->name, repository);
 	}
@@ -164,18 +164,18 @@ static json_t *plans_json(const Gantry__ClusterModel *m)
 	return json;
 }
 
-static json_t *promises_json(const Gantry__ClusterModel *m)
+static json_t *objectives_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
-	for (size_t i = 0; i < m->n_promises; i++) {
-		const Gantry__Promise *p = m->promises[i];
-		_cleanup_free_ char *lose = units_format_seconds(p->lose_s), *back = units_format_seconds(p->back_in_s),
-				    *at = promise_times_text(p);
-		json_t *promise = json_pack("{s:s, s:s}", "lose", lose, "back-in", back);
+	for (size_t i = 0; i < m->n_objectives; i++) {
+		const Gantry__Objective *p = m->objectives[i];
+		_cleanup_free_ char *rpo = units_format_seconds(p->rpo_s), *rto = units_format_seconds(p->rto_s),
+				    *at = objective_times_text(p);
+		json_t *objective = json_pack("{s:s, s:s}", "rpo", rpo, "rto", rto);
 		if (p->n_at_minutes)
-			json_object_set_new(promise, "at", json_string(at));
-		json_object_set_new(json, p->who, promise);
+			json_object_set_new(objective, "at", json_string(at));
+		json_object_set_new(json, p->who, objective);
 	}
 	return json;
 }
@@ -267,12 +267,12 @@ static json_t *policy_json(const Gantry__Domain *d)
 	return json;
 }
 
-static json_t *copy_json(const Gantry__DomainCopy *c)
+static json_t *replication_json(const Gantry__AsyncReplica *c)
 {
 	json_t *json = json_pack("{s:s, s:o}", "to", c->host, "every", value_json(units_format_seconds(c->every_s)));
 
-	if (c->may_lose_s)
-		json_object_set_new(json, "may-lose", value_json(units_format_seconds(c->may_lose_s)));
+	if (c->rpo_s)
+		json_object_set_new(json, "rpo", value_json(units_format_seconds(c->rpo_s)));
 	return json;
 }
 
@@ -287,8 +287,8 @@ static json_t *domains_json(const Gantry__ClusterModel *m)
 		/* Domains that were created with --no-ha do not use their policy. */
 		if (d->ha)
 			json_object_set_new(domain, "ha", policy_json(d));
-		if (d->copy)
-			json_object_set_new(domain, "copy", copy_json(d->copy));
+		if (d->replica)
+			json_object_set_new(domain, "replication", replication_json(d->replica));
 		json_object_set_new(json, d->spec->name, domain);
 	}
 	return json;
@@ -308,7 +308,7 @@ json_t *cluster_file_write(const Gantry__ClusterModel *m)
 	json_object_set_new(json, "rules", rules_json(m));
 	json_object_set_new(json, "repositories", repositories_json(m));
 	json_object_set_new(json, "backup-plans", plans_json(m));
-	json_object_set_new(json, "promises", promises_json(m));
+	json_object_set_new(json, "objectives", objectives_json(m));
 	json_object_set_new(json, "notifications", notifications_json(m));
 	json_object_set_new(json, "hosts", hosts_json(m));
 	json_object_set_new(json, "domains", domains_json(m));

@@ -71,7 +71,7 @@ static int read_settings(struct reading *r, void *into, const yaml_node_t *node)
 
 struct pool_in_file {
 	const yaml_node_t *at;
-	const char *target, *copies;
+	const char *target, *replicas;
 	bool shared;
 };
 
@@ -88,13 +88,13 @@ static int pool_shared(struct reading *r, void *into, const yaml_node_t *value)
 	return file_read_flag(r, value, &((struct pool_in_file *)into)->shared);
 }
 
-static int pool_copies(struct reading *r, void *into, const yaml_node_t *value)
+static int pool_replicas(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return file_read_text(r, value, &((struct pool_in_file *)into)->copies);
+	return file_read_text(r, value, &((struct pool_in_file *)into)->replicas);
 }
 
 static const struct file_section file_pool = {
-	"a pool", {{"target", pool_target}, {"shared", pool_shared}, {"copies", pool_copies}}};
+	"a pool", {{"target", pool_target}, {"shared", pool_shared}, {"replicas", pool_replicas}}};
 
 static char *pool_text(const Gantry__Pool *p)
 {
@@ -103,7 +103,7 @@ static char *pool_text(const Gantry__Pool *p)
 
 	return str_printf("%s%s%s", target,
 			  p->shared && kind && kind->sharing == POOL_MAY_BE_SHARED ? ", shared by all hosts" : "",
-			  pool_has_copies(p) ? ", with two copies of each volume" : "");
+			  pool_is_replicated(p) ? ", with two replicas of each volume" : "");
 }
 
 static void drop_pool(struct reading *r, const yaml_node_t *at, const Gantry__Pool *pool)
@@ -148,7 +148,7 @@ static int read_pool(struct reading *r, const yaml_node_t *key, const char *name
 	pool = PB_NEW(Gantry__Pool, gantry__pool__init);
 	pb_set_string(&pool->name, name);
 	if (pool_kind_parse(file.target, file.shared, pool, &why) < 0 ||
-	    (file.copies && pool_kind_parse_copies(file.copies, pool, &why) < 0))
+	    (file.replicas && pool_kind_parse_replicas(file.replicas, pool, &why) < 0))
 		rc = yaml_tree_refuse(&r->tree, file.at, r->err, "%s", why.text);
 	else
 		plan_pool(r, key, pool);
@@ -421,7 +421,7 @@ static const struct file_section file_whole = {"the file",
 						{"rules", read_rules},
 						{"repositories", file_read_repositories},
 						{"backup-plans", file_read_plans},
-						{"promises", file_read_promises},
+						{"objectives", file_read_objectives},
 						{"notifications", file_read_notifications},
 						{"hosts", file_read_hosts},
 						{"domains", file_read_domains}}};
@@ -463,9 +463,9 @@ int cluster_file_read(const struct cluster_file *file, const Gantry__ClusterMode
 
 const char *cluster_file_key(size_t i)
 {
-	static const struct file_section *const all[] = {&file_whole,  &file_pool,    &file_rule,   &file_repository,
-							 &file_plan,   &file_promise, &file_copy,   &file_host,
-							 &file_device, &file_domain,  &file_notify, &file_firewall};
+	static const struct file_section *const all[] = {
+		&file_whole,	   &file_pool, &file_rule,   &file_repository, &file_plan,   &file_objective,
+		&file_replication, &file_host, &file_device, &file_domain,     &file_notify, &file_firewall};
 
 	for (size_t s = 0; s < ARRAY_SIZE(all); s++)
 		for (const struct file_key *k = all[s]->keys; k->name; k++)

@@ -1,10 +1,10 @@
-/* The sections of backup repositories, backup plans and promises. */
+/* The sections of backup repositories, backup plans and recovery objectives. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "lib/cluster/backup_plan.h"
 #include "lib/cluster/object_words.h"
-#include "lib/cluster/promise.h"
+#include "lib/cluster/objective.h"
 #include "lib/cluster/repository_kind.h"
 #include "lib/cluster/units.h"
 #include "clusterctl/cluster_file/cluster_file_internal.h"
@@ -111,26 +111,26 @@ static int repository_key_of(struct reading *r, void *into, const yaml_node_t *v
 	return rc;
 }
 
-static Gantry__RepositoryCopy *copy_of(void *into)
+static Gantry__RepositorySync *sync_of(void *into)
 {
 	Gantry__Repository *is = ((struct repository_in_file *)into)->is;
 
-	if (!is->copy)
-		is->copy = PB_NEW(Gantry__RepositoryCopy, gantry__repository_copy__init);
-	return is->copy;
+	if (!is->sync)
+		is->sync = PB_NEW(Gantry__RepositorySync, gantry__repository_sync__init);
+	return is->sync;
 }
 
-static int repository_copy_to(struct reading *r, void *into, const yaml_node_t *value)
+static int repository_sync_to(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_into(r, value, &copy_of(into)->into);
+	return read_into(r, value, &sync_of(into)->into);
 }
 
-static int repository_copy_every(struct reading *r, void *into, const yaml_node_t *value)
+static int repository_sync_every(struct reading *r, void *into, const yaml_node_t *value)
 {
 	uint64_t every_s = 0;
-	int rc = read_seconds(r, value, "copy-every", REPOSITORY_COPY_MIN_S, REPOSITORY_COPY_MAX_S, &every_s);
+	int rc = read_seconds(r, value, "sync-every", REPOSITORY_SYNC_MIN_S, REPOSITORY_SYNC_MAX_S, &every_s);
 
-	copy_of(into)->every_s = (uint32_t)every_s;
+	sync_of(into)->every_s = (uint32_t)every_s;
 	return rc;
 }
 
@@ -141,33 +141,33 @@ const struct file_section file_repository = {"a repository",
 					      {"secret-key", repository_secret_key},
 					      {"http", repository_http},
 					      {"lock-days", repository_lock_days},
-					      {"copy-to", repository_copy_to},
-					      {"copy-every", repository_copy_every},
+					      {"sync-to", repository_sync_to},
+					      {"sync-every", repository_sync_every},
 					      {"key", repository_key_of}}};
 
 static char *repository_text(const Gantry__Repository *r)
 {
-	_cleanup_free_ char *every = r->copy ? units_format_seconds(r->copy->every_s) : NULL;
+	_cleanup_free_ char *every = r->sync ? units_format_seconds(r->sync->every_s) : NULL;
 
 	return str_printf("%s%s%s%s%s%s%s%s%s%s", r->url, *r->region ? " region=" : "", r->region,
 			  *r->access_key ? " access-key=" : "", r->access_key, r->http ? " http" : "",
-			  r->copy ? ", copied to " : "", r->copy ? r->copy->into : "", r->copy ? " every " : "",
-			  r->copy ? every : "");
+			  r->sync ? ", synced to " : "", r->sync ? r->sync->into : "", r->sync ? " every " : "",
+			  r->sync ? every : "");
 }
 
-static void set_copy(struct reading *r, const yaml_node_t *at, char *name, char *into, uint32_t every_s)
+static void set_sync(struct reading *r, const yaml_node_t *at, char *name, char *into, uint32_t every_s)
 {
-	Gantry__CmdRepositoryCopySet body = GANTRY__CMD_REPOSITORY_COPY_SET__INIT;
+	Gantry__CmdRepositorySyncSet body = GANTRY__CMD_REPOSITORY_SYNC_SET__INIT;
 
 	body.name = name;
 	body.into = into;
 	body.every_s = every_s;
-	cluster_plan_add(r->plan, file_place(at), CHANGE(REPOSITORY_COPY_SET), &body);
+	cluster_plan_add(r->plan, file_place(at), CHANGE(REPOSITORY_SYNC_SET), &body);
 }
 
 static void plan_repository(struct reading *r, const yaml_node_t *key, const struct repository_in_file *f)
 {
-	const Gantry__RepositoryCopy *was = f->was ? f->was->copy : NULL, *is = f->is->copy;
+	const Gantry__RepositorySync *was = f->was ? f->was->sync : NULL, *is = f->is->sync;
 	char *from = f->was ? repository_text(f->was) : NULL, *to = repository_text(f->is);
 	Gantry__CmdRepositoryAdd body = GANTRY__CMD_REPOSITORY_ADD__INIT;
 	Gantry__Repository itself = *f->is;
@@ -177,31 +177,31 @@ static void plan_repository(struct reading *r, const yaml_node_t *key, const str
 		to = str_dup("another key");
 	}
 	cluster_plan_say(r->plan, f->was ? PLAN_CHANGE : PLAN_ADD, str_dup(f->what), from, to);
-	/* Its copies have a command of their own. */
-	itself.copy = f->was ? f->was->copy : NULL;
+	/* Its syncs have a command of their own. */
+	itself.sync = f->was ? f->was->sync : NULL;
 	body.repository = &itself;
 	body.change = f->was != NULL;
 	if (!f->was || !pb_equal(f->was, &itself))
 		cluster_plan_add(r->plan, file_place(key), CHANGE(REPOSITORY_ADD), &body);
 	if (was && (!is || strcmp(was->into, is->into) != 0))
-		set_copy(r, key, f->is->name, was->into, 0);
+		set_sync(r, key, f->is->name, was->into, 0);
 	if (is && (!was || !pb_equal(was, is)))
-		set_copy(r, key, f->is->name, is->into, is->every_s);
+		set_sync(r, key, f->is->name, is->into, is->every_s);
 }
 
-/* Keeps what the cluster knows about copies to the same place. */
-static int check_copy(struct reading *r, const yaml_node_t *key, const struct repository_in_file *f)
+/* Keeps what the cluster knows about syncs to the same place. */
+static int check_sync(struct reading *r, const yaml_node_t *key, const struct repository_in_file *f)
 {
-	Gantry__RepositoryCopy *is = f->is->copy;
-	const Gantry__RepositoryCopy *was = f->was ? f->was->copy : NULL;
+	Gantry__RepositorySync *is = f->is->sync;
+	const Gantry__RepositorySync *was = f->was ? f->was->sync : NULL;
 
 	if (is && (!*is->into || !is->every_s))
 		return yaml_tree_refuse(&r->tree, key, r->err,
-					"%s needs both copy-to (a repository) and copy-every (a time)", f->what);
+					"%s needs both sync-to (a repository) and sync-every (a time)", f->what);
 	if (is && was && strcmp(was->into, is->into) == 0) {
-		f->is->copy = pb_clone(was);
-		f->is->copy->every_s = is->every_s;
-		gantry__repository_copy__free_unpacked(is, NULL);
+		f->is->sync = pb_clone(was);
+		f->is->sync->every_s = is->every_s;
+		gantry__repository_sync__free_unpacked(is, NULL);
 	}
 	return 0;
 }
@@ -218,7 +218,7 @@ static int read_repository(struct reading *r, const yaml_node_t *key, const char
 			f.was = r->now->repositories[i];
 	pb_set_string(&f.is->name, name);
 	pb_set_string(&f.is->id, f.was ? f.was->id : NULL);
-	f.is->swept_ms = f.was ? f.was->swept_ms : 0;
+	f.is->last_gc_ms = f.was ? f.was->last_gc_ms : 0;
 	f.is->lock_days = f.was ? f.was->lock_days : 0;
 	rc = file_read_section(r, value, &file_repository, &f);
 	if (rc == 0 && !f.is->key.len)
@@ -226,7 +226,7 @@ static int read_repository(struct reading *r, const yaml_node_t *key, const char
 	if (rc == 0 && repository_check(f.is, &why) < 0)
 		rc = yaml_tree_refuse(&r->tree, key, r->err, "%s: %s", what, why.text);
 	if (rc == 0)
-		rc = check_copy(r, key, &f);
+		rc = check_sync(r, key, &f);
 	if (rc == 0 && (!f.was || !pb_equal(f.was, f.is)))
 		plan_repository(r, key, &f);
 	gantry__repository__free_unpacked(f.is, NULL);
@@ -253,8 +253,8 @@ int file_read_repositories(struct reading *r, void *into, const yaml_node_t *nod
 		cluster_plan_say(r->plan, PLAN_REMOVE, str_printf("repository %s", was->name), repository_text(was),
 				 NULL);
 		/* First, because the other one may be removed, too. */
-		if (was->copy)
-			set_copy(r, node, was->name, was->copy->into, 0);
+		if (was->sync)
+			set_sync(r, node, was->name, was->sync->into, 0);
 		body.name = was->name;
 		cluster_plan_add(r->plan, file_place(node), CHANGE(REPOSITORY_REMOVE), &body);
 	}
@@ -384,87 +384,88 @@ int file_read_plans(struct reading *r, void *into, const yaml_node_t *node)
 	return rc;
 }
 
-/* ---- promises */
+/* ---- objectives */
 
-static int promise_lose(struct reading *r, void *into, const yaml_node_t *value)
+static int objective_rpo(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_seconds(r, value, "lose", PROMISE_S_MIN, PROMISE_S_MAX, &((Gantry__Promise *)into)->lose_s);
+	return read_seconds(r, value, "rpo", OBJECTIVE_S_MIN, OBJECTIVE_S_MAX, &((Gantry__Objective *)into)->rpo_s);
 }
 
-static int promise_back_in(struct reading *r, void *into, const yaml_node_t *value)
+static int objective_rto(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_seconds(r, value, "back-in", PROMISE_S_MIN, PROMISE_S_MAX, &((Gantry__Promise *)into)->back_in_s);
+	return read_seconds(r, value, "rto", OBJECTIVE_S_MIN, OBJECTIVE_S_MAX, &((Gantry__Objective *)into)->rto_s);
 }
 
-static int promise_at(struct reading *r, void *into, const yaml_node_t *value)
+static int objective_at(struct reading *r, void *into, const yaml_node_t *value)
 {
-	Gantry__Promise *promise = into;
+	Gantry__Objective *objective = into;
 
-	return read_numbers(r, value, backup_times_parse, &promise->at_minutes, &promise->n_at_minutes);
+	return read_numbers(r, value, backup_times_parse, &objective->at_minutes, &objective->n_at_minutes);
 }
 
-const struct file_section file_promise = {"a promise",
-					  {{"lose", promise_lose}, {"back-in", promise_back_in}, {"at", promise_at}}};
+const struct file_section file_objective = {"a recovery objective",
+					    {{"rpo", objective_rpo}, {"rto", objective_rto}, {"at", objective_at}}};
 
-static char *promise_text(const Gantry__Promise *p)
+static char *objective_text(const Gantry__Objective *p)
 {
-	_cleanup_free_ char *lose = units_format_seconds(p->lose_s), *back = units_format_seconds(p->back_in_s),
-			    *at = promise_times_text(p);
+	_cleanup_free_ char *rpo = units_format_seconds(p->rpo_s), *rto = units_format_seconds(p->rto_s),
+			    *at = objective_times_text(p);
 
-	return str_printf("lose %s, back in %s, proven at %s", lose, back, at);
+	return str_printf("RPO %s, RTO %s, tested at %s", rpo, rto, at);
 }
 
-static int read_promise(struct reading *r, const yaml_node_t *key, Gantry__Promise *promise, const yaml_node_t *value)
+static int read_objective(struct reading *r, const yaml_node_t *key, Gantry__Objective *objective,
+			  const yaml_node_t *value)
 {
-	Gantry__CmdPromiseSet body = GANTRY__CMD_PROMISE_SET__INIT;
-	const Gantry__Promise *was = NULL;
+	Gantry__CmdObjectiveSet body = GANTRY__CMD_OBJECTIVE_SET__INIT;
+	const Gantry__Objective *was = NULL;
 	struct err why = {0};
-	int rc = file_read_section(r, value, &file_promise, promise);
+	int rc = file_read_section(r, value, &file_objective, objective);
 
-	if (rc == 0 && (!promise->lose_s || !promise->back_in_s))
-		rc = yaml_tree_refuse(&r->tree, key, r->err, "promise '%.60s' needs two times: lose and back-in",
-				      promise->who);
-	if (rc == 0 && promise_check(promise, &why) < 0)
-		rc = yaml_tree_refuse(&r->tree, key, r->err, "promise '%.60s': %s", promise->who, why.text);
+	if (rc == 0 && (!objective->rpo_s || !objective->rto_s))
+		rc = yaml_tree_refuse(&r->tree, key, r->err, "objective '%.60s' needs two times: rpo and rto",
+				      objective->who);
+	if (rc == 0 && objective_check(objective, &why) < 0)
+		rc = yaml_tree_refuse(&r->tree, key, r->err, "objective '%.60s': %s", objective->who, why.text);
 	if (rc < 0)
 		return rc;
-	for (size_t i = 0; i < r->now->n_promises; i++)
-		if (strcmp(r->now->promises[i]->who, promise->who) == 0)
-			was = r->now->promises[i];
-	promise->created_ms = was ? was->created_ms : 0;
-	if (was && pb_equal(was, promise))
+	for (size_t i = 0; i < r->now->n_objectives; i++)
+		if (strcmp(r->now->objectives[i]->who, objective->who) == 0)
+			was = r->now->objectives[i];
+	objective->created_ms = was ? was->created_ms : 0;
+	if (was && pb_equal(was, objective))
 		return 0;
-	cluster_plan_say(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("promise %s", promise->who),
-			 was ? promise_text(was) : NULL, promise_text(promise));
-	body.promise = promise;
-	cluster_plan_add(r->plan, file_place(key), CHANGE(PROMISE_SET), &body);
+	cluster_plan_say(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("objective %s", objective->who),
+			 was ? objective_text(was) : NULL, objective_text(objective));
+	body.objective = objective;
+	cluster_plan_add(r->plan, file_place(key), CHANGE(OBJECTIVE_SET), &body);
 	return 0;
 }
 
-int file_read_promises(struct reading *r, void *into, const yaml_node_t *node)
+int file_read_objectives(struct reading *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *who;
 	int rc;
 
 	for (size_t i = 0; (rc = file_next_name(r, node, i, &who, &key, &value)) > 0; i++) {
-		Gantry__Promise *promise = PB_NEW(Gantry__Promise, gantry__promise__init);
+		Gantry__Objective *objective = PB_NEW(Gantry__Objective, gantry__objective__init);
 
-		pb_set_string(&promise->who, who);
-		rc = read_promise(r, key, promise, value);
-		gantry__promise__free_unpacked(promise, NULL);
+		pb_set_string(&objective->who, who);
+		rc = read_objective(r, key, objective, value);
+		gantry__objective__free_unpacked(objective, NULL);
 		if (rc < 0)
 			return rc;
 	}
-	for (size_t i = 0; rc == 0 && i < r->now->n_promises; i++) {
-		Gantry__CmdPromiseDelete body = GANTRY__CMD_PROMISE_DELETE__INIT;
-		const Gantry__Promise *was = r->now->promises[i];
+	for (size_t i = 0; rc == 0 && i < r->now->n_objectives; i++) {
+		Gantry__CmdObjectiveDelete body = GANTRY__CMD_OBJECTIVE_DELETE__INIT;
+		const Gantry__Objective *was = r->now->objectives[i];
 
 		if (file_has_name(r, node, was->who))
 			continue;
-		cluster_plan_say(r->plan, PLAN_REMOVE, str_printf("promise %s", was->who), promise_text(was), NULL);
+		cluster_plan_say(r->plan, PLAN_REMOVE, str_printf("objective %s", was->who), objective_text(was), NULL);
 		body.who = was->who;
-		cluster_plan_add(r->plan, file_place(node), CHANGE(PROMISE_DELETE), &body);
+		cluster_plan_add(r->plan, file_place(node), CHANGE(OBJECTIVE_DELETE), &body);
 	}
 	return rc;
 }

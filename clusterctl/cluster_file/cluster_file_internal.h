@@ -24,15 +24,15 @@ struct file_section {
 	const char *what;		     /* "a pool" */
 	struct file_key keys[FILE_KEYS_MAX]; /* up to one without a name */
 };
-extern const struct file_section file_host, file_domain, file_device, file_repository, file_plan, file_promise,
-	file_copy, file_notify, file_firewall;
+extern const struct file_section file_host, file_domain, file_device, file_repository, file_plan, file_objective,
+	file_replication, file_notify, file_firewall;
 
 /* ---- cluster_file_members.c */
 int file_read_hosts(struct reading *r, void *into, const yaml_node_t *value);
 int file_read_domains(struct reading *r, void *into, const yaml_node_t *value);
 
-/* ---- cluster_file_copy.c */
-int file_read_copy(struct reading *r, const Gantry__Domain *d, const yaml_node_t *value);
+/* ---- cluster_file_replication.c */
+int file_read_replication(struct reading *r, const Gantry__Domain *d, const yaml_node_t *value);
 
 /* ---- cluster_file_devices.c */
 int file_read_devices(struct reading *r, void *into, const yaml_node_t *value);
@@ -46,7 +46,7 @@ int file_read_notifications(struct reading *r, void *into, const yaml_node_t *va
 /* ---- cluster_file_backups.c */
 int file_read_repositories(struct reading *r, void *into, const yaml_node_t *value);
 int file_read_plans(struct reading *r, void *into, const yaml_node_t *value);
-int file_read_promises(struct reading *r, void *into, const yaml_node_t *value);
+int file_read_objectives(struct reading *r, void *into, const yaml_node_t *value);
 
 /* ---- cluster_file_values.c */
 struct cluster_plan_place file_place(const yaml_node_t *at);

@@ -326,14 +326,14 @@ static int read_policy(struct reading *r, void *into, const yaml_node_t *node)
 
 /* ---- hosts, domains */
 
-static int read_copy(struct reading *r, void *into, const yaml_node_t *node)
+static int read_replication(struct reading *r, void *into, const yaml_node_t *node)
 {
-	return file_read_copy(r, ((const struct member *)into)->domain, node);
+	return file_read_replication(r, ((const struct member *)into)->domain, node);
 }
 
 const struct file_section file_host = {"a host", {{"labels", read_labels}, {"fence", read_fence}}};
-const struct file_section file_domain = {"a domain",
-					 {{"labels", read_labels}, {"ha", read_policy}, {"copy", read_copy}}};
+const struct file_section file_domain = {
+	"a domain", {{"labels", read_labels}, {"ha", read_policy}, {"replication", read_replication}}};
 
 int file_read_hosts(struct reading *r, void *into, const yaml_node_t *node)
 {

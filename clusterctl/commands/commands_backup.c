@@ -35,15 +35,15 @@ const struct command commands_backup[] = {
 	 .kinds = {ARG_TEXT},
 	 .run = cmd_repo_remove,
 	 .summary = "Remove a repository from the cluster; the backups in it stay"},
-	{.name = "repo copy",
+	{.name = "repo sync",
 	 .arguments = "FROM TO",
 	 .min_args = 2,
 	 .max_args = 2,
 	 .kinds = {ARG_TEXT, ARG_TEXT},
-	 .run = cmd_repo_copy,
+	 .run = cmd_repo_sync,
 	 .summary = "Copy the cluster's backups to another repository, once or regularly",
 	 .details = "Only what the other one does not have is copied. The plans decide what is kept in it, too.\n\n  "
-		    "clusterctl repo copy nas offsite --every 1h",
+		    "clusterctl repo sync nas offsite --every 1h",
 	 .options = {{"every", 0, "TIME", "let the cluster do it from now on: 10m to 31d", ARG_TEXT},
 		     {"stop", 0, NULL, "no longer; the copies stay", ARG_NONE}}},
 	{.name = "backup create",
@@ -56,12 +56,12 @@ const struct command commands_backup[] = {
 	 .details = "Only what has changed since the last backup is read and stored. A migration, drain or stop of "
 		    "the domain cancels the backup.\n\n  clusterctl backup create web1 --to nas",
 	 .options = {{"to", 0, "REPOSITORY", "default: the only one", ARG_TEXT}}},
-	{.name = "repo sweep",
+	{.name = "repo gc",
 	 .arguments = "NAME",
 	 .min_args = 1,
 	 .max_args = 1,
 	 .kinds = {ARG_TEXT},
-	 .run = cmd_repo_sweep,
+	 .run = cmd_repo_gc,
 	 .summary = "Free the room of deleted backups now",
 	 .details = "The cluster does it once a day by itself."},
 	{.name = "repo recover",
@@ -139,19 +139,19 @@ const struct command commands_backup[] = {
 		      ARG_TEXT},
 		     {"delete", 0, NULL, "delete the plan; its backups stay", ARG_NONE}}},
 	{.name = "backup plans", .arguments = "", .run = cmd_backup_plans, .summary = "List the plans of backups"},
-	{.name = "promise",
+	{.name = "objective",
 	 .arguments = "[WHO | delete WHO]",
 	 .max_args = 2,
 	 .kinds = {ARG_DOMAIN},
-	 .run = cmd_promise,
-	 .summary = "Promise how much work a loss may cost, and how soon domains are back",
-	 .details =
-		 "Without arguments: shows whether the promises are kept. WHO is a domain, @KEY=VALUE for all with a "
-		 "label, or @all. Each night the cluster restores the last backup of each domain without a network, "
-		 "starts it until it is ready, and deletes it again.\n\n  clusterctl promise @tier=db --lose 24h "
-		 "--back-in 15m\n  clusterctl promise delete @tier=db",
-	 .options = {{"lose", 0, "TIME", "at most the work of this time is lost, such as 24h", ARG_TEXT},
-		     {"back-in", 0, "TIME", "a restored domain is ready after this time, such as 15m", ARG_TEXT},
-		     {"at", 0, "TIME", "when restores are tried, in the hosts' local time; default: 03:00", ARG_TEXT}}},
+	 .run = cmd_objective,
+	 .summary = "Objective how much work a loss may cost, and how soon domains are back",
+	 .details = "Without arguments: shows whether the objectives are met. WHO is a domain, @KEY=VALUE for all with "
+		    "a label, or @all. Each night the cluster restores the last backup of each domain without a "
+		    "network, starts it until it is ready, and deletes it again.\n\n  clusterctl objective set "
+		    "@tier=db --rpo 24h --rto 15m\n  clusterctl objective delete @tier=db",
+	 .options = {{"rpo", 0, "TIME", "at most the work of this time is lost, such as 24h", ARG_TEXT},
+		     {"rto", 0, "TIME", "a restored domain is ready after this time, such as 15m", ARG_TEXT},
+		     {"at", 0, "TIME", "when restores are tested, in the hosts' local time; default: 03:00",
+		      ARG_TEXT}}},
 	{0},
 };

@@ -169,7 +169,7 @@ const struct command commands_cluster[] = {
 	 .run = cmd_host_remove,
 	 .summary = "Remove a host from the cluster permanently",
 	 .details = "The host may not run domains, nor be the only one with certain volumes or saved images. If it is "
-		    "proven dead (by a fence device or 'fence confirm'),\nthese are removed as well, with --yes; "
+		    "confirmed dead (by a fence device or 'fence confirm'),\nthese are removed as well, with --yes; "
 		    "without it the command lists them. Domains that lose a disk stay defined.",
 	 .options = {{"yes", 0, NULL, "confirm that the host is dead and that its local data are lost", ARG_NONE}}},
 	{.name = "rule add",
@@ -289,7 +289,7 @@ const struct command commands_cluster[] = {
 	 .summary = "Set a domain's HA policy; without options: show it",
 	 .details = "Options that are not given stay unchanged. Times have units: 90s, 30m, 2h.\n\n  clusterctl ha set "
 		    "db1 --priority 200 --order 1 --ready port:10.0.0.5:5432\n  clusterctl ha set batch7 --priority 10 "
-		    "--gives-way yes --restarts 1",
+		    "--preemptible yes --restarts 1",
 	 .options =
 		 {{"priority", 0, "N", "0 to 255; higher priorities get room first; default 100", ARG_TEXT},
 		  {"order", 0, "N", "start after all domains of lower orders are ready; default 0: immediately",
@@ -306,7 +306,7 @@ const struct command commands_cluster[] = {
 		   "restarts after successive crashes, first on the same host, then on another; default 3", ARG_TEXT},
 		  {"isolation", 0, "WORD", "on a host without quorum: stop (default), or leave (it running)",
 		   ARG_ISOLATION},
-		  {"gives-way", 0, "WORD", "yes: stop it if a domain with a higher priority needs the room",
+		  {"preemptible", 0, "WORD", "yes: stop it if a domain with a higher priority needs the room",
 		   ARG_YES_NO},
 		  {"hung", 0, "S", "restart it if its guest agent does not answer for this long; default 0: never",
 		   ARG_TEXT}}},

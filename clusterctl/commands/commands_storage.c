@@ -15,7 +15,7 @@ const struct command commands_storage[] = {
 	 .kinds = {ARG_POOL, ARG_TEXT},
 	 .run = cmd_vol_create,
 	 .summary = "Create a volume",
-	 .options = {{"format", 0, "FORMAT", "raw or qcow2; default qcow2; always raw in pools with two copies",
+	 .options = {{"format", 0, "FORMAT", "raw or qcow2; default qcow2; always raw in replicated pools",
 		      ARG_VOLUME_FORMAT}}},
 	{.name = "vol clone",
 	 .arguments = "POOL/NAME POOL/NEW",
@@ -191,17 +191,15 @@ const struct command commands_storage[] = {
 	 .arguments = "[DOMAIN]",
 	 .max_args = 1,
 	 .kinds = {ARG_DOMAIN},
-	 .run = cmd_copy,
+	 .run = cmd_replication,
 	 .summary = "Copy a domain's local disks to another host periodically",
-	 .details =
-		 "Each round sends what has changed, of all disks at one moment. If the domain's host is proven dead, "
-		 "the domain starts from the copy if --may-lose allows its age; otherwise it waits for its host. "
-		 "Without options: shows the copies and their age.\n\n  clusterctl copy db1 --to hostC --every 5m "
-		 "--may-lose 10m\n  clusterctl copy db1 --accept-loss\n  clusterctl copy db1 --end",
+	 .details = "Each round sends what has changed, of all disks at one moment. If the domain's host is confirmed "
+		    "dead, the domain starts from the copy if --rpo allows its age; otherwise it waits for its host. "
+		    "Without options: shows the copies and their age.\n\n  clusterctl replication set db1 --to hostC "
+		    "--every 5m --rpo 10m\n  clusterctl replication promote db1\n  clusterctl replication delete db1",
 	 .options = {{"to", 0, "HOST", "the host that keeps the copy, in the same pools", ARG_HOST},
 		     {"every", 0, "TIME", "the time between two rounds; default: 15m", ARG_TEXT},
-		     {"may-lose", 0, "TIME", "a failover may lose the work of this time; default: 0, it waits",
-		      ARG_TEXT},
+		     {"rpo", 0, "TIME", "a failover may lose the work of this time; default: 0, it waits", ARG_TEXT},
 		     {"accept-loss", 0, NULL, "its host is dead: continue from the copy, however old it is", ARG_NONE},
 		     {"end", 0, NULL, "stop copying, and delete the copy", ARG_NONE},
 		     {"force", 0, NULL, "with --end: even if the domain's own host is not online", ARG_NONE}}},

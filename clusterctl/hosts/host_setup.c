@@ -217,7 +217,7 @@ void host_identity_free(struct host_identity *id)
 static int write_dlm(struct err *err)
 {
 	static const char text[] =
-		"# Written by gantry. dlm_controld waits for the cluster's proof that a host is dead.\n"
+		"# Written by gantry. dlm_controld waits for the cluster's confirmation that a host is dead.\n"
 		"fence_all fence_gantry\n";
 	int rc = path_make_dirs("/etc/dlm", 0755, err);
 

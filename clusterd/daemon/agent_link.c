@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "clusterd/daemon/jobs/copy_keeper.h"
+#include "clusterd/daemon/jobs/repo_syncer.h"
 #include "clusterd/daemon/goals_sender.h"
 #include "clusterd/daemon/jobs/role_keeper.h"
 #include "clusterd/daemon/soft_pace.h"
@@ -27,7 +27,7 @@ struct agent_link {
 	struct quorum_info quorum;
 	struct goals_sender goals;
 	struct soft_pace pace;
-	const struct copy_keeper *copies;
+	const struct repo_syncer *syncer;
 	struct usage_sync *usage;
 	struct role_keeper *role;
 };
@@ -159,7 +159,7 @@ static void gossip(struct agent_link *al)
 			if (report->volumes[i]->progress)
 				PB_APPEND(&soft, progress, report->volumes[i]->progress);
 	}
-	copy_keeper_progress(al->copies, &soft);
+	repo_syncer_progress(al->syncer, &soft);
 	send_gossip(al, &soft);
 	free(soft.progress);
 	free(troubles);
@@ -329,7 +329,7 @@ static void on_stopped(void *data)
 }
 
 struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, struct cluster_node *node,
-				  const struct copy_keeper *copies, struct usage_sync *usage, struct role_keeper *role)
+				  const struct repo_syncer *syncer, struct usage_sync *usage, struct role_keeper *role)
 {
 	struct agent_link *al = mem_alloc(sizeof(*al));
 	struct cluster_node_listener listener = {
@@ -337,7 +337,7 @@ struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, stru
 
 	al->loop = loop;
 	al->node = node;
-	al->copies = copies;
+	al->syncer = syncer;
 	al->usage = usage;
 	al->role = role;
 	al->path = str_dup(socket_path);

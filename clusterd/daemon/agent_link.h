@@ -13,12 +13,12 @@
 
 struct agent_link;
 struct role_keeper;
-struct copy_keeper;
+struct repo_syncer;
 struct usage_sync;
 
-/* copies: their progress belongs to the gossip. usage: gets the agent's measurements. */
+/* syncer: their progress belongs to the gossip. usage: gets the agent's measurements. */
 struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, struct cluster_node *node,
-				  const struct copy_keeper *copies, struct usage_sync *usage, struct role_keeper *role);
+				  const struct repo_syncer *syncer, struct usage_sync *usage, struct role_keeper *role);
 /* Stores the state of the quorum device. If the device gives this host no vote, the gossip reports this as a problem
  * of the host. */
 void agent_link_quorum(struct agent_link *al, const struct quorum_info *info);

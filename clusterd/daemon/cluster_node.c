@@ -177,7 +177,7 @@ static void note(enum node_level level, const char *text)
 	}
 }
 
-/* Tells a device that fences by means of disks why it could not prove anything (fencing/fence_pool). */
+/* Tells a device that fences by means of disks why it could not confirm anything (fencing/fence_pool). */
 static void start_fencing(struct cluster_node *node, const struct node_action *a)
 {
 	enum fence_run_kind kind = a->u.fence.on ? FENCE_RUN_ON : a->u.fence.look ? FENCE_RUN_LOOK : FENCE_RUN_OFF;
@@ -451,10 +451,11 @@ static void on_snapshot(void *data, uint64_t index, int rc, const struct err *er
 
 /* ---- fencing */
 
-static void on_fenced(void *data, const char *host, int rc, Gantry__FenceProof proof_by, const char *text)
+static void on_fenced(void *data, const char *host, int rc, Gantry__FenceMethod confirmed_by, const char *text)
 {
-	give(data, &(struct node_event){.type = NODE_EVENT_FENCED,
-					.u.fenced = {.host = host, .rc = rc, .text = text, .proof_by = proof_by}});
+	give(data,
+	     &(struct node_event){.type = NODE_EVENT_FENCED,
+				  .u.fenced = {.host = host, .rc = rc, .text = text, .confirmed_by = confirmed_by}});
 }
 
 /* ---- questions to other hosts */

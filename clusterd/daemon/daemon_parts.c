@@ -11,11 +11,11 @@
 #include "clusterd/daemon/api/api.h"
 #include "clusterd/daemon/audit/audit_peers.h"
 #include "clusterd/daemon/jobs/backup_keeper.h"
-#include "clusterd/daemon/jobs/copy_keeper.h"
+#include "clusterd/daemon/jobs/repo_syncer.h"
 #include "clusterd/daemon/cluster_node.h"
 #include "clusterd/daemon/jobs/notify_keeper.h"
 #include "clusterd/daemon/jobs/peer_keeper.h"
-#include "clusterd/daemon/jobs/proof_keeper.h"
+#include "clusterd/daemon/jobs/restore_tester.h"
 #include "clusterd/daemon/corosync/quorum_link.h"
 #include "clusterd/daemon/jobs/role_keeper.h"
 #include "clusterd/daemon/usage/usage_sync.h"
@@ -41,8 +41,8 @@ struct daemon_parts {
 	struct audit_log *audit;
 	struct audit_peers *audit_peers;
 	struct backup_keeper *keeper;
-	struct proof_keeper *proofs;
-	struct copy_keeper *copies;
+	struct restore_tester *restore_tester;
+	struct repo_syncer *syncer;
 	struct notify_keeper *notices;
 	struct peer_keeper *peers;
 	uv_timer_t tls_retry;
@@ -374,15 +374,15 @@ int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, void (*on_r
 	uv_timer_init(loop, &parts->tls_retry);
 	parts->tls_retry.data = parts;
 	parts->audit_peers = audit_peers_new(loop, parts->node, parts->audit);
-	parts->copies = copy_keeper_new(loop, parts->node);
+	parts->syncer = repo_syncer_new(loop, parts->node);
 	parts->usage_store = usage_store_new(loop, PATH_USAGE_DB, LIMIT_USAGE_FREE_BYTES);
 	parts->usage = usage_sync_new(loop, parts->node, parts->usage_store);
 	parts->role = role_keeper_new(loop, parts->node, on_role, data);
-	parts->agent = agent_link_new(loop, PATH_AGENT_SOCKET, parts->node, parts->copies, parts->usage, parts->role);
+	parts->agent = agent_link_new(loop, PATH_AGENT_SOCKET, parts->node, parts->syncer, parts->usage, parts->role);
 	if (!options.worker)
 		parts->quorum = quorum_link_new(loop, on_quorum_info, parts);
 	parts->keeper = backup_keeper_new(loop, parts->node);
-	parts->proofs = proof_keeper_new(loop, parts->node);
+	parts->restore_tester = restore_tester_new(loop, parts->node);
 	parts->notices = notify_keeper_new(loop, parts->node);
 	parts->peers = peer_keeper_new(loop, parts->node);
 	*ret = parts;
@@ -400,8 +400,8 @@ static void all_stopped(void *data)
 	usage_sync_free(parts->usage);
 	usage_store_free(parts->usage_store);
 	backup_keeper_free(parts->keeper);
-	copy_keeper_free(parts->copies);
-	proof_keeper_free(parts->proofs);
+	repo_syncer_free(parts->syncer);
+	restore_tester_free(parts->restore_tester);
 	notify_keeper_free(parts->notices);
 	peer_keeper_free(parts->peers);
 	role_keeper_free(parts->role);
@@ -443,8 +443,8 @@ void daemon_parts_stop(struct daemon_parts *parts, void (*on_stopped)(void *data
 		quorum_link_close(parts->quorum);
 	role_keeper_close(parts->role, part_stopped, parts);
 	backup_keeper_close(parts->keeper, part_stopped, parts);
-	copy_keeper_close(parts->copies, part_stopped, parts);
-	proof_keeper_close(parts->proofs, part_stopped, parts);
+	repo_syncer_close(parts->syncer, part_stopped, parts);
+	restore_tester_close(parts->restore_tester, part_stopped, parts);
 	notify_keeper_close(parts->notices, part_stopped, parts);
 	peer_keeper_close(parts->peers, part_stopped, parts);
 	/* The parts end in any order. So the node calls none of them from now on, and is freed after the last one. */

@@ -40,7 +40,7 @@ static int open_corrupt(const char *path, const char *corosync_path, struct stor
 
 static bool is_empty(const struct log_file *f)
 {
-	return !f->disk.n_entries && !f->disk.snapshot_index && !f->disk.promised_epoch;
+	return !f->disk.n_entries && !f->disk.snapshot_index && !f->disk.accepted_epoch;
 }
 
 /* Marks an empty log as incomplete if the cluster has other hosts. This host may be new, or may have lost a log with

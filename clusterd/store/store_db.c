@@ -60,7 +60,7 @@ struct store_db {
 	sqlite3 *sql;
 	char *path;
 	sqlite3_stmt *statements[SQL_COUNT];
-	uint64_t promised_epoch; /* as this process has written it; 0: not yet */
+	uint64_t accepted_epoch; /* as this process has written it; 0: not yet */
 };
 
 static uint32_t checksum(uint64_t index, uint64_t epoch, const void *data, size_t len)
@@ -344,8 +344,8 @@ static int check_state(struct store_db *db, const struct clog_disk_state *state,
 		return corrupt(db, err, "the log ends before the snapshot");
 	if (state->commit_index > last)
 		return corrupt(db, err, "entries that were committed are missing");
-	if (state->n_entries && state->entries[state->n_entries - 1]->epoch > state->promised_epoch)
-		return corrupt(db, err, "the log is of a later epoch than was promised");
+	if (state->n_entries && state->entries[state->n_entries - 1]->epoch > state->accepted_epoch)
+		return corrupt(db, err, "the log is of a later epoch than was accepted");
 	return 0;
 }
 
@@ -353,7 +353,7 @@ int store_db_load(struct store_db *db, struct clog_disk_state *ret, struct buf *
 {
 	struct clog_disk_state state = {0};
 	struct buf snapshot = {0};
-	int rc = meta_get(db, "promised_epoch", &state.promised_epoch);
+	int rc = meta_get(db, "accepted_epoch", &state.accepted_epoch);
 
 	if (rc == SQLITE_OK)
 		rc = meta_get(db, "commit_index", &state.commit_index);
@@ -508,14 +508,14 @@ static int write_op(struct store_db *db, const struct store_op *op)
 /* Writes the numbers that every batch contains; only those of the last batch matter. */
 static int write_numbers(struct store_db *db, const struct store_op *op)
 {
-	int rc = meta_set(db, "promised_epoch", op->promised_epoch);
+	int rc = meta_set(db, "accepted_epoch", op->accepted_epoch);
 
 	return rc == SQLITE_OK ? meta_set(db, "commit_index", op->commit_index) : rc;
 }
 
 static bool only_appends(const struct store_db *db, const struct store_op *op)
 {
-	return op->n_entries && !op->truncate_from && !op->replace_all && op->promised_epoch == db->promised_epoch;
+	return op->n_entries && !op->truncate_from && !op->replace_all && op->accepted_epoch == db->accepted_epoch;
 }
 
 int store_db_write(struct store_db *db, const struct store_op *list, struct err *err)
@@ -536,7 +536,7 @@ int store_db_write(struct store_db *db, const struct store_op *list, struct err 
 	if (rc == SQLITE_OK)
 		rc = run_numbers(db, SQL_COMMIT, 0, 0, 0);
 	if (rc == SQLITE_OK && last_batch)
-		db->promised_epoch = last_batch->promised_epoch;
+		db->accepted_epoch = last_batch->accepted_epoch;
 	if (rc == SQLITE_OK)
 		return 0;
 	rc = fail(db, rc, "writing the log", err);

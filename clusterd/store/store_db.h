@@ -2,7 +2,7 @@
  * only store.c (in the thread pool) and tests use them. Each store_db_write() is one transaction: it is durable when
  * the call returns 0, and has no effect when it fails.
  *
- *   meta      format, node_id, forgetful, out, promised_epoch, commit_index
+ *   meta      format, node_id, forgetful, out, accepted_epoch, commit_index
  *   entries   idx, epoch, crc, command, committed: contiguous
  *   snapshot  one row: idx, epoch, crc, data, voters
  *
@@ -37,7 +37,7 @@ struct store_op {
 	bool own_snapshot;
 	bool out; /* see store_db_is_out() */
 	uint64_t serial;
-	uint64_t promised_epoch, commit_index;
+	uint64_t accepted_epoch, commit_index;
 	uint64_t truncate_from;
 	bool replace_all, adopted;
 	bool has_snapshot;

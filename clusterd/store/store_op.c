@@ -8,7 +8,7 @@ struct store_op *store_op_from_batch(const struct clog_disk_batch *batch)
 	struct store_op *op = mem_alloc(sizeof(*op));
 
 	op->serial = batch->serial;
-	op->promised_epoch = batch->promised_epoch;
+	op->accepted_epoch = batch->accepted_epoch;
 	op->commit_index = batch->commit_index;
 	op->truncate_from = batch->truncate_from;
 	op->replace_all = batch->replace_all;

@@ -263,14 +263,14 @@ change, the domain stays as it was.
 	it the backups cannot be read. The other options are for S3: the account, the region, access without
 	TLS, and for how long nobody can delete a backup (such as _30d_), which needs a bucket with object locks.
 
-*repo list*, *repo show* _NAME_, *repo remove* _NAME_, *repo sweep* _NAME_
+*repo list*, *repo show* _NAME_, *repo remove* _NAME_, *repo gc* _NAME_
 	List, show or remove repositories. The backups in a removed repository stay, and it can be added again with
-	the same key. *repo sweep* frees the room of deleted backups, which the cluster does once a day by itself.
+	the same key. *repo gc* frees the room of deleted backups, which the cluster does once a day by itself.
 
 *repo recover* _NAME_ *--since* _TIME_
 	Bring back what was deleted or overwritten after _TIME_ in a repository with *--locked*.
 
-*repo copy* _FROM_ _TO_ [*--every* _TIME_|*--stop*]
+*repo sync* _FROM_ _TO_ [*--every* _TIME_|*--stop*]
 	Copy the cluster's backups to another repository, once or regularly. The leader's host does it. Only what the
 	other one does not have is copied. The plans decide what is kept in it, too.
 
@@ -300,14 +300,14 @@ change, the domain stays as it was.
 *backup plan* _NAME_ *--delete*, *backup plans*
 	Delete a plan, or list all of them. The backups of a deleted plan stay.
 
-*promise* _WHO_ *--lose* _TIME_ *--back-in* _TIME_ [*--at* _TIME_]
-	Promise that a loss costs at most the work of the first time (_24h_), and that a restored domain is ready after
-	the second one (_15m_). Each night, at _03:00_ or *--at*, the cluster restores the last backup of each of these
-	domains without a network, starts it until it is ready, and deletes it again. _WHO_ is a name, _@KEY=VALUE_ for
-	all domains with a label, or _@all_.
+*objective* _WHO_ *--rpo* _TIME_ *--rto* _TIME_ [*--at* _TIME_]
+	Objective that a loss costs at most the work of the first time (_24h_), and that a restored domain is ready
+	after the second one (_15m_). Each night, at _03:00_ or *--at*, the cluster restores the last backup of each of
+	these domains without a network, starts it until it is ready, and deletes it again. _WHO_ is a name,
+	_@KEY=VALUE_ for all domains with a label, or _@all_.
 
-*promise*, *promise delete* _WHO_
-	Show whether the promises are kept and when that was proven last, or delete one.
+*objective*, *objective delete* _WHO_
+	Show whether the objectives are met and when that was confirmed last, or delete one.
 
 *mem-set* _DOMAIN_ _SIZE_, *mem-max* _DOMAIN_ _SIZE_
 	Change the current memory with the guest's balloon driver, in MiB or with a unit (_2g_). The limit is the
@@ -491,14 +491,14 @@ the last hour that would get another verdict.
 
 # STORAGE
 
-*pool add* _NAME_ _TARGET_ [*--shared*] [*--copies* 2] [*--create* _DEVICE_...] [*--share-with* _CLUSTER_] [*--force*], *pool list*, *pool delete* _NAME_
+*pool add* _NAME_ _TARGET_ [*--shared*] [*--replicas* 2] [*--create* _DEVICE_...] [*--share-with* _CLUSTER_] [*--force*], *pool list*, *pool delete* _NAME_
 	_TARGET_ is *dir:/PATH*, a directory on each host (*--shared*: with the same files on all of them);
 	*nfs://ADDRESS/EXPORT*[*/PATH*]; *nfs4://ADDRESS/PATH*, which each host mounts; *lvm:VG*, a volume group on
 	each host's own disks; or *lvm-shared:VG*, a volume group that all hosts see, with the locks of dlm or, if
 	workers use it, of sanlock. *--create* creates the volume group on empty disks of the host that answers the
 	command, also when other hosts already have the pool. That host tests the pool first; *--force* adds it even
 	if the test fails. A directory or export that another cluster uses is refused, unless *--share-with* names
-	that cluster. With *--copies* 2 each volume of a pool on the hosts' own disks is on two hosts, so that its
+	that cluster. With *--replicas* 2 each volume of a pool on the hosts' own disks is on two hosts, so that its
 	domain can restart on the other one.
 
 *pool add* _NAME_ iscsi://_PORTAL_[,_PORTAL_]/_IQN_ [*--lun* _N_] [*--vg* _NAME_] [*--create*] [*--chap-user* _USER_] [*--chap-mutual-user* _USER_] [*--chap-secret-file* _FILE_]
@@ -523,7 +523,7 @@ the last hour that would get another verdict.
 
 *vol create* _POOL/NAME_ _SIZE_ [*--format* raw|qcow2], *vol list* [_POOL_], *vol delete* _POOL/NAME_
 	Sizes have units, such as 512M or 10G, which are powers of 1024. The default format is qcow2; volumes in a Ceph
-	pool, or in a pool with two copies, are always raw.
+	pool, or in a replicated pool, are always raw.
 
 *vol show* _POOL/NAME_, *vol attach* _POOL/NAME_ _DOMAIN_ [*--as* _VDEV_] [*--read-only*], *vol detach* _POOL/NAME_ [_DOMAIN_] [*--force*]
 	Show a volume and the domains that use it; attach it to a domain, or detach it, like *block-attach* and
@@ -555,17 +555,17 @@ the last hour that would get another verdict.
 	end. If a host or daemon fails in the meantime, the domain still has one complete disk. *task cancel*
 	cancels the move.
 
-*copy* _DOMAIN_ *--to* _HOST_ [*--every* _TIME_] [*--may-lose* _TIME_]
+*copy* _DOMAIN_ *--to* _HOST_ [*--every* _TIME_] [*--rpo* _TIME_]
 	Copy the local disks of a running domain to another host periodically, by default every _15m_. Each round sends
-	what has changed, of all disks at one moment. If the domain's host is proven dead, the domain starts from the
-	copy if that loses at most the work of *--may-lose*; otherwise it waits for its host. Options that are left out
+	what has changed, of all disks at one moment. If the domain's host is confirmed dead, the domain starts from the
+	copy if that loses at most the work of *--rpo*; otherwise it waits for its host. Options that are left out
 	stay as they are.
 
 *copy* [_DOMAIN_]
-	List the periodic copies and their age.
+	List the asynchronous replicas and their age.
 
 *copy* _DOMAIN_ *--accept-loss*
-	Make the copy the domain's disks, however old it is. The domain's host must be proven dead. When it returns,
+	Make the copy the domain's disks, however old it is. The domain's host must be confirmed dead. When it returns,
 	its disks are overwritten and become the copy.
 
 *copy* _DOMAIN_ *--end* [*--force*]
@@ -702,7 +702,7 @@ the last hour that would get another verdict.
 
 *host remove* _HOST_ [*--yes*]
 	Remove a host from the cluster permanently. It must not run domains, nor be the only one with certain
-	volumes or saved images. If it is proven dead (by a fence device or *fence confirm*), *--yes* removes these
+	volumes or saved images. If it is confirmed dead (by a fence device or *fence confirm*), *--yes* removes these
 	as well; without it they are listed. A domain that loses a disk stays defined, and cannot start until a
 	volume of that name exists again or the disk is detached. Other HA domains that waited for the host start
 	elsewhere.
@@ -733,11 +733,11 @@ the last hour that would get another verdict.
 
 *fence list*, *fence set* _HOST_ _AGENT_ [_KEY=VALUE_...] [*+* _AGENT_ [_KEY=VALUE_...]]... [*--level* _N_], *fence remove* _HOST_
 	Configure the fence agents (such as *fence_ipmilan*(8)) that switch a host off. Domains of a failed host
-	only restart elsewhere when the host is proven off. Agents separated by *+* get the levels 1, 2, ...; the
+	only restart elsewhere when the host is confirmed off. Agents separated by *+* get the levels 1, 2, ...; the
 	next level is tried when one fails. *--level* sets one level and keeps the others. The agent *watchdog*
 	stands for the host's own watchdog (_watchdog_ in its host.yaml), which resets the host when it loses the
 	quorum; the host then counts as off after a timeout. *storage:*_POOL_[,_POOL_...] makes the disks of iSCSI
-	pools refuse the host's writes; it proves nothing if the host can also write elsewhere.
+	pools refuse the host's writes; it confirms nothing if the host can also write elsewhere.
 
 *fence test* _HOST_ [*--really* *--yes*]
 	Test each fence device: query its status; with *--really* also switch the host off and on again, and wait in
@@ -746,11 +746,11 @@ the last hour that would get another verdict.
 	_action_ (_status_, _off_, _seen_, _on_), _ok_, _text_, _took_ms_.
 
 *fence run* _HOST_ *--yes* [*--reason* _TEXT_]
-	Fence a host now, whether it responds or not, and wait until it is proven off. Its domains restart
+	Fence a host now, whether it responds or not, and wait until it is confirmed off. Its domains restart
 	elsewhere. The status is 1 if its devices failed.
 
 *fence wait* _HOST_ [*--reset*]
-	Wait until a failed host is proven off. For programs with their own locks: *fence_gantry* calls it for
+	Wait until a failed host is confirmed off. For programs with their own locks: *fence_gantry* calls it for
 	*dlm_controld*(8), with the corosync node number. *--reset* fences a host that comes back alive, because it
 	has lost its locks.
 
@@ -765,7 +765,7 @@ the last hour that would get another verdict.
 
 # HIGH AVAILABILITY
 
-*ha set* _DOMAIN_ [*--priority* _N_] [*--order* _N_] [*--delay* _S_] [*--ready* _BY_] [*--ready-time* _S_] [*--restarts* _N_] [*--isolation* stop|leave] [*--gives-way* yes|no] [*--hung* _S_]
+*ha set* _DOMAIN_ [*--priority* _N_] [*--order* _N_] [*--delay* _S_] [*--ready* _BY_] [*--ready-time* _S_] [*--restarts* _N_] [*--isolation* stop|leave] [*--preemptible* yes|no] [*--hung* _S_]
 	Set a domain's HA policy; without options show it. Times have units: 90s, 30m, 2h. JSON: _name_, _ha_,
 	_policy_.
 
@@ -783,7 +783,7 @@ the last hour that would get another verdict.
 	*--isolation*
 		What a host without quorum does: _stop_ it (default), or _leave_ it running, which requires that all
 		of its disks are volumes of pools.
-	*--gives-way*
+	*--preemptible*
 		_yes_: stop it if a domain with a higher priority needs the room.
 	*--hung*
 		Restart it if its guest agent has stopped answering for this long (0: never).

@@ -11,7 +11,7 @@ clusterd - keeps the state of the cluster and decides where domains run
 # DESCRIPTION
 
 *clusterd* runs on each host. The daemons form a group with *corosync*(8) and replicate a log of commands, which
-survives as long as the disks of a majority of the hosts (or half of two or four hosts, once the others are proven
+survives as long as the disks of a majority of the hosts (or half of two or four hosts, once the others are confirmed
 dead). One of them, the leader, decides about failover and placement. Each *clusterd* tells the *gantry-agent*(8) of
 its host what to run, and answers *clusterctl*(8).
 

@@ -2,7 +2,7 @@ fence_gantry(8)
 
 # NAME
 
-fence_gantry - wait until the cluster has proven a host dead
+fence_gantry - wait until the cluster has confirmed a host dead
 
 # SYNOPSIS
 
@@ -31,7 +31,7 @@ The agent reads options from standard input, one a line, and ignores all others:
 # EXIT STATUS
 
 *0*
-	The host is proven dead.
+	The host is confirmed dead.
 
 Any other
 	It is not; stderr has the reason.

@@ -34,7 +34,7 @@ agents it reads options from standard input, one a line. It needs *sg_persist*(8
 
 *elsewhere=*_REASON_
 	Set by the cluster if the host can also write to other storage. The agent then fails with this reason,
-	because it could not prove anything.
+	because it could not confirm anything.
 
 # EXIT STATUS
 

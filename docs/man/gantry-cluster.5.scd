@@ -24,12 +24,12 @@ rules:
     kind: apart
     domains: [db1, db2]
 repositories:
-  nas: {url: "nfs://10.0.0.8/backup", key: file:/root/nas.key, copy-to: offsite, copy-every: 1h}
+  nas: {url: "nfs://10.0.0.8/backup", key: file:/root/nas.key, sync-to: offsite, sync-every: 1h}
   offsite: {url: "nfs://192.0.2.9/backup", key: file:/root/offsite.key}
 backup-plans:
   nightly: {domains: ["@all"], at: 02:00, repository: nas, keep: "daily=14,weekly=8"}
-promises:
-  "@tier=db": {lose: 24h, back-in: 15m}
+objectives:
+  "@tier=db": {rpo: 24h, rto: 15m}
 hosts:
   hostA:
     labels: {rack: r1}
@@ -42,8 +42,8 @@ domains:
 ```
 
 Anything that the file does not mention stays unchanged: sections, settings, hosts, domains, and parts of an HA
-policy. Lists are complete: pools, networks, devices, rules, repositories, backup plans, promises, labels and fence
-devices that are missing from their list are removed, which needs *--yes*. The file neither creates nor removes
+policy. Lists are complete: pools, networks, devices, rules, repositories, backup plans, recovery objectives, labels and
+fence devices that are missing from their list are removed, which needs *--yes*. The file neither creates nor removes
 hosts and domains.
 
 A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and _false_ also mean _yes_ and _no_.
@@ -81,7 +81,7 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 *repositories*, *backup-plans*
 	Where and when domains are backed up, by name. The backups in a repository stay when it is removed here.
 
-*promises*
+*objectives*
 	What a loss may cost, by domain, _@LABEL_ or _@all_.
 
 *notifications*
@@ -149,8 +149,8 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 		Limit for the data that the backups from one host store. Each gets the same share of it: with 100M and
 		backup-per-host=2, each may store 50 MiB per second. Running backups keep theirs. Default: 0.
 
-	*copies-replace*: a time
-		How long the second copy of a volume may be on a host that is off, before another host gets one
+	*replica-timeout*: a time
+		How long the secondary replica of a volume may be on a host that is off, before another host gets one
 		instead. Default: 3600s.
 	*notify-after*: a time
 		How long a finding of *cluster verify* has to last before a notification is sent. It counts as gone
@@ -166,7 +166,7 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 		Whether the directory has the same files on every host. NFS is always shared; other pools are not by
 		default.
 
-	*copies*: 1 or 2
+	*replicas*: 1 or 2
 		2: each volume is on two hosts. Only for pools on the hosts' own disks. Default: 1.
 
 # FIREWALL
@@ -190,7 +190,7 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 	*soft*: yes or no
 		Whether the rule is only a preference. The default is no.
 
-# REPOSITORIES, BACKUP PLANS AND PROMISES
+# REPOSITORIES, BACKUP PLANS AND RECOVERY OBJECTIVES
 
 	*url*: dir:/PATH, nfs://SERVER/EXPORT[/PATH] or s3://HOST[:PORT]/BUCKET[/PREFIX]
 		Required. A new repository is created if the place is empty.
@@ -203,7 +203,7 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 		Whether to connect without TLS. The default is no.
 	*lock-days*: a number, for s3
 		For how many days nobody can delete a backup. The default is 0: backups can be deleted.
-	*copy-to*: the name of another repository, and *copy-every*: a time from 10m to 31d
+	*sync-to*: the name of another repository, and *sync-every*: a time from 10m to 31d
 		The cluster copies the backups there. Without these keys it does not.
 	*domains*: a list of domains and @LABELS, or "@all"
 		Required.
@@ -215,11 +215,11 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 		Required.
 	*keep*: a list of last=N, hourly=N, daily=N, weekly=N, monthly=N and yearly=N
 		The newest backup of each of the last so many hours, days... is kept. The default is all.
-	*lose*: a time from 1m to 366d
-		Required for a promise: the work of this time may be lost.
-	*back-in*: a time from 1m to 366d
-		Required for a promise: a restored domain is ready after this time. *at* says when restores are tried;
-		the default is 03:00.
+	*rpo*: a time from 1m to 366d
+		Required for a recovery objective: the work of this time may be lost.
+	*rto*: a time from 1m to 366d
+		Required for a recovery objective: a restored domain is ready after this time. *at* says when restores
+		are tested; the default is 03:00.
 
 # NOTIFICATIONS
 
@@ -249,13 +249,14 @@ The keys of a target, as in *clusterctl notify add*. Secrets are given as _kept_
 	*parameters*: NAME: VALUE
 		Parameters of the agent. The file contains no passwords: _kept_ keeps the current one, _ask_ asks at
 		the terminal, _file:/PATH_ reads it from a file.
-	*copy*: the periodic copy, for domains
-		As in *clusterctl copy*, with the next three keys. If it is empty, the copy ends and is deleted.
+	*replication*: the asynchronous replica, for domains
+		As in *clusterctl replication set*, with the next three keys. If it is empty, the copy ends and is
+		deleted.
 	*to*: a host
 		The host of the copy. Required. If a failover has moved the disks there, the copy stays where it is.
 	*every*: a time
 		The time between two rounds. Required.
-	*may-lose*: a time
+	*rpo*: a time
 		What a failover may lose. Default: 0, so the domain waits for its host.
 	*ha*: the HA policy, for domains
 		As in *clusterctl ha set*:
@@ -276,7 +277,7 @@ The keys of a target, as in *clusterctl notify add*. Secrets are given as _kept_
 		When the domain counts as ready. Default: running.
 	*isolation*: stop or leave
 		What a host without quorum does with the domain. Default: stop.
-	*gives-way*: yes or no
+	*preemptible*: yes or no
 		Whether the domain is stopped if one with a higher priority needs the room. Default: no.
 
 # SEE ALSO

@@ -24,7 +24,7 @@
 #define DEADLINE_RETURN_HALF_MS 10000
 /* A host with a watchdog counts as dead this long after it left the membership: by then it has killed its HA domains,
  * and its watchdog has reset it. agent/core/selffence.[ch] has a diagram and assertions. */
-#define DEADLINE_PROOF_BY_TIME_MS 45000
+#define DEADLINE_WATCHDOG_FENCE_MS 45000
 
 /* A worker pings its member this often, and a member tells the others of its workers (docs/internals/workers.md). */
 #define DEADLINE_PING_MS 250

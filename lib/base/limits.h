@@ -65,7 +65,7 @@
 #define LIMIT_DOMAIN_DEVICES 14 /* devices of its host that a domain has, including virtual functions */
 #define LIMIT_REPOSITORIES 64
 #define LIMIT_BACKUP_PLANS 256
-#define LIMIT_PROMISES 256
+#define LIMIT_OBJECTIVES 256
 #define LIMIT_BACKUP_TIMES 96 /* moments of a day at which a plan runs */
 #define LIMIT_TASKS_KEPT 500  /* finished tasks in the model */
 #define LIMIT_EVENTS_KEPT 2000
@@ -218,7 +218,7 @@
 #define LIMIT_REPO_MARK_BYTES 4096
 #define LIMIT_REPO_CHUNK_BYTES (64u << 20)
 #define LIMIT_REPO_RECORD_BYTES (64u << 20) /* a backup without its chunks, or a list of chunks */
-#define LIMIT_REPO_SWEEP_CHUNKS (1u << 20)  /* that one sweep deletes; the next one deletes more */
+#define LIMIT_REPO_GC_CHUNKS (1u << 20)	    /* that one GC deletes; the next one deletes more */
 /* Answers of S3 servers. */
 #define LIMIT_LOCK_DAYS 400	       /* of backups in S3 */
 #define LIMIT_S3_LIST_BYTES (8u << 20) /* 1000 objects, whose keys have at most 1024 characters */

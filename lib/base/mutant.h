@@ -13,17 +13,18 @@
 	X(establish_one_vote_short, "an epoch begins with one adoption too few")                                       \
 	X(shortest_log_wins, "the least advanced log wins the sync")                                                   \
 	X(tail_not_cut, "entries that conflict with the winner's log are not removed")                                 \
-	X(promise_not_raised, "the new epoch is not promised, so it can be assigned twice")                            \
+	X(accepted_epoch_not_raised, "the new epoch is not accepted, so it can be assigned twice")                     \
 	X(forgetful_speaks, "a host that has lost its log takes part in the sync")                                     \
 	X(mark_outlives_adoption, "a host that has copied the log keeps the mark of a lost log on its disk")           \
-	X(alone_without_proof, "half of the voters continue alone without proof that the others are dead")             \
-	X(alone_after_restart, "a newly started process seeks the proof for continuing alone")                         \
+	X(alone_without_confirmation,                                                                                  \
+	  "half of the voters continue alone without confirmation that the others are dead")                           \
+	X(alone_after_restart, "a newly started process seeks the fence confirmation for continuing alone")            \
 	X(stale_epoch_obeyed, "messages of an older epoch are accepted in the new one")                                \
 	X(sent_counts_as_acked, "a leader with direct connections counts sent entries as acknowledged")                \
 	X(retry_applied_twice, "the request ids of clients are not kept: a retry is applied again")                    \
 	X(result_not_kept, "a refused request is not recorded: its retry may be applied")                              \
-	X(restart_before_fencing, "a lost host's domains start elsewhere before it is proven dead")                    \
-	X(failed_fence_counts, "a failed fence run counts as a proof")                                                 \
+	X(restart_before_fencing, "a lost host's domains start elsewhere before it is confirmed dead")                 \
+	X(failed_fence_counts, "a failed fence run counts as a confirmation")                                          \
 	X(fence_storm, "a side without a quorum fences all other hosts")                                               \
 	X(fence_without_looking, "a host that has returned is fenced anyway")                                          \
 	X(failover_forgets_domain, "one of a dead host's domains keeps its dead owner")                                \
@@ -32,25 +33,27 @@
 	X(old_goals_obeyed, "clusterd sends goals without a quorum, and the agent accepts goals older than its own")   \
 	X(source_goes_on, "the source continues its guest without waiting for the decision")                           \
 	X(destination_before_commit, "the destination continues the guest when its image is complete, before COMMIT")  \
-	X(source_survives_commit, "the source's copy is not killed after COMMIT")                                      \
-	X(abort_keeps_copy, "the destination's copy is not killed after ABORT")                                        \
-	X(memory_killed_at_commit, "the source's copy is killed at COMMIT although it still has memory of the guest")  \
+	X(source_survives_commit, "the source QEMU is not killed after COMMIT")                                        \
+	X(abort_keeps_destination, "the destination QEMU is not killed after ABORT")                                   \
+	X(memory_killed_at_commit, "the source QEMU is killed at COMMIT although it still has memory of the guest")    \
 	X(memory_source_goes_on, "the source of a post-copy migration continues its guest after COMMIT")               \
 	X(post_copy_done_early, "a post-copy migration is done when the guest runs, before all memory has arrived")    \
 	X(selffence_late, "the self-fence ends after the deadline of the watchdog or of the other hosts")              \
 	X(selffence_never, "a host without a quorum never ends its domains")                                           \
-	X(time_proves_all, "an expired watchdog proves a host dead even if it returned meanwhile, had its self-fence " \
-			   "off, or was half of the voters")                                                           \
+	X(timeout_always_confirms,                                                                                     \
+	  "an expired watchdog confirms a host dead even if it returned meanwhile, had its self-fence "                \
+	  "off, or was half of the voters")                                                                            \
 	X(disarmed_acts, "the leader fences and restarts while automatic action is off")                               \
 	X(cordon_forgotten, "a cordoned host gets new domains")                                                        \
 	X(placed_on_absent, "the leader starts domains on hosts that are online in the model but not members")         \
-	X(lease_without_proof, "clusterd moves a lost host's domains without a proof, and the leases allow it")        \
+	X(lease_without_confirmation,                                                                                  \
+	  "clusterd moves a lost host's domains without a fence confirmation, and the leases allow it")                \
 	X(starts_without_leases, "a domain is started before its leases are taken")                                    \
 	X(end_not_awaited, "the leases of a QEMU are released while its process is still ending")                      \
 	X(found_not_asked, "a new agent does not query the state of the QEMUs that it finds")                          \
 	X(offer_forgotten, "a source that has offered its leases continues when QEMU resumes it")                      \
 	X(resumes_before_its_leases, "after ABORT the source runs before it has its leases again")                     \
-	X(copy_runs_unleased, "after COMMIT the copy runs without leases")                                             \
+	X(destination_runs_unleased, "after COMMIT the destination runs without leases")                               \
 	X(shutdown_asked_once, "a guest that missed the shutdown request does not get another one")                    \
 	X(start_not_retried, "a start that failed for a temporary reason is not repeated")                             \
 	X(crash_not_noticed, "a QEMU that has ended counts as running")                                                \
@@ -75,19 +78,19 @@
 	X(dead_worker_returns, "a worker that was switched off is online again because of an earlier ping")            \
 	X(recovery_ignores_workers, "a recovery continues with a log that lacks what a worker has obeyed")             \
 	X(demoted_in_one_step, "a demoted host deletes its log before the others know that it has no vote")            \
-	X(copy_old_starts, "a domain starts from an old copy of its volume")                                           \
-	X(copy_sides_stay, "a domain that starts on the other host still writes to the first one's copy")              \
-	X(migrates_to_old_copy, "a migration continues although the copy at its destination is old")                   \
-	X(new_copy_current, "a new copy of a written volume is current before it has the content")                     \
-	X(copy_ack_one, "a write is acknowledged when one of the two copies has it")                                   \
-	X(copy_alone_unasked, "a host writes its copy alone before the log calls the other one old")                   \
-	X(copy_alone_by_old_word, "a host writes its copy alone because the other one was old before")                 \
-	X(copy_equal_too_early, "a copy is called equal while it still lacks writes")
+	X(replica_old_starts, "a domain starts from an old replica of its volume")                                     \
+	X(replica_sides_stay, "a domain that starts on the other host still writes to the first one's replica")        \
+	X(migrates_to_old_replica, "a migration continues although the replica at its destination is old")             \
+	X(new_replica_current, "a new replica of a written volume is current before it has the content")               \
+	X(replica_ack_one, "a write is acknowledged when one of the two replicas has it")                              \
+	X(replica_alone_unasked, "a host writes its replica alone before the log calls the other one old")             \
+	X(replica_alone_by_old_word, "a host writes its replica alone because the other one was old before")           \
+	X(replica_equal_too_early, "a replica is called equal while it still lacks writes")
 
 /* The same for tests/unit/storage/backup/test_repo_model.c. */
 #define REPO_MUTANT_LIST(X)                                                                                            \
-	X(sweep_reads_once, "a sweep does not read the backups again before it deletes")                               \
-	X(sweep_ignores_runs, "a sweep does not wait for the runs that may use a chunk")                               \
+	X(gc_reads_once, "a GC does not read the backups again before it deletes")                                     \
+	X(gc_ignores_runs, "a GC does not wait for the runs that may use a chunk")                                     \
 	X(round_ignored, "a run uses the name of a chunk that is about to be deleted")                                 \
 	X(publish_unchecked, "a run does not notice that others have ended it")                                        \
 	X(unsure_run_ends, "a run ends although its backup may still appear")
@@ -95,7 +98,7 @@
 /* The same for tests/unit/storage/replica/test_core.c. */
 #define REPLICA_MUTANT_LIST(X)                                                                                         \
 	X(mark_not_awaited, "a write begins before its part is in the map")                                            \
-	X(alone_without_permission, "a front completes writes alone as soon as the other side is lost")                \
+	X(alone_without_permission, "a primary completes writes alone as soon as the other side is lost")              \
 	X(late_permission, "a permission counts that was given before both sides were equal")                          \
 	X(permission_kept, "a permission still counts after both sides were equal")                                    \
 	X(alone_not_unsent, "what was written alone is not sent when the other side returns")                          \
@@ -105,7 +108,7 @@
 	X(flush_not_held, "a flush is complete although the other side still lacks something")                         \
 	X(flush_spared, "a flush does nothing although a write before it was not durable")                             \
 	X(ranges_not_locked, "overlapping writes run at the same time")                                                \
-	X(orphans_forgotten, "a new client or front does not wait for what a former one has begun")
+	X(orphans_forgotten, "a new client or primary does not wait for what a former one has begun")
 
 /* The same for tests/unit/clusterd/model/test_peers_random.c. */
 #define PEER_MUTANT_LIST(X)                                                                                            \

@@ -19,21 +19,22 @@
 #define PATH_AGENT_STATE "/var/lib/gantry/agent"	     /* durable state of the agent */
 #define PATH_MAINTENANCE_STATE "/var/lib/gantry/maintenance" /* output of the last maintenance run */
 #define PATH_POOLS "/var/lib/gantry/pools"		     /* POOL/: small files of pools whose volumes are devices */
-#define PATH_UEFI "/var/lib/gantry/uefi"	   /* UUID.uefi: UEFI variable stores of domains without a volume */
-#define PATH_COPIES_STATE "/var/lib/gantry/copies" /* POOL/VOLUME: where both copies may differ */
-#define PATH_PERIODIC "/var/lib/gantry/periodic"   /* UUID.ID/: the journal of a periodic copy, and its last round */
+#define PATH_UEFI "/var/lib/gantry/uefi"	       /* UUID.uefi: UEFI variable stores of domains without a volume */
+#define PATH_REPLICAS_STATE "/var/lib/gantry/replicas" /* POOL/VOLUME: where both copies may differ */
+#define PATH_ASYNC_REPLICA                                                                                             \
+	"/var/lib/gantry/async-replicas" /* UUID.ID/: the journal of an asynchronous replica, and its last round */
 #define PATH_SCRATCH "/var/lib/gantry/scratch"	   /* what guests overwrite during a backup: files without a name */
 #define PATH_TRANSFERS "/var/lib/gantry/transfers" /* ID: an image that is uploaded or downloaded */
 #define PATH_CORES "/var/lib/gantry/cores" /* memory of guests that ended with coredump-*; host.yaml can change it */
 #define PATH_RUN "/run/gantry"
 #define PATH_CTL_SOCKET "/run/gantry/ctl.sock"
 #define PATH_AGENT_SOCKET "/run/gantry/agent.sock"
-#define PATH_DOMAINS "/run/gantry/domains" /* UUID/: pid, qmp.sock, oob.sock, console.sock, state.json */
-#define PATH_COPIES "/run/gantry/copies"   /* POOL/: VOLUME.control, VOLUME.disk: sockets of gantry-replica */
-#define PATH_ENDED "/run/gantry/ended"	   /* UUID: how the last generation ended */
-#define PATH_DEVICES "/run/gantry/devices" /* ADDRESS: a device that was taken from the host for a domain */
-#define PATH_LOG "/var/log/gantry"	   /* qemu-NAME.log, console-NAME.log */
-#define PATH_WEB "/usr/share/gantry/web"   /* static files of the web console */
+#define PATH_DOMAINS "/run/gantry/domains"   /* UUID/: pid, qmp.sock, oob.sock, console.sock, state.json */
+#define PATH_REPLICAS "/run/gantry/replicas" /* POOL/: VOLUME.control, VOLUME.disk: sockets of gantry-replica */
+#define PATH_ENDED "/run/gantry/ended"	     /* UUID: how the last generation ended */
+#define PATH_DEVICES "/run/gantry/devices"   /* ADDRESS: a device that was taken from the host for a domain */
+#define PATH_LOG "/var/log/gantry"	     /* qemu-NAME.log, console-NAME.log */
+#define PATH_WEB "/usr/share/gantry/web"     /* static files of the web console */
 #define PATH_SYS "/sys"
 #define PATH_CGROUP "/sys/fs/cgroup/gantry" /* UUID-GENERATION/: the control group of one QEMU */
 #define PATH_COROSYNC_CONF "/etc/corosync/corosync.conf"
@@ -45,8 +46,8 @@
 #define PORT_MIGRATION 8002 /* agent: migration, as in xend */
 #define PORT_HTTPS 8443	    /* gantry-httpd: API and web console */
 /* gantry-replica: a port for each volume that exists on two hosts. Below those that the kernel gives to clients. */
-#define PORT_COPIES 20000
-#define PORT_COPIES_N 10000
-/* gantry-backup: the host with the periodic copy of a domain listens on one of these (DomainCopy.port). */
-#define PORT_PERIODIC 30000
-#define PORT_PERIODIC_N 2000
+#define PORT_REPLICAS 20000
+#define PORT_REPLICAS_N 10000
+/* gantry-backup: the host with the asynchronous replica of a domain listens on one of these (AsyncReplica.port). */
+#define PORT_ASYNC_REPLICA 30000
+#define PORT_ASYNC_REPLICA_N 2000

@@ -25,7 +25,7 @@ static const char *const weekdays[WEEK_DAYS] = {"sun", "mon", "tue", "wed", "thu
 
 bool backup_plan_has(const Gantry__BackupPlan *plan, const Gantry__Domain *d)
 {
-	if (*d->proof_of)
+	if (*d->restore_test_of)
 		return false;
 	for (size_t i = 0; i < plan->n_who; i++)
 		if (strcmp(plan->who[i], "@all") == 0)

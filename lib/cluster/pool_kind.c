@@ -73,21 +73,21 @@ bool pool_kind_has_devices(const Gantry__Pool *pool)
 	return kind && kind->volumes != POOL_OF_FILES;
 }
 
-static bool makes_copies(const Gantry__Pool *pool)
+static bool has_native_clones(const Gantry__Pool *pool)
 {
 	const struct pool_kind *kind = pool ? pool_kind(pool->type) : NULL;
 
-	return kind && kind->makes_copies;
+	return kind && kind->has_native_clones;
 }
 
 Gantry__DiskFormat pool_kind_format(const Gantry__Pool *pool, Gantry__DiskFormat wanted)
 {
-	return makes_copies(pool) ? GANTRY__DISK_FORMAT__DISK_FORMAT_RAW : wanted;
+	return has_native_clones(pool) ? GANTRY__DISK_FORMAT__DISK_FORMAT_RAW : wanted;
 }
 
 bool pool_kind_has_snapshots(const Gantry__Pool *pool, Gantry__DiskFormat format)
 {
-	return makes_copies(pool) || format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
+	return has_native_clones(pool) || format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 }
 
 bool pool_kind_can_change(const Gantry__Pool *pool)
@@ -125,31 +125,31 @@ void pool_kind_keep_found(Gantry__Pool *pool, const Gantry__Pool *was)
 	}
 }
 
-int pool_kind_check_copies(const Gantry__Pool *pool, struct err *err)
+int pool_kind_check_replicas(const Gantry__Pool *pool, struct err *err)
 {
-	if (pool->copies > POOL_COPIES_MAX)
+	if (pool->replicas > POOL_REPLICAS_MAX)
 		return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
-				      "pool '%s': %u copies are too many: a volume can be on 1 or %d hosts", pool->name,
-				      pool->copies, POOL_COPIES_MAX);
-	if (pool_has_copies(pool) && pool->shared)
+				      "pool '%s': %u replicas are too many: a volume can be on 1 or %d hosts",
+				      pool->name, pool->replicas, POOL_REPLICAS_MAX);
+	if (pool_is_replicated(pool) && pool->shared)
 		return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
-				      "pool '%s': all hosts share it, so they cannot keep copies of their own: use a "
+				      "pool '%s': all hosts share it, so they cannot keep replicas of their own: use a "
 				      "pool on the hosts' own disks (lvm:VG or dir:/PATH)",
 				      pool->name);
 	return 0;
 }
 
-int pool_kind_parse_copies(const char *text, Gantry__Pool *pool, struct err *err)
+int pool_kind_parse_replicas(const char *text, Gantry__Pool *pool, struct err *err)
 {
 	char *end;
-	unsigned long copies = strtoul(text, &end, 10);
+	unsigned long replicas = strtoul(text, &end, 10);
 
 	if (*text < '1' || *text > '9' || *end != '\0')
 		return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_USAGE,
-				      "invalid number of copies '%.20s': use 1 or %d", text, POOL_COPIES_MAX);
+				      "invalid number of replicas '%.20s': use 1 or %d", text, POOL_REPLICAS_MAX);
 	/* One is what all pools had before. */
-	pool->copies = copies == 1 ? 0 : copies > UINT32_MAX ? UINT32_MAX : (uint32_t)copies;
-	return pool_kind_check_copies(pool, err);
+	pool->replicas = replicas == 1 ? 0 : replicas > UINT32_MAX ? UINT32_MAX : (uint32_t)replicas;
+	return pool_kind_check_replicas(pool, err);
 }
 
 bool pool_kind_target_ok(const struct pool_kind *kind, const char *target)

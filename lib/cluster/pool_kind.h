@@ -12,7 +12,7 @@
 /* Hosts mount nfs4://SERVER/PATH below this folder, at SERVER/PATH. */
 #define POOL_NFS4_MOUNTS "/run/gantry/nfs4/"
 
-#define POOL_COPIES_MAX 2
+#define POOL_REPLICAS_MAX 2
 
 struct pool_kind {
 	Gantry__PoolType type;
@@ -26,7 +26,7 @@ struct pool_kind {
 	enum { POOL_OF_FILES, POOL_OF_DEVICES, POOL_OF_DEVICES_OR_SAN } volumes;
 	enum level level; /* the first feature level with this kind */
 	/* All volumes are raw, and have snapshots and linked clones nevertheless: the storage itself makes them. */
-	bool makes_copies;
+	bool has_native_clones;
 };
 
 /* NULL: unknown. */
@@ -59,13 +59,13 @@ bool pool_kind_account_ok(const Gantry__Pool *pool);
  * old version `was`, and the account. Skips what belongs to another target. */
 void pool_kind_keep_found(Gantry__Pool *pool, const Gantry__Pool *was);
 /* Whether each volume of the pool is on two hosts. NULL: no. */
-static inline bool pool_has_copies(const Gantry__Pool *pool)
+static inline bool pool_is_replicated(const Gantry__Pool *pool)
 {
-	return pool && pool->copies > 1;
+	return pool && pool->replicas > 1;
 }
-/* Reads a number of copies that a user has written, into a pool that is complete otherwise. */
-int pool_kind_parse_copies(const char *text, Gantry__Pool *pool, struct err *err);
-/* Checks the number of copies: only volumes on the hosts' own disks can have two. */
-int pool_kind_check_copies(const Gantry__Pool *pool, struct err *err);
+/* Reads a number of replicas that a user has written, into a pool that is complete otherwise. */
+int pool_kind_parse_replicas(const char *text, Gantry__Pool *pool, struct err *err);
+/* Checks the number of replicas: only volumes on the hosts' own disks can have two. */
+int pool_kind_check_replicas(const Gantry__Pool *pool, struct err *err);
 /* Whether the target is valid for this kind. */
 bool pool_kind_target_ok(const struct pool_kind *kind, const char *target);

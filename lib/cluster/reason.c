@@ -32,8 +32,8 @@ static const struct row {
 	[CODE(HOST_LEFT_OUT)] = {1, "$1 was fenced before half of the voters continued alone"},
 	[CODE(DISK_LOST)] = {5, "disk $1 was lost with host $2: restore a copy to a new volume $3/$4, or detach the "
 				"disk ('clusterctl block-detach $5 $1')"},
-	[CODE(OLD_COPY_LEFT)] = {5, "disk $1 was lost with host $2: volume $3/$4 has the old content of its other copy "
-				    "now; if that will do, start the domain ('clusterctl start $5')"},
+	[CODE(OLD_REPLICA_LEFT)] = {5, "disk $1 was lost with host $2: volume $3/$4 has the old content of its other "
+				       "replica now; if that will do, start the domain ('clusterctl start $5')"},
 	[CODE(QUARANTINED)] = {2, "quarantined: $1 failed one after the other, each shortly after the domain started "
 				  "there; if the domain is not the cause, start it ('clusterctl start $2')"},
 	[CODE(DESTROYED)] = {0, "it was powered off"},
@@ -87,8 +87,8 @@ static const struct row {
 	[CODE(RAN_NOWHERE)] = {0, "it was not running"},
 	[CODE(CANCELLED)] = {0, "it was cancelled"},
 	[CODE(CANCELLED_UNBEGUN)] = {0, "cancelled before it started"},
-	[CODE(BACKUP_GAVE_WAY)] = {0, "the backup was cancelled because the cluster moves, saves or restarts the "
-				      "domain: repeat it afterwards"},
+	[CODE(BACKUP_PREEMPTED)] = {0, "the backup was cancelled because the cluster moves, saves or restarts the "
+				       "domain: repeat it afterwards"},
 	[CODE(DOMAIN_STOPPED)] = {0, "the domain was stopped"},
 	[CODE(OPPOSITE_WANTED)] = {0, "replaced by the opposite request"},
 	[CODE(DESTINATION_DRAINED)] = {0, "its destination is being drained"},
@@ -114,9 +114,9 @@ static const struct row {
 	[CODE(DELETER_DIED)] =
 		{2, "$1 failed while deleting the volume, which the cluster has removed; if its file is still there "
 		    "when the host is back, delete it, or take it over with 'clusterctl vol adopt $2'"},
-	[CODE(COPY_OLD)] = {3, "the copy of volume $1/$2 on $3 is old now"},
-	[CODE(COPIES_AWAITED)] = {1, "waiting until $1 has current copies of its volumes"},
-	[CODE(COPY_STUCK)] = {4, "$3 does not get a current copy of volume $1/$2: $4"},
+	[CODE(REPLICA_OLD)] = {3, "the replica of volume $1/$2 on $3 is old now"},
+	[CODE(REPLICAS_AWAITED)] = {1, "waiting until $1 has current replicas of its volumes"},
+	[CODE(REPLICA_STUCK)] = {4, "$3 does not get a current replica of volume $1/$2: $4"},
 	[CODE(SNAPSHOT_GONE)] = {0, "the snapshot no longer exists"},
 	[CODE(REVERT_REFUSED)] =
 		{2, "snapshot $2 no longer fits the domain: 'clusterctl snapshot revert $1 $2' tells why"},

@@ -5,8 +5,8 @@
 #include "proto/model.pb-c.h"
 
 #define REPOSITORY_KEY_BYTES 32
-#define REPOSITORY_COPY_MIN_S 600 /* how often the cluster copies one into another */
-#define REPOSITORY_COPY_MAX_S (31 * 86400)
+#define REPOSITORY_SYNC_MIN_S 600 /* how often the cluster syncs one into another */
+#define REPOSITORY_SYNC_MAX_S (31 * 86400)
 /* For help texts. */
 #define REPOSITORY_FORMS "dir:/PATH, nfs://SERVER/EXPORT[/PATH] or s3://HOST[:PORT]/BUCKET[/PREFIX]"
 

@@ -74,9 +74,9 @@ static const struct row {
 	[KEY(BACKUP_BANDWIDTH)] = {"backup-bandwidth", RATE, 1 << 20, UINT64_MAX, 0, LEVEL_0_2, "0",
 				   "limit for the backups from one host; each gets the same share of it, one of "
 				   "backup-per-host; 0: no limit"},
-	[KEY(COPIES_REPLACE)] = {"copies-replace", SECONDS, 30, 604800, 3600, LEVEL_0_2, NULL,
-				 "how long the second copy of a volume may be on a host that is off, before another "
-				 "host gets one instead"},
+	[KEY(REPLICA_TIMEOUT)] = {"replica-timeout", SECONDS, 30, 604800, 3600, LEVEL_0_2, NULL,
+				  "how long the secondary replica of a volume may be on a host that is off, before "
+				  "another host gets one instead"},
 	[KEY(NOTIFY_AFTER)] = {"notify-after", SECONDS, 1, 86400, 60, LEVEL_0_2, NULL,
 			       "how long a finding of 'cluster verify' has to last before a notification is sent"},
 };

@@ -14,15 +14,15 @@
 #define FRAME_HEADER_BYTES 8
 
 enum frame_kind {
-	FRAME_CTL = 1,	     /* CtlMessage */
-	FRAME_AGENT = 2,     /* AgentMessage */
-	FRAME_MIGRATION = 3, /* MigrationMessage */
-	FRAME_DATA = 4,	     /* meaningless data, to measure the bandwidth */
-	FRAME_REFUSAL = 5,   /* UTF-8 text: the reason why the peer is dropped (also sent for an unknown version) */
-	FRAME_LOG = 6,	     /* ClogMessages between clusterds (clusterd/daemon/member_links.h) */
-	FRAME_BACKUP = 7,    /* BackupJob and BackupStep, to and from gantry-backup */
-	FRAME_REPLICA = 8,   /* ReplicaOrder and ReplicaReport, to and from gantry-replica */
-	FRAME_COPY = 9,	     /* between two gantry-replica (storage/replica/link.h) */
+	FRAME_CTL = 1,		/* CtlMessage */
+	FRAME_AGENT = 2,	/* AgentMessage */
+	FRAME_MIGRATION = 3,	/* MigrationMessage */
+	FRAME_DATA = 4,		/* meaningless data, to measure the bandwidth */
+	FRAME_REFUSAL = 5,	/* UTF-8 text: the reason why the peer is dropped (also sent for an unknown version) */
+	FRAME_LOG = 6,		/* ClogMessages between clusterds (clusterd/daemon/member_links.h) */
+	FRAME_BACKUP = 7,	/* BackupJob and BackupStep, to and from gantry-backup */
+	FRAME_REPLICA = 8,	/* ReplicaOrder and ReplicaReport, to and from gantry-replica */
+	FRAME_REPLICA_LINK = 9, /* between two gantry-replica (storage/replica/link.h) */
 };
 
 struct frame {

@@ -11,17 +11,17 @@
 #include "lib/cluster/backup_plan.h"
 #include "lib/cluster/derived.h"
 #include "lib/cluster/firewall_owners.h"
-#include "lib/cluster/periodic_copy.h"
+#include "lib/cluster/async_replica.h"
 #include "lib/cluster/pool_full.h"
 #include "lib/cluster/pool_kind.h"
-#include "lib/cluster/promise.h"
+#include "lib/cluster/objective.h"
 #include "lib/cluster/settings.h"
 #include "lib/cluster/units.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
-#include "lib/view/copy_view.h"
+#include "lib/view/replica_view.h"
 #include "lib/view/host_view.h"
-#include "lib/view/periodic_view.h"
+#include "lib/view/async_replica_view.h"
 #include "lib/view/plan_view.h"
 #include "lib/view/pool_room.h"
 
@@ -206,9 +206,9 @@ static void check_pool_on(const struct verify_input *in, const Gantry__Pool *poo
 static void check_pool_room(const struct verify_input *in, const Gantry__Pool *pool, const Gantry__PoolReport *report,
 			    struct findings *f)
 {
-	uint64_t promised = pool_promised_bytes(in->m->model, pool->name);
+	uint64_t provisioned = pool_provisioned_bytes(in->m->model, pool->name);
 	_cleanup_free_ char *free_text = units_format_bytes(report->free_bytes);
-	_cleanup_free_ char *size = units_format_bytes(report->capacity_bytes), *all = units_format_bytes(promised);
+	_cleanup_free_ char *size = units_format_bytes(report->capacity_bytes), *all = units_format_bytes(provisioned);
 	/* Ceph's own warning explains a pool that is nearly full although most of its disks have room. */
 	const char *why = pool_kind_size_varies(pool) ? report->reason : "";
 
@@ -263,7 +263,7 @@ static void check_disks(const struct verify_input *in, const Gantry__Domain *d, 
 		const Gantry__Pool *pool = pool_named(in->m->model, disk->pool);
 		if (disk->empty)
 			continue;
-		if (pool && !pool->shared && !pool_has_copies(pool) && !(d->copy && derived_is_written(disk)))
+		if (pool && !pool->shared && !pool_is_replicated(pool) && !(d->replica && derived_is_written(disk)))
 			add(f, WARNING, "one-host-only", str_printf("domain %s", d->spec->name),
 			    disk->cdrom ? str_printf("run 'clusterctl cd-eject %s %s', or store the ISO image in a "
 						     "shared pool ('clusterctl image add')",
@@ -288,16 +288,16 @@ static void check_disks(const struct verify_input *in, const Gantry__Domain *d, 
 	}
 }
 
-static void check_copies(const struct verify_input *in, const Gantry__Domain *d, struct findings *f)
+static void check_replicas(const struct verify_input *in, const Gantry__Domain *d, struct findings *f)
 {
-	const Gantry__Volume *v = copy_view_lone(in->m, d);
-	_cleanup_free_ char *text = v ? copy_view_lone_text(v) : NULL;
+	const Gantry__Volume *v = replica_view_lone(in->m, d);
+	_cleanup_free_ char *text = v ? replica_view_lone_text(v) : NULL;
 
 	if (v)
-		add(f, WARNING, "one-copy", str_printf("domain %s", d->spec->name),
-		    v->copy ? str_printf("bring %s back online; the copy is then updated while the domain runs",
-					 v->copy->host)
-			    : str_printf("provide pool '%s' on another host", v->pool),
+		add(f, WARNING, "one-replica", str_printf("domain %s", d->spec->name),
+		    v->replica ? str_printf("bring %s back online; the replica is then updated while the domain runs",
+					    v->replica->host)
+			       : str_printf("provide pool '%s' on another host", v->pool),
 		    "%s", text);
 }
 
@@ -337,7 +337,7 @@ static void check_domain(const struct verify_input *in, const Gantry__Domain *d,
 		    "stopped: %s", reason);
 	if (d->ha)
 		check_disks(in, d, f);
-	check_copies(in, d, f);
+	check_replicas(in, d, f);
 	free(subject);
 	free(start);
 }
@@ -552,7 +552,7 @@ static void check_share(const struct verify_input *in, struct findings *f)
 }
 
 /* ---- The part of `cluster verify` about backups: domains that no plan has, plans that do not do their work, old
- * copies of repositories and of domains, and promises that would not be kept. */
+ * repository syncs, replicas of domains, and recovery objectives that would not be met. */
 
 #define NAMED 10 /* domains in one finding */
 #define DAY_MS 86400000ull
@@ -601,65 +601,68 @@ static bool check_plan(const Gantry__BackupPlan *plan, const Gantry__Domain *d, 
 	return true;
 }
 
-static void check_promises(const Gantry__ClusterModel *s, uint64_t now, struct findings *f)
+static void check_objectives(const Gantry__ClusterModel *s, uint64_t now, struct findings *f)
 {
-	struct promise_breach list[PROMISE_BREACHES];
+	struct objective_breach list[OBJECTIVE_BREACHES];
 
-	for (size_t i = 0; s->n_promises && i < s->n_domains; i++) {
-		size_t n = promise_breaches(s, s->domains[i], now, list);
+	for (size_t i = 0; s->n_objectives && i < s->n_domains; i++) {
+		size_t n = objective_breaches(s, s->domains[i], now, list);
 
 		for (size_t k = 0; k < n; k++)
 			findings_add(f, list[k].severity, list[k].kind,
 				     str_printf("domain %s", s->domains[i]->spec->name), str_dup(list[k].remedy), "%s",
 				     list[k].text);
-		promise_breaches_free(list, n);
+		objective_breaches_free(list, n);
 	}
-	for (size_t i = 0; i < s->n_promises; i++) {
+	for (size_t i = 0; i < s->n_objectives; i++) {
 		size_t n = 0;
 
-		while (n < s->n_domains && !promise_has(s->promises[i], s->domains[n]))
+		while (n < s->n_domains && !objective_has(s->objectives[i], s->domains[n]))
 			n++;
 		if (n == s->n_domains)
-			findings_add(f, WARNING, "promise-of-none", str_printf("promise %s", s->promises[i]->who),
-				     str_printf("restore the domain, or run 'clusterctl promise delete %s'",
-						s->promises[i]->who),
+			findings_add(f, WARNING, "objective-no-domain",
+				     str_printf("objective %s", s->objectives[i]->who),
+				     str_printf("restore the domain, or run 'clusterctl objective delete %s'",
+						s->objectives[i]->who),
 				     "there is no such domain");
 	}
 }
 
 /* Checks that the repository's second site is up to date. */
-static void check_copy(const Gantry__Repository *r, uint64_t now, struct findings *f)
+static void check_sync(const Gantry__Repository *r, uint64_t now, struct findings *f)
 {
-	const Gantry__RepositoryCopy *copy = r->copy;
-	uint64_t since = latest(copy->since_ms, copy->good_ms);
+	const Gantry__RepositorySync *sync = r->sync;
+	uint64_t since = latest(sync->since_ms, sync->good_ms);
 
-	if (now < since || now - since <= RUNS * 1000ull * copy->every_s)
+	if (now < since || now - since <= RUNS * 1000ull * sync->every_s)
 		return;
 	_cleanup_free_ char *age = units_format_ms(now - since);
-	findings_add(f, WARNING, "repository-copy-old", str_printf("repository %s", r->name),
-		     str_printf("run 'clusterctl repo copy %s %s'", r->name, copy->into),
-		     "it was not copied completely to %s for %s%s%s", copy->into, age, *copy->reason ? ": " : "",
-		     copy->reason);
+	findings_add(f, WARNING, "repository-sync-old", str_printf("repository %s", r->name),
+		     str_printf("run 'clusterctl repo sync %s %s'", r->name, sync->into),
+		     "it was not synced completely to %s for %s%s%s", sync->into, age, *sync->reason ? ": " : "",
+		     sync->reason);
 }
 
-static void check_periodic(const Gantry__Domain *d, uint64_t now, struct findings *out)
+static void check_async_replica(const Gantry__Domain *d, uint64_t now, struct findings *out)
 {
-	const Gantry__DomainCopy *c = d->copy;
-	uint64_t limit_ms = (c->may_lose_s ?: (RUNS + 1) * (uint64_t)c->every_s) * 1000;
-	_cleanup_free_ char *text = periodic_view_text(d, now), *every = units_format_seconds(2 * (uint64_t)c->every_s);
+	const Gantry__AsyncReplica *c = d->replica;
+	uint64_t limit_ms = (c->rpo_s ?: (RUNS + 1) * (uint64_t)c->every_s) * 1000;
+	_cleanup_free_ char *text = async_replica_view_text(d, now),
+			    *every = units_format_seconds(2 * (uint64_t)c->every_s);
 
-	if (!c->time_ms || *c->reason || periodic_lacks_ms(d, now) > limit_ms)
-		findings_add(
-			out, WARNING, c->time_ms ? "copy-old" : "one-copy", str_printf("domain %s", d->spec->name),
-			*d->host ? str_printf("see that %s is online and has room; the copy is then updated", c->host)
-				 : str_printf("start %s: only running domains are copied", d->spec->name),
-			"%s", text);
-	else if (d->ha && !c->may_lose_s)
-		findings_add(
-			out, WARNING, "copy-not-used", str_printf("domain %s", d->spec->name),
-			str_printf("allow a loss, such as 'clusterctl copy %s --may-lose %s'", d->spec->name, every),
-			"if %s fails, it waits for that host or for an administrator, although %s has a copy", c->from,
-			c->host);
+	if (!c->time_ms || *c->reason || async_replica_lacks_ms(d, now) > limit_ms)
+		findings_add(out, WARNING, c->time_ms ? "replica-old" : "one-replica",
+			     str_printf("domain %s", d->spec->name),
+			     *d->host ? str_printf("see that %s is online and has room; the replica is then updated",
+						   c->host)
+				      : str_printf("start %s: only running domains are replicated", d->spec->name),
+			     "%s", text);
+	else if (d->ha && !c->rpo_s)
+		findings_add(out, WARNING, "replica-not-used", str_printf("domain %s", d->spec->name),
+			     str_printf("allow a loss, such as 'clusterctl replication set %s --rpo %s'", d->spec->name,
+					every),
+			     "if %s fails, it waits for that host or for an administrator, although %s has a replica",
+			     c->from, c->host);
 }
 
 void verify_backups(const struct verify_input *in, struct findings *out)
@@ -670,14 +673,14 @@ void verify_backups(const struct verify_input *in, struct findings *out)
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->n_repositories; i++)
-		if (s->repositories[i]->copy)
-			check_copy(s->repositories[i], now, out);
+		if (s->repositories[i]->sync)
+			check_sync(s->repositories[i], now, out);
 	for (size_t i = 0; s->n_plans && i < s->n_domains; i++) {
 		const Gantry__Domain *d = s->domains[i];
 		bool planned = false;
 
 		/* Plans back up running domains. */
-		if (d->is_template || *d->proof_of || !*d->host || !derived_written_disk(d->spec))
+		if (d->is_template || *d->restore_test_of || !*d->host || !derived_written_disk(d->spec))
 			continue;
 		for (size_t k = 0; k < s->n_plans; k++)
 			planned |= check_plan(s->plans[k], d, now, out);
@@ -691,10 +694,10 @@ void verify_backups(const struct verify_input *in, struct findings *out)
 			     str_dup("add them to a plan ('clusterctl backup plan')"), "no backup plan has %s",
 			     buf_str(&names));
 	buf_free(&names);
-	check_promises(s, now, out);
+	check_objectives(s, now, out);
 	for (size_t i = 0; i < s->n_domains; i++)
-		if (s->domains[i]->copy)
-			check_periodic(s->domains[i], now, out);
+		if (s->domains[i]->replica)
+			check_async_replica(s->domains[i], now, out);
 }
 
 /* ---- The part of `cluster verify` about the firewall: ways around its rules. */
@@ -801,8 +804,8 @@ static void check_room(const struct verify_input *in, const Gantry__Host *h, con
 				   plan->moves[i]->reason);
 	if (sum.no_room)
 		add(f, WARNING, "no-room", host_subject(h),
-		    str_dup("add memory or hosts, stop domains, or let others give way ('clusterctl ha set "
-			    "--gives-way')"),
+		    str_dup("add memory or hosts, stop domains, or make others preemptible ('clusterctl ha set "
+			    "--preemptible')"),
 		    "if it fails, %zu HA domain%s cannot restart for lack of room: %s", sum.no_room,
 		    sum.no_room == 1 ? "" : "s", buf_str(&list));
 	buf_free(&list);
@@ -813,10 +816,10 @@ static bool is_on_own_disk(const struct verify_input *in, const Gantry__Domain *
 {
 	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
 		const Gantry__Pool *pool = pool_named(in->m->model, d->spec->disks[i]->pool);
-		if (pool && !pool->shared && !pool_has_copies(pool))
+		if (pool && !pool->shared && !pool_is_replicated(pool))
 			return true;
 	}
-	return d && copy_view_lone(in->m, d);
+	return d && replica_view_lone(in->m, d);
 }
 
 static void check_bound(const struct verify_input *in, const Gantry__Host *h, const Gantry__CtlPlan *plan,
@@ -877,7 +880,7 @@ void cluster_verify(const struct verify_input *in, struct findings *out)
 	for (size_t i = 0; i < s->n_pools; i++)
 		check_pool(in, s->pools[i], out);
 	for (size_t i = 0; i < s->n_domains; i++)
-		if (!*s->domains[i]->proof_of)
+		if (!*s->domains[i]->restore_test_of)
 			check_domain(in, s->domains[i], out);
 	check_same(in, out);
 	check_plans(in, out);

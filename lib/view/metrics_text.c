@@ -117,12 +117,12 @@ static void pool_family(struct buf *out, const Gantry__CtlModel *m, const char *
 	}
 }
 
-static void pools_promised(struct buf *out, const Gantry__ClusterModel *c)
+static void pools_provisioned(struct buf *out, const Gantry__ClusterModel *c)
 {
-	family(out, "gantry_pool_promised_bytes", "gauge", "Maximum total size of the pool's volumes.");
+	family(out, "gantry_pool_provisioned_bytes", "gauge", "Maximum total size of the pool's volumes.");
 	for (size_t i = 0; i < c->n_pools; i++) {
-		one_label(out, "gantry_pool_promised_bytes", "pool", c->pools[i]->name);
-		number(out, pool_promised_bytes(c, c->pools[i]->name));
+		one_label(out, "gantry_pool_provisioned_bytes", "pool", c->pools[i]->name);
+		number(out, pool_provisioned_bytes(c, c->pools[i]->name));
 	}
 }
 
@@ -162,24 +162,25 @@ static void domains(struct buf *out, const Gantry__CtlModel *m)
 	}
 }
 
-/* ---- promises */
+/* ---- objectives */
 
-static void promises(struct buf *out, const Gantry__ClusterModel *c)
+static void objectives(struct buf *out, const Gantry__ClusterModel *c)
 {
-	family(out, "gantry_promise_kept", "gauge", "0 if a loss now would break what is promised for the domain.");
+	family(out, "gantry_objective_met", "gauge",
+	       "0 if a loss now would violate the recovery objective of the domain.");
 	for (size_t i = 0; i < c->n_domains; i++) {
-		if (!c->domains[i]->promise)
+		if (!c->domains[i]->objective)
 			continue;
-		one_label(out, "gantry_promise_kept", "domain", c->domains[i]->spec->name);
-		number(out, c->domains[i]->promise == GANTRY__PROMISE_STATE__PROMISE_STATE_KEPT);
+		one_label(out, "gantry_objective_met", "domain", c->domains[i]->spec->name);
+		number(out, c->domains[i]->objective == GANTRY__OBJECTIVE_STATE__OBJECTIVE_STATE_MET);
 	}
-	family(out, "gantry_promise_restore_seconds", "gauge",
-	       "Duration of the last successful trial of the domain's backup.");
+	family(out, "gantry_objective_restore_seconds", "gauge",
+	       "Duration of the last successful restore test of the domain.");
 	for (size_t i = 0; i < c->n_domains; i++) {
-		if (!c->domains[i]->proof || !c->domains[i]->proof->good_ms)
+		if (!c->domains[i]->restore_test || !c->domains[i]->restore_test->good_ms)
 			continue;
-		one_label(out, "gantry_promise_restore_seconds", "domain", c->domains[i]->spec->name);
-		seconds(out, c->domains[i]->proof->took_ms);
+		one_label(out, "gantry_objective_restore_seconds", "domain", c->domains[i]->spec->name);
+		seconds(out, c->domains[i]->restore_test->took_ms);
 	}
 }
 
@@ -246,9 +247,9 @@ void metrics_text(const Gantry__CtlModel *m, struct buf *out)
 		    offsetof(Gantry__PoolReport, capacity_bytes));
 	pool_family(out, m, "gantry_pool_free_bytes", "Free space of the pool as reported by the host.",
 		    offsetof(Gantry__PoolReport, free_bytes));
-	pools_promised(out, m->model);
+	pools_provisioned(out, m->model);
 	domains(out, m);
-	promises(out, m->model);
+	objectives(out, m->model);
 	migrations(out, m->model);
 	buf_printf(out, "# EOF\n");
 }

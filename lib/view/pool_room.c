@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-uint64_t pool_promised_bytes(const Gantry__ClusterModel *m, const char *pool)
+uint64_t pool_provisioned_bytes(const Gantry__ClusterModel *m, const char *pool)
 {
 	uint64_t bytes = 0;
 

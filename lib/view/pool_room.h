@@ -5,4 +5,4 @@
 
 #include "proto/model.pb-c.h"
 
-uint64_t pool_promised_bytes(const Gantry__ClusterModel *m, const char *pool);
+uint64_t pool_provisioned_bytes(const Gantry__ClusterModel *m, const char *pool);

@@ -215,7 +215,7 @@ char *task_summary(const Gantry__CtlTask *end)
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP)
 		return str_printf("%s is backed up to %s", task->domain_name, task->repository);
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_CHANGE ||
-	    task->kind == GANTRY__TASK_KIND__TASK_KIND_REPOSITORY_COPY)
+	    task->kind == GANTRY__TASK_KIND__TASK_KIND_REPOSITORY_SYNC)
 		return str_dup(task->reason);
 	if (task->snapshot[0] != '\0')
 		return snapshot_summary(task, d);

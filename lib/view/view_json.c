@@ -119,7 +119,8 @@ json_t *view_pool_json(const Gantry__CtlModel *m, const Gantry__Pool *p, bool wh
 		json_object_set_new(said, "host", json_string(host ? host->name : "a removed host"));
 		json_array_append_new(hosts, said);
 	}
-	json_object_set_new(item, "promised_bytes", json_integer((json_int_t)pool_promised_bytes(m->model, p->name)));
+	json_object_set_new(item, "provisioned_bytes",
+			    json_integer((json_int_t)pool_provisioned_bytes(m->model, p->name)));
 	json_object_set_new(item, "hosts", hosts);
 	return whole ? item : stable_json(STABLE_POOL, item);
 }

@@ -152,7 +152,7 @@ static int use_list(struct repo *repo, const char *path, repo_avoid_fn use, void
 	if (rc == -ENOENT)
 		return 0;
 	if (rc == -EBADMSG)
-		err_set(err, EBADMSG, "repository '%s': '%s' is damaged; remove it when no sweep runs",
+		err_set(err, EBADMSG, "repository '%s': '%s' is damaged; remove it when no GC runs",
 			repo->address->name, path);
 	if (rc < 0)
 		return rc;
@@ -282,7 +282,7 @@ static int begin(struct repo *repo, const char *who, bool writes, struct err *er
 	repo__make_id(repo->run->id);
 	begin_period(repo);
 	rc = write_state(repo, "runs", err);
-	/* Only now, when every sweep knows about the run. */
+	/* Only now, when every GC knows about the run. */
 	if (rc == 0 && writes)
 		rc = repo__each_avoid(repo, avoid, repo->run, err);
 	if (rc == 0)
@@ -396,8 +396,8 @@ static int create_mark(struct repo *repo, struct err *err)
 		return err_set(err, ENOTEMPTY, "'%s' has backups, but its file '" MARK_PATH "' is missing; restore it",
 			       repo->address->url);
 	if (repo->address->lock_days)
-		rc = repo->store->ops->prove_lock ? repo->store->ops->prove_lock(repo->store, err)
-						  : no_locks(repo, err);
+		rc = repo->store->ops->verify_lock ? repo->store->ops->verify_lock(repo->store, err)
+						   : no_locks(repo, err);
 	if (rc < 0)
 		return rc;
 	repo__make_id(id);

@@ -32,7 +32,7 @@ int repo_run_renew(struct repo *repo, struct err *err);
 /* Until when what the run stores cannot be deleted; 0: it can. Chunks of a backup with another time may not be used
  * again. */
 uint64_t repo_locked_until(const struct repo *repo);
-/* When the other handles have finished, and also after a failure: sweeps wait a day for a run that does not end. Does
+/* When the other handles have finished, and also after a failure: GCs wait a day for a run that does not end. Does
  * nothing if no run has begun. */
 int repo_run_end(struct repo *repo, struct err *err);
 
@@ -61,5 +61,5 @@ int repo_delete(struct repo *repo, const char *domain_uuid, uint64_t time_ms,
 /* Brings back what was deleted or overwritten after since_ms, if the repository has object locks. */
 int repo_recover(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n, struct err *err);
 /* Frees the chunks that no backup has. *ret_freed: bytes; *ret_waiting: chunks that runs may still use, for a later
- * sweep. -EBADMSG: chunks of backups are missing, which does not keep the sweep from its work. */
-int repo_sweep(struct repo *repo, uint64_t *ret_freed, uint64_t *ret_waiting, struct err *err);
+ * GC. -EBADMSG: chunks of backups are missing, which does not keep the GC from its work. */
+int repo_gc(struct repo *repo, uint64_t *ret_freed, uint64_t *ret_waiting, struct err *err);

@@ -1,5 +1,5 @@
 /* Shared by the files that implement repo.h: repo.c (opening, runs, chunks), disk_index.c, repo_backups.c and
- * repo_sweep.c.
+ * repo_gc.c.
  * docs/internals/repository.md has the format. */
 #pragma once
 

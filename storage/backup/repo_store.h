@@ -28,9 +28,9 @@ struct store_ops {
 	 * that does not exist is empty. */
 	int (*list)(struct store *s, const char *folder, int (*add)(void *data, const char *name, uint64_t size),
 		    void *data, struct err *err);
-	/* The next two are NULL for a store that cannot lock. Proves that objects can be locked, with one of its own.
+	/* The next two are NULL for a store that cannot lock. Verifies that objects can be locked, with one of its own.
 	 */
-	int (*prove_lock)(struct store *s, struct err *err);
+	int (*verify_lock)(struct store *s, struct err *err);
 	/* Brings back the objects that were deleted or replaced after since_s. */
 	int (*recover)(struct store *s, uint64_t since_s, uint64_t *ret_n, struct err *err);
 	uint32_t list_lag_s; /* a new object may be missing from list() for so long */

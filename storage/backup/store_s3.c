@@ -344,7 +344,7 @@ static int remove_version(struct store_s3 *s, const char *name, const char *vers
 	return rc;
 }
 
-static int prove_lock(struct store *store, struct err *err)
+static int verify_lock(struct store *store, struct err *err)
 {
 	static const char text[] = "proves that this bucket locks objects";
 	struct store_s3 *s = (struct store_s3 *)store;
@@ -685,7 +685,7 @@ static const struct store_ops s3_ops = {
 	.exists = s3_exists,
 	.remove = s3_remove,
 	.list = s3_list,
-	.prove_lock = prove_lock,
+	.verify_lock = verify_lock,
 	.recover = s3_recover,
 };
 

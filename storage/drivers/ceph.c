@@ -572,12 +572,12 @@ static int image_activate(struct pool_fs *fs, const char *name, enum volume_use 
 	/* A qcow2 image would have to grow: QEMU then sets the size that it remembers, which may be smaller. */
 	if (volume_file_is(name, "qcow2"))
 		return err_set(err, ENOTSUP, "volumes in a Ceph pool are raw");
-	rc = use == VOLUME_COPY_BESIDE ? 0 : ceph__open_image(c, name, false, &image, err);
-	if (rc == 0 && use != VOLUME_COPY_BESIDE)
+	rc = use == VOLUME_INCOMING_BESIDE ? 0 : ceph__open_image(c, name, false, &image, err);
+	if (rc == 0 && use != VOLUME_INCOMING_BESIDE)
 		c->lib->rbd_close(image);
 	if (rc == 0 && use == VOLUME_CHANGE_DEAD)
 		return ceph__shut_out(c, name, true, err);
-	if (rc < 0 || (use != VOLUME_RUN && use != VOLUME_COPY))
+	if (rc < 0 || (use != VOLUME_RUN && use != VOLUME_INCOMING))
 		return rc;
 	rc = read_room(c, &room, err);
 	return rc == 0 && room.known && room.free_bytes == 0 ? err_set(err, ENOSPC, "%s", room.warning) : rc;

@@ -108,7 +108,7 @@ static int files_resize(struct pool_fs *fs, const char *name, uint64_t from, uin
  * that end after the destination has opened the file, the guest would read zeros there after the migration. So the file
  * is made as long as it can become meanwhile: the disk and each of its snapshots in full, and as much again, so that
  * nobody has written there when the length is set. */
-static int extend_for_copy(struct pool_fs *fs, const char *name, const struct buf *head, struct err *err)
+static int extend_for_incoming(struct pool_fs *fs, const char *name, const struct buf *head, struct err *err)
 {
 	uint64_t size, snapshots, length, has;
 	int rc;
@@ -125,12 +125,12 @@ static int files_activate(struct pool_fs *fs, const char *name, enum volume_use 
 {
 	uint64_t total, available;
 	struct buf head = {0};
-	int rc = use == VOLUME_COPY_BESIDE ? 0 : fs->ops->read(fs, name, PROBE_BYTES, &head, err);
+	int rc = use == VOLUME_INCOMING_BESIDE ? 0 : fs->ops->read(fs, name, PROBE_BYTES, &head, err);
 
-	if (rc == 0 && use == VOLUME_COPY)
-		rc = extend_for_copy(fs, name, &head, err);
+	if (rc == 0 && use == VOLUME_INCOMING)
+		rc = extend_for_incoming(fs, name, &head, err);
 	buf_free(&head);
-	if (rc < 0 || (use != VOLUME_RUN && use != VOLUME_COPY))
+	if (rc < 0 || (use != VOLUME_RUN && use != VOLUME_INCOMING))
 		return rc;
 	/* Checked now, and not when a guest is paused in the middle of a migration and the destination cannot create
 	 * its lease. */

@@ -2,7 +2,7 @@
  * two kinds. A group on the disks of one host: its volumes stay active, and their leases are files in a folder of the
  * host. A group that every host sees: lvmlockd protects the metadata of the group, and the lock of a volume is its
  * lease. A volume that is active exclusively cannot be opened on another host, whatever anybody believes; a migration
- * shares it between the two hosts (lvmlockd(8)). The locks of a dead host are released when its death is proven
+ * shares it between the two hosts (lvmlockd(8)). The locks of a dead host are released when its death is confirmed
  * (docs/internals/storage.md). */
 #include <errno.h>
 #include <fcntl.h>
@@ -293,15 +293,15 @@ static int catch_up(struct pool_fs *fs, const char *name, struct err *err)
 
 /* After a migration the guest is paused until this is done. The volume is active here already, and lvm_renew() makes
  * that exclusive later. */
-static int take(struct pool_fs *fs, const char *name, bool proven, bool moved, struct err *err)
+static int take(struct pool_fs *fs, const char *name, bool confirmed, bool moved, struct err *err)
 {
 	bool both = moved && is_active(fs, name);
 	struct held *h;
 	int rc;
 
-	if (proven && !both && lvm(fs)->scope.sanlock)
+	if (confirmed && !both && lvm(fs)->scope.sanlock)
 		sanlock_release_dead(lvm(fs)->group);
-	rc = both ? catch_up(fs, name, err) : activate(fs, name, "-aey", proven ? FREED_WITHIN_MS : 0, err);
+	rc = both ? catch_up(fs, name, err) : activate(fs, name, "-aey", confirmed ? FREED_WITHIN_MS : 0, err);
 	if (rc == -EBUSY)
 		return err_set(err, EBUSY, "a domain on another host uses it");
 	if (rc < 0)
@@ -323,14 +323,14 @@ static int release(struct pool_fs *fs, const char *name, struct err *err)
 
 static int lvm_activate(struct pool_fs *fs, const char *name, enum volume_use use, struct err *err)
 {
-	bool copy = use == VOLUME_COPY || use == VOLUME_COPY_BESIDE, shared = lvm(fs)->scope.shared;
+	bool incoming = use == VOLUME_INCOMING || use == VOLUME_INCOMING_BESIDE, shared = lvm(fs)->scope.shared;
 	int rc;
 
 	if (shared && use == VOLUME_RUN)
 		return 0; /* lvm_take() does it */
 	if (shared && (use == VOLUME_CHANGE || use == VOLUME_CHANGE_DEAD))
 		return take(fs, name, use == VOLUME_CHANGE_DEAD, false, err);
-	rc = reach_one(fs, name, copy ? SHARED_WITHIN_MS : 0, err);
+	rc = reach_one(fs, name, incoming ? SHARED_WITHIN_MS : 0, err);
 	return rc < 0 ? rc : reach_below(fs, name, err);
 }
 

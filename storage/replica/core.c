@@ -7,19 +7,19 @@
 #include "lib/base/buf.h"
 #include "lib/base/mutant.h"
 
-#define COPIES 4	     /* parts that are copied at the same time */
+#define RESYNCS 4	     /* parts that are copied at the same time */
 #define MARKED_MAX 4096	     /* parts; more of them are cleared as soon as possible */
 #define MARKED_IDLE_TICKS 10 /* without a write; then all are cleared */
 
 /* Flags of a part. */
 enum {
-	PART_WANTED = 1,   /* has to get into the map on the disk */
-	PART_WRITING = 2,  /* is on its way there */
-	PART_MARKED = 4,   /* is there */
-	PART_UNSENT = 8,   /* the other side lacks something */
-	PART_COPYING = 16, /* it is being sent */
-	PART_TOUCHED = 32, /* written since the running flush of both sides began */
-	PART_SUSPECT = 64, /* a write failed here, but not on the other side: stays in the map */
+	PART_WANTED = 1,     /* has to get into the map on the disk */
+	PART_WRITING = 2,    /* is on its way there */
+	PART_MARKED = 4,     /* is there */
+	PART_UNSENT = 8,     /* the other side lacks something */
+	PART_RESYNCING = 16, /* it is being sent */
+	PART_TOUCHED = 32,   /* written since the running flush of both sides began */
+	PART_SUSPECT = 64,   /* a write failed here, but not on the other side: stays in the map */
 	PART_IN_MAP = PART_WANTED | PART_WRITING | PART_MARKED,
 };
 
@@ -30,8 +30,8 @@ struct core {
 	size_t dirty_from, dirty_to;	 /* bytes of the map that differ from the disk */
 	size_t writing_from, writing_to; /* being written; equal: nothing is */
 	bool map_failed;
-	size_t copy_at;
-	unsigned copies;
+	size_t resync_at;
+	unsigned resyncs;
 	bool resting; /* something failed here: try again at the next tick */
 	struct request *first, **end, *settling;
 	uint64_t next_id, instance, last;
@@ -146,7 +146,7 @@ static void write_map(struct core *c)
 static bool writes(const struct request *r)
 {
 	return r->kind == REQUEST_WRITE || r->kind == REQUEST_TRIM || r->kind == REQUEST_ZERO ||
-	       r->kind == REQUEST_COPY;
+	       r->kind == REQUEST_RESYNC;
 }
 
 /* A request of the core itself: nobody is waiting for it. */
@@ -176,7 +176,7 @@ static bool is_behind(const struct core *c, const struct request *r)
 
 		if (q->local == SIDE_RUNS && (q->orphan || r->kind == REQUEST_HELLO) && !MUTANT(orphans_forgotten))
 			return true;
-		/* What QEMU still wants of a back must not stop the front. */
+		/* What QEMU still wants of a secondary must not stop the primary. */
 		if (overlap && !MUTANT(ranges_not_locked) &&
 		    (r->peer && !q->peer ? q->local == SIDE_RUNS : !is_applied(c, q)))
 			return true;
@@ -194,14 +194,14 @@ static bool may_run_here(struct core *c, const struct request *r)
 		return true;
 	if (c->serving || (!c->link && !c->permitted))
 		return false;
-	return r->kind == REQUEST_FLUSH || r->kind == REQUEST_COPY || is_marked(c, r);
+	return r->kind == REQUEST_FLUSH || r->kind == REQUEST_RESYNC || is_marked(c, r);
 }
 
 static bool may_run_there(const struct core *c, const struct request *r)
 {
 	if (r->peer || !c->link)
 		return false;
-	if (r->kind == REQUEST_READ || r->kind == REQUEST_TRIM || r->kind == REQUEST_COPY)
+	if (r->kind == REQUEST_READ || r->kind == REQUEST_TRIM || r->kind == REQUEST_RESYNC)
 		return r->local == SIDE_DONE;
 	return r->local != SIDE_TO_DO;
 }
@@ -222,7 +222,7 @@ static void run(struct core *c, struct request *r)
 		c->io->local(c->data, r);
 }
 
-/* A flush promises that its data survive the loss of either host. */
+/* A flush guarantees that its data survive the loss of either host. */
 static bool is_complete(const struct core *c, const struct request *r)
 {
 	bool flushes = r->kind == REQUEST_FLUSH || r->durable;
@@ -250,15 +250,15 @@ static struct request *append_own(struct core *c, enum request_kind kind)
 	return r;
 }
 
-static void copy_part(struct core *c, size_t part)
+static void resync_part(struct core *c, size_t part)
 {
-	struct request *r = append_own(c, REQUEST_COPY);
+	struct request *r = append_own(c, REQUEST_RESYNC);
 	uint64_t left = c->size - (uint64_t)part * PART_BYTES;
 
 	r->offset = (uint64_t)part * PART_BYTES;
 	r->len = left < PART_BYTES ? (uint32_t)left : PART_BYTES;
-	c->parts[part] |= PART_COPYING;
-	c->copies++;
+	c->parts[part] |= PART_RESYNCING;
+	c->resyncs++;
 }
 
 /* Flushes both sides. What is equal and durable then leaves the map. */
@@ -276,17 +276,17 @@ static void settle(struct core *c)
 /* Returns whether it has added requests. */
 static bool catch_up(struct core *c)
 {
-	unsigned before = c->copies;
+	unsigned before = c->resyncs;
 
 	if (!c->link || c->resting)
 		return false;
-	while (c->copies < COPIES && c->copies < c->unsent) {
-		if ((c->parts[c->copy_at] & (PART_UNSENT | PART_COPYING)) == PART_UNSENT)
-			copy_part(c, c->copy_at);
-		c->copy_at = (c->copy_at + 1) % c->n_parts;
+	while (c->resyncs < RESYNCS && c->resyncs < c->unsent) {
+		if ((c->parts[c->resync_at] & (PART_UNSENT | PART_RESYNCING)) == PART_UNSENT)
+			resync_part(c, c->resync_at);
+		c->resync_at = (c->resync_at + 1) % c->n_parts;
 	}
 	if (c->settling || (c->unsent && !MUTANT(equal_too_early)))
-		return c->copies != before;
+		return c->resyncs != before;
 	if (c->equal && c->marked <= MARKED_MAX && (!c->marked || c->idle_ticks < MARKED_IDLE_TICKS))
 		return false;
 	settle(c);
@@ -315,12 +315,12 @@ static void settled(struct core *c, const struct request *r)
 	append_own(c, REQUEST_CLEAR)->local = SIDE_DONE;
 }
 
-static void copied(struct core *c, const struct request *r)
+static void resynced(struct core *c, const struct request *r)
 {
 	size_t part = first_part(r);
 
-	c->copies--;
-	c->parts[part] &= ~PART_COPYING;
+	c->resyncs--;
+	c->parts[part] &= ~PART_RESYNCING;
 	if (r->rc < 0)
 		c->resting = true;
 	else if (r->remote == SIDE_DONE)
@@ -365,8 +365,8 @@ static void finish(struct core *c, struct request **at)
 	count_unflushed(c, r);
 	if (r == c->settling)
 		settled(c, r);
-	else if (r->kind == REQUEST_COPY)
-		copied(c, r);
+	else if (r->kind == REQUEST_RESYNC)
+		resynced(c, r);
 	else if (writes(r) && !r->peer && r->local == SIDE_DONE)
 		for (size_t p = first_part(r); p < end_part(r); p++) {
 			if (r->remote != SIDE_DONE && !MUTANT(alone_not_unsent))
@@ -437,7 +437,7 @@ void core_local_done(struct core *c, struct request *r, int rc)
 	r->rc = rc;
 	if (r->kind == REQUEST_READ && (rc == 0 || !c->link || any_has(c, r, PART_UNSENT)))
 		r->remote = SIDE_DONE;
-	if ((r->kind == REQUEST_TRIM || r->kind == REQUEST_COPY) && rc < 0)
+	if ((r->kind == REQUEST_TRIM || r->kind == REQUEST_RESYNC) && rc < 0)
 		r->remote = SIDE_DONE;
 	/* Neither side has trimmed anything. */
 	if (r->kind == REQUEST_TRIM && rc == -EOPNOTSUPP)
@@ -493,12 +493,12 @@ struct core_hello core_hello(const struct core *c)
 	return (struct core_hello){.instance = c->instance, .last = c->last};
 }
 
-struct core_hello core_answer(struct core *c, const struct core_hello *front, uint8_t *map)
+struct core_hello core_answer(struct core *c, const struct core_hello *primary, uint8_t *map)
 {
 	struct core_hello answer = core_hello(c);
 
-	answer.same = front->instance == c->last && front->last == c->instance;
-	c->last = front->instance;
+	answer.same = primary->instance == c->last && primary->last == c->instance;
+	c->last = primary->instance;
 	if (!answer.same) {
 		memcpy(map, c->map, core_map_bytes(c->size));
 		return answer;
@@ -513,14 +513,14 @@ struct core_hello core_answer(struct core *c, const struct core_hello *front, ui
 	return answer;
 }
 
-void core_link_up(struct core *c, const struct core_hello *back, const uint8_t *map)
+void core_link_up(struct core *c, const struct core_hello *secondary, const uint8_t *map)
 {
-	c->last = back->instance;
+	c->last = secondary->instance;
 	c->link = true;
 	c->links++;
 	c->unflushed++;
 	for (size_t p = 0; p < c->n_parts; p++)
-		if ((!back->same && c->parts[p] & PART_IN_MAP) ||
+		if ((!secondary->same && c->parts[p] & PART_IN_MAP) ||
 		    (map[p / 8] >> p % 8 & 1 && !MUTANT(other_map_ignored)))
 			set_unsent(c, p);
 	advance(c);

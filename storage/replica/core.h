@@ -1,15 +1,15 @@
 /* The rules by which a volume is kept on two hosts: which request may run when, and when it is complete. Pure: no I/O
  * and no clock, so that tests/unit/storage/replica/test_core.c can try all orders of events.
  *
- * Both sides use the same code. The front has the requests of QEMU: it carries them out here ("local") and sends them
+ * Both sides use the same code. The primary has the requests of QEMU: it carries them out here ("local") and sends them
  * to the other side ("remote"), where they are requests of the peer. Requests that write the same bytes run one after
  * the other, so that both sides have the same result.
  *
  * The map has a bit for each part of the volume that may differ between the two sides. A bit is durable before anything
- * is written to its part, and cleared when both sides have flushed what they have in common. A front sends the parts in
- * its own map and in that of the other side, and then both are equal.
+ * is written to its part, and cleared when both sides have flushed what they have in common. A primary sends the parts
+ * in its own map and in that of the other side, and then both are equal.
  *
- * Permission: the cluster's log says that the other copy is old, so that no domain will ever start from it. Without
+ * Permission: the cluster's log says that the other replica is old, so that no domain will ever start from it. Without
  * that, requests wait for the other side, and a flush also waits until the other side lacks nothing. */
 #pragma once
 
@@ -25,9 +25,9 @@ enum request_kind {
 	REQUEST_TRIM, /* the other side gets it as REQUEST_ZERO, so that both have the same afterwards */
 	REQUEST_ZERO,
 	REQUEST_FLUSH,
-	REQUEST_COPY,  /* front: a part that the other side lacks. It is read here and written there. */
-	REQUEST_HELLO, /* peer: complete when nothing of a former front is running any more */
-	REQUEST_CLEAR, /* peer: both sides are equal, so the map can be cleared */
+	REQUEST_RESYNC, /* primary: a part that the other side lacks. It is read here and written there. */
+	REQUEST_HELLO,	/* peer: complete when nothing of a former primary is running any more */
+	REQUEST_CLEAR,	/* peer: both sides are equal, so the map can be cleared */
 };
 enum side_progress { SIDE_TO_DO, SIDE_RUNS, SIDE_DONE };
 
@@ -42,7 +42,7 @@ struct request {
 	uint64_t tag; /* the client's */
 	bool peer;
 	bool digests;	 /* a read of the peer: it only wants the digests of the blocks */
-	unsigned pieces; /* REQUEST_COPY: writes that the other side has not answered; 0: it is still compared */
+	unsigned pieces; /* REQUEST_RESYNC: writes that the other side has not answered; 0: it is still compared */
 	/* The core's. */
 	uint64_t id;
 	uint64_t unflushed; /* REQUEST_FLUSH: what it covers */
@@ -90,13 +90,13 @@ struct core_hello {
 	bool same;		 /* only in the answer: it was like that */
 };
 struct core_hello core_hello(const struct core *c);
-/* The back's answer, when its REQUEST_HELLO is done. map: receives the parts that may differ. */
-struct core_hello core_answer(struct core *c, const struct core_hello *front, uint8_t *map);
+/* The secondary's answer, when its REQUEST_HELLO is done. map: receives the parts that may differ. */
+struct core_hello core_answer(struct core *c, const struct core_hello *primary, uint8_t *map);
 /* The other side has answered and accepts requests. */
-void core_link_up(struct core *c, const struct core_hello *back, const uint8_t *map);
+void core_link_up(struct core *c, const struct core_hello *secondary, const uint8_t *map);
 void core_link_down(struct core *c); /* or could not be opened */
-void core_serve(struct core *c);     /* becomes the back */
-void core_lead(struct core *c);	     /* becomes a front */
+void core_serve(struct core *c);     /* becomes the secondary */
+void core_lead(struct core *c);	     /* becomes a primary */
 /* Gives permission if the round is one since which both sides were not equal. */
 bool core_permit(struct core *c, uint64_t round);
 void core_tick(struct core *c);	  /* once a second */

@@ -140,11 +140,11 @@ static int run_request(const struct disk *d, struct request *r)
 	case REQUEST_FLUSH:
 		return fdatasync(d->image) < 0 ? -errno : 0;
 	case REQUEST_READ:
-	case REQUEST_COPY:
+	case REQUEST_RESYNC:
 		if (!r->data)
 			r->data = disk_buffer(r->len);
 		rc = transfer(d->image, false, r->data, r->len, r->offset, 0);
-		if (rc == 0 && r->kind == REQUEST_COPY && mem_is_zero(r->data, r->len)) {
+		if (rc == 0 && r->kind == REQUEST_RESYNC && mem_is_zero(r->data, r->len)) {
 			free(r->data);
 			r->data = NULL;
 		}

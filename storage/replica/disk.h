@@ -9,7 +9,7 @@
 
 struct disk;
 /* Locks the map, for which it waits at most wait_s seconds. A map that is missing, unusable or of another pair of
- * copies is created with every part. */
+ * replicas is created with every part. */
 int disk_open(uv_loop_t *loop, const char *image, const char *map, const char *pair, unsigned wait_s, struct disk **ret,
 	      struct err *err);
 uint64_t disk_size(const struct disk *d);
@@ -18,8 +18,8 @@ const uint8_t *disk_map(const struct disk *d);	 /* as read by disk_open() */
 
 /* Returns memory for the data of a request. Owner: caller (free). */
 void *disk_buffer(size_t len);
-/* Carries out a request. data: for reads, memory is allocated if it is NULL. A REQUEST_COPY that reads only zeros ends
- * without data. done() is called later. */
+/* Carries out a request. data: for reads, memory is allocated if it is NULL. A REQUEST_RESYNC that reads only zeros
+ * ends without data. done() is called later. */
 void disk_run(struct disk *d, struct request *r, void (*done)(void *data, struct request *r, int rc), void *data);
 void disk_write_map(struct disk *d, const uint8_t *map, size_t from, size_t len, void (*done)(void *data, int rc),
 		    void *data);

@@ -18,11 +18,12 @@
 
 #define CONNECT_MS 4000
 #define SOON_MS 40
-#define SOON_TRIES 50		 /* after an order, which the back may get a little later */
-#define QUEUE_BYTES (320u << 20) /* more than all clients of a front can have under way */
-#define KINDS (1u << FRAME_COPY)
+#define SOON_TRIES 50		 /* after an order, which the secondary may get a little later */
+#define QUEUE_BYTES (320u << 20) /* more than all clients of a primary can have under way */
+#define KINDS (1u << FRAME_REPLICA_LINK)
 
-/* Before the data of a read or write; of an answer only kind, rc and id are used. After a HELLO comes a CopyHello. */
+/* Before the data of a read or write; of an answer only kind, rc and id are used. After a HELLO comes a ReplicaHello.
+ */
 struct __attribute__((packed)) head {
 	uint32_t kind, flags, len, rc;
 	uint64_t id, offset;
@@ -30,7 +31,7 @@ struct __attribute__((packed)) head {
 enum { KIND_ARE_YOU_THERE = 100 };
 enum { FLAG_DURABLE = 1, FLAG_SOLID = 2, FLAG_DIGESTS = 4 };
 
-/* Of a part that may differ, the front only sends the blocks whose digests do. */
+/* Of a part that may differ, the primary only sends the blocks whose digests do. */
 #define BLOCK_BYTES 4096u
 #define BLOCKS (PART_BYTES / BLOCK_BYTES)
 typedef XXH128_canonical_t digest_t;
@@ -39,14 +40,14 @@ struct link {
 	uv_loop_t *loop;
 	char *pki, *volume;
 	uint64_t size;
-	uint64_t seed; /* of the digests: the random number of the front, which no guest knows */
+	uint64_t seed; /* of the digests: the random number of the primary, which no guest knows */
 	struct core *core;
 	struct tls_context *tls;
-	Gantry__ReplicaConnect *connect; /* NULL: not a front */
-	Gantry__ReplicaServe *serve;	 /* NULL: not the back */
+	Gantry__ReplicaConnect *connect; /* NULL: not a primary */
+	Gantry__ReplicaServe *serve;	 /* NULL: not the secondary */
 	struct rpc_listener *listener;
 	struct rpc_conn *conn; /* the other side; NULL: none */
-	bool open;	       /* front: the back has answered */
+	bool open;	       /* primary: the secondary has answered */
 	unsigned silent_s, soon_tries;
 	uv_timer_t soon;
 	char reason[ERR_TEXT_MAX];
@@ -65,12 +66,12 @@ static void send_head(struct link *l, const struct request *r, uint32_t kind, co
 		head.offset = htobe64(r->offset);
 	}
 	/* If this fails, the connection ends, and on_close() follows. */
-	(void)rpc_send_parts(l->conn, FRAME_COPY, &head, sizeof(head), data, len);
+	(void)rpc_send_parts(l->conn, FRAME_REPLICA_LINK, &head, sizeof(head), data, len);
 }
 
 static void send_hello(struct link *l, const struct core_hello *hello, uint8_t *map, size_t map_len)
 {
-	Gantry__CopyHello message = GANTRY__COPY_HELLO__INIT;
+	Gantry__ReplicaHello message = GANTRY__REPLICA_HELLO__INIT;
 	struct buf out = {0};
 
 	message.generation = l->connect ? l->connect->generation : l->serve->generation;
@@ -87,10 +88,10 @@ static void send_hello(struct link *l, const struct core_hello *hello, uint8_t *
 }
 
 /* Returns the hello if it is about this volume. */
-static Gantry__CopyHello *read_hello(const struct link *l, const uint8_t *data, size_t len, uint64_t generation,
-				     struct err *err)
+static Gantry__ReplicaHello *read_hello(const struct link *l, const uint8_t *data, size_t len, uint64_t generation,
+					struct err *err)
 {
-	Gantry__CopyHello *hello = pb_unpack(&gantry__copy_hello__descriptor, len, data);
+	Gantry__ReplicaHello *hello = pb_unpack(&gantry__replica_hello__descriptor, len, data);
 
 	if (!hello)
 		err_set(err, EPROTO, "its first message cannot be read");
@@ -104,11 +105,11 @@ static Gantry__CopyHello *read_hello(const struct link *l, const uint8_t *data, 
 			(unsigned long long)l->size, (unsigned long long)hello->size_bytes);
 	else
 		return hello;
-	gantry__copy_hello__free_unpacked(hello, NULL);
+	gantry__replica_hello__free_unpacked(hello, NULL);
 	return NULL;
 }
 
-static struct core_hello core_words(const Gantry__CopyHello *hello)
+static struct core_hello core_words(const Gantry__ReplicaHello *hello)
 {
 	return (struct core_hello){.instance = hello->instance, .last = hello->last, .same = hello->same};
 }
@@ -126,7 +127,7 @@ static size_t digest_blocks(const struct link *l, const struct request *r, diges
 	return n;
 }
 
-/* ---- the front ---- */
+/* ---- the primary ---- */
 
 static void try_to_connect(struct link *l);
 
@@ -138,7 +139,7 @@ static void on_soon(uv_timer_t *timer)
 		try_to_connect(l);
 }
 
-/* The front tries again at the next tick, if not sooner. */
+/* The primary tries again at the next tick, if not sooner. */
 static void lose(struct link *l, const char *why)
 {
 	struct rpc_conn *conn = TAKE_PTR(l->conn);
@@ -148,7 +149,7 @@ static void lose(struct link *l, const char *why)
 	snprintf(l->reason, sizeof(l->reason), "%s", why);
 	l->open = false;
 	if (conn)
-		rpc_conn_turn_away(conn, "the front has ended the connection");
+		rpc_conn_turn_away(conn, "the primary has ended the connection");
 	if (l->soon_tries) {
 		l->soon_tries--;
 		uv_timer_start(&l->soon, on_soon, SOON_MS, 0);
@@ -156,7 +157,7 @@ static void lose(struct link *l, const char *why)
 	core_link_down(l->core);
 }
 
-static void on_back_open(struct rpc_conn *conn, void *data)
+static void on_secondary_open(struct rpc_conn *conn, void *data)
 {
 	struct link *l = data;
 	struct core_hello hello = core_hello(l->core);
@@ -167,7 +168,7 @@ static void on_back_open(struct rpc_conn *conn, void *data)
 	send_hello(l, &hello, NULL, 0);
 }
 
-/* Sends each run of blocks that differ as a write. If the back could not read its part, all of them do. */
+/* Sends each run of blocks that differ as a write. If the secondary could not read its part, all of them do. */
 static void send_differences(struct link *l, struct request *r, const uint8_t *theirs, size_t len)
 {
 	digest_t ours[BLOCKS];
@@ -198,14 +199,14 @@ static void take_answer(struct link *l, const struct head *head, const uint8_t *
 
 	if (!r || be32toh(head->kind) == KIND_ARE_YOU_THERE)
 		return;
-	if (r->kind == REQUEST_COPY && r->data && !r->pieces) {
+	if (r->kind == REQUEST_RESYNC && r->data && !r->pieces) {
 		send_differences(l, r, data, len);
 		return;
 	}
 	if (r->kind == REQUEST_READ && rc == 0 && len != r->len)
 		rc = -EPROTO;
 	if (rc < 0 && r->kind != REQUEST_READ) {
-		snprintf(why, sizeof(why), "host %s cannot write to its copy of volume %s: %s", l->connect->host,
+		snprintf(why, sizeof(why), "host %s cannot write to its replica of volume %s: %s", l->connect->host,
 			 l->volume, strerror(-rc));
 		lose(l, why);
 		return;
@@ -216,11 +217,11 @@ static void take_answer(struct link *l, const struct head *head, const uint8_t *
 		core_remote_done(l->core, r, rc);
 }
 
-static void on_back_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_secondary_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct link *l = data;
 	struct head head;
-	Gantry__CopyHello *hello;
+	Gantry__ReplicaHello *hello;
 	struct core_hello words;
 	struct err err = {0};
 
@@ -250,10 +251,10 @@ static void on_back_frame(struct rpc_conn *conn, const struct frame *frame, void
 		core_link_up(l->core, &words, hello->map.data);
 	}
 	if (hello)
-		gantry__copy_hello__free_unpacked(hello, NULL);
+		gantry__replica_hello__free_unpacked(hello, NULL);
 }
 
-static void on_back_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_secondary_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct link *l = data;
 
@@ -275,7 +276,7 @@ static int load_tls(struct link *l, struct err *err)
 static void try_to_connect(struct link *l)
 {
 	static const struct rpc_callbacks cb = {
-		.on_open = on_back_open, .on_frame = on_back_frame, .on_close = on_back_close};
+		.on_open = on_secondary_open, .on_frame = on_secondary_frame, .on_close = on_secondary_close};
 	const Gantry__ReplicaConnect *to = l->connect;
 	struct err err = {0};
 	int rc = load_tls(l, &err);
@@ -296,18 +297,18 @@ void link_send(struct link *l, struct request *r)
 	uint32_t kind = r->kind;
 
 	r->pieces = 0;
-	r->digests = kind == REQUEST_COPY && r->data;
-	if (kind == REQUEST_COPY)
+	r->digests = kind == REQUEST_RESYNC && r->data;
+	if (kind == REQUEST_RESYNC)
 		kind = r->data ? REQUEST_READ : REQUEST_ZERO;
 	if (kind == REQUEST_TRIM)
 		kind = REQUEST_ZERO;
 	send_head(l, r, kind, has_data ? r->data : NULL, has_data ? r->len : 0);
 }
 
-/* ---- the back ---- */
+/* ---- the secondary ---- */
 
-/* The front may be another one now, or connect again. */
-static void forget_front(struct link *l, const char *why)
+/* The primary may be another one now, or connect again. */
+static void forget_primary(struct link *l, const char *why)
 {
 	struct rpc_conn *conn = TAKE_PTR(l->conn);
 
@@ -322,12 +323,12 @@ static void refuse(struct link *l, struct rpc_conn *conn, const char *why)
 	log_warning("refused %s: %s", rpc_conn_address(conn), why);
 	snprintf(l->reason, sizeof(l->reason), "%s", why);
 	if (conn == l->conn)
-		forget_front(l, why);
+		forget_primary(l, why);
 	else
 		rpc_conn_close(conn, why);
 }
 
-/* Checks a request of the front, whose kind has the same number here. */
+/* Checks a request of the primary, whose kind has the same number here. */
 static struct request *read_request(const struct link *l, const struct head *head, const uint8_t *data, size_t len)
 {
 	struct request *r = mem_alloc(sizeof(*r));
@@ -356,30 +357,30 @@ static struct request *read_request(const struct link *l, const struct head *hea
 	return r;
 }
 
-/* The first message of a connection. The answer follows when nothing of a former front is running. */
+/* The first message of a connection. The answer follows when nothing of a former primary is running. */
 static void greet(struct link *l, struct rpc_conn *conn, const uint8_t *data, size_t len)
 {
 	struct err err = {0};
-	Gantry__CopyHello *hello = read_hello(l, data, len, l->serve->generation, &err);
+	Gantry__ReplicaHello *hello = read_hello(l, data, len, l->serve->generation, &err);
 	struct core_hello *words;
 	struct request *r;
 
 	if (hello && strcmp(rpc_conn_peer(conn), l->serve->host) != 0) {
 		err_set(&err, EACCES, "volume %s is served to host %s, not to %s", l->volume, l->serve->host,
 			rpc_conn_peer(conn));
-		gantry__copy_hello__free_unpacked(TAKE_PTR(hello), NULL);
+		gantry__replica_hello__free_unpacked(TAKE_PTR(hello), NULL);
 	}
 	if (!hello) {
 		refuse(l, conn, err.text);
 		return;
 	}
-	forget_front(l, "the same host has connected again");
+	forget_primary(l, "the same host has connected again");
 	l->conn = conn;
 	l->reason[0] = '\0';
 	words = mem_alloc(sizeof(*words));
 	*words = core_words(hello);
 	l->seed = hello->instance;
-	gantry__copy_hello__free_unpacked(hello, NULL);
+	gantry__replica_hello__free_unpacked(hello, NULL);
 	r = mem_alloc(sizeof(*r));
 	r->kind = REQUEST_HELLO;
 	r->peer = true;
@@ -388,7 +389,7 @@ static void greet(struct link *l, struct rpc_conn *conn, const uint8_t *data, si
 	core_add(l->core, r);
 }
 
-static void on_front_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_primary_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct link *l = data;
 	const uint8_t *rest = frame->payload + sizeof(struct head);
@@ -417,7 +418,7 @@ static void on_front_frame(struct rpc_conn *conn, const struct frame *frame, voi
 		refuse(l, conn, "a request is not valid");
 }
 
-static void on_front_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_primary_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct link *l = data;
 
@@ -427,9 +428,9 @@ static void on_front_close(struct rpc_conn *conn, int rc, const struct err *err,
 	core_drop(l->core, conn);
 }
 
-static void on_front(struct rpc_conn *conn, void *data)
+static void on_primary(struct rpc_conn *conn, void *data)
 {
-	static const struct rpc_callbacks cb = {.on_frame = on_front_frame, .on_close = on_front_close};
+	static const struct rpc_callbacks cb = {.on_frame = on_primary_frame, .on_close = on_primary_close};
 
 	rpc_conn_set_callbacks(conn, &cb, data);
 	rpc_conn_set_limits(conn, LIMIT_FRAME_BYTES, QUEUE_BYTES);
@@ -465,10 +466,10 @@ void link_end(struct link *l)
 	struct rpc_conn *conn = l->conn;
 
 	if (l->serve) {
-		forget_front(l, "this host does not serve the volume any more");
+		forget_primary(l, "this host does not serve the volume any more");
 	} else if (conn) {
 		l->conn = NULL;
-		rpc_conn_turn_away(conn, "the front has ended the connection");
+		rpc_conn_turn_away(conn, "the primary has ended the connection");
 		core_link_down(l->core);
 	}
 	l->open = false;
@@ -497,13 +498,13 @@ void link_connect(struct link *l, const Gantry__ReplicaConnect *order)
 }
 
 /* If this fails, each tick tries again: the address may not be up yet. */
-static int listen_to_front(struct link *l, struct err *err)
+static int listen_to_primary(struct link *l, struct err *err)
 {
 	const Gantry__ReplicaServe *order = l->serve;
 	int rc = load_tls(l, err);
 
 	if (rc == 0)
-		rc = rpc_listen_tls(l->loop, order->address, (int)order->port, l->tls, true, KINDS, on_front, l,
+		rc = rpc_listen_tls(l->loop, order->address, (int)order->port, l->tls, true, KINDS, on_primary, l,
 				    &l->listener, err);
 	snprintf(l->reason, sizeof(l->reason), "%s", rc < 0 ? err->text : "");
 	return rc;
@@ -516,7 +517,7 @@ int link_serve(struct link *l, const Gantry__ReplicaServe *order, struct err *er
 	link_end(l);
 	core_serve(l->core);
 	l->serve = pb_clone(order);
-	return listen_to_front(l, err);
+	return listen_to_primary(l, err);
 }
 
 void link_tick(struct link *l)
@@ -525,14 +526,14 @@ void link_tick(struct link *l)
 	struct err err;
 
 	if (l->serve && !l->listener)
-		(void)listen_to_front(l, &err);
+		(void)listen_to_primary(l, &err);
 	if (!l->connect)
 		return;
 	if (!l->conn) {
 		try_to_connect(l);
 		return;
 	}
-	/* The first answer waits until the back has completed what it was doing. */
+	/* The first answer waits until the secondary has completed what it was doing. */
 	if (++l->silent_s > (l->open ? LINK_SILENT_S : LINK_STUCK_S))
 		snprintf(why, sizeof(why), "host %s has been silent for %u s", l->connect->host, l->silent_s - 1);
 	else if (core_waits(l->core) > LINK_STUCK_S)

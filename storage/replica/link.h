@@ -1,5 +1,5 @@
-/* The connection between the two hosts of a volume: TLS with the cluster's certificates. The front sends requests, and
- * the back answers them. */
+/* The connection between the two hosts of a volume: TLS with the cluster's certificates. The primary sends requests,
+ * and the secondary answers them. */
 #pragma once
 
 #include <uv.h>
@@ -8,21 +8,21 @@
 #include "proto/replica.pb-c.h"
 #include "storage/replica/core.h"
 
-#define LINK_SILENT_S 5 /* a back that does not even answer this question is lost */
+#define LINK_SILENT_S 5 /* a secondary that does not even answer this question is lost */
 #define LINK_STUCK_S 20 /* the same for one that does not complete a request */
 
 struct link;
 /* pki: folder with ca.crt, host.crt and host.key. The core belongs to the caller and lives longer. */
 struct link *link_new(uv_loop_t *loop, const char *pki, const char *volume, uint64_t size, struct core *core);
-/* Become a front, or the back, and end what was before. */
+/* Become a primary, or the secondary, and end what was before. */
 void link_connect(struct link *l, const Gantry__ReplicaConnect *order);
 int link_serve(struct link *l, const Gantry__ReplicaServe *order, struct err *err);
 void link_end(struct link *l); /* is neither */
-/* Sends a request to the back. */
+/* Sends a request to the secondary. */
 void link_send(struct link *l, struct request *r);
-/* A request of the front is done. */
+/* A request of the primary is done. */
 void link_answer(struct link *l, struct request *r);
 void link_tick(struct link *l); /* once a second */
 
 const char *link_reason(const struct link *l); /* why there is no other side; "" if nothing is known */
-int link_port(const struct link *l);	       /* of the back; 0: none */
+int link_port(const struct link *l);	       /* of the secondary; 0: none */

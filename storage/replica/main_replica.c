@@ -1,5 +1,5 @@
-/* gantry-replica keeps a volume on two hosts: the front serves it to QEMU and writes to both, the back to its copy.
- * replica_control.h says how the agent uses it, core.h what the rules are. */
+/* gantry-replica keeps a volume on two hosts: the primary serves it to QEMU and writes to both, the secondary to its
+ * replica. replica_control.h says how the agent uses it, core.h what the rules are. */
 #include <errno.h>
 #include <getopt.h>
 #include <signal.h>
@@ -178,7 +178,7 @@ static void obey(const Gantry__ReplicaOrder *order)
 		if (!core_permit(replica.core, order->alone->round))
 			log_notice("the order 'alone' is outdated");
 		else if (served)
-			link_end(replica.link); /* the former front may only be frozen */
+			link_end(replica.link); /* the former primary may only be frozen */
 		break;
 	case GANTRY__REPLICA_ORDER__BODY_CONNECT:
 		link_connect(replica.link, order->connect);
@@ -313,7 +313,7 @@ int main(int argc, char **argv)
 	struct err err = {0};
 
 	if (!read_options(argc, argv, &paths, &pki)) {
-		fputs("gantry-replica is started by gantry-agent; see 'clusterctl pool add --copies'\n", stderr);
+		fputs("gantry-replica is started by gantry-agent; see 'clusterctl pool add --replicas'\n", stderr);
 		return 64;
 	}
 	signal(SIGPIPE, SIG_IGN);

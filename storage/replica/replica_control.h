@@ -3,9 +3,9 @@
  *     gantry-replica --image PATH --map PATH --volume POOL/NAME --control SOCKET --disk SOCKET --pair ID
  *
  * image: the volume's file or device, raw. It must exist and keep its size.
- * map: a small file that says where the two copies may differ. It belongs to the image: it is created with it, moved
- *   with it and deleted with it. Without it the copies are compared as if they differed everywhere.
- * pair: names the two copies. A map that was written for another pair is not used.
+ * map: a small file that says where the two replicas may differ. It belongs to the image: it is created with it, moved
+ *   with it and deleted with it. Without it the replicas are compared as if they differed everywhere.
+ * pair: names the two replicas. A map that was written for another pair is not used.
  * control: for one or more agents: ReplicaOrders to the process, ReplicaReports from it (proto/replica.proto).
  * disk: an NBD server for QEMU; the socket is this user's alone, and can be given to QEMU's.
  *
@@ -14,16 +14,16 @@
  * the same image ends with an error, unless the first one ends within REPLICA_LOCK_S. SIGTERM is the order END; SIGKILL
  * is safe, too: QEMU connects again to the next process and repeats its requests.
  *
- * Each host with a copy has one process. It answers reads of QEMU at any time, so the destination of a migration can
- * open the disk while its process still SERVES the source. Writes wait until it is a front:
+ * Each host with a replica has one process. It answers reads of QEMU at any time, so the destination of a migration can
+ * open the disk while its process still SERVES the source. Writes wait until it is a primary:
  *
- *     the log says that the other copy is   orders after the start
+ *     the log says that the other replica is   orders after the start
  *     OLD                                    ALONE with the round of the first report, then CONNECT
  *     CURRENT                                CONNECT. If that fails: OLD into the log, then ALONE
  *
  * After each report LOST the log has to say OLD once more before ALONE, even if it says so already: a command CURRENT
- * may still be on its way. A front that fell back to ALONE by itself, because the other copy was OLD anyway, says so.
- * EQUAL is the only report after which the other copy may be called CURRENT. */
+ * may still be on its way. A primary that fell back to ALONE by itself, because the other replica was OLD anyway, says
+ * so. EQUAL is the only report after which the other replica may be called CURRENT. */
 #pragma once
 
 #include <uv.h>

@@ -32,8 +32,8 @@
     tools/bench backup    [--json FILE] [--runs N] [--size GIB]   backups of a Debian beside restic, borg and cp
     (bench_backup.py)
     tools/bench xenstore  [--json FILE] [--runs N]   gantry-xenstored beside Xen's xenstored (bench_xenstore.py)
-    tools/bench copies    [--json FILE] [--runs N]   a volume on two hosts beside a local disk, the network and NFS
-                          [--peers]              and beside DRBD, in virtual machines (bench_copies.py)
+    tools/bench replication    [--json FILE] [--runs N]   a volume on two hosts beside a local disk, the network and NFS
+                          [--peers]              and beside DRBD, in virtual machines (bench_replication.py)
     and a volume in Ceph beside QEMU by hand (bench_ceph.py)
     tools/bench io        [--json FILE] [--runs N] [--seconds S] [--folder DIR]   a guest's disks and network card
     beside QEMU with libvirt's arguments; with KVM if this machine has it (bench_io.py)
@@ -60,7 +60,7 @@ from .bench_domains import DOMAINS, bench_domains
 from .bench_clone import bench_clone
 from .bench_ceph import bench_ceph
 from .bench_channel import bench_channel
-from .bench_copies import bench_copies
+from .bench_replication import bench_replication
 from .bench_crowd import HOSTS, bench_crowd
 from .bench_drain import bench_drain
 from .bench_firewall import bench_firewall
@@ -222,8 +222,8 @@ def xenstores(options):
     return bench_xenstore(options.build, options.runs)
 
 
-def copies(options):
-    result = bench_copies(options.build, options.runs, options.peers)
+def replication(options):
+    result = bench_replication(options.build, options.runs, options.peers)
     rbd = bench_ceph(options.build, options.runs)
     return {**result, "rbd": rbd, "figures": {**result.get("figures", {}), "rbd.write_to_qemu": rbd["write_to_qemu"]}}
 
@@ -250,7 +250,7 @@ BENCHES = {
     "rights": (rights, 5),
     "backup": (backups, 3),
     "xenstore": (xenstores, 5),
-    "copies": (copies, 3),
+    "replication": (replication, 3),
     "io": (ios, 8),
 }
 
@@ -283,7 +283,7 @@ def main():
         help="migration: of guests whose memory is mostly zeros: as booted, in the balloon, paused",
     )
     parser.add_argument(
-        "--peers", action="store_true", help="migration: measure libvirt too (tools/setup bench-libvirt); copies: DRBD"
+        "--peers", action="store_true", help="migration: measure libvirt too (tools/setup bench-libvirt); replication: DRBD"
     )
     parser.add_argument(
         "--linux",
@@ -305,8 +305,8 @@ def main():
     parser.add_argument("--seconds", type=float, help="of each measurement; default: 5 for log, 1 for io")
     parser.add_argument("--folder", metavar="DIR", default="/var/tmp", help="io: for the disks; default: %(default)s")
     options = parser.parse_args()
-    if options.peers and (options.what not in ("migration", "copies") or options.rate):
-        parser.error("--peers goes with migration or copies, and without --rate: libvirt's pre-copy would not end")
+    if options.peers and (options.what not in ("migration", "replication") or options.rate):
+        parser.error("--peers goes with migration or replication, and without --rate: libvirt's pre-copy would not end")
     bench, runs = BENCHES[options.what]
     options.runs = options.runs or runs
     result = bench(options)

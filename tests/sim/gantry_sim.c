@@ -1,5 +1,5 @@
-/* gantry-sim: runs whole simulated clusters from seeds. docs/internals/proof.md says what that proves and how to read a
- * trace. */
+/* gantry-sim: runs whole simulated clusters from seeds. docs/internals/simulation.md says what that proves and how to
+ * read a trace. */
 #include <errno.h>
 #include <getopt.h>
 #include <jansson.h>
@@ -24,8 +24,7 @@
 
 static const char usage[] =
 	"Usage: gantry-sim [--seeds A-B | --seed N [--trace | --shrink FILE]] [--vary] [--hosts H] [--domains D] "
-	"[--minutes "
-	"M]\n"
+	"[--minutes M]\n"
 	"                  [--faults calm|rough|hostile] [--until-violation] [--json FILE] [--mutant NAME]\n"
 	"       gantry-sim --scenario FILE [--seeds A-B | --seed N] [--trace] [--mutant NAME]\n"
 	"       gantry-sim --list-mutants\n"
@@ -42,7 +41,7 @@ static const char usage[] =
 	"  --balance          rules come and go, and the leader moves domains for them: another story, too\n"
 	"  --power            the same, and hosts that are not needed are switched off\n"
 	"  --backups          a user backs up and restores domains\n"
-	"  --copies           every second domain has a volume that is on two hosts (not with --disaster, nor in "
+	"  --replicas           every second domain has a volume that is on two hosts (not with --disaster, nor in "
 	"upgrades)\n"
 	"  --workers N        the last N hosts are workers\n"
 	"  --roles            hosts are promoted and demoted (not with --disaster)\n"
@@ -133,7 +132,7 @@ static void vary(struct sim_options *o)
 	o->power = o->balance && sim_random(&rng, 2);
 	o->disaster = sim_random(&rng, 4) == 0;
 	o->backups = sim_random(&rng, 2);
-	o->copies = sim_random(&rng, 2);
+	o->replicas = sim_random(&rng, 2);
 	o->workers = sim_random(&rng, 4) ? 0 : 1 + (unsigned)sim_random(&rng, 4);
 	o->roles = o->workers && sim_random(&rng, 2);
 	o->hosts += o->workers;
@@ -160,7 +159,7 @@ static void print_options(FILE *f, const struct sim_options *o)
 		o->power     ? " --power"
 		: o->balance ? " --balance"
 			     : "",
-		o->backups ? " --backups" : "", o->copies ? " --copies" : "", o->disaster ? " --disaster" : "");
+		o->backups ? " --backups" : "", o->replicas ? " --replicas" : "", o->disaster ? " --disaster" : "");
 }
 
 static void how_to_see(const struct sim_options *o)
@@ -461,7 +460,7 @@ static bool take_option(struct arguments *a, int option)
 	case 'B':
 		return a->o.backups = true;
 	case 'C':
-		return a->o.copies = true;
+		return a->o.replicas = true;
 	case 'W':
 		a->o.workers = (unsigned)atoi(optarg);
 		return true;
@@ -486,7 +485,7 @@ static bool take_options(struct arguments *a, int argc, char **argv)
 		{"trace", 0, 0, 't'},	   {"shrink", 1, 0, 'k'},	{"scenario", 1, 0, 'S'},
 		{"json", 1, 0, 'j'},	   {"mutant", 1, 0, 'x'},	{"post-copy", 1, 0, 'p'},
 		{"volumes", 0, 0, 'v'},	   {"drains", 0, 0, 'e'},	{"backups", 0, 0, 'B'},
-		{"copies", 0, 0, 'C'},	   {"workers", 1, 0, 'W'},	{"roles", 0, 0, 'R'},
+		{"replicas", 0, 0, 'C'},   {"workers", 1, 0, 'W'},	{"roles", 0, 0, 'R'},
 		{"disaster", 0, 0, 'D'},   {"list-mutants", 0, 0, 'l'}, {"until-violation", 0, 0, 'u'},
 		{"balance", 0, 0, 'b'},	   {"power", 0, 0, 'w'},	{"vary", 0, 0, 'a'},
 		{"extra-draw", 0, 0, 'X'}, {"help", 0, 0, '?'},		{0}};

@@ -5,7 +5,7 @@ dep_mem_pool = declare_dependency(sources : files('mem_pool.c'), dependencies : 
 # linked by a test of their own.
 sim_agent_sources = files('sim_clock.c', 'sim_agent.c', 'sim_domain.c', 'sim_qemu.c',
   'sim_migrate.c', 'sim_channel.c', 'sim_memory.c', 'sim_store.c', 'mem_pool.c',
-  'sim_backup.c', 'sim_clone.c', 'sim_copies.c', 'sim_fence.c', 'sim_check_domains.c', 'sim_rules.c')
+  'sim_backup.c', 'sim_clone.c', 'sim_replicas.c', 'sim_fence.c', 'sim_check_domains.c', 'sim_rules.c')
 # The lease's clock is the world's.
 sim_clock = '-Wl,--wrap=clock_gettime'
 dep_sim_agent = declare_dependency(sources : sim_agent_sources, link_args : sim_clock, dependencies : [dep_agent_core,
@@ -100,7 +100,7 @@ foreach name, args : {
   'many-domains-are-there-before-the-others-join': '--seeds 1-2 --minutes 1 --domains 200',
   'all-settings-together': '--vary --seeds 1-20',
   'domains-are-backed-up': '--seeds 1-10 --minutes 3 --hosts 4 --domains 8 --backups --drains',
-  'volumes-are-on-two-hosts': '--seeds 1-20 --minutes 3 --hosts 3 --domains 8 --copies',
+  'volumes-are-on-two-hosts': '--seeds 1-20 --minutes 3 --hosts 3 --domains 8 --replicas',
   'workers': '--seeds 1-8 --minutes 3 --hosts 6 --domains 10 --workers 3 --drains',
   'hosts-change-their-roles': '--seeds 1-8 --minutes 3 --hosts 4 --domains 6 --workers 1 --roles',
   'volumes-come-and-go': '--seeds 1-10 --minutes 3 --hosts 3 --domains 4 --volumes',
@@ -114,7 +114,7 @@ foreach name, args : {
   'five-hosts-without-post-copy': '--seeds 1-4 --minutes 4 --domains 20 --post-copy 0',
   'four-hosts-without-post-copy': '--seeds 1-4 --minutes 4 --hosts 4 --domains 8 --post-copy 0',
   'drains-of-full-hosts': '--seeds 1-4 --minutes 5 --hosts 4 --domains 16 --post-copy 1 --volumes --drains',
-  'copies-and-backups': '--seeds 1-6 --minutes 2 --hosts 7 --domains 7 --post-copy 1 --backups --copies',
+  'replicas-and-backups': '--seeds 1-6 --minutes 2 --hosts 7 --domains 7 --post-copy 1 --backups --replicas',
   'disasters-of-two': '--seeds 1-8 --minutes 2 --hosts 2 --domains 8 --volumes --drains --balance --backups --disaster',
   'disasters-with-workers': '--seeds 1-4 --minutes 2 --hosts 6 --workers 3 --domains 12 --volumes --disaster',
 }

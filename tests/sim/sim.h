@@ -14,7 +14,7 @@
  *   sim_qemu.c     QEMU processes and their guests
  *   sim_migrate.c  the two sides of a migration, with sim_channel.c and sim_memory.c
  *   sim_store.c    the shared pool and its leases (the shipped storage/lease.c over a pool in memory, mem_pool.c)
- *   sim_copies.c   volumes that are on two hosts
+ *   sim_replicas.c   volumes that are on two hosts
  *   sim_fence.c    power controllers
  *   sim_user.c     users and operators
  *   sim_rules.c    rules that the leader has to mend
@@ -22,7 +22,7 @@
  *   sim_scenario.c faults and commands from a script
  *   sim_upgrade.c  a release for another, host by host
  *   sim_disaster.c most hosts are gone for good
- *   sim_check.c    the checkers: docs/internals/proof.md says what each one proves */
+ *   sim_check.c    the checkers: docs/internals/simulation.md says what each one proves */
 #pragma once
 
 #include <stdbool.h>
@@ -131,7 +131,7 @@ struct sim_options {
 	bool balance;	    /* rules come and go, and the leader mends them */
 	bool power;	    /* and hosts that are not needed are switched off */
 	bool backups;	    /* a user backs up domains */
-	bool copies;	    /* every second domain has a volume that is on two hosts */
+	bool replicas;	    /* every second domain has a volume that is on two hosts */
 	bool disaster;	    /* at the end of the faults most hosts are gone for good */
 	bool watchdogs;	    /* every second host has one */
 	const struct sim_profile *profile;
@@ -198,11 +198,11 @@ struct sim {
 	size_t n_parked, cap_parked;
 	struct sim_host host[SIM_HOSTS_MAX + 1]; /* [1..o.hosts] */
 	struct sim_store *store;
-	struct sim_copies *copies; /* NULL: there are none */
-	uint64_t log_end;	   /* the newest command that anybody has applied */
-	uint64_t recovered_at;	   /* the first command that a recovery has lost; 0: there was no recovery */
-	bool quiet;		   /* the faults are over */
-	struct buf *unread;	   /* lines of the trace for a scenario's conditions, each with its NUL; or NULL */
+	struct sim_replicas *replicas; /* NULL: there are none */
+	uint64_t log_end;	       /* the newest command that anybody has applied */
+	uint64_t recovered_at;	       /* the first command that a recovery has lost; 0: there was no recovery */
+	bool quiet;		       /* the faults are over */
+	struct buf *unread;	       /* lines of the trace for a scenario's conditions, each with its NUL; or NULL */
 	/* each module's own */
 	struct sim_group *group;
 	struct sim_links *links;
@@ -243,7 +243,7 @@ bool sim_chance(struct sim_rng *rng, double p);
 void sim_say(struct sim *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Goes into the hash of the run, by which two runs of a seed are compared. */
 void sim_hash(struct sim *s, uint64_t what);
-/* The first one ends the run. invariant: a name of docs/internals/proof.md ("two-writers"). */
+/* The first one ends the run. invariant: a name of docs/internals/simulation.md ("two-writers"). */
 void sim_violation(struct sim *s, const char *invariant, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 /* fn in `us` from now. With a host, the event is void once that life of it has ended (p is then given to drop(), if not
  * NULL), and waits while the host is frozen. h NULL: of the world. */
@@ -275,7 +275,7 @@ void host_power_off(struct sim *s, struct sim_host *h, const char *why);
 void host_power_on(struct sim *s, struct sim_host *h);
 /* As its own agent asks for it: soon. */
 void host_reboot(struct sim *s, struct sim_host *h);
-/* The answer of a fence run that `by`'s clusterd asked for. rc 0: text is the proof. */
+/* The answer of a fence run that `by`'s clusterd asked for. rc 0: text is the confirmation. */
 void host_fence_answer(struct sim *s, struct sim_host *by, const char *target, int rc, const char *text, bool by_time);
 /* Every second host has a watchdog, as its second fence device. */
 bool host_has_watchdog(const struct sim_host *h);
@@ -320,17 +320,17 @@ void qemu_some_guest_ends(struct sim *s, struct sim_rng *rng, const Gantry__Clus
 void store_new(struct sim *s);
 void store_free(struct sim *s);
 
-/* ---- sim_copies.c ------------------------------------------------------------------------ */
-#define SIM_COPIES_POOL "vms2" /* after the shared pool by name */
-void copies_free(struct sim *s);
-bool copies_has(const struct sim *s, unsigned domain);
+/* ---- sim_replicas.c ------------------------------------------------------------------------ */
+#define SIM_REPLICAS_POOL "vms2" /* after the shared pool by name */
+void replicas_free(struct sim *s);
+bool replicas_has(const struct sim *s, unsigned domain);
 /* Adds the volume KIND<no>. */
-void copies_add_disk(Gantry__DomainSpec *spec, const char *vdev, const char *pool, const char *kind, unsigned no);
+void replicas_add_disk(Gantry__DomainSpec *spec, const char *vdev, const char *pool, const char *kind, unsigned no);
 /* Makes one of the two commands that create the pool. */
-Gantry__Command *copies_wish(unsigned no, Gantry__Command *c);
+Gantry__Command *replicas_wish(unsigned no, Gantry__Command *c);
 /* The newest state that anybody has; the last one. */
-void copies_logged(struct sim *s, const Gantry__ClusterModel *m);
-void copies_settled(struct sim *s, const Gantry__ClusterModel *m);
+void replicas_logged(struct sim *s, const Gantry__ClusterModel *m);
+void replicas_settled(struct sim *s, const Gantry__ClusterModel *m);
 
 /* ---- sim_migrate.c ---------------------------------------------------------------------- */
 /* A task that is between two stages somewhere, 0 if none; its two hosts. For FAULT_MIGRATION_DEATH. */
@@ -560,7 +560,7 @@ void check_started(struct sim *s, const struct sim_qemu *q);
 /* ---- sim_check_domains.c: invariants 1, 3, 4, 5, 6 as far as domains and power are concerned ------------- */
 /* Some member is the first to apply COMMIT, or to see the task of a migration end without one (ABORT, the death of a
  * host, a destroy). Called before any goals follow from it. */
-void check_declared_dead(struct sim *s, const struct sim_host *h, const char *proof);
+void check_declared_dead(struct sim *s, const struct sim_host *h, const char *confirmation);
 /* Some member is the first to apply a placement. */
 void check_placed(struct sim *s, const struct sim_host *h, const Gantry__CmdDomainPlace *place);
 void check_committed(struct sim *s, uint64_t task_id, const char *uuid, uint64_t generation);

@@ -90,8 +90,8 @@ static void task_done(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		;
 	if (!t)
 		return;
-	if (!strcmp(t->pool, SIM_COPIES_POOL) && !task_was_made(a, t->task_id))
-		t->rc = copies_make(s, h, t->name, t->deleting);
+	if (!strcmp(t->pool, SIM_REPLICAS_POOL) && !task_was_made(a, t->task_id))
+		t->rc = replicas_make(s, h, t->name, t->deleting);
 	else if (t->deleting)
 		t->rc = store_delete(s, h, t->pool, t->name);
 	else if (task_was_made(a, t->task_id))
@@ -290,7 +290,7 @@ static void report_send(struct sim *s, struct sim_agent *a)
 		if (t->done)
 			report_task(t, report);
 	fills_report(s, a, report);
-	copies_report(s, a->host, report);
+	replicas_report(s, a->host, report);
 	report_maintenance(a, report);
 	a->report_now = false;
 	a->reported_us = s->now_us;
@@ -353,7 +353,7 @@ static void pass(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 	a->pass_soon = false;
 	fence(s, a);
 	migrations_update(s, a);
-	copies_update(s, h);
+	replicas_update(s, h);
 	for (struct sim_domain *d = a->domains; d; d = d->next) {
 		if (!d->dirty)
 			continue;
@@ -402,7 +402,7 @@ static void tick(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 	if (!h->agent->fenced || h->agent->disarmed)
 		watchdog_feed(s, h, h->agent->selffence.ever_quorate);
 	past_comes_back(s, a);
-	copies_update(s, h);
+	replicas_update(s, h);
 	report_if_due(s, a, true);
 	agent_after(s, a, migrations_active(a) ? TICK_MIGRATING_US : TICK_US, tick, 0, NULL);
 }
@@ -448,7 +448,7 @@ static void take_domain(struct sim *s, struct sim_agent *a, const Gantry__Domain
 	d->policy.ready_address = (char *)"";
 	d->goal.policy = &d->policy;
 	changed |= text_changes(d->lease_from, sizeof(d->lease_from), g->lease_from);
-	changed |= text_changes(d->lease_proof, sizeof(d->lease_proof), g->lease_proof);
+	changed |= text_changes(d->lease_confirmation, sizeof(d->lease_confirmation), g->lease_confirmation);
 	d->has_goal = true;
 	d->life.goal = &d->goal;
 	d->goal_seen = a->goals_no;
@@ -458,7 +458,7 @@ static void take_domain(struct sim *s, struct sim_agent *a, const Gantry__Domain
 	d->goal.stop_how = destroy ? (char *)"destroy" : (char *)"shutdown";
 	d->goal.lease_from = d->lease_from;
 	d->goal.lease_from_generation = g->lease_from_generation;
-	d->goal.lease_proof = d->lease_proof;
+	d->goal.lease_confirmation = d->lease_confirmation;
 	d->dirty |= changed;
 	backup_take_goal(s, d, g->backup);
 }
@@ -483,7 +483,7 @@ static void obey(struct sim *s, struct sim_agent *a, const Gantry__AgentGoals *g
 	snprintf(a->pool, sizeof(a->pool), "%s", goals->n_pools ? goals->pools[0]->name : "");
 
 	check_goals_obeyed(s, a->host, goals);
-	copies_take_goals(s, a->host, goals);
+	replicas_take_goals(s, a->host, goals);
 	if (!a->past) {
 		a->past = pb_clone(goals);
 		a->past_us = s->now_us;

@@ -49,27 +49,27 @@ struct sim_shape {
 	uint64_t memory_bytes;
 	struct sim_volume *volumes[SIM_DOMAIN_VOLUMES];
 	size_t n_volumes;
-	struct sim_copied *copied; /* a volume that is on two hosts, or NULL */
+	struct sim_replicated *replicated; /* a volume that is on two hosts, or NULL */
 };
 uint64_t shape_key(const char *uuid);
 void shape_of(struct sim *s, const Gantry__DomainSpec *spec, struct sim_shape *ret);
 
 /* ---- QEMU (sim_qemu.c) */
 /* Where the stream of an outgoing migration is: ACTIVE the guest runs on, PRESWITCH it is paused, DEVICE the images are
- * given up, SENT all bytes are out and confirmed; SERVING in post-copy: the copy can run, and some memory is still
- * here. */
+ * given up, SENT all bytes are out and confirmed; SERVING in post-copy: the destination can run, and some memory is
+ * still here. */
 enum vm_stream { STREAM_NONE, STREAM_ACTIVE, STREAM_PRESWITCH, STREAM_DEVICE, STREAM_SENT, STREAM_SERVING };
 struct sim_vm {
 	struct sim_qemu q; /* first */
 	struct sim_rng rng;
 	bool locks_up; /* it accepts no QMP session while it waits for a page */
 	struct sim_shape shape;
-	bool copy;	    /* began with -incoming */
-	bool image_whole;   /* a copy that can run: it has all bytes, but for memory that is */
+	bool incoming;	    /* began with -incoming */
+	bool image_whole;   /* a destination QEMU that can run: it has all bytes, but for memory that is */
 	bool missing;	    /* still on its source */
 	bool post_copy;	    /* a source that is to do so */
 	uint64_t left_us;   /* how long what is missing takes */
-	bool activated;	    /* a copy whose COMMIT was carried out */
+	bool activated;	    /* a destination QEMU whose COMMIT was carried out */
 	bool open_rw;	    /* has the volumes open for writing */
 	bool paused_before; /* the guest was paused when its migration began */
 	bool dying;	    /* a signal or a quit is on its way */
@@ -109,15 +109,15 @@ enum vm_event {
 struct sim_vm *vm_of(const struct sim_qemu *q);
 struct sim_vm *vm_find(const struct sim_host *h, uint64_t serial);
 /* The process is made; domain_vm_ready() when QMP answers, domain_vm_exited() when it has died. Returns its serial. */
-uint64_t vm_start(struct sim *s, struct sim_host *h, const struct sim_shape *shape, uint64_t generation, bool copy,
+uint64_t vm_start(struct sim *s, struct sim_host *h, const struct sim_shape *shape, uint64_t generation, bool incoming,
 		  uint64_t task_id);
 void vm_kill(struct sim *s, struct sim_vm *vm);
 void vm_adopt(struct sim *s, struct sim_vm *vm);
 void vm_ask(struct sim *s, struct sim_host *h, uint64_t serial, enum vm_command command);
-/* The copy is complete, verified and noted. / COMMIT was carried out, the guest is to stay paused. */
+/* The destination QEMU is complete, verified and noted. / COMMIT was carried out, the guest is to stay paused. */
 void vm_is_complete(struct sim *s, struct sim_vm *vm);
 void vm_is_activated(struct sim *s, struct sim_vm *vm);
-/* The agent that fed a copy has gone: what is not whole ends by itself. */
+/* The agent that fed a destination QEMU has gone: what is not whole ends by itself. */
 void vm_feeder_gone(struct sim *s, struct sim_host *h);
 void vm_all_lost(struct sim *s, struct sim_host *h);
 
@@ -161,7 +161,7 @@ struct sim_domain {
 	uint64_t goal_seen;
 	Gantry__DomainGoal goal;
 	Gantry__HaPolicy policy; /* of the goal */
-	char lease_from[32], lease_proof[SIM_TEXT];
+	char lease_from[32], lease_confirmation[SIM_TEXT];
 
 	struct domain_life life; /* agent/core: what is true of it here */
 	uint64_t vm;		 /* serial, 0 none */
@@ -333,13 +333,13 @@ void migration_receive(struct sim *s, struct sim_migration *m, enum letter_what 
 void channel_open(struct sim *s, struct sim_migration *m);
 void channel_post(struct sim *s, struct sim_migration *m, enum letter_what what);
 const struct sim_migration *channel_peer(const struct sim_migration *m); /* the side that this one is connected with */
-/* Do the bytes of this QEMU's stream reach the other QEMU? ret: the copy, NULL if there is none. */
-bool migration_stream_moves(struct sim *s, const struct sim_vm *source, struct sim_vm **ret_copy);
+/* Do the bytes of this QEMU's stream reach the other QEMU? ret: the destination QEMU, NULL if there is none. */
+bool migration_stream_moves(struct sim *s, const struct sim_vm *source, struct sim_vm **ret_destination);
 
 /* ---- memory after the guest has moved (sim_memory.c) */
-/* The copy that a page of this source would reach now; NULL: none. */
+/* The destination QEMU that a page of this source would reach now; NULL: none. */
 struct sim_vm *memory_way(struct sim *s, const struct sim_vm *source);
-bool memory_comes(struct sim *s, const struct sim_vm *copy);
+bool memory_comes(struct sim *s, const struct sim_vm *destination);
 /* The source, as long as migration_rule_decision() says MIGRATION_SERVES. */
 void memory_serve(struct sim *s, struct sim_migration *m);
 /* The destination, whose agent has found the QEMU d: until it speaks. */
@@ -362,15 +362,15 @@ int store_delete(struct sim *s, struct sim_host *h, const char *pool, const char
 /* Is the newest live record of the volume that of this host and generation, held? For the checkers. */
 bool store_is_held_by(struct sim_volume *v, const char *host, uint64_t generation);
 
-/* ---- volumes that are on two hosts (sim_copies.c) */
-struct sim_copied *copies_of(struct sim *s, const Gantry__DomainSpec *spec);
-/* Makes or deletes the copy of this host; 0 or a negative errno. */
-int copies_make(struct sim *s, const struct sim_host *h, const char *name, bool deleting);
-void copies_guest_runs(struct sim *s, const struct sim_vm *vm);
-void copies_take_goals(struct sim *s, struct sim_host *h, const Gantry__AgentGoals *goals);
+/* ---- volumes that are on two hosts (sim_replicas.c) */
+struct sim_replicated *replicas_of(struct sim *s, const Gantry__DomainSpec *spec);
+/* Makes or deletes the replica of this host; 0 or a negative errno. */
+int replicas_make(struct sim *s, const struct sim_host *h, const char *name, bool deleting);
+void replicas_guest_runs(struct sim *s, const struct sim_vm *vm);
+void replicas_take_goals(struct sim *s, struct sim_host *h, const Gantry__AgentGoals *goals);
 /* Gives each gantry-replica of the host its order. */
-void copies_update(struct sim *s, struct sim_host *h);
-void copies_report(struct sim *s, const struct sim_host *h, Gantry__AgentReport *report);
+void replicas_update(struct sim *s, struct sim_host *h);
+void replicas_report(struct sim *s, const struct sim_host *h, Gantry__AgentReport *report);
 
 /* ---- checkers (sim_check_domains.c) */
 void check_goals_obeyed(struct sim *s, const struct sim_host *h, const Gantry__AgentGoals *goals);
@@ -381,6 +381,6 @@ void check_selffence(struct sim *s, const struct sim_host *h);
 void check_quorum_heard(struct sim *s, const struct sim_host *h);
 /* A source QEMU is ended because "it is another host's". */
 void check_source_given_up(struct sim *s, const struct sim_vm *vm);
-void check_copy_complete(struct sim *s, const struct sim_vm *vm);
+void check_destination_complete(struct sim *s, const struct sim_vm *vm);
 bool check_fence_asked(struct sim *s, const struct sim_host *target); /* true: it was healthy for long */
 void check_fenced(struct sim *s, const struct sim_host *by, const struct sim_host *target, bool was_healthy);

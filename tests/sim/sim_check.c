@@ -1,5 +1,5 @@
 /* The checkers of the log: what was applied anywhere is the truth, and everybody else must say the same.
- * docs/internals/proof.md has the list of the invariants and what each one proves. */
+ * docs/internals/simulation.md has the list of the invariants and what each one proves. */
 #include "tests/sim/sim.h"
 
 #include <stdlib.h>
@@ -396,7 +396,7 @@ static uint64_t look_at(struct sim *s, struct sim_host *h, const struct node_act
 	if (cmd->body_case == GANTRY__COMMAND__BODY_HOST_STATE &&
 	    cmd->host_state->state == GANTRY__HOST_STATE__HOST_STATE_DEAD && !result->status) {
 		s->r->failovers++;
-		check_declared_dead(s, sim_host_by_name(s, cmd->host_state->name), cmd->host_state->proof);
+		check_declared_dead(s, sim_host_by_name(s, cmd->host_state->name), cmd->host_state->confirmation);
 	}
 	if (cmd->body_case == GANTRY__COMMAND__BODY_HA_ARM && !cmd->ha_arm->armed && !result->status)
 		s->disarmed_us = s->now_us;
@@ -475,7 +475,7 @@ void check_applied(struct sim *s, struct sim_host *h, const struct node_action *
 		s->log_end = c->last = index;
 		c->truth[index] = (struct truth){.chain = chain, .epoch = a->u.applied.epoch, .at_us = s->now_us};
 		c->truth[index].request = look_at(s, h, a);
-		copies_logged(s, node_model(host_node(h))->state);
+		replicas_logged(s, node_model(host_node(h))->state);
 		s->r->commands++;
 		sim_hash(s, chain);
 	} else if (c->truth[index].chain != chain) {
@@ -671,5 +671,5 @@ void check_settled(struct sim *s)
 	if (!s->r->violation[0])
 		check_domains_settled(s, first);
 	if (!s->r->violation[0])
-		copies_settled(s, first);
+		replicas_settled(s, first);
 }

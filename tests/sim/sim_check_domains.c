@@ -1,6 +1,6 @@
 /* The checkers of domains and power: exact, at the very moment at which a guest begins to run, a volume is opened, a
- * lease is taken, a process is started, a copy is given up or a host is turned off. They know only what they are told
- * here. */
+ * lease is taken, a process is started, a destination QEMU is given up or a host is turned off. They know only what
+ * they are told here. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -11,7 +11,7 @@
 #define ABSENT_US (10 * SECOND)
 #define STORM_US (60 * SECOND)
 /* From the last word of a quorum that reached the agent to the end of its HA domains (agent/core/selffence.c); hosts
- * here have no watchdog. What a pass may be late is far below what a proof by time leaves. */
+ * here have no watchdog. What a pass may be late is far below what a confirmation by timeout leaves. */
 #define SELFFENCE_LATE_MS 2500
 #define SELFFENCE_US ((SELFFENCE_KILL_MS + SELFFENCE_KILL_TAKES_MS + SELFFENCE_LATE_MS) * MS)
 #define LOOKS_US (2 * SECOND)
@@ -173,7 +173,7 @@ void check_writer(struct sim *s, const struct sim_qemu *q)
 	}
 }
 
-/* A copy counts from the moment it runs: two migrations in a row may both prepare the same generation. */
+/* A destination QEMU counts from the moment it runs: two migrations in a row may both prepare the same generation. */
 void check_started(struct sim *s, const struct sim_qemu *q)
 {
 	struct check_domain *d = domain(s, q->uuid);
@@ -182,8 +182,8 @@ void check_started(struct sim *s, const struct sim_qemu *q)
 		return;
 	FOR_OTHERS(other, q)
 	{
-		if (other->open_rw && !excused(s, q->host, other->q.host, "no-proof"))
-			sim_violation(s, "no-proof",
+		if (other->open_rw && !excused(s, q->host, other->q.host, "unfenced-start"))
+			sim_violation(s, "unfenced-start",
 				      "%s is started on %s (generation %llu) while %s has power and a QEMU of it "
 				      "(generation %llu) that may write",
 				      q->name, q->host->name, (unsigned long long)q->generation, other->q.host->name,
@@ -214,9 +214,10 @@ void check_lease_taken(struct sim *s, const struct sim_host *h, const char *volu
 		d->leased = generation;
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		for (struct sim_qemu *q = i == h->id ? NULL : qemu_first(&s->host[i]); q; q = q->next)
-			if (vm_of(q)->open_rw && vm_of(q)->shape.key == d->key && !excused(s, h, q->host, "no-proof"))
+			if (vm_of(q)->open_rw && vm_of(q)->shape.key == d->key &&
+			    !excused(s, h, q->host, "unfenced-start"))
 				sim_violation(
-					s, "no-proof",
+					s, "unfenced-start",
 					"%s takes the lease of %s (generation %llu) while QEMU on %s may write it",
 					h->name, volume, (unsigned long long)generation, q->host->name);
 	}
@@ -265,13 +266,13 @@ void check_selffence(struct sim *s, const struct sim_host *h)
 
 /* ---- migrations ---- */
 
-void check_copy_complete(struct sim *s, const struct sim_vm *vm)
+void check_destination_complete(struct sim *s, const struct sim_vm *vm)
 {
 	task(s, vm->q.task_id)->complete = true;
 }
 
-/* The copy of this task, if memory of it is still on the source. */
-static const struct sim_vm *copy_that_misses(struct sim *s, uint64_t task_id)
+/* The destination QEMU of this task, if memory of it is still on the source. */
+static const struct sim_vm *destination_that_misses(struct sim *s, uint64_t task_id)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		for (struct sim_qemu *q = qemu_first(&s->host[i]); q; q = q->next)
@@ -282,28 +283,28 @@ static const struct sim_vm *copy_that_misses(struct sim *s, uint64_t task_id)
 
 void check_source_given_up(struct sim *s, const struct sim_vm *vm)
 {
-	const struct sim_vm *copy;
+	const struct sim_vm *destination;
 	const struct sim_domain *d = domain_of_vm(vm->q.host->agent, vm->q.serial);
 	const struct check_task *j = d ? task(s, d->life.run.task_id) : NULL;
 
 	if (j && !j->committed && !j->ended && !vm->q.host->lied_about)
-		sim_violation(s, "migration-lost", "%s ends its copy of %s, the source of task %llu, before COMMIT",
+		sim_violation(s, "migration-lost", "%s ends its QEMU of %s, the source of task %llu, before COMMIT",
 			      vm->q.host->name, vm->q.name, (unsigned long long)d->life.run.task_id);
-	copy = j && !j->ended ? copy_that_misses(s, d->life.run.task_id) : NULL;
-	if (copy)
+	destination = j && !j->ended ? destination_that_misses(s, d->life.run.task_id) : NULL;
+	if (destination)
 		sim_violation(s, "migration-lost",
 			      "%s ends its QEMU of %s, which has memory that the guest on %s still needs",
-			      vm->q.host->name, vm->q.name, copy->q.host->name);
+			      vm->q.host->name, vm->q.name, destination->q.host->name);
 }
 
 void check_memory_over(struct sim *s, uint64_t task_id, bool done)
 {
-	const struct sim_vm *copy = copy_that_misses(s, task_id);
+	const struct sim_vm *destination = destination_that_misses(s, task_id);
 
 	task(s, task_id)->ended = true;
-	if (done && copy)
+	if (done && destination)
 		sim_violation(s, "migration-lost", "task %llu is done although %s on %s misses memory",
-			      (unsigned long long)task_id, copy->q.name, copy->q.host->name);
+			      (unsigned long long)task_id, destination->q.name, destination->q.host->name);
 }
 
 void check_committed(struct sim *s, uint64_t task_id, const char *uuid, uint64_t generation)
@@ -355,13 +356,13 @@ void check_placed(struct sim *s, const struct sim_host *h, const Gantry__CmdDoma
 
 /* ---- fences ---- */
 
-/* Whatever was taken for a proof: none of its domains runs there any more. */
-void check_declared_dead(struct sim *s, const struct sim_host *h, const char *proof)
+/* Whatever was taken for a confirmation: none of its domains runs there any more. */
+void check_declared_dead(struct sim *s, const struct sim_host *h, const char *confirmation)
 {
 	for (const struct sim_qemu *q = qemu_first((struct sim_host *)h); q; q = q->next)
 		if (q->phase == QEMU_RUNNING && !h->lied_about && !vm_of((struct sim_qemu *)q)->dying)
-			sim_violation(s, "false-proof", "%s is declared dead (%s) while %s runs there", h->name, proof,
-				      q->name);
+			sim_violation(s, "false-confirmation", "%s is declared dead (%s) while %s runs there", h->name,
+				      confirmation, q->name);
 }
 
 bool check_fence_asked(struct sim *s, const struct sim_host *t)
@@ -469,7 +470,7 @@ static void settled_vm(struct sim *s, const Gantry__ClusterModel *model, const s
 {
 	const struct sim_qemu *q = &vm->q;
 	const Gantry__Domain *d = model_find(model, q->uuid);
-	const char *what = q->phase == QEMU_INCOMING || q->phase == QEMU_COMPLETE ? "an incoming copy"
+	const char *what = q->phase == QEMU_INCOMING || q->phase == QEMU_COMPLETE ? "an incoming QEMU"
 			   : vm->stream != STREAM_NONE				  ? "a source of a migration"
 										  : NULL;
 

@@ -59,7 +59,7 @@ static void all_return(struct sim *s)
 }
 
 /* What was done counts, not what was answered: the host may have died in between. And half of the voters may have gone
- * on by themselves, with a proof: then nobody was given up. */
+ * on by themselves, with a fence confirmation: then nobody was given up. */
 static void is_over(struct sim *s, const struct node *left)
 {
 	s->disaster->recovered = true;

@@ -23,7 +23,7 @@ struct op {
 };
 
 struct sim_disk {
-	uint64_t promised, commit, snapshot_index, snapshot_epoch;
+	uint64_t accepted, commit, snapshot_index, snapshot_epoch;
 	struct buf snapshot;
 	uint32_t *voters;
 	size_t n_voters;
@@ -106,7 +106,7 @@ static void op_apply(struct sim_disk *d, struct op *op)
 	}
 	if (b->adopted)
 		d->forgetful = false;
-	d->promised = b->promised_epoch;
+	d->accepted = b->accepted_epoch;
 	d->commit = b->commit_index;
 	if (b->replace_all)
 		entries_cut(d, 0);
@@ -250,7 +250,7 @@ void disk_lose(struct sim_disk *d)
 	free(d->voters);
 	d->voters = NULL;
 	d->n_voters = 0;
-	d->promised = d->commit = d->snapshot_index = d->snapshot_epoch = 0;
+	d->accepted = d->commit = d->snapshot_index = d->snapshot_epoch = 0;
 	d->forgetful = true;
 }
 
@@ -300,14 +300,14 @@ const char *disk_fault(const struct sim_disk *d)
 		return "the log ends before the snapshot";
 	if (d->commit > last)
 		return "entries that were committed are missing";
-	if (d->n_entries && d->entries[d->n_entries - 1]->epoch > d->promised)
-		return "the log is of a later epoch than was promised";
+	if (d->n_entries && d->entries[d->n_entries - 1]->epoch > d->accepted)
+		return "the log is of a later epoch than was accepted";
 	return NULL;
 }
 
 bool disk_load(const struct sim_disk *d, struct clog_disk_state *ret, struct buf *ret_snapshot, bool *ret_forgetful)
 {
-	*ret = (struct clog_disk_state){.promised_epoch = d->promised,
+	*ret = (struct clog_disk_state){.accepted_epoch = d->accepted,
 					.commit_index = d->commit,
 					.snapshot_index = d->snapshot_index,
 					.snapshot_epoch = d->snapshot_epoch,
@@ -321,7 +321,7 @@ bool disk_load(const struct sim_disk *d, struct clog_disk_state *ret, struct buf
 	ret->voters = d->n_voters ? mem_dup(d->voters, d->n_voters * sizeof(*d->voters)) : NULL;
 	buf_append(ret_snapshot, d->snapshot.data, d->snapshot.len);
 	*ret_forgetful = d->forgetful;
-	return d->n_entries || d->snapshot_index || d->promised;
+	return d->n_entries || d->snapshot_index || d->accepted;
 }
 
 struct sim_disk *disk_new(disk_done_fn done)

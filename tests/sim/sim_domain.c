@@ -208,8 +208,8 @@ static void release(struct sim *s, struct sim_domain *d, bool drop)
 
 static void launch(struct sim *s, struct sim_domain *d)
 {
-	d->vm = vm_start(s, d->agent->host, &d->shape, d->life.generation, d->life.run.copy, d->life.run.task_id);
-	d->life.stage = d->life.run.copy ? RECORD_INCOMING : RECORD_STARTING;
+	d->vm = vm_start(s, d->agent->host, &d->shape, d->life.generation, d->life.run.incoming, d->life.run.task_id);
+	d->life.stage = d->life.run.incoming ? RECORD_INCOMING : RECORD_STARTING;
 	record(d);
 	domain_event(s, d, (struct life_event){.kind = LIFE_LAUNCHED});
 }
@@ -217,7 +217,7 @@ static void launch(struct sim *s, struct sim_domain *d)
 /* A guest that moved here was ready before. */
 static void arrived(struct sim *s, struct sim_domain *d)
 {
-	if (!d->life.run.copy && d->policy.ready_by == GANTRY__READY_BY__READY_BY_TIME)
+	if (!d->life.run.incoming && d->policy.ready_by == GANTRY__READY_BY__READY_BY_TIME)
 		d->ready_at = s->now_us + d->policy.ready_s * SECOND;
 }
 

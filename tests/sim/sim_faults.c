@@ -329,11 +329,11 @@ static void rolling_restart(struct sim *s, struct sim_host *none, uint64_t id, v
 		sim_after(s, 3000000, NULL, LIFE_POWER, rolling_restart, id + 1, NULL, NULL);
 }
 
-/* What a majority of the voters' disks holds is promised; so a majority keeps its own, by whoever's account of the
+/* What a majority of the voters' disks holds is guaranteed; so a majority keeps its own, by whoever's account of the
  * voters. And none is lost while hosts get their votes back: a member that does not know yet that the change was
  * committed asks for a majority of the voters before it too, and waits for a person if one of two has lost its log
  * (docs/internals/log.md). */
-static bool may_lose_disk(const struct sim *s, const struct sim_host *h)
+static bool disk_is_expendable(const struct sim *s, const struct sim_host *h)
 {
 	unsigned lost = 1, members = s->o.hosts - s->o.workers;
 
@@ -354,7 +354,7 @@ static bool may_lose_disk(const struct sim *s, const struct sim_host *h)
 
 static void lose_disk(struct sim *s, struct sim_host *h, uint64_t for_us)
 {
-	if (!may_lose_disk(s, h) || !host_node(h))
+	if (!disk_is_expendable(s, h) || !host_node(h))
 		return;
 	sim_trace(s, "%s: its database is corrupt, and set aside", h->name);
 	host_clusterd_stop(s, h);
@@ -467,7 +467,7 @@ static void fault_of_fence(struct sim *s, struct sim_host *h, const struct sim_p
 
 	/* With two or four hosts half of them may go on alone on the word of a fence device: a liar there may cost
 	 * acknowledged commands, which is an assumption that is broken, not a fault that is borne
-	 * (docs/internals/proof.md). */
+	 * (docs/internals/simulation.md). */
 	if (mood == FENCE_LIES && (members == 2 || members == 4 || s->o.roles))
 		return;
 	fence_set_mood(s, h, mood);

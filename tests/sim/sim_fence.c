@@ -158,7 +158,7 @@ static void turn_on(struct sim *s, struct fence *f)
 static void on_controller(struct sim *s, struct sim_host *none, uint64_t arg, void *p)
 {
 	struct fence *f = fence_find(s, arg);
-	char proof[96];
+	char confirmation[96];
 
 	if (!f)
 		return;
@@ -170,16 +170,16 @@ static void on_controller(struct sim *s, struct sim_host *none, uint64_t arg, vo
 	if ((f->mood == FENCE_FAILS || !host_has_power_control(f->target)) && host_has_watchdog(f->target) &&
 	    !f->look) {
 		f->by_time = true;
-		sim_after(s, DEADLINE_PROOF_BY_TIME_MS * MS, NULL, LIFE_POWER, on_watchdog_waited, arg, NULL, NULL);
+		sim_after(s, DEADLINE_WATCHDOG_FENCE_MS * MS, NULL, LIFE_POWER, on_watchdog_waited, arg, NULL, NULL);
 		return;
 	}
 	if (f->mood == FENCE_FAILS || !host_has_power_control(f->target)) {
 		fence_end(s, f, -EIO, "the power controller does not answer");
 		return;
 	}
-	snprintf(proof, sizeof(proof), "fence_sim: %s off confirmed", f->target->name);
+	snprintf(confirmation, sizeof(confirmation), "fence_sim: %s off confirmed", f->target->name);
 	if (!f->target->powered) {
-		snprintf(proof, sizeof(proof), "fence_sim: %s already off", f->target->name);
+		snprintf(confirmation, sizeof(confirmation), "fence_sim: %s already off", f->target->name);
 	} else if (f->look) {
 		fence_end(s, f, -EHOSTUNREACH, "it is on");
 		return;
@@ -189,7 +189,7 @@ static void on_controller(struct sim *s, struct sim_host *none, uint64_t arg, vo
 	} else {
 		turn_off(s, f);
 	}
-	fence_end(s, f, 0, proof);
+	fence_end(s, f, 0, confirmation);
 }
 
 /* The command has to get there first. */

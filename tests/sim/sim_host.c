@@ -334,8 +334,9 @@ struct fence_answer {
 static void fence_answered(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
 	struct fence_answer *f = p;
-	struct node_event e = {.type = NODE_EVENT_FENCED,
-			       .u.fenced = {.host = f->target, .rc = f->rc, .text = f->text, .proof_by = f->by_time}};
+	struct node_event e = {
+		.type = NODE_EVENT_FENCED,
+		.u.fenced = {.host = f->target, .rc = f->rc, .text = f->text, .confirmed_by = f->by_time}};
 
 	step(s, h, &e);
 	free(f);

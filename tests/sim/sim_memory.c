@@ -33,12 +33,12 @@ struct sim_vm *memory_way(struct sim *s, const struct sim_vm *source)
 	return NULL;
 }
 
-bool memory_comes(struct sim *s, const struct sim_vm *copy)
+bool memory_comes(struct sim *s, const struct sim_vm *destination)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		for (struct sim_qemu *q = qemu_first(&s->host[i]); q; q = q->next)
-			if (vm_of(q)->stream == STREAM_SERVING && vm_of(q)->shape.key == copy->shape.key &&
-			    memory_way(s, vm_of(q)) == copy)
+			if (vm_of(q)->stream == STREAM_SERVING && vm_of(q)->shape.key == destination->shape.key &&
+			    memory_way(s, vm_of(q)) == destination)
 				return true;
 	return false;
 }

@@ -59,11 +59,11 @@ static void move(struct sim *s, struct sim_migration *m, enum side_state state, 
 	changed(s, m);
 }
 
-bool migration_stream_moves(struct sim *s, const struct sim_vm *source, struct sim_vm **ret_copy)
+bool migration_stream_moves(struct sim *s, const struct sim_vm *source, struct sim_vm **ret_destination)
 {
 	struct sim_host *h = source->q.host;
 	const struct sim_migration *m = NULL, *other;
-	struct sim_vm *copy = NULL;
+	struct sim_vm *destination = NULL;
 
 	if (!agent_is_running(h) || h->agent->hung)
 		return false;
@@ -76,12 +76,12 @@ bool migration_stream_moves(struct sim *s, const struct sim_vm *source, struct s
 	other = channel_peer(m);
 	if (!other || m->peer->agent->hung || (other->state != SIDE_COPYING && other->state != SIDE_SWITCHING))
 		return false;
-	for (struct sim_qemu *q = qemu_first(m->peer); q && !copy; q = q->next)
+	for (struct sim_qemu *q = qemu_first(m->peer); q && !destination; q = q->next)
 		if (q->task_id == m->task.id && !vm_of(q)->dying)
-			copy = vm_of(q);
-	if (!copy || s->now_us < copy->answers_from_us)
+			destination = vm_of(q);
+	if (!destination || s->now_us < destination->answers_from_us)
 		return false;
-	*ret_copy = copy;
+	*ret_destination = destination;
 	return true;
 }
 
@@ -168,11 +168,11 @@ static void verified(struct sim *s, struct sim_migration *m, struct sim_domain *
 	if (m->state != SIDE_VERIFYING)
 		return;
 	if (rc < 0 || !vm || d->life.actual != ACTUAL_INCOMING) {
-		migration_fail(s, m, "the copy is not whole");
+		migration_fail(s, m, "the destination QEMU is not whole");
 		return;
 	}
 	m->post_copy = vm->missing;
-	domain_event(s, d, (struct life_event){.kind = LIFE_COPY_WHOLE, .post_copy = vm->missing});
+	domain_event(s, d, (struct life_event){.kind = LIFE_INCOMING_COMPLETE, .post_copy = vm->missing});
 	vm_is_complete(s, vm);
 	m->ready = true;
 	move(s, m, SIDE_COMPLETE, STAGE(COMMITMENT));
@@ -293,11 +293,11 @@ void migration_vm_died(struct sim *s, struct sim_domain *d)
 		settle_later(s, m, -ESRCH);
 	if (m->state == SIDE_FETCHING)
 		settle_later(s, m, 0);
-	/* A destination that has died is no complete copy any more, whatever was reported. */
+	/* A destination that has died is not complete any more, whatever was reported. */
 	if (m->incoming && m->state == SIDE_COMPLETE) {
 		m->state = SIDE_FAILED;
 		m->ready = false;
-		failed_is(s, m, "QEMU of the complete copy has ended");
+		failed_is(s, m, "the destination QEMU has ended");
 		return;
 	}
 	migration_fail(s, m, "QEMU has ended");
@@ -341,8 +341,8 @@ static void start_source(struct sim *s, struct sim_migration *m)
 	engine_begins(s, m);
 }
 
-/* A copy that this agent found, not made: what it says depends on how far the old agent came. */
-static void adopted_copy(struct sim *s, struct sim_migration *m, const struct sim_domain *d)
+/* A destination QEMU that this agent found, not made: what it says depends on how far the old agent came. */
+static void adopted_destination(struct sim *s, struct sim_migration *m, const struct sim_domain *d)
 {
 	memory_unheard(s, m, d);
 	/* QMP has not said yet what it does. */
@@ -368,7 +368,7 @@ static void make_destination(struct sim *s, struct sim_migration *m)
 	struct sim_domain *d = domain_of(m);
 
 	if (d && d->life.run.adopted && d->life.actual != ACTUAL_ABSENT) {
-		adopted_copy(s, m, d);
+		adopted_destination(s, m, d);
 		return;
 	}
 	m->tried = true;
@@ -391,7 +391,7 @@ static void reserve(struct sim *s, struct sim_migration *m)
 		migration_fail(s, m, "the destination has not so much memory free");
 	else
 		domain_event(s, d,
-			     (struct life_event){.kind = LIFE_COPY_WANTED,
+			     (struct life_event){.kind = LIFE_INCOMING_WANTED,
 						 .generation = m->task.generation,
 						 .task_id = m->task.id});
 }
@@ -536,7 +536,7 @@ static void begin(struct sim *s, struct sim_migration *m)
 		return;
 	if (m->task.committed || m->task.state != GANTRY__TASK_STATE__TASK_STATE_RUNNING) {
 		if (m->incoming && d && d->life.run.adopted)
-			adopted_copy(s, m, d);
+			adopted_destination(s, m, d);
 	} else if (m->incoming) {
 		make_destination(s, m);
 	} else {
@@ -544,9 +544,9 @@ static void begin(struct sim *s, struct sim_migration *m)
 	}
 }
 
-static void look_for_copy(struct sim *s, struct sim_migration *m)
+static void look_for_destination(struct sim *s, struct sim_migration *m)
 {
-	if (m->incoming && m->engine && !m->decided && migration_rule_copy_is_lost(&m->task, m->stage))
+	if (m->incoming && m->engine && !m->decided && migration_rule_destination_is_lost(&m->task, m->stage))
 		failed_is(s, m, "the destination was restarted during the migration");
 }
 
@@ -597,7 +597,7 @@ void migrations_update(struct sim *s, struct sim_agent *a)
 			d->dirty = true;
 		if (m->listed)
 			begin(s, m);
-		look_for_copy(s, m);
+		look_for_destination(s, m);
 		if (m->reserve_wanted)
 			reserve(s, m);
 		if (m->hand_over_wanted)

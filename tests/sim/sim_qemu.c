@@ -110,7 +110,7 @@ static void runs(struct sim *s, struct sim_vm *vm)
 	if (opens)
 		check_writer(s, &vm->q);
 	check_vcpus_run(s, &vm->q);
-	copies_guest_runs(s, vm);
+	replicas_guest_runs(s, vm);
 }
 
 static void pauses(struct sim *s, struct sim_vm *vm, const char *why)
@@ -157,7 +157,7 @@ static void is_up(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		return;
 	}
 	if (vm->q.phase == QEMU_STARTING)
-		vm->q.phase = vm->copy ? QEMU_INCOMING : QEMU_PAUSED;
+		vm->q.phase = vm->incoming ? QEMU_INCOMING : QEMU_PAUSED;
 	if (agent_is_running(h))
 		agent_after(s, h->agent, EVENT_TAKES_US, on_ready, arg, NULL);
 }
@@ -177,7 +177,7 @@ static void ends_in(struct sim *s, struct sim_vm *vm, uint64_t us, const char *h
 	sim_after(s, us, vm->q.host, LIFE_POWER, ends_now, vm->q.serial, (void *)how, NULL);
 }
 
-uint64_t vm_start(struct sim *s, struct sim_host *h, const struct sim_shape *shape, uint64_t generation, bool copy,
+uint64_t vm_start(struct sim *s, struct sim_host *h, const struct sim_shape *shape, uint64_t generation, bool incoming,
 		  uint64_t task_id)
 {
 	struct sim_vm *vm = mem_alloc(sizeof(*vm)), **end = &h->agent->vms;
@@ -189,21 +189,21 @@ uint64_t vm_start(struct sim *s, struct sim_host *h, const struct sim_shape *sha
 	memcpy(vm->q.uuid, shape->uuid, sizeof(vm->q.uuid));
 	memcpy(vm->q.name, shape->name, sizeof(vm->q.name));
 	vm->q.generation = generation;
-	vm->q.task_id = copy ? task_id : 0;
+	vm->q.task_id = incoming ? task_id : 0;
 	vm->q.phase = QEMU_STARTING;
 	vm->q.started_us = s->now_us;
 	vm->shape = *shape;
-	vm->copy = copy;
+	vm->incoming = incoming;
 	vm->rng = sim_rng_split(&rng);
 	vm->locks_up = sim_chance(&rng, 0.5);
-	vm->open_rw = !copy; /* a copy opens its images when it is told to run */
+	vm->open_rw = !incoming; /* a destination QEMU opens its images when it is told to run */
 	while (*end)
 		end = (struct sim_vm **)&(*end)->q.next;
 	*end = vm;
-	s->r->starts += !copy;
+	s->r->starts += !incoming;
 	sim_hash(s, fact(4, vm));
 	sim_trace(s, "%s: QEMU of %s is started for generation %llu%s", h->name, vm->q.name,
-		  (unsigned long long)generation, copy ? ", to receive it" : "");
+		  (unsigned long long)generation, incoming ? ", to receive it" : "");
 	check_started(s, &vm->q);
 	if (vm->open_rw)
 		check_writer(s, &vm->q);
@@ -231,9 +231,9 @@ void vm_kill(struct sim *s, struct sim_vm *vm)
 void vm_is_complete(struct sim *s, struct sim_vm *vm)
 {
 	vm->q.phase = QEMU_COMPLETE;
-	sim_trace(s, "%s: the copy of %s (generation %llu) is complete", vm->q.host->name, vm->q.name,
+	sim_trace(s, "%s: the destination QEMU of %s (generation %llu) is complete", vm->q.host->name, vm->q.name,
 		  (unsigned long long)vm->q.generation);
-	check_copy_complete(s, vm);
+	check_destination_complete(s, vm);
 }
 
 void vm_is_activated(struct sim *s, struct sim_vm *vm)
@@ -246,7 +246,7 @@ void vm_is_activated(struct sim *s, struct sim_vm *vm)
 void vm_feeder_gone(struct sim *s, struct sim_host *h)
 {
 	for (struct sim_qemu *q = qemu_first(h); q; q = q->next)
-		if ((q->phase == QEMU_INCOMING || (q->phase == QEMU_STARTING && vm_of(q)->copy)) &&
+		if ((q->phase == QEMU_INCOMING || (q->phase == QEMU_STARTING && vm_of(q)->incoming)) &&
 		    !vm_of(q)->image_whole)
 			ends_in(s, vm_of(q), sim_between(&vm_of(q)->rng, 1 * MS, 50 * MS),
 				"the stream of its migration has ended");
@@ -288,8 +288,8 @@ static void gives_up(struct sim *s, struct sim_vm *vm)
 
 static void stream_step(struct sim *s, struct sim_vm *vm)
 {
-	struct sim_vm *copy = NULL;
-	bool moves = migration_stream_moves(s, vm, &copy);
+	struct sim_vm *destination = NULL;
+	bool moves = migration_stream_moves(s, vm, &destination);
 
 	if (!moves) {
 		/* Stalled, for ever unless somebody cancels. What little is left may fit into the buffers. */
@@ -309,9 +309,9 @@ static void stream_step(struct sim *s, struct sim_vm *vm)
 		if (vm->q.phase == QEMU_RUNNING)
 			pauses(s, vm, "pre-switchover");
 		tell(s, vm, EVENT_PRESWITCH);
-	} else if (vm->stream == STREAM_DEVICE && copy) {
-		copy->image_whole = true;
-		copy->missing = vm->post_copy;
+	} else if (vm->stream == STREAM_DEVICE && destination) {
+		destination->image_whole = true;
+		destination->missing = vm->post_copy;
 		vm->stream = vm->post_copy ? STREAM_SERVING : STREAM_SENT;
 		tell(s, vm, EVENT_SENT);
 		if (vm->post_copy)
@@ -322,16 +322,16 @@ static void stream_step(struct sim *s, struct sim_vm *vm)
 /* The guest may go on elsewhere, and its memory follows. A broken connection ends nothing here: the engines mend it. */
 static void stream_serves(struct sim *s, struct sim_vm *vm)
 {
-	struct sim_vm *copy = memory_way(s, vm);
+	struct sim_vm *destination = memory_way(s, vm);
 
-	if (!copy || vm->left_us > STREAM_LOOK_US) {
-		vm->left_us -= copy ? STREAM_LOOK_US : 0;
+	if (!destination || vm->left_us > STREAM_LOOK_US) {
+		vm->left_us -= destination ? STREAM_LOOK_US : 0;
 		stream_look_in(s, vm, STREAM_LOOK_US);
 		return;
 	}
-	copy->missing = false;
+	destination->missing = false;
 	vm->stream = STREAM_SENT;
-	sim_trace(s, "%s: all memory of %s is on %s now", vm->q.host->name, vm->q.name, copy->q.host->name);
+	sim_trace(s, "%s: all memory of %s is on %s now", vm->q.host->name, vm->q.name, destination->q.host->name);
 }
 
 static void stream_event(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
@@ -394,7 +394,7 @@ static void stream_cancelled(struct sim *s, struct sim_vm *vm, bool rescue)
 
 static int go_on(struct sim *s, struct sim_vm *vm)
 {
-	if (vm->copy && !vm->image_whole)
+	if (vm->incoming && !vm->image_whole)
 		return -1;
 	if (vm->q.phase != QEMU_RUNNING) {
 		runs(s, vm);

@@ -198,7 +198,7 @@ Gantry__HaPolicy *sim_any_policy(struct sim_rng *rng, bool leased)
 	p->ready_by = sim_chance(rng, 0.5) ? GANTRY__READY_BY__READY_BY_RUNNING : GANTRY__READY_BY__READY_BY_TIME;
 	p->ready_s = 1 + (uint32_t)sim_random(rng, 20);
 	p->restarts = 1 + (uint32_t)sim_random(rng, 4);
-	p->gives_way = sim_chance(rng, 0.3);
+	p->preemptible = sim_chance(rng, 0.3);
 	if (leased && sim_chance(rng, 0.2))
 		p->isolation = GANTRY__ISOLATION__ISOLATION_LEAVE;
 	return p;

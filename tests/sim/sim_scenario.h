@@ -1,4 +1,4 @@
-/* Scripted scenarios. docs/internals/proof.md describes the files. */
+/* Scripted scenarios. docs/internals/simulation.md describes the files. */
 #pragma once
 
 #include <stdio.h>

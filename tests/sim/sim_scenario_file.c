@@ -166,7 +166,7 @@ int scenario_read(const char *path, struct sim_scenario *ret, struct err *err)
 		return err_set(err, errno, "cannot read %s: %s", path, strerror(errno));
 	for (unsigned no = 1; !rc && getline(&line, &size, f) >= 0; no++) {
 		char *text = line + strspn(line, " \t");
-		struct err why = {.text = "docs/internals/proof.md has the syntax"};
+		struct err why = {.text = "docs/internals/simulation.md has the syntax"};
 
 		text[strcspn(text, "\n")] = '\0';
 		if (*text && *text != '#' && !parse_line(ret, text, no, &why))

@@ -30,7 +30,7 @@ struct sim_store {
 struct store_call {
 	enum store_what what;
 	uint64_t domain, generation, next_generation;
-	char next_host[32], break_host[32], proof[SIM_TEXT];
+	char next_host[32], break_host[32], confirmation[SIM_TEXT];
 	uint64_t break_generation;
 	store_done done;
 	int rc;
@@ -167,8 +167,8 @@ static void probe(struct sim *s, struct sim_volume *v, const struct sim_vm *vm)
 		id.generation = newer ? vm->q.generation + 1 : vm->q.generation - 1;
 		if (id.generation && lease_acquire(&v->mem.fs, &id, NULL, NULL) == 0)
 			sim_violation(s, newer ? "two-writers" : "stale-generation",
-				      "%s is given the lease of %s for generation %llu without a proof; %s holds it "
-				      "with %llu",
+				      "%s is given the lease of %s for generation %llu without a fence confirmation; "
+				      "%s holds it with %llu",
 				      intruder->name, v->name, (unsigned long long)id.generation, vm->q.host->name,
 				      (unsigned long long)vm->q.generation);
 	}
@@ -239,7 +239,8 @@ static int release_all(const struct sim_domain *d, uint64_t generation)
 /* All or none: what was taken is released before the answer. */
 static int acquire_all(struct sim *s, const struct sim_domain *d, struct store_call *c)
 {
-	struct lease_break brk = {.host = c->break_host, .generation = c->break_generation, .proof = c->proof};
+	struct lease_break brk = {
+		.host = c->break_host, .generation = c->break_generation, .confirmation = c->confirmation};
 	struct err err = {0};
 	int rc = 0;
 
@@ -358,7 +359,7 @@ void store_ask(struct sim *s, struct sim_domain *d, enum store_what what, const 
 	snprintf(c->next_host, sizeof(c->next_host), "%s", next_host ? next_host : "");
 	if (d->has_goal && d->goal.generation == d->life.generation) {
 		memcpy(c->break_host, d->lease_from, sizeof(c->break_host));
-		memcpy(c->proof, d->lease_proof, sizeof(c->proof));
+		memcpy(c->confirmation, d->lease_confirmation, sizeof(c->confirmation));
 		c->break_generation = d->goal.lease_from_generation;
 	}
 	struct sim_rng *rng = sim_rng(s, RNG_POOL, d->agent->host->id);
@@ -437,11 +438,11 @@ void shape_of(struct sim *s, const Gantry__DomainSpec *spec, struct sim_shape *r
 	*ret = (struct sim_shape){.key = shape_key(spec->uuid), .memory_bytes = spec->memory_bytes};
 	snprintf(ret->uuid, sizeof(ret->uuid), "%s", spec->uuid);
 	snprintf(ret->name, sizeof(ret->name), "%s", spec->name);
-	ret->copied = copies_of(s, spec);
+	ret->replicated = replicas_of(s, spec);
 	for (size_t i = 0; i < spec->n_disks && ret->n_volumes < SIM_DOMAIN_VOLUMES; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
 
-		if (disk->pool[0] && !disk->empty && !disk->readonly && strcmp(disk->pool, SIM_COPIES_POOL) != 0)
+		if (disk->pool[0] && !disk->empty && !disk->readonly && strcmp(disk->pool, SIM_REPLICAS_POOL) != 0)
 			ret->volumes[ret->n_volumes++] = store_volume(s, disk->pool, disk->volume);
 	}
 }

@@ -583,9 +583,9 @@ static void make_domain(struct sim *s, struct user *u, unsigned i, bool start)
 	spec->vcpus = spec->max_vcpus = 1;
 	pb_set_string(&spec->accel, "tcg");
 	if (has_volume(i))
-		copies_add_disk(spec, "xvda", POOL, "vol", i);
-	if (copies_has(s, i))
-		copies_add_disk(spec, "xvdb", SIM_COPIES_POOL, "pair", i);
+		replicas_add_disk(spec, "xvda", POOL, "vol", i);
+	if (replicas_has(s, i))
+		replicas_add_disk(spec, "xvdb", SIM_REPLICAS_POOL, "pair", i);
 	set_up(s, c);
 	snprintf(text, sizeof(text), "web%u", i);
 	if (!sim_is_scripted(s))
@@ -602,8 +602,8 @@ static void make_pool(struct sim *s, struct user *u)
 	c->pool_add->pool->type = GANTRY__POOL_TYPE__POOL_TYPE_NFS;
 	pb_set_string(&c->pool_add->pool->target, "nfs://192.0.2.254/vms");
 	set_up(s, c);
-	for (unsigned i = 0; s->o.copies && i < 2; i++)
-		set_up(s, copies_wish(i, wish(u, GANTRY__COMMAND__BODY__NOT_SET)));
+	for (unsigned i = 0; s->o.replicas && i < 2; i++)
+		set_up(s, replicas_wish(i, wish(u, GANTRY__COMMAND__BODY__NOT_SET)));
 }
 
 /* The volumes are made by these hosts in turn. */
@@ -612,8 +612,8 @@ static bool make_domains(struct sim *s, struct user *u, unsigned hosts, bool sta
 	for (unsigned i = 1; i <= s->o.domains; i++) {
 		if (has_volume(i))
 			set_up(s, new_volume(u, POOL, "vol", i, s->host[1 + i % hosts].name, NULL));
-		if (copies_has(s, i))
-			set_up(s, new_volume(u, SIM_COPIES_POOL, "pair", i, s->host[1 + i % hosts].name, NULL));
+		if (replicas_has(s, i))
+			set_up(s, new_volume(u, SIM_REPLICAS_POOL, "pair", i, s->host[1 + i % hosts].name, NULL));
 	}
 	if (!set_up_done(s, "volumes") || !wait_for(s, "every volume is ready", all_ready))
 		return false;
@@ -626,7 +626,7 @@ static bool start_domains(struct sim *s, struct user *u)
 {
 	const Gantry__ClusterModel *m = node_model(host_node(&s->host[1]))->state;
 
-	if (s->o.copies) /* the second copies are made after the first */
+	if (s->o.replicas) /* the secondary replicas are made after the first */
 		sim_run_until(s, s->now_us + 2000000);
 	for (size_t i = 0; i < m->n_domains; i++) {
 		Gantry__Command *c = wish_start(u, m->domains[i]);

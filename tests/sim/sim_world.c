@@ -8,7 +8,7 @@
 #include "lib/base/buf.h"
 #include "tests/sim/sim_scenario.h"
 
-/* Faults have ended: within this time everything must be well again (docs/internals/proof.md says where the figure
+/* Faults have ended: within this time everything must be well again (docs/internals/simulation.md says where the figure
  * comes from).
  */
 #define SETTLE_US 240000000ull
@@ -47,7 +47,7 @@ static void world_free(struct sim *s)
 	workers_free(s);
 	faults_free(s);
 	disaster_free(s);
-	copies_free(s);
+	replicas_free(s);
 	fences_free(s);
 	store_free(s);
 	group_free(s);
@@ -106,7 +106,7 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 		sim_random(sim_rng(s, RNG_COROSYNC, i), 0);
 	/* The release before cannot have them. And those who go on after a disaster cannot know which copy is the
 	 * newest: that is for a person to decide. */
-	s->o.copies = o->copies && !o->disaster && !upgrade_is_run(s);
+	s->o.replicas = o->replicas && !o->disaster && !upgrade_is_run(s);
 	s->o.workers = o->workers < o->hosts ? o->workers : o->hosts - 1;
 	s->o.roles = o->roles && !o->disaster;
 	checks_new(s);

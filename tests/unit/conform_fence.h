@@ -11,7 +11,7 @@
 
 enum fence_side_mood { DEVICE_WORKS, DEVICE_SLOW, DEVICE_FAILS, DEVICE_LIES };
 
-/* rc 0: text is the proof, else the failure. Only from within pass(). */
+/* rc 0: text is the confirmation, else the failure. Only from within pass(). */
 typedef void (*fence_side_answer)(void *data, const char *target, int rc, const char *text);
 
 struct fence_side {

@@ -32,8 +32,8 @@ struct bench {
 	size_t n;
 	const char *watchdog;
 	int calls, rc;
-	Gantry__FenceProof proof_by;
-	char proof[512], err[ERR_TEXT_MAX];
+	Gantry__FenceMethod confirmed_by;
+	char confirmation[512], err[ERR_TEXT_MAX];
 	uint64_t begun, took_ms;
 	struct fence_run *run;
 	uv_timer_t cancel;
@@ -124,15 +124,16 @@ static struct fence_target target_of(const struct bench *b)
 		.host = "hostB", .watchdog = b->watchdog, .devices = b->devices, .n_devices = b->n};
 }
 
-static void on_end(void *data, int rc, Gantry__FenceProof proof_by, const char *proof, const struct err *err)
+static void on_end(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,
+		   const struct err *err)
 {
 	struct bench *b = data;
 
 	b->calls++;
 	b->rc = rc;
-	b->proof_by = proof_by;
+	b->confirmed_by = confirmed_by;
 	b->took_ms = (uv_hrtime() - b->begun) / 1000000;
-	snprintf(b->proof, sizeof(b->proof), "%s", proof ? proof : "");
+	snprintf(b->confirmation, sizeof(b->confirmation), "%s", confirmation ? confirmation : "");
 	snprintf(b->err, sizeof(b->err), "%s", err ? err->text : "");
 }
 
@@ -153,7 +154,7 @@ static void end(struct bench *b)
 	uv_run(&b->loop, UV_RUN_DEFAULT);
 	assert_int_equal(b->calls, 1);
 	if (b->rc)
-		assert_string_equal(b->proof, "");
+		assert_string_equal(b->confirmation, "");
 	else
 		assert_string_equal(b->err, "");
 }

@@ -57,8 +57,9 @@ struct world {
 	int owner;
 	uint64_t generation;
 	struct lease_break brk; /* of the newest generation; host NULL: none */
-	bool log_is_wrong;	/* a generation was given out while the old one ran: no proof can be trusted any more */
-	unsigned breaking;	/* acquisitions with a proof under way */
+	bool log_is_wrong; /* a generation was given out while the old one ran: no confirmation can be trusted any more
+			    */
+	unsigned breaking; /* acquisitions with a fence confirmation under way */
 	unsigned holders, most_holders, acquisitions, refusals;
 };
 
@@ -303,16 +304,16 @@ static struct lease_id host_id(const struct host *h, uint64_t generation)
 static int host_acquire(struct host *h, uint64_t generation, const struct lease_break *brk)
 {
 	struct lease_id id = host_id(h, generation);
-	bool with_proof;
+	bool with_confirmation;
 	int rc;
 
 	TRACE(h, "acquires generation %d, may break %s %d\n", (int)generation, brk && brk->host ? brk->host : "none",
 	      brk ? (int)brk->generation : 0);
 	brk = brk && brk->host ? brk : NULL;
-	with_proof = brk != NULL;
-	h->world->breaking += with_proof;
+	with_confirmation = brk != NULL;
+	h->world->breaking += with_confirmation;
 	rc = lease_acquire(&h->fs, &id, brk, NULL);
-	h->world->breaking -= with_proof;
+	h->world->breaking -= with_confirmation;
 	TRACE(h, "acquired generation %d: %d\n", (int)generation, rc);
 	h->generation = generation;
 	if (rc == 0 && !h->dead)

@@ -177,7 +177,7 @@ static inline void begin(struct world *w, size_t id)
 	static const char *const names[] = {"", "hostA", "hostB", "hostC", "hostD", "hostE"};
 	struct node_options o = {
 		.host = id == 2 && w->renamed ? w->renamed : names[id], .act = act, .data = &member[id]};
-	struct clog_disk_state disk = {.promised_epoch = 1,
+	struct clog_disk_state disk = {.accepted_epoch = 1,
 				       .commit_index = w->f.index,
 				       .snapshot_index = w->f.index,
 				       .snapshot_epoch = 1,

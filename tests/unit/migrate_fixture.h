@@ -496,7 +496,7 @@ static void pair_cut(struct pair *p)
 		rpc_conn_close(p->destination.engine->conn, NULL);
 }
 
-/* ABORT: the source goes on, the destination's copy is killed. */
+/* ABORT: the source goes on, the destination QEMU is killed. */
 static void pair_abort(struct pair *p)
 {
 	side_decide(&p->source, false);

@@ -61,7 +61,7 @@ static void host_is_dead(unsigned host)
 	if (!is_over() && !is_committed())
 		abort_now();
 	world_do("{'host_state': {'name': 'host%u', 'state': 'fencing', 'incarnation': 1}}", host);
-	world_do("{'host_state': {'name': 'host%u', 'state': 'dead', 'incarnation': 1, 'proof': 'off'}}", host);
+	world_do("{'host_state': {'name': 'host%u', 'state': 'dead', 'incarnation': 1, 'confirmation': 'off'}}", host);
 }
 
 static void strike(enum victim v)

@@ -105,7 +105,7 @@ bool domain_is_from_peer(const struct domain *d)
 {
 	const Gantry__MigrationGoal *migration = host_migration_goal(d->host, d->uuid);
 
-	return d->life.run.copy && migration && migration->task->remote;
+	return d->life.run.incoming && migration && migration->task->remote;
 }
 
 static const Gantry__Volume *volume_of(Gantry__Volume *const *list, size_t n, const Gantry__Disk *disk)
@@ -121,9 +121,9 @@ const Gantry__Volume *host_fill_goal(const struct host *h, const Gantry__Disk *d
 	return h->goals ? volume_of(h->goals->fills, h->goals->n_fills, disk) : NULL;
 }
 
-char *volume_copy_socket(const char *pool, const char *volume)
+char *volume_replica_socket(const char *pool, const char *volume)
 {
-	return str_printf(PATH_COPIES "/%s/%s.disk", pool, volume);
+	return str_printf(PATH_REPLICAS "/%s/%s.disk", pool, volume);
 }
 
 int domain_disk_uri(const struct domain *d, const Gantry__Disk *disk, char **ret, struct err *err)
@@ -131,9 +131,9 @@ int domain_disk_uri(const struct domain *d, const Gantry__Disk *disk, char **ret
 	const Gantry__AgentGoals *goals = d->host->goals;
 	_cleanup_free_ char *socket = NULL;
 
-	if (!goals || !volume_of(goals->copies, goals->n_copies, disk))
+	if (!goals || !volume_of(goals->replicas, goals->n_replicas, disk))
 		return storage_disk_uri(d->host->storage, disk, ret, err);
-	socket = volume_copy_socket(disk->pool, disk->volume);
+	socket = volume_replica_socket(disk->pool, disk->volume);
 	if (chown(socket, d->uid, (gid_t)-1) < 0)
 		return err_set(err, errno, "disk %s: %s: %s", disk->vdev, socket, strerror(errno));
 	*ret = str_printf(QEMU_SOCKET_URI "%s", socket);

@@ -59,7 +59,7 @@ struct save;
 	PART(domain_backup)                                                                                            \
 	PART(domain_change)                                                                                            \
 	/* These may come in any order. */                                                                             \
-	PART(copy_receivers)                                                                                           \
+	PART(replica_receivers)                                                                                        \
 	PART(domain_devices)                                                                                           \
 	PART(domain_round)                                                                                             \
 	PART(core_file)                                                                                                \
@@ -220,13 +220,13 @@ static inline bool domain_lacks_disks(const struct domain *d)
 /* The goal in force for this uuid; borrowed, NULL: none. */
 const Gantry__DomainGoal *host_goal(const struct host *h, const char *uuid);
 const Gantry__MigrationGoal *host_migration_goal(const struct host *h, const char *uuid);
-/* Whether the domain is the copy of a guest that comes from another cluster. */
+/* Whether the domain is the destination of a guest that comes from another cluster. */
 bool domain_is_from_peer(const struct domain *d);
 /* The volume of a disk that is filled from a backup while its domain runs. */
 const Gantry__Volume *host_fill_goal(const struct host *h, const Gantry__Disk *disk);
 
 /* Returns the socket on which gantry-replica serves a volume that exists on two hosts to QEMU. Owner: caller. */
-char *volume_copy_socket(const char *pool, const char *volume);
+char *volume_replica_socket(const char *pool, const char *volume);
 /* Returns what the domain's QEMU opens for the disk. Owner: caller. */
 int domain_disk_uri(const struct domain *d, const Gantry__Disk *disk, char **ret, struct err *err);
 

@@ -90,7 +90,7 @@ json_t *domain_firmware_tpm_key(const struct domain *d)
 int domain_firmware_write_job(const struct domain *d, struct err *err)
 {
 	const Gantry__DomainSpec *spec = d->spec;
-	bool boots = !d->life.run.copy && !d->life.run.from_image;
+	bool boots = !d->life.run.incoming && !d->life.run.from_image;
 
 	if (!spec->secure_boot && !spec->tpm)
 		return 0;

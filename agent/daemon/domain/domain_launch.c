@@ -159,7 +159,7 @@ static int args(struct domain *d, const char *accel, const char *run_dir, char *
 					     .log_dir = PATH_LOG,
 					     .disks = disks,
 					     .nics = nics,
-					     .incoming = d->life.run.copy || d->life.run.from_image,
+					     .incoming = d->life.run.incoming || d->life.run.from_image,
 					     .uid = d->uid,
 					     .uefi_vars = uefi_vars,
 					     .now_s = time(NULL),
@@ -199,7 +199,7 @@ static bool can_change_user(const struct domain *d)
 		if (domain_launch_disk_needs_root(d, d->spec->disks[i]))
 			return false;
 	/* What another cluster sends is not for root to read, and needs no post-copy. */
-	return !d->life.run.copy || post_copy_for_all() || domain_is_from_peer(d);
+	return !d->life.run.incoming || post_copy_for_all() || domain_is_from_peer(d);
 }
 
 /* Usually the same on every host, and never a uid that another QEMU here has. */
@@ -422,7 +422,7 @@ static void on_checked(void *data, int rc, const struct err *err)
 static void check_disks(struct domain *d)
 {
 	Gantry__DomainSpec present = *d->spec;
-	bool copy = d->life.run.copy;
+	bool incoming = d->life.run.incoming;
 	struct err err;
 	int rc = check_files(d, &err);
 
@@ -431,8 +431,8 @@ static void check_disks(struct domain *d)
 		present.firmware = (char *)"";
 	if (rc == 0) {
 		d->life.pending++;
-		rc = (copy ? storage_check_volumes_of_copy : storage_check_volumes)(d->host->storage, &present,
-										    on_checked, d, &err);
+		rc = (incoming ? storage_check_incoming_volumes : storage_check_volumes)(d->host->storage, &present,
+											 on_checked, d, &err);
 		if (rc == 0)
 			return;
 		d->life.pending--;
@@ -481,14 +481,14 @@ static void check_discs(struct domain *d)
 void domain_launch_check(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
-	bool copy = d->life.run.copy;
+	bool incoming = d->life.run.incoming;
 	struct err err;
 
-	if (!copy)
+	if (!incoming)
 		domain_launch_plan(d, goal->spec);
-	if (copy || goal->lease_from[0] != '\0')
+	if (incoming || goal->lease_from[0] != '\0')
 		leave_discs(d);
-	log_notice("domain %s: %s generation %" PRIu64, d->name, copy ? "room is made for" : "start of",
+	log_notice("domain %s: %s generation %" PRIu64, d->name, incoming ? "room is made for" : "start of",
 		   d->life.generation);
 	if (spec_check_texts(d->spec, &err) < 0) {
 		answer(d, LIFE_CHECKED, err_prefix(&err, -EINVAL, "domain '%s'", d->name), &err);

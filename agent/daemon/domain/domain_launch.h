@@ -1,5 +1,5 @@
-/* Starts a domain's QEMU, also for the copy of an incoming migration: its files and volumes are checked, then (with
- * leases, which a copy gets at COMMIT) bridge, taps, folder, record and process are created. */
+/* Starts a domain's QEMU, also for the destination of a migration: its files and volumes are checked, then (with
+ * leases, which a destination QEMU gets at COMMIT) bridge, taps, folder, record and process are created. */
 #pragma once
 
 #include "agent/daemon/domain/domain.h"

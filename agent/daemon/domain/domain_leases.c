@@ -43,14 +43,14 @@ void domain_leases_take(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	struct storage_lease_request rq = {
-		.spec = d->spec, .generation = d->life.generation, .moved = d->life.run.copy};
+		.spec = d->spec, .generation = d->life.generation, .moved = d->life.run.incoming};
 	struct err err;
 	int rc;
 
 	if (goal && goal->generation == d->life.generation) {
 		rq.break_host = goal->lease_from;
 		rq.break_generation = goal->lease_from_generation;
-		rq.break_proof = goal->lease_proof;
+		rq.break_confirmation = goal->lease_confirmation;
 	}
 	d->life.pending++;
 	d->leases_asked_ms = host_now_ms(d->host);

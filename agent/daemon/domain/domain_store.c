@@ -181,7 +181,7 @@ static uint64_t predecessor_of(const struct domain *d)
 			return s->generation;
 	if (!d->spec->xenstore_port)
 		return 0;
-	if (d->life.run.copy)
+	if (d->life.run.incoming)
 		return d->life.generation - 1;
 	return goal && goal->restore && !goal->restore->domain_stays ? goal->restore->generation : 0;
 }

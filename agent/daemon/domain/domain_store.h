@@ -1,5 +1,5 @@
 /* The domains in the host's XenStore (docs/admin/xenstore.md). Each has its tree from the begin of its start until
- * nothing of it is left, also as the copy of an incoming migration. No domain waits for the store: without a daemon
+ * nothing of it is left, also as the destination of a migration. No domain waits for the store: without a daemon
  * nothing happens here, and a new daemon gets everything again. */
 #pragma once
 

@@ -81,7 +81,7 @@ struct domain_backup {
 	struct err err;
 };
 
-/* Whether it is a round of a periodic copy (domain_round.h). */
+/* Whether it is a round of an asynchronous replica (domain_round.h). */
 static inline bool backup_is_round(const struct domain_backup *b)
 {
 	return b->job && b->job->round;
@@ -595,7 +595,7 @@ static void backup_on_requests(void *data, int rc, json_t *ret, const struct err
 	b->look_ms = now_ms + (rest_ms ? rest_ms : BACKUP_PACE_WORK_MS);
 }
 
-/* A round of a periodic copy never rests: it has to keep its interval. */
+/* A round of an asynchronous replica never rests: it has to keep its interval. */
 static void backup_watch(struct domain *d)
 {
 	struct domain_backup *b = d->backup;

@@ -2,7 +2,7 @@
  * (hypervisor/qemu/qemu_fill.h). A job of QEMU copies everything, and what the guest needs earlier is read at once.
  *
  * The server ends with this agent, or when its repository fails. It is started again until it works; meanwhile QEMU
- * keeps the requests. If the cluster copies the repository to another one, that is tried in turn with it. Nothing is on
+ * keeps the requests. If the cluster syncs the repository to another one, that is tried in turn with it. Nothing is on
  * record: the volume knows what it has, and QEMU keeps the job that has ended until the cluster knows that the disk is
  * complete. */
 #include "agent/daemon/guest/domain_fill.h"
@@ -133,8 +133,8 @@ static void fill_try_other(struct fill *f)
 	const char *first = fill_repository(f), *other = first;
 
 	for (size_t i = 0; i < goals->n_repositories && strcmp(f->volume->backup->repository, first) == 0; i++)
-		if (goals->repositories[i]->copy && strcmp(goals->repositories[i]->name, first) == 0)
-			other = goals->repositories[i]->copy->into;
+		if (goals->repositories[i]->sync && strcmp(goals->repositories[i]->name, first) == 0)
+			other = goals->repositories[i]->sync->into;
 	pb_set_string(&f->volume->backup->repository, other);
 }
 

@@ -1,6 +1,6 @@
 /* Whether a domain is ready, according to its policy (HaPolicy.ready_by), and whether its guest has hung. The result
- * stays until its QEMU ends; for an adopted QEMU it is determined again. A copy that was activated is ready at once:
- * its guest was running before. */
+ * stays until its QEMU ends; for an adopted QEMU it is determined again. A destination QEMU that was activated is ready
+ * at once: its guest was running before. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -129,7 +129,7 @@ static void domain_ready_look(struct domain *d, const Gantry__HaPolicy *policy, 
 
 	if (by != GANTRY__READY_BY__READY_BY_PORT)
 		domain_ready_end_probe(d);
-	if (d->life.run.copy) {
+	if (d->life.run.incoming) {
 		domain_ready_is(d);
 		return;
 	}

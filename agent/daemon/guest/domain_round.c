@@ -9,25 +9,25 @@
 #include "lib/pb/pb.h"
 
 #define FAILED_AGAIN_MS 30000
-#define SEND GANTRY__COPY_ROLE__COPY_ROLE_SEND
+#define SEND GANTRY__REPLICATION_ROLE__REPLICATION_ROLE_SEND
 
 struct rounds {
-	uint64_t id;			   /* of the copy that the rest is about; 0: no round has begun */
-	uint64_t began_ms, failed_ms;	   /* of the last round; failed_ms 0: it has not */
-	Gantry__CmdDomainCopyReport *last; /* NULL: none has ended */
+	uint64_t id;			    /* of the replica that the rest is about; 0: no round has begun */
+	uint64_t began_ms, failed_ms;	    /* of the last round; failed_ms 0: it has not */
+	Gantry__CmdReplicationReport *last; /* NULL: none has ended */
 };
 DOMAIN_PART_DATA(struct rounds, rounds_of, domain_round)
 
-const Gantry__DomainCopyGoal *domain_round_goal(const struct host *h, const char *uuid, Gantry__CopyRole role)
+const Gantry__ReplicationGoal *domain_round_goal(const struct host *h, const char *uuid, Gantry__ReplicationRole role)
 {
-	for (size_t i = 0; h->goals && i < h->goals->n_domain_copies; i++)
-		if (h->goals->domain_copies[i]->role == role && strcmp(h->goals->domain_copies[i]->uuid, uuid) == 0)
-			return h->goals->domain_copies[i];
+	for (size_t i = 0; h->goals && i < h->goals->n_replications; i++)
+		if (h->goals->replications[i]->role == role && strcmp(h->goals->replications[i]->uuid, uuid) == 0)
+			return h->goals->replications[i];
 	return NULL;
 }
 
 /* Returns the receiver's address, in the migration network if it has one. */
-static const char *receiver_address(const struct host *h, const Gantry__DomainCopyGoal *goal)
+static const char *receiver_address(const struct host *h, const Gantry__ReplicationGoal *goal)
 {
 	if (goal->role != SEND)
 		return *h->conf.migration_address ? h->conf.migration_address : h->conf.address;
@@ -40,7 +40,7 @@ static const char *receiver_address(const struct host *h, const Gantry__DomainCo
 	return "";
 }
 
-Gantry__RoundJob *domain_round_job(const struct host *h, const Gantry__DomainCopyGoal *goal)
+Gantry__RoundJob *domain_round_job(const struct host *h, const Gantry__ReplicationGoal *goal)
 {
 	Gantry__RoundJob *job = PB_NEW(Gantry__RoundJob, gantry__round_job__init);
 
@@ -53,7 +53,7 @@ Gantry__RoundJob *domain_round_job(const struct host *h, const Gantry__DomainCop
 }
 
 /* The cluster notices in a moment if a disk was attached or detached. */
-static bool has_its_disks(const struct domain *d, const Gantry__DomainCopyGoal *copy)
+static bool has_its_disks(const struct domain *d, const Gantry__ReplicationGoal *replica)
 {
 	size_t n = 0;
 
@@ -62,12 +62,12 @@ static bool has_its_disks(const struct domain *d, const Gantry__DomainCopyGoal *
 
 		if (!derived_is_written(disk))
 			continue;
-		if (n == copy->n_volumes || strcmp(disk->pool, copy->volumes[n]->pool) != 0 ||
-		    strcmp(disk->volume, copy->volumes[n]->name) != 0)
+		if (n == replica->n_volumes || strcmp(disk->pool, replica->volumes[n]->pool) != 0 ||
+		    strcmp(disk->volume, replica->volumes[n]->name) != 0)
 			return false;
 		n++;
 	}
-	return n == copy->n_volumes;
+	return n == replica->n_volumes;
 }
 
 /* QEMU cannot resize a disk below the filter of a round. */
@@ -79,41 +79,41 @@ static bool is_resized(const struct domain *d)
 	return false;
 }
 
-/* Returns the copy if nothing else wants the domain's QEMU. */
-static const Gantry__DomainCopyGoal *sent_now(const struct domain *d)
+/* Returns the replica if nothing else wants the domain's QEMU. */
+static const Gantry__ReplicationGoal *sent_now(const struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
-	const Gantry__DomainCopyGoal *copy = domain_round_goal(d->host, d->uuid, SEND);
+	const Gantry__ReplicationGoal *replica = domain_round_goal(d->host, d->uuid, SEND);
 
-	if (!copy || !goal || goal->generation != d->life.generation || goal->save || goal->snapshot_work ||
+	if (!replica || !goal || goal->generation != d->life.generation || goal->save || goal->snapshot_work ||
 	    goal->change_task || goal->volume_move || host_migration_goal(d->host, d->uuid))
 		return NULL;
-	return has_its_disks(d, copy) && !is_resized(d) ? copy : NULL;
+	return has_its_disks(d, replica) && !is_resized(d) ? replica : NULL;
 }
 
 bool domain_round_is_wanted(const struct domain *d, const Gantry__BackupJob *job)
 {
-	const Gantry__DomainCopyGoal *copy = sent_now(d);
+	const Gantry__ReplicationGoal *replica = sent_now(d);
 
-	return copy && copy->id == job->round->id;
+	return replica && replica->id == job->round->id;
 }
 
 Gantry__BackupJob *domain_round_begin(struct domain *d)
 {
-	const Gantry__DomainCopyGoal *copy = sent_now(d);
+	const Gantry__ReplicationGoal *replica = sent_now(d);
 	struct rounds *r = rounds_of(d);
 	uint64_t now = host_now_ms(d->host);
 	Gantry__BackupJob *job;
 
-	if (!copy || (r->id == copy->id && now - r->began_ms < copy->every_s * 1000ull &&
-		      (!r->failed_ms || now - r->failed_ms < FAILED_AGAIN_MS)))
+	if (!replica || (r->id == replica->id && now - r->began_ms < replica->every_s * 1000ull &&
+			 (!r->failed_ms || now - r->failed_ms < FAILED_AGAIN_MS)))
 		return NULL;
-	r->id = copy->id;
+	r->id = replica->id;
 	r->began_ms = now;
 	r->failed_ms = 0;
 	job = PB_NEW(Gantry__BackupJob, gantry__backup_job__init);
 	job->verb = GANTRY__BACKUP_VERB__BACKUP_VERB_SEND;
-	job->round = domain_round_job(d->host, copy);
+	job->round = domain_round_job(d->host, replica);
 	job->backup = PB_NEW(Gantry__Backup, gantry__backup__init);
 	pb_set_string(&job->backup->domain_uuid, d->uuid);
 	return job;
@@ -121,7 +121,7 @@ Gantry__BackupJob *domain_round_begin(struct domain *d)
 
 static void forget(struct domain *d)
 {
-	gantry__cmd_domain_copy_report__free_unpacked(TAKE_PTR(rounds_of(d)->last), NULL);
+	gantry__cmd_replication_report__free_unpacked(TAKE_PTR(rounds_of(d)->last), NULL);
 }
 
 void domain_round_ended(struct domain *d, const Gantry__BackupJob *job, const Gantry__Backup *result,
@@ -134,9 +134,9 @@ void domain_round_ended(struct domain *d, const Gantry__BackupJob *job, const Ga
 		return;
 	}
 	if (!result && (!r->last || strcmp(r->last->reason, reason) != 0))
-		log_error("domain %s: it could not be copied to %s: %s", d->name, job->round->peer, reason);
+		log_error("domain %s: it could not be replicated to %s: %s", d->name, job->round->peer, reason);
 	forget(d);
-	r->last = PB_NEW(Gantry__CmdDomainCopyReport, gantry__cmd_domain_copy_report__init);
+	r->last = PB_NEW(Gantry__CmdReplicationReport, gantry__cmd_replication_report__init);
 	r->last->id = job->round->id;
 	if (result) {
 		r->last->time_ms = result->time_ms;
@@ -152,7 +152,7 @@ void domain_round_ended(struct domain *d, const Gantry__BackupJob *job, const Ga
 static void report(const struct domain *d, Gantry__DomainReport *r)
 {
 	if (rounds_of(d)->last)
-		r->copy_round = pb_clone(rounds_of(d)->last);
+		r->replication_round = pb_clone(rounds_of(d)->last);
 }
 
 const struct domain_part domain_round_part = {.size = sizeof(struct rounds), .report = report, .forget = forget};

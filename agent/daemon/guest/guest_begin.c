@@ -60,13 +60,13 @@ static void set_limits(struct domain *d)
 
 void guest_begin_prepare(struct domain *d)
 {
-	if (!d->life.run.copy)
+	if (!d->life.run.incoming)
 		console_attach(d, false);
 	set_passwords(d);
 	set_limits(d);
 	if (d->leases)
 		storage_leases_opened(d->leases);
-	if (!d->life.run.copy)
+	if (!d->life.run.incoming)
 		domain_change_first(d);
 }
 
@@ -74,11 +74,11 @@ void guest_begin_arrived(struct domain *d)
 {
 	const struct life_run *run = &d->life.run;
 
-	if ((run->copy || run->from_image) && d->life.actual == ACTUAL_RUNNING) {
+	if ((run->incoming || run->from_image) && d->life.actual == ACTUAL_RUNNING) {
 		arrival_check_announce(d);
 		arrival_check_begin(d);
 	}
 	guest_begin_ask_vnc(d);
-	if (run->copy)
+	if (run->incoming)
 		console_attach(d, false);
 }

@@ -3,8 +3,8 @@
 
 #include "agent/daemon/domain/domain.h"
 
-/* Before the guest runs: passwords, which QEMU does not migrate; consoles and balloon, except for a copy, whose guest
- * waits. */
+/* Before the guest runs: passwords, which QEMU does not migrate; consoles and balloon, except for a destination QEMU,
+ * whose guest waits. */
 void guest_begin_prepare(struct domain *d);
 /* After the guest has started to run, or is paused as requested. */
 void guest_begin_arrived(struct domain *d);

@@ -13,7 +13,7 @@
 #include "agent/daemon/guest/domain_mirror.h"
 #include "agent/daemon/guest/guest_command.h"
 #include "agent/daemon/host/agent_clients.h"
-#include "agent/daemon/host/copy_receivers.h"
+#include "agent/daemon/host/replica_receivers.h"
 #include "agent/daemon/host/disk_keys.h"
 #include "agent/daemon/host/domain_qemu.h"
 #include "agent/daemon/host/goals_record.h"
@@ -25,7 +25,7 @@
 #include "agent/daemon/host/maintenance.h"
 #include "agent/daemon/host/reporter.h"
 #include "agent/daemon/host/usage_meter.h"
-#include "agent/daemon/host/volume_copies.h"
+#include "agent/daemon/host/volume_replicas.h"
 #include "agent/daemon/host/volume_task.h"
 #include "agent/daemon/migration/guest_measure.h"
 #include "agent/daemon/migration/migration_host.h"
@@ -42,8 +42,8 @@ static void agent_pass_life(struct domain *d)
 		.now_ms = host_now_ms(&a->host),
 		.name = a->host.conf.name,
 		.knows_goals = a->host.goals != NULL,
-		.may_start = a->host.accel_known && (!goal || d->qemu || volume_copies_serve(a, goal->spec)) &&
-			     (d->qemu || !copy_receivers_hindrance(a, d->uuid)),
+		.may_start = a->host.accel_known && (!goal || d->qemu || volume_replicas_serve(a, goal->spec)) &&
+			     (d->qemu || !replica_receivers_hindrance(a, d->uuid)),
 		.fenced = a->fenced,
 		.guarded = a->selffence.strict,
 		.answers = domain_qmp(d) != NULL,
@@ -74,15 +74,15 @@ static void agent_pass_domain(struct domain *d)
 
 /* Removes taps of domains that are no longer here: an agent that was killed between creating a tap and its record
  * leaves some. */
-static void agent_pass_sweep_taps(struct agent *a)
+static void agent_pass_prune_taps(struct agent *a)
 {
 	struct err err;
 	char **names;
 	size_t n;
 
-	if (a->taps_swept || !a->host.goals)
+	if (a->taps_pruned || !a->host.goals)
 		return;
-	a->taps_swept = true;
+	a->taps_pruned = true;
 	if (tap_list("vif", &names, &n, &err) < 0) {
 		log_warning("leftover taps cannot be found: %s", err.text);
 		return;
@@ -136,11 +136,11 @@ void agent_pass(struct agent *a)
 	agent_clients_listen_remote(a);
 	if (a->goals_short)
 		agent_link_goals(a);
-	agent_pass_sweep_taps(a);
+	agent_pass_prune_taps(a);
 	migration_host_update(&a->host);
 	agent_clients_retry_channels(a);
-	volume_copies_update(a);
-	copy_receivers_update(a);
+	volume_replicas_update(a);
+	replica_receivers_update(a);
 	for (struct domain *d = a->host.domains; d; d = d->next)
 		agent_pass_domain(d);
 	domain_store_update(&a->host);

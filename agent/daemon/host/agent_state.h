@@ -9,14 +9,14 @@
 #include "agent/daemon/host/boot_mark.h"
 #include "lib/rpc/rpc.h"
 
-struct copy_receiver;
+struct replica_receiver;
 struct disk_key;
 struct goals_writer;
 struct host_networks;
 struct image_removal;
 struct reporter;
 struct usage_meter;
-struct volume_copy;
+struct volume_replica;
 struct volume_task;
 
 struct host_watchdog {
@@ -55,10 +55,10 @@ struct agent {
 	struct disk_key *disk_keys; /* disk_keys.h */
 
 	struct volume_task *volumes;
-	struct volume_copy *copies;	 /* volume_copies.h */
-	uint64_t copies_goals;		 /* host.goals_count when they were compared */
-	struct copy_receiver *receivers; /* copy_receivers.h */
-	bool receivers_swept;
+	struct volume_replica *replicas;    /* volume_replicas.h */
+	uint64_t replicas_goals;	    /* host.goals_count when they were compared */
+	struct replica_receiver *receivers; /* replica_receivers.h */
+	bool receivers_pruned;
 	struct image_removal *removals;
 	unsigned n_questions; /* image_task.h */
 	struct reporter *reporter;
@@ -68,7 +68,7 @@ struct agent {
 		uint64_t look_ms, rebooted;	 /* the goal for which the host was rebooted */
 		bool running;			 /* a child process of this agent */
 	} maintenance;				 /* maintenance.c */
-	bool taps_swept;
+	bool taps_pruned;
 	uint64_t tls_retry_ms;
 
 	uv_idle_t wake;

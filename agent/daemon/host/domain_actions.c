@@ -38,7 +38,7 @@ static void do_check(struct domain *d)
 /* The disks may have to be reverted, backed up or served first. */
 static void do_launch(struct domain *d)
 {
-	if (d->life.run.copy || (!domain_snapshot_first(d) && !domain_backup_first(d) && !domain_fill_first(d)))
+	if (d->life.run.incoming || (!domain_snapshot_first(d) && !domain_backup_first(d) && !domain_fill_first(d)))
 		domain_launch(d);
 }
 

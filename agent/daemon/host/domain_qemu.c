@@ -105,7 +105,7 @@ static bool image_was_busy(const struct domain *d, const char *log_tail)
 {
 	const struct life_run *run = &d->life.run;
 
-	return !run->copy && !run->has_run && run->end == END_NONE && d->life.actual == ACTUAL_STARTING &&
+	return !run->incoming && !run->has_run && run->end == END_NONE && d->life.actual == ACTUAL_STARTING &&
 	       qemu_errno(log_tail) == EAGAIN;
 }
 

@@ -22,7 +22,7 @@
 #include "agent/daemon/host/host_networks.h"
 #include "agent/daemon/host/image_task.h"
 #include "agent/daemon/host/maintenance.h"
-#include "agent/daemon/host/volume_copies.h"
+#include "agent/daemon/host/volume_replicas.h"
 #include "agent/daemon/host/volume_task.h"
 #include "agent/daemon/migration/migration_host.h"
 #include "lib/base/buf.h"
@@ -239,7 +239,7 @@ static Gantry__AgentReport *reporter_build(const struct agent *a, bool changing)
 	}
 	migration_host_report(&a->host, report, changing);
 	volume_task_report(a, report);
-	volume_copies_report(a, report, changing);
+	volume_replicas_report(a, report, changing);
 	domain_save_report(&a->host, report, changing);
 	domain_mirror_report_progress(&a->host, report, changing);
 	domain_fill_report(&a->host, report, changing);

@@ -31,7 +31,7 @@ struct migration {
 	Gantry__MigrationReport *report; /* the engine's last report, completed by the agent */
 	bool tried;			 /* the engine was created, or that has failed: there is never a second one */
 	bool reserve_wanted, hand_over_wanted;
-	uint64_t reserve_ms;	       /* the engine has requested room for the copy */
+	uint64_t reserve_ms;	       /* the engine has requested room for the guest */
 	bool decided, settled;	       /* engine_decide() was called; on_settled was called */
 	bool aborting;		       /* the domain waits for on_settled */
 	uint64_t waits_ms;	       /* until when to wait for a disk copy that is being cancelled */
@@ -79,8 +79,8 @@ static int migration_host_note_complete(struct domain *d, bool post_copy, struct
 {
 	if (!d || d->life.actual == ACTUAL_STOPPING || d->life.actual == ACTUAL_ENDED ||
 	    d->life.actual == ACTUAL_ABSENT)
-		return err_set(err, ESRCH, "the copy has ended");
-	return domain_event(d, (struct life_event){.kind = LIFE_COPY_WHOLE, .post_copy = post_copy}, err);
+		return err_set(err, ESRCH, "the destination QEMU has ended");
+	return domain_event(d, (struct life_event){.kind = LIFE_INCOMING_COMPLETE, .post_copy = post_copy}, err);
 }
 
 static void migration_host_on_report(void *data, struct engine *en, const Gantry__MigrationReport *report)
@@ -247,8 +247,9 @@ static void migration_host_start_source(struct migration *m)
 	log_notice("task %" PRIu64 ": domain %s goes to %s", m->task_id, d->name, m->goal->peer_host);
 }
 
-/* A copy that this agent has found instead of creating: its report depends on how far the previous agent came. */
-static void migration_host_adopted_copy(struct migration *m, const struct domain *d)
+/* A destination QEMU that this agent has found instead of creating: its report depends on how far the previous agent
+ * came. */
+static void migration_host_adopted_destination(struct migration *m, const struct domain *d)
 {
 	/* Found by its record; QMP has not reported its status yet. */
 	if (d->life.actual == ACTUAL_STARTING)
@@ -270,7 +271,7 @@ static void migration_host_make_destination(struct migration *m)
 	struct err err;
 
 	if (d && d->life.run.adopted && d->life.actual != ACTUAL_ABSENT) {
-		migration_host_adopted_copy(m, d);
+		migration_host_adopted_destination(m, d);
 		return;
 	}
 	m->tried = true;
@@ -280,7 +281,7 @@ static void migration_host_make_destination(struct migration *m)
 	}
 }
 
-/* Makes room for the copy by starting its QEMU; migration_host_reserved() tells the engine. */
+/* Makes room for the guest by starting its QEMU; migration_host_reserved() tells the engine. */
 static int migration_host_make_room(struct domain *d, const Gantry__MigrationGoal *goal, struct err *err)
 {
 	uint64_t free_bytes = host_memory_free(d->host, goal->spec->huge_pages);
@@ -299,7 +300,7 @@ static int migration_host_make_room(struct domain *d, const Gantry__MigrationGoa
 		return rc;
 	domain_launch_plan(d, goal->task->arrives_as ? goal->task->arrives_as : goal->spec);
 	return domain_event(d,
-			    (struct life_event){.kind = LIFE_COPY_WANTED,
+			    (struct life_event){.kind = LIFE_INCOMING_WANTED,
 						.generation = goal->task->generation,
 						.task_id = goal->task->id},
 			    err);
@@ -585,7 +586,7 @@ static void migration_host_begin(struct migration *m)
 	if (m->goal->task->committed || m->goal->task->state != GANTRY__TASK_STATE__TASK_STATE_RUNNING) {
 		struct domain *d = migration_host_domain(m);
 		if (m->incoming && d && d->life.run.adopted)
-			migration_host_adopted_copy(m, d);
+			migration_host_adopted_destination(m, d);
 		return;
 	}
 	if (m->incoming)
@@ -594,10 +595,10 @@ static void migration_host_begin(struct migration *m)
 		migration_host_start_source(m);
 }
 
-static void migration_host_look_for_copy(struct migration *m)
+static void migration_host_look_for_destination(struct migration *m)
 {
 	if (m->incoming && m->engine && !m->decided && !m->report->failed &&
-	    migration_rule_copy_is_lost(m->goal->task, m->report->stage))
+	    migration_rule_destination_is_lost(m->goal->task, m->report->stage))
 		migration_host_fail(m, "the destination was restarted during the migration");
 }
 
@@ -624,7 +625,7 @@ void migration_host_update(struct host *h)
 		bool listed = goal && goal->task->id == m->task_id;
 		if (listed)
 			migration_host_begin(m);
-		migration_host_look_for_copy(m);
+		migration_host_look_for_destination(m);
 		if (m->reserve_wanted)
 			migration_host_reserve(m);
 		if (m->hand_over_wanted)

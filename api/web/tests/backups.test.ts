@@ -8,8 +8,8 @@ import {
   newKey,
   planCommand,
   planOf,
-  promiseCommand,
-  promiseOf,
+  objectiveCommand,
+  objectiveOf,
   repositoryCommand,
   repositoryOf,
   secondsOf,
@@ -87,10 +87,10 @@ test("times are read and written as on the command line", () => {
   }
 });
 
-test("a promise has seconds and minutes of the day", () => {
-  const wish = { who: "@tier=db", lose: "24h", back: "15m", at: "16:00, 04:00" };
-  assert.deepEqual(promiseOf(wish), { who: "@tier=db", lose_s: 86400, back_in_s: 900, at_minutes: [240, 960] });
-  assert.equal(promiseCommand(wish), "clusterctl promise @tier=db --lose 24h --back-in 15m --at 16:00,04:00");
+test("a recovery objective has seconds and minutes of the day", () => {
+  const wish = { who: "@tier=db", rpo: "24h", rto: "15m", at: "16:00, 04:00" };
+  assert.deepEqual(objectiveOf(wish), { who: "@tier=db", rpo_s: 86400, rto_s: 900, at_minutes: [240, 960] });
+  assert.equal(objectiveCommand(wish), "clusterctl objective set @tier=db --rpo 24h --rto 15m --at 16:00,04:00");
 });
 
 test("only repositories in S3 have an account", () => {

@@ -186,25 +186,25 @@ int cmd_backup_delete(struct invocation *inv)
 		rc = repository_ask(inv, &ask, NULL, NULL, NULL);
 	}
 	if (rc == 0 && !inv->quiet)
-		puts("the backup is deleted; the next sweep of the repository frees its room");
+		puts("the backup is deleted; the next garbage collection of the repository frees its room");
 	found_backups_free(&found);
 	return rc;
 }
 
-int cmd_repo_sweep(struct invocation *inv)
+int cmd_repo_gc(struct invocation *inv)
 {
 	Gantry__CtlRepositoryAsk ask = GANTRY__CTL_REPOSITORY_ASK__INIT;
 	Gantry__BackupStep *last = NULL;
 	int rc;
 
-	ask.verb = VERB(SWEEP);
+	ask.verb = VERB(GC);
 	ask.repository = (char *)inv->args[0];
 	rc = repository_ask(inv, &ask, NULL, NULL, &last);
 	if (rc < 0)
 		return rc;
 	_cleanup_free_ char *freed = units_format_bytes(last->freed_bytes);
 	if (!inv->quiet)
-		printf("%s freed; what running backups may still need is freed by a later sweep\n", freed);
+		printf("%s freed; what running backups may still need is freed by a later garbage collection\n", freed);
 	gantry__backup_step__free_unpacked(last, NULL);
 	return 0;
 }

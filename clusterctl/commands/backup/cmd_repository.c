@@ -1,4 +1,4 @@
-/* repo add, list, show, remove, copy: where backups are kept. */
+/* repo add, list, show, remove, sync: where backups are kept. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -185,10 +185,10 @@ int cmd_repo_remove(struct invocation *inv)
 	return task_run(inv, &body.base, done);
 }
 
-int cmd_repo_copy(struct invocation *inv)
+int cmd_repo_sync(struct invocation *inv)
 {
-	Gantry__CmdRepositoryCopySet body = GANTRY__CMD_REPOSITORY_COPY_SET__INIT;
-	Gantry__CmdRepositoryCopy now = GANTRY__CMD_REPOSITORY_COPY__INIT;
+	Gantry__CmdRepositorySyncSet body = GANTRY__CMD_REPOSITORY_SYNC_SET__INIT;
+	Gantry__CmdRepositorySync now = GANTRY__CMD_REPOSITORY_SYNC__INIT;
 	const char *every = invocation_option(inv, "every");
 	bool stop = invocation_option(inv, "stop") != NULL;
 	_cleanup_free_ char *done = NULL;
@@ -203,25 +203,25 @@ int cmd_repo_copy(struct invocation *inv)
 		return task_run(inv, &now.base, NULL);
 	}
 	if (every)
-		rc = units_parse_seconds("--every", every, REPOSITORY_COPY_MIN_S, REPOSITORY_COPY_MAX_S, &every_s,
+		rc = units_parse_seconds("--every", every, REPOSITORY_SYNC_MIN_S, REPOSITORY_SYNC_MAX_S, &every_s,
 					 &inv->err);
 	if (rc < 0)
 		return rc;
 	body.name = (char *)inv->args[0];
 	body.into = (char *)inv->args[1];
 	body.every_s = (uint32_t)every_s;
-	done = stop ? str_printf("%s is no longer copied to %s; the copies stay", body.name, body.into)
-		    : str_printf("%s is copied to %s every %s; see 'clusterctl repo list'", body.name, body.into,
+	done = stop ? str_printf("%s is no longer synced to %s; the backups there stay", body.name, body.into)
+		    : str_printf("%s is synced to %s every %s; see 'clusterctl repo list'", body.name, body.into,
 				 every);
 	return task_run(inv, &body.base, done);
 }
 
-/* Returns where the repository is copied, and when the last complete copy began. */
-static char *copy_text(const Gantry__RepositoryCopy *copy)
+/* Returns where the repository is synced, and when the last complete sync began. */
+static char *sync_text(const Gantry__RepositorySync *sync)
 {
-	_cleanup_free_ char *time = copy ? cmd_time(copy->good_ms) : NULL;
+	_cleanup_free_ char *time = sync ? cmd_time(sync->good_ms) : NULL;
 
-	return copy ? str_printf("%s: %s%s", copy->into, time, *copy->reason ? " (failed since)" : "") : str_dup("-");
+	return sync ? str_printf("%s: %s%s", sync->into, time, *sync->reason ? " (failed since)" : "") : str_dup("-");
 }
 
 /* Counts the domains with a backup in the repository, and finds the time of the last one. */
@@ -249,7 +249,7 @@ int cmd_repo_list(struct invocation *inv)
 						       {"Address", false},
 						       {"Domains", true},
 						       {"Last backup", false},
-						       {"Last copy", false}};
+						       {"Last sync", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_model_lists(inv, NEEDS(DOMAIN), &m);
 
@@ -261,7 +261,7 @@ int cmd_repo_list(struct invocation *inv)
 		uint64_t last_ms;
 		size_t domains = count_domains(m->model, r->name, &last_ms);
 		char *const cells[] = {str_dup(r->name), str_dup(r->url), str_printf("%zu", domains), cmd_time(last_ms),
-				       copy_text(r->copy)};
+				       sync_text(r->sync)};
 
 		output_table_row(t, cells, pbjson_from_message(&r->base, true));
 	}

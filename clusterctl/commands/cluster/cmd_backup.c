@@ -147,7 +147,7 @@ static int write_log(const struct restore *r, struct err *err)
 {
 	const Gantry__ClusterModel *s = r->model.state;
 	struct buf packed = {0};
-	struct clog_disk_batch batch = {.promised_epoch = s->applied_epoch,
+	struct clog_disk_batch batch = {.accepted_epoch = s->applied_epoch,
 					.commit_index = s->applied_index,
 					.replace_all = true,
 					.snapshot_index = s->applied_index,

@@ -5,8 +5,8 @@
 #include <time.h>
 
 #include "lib/cluster/derived.h"
-#include "lib/view/copy_view.h"
-#include "lib/view/periodic_view.h"
+#include "lib/view/replica_view.h"
+#include "lib/view/async_replica_view.h"
 #include "lib/view/plan_view.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/commands/cluster/ha_policy.h"
@@ -16,24 +16,25 @@
 
 /* ---- the domains */
 
-/* Returns where the domain's disks have a second copy, and how good that is; NULL: they are not meant to have one. */
-static char *copies_text(const Gantry__CtlModel *m, const Gantry__Domain *d)
+/* Returns where the domain's disks have a secondary replica, and how good that is; NULL: they are not meant to have
+ * one. */
+static char *replicas_text(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
-	const Gantry__Volume *lone = copy_view_lone(m, d);
+	const Gantry__Volume *lone = replica_view_lone(m, d);
 
 	if (lone)
-		return copy_view_lone_text(lone);
-	if (d->copy)
-		return periodic_view_text(d, (uint64_t)time(NULL) * 1000);
+		return replica_view_lone_text(lone);
+	if (d->replica)
+		return async_replica_view_text(d, (uint64_t)time(NULL) * 1000);
 	for (size_t i = 0; i < m->model->n_volumes; i++)
-		if (m->model->volumes[i]->copy && derived_disk_of(d->spec, m->model->volumes[i]))
-			return str_printf("copy on %s: same", m->model->volumes[i]->copy->host);
+		if (m->model->volumes[i]->replica && derived_disk_of(d->spec, m->model->volumes[i]))
+			return str_printf("replica on %s: same", m->model->volumes[i]->replica->host);
 	return NULL;
 }
 
 static char *domain_records(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
-	_cleanup_free_ char *copies = copies_text(m, d);
+	_cleanup_free_ char *replicas = replicas_text(m, d);
 	struct buf text = {0};
 
 	if (d->quarantined)
@@ -41,8 +42,8 @@ static char *domain_records(const Gantry__CtlModel *m, const Gantry__Domain *d)
 			   d->n_deaths, d->spec->name);
 	else if (d->state != GANTRY__DOMAIN_STATE__DOMAIN_STATE_RUNNING)
 		buf_printf(&text, "%s", d->reason);
-	if (copies)
-		buf_printf(&text, "%s%s", text.len ? "; " : "", copies);
+	if (replicas)
+		buf_printf(&text, "%s%s", text.len ? "; " : "", replicas);
 	char *notes = str_dup(buf_str(&text));
 	buf_free(&text);
 	return notes;
@@ -75,8 +76,8 @@ static json_t *domain_json(const Gantry__Domain *d)
 				 d->reason, "ready", d->ready, "quarantined", d->quarantined, "restarts_used",
 				 (int)d->restart_failures, "policy", pbjson_from_message(&p->base, true));
 
-	if (d->copy)
-		json_object_set_new(json, "copy", periodic_view_json(d, (uint64_t)time(NULL) * 1000));
+	if (d->replica)
+		json_object_set_new(json, "replica", async_replica_view_json(d, (uint64_t)time(NULL) * 1000));
 	gantry__ha_policy__free_unpacked(p, NULL);
 	return json;
 }

@@ -127,13 +127,13 @@ static int set_isolation(const char *what, const char *text, Gantry__HaPolicy *p
 	return rc;
 }
 
-static int set_gives_way(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
+static int set_preemptible(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
 {
 	bool way = false;
 	int rc = read_word(what, text, "no", "yes", &way, err);
 
 	if (rc == 0)
-		p->gives_way = way;
+		p->preemptible = way;
 	return rc;
 }
 
@@ -153,9 +153,9 @@ static char *get_isolation(const Gantry__HaPolicy *p)
 	return str_dup(p->isolation == LEAVE ? "leave" : "stop");
 }
 
-static char *get_gives_way(const Gantry__HaPolicy *p)
+static char *get_preemptible(const Gantry__HaPolicy *p)
 {
-	return str_dup(p->gives_way ? "yes" : "no");
+	return str_dup(p->preemptible ? "yes" : "no");
 }
 
 /* The options that are not numbers. */
@@ -166,7 +166,7 @@ static const struct {
 } words[] = {
 	{"ready", set_ready, get_ready},
 	{"isolation", set_isolation, get_isolation},
-	{"gives-way", set_gives_way, get_gives_way},
+	{"preemptible", set_preemptible, get_preemptible},
 };
 
 const char *ha_policy_key(size_t i)
@@ -240,8 +240,8 @@ char *ha_policy_text(const Gantry__HaPolicy *p)
 		buf_printf(&text, ", then %u s before the next order", p->delay_s);
 	buf_printf(&text, ", %u restart%s on one host, %s on a host without quorum", p->restarts,
 		   p->restarts == 1 ? "" : "s", p->isolation == LEAVE ? "left running" : "stopped");
-	if (p->gives_way)
-		buf_printf(&text, ", gives way");
+	if (p->preemptible)
+		buf_printf(&text, ", preemptible");
 	if (p->hung_s)
 		buf_printf(&text, ", restarted after %u s without an answer", p->hung_s);
 	char *all = str_dup(buf_str(&text));

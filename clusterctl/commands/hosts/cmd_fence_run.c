@@ -250,7 +250,7 @@ static int died(const void *data, struct invocation *inv, const Gantry__CtlModel
 	if (!h)
 		printf("host %s is not a member of the cluster\n", a->who);
 	else if (h->state == GANTRY__HOST_STATE__HOST_STATE_DEAD)
-		printf("host %s is dead: %s\n", h->name, h->proof);
+		printf("host %s is dead: %s\n", h->name, h->confirmation);
 	else if (is_dead(a, h))
 		printf("host %s has booted again\n", h->name);
 	else

@@ -7,7 +7,7 @@
 #include "lib/cluster/ha_defaults.h"
 #include "lib/cluster/units.h"
 #include "lib/view/host_view.h"
-#include "lib/view/periodic_view.h"
+#include "lib/view/async_replica_view.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/commands/migration/migrate_options.h"
 #include "clusterctl/commands/hosts/cmd_host_drain.h"
@@ -72,11 +72,11 @@ int host_drain_predict_stops(struct invocation *inv, const char *host, size_t *r
 	return rc;
 }
 
-static void say_copies(const Gantry__CtlModel *m, const char *host)
+static void say_replicas(const Gantry__CtlModel *m, const char *host)
 {
 	struct buf lines = {0};
 
-	periodic_view_without(m, host, (uint64_t)time(NULL) * 1000, &lines);
+	async_replica_view_without(m, host, (uint64_t)time(NULL) * 1000, &lines);
 	fputs(buf_str(&lines), stderr);
 	buf_free(&lines);
 }
@@ -216,7 +216,7 @@ static int run_drain(struct invocation *inv, const Gantry__CtlModel *m, Gantry__
 
 	if (rc < 0)
 		return rc;
-	say_copies(m, body->host);
+	say_replicas(m, body->host);
 	print_stops(plan, false);
 	rc = dry_run ? print_dry_run(inv, body, plan) : ctl_propose(inv->client, &body->base, NULL, &inv->err);
 	gantry__ctl_planned__free_unpacked(plan, NULL);

@@ -6,7 +6,7 @@
 #include "lib/cluster/iscsi_lun.h"
 #include "lib/cluster/pool_kind.h"
 #include "lib/cluster/units.h"
-#include "lib/view/copy_view.h"
+#include "lib/view/replica_view.h"
 #include "lib/view/pool_room.h"
 #include "lib/cluster/volume_name.h"
 #include "clusterctl/cmd.h"
@@ -205,7 +205,7 @@ int cmd_vol_list(struct invocation *inv)
 			str_dup(pbjson_enum_word(&gantry__disk_format__descriptor, v->format)),
 			units_format_bytes(v->size_bytes),
 			str_dup(pbjson_enum_word(&gantry__volume_state__descriptor, v->state)),
-			copy_view_hosts(m, v),
+			replica_view_hosts(m, v),
 			names_joined(json_object_get(json, "used_by")),
 		};
 		output_table_row(t, cells, json);
@@ -329,7 +329,7 @@ int cmd_pool_add(struct invocation *inv)
 	Gantry__CmdPoolAdd body = GANTRY__CMD_POOL_ADD__INIT;
 	_cleanup_free_ char *done = str_printf("pool %s is added", inv->args[0]);
 	const char *lun = invocation_option(inv, "lun"), *group = invocation_option(inv, "vg");
-	const char *copies = invocation_option(inv, "copies");
+	const char *replicas = invocation_option(inv, "replicas");
 	_cleanup_free_ char *text = str_printf("%s%s%s%s%s", inv->args[1], lun ? "/" : "", lun ? lun : "",
 					       group ? "?vg=" : "", group ? group : "");
 	bool san = strncmp(text, ISCSI_SCHEME, strlen(ISCSI_SCHEME)) == 0;
@@ -353,8 +353,8 @@ int cmd_pool_add(struct invocation *inv)
 	pool = PB_NEW(Gantry__Pool, gantry__pool__init);
 	pb_set_string(&pool->name, inv->args[0]);
 	rc = pool_kind_parse(text, invocation_option(inv, "shared") != NULL, pool, &inv->err);
-	if (rc == 0 && copies)
-		rc = pool_kind_parse_copies(copies, pool, &inv->err);
+	if (rc == 0 && replicas)
+		rc = pool_kind_parse_replicas(replicas, pool, &inv->err);
 	if (rc == 0)
 		rc = read_accounts(inv, pool);
 	if (rc == 0)
@@ -413,7 +413,7 @@ static char *pool_condition(const Gantry__CtlModel *m, const Gantry__Pool *p, ch
 int cmd_pool_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {{"Pool", false},	  {"Type", false},     {"Shared", false},
-						       {"Size", true},	  {"Free", true},      {"Promised", true},
+						       {"Size", true},	  {"Free", true},      {"Provisioned", true},
 						       {"Target", false}, {"Condition", false}};
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_model_lists(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(VOLUME), &m);
@@ -423,7 +423,7 @@ int cmd_pool_list(struct invocation *inv)
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_pools; i++) {
 		const Gantry__Pool *p = m->model->pools[i];
-		uint64_t promised = pool_promised_bytes(m->model, p->name);
+		uint64_t provisioned = pool_provisioned_bytes(m->model, p->name);
 		char *size, *free_text, *condition = pool_condition(m, p, &size, &free_text);
 		char *const cells[] = {
 			str_dup(p->name),
@@ -431,7 +431,7 @@ int cmd_pool_list(struct invocation *inv)
 			str_dup(p->shared ? "yes" : "no"),
 			size,
 			free_text,
-			units_format_bytes(promised),
+			units_format_bytes(provisioned),
 			str_dup(p->target),
 			condition,
 		};

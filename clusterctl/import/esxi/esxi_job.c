@@ -178,7 +178,7 @@ int esxi__folder_find(struct esxi_job *job)
 	const Gantry__Pool *pool = view_pool(job->model, job->options.pool);
 	struct stat st;
 
-	if (pool && pool->target[0] == '/' && !pool_kind_has_devices(pool) && !pool_has_copies(pool) &&
+	if (pool && pool->target[0] == '/' && !pool_kind_has_devices(pool) && !pool_is_replicated(pool) &&
 	    stat(pool->target, &st) == 0 && S_ISDIR(st.st_mode))
 		job->pool_folder = str_dup(pool->target);
 	job->folder = str_printf("%s/.gantry-import-%s", job->pool_folder ?: file_target_spool_folder(), job->name);

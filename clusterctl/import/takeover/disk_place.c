@@ -318,7 +318,7 @@ static int take_choice(struct search *f, char *const *pools, size_t n)
 	if (!name)
 		return 0;
 	f->pool = view_pool(f->model, name);
-	if (!f->pool || place_of_pool(f->pool) != place_of(f->address) || pool_has_copies(f->pool))
+	if (!f->pool || place_of_pool(f->pool) != place_of(f->address) || pool_is_replicated(f->pool))
 		return err_set(f->s->err, EINVAL, "--pool: there is no pool '%s' of the kind that has %s", name,
 			       f->address);
 	if (f->pool->mark[0] != '\0')

@@ -212,7 +212,7 @@ static int drop_old_attempt(struct takeover *t, struct machine *m)
 /* ---- the rehearsal ---- */
 
 /* Returns the planned disks with the names of their copies. New reference. */
-static json_t *copies_of(const struct machine *m)
+static json_t *replicas_of(const struct machine *m)
 {
 	json_t *copies = json_deep_copy(m->disks), *disk;
 	size_t i;
@@ -233,7 +233,7 @@ int takeover_end_rehearsal(struct takeover *t, struct machine *m)
 	if (!d)
 		return 0;
 	_cleanup_spec_ Gantry__DomainSpec *spec = pb_clone(d->spec);
-	json_auto_t *copies = copies_of(m);
+	json_auto_t *copies = replicas_of(m);
 	say(t, m, "deleting its rehearsal");
 	int rc = stop_here(t, spec->uuid, "destroy");
 	if (rc == 0)
@@ -275,7 +275,7 @@ static Gantry__DomainSpec *rehearsal_spec(const struct machine *m)
 int takeover_rehearse(struct takeover *t, struct machine *m)
 {
 	_cleanup_spec_ Gantry__DomainSpec *spec = rehearsal_spec(m);
-	json_auto_t *copies = copies_of(m);
+	json_auto_t *copies = replicas_of(m);
 	bool exists = false;
 	int rc = takeover_end_rehearsal(t, m);
 

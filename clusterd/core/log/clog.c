@@ -37,7 +37,7 @@ struct clog *clog_new(uint32_t node, struct clog_disk_state *disk, clog_voters_f
 	c->arena.allocator =
 		(ProtobufCAllocator){.alloc = arena_alloc, .free = arena_free, .allocator_data = &c->arena};
 	c->kept = disk->kept_entries ? disk->kept_entries : LIMIT_CLOG_KEPT_ENTRIES;
-	c->promised = disk->promised_epoch;
+	c->accepted = disk->accepted_epoch;
 	c->snapshot_index = disk->snapshot_index;
 	c->snapshot_epoch = disk->snapshot_epoch;
 	c->applied = c->commit = disk->snapshot_index;
@@ -89,7 +89,7 @@ void clog_free(struct clog *c)
 	free(c->synced);
 	free(c->deciding_voters);
 	free(c->deciding_old);
-	free(c->proven);
+	free(c->fenced);
 	free(c->acked);
 	free(c->tail);
 	free(c->queue);
@@ -281,8 +281,8 @@ void clog_step(struct clog *c, const struct clog_event *event, const struct clog
 	case CLOG_EVENT_SOFT:
 		on_soft(c, event->u.soft.kind, event->u.soft.data, event->u.soft.len, event->u.soft.direct);
 		break;
-	case CLOG_EVENT_PROVEN:
-		clog__proven(c, event->u.proven.nodes, event->u.proven.n, event->u.proven.recovery_ms);
+	case CLOG_EVENT_FENCED:
+		clog__fenced(c, event->u.fenced.nodes, event->u.fenced.n, event->u.fenced.recovery_ms);
 		break;
 	case CLOG_EVENT_TICK:
 		clog__sync_tick(c);

@@ -6,7 +6,7 @@
  * alike. Every SYNC message names its view, every other message its epoch. Messages of an older view are ignored.
  *
  *   IDLE      no view, or a view without a quorum of voters: no command is accepted
- *   SYNC      members state their position (promised epoch, last epoch, last index). The first statements in the total
+ *   SYNC      members state their position (accepted epoch, last epoch, last index). The first statements in the total
  *             order that form a quorum decide the winner (the most advanced log, then the lowest node id) and the epoch
  *   ADOPT     the member makes its log equal to the winner's, makes the new epoch durable and sends ADOPTED
  *   NORMAL    a quorum has ADOPTED the same winner, which leads this epoch. It receives each PROPOSE, assigns the index
@@ -36,7 +36,7 @@ enum clog_phase { CLOG_IDLE, CLOG_SYNC, CLOG_ADOPT, CLOG_NORMAL, CLOG_FAULTY };
 
 /* What the disk contained when the process started. entries: contiguous from first_index. */
 struct clog_disk_state {
-	uint64_t promised_epoch;
+	uint64_t accepted_epoch;
 	uint64_t commit_index;			 /* known to be committed (may lag) */
 	uint64_t snapshot_index, snapshot_epoch; /* 0: none; the model's store has the state after this entry */
 	Gantry__LogEntry **entries;		 /* taken over by clog_new */
@@ -61,8 +61,8 @@ enum clog_event_type {
 	CLOG_EVENT_COMPACT,   /* the store has a durable snapshot at `index`: older entries can be removed */
 	CLOG_EVENT_TICK,      /* at least every 100 ms */
 	CLOG_EVENT_SOFT,      /* gossip to send */
-	CLOG_EVENT_PROVEN,    /* these voters outside the view are proven dead. If they are all of the missing half, the
-				 others may decide alone */
+	CLOG_EVENT_FENCED, /* these voters outside the view are confirmed dead. If they are all of the missing half, the
+			      others may decide alone */
 	CLOG_EVENT_DISCONNECTED, /* corosync has ended: like a view without members */
 };
 
@@ -110,12 +110,12 @@ struct clog_event {
 			bool direct; /* over the direct connections, because the group is gone */
 		} soft;
 		/* recovery_ms: an administrator confirmed it and wants the present hosts to continue, however few they
-		 * are; 0: it is proven. */
+		 * are; 0: it is confirmed. */
 		struct {
 			const uint32_t *nodes;
 			size_t n;
 			uint64_t recovery_ms;
-		} proven;
+		} fenced;
 	} u;
 };
 
@@ -134,7 +134,7 @@ enum clog_action_type {
 
 struct clog_disk_batch {
 	uint64_t serial;
-	uint64_t promised_epoch; /* always written */
+	uint64_t accepted_epoch; /* always written */
 	uint64_t commit_index;	 /* always written (a hint) */
 	uint64_t truncate_from;	 /* 0: nothing; else delete the entries from this index on first */
 	bool replace_all;	 /* with a snapshot: delete every entry first */
@@ -186,7 +186,7 @@ struct clog_action {
 struct clog_status {
 	enum clog_phase phase;
 	bool quorate; /* phase NORMAL reached by a quorum that includes this node */
-	uint64_t view, epoch, promised_epoch, last_index, last_epoch, commit_index;
+	uint64_t view, epoch, accepted_epoch, last_index, last_epoch, commit_index;
 	uint32_t leader;       /* 0: none */
 	uint64_t confirmed_ms; /* when the newest own ACK that has returned in this epoch was sent; 0: none. This node
 				  knows everything ordered before it */
@@ -219,5 +219,5 @@ uint32_t clog_member_level(struct clog *clog, uint32_t node);
 /* A muted member sends no statement until it has adopted a log. After it has lost its own log, it must not outvote a
  * host that has entries which both acknowledged. */
 void clog_mute(struct clog *clog, bool mute);
-/* Returns whether there is no quorum, but these members could decide if all other voters were proven dead. */
+/* Returns whether there is no quorum, but these members could decide if all other voters were confirmed dead. */
 bool clog_is_half(struct clog *clog);

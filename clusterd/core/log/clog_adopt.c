@@ -134,8 +134,8 @@ void clog__adopt_begin(struct clog *c)
 		return;
 	}
 	clog__set_phase(c, CLOG_ADOPT, "the sync is decided");
-	if (!MUTANT(promise_not_raised))
-		c->promised = c->epoch;
+	if (!MUTANT(accepted_epoch_not_raised))
+		c->accepted = c->epoch;
 	match = c->winner == c->node ? last : match_point(c, winner);
 	if (match + 1 < winner->first_index) {
 		c->in.wanted = true;

@@ -116,7 +116,7 @@ struct clog {
 	uint64_t first_index; /* of log[0]; of the next entry if the log is empty */
 	uint64_t snapshot_index, snapshot_epoch;
 	uint64_t kept;
-	uint64_t promised;
+	uint64_t accepted;
 	uint64_t commit, applied;
 	struct clog_voters *voters; /* ascending; [0] as of the snapshot or empty */
 	size_t n_voters;
@@ -130,8 +130,8 @@ struct clog {
 	uint32_t *statements;	 /* nodes in the order in which their statements were delivered */
 	size_t n_statements;
 	uint64_t sync_sent_ms, sync_since_ms;
-	uint32_t *proven; /* dead, as reported in this view */
-	size_t n_proven;
+	uint32_t *fenced; /* dead, as reported in this view */
+	size_t n_fenced;
 	uint64_t recovery_ms; /* an administrator wants this view to continue without them; 0: no */
 
 	/* the decision */
@@ -140,7 +140,8 @@ struct clog {
 	uint64_t epoch, base_index, base_epoch;
 	uint64_t winner_first;
 	bool mute;  /* clog_mute */
-	bool alone; /* decided by half of the voters, who are the only voters from now on; the others are proven dead */
+	bool alone; /* decided by half of the voters, who are the only voters from now on; the others are confirmed dead
+		     */
 	uint64_t deciding_recovery_ms; /* alone, as an administrator requested */
 	uint32_t *deciding_voters;
 	size_t n_deciding_voters;
@@ -241,7 +242,7 @@ void clog__tail_push(struct clog *c, struct clog_entry entry);
 void clog__view(struct clog *c, uint64_t id, const uint32_t *members, size_t n);
 void clog__on_sync(struct clog *c, uint32_t sender, const Gantry__ClogSync *sync);
 void clog__sync_tick(struct clog *c);
-void clog__proven(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms);
+void clog__fenced(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms);
 
 /* ---- clog_adopt.c */
 void clog__adopt_begin(struct clog *c);

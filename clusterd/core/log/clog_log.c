@@ -187,7 +187,7 @@ struct clog_disk_batch *clog__batch(struct clog *c, const char *reason)
 		c->batches = mem_realloc(c->batches, c->cap_batches * sizeof(*c->batches));
 	}
 	b->serial = ++c->next_batch;
-	b->promised_epoch = c->promised;
+	b->accepted_epoch = c->accepted;
 	b->commit_index = c->commit;
 	c->batches[c->n_batches++] = (struct clog_batch_note){
 		.serial = b->serial, .last_index = clog__last_index(c), .view = c->view, .round = c->round};

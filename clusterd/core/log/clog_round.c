@@ -40,7 +40,7 @@ void clog__send_sync(struct clog *c)
 		mark_ptrs[i] = &marks[i];
 	sync.view = c->view;
 	sync.round = c->round;
-	sync.promised_epoch = c->promised;
+	sync.accepted_epoch = c->accepted;
 	sync.last_epoch = clog__last_epoch(c);
 	sync.last_index = clog__last_index(c);
 	sync.commit_index = c->commit;
@@ -54,8 +54,8 @@ void clog__send_sync(struct clog *c)
 		sync.old_voters = old->ids;
 		sync.n_old_voters = old->n;
 	}
-	sync.proven = c->proven;
-	sync.n_proven = c->n_proven;
+	sync.fenced = c->fenced;
+	sync.n_fenced = c->n_fenced;
 	sync.recovery_ms = c->recovery_ms;
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_SYNC;
 	m.sync = &sync;
@@ -105,7 +105,7 @@ bool clog__bootstrap(struct clog *c, const uint8_t *command, size_t len, uint64_
 	size_t n = 0;
 	bool ok;
 
-	if (c->phase != CLOG_SYNC || clog__last_index(c) || c->promised || clog__voters(c)->n)
+	if (c->phase != CLOG_SYNC || clog__last_index(c) || c->accepted || clog__voters(c)->n)
 		return false;
 	for (size_t i = 0; i < c->n_statements; i++)
 		if (clog__peer(c, c->statements[i])->sync->last_index)
@@ -114,7 +114,7 @@ bool clog__bootstrap(struct clog *c, const uint8_t *command, size_t len, uint64_
 	free(ids);
 	if (!ok)
 		return false;
-	c->promised = 1;
+	c->accepted = 1;
 	clog__log_append(c,
 			 (struct clog_entry){.e = clog__entry_new(1, 1, command, len), .own = true, .cookie = cookie});
 	clog__batch_from(c, 1, "the first entry of a new cluster");

@@ -25,7 +25,7 @@ void clog__view(struct clog *c, uint64_t id, const uint32_t *members, size_t n)
 		if (c->peers[i].sync)
 			gantry__clog_sync__free_unpacked(c->peers[i].sync, NULL);
 	c->view = id;
-	c->n_proven = 0;
+	c->n_fenced = 0;
 	c->recovery_ms = 0;
 	c->n_members = n;
 	c->members = mem_realloc(c->members, (n + 1) * sizeof(*c->members));
@@ -80,16 +80,17 @@ static bool is_half_or_more(const struct clog *c, const uint32_t *voters, size_t
 	return !n || is_majority(c, voters, n) || (n <= CLOG_ALONE_VOTERS_MAX && 2 * stated(c, voters, n) == n);
 }
 
-/* Returns whether the other voters are proven dead. */
-static bool rest_is_proven(const struct clog *c, const uint32_t *voters, size_t n)
+/* Returns whether the other voters are confirmed dead. */
+static bool rest_is_fenced(const struct clog *c, const uint32_t *voters, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
-		bool counts = clog__is_voter(c->statements, c->n_statements, voters[i]) || MUTANT(alone_without_proof);
+		bool counts =
+			clog__is_voter(c->statements, c->n_statements, voters[i]) || MUTANT(alone_without_confirmation);
 
 		for (size_t k = 0; k < c->n_members && !counts; k++) {
 			const Gantry__ClogSync *s = c->peers[k].sync;
 
-			counts = s && clog__is_voter(s->proven, s->n_proven, voters[i]);
+			counts = s && clog__is_voter(s->fenced, s->n_fenced, voters[i]);
 		}
 		if (!counts)
 			return false;
@@ -97,7 +98,7 @@ static bool rest_is_proven(const struct clog *c, const uint32_t *voters, size_t 
 	return true;
 }
 
-/* Returns whether half of the voters can decide alone, because the others are proven dead. Every earlier quorum
+/* Returns whether half of the voters can decide alone, because the others are confirmed dead. Every earlier quorum
  * included one of this half, so its most advanced log has all committed entries; and a majority of two or of one is all
  * of them, so each of their disks has what they commit. While a change of the voters is not known to be committed,
  * quorums of the previous voters count as well. After half of the voters continued alone, the previous ones do not
@@ -131,8 +132,8 @@ static bool may_decide_alone(const struct clog *c, const Gantry__ClogSync *best)
 	bool enough = recovery_wanted(c) ? stated(c, best->voters, best->n_voters) || c->n_statements == c->n_members
 					 : is_half(c, best);
 
-	return enough && rest_is_proven(c, best->voters, best->n_voters) &&
-	       rest_is_proven(c, best->old_voters, best->n_old_voters);
+	return enough && rest_is_fenced(c, best->voters, best->n_voters) &&
+	       rest_is_fenced(c, best->old_voters, best->n_old_voters);
 }
 
 static void add_sorted(uint32_t *nodes, size_t n, uint32_t node)
@@ -188,7 +189,7 @@ bool clog_is_half(struct clog *c)
 static void try_decide(struct clog *c)
 {
 	const Gantry__ClogSync *best = best_statement(c, &c->winner);
-	uint64_t promised = 0;
+	uint64_t accepted = 0;
 	bool quorum, alone = false;
 
 	if (!best->n_voters)
@@ -200,11 +201,11 @@ static void try_decide(struct clog *c)
 	if (!quorum && !alone)
 		return;
 	for (size_t i = 0; i < c->n_statements; i++)
-		if (clog__peer(c, c->statements[i])->sync->promised_epoch > promised)
-			promised = clog__peer(c, c->statements[i])->sync->promised_epoch;
+		if (clog__peer(c, c->statements[i])->sync->accepted_epoch > accepted)
+			accepted = clog__peer(c, c->statements[i])->sync->accepted_epoch;
 	c->decided = true;
 	/* Hosts that were given up may have had epochs that nobody here knows, and their agents goals of those. */
-	c->epoch = promised + 1 + (alone && recovery_wanted(c) ? CLOG_RECOVERY_EPOCHS : 0);
+	c->epoch = accepted + 1 + (alone && recovery_wanted(c) ? CLOG_RECOVERY_EPOCHS : 0);
 	c->base_index = best->last_index;
 	c->base_epoch = best->last_epoch;
 	c->winner_first = best->first_index;
@@ -242,17 +243,17 @@ void clog__sync_tick(struct clog *c)
 		clog__send_sync(c);
 }
 
-void clog__proven(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms)
+void clog__fenced(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms)
 {
 	if (c->phase != CLOG_SYNC || c->decided)
 		return;
-	c->proven = mem_realloc(c->proven, (n + 1) * sizeof(*c->proven));
-	c->n_proven = 0;
+	c->fenced = mem_realloc(c->fenced, (n + 1) * sizeof(*c->fenced));
+	c->n_fenced = 0;
 	c->recovery_ms = recovery_ms;
 	for (size_t i = 0; i < n; i++)
 		if (!clog__is_voter(c->members, c->n_members, nodes[i]))
-			c->proven[c->n_proven++] = nodes[i];
-	clog__next_round(c, "the other voters are proven dead");
+			c->fenced[c->n_fenced++] = nodes[i];
+	clog__next_round(c, "the other voters are confirmed dead");
 }
 
 /* Returns the voters by the newest log known here: the decision's, the best statement's, or our own. */
@@ -282,7 +283,7 @@ void clog_get_status(const struct clog *c, struct clog_status *ret)
 				    .quorate = c->phase == CLOG_NORMAL,
 				    .view = c->view,
 				    .epoch = c->epoch,
-				    .promised_epoch = c->promised,
+				    .accepted_epoch = c->accepted,
 				    .last_index = clog__last_index(c),
 				    .last_epoch = clog__last_epoch(c),
 				    .commit_index = c->commit,

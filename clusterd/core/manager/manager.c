@@ -236,7 +236,7 @@ static void decide_places(struct manager *mgr, const struct model *m, enum manag
 	/* One per plan and second. */
 	if (event == MANAGER_EVENT_TICK) {
 		manager__decide_backups(mgr, m);
-		manager__decide_promises(mgr, m);
+		manager__decide_objectives(mgr, m);
 	}
 	if (event == MANAGER_EVENT_LOADS)
 		manager__decide_balance(mgr, m);

@@ -49,12 +49,12 @@ struct manager_event {
 			const struct manager_returning *returning;
 			size_t n_returning;
 		} members;
-		/* rc 0: text is the proof; otherwise the error. proof_by: the kind of proof. */
+		/* rc 0: text is the confirmation; otherwise the error. confirmed_by: the kind of confirmation. */
 		struct {
 			const char *host;
 			int rc;
 			const char *text;
-			Gantry__FenceProof proof_by;
+			Gantry__FenceMethod confirmed_by;
 		} fenced;
 		struct planner_loads loads;
 	} u;

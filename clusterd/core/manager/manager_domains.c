@@ -69,7 +69,7 @@ static void propose_place(struct manager *mgr, const Gantry__Domain *d, const Ga
 	pb_set_string(&c->domain_place->uuid, d->spec->uuid);
 	pb_set_string(&c->domain_place->host, h->name);
 	pb_set_string(&c->domain_place->reason, reason);
-	pb_set_string(&c->domain_place->proof, d->previous_proof);
+	pb_set_string(&c->domain_place->confirmation, d->previous_confirmation);
 }
 
 /* ---- delays ----------------------------------------------------------------------- */
@@ -205,9 +205,9 @@ static struct pending *set_room(struct manager *mgr, const Gantry__Domain *d, ui
 
 /* ---- room for more important domains ---------------------------------------------- */
 
-static bool may_give_way(const struct model *m, const Gantry__Domain *victim, const Gantry__Domain *d)
+static bool may_preempt(const struct model *m, const Gantry__Domain *victim, const Gantry__Domain *d)
 {
-	return victim->ha && victim->policy->gives_way && victim->policy->priority < d->policy->priority &&
+	return victim->ha && victim->policy->preemptible && victim->policy->priority < d->policy->priority &&
 	       victim->goal != GOAL(STOPPED) && !model_domain_held_by(m, victim);
 }
 
@@ -251,7 +251,7 @@ static bool way_on(struct manager *mgr, const struct model *m, const Gantry__Dom
 			memory += freed_for(d, e);
 			vcpus += e->spec->vcpus;
 			leaving++;
-		} else if (may_give_way(m, e, d) && ret->n < EVICT_CHOICE_MAX) {
+		} else if (may_preempt(m, e, d) && ret->n < EVICT_CHOICE_MAX) {
 			ret->victims[ret->n++] = e;
 		}
 	}
@@ -297,7 +297,7 @@ static bool has_givers(struct manager *mgr, const struct model *m, const Gantry_
 {
 	find_givers(mgr, m);
 	for (size_t i = 0; i < mgr->n_givers; i++)
-		if (!model_empty(mgr->givers[i].domain->evicted) || may_give_way(m, mgr->givers[i].domain, d))
+		if (!model_empty(mgr->givers[i].domain->evicted) || may_preempt(m, mgr->givers[i].domain, d))
 			return true;
 	return false;
 }
@@ -325,12 +325,12 @@ static bool make_way(struct manager *mgr, const struct model *m, const Gantry__D
 	if (!best.host)
 		return false;
 	snprintf(reason, sizeof(reason),
-		 "it gives way to %s, which has a higher priority (%u) and finds no room elsewhere", d->spec->name,
+		 "it is preempted by %s, which has a higher priority (%u) and finds no room elsewhere", d->spec->name,
 		 d->policy->priority);
 	for (size_t i = 0; i < best.n; i++)
 		manager__evict(mgr, best.victims[i], reason, NULL, true);
 	/* Reserves the freed room for it. */
-	planner_promise(manager__planner(mgr, m), d, best.host);
+	planner_allocate(manager__planner(mgr, m), d, best.host);
 	snprintf(reason, sizeof(reason), "room is being made for it%s%s", manager__is_large(m) ? "" : " on ",
 		 manager__is_large(m) ? "" : best.host->name);
 	propose_wait(mgr, d, reason, true);
@@ -361,7 +361,7 @@ static bool usable_elsewhere(struct manager *mgr, const struct model *m, const G
 
 	buf_free(&why);
 	if (h)
-		planner_promise(manager__planner(mgr, m), d, h);
+		planner_allocate(manager__planner(mgr, m), d, h);
 	return h;
 }
 
@@ -487,7 +487,7 @@ static void place_or_hold(struct manager *mgr, const struct model *m, const Gant
 	char text[LIMIT_NAME_CHARS + 64];
 
 	set_room(mgr, d, PENDING_NONE);
-	manager__promise_place(mgr, m, d, h);
+	manager__objective_place(mgr, m, d, h);
 	if (!first) {
 		propose_place(mgr, d, h, reason);
 		return;
@@ -571,14 +571,15 @@ static const char *named_host(struct manager *mgr, const struct model *m, const 
 }
 
 /* If the domain started before its new volumes are on two hosts, all of their content would have to be copied later. */
-static bool waits_for_copy(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static bool waits_for_replica(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
-	const Gantry__Volume *v = model__copy_being_made(m, d->spec);
+	const Gantry__Volume *v = model__replica_being_made(m, d->spec);
 	char text[4 * LIMIT_NAME_CHARS];
 
 	if (!v)
 		return false;
-	snprintf(text, sizeof(text), "%s is still creating its copy of volume %s/%s", v->copy->host, v->pool, v->name);
+	snprintf(text, sizeof(text), "%s is still creating its replica of volume %s/%s", v->replica->host, v->pool,
+		 v->name);
 	propose_wait(mgr, d, text, true);
 	return true;
 }
@@ -601,7 +602,7 @@ static void decide_domain(struct manager *mgr, const struct model *m, const Gant
 		propose_wait(mgr, d, "automatic action is off ('clusterctl ha arm')", true);
 		return;
 	}
-	if ((d->state == DOM(FAILED) && !retry_due(mgr, d)) || crash_pause(mgr, d) || waits_for_copy(mgr, m, d))
+	if ((d->state == DOM(FAILED) && !retry_due(mgr, d)) || crash_pause(mgr, d) || waits_for_replica(mgr, m, d))
 		return;
 	if (d->state != DOM(FAILED) && d->start_failures)
 		request.exclude[0] = d->failed_on;

@@ -283,7 +283,7 @@ static const Gantry__Host *restart_target(const struct model *m, struct planner 
 	else
 		to = planner_choose(planner, d, &(struct planner_request){.keeps_reserve = true}, ret_why);
 	if (to)
-		planner_promise(planner, d, to);
+		planner_allocate(planner, d, to);
 	return to;
 }
 
@@ -491,7 +491,7 @@ static void add_move(const struct model *m, struct planner *planner, const Gantr
 	if (to) {
 		add_step(planned, "migrate", d, to->name,
 			 planned->n_steps < at_once ? 0 : planned->n_steps - at_once + 1, buf_str(&why));
-		planner_promise(planner, d, to);
+		planner_allocate(planner, d, to);
 	} else {
 		block = PB_NEW(Gantry__PlanBlock, gantry__plan_block__init);
 		pb_set_string(&block->domain, d->spec->name);

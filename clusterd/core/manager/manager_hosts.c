@@ -72,7 +72,7 @@ static void decide_lost(struct manager *mgr, const struct model *m, const Gantry
 {
 	char reason[80];
 
-	/* The host is empty: no proof is needed, and fencing a booting host does not help. */
+	/* The host is empty: no confirmation is needed, and fencing a booting host does not help. */
 	if (model_roll_boots(m, h) || manager__is_away(m, h))
 		return;
 	if (manager__is_alive(mgr, h))
@@ -80,14 +80,14 @@ static void decide_lost(struct manager *mgr, const struct model *m, const Gantry
 	if (!h->n_fence) {
 		if (note_due(mgr, h, h->incarnation))
 			manager__note(mgr, ERROR, "host", h->name, "host-unfenceable",
-				      "it cannot be proven dead: it has no fence device, so its domains stay where "
+				      "it cannot be confirmed dead: it has no fence device, so its domains stay where "
 				      "they are. Give it one with 'clusterctl fence set', or confirm that it is off "
 				      "with 'clusterctl fence confirm'");
 		return;
 	}
 	if (manager__is_off(m) || hold_storm(mgr, m, h))
 		return;
-	snprintf(reason, sizeof(reason), "%s; a proof of death is sought", how_lost(h));
+	snprintf(reason, sizeof(reason), "%s; it is being fenced", how_lost(h));
 	manager__propose_host(mgr, h, HOST(FENCING), reason, "");
 }
 
@@ -107,11 +107,11 @@ static void decide_fencing(struct manager *mgr, const struct model *m, const Gan
 	struct manager_action *a;
 	bool asked;
 
-	if (f->proven) {
+	if (f->confirmed) {
 		manager__propose_host(mgr, h, HOST(DEAD), f->text, f->text);
 		return;
 	}
-	if (MUTANT(restart_before_fencing) || MUTANT(lease_without_proof)) {
+	if (MUTANT(restart_before_fencing) || MUTANT(lease_without_confirmation)) {
 		manager__propose_host(mgr, h, HOST(DEAD), "it left the membership", "it left the membership");
 		return;
 	}
@@ -134,7 +134,7 @@ static void decide_fencing(struct manager *mgr, const struct model *m, const Gan
 		return;
 	f->running = true;
 	f->came_back = manager__is_alive(mgr, h);
-	a = manager__action(mgr, MANAGER_ACTION_FENCE, "a lost host must be proven dead before its domains move");
+	a = manager__action(mgr, MANAGER_ACTION_FENCE, "a lost host must be confirmed dead before its domains move");
 	a->host = h->name;
 }
 
@@ -229,14 +229,14 @@ static void decide_host(struct manager *mgr, const struct model *m, const Gantry
 	}
 }
 
-/* Returns why elapsed time does not prove that the host is off: it returned meanwhile, or its agent was not instructed
- * to fence itself. */
-static const char *time_proves_nothing(const struct fence_state *f, const Gantry__Host *h)
+/* Returns why elapsed time does not confirm that the host is off: it returned meanwhile, or its agent was not
+ * instructed to fence itself. */
+static const char *timeout_invalid_reason(const struct fence_state *f, const Gantry__Host *h)
 {
-	if (f->came_back && !MUTANT(time_proves_all))
+	if (f->came_back && !MUTANT(timeout_always_confirms))
 		return "it was here again while its watchdog was waited for";
-	return h->unguarded && !MUTANT(time_proves_all)
-		       ? "automatic action was off, and so was its self-fence: its watchdog proves nothing"
+	return h->unguarded && !MUTANT(timeout_always_confirms)
+		       ? "automatic action was off, and so was its self-fence: its watchdog confirms nothing"
 		       : NULL;
 }
 
@@ -255,15 +255,15 @@ void manager__fenced(struct manager *mgr, const struct model *m, const struct ma
 		manager__woken(mgr, h, f, event->u.fenced.rc, text);
 		return;
 	}
-	/* The host has joined again since, so a proof about its previous incarnation does not count. */
+	/* The host has joined again since, so a confirmation about its previous incarnation does not count. */
 	if (f->incarnation != h->incarnation)
 		return;
-	if (event->u.fenced.rc == 0 && event->u.fenced.proof_by == GANTRY__FENCE_PROOF__FENCE_PROOF_TIME)
-		void_because = time_proves_nothing(f, h);
+	if (event->u.fenced.rc == 0 && event->u.fenced.confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_TIME)
+		void_because = timeout_invalid_reason(f, h);
 	snprintf(f->text, sizeof(f->text), "%s", void_because ? void_because : text ? text : "");
 	if ((event->u.fenced.rc == 0 && !void_because) || MUTANT(failed_fence_counts)) {
-		f->proven = true;
-		f->proof_by = event->u.fenced.proof_by;
+		f->confirmed = true;
+		f->confirmed_by = event->u.fenced.confirmed_by;
 		return;
 	}
 	wait = (uint64_t)FENCE_RETRY_MS << (f->failures < 4 ? f->failures : 4);

@@ -7,7 +7,7 @@
  *   planner.c          the best host for a domain, by the planner (sched)
  *   manager_domains.c  which domains to start, in which order, and which ones must make room or leave a host
  *   manager_backups.c  runs of backup plans
- *   manager_promises.c what is promised for a loss, and the trials of backups that prove it
+ *   manager_objectives.c what is promised for a loss, and the restore tests that confirm it
  *   manager_balance.c  moves by the cluster's policy
  *   manager_drain.c    draining hosts, and bringing their domains back
  *   manager_pace.c     how many concurrent migrations drain a host fastest
@@ -37,13 +37,13 @@ struct pending {
 struct fence_state {
 	char host[LIMIT_NAME_CHARS + 1];
 	uint64_t incarnation;
-	bool running, proven;
-	bool came_back; /* the host was seen alive during the run, so a watchdog's time proves nothing */
+	bool running, confirmed;
+	bool came_back; /* the host was seen alive during the run, so a watchdog's time confirms nothing */
 	unsigned failures;
 	unsigned wakes; /* how often it was switched on again since it went to sleep */
 	uint64_t again_ms;
-	char text[256]; /* the proof or the last error */
-	Gantry__FenceProof proof_by;
+	char text[256]; /* the confirmation or the last error */
+	Gantry__FenceMethod confirmed_by;
 };
 
 struct manager {
@@ -77,7 +77,7 @@ struct manager {
 	char **texts;
 	size_t n_commands, n_texts;
 	bool planner_is_current;
-	struct planner *plain_planner; /* of the model alone, without promises; NULL: not needed yet */
+	struct planner *plain_planner; /* of the model alone, without allocations; NULL: not needed yet */
 	enum { STORM_UNKNOWN, STORM_NO, STORM_YES } storm;
 	struct giver {
 		const Gantry__Domain *domain;
@@ -128,7 +128,7 @@ void manager__fall_asleep(struct manager *mgr, const struct model *m, const Gant
 /* Switches a sleeping host on if it is needed, and handles the result. */
 void manager__wake(struct manager *mgr, const Gantry__Host *h);
 /* Returns whether the host was drained to reboot and had to be fenced meanwhile, because half of the voters cannot
- * continue without a proof. */
+ * continue without a fence confirmation. */
 bool manager__boots(const Gantry__Host *h);
 void manager__woken(struct manager *mgr, const Gantry__Host *h, struct fence_state *f, int rc, const char *text);
 
@@ -138,8 +138,8 @@ void manager__decide_volumes(struct manager *mgr, const struct model *m);
 /* ---- manager_backups.c */
 void manager__decide_backups(struct manager *mgr, const struct model *m);
 
-/* ---- manager_promises.c */
-void manager__decide_promises(struct manager *mgr, const struct model *m);
+/* ---- manager_objectives.c */
+void manager__decide_objectives(struct manager *mgr, const struct model *m);
 
 /* ---- manager_networks.c */
 void manager__decide_networks(struct manager *mgr, const struct model *m);
@@ -203,7 +203,7 @@ bool manager__is_member(const struct manager *mgr, const Gantry__Host *h);
 bool manager__can_work(const struct manager *mgr, const Gantry__Host *h);
 int manager__compare_ids(const void *a, const void *b);
 void manager__propose_host(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
-			   const char *proof);
+			   const char *confirmation);
 /* Returns what is known about fencing the host since it last joined. */
 struct fence_state *manager__fence_of(struct manager *mgr, const Gantry__Host *h);
 /* Returns whether the host's clusterd is in the group, or its corosync in the ring or about to return. If only clusterd
@@ -226,8 +226,9 @@ struct planner *manager__planner(struct manager *mgr, const struct model *m);
 struct planner *manager__new_planner(const struct manager *mgr, const struct model *m);
 void manager__update_planner(struct manager *mgr, const struct model *m);
 /* Tells the new planner of a step which starts have been proposed but not applied yet. */
-void manager__promise_places(struct manager *mgr, const struct model *m);
+void manager__allocate_places(struct manager *mgr, const struct model *m);
 /* Returns the host of a proposed start that is not applied yet, or NULL. */
 const Gantry__Host *manager__place_proposed(struct manager *mgr, const struct model *m, const Gantry__Domain *d);
 /* Reserves the room for it. */
-void manager__promise_place(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const Gantry__Host *h);
+void manager__objective_place(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+			      const Gantry__Host *h);

@@ -27,24 +27,24 @@ bool manager__can_work(const struct manager *mgr, const Gantry__Host *h)
 }
 
 void manager__propose_host(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
-			   const char *proof)
+			   const char *confirmation)
 {
 	Gantry__Command *c;
 
 	if (!manager__may_propose(mgr, "host", h->name, h->state << 8 | to | h->incarnation << 16))
 		return;
-	c = manager__propose(mgr, "%s %s: %s", h->name,
-			     to == HOST(DEAD) && !model_is_asleep(h) ? "is proven dead" : model_host_state_string(to),
-			     reason);
+	c = manager__propose(
+		mgr, "%s %s: %s", h->name,
+		to == HOST(DEAD) && !model_is_asleep(h) ? "is confirmed dead" : model_host_state_string(to), reason);
 	c->body_case = GANTRY__COMMAND__BODY_HOST_STATE;
 	c->host_state = PB_NEW(Gantry__CmdHostState, gantry__cmd_host_state__init);
 	c->host_state->state = to;
 	c->host_state->incarnation = h->incarnation + (to == HOST(ONLINE));
 	pb_set_string(&c->host_state->name, h->name);
 	pb_set_string(&c->host_state->reason, reason);
-	pb_set_string(&c->host_state->proof, proof);
+	pb_set_string(&c->host_state->confirmation, confirmation);
 	if (to == HOST(DEAD))
-		c->host_state->proof_by = manager__fence_of(mgr, h)->proof_by;
+		c->host_state->confirmed_by = manager__fence_of(mgr, h)->confirmed_by;
 }
 
 static int by_host(const void *name, const void *f)
@@ -74,7 +74,7 @@ struct fence_state *manager__fence_of(struct manager *mgr, const Gantry__Host *h
 	/* Discards what was known of an earlier incarnation, but waits for a run in progress. */
 	if (f->incarnation != h->incarnation && !f->running) {
 		f->incarnation = h->incarnation;
-		f->proven = false;
+		f->confirmed = false;
 		f->failures = f->wakes = 0;
 		f->again_ms = 0;
 	}

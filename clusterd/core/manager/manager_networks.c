@@ -1,5 +1,5 @@
 /* Chooses the gateway host of each network with a subnet. Another host becomes the gateway only after the previous one
- * is proven off or has left the role, because two of them would answer for the same address. */
+ * is confirmed off or has left the role, because two of them would answer for the same address. */
 #include "clusterd/core/manager/manager_internal.h"
 
 static bool is_fit(const struct manager *mgr, const Gantry__Host *h, const char *network)

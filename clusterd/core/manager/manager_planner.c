@@ -25,7 +25,7 @@ struct planner *manager__planner(struct manager *mgr, const struct model *m)
 		return mgr->planner;
 	manager__update_planner(mgr, m);
 	mgr->planner_is_current = true;
-	manager__promise_places(mgr, m);
+	manager__allocate_places(mgr, m);
 	return mgr->planner;
 }
 
@@ -34,7 +34,7 @@ Gantry__CmdMigrateStart *manager__move(struct manager *mgr, const struct model *
 {
 	Gantry__Command *c;
 
-	planner_promise(manager__planner(mgr, m), d, to);
+	planner_allocate(manager__planner(mgr, m), d, to);
 	if (!manager__may_propose(mgr, "move", d->spec->uuid, state))
 		return NULL;
 	c = manager__propose(mgr, "%s moves from %s to %s: %s", d->spec->name, d->host, to->name, why);
@@ -54,21 +54,22 @@ const Gantry__Host *manager__place_proposed(struct manager *mgr, const struct mo
 		       : NULL;
 }
 
-void manager__promise_place(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const Gantry__Host *h)
+void manager__objective_place(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+			      const Gantry__Host *h)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
 
 	if (!model_task_starts(task) || !task->stays_stopped)
-		planner_promise(manager__planner(mgr, m), d, h);
+		planner_allocate(manager__planner(mgr, m), d, h);
 }
 
-void manager__promise_places(struct manager *mgr, const struct model *m)
+void manager__allocate_places(struct manager *mgr, const struct model *m)
 {
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
 		const Gantry__Host *h = model_domain_wants_place(d) ? manager__place_proposed(mgr, m, d) : NULL;
 
 		if (h)
-			manager__promise_place(mgr, m, d, h);
+			manager__objective_place(mgr, m, d, h);
 	}
 }

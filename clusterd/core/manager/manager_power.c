@@ -77,7 +77,7 @@ static bool quorum_spares(const struct manager *mgr, const struct model *m, cons
 static const char *is_needed(const struct manager *mgr, const struct model *m, const Gantry__Host *h,
 			     const struct fence_state *f)
 {
-	if (f->proven)
+	if (f->confirmed)
 		return "its fence device says that it is off, and it is here";
 	if (f->failures)
 		return f->text;
@@ -106,17 +106,17 @@ void manager__fall_asleep(struct manager *mgr, const struct model *m, const Gant
 	struct fence_state *f = manager__fence_of(mgr, h);
 	bool here = manager__is_alive(mgr, h);
 	uint64_t since =
-		manager__since(mgr, "sleep", h->name, h->incarnation << 3 | f->running << 2 | f->proven << 1 | here);
+		manager__since(mgr, "sleep", h->name, h->incarnation << 3 | f->running << 2 | f->confirmed << 1 | here);
 	const char *why;
 
 	if (f->running || (!here && manager__is_off(m)))
 		return;
-	if (f->proven && !here) {
+	if (f->confirmed && !here) {
 		manager__propose_host(mgr, h, HOST(DEAD), f->text, f->text);
 		return;
 	}
 	why = is_needed(mgr, m, h, f);
-	/* A host that has left must be proven off first, even if it is needed. */
+	/* A host that has left must be confirmed off first, even if it is needed. */
 	if (!why || (!here && f->failures < OFF_TRIES))
 		switch_off(mgr, h, f, here);
 	else if (!here || mgr->now_ms - since >= SETTLE_MS)
@@ -316,13 +316,13 @@ static void decide_waking(struct manager *mgr, const struct model *m, bool loads
 static bool has_ties(const struct model *m, const Gantry__Host *h)
 {
 	struct buf what = {0};
-	bool ties = model_host_has_alone(m, h->name, &what) || model_copies_with(m, h->name, &what);
+	bool ties = model_host_has_alone(m, h->name, &what) || model_replicas_with(m, h->name, &what);
 
 	buf_free(&what);
 	for (size_t i = 0; !ties && i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		ties = (d->copy && model_is(d->copy->host, h->name)) ||
+		ties = (d->replica && model_is(d->replica->host, h->name)) ||
 		       (!model_empty(d->home) && model_is(d->home, h->name)) ||
 		       (!*d->host && model_is(d->last_host, h->name) &&
 			(d->ended_by_host || manager__has_own_files(d->spec)));

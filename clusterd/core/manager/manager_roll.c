@@ -74,7 +74,7 @@ static bool is_in_hand(const struct model *m, uint32_t node_id)
 }
 
 /* Returns whether the quorum needs these hosts: without it, every host would end its HA domains. Half of the voters
- * continue once the others are proven dead. */
+ * continue once the others are confirmed dead. */
 static bool are_needed(const struct manager *mgr, const struct model *m)
 {
 	size_t others = 0;
@@ -159,7 +159,7 @@ static bool can_be_spared(const struct model *m, char *const *hosts, size_t n, s
 			continue;
 		to = manager__can_leave(p, m, d, to, &text);
 		if (to)
-			planner_promise(p, d, to);
+			planner_allocate(p, d, to);
 		else
 			buf_printf(why, "%s would have no place: %s", d->spec->name, buf_str(&text));
 		buf_free(&text);
@@ -369,14 +369,14 @@ static void check_host(const struct model *m, struct check *check, const Gantry_
 
 		check->to = manager__can_leave(check->planner, m, d, check->to, &why);
 		if (check->to)
-			planner_promise(check->planner, d, check->to);
+			planner_allocate(check->planner, d, check->to);
 		else
 			buf_printf(ret_stays, "%s%s cannot leave %s: %s", ret_stays->len ? "\n" : "", d->spec->name,
 				   h->name, buf_str(&why));
 		check->stays += !check->to;
 		buf_free(&why);
 	}
-	planner_forget_promises(check->planner);
+	planner_forget_allocations(check->planner);
 }
 
 /* Finds the first hosts to maintain. Returns false if the requested number is never possible. */

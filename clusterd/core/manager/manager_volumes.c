@@ -1,5 +1,5 @@
 /* Reassigns volumes that a dead host was creating or deleting: any other host that reaches the pool can continue. And
- * chooses the hosts for second copies of volumes. */
+ * chooses the hosts for secondary replicas of volumes. */
 #include "clusterd/core/manager/manager_internal.h"
 
 #include <inttypes.h>
@@ -8,7 +8,7 @@
 #include "lib/cluster/pool_kind.h"
 #include "lib/cluster/settings.h"
 
-#define COPY_AGAIN_MS 60000 /* after a host could not create it */
+#define REPLICA_AGAIN_MS 60000 /* after a host could not create it */
 
 static const Gantry__Host *worker_of(const struct manager *mgr, const struct model *m, const char *pool)
 {
@@ -56,13 +56,13 @@ static void decide_volume(struct manager *mgr, const struct model *m, const Gant
 	pb_set_string(&c->volume_take_over->host, next ? next->name : NULL);
 }
 
-/* ---- second copies (clusterd/core/model/volumes/model_copies.c) */
+/* ---- secondary replicas (clusterd/core/model/volumes/model_replicas.c) */
 
-/* Returns whether the volume needs another host for its second copy. beside: the host with the copies of the domain's
- * first volume, or NULL; the domain can only start where all of them are. */
+/* Returns whether the volume needs another host for its secondary replica. beside: the host with the replicas of the
+ * domain's first volume, or NULL; the domain can only start where all of them are. */
 static bool needs_host(struct manager *mgr, const struct model *m, const Gantry__Volume *v, const char *beside)
 {
-	const Gantry__Host *h = v->copy ? model_host(m, v->copy->host) : NULL;
+	const Gantry__Host *h = v->replica ? model_host(m, v->replica->host) : NULL;
 	char id[2 * LIMIT_NAME_CHARS + 2];
 
 	if (!h)
@@ -70,41 +70,41 @@ static bool needs_host(struct manager *mgr, const struct model *m, const Gantry_
 	if (h->state == HOST(ONLINE))
 		return beside && !model_is(h->name, beside) && !model_is(v->host, beside);
 	snprintf(id, sizeof(id), "%s/%s", v->pool, v->name);
-	return mgr->now_ms - manager__since(mgr, "copy-away", id, h->incarnation) >=
-	       SETTING(m->state, COPIES_REPLACE) * 1000;
+	return mgr->now_ms - manager__since(mgr, "replica-away", id, h->incarnation) >=
+	       SETTING(m->state, REPLICA_TIMEOUT) * 1000;
 }
 
-static void decide_copy(struct manager *mgr, const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d,
-			const char *beside)
+static void decide_replica(struct manager *mgr, const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d,
+			   const char *beside)
 {
 	char id[2 * LIMIT_NAME_CHARS + 2];
 	const char *host;
 	Gantry__Command *c;
 
-	if (v->state != VOL(READY) || v->move_task || !pool_has_copies(model_pool(m, v->pool)) ||
+	if (v->state != VOL(READY) || v->move_task || !pool_is_replicated(model_pool(m, v->pool)) ||
 	    !needs_host(mgr, m, v, beside))
 		return;
 	snprintf(id, sizeof(id), "%s/%s", v->pool, v->name);
-	host = model_copy_host(m, v, d);
-	if (!host || (v->copy && model_is(host, v->copy->host)) ||
-	    !manager__may_repeat(mgr, "copy", id, m->state->applied_epoch, COPY_AGAIN_MS))
+	host = model_replica_host(m, v, d);
+	if (!host || (v->replica && model_is(host, v->replica->host)) ||
+	    !manager__may_repeat(mgr, "replica", id, m->state->applied_epoch, REPLICA_AGAIN_MS))
 		return;
-	c = manager__propose(mgr, "%s gets a copy of %s%s%s", host, id, v->copy ? " instead of " : "",
-			     v->copy ? v->copy->host : "");
-	c->body_case = GANTRY__COMMAND__BODY_COPY_PLACE;
-	c->copy_place = PB_NEW(Gantry__CmdCopyPlace, gantry__cmd_copy_place__init);
-	pb_set_string(&c->copy_place->pool, v->pool);
-	pb_set_string(&c->copy_place->volume, v->name);
-	pb_set_string(&c->copy_place->host, host);
-	pb_set_string(&c->copy_place->instead_of, v->copy ? v->copy->host : NULL);
+	c = manager__propose(mgr, "%s gets a replica of %s%s%s", host, id, v->replica ? " instead of " : "",
+			     v->replica ? v->replica->host : "");
+	c->body_case = GANTRY__COMMAND__BODY_SECONDARY_PLACE;
+	c->secondary_place = PB_NEW(Gantry__CmdSecondaryPlace, gantry__cmd_secondary_place__init);
+	pb_set_string(&c->secondary_place->pool, v->pool);
+	pb_set_string(&c->secondary_place->volume, v->name);
+	pb_set_string(&c->secondary_place->host, host);
+	pb_set_string(&c->secondary_place->instead_of, v->replica ? v->replica->host : NULL);
 }
 
-static void decide_copies(struct manager *mgr, const struct model *m)
+static void decide_replicas(struct manager *mgr, const struct model *m)
 {
 	bool any = false;
 
 	for (size_t i = 0; i < m->state->n_pools; i++)
-		any |= pool_has_copies(m->state->pools[i]);
+		any |= pool_is_replicated(m->state->pools[i]);
 	for (size_t i = 0; any && i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 		const char *beside = NULL;
@@ -115,8 +115,8 @@ static void decide_copies(struct manager *mgr, const struct model *m)
 
 			if (!v)
 				continue;
-			decide_copy(mgr, m, v, d, beside);
-			beside = beside || !v->copy ? beside : v->copy->host;
+			decide_replica(mgr, m, v, d, beside);
+			beside = beside || !v->replica ? beside : v->replica->host;
 		}
 	}
 }
@@ -125,5 +125,5 @@ void manager__decide_volumes(struct manager *mgr, const struct model *m)
 {
 	MODEL_EACH (i, m, MODEL_SET_VOLUMES)
 		decide_volume(mgr, m, m->state->volumes[i]);
-	decide_copies(mgr, m);
+	decide_replicas(mgr, m);
 }

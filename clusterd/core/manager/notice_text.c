@@ -137,7 +137,7 @@ static bool write_host(struct draft *d, const struct model *m, const Gantry__Inc
 	buf_printf(&line, "%s was lost at %s.", h->name, clock_text(h->lost_ms, at));
 	if (h->dead_ms)
 		buf_printf(&line, " It was fenced after %s (%s).", dead,
-			   now && *now->proof ? now->proof : "proven off");
+			   now && *now->confirmation ? now->confirmation : "confirmed off");
 	if (h->back_ms)
 		buf_printf(&line, " It was online again after %s.", back);
 	if (open)
@@ -201,9 +201,9 @@ static void write_incident(struct draft *d, const struct model *m, const Gantry_
 
 bool notice_text_has_event(const Gantry__Event *e)
 {
-	static const char kinds[] = "backup-failed proof-failed repository-copy-failed copy-used domain-crashed "
-				    "domain-restarting domain-memory-lost domain-evicted fence-failed fence-held "
-				    "host-unfenceable host-given-up host-sleeps-on roll-paused drain-stuck";
+	static const char kinds[] = "backup-failed restore-test-failed repository-sync-failed replica-promoted "
+				    "domain-crashed domain-restarting domain-memory-lost domain-evicted fence-failed "
+				    "fence-held host-unfenceable host-given-up host-sleeps-on roll-paused drain-stuck";
 
 	return e->severity != INFO && model__has_word(kinds, e->kind);
 }

@@ -23,11 +23,11 @@
 
 struct planner_host {
 	char mode_why[PLANNER_WHY_MAX];
-	uint64_t memory[SCHED_PAGES_KINDS]; /* promised but not in the model yet */
+	uint64_t memory[SCHED_PAGES_KINDS]; /* allocated but not in the model yet */
 	uint32_t vcpus;
 };
 
-struct planner_promise {
+struct planner_allocation {
 	size_t domain;
 	int host;
 };
@@ -45,8 +45,8 @@ struct planner {
 	struct sched_domain *domains; /* as in the model */
 	const Gantry__Domain *newcomer;
 	struct sched_rule *rules; /* of the model, and one that is being checked */
-	struct planner_promise *promises;
-	size_t n_promises;
+	struct planner_allocation *allocations;
+	size_t n_allocations;
 	struct planner_constraints *all_constraints; /* NULL: not needed yet */
 	uint8_t *devices;			     /* planner_devices.h */
 	/* of the current question */
@@ -92,8 +92,8 @@ static const char *constraint(const struct model *m, const Gantry__Domain *d, co
 	const char *why = excluded(request, h->name);
 
 	if (!why)
-		why = request->copies_follow ? placement_move_hindrance(m, on, d->spec, buf, PLANNER_WHY_MAX)
-					     : placement_hindrance(m, on, d->spec, buf, PLANNER_WHY_MAX);
+		why = request->replicas_follow ? placement_move_hindrance(m, on, d->spec, buf, PLANNER_WHY_MAX)
+					       : placement_hindrance(m, on, d->spec, buf, PLANNER_WHY_MAX);
 	if (!why && !request->disks_only)
 		why = devices_obstacle(m, on, d->spec, buf, PLANNER_WHY_MAX);
 	if (!why && request->image)
@@ -294,9 +294,9 @@ const Gantry__Host *planner_choose(struct planner *p, const Gantry__Domain *d, c
 const Gantry__Host *planner_choose_move(struct planner *p, const Gantry__Domain *d, struct planner_request request,
 					struct buf *ret_reason)
 {
-	request.copies_follow = true;
-	request.prefer = model_copies_host(p->m, d->spec);
-	request.prefer_why = "it has the other copies of the domain's volumes";
+	request.replicas_follow = true;
+	request.prefer = model_replicas_host(p->m, d->spec);
+	request.prefer_why = "it has the other replicas of the domain's volumes";
 	return planner_choose(p, d, &request, ret_reason);
 }
 
@@ -369,7 +369,7 @@ bool planner_breaks_reserve(struct planner *p, const Gantry__Domain *d, const ch
 	return breaks;
 }
 
-/* ---- The snapshot for the planner: hosts with their modes, and the resources promised to each domain. */
+/* ---- The snapshot for the planner: hosts with their modes, and the resources allocated to each domain. */
 
 _Static_assert(LIMIT_HOSTS <= SCHED_HOSTS_MAX, "the planner can have all hosts");
 _Static_assert(HA_RESERVE_HOSTS_MAX <= SCHED_RESERVE_MAX, "and every reserve");
@@ -669,7 +669,7 @@ struct planner *planner_free(struct planner *p)
 	free(p->hosts);
 	free(p->more);
 	free(p->results);
-	free(p->promises);
+	free(p->allocations);
 	free(p->domains);
 	free(p->rules);
 	free(p->devices);
@@ -738,10 +738,10 @@ static void renew_domain(struct planner *p, size_t i)
 	sched_replace(p->sched, s, &now);
 }
 
-void planner_forget_promises(struct planner *p)
+void planner_forget_allocations(struct planner *p)
 {
-	while (p->n_promises) {
-		const struct planner_promise *last = &p->promises[--p->n_promises];
+	while (p->n_allocations) {
+		const struct planner_allocation *last = &p->allocations[--p->n_allocations];
 
 		memset(p->more[last->host].memory, 0, sizeof(p->more->memory));
 		p->more[last->host].vcpus = 0;
@@ -775,7 +775,7 @@ bool planner_follow(struct planner *p, const struct model *m)
 	if (m != p->m || !p->layout || p->layout != model_layout(m) || p->devices)
 		return false;
 	p->all_constraints = planner_constraints_free(p->all_constraints);
-	planner_forget_promises(p);
+	planner_forget_allocations(p);
 	MODEL_EACH (i, m, MODEL_SET_NEW_TO_PLANNER)
 		renew_domain(p, i);
 	renew_emptied(p);
@@ -859,14 +859,14 @@ struct sched *planner_sched(struct planner *p)
 
 /* ---- room --------------------------------------------------------------------------- */
 
-void planner_promise(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h)
+void planner_allocate(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h)
 {
 	size_t i = model_domain_position(p->m, d->id);
 	int to = planner__position(p->m, h->name);
 	struct sched_domain *s = &p->domains[i];
 
-	p->promises = mem_realloc(p->promises, mem_room(p->n_promises + 1) * sizeof(*p->promises));
-	p->promises[p->n_promises++] = (struct planner_promise){i, to};
+	p->allocations = mem_realloc(p->allocations, mem_room(p->n_allocations + 1) * sizeof(*p->allocations));
+	p->allocations[p->n_allocations++] = (struct planner_allocation){i, to};
 	p->more[to].memory[s->pages] += s->memory_bytes;
 	p->more[to].vcpus += s->vcpus;
 	if (s->host < 0)

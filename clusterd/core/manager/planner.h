@@ -1,7 +1,7 @@
 /* The planner (clusterd/core/sched) over the model. All code that chooses a host uses it. A planner is a snapshot for
  * the questions of one moment. After a change of the model it must be freed, or follow it (planner_follow()). Pure.
  *
- * Decisions that are not in the model yet are promised to the planner, so that it does not assign the same room twice.
+ * Decisions that are not in the model yet are allocated in the planner, so that it does not assign the same room twice.
  */
 #pragma once
 
@@ -28,12 +28,12 @@ struct planner_request {
 	const char *exclude[2]; /* not these; with the reasons; NULL or "": none */
 	const char *exclude_why[2];
 	const Gantry__SavedImage *image; /* the image from which the domain starts; NULL: it boots */
-	bool disks_only;    /* only work on disks: no QEMU starts, so it needs no room and no rule applies */
-	bool roomless;	    /* as if every host had room */
-	bool to_cordoned;   /* a user wants it there although the host is cordoned */
-	bool live;	    /* a migration: the guest keeps running */
-	bool copies_follow; /* a migration: the second copies of its volumes may go to another host first */
-	bool keeps_reserve; /* prefer a host that leaves the reserve intact */
+	bool disks_only;      /* only work on disks: no QEMU starts, so it needs no room and no rule applies */
+	bool roomless;	      /* as if every host had room */
+	bool to_cordoned;     /* a user wants it there although the host is cordoned */
+	bool live;	      /* a migration: the guest keeps running */
+	bool replicas_follow; /* a migration: the secondary replicas of its volumes may go to another host first */
+	bool keeps_reserve;   /* prefer a host that leaves the reserve intact */
 	/* Returns another reason against a host, for the user and possibly in buf, or NULL. */
 	const char *(*constraint)(const void *data, const struct model *m, const Gantry__Host *h, char *buf,
 				  size_t size);
@@ -50,11 +50,11 @@ struct planner *planner_free(struct planner *p);
  * by position in the model, that are missing although the model has them online. */
 struct planner *planner_new_measured(const struct model *m, const struct sched_hosts *absent,
 				     const struct planner_loads *loads, uint64_t wall_ms);
-/* Takes all promises back. */
-void planner_forget_promises(struct planner *p);
-/* Takes all promises back and applies the changes of the domains in MODEL_SET_NEW_TO_PLANNER, which costs far less than
- * a new planner. The loads and the times since moves stay as they were measured. Returns false if more has changed: the
- * planner must be freed then. */
+/* Takes all allocations back. */
+void planner_forget_allocations(struct planner *p);
+/* Takes all allocations back and applies the changes of the domains in MODEL_SET_NEW_TO_PLANNER, which costs far less
+ * than a new planner. The loads and the times since moves stay as they were measured. Returns false if more has
+ * changed: the planner must be freed then. */
 bool planner_follow(struct planner *p, const struct model *m);
 /* Returns whether the two have the same hosts and domains, and the same room for them. For tests. */
 bool planner_equals(const struct planner *a, const struct planner *b);
@@ -71,7 +71,7 @@ size_t planner_breaches(const struct planner *p);
  * why none; NULL: no text, which is much faster. */
 const Gantry__Host *planner_choose(struct planner *p, const Gantry__Domain *d, const struct planner_request *request,
 				   struct buf *ret_reason);
-/* The same for a migration. The host of the domain's second copies is preferred; to another one they go first. */
+/* The same for a migration. The host of the domain's secondary replicas is preferred; to another one they go first. */
 const Gantry__Host *planner_choose_move(struct planner *p, const Gantry__Domain *d, struct planner_request request,
 					struct buf *ret_reason);
 /* The same for a migration without a named destination. */
@@ -98,7 +98,7 @@ size_t planner_gaps_if(struct planner *p, const struct sched_hosts *hosts, bool 
  * domains and rules have the positions of the model. It is valid as long as p. */
 struct sched *planner_sched(struct planner *p);
 /* Reserves room for the domain on the host. */
-void planner_promise(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h);
+void planner_allocate(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h);
 /* Returns the memory of this page size and the vCPUs that are left on a host for a domain. */
 void planner_room(const struct planner *p, const Gantry__Host *h, Gantry__HugePages pages, uint64_t *ret_memory,
 		  uint32_t *ret_vcpus);

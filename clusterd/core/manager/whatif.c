@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "lib/cluster/periodic_copy.h"
+#include "lib/cluster/async_replica.h"
 #include "lib/cluster/reason.h"
 #include "lib/cluster/settings.h"
 #include "lib/cluster/units.h"
@@ -60,7 +60,7 @@ static void host_goes(struct future *f, const Gantry__Host *h, Gantry__HostState
 	s.name = h->name;
 	s.state = state;
 	s.incarnation = h->incarnation;
-	s.reason = s.proof = (char *)"what if it died";
+	s.reason = s.confirmation = (char *)"what if it died";
 	c.body_case = GANTRY__COMMAND__BODY_HOST_STATE;
 	c.host_state = &s;
 	apply(f, &c);
@@ -201,7 +201,7 @@ static void add_moves(const struct model *before, const struct future *f, Gantry
 		Gantry__Domain *is = future_of(f, was);
 		Gantry__PlanMove *move;
 
-		/* Domains that are being stopped end in any case, perhaps only when their host is proven dead. */
+		/* Domains that are being stopped end in any case, perhaps only when their host is confirmed dead. */
 		if (!*was->host || was->goal == GOAL(STOPPED) ||
 		    (is->generation == was->generation && model_is(is->host, was->host)))
 			continue;
@@ -306,7 +306,7 @@ static void add_quorum(const struct model *m, char *const *failed, size_t n, Gan
 	plan->quorate = left * 2 > voters;
 	snprintf(text, sizeof(text), "%zu of %zu voters are left%s", left, voters,
 		 plan->quorate	      ? ""
-		 : left * 2 == voters ? ": half of them continue alone only once the others are proven dead"
+		 : left * 2 == voters ? ": half of them continue alone only once the others are confirmed dead"
 				      : ": no quorum, nothing is started until more are back");
 	pb_set_string(&plan->quorum_text, text);
 	if (left * 2 < voters || !left)
@@ -321,16 +321,16 @@ static const char *unknown(const struct model *m, char *const *failed, size_t n)
 	return NULL;
 }
 
-/* Gives the periodic copies their present age on the clock of the simulation. */
+/* Gives the asynchronous replicas their present age on the clock of the simulation. */
 static void keep_ages(struct future *f, uint64_t wall_ms)
 {
 	for (size_t i = 0; i < f->m.state->n_domains; i++) {
 		Gantry__Domain *d = f->m.state->domains[i];
 
-		if (d->copy && d->copy->time_ms && *d->host && !d->disks_only) {
-			uint64_t lacks = periodic_lacks_ms(d, wall_ms);
+		if (d->replica && d->replica->time_ms && *d->host && !d->disks_only) {
+			uint64_t lacks = async_replica_lacks_ms(d, wall_ms);
 
-			d->copy->time_ms = lacks < f->now_ms ? f->now_ms - lacks : 1;
+			d->replica->time_ms = lacks < f->now_ms ? f->now_ms - lacks : 1;
 		}
 	}
 }
@@ -340,33 +340,33 @@ static void add_losses(const struct model *m, const struct future *f, uint64_t w
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *was = m->state->domains[i], *is = future_of(f, was);
 
-		if (!was->copy || !is->copy || !model_is(was->copy->host, is->copy->from))
+		if (!was->replica || !is->replica || !model_is(was->replica->host, is->replica->from))
 			continue;
-		_cleanup_free_ char *lost = units_format_ms(periodic_lacks_ms(was, wall_ms));
-		note(plan, "%s would start from its copy on %s and lose the last %s", was->spec->name, was->copy->host,
-		     lost);
+		_cleanup_free_ char *lost = units_format_ms(async_replica_lacks_ms(was, wall_ms));
+		note(plan, "%s would start from its replica on %s and lose the last %s", was->spec->name,
+		     was->replica->host, lost);
 	}
 }
 
 /* Returns the one host that would still have the domain's disks, if it is one of two now; or NULL. */
 static const char *last_host_of(const struct model *m, const Gantry__Domain *d, char *const *failed, size_t n)
 {
-	const char *first = d->copy ? d->copy->from : NULL, *second = d->copy ? d->copy->host : NULL;
+	const char *first = d->replica ? d->replica->from : NULL, *second = d->replica ? d->replica->host : NULL;
 
-	if (d->copy)
+	if (d->replica)
 		return pb_string_among(failed, n, second) && !pb_string_among(failed, n, first) ? first : NULL;
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
 		const Gantry__Volume *v = *disk->volume ? model_volume(m, disk->pool, disk->volume) : NULL;
 
-		if (v && v->copy && v->copy->state == COPY(CURRENT) &&
-		    pb_string_among(failed, n, v->host) != pb_string_among(failed, n, v->copy->host))
-			return pb_string_among(failed, n, v->host) ? v->copy->host : v->host;
+		if (v && v->replica && v->replica->state == SECONDARY(CURRENT) &&
+		    pb_string_among(failed, n, v->host) != pb_string_among(failed, n, v->replica->host))
+			return pb_string_among(failed, n, v->host) ? v->replica->host : v->host;
 	}
 	return NULL;
 }
 
-static void add_last_copies(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
+static void add_last_replicas(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
 {
 	struct buf names = {0};
 	size_t count = 0;
@@ -381,7 +381,7 @@ static void add_last_copies(const struct model *m, char *const *failed, size_t n
 	if (count > NAMES_SAID)
 		buf_printf(&names, " and %zu more", count - NAMES_SAID);
 	if (count)
-		note(plan, "one copy of the disks would be left of %s", buf_str(&names));
+		note(plan, "one replica of the disks would be left of %s", buf_str(&names));
 	buf_free(&names);
 }
 
@@ -434,7 +434,7 @@ int whatif_fail_at(const struct model *m, uint64_t wall_ms, char *const *failed,
 	add_fences(m, failed, n, plan);
 	add_quorum(m, failed, n, plan);
 	add_losses(m, &f, wall_ms, plan);
-	add_last_copies(m, failed, n, plan);
+	add_last_replicas(m, failed, n, plan);
 	shorten(plan);
 	for (size_t i = 0; i < m->state->n_domains; i++)
 		free(f.why[i]);

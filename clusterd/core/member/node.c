@@ -69,10 +69,10 @@ static void enqueue(struct node *n, const struct clog_event *event)
 			q->ids = mem_dup(event->u.view.members, event->u.view.n_members * sizeof(uint32_t));
 		q->event.u.view.members = q->ids;
 		break;
-	case CLOG_EVENT_PROVEN:
-		if (event->u.proven.n)
-			q->ids = mem_dup(event->u.proven.nodes, event->u.proven.n * sizeof(uint32_t));
-		q->event.u.proven.nodes = q->ids;
+	case CLOG_EVENT_FENCED:
+		if (event->u.fenced.n)
+			q->ids = mem_dup(event->u.fenced.nodes, event->u.fenced.n * sizeof(uint32_t));
+		q->event.u.fenced.nodes = q->ids;
 		break;
 	case CLOG_EVENT_MESSAGE:
 		keep_bytes(q, &q->event.u.message.data, event->u.message.len);
@@ -500,8 +500,9 @@ void node_step(struct node *n, const struct node_event *e)
 		node__agent_report(n, e->u.report.report);
 		break;
 	case NODE_EVENT_FENCED:
-		if (!node__tie_fenced(n, e->u.fenced.host, e->u.fenced.rc, e->u.fenced.text, e->u.fenced.proof_by))
-			node__lead_fenced(n, e->u.fenced.host, e->u.fenced.rc, e->u.fenced.text, e->u.fenced.proof_by);
+		if (!node__tie_fenced(n, e->u.fenced.host, e->u.fenced.rc, e->u.fenced.text, e->u.fenced.confirmed_by))
+			node__lead_fenced(n, e->u.fenced.host, e->u.fenced.rc, e->u.fenced.text,
+					  e->u.fenced.confirmed_by);
 		break;
 	case NODE_EVENT_ANSWER:
 		node__recover_answered(n, e->u.answer.node_id, e->u.answer.rc);

@@ -134,12 +134,12 @@ struct node_event {
 		struct {
 			Gantry__AgentReport *report;
 		} report; /* ownership passes to the node */
-		/* rc 0: text is the proof; otherwise the error. */
+		/* rc 0: text is the confirmation; otherwise the error. */
 		struct {
 			const char *host;
 			int rc;
 			const char *text;
-			Gantry__FenceProof proof_by;
+			Gantry__FenceMethod confirmed_by;
 		} fenced;
 		struct planner_loads loads;
 		/* rc < 0: no answer. out: this host is no longer in the cluster; text: the reason, and how to

@@ -145,7 +145,7 @@ static void evaluate(struct node *n)
 
 /* ---- goals and heartbeats ------------------------------------------------------ */
 
-/* A worker may return just when its leader records a proof of its death, and must not start anything then. */
+/* A worker may return just when its leader records a fence confirmation, and must not start anything then. */
 static bool may_send_goals(const struct node *n)
 {
 	const Gantry__Host *own = model_host(&n->model, n->host);

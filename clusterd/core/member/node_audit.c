@@ -53,8 +53,8 @@ static const struct {
 	size_t items, n, text;
 } texts[] = {
 	TEXT(hosts, Gantry__Host, state_reason), TEXT(hosts, Gantry__Host, mode_reason),
-	TEXT(hosts, Gantry__Host, proof),	 TEXT(tasks, Gantry__Task, source_lost),
-	TEXT(domains, Gantry__Domain, evicted),	 TEXT(domains, Gantry__Domain, previous_proof),
+	TEXT(hosts, Gantry__Host, confirmation), TEXT(tasks, Gantry__Task, source_lost),
+	TEXT(domains, Gantry__Domain, evicted),	 TEXT(domains, Gantry__Domain, previous_confirmation),
 };
 
 /* Removes these texts and keeps them in `others`; the second call restores them. */

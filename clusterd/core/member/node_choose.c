@@ -1,7 +1,7 @@
 /* Asks the planner before a command is proposed: for the destination of a migration without one, whether a named
  * destination breaks a rule, and whether a new rule can hold together with the others. The proposing host does it,
  * because applying a command must not depend on the planner of a release. Destinations that were chosen but not applied
- * yet are promised to the planner, so that a series of such commands does not overfill one host. */
+ * yet are allocated in the planner, so that a series of such commands does not overfill one host. */
 #include "lib/cluster/settings.h"
 #include "clusterd/core/manager/planner.h"
 #include "clusterd/core/member/node_internal.h"
@@ -20,7 +20,7 @@ static struct planner *planner_of(const struct node *n)
 		const Gantry__Host *to = d ? model_host(&n->model, other->to) : NULL;
 
 		if (to)
-			planner_promise(p, d, to);
+			planner_allocate(p, d, to);
 	}
 	return p;
 }

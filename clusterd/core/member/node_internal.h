@@ -51,7 +51,7 @@ struct node_agent_request {
 struct node_fenced {
 	char host[LIMIT_NAME_CHARS + 1], text[256];
 	int rc;
-	Gantry__FenceProof proof_by;
+	Gantry__FenceMethod confirmed_by;
 };
 
 struct node_lead {
@@ -103,8 +103,8 @@ struct node_audit {
 /* Why this half of the voters does not continue alone. */
 enum node_tie_wait {
 	NODE_TIE_NONE,	       /* not exactly half, or there is a quorum */
-	NODE_TIE_PROOF,	       /* the others are being fenced */
-	NODE_TIE_DECISION,     /* they are proven dead, and the log decides */
+	NODE_TIE_FENCING,      /* the others are being fenced */
+	NODE_TIE_DECISION,     /* they are confirmed dead, and the log decides */
 	NODE_TIE_CLUSTERD,     /* the other host's corosync is in the ring; only its clusterd is missing */
 	NODE_TIE_RETURN,       /* only the other host's corosync has ended, usually to restart */
 	NODE_TIE_OTHERS,       /* another node speaks for this half */
@@ -121,8 +121,8 @@ struct node_tie {
 	bool running;	 /* fence devices are running or due */
 	uint64_t view, since_ms, again_ms;
 	unsigned failures;
-	uint32_t proven[LIMIT_MEMBERS], fencing[LIMIT_MEMBERS];
-	size_t n_proven, n_fencing;
+	uint32_t fenced[LIMIT_MEMBERS], fencing[LIMIT_MEMBERS];
+	size_t n_fenced, n_fencing;
 	uint32_t seen[LIMIT_MEMBERS]; /* in the ring since corosync connected */
 	size_t n_seen;
 	char failure[ERR_TEXT_MAX]; /* of the last fence run */
@@ -365,7 +365,7 @@ bool node__proposals_wait(const struct node *n);
 void node__lead_model(struct node *n);
 void node__lead_membership(struct node *n);
 void node__lead_tick(struct node *n);
-void node__lead_fenced(struct node *n, const char *host, int rc, const char *text, Gantry__FenceProof proof_by);
+void node__lead_fenced(struct node *n, const char *host, int rc, const char *text, Gantry__FenceMethod confirmed_by);
 void node__lead_loads(struct node *n, const struct planner_loads *loads);
 /* Tells the manager of the workers that have come or gone. Returns false if this node cannot act as the leader now. */
 bool node__lead_workers(struct node *n);
@@ -401,7 +401,7 @@ void node__tie_ring(struct node *n);
 void node__tie_tick(struct node *n);
 enum node_tie_wait node__tie_waits_for(const struct node *n, const struct clog_status *st);
 /* Returns true if node_tie.c requested this run. */
-bool node__tie_fenced(struct node *n, const char *host, int rc, const char *text, Gantry__FenceProof proof_by);
+bool node__tie_fenced(struct node *n, const char *host, int rc, const char *text, Gantry__FenceMethod confirmed_by);
 /* An administrator confirms that a host is off, while no quorum can record it in the log. */
 void node__tie_confirm(struct node *n, const char *host);
 

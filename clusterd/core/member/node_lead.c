@@ -351,7 +351,7 @@ static void give_fenced(struct node *n)
 {
 	struct node_lead *l = &n->lead;
 
-	/* A worker that has returned voids a proof by time. */
+	/* A worker that has returned voids a confirmation by timeout. */
 	give_workers(n);
 	for (size_t i = 0; i < l->n_fenced; i++) {
 		struct manager_event event = {.type = MANAGER_EVENT_FENCED};
@@ -359,7 +359,7 @@ static void give_fenced(struct node *n)
 		event.u.fenced.host = l->fenced[i].host;
 		event.u.fenced.rc = l->fenced[i].rc;
 		event.u.fenced.text = l->fenced[i].text;
-		event.u.fenced.proof_by = l->fenced[i].proof_by;
+		event.u.fenced.confirmed_by = l->fenced[i].confirmed_by;
 		give(n, &event);
 	}
 	l->n_fenced = 0;
@@ -425,7 +425,7 @@ void node__lead_tick(struct node *n)
 }
 
 /* Keeps the result until it is certain that this node still leads, because it must not be lost. */
-void node__lead_fenced(struct node *n, const char *host, int rc, const char *text, Gantry__FenceProof proof_by)
+void node__lead_fenced(struct node *n, const char *host, int rc, const char *text, Gantry__FenceMethod confirmed_by)
 {
 	struct node_lead *l = &n->lead;
 
@@ -433,7 +433,7 @@ void node__lead_fenced(struct node *n, const char *host, int rc, const char *tex
 		return;
 	l->fenced = mem_realloc(l->fenced, (l->n_fenced + 1) * sizeof(*l->fenced));
 	l->fenced[l->n_fenced].rc = rc;
-	l->fenced[l->n_fenced].proof_by = proof_by;
+	l->fenced[l->n_fenced].confirmed_by = confirmed_by;
 	snprintf(l->fenced[l->n_fenced].host, sizeof(l->fenced->host), "%s", host);
 	snprintf(l->fenced[l->n_fenced++].text, sizeof(l->fenced->text), "%s", text ? text : "");
 	if (review(n))

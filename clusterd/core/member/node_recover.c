@@ -141,13 +141,13 @@ static bool refuse_workers(struct node *n, char *const *names, size_t n_names)
 
 static void give(struct node *n)
 {
-	struct clog_event event = {.type = CLOG_EVENT_PROVEN};
+	struct clog_event event = {.type = CLOG_EVENT_FENCED};
 	struct node_recover *r = &n->recover;
 
 	r->try_ms = n->now_ms + RECOVER_TRY_MS;
-	event.u.proven.nodes = r->hosts;
-	event.u.proven.n = r->n_hosts;
-	event.u.proven.recovery_ms = r->time_ms;
+	event.u.fenced.nodes = r->hosts;
+	event.u.fenced.n = r->n_hosts;
+	event.u.fenced.recovery_ms = r->time_ms;
 	node__clog(n, &event);
 }
 

@@ -42,31 +42,31 @@ static void names(const struct node *n, const struct clog_status *st, bool here,
 	}
 }
 
-/* Returns a missing host that is not proven dead, for "confirm that it is off". */
+/* Returns a missing host that is not confirmed dead, for "confirm that it is off". */
 static const char *to_confirm(const struct node *n, const struct clog_status *st)
 {
 	for (size_t i = 0; i < st->n_voters; i++) {
 		const Gantry__Host *h = model_host_by_node(&n->model, st->voters[i]);
 
 		if (h && !node__listed(st->members, st->n_members, h->node_id) &&
-		    !node__listed(n->tie.proven, n->tie.n_proven, h->node_id))
+		    !node__listed(n->tie.fenced, n->tie.n_fenced, h->node_id))
 			return h->name;
 	}
 	return "HOST";
 }
 
-static void describe_proof(const struct node *n, const struct clog_status *st, struct buf *out)
+static void describe_confirmation(const struct node *n, const struct clog_status *st, struct buf *out)
 {
 	const struct node_tie *t = &n->tie;
 	const char *comma = "";
 
 	for (size_t i = 0; i < st->n_voters; i++) {
 		const Gantry__Host *h = model_host_by_node(&n->model, st->voters[i]);
-		bool proven = h && node__listed(t->proven, t->n_proven, h->node_id);
+		bool fenced = h && node__listed(t->fenced, t->n_fenced, h->node_id);
 
-		if (!h || (!proven && !node__listed(t->fencing, t->n_fencing, h->node_id)))
+		if (!h || (!fenced && !node__listed(t->fencing, t->n_fencing, h->node_id)))
 			continue;
-		buf_printf(out, "%s%s is %s", comma, h->name, proven ? "proven dead" : "being fenced");
+		buf_printf(out, "%s%s is %s", comma, h->name, fenced ? "confirmed dead" : "being fenced");
 		comma = ", ";
 	}
 	if (!t->failure[0])
@@ -83,11 +83,11 @@ static void describe_tie(const struct node *n, const struct clog_status *st, str
 	switch (node__tie_waits_for(n, st)) {
 	case NODE_TIE_NONE:
 		break;
-	case NODE_TIE_PROOF:
-		describe_proof(n, st, out);
+	case NODE_TIE_FENCING:
+		describe_confirmation(n, st, out);
 		break;
 	case NODE_TIE_DECISION:
-		buf_printf(out, "proven dead, this half continues alone");
+		buf_printf(out, "confirmed dead, this half continues alone");
 		break;
 	case NODE_TIE_CLUSTERD:
 		buf_printf(out, "corosync runs there and clusterd does not; a host that is alive is not fenced: see "
@@ -97,7 +97,7 @@ static void describe_tie(const struct node *n, const struct clog_status *st, str
 		buf_printf(out, "its corosync has ended: it has a few seconds to return before it is fenced");
 		break;
 	case NODE_TIE_OTHERS:
-		buf_printf(out, "the host of the lowest node id here sees to it that they are proven dead");
+		buf_printf(out, "the host of the lowest node id here sees to it that they are confirmed dead");
 		break;
 	case NODE_TIE_CONFIRMATION:
 		buf_printf(out,

@@ -1,17 +1,17 @@
 /* Exactly half of the voters are present (one of two, two of four). They have everything that was committed, because
  * every quorum includes one of them; but the same is true of the other half. So they continue only when all others are
- * *proven dead*: then this half decides the log and becomes its only voters (clog.h, CLOG_EVENT_PROVEN). The entry that
- * records it also marks the others as dead (model__epoch_start). Returning hosts are outvoted by the newer log and
+ * *confirmed dead*: then this half decides the log and becomes its only voters (clog.h, CLOG_EVENT_FENCED). The entry
+ * that records it also marks the others as dead (model__epoch_start). Returning hosts are outvoted by the newer log and
  * become voters again.
  *
- * Who may seek the proof:
+ * Who may seek the fence confirmation:
  *   - a process that has been NORMAL before. A newly started one may have missed commits of the other half: it waits
  * for all voters, like corosync's wait_for_all, or for an administrator who confirms that the others are off.
  *   - with a quorum device, the side that has its vote. With two voters and no device, both: the lower node id first,
  * the other one after TIE_DELAY_MS, so that they do not fence each other. Meanwhile it asks the fence device whether
- * the first one is already off, which is a proof. If that host is still on, the device may be switching off this one,
- * and a device that answers slowly switches slowly; so the wait is at least TIE_ANSWERS times the time of the answer.
- *     With four voters and no device, nobody.
+ * the first one is already off, which is a confirmation. If that host is still on, the device may be switching off this
+ * one, and a device that answers slowly switches slowly; so the wait is at least TIE_ANSWERS times the time of the
+ * answer. With four voters and no device, nobody.
  *   - on each side only the lowest node id.
  * A host whose corosync is in the ring is alive and is not fenced, whatever its clusterd does. A host of which only
  * corosync has ended has DEADLINE_RETURN_HALF_MS to return. */
@@ -41,7 +41,7 @@ static void forget(struct node_tie *t)
 	t->look_took_ms = 0;
 	t->failures = 0;
 	t->again_ms = 0;
-	t->n_proven = t->n_fencing = 0;
+	t->n_fenced = t->n_fencing = 0;
 	t->failure[0] = '\0';
 	/* The device's vote for the previous view may have been reported to both sides; the same is true of the ring
 	 * (node__tie_ring). */
@@ -117,7 +117,7 @@ enum node_tie_wait node__tie_waits_for(const struct node *n, const struct clog_s
 	    n->now_ms - t->since_ms < n->model.state->ha->for_ms)
 		return NODE_TIE_DISARMED;
 	if (MUTANT(fence_storm))
-		return t->was_normal && acting_voter(st) == n->node_id ? NODE_TIE_PROOF : NODE_TIE_OTHERS;
+		return t->was_normal && acting_voter(st) == n->node_id ? NODE_TIE_FENCING : NODE_TIE_OTHERS;
 	if (any_missing_in(st, n->ring, n->n_ring))
 		return NODE_TIE_CLUSTERD;
 	if (may_return(n, st))
@@ -129,10 +129,10 @@ enum node_tie_wait node__tie_waits_for(const struct node *n, const struct clog_s
 	if (!t->corosync.known)
 		return NODE_TIE_COROSYNC;
 	if (t->corosync.device_configured)
-		return t->corosync.quorate && t->corosync.device_votes ? NODE_TIE_PROOF : NODE_TIE_DEVICE;
+		return t->corosync.quorate && t->corosync.device_votes ? NODE_TIE_FENCING : NODE_TIE_DEVICE;
 	if (st->n_voters != 2)
 		return NODE_TIE_NO_DEVICE;
-	return lets_other_first(n, st) ? NODE_TIE_OTHER_FIRST : NODE_TIE_PROOF;
+	return lets_other_first(n, st) ? NODE_TIE_OTHER_FIRST : NODE_TIE_FENCING;
 }
 
 /* look: only query whether the others are off. */
@@ -144,7 +144,7 @@ static void seek(struct node *n, const struct clog_status *st, bool look)
 		struct node_action a = {.type = NODE_ACTION_FENCE, .u.fence.look = look};
 		uint32_t id = st->voters[i];
 
-		if (node__listed(st->members, st->n_members, id) || node__listed(t->proven, t->n_proven, id) ||
+		if (node__listed(st->members, st->n_members, id) || node__listed(t->fenced, t->n_fenced, id) ||
 		    node__listed(t->fencing, t->n_fencing, id))
 			continue;
 		a.u.fence.host = model_host_by_node(&n->model, id);
@@ -160,7 +160,7 @@ static void seek(struct node *n, const struct clog_status *st, bool look)
 			continue;
 		}
 		node__note(n, NODE_WARNING,
-			   "half of the voters are here: %s must be proven dead before they continue alone%s",
+			   "half of the voters are here: %s must be confirmed dead before they continue alone%s",
 			   a.u.fence.host->name, look ? "; is it off?" : "");
 		add(t->fencing, &t->n_fencing, id);
 		t->running = true;
@@ -171,17 +171,17 @@ static void seek(struct node *n, const struct clog_status *st, bool look)
 
 static void give(struct node *n, const struct clog_status *st)
 {
-	struct clog_event event = {.type = CLOG_EVENT_PROVEN};
+	struct clog_event event = {.type = CLOG_EVENT_FENCED};
 	struct node_tie *t = &n->tie;
 
 	for (size_t i = 0; i < st->n_voters; i++)
 		if (!node__listed(st->members, st->n_members, st->voters[i]) &&
-		    !node__listed(t->proven, t->n_proven, st->voters[i]))
+		    !node__listed(t->fenced, t->n_fenced, st->voters[i]))
 			return;
 	t->given = true;
-	node__note(n, NODE_WARNING, "all other voters are proven dead: this half continues alone");
-	event.u.proven.nodes = t->proven;
-	event.u.proven.n = t->n_proven;
+	node__note(n, NODE_WARNING, "all other voters are confirmed dead: this half continues alone");
+	event.u.fenced.nodes = t->fenced;
+	event.u.fenced.n = t->n_fenced;
 	node__clog(n, &event);
 }
 
@@ -219,9 +219,9 @@ void node__tie_tick(struct node *n)
 
 	node_log_status(n, &st);
 	wait = node__tie_waits_for(n, &st);
-	if (n->stopped || n->now_ms < t->again_ms || (wait != NODE_TIE_PROOF && wait != NODE_TIE_OTHER_FIRST))
+	if (n->stopped || n->now_ms < t->again_ms || (wait != NODE_TIE_FENCING && wait != NODE_TIE_OTHER_FIRST))
 		return;
-	if (wait == NODE_TIE_PROOF) {
+	if (wait == NODE_TIE_FENCING) {
 		seek(n, &st, false);
 	} else if (!t->looked && n->now_ms - t->since_ms >= TIE_LOOK_MS) {
 		t->looked = true;
@@ -230,7 +230,7 @@ void node__tie_tick(struct node *n)
 	give(n, &st);
 }
 
-bool node__tie_fenced(struct node *n, const char *host, int rc, const char *text, Gantry__FenceProof proof_by)
+bool node__tie_fenced(struct node *n, const char *host, int rc, const char *text, Gantry__FenceMethod confirmed_by)
 {
 	const Gantry__Host *h = model_host(&n->model, host);
 	struct node_tie *t = &n->tie;
@@ -242,13 +242,13 @@ bool node__tie_fenced(struct node *n, const char *host, int rc, const char *text
 		if (t->fencing[i] == h->node_id)
 			t->fencing[i--] = t->fencing[--t->n_fencing];
 	/* Both halves would wait for the other's watchdog, and both would continue. */
-	if (proof_by == GANTRY__FENCE_PROOF__FENCE_PROOF_TIME && !MUTANT(time_proves_all)) {
+	if (confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_TIME && !MUTANT(timeout_always_confirms)) {
 		rc = -1;
 		text = "only its watchdog says so, and it would say the same of us over there";
 	}
 	if (rc == 0) {
-		node__note(n, NODE_NOTICE, "%s is proven dead: %s", host, text);
-		add(t->proven, &t->n_proven, h->node_id);
+		node__note(n, NODE_NOTICE, "%s is confirmed dead: %s", host, text);
+		add(t->fenced, &t->n_fenced, h->node_id);
 		t->failure[0] = '\0';
 		t->looking = false;
 		return true;
@@ -262,7 +262,7 @@ bool node__tie_fenced(struct node *n, const char *host, int rc, const char *text
 	wait = (uint64_t)TIE_RETRY_MS << (t->failures < 4 ? t->failures : 4);
 	t->failures++;
 	t->again_ms = n->now_ms + (wait < TIE_RETRY_MAX_MS ? wait : TIE_RETRY_MAX_MS);
-	snprintf(t->failure, sizeof(t->failure), "%s could not be proven dead: %s", host, text);
+	snprintf(t->failure, sizeof(t->failure), "%s could not be confirmed dead: %s", host, text);
 	node__note(n, NODE_ERROR, "%s", t->failure);
 	return true;
 }
@@ -280,7 +280,7 @@ void node__tie_confirm(struct node *n, const char *host)
 		return;
 	}
 	node__note(n, NODE_WARNING, "an administrator has confirmed that %s is off", host);
-	add(n->tie.proven, &n->tie.n_proven, h->node_id);
+	add(n->tie.fenced, &n->tie.n_fenced, h->node_id);
 	if (!n->tie.given)
 		give(n, &st);
 }

@@ -102,16 +102,16 @@
 	ROW(VOLUME_EXPORT,    volume_export,    BY_USER,             LEVEL_0_2,  ANY,  "exporting a volume") \
 	ROW(VOLUME_REPORT,    volume_report,    BY_HOST,             LEVEL_0_2,  ANY, \
 	    "reporting on a volume") \
-	ROW(COPY_STATE,       copy_state,       BY_HOST,             LEVEL_0_2,  ANY, \
-	    "reporting on the other copy of a volume") \
-	ROW(COPY_PLACE,       copy_place,       BY_LEADER,           LEVEL_0_2,  ANY, \
-	    "choosing a host for the copy of a volume") \
-	ROW(DOMAIN_COPY_SET,  domain_copy_set,  BY_USER,             LEVEL_0_2,  ANY, \
-	    "copying a domain to another host") \
-	ROW(DOMAIN_COPY_END,  domain_copy_end,  BY_USER,             LEVEL_0_2,  ANY,  "ending a domain's copy") \
-	ROW(DOMAIN_COPY_USE,  domain_copy_use,  BY_USER,             LEVEL_0_2,  ANY,  "using a domain's copy") \
-	ROW(DOMAIN_COPY_REPORT, domain_copy_report, BY_HOST,         LEVEL_0_2,  ANY, \
-	    "reporting on a domain's copy") \
+	ROW(SECONDARY_STATE,       secondary_state,       BY_HOST,             LEVEL_0_2,  ANY, \
+	    "reporting on the other replica of a volume") \
+	ROW(SECONDARY_PLACE,       secondary_place,       BY_LEADER,           LEVEL_0_2,  ANY, \
+	    "choosing a host for the replica of a volume") \
+	ROW(REPLICATION_SET,  replication_set,  BY_USER,             LEVEL_0_2,  ANY, \
+	    "replicating a domain to another host") \
+	ROW(REPLICATION_DELETE,  replication_delete,  BY_USER,             LEVEL_0_2,  ANY,  "ending a domain's replica") \
+	ROW(REPLICATION_PROMOTE,  replication_promote,  BY_USER,             LEVEL_0_2,  ANY,  "using a domain's replica") \
+	ROW(REPLICATION_REPORT, replication_report, BY_HOST,         LEVEL_0_2,  ANY, \
+	    "reporting on a domain's replica") \
 	/* domains */ \
 	ROW(DOMAIN_CREATE,    domain_create,    BY_USER, \
 	    with_specs(LEVEL_0_2, &c->spec, 1), NONE, "creating a domain") \
@@ -194,18 +194,18 @@
 	ROW(BACKUP_REPORT,    backup_report,    BY_HOST,             LEVEL_0_2,  ANY,  "reporting on a backup") \
 	ROW(BACKUP_DELETED,   backup_deleted,   BY_HOST,             LEVEL_0_2,  NONE, "deleting a backup") \
 	ROW(BACKUP_COUNTED,   backup_counted,   BY_HOST,             LEVEL_0_2,  NONE, "counting backups") \
-	ROW(REPOSITORY_SWEPT, repository_swept, BY_HOST,             LEVEL_0_2,  ANY,  "sweeping a repository") \
-	ROW(REPOSITORY_COPY_SET, repository_copy_set, BY_USER,       LEVEL_0_2,  ANY,  "copying a repository") \
-	ROW(REPOSITORY_COPY,  repository_copy,  BY_USER,             LEVEL_0_2,  NONE, "copying a repository now") \
-	ROW(REPOSITORY_COPIED, repository_copied, BY_HOST,           LEVEL_0_2,  ANY,  "reporting on a copy") \
+	ROW(REPOSITORY_GC_STARTED, repository_gc_started, BY_HOST,             LEVEL_0_2,  ANY,  "collecting a repository's garbage") \
+	ROW(REPOSITORY_SYNC_SET, repository_sync_set, BY_USER,       LEVEL_0_2,  ANY,  "syncing a repository") \
+	ROW(REPOSITORY_SYNC,  repository_sync,  BY_USER,             LEVEL_0_2,  NONE, "syncing a repository now") \
+	ROW(REPOSITORY_SYNCED, repository_synced, BY_HOST,           LEVEL_0_2,  ANY,  "reporting on a sync") \
 	ROW(BACKUP_PLAN_SET,  backup_plan_set,  BY_USER,             LEVEL_0_2,  NONE, "setting a plan of backups") \
 	ROW(BACKUP_PLAN_DELETE, backup_plan_delete, BY_USER,         LEVEL_0_2,  NONE, "deleting a plan of backups") \
-	ROW(PROMISE_SET,      promise_set,      BY_USER,             LEVEL_0_2,  NONE, "making a promise") \
-	ROW(PROMISE_DELETE,   promise_delete,   BY_USER,             LEVEL_0_2,  NONE, "deleting a promise") \
-	ROW(PROMISE_NOTE,     promise_note,     BY_LEADER,           LEVEL_0_2,  NONE, \
-	    "noting whether a promise is kept") \
-	ROW(PROOF_BEGIN,      proof_begin,      BY_LEADER,           LEVEL_0_2,  NONE, "trying a backup") \
-	ROW(PROOF_END,        proof_end,        BY_HOST | BY_LEADER, LEVEL_0_2,  NONE, "ending the trial of a backup") \
-	ROW(PROOF_DROP,       proof_drop,       BY_LEADER,           LEVEL_0_2,  ANY, \
+	ROW(OBJECTIVE_SET,      objective_set,      BY_USER,             LEVEL_0_2,  NONE, "setting a recovery objective") \
+	ROW(OBJECTIVE_DELETE,   objective_delete,   BY_USER,             LEVEL_0_2,  NONE, "deleting a recovery objective") \
+	ROW(OBJECTIVE_NOTE,     objective_note,     BY_LEADER,           LEVEL_0_2,  NONE, \
+	    "noting whether a recovery objective is met") \
+	ROW(RESTORE_TEST_BEGIN,      restore_test_begin,      BY_LEADER,           LEVEL_0_2,  NONE, "starting a restore test") \
+	ROW(RESTORE_TEST_END,        restore_test_end,        BY_HOST | BY_LEADER, LEVEL_0_2,  NONE, "ending a restore test") \
+	ROW(RESTORE_TEST_DROP,       restore_test_drop,       BY_LEADER,           LEVEL_0_2,  ANY, \
 	    "deleting a domain that tried a backup")
 /* clang-format on */

@@ -588,11 +588,11 @@ static bool domain_belongs(const struct model *m, enum model_set set, const Gant
 		return model_domain_wants_place(d) || d->ended_by_host || !model_empty(d->evicted) ||
 		       !model_empty(d->home);
 	case MODEL_SET_YIELDS:
-		return (d->policy && d->policy->gives_way) || !model_empty(d->evicted);
+		return (d->policy && d->policy->preemptible) || !model_empty(d->evicted);
 	case MODEL_SET_ORDER:
 		return d->policy && d->policy->order;
-	case MODEL_SET_COPIED:
-		return d->copy || d->used_copy;
+	case MODEL_SET_REPLICATED:
+		return d->replica || d->promoted_replica;
 	default:
 		return true;
 	}
@@ -611,8 +611,8 @@ static inline bool belongs(const struct model *m, enum model_set set, size_t at)
 	v = s->volumes[at];
 	if (set == MODEL_SET_LINKED)
 		return !model_empty(v->stands_on);
-	return model_volume_in_work(v) || v->fill_task || v->copy || !model_empty(v->void_uuid) ||
-	       pool_has_copies(model_pool(m, v->pool));
+	return model_volume_in_work(v) || v->fill_task || v->replica || !model_empty(v->void_uuid) ||
+	       pool_is_replicated(model_pool(m, v->pool));
 }
 
 void model__index_domain_changed(const struct model *m, const Gantry__Domain *d)

@@ -13,7 +13,7 @@
 #include "proto/ctl.pb-c.h"
 #include "proto/model.pb-c.h"
 
-#define MODEL_WATCHDOG_DEVICE "watchdog" /* as FenceDevice.agent: the host's own watchdog, proven by time */
+#define MODEL_WATCHDOG_DEVICE "watchdog" /* as FenceDevice.agent: the host's own watchdog, confirmed by timeout */
 #define MODEL_DISK_DEVICE "fence_pool"	 /* likewise: the disks of its pools reject the host's writes */
 
 struct model_requests;
@@ -26,10 +26,10 @@ struct model {
 	uint32_t speaks; /* the newest level that this program supports; 0: level_supported(). The simulator also uses
 			    older ones */
 	struct model_requests *requests; /* an index of state->requests (model_requests.c); NULL: built when needed */
-	struct model_use *use;		 /* sums of promised resources per host (host_use.c); NULL: counted each time */
-	struct model_index *index;	 /* index of domains and hosts (model.c); NULL: linear search */
-	const char *own_host;		 /* NULL, or the host for which `touched` is maintained */
-	bool touched;			 /* a command may have changed its goals or what its agent's report requires */
+	struct model_use *use;	   /* sums of allocated resources per host (host_use.c); NULL: counted each time */
+	struct model_index *index; /* index of domains and hosts (model.c); NULL: linear search */
+	const char *own_host;	   /* NULL, or the host for which `touched` is maintained */
+	bool touched;		   /* a command may have changed its goals or what its agent's report requires */
 	bool touched_more; /* more goals may have changed than those of the domains that were looked up (goals_sent.h)
 			    */
 };
@@ -85,7 +85,7 @@ Gantry__Network *model_network(const struct model *m, const char *name);
 Gantry__Volume *model_volume(const struct model *m, const char *pool, const char *name);
 Gantry__Task *model_task(const struct model *m, uint64_t id);
 
-/* Returns why a MODEL_DISK_DEVICE proves nothing about a host: storage that it can still write to; NULL: it does. The
+/* Returns why a MODEL_DISK_DEVICE confirms nothing about a host: storage that it can still write to; NULL: it does. The
  * caller owns the text. */
 char *model_writes_elsewhere(const struct model *m, const char *host, const Gantry__FenceDevice *d);
 /* Derives the goals of a host's agent. The caller owns them (gantry__agent_goals__free_unpacked). */
@@ -100,7 +100,7 @@ void model_goals_view_free(Gantry__AgentGoals *view);
  * owns the list. */
 void model_commands_for_report(const struct model *m, const char *host, const Gantry__AgentReport *report,
 			       Gantry__Command ***ret, size_t *ret_n);
-/* Returns the memory in bytes (without huge pages) and the vCPUs that the model has promised on a host, to its domains
+/* Returns the memory in bytes (without huge pages) and the vCPUs that the model has allocated on a host, to its domains
  * and to incoming migrations. */
 void model_host_use(const struct model *m, const char *host, uint64_t *ret_memory, uint32_t *ret_vcpus);
 /* Checks invariants of the state. Returns the number of faults; *out receives a line for each of the first ones. */

@@ -104,7 +104,7 @@ static int apply_checked(struct model_apply *a)
 		model__note_revision(a);
 	}
 	if (!rc && a->arrivals_ended)
-		model__arrivals_sweep(a);
+		model__arrivals_prune(a);
 	if (!rc && a->migrations_changed)
 		model__migrations_next(a);
 	if (!rc && a->clones_changed)

@@ -177,14 +177,14 @@ static void owners_live(struct look *l)
 	}
 }
 
-static void proofs(struct look *l)
+static void confirmations(struct look *l)
 {
 	FOR_DOMAINS(l, i)
 	{
 		const Gantry__Domain *d = l->s->domains[i];
 
 		/* A domain that was created again from a saved image has its previous generation. */
-		if (d->owned_index && !*d->host && (!*d->previous_host || !*d->previous_proof))
+		if (d->owned_index && !*d->host && (!*d->previous_host || !*d->previous_confirmation))
 			fault(l, "%s, generation %llu", d->spec->name, (unsigned long long)d->generation);
 	}
 }
@@ -310,19 +310,20 @@ static void volumes(struct look *l)
 	}
 }
 
-static void copies(struct look *l)
+static void replicas(struct look *l)
 {
 	for (size_t i = 0; i < l->s->n_volumes; i++) {
 		const Gantry__Volume *v = l->s->volumes[i];
 
-		if (v->copy && (!pool_has_copies(model_pool(l->m, v->pool)) || !model_host(l->m, v->copy->host) ||
-				model_is(v->copy->host, v->host) || v->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW))
-			fault(l, "%s/%s on %s and '%s'", v->pool, v->name, v->host, v->copy->host);
+		if (v->replica &&
+		    (!pool_is_replicated(model_pool(l->m, v->pool)) || !model_host(l->m, v->replica->host) ||
+		     model_is(v->replica->host, v->host) || v->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW))
+			fault(l, "%s/%s on %s and '%s'", v->pool, v->name, v->host, v->replica->host);
 	}
 }
 
-/* A host writes only first copies. */
-static void copies_owned(struct look *l)
+/* A host writes only primary replicas. */
+static void replicas_owned(struct look *l)
 {
 	FOR_DOMAINS(l, i)
 	{
@@ -332,7 +333,7 @@ static void copies_owned(struct look *l)
 			const Gantry__Disk *disk = d->spec->disks[k];
 			const Gantry__Volume *v = *disk->volume ? model_volume(l->m, disk->pool, disk->volume) : NULL;
 
-			if (v && v->copy && !model_is(v->host, d->host))
+			if (v && v->replica && !model_is(v->host, d->host))
 				fault(l, "%s is on %s, its volume %s/%s on %s", d->spec->name, d->host, v->pool,
 				      v->name, v->host);
 		}
@@ -383,7 +384,7 @@ static void snapshots(struct look *l)
 }
 
 /* The stored sums match a new count. */
-static void promises(struct look *l)
+static void allocations(struct look *l)
 {
 	struct model_use *fresh = model__use_new();
 	const struct model counted = {.state = l->m->state, .index = l->m->index, .use = fresh};
@@ -445,7 +446,7 @@ static const struct {
 	{"no list is longer than its limit", lists_bounded},
 	{"a domain has an owner exactly while a host has it in hand", owners},
 	{"no owner is dead or no member", owners_live},
-	{"a domain without an owner has the proof of its previous one", proofs},
+	{"a domain without an owner has the confirmation of its previous one", confirmations},
 	{"half-reverted disks are only used by a revert, and work on disks runs no guest", half_reverted},
 	{"a domain's task is under way", domains_tasks},
 	{"a task that is under way has its domain in hand", tasks_domains},
@@ -453,12 +454,12 @@ static const struct {
 	{"a domain that was drained runs elsewhere than on the host to which it will return", homes},
 	{"an ended task has no secret left", secrets},
 	{"a volume has a pool and a host, and work on it a task", volumes, VOLUMES},
-	{"the copies of a volume are on two hosts", copies, VOLUMES},
-	{"a domain runs where the first copies of its volumes are", copies_owned},
+	{"the replicas of a volume are on two hosts", replicas, VOLUMES},
+	{"a domain runs where the primary replicas of its volumes are", replicas_owned},
 	{"backing volumes exist and do not change", volumes_stand, VOLUMES},
 	{"a template never runs", templates},
 	{"a snapshot has a domain, and work on it a task", snapshots, VOLUMES},
-	{"what is promised on a host is what its domains have", promises, ALL},
+	{"what is allocated on a host is what its domains have", allocations, ALL},
 };
 
 static size_t look_through(struct look *l, enum about about)

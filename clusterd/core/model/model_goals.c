@@ -9,7 +9,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
-#include "clusterd/core/model/volumes/periodic.h"
+#include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
 void model__goal_of_domain(const struct model *m, const Gantry__Domain *d, Gantry__DomainGoal *g)
@@ -35,12 +35,12 @@ void model__goal_of_domain(const struct model *m, const Gantry__Domain *d, Gantr
 	g->restore_task = g->restore ? d->task_id : 0;
 	g->snapshot_work = model__snapshot_work(m, d, &g->snapshot_tag);
 	g->snapshot_task = g->snapshot_work ? d->task_id : 0;
-	/* There is a proof for every earlier owner (model__domain_leave, COMMIT), so the agent need not wait for its
-	 * lease. */
-	if (!model_empty(d->previous_host) && !model_empty(d->previous_proof) && d->generation > 1) {
+	/* There is a confirmation for every earlier owner (model__domain_leave, COMMIT), so the agent need not wait for
+	 * its lease. */
+	if (!model_empty(d->previous_host) && !model_empty(d->previous_confirmation) && d->generation > 1) {
 		g->lease_from = d->previous_host;
 		g->lease_from_generation = d->generation - 1;
-		g->lease_proof = d->previous_proof;
+		g->lease_confirmation = d->previous_confirmation;
 	}
 }
 
@@ -112,8 +112,8 @@ static void goals_of_storage(const struct model *m, Gantry__AgentGoals *goals, c
 		PB_APPEND(goals, volumes, g);
 	}
 	model__goals_of_sanlock(m, goals);
-	model__goals_of_copies(m, goals, host);
-	model__goals_of_periodic(m, goals, host);
+	model__goals_of_replicas(m, goals, host);
+	model__goals_of_async_replica(m, goals, host);
 }
 
 static void goals_of_images(const struct model *m, Gantry__AgentGoals *goals, const char *host)
@@ -135,10 +135,10 @@ static uint64_t life_of(const struct model *m, const char *host)
 /* The state of other hosts does not concern the agent. So a host that fails changes only few goals. */
 static bool shares_volume(const Gantry__AgentGoals *goals, const char *peer)
 {
-	for (size_t i = 0; i < goals->n_copies; i++) {
-		const Gantry__Volume *v = goals->copies[i];
+	for (size_t i = 0; i < goals->n_replicas; i++) {
+		const Gantry__Volume *v = goals->replicas[i];
 
-		if (model_is(v->host, peer) || (v->copy && model_is(v->copy->host, peer)))
+		if (model_is(v->host, peer) || (v->replica && model_is(v->replica->host, peer)))
 			return true;
 	}
 	return false;
@@ -202,12 +202,12 @@ void model_goals_view_free(Gantry__AgentGoals *view)
 	free_list(view->volumes, view->n_volumes);
 	free_list(view->peers, view->n_peers);
 	free_list(view->leases, view->n_leases);
-	free_list(view->domain_copies, view->n_domain_copies);
+	free_list(view->replications, view->n_replications);
 	free(view->pools);
 	free(view->dead_nodes);
 	free(view->repositories);
 	free(view->known_volumes);
-	free(view->copies);
+	free(view->replicas);
 	free(view->fills);
 	free(view->networks);
 	model__goals_of_firewall_free(view->firewall);

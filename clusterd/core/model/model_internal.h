@@ -23,7 +23,7 @@
 #define IMAGE(x) GANTRY__IMAGE_STATE__IMAGE_STATE_##x
 #define WORK(x) GANTRY__SNAPSHOT_WORK__SNAPSHOT_WORK_##x
 #define VOL(x) GANTRY__VOLUME_STATE__VOLUME_STATE_##x
-#define COPY(x) GANTRY__COPY_STATE__COPY_STATE_##x
+#define SECONDARY(x) GANTRY__SECONDARY_STATE__SECONDARY_STATE_##x
 #define REASON(x) GANTRY__REASON_CODE__REASON_##x
 #define INFO GANTRY__EVENT_SEVERITY__EVENT_INFO
 #define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING
@@ -37,7 +37,7 @@ struct task_facts {
 	Gantry__SnapshotWork disk_work; /* of the domain's host */
 	Gantry__ReasonCode failed;	/* a host has failed to work on the task's volume */
 	bool starts;			/* ends when the domain runs, as a user requested */
-	bool gives_way;			/* cancelled rather than waited for if the domain is moved, saved or evicted */
+	bool preemptible;		/* cancelled rather than waited for if the domain is moved, saved or evicted */
 	bool reads_image;		/* may start the domain from saved memory */
 };
 /* The functions of a kind of task (task_kinds.h); NULL: nothing. */
@@ -129,20 +129,20 @@ struct model_index *model__index_new(void);
 uint32_t model_hash(const char *key);
 /* Objects that somebody has to examine repeatedly; the others are skipped. docs/internals/model.md */
 enum model_set {
-	MODEL_SET_AGENT,  /* domains on this host, or being migrated */
-	MODEL_SET_LEADER, /* domains that want a host, make room, or wait for their host */
-	MODEL_SET_YIELDS, /* domains that may make room for others, or are doing so */
-	MODEL_SET_ORDER,  /* domains that have an order, so others may wait for them */
-	MODEL_SET_COPIED, /* domains that have a periodic copy, or have started from one */
+	MODEL_SET_AGENT,      /* domains on this host, or being migrated */
+	MODEL_SET_LEADER,     /* domains that want a host, make room, or wait for their host */
+	MODEL_SET_YIELDS,     /* domains that may make room for others, or are doing so */
+	MODEL_SET_ORDER,      /* domains that have an order, so others may wait for them */
+	MODEL_SET_REPLICATED, /* domains that have an asynchronous replica, or have started from one */
 	/* Domains that commands have looked up since the reader of the set last called model_forget_changes(). */
 	MODEL_SET_NEW_TO_GOALS,
 	MODEL_SET_NEW_TO_PLANNER,
 	MODEL_SET_NEW_TO_CHECK,
 	MODEL_SET_NEW_TO_DISKS, /* read by model__next_user() */
-	MODEL_SET_VOLUMES,    /* volumes that are in work, being filled, in a pool with copies, or have a void lease */
-	MODEL_SET_LINKED,     /* volumes that have a backing volume */
-	MODEL_SET_RUNNING,    /* tasks that have not ended */
-	MODEL_SET_MIGRATIONS, /* the migrations among them */
+	MODEL_SET_VOLUMES,	/* volumes that are in work, being filled, in a replicated pool, or have a void lease */
+	MODEL_SET_LINKED,	/* volumes that have a backing volume */
+	MODEL_SET_RUNNING,	/* tasks that have not ended */
+	MODEL_SET_MIGRATIONS,	/* the migrations among them */
 	MODEL_SETS
 };
 void model__index_free(struct model_index *x);
@@ -224,7 +224,7 @@ void model__whys_free(struct why *whys);
 /* ---- cluster/model_incident.c: they do nothing in a cluster without notification targets */
 /* The host is about to get another state. */
 void model__incident_host(struct model_apply *a, const Gantry__Host *h, Gantry__HostState to);
-/* The domain's host is proven dead. */
+/* The domain's host is confirmed dead. */
 void model__incident_domain_lost(struct model_apply *a, const Gantry__Domain *d);
 void model__incident_domain_runs(struct model_apply *a, const Gantry__Domain *d);
 
@@ -239,16 +239,16 @@ static inline bool model_can_work(const Gantry__Host *h)
 {
 	return h && h->state == HOST(ONLINE) && h->agent_connected;
 }
-/* The proof for hosts that an administrator has given up. */
-#define RECOVERY_PROOF "given up by a person ('cluster recover')"
+/* The confirmation for hosts that an administrator has given up. */
+#define RECOVERY_CONFIRMATION "given up by a person ('cluster recover')"
 
 /* ---- tasks.c */
 /* Creates a RUNNING task and sets the result's task id. d may be NULL. */
 Gantry__Task *model__task_new(struct model_apply *a, Gantry__TaskKind kind, Gantry__Domain *d);
 /* Ends a RUNNING task and releases its domain. */
 void model__task_end(struct model_apply *a, Gantry__Task *task, Gantry__TaskState state, const struct why *why);
-/* Cancels the backup of a domain that is about to be moved, saved or evicted (model_task_gives_way()). */
-void model__task_give_way(struct model_apply *a, const Gantry__Domain *d);
+/* Cancels the backup of a domain that is about to be moved, saved or evicted (model_task_is_preemptible()). */
+void model__task_preempt(struct model_apply *a, const Gantry__Domain *d);
 void model__tasks_host_died(struct model_apply *a, const char *host);
 /* Returns whether the task is complete when its domain is in this state. */
 bool model__task_done_in(const Gantry__Task *task, Gantry__DomainState state);
@@ -257,8 +257,8 @@ int model__task_not_cancelled(struct model_apply *a, const Gantry__Task *task);
 /* Describes the task for refusals: "being started by task 3". The text is in buf. */
 const char *model__task_doing(const Gantry__Task *task, char *buf, size_t size);
 #define MODEL_WAY_ON_MAX (2 * LIMIT_NAME_CHARS + 160)
-/* Returns, for refusals, how an administrator can proceed while the domain's host is lost and not proven dead, or its
- * agent is missing; otherwise "". */
+/* Returns, for refusals, how an administrator can proceed while the domain's host is lost and not confirmed dead, or
+ * its agent is missing; otherwise "". */
 const char *model__way_on(const struct model_apply *a, const Gantry__Domain *d, char ret[MODEL_WAY_ON_MAX]);
 /* Refuses because another task works on the domain. */
 int model__in_hand(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task);
@@ -274,16 +274,16 @@ static inline bool model_task_starts(const Gantry__Task *task)
 }
 
 /* Returns whether the cluster cancels the task rather than wait for it before it moves, saves or evicts the domain. */
-static inline bool model_task_gives_way(const Gantry__Task *task)
+static inline bool model_task_is_preemptible(const Gantry__Task *task)
 {
-	return model_task_facts(task)->gives_way && !task->on_disks;
+	return model_task_facts(task)->preemptible && !task->on_disks;
 }
 /* Returns the task that the cluster has to wait for before it does that, or NULL. */
 static inline const Gantry__Task *model_domain_held_by(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
 
-	return model_task_gives_way(task) ? NULL : task;
+	return model_task_is_preemptible(task) ? NULL : task;
 }
 /* Returns the task that still creates the domain's volumes from a backup, or NULL. */
 const Gantry__Task *model__restore_of(const struct model *m, const Gantry__Domain *d);

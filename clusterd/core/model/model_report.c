@@ -6,7 +6,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
-#include "clusterd/core/model/volumes/periodic.h"
+#include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
 /* The commands that a report requires. */
@@ -300,7 +300,7 @@ static void report_activation(struct findings *f, const Gantry__Domain *d, const
 	}
 	if (f->report->goals_index < task->committed_index)
 		return;
-	/* Also if the agent has restarted and no longer knows the task. A complete copy that waits for COMMIT is
+	/* Also if the agent has restarted and no longer knows the task. A complete destination that waits for COMMIT is
 	 * paused, too. */
 	if ((runs || paused) && !(reported && reported->ready_to_commit))
 		add_done(f, task, reported);
@@ -501,10 +501,10 @@ static void report_restarts(struct findings *f, const Gantry__Domain *d, const G
 
 static void report_round(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
 {
-	Gantry__CmdDomainCopyReport *c = model__periodic_asked(f->m, d, reported);
+	Gantry__CmdReplicationReport *c = model__async_replica_asked(f->m, d, reported);
 
 	if (c)
-		add(f, GANTRY__COMMAND__BODY_DOMAIN_COPY_REPORT)->domain_copy_report = c;
+		add(f, GANTRY__COMMAND__BODY_REPLICATION_REPORT)->replication_report = c;
 }
 
 static bool has_ended(Gantry__DomainState state)
@@ -552,12 +552,12 @@ static void report_domain(struct findings *f, const Gantry__Domain *d, bool migr
 
 /* ---- volumes ------------------------------------------------------------------------- */
 
-/* Returns whether the host is working on the volume with this task. v: NULL if only its copy is left. */
+/* Returns whether the host is working on the volume with this task. v: NULL if only its replica is left. */
 static bool is_awaited(const struct findings *f, const Gantry__Volume *v, const Gantry__VolumeReport *reported)
 {
-	if (model__copy_is_in_work(f->m, reported->pool, reported->name, f->host, reported->task_id))
+	if (model__replica_is_in_work(f->m, reported->pool, reported->name, f->host, reported->task_id))
 		return true;
-	if (model__periodic_creating(f->m, f->host, reported->task_id))
+	if (model__async_replica_creating(f->m, f->host, reported->task_id))
 		return true;
 	if (!v || model__volume_fills(v))
 		return v && v->fill_task == reported->task_id;
@@ -584,12 +584,12 @@ static void report_volume(struct findings *f, const Gantry__VolumeReport *report
 		r->format = reported->format;
 }
 
-static void report_copy(struct findings *f, const Gantry__CopyReport *reported)
+static void report_replica(struct findings *f, const Gantry__SecondaryReport *reported)
 {
-	Gantry__CmdCopyState *c = model__copy_asked(f->m, f->host, reported);
+	Gantry__CmdSecondaryState *c = model__replica_asked(f->m, f->host, reported);
 
 	if (c)
-		add(f, GANTRY__COMMAND__BODY_COPY_STATE)->copy_state = c;
+		add(f, GANTRY__COMMAND__BODY_SECONDARY_STATE)->secondary_state = c;
 }
 
 static Gantry__CmdPoolDisk *add_pool_disk(struct findings *f, const Gantry__Pool *p)
@@ -663,8 +663,8 @@ void model_commands_for_report(const struct model *m, const char *host, const Ga
 	}
 	for (size_t i = 0; i < report->n_volumes; i++)
 		report_volume(&f, report->volumes[i]);
-	for (size_t i = 0; i < report->n_copies; i++)
-		report_copy(&f, report->copies[i]);
+	for (size_t i = 0; i < report->n_replicas; i++)
+		report_replica(&f, report->replicas[i]);
 	for (size_t i = 0; i < report->n_pools; i++)
 		report_pool(&f, report->pools[i]);
 	report_host(&f);

@@ -34,10 +34,10 @@
 	    .ended = model__snapshot_ended, .placed = model__snapshot_placed, .stopped = model__snapshot_stopped) \
 	ROW(SNAPSHOT_DELETE, (.doing = "losing a snapshot", .disk_work = WORK(DELETE)), \
 	    .ended = model__snapshot_ended) \
-	ROW(BACKUP, (.doing = "being backed up", .gives_way = true), \
+	ROW(BACKUP, (.doing = "being backed up", .preemptible = true), \
 	    .ended = model__backup_ended, .cancel = model__backup_cancel, .placed = model__backup_placed) \
 	ROW(BACKUP_RESTORE, (), .cancel = model__clone_cancel) \
-	ROW(REPOSITORY_COPY, (), .ended = model__repository_copy_ended, .cancel = model__repository_copy_cancel) \
+	ROW(REPOSITORY_SYNC, (), .ended = model__repository_sync_ended, .cancel = model__repository_sync_cancel) \
 	ROW(CLONE, (), .cancel = model__clone_cancel) \
 	ROW(VOLUME_CREATE, (.failed = REASON(CREATE_FAILED)), .ended = model__clone_part_ended) \
 	ROW(VOLUME_DELETE, (.failed = REASON(DELETE_FAILED))) \

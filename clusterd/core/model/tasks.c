@@ -175,12 +175,12 @@ int model__task_cancel(struct model_apply *a, const Gantry__CmdTaskCancel *c)
 	return a->kinds[task->kind].cancel ? a->kinds[task->kind].cancel(a, task) : model__task_not_cancelled(a, task);
 }
 
-void model__task_give_way(struct model_apply *a, const Gantry__Domain *d)
+void model__task_preempt(struct model_apply *a, const Gantry__Domain *d)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 
-	if (model_task_gives_way(task))
-		model__task_end(a, task, TASK(CANCELLED), WHY(a, BACKUP_GAVE_WAY));
+	if (model_task_is_preemptible(task))
+		model__task_end(a, task, TASK(CANCELLED), WHY(a, BACKUP_PREEMPTED));
 }
 
 const Gantry__Task *model__restore_of(const struct model *m, const Gantry__Domain *d)

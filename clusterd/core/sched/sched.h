@@ -47,7 +47,7 @@ struct sched_host {
 	const char *mode_why; /* why it receives no domains, for the user; NULL: the mode's name is sufficient */
 	uint64_t memory_bytes[SCHED_PAGES_KINDS]; /* available to domains */
 	uint32_t cpus;
-	uint32_t vcpus_max;		      /* that may be promised to domains */
+	uint32_t vcpus_max;		      /* that may be allocated to domains */
 	uint16_t devices[SCHED_DEVICE_KINDS]; /* available to domains */
 	double load_1m;			      /* processors in use, by any process; averages over 1 and 10 minutes */
 	double load_10m;

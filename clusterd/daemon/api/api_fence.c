@@ -188,10 +188,11 @@ static void after_on(struct api_fence_test *t, int rc, const char *text)
 	next_device(t);
 }
 
-static void on_run_end(void *data, int rc, Gantry__FenceProof proof_by, const char *proof, const struct err *err)
+static void on_run_end(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,
+		       const struct err *err)
 {
 	struct api_fence_test *t = data;
-	const char *text = rc == 0 ? proof : err->text;
+	const char *text = rc == 0 ? confirmation : err->text;
 
 	t->run = NULL;
 	if (t->closing)

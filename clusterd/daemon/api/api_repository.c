@@ -162,7 +162,7 @@ void api__on_repository_ask(struct api_client *client, uint64_t id, const Gantry
 	struct err err = {0};
 
 	if (client->repository || ask->verb < VERB(PROBE) || ask->verb > VERB(RECOVER) || ask->verb == VERB(CREATE) ||
-	    ask->verb == VERB(SERVE) || ask->verb == VERB(COPY)) {
+	    ask->verb == VERB(SERVE) || ask->verb == VERB(SYNC)) {
 		api__error(client, id, STATUS(BAD_DATA), "a connection asks one thing at a time about repositories");
 		return;
 	}

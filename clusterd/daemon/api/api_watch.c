@@ -61,8 +61,8 @@ static Gantry__MigrationProgress *progress_of(struct api *api, const Gantry__Tas
 	Gantry__MigrationProgress *progress = NULL;
 
 	api__want_soft(api);
-	/* The leader copies repositories. */
-	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_REPOSITORY_COPY)
+	/* The leader syncs repositories. */
+	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_REPOSITORY_SYNC)
 		return soft_state_progress(api->ops.soft(api->data), model->state->leader, task->id);
 	for (size_t i = 0; i < ARRAY_SIZE(hosts) && !progress; i++) {
 		const Gantry__Host *h = hosts[i][0] ? model_host(model, hosts[i]) : NULL;

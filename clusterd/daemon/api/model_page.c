@@ -173,8 +173,8 @@ static void *copy_brief_domain(const struct page *p, const Gantry__Domain *d)
 		copy.generation = d->generation;
 		copy.state = d->state;
 		copy.starts = d->starts;
-		copy.promise = d->promise;
-		copy.proof = d->proof;
+		copy.objective = d->objective;
+		copy.restore_test = d->restore_test;
 	}
 	return pb_clone(&copy);
 }

@@ -73,7 +73,7 @@ static bool is_known(const struct spool *s, const char *name)
 }
 
 /* Deletes files that nobody knows: those of an earlier process, and of an export that began after it was given up. */
-static int sweep(struct job *j)
+static int prune(struct job *j)
 {
 	struct spool *s = j->spool;
 
@@ -119,7 +119,7 @@ static int create(struct job *j)
 {
 	struct spool *s = j->spool;
 	struct spool_file *f = j->file;
-	int rc = sweep(j);
+	int rc = prune(j);
 
 	if (rc == 0)
 		rc = check_room(j, f->most_bytes, reserved_bytes(s));
@@ -293,7 +293,7 @@ struct spool *spool_new(uv_loop_t *loop, const char *folder)
 
 	s->loop = loop;
 	s->folder = folder;
-	add(s, &(struct job){.run = sweep});
+	add(s, &(struct job){.run = prune});
 	return s;
 }
 

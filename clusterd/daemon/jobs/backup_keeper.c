@@ -12,7 +12,7 @@
 
 #define LOOK_MS 5000
 #define RETRY_MS 600000 /* after a failure */
-#define SWEEP_MS 86400000
+#define GC_INTERVAL_MS 86400000
 
 /* The work on one repository: one that does not respond delays no other. */
 struct upkeep {
@@ -21,7 +21,7 @@ struct upkeep {
 	char *repository;
 	struct backup_program *program; /* NULL: no job runs */
 	Gantry__BackupVerb verb;
-	Gantry__CmdBackupCounted *counted; /* of the record in hand; NULL: a sweep */
+	Gantry__CmdBackupCounted *counted; /* of the record in hand; NULL: a garbage collection */
 	uint64_t *times_ms;		   /* of its backups; after LIST those that are deleted, the last one first */
 	size_t n;
 	uint64_t retry_ms;
@@ -197,16 +197,16 @@ static void count(struct upkeep *u, const Gantry__BackupRecord *r, const char *u
 	start(u, GANTRY__BACKUP_VERB__BACKUP_VERB_LIST, 0);
 }
 
-static void sweep(struct upkeep *u)
+static void run_gc(struct upkeep *u)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdRepositorySwept swept = GANTRY__CMD_REPOSITORY_SWEPT__INIT;
+	Gantry__CmdRepositoryGcStarted started = GANTRY__CMD_REPOSITORY_GC_STARTED__INIT;
 
-	command.body_case = GANTRY__COMMAND__BODY_REPOSITORY_SWEPT;
-	command.repository_swept = &swept;
-	swept.name = u->repository;
+	command.body_case = GANTRY__COMMAND__BODY_REPOSITORY_GC_STARTED;
+	command.repository_gc_started = &started;
+	started.name = u->repository;
 	cluster_node_propose(u->keeper->node, &command, on_proposed, NULL);
-	start(u, GANTRY__BACKUP_VERB__BACKUP_VERB_SWEEP, 0);
+	start(u, GANTRY__BACKUP_VERB__BACKUP_VERB_GC, 0);
 }
 
 static struct upkeep *upkeep_of(struct backup_keeper *k, const char *repository)
@@ -239,8 +239,8 @@ static void on_timer(uv_timer_t *timer)
 		r = next_to_count(u, &uuid);
 		if (r)
 			count(u, r, uuid);
-		else if (s->repositories[i]->swept_ms + SWEEP_MS <= cluster_node_wall_ms())
-			sweep(u);
+		else if (s->repositories[i]->last_gc_ms + GC_INTERVAL_MS <= cluster_node_wall_ms())
+			run_gc(u);
 	}
 }
 

@@ -52,7 +52,7 @@ static void on_timer_closed(uv_handle_t *handle)
 		free(fr);
 }
 
-static void run_end(struct run *run, int rc, Gantry__FenceProof proof_by, const char *text)
+static void run_end(struct run *run, int rc, Gantry__FenceMethod confirmed_by, const char *text)
 {
 	struct fence_runner *fr = run->fr;
 	struct run **at = &fr->runs;
@@ -61,28 +61,30 @@ static void run_end(struct run *run, int rc, Gantry__FenceProof proof_by, const 
 		at = &(*at)->next;
 	*at = run->next;
 	if (!run->cancelled)
-		fr->cb(fr->data, run->host->name, rc, proof_by, text);
+		fr->cb(fr->data, run->host->name, rc, confirmed_by, text);
 	uv_close((uv_handle_t *)&run->later, on_timer_closed);
 }
 
-static void on_fenced(void *data, int rc, Gantry__FenceProof proof_by, const char *proof, const struct err *err)
+static void on_fenced(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,
+		      const struct err *err)
 {
 	struct run *run = data;
-	const char *text = rc == 0 ? proof : err && err->text[0] ? err->text : strerror(-rc);
+	const char *text = rc == 0 ? confirmation : err && err->text[0] ? err->text : strerror(-rc);
 
 	if (!run->cancelled && rc == 0)
-		log_notice("host %s is %s: %s", run->host->name, run->kind == FENCE_RUN_ON ? "on" : "proven off", text);
+		log_notice("host %s is %s: %s", run->host->name, run->kind == FENCE_RUN_ON ? "on" : "confirmed off",
+			   text);
 	else if (!run->cancelled && run->kind != FENCE_RUN_LOOK)
 		log_error("switching host %s %s failed: %s", run->host->name, run->kind == FENCE_RUN_ON ? "on" : "off",
 			  text);
-	run_end(run, rc, proof_by, text);
+	run_end(run, rc, confirmed_by, text);
 }
 
 static void on_later(uv_timer_t *timer)
 {
 	struct run *run = timer->data;
 
-	run_end(run, run->rc, GANTRY__FENCE_PROOF__FENCE_PROOF_DEVICE, run->err.text);
+	run_end(run, run->rc, GANTRY__FENCE_METHOD__FENCE_METHOD_DEVICE, run->err.text);
 }
 
 void fence_runner_start(struct fence_runner *fr, const Gantry__Host *host, enum fence_run_kind kind)

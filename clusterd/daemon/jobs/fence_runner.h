@@ -16,9 +16,10 @@ enum fence_run_kind {
 	FENCE_RUN_ON,
 };
 
-/* rc 0: text is the proof, and proof_by is as in fence_cb (fencing/fence_agent.h). Otherwise text is the error. Not
- * called for cancelled runs. */
-typedef void (*fence_runner_cb)(void *data, const char *host, int rc, Gantry__FenceProof proof_by, const char *text);
+/* rc 0: text is the confirmation, and confirmed_by is as in fence_cb (fencing/fence_agent.h). Otherwise text is the
+ * error. Not called for cancelled runs. */
+typedef void (*fence_runner_cb)(void *data, const char *host, int rc, Gantry__FenceMethod confirmed_by,
+				const char *text);
 
 struct fence_runner *fence_runner_new(uv_loop_t *loop, fence_runner_cb cb, void *data);
 /* Always calls back later, even if the run cannot start (no device). Does nothing if the host already has a run. */

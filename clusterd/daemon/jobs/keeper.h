@@ -1,5 +1,5 @@
-/* What the keepers of backups, copies, proofs and notifications have in common: a timer, and jobs of other programs,
- * which take some time to end. The first member of each of them. */
+/* What the keepers of backups, syncs, restore tests and notifications have in common: a timer, and jobs of other
+ * programs, which take some time to end. The first member of each of them. */
 #pragma once
 
 #include <uv.h>

@@ -142,7 +142,7 @@ void port_filter_import(struct port_filter *f, char *const *taps, size_t n, cons
 		key.ifindex = ifindexes[c->nic];
 		memcpy(&key.guest, c->guest_ip.data, sizeof(key.guest));
 		memcpy(&key.peer, c->peer_ip.data, sizeof(key.peer));
-		/* It cannot fail for lack of room: an old connection gives way. */
+		/* It cannot fail for lack of room: an old connection is evicted. */
 		(void)bpf_map_update_elem(f->connections, &key, &value, BPF_ANY);
 	}
 }

@@ -55,7 +55,7 @@ int store__introduce(struct request *request)
 }
 
 /* A walk over a snapshot that takes a domain out of the store. */
-struct sweep {
+struct purge {
 	struct store *store;
 	struct tree snapshot;
 	uint32_t domid;
@@ -63,7 +63,7 @@ struct sweep {
 	bool below_top;
 };
 
-static void take_out_of_perms(struct sweep *sweep, const struct tree_node *node, struct tree_path path)
+static void take_out_of_perms(struct purge *purge, const struct tree_node *node, struct tree_path path)
 {
 	struct tree_contents contents = tree_contents(node);
 	uint32_t perms[PERMS_MAX];
@@ -71,40 +71,40 @@ static void take_out_of_perms(struct sweep *sweep, const struct tree_node *node,
 	contents.perms = perms;
 	contents.n_perms = 1;
 	perms[0] = node->perms[0];
-	if (tree_owner(node) == sweep->domid) { /* the root or a special node: domain 0 gets it back */
+	if (tree_owner(node) == purge->domid) { /* the root or a special node: domain 0 gets it back */
 		perms[0] &= PERM_READ | PERM_WRITE;
-		store__count_nodes(sweep->store, sweep->domid, -1);
+		store__count_nodes(purge->store, purge->domid, -1);
 	}
 	for (size_t i = 1; i < node->n_perms; i++)
-		if (node->perms[i] >> PERM_BITS != sweep->domid)
+		if (node->perms[i] >> PERM_BITS != purge->domid)
 			perms[contents.n_perms++] = node->perms[i];
-	tree_put(&sweep->store->tree, path, contents);
+	tree_put(&purge->store->tree, path, contents);
 }
 
-static void sweep_node(void *context, const struct tree_node *node)
+static void purge_node(void *context, const struct tree_node *node)
 {
-	struct sweep *sweep = context;
-	size_t parent_len = sweep->path.len;
-	bool below_top = sweep->below_top, named = false;
+	struct purge *purge = context;
+	size_t parent_len = purge->path.len;
+	bool below_top = purge->below_top, named = false;
 	struct tree_path path;
 
 	for (size_t i = 0; i < node->n_perms; i++)
-		named |= node->perms[i] >> PERM_BITS == sweep->domid;
+		named |= node->perms[i] >> PERM_BITS == purge->domid;
 	if (!named && !node->children)
 		return;
-	buf_append(&sweep->path, "/", below_top);
-	buf_append(&sweep->path, tree_name(node), node->name_len);
-	path = (struct tree_path){buf_str(&sweep->path), sweep->path.len};
-	if (below_top && tree_owner(node) == sweep->domid) {
-		store__apply(sweep->store, NULL, 0, &(struct change){.type = XS_RM, .path = path});
+	buf_append(&purge->path, "/", below_top);
+	buf_append(&purge->path, tree_name(node), node->name_len);
+	path = (struct tree_path){buf_str(&purge->path), purge->path.len};
+	if (below_top && tree_owner(node) == purge->domid) {
+		store__apply(purge->store, NULL, 0, &(struct change){.type = XS_RM, .path = path});
 	} else {
 		if (named)
-			take_out_of_perms(sweep, node, path);
-		sweep->below_top = true;
-		tree_children(&sweep->snapshot, node, sweep_node, sweep);
-		sweep->below_top = below_top;
+			take_out_of_perms(purge, node, path);
+		purge->below_top = true;
+		tree_children(&purge->snapshot, node, purge_node, purge);
+		purge->below_top = below_top;
 	}
-	sweep->path.len = parent_len;
+	purge->path.len = parent_len;
 }
 
 static void add_action(struct store *store, enum store_action_kind kind, uint32_t domid, const char *path)
@@ -118,29 +118,29 @@ static void add_action(struct store *store, enum store_action_kind kind, uint32_
 int store__release(struct request *request)
 {
 	struct store *store = request->store;
-	struct sweep sweep = {.store = store};
+	struct purge purge = {.store = store};
 	struct domain *domain;
 	int rc = take_guest(request, &domain);
 
 	if (rc < 0)
 		return rc;
-	sweep.domid = domain->id;
+	purge.domid = domain->id;
 	*domain = (struct domain){.id = domain->id, .target = domain->id, .nodes = domain->nodes};
-	store__count_nodes(store, sweep.domid, 0);
+	store__count_nodes(store, purge.domid, 0);
 	for (size_t i = 0; i < store__domain_count(store); i++)
-		if (store__domains(store)[i].target == sweep.domid)
+		if (store__domains(store)[i].target == purge.domid)
 			store__domains(store)[i].target = store__domains(store)[i].id;
 	for (struct store_client *client = store->clients; client; client = client->next) {
-		if (client->domid == sweep.domid) {
+		if (client->domid == purge.domid) {
 			store__reset(store, client);
 			client->need = STORE_NEEDS_CLOSE;
 		}
 	}
-	add_action(store, STORE_DETACH, sweep.domid, "");
-	sweep.snapshot = tree_snapshot(&store->tree);
-	tree_children(&sweep.snapshot, NULL, sweep_node, &sweep);
-	tree_drop(&sweep.snapshot);
-	buf_free(&sweep.path);
+	add_action(store, STORE_DETACH, purge.domid, "");
+	purge.snapshot = tree_snapshot(&store->tree);
+	tree_children(&purge.snapshot, NULL, purge_node, &purge);
+	tree_drop(&purge.snapshot);
+	buf_free(&purge.path);
 	fire_special(store, SPECIAL_RELEASE);
 	return 0;
 }

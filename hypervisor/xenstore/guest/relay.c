@@ -140,7 +140,7 @@ void relay_port_lost(struct relay *relay)
 {
 	struct relay_transaction *asked = relay->asked.transaction;
 
-	/* Any request but a commit can be repeated. EAGAIN would promise that it has written nothing. */
+	/* Any request but a commit can be repeated. EAGAIN would imply that it has written nothing. */
 	if (relay->asked.client && relay->asked.type == XS_TRANSACTION_END && asked->writes) {
 		answer_result(relay->asked.client, -EIO);
 		asked->client = NULL;

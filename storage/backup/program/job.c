@@ -62,7 +62,7 @@ static int check_round(const Gantry__BackupJob *job, struct err *err)
 		return check_backup(job, err) ?: check_sources(job, err);
 	if (job->verb != GANTRY__BACKUP_VERB__BACKUP_VERB_RECEIVE &&
 	    job->verb != GANTRY__BACKUP_VERB__BACKUP_VERB_FINISH)
-		return err_set(err, EINVAL, "operation %d is none of a periodic copy", job->verb);
+		return err_set(err, EINVAL, "operation %d is none of an asynchronous replica", job->verb);
 	if (job->round->folder[0] != '/' || job->round->n_volumes > LIMIT_DOMAIN_DISKS)
 		return err_set(err, EINVAL, "the job has no folder, or more than %d volumes", LIMIT_DOMAIN_DISKS);
 	return 0;
@@ -80,7 +80,7 @@ static int job_check(const Gantry__BackupJob *job, struct err *err)
 		return err_set(err, EINVAL, "the name of the run has more than %d characters", LIMIT_NAME_CHARS);
 	switch (job->verb) {
 	case GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE:
-	case GANTRY__BACKUP_VERB__BACKUP_VERB_SWEEP:
+	case GANTRY__BACKUP_VERB__BACKUP_VERB_GC:
 	case GANTRY__BACKUP_VERB__BACKUP_VERB_RECOVER:
 		return 0;
 	case GANTRY__BACKUP_VERB__BACKUP_VERB_LIST:
@@ -96,8 +96,8 @@ static int job_check(const Gantry__BackupJob *job, struct err *err)
 		if (job->path[0] && job->path[0] != '/')
 			return err_set(err, EINVAL, "the path of a file begins with '/'");
 		return check_backup(job, err);
-	case GANTRY__BACKUP_VERB__BACKUP_VERB_COPY:
-		return job->into ? 0 : err_set(err, EINVAL, "the job names no repository to copy to");
+	case GANTRY__BACKUP_VERB__BACKUP_VERB_SYNC:
+		return job->into ? 0 : err_set(err, EINVAL, "the job names no repository to sync to");
 	case GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE:
 		if (!job->socket[0] || strlen(job->socket) >= sizeof(((struct sockaddr_un *)0)->sun_path))
 			return err_set(err, EINVAL, "the path of the socket is empty or too long");

@@ -57,11 +57,11 @@ static int delete_backup(const Gantry__BackupJob *job, struct repo *repo, Gantry
 	return repo_delete(repo, job->backup->domain_uuid, job->backup->time_ms, err);
 }
 
-static int sweep(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+static int run_gc(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
 	uint64_t waiting;
 
-	return repo_sweep(repo, &last->freed_bytes, &waiting, err);
+	return repo_gc(repo, &last->freed_bytes, &waiting, err);
 }
 
 static const struct {
@@ -74,11 +74,11 @@ static const struct {
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW] = {show},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_DELETE] = {delete_backup},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_VERIFY] = {backup_verify, repo_run_begin_reading},
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_SWEEP] = {sweep},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_GC] = {run_gc},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE] = {backup_serve}, /* the plugin begins a run of its own */
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_FILES] = {backup_files}, /* so do the plugins here */
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_WRITE] = {backup_write, repo_run_begin_reading},
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_COPY] = {backup_copy, repo_run_begin_reading},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_SYNC] = {backup_sync, repo_run_begin_reading},
 };
 
 static int run(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)

@@ -2,7 +2,7 @@
 backup_plugins = get_option('libdir') / 'gantry'
 lib_backup_job = static_library('backup_job', ['job.c'], include_directories : root_inc, dependencies : [dep_cluster,
   dep_threads])
-programs += executable('gantry-backup', ['main_backup.c', 'backup_copy.c', 'backup_create.c', 'backup_files.c',
+programs += executable('gantry-backup', ['main_backup.c', 'backup_sync.c', 'backup_create.c', 'backup_files.c',
   'backup_serve.c',
     'backup_verify.c', 'backup_write.c', 'crew.c', 'disk_source.c', 'guestfish.c', 'round_link.c', 'round_receive.c',
     'round_send.c', 'round_store.c'], include_directories : root_inc,

@@ -1,7 +1,7 @@
-/* The rounds of a domain's periodic copy. The sender reads one moment of the disks from QEMU, as a backup does. For
- * each chunk that may have changed it asks for the hashes of the receiver's blocks, and sends those that differ. QEMU's
- * dirty bitmap says which chunks these are if the receiver has exactly the round at which the bitmap began; otherwise
- * all are compared. The receiver's side is round_store.h. Everything blocks. */
+/* The rounds of a domain's asynchronous replica. The sender reads one moment of the disks from QEMU, as a backup does.
+ * For each chunk that may have changed it asks for the hashes of the receiver's blocks, and sends those that differ.
+ * QEMU's dirty bitmap says which chunks these are if the receiver has exactly the round at which the bitmap began;
+ * otherwise all are compared. The receiver's side is round_store.h. Everything blocks. */
 #pragma once
 
 #include <openssl/ssl.h>

@@ -1,4 +1,4 @@
-/* The receiver of rounds (round.h), and the end of its work when a domain is to start from the copy. */
+/* The receiver of rounds (round.h), and the end of its work when a domain is to start from the replica. */
 #include <errno.h>
 #include <string.h>
 

@@ -125,7 +125,7 @@ static int take_round(struct round_store *s, const Gantry__RoundFrame *begin, st
 	const Gantry__Backup *b = begin->backup;
 
 	if (s->round || !b || !b->time_ms || begin->id != s->job->id || b->n_disks != s->job->n_volumes)
-		return err_set(err, ESTALE, "the round belongs to another copy than number %" PRIu64, s->job->id);
+		return err_set(err, ESTALE, "the round belongs to another replica than number %" PRIu64, s->job->id);
 	for (size_t i = 0; i < b->n_disks; i++) {
 		_cleanup_free_ char *name = str_printf("%s/%s", b->disks[i]->pool, b->disks[i]->volume);
 		int64_t size = nbd_get_size(s->disks[i]);
@@ -133,8 +133,8 @@ static int take_round(struct round_store *s, const Gantry__RoundFrame *begin, st
 		if (strcmp(name, s->job->volumes[i]->name) != 0)
 			return err_set(err, ESTALE, "volume %s was expected, not %s", s->job->volumes[i]->name, name);
 		if (size < 0 || (uint64_t)size < b->disks[i]->size_bytes)
-			return err_set(err, ENOSPC, "volume %s has %" PRIu64 " bytes, but its copy only %" PRId64, name,
-				       b->disks[i]->size_bytes, size);
+			return err_set(err, ENOSPC, "volume %s has %" PRIu64 " bytes, but its replica only %" PRId64,
+				       name, b->disks[i]->size_bytes, size);
 	}
 	s->round = pb_clone(b);
 	return 0;

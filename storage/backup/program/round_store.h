@@ -1,4 +1,5 @@
-/* The volumes of a periodic copy on its host, which go from one complete round to the next and are never in between.
+/* The volumes of an asynchronous replica on its host, which go from one complete round to the next and are never in
+ * between.
  *
  *   part      the blocks of the round that is arriving. The volumes are not touched meanwhile.
  *   journal   the same file, complete and durable: from this rename on, the round counts. It is written to the volumes,

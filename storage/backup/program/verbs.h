@@ -8,7 +8,7 @@
 
 int backup_create(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
 int backup_verify(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
-int backup_copy(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
+int backup_sync(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
 int backup_write(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
 /* Replaces this program by nbdkit, which goes on with the job (disk_plugin.c). Returns only if that fails. */
 int backup_serve(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);

@@ -290,18 +290,18 @@ def test_api_backs_up_domain_without_exposing_repository_key(cluster, users):
     assert boss.get("backup-plans/nightly")["repository"] == "nas"
     assert boss.ask("DELETE", "backup-plans/nightly")[0] == 200 and boss.get("backup-plans") == []
 
-    promise = {"who": "web1", "lose_s": 86400, "back_in_s": 900, "at_minutes": [240]}
-    assert boss.ask("POST", "promises", {"promise": {**promise, "lose_s": 1}})[0] == 400
-    assert anna.ask("POST", "promises", {"promise": promise})[0] == 403
-    assert boss.ask("POST", "promises", {"promise": promise})[0] == 200
-    shown = boss.get("promises/web1")
+    objective = {"who": "web1", "rpo_s": 86400, "rto_s": 900, "at_minutes": [240]}
+    assert boss.ask("POST", "objectives", {"objective": {**objective, "rpo_s": 1}})[0] == 400
+    assert anna.ask("POST", "objectives", {"objective": objective})[0] == 403
+    assert boss.ask("POST", "objectives", {"objective": objective})[0] == 200
+    shown = boss.get("objectives/web1")
     assert shown["at"] == "04:00" and [one["domain"] for one in shown["domains"]] == ["web1"], shown
-    assert anna.get("promises") == [] and anna.ask("DELETE", "promises/web1")[0] == 403
-    assert boss.ask("DELETE", "promises/web1")[0] == 200 and boss.get("promises") == []
-    copy = "repositories/nas/copy"
-    assert anna.ask("POST", copy, {"into": "nas", "every_s": 3600})[0] == 403
-    status, problem = boss.ask("POST", copy, {"into": "nas", "every_s": 3600})
-    assert status == 400 and "cannot be copied into itself" in problem["detail"], problem
+    assert anna.get("objectives") == [] and anna.ask("DELETE", "objectives/web1")[0] == 403
+    assert boss.ask("DELETE", "objectives/web1")[0] == 200 and boss.get("objectives") == []
+    sync = "repositories/nas/sync"
+    assert anna.ask("POST", sync, {"into": "nas", "every_s": 3600})[0] == 403
+    status, problem = boss.ask("POST", sync, {"into": "nas", "every_s": 3600})
+    assert status == 400 and "cannot be synced to itself" in problem["detail"], problem
 
     status, task = boss.ask("POST", "domains/web1/backups?wait=300")
     assert status == 200 and task["state"] == "done", task
@@ -313,8 +313,8 @@ def test_api_backs_up_domain_without_exposing_repository_key(cluster, users):
     cluster.lab.store_path("far").mkdir()
     far = {"repository": {"name": "far", "url": f"nfs://{STORE}/pool/far", "key": key[::-1]}}
     assert boss.ask("POST", "repositories", far)[0] == 200
-    assert anna.ask("POST", copy + "/now", {"into": "far"})[0] == 403
-    status, task = boss.ask("POST", copy + "/now?wait=300", {"into": "far"})
+    assert anna.ask("POST", sync + "/now", {"into": "far"})[0] == 403
+    status, task = boss.ask("POST", sync + "/now?wait=300", {"into": "far"})
     assert status == 200 and task["state"] == "done" and "1 backup was copied to far" in task["reason"], task
     assert [one["time_ms"] for one in boss.get("repositories/far/backups")] == [backup["time_ms"]]
     assert boss.ask("DELETE", "repositories/far")[0] == 200

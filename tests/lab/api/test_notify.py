@@ -178,7 +178,7 @@ def test_leader_host_failure_sends_one_summary_notification(cluster, servers):
     assert re.search(rf"- web1 on {cluster.domain('web1')['host']}, after [\d.]+ m?s", text)
     assert f"ERROR host {victim}: dead" in text
     # A later finding is told after all that the incident could still cause.
-    cluster.ctl("promise", "web1", "--lose", "1d", "--back-in", "1h")
+    cluster.ctl("objective", "set", "web1", "--rpo", "1d", "--rto", "1h")
     cluster.ctl("cluster", "set", "notify-after=1")
     servers.wait_mail("no plan backs it up")
     wait_until("the chat has it", servers.hooks, 90)

@@ -152,7 +152,7 @@ def test_ansible_playbook_creates_changes_and_removes_domain(cluster, env):
     https = {"direction": "in", "protocol": "tcp", "port_first": 443, "peer": "any"}
     said = Playbook(
         cluster, env,
-        ("pool", {"name": "spare", "target": "dir:/var/lib/gantry", "copies": 1}),
+        ("pool", {"name": "spare", "target": "dir:/var/lib/gantry", "replicas": 1}),
         ("network", {"name": "lan", "kind": "isolated:10.5.0.0/24"}),
         ("volume", {"name": "vms/web1", "size": "8M"}),
         ("rule", {"name": "away", "kind": "not-hosts", "who": ["@tier=web"], "hosts": ["hostA", "hostC"]}),

@@ -268,7 +268,7 @@ def test_backup_process_exits_when_job_is_abandoned(world):
         assert process.step()
         assert process.end() < 5
     assert world.listed() == []
-    assert not list((world.place / "runs").glob("*")), "sweeps would wait for it"
+    assert not list((world.place / "runs").glob("*")), "GCs would wait for it"
 
 
 def test_throttled_backup_reads_nothing_while_paused(world):
@@ -349,9 +349,9 @@ class Far:
         self.world.repository = {"name": "far", "url": f"dir:{self.world.place}", "key": bytes(range(1, 33))}
         self.world.run("PROBE")
 
-    def copy(self, **more):
+    def sync(self, **more):
         """The last step: what was copied."""
-        return self.near.run("COPY", into=self.world.repository, **more)[-1]
+        return self.near.run("SYNC", into=self.world.repository, **more)[-1]
 
     def chunks(self):
         return {path.name for path in (self.world.place / "chunks").glob("*/*")}
@@ -365,20 +365,20 @@ def far(world):
 def test_repo_sync_is_incremental_and_self_contained(world, far):
     first = world.copy("first")
     world.backup(FIRST)
-    assert far.copy()["copied"] == ["1"]
+    assert far.sync()["copied"] == ["1"]
     world.write(12, 100)
     second = world.copy("second")
     world.backup(SECOND)
-    copied = far.copy()
+    copied = far.sync()
     assert copied["copied"] == ["1"]
     assert int(copied["stored_bytes"][0]) < 3 * MIB, "one chunk of 1 MiB has changed"
-    assert "copied" not in far.copy()
+    assert "copied" not in far.sync()
     assert not far.chunks() & {path.name for path in (world.place / "chunks").glob("*/*")}
     shutil.rmtree(world.place)
     assert far.world.listed() == [FIRST, SECOND]
     assert same(far.world.restored(FIRST), first)
     assert same(far.world.restored(SECOND), second)
-    assert not list((far.world.place / "runs").glob("*")), "sweeps would wait for it"
+    assert not list((far.world.place / "runs").glob("*")), "GCs would wait for it"
 
 
 def test_sync_target_applies_retention_and_outlives_source(world, far):
@@ -389,7 +389,7 @@ def test_sync_target_applies_retention_and_outlives_source(world, far):
             world.run("CREATE", **job)
 
     def copied():
-        far.copy(plans=[{"name": "daily", "keep": {"last": 2}}])
+        far.sync(plans=[{"name": "daily", "keep": {"last": 2}}])
         return far.world.listed()
 
     backup(FIRST - 2, "daily")
@@ -403,13 +403,13 @@ def test_sync_target_applies_retention_and_outlives_source(world, far):
     assert copied() == [FIRST - 1, FIRST, SECOND], "the first repository has lost everything"
     backup(THIRD, "daily")
     assert copied() == [FIRST - 1, SECOND, THIRD]
-    far.world.run("SWEEP")
+    far.world.run("GC")
     assert "damage" not in far.world.run("VERIFY")[-1]
 
 
 def test_repo_sync_skips_backups_of_other_clusters(world, far):
     world.backup(FIRST)
-    assert "copied" not in far.copy(cluster_uuid="another")
+    assert "copied" not in far.sync(cluster_uuid="another")
     assert far.world.listed() == []
 
 
@@ -421,10 +421,10 @@ def test_repo_sync_continues_past_corrupt_backup(world, far):
     new = max(set((world.place / "chunks").glob("*/*")) - before, key=lambda path: path.stat().st_size)
     new.write_bytes(new.read_bytes()[:-1])
     with pytest.raises(BackupError, match=f"1 backup could not be copied: a backup of web1: disk xvda.*{new.name}"):
-        far.copy(plans=[{"name": "", "keep": {"last": 1}}])
+        far.sync(plans=[{"name": "", "keep": {"last": 1}}])
     assert far.world.listed() == [FIRST]
     world.backup(THIRD)  # stores the damaged chunk again
-    assert far.copy()["copied"] == ["2"]
+    assert far.sync()["copied"] == ["2"]
     assert same(far.world.restored(SECOND), world.copy("now"))
 
 
@@ -432,7 +432,7 @@ def test_interrupted_repo_sync_resumes(world, far):
     world.backup(FIRST)
     process = BackupProcess(
         world.build,
-        "COPY",
+        "SYNC",
         repository=world.repository,
         into=far.world.repository,
         run="test",
@@ -445,14 +445,14 @@ def test_interrupted_repo_sync_resumes(world, far):
     assert far.world.listed() == []
     there = far.chunks()
     assert there, "it was killed before it began"
-    far.copy()
+    far.sync()
     assert same(far.world.restored(FIRST), world.copy("now"))
     assert there <= far.chunks()
 
 
 def test_repo_sync_to_itself_is_rejected(world):
     with pytest.raises(BackupError, match="both addresses lead to the same repository"):
-        world.run("COPY", into=world.repository)
+        world.run("SYNC", into=world.repository)
 
 
 def test_single_files_are_restored_from_backup(world):
@@ -500,7 +500,7 @@ def test_single_files_are_restored_from_backup(world):
     assert files["os-release"]["size_bytes"] == ["24"] and files["os-release"]["mode"][0].startswith("-rw")
     with pytest.raises(BackupError, match="no such file or folder"):
         ask(path="/etc/fstap")
-    assert not list((world.place / "runs").glob("*")), "sweeps would wait for it"
+    assert not list((world.place / "runs").glob("*")), "GCs would wait for it"
 
 
 BACKUP = {"domain_uuid": DOMAIN, "time_ms": FIRST}
@@ -517,7 +517,7 @@ BACKUP = {"domain_uuid": DOMAIN, "time_ms": FIRST}
         ("CREATE", {"backup": {**BACKUP, "disks": [{}]}, "sources": [{"socket": "/" * 200}]}, "path of its socket"),
         ("SERVE", {"backup": BACKUP, "socket": ""}, "path of the socket"),
         ("SERVE", {"backup": BACKUP, "socket": "/s"}, "No such file|no such backup"),
-        ("COPY", {}, "names no repository to copy to"),
+        ("SYNC", {}, "names no repository to sync to"),
         ("PROBE", {"run": "x" * 300}, "name of the run"),
     ],
 )

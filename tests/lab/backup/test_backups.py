@@ -43,20 +43,20 @@ def test_cluster_export_omits_repository_key_and_apply_keeps_it(cluster):
     cluster.put_file("hostA", "/run/cluster.yaml", text)
     assert "nothing to change" in cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA").stdout
     plan = "\nbackup-plans: {weekly: {domains: shop, at: 02:00, on: sun, repository: nas}}\n"
-    plan += "promises: {shop: {lose: 8d, back-in: 1h, at: 04:00}}\n"
+    plan += "objectives: {shop: {rpo: 8d, rto: 1h, at: 04:00}}\n"
     cluster.put_file("hostA", "/run/cluster.yaml", plan)
     assert "added" in cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA").stdout
-    promise = cluster.json("promise")[0]
-    assert (promise["domain"], promise["lose_s"], promise["back_in_s"]) == ("shop", 8 * 86400, 3600), promise
+    objective = cluster.json("objective", "list")[0]
+    assert (objective["domain"], objective["rpo_s"], objective["rto_s"]) == ("shop", 8 * 86400, 3600), objective
     cluster.ctl("backup", "plan", "weekly", "--delete")
-    cluster.ctl("promise", "delete", "shop")
+    cluster.ctl("objective", "delete", "shop")
 
 
 def test_running_guest_is_backed_up_and_restored(cluster):
     made = json.loads(cluster.ctl("backup", "create", "shop", "-o", "json", timeout=300).stdout)["task"]
     assert (made["state"], made["repository"]) == ("done", "nas"), made
     cluster.ctl("backup", "create", "shop", timeout=300)
-    wait_until("the leader has counted them", lambda: records(cluster)[0]["kept"] == 2, 60)
+    wait_until("the leader has counted them", lambda: records(cluster)[0]["met"] == 2, 60)
     listed = cluster.json("backup", "list", "shop")
     assert [b["domain_name"] for b in listed] == ["shop", "shop"] and not any(b["damage"] for b in listed)
     cluster.ctl("backup", "verify", "shop", timeout=300)
@@ -97,9 +97,9 @@ def test_stopped_domain_is_backed_up_and_stays_stopped(cluster):
 def test_deleting_newest_backup_leaves_older_one_valid(cluster):
     newest = cluster.json("backup", "list", "shop")[0]
     cluster.ctl("backup", "delete", "shop@last")
-    wait_until("the leader has counted them", lambda: records(cluster)[0]["kept"] == 1, 60)
+    wait_until("the leader has counted them", lambda: records(cluster)[0]["met"] == 1, 60)
     assert int(records(cluster)[0]["good_ms"]) < int(newest["time_ms"])
-    cluster.ctl("repo", "sweep", "nas", timeout=300)
+    cluster.ctl("repo", "gc", "nas", timeout=300)
     cluster.ctl("backup", "verify", "shop", timeout=300)
 
 
@@ -116,31 +116,31 @@ def test_repo_sync_mirrors_backups_to_second_site(cluster):
     leader = next(m["name"] for m in cluster.json("cluster", "status")["members"] if m.get("leader"))
     catch = "until pkill -STOP -x gantry-backup; do sleep 0.02; done"
     with cluster.lab.spawn(leader, ["sh", "-c", catch]) as caught:
-        cluster.ctl("repo", "copy", "nas", "far", "--no-wait")
+        cluster.ctl("repo", "sync", "nas", "far", "--no-wait")
         assert caught.wait(60) == 0
     (task,) = cluster.json("task", "list", "--running")
-    assert (task["kind"], task["repository"], task["into"]) == ("repository_copy", "nas", "far"), task
-    twice = cluster.ctl("repo", "copy", "nas", "far", check=False)
+    assert (task["kind"], task["repository"], task["into"]) == ("repository_sync", "nas", "far"), task
+    twice = cluster.ctl("repo", "sync", "nas", "far", check=False)
     assert twice.returncode != 0 and "already" in twice.stderr, twice.stderr
     cluster.ctl("task", "cancel", str(task["id"]))
     gone = lambda: cluster.lab.exec(leader, ["pgrep", "-x", "gantry-backup"], check=False).returncode
     wait_until("the leader has ended it", gone, 60)
     assert not cluster.json("task", "list", "--running")
 
-    assert "copied to far" in cluster.ctl("repo", "copy", "nas", "far", timeout=300).stdout
+    assert "copied to far" in cluster.ctl("repo", "sync", "nas", "far", timeout=300).stdout
     assert listed("far") == listed("nas") != []
     cluster.ctl("backup", "create", "shop", "--to", "nas", timeout=300)
-    cluster.ctl("repo", "copy", "nas", "far", "--every", "10m")
+    cluster.ctl("repo", "sync", "nas", "far", "--every", "10m")
 
     def copied():
-        copy = json.loads(cluster.ctl("repo", "show", "nas", "-o", "json").stdout)["copy"]
-        return int(copy["good_ms"]) and copy
+        sync = json.loads(cluster.ctl("repo", "show", "nas", "-o", "json").stdout)["sync"]
+        return int(sync["good_ms"]) and sync
 
     assert not wait_until("the leader has copied it", copied, 120)["reason"]
     text = cluster.ctl("cluster", "export", host="hostA").stdout
-    for every, told in (("10m", "nothing to change"), ("1h", "copied to far every 1h")):
-        assert "copy-every: 10m" in text
-        cluster.put_file("hostA", "/run/cluster.yaml", text.replace("copy-every: 10m", f"copy-every: {every}"))
+    for every, told in (("10m", "nothing to change"), ("1h", "synced to far every 1h")):
+        assert "sync-every: 10m" in text
+        cluster.put_file("hostA", "/run/cluster.yaml", text.replace("sync-every: 10m", f"sync-every: {every}"))
         assert told in cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA").stdout
     assert copied()["every_s"] == 3600
     assert listed("far") == listed("nas")
@@ -151,7 +151,7 @@ def test_repo_sync_mirrors_backups_to_second_site(cluster):
     cluster.ctl("start", "again", "--host", "hostB")
     assert "VERIFY ok" in cluster.console("again", "verify", "VERIFY", timeout=60)
     cluster.ctl("destroy", "again")
-    cluster.ctl("repo", "copy", "nas", "far", "--stop")
+    cluster.ctl("repo", "sync", "nas", "far", "--stop")
     cluster.ctl("repo", "remove", "far")
 
 
@@ -165,7 +165,7 @@ def test_scheduled_backups_run_and_keep_last_prunes(cluster):
 
     first = wait_until("the first run is over", of_plan, 120)[0]
     second = wait_until("the second one, too", lambda: [r for r in of_plan() if r["good_ms"] != first["good_ms"]], 120)
-    assert second[0]["kept"] == 1
+    assert second[0]["met"] == 1
     assert len([b for b in cluster.json("backup", "list", "shop") if b["plan"] == "often"]) == 1
     cluster.ctl("backup", "plan", "often", "--delete")
 

@@ -29,7 +29,7 @@ KEPT = 4  # backups of a domain that a deletion leaves at most; it takes at leas
 RATE = "16M"  # of the backups of a host: one takes 4 s, however fast the machine is, so that faults strike it
 GUESTS = {"web": 0, "db": 0, "far": 1}  # name -> its cluster
 MOVING = ["web", "db"]
-WORKS = {"delete": GUESTS, "verify": GUESTS, "sweep": GUESTS, "copy": MOVING, "restore": MOVING, "migrate": MOVING}
+WORKS = {"delete": GUESTS, "verify": GUESTS, "gc": GUESTS, "sync": MOVING, "restore": MOVING, "migrate": MOVING}
 FAULTS = ["nothing", "host dies", "host is cut off", "store is away", "store hangs"]
 FAULTS += [f"{who} {how}" for who in ("gantry-backup", "agent", "leader's clusterd") for how in ("dies", "hangs")]
 
@@ -156,8 +156,8 @@ class World:
         if what == "migrate":
             there = {"hostA": "hostB", "hostB": "hostA"}[self.clusters[0].domain(guest)["host"]]
             return [["migrate", guest, there]]
-        words = {"verify": ["backup", "verify", "--repo", "nas"], "copy": ["repo", "copy", "nas", "second"]}
-        return [words.get(what, ["repo", "sweep", "nas"])]
+        words = {"verify": ["backup", "verify", "--repo", "nas"], "sync": ["repo", "sync", "nas", "second"]}
+        return [words.get(what, ["repo", "gc", "nas"])]
 
     def work(self, what, guest, after_s):
         time.sleep(after_s)

@@ -203,7 +203,7 @@ def far(cluster):
     """A second repository, on NFS, with a copy of the backup."""
     cluster.lab.store_path("far").mkdir()
     cluster.ctl("repo", "add", "far", f"nfs://{STORE}/pool/far", "--key-file", "/etc/gantry/far.key", host="hostA")
-    cluster.ctl("repo", "copy", "nas", "far", timeout=300)
+    cluster.ctl("repo", "sync", "nas", "far", timeout=300)
 
 
 def test_live_restore_survives_nfs_repository_outage(cluster, far):
@@ -219,14 +219,14 @@ def test_live_restore_survives_nfs_repository_outage(cluster, far):
 
 
 def test_live_restore_reads_corrupt_chunks_from_synced_repository(cluster, far):
-    cluster.ctl("repo", "copy", "nas", "far", "--every", "31d")
+    cluster.ctl("repo", "sync", "nas", "far", "--every", "31d")
     chunks = cluster.backup / "chunks"
     restore = Restore(cluster, "mended")
     away = chunks.rename(cluster.backup / "lost")
     restore.servers("-CONT")
     restore.check()
     away.rename(chunks)
-    cluster.ctl("repo", "copy", "nas", "far", "--stop")  # or later restores fall back on it, too
+    cluster.ctl("repo", "sync", "nas", "far", "--stop")  # or later restores fall back on it, too
 
 
 def test_live_restore_resumes_at_next_domain_start(cluster):

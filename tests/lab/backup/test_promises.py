@@ -1,4 +1,4 @@
-"""Promises: a real backup is restored to try it, in a closed network, and nothing of it stays. What a loss would break
+"""Objectives: a real backup is restored to try it, in a closed network, and nothing of it stays. What a loss would violate
 is alarmed."""
 
 import json
@@ -15,7 +15,7 @@ KEY = "/etc/gantry/nas.key"
 
 @pytest.fixture(scope="module")
 def cluster():
-    with make_lab("promises", hosts=3) as lab:
+    with make_lab("objectives", hosts=3) as lab:
         (lab.store_path("backup")).mkdir()
         cluster = Cluster(lab)
         cluster.create_all()
@@ -26,20 +26,20 @@ def cluster():
         yield cluster
 
 
-def proof(cluster, seen_from=None):
-    return cluster.domain("shop", seen_from).get("proof") or {}
+def restore_test(cluster, seen_from=None):
+    return cluster.domain("shop", seen_from).get("restore_test") or {}
 
 
-def trial(cluster):
+def restored_domain(cluster):
     """The domain that tries a backup, once it runs."""
-    tried = [d for d in cluster.json("list") if d.get("proof_of")]
+    tried = [d for d in cluster.json("list") if d.get("restore_test_of")]
     return tried[0] if tried and tried[0]["state"] == "running" else None
 
 
-def promise(cluster):
-    """From the next full minute on, by the hosts' clocks, the backup is tried."""
+def objective(cluster):
+    """From the next full minute on, by the hosts' clocks, the backup is tested."""
     at = cluster.lab.exec("hostA", ["date", "-d", "+1 min", "+%H:%M"]).stdout.strip()
-    cluster.ctl("promise", "shop", "--lose", "24h", "--back-in", "15m", "--at", at)
+    cluster.ctl("objective", "set", "shop", "--rpo", "24h", "--rto", "15m", "--at", at)
 
 
 def wait_for_nothing_left(cluster):
@@ -51,36 +51,36 @@ def wait_for_nothing_left(cluster):
     wait_until("only the domain and its volume are there", nothing, 120)
     for host in cluster.lab.hosts:
         arguments = cluster.lab.exec(host, ["ps", "-eo", "args"]).stdout
-        assert "trial-of-" not in arguments, arguments
+        assert "restore-test-" not in arguments, arguments
 
 
 def test_restore_test_runs_isolated_and_cleans_up(cluster):
-    promise(cluster)
-    tried = wait_until("the restored domain runs", lambda: trial(cluster), 300)
-    assert tried["name"] == "trial-of-shop" and not tried["ha"], tried
+    objective(cluster)
+    tried = wait_until("the restored domain runs", lambda: restored_domain(cluster), 300)
+    assert tried["name"] == "restore-test-shop" and not tried["ha"], tried
     arguments = next(
         line
         for line in cluster.lab.exec(tried["host"], ["ps", "-eo", "args", "-ww"]).stdout.splitlines()
-        if "qemu" in line and "trial-of-shop" in line
+        if "qemu" in line and "restore-test-shop" in line
     )
     assert '"type":"hubport"' in arguments and '"type":"tap"' not in arguments, arguments
-    done = wait_until("it was ready", lambda: proof(cluster).get("good_ms") and proof(cluster), 300)
+    done = wait_until("it was ready", lambda: restore_test(cluster).get("good_ms") and restore_test(cluster), 300)
     assert not done.get("reason") and int(done["took_ms"]) > 0, done
     wait_for_nothing_left(cluster)
-    shown = cluster.ctl("promise").stdout
-    assert "kept; last proven at " in shown and " in " in shown, shown
-    assert "promise" not in cluster.ctl("cluster", "verify", check=False).stdout
+    shown = cluster.ctl("objective", "list").stdout
+    assert "met; last tested at " in shown and " in " in shown, shown
+    assert "objective" not in cluster.ctl("cluster", "verify", check=False).stdout
 
 
 def test_new_leader_finishes_restore_test(cluster):
-    before = proof(cluster)["good_ms"]
-    promise(cluster)
-    wait_until("the restored domain runs", lambda: trial(cluster), 300)
+    before = restore_test(cluster)["good_ms"]
+    objective(cluster)
+    wait_until("the restored domain runs", lambda: restored_domain(cluster), 300)
     first = leader(cluster)
     other = next(host for host in cluster.lab.hosts if host != first)
     cluster.lab.service(first, "stop", "clusterd")
     try:
-        wait_until("the trial has succeeded", lambda: proof(cluster, other)["good_ms"] != before, 300)
+        wait_until("the restore test has succeeded", lambda: restore_test(cluster, other)["good_ms"] != before, 300)
     finally:
         cluster.lab.service(first, "start", "clusterd")
     cluster.wait_online(first)
@@ -91,14 +91,14 @@ def test_failed_restore_test_raises_alert(cluster):
     # Overwritten, not deleted: the NFS server keeps files open.
     for chunk in (cluster.lab.store_path("backup") / "chunks").glob("*/*"):
         chunk.write_bytes(bytes(chunk.stat().st_size))
-    promise(cluster)
-    failed = wait_until("the trial has failed", lambda: proof(cluster).get("reason"), 400)
+    objective(cluster)
+    failed = wait_until("the restore test has failed", lambda: restore_test(cluster).get("reason"), 400)
     wait_for_nothing_left(cluster)
-    shown = json.loads(cluster.ctl("promise", "-o", "json").stdout)[0]
-    assert not shown["kept"] and failed in shown["state"], shown
+    shown = json.loads(cluster.ctl("objective", "list", "-o", "json").stdout)[0]
+    assert not shown["met"] and failed in shown["state"], shown
     found = cluster.ctl("cluster", "verify", "-o", "json", check=False)
-    assert "promise-proof-failed" in finding_kinds(found), found
-    wait_until("there is an event", lambda: cluster.events("promise-broken"), 90)
-    assert 'gantry_promise_kept{domain="shop"} 0' in cluster.ctl("metrics").stdout
-    cluster.ctl("promise", "delete", "shop")
-    assert "promise-proof-failed" not in finding_kinds(cluster.ctl("cluster", "verify", "-o", "json", check=False))
+    assert "objective-test-failed" in finding_kinds(found), found
+    wait_until("there is an event", lambda: cluster.events("objective-violated"), 90)
+    assert 'gantry_objective_met{domain="shop"} 0' in cluster.ctl("metrics").stdout
+    cluster.ctl("objective", "delete", "shop")
+    assert "objective-test-failed" not in finding_kinds(cluster.ctl("cluster", "verify", "-o", "json", check=False))

@@ -54,7 +54,7 @@ def test_cluster_backup_is_complete_private_and_overwrites_nothing(cluster):
 def test_founding_host_can_be_replaced_after_loss(cluster):
     """Another member has the CA's key, too, and lets it in again."""
     cluster.lab.kill("hostA")
-    wait_until("hostA is proven dead", lambda: cluster.host("hostA", "hostB")["state"] == "dead", 90)
+    wait_until("hostA is confirmed dead", lambda: cluster.host("hostA", "hostB")["state"] == "dead", 90)
     burn(cluster, "hostA")
     join(cluster, "hostA", by="hostB")
     cluster.wait_synced(host="hostB")

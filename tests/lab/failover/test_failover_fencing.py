@@ -34,7 +34,7 @@ def not_started(cluster, watch, deadline):
         domain = look(cluster, "web2", "hostA")
         if time.monotonic() >= deadline:
             return
-        assert domain["starts"] == watch.before["web2"]["starts"] and domain["host"] == LOST, "started without a proof"
+        assert domain["starts"] == watch.before["web2"]["starts"] and domain["host"] == LOST, "started without a fence confirmation"
         time.sleep(0.5)
 
 
@@ -49,8 +49,8 @@ def test_fencing_falls_back_to_slow_second_level(cluster):
         print(f"web2 runs after {watch.wait_elsewhere('web2'):.2f} s")
         assert power(cluster, LOST) == "off"
         watch.check(started={"web2": 1}, not_on=[LOST])
-        proof = cluster.events("host-dead", host="hostA")[-1]["text"]
-        assert "level 2" in proof, proof
+        confirmation = cluster.events("host-dead", host="hostA")[-1]["text"]
+        assert "level 2" in confirmation, confirmation
     finally:
         cluster.ctl("fence", "set", LOST, *GOOD, host="hostA")
 

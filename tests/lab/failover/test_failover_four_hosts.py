@@ -94,7 +94,7 @@ def test_even_split_with_qdevice_keeps_one_half_running(cluster, device):
 
 
 def test_failover_survives_power_loss_of_its_destination(cluster, device):
-    """Half of the hosts and the device are left, both lost ones are proven dead: the domain runs on a third."""
+    """Half of the hosts and the device are left, both lost ones are confirmed dead: the domain runs on a third."""
     device.attend()
     watch = Watch(cluster)
     cluster.lab.kill("hostD")

@@ -1,5 +1,5 @@
-"""Tests HA policies and commands: order and readiness, giving way, disarming, manual fencing, a lost pool, a hung
-guest, proof by time, quarantine, and the predictions."""
+"""Tests HA policies and commands: order and readiness, preemption, disarming, manual fencing, a lost pool, a hung
+guest, confirmation by timeout, quarantine, and the predictions."""
 
 import json
 import time
@@ -22,12 +22,12 @@ DEFAULTS = [
     "0",
     "--ready",
     "running",
-    "--gives-way",
+    "--preemptible",
     "no",
     "--hung",
     "0",
 ]
-PROOF_BY_TIME_S = 45  # lib/base/deadlines.h
+WATCHDOG_FENCE_S = 45  # lib/base/deadlines.h
 
 
 @pytest.fixture(scope="module")
@@ -127,7 +127,7 @@ def test_preemptible_domain_is_stopped_for_higher_priority_and_restarts_later(cl
         lambda: all(int(cluster.host(host)["memory_bytes"]) == 200 << 20 for host in before),
         60,
     )
-    ctl(cluster, "ha", "set", "web1", "--priority", "10", "--gives-way", "yes")
+    ctl(cluster, "ha", "set", "web1", "--priority", "10", "--preemptible", "yes")
     ctl(cluster, "ha", "set", "web3", "--priority", "200")
     watch = begin(cluster)
     try:
@@ -241,9 +241,9 @@ def test_watchdog_timeout_confirms_fencing(cluster):
     watch = begin(cluster)
     try:
         cluster.lab.cut("hostC")
-        took = watch.wait_elsewhere("web3", timeout=PROOF_BY_TIME_S + 30, seen_from="hostA")
-        print(f"proven dead by time: web3 runs after {took:.1f} s")
-        assert took > PROOF_BY_TIME_S and power(cluster, "hostC") == "off"
+        took = watch.wait_elsewhere("web3", timeout=WATCHDOG_FENCE_S + 30, seen_from="hostA")
+        print(f"confirmed dead by time: web3 runs after {took:.1f} s")
+        assert took > WATCHDOG_FENCE_S and power(cluster, "hostC") == "off"
         fired = [
             event
             for event in cluster.lab.events()

@@ -65,11 +65,11 @@ def test_two_of_three_lose_power_and_nothing_starts_without_quorum(cluster):
                 look(cluster, guest, "hostC")["starts"] == watch.before[guest]["starts"]
             ), f"{guest} was started without a quorum"
         time.sleep(1)
-    cluster.lab.power("fail on")  # else the leader would have its proof once hostA has had time to boot
+    cluster.lab.power("fail on")  # else the leader would have its confirmation once hostA has had time to boot
     cluster.lab.on("hostB")
     watch.check_guest("web2", (1,), seen_from="hostC")
     watch.check_guest("web3", (0,), seen_from="hostC")
-    assert look(cluster, "web1", "hostC")["starts"] == watch.before["web1"]["starts"], "nobody has proven hostA dead"
+    assert look(cluster, "web1", "hostC")["starts"] == watch.before["web1"]["starts"], "nobody has confirmed hostA dead"
     cluster.lab.power("fail off")
     cluster.lab.on("hostA")
     watch.check(started={"web1": 1, "web2": 1}, seen_from="hostC")
@@ -88,7 +88,7 @@ def test_cluster_recovers_from_total_power_loss_in_different_boot_order(cluster)
 
 
 def test_cold_start_fences_missing_host_after_grace_period(cluster):
-    """It may yet come, so it is given time to boot; then it is proven dead, and its domains run elsewhere."""
+    """It may yet come, so it is given time to boot; then it is confirmed dead, and its domains run elsewhere."""
     watch = Watch(cluster)
     cluster.lab.kill(*cluster.lab.hosts)
     began = time.monotonic()

@@ -1,4 +1,4 @@
-"""Tests two hosts: after the loss of one, exactly half of the voters remain, and continue once the other is proven
+"""Tests two hosts: after the loss of one, exactly half of the voters remain, and continue once the other is confirmed
 dead (docs/internals/log.md)."""
 
 import subprocess
@@ -105,7 +105,7 @@ def test_two_node_cluster_survives_power_loss_of_either_host(cluster, which):
     assert voters(cluster, left) == [left]
     cluster.ctl("pool", "add", f"alone-{which}", "dir:/srv", host=left)
     assert cluster.host(lost, left)["state"] == "dead"
-    # One proof is enough: the leader does not ask for another one.
+    # One confirmation is enough: the leader does not ask for another one.
     offs = [
         e
         for e in cluster.lab.events()
@@ -265,12 +265,12 @@ def test_two_node_cluster_blocks_without_fence_confirmation(cluster):
     cluster.lab.kill("hostB")
     said = wait_until(
         "hostA says that the fence failed",
-        lambda: (lambda text: text if "could not be proven dead" in text else None)(words(cluster, "hostA")),
+        lambda: (lambda text: text if "could not be confirmed dead" in text else None)(words(cluster, "hostA")),
         60,
     )
     assert "hostB" in said and "clusterctl fence confirm hostB --yes" in said
     refused = cluster.ctl("pool", "add", "unproven", "dir:/srv", host="hostA", check=False)
-    assert_refused(refused, Status.NO_QUORUM, "could not be proven dead")
+    assert_refused(refused, Status.NO_QUORUM, "could not be confirmed dead")
     time.sleep(12)
     assert not voters(cluster, "hostA") and cluster.domain(GUEST, "hostA")["host"] == "hostB"
     began = time.monotonic()

@@ -164,7 +164,7 @@ def test_back_to_back_migrations_work(pair, dom):
     ready(pair, dom)
     ready(pair, dom, task=TASK + 1)
     b_(pair).push(
-        domains=[goal(dom, 2, lease_from="hostA", lease_from_generation=1, lease_proof="migrated")],
+        domains=[goal(dom, 2, lease_from="hostA", lease_from_generation=1, lease_confirmation="migrated")],
         migrations=[pair.migration(dom, pair.a, TASK + 1, 2, True, committed=True)],
     )
     b_(pair).wait_migration(TASK + 1, lambda m: m["running"], "running")

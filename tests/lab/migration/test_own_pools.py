@@ -156,7 +156,7 @@ def test_source_failure_before_commit_keeps_disk_on_source(cluster, guest):
     wait_until("it stands still", lambda: cluster.lab.exec(was[0], ["test", "-e", FAULT], check=False).returncode, 60)
     killed = time.monotonic()
     cluster.lab.kill(was[0])
-    wait_until("it is proven dead", lambda: not cluster.domain(guest, seen_from=there)["host"], 60)
+    wait_until("it is confirmed dead", lambda: not cluster.domain(guest, seen_from=there)["host"], 60)
     cluster.switch_on(was[0])
     wait_until("it has read its disk", lambda: tick(cluster, guest).disk_records, 90)
     ticks = cluster.lab.observer.ticks(cluster.guests[guest], since=killed)

@@ -5,36 +5,36 @@ import time
 import pytest
 
 from conftest import make_lab
-from lab.support.copied_disks import (
+from lab.support.replicated_disks import (
     FOLDER,
     acknowledged,
     add_guest,
     assert_both_have_all,
     assert_nothing_lost,
-    copy,
+    replica,
     image,
     roles,
     volume,
-    wait_copy,
+    wait_replica,
     wait_writes,
 )
 from lab.support.failover import Watch, look, qemus, whole_again
 from labkit.cluster import POOL, Cluster, wait_until
 
 
-class CopiesWatch(Watch):
+class ReplicasWatch(Watch):
     def image(self, guest):
         return image(self.cluster, look(self.cluster, guest)["host"])
 
 
 @pytest.fixture(scope="module")
 def cluster():
-    with make_lab("copies") as lab:
+    with make_lab("replicas") as lab:
         cluster = Cluster(lab)
         cluster.create_all(pool=False)
         for host in lab.hosts:
             lab.exec(host, ["mkdir", "-p", FOLDER])
-        cluster.ctl("pool", "add", POOL, f"dir:{FOLDER}", "--copies", "2")
+        cluster.ctl("pool", "add", POOL, f"dir:{FOLDER}", "--replicas", "2")
         add_guest(cluster)
         yield cluster
 
@@ -42,7 +42,7 @@ def cluster():
 @pytest.fixture(autouse=True)
 def whole(cluster):
     whole_again(cluster)
-    wait_copy(cluster, "current")
+    wait_replica(cluster, "current")
     wait_writes(cluster)
 
 
@@ -56,11 +56,11 @@ def replicas(cluster, host):
 
 def test_guest_survives_killed_replication_daemon(cluster):
     home, second, _ = roles(cluster)
-    watch = CopiesWatch(cluster)
+    watch = ReplicasWatch(cluster)
     for host in (home, second):
         cluster.lab.exec(host, ["pkill", "-KILL", "-x", "gantry-replica"])
         wait_writes(cluster)
-    socket = cluster.lab.exec(home, ["stat", "-c", "%a %u", f"/run/gantry/copies/{POOL}/shop.disk"]).stdout.split()
+    socket = cluster.lab.exec(home, ["stat", "-c", "%a %u", f"/run/gantry/replicas/{POOL}/shop.disk"]).stdout.split()
     (pid,) = qemus(cluster, "shop")[home]
     user = cluster.lab.exec(home, ["stat", "-c", "%u", f"/proc/{pid}"]).stdout.strip()
     assert socket == ["600", user], "not only the domain's QEMU can open its disk"
@@ -69,7 +69,7 @@ def test_guest_survives_killed_replication_daemon(cluster):
 
 def test_primary_host_failure_loses_no_writes(cluster):
     home, second, _ = roles(cluster)
-    watch = CopiesWatch(cluster)
+    watch = ReplicasWatch(cluster)
     cluster.lab.kill(home)
     print(f"it runs again after {watch.wait_elsewhere('shop'):.2f} s")
     assert look(cluster, "shop")["host"] == second
@@ -80,9 +80,9 @@ def test_primary_host_failure_loses_no_writes(cluster):
 def test_guest_survives_secondary_host_failure(cluster):
     began, (home, second, third) = time.monotonic(), roles(cluster)
     cluster.lab.kill(second)
-    wait_copy(cluster, "old")
+    wait_replica(cluster, "old")
     wait_writes(cluster)
-    # Whoever dies next: the old copy is never started.
+    # Whoever dies next: the old replica is never started.
     cluster.lab.kill(home)
     cluster.lab.on(second)
     wait_until("the domain waits", lambda: (look(cluster, "shop", third) or {}).get("state") == "waiting", 60)
@@ -95,25 +95,25 @@ def test_guest_survives_secondary_host_failure(cluster):
 def test_returning_host_resyncs_its_replica(cluster):
     began, second = time.monotonic(), roles(cluster)[1]
     cluster.lab.kill(second)
-    wait_copy(cluster, "old")
+    wait_replica(cluster, "old")
     cluster.switch_on(second)
     both_have_all(cluster, began)
 
 
 def test_domain_migrates_to_secondary_and_back(cluster):
     home, second, _ = roles(cluster)
-    watch = CopiesWatch(cluster)
+    watch = ReplicasWatch(cluster)
     for there in (second, home):
         cluster.ctl("migrate", "shop", there)
-        wait_copy(cluster, "current")
+        wait_replica(cluster, "current")
         assert volume(cluster)["host"] == there
     watch.check(on={"shop": home})
 
 
 def test_replicated_domain_migrates_to_host_without_replica(cluster):
     home, second, third = roles(cluster)
-    watch = CopiesWatch(cluster)
-    assert f"is copied to {third} first" in cluster.ctl("migrate", "shop", third, "--dry-run").stdout
+    watch = ReplicasWatch(cluster)
+    assert f"is replicated to {third} first" in cluster.ctl("migrate", "shop", third, "--dry-run").stdout
     # Its gantry-replica has to end, although no agent hears of the change.
     cluster.lab.service(second, "stop", "gantry-agent")
     cluster.ctl("migrate", "shop", third, host=home)
@@ -121,13 +121,13 @@ def test_replicated_domain_migrates_to_host_without_replica(cluster):
     assert roles(cluster) == (third, home, second)
     watch.check(on={"shop": third})
     both_have_all(cluster, watch.began)
-    wait_until("the former copy is deleted", lambda: not image(cluster, second).exists(), 60)
+    wait_until("the former replica is deleted", lambda: not image(cluster, second).exists(), 60)
     wait_until("its gantry-replica has ended", lambda: not replicas(cluster, second), 60)
 
 
 def test_drain_prefers_replica_host_and_falls_back_to_others(cluster):
     home, second, third = roles(cluster)
-    watch = CopiesWatch(cluster)
+    watch = ReplicasWatch(cluster)
     assert second in cluster.ctl("plan", "drain", home).stdout
     cluster.ctl("host", "cordon", second)
     cluster.ctl("host", "drain", home)
@@ -141,21 +141,21 @@ def test_drain_prefers_replica_host_and_falls_back_to_others(cluster):
 
 def test_frozen_secondary_delays_guest_but_loses_no_writes(cluster):
     home, second, _ = roles(cluster)
-    watch = CopiesWatch(cluster)
+    watch = ReplicasWatch(cluster)
     cluster.lab.freeze(second)
-    wait_copy(cluster, "old")
+    wait_replica(cluster, "old")
     wait_writes(cluster)
     watch.check(on={"shop": home})
 
 
 def test_replica_of_absent_host_is_rebuilt_elsewhere(cluster):
     home, second, third = roles(cluster)
-    watch = CopiesWatch(cluster)
-    cluster.ctl("cluster", "set", "copies-replace=30")
+    watch = ReplicasWatch(cluster)
+    cluster.ctl("cluster", "set", "replica-timeout=30")
     cluster.lab.kill(second)
     moved = {"host": third, "state": "current"}
-    wait_until("the third host has a copy", lambda: moved.items() <= copy(cluster).items(), 120)
+    wait_until("the third host has a replica", lambda: moved.items() <= replica(cluster).items(), 120)
     wait_writes(cluster)
     watch.check(on={"shop": home})
     cluster.switch_on(second)
-    wait_until("the old copy is deleted", lambda: not image(cluster, second).exists(), 60)
+    wait_until("the old replica is deleted", lambda: not image(cluster, second).exists(), 60)

@@ -1,5 +1,5 @@
-"""Two faults after each other, on the hosts of a volume's two copies and on the third one. Afterwards the guest runs,
-and both copies have every write that it was told is complete.
+"""Two faults after each other, on the hosts of a volume's two replicas and on the third one. Afterwards the guest runs,
+and both replicas have every write that it was told is complete.
 
 A story is an ordered pair of faults. The seed decides how long the cluster has between them, whether the first one is
 healed before the second one, and the order of healing. --soak-steps of all stories run in the order of the
@@ -14,9 +14,9 @@ import time
 
 import pytest
 
-from lab.support import copied_disks
+from lab.support import replicated_disks
 from conftest import keep_logs, make_lab
-from lab.support.copied_disks import FOLDER, GUEST, OwnDisks
+from lab.support.replicated_disks import FOLDER, GUEST, OwnDisks
 from lab.support.failover import power, quorate_host, whole_again
 from labkit.cluster import POOL, Cluster, wait_until
 from labkit.layout import LabError
@@ -32,14 +32,14 @@ PAUSES_S = (0, 0.3, 1.5, 4, 9)  # before anybody has noticed, up to after the fa
 def cluster(request, tmp_path_factory):
     if request.param == "lvm" and subprocess.run(["losetup", "-f"], capture_output=True, check=False).returncode:
         pytest.fail("this machine has no loop devices")
-    with make_lab("copies-orders") as lab, contextlib.ExitStack() as stack:
+    with make_lab("replicas-orders") as lab, contextlib.ExitStack() as stack:
         cluster = Cluster(lab)
         cluster.disks = OwnDisks(lab, tmp_path_factory.mktemp("disks"))
         place = FOLDER if request.param == "dir" else stack.enter_context(cluster.disks.as_volume_groups())
         cluster.disks.boot_hosts()
         cluster.create_all(pool=False)
-        cluster.ctl("pool", "add", POOL, f"{request.param}:{place}", "--copies", "2")
-        copied_disks.add_guest(cluster)
+        cluster.ctl("pool", "add", POOL, f"{request.param}:{place}", "--replicas", "2")
+        replicated_disks.add_guest(cluster)
         yield cluster
 
 
@@ -73,11 +73,11 @@ def cause(cluster, fault, host, draw):
 
 def tell(cluster, story, seed):
     draw = random.Random(f"{story} {seed}")
-    copied_disks.wait_copy(cluster, "current")
-    copied_disks.wait_writes(cluster)
+    replicated_disks.wait_replica(cluster, "current")
+    replicated_disks.wait_writes(cluster)
     if any(fault == "fill" for fault, _ in story):
         cluster.disks.make_thin(cluster)
-    hosts, began, cures = dict(zip(ROLES, copied_disks.roles(cluster))), time.monotonic() - 1, []
+    hosts, began, cures = dict(zip(ROLES, replicated_disks.roles(cluster))), time.monotonic() - 1, []
     for fault, role in story:
         pause = draw.choice(PAUSES_S)
         print(f"{time.strftime('%T')} {fault} {role} ({hosts[role]}), then {pause} s", flush=True)
@@ -91,7 +91,7 @@ def tell(cluster, story, seed):
         time.sleep(draw.choice(PAUSES_S[:3]))
     whole_again(cluster, end_quarantine=True)
     wait_until("no task works on the domain", lambda: not int(cluster.domain(GUEST).get("task_id", 0)), 90)
-    copied_disks.assert_both_have_all(cluster, cluster.disks.image, began)
+    replicated_disks.assert_both_have_all(cluster, cluster.disks.image, began)
 
 
 @pytest.mark.parametrize(
@@ -102,15 +102,15 @@ def test_replicas_survive_two_consecutive_faults(cluster, story):
 
 
 def test_migration_fails_if_destination_cannot_write_replica(cluster):
-    copied_disks.wait_copy(cluster, "current")
-    began, (home, second, _) = time.monotonic(), copied_disks.roles(cluster)
+    replicated_disks.wait_replica(cluster, "current")
+    began, (home, second, _) = time.monotonic(), replicated_disks.roles(cluster)
     cluster.disks.make_thin(cluster)
     cluster.disks.fill(second)
-    copied_disks.wait_copy(cluster, "old")
+    replicated_disks.wait_replica(cluster, "old")
     failed = cluster.ctl("migrate", GUEST, second, check=False)
-    assert failed.returncode and "cannot write to its copy" in failed.stderr, failed.stderr
+    assert failed.returncode and "cannot write to its replica" in failed.stderr, failed.stderr
     cluster.disks.empty(second)
-    copied_disks.assert_both_have_all(cluster, cluster.disks.image, began)
+    replicated_disks.assert_both_have_all(cluster, cluster.disks.image, began)
     assert cluster.domain(GUEST)["host"] == home
 
 

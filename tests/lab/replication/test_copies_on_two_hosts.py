@@ -5,9 +5,9 @@ import time
 
 import pytest
 
-from lab.support import copied_disks
+from lab.support import replicated_disks
 from conftest import make_lab
-from lab.support.copied_disks import FOLDER, GUEST, assert_both_have_all, roles, wait_copy, wait_writes
+from lab.support.replicated_disks import FOLDER, GUEST, assert_both_have_all, roles, wait_replica, wait_writes
 from lab.support.failover import look, power, whole_again
 from labkit.cluster import STORE, Cluster, wait_until
 from labkit.layout import TREE, host_address
@@ -40,12 +40,12 @@ def follow(cluster, heading, first=0, last=None):
 
 @pytest.fixture(scope="module")
 def cluster():
-    with make_lab("copies-two", hosts=2) as lab:
+    with make_lab("replicas-two", hosts=2) as lab:
         cluster = Cluster(lab)
         cluster.guests[GUEST] = ADDRESS
         for host in lab.hosts:
             lab.exec(host, ["mkdir", "-p", FOLDER])
-        cluster.put_file("hostA", f"/run/{GUEST}.cfg", cluster.guest_config(GUEST, ADDRESS, **copied_disks.CONFIG))
+        cluster.put_file("hostA", f"/run/{GUEST}.cfg", cluster.guest_config(GUEST, ADDRESS, **replicated_disks.CONFIG))
         follow(cluster, "2. Form the cluster")
         follow(cluster, "3. Let each host switch the other one off")
         follow(cluster, "4. Add the pool and a domain", last=3)
@@ -55,11 +55,11 @@ def cluster():
 @pytest.fixture(autouse=True)
 def nothing_is_lost(cluster):
     began = time.monotonic()
-    wait_copy(cluster, "current")
+    wait_replica(cluster, "current")
     wait_writes(cluster)
     yield
     whole_again(cluster)
-    assert_both_have_all(cluster, lambda host: copied_disks.image(cluster, host), began)
+    assert_both_have_all(cluster, lambda host: replicated_disks.image(cluster, host), began)
 
 
 def runs_on(cluster, host):

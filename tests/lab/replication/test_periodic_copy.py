@@ -1,4 +1,4 @@
-"""A domain on a host's own disks has a periodic copy on another host, and starts from it only as far as allowed."""
+"""A domain on a host's own disks has an asynchronous replica on another host, and starts from it only as far as allowed."""
 
 import subprocess
 import time
@@ -11,7 +11,7 @@ from labkit.cluster import POOL, Cluster, wait_until
 from labkit.codes import Status
 
 FOLDER = "/var/lib/gantry/own"
-PERIODIC = "/var/lib/gantry/periodic"
+JOURNALS = "/var/lib/gantry/async-replicas"
 FAULT, CONTINUE = "/run/gantry/fault", "/run/gantry/fault-continue"
 DATA_MIB = 16
 MIB = 1 << 20
@@ -20,7 +20,7 @@ MIB = 1 << 20
 @pytest.fixture(scope="module")
 def cluster():
     """db stamps its first disk, which is raw. The second one is qcow2 and has data that never change."""
-    with make_lab("periodic") as lab:
+    with make_lab("async") as lab:
         cluster = Cluster(lab)
         cluster.create_all(pool=False)
         for host in lab.hosts:
@@ -31,7 +31,7 @@ def cluster():
         lab.exec("hostA", ["qemu-io", "-c", f"write -P 7 100M {DATA_MIB}M", f"{FOLDER}/data.qcow2"])
         disks = f"disk = ['{POOL}/db,raw,xvda,rw', '{POOL}/data,qcow2,xvdb,rw']"
         cluster.add_guest("db", memory=128, mb=8, rate=1, disk=False, extra="gw.disk_ms=20", more=[disks])
-        cluster.ctl("copy", "db", "--to", "hostC", "--every", "5s", "--may-lose", "10m")
+        cluster.ctl("replication", "set", "db", "--to", "hostC", "--every", "5s", "--rpo", "10m")
         yield cluster
 
 
@@ -45,15 +45,15 @@ def ctl(cluster, *arguments, **more):
     return cluster.ctl(*arguments, host=quorate_host(cluster), **more)
 
 
-def copy(cluster):
-    (only,) = cluster.json("copy", "db", host=quorate_host(cluster))
+def replica(cluster):
+    (only,) = cluster.json("replication", "list", "db", host=quorate_host(cluster))
     return only
 
 
 def next_round(cluster, after=None):
     """Waits for a complete round whose moment is later than now, or than `after`."""
     after = time.time() * 1000 if after is None else after
-    return wait_until("a round is complete", lambda: (now := copy(cluster))["time_ms"] > after and now, 120)
+    return wait_until("a round is complete", lambda: (now := replica(cluster))["time_ms"] > after and now, 120)
 
 
 def last_tick(cluster):
@@ -70,7 +70,7 @@ def image(cluster, host, name="db.raw"):
 
 
 def files(cluster, host):
-    return {path.name for path in cluster.lab.host_path(host, PERIODIC).glob("*/*")}
+    return {path.name for path in cluster.lab.host_path(host, JOURNALS).glob("*/*")}
 
 
 def has_data(cluster, host):
@@ -86,17 +86,17 @@ def stop_at(cluster, host, point):
     wait_until(f"{host} is at {point}", lambda: cluster.lab.exec(host, exists, check=False).returncode, 90)
 
 
-def runs_from_copy(cluster, host, records):
+def runs_from_replica(cluster, host, records):
     """The guest has booted there, and continues the log on its disk behind at least so many records."""
     there = {"state": "running", "host": host}
     wait_until(f"db runs on {host}", lambda: there.items() <= (look(cluster, "db") or {}).items(), 90)
     writes_on(cluster)
     boot = last_tick(cluster).boot
     # Its count of records also jumps when it has only read the log.
-    wait_until("this boot writes to the copy", lambda: writers(image(cluster, host))[-1] == boot, 60)
+    wait_until("this boot writes to the replica", lambda: writers(image(cluster, host))[-1] == boot, 60)
     with open(image(cluster, host), "rb") as raw:
         boots = [record[0] for block in iter(lambda: raw.read(512), b"") if (record := disklog.read_record(block))]
-    assert boots.index(boot) >= records, "records of the copy are lost"
+    assert boots.index(boot) >= records, "records of the replica are lost"
     has_data(cluster, host)
 
 
@@ -108,14 +108,14 @@ def test_async_replication_is_incremental_and_shown_by_commands(cluster):
     home, there = second["from"], second["to"]
     wait_until("it has the records", lambda: disklog.check_volume(image(cluster, there))["records"] >= records, 30)
     has_data(cluster, there)
-    assert f"copy on {there}: " in ctl(cluster, "ha", "status").stdout
-    assert f"db would start from its copy on {there} and lose" in ctl(cluster, "whatif", "fail", home).stdout
+    assert f"replica on {there}: " in ctl(cluster, "ha", "status").stdout
+    assert f"db would start from its replica on {there} and lose" in ctl(cluster, "whatif", "fail", home).stdout
     assert f"left of db (on {home})" in ctl(cluster, "whatif", "fail", there).stdout
-    assert "db has one copy left" in ctl(cluster, "host", "drain", there, "--dry-run").stderr
+    assert "db has one replica left" in ctl(cluster, "host", "drain", there, "--dry-run").stderr
     assert "domain db" not in ctl(cluster, "cluster", "verify", check=False).stdout
     cluster.put_file(home, "/run/cluster.yaml", ctl(cluster, "cluster", "export").stdout.replace("10m", "11m"))
     cluster.ctl("cluster", "apply", "/run/cluster.yaml", host=home)
-    assert copy(cluster)["may_lose_s"] == 660
+    assert replica(cluster)["rpo_s"] == 660
 
 
 def test_failover_uses_last_complete_sync_and_reverses_replication(cluster):
@@ -128,10 +128,10 @@ def test_failover_uses_last_complete_sync_and_reverses_replication(cluster):
     records = max(records, disklog.check_volume(image(cluster, there))["records"] + 1)
     writes_on(cluster)
     cluster.lab.kill(home)
-    runs_from_copy(cluster, there, records)
-    event = cluster.events("copy-used", host=there)[-1]["text"]
+    runs_from_replica(cluster, there, records)
+    event = cluster.events("replica-promoted", host=there)[-1]["text"]
     assert f"on {home} is lost" in event and "in the last" in event
-    assert {"from": there, "to": home, "complete": False}.items() <= copy(cluster).items()
+    assert {"from": there, "to": home, "complete": False}.items() <= replica(cluster).items()
     cluster.switch_on(home)
     back = next_round(cluster, after=0)
     assert back["sent_bytes"] < DATA_MIB * MIB, "what the returned host still has is not sent"
@@ -145,49 +145,49 @@ def test_interrupted_sync_leaves_replica_unchanged(cluster):
     stop_at(cluster, there, "round.received")
     before = image(cluster, there).read_bytes()
     log = disklog.check_volume(image(cluster, there))
-    assert log["ok"] and log["last_wall"] * 1000 < copy(cluster)["time_ms"] + 2000
+    assert log["ok"] and log["last_wall"] * 1000 < replica(cluster)["time_ms"] + 2000
     writes_on(cluster)  # although the other host does not answer
     cluster.lab.kill(there)
     cluster.switch_on(there)
-    assert image(cluster, there).read_bytes() == before or copy(cluster)["time_ms"] > was["time_ms"]
+    assert image(cluster, there).read_bytes() == before or replica(cluster)["time_ms"] > was["time_ms"]
     records = last_tick(cluster).disk_records
     next_round(cluster)
     stop_at(cluster, home, "round.disk-sent")
     wait_until("only the new round is open", lambda: files(cluster, there) == {"last", "part"}, 30)
     cluster.lab.kill(home)
-    runs_from_copy(cluster, there, records)
+    runs_from_replica(cluster, there, records)
 
 
 def test_replica_older_than_rpo_requires_manual_failover(cluster):
     records = last_tick(cluster).disk_records
     was = next_round(cluster)
     home, there = was["from"], was["to"]
-    ctl(cluster, "copy", "db", "--may-lose", "6s")
+    ctl(cluster, "replication", "set", "db", "--rpo", "6s")
     stop_at(cluster, home, "round.disk-sent")
-    wait_until("the copy is too old", lambda: not copy(cluster)["failover"], 30)
-    assert "more than --may-lose 6s" in ctl(cluster, "cluster", "verify", check=False).stdout
-    assert "proven dead" in ctl(cluster, "copy", "db", "--accept-loss", check=False).stderr
+    wait_until("the replica is too old", lambda: not replica(cluster)["failover"], 30)
+    assert "more than --rpo 6s" in ctl(cluster, "cluster", "verify", check=False).stdout
+    assert "confirmed dead" in ctl(cluster, "replication", "promote", "db", check=False).stderr
     cluster.lab.kill(home)
-    wait_until("db waits", lambda: "--accept-loss" in (look(cluster, "db") or {}).get("reason", ""), 60)
+    wait_until("db waits", lambda: "replication promote" in (look(cluster, "db") or {}).get("reason", ""), 60)
     assert look(cluster, "db")["state"] == "waiting" and not qemus(cluster, "db")
-    assert ctl(cluster, "copy", "db", "--end", check=False).returncode == Status.NEEDS_FORCE
-    ctl(cluster, "copy", "db", "--accept-loss")
-    runs_from_copy(cluster, there, records)
-    ctl(cluster, "copy", "db", "--may-lose", "10m")
+    assert ctl(cluster, "replication", "delete", "db", check=False).returncode == Status.NEEDS_FORCE
+    ctl(cluster, "replication", "promote", "db")
+    runs_from_replica(cluster, there, records)
+    ctl(cluster, "replication", "set", "db", "--rpo", "10m")
 
 
 def test_replication_compares_whole_disk_after_qemu_crash(cluster):
-    was = copy(cluster)
-    ctl(cluster, "copy", "db", "--every", "9m")
+    was = replica(cluster)
+    ctl(cluster, "replication", "set", "db", "--every", "9m")
     (pid,) = qemus(cluster, "db")[was["from"]]
     cluster.lab.exec(was["from"], ["kill", "-KILL", str(pid)])
     compared = next_round(cluster)
     assert compared["read_bytes"] >= DATA_MIB * MIB > compared["sent_bytes"]
-    ctl(cluster, "copy", "db", "--every", "5s")
+    ctl(cluster, "replication", "set", "db", "--every", "5s")
 
 
 def test_replication_yields_to_disk_changes_and_follows_them(cluster):
-    home, there = copy(cluster)["from"], copy(cluster)["to"]
+    home, there = replica(cluster)["from"], replica(cluster)["to"]
     stop_at(cluster, home, "round.disk-sent")
     ctl(cluster, "vol", "resize", f"{POOL}/data", "2G")
     next_round(cluster)
@@ -198,7 +198,7 @@ def test_replication_yields_to_disk_changes_and_follows_them(cluster):
     next_round(cluster)
     assert image(cluster, there, "more.qcow2").exists()
     ctl(cluster, "block-detach", "db", "xvdc", "--force")
-    wait_until("its copy is deleted", lambda: not image(cluster, there, "more.qcow2").exists(), 60)
+    wait_until("its replica is deleted", lambda: not image(cluster, there, "more.qcow2").exists(), 60)
     cluster.lab.exec(home, ["pkill", "-KILL", "-x", "gantry-agent"])
     cluster.lab.exec(there, ["pkill", "-KILL", "-x", "gantry-agent"])
     next_round(cluster)
@@ -206,35 +206,35 @@ def test_replication_yields_to_disk_changes_and_follows_them(cluster):
 
 
 def test_disabling_replication_deletes_replica(cluster):
-    was = copy(cluster)
-    ctl(cluster, "copy", "db", "--end")
-    assert cluster.json("copy", host=quorate_host(cluster)) == []
+    was = replica(cluster)
+    ctl(cluster, "replication", "delete", "db")
+    assert cluster.json("replication", "list", host=quorate_host(cluster)) == []
     folder = cluster.lab.host_path(was["to"], FOLDER)
     wait_until("nothing is left", lambda: not [*folder.glob("d*"), *files(cluster, was["to"])], 60)
     writes_on(cluster)
-    ctl(cluster, "copy", "db", "--to", was["to"], "--every", "5s", "--may-lose", "10m")
+    ctl(cluster, "replication", "set", "db", "--to", was["to"], "--every", "5s", "--rpo", "10m")
 
 
 def test_backups_and_migrations_work_between_replication_runs(cluster):
-    home, there = copy(cluster)["from"], copy(cluster)["to"]
+    home, there = replica(cluster)["from"], replica(cluster)["to"]
     cluster.lab.exec(home, ["mkdir", "-p", "/var/lib/gantry/repo"])
     cluster.ctl("repo", "add", "own", "dir:/var/lib/gantry/repo", "--key-file", "/run/own.key", host=home)
     cluster.ctl("backup", "create", "db", host=home)
-    assert next_round(cluster)["read_bytes"] <= 4 * MIB, "the backup has cost the copy its bitmap"
+    assert next_round(cluster)["read_bytes"] <= 4 * MIB, "the backup has cost the replica its bitmap"
     ctl(cluster, "migrate", "db", there, "--storage", POOL)
-    wait_until("the direction has turned", lambda: copy(cluster)["to"] == home, 60)
+    wait_until("the direction has turned", lambda: replica(cluster)["to"] == home, 60)
     records = last_tick(cluster).disk_records
     next_round(cluster)
     moved = image(cluster, home, "db.1.raw")
     wait_until("it has the records", lambda: disklog.check_volume(moved)["records"] >= records, 30)
     ctl(cluster, "migrate", "db", home, "--storage", POOL)
-    wait_until("the direction has turned again", lambda: copy(cluster)["to"] == there, 60)
+    wait_until("the direction has turned again", lambda: replica(cluster)["to"] == there, 60)
     next_round(cluster)
     has_data(cluster, there)
 
 
 def test_uefi_variables_are_replicated(cluster):
-    home, there = copy(cluster)["from"], copy(cluster)["to"]
+    home, there = replica(cluster)["from"], replica(cluster)["to"]
     cluster.ctl("vol", "create", f"{POOL}/efi", "8M", host=home)
     config = f"name = 'efi'\ntype = 'hvm'\nmemory = 128\nfirmware = 'uefi'\ndisk = ['{POOL}/efi,qcow2,xvda,rw']\n"
     cluster.put_file(home, "/run/efi.cfg", config)
@@ -243,8 +243,8 @@ def test_uefi_variables_are_replicated(cluster):
     with open(image(cluster, home, store), "r+b") as variables:
         variables.seek(-16, 2)
         variables.write(b"only on its host")
-    ctl(cluster, "copy", "efi", "--to", there, "--every", "5s", "--may-lose", "10m")
-    wait_until("it has a copy", lambda: cluster.json("copy", "efi")[0]["complete"], 120)
+    ctl(cluster, "replication", "set", "efi", "--to", there, "--every", "5s", "--rpo", "10m")
+    wait_until("it has a replica", lambda: cluster.json("replication", "list", "efi")[0]["complete"], 120)
     cluster.lab.kill(home)
     started = {"state": "paused", "host": there}
     wait_until("efi is there", lambda: started.items() <= (look(cluster, "efi") or {}).items(), 90)

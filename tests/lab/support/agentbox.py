@@ -493,7 +493,7 @@ class Pair:
                         generation,
                         lease_from=source.name,
                         lease_from_generation=generation - 1,
-                        lease_proof=f"migrated by task {task}",
+                        lease_confirmation=f"migrated by task {task}",
                     )
                 ]
                 if incoming

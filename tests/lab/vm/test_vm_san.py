@@ -97,7 +97,7 @@ def test_iscsi_portal_loss_only_warns(cluster, guest):
 
 
 def test_domain_on_san_fails_over(cluster, guest):
-    """dlm gives the disk's lock away when the cluster has proven the host dead, and nobody has to help."""
+    """dlm gives the disk's lock away when the cluster has confirmed the host dead, and nobody has to help."""
     lost = cluster.domain(guest)["host"]
     cluster.lab.kill(lost)
     assert cluster.lab.observer.wait_tick(GUEST, since=time.monotonic(), timeout=180)

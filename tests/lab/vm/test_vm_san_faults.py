@@ -122,7 +122,7 @@ def test_host_is_fenced_by_scsi_reservation(cluster, san, guest):
     wait_written(cluster, guest)
     cut_off(cluster, home)
     state = lambda: {one["name"]: one["state"] for one in cluster.json("host", "list", host=asks)}[home]  # noqa: E731
-    wait_until("it is proven dead", lambda: state() == "dead", 180, 1)
+    wait_until("it is confirmed dead", lambda: state() == "dead", 180, 1)
     write = ["dd", "if=/dev/zero", f"of=/dev/{san}/web1.raw", "bs=4096", "count=1", "oflag=direct"]
     assert cluster.lab.exec(home, ["timeout", "20", *write], check=False).returncode != 0
     moved = lambda: cluster.json("list", host=asks)[0].get("host") not in (None, home)  # noqa: E731

@@ -34,7 +34,7 @@ def use(client: Client) -> bool:
 LENIENT = ["--allow-untyped-calls", "--allow-untyped-defs", "--allow-any-generics", "--no-warn-return-any"]
 NAMES = {"domain": "web1", "host": "hostA", "pool": "vms", "name": "web1", "network": "lan", "user": "boss",
          "role": "admin", "token": "boss", "task": "1", "event": "1", "template": "base", "repository": "nas",
-         "promise": "web1", "device": "gpu", "host_device": "hostA"}
+         "objective": "web1", "device": "gpu", "host_device": "hostA"}
 
 
 @pytest.fixture(scope="module")
@@ -55,7 +55,7 @@ def cluster():
             "device add gpu pci:10de:2204",
             "repo add nas dir:/run/backup --key-file /etc/gantry/nas.key",
             "backup create web1",
-            "promise web1 --lose 1d --back-in 1h",
+            "objective set web1 --rpo 1d --rto 1h",
         ):
             cluster.ctl(*command.split())
         yield cluster
@@ -105,7 +105,7 @@ def test_generated_client_parses_responses_and_sends_request(boss, folder, monke
             assert fits(send.answer, schema, document["components"]["schemas"]), (path, send.answer)
     assert answers["get_domains"][0].memory_bytes == 32 << 20 and answers["get_me"].user.grants[0].role == "admin"
     assert answers["get_domain_backups"][0].backups[0].repository == "nas" and answers["get_repository_backups"]
-    assert answers["get_promise"].domains[0].domain == "web1" and answers["get_cluster_verify"].findings
+    assert answers["get_objective"].domains[0].domain == "web1" and answers["get_cluster_verify"].findings
 
     volume = api.Volume(pool="vms", name="data", format=api.Format.RAW, size_bytes=1 << 20)
     client.post_volumes(api.PostVolumesRequest(volume), wait=60)

@@ -129,11 +129,11 @@ static void test_qemu_exit_is_classified_by_domain_state(void **state)
 		{{ACTUAL_RUNNING, .has_run = true, .guest_shutdown = true}, END_STOPPED},
 		{{ACTUAL_RUNNING, .has_run = true, .guest_reboot = true}, END_STOPPED},
 		{{ACTUAL_RUNNING, .has_run = true, .guest_panicked = true, .guest_shutdown = true}, END_CRASHED},
-		{{ACTUAL_INCOMING, .copy = true}, END_GONE},
-		{{ACTUAL_COMPLETE, .copy = true}, END_GONE},
-		{{ACTUAL_STARTING, .copy = true}, END_GONE},
-		{{ACTUAL_STARTING, .copy = true, .activating = true}, END_CRASHED},
-		{{ACTUAL_RUNNING, .copy = true, .has_run = true}, END_CRASHED},
+		{{ACTUAL_INCOMING, .incoming = true}, END_GONE},
+		{{ACTUAL_COMPLETE, .incoming = true}, END_GONE},
+		{{ACTUAL_STARTING, .incoming = true}, END_GONE},
+		{{ACTUAL_STARTING, .incoming = true, .activating = true}, END_CRASHED},
+		{{ACTUAL_RUNNING, .incoming = true, .has_run = true}, END_CRASHED},
 		{{ACTUAL_OUTGOING_HELD, .has_run = true}, END_CRASHED},
 		{{ACTUAL_SERVING, .has_run = true}, END_GONE}, /* its guest runs elsewhere */
 	};
@@ -292,7 +292,7 @@ static void test_restarted_migration_destination_reports_restart(void **state)
 
 	for (size_t i = 0; i < ROWS(rows); i++) {
 		task.stage = rows[i].task;
-		assert_int_equal(migration_rule_copy_is_lost(&task, rows[i].own), rows[i].lost);
+		assert_int_equal(migration_rule_destination_is_lost(&task, rows[i].own), rows[i].lost);
 	}
 }
 

@@ -209,12 +209,12 @@ static void test_migration_destination_runs_only_after_commit(void **state)
 	life.goal = NULL;
 	host.migration = &migration;
 	migration.incoming = true;
-	DOES(on(LIFE_COPY_WANTED, 0), DO_CHECK);
+	DOES(on(LIFE_INCOMING_WANTED, 0), DO_CHECK);
 	DOES(on(LIFE_CHECKED, 0), DO_LAUNCH); /* the leases are its source's */
 	DOES(on(LIFE_LAUNCHED, 0));
 	DOES(on(LIFE_READY, 0), DO_TELL_RESERVED);
 	DOES(pass());
-	DOES(on(LIFE_COPY_WHOLE, 0), DO_RECORD);
+	DOES(on(LIFE_INCOMING_COMPLETE, 0), DO_RECORD);
 	DOES(pass());
 	life.goal = &goal;
 	task.committed = true;
@@ -234,11 +234,11 @@ static void test_paused_guest_activates_disks_on_destination(void **state)
 	host.migration = &migration;
 	migration.incoming = true;
 	goal.goal = GOAL(PAUSED);
-	life.run.copy = true;
+	life.run.incoming = true;
 	life.run.task_id = 7;
 	life.generation = 3;
 	life.actual = ACTUAL_INCOMING;
-	DOES(on(LIFE_COPY_WHOLE, 0), DO_RECORD);
+	DOES(on(LIFE_INCOMING_COMPLETE, 0), DO_RECORD);
 	task.committed = true;
 	DOES(pass(), DO_TELL_ACTIVATING, DO_TAKE_LEASES);
 	DOES(on(LIFE_LEASED, 0), DO_PREPARE, DO_TELL_ACTIVATED, DO_RECORD, DO_ARRIVED);

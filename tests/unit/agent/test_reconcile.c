@@ -99,7 +99,7 @@ static const struct expectation expectations[] = {
 	{"older start", {G_RUN, M_NONE, ACTUAL_STARTING, OLDER}, OP_KILL},
 	{"older source", {G_RUN, M_NONE, ACTUAL_OUTGOING_HELD, OLDER}, OP_KILL},
 	{"older goal to stop", {G_DESTROY, M_NONE, ACTUAL_RUNNING, NEWER}, OP_NONE},
-	{"older goal, copy of a newer one", {G_RUN, M_DEST, ACTUAL_COMPLETE, NEWER}, OP_NONE},
+	{"older goal, destination QEMU of a newer one", {G_RUN, M_DEST, ACTUAL_COMPLETE, NEWER}, OP_NONE},
 	/* not ours */
 	{"no owner", {G_NONE, M_NONE, ACTUAL_RUNNING}, OP_KILL},
 	{"no owner, paused", {G_NONE, M_NONE, ACTUAL_PAUSED}, OP_KILL},
@@ -132,22 +132,22 @@ static const struct expectation expectations[] = {
 	{"served memory is no guest of ours", {G_RUN, M_NONE, ACTUAL_SERVING}, OP_KILL},
 	{"serving QEMU has ended", {G_NONE, M_SOURCE_SERVES, ACTUAL_ENDED}, OP_CLEAN},
 	/* destination */
-	{"copy comes", {G_NONE, M_DEST, ACTUAL_INCOMING}, OP_NONE},
-	{"copy starts", {G_NONE, M_DEST, ACTUAL_STARTING}, OP_NONE},
-	{"copy waits", {G_NONE, M_DEST, ACTUAL_COMPLETE}, OP_NONE},
+	{"destination QEMU comes", {G_NONE, M_DEST, ACTUAL_INCOMING}, OP_NONE},
+	{"destination QEMU starts", {G_NONE, M_DEST, ACTUAL_STARTING}, OP_NONE},
+	{"destination QEMU waits", {G_NONE, M_DEST, ACTUAL_COMPLETE}, OP_NONE},
 	{"not there yet", {G_NONE, M_DEST, ACTUAL_ABSENT}, OP_NONE},
-	{"copy aborted", {G_NONE, M_NONE, ACTUAL_COMPLETE}, OP_KILL},
-	{"copy aborted early", {G_NONE, M_ENDED, ACTUAL_INCOMING}, OP_KILL},
-	{"an old copy of ours is in the way", {G_NONE, M_DEST, ACTUAL_OUTGOING_HELD}, OP_KILL},
+	{"destination QEMU aborted", {G_NONE, M_NONE, ACTUAL_COMPLETE}, OP_KILL},
+	{"destination QEMU aborted early", {G_NONE, M_ENDED, ACTUAL_INCOMING}, OP_KILL},
+	{"an old destination QEMU of ours is in the way", {G_NONE, M_DEST, ACTUAL_OUTGOING_HELD}, OP_KILL},
 	{"committed", {G_RUN, M_DEST_COMMITTED, ACTUAL_COMPLETE}, OP_ACTIVATE},
 	{"committed, to be paused", {G_PAUSE, M_DEST_COMMITTED, ACTUAL_COMPLETE}, OP_ACTIVATE},
 	{"committed, to be shut down", {G_SHUTDOWN, M_DEST_COMMITTED, ACTUAL_COMPLETE}, OP_ACTIVATE},
 	{"committed, activation under way", {G_RUN, M_DEST_COMMITTED, ACTUAL_STARTING}, OP_NONE},
 	{"committed, running", {G_RUN, M_DEST_COMMITTED, ACTUAL_RUNNING}, OP_NONE},
-	{"committed, but the copy is not complete", {G_RUN, M_DEST_COMMITTED, ACTUAL_INCOMING}, OP_KILL},
-	{"committed, copy lost", {G_RUN, M_DEST_COMMITTED, ACTUAL_ABSENT}, OP_NONE},
+	{"committed, but the destination QEMU is not complete", {G_RUN, M_DEST_COMMITTED, ACTUAL_INCOMING}, OP_KILL},
+	{"committed, destination QEMU lost", {G_RUN, M_DEST_COMMITTED, ACTUAL_ABSENT}, OP_NONE},
 	{"committed, destroyed", {G_DESTROY, M_DEST_COMMITTED, ACTUAL_COMPLETE}, OP_KILL},
-	{"owner by another way than this copy's migration", {G_RUN, M_NONE, ACTUAL_COMPLETE}, OP_KILL},
+	{"owner by another way than this destination QEMU's migration", {G_RUN, M_NONE, ACTUAL_COMPLETE}, OP_KILL},
 	/* self-fence */
 	{"fenced HA", {G_RUN, M_NONE, ACTUAL_RUNNING, SAME, true, true}, OP_KILL},
 	{"fenced HA source", {G_RUN, M_SOURCE, ACTUAL_OUTGOING_HELD, SAME, true, true}, OP_KILL},
@@ -169,7 +169,7 @@ static const struct expectation expectations[] = {
 	 {G_RUN, M_NONE, ACTUAL_RUNNING, SAME, true, true, .leave = true, .guarded = true},
 	 OP_KILL},
 	{"watchdog, but not fenced", {G_RUN, M_NONE, ACTUAL_RUNNING, SAME, true, false, .guarded = true}, OP_NONE},
-	{"fenced, undecided copy", {G_NONE, M_DEST, ACTUAL_COMPLETE, SAME, false, true}, OP_NONE},
+	{"fenced, undecided destination QEMU", {G_NONE, M_DEST, ACTUAL_COMPLETE, SAME, false, true}, OP_NONE},
 };
 
 static void test_reconcile_picks_expected_action_for_each_state(void **state)
@@ -206,7 +206,7 @@ static enum actual_state begun(enum reconcile_op op, enum actual_state was)
 static void check_scene(const struct scene *s)
 {
 	struct reconcile_decision d = decide(s);
-	bool copy = s->actual == ACTUAL_INCOMING || s->actual == ACTUAL_COMPLETE || s->actual == ACTUAL_STARTING;
+	bool incoming = s->actual == ACTUAL_INCOMING || s->actual == ACTUAL_COMPLETE || s->actual == ACTUAL_STARTING;
 	bool held = s->actual == ACTUAL_OUTGOING_HELD || s->actual == ACTUAL_PAUSED || s->actual == ACTUAL_SERVING;
 	bool process = s->actual != ACTUAL_ABSENT && s->actual != ACTUAL_ENDED && s->actual != ACTUAL_STOPPING;
 
@@ -224,8 +224,9 @@ static void check_scene(const struct scene *s)
 	/* Only the end of the migration brings a held source back. */
 	if (s->actual == ACTUAL_OUTGOING_HELD && (d.op == OP_SETTLE_ABORT || d.op == OP_UNPAUSE))
 		assert_true(s->goal != G_NONE && (s->migration == M_NONE || s->migration == M_ENDED) && s->age == SAME);
-	/* What is not ours does not stay, but for an undecided copy, and a source whose memory is needed. */
-	if (s->goal == G_NONE && process && !(copy && s->migration == M_DEST) &&
+	/* What is not ours does not stay, but for an undecided destination QEMU, and a source whose memory is needed.
+	 */
+	if (s->goal == G_NONE && process && !(incoming && s->migration == M_DEST) &&
 	    !(held && s->migration == M_SOURCE_SERVES && s->age == SAME))
 		assert_int_equal(d.op, OP_KILL);
 	/* What has served runs never again. */

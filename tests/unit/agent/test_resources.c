@@ -389,7 +389,9 @@ static void test_cross_pool_volume_clone_runs_on_host_with_access(void **state)
 			"{'volume_delete': {'pool': 'here', 'name': 'web1'}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'fencing', 'incarnation': 1}}");
-	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'proof': 'fence: off'}}");
+	fixture_ok(
+		&f,
+		"{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'confirmation': 'fence: off'}}");
 	fixture_ok(&f, "{'volume_take_over': {'pool': 'all', 'name': 'web1', 'task_id': 2, 'host': 'hostA'}}");
 	assert_int_equal(copy->state, GANTRY__VOLUME_STATE__VOLUME_STATE_DELETING);
 	assert_string_equal(copy->host, "hostA");

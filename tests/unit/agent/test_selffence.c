@@ -104,7 +104,8 @@ static void test_strict_self_fence_timer_runs_while_clusterd_is_down(void **stat
 	assert_false(selffence_tick(&sf, 2 * SELFFENCE_KILL_MS));
 }
 
-/* Step by step as the drawing in selffence.c has it: the host is reset before the others may take time for a proof. */
+/* Step by step as the drawing in selffence.c has it: the host is reset before the others may take time for a
+ * confirmation. */
 static void test_worst_case_self_fence_finishes_before_failover(void **state)
 {
 	struct selffence sf;
@@ -119,7 +120,7 @@ static void test_worst_case_self_fence_finishes_before_failover(void **state)
 		if (!selffence_tick(&sf, now))
 			fed = now;
 	assert_in_range(fed, heard, heard + SELFFENCE_KILL_MS);
-	assert_true(fed + SELFFENCE_WATCHDOG_MS + SELFFENCE_WATCHDOG_LATE_MS < lost + DEADLINE_PROOF_BY_TIME_MS);
+	assert_true(fed + SELFFENCE_WATCHDOG_MS + SELFFENCE_WATCHDOG_LATE_MS < lost + DEADLINE_WATCHDOG_FENCE_MS);
 }
 
 int main(void)

@@ -255,41 +255,39 @@ static void test_cluster_apply_manages_recovery_objectives_and_repo_sync(void **
 
 	two_domains(&f);
 	apply(&f,
-	      "promises:\n  db1: {lose: 36h, back-in: 90s, at: [04:00, 16:00]}\n  '@tier=db': {lose: 24h, back-in: "
-	      "15m}\n"
-	      "repositories:\n  nas: {url: dir:/srv/nas, key: file:/nas.key, copy-to: zoo, copy-every: 1h}\n"
+	      "objectives:\n  db1: {rpo: 36h, rto: 90s, at: [04:00, 16:00]}\n  '@tier=db': {rpo: 24h, rto: 15m}\n"
+	      "repositories:\n  nas: {url: dir:/srv/nas, key: file:/nas.key, sync-to: zoo, sync-every: 1h}\n"
 	      "  off: {url: dir:/srv/off, key: file:/nas.key}\n  zoo: {url: dir:/srv/zoo, key: file:/nas.key}\n",
-	      "added promise db1:  -> lose 36h, back in 90s, proven at 04:00,16:00\n"
-	      "added promise @tier=db:  -> lose 24h, back in 15m, proven at 03:00\n"
-	      "added repository nas:  -> dir:/srv/nas, copied to zoo every 1h\n"
+	      "added objective db1:  -> RPO 36h, RTO 90s, tested at 04:00,16:00\n"
+	      "added objective @tier=db:  -> RPO 24h, RTO 15m, tested at 03:00\n"
+	      "added repository nas:  -> dir:/srv/nas, synced to zoo every 1h\n"
 	      "added repository off:  -> dir:/srv/off\nadded repository zoo:  -> dir:/srv/zoo\n");
-	fixture_ok(&f, "{'repository_copied': {'name': 'nas', 'into': 'zoo', 'begun_ms': 7}}");
+	fixture_ok(&f, "{'repository_synced': {'name': 'nas', 'into': 'zoo', 'begun_ms': 7}}");
 	_cleanup_free_ char *text = exported(&f);
 	apply(&f, text, "");
 	apply(&f,
-	      "promises: {db1: {lose: 1h, back-in: 90s}}\n"
-	      "repositories: {nas: {url: dir:/srv/nas, key: kept, copy-to: zoo, copy-every: 7d},"
+	      "objectives: {db1: {rpo: 1h, rto: 90s}}\n"
+	      "repositories: {nas: {url: dir:/srv/nas, key: kept, sync-to: zoo, sync-every: 7d},"
 	      " off: {url: dir:/srv/off, key: kept}, zoo: {url: dir:/srv/zoo, key: kept}}\n",
-	      "changed promise db1: lose 36h, back in 90s, proven at 04:00,16:00 -> lose 1h, back in 90s, proven at "
-	      "03:00\n"
-	      "removed promise @tier=db: lose 24h, back in 15m, proven at 03:00 -> \n"
-	      "changed repository nas: dir:/srv/nas, copied to zoo every 1h -> dir:/srv/nas, copied to zoo every 7d\n");
-	assert_int_equal(f.m.state->repositories[0]->copy->good_ms, 7);
+	      "changed objective db1: RPO 36h, RTO 90s, tested at 04:00,16:00 -> RPO 1h, RTO 90s, tested at 03:00\n"
+	      "removed objective @tier=db: RPO 24h, RTO 15m, tested at 03:00 -> \n"
+	      "changed repository nas: dir:/srv/nas, synced to zoo every 1h -> dir:/srv/nas, synced to zoo every 7d\n");
+	assert_int_equal(f.m.state->repositories[0]->sync->good_ms, 7);
 	apply(&f,
-	      "repositories: {nas: {url: dir:/srv/nas, key: kept, copy-to: off, copy-every: 7d},"
+	      "repositories: {nas: {url: dir:/srv/nas, key: kept, sync-to: off, sync-every: 7d},"
 	      " off: {url: dir:/srv/off, key: kept}}\n",
-	      "changed repository nas: dir:/srv/nas, copied to zoo every 7d -> dir:/srv/nas, copied to off every 7d\n"
+	      "changed repository nas: dir:/srv/nas, synced to zoo every 7d -> dir:/srv/nas, synced to off every 7d\n"
 	      "removed repository zoo: dir:/srv/zoo -> \n");
-	assert_int_equal(f.m.state->repositories[0]->copy->good_ms, 0);
+	assert_int_equal(f.m.state->repositories[0]->sync->good_ms, 0);
 	apply(&f, "repositories: {nas: {url: dir:/srv/nas, key: kept}, off: {url: dir:/srv/off, key: kept}}\n",
-	      "changed repository nas: dir:/srv/nas, copied to off every 7d -> dir:/srv/nas\n");
-	assert_null(f.m.state->repositories[0]->copy);
-	/* Both are removed, first the one that has the copies. */
-	fixture_ok(&f, "{'repository_copy_set': {'name': 'off', 'into': 'nas', 'every_s': 600}}");
-	apply(&f, "repositories:\npromises:\n",
+	      "changed repository nas: dir:/srv/nas, synced to off every 7d -> dir:/srv/nas\n");
+	assert_null(f.m.state->repositories[0]->sync);
+	/* Both are removed, first the one that has the replicas. */
+	fixture_ok(&f, "{'repository_sync_set': {'name': 'off', 'into': 'nas', 'every_s': 600}}");
+	apply(&f, "repositories:\nobjectives:\n",
 	      "removed repository nas: dir:/srv/nas -> \n"
-	      "removed repository off: dir:/srv/off, copied to nas every 10m -> \n"
-	      "removed promise db1: lose 1h, back in 90s, proven at 03:00 -> \n");
+	      "removed repository off: dir:/srv/off, synced to nas every 10m -> \n"
+	      "removed objective db1: RPO 1h, RTO 90s, tested at 03:00 -> \n");
 	fixture_end(&f);
 }
 
@@ -311,10 +309,10 @@ static void test_cluster_apply_does_not_revert_concurrent_change(void **state)
 {
 	static const char *const changes[] = {
 		"{'cluster_set': {'settings': [{'key': 'balance_never', 'words': ['db1']}]}}",
-		"{'promise_set': {'promise': {'who': 'db1', 'lose_s': 86400, 'back_in_s': 900}}}",
-		"{'repository_copy_set': {'name': 'nas', 'into': 'off', 'every_s': 3600}}",
-		"{'repository_copy_set': {'name': 'nas', 'into': 'off'}}",
-		"{'promise_delete': {'who': 'db1'}}",
+		"{'objective_set': {'objective': {'who': 'db1', 'rpo_s': 86400, 'rto_s': 900}}}",
+		"{'repository_sync_set': {'name': 'nas', 'into': 'off', 'every_s': 3600}}",
+		"{'repository_sync_set': {'name': 'nas', 'into': 'off'}}",
+		"{'objective_delete': {'who': 'db1'}}",
 	};
 	struct cluster_plan plan;
 	struct err err = {0};
@@ -379,16 +377,15 @@ static const struct {
 	 "f:1:16: backup plan 'p': its times must be 1 to 96 different times of a day, in order"},
 	{"backup-plans: {p: {domains: '@all', at: 02:00, repository: nas, keep: daily=0}}",
 	 "f:1:71: keep '0' must be a number from 1 to 100000"},
-	{"repositories: {nas: {url: dir:/srv, key: file:/nas.key, copy-to: off}}",
-	 "f:1:16: repository nas needs both copy-to (a repository) and copy-every (a time)"},
-	{"repositories: {nas: {url: dir:/srv, copy-every: 5m}}",
-	 "f:1:49: copy-every '5m' must be a time such as 90s, 30m or 2h, from 10 min 0 s to 31 d 0 h"},
-	{"promises: {'@all': {lose: 24h}}", "f:1:12: promise '@all' needs two times: lose and back-in"},
-	{"promises: {'@all': {lose: 24h, back-in: 5s}}",
-	 "f:1:41: back-in '5s' must be a time such as 90s, 30m or 2h, from 1 min 0 s to 366 d 0 h"},
-	{"promises: {'@all': {loose: 24h}}", "f:1:21: a promise has no 'loose'; did you mean 'lose'?"},
-	{"promises: {'@all': {lose: 24h, back-in: 5m, at: 25:00}}",
-	 "f:1:49: '25:00' is no time of a day such as 02:00"},
+	{"repositories: {nas: {url: dir:/srv, key: file:/nas.key, sync-to: off}}",
+	 "f:1:16: repository nas needs both sync-to (a repository) and sync-every (a time)"},
+	{"repositories: {nas: {url: dir:/srv, sync-every: 5m}}",
+	 "f:1:49: sync-every '5m' must be a time such as 90s, 30m or 2h, from 10 min 0 s to 31 d 0 h"},
+	{"objectives: {'@all': {rpo: 24h}}", "f:1:12: objective '@all' needs two times: rpo and rto"},
+	{"objectives: {'@all': {rpo: 24h, rto: 5s}}",
+	 "f:1:41: rto '5s' must be a time such as 90s, 30m or 2h, from 1 min 0 s to 366 d 0 h"},
+	{"objectives: {'@all': {rpoo: 24h}}", "f:1:21: a recovery objective has no 'rpoo'; did you mean 'rpo'?"},
+	{"objectives: {'@all': {rpo: 24h, rto: 5m, at: 25:00}}", "f:1:49: '25:00' is no time of a day such as 02:00"},
 	{"revision: x", "f:1:11: revision 'x' must be a number from 0 to 18446744073709551615"},
 	{"--- {}\n--- {}\n", "f:2:5: a second document begins here; only one is allowed"},
 	{"? [a]\n: b\n", "f:1:3: expected a name"},

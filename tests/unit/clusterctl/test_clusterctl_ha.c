@@ -59,9 +59,9 @@ static void test_ha_policy_options_are_parsed(void **state)
 		{"--ready", "port:[fd00::5]:80", NULL, NULL, NULL, NULL, NULL,
 		 "priority 100, order 0, ready by port [fd00::5]:80 (timeout 120 s), 3 restarts on one host, stopped "
 		 "on a host without quorum"},
-		{"--ready", "time", "--ready-time", "30", "--isolation", "leave", "--gives-way=yes",
+		{"--ready", "time", "--ready-time", "30", "--isolation", "leave", "--preemptible=yes",
 		 "priority 100, order 0, ready by time 30 s, 3 restarts on one host, left running on a host without "
-		 "quorum, gives way"},
+		 "quorum, preemptible"},
 		{"--priority", "256", NULL, NULL, NULL, NULL, NULL,
 		 "error: --priority '256' must be a number from 0 to 255"},
 		{"--order", "-1", NULL, NULL, NULL, NULL, NULL, "error: --order '-1' must be a number from 0 to 1000"},
@@ -82,8 +82,8 @@ static void test_ha_policy_options_are_parsed(void **state)
 		 "error: --ready: the port '0' must be a number from 1 to 65535"},
 		{"--isolation", "go", NULL, NULL, NULL, NULL, NULL,
 		 "error: invalid --isolation 'go': use 'stop' or 'leave'"},
-		{"--gives-way", "maybe", NULL, NULL, NULL, NULL, NULL,
-		 "error: invalid --gives-way 'maybe': use 'no' or 'yes'"},
+		{"--preemptible", "maybe", NULL, NULL, NULL, NULL, NULL,
+		 "error: invalid --preemptible 'maybe': use 'no' or 'yes'"},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -112,7 +112,7 @@ static void test_ha_policy_update_keeps_unnamed_fields(void **state)
 	own.order = 3;
 	own.hung_s = 60;
 	own.isolation = GANTRY__ISOLATION__ISOLATION_LEAVE;
-	own.gives_way = true;
+	own.preemptible = true;
 	own.ready_by = GANTRY__READY_BY__READY_BY_PORT;
 	own.ready_address = (char *)"10.0.0.5";
 	own.ready_port = 80;
@@ -123,13 +123,13 @@ static void test_ha_policy_update_keeps_unnamed_fields(void **state)
 	assert_int_equal(p->order, 0);
 	assert_int_equal(p->hung_s, 60);
 	assert_int_equal(p->isolation, GANTRY__ISOLATION__ISOLATION_LEAVE);
-	assert_true(p->gives_way);
+	assert_true(p->preemptible);
 	assert_int_equal(p->ready_port, 80);
 	_cleanup_free_ char *two = change(
-		p, &changed, (char *const[]){"--ready", "running", "--gives-way", "no", "--isolation", "stop", NULL});
+		p, &changed, (char *const[]){"--ready", "running", "--preemptible", "no", "--isolation", "stop", NULL});
 	assert_string_equal(p->ready_address, "");
 	assert_int_equal(p->ready_port, 0);
-	assert_false(p->gives_way);
+	assert_false(p->preemptible);
 	assert_int_equal(p->isolation, GANTRY__ISOLATION__ISOLATION_STOP);
 	gantry__ha_policy__free_unpacked(p, NULL);
 }
@@ -295,7 +295,7 @@ static void test_failover_plan_summary_counts_outcomes(void **state)
 	assert_true(plan_goes_on(w->m, plan, one, 1));
 	plan->quorate = false;
 	assert_false(plan_goes_on(w->m, plan, two, 2));
-	/* Half of four go on once the others are proven dead. */
+	/* Half of four go on once the others are confirmed dead. */
 	add_host(w, 3, "hostD")->node_id = 4;
 	w->m->model->voters[3] = 4;
 	assert_true(plan_goes_on(w->m, plan, two, 2));

@@ -30,9 +30,7 @@ static void test_command_prefixes_resolve_or_report_ambiguity(void **state)
 		{{"mig"}, "migrate"},
 		{{"pause"}, "pause"},
 		{{"pa"}, "pause"},
-		{{"p"},
-		 "error: 'p' is ambiguous: pause, protect, pool, plan, pci-attach, pci-detach, pci-list, promise, "
-		 "peer"},
+		{{"p"}, "error: 'p' is ambiguous: pause, protect, pool, plan, pci-attach, pci-detach, pci-list, peer"},
 		{{"s"},
 		 "error: 's' is ambiguous: start, show, shutdown, sched, save, snapshot, sysrq, send-key, screenshot, "
 		 "showcmd, set-data"},

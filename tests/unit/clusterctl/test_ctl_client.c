@@ -192,11 +192,11 @@ static bool act_on_ha(struct fake *f, const Gantry__CtlMessage *m, enum act act)
 		send_model(f, m->id);
 		return true;
 	case EVENTS_OTHER:
-		send_event(f, m->id, 8, "host hostA", "host-dead", "hostA is proven dead");
+		send_event(f, m->id, 8, "host hostA", "host-dead", "hostA is confirmed dead");
 		send_event(f, m->id, 9, "host hostB", "fence-failed", "no answer");
 		return *f->script != HANG_UP;
 	case EVENTS_DEAD:
-		send_event(f, m->id, 10, "host hostB", "host-dead", "hostB is proven dead: fence_x");
+		send_event(f, m->id, 10, "host hostB", "host-dead", "hostB is confirmed dead: fence_x");
 		return true;
 	case EVENTS_BACK:
 		send_event(f, m->id, 10, "host hostB", "fence-failed", "no answer");

@@ -1,7 +1,7 @@
-/* What counts as proof that a host is off, and the input of fence agents. */
+/* What counts as confirmation that a host is off, and the input of fence agents. */
 #include "tests/unit/fence_bench.h"
 
-#define BY(x) GANTRY__FENCE_PROOF__FENCE_PROOF_##x
+#define BY(x) GANTRY__FENCE_METHOD__FENCE_METHOD_##x
 
 static void test_fencing_is_confirmed_by_off_then_status(void **state)
 {
@@ -12,8 +12,8 @@ static void test_fencing_is_confirmed_by_off_then_status(void **state)
 	device(b, "fence_good", 1, 5, NULL);
 	assert_int_equal(fence(b), 0);
 	assert_file(b, "calls", "fence_good off\nfence_good status\n");
-	assert_has(b->proof, "fence_good at level 1: off, status off, ");
-	assert_int_equal(b->proof_by, BY(DEVICE));
+	assert_has(b->confirmation, "fence_good at level 1: off, status off, ");
+	assert_int_equal(b->confirmed_by, BY(DEVICE));
 }
 
 static void test_already_off_host_counts_as_fenced(void **state)
@@ -47,7 +47,7 @@ static void test_fencing_fails_if_host_stays_on(void **state)
 	assert_int_equal(fence(b), -EHOSTUNREACH);
 	assert_string_equal(
 		b->err,
-		"hostB is not proven off: fence_liar (level 1): it was told to switch off and still reports on");
+		"hostB is not confirmed off: fence_liar (level 1): it was told to switch off and still reports on");
 	assert_true(b->took_ms >= 1000 && b->took_ms < 4000);
 }
 
@@ -61,15 +61,15 @@ static void test_fence_agent_error_output_is_reported(void **state)
 	      "printf '\\n ERROR: Please use -h for usage\\n\\n' >&2\nexit 1\n");
 	device(b, "fence_bad", 3, 5, NULL);
 	assert_int_equal(fence(b), -EHOSTUNREACH);
-	assert_string_equal(b->err, "hostB is not proven off: fence_bad (level 3): 'off' failed with status 1: ERROR: "
-				    "no route to 192.0.2.7");
+	assert_string_equal(b->err, "hostB is not confirmed off: fence_bad (level 3): 'off' failed with status 1: "
+				    "ERROR: no route to 192.0.2.7");
 	assert_file(b, "calls", "fence_bad off\n");
-	/* Says nothing at all; and a status that fails is no proof either. */
+	/* Says nothing at all; and a status that fails is no confirmation either. */
 	bench_forget_devices(b);
 	agent(b, "fence_mute", "[ $A = off ] && exit 0\nexit 7\n");
 	device(b, "fence_mute", 1, 5, NULL);
 	assert_int_equal(fence(b), -EHOSTUNREACH);
-	assert_string_equal(b->err, "hostB is not proven off: fence_mute (level 1): 'status' failed with status 7");
+	assert_string_equal(b->err, "hostB is not confirmed off: fence_mute (level 1): 'status' failed with status 7");
 }
 
 static void test_fence_agent_output_is_sanitized(void **state)
@@ -150,8 +150,8 @@ static void test_all_devices_of_fence_level_must_succeed(void **state)
 	device(b, "fence_psu2", 1, 5, NULL);
 	assert_int_equal(fence(b), 0);
 	assert_file(b, "calls", "fence_psu1 off\nfence_psu1 status\nfence_psu2 off\nfence_psu2 status\n");
-	assert_has(b->proof, "fence_psu1 at level 1: off");
-	assert_has(b->proof, "; fence_psu2 at level 1: off");
+	assert_has(b->confirmation, "fence_psu1 at level 1: off");
+	assert_has(b->confirmation, "; fence_psu2 at level 1: off");
 }
 
 static void test_one_failing_device_fails_its_fence_level(void **state)
@@ -164,7 +164,7 @@ static void test_one_failing_device_fails_its_fence_level(void **state)
 	device(b, "fence_psu2", 1, 5, NULL);
 	assert_int_equal(fence(b), -EHOSTUNREACH);
 	assert_string_equal(b->err,
-			    "hostB is not proven off: fence_psu2 (level 1): 'off' failed with status 1: no answer");
+			    "hostB is not confirmed off: fence_psu2 (level 1): 'off' failed with status 1: no answer");
 }
 
 static void test_next_fence_level_is_tried_after_failure(void **state)
@@ -183,9 +183,9 @@ static void test_next_fence_level_is_tried_after_failure(void **state)
 	assert_int_equal(fence(b), 0);
 	assert_file(b, "calls",
 		    "fence_good off\nfence_good status\nfence_bad off\nfence_last off\nfence_last status\n");
-	/* What the failed level said is no part of the proof. */
-	assert_int_equal(strncmp(b->proof, "fence_last at level 2: off, status off", 38), 0);
-	assert_has_not(b->proof, "fence_good");
+	/* What the failed level said is no part of the confirmation. */
+	assert_int_equal(strncmp(b->confirmation, "fence_last at level 2: off, status off", 38), 0);
+	assert_has_not(b->confirmation, "fence_good");
 }
 
 static void test_every_failed_fence_level_is_reported(void **state)
@@ -223,7 +223,7 @@ static void test_fence_parameters_are_passed_only_on_stdin(void **state)
 	assert_file(b, "fence_good.stdin",
 		    "action=off\nip=192.0.2.7\npassword=geheim = 1\nplug=hostB\n"
 		    "action=status\nip=192.0.2.7\npassword=geheim = 1\nplug=hostB\n");
-	assert_has_not(b->proof, "geheim");
+	assert_has_not(b->confirmation, "geheim");
 }
 
 static void test_explicit_fence_plug_is_not_overridden(void **state)
@@ -404,9 +404,9 @@ static void test_fence_status_does_not_change_power(void **state)
 	agent(b, "fence_on", "exit 0\n");
 	agent(b, "fence_bad", "exit 1\n");
 	assert_int_equal(status_of(b, "fence_off"), 0);
-	assert_string_equal(b->proof, "off");
+	assert_string_equal(b->confirmation, "off");
 	assert_int_equal(status_of(b, "fence_on"), 0);
-	assert_string_equal(b->proof, "on");
+	assert_string_equal(b->confirmation, "on");
 	assert_int_equal(status_of(b, "fence_bad"), -EHOSTUNREACH);
 	assert_string_equal(
 		b->err, "the status of hostB cannot be determined: fence_bad (level 1): 'status' failed with status 1");
@@ -437,7 +437,7 @@ static void test_status_confirms_fencing_if_whole_level_is_off(void **state)
 	assert_string_equal(b->err, "hostB is not off yet: fence_psu2 (level 1): it is on");
 	agent(b, "both", "");
 	assert_int_equal(look(b), 0);
-	assert_has(b->proof, "fence_psu1 at level 1: already off, ");
+	assert_has(b->confirmation, "fence_psu1 at level 1: already off, ");
 	assert_file(b, "calls", "fence_psu1 status\nfence_psu2 status\nfence_psu1 status\nfence_psu2 status\n");
 }
 
@@ -460,14 +460,15 @@ static void test_power_on_polls_status_until_on(void **state)
 	agent(b, "fence_good", "[ $A = on ] && exit 0\n[ -e $D/first ] && exit 0\n: >$D/first\nexit 2\n");
 	device(b, "fence_good", 1, 5, NULL);
 	assert_int_equal(switch_on(b), 0);
-	assert_has(b->proof, "fence_good at level 1: on, status on, ");
+	assert_has(b->confirmation, "fence_good at level 1: on, status on, ");
 	assert_file(b, "calls", "fence_good on\nfence_good status\nfence_good status\n");
 	bench_forget_devices(b);
 	agent(b, "fence_dead", "[ $A = on ] && exit 0\nexit 2\n");
 	device(b, "fence_dead", 1, 1, NULL);
 	assert_int_equal(switch_on(b), -EHOSTUNREACH);
 	assert_string_equal(
-		b->err, "hostB is not proven on: fence_dead (level 1): it was told to switch on and still reports off");
+		b->err,
+		"hostB is not confirmed on: fence_dead (level 1): it was told to switch on and still reports off");
 	bench_forget_devices(b);
 	agent(b, "fence_bad", "exit 1\n");
 	device(b, "fence_bad", 1, 5, NULL);
@@ -498,15 +499,15 @@ static void pass_the_watchdogs_time(struct bench *b)
 	}
 	assert_non_null(wait);
 	uv_update_time(&b->loop);
-	assert_in_range(uv_timer_get_due_in(wait), DEADLINE_PROOF_BY_TIME_MS - 200, DEADLINE_PROOF_BY_TIME_MS);
+	assert_in_range(uv_timer_get_due_in(wait), DEADLINE_WATCHDOG_FENCE_MS - 200, DEADLINE_WATCHDOG_FENCE_MS);
 	uv_timer_start(wait, wait->timer_cb, 0, 0);
 }
 
 static void test_watchdog_confirms_fencing_after_its_timeout(void **state)
 {
 	struct bench *b = *state;
-	_cleanup_free_ char *proof =
-		str_printf("watchdog at level 2: no keepalive for %d s", DEADLINE_PROOF_BY_TIME_MS / 1000);
+	_cleanup_free_ char *confirmation =
+		str_printf("watchdog at level 2: no keepalive for %d s", DEADLINE_WATCHDOG_FENCE_MS / 1000);
 
 	/* Behind a device that fails, its time begins with its own turn. */
 	agent(b, "fence_bad", "exit 1\n");
@@ -517,15 +518,15 @@ static void test_watchdog_confirms_fencing_after_its_timeout(void **state)
 	pass_the_watchdogs_time(b);
 	end(b);
 	assert_int_equal(b->rc, 0);
-	assert_int_equal(b->proof_by, BY(TIME));
-	assert_string_equal(b->proof, proof);
+	assert_int_equal(b->confirmed_by, BY(TIME));
+	assert_string_equal(b->confirmation, confirmation);
 	assert_file(b, "calls", "fence_bad off\n");
 	begin(b);
 	pass_the_watchdogs_time(b);
 	fence_cancel(b->run);
 	end(b);
 	assert_int_equal(b->rc, -ECANCELED);
-	assert_int_equal(b->proof_by, BY(DEVICE));
+	assert_int_equal(b->confirmed_by, BY(DEVICE));
 }
 
 static void test_timeout_does_not_confirm_fencing_without_watchdog(void **state)
@@ -536,15 +537,14 @@ static void test_timeout_does_not_confirm_fencing_without_watchdog(void **state)
 	for (int i = 0; i < 2; i++) {
 		b->watchdog = i ? "" : NULL;
 		assert_int_equal(fence(b), -EHOSTUNREACH);
-		assert_string_equal(b->err,
-				    "hostB is not proven off: watchdog (level 1): hostB has reported no watchdog, so "
-				    "time alone does not prove that it is off");
+		assert_string_equal(b->err, "hostB is not confirmed off: watchdog (level 1): hostB has reported no "
+					    "watchdog, so time alone does not confirm that it is off");
 	}
 	/* The level that failed leaves no mark on the next one. */
 	agent(b, "fence_good", OFF);
 	device(b, "fence_good", 2, 5, NULL);
 	assert_int_equal(fence(b), 0);
-	assert_int_equal(b->proof_by, BY(DEVICE));
+	assert_int_equal(b->confirmed_by, BY(DEVICE));
 }
 
 static void test_fence_level_with_watchdog_counts_as_time_based(void **state)
@@ -559,9 +559,9 @@ static void test_fence_level_with_watchdog_counts_as_time_based(void **state)
 	pass_the_watchdogs_time(b);
 	end(b);
 	assert_int_equal(b->rc, 0);
-	assert_int_equal(b->proof_by, BY(TIME));
-	assert_has(b->proof, "watchdog at level 1");
-	assert_has(b->proof, "fence_good at level 1: off, status off");
+	assert_int_equal(b->confirmed_by, BY(TIME));
+	assert_has(b->confirmation, "watchdog at level 1");
+	assert_has(b->confirmation, "fence_good at level 1: off, status off");
 	bench_forget_devices(b);
 	/* One that agreed by time in a level that then failed does not make a later one rest on it. */
 	agent(b, "fence_bad", "exit 1\n");
@@ -572,7 +572,7 @@ static void test_fence_level_with_watchdog_counts_as_time_based(void **state)
 	pass_the_watchdogs_time(b);
 	end(b);
 	assert_int_equal(b->rc, 0);
-	assert_int_equal(b->proof_by, BY(DEVICE));
+	assert_int_equal(b->confirmed_by, BY(DEVICE));
 }
 
 /* A host that its disks alone hold off may still run. */
@@ -580,7 +580,7 @@ static void test_storage_fencing_does_not_confirm_power_off(void **state)
 {
 	static const struct {
 		const char *first, *second;
-		Gantry__FenceProof by;
+		Gantry__FenceMethod by;
 	} rows[] = {
 		{"fence_pool", NULL, BY(DISKS)},
 		{"fence_pool", "fence_good", BY(DEVICE)},
@@ -596,7 +596,7 @@ static void test_storage_fencing_does_not_confirm_power_off(void **state)
 		if (rows[i].second)
 			device(b, rows[i].second, 1, 5, NULL);
 		assert_int_equal(fence(b), 0);
-		assert_int_equal(b->proof_by, rows[i].by);
+		assert_int_equal(b->confirmed_by, rows[i].by);
 	}
 }
 

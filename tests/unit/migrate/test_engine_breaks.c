@@ -91,7 +91,7 @@ static void test_disconnect_before_final_ack_aborts_migration(void **state)
 
 	p->at_hand_over = hold_the_answer;
 	pair_start(p);
-	RUN_UNTIL(p, p->destination.engine->copy_waits);
+	RUN_UNTIL(p, p->destination.engine->destination_waits);
 	run_for(p, 100);
 	assert_int_equal(p->source.stage, GANTRY__MIGRATION_STAGE__STAGE_STOP_AND_COPY);
 	pair_cut(p);
@@ -199,7 +199,7 @@ static void test_source_guest_survives_agent_restart_before_final_ack(void **sta
 
 	p->at_hand_over = hold_the_answer;
 	pair_start(p);
-	RUN_UNTIL(p, p->destination.engine->copy_waits);
+	RUN_UNTIL(p, p->destination.engine->destination_waits);
 	agent_restarts(&p->source);
 	RUN_UNTIL(p, p->source.readies && p->destination.failed_reported);
 	assert_false(side_runs(&p->source));

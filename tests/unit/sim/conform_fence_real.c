@@ -46,7 +46,7 @@ static void put_file(struct real_fence *f, const char *name, const char *text)
 		abort();
 }
 
-static void on_fenced(void *data, const char *host, int rc, Gantry__FenceProof proof_by, const char *text)
+static void on_fenced(void *data, const char *host, int rc, Gantry__FenceMethod confirmed_by, const char *text)
 {
 	struct real_fence *f = data;
 

@@ -22,7 +22,7 @@ struct entry {
 
 /* What a log holds: the model. */
 struct log {
-	uint64_t promised, commit, snapshot_index, snapshot_epoch;
+	uint64_t accepted, commit, snapshot_index, snapshot_epoch;
 	size_t snapshot_len, n_voters;
 	bool forgetful;
 	struct entry *entries;
@@ -31,7 +31,7 @@ struct log {
 
 struct step {
 	enum { BATCH, OWN_SNAPSHOT } kind;
-	uint64_t serial, promised, commit, truncate_from;
+	uint64_t serial, accepted, commit, truncate_from;
 	bool replace_all, adopted;
 	uint64_t snapshot_index, snapshot_epoch; /* of a replace_all or an own snapshot */
 	size_t snapshot_len, n_voters;
@@ -47,7 +47,7 @@ struct bench {
 	struct step steps[STEPS_MAX];
 	size_t n_steps, answered; /* steps; those before the last answer, which count as answered */
 	size_t failed_from;	  /* the first step that was answered with an error; STEPS_MAX: none */
-	uint64_t serial, rng, most_promised;
+	uint64_t serial, rng, most_accepted;
 	size_t echoes;		  /* so many of the next answers are followed by a write at once */
 	unsigned lost, got_there; /* deaths at which a step was lost; at which one that was not answered was not */
 };
@@ -99,7 +99,7 @@ static void log_do(struct log *l, const struct step *st, uint64_t kept)
 		log_own_snapshot(l, st, kept);
 	if (st->kind != BATCH)
 		return;
-	l->promised = st->promised;
+	l->accepted = st->accepted;
 	l->commit = st->commit;
 	if (st->replace_all) {
 		l->n = 0;
@@ -145,7 +145,7 @@ static bool is_content(const uint8_t *data, size_t len, uint64_t index, uint64_t
 /* Is that what the disk gave? */
 static bool log_is(const struct log *l, const struct clog_disk_state *s, const struct buf *snapshot, bool forgetful)
 {
-	if (l->promised != s->promised_epoch || l->commit != s->commit_index ||
+	if (l->accepted != s->accepted_epoch || l->commit != s->commit_index ||
 	    l->snapshot_index != s->snapshot_index || l->snapshot_epoch != s->snapshot_epoch ||
 	    l->snapshot_len != snapshot->len || l->n_voters != s->n_voters || l->forgetful != forgetful ||
 	    l->n != s->n_entries)
@@ -213,8 +213,8 @@ static void begin(struct bench *b)
 	while (!log_is(&b->durable, &found, &snapshot, forgetful)) {
 		if (at == b->n_steps)
 			fail_msg("%s: %zu of %zu steps were answered; no step from there on leads to what is there: "
-				 "promised %lu, committed %lu, snapshot %lu, %zu entries to %lu%s",
-				 b->side->name, answered, b->n_steps, (unsigned long)found.promised_epoch,
+				 "accepted %lu, committed %lu, snapshot %lu, %zu entries to %lu%s",
+				 b->side->name, answered, b->n_steps, (unsigned long)found.accepted_epoch,
 				 (unsigned long)found.commit_index, (unsigned long)found.snapshot_index,
 				 found.n_entries,
 				 found.n_entries ? (unsigned long)found.entries[found.n_entries - 1]->index : 0,
@@ -223,9 +223,9 @@ static void begin(struct bench *b)
 	}
 	b->lost += at < b->n_steps;
 	b->got_there += at > answered;
-	/* A promise is what the safety of the log rests on: told apart. */
-	assert_true(found.promised_epoch >= b->most_promised);
-	b->most_promised = found.promised_epoch;
+	/* The accepted epoch is what the safety of the log rests on: told apart. */
+	assert_true(found.accepted_epoch >= b->most_accepted);
+	b->most_accepted = found.accepted_epoch;
 	give_back(&found, &snapshot);
 	b->n_steps = b->answered = 0;
 	b->failed_from = STEPS_MAX;
@@ -236,8 +236,8 @@ static void die_and_begin(struct bench *b)
 {
 	b->side->die(b->disk);
 	for (size_t i = 0; i < b->answered && i < b->failed_from; i++)
-		if (b->steps[i].kind == BATCH && b->steps[i].promised > b->most_promised)
-			b->most_promised = b->steps[i].promised;
+		if (b->steps[i].kind == BATCH && b->steps[i].accepted > b->most_accepted)
+			b->most_accepted = b->steps[i].accepted;
 	begin(b);
 }
 
@@ -261,7 +261,7 @@ static void bench_end(struct bench *b)
 static void write_batch(struct bench *b, const struct step *st)
 {
 	struct clog_disk_batch batch = {.serial = st->serial,
-					.promised_epoch = st->promised,
+					.accepted_epoch = st->accepted,
 					.commit_index = st->commit,
 					.truncate_from = st->truncate_from,
 					.replace_all = st->replace_all,
@@ -322,7 +322,7 @@ static void do_step(struct bench *b, struct step st)
 /* What every batch says, and n entries behind the last. */
 static struct step append(const struct bench *b, size_t n, uint64_t epoch, size_t len)
 {
-	return (struct step){.promised = epoch,
+	return (struct step){.accepted = epoch,
 			     .commit = b->last.commit,
 			     .first = log_last(&b->last) + 1,
 			     .epoch = epoch,
@@ -332,7 +332,7 @@ static struct step append(const struct bench *b, size_t n, uint64_t epoch, size_
 
 static void echo(struct bench *b)
 {
-	do_step(b, append(b, 1, b->last.promised, 30));
+	do_step(b, append(b, 1, b->last.accepted, 30));
 }
 
 static struct step adopted(struct step st)
@@ -400,7 +400,7 @@ static void test_log_tail_is_truncated_and_replaced(void **state)
 	all_answered(&b);
 	die_and_begin(&b);
 	assert_int_equal(b.durable.n, 0);
-	assert_int_equal(b.durable.promised, 4);
+	assert_int_equal(b.durable.accepted, 4);
 	bench_end(&b);
 }
 
@@ -416,7 +416,7 @@ static struct step own_snapshot(uint64_t index, uint64_t epoch)
 /* Everything by the winner's: its snapshot and n entries behind it. */
 static struct step replacement(uint64_t index, uint64_t epoch, size_t n)
 {
-	return (struct step){.promised = epoch,
+	return (struct step){.accepted = epoch,
 			     .commit = index,
 			     .replace_all = true,
 			     .snapshot_index = index,
@@ -581,11 +581,11 @@ static void test_log_write_can_be_issued_from_completion_callback(void **state)
 static void test_log_store_rejects_invalid_operations(void **state)
 {
 	const struct step bad[] = {
-		{.promised = 2, .first = 6, .epoch = 2, .n = 2, .len = 5},		/* a gap */
-		{.promised = 2, .first = 3, .epoch = 2, .n = 2, .len = 5},		/* twice */
-		{.promised = 2, .first = 4, .epoch = 1, .n = 2, .len = 5},		/* the epoch goes back */
-		{.promised = 2, .first = 4, .epoch = 3, .n = 1, .len = 5},		/* not promised */
-		{.promised = 2, .commit = 9, .first = 4, .epoch = 2, .n = 1, .len = 5}, /* committed and not there */
+		{.accepted = 2, .first = 6, .epoch = 2, .n = 2, .len = 5},		/* a gap */
+		{.accepted = 2, .first = 3, .epoch = 2, .n = 2, .len = 5},		/* twice */
+		{.accepted = 2, .first = 4, .epoch = 1, .n = 2, .len = 5},		/* the epoch goes back */
+		{.accepted = 2, .first = 4, .epoch = 3, .n = 1, .len = 5},		/* not accepted */
+		{.accepted = 2, .commit = 9, .first = 4, .epoch = 2, .n = 1, .len = 5}, /* committed and not there */
 		{.kind = OWN_SNAPSHOT, .snapshot_index = 9, .snapshot_epoch = 2, .snapshot_len = 4, .n_voters = 1},
 	};
 	struct clog_disk_state found = {0};
@@ -609,12 +609,12 @@ static void test_log_store_rejects_invalid_operations(void **state)
 
 static struct step random_batch(struct bench *b)
 {
-	uint64_t epoch = b->last.promised + (draw(b, 6) == 0 || !b->last.promised), last = log_last(&b->last);
+	uint64_t epoch = b->last.accepted + (draw(b, 6) == 0 || !b->last.accepted), last = log_last(&b->last);
 	struct step st = append(b, draw(b, 6), epoch, draw(b, 20) ? draw(b, 120) : 30000);
 
 	st.commit += draw(b, last - b->last.commit + 1);
 	if (last > st.commit && draw(b, 4) == 0) {
-		st.promised = st.epoch = epoch + 1;
+		st.accepted = st.epoch = epoch + 1;
 		st.truncate_from = st.first = st.commit + 1 + draw(b, last - st.commit);
 	}
 	return st;
@@ -627,7 +627,7 @@ static void random_step(struct bench *b)
 	if (kind < 3 && b->last.commit)
 		do_step(b, own_snapshot(1 + draw(b, b->last.commit), 1));
 	else if (kind == 3)
-		do_step(b, replacement(log_last(&b->last) + draw(b, 30) + 1, b->last.promised + 2, draw(b, 5)));
+		do_step(b, replacement(log_last(&b->last) + draw(b, 30) + 1, b->last.accepted + 2, draw(b, 5)));
 	else if (kind == 4)
 		do_step(b, adopted(random_batch(b)));
 	else

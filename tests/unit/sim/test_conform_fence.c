@@ -1,5 +1,5 @@
-/* One suite for a leader's fence runs, over the real ones and the simulator's (conform_fence.h): what is a proof and
- * what is not. */
+/* One suite for a leader's fence runs, over the real ones and the simulator's (conform_fence.h): what is a confirmation
+ * and what is not. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -105,7 +105,7 @@ static void test_device_failure_does_not_confirm_fencing(void **state)
 	b.side->set_power(b.device, false);
 	fence(&b, DEVICE_FAILS);
 	assert_true(b.rc < 0);
-	/* And one that was mended proves again. */
+	/* And one that was mended confirms again. */
 	b.side->set_power(b.device, true);
 	fence(&b, DEVICE_WORKS);
 	assert_int_equal(b.rc, 0);
@@ -141,7 +141,7 @@ static void test_fence_status_query_leaves_power_unchanged(void **state)
 	bench_end(&b);
 }
 
-/* What no agent can see: the assumption that docs/internals/proof.md names. */
+/* What no agent can see: the assumption that docs/internals/simulation.md names. */
 static void test_false_success_of_fence_device_is_trusted(void **state)
 {
 	struct bench b;

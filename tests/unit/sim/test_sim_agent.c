@@ -77,7 +77,7 @@ static void test_sim_agent_starts_pauses_and_stops_domain(void **state)
 	world_ms(60000);
 	assert_int_equal(dom(1)->state, STATE(STOPPED));
 	assert_null(vm_at(1, 1));
-	/* Its lease was released: another host needs no proof. */
+	/* Its lease was released: another host needs no confirmation. */
 	world_do("{'domain_start': {'domain': 'vm1', 'host': 'host2'}}");
 	world_do("{'domain_place': {'uuid': '%s', 'host': 'host2', 'generation': 2}}", uuid_of(1));
 	world_ms(3000);
@@ -388,7 +388,7 @@ static void test_failover_follows_confirmed_fencing(void **state)
 	world_ms(1000);
 	world_do("{'host_state': {'name': 'host1', 'state': 'lost', 'incarnation': 1, 'reason': 'gone'}}");
 	world_do("{'host_state': {'name': 'host1', 'state': 'fencing', 'incarnation': 1}}");
-	world_do("{'host_state': {'name': 'host1', 'state': 'dead', 'incarnation': 1, 'proof': 'off'}}");
+	world_do("{'host_state': {'name': 'host1', 'state': 'dead', 'incarnation': 1, 'confirmation': 'off'}}");
 	world_ms(5000);
 	assert_runs(1, 2);
 	world_end();
@@ -403,12 +403,12 @@ static void expect_violation(const char *invariant)
 	world_end();
 }
 
-static void declare_dead_without_proof(void)
+static void declare_dead_without_confirmation(void)
 {
 	world->out_of_quorum[1] = true;
 	world_do("{'host_state': {'name': 'host1', 'state': 'lost', 'incarnation': 1, 'reason': 'gone'}}");
 	world_do("{'host_state': {'name': 'host1', 'state': 'fencing', 'incarnation': 1}}");
-	world_do("{'host_state': {'name': 'host1', 'state': 'dead', 'incarnation': 1, 'proof': 'a lie'}}");
+	world_do("{'host_state': {'name': 'host1', 'state': 'dead', 'incarnation': 1, 'confirmation': 'a lie'}}");
 	world_ms(5000);
 }
 
@@ -417,13 +417,13 @@ static void test_checker_detects_restart_without_fencing(void **state)
 	world_new(3, 12);
 	world_domain(1, "host1");
 	world->s.host[1].frozen = true; /* and would go on at its thaw */
-	declare_dead_without_proof();
-	expect_violation("no-proof");
+	declare_dead_without_confirmation();
+	expect_violation("unfenced-start");
 	/* If a fence device lied, the platform is not to blame. */
 	world_new(3, 12);
 	world_domain(1, "host1");
 	world->s.host[1].lied_about = true;
-	declare_dead_without_proof();
+	declare_dead_without_confirmation();
 	assert_well();
 	assert_non_null(vm_at(2, 1));
 	world_end();

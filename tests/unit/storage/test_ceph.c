@@ -198,10 +198,10 @@ static struct volume_lock lock_of(struct lease_id *id, const char *host, uint64_
 	return (struct volume_lock){.id = id, .file = "disk.raw"};
 }
 
-/* A client of hostA writes. Once hostA is proven dead and hostB has the lease, Ceph refuses the client. */
+/* A client of hostA writes. Once hostA is confirmed dead and hostB has the lease, Ceph refuses the client. */
 static void test_ceph_rejects_client_of_fenced_host(void **state)
 {
-	const struct lease_break brk = {.host = "hostA", .generation = 1, .proof = "off"};
+	const struct lease_break brk = {.host = "hostA", .generation = 1, .confirmation = "off"};
 	const struct volume_locks *locks = fs->driver->locks;
 	Gantry__Volume volume = GANTRY__VOLUME__INIT;
 	struct lease_id a_id, b_id;

@@ -55,7 +55,8 @@ static int take_breaking(const char *host, uint64_t generation, const char *dead
 	struct lease_id id = id_of(host, generation);
 
 	return lease_acquire(fs, &id,
-			     &(struct lease_break){.host = dead, .generation = dead_generation, .proof = "off"}, &err);
+			     &(struct lease_break){.host = dead, .generation = dead_generation, .confirmation = "off"},
+			     &err);
 }
 
 static int renew(const char *host, uint64_t generation)
@@ -338,7 +339,7 @@ static void test_lease_record_round_trips(void **state)
 
 	memset(r.next.host, 'n', LIMIT_LEASE_HOST_CHARS);
 	memset(r.breaks.host, 'b', LIMIT_LEASE_HOST_CHARS);
-	memset(r.proof, 'p', sizeof(r.proof) - 1);
+	memset(r.confirmation, 'p', sizeof(r.confirmation) - 1);
 	memset(r.domain_name, 'd', sizeof(r.domain_name) - 1);
 	r.breaks.generation = r.time_ms = r.renewals = UINT64_MAX;
 	lease_record_format(&r, content);

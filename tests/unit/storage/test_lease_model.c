@@ -122,7 +122,7 @@ static void test_lease_is_exclusive_between_racing_generations(void **state)
 
 	assert_true(t.runs > 200);
 	assert_int_equal(t.both, 0);
-	assert_true(t.acquired > 0 && t.none > 0); /* who sees the other first gives way: sometimes both do */
+	assert_true(t.acquired > 0 && t.none > 0); /* who sees the other first yields: sometimes both do */
 }
 
 static void prepare_same_generation(struct world *w)
@@ -167,7 +167,8 @@ static void test_lease_is_exclusive_when_handover_races_with_revert(void **state
 	assert_true(t.acquired > 0);
 }
 
-/* The old owner stopped writing, as was proven, but is still there and asks: once the new one holds, it is told so. */
+/* The old owner stopped writing, as was confirmed, but is still there and asks: once the new one holds, it is told so.
+ */
 static void ask_again(struct host *h)
 {
 	struct lease_id id = host_id(h, 1);
@@ -183,16 +184,16 @@ static void ask_again(struct host *h)
 		assert_int_equal(rc, -ESTALE);
 }
 
-static void take_2_by_proof(struct host *h)
+static void take_2_by_confirmation(struct host *h)
 {
-	host_acquire(h, 2, &(struct lease_break){.host = "hostA", .generation = 1, .proof = "off"});
+	host_acquire(h, 2, &(struct lease_break){.host = "hostA", .generation = 1, .confirmation = "off"});
 }
 
 static void prepare_stale_owner(struct world *w)
 {
 	put_record(w, "hostA", 1, LEASE_HELD);
 	world_add(w, "hostA", ask_again);
-	world_add(w, "hostB", take_2_by_proof);
+	world_add(w, "hostB", take_2_by_confirmation);
 }
 
 static void test_stale_owner_detects_lost_lease(void **state)
@@ -222,8 +223,8 @@ static void do_migrate(struct host *h)
 		w->generation++;
 		w->brk = (struct lease_break){0};
 		if (choose(w, 2) == 0 && !w->log_is_wrong)
-			w->brk =
-				(struct lease_break){.host = h->name, .generation = h->generation, .proof = "migrated"};
+			w->brk = (struct lease_break){
+				.host = h->name, .generation = h->generation, .confirmation = "migrated"};
 	} else { /* ABORT: taken back, perhaps after trying often */
 		for (int i = 0;
 		     i < 3 && !h->holds && !h->dead && w->owner == h->index && w->generation == h->generation; i++)
@@ -287,14 +288,15 @@ static void do_idle(struct host *h)
 		host_acquire(h, w->generation, &w->brk);
 		return;
 	}
-	if (owner->dead && !w->log_is_wrong) { /* failover to us, by proof */
-		w->brk = (struct lease_break){.host = owner->name, .generation = w->generation, .proof = "fenced"};
+	if (owner->dead && !w->log_is_wrong) { /* failover to us, by confirmation */
+		w->brk = (struct lease_break){
+			.host = owner->name, .generation = w->generation, .confirmation = "fenced"};
 		w->generation++;
 		w->owner = h->index;
 		host_acquire(h, w->generation, &w->brk);
 		return;
 	}
-	/* A proof is taken at its word, so what errs below comes without any, before and after. */
+	/* A confirmation is taken at its word, so what errs below comes without any, before and after. */
 	if (w->breaking == 0 && choose(w, 2) == 0) {
 		do_wrong(h);
 		return;

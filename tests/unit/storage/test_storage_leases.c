@@ -152,7 +152,7 @@ static void test_fenced_host_loses_its_leases_and_notices(void **state)
 	Gantry__DomainSpec *s = two_disks();
 	struct storage_lease_set *a = take(host_a, s, 1), *b = NULL;
 	struct storage_lease_request rq = {
-		.spec = s, .generation = 2, .break_host = "", .break_generation = 1, .break_proof = "fenced"};
+		.spec = s, .generation = 2, .break_host = "", .break_generation = 1, .break_confirmation = "fenced"};
 
 	storage_leases_on_lost(a, on_answer, &answers[0]);
 	assert_int_equal(storage_leases_acquire(host_b, &rq, on_answer, &answers[1], &b, &err), 0);

@@ -233,8 +233,8 @@ export async function begin() {
   timer = window.setInterval(() => document.hidden || refresh(false).then(listen), LOADS_MS);
 }
 
-export async function login(proof: object) {
-  await post("login", proof);
+export async function login(credentials: object) {
+  await post("login", credentials);
   ended.value = "";
   await begin();
 }

@@ -134,23 +134,23 @@ export interface Repository {
   name: string;
   url: string;
   lock_days: number;
-  copy?: { into: string; every_s: number; good_ms: number; reason: string } | null;
+  sync?: { into: string; every_s: number; good_ms: number; reason: string } | null;
 }
 
 /** What a loss may cost, and whether that is true for each of the domains. */
-export interface BackupPromise {
+export interface RecoveryObjective {
   who: string;
-  lose_s: number;
-  back_in_s: number;
+  rpo_s: number;
+  rto_s: number;
   at: string;
-  kept: boolean;
+  met: boolean;
   domains: {
     domain: string;
-    kept: boolean;
+    met: boolean;
     breaches: string[];
-    proven_ms: number;
+    tested_ms: number;
     took_ms: number;
-    tried_now: boolean;
+    test_running: boolean;
   }[];
 }
 
@@ -264,8 +264,8 @@ export interface Pool {
   name: string;
   target: string;
   shared: boolean;
-  copies: number;
-  promised_bytes: number;
+  replicas: number;
+  provisioned_bytes: number;
   hosts: (OnHost & { capacity_bytes: number; free_bytes: number })[];
 }
 
@@ -276,8 +276,8 @@ export interface Volume {
   size_bytes: number;
   state: string;
   reason: string;
-  copy_host: string | null;
-  copy_state: string | null;
+  replica_host: string | null;
+  replica_state: string | null;
   used_by: string[];
 }
 

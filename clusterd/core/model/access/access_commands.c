@@ -62,10 +62,10 @@
 	ROW(VOLUME_MOVE,      volume_move,      STORAGE,  CLUSTER) \
 	ROW(VOLUME_RESIZE,    volume_resize,    STORAGE,  POOL(c->pool)) \
 	ROW(VOLUME_EXPORT,    volume_export,    CLUSTER,  CLUSTER) \
-	/* a copy takes room on another host, and decides how much a failure may cost */ \
-	ROW(DOMAIN_COPY_SET,  domain_copy_set,  STORAGE,  CLUSTER, NAMES(c->domain)) \
-	ROW(DOMAIN_COPY_END,  domain_copy_end,  STORAGE,  CLUSTER, NAMES(c->domain)) \
-	ROW(DOMAIN_COPY_USE,  domain_copy_use,  CLUSTER,  CLUSTER, NAMES(c->domain)) \
+	/* a replica takes room on another host, and decides how much a failure may cost */ \
+	ROW(REPLICATION_SET,  replication_set,  STORAGE,  CLUSTER, NAMES(c->domain)) \
+	ROW(REPLICATION_DELETE,  replication_delete,  STORAGE,  CLUSTER, NAMES(c->domain)) \
+	ROW(REPLICATION_PROMOTE,  replication_promote,  CLUSTER,  CLUSTER, NAMES(c->domain)) \
 	ROW(DOMAIN_CREATE,    domain_create,    CREATE,   .made = c->spec, SPEC(c->spec), \
 	    .against_hosts = c->to_cordoned || c->break_reserve) \
 	ROW(DOMAIN_CLONE,     domain_clone,     CREATE,   CLUSTER, NAMES(c->source), .like = c->source, \
@@ -103,16 +103,16 @@
 	ROW(SNAPSHOT_DELETE,  snapshot_delete,  SNAPSHOT, DOMAIN(c->domain)) \
 	ROW(REPOSITORY_ADD,   repository_add,   CLUSTER,  CLUSTER) \
 	ROW(REPOSITORY_REMOVE, repository_remove, CLUSTER, CLUSTER) \
-	ROW(REPOSITORY_COPY_SET, repository_copy_set, CLUSTER, CLUSTER) \
-	ROW(REPOSITORY_COPY,  repository_copy,  CLUSTER,  CLUSTER) \
+	ROW(REPOSITORY_SYNC_SET, repository_sync_set, CLUSTER, CLUSTER) \
+	ROW(REPOSITORY_SYNC,  repository_sync,  CLUSTER,  CLUSTER) \
 	ROW(BACKUP_CREATE,    backup_create,    SNAPSHOT, DOMAIN(c->domain)) \
 	/* labels decide who may do what */ \
 	ROW(BACKUP_RESTORE,   backup_restore,   CREATE,   .made = c->spec, SPEC(c->spec), .volumes = c->volumes, \
 	    .n_volumes = c->n_volumes, .of_cluster = c->n_labels > 0) \
 	ROW(BACKUP_PLAN_SET,  backup_plan_set,  CLUSTER,  CLUSTER) \
 	ROW(BACKUP_PLAN_DELETE, backup_plan_delete, CLUSTER, CLUSTER) \
-	ROW(PROMISE_SET,      promise_set,      CLUSTER,  CLUSTER) \
-	ROW(PROMISE_DELETE,   promise_delete,   CLUSTER,  CLUSTER)
+	ROW(OBJECTIVE_SET,      objective_set,      CLUSTER,  CLUSTER) \
+	ROW(OBJECTIVE_DELETE,   objective_delete,   CLUSTER,  CLUSTER)
 /* clang-format on */
 
 /* Returns the disk that the domain will have, or NULL. */

@@ -10,32 +10,32 @@ Gantry__Repository *model_repository(const struct model *m, const char *name);
 int model__repository_find(struct model_apply *a, const char *name, const Gantry__Repository **ret);
 /* Adds the repositories that a host needs for its other goals. */
 void model__goals_of_repositories(const struct model *m, Gantry__AgentGoals *goals);
-/* Returns the running task that copies one repository to the other, or NULL. */
-Gantry__Task *model_repository_copy_task(const struct model *m, const char *name, const char *into);
-int model__repository_copy_cancel(struct model_apply *a, Gantry__Task *task);
-void model__repository_copy_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
+/* Returns the running task that syncs one repository to the other, or NULL. */
+Gantry__Task *model_repository_sync_task(const struct model *m, const char *name, const char *into);
+int model__repository_sync_cancel(struct model_apply *a, Gantry__Task *task);
+void model__repository_sync_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 
 /* ---- model_backup_plans.c */
 Gantry__BackupPlan *model_backup_plan(const struct model *m, const char *name);
 
-/* ---- model_promises.c */
-void model__promises_rename(struct model_apply *a, const char *old, const char *name);
+/* ---- model_objectives.c */
+void model__objectives_rename(struct model_apply *a, const char *old, const char *name);
 
-/* ---- model_proofs.c */
+/* ---- model_restore_tests.c */
 /* Returns the domain whose backup is being tried, and the one that was restored for it; NULL: there is none. */
-const Gantry__Domain *model_proven(const struct model *m);
-const Gantry__Domain *model_proof_domain(const struct model *m);
+const Gantry__Domain *model_domain_under_test(const struct model *m);
+const Gantry__Domain *model_restore_test_domain(const struct model *m);
 /* Returns the host with the most free memory that can restore and run the domain, or NULL. */
-const Gantry__Host *model_proof_host(const struct model *m, const Gantry__DomainSpec *spec);
-/* Checks a restore with proof_of. */
-int model__proof_check(struct model_apply *a, const Gantry__CmdBackupRestore *c);
+const Gantry__Host *model_restore_test_host(const struct model *m, const Gantry__DomainSpec *spec);
+/* Checks a restore with restore_test_of. */
+int model__restore_test_check(struct model_apply *a, const Gantry__CmdBackupRestore *c);
 
-/* ---- proof_restore.c */
+/* ---- restore_test_plan.c */
 /* Writes the name of the domain that tries a backup of this one. */
-void model_proof_name(const Gantry__Domain *d, char ret[LIMIT_NAME_CHARS + 1]);
+void model_restore_test_name(const Gantry__Domain *d, char ret[LIMIT_NAME_CHARS + 1]);
 /* Makes the command that tries a backup. random: 64 random bytes from the caller. Owner of *ret: caller. */
-int model_proof_restore(const struct model *m, const Gantry__Backup *b, const char *repository,
-			const uint8_t random[64], Gantry__CmdBackupRestore **ret, struct err *err);
+int model_restore_test_plan(const struct model *m, const Gantry__Backup *b, const char *repository,
+			    const uint8_t random[64], Gantry__CmdBackupRestore **ret, struct err *err);
 
 /* ---- model_domain_backup.c */
 /* Returns the domain's record of the backups that this plan ("": users) has made in this repository, or NULL. */

@@ -82,7 +82,7 @@ static int check_live(struct model_apply *a, const Gantry__CmdBackupRestore *c)
 		const Gantry__Volume *v = c->volumes[i];
 		const Gantry__Pool *p = model_pool(a->m, v->pool);
 
-		if (pool_kind_has_devices(p) || pool_has_copies(p) || pool_kind_format(p, v->format) != QCOW2)
+		if (pool_kind_has_devices(p) || pool_is_replicated(p) || pool_kind_format(p, v->format) != QCOW2)
 			return model__refuse(
 				a, STATUS(CONSTRAINT),
 				"domain '%s' cannot run while it is restored, because volume '%s/%s' would "
@@ -139,7 +139,7 @@ int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore 
 
 	if (!c->spec)
 		return model__refuse(a, STATUS(BAD_DATA), "a restore needs the specification of the domain");
-	rc = *c->proof_of ? model__proof_check(a, c) : 0;
+	rc = *c->restore_test_of ? model__restore_test_check(a, c) : 0;
 	if (!rc)
 		rc = model__spec_form_check(a, c->spec, NULL);
 	if (!rc)
@@ -166,8 +166,8 @@ int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore 
 		v->fill_task = c->live ? task->id : 0;
 		model__clone_add_volume(a, task, c->spec, v);
 	}
-	model__clone_add_domain(a, task, c->spec, c->policy && !*c->proof_of);
-	pb_set_string(&model_domain_by_uuid(a->m, c->spec->uuid)->proof_of, c->proof_of);
+	model__clone_add_domain(a, task, c->spec, c->policy && !*c->restore_test_of);
+	pb_set_string(&model_domain_by_uuid(a->m, c->spec->uuid)->restore_test_of, c->restore_test_of);
 	restore_firmware(a, c->spec);
 	set_policy(a, c);
 	set_labels(a, c);

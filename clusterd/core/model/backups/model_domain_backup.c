@@ -1,6 +1,6 @@
 /* Backups of domains. The domain's host copies the disks into a repository while the guest runs, and reports the end
  * (BACKUP_REPORT). A stopped domain is assigned to a host as for a start (task.on_disks), but the host only reads its
- * disks. This may take hours, so a backup gives way to everything that the cluster does with a domain: a
+ * disks. This may take hours, so a backup is preempted by everything that the cluster does with a domain: a
  * migration, a drain, a save or an eviction cancels it. Every other task waits for it, or is refused. */
 #include "lib/cluster/derived.h"
 #include "clusterd/core/model/backups/backups_internal.h"
@@ -169,7 +169,7 @@ void model__backup_ended(struct model_apply *a, Gantry__Task *task, Gantry__Doma
 	r->tried_ms = a->cmd->time_ms;
 	KEEP_WHY(r, why);
 	/* The leader starts the plan's run again when the domain is free. */
-	if (why->reason && why->reason->codes[0] == REASON(BACKUP_GAVE_WAY))
+	if (why->reason && why->reason->codes[0] == REASON(BACKUP_PREEMPTED))
 		r->planned_ms = 0;
 }
 

@@ -42,11 +42,11 @@ static int check_others(struct model_apply *a, const Gantry__Repository *r, cons
 	return 0;
 }
 
-static void end_copies(Gantry__Repository *r)
+static void end_sync(Gantry__Repository *r)
 {
-	if (r->copy)
-		gantry__repository_copy__free_unpacked(r->copy, NULL);
-	r->copy = NULL;
+	if (r->sync)
+		gantry__repository_sync__free_unpacked(r->sync, NULL);
+	r->sync = NULL;
 }
 
 /* Its backups can be read with its key only. */
@@ -61,9 +61,9 @@ static int change(struct model_apply *a, const Gantry__Repository *r, Gantry__Re
 			"it; add another repository",
 			r->name);
 	changed = pb_clone(r);
-	changed->swept_ms = (*old)->swept_ms;
-	end_copies(changed);
-	changed->copy = TAKE_PTR((*old)->copy);
+	changed->last_gc_ms = (*old)->last_gc_ms;
+	end_sync(changed);
+	changed->sync = TAKE_PTR((*old)->sync);
 	if (!*r->id)
 		pb_set_string(&changed->id, (*old)->id);
 	gantry__repository__free_unpacked(*old, NULL);
@@ -102,8 +102,8 @@ int model__repository_add(struct model_apply *a, const Gantry__CmdRepositoryAdd 
 				     "repository '%s': there are %d repositories already, the most there can be",
 				     r->name, LIMIT_REPOSITORIES);
 	PB_INSERT(a->s, repositories, at, pb_clone(r));
-	a->s->repositories[at]->swept_ms = a->cmd->time_ms;
-	end_copies(a->s->repositories[at]);
+	a->s->repositories[at]->last_gc_ms = a->cmd->time_ms;
+	end_sync(a->s->repositories[at]);
 	model__event(a, INFO, "repository", r->name, "repository-added", "repository %s (%s) was added", r->name,
 		     r->url);
 	return 0;
@@ -140,12 +140,12 @@ int model__repository_remove(struct model_apply *a, const Gantry__CmdRepositoryR
 					     "backup plan %s --delete')",
 					     c->name, a->s->plans[i]->name, a->s->plans[i]->name);
 	for (size_t i = 0; i < a->s->n_repositories; i++)
-		if (a->s->repositories[i]->copy && model_is(a->s->repositories[i]->copy->into, c->name))
-			return model__refuse(
-				a, STATUS(CONSTRAINT),
-				"repository '%s' is the copy of '%s': end that first ('clusterctl repo copy "
-				"%s %s --stop')",
-				c->name, a->s->repositories[i]->name, a->s->repositories[i]->name, c->name);
+		if (a->s->repositories[i]->sync && model_is(a->s->repositories[i]->sync->into, c->name))
+			return model__refuse(a, STATUS(CONSTRAINT),
+					     "repository '%s' is the sync target of '%s': end that first ('clusterctl "
+					     "repo sync %s %s --stop')",
+					     c->name, a->s->repositories[i]->name, a->s->repositories[i]->name,
+					     c->name);
 	if (task)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "repository '%s' is in use by task %llu: wait for it ('clusterctl task watch "
@@ -170,17 +170,17 @@ int model__repository_remove(struct model_apply *a, const Gantry__CmdRepositoryR
 	return 0;
 }
 
-int model__repository_swept(struct model_apply *a, const Gantry__CmdRepositorySwept *c)
+int model__repository_gc_started(struct model_apply *a, const Gantry__CmdRepositoryGcStarted *c)
 {
 	Gantry__Repository *r = model_repository(a->m, c->name);
 
 	if (!r)
 		return model__refuse(a, STATUS(NO_SUCH), "no repository '%s'; see 'clusterctl repo list'", c->name);
-	r->swept_ms = a->cmd->time_ms;
+	r->last_gc_ms = a->cmd->time_ms;
 	return 0;
 }
 
-/* ---- copies --------------------------------------------------------------------- */
+/* ---- syncs --------------------------------------------------------------------- */
 
 static int check_pair(struct model_apply *a, const char *name, const char *into)
 {
@@ -189,61 +189,60 @@ static int check_pair(struct model_apply *a, const char *name, const char *into)
 	if (missing)
 		return model__refuse(a, STATUS(NO_SUCH), "no repository '%s'; see 'clusterctl repo list'", missing);
 	if (model_is(name, into))
-		return model__refuse(a, STATUS(BAD_DATA), "repository '%s' cannot be copied into itself", name);
+		return model__refuse(a, STATUS(BAD_DATA), "repository '%s' cannot be synced to itself", name);
 	return 0;
 }
 
-int model__repository_copy_set(struct model_apply *a, const Gantry__CmdRepositoryCopySet *c)
+int model__repository_sync_set(struct model_apply *a, const Gantry__CmdRepositorySyncSet *c)
 {
 	Gantry__Repository *r = model_repository(a->m, c->name);
-	bool is_copied = r && r->copy, same = is_copied && model_is(r->copy->into, c->into);
+	bool is_synced = r && r->sync, same = is_synced && model_is(r->sync->into, c->into);
 	int rc = check_pair(a, c->name, c->into);
 
 	if (rc)
 		return rc;
 	if (!c->every_s && !same)
-		return model__refuse(a, STATUS(NO_SUCH), "repository '%s' is not copied to '%s'", c->name, c->into);
-	if (is_copied && !same)
-		return model__refuse(
-			a, STATUS(EXISTS),
-			"repository '%s' is copied to '%s' already: end that first ('clusterctl repo copy %s "
-			"%s --stop')",
-			c->name, r->copy->into, c->name, r->copy->into);
-	if (c->every_s && (c->every_s < REPOSITORY_COPY_MIN_S || c->every_s > REPOSITORY_COPY_MAX_S))
-		return model__refuse(a, STATUS(BAD_DATA), "a repository is copied every %d minutes to %d days",
-				     REPOSITORY_COPY_MIN_S / 60, REPOSITORY_COPY_MAX_S / 86400);
+		return model__refuse(a, STATUS(NO_SUCH), "repository '%s' is not synced to '%s'", c->name, c->into);
+	if (is_synced && !same)
+		return model__refuse(a, STATUS(EXISTS),
+				     "repository '%s' is synced to '%s' already: end that first ('clusterctl repo sync "
+				     "%s %s --stop')",
+				     c->name, r->sync->into, c->name, r->sync->into);
+	if (c->every_s && (c->every_s < REPOSITORY_SYNC_MIN_S || c->every_s > REPOSITORY_SYNC_MAX_S))
+		return model__refuse(a, STATUS(BAD_DATA), "a repository is synced every %d minutes to %d days",
+				     REPOSITORY_SYNC_MIN_S / 60, REPOSITORY_SYNC_MAX_S / 86400);
 	if (!c->every_s) {
-		end_copies(r);
-		model__event(a, INFO, "repository", r->name, "repository-copy-ended",
-			     "repository %s is no longer copied to %s; the copies stay", r->name, c->into);
+		end_sync(r);
+		model__event(a, INFO, "repository", r->name, "repository-sync-ended",
+			     "repository %s is no longer synced to %s; the backups there stay", r->name, c->into);
 		return 0;
 	}
-	if (!r->copy) {
-		r->copy = PB_NEW(Gantry__RepositoryCopy, gantry__repository_copy__init);
-		pb_set_string(&r->copy->into, c->into);
-		r->copy->since_ms = a->cmd->time_ms;
-		model__event(a, INFO, "repository", r->name, "repository-copy-set", "repository %s is copied to %s",
+	if (!r->sync) {
+		r->sync = PB_NEW(Gantry__RepositorySync, gantry__repository_sync__init);
+		pb_set_string(&r->sync->into, c->into);
+		r->sync->since_ms = a->cmd->time_ms;
+		model__event(a, INFO, "repository", r->name, "repository-sync-set", "repository %s is synced to %s",
 			     r->name, c->into);
 	}
-	r->copy->every_s = c->every_s;
+	r->sync->every_s = c->every_s;
 	return 0;
 }
 
-Gantry__Task *model_repository_copy_task(const struct model *m, const char *name, const char *into)
+Gantry__Task *model_repository_sync_task(const struct model *m, const char *name, const char *into)
 {
 	for (size_t i = 0; i < m->state->n_tasks; i++) {
 		Gantry__Task *task = m->state->tasks[i];
 
-		if (task->kind == KIND(REPOSITORY_COPY) && task->state == TASK(RUNNING) &&
+		if (task->kind == KIND(REPOSITORY_SYNC) && task->state == TASK(RUNNING) &&
 		    model_is(task->repository, name) && model_is(task->into, into))
 			return task;
 	}
 	return NULL;
 }
 
-int model__repository_copy(struct model_apply *a, const Gantry__CmdRepositoryCopy *c)
+int model__repository_sync(struct model_apply *a, const Gantry__CmdRepositorySync *c)
 {
-	const Gantry__Task *same = model_repository_copy_task(a->m, c->name, c->into);
+	const Gantry__Task *same = model_repository_sync_task(a->m, c->name, c->into);
 	Gantry__Task *task;
 	int rc = check_pair(a, c->name, c->into);
 
@@ -251,61 +250,61 @@ int model__repository_copy(struct model_apply *a, const Gantry__CmdRepositoryCop
 		return rc;
 	if (same)
 		return model__refuse(a, STATUS(RETRY),
-				     "repository '%s' is being copied to '%s' already: wait for task %llu ('clusterctl "
+				     "repository '%s' is being synced to '%s' already: wait for task %llu ('clusterctl "
 				     "task watch %llu')",
 				     c->name, c->into, (unsigned long long)same->id, (unsigned long long)same->id);
-	/* A copy deletes what no plan keeps. */
+	/* A sync deletes what no plan keeps. */
 	if (model_backup_is_read(a->m, c->into, NULL, 0))
 		return model__refuse(a, STATUS(RETRY),
 				     "a domain is still being restored from repository '%s', to which '%s' would be "
-				     "copied: wait for that ('clusterctl task list')",
+				     "synced: wait for that ('clusterctl task list')",
 				     c->into, c->name);
-	task = model__task_new(a, KIND(REPOSITORY_COPY), NULL);
+	task = model__task_new(a, KIND(REPOSITORY_SYNC), NULL);
 	pb_set_string(&task->repository, c->name);
 	pb_set_string(&task->into, c->into);
 	a->result->task_id = task->id;
-	model__event(a, INFO, "repository", c->name, "repository-copy-started", "task %llu copies repository %s to %s",
+	model__event(a, INFO, "repository", c->name, "repository-sync-started", "task %llu syncs repository %s to %s",
 		     (unsigned long long)task->id, c->name, c->into);
 	return 0;
 }
 
-/* The leader sees that the copy is no longer wanted. */
-int model__repository_copy_cancel(struct model_apply *a, Gantry__Task *task)
+/* The leader sees that the sync is no longer wanted. */
+int model__repository_sync_cancel(struct model_apply *a, Gantry__Task *task)
 {
 	model__task_end(a, task, TASK(CANCELLED), WHY(a, CANCELLED));
 	return 0;
 }
 
-void model__repository_copy_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
+void model__repository_sync_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
-	static const char *const kinds[] = {[TASK(DONE)] = "repository-copied",
-					    [TASK(FAILED)] = "repository-copy-failed",
-					    [TASK(CANCELLED)] = "repository-copy-cancelled"};
+	static const char *const kinds[] = {[TASK(DONE)] = "repository-synced",
+					    [TASK(FAILED)] = "repository-sync-failed",
+					    [TASK(CANCELLED)] = "repository-sync-cancelled"};
 
 	(void)d;
 	model__event(a, task->state == TASK(FAILED) ? ERROR : INFO, "repository", task->repository, kinds[task->state],
-		     "task %llu, copy of repository %s to %s: %s", (unsigned long long)task->id, task->repository,
+		     "task %llu, sync of repository %s to %s: %s", (unsigned long long)task->id, task->repository,
 		     task->into, WHY_OF(a, task)->words);
 }
 
-/* A copy that a user has started counts too if it went to the same place. */
-int model__repository_copied(struct model_apply *a, const Gantry__CmdRepositoryCopied *c)
+/* A sync that a user has started counts too if it went to the same place. */
+int model__repository_synced(struct model_apply *a, const Gantry__CmdRepositorySynced *c)
 {
 	Gantry__Repository *r = model_repository(a->m, c->name);
-	Gantry__Task *task = model_repository_copy_task(a->m, c->name, c->into);
+	Gantry__Task *task = model_repository_sync_task(a->m, c->name, c->into);
 
 	if (task && task->id == c->task_id)
 		model__task_end(a, task, *c->reason ? TASK(FAILED) : TASK(DONE),
 				SAID(a, *c->reason ? c->reason : c->result));
-	if (!r || !r->copy || !model_is(r->copy->into, c->into))
+	if (!r || !r->sync || !model_is(r->sync->into, c->into))
 		return 0;
-	if (*c->reason && !*r->copy->reason && !c->task_id)
-		model__event(a, WARNING, "repository", r->name, "repository-copy-failed",
-			     "repository %s could not be copied to %s: %s", r->name, c->into, c->reason);
-	r->copy->tried_ms = a->cmd->time_ms;
-	pb_set_string(&r->copy->reason, c->reason);
-	if (!*c->reason && c->begun_ms > r->copy->good_ms)
-		r->copy->good_ms = c->begun_ms;
+	if (*c->reason && !*r->sync->reason && !c->task_id)
+		model__event(a, WARNING, "repository", r->name, "repository-sync-failed",
+			     "repository %s could not be synced to %s: %s", r->name, c->into, c->reason);
+	r->sync->tried_ms = a->cmd->time_ms;
+	pb_set_string(&r->sync->reason, c->reason);
+	if (!*c->reason && c->begun_ms > r->sync->good_ms)
+		r->sync->good_ms = c->begun_ms;
 	return 0;
 }
 
@@ -332,8 +331,8 @@ void model__goals_of_repositories(const struct model *m, Gantry__AgentGoals *goa
 		const Gantry__Repository *r = model_repository(m, goals->fills[i]->backup->repository);
 
 		need(m, goals, goals->fills[i]->backup->repository);
-		/* Its copy may have what is damaged there. */
-		if (r && r->copy)
-			need(m, goals, r->copy->into);
+		/* Its sync target may have what is damaged there. */
+		if (r && r->sync)
+			need(m, goals, r->sync->into);
 	}
 }

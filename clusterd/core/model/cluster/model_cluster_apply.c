@@ -37,10 +37,10 @@ static int carry_out(struct model_apply *a, const Gantry__ClusterChange *c)
 		return model__fence_set(a, c->fence_set);
 	case CHANGE(HA_SET):
 		return model__ha_set(a, c->ha_set);
-	case CHANGE(DOMAIN_COPY_SET):
-		return model__domain_copy_set(a, c->domain_copy_set);
-	case CHANGE(DOMAIN_COPY_END):
-		return model__domain_copy_end(a, c->domain_copy_end);
+	case CHANGE(REPLICATION_SET):
+		return model__replication_set(a, c->replication_set);
+	case CHANGE(REPLICATION_DELETE):
+		return model__replication_delete(a, c->replication_delete);
 	case CHANGE(RULE_ADD):
 		return model__rule_add(a, c->rule_add);
 	case CHANGE(RULE_DELETE):
@@ -53,12 +53,12 @@ static int carry_out(struct model_apply *a, const Gantry__ClusterChange *c)
 		return model__backup_plan_set(a, c->backup_plan_set);
 	case CHANGE(BACKUP_PLAN_DELETE):
 		return model__backup_plan_delete(a, c->backup_plan_delete);
-	case CHANGE(PROMISE_SET):
-		return model__promise_set(a, c->promise_set);
-	case CHANGE(PROMISE_DELETE):
-		return model__promise_delete(a, c->promise_delete);
-	case CHANGE(REPOSITORY_COPY_SET):
-		return model__repository_copy_set(a, c->repository_copy_set);
+	case CHANGE(OBJECTIVE_SET):
+		return model__objective_set(a, c->objective_set);
+	case CHANGE(OBJECTIVE_DELETE):
+		return model__objective_delete(a, c->objective_delete);
+	case CHANGE(REPOSITORY_SYNC_SET):
+		return model__repository_sync_set(a, c->repository_sync_set);
 	default:
 		return model__refuse(a, STATUS(BAD_DATA), "a change of the cluster without a body");
 	}
@@ -139,18 +139,18 @@ void model__note_revision(struct model_apply *a)
 	case GANTRY__COMMAND__BODY_LABEL_SET:
 	case GANTRY__COMMAND__BODY_FENCE_SET:
 	case GANTRY__COMMAND__BODY_HA_SET:
-	case GANTRY__COMMAND__BODY_DOMAIN_COPY_SET:
-	case GANTRY__COMMAND__BODY_DOMAIN_COPY_END:
-	case GANTRY__COMMAND__BODY_DOMAIN_COPY_USE:
+	case GANTRY__COMMAND__BODY_REPLICATION_SET:
+	case GANTRY__COMMAND__BODY_REPLICATION_DELETE:
+	case GANTRY__COMMAND__BODY_REPLICATION_PROMOTE:
 	case GANTRY__COMMAND__BODY_RULE_ADD:
 	case GANTRY__COMMAND__BODY_RULE_DELETE:
 	case GANTRY__COMMAND__BODY_REPOSITORY_ADD:
 	case GANTRY__COMMAND__BODY_REPOSITORY_REMOVE:
 	case GANTRY__COMMAND__BODY_BACKUP_PLAN_SET:
 	case GANTRY__COMMAND__BODY_BACKUP_PLAN_DELETE:
-	case GANTRY__COMMAND__BODY_PROMISE_SET:
-	case GANTRY__COMMAND__BODY_PROMISE_DELETE:
-	case GANTRY__COMMAND__BODY_REPOSITORY_COPY_SET:
+	case GANTRY__COMMAND__BODY_OBJECTIVE_SET:
+	case GANTRY__COMMAND__BODY_OBJECTIVE_DELETE:
+	case GANTRY__COMMAND__BODY_REPOSITORY_SYNC_SET:
 		break;
 	default:
 		return;

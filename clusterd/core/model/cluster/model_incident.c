@@ -89,7 +89,7 @@ void model__incident_domain_lost(struct model_apply *a, const Gantry__Domain *d)
 	Gantry__IncidentDomain *lost = find_domain(incident_of(a), d->spec->uuid);
 	Gantry__IncidentHost *h;
 
-	if (!is_wanted(a) || *d->proof_of)
+	if (!is_wanted(a) || *d->restore_test_of)
 		return;
 	h = host_lost(a, d->host);
 	h->dead_ms = time_of(a);

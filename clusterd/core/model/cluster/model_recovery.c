@@ -70,11 +70,11 @@ void model__recovered(struct model_apply *a, const Gantry__CmdEpochStart *c)
 			"%s was given up by an administrator: its last changes may be lost, and it has to join again",
 			h->name);
 		if (h->state != HOST(DEAD))
-			model__host_died(a, h, REASON(HOST_GIVEN_UP), RECOVERY_PROOF);
+			model__host_died(a, h, REASON(HOST_GIVEN_UP), RECOVERY_CONFIRMATION);
 	}
 	for (size_t i = 0; i < s->n_domains; i++)
 		model__generation_lift(a, s->domains[i]);
-	model__copies_recovered(a);
+	model__replicas_recovered(a);
 }
 
 static bool knows_recovery(const Gantry__ClusterModel *s, uint64_t recovery_ms)

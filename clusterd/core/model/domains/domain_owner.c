@@ -5,7 +5,7 @@
 
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
-#include "clusterd/core/model/volumes/periodic.h"
+#include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
 #define TO(x) (1u << DOM(x))
@@ -36,7 +36,7 @@ void model__domain_move(struct model_apply *a, Gantry__Domain *d, Gantry__Domain
 	assert(owned == (*host != '\0'));
 	assert(generation == d->generation || (generation == d->generation + 1 && *host));
 	assert(!new_owner || generation == d->generation + 1);
-	model__periodic_moves(a, d, to, host);
+	model__async_replica_moves(a, d, to, host);
 	if (!model_is(host, d->host) && !d->disks_only) {
 		model__use_remove(a->m, d->host, d->spec, true);
 		model__use_add(a->m, host, d->spec, true);
@@ -46,7 +46,7 @@ void model__domain_move(struct model_apply *a, Gantry__Domain *d, Gantry__Domain
 	d->state = to;
 	if (generation != d->generation) {
 		d->owned_index = a->index;
-		model__copies_take(a, d->spec, host, generation);
+		model__replicas_take(a, d->spec, host, generation);
 	}
 	/* After a migration it is still the same guest. */
 	if (to != DOM(RUNNING) && to != DOM(PAUSED))
@@ -130,10 +130,10 @@ void model__generation_lift(struct model_apply *a, Gantry__Domain *d)
 		return;
 	d->generation = a->s->generation_floor;
 	/* Every host with a lease of a lower generation is dead, so the new owner may break the lease. */
-	if (model_empty(d->previous_host) || model_empty(d->previous_proof)) {
+	if (model_empty(d->previous_host) || model_empty(d->previous_confirmation)) {
 		for (size_t i = 0; i < a->s->n_hosts; i++)
 			if (a->s->hosts[i]->given_up)
 				pb_set_string(&d->previous_host, a->s->hosts[i]->name);
-		pb_set_string(&d->previous_proof, RECOVERY_PROOF);
+		pb_set_string(&d->previous_confirmation, RECOVERY_CONFIRMATION);
 	}
 }

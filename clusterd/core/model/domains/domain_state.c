@@ -13,19 +13,19 @@
 #include "lib/spec/spec.h"
 
 void model__domain_leave(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const struct why *why,
-			 const char *proof)
+			 const char *confirmation)
 {
 	Gantry__Task *memory = d->memory_task_id ? model_task(a->m, d->memory_task_id) : NULL;
 	const Gantry__Host *h = model_host(a->m, d->host);
 
 	assert(*d->host);
-	model__copies_release(a, d->spec, to == DOM(STOPPED) && h && h->state != HOST(DEAD));
+	model__replicas_release(a, d->spec, to == DOM(STOPPED) && h && h->state != HOST(DEAD));
 	cpu_baseline_release(d);
 	device_drop_held(d->spec);
 	if (memory)
 		model__task_end(a, memory, TASK(CANCELLED), WHY(a, DOMAIN_STOPPED));
 	pb_set_string(&d->previous_host, d->host);
-	pb_set_string(&d->previous_proof, MUTANT(lease_without_proof) ? "" : proof);
+	pb_set_string(&d->previous_confirmation, MUTANT(lease_without_confirmation) ? "" : confirmation);
 	pb_set_string(&d->evicted, NULL);
 	pb_set_string(&d->kept, NULL);
 	pb_set_string(&d->home, NULL);
@@ -59,19 +59,19 @@ static void fail_other_task(struct model_apply *a, Gantry__Domain *d, bool start
 
 /* Stops the domain until a user starts it again. */
 static void end_for_good(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const struct why *why,
-			 const char *proof)
+			 const char *confirmation)
 {
 	fail_other_task(a, d, false, why);
 	d->goal = GOAL(STOPPED);
-	model__domain_leave(a, d, to, why, proof);
+	model__domain_leave(a, d, to, why, confirmation);
 }
 
-static void end_to_restart(struct model_apply *a, Gantry__Domain *d, const struct why *why, const char *proof)
+static void end_to_restart(struct model_apply *a, Gantry__Domain *d, const struct why *why, const char *confirmation)
 {
 	bool paused = d->state == DOM(PAUSED) && d->goal == GOAL(PAUSED);
 
 	fail_other_task(a, d, true, why);
-	model__domain_leave(a, d, DOM(WAITING), why, proof);
+	model__domain_leave(a, d, DOM(WAITING), why, confirmation);
 	/* The domain will be paused again after its start. */
 	if (paused)
 		model__event(a, ERROR, "domain", d->spec->name, "domain-memory-lost",
@@ -98,7 +98,8 @@ static const struct why *why_ended(struct model_apply *a, const Gantry__Domain *
 	return reported;
 }
 
-static void ended_as_requested(struct model_apply *a, Gantry__Domain *d, const struct why *reported, const char *proof)
+static void ended_as_requested(struct model_apply *a, Gantry__Domain *d, const struct why *reported,
+			       const char *confirmation)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 	const struct why *why = why_ended(a, d, task, reported);
@@ -107,7 +108,7 @@ static void ended_as_requested(struct model_apply *a, Gantry__Domain *d, const s
 
 	if (task && !goes_on)
 		model__task_end(a, task, done ? TASK(DONE) : TASK(CANCELLED), why);
-	model__domain_leave(a, d, DOM(STOPPED), why, proof);
+	model__domain_leave(a, d, DOM(STOPPED), why, confirmation);
 	model__event(a, INFO, "domain", d->spec->name, "domain-stopped", "%s is stopped%s%s", d->spec->name,
 		     *why->words ? ": " : "", why->words);
 	if (goes_on)
@@ -124,7 +125,7 @@ static const struct why *why_no_more(struct model_apply *a, const Gantry__Domain
 
 /* Restarts the domain by its policy: so many times in a row on one host, as many on others, then no more. A
  * sufficiently long run resets the count. */
-static void restart_counted(struct model_apply *a, Gantry__Domain *d, const struct why *why, const char *proof)
+static void restart_counted(struct model_apply *a, Gantry__Domain *d, const struct why *why, const char *confirmation)
 {
 	if (d->state != DOM(STARTING) && a->cmd->time_ms >= d->state_since_ms + LIMIT_RESTART_STEADY_MS) {
 		d->restart_failures = 0;
@@ -135,11 +136,11 @@ static void restart_counted(struct model_apply *a, Gantry__Domain *d, const stru
 	if (d->restart_failures == d->policy->restarts + 1)
 		pb_set_string(&d->crashed_on, d->host);
 	if (d->restart_failures <= 2 * d->policy->restarts) {
-		end_to_restart(a, d, why, proof);
+		end_to_restart(a, d, why, confirmation);
 		return;
 	}
 	why = why_no_more(a, d, why);
-	end_for_good(a, d, DOM(FAILED), why, proof);
+	end_for_good(a, d, DOM(FAILED), why, confirmation);
 	model__event(a, ERROR, "domain", d->spec->name, "domain-failed", "%s", why->words);
 }
 
@@ -160,59 +161,59 @@ static bool action_restarts(Gantry__LifecycleAction action, bool by_default)
 
 /* The domain crashed or hung. */
 static void ended_badly(struct model_apply *a, Gantry__Domain *d, Gantry__LifecycleAction action, const struct why *why,
-			const char *proof)
+			const char *confirmation)
 {
 	if (action_restarts(action, d->ha)) {
-		restart_counted(a, d, why, proof);
+		restart_counted(a, d, why, confirmation);
 		return;
 	}
-	end_for_good(a, d, DOM(CRASHED), why, proof);
+	end_for_good(a, d, DOM(CRASHED), why, confirmation);
 	model__event(a, ERROR, "domain", d->spec->name, "domain-crashed", "%s", why->words);
 }
 
 /* The cluster ended the domain on its host, to continue it elsewhere or later. */
-static void ended_evicted(struct model_apply *a, Gantry__Domain *d, const char *proof)
+static void ended_evicted(struct model_apply *a, Gantry__Domain *d, const char *confirmation)
 {
 	const struct why *why = d->why ? WHY_OF(a, d) : SAID(a, d->evicted);
 
 	/* The leader evicts only HA domains and those with devices; this one has lost its memory (model_migrate.c). */
 	if (!d->ha && !d->spec->n_held) {
-		end_for_good(a, d, DOM(CRASHED), why, proof);
+		end_for_good(a, d, DOM(CRASHED), why, confirmation);
 		model__event(a, ERROR, "domain", d->spec->name, "domain-crashed", "%s; it is not HA: start it by hand",
 			     why->words);
 		return;
 	}
 	fail_other_task(a, d, true, why);
-	model__domain_leave(a, d, DOM(WAITING), why, proof);
+	model__domain_leave(a, d, DOM(WAITING), why, confirmation);
 	model__event(a, INFO, "domain", d->spec->name, "domain-restarting",
 		     "%s has ended on %s and is started again where it can be", d->spec->name, d->previous_host);
 }
 
 static void ended_by_guest(struct model_apply *a, Gantry__Domain *d, bool reboot, const char *reported,
-			   const char *proof)
+			   const char *confirmation)
 {
 	const struct why *why = *reported ? WHY(a, GUEST_ENDED, d->spec->name, d->host, reported)
 					  : WHY(a, GUEST_SHUT_DOWN, d->spec->name, d->host);
 
 	model__event(a, INFO, "domain", d->spec->name, "domain-shutdown", "%s", why->words);
 	if (reboot ? action_restarts(d->spec->on_reboot, true) : action_restarts(d->spec->on_poweroff, false))
-		restart_counted(a, d, why, proof);
+		restart_counted(a, d, why, confirmation);
 	else
-		end_for_good(a, d, DOM(STOPPED), why, proof);
+		end_for_good(a, d, DOM(STOPPED), why, confirmation);
 }
 
 /* The host ended the domain (self-fence or restart), not its guest or a user. */
-static void ended_by_host(struct model_apply *a, Gantry__Domain *d, const char *reported, const char *proof)
+static void ended_by_host(struct model_apply *a, Gantry__Domain *d, const char *reported, const char *confirmation)
 {
 	const struct why *why = *reported ? WHY(a, ENDED, d->spec->name, d->host, reported)
 					  : WHY(a, ENDED_BY_HOST, d->spec->name, d->host);
 	const Gantry__Host *h;
 
 	if (d->ha) {
-		end_to_restart(a, d, why, proof);
+		end_to_restart(a, d, why, confirmation);
 		return;
 	}
-	end_for_good(a, d, DOM(STOPPED), why, proof);
+	end_for_good(a, d, DOM(STOPPED), why, confirmation);
 	d->ended_by_host = true;
 	model__event(a, WARNING, "domain", d->spec->name, "domain-stopped", "%s; it is not HA", why->words);
 	h = model_host(a->m, d->last_host);
@@ -234,7 +235,7 @@ static void start_given_up(struct model_apply *a, Gantry__Domain *d, const struc
 		     d->goal == GOAL(STOPPED) ? "" : "; it is tried again later");
 }
 
-static void ended_start_failed(struct model_apply *a, Gantry__Domain *d, const char *reported, const char *proof)
+static void ended_start_failed(struct model_apply *a, Gantry__Domain *d, const char *reported, const char *confirmation)
 {
 	const Gantry__Task *task = model_domain_task(a->m, d);
 	/* A damaged image is damaged on every host; the domain remains saved. */
@@ -249,32 +250,33 @@ static void ended_start_failed(struct model_apply *a, Gantry__Domain *d, const c
 	pb_set_string(&d->failed_on, d->host);
 	fail_other_task(a, d, true, why);
 	if (d->start_failures < LIMIT_START_TRIES && !bound) {
-		model__domain_leave(a, d, DOM(WAITING), why, proof);
+		model__domain_leave(a, d, DOM(WAITING), why, confirmation);
 		model__event(a, WARNING, "domain", d->spec->name, "domain-start-failed", "%s; another host is tried",
 			     why->words);
 		return;
 	}
-	model__domain_leave(a, d, restoring || on_disks ? DOM(STOPPED) : DOM(FAILED), why, proof);
+	model__domain_leave(a, d, restoring || on_disks ? DOM(STOPPED) : DOM(FAILED), why, confirmation);
 	start_given_up(a, d, why);
 }
 
 /* The owner no longer runs the domain. Returns true if another cluster may run it: it is then stopped without any
  * restart, and its task stays (docs/internals/peers.md). */
-static bool ended_in_doubt(struct model_apply *a, Gantry__Domain *d, const char *proof)
+static bool ended_in_doubt(struct model_apply *a, Gantry__Domain *d, const char *confirmation)
 {
 	const Gantry__Task *task = model_domain_task(a->m, d);
 
 	if (!peer_in_doubt(task) || MUTANT(doubt_ends_with_guest))
 		return false;
 	d->goal = GOAL(STOPPED);
-	model__domain_leave(a, d, DOM(STOPPED), WHY(a, IN_DOUBT, d->spec->name, task->remote->peer, proof), proof);
+	model__domain_leave(a, d, DOM(STOPPED), WHY(a, IN_DOUBT, d->spec->name, task->remote->peer, confirmation),
+			    confirmation);
 	model__event(a, WARNING, "domain", d->spec->name, "migration-in-doubt", "%s", WHY_OF(a, d)->words);
 	model__touch(a);
 	return true;
 }
 
 /* Three hosts in a row died with it; a fourth is not risked. */
-static void quarantine(struct model_apply *a, Gantry__Domain *d, const char *proof)
+static void quarantine(struct model_apply *a, Gantry__Domain *d, const char *confirmation)
 {
 	const struct why *why;
 	struct buf hosts = {0};
@@ -284,7 +286,7 @@ static void quarantine(struct model_apply *a, Gantry__Domain *d, const char *pro
 	why = WHY(a, QUARANTINED, buf_str(&hosts), d->spec->name);
 	buf_free(&hosts);
 	d->quarantined = true;
-	end_for_good(a, d, DOM(FAILED), why, proof);
+	end_for_good(a, d, DOM(FAILED), why, confirmation);
 	model__event(a, ERROR, "domain", d->spec->name, "domain-quarantined", "%s: %s", d->spec->name, why->words);
 }
 
@@ -308,10 +310,10 @@ void model__failover_placed(struct model_apply *a, Gantry__Task *task, Gantry__D
 void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const struct why *why)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
-	const char *proof = why->words;
+	const char *confirmation = why->words;
 	char host[LIMIT_NAME_CHARS + 1];
 
-	if (ended_in_doubt(a, d, proof))
+	if (ended_in_doubt(a, d, confirmation))
 		return;
 	snprintf(host, sizeof(host), "%s", d->host);
 	/* The guest had ended and only its memory was kept. */
@@ -320,17 +322,17 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 	if (d->goal != GOAL(STOPPED))
 		model__incident_domain_lost(a, d);
 	if (d->goal == GOAL(STOPPED)) {
-		ended_as_requested(a, d, why, proof);
+		ended_as_requested(a, d, why, confirmation);
 	} else if (d->ha && model__death_counted(a, d)) {
-		quarantine(a, d, proof);
+		quarantine(a, d, confirmation);
 	} else if (d->ha || model_task_starts(task)) {
 		/* The image with its memory, or its disks, can be used by any other host. */
 		if (task && (task->kind == KIND(RESTORE) || task->on_disks))
 			pb_set_string(&task->destination, NULL);
 		fail_other_task(a, d, true, why);
-		model__domain_leave(a, d, DOM(WAITING), why, proof);
+		model__domain_leave(a, d, DOM(WAITING), why, confirmation);
 		model__event(a, WARNING, "domain", d->spec->name, "domain-lost",
-			     "%s was lost: %s; it is restarted elsewhere", d->spec->name, proof);
+			     "%s was lost: %s; it is restarted elsewhere", d->spec->name, confirmation);
 		if (!d->task_id) {
 			Gantry__Task *failover = model__task_new(a, KIND(FAILOVER), d);
 
@@ -338,7 +340,7 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 		}
 	} else {
 		why = d->spec->autostart ? WHY_AND(a, why, WAITS_FOR_HOST) : WHY_AND(a, why, NOT_HA);
-		end_for_good(a, d, DOM(STOPPED), why, proof);
+		end_for_good(a, d, DOM(STOPPED), why, confirmation);
 		d->ended_by_host = true;
 		model__event(a, ERROR, "domain", d->spec->name, "domain-lost", "%s was lost: %s", d->spec->name,
 			     why->words);
@@ -385,10 +387,11 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 	if (obstacle)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' cannot be placed on %s: %s", d->spec->name,
 				     h->name, obstacle);
-	/* Domains without an owner have a proof already (model__domain_leave); the leader may provide a better text. */
+	/* Domains without an owner have a confirmation already (model__domain_leave); the leader may provide a better
+	 * text. */
 	assert(!*d->host);
-	if (*c->proof)
-		pb_set_string(&d->previous_proof, c->proof);
+	if (*c->confirmation)
+		pb_set_string(&d->previous_confirmation, c->confirmation);
 	d->disks_only = disks_only;
 	device_drop_held(d->spec);
 	if (!disks_only) {
@@ -511,29 +514,29 @@ static void reported_alive(struct model_apply *a, Gantry__Domain *d, const Gantr
 
 static void reported_ended(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdDomainReport *c)
 {
-	char proof[ERR_TEXT_MAX];
+	char confirmation[ERR_TEXT_MAX];
 	const Gantry__Host *home = model_is(d->home, d->host) ? model_host(a->m, d->host) : NULL;
 
-	/* The owner's report is the best proof. */
-	snprintf(proof, sizeof(proof), "%s said that it has ended", d->host);
-	if (ended_in_doubt(a, d, proof))
+	/* The owner's report is the best confirmation. */
+	snprintf(confirmation, sizeof(confirmation), "%s said that it has ended", d->host);
+	if (ended_in_doubt(a, d, confirmation))
 		return;
 	if (d->goal == GOAL(STOPPED))
-		ended_as_requested(a, d, SAID(a, c->reason), proof);
+		ended_as_requested(a, d, SAID(a, c->reason), confirmation);
 	else if (!model_empty(d->evicted))
-		ended_evicted(a, d, proof);
+		ended_evicted(a, d, confirmation);
 	else if (c->state == DOM(CRASHED) && c->hung)
-		ended_badly(a, d, d->spec->on_watchdog, WHY(a, HUNG, d->spec->name, d->host, c->reason), proof);
+		ended_badly(a, d, d->spec->on_watchdog, WHY(a, HUNG, d->spec->name, d->host, c->reason), confirmation);
 	else if (c->host_fault)
-		ended_by_host(a, d, c->reason, proof);
+		ended_by_host(a, d, c->reason, confirmation);
 	else if (c->state == DOM(FAILED))
-		ended_start_failed(a, d, c->reason, proof);
+		ended_start_failed(a, d, c->reason, confirmation);
 	else if (c->state == DOM(CRASHED))
-		ended_badly(a, d, d->spec->on_crash, WHY(a, CRASHED, d->spec->name, d->host, c->reason), proof);
+		ended_badly(a, d, d->spec->on_crash, WHY(a, CRASHED, d->spec->name, d->host, c->reason), confirmation);
 	else if (c->guest_shutdown || c->guest_reboot)
-		ended_by_guest(a, d, c->guest_reboot, c->reason, proof);
+		ended_by_guest(a, d, c->guest_reboot, c->reason, confirmation);
 	else
-		ended_by_host(a, d, c->reason, proof);
+		ended_by_host(a, d, c->reason, confirmation);
 	/* The domain was ended for a shutdown of its host, which was cancelled. */
 	if (home)
 		model__autostart(a, d, home);

@@ -80,13 +80,13 @@ int model__protected_disk(struct model_apply *a, const Gantry__DomainSpec *spec,
 void model__domain_kept(struct model_apply *a, Gantry__Domain *d, const char *end);
 
 /* ---- domain_state.c */
-/* The owner loses the domain. proof: why it cannot write to the disks any more. */
+/* The owner loses the domain. confirmation: why it cannot write to the disks any more. */
 void model__domain_leave(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const struct why *why,
-			 const char *proof);
+			 const char *confirmation);
 /* An HA domain that should start on the dead host starts on any host. */
 void model__start_host_died(struct model_apply *a, Gantry__Task *task, const char *host);
 void model__failover_placed(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
-/* The domain's owner is proven dead. */
+/* The domain's owner is confirmed dead. */
 void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const struct why *why);
 
 /* ---- model_ha.c */

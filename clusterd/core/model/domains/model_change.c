@@ -95,13 +95,13 @@ static int check_below(struct model_apply *a, const struct wanted *w, const Gant
 			     w->spec->name, v->pool, v->name, v->stands_on);
 }
 
-/* The host of a running domain may have an old copy of the volume. */
+/* The host of a running domain may have an old replica of the volume. */
 static int check_here(struct model_apply *a, const struct wanted *w, const Gantry__Disk *disk)
 {
 	const Gantry__Volume *v = *disk->volume ? model_volume(a->m, disk->pool, disk->volume) : NULL;
 	char where[256];
 
-	if (!v || !*w->d->host || !pool_has_copies(model_pool(a->m, v->pool)) || model_volume_is_on(v, w->d->host))
+	if (!v || !*w->d->host || !pool_is_replicated(model_pool(a->m, v->pool)) || model_volume_is_on(v, w->d->host))
 		return 0;
 	model__volume_say_where(v, w->d->host, where, sizeof(where));
 	return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' runs on %s: %s", w->spec->name, w->d->host, where);
@@ -484,7 +484,7 @@ int model__domain_change(struct model_apply *a, const Gantry__CmdDomainChange *c
 	KEEP_WHY(task, w.what);
 	d->change = w.spec;
 	if (c->what_case == WHAT(ATTACH_DISK) || c->what_case == WHAT(MEDIUM))
-		model__copies_take(a, w.spec, d->host, d->generation);
+		model__replicas_take(a, w.spec, d->host, d->generation);
 	model__use_forget(a->m);
 	return 0;
 }

@@ -6,7 +6,7 @@
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
-#include "clusterd/core/model/volumes/periodic.h"
+#include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
 #include "lib/base/cleanup.h"
@@ -228,7 +228,7 @@ int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c
 void model__domain_forget(struct model_apply *a, const Gantry__Domain *d)
 {
 	model__firmware_drop(a, d);
-	model__periodic_end(a, model_domain_by_uuid(a->m, d->spec->uuid));
+	model__async_replica_end(a, model_domain_by_uuid(a->m, d->spec->uuid));
 	model__rules_forget(a, d->spec->name, NULL);
 	model__firewall_forget(a, d->spec->name);
 	PB_REMOVE(a->s, domains, model_domain_position(a->m, d->id));

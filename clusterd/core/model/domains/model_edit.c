@@ -214,11 +214,11 @@ int model__domain_edit(struct model_apply *a, const Gantry__CmdDomainEdit *c)
 		return rc;
 	next = next_spec_of(d);
 	rc = take_changes(a, c, next, &changed);
-	if (!rc && next->io_threads && d->copy)
-		rc = model__refuse(
-			a, STATUS(CONSTRAINT),
-			"domain '%s' has a periodic copy, which does not work with gantry_io_threads: end that first",
-			d->spec->name);
+	if (!rc && next->io_threads && d->replica)
+		rc = model__refuse(a, STATUS(CONSTRAINT),
+				   "domain '%s' has an asynchronous replica, which does not work with "
+				   "gantry_io_threads: end that first",
+				   d->spec->name);
 	if (!rc)
 		rc = check_disks_stay(a, d->spec, next);
 	if (!rc)

@@ -100,7 +100,7 @@ int model__ha_set(struct model_apply *a, const Gantry__CmdHaSet *c)
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	model__event(a, INFO, "domain", d->spec->name, "ha-set", "%s has priority %u, order %u, %u restarts in a row%s",
 		     d->spec->name, d->policy->priority, d->policy->order, d->policy->restarts,
-		     d->policy->gives_way ? ", and gives way" : "");
+		     d->policy->preemptible ? ", and is preemptible" : "");
 	return 0;
 }
 
@@ -182,7 +182,7 @@ int model__domain_evict(struct model_apply *a, const Gantry__CmdDomainEvict *c)
 	/* It is already being evicted; this only makes it a destroy. */
 	if (!model_empty(d->evicted))
 		return 0;
-	model__task_give_way(a, d);
+	model__task_preempt(a, d);
 	why = *c->lost_pool ? WHY(a, POOL_LOST, d->host, c->lost_pool) : SAID(a, c->reason);
 	pb_set_string(&d->evicted, why->words);
 	model__domain_move(a, d, DOM(STOPPING), d->host, d->generation, why);

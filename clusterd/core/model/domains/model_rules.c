@@ -110,7 +110,7 @@ void model__rules_rename(struct model_apply *a, const char *old, const char *nam
 		rename_in(a->s->settings[i]->words, a->s->settings[i]->n_words, old, name);
 	for (size_t i = 0; i < a->s->n_plans; i++)
 		rename_in(a->s->plans[i]->who, a->s->plans[i]->n_who, old, name);
-	model__promises_rename(a, old, name);
+	model__objectives_rename(a, old, name);
 }
 
 static void remove_from(char **words, size_t *n, const char *word)

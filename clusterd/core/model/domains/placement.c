@@ -8,7 +8,7 @@
 #include "clusterd/core/model/hosts/cpu_baseline.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
-#include "clusterd/core/model/volumes/periodic.h"
+#include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/domains/placement.h"
 
@@ -92,7 +92,7 @@ const char *placement_host_hindrance(const Gantry__Host *h, char *buf, size_t si
 	return buf;
 }
 
-/* moves: the domain runs, so the second copies of its volumes can go to the host. */
+/* moves: the domain runs, so the secondary replicas of its volumes can go to the host. */
 static const char *hindrance_of(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
 				bool moves, char *buf, size_t size)
 {
@@ -115,7 +115,7 @@ static const char *hindrance_of(const struct model *m, const Gantry__Host *h, co
 		snprintf(buf, size, "its volume %s/%s is being resized by %s", grows->pool, grows->name, grows->host);
 	else if (elsewhere && moves && model__volume_stays(m, spec, h, buf, size))
 		return buf;
-	else if (elsewhere && !moves && model__periodic_say_why_not(m, spec, h->name, buf, size))
+	else if (elsewhere && !moves && model__async_replica_say_why_not(m, spec, h->name, buf, size))
 		return buf;
 	else if (elsewhere && !moves)
 		model__volume_say_where(elsewhere, h->name, buf, size);

@@ -4,7 +4,7 @@
 #include "clusterd/core/model/model.h"
 #include "lib/base/buf.h"
 
-/* vCPUs that may be promised for each CPU of a host. */
+/* vCPUs that may be allocated for each CPU of a host. */
 #define PLACEMENT_VCPUS_PER_CPU 8
 
 struct placement_ask {
@@ -25,7 +25,7 @@ const char *placement_cordon(const Gantry__Host *h, char *buf, size_t size);
 /* Like placement_obstacle(), but ignores missing room. */
 const char *placement_hindrance(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf,
 				size_t size);
-/* The same for a migration, before which the second copies of the domain's volumes can go to the host. */
+/* The same for a migration, before which the secondary replicas of the domain's volumes can go to the host. */
 const char *placement_move_hindrance(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
 				     char *buf, size_t size);
 /* Returns the host as it will be when it is awake, in *room, which borrows its contents; or h if it is not asleep. */
@@ -34,7 +34,7 @@ const Gantry__Host *placement_awake(const Gantry__Host *h, Gantry__Host *room);
 const char *placement_host_hindrance(const Gantry__Host *h, char *buf, size_t size);
 /* Returns the host's total memory of this page size for domains. */
 uint64_t placement_size(const Gantry__Host *h, Gantry__HugePages pages);
-/* Returns how much of it, and how many vCPUs, are left for a domain. If too much is promised, that is 0. */
+/* Returns how much of it, and how many vCPUs, are left for a domain. If too much is allocated, that is 0. */
 void placement_room(const struct model *m, const Gantry__Host *h, Gantry__HugePages pages, uint64_t *ret_memory,
 		    uint32_t *ret_vcpus);
 /* Writes "needs 2048 MiB, 512 of 8192 MiB are free", with the remedy if huge pages are missing. */

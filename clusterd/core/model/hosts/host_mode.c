@@ -243,7 +243,7 @@ static int maintain(struct model_apply *a, Gantry__Host *h)
 		return model__refuse(a, STATUS(RETRY), "host '%s' is not empty: 'clusterctl host drain %s' empties it",
 				     h->name, h->name);
 	h->mode = MODE(MAINTENANCE);
-	(void)model_copies_with(a->m, h->name, &halved);
+	(void)model_replicas_with(a->m, h->name, &halved);
 	model__event(a, INFO, "host", h->name, "host-drained",
 		     "nothing runs on %s any more: it may be switched off%s%s", h->name,
 		     halved.len ? "; until it is back, the disks of these domains are on one host alone: " : "",

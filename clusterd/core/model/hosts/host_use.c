@@ -1,5 +1,5 @@
-/* Sums of the promised resources of each host. Each member needs them for each placement, so they are stored beside the
- * state and updated with it. tests/unit/clusterd/model/test_model_random.c compares them to a new count. */
+/* Sums of the allocated resources of each host. Each member needs them for each placement, so they are stored beside
+ * the state and updated with it. tests/unit/clusterd/model/test_model_random.c compares them to a new count. */
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "lib/base/cleanup.h"
 
@@ -41,7 +41,7 @@ void model__use_remove(const struct model *m, const char *host, const Gantry__Do
 
 /* Returns the second host on which a migration uses room: the destination before the domain is there, or the source
  * while memory is left there. */
-static const char *promised_on(const struct model *m, const Gantry__Domain *d)
+static const char *allocated_on(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_migration(m, d);
 
@@ -70,8 +70,8 @@ static void count(const struct model *m, struct model_use *ret)
 			change(&counted, d->host, d->spec, true, true);
 		if (*d->host && d->change)
 			change_more(ret, model_host_position(m, d->host), d->spec, d->change);
-		if (d->task_id && *promised_on(m, d))
-			change(&counted, promised_on(m, d), d->spec, true, false);
+		if (d->task_id && *allocated_on(m, d))
+			change(&counted, allocated_on(m, d), d->spec, true, false);
 	}
 }
 

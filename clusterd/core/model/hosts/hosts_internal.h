@@ -1,4 +1,4 @@
-/* Hosts: their states and modes, what they have promised, rolls. Shared within the model. */
+/* Hosts: their states and modes, what they have allocated, rolls. Shared within the model. */
 #pragma once
 
 #include "clusterd/core/model/model_internal.h"
@@ -25,8 +25,8 @@ void model__home_forget(struct model_apply *a, const char *host);
 bool model__members_are_full(const struct model_apply *a);
 
 /* ---- model_hosts.c */
-/* Releases everything that a host used after its death is proven. */
-void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode code, const char *proof);
+/* Releases everything that a host used after its death is confirmed. */
+void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode code, const char *confirmation);
 
 /* ---- model_disk_fence.c */
 /* Returns a host that is fenced by the disks of this pool, or NULL. */
@@ -71,7 +71,7 @@ Gantry__MaintenanceGoal *model__maintenance_goal(const struct model *m, const ch
 Gantry__CmdRollReport *model__maintenance_ended(const struct model *m, const char *host,
 						const Gantry__MaintenanceReport *reported);
 
-/* Sums of promised resources. Not part of the state. */
+/* Sums of allocated resources. Not part of the state. */
 struct model_use {
 	bool valid;
 	struct {

@@ -1,5 +1,5 @@
 /* Hosts that are fenced by the disks of their pools: the device "fence_pool" (fencing/fence_pool,
- * docs/admin/fencing.md). It proves only that a host can no longer write to these disks. */
+ * docs/admin/fencing.md). It confirms only that a host can no longer write to these disks. */
 #include <stdio.h>
 #include <string.h>
 
@@ -38,7 +38,7 @@ const Gantry__Host *model__host_fenced_by(const struct model *m, const char *poo
 
 bool model__is_held_by_disk(const Gantry__Host *h)
 {
-	return h->state == HOST(DEAD) && h->proof_by == GANTRY__FENCE_PROOF__FENCE_PROOF_DISKS;
+	return h->state == HOST(DEAD) && h->confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_DISKS;
 }
 
 int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const Gantry__FenceDevice *d)
@@ -67,7 +67,7 @@ int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const 
 	return 0;
 }
 
-/* ---- storage that the proof does not cover ---- */
+/* ---- storage that the confirmation does not cover ---- */
 
 /* Returns whether the pool is not covered. Only storage that other hosts reach, too, matters. */
 static bool is_open(const struct model *m, const char *pool, const char *covered)

@@ -2,8 +2,8 @@
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 
-/* Handles voters that the EpochStart omits: they are proven dead (clog_sync.c). Everything that they used is released
- * in the same step, whoever leads next. */
+/* Handles voters that the EpochStart omits: they are confirmed dead (clog_sync.c). Everything that they used is
+ * released in the same step, whoever leads next. */
 static void left_out(struct model_apply *a, const Gantry__CmdEpochStart *c)
 {
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
@@ -14,7 +14,7 @@ static void left_out(struct model_apply *a, const Gantry__CmdEpochStart *c)
 			stays = stays || c->voters[k] == h->node_id;
 		if (!stays && model_is_voter(a->s, h->node_id) && h->state != HOST(DEAD))
 			model__host_died(a, h, REASON(HOST_LEFT_OUT),
-					 "proven off before half of the voters went on alone");
+					 "confirmed off before half of the voters went on alone");
 	}
 }
 
@@ -49,7 +49,7 @@ int model__epoch_start(struct model_apply *a, const Gantry__CmdEpochStart *c)
 	}
 	if (h)
 		model__event(a, WARNING, "host", h->name, "quorum-alone",
-			     "%zu of %zu voters continue alone: the others are proven dead", c->n_voters,
+			     "%zu of %zu voters continue alone: the others are confirmed dead", c->n_voters,
 			     a->s->n_voters);
 	left_out(a, c);
 	return 0;

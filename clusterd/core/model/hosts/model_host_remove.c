@@ -5,7 +5,7 @@
 
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
-#include "clusterd/core/model/volumes/periodic.h"
+#include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
 #define SNAP(x) GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_##x
@@ -24,7 +24,7 @@ static bool is_alone(const struct model *m, const char *pool, const char *owner,
 /* Returns whether no other host has the present content of the volume. */
 static bool is_volume_alone(const struct model *m, const Gantry__Volume *v, const char *host)
 {
-	return is_alone(m, v->pool, v->host, host) && !(v->copy && v->copy->state == COPY(CURRENT));
+	return is_alone(m, v->pool, v->host, host) && !(v->replica && v->replica->state == SECONDARY(CURRENT));
 }
 
 /* cdrom: search ISO images instead of disks. Returns NULL if there is none. */
@@ -151,8 +151,8 @@ static void disk_lost(struct model_apply *a, Gantry__Domain *d, const Gantry__Di
 	Gantry__Task *task = model_domain_task(a->m, d);
 	const Gantry__Volume *v = model_volume(a->m, disk->pool, disk->volume);
 	const struct why *why =
-		v->copy && v->copy->state == COPY(OLD)
-			? WHY(a, OLD_COPY_LEFT, disk->vdev, host, disk->pool, disk->volume, d->spec->name)
+		v->replica && v->replica->state == SECONDARY(OLD)
+			? WHY(a, OLD_REPLICA_LEFT, disk->vdev, host, disk->pool, disk->volume, d->spec->name)
 			: WHY(a, DISK_LOST, disk->vdev, host, disk->pool, disk->volume, d->spec->name);
 
 	if (task)
@@ -226,16 +226,16 @@ static void storage_lost(struct model_apply *a, const char *host)
 		Gantry__Task *task;
 
 		/* The domain may do with the old content. */
-		if (!is_volume_alone(a->m, v, host) || (v->copy && v->copy->state == COPY(OLD)))
+		if (!is_volume_alone(a->m, v, host) || (v->replica && v->replica->state == SECONDARY(OLD)))
 			continue;
 		/* The end of a move leaves the deletion of the new volume as a further task. */
 		while ((task = model_task(a->m, v->task_id)) && task->state == TASK(RUNNING))
 			model__task_end(a, task, TASK(DONE), WHY(a, HOST_REMOVED));
-		model__copy_leave(a, a->s->volumes[i]);
+		model__replica_leave(a, a->s->volumes[i]);
 		PB_REMOVE(a->s, volumes, i);
 		model__index_volumes_shifted(a->m, i, false);
 	}
-	model__copies_without(a, host);
+	model__replicas_without(a, host);
 }
 
 /* No domain needs to wait for this host any longer. */
@@ -270,15 +270,15 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' is the last one of the cluster", c->name);
 	rc = check_tasks(a, h);
 	if (!rc)
-		rc = model__periodic_check_remove(a, h->name);
+		rc = model__async_replica_check_remove(a, h->name);
 	if (!rc)
 		rc = check_alone(a, h, c->lost);
 	if (rc)
 		return rc;
 	model__event(a, INFO, "host", h->name, "host-removed", "%s is not a member any more", h->name);
 	h->state = HOST(DEAD); /* for those that are notified now */
-	model__periodic_without(a, h->name);
-	model__copies_fall_back(a, h->name);
+	model__async_replica_without(a, h->name);
+	model__replicas_fall_back(a, h->name);
 	storage_lost(a, h->name);
 	awaited_no_more(a, h);
 	model__rules_forget(a, NULL, h->name);

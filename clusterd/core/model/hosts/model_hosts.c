@@ -147,7 +147,7 @@ static void host_insert(struct model_apply *a, const Gantry__Host *given)
 		gantry__host_drain__free_unpacked(h->drain, NULL);
 	h->drain = NULL;
 	h->unguarded = model_disarmed(a->m);
-	pb_set_string(&h->proof, NULL);
+	pb_set_string(&h->confirmation, NULL);
 	KEEP_HOST_WHY(h, WHY(a, HOST_NOT_SEEN));
 	while (i < a->s->n_hosts && a->s->hosts[i]->node_id < h->node_id)
 		i++;
@@ -274,7 +274,7 @@ int model__host_add(struct model_apply *a, const Gantry__CmdHostAdd *c)
 
 /* ---- states ---------------------------------------------------------------- */
 
-/* The possible transitions. DEAD only follows FENCING, because it needs a proof. */
+/* The possible transitions. DEAD only follows FENCING, because it needs a confirmation. */
 static bool host_may_move(Gantry__HostState from, Gantry__HostState to)
 {
 	switch (to) {
@@ -306,23 +306,25 @@ static void host_set_state(struct model_apply *a, Gantry__Host *h, Gantry__HostS
 	KEEP_HOST_WHY(h, SAID(a, reason));
 }
 
-/* Releases everything that the host used in the same command that records the proof. */
-void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode code, const char *proof)
+/* Releases everything that the host used in the same command that records the fence confirmation. */
+void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode code, const char *confirmation)
 {
 	const struct why *why = model__why(
-		a, NULL, code, (const char *const[]){h->name, code == REASON(HOST_DEAD) ? proof : NULL, NULL});
+		a, NULL, code, (const char *const[]){h->name, code == REASON(HOST_DEAD) ? confirmation : NULL, NULL});
 
-	host_set_state(a, h, HOST(DEAD), proof);
-	pb_set_string(&h->proof, proof);
+	host_set_state(a, h, HOST(DEAD), confirmation);
+	pb_set_string(&h->confirmation, confirmation);
 	h->agent_connected = h->fence_asked = false;
 	pb_strings_set(&h->lost_pools, &h->n_lost_pools, NULL, 0);
 	pb_strings_set(&h->lost_networks, &h->n_lost_networks, NULL, 0);
 	pb_strings_set(&h->full_pools, &h->n_full_pools, NULL, 0);
 	if (model_is_asleep(h))
 		model__event(a, INFO, "host", h->name, "host-asleep",
-			     "%s is switched off to save power, and on again when it is needed: %s", h->name, proof);
+			     "%s is switched off to save power, and on again when it is needed: %s", h->name,
+			     confirmation);
 	else
-		model__event(a, WARNING, "host", h->name, "host-dead", "%s is proven dead: %s", h->name, proof);
+		model__event(a, WARNING, "host", h->name, "host-dead", "%s is confirmed dead: %s", h->name,
+			     confirmation);
 	/* The host may still run. dlm has given its locks away, and dlm and LVM need a reboot to recover. */
 	if (model__is_held_by_disk(h))
 		model__host_must_boot(a, h, "it was fenced by its disks, and has lost its locks there");
@@ -340,7 +342,7 @@ static void host_online(struct model_apply *a, Gantry__Host *h, const char *reas
 	h->incarnation++;
 	h->online_index = a->index;
 	h->fence_asked = false;
-	h->proof_by = 0;
+	h->confirmed_by = 0;
 	h->leftovers = 0;
 	host_set_state(a, h, HOST(ONLINE), reason);
 	model__event(a, INFO, "host", h->name, "host-online", "%s is online%s", h->name,
@@ -364,8 +366,9 @@ int model__host_state(struct model_apply *a, const Gantry__CmdHostState *c)
 		return model__refuse(a, STATUS(RETRY),
 				     "host '%s': the decision is for incarnation %llu instead of %llu", h->name,
 				     (unsigned long long)c->incarnation, (unsigned long long)expected);
-	if (c->state == HOST(DEAD) && model_empty(c->proof))
-		return model__refuse(a, STATUS(BAD_DATA), "host '%s' cannot be dead without a proof", h->name);
+	if (c->state == HOST(DEAD) && model_empty(c->confirmation))
+		return model__refuse(a, STATUS(BAD_DATA), "host '%s' cannot be dead without a fence confirmation",
+				     h->name);
 	switch (c->state) {
 	case HOST(ONLINE):
 		host_online(a, h, c->reason);
@@ -382,8 +385,8 @@ int model__host_state(struct model_apply *a, const Gantry__CmdHostState *c)
 		model__event(a, WARNING, "host", h->name, "host-fencing", "%s is being fenced: %s", h->name, c->reason);
 		break;
 	default:
-		h->proof_by = c->proof_by;
-		model__host_died(a, h, REASON(HOST_DEAD), c->proof);
+		h->confirmed_by = c->confirmed_by;
+		model__host_died(a, h, REASON(HOST_DEAD), c->confirmation);
 		break;
 	}
 	return 0;

@@ -123,7 +123,7 @@ int model__tpm_check(struct model_apply *a, const Gantry__DomainSpec *spec, cons
 			"domain '%s': the state of its TPM is kept beside its first volume, and no disk is "
 			"a volume of a pool: use one (POOL/VOLUME), or set tpm = 0",
 			spec->name);
-	if (pool_has_copies(model_pool(a->m, pool)))
+	if (pool_is_replicated(model_pool(a->m, pool)))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': pool '%s' would have the state of its TPM on only one host: list a "
 				     "volume of a shared pool as its first disk, or set tpm = 0",

@@ -164,7 +164,7 @@ int model__domain_save(struct model_apply *a, const Gantry__CmdDomainSave *c)
 	image->host_stops = c->host_stops && !c->stays;
 	image->stays_paused = c->stays && c->stays_paused;
 	image->disks_safe = !derived_written_disk(d->spec);
-	model__task_give_way(a, d);
+	model__task_preempt(a, d);
 	task = model__task_new(a, KIND(SAVE), d);
 	model__image_begin(a, d, task, image);
 	a->result->task_id = task->id;

@@ -5,9 +5,10 @@
  *      +-----------------> INCOMPLETE <-------------------+      replaced by a new one, or deleted
  *
  * A running domain's host takes the snapshot in its QEMU. A stopped domain is assigned to a host as for a start
- * (task.on_disks), so that leases, proofs and retries on other hosts work the same way; but the host first works on the
- * disks, and starts no QEMU if the domain is to stay stopped. From the moment in which a host may begin to revert disks
- * until it has reported that all are reverted, the domain is half_reverted: only another revert may use its disks. */
+ * (task.on_disks), so that leases, confirmations and retries on other hosts work the same way; but the host first works
+ * on the disks, and starts no QEMU if the domain is to stay stopped. From the moment in which a host may begin to
+ * revert disks until it has reported that all are reverted, the domain is half_reverted: only another revert may use
+ * its disks. */
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -49,7 +49,7 @@ static void check_task(const struct model *m, const Gantry__Domain *d, struct mi
 	char doing[LIMIT_NAME_CHARS + 64];
 	bool may_cancel = task && task->kind == KIND(MIGRATE) && !task->committed;
 
-	if (model_task_gives_way(task))
+	if (model_task_is_preemptible(task))
 		warn(f, "task", "it is %s, which the migration cancels", model__task_doing(task, doing, sizeof(doing)));
 	else if (task)
 		not_now(f, "task", "it is %s: wait for it%s ('clusterctl task %s %llu')",
@@ -79,7 +79,7 @@ static void check_state(const struct model *m, const Gantry__Domain *d, struct m
 	if (!source || source->state != HOST(ONLINE))
 		not_now(f, "source",
 			"its host %s is %s: nothing can be moved from there; it is restarted elsewhere once %s is "
-			"proven dead",
+			"confirmed dead",
 			d->host, source ? model_host_state_string(source->state) : "unknown", d->host);
 	else if (!source->agent_connected)
 		not_now(f, "source", "the agent of %s is not connected: see the service gantry-agent there", d->host);
@@ -169,7 +169,7 @@ static void check_volumes(const struct model *m, const Gantry__Domain *d, const 
 		not_now(f, "volumes",
 			"volume '%s/%s' is still being restored while the domain runs: wait for task %llu", fills->pool,
 			fills->name, (unsigned long long)fills->fill_task);
-	else if (v && pool_has_copies(model_pool(m, v->pool)))
+	else if (v && pool_is_replicated(model_pool(m, v->pool)))
 		fail(f, "volumes", "%s: %s", h->name, where);
 	else if (v)
 		fail(f, "volumes",
@@ -177,12 +177,13 @@ static void check_volumes(const struct model *m, const Gantry__Domain *d, const 
 		     v->name, v->host, d->spec->name, h->name);
 	else if (lost)
 		fail(f, "volumes", "%s cannot reach pool '%s' now: 'clusterctl pool list' says why", h->name, lost);
-	else if (follows && follows->copy && model_is(follows->copy->host, h->name))
-		warn(f, "volumes", "the migration waits until the copy of volume '%s/%s' on %s is current",
+	else if (follows && follows->replica && model_is(follows->replica->host, h->name))
+		warn(f, "volumes", "the migration waits until the replica of volume '%s/%s' on %s is current",
 		     follows->pool, follows->name, h->name);
 	else if (follows)
 		warn(f, "volumes",
-		     "volume '%s/%s' is copied to %s first; until that is complete, only %s has its present content",
+		     "volume '%s/%s' is replicated to %s first; until that is complete, only %s has its present "
+		     "content",
 		     follows->pool, follows->name, h->name, follows->host);
 	else
 		ok(f, "volumes", "%s reaches all of its volumes", h->name);
@@ -269,7 +270,7 @@ static void check_qemu(const Gantry__Domain *d, const Gantry__Host *source, cons
 		     source->name, source->qemu_version, h->name, h->qemu_version);
 	else if (from > to && to)
 		warn(f, "qemu",
-		     "%s has QEMU %s, older than the %s of %s: QEMU's makers promise only the way to a newer one",
+		     "%s has QEMU %s, older than the %s of %s: QEMU's makers support only the way to a newer one",
 		     h->name, h->qemu_version, source->qemu_version, source->name);
 	else
 		ok(f, "qemu", "version %s", *h->qemu_version ? h->qemu_version : "not known yet");

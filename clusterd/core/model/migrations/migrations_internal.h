@@ -68,10 +68,10 @@ void model__peer_place(char **field, const char *peer, const char *host);
 int model__departure_start(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdMigrateStart *c);
 
 /* ---- model_arrival.c: the destination's half */
-/* Returns whether the migration may be committed when its copy is complete. */
+/* Returns whether the migration may be committed when its destination is complete. */
 bool model__arrival_may_commit(const Gantry__Task *task);
 int model__arrival_commit(struct model_apply *a, const Gantry__CmdMigrateCommit *c, Gantry__Task *task);
 /* Records the outcome for the source. */
 void model__arrival_ended(struct model_apply *a, const Gantry__Task *task);
 /* Removes the domains that have not arrived. Called after a command, when no handler refers to them any more. */
-void model__arrivals_sweep(struct model_apply *a);
+void model__arrivals_prune(struct model_apply *a);

@@ -353,7 +353,7 @@ static int check_volumes(struct model_apply *a, const Gantry__PeerOffer *o, cons
 					   v->pool, v->name);
 		else if (v)
 			rc = model__volume_check_new(a, v)
-				     ?: model__copies_stay(a, v, v->pool)
+				     ?: model__replicas_stay(a, v, v->pool)
 						?: model__disks_format_check(a, v, v->pool);
 		gantry__volume__free_unpacked(v, NULL);
 	}
@@ -506,7 +506,7 @@ int model__peer_ask(struct model_apply *a, const Gantry__CmdPeerAsk *c)
 	task = running(a->m, peer, c->ask->id);
 	if (c->ask->verb == PEER_VERB(RELEASE)) {
 		task->remote->released = true;
-		/* An agent that has restarted sees from this that it has lost the copy. */
+		/* An agent that has restarted sees from this that it has lost its QEMU. */
 		task->stage = STAGE(COMMITMENT);
 	} else if (task) {
 		model__event(a, INFO, "domain", task->domain_name, "migration-cancelled", "task %llu: %s stays in %s",
@@ -579,7 +579,7 @@ void model__arrival_ended(struct model_apply *a, const Gantry__Task *task)
 	record(peer, outcome);
 }
 
-void model__arrivals_sweep(struct model_apply *a)
+void model__arrivals_prune(struct model_apply *a)
 {
 	for (size_t i = a->s->n_domains; i-- > 0;)
 		if (a->s->domains[i]->arriving && !a->s->domains[i]->task_id)

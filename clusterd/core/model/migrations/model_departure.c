@@ -69,8 +69,8 @@ static const char *what_stays(const Gantry__Domain *d)
 		return "it has ports for devices of its host: restart it without devices";
 	if (d->n_pending)
 		return "it has changes that wait for its next start: restart it first";
-	if (d->copy)
-		return "it has a periodic copy: end that first ('clusterctl copy DOMAIN --end')";
+	if (d->replica)
+		return "it has an asynchronous replica: end that first ('clusterctl replication delete DOMAIN')";
 	if (protobuf_c_message_get_packed_size(&spec->base) > LIMIT_PEER_SPEC_BYTES)
 		return "its configuration is too large: remove its user-data ('clusterctl cloud-init DOMAIN --forget')";
 	return NULL;
@@ -92,7 +92,7 @@ static int check_disk(struct model_apply *a, const Gantry__DomainSpec *spec, con
 				     "domain '%s': disk %s does not go along, because it is %s: 'clusterctl "
 				     "block-detach %s %s' first",
 				     spec->name, disk->vdev, v ? "read-only" : "no volume", spec->name, disk->vdev);
-	return model__volume_may_leave(a, v, v->pool) ?: model__copies_stay(a, v, v->pool);
+	return model__volume_may_leave(a, v, v->pool) ?: model__replicas_stay(a, v, v->pool);
 }
 
 static int check_domain(struct model_apply *a, const Gantry__Domain *d, const char *peer)

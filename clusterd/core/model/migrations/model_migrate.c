@@ -87,7 +87,7 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 			gantry__domain_spec__free_unpacked(arrives, NULL);
 		return rc;
 	}
-	model__task_give_way(a, d);
+	model__task_preempt(a, d);
 	task = model__task_new(a, KIND(MIGRATE), d);
 	pb_set_string(&task->source, d->host);
 	pb_set_string(&task->destination, destination);
@@ -103,7 +103,7 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 	a->result->task_id = task->id;
 	if (arrives)
 		model__disks_begin(a, d, task, arrives);
-	model__copies_follow(a, d, task);
+	model__replicas_follow(a, d, task);
 	if (*c->why)
 		pb_set_string(&a->result->text, c->why);
 	if (c->balance) {
@@ -195,7 +195,7 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 	const Gantry__Host *source;
 	Gantry__Task *task = NULL;
 	Gantry__Domain *d;
-	char proof[64];
+	char confirmation[64];
 	int rc = running_migration(a, c->task_id, &task);
 
 	if (rc)
@@ -213,10 +213,10 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 	model__use_add(a->m, model_migration_room(task), d->spec, false);
 	task->committed_index = a->index;
 	task->stage = STAGE(ACTIVATION);
-	snprintf(proof, sizeof(proof), "migrated by task %llu", (unsigned long long)task->id);
+	snprintf(confirmation, sizeof(confirmation), "migrated by task %llu", (unsigned long long)task->id);
 	model__disks_commit(d, task);
 	pb_set_string(&d->previous_host, task->source);
-	pb_set_string(&d->previous_proof, proof);
+	pb_set_string(&d->previous_confirmation, confirmation);
 	if (model_is(d->home, task->destination))
 		pb_set_string(&d->home, NULL);
 	else if (task->drain && source && source->drain && model_empty(d->home))
@@ -285,7 +285,7 @@ void model__migration_ended(struct model_apply *a, Gantry__Task *task, Gantry__D
 	count_migration(a->s, task);
 	model__arrival_ended(a, task);
 	a->migrations_changed = true;
-	model__copies_awaited_no_more(a, task);
+	model__replicas_awaited_no_more(a, task);
 	/* Last, because its new tasks may remove this one from the model. */
 	model__disks_ended(a, task);
 }

@@ -93,7 +93,7 @@ static int check_disk(struct model_apply *a, const Gantry__DomainSpec *spec, con
 				   disk->volume);
 
 	if (!rc)
-		rc = model__copies_stay(a, v, pool);
+		rc = model__replicas_stay(a, v, pool);
 	if (rc)
 		return rc;
 	if (disk->readonly)

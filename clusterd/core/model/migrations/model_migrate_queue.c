@@ -40,7 +40,7 @@ static void begin(struct model_apply *a, Gantry__Task *task)
 
 	task->stage = STAGE(PRE_MIGRATION);
 	KEEP_WHY(task, NULL);
-	model__copies_awaited_no_more(a, task);
+	model__replicas_awaited_no_more(a, task);
 	/* The command that ended another migration may not concern the hosts of this one. */
 	if (own && (model_is(own, task->source) || model_is(own, task->destination)))
 		model__touch(a);
@@ -91,7 +91,7 @@ void model__migrations_next(struct model_apply *a)
 		struct load *source, *destination;
 
 		if (!model__migration_waits(task) || !model__disks_are_made(a->m, task) || peer_is_awaited(task) ||
-		    !model__copies_have_followed(a, task))
+		    !model__replicas_have_followed(a, task))
 			continue;
 		source = load_of(a->m, loads, task->source);
 		destination = load_of(a->m, loads, task->destination);

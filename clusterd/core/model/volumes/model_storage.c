@@ -6,7 +6,7 @@
 #include "clusterd/core/model/domains/domains_internal.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/images/images_internal.h"
-#include "clusterd/core/model/volumes/periodic.h"
+#include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/uuid.h"
 #include "lib/cluster/ceph_place.h"
@@ -150,7 +150,7 @@ static int volume_check_others(struct model_apply *a, const Gantry__DomainSpec *
 {
 	char way_on[MODEL_WAY_ON_MAX];
 	/* Two readers might need the volume on different hosts. */
-	bool copies = pool_has_copies(model_pool(a->m, disk->pool));
+	bool replicas = pool_is_replicated(model_pool(a->m, disk->pool));
 
 	for (size_t i = model__next_user(a->m, disk->volume, 0); i != SIZE_MAX;
 	     i = model__next_user(a->m, disk->volume, i + 1)) {
@@ -161,15 +161,15 @@ static int volume_check_others(struct model_apply *a, const Gantry__DomainSpec *
 
 		for (size_t k = 0; k < other->n_disks; k++) {
 			if (!disk_is(other->disks[k], disk->pool, disk->volume) ||
-			    (!disk_writes(other->disks[k]) && !disk_writes(disk) && !copies) ||
+			    (!disk_writes(other->disks[k]) && !disk_writes(disk) && !replicas) ||
 			    model_is(other->uuid, spec->uuid))
 				continue;
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "domain '%s': volume '%s/%s' is used%s by domain '%s': %s%s", spec->name,
 					     disk->pool, disk->volume,
 					     disk_writes(other->disks[k]) ? " for writing" : "", other->name,
-					     copies ? "a volume with two copies belongs to one domain"
-						    : "one writer has a volume to itself",
+					     replicas ? "a volume with two replicas belongs to one domain"
+						      : "one writer has a volume to itself",
 					     model__way_on(a, d, way_on));
 		}
 	}
@@ -275,7 +275,7 @@ const Gantry__Volume *model__volume_elsewhere(const struct model *m, const Gantr
 
 		if (!v || (host && model_volume_is_on(v, host)))
 			continue;
-		if (!host || !disk_writes(disk) || !model__periodic_may_start(m, spec, host))
+		if (!host || !disk_writes(disk) || !model__async_replica_may_start(m, spec, host))
 			return v;
 	}
 	return NULL;
@@ -424,10 +424,10 @@ int model__volume_resize(struct model_apply *a, const Gantry__CmdVolumeResize *c
 
 	if (check_ready(a, v, c->pool, c->name))
 		return (int)a->result->status;
-	if (pool_has_copies(model_pool(a->m, c->pool)))
+	if (pool_is_replicated(model_pool(a->m, c->pool)))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "volume '%s/%s' has two copies, whose size is fixed: move it to another pool and "
-				     "resize it there ('clusterctl vol move')",
+				     "volume '%s/%s' has two replicas, whose size is fixed: move it to another pool "
+				     "and resize it there ('clusterctl vol move')",
 				     c->pool, c->name);
 	if (check_size(a, v, c, &size))
 		return (int)a->result->status;
@@ -492,7 +492,7 @@ int model__volume_export(struct model_apply *a, const Gantry__CmdVolumeExport *c
 
 void model__volume_take_format(const struct model *m, Gantry__Volume *v)
 {
-	if (pool_has_copies(model_pool(m, v->pool)))
+	if (pool_is_replicated(model_pool(m, v->pool)))
 		v->format = GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
 }
 
@@ -540,7 +540,7 @@ int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 			a, STATUS(RETRY), "volume '%s/%s': %s cannot make it: %s", v->pool, v->name, h->name,
 			h->state != HOST(ONLINE) ? model_host_state_string(h->state)
 						 : "its agent is not connected; see the service gantry-agent there");
-	return model__copy_check_new(a, v);
+	return model__replica_check_new(a, v);
 }
 
 Gantry__Task *model__volume_task(struct model_apply *a, Gantry__Volume *v, Gantry__TaskKind kind)
@@ -614,7 +614,7 @@ void model__volume_insert(struct model_apply *a, Gantry__Volume *v)
 	v->state = VOL(CREATING);
 	v->new_size_bytes = v->done_bytes = 0;
 	v->holder_dead = v->half = v->give_up = v->unwanted = false;
-	model__copy_create(a, v);
+	model__replica_create(a, v);
 	PB_INSERT(a->s, volumes, at, v);
 	model__index_volumes_shifted(a->m, at, true);
 }
@@ -733,7 +733,7 @@ int model__volume_delete(struct model_apply *a, const Gantry__CmdVolumeDelete *c
 	h = model__volume_worker(a->m, v);
 	if (!h)
 		return model__volume_no_worker(a, v);
-	model__copy_leave(a, v);
+	model__replica_leave(a, v);
 	v->state = VOL(DELETING);
 	pb_set_string(&v->host, h->name);
 	model__volume_task(a, v, KIND(VOLUME_DELETE));
@@ -744,8 +744,8 @@ void model__volume_remove(struct model_apply *a, const Gantry__Volume *v)
 {
 	size_t at = model__volume_position(a->m, v->pool, v->name);
 
-	model__copy_leave(a, a->s->volumes[at]);
-	model__periodic_volume_gone(a, v);
+	model__replica_leave(a, a->s->volumes[at]);
+	model__async_replica_volume_gone(a, v);
 	PB_REMOVE(a->s, volumes, at);
 	model__index_volumes_shifted(a->m, at, false);
 }
@@ -910,14 +910,14 @@ static void forget_lost(struct model_apply *a, Gantry__Volume *v)
 		model__task_end(a, task, TASK(FAILED), WHY(a, VOLUME_FORGOTTEN));
 	model__event(a, WARNING, "volume", v->name, "volume-forgotten",
 		     "volume %s/%s is forgotten; what may be left of it was not touched", v->pool, v->name);
-	if (v->copy)
-		gantry__volume_copy__free_unpacked(v->copy, NULL);
-	v->copy = NULL;
-	for (size_t i = a->s->n_left_copies; i-- > 0;) {
-		const Gantry__LeftCopy *left = a->s->left_copies[i];
+	if (v->replica)
+		gantry__volume_replica__free_unpacked(v->replica, NULL);
+	v->replica = NULL;
+	for (size_t i = a->s->n_former_replicas; i-- > 0;) {
+		const Gantry__FormerReplica *left = a->s->former_replicas[i];
 
 		if (left->kept && model_is(left->pool, v->pool) && model_is(left->volume, v->name))
-			PB_REMOVE(a->s, left_copies, i);
+			PB_REMOVE(a->s, former_replicas, i);
 	}
 	model__volume_remove(a, v);
 }
@@ -1066,7 +1066,7 @@ int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct er
 			       "pool '%s': a pool of a Ceph cluster, and only that, has a user and its key: "
 			       "'clusterctl pool add --user USER --key-file FILE'",
 			       p->name);
-	return pool_kind_check_copies(p, err);
+	return pool_kind_check_replicas(p, err);
 }
 
 int model__pool_add(struct model_apply *a, const Gantry__CmdPoolAdd *c)

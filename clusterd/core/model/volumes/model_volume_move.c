@@ -91,10 +91,10 @@ static int check_beside(struct model_apply *a, const Gantry__Domain *d, const Ga
 				"volume '%s/%s' has the snapshot '%s' of domain '%s', which would not move "
 				"with it: delete it first ('clusterctl snapshot delete %s %s')",
 				v->pool, v->name, a->s->snapshots[i]->name, name, name, a->s->snapshots[i]->name);
-	if (has_firmware(d, v) && d->spec->tpm && pool_has_copies(model_pool(a->m, to)))
+	if (has_firmware(d, v) && d->spec->tpm && pool_is_replicated(model_pool(a->m, to)))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "volume '%s/%s': the TPM of domain '%s' is beside it, and pool '%s' would have "
-				     "that on only one host: keep this volume in a pool without copies",
+				     "that on only one host: keep this volume in a pool without replication",
 				     v->pool, v->name, d->spec->name, to);
 	/* The UEFI variables move, too. */
 	if (has_firmware(d, v) && model__firmware_is_dropped(a, d, to))
@@ -191,7 +191,7 @@ int model__volume_move(struct model_apply *a, const Gantry__CmdVolumeMove *c)
 	if (!rc && d)
 		rc = check_domain(a, d, old, c->to);
 	if (!rc && d && *d->host)
-		rc = model__copies_stay(a, old, c->to);
+		rc = model__replicas_stay(a, old, c->to);
 	if (!rc)
 		rc = find_host(a, c, d, old, &h);
 	if (rc)

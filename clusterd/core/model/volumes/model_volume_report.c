@@ -1,7 +1,7 @@
 /* The end of the work on a volume: its agent reports it, or its host has died. */
 #include <errno.h>
 
-#include "clusterd/core/model/volumes/periodic.h"
+#include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
 #define MIB(bytes) ((unsigned long long)(bytes) >> 20)
@@ -59,15 +59,15 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 {
 	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
 	Gantry__Task *task = v ? model_task(a->m, v->task_id) : NULL;
-	Gantry__Domain *copied = model__periodic_creating(a->m, c->host, c->task_id);
+	Gantry__Domain *copied = model__async_replica_creating(a->m, c->host, c->task_id);
 	const struct why *why;
 	const char *did;
 	bool creating;
 
 	if (copied)
-		return model__periodic_volume_report(a, copied, c);
-	if (model__copy_is_in_work(a->m, c->pool, c->name, c->host, c->task_id))
-		return model__copy_report(a, c);
+		return model__async_replica_volume_report(a, copied, c);
+	if (model__replica_is_in_work(a->m, c->pool, c->name, c->host, c->task_id))
+		return model__replica_report(a, c);
 	if (v && model__volume_fills(v) && v->fill_task == c->task_id)
 		return model__volume_fill_report(a, v, c);
 	if (!v || v->task_id != c->task_id || !task || task->state != TASK(RUNNING) || !model_is(v->host, c->host))
@@ -167,8 +167,8 @@ int model__volume_take_over(struct model_apply *a, const Gantry__CmdVolumeTakeOv
 	/* Two hosts would write to the same file. */
 	if (was && was->state != HOST(DEAD))
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "volume '%s/%s' is used by %s, which is %s and not proven dead", c->pool, c->name,
-				     was->name, model_host_state_string(was->state));
+				     "volume '%s/%s' is used by %s, which is %s and not confirmed dead", c->pool,
+				     c->name, was->name, model_host_state_string(was->state));
 	if (model_volume_waits_for_host(a->m, v))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "volume '%s/%s' is on %s alone, which continues when it is back", c->pool, c->name,

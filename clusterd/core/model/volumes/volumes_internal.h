@@ -3,53 +3,56 @@
 
 #include "clusterd/core/model/model_internal.h"
 
-/* ---- model_copies.c: pools with copies (lib/cluster/pool_kind.h) */
+/* ---- model_replicas.c: replicated pools (lib/cluster/pool_kind.h) */
 /* Returns whether a domain can start on the host with the present content of the volume. */
 bool model_volume_is_on(const Gantry__Volume *v, const char *host);
 /* Says for a host without it where the volume is: "its volume ssd/a is only on hostA". */
 void model__volume_say_where(const Gantry__Volume *v, const char *host, char *buf, size_t size);
-/* Returns a new volume whose second copy is being created, or NULL. If its domain started before that, all of the
+/* Returns a new volume whose secondary replica is being created, or NULL. If its domain started before that, all of the
  * volume would have to be copied. */
-const Gantry__Volume *model__copy_being_made(const struct model *m, const Gantry__DomainSpec *spec);
-/* Returns the best host for the volume's second copy, or NULL. d: the domain that has the volume, or NULL. */
-const char *model_copy_host(const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d);
-/* Refuses a new volume that cannot have copies, if its pool keeps them. */
-int model__copy_check_new(struct model_apply *a, const Gantry__Volume *v);
-/* Refuses to move the disk of a running domain into or out of a pool with copies. to: the new pool. */
-int model__copies_stay(struct model_apply *a, const Gantry__Volume *v, const char *to);
-/* Lets another host create the second copy of a new volume. */
-void model__copy_create(struct model_apply *a, Gantry__Volume *v);
-/* Lets the host of the second copy delete it. */
-void model__copy_leave(struct model_apply *a, Gantry__Volume *v);
+const Gantry__Volume *model__replica_being_made(const struct model *m, const Gantry__DomainSpec *spec);
+/* Returns the best host for the volume's secondary replica, or NULL. d: the domain that has the volume, or NULL. */
+const char *model_replica_host(const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d);
+/* Refuses a new volume that cannot have replicas, if its pool keeps them. */
+int model__replica_check_new(struct model_apply *a, const Gantry__Volume *v);
+/* Refuses to move the disk of a running domain into or out of a replicated pool. to: the new pool. */
+int model__replicas_stay(struct model_apply *a, const Gantry__Volume *v, const char *to);
+/* Lets another host create the secondary replica of a new volume. */
+void model__replica_create(struct model_apply *a, Gantry__Volume *v);
+/* Lets the host of the secondary replica delete it. */
+void model__replica_leave(struct model_apply *a, Gantry__Volume *v);
 /* A domain with these disks starts on the host, is migrated there, or gets one of them there. */
-void model__copies_take(struct model_apply *a, const Gantry__DomainSpec *spec, const char *host, uint64_t generation);
+void model__replicas_take(struct model_apply *a, const Gantry__DomainSpec *spec, const char *host, uint64_t generation);
 /* It has ended. properly: each of its writes is complete. */
-void model__copies_release(struct model_apply *a, const Gantry__DomainSpec *spec, bool properly);
-/* After a recovery: the given up hosts may have changed or used their copies in a way that is unknown now. */
-void model__copies_recovered(struct model_apply *a);
+void model__replicas_release(struct model_apply *a, const Gantry__DomainSpec *spec, bool properly);
+/* After a recovery: the given up hosts may have changed or used their replicas in a way that is unknown now. */
+void model__replicas_recovered(struct model_apply *a);
 /* The host is removed. */
-void model__copies_without(struct model_apply *a, const char *host);
-/* Returns how many volumes have one of their two copies on the host; ret_domains: whose disks they are, "db1, db2". */
-size_t model_copies_with(const struct model *m, const char *host, struct buf *ret_domains);
-void model__goals_of_copies(const struct model *m, Gantry__AgentGoals *goals, const char *host);
-/* Returns whether the host has to create or delete a copy as this number, and then reports it like a volume. */
-bool model__copy_is_in_work(const struct model *m, const char *pool, const char *name, const char *host, uint64_t id);
-int model__copy_report(struct model_apply *a, const Gantry__CmdVolumeReport *c);
+void model__replicas_without(struct model_apply *a, const char *host);
+/* Returns how many volumes have one of their two replicas on the host; ret_domains: whose disks they are, "db1, db2".
+ */
+size_t model_replicas_with(const struct model *m, const char *host, struct buf *ret_domains);
+void model__goals_of_replicas(const struct model *m, Gantry__AgentGoals *goals, const char *host);
+/* Returns whether the host has to create or delete a replica as this number, and then reports it like a volume. */
+bool model__replica_is_in_work(const struct model *m, const char *pool, const char *name, const char *host,
+			       uint64_t id);
+int model__replica_report(struct model_apply *a, const Gantry__CmdVolumeReport *c);
 /* Returns the command that the report asks for, or NULL. The caller owns it. */
-Gantry__CmdCopyState *model__copy_asked(const struct model *m, const char *host, const Gantry__CopyReport *reported);
-/* The host is about to be removed: an incomplete copy of its volumes is replaced by the former one, or by none. */
-void model__copies_fall_back(struct model_apply *a, const char *host);
+Gantry__CmdSecondaryState *model__replica_asked(const struct model *m, const char *host,
+						const Gantry__SecondaryReport *reported);
+/* The host is about to be removed: an incomplete replica of its volumes is replaced by the former one, or by none. */
+void model__replicas_fall_back(struct model_apply *a, const char *host);
 /* Returns a volume that keeps a running domain from migrating to h, with the reason in buf; or NULL. */
 const Gantry__Volume *model__volume_stays(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Host *h,
 					  char *buf, size_t size);
-/* Returns the host with the second copies of these disks, to which a migration has to copy nothing; or NULL. */
-const char *model_copies_host(const struct model *m, const Gantry__DomainSpec *spec);
-/* A migration was requested: the domain's second copies go to its destination. */
-void model__copies_follow(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task);
+/* Returns the host with the secondary replicas of these disks, to which a migration has to copy nothing; or NULL. */
+const char *model_replicas_host(const struct model *m, const Gantry__DomainSpec *spec);
+/* A migration was requested: the domain's secondary replicas go to its destination. */
+void model__replicas_follow(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task);
 /* Returns whether the migration may begin; otherwise the task says what it waits for. */
-bool model__copies_have_followed(struct model_apply *a, Gantry__Task *task);
+bool model__replicas_have_followed(struct model_apply *a, Gantry__Task *task);
 /* The migration begins, or has ended. */
-void model__copies_awaited_no_more(struct model_apply *a, const Gantry__Task *task);
+void model__replicas_awaited_no_more(struct model_apply *a, const Gantry__Task *task);
 
 /* ---- model_storage.c */
 /* Checks that a domain can use its volumes: they exist, are ready, and no other domain has them. */
@@ -61,7 +64,7 @@ const Gantry__Volume *model__volume_elsewhere(const struct model *m, const Gantr
 /* Returns the host that works on the volume: the one that created it or, in a shared pool, any other that can. NULL:
  * none. */
 const Gantry__Host *model__volume_worker(const struct model *m, const Gantry__Volume *v);
-/* Sets the format of a volume that can have any, because pools with copies have only raw ones. */
+/* Sets the format of a volume that can have any, because replicated pools have only raw ones. */
 void model__volume_take_format(const struct model *m, Gantry__Volume *v);
 int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v);
 /* Refuses if the volume is being copied or moved. */
@@ -115,7 +118,7 @@ static inline bool model_volume_in_work(const Gantry__Volume *v)
 	       v->state == VOL(EXPORTING);
 }
 
-/* Returns whether no volume is in work, is being filled or has a copy. It saves the look-ups of a domain's volumes,
+/* Returns whether no volume is in work, is being filled or has a replica. It saves the look-ups of a domain's volumes,
  * which the planner would repeat for each host. */
 static inline bool model__volumes_are_plain(const struct model *m)
 {

@@ -12,46 +12,47 @@
 #define FAULTS_SAID_MAX 10u
 
 /* A way over all pages, again and again. */
-struct sweep {
+struct cursor {
 	size_t next;
 	uint64_t rounds;
 	uint64_t owed; /* pages x microseconds */
 };
 
-static struct sweep rewritten, touched, checked;
+static struct cursor rewritten, touched, checked;
 static size_t page_count;
 static uint64_t worked_us; /* the clock at the last slice */
 
-static uint64_t sweep_visits(const struct sweep *sweep, size_t page)
+static uint64_t cursor_visits(const struct cursor *cursor, size_t page)
 {
-	return sweep->rounds + (page < sweep->next);
+	return cursor->rounds + (page < cursor->next);
 }
 
-static size_t sweep_step(struct sweep *sweep)
+static size_t cursor_step(struct cursor *cursor)
 {
-	size_t page = sweep->next++;
+	size_t page = cursor->next++;
 
-	if (sweep->next == page_count) {
-		sweep->next = 0;
-		sweep->rounds++;
+	if (cursor->next == page_count) {
+		cursor->next = 0;
+		cursor->rounds++;
 	}
 	return page;
 }
 
 /* How many pages are due after so many microseconds. */
-static size_t sweep_share(struct sweep *sweep, uint64_t pages_per_s, uint64_t us)
+static size_t cursor_share(struct cursor *cursor, uint64_t pages_per_s, uint64_t us)
 {
 	uint64_t count;
 
-	sweep->owed += pages_per_s * us;
-	count = sweep->owed / 1000000;
-	sweep->owed %= 1000000;
+	cursor->owed += pages_per_s * us;
+	count = cursor->owed / 1000000;
+	cursor->owed %= 1000000;
 	return count;
 }
 
 static void page_write(size_t page)
 {
-	guest_page_write(PAGES + page * PAGE_WORDS, page, sweep_visits(&rewritten, page), sweep_visits(&touched, page));
+	guest_page_write(PAGES + page * PAGE_WORDS, page, cursor_visits(&rewritten, page),
+			 cursor_visits(&touched, page));
 }
 
 /* A bad page is counted and said once, then repaired: the next count is the next fault. */
@@ -59,11 +60,11 @@ static bool page_check(size_t page)
 {
 	const uint64_t *words = PAGES + page * PAGE_WORDS;
 
-	if (guest_page_is_good(words, page, sweep_visits(&rewritten, page), sweep_visits(&touched, page)))
+	if (guest_page_is_good(words, page, cursor_visits(&rewritten, page), cursor_visits(&touched, page)))
 		return true;
 	if (guest.verify_errors++ < FAULTS_SAID_MAX)
 		say("MEMORY BAD page=%llu version=%llu found=%llu/%llu", (unsigned long long)page,
-		    (unsigned long long)sweep_visits(&rewritten, page), (unsigned long long)words[0],
+		    (unsigned long long)cursor_visits(&rewritten, page), (unsigned long long)words[0],
 		    (unsigned long long)words[1]);
 	page_write(page);
 	return false;
@@ -121,18 +122,18 @@ void memory_work(void)
 		return;
 	if (us > SLICE_US_MAX)
 		us = SLICE_US_MAX;
-	for (size_t left = sweep_share(&rewritten, guest.options.rate_mb * PAGES_PER_MB, us); left > 0; left--) {
+	for (size_t left = cursor_share(&rewritten, guest.options.rate_mb * PAGES_PER_MB, us); left > 0; left--) {
 		page_check(rewritten.next);
-		page_write(sweep_step(&rewritten));
+		page_write(cursor_step(&rewritten));
 	}
-	for (size_t left = sweep_share(&touched, guest.options.touch_mb * PAGES_PER_MB, us); left > 0; left--) {
+	for (size_t left = cursor_share(&touched, guest.options.touch_mb * PAGES_PER_MB, us); left > 0; left--) {
 		uint64_t *word = PAGES + touched.next * PAGE_WORDS + TOUCHED_WORD;
 
 		if (*word != touched.rounds)
 			page_check(touched.next);
-		sweep_step(&touched);
+		cursor_step(&touched);
 		(*word)++;
 	}
-	for (size_t left = sweep_share(&checked, CHECKED_PER_S, us); left > 0; left--)
-		page_check(sweep_step(&checked));
+	for (size_t left = cursor_share(&checked, CHECKED_PER_S, us); left > 0; left--)
+		page_check(cursor_step(&checked));
 }

@@ -208,7 +208,7 @@ static void test_invalid_settings_patch_is_rejected_early(void **state)
 		const char *name, *text, *why;
 	} bad[] = {
 		{&patch_pool, "vms", "{'name': 'other'}",
-		 "you can change 'type', 'target', 'shared', 'copies', not 'name'"},
+		 "you can change 'type', 'target', 'shared', 'replicas', not 'name'"},
 		{&patch_pool, "vms", "[]", "you can change"},
 		{&patch_pool, "vms", "{'type': 'nfs', 'target': 'nfs://a/b', 'shared': false}",
 		 "'shared' would be true"},

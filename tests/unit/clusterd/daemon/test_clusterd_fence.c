@@ -177,9 +177,8 @@ static void test_fence_test_reports_stuck_device_and_powers_on(void **state)
 	open_unix(&c);
 	ask(&c, "hostB", true);
 	expect_step(&c, "fence_test/1 status ok: on");
-	expect_step(
-		&c,
-		"fence_test/1 off failed: hostB is not proven off: fence_test (level 1): 'off' failed with status 1");
+	expect_step(&c, "fence_test/1 off failed: hostB is not confirmed off: fence_test (level 1): 'off' failed with "
+			"status 1");
 	expect_step(&c, "fence_test/1 on ok: ");
 	expect_step(&c, "fence_test/2 status ok: on");
 	expect_step(&c, "fence_test/2 off ok: ");

@@ -44,10 +44,10 @@ static void start(struct fixture *f, struct soft_state *soft)
 	fixture_ok(f, "{'domain_create': {'start': true, 'spec': {'name': 'web1', 'uuid': "
 		      "'11111111-1111-4111-8111-111111111111', 'memory_bytes': 134217728, 'max_memory_bytes': "
 		      "134217728, 'vcpus': 1, 'max_vcpus': 1, 'cmdline': 'hidden-words'}}}");
-	f->m.state->domains[0]->promise = GANTRY__PROMISE_STATE__PROMISE_STATE_KEPT;
-	f->m.state->domains[0]->proof = PB_NEW(Gantry__Proof, gantry__proof__init);
-	f->m.state->domains[0]->proof->good_ms = f->m.state->domains[0]->proof->took_ms = 9;
-	pb_set_string(&f->m.state->domains[0]->proof->reason, "hidden-reason");
+	f->m.state->domains[0]->objective = GANTRY__OBJECTIVE_STATE__OBJECTIVE_STATE_MET;
+	f->m.state->domains[0]->restore_test = PB_NEW(Gantry__RestoreTest, gantry__restore_test__init);
+	f->m.state->domains[0]->restore_test->good_ms = f->m.state->domains[0]->restore_test->took_ms = 9;
+	pb_set_string(&f->m.state->domains[0]->restore_test->reason, "hidden-reason");
 	said.node_id = 1;
 	said.memory_free_bytes = 4096;
 	pool.name = (char *)"vms";

@@ -64,7 +64,7 @@ static struct store_op *op_append(uint64_t first, size_t n, uint64_t epoch, size
 {
 	struct store_op *op = calloc(1, sizeof(*op));
 
-	op->promised_epoch = epoch;
+	op->accepted_epoch = epoch;
 	op->commit_index = first - 1;
 	op->n_entries = n;
 	op->entries = calloc(n, sizeof(*op->entries));
@@ -122,7 +122,7 @@ static struct store_op *script(size_t step)
 }
 
 struct expected {
-	uint64_t first, last, last_epoch, promised, snapshot_index;
+	uint64_t first, last, last_epoch, accepted, snapshot_index;
 	size_t snapshot_len;
 };
 static const struct expected after[STEPS + 1] = {
@@ -135,7 +135,7 @@ static bool is_state(const struct clog_disk_state *s, const struct buf *snapshot
 {
 	uint64_t first = s->n_entries ? s->entries[0]->index : 1;
 
-	if (first != want->first || first + s->n_entries - 1 != want->last || s->promised_epoch != want->promised ||
+	if (first != want->first || first + s->n_entries - 1 != want->last || s->accepted_epoch != want->accepted ||
 	    s->snapshot_index != want->snapshot_index || snapshot->len != want->snapshot_len)
 		return false;
 	return !s->n_entries || s->entries[s->n_entries - 1]->epoch == want->last_epoch;
@@ -220,8 +220,8 @@ static void check_after_crash(int done)
 	/* All that was acknowledged is there; the step that was under way is there wholly or not at all. */
 	if (!is_state(&state, &snapshot, &after[done]) &&
 	    !(done < STEPS && is_state(&state, &snapshot, &after[done + 1])))
-		fail_msg("after %d steps the log has %zu entries, promised %lu, snapshot %lu", done, state.n_entries,
-			 (unsigned long)state.promised_epoch, (unsigned long)state.snapshot_index);
+		fail_msg("after %d steps the log has %zu entries, accepted %lu, snapshot %lu", done, state.n_entries,
+			 (unsigned long)state.accepted_epoch, (unsigned long)state.snapshot_index);
 	check_contents(&state);
 	store_db_state_free(&state);
 	buf_free(&snapshot);
@@ -542,7 +542,7 @@ static void on_closed(void *data)
 
 static void write_batch(struct store *store, uint64_t serial, uint64_t index, size_t bytes)
 {
-	struct clog_disk_batch batch = {.serial = serial, .promised_epoch = 1};
+	struct clog_disk_batch batch = {.serial = serial, .accepted_epoch = 1};
 	Gantry__LogEntry e = GANTRY__LOG_ENTRY__INIT, *list[] = {&e};
 
 	e.index = index;

@@ -1,5 +1,5 @@
 /* The runs of backup plans: each domain once for each moment, whoever leads, and not too many at the same time. And the
- * trials of backups for promises. */
+ * restore tests for objectives. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -279,12 +279,12 @@ static void test_user_cannot_forge_scheduled_backup_run(void **state)
 	fixture_end(&f);
 }
 
-/* ---- trials for promises ------------------------------------------------------------ */
+/* ---- restore tests for objectives ------------------------------------------------------------ */
 
 #define SUBJECT "00000000-0000-4000-8000-0000000000"
 
-/* vm1 and vm2 with a backup each, and a promise for both. */
-static void start_promised(struct fixture *f)
+/* vm1 and vm2 with a backup each, and a recovery objective for both. */
+static void start_with_objective(struct fixture *f)
 {
 	start(f);
 	for (unsigned i = 1; i <= 2; i++) {
@@ -292,14 +292,14 @@ static void start_promised(struct fixture *f)
 		fixture_okf(f, "{'backup_create': {'domain': 'vm%u', 'repository': 'nas'}}", i);
 	}
 	end_all(f, true);
-	fixture_ok(f, "{'promise_set': {'promise': {'who': '@all', 'lose_s': 86400, 'back_in_s': 900}}}");
+	fixture_ok(f, "{'objective_set': {'objective': {'who': '@all', 'rpo_s': 86400, 'rto_s': 900}}}");
 	f->time_ms = MIDNIGHT + 3 * HOUR;
 }
 
 static const Gantry__Domain *tried(const struct fixture *f)
 {
 	for (size_t i = 0; i < f->m.state->n_domains; i++)
-		if (f->m.state->domains[i]->proof && f->m.state->domains[i]->proof->begun_ms)
+		if (f->m.state->domains[i]->restore_test && f->m.state->domains[i]->restore_test->begun_ms)
 			return f->m.state->domains[i];
 	return NULL;
 }
@@ -311,8 +311,8 @@ static const Gantry__Domain *restore(struct fixture *f, const char *error)
 
 	fixture_okf(
 		f,
-		"{'epoch': 1, 'backup_restore': {'proof_of': '%s', 'start': true, 'policy': {'priority': 100}, 'spec': "
-		"{'name': 'trial-of-%s', 'uuid': '" SUBJECT
+		"{'epoch': 1, 'backup_restore': {'restore_test_of': '%s', 'start': true, 'policy': {'priority': 100}, "
+		"'spec': {'name': 'restore-test-%s', 'uuid': '" SUBJECT
 		"09', 'isolated': true, 'memory_bytes': 134217728, 'vcpus': 1, 'disks': "
 		"[{'vdev': 'xvda', 'pool': 'vms', 'volume': 'vm9', 'format': 'qcow2'}]}, 'volumes': [{'pool': 'vms', "
 		"'name': 'vm9', 'format': 'qcow2', 'size_bytes': 1048576, 'host': 'hostC', 'backup': {'repository': "
@@ -331,7 +331,7 @@ static const Gantry__Domain *restore(struct fixture *f, const char *error)
 	return f->m.state->domains[f->m.state->n_domains - 1];
 }
 
-static void report_trial(struct fixture *f, const Gantry__Domain *d, const char *state, bool ready)
+static void report_restored(struct fixture *f, const Gantry__Domain *d, const char *state, bool ready)
 {
 	fixture_okf(f,
 		    "{'domain_report': {'uuid': '" SUBJECT
@@ -341,30 +341,30 @@ static void report_trial(struct fixture *f, const Gantry__Domain *d, const char 
 
 static void test_restore_tests_run_sequentially_and_clean_up(void **state)
 {
-	const Gantry__Domain *first, *second, *trial;
+	const Gantry__Domain *first, *second, *test_domain;
 	struct fixture f;
 
-	start_promised(&f);
+	start_with_objective(&f);
 	f.time_ms -= 5000;
 	lead(&f, 2);
 	assert_null(tried(&f));
 	lead(&f, 5);
 	first = tried(&f);
 	assert_non_null(first);
-	trial = restore(&f, NULL);
-	assert_false(trial->ha);
-	assert_string_equal(trial->host, "hostC");
+	test_domain = restore(&f, NULL);
+	assert_false(test_domain->ha);
+	assert_string_equal(test_domain->host, "hostC");
 	lead(&f, 50);
 	assert_ptr_equal(tried(&f), first);
-	report_trial(&f, trial, "running", true);
+	report_restored(&f, test_domain, "running", true);
 	lead(&f, 3);
 	assert_null(tried(&f));
-	assert_in_range(first->proof->took_ms, 50000, 75000);
-	assert_int_equal(first->proof->planned_ms, MIDNIGHT + 3 * HOUR);
+	assert_in_range(first->restore_test->took_ms, 50000, 75000);
+	assert_int_equal(first->restore_test->planned_ms, MIDNIGHT + 3 * HOUR);
 
 	/* The next one only begins when nothing is left. */
 	assert_int_equal(f.m.state->n_domains, 3);
-	report_trial(&f, trial, "stopped", false);
+	report_restored(&f, test_domain, "stopped", false);
 	lead(&f, 3);
 	assert_int_equal(f.m.state->n_domains, 2);
 	for (size_t i = 0; i < f.m.state->n_volumes; i++)
@@ -376,24 +376,24 @@ static void test_restore_tests_run_sequentially_and_clean_up(void **state)
 	fixture_end(&f);
 }
 
-/* A trial that does not end counts as a failure, and its domain goes, whoever leads. */
+/* A restore test that does not end counts as a failure, and its domain goes, whoever leads. */
 static void test_restore_test_timeout_violates_recovery_objective(void **state)
 {
-	const Gantry__Domain *d, *trial;
+	const Gantry__Domain *d, *test_domain;
 	struct fixture f;
 
-	start_promised(&f);
+	start_with_objective(&f);
 	lead(&f, 3);
 	d = tried(&f);
-	trial = restore(&f, NULL);
+	test_domain = restore(&f, NULL);
 	f.time_ms += HOUR / 2;
 	lead(&f, 3);
 	assert_ptr_not_equal(tried(&f), d);
-	assert_string_equal(d->proof->reason, "it was not ready after 30 min");
-	assert_int_equal(d->proof->good_ms, 0);
-	assert_int_equal(trial->goal, GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED);
+	assert_string_equal(d->restore_test->reason, "it was not ready after 30 min");
+	assert_int_equal(d->restore_test->good_ms, 0);
+	assert_int_equal(test_domain->goal, GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED);
 	lead(&f, 61);
-	assert_int_equal(d->promise, GANTRY__PROMISE_STATE__PROMISE_STATE_BROKEN);
+	assert_int_equal(d->objective, GANTRY__OBJECTIVE_STATE__OBJECTIVE_STATE_VIOLATED);
 	fixture_end(&f);
 }
 
@@ -402,13 +402,13 @@ static void test_unreadable_backup_violates_recovery_objective(void **state)
 	const Gantry__Domain *d;
 	struct fixture f;
 
-	start_promised(&f);
+	start_with_objective(&f);
 	lead(&f, 3);
 	d = tried(&f);
 	restore(&f, "chunk 7 is damaged");
 	assert_ptr_not_equal(tried(&f), d);
-	if (!strstr(d->proof->reason, "chunk 7 is damaged"))
-		fail_msg("%s", d->proof->reason);
+	if (!strstr(d->restore_test->reason, "chunk 7 is damaged"))
+		fail_msg("%s", d->restore_test->reason);
 	assert_int_equal(f.m.state->n_domains, 2);
 	fixture_end(&f);
 }
@@ -418,16 +418,16 @@ static void test_restore_test_is_preempted_when_capacity_is_needed(void **state)
 	const Gantry__Domain *d;
 	struct fixture f;
 
-	start_promised(&f);
+	start_with_objective(&f);
 	lead(&f, 3);
 	d = tried(&f);
 	restore(&f, NULL);
 	fixture_ok(&f, "{'host_mode': {'host': 'hostC', 'mode': 'draining'}}");
 	lead(&f, 1);
 	assert_ptr_not_equal(tried(&f), d);
-	assert_string_equal(d->proof->reason, "");
-	assert_int_equal(d->proof->planned_ms, 0);
-	assert_int_equal(d->proof->tried_ms, 0);
+	assert_string_equal(d->restore_test->reason, "");
+	assert_int_equal(d->restore_test->planned_ms, 0);
+	assert_int_equal(d->restore_test->tried_ms, 0);
 	fixture_end(&f);
 }
 
@@ -453,7 +453,7 @@ static void test_restore_test_domain_is_isolated(void **state)
 		struct fixture f;
 		json_t *json;
 
-		start_promised(&f);
+		start_with_objective(&f);
 		snprintf(text, sizeof(text),
 			 "{\"domain_uuid\": \"" SUBJECT "01\", \"domain_name\": \"vm1\", \"time_ms\": 5000, "
 			 "\"guest_frozen\": %s, \"policy\": {\"ready_by\": \"%s\"}, \"disks\": [{\"vdev\": \"xvda\", "
@@ -464,17 +464,17 @@ static void test_restore_test_domain_is_isolated(void **state)
 			 rows[i].agent ? "true" : "false", rows[i].by);
 		json = fixture_json(text);
 		b = fixture_message(json, &gantry__backup__descriptor);
-		if (model_proof_restore(&f.m, b, "nas", random, &c, &err) < 0)
+		if (model_restore_test_plan(&f.m, b, "nas", random, &c, &err) < 0)
 			fail_msg("%s", err.text);
 		assert_true(c->start && c->spec->isolated && c->spec->nomigrate);
-		assert_string_equal(c->spec->name, "trial-of-vm1");
+		assert_string_equal(c->spec->name, "restore-test-vm1");
 		assert_string_equal(c->spec->nics[0]->bridge, "");
 		assert_string_equal(c->spec->nics[0]->ip, "");
 		assert_string_not_equal(c->spec->nics[0]->mac, "00:16:3e:aa:bb:cc");
 		assert_int_equal(c->spec->n_displays, 0);
 		assert_string_equal(c->spec->vga, "stdvga");
 		assert_string_equal(c->volumes[0]->host, "hostC");
-		assert_string_equal(c->proof_of, b->domain_uuid);
+		assert_string_equal(c->restore_test_of, b->domain_uuid);
 		assert_int_equal(c->policy->ready_by, rows[i].expected);
 		gantry__cmd_backup_restore__free_unpacked(c, NULL);
 		gantry__backup__free_unpacked(b, NULL);
@@ -487,11 +487,11 @@ static void test_restore_test_domain_is_isolated(void **state)
 static void test_leader_may_restore_only_for_current_restore_test(void **state)
 {
 #define RESTORE(epoch, isolated)                                                                                       \
-	"{'epoch': " epoch ", 'backup_restore': {'proof_of': '" SUBJECT                                                \
+	"{'epoch': " epoch ", 'backup_restore': {'restore_test_of': '" SUBJECT                                         \
 	"01', 'spec': {'name': 'x', 'isolated': " isolated "}}}"
 	struct fixture f;
 
-	start_promised(&f);
+	start_with_objective(&f);
 	fixture_refused(&f, GANTRY__STATUS__STATUS_PERMISSION, "only the cluster", RESTORE("0", "true"));
 	fixture_refused(&f, GANTRY__STATUS__STATUS_RETRY, "out of date", RESTORE("1", "true"));
 	lead(&f, 3);
@@ -507,7 +507,7 @@ static void test_restore_test_does_not_use_ha_reserve(void **state)
 	struct fixture f;
 
 	for (size_t i = 0; i < 2; i++) {
-		start_promised(&f);
+		start_with_objective(&f);
 		for (size_t k = 0; k < f.m.state->n_hosts; k++)
 			f.m.state->hosts[k]->memory_bytes = (k < 2 ? 200 : mib[i]) << 20;
 		lead(&f, 10);

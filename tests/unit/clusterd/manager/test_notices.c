@@ -145,7 +145,8 @@ static void create(struct world *w, int i, bool ha)
 
 static void host_is(struct world *w, const char *host, const char *state)
 {
-	fixture_okf(&w->f, "{'host_state': {'name': '%s', 'state': '%s', 'incarnation': %d, 'proof': 'ipmi: off'}}",
+	fixture_okf(&w->f,
+		    "{'host_state': {'name': '%s', 'state': '%s', 'incarnation': %d, 'confirmation': 'ipmi: off'}}",
 		    host, state, strcmp(state, "online") == 0 ? 2 : 1);
 }
 
@@ -298,7 +299,7 @@ static void test_alert_flood_of_one_kind_hides_no_other_alert(void **state)
 	for (int i = 0; i < 500; i++) {
 		_cleanup_free_ char *subject = str_printf("domain web%d", i);
 
-		finds(w, WARNING, "one-copy", subject, "it has one copy");
+		finds(w, WARNING, "one-replica", subject, "it has one copy");
 	}
 	finds(w, ERROR, "failed", "domain db", "failed:\r\nBcc: x \xc3");
 	expect(w, 10 * MINUTE, "domain db: failed:  Bcc: x ? (and 21 more)");

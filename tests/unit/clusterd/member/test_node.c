@@ -159,7 +159,7 @@ static void test_unneeded_log_ack_is_not_sent(void **state)
 
 static void test_command_of_newer_feature_level_is_not_applied(void **state)
 {
-	struct clog_disk_state disk = {.promised_epoch = 1, .commit_index = 1};
+	struct clog_disk_state disk = {.accepted_epoch = 1, .commit_index = 1};
 	Gantry__Command *c = command(GANTRY__COMMAND__BODY_EVENT_NOTE);
 	struct buf packed = {0};
 
@@ -226,7 +226,7 @@ static void test_one_of_two_continues_after_fence_confirmation(void **state)
 static struct clog_disk_state disk_of_voters(void)
 {
 	struct clog_disk_state disk = {
-		.promised_epoch = 1, .snapshot_index = 1, .snapshot_epoch = 1, .commit_index = 1, .n_voters = 2};
+		.accepted_epoch = 1, .snapshot_index = 1, .snapshot_epoch = 1, .commit_index = 1, .n_voters = 2};
 
 	disk.voters = mem_alloc(2 * sizeof(*disk.voters));
 	disk.voters[0] = 1;
@@ -244,7 +244,7 @@ static void test_freshly_started_half_waits_for_manual_fence_confirmation(void *
 	make_cluster(2);
 	model_snapshot(node_model(w.m[1].node), &snapshot);
 	disk.snapshot_index = disk.commit_index = node_model(w.m[1].node)->state->applied_index;
-	disk.snapshot_epoch = disk.promised_epoch = node_model(w.m[1].node)->state->applied_epoch;
+	disk.snapshot_epoch = disk.accepted_epoch = node_model(w.m[1].node)->state->applied_epoch;
 	node_free(w.m[1].node);
 	w.m[1].node = node_new(&o);
 	w.m[1].fences = 0;
@@ -278,7 +278,7 @@ static void test_invariant_violation_is_reported_without_stopping_members(void *
 	s->events[s->n_events - 1]->id += 7;
 	model_snapshot(node_model(w.m[1].node), &snapshot);
 	disk.snapshot_index = disk.commit_index = s->applied_index;
-	disk.snapshot_epoch = disk.promised_epoch = s->applied_epoch;
+	disk.snapshot_epoch = disk.accepted_epoch = s->applied_epoch;
 	node_free(w.m[1].node);
 	w.m[1].node = node_new(&o);
 	assert_int_equal(node_install(w.m[1].node, snapshot.data, snapshot.len, NULL), 0);

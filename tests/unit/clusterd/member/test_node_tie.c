@@ -43,7 +43,7 @@ static void test_lower_node_id_wins_fence_race(void **state)
 	pass(&w, 100);
 	assert_true(node_is_current(w.node[1]));
 	assert_state(&w, 1, "hostB", GANTRY__HOST_STATE__HOST_STATE_DEAD);
-	/* The proof is in the log: the new leader asks for no other one. */
+	/* The confirmation is in the log: the new leader asks for no other one. */
 	pass(&w, 60000);
 	assert_fences(&w, "A:hostB ");
 	/* Back: outvoted, online, and a voter again. */
@@ -233,8 +233,8 @@ static void test_half_cluster_blocks_without_fence_confirmation(void **state)
 	view(&w, "A", "");
 	fenced(&w, 1, "hostB", -5, "no answer");
 	assert_words(&w, 1,
-		     "hostB could not be proven dead: no answer (it is tried again). Bring it back, or confirm that it "
-		     "is off with 'clusterctl fence confirm hostB --yes'");
+		     "hostB could not be confirmed dead: no answer (it is tried again). Bring it back, or confirm that "
+		     "it is off with 'clusterctl fence confirm hostB --yes'");
 	pass(&w, 4900);
 	assert_fences(&w, "A:hostB ");
 	pass(&w, 200);
@@ -295,7 +295,7 @@ static void test_two_of_four_hosts_continue_only_with_qdevice(void **state)
 	off(&w, 1);
 	fenced(&w, 3, "hostA", 0, "off");
 	pass(&w, 1000);
-	assert_words(&w, 3, "hostA is proven dead, hostB is being fenced");
+	assert_words(&w, 3, "hostA is confirmed dead, hostB is being fenced");
 	assert_false(node_is_current(w.node[3]) || node_is_current(w.node[4]));
 	off(&w, 2);
 	fenced(&w, 3, "hostB", 0, "off");
@@ -368,7 +368,7 @@ static void test_watchdog_timeout_does_not_confirm_fencing_with_two_nodes(void *
 				  .u.fenced = {.host = "hostB",
 					       .rc = 0,
 					       .text = "not fed for 45 s",
-					       .proof_by = GANTRY__FENCE_PROOF__FENCE_PROOF_TIME}});
+					       .confirmed_by = GANTRY__FENCE_METHOD__FENCE_METHOD_TIME}});
 	run(&w);
 	pass(&w, 1000);
 	assert_false(node_is_current(w.node[1]));

@@ -243,7 +243,7 @@ static void test_restore_continues_after_host_and_leader_failure(void **state)
 
 	fixture_ok(&w.f, "{'host_state': {'name': 'hostA', 'state': 'lost', 'incarnation': 1}}");
 	fixture_ok(&w.f, "{'host_state': {'name': 'hostA', 'state': 'fencing', 'incarnation': 1}}");
-	fixture_ok(&w.f, "{'host_state': {'name': 'hostA', 'state': 'dead', 'incarnation': 1, 'proof': 'off'}}");
+	fixture_ok(&w.f, "{'host_state': {'name': 'hostA', 'state': 'dead', 'incarnation': 1, 'confirmation': 'off'}}");
 	take_over = str_printf("{'volume_take_over': {'pool': 'vms', 'name': 'web', 'task_id': %llu, 'host': 'hostB'}}",
 			       (unsigned long long)model_volume(&w.f.m, "vms", "web")->task_id);
 	fixture_ok(&w.f, take_over);
@@ -430,7 +430,7 @@ static void test_incomplete_restore_request_is_rejected(void **state)
 		fixture_refused(&w.f, STATUS(BAD_DATA), rows[i].why, text);
 	}
 	fixture_refused(&w.f, STATUS(PERMISSION), "only the cluster",
-			"{'backup_restore': {'proof_of': '" WEB "', " SPEC(DISK("xvda", "a")) "}}");
+			"{'backup_restore': {'restore_test_of': '" WEB "', " SPEC(DISK("xvda", "a")) "}}");
 	assert_int_equal(w.f.m.state->n_tasks, 0);
 	end(&w);
 }

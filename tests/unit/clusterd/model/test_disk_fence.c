@@ -1,4 +1,4 @@
-/* Fencing hosts with the disks of their pools: what the model allows, and when the proof is complete. */
+/* Fencing hosts with the disks of their pools: what the model allows, and when the confirmation is complete. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -62,7 +62,7 @@ static void assert_elsewhere(struct fixture *f, const char *words)
 	free(text);
 }
 
-/* One guest with a disk elsewhere, and the proof is worth nothing. */
+/* One guest with a disk elsewhere, and the confirmation is worth nothing. */
 static void test_storage_fencing_counts_only_if_it_covers_all_disks(void **state)
 {
 	struct fixture f;
@@ -114,8 +114,8 @@ static void test_storage_fence_device_cannot_be_removed_while_host_is_fenced(voi
 	fence(&f, "san");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'fencing', 'incarnation': 1}}");
-	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'proof': 'off', "
-		       "'proof_by': 'disks'}}");
+	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'confirmation': 'off', "
+		       "'confirmed_by': 'disks'}}");
 	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "may still run", "{'fence_set': {'host': 'hostB'}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'online', 'incarnation': 2}}");
 	fixture_ok(&f, "{'fence_set': {'host': 'hostB'}}");
@@ -142,8 +142,8 @@ static void test_storage_fenced_host_gets_no_domains_until_reboot(void **state)
 	fence(&f, "san");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'fencing', 'incarnation': 1}}");
-	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'proof': 'off', "
-		       "'proof_by': 'disks'}}");
+	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'confirmation': 'off', "
+		       "'confirmed_by': 'disks'}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'online', 'incarnation': 2}}");
 	say_boot(&f, "one");
 	assert_int_equal(h->mode, GANTRY__HOST_MODE__HOST_MODE_CORDONED);

@@ -217,7 +217,7 @@ static void test_what_if_shows_moves_and_changes_nothing(void **state)
 	add_domain(&f, 2, "fill", 4, "hostB", false);
 	add_domain(&f, 3, "cheap", 4, "hostC", false);
 	add_domain(&f, 4, "alone", 1, "hostA", true);
-	assert_int_equal(apply(&f, "{\"ha_set\":{\"domain\":\"cheap\",\"policy\":{\"priority\":5,\"gives_way\":true,"
+	assert_int_equal(apply(&f, "{\"ha_set\":{\"domain\":\"cheap\",\"policy\":{\"priority\":5,\"preemptible\":true,"
 				   "\"restarts\":3,\"ready_s\":120}}}"),
 			 0);
 	model_snapshot(&f.m, &before);
@@ -227,7 +227,7 @@ static void test_what_if_shows_moves_and_changes_nothing(void **state)
 	assert_int_equal(plan->n_notes, 0);
 	assert_string_equal(move_of(plan, "big")->to, "hostC");
 	assert_non_null(strstr(move_of(plan, "big")->reason, "room"));
-	assert_string_equal(move_of(plan, "cheap")->from, "hostC"); /* gives way, and fits beside fill */
+	assert_string_equal(move_of(plan, "cheap")->from, "hostC"); /* is preempted, and fits beside fill */
 	assert_string_equal(move_of(plan, "cheap")->to, "hostB");
 	assert_string_equal(move_of(plan, "alone")->to, "");
 	assert_non_null(strstr(move_of(plan, "alone")->reason, "not HA"));
@@ -289,7 +289,7 @@ static void test_what_if_places_crashed_domain_in_restart_backoff(void **state)
 	fixture_end(&f);
 }
 
-/* That waits for the proof that its host is off, and is nothing that another host's failure does. */
+/* That waits for the confirmation that its host is off, and is nothing that another host's failure does. */
 static void test_what_if_skips_destroyed_domain_on_lost_host(void **state)
 {
 	char *one[] = {(char *)"hostC"};

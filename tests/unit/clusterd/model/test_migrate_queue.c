@@ -96,7 +96,7 @@ static void test_third_migration_is_queued_and_starts_automatically(void **state
 	expect_task(&f, fourth, STAGE(NONE), "queued behind 1 other: 2 migrations running on hostA");
 	assert_int_equal(moves_of(&f, "hostA"), 2);
 	assert_int_equal(moves_of(&f, "hostB"), 1);
-	/* The room is promised from the beginning. */
+	/* The room is allocated from the beginning. */
 	model_host_use(&f.m, "hostB", &memory, NULL);
 	assert_int_equal(memory, 3ull << 30);
 	f.m.own_host = "hostB";
@@ -210,7 +210,7 @@ static void test_host_failure_ends_its_queued_migrations(void **state)
 	uint64_t to_b = move(&f, "a3", "hostB"), to_c = move(&f, "a4", "hostC");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1, 'reason': 'x'}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'fencing', 'incarnation': 1, 'reason': 'x'}}");
-	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'proof': 'x'}}");
+	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'confirmation': 'x'}}");
 	assert_int_equal(model_task(&f.m, to_b)->state, GANTRY__TASK_STATE__TASK_STATE_FAILED);
 	/* It never began in between. */
 	assert_int_equal(model_task(&f.m, to_b)->stage, STAGE(NONE));

@@ -58,16 +58,17 @@ static void test_decision_about_earlier_host_incarnation_is_rejected(void **stat
 	fixture_three_hosts(f);
 	fixture_refused(f, 75, "incarnation 0", "{'host_state': {'name': 'hostB', 'state': 'lost'}}");
 	fixture_refused(f, 75, "cannot become",
-			"{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'proof': 'x'}}");
+			"{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'confirmation': 'x'}}");
 	fixture_ok(f, "{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1}}");
 	fixture_refused(f, 75, "cannot become",
-			"{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'proof': 'x'}}");
+			"{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'confirmation': 'x'}}");
 	fixture_ok(f, "{'host_state': {'name': 'hostB', 'state': 'fencing', 'incarnation': 1}}");
-	fixture_refused(f, 65, "without a proof",
+	fixture_refused(f, 65, "without a fence confirmation",
 			"{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1}}");
 	fixture_ok(f, "{'host_state': {'name': 'hostB', 'state': 'online', 'incarnation': 2}}");
-	fixture_refused(f, 75, "cannot become",
-			"{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'proof': 'too late'}}");
+	fixture_refused(
+		f, 75, "cannot become",
+		"{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'confirmation': 'too late'}}");
 }
 
 static void test_retried_request_is_applied_once(void **state)
@@ -412,7 +413,7 @@ static void test_model_lookups_find_objects(void **state)
 	fixture_ok(f, "{'domain_report': {'uuid': '00000000-0000-4000-8000-000000000002', 'host': 'hostA', "
 		      "'generation': 1, 'state': 'running'}}");
 	fixture_ok(f, "{'migrate_start': {'domain': 'b', 'destination': 'hostC'}}");
-	/* A migration promises the room on both sides. */
+	/* A migration allocates capacity on both sides. */
 	for (int i = 0; i < 3; i++) {
 		model_host_use(&f->m, i == 0 ? "hostA" : i == 1 ? "hostB" : "hostC", &memory, &vcpus);
 		assert_int_equal(memory, i == 1 ? 0 : 67108864);

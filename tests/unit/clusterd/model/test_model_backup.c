@@ -11,8 +11,8 @@
 
 #define WEB "00000000-0000-4000-8000-000000000001"
 #define CREATE "{'backup_create': {'domain': 'web'}}"
-#define COPY(from, into, every_s)                                                                                      \
-	"{'repository_copy_set': {'name': '" from "', 'into': '" into "', 'every_s': " every_s "}}"
+#define SYNC(from, into, every_s)                                                                                      \
+	"{'repository_sync_set': {'name': '" from "', 'into': '" into "', 'every_s': " every_s "}}"
 #define REPOSITORY(name) "{'repository_add': {'repository': {'name': '" name "', 'url': 'dir:/srv/" name "'}}}"
 
 static const Gantry__Domain *web(const struct fixture *f)
@@ -155,7 +155,7 @@ static void test_failed_backup_keeps_record_of_last_good_one(void **state)
 	fixture_end(&f);
 }
 
-/* What a backup gives way to, or is ended by. */
+/* What preempts or ends a backup. */
 static void test_backup_is_cancelled_by_migration_save_or_eviction(void **state)
 {
 	static const struct {
@@ -200,10 +200,10 @@ static void test_backup_fails_when_its_host_dies(void **state)
 	fixture_ok(&f, CREATE);
 	for (size_t i = 0; i < ARRAY_SIZE(states); i++) {
 		assert_int_equal(backup_state(&f), GANTRY__TASK_STATE__TASK_STATE_RUNNING);
-		fixture_okf(
-			&f,
-			"{'host_state': {'name': 'hostA', 'state': '%s', 'incarnation': 1, 'proof': 'off confirmed'}}",
-			states[i]);
+		fixture_okf(&f,
+			    "{'host_state': {'name': 'hostA', 'state': '%s', 'incarnation': 1, 'confirmation': 'off "
+			    "confirmed'}}",
+			    states[i]);
 	}
 	assert_int_equal(backup_state(&f), GANTRY__TASK_STATE__TASK_STATE_FAILED);
 	fixture_ok(&f, "{'repository_remove': {'name': 'nas'}}");
@@ -287,7 +287,7 @@ static void test_repository_can_be_changed_except_its_key(void **state)
 		   "'}}}");
 	r = f.m.state->repositories[0];
 	assert_string_equal(r->url, "dir:/new");
-	assert_true(r->swept_ms > 0);
+	assert_true(r->last_gc_ms > 0);
 	fixture_ok(&f, "{'repository_add': {'change': true, 'repository': {'name': 'nas', 'url': 'dir:/newer'}}}");
 	assert_string_equal(f.m.state->repositories[0]->id, WEB);
 	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "the key cannot be changed",
@@ -321,32 +321,33 @@ static void test_repository_add_and_selection_are_validated(void **state)
 static void test_recovery_objectives_are_sorted_and_follow_rename(void **state)
 {
 	static const char *const bad[][2] = {
-		{"{'promise_set': {'promise': {'who': '', 'lose_s': 60, 'back_in_s': 60}}}", "no name of a domain"},
-		{"{'promise_set': {'promise': {'who': '@', 'lose_s': 60, 'back_in_s': 60}}}", "no name of a domain"},
-		{"{'promise_set': {'promise': {'who': 'web', 'back_in_s': 60}}}", "needs both times"},
-		{"{'promise_set': {'promise': {'who': 'web', 'lose_s': 60, 'back_in_s': 60, 'at_minutes': [1440]}}}",
+		{"{'objective_set': {'objective': {'who': '', 'rpo_s': 60, 'rto_s': 60}}}", "no name of a domain"},
+		{"{'objective_set': {'objective': {'who': '@', 'rpo_s': 60, 'rto_s': 60}}}", "no name of a domain"},
+		{"{'objective_set': {'objective': {'who': 'web', 'rto_s': 60}}}", "needs both times"},
+		{"{'objective_set': {'objective': {'who': 'web', 'rpo_s': 60, 'rto_s': 60, 'at_minutes': [1440]}}}",
 		 "times of a day"},
-		{"{'promise_set': {}}", "is missing"},
+		{"{'objective_set': {}}", "is missing"},
 	};
 	struct fixture f;
 
 	start(&f);
 	for (size_t i = 0; i < ARRAY_SIZE(bad); i++)
 		fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, bad[i][1], bad[i][0]);
-	fixture_ok(&f, "{'promise_set': {'promise': {'who': 'web', 'lose_s': 60, 'back_in_s': 60}}}");
-	fixture_ok(&f, "{'promise_set': {'promise': {'who': 'lost', 'lose_s': 60, 'back_in_s': 60}}}");
-	fixture_ok(&f, "{'promise_set': {'promise': {'who': '@all', 'lose_s': 60, 'back_in_s': 60}}}");
-	fixture_ok(&f, "{'promise_set': {'promise': {'who': 'web', 'lose_s': 90, 'back_in_s': 60}}}");
-	assert_int_equal(f.m.state->n_promises, 3);
-	assert_string_equal(f.m.state->promises[0]->who, "@all");
-	assert_string_equal(f.m.state->promises[1]->who, "lost");
-	assert_int_equal(f.m.state->promises[2]->lose_s, 90);
+	fixture_ok(&f, "{'objective_set': {'objective': {'who': 'web', 'rpo_s': 60, 'rto_s': 60}}}");
+	fixture_ok(&f, "{'objective_set': {'objective': {'who': 'lost', 'rpo_s': 60, 'rto_s': 60}}}");
+	fixture_ok(&f, "{'objective_set': {'objective': {'who': '@all', 'rpo_s': 60, 'rto_s': 60}}}");
+	fixture_ok(&f, "{'objective_set': {'objective': {'who': 'web', 'rpo_s': 90, 'rto_s': 60}}}");
+	assert_int_equal(f.m.state->n_objectives, 3);
+	assert_string_equal(f.m.state->objectives[0]->who, "@all");
+	assert_string_equal(f.m.state->objectives[1]->who, "lost");
+	assert_int_equal(f.m.state->objectives[2]->rpo_s, 90);
 	fixture_ok(&f, "{'domain_rename': {'domain': 'web', 'name': 'lost'}}");
-	assert_int_equal(f.m.state->n_promises, 2);
-	assert_string_equal(f.m.state->promises[1]->who, "lost");
-	assert_int_equal(f.m.state->promises[1]->lose_s, 90);
-	fixture_refused(&f, GANTRY__STATUS__STATUS_NO_SUCH, "no promise 'web'", "{'promise_delete': {'who': 'web'}}");
-	fixture_ok(&f, "{'promise_delete': {'who': 'lost'}}");
+	assert_int_equal(f.m.state->n_objectives, 2);
+	assert_string_equal(f.m.state->objectives[1]->who, "lost");
+	assert_int_equal(f.m.state->objectives[1]->rpo_s, 90);
+	fixture_refused(&f, GANTRY__STATUS__STATUS_NO_SUCH, "no recovery objective 'web'",
+			"{'objective_delete': {'who': 'web'}}");
+	fixture_ok(&f, "{'objective_delete': {'who': 'lost'}}");
 	fixture_end(&f);
 }
 
@@ -359,28 +360,28 @@ static void test_repository_has_one_sync_target(void **state)
 	fixture_ok(&f, REPOSITORY("far"));
 	fixture_ok(&f, REPOSITORY("further"));
 	nas = f.m.state->repositories[2];
-	fixture_refused(&f, GANTRY__STATUS__STATUS_NO_SUCH, "no repository 'x'", COPY("nas", "x", "3600"));
-	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "into itself", COPY("nas", "nas", "3600"));
-	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "every 10 minutes", COPY("nas", "far", "1"));
-	fixture_refused(&f, GANTRY__STATUS__STATUS_NO_SUCH, "is not copied", COPY("nas", "far", "0"));
-	fixture_ok(&f, COPY("nas", "far", "3600"));
-	fixture_refused(&f, GANTRY__STATUS__STATUS_EXISTS, "copied to 'far' already", COPY("nas", "further", "3600"));
-	fixture_ok(&f, "{'repository_copied': {'name': 'nas', 'into': 'far', 'begun_ms': 5000}}");
-	fixture_ok(&f, COPY("nas", "far", "7200"));
-	assert_int_equal(nas->copy->every_s, 7200);
-	assert_int_equal(nas->copy->good_ms, 5000);
-	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "is the copy of 'nas'",
+	fixture_refused(&f, GANTRY__STATUS__STATUS_NO_SUCH, "no repository 'x'", SYNC("nas", "x", "3600"));
+	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "to itself", SYNC("nas", "nas", "3600"));
+	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "every 10 minutes", SYNC("nas", "far", "1"));
+	fixture_refused(&f, GANTRY__STATUS__STATUS_NO_SUCH, "is not synced", SYNC("nas", "far", "0"));
+	fixture_ok(&f, SYNC("nas", "far", "3600"));
+	fixture_refused(&f, GANTRY__STATUS__STATUS_EXISTS, "synced to 'far' already", SYNC("nas", "further", "3600"));
+	fixture_ok(&f, "{'repository_synced': {'name': 'nas', 'into': 'far', 'begun_ms': 5000}}");
+	fixture_ok(&f, SYNC("nas", "far", "7200"));
+	assert_int_equal(nas->sync->every_s, 7200);
+	assert_int_equal(nas->sync->good_ms, 5000);
+	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "is the sync target of 'nas'",
 			"{'repository_remove': {'name': 'far'}}");
-	fixture_ok(&f, COPY("nas", "far", "0"));
-	assert_null(nas->copy);
-	fixture_ok(&f, "{'repository_copied': {'name': 'nas', 'into': 'far', 'begun_ms': 6000}}");
+	fixture_ok(&f, SYNC("nas", "far", "0"));
+	assert_null(nas->sync);
+	fixture_ok(&f, "{'repository_synced': {'name': 'nas', 'into': 'far', 'begun_ms': 6000}}");
 	fixture_ok(&f, "{'repository_remove': {'name': 'far'}}");
 	fixture_end(&f);
 }
 
 static void test_user_starts_repo_sync_on_demand(void **state)
 {
-	static const char now[] = "{'repository_copy': {'name': 'nas', 'into': 'far'}}";
+	static const char now[] = "{'repository_sync': {'name': 'nas', 'into': 'far'}}";
 	const Gantry__Repository *nas;
 	const Gantry__Task *task;
 	struct fixture f;
@@ -390,29 +391,29 @@ static void test_user_starts_repo_sync_on_demand(void **state)
 	fixture_refused(&f, GANTRY__STATUS__STATUS_NO_SUCH, "no repository 'far'", now);
 	fixture_ok(&f, REPOSITORY("far"));
 	nas = f.m.state->repositories[1];
-	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "into itself",
-			"{'repository_copy': {'name': 'nas', 'into': 'nas'}}");
-	fixture_ok(&f, COPY("nas", "far", "3600"));
+	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "to itself",
+			"{'repository_sync': {'name': 'nas', 'into': 'nas'}}");
+	fixture_ok(&f, SYNC("nas", "far", "3600"));
 	fixture_ok(&f, now);
 	task = f.m.state->tasks[f.m.state->n_tasks - 1];
 	id = task->id;
-	fixture_refused(&f, GANTRY__STATUS__STATUS_RETRY, "is being copied to 'far' already", now);
+	fixture_refused(&f, GANTRY__STATUS__STATUS_RETRY, "is being synced to 'far' already", now);
 	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "in use by task",
 			"{'repository_remove': {'name': 'nas'}}");
 	/* This one was due. */
-	fixture_ok(&f, "{'repository_copied': {'name': 'nas', 'into': 'far', 'begun_ms': 5000}}");
+	fixture_ok(&f, "{'repository_synced': {'name': 'nas', 'into': 'far', 'begun_ms': 5000}}");
 	assert_int_equal(task->state, GANTRY__TASK_STATE__TASK_STATE_RUNNING);
 	fixture_okf(&f,
-		    "{'repository_copied': {'name': 'nas', 'into': 'far', 'begun_ms': 6000, 'task_id': %u, 'result': "
+		    "{'repository_synced': {'name': 'nas', 'into': 'far', 'begun_ms': 6000, 'task_id': %u, 'result': "
 		    "'2 backups were copied'}}",
 		    (unsigned)id);
 	assert_int_equal(task->state, GANTRY__TASK_STATE__TASK_STATE_DONE);
 	assert_string_equal(task->reason, "2 backups were copied");
-	assert_int_equal(nas->copy->good_ms, 6000);
+	assert_int_equal(nas->sync->good_ms, 6000);
 
 	fixture_ok(&f, now);
 	task = f.m.state->tasks[f.m.state->n_tasks - 1];
-	fixture_okf(&f, "{'repository_copied': {'name': 'nas', 'into': 'far', 'task_id': %u, 'reason': 'no room'}}",
+	fixture_okf(&f, "{'repository_synced': {'name': 'nas', 'into': 'far', 'task_id': %u, 'reason': 'no room'}}",
 		    (unsigned)task->id);
 	assert_int_equal(task->state, GANTRY__TASK_STATE__TASK_STATE_FAILED);
 	fixture_ok(&f, now);

@@ -190,7 +190,7 @@ static void test_cloning_continues_on_another_host_after_failure(void **state)
 	assert_string_equal(v->host, "hostA");
 	fixture_ok(&f, "{'host_state': {'name': 'hostA', 'state': 'lost', 'incarnation': 1}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostA', 'state': 'fencing', 'incarnation': 1}}");
-	fixture_ok(&f, "{'host_state': {'name': 'hostA', 'state': 'dead', 'incarnation': 1, 'proof': 'off'}}");
+	fixture_ok(&f, "{'host_state': {'name': 'hostA', 'state': 'dead', 'incarnation': 1, 'confirmation': 'off'}}");
 	_cleanup_free_ char *text =
 		str_printf("{'volume_take_over': {'pool': 'vms', 'name': 'web1', 'task_id': %llu, 'host': 'hostB'}}",
 			   (unsigned long long)v->task_id);

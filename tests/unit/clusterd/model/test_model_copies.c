@@ -1,4 +1,4 @@
-/* Volumes that are on two hosts: who creates, writes and deletes which copy, and from which one a domain starts. */
+/* Volumes that are on two hosts: who creates, writes and deletes which replica, and from which one a domain starts. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 #include "lib/base/paths.h"
 #include "tests/unit/model_fixture.h"
 
-#define COPY(x) GANTRY__COPY_STATE__COPY_STATE_##x
+#define SECONDARY(x) GANTRY__SECONDARY_STATE__SECONDARY_STATE_##x
 #define VOL(x) GANTRY__VOLUME_STATE__VOLUME_STATE_##x
 #define DOM(x) GANTRY__DOMAIN_STATE__DOMAIN_STATE_##x
 #define TASK(x) GANTRY__TASK_STATE__TASK_STATE_##x
@@ -59,10 +59,10 @@ static size_t work_of(struct fixture *f, const char *host)
 	return n;
 }
 
-/* The host asks for a state of the other copy, as of this index. Returns false if clusterd proposes nothing. */
-static bool ask(struct fixture *f, const char *host, Gantry__CopyState state, uint64_t index, int status)
+/* The host asks for a state of the other replica, as of this index. Returns false if clusterd proposes nothing. */
+static bool ask(struct fixture *f, const char *host, Gantry__SecondaryState state, uint64_t index, int status)
 {
-	Gantry__CopyReport reported = GANTRY__COPY_REPORT__INIT, *list[] = {&reported};
+	Gantry__SecondaryReport reported = GANTRY__SECONDARY_REPORT__INIT, *list[] = {&reported};
 	Gantry__AgentReport report = GANTRY__AGENT_REPORT__INIT;
 	Gantry__Command **commands;
 	size_t n;
@@ -72,8 +72,8 @@ static bool ask(struct fixture *f, const char *host, Gantry__CopyState state, ui
 	reported.state = state;
 	reported.index = index;
 	reported.reason = (char *)"it does not answer";
-	report.copies = list;
-	report.n_copies = 1;
+	report.replicas = list;
+	report.n_replicas = 1;
 	model_commands_for_report(&f->m, host, &report, &commands, &n);
 	for (size_t i = 0; i < n; i++) {
 		assert_int_equal(fixture_apply(f, commands[i]), status);
@@ -83,12 +83,12 @@ static bool ask(struct fixture *f, const char *host, Gantry__CopyState state, ui
 	return n > 0;
 }
 
-static void copy_is(struct fixture *f, const char *host, const char *other, Gantry__CopyState state)
+static void replica_is(struct fixture *f, const char *host, const char *other, Gantry__SecondaryState state)
 {
 	assert_string_equal(db1(f)->host, host);
-	assert_non_null(db1(f)->copy);
-	assert_string_equal(db1(f)->copy->host, other);
-	assert_int_equal(db1(f)->copy->state, state);
+	assert_non_null(db1(f)->replica);
+	assert_string_equal(db1(f)->replica->host, other);
+	assert_int_equal(db1(f)->replica->state, state);
 }
 
 static void place(struct fixture *f, const char *host, unsigned generation)
@@ -103,17 +103,18 @@ static void dies(struct fixture *f, const char *host)
 	fixture_okf(f, "{'host_state': {'name': '%s', 'state': 'lost', 'incarnation': 1, 'reason': 'silent'}}", host);
 	fixture_okf(f, "{'host_state': {'name': '%s', 'state': 'fencing', 'incarnation': 1, 'reason': 'silent'}}",
 		    host);
-	fixture_okf(
-		f, "{'host_state': {'name': '%s', 'state': 'dead', 'incarnation': 1, 'reason': 'off', 'proof': 'off'}}",
-		host);
+	fixture_okf(f,
+		    "{'host_state': {'name': '%s', 'state': 'dead', 'incarnation': 1, 'reason': 'off', 'confirmation': "
+		    "'off'}}",
+		    host);
 }
 
-/* A domain with the disk ssd/db1, which is on hostA, and its copy on hostB. */
+/* A domain with the disk ssd/db1, which is on hostA, and its replica on hostB. */
 static void start(struct fixture *f)
 {
 	fixture_start(f);
 	fixture_three_hosts(f);
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'ssd', 'type': 'dir', 'target': '/srv/vm', 'copies': 2}}}");
+	fixture_ok(f, "{'pool_add': {'pool': {'name': 'ssd', 'type': 'dir', 'target': '/srv/vm', 'replicas': 2}}}");
 	fixture_ok(f, "{'volume_create': {'volume': {'pool': 'ssd', 'name': 'db1', 'format': 'qcow2', 'size_bytes': "
 		      "1048576, 'host': 'hostA'}}}");
 	work(f, "hostA", true);
@@ -128,14 +129,14 @@ static void test_replicated_volume_is_created_and_deleted_on_both_hosts(void **s
 	struct fixture f;
 
 	start(&f);
-	copy_is(&f, "hostA", "hostB", COPY(CURRENT));
+	replica_is(&f, "hostA", "hostB", SECONDARY(CURRENT));
 	assert_int_equal(db1(&f)->format, GANTRY__DISK_FORMAT__DISK_FORMAT_RAW);
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'db1'}}");
 	fixture_ok(&f, "{'volume_delete': {'pool': 'ssd', 'name': 'db1'}}");
 	assert_int_equal(work_of(&f, "hostB"), 1);
 	work(&f, "hostA", true);
 	assert_null(db1(&f));
-	/* hostB still has its copy, which a new volume of that name must not become. */
+	/* hostB still has its replica, which a new volume of that name must not become. */
 	fixture_refused(&f, STATUS(RETRY), "still deleting",
 			"{'volume_create': {'volume': {'pool': 'ssd', 'name': 'db1', 'size_bytes': 512, 'host': "
 			"'hostB'}}}");
@@ -151,12 +152,11 @@ static void test_only_raw_local_volumes_can_be_replicated(void **state)
 	struct fixture f;
 
 	start(&f);
-	fixture_refused(
-		&f, STATUS(BAD_DATA), "all hosts share it",
-		"{'pool_add': {'pool': {'name': 'nas', 'type': 'dir', 'target': '/nas', 'shared': true, 'copies': "
-		"2}}}");
+	fixture_refused(&f, STATUS(BAD_DATA), "all hosts share it",
+			"{'pool_add': {'pool': {'name': 'nas', 'type': 'dir', 'target': '/nas', 'shared': true, "
+			"'replicas': 2}}}");
 	fixture_refused(&f, STATUS(BAD_DATA), "too many",
-			"{'pool_add': {'pool': {'name': 'x', 'type': 'dir', 'target': '/x', 'copies': 3}}}");
+			"{'pool_add': {'pool': {'name': 'x', 'type': 'dir', 'target': '/x', 'replicas': 3}}}");
 	fixture_refused(&f, STATUS(CONSTRAINT), "vol import",
 			"{'volume_adopt': {'pool': 'ssd', 'name': 'old', 'host': 'hostA'}}");
 	fixture_refused(&f, STATUS(CONSTRAINT), "fixed",
@@ -181,17 +181,17 @@ static void test_domain_never_starts_from_stale_replica(void **state)
 	start(&f);
 	fixture_ok(&f, "{'domain_start': {'domain': 'db1'}}");
 	place(&f, "hostA", 1);
-	index = db1(&f)->copy->index;
-	assert_true(ask(&f, "hostA", COPY(OLD), index, 0));
-	copy_is(&f, "hostA", "hostB", COPY(OLD));
-	assert_true(db1(&f)->copy->index > index);
-	/* What it asked for before it lost the other copy comes too late. */
-	assert_false(ask(&f, "hostA", COPY(CURRENT), index, 0));
-	fixture_refused(
-		&f, STATUS(RETRY), "meanwhile",
-		"{'copy_state': {'pool': 'ssd', 'volume': 'db1', 'host': 'hostA', 'state': 'current', 'index': 1}}");
+	index = db1(&f)->replica->index;
+	assert_true(ask(&f, "hostA", SECONDARY(OLD), index, 0));
+	replica_is(&f, "hostA", "hostB", SECONDARY(OLD));
+	assert_true(db1(&f)->replica->index > index);
+	/* What it asked for before it lost the other replica comes too late. */
+	assert_false(ask(&f, "hostA", SECONDARY(CURRENT), index, 0));
+	fixture_refused(&f, STATUS(RETRY), "meanwhile",
+			"{'secondary_state': {'pool': 'ssd', 'volume': 'db1', 'host': 'hostA', 'state': 'current', "
+			"'index': 1}}");
 	dies(&f, "hostA");
-	fixture_refused(&f, STATUS(CONSTRAINT), "only an old copy of volume ssd/db1, since 00:00 UTC; hostA has",
+	fixture_refused(&f, STATUS(CONSTRAINT), "only an old replica of volume ssd/db1, since 00:00 UTC; hostA has",
 			"{'domain_place': {'uuid': '" UUID "', 'host': 'hostB', 'generation': 2}}");
 	fixture_refused(&f, STATUS(CONSTRAINT), "only on hostA and hostB",
 			"{'domain_place': {'uuid': '" UUID "', 'host': 'hostC', 'generation': 2}}");
@@ -207,12 +207,12 @@ static void test_domain_fails_over_to_host_of_its_replica(void **state)
 	place(&f, "hostA", 1);
 	dies(&f, "hostA");
 	place(&f, "hostB", 2);
-	copy_is(&f, "hostB", "hostA", COPY(OLD));
-	assert_int_equal(db1(&f)->copy->generation, 2);
-	/* The dead host cannot say anything about the copies any more. */
-	assert_false(ask(&f, "hostA", COPY(CURRENT), db1(&f)->copy->index, 0));
-	assert_true(ask(&f, "hostB", COPY(CURRENT), db1(&f)->copy->index, 0));
-	copy_is(&f, "hostB", "hostA", COPY(CURRENT));
+	replica_is(&f, "hostB", "hostA", SECONDARY(OLD));
+	assert_int_equal(db1(&f)->replica->generation, 2);
+	/* The dead host cannot say anything about the replicas any more. */
+	assert_false(ask(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
+	assert_true(ask(&f, "hostB", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
+	replica_is(&f, "hostB", "hostA", SECONDARY(CURRENT));
 	fixture_end(&f);
 }
 
@@ -227,14 +227,14 @@ static void test_replicas_swap_roles_when_domain_starts_on_secondary(void **stat
 	fixture_ok(&f, "{'domain_report': {'uuid': '" UUID "', 'host': 'hostA', 'generation': 1, 'state': 'stopped'}}");
 	fixture_ok(&f, "{'domain_start': {'domain': 'db1'}}");
 	place(&f, "hostB", 2);
-	copy_is(&f, "hostB", "hostA", COPY(CURRENT));
+	replica_is(&f, "hostB", "hostA", SECONDARY(CURRENT));
 	/* After a crash the last writes may be on one host alone. */
 	fixture_ok(&f, "{'domain_report': {'uuid': '" UUID
 		       "', 'host': 'hostB', 'generation': 2, 'state': 'crashed', 'reason': 'QEMU died'}}");
 	if (model_domain(&f.m, "db1")->state != DOM(WAITING))
 		fixture_ok(&f, "{'domain_start': {'domain': 'db1'}}");
 	place(&f, "hostA", 3);
-	copy_is(&f, "hostA", "hostB", COPY(OLD));
+	replica_is(&f, "hostA", "hostB", SECONDARY(OLD));
 	fixture_end(&f);
 }
 
@@ -254,11 +254,11 @@ static void test_migration_targets_secondary_replica_host(void **state)
 	place(&f, "hostA", 1);
 	task = migrate(&f, "hostB");
 	fixture_okf(&f, "{'migrate_commit': {'task_id': %llu, 'generation': 2}}", (unsigned long long)task->id);
-	copy_is(&f, "hostB", "hostA", COPY(CURRENT));
+	replica_is(&f, "hostB", "hostA", SECONDARY(CURRENT));
 	fixture_okf(&f, "{'task_done': {'task_id': %llu}}", (unsigned long long)task->id);
-	/* The way back is closed while the copy there becomes old. */
+	/* The way back is closed while the replica there becomes old. */
 	task = migrate(&f, "hostA");
-	assert_true(ask(&f, "hostB", COPY(OLD), db1(&f)->copy->index, 0));
+	assert_true(ask(&f, "hostB", SECONDARY(OLD), db1(&f)->replica->index, 0));
 	assert_int_equal(model_task(&f.m, task->id)->state, TASK(FAILED));
 	assert_string_equal(model_domain(&f.m, "db1")->host, "hostB");
 	fixture_end(&f);
@@ -286,18 +286,18 @@ static void test_migration_to_third_host_waits_for_replica_there(void **state)
 
 	runs_on_a(&f);
 	id = migrate(&f, "hostC")->id;
-	copy_is(&f, "hostA", "hostC", COPY(NEW));
+	replica_is(&f, "hostA", "hostC", SECONDARY(NEW));
 	assert_true(waits(&f, id));
 	work(&f, "hostC", true);
-	assert_true(ask(&f, "hostA", COPY(OLD), db1(&f)->copy->index, 0));
+	assert_true(ask(&f, "hostA", SECONDARY(OLD), db1(&f)->replica->index, 0));
 	assert_true(waits(&f, id));
-	/* hostB deletes its copy only when hostC has a complete one. */
+	/* hostB deletes its replica only when hostC has a complete one. */
 	assert_int_equal(work_of(&f, "hostB"), 0);
-	assert_true(ask(&f, "hostA", COPY(CURRENT), db1(&f)->copy->index, 0));
+	assert_true(ask(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
 	assert_false(waits(&f, id));
 	assert_int_equal(work_of(&f, "hostB"), 1);
 	fixture_okf(&f, "{'migrate_commit': {'task_id': %llu, 'generation': 2}}", (unsigned long long)id);
-	copy_is(&f, "hostC", "hostA", COPY(CURRENT));
+	replica_is(&f, "hostC", "hostA", SECONDARY(CURRENT));
 	fixture_end(&f);
 }
 
@@ -307,11 +307,11 @@ static void test_migration_waits_for_replica_resync(void **state)
 	uint64_t id;
 
 	runs_on_a(&f);
-	assert_true(ask(&f, "hostA", COPY(OLD), db1(&f)->copy->index, 0));
+	assert_true(ask(&f, "hostA", SECONDARY(OLD), db1(&f)->replica->index, 0));
 	id = migrate(&f, "hostB")->id;
-	assert_true(waits(&f, id) && db1(&f)->copy->awaited);
-	assert_true(ask(&f, "hostA", COPY(CURRENT), db1(&f)->copy->index, 0));
-	assert_false(waits(&f, id) || db1(&f)->copy->awaited);
+	assert_true(waits(&f, id) && db1(&f)->replica->awaited);
+	assert_true(ask(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
+	assert_false(waits(&f, id) || db1(&f)->replica->awaited);
 	fixture_end(&f);
 }
 
@@ -330,11 +330,11 @@ static void test_replica_moves_back_if_migration_does_not_start(void **state)
 			dies(&f, "hostC");
 		else if (how == 3)
 			fixture_okf(&f,
-				    "{'copy_state': {'pool': 'ssd', 'volume': 'db1', 'host': 'hostA', 'state': 'old', "
-				    "'stuck': true, 'index': %llu}}",
-				    (unsigned long long)db1(&f)->copy->index);
+				    "{'secondary_state': {'pool': 'ssd', 'volume': 'db1', 'host': 'hostA', 'state': "
+				    "'old', 'stuck': true, 'index': %llu}}",
+				    (unsigned long long)db1(&f)->replica->index);
 		assert_int_equal(model_task(&f.m, id)->state, how == 1 ? TASK(CANCELLED) : TASK(FAILED));
-		copy_is(&f, "hostA", "hostB", COPY(OLD));
+		replica_is(&f, "hostA", "hostB", SECONDARY(OLD));
 		assert_int_equal(work_of(&f, "hostB"), 0);
 		assert_int_equal(work_of(&f, "hostC"), how != 0);
 		fixture_end(&f);
@@ -364,17 +364,17 @@ static void test_replica_of_lost_host_is_placed_elsewhere(void **state)
 	fixture_ok(&f, "{'domain_start': {'domain': 'db1'}}");
 	place(&f, "hostA", 1);
 	dies(&f, "hostB");
-	assert_true(ask(&f, "hostA", COPY(OLD), db1(&f)->copy->index, 0));
-	fixture_ok(&f, "{'copy_place': {'pool': 'ssd', 'volume': 'db1', 'host': 'hostC', 'instead_of': 'hostB'}}");
-	copy_is(&f, "hostA", "hostC", COPY(NEW));
+	assert_true(ask(&f, "hostA", SECONDARY(OLD), db1(&f)->replica->index, 0));
+	fixture_ok(&f, "{'secondary_place': {'pool': 'ssd', 'volume': 'db1', 'host': 'hostC', 'instead_of': 'hostB'}}");
+	replica_is(&f, "hostA", "hostC", SECONDARY(NEW));
 	work(&f, "hostC", true);
 	/* It exists, and has nothing yet. */
-	copy_is(&f, "hostA", "hostC", COPY(OLD));
+	replica_is(&f, "hostA", "hostC", SECONDARY(OLD));
 	assert_int_equal(work_of(&f, "hostB"), 0);
-	assert_true(ask(&f, "hostA", COPY(CURRENT), db1(&f)->copy->index, 0));
+	assert_true(ask(&f, "hostA", SECONDARY(CURRENT), db1(&f)->replica->index, 0));
 	assert_int_equal(work_of(&f, "hostB"), 1);
 	fixture_ok(&f, "{'host_remove': {'name': 'hostB', 'node_id': 2, 'lost': true}}");
-	assert_int_equal(f.m.state->n_left_copies, 0);
+	assert_int_equal(f.m.state->n_former_replicas, 0);
 	fixture_end(&f);
 }
 
@@ -386,14 +386,14 @@ static void test_stale_last_replica_is_used_after_host_removal(void **state)
 	start(&f);
 	fixture_ok(&f, "{'domain_start': {'domain': 'db1'}}");
 	place(&f, "hostA", 1);
-	assert_true(ask(&f, "hostA", COPY(OLD), db1(&f)->copy->index, 0));
+	assert_true(ask(&f, "hostA", SECONDARY(OLD), db1(&f)->replica->index, 0));
 	dies(&f, "hostA");
 	assert_true(model_host_has_alone(&f.m, "hostA", &alone));
 	assert_non_null(strstr(buf_str(&alone), "ssd/db1"));
 	buf_free(&alone);
 	fixture_ok(&f, "{'host_remove': {'name': 'hostA', 'node_id': 1, 'lost': true}}");
 	assert_string_equal(db1(&f)->host, "hostB");
-	assert_null(db1(&f)->copy);
+	assert_null(db1(&f)->replica);
 	/* That is for a person to decide. */
 	assert_int_equal(model_domain(&f.m, "db1")->goal, GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED);
 	fixture_ok(&f, "{'domain_start': {'domain': 'db1'}}");
@@ -409,10 +409,10 @@ static void test_failed_replica_creation_leaves_host_without_replica(void **stat
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'ssd', 'name': 'db2', 'size_bytes': 512, 'host': "
 		       "'hostA'}}}");
 	work(&f, "hostA", true);
-	assert_non_null(model_volume(&f.m, "ssd", "db2")->copy);
+	assert_non_null(model_volume(&f.m, "ssd", "db2")->replica);
 	work(&f, "hostB", false);
 	work(&f, "hostC", false);
-	assert_null(model_volume(&f.m, "ssd", "db2")->copy);
+	assert_null(model_volume(&f.m, "ssd", "db2")->replica);
 	assert_int_equal(model_volume(&f.m, "ssd", "db2")->state, VOL(READY));
 	fixture_end(&f);
 }
@@ -423,12 +423,12 @@ static void test_each_replica_on_host_has_its_own_port(void **state)
 	uint64_t first;
 
 	start(&f);
-	first = db1(&f)->copy->id;
-	f.m.state->next_task_id = first + PORT_COPIES_N;
+	first = db1(&f)->replica->id;
+	f.m.state->next_task_id = first + PORT_REPLICAS_N;
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'ssd', 'name': 'db2', 'size_bytes': 512, 'host': "
 		       "'hostA'}}}");
 	work(&f, "hostA", true);
-	assert_int_not_equal(model_volume(&f.m, "ssd", "db2")->copy->id % PORT_COPIES_N, first % PORT_COPIES_N);
+	assert_int_not_equal(model_volume(&f.m, "ssd", "db2")->replica->id % PORT_REPLICAS_N, first % PORT_REPLICAS_N);
 	fixture_end(&f);
 }
 

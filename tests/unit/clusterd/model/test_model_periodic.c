@@ -1,4 +1,4 @@
-/* The periodic copy of a domain: who sends and receives it, and when the domain starts from it. */
+/* The asynchronous replica of a domain: who sends and receives it, and when the domain starts from it. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,13 +10,13 @@
 #include "lib/base/cleanup.h"
 #include "tests/unit/model_fixture.h"
 
-#define ROLE(x) (1u << GANTRY__COPY_ROLE__COPY_ROLE_##x)
+#define ROLE(x) (1u << GANTRY__REPLICATION_ROLE__REPLICATION_ROLE_##x)
 #define UUID "00000000-0000-4000-8000-000000000001"
 #define MINUTE 60000
 #define PLACE(host, generation)                                                                                        \
 	"{'domain_place': {'uuid': '" UUID "', 'host': '" host "', 'generation': " #generation "}}"
-#define COPY_SET(fields) "{'domain_copy_set': {'domain': 'db1', " fields "}}"
-#define COPY_USE "{'domain_copy_use': {'domain': 'db1'}}"
+#define REPLICATION_SET(fields) "{'replication_set': {'domain': 'db1', " fields "}}"
+#define REPLICATION_PROMOTE "{'replication_promote': {'domain': 'db1'}}"
 
 static Gantry__Domain *db1(struct fixture *f)
 {
@@ -78,8 +78,8 @@ static unsigned roles(struct fixture *f, const char *host)
 	Gantry__AgentGoals *goals = model_goals(&f->m, host, 1, f->index);
 	unsigned all = 0;
 
-	for (size_t i = 0; i < goals->n_domain_copies; i++)
-		all |= 1u << goals->domain_copies[i]->role;
+	for (size_t i = 0; i < goals->n_replications; i++)
+		all |= 1u << goals->replications[i]->role;
 	gantry__agent_goals__free_unpacked(goals, NULL);
 	return all;
 }
@@ -87,7 +87,7 @@ static unsigned roles(struct fixture *f, const char *host)
 /* The domain's host reports a round of this moment. Returns whether that was news. */
 static bool round_of(struct fixture *f, uint64_t id, const char *error)
 {
-	Gantry__CmdDomainCopyReport round = GANTRY__CMD_DOMAIN_COPY_REPORT__INIT;
+	Gantry__CmdReplicationReport round = GANTRY__CMD_REPLICATION_REPORT__INIT;
 	Gantry__DomainReport domain = GANTRY__DOMAIN_REPORT__INIT;
 	Gantry__AgentReport r = GANTRY__AGENT_REPORT__INIT;
 	_cleanup_free_ char *host = str_dup(db1(f)->host);
@@ -98,7 +98,7 @@ static bool round_of(struct fixture *f, uint64_t id, const char *error)
 	domain.uuid = (char *)UUID;
 	domain.generation = db1(f)->generation;
 	domain.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_RUNNING;
-	domain.copy_round = &round;
+	domain.replication_round = &round;
 	r.domains = &(Gantry__DomainReport *){&domain};
 	r.n_domains = 1;
 	return report(f, host, &r) > 0;
@@ -115,7 +115,8 @@ static void becomes(struct fixture *f, const char *host, const char *state)
 	bool online = strcmp(state, "online") == 0;
 
 	fixture_okf(f,
-		    "{'host_state': {'name': '%s', 'state': '%s', 'incarnation': %u, 'reason': 'r', 'proof': 'off'}}",
+		    "{'host_state': {'name': '%s', 'state': '%s', 'incarnation': %u, 'reason': 'r', 'confirmation': "
+		    "'off'}}",
 		    host, state, (unsigned)model_host(&f->m, host)->incarnation + online);
 	if (online)
 		fixture_okf(
@@ -160,19 +161,19 @@ static int start(void **state)
 	return 0;
 }
 
-/* It has a complete copy of this moment on hostC, and may lose 10 minutes. */
-static int start_copied(void **state)
+/* It has a complete replica of this moment on hostC, and may lose 10 minutes. */
+static int start_replicated(void **state)
 {
 	struct fixture *f = (start(state), *state);
 
-	fixture_ok(f, COPY_SET("'host': 'hostC', 'every_s': 300, 'may_lose_s': 600"));
+	fixture_ok(f, REPLICATION_SET("'host': 'hostC', 'every_s': 300, 'rpo_s': 600"));
 	assert_int_equal(roles(f, "hostA") | roles(f, "hostC"), 0);
 	assert_string_equal(work(f, "hostC", NULL), "+db1");
 	assert_int_equal(roles(f, "hostA"), ROLE(SEND));
 	assert_int_equal(roles(f, "hostB"), 0);
 	assert_int_equal(roles(f, "hostC"), ROLE(RECEIVE));
-	assert_true(round_of(f, db1(f)->copy->id, NULL));
-	assert_false(round_of(f, db1(f)->copy->id, NULL));
+	assert_true(round_of(f, db1(f)->replica->id, NULL));
+	assert_false(round_of(f, db1(f)->replica->id, NULL));
 	return 0;
 }
 
@@ -187,12 +188,13 @@ static void test_invalid_replication_settings_are_rejected(void **state)
 {
 	struct fixture *f = *state;
 
-	fixture_refused(f, STATUS(CONSTRAINT), "choose another host", COPY_SET("'host': 'hostA', 'every_s': 60"));
-	fixture_refused(f, STATUS(NO_SUCH), "no host", COPY_SET("'host': 'hostX', 'every_s': 60"));
-	fixture_refused(f, STATUS(BAD_DATA), "from 5 s", COPY_SET("'host': 'hostC'"));
+	fixture_refused(f, STATUS(CONSTRAINT), "choose another host",
+			REPLICATION_SET("'host': 'hostA', 'every_s': 60"));
+	fixture_refused(f, STATUS(NO_SUCH), "no host", REPLICATION_SET("'host': 'hostX', 'every_s': 60"));
+	fixture_refused(f, STATUS(BAD_DATA), "from 5 s", REPLICATION_SET("'host': 'hostC'"));
 	fixture_refused(f, STATUS(BAD_DATA), "longer than",
-			COPY_SET("'host': 'hostC', 'every_s': 60, 'may_lose_s': 60"));
-	fixture_refused(f, STATUS(NO_SUCH), "no periodic copy", COPY_USE);
+			REPLICATION_SET("'host': 'hostC', 'every_s': 60, 'rpo_s': 60"));
+	fixture_refused(f, STATUS(NO_SUCH), "no asynchronous replica", REPLICATION_PROMOTE);
 	fixture_ok(f, "{'pool_add': {'pool': {'name': 'nas', 'type': 'dir', 'target': '/srv/nas', 'shared': true}}}");
 	fixture_ok(f, "{'volume_create': {'volume': {'pool': 'nas', 'name': 'log', 'format': 'qcow2', 'size_bytes': "
 		      "1048576, 'host': 'hostA'}}}");
@@ -201,13 +203,13 @@ static void test_invalid_replication_settings_are_rejected(void **state)
 		      "'memory_bytes': 1073741824, 'vcpus': 1, 'disks': [{'vdev': 'xvda', 'pool': 'nas', 'volume': "
 		      "'log'}]}}}");
 	fixture_refused(f, STATUS(CONSTRAINT), "all hosts share",
-			"{'domain_copy_set': {'domain': 'web', 'host': 'hostC', 'every_s': 60}}");
+			"{'replication_set': {'domain': 'web', 'host': 'hostC', 'every_s': 60}}");
 }
 
 static void test_failover_uses_replica_within_rpo_and_reverses_replication(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t id = db1(f)->copy->id;
+	uint64_t id = db1(f)->replica->id;
 
 	f->time_ms += 10 * MINUTE;
 	dies(f, "hostA");
@@ -215,7 +217,7 @@ static void test_failover_uses_replica_within_rpo_and_reverses_replication(void 
 	f->time_ms += 60 * MINUTE;
 	fixture_refused(f, STATUS(CONSTRAINT), "only on hostA", PLACE("hostB", 2));
 	fixture_ok(f, PLACE("hostC", 2));
-	assert_true(has_event(f, "copy-used", "in the last 10 min"));
+	assert_true(has_event(f, "replica-promoted", "in the last 10 min"));
 	assert_string_equal(disk_host(f), "hostC");
 	assert_int_equal(roles(f, "hostC"), ROLE(FINISH));
 	runs(f);
@@ -227,7 +229,7 @@ static void test_failover_uses_replica_within_rpo_and_reverses_replication(void 
 	/* The stale disks never start. */
 	dies(f, "hostC");
 	fixture_refused(f, STATUS(CONSTRAINT), "is not complete", PLACE("hostA", 3));
-	fixture_refused(f, STATUS(CONSTRAINT), "is not complete", COPY_USE);
+	fixture_refused(f, STATUS(CONSTRAINT), "is not complete", REPLICATION_PROMOTE);
 }
 
 static void test_replica_older_than_rpo_needs_administrator(void **state)
@@ -235,15 +237,15 @@ static void test_replica_older_than_rpo_needs_administrator(void **state)
 	struct fixture *f = *state;
 
 	f->time_ms += 10 * MINUTE + 1;
-	assert_true(round_of(f, db1(f)->copy->id, "no route"));
-	assert_false(round_of(f, db1(f)->copy->id, "no route"));
+	assert_true(round_of(f, db1(f)->replica->id, "no route"));
+	assert_false(round_of(f, db1(f)->replica->id, "no route"));
 	becomes(f, "hostA", "lost");
-	fixture_refused(f, STATUS(CONSTRAINT), "proven dead", COPY_USE);
+	fixture_refused(f, STATUS(CONSTRAINT), "confirmed dead", REPLICATION_PROMOTE);
 	becomes(f, "hostA", "fencing");
 	becomes(f, "hostA", "dead");
-	fixture_refused(f, STATUS(CONSTRAINT), "more than --may-lose 10m: wait for hostA", PLACE("hostC", 2));
-	fixture_ok(f, COPY_USE);
-	assert_true(has_event(f, "copy-used", "an administrator"));
+	fixture_refused(f, STATUS(CONSTRAINT), "more than --rpo 10m: wait for hostA", PLACE("hostC", 2));
+	fixture_ok(f, REPLICATION_PROMOTE);
+	assert_true(has_event(f, "replica-promoted", "an administrator"));
 	fixture_ok(f, PLACE("hostC", 2));
 }
 
@@ -251,15 +253,15 @@ static void test_lossy_failover_happens_only_if_allowed_and_needed(void **state)
 {
 	struct fixture *f = *state;
 
-	fixture_ok(f, COPY_SET("'host': 'hostC', 'every_s': 300"));
+	fixture_ok(f, REPLICATION_SET("'host': 'hostC', 'every_s': 300"));
 	dies(f, "hostA");
-	fixture_refused(f, STATUS(CONSTRAINT), "no --may-lose", PLACE("hostC", 2));
-	fixture_ok(f, COPY_SET("'host': 'hostC', 'every_s': 300, 'may_lose_s': 600"));
+	fixture_refused(f, STATUS(CONSTRAINT), "no --rpo", PLACE("hostC", 2));
+	fixture_ok(f, REPLICATION_SET("'host': 'hostC', 'every_s': 300, 'rpo_s': 600"));
 	becomes(f, "hostA", "online");
-	fixture_refused(f, STATUS(CONSTRAINT), "proven dead", PLACE("hostC", 2));
+	fixture_refused(f, STATUS(CONSTRAINT), "confirmed dead", PLACE("hostC", 2));
 	fixture_ok(f, PLACE("hostA", 2));
 	assert_string_equal(disk_host(f), "hostA");
-	assert_true(db1(f)->copy->time_ms != 0);
+	assert_true(db1(f)->replica->time_ms != 0);
 }
 
 static void test_last_replica_is_not_deleted_implicitly(void **state)
@@ -271,18 +273,18 @@ static void test_last_replica_is_not_deleted_implicitly(void **state)
 
 	dies(f, "hostA");
 	fixture_ok(f, "{'domain_goal': {'domain': 'db1', 'goal': 'stopped', 'how': 'destroy'}}");
-	fixture_refused(f, STATUS(NEEDS_FORCE), "all that is left", "{'domain_copy_end': {'domain': 'db1'}}");
+	fixture_refused(f, STATUS(NEEDS_FORCE), "all that is left", "{'replication_delete': {'domain': 'db1'}}");
 	fixture_refused(f, STATUS(NEEDS_FORCE), "all that is left", "{'domain_undefine': {'domain': 'db1'}}");
-	fixture_refused(f, STATUS(NEEDS_FORCE), "all that is left", COPY_SET("'host': 'hostB', 'every_s': 60"));
+	fixture_refused(f, STATUS(NEEDS_FORCE), "all that is left", REPLICATION_SET("'host': 'hostB', 'every_s': 60"));
 	/* Only tried: the log would take the host's vote in any case. */
 	assert_true(model_check(&f->m, removal, &err) < 0);
 	assert_non_null(strstr(err.text, "all that is left"));
 	gantry__command__free_unpacked(removal, NULL);
 	json_decref(json);
-	fixture_ok(f, COPY_USE);
+	fixture_ok(f, REPLICATION_PROMOTE);
 	fixture_ok(f, "{'host_remove': {'name': 'hostA', 'node_id': 1, 'lost': true}}");
-	assert_null(db1(f)->copy);
-	assert_int_equal(f->m.state->n_left_copies, 0);
+	assert_null(db1(f)->replica);
+	assert_int_equal(f->m.state->n_former_replicas, 0);
 	assert_string_equal(disk_host(f), "hostC");
 	assert_int_equal(roles(f, "hostC"), ROLE(FINISH));
 }
@@ -290,18 +292,18 @@ static void test_last_replica_is_not_deleted_implicitly(void **state)
 static void test_replica_follows_disk_changes(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t id = db1(f)->copy->id;
+	uint64_t id = db1(f)->replica->id;
 
 	fixture_ok(f, "{'volume_resize': {'pool': 'ssd', 'name': 'db1', 'size_bytes': 2097152}}");
 	work(f, "hostA", NULL);
 	assert_true(round_of(f, id, NULL));
-	assert_true(db1(f)->copy->id != id && db1(f)->copy->time_ms == 0);
+	assert_true(db1(f)->replica->id != id && db1(f)->replica->time_ms == 0);
 	assert_string_equal(work(f, "hostC", NULL), "-db1");
 	assert_string_equal(work(f, "hostC", NULL), "+db1");
-	fixture_ok(f, COPY_SET("'host': 'hostB', 'every_s': 60"));
+	fixture_ok(f, REPLICATION_SET("'host': 'hostB', 'every_s': 60"));
 	assert_string_equal(work(f, "hostC", NULL), "-db1");
 	/* Nobody knows whether hostB has made the volume, or has another file of that name. */
-	fixture_ok(f, "{'domain_copy_end': {'domain': 'db1'}}");
+	fixture_ok(f, "{'replication_delete': {'domain': 'db1'}}");
 	assert_string_equal(work(f, "hostB", NULL), "-db1(half)");
 }
 
@@ -309,13 +311,13 @@ static void test_replication_never_deletes_preexisting_file(void **state)
 {
 	struct fixture *f = *state;
 
-	fixture_ok(f, COPY_SET("'host': 'hostC', 'every_s': 60"));
+	fixture_ok(f, REPLICATION_SET("'host': 'hostC', 'every_s': 60"));
 	work(f, "hostC", "it exists");
-	assert_true(has_event(f, "copy-failed", "it exists"));
+	assert_true(has_event(f, "replica-failed", "it exists"));
 	assert_int_equal(roles(f, "hostA") | roles(f, "hostC"), 0);
-	fixture_ok(f, COPY_SET("'host': 'hostC', 'every_s': 60"));
+	fixture_ok(f, REPLICATION_SET("'host': 'hostC', 'every_s': 60"));
 	assert_string_equal(work(f, "hostC", "it exists"), "+db1");
-	fixture_ok(f, "{'domain_copy_end': {'domain': 'db1'}}");
+	fixture_ok(f, "{'replication_delete': {'domain': 'db1'}}");
 	assert_string_equal(work(f, "hostC", NULL), "");
 }
 
@@ -337,7 +339,7 @@ static bool predicts(struct fixture *f, const char *host, unsigned minutes, cons
 
 static void test_what_if_reports_replica_age(void **state)
 {
-	assert_true(predicts(*state, "hostA", 9, "db1 would start from its copy on hostC and lose the last 9 min"));
+	assert_true(predicts(*state, "hostA", 9, "db1 would start from its replica on hostC and lose the last 9 min"));
 	assert_false(predicts(*state, "hostA", 11, "would start"));
 	assert_true(predicts(*state, "hostA", 11, "lacks the last 11 min"));
 	assert_true(predicts(*state, "hostC", 0, "left of db1 (on hostA)"));
@@ -349,14 +351,14 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_invalid_replication_settings_are_rejected, start, end),
 		cmocka_unit_test_setup_teardown(test_failover_uses_replica_within_rpo_and_reverses_replication,
-						start_copied, end),
-		cmocka_unit_test_setup_teardown(test_replica_older_than_rpo_needs_administrator, start_copied, end),
-		cmocka_unit_test_setup_teardown(test_lossy_failover_happens_only_if_allowed_and_needed, start_copied,
-						end),
-		cmocka_unit_test_setup_teardown(test_last_replica_is_not_deleted_implicitly, start_copied, end),
-		cmocka_unit_test_setup_teardown(test_replica_follows_disk_changes, start_copied, end),
+						start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_replica_older_than_rpo_needs_administrator, start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_lossy_failover_happens_only_if_allowed_and_needed,
+						start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_last_replica_is_not_deleted_implicitly, start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_replica_follows_disk_changes, start_replicated, end),
 		cmocka_unit_test_setup_teardown(test_replication_never_deletes_preexisting_file, start, end),
-		cmocka_unit_test_setup_teardown(test_what_if_reports_replica_age, start_copied, end),
+		cmocka_unit_test_setup_teardown(test_what_if_reports_replica_age, start_replicated, end),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

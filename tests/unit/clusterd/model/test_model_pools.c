@@ -202,7 +202,7 @@ static void test_failed_volume_operation_has_reason_code(void **state)
 			       (unsigned long long)f.result->task_id);
 	fixture_ok(&f, "{'host_state': {'name': 'hostC', 'state': 'lost', 'incarnation': 1}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostC', 'state': 'fencing', 'incarnation': 1}}");
-	fixture_ok(&f, "{'host_state': {'name': 'hostC', 'state': 'dead', 'proof': 'off', 'incarnation': 1}}");
+	fixture_ok(&f, "{'host_state': {'name': 'hostC', 'state': 'dead', 'confirmation': 'off', 'incarnation': 1}}");
 	fixture_ok(&f, take_over);
 	expect_reason(&f, "", "its host failed: export the volume again");
 	fixture_end(&f);

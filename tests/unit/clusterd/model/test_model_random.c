@@ -121,7 +121,7 @@ static void random_host_state(const struct model *m, struct rng *r, Gantry__Comm
 				  : next[rnd(r, 6)];
 	b->incarnation = h ? h->incarnation + (b->state == 1) + !rnd(r, 20) : 1;
 	if (rnd(r, 10))
-		pb_set_string(&b->proof, "fence: off");
+		pb_set_string(&b->confirmation, "fence: off");
 }
 
 static void random_host_info(struct rng *r, Gantry__Command *c)
@@ -520,7 +520,7 @@ static void check_state(const struct model *m)
 	}
 }
 
-/* Who may take a domain from its owner: the owner, its proven death, COMMIT of a migration. */
+/* Who may take a domain from its owner: the owner, its confirmed death, COMMIT of a migration. */
 static void check_step(const struct model *before, const struct model *after, const Gantry__Command *c)
 {
 	for (size_t i = 0; i < after->state->n_domains; i++) {

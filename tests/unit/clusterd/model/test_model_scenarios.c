@@ -197,7 +197,7 @@ static void step_leader(struct story *s, json_t *step)
 		event.u.fenced.host = json_string_value(json_object_get(e, "host"));
 		event.u.fenced.rc = (int)json_integer_value(json_object_get(e, "rc"));
 		event.u.fenced.text = json_string_value(json_object_get(e, "text"));
-		event.u.fenced.proof_by = json_is_true(json_object_get(e, "by_time"));
+		event.u.fenced.confirmed_by = json_is_true(json_object_get(e, "by_time"));
 	} else if (strcmp(type, "loads") == 0) {
 		event.type = MANAGER_EVENT_LOADS;
 		loads = loads_of(json_object_get(e, "hosts"), &event.u.loads.n);

@@ -141,7 +141,9 @@ static void test_host_failure_marks_snapshot_incomplete(void **state)
 	tag = str_dup(f.m.state->snapshots[0]->tag);
 	fixture_ok(&f, "{'host_state': {'name': 'hostA', 'state': 'lost', 'incarnation': 1}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostA', 'state': 'fencing', 'incarnation': 1}}");
-	fixture_ok(&f, "{'host_state': {'name': 'hostA', 'state': 'dead', 'incarnation': 1, 'proof': 'fence: off'}}");
+	fixture_ok(
+		&f,
+		"{'host_state': {'name': 'hostA', 'state': 'dead', 'incarnation': 1, 'confirmation': 'fence: off'}}");
 	assert_int_equal(f.m.state->snapshots[0]->state, SNAP(INCOMPLETE));
 	place(&f, "hostB");
 	assert_int_equal(work(&f, NULL), WORK(NONE));
@@ -202,7 +204,9 @@ static void test_partly_reverted_domain_is_never_started(void **state)
 	/* Its host dies: another one does all of it again. */
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'lost', 'incarnation': 1}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'fencing', 'incarnation': 1}}");
-	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'proof': 'fence: off'}}");
+	fixture_ok(
+		&f,
+		"{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'confirmation': 'fence: off'}}");
 	place(&f, "hostC");
 	assert_int_equal(work(&f, NULL), WORK(REVERT));
 	/* A user gives up: the disks stay what they are, and are refused. */
@@ -244,7 +248,9 @@ static void test_revert_to_missing_snapshot_changes_nothing(void **state)
 	/* It was to be ended, and its host ends with it: that is as good. */
 	fixture_ok(&f, "{'host_state': {'name': 'hostA', 'state': 'lost', 'incarnation': 1}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostA', 'state': 'fencing', 'incarnation': 1}}");
-	fixture_ok(&f, "{'host_state': {'name': 'hostA', 'state': 'dead', 'incarnation': 1, 'proof': 'fence: off'}}");
+	fixture_ok(
+		&f,
+		"{'host_state': {'name': 'hostA', 'state': 'dead', 'incarnation': 1, 'confirmation': 'fence: off'}}");
 	place(&f, "hostB");
 	assert_int_equal(work(&f, NULL), WORK(REVERT));
 	assert_string_equal(web(&f)->half_reverted, "before");

@@ -250,7 +250,7 @@ static void migrate(struct world *w, struct cluster *c, struct host *h)
 		if (!g->incoming && !h->failed)
 			h->guest = ACTUAL_OUTGOING;
 	} else if (g && g->task->id == h->task_id && g->incoming) {
-		/* migration_rule_copy_is_lost() */
+		/* migration_rule_destination_is_lost() */
 		h->failed |= h->guest == ACTUAL_ABSENT && g->task->stage >= STAGE(PRE_COPY);
 	} else if (g && g->task->id == h->task_id && !h->failed && !h->confirmed) {
 		copy(w, c, h, g->task);

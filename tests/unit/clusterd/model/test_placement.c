@@ -48,7 +48,7 @@ static const struct placement_case cases[] = {
 	 GIB,
 	 1,
 	 .expected = "host2"},
-	{"fewer vCPUs promised",
+	{"fewer vCPUs allocated",
 	 {{.memory_bytes = 8 * GIB, .used_bytes = 4 * GIB, .cpus = 4, .domains = 2, ON},
 	  {.memory_bytes = 8 * GIB, .used_bytes = 4 * GIB, .cpus = 4, .domains = 1, ON},
 	  {.memory_bytes = 8 * GIB, .used_bytes = 4 * GIB, .cpus = 4, .domains = 4, ON}},
@@ -189,7 +189,7 @@ static void test_placement_does_not_double_book_capacity(void **state)
 		const Gantry__Host *h = planner_choose(p, m.state->domains[i], &(struct planner_request){0}, &why);
 
 		assert_string_equal(h->name, i ? "host2" : "host1");
-		planner_promise(p, m.state->domains[i], h);
+		planner_allocate(p, m.state->domains[i], h);
 	}
 	buf_consume(&why, why.len);
 	assert_null(planner_choose(p, m.state->domains[2], &(struct planner_request){0}, &why));

@@ -197,7 +197,9 @@ static void test_placement_rules_follow_renames_and_removals(void **state)
 	assert_int_equal(rule_at(&f, 0)->n_who, 1);
 	fixture_ok(&f, "{'host_state': {'name': 'hostC', 'state': 'lost', 'incarnation': 1}}");
 	fixture_ok(&f, "{'host_state': {'name': 'hostC', 'state': 'fencing', 'incarnation': 1}}");
-	fixture_ok(&f, "{'host_state': {'name': 'hostC', 'state': 'dead', 'incarnation': 1, 'proof': 'fence: off'}}");
+	fixture_ok(
+		&f,
+		"{'host_state': {'name': 'hostC', 'state': 'dead', 'incarnation': 1, 'confirmation': 'fence: off'}}");
 	fixture_ok(&f, "{'host_remove': {'name': 'hostC', 'node_id': 3}}");
 	assert_int_equal(rule_at(&f, 0)->n_hosts, 1);
 	assert_string_equal(rule_at(&f, 0)->hosts[0], "hostB");

@@ -105,7 +105,7 @@ static void test_sanlock_leases_are_released_only_while_host_is_fenced(void **st
 	assert_int_equal(dead_node(&f), 0);
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'fencing', 'incarnation': 1}}");
 	assert_int_equal(dead_node(&f), 0);
-	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'proof': 'off'}}");
+	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'dead', 'incarnation': 1, 'confirmation': 'off'}}");
 	assert_int_equal(dead_node(&f), model_host(&f.m, "hostB")->node_id);
 	fixture_ok(&f, "{'host_state': {'name': 'hostB', 'state': 'online', 'incarnation': 2}}");
 	assert_int_equal(dead_node(&f), 0);

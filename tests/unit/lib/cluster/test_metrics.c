@@ -18,10 +18,9 @@ static const char model[] =
 	"{'quorate': true, 'host': 'hostA', 'model': {'hosts': [{'node_id': 1, 'name': 'hostA', 'state': 'online', "
 	"'memory_bytes': 8589934592}, {'node_id': 2, 'name': 'hostB', 'state': 'dead'}],'domains': [{'spec': {'name': "
 	"'web1', 'uuid': 'u1', 'memory_bytes': 1073741824}, 'host': 'hostA', 'state': 'running', 'generation': 4, "
-	"'starts': 2, 'promise': 'broken', 'proof': {'good_ms': 9, 'took_ms': 250010}},{'spec': {'name': 'off', "
-	"'uuid': 'u2'}, 'state': 'stopped'}],'tasks': [{'kind': 'migrate', "
-	"'state': 'running'}, {'kind': 'migrate', 'state': 'done'}, {'kind': 'start', 'state': 'running'}],'pools': "
-	"[{'name': 'vms'}],"
+	"'starts': 2, 'objective': 'violated', 'restore_test': {'good_ms': 9, 'took_ms': 250010}},{'spec': {'name': "
+	"'off', 'uuid': 'u2'}, 'state': 'stopped'}],'tasks': [{'kind': 'migrate', 'state': 'running'}, {'kind': "
+	"'migrate', 'state': 'done'}, {'kind': 'start', 'state': 'running'}],'pools': [{'name': 'vms'}],"
 	"'volumes': [{'pool': 'vms', 'size_bytes': 10}, {'pool': 'vms', 'size_bytes': 20}, {'pool': 'b'}],'migrated': "
 	"{'done': 3, 'failed': 1, 'transferred_bytes': 5000, 'total_ms': 12034, 'downtime_ms': 90, 'foretold': 2, "
 	"'foretold_total_ms': 8001, 'foretold_real_total_ms': 9000, 'foretold_downtime_ms': 40, "
@@ -148,13 +147,13 @@ static void test_metrics_match_cluster_state(void **state)
 		"gantry_host_memory_free_bytes{host=\"hostA\"} 4096",
 		"gantry_host_domains{host=\"hostA\"} 1",
 		"gantry_pool_free_bytes{pool=\"vms\",host=\"hostA\"} 7",
-		"gantry_pool_promised_bytes{pool=\"vms\"} 30",
+		"gantry_pool_provisioned_bytes{pool=\"vms\"} 30",
 		"gantry_domain_state{domain=\"web1\",state=\"running\",host=\"hostA\"} 1",
 		"gantry_domain_state{domain=\"off\",state=\"stopped\",host=\"\"} 1",
 		"gantry_domain_starts_total{domain=\"web1\"} 2",
 		"gantry_domain_cpu_seconds_total{domain=\"web1\"} 61.234",
-		"gantry_promise_kept{domain=\"web1\"} 0",
-		"gantry_promise_restore_seconds{domain=\"web1\"} 250.010",
+		"gantry_objective_met{domain=\"web1\"} 0",
+		"gantry_objective_restore_seconds{domain=\"web1\"} 250.010",
 		"gantry_migrations_running 1",
 		"gantry_migrations_total{result=\"failed\"} 1",
 		"gantry_migration_seconds_total 12.034",

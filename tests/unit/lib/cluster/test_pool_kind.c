@@ -56,7 +56,7 @@ static void test_only_local_pools_can_have_replicas(void **state)
 {
 	static const struct {
 		const char *target, *text, *why; /* NULL: it is accepted */
-		uint32_t copies;
+		uint32_t replicas;
 	} cases[] = {
 		{"lvm:vg0", "2", NULL, 2},
 		{"dir:/srv/vm", "1", NULL, 0},
@@ -73,11 +73,11 @@ static void test_only_local_pools_can_have_replicas(void **state)
 
 		assert_int_equal(pool_kind_parse(cases[i].target, false, &pool, &err), 0);
 		if (cases[i].why) {
-			assert_int_equal(pool_kind_parse_copies(cases[i].text, &pool, &err), -EINVAL);
+			assert_int_equal(pool_kind_parse_replicas(cases[i].text, &pool, &err), -EINVAL);
 			assert_non_null(strstr(err.text, cases[i].why));
 		} else {
-			assert_int_equal(pool_kind_parse_copies(cases[i].text, &pool, &err), 0);
-			assert_int_equal(pool.copies, cases[i].copies);
+			assert_int_equal(pool_kind_parse_replicas(cases[i].text, &pool, &err), 0);
+			assert_int_equal(pool.replicas, cases[i].replicas);
 		}
 		free(pool.target);
 	}

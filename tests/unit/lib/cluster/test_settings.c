@@ -42,7 +42,7 @@ static const struct {
 	{"backup-bandwidth", "50M", "50M", "5K", "a rate such as 100M, at least 1M, or 0"},
 	{"notify-after", "5m", "300s", "0", "a time such as 90s, 30m or 2h, from 1.0 s to 1 d 0 h"},
 	{"balance-warmup", "1m", "60s", "11m", "a time such as 90s, 30m or 2h, from 5.0 s to 10 min 0 s"},
-	{"copies-replace", "2h", "7200s", "29", "a time such as 90s, 30m or 2h, from 30.0 s to 7 d 0 h"},
+	{"replica-timeout", "2h", "7200s", "29", "a time such as 90s, 30m or 2h, from 30.0 s to 7 d 0 h"},
 };
 
 static void test_every_setting_round_trips(void **state)

@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "lib/view/cluster_verify.h"
-#include "lib/view/promise_view.h"
+#include "lib/view/objective_view.h"
 #include "lib/base/cleanup.h"
 #include "tests/unit/model_fixture.h"
 
@@ -90,11 +90,11 @@ static void test_verify_reports_domains_without_backups(void **state)
 	fixture_end(&f);
 }
 
-/* Each reason for which the next loss would break a promise, and what is no reason. */
+/* Each reason for which the next loss would violate a recovery objective, and what is no reason. */
 static void test_verify_reports_recovery_objectives_at_risk(void **state)
 {
 	Gantry__BackupRecord *r = PB_NEW(Gantry__BackupRecord, gantry__backup_record__init);
-	Gantry__Proof *p = PB_NEW(Gantry__Proof, gantry__proof__init);
+	Gantry__RestoreTest *p = PB_NEW(Gantry__RestoreTest, gantry__restore_test__init);
 	const uint64_t hour = DAY / 24;
 	Gantry__Domain *d;
 	struct fixture f;
@@ -104,37 +104,35 @@ static void test_verify_reports_recovery_objectives_at_risk(void **state)
 	add_domain(&f, 1);
 	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
 	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@all'], 'at_minutes': [120]}}}");
-	fixture_ok(&f, "{'promise_set': {'promise': {'who': 'vm1', 'lose_s': 86400, 'back_in_s': 900}}}");
+	fixture_ok(&f, "{'objective_set': {'objective': {'who': 'vm1', 'rpo_s': 86400, 'rto_s': 900}}}");
 	expect(&f, DAY + 2 * hour, "");
 	expect(&f, DAY + 3 * hour,
-	       "domain vm1: a loss would cost the work of 1 d 2 h, and at most 1 d 0 h is "
-	       "promised: it has no backup\n");
+	       "domain vm1: a loss would cost the work of 1 d 2 h, and its RPO is 1 d 0 h: it has no backup\n");
 	d = f.m.state->domains[0];
 	pb_set_string(&r->repository, "nas");
 	pb_set_string(&r->plan, "nightly");
 	PB_APPEND(d, backups, r);
 	r->good_ms = 9 * DAY;
 	expect(&f, 9 * DAY + hour, "domain vm1: no restore of it has succeeded for 9 d 0 h\n");
-	d->proof = p;
+	d->restore_test = p;
 	p->good_ms = 9 * DAY;
 	p->took_ms = 250000;
 	expect(&f, 10 * DAY, "");
 	p->took_ms = 960000;
-	expect(&f, 10 * DAY, "domain vm1: its restore took 16 min 0 s, and at most 15 min 0 s is promised\n");
+	expect(&f, 10 * DAY, "domain vm1: its restore took 16 min 0 s, and its RTO is 15 min 0 s\n");
 	pb_set_string(&p->reason, "no bootable disk");
-	expect(&f, 10 * DAY,
-	       "domain vm1: its last backup could not be restored when that was tried: no bootable disk\n");
+	expect(&f, 10 * DAY, "domain vm1: its last backup could not be restored in a restore test: no bootable disk\n");
 	pb_set_string(&p->reason, NULL);
 	p->took_ms = 250000;
 
-	/* The strictest promise counts. */
-	fixture_ok(&f, "{'promise_set': {'promise': {'who': '@all', 'lose_s': 43200, 'back_in_s': 900}}}");
+	/* The strictest objective counts. */
+	fixture_ok(&f, "{'objective_set': {'objective': {'who': '@all', 'rpo_s': 43200, 'rto_s': 900}}}");
 	expect(&f, 9 * DAY + hour,
 	       "domain vm1: up to 1 d 0 h pass between its backups, and the work of at most 12 h 0 "
 	       "min may be lost\n");
-	fixture_ok(&f, "{'promise_delete': {'who': '@all'}}");
-	fixture_ok(&f, "{'promise_set': {'promise': {'who': 'gone', 'lose_s': 43200, 'back_in_s': 900}}}");
-	expect(&f, 10 * DAY, "promise gone: there is no such domain\n");
+	fixture_ok(&f, "{'objective_delete': {'who': '@all'}}");
+	fixture_ok(&f, "{'objective_set': {'objective': {'who': 'gone', 'rpo_s': 43200, 'rto_s': 900}}}");
+	expect(&f, 10 * DAY, "objective gone: there is no such domain\n");
 	fixture_end(&f);
 }
 
@@ -149,34 +147,34 @@ static void test_recovery_objective_is_shown_per_domain(void **state)
 	add_domain(&f, 2);
 	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
 	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@all'], 'at_minutes': [120]}}}");
-	fixture_ok(&f, "{'promise_set': {'promise': {'who': '@all', 'lose_s': 86400, 'back_in_s': 900}}}");
+	fixture_ok(&f, "{'objective_set': {'objective': {'who': '@all', 'rpo_s': 86400, 'rto_s': 900}}}");
 	fixture_ok(&f,
-		   "{'promise_set': {'promise': {'who': 'gone', 'lose_s': 60, 'back_in_s': 60, 'at_minutes': [0]}}}");
+		   "{'objective_set': {'objective': {'who': 'gone', 'rpo_s': 60, 'rto_s': 60, 'at_minutes': [0]}}}");
 	for (size_t i = 0; i < 2; i++) {
-		Gantry__Proof *proof = PB_NEW(Gantry__Proof, gantry__proof__init);
+		Gantry__RestoreTest *restore_test = PB_NEW(Gantry__RestoreTest, gantry__restore_test__init);
 
-		proof->good_ms = now_ms;
-		proof->took_ms = 5000;
-		f.m.state->domains[i]->proof = proof;
+		restore_test->good_ms = now_ms;
+		restore_test->took_ms = 5000;
+		f.m.state->domains[i]->restore_test = restore_test;
 	}
-	pb_set_string(&f.m.state->domains[0]->proof->reason, "no disk");
-	json_t *all = view_promise_json(f.m.state, f.m.state->promises[0], now_ms),
-	       *gone = view_promise_json(f.m.state, f.m.state->promises[1], now_ms), *breaches;
+	pb_set_string(&f.m.state->domains[0]->restore_test->reason, "no disk");
+	json_t *all = view_objective_json(f.m.state, f.m.state->objectives[0], now_ms),
+	       *gone = view_objective_json(f.m.state, f.m.state->objectives[1], now_ms), *breaches;
 	const char *at, *who;
-	int kept, first, second, took_ms;
-	assert_int_equal(json_unpack(all, "{s:s, s:s, s:b, s:[{s:b, s:o}, {s:b, s:i}!]}", "who", &who, "at", &at,
-				     "kept", &kept, "domains", "kept", &first, "breaches", &breaches, "kept", &second,
-				     "took_ms", &took_ms),
+	int met, first, second, took_ms;
+	assert_int_equal(json_unpack(all, "{s:s, s:s, s:b, s:[{s:b, s:o}, {s:b, s:i}!]}", "who", &who, "at", &at, "met",
+				     &met, "domains", "met", &first, "breaches", &breaches, "met", &second, "took_ms",
+				     &took_ms),
 			 0);
 	assert_string_equal(who, "@all");
 	assert_string_equal(at, "03:00");
-	assert_false(kept || first);
+	assert_false(met || first);
 	assert_true(second);
 	assert_int_equal(took_ms, 5000);
-	assert_non_null(strstr(json_string_value(json_array_get(breaches, 0)), "tried: no disk"));
-	assert_int_equal(json_unpack(gone, "{s:s, s:b, s:[!]}", "at", &at, "kept", &kept, "domains"), 0);
+	assert_non_null(strstr(json_string_value(json_array_get(breaches, 0)), "restore test: no disk"));
+	assert_int_equal(json_unpack(gone, "{s:s, s:b, s:[!]}", "at", &at, "met", &met, "domains"), 0);
 	assert_string_equal(at, "00:00");
-	assert_false(kept);
+	assert_false(met);
 	json_decref(all);
 	json_decref(gone);
 	fixture_end(&f);
@@ -184,22 +182,22 @@ static void test_recovery_objective_is_shown_per_domain(void **state)
 
 static void test_verify_reports_overdue_repo_sync(void **state)
 {
-	Gantry__RepositoryCopy *copy;
+	Gantry__RepositorySync *sync;
 	struct fixture f;
 
 	fixture_start(&f);
 	fixture_three_hosts(&f);
 	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
 	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'far', 'url': 'dir:/srv/far'}}}");
-	fixture_ok(&f, "{'repository_copy_set': {'name': 'nas', 'into': 'far', 'every_s': 86400}}");
-	copy = f.m.state->repositories[1]->copy;
-	expect(&f, copy->since_ms + 2 * DAY, "");
-	expect(&f, copy->since_ms + 3 * DAY, "repository nas: it was not copied completely to far for 3 d 0 h\n");
-	fixture_ok(&f, "{'repository_copied': {'name': 'nas', 'into': 'far', 'begun_ms': 864000000}}");
+	fixture_ok(&f, "{'repository_sync_set': {'name': 'nas', 'into': 'far', 'every_s': 86400}}");
+	sync = f.m.state->repositories[1]->sync;
+	expect(&f, sync->since_ms + 2 * DAY, "");
+	expect(&f, sync->since_ms + 3 * DAY, "repository nas: it was not synced completely to far for 3 d 0 h\n");
+	fixture_ok(&f, "{'repository_synced': {'name': 'nas', 'into': 'far', 'begun_ms': 864000000}}");
 	expect(&f, 12 * DAY, "");
 	fixture_ok(&f,
-		   "{'repository_copied': {'name': 'nas', 'into': 'far', 'begun_ms': 950400000, 'reason': 'full'}}");
-	expect(&f, 13 * DAY, "repository nas: it was not copied completely to far for 3 d 0 h: full\n");
+		   "{'repository_synced': {'name': 'nas', 'into': 'far', 'begun_ms': 950400000, 'reason': 'full'}}");
+	expect(&f, 13 * DAY, "repository nas: it was not synced completely to far for 3 d 0 h: full\n");
 	fixture_end(&f);
 }
 

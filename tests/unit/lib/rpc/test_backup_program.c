@@ -89,7 +89,7 @@ static struct run run_program(const struct buf *output, const char *script)
 	assert_int_equal(chmod(program, 0755), 0);
 	setenv("PATH", path, 1);
 	uv_loop_init(&r.loop);
-	job.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_SWEEP;
+	job.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_GC;
 	assert_int_equal(backup_program_start(&r.loop, &job, &callbacks, &r, &p, &r.err), 0);
 	uv_run(&r.loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&r.loop), 0);

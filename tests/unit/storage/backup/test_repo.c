@@ -417,7 +417,7 @@ static void put_avoid(struct repo *repo, const struct chunk_name *name)
 	Gantry__RepositoryAvoid list = GANTRY__REPOSITORY_AVOID__INIT;
 
 	list.names = (ProtobufCBinaryData){.data = (uint8_t *)name->bytes, .len = REPO_NAME_BYTES};
-	assert_int_equal(repo__put_record(repo, "avoid/sweep", &list, &err), 0);
+	assert_int_equal(repo__put_record(repo, "avoid/gc", &list, &err), 0);
 }
 
 static void test_chunks_pending_gc_are_stored_under_new_name(void **state)
@@ -474,7 +474,7 @@ static void test_damaged_chunks_are_stored_again(void **state)
 	end_run(repo);
 }
 
-/* ---- sweeps ---- */
+/* ---- GCs ---- */
 
 /* A backup of a disk with one chunk of len bytes. */
 static void back_up(struct repo *repo, uint64_t time_ms, const void *data, size_t len, struct chunk_name *ret)
@@ -494,11 +494,11 @@ static void back_up(struct repo *repo, uint64_t time_ms, const void *data, size_
 	gantry__backup__free_unpacked(b, NULL);
 }
 
-static void sweep(struct repo *repo, int expected, uint64_t expected_freed, uint64_t expected_waiting)
+static void run_gc(struct repo *repo, int expected, uint64_t expected_freed, uint64_t expected_waiting)
 {
 	uint64_t freed, waiting;
 
-	assert_int_equal(repo_sweep(repo, &freed, &waiting, &err), expected);
+	assert_int_equal(repo_gc(repo, &freed, &waiting, &err), expected);
 	assert_int_equal(freed > 0, expected_freed > 0);
 	assert_int_equal(waiting, expected_waiting);
 }
@@ -513,16 +513,16 @@ static void test_gc_frees_unreferenced_chunks(void **state)
 	back_up(repo, 1700000002000, "b", 1, &b);
 	end_run(repo);
 	repo = open_repo();
-	sweep(repo, 0, 0, 0);
+	run_gc(repo, 0, 0, 0);
 	assert_int_equal(repo_delete(repo, DOMAIN, 1700000001000, &err), 0);
-	sweep(repo, 0, 1, 0);
+	run_gc(repo, 0, 1, 0);
 	assert_int_equal(repo_get(repo, &a, &got, 1, &err), -ENOENT);
 	assert_int_equal(repo_get(repo, &b, &got, 1, &err), 0);
-	sweep(repo, 0, 0, 0);
+	run_gc(repo, 0, 0, 0);
 	repo_close(repo);
 }
 
-/* A restore goes on although the backup is deleted, even if it began after the sweep had listed its chunks. */
+/* A restore goes on although the backup is deleted, even if it began after the GC had listed its chunks. */
 static void test_gc_waits_for_running_restore(void **state)
 {
 	struct repo *writer = begin_run(), *reader = open_repo(), *repo = open_repo();
@@ -531,15 +531,15 @@ static void test_gc_waits_for_running_restore(void **state)
 	char got;
 
 	assert_int_equal(repo_put(writer, "a", 1, &name, &stored, &err), 0);
-	sweep(repo, 0, 0, 1);
+	run_gc(repo, 0, 0, 1);
 	back_up(writer, 1700000001000, "a", 1, &name);
 	end_run(writer);
 	assert_int_equal(repo_run_begin_reading(reader, "restore", &err), 0);
 	assert_int_equal(repo_delete(repo, DOMAIN, 1700000001000, &err), 0);
-	sweep(repo, 0, 0, 2);
+	run_gc(repo, 0, 0, 2);
 	assert_int_equal(repo_get(reader, &name, &got, 1, &err), 0);
 	end_run(reader);
-	sweep(repo, 0, 1, 0);
+	run_gc(repo, 0, 1, 0);
 	assert_int_equal(repo_get(repo, &name, &got, 1, &err), -ENOENT);
 	repo_close(repo);
 }
@@ -556,11 +556,11 @@ static void test_gc_deletes_nothing_while_a_backup_is_corrupt(void **state)
 	repo = open_repo();
 	damage(file, 30);
 	assert_int_equal(repo_delete(repo, DOMAIN, 1700000001000, &err), 0);
-	sweep(repo, -EBADMSG, 0, 0);
+	run_gc(repo, -EBADMSG, 0, 0);
 	assert_non_null(strstr(err.text, "delete this backup"));
 	assert_int_equal(repo_get(repo, &a, &got, 1, &err), 0);
 	assert_int_equal(repo_delete(repo, DOMAIN, 1700000002000, &err), 0);
-	sweep(repo, 0, 1, 0);
+	run_gc(repo, 0, 1, 0);
 	free(file);
 	repo_close(repo);
 }
@@ -590,7 +590,7 @@ static void test_next_backup_repairs_missing_chunks(void **state)
 	assert_int_equal(unlink(file), 0);
 	repo = open_repo();
 	for (int i = 0; i < 2; i++) { /* it is listed once */
-		sweep(repo, -EBADMSG, 0, 0);
+		run_gc(repo, -EBADMSG, 0, 0);
 		assert_non_null(strstr(err.text, "1 chunks of backups are missing"));
 		assert_int_equal(lists_in("avoid"), 1);
 	}
@@ -600,7 +600,7 @@ static void test_next_backup_repairs_missing_chunks(void **state)
 	back_up(repo, 1700000002000, "a", 1, &again);
 	assert_memory_equal(&name, &again, sizeof(name));
 	assert_int_equal(repo_get(repo, &name, &got, 1, &err), 0);
-	sweep(repo, 0, 0, 0);
+	run_gc(repo, 0, 0, 0);
 	assert_int_equal(lists_in("avoid"), 0);
 	free(file);
 	end_run(repo);

@@ -1,4 +1,4 @@
-/* The rules by which hosts share a repository without locks, model-checked: backups, restores, deletions, sweeps and
+/* The rules by which hosts share a repository without locks, model-checked: backups, restores, deletions, GCs and
  * copies into a second repository interleaved at every single operation of the storage, with failed processes, lost
  * answers, operations that are carried out late, and processes that stand still for a day. What must hold: every backup
  * can be read in full, and when all is quiet nothing stays that no backup needs. The same with planted bugs, each of
@@ -37,7 +37,7 @@ static struct backup {
 static size_t n_backups;
 static uint64_t last_ms;
 /* Backups of runs that stood still for a day, were taken for dead, and then failed before they could withdraw them.
- * This is the only way to a backup that cannot be read; sweeps report it. */
+ * This is the only way to a backup that cannot be read; GCs report it. */
 static struct lost {
 	uint64_t time_ms;
 	bool far;
@@ -335,11 +335,11 @@ static void copy(struct host *h, const struct backup *b)
 	repo_close(into);
 }
 
-static int sweep(struct host *h, bool far)
+static int run_gc(struct host *h, bool far)
 {
 	struct repo *repo = open_repo(h, far, false);
 	uint64_t freed, waiting;
-	int rc = repo ? repo_sweep(repo, &freed, &waiting, NULL) : -EIO;
+	int rc = repo ? repo_gc(repo, &freed, &waiting, NULL) : -EIO;
 
 	repo_close(repo);
 	return rc;
@@ -368,13 +368,13 @@ static void live(void *data)
 	}
 }
 
-static void sweep_often(void *data)
+static void gc_often(void *data)
 {
 	struct host *h = data;
 
 	for (int i = 0; i < ROUNDS; i++) {
 		h->dead = false;
-		sweep(h, choose(h->world, 2));
+		run_gc(h, choose(h->world, 2));
 	}
 }
 
@@ -404,11 +404,11 @@ static void delete_or_check(struct world *w, bool far, bool delete)
 	repo_close(repo);
 }
 
-static void sweep_thrice(struct world *w)
+static void gc_thrice(struct world *w)
 {
 	for (int i = 0; i < 6; i++, w->now_ms += HOUR_MS)
-		if (sweep(&w->hosts[0], i % 2) < 0)
-			world_violation(w, "a sweep failed");
+		if (run_gc(&w->hosts[0], i % 2) < 0)
+			world_violation(w, "a GC failed");
 }
 
 /* In both repositories. */
@@ -450,16 +450,16 @@ static void check_quiet(struct world *w)
 	last_ms = w->now_ms;
 	back_up(&w->hosts[0]); /* shows that so much time has passed */
 	copy(&w->hosts[0], &backups[n_backups - 1]);
-	sweep_thrice(w);
+	gc_thrice(w);
 	delete_or_check(w, false, false);
 	delete_or_check(w, true, false);
 	if (count(w, "runs/") + count(w, "seen/") + count(w, "avoid/") > 0)
-		world_violation(w, "something of runs and sweeps was left");
+		world_violation(w, "something of runs and GCs was left");
 	for (size_t i = 0; i < n_backups; i++)
 		backups[i].deleted = true;
 	delete_or_check(w, false, true);
 	delete_or_check(w, true, true);
-	sweep_thrice(w);
+	gc_thrice(w);
 	if (count(w, "chunks/") > 0)
 		world_violation(w, "chunks were left");
 }
@@ -481,8 +481,8 @@ static void run_seed(uint64_t seed, char ret_violation[300])
 	world_add(w, "hostA", live);
 	world_add(w, "hostB", live);
 	world_add(w, "hostC", live);
-	world_add(w, "sweepA", sweep_often);
-	world_add(w, "sweepB", sweep_often);
+	world_add(w, "gcA", gc_often);
+	world_add(w, "gcB", gc_often);
 	w->quiet = true;
 	repo_close(open_repo(&w->hosts[0], false, true));
 	repo_close(open_repo(&w->hosts[0], true, true));
@@ -515,7 +515,7 @@ static void test_concurrent_repo_operations_lose_and_leak_no_chunks(void **state
 
 /* ---- object locks ---- */
 
-static int lock_proven(struct store *s, struct err *err)
+static int lock_verified(struct store *s, struct err *err)
 {
 	return 0;
 }
@@ -532,7 +532,7 @@ static void test_every_chunk_is_locked_as_long_as_its_backup(void **state)
 	r.name = (char *)"model";
 	r.key = (ProtobufCBinaryData){.data = keys[0], .len = sizeof(keys[0])};
 	r.lock_days = lock_days;
-	ops.prove_lock = lock_proven;
+	ops.verify_lock = lock_verified;
 	h->store.ops = &ops;
 	w->now_ms = START_MS;
 	w->quiet = true;

@@ -200,7 +200,7 @@ static void test_backup_repository_works_on_s3(void **state)
 	if (repo_open(&r, true, &repo, &err) < 0 || repo_run_begin(repo, "test", &err) < 0 ||
 	    repo_put(repo, chunk, sizeof(chunk), &name, &stored, &err) < 0 || repo_publish(repo, &b, &err) < 0 ||
 	    repo_run_end(repo, &err) < 0 || repo_list(repo, NULL, count, &n, &err) < 0 ||
-	    repo_get(repo, &name, got, sizeof(got), &err) < 0 || repo_sweep(repo, &freed, &waiting, &err) < 0)
+	    repo_get(repo, &name, got, sizeof(got), &err) < 0 || repo_gc(repo, &freed, &waiting, &err) < 0)
 		fail_msg("%s", err.text);
 	assert_int_equal(n, 1);
 	assert_memory_equal(got, chunk, sizeof(chunk));

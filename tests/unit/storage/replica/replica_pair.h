@@ -132,7 +132,7 @@ static inline void wait_state(struct side *s, Gantry__ReplicaState state)
 	}
 }
 
-/* The log says that the other copy is old. */
+/* The log says that the other replica is old. */
 static inline void permit(struct side *s)
 {
 	Gantry__ReplicaAlone alone = GANTRY__REPLICA_ALONE__INIT;

@@ -45,8 +45,8 @@ static struct command {
 	uint64_t round;
 } commands[QUEUE];
 static struct message messages[QUEUE];
-static unsigned n_messages, n_commands, front;
-static bool linked, old; /* old: the log says so of the other host's copy */
+static unsigned n_messages, n_commands, primary;
+static bool linked, old; /* old: the log says so of the other host's replica */
 static uint64_t log_round, permission, next_round, next_instance;
 static uint8_t next[BLOCKS], completed[BLOCKS], flushed[BLOCKS];
 /* A guest that started again has read this; it has written nothing before own[]. */
@@ -188,33 +188,33 @@ static void io_done(void *data, struct request *r)
 	(void)h;
 }
 
-/* What the front's agent gets, and proposes. */
+/* What the primary's agent gets, and proposes. */
 static void io_changed(void *data)
 {
 	struct host *h = data;
 	enum core_state state = core_state(h->core);
 	bool lost = state == CORE_LOST || (state == CORE_CATCHING_UP && !core_permitted(h->core));
 
-	if (h != &hosts[front] || (!lost && state != CORE_EQUAL))
+	if (h != &hosts[primary] || (!lost && state != CORE_EQUAL))
 		return;
 	assert_true(n_commands < QUEUE);
 	commands[n_commands++] = (struct command){.old = lost, .round = core_round(h->core)};
 	if (state == CORE_EQUAL)
-		hosts[!front].lost_power = false;
+		hosts[!primary].lost_power = false;
 }
 
 static const struct core_io io = {io_local, io_remote, io_write_map, io_done, io_changed};
 
 static void deliver_one(const struct message *m)
 {
-	struct core *c = hosts[m->reply ? front : !front].core;
+	struct core *c = hosts[m->reply ? primary : !primary].core;
 	struct request *r;
 
 	if (m->reply && m->request.kind == REQUEST_HELLO) {
 		struct core_hello hello = core_hello(c), answer;
 		uint8_t map;
 
-		answer = core_answer(hosts[!front].core, &hello, &map);
+		answer = core_answer(hosts[!primary].core, &hello, &map);
 		core_link_up(c, &answer, &map);
 		return;
 	}
@@ -231,7 +231,7 @@ static void deliver_one(const struct message *m)
 	r->client = &linked;
 	r->rc = 0;
 	r->local = r->remote = SIDE_TO_DO;
-	r->kind = r->kind == REQUEST_COPY ? REQUEST_WRITE : r->kind;
+	r->kind = r->kind == REQUEST_RESYNC ? REQUEST_WRITE : r->kind;
 	core_add(c, r);
 }
 
@@ -273,7 +273,7 @@ static void complete(struct host *h, unsigned i)
 	struct request *r = h->runs[i];
 
 	apply(h, r);
-	if (r->kind == REQUEST_COPY || r->kind == REQUEST_READ)
+	if (r->kind == REQUEST_RESYNC || r->kind == REQUEST_READ)
 		r->data = (void *)(uintptr_t)h->cache[block(r)];
 	memmove(h->runs + i, h->runs + i + 1, (--h->n_runs - i) * sizeof(*h->runs));
 	core_local_done(h->core, r, 0);
@@ -293,8 +293,8 @@ static void cut(void)
 		return;
 	linked = false;
 	n_messages = 0;
-	core_drop(hosts[!front].core, &linked);
-	core_link_down(hosts[front].core);
+	core_drop(hosts[!primary].core, &linked);
+	core_link_down(hosts[primary].core);
 }
 
 static void link_hosts(void)
@@ -308,7 +308,7 @@ static void link_hosts(void)
 	hello->kind = REQUEST_HELLO;
 	hello->peer = true;
 	hello->client = &linked;
-	core_add(hosts[!front].core, hello);
+	core_add(hosts[!primary].core, hello);
 }
 
 /* What the process was doing may have been done or not. */
@@ -354,37 +354,37 @@ static void add_request(enum request_kind kind, unsigned b, bool durable)
 		r->tag = n_flushes++;
 		memcpy(before_flush[r->tag], completed, sizeof(completed));
 	}
-	core_add(hosts[front].core, r);
+	core_add(hosts[primary].core, r);
 }
 
 static void fail_over(void)
 {
 	if (old)
-		return; /* its copy must not start */
+		return; /* its replica must not start */
 	cut();
-	end_process(&hosts[front], true);
-	front = !front;
-	core_serve(hosts[!front].core);
+	end_process(&hosts[primary], true);
+	primary = !primary;
+	core_serve(hosts[!primary].core);
 	old = true;
 	n_commands = 0;
-	log_round = core_round(hosts[front].core);
+	log_round = core_round(hosts[primary].core);
 	guest_starts();
-	assert_true(core_permit(hosts[front].core, log_round));
+	assert_true(core_permit(hosts[primary].core, log_round));
 }
 
 static void hand_over(void)
 {
-	if (old || !linked || core_state(hosts[front].core) != CORE_EQUAL)
+	if (old || !linked || core_state(hosts[primary].core) != CORE_EQUAL)
 		return;
-	core_drop(hosts[front].core, &client);
+	core_drop(hosts[primary].core, &client);
 	linked = false;
 	n_messages = 0;
-	core_drop(hosts[!front].core, &linked);
-	core_serve(hosts[front].core);
-	front = !front;
+	core_drop(hosts[!primary].core, &linked);
+	core_serve(hosts[primary].core);
+	primary = !primary;
 	n_commands = 0;
 	log_round = 0;
-	core_lead(hosts[front].core);
+	core_lead(hosts[primary].core);
 	guest_starts();
 	link_hosts();
 }
@@ -410,27 +410,27 @@ static void event(char letter)
 		break;
 	case 'i': /* nothing is written for a while */
 		for (unsigned i = 0; i < 10; i++)
-			core_tick(hosts[front].core);
+			core_tick(hosts[primary].core);
 		break;
 	case 'd': /* QEMU is killed, and the guest starts again */
-		core_drop(hosts[front].core, &client);
+		core_drop(hosts[primary].core, &client);
 		guest_starts();
 		for (unsigned b = 0; b < BLOCKS; b++) {
 			own[b] = next[b] + 1;
 			add_request(REQUEST_READ, b, false);
 		}
 		break;
-	case 'k': /* the front's process is killed */
+	case 'k': /* the primary's process is killed */
 		cut();
-		end_process(&hosts[front], false);
+		end_process(&hosts[primary], false);
 		guest_starts();
 		break;
-	case 'p': /* the back's host loses its power */
+	case 'p': /* the secondary's host loses its power */
 		cut();
-		end_process(&hosts[!front], true);
-		core_serve(hosts[!front].core);
+		end_process(&hosts[!primary], true);
+		core_serve(hosts[!primary].core);
 		break;
-	case 'F': /* the front's host loses its power; the domain starts on the other one */
+	case 'F': /* the primary's host loses its power; the domain starts on the other one */
 		fail_over();
 		break;
 	case 'm': /* the domain migrates */
@@ -459,24 +459,24 @@ static void commit(void)
 
 static void check(void)
 {
-	const struct host *here = &hosts[front], *there = &hosts[!front];
+	const struct host *here = &hosts[primary], *there = &hosts[!primary];
 
 	for (unsigned b = 0; b < BLOCKS; b++) {
 		if (here->disk[b] < flushed[b])
-			violated("the front's disk lacks what was flushed");
+			violated("the primary's disk lacks what was flushed");
 		if (has_read[b] && here->cache[b] != seen[b] && here->cache[b] < own[b])
 			violated("a block changes after a guest has started, by a write of the former one");
 		if (!old && there->disk[b] < flushed[b])
-			violated("the log calls a copy current that lacks what was flushed");
+			violated("the log calls a replica current that lacks what was flushed");
 		if (!old && !there->lost_power && there->cache[b] < completed[b])
-			violated("the log calls a copy current that lacks a complete write");
+			violated("the log calls a replica current that lacks a complete write");
 	}
 }
 
 static void check_end(void)
 {
-	if (core_state(hosts[front].core) != CORE_EQUAL || !core_is_idle(hosts[front].core) ||
-	    !core_is_idle(hosts[!front].core))
+	if (core_state(hosts[primary].core) != CORE_EQUAL || !core_is_idle(hosts[primary].core) ||
+	    !core_is_idle(hosts[!primary].core))
 		violated("the two sides never become equal, or a request never ends");
 	else if (memcmp(hosts[0].cache, hosts[1].cache, BLOCKS) != 0)
 		violated("the two sides differ although they count as equal");
@@ -511,7 +511,7 @@ static bool step(const char **history)
 		uint64_t round = permission;
 
 		permission = 0;
-		core_permit(hosts[front].core, round);
+		core_permit(hosts[primary].core, round);
 	}
 	note(" ");
 	deliver();
@@ -519,8 +519,8 @@ static bool step(const char **history)
 	return true;
 }
 
-/* new_copy: the other host's one has just been created. */
-static void begin_history(bool new_copy)
+/* new_replica: the other host's one has just been created. */
+static void begin_history(bool new_replica)
 {
 	const char *none = "";
 
@@ -528,36 +528,36 @@ static void begin_history(bool new_copy)
 	memset(next, 0, sizeof(next));
 	memset(completed, 0, sizeof(completed));
 	memset(flushed, 0, sizeof(flushed));
-	n_messages = n_commands = n_flushes = n_begun = front = 0;
+	n_messages = n_commands = n_flushes = n_begun = primary = 0;
 	log_round = permission = 0;
 	linked = false;
 	memset(has_read, 0, sizeof(has_read));
-	old = new_copy;
+	old = new_replica;
 	violation[0] = trace[0] = '\0';
 	choices.depth = 0;
-	hosts[1].map = new_copy ? 3 : 0;
+	hosts[1].map = new_replica ? 3 : 0;
 	new_core(&hosts[0]);
 	new_core(&hosts[1]);
 	core_serve(hosts[1].core);
-	if (new_copy)
+	if (new_replica)
 		core_permit(hosts[0].core, core_round(hosts[0].core));
 	link_hosts();
 	deliver();
-	choices.first_only = !new_copy;
-	while (!new_copy && step(&none))
+	choices.first_only = !new_replica;
+	while (!new_replica && step(&none))
 		;
 	choices.first_only = false;
 }
 
-static void run_history(const char *history, bool new_copy)
+static void run_history(const char *history, bool new_replica)
 {
-	begin_history(new_copy);
+	begin_history(new_replica);
 	while (!violation[0] && step(&history))
 		;
 	/* The network works again, and nothing else happens. */
 	for (unsigned i = 0; i < 4 && !violation[0]; i++) {
 		link_hosts();
-		core_tick(hosts[front].core);
+		core_tick(hosts[primary].core);
 		deliver();
 		while (!violation[0] && step(&history))
 			;
@@ -572,13 +572,13 @@ static const char *const histories[] = {"ab",  "aaa", "abf", "Aaf",  "axf", "apf
 					"adf", "axd", "am",  "aFaf", "xal", "aAx", "afaf"};
 
 /* Returns how many orders there were until one was a violation, or there are no more, or max. */
-static unsigned long try_all(const char *history, bool new_copy, unsigned long max)
+static unsigned long try_all(const char *history, bool new_replica, unsigned long max)
 {
 	unsigned long runs = 0;
 
 	choices.known = 0;
 	do {
-		run_history(history, new_copy);
+		run_history(history, new_replica);
 		runs++;
 	} while (!violation[0] && runs < max && next_choices());
 	return runs;

@@ -189,7 +189,7 @@ static void test_resync_sends_only_differing_blocks(void **state)
 	nbd_close(nbd);
 }
 
-/* Both maps say that nothing differs, but about other copies. */
+/* Both maps say that nothing differs, but about other replicas. */
 static void test_dirty_bitmap_of_other_replica_pair_is_ignored(void **state)
 {
 	struct nbd_handle *nbd = guest(&a);
@@ -217,7 +217,7 @@ static void set_file_limit(const struct side *s, rlim_t bytes)
 	assert_int_equal(prlimit(s->pid, RLIMIT_FSIZE, &limit, NULL), 0);
 }
 
-/* Its copy cannot grow any more, as on a full disk. */
+/* Its replica cannot grow any more, as on a full disk. */
 static void test_full_secondary_stalls_writes_then_resyncs(void **state)
 {
 	static char block[BLOCK] = "does not fit";
@@ -227,7 +227,7 @@ static void test_full_secondary_stalls_writes_then_resyncs(void **state)
 	set_file_limit(&b, 8 << 20);
 	write = guest_begin(nbd, block, BLOCK, 20 << 20);
 	wait_state(&a, STATE(LOST));
-	wait_reason(&a, "cannot write to its copy");
+	wait_reason(&a, "cannot write to its replica");
 	assert_true(guest_waits(nbd, write, 1));
 	permit(&a);
 	assert_false(guest_waits(nbd, write, WAIT_S));
@@ -237,7 +237,7 @@ static void test_full_secondary_stalls_writes_then_resyncs(void **state)
 	nbd_close(nbd);
 }
 
-/* The guest's own disk is full: it gets the error, and the other copy stays as good as it was. */
+/* The guest's own disk is full: it gets the error, and the other replica stays as good as it was. */
 static void test_full_primary_returns_error_and_keeps_secondary_valid(void **state)
 {
 	struct nbd_handle *nbd = guest(&a);
@@ -276,7 +276,7 @@ static void test_killed_primary_resyncs_from_dirty_bitmap(void **state)
 	}
 }
 
-/* The domain goes on with the other copy, and the former host returns later. */
+/* The domain goes on with the other replica, and the former host returns later. */
 static void test_old_primary_resyncs_after_failover(void **state)
 {
 	struct nbd_handle *nbd = guest(&a);
@@ -358,7 +358,7 @@ static void test_replica_role_swap_needs_no_resync(void **state)
 	nbd_close(there);
 }
 
-/* Only the host that the log names gets at the copy. */
+/* Only the host that the log names gets at the replica. */
 static void test_replica_rejects_unauthorized_hosts(void **state)
 {
 	struct side other = {.host = "hostC"};

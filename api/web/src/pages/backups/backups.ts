@@ -118,23 +118,23 @@ export function timeText(seconds: number): string {
   return seconds / SECONDS[unit] + unit;
 }
 
-// ---- promises
+// ---- objectives
 
 /** The contents of the form's fields. */
-export interface PromiseWish {
+export interface ObjectiveForm {
   who: string;
-  lose: string;
-  back: string;
+  rpo: string;
+  rto: string;
   at: string;
 }
 
-export function promiseOf(wish: PromiseWish) {
-  const times = { lose_s: secondsOf(wish.lose), back_in_s: secondsOf(wish.back) };
+export function objectiveOf(wish: ObjectiveForm) {
+  const times = { rpo_s: secondsOf(wish.rpo), rto_s: secondsOf(wish.rto) };
   return { who: wish.who, ...times, at_minutes: minutesOf(wish.at) };
 }
 
-export function promiseCommand({ who, lose, back, at }: PromiseWish): string {
-  return command("promise", who, "--lose", lose, "--back-in", back, "--at", words(at).join(","));
+export function objectiveCommand({ who, rpo, rto, at }: ObjectiveForm): string {
+  return command("objective", "set", who, "--rpo", rpo, "--rto", rto, "--at", words(at).join(","));
 }
 
 // ---- repositories

@@ -1,4 +1,4 @@
-// The page of all backups: the last result of each domain, the plans, the promises and the repositories.
+// The page of all backups: the last result of each domain, the plans, the objectives and the repositories.
 import { useEffect, useState } from "preact/hooks";
 import { command } from "../domains/actions";
 import { get, pageOf, pathOf, post } from "../../api/api";
@@ -6,11 +6,11 @@ import { health, keepText, KEEPS, MOMENTS_PATTERN, planCommand, planOf, when, wi
 import { Ask } from "../../components/form";
 import { clock, count, duration } from "../../components/format";
 import { act, Button, Command, Dialog, State } from "../../components/parts";
-import { Promises } from "./promises";
+import { Objectives } from "./objectives";
 import { Repositories } from "./repositories";
 import { may } from "../../api/rights";
 import { domains, events, seesCluster } from "../../api/store";
-import type { BackupPlan, BackupPromise, Repository } from "../../api/types";
+import type { BackupPlan, RecoveryObjective, Repository } from "../../api/types";
 
 const SHOWN = 200;
 const DAYS = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
@@ -219,11 +219,11 @@ function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Rep
 
 export function BackupsPage() {
   const [plans, setPlans] = useState<BackupPlan[]>([]);
-  const [promises, setPromises] = useState<BackupPromise[]>([]);
+  const [objectives, setObjectives] = useState<RecoveryObjective[]>([]);
   const [repositories, setRepositories] = useState<Repository[]>();
   useEffect(() => {
     get<BackupPlan[]>("backup-plans").then(setPlans, () => {});
-    get<BackupPromise[]>("promises").then(setPromises, () => {});
+    get<RecoveryObjective[]>("objectives").then(setObjectives, () => {});
     get<Repository[]>("repositories").then(setRepositories, () => setRepositories([]));
   }, [events.value]);
   if (!repositories) return null;
@@ -234,7 +234,7 @@ export function BackupsPage() {
       </header>
       {seesCluster.value && <Plans plans={plans} repositories={repositories} />}
       <DomainRows plans={plans} />
-      {seesCluster.value && <Promises list={promises} />}
+      {seesCluster.value && <Objectives list={objectives} />}
       {seesCluster.value && <Repositories list={repositories} />}
     </>
   );

@@ -1,4 +1,4 @@
-// Repositories of backups: adding and removing them, and copying them to a second site.
+// Repositories of backups: adding and removing them, and syncing them to a second site.
 import { useState } from "preact/hooks";
 import { command } from "../domains/actions";
 import { pathOf, post, Problem } from "../../api/api";
@@ -119,7 +119,7 @@ function AddDialog({ onClose }: { onClose: () => void }) {
   );
 }
 
-function CopyDialog({
+function SyncDialog({
   repository,
   others,
   onClose,
@@ -128,28 +128,28 @@ function CopyDialog({
   others: string[];
   onClose: () => void;
 }) {
-  const copy = repository.copy;
-  const [into, setInto] = useState(copy?.into ?? others[0]!);
-  const [every, setEvery] = useState(copy ? timeText(copy.every_s) : "1h");
+  const sync = repository.sync;
+  const [into, setInto] = useState(sync?.into ?? others[0]!);
+  const [every, setEvery] = useState(sync ? timeText(sync.every_s) : "1h");
   const [task, setTask] = useState(0);
-  const words = ["repo", "copy", repository.name, into];
-  const title = `Copy ${repository.name} to a second site`;
-  const path = pathOf("repositories", repository.name, "copy");
+  const words = ["repo", "sync", repository.name, into];
+  const title = `Sync ${repository.name} to a second site`;
+  const path = pathOf("repositories", repository.name, "sync");
 
-  async function copyNow() {
+  async function syncNow() {
     const begin = async () => setTask((await post<{ task: number }>(`${path}/now`, { into })).task);
-    await act(`Copy ${repository.name} to ${into}`, command(...words), begin);
+    await act(`Sync ${repository.name} to ${into}`, command(...words), begin);
   }
 
   async function set(every_s: number, line: string) {
-    if (await act(`Copies of ${repository.name} to ${into}`, line, () => post(path, { into, every_s }))) onClose();
+    if (await act(`Regular sync of ${repository.name} to ${into}`, line, () => post(path, { into, every_s }))) onClose();
   }
 
   if (task)
     return (
       <Dialog title={title} onClose={onClose}>
         <TaskProgress id={task} />
-        <p class="muted">You can close this window; the copy continues.</p>
+        <p class="muted">You can close this window; the sync continues.</p>
       </Dialog>
     );
   return (
@@ -163,7 +163,7 @@ function CopyDialog({
       >
         <label>
           To the repository
-          <select name="into" value={into} disabled={!!copy} onChange={(event) => setInto(event.currentTarget.value)}>
+          <select name="into" value={into} disabled={!!sync} onChange={(event) => setInto(event.currentTarget.value)}>
             {others.map((name) => (
               <option value={name}>{name}</option>
             ))}
@@ -182,18 +182,18 @@ function CopyDialog({
         </label>
         <Command text={command(...words, "--every", every)} />
         <footer>
-          {copy && (
+          {sync && (
             <Button
               kind="danger"
               command={command(...words, "--stop")}
               onClick={() => set(0, command(...words, "--stop"))}
             >
-              End the copies
+              Stop syncing
             </Button>
           )}
           <Button onClick={onClose}>Cancel</Button>
-          <Button command={command(...words)} onClick={copyNow}>
-            Copy now
+          <Button command={command(...words)} onClick={syncNow}>
+            Sync now
           </Button>
           <Button type="submit" kind="primary">
             Save
@@ -204,14 +204,14 @@ function CopyDialog({
   );
 }
 
-function copyText({ copy }: Repository): string {
-  if (!copy) return "";
-  const last = copy.good_ms ? `last ${duration(Math.max(0, Date.now() - copy.good_ms))} ago` : "not yet";
-  return `copied to ${copy.into} every ${timeText(copy.every_s)}, ${last}${copy.reason && `; failed: ${copy.reason}`}`;
+function syncText({ sync }: Repository): string {
+  if (!sync) return "";
+  const last = sync.good_ms ? `last ${duration(Math.max(0, Date.now() - sync.good_ms))} ago` : "not yet";
+  return `synced to ${sync.into} every ${timeText(sync.every_s)}, ${last}${sync.reason && `; failed: ${sync.reason}`}`;
 }
 
 export function Repositories({ list }: { list: Repository[] }) {
-  const [open, setOpen] = useState<{ what: "add" | "copy" | "deleted"; repository?: Repository }>();
+  const [open, setOpen] = useState<{ what: "add" | "sync" | "deleted"; repository?: Repository }>();
   const close = () => setOpen(undefined);
   const one = open?.repository;
   return (
@@ -233,10 +233,10 @@ export function Repositories({ list }: { list: Repository[] }) {
                 {repository.url}
                 {repository.lock_days > 0 && `, backups are locked for ${repository.lock_days} days`}
               </td>
-              <td class={repository.copy?.reason ? "refused" : "muted"}>
-                {copyText(repository)}
+              <td class={repository.sync?.reason ? "refused" : "muted"}>
+                {syncText(repository)}
                 {running.value
-                  .filter((task) => task.kind === "repository_copy" && task.repository === repository.name)
+                  .filter((task) => task.kind === "repository_sync" && task.repository === repository.name)
                   .map((task) => (
                     <TaskProgress key={task.id} id={task.id} />
                   ))}
@@ -255,10 +255,10 @@ export function Repositories({ list }: { list: Repository[] }) {
                   kind="plain"
                   disabled={list.length < 2}
                   title={list.length < 2 ? "Add another repository first" : undefined}
-                  command={command("repo", "copy", repository.name, "NAME")}
-                  onClick={() => setOpen({ what: "copy", repository })}
+                  command={command("repo", "sync", repository.name, "NAME")}
+                  onClick={() => setOpen({ what: "sync", repository })}
                 >
-                  Copy…
+                  Sync…
                 </Button>
                 <Ask
                   offered={may("cluster")}
@@ -280,8 +280,8 @@ export function Repositories({ list }: { list: Repository[] }) {
       {list.length === 0 && <p class="muted">Backups need a repository.</p>}
       {open?.what === "add" && <AddDialog onClose={close} />}
       {one && open.what === "deleted" && <DeletedDomains repository={one.name} onClose={close} />}
-      {one && open.what === "copy" && (
-        <CopyDialog
+      {one && open.what === "sync" && (
+        <SyncDialog
           repository={one}
           others={list.map(({ name }) => name).filter((name) => name !== one.name)}
           onClose={close}

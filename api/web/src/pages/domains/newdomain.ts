@@ -15,7 +15,7 @@ export const volumeOfFile = (file: string) =>
     .replace(/^[.-]+/, "");
 
 /** As `clusterctl vol create`. */
-export const formatIn = (pool?: Pool) => (pool?.copies === 2 ? "raw" : "qcow2");
+export const formatIn = (pool?: Pool) => (pool?.replicas === 2 ? "raw" : "qcow2");
 
 /** The first xvdX whose letter no disk has: hdc and xvdc are the same place. */
 export function freeVdev(disks: Disk[]): string {

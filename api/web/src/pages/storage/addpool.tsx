@@ -14,7 +14,7 @@ const fields: Field[] = [
     when: (wish: Values) => wish.type === type,
   })),
   { name: "shared", type: "checkbox", label: "All hosts see the same files there", when: ({ type }) => type === "dir" },
-  { name: "copies", type: "checkbox", label: "Keep each volume on two hosts", when: ({ type }) => type === "lvm" },
+  { name: "replicas", type: "checkbox", label: "Keep each volume on two hosts", when: ({ type }) => type === "lvm" },
 ];
 
 export function AddPool() {
@@ -30,7 +30,7 @@ export function AddPool() {
       fields={fields}
       command={(wish) => {
         const { pool, typed } = poolOf(wish);
-        const options = [...(pool.shared ? ["--shared"] : []), ...(pool.copies ? ["--copies", "2"] : [])];
+        const options = [...(pool.shared ? ["--shared"] : []), ...(pool.replicas ? ["--replicas", "2"] : [])];
         return command("pool", "add", pool.name || "NAME", typed, ...options);
       }}
       run={(wish) => post("pools", { pool: poolOf(wish).pool })}

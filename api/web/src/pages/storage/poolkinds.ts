@@ -26,6 +26,6 @@ export function poolOf(wish: Record<string, string>) {
   const { type, typed, stored } = kinds.find((kind) => kind.type === wish.type)!;
   const place = wish[type]!.trim().replace(typed, "");
   const shared = type === "dir" && !!wish.shared;
-  const copies = type === "lvm" && wish.copies ? 2 : 0;
-  return { pool: { name: wish.name, type, target: stored + place, shared, copies }, typed: typed + place };
+  const replicas = type === "lvm" && wish.replicas ? 2 : 0;
+  return { pool: { name: wish.name, type, target: stored + place, shared, replicas }, typed: typed + place };
 }

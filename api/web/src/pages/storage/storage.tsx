@@ -17,7 +17,7 @@ const SHOWN = 200; // volumes; the search finds the others
 
 function PoolRow({ pool }: { pool: Pool }) {
   const fullest = pool.hosts.find((at) => at.ok && at.free_bytes === freeIn(pool));
-  const where = pool.shared ? "shared" : pool.copies === 2 ? "two copies" : "on each host";
+  const where = pool.shared ? "shared" : pool.replicas === 2 ? "two replicas" : "on each host";
   return (
     <tr data-pool={pool.name}>
       <th scope="row">{pool.name}</th>
@@ -34,13 +34,13 @@ function PoolRow({ pool }: { pool: Pool }) {
         )}
       </td>
       <td>
-        {bytes(pool.promised_bytes)} <span class="muted">promised</span>
+        {bytes(pool.provisioned_bytes)} <span class="muted">provisioned</span>
       </td>
       <td>
         <Troubles hosts={pool.hosts} />
       </td>
       <td class="actions">
-        {may("cluster") && pool.promised_bytes === 0 && (
+        {may("cluster") && pool.provisioned_bytes === 0 && (
           <Ask
             plain
             danger
@@ -66,9 +66,9 @@ function VolumeRow({ volume, pools }: { volume: Volume; pools: Pool[] }) {
       </td>
       <td>
         <State state={volume.state} /> <span class="muted">{volume.reason}</span>
-        {volume.copy_host && volume.copy_state !== "current" && (
+        {volume.replica_host && volume.replica_state !== "current" && (
           <span class="bad">
-            the copy on {volume.copy_host} is {volume.copy_state}
+            the replica on {volume.replica_host} is {volume.replica_state}
           </span>
         )}
       </td>

@@ -18,7 +18,7 @@ options:
       - A new pool needs it. The folder, export or volume group must exist.
     type: str
   shared: {description: The folder of a C(dir:) pool has the same files on every host., type: bool}
-  copies: {description: On how many hosts each volume is kept., type: int, choices: [1, 2]}
+  replicas: {description: On how many hosts each volume is kept., type: int, choices: [1, 2]}
 """
 
 EXAMPLES = """
@@ -27,7 +27,7 @@ EXAMPLES = """
     target: nfs://192.0.2.10/export/vms
 """
 
-OPTIONS = {"target": {"type": "str"}, "shared": {"type": "bool"}, "copies": {"type": "int", "choices": [1, 2]}}
+OPTIONS = {"target": {"type": "str"}, "shared": {"type": "bool"}, "replicas": {"type": "int", "choices": [1, 2]}}
 
 # How a target begins for users: its type, and how it begins in the API (lib/cluster/pool_kind.c).
 TARGETS = {
@@ -50,8 +50,8 @@ def converge(module, cluster):
     wanted = named(module.params, OPTIONS)
     if "target" in wanted:
         wanted.update(target_fields(wanted["target"]))
-    if wanted.get("copies") == 1:
-        wanted["copies"] = 0  # as the API has it
+    if wanted.get("replicas") == 1:
+        wanted["replicas"] = 0  # as the API has it
     return converge_setting(module, cluster, "pool", wanted, ["target"], dict)
 
 

@@ -1,0 +1,37 @@
+/* What this host does with its replica of a volume that exists on two hosts (Gantry__VolumeReplica), from what the
+ * cluster's log says and what gantry-replica reports. Pure.
+ *
+ * The one rule: before the host that writes goes on alone, the log calls the other replica OLD. A request CURRENT of an
+ * earlier moment may still be on its way then. So each loss is followed by a request OLD of its own: it changes the
+ * replica's index, and with it the log refuses everything that was requested before. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "proto/agent.pb-c.h"
+#include "proto/replica.pb-c.h"
+
+struct replica_memory {
+	uint64_t round, index; /* the loss that the last request OLD is about; the replica's index when it was made */
+	struct {
+		uint64_t id, generation, until_ms;
+	} meeting; /* the other host learns of a new generation at another moment, and is not lost for that */
+	struct {
+		uint64_t since_ms, round, remaining_bytes; /* 0: no migration waits */
+	} progress;
+};
+
+#define REPLICA_MEETING_MS 2000
+#define REPLICA_STUCK_MS 30000 /* without progress; then a migration does not wait for the other replica any longer */
+
+struct replica_step {
+	enum { REPLICA_NOTHING, REPLICA_GO_ALONE, REPLICA_CONNECT, REPLICA_SERVE } order;
+	bool asks; /* requests `state` from the cluster */
+	Gantry__SecondaryState state;
+	bool stuck; /* SecondaryReport.stuck */
+};
+
+/* v: in a replicated pool; it may have only one for now. said: the newest report of its gantry-replica. */
+struct replica_step replica_rule(const Gantry__Volume *v, const char *host, const Gantry__ReplicaReport *said,
+				 uint64_t now_ms, struct replica_memory *memory);

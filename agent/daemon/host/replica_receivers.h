@@ -1,0 +1,10 @@
+/* The host that has the asynchronous replica of a domain (AgentGoals.replications): a gantry-backup receives its
+ * rounds. When the replica has become the domain's disks, another one completes them before the domain starts. */
+#pragma once
+
+#include "agent/daemon/host/agent_state.h"
+
+/* Once per pass. */
+void replica_receivers_update(struct agent *a);
+/* Returns why the domain's disks are not ready for a start, or NULL if they are. Valid until the next pass. */
+const char *replica_receivers_hindrance(const struct agent *a, const char *uuid);

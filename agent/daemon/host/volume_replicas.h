@@ -1,0 +1,12 @@
+/* Volumes that exist on two hosts (AgentGoals.replicas): a gantry-replica for each one of which this host has a
+ * replica. It writes both replicas, or lets the other host write this one. agent/core/replica_rule.h decides what it is
+ * told. It outlives the agent, as QEMU does. */
+#pragma once
+
+#include "agent/daemon/host/agent_state.h"
+
+void volume_replicas_update(struct agent *a);
+/* Whether QEMU can open all disks of the specification: those of such volumes need a gantry-replica. */
+bool volume_replicas_serve(const struct agent *a, const Gantry__DomainSpec *spec);
+/* Appends to the report, which owns the messages. */
+void volume_replicas_report(const struct agent *a, Gantry__AgentReport *report, bool changing);

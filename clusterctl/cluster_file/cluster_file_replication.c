@@ -1,0 +1,85 @@
+/* The section `replication` of a domain: its asynchronous replica. An empty one ends it. */
+#include "lib/cluster/async_replica.h"
+#include "lib/cluster/units.h"
+#include "clusterctl/cluster_file/cluster_file_internal.h"
+#include "lib/base/cleanup.h"
+
+#define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
+
+static int read_time(struct reading *r, const yaml_node_t *value, const char *what, uint64_t min, uint32_t *ret_s)
+{
+	struct err why;
+	const char *text;
+	uint64_t seconds;
+	int rc = file_read_text(r, value, &text);
+
+	if (rc < 0)
+		return rc;
+	if (units_parse_seconds(what, text, min, ASYNC_REPLICA_S_MAX, &seconds, &why) < 0)
+		return yaml_tree_refuse(&r->tree, value, r->err, "%s", why.text);
+	*ret_s = (uint32_t)seconds;
+	return 0;
+}
+
+static int read_to(struct reading *r, void *into, const yaml_node_t *value)
+{
+	const Gantry__Host *h;
+	const char *name;
+	int rc = file_read_text(r, value, &name) ?: file_find_host(r, value, name, &h);
+
+	if (rc == 0)
+		((Gantry__CmdReplicationSet *)into)->host = h->name;
+	return rc;
+}
+
+static int read_every(struct reading *r, void *into, const yaml_node_t *value)
+{
+	return read_time(r, value, "every", ASYNC_REPLICA_EVERY_S_MIN, &((Gantry__CmdReplicationSet *)into)->every_s);
+}
+
+static int read_rpo(struct reading *r, void *into, const yaml_node_t *value)
+{
+	return read_time(r, value, "rpo", 0, &((Gantry__CmdReplicationSet *)into)->rpo_s);
+}
+
+const struct file_section file_replication = {"an asynchronous replica",
+					      {{"to", read_to}, {"every", read_every}, {"rpo", read_rpo}}};
+
+static char *replica_text(const char *host, uint32_t every_s, uint32_t rpo_s)
+{
+	_cleanup_free_ char *every = units_format_seconds(every_s), *rpo = units_format_seconds(rpo_s);
+
+	return str_printf("to %s every %s, RPO %s", host, every, rpo_s ? rpo : "0");
+}
+
+int file_read_replication(struct reading *r, const Gantry__Domain *d, const yaml_node_t *node)
+{
+	Gantry__CmdReplicationSet set = GANTRY__CMD_REPLICATION_SET__INIT;
+	Gantry__CmdReplicationDelete end = GANTRY__CMD_REPLICATION_DELETE__INIT;
+	const Gantry__AsyncReplica *was = d->replica;
+	_cleanup_free_ char *from = was ? replica_text(was->host, was->every_s, was->rpo_s) : NULL, *to = NULL;
+	int rc = file_read_section(r, node, &file_replication, &set);
+	bool wanted = *set.host || set.every_s || set.rpo_s;
+
+	if (rc < 0 || (!wanted && !was))
+		return rc;
+	if (wanted && (!*set.host || !set.every_s))
+		return yaml_tree_refuse(&r->tree, node, r->err, "an asynchronous replica needs 'to' and 'every'");
+	/* A failover has turned it round since the file was written. */
+	if (was && strcmp(set.host, was->from) == 0)
+		set.host = was->host;
+	to = wanted ? replica_text(set.host, set.every_s, set.rpo_s) : NULL;
+	if (from && to && strcmp(from, to) == 0)
+		return 0;
+	cluster_plan_say(r->plan,
+			 !was					       ? PLAN_ADD
+			 : !wanted || strcmp(set.host, was->host) != 0 ? PLAN_REMOVE
+								       : PLAN_CHANGE,
+			 str_printf("domain %s: asynchronous replica", d->spec->name), TAKE_PTR(from), TAKE_PTR(to));
+	set.domain = end.domain = d->spec->uuid;
+	if (wanted)
+		cluster_plan_add(r->plan, file_place(node), CHANGE(REPLICATION_SET), &set);
+	else
+		cluster_plan_add(r->plan, file_place(node), CHANGE(REPLICATION_DELETE), &end);
+	return 0;
+}

@@ -1,0 +1,142 @@
+/* replica: the asynchronous replicas of domains on other hosts. */
+#include <errno.h>
+#include <string.h>
+#include <time.h>
+
+#include "lib/cluster/async_replica.h"
+#include "lib/cluster/units.h"
+#include "lib/view/async_replica_view.h"
+#include "clusterctl/cmd.h"
+#include "clusterctl/task_wait.h"
+#include "lib/base/cleanup.h"
+
+#define EVERY_S 900
+
+static char *state_of(const Gantry__Domain *d, uint64_t now_ms)
+{
+	_cleanup_free_ char *text = async_replica_view_text(d, now_ms);
+
+	return str_dup(strstr(text, ": ") + 2);
+}
+
+static void add_row(struct output_table *t, const Gantry__Domain *d, uint64_t now_ms)
+{
+	const Gantry__AsyncReplica *c = d->replica;
+	char *const cells[] = {str_dup(d->spec->name),
+			       str_dup(c->from),
+			       str_dup(c->host),
+			       units_format_seconds(c->every_s),
+			       c->rpo_s ? units_format_seconds(c->rpo_s) : str_dup("-"),
+			       c->time_ms ? units_format_bytes(c->sent_bytes) : str_dup("-"),
+			       state_of(d, now_ms)};
+
+	output_table_row(t, cells, async_replica_view_json(d, now_ms));
+}
+
+/* only: NULL for all. */
+static int list(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *only)
+{
+	static const struct output_column columns[] = {{"Domain", false}, {"From", false}, {"To", false},
+						       {"Every", true},	  {"RPO", true},   {"Last sent", true},
+						       {"State", false}};
+	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
+
+	for (size_t i = 0; i < m->model->n_domains; i++)
+		if (m->model->domains[i]->replica && (!only || only == m->model->domains[i]))
+			add_row(t, m->model->domains[i], (uint64_t)time(NULL) * 1000);
+	return output_table_finish(t, &inv->err);
+}
+
+static int read_time(struct invocation *inv, const char *option, uint64_t min, uint32_t *ret_s)
+{
+	const char *text = invocation_option(inv, option);
+	_cleanup_free_ char *what = str_printf("--%s", option);
+	uint64_t seconds = *ret_s;
+	int rc = text ? units_parse_seconds(what, text, min, ASYNC_REPLICA_S_MAX, &seconds, &inv->err) : 0;
+
+	*ret_s = (uint32_t)seconds;
+	return rc;
+}
+
+/* What the options do not name stays as it is. */
+static int set(struct invocation *inv, const Gantry__Domain *d)
+{
+	Gantry__CmdReplicationSet body = GANTRY__CMD_REPLICATION_SET__INIT;
+	const char *to = invocation_option(inv, "to");
+	int rc;
+
+	if (!to && !d->replica)
+		return err_set_status(
+			&inv->err, EINVAL, STATUS(USAGE),
+			"domain '%s' has no asynchronous replica: 'clusterctl replication set %s --to HOST' begins one",
+			d->spec->name, d->spec->name);
+	body.domain = d->spec->uuid;
+	body.host = to ? (char *)to : d->replica->host;
+	body.every_s = d->replica ? d->replica->every_s : EVERY_S;
+	body.rpo_s = d->replica ? d->replica->rpo_s : 0;
+	rc = read_time(inv, "every", ASYNC_REPLICA_EVERY_S_MIN, &body.every_s) ?: read_time(inv, "rpo", 0, &body.rpo_s);
+	if (rc < 0)
+		return rc;
+	_cleanup_free_ char *every = units_format_seconds(body.every_s);
+	_cleanup_free_ char *done =
+		str_printf("%s is replicated to %s every %s while it runs%s; 'clusterctl replication list' shows how "
+			   "old the replica is",
+			   d->spec->name, body.host, every,
+			   body.rpo_s ? "" : ", but without --rpo only an administrator can start it there");
+	return task_run(inv, &body.base, done);
+}
+
+static int end(struct invocation *inv, const Gantry__Domain *d)
+{
+	Gantry__CmdReplicationDelete body = GANTRY__CMD_REPLICATION_DELETE__INIT;
+	_cleanup_free_ char *done = str_printf("%s is no longer replicated, and its replica is deleted", d->spec->name);
+
+	body.domain = d->spec->uuid;
+	body.force = invocation_option(inv, "force") != NULL;
+	return task_run(inv, &body.base, done);
+}
+
+static int accept_loss(struct invocation *inv, const Gantry__Domain *d)
+{
+	Gantry__CmdReplicationPromote body = GANTRY__CMD_REPLICATION_PROMOTE__INIT;
+	_cleanup_free_ char *lost = units_format_ms(d->replica ? async_replica_lacks_ms(d, 0) : 0);
+	_cleanup_free_ char *done =
+		str_printf("the replica on %s is the disks of %s now, without the last %s; %s",
+			   d->replica ? d->replica->host : "", d->spec->name, lost,
+			   d->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED ? "it can be started there"
+										     : "it starts there");
+
+	body.domain = d->spec->uuid;
+	return task_run(inv, &body.base, done);
+}
+
+static int act(struct invocation *inv, const Gantry__CtlModel *m)
+{
+	bool sets = invocation_option(inv, "to") || invocation_option(inv, "every") || invocation_option(inv, "rpo");
+	bool ends = invocation_option(inv, "end") != NULL, accepts = invocation_option(inv, "accept-loss") != NULL;
+	const Gantry__Domain *d = NULL;
+	int rc;
+
+	if (sets + ends + accepts > (inv->n_args ? 1 : 0) || (invocation_option(inv, "force") && !ends))
+		return err_set_status(
+			&inv->err, EINVAL, STATUS(USAGE),
+			"name a domain, and either --to, --every and --rpo, or --end [--force], or --accept-loss");
+	rc = inv->n_args ? cmd_domain_named(inv, m, &d) : 0;
+	if (rc < 0)
+		return rc;
+	if (ends || accepts)
+		return ends ? end(inv, d) : accept_loss(inv, d);
+	return sets || (d && !d->replica) ? set(inv, d) : list(inv, m, d);
+}
+
+int cmd_replication(struct invocation *inv)
+{
+	Gantry__CtlModel *m = NULL;
+	int rc = cmd_model_lists(inv, NEEDS(DOMAIN), &m);
+
+	if (rc < 0)
+		return rc;
+	rc = act(inv, m);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}

@@ -1,0 +1,241 @@
+/* Keeps an eye on objectives (lib/cluster/objective.h), and lets the backups of their domains be tested at night, one
+ * after the other. clusterd/core/model/backups/model_restore_tests.c has the steps of a restore test. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "lib/cluster/derived.h"
+#include "lib/cluster/pool_full.h"
+#include "lib/cluster/objective.h"
+#include "lib/cluster/reason.h"
+#include "clusterd/core/manager/manager_internal.h"
+#include "clusterd/core/model/backups/backups_internal.h"
+#include "clusterd/core/model/domains/placement.h"
+#include "lib/base/cleanup.h"
+
+#define OBJECTIVE(x) GANTRY__OBJECTIVE_STATE__OBJECTIVE_STATE_##x
+#define NOTE_MS 60000
+#define NIGHT_MS 18000000 /* restore tests that could not begin for so long are left out */
+#define RETRY_MS 300000	  /* after a refusal, or if there was no room */
+
+/* ---- are they met? --------------------------------------------------------------- */
+
+static void note(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+{
+	struct objective_breach list[OBJECTIVE_BREACHES];
+	size_t n = objective_breaches(m->state, d, mgr->wall_ms, list);
+	struct objective_terms terms;
+	Gantry__ObjectiveState state = !objective_terms(m->state, d, &terms) ? OBJECTIVE(NONE)
+				       : n				     ? OBJECTIVE(VIOLATED)
+									     : OBJECTIVE(MET);
+	Gantry__Command *c;
+
+	if (state != d->objective && manager__may_propose(mgr, "objective", d->spec->uuid, state)) {
+		c = manager__propose(mgr, "the recovery objective for %s is %s", d->spec->name, n ? "violated" : "met");
+		c->body_case = GANTRY__COMMAND__BODY_OBJECTIVE_NOTE;
+		c->objective_note = PB_NEW(Gantry__CmdObjectiveNote, gantry__cmd_objective_note__init);
+		pb_set_string(&c->objective_note->uuid, d->spec->uuid);
+		c->objective_note->state = state;
+		pb_set_string(&c->objective_note->text, n ? list[0].text : NULL);
+	}
+	objective_breaches_free(list, n);
+}
+
+/* ---- the restore test in progress ---------------------------------------------------------- */
+
+static void end(struct manager *mgr, const Gantry__Domain *d, const char *reason, bool again)
+{
+	Gantry__Command *c;
+
+	if (!manager__may_propose(mgr, "test", d->spec->uuid, d->restore_test->begun_ms))
+		return;
+	c = manager__propose(mgr, "the backup of %s was tested: %s", d->spec->name, *reason ? reason : "it is ready");
+	c->body_case = GANTRY__COMMAND__BODY_RESTORE_TEST_END;
+	c->restore_test_end = PB_NEW(Gantry__CmdRestoreTestEnd, gantry__cmd_restore_test_end__init);
+	pb_set_string(&c->restore_test_end->uuid, d->spec->uuid);
+	c->restore_test_end->begun_ms = d->restore_test->begun_ms;
+	pb_set_string(&c->restore_test_end->reason, reason);
+	c->restore_test_end->again = again;
+}
+
+/* Returns whether a pool that the domain writes to is nearly full. What a restore test restores must not stop other
+ * guests. */
+static bool is_short_of_space(const struct manager *mgr, const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < mgr->loads.n; i++)
+		for (size_t k = 0; k < mgr->loads.hosts[i]->n_pools; k++)
+			for (size_t n = 0; n < spec->n_disks; n++)
+				if (derived_is_written(spec->disks[n]) &&
+				    model_is(spec->disks[n]->pool, mgr->loads.hosts[i]->pools[k]->name) &&
+				    pool_nearly_full(mgr->loads.hosts[i]->pools[k], false))
+					return true;
+	return false;
+}
+
+/* Returns what needs the room of the restore test more, or NULL. */
+static const char *more_urgent(const struct manager *mgr, const struct model *m, const Gantry__Domain *restored)
+{
+	const Gantry__Host *h = restored && *restored->host ? model_host(m, restored->host) : NULL;
+
+	if (h && h->mode != MODE(ACTIVE) && h->mode != MODE(CORDONED))
+		return "its host is being drained";
+	if (restored && is_short_of_space(mgr, restored->spec))
+		return "a pool of its disks is nearly full";
+	for (size_t i = 0; i < m->state->n_domains; i++)
+		if (m->state->domains[i]->ha && m->state->domains[i]->state == DOM(WAITING))
+			return "an HA domain is waiting for a host";
+	return NULL;
+}
+
+static char *words_of(const char *text, const Gantry__Reason *why)
+{
+	return why ? reason_words(why, false) : str_dup(text);
+}
+
+/* Returns the restore of this restore test, or NULL. */
+static const Gantry__Task *restore_of(const struct model *m, const Gantry__Domain *d)
+{
+	char name[LIMIT_NAME_CHARS + 1];
+
+	model_restore_test_name(d, name);
+	for (size_t i = m->state->n_tasks; i-- > 0;) {
+		const Gantry__Task *task = m->state->tasks[i];
+
+		if (task->kind == KIND(BACKUP_RESTORE) && model_is(task->domain_name, name))
+			return task->created_ms >= d->restore_test->begun_ms ? task : NULL;
+	}
+	return NULL;
+}
+
+/* Returns why the restored domain will not be ready any more, or NULL. Owner: caller. */
+static char *failure(const struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+		     const Gantry__Domain *restored)
+{
+	const Gantry__Task *restore = restore_of(m, d);
+	struct objective_terms terms;
+	uint64_t limit_ms = objective_terms(m->state, d, &terms) ? 2 * terms.rto_ms : 0;
+
+	if (restore && restore->state != TASK(RUNNING) && restore->state != TASK(DONE))
+		return words_of(restore->reason, restore->why);
+	if (restored && !(restore && restore->state == TASK(RUNNING)) && !*restored->host &&
+	    !model_domain_wants_place(restored) && !model_domain_task(m, restored)) {
+		_cleanup_free_ char *why = words_of(restored->reason, restored->why);
+
+		return str_printf("the restored domain does not run%s%s", *why ? ": " : "", why);
+	}
+	if (limit_ms < OBJECTIVE_RESTORE_TEST_MS_MIN)
+		limit_ms = OBJECTIVE_RESTORE_TEST_MS_MIN;
+	if (mgr->wall_ms < d->restore_test->begun_ms + limit_ms)
+		return NULL;
+	return str_printf("it was not ready after %llu min", (unsigned long long)limit_ms / 60000);
+}
+
+static void watch(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const Gantry__Domain *restored)
+{
+	const char *urgent = more_urgent(mgr, m, restored);
+	_cleanup_free_ char *why = NULL;
+
+	if (restored && restored->ready) {
+		end(mgr, d, "", false);
+	} else if (urgent) {
+		end(mgr, d, urgent, true);
+	} else {
+		why = failure(mgr, m, d, restored);
+		if (why)
+			end(mgr, d, why, false);
+	}
+}
+
+static void drop(struct manager *mgr, const Gantry__Domain *restored)
+{
+	Gantry__Command *c;
+
+	if (!manager__may_propose(mgr, "test drop", restored->spec->uuid, restored->state))
+		return;
+	c = manager__propose(mgr, "%s has tested a backup and is deleted", restored->spec->name);
+	c->body_case = GANTRY__COMMAND__BODY_RESTORE_TEST_DROP;
+	c->restore_test_drop = PB_NEW(Gantry__CmdRestoreTestDrop, gantry__cmd_restore_test_drop__init);
+	pb_set_string(&c->restore_test_drop->uuid, restored->spec->uuid);
+}
+
+/* ---- the next one ----------------------------------------------------------------------- */
+
+/* The restored domain needs a host like any other, but no room that is met for failovers. */
+static bool has_room(const struct model *m, const Gantry__Domain *d)
+{
+	Gantry__Domain newcomer = GANTRY__DOMAIN__INIT;
+	Gantry__DomainSpec spec = *d->spec;
+	struct planner *planner;
+	struct buf why = {0};
+	bool has;
+
+	/* No rule is for it. */
+	spec.name = spec.uuid = (char *)"";
+	newcomer.spec = &spec;
+	planner = planner_new_with(m, &newcomer);
+	has = placement_possible(m, &spec, &(struct placement_ask){0}, &why) &&
+	      !planner_breaks_reserve(planner, &newcomer, NULL, &why);
+	planner_free(planner);
+	buf_free(&why);
+	return has;
+}
+
+static uint64_t tried_ms(const Gantry__Domain *d)
+{
+	return d->restore_test ? d->restore_test->tried_ms : 0;
+}
+
+static bool is_due(struct manager *mgr, const Gantry__Objective *p, const Gantry__Domain *d, uint64_t moment)
+{
+	const struct pending *tried;
+
+	if (!objective_has(p, d) || d->is_template || (d->restore_test && d->restore_test->planned_ms >= moment) ||
+	    !objective_newest_backup(d))
+		return false;
+	tried = manager__pending(mgr, "retry test", d->spec->uuid);
+	return tried->state != moment || mgr->now_ms >= tried->again_ms;
+}
+
+/* Begins with the domain whose last restore test is the oldest, so that none is always left out when the night is
+ * short. Returns false if there was nothing to do. */
+static bool begin(struct manager *mgr, const struct model *m, const Gantry__Objective *p)
+{
+	uint64_t moment = objective_moment(p, mgr->wall_ms, mgr->zone_s);
+	const Gantry__Domain *next = NULL;
+	Gantry__Command *c;
+
+	if (moment <= p->created_ms || mgr->wall_ms - moment > NIGHT_MS)
+		return false;
+	for (size_t i = 0; i < m->state->n_domains; i++) {
+		const Gantry__Domain *d = m->state->domains[i];
+
+		if ((!next || tried_ms(d) < tried_ms(next)) && is_due(mgr, p, d, moment))
+			next = d;
+	}
+	if (!next || !manager__may_repeat(mgr, "retry test", next->spec->uuid, moment, RETRY_MS))
+		return false;
+	if (!has_room(m, next) || is_short_of_space(mgr, next->spec))
+		return true;
+	c = manager__propose(mgr, "the last backup of %s is tested, for the recovery objective of %s", next->spec->name,
+			     p->who);
+	c->body_case = GANTRY__COMMAND__BODY_RESTORE_TEST_BEGIN;
+	c->restore_test_begin = PB_NEW(Gantry__CmdRestoreTestBegin, gantry__cmd_restore_test_begin__init);
+	pb_set_string(&c->restore_test_begin->uuid, next->spec->uuid);
+	c->restore_test_begin->planned_ms = moment;
+	return true;
+}
+
+void manager__decide_objectives(struct manager *mgr, const struct model *m)
+{
+	const Gantry__Domain *d = model_domain_under_test(m), *restored = model_restore_test_domain(m);
+
+	if (manager__may_repeat(mgr, "retry objectives", "", 0, NOTE_MS))
+		for (size_t i = 0; i < m->state->n_domains; i++)
+			note(mgr, m, m->state->domains[i]);
+	if (restored && (!d || !model_is(restored->restore_test_of, d->spec->uuid)))
+		drop(mgr, restored);
+	else if (d)
+		watch(mgr, m, d, restored);
+	else if (!manager__is_off(m) && !more_urgent(mgr, m, NULL))
+		for (size_t i = 0; i < m->state->n_objectives && !begin(mgr, m, m->state->objectives[i]); i++)
+			;
+}

@@ -1,0 +1,855 @@
+/* Volumes that are on two hosts, in pools with `replicas`. A domain writes the replica of Volume.host, and that host's
+ * agent writes Volume.replica, on the other host, at the same time. If one of the hosts fails, the other one continues
+ * alone.
+ *
+ * Before a host continues alone, the log calls the other replica OLD (SECONDARY_STATE), and no domain starts from an
+ * OLD replica. So no domain ever loses a write that its guest was told is complete, whichever host fails next.
+ *
+ *   NEW --its host has created it--> CURRENT (the volume was never written)
+ *                                    OLD <--SECONDARY_STATE--> CURRENT
+ *
+ * If a domain starts on the host of the secondary replica, or migrates there, the two change sides
+ * (model__replicas_take). */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "lib/cluster/derived.h"
+#include "lib/cluster/pool_kind.h"
+#include "clusterd/core/model/domains/domains_internal.h"
+#include "clusterd/core/model/hosts/hosts_internal.h"
+#include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/base/paths.h"
+
+#define NAMES_SAID 5
+#define RACK "rack=" /* the label of hosts that fail together */
+
+/* ---- questions --------------------------------------------------------------------- */
+
+bool model_volume_is_on(const Gantry__Volume *v, const char *host)
+{
+	const Gantry__VolumeReplica *replica = v->replica;
+
+	if (model_is(v->host, host))
+		return true;
+	return replica && model_is(replica->host, host) &&
+	       (replica->state == SECONDARY(CURRENT) || MUTANT(replica_old_starts));
+}
+
+const Gantry__Volume *model__replica_being_made(const struct model *m, const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_disks && !model__volumes_are_plain(m); i++) {
+		const Gantry__Disk *disk = spec->disks[i];
+		const Gantry__Volume *v = *disk->volume ? model_volume(m, disk->pool, disk->volume) : NULL;
+
+		if (v && v->unwritten && v->replica && v->replica->state == SECONDARY(NEW) &&
+		    model_can_work(model_host(m, v->replica->host)))
+			return v;
+	}
+	return NULL;
+}
+
+void model__volume_say_where(const Gantry__Volume *v, const char *host, char *buf, size_t size)
+{
+	const Gantry__VolumeReplica *replica = v->replica;
+	unsigned minutes = replica ? (unsigned)(replica->since_ms / 60000 % (24 * 60)) : 0;
+
+	if (!replica)
+		snprintf(buf, size, "its volume %s/%s is only on %s", v->pool, v->name, v->host);
+	else if (!model_is(replica->host, host))
+		snprintf(buf, size, "its volume %s/%s is only on %s and %s", v->pool, v->name, v->host, replica->host);
+	else if (replica->state == SECONDARY(NEW))
+		snprintf(buf, size, "its replica of volume %s/%s is still being created", v->pool, v->name);
+	else
+		snprintf(buf, size,
+			 "it has only an old replica of volume %s/%s, since %02u:%02u UTC; %s has the present one",
+			 v->pool, v->name, minutes / 60, minutes % 60, v->host);
+}
+
+/* Returns the former replica of the volume that the host still has, or NULL. */
+static const Gantry__FormerReplica *replica_left(const struct model *m, const char *pool, const char *name,
+						 const char *host)
+{
+	for (size_t i = 0; i < m->state->n_former_replicas; i++) {
+		const Gantry__FormerReplica *left = m->state->former_replicas[i];
+
+		if (model_is(left->pool, pool) && model_is(left->volume, name) && model_is(left->host, host))
+			return left;
+	}
+	return NULL;
+}
+
+int model__replica_check_new(struct model_apply *a, const Gantry__Volume *v)
+{
+	const Gantry__Pool *p = model_pool(a->m, v->pool);
+
+	if (replica_left(a->m, v->pool, v->name, v->host))
+		return model__refuse(a, STATUS(RETRY),
+				     "volume '%s/%s': %s is still deleting a replica of an earlier volume of that "
+				     "name: try again in a moment",
+				     v->pool, v->name, v->host);
+	if (!pool_is_replicated(p))
+		return 0;
+	if (v->adopt)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "volume '%s/%s': pool '%s' keeps two replicas of each volume, and an adopted "
+				     "image is on one host: 'clusterctl vol import' makes a volume of it",
+				     v->pool, v->name, v->pool);
+	if (v->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW)
+		return model__refuse(a, STATUS(CONSTRAINT),
+				     "volume '%s/%s': pool '%s' keeps two replicas of each volume, which have to be "
+				     "raw, not qcow2: choose another pool",
+				     v->pool, v->name, v->pool);
+	return 0;
+}
+
+int model__replicas_stay(struct model_apply *a, const Gantry__Volume *v, const char *to)
+{
+	const char *pool = pool_is_replicated(model_pool(a->m, v->pool)) ? v->pool
+			   : pool_is_replicated(model_pool(a->m, to))	 ? to
+									 : NULL;
+
+	return pool ? model__refuse(a, STATUS(CONSTRAINT),
+				    "volume '%s/%s': pool '%s' keeps two replicas of each volume, and no running "
+				    "domain can move a disk into or out of it: stop the domain first",
+				    v->pool, v->name, pool)
+		    : 0;
+}
+
+/* ---- the host of the secondary replica ------------------------------------------------------- */
+
+static const char *rack_of(const Gantry__Host *h)
+{
+	for (size_t i = 0; h && i < h->n_labels; i++)
+		if (strncmp(h->labels[i], RACK, strlen(RACK)) == 0)
+			return h->labels[i];
+	return "";
+}
+
+static const char *replica_no_room(const struct model *m, const Gantry__Volume *v, const Gantry__Host *h);
+
+static bool can_have_replica(const struct model *m, const Gantry__Host *h, const Gantry__Volume *v)
+{
+	return model_can_work(h) && !model_is_cordoned(h) && !model_is(h->name, v->host) &&
+	       !pb_string_among(h->lost_pools, h->n_lost_pools, v->pool) && !replica_no_room(m, v, h);
+}
+
+struct choice {
+	const Gantry__Host *host;
+	size_t beside;	 /* replicas of the domain's other volumes, without which it could not start there */
+	bool has_former; /* a kept replica, which only lacks what has changed */
+	bool other_rack;
+	uint64_t used_bytes; /* by volumes of this pool */
+};
+
+static bool is_better(const struct choice *a, const struct choice *b)
+{
+	if (!b->host || a->beside != b->beside)
+		return !b->host || a->beside > b->beside;
+	if (a->has_former != b->has_former)
+		return a->has_former;
+	return a->other_rack != b->other_rack ? a->other_rack : a->used_bytes < b->used_bytes;
+}
+
+/* Returns whether the two are disks of the same domain. Before a domain has them, volumes that were created on one host
+ * are expected to become those of one domain. */
+static bool belong_together(const Gantry__Domain *d, const Gantry__Volume *v, const Gantry__Volume *other)
+{
+	if (!model_is(v->host, other->host) || v == other)
+		return false;
+	return d ? derived_disk_of(d->spec, other) != NULL : v->unwritten && other->unwritten;
+}
+
+const char *model_replica_host(const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d)
+{
+	const char *rack = rack_of(model_host(m, v->host));
+	struct choice best = {0};
+
+	for (size_t i = 0; i < m->state->n_hosts; i++) {
+		struct choice c = {.host = m->state->hosts[i]};
+
+		if (!can_have_replica(m, c.host, v))
+			continue;
+		c.has_former = replica_left(m, v->pool, v->name, c.host->name) != NULL;
+		c.other_rack = !model_is(rack_of(c.host), rack);
+		for (size_t k = 0; k < m->state->n_volumes; k++) {
+			const Gantry__Volume *other = m->state->volumes[k];
+			bool second = other->replica && model_is(other->replica->host, c.host->name);
+
+			if (model_is(other->pool, v->pool) && (second || model_is(other->host, c.host->name)))
+				c.used_bytes += other->size_bytes;
+			c.beside += second && belong_together(d, v, other);
+		}
+		if (is_better(&c, &best))
+			best = c;
+	}
+	return best.host ? best.host->name : NULL;
+}
+
+/* Whether one of the hosts has another volume with this port (lib/base/paths.h). */
+static bool port_taken(const struct model *m, const Gantry__Volume *v, const char *host, uint64_t id)
+{
+	for (size_t i = 0; i < m->state->n_volumes; i++) {
+		const Gantry__Volume *other = m->state->volumes[i];
+
+		if (other != v && other->replica && other->replica->id % PORT_REPLICAS_N == id % PORT_REPLICAS_N &&
+		    (model_is(other->host, host) || model_is(other->replica->host, host) ||
+		     model_is(other->host, v->host) || model_is(other->replica->host, v->host)))
+			return true;
+	}
+	return false;
+}
+
+/* From the numbers of tasks, because agents report both in the same way. */
+static uint64_t new_id(struct model_apply *a, const Gantry__Volume *v, const char *host)
+{
+	uint64_t id = a->s->next_task_id++;
+
+	for (unsigned tries = 0; tries < PORT_REPLICAS_N && port_taken(a->m, v, host, id); tries++)
+		id = a->s->next_task_id++;
+	return id;
+}
+
+static void replica_begin(struct model_apply *a, Gantry__Volume *v, const char *host)
+{
+	Gantry__VolumeReplica *replica = PB_NEW(Gantry__VolumeReplica, gantry__volume_replica__init);
+
+	pb_set_string(&replica->host, host);
+	replica->state = SECONDARY(NEW);
+	replica->partial = true;
+	replica->since_ms = a->cmd->time_ms;
+	replica->index = a->index;
+	replica->id = new_id(a, v, host);
+	v->replica = replica;
+	model__touch(a);
+}
+
+void model__replica_create(struct model_apply *a, Gantry__Volume *v)
+{
+	const char *host;
+
+	v->unwritten = false;
+	if (v->replica)
+		gantry__volume_replica__free_unpacked(v->replica, NULL);
+	v->replica = NULL;
+	if (!pool_is_replicated(model_pool(a->m, v->pool)))
+		return;
+	v->unwritten = !*v->copy_of && !v->file && !v->backup && !v->move_task;
+	host = model_replica_host(a->m, v, NULL);
+	if (host)
+		replica_begin(a, v, host);
+}
+
+static void leave(struct model_apply *a, Gantry__Volume *v, bool kept)
+{
+	Gantry__FormerReplica *left;
+
+	if (!v->replica)
+		return;
+	left = PB_NEW(Gantry__FormerReplica, gantry__former_replica__init);
+	pb_set_string(&left->pool, v->pool);
+	pb_set_string(&left->volume, v->name);
+	pb_set_string(&left->host, v->replica->host);
+	left->id = a->s->next_task_id++;
+	left->kept = kept;
+	PB_APPEND(a->s, former_replicas, left);
+	gantry__volume_replica__free_unpacked(v->replica, NULL);
+	v->replica = NULL;
+	model__touch(a);
+}
+
+static void replica_keep_no_more(struct model_apply *a, const Gantry__Volume *v);
+
+void model__replica_leave(struct model_apply *a, Gantry__Volume *v)
+{
+	replica_keep_no_more(a, v);
+	leave(a, v, false);
+}
+
+/* Gives the secondary replica to another host, which is not the volume's. The former one is kept if it was ever
+ * complete. */
+static void replica_replace(struct model_apply *a, Gantry__Volume *v, const char *host)
+{
+	bool whole = v->replica && !v->replica->partial, is_there = false;
+
+	model__event(a, INFO, "volume", v->name, "replica-placed", "%s gets a replica of %s/%s%s%s", host, v->pool,
+		     v->name, v->replica ? " instead of " : "", v->replica ? v->replica->host : "");
+	for (size_t i = 0; i < a->s->n_former_replicas && !is_there; i++) {
+		is_there = a->s->former_replicas[i] == replica_left(a->m, v->pool, v->name, host);
+		if (is_there)
+			PB_REMOVE(a->s, former_replicas, i);
+	}
+	if (whole)
+		replica_keep_no_more(a, v);
+	leave(a, v, whole);
+	replica_begin(a, v, host);
+	if (!is_there)
+		return;
+	v->replica->state = SECONDARY(OLD);
+	v->replica->partial = false;
+	pb_set_string(&v->replica->reason, "it was to be replaced");
+}
+
+int model__secondary_place(struct model_apply *a, const Gantry__CmdSecondaryPlace *c)
+{
+	Gantry__Volume *v = model_volume(a->m, c->pool, c->volume);
+	const Gantry__Host *h = model_host(a->m, c->host);
+
+	if (!v || v->state != VOL(READY) || !pool_is_replicated(model_pool(a->m, c->pool)) ||
+	    !model_is(v->replica ? v->replica->host : "", c->instead_of))
+		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' needs no other host for its replica (any more)",
+				     c->pool, c->volume);
+	if (!h || !can_have_replica(a->m, h, v) || model_is(h->name, c->instead_of))
+		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': %s cannot have a replica of it now", c->pool,
+				     c->volume, c->host);
+	/* The domain could not run there. */
+	for (size_t i = 0; i < a->s->n_domains; i++)
+		if (model_domain_migration(a->m, a->s->domains[i]) && derived_disk_of(a->s->domains[i]->spec, v))
+			return model__refuse(a, STATUS(RETRY), "volume '%s/%s': domain '%s' is being migrated", c->pool,
+					     c->volume, a->s->domains[i]->spec->name);
+	replica_replace(a, v, h->name);
+	return 0;
+}
+
+/* ---- its state --------------------------------------------------------------------------- */
+
+static void set_state(struct model_apply *a, Gantry__VolumeReplica *replica, Gantry__SecondaryState state,
+		      const char *reason)
+{
+	if (replica->state != state)
+		replica->since_ms = a->cmd->time_ms;
+	replica->state = state;
+	replica->partial = replica->partial && state != SECONDARY(CURRENT);
+	replica->index = a->index;
+	pb_set_string(&replica->reason, reason);
+	model__touch(a);
+}
+
+/* The destination of a migration would continue the guest with an old disk. One that has not begun waits. */
+static void end_migrations(struct model_apply *a, const Gantry__Volume *v)
+{
+	for (size_t i = 0; i < a->s->n_domains; i++) {
+		Gantry__Domain *d = a->s->domains[i];
+		Gantry__Task *task = model_domain_migration(a->m, d);
+
+		if (!task || task->committed || model__migration_waits(task) ||
+		    !model_is(task->destination, v->replica->host) || !derived_disk_of(d->spec, v) ||
+		    MUTANT(migrates_to_old_replica))
+			continue;
+		model__event(a, ERROR, "domain", d->spec->name, "migration-failed",
+			     "task %" PRIu64 ", %s to %s: the replica of volume %s/%s there is old now", task->id,
+			     task->source, task->destination, v->pool, v->name);
+		model__task_end(a, task, TASK(FAILED), WHY(a, REPLICA_OLD, v->pool, v->name, v->replica->host));
+	}
+}
+
+static void replica_changed(struct model_apply *a, const Gantry__Volume *v);
+static void replica_stuck(struct model_apply *a, const Gantry__Volume *v, const char *reason);
+
+int model__secondary_state(struct model_apply *a, const Gantry__CmdSecondaryState *c)
+{
+	Gantry__Volume *v = model_volume(a->m, c->pool, c->volume);
+	Gantry__VolumeReplica *replica = v ? v->replica : NULL;
+	char name[2 * LIMIT_NAME_CHARS + 2];
+
+	/* The host knew another state: what it says may have been overtaken. */
+	if (!replica || !model_is(v->host, c->host) || replica->state == SECONDARY(NEW) || replica->index != c->index)
+		return model__refuse(a, STATUS(RETRY),
+				     "volume '%s/%s': the state of its replicas has changed meanwhile", c->pool,
+				     c->volume);
+	if (c->state != SECONDARY(OLD) && c->state != SECONDARY(CURRENT))
+		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s': invalid state of a replica (%d)", c->pool,
+				     c->volume, c->state);
+	snprintf(name, sizeof(name), "%s/%s", v->pool, v->name);
+	if (c->state == SECONDARY(OLD) && replica->state != c->state)
+		model__event(a, WARNING, "volume", name, "replica-old",
+			     "only %s has the present content of %s; the replica on %s is old%s%s", v->host, name,
+			     replica->host, *c->reason ? ": " : "", c->reason);
+	else if (replica->state != c->state)
+		model__event(a, INFO, "volume", name, "replica-current", "%s is on %s and %s again", name, v->host,
+			     replica->host);
+	set_state(a, replica, c->state, c->state == SECONDARY(OLD) ? c->reason : NULL);
+	if (c->state == SECONDARY(OLD))
+		end_migrations(a, v);
+	if (c->state == SECONDARY(OLD) && c->stuck)
+		replica_stuck(a, v, c->reason);
+	else
+		replica_changed(a, v);
+	return 0;
+}
+
+/* ---- domains that use it -------------------------------------------------------------------- */
+
+static Gantry__Volume *replicated_disk(const struct model *m, const Gantry__Disk *disk)
+{
+	return *disk->volume && pool_is_replicated(model_pool(m, disk->pool))
+		       ? model_volume(m, disk->pool, disk->volume)
+		       : NULL;
+}
+
+/* The primary replica becomes the second one. */
+static void change_sides(struct model_apply *a, Gantry__Volume *v)
+{
+	const Gantry__Host *was = model_host(a->m, v->host);
+	bool away = !was || was->state != HOST(ONLINE);
+	char *host = v->host;
+
+	v->host = v->replica->host;
+	v->replica->host = host;
+	if (away || v->replica->torn)
+		set_state(a, v->replica, SECONDARY(OLD),
+			  away ? "its host was not online when the domain started on the other one"
+			       : "the domain did not end properly there");
+	model__event(a, INFO, "volume", v->name, "replica-switched", "%s/%s is written on %s now, and replicated to %s",
+		     v->pool, v->name, v->host, v->replica->host);
+}
+
+void model__replicas_take(struct model_apply *a, const Gantry__DomainSpec *spec, const char *host, uint64_t generation)
+{
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		Gantry__Volume *v = replicated_disk(a->m, spec->disks[i]);
+
+		if (!v)
+			continue;
+		v->unwritten = false;
+		if (!v->replica)
+			continue;
+		if (!model_is(v->host, host) && model_volume_is_on(v, host) && !MUTANT(replica_sides_stay))
+			change_sides(a, v);
+		v->replica->torn = false;
+		v->replica->generation = generation;
+		v->replica->index = a->index;
+		model__touch(a);
+	}
+}
+
+void model__replicas_release(struct model_apply *a, const Gantry__DomainSpec *spec, bool properly)
+{
+	for (size_t i = 0; i < spec->n_disks && !properly; i++) {
+		Gantry__Volume *v = replicated_disk(a->m, spec->disks[i]);
+
+		if (!v || !v->replica)
+			continue;
+		v->replica->torn = true;
+		model__touch(a);
+	}
+}
+
+/* ---- hosts ------------------------------------------------------------------------------------ */
+
+void model__replicas_recovered(struct model_apply *a)
+{
+	for (size_t i = 0; i < a->s->n_volumes; i++) {
+		Gantry__Volume *v = a->s->volumes[i];
+		const Gantry__Host *first = v->replica ? model_host(a->m, v->host) : NULL,
+				   *second = v->replica ? model_host(a->m, v->replica->host) : NULL;
+
+		if (!v->replica || ((!first || !first->given_up) && (!second || !second->given_up)))
+			continue;
+		v->replica->id = new_id(a, v, v->replica->host);
+		set_state(a, v->replica, v->replica->state == SECONDARY(NEW) ? SECONDARY(NEW) : SECONDARY(OLD),
+			  "the cluster was recovered without one of its hosts");
+	}
+}
+
+void model__replicas_without(struct model_apply *a, const char *host)
+{
+	for (size_t i = a->s->n_former_replicas; i-- > 0;)
+		if (model_is(a->s->former_replicas[i]->host, host))
+			PB_REMOVE(a->s, former_replicas, i);
+	for (size_t i = 0; i < a->s->n_volumes; i++) {
+		Gantry__Volume *v = a->s->volumes[i];
+
+		if (!v->replica || (!model_is(v->host, host) && !model_is(v->replica->host, host)))
+			continue;
+		if (model_is(v->host, host)) {
+			pb_set_string(&v->host, v->replica->host);
+			if (v->replica->state == SECONDARY(OLD))
+				model__event(
+					a, WARNING, "volume", v->name, "replica-old-used",
+					"%s/%s has the old content of its replica on %s now, because %s is removed",
+					v->pool, v->name, v->host, host);
+		}
+		gantry__volume_replica__free_unpacked(v->replica, NULL);
+		v->replica = NULL;
+	}
+}
+
+size_t model_replicas_with(const struct model *m, const char *host, struct buf *ret_domains)
+{
+	size_t domains = 0, volumes = 0;
+
+	for (size_t i = 0; i < m->state->n_volumes; i++) {
+		const Gantry__Volume *v = m->state->volumes[i];
+
+		volumes += v->replica && (model_is(v->host, host) || model_is(v->replica->host, host));
+	}
+	for (size_t i = 0; volumes && i < m->state->n_domains; i++) {
+		const Gantry__Domain *d = m->state->domains[i];
+		bool has = false;
+
+		for (size_t k = 0; k < d->spec->n_disks; k++) {
+			const Gantry__Volume *v = replicated_disk(m, d->spec->disks[k]);
+
+			has |= v && v->replica && (model_is(v->host, host) || model_is(v->replica->host, host));
+		}
+		if (has && domains++ < NAMES_SAID)
+			buf_printf(ret_domains, "%s%s", domains > 1 ? ", " : "", d->spec->name);
+	}
+	if (domains > NAMES_SAID)
+		buf_printf(ret_domains, " and %zu more", domains - NAMES_SAID);
+	return volumes;
+}
+
+/* ---- the work of agents -------------------------------------------------------------------------- */
+
+/* A goal and its volume, which the model does not contain. */
+struct replica_goal {
+	Gantry__VolumeGoal goal; /* first: model_goals_view_free() frees it */
+	Gantry__Volume volume;
+};
+
+static void add_goal(Gantry__AgentGoals *goals, const char *pool, const char *name, const char *host, uint64_t id,
+		     const Gantry__Volume *created)
+{
+	struct replica_goal *g = mem_alloc(sizeof(*g));
+
+	gantry__volume_goal__init(&g->goal);
+	gantry__volume__init(&g->volume);
+	g->goal.volume = &g->volume;
+	g->volume.pool = (char *)pool;
+	g->volume.name = (char *)name;
+	g->volume.host = (char *)host;
+	g->volume.task_id = id;
+	g->volume.format = GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
+	g->volume.state = created ? VOL(CREATING) : VOL(DELETING);
+	g->volume.size_bytes = created ? created->size_bytes : 0;
+	if (!created) {
+		/* The agent repeats it until it succeeds. A domain that ran there may have left its lease: it has
+		 * another replica now. */
+		g->volume.unwanted = true;
+		g->volume.dead_holder = (char *)host;
+	}
+	PB_APPEND(goals, volumes, &g->goal);
+}
+
+static void add_left_goal(Gantry__AgentGoals *goals, const Gantry__FormerReplica *left)
+{
+	Gantry__Volume *v;
+
+	add_goal(goals, left->pool, left->volume, left->host, left->id, NULL);
+	v = goals->volumes[goals->n_volumes - 1]->volume;
+	if (left->qcow2)
+		v->format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
+	v->half = left->half_of != 0;
+	v->half_of = left->half_of;
+}
+
+void model__goals_of_replicas(const struct model *m, Gantry__AgentGoals *goals, const char *host)
+{
+	for (size_t i = 0; i < m->state->n_former_replicas; i++) {
+		const Gantry__FormerReplica *left = m->state->former_replicas[i];
+
+		if (model_is(left->host, host) && !left->kept)
+			add_left_goal(goals, left);
+	}
+	MODEL_EACH (i, m, MODEL_SET_VOLUMES) {
+		Gantry__Volume *v = m->state->volumes[i];
+		const Gantry__VolumeReplica *replica = v->replica;
+
+		if (replica && replica->state == SECONDARY(NEW) && model_is(replica->host, host) && v->size_bytes)
+			add_goal(goals, v->pool, v->name, host, replica->id, v);
+		if (v->state == VOL(READY) && (model_is(v->host, host) || (replica && model_is(replica->host, host))) &&
+		    pool_is_replicated(model_pool(m, v->pool)))
+			PB_APPEND(goals, replicas, v);
+	}
+}
+
+static bool is_new_replica(const Gantry__Volume *v, const char *host, uint64_t id)
+{
+	return v && v->replica && v->replica->id == id && v->replica->state == SECONDARY(NEW) &&
+	       model_is(v->replica->host, host);
+}
+
+bool model__replica_is_in_work(const struct model *m, const char *pool, const char *name, const char *host, uint64_t id)
+{
+	const Gantry__FormerReplica *left = replica_left(m, pool, name, host);
+
+	return (left && left->id == id) || is_new_replica(model_volume(m, pool, name), host, id);
+}
+
+static void replica_made(struct model_apply *a, Gantry__Volume *v, const Gantry__CmdVolumeReport *c)
+{
+	if (c->ok) {
+		set_state(a, v->replica,
+			  v->unwritten || MUTANT(new_replica_current) ? SECONDARY(CURRENT) : SECONDARY(OLD),
+			  v->unwritten ? NULL : "it is new");
+		replica_changed(a, v);
+		return;
+	}
+	model__event(a, ERROR, "volume", v->name, "replica-failed", "%s could not create its replica of %s/%s: %s",
+		     c->host, v->pool, v->name, c->reason);
+	gantry__volume_replica__free_unpacked(v->replica, NULL);
+	v->replica = NULL;
+	model__touch(a);
+	replica_stuck(a, v, c->reason);
+}
+
+int model__replica_report(struct model_apply *a, const Gantry__CmdVolumeReport *c)
+{
+	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
+
+	if (is_new_replica(v, c->host, c->task_id)) {
+		replica_made(a, v, c);
+		return 0;
+	}
+	for (size_t i = 0; i < a->s->n_former_replicas && c->ok; i++) {
+		if (a->s->former_replicas[i]->id != c->task_id)
+			continue;
+		PB_REMOVE(a->s, former_replicas, i);
+		model__touch(a);
+		break;
+	}
+	return 0;
+}
+
+Gantry__CmdSecondaryState *model__replica_asked(const struct model *m, const char *host,
+						const Gantry__SecondaryReport *reported)
+{
+	const Gantry__Volume *v = model_volume(m, reported->pool, reported->volume);
+	Gantry__CmdSecondaryState *c;
+
+	if (!v || !v->replica || !model_is(v->host, host) || !reported->index || v->replica->index != reported->index ||
+	    v->replica->state == SECONDARY(NEW))
+		return NULL;
+	c = PB_NEW(Gantry__CmdSecondaryState, gantry__cmd_secondary_state__init);
+	pb_set_string(&c->pool, v->pool);
+	pb_set_string(&c->volume, v->name);
+	pb_set_string(&c->host, host);
+	pb_set_string(&c->reason, reported->reason);
+	c->state = reported->state;
+	c->stuck = reported->stuck;
+	c->index = reported->index;
+	return c;
+}
+
+/* ---- The secondary replica of a volume goes to another host.
+ *
+ * A domain can only migrate to the host of its secondary replicas. For any other host they go there first, and the
+ * migration waits in the queue until they are CURRENT. It also waits for a replica that is already there, but OLD.
+ *
+ * Until the new replica is complete only one host has the present content. So the former one is kept
+ * (FormerReplica.kept): it becomes the secondary replica again if the migration does not begin, and it is what remains
+ * if that host is lost for good.
+ */
+
+/* ---- the former replica ------------------------------------------------------------------------ */
+
+static Gantry__FormerReplica *kept_replica(const struct model *m, const Gantry__Volume *v)
+{
+	for (size_t i = 0; i < m->state->n_former_replicas; i++) {
+		Gantry__FormerReplica *left = m->state->former_replicas[i];
+
+		if (left->kept && model_is(left->pool, v->pool) && model_is(left->volume, v->name))
+			return left;
+	}
+	return NULL;
+}
+
+/* Lets the host of the volume's former replica delete it. */
+static void replica_keep_no_more(struct model_apply *a, const Gantry__Volume *v)
+{
+	Gantry__FormerReplica *left = kept_replica(a->m, v);
+
+	if (!left)
+		return;
+	left->kept = false;
+	model__touch(a);
+}
+
+/* Returns false if no former replica was kept. */
+static bool take_back(struct model_apply *a, Gantry__Volume *v)
+{
+	const Gantry__FormerReplica *left = kept_replica(a->m, v);
+	const Gantry__Host *h = left ? model_host(a->m, left->host) : NULL;
+
+	if (h)
+		replica_replace(a, v, h->name);
+	return h;
+}
+
+void model__replicas_fall_back(struct model_apply *a, const char *host)
+{
+	for (size_t i = 0; i < a->s->n_volumes; i++) {
+		Gantry__Volume *v = a->s->volumes[i];
+
+		if (!model_is(v->host, host))
+			continue;
+		if ((!v->replica || v->replica->partial) && !take_back(a, v))
+			model__replica_leave(a, v);
+	}
+}
+
+/* ---- may it go there? ----------------------------------------------------------------------- */
+
+/* Returns why the host's pool cannot take a replica of the volume, or NULL. */
+static const char *replica_no_room(const struct model *m, const Gantry__Volume *v, const Gantry__Host *h)
+{
+	const Gantry__FormerReplica *left = replica_left(m, v->pool, v->name, h->name);
+
+	if (left && !left->kept)
+		return "its former replica is still being deleted there";
+	return pb_string_among(h->full_pools, h->n_full_pools, v->pool) ? "the pool is nearly full there" : NULL;
+}
+
+static bool has_replica_on(const Gantry__Volume *v, const char *host)
+{
+	return v->replica && model_is(v->replica->host, host);
+}
+
+static const char *cannot_follow(const struct model *m, const Gantry__Volume *v, const Gantry__Host *h)
+{
+	const Gantry__Host *from = model_host(m, v->host);
+
+	if (v->state != VOL(READY) || v->move_task)
+		return "another task works on the volume";
+	if (from && from->mode_until_boot)
+		return "the domain's host is going down and cannot wait for it";
+	return has_replica_on(v, h->name) ? NULL : replica_no_room(m, v, h);
+}
+
+/* Returns the volume of a disk if its pool is not shared, otherwise NULL. */
+static Gantry__Volume *own_volume(const struct model *m, const Gantry__Disk *disk)
+{
+	const Gantry__Pool *p = *disk->volume ? model_pool(m, disk->pool) : NULL;
+
+	return p && !p->shared ? model_volume(m, disk->pool, disk->volume) : NULL;
+}
+
+static Gantry__Volume *replicated_volume(const struct model *m, const Gantry__Disk *disk)
+{
+	Gantry__Volume *v = own_volume(m, disk);
+
+	return v && pool_is_replicated(model_pool(m, v->pool)) ? v : NULL;
+}
+
+const Gantry__Volume *model__volume_stays(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Host *h,
+					  char *buf, size_t size)
+{
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		const Gantry__Volume *v = own_volume(m, spec->disks[i]);
+		const char *why;
+
+		if (!v || model_volume_is_on(v, h->name))
+			continue;
+		if (!pool_is_replicated(model_pool(m, v->pool))) {
+			model__volume_say_where(v, h->name, buf, size);
+			return v;
+		}
+		why = cannot_follow(m, v, h);
+		if (!why)
+			continue;
+		snprintf(buf, size, "it needs a current replica of volume %s/%s, but %s", v->pool, v->name, why);
+		return v;
+	}
+	return NULL;
+}
+
+const char *model_replicas_host(const struct model *m, const Gantry__DomainSpec *spec)
+{
+	for (size_t i = 0; i < spec->n_disks; i++) {
+		const Gantry__Volume *v = own_volume(m, spec->disks[i]);
+
+		if (v && v->replica)
+			return v->replica->host;
+	}
+	return NULL;
+}
+
+/* ---- the migration --------------------------------------------------------------------------- */
+
+void model__replicas_follow(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
+{
+	for (size_t i = 0; i < d->spec->n_disks; i++) {
+		Gantry__Volume *v = replicated_volume(a->m, d->spec->disks[i]);
+
+		if (!v)
+			continue;
+		if (!has_replica_on(v, task->destination))
+			replica_replace(a, v, task->destination);
+		v->replica->awaited = true;
+		model__touch(a);
+	}
+}
+
+static bool are_current(const struct model *m, const Gantry__Domain *d, const char *host)
+{
+	for (size_t i = 0; i < d->spec->n_disks; i++) {
+		const Gantry__Volume *v = replicated_volume(m, d->spec->disks[i]);
+
+		if (v && !model_volume_is_on(v, host))
+			return false;
+	}
+	return true;
+}
+
+/* goes_back: to the former replicas. */
+static void await_no_more(struct model_apply *a, const Gantry__Domain *d, bool goes_back)
+{
+	for (size_t i = 0; i < d->spec->n_disks; i++) {
+		Gantry__Volume *v = replicated_volume(a->m, d->spec->disks[i]);
+
+		if (!v || (v->replica && !v->replica->awaited) || (goes_back && take_back(a, v)) || !v->replica)
+			continue;
+		v->replica->awaited = false;
+		replica_changed(a, v);
+		model__touch(a);
+	}
+}
+
+bool model__replicas_have_followed(struct model_apply *a, Gantry__Task *task)
+{
+	const Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
+
+	if (!d || are_current(a->m, d, task->destination))
+		return true;
+	KEEP_WHY(task, WHY(a, REPLICAS_AWAITED, task->destination));
+	return false;
+}
+
+void model__replicas_awaited_no_more(struct model_apply *a, const Gantry__Task *task)
+{
+	const Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
+	const Gantry__Host *source = model_host(a->m, task->source);
+
+	/* If the source has failed, a complete new replica may be the newest one that is left. */
+	if (d)
+		await_no_more(a, d,
+			      source && source->state == HOST(ONLINE) && !are_current(a->m, d, task->destination));
+}
+
+/* The secondary replica has another state. */
+static void replica_changed(struct model_apply *a, const Gantry__Volume *v)
+{
+	if (v->replica->awaited)
+		a->migrations_changed = true;
+	else if (v->replica->state == SECONDARY(CURRENT))
+		replica_keep_no_more(a, v);
+}
+
+/* The secondary replica will not become current: a migration that waits for it fails. */
+static void replica_stuck(struct model_apply *a, const Gantry__Volume *v, const char *reason)
+{
+	for (size_t i = 0; i < a->s->n_domains; i++) {
+		Gantry__Task *task = model_domain_migration(a->m, a->s->domains[i]);
+		const struct why *why;
+
+		if (!task || !model__migration_waits(task) || !derived_disk_of(a->s->domains[i]->spec, v))
+			continue;
+		why = WHY(a, REPLICA_STUCK, v->pool, v->name, task->destination,
+			  *reason ? reason : "it receives nothing");
+		model__event(a, ERROR, "domain", task->domain_name, "migration-failed",
+			     "task %" PRIu64 ", %s to %s: %s", task->id, task->source, task->destination, why->words);
+		model__task_end(a, task, TASK(FAILED), why);
+	}
+}

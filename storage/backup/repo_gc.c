@@ -1,0 +1,465 @@
+/* Deletes chunks that no backup has. docs/internals/repository.md gives the reasons for the steps and their order. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "storage/backup/repo_internal.h"
+#include "lib/base/limits.h"
+#include "lib/base/mutant.h"
+#include "lib/pb/pb.h"
+
+#define HOUR_MS 3600000ull
+#define DAY_MS (24 * HOUR_MS)
+#define RUN_SILENT_MS DAY_MS	     /* then a run is dead */
+#define LIST_ENDED_MS HOUR_MS	     /* a list stays for so long after its GC has ended */
+#define LIST_FAILED_MS (30 * DAY_MS) /* the same if the GC has failed, as it may still delete */
+#define CHECK_EVERY 16		     /* deletions */
+
+struct found {
+	struct chunk_name name;
+	uint64_t size; /* 0: unknown */
+};
+
+struct gc {
+	struct repo *repo;
+	char path[REPO_PATH_CHARS]; /* of its list */
+	Gantry__RepositoryAvoid *list;
+	struct name_set parts;	  /* the parts of disks' lists that were read */
+	struct name_set used;	  /* chunks of all backups */
+	size_t n_needed, n_there; /* of them, at the first reading */
+	struct found *found;	  /* all other chunks: first those that may be deleted, then those that have to wait */
+	size_t n_found, n_free;
+	uint64_t newest_ms; /* the last backup */
+	uint64_t freed;
+};
+
+static void gc_free(struct gc *s)
+{
+	if (s->list)
+		gantry__repository_avoid__free_unpacked(s->list, NULL);
+	name_set_free(&s->parts);
+	name_set_free(&s->used);
+	free(s->found);
+}
+
+static int remove_object(struct repo *repo, const char *path, struct err *err)
+{
+	return repo__error(repo, repo->store->ops->remove(repo->store, path, err), err);
+}
+
+static int object_exists(struct repo *repo, const char *path, uint64_t *ret_size, struct err *err)
+{
+	return repo__error(repo, repo->store->ops->exists(repo->store, path, ret_size, err), err);
+}
+
+/* ---- dead runs ---- */
+
+/* What a run has said last. Never NULL, except after an error of the storage. A damaged record is of a dead run, which
+ * will notice if it is not. */
+static int read_run(struct repo *repo, const char *id, Gantry__RepositoryRun **ret, struct err *err)
+{
+	char path[REPO_PATH_CHARS];
+	int rc;
+
+	snprintf(path, sizeof(path), "seen/%.*s", UUID_CHARS, id);
+	rc = repo__get_record(repo, path, &gantry__repository_run__descriptor, ret, err);
+	if (rc == -ENOENT || rc == -EBADMSG) {
+		snprintf(path, sizeof(path), "runs/%.*s", UUID_CHARS, id);
+		rc = repo__get_record(repo, path, &gantry__repository_run__descriptor, ret, err);
+	}
+	if (rc != -ENOENT && rc != -EBADMSG)
+		return rc;
+	*ret = PB_NEW(Gantry__RepositoryRun, gantry__repository_run__init);
+	return 0;
+}
+
+static int end_if_dead(struct repo *repo, const char *path, struct err *err)
+{
+	Gantry__RepositoryRun *run;
+	int rc = read_run(repo, path + strlen("runs/"), &run, err);
+
+	if (rc < 0)
+		return rc;
+	if (run->time_ms + RUN_SILENT_MS < repo__now_ms())
+		rc = remove_object(repo, path, err);
+	gantry__repository_run__free_unpacked(run, NULL);
+	return rc;
+}
+
+/* Removes what runs that are over have left in seen/. */
+static int tidy_seen(struct repo *repo, struct err *err)
+{
+	char **seen, path[REPO_PATH_CHARS];
+	size_t n;
+	int rc = repo__list(repo, "seen", &seen, &n, err);
+
+	if (rc < 0)
+		return rc;
+	for (size_t i = 0; i < n && rc == 0; i++) {
+		snprintf(path, sizeof(path), "runs/%.*s", UUID_CHARS, seen[i] + strlen("seen/"));
+		rc = object_exists(repo, path, NULL, err);
+		if (rc == -ENOENT)
+			rc = remove_object(repo, seen[i], err);
+	}
+	repo__free_list(seen, n);
+	return rc;
+}
+
+static int end_dead_runs(struct repo *repo, struct err *err)
+{
+	char **runs;
+	size_t n;
+	int rc = repo__list(repo, "runs", &runs, &n, err);
+
+	if (rc < 0)
+		return rc;
+	for (size_t i = 0; i < n && rc == 0; i++)
+		rc = end_if_dead(repo, runs[i], err);
+	repo__free_list(runs, n);
+	return rc == 0 ? tidy_seen(repo, err) : rc;
+}
+
+/* ---- what is used ---- */
+
+static int read_backup(struct gc *s, const char *path, struct err *err)
+{
+	Gantry__Backup *b;
+	int rc = repo__get_record(s->repo, path, &gantry__backup__descriptor, &b, err);
+
+	if (rc < 0)
+		return rc;
+	for (size_t i = 0; i < b->n_disks && rc == 0; i++)
+		rc = repo__disk_chunks(s->repo, b->disks[i], &s->parts, &s->used, err);
+	gantry__backup__free_unpacked(b, NULL);
+	return rc;
+}
+
+/* Nothing can be deleted while the chunks of a backup are not known. */
+static int read_backup_or_fail(struct gc *s, const char *path, struct err *err)
+{
+	int rc = read_backup(s, path, err);
+
+	if (rc != -ENOENT && rc != -EBADMSG)
+		return rc;
+	if (object_exists(s->repo, path, NULL, NULL) == -ENOENT)
+		return 0; /* deleted meanwhile */
+	return repo__error(s->repo,
+			   err_set(err, EBADMSG, "nothing was deleted, as '%s' is damaged; delete this backup", path),
+			   err);
+}
+
+/* Reads all backups each time: a copy may have been deleted and made again, with chunks of other names. */
+static int read_backups(struct gc *s, struct err *err)
+{
+	char **paths, uuid[UUID_CHARS + 1];
+	uint64_t time_ms;
+	size_t n;
+	int rc = repo__list(s->repo, "backups", &paths, &n, err);
+
+	if (rc < 0)
+		return rc;
+	for (size_t i = 0; i < n && rc == 0; i++) {
+		if (!repo__parse_backup(paths[i], uuid, &time_ms))
+			continue;
+		rc = read_backup_or_fail(s, paths[i], err);
+		if (time_ms > s->newest_ms)
+			s->newest_ms = time_ms;
+	}
+	repo__free_list(paths, n);
+	return rc;
+}
+
+static int find_unused(void *data, const char *path, uint64_t size)
+{
+	struct gc *s = data;
+	struct found f = {.size = size};
+
+	if (!repo__parse_chunk(path, &f.name))
+		return 0;
+	if (name_set_has(&s->used, &f.name)) {
+		s->n_there++;
+		return 0;
+	}
+	s->found = mem_realloc(s->found, mem_room(s->n_found + 1) * sizeof(*s->found));
+	s->found[s->n_found++] = f;
+	return s->n_found < LIMIT_REPO_GC_CHUNKS ? 0 : -E2BIG; /* the others are for the next GC */
+}
+
+/* ---- what is missing ---- */
+
+static int add_chunk(void *data, const char *path, uint64_t size)
+{
+	struct chunk_name name;
+
+	if (repo__parse_chunk(path, &name))
+		name_set_add(data, &name);
+	return 0;
+}
+
+/* Appends the chunks that are not there to *ret. */
+static int find_missing(struct repo *repo, const struct name_set *used, const struct name_set *there,
+			struct chunk_name **ret, size_t *ret_n, struct err *err)
+{
+	char path[REPO_PATH_CHARS];
+	int rc = 0;
+
+	for (size_t i = 0; i < used->cap && rc == 0; i++) {
+		const struct chunk_name *name = &used->slots[i];
+
+		if (chunk_name_is_zero(name) || name_set_has(there, name))
+			continue;
+		repo__chunk_path(name, path);
+		rc = object_exists(repo, path, NULL, err); /* it may be too new for the listing */
+		if (rc != -ENOENT)
+			continue;
+		*ret = mem_realloc(*ret, mem_room(*ret_n + 1) * sizeof(**ret));
+		(*ret)[(*ret_n)++] = *name;
+		rc = 0;
+	}
+	return rc;
+}
+
+/* Reads everything again, as other GCs and deletions may explain what this one has found. */
+static int report_missing(struct repo *repo, struct err *err)
+{
+	struct gc now = {.repo = repo};
+	struct name_set there = {0};
+	struct chunk_name *missing = NULL;
+	size_t n = 0;
+	int rc = read_backups(&now, err);
+
+	if (rc == 0)
+		rc = repo__error(repo, repo->store->ops->list(repo->store, "chunks", add_chunk, &there, err), err);
+	if (rc == 0)
+		rc = find_missing(repo, &now.used, &there, &missing, &n, err);
+	if (rc == 0 && n > 0)
+		rc = repo_report_damage(repo, missing, n, err);
+	if (rc == 0 && n > 0)
+		rc = err_set(err, EBADMSG, "repository '%s': %zu chunks of backups are missing; verify the backups",
+			     repo->address->name, n);
+	name_set_free(&there);
+	free(missing);
+	gc_free(&now);
+	return rc;
+}
+
+/* ---- which runs may use it ---- */
+
+static int write_list(struct gc *s, struct err *err)
+{
+	s->list->time_ms = repo__now_ms();
+	return repo__put_record(s->repo, s->path, s->list, err);
+}
+
+static int make_list(struct gc *s, struct err *err)
+{
+	char id[UUID_CHARS + 1];
+
+	repo__make_id(id);
+	snprintf(s->path, sizeof(s->path), "avoid/%s", id);
+	s->list = PB_NEW(Gantry__RepositoryAvoid, gantry__repository_avoid__init);
+	s->list->names.len = s->n_found * REPO_NAME_BYTES;
+	s->list->names.data = mem_alloc(s->list->names.len);
+	for (size_t i = 0; i < s->n_found; i++)
+		memcpy(s->list->names.data + i * REPO_NAME_BYTES, &s->found[i].name, REPO_NAME_BYTES);
+	return write_list(s, err);
+}
+
+/* Adds the chunks that a run does not use because of this list. */
+static int add_avoided(struct repo *repo, const char *path, struct name_set *avoided, struct err *err)
+{
+	Gantry__RepositoryAvoid *list;
+	int rc = repo__get_record(repo, path, &gantry__repository_avoid__descriptor, &list, err);
+
+	if (rc < 0)
+		return rc == -ENOENT || rc == -EBADMSG ? 0 : rc;
+	if (!list->damaged) /* those are stored again under the same name */
+		repo__add_names(avoided, &list->names);
+	gantry__repository_avoid__free_unpacked(list, NULL);
+	return 0;
+}
+
+/* Puts the chunks that a run may use behind those that can be deleted. */
+static int wait_for_run(struct gc *s, const char *path, struct err *err)
+{
+	struct name_set avoided = {0};
+	Gantry__RepositoryRun *run;
+	int rc = read_run(s->repo, path + strlen("runs/"), &run, err);
+
+	if (rc < 0)
+		return rc;
+	for (size_t i = 0; i < run->n_seen && rc == 0; i++)
+		rc = add_avoided(s->repo, run->seen[i], &avoided, err);
+	for (size_t i = 0; i < s->n_free;) {
+		struct found f = s->found[i];
+
+		if (name_set_has(&avoided, &f.name)) {
+			i++;
+		} else {
+			s->found[i] = s->found[--s->n_free];
+			s->found[s->n_free] = f;
+		}
+	}
+	name_set_free(&avoided);
+	gantry__repository_run__free_unpacked(run, NULL);
+	return rc;
+}
+
+static int wait_for_runs(struct gc *s, struct err *err)
+{
+	char **runs;
+	size_t n;
+	int rc = repo__list(s->repo, "runs", &runs, &n, err);
+
+	s->n_free = s->n_found;
+	if (rc < 0)
+		return rc;
+	for (size_t i = 0; i < n && rc == 0 && !MUTANT(gc_ignores_runs); i++)
+		rc = wait_for_run(s, runs[i], err);
+	repo__free_list(runs, n);
+	return rc;
+}
+
+/* ---- deleting ---- */
+
+static int delete_chunk(struct gc *s, struct found *f, struct err *err)
+{
+	char path[REPO_PATH_CHARS];
+	int rc = 0;
+
+	repo__chunk_path(&f->name, path);
+	if (f->size == 0)
+		rc = object_exists(s->repo, path, &f->size, err);
+	if (rc == 0)
+		rc = remove_object(s->repo, path, err);
+	if (rc == 0)
+		s->freed += f->size;
+	return rc == -ENOENT ? 0 : rc; /* another GC was faster */
+}
+
+static int delete_chunks(struct gc *s, struct err *err)
+{
+	int rc = 0;
+
+	for (size_t i = 0; i < s->n_free && rc == 0; i++) {
+		if (i % CHECK_EVERY == 0)
+			rc = object_exists(s->repo, s->path, NULL, err);
+		if (rc == -ENOENT)
+			return err_set(err, ECANCELED,
+				       "repository '%s': this GC was taken for dead, as it took more than 30 days",
+				       s->repo->address->name);
+		if (rc == 0 && !name_set_has(&s->used, &s->found[i].name))
+			rc = delete_chunk(s, &s->found[i], err);
+	}
+	return rc;
+}
+
+/* ---- old lists ---- */
+
+static bool has_unused(const struct gc *s, const Gantry__RepositoryAvoid *list)
+{
+	struct name_set names = {0};
+	bool has = false;
+
+	repo__add_names(&names, &list->names);
+	for (size_t i = 0; i < s->n_found && !has; i++)
+		has = name_set_has(&names, &s->found[i].name);
+	name_set_free(&names);
+	return has;
+}
+
+/* Returns 1 if a chunk of the list that a backup has is damaged. */
+static int has_damage(struct gc *s, const Gantry__RepositoryAvoid *list, struct err *err)
+{
+	struct name_set names = {0};
+	int rc = 0;
+
+	repo__add_names(&names, &list->names);
+	for (size_t i = 0; i < names.cap && rc == 0; i++)
+		if (name_set_has(&s->used, &names.slots[i]))
+			rc = repo__check_chunk(s->repo, &names.slots[i], err);
+	name_set_free(&names);
+	return rc == -ENOENT || rc == -EBADMSG ? 1 : rc;
+}
+
+/* Returns 1 if nobody needs the list any more. */
+static int is_over(struct gc *s, const Gantry__RepositoryAvoid *list, struct err *err)
+{
+	uint64_t now = repo__now_ms();
+	int rc;
+
+	if (list->damaged) {
+		rc = has_damage(s, list, err);
+		return rc < 0 ? rc : !rc;
+	}
+	if (list->ended)
+		return list->time_ms + LIST_ENDED_MS < now && !has_unused(s, list);
+	/* A host with a wrong clock must not remove it: the age has to show in the backups too. */
+	return list->time_ms + LIST_FAILED_MS < (now < s->newest_ms ? now : s->newest_ms);
+}
+
+static int tidy_list(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
+{
+	struct gc *s = data;
+	int rc = strcmp(path, s->path) == 0 ? 0 : is_over(s, list, err);
+
+	return rc == 1 ? remove_object(s->repo, path, err) : rc;
+}
+
+/* ---- the steps ---- */
+
+static int find_chunks(struct gc *s, struct err *err)
+{
+	int rc = read_backups(s, err);
+
+	if (rc < 0)
+		return rc;
+	s->n_needed = s->used.n;
+	rc = s->repo->store->ops->list(s->repo->store, "chunks", find_unused, s, err);
+	if (rc == -E2BIG)
+		s->n_there = SIZE_MAX; /* not known */
+	return rc == -E2BIG ? 0 : repo__error(s->repo, rc, err);
+}
+
+static int free_chunks(struct gc *s, struct err *err)
+{
+	uint32_t lag = s->repo->store->ops->list_lag_s;
+	int rc = make_list(s, err);
+
+	if (rc < 0)
+		return rc;
+	sleep(2 * lag); /* a run that is not listed yet has to find the list */
+	rc = wait_for_runs(s, err);
+	if (rc < 0)
+		return rc;
+	sleep(lag); /* runs that have ended have written their backups before */
+	if (!MUTANT(gc_reads_once))
+		rc = read_backups(s, err);
+	if (rc == 0)
+		rc = delete_chunks(s, err);
+	if (rc < 0)
+		return rc; /* the list stays, as a deletion that was not answered may still happen */
+	s->list->ended = true;
+	return write_list(s, err);
+}
+
+int repo_gc(struct repo *repo, uint64_t *ret_freed, uint64_t *ret_waiting, struct err *err)
+{
+	struct gc s = {.repo = repo};
+	int rc = end_dead_runs(repo, err);
+
+	if (rc == 0)
+		rc = find_chunks(&s, err);
+	if (rc == 0 && s.n_found > 0)
+		rc = free_chunks(&s, err);
+	if (rc == 0)
+		rc = repo__each_avoid(repo, tidy_list, &s, err);
+	if (rc == 0 && s.n_there < s.n_needed)
+		rc = report_missing(repo, err);
+	*ret_freed = s.freed;
+	*ret_waiting = s.n_found - s.n_free;
+	gc_free(&s);
+	return rc;
+}
