@@ -319,7 +319,12 @@ int restore_backup_run(struct invocation *inv, const char *what);
 int cmd_backup_plan(struct invocation *inv);
 int cmd_backup_plans(struct invocation *inv);
 /* cmd_replication.c */
-int cmd_replication(struct invocation *inv);
+int cmd_replication_set(struct invocation *inv);
+int cmd_replication_list(struct invocation *inv);
+int cmd_replication_delete(struct invocation *inv);
+int cmd_replication_promote(struct invocation *inv);
 /* cmd_objective.c */
-int cmd_objective(struct invocation *inv);
+int cmd_objective_set(struct invocation *inv);
+int cmd_objective_list(struct invocation *inv);
+int cmd_objective_delete(struct invocation *inv);
 int cmd_version(struct invocation *inv);

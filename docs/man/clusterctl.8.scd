@@ -265,13 +265,14 @@ change, the domain stays as it was.
 
 *repo list*, *repo show* _NAME_, *repo remove* _NAME_, *repo gc* _NAME_
 	List, show or remove repositories. The backups in a removed repository stay, and it can be added again with
-	the same key. *repo gc* frees the room of deleted backups, which the cluster does once a day by itself.
+	the same key. *repo gc* runs the garbage collection, which frees the space of deleted backups. The cluster runs
+	it once a day by itself.
 
 *repo recover* _NAME_ *--since* _TIME_
 	Bring back what was deleted or overwritten after _TIME_ in a repository with *--locked*.
 
 *repo sync* _FROM_ _TO_ [*--every* _TIME_|*--stop*]
-	Copy the cluster's backups to another repository, once or regularly. The leader's host does it. Only what the
+	Sync the cluster's backups to another repository, once or regularly. The leader's host does it. Only what the
 	other one does not have is copied. The plans decide what is kept in it, too.
 
 *backup create* _DOMAIN_ [*--to* _REPOSITORY_]
@@ -300,14 +301,14 @@ change, the domain stays as it was.
 *backup plan* _NAME_ *--delete*, *backup plans*
 	Delete a plan, or list all of them. The backups of a deleted plan stay.
 
-*objective* _WHO_ *--rpo* _TIME_ *--rto* _TIME_ [*--at* _TIME_]
-	Objective that a loss costs at most the work of the first time (_24h_), and that a restored domain is ready
-	after the second one (_15m_). Each night, at _03:00_ or *--at*, the cluster restores the last backup of each of
-	these domains without a network, starts it until it is ready, and deletes it again. _WHO_ is a name,
-	_@KEY=VALUE_ for all domains with a label, or _@all_.
+*objective set* _WHO_ *--rpo* _TIME_ *--rto* _TIME_ [*--at* _TIME_]
+	Set a recovery objective: the last backup may be as old as the RPO (_24h_), and a restore may take as long as
+	the RTO (_15m_). Each night, at _03:00_ or *--at*, a restore test restores the last backup of each of these
+	domains without a network, starts it until it is ready, and deletes it again. _WHO_ is a name, _@KEY=VALUE_ for
+	all domains with a label, or _@all_.
 
-*objective*, *objective delete* _WHO_
-	Show whether the objectives are met and when that was confirmed last, or delete one.
+*objective list*, *objective delete* _WHO_
+	Show whether the objectives are met and when they were last tested, or delete one.
 
 *mem-set* _DOMAIN_ _SIZE_, *mem-max* _DOMAIN_ _SIZE_
 	Change the current memory with the guest's balloon driver, in MiB or with a unit (_2g_). The limit is the
@@ -555,21 +556,21 @@ the last hour that would get another verdict.
 	end. If a host or daemon fails in the meantime, the domain still has one complete disk. *task cancel*
 	cancels the move.
 
-*copy* _DOMAIN_ *--to* _HOST_ [*--every* _TIME_] [*--rpo* _TIME_]
-	Copy the local disks of a running domain to another host periodically, by default every _15m_. Each round sends
-	what has changed, of all disks at one moment. If the domain's host is confirmed dead, the domain starts from the
-	copy if that loses at most the work of *--rpo*; otherwise it waits for its host. Options that are left out
-	stay as they are.
+*replication set* _DOMAIN_ *--to* _HOST_ [*--every* _TIME_] [*--rpo* _TIME_]
+	Replicate the local disks of a running domain asynchronously to another host, by default every _15m_. Each round
+	sends what has changed, of all disks at one moment. If the domain's host is confirmed dead, the domain starts
+	from the replica if that loses at most the work of *--rpo*; otherwise it waits for its host. Options that are
+	left out stay as they are.
 
-*copy* [_DOMAIN_]
+*replication list* [_DOMAIN_]
 	List the asynchronous replicas and their age.
 
-*copy* _DOMAIN_ *--accept-loss*
-	Make the copy the domain's disks, however old it is. The domain's host must be confirmed dead. When it returns,
-	its disks are overwritten and become the copy.
+*replication promote* _DOMAIN_
+	Fail over to the replica, however old it is. Newer writes are lost. The domain's host must be confirmed dead.
+	When it returns, its disks are overwritten and become the replica.
 
-*copy* _DOMAIN_ *--end* [*--force*]
-	Stop copying, and delete the copy. *--force* is needed while the domain's own host is not online.
+*replication delete* _DOMAIN_ [*--force*]
+	Stop replicating, and delete the replica. *--force* is needed while the domain's own host is not online.
 
 # HOSTS
 

@@ -287,7 +287,7 @@ static const Gantry__PeerHost *replica_peer(const struct volume_replica *c)
 }
 
 /* The cluster notices a lost host sooner than a connection does. */
-static void replica_connect(struct volume_replica *c)
+static void connect_secondary(struct volume_replica *c)
 {
 	Gantry__ReplicaConnect connect = GANTRY__REPLICA_CONNECT__INIT;
 	const Gantry__PeerHost *peer = replica_peer(c);
@@ -361,7 +361,7 @@ static void replica_tend(struct volume_replica *c)
 	if (c->step.order == REPLICA_GO_ALONE)
 		replica_go_alone(c);
 	else if (c->step.order == REPLICA_CONNECT)
-		replica_connect(c);
+		connect_secondary(c);
 	else if (c->step.order == REPLICA_SERVE)
 		replica_serve(c);
 }

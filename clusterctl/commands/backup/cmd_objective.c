@@ -1,4 +1,4 @@
-/* objective: what may be lost and how long a restore may take, and whether that is true. */
+/* objective set, list, delete: the RPO and RTO of domains, and whether their backups meet them. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -88,7 +88,7 @@ static void add_objective(struct output_table *t, const Gantry__ClusterModel *s,
 	json_decref(json);
 }
 
-static int list_objectives(struct invocation *inv)
+int cmd_objective_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {
 		{"Objective", false}, {"Domain", false}, {"RPO", true}, {"RTO", true}, {"State", false}};
@@ -106,16 +106,14 @@ static int list_objectives(struct invocation *inv)
 	return rc;
 }
 
-/* ---- make and delete ---------------------------------------------------------------- */
+/* ---- set and delete ---------------------------------------------------------------- */
 
-static int delete_objective(struct invocation *inv)
+int cmd_objective_delete(struct invocation *inv)
 {
 	Gantry__CmdObjectiveDelete body = GANTRY__CMD_OBJECTIVE_DELETE__INIT;
+	_cleanup_free_ char *done = str_printf("the recovery objective for %s is deleted", inv->args[0]);
 
-	if (inv->n_args != 2)
-		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "which one? See 'clusterctl objective list'");
-	_cleanup_free_ char *done = str_printf("the recovery objective for %s is deleted", inv->args[1]);
-	body.who = (char *)inv->args[1];
+	body.who = (char *)inv->args[0];
 	return task_run(inv, &body.base, done);
 }
 
@@ -125,9 +123,9 @@ static int read_objective(struct invocation *inv, Gantry__Objective *p)
 		   *at = invocation_option(inv, "at");
 	int rc;
 
-	if (!rpo || !rto || inv->n_args != 1)
+	if (!rpo || !rto)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
-				      "a recovery objective needs domains and two times: @tier=db --rpo 24h --rto 15m");
+				      "a recovery objective needs an RPO and an RTO, such as --rpo 24h --rto 15m");
 	pb_set_string(&p->who, inv->args[0]);
 	rc = units_parse_seconds("--rpo", rpo, OBJECTIVE_S_MIN, OBJECTIVE_S_MAX, &p->rpo_s, &inv->err);
 	if (rc == 0)
@@ -137,22 +135,19 @@ static int read_objective(struct invocation *inv, Gantry__Objective *p)
 	return rc;
 }
 
-int cmd_objective(struct invocation *inv)
+int cmd_objective_set(struct invocation *inv)
 {
 	Gantry__CmdObjectiveSet body = GANTRY__CMD_OBJECTIVE_SET__INIT;
 	Gantry__Objective *p;
 	int rc;
 
-	if (inv->n_args == 0)
-		return list_objectives(inv);
-	if (strcmp(inv->args[0], "delete") == 0)
-		return delete_objective(inv);
 	p = PB_NEW(Gantry__Objective, gantry__objective__init);
 	body.objective = p;
 	rc = read_objective(inv, p);
 	if (rc == 0) {
-		_cleanup_free_ char *done =
-			str_printf("promised for %s; 'clusterctl objective list' shows whether it is met", p->who);
+		_cleanup_free_ char *done = str_printf(
+			"the recovery objective for %s is set; 'clusterctl objective list' shows whether it is met",
+			p->who);
 
 		rc = task_run(inv, &body.base, done);
 	}

@@ -1,4 +1,4 @@
-/* replica: the asynchronous replicas of domains on other hosts. */
+/* replication set, list, delete, promote: asynchronous replication of domains to other hosts. */
 #include <errno.h>
 #include <string.h>
 #include <time.h>
@@ -86,7 +86,7 @@ static int set(struct invocation *inv, const Gantry__Domain *d)
 	return task_run(inv, &body.base, done);
 }
 
-static int end(struct invocation *inv, const Gantry__Domain *d)
+static int delete_replica(struct invocation *inv, const Gantry__Domain *d)
 {
 	Gantry__CmdReplicationDelete body = GANTRY__CMD_REPLICATION_DELETE__INIT;
 	_cleanup_free_ char *done = str_printf("%s is no longer replicated, and its replica is deleted", d->spec->name);
@@ -96,12 +96,12 @@ static int end(struct invocation *inv, const Gantry__Domain *d)
 	return task_run(inv, &body.base, done);
 }
 
-static int accept_loss(struct invocation *inv, const Gantry__Domain *d)
+static int promote(struct invocation *inv, const Gantry__Domain *d)
 {
 	Gantry__CmdReplicationPromote body = GANTRY__CMD_REPLICATION_PROMOTE__INIT;
 	_cleanup_free_ char *lost = units_format_ms(d->replica ? async_replica_lacks_ms(d, 0) : 0);
 	_cleanup_free_ char *done =
-		str_printf("the replica on %s is the disks of %s now, without the last %s; %s",
+		str_printf("the replica on %s is promoted: %s has lost the last %s; %s",
 			   d->replica ? d->replica->host : "", d->spec->name, lost,
 			   d->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED ? "it can be started there"
 										     : "it starts there");
@@ -110,33 +110,47 @@ static int accept_loss(struct invocation *inv, const Gantry__Domain *d)
 	return task_run(inv, &body.base, done);
 }
 
-static int act(struct invocation *inv, const Gantry__CtlModel *m)
+/* Runs an action on the domain that the first argument names. */
+static int with_domain(struct invocation *inv, int (*action)(struct invocation *inv, const Gantry__Domain *d))
 {
-	bool sets = invocation_option(inv, "to") || invocation_option(inv, "every") || invocation_option(inv, "rpo");
-	bool ends = invocation_option(inv, "end") != NULL, accepts = invocation_option(inv, "accept-loss") != NULL;
 	const Gantry__Domain *d = NULL;
-	int rc;
-
-	if (sets + ends + accepts > (inv->n_args ? 1 : 0) || (invocation_option(inv, "force") && !ends))
-		return err_set_status(
-			&inv->err, EINVAL, STATUS(USAGE),
-			"name a domain, and either --to, --every and --rpo, or --end [--force], or --accept-loss");
-	rc = inv->n_args ? cmd_domain_named(inv, m, &d) : 0;
-	if (rc < 0)
-		return rc;
-	if (ends || accepts)
-		return ends ? end(inv, d) : accept_loss(inv, d);
-	return sets || (d && !d->replica) ? set(inv, d) : list(inv, m, d);
-}
-
-int cmd_replication(struct invocation *inv)
-{
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_model_lists(inv, NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
-	rc = act(inv, m);
+	rc = cmd_domain_named(inv, m, &d) ?: action(inv, d);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
+}
+
+int cmd_replication_list(struct invocation *inv)
+{
+	const Gantry__Domain *only = NULL;
+	Gantry__CtlModel *m = NULL;
+	int rc = cmd_model_lists(inv, NEEDS(DOMAIN), &m);
+
+	if (rc < 0)
+		return rc;
+	if (inv->n_args)
+		rc = cmd_domain_named(inv, m, &only);
+	if (rc == 0)
+		rc = list(inv, m, only);
+	gantry__ctl_model__free_unpacked(m, NULL);
+	return rc;
+}
+
+int cmd_replication_set(struct invocation *inv)
+{
+	return with_domain(inv, set);
+}
+
+int cmd_replication_delete(struct invocation *inv)
+{
+	return with_domain(inv, delete_replica);
+}
+
+int cmd_replication_promote(struct invocation *inv)
+{
+	return with_domain(inv, promote);
 }

@@ -161,7 +161,7 @@ static int check_disks(struct esxi_job *job)
 	/* A descriptor that cannot be read just now is no reason to forget the work of hours. */
 	if (rc < 0 || job->findings.n > before)
 		return rc;
-	esxi__replicas_review(job);
+	esxi__copies_review(job);
 	for (size_t i = 0; rc == 0 && i < n; i++)
 		rc = note_disk(job, i, esxi__layers_probe(job, i));
 	return rc;

@@ -191,7 +191,7 @@ static bool lost_snapshot(const struct esxi_job *job)
 	return false;
 }
 
-void esxi__replicas_review(struct esxi_job *job)
+void esxi__copies_review(struct esxi_job *job)
 {
 	bool all = job->n_copies != job->source.n_disks || lost_snapshot(job), had = false;
 
@@ -213,7 +213,7 @@ void esxi__replicas_review(struct esxi_job *job)
 		json_array_append_new(job->snapshots, json_string(job->source.snapshots[i]));
 }
 
-bool esxi__replicas_complete(const struct esxi_job *job)
+bool esxi__copies_complete(const struct esxi_job *job)
 {
 	for (size_t i = 0; i < job->n_copies; i++)
 		if (next_aim(job, i) != job->copies[i].done)

@@ -151,7 +151,7 @@ static int copy_all(struct esxi_job *job)
 {
 	for (int round = 0; round < ROUNDS_MAX; round++) {
 		int rc = esxi__copy(job) ?: examine_again(job);
-		if (rc != 0 || esxi__replicas_complete(job))
+		if (rc != 0 || esxi__copies_complete(job))
 			return rc;
 	}
 	return err_set_status(&job->inv->err, EAGAIN, STATUS(RETRY),
@@ -204,7 +204,7 @@ static int shut_down(struct esxi_job *job)
 /* The source has to be off, and as it was copied, until the domain exists. */
 static int check_source_rests(struct esxi_job *job)
 {
-	if (job->source.summary.power == VSPHERE_OFF && esxi__replicas_complete(job))
+	if (job->source.summary.power == VSPHERE_OFF && esxi__copies_complete(job))
 		return 0;
 	return err_set_status(&job->inv->err, EBUSY, STATUS(CONSTRAINT),
 			      "%s was started or changed on ESXi during the import, so it is not created here",

@@ -108,9 +108,9 @@ int esxi__layers_read(struct esxi_job *job, size_t i);
 /* Tries to read the data of those layers that are not copied yet; -EBUSY if ESXi locks them. */
 int esxi__layers_probe(struct esxi_job *job, size_t i);
 /* Forgets the copies of layers that have changed on the source. */
-void esxi__replicas_review(struct esxi_job *job);
+void esxi__copies_review(struct esxi_job *job);
 /* Returns whether nothing more can be copied in the source's present state. */
-bool esxi__replicas_complete(const struct esxi_job *job);
+bool esxi__copies_complete(const struct esxi_job *job);
 int esxi__copy(struct esxi_job *job);
 
 /* ---- esxi_sandbox.c ---- */

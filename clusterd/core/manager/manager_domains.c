@@ -487,7 +487,7 @@ static void place_or_hold(struct manager *mgr, const struct model *m, const Gant
 	char text[LIMIT_NAME_CHARS + 64];
 
 	set_room(mgr, d, PENDING_NONE);
-	manager__objective_place(mgr, m, d, h);
+	manager__allocate_place(mgr, m, d, h);
 	if (!first) {
 		propose_place(mgr, d, h, reason);
 		return;

@@ -230,5 +230,5 @@ void manager__allocate_places(struct manager *mgr, const struct model *m);
 /* Returns the host of a proposed start that is not applied yet, or NULL. */
 const Gantry__Host *manager__place_proposed(struct manager *mgr, const struct model *m, const Gantry__Domain *d);
 /* Reserves the room for it. */
-void manager__objective_place(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-			      const Gantry__Host *h);
+void manager__allocate_place(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+			     const Gantry__Host *h);

@@ -1,4 +1,4 @@
-/* Keeps an eye on objectives (lib/cluster/objective.h), and lets the backups of their domains be tested at night, one
+/* Monitors recovery objectives (lib/cluster/objective.h), and lets the backups of their domains be tested at night, one
  * after the other. clusterd/core/model/backups/model_restore_tests.c has the steps of a restore test. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -57,7 +57,7 @@ static void end(struct manager *mgr, const Gantry__Domain *d, const char *reason
 	c->restore_test_end->again = again;
 }
 
-/* Returns whether a pool that the domain writes to is nearly full. What a restore test restores must not stop other
+/* Returns whether a pool that the domain writes to is nearly full. A restore test must not stop other
  * guests. */
 static bool is_short_of_space(const struct manager *mgr, const Gantry__DomainSpec *spec)
 {
@@ -91,7 +91,7 @@ static char *words_of(const char *text, const Gantry__Reason *why)
 	return why ? reason_words(why, false) : str_dup(text);
 }
 
-/* Returns the restore of this restore test, or NULL. */
+/* Returns the restore task of this test, or NULL. */
 static const Gantry__Task *restore_of(const struct model *m, const Gantry__Domain *d)
 {
 	char name[LIMIT_NAME_CHARS + 1];
@@ -159,7 +159,7 @@ static void drop(struct manager *mgr, const Gantry__Domain *restored)
 
 /* ---- the next one ----------------------------------------------------------------------- */
 
-/* The restored domain needs a host like any other, but no room that is met for failovers. */
+/* The restored domain needs a host like any other, but no room that is reserved for failovers. */
 static bool has_room(const struct model *m, const Gantry__Domain *d)
 {
 	Gantry__Domain newcomer = GANTRY__DOMAIN__INIT;

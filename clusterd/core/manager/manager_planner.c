@@ -54,8 +54,7 @@ const Gantry__Host *manager__place_proposed(struct manager *mgr, const struct mo
 		       : NULL;
 }
 
-void manager__objective_place(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-			      const Gantry__Host *h)
+void manager__allocate_place(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const Gantry__Host *h)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
 
@@ -70,6 +69,6 @@ void manager__allocate_places(struct manager *mgr, const struct model *m)
 		const Gantry__Host *h = model_domain_wants_place(d) ? manager__place_proposed(mgr, m, d) : NULL;
 
 		if (h)
-			manager__objective_place(mgr, m, d, h);
+			manager__allocate_place(mgr, m, d, h);
 	}
 }

@@ -56,7 +56,7 @@ def test_running_guest_is_backed_up_and_restored(cluster):
     made = json.loads(cluster.ctl("backup", "create", "shop", "-o", "json", timeout=300).stdout)["task"]
     assert (made["state"], made["repository"]) == ("done", "nas"), made
     cluster.ctl("backup", "create", "shop", timeout=300)
-    wait_until("the leader has counted them", lambda: records(cluster)[0]["met"] == 2, 60)
+    wait_until("the leader has counted them", lambda: records(cluster)[0]["kept"] == 2, 60)
     listed = cluster.json("backup", "list", "shop")
     assert [b["domain_name"] for b in listed] == ["shop", "shop"] and not any(b["damage"] for b in listed)
     cluster.ctl("backup", "verify", "shop", timeout=300)
@@ -97,7 +97,7 @@ def test_stopped_domain_is_backed_up_and_stays_stopped(cluster):
 def test_deleting_newest_backup_leaves_older_one_valid(cluster):
     newest = cluster.json("backup", "list", "shop")[0]
     cluster.ctl("backup", "delete", "shop@last")
-    wait_until("the leader has counted them", lambda: records(cluster)[0]["met"] == 1, 60)
+    wait_until("the leader has counted them", lambda: records(cluster)[0]["kept"] == 1, 60)
     assert int(records(cluster)[0]["good_ms"]) < int(newest["time_ms"])
     cluster.ctl("repo", "gc", "nas", timeout=300)
     cluster.ctl("backup", "verify", "shop", timeout=300)
@@ -165,7 +165,7 @@ def test_scheduled_backups_run_and_keep_last_prunes(cluster):
 
     first = wait_until("the first run is over", of_plan, 120)[0]
     second = wait_until("the second one, too", lambda: [r for r in of_plan() if r["good_ms"] != first["good_ms"]], 120)
-    assert second[0]["met"] == 1
+    assert second[0]["kept"] == 1
     assert len([b for b in cluster.json("backup", "list", "shop") if b["plan"] == "often"]) == 1
     cluster.ctl("backup", "plan", "often", "--delete")
 

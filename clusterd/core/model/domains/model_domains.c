@@ -39,7 +39,8 @@ int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefin
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s' is %s: stop it first ('clusterctl destroy %s')%s", d->spec->name,
 				     model__domain_state_string(d->state), d->spec->name, model__way_on(a, d, way_on));
-	if (model__template_is_free(a, d) || model__async_replica_check_end(a, d, "--end --force deletes it"))
+	if (model__template_is_free(a, d) ||
+	    model__async_replica_check_end(a, d, "'replication delete --force' deletes it"))
 		return (int)a->result->status;
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	snapshots = model__snapshots_forget(a, d);

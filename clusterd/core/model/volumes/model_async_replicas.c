@@ -1,4 +1,4 @@
-/* The asynchronous replica of a domain whose disks are on one host (`clusterctl replication list`). The domain's host
+/* The asynchronous replica of a domain whose disks are on one host (`clusterctl replication`). The domain's host
  * sends a round now and then, and reports its moment. The other host always has one complete moment, at least as new as
  * AsyncReplica.time_ms.
  *
@@ -470,7 +470,7 @@ int model__replication_delete(struct model_apply *a, const Gantry__CmdReplicatio
 	int rc = find(a, c->domain, true, &d);
 
 	if (!rc && !c->force)
-		rc = model__async_replica_check_end(a, d, "--end --force deletes it");
+		rc = model__async_replica_check_end(a, d, "'replication delete --force' deletes it");
 	if (rc)
 		return rc;
 	model__event(a, INFO, "domain", d->spec->name, "replication-ended",
@@ -558,7 +558,8 @@ int model__async_replica_check_remove(struct model_apply *a, const char *host)
 
 	for (size_t i = 0; !rc && i < a->s->n_domains; i++)
 		if (a->s->domains[i]->replica && model_is(a->s->domains[i]->replica->from, host))
-			rc = model__async_replica_check_end(a, a->s->domains[i], "--end --force deletes it");
+			rc = model__async_replica_check_end(a, a->s->domains[i],
+							    "'replication delete --force' deletes it");
 	/* The force of a host's removal does not help. */
 	return rc ? (int)(a->result->status = STATUS(CONSTRAINT)) : 0;
 }

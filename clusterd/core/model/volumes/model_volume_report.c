@@ -59,13 +59,13 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 {
 	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
 	Gantry__Task *task = v ? model_task(a->m, v->task_id) : NULL;
-	Gantry__Domain *copied = model__async_replica_creating(a->m, c->host, c->task_id);
+	Gantry__Domain *replicated = model__async_replica_creating(a->m, c->host, c->task_id);
 	const struct why *why;
 	const char *did;
 	bool creating;
 
-	if (copied)
-		return model__async_replica_volume_report(a, copied, c);
+	if (replicated)
+		return model__async_replica_volume_report(a, replicated, c);
 	if (model__replica_is_in_work(a->m, c->pool, c->name, c->host, c->task_id))
 		return model__replica_report(a, c);
 	if (v && model__volume_fills(v) && v->fill_task == c->task_id)

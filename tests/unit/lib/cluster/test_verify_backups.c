@@ -127,9 +127,7 @@ static void test_verify_reports_recovery_objectives_at_risk(void **state)
 
 	/* The strictest objective counts. */
 	fixture_ok(&f, "{'objective_set': {'objective': {'who': '@all', 'rpo_s': 43200, 'rto_s': 900}}}");
-	expect(&f, 9 * DAY + hour,
-	       "domain vm1: up to 1 d 0 h pass between its backups, and the work of at most 12 h 0 "
-	       "min may be lost\n");
+	expect(&f, 9 * DAY + hour, "domain vm1: up to 1 d 0 h pass between its backups, and its RPO is 12 h 0 min\n");
 	fixture_ok(&f, "{'objective_delete': {'who': '@all'}}");
 	fixture_ok(&f, "{'objective_set': {'objective': {'who': 'gone', 'rpo_s': 43200, 'rto_s': 900}}}");
 	expect(&f, 10 * DAY, "objective gone: there is no such domain\n");
