@@ -74,6 +74,12 @@ static const char *unalias(const char *word)
 	return strcmp(word, "volume") == 0 ? "vol" : word;
 }
 
+/* Returns the verb that other tools' "add" or "remove" stands for, or NULL. */
+static const char *standard_verb(const char *verb)
+{
+	return strcmp(verb, "add") == 0 ? "create" : strcmp(verb, "remove") == 0 ? "delete" : NULL;
+}
+
 /* Finds a command by the name that Xen's users know. */
 static int find_xl_word(const char *word, const struct command **ret, struct err *err)
 {
@@ -116,6 +122,10 @@ int command_find(const char *const *words, size_t n, const struct command **ret,
 	const char *group;
 	int group_len = (int)name_word(first, 0, &group);
 	second = find_word(first, 1, n > 1 ? words[1] : "", &candidates);
+	if (!second && n > 1 && standard_verb(words[1])) {
+		buf_free(&candidates);
+		second = find_word(first, 1, standard_verb(words[1]), &candidates);
+	}
 	if (!second && n > 1)
 		rc = err_set_status(err, EINVAL, STATUS(USAGE), "unknown command '%.*s %.40s'; use one of: %s",
 				    group_len, group, words[1], buf_str(&candidates));

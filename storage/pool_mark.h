@@ -31,7 +31,7 @@ struct pool_mark_search {
 	char **others; /* names of other clusters that use the folder */
 	size_t n_others;
 };
-/* make: this is for `pool add`. */
+/* make: this is for `pool create`. */
 void pool_mark_search_init(struct pool_mark_search *s, const struct pool_known *known, const Gantry__Pool *pool,
 			   bool make);
 int pool_mark_search(struct pool_fs *fs, const Gantry__Pool *pool, struct pool_mark_search *s, struct err *err);

@@ -16,7 +16,7 @@
 #define CHECK_EVERY_MS 10000
 #define CHECK_LOST_MS 2000     /* a pool that is unavailable: domains wait for it to come back */
 #define PORTS_EVERY_MS 600000  /* exports rarely change, and the server logs each refusal */
-#define TRIED_FOR_MS 60000     /* `pool add` adds the pool that it has just tried */
+#define TRIED_FOR_MS 60000     /* `pool create` adds the pool that it has just tried */
 #define STALLED_AFTER_MS 15000 /* longer than any operation with a timeout takes */
 
 /* An open pool. Freed when the goals no longer have it, it is idle, and nobody refers to it. */

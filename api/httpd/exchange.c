@@ -504,7 +504,7 @@ static void on_events(struct exchange *x, const Gantry__CtlEvents *events)
 	buf_free(&part);
 }
 
-/* ---- Adding a pool. As with 'clusterctl pool add', this host's agent first tries the storage: it must answer, and
+/* ---- Adding a pool. As with 'clusterctl pool create', this host's agent first tries the storage: it must answer, and
  * must not belong to another cluster. */
 
 /* Makes the first question of POST /pools. */

@@ -33,12 +33,12 @@
 	}
 
 const struct command commands_cluster[] = {
-	{.name = "net add",
+	{.name = "net create",
 	 .arguments = "NAME KIND",
 	 .min_args = 2,
 	 .max_args = 2,
 	 .kinds = {ARG_TEXT, ARG_TEXT},
-	 .run = cmd_net_add,
+	 .run = cmd_net_create,
 	 .summary = "Create a network for domains, on every host",
 	 .details = "KIND is bridge:BRIDGE, an existing bridge of the hosts; vlan:BRIDGE.VLAN, a VLAN on it; "
 		    "ovs:BRIDGE[,vlan=VLAN|,trunk=1-10:20], an Open vSwitch bridge; sriov:CARD[,vlan=VLAN], whose "
@@ -161,27 +161,29 @@ const struct command commands_cluster[] = {
 	 .kinds = {ARG_HOST, ARG_TEXT, ARG_TEXT},
 	 .run = cmd_host_label,
 	 .summary = "Set labels of a host, such as rack=r1; KEY= removes a label"},
-	{.name = "host remove",
+	{.name = "host delete",
 	 .arguments = "HOST",
 	 .min_args = 1,
 	 .max_args = 1,
 	 .kinds = {ARG_HOST},
-	 .run = cmd_host_remove,
+	 .run = cmd_host_delete,
 	 .summary = "Remove a host from the cluster permanently",
 	 .details = "The host may not run domains, nor be the only one with certain volumes or saved images. If it is "
 		    "confirmed dead (by a fence device or 'fence confirm'),\nthese are removed as well, with --yes; "
 		    "without it the command lists them. Domains that lose a disk stay defined.",
 	 .options = {{"yes", 0, NULL, "confirm that the host is dead and that its local data are lost", ARG_NONE}}},
-	{.name = "rule add",
+	{.name = "rule create",
 	 .arguments = "NAME apart|together|hosts|not-hosts DOMAIN|@LABEL|HOST...",
 	 .min_args = 3,
 	 .max_args = MANY,
 	 .kinds = {ARG_TEXT, ARG_TEXT, ARG_TEXT},
-	 .run = cmd_rule_add,
+	 .run = cmd_rule_create,
 	 .summary = "Create a rule that keeps domains together, apart, or on certain hosts",
-	 .details = "Rules apply whenever the cluster chooses a host. @tier=db selects all domains with this label, "
-		    "@tier those with any value of it.\n\n  clusterctl rule add dbs apart db1 db2\n  clusterctl rule "
-		    "add racks apart @tier=db --across rack\n  clusterctl rule add licence hosts hostA hostB --for erp",
+	 .details =
+		 "Rules apply whenever the cluster chooses a host. @tier=db selects all domains with this label, "
+		 "@tier those with any value of it.\n\n  clusterctl rule create dbs apart db1 db2\n  clusterctl rule "
+		 "create racks apart @tier=db --across rack\n  clusterctl rule create licence hosts hostA hostB --for "
+		 "erp",
 	 .options = {{"for", 0, "DOMAINS", "with hosts, not-hosts: the domains or @labels, separated by commas",
 		      ARG_TEXT},
 		     {"across", 0, "LABEL", "with apart: on hosts with different values of this label", ARG_TEXT},
@@ -259,12 +261,12 @@ const struct command commands_cluster[] = {
 		    "number.",
 	 .options = {{"reset", 0, NULL, "fence the host if it comes back alive, because its locks are lost",
 		      ARG_NONE}}},
-	{.name = "fence remove",
+	{.name = "fence delete",
 	 .arguments = "HOST",
 	 .min_args = 1,
 	 .max_args = 1,
 	 .kinds = {ARG_HOST},
-	 .run = cmd_fence_remove,
+	 .run = cmd_fence_delete,
 	 .summary = "Remove a host's fence devices"},
 	{.name = "fence confirm",
 	 .arguments = "HOST",

@@ -208,7 +208,7 @@ int main(int argc, char **argv)
 	bool ok = false;
 
 	if (!job || !job->target || !job->notice)
-		puts("gantry-notify is run by clusterd; see 'clusterctl help notify add'");
+		puts("gantry-notify is run by clusterd; see 'clusterctl help notify create'");
 	else if (confine(&err) < 0 || notify_target_check(job->target, &err) < 0)
 		puts(err.text);
 	else

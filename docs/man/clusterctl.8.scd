@@ -17,6 +17,12 @@ Commands can be abbreviated if they stay unique: *clusterctl mig web1 hostB*. Da
 and errors go to stderr. A command that starts a task waits until the task ends. Ctrl-C ends the waiting, not the
 task.
 
+Commands for domains have the names of *xl*. Those for other objects are a noun and a verb, and all nouns use the same
+verbs: *create* makes a new object; *set* configures something, whether it was configured before or not; *list* prints
+a line for each object; *show* prints one, if it has more details than that; *delete* undoes *create* or *set*. *add*
+and *remove* are accepted for *create* and *delete*, except that *fw add* and *fw remove* change single rules of a rule
+set. Other verbs, such as *test* or *drain*, are actions.
+
 If an answer is lost, *clusterctl* repeats the request for 10 seconds. The cluster carries it out only once.
 
 # OPTIONS OF EVERY COMMAND
@@ -230,7 +236,7 @@ change, the domain stays as it was.
 	cluster removes what it has created. With *--start* the domain starts when its disks are complete, with
 	*--live* at once, while they are still being restored.
 
-*image add* _FILE.iso_ *--pool* _POOL_ [*--name* _NAME_]
+*image create* _FILE.iso_ *--pool* _POOL_ [*--name* _NAME_]
 	Store an ISO image in a pool and print its SHA-256 checksum. Any domain can use the volume _POOL/FILE.iso_
 	in its CD-ROM drive, with *cd-insert* or in its file (_vms/debian.iso,raw,hdc,cdrom_).
 
@@ -255,7 +261,7 @@ change, the domain stays as it was.
 *snapshot list* [_DOMAIN_], *snapshot delete* _DOMAIN_ _NAME_
 	An _incomplete_ snapshot was interrupted: delete it, or create it again under the same name.
 
-*repo add* _NAME_ _URL_ *--key-file* _FILE_ [*--access-key* _KEY_ *--secret-key-file* _FILE_] [*--region* _REGION_] \
+*repo create* _NAME_ _URL_ *--key-file* _FILE_ [*--access-key* _KEY_ *--secret-key-file* _FILE_] [*--region* _REGION_] \
 [*--http*] [*--locked* _TIME_]
 	Add a repository for backups: _dir:/PATH_, _nfs://SERVER/EXPORT[/PATH]_ or
 	_s3://HOST[:PORT]/BUCKET[/PREFIX]_. Everything in it is encrypted with the key in _FILE_, 64 hexadecimal
@@ -263,7 +269,7 @@ change, the domain stays as it was.
 	it the backups cannot be read. The other options are for S3: the account, the region, access without
 	TLS, and for how long nobody can delete a backup (such as _30d_), which needs a bucket with object locks.
 
-*repo list*, *repo show* _NAME_, *repo remove* _NAME_, *repo gc* _NAME_
+*repo list*, *repo show* _NAME_, *repo delete* _NAME_, *repo gc* _NAME_
 	List, show or remove repositories. The backups in a removed repository stay, and it can be added again with
 	the same key. *repo gc* runs the garbage collection, which frees the space of deleted backups. The cluster runs
 	it once a day by itself.
@@ -292,13 +298,13 @@ change, the domain stays as it was.
 	listed. Without _PATH_ the file systems are listed, one of which *--on* can name. The host that answers needs
 	the package guestfish.
 
-*backup plan* _NAME_ *--for* _WHO_ *--at* _TIME_ [*--on* _DAYS_] [*--to* _REPOSITORY_] [*--keep* _RULES_]
+*backup-plan set* _NAME_ *--for* _WHO_ *--at* _TIME_ [*--on* _DAYS_] [*--to* _REPOSITORY_] [*--keep* _RULES_]
 	Let the cluster back up domains at these times of the day, in the hosts' local time. _WHO_ are names,
 	_@KEY=VALUE_ for all domains with a label, or _@all_. _DAYS_ are such as _sat,sun_. _RULES_ such as
 	_daily=14,weekly=8,monthly=12_ keep the newest backup of each of the last 14 days, 8 weeks and 12 months;
 	there are _last_, _hourly_ and _yearly_, too. The other backups of the plan are deleted.
 
-*backup plan* _NAME_ *--delete*, *backup plans*
+*backup-plan delete* _NAME_, *backup-plan list*
 	Delete a plan, or list all of them. The backups of a deleted plan stay.
 
 *objective set* _WHO_ *--rpo* _TIME_ *--rto* _TIME_ [*--at* _TIME_]
@@ -431,7 +437,7 @@ If both a _DOMAIN_ and a _FILE_ are possible, an argument with _/_ or _._ is a f
 
 # NETWORKS
 
-*net add* _NAME_ _KIND_, *net list*, *net show* _NAME_, *net delete* _NAME_
+*net create* _NAME_ _KIND_, *net list*, *net show* _NAME_, *net delete* _NAME_
 	_KIND_ is *bridge:BRIDGE*, an existing bridge of the hosts; *vlan:BRIDGE.VLAN*, a VLAN on it;
 	*ovs:BRIDGE*[*,vlan=VLAN*|*,trunk=1-10:20*], an Open vSwitch bridge; *sriov:CARD*[*,vlan=VLAN*], whose
 	domains get virtual functions of a network card; *nat:SUBNET*, whose domains reach other
@@ -484,7 +490,7 @@ the last hour that would get another verdict.
 	List the cluster's devices, and how many are free on each host. With _HOST_: its PCI, USB and mediated devices
 	with IOMMU group, driver and domain, and why it keeps some of them for itself.
 
-*device add* _NAME_ _MATCH_ [*--change*], *device delete* _NAME_
+*device create* _NAME_ _MATCH_ [*--change*], *device delete* _NAME_
 	Give a name to devices that can replace each other. _MATCH_ is *pci:VENDOR:PRODUCT*,
 	*usb:VENDOR:PRODUCT*[*,serial=TEXT*] or *mdev:TYPE*; *,host=HOST* and *,address=ADDRESS* narrow it. A domain
 	with the name in *pci* or *usbdev* starts on a host that has a free one. It cannot migrate or be saved; a drain
@@ -492,7 +498,7 @@ the last hour that would get another verdict.
 
 # STORAGE
 
-*pool add* _NAME_ _TARGET_ [*--shared*] [*--replicas* 2] [*--create* _DEVICE_...] [*--share-with* _CLUSTER_] [*--force*], *pool list*, *pool delete* _NAME_
+*pool create* _NAME_ _TARGET_ [*--shared*] [*--replicas* 2] [*--create* _DEVICE_...] [*--share-with* _CLUSTER_] [*--force*], *pool list*, *pool delete* _NAME_
 	_TARGET_ is *dir:/PATH*, a directory on each host (*--shared*: with the same files on all of them);
 	*nfs://ADDRESS/EXPORT*[*/PATH*]; *nfs4://ADDRESS/PATH*, which each host mounts; *lvm:VG*, a volume group on
 	each host's own disks; or *lvm-shared:VG*, a volume group that all hosts see, with the locks of dlm or, if
@@ -502,13 +508,13 @@ the last hour that would get another verdict.
 	that cluster. With *--replicas* 2 each volume of a pool on the hosts' own disks is on two hosts, so that its
 	domain can restart on the other one.
 
-*pool add* _NAME_ iscsi://_PORTAL_[,_PORTAL_]/_IQN_ [*--lun* _N_] [*--vg* _NAME_] [*--create*] [*--chap-user* _USER_] [*--chap-mutual-user* _USER_] [*--chap-secret-file* _FILE_]
+*pool create* _NAME_ iscsi://_PORTAL_[,_PORTAL_]/_IQN_ [*--lun* _N_] [*--vg* _NAME_] [*--create*] [*--chap-user* _USER_] [*--chap-mutual-user* _USER_] [*--chap-secret-file* _FILE_]
 	Every host logs in to this iSCSI disk through all portals; the pool is the shared volume group on it. The
 	group has the pool's name, or that of *--vg*. *--create* creates it on the disk, which must be empty. The
 	command asks for the CHAP secrets, or reads them from _FILE_, one a line: that of the hosts, and that of the
 	target.
 
-*pool add* _NAME_ rbd:_POOL_@_MONITOR_[,_MONITOR_] *--user* _USER_ [*--key-file* _FILE_]
+*pool create* _NAME_ rbd:_POOL_@_MONITOR_[,_MONITOR_] *--user* _USER_ [*--key-file* _FILE_]
 	A pool of a Ceph cluster. Monitors are IP addresses, optionally with a port. _USER_ is without *client.*, and
 	needs mon 'profile rbd' and osd 'profile rbd pool=POOL'. The command asks for its key, or reads it from _FILE_,
 	which may be a keyring.
@@ -596,7 +602,7 @@ the last hour that would get another verdict.
 
 	A host that was removed while it was away joins again with its former settings, unless a domain still runs
 	on it. With *--replace* this host replaces a dead host of the same name, for instance after a
-	reinstallation. Data that only the dead host had are lost, as with *host remove --yes*.
+	reinstallation. Data that only the dead host had are lost, as with *host delete --yes*.
 
 	The host becomes a member, which runs corosync, votes and keeps the log. With *--worker* it does none of
 	these, and runs domains all the same. Three to nine members are enough; join further hosts as workers.
@@ -684,7 +690,7 @@ the last hour that would get another verdict.
 *rule label* _DOMAIN_ _KEY=VALUE_..., *host label* _HOST_ _KEY=VALUE_...
 	Set labels, for use in rules. _KEY=_ removes a label.
 
-*rule add* _NAME_ *apart*|*together* _DOMAIN_|_@LABEL_... [*--across* _LABEL_] [*--soft*], *rule add* _NAME_ *hosts*|*not-hosts* _HOST_... *--for* _DOMAIN_|_@LABEL_,... [*--soft*]
+*rule create* _NAME_ *apart*|*together* _DOMAIN_|_@LABEL_... [*--across* _LABEL_] [*--soft*], *rule create* _NAME_ *hosts*|*not-hosts* _HOST_... *--for* _DOMAIN_|_@LABEL_,... [*--soft*]
 	Keep domains on different hosts, on the same host, only on certain hosts, or off them. Rules apply whenever
 	the cluster chooses a host; a domain that a rule keeps from starting waits and shows the reason. Running
 	domains stay where they are. *migrate* needs *--force* to break a rule. _@tier=db_ selects all domains with
@@ -701,7 +707,7 @@ the last hour that would get another verdict.
 *host list*, *host show* _HOST_
 	Show hosts with their memory and state.
 
-*host remove* _HOST_ [*--yes*]
+*host delete* _HOST_ [*--yes*]
 	Remove a host from the cluster permanently. It must not run domains, nor be the only one with certain
 	volumes or saved images. If it is confirmed dead (by a fence device or *fence confirm*), *--yes* removes these
 	as well; without it they are listed. A domain that loses a disk stays defined, and cannot start until a
@@ -732,7 +738,7 @@ the last hour that would get another verdict.
 	now. JSON: a list of _change_ (_added_, _changed_, _removed_), _what_, _from_, _to_. *export --state* prints
 	the complete state with loads but without passwords as JSON, for *plan* *--state*.
 
-*fence list*, *fence set* _HOST_ _AGENT_ [_KEY=VALUE_...] [*+* _AGENT_ [_KEY=VALUE_...]]... [*--level* _N_], *fence remove* _HOST_
+*fence list*, *fence set* _HOST_ _AGENT_ [_KEY=VALUE_...] [*+* _AGENT_ [_KEY=VALUE_...]]... [*--level* _N_], *fence delete* _HOST_
 	Configure the fence agents (such as *fence_ipmilan*(8)) that switch a host off. Domains of a failed host
 	only restart elsewhere when the host is confirmed off. Agents separated by *+* get the levels 1, 2, ...; the
 	next level is tried when one fails. *--level* sets one level and keeps the others. The agent *watchdog*
@@ -823,7 +829,7 @@ All three, and *rule check*, accept *--state* _FILE_ from *cluster export --stat
 Root of a host has all rights. Other users need a token, for HTTPS (*gantry-httpd*(8)) or in the environment
 variable _GANTRY_TOKEN_ for *clusterctl* on a host, and have the rights of their roles.
 
-*user add* _USER_ [*--password-file* _FILE_|*--pam*|*--no-password*]
+*user create* _USER_ [*--password-file* _FILE_|*--pam*|*--no-password*]
 	Create a user, without any rights yet. The command asks for the password, which is for HTTPS logins.
 
 *user list*, *user delete* _USER_
@@ -840,7 +846,7 @@ variable _GANTRY_TOKEN_ for *clusterctl* on a host, and have the rights of their
 *grant* *--group* _GROUP_ _ROLE_ [...], *revoke* *--group* _GROUP_ _ROLE_ [...]
 	The same for a group of the OpenID provider. Members get a role at their next login, and lose it immediately.
 
-*mfa add* _USER_ _NAME_
+*mfa create* _USER_ _NAME_
 	Give a local user one-time codes (TOTP) as a second factor: show a secret for an authenticator app, and ask for
 	its first code. Users add codes and security keys for themselves in the web console.
 
@@ -852,11 +858,11 @@ variable _GANTRY_TOKEN_ for *clusterctl* on a host, and have the rights of their
 	asks for the client's secret, and replaces all earlier settings. The defaults are the scope *profile* and the
 	claims *preferred_username* and *groups*. Another _ISSUER_ deletes the users of the previous one.
 
-*oidc show*, *oidc test*, *oidc remove*
+*oidc show*, *oidc test*, *oidc delete*
 	Show the provider and the roles of its groups; check that this host can read its configuration and keys;
 	remove it with its users.
 
-*role list*, *role add* _ROLE_ _RIGHT_..., *role delete* _ROLE_
+*role list*, *role create* _ROLE_ _RIGHT_..., *role delete* _ROLE_
 	List the roles and their rights; create or delete a role. *viewer*, *auditor*, *operator*, *admin* and
 	*scraper*, which only reads metrics, always exist.
 
@@ -872,7 +878,7 @@ variable _GANTRY_TOKEN_ for *clusterctl* on a host, and have the rights of their
 The cluster reports failed hosts with what became of their domains, failed backups, crashes, the loss of the quorum,
 and what *cluster verify* finds. Messages wait while a server is down.
 
-*notify add* _NAME_ _TARGET_ [*--for* all|errors] [*--ca-file* _FILE_] [*--change*] [_OPTION_...]
+*notify create* _NAME_ _TARGET_ [*--for* all|errors] [*--ca-file* _FILE_] [*--change*] [_OPTION_...]
 	Add a target, or replace one with *--change*. _TARGET_ is *mail:*_ADDRESS_[,_ADDRESS_...], the URL of a
 	webhook, or *file:*_PATH_ with that URL in the file, where other users cannot see it. With *--ca-file* only
 	these certificates are trusted.
@@ -895,7 +901,7 @@ and what *cluster verify* finds. Messages wait while a server is down.
 	Let another cluster migrate domains into these pools and networks, and print its token. Its domains keep only
 	the listed labels; _KEY_ alone allows any value. *--change* replaces the three lists and the token.
 
-*peer add* _NAME_ _ADDRESS_[,_ADDRESS_...] *--token-file* _FILE_ [*--change*]
+*peer create* _NAME_ _ADDRESS_[,_ADDRESS_...] *--token-file* _FILE_ [*--change*]
 	Add a cluster to which domains can be migrated, with the addresses of some of its hosts and the token that
 	*peer allow* has printed there. _FILE_ may be *-*.
 
@@ -1001,7 +1007,7 @@ choices are words, sizes are in bytes. Fields that end in _\_ms_ are in millisec
 
 ```
 clusterctl cluster init prod --bridge br0 --uplink eno2
-clusterctl pool add vms nfs://10.0.0.9/export/vms
+clusterctl pool create vms nfs://10.0.0.9/export/vms
 clusterctl vol create vms/web1 20G
 clusterctl create web1.cfg memory=2048
 clusterctl migrate web1 hostB

@@ -196,7 +196,7 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 		Required. A new repository is created if the place is empty.
 	*key*: kept, ask or file:/PATH
 		Required. All backups are encrypted with this key, which has 64 hexadecimal digits and never changes.
-		*clusterctl repo add* creates a new one.
+		*clusterctl repo create* creates a new one.
 	*region*, *access-key*, *secret-key*: for s3
 		The secret key is kept, ask or file:/PATH, too.
 	*http*: yes or no, for s3
@@ -223,7 +223,7 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 
 # NOTIFICATIONS
 
-The keys of a target, as in *clusterctl notify add*. Secrets are given as _kept_, _ask_ or _file:/PATH_.
+The keys of a target, as in *clusterctl notify create*. Secrets are given as _kept_, _ask_ or _file:/PATH_.
 
 	*mail*: a list of addresses
 		With *server* (_smtps://HOST[:PORT]_ or _smtp://HOST[:PORT]_), and if needed *from*, *user*, the secret

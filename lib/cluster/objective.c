@@ -164,7 +164,7 @@ static void check_plans(struct breaches *b, const Gantry__ClusterModel *s, const
 	add(b, WARNING, "objective-no-plan",
 	    gap ? str_printf("up to %s pass between its backups, and its RPO is %s", between, most)
 		: str_dup("no plan backs it up"),
-	    str_dup("let a plan run more often ('clusterctl backup plan')"));
+	    str_dup("let a plan run more often ('clusterctl backup-plan set')"));
 }
 
 size_t objective_breaches(const Gantry__ClusterModel *s, const Gantry__Domain *d, uint64_t now_ms,

@@ -37,7 +37,7 @@ const struct pool_kind *pool_kind(Gantry__PoolType type);
 int pool_kind_parse(const char *text, bool shared, Gantry__Pool *pool, struct err *err);
 /* Returns that text for a pool. Owner: caller. */
 char *pool_kind_text(const Gantry__Pool *pool);
-/* For `clusterctl help pool add`. */
+/* For `clusterctl help pool create`. */
 extern const char pool_kind_help[];
 /* Whether the volumes of the pool are devices, and not files. */
 bool pool_kind_has_devices(const Gantry__Pool *pool);

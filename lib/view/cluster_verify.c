@@ -111,12 +111,12 @@ static void check_state(const struct verify_input *in, const Gantry__Host *h, st
 	}
 	if (h->state == HOST(JOINING))
 		add(f, WARNING, "host-not-seen", host_subject(h),
-		    str_printf("start it, or run 'clusterctl host remove %s'", h->name),
+		    str_printf("start it, or run 'clusterctl host delete %s'", h->name),
 		    "it was added but has never been online");
 	else if (h->state != HOST(ONLINE))
 		add(f, ERROR, "host-not-online", host_subject(h),
 		    h->state == HOST(DEAD) ? str_printf("bring it back online, or if it is lost for good, run "
-							"'clusterctl host remove %s'",
+							"'clusterctl host delete %s'",
 							h->name)
 					   : str_printf("bring it back online, or if it is off for good, run "
 							"'clusterctl fence confirm %s --yes'",
@@ -266,7 +266,7 @@ static void check_disks(const struct verify_input *in, const Gantry__Domain *d, 
 		if (pool && !pool->shared && !pool_is_replicated(pool) && !(d->replica && derived_is_written(disk)))
 			add(f, WARNING, "one-host-only", str_printf("domain %s", d->spec->name),
 			    disk->cdrom ? str_printf("run 'clusterctl cd-eject %s %s', or store the ISO image in a "
-						     "shared pool ('clusterctl image add')",
+						     "shared pool ('clusterctl image create')",
 						     d->spec->name, disk->vdev)
 					: str_dup("move its volumes to a shared pool"),
 			    "its disk %s is in pool '%s', which is local to each host, so it cannot restart on another "
@@ -275,7 +275,7 @@ static void check_disks(const struct verify_input *in, const Gantry__Domain *d, 
 		if (disk->pool[0] == '\0' && disk->cdrom)
 			add(f, WARNING, "one-host-only", str_printf("domain %s", d->spec->name),
 			    str_printf("run 'clusterctl cd-eject %s %s', or store the ISO image in a pool ('clusterctl "
-				       "image add')",
+				       "image create')",
 				       d->spec->name, disk->vdev),
 			    "the ISO image in its drive %s is a local file, %s: it cannot start on hosts without this "
 			    "file",
@@ -691,7 +691,7 @@ void verify_backups(const struct verify_input *in, struct findings *out)
 		buf_printf(&names, " and %zu more", n - NAMED);
 	if (n)
 		findings_add(out, WARNING, "not-backed-up", str_printf("cluster %s", s->cluster_name),
-			     str_dup("add them to a plan ('clusterctl backup plan')"), "no backup plan has %s",
+			     str_dup("add them to a plan ('clusterctl backup-plan set')"), "no backup plan has %s",
 			     buf_str(&names));
 	buf_free(&names);
 	check_objectives(s, now, out);

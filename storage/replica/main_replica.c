@@ -313,7 +313,7 @@ int main(int argc, char **argv)
 	struct err err = {0};
 
 	if (!read_options(argc, argv, &paths, &pki)) {
-		fputs("gantry-replica is started by gantry-agent; see 'clusterctl pool add --replicas'\n", stderr);
+		fputs("gantry-replica is started by gantry-agent; see 'clusterctl pool create --replicas'\n", stderr);
 		return 64;
 	}
 	signal(SIGPIPE, SIG_IGN);

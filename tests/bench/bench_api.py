@@ -51,7 +51,7 @@ def one_host(name, build):
     with Lab(f"bench-{name}-{os.getpid()}", hosts=1, build=build, with_parent=os.getpid()) as lab:
         cluster = Cluster(lab, print)
         cluster.create_all(pool=False, fence=False)
-        cluster.ctl("user", "add", "bench", "--no-password")
+        cluster.ctl("user", "add", "bench", "--no-password")  # the baseline has no "create"
         cluster.ctl("grant", "bench", "admin")
         token = cluster.ctl("token", "create", "bench", "--user", "bench").stdout.strip()
         wait_until("the server runs", lambda: lab.services(HOST)["gantry-httpd"]["pid"], 20)
@@ -92,7 +92,7 @@ def bench_api(build, runs):
     os.environ.setdefault("GANTRY_LAB_DIR", STATE_DIR)
     with one_host("api", build) as (cluster, token):
         cluster.put_file(HOST, "/run/password", PASSWORD + "\n")
-        cluster.ctl("user", "add", "anna", "--password-file", "/run/password")
+        cluster.ctl("user", "create", "anna", "--password-file", "/run/password")
         cluster.ctl("grant", "anna", "viewer")
         # The rates come first, while this cluster is as new as the baseline's.
         times = rates(cluster, token, runs) | run_script(cluster, "api_load.py", "measure", token, runs)

@@ -106,14 +106,14 @@ class Ours:
         self.disk = folder / "pool" / f"{NAME}.raw"
         run("cp", "--sparse=always", disk, self.disk)
         os.truncate(self.disk, gib << 30)
-        cluster.ctl("pool", "add", POOL, f"dir:{folder}/pool")
+        cluster.ctl("pool", "create", POOL, f"dir:{folder}/pool")
         cluster.ctl("vol", "adopt", f"{POOL}/{NAME}", timeout=300)
         config = [f"disk = ['{POOL}/{NAME},raw,xvda,rw']"]
         self.address = cluster.add_guest(NAME, mb=4, rate=0, disk=False, more=config, extra="gw.disk=none")
 
     def new_repository(self, name):
         (self.folder / name).mkdir()
-        self.cluster.ctl("repo", "add", name, f"dir:{self.folder}/{name}", "--key-file", f"/etc/gantry/{name}.key")
+        self.cluster.ctl("repo", "create", name, f"dir:{self.folder}/{name}", "--key-file", f"/etc/gantry/{name}.key")
 
     def backup(self, name):
         self.cluster.ctl("backup", "create", NAME, "--to", name, timeout=3600)

@@ -28,7 +28,7 @@ def bench_ceph(build, runs):
         cluster = Cluster(lab, print)
         cluster.create_all(pool=False, fence=False)
         with ceph.small_ceph(lab) as servers:
-            cluster.ctl("pool", "add", POOL, servers.target, *servers.account, host=HOST)
+            cluster.ctl("pool", "create", POOL, servers.target, *servers.account, host=HOST)
             guest = {**GUEST, "disk": True, "volume_mib": DISK_MIB}
             cluster.add_guest("disk", address=SILENT, wait=False, extra=DISK_EXTRA, **guest)
             ways, pairs = in_turn(cluster, "disk", by_hand(cluster, servers), runs * ROUNDS, "rbd")

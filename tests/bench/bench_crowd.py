@@ -76,7 +76,7 @@ def read_times(cluster):
     times["first_list_on_worker_ms"] = [idle.ms("clusterctl", "list")]
     watch.close()
     idle.close()
-    cluster.ctl("user", "add", "bench", "--no-password")
+    cluster.ctl("user", "create", "bench", "--no-password")
     cluster.ctl("grant", "bench", "admin")
     token = cluster.ctl("token", "create", "bench", "--user", "bench").stdout.strip()
     https = run_script(cluster, "api_load.py", "lists", token, LISTS)

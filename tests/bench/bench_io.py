@@ -223,7 +223,7 @@ def bench_io(build, runs, seconds, below):
         (folder / POOL).mkdir()
         write_initramfs(lab.build, folder / "initrd")
         cluster.create_all(pool=False, fence=False)
-        cluster.ctl("pool", "add", POOL, f"dir:{folder / POOL}")
+        cluster.ctl("pool", "create", POOL, f"dir:{folder / POOL}")
         lab.spawn_in_hub([PYTHON, "-c", RECEIVER])
         for domain_name in DOMAINS:
             define_domain(cluster, folder, domain_name)

@@ -153,7 +153,7 @@ def in_namespaces(build, runs):
         cluster.create_all()
         for host in lab.hosts:
             lab.exec(host, ["mkdir", "-p", FOLDER])
-        cluster.ctl("pool", "add", REPLICAS, f"dir:{FOLDER}", "--replicas", "2")
+        cluster.ctl("pool", "create", REPLICAS, f"dir:{FOLDER}", "--replicas", "2")
         home, second = add_volume(cluster, MIB)
         lab.exec(home, ["truncate", "-s", f"{MIB}M", local])
         for target in (VOLUME, local):  # a block that was never written costs more
@@ -205,7 +205,7 @@ def beside_drbd(build, runs):
         for host in lab.hosts:
             group = "truncate -s 512M /srv/vg0 && vgcreate vg0 $(losetup -f --show --direct-io=on /srv/vg0)"
             lab.exec(host, ["sh", "-c", group], timeout=300)
-        cluster.ctl("pool", "add", REPLICAS, "lvm:vg0", "--replicas", "2", timeout=300)
+        cluster.ctl("pool", "create", REPLICAS, "lvm:vg0", "--replicas", "2", timeout=300)
         home, _ = add_volume(cluster, VM_MIB)
         lab.exec(home, ["lvcreate", "-y", "-L", f"{VM_MIB}m", "-n", "local", "vg0"], timeout=300)
         targets = {"local": "/dev/vg0/local", "drbd": set_up_drbd(lab, home), "replicas": VOLUME}

@@ -33,7 +33,7 @@ WAYS = ("read", "write", "random_read", "random_write")
 def san_pool(cluster):
     cluster.lab.san("lun", number=LUN, mib=LUN_MIB)
     where = f"iscsi://{','.join(SAN_PORTALS)}/{SAN_TARGET}"
-    cluster.ctl("pool", "add", POOL, where, "--lun", LUN, "--create", host=HOST, timeout=120)
+    cluster.ctl("pool", "create", POOL, where, "--lun", LUN, "--create", host=HOST, timeout=120)
     wait_pool(cluster, POOL)
     yield
     cluster.ctl("pool", "delete", POOL)
@@ -180,7 +180,7 @@ def move(cluster, runs):
     ours, by_hand = [], []
     for host in cluster.lab.hosts:
         cluster.lab.exec(host, ["mkdir", "-p", FOLDER])
-    cluster.ctl("pool", "add", "folder", f"dir:{FOLDER}")
+    cluster.ctl("pool", "create", "folder", f"dir:{FOLDER}")
     with domain(cluster, "moved", f"{DATA_MIB}M", "raw"), volume_by_hand(cluster, DATA_MIB) as device:
         data = ["dd", "if=/dev/urandom", f"of=/dev/{POOL}/moved.raw", "bs=1M", f"count={DATA_MIB}", "oflag=direct"]
         cluster.lab.exec(HOST, data, timeout=300)

@@ -49,7 +49,7 @@ def bench_takeover(build, runs):
     with Lab(f"bench-takeover-{os.getpid()}", hosts=3, build=build, with_parent=os.getpid()) as lab:
         cluster = Cluster(lab, print)
         cluster.create_all(fence=False)
-        cluster.ctl("net", "add", "vmbr0", "bridge:gbr0")
+        cluster.ctl("net", "create", "vmbr0", "bridge:gbr0")
         with ForeignHost(cluster) as source:
             source.write_json("storage", [{"storage": "nas", "type": "nfs", "path": STORAGE, "shared": 1}])
             seconds, down = zip(*(take_one(cluster, source, 100 + run) for run in range(runs)))

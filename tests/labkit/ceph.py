@@ -78,12 +78,12 @@ class Ceph:
 
     @property
     def target(self):
-        """The pool, as `pool add` takes it."""
+        """The pool, as `pool create` takes it."""
         return f"rbd:{POOL}@{','.join(self.monitors.values())}"
 
     @property
     def account(self):
-        """The options of `pool add`."""
+        """The options of `pool create`."""
         return ["--user", USER, "--key-file", self.key_file]
 
     def run(self, *argv, check=True, timeout=60):

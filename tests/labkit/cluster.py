@@ -104,7 +104,7 @@ class Cluster:
             for host in self.hosts:
                 self.ctl("fence", "set", host, "fence_lab", f"ip={STORE}", "ipport=6230", f"plug={host}")
         if pool:
-            self.ctl("pool", "add", POOL, f"nfs://{STORE}/pool")
+            self.ctl("pool", "create", POOL, f"nfs://{STORE}/pool")
 
     def enroll(self, *arguments, host):
         """`cluster init` or `cluster join`. They wait for the daemons to start, for as long as the lab's scale says."""

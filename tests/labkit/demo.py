@@ -162,7 +162,7 @@ def open_console(cluster, say):
         return "For the web console, which needs Node.js, replace this cluster: tools/demo --web"
     password = secrets.token_urlsafe(9)
     cluster.put_file("hostA", "/run/password", password)
-    cluster.ctl("user", "add", "demo", "--password-file", "/run/password", host="hostA")
+    cluster.ctl("user", "create", "demo", "--password-file", "/run/password", host="hostA")
     cluster.ctl("grant", "demo", "admin")
     supervisor = json.loads((lab.state / "supervisor.json").read_text())["pid"]
     argv = [PYTHON, "-B", "-m", "labkit.web_door", str(WEB_PORT), str(supervisor), *map(host_address, lab.hosts)]

@@ -42,7 +42,7 @@ test("the command does the same", () => {
   assert.equal(when(plan), "02:00, 14:30 on sun, sat");
   assert.equal(
     planCommand(plan),
-    "clusterctl backup plan nightly --for @tier=db,web1 --at 02:00,14:30 --on sun,sat --to nas " +
+    "clusterctl backup-plan set nightly --for @tier=db,web1 --at 02:00,14:30 --on sun,sat --to nas " +
       "--keep daily=14,weekly=8",
   );
   assert.equal(backupName("web1", backup("2026-12-22T02:00:05.123Z")), "web1@2026-12-22T02:00:05Z");
@@ -104,7 +104,7 @@ test("only repositories in S3 have an account", () => {
     assert.deepEqual(repositoryOf({ ...s3, kind: "dir", place }), { name: "off", url: "dir:/srv/b", key });
   assert.equal(
     repositoryCommand(s3),
-    "clusterctl repo add off s3://s3.example.com/b-1 --key-file off.key --access-key AKIA " +
+    "clusterctl repo create off s3://s3.example.com/b-1 --key-file off.key --access-key AKIA " +
       "--secret-key-file s3.secret --region eu --locked 30d",
   );
   assert.ok(![s3, { ...s3, kind: "nfs" as const }].some((wish) => repositoryCommand(wish).includes(key)));

@@ -55,7 +55,7 @@ static int set_user(struct invocation *inv, bool is_new, const char *done)
 	return task_run(inv, &body.base, done);
 }
 
-int cmd_user_add(struct invocation *inv)
+int cmd_user_create(struct invocation *inv)
 {
 	_cleanup_free_ char *done =
 		str_printf("user %s is created but has no rights yet; 'clusterctl grant %s ROLE' gives it some",
@@ -145,7 +145,7 @@ int cmd_user_list(struct invocation *inv)
 
 /* ---- roles */
 
-int cmd_role_add(struct invocation *inv)
+int cmd_role_create(struct invocation *inv)
 {
 	Gantry__CmdRoleAdd body = GANTRY__CMD_ROLE_ADD__INIT;
 	Gantry__Role role = GANTRY__ROLE__INIT;

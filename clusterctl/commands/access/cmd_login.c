@@ -72,7 +72,7 @@ static void draw_qr(const char *qr)
 	}
 }
 
-int cmd_mfa_add(struct invocation *inv)
+int cmd_mfa_create(struct invocation *inv)
 {
 	_cleanup_free_ char *done = str_printf("user %s has the second factor %s", inv->args[0], inv->args[1]);
 	Gantry__CtlFactors body = GANTRY__CTL_FACTORS__INIT;
@@ -189,7 +189,7 @@ int cmd_oidc_set(struct invocation *inv)
 	return rc;
 }
 
-int cmd_oidc_remove(struct invocation *inv)
+int cmd_oidc_delete(struct invocation *inv)
 {
 	Gantry__CmdOidcRemove body = GANTRY__CMD_OIDC_REMOVE__INIT;
 

@@ -117,7 +117,7 @@ static int search_all(struct invocation *inv, const Gantry__ClusterModel *m, str
 	}
 	if (!m->n_repositories)
 		return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
-				      "there is no repository for backups: add one with 'clusterctl repo add'");
+				      "there is no repository for backups: add one with 'clusterctl repo create'");
 	for (size_t i = 0; rc == 0 && i < m->n_repositories; i++) {
 		ask.repository = (char *)(s->repository = m->repositories[i]->name);
 		rc = repository_ask(inv, &ask, take, s, NULL);

@@ -1,4 +1,4 @@
-/* backup plan, plans: backups that the cluster makes by itself. */
+/* backup-plan set, list, delete: backups that the cluster makes by itself. */
 #include <errno.h>
 #include <string.h>
 
@@ -10,7 +10,7 @@
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 
-static int delete_plan(struct invocation *inv)
+int cmd_backup_plan_delete(struct invocation *inv)
 {
 	Gantry__CmdBackupPlanDelete body = GANTRY__CMD_BACKUP_PLAN_DELETE__INIT;
 	_cleanup_free_ char *done = str_printf("plan %s is deleted; its backups stay", inv->args[0]);
@@ -38,14 +38,12 @@ static int read_plan(struct invocation *inv, Gantry__BackupPlan *plan)
 	return rc;
 }
 
-int cmd_backup_plan(struct invocation *inv)
+int cmd_backup_plan_set(struct invocation *inv)
 {
 	Gantry__CmdBackupPlanSet body = GANTRY__CMD_BACKUP_PLAN_SET__INIT;
 	Gantry__BackupPlan *plan;
 	int rc;
 
-	if (invocation_option(inv, "delete"))
-		return delete_plan(inv);
 	plan = PB_NEW(Gantry__BackupPlan, gantry__backup_plan__init);
 	pb_set_string(&plan->name, inv->args[0]);
 	body.plan = plan;
@@ -60,7 +58,7 @@ int cmd_backup_plan(struct invocation *inv)
 	return rc;
 }
 
-int cmd_backup_plans(struct invocation *inv)
+int cmd_backup_plan_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {
 		{"Plan", false}, {"Domains", false}, {"At", false}, {"Repository", false}, {"Keeps", false}};

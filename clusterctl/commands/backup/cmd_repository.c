@@ -1,4 +1,4 @@
-/* repo add, list, show, remove, sync: where backups are kept. */
+/* repo create, list, show, delete, sync: where backups are kept. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -124,7 +124,7 @@ int cmd_try_repository(struct invocation *inv, Gantry__Repository *r)
 	return 0;
 }
 
-int cmd_repo_add(struct invocation *inv)
+int cmd_repo_create(struct invocation *inv)
 {
 	Gantry__CmdRepositoryAdd body = GANTRY__CMD_REPOSITORY_ADD__INIT;
 	Gantry__Repository *r = PB_NEW(Gantry__Repository, gantry__repository__init);
@@ -176,7 +176,7 @@ int cmd_repo_recover(struct invocation *inv)
 	return 0;
 }
 
-int cmd_repo_remove(struct invocation *inv)
+int cmd_repo_delete(struct invocation *inv)
 {
 	Gantry__CmdRepositoryRemove body = GANTRY__CMD_REPOSITORY_REMOVE__INIT;
 	_cleanup_free_ char *done = str_printf("repository %s is removed; the backups in it stay", inv->args[0]);

@@ -198,7 +198,7 @@ static void tell(struct restore *r)
 		       buf_str(&r->ran));
 	printf("- Let the other hosts join again, each with its own token ('clusterctl cluster token'): clusterctl "
 	       "cluster join %s --replace --token TOKEN\n- Remove the hosts that are lost for good with 'clusterctl "
-	       "host remove HOST'.\n",
+	       "host delete HOST'.\n",
 	       r->setup.address);
 }
 

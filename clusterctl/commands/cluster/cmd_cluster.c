@@ -232,7 +232,7 @@ int cluster_check_no_member(struct invocation *inv, struct ctl_client *c, bool f
 	else if (force)
 		rc = err_set_status(&inv->err, EBUSY, STATUS(CONSTRAINT),
 				    "clusterd is already running here, as '%s' of cluster '%s': remove the host from "
-				    "that cluster ('clusterctl host remove %s' on another host), stop its services "
+				    "that cluster ('clusterctl host delete %s' on another host), stop its services "
 				    "(systemctl stop clusterd gantry-agent corosync), then try again",
 				    status->host, status->cluster_name, status->host);
 	else
@@ -291,7 +291,7 @@ static void print_console(void)
 	bool ipv6 = strchr(address, ':') != NULL;
 
 	printf("The web console is at https://%s%s%s:%d/. Create its first user:\n"
-	       "  clusterctl user add NAME\n  clusterctl grant NAME admin\n",
+	       "  clusterctl user create NAME\n  clusterctl grant NAME admin\n",
 	       ipv6 ? "[" : "", address, ipv6 ? "]" : "", PORT_HTTPS);
 }
 
@@ -372,7 +372,7 @@ static int join_and_write(struct invocation *inv, const struct host_setup *s)
 	if (rc == 0 && s->worker && !*answer->joined->worker_file)
 		rc = err_set_status(
 			&inv->err, ENOTSUP, STATUS(CONSTRAINT),
-			"the release of that cluster has no workers: run 'clusterctl host remove %s' there, "
+			"the release of that cluster has no workers: run 'clusterctl host delete %s' there, "
 			"and upgrade it",
 			s->name);
 	if (rc == 0) {

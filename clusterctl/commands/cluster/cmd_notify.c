@@ -1,4 +1,4 @@
-/* notify add, list, test, delete: who is told about incidents and problems. */
+/* notify create, list, test, delete: who is told about incidents and problems. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -69,7 +69,7 @@ static int read_target(struct invocation *inv, Gantry__NotifyTarget *t)
 	return rc ?: read_ca(inv, t);
 }
 
-static int cmd_notify_add(struct invocation *inv)
+static int cmd_notify_create(struct invocation *inv)
 {
 	Gantry__CmdNotifyAdd body = GANTRY__CMD_NOTIFY_ADD__INIT;
 	_cleanup_free_ char *done = str_printf("notification target %s is set; try it with 'clusterctl notify test %s'",
@@ -152,18 +152,18 @@ static int cmd_notify_test(struct invocation *inv)
 }
 
 const struct command commands_notify[] = {
-	{.name = "notify add",
+	{.name = "notify create",
 	 .arguments = "NAME TARGET",
 	 .min_args = 2,
 	 .max_args = 2,
 	 .kinds = {ARG_TEXT, ARG_TEXT},
-	 .run = cmd_notify_add,
+	 .run = cmd_notify_create,
 	 .summary = "Send mail or call a webhook when something goes wrong",
 	 .details = "TARGET is mail:ADDRESS[,ADDRESS...], the URL of a webhook, or file:PATH with that URL in the "
 		    "file. The cluster reports failed hosts with what became of their domains, failed backups, "
 		    "crashes, and what 'cluster verify' finds.\n\n"
-		    "  clusterctl notify add ops mail:ops@example.com --server smtps://mail.example.com\n"
-		    "  clusterctl notify add chat file:/root/chat.url --for errors",
+		    "  clusterctl notify create ops mail:ops@example.com --server smtps://mail.example.com\n"
+		    "  clusterctl notify create chat file:/root/chat.url --for errors",
 	 .options = {{"server", 0, "URL", "mail: smtps://HOST[:PORT], or smtp://HOST[:PORT] for STARTTLS", ARG_TEXT},
 		     {"user", 0, "USER", "mail: the account on the server", ARG_TEXT},
 		     {"password-file", 0, "FILE", "mail: file with its password", ARG_FILE},

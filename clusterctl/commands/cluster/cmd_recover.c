@@ -32,7 +32,7 @@ static int explain(struct invocation *inv, const Gantry__CtlStatus *s)
 	if (s->quorate || gone[0] == '\0')
 		return err_set_status(&inv->err, EINVAL, STATUS(CONSTRAINT),
 				      "the cluster has a quorum and needs no recovery; remove a lost host with "
-				      "'clusterctl host remove'");
+				      "'clusterctl host delete'");
 	printf("The quorum is lost. %s can continue without: %s. Do this only if these hosts never return as they "
 	       "were:\n\n- Changes after %s may be lost, because host %s has not received any since. Domains and "
 	       "volumes that were created,\n  changed, migrated or deleted later are back in their earlier state.\n- "
@@ -85,6 +85,6 @@ int cmd_cluster_recover(struct invocation *inv)
 	if (rc == 0 && inv->format == OUTPUT_TABLE)
 		printf("The cluster is running again. Check it with 'clusterctl list' and 'clusterctl cluster verify'; "
 		       "'clusterctl events' shows what happened.\nLost hosts join again with 'cluster join --replace', "
-		       "or are removed with 'clusterctl host remove HOST'.\n");
+		       "or are removed with 'clusterctl host delete HOST'.\n");
 	return rc;
 }

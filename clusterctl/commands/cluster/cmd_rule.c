@@ -1,4 +1,4 @@
-/* rule add, list, delete; label: rules for which domains and hosts belong together. */
+/* rule create, list, delete; label: rules for which domains and hosts belong together. */
 #include <errno.h>
 #include <string.h>
 
@@ -38,7 +38,7 @@ static int fill(struct invocation *inv, Gantry__PlacementRule *rule)
 	return 0;
 }
 
-int cmd_rule_add(struct invocation *inv)
+int cmd_rule_create(struct invocation *inv)
 {
 	Gantry__CmdRuleAdd body = GANTRY__CMD_RULE_ADD__INIT;
 	_cleanup_free_ char *done = str_printf("rule %s is created; running domains stay where they are", inv->args[0]);

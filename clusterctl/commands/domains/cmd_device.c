@@ -1,4 +1,4 @@
-/* device add, list, delete: names for devices of the hosts. pci-attach, usbdev-attach and the like, as in xl. */
+/* device create, list, delete: names for devices of the hosts. pci-attach, usbdev-attach and the like, as in xl. */
 #include <errno.h>
 #include <string.h>
 
@@ -100,7 +100,7 @@ static int list_names(struct invocation *inv, const Gantry__ClusterModel *s)
 	return output_table_finish(t, &inv->err);
 }
 
-/* The second column is what 'device add' takes. */
+/* The second column is what 'device create' takes. */
 static int list_host(struct invocation *inv, const Gantry__ClusterModel *s, const Gantry__Host *h)
 {
 	static const struct output_column columns[] = {{"Address", false},    {"Match", false}, {"Group", true},
@@ -284,7 +284,7 @@ const struct command commands_device[] = {
 	 .kinds = {ARG_HOST},
 	 .run = device_list,
 	 .summary = "List the cluster's devices, or all PCI and USB devices of a host"},
-	{.name = "device add",
+	{.name = "device create",
 	 .arguments = "NAME MATCH",
 	 .min_args = 2,
 	 .max_args = 2,

@@ -1,4 +1,4 @@
-/* image add, list, check, delete: ISO images, which any domain can have in its CD-ROM drive, and the saved memory of
+/* image create, list, check, delete: ISO images, which any domain can have in its CD-ROM drive, and the saved memory of
  * domains. An ISO image is a raw volume whose name ends in .iso. */
 #include <errno.h>
 #include <fcntl.h>
@@ -23,7 +23,7 @@ static bool is_disc(const Gantry__Volume *v)
 	return v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && image_is_disc_name(v->name);
 }
 
-/* ---- add ---- */
+/* ---- create ---- */
 
 /* Returns "debian-12.iso" for --name debian-12 or for the file's own name. */
 static int disc_name(struct invocation *inv, char **ret)
@@ -56,7 +56,7 @@ static int check_disc(struct invocation *inv, int fd, char *ret_sum, uint64_t *r
 	return ova_sum(file, fd, *ret_bytes, ret_sum, &inv->err);
 }
 
-int cmd_image_add(struct invocation *inv)
+int cmd_image_create(struct invocation *inv)
 {
 	Gantry__Volume volume = GANTRY__VOLUME__INIT;
 	const char *pool = invocation_option(inv, "pool");
@@ -205,10 +205,10 @@ int cmd_image_check(struct invocation *inv)
 			"no ISO image '%.200s'; to check the image of a saved domain use 'clusterctl restore --verify'",
 			place);
 	else if (v->sha256[0] == '\0')
-		rc = err_set_status(
-			&inv->err, ENODATA, STATUS(CONSTRAINT),
-			"%s has no checksum, because it was not created by 'image add'; add it again with that command",
-			place);
+		rc = err_set_status(&inv->err, ENODATA, STATUS(CONSTRAINT),
+				    "%s has no checksum, because it was not created by 'image create'; add it again "
+				    "with that command",
+				    place);
 	else
 		rc = read_disc(inv, v, sum);
 	if (rc == 0 && strcmp(sum, v->sha256) != 0)

@@ -1,4 +1,4 @@
-/* fence set, list, confirm, remove: the fence devices of hosts. */
+/* fence set, list, confirm, delete: the fence devices of hosts. */
 #include <errno.h>
 #include <string.h>
 
@@ -206,7 +206,7 @@ int cmd_fence_set(struct invocation *inv)
 	return settings_write(inv, fence_set);
 }
 
-int cmd_fence_remove(struct invocation *inv)
+int cmd_fence_delete(struct invocation *inv)
 {
 	Gantry__CmdFenceSet *body = PB_NEW(Gantry__CmdFenceSet, gantry__cmd_fence_set__init);
 	int rc = propose_set(inv, body);

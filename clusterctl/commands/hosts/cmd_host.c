@@ -1,4 +1,4 @@
-/* host list, show, remove, label; cluster status. */
+/* host list, show, delete, label; cluster status. */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -71,7 +71,7 @@ int cmd_host_show(struct invocation *inv)
 	return rc;
 }
 
-int cmd_host_remove(struct invocation *inv)
+int cmd_host_delete(struct invocation *inv)
 {
 	Gantry__CmdHostRemove body = GANTRY__CMD_HOST_REMOVE__INIT;
 	_cleanup_free_ char *done = str_printf("host %s is removed from the cluster", inv->args[0]);

@@ -1,4 +1,4 @@
-/* peer allow, add, list, delete, resolve: the other clusters with which this one exchanges domains. */
+/* peer allow, create, list, delete, resolve: the other clusters with which this one exchanges domains. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -36,7 +36,7 @@ static int cmd_peer_allow(struct invocation *inv)
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
 		rc = output_object(inv->format, pbjson_from_message(&answer->token_made->base, true), &inv->err);
 	} else {
-		fprintf(stderr, "This token is shown only once. Pass it to 'clusterctl peer add' in cluster %s.\n",
+		fprintf(stderr, "This token is shown only once. Pass it to 'clusterctl peer create' in cluster %s.\n",
 			inv->args[0]);
 		puts(answer->token_made->token);
 	}
@@ -44,7 +44,7 @@ static int cmd_peer_allow(struct invocation *inv)
 	return rc;
 }
 
-static int cmd_peer_add(struct invocation *inv)
+static int cmd_peer_create(struct invocation *inv)
 {
 	const char *file = invocation_option(inv, "token-file");
 	_cleanup_free_ char *done = str_printf("peer %s is set; try it with 'clusterctl migrate DOMAIN --to-cluster %s "
@@ -145,15 +145,15 @@ const struct command commands_peer[] = {
 		     {"network", 0, "NETWORK,...", "the networks that its domains may use", ARG_TEXT},
 		     {"label", 0, "KEY[=VALUE],...", "the labels that its domains keep; default: none", ARG_TEXT},
 		     {"change", 0, NULL, "replace the pools, the networks, the labels and the token", ARG_NONE}}},
-	{.name = "peer add",
+	{.name = "peer create",
 	 .arguments = "NAME ADDRESS[,ADDRESS...]",
 	 .min_args = 2,
 	 .max_args = 2,
 	 .kinds = {ARG_TEXT, ARG_TEXT},
-	 .run = cmd_peer_add,
+	 .run = cmd_peer_create,
 	 .summary = "Add a cluster to which domains can be migrated",
 	 .details = "The addresses are those of some of its hosts. 'peer allow' in that cluster prints the token.\n\n"
-		    "  clusterctl peer add south 10.2.0.1,10.2.0.2 --token-file north.token",
+		    "  clusterctl peer create south 10.2.0.1,10.2.0.2 --token-file north.token",
 	 .options = {{"token-file", 0, "FILE", "file with the token; - for standard input", ARG_FILE},
 		     {"change", 0, NULL, "replace the addresses and the token", ARG_NONE}}},
 	{.name = "peer list",

@@ -1,4 +1,4 @@
-/* net add, list, show, delete: the cluster's networks. */
+/* net create, list, show, delete: the cluster's networks. */
 #include <errno.h>
 #include <string.h>
 
@@ -10,7 +10,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 
-int cmd_net_add(struct invocation *inv)
+int cmd_net_create(struct invocation *inv)
 {
 	Gantry__CmdNetworkAdd body = GANTRY__CMD_NETWORK_ADD__INIT;
 	_cleanup_free_ char *done = str_printf("network %s is created; domains use it with 'bridge=%s' in a vif",

@@ -324,7 +324,7 @@ static int find_same(struct invocation *inv, const Gantry__PoolCheck *check, boo
 	return rc;
 }
 
-int cmd_pool_add(struct invocation *inv)
+int cmd_pool_create(struct invocation *inv)
 {
 	Gantry__CmdPoolAdd body = GANTRY__CMD_POOL_ADD__INIT;
 	_cleanup_free_ char *done = str_printf("pool %s is added", inv->args[0]);

@@ -48,7 +48,7 @@ static void plan_card(struct esxi_job *job, Gantry__Nic *nic)
 	if (!network)
 		find(job, ERROR, "network", subject, remedy, "the cluster has no network '%s'", group);
 	else if (*network && !view_network(job->model, network) && if_nametoindex(network) == 0)
-		find(job, ERROR, "network", subject, "create it with 'clusterctl net add'",
+		find(job, ERROR, "network", subject, "create it with 'clusterctl net create'",
 		     "'%s' is neither a network of the cluster nor a bridge of this host", network);
 	if (!network)
 		pb_set_string(&nic->bridge, NULL);

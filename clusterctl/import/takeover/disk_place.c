@@ -356,7 +356,7 @@ static int find_export(struct search *f, const json_t *mount)
 	}
 	if (rc < 0 || f->pool)
 		return rc;
-	return err_set(f->s->err, ENOENT, "no pool has %s: 'clusterctl pool add NAME nfs://%.*s%s'", from,
+	return err_set(f->s->err, ENOENT, "no pool has %s: 'clusterctl pool create NAME nfs://%.*s%s'", from,
 		       (int)(export - from - 1), from, export);
 }
 
@@ -394,9 +394,10 @@ static int find_ceph_pool(struct search *f)
 		if (source_begins(f->model->model->pools[i]->target, begin))
 			f->pool = f->model->model->pools[i];
 	if (!f->pool)
-		return err_set(f->s->err, ENOENT,
-			       "no pool has %s: 'clusterctl pool add NAME %sMONITOR,... --user USER --key-file FILE'",
-			       f->address, begin);
+		return err_set(
+			f->s->err, ENOENT,
+			"no pool has %s: 'clusterctl pool create NAME %sMONITOR,... --user USER --key-file FILE'",
+			f->address, begin);
 	return 0;
 }
 

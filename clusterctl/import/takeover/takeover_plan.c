@@ -143,7 +143,7 @@ static void plan_networks(struct machine *m, const Gantry__CtlModel *model, cons
 		if (!ours)
 			machine_block(m,
 				      "the cluster has no network for '%s': add one of that name ('clusterctl net "
-				      "add'), or choose one with --network %s=NAME",
+				      "create'), or choose one with --network %s=NAME",
 				      theirs, theirs);
 		else
 			json_object_set_new(m->networks, ours, json_string(nic->bridge));

@@ -52,7 +52,7 @@ static bool refuse_here(struct node *n, const struct clog_status *st)
 	if (node_is_current(n))
 		refuse(n, STATUS(CONSTRAINT),
 		       "the cluster has its quorum and needs no recovery; a host that is gone for good is taken out "
-		       "with 'clusterctl host remove'");
+		       "with 'clusterctl host delete'");
 	else if (n->worker)
 		refuse(n, STATUS(CONSTRAINT), "host %s is a worker and has no log: ask a remaining member", n->host);
 	else if (n->stopped || !st->n_voters || !st->n_members)

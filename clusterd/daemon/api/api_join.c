@@ -104,7 +104,7 @@ static int check_taken(const struct model *model, const Gantry__CtlJoin *join, c
 		return err_set_status(
 			err, EEXIST, STATUS(EXISTS),
 			"a host %s is in the cluster already: take another name (--host-name), or remove that one "
-			"first ('clusterctl host remove %s'); if this is its machine, installed anew, say there that "
+			"first ('clusterctl host delete %s'); if this is its machine, installed anew, say there that "
 			"it is off ('clusterctl fence confirm %s --yes') and join with --replace",
 			host->name, host->name, host->name);
 	if (model_host_has_alone(model, host->name, &lost))

@@ -69,7 +69,7 @@ def users(cluster):
     """An administrator at hostB, and somebody who may only see web1."""
     cluster.add_guest("web1", host="hostA", memory=160, mb=16)
     for user, role, where in (("boss", "admin", ()), ("anna", "viewer", ("--domain", "web1"))):
-        cluster.ctl("user", "add", user, "--no-password")
+        cluster.ctl("user", "create", user, "--no-password")
         cluster.ctl("grant", user, role, *where)
     tokens = [cluster.ctl("token", "create", f"{user}-t", "--user", user).stdout.strip() for user in ("boss", "anna")]
     boss, anna = (Api(cluster, "hostB", token) for token in tokens)
@@ -176,9 +176,9 @@ def test_concurrent_domain_patch_reports_conflict(users):
 def test_patch_updates_pools_networks_and_rules_partially(cluster, users):
     """What is sent comes back, twice is as once, and who has read an older one is told."""
     boss, anna = users
-    cluster.ctl("pool", "add", "spare", "dir:/var/lib/gantry")
-    cluster.ctl("net", "add", "quiet", "isolated")
-    cluster.ctl("rule", "add", "near", "hosts", "hostA", "hostB", "hostC", "--for", "web1")
+    cluster.ctl("pool", "create", "spare", "dir:/var/lib/gantry")
+    cluster.ctl("net", "create", "quiet", "isolated")
+    cluster.ctl("rule", "create", "near", "hosts", "hostA", "hostB", "hostC", "--for", "web1")
     for path, first, second in (
         ("pools/spare", {"target": "/var/log/gantry"}, {"shared": True}),
         ("networks/quiet", {"kind": "isolated:10.77.0.0/24"}, {"kind": "nat:10.77.0.0/24"}),
@@ -467,10 +467,10 @@ def test_host_accounts_log_in_through_pam(cluster):
     service = (layout.TREE / "debian" / "gantry.pam").read_text()
     cluster.lab.exec("hostA", ["/usr/bin/python3", "-W", "ignore", "-c", ACCOUNTS, service])
     for user in ("bert", "carl"):
-        cluster.ctl("user", "add", user, "--pam")
-    cluster.ctl("user", "add", "dora", "--no-password")
+        cluster.ctl("user", "create", user, "--pam")
+    cluster.ctl("user", "create", "dora", "--no-password")
     cluster.ctl("user", "passwd", "dora", "--pam")
-    cluster.ctl("user", "add", "emil", "--no-password")
+    cluster.ctl("user", "create", "emil", "--no-password")
     users = json.loads(cluster.ctl("user", "list", "-o", "json").stdout)
     assert {user["name"] for user in users if user["pam"]} == {"bert", "carl", "dora"}
     here, there = Api(cluster, "hostA", ""), Api(cluster, "hostC", "")
@@ -496,7 +496,7 @@ def test_host_accounts_log_in_through_pam(cluster):
 
 
 def test_metrics_token_reads_only_metrics(cluster, users):
-    cluster.ctl("user", "add", "prometheus", "--no-password")
+    cluster.ctl("user", "create", "prometheus", "--no-password")
     cluster.ctl("grant", "prometheus", "scraper")
     token = cluster.ctl("token", "create", "scrape", "--user", "prometheus").stdout.strip()
     scraper = Api(cluster, "hostB", token)

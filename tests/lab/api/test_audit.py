@@ -38,7 +38,7 @@ def anna(cluster):
     cluster.put_file("hostA", "/run/web1.cfg", "name = 'web1'\ntype = 'hvm'\nmemory = 32\n")
     cluster.ctl("create", "/run/web1.cfg", "--host", "hostA", host="hostA")
     cluster.put_file("hostA", "/run/password", PASSWORD + "\n")
-    cluster.ctl("user", "add", "anna", "--password-file", "/run/password", host="hostA")
+    cluster.ctl("user", "create", "anna", "--password-file", "/run/password", host="hostA")
     cluster.ctl("grant", "anna", "operator")
     api = Api(cluster, "hostB", cluster.ctl("token", "create", "script", "--user", "anna").stdout.strip())
     wait_until("it answers", lambda: api.send("GET", "/api/v1/hosts").stdout.startswith("200"), 30, 1)
@@ -119,7 +119,7 @@ def test_audit_entries_survive_host_loss(cluster, anna):
     # hostB cannot write the next command, as if it had died first.
     with contextlib.closing(sqlite3.connect(cluster.lab.host_path("hostB", FILE), timeout=30)) as db:
         db.execute("BEGIN IMMEDIATE")
-        cluster.ctl("role", "add", "last-words", "view", host="hostB")
+        cluster.ctl("role", "create", "last-words", "view", host="hostB")
         cluster.lab.kill("hostB")
 
     def answer():

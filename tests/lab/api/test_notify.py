@@ -92,7 +92,7 @@ def servers(cluster, hub):
 
 
 def add(cluster, *arguments):
-    cluster.ctl("notify", "add", *arguments, host="hostA")
+    cluster.ctl("notify", "create", *arguments, host="hostA")
 
 
 def targets(cluster):
@@ -150,7 +150,7 @@ def test_notification_secrets_are_stored_but_never_shown(cluster, servers):
 
 def test_mail_outage_queues_notification_and_alerts_webhook(cluster, servers):
     cluster.lab.exec("hostA", ["mkdir", "/run/backups"])
-    cluster.ctl("repo", "add", "nas", "dir:/run/backups", "--key-file", "/run/nas.key", host="hostA")
+    cluster.ctl("repo", "create", "nas", "dir:/run/backups", "--key-file", "/run/nas.key", host="hostA")
     cluster.lab.exec("hostA", ["rm", "-r", "/run/backups"])
     (servers.folder / "mail-down").touch()
     assert cluster.ctl("backup", "create", "web1", check=False).returncode != 0

@@ -21,7 +21,7 @@ def env(cluster):
     """What precedes a command, so that it finds the package and the cluster."""
     tokens = []
     for user, grant in (("boss", ["admin"]), ("anna", ["viewer", "--pool", "vms"])):
-        cluster.ctl("user", "add", user, "--no-password")
+        cluster.ctl("user", "create", user, "--no-password")
         cluster.ctl("grant", user, *grant)
         tokens.append(cluster.ctl("token", "create", user, "--user", user).stdout.strip())
     return [

@@ -23,7 +23,7 @@ class User:
 
     def __init__(self, cluster, name, *grants):
         self.cluster, self.name = cluster, name
-        cluster.ctl("user", "add", name, "--no-password")
+        cluster.ctl("user", "create", name, "--no-password")
         for role, *where in grants:
             cluster.ctl("grant", name, role, *where)
         self.token = cluster.ctl("token", "create", f"{name}-t", "--user", name).stdout.strip()
@@ -70,7 +70,7 @@ def cluster():
         cluster = Cluster(lab)
         cluster.create_all()
         cluster.ctl("vol", "create", f"{POOL}/v", "1M", "--format", "raw")
-        cluster.ctl("net", "add", "lan", "isolated")
+        cluster.ctl("net", "create", "lan", "isolated")
         cluster.boss = User(cluster, "boss", ["admin"])
         cluster.boss.must(create("victim"), create("mine"))
         yield cluster
@@ -230,7 +230,7 @@ def test_oversized_domain_spec_is_rejected_and_domains_stay_destroyable(cluster,
 
 def test_host_resources_require_cluster_permission(cluster):
     """Whoever may make and change domains everywhere, but has no more, reaches no file, program or bridge of a host."""
-    cluster.ctl("role", "add", "maker", "view", "create", "operate", "change", "network")
+    cluster.ctl("role", "create", "maker", "view", "create", "operate", "change", "network")
     maker = User(cluster, "maker", ["maker"])
     nic = {"mac": "00:16:3e:00:00:06"}
     for own in (

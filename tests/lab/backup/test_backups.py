@@ -28,9 +28,9 @@ def records(cluster, name="shop"):
 
 def test_repo_add_probes_repository_first(cluster):
     url = f"nfs://{STORE}/pool/backup"
-    wrong = cluster.ctl("repo", "add", "nas", url + "x", "--key-file", KEY, host="hostA", check=False)
+    wrong = cluster.ctl("repo", "create", "nas", url + "x", "--key-file", KEY, host="hostA", check=False)
     assert wrong.returncode != 0 and "repository nas cannot be used" in wrong.stderr, wrong.stderr
-    added = cluster.ctl("repo", "add", "nas", url, "--key-file", KEY, host="hostA").stdout
+    added = cluster.ctl("repo", "create", "nas", url, "--key-file", KEY, host="hostA").stdout
     assert "worthless" in added and KEY in added, added
     assert cluster.lab.exec("hostA", ["stat", "-c", "%a %s", KEY]).stdout.split() == ["600", "65"]
     shown = cluster.ctl("repo", "show", "nas", "-o", "json").stdout
@@ -48,7 +48,7 @@ def test_cluster_export_omits_repository_key_and_apply_keeps_it(cluster):
     assert "added" in cluster.ctl("cluster", "apply", "/run/cluster.yaml", host="hostA").stdout
     objective = cluster.json("objective", "list")[0]
     assert (objective["domain"], objective["rpo_s"], objective["rto_s"]) == ("shop", 8 * 86400, 3600), objective
-    cluster.ctl("backup", "plan", "weekly", "--delete")
+    cluster.ctl("backup-plan", "delete", "weekly")
     cluster.ctl("objective", "delete", "shop")
 
 
@@ -105,7 +105,7 @@ def test_deleting_newest_backup_leaves_older_one_valid(cluster):
 
 def test_repo_sync_mirrors_backups_to_second_site(cluster):
     cluster.lab.store_path("far").mkdir()
-    cluster.ctl("repo", "add", "far", f"nfs://{STORE}/pool/far", "--key-file", "/etc/gantry/far.key", host="hostA")
+    cluster.ctl("repo", "create", "far", f"nfs://{STORE}/pool/far", "--key-file", "/etc/gantry/far.key", host="hostA")
 
     def listed(repository):
         return [b["time_ms"] for b in cluster.json("backup", "list", "shop", "--repo", repository)]
@@ -152,13 +152,13 @@ def test_repo_sync_mirrors_backups_to_second_site(cluster):
     assert "VERIFY ok" in cluster.console("again", "verify", "VERIFY", timeout=60)
     cluster.ctl("destroy", "again")
     cluster.ctl("repo", "sync", "nas", "far", "--stop")
-    cluster.ctl("repo", "remove", "far")
+    cluster.ctl("repo", "delete", "far")
 
 
 def test_scheduled_backups_run_and_keep_last_prunes(cluster):
     """At the next two full minutes, by the hosts' clocks."""
     times = [cluster.lab.exec("hostA", ["date", "-d", f"+{n} min", "+%H:%M"]).stdout.strip() for n in (1, 2)]
-    cluster.ctl("backup", "plan", "often", "--for", "shop", "--at", ",".join(sorted(times)), "--keep", "last=1")
+    cluster.ctl("backup-plan", "set", "often", "--for", "shop", "--at", ",".join(sorted(times)), "--keep", "last=1")
 
     def of_plan():
         return [r for r in records(cluster) if r["plan"] == "often" and r["counted"]]
@@ -167,14 +167,14 @@ def test_scheduled_backups_run_and_keep_last_prunes(cluster):
     second = wait_until("the second one, too", lambda: [r for r in of_plan() if r["good_ms"] != first["good_ms"]], 120)
     assert second[0]["kept"] == 1
     assert len([b for b in cluster.json("backup", "list", "shop") if b["plan"] == "often"]) == 1
-    cluster.ctl("backup", "plan", "often", "--delete")
+    cluster.ctl("backup-plan", "delete", "often")
 
 
 def test_failing_repository_does_not_block_others(cluster):
     """The leader cannot count the backups of 'old' any more, and still counts those of 'nas'."""
     store = cluster.lab.store_path("old")
     store.mkdir()
-    cluster.ctl("repo", "add", "old", f"nfs://{STORE}/pool/old", "--key-file", KEY, host="hostA")
+    cluster.ctl("repo", "create", "old", f"nfs://{STORE}/pool/old", "--key-file", KEY, host="hostA")
     cluster.ctl("backup", "create", "shop", "--to", "old", timeout=300)
 
     def counted(repository):

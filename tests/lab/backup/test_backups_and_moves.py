@@ -17,10 +17,10 @@ def cluster():
         (lab.store_path("backup")).mkdir()
         cluster = Cluster(lab)
         cluster.create_all(fence=False)
-        cluster.ctl("repo", "add", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/etc/gantry/nas.key")
+        cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/etc/gantry/nas.key")
         for host in lab.hosts:
             lab.exec(host, ["mkdir", "-p", FOLDER])
-        cluster.ctl("pool", "add", "own", f"dir:{FOLDER}")
+        cluster.ctl("pool", "create", "own", f"dir:{FOLDER}")
         more = {"volume_format": "qcow2", "volume_mib": DISK_MIB, "extra": "gw.disk_ms=50"}
         cluster.add_guest("shop", host="hostA", mb=4, rate=0, **more)
         write(cluster, 64, DATA_MIB)

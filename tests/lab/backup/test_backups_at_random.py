@@ -95,14 +95,14 @@ class World:
         self.clusters[0].create_all()
         self.clusters[1].create_all(pool=False, fence=False)
         lab.exec("hostC", ["mkdir", "-p", OWN])
-        self.clusters[1].ctl("pool", "add", POOL, f"dir:{OWN}")
+        self.clusters[1].ctl("pool", "create", POOL, f"dir:{OWN}")
         for cluster in self.clusters:
             cluster.ctl("cluster", "set", f"backup-bandwidth={RATE}")
-            cluster.ctl("repo", "add", "nas", f"nfs://{STORE}/pool/backup", "--key-file", KEY, host=cluster.hosts[0])
+            cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", "--key-file", KEY, host=cluster.hosts[0])
             self.key = lab.exec(cluster.hosts[0], ["cat", KEY]).stdout  # hostA's is hostC's, too
             cluster.put_file("hostC", KEY, self.key)
         second = f"nfs://{STORE}/pool/second"
-        self.clusters[0].ctl("repo", "add", "second", second, "--key-file", "/etc/gantry/second.key", host="hostA")
+        self.clusters[0].ctl("repo", "create", "second", second, "--key-file", "/etc/gantry/second.key", host="hostA")
         for number, (guest, at) in enumerate(GUESTS.items()):
             address = f"10.80.0.{51 + number}"
             options = {"mb": 2, "rate": 0, "volume_mib": DISK_MIB, "extra": "gw.disk=none"}

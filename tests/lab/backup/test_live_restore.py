@@ -31,7 +31,7 @@ def cluster(tmp_path_factory):
         # An NFS server would go on serving a folder that was renamed.
         cluster.backup = tmp_path_factory.mktemp("live") / "backup"
         cluster.backup.mkdir()
-        cluster.ctl("repo", "add", "nas", f"dir:{cluster.backup}", "--key-file", KEY, host="hostA")
+        cluster.ctl("repo", "create", "nas", f"dir:{cluster.backup}", "--key-file", KEY, host="hostA")
         cluster.add_guest("shop", volume_mib=SIZE_MIB, volume_format="qcow2", mb=16, rate=1, extra="gw.disk_ms=10")
         cluster.ctl("destroy", "shop")
         data = lab.store_path("data")
@@ -202,14 +202,14 @@ def test_live_restore_completes_all_disks(cluster):
 def far(cluster):
     """A second repository, on NFS, with a copy of the backup."""
     cluster.lab.store_path("far").mkdir()
-    cluster.ctl("repo", "add", "far", f"nfs://{STORE}/pool/far", "--key-file", "/etc/gantry/far.key", host="hostA")
+    cluster.ctl("repo", "create", "far", f"nfs://{STORE}/pool/far", "--key-file", "/etc/gantry/far.key", host="hostA")
     cluster.ctl("repo", "sync", "nas", "far", timeout=300)
 
 
 def test_live_restore_survives_nfs_repository_outage(cluster, far):
     for host in cluster.lab.hosts:
         cluster.lab.exec(host, ["mkdir", "-p", OWN])
-    cluster.ctl("pool", "add", "own", f"dir:{OWN}")
+    cluster.ctl("pool", "create", "own", f"dir:{OWN}")
     restore = Restore(cluster, "distant", repository="far", pool="own")
     restore.servers("-CONT")
     cluster.lab.store("stop")

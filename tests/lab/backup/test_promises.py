@@ -20,8 +20,8 @@ def cluster():
         cluster = Cluster(lab)
         cluster.create_all()
         cluster.add_guest("shop", host="hostA", memory=160, mb=16, rate=1, volume_format="qcow2", extra="gw.disk_ms=10")
-        cluster.ctl("repo", "add", "nas", f"nfs://{STORE}/pool/backup", "--key-file", KEY, host="hostA")
-        cluster.ctl("backup", "plan", "nightly", "--for", "@all", "--at", "02:00")
+        cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", "--key-file", KEY, host="hostA")
+        cluster.ctl("backup-plan", "set", "nightly", "--for", "@all", "--at", "02:00")
         cluster.ctl("backup", "create", "shop", timeout=300)
         yield cluster
 

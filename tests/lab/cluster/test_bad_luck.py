@@ -99,7 +99,7 @@ def test_migration_to_offline_host_is_rejected(cluster, guest):
 
 def test_local_volume_pins_domain_to_its_host(cluster):
     cluster.lab.exec("hostA", ["mkdir", "-p", "/var/lib/gantry/local"])
-    cluster.ctl("pool", "add", "local", "dir:/var/lib/gantry/local", host="hostA")
+    cluster.ctl("pool", "create", "local", "dir:/var/lib/gantry/local", host="hostA")
     cluster.ctl("vol", "create", "local/own", "8M", host="hostA")
     path = config_of(cluster, "stay", disk="['local/own,qcow2,xvda,rw']")
     cluster.ctl("create", path, host="hostA")

@@ -52,18 +52,18 @@ def spoil(cluster, host):
 
 
 def test_minority_reports_no_quorum_and_keeps_last_state(cluster):
-    cluster.ctl("pool", "add", "before", "dir:/srv")
+    cluster.ctl("pool", "create", "before", "dir:/srv")
     wait_pools(cluster, "hostC", "before")
     cluster.lab.cut("hostC")
     wait_until("hostC is alone", lambda: not status(cluster, "hostC").get("quorate"), 30)
     began = time.monotonic()
-    refused = cluster.ctl("pool", "add", "lost", "dir:/srv", host="hostC", check=False)
+    refused = cluster.ctl("pool", "create", "lost", "dir:/srv", host="hostC", check=False)
     assert refused.returncode == Status.NO_QUORUM and time.monotonic() - began < patience(
         10
     ), "it is said at once, not when the patience of clusterctl is at its end"
     assert "no quorum: 1 of 3 voters is here (hostC); hostA, hostB are missing" in refused.stderr
     assert "before" in pool_names(cluster, "hostC")
-    cluster.ctl("pool", "add", "meanwhile", "dir:/srv", host="hostA")
+    cluster.ctl("pool", "create", "meanwhile", "dir:/srv", host="hostA")
     cluster.lab.heal()
     cluster.wait_synced()
     wait_pools(cluster, "hostC", "before", "meanwhile")
@@ -71,7 +71,7 @@ def test_minority_reports_no_quorum_and_keeps_last_state(cluster):
 
 
 def test_corrupt_log_is_recovered_from_other_members(cluster):
-    cluster.ctl("pool", "add", "kept", "dir:/srv")
+    cluster.ctl("pool", "create", "kept", "dir:/srv")
     cluster.lab.service("hostC", "stop", "clusterd")
     spoil(cluster, "hostC")
     cluster.lab.service("hostC", "start", "clusterd")
@@ -87,7 +87,7 @@ def test_member_with_lost_log_does_not_count_for_quorum(cluster):
     cluster.lab.cut("hostA")
     wait_until("hostA is alone", lambda: not status(cluster, "hostA").get("quorate"), 30)
     cluster.wait_synced(2, "hostB")
-    cluster.ctl("pool", "add", "precious", "dir:/srv", host="hostB")
+    cluster.ctl("pool", "create", "precious", "dir:/srv", host="hostB")
     cluster.lab.service("hostC", "stop", "clusterd")
     spoil(cluster, "hostC")
     cluster.lab.kill("hostB")
@@ -105,7 +105,7 @@ def test_member_with_lost_log_does_not_count_for_quorum(cluster):
 def test_hung_corosync_is_detected_and_does_not_block_cluster(cluster):
     cluster.lab.service("hostC", "pause", "corosync")
     try:
-        cluster.ctl("pool", "add", "others", "dir:/srv", host="hostA")
+        cluster.ctl("pool", "create", "others", "dir:/srv", host="hostA")
         wait_until("hostC notices", lambda: "hangs" in status(cluster, "hostC").get("log_state", ""), 60)
         assert (
             cluster.lab.service("hostC", "stop", "clusterd")["last_exit"] >= 0
@@ -169,8 +169,8 @@ def test_bridge_without_uplink_is_reported_and_fixed_at_agent_restart(cluster):
 def test_removed_host_leaves_cluster_and_can_rejoin(cluster):
     """With another address, which is how a host gets one."""
     address = "10.79.0.203"
-    cluster.ctl("pool", "add", "stays", "dir:/srv", host="hostA")
-    cluster.ctl("host", "remove", "hostC", host="hostA")
+    cluster.ctl("pool", "create", "stays", "dir:/srv", host="hostA")
+    cluster.ctl("host", "delete", "hostC", host="hostA")
     wait_until("hostC knows", lambda: "not in cluster" in status(cluster, "hostC").get("log_state", ""), 60)
     cluster.wait_synced(2)
     for host in ("hostA", "hostB"):
@@ -214,7 +214,7 @@ def test_removed_host_leaves_cluster_and_can_rejoin(cluster):
 
 def test_join_reports_blocked_ports_and_resumes_after_interruption(cluster):
     """hostC leaves. A firewall is in its way back, then its first try ends in the middle."""
-    cluster.ctl("host", "remove", "hostC", host="hostA")
+    cluster.ctl("host", "delete", "hostC", host="hostA")
     wait_until("hostC knows", lambda: "not in cluster" in status(cluster, "hostC").get("log_state", ""), 60)
     cluster.lab.kill("hostC")
     cluster.lab.wipe("hostC")
@@ -278,7 +278,7 @@ def test_host_removed_while_offline_can_rejoin(cluster):
     wait_until("hostC is missed", lambda: cluster.host("hostC", "hostA")["state"] != "online", 60)
     cluster.ctl("fence", "confirm", "hostC", "--yes", host="hostA", check=False)
     wait_until("it is dead", lambda: cluster.host("hostC", "hostA")["state"] == "dead", 60)
-    cluster.ctl("host", "remove", "hostC", "--yes", host="hostA")
+    cluster.ctl("host", "delete", "hostC", "--yes", host="hostA")
     cluster.lab.on("hostC")
     wait_until(
         "hostC knows",
@@ -310,7 +310,7 @@ def test_host_removed_while_offline_can_rejoin(cluster):
 
 
 def test_destroyed_host_is_replaced_in_one_step(cluster):
-    cluster.ctl("pool", "add", "own", "dir:/var/lib/gantry", host="hostA")
+    cluster.ctl("pool", "create", "own", "dir:/var/lib/gantry", host="hostA")
     wait_until(
         "hostC made a volume of its own",
         lambda: cluster.ctl("volume", "create", "own/data", "1M", host="hostC", check=False).returncode == 0,
@@ -319,8 +319,8 @@ def test_destroyed_host_is_replaced_in_one_step(cluster):
     cluster.lab.kill("hostC")
     wait_until("hostC is missed", lambda: cluster.host("hostC", "hostA")["state"] != "online", 60)
     cluster.ctl("fence", "confirm", "hostC", "--yes", host="hostA")
-    refused = cluster.ctl("host", "remove", "hostC", host="hostA", check=False)
-    assert_refused(refused, Status.NEEDS_FORCE, "own/data", "host remove hostC --yes")
+    refused = cluster.ctl("host", "delete", "hostC", host="hostA", check=False)
+    assert_refused(refused, Status.NEEDS_FORCE, "own/data", "host delete hostC --yes")
     cluster.lab.wipe("hostC")
     cluster.lab.on("hostC")
     token = cluster.ctl("cluster", "token", host="hostA").stdout.split()[-1]

@@ -74,7 +74,7 @@ def test_balancing_policy_of_the_cluster_file_migrates_a_domain(cluster):
 def test_restored_backup_equals_the_disk(cluster):
     store = cluster.lab.store_path
     store("backup").mkdir()
-    cluster.ctl("repo", "add", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/etc/gantry/nas.key")
+    cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/etc/gantry/nas.key")
     Watch(cluster).check()
     cluster.ctl("backup", "create", GUEST, timeout=180)
     Watch(cluster).check()  # it has written again, so the next backup differs

@@ -103,7 +103,7 @@ def test_domains_migrate_between_workers_and_members(cluster):
 
 
 def test_worker_has_networks_and_is_drained(cluster):
-    cluster.ctl("net", "add", "quiet", "isolated", host="hostE")
+    cluster.ctl("net", "create", "quiet", "isolated", host="hostE")
     config = cluster.guest_config("lone", "10.80.0.99", disk=False, **BARE).replace("['']", "['bridge=quiet']")
     cluster.put_file("hostE", "/run/lone.cfg", config)
     cluster.ctl("create", "/run/lone.cfg", "--host", "hostE", host="hostE")
@@ -230,7 +230,7 @@ def test_worker_learns_new_members_after_old_ones_are_demoted(cluster):
 
 
 def test_worker_api_promotes_and_demotes_hosts(cluster):
-    cluster.ctl("user", "add", "boss", "--no-password")
+    cluster.ctl("user", "create", "boss", "--no-password")
     cluster.ctl("grant", "boss", "admin")
     boss = Api(cluster, "hostD", cluster.ctl("token", "create", "boss-t", "--user", "boss").stdout.strip())
     wait_until("it answers", lambda: boss.send("GET", "/api/v1/hosts").stdout.startswith("200"), 30, 1)
@@ -269,7 +269,7 @@ def test_isolated_worker_self_fences_its_ha_domain(cluster):
 
 
 def test_worker_is_removed_and_replaced(cluster):
-    cluster.ctl("host", "remove", "hostE")
+    cluster.ctl("host", "delete", "hostE")
     wait_until("hostE knows that it is out", lambda: cluster.word_of("hostE").get("out"), 60)
     cluster.lab.kill("hostE")
     cluster.lab.wipe("hostE")
@@ -311,7 +311,7 @@ def test_user_actions_on_worker_are_audited(cluster):
         found = cluster.json("audit", "--since", "1d", "--user", "thief", host=host)
         return [(one["action"], one["outcome"], one["writer"]) for one in found]
 
-    cluster.ctl("user", "add", "thief", "--no-password", host="hostE")
+    cluster.ctl("user", "create", "thief", "--no-password", host="hostE")
     token = cluster.ctl("token", "create", "loot", "--user", "thief", host="hostE").stdout.strip()
     thief = Api(cluster, "hostE", token)
     wait_until("it answers", lambda: thief.send("GET", "/api/v1/me").stdout.startswith("200"), 30, 0.5)

@@ -120,18 +120,18 @@ def test_existing_image_in_pool_is_adopted_as_volume(cluster):
 
 def test_pool_add_rejects_unusable_target(cluster):
     refused(
-        cluster, Status.CONSTRAINT, ["nosuch", "the pool is not added"], "pool", "add", "wrong", f"nfs://{STORE}/nosuch"
+        cluster, Status.CONSTRAINT, ["nosuch", "the pool is not added"], "pool", "create", "wrong", f"nfs://{STORE}/nosuch"
     )
-    refused(cluster, Status.CONSTRAINT, ["/nosuch", "the pool is not added"], "pool", "add", "wrong", "dir:/nosuch")
+    refused(cluster, Status.CONSTRAINT, ["/nosuch", "the pool is not added"], "pool", "create", "wrong", "dir:/nosuch")
     assert "wrong" not in cluster.ctl("pool", "list").stdout
-    cluster.ctl("pool", "add", "wrong", "dir:/nosuch", "--force", host="hostA")
+    cluster.ctl("pool", "create", "wrong", "dir:/nosuch", "--force", host="hostA")
 
     def condition():
         return next(line for line in cluster.ctl("pool", "list").stdout.splitlines() if "wrong" in line)
 
     wait_until("its hosts are named", lambda: "hostB: " in condition(), 30)
     cluster.ctl("pool", "delete", "wrong")
-    cluster.ctl("pool", "add", "wrong", "dir:/srv")
+    cluster.ctl("pool", "create", "wrong", "dir:/srv")
     assert "nosuch" not in condition()
     cluster.ctl("pool", "delete", "wrong")
 

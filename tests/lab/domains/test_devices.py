@@ -54,8 +54,8 @@ def devices(cluster):
     """hostA and hostB have a dongle and a graphics card each."""
     for host in ("hostA", "hostB"):
         sh(cluster, host, SYSFS)
-    cluster.ctl("device", "add", "dongle", DONGLE)
-    cluster.ctl("device", "add", "gpu", "pci:10de:2204")
+    cluster.ctl("device", "create", "dongle", DONGLE)
+    cluster.ctl("device", "create", "gpu", "pci:10de:2204")
     both = "hostA: 1 of 1 free; hostB: 1 of 1 free"
     wait_until("both are listed", lambda: cluster.ctl("device", "list").stdout.count(both) == 2, 30)
 
@@ -98,7 +98,7 @@ def test_cluster_apply_manages_device_mappings(cluster):
     cluster.put_file("hostA", "/run/c.yaml", "devices:\n  dongle: usb:0529:0001,host=hostB\n  vgpu: mdev:nvidia-259\n")
     cluster.ctl("cluster", "apply", "/run/c.yaml", "--yes", host="hostA")
     assert {d["name"]: len(d["devices"]) for d in cluster.json("device", "list")} == {"dongle": 1, "vgpu": 0}
-    cluster.ctl("device", "add", "dongle", DONGLE, "--change")
+    cluster.ctl("device", "create", "dongle", DONGLE, "--change")
 
 
 def test_domain_migrates_when_its_device_is_detached_and_fails_over_with_it(cluster):

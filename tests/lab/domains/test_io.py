@@ -111,8 +111,8 @@ def test_busy_guest_with_iothreads_supports_hotplug_snapshot_and_save(cluster):
 
     cluster.lab.store_path("second").mkdir()
     cluster.lab.store_path("backup").mkdir()
-    cluster.ctl("pool", "add", "second", f"nfs://{STORE}/pool/second")
-    cluster.ctl("repo", "add", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/run/key", host="hostA")
+    cluster.ctl("pool", "create", "second", f"nfs://{STORE}/pool/second")
+    cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/run/key", host="hostA")
     assert "I/O threads" in refusal(cluster, "vol", "move", "vms/busy", "second")
     assert "I/O threads" in refusal(cluster, "migrate", "busy", "hostB", "--storage", "second")
     assert "I/O threads" in refusal(cluster, "backup", "create", "busy")
@@ -135,7 +135,7 @@ def test_iops_burst_expires_and_edited_limit_applies_live(cluster):
 
 def test_only_a_raw_file_without_holes_gets_linux_aio(cluster, tmp_path):
     tmp_path.chmod(0o755)
-    cluster.ctl("pool", "add", "aio", f"dir:{tmp_path}", host="hostA")
+    cluster.ctl("pool", "create", "aio", f"dir:{tmp_path}", host="hostA")
     for name in ("thick", "thin"):
         cluster.ctl("vol", "create", f"aio/{name}", "4M", "--format", "raw", "--host", "hostA")
     next(tmp_path.glob("thick*")).write_bytes(bytes(4 * MIB))
@@ -153,7 +153,7 @@ def test_only_a_raw_file_without_holes_gets_linux_aio(cluster, tmp_path):
 def test_discards_and_zeroes_free_space_in_the_file(cluster, tmp_path, volume_format):
     name = f"thin-{volume_format}"
     tmp_path.chmod(0o755)
-    cluster.ctl("pool", "add", name, f"dir:{tmp_path}", host="hostA")
+    cluster.ctl("pool", "create", name, f"dir:{tmp_path}", host="hostA")
     cluster.ctl("vol", "create", f"{name}/disk", "32M", "--format", volume_format, "--host", "hostA")
     add_guest(cluster, name, f"disk = ['{name}/disk,{volume_format},xvda,rw']", disk=False, extra="gw.disk=none")
 

@@ -210,7 +210,7 @@ def test_new_anti_affinity_rule_migrates_one_domain(cluster, guest):
     cluster.add_guest("mate", host=HOME, memory=128, mb=8)
     assert cluster.domain(guest)["host"] == HOME
     cluster.ctl("cluster", "set", f"balance-never={guest}", host=AWAY)
-    cluster.ctl("rule", "add", "two", "apart", guest, "mate", host=AWAY)
+    cluster.ctl("rule", "create", "two", "apart", guest, "mate", host=AWAY)
     wait_until("the other one has moved", lambda: cluster.domain("mate")["host"] != HOME, 60)
     assert cluster.lab.observer.wait_tick(cluster.guests["mate"], since=time.monotonic(), timeout=30)
     assert cluster.domain(guest)["host"] == HOME

@@ -129,7 +129,7 @@ def test_unprivileged_qemu_migrates_and_survives_agent_restart(cluster, guest, s
 
 def test_qemu_stays_root_if_nfs_needs_privileged_port(cluster):
     """A server that wants ports below 1024 would not have it back after a break."""
-    cluster.ctl("pool", "add", "low", f"nfs://{STORE}/low-ports")
+    cluster.ctl("pool", "create", "low", f"nfs://{STORE}/low-ports")
     cluster.put_file(
         "hostA",
         "/run/rooted.cfg",

@@ -72,7 +72,7 @@ def test_unwritable_output_file_does_not_crash_agent(cluster, own):
 def test_start_waits_for_free_space_in_pool(cluster):
     """In a full pool; the user is told what to do, and it goes on by itself."""
     cluster.lab.exec(HERE, ["sh", "-c", "mkdir /run/small && mount -t tmpfs -o size=4m none /run/small"])
-    cluster.ctl("pool", "add", "small", "dir:/run/small", host=HERE)
+    cluster.ctl("pool", "create", "small", "dir:/run/small", host=HERE)
     cluster.ctl("vol", "create", "small/v", "64K", "--format", "raw", host=HERE)
     cluster.put_file(
         HERE,

@@ -155,7 +155,7 @@ def test_debian_gets_its_assigned_address_by_dhcp(cluster, base, tmp_path):
     """In a network of the cluster: what cloud-init leaves to DHCP is the address that the cluster has for the card."""
     disk = cloud_guest.overlay(base, base.with_name("asks.qcow2"))
     key = cloud_guest.new_key(tmp_path / "key")
-    cluster.ctl("net", "add", "lan", "nat:10.5.0.0/24")
+    cluster.ctl("net", "create", "lan", "nat:10.5.0.0/24")
     cluster.put_file("hostA", "/run/asks.cfg", cloud_guest.config("asks", disk, "bridge=lan"))
     cluster.ctl("create", "/run/asks.cfg", "--ssh-key", key.with_suffix(".pub"), host="hostA")
     address = cluster.domain("asks")["spec"]["nics"][0]["ip"]

@@ -174,7 +174,7 @@ def test_tpm_follows_its_volume_to_another_pool(cluster):
     key, old = key_of(cluster, "moves"), store(cluster, "moves")
     first = identity(old, key)
     cluster.lab.exec("hostA", ["mkdir", "-p", "/var/lib/gantry/own"])
-    cluster.ctl("pool", "add", "own", "dir:/var/lib/gantry/own")
+    cluster.ctl("pool", "create", "own", "dir:/var/lib/gantry/own")
     cluster.lab.service("hostA", "restart", "gantry-agent")  # the next one has the key from its record
     cluster.wait_online("hostA")
     cluster.ctl("vol", "move", f"{POOL}/moves", "own", timeout=300)
@@ -192,7 +192,7 @@ def test_tpm_follows_its_volume_to_another_pool(cluster):
 
 def test_backup_restarts_if_firmware_state_changes_and_restores_via_api(cluster):
     cluster.lab.store_path("backup").mkdir()
-    cluster.ctl("repo", "add", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/run/nas.key")
+    cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/run/nas.key")
     create(cluster, "kept")
     wait_written(cluster, "kept")
     cluster.ctl("pause", "kept")
@@ -208,7 +208,7 @@ def test_backup_restarts_if_firmware_state_changes_and_restores_via_api(cluster)
     assert "the backup begins again" in cluster.lab.host_path("hostA", "/var/log/gantry/gantry-agent.log").read_text()
 
     # The API's users do not see the key, and still get it back.
-    cluster.ctl("user", "add", "boss", "--no-password")
+    cluster.ctl("user", "create", "boss", "--no-password")
     cluster.ctl("grant", "boss", "admin")
     boss = Api(cluster, "hostB", cluster.ctl("token", "create", "boss-t", "--user", "boss").stdout.strip())
     wait_until("it answers", lambda: boss.send("GET", "/api/v1/hosts").stdout.startswith("200"), 30, 1)

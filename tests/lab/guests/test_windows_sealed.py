@@ -112,7 +112,7 @@ def test_tpm_sealed_disk_unlocks_after_reverting_cleared_tpm(cluster, how):
 
 def test_tpm_sealed_disk_unlocks_after_backup_restore(cluster):
     cluster.lab.store_path("backup").mkdir()
-    cluster.ctl("repo", "add", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/run/nas.key")
+    cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/run/nas.key")
     cluster.ctl("backup", "create", "win", timeout=300)
     cluster.ctl("destroy", "win")
     cluster.ctl("restore", "--backup", "win@last", "--as", "restored", timeout=300)

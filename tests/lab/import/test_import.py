@@ -180,7 +180,7 @@ def test_ova_export_and_import_round_trip(cluster, ova, tmp_path):
 def test_uploaded_iso_is_shared_by_domains(cluster, tmp_path):
     disc = tmp_path / "tools 1.iso"
     disc.write_bytes(bytes(32769) + b"CD001" + bytes(65536 - 32774))
-    done = cluster.ctl("image", "add", disc, "--pool", "vms", "--name", "tools", host="hostB")
+    done = cluster.ctl("image", "create", disc, "--pool", "vms", "--name", "tools", host="hostB")
     checksum = hashlib.sha256(disc.read_bytes()).hexdigest()
     assert checksum in done.stdout, done
     cluster.put_file("hostA", "/run/cd.cfg", "name='cd'\ntype='hvm'\nmemory=64\ndisk=[',,hdc,cdrom']\n")
@@ -198,7 +198,7 @@ def test_uploaded_iso_is_shared_by_domains(cluster, tmp_path):
     cluster.ctl("cd-eject", "cd", "hdc")
     cluster.ctl("image", "delete", "vms/tools.iso")
     assert "vms/tools.iso" not in volumes(cluster)
-    wrong = cluster.ctl("image", "add", "/run/cd.cfg", "--pool", "vms", host="hostA", check=False)
+    wrong = cluster.ctl("image", "create", "/run/cd.cfg", "--pool", "vms", host="hostA", check=False)
     assert_refused(wrong, Status.BAD_DATA, "/run/cd.cfg", "vol import")
 
 

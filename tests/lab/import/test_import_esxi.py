@@ -56,7 +56,7 @@ class World:
         self.pool.mkdir()
         self.spool.mkdir()
         (folder / "password").write_text(PASSWORD + "\n")
-        cluster.ctl("pool", "add", "own", f"dir:{self.pool}")
+        cluster.ctl("pool", "create", "own", f"dir:{self.pool}")
         self.shell(f"mount -t tmpfs -o mode=755 tmpfs {STAND_INS}")
         for name, text in {"guestfish": GUESTFISH, "virt-v2v-in-place": VIRT_V2V, "nbdkit": NBDKIT}.items():
             self.shell(f"cat > {STAND_INS}/{name}; chmod 755 {STAND_INS}/{name}", text)

@@ -149,7 +149,7 @@ def source():
     with make_lab("takeover", hosts=2) as lab:
         cluster = Cluster(lab)
         cluster.create_all(fence=False)
-        cluster.ctl("net", "add", "lan", "bridge:gbr0")
+        cluster.ctl("net", "create", "lan", "bridge:gbr0")
         with ForeignHost(cluster) as source:
             for folder in ("pve", "xen"):
                 shutil.copytree(DATA / folder, source.path(f"/etc/{folder}"), dirs_exist_ok=True)
@@ -196,7 +196,7 @@ def test_takeover_plan_lists_blockers_and_lost_settings(source, web1):
     assert has(rows["web1"]["losses"], "firewall", "netinst.iso", "x86-64-v2-AES")
     assert has(rows["db1"]["obstacles"], "before-upgrade", "pending", "--pool /dev/VG=POOL", "--network vmbr1=")
     assert has(rows["cad"]["obstacles"], "hostpci0", "lock: backup", "local disk of pve2", "in no storage")
-    assert has(rows["runner"]["obstacles"], "linked clone", "pool add NAME rbd:vms@", "old-nas")
+    assert has(rows["runner"]["obstacles"], "linked clone", "pool create NAME rbd:vms@", "old-nas")
     assert not has(rows["runner"]["obstacles"], "snapshot") and has(rows["200"]["obstacles"], "container")
     refused = source.cluster.ctl("takeover", *source.arguments("pve"), "--node", "pve1", check=False)
     assert refused.returncode == Status.CONSTRAINT and "blocked  it is a container" in refused.stdout, refused
@@ -557,7 +557,7 @@ def test_takeover_adopts_xen_logical_volumes(source, tmp_path):
             disk = f"disk = ['phy:/dev/{group}/ldap-disk,xvda,w']"
             source.write("/etc/xen/ldap.cfg", f"name = 'ldap'\ntype = 'hvm'\nmemory = 64\nvif = ['']\n{disk}\n")
 
-    cluster.ctl("pool", "add", "san", f"lvm:{group}")
+    cluster.ctl("pool", "create", "san", f"lvm:{group}")
     try:
         rehearse_take_and_hand_back(machine_of(source, OnLvm))
         assert [link.name for link in Path("/dev", group).iterdir()] == ["ldap-disk"]
@@ -593,7 +593,7 @@ def test_takeover_adopts_ceph_rbd_images(source, tmp_path):
             return source.path(f"{HOME}/110.pid").exists()
 
     with labs_ceph.small_ceph(source.lab) as ceph:
-        source.cluster.ctl("pool", "add", "ceph", ceph.target, *ceph.account)
+        source.cluster.ctl("pool", "create", "ceph", ceph.target, *ceph.account)
         rehearse_take_and_hand_back(machine_of(source, OnCeph))
         assert ceph.run("rbd", "ls", "vms").split() == ["vm-110-disk-0"]
 

@@ -19,7 +19,7 @@ def guest(cluster):
     for host in cluster.lab.hosts:
         cluster.lab.exec(host, ["mkdir", "-p", FOLDERS["fast"]])
     for pool, folder in FOLDERS.items():
-        cluster.ctl("pool", "add", pool, f"dir:{folder}")
+        cluster.ctl("pool", "create", pool, f"dir:{folder}")
     cluster.add_guest("shop", host="hostA", memory=160, mb=16, rate=1, volume_format="qcow2", extra="gw.disk_ms=10")
     cluster.ctl("vol", "move", f"{POOL}/shop", "local")
     return "shop"

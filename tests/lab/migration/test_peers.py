@@ -70,7 +70,7 @@ class Site(Cluster):
         self.lab.exec(self.only, ["nft", "-f", "-"], input=f"table ip line {{}}\ndelete table ip line\n{rules}\n")
 
     def api(self):
-        self.ctl("user", "add", "boss", "--no-password")
+        self.ctl("user", "create", "boss", "--no-password")
         self.ctl("grant", "boss", "admin")
         api = Api(self, self.only, self.ctl("token", "create", "t", "--user", "boss").stdout.strip())
         wait_until("it answers", lambda: api.send("GET", "/api/v1/hosts").stdout.startswith("200"), 30)
@@ -91,7 +91,7 @@ def introduce(source, destination, *options):
     allowed = ("--pool", "own", "--network", "lan", *options)
     token = destination.ctl("peer", "allow", source.name, *allowed, "--change").stdout
     # Nobody answers at the first address.
-    add = ["clusterctl", "peer", "add", destination.name, f"127.0.0.1,{host_address(destination.only)}"]
+    add = ["clusterctl", "peer", "create", destination.name, f"127.0.0.1,{host_address(destination.only)}"]
     source.lab.exec(source.only, [*add, "--token-file", "-", "--change"], input=token)
     return token.strip()
 
@@ -116,8 +116,8 @@ def both(tmp_path_factory):
         for site in north, south:
             site.init()
             lab.exec(site.only, ["mkdir", FOLDER])
-            site.ctl("pool", "add", "own", f"dir:{FOLDER}")
-            site.ctl("net", "add", "lan", f"bridge:{site.host(site.only)['default_bridge']}")
+            site.ctl("pool", "create", "own", f"dir:{FOLDER}")
+            site.ctl("net", "create", "lan", f"bridge:{site.host(site.only)['default_bridge']}")
         introduce(north, south)
         introduce(south, north)
         create_guest(north, tmp_path_factory.mktemp("guest"))
@@ -154,7 +154,7 @@ def sites(both, cluster):
 def test_cross_cluster_migration_with_disk_round_trip(sites):
     here, there = sites
     before, uuid = here.stamp(), here.domain("web1")["spec"]["uuid"]
-    there.ctl("pool", "add", "nas", f"nfs://{STORE}/pool")
+    there.ctl("pool", "create", "nas", f"nfs://{STORE}/pool")
     introduce(here, there, "--pool", "own,nas")
 
     checked = json.loads(here.send(there, "--storage", "nas", "--dry-run", "-o", "json").stdout)
@@ -214,7 +214,7 @@ class Windows:
     def add_iso(site, name):
         path = f"/var/lib/gantry/{name}.iso"
         site.lab.host_path(site.only, path).write_bytes((bytes(32769) + b"CD001").ljust(1 << 20, b"\0"))
-        site.ctl("image", "add", path, "--pool", "own")
+        site.ctl("image", "create", path, "--pool", "own")
 
     def store(self, site):
         return site.lab.host_path(site.only, f"{FOLDER}/{self.file}")
@@ -309,7 +309,7 @@ def test_cross_cluster_migration_to_lvm_carries_disks_uefi_and_tpm(sites, win, t
 
 def test_peer_cluster_uses_only_allowed_pools_and_networks(sites):
     here, there = sites
-    there.ctl("net", "add", "office", "isolated")
+    there.ctl("net", "create", "office", "isolated")
     refused = here.send(there, "--network", "office", "--dry-run", check=False)
     assert refused.returncode == Status.CONSTRAINT and "network 'office' is not open to you" in refused.stdout, refused
     refused = here.send(there, "--storage", "other", check=False)

@@ -156,7 +156,7 @@ def test_removing_rule_cuts_established_connection(cluster, guests):
 
 
 def test_firewall_covers_hotplugged_nic_in_nat_network(cluster, guests):
-    cluster.ctl("net", "add", "lan", "nat:10.5.0.0/24")
+    cluster.ctl("net", "create", "lan", "nat:10.5.0.0/24")
     for name, other in (("db", "thief"), ("thief", "db")):
         cluster.ctl("network-attach", name, f"bridge=lan,ip=10.5.0.{NUMBERS[name]}")
         up = f"until ip link set eth1 up; do sleep 0.2; done; ip addr add 10.5.0.{NUMBERS[name]}/24 dev eth1"
@@ -168,7 +168,7 @@ def test_firewall_covers_hotplugged_nic_in_nat_network(cluster, guests):
 def test_firewall_filters_overlay_traffic_between_hosts(cluster, guests):
     if cluster.domain("db")["host"] == cluster.domain("thief")["host"]:
         cluster.ctl("migrate", "db", "hostC")
-    cluster.ctl("net", "add", "far", "isolated")
+    cluster.ctl("net", "create", "far", "isolated")
     for name, other in (("db", "thief"), ("thief", "db")):
         me, to, mac = NUMBERS[name], NUMBERS[other], f"00:16:3e:06:00:{NUMBERS[name]}"
         cluster.ctl("network-attach", name, f"bridge=far,mac={mac}")

@@ -41,7 +41,7 @@ def reaches(cluster, guest, whom):
 @pytest.fixture(scope="module")
 def guests(cluster):
     """Two hosts' domains, with a second card in the network `lan`, which takes its address by DHCP."""
-    cluster.ctl("net", "add", "lan", "nat:10.5.0.0/24")
+    cluster.ctl("net", "create", "lan", "nat:10.5.0.0/24")
     wait_until("it has a gateway", lambda: network(cluster, "lan")["gateway"], 30)
     for name, host in (("one", "hostA"), ("two", "hostB")):
         cluster.add_guest(name, host=host, memory=160, mb=16)
@@ -150,7 +150,7 @@ def test_net_check_reports_faults_between_hosts(cluster, guests):
 
 def test_domain_is_placed_on_host_that_has_its_network(cluster):
     cluster.lab.exec("hostB", ["ip", "link", "add", "br9", "type", "bridge"])
-    cluster.ctl("net", "add", "office", "bridge:br9")
+    cluster.ctl("net", "create", "office", "bridge:br9")
     lacks = lambda: {host["host"] for host in network(cluster, "office")["hosts"] if not host["ok"]}  # noqa: E731
     wait_until("two hosts lack it", lambda: lacks() == {"hostA", "hostC"}, 30, 1)
     cluster.add_guest("clerk", memory=160, mb=16, more=["vif = ['', 'bridge=office']"])
@@ -169,7 +169,7 @@ def test_invalid_network_definitions_are_rejected(cluster, guests):
         ("vlan:br0.5000", "such as br0.42"),
         ("wifi", "must be bridge:"),
     ):
-        assert why in cluster.ctl("net", "add", "other", kind, check=False).stderr
+        assert why in cluster.ctl("net", "create", "other", kind, check=False).stderr
     taken = f"bridge=lan,ip={address(cluster, 'one')}"
     done = cluster.ctl("network-attach", "two", taken, check=False)
     assert_refused(done, Status.EXISTS, "'one'", address(cluster, "one"))
@@ -182,8 +182,8 @@ def ovs_ports(cluster, host):
 
 def test_open_vswitch_isolates_vlans(cluster):
     lab = cluster.lab
-    cluster.ctl("net", "add", "red", "ovs:ovs0,vlan=42")
-    cluster.ctl("net", "add", "ovs0", "ovs:ovs0,vlan=43")
+    cluster.ctl("net", "create", "red", "ovs:ovs0,vlan=42")
+    cluster.ctl("net", "create", "ovs0", "ovs:ovs0,vlan=43")
     wait_until("all hosts lack it", lambda: all(
         "Open vSwitch does not run on" in host["reason"] for host in network(cluster, "red")["hosts"]), 30, 1)
     for host in ("hostA", "hostB"):

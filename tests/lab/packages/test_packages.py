@@ -93,8 +93,8 @@ def test_https_is_served_without_root(cluster):
 def test_clusterd_sandbox_permits_backups(cluster):
     """Its child gantry-backup writes into a folder, and guestfish makes a virtual machine of the host's kernel."""
     cluster.lab.exec("hostA", ["mkdir", "-p", "/srv/gantry-test"])
-    cluster.ctl("repo", "add", "here", "dir:/srv/gantry-test", "--key-file", "/etc/gantry/here.key", host="hostA")
-    cluster.ctl("repo", "remove", "here")
+    cluster.ctl("repo", "create", "here", "dir:/srv/gantry-test", "--key-file", "/etc/gantry/here.key", host="hostA")
+    cluster.ctl("repo", "delete", "here")
     pid = cluster.lab.exec("hostA", ["systemctl", "show", "-P", "MainPID", "clusterd"]).stdout.strip()
     look = ["nsenter", "-t", pid, "-m", "sh", "-c", "ls /boot/vmlinuz-* /lib/modules/*/modules.dep"]
     assert "modules.dep" in cluster.lab.exec("hostA", look).stdout

@@ -34,7 +34,7 @@ def cluster():
         cluster.create_all(pool=False)
         for host in lab.hosts:
             lab.exec(host, ["mkdir", "-p", FOLDER])
-        cluster.ctl("pool", "add", POOL, f"dir:{FOLDER}", "--replicas", "2")
+        cluster.ctl("pool", "create", POOL, f"dir:{FOLDER}", "--replicas", "2")
         add_guest(cluster)
         yield cluster
 

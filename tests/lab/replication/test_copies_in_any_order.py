@@ -38,7 +38,7 @@ def cluster(request, tmp_path_factory):
         place = FOLDER if request.param == "dir" else stack.enter_context(cluster.disks.as_volume_groups())
         cluster.disks.boot_hosts()
         cluster.create_all(pool=False)
-        cluster.ctl("pool", "add", POOL, f"{request.param}:{place}", "--replicas", "2")
+        cluster.ctl("pool", "create", POOL, f"{request.param}:{place}", "--replicas", "2")
         replicated_disks.add_guest(cluster)
         yield cluster
 

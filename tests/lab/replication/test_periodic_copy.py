@@ -25,7 +25,7 @@ def cluster():
         cluster.create_all(pool=False)
         for host in lab.hosts:
             lab.exec(host, ["mkdir", "-p", FOLDER])
-        cluster.ctl("pool", "add", POOL, f"dir:{FOLDER}")
+        cluster.ctl("pool", "create", POOL, f"dir:{FOLDER}")
         cluster.ctl("vol", "create", f"{POOL}/db", "64M", "--format", "raw", host="hostA")
         cluster.ctl("vol", "create", f"{POOL}/data", "1G", host="hostA")
         lab.exec("hostA", ["qemu-io", "-c", f"write -P 7 100M {DATA_MIB}M", f"{FOLDER}/data.qcow2"])
@@ -218,7 +218,7 @@ def test_disabling_replication_deletes_replica(cluster):
 def test_backups_and_migrations_work_between_replication_runs(cluster):
     home, there = replica(cluster)["from"], replica(cluster)["to"]
     cluster.lab.exec(home, ["mkdir", "-p", "/var/lib/gantry/repo"])
-    cluster.ctl("repo", "add", "own", "dir:/var/lib/gantry/repo", "--key-file", "/run/own.key", host=home)
+    cluster.ctl("repo", "create", "own", "dir:/var/lib/gantry/repo", "--key-file", "/run/own.key", host=home)
     cluster.ctl("backup", "create", "db", host=home)
     assert next_round(cluster)["read_bytes"] <= 4 * MIB, "the backup has cost the replica its bitmap"
     ctl(cluster, "migrate", "db", there, "--storage", POOL)

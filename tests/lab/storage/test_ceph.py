@@ -37,8 +37,8 @@ def cluster_on_ceph(name, size):
             created = background.submit(cluster.create_all, pool=False)
             cluster.ceph = stack.enter_context(labs_ceph.small_ceph(lab, size=size))
             created.result()
-        cluster.ctl("pool", "add", POOL, cluster.ceph.target, *cluster.ceph.account)
-        cluster.ctl("pool", "add", "nfs", f"nfs://{STORE}/pool")
+        cluster.ctl("pool", "create", POOL, cluster.ceph.target, *cluster.ceph.account)
+        cluster.ctl("pool", "create", "nfs", f"nfs://{STORE}/pool")
         cluster.add_guest("shop", volume_mib=16, **GUEST)
         yield cluster
 
@@ -166,11 +166,11 @@ def test_ceph_pool_add_reports_configuration_errors(cluster, ceph):
     ceph.add_pool("second")
     wrong = ceph.shared / "wrong"
     wrong.write_text(f"[client.gantry]\n\tkey = {ceph.run('ceph-authtool', '--gen-print-key')}")
-    said = refused(cluster, "pool", "add", "x", f"rbd:second@{STORE}", "--user", "gantry", "--key-file", wrong)
+    said = refused(cluster, "pool", "create", "x", f"rbd:second@{STORE}", "--user", "gantry", "--key-file", wrong)
     assert "refuses the user 'gantry'" in said
-    assert "no pool 'none'" in refused(cluster, "pool", "add", "x", f"rbd:none@{STORE}", *ceph.account)
-    assert "monitors" in refused(cluster, "pool", "add", "x", f"rbd:second@{STORE}:1", *ceph.account)
-    assert POOL in refused(cluster, "pool", "add", "x", ceph.target, *ceph.account)
+    assert "no pool 'none'" in refused(cluster, "pool", "create", "x", f"rbd:none@{STORE}", *ceph.account)
+    assert "monitors" in refused(cluster, "pool", "create", "x", f"rbd:second@{STORE}:1", *ceph.account)
+    assert POOL in refused(cluster, "pool", "create", "x", ceph.target, *ceph.account)
     cluster.ctl("pool", "check", POOL)
     key = ceph.key_file.read_text().split()[-1]
     for words in (["pool", "list", "-o", "json"], ["cluster", "export"], ["events"]):
@@ -275,7 +275,7 @@ def test_qcow2_volume_moved_to_ceph_becomes_raw(cluster, ceph, runs):
 
 def test_backups_are_restored_into_ceph(cluster, ceph):
     cluster.lab.store_path("backup").mkdir()
-    cluster.ctl("repo", "add", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/etc/gantry/nas.key")
+    cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", "--key-file", "/etc/gantry/nas.key")
     cluster.ctl("backup", "create", "shop")
     writes_on(cluster)
     cluster.ctl("pause", "shop")

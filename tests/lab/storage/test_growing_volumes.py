@@ -35,7 +35,7 @@ def pool_of_loop_devices(cluster, hosts, folder):
     program.chmod(0o755)
     for host in hosts:
         cluster.lab.exec(host, ["mount", "--bind", program, "/usr/sbin/lvm"])
-    cluster.ctl("pool", "add", "san", f"lvm-shared:{name}")
+    cluster.ctl("pool", "create", "san", f"lvm-shared:{name}")
     try:
         yield folder
     finally:
@@ -104,7 +104,7 @@ def test_guest_resumes_when_full_file_pool_has_space_again(cluster):
     for host in cluster.lab.hosts:
         cluster.lab.exec(host, ["mkdir", "/run/small"])
         cluster.lab.exec(host, ["mount", "-t", "tmpfs", "-o", "size=24m", "none", "/run/small"])
-    cluster.ctl("pool", "add", "small", "dir:/run/small")
+    cluster.ctl("pool", "create", "small", "dir:/run/small")
     cluster.ctl("vol", "create", "small/full", "64M", "--format", "qcow2", host="hostC")
     disk = ["disk = ['small/full,qcow2,xvda,rw']"]
     cluster.add_guest("full", host="hostC", memory=64, mb=4, disk=False, bare=True, extra="gw.disk_rate=30", more=disk)
@@ -132,7 +132,7 @@ def test_guest_resumes_when_full_file_pool_has_space_again(cluster):
 )
 def test_shared_volume_group_without_lock_manager_is_rejected(cluster, group, manager, reason, remedy):
     (group / "shared").write_text(manager)
-    refusal = cluster.ctl("pool", "add", "other", f"lvm-shared:lab{os.getpid()}", check=False).stderr
+    refusal = cluster.ctl("pool", "create", "other", f"lvm-shared:lab{os.getpid()}", check=False).stderr
     (group / "shared").write_text("")
     wait_until("every host has the group again", lambda: cluster.ctl("pool", "list").stdout.count("ok on 3") == 2, 30)
     assert reason in refusal and remedy in refusal, refusal

@@ -17,7 +17,7 @@ def refused(cluster, *words, host=None):
 
 def test_unmounted_pool_directory_is_detected(cluster, tmp_path):
     folder = str(tmp_path)
-    cluster.ctl("pool", "add", "mounted", f"dir:{folder}", "--shared")
+    cluster.ctl("pool", "create", "mounted", f"dir:{folder}", "--shared")
     cluster.lab.exec("hostB", ["mount", "-t", "tmpfs", "none", folder])
     wait_until("hostB notices", lambda: "not mounted" in cluster.ctl("pool", "list").stdout, 60)
     assert "not mounted" in refused(cluster, "vol", "create", "mounted/disk", "8M", host="hostB")
@@ -47,7 +47,7 @@ def moving(cluster):
     """A guest on its host's own disk."""
     for host in cluster.lab.hosts:
         cluster.lab.exec(host, ["mkdir", "-p", OWN])
-    cluster.ctl("pool", "add", "own", f"dir:{OWN}")
+    cluster.ctl("pool", "create", "own", f"dir:{OWN}")
     cluster.add_guest("mover", host="hostA", memory=160, mb=16, rate=1, volume_format="qcow2")
     cluster.ctl("vol", "move", f"{POOL}/mover", "own")
     yield "mover"
@@ -84,7 +84,7 @@ def test_volume_move_to_unresponsive_storage_can_be_cancelled(cluster, moving):
 def test_pool_forget_removes_permanently_lost_storage(cluster, tmp_path):
     folder = tmp_path / "old"
     folder.mkdir()
-    cluster.ctl("pool", "add", "old", f"dir:{folder}", "--shared")
+    cluster.ctl("pool", "create", "old", f"dir:{folder}", "--shared")
     cluster.ctl("vol", "create", "old/data", "8M")
     folder.rename(folder.with_name("lost"))
     assert "clusterctl pool forget old" in refused(cluster, "vol", "delete", "old/data")

@@ -16,7 +16,7 @@ SECOND = "second"
 @pytest.fixture(scope="module")
 def guest(cluster):
     cluster.lab.store_path(SECOND).mkdir(exist_ok=True)
-    cluster.ctl("pool", "add", SECOND, f"nfs://{STORE}/pool/{SECOND}")
+    cluster.ctl("pool", "create", SECOND, f"nfs://{STORE}/pool/{SECOND}")
     cluster.add_guest("shop", host="hostA", memory=160, mb=16, rate=1, volume_format="qcow2", extra="gw.disk_ms=10")
     return "shop"
 
@@ -129,7 +129,7 @@ def test_volume_move_fails_on_full_destination(cluster, guest):
     boot, home = tick(cluster, guest).boot, cluster.domain(guest)["host"]
     for host in cluster.lab.hosts:
         cluster.lab.exec(host, ["sh", "-c", f"mkdir {small} && mount -t tmpfs -o size=256M tmpfs {small}"])
-    cluster.ctl("pool", "add", "small", f"dir:{small}")
+    cluster.ctl("pool", "create", "small", f"dir:{small}")
     cluster.put_file(home, FAULT, "move.copy=pause\n")
     moving = cluster.start_ctl("vol", "move", f"{was}/{guest}", "small", "--bandwidth", "64K")
     wait_until("it copies", lambda: cluster.lab.exec(home, ["test", "-e", FAULT], check=False).returncode, 60)
@@ -143,7 +143,7 @@ def test_volume_move_fails_on_full_destination(cluster, guest):
 def test_volume_moves_to_local_pool_of_another_host(cluster, guest):
     for host in cluster.lab.hosts:
         cluster.lab.exec(host, ["mkdir", "-p", "/var/lib/gantry/local"])
-    cluster.ctl("pool", "add", "local", "dir:/var/lib/gantry/local")
+    cluster.ctl("pool", "create", "local", "dir:/var/lib/gantry/local")
     began = time.monotonic()
     there = next(host for host in cluster.lab.hosts if host != cluster.domain(guest)["host"])
     cluster.ctl("migrate", guest, there, "--storage", "local")

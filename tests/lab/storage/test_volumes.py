@@ -70,7 +70,7 @@ def test_volume_is_cloned_within_and_across_pools(cluster, guest):
     content = os.urandom(8 * MIB)
     cluster.lab.exec("hostB", ["mkdir", "-p", "/var/lib/gantry/mine"])
     cluster.lab.exec("hostB", ["tee", "/var/lib/gantry/mine/seed.raw"], input=content, text=False)
-    cluster.ctl("pool", "add", "mine", "dir:/var/lib/gantry/mine", host="hostB")
+    cluster.ctl("pool", "create", "mine", "dir:/var/lib/gantry/mine", host="hostB")
     cluster.ctl("vol", "adopt", "mine/seed", host="hostB")
     # Asked on a host that does not have it; the agent that copies dies when all is there, and nobody knows.
     cluster.put_file("hostB", FAULT, "volume.named=exit")

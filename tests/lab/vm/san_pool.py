@@ -32,7 +32,7 @@ def add_pool(cluster):
     cluster.lab.san("lun", number=LUN, mib=512, disk=DISK)
     cluster.lab.san("chap", user="gantry", password="ours-and-long", mutual_user="array", mutual_password="its-own-one")
     where = f"iscsi://{','.join(SAN_PORTALS)}/{SAN_TARGET}"
-    add = ["pool", "add", "san", where, "--lun", LUN, "--create"]
+    add = ["pool", "create", "san", where, "--lun", LUN, "--create"]
     chap = ["--chap-user", "gantry", "--chap-mutual-user", "array", "--chap-secret-file", "/run/chap"]
     answer = cluster.ctl(*add, host="hostA", check=False, timeout=120)
     assert "requires CHAP" in answer.stderr

@@ -93,8 +93,8 @@ def cluster():
         cluster.put_file(HERE, QEMU, COUNTING_QEMU)
         sh(cluster, f"chmod 755 {QEMU}; sed -i /^qemu_binary/d /etc/gantry/host.yaml")
         configure_host(cluster, HERE, 'vhost_net: "on"', f"qemu_binary: {QEMU}")  # auto would need KVM
-        ctl(cluster, "device", "add", "fast", NVME)
-        ctl(cluster, "device", "add", "stick", STICK)
+        ctl(cluster, "device", "create", "fast", NVME)
+        ctl(cluster, "device", "create", "stick", STICK)
         wait_driver(cluster, NVME, "nvme")
         wait_driver(cluster, STICK, "usb-storage")
         yield cluster

@@ -48,7 +48,7 @@ def assert_firewall_holds(cluster, kind, link=None, card=""):
         knock()
         return int(cluster.json("fw", "show", "jail")["sets"][0]["rules"][-1].get("connections", 0))
 
-    cluster.ctl("net", "add", "lan", kind)
+    cluster.ctl("net", "create", "lan", kind)
     wait_until("the host has it", lambda: any(h["ok"] for h in cluster.json("net", "show", "lan")["hosts"]), 60, 1)
     if link:
         shell(cluster, f"ip addr add {SUBNET}.1/24 dev {link}; ip link set {link} up")

@@ -45,7 +45,7 @@ def test_preempted_scsi_reservation_blocks_writes(cluster, disk):
 
 def test_domain_runs_from_local_directory_pool(cluster):
     on_all(cluster.lab, lambda host: cluster.lab.exec(host, ["mkdir", "-p", "/srv/vm"]))
-    cluster.ctl("pool", "add", "local", "dir:/srv/vm")
+    cluster.ctl("pool", "create", "local", "dir:/srv/vm")
     cluster.ctl("vol", "create", "local/tiny", "16M", host="hostB")
     config = cluster.guest_config(
         "tiny", GUEST, memory=64, mb=4, rate=1, disk=False, bare=True, more=["disk = ['local/tiny,raw,xvda,rw']"]

@@ -38,7 +38,7 @@ def in_order(cluster, name):
 @pytest.fixture
 def office(cluster):
     """VLAN 42 of the hosts' own bridge; HERE has an address in it."""
-    cluster.ctl("net", "add", "office", "vlan:gbr0.42")
+    cluster.ctl("net", "create", "office", "vlan:gbr0.42")
     wait_until("the hosts have it, joined", lambda: in_order(cluster, "office"), 60, 1)
     cluster.lab.exec(HERE, ["ip", "addr", "add", "10.90.0.1/24", "dev", "gbr0v42"])
     yield "gbr0v42"
@@ -56,7 +56,7 @@ def test_domain_is_reachable_in_vlan(cluster, office, vif):
 
 
 def test_domain_reaches_the_gateway_of_a_routed_network(cluster):
-    cluster.ctl("net", "add", "far", "routed:10.6.0.0/24")
+    cluster.ctl("net", "create", "far", "routed:10.6.0.0/24")
     wait_until("the hosts have it, joined", lambda: in_order(cluster, "far"), 60, 1)
     gateway = cluster.json("net", "show", "far")["gateway"]
     bridge = f"gnet{cluster.json('net', 'show', 'far')['number']}"
@@ -99,7 +99,7 @@ def red(cluster):
     cluster.lab.exec(HERE, ["ovs-vsctl", "add-port", "ovs0", "seen", "tag=42", "--", "set", "interface", "seen",
                             "type=internal"])
     cluster.lab.exec(HERE, ["sh", "-c", "ip addr add 10.91.0.1/24 dev seen && ip link set seen up"])
-    cluster.ctl("net", "add", "red", "ovs:ovs0,vlan=42")
+    cluster.ctl("net", "create", "red", "ovs:ovs0,vlan=42")
     has_it = lambda: [host["host"] for host in cluster.json("net", "show", "red")["hosts"] if host["ok"]]  # noqa: E731
     wait_until("two hosts have it", lambda: sorted(has_it()) == [HERE, THERE], 30, 1)
     yield "seen"

@@ -56,7 +56,7 @@ def second(cluster):
 
 def test_local_lvm_pool_is_created_without_harming_existing_data(cluster, device):
     """Made on an empty disk only; what others have in it stays as it is."""
-    add = ["pool", "add", "own", "lvm:own", "--create", device]
+    add = ["pool", "create", "own", "lvm:own", "--create", device]
     cluster.lab.exec("hostA", ["mkswap", device])
     answer = cluster.ctl(*add, host="hostA", check=False)
     assert "not empty: it has swap" in answer.stderr
@@ -76,7 +76,7 @@ def test_local_lvm_pool_is_created_without_harming_existing_data(cluster, device
 
 def test_restore_to_lvm_overwrites_stale_data(cluster, device):
     """Where it has zeros, the group still has what a deleted volume left there."""
-    cluster.ctl("pool", "add", "own", "lvm:own", "--create", device, host="hostA", timeout=120)
+    cluster.ctl("pool", "create", "own", "lvm:own", "--create", device, host="hostA", timeout=120)
     content = "(head -c 4M /dev/urandom; head -c 8M /dev/zero; head -c 4M /dev/urandom) > /run/image"
     cluster.lab.exec("hostA", ["sh", "-c", f"{content}; head -c 24M /dev/zero | tr '\\0' x > /run/noise"])
     for name in ("image", "noise"):
@@ -87,7 +87,7 @@ def test_restore_to_lvm_overwrites_stale_data(cluster, device):
     cluster.ctl("create", "--no-start", "/run/kept.cfg", host="hostA")
     os.makedirs(cluster.lab.store_path("backup"), exist_ok=True)
     key = ["--key-file", "/etc/gantry/nas.key"]
-    cluster.ctl("repo", "add", "nas", f"nfs://{STORE}/pool/backup", *key, host="hostA", timeout=120)
+    cluster.ctl("repo", "create", "nas", f"nfs://{STORE}/pool/backup", *key, host="hostA", timeout=120)
     cluster.ctl("backup", "create", "kept", host="hostA", timeout=300)
     cluster.ctl("vol", "delete", "own/noise", host="hostA", timeout=180)
     cluster.ctl("restore", "--backup", "kept@last", "--as", "again", host="hostA", timeout=300)
@@ -98,14 +98,14 @@ def test_restore_to_lvm_overwrites_stale_data(cluster, device):
     for name, volume in (("kept", "image"), ("again", "again-xvda")):
         cluster.ctl("undefine", name, host="hostA")
         cluster.ctl("vol", "delete", f"own/{volume}", host="hostA", timeout=120)
-    cluster.ctl("repo", "remove", "nas", host="hostA")
+    cluster.ctl("repo", "delete", "nas", host="hostA")
     cluster.ctl("pool", "delete", "own", host="hostA")
     cluster.lab.exec("hostA", ["vgremove", "-ff", "-y", "own"])
 
 
 def test_domain_migrates_between_local_lvm_pools(cluster, device, second):
     for host, disk in (("hostA", device), ("hostB", second)):
-        cluster.ctl("pool", "add", "own", "lvm:own", "--create", disk, host=host, timeout=120)
+        cluster.ctl("pool", "create", "own", "lvm:own", "--create", disk, host=host, timeout=120)
     run_guest(cluster, "own1", "own/disk", "hostA")
     cluster.ctl("migrate", "own1", "hostB", "--storage", "own", timeout=300)
     assert cluster.lab.observer.wait_tick(GUEST, since=time.monotonic(), timeout=60)
@@ -118,7 +118,7 @@ def test_domain_migrates_between_local_lvm_pools(cluster, device, second):
 
 
 def test_shared_volume_group_is_created_on_shared_disk(cluster, disk):
-    add = ["pool", "add", "theirs", "lvm-shared:theirs", "--create", f"/dev/mapper/{disk}"]
+    add = ["pool", "create", "theirs", "lvm-shared:theirs", "--create", f"/dev/mapper/{disk}"]
     cluster.ctl(*add, host="hostA", timeout=120)
     wait_pool(cluster, "theirs")
     run_guest(cluster, "shared1", "theirs/disk", "hostA")
@@ -130,7 +130,7 @@ def test_shared_volume_group_is_created_on_shared_disk(cluster, disk):
 
 def test_domain_migrates_on_nfs4_pool(cluster):
     os.makedirs(cluster.lab.store_path("nfs42"), exist_ok=True)
-    cluster.ctl("pool", "add", "nfs42", f"nfs4://{STORE}/pool/nfs42", host="hostA", timeout=120)
+    cluster.ctl("pool", "create", "nfs42", f"nfs4://{STORE}/pool/nfs42", host="hostA", timeout=120)
     wait_until("every host has it", lambda: cluster.ctl("pool", "check", "nfs42", check=False).returncode == 0, 60, 1)
     run_guest(cluster, "moves", "nfs42/moves", "hostB")
     cluster.ctl("migrate", "moves", "hostA", timeout=180)

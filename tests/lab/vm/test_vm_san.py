@@ -15,10 +15,10 @@ FAULT = "/run/gantry/fault"
 def test_pool_add_rejects_used_or_uninitialized_lun(cluster, san):
     """A second pool on the disk; a disk without a volume group, of which nothing stays on the host."""
     where = f"iscsi://{SAN_PORTALS[0]}/{SAN_TARGET}"
-    answer = cluster.ctl("pool", "add", "twice", where, "--lun", LUN, "--vg", "other", "--force", check=False)
+    answer = cluster.ctl("pool", "create", "twice", where, "--lun", LUN, "--vg", "other", "--force", check=False)
     assert_refused(answer, Status.EXISTS, "'twice'", "'san'")
     cluster.lab.san("lun", number=LUN + 1, mib=64)
-    answer = cluster.ctl("pool", "add", "empty", where, "--lun", LUN + 1, host="hostA", check=False, timeout=120)
+    answer = cluster.ctl("pool", "create", "empty", where, "--lun", LUN + 1, host="hostA", check=False, timeout=120)
     assert answer.returncode and "'empty'" in answer.stderr and "--create" in answer.stderr, answer
     assert not has_disk(cluster, "hostA", LUN + 1)
     cluster.lab.san("remove", number=LUN + 1)

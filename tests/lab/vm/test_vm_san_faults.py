@@ -83,7 +83,7 @@ def test_pool_can_be_removed_after_its_lun_is_gone(cluster, san):
     where = f"iscsi://{','.join(SAN_PORTALS)}/{SAN_TARGET}"
     for _ in range(2):  # of the first one nothing is left that the second would meet
         cluster.lab.san("lun", number=LUN + 2, mib=64)
-        cluster.ctl("pool", "add", "gone", where, "--lun", LUN + 2, "--create", host="hostA", timeout=120)
+        cluster.ctl("pool", "create", "gone", where, "--lun", LUN + 2, "--create", host="hostA", timeout=120)
         wait_pool(cluster, "gone")
         cluster.lab.san("remove", number=LUN + 2)
         cluster.ctl("pool", "delete", "gone")

@@ -14,7 +14,7 @@ from labkit.codes import Status, assert_refused
 from labkit.layout import SAN_PORTALS, SAN_TARGET
 from labkit.vm_lab import VmLab, lvm, wait_logged_out, wait_pool
 
-ADD = ["pool", "add", "san", f"iscsi://{','.join(SAN_PORTALS)}/{SAN_TARGET}", "--lun", LUN, "--create"]
+ADD = ["pool", "create", "san", f"iscsi://{','.join(SAN_PORTALS)}/{SAN_TARGET}", "--lun", LUN, "--create"]
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 
 
@@ -99,7 +99,7 @@ def test_second_pool_uses_manually_configured_lun(cluster):
         lab.exec(host, ["sh", "-c", f"echo 1 | tee /sys/class/scsi_device/*:{LUN + 1}/device/delete"])
 
     san_by_hand.on_all(lab, add_disk)
-    add = ["pool", "add", "theirs", "lvm-shared:theirs", "--create", f"/dev/mapper/{wwid}"]
+    add = ["pool", "create", "theirs", "lvm-shared:theirs", "--create", f"/dev/mapper/{wwid}"]
     cluster.ctl(*add, host="hostB", timeout=200)
     wait_pool(cluster, "theirs")
     run_guest(cluster, "second", "theirs/disk", "hostC")

@@ -142,6 +142,6 @@ def page(cluster, browser):
     """A browser, and two users: boss may do everything, anna may only look."""
     cluster.put_file("hostA", "/run/password", PASSWORD + "\n")
     for user, role in (("boss", "admin"), ("anna", "viewer")):
-        cluster.ctl("user", "add", user, "--password-file", "/run/password", host="hostA")
+        cluster.ctl("user", "create", user, "--password-file", "/run/password", host="hostA")
         cluster.ctl("grant", user, role)
     return browser

@@ -42,7 +42,7 @@ def cluster():
     with Lab(f"test-generated-{os.getpid()}", hosts=1, with_parent=os.getpid()) as lab:
         cluster = Cluster(lab)
         cluster.create_all()
-        cluster.ctl("net", "add", "lan", "isolated:10.77.0.0/24")
+        cluster.ctl("net", "create", "lan", "isolated:10.77.0.0/24")
         cluster.ctl("vol", "create", "vms/web1", "1M", "--format", "qcow2")
         config = "name = 'web1'\ntype = 'hvm'\nmemory = 32\ndisk = ['vms/web1,qcow2,xvda,rw']\nvif = ['bridge=lan']\n"
         cluster.put_file("hostA", "/run/web1.cfg", config)
@@ -52,8 +52,8 @@ def cluster():
         for command in (
             "create /run/plain.cfg --no-start",
             "template create base --from plain",
-            "device add gpu pci:10de:2204",
-            "repo add nas dir:/run/backup --key-file /etc/gantry/nas.key",
+            "device create gpu pci:10de:2204",
+            "repo create nas dir:/run/backup --key-file /etc/gantry/nas.key",
             "backup create web1",
             "objective set web1 --rpo 1d --rto 1h",
         ):
@@ -63,7 +63,7 @@ def cluster():
 
 @pytest.fixture(scope="module")
 def boss(cluster):
-    cluster.ctl("user", "add", "boss", "--no-password")
+    cluster.ctl("user", "create", "boss", "--no-password")
     cluster.ctl("grant", "boss", "admin")
     boss = Api(cluster, "hostA", cluster.ctl("token", "create", "boss", "--user", "boss").stdout.strip())
     wait_until("it answers", lambda: boss.send("GET", "/api/v1/hosts").stdout.startswith("200"), 30, 1)

@@ -32,7 +32,7 @@ def faults(page):
 @pytest.fixture(scope="module", autouse=True)
 def domains(cluster):
     """db1 and db2 run, with nothing but their firmware; spare is stopped. There is a template and a network."""
-    cluster.ctl("net", "add", "lan", "isolated:10.77.0.0/24")
+    cluster.ctl("net", "create", "lan", "isolated:10.77.0.0/24")
     for name in ("db1", "db2", "spare", "mould"):
         cluster.ctl("vol", "create", f"vms/{name}", "8M", "--format", "qcow2")
         config = f"name = '{name}'\ntype = 'hvm'\nmemory = 32\nvnc = 1\ndisk = ['vms/{name},qcow2,xvda,rw']\n"
@@ -269,7 +269,7 @@ def test_tasks_history_and_audit_pages_show_acting_user(cluster, page):
 
 
 def test_user_without_cluster_role_sees_no_cluster_actions(cluster, page):
-    cluster.ctl("user", "add", "dora", "--password-file", "/run/password", host="hostA")
+    cluster.ctl("user", "create", "dora", "--password-file", "/run/password", host="hostA")
     page.log_in("dora")
     page.find(".empty", "you have no role yet")
     assert not page.look(".top nav a")
@@ -292,13 +292,13 @@ def test_user_without_cluster_role_sees_no_cluster_actions(cluster, page):
 @pytest.fixture(scope="module")
 def one_of_each(cluster):
     """Gives rows to the lists that would be empty."""
-    cluster.ctl("notify", "add", "quiet", "mail:a@x.org", "--server", "smtps://[::1]:1")
+    cluster.ctl("notify", "create", "quiet", "mail:a@x.org", "--server", "smtps://[::1]:1")
     cluster.ctl("vol", "create", "vms/idle", "1M", "--format", "qcow2")
     config = "name = 'idle'\ntype = 'hvm'\nmemory = 32\ndisk = ['vms/idle,qcow2,xvda,rw']\ngantry_notes = 'Spare'\n"
     cluster.put_file("hostA", "/run/idle.cfg", config)
     cluster.ctl("create", "/run/idle.cfg", "--no-start", host="hostA")
     cluster.ctl("snapshot", "create", "db1", "first")
-    cluster.ctl("rule", "add", "pair", "apart", "db1", "idle")
+    cluster.ctl("rule", "create", "pair", "apart", "db1", "idle")
     cluster.ctl("fw", "add", "base", "in", "tcp/22", "from", "10.0.0.0/8", "--comment", "ssh")
 
 
@@ -351,7 +351,7 @@ def test_domains_and_hosts_have_graphs_of_their_usage(page):
 
 
 def test_host_that_cannot_be_fenced_is_confirmed_to_be_off(cluster, page):
-    cluster.ctl("fence", "remove", "hostB")
+    cluster.ctl("fence", "delete", "hostB")
     page.go("#/hosts")
     cluster.lab.kill("hostB")
     page.find("[data-host=hostB] button", "Confirm off", timeout=90).click()
@@ -366,7 +366,7 @@ def test_host_that_cannot_be_fenced_is_confirmed_to_be_off(cluster, page):
 
 def test_host_is_labelled_and_fenced_by_a_new_device(cluster, page):
     row = "[data-host=hostB]"
-    cluster.ctl("fence", "remove", "hostB")
+    cluster.ctl("fence", "delete", "hostB")
     page.go("#/hosts")
     page.ask(f"{row} button", "Labels", labels="rack=r2")
     page.find(row, "rack=r2")

@@ -141,7 +141,7 @@ def test_actions_are_hidden_without_permission(page):
 
 
 def test_domain_scoped_user_sees_only_that_domain(cluster, page):
-    cluster.ctl("user", "add", "carl", "--password-file", "/run/password", host="hostA")
+    cluster.ctl("user", "create", "carl", "--password-file", "/run/password", host="hostA")
     cluster.ctl("grant", "carl", "viewer", "--domain", "web1")
     page.log_in("carl")
     page.find("[data-domain=web1]")
@@ -166,7 +166,7 @@ def test_domain_is_backed_up_and_restored(cluster, page):
     page.type("dialog [name=name]", "nightly")
     page.click("dialog button.primary", "Save")
     page.find("th", "nightly")
-    assert cluster.json("backup", "plans")[0]["keep"]["daily"] == 14
+    assert cluster.json("backup-plan", "list")[0]["keep"]["daily"] == 14
     page.find("[data-backup=web1]", "never")
     page.click("a", "web1")
     page.click("button", "Back up now")
@@ -202,7 +202,7 @@ def test_recovery_objective_and_repo_sync_are_configured(cluster, page):
 
     cluster.lab.store_path("far").mkdir()
     key = "/etc/gantry/far.key"
-    cluster.ctl("repo", "add", "far", f"nfs://{STORE}/pool/far", "--key-file", key, host="hostA")
+    cluster.ctl("repo", "create", "far", f"nfs://{STORE}/pool/far", "--key-file", key, host="hostA")
     page.log_in("boss")
     page.go("#/backups")
     page.click("button", "New objective")

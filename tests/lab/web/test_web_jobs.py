@@ -64,7 +64,7 @@ def cluster(way):
     with Lab(f"test-web-jobs-{os.getpid()}", hosts=4, with_parent=os.getpid()) as lab:
         cluster = Cluster(lab, hosts=lab.hosts[:3])
         cluster.create_all()
-        cluster.ctl("net", "add", "lan", "isolated:10.77.0.0/24")
+        cluster.ctl("net", "create", "lan", "isolated:10.77.0.0/24")
         cluster.add_guest("web1", host="hostA", volume_format="qcow2", memory=128, mb=32, rate=2)
         define(cluster, "mould")
         cluster.ctl("template", "create", "linux", "--from", "mould")
@@ -197,7 +197,7 @@ def test_ui_shows_cluster_health(cluster, page, job, picture):
     with job("see whether all is well"):
         page.find("h1", "No problems")
         picture("phone", 390)
-        cluster.ctl("fence", "remove", "hostC")
+        cluster.ctl("fence", "delete", "hostC")
         page.find("[aria-label=Problems]", "hostC")
         summary = page.find(".summary").text
         assert "No problems" not in summary and "some domains stay down" in summary
@@ -541,8 +541,8 @@ def test_ui_backs_up_and_restores_domain(cluster, page, hand, job):
         open_page(hand, "Backups")
         ask(hand, "button", "New plan", name="nightly")
         page.find("[aria-label=Plans] th", "nightly")
-    assert names(cluster, "backup", "plans") == ["nightly"]
-    cluster.ctl("backup", "plan", "nightly", "--delete")  # else it could run during another job
+    assert names(cluster, "backup-plan", "list") == ["nightly"]
+    cluster.ctl("backup-plan", "delete", "nightly")  # else it could run during another job
 
 
 def test_ui_adds_notification_target(cluster, page, hand, job):
@@ -628,7 +628,7 @@ def test_ui_starts_and_ends_host_maintenance(cluster, page, hand, job):
 
 
 def test_ui_sets_and_tests_fence_device(cluster, page, hand, job):
-    cluster.ctl("fence", "remove", "hostB")
+    cluster.ctl("fence", "delete", "hostB")
     params = f"ip={STORE} ipport=6230 plug=hostB"
     with job("set a fence device"):
         open_page(hand, "Hosts")

@@ -75,7 +75,7 @@ def refusal(body, host="hostA"):
 
 
 def add_user(cluster, name):
-    cluster.ctl("user", "add", name, "--password-file", "/run/password", host="hostA")
+    cluster.ctl("user", "create", name, "--password-file", "/run/password", host="hostA")
     cluster.ctl("grant", name, "viewer", host="hostB")
     return {"user": name, "password": PASSWORD}
 
@@ -95,7 +95,7 @@ def type_password(page, user, address):
 def test_totp_code_cannot_be_replayed_on_any_host(cluster, page):
     carl = add_user(cluster, "carl")
     before = ask("POST", "login", carl)[2]
-    adding = cluster.lab.spawn("hostA", ["clusterctl", "mfa", "add", "carl", "phone"], text=True,
+    adding = cluster.lab.spawn("hostA", ["clusterctl", "mfa", "create", "carl", "phone"], text=True,
                                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     secret = adding.stderr.readline().split()[-1]
     assert "has the second factor phone" in adding.communicate(code_of(secret) + "\n", 60)[0]

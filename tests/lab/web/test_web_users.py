@@ -70,7 +70,7 @@ def test_new_cluster_shows_first_login_instructions(cluster, browser):
 
 def test_administrator_manages_users_roles_and_tokens(cluster, page):
     row = "[data-user=otto]"
-    cluster.ctl("net", "add", "lan", "isolated:10.77.0.0/24")
+    cluster.ctl("net", "create", "lan", "isolated:10.77.0.0/24")
     page.log_in("boss")
     page.click(".top nav a", "Users")
     page.ask("button", "New user", name="otto", password="his password")
@@ -105,7 +105,7 @@ def test_administrator_manages_users_roles_and_tokens(cluster, page):
 
 def test_user_creates_a_token_and_changes_the_password(cluster, page):
     cluster.put_file("hostA", "/run/old", "old password\n")
-    cluster.ctl("user", "add", "eva", "--password-file", "/run/old")
+    cluster.ctl("user", "create", "eva", "--password-file", "/run/old")
     page.log_in("eva", "old password")
     page.click(".user", "eva")
     page.find("[aria-label='Your roles']", "you have no role yet")

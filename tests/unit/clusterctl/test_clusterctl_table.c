@@ -37,6 +37,9 @@ static void test_command_prefixes_resolve_or_report_ambiguity(void **state)
 		{{"sh"}, "error: 'sh' is ambiguous: show, shutdown, showcmd"},
 		{{"vol", "cr"}, "vol create"},
 		{{"volume", "cr"}, "vol create"},
+		{{"pool", "add"}, "pool create"},
+		{{"repo", "remove"}, "repo delete"},
+		{{"fw", "remove"}, "fw remove"},
 		{{"vo", "cr"}, "vol create"},
 		{{"v", "cr"}, "error: 'v' is ambiguous: vcpu-list, vcpu-pin, vnc, vcpu-set, vol, version"},
 		{{"vol"},
@@ -64,6 +67,42 @@ static void test_command_prefixes_resolve_or_report_ambiguity(void **state)
 		assert_string_equal(got, rows[i].want);
 		assert_int_equal(used, rc < 0 ? 0 : strchr(command->name, ' ') ? 2 : 1);
 		assert_int_equal(err.status, rc < 0 ? GANTRY__STATUS__STATUS_USAGE : 0);
+	}
+}
+
+static bool has_verb(const char *noun, const char *verb)
+{
+	_cleanup_free_ char *name = str_printf("%s %s", noun, verb);
+
+	for (size_t i = 0; command_at(i); i++)
+		if (strcmp(command_at(i)->name, name) == 0)
+			return true;
+	return false;
+}
+
+static void test_all_nouns_use_the_same_verbs(void **state)
+{
+	static const char *const synonyms[] = {"add",	   "new",     "make",	"define", "remove", "rm",
+					       "del",	   "destroy", "unset",	"ls",	  "get",    "info",
+					       "describe", "edit",    "change", "update", "modify"};
+
+	for (size_t i = 0; command_at(i); i++) {
+		const struct command *c = command_at(i);
+		_cleanup_free_ char *noun = str_printf("%.*s", (int)strcspn(c->name, " "), c->name);
+		const char *verb = strchr(c->name, ' ') ? strchr(c->name, ' ') + 1 : "";
+		/* The cluster and a domain's HA policy always exist. */
+		bool creates = !strcmp(verb, "create") ||
+			       (!strcmp(verb, "set") && strcmp(noun, "cluster") && strcmp(noun, "ha"));
+		bool edits_rules = !strcmp(c->name, "fw add") || !strcmp(c->name, "fw remove");
+
+		for (size_t k = 0; k < ARRAY_SIZE(synonyms); k++)
+			if (!edits_rules && !strcmp(verb, synonyms[k]))
+				fail_msg("'%s': use create, list, show, set or delete", c->name);
+		if (creates && !(has_verb(noun, "delete") && (has_verb(noun, "list") || has_verb(noun, "show"))))
+			fail_msg("'%s' needs 'delete', and 'list' or 'show'", noun);
+		for (size_t k = 0; k < COMMAND_OPTIONS_MAX && c->options[k].name; k++)
+			if (!strcmp(c->options[k].name, "delete"))
+				fail_msg("'%s --delete' should be a verb", c->name);
 	}
 }
 
@@ -507,6 +546,7 @@ static void test_yaml_output_quotes_ambiguous_scalars(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_all_nouns_use_the_same_verbs),
 		cmocka_unit_test(test_xl_commands_work_or_suggest_replacement),
 		cmocka_unit_test(test_command_prefixes_resolve_or_report_ambiguity),
 		cmocka_unit_test(test_command_table_has_no_ambiguous_names_or_options),

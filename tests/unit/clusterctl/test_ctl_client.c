@@ -428,7 +428,7 @@ static void test_unresponsive_clusterd_causes_timeout(void **state)
 	assert_int_equal(err.status, GANTRY__STATUS__STATUS_TIMEOUT);
 }
 
-/* 'pool add' reads the model before it logs in to a SAN. */
+/* 'pool create' reads the model before it logs in to a SAN. */
 static void test_storage_request_extends_timeout_on_open_connection(void **state)
 {
 	static const enum act script[] = {SLOW_ANSWER, END};

@@ -476,7 +476,7 @@ static int check_local(struct model_apply *a, const Gantry__User *u, const char 
 		return 0;
 	return model__refuse(a, STATUS(CONSTRAINT),
 			     "user '%s' logs in at the OpenID provider and cannot have %s here: use a local user "
-			     "('clusterctl user add')",
+			     "('clusterctl user create')",
 			     u->name, what);
 }
 

@@ -55,7 +55,7 @@ int model__backup_plan_delete(struct model_apply *a, const Gantry__CmdBackupPlan
 	size_t at = 0;
 
 	if (!plan)
-		return model__refuse(a, STATUS(NO_SUCH), "no plan '%s'; see 'clusterctl backup plans'", c->name);
+		return model__refuse(a, STATUS(NO_SUCH), "no plan '%s'; see 'clusterctl backup-plan list'", c->name);
 	while (a->s->plans[at] != plan)
 		at++;
 	model__event(a, INFO, "plan", plan->name, "backup-plan-deleted",

@@ -22,7 +22,7 @@ int model__repository_find(struct model_apply *a, const char *name, const Gantry
 		return 0;
 	return *name ? model__refuse(a, STATUS(NO_SUCH), "no repository '%s'; see 'clusterctl repo list'", name)
 		     : model__refuse(a, STATUS(NO_SUCH),
-				     "there is no repository for backups: add one with 'clusterctl repo add'");
+				     "there is no repository for backups: add one with 'clusterctl repo create'");
 }
 
 /* Two names for one place would hide that both lose their backups together. */
@@ -137,7 +137,7 @@ int model__repository_remove(struct model_apply *a, const Gantry__CmdRepositoryR
 		if (model_is(a->s->plans[i]->repository, c->name))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "repository '%s' is used by plan '%s': delete the plan first ('clusterctl "
-					     "backup plan %s --delete')",
+					     "backup-plan delete %s')",
 					     c->name, a->s->plans[i]->name, a->s->plans[i]->name);
 	for (size_t i = 0; i < a->s->n_repositories; i++)
 		if (a->s->repositories[i]->sync && model_is(a->s->repositories[i]->sync->into, c->name))

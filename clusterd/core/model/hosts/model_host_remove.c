@@ -137,7 +137,7 @@ static int check_alone(struct model_apply *a, const Gantry__Host *h, bool lost)
 	else if (!lost)
 		rc = model__refuse(a, STATUS(NEEDS_FORCE),
 				   "host '%s' is dead, and what it alone had is lost with it: if that is so, "
-				   "'clusterctl host remove %s --yes'; domains stay defined. It had: %s",
+				   "'clusterctl host delete %s --yes'; domains stay defined. It had: %s",
 				   h->name, h->name, buf_str(&things));
 	buf_free(&things);
 	return rc;

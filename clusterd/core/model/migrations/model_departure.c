@@ -45,7 +45,7 @@ static int check_request(struct model_apply *a, const Gantry__CmdMigrateStart *c
 	if (!peer || !peer->n_addresses)
 		return model__refuse(a, STATUS(NO_SUCH),
 				     "no peer '%.200s' to which domains can be sent: run 'clusterctl peer allow' in "
-				     "that cluster, and 'clusterctl peer add' here",
+				     "that cluster, and 'clusterctl peer create' here",
 				     o->cluster);
 	if (o->plane == GANTRY__DATA_PLANE__DATA_PLANE_DIRECT || o->to_cordoned || *o->storage)
 		return model__refuse(a, STATUS(BAD_DATA),

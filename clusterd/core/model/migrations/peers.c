@@ -183,7 +183,7 @@ static int check_allowed(struct model_apply *a, const Gantry__CmdPeerAllow *c)
 
 		if (!n)
 			return model__refuse(a, STATUS(NO_SUCH),
-					     "no network '%.200s'; see 'clusterctl net list'. 'clusterctl net add' "
+					     "no network '%.200s'; see 'clusterctl net list'. 'clusterctl net create' "
 					     "makes one of a bridge",
 					     c->networks[i]);
 		if (network_is_sriov(n))

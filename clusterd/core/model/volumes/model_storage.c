@@ -77,7 +77,7 @@ static int pool_has_image(struct model_apply *a, const Gantry__SavedImage *image
 				     image->place);
 	return model__refuse(a, STATUS(CONSTRAINT),
 			     "pool '%s': host %s still has to delete the saved image '%s', but is %s: start the host, "
-			     "or if it is lost for good, use 'clusterctl host remove %s'",
+			     "or if it is lost for good, use 'clusterctl host delete %s'",
 			     image->pool, h->name, image->place, model_host_state_string(h->state), h->name);
 }
 
@@ -116,7 +116,7 @@ int model__pool_remove(struct model_apply *a, const Gantry__CmdPoolRemove *c)
 	if (model__host_fenced_by(a->m, c->name))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "pool '%s' fences host %s: take that device away first, with 'clusterctl fence "
-				     "set' or 'fence remove'",
+				     "set' or 'fence delete'",
 				     c->name, model__host_fenced_by(a->m, c->name)->name);
 	/* A later pool of this name is a different one. */
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
@@ -695,7 +695,7 @@ int model__volume_no_worker(struct model_apply *a, const Gantry__Volume *v)
 				     v->pool, v->name, h->name);
 	return model__refuse(a, STATUS(RETRY),
 			     "volume '%s/%s' is on %s alone, which is %s: bring it back, or if it is gone for good, "
-			     "'clusterctl host remove %s' forgets what it had",
+			     "'clusterctl host delete %s' forgets what it had",
 			     v->pool, v->name, h->name, model_host_state_string(h->state), h->name);
 }
 
@@ -1059,12 +1059,12 @@ int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct er
 	    (p->chap_mutual_user[0] && !p->chap_user[0]))
 		return err_set(err, EINVAL,
 			       "pool '%s': a CHAP account has a user and a secret, without blanks; 'clusterctl pool "
-			       "add --chap-user' asks for the secret",
+			       "create --chap-user' asks for the secret",
 			       p->name);
 	if (!pool_kind_account_ok(p))
 		return err_set(err, EINVAL,
 			       "pool '%s': a pool of a Ceph cluster, and only that, has a user and its key: "
-			       "'clusterctl pool add --user USER --key-file FILE'",
+			       "'clusterctl pool create --user USER --key-file FILE'",
 			       p->name);
 	return pool_kind_check_replicas(p, err);
 }

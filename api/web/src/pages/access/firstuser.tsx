@@ -22,7 +22,7 @@ export function FirstUser() {
   return (
     <aside class="panel first-user" aria-label="First user">
       <p>This cluster has no user yet. Create the first one as root on any host, then log in here:</p>
-      <Command text={command("user", "add", "NAME")} />
+      <Command text={command("user", "create", "NAME")} />
       <Command text={command("grant", "NAME", "admin")} />
     </aside>
   );

@@ -49,7 +49,7 @@ function AddCodes({ user, onClose }: { user: string; onClose: () => void }) {
 
   function submit(event: Event) {
     event.preventDefault();
-    perform("Add an authenticator app", command("mfa", "add", user, name!), () =>
+    perform("Add an authenticator app", command("mfa", "create", user, name!), () =>
       post("me/factors", { name, code, totp_secret: offer!.totp_secret }),
     );
   }

@@ -36,7 +36,7 @@ function NewUser() {
       title="Create a user"
       text={() => "A new user can do nothing until you grant a role."}
       fields={[{ name: "name", label: "Name" }, ...loginFields(["no-password", "Never: a program with tokens"])]}
-      command={(wish) => command("user", "add", wish.name || "NAME", ...loginOptions(wish))}
+      command={(wish) => command("user", "create", wish.name || "NAME", ...loginOptions(wish))}
       run={(wish) => post("users", { name: wish.name, ...loginBody(wish) })}
     />
   );
@@ -162,7 +162,7 @@ function Roles({ roles, users }: { roles: Role[]; users: User[] }) {
                 initial: name === "view" ? "on" : "",
               })),
             ]}
-            command={(wish) => command("role", "add", wish.name || "NAME", ...rightsOf(wish))}
+            command={(wish) => command("role", "create", wish.name || "NAME", ...rightsOf(wish))}
             run={(wish) => post("roles", { role: { name: wish.name, rights: rightsOf(wish) } })}
           />
         </div>

@@ -93,7 +93,7 @@ export function planCommand(plan: BackupPlan): string {
   const on = plan.weekdays.map((day) => DAYS[day]).join(",");
   const keep = keepText(plan);
   return command(
-    ...["backup", "plan", plan.name || "NAME", "--for", plan.who.join(","), "--at", at],
+    ...["backup-plan", "set", plan.name || "NAME", "--for", plan.who.join(","), "--at", at],
     ...(on ? ["--on", on] : []),
     ...["--to", plan.repository],
     ...(keep ? ["--keep", keep] : []),
@@ -179,7 +179,7 @@ export function repositoryOf(wish: RepositoryWish) {
 export function repositoryCommand(wish: RepositoryWish): string {
   const { name, kind, access_key, region, http, lock_days } = wish;
   return command(
-    ...["repo", "add", name || "NAME", urlOf(wish), "--key-file", `${name || "NAME"}.key`],
+    ...["repo", "create", name || "NAME", urlOf(wish), "--key-file", `${name || "NAME"}.key`],
     ...(kind === "s3" ? ["--access-key", access_key, "--secret-key-file", "s3.secret"] : []),
     ...(kind === "s3" && region ? ["--region", region] : []),
     ...(kind === "s3" && http ? ["--http"] : []),

@@ -163,7 +163,7 @@ function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Rep
         <div class="actions">
           <Button
             offered={may("cluster")}
-            command={command("backup", "plan")}
+            command={command("backup-plan", "set")}
             disabled={!repositories.length}
             onClick={() => setEdited("new")}
           >
@@ -197,7 +197,7 @@ function Plans({ plans, repositories }: { plans: BackupPlan[]; repositories: Rep
                   label="Delete"
                   title={`Delete plan ${plan.name}`}
                   text={() => "Its domains are no longer backed up by it. The backups that it has made stay."}
-                  command={() => command("backup", "plan", plan.name, "--delete")}
+                  command={() => command("backup-plan", "delete", plan.name)}
                   run={() => post(pathOf("backup-plans", plan.name), {}, "DELETE")}
                 />
               </td>

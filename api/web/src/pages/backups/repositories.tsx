@@ -219,7 +219,7 @@ export function Repositories({ list }: { list: Repository[] }) {
       <header class="title">
         <h2>Repositories</h2>
         <div class="actions">
-          <Button offered={may("cluster")} command={command("repo", "add")} onClick={() => setOpen({ what: "add" })}>
+          <Button offered={may("cluster")} command={command("repo", "create")} onClick={() => setOpen({ what: "add" })}>
             Add a repository…
           </Button>
         </div>
@@ -269,7 +269,7 @@ export function Repositories({ list }: { list: Repository[] }) {
                   text={() =>
                     "The cluster forgets its key. The backups in it stay; to read them, add it again with the same key."
                   }
-                  command={() => command("repo", "remove", repository.name)}
+                  command={() => command("repo", "delete", repository.name)}
                   run={() => post(pathOf("repositories", repository.name), {}, "DELETE")}
                 />
               </td>

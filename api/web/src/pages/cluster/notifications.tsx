@@ -78,7 +78,7 @@ function commandOf(wish: Values): string {
         ...option("header", "--header-file", "FILE"),
       ];
   const more = [...option("ca", "--ca-file", "FILE"), ...option("errors_only", "--for", "errors")];
-  return command("notify", "add", wish.name || "NAME", ...where, ...more);
+  return command("notify", "create", wish.name || "NAME", ...where, ...more);
 }
 
 function TargetRow({ target: { name, to, server, errors_only, progress } }: { target: Target }) {

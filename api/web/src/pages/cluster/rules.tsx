@@ -49,7 +49,7 @@ const ruleOf = (wish: Values): Rule => ({
 function commandOf({ name, kind, soft, who, hosts, across }: Rule): string {
   const words = hosts.length > 0 ? [...hosts, "--for", who.join(",")] : who;
   const options = [...(across ? ["--across", across] : []), ...(soft ? ["--soft"] : [])];
-  return command("rule", "add", name || "NAME", kind, ...words, ...options);
+  return command("rule", "create", name || "NAME", kind, ...words, ...options);
 }
 
 /** Returns the rules that are broken now; undefined while that is not known. */

@@ -3,7 +3,7 @@ import type { Disk, Pool } from "../../api/types";
 
 export const volumeName = (volume: { pool: string; name: string }) => `${volume.pool}/${volume.name}`;
 
-/** `clusterctl image add` keeps an ISO image as a volume with the name of its file. */
+/** `clusterctl image create` keeps an ISO image as a volume with the name of its file. */
 export const isDisc = (volume: { name: string }) => /\.iso$/i.test(volume.name);
 
 /** The name for a volume that is uploaded from a file of this name. */

@@ -37,7 +37,7 @@ function AddNetwork() {
       fields={fields}
       command={(wish) => {
         const place = onBridge(wish) ? wish.bridge + (wish.type === "vlan" ? `.${wish.vlan}` : "") : wish.subnet;
-        return command("net", "add", wish.name || "NAME", `${wish.type}:${place}`);
+        return command("net", "create", wish.name || "NAME", `${wish.type}:${place}`);
       }}
       run={(wish) => {
         const { name, type, bridge, subnet } = wish;

@@ -25,13 +25,13 @@ export function AddPool() {
       title="Add a pool"
       text={() =>
         "The storage must exist: the cluster tries it first. " +
-        "Add NFSv4, SAN and Ceph pools with 'clusterctl pool add'."
+        "Add NFSv4, SAN and Ceph pools with 'clusterctl pool create'."
       }
       fields={fields}
       command={(wish) => {
         const { pool, typed } = poolOf(wish);
         const options = [...(pool.shared ? ["--shared"] : []), ...(pool.replicas ? ["--replicas", "2"] : [])];
-        return command("pool", "add", pool.name || "NAME", typed, ...options);
+        return command("pool", "create", pool.name || "NAME", typed, ...options);
       }}
       run={(wish) => post("pools", { pool: poolOf(wish).pool })}
     />

@@ -54,7 +54,7 @@ function UploadDialog({ onDone, onClose }: UploadProps & { onClose: () => void }
   ]);
   const wish = { pool: values.pool!, name: values.volume!, format: values.format!, sha256: values.sha256!.trim() };
   const line = isDisc(wish)
-    ? command("image", "add", file?.name ?? "FILE", "--pool", wish.pool, "--name", wish.name)
+    ? command("image", "create", file?.name ?? "FILE", "--pool", wish.pool, "--name", wish.name)
     : command("vol", "import", `${wish.pool}/${wish.name || "NAME"}`, file?.name ?? "FILE");
 
   function submit(event: Event) {

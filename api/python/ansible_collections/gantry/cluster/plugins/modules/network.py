@@ -14,7 +14,7 @@ options:
   state: {description: Whether the network exists., type: str, choices: [present, absent], default: present}
   kind:
     description:
-      - As for C(clusterctl net add). A new network needs it.
+      - As for C(clusterctl net create). A new network needs it.
       - C(bridge:BRIDGE), C(vlan:BRIDGE.VLAN), C(ovs:BRIDGE[,vlan=VLAN|,trunk=VLANS]), C(sriov:CARD[,vlan=VLAN]),
         C(nat:SUBNET), C(routed:SUBNET) or C(isolated[:SUBNET]).
     type: str

@@ -7,7 +7,7 @@ module: pool
 short_description: A storage pool of a Gantry cluster
 description:
   - Adds, changes or deletes a pool. What the task does not name stays as it is.
-  - Add pools on iSCSI and Ceph with C(clusterctl pool add), which asks for their secrets.
+  - Add pools on iSCSI and Ceph with C(clusterctl pool create), which asks for their secrets.
 extends_documentation_fragment: gantry.cluster.api
 options:
   name: {description: The name of the pool., type: str, required: true}
@@ -43,7 +43,7 @@ def target_fields(target):
     for written, (kind, stored) in TARGETS.items():
         if target.startswith(written):
             return {"type": kind, "target": stored + target.removeprefix(written)}
-    raise Refused(f"target: '{target}' must begin with {' or '.join(TARGETS)}; 'clusterctl pool add' adds others")
+    raise Refused(f"target: '{target}' must begin with {' or '.join(TARGETS)}; 'clusterctl pool create' adds others")
 
 
 def converge(module, cluster):
