@@ -101,7 +101,7 @@ static int read_all(const struct data_channel *l, int fd, uint8_t *bytes, size_t
 	return 0;
 }
 
-static int write_all(const struct data_channel *l, int fd, const uint8_t *bytes, size_t len)
+static int channel_send(const struct data_channel *l, int fd, const uint8_t *bytes, size_t len)
 {
 	while (len) {
 		ssize_t n = send(fd, bytes, len, MSG_DONTWAIT | MSG_NOSIGNAL);
@@ -166,7 +166,7 @@ static int send_chunk(struct pump *p, struct stream_chunk *chunk, uint8_t *at)
 	cipher_close(p->cipher, from, sealed, prefix, PREFIX_BYTES, from + sealed);
 	rc = pass(p);
 	if (rc == 0)
-		rc = write_all(p->data_channel, p->data_channel->o.net_fd, prefix, PREFIX_BYTES + total);
+		rc = channel_send(p->data_channel, p->data_channel->o.net_fd, prefix, PREFIX_BYTES + total);
 	if (rc < 0)
 		return lost(p, rc);
 	atomic_fetch_add_explicit(&p->wire_bytes, chunk->len, memory_order_relaxed);
@@ -295,7 +295,7 @@ static int pump_in(struct pump *p)
 			return rc;
 		rc = pass(p);
 		if (rc == 0)
-			rc = write_all(p->data_channel, p->data_channel->o.qemu_fd, bytes, len);
+			rc = channel_send(p->data_channel, p->data_channel->o.qemu_fd, bytes, len);
 		if (rc == -ECANCELED)
 			return rc;
 		/* A QEMU that reads no more is exiting: its own error is more useful than ours. The remaining data are

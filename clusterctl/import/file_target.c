@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/write_all.h"
 #include "proto/model.pb-c.h"
 
 #define SPOOL_DEFAULT "/var/tmp" /* on a disk, because /tmp may be in memory */
@@ -41,11 +42,8 @@ int file_target_copy(struct invocation *inv, int from, int to, bool holes)
 				return file_target_fail(inv, "write to", file_target_spool_folder());
 			continue;
 		}
-		for (ssize_t done = 0, step; done < n; done += step) {
-			step = write(to, block + done, (size_t)(n - done));
-			if (step < 0)
-				return file_target_fail(inv, "write to", holes ? file_target_spool_folder() : "stdout");
-		}
+		if (write_all(to, block, (size_t)n) < 0)
+			return file_target_fail(inv, "write to", holes ? file_target_spool_folder() : "stdout");
 	}
 	if (n < 0)
 		return file_target_fail(inv, "read", holes ? "stdin" : file_target_spool_folder());

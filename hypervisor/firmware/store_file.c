@@ -12,6 +12,7 @@
 
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/write_all.h"
 #include "hypervisor/qemu/qemu_args.h"
 
 int firmware_job_read(const char *run_dir, struct firmware_job *ret, struct err *err)
@@ -96,7 +97,7 @@ int store_file_write(struct store_file *f, size_t at, size_t len, struct err *er
 	_cleanup_close_ int data = memfd_create("store", MFD_CLOEXEC);
 	int rc;
 
-	if (data < 0 || write(data, f->content + at, len) != (ssize_t)len)
+	if (data < 0 || write_all(data, f->content + at, len) < 0)
 		return err_set(err, errno, "memfd: %s", strerror(errno));
 	rc = run(f, argv, data, err);
 	return rc < 0 ? err_prefix(err, rc, "the file of its UEFI variables cannot be written") : 0;

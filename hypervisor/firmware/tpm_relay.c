@@ -14,6 +14,7 @@
 #include "hypervisor/firmware/tpm_slots.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/write_all.h"
 #include "hypervisor/qemu/qemu_args.h"
 
 #define STATE_FILE "tpm2-00.permall" /* swtpm's name */
@@ -228,7 +229,7 @@ static int make_folder(struct relay *r, struct err *err)
 	unlinkat(r->folder, STATE_FILE, 0);
 	if (r->stored.len > 0 &&
 	    ((fd = openat(r->folder, STATE_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)) < 0 ||
-	     write(fd, r->stored.data, r->stored.len) != (ssize_t)r->stored.len || fchown(fd, uid, (gid_t)-1) < 0))
+	     write_all(fd, r->stored.data, r->stored.len) < 0 || fchown(fd, uid, (gid_t)-1) < 0))
 		return err_set(err, errno, "%s/" STATE_FILE ": %s", path, strerror(errno));
 	return fchown(r->folder, uid, (gid_t)-1) < 0 ? err_set(err, errno, "folder %s: %s", path, strerror(errno)) : 0;
 }

@@ -10,6 +10,7 @@
 
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/write_all.h"
 
 /* Returns the directory of a path ("." if it has none). Owner: caller. */
 static char *atomic_folder(const char *path)
@@ -21,25 +22,10 @@ static char *atomic_folder(const char *path)
 	return slash == path ? str_dup("/") : str_printf("%.*s", (int)(slash - path), path);
 }
 
-static int atomic_write_all(int fd, const uint8_t *data, size_t len)
-{
-	while (len) {
-		ssize_t n = write(fd, data, len);
-
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n <= 0)
-			return n < 0 ? -errno : -EIO;
-		data += n;
-		len -= (size_t)n;
-	}
-	return 0;
-}
-
 /* Writes and syncs the new contents under a temporary name. */
 static int atomic_fill(int fd, const void *data, size_t len, mode_t mode)
 {
-	int rc = atomic_write_all(fd, data, len);
+	int rc = write_all(fd, data, len);
 
 	if (rc < 0)
 		return rc;

@@ -13,6 +13,7 @@
 
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/write_all.h"
 #include "storage/drivers/drivers_internal.h"
 
 struct dir_fs {
@@ -31,18 +32,7 @@ int dir__sys_error(struct err *err, const char *what)
 
 int dir__write_at(int fd, uint64_t offset, const void *data, size_t len, struct err *err)
 {
-	const char *p = data;
-
-	for (size_t done = 0; done < len;) {
-		ssize_t n = pwrite(fd, p + done, len - done, (off_t)(offset + done));
-
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n <= 0)
-			return n < 0 ? dir__sys_error(err, "write") : err_set(err, EIO, "cannot write: no progress");
-		done += (size_t)n;
-	}
-	return 0;
+	return write_all_at(fd, data, len, offset) < 0 ? dir__sys_error(err, "write") : 0;
 }
 
 static int dir_root(struct pool_fs *fs)
@@ -68,7 +58,7 @@ static int open_parent(struct pool_fs *fs, const char *name, const char **ret_la
 	return open_beneath(fs, parent, O_RDONLY | O_DIRECTORY, 0);
 }
 
-static int write_all(int fd, const void *data, size_t len, struct err *err)
+static int write_and_sync(int fd, const void *data, size_t len, struct err *err)
 {
 	int rc = dir__write_at(fd, 0, data, len, err);
 
@@ -109,7 +99,7 @@ static int dir_create(struct pool_fs *fs, const char *name, const void *data, si
 	fd = openat(parent, last, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0644);
 	if (fd < 0)
 		return dir__sys_error(err, "create");
-	rc = write_all(fd, data, len, err);
+	rc = write_and_sync(fd, data, len, err);
 	if (rc < 0)
 		return rc;
 	return fsync(parent) < 0 ? dir__sys_error(err, "fsync the folder") : 0;
@@ -119,7 +109,7 @@ static int dir_overwrite(struct pool_fs *fs, const char *name, const void *data,
 {
 	_cleanup_close_ int fd = open_beneath(fs, name, O_WRONLY, 0);
 
-	return fd < 0 ? dir__sys_error(err, "open") : write_all(fd, data, len, err);
+	return fd < 0 ? dir__sys_error(err, "open") : write_and_sync(fd, data, len, err);
 }
 
 static int unlink_flags(struct pool_fs *fs, const char *name, int flags, struct err *err)

@@ -46,6 +46,7 @@ unit_tests = {
   'lib/base/test_sys_usage': [dep_daemon],
   'lib/base/test_unix_clients': [dep_daemon],
   'lib/base/test_subprocess': [dep_daemon],
+  'lib/base/test_write_all': [dep_system, dep_threads],
   'lib/rpc/test_backup_program': [dep_backup_program],
   'lib/rpc/test_frame': [dep_cluster],
   'lib/pb/test_goals_parts': [dep_cluster],

@@ -10,6 +10,7 @@
 #include "clusterctl/import/file_target.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/write_all.h"
 #include "lib/pb/pbjson.h"
 
 /* A file that arrives. */
@@ -37,14 +38,8 @@ static void take_part(void *data, const Gantry__BackupStep *step)
 
 	if (step->ready && a->fd < 0 && a->rc == 0)
 		a->rc = open_target(a);
-	for (size_t at = 0; a->rc == 0 && a->fd >= 0 && at < step->data.len;) {
-		ssize_t n = write(a->fd, step->data.data + at, step->data.len - at);
-
-		if (n < 0)
-			a->rc = file_target_fail(a->inv, "write to", a->target.file);
-		else
-			at += (size_t)n;
-	}
+	if (a->rc == 0 && a->fd >= 0 && write_all(a->fd, step->data.data, step->data.len) < 0)
+		a->rc = file_target_fail(a->inv, "write to", a->target.file);
 }
 
 static int show_file_systems(struct invocation *inv, const Gantry__BackupStep *last)

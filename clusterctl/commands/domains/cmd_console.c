@@ -14,6 +14,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/base/write_all.h"
 
 #define ESCAPE_KEY 0x1d /* Ctrl-] */
 #define SILENCE_MS 1000 /* silence that ends it without a terminal */
@@ -101,17 +102,6 @@ static int open_input(struct console *con, struct err *err)
 	return 0;
 }
 
-static void write_all(const uint8_t *data, size_t len)
-{
-	while (len > 0) {
-		ssize_t n = write(STDOUT_FILENO, data, len);
-		if (n < 0 && errno != EINTR && errno != EAGAIN)
-			return;
-		data += n > 0 ? n : 0;
-		len -= n > 0 ? (size_t)n : 0;
-	}
-}
-
 static void hold_input(struct console *con, bool hold)
 {
 	con->settling = hold;
@@ -149,7 +139,7 @@ static int relay(struct console *con, uint64_t id, struct err *err)
 			return rc;
 		con->open = true;
 		if (message->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA)
-			write_all(message->console_data->data.data, message->console_data->data.len);
+			write_all(STDOUT_FILENO, message->console_data->data.data, message->console_data->data.len);
 		if (message->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_CLOSE)
 			con->closed = str_dup(message->console_close->reason[0] ? message->console_close->reason
 										: "the domain has ended");

@@ -17,6 +17,7 @@
 #include "clusterctl/task_wait.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/write_all.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/cloud_init.h"
 #include "lib/spec/domain_finish.h"
@@ -85,7 +86,7 @@ static int write_file(struct invocation *inv, const Gantry__DomainSpec *seen, ch
 	_cleanup_free_ char *text = as_file(seen);
 	_cleanup_close_ int fd = mkstemps(path, 4);
 
-	if (fd < 0 || write(fd, text, strlen(text)) != (ssize_t)strlen(text))
+	if (fd < 0 || write_all(fd, text, strlen(text)) < 0)
 		return err_set(&inv->err, errno ? errno : EIO, "cannot write %s: %s", path, strerror(errno));
 	*ret_path = TAKE_PTR(path);
 	return 0;

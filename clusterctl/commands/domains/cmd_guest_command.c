@@ -10,6 +10,7 @@
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/write_all.h"
 
 #define GUEST_COMMAND(x) GANTRY__DOMAIN_GUEST_COMMAND__GUEST_COMMAND_##x
 
@@ -22,20 +23,13 @@ struct taken {
 
 static int write_part(struct taken *t, const ProtobufCBinaryData *part, struct err *err)
 {
-	size_t done = 0;
-
 	if (t->fd < 0)
 		t->fd = strcmp(t->path, "-") == 0 ? dup(STDOUT_FILENO)
 						  : open(t->path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-	while (t->fd >= 0 && done < part->len) {
-		ssize_t n = write(t->fd, part->data + done, part->len - done);
-		if (n < 0 && errno != EINTR)
-			break;
-		done += n > 0 ? (size_t)n : 0;
-	}
-	t->bytes += done;
-	return done == part->len && t->fd >= 0 ? 0
-					       : err_set(err, errno, "cannot write %s: %s", t->path, strerror(errno));
+	if (t->fd < 0 || write_all(t->fd, part->data, part->len) < 0)
+		return err_set(err, errno, "cannot write %s: %s", t->path, strerror(errno));
+	t->bytes += part->len;
+	return 0;
 }
 
 static int ask_more(struct ctl_client *c, struct err *err)

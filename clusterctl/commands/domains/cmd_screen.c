@@ -10,6 +10,7 @@
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/vnc/rfb_relay.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/write_all.h"
 
 #define READ_BYTES (64u << 10)
 #define AGAIN_MS 250
@@ -32,17 +33,9 @@ struct screen {
 static void send_viewer(struct screen *s)
 {
 	struct buf *out = &s->relay.to_viewer;
-	size_t at = 0;
 
 	/* Blocks: data from the domain are only read as fast as the viewer accepts them. */
-	while (at < out->len) {
-		ssize_t n = write(s->viewer, out->data + at, out->len - at);
-
-		if (n < 0 && errno != EINTR)
-			break;
-		at += n > 0 ? (size_t)n : 0;
-	}
-	if (at < out->len)
+	if (write_all(s->viewer, out->data, out->len) < 0)
 		s->left = true;
 	out->len = 0;
 }

@@ -15,6 +15,7 @@
 #include "clusterctl/import/esxi/esxi_libs.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/write_all.h"
 #include "lib/pb/pb.h"
 
 #define PART_BYTES (16u << 20) /* of one request; VDDK allows a little more */
@@ -316,7 +317,7 @@ static int write_base(struct transfer *t, const struct buf *part)
 static int write_delta(struct transfer *t, const struct buf *part)
 {
 	errno = ENOSPC; /* of a short write */
-	if (pwrite(t->delta, part->data, part->len, (off_t)t->offset) != (ssize_t)part->len)
+	if (write_all_at(t->delta, part->data, part->len, t->offset) < 0)
 		return esxi__fail(t->job, "write to", t->job->folder);
 	return 0;
 }

@@ -11,6 +11,7 @@
 #include "storage/backup/program/crew.h"
 #include "storage/backup/program/verbs.h"
 #include "lib/base/buf.h"
+#include "lib/base/write_all.h"
 
 #define BLOCK (64u << 10)
 
@@ -49,19 +50,14 @@ static int open_volume(struct volume *v, const char *path, struct err *err)
 	return 0;
 }
 
-static int write_all(const struct volume *v, const uint8_t *data, size_t len, uint64_t offset, struct err *err)
+static int write_range(const struct volume *v, const uint8_t *data, size_t len, uint64_t offset, struct err *err)
 {
-	for (size_t done = 0; done < len;) {
-		ssize_t n = pwrite(v->fd, data + done, len - done, (off_t)(offset + done));
+	int rc = write_all_at(v->fd, data, len, offset);
 
-		/* Direct I/O refuses a last block that is smaller than those of the device. */
-		if (n < 0 && errno == EINVAL && fcntl(v->fd, F_SETFL, 0) == 0)
-			n = pwrite(v->fd, data + done, len - done, (off_t)(offset + done));
-		if (n < 0 && errno != EINTR)
-			return write_failed(err);
-		done += n > 0 ? (size_t)n : 0;
-	}
-	return 0;
+	/* Direct I/O refuses a last block that is smaller than those of the device. */
+	if (rc == -EINVAL && fcntl(v->fd, F_SETFL, 0) == 0)
+		rc = write_all_at(v->fd, data, len, offset);
+	return rc < 0 ? write_failed(err) : 0;
 }
 
 static size_t block_len(size_t left)
@@ -84,7 +80,7 @@ static int write_data(const struct volume *v, const uint8_t *data, size_t len, u
 			(void)fallocate(v->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)(offset + at),
 					(off_t)(end - at));
 		else
-			rc = write_all(v, data + at, end - at, offset + at, err);
+			rc = write_range(v, data + at, end - at, offset + at, err);
 	}
 	return rc;
 }

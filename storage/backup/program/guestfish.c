@@ -19,6 +19,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
+#include "lib/base/write_all.h"
 
 #define SILENT_S 600 /* without KVM, on a busy host, its start takes minutes */
 #define END_S 10
@@ -128,15 +129,15 @@ static void add_word(struct buf *line, const char *word)
 static int send_command(struct guestfish *g, const char *const *words, struct err *err)
 {
 	struct buf line = {0};
-	ssize_t n;
+	int rc;
 
 	buf_printf(&line, "-%s", words[0]); /* '-': it goes on after an error */
 	for (int i = 1; words[i]; i++)
 		add_word(&line, words[i]);
 	buf_printf(&line, "\necho %s\n", g->mark);
-	n = write(g->in, line.data, line.len);
+	rc = write_all(g->in, line.data, line.len);
 	buf_free(&line);
-	return n < 0 && errno != EPIPE ? err_set(err, errno, "guestfish: %s", strerror(errno)) : 0;
+	return rc < 0 && rc != -EPIPE ? err_set(err, -rc, "guestfish: %s", strerror(-rc)) : 0;
 }
 
 /* Returns -EIO with the first error since the last call, or 0. */

@@ -15,6 +15,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
 #include "lib/base/uuid.h"
+#include "lib/base/write_all.h"
 #include "lib/rpc/backup_program.h"
 #include "lib/rpc/frame.h"
 #include "lib/pb/pb.h"
@@ -146,19 +147,11 @@ int job_read(int fd, Gantry__BackupJob **ret, struct err *err)
 static int write_frame(int fd, const void *message)
 {
 	struct buf payload = {0}, out = {0};
-	size_t at = 0;
-	int rc = 0;
+	int rc;
 
 	pb_pack(message, &payload);
 	frame_append(&out, FRAME_BACKUP, payload.data, payload.len);
-	while (at < out.len && !rc) {
-		ssize_t n = write(fd, out.data + at, out.len - at);
-
-		if (n >= 0)
-			at += (size_t)n;
-		else if (errno != EINTR)
-			rc = -errno;
-	}
+	rc = write_all(fd, out.data, out.len);
 	explicit_bzero(payload.data, payload.len);
 	explicit_bzero(out.data, out.len);
 	buf_free(&payload);

@@ -14,6 +14,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/fault.h"
 #include "lib/base/limits.h"
+#include "lib/base/write_all.h"
 #include "lib/pb/pb.h"
 
 #define PART "part"
@@ -159,13 +160,11 @@ static int sync_part(struct round_store *s, struct err *err)
 static int append(struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
 {
 	struct buf out = {0};
-	ssize_t n = 0;
 	int rc = 0;
 
 	round_pack(f, &out);
-	for (size_t at = 0; rc == 0 && at < out.len; at += (size_t)n)
-		if ((n = write(s->part, out.data + at, out.len - at)) < 0)
-			rc = file_failed(s, PART, err);
+	if (write_all(s->part, out.data, out.len) < 0)
+		rc = file_failed(s, PART, err);
 	buf_free(&out);
 	return rc;
 }
