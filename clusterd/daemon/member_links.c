@@ -7,6 +7,7 @@
 #include <sys/queue.h>
 
 #include "clusterd/daemon/corosync/cpg_bundle.h"
+#include "lib/base/hash_table.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
@@ -19,17 +20,16 @@
 #define LINK_KEPT_BYTES (128u << 10) /* of an empty buffer */
 #define LINK_FRAMES_PER_MS 5	     /* of messages that may wait, to all hosts together */
 #define LINK_COMPLAIN_MS 30000	     /* between two warnings of a worker that cannot connect */
-#define LINK_BUCKETS 256
 
 struct link {
-	LIST_ENTRY(link) of_bucket, of_unsent;
+	LIST_ENTRY(link) of_unsent;
 	struct member_links *links;
 	uint32_t node_id;
 	uint32_t worker; /* this host's node id, if it connects as a worker */
 	struct rpc_conn *conn;
 	struct tls_context *tls; /* of a connection that this host has opened */
 	bool up;
-	bool dropped; /* it is in no bucket, and only waits for its connection to end */
+	bool dropped; /* it is not in by_node, and only waits for its connection to end */
 	struct buf
 		out; /* messages of this loop iteration, and those that wait; if any, the link is in a list of unsent */
 	bool due;    /* one of them must not wait */
@@ -39,9 +39,9 @@ struct member_links {
 	uv_loop_t *loop;
 	struct member_links_callbacks callbacks;
 	void *data;
-	LIST_HEAD(, link) buckets[LINK_BUCKETS]; /* by node id */
-	LIST_HEAD(, link) due, waiting;		 /* with unsent messages */
-	size_t n;				 /* including the dropped ones */
+	struct hash_table by_node;	/* the hash is the node id itself */
+	LIST_HEAD(, link) due, waiting; /* with unsent messages */
+	size_t n;			/* including the dropped ones */
 	uint64_t complain_ms;
 	struct {
 		uint32_t node_id;
@@ -59,11 +59,9 @@ struct member_links {
 
 static struct link *find(const struct member_links *links, uint32_t node_id)
 {
-	struct link *l = LIST_FIRST(&links->buckets[node_id % LINK_BUCKETS]);
+	const struct hash_entry *e = hash_table_match(&links->by_node, node_id, NULL);
 
-	while (l && l->node_id != node_id)
-		l = LIST_NEXT(l, of_bucket);
-	return l;
+	return e ? e->item : NULL;
 }
 
 static bool may_try(const struct member_links *links, uint32_t node_id)
@@ -109,7 +107,7 @@ static void set_up(struct link *l)
 static void unlist(struct link *l)
 {
 	forget_unsent(l);
-	LIST_REMOVE(l, of_bucket);
+	hash_table_remove(&l->links->by_node, l->node_id, l);
 	l->up = false;
 	l->dropped = true;
 }
@@ -136,7 +134,7 @@ static struct link *link_new(struct member_links *links, uint32_t node_id)
 
 	l->links = links;
 	l->node_id = node_id;
-	LIST_INSERT_HEAD(&links->buckets[node_id % LINK_BUCKETS], l, of_bucket);
+	hash_table_add(&links->by_node, node_id)->item = l;
 	links->n++;
 	return l;
 }
@@ -147,6 +145,7 @@ static void on_closer_closed(uv_handle_t *handle)
 	void (*on_closed)(void *) = links->on_closed;
 	void *data = links->closed_data;
 
+	hash_table_free(&links->by_node);
 	free(links);
 	on_closed(data);
 }
@@ -393,8 +392,7 @@ void member_links_close(struct member_links *links, void (*on_closed)(void *data
 	links->closed_data = data;
 	uv_idle_stop(&links->turn_end);
 	uv_timer_stop(&links->waited);
-	for (size_t i = 0; i < LINK_BUCKETS; i++)
-		while (!LIST_EMPTY(&links->buckets[i]))
-			drop(LIST_FIRST(&links->buckets[i]));
+	while (links->by_node.n)
+		drop(hash_table_next(&links->by_node, NULL)->item);
 	maybe_closed(links);
 }

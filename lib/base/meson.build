@@ -1,5 +1,5 @@
 # base: pure (the cores link it). system: needs only libc. daemon: what needs libqb, libuv, libcyaml.
-lib_base = static_library('base', ['err.c', 'buf.c', 'corosync_conf.c', 'cpu_mask.c', 'ip_prefix.c',
+lib_base = static_library('base', ['err.c', 'buf.c', 'corosync_conf.c', 'cpu_mask.c', 'hash_table.c', 'ip_prefix.c',
   'qemu_error.c'],
   include_directories : root_inc)
 dep_base = declare_dependency(link_with : lib_base, include_directories : root_inc)

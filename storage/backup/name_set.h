@@ -5,6 +5,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/base/hash_table.h"
+
 #define REPO_NAME_BYTES 32
 
 /* The name of a chunk. All zeros: a chunk that has only zeros, which is never stored. */
@@ -14,8 +16,9 @@ struct chunk_name {
 
 /* {0} is empty. */
 struct name_set {
-	struct chunk_name *slots; /* all zeros: free; a chunk of zeros is never stored */
-	size_t n, cap;
+	struct chunk_name *names; /* in the order of their addition; never all zeros */
+	size_t n;
+	struct hash_table positions;
 };
 
 /* Returns whether the name is new. */

@@ -205,10 +205,10 @@ static int find_missing(struct repo *repo, const struct name_set *used, const st
 	char path[REPO_PATH_CHARS];
 	int rc = 0;
 
-	for (size_t i = 0; i < used->cap && rc == 0; i++) {
-		const struct chunk_name *name = &used->slots[i];
+	for (size_t i = 0; i < used->n && rc == 0; i++) {
+		const struct chunk_name *name = &used->names[i];
 
-		if (chunk_name_is_zero(name) || name_set_has(there, name))
+		if (name_set_has(there, name))
 			continue;
 		repo__chunk_path(name, path);
 		rc = object_exists(repo, path, NULL, err); /* it may be too new for the listing */
@@ -377,9 +377,9 @@ static int has_damage(struct gc *s, const Gantry__RepositoryAvoid *list, struct 
 	int rc = 0;
 
 	repo__add_names(&names, &list->names);
-	for (size_t i = 0; i < names.cap && rc == 0; i++)
-		if (name_set_has(&s->used, &names.slots[i]))
-			rc = repo__check_chunk(s->repo, &names.slots[i], err);
+	for (size_t i = 0; i < names.n && rc == 0; i++)
+		if (name_set_has(&s->used, &names.names[i]))
+			rc = repo__check_chunk(s->repo, &names.names[i], err);
 	name_set_free(&names);
 	return rc == -ENOENT || rc == -EBADMSG ? 1 : rc;
 }

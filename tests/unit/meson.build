@@ -39,6 +39,7 @@ unit_tests = {
   'lib/base/test_corosync_conf': [dep_base],
   'lib/base/test_cpu_load': [dep_daemon],
   'lib/base/test_cpu_mask': [dep_base],
+  'lib/base/test_hash_table': [dep_base],
   'lib/base/test_hostconf': [dep_daemon],
   'lib/base/test_log': [dep_daemon],
   'lib/base/test_path_probe': [dep_daemon],

@@ -8,6 +8,8 @@
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/migrations/peers.h"
 
+#define PENDING_KEPT_MS 600000
+#define PRUNE_EVERY_MS 60000 /* not after each command, because it examines all entries */
 #define REFUSED_PAUSE_MS 500
 
 struct manager *manager_new(void)
@@ -41,6 +43,12 @@ static void forget_loads(struct manager *mgr)
 	mgr->loads = (struct planner_loads){0};
 }
 
+static void pending_free(struct pending *p)
+{
+	free(p->name);
+	free(p);
+}
+
 void manager_free(struct manager *mgr)
 {
 	if (!mgr)
@@ -54,15 +62,35 @@ void manager_free(struct manager *mgr)
 	free(mgr->seen);
 	free(mgr->returning);
 	free(mgr->synced);
-	for (size_t i = 0; i < mgr->n_pending; i++)
-		free(mgr->pending[i].name);
-	free(mgr->pending);
-	free(mgr->buckets);
+	HASH_TABLE_EACH (e, &mgr->pending)
+		pending_free(e->item);
+	hash_table_free(&mgr->pending);
 	free(mgr->fences);
 	free(mgr->actions);
 	free(mgr->commands);
 	free(mgr->texts);
 	free(mgr);
+}
+
+/* Removes expired entries; otherwise those of deleted objects would accumulate. */
+static void pending_prune(struct manager *mgr)
+{
+	struct hash_table kept = {0};
+
+	if (mgr->now_ms < mgr->prune_ms)
+		return;
+	mgr->prune_ms = mgr->now_ms + PRUNE_EVERY_MS;
+	hash_table_reserve(&kept, mgr->pending.n);
+	HASH_TABLE_EACH (e, &mgr->pending) {
+		struct pending *p = e->item;
+
+		if (p->again_ms > mgr->now_ms || mgr->now_ms - p->again_ms < PENDING_KEPT_MS)
+			hash_table_add(&kept, e->hash)->item = p;
+		else
+			pending_free(p);
+	}
+	hash_table_free(&mgr->pending);
+	mgr->pending = kept;
 }
 
 /* ---- what is kept between steps (docs/internals/model.md) -------------------- */
@@ -256,7 +284,7 @@ void manager_step(struct manager *mgr, const struct model *m, const struct manag
 	mgr->began_ms = mgr->began_ms ?: event->now_ms;
 	mgr->wall_ms = event->wall_ms;
 	mgr->zone_s = event->zone_s;
-	manager__pending_prune(mgr);
+	pending_prune(mgr);
 	mgr->epoch = event->epoch;
 	if (event->type == MANAGER_EVENT_MEMBERS)
 		take_members(mgr, event);
@@ -265,10 +293,13 @@ void manager_step(struct manager *mgr, const struct model *m, const struct manag
 	if (event->type == MANAGER_EVENT_FENCED)
 		manager__fenced(mgr, m, event);
 	if (event->type == MANAGER_EVENT_REFUSED)
-		for (size_t i = 0; i < mgr->n_pending; i++)
-			if (strncmp(mgr->pending[i].kind, "retry", 5) != 0 && !model_is(mgr->pending[i].kind, "note") &&
-			    mgr->pending[i].again_ms > mgr->now_ms + REFUSED_PAUSE_MS)
-				mgr->pending[i].again_ms = mgr->now_ms + REFUSED_PAUSE_MS;
+		HASH_TABLE_EACH (entry, &mgr->pending) {
+			struct pending *p = entry->item;
+
+			if (strncmp(p->kind, "retry", 5) != 0 && !model_is(p->kind, "note") &&
+			    p->again_ms > mgr->now_ms + REFUSED_PAUSE_MS)
+				p->again_ms = mgr->now_ms + REFUSED_PAUSE_MS;
+		}
 	/* Without members no host is lost yet. And the model must have a command of this epoch; otherwise the previous
 	 * leader's last commands may not be applied yet. */
 	if (mgr->n_members && m->state->applied_epoch == mgr->epoch) {

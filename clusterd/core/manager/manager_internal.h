@@ -21,13 +21,12 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/base/hash_table.h"
 
 /* A decision in progress, and the state for which it was made. */
 struct pending {
 	const char *kind; /* a literal */
 	char *name;
-	uint32_t hash;
-	uint32_t next; /* the next one in the bucket: a position + 1; 0: none */
 	uint32_t host; /* for a start: the node id of the host */
 	uint64_t state;
 	uint64_t again_ms;
@@ -57,11 +56,8 @@ struct manager {
 	bool postponed;		/* a command has arrived during that rest */
 	struct manager_returning *returning;
 	size_t n_returning;
-	struct pending *pending;
-	size_t n_pending;
-	uint64_t prune_ms; /* when expired ones are removed next */
-	uint32_t *buckets;
-	size_t n_buckets;	    /* a power of two, at least n_pending */
+	struct hash_table pending;  /* owns its items: struct pending, by kind and name */
+	uint64_t prune_ms;	    /* when expired ones are removed next */
 	struct fence_state *fences; /* sorted by host */
 	size_t n_fences;
 	struct planner_loads loads; /* the newest ones; owned */
@@ -187,8 +183,6 @@ Gantry__Command *manager__propose(struct manager *mgr, const char *fmt, ...) __a
 void manager__note(struct manager *mgr, Gantry__EventSeverity severity, const char *subject, const char *name,
 		   const char *kind, const char *text);
 struct manager_action *manager__action(struct manager *mgr, enum manager_action_type type, const char *reason);
-/* Removes expired entries; otherwise those of deleted objects would accumulate. */
-void manager__pending_prune(struct manager *mgr);
 /* Proposes to end the domain on its host; it starts again where it can. lost_pool: the reason, or NULL. */
 void manager__evict(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
 		    bool shutdown);

@@ -6,9 +6,7 @@
 #include "clusterd/core/manager/manager_internal.h"
 
 #define PROPOSAL_PATIENCE_MS 10000 /* after which an unanswered proposal is repeated */
-#define PENDING_KEPT_MS 600000
-#define PRUNE_EVERY_MS 60000 /* not after each command, because it examines all entries */
-#define SINCE_GAP_MS 4000    /* if the state was not seen for this long, it has changed meanwhile */
+#define SINCE_GAP_MS 4000	   /* if the state was not seen for this long, it has changed meanwhile */
 
 static const char *text_new(struct manager *mgr, const char *fmt, va_list args)
 {
@@ -29,57 +27,20 @@ struct manager_action *manager__action(struct manager *mgr, enum manager_action_
 	return a;
 }
 
-static void pending_link(struct manager *mgr, size_t i)
-{
-	uint32_t *first = &mgr->buckets[mgr->pending[i].hash & (mgr->n_buckets - 1)];
-
-	mgr->pending[i].next = *first;
-	*first = (uint32_t)i + 1;
-}
-
-/* Makes the buckets anew, with room for one more entry. */
-static void pending_rehash(struct manager *mgr)
-{
-	mgr->n_buckets = mem_room(mgr->n_pending + 1);
-	mgr->pending = mem_realloc(mgr->pending, mgr->n_buckets * sizeof(*mgr->pending));
-	free(mgr->buckets);
-	mgr->buckets = mem_alloc(mgr->n_buckets * sizeof(*mgr->buckets));
-	for (size_t i = 0; i < mgr->n_pending; i++)
-		pending_link(mgr, i);
-}
-
-void manager__pending_prune(struct manager *mgr)
-{
-	size_t n = 0;
-
-	if (mgr->now_ms < mgr->prune_ms)
-		return;
-	mgr->prune_ms = mgr->now_ms + PRUNE_EVERY_MS;
-	for (size_t i = 0; i < mgr->n_pending; i++)
-		if (mgr->pending[i].again_ms > mgr->now_ms || mgr->now_ms - mgr->pending[i].again_ms < PENDING_KEPT_MS)
-			mgr->pending[n++] = mgr->pending[i];
-		else
-			free(mgr->pending[i].name);
-	mgr->n_pending = n;
-	pending_rehash(mgr);
-}
-
 struct pending *manager__pending(struct manager *mgr, const char *kind, const char *name)
 {
 	/* Called for each waiting domain after each command. Two letters tell most kinds apart. */
 	uint32_t hash = model_hash(name) + 31u * (uint8_t)kind[0] + (uint8_t)kind[1];
 	struct pending *p;
 
-	for (uint32_t i = mgr->n_buckets ? mgr->buckets[hash & (mgr->n_buckets - 1)] : 0; i; i = p->next) {
-		p = &mgr->pending[i - 1];
-		if (p->hash == hash && (p->kind == kind || model_is(p->kind, kind)) && model_is(p->name, name))
+	HASH_TABLE_EACH_MATCH (e, &mgr->pending, hash) {
+		p = e->item;
+		if ((p->kind == kind || model_is(p->kind, kind)) && model_is(p->name, name))
 			return p;
 	}
-	if (mgr->n_pending == mgr->n_buckets)
-		pending_rehash(mgr);
-	p = &mgr->pending[mgr->n_pending++];
-	*p = (struct pending){.kind = kind, .name = str_dup(name), .hash = hash, .state = PENDING_NONE};
-	pending_link(mgr, mgr->n_pending - 1);
+	p = mem_alloc(sizeof(*p));
+	*p = (struct pending){.kind = kind, .name = str_dup(name), .state = PENDING_NONE};
+	hash_table_add(&mgr->pending, hash)->item = p;
 	return p;
 }
 

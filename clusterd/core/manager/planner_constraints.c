@@ -11,6 +11,7 @@
 #include "clusterd/core/model/domains/placement.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/buf.h"
+#include "lib/base/hash_table.h"
 
 #define WHY_MAX MIGRATION_FINDING_CHARS
 /* placement_other_memory() only applies to multiples of this. */
@@ -21,6 +22,8 @@ enum verdict { UNKNOWN, FREE, NOT_LIVE, NEVER };
 
 /* Domains with the same constraints. */
 struct kind {
+	uint64_t mark;	   /* mark_of() */
+	uint32_t host;	   /* the position of their present host */
 	uint32_t alike;	   /* the same for kinds that differ only in their present host */
 	size_t first;	   /* the domain that stands for all of them */
 	uint8_t *verdicts; /* by host; NULL: all are UNKNOWN */
@@ -30,12 +33,6 @@ struct planner_constraints {
 	struct kind *kinds;
 	size_t n;
 	uint32_t *kind_of; /* by domain */
-};
-/* A slot of a hash table of the kinds. */
-struct mark {
-	uint64_t hash;
-	uint32_t host;
-	uint32_t kind; /* its position + 1; 0: free */
 };
 
 /* ---- similar domains ----------------------------------------------------------------- */
@@ -77,16 +74,17 @@ static uint64_t mark_of(const struct model *m, const Gantry__Domain *d)
 	return mix_disks(m, spec, h);
 }
 
-/* Returns the slot with this hash and host, or the free one for them. n: a power of two. */
-static struct mark *slot_of(struct mark *slots, size_t n, uint64_t hash, uint32_t host)
+/* Returns the position of the table's kind with this mark and host. If it has none, adds and returns that of the next
+ * new kind. */
+static size_t find_or_add(const struct planner_constraints *all, struct hash_table *table, uint64_t mark, uint32_t host)
 {
-	size_t i = (hash + host * 0x9e3779b9u) & (n - 1);
+	uint32_t hash = (uint32_t)mark + host;
 
-	while (slots[i].kind && (slots[i].hash != hash || slots[i].host != host))
-		i = (i + 1) & (n - 1);
-	slots[i].hash = hash;
-	slots[i].host = host;
-	return &slots[i];
+	HASH_TABLE_EACH_MATCH (e, table, hash)
+		if (all->kinds[e->position].mark == mark && (host == ANY_HOST || all->kinds[e->position].host == host))
+			return e->position;
+	hash_table_add(table, hash)->position = all->n;
+	return all->n;
 }
 
 /* ---- constraints ------------------------------------------------------------------------- */
@@ -118,29 +116,26 @@ static enum verdict verdict_of(const struct model *m, const Gantry__Domain *d, s
 
 struct planner_constraints *planner_constraints_new(const struct model *m)
 {
-	size_t n = m->state->n_domains, n_slots = mem_room(3 * n);
+	size_t n = m->state->n_domains;
 	struct planner_constraints *all = mem_alloc(sizeof(*all));
-	struct mark *slots = mem_alloc(n_slots * sizeof(*slots));
+	struct hash_table by_mark = {0}, by_mark_and_host = {0};
 
 	all->m = m;
 	all->kinds = mem_alloc(n * sizeof(*all->kinds));
 	all->kind_of = mem_alloc(n * sizeof(*all->kind_of));
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
-		uint64_t hash = mark_of(m, d);
-		struct mark *own = slot_of(slots, n_slots, hash, (uint32_t)model_host_position(m, d->host));
+		struct kind kind = {
+			.mark = mark_of(m, d), .host = (uint32_t)model_host_position(m, d->host), .first = i};
 
-		if (!own->kind) {
-			struct mark *anywhere;
-
-			own->kind = (uint32_t)++all->n;
-			anywhere = slot_of(slots, n_slots, hash, ANY_HOST);
-			anywhere->kind = anywhere->kind ?: own->kind;
-			all->kinds[own->kind - 1] = (struct kind){.alike = anywhere->kind, .first = i};
+		all->kind_of[i] = (uint32_t)find_or_add(all, &by_mark_and_host, kind.mark, kind.host);
+		if (all->kind_of[i] == all->n) {
+			kind.alike = (uint32_t)find_or_add(all, &by_mark, kind.mark, ANY_HOST) + 1;
+			all->kinds[all->n++] = kind;
 		}
-		all->kind_of[i] = own->kind - 1;
 	}
-	free(slots);
+	hash_table_free(&by_mark);
+	hash_table_free(&by_mark_and_host);
 	return all;
 }
 

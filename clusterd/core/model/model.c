@@ -8,6 +8,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "clusterd/core/model/marks.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/base/hash_table.h"
 #include "lib/base/uuid.h"
 #include "lib/cluster/pool_kind.h"
 
@@ -298,24 +299,19 @@ const char *model_mode_string(const Gantry__Host *h)
  * examined repeatedly. It is not part of the state: each host builds its own, and without it all objects are searched.
  * Look-ups are verified against the state; model_check_state.c checks that they find everything. */
 
-#define SLOTS_MIN 64 /* a power of two */
+#define SPARE_DOMAINS 32
 
 enum by { BY_UUID, BY_NAME, BY_HOST, BY_KINDS };
-
-struct slot {
-	uint32_t hash, at; /* position + 1; 0: free */
-};
 
 struct model_index {
 	const Gantry__ClusterModel *s; /* the indexed state; NULL: must be rebuilt */
 	size_t n_domains, n_hosts, n_volumes, n_tasks;
-	size_t n_slots; /* of each table: more than twice the number of entries */
-	struct slot *slots[BY_KINDS];
+	size_t capacity; /* the index is rebuilt when there are more domains */
+	struct hash_table positions[BY_KINDS];
 	/* All members of a set are marked; other objects may be, until the set is read. */
 	struct marks sets[MODEL_SETS];
 	struct marks *on; /* the domains of each host; without words until somebody asks for those of any */
-	/* For each domain a Bloom filter of its volumes' names, unless it is in MODEL_SET_NEW_TO_DISKS; n_slots of
-	 * them. */
+	/* For each domain a Bloom filter of its volumes' names, unless it is in MODEL_SET_NEW_TO_DISKS. */
 	uint64_t *volumes_of;
 	uint64_t layout;
 	bool untidy; /* a command has read sets that only commands read, and could not remove their marks */
@@ -330,7 +326,7 @@ struct model_index *model__index_new(void)
 static void empty(struct model_index *x)
 {
 	for (size_t i = 0; i < BY_KINDS; i++)
-		free(x->slots[i]);
+		hash_table_free(&x->positions[i]);
 	for (size_t i = 0; i < MODEL_SETS; i++)
 		marks_free(&x->sets[i]);
 	for (size_t i = 0; i < x->n_hosts; i++)
@@ -381,12 +377,7 @@ static const char *key_of(const Gantry__ClusterModel *s, enum by by, size_t at)
 
 static void add(struct model_index *x, enum by by, size_t at)
 {
-	uint32_t hash = model_hash(key_of(x->s, by, at));
-	size_t i = hash & (x->n_slots - 1);
-
-	while (x->slots[by][i].at)
-		i = (i + 1) & (x->n_slots - 1);
-	x->slots[by][i] = (struct slot){hash, (uint32_t)at + 1};
+	hash_table_add(&x->positions[by], model_hash(key_of(x->s, by, at)))->position = at;
 }
 
 static bool is_of_domains(enum model_set set)
@@ -406,26 +397,22 @@ static size_t size_of_list(const Gantry__ClusterModel *s, enum model_set set)
 
 static void build(struct model_index *x, const Gantry__ClusterModel *s)
 {
-	size_t n = s->n_domains > s->n_hosts ? s->n_domains : s->n_hosts, n_slots = SLOTS_MIN;
-
-	while (n_slots <= 3 * n)
-		n_slots *= 2;
 	empty(x);
 	x->s = s;
 	x->n_domains = s->n_domains;
 	x->n_hosts = s->n_hosts;
 	x->n_volumes = s->n_volumes;
 	x->n_tasks = s->n_tasks;
-	x->n_slots = n_slots;
+	x->capacity = s->n_domains + s->n_domains / 2 + SPARE_DOMAINS;
 	for (size_t i = 0; i < BY_KINDS; i++)
-		x->slots[i] = mem_alloc(n_slots * sizeof(struct slot));
+		hash_table_reserve(&x->positions[i], i == BY_HOST ? 2 * s->n_hosts : x->capacity);
 	for (size_t i = 0; i < MODEL_SETS; i++)
 		marks_fill(&x->sets[i], size_of_list(s, i));
 	for (size_t i = 0; i < s->n_tasks; i++)
 		if (s->tasks[i]->state != TASK(RUNNING))
 			marks_remove(&x->sets[MODEL_SET_RUNNING], i);
 	x->on = mem_alloc(s->n_hosts * sizeof(*x->on));
-	x->volumes_of = mem_alloc(n_slots * sizeof(*x->volumes_of));
+	x->volumes_of = mem_alloc(x->capacity * sizeof(*x->volumes_of));
 	for (size_t i = 0; i < s->n_domains; i++) {
 		add(x, BY_UUID, i);
 		add(x, BY_NAME, i);
@@ -458,7 +445,7 @@ void model__index_domain_added(const struct model *m)
 
 	if (!x || !x->s)
 		return;
-	if (x->n_domains + 1 != m->state->n_domains || 2 * m->state->n_domains > x->n_slots) {
+	if (x->n_domains + 1 != m->state->n_domains || m->state->n_domains > x->capacity) {
 		x->s = NULL;
 		return;
 	}
@@ -472,7 +459,6 @@ void model__index_domain_added(const struct model *m)
 static size_t find(const struct model *m, enum by by, const char *key, size_t n)
 {
 	struct model_index *x = index_of(m);
-	uint32_t hash;
 	size_t i = 0;
 
 	if (!x) {
@@ -480,12 +466,11 @@ static size_t find(const struct model *m, enum by by, const char *key, size_t n)
 			i++;
 		return i;
 	}
-	hash = model_hash(key);
-	for (i = hash & (x->n_slots - 1); x->slots[by][i].at; i = (i + 1) & (x->n_slots - 1))
-		if (x->slots[by][i].hash == hash && model_is(key_of(x->s, by, x->slots[by][i].at - 1), key)) {
+	HASH_TABLE_EACH_MATCH (e, &x->positions[by], model_hash(key))
+		if (model_is(key_of(x->s, by, e->position), key)) {
 			if (x->watch && by != BY_HOST)
-				looked_up(x, x->slots[by][i].at - 1);
-			return x->slots[by][i].at - 1;
+				looked_up(x, e->position);
+			return e->position;
 		}
 	return n;
 }

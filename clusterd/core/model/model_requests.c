@@ -7,69 +7,60 @@
 #include <stdlib.h>
 
 #include "clusterd/core/model/model_internal.h"
-
-#define BUCKETS 1024
+#include "lib/base/hash_table.h"
 
 struct request_client {
-	struct request_client *next; /* the next one in the bucket */
 	struct request_node *oldest, *newest;
 	size_t n;
 };
 
 struct request_node {
-	struct request_node *next;  /* the next one in the bucket */
 	struct request_node *newer; /* of the same client */
 	struct request_client *client;
 	Gantry__RequestRecord *record;
 };
 
 struct model_requests {
-	struct request_node *nodes[BUCKETS];
-	struct request_client *clients[BUCKETS];
-	size_t n_clients;
+	struct hash_table nodes;   /* by client and sequence number */
+	struct hash_table clients; /* by name */
 };
 
-/* FNV-1a */
-static size_t bucket(const char *client, uint64_t seq)
+static uint32_t request_hash(const char *client, uint64_t seq)
 {
-	uint64_t hash = 0xcbf29ce484222325u ^ seq;
-
-	for (; *client; client++)
-		hash = (hash ^ (uint8_t)*client) * 0x100000001b3u;
-	return (size_t)(hash ^ hash >> 32) % BUCKETS;
+	return model_hash(client) + (uint32_t)(seq ^ seq >> 32);
 }
 
 static struct request_node *find(const struct model_requests *index, const char *client, uint64_t seq)
 {
-	struct request_node *n = index->nodes[bucket(client, seq)];
+	HASH_TABLE_EACH_MATCH (e, &index->nodes, request_hash(client, seq)) {
+		struct request_node *n = e->item;
 
-	while (n && !(n->record->seq == seq && model_is(n->record->client, client)))
-		n = n->next;
-	return n;
+		if (n->record->seq == seq && model_is(n->record->client, client))
+			return n;
+	}
+	return NULL;
 }
 
 static struct request_client *find_client(const struct model_requests *index, const char *client)
 {
-	struct request_client *c = index->clients[bucket(client, 0)];
+	HASH_TABLE_EACH_MATCH (e, &index->clients, model_hash(client)) {
+		struct request_client *c = e->item;
 
-	while (c && !model_is(c->newest->record->client, client))
-		c = c->next;
-	return c;
+		if (model_is(c->newest->record->client, client))
+			return c;
+	}
+	return NULL;
 }
 
 static struct request_client *index_add(struct model_requests *index, Gantry__RequestRecord *record)
 {
-	struct request_node *node = mem_alloc(sizeof(*node)), **at = &index->nodes[bucket(record->client, record->seq)];
+	struct request_node *node = mem_alloc(sizeof(*node));
 	struct request_client *client = find_client(index, record->client);
 
 	if (!client) {
-		struct request_client **first = &index->clients[bucket(record->client, 0)];
-
 		client = mem_alloc(sizeof(*client));
 		client->oldest = node;
-		client->next = *first;
-		*first = client;
-		index->n_clients++;
+		hash_table_add(&index->clients, model_hash(record->client))->item = client;
 	} else {
 		client->newest->newer = node;
 	}
@@ -77,27 +68,20 @@ static struct request_client *index_add(struct model_requests *index, Gantry__Re
 	client->n++;
 	node->client = client;
 	node->record = record;
-	node->next = *at;
-	*at = node;
+	hash_table_add(&index->nodes, request_hash(record->client, record->seq))->item = node;
 	return client;
 }
 
 /* The removed record is always the client's oldest. */
 static void index_remove(struct model_requests *index, struct request_node *node)
 {
-	struct request_node **at = &index->nodes[bucket(node->record->client, node->record->seq)];
-	struct request_client *client = node->client, **first = &index->clients[bucket(node->record->client, 0)];
+	struct request_client *client = node->client;
 
-	while (*at != node)
-		at = &(*at)->next;
-	*at = node->next;
+	hash_table_remove(&index->nodes, request_hash(node->record->client, node->record->seq), node);
 	client->oldest = node->newer;
 	client->n--;
 	if (!client->oldest) {
-		index->n_clients--;
-		while (*first != client)
-			first = &(*first)->next;
-		*first = client->next;
+		hash_table_remove(&index->clients, model_hash(node->record->client), client);
 		free(client);
 	}
 	free(node);
@@ -105,20 +89,14 @@ static void index_remove(struct model_requests *index, struct request_node *node
 
 void model__requests_free(struct model *m)
 {
-	for (size_t i = 0; m->requests && i < BUCKETS; i++) {
-		while (m->requests->nodes[i]) {
-			struct request_node *gone = m->requests->nodes[i];
-
-			m->requests->nodes[i] = gone->next;
-			free(gone);
-		}
-		while (m->requests->clients[i]) {
-			struct request_client *gone = m->requests->clients[i];
-
-			m->requests->clients[i] = gone->next;
-			free(gone);
-		}
-	}
+	if (!m->requests)
+		return;
+	HASH_TABLE_EACH (e, &m->requests->nodes)
+		free(e->item);
+	HASH_TABLE_EACH (e, &m->requests->clients)
+		free(e->item);
+	hash_table_free(&m->requests->nodes);
+	hash_table_free(&m->requests->clients);
 	free(m->requests);
 	m->requests = NULL;
 }
@@ -142,7 +120,7 @@ const Gantry__CommandResult *model__request_find(struct model *m, const Gantry__
 
 static bool has_more_than_its_share(const struct model_requests *index, const struct request_client *client)
 {
-	return client->n * index->n_clients > LIMIT_REQUESTS_KEPT;
+	return client->n * index->clients.n > LIMIT_REQUESTS_KEPT;
 }
 
 /* Returns the position of a record. They have the order of their commands in the log. */
