@@ -1,4 +1,4 @@
-lib_rpc = static_library('rpc', ['rpc.c', 'rpc_connect.c', 'rpc_tls.c', 'tls.c',
+lib_rpc = static_library('rpc', ['rpc.c', 'rpc_call.c', 'rpc_connect.c', 'rpc_tls.c', 'tls.c',
   'pki.c', '../base/credential.c', 'ctl_send.c'],
   include_directories : root_inc, dependencies : [dep_words, dep_uv, dep_openssl])
 dep_rpc = declare_dependency(link_with : lib_rpc, dependencies : [dep_words, dep_pbjson, dep_uv, dep_openssl])

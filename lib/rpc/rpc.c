@@ -490,7 +490,7 @@ void rpc_conn_close(struct rpc_conn *conn, const char *refusal)
 
 void rpc_conn_turn_away(struct rpc_conn *conn, const char *refusal)
 {
-	if (conn->state == RPC_OPEN)
+	if (refusal && conn->state == RPC_OPEN)
 		write_refusal(conn, refusal);
 	rpc__conn_fail(conn, 0, NULL);
 }

@@ -89,7 +89,7 @@ uid_t rpc_conn_uid(const struct rpc_conn *conn);
 /* Sends a refusal text (optional), flushes the queue for at most 1 s, and closes; on_close comes later with rc 0. */
 void rpc_conn_close(struct rpc_conn *conn, const char *refusal);
 /* Closes immediately, without waiting for the peer's end, so that repeated connections leave nothing behind. The text
- * is lost if the kernel cannot send it now. */
+ * (optional) is lost if the kernel cannot send it now. */
 void rpc_conn_turn_away(struct rpc_conn *conn, const char *refusal);
 /* Takes the socket out of an open TLS connection for another protocol. *ret_fd: the caller's, blocking. secret:
  * receives len bytes that only the two ends of this connection know (RFC 8446 section 7.5, with this label). Both sides

@@ -11,6 +11,7 @@
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
+#include "lib/rpc/rpc_call.h"
 
 /* ---- A worker follows the reports of the other hosts only while its clients need them (soft_state.h). So the first
  * such request waits a moment, until the member has sent them. */
@@ -458,8 +459,7 @@ void api_close(struct api *api, void (*on_closed)(void *data), void *data)
 	api->on_closed = on_closed;
 	api->closed_data = data;
 	uv_timer_stop(&api->timer);
-	if (api->key_conn)
-		rpc_conn_close(api->key_conn, NULL);
+	rpc_call_cancel(api->key_call);
 	if (api->unix_listener)
 		rpc_listener_close(api->unix_listener);
 	if (api->tls_listener)

@@ -9,9 +9,11 @@
 #include "clusterd/daemon/api/api_internal.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/log.h"
+#include "lib/rpc/rpc_call.h"
 
 #define SEEK_MS 2000
 #define CONNECT_MS 5000
+#define REPLY_MS 15000
 
 static void wipe(struct buf *key)
 {
@@ -43,17 +45,6 @@ void api__on_ca_key(struct api_client *client, uint64_t id)
 
 /* ---- requesting the key */
 
-static void on_open(struct rpc_conn *conn, void *data)
-{
-	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
-	Gantry__CtlCaKey body = GANTRY__CTL_CA_KEY__INIT;
-
-	message.id = 1;
-	message.body_case = GANTRY__CTL_MESSAGE__BODY_CA_KEY;
-	message.ca_key = &body;
-	rpc_send_message(conn, FRAME_CTL, &message.base);
-}
-
 static void take(struct api *api, const char *from, const ProtobufCBinaryData *received)
 {
 	const struct buf key = {.data = received->data, .len = received->len};
@@ -72,30 +63,38 @@ static void take(struct api *api, const char *from, const ProtobufCBinaryData *r
 	buf_free(&ca);
 }
 
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
-{
-	Gantry__CtlMessage *m = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
-
-	if (m && m->body_case == GANTRY__CTL_MESSAGE__BODY_CA_KEY_IS) {
-		take(data, rpc_conn_peer(conn), &m->ca_key_is->key);
-		explicit_bzero(m->ca_key_is->key.data, m->ca_key_is->key.len);
-	}
-	if (m)
-		gantry__ctl_message__free_unpacked(m, NULL);
-	rpc_conn_close(conn, NULL);
-}
-
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct err *err)
 {
 	struct api *api = data;
 
-	api->key_conn = NULL;
+	if (reply && reply->body_case == GANTRY__CTL_MESSAGE__BODY_CA_KEY_IS) {
+		take(api, api->key_host, &reply->ca_key_is->key);
+		explicit_bzero(reply->ca_key_is->key.data, reply->ca_key_is->key.len);
+	}
+	str_set(&api->key_host, NULL);
+	api->key_call = NULL;
 	api__maybe_closed(api);
+}
+
+static void request_key(struct api *api, const Gantry__Host *host)
+{
+	const struct rpc_call_options options = {.address = host->address,
+						 .port = api->config.port,
+						 .host = host->name,
+						 .tls = api->tls,
+						 .connect_ms = CONNECT_MS,
+						 .timeout_ms = REPLY_MS};
+	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
+	Gantry__CtlCaKey body = GANTRY__CTL_CA_KEY__INIT;
+
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_CA_KEY;
+	message.ca_key = &body;
+	str_set(&api->key_host, host->name);
+	api->key_call = rpc_call(api->loop, &options, &message, on_reply, api);
 }
 
 static void ask_next(struct api *api)
 {
-	static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
 	const Gantry__ClusterModel *s = api->ops.model(api->data)->state;
 
 	for (size_t i = 0; i < s->n_hosts; i++) {
@@ -103,8 +102,7 @@ static void ask_next(struct api *api)
 
 		if (host->worker || strcmp(host->name, api->config.host) == 0)
 			continue;
-		rpc_connect_tls(api->loop, host->address, api->config.port, api->tls, host->name, CONNECT_MS,
-				1u << FRAME_CTL, &callbacks, api, &api->key_conn, NULL);
+		request_key(api, host);
 		return;
 	}
 }
@@ -117,7 +115,7 @@ static void on_seek(uv_timer_t *timer)
 		uv_timer_stop(timer);
 		return;
 	}
-	if (!api->key_conn && api->ops.is_current(api->data))
+	if (!api->key_call && api->ops.is_current(api->data))
 		ask_next(api);
 }
 

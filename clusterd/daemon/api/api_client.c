@@ -84,7 +84,7 @@ static void on_review_closed(uv_handle_t *handle)
 
 void api__maybe_closed(struct api *api)
 {
-	if (api->closing && !api->clients && !api->pending && !api->fence_tests && !api->checks && !api->key_conn &&
+	if (api->closing && !api->clients && !api->pending && !api->fence_tests && !api->checks && !api->key_call &&
 	    !uv_is_closing((uv_handle_t *)&api->review))
 		uv_close((uv_handle_t *)&api->review, on_review_closed);
 }

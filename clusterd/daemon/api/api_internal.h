@@ -156,7 +156,8 @@ struct api {
 	struct api_oidc_run *oidc_runs;
 	unsigned pending; /* consoles, requests to agents, logins and checks of hosts that have not ended */
 	uv_timer_t timer; /* used by api_ca_key.c; closed last */
-	struct rpc_conn *key_conn;
+	struct rpc_call *key_call;
+	char *key_host; /* the server of key_call */
 	size_t key_asked;
 	void (*on_closed)(void *data);
 	void *closed_data;

@@ -10,8 +10,8 @@ struct peer_call;
 /* answer: borrowed; UNREACHABLE with the reason if no host has answered. address: the number of the one that has. */
 typedef void (*peer_call_cb)(void *data, const Gantry__PeerAnswer *answer, size_t address);
 
-/* Begins with the address of this number. Copies peer and ask. Calls cb exactly once, from the loop; the call is freed
- * afterwards. */
+/* Begins with the address of this number; the peer must have one. Copies peer and ask. Calls cb exactly once, from the
+ * loop; the call is freed afterwards. */
 struct peer_call *peer_call_start(uv_loop_t *loop, const Gantry__Peer *peer, size_t address, const Gantry__PeerAsk *ask,
 				  peer_call_cb cb, void *data);
 /* Stops waiting: cb comes soon. */

@@ -1,0 +1,128 @@
+#include "lib/rpc/rpc_call.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/limits.h"
+#include "lib/base/paths.h"
+#include "lib/pb/pb.h"
+#include "lib/rpc/tls.h"
+
+struct rpc_call {
+	uv_timer_t deadline;
+	struct rpc_conn *conn; /* NULL: closed */
+	struct tls_context *own_tls;
+	struct buf request;
+	Gantry__CtlMessage *reply;
+	int rc;
+	struct err err;
+	rpc_call_cb cb;
+	void *data;
+};
+
+static bool has_result(const struct rpc_call *call)
+{
+	return call->reply || call->rc < 0;
+}
+
+static void on_deadline_closed(uv_handle_t *handle)
+{
+	struct rpc_call *call = handle->data;
+
+	call->cb(call->data, call->rc, call->reply, &call->err);
+	gantry__ctl_message__free_unpacked(call->reply, NULL);
+	tls_context_free(call->own_tls);
+	/* The request may contain a token. */
+	if (call->request.data)
+		explicit_bzero(call->request.data, call->request.len);
+	buf_free(&call->request);
+	free(call);
+}
+
+/* Closes without waiting for the server, which may hang. An earlier result is kept. */
+static void abort_call(struct rpc_call *call, int error, const char *reason)
+{
+	if (!has_result(call))
+		call->rc = err_set(&call->err, error, "%s: %s", rpc_conn_address(call->conn), reason);
+	rpc_conn_turn_away(call->conn, NULL);
+}
+
+static void on_deadline(uv_timer_t *timer)
+{
+	abort_call(timer->data, ETIMEDOUT, "no reply in time");
+}
+
+static void on_open(struct rpc_conn *conn, void *data)
+{
+	struct rpc_call *call = data;
+
+	/* After any other error the connection closes by itself. */
+	if (rpc_send(conn, FRAME_CTL, call->request.data, call->request.len) == -EMSGSIZE)
+		abort_call(call, EMSGSIZE, "the request is too large");
+}
+
+static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+{
+	struct rpc_call *call = data;
+
+	call->reply = pb_unpack(&gantry__ctl_message__descriptor, frame->len, frame->payload);
+	if (call->reply)
+		rpc_conn_close(conn, NULL);
+	else
+		abort_call(call, EBADMSG, "invalid reply");
+}
+
+static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+{
+	struct rpc_call *call = data;
+
+	if (!has_result(call))
+		call->rc = rc < 0 ? err_set(&call->err, -rc, "%s", err->text)
+				  : err_set(&call->err, ENODATA, "%s closed the connection", rpc_conn_address(conn));
+	call->conn = NULL;
+	uv_close((uv_handle_t *)&call->deadline, on_deadline_closed);
+}
+
+static int call_connect(struct rpc_call *call, const struct rpc_call_options *o)
+{
+	static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
+	int rc = 0;
+
+	if (o->fingerprint)
+		rc = tls_context_for_peer(o->fingerprint, &call->own_tls, &call->err);
+	else if (!o->tls)
+		rc = tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &call->own_tls, &call->err);
+	if (rc == 0)
+		rc = rpc_connect_tls(call->deadline.loop, o->address, o->port, call->own_tls ?: o->tls, o->host,
+				     o->connect_ms, 1u << FRAME_CTL, &callbacks, call, &call->conn, &call->err);
+	if (rc == 0 && o->fingerprint)
+		rpc_conn_set_limits(call->conn, LIMIT_RPC_ANONYMOUS_FRAME_BYTES, LIMIT_RPC_ANONYMOUS_QUEUE_BYTES);
+	return rc;
+}
+
+struct rpc_call *rpc_call(uv_loop_t *loop, const struct rpc_call_options *options, const Gantry__CtlMessage *request,
+			  rpc_call_cb cb, void *data)
+{
+	struct rpc_call *call = mem_alloc(sizeof(*call));
+	Gantry__CtlMessage numbered = *request;
+
+	call->cb = cb;
+	call->data = data;
+	numbered.id = request->id ?: 1;
+	pb_pack(&numbered.base, &call->request);
+	uv_timer_init(loop, &call->deadline);
+	call->deadline.data = call;
+	call->rc = call_connect(call, options);
+	if (call->rc < 0)
+		uv_close((uv_handle_t *)&call->deadline, on_deadline_closed);
+	else
+		uv_timer_start(&call->deadline, on_deadline, options->timeout_ms, 0);
+	return call;
+}
+
+void rpc_call_cancel(struct rpc_call *call)
+{
+	if (call && call->conn)
+		abort_call(call, ECANCELED, "the call was cancelled");
+}
