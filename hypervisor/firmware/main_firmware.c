@@ -10,6 +10,7 @@
 #include "hypervisor/firmware/tpm_slots.h"
 #include "hypervisor/firmware/uefi_keys.h"
 #include "lib/base/atomic_file.h"
+#include "lib/base/spawn.h"
 #include "hypervisor/qemu/qemu_args.h"
 
 static int enroll(struct store_file *f, struct err *err)
@@ -84,8 +85,9 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	if (prepare(argv[1], &err) == 0) {
-		execvp(argv[2], argv + 2);
-		err_set(&err, errno, "cannot start %s: %s", argv[2], strerror(errno));
+		int rc = spawn_replace((const char *const *)argv + 2);
+
+		err_set(&err, -rc, "cannot start %s: %s", argv[2], strerror(-rc));
 	}
 	fprintf(stderr, QEMU_FIRMWARE_PROGRAM ": %s\n", err.text);
 	return 1;

@@ -6,12 +6,11 @@
 #include <signal.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/syscall.h>
-#include <sys/wait.h>
 
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/spawn.h"
 #include "lib/base/write_all.h"
 #include "hypervisor/qemu/qemu_args.h"
 
@@ -46,25 +45,20 @@ int firmware_job_read(const char *run_dir, struct firmware_job *ret, struct err 
  * host soon. Its messages go to QEMU's log. */
 static int run(const struct store_file *f, const char *const *argv, int data, struct err *err)
 {
-	pid_t parent = getpid(), pid = fork();
-	int status = -1;
+	const struct spawn_options options = {
+		.argv = argv, SPAWN_FDS(data, STDERR_FILENO, STDERR_FILENO), .parent_death_signal = SIGKILL};
+	pid_t pid;
+	int rc = spawn_start(&options, &pid, err);
 
-	if (pid < 0)
-		return err_set(err, errno, "cannot start %s: %s", argv[0], strerror(errno));
-	if (pid == 0) {
-		if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent && dup2(data, STDIN_FILENO) >= 0 &&
-		    dup2(STDERR_FILENO, STDOUT_FILENO) >= 0)
-			execvp(argv[0], (char *const *)argv);
-		perror(argv[0]);
-		_exit(127);
-	}
+	if (rc < 0)
+		return rc;
 	_cleanup_close_ int ended = (int)syscall(SYS_pidfd_open, pid, 0);
 	struct pollfd fds[] = {{.fd = ended, .events = POLLIN}, {.fd = f->qemu, .events = POLLRDHUP}};
 	while (ended >= 0 && poll(fds, ARRAY_SIZE(fds), -1) < 0 && errno == EINTR)
 		;
 	if (fds[1].revents)
 		kill(pid, SIGKILL);
-	waitpid(pid, &status, 0);
+	int status = spawn_wait(pid);
 	if (fds[1].revents)
 		return err_set(err, EPIPE, "QEMU has ended");
 	return status == 0 ? 0 : err_set(err, EIO, "%s has failed: check the pool of its first volume", argv[0]);

@@ -2,18 +2,17 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <grp.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 
 #include "hypervisor/firmware/tpm_slots.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/spawn.h"
 #include "lib/base/write_all.h"
 #include "hypervisor/qemu/qemu_args.h"
 
@@ -33,6 +32,7 @@ struct relay {
 	struct buf stored;
 	bool guest_ran; /* it has got an answer from a TPM with a state */
 	struct store_file file;
+	int qemu_end; /* of the control socket; the relay closes it to notice QEMU's exit */
 };
 
 /* ---- the state ---- */
@@ -183,38 +183,50 @@ static uint32_t swtpm_user(const struct relay *r)
 	return geteuid() != 0 ? geteuid() : r->job.uid ?: NOBODY;
 }
 
-/* The migration key keeps the state encrypted in QEMU's stream, and so in saved images. Returns only if it fails. */
-static void become_swtpm(const struct relay *r, int control, pid_t parent)
+static const char *enter_state_directory(const void *data)
 {
-	uint32_t uid = swtpm_user(r);
-	char *ctrl = str_printf("type=unixio,clientfd=%d", dup(control)),
-	     *key = str_printf("fd=%d,mode=aes-256-cbc", key_pipe(r->job.tpm_key)),
-	     *migration_key = str_printf("fd=%d,mode=aes-256-cbc", key_pipe(r->job.tpm_stream_key));
+	const struct relay *r = data;
 
-	if (fchdir(r->folder) < 0 || (geteuid() == 0 && (setgroups(0, NULL) < 0 || setgid(uid) < 0 || setuid(uid) < 0)))
-		return;
-	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 && prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent)
-		execlp("swtpm", "swtpm", "socket", "--tpm2", "--tpmstate", "dir=.,mode=0600", "--ctrl", ctrl, "--key",
-		       key, "--migration-key", migration_key, NULL);
+	return fchdir(r->folder) < 0 ? "enter its state directory" : NULL;
 }
 
-static void run(struct relay *r)
+/* The migration key keeps the state encrypted in QEMU's stream, and so in saved images. */
+static int start_swtpm(struct relay *r, struct err *err)
 {
-	pid_t self = getpid(), pid;
+	_cleanup_close_ int key = key_pipe(r->job.tpm_key), migration_key = key_pipe(r->job.tpm_stream_key);
+	const struct spawn_user user = {.uid = swtpm_user(r), .gid = swtpm_user(r)};
 	int pair[2];
 
-	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0 || (pid = fork()) < 0) {
-		perror(QEMU_FIRMWARE_PROGRAM ": cannot start swtpm");
-		return;
-	}
-	if (pid == 0) {
-		become_swtpm(r, pair[1], self);
-		perror(QEMU_FIRMWARE_PROGRAM ": a TPM needs the package swtpm; it cannot be started");
-		return;
-	}
-	close(pair[1]);
+	if (key < 0 || migration_key < 0 || socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
+		return err_set(err, errno, "cannot run swtpm: %s", strerror(errno));
+	_cleanup_close_ int control = pair[1];
+	const struct spawn_options options = {
+		.argv = (const char *[]){"swtpm", "socket", "--tpm2", "--tpmstate", "dir=.,mode=0600", "--ctrl",
+					 "type=unixio,clientfd=3", "--key", "fd=4,mode=aes-256-cbc", "--migration-key",
+					 "fd=5,mode=aes-256-cbc", NULL},
+		SPAWN_FDS(SPAWN_DEV_NULL, STDOUT_FILENO, STDERR_FILENO, control, key, migration_key),
+		.user = geteuid() == 0 ? &user : NULL,
+		.no_new_privileges = true,
+		.parent_death_signal = SIGKILL,
+		.setup = enter_state_directory,
+		.setup_data = r,
+	};
 	r->ends[SWTPM_CONTROL].fd = pair[0];
+	return spawn_start(&options, NULL, err);
+}
+
+static int relay_main(void *data)
+{
+	struct relay *r = data;
+	struct err err;
+
+	close(r->qemu_end);
+	if (start_swtpm(r, &err) < 0) {
+		fprintf(stderr, QEMU_FIRMWARE_PROGRAM ": its TPM: %s\n", err.text);
+		return 1;
+	}
 	relay(r);
+	return 0;
 }
 
 /* Nobody else can enter the folder until it has the state. */
@@ -247,16 +259,16 @@ int tpm_relay_start(const char *run_dir, const struct firmware_job *job, const s
 	rc = make_folder(&r, err);
 	if (rc < 0)
 		return rc;
-	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0 || (pid = fork()) < 0)
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
 		return err_set(err, errno, "cannot start its TPM: %s", strerror(errno));
-	if (pid > 0) {
-		close(pair[0]);
-		return pair[1];
-	}
-	close(pair[1]);
 	for (enum end e = 0; e < N_ENDS; e++)
 		r.ends[e] = (struct pollfd){.fd = -1, .events = POLLIN};
 	r.ends[QEMU_CONTROL].fd = r.file.qemu = pair[0];
-	run(&r);
-	_exit(0);
+	r.qemu_end = pair[1];
+	pid = spawn_function(relay_main, &r);
+	close(pair[0]);
+	if (pid > 0)
+		return pair[1];
+	close(pair[1]);
+	return err_set(err, -pid, "cannot start its TPM: %s", strerror(-pid));
 }

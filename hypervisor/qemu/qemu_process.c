@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +17,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
+#include "lib/base/spawn.h"
 #include "hypervisor/qemu/pidfile.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "hypervisor/qemu/qemu_process.h"
@@ -333,32 +333,6 @@ static void process_discard(struct qemu_process *qp)
 	process_unref(qp);
 }
 
-/* posix_spawn() reports a missing binary at once. The child gets its own session, so that it survives the agent, no
- * descriptor but its log, and default signal handling. PR_SET_PDEATHSIG is never set. */
-static int spawn(char *const *argv, int log_fd, pid_t *ret)
-{
-	posix_spawn_file_actions_t files;
-	posix_spawnattr_t attr;
-	sigset_t none, all;
-	int rc;
-
-	posix_spawn_file_actions_init(&files);
-	posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-	posix_spawn_file_actions_adddup2(&files, log_fd, STDOUT_FILENO);
-	posix_spawn_file_actions_adddup2(&files, log_fd, STDERR_FILENO);
-	posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
-	posix_spawnattr_init(&attr);
-	posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-	sigemptyset(&none);
-	sigfillset(&all);
-	posix_spawnattr_setsigmask(&attr, &none);
-	posix_spawnattr_setsigdefault(&attr, &all);
-	rc = posix_spawnp(ret, argv[0], &files, &attr, argv, environ);
-	posix_spawnattr_destroy(&attr);
-	posix_spawn_file_actions_destroy(&files);
-	return -rc;
-}
-
 static int log_open_for(const char *path, char *const *argv, off_t *ret_start)
 {
 	int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
@@ -406,9 +380,11 @@ int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, 
 	qp = process_new(loop, run_dir, log_path, cb, data);
 	qp->log_start = log_start;
 	qp->is_child = true;
-	rc = spawn(argv, log_fd, &qp->pid);
+	/* QEMU outlives the agent. */
+	const struct spawn_options options = {
+		.argv = (const char *const *)argv, SPAWN_FDS(SPAWN_DEV_NULL, log_fd, log_fd), .new_session = true};
+	rc = spawn_start(&options, &qp->pid, err);
 	if (rc < 0) {
-		err_set(err, -rc, "cannot start %s: %s", argv[0], strerror(-rc));
 		process_discard(qp);
 		return rc;
 	}
@@ -423,7 +399,7 @@ int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, 
 		rc = 0;
 	if (rc < 0) {
 		kill(qp->pid, SIGKILL);
-		waitpid(qp->pid, NULL, 0);
+		spawn_wait(qp->pid);
 		process_discard(qp);
 		return rc;
 	}

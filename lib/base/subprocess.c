@@ -6,9 +6,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
+#include "lib/base/spawn.h"
 
 enum {
 	SUBPROCESS_END_MS = 12000,  /* time from the end of the input to SIGTERM */
@@ -28,7 +33,9 @@ struct subprocess_pipe {
 /* Freed when the result is reported and all handles are closed. The process handle stays until the process has ended,
  * so that no zombie remains. */
 struct subprocess {
-	uv_process_t process;
+	pid_t pid;
+	int pidfd;
+	uv_poll_t process; /* of pidfd */
 	uv_timer_t timer;
 	uv_write_t write_req;
 	struct subprocess_pipe in, out, err_out;
@@ -38,7 +45,6 @@ struct subprocess {
 	size_t output_bytes; /* maximum for each */
 	uint32_t timeout_ms;
 	bool exited;
-	bool spawned;
 	unsigned handles_open;
 	char *stdin_text;
 	size_t stdin_bytes;
@@ -58,6 +64,7 @@ static void subprocess_on_closed(uv_handle_t *handle)
 
 	if (--sp->handles_open)
 		return;
+	cleanup_close_fd(&sp->pidfd);
 	buf_free(&sp->out.text);
 	buf_free(&sp->err_out.text);
 	/* The input may have contained a password. */
@@ -83,8 +90,8 @@ static void subprocess_kill(struct subprocess *sp, int sig)
 {
 	/* Signals the process group, because fence agents are scripts with child processes. Once the leader is reaped,
 	 * its number could be reused, so the group is only signalled while somebody still holds its output. */
-	if (sp->spawned && (!sp->exited || sp->out.open || sp->err_out.open))
-		kill(-sp->process.pid, sig);
+	if (!sp->exited || sp->out.open || sp->err_out.open)
+		kill(-sp->pid, sig);
 }
 
 /* The only call of the callback. */
@@ -118,16 +125,21 @@ static void subprocess_report_if_done(struct subprocess *sp)
 		subprocess_report(sp);
 }
 
-static void subprocess_on_exit(uv_process_t *process, int64_t exit_status, int term_signal)
+static void subprocess_on_exit(uv_poll_t *process, int error, int events)
 {
 	struct subprocess *sp = process->data;
+	int status = spawn_wait(sp->pid);
 
+	uv_poll_stop(process);
 	sp->exited = true;
 	if (sp->stage == SP_REPORTED) {
 		subprocess_close_handle((uv_handle_t *)&sp->process);
 		return;
 	}
-	sp->exit_status = term_signal ? 128 + term_signal : (int)exit_status;
+	if (status < 0)
+		sp->rc = status;
+	else
+		sp->exit_status = WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
 	sp->stage = SP_EXITED;
 	uv_timer_start(&sp->timer, subprocess_on_timer, SUBPROCESS_PIPE_MS, 0);
 	subprocess_report_if_done(sp);
@@ -214,25 +226,49 @@ static void subprocess_pipe_init(uv_loop_t *loop, struct subprocess *sp, struct 
 	sp->handles_open++;
 }
 
-static int subprocess_spawn(uv_loop_t *loop, struct subprocess *sp, const struct subprocess_options *options)
+/* *ret_fd: the program's end, which the caller closes even after an error. */
+static int subprocess_pipe_open(struct subprocess_pipe *p, int *ret_fd)
 {
-	uv_stdio_container_t stdio[3] = {
-		{.flags = options->stdin_text ? UV_CREATE_PIPE | UV_READABLE_PIPE : UV_IGNORE,
-		 .data.stream = (uv_stream_t *)&sp->in.pipe},
-		{.flags = UV_CREATE_PIPE | UV_WRITABLE_PIPE, .data.stream = (uv_stream_t *)&sp->out.pipe},
-		{.flags = UV_CREATE_PIPE | UV_WRITABLE_PIPE, .data.stream = (uv_stream_t *)&sp->err_out.pipe},
-	};
-	uv_process_options_t spawn = {
-		.exit_cb = subprocess_on_exit,
-		.file = options->argv[0],
-		.args = (char **)(uintptr_t)options->argv,
-		.env = (char **)(uintptr_t)options->env,
-		.flags = UV_PROCESS_DETACHED, /* gives it its own session, and so its own process group */
-		.stdio_count = 3,
-		.stdio = stdio,
-	};
+	int pair[2], rc;
 
-	return uv_spawn(loop, &sp->process, &spawn);
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
+		return -errno;
+	*ret_fd = pair[1];
+	rc = uv_pipe_open(&p->pipe, pair[0]);
+	if (rc < 0)
+		close(pair[0]);
+	return rc;
+}
+
+static int subprocess_spawn(uv_loop_t *loop, struct subprocess *sp, const struct subprocess_options *options,
+			    struct err *err)
+{
+	_cleanup_close_ int in = SPAWN_DEV_NULL, out = -1, err_out = -1;
+	int rc = subprocess_pipe_open(&sp->out, &out) ?: subprocess_pipe_open(&sp->err_out, &err_out);
+
+	if (rc == 0 && options->stdin_text)
+		rc = subprocess_pipe_open(&sp->in, &in);
+	if (rc < 0)
+		return err_set(err, -rc, "cannot run %s: %s", options->argv[0], strerror(-rc));
+	/* Descriptors are inherited, because a user's argument may be /dev/fd/N. */
+	const struct spawn_options spawn = {.argv = options->argv,
+					    .env = options->env,
+					    SPAWN_FDS(in, out, err_out),
+					    .inherit_fds = true,
+					    .new_session = true};
+	rc = spawn_start(&spawn, &sp->pid, err);
+	if (rc < 0)
+		return rc;
+	sp->pidfd = (int)syscall(SYS_pidfd_open, sp->pid, 0);
+	rc = sp->pidfd < 0 ? -errno : uv_poll_init(loop, &sp->process, sp->pidfd);
+	if (rc < 0) {
+		subprocess_kill(sp, SIGKILL);
+		spawn_wait(sp->pid);
+		return err_set(err, -rc, "cannot watch %s: %s", options->argv[0], strerror(-rc));
+	}
+	sp->handles_open++;
+	uv_poll_start(&sp->process, UV_READABLE, subprocess_on_exit);
+	return 0;
 }
 
 static void subprocess_start_io(struct subprocess *sp, const struct subprocess_options *options)
@@ -263,6 +299,7 @@ int subprocess_run(uv_loop_t *loop, const struct subprocess_options *options, su
 	struct subprocess *sp = mem_alloc(sizeof(*sp));
 	int rc;
 
+	sp->pidfd = -1;
 	sp->cb = cb;
 	sp->data = data;
 	sp->said = options->said;
@@ -274,20 +311,15 @@ int subprocess_run(uv_loop_t *loop, const struct subprocess_options *options, su
 	subprocess_pipe_init(loop, sp, &sp->out);
 	subprocess_pipe_init(loop, sp, &sp->err_out);
 	sp->timer.data = sp->process.data = sp;
-	rc = subprocess_spawn(loop, sp, options);
-	/* libuv has initialized the process handle even if it could not start the process. */
-	sp->handles_open++;
+	rc = subprocess_spawn(loop, sp, options, err);
 	if (rc < 0) {
 		sp->stage = SP_REPORTED;
 		subprocess_close_pipe(&sp->in);
 		subprocess_close_pipe(&sp->out);
 		subprocess_close_pipe(&sp->err_out);
 		subprocess_close_handle((uv_handle_t *)&sp->timer);
-		subprocess_close_handle((uv_handle_t *)&sp->process);
-		return err_set(err, -rc, "cannot run %s: %s%s", options->argv[0], uv_strerror(rc),
-			       rc == UV_ENOENT ? ": is its package installed?" : "");
+		return rc;
 	}
-	sp->spawned = true;
 	subprocess_start_io(sp, options);
 	if (ret)
 		*ret = sp;

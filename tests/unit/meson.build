@@ -44,6 +44,7 @@ unit_tests = {
   'lib/base/test_log': [dep_daemon],
   'lib/base/test_path_probe': [dep_daemon],
   'lib/base/test_proc_stat': [dep_daemon],
+  'lib/base/test_spawn': [dep_system],
   'lib/base/test_sys_usage': [dep_daemon],
   'lib/base/test_unix_clients': [dep_daemon],
   'lib/base/test_subprocess': [dep_daemon],

@@ -13,7 +13,6 @@
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <sys/un.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "lib/base/buf.h"
@@ -21,6 +20,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
+#include "lib/base/spawn.h"
 #include "hypervisor/qemu/pidfile.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "lib/spec/shares.h"
@@ -76,57 +76,24 @@ static int open_folder(const struct hostconf *conf, const Gantry__Share *share, 
 /* ---- the process ---- */
 
 struct server {
-	const char *argv[8];
 	const char *place; /* where the folder is mounted, for this process only */
 	bool readonly;
-	int folder, socket, log;
+	int folder;
 };
 
-/* Between fork() and exec(): only system calls. virtiofsd of QEMU 7.2 has no read-only mode, so the mount has it. It
- * confines itself to that mount, with namespaces and seccomp. Returns only if it fails. */
-static void become_server(const struct server *s)
+/* virtiofsd of QEMU 7.2 has no read-only mode, so the mount has it. It confines itself to that mount, with namespaces
+ * and seccomp. The directory is entered first, because unshare() takes the working directory into the new namespace. */
+static const char *mount_share(const void *data)
 {
+	const struct server *s = data;
 	struct mount_attr limits = {.attr_set = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV |
 						(s->readonly ? MOUNT_ATTR_RDONLY : 0)};
-	sigset_t none;
 
-	sigemptyset(&none);
-	if (setsid() < 0 || sigprocmask(SIG_SETMASK, &none, NULL) < 0 || fchdir(s->folder) < 0 ||
-	    unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) < 0 ||
+	if (fchdir(s->folder) < 0 || unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) < 0 ||
 	    mount(".", s->place, NULL, MS_BIND, NULL) < 0 ||
-	    mount_setattr(AT_FDCWD, s->place, 0, &limits, sizeof(limits)) < 0 || chdir("/") < 0 ||
-	    dup2(s->socket, STDIN_FILENO) < 0 || dup2(s->log, STDOUT_FILENO) < 0 || dup2(s->log, STDERR_FILENO) < 0 ||
-	    close_range(STDERR_FILENO + 1, ~0u, CLOSE_RANGE_CLOEXEC) < 0)
-		return;
-	execve(s->argv[0], (char **)s->argv, (char *[]){NULL});
-}
-
-/* The server is a grandchild, so that nobody has to wait for its end. The pipe gets its pid, and errno if it fails. */
-static int spawn(const struct server *s, pid_t *ret)
-{
-	int ends[2], said[2] = {0, 0};
-	pid_t child;
-
-	if (pipe2(ends, O_CLOEXEC) < 0)
-		return -errno;
-	child = fork();
-	if (child == 0) {
-		if (_Fork() != 0)
-			_exit(0);
-		said[0] = getpid();
-		if (write(ends[1], &said[0], sizeof(int)) > 0)
-			become_server(s);
-		said[1] = errno;
-		_exit(write(ends[1], &said[1], sizeof(int)) > 0 ? 1 : 2);
-	}
-	close(ends[1]);
-	for (size_t i = 0; i < ARRAY_SIZE(said); i++)
-		(void)!TEMP_FAILURE_RETRY(read(ends[0], &said[i], sizeof(int)));
-	close(ends[0]);
-	if (child > 0)
-		TEMP_FAILURE_RETRY(waitpid(child, NULL, 0));
-	*ret = said[0];
-	return said[0] == 0 ? -EAGAIN : -said[1];
+	    mount_setattr(AT_FDCWD, s->place, 0, &limits, sizeof(limits)) < 0 || chdir("/") < 0)
+		return "mount the share";
+	return NULL;
 }
 
 /* It listens before the server runs, so that QEMU need not wait. Only root can connect. */
@@ -166,18 +133,19 @@ static int start_one(const struct domain *d, size_t i, struct err *err)
 	if ((mkdir(place, 0700) < 0 && errno != EEXIST) || (socket = listen_at(socket_path)) < 0 ||
 	    (log = open(log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640)) < 0)
 		return err_set(err, errno, "cannot prepare for virtiofsd: %s", strerror(errno));
-	const struct server server = {
-		.argv = {access(of_qemu, X_OK) == 0 ? of_qemu : own, "--fd=0", "-o", source, "-o",
-			 "modcaps=-mknod:-setfcap"},
-		.place = place,
-		.readonly = d->spec->shares[i]->readonly,
-		.folder = folder,
-		.socket = socket,
-		.log = log,
+	const struct server server = {.place = place, .readonly = d->spec->shares[i]->readonly, .folder = folder};
+	const char *program = access(of_qemu, X_OK) == 0 ? of_qemu : own;
+	const struct spawn_options options = {
+		.argv = (const char *[]){program, "--fd=0", "-o", source, "-o", "modcaps=-mknod:-setfcap", NULL},
+		.env = (const char *[]){NULL},
+		SPAWN_FDS(socket, log, log),
+		.daemon = true,
+		.setup = mount_share,
+		.setup_data = &server,
 	};
-	int rc = spawn(&server, &pid);
+	int rc = spawn_start(&options, &pid, err);
 	if (rc < 0)
-		return err_set(err, -rc, "cannot start %s: %s", server.argv[0], strerror(-rc));
+		return rc;
 	rc = pidfile_write(pid_path, pid, err);
 	if (rc < 0)
 		kill(pid, SIGKILL);

@@ -66,7 +66,7 @@ struct agent {
 	struct {
 		Gantry__MaintenanceReport *said; /* NULL: nothing yet */
 		uint64_t look_ms, rebooted;	 /* the goal for which the host was rebooted */
-		bool running;			 /* a child process of this agent */
+		pid_t child;			 /* runs the steps; 0: none of this agent */
 	} maintenance;				 /* maintenance.c */
 	bool taps_pruned;
 	uint64_t tls_retry_ms;

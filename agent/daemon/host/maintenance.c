@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "lib/base/atomic_file.h"
@@ -14,6 +15,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
+#include "lib/base/spawn.h"
 #include "lib/base/subprocess.h"
 #include "lib/pb/pb.h"
 
@@ -61,32 +63,13 @@ static bool maintenance_at_work(void)
 	return held;
 }
 
-static void maintenance_on_exit(uv_process_t *process, int64_t status, int signal)
-{
-	struct agent *a = process->data;
-
-	a->maintenance.running = false;
-	a->maintenance.look_ms = 0;
-	uv_close((uv_handle_t *)process, (uv_close_cb)free);
-	host_wake(&a->host);
-}
-
-static int maintenance_spawn(struct agent *a, uint64_t id)
+static int maintenance_spawn(struct agent *a, uint64_t id, struct err *err)
 {
 	_cleanup_free_ char *number = str_printf("%" PRIu64, id);
-	char *argv[] = {"gantry-agent", "--maintenance", number, NULL};
-	uv_process_t *process = mem_alloc(sizeof(*process));
-	uv_process_options_t options = {
-		.file = "/proc/self/exe", .args = argv, .exit_cb = maintenance_on_exit, .flags = UV_PROCESS_DETACHED};
-	int rc = uv_spawn(a->host.loop, process, &options);
+	const char *argv[] = {"gantry-agent", "--maintenance", number, NULL};
+	const struct spawn_options options = {.argv = argv, .program = "/proc/self/exe", .new_session = true};
 
-	process->data = a;
-	if (rc < 0)
-		uv_close((uv_handle_t *)process, (uv_close_cb)free);
-	else
-		uv_unref((uv_handle_t *)process);
-	a->maintenance.running = rc == 0;
-	return rc;
+	return spawn_start(&options, &a->maintenance.child, err);
 }
 
 static void maintenance_say(struct agent *a, uint64_t id, bool ok, const char *text)
@@ -105,9 +88,9 @@ static void maintenance_say(struct agent *a, uint64_t id, bool ok, const char *t
 static void maintenance_steps(struct agent *a, uint64_t id)
 {
 	Gantry__MaintenanceReport result = GANTRY__MAINTENANCE_REPORT__INIT;
-	int rc;
+	struct err err;
 
-	if (a->maintenance.running || maintenance_at_work())
+	if (a->maintenance.child || maintenance_at_work())
 		return;
 	if (maintenance_ended(id, &result)) {
 		log_notice("maintenance: %s", result.text);
@@ -121,9 +104,8 @@ static void maintenance_steps(struct agent *a, uint64_t id)
 				"its maintenance steps were interrupted: see " PATH_MAINTENANCE_STATE "/log there");
 		return;
 	}
-	rc = maintenance_spawn(a, id);
-	if (rc < 0)
-		maintenance_say(a, id, false, uv_strerror(rc));
+	if (maintenance_spawn(a, id, &err) < 0)
+		maintenance_say(a, id, false, err.text);
 }
 
 /* ---- reboot ------------------------------------------------------------------------------------ */
@@ -161,6 +143,10 @@ void maintenance_update(struct agent *a)
 	const Gantry__MaintenanceGoal *goal = a->host.goals ? a->host.goals->maintenance : NULL;
 	uint64_t now = host_now_ms(&a->host);
 
+	if (a->maintenance.child && waitpid(a->maintenance.child, NULL, WNOHANG) != 0) {
+		a->maintenance.child = 0;
+		a->maintenance.look_ms = 0;
+	}
 	if (!goal || (a->maintenance.said && a->maintenance.said->id == goal->id) || now < a->maintenance.look_ms)
 		return;
 	a->maintenance.look_ms = now + LOOK_EVERY_MS;

@@ -16,6 +16,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/paths.h"
+#include "lib/base/spawn.h"
 
 #define LAST_WORDS 300
 
@@ -48,28 +49,10 @@ static int run_steps(struct dirent ***ret)
 static int run_step(const char *name, int log)
 {
 	_cleanup_free_ char *path = str_printf(PATH_MAINTENANCE "/%s", name);
-	char *argv[] = {path, NULL};
-	int status = 0;
-	pid_t pid;
+	const char *argv[] = {path, NULL};
 
 	dprintf(log, "---- %s\n", name);
-	pid = fork();
-	if (pid == 0) {
-		int null = open("/dev/null", O_RDONLY);
-
-		dup2(null, STDIN_FILENO);
-		dup2(log, STDOUT_FILENO);
-		dup2(log, STDERR_FILENO);
-		execv(path, argv);
-		dprintf(log, "it cannot be executed: %s\n", strerror(errno));
-		_exit(127);
-	}
-	if (pid < 0)
-		return -errno;
-	while (waitpid(pid, &status, 0) < 0)
-		if (errno != EINTR)
-			return -errno;
-	return status;
+	return spawn_run(&(struct spawn_options){.argv = argv, SPAWN_FDS(SPAWN_DEV_NULL, log, log)}, NULL);
 }
 
 /* Returns the end of the log from an offset on, as one line of plain text. */

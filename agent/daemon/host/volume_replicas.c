@@ -16,6 +16,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
+#include "lib/base/spawn.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "storage/replica/replica_control.h"
@@ -141,36 +142,19 @@ static void replica_on_close(struct rpc_conn *conn, int rc, const struct err *er
 		host_wake(&c->agent->host);
 }
 
-static void replica_on_exit(uv_process_t *process, int64_t status, int signal)
-{
-	uv_close((uv_handle_t *)process, (uv_close_cb)free);
-}
-
-/* Its own session, as it outlives this agent. */
+/* A daemon, as it outlives this agent. */
 static int replica_spawn(const struct volume_replica *c, const struct replica_paths *paths, struct err *err)
 {
 	_cleanup_free_ char *log = str_printf(PATH_LOG "/replica-%s-%s.log", c->volume->pool, c->volume->name);
 	_cleanup_close_ int fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
-	uv_stdio_container_t out = {.flags = UV_INHERIT_FD, .data.fd = fd};
-	uv_stdio_container_t stdio[] = {{.flags = UV_IGNORE}, out, out};
-	char **argv = replica_arguments(paths);
-	uv_process_t *process = mem_alloc(sizeof(*process));
-	uv_process_options_t options = {.file = argv[0],
-					.args = argv,
-					.exit_cb = replica_on_exit,
-					.flags = UV_PROCESS_DETACHED,
-					.stdio = stdio,
-					.stdio_count = ARRAY_SIZE(stdio)};
-	int rc = fd < 0 ? -errno : uv_spawn(c->agent->host.loop, process, &options);
 
-	if (rc < 0)
-		err_set(err, -rc, "%s cannot be started: %s", argv[0], strerror(-rc));
 	if (fd < 0)
-		free(process);
-	else if (rc < 0)
-		uv_close((uv_handle_t *)process, (uv_close_cb)free);
-	else
-		uv_unref((uv_handle_t *)process);
+		return err_set(err, errno, "log %s: %s", log, strerror(errno));
+	char **argv = replica_arguments(paths);
+	const struct spawn_options options = {
+		.argv = (const char *const *)argv, SPAWN_FDS(SPAWN_DEV_NULL, fd, fd), .daemon = true};
+	int rc = spawn_start(&options, NULL, err);
+
 	strv_free(argv);
 	return rc;
 }

@@ -2,11 +2,9 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
-#include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -17,6 +15,7 @@
 #include "clusterctl/task_wait.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/spawn.h"
 #include "lib/base/write_all.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/cloud_init.h"
@@ -98,8 +97,8 @@ static int run_editor(struct invocation *inv, char *path)
 	const char *editor = getenv("VISUAL") ? getenv("VISUAL") : getenv("EDITOR");
 	_cleanup_free_ char *copy = str_dup(editor && editor[0] != '\0' ? editor : "vi");
 	char *words[EDITOR_WORDS_MAX + 2] = {0}, *rest = NULL;
-	int n = 0, status = 0;
-	pid_t pid;
+	const struct spawn_options options = {.argv = (const char *const *)words, SPAWN_INHERIT_STDIO};
+	int n = 0;
 
 	for (char *word = strtok_r(copy, " \t", &rest); word && n < EDITOR_WORDS_MAX;
 	     word = strtok_r(NULL, " \t", &rest))
@@ -109,14 +108,12 @@ static int run_editor(struct invocation *inv, char *path)
 	words[n] = path;
 	/* Ctrl-C belongs to the editor meanwhile. */
 	void (*before)(int) = signal(SIGINT, SIG_IGN);
-	int rc = posix_spawnp(&pid, words[0], NULL, NULL, words, environ);
-	while (rc == 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR)
-		;
+	int status = spawn_run(&options, NULL);
 	signal(SIGINT, before);
-	if (rc != 0)
-		return err_set(&inv->err, rc,
+	if (status < 0)
+		return err_set(&inv->err, -status,
 			       "cannot run the editor '%s': %s; set EDITOR, or pass the changes as KEY=VALUE", words[0],
-			       strerror(rc));
+			       strerror(-status));
 	if (status != 0)
 		return err_set(&inv->err, ECANCELED, "the editor '%s' failed; nothing was changed", words[0]);
 	return 0;

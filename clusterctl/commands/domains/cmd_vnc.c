@@ -12,6 +12,7 @@
 #include "clusterctl/ctl_client.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/spawn.h"
 
 #define VIEWERS_WAITING 8
 #define SCREEN_COMES_MS 5000 /* agents report their domains every half second */
@@ -106,12 +107,19 @@ static int listen_at(struct invocation *inv, const char *text, int *ret_port)
 	return fd;
 }
 
-static void serve(struct invocation *inv, int viewer)
+struct viewer {
+	struct invocation *inv;
+	int fd;
+};
+
+static int serve(void *data)
 {
-	int rc = cmd_screen_serve(inv, viewer);
+	const struct viewer *viewer = data;
+	int rc = cmd_screen_serve(viewer->inv, viewer->fd);
+
 	if (rc < 0)
-		fprintf(stderr, "clusterctl: %s\n", inv->err.text);
-	_exit(rc != 0);
+		fprintf(stderr, "clusterctl: %s\n", viewer->inv->err.text);
+	return rc != 0;
 }
 
 static int take_viewers(struct invocation *inv, int fd)
@@ -124,8 +132,7 @@ static int take_viewers(struct invocation *inv, int fd)
 			continue;
 		if (viewer < 0)
 			return err_set(&inv->err, errno, "no more viewers can connect: %s", strerror(errno));
-		if (fork() == 0)
-			serve(inv, viewer);
+		spawn_function(serve, &(struct viewer){inv, viewer});
 		close(viewer);
 	}
 }

@@ -5,10 +5,9 @@
 #include <fcntl.h>
 #include <net/if.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/wait.h>
+#include <unistd.h>
 
 #include "clusterctl/cmd.h"
 #include "clusterctl/hosts/host_setup.h"
@@ -16,6 +15,7 @@
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/paths.h"
+#include "lib/base/spawn.h"
 
 #define INTERFACES "/etc/network/interfaces"
 #define INTERFACES_BEFORE INTERFACES ".gantry-before"
@@ -27,18 +27,9 @@
 #define TAKEN_BACK PATH_RUN "/interfaces.taken-back"
 #define LOG PATH_LOG "/make-bridge.log"
 
-extern char **environ;
-
 static bool run(const char *const *argv)
 {
-	int status = -1;
-	pid_t pid;
-
-	if (posix_spawnp(&pid, argv[0], NULL, NULL, (char *const *)argv, environ) != 0)
-		return false;
-	while (waitpid(pid, &status, 0) < 0 && errno == EINTR)
-		;
-	return status == 0;
+	return spawn_run(&(struct spawn_options){.argv = argv, SPAWN_INHERIT_STDIO}, NULL) == 0;
 }
 
 static bool set_up(const char *file, const char *interface)
@@ -65,9 +56,14 @@ static void go_back(const char *bridge, const char *card)
 	unlink(TAKEN_BACK);
 }
 
-/* answer: receives one byte, whether the bridge is up */
-static void change_and_wait(const char *bridge, const char *card, int answer)
+struct change {
+	const char *bridge, *nic;
+	int result_fd; /* receives one byte, whether the bridge is up */
+};
+
+static int change_and_wait(void *data)
 {
+	const struct change *c = data;
 	int log = open(LOG, O_WRONLY | O_CREAT | O_TRUNC, 0640), null = open("/dev/null", O_RDONLY);
 	char up;
 
@@ -78,18 +74,18 @@ static void change_and_wait(const char *bridge, const char *card, int answer)
 	dup2(null, STDIN_FILENO);
 	dup2(log, STDOUT_FILENO);
 	dup2(log, STDERR_FILENO);
-	take_down(INTERFACES, card);
-	up = set_up(WAITING, bridge);
+	take_down(INTERFACES, c->nic);
+	up = set_up(WAITING, c->bridge);
 	if (!up)
-		go_back(bridge, card);
+		go_back(c->bridge, c->nic);
 	/* The caller may have ended. */
-	if (write(answer, &up, 1) < 0)
+	if (write(c->result_fd, &up, 1) < 0)
 		fprintf(stderr, "the caller has ended\n");
 	if (!up)
-		_exit(1);
+		return 1;
 	sleep(WITHIN_S);
-	go_back(bridge, card);
-	_exit(0);
+	go_back(c->bridge, c->nic);
+	return 0;
 }
 
 /* ---- the command ---- */
@@ -133,18 +129,13 @@ static int make(struct invocation *inv, const char *bridge, const char *card)
 {
 	int ends[2], rc = check(inv, bridge, card);
 	char up = 0;
-	pid_t pid;
 
 	if (rc == 0)
 		rc = write_waiting(inv, bridge, card);
 	if (rc < 0)
 		return rc;
-	if (pipe2(ends, O_CLOEXEC) < 0 || (pid = fork()) < 0)
+	if (pipe2(ends, O_CLOEXEC) < 0 || spawn_function(change_and_wait, &(struct change){bridge, card, ends[1]}) < 0)
 		return err_set(&inv->err, errno, "cannot start a process: %s", strerror(errno));
-	if (pid == 0) {
-		close(ends[0]);
-		change_and_wait(bridge, card, ends[1]);
-	}
 	close(ends[1]);
 	if (read(ends[0], &up, 1) != 1)
 		up = 0;

@@ -6,9 +6,7 @@
 #include <signal.h>
 #include <string.h>
 #include <sys/mount.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 
 #include "lib/cluster/units.h"
@@ -18,79 +16,52 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/paths.h"
+#include "lib/base/spawn.h"
 
 #define OUTPUT_BYTES (256u << 10)
 #define POLL_MS 200
-#define LOCK_FD 3
 #define DRIVERS "/tmp/virtio-win"
 #define VARIABLES_MAX 10
 
 struct sandbox {
-	const char *const *argv;
 	const char *environment[VARIABLES_MAX];
 	const char *folder, *drivers; /* drivers: NULL: none */
-	int output, lock;
 };
 
 /* ---- the child ---- */
 
-static void must(long result, const char *what)
-{
-	if (result >= 0)
-		return;
-	dprintf(STDERR_FILENO, "error: cannot %s: %s\n", what, strerror(errno));
-	_exit(127);
-}
-
 /* The folders above both may be closed to the sandbox's user. */
-static void mount_folders(const struct sandbox *s)
+static const char *setup_sandbox(const void *data)
 {
+	const struct sandbox *s = data;
 	int drivers = s->drivers ? open(s->drivers, O_PATH | O_CLOEXEC) : -1;
 	char path[32];
 	struct stat st;
 
-	must(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), "separate the mounts");
-	must(mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, NULL), "mount /proc");
-	must(mount(s->folder, ESXI_SANDBOX, NULL, MS_BIND, NULL), "mount the work folder");
-	must(mount("tmpfs", "/tmp", "tmpfs", MS_NOSUID | MS_NODEV, "size=1G"), "mount /tmp");
-	/* The host's services listen there, and a namespace for the network does not hide their sockets. */
-	must(mount("tmpfs", "/run", "tmpfs", MS_RDONLY, NULL), "hide /run");
-	must(chdir(ESXI_SANDBOX), "enter the work folder");
-	if (!s->drivers)
-		return;
-	must(fstat(drivers, &st), "open virtio-win");
-	must(S_ISDIR(st.st_mode) ? mkdir(DRIVERS, 0755) : mknod(DRIVERS, S_IFREG | 0644, 0), "create " DRIVERS);
-	snprintf(path, sizeof(path), "/proc/self/fd/%d", drivers);
-	must(mount(path, DRIVERS, NULL, MS_BIND, NULL), "mount virtio-win");
-}
-
-/* Calls the kernel directly, because the C library does not know of this process. */
-static void drop_rights(void)
-{
-	struct stat kvm = {0};
-
-	stat("/dev/kvm", &kvm);
-	must(syscall(SYS_setgroups, kvm.st_gid != 0, &kvm.st_gid), "set the groups");
-	must(syscall(SYS_setresgid, ESXI_UID, ESXI_UID, ESXI_UID), "change the group");
-	must(syscall(SYS_setresuid, ESXI_UID, ESXI_UID, ESXI_UID), "change the user");
-	must(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "give up privileges");
-	must(prctl(PR_SET_PDEATHSIG, SIGKILL), "end with clusterctl");
-}
-
-static void __attribute__((noreturn)) be_program(const struct sandbox *s)
-{
-	setsid();
 	umask(022);
-	signal(SIGPIPE, SIG_DFL);
-	dup2(s->output, STDOUT_FILENO);
-	dup2(s->output, STDERR_FILENO);
-	must(dup2(open("/dev/null", O_RDONLY), STDIN_FILENO), "open /dev/null");
-	mount_folders(s);
-	must(dup2(s->lock, LOCK_FD), "keep the lock");
-	closefrom(LOCK_FD + 1);
-	drop_rights();
-	must(execvpe(s->argv[0], (char *const *)s->argv, (char *const *)s->environment), "start it");
-	_exit(127);
+	if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0)
+		return "separate the mounts";
+	if (mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, NULL) < 0)
+		return "mount /proc";
+	if (mount(s->folder, ESXI_SANDBOX, NULL, MS_BIND, NULL) < 0)
+		return "mount the work folder";
+	if (mount("tmpfs", "/tmp", "tmpfs", MS_NOSUID | MS_NODEV, "size=1G") < 0)
+		return "mount /tmp";
+	/* The host's services listen there, and a namespace for the network does not hide their sockets. */
+	if (mount("tmpfs", "/run", "tmpfs", MS_RDONLY, NULL) < 0)
+		return "hide /run";
+	if (chdir(ESXI_SANDBOX) < 0)
+		return "enter the work folder";
+	if (!s->drivers)
+		return NULL;
+	if (fstat(drivers, &st) < 0)
+		return "open virtio-win";
+	if ((S_ISDIR(st.st_mode) ? mkdir(DRIVERS, 0755) : mknod(DRIVERS, S_IFREG | 0644, 0)) < 0)
+		return "create " DRIVERS;
+	snprintf(path, sizeof(path), "/proc/self/fd/%d", drivers);
+	if (mount(path, DRIVERS, NULL, MS_BIND, NULL) < 0)
+		return "mount virtio-win";
+	return NULL;
 }
 
 /* ---- the parent ---- */
@@ -165,31 +136,50 @@ static int fail_program(struct esxi_job *job, const char *program, const char *o
 			      len < 250 ? len : 250, why, log);
 }
 
+/* The program is the first process of its namespace: all others end with it. It holds the job's lock until then. */
+static int start_program(struct esxi_job *job, const char *const *argv, int output, pid_t *ret)
+{
+	_cleanup_free_ char *folder = esxi__path(job, "guest");
+	struct sandbox s = {.folder = folder, .drivers = invocation_option(job->inv, "virtio-win")};
+	struct stat kvm;
+	const struct spawn_user user = {ESXI_UID, ESXI_UID, stat("/dev/kvm", &kvm) == 0 ? kvm.st_gid : 0};
+	const struct spawn_options options = {
+		.argv = argv,
+		.env = s.environment,
+		SPAWN_FDS(SPAWN_DEV_NULL, output, output, job->lock),
+		.new_session = true,
+		.namespaces = CLONE_NEWNS | CLONE_NEWPID | CLONE_NEWNET | CLONE_NEWIPC,
+		.user = &user,
+		.no_new_privileges = true,
+		.parent_death_signal = SIGKILL,
+		.setup = setup_sandbox,
+		.setup_data = &s,
+	};
+	struct err err;
+
+	set_environment(&s);
+	if (spawn_start(&options, ret, &err) < 0)
+		return err_set_status(&job->inv->err, EIO, STATUS(FAILED), "%s", err.text);
+	return 0;
+}
+
 int esxi__run(struct esxi_job *job, const char *const *argv, struct buf *output)
 {
-	_cleanup_free_ char *folder = esxi__path(job, "guest"), *log = esxi__path(job, "programs.log");
-	struct sandbox s = {.argv = argv, .folder = folder, .lock = job->lock};
+	_cleanup_free_ char *log = esxi__path(job, "programs.log");
 	struct buf own = {0}, *out = output ?: &own;
 	int ends[2], status = 0;
+	pid_t pid = 0;
 
-	s.drivers = invocation_option(job->inv, "virtio-win");
-	set_environment(&s);
 	if (pipe2(ends, O_CLOEXEC) < 0)
 		return esxi__fail(job, "start", argv[0]);
-	s.output = ends[1];
-	/* The program is the first process of its namespace: all others end with it. */
-	pid_t pid = (pid_t)syscall(SYS_clone, SIGCHLD | CLONE_NEWNS | CLONE_NEWPID | CLONE_NEWNET | CLONE_NEWIPC, 0, 0,
-				   0, 0);
-	if (pid == 0)
-		be_program(&s);
-	int rc = pid < 0 ? esxi__fail(job, "start", argv[0]) : 0;
+	int rc = start_program(job, argv, ends[1], &pid);
 	close(ends[1]);
 	rc = rc ?: collect(job, argv[0], ends[0], out);
 	close(ends[0]);
 	while (rc == 0 && waitpid(pid, &status, WNOHANG) == 0)
 		rc = esxi__pause(job, 0, &job->inv->err);
 	if (rc < 0 && pid > 0 && kill(pid, SIGKILL) == 0)
-		TEMP_FAILURE_RETRY(waitpid(pid, NULL, 0));
+		spawn_wait(pid);
 	if (out->len > 0)
 		atomic_file_write(log, out->data, out->len, 0600, NULL);
 	if (rc == 0 && status != 0)

@@ -5,11 +5,11 @@
 #include <arpa/inet.h>
 #include <ifaddrs.h>
 #include <netpacket/packet.h>
-#include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+
+#include "lib/base/spawn.h"
 
 enum {
 	LOOK_MS = 10000,   /* between two looks at the addresses */
@@ -130,19 +130,10 @@ static void ask_for_macs(struct duties *duties, const char *names, size_t len)
 
 static void run(char *program)
 {
-	posix_spawnattr_t attributes;
-	sigset_t none, all;
-	int error;
+	const char *argv[] = {program, NULL};
+	int rc = spawn_start(&(struct spawn_options){.argv = argv, SPAWN_INHERIT_STDIO, .daemon = true}, NULL, NULL);
 
-	sigemptyset(&none);
-	sigfillset(&all);
-	posix_spawnattr_init(&attributes);
-	posix_spawnattr_setsigmask(&attributes, &none);
-	posix_spawnattr_setsigdefault(&attributes, &all);
-	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-	error = posix_spawnp(NULL, program, NULL, &attributes, (char *[]){program, NULL}, environ);
-	posix_spawnattr_destroy(&attributes);
-	fprintf(stderr, "gantry-guest: the host asks for %s: %s\n", program, error ? strerror(error) : "started it");
+	fprintf(stderr, "gantry-guest: the host asks for %s: %s\n", program, rc < 0 ? strerror(-rc) : "started it");
 }
 
 static void take_event(struct duties *duties, const char *path)

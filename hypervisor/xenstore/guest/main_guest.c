@@ -216,7 +216,6 @@ static int run(const char *port_path, bool duties)
 
 	guest.listener = service_listen("gantry-guest", path);
 	if (guest.listener >= 0) {
-		signal(SIGCHLD, SIG_IGN);
 		guest.relay.session = (uint32_t)service_random();
 		if (duties)
 			duties_begin(&guest.duties, &guest.relay);

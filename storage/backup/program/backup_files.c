@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "storage/backup/program/guestfish.h"
@@ -12,6 +11,7 @@
 #include "storage/backup/program/verbs.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
+#include "lib/base/spawn.h"
 #include "lib/rpc/frame.h"
 #include "lib/pb/pb.h"
 
@@ -50,22 +50,29 @@ static Gantry__BackupStep *read_step(struct server *s)
 	return pb_unpack(&gantry__backup_step__descriptor, frame.len, frame.payload);
 }
 
-static void __attribute__((noreturn)) be_server(const struct files *f, uint32_t disk, int in, int out)
+struct server_args {
+	const struct files *files;
+	uint32_t disk;
+	int in, out;
+};
+
+static int server_main(void *data)
 {
+	const struct server_args *args = data;
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
-	Gantry__BackupJob job = *f->job;
+	Gantry__BackupJob job = *args->files->job;
 	struct err err = {0};
 
-	dup2(in, STDIN_FILENO);
-	dup2(out, STDOUT_FILENO);
+	dup2(args->in, STDIN_FILENO);
+	dup2(args->out, STDOUT_FILENO);
 	job.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE;
-	job.disk = disk;
-	job.socket = f->servers[disk].socket;
+	job.disk = args->disk;
+	job.socket = args->files->servers[args->disk].socket;
 	backup_serve_disk(&job, &err);
 	step.ended = true;
 	step.error = err.text;
 	job_report(&step);
-	_exit(1);
+	return 1;
 }
 
 static int start_server(struct files *f, uint32_t disk, struct err *err)
@@ -87,9 +94,7 @@ static int start_server(struct files *f, uint32_t disk, struct err *err)
 	frame_parser_init(&s->parser, LIMIT_FRAME_BYTES, 1u << FRAME_BACKUP);
 	s->in = in[1];
 	s->out = out[0];
-	s->pid = fork();
-	if (s->pid == 0)
-		be_server(f, disk, in[0], out[1]);
+	s->pid = spawn_function(server_main, &(struct server_args){f, disk, in[0], out[1]});
 	close(in[0]);
 	close(out[1]);
 	step = read_step(s);
@@ -109,7 +114,7 @@ static void end_servers(struct files *f)
 		struct server *s = &f->servers[i];
 
 		if (s->pid > 0)
-			waitpid(s->pid, NULL, 0);
+			spawn_wait(s->pid);
 		close(s->out);
 		frame_parser_free(&s->parser);
 		free(s->socket);

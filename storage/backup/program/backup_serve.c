@@ -10,6 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/spawn.h"
 
 #define PLUGIN "gantry-backup-disk.so"
 
@@ -36,8 +37,9 @@ int backup_serve_disk(const Gantry__BackupJob *job, struct err *err)
 
 	umask(077);
 	unlink(job->socket); /* nbdkit refuses one that an earlier process has left */
-	execlp("nbdkit", "nbdkit", "--foreground", "--readonly", "--unix", job->socket, plugin, source, (char *)NULL);
-	return err_set(err, errno, "cannot start nbdkit: %s; install the package nbdkit", strerror(errno));
+	int rc = spawn_replace(
+		(const char *[]){"nbdkit", "--foreground", "--readonly", "--unix", job->socket, plugin, source, NULL});
+	return err_set(err, -rc, "cannot start nbdkit: %s; install the package nbdkit", strerror(-rc));
 }
 
 int backup_serve(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)

@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -19,6 +18,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
+#include "lib/base/spawn.h"
 #include "lib/base/write_all.h"
 
 #define SILENT_S 600 /* without KVM, on a busy host, its start takes minutes */
@@ -35,33 +35,32 @@ struct guestfish {
 
 /* ---- the process ---- */
 
-static void raise_oom_score(void)
+static const char *raise_oom_score(const void *data)
 {
 	_cleanup_close_ int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
 
 	if (fd >= 0)
 		(void)!write(fd, "500", 3);
+	return NULL;
 }
 
 /* It gets a session of its own: when this process dies, a helper of guestfish ends the virtual machine, and must not be
  * killed together with guestfish. */
-static void __attribute__((noreturn)) be_guestfish(int in, int out, int errors, bool no_kvm)
+static int start_process(int in, int out, int errors, bool no_kvm, pid_t *ret)
 {
-	setsid();
-	prctl(PR_SET_PDEATHSIG, SIGTERM);
-	signal(SIGPIPE, SIG_DFL);
-	raise_oom_score();
-	dup2(in, STDIN_FILENO);
-	dup2(out, STDOUT_FILENO);
-	dup2(errors, STDERR_FILENO);
-	setenv("LC_ALL", "C", 1);
-	setenv("LIBGUESTFS_BACKEND", "direct", 1);
-	if (no_kvm)
-		setenv("LIBGUESTFS_BACKEND_SETTINGS", "force_tcg", 1);
-	execlp("guestfish", "guestfish", (char *)NULL);
-	dprintf(STDERR_FILENO, "error: cannot start guestfish: %s; install the package guestfish on this host\n",
-		strerror(errno));
-	_exit(127);
+	const char *const settings[] = {"LC_ALL=C", "LIBGUESTFS_BACKEND=direct",
+					no_kvm ? "LIBGUESTFS_BACKEND_SETTINGS=force_tcg" : NULL, NULL};
+	_cleanup_free_ const char **env = spawn_environment_with(settings);
+	const struct spawn_options options = {
+		.argv = (const char *[]){"guestfish", NULL},
+		.env = env,
+		SPAWN_FDS(in, out, errors),
+		.new_session = true,
+		.parent_death_signal = SIGTERM,
+		.setup = raise_oom_score,
+	};
+
+	return spawn_start(&options, ret, NULL);
 }
 
 int guestfish_start(bool no_kvm, struct guestfish **ret, struct err *err)
@@ -70,20 +69,20 @@ int guestfish_start(bool no_kvm, struct guestfish **ret, struct err *err)
 	unsigned long long random;
 	struct guestfish *g;
 	pid_t pid = -1;
+	int rc;
 
 	if (errors >= 0 && pipe2(in, O_CLOEXEC) == 0 && pipe2(out, O_CLOEXEC) == 0)
-		pid = fork();
-	if (pid == 0)
-		be_guestfish(in[0], out[1], errors, no_kvm);
-	if (pid < 0) {
-		int rc = err_set(err, errno, "cannot start guestfish: %s", strerror(errno));
-
+		rc = start_process(in[0], out[1], errors, no_kvm, &pid);
+	else
+		rc = -errno;
+	if (rc < 0) {
 		for (int i = 0; i < 2; i++) {
 			close(in[i]);
 			close(out[i]);
 		}
 		close(errors);
-		return rc;
+		return err_set(err, EIO, "cannot start guestfish: %s%s", strerror(-rc),
+			       rc == -ENOENT ? "; install the package guestfish on this host" : "");
 	}
 	close(in[0]);
 	close(out[1]);

@@ -99,7 +99,7 @@ static void test_missing_fence_agent_is_reported(void **state)
 
 	device(b, "fence_nowhere", 1, 5, NULL);
 	assert_int_equal(fence(b), -EHOSTUNREACH);
-	assert_has(b->err, "fence_nowhere (level 1): cannot run fence_nowhere: no such file");
+	assert_has(b->err, "fence_nowhere (level 1): cannot run fence_nowhere: No such file");
 	assert_has(b->err, "is its package installed?");
 }
 

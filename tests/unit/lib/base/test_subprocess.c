@@ -223,7 +223,7 @@ static void test_missing_program_is_reported(void **state)
 	assert_int_equal(subprocess_run(&r.loop, &(struct subprocess_options){.argv = argv}, on_done, &r, NULL, &err),
 			 -ENOENT);
 	assert_string_equal(err.text,
-			    "cannot run fence_nonexistent: no such file or directory: is its package installed?");
+			    "cannot run fence_nonexistent: No such file or directory: is its package installed?");
 	run_end(&r);
 	assert_int_equal(r.calls, 0);
 }

@@ -1,0 +1,223 @@
+#include "lib/base/spawn.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "lib/base/buf.h"
+
+#define STDIO_FDS 3
+#define EXIT_NOT_EXECUTED 127
+
+/* The child sends one through a close-on-exec pipe just before exec(), and one if it fails. */
+struct report {
+	pid_t pid;
+	int error;
+	const char *step; /* a literal, which has the same address in the parent; NULL: exec() */
+};
+
+/* ---- the child: only system calls, because another thread may have held a lock during the fork ---- */
+
+static void __attribute__((noreturn)) child_fail(int report_fd, const char *step)
+{
+	const struct report report = {.error = errno ?: EIO, .step = step};
+
+	(void)!write(report_fd, &report, sizeof(report));
+	_exit(EXIT_NOT_EXECUTED);
+}
+
+/* Duplicates all descriptors to higher numbers first, because one may have the number that another one is to get. */
+static int child_set_fds(const struct spawn_options *o, int *report_fd)
+{
+	const int n = o->n_fds > STDIO_FDS ? (int)o->n_fds : STDIO_FDS;
+	int high[SPAWN_FDS_MAX], fd = fcntl(*report_fd, F_DUPFD_CLOEXEC, n + 1);
+
+	if (fd < 0)
+		return -1;
+	*report_fd = fd;
+	for (int i = 0; i < n; i++) {
+		fd = i < (int)o->n_fds && o->fds[i] != SPAWN_DEV_NULL ? o->fds[i]
+								      : open("/dev/null", O_RDWR | O_CLOEXEC);
+		if (fd < 0 || (high[i] = fcntl(fd, F_DUPFD_CLOEXEC, n)) < 0)
+			return -1;
+	}
+	for (int i = 0; i < n; i++)
+		if (dup2(high[i], i) < 0)
+			return -1;
+	if (o->inherit_fds)
+		return 0;
+	if (dup3(*report_fd, n, O_CLOEXEC) < 0)
+		return -1;
+	*report_fd = n;
+	closefrom(n + 1);
+	return 0;
+}
+
+/* The wrappers of the C library would try to change the parent's threads, too. */
+static int child_set_user(const struct spawn_user *user)
+{
+	if (syscall(SYS_setgroups, user->supplementary_gid != 0, &user->supplementary_gid) < 0 ||
+	    syscall(SYS_setresgid, user->gid, user->gid, user->gid) < 0)
+		return -1;
+	return (int)syscall(SYS_setresuid, user->uid, user->uid, user->uid);
+}
+
+static void child_reset_signals(void)
+{
+	sigset_t none;
+
+	for (int sig = 1; sig < NSIG; sig++)
+		signal(sig, SIG_DFL);
+	sigemptyset(&none);
+	sigprocmask(SIG_SETMASK, &none, NULL);
+}
+
+static void __attribute__((noreturn)) child_run(const struct spawn_options *o, int report_fd)
+{
+	const pid_t grandchild = o->daemon ? _Fork() : 0;
+	const struct report ready = {.pid = getpid()};
+	const char *step;
+
+	if (grandchild < 0)
+		child_fail(report_fd, "fork");
+	if (grandchild > 0)
+		_exit(0);
+	if ((o->new_session || o->daemon) && setsid() < 0)
+		child_fail(report_fd, "create a session");
+	if (o->setup && (step = o->setup(o->setup_data)))
+		child_fail(report_fd, step);
+	if (child_set_fds(o, &report_fd) < 0)
+		child_fail(report_fd, "pass its file descriptors");
+	if (o->user && child_set_user(o->user) < 0)
+		child_fail(report_fd, "change the user");
+	if (o->no_new_privileges && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0)
+		child_fail(report_fd, "give up privileges");
+	/* A change of the user clears this setting. If the parent has died before it, the write fails. */
+	if (o->parent_death_signal && prctl(PR_SET_PDEATHSIG, o->parent_death_signal) < 0)
+		child_fail(report_fd, "set the parent death signal");
+	if (write(report_fd, &ready, sizeof(ready)) < 0)
+		_exit(EXIT_NOT_EXECUTED);
+	child_reset_signals();
+	if (o->env)
+		environ = (char **)o->env;
+	execvp(o->program ?: o->argv[0], (char *const *)o->argv);
+	child_fail(report_fd, NULL);
+}
+
+/* ---- the parent ---- */
+
+/* The kernel discards the exit status of children while SIGCHLD is ignored, which a program may have inherited. */
+static void keep_exit_statuses(void)
+{
+	struct sigaction action;
+
+	if (sigaction(SIGCHLD, NULL, &action) == 0 && action.sa_handler == SIG_IGN)
+		signal(SIGCHLD, SIG_DFL);
+}
+
+/* Returns the pid or a negative errno. Signals are blocked, so that the parent's handlers never run in the child. */
+static pid_t create_child(const struct spawn_options *o, const int pipe_fds[2])
+{
+	sigset_t all, before;
+	pid_t pid;
+
+	sigfillset(&all);
+	pthread_sigmask(SIG_SETMASK, &all, &before);
+	pid = o->namespaces ? (pid_t)syscall(SYS_clone, SIGCHLD | o->namespaces, 0, 0, 0, 0) : _Fork();
+	if (pid == 0) {
+		close(pipe_fds[0]);
+		child_run(o, pipe_fds[1]);
+	}
+	pid = pid < 0 ? -errno : pid;
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	return pid;
+}
+
+static int start_failed(const struct spawn_options *o, int error, const char *step, struct err *err)
+{
+	if (step)
+		return err_set(err, error, "cannot run %s: cannot %s: %s", o->argv[0], step, strerror(error));
+	return err_set(err, error, "cannot run %s: %s%s", o->argv[0], strerror(error),
+		       error == ENOENT ? ": is its package installed?" : "");
+}
+
+int spawn_start(const struct spawn_options *options, pid_t *ret, struct err *err)
+{
+	struct report last = {.error = ESRCH, .step = "prepare its process"}; /* if it is killed before it reports */
+	int pipe_fds[2];
+	pid_t child;
+
+	if (pipe2(pipe_fds, O_CLOEXEC) < 0)
+		return start_failed(options, errno, "create a pipe", err);
+	keep_exit_statuses();
+	child = create_child(options, pipe_fds);
+	close(pipe_fds[1]);
+	while (TEMP_FAILURE_RETRY(read(pipe_fds[0], &last, sizeof(last))) > 0)
+		;
+	close(pipe_fds[0]);
+	if (child < 0)
+		return start_failed(options, -child, "create a process", err);
+	if (options->daemon || last.error)
+		spawn_wait(child);
+	if (last.error)
+		return start_failed(options, last.error, last.step, err);
+	if (ret)
+		*ret = options->daemon ? last.pid : child;
+	return 0;
+}
+
+int spawn_wait(pid_t pid)
+{
+	int status;
+
+	return TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) < 0 ? -errno : status;
+}
+
+int spawn_run(const struct spawn_options *options, struct err *err)
+{
+	pid_t pid = 0;
+	int rc = spawn_start(options, &pid, err);
+
+	if (rc < 0)
+		return rc;
+	rc = spawn_wait(pid);
+	return rc < 0 ? start_failed(options, -rc, "wait for it", err) : rc;
+}
+
+const char **spawn_environment_with(const char *const *settings)
+{
+	struct buf env = {0};
+
+	for (char **variable = environ; *variable; variable++) {
+		const char *const *setting = settings;
+
+		while (*setting && strncmp(*setting, *variable, strcspn(*setting, "=") + 1) != 0)
+			setting++;
+		if (!*setting)
+			buf_append(&env, variable, sizeof(*variable));
+	}
+	do
+		buf_append(&env, settings, sizeof(*settings));
+	while (*settings++);
+	return (const char **)env.data;
+}
+
+pid_t spawn_function(int (*function)(void *data), void *data)
+{
+	pid_t pid = fork();
+
+	if (pid == 0)
+		_exit(function(data));
+	return pid < 0 ? -errno : pid;
+}
+
+int spawn_replace(const char *const *argv)
+{
+	execvp(argv[0], (char *const *)argv);
+	return -errno;
+}
