@@ -1,5 +1,6 @@
-/* A control group (cgroup v2) for each domain's QEMU, below one common folder. Only differences are written, so that
- * the functions can be called often. They block for some reads and writes of kernel files. */
+/* A control group (cgroup v2) for each domain's QEMU, below one common folder, on hosts without systemd. Only
+ * differences are written, so that the functions can be called often. They block for some reads and writes of kernel
+ * files. */
 #pragma once
 
 #include <stdint.h>

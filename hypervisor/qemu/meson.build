@@ -9,8 +9,9 @@ dep_qemu_args = declare_dependency(link_with : lib_qemu_args, dependencies : [de
 # ---- qemu: one QEMU process: QMP, life and death, accelerator.
 lib_hypervisor = static_library('hypervisor', ['accel.c', 'domain_cgroup.c', 'pidfile.c', 'qemu_facts.c',
   'qemu_process.c', 'qemu_profile.c', 'qmp.c', 'qmp_parser.c', 'qga_parser.c', 'qga_disks.c', 'qga_addresses.c',
-  'host_nodes.c', 'thread_hold.c'],
-  include_directories : root_inc, dependencies : [dep_qemu_args, dep_words, dep_daemon, dep_uv, dep_jansson])
+  'domain_scope.c', 'host_nodes.c', 'thread_hold.c'],
+  include_directories : root_inc, dependencies : [dep_qemu_args, dep_words, dep_daemon, dep_uv, dep_jansson,
+  dep_systemd])
 dep_hypervisor = declare_dependency(link_with : lib_hypervisor, dependencies : [dep_qemu_args, dep_words, dep_daemon,
-  dep_uv, dep_jansson])
+  dep_uv, dep_jansson, dep_systemd])
 install_data('gantry-qemu', install_dir : get_option('sysconfdir') / 'apparmor.d')

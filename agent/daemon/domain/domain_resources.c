@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 #include "agent/core/numa_rule.h"
@@ -19,6 +20,7 @@
 #include "lib/base/proc_stat.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/domain_cgroup.h"
+#include "hypervisor/qemu/domain_scope.h"
 #include "hypervisor/qemu/host_nodes.h"
 
 #define LOOK_EVERY_MS 10000
@@ -29,7 +31,9 @@
 struct host_resources {
 	struct cpu_host cpus;
 	struct host_node *nodes; /* as many as in `cpus` */
-	bool cgroups;
+	bool systemd;		 /* it manages the control groups */
+	bool cgroups;		 /* the agent does */
+	struct domain_scopes scopes;
 };
 
 struct domain_resources {
@@ -37,7 +41,8 @@ struct domain_resources {
 	size_t n_threads;
 	uint64_t ask_at_ms, look_at_ms, goals_index;
 	bool moving, gathering;
-	char *said; /* the last error that was logged */
+	struct domain_scope *scope; /* NULL: none yet, or no systemd */
+	char *said;		    /* the last error that was logged */
 };
 
 DOMAIN_PART_DATA(struct domain_resources, resources_of, domain_resources)
@@ -69,8 +74,10 @@ void domain_resources_init(struct host *h)
 		log_notice("KSM is switched %s%s%s", h->conf.ksm, rc < 0 ? ", which the kernel refuses: " : "",
 			   rc < 0 ? strerror(-rc) : "");
 	}
-	host->cgroups = domain_cgroup_prepare(PATH_CGROUP, &err) == 0;
-	if (!host->cgroups)
+	host->scopes = (struct domain_scopes){.loop = h->loop, .address = DOMAIN_SCOPE_SYSTEMD};
+	host->systemd = sd_booted() > 0;
+	host->cgroups = !host->systemd && domain_cgroup_prepare(PATH_CGROUP, &err) == 0;
+	if (!host->systemd && !host->cgroups)
 		log_notice("no control groups available, so weight, cap and memory limit of domains have no effect: %s",
 			   err.text);
 }
@@ -259,15 +266,22 @@ static char *domain_resources_group(const struct domain *d)
 static void domain_resources_limit(struct domain *d, const Gantry__DomainSpec *spec, bool moving)
 {
 	_cleanup_free_ char *group = domain_resources_group(d);
+	struct host_resources *host = d->host->resources;
+	struct domain_resources *r = resources_of(d);
+	pid_t pid = qemu_process_pid(d->qemu);
 	const char *accel = "";
 	struct err err;
 
-	if (!d->host->resources->cgroups)
+	if (!host->systemd && !host->cgroups)
 		return;
 	host_accel_for(d->host, d->spec, &accel, NULL);
 	struct resource_limits limits = resource_rule(spec, moving, strcmp(accel, "tcg") == 0);
 	struct domain_cgroup want = {limits.cpu_weight, limits.cpu_quota_us, RESOURCE_PERIOD_US, limits.memory_bytes};
-	if (domain_cgroup_set(PATH_CGROUP, group, qemu_process_pid(d->qemu), &want, &err) < 0)
+	if (host->systemd && !r->scope)
+		r->scope = domain_scope_new(&host->scopes, d->uuid, d->name, pid);
+	int rc = r->scope ? domain_scope_set(r->scope, &want, &err)
+			  : domain_cgroup_set(PATH_CGROUP, group, pid, &want, &err);
+	if (rc < 0)
 		domain_resources_say(d, err.text);
 }
 
@@ -302,6 +316,7 @@ static void forget(struct domain *d)
 
 	if (d->host->resources->cgroups)
 		domain_cgroup_remove(PATH_CGROUP, group);
+	domain_scope_free(resources_of(d)->scope);
 	free(resources_of(d)->threads);
 	free(resources_of(d)->said);
 }

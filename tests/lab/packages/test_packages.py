@@ -1,6 +1,7 @@
 """Tests the Debian packages on hosts with systemd, from the installation to the removal, in order."""
 
 import os
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -52,6 +53,22 @@ def wait_in_xenstore(cluster):
     wait_until(f"XenStore on {domain['host']} has web1 and its port", is_there, 120, 1)
 
 
+def wait_for_scope(cluster, weight="100", quota="max"):
+    """Waits until the QEMU of web1 is in a scope with these limits in the kernel. Returns the name of the scope."""
+    host = home(cluster)
+    script = (
+        "cd /sys/fs/cgroup$(cut -d: -f3 /proc/$(pgrep -f [g]uest=web1)/cgroup)"
+        " && pwd && cat cpu.weight cpu.max memory.max"
+    )
+    expected = rf"/sys/fs/cgroup/machine\.slice/(gantry-\S+\.scope)\n{weight}\n{quota} 100000\n\d+\n"
+
+    def match():
+        return re.fullmatch(expected, cluster.lab.exec(host, ["sh", "-c", script], check=False).stdout)
+
+    wait_until(f"web1 is in a scope with weight {weight} and quota {quota}", match, 120, 1)
+    return match()[1]
+
+
 @pytest.fixture(scope="module")
 def cluster():
     with SystemdLab(f"test-packages-{os.getpid()}", with_parent=os.getpid()) as lab:
@@ -75,10 +92,32 @@ def test_xenstored_starts_with_agent_and_restarts_after_kill(cluster):
     wait_in_xenstore(cluster)
 
 
+def test_a_domain_runs_in_a_scope_that_stops_after_the_drain(cluster):
+    host = home(cluster)
+    before = cluster.lab.exec(host, ["systemctl", "show", "-P", "Before", wait_for_scope(cluster)]).stdout.split()
+    assert {"gantry-domains.service", "gantry-agent.service"} <= set(before)
+    cluster.lab.exec(host, ["test", "!", "-e", "/sys/fs/cgroup/gantry"])
+
+
+def test_limits_survive_restarts_of_agent_and_systemd_and_can_still_change(cluster):
+    host = home(cluster)
+    cluster.ctl("sched", "web1", "--weight", "512", "--cap", "80")
+    scope = wait_for_scope(cluster, "200", "80000")
+    cluster.lab.exec(host, ["systemctl", "daemon-reexec"], timeout=120)
+    cluster.lab.exec(host, ["systemctl", "restart", "gantry-agent"], timeout=120)
+    assert wait_for_scope(cluster, "200", "80000") == scope
+    cluster.wait_online(host)
+    cluster.ctl("sched", "web1", "--weight", "256", "--cap", "0")
+    assert wait_for_scope(cluster) == scope and is_alive(cluster)
+
+
 def test_domain_migrates_between_packaged_hosts(cluster):
     assert profile(cluster) == "gantry-qemu (enforce)\n"
     cluster.ctl("migrate", "web1", "hostA", timeout=180)
     assert home(cluster) == "hostA" and is_alive(cluster)
+    wait_for_scope(cluster)
+    scopes = ["systemctl", "list-units", "--all", "--no-legend", "gantry-*.scope"]
+    wait_until("the source has no scope left", lambda: cluster.lab.exec("hostB", scopes).stdout == "", 120, 1)
     assert profile(cluster) == "gantry-qemu (enforce)\n"
     wait_in_xenstore(cluster)
 
@@ -103,6 +142,7 @@ def test_clusterd_sandbox_permits_backups(cluster):
 def test_rebooting_host_is_drained_first_and_rejoins(cluster):
     host = home(cluster)
     other = next(name for name in cluster.hosts if name != host)  # its clusterd answers all the time
+    wait_for_scope(cluster)
     boot, guest_boot = boot_id(cluster, host), is_alive(cluster).boot
     cluster.lab.exec(host, ["systemctl", "--no-block", "reboot"])
     wait_until("its domain has left it", lambda: home(cluster, other) != host, 180, 1)
