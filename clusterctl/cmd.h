@@ -43,8 +43,8 @@ void cmd_plans_free(Gantry__CtlPlan **plans, size_t n);
 /* Returns "HA is DISARMED until ...", or NULL if it is armed. Owner: caller. */
 char *cmd_ha_disarmed(const Gantry__ClusterModel *m);
 /* Calls each() for the events after *after_id, which it updates, and with go_on also for new ones. Ends when each()
- * returns false, at the last event, at deadline_ms (of ctl_now_ms(); 0: none; -ETIMEDOUT), or with -EINTR. Reconnects
- * if clusterd restarts. */
+ * returns false, at the last event, at deadline_ms (of clock_monotonic_ms(); 0: none; -ETIMEDOUT), or with -EINTR.
+ * Reconnects if clusterd restarts. */
 int cmd_watch_events(struct invocation *inv, bool go_on, uint64_t deadline_ms, uint64_t *after_id,
 		     bool (*each)(void *data, const Gantry__Event *e), void *data);
 void cmd_print_event(const struct invocation *inv, const Gantry__Event *e);

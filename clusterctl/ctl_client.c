@@ -8,6 +8,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/paths.h"
 #include "lib/rpc/ctl_send.h"
 #include "lib/pb/pb.h"
@@ -33,11 +34,6 @@ struct ctl_client {
 	uint32_t refused_change; /* CommandResult.change of the last refusal */
 	bool overtaken;		 /* CommandResult.overtaken of it */
 };
-
-uint64_t ctl_now_ms(void)
-{
-	return uv_hrtime() / 1000000;
-}
 
 static void on_signal(uv_signal_t *handle, int signum)
 {
@@ -176,7 +172,7 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 /* Runs the loop once, with the timer set to the deadline (0: none). */
 static int turn(struct ctl_client *c, uint64_t deadline_ms, struct err *err)
 {
-	uint64_t now = ctl_now_ms();
+	uint64_t now = clock_monotonic_ms();
 
 	if (c->interrupted)
 		return err_set_status(err, EINTR, 130, "interrupted");
@@ -193,7 +189,7 @@ static int turn(struct ctl_client *c, uint64_t deadline_ms, struct err *err)
 
 int ctl_pause(struct ctl_client *c, uint32_t ms, struct err *err)
 {
-	uint64_t deadline = ctl_now_ms() + ms;
+	uint64_t deadline = clock_monotonic_ms() + ms;
 	int rc = 0;
 
 	while (rc == 0)
@@ -256,7 +252,7 @@ static int connect_once(struct ctl_client *c, struct err *err)
 			return -ENOTCONN;
 		}
 	}
-	uint64_t deadline = ctl_now_ms() + CONNECT_TIMEOUT_MS + 1000;
+	uint64_t deadline = clock_monotonic_ms() + CONNECT_TIMEOUT_MS + 1000;
 	while (!c->open && c->conn) {
 		rc = turn(c, deadline, err);
 		if (rc < 0)
@@ -267,7 +263,7 @@ static int connect_once(struct ctl_client *c, struct err *err)
 
 int ctl_connect(struct ctl_client *c, struct err *err)
 {
-	uint64_t began = ctl_now_ms();
+	uint64_t began = clock_monotonic_ms();
 
 	if (c->open)
 		return 0;
@@ -278,7 +274,7 @@ int ctl_connect(struct ctl_client *c, struct err *err)
 		/* A killed daemon leaves a socket that nobody listens on; it will be restarted. One that has
 		 * answered before and has no socket now may be changing its role. */
 		bool returns = c->close_rc == -ECONNREFUSED || (c->close_rc == -ENOENT && c->next_id);
-		if (c->options.host || !returns || ctl_now_ms() - began >= CTL_RESTART_MS)
+		if (c->options.host || !returns || clock_monotonic_ms() - began >= CTL_RESTART_MS)
 			return fail_unreachable(c, c->close_rc, &c->close_err, err);
 		rc = ctl_pause(c, CTL_RETRY_PAUSE_MS, err);
 		if (rc < 0)
@@ -396,7 +392,7 @@ static bool is_lost(int rc)
 int ctl_call(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessage__BodyCase want,
 	     Gantry__CtlMessage **ret, struct err *err)
 {
-	uint64_t deadline = ctl_now_ms() + c->options.timeout_ms, lost_at = 0;
+	uint64_t deadline = clock_monotonic_ms() + c->options.timeout_ms, lost_at = 0;
 	bool was_connected = false;
 
 	for (;;) {
@@ -414,7 +410,7 @@ int ctl_call(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessa
 				*err = why;
 			return rc;
 		}
-		uint64_t now = ctl_now_ms();
+		uint64_t now = clock_monotonic_ms();
 		if (!is_lost(rc))
 			lost_at = 0;
 		else if (lost_at == 0)

@@ -44,7 +44,7 @@ int ctl_connect(struct ctl_client *c, struct err *err);
 void ctl_disconnect(struct ctl_client *c);
 /* Sends a message over the existing connection; the answers have the ID *ret_id. */
 int ctl_send(struct ctl_client *c, Gantry__CtlMessage *message, uint64_t *ret_id, struct err *err);
-/* Receives the next message with this ID, or any with ID 0. deadline_ms: of uv_hrtime() in ms, 0: none. -ETIMEDOUT;
+/* Receives the next message with this ID, or any with ID 0. deadline_ms: of clock_monotonic_ms(), 0: none. -ETIMEDOUT;
  * -EINTR; -EAGAIN or -EREMOTEIO for an error from the server, with its text and status; other errors mean that the
  * connection is lost. Owner of *ret: caller. */
 int ctl_receive(struct ctl_client *c, uint64_t id, uint64_t deadline_ms, Gantry__CtlMessage **ret, struct err *err);
@@ -60,6 +60,5 @@ uint32_t ctl_refused_change(const struct ctl_client *c);
 /* Returns whether the last command was refused because its object has been changed in the meantime. */
 bool ctl_was_overtaken(const struct ctl_client *c);
 
-uint64_t ctl_now_ms(void);
 /* Runs the loop for this long; -EINTR. */
 int ctl_pause(struct ctl_client *c, uint32_t ms, struct err *err);

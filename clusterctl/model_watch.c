@@ -6,6 +6,7 @@
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 
 #define LOOK_EVERY_MS 500
 
@@ -17,7 +18,7 @@ static int left(const struct model_watch *w, int rc)
 
 int model_watch(struct invocation *inv, const struct model_watch *w)
 {
-	uint64_t until_ms = inv->timeout_s ? ctl_now_ms() + inv->timeout_s * 1000ull : UINT64_MAX;
+	uint64_t until_ms = inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : UINT64_MAX;
 	_cleanup_free_ char *said = str_dup("");
 
 	for (;;) {
@@ -35,7 +36,7 @@ int model_watch(struct invocation *inv, const struct model_watch *w)
 			fprintf(stderr, "%s\n", now);
 		free(said);
 		said = now;
-		if (ctl_now_ms() >= until_ms)
+		if (clock_monotonic_ms() >= until_ms)
 			return left(w, STATUS(TIMEOUT));
 		if (ctl_pause(inv->client, LOOK_EVERY_MS, &inv->err) == -EINTR)
 			return left(w, 130);

@@ -6,6 +6,7 @@
 #include "clusterctl/ctl_client.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 
 struct followed {
@@ -85,18 +86,18 @@ static int watch_connected(struct watcher *w, struct err *err)
 		gantry__ctl_message__free_unpacked(message, NULL);
 	}
 	if (heard && rc != -EREMOTEIO)
-		w->heard_ms = ctl_now_ms();
+		w->heard_ms = clock_monotonic_ms();
 	return rc;
 }
 
 int task_watch(struct invocation *inv, const uint64_t *ids, size_t n, task_news_cb cb, void *data)
 {
-	struct watcher w = {.ids = ids, .n = n, .left = n, .heard_ms = ctl_now_ms(), .cb = cb, .data = data};
+	struct watcher w = {.ids = ids, .n = n, .left = n, .heard_ms = clock_monotonic_ms(), .cb = cb, .data = data};
 	int rc = invocation_client(inv, &w.c);
 
 	if (rc < 0)
 		return rc;
-	w.deadline_ms = inv->timeout_s ? ctl_now_ms() + inv->timeout_s * 1000ull : 0;
+	w.deadline_ms = inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0;
 	w.tasks = mem_alloc((n + 1) * sizeof(*w.tasks));
 	for (bool again = false;; again = true) {
 		rc = watch_connected(&w, &inv->err);
@@ -104,7 +105,7 @@ int task_watch(struct invocation *inv, const uint64_t *ids, size_t n, task_news_
 		bool behind = again && inv->err.status == STATUS(NO_SUCH);
 
 		if (rc == 0 || rc == -EINTR || rc == -ETIMEDOUT || (rc == -EREMOTEIO && !behind) ||
-		    ctl_now_ms() - w.heard_ms >= CTL_RECONNECT_MS)
+		    clock_monotonic_ms() - w.heard_ms >= CTL_RECONNECT_MS)
 			break;
 		rc = ctl_pause(w.c, CTL_RETRY_PAUSE_MS, &inv->err);
 		if (rc < 0)

@@ -2,24 +2,16 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
-#include <time.h>
 
 #include "lib/cluster/feature_level.h"
 #include "lib/base/buf.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
 #include "migrate/engine_internal.h"
 #include "migrate/pci_bars.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_backup.h"
-
-static uint64_t wall_ms(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_REALTIME, &t);
-	return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
 
 /* ---- QEMU's stream ---- */
 
@@ -260,7 +252,7 @@ void engine_leases_handed(struct engine *en, int rc, const struct err *err)
 		engine__fail(en, "the leases could not be handed over: %s", err ? err->text : strerror(-rc));
 		return;
 	}
-	stopped.stopped_at_ms = wall_ms();
+	stopped.stopped_at_ms = clock_wall_ms();
 	stopped.rounds = en->figures.rounds;
 	stopped.paused_us = (uint32_t)((uv_hrtime() - en->stopped_ns) / 1000);
 	engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_STOPPED, &stopped);

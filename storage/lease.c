@@ -8,9 +8,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/clock.h"
 #include "lib/base/mutant.h"
 #include "storage/lease_record.h"
 
@@ -22,14 +22,6 @@ struct records {
 	struct lease_record *r; /* the newest generation first, within it the newest incarnation */
 	size_t n;
 };
-
-static uint64_t wall_us(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_REALTIME, &t);
-	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
 
 static void folder_of(const char *volume, char ret[PATH_CHARS])
 {
@@ -209,7 +201,7 @@ static struct lease_owner broken_of(const struct records *all, const struct leas
 
 static const char *age_text(const struct lease_record *r, char ret[48])
 {
-	uint64_t now = wall_us() / 1000;
+	uint64_t now = clock_wall_us() / 1000;
 
 	if (!r->readable)
 		return "its record is not readable";
@@ -309,7 +301,7 @@ static int overwrite(struct pool_fs *fs, const char *volume, struct lease_record
 	char path[PATH_CHARS], content[LEASE_RECORD_BYTES];
 
 	r->state = state;
-	r->time_ms = wall_us() / 1000;
+	r->time_ms = clock_wall_us() / 1000;
 	path_of(volume, r, path);
 	lease_record_format(r, content);
 	return pool_fs_overwrite(fs, path, content, sizeof(content), err);
@@ -333,7 +325,7 @@ static int create_claim(struct pool_fs *fs, const char *volume, struct lease_rec
 	int rc = 0;
 
 	r->state = LEASE_CLAIM;
-	r->time_ms = wall_us() / 1000;
+	r->time_ms = clock_wall_us() / 1000;
 	lease_record_format(r, content);
 	for (int i = 0; i < CLAIM_TRIES; i++) {
 		path_of(volume, r, path);
@@ -401,7 +393,8 @@ static void remove_own_claims(struct pool_fs *fs, const struct lease_id *id, con
 
 static void claim_init(const struct lease_id *id, const struct lease_break *brk, struct lease_record *ret)
 {
-	*ret = (struct lease_record){.readable = true, .owner.generation = id->generation, .incarnation = wall_us()};
+	*ret = (struct lease_record){
+		.readable = true, .owner.generation = id->generation, .incarnation = clock_wall_us()};
 	snprintf(ret->owner.host, sizeof(ret->owner.host), "%s", id->host);
 	snprintf(ret->uuid, sizeof(ret->uuid), "%s", id->domain_uuid);
 	snprintf(ret->domain_name, sizeof(ret->domain_name), "%s", id->domain_name ? id->domain_name : "");

@@ -4,7 +4,6 @@
 #include <string.h>
 #include <sys/random.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "lib/cluster/feature_level.h"
@@ -13,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/clock.h"
 #include "lib/base/paths.h"
 #include "lib/rpc/tls.h"
 
@@ -82,14 +82,6 @@ static void on_probed(void *data, const struct path_probe_result *result)
 	probe->ended = true;
 }
 
-static int64_t wall_ms(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_REALTIME, &now);
-	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
-
 static int ask(struct invocation *inv, struct ctl_client *c, const struct host_setup *s, const char *token,
 	       uint64_t secret, struct host_peer *ret)
 {
@@ -116,7 +108,7 @@ static int ask(struct invocation *inv, struct ctl_client *c, const struct host_s
 	if (rc == 0) {
 		ret->said = TAKE_PTR(answer->host_checked);
 		answer->body_case = GANTRY__CTL_MESSAGE__BODY__NOT_SET;
-		ret->clock_ahead_ms = wall_ms() - (int64_t)ret->said->time_ms;
+		ret->clock_ahead_ms = (int64_t)clock_wall_ms() - (int64_t)ret->said->time_ms;
 		gantry__ctl_message__free_unpacked(answer, NULL);
 	} else {
 		ret->unable = rc == -EREMOTEIO;

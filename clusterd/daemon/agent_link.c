@@ -9,6 +9,7 @@
 #include "clusterd/daemon/jobs/role_keeper.h"
 #include "clusterd/daemon/soft_pace.h"
 #include "clusterd/daemon/usage/usage_sync.h"
+#include "lib/base/clock.h"
 #include "lib/base/deadlines.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
@@ -128,7 +129,7 @@ static void gossip(struct agent_link *al)
 	if (!soft.node_id)
 		return;
 	soft.version = (char *)GANTRY_VERSION;
-	soft.clock_ms = cluster_node_wall_ms();
+	soft.clock_ms = clock_wall_ms();
 	troubles = mem_alloc(((report ? report->n_troubles : 0) + 3) * sizeof(*troubles));
 	soft.troubles = troubles;
 	for (size_t i = 0; report && i < report->n_troubles; i++)

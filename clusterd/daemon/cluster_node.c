@@ -19,6 +19,7 @@
 #include "clusterd/daemon/store.h"
 #include "clusterd/daemon/worker_file.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/deadlines.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
@@ -56,14 +57,6 @@ bool cluster_node_leads(const struct cluster_node *node)
 	return node_is_current(node->core) && st.leader == cluster_node_id(node);
 }
 
-uint64_t cluster_node_wall_ms(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_REALTIME, &now);
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 int32_t cluster_node_zone_s(void)
 {
 	time_t now = time(NULL);
@@ -78,7 +71,7 @@ static void give(struct cluster_node *node, struct node_event *event)
 		return;
 	event->now_ms = uv_now(node->loop);
 	event->zone_s = cluster_node_zone_s();
-	event->wall_ms = cluster_node_wall_ms();
+	event->wall_ms = clock_wall_ms();
 	node_step(node->core, event);
 }
 
@@ -110,7 +103,7 @@ static void send_table(struct cluster_node *node, uint32_t worker)
 static void on_soft(struct cluster_node *node, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len)
 {
 	if (kind == SOFT_KIND_HOST)
-		soft_state_put(&node->soft, sender, data, len, uv_now(node->loop), cluster_node_wall_ms());
+		soft_state_put(&node->soft, sender, data, len, uv_now(node->loop), clock_wall_ms());
 	else if (kind == NODE_SOFT_KIND_LISTENS)
 		send_table(node, sender);
 	else if (kind == SOFT_KIND_TABLE_END)

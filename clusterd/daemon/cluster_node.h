@@ -63,7 +63,6 @@ const char *cluster_node_host(const struct cluster_node *node);
 uint32_t cluster_node_id(const struct cluster_node *node);	 /* 0: not known yet */
 bool cluster_node_leads(const struct cluster_node *node);	 /* and has applied what its predecessors decided */
 bool cluster_node_role_changed(const struct cluster_node *node); /* since NODE_ACTION_ROLE */
-uint64_t cluster_node_wall_ms(void);				 /* this host's clock */
 int32_t cluster_node_zone_s(void);				 /* how far its local time is ahead of UTC */
 
 /* ---- requests */

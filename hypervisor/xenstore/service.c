@@ -13,8 +13,9 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
-#include <time.h>
 #include <unistd.h>
+
+#include "lib/base/clock.h"
 
 char *service_socket_path(void)
 {
@@ -110,22 +111,9 @@ int service_listen(const char *program, const char *path)
 	return fd;
 }
 
-uint64_t service_now_us(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
-}
-
-uint64_t service_now_ms(void)
-{
-	return service_now_us() / 1000;
-}
-
 uint64_t service_random(void)
 {
-	uint64_t number = service_now_ms() << 22 ^ (uint64_t)getpid();
+	uint64_t number = clock_monotonic_ms() << 22 ^ (uint64_t)getpid();
 
 	if (getrandom(&number, sizeof(number), GRND_INSECURE) < 0)
 		number *= 0x9e3779b97f4a7c15u; /* a kernel before 5.6 */

@@ -12,8 +12,5 @@ int service_listen(const char *program, const char *path);
 int service_connect(const char *path);
 /* Ignores SIGPIPE, and returns a descriptor that becomes readable with SIGTERM or SIGINT. */
 int service_signals(void);
-/* Both read the monotonic clock. */
-uint64_t service_now_us(void);
-uint64_t service_now_ms(void);
 /* Returns a number that differs from start to start, without waiting for entropy. */
 uint64_t service_random(void);

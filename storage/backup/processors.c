@@ -6,6 +6,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/clock.h"
+
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
 static unsigned busy, most = UINT_MAX;
@@ -27,10 +29,9 @@ static double idle_s(void)
 /* Waits for those that still compute, but not long: one may read a disk that does not answer. */
 static void set_most(unsigned n)
 {
-	struct timespec until;
+	uint64_t now_us = clock_wall_us();
+	const struct timespec until = {.tv_sec = now_us / 1000000 + 1, .tv_nsec = now_us % 1000000 * 1000};
 
-	clock_gettime(CLOCK_REALTIME, &until);
-	until.tv_sec++;
 	pthread_mutex_lock(&lock);
 	most = n;
 	while (!most && busy && pthread_cond_timedwait(&changed, &lock, &until) == 0)

@@ -7,10 +7,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "storage/backup/processors.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/mutant.h"
 #include "lib/pb/pb.h"
@@ -23,14 +23,6 @@
 int repo__error(const struct repo *repo, int rc, struct err *err)
 {
 	return rc < 0 ? err_prefix(err, rc, "repository '%s'", repo->address->name) : rc;
-}
-
-uint64_t repo__now_ms(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_REALTIME, &t);
-	return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
 }
 
 void repo__make_id(char ret[UUID_CHARS + 1])
@@ -202,7 +194,7 @@ int repo_report_damage(struct repo *repo, const struct chunk_name *names, size_t
 		return rc;
 	repo__make_id(id);
 	snprintf(path, sizeof(path), "avoid/%s", id);
-	list.time_ms = repo__now_ms();
+	list.time_ms = clock_wall_ms();
 	list.damaged = true;
 	return repo__put_record(repo, path, &list, err);
 }
@@ -238,7 +230,7 @@ static int write_state(struct repo *repo, const char *folder, struct err *err)
 	Gantry__RepositoryRun now = *repo->run->state; /* other threads may read that */
 	char path[REPO_PATH_CHARS];
 
-	now.time_ms = repo__now_ms();
+	now.time_ms = clock_wall_ms();
 	run_path(repo, folder, path);
 	return repo__put_record(repo, path, &now, err);
 }
@@ -258,7 +250,7 @@ static int avoid(void *data, const char *path, const Gantry__RepositoryAvoid *li
 static void begin_period(const struct repo *repo)
 {
 	uint64_t length_ms = repo->mark->lock_days * UINT64_C(86400000);
-	uint64_t period = length_ms ? repo__now_ms() / length_ms : 0;
+	uint64_t period = length_ms ? clock_wall_ms() / length_ms : 0;
 
 	repo->run->first_round = (uint32_t)(period << 16);
 	repo->run->locked_until_ms = (period + 2) * length_ms;

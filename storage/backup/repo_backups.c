@@ -6,6 +6,7 @@
 
 #include "storage/backup/repo_internal.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/mutant.h"
 
@@ -109,7 +110,7 @@ int repo_delete(struct repo *repo, const char *domain_uuid, uint64_t time_ms, st
 
 	if (rc < 0)
 		return rc;
-	if (time_ms + repo->mark->lock_days * UINT64_C(86400000) > repo__now_ms())
+	if (time_ms + repo->mark->lock_days * UINT64_C(86400000) > clock_wall_ms())
 		return repo__error(repo,
 				   err_set(err, EPERM, "it locks backups for %" PRIu32 " days, and this one is younger",
 					   repo->mark->lock_days),

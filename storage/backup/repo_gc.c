@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "storage/backup/repo_internal.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/mutant.h"
 #include "lib/pb/pb.h"
@@ -82,7 +83,7 @@ static int end_if_dead(struct repo *repo, const char *path, struct err *err)
 
 	if (rc < 0)
 		return rc;
-	if (run->time_ms + RUN_SILENT_MS < repo__now_ms())
+	if (run->time_ms + RUN_SILENT_MS < clock_wall_ms())
 		rc = remove_object(repo, path, err);
 	gantry__repository_run__free_unpacked(run, NULL);
 	return rc;
@@ -249,7 +250,7 @@ static int report_missing(struct repo *repo, struct err *err)
 
 static int write_list(struct gc *s, struct err *err)
 {
-	s->list->time_ms = repo__now_ms();
+	s->list->time_ms = clock_wall_ms();
 	return repo__put_record(s->repo, s->path, s->list, err);
 }
 
@@ -387,7 +388,7 @@ static int has_damage(struct gc *s, const Gantry__RepositoryAvoid *list, struct 
 /* Returns 1 if nobody needs the list any more. */
 static int is_over(struct gc *s, const Gantry__RepositoryAvoid *list, struct err *err)
 {
-	uint64_t now = repo__now_ms();
+	uint64_t now = clock_wall_ms();
 	int rc;
 
 	if (list->damaged) {

@@ -40,7 +40,6 @@ struct repo {
 int repo__open(struct store *store, const Gantry__Repository *r, bool create, struct repo **ret, struct err *err);
 /* Puts the name of the repository before the reason. */
 int repo__error(const struct repo *repo, int rc, struct err *err);
-uint64_t repo__now_ms(void);
 void repo__chunk_path(const struct chunk_name *name, char ret[REPO_PATH_CHARS]);
 bool repo__parse_chunk(const char *path, struct chunk_name *ret); /* false: not the path of a chunk */
 bool repo__parse_backup(const char *path, char ret_domain[UUID_CHARS + 1], uint64_t *ret_time_ms);

@@ -15,6 +15,7 @@
 #include <time.h>
 
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/cluster/repository_kind.h"
 #include "storage/backup/repo_store.h"
@@ -78,14 +79,6 @@ static const struct s3_error {
 	{"RequestTimeout", EAGAIN, NULL},
 	{"SignatureDoesNotMatch", EACCES, "check the access key and the secret key"},
 };
-
-static int64_t now_ms(void)
-{
-	struct timespec ts;
-
-	clock_gettime(CLOCK_MONOTONIC, &ts);
-	return (int64_t)ts.tv_sec * 1000 + ts.tv_nsec / 1000000;
-}
 
 /* Encodes everything but letters, digits, "-_.~" and the characters of keep, as signatures require it. */
 static void s3_encode(struct buf *to, const char *text, const char *keep)
@@ -301,14 +294,14 @@ static int s3_try(struct store_s3 *s, const struct s3_request *r, struct buf *bo
 /* Sends a request, also again if the server is busy. Appends the answer to body. */
 static int s3_do(struct store_s3 *s, const struct s3_request *r, struct buf *body, struct err *err)
 {
-	int64_t until = now_ms() + store_s3_patience.retry_ms;
+	int64_t until = (int64_t)clock_monotonic_ms() + store_s3_patience.retry_ms;
 	int64_t wait_ms = S3_RETRY_FIRST_MS;
 
 	for (;;) {
 		int rc = s3_try(s, r, body, err);
 
 		if ((rc != -EAGAIN && rc != -ETIMEDOUT && rc != -ECONNRESET) || !s->answered ||
-		    now_ms() + wait_ms > until)
+		    (int64_t)clock_monotonic_ms() + wait_ms > until)
 			return rc;
 		nanosleep(&(struct timespec){wait_ms / 1000, wait_ms % 1000 * 1000000}, NULL);
 		wait_ms = 2 * wait_ms < S3_RETRY_LONGEST_MS ? 2 * wait_ms : S3_RETRY_LONGEST_MS;

@@ -10,6 +10,7 @@
 
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
 #include "lib/pb/pb.h"
@@ -56,10 +57,7 @@ static struct ceph *ceph(struct pool_fs *fs)
 
 static time_t now_s(void)
 {
-	struct timespec t;
-
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return t.tv_sec;
+	return (time_t)(clock_monotonic_ms() / 1000);
 }
 
 static void clients_free(struct client *list)

@@ -12,13 +12,13 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/clock.h"
 #include "lib/base/fault.h"
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
@@ -83,14 +83,6 @@ static char *path_of(struct pool_fs *fs, const char *name)
 	return str_printf("%s/%s", lvm(fs)->group, name);
 }
 
-static uint64_t now_ms(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
-
 /* ---- what is active here ---- */
 
 static struct held *held_find(struct pool_fs *fs, const char *name)
@@ -137,7 +129,7 @@ static int join(struct pool_fs *fs, struct err *err)
 
 	for (struct held *h = lvm(fs)->held; h && lvm(fs)->joined != before; h = h->next)
 		if (h->taken && h->alone_ms == 0)
-			h->alone_ms = now_ms();
+			h->alone_ms = clock_monotonic_ms();
 	return rc;
 }
 
@@ -308,7 +300,7 @@ static int take(struct pool_fs *fs, const char *name, bool confirmed, bool moved
 		return rc;
 	h = held_add(fs, name);
 	h->taken = true;
-	h->alone_ms = both ? now_ms() : 0;
+	h->alone_ms = both ? clock_monotonic_ms() : 0;
 	return both ? 0 : reach_below(fs, name, err);
 }
 
@@ -358,14 +350,14 @@ static int lvm_renew(struct pool_fs *fs, const struct volume_lock *l, struct err
 	struct held *h = held_find(fs, l->file);
 	int rc;
 
-	if (h && (h->alone_ms == 0 || now_ms() < h->alone_ms))
+	if (h && (h->alone_ms == 0 || clock_monotonic_ms() < h->alone_ms))
 		return 0;
 	rc = activate(fs, l->file, "-aey", 0, err);
 	if (rc < 0 && rc != -EBUSY)
 		return rc;
 	h = held_add(fs, l->file);
 	h->taken = true;
-	h->alone_ms = rc == -EBUSY ? now_ms() + ALONE_EVERY_MS : 0;
+	h->alone_ms = rc == -EBUSY ? clock_monotonic_ms() + ALONE_EVERY_MS : 0;
 	return 0;
 }
 
@@ -374,7 +366,7 @@ static int lvm_share(struct pool_fs *fs, const struct volume_lock *l, struct err
 	int rc = activate(fs, l->file, "-asy", 0, err);
 
 	if (rc == 0)
-		held_add(fs, l->file)->alone_ms = now_ms() + SHARED_FOR_MS;
+		held_add(fs, l->file)->alone_ms = clock_monotonic_ms() + SHARED_FOR_MS;
 	return rc;
 }
 

@@ -9,18 +9,12 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/clock.h"
+
 #define NFS_DEADLINE_MS 10000
 #define NFS_RETRY_MS 200
 #define NFS_PORT_DEADLINE_MS 3000
 #define NFS_SERVICE_MS 100
-
-static int64_t now_ms(void)
-{
-	struct timespec ts;
-
-	clock_gettime(CLOCK_MONOTONIC, &ts);
-	return (int64_t)ts.tv_sec * 1000 + ts.tv_nsec / 1000000;
-}
 
 void nfs_call_done(int status, struct nfs_context *ctx, void *data, void *call)
 {
@@ -73,7 +67,7 @@ int nfs_server_wait(struct nfs_server *n, struct nfs_call *c, int queued, const 
 	if (queued < 0)
 		return lose(n, what, err);
 	while (!c->done) {
-		int64_t left = n->deadline_ms - now_ms();
+		int64_t left = n->deadline_ms - (int64_t)clock_monotonic_ms();
 		struct pollfd p = {.fd = nfs_get_fd(n->ctx), .events = (short)nfs_which_events(n->ctx)};
 
 		if (left <= 0 ||
@@ -114,7 +108,7 @@ static int connect_server(struct nfs_server *n, struct err *err)
 
 void nfs_server_give_time(struct nfs_server *n, int ms)
 {
-	n->deadline_ms = now_ms() + (ms ? ms : NFS_DEADLINE_MS);
+	n->deadline_ms = (int64_t)clock_monotonic_ms() + (ms ? ms : NFS_DEADLINE_MS);
 }
 
 int nfs_server_run(struct nfs_server *n, nfs_attempt attempt, void *args, struct err *err)
@@ -129,7 +123,7 @@ int nfs_server_run(struct nfs_server *n, nfs_attempt attempt, void *args, struct
 			rc = attempt(n, args, &last);
 		if (rc != -EAGAIN)
 			break;
-		if (now_ms() + NFS_RETRY_MS >= n->deadline_ms)
+		if ((int64_t)clock_monotonic_ms() + NFS_RETRY_MS >= n->deadline_ms)
 			return err_set(
 				err, ETIMEDOUT,
 				"NFS server %s gave no answer for %d s (%s); is it up and reachable from this host?",
@@ -159,8 +153,9 @@ static int allow_low_ports(bool allowed)
 /* Tries a second connection, as servers check the port of each. */
 bool nfs_server_takes_any_port(const struct nfs_server *n)
 {
-	struct nfs_server other = {
-		.address = n->address, .export = n->export, .deadline_ms = now_ms() + NFS_PORT_DEADLINE_MS};
+	struct nfs_server other = {.address = n->address,
+				   .export = n->export,
+				   .deadline_ms = (int64_t)clock_monotonic_ms() + NFS_PORT_DEADLINE_MS};
 	struct err ignored;
 	int rc = allow_low_ports(false);
 

@@ -7,12 +7,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
-#include <time.h>
 #include <unistd.h>
 #include <uv.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
@@ -254,7 +254,6 @@ static int start(const struct replica_paths *paths, const char *pki, struct err 
 {
 	static const struct core_io io = {run_here, run_there, write_map, on_done, on_changed};
 	static const struct nbd_callbacks nbd = {on_request, on_gone};
-	struct timespec now;
 	uint64_t instance, size;
 	int rc;
 
@@ -265,11 +264,9 @@ static int start(const struct replica_paths *paths, const char *pki, struct err 
 	if (core_map_bytes(size) > LIMIT_REPLICA_MAP_BYTES)
 		return err_set(err, EFBIG, "the image %s is too large: at most %llu TiB can be kept on two hosts",
 			       paths->image, LIMIT_REPLICA_MAP_BYTES * 8ull * PART_BYTES >> 40);
-	clock_gettime(CLOCK_REALTIME, &now);
 	if (getrandom(&instance, sizeof(instance), 0) != sizeof(instance))
 		return err_set(err, errno, "no random numbers: %s", strerror(errno));
-	replica.core = core_new(size, disk_map(replica.disk),
-				(uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000, instance, &io, NULL);
+	replica.core = core_new(size, disk_map(replica.disk), clock_wall_ms(), instance, &io, NULL);
 	replica.link = link_new(replica.loop, pki, paths->volume, size, replica.core);
 	rc = nbd_listen(replica.loop, paths->disk, size, disk_block_bytes(replica.disk), &nbd, NULL, &replica.nbd, err);
 	if (rc < 0)

@@ -38,6 +38,7 @@ dep_s3_server = declare_dependency(compile_args : '-DS3_SERVER="' + root / 'test
 unit_tests = {
   'lib/base/test_corosync_conf': [dep_base],
   'lib/base/test_cpu_load': [dep_daemon],
+  'lib/base/test_clock': [dep_base, declare_dependency(link_args : '-Wl,--wrap=clock_gettime')],
   'lib/base/test_cpu_mask': [dep_base],
   'lib/base/test_hash_table': [dep_base],
   'lib/base/test_hostconf': [dep_daemon],
@@ -133,7 +134,8 @@ unit_tests = {
   'agent/test_copy_rule': [dep_agent_core],
   'agent/test_backup_pace': [dep_agent_core],
   'agent/test_disk_growth': [dep_agent_core],
-  'agent/test_disk_keys': [dep_agent_core, dep_rpc, dep_daemon, dep_uv, dep_jansson],
+  'agent/test_disk_keys': [dep_agent_core, dep_rpc, dep_daemon, dep_uv, dep_jansson,
+    declare_dependency(link_args : '-Wl,--wrap=clock_gettime')],
   'agent/test_domain_diff': [dep_agent_core],
   'agent/test_domain_life': [dep_agent_core],
   'agent/test_guest_watch': [dep_agent_core],

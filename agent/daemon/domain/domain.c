@@ -18,14 +18,6 @@ uint64_t host_now_ms(const struct host *h)
 	return uv_now(h->loop);
 }
 
-uint64_t host_wall_ms(void)
-{
-	struct timespec ts;
-
-	clock_gettime(CLOCK_REALTIME, &ts);
-	return (uint64_t)ts.tv_sec * 1000 + (uint64_t)ts.tv_nsec / 1000000;
-}
-
 struct domain *host_find_domain(const struct host *h, const char *uuid)
 {
 	for (struct domain *d = h->domains; d; d = d->next)

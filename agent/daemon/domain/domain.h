@@ -187,8 +187,6 @@ static inline void host_wake(struct host *h)
 	h->wake(h);
 }
 uint64_t host_now_ms(const struct host *h);
-/* Milliseconds since 1970, for people and other hosts. */
-uint64_t host_wall_ms(void);
 
 struct domain *host_find_domain(const struct host *h, const char *uuid);
 struct domain *host_find_domain_named(const struct host *h, const char *name_or_uuid);

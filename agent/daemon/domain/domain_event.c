@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "hypervisor/qemu/qmp.h"
 
@@ -29,7 +30,7 @@ static void changed(struct domain *d, enum actual_state was, enum domain_end end
 	if (!l->run.has_run)
 		d->running_since_ms = 0;
 	else if (d->running_since_ms == 0)
-		d->running_since_ms = host_wall_ms();
+		d->running_since_ms = clock_wall_ms();
 	if (l->actual != was)
 		host_wake(d->host);
 }

@@ -4,6 +4,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 
@@ -70,10 +71,10 @@ static int apply(struct host_firewall *fw, const struct filter_port *ports, size
 
 	if (rc < 0)
 		return rc;
-	port_filter_collect(fw->filter, &fw->log, host_wall_ms());
+	port_filter_collect(fw->filter, &fw->log, clock_wall_ms());
 	rc = port_filter_set(fw->filter, fw->goals, ports, n, err);
 	for (size_t i = 0; rc == 0 && i < n; i++)
-		flow_log_watch(&fw->log, ports[i].uuid, host_wall_ms());
+		flow_log_watch(&fw->log, ports[i].uuid, clock_wall_ms());
 	return rc;
 }
 
@@ -131,9 +132,9 @@ void domain_firewall_answer(struct client *c, const Gantry__FirewallAsk *ask)
 	Gantry__AgentMessage answer = GANTRY__AGENT_MESSAGE__INIT;
 
 	if (fw->filter)
-		port_filter_collect(fw->filter, &fw->log, host_wall_ms());
+		port_filter_collect(fw->filter, &fw->log, clock_wall_ms());
 	answer.body_case = GANTRY__AGENT_MESSAGE__BODY_FIREWALL_FACTS;
-	answer.firewall_facts = flow_log_answer(&fw->log, ask, host_wall_ms());
+	answer.firewall_facts = flow_log_answer(&fw->log, ask, clock_wall_ms());
 	client_send(c, &answer);
 	gantry__firewall_facts__free_unpacked(answer.firewall_facts, NULL);
 }

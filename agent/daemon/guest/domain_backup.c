@@ -37,6 +37,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/clock.h"
 #include "lib/base/fault.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
@@ -454,7 +455,7 @@ static void backup_switch(struct domain *d)
 	backup_next(d, BACKUP_SWITCH);
 	b->paused_ms = host_now_ms(d->host);
 	/* Later than the one before, even if the clock was set back. */
-	b->moment.time_ms = host_wall_ms() > base_ms ? host_wall_ms() : base_ms + 1;
+	b->moment.time_ms = clock_wall_ms() > base_ms ? clock_wall_ms() : base_ms + 1;
 	b->job->backup->time_ms = b->moment.time_ms;
 	b->job->base_ms = b->job->backup->base_ms = base_ms;
 	backup_send(d, qemu_backup_switch(d->spec, &b->moment, d->life.actual == ACTUAL_RUNNING, b->nodes));
@@ -873,7 +874,7 @@ static void read_disks(struct domain *d)
 
 	if (access(pid, F_OK) < 0)
 		return;
-	d->backup->job->backup->time_ms = host_wall_ms();
+	d->backup->job->backup->time_ms = clock_wall_ms();
 	/* gantry-backup finds out the sizes. */
 	for (size_t i = backup_disk_from(d, 0); i < d->spec->n_disks; i = backup_disk_from(d, i + 1))
 		backup_add_disk(d, i, 0, socket, NULL);

@@ -13,6 +13,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 
@@ -217,7 +218,7 @@ static void tend(struct domain *d)
 
 	if (d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED)
 		return;
-	guest_restarts_tick(&last_of(d)->restarts, now, host_wall_ms());
+	guest_restarts_tick(&last_of(d)->restarts, now, clock_wall_ms());
 	if (last_of(d)->reboot == REBOOT_NONE && d->life.actual == ACTUAL_RUNNING)
 		last_of(d)->restarting = false;
 	if (last_of(d)->reboot != REBOOT_ASKED || d->life.actual != ACTUAL_RUNNING || d->life.run.stop_asked ||
@@ -233,7 +234,7 @@ static void on_reset(struct domain *d, json_t *event)
 	bool by_guest = json_is_true(json_object_get(event, "guest"));
 
 	last_of(d)->resets++;
-	guest_restarts_reset(&last_of(d)->restarts, by_guest, host_now_ms(d->host), host_wall_ms());
+	guest_restarts_reset(&last_of(d)->restarts, by_guest, host_now_ms(d->host), clock_wall_ms());
 	if (last_of(d)->reboot != REBOOT_NONE && !guest_end_is_held(d->spec))
 		domain_last_on_shutdown(d, "poweroff");
 	last_of(d)->reboot = REBOOT_NONE;

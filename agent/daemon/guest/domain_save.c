@@ -13,6 +13,7 @@
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/fault.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
@@ -284,7 +285,7 @@ static void domain_save_create(struct domain *d, const Gantry__Pool *pool)
 	header.host = d->host->conf.name;
 	header.qemu_version = version;
 	header.accel = (char *)accel;
-	header.created_ms = host_wall_ms();
+	header.created_ms = clock_wall_ms();
 	s->io = image_io_new(d->host->loop, s->image, pool, domain_save_on_io, d);
 	image_io_create(s->io, &header);
 }

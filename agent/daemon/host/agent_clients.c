@@ -19,6 +19,7 @@
 #include "lib/cluster/feature_level.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/ip_prefix.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
@@ -107,7 +108,7 @@ static void agent_clients_hello(struct client *c, const Gantry__AgentHello *hell
 		log_notice("clusterd %s has connected", hello->version);
 		c->wants_reports = true;
 		agent_of(c->host)->facts_reported = false;
-		selffence_clusterd(&agent_of(c->host)->selffence, true, goals_record_boot_ms());
+		selffence_clusterd(&agent_of(c->host)->selffence, true, clock_boot_ms());
 		reporter_send_now(agent_of(c->host));
 	}
 }
@@ -338,8 +339,7 @@ static void agent_clients_on_close(struct rpc_conn *conn, int rc, const struct e
 	else if (rc < 0)
 		log_info("a client was disconnected: %s", err->text);
 	if (c->wants_reports)
-		selffence_clusterd(&agent_of(c->host)->selffence, agent_clients_other_clusterd(c),
-				   goals_record_boot_ms());
+		selffence_clusterd(&agent_of(c->host)->selffence, agent_clients_other_clusterd(c), clock_boot_ms());
 	c->conn = NULL;
 	agent_clients_free(c);
 }

@@ -8,6 +8,7 @@
 #include "agent/core/goals_order.h"
 #include "agent/daemon/host/goals_record.h"
 #include "lib/base/buf.h"
+#include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 
@@ -73,7 +74,7 @@ int agent_goals_take(struct agent *a, Gantry__AgentGoals *goals, struct err *err
 void agent_goals_heartbeat(struct agent *a, const Gantry__AgentQuorum *quorum)
 {
 	struct goals_order known = {a->known_cluster, a->known_epoch, a->known_index};
-	uint64_t now = goals_record_boot_ms();
+	uint64_t now = clock_boot_ms();
 
 	if (!goals_order_quorum_counts(&known, a->host.goals != NULL, quorum))
 		return;

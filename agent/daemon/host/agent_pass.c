@@ -31,6 +31,7 @@
 #include "agent/daemon/migration/migration_host.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "hypervisor/network/bridge.h"
 
@@ -114,7 +115,7 @@ static unsigned agent_pass_count_fenced(const struct agent *a)
 
 static void agent_pass_fence(struct agent *a)
 {
-	bool fenced = selffence_tick(&a->selffence, goals_record_boot_ms());
+	bool fenced = selffence_tick(&a->selffence, clock_boot_ms());
 	unsigned n = fenced && !a->fenced ? agent_pass_count_fenced(a) : 0;
 
 	if (n != 0)

@@ -6,6 +6,7 @@
 #include "agent/daemon/host/goals_record.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/base/subprocess.h"
 
@@ -70,7 +71,7 @@ static void disk_keys_missed(struct disk_key *k, uint64_t now)
 static void disk_keys_on_end(void *data, const struct subprocess_result *result)
 {
 	struct disk_key *k = data;
-	uint64_t now = goals_record_boot_ms();
+	uint64_t now = clock_boot_ms();
 	struct err err;
 
 	k->running = false;
@@ -103,7 +104,7 @@ static void disk_keys_run(struct disk_key *k)
 	k->running = subprocess_run(a->host.loop, &options, disk_keys_on_end, k, NULL, &err) == 0;
 	if (!k->running) {
 		log_error("%s", err.text);
-		k->look_ms = goals_record_boot_ms() + LOOK_EVERY_MS;
+		k->look_ms = clock_boot_ms() + LOOK_EVERY_MS;
 	}
 }
 
@@ -137,7 +138,7 @@ static void disk_keys_tend(struct disk_key *k, uint64_t now)
 void disk_keys_update(struct agent *a)
 {
 	const Gantry__AgentGoals *goals = a->host.goals;
-	uint64_t now = goals_record_boot_ms();
+	uint64_t now = clock_boot_ms();
 
 	if (!goals)
 		return;

@@ -135,14 +135,6 @@ void goals_record_seen(struct agent *a, const Gantry__AgentGoals *goals)
 		uv_timer_start(&w->delay, goals_record_due, WRITE_AFTER_MS, 0);
 }
 
-uint64_t goals_record_boot_ms(void)
-{
-	struct timespec ts;
-
-	clock_gettime(CLOCK_BOOTTIME, &ts);
-	return (uint64_t)ts.tv_sec * 1000 + (uint64_t)ts.tv_nsec / 1000000;
-}
-
 /* /run is empty after a boot, and the boot clock never goes back within one. A time in the future is not from this
  * agent. */
 uint64_t goals_record_quorum_load(uint64_t now_boot_ms)

@@ -11,7 +11,5 @@ int goals_record_load(struct agent *a, struct err *err);
 int goals_record_check(const struct agent *a, const Gantry__AgentGoals *goals, struct err *err);
 /* Remembers the goals at once, and writes the newest ones a moment later, in the thread pool. */
 void goals_record_seen(struct agent *a, const Gantry__AgentGoals *goals);
-/* Does not wait: the file that is being written is either complete or the old one. */
-uint64_t goals_record_boot_ms(void);
 uint64_t goals_record_quorum_load(uint64_t now_boot_ms);
 void goals_record_quorum_store(uint64_t boot_ms);

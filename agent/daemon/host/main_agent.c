@@ -26,6 +26,7 @@
 #include "agent/daemon/host/usage_meter.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
+#include "lib/base/clock.h"
 #include "lib/base/fault.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
@@ -158,7 +159,7 @@ static int main_signals(struct agent *a, uv_signal_t *signals)
 
 static int main_prepare(struct agent *a, const char *config, struct err *err)
 {
-	uint64_t now = goals_record_boot_ms();
+	uint64_t now = clock_boot_ms();
 	int rc = hostconf_read(config, &a->host.conf, err);
 
 	if (rc == 0)
@@ -177,7 +178,7 @@ static int main_prepare(struct agent *a, const char *config, struct err *err)
 	if (rc < 0)
 		return err_set(err, -rc, "storage: %s", strerror(-rc));
 	selffence_init(&a->selffence, goals_record_quorum_load(now));
-	selffence_clusterd(&a->selffence, false, goals_record_boot_ms());
+	selffence_clusterd(&a->selffence, false, clock_boot_ms());
 	a->reporter = reporter_new(a);
 	a->usage = usage_meter_new();
 	agent_on_wake(a, agent_pass);

@@ -6,6 +6,7 @@
 
 #include "agent/daemon/domain/client.h"
 #include "lib/cluster/usage.h"
+#include "lib/base/clock.h"
 #include "lib/base/cpu_load.h"
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
@@ -65,7 +66,7 @@ static void add_sample(struct usage_meter *m, const char *uuid, struct usage_rea
 {
 	if (last->at_ms != 0 && now->at_ms > last->at_ms) {
 		struct usage used = usage_between(last, now);
-		uint64_t middle_ms = host_wall_ms() - used.sum[USAGE_MEASURED_MS] / 2;
+		uint64_t middle_ms = clock_wall_ms() - used.sum[USAGE_MEASURED_MS] / 2;
 		Gantry__UsageSample *sample = usage_sample_new(0, middle_ms / STEP_MS * USAGE_STEP_S, &used);
 
 		pb_set_string(&sample->domain, uuid);
@@ -167,7 +168,7 @@ static void tend(struct domain *d)
 	if (!domain_has_qemu(d) || (actual != ACTUAL_RUNNING && actual != ACTUAL_PAUSED && actual != ACTUAL_SAVING &&
 				    actual != ACTUAL_OUTGOING && actual != ACTUAL_OUTGOING_HELD))
 		return;
-	step = (host_wall_ms() - str_hash(d->uuid) % SPREAD_MS) / STEP_MS;
+	step = (clock_wall_ms() - str_hash(d->uuid) % SPREAD_MS) / STEP_MS;
 	/* A guest that has just arrived is not measured before it runs, which would prolong the downtime. */
 	if (m->step == 0 && actual != ACTUAL_RUNNING)
 		m->step = step;
@@ -229,7 +230,7 @@ static void send_samples(struct agent *a)
 void usage_meter_update(struct agent *a)
 {
 	struct usage_meter *m = a->usage;
-	uint64_t wall_ms = host_wall_ms();
+	uint64_t wall_ms = clock_wall_ms();
 
 	if (m->measured_step != wall_ms / STEP_MS) {
 		m->measured_step = wall_ms / STEP_MS;

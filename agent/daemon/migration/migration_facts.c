@@ -12,6 +12,7 @@
 #include "agent/daemon/migration/guest_measure.h"
 #include "lib/cluster/network_kind.h"
 #include "lib/base/buf.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
 #include "migrate/bandwidth_probe.h"
@@ -293,7 +294,7 @@ int migration_facts_ask(struct client *c, const Gantry__MigrationCheck *check, s
 	f = mem_alloc(sizeof(*f));
 	*f = (struct migration_facts){.host = h, .check = pb_clone(check), .pending = 1};
 	f->answer = PB_NEW(Gantry__MigrationChecked, gantry__migration_checked__init);
-	f->answer->clock_ms = host_wall_ms();
+	f->answer->clock_ms = clock_wall_ms();
 	uv_timer_init(h->loop, &f->marks);
 	f->marks.data = f;
 	client_begin_check(c, &f->base, CHECK_MIGRATION);

@@ -3,11 +3,11 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/utc.h"
 #include "lib/pb/pb.h"
 
@@ -31,7 +31,7 @@ int repository_ask(struct invocation *inv, Gantry__CtlRepositoryAsk *ask,
 	if (rc == 0)
 		rc = ctl_send(c, &request, &id, &inv->err);
 	while (rc == 0 && !ended) {
-		rc = ctl_receive(c, id, inv->timeout_s ? ctl_now_ms() + inv->timeout_s * 1000ull : 0, &answer,
+		rc = ctl_receive(c, id, inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0, &answer,
 				 &inv->err);
 		if (rc < 0)
 			break;

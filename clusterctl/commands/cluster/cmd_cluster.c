@@ -15,6 +15,7 @@
 #include "clusterctl/hosts/host_setup.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/corosync_conf.h"
 #include "lib/base/hostconf.h"
 #include "lib/base/limits.h"
@@ -29,7 +30,7 @@
 
 static uint64_t start_deadline(const struct invocation *inv)
 {
-	return ctl_now_ms() + (inv->timeout_s ? inv->timeout_s * 1000ull : START_TIMEOUT_MS);
+	return clock_monotonic_ms() + (inv->timeout_s ? inv->timeout_s * 1000ull : START_TIMEOUT_MS);
 }
 
 /* Waits until the newly started daemon answers. */
@@ -43,7 +44,7 @@ static int wait_for_daemon(struct invocation *inv, struct ctl_client *c, uint64_
 			gantry__ctl_status__free_unpacked(status, NULL);
 		if (rc == 0 || rc == -EINTR)
 			return rc;
-		if (ctl_now_ms() >= deadline)
+		if (clock_monotonic_ms() >= deadline)
 			return err_prefix(&inv->err, rc,
 					  "this host is configured, but clusterd does not answer; once it runs, repeat "
 					  "the command");
@@ -90,7 +91,7 @@ static int wait_until_online(struct invocation *inv, struct ctl_client *c, const
 		ask_own_state(inv, c, name, &online, &agent, state);
 		if (online && agent)
 			return 0;
-		uint64_t now = ctl_now_ms();
+		uint64_t now = clock_monotonic_ms();
 		online_at = !online ? 0 : online_at ? online_at : now;
 		if (online && (now >= deadline || now - online_at >= AGENT_WAIT_MS)) {
 			fprintf(stderr,
@@ -209,7 +210,7 @@ static int propose_init(struct invocation *inv, struct ctl_client *c, uint64_t d
 		while (rc < 0 && rc != -EINTR &&
 		       (rc == -EAGAIN || inv->err.status == STATUS(UNAVAILABLE) ||
 			inv->err.status == STATUS(NO_QUORUM)) &&
-		       ctl_now_ms() < deadline && ctl_pause(c, ASK_PAUSE_MS, NULL) == 0);
+		       clock_monotonic_ms() < deadline && ctl_pause(c, ASK_PAUSE_MS, NULL) == 0);
 	}
 	if (rc == 0)
 		rc = wait_until_online(inv, c, conf.name, deadline);

@@ -12,6 +12,7 @@
 #include "clusterctl/text_wrap.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/pb/pb.h"
 
 void cmd_print_event(const struct invocation *inv, const Gantry__Event *e)
@@ -96,8 +97,8 @@ int cmd_watch_events(struct invocation *inv, bool go_on, uint64_t deadline_ms, u
 		    (before == 0 && *after_id == 0))
 			return rc;
 		if (lost_at == 0 || *after_id != before)
-			lost_at = ctl_now_ms();
-		if (ctl_now_ms() - lost_at >= CTL_RECONNECT_MS)
+			lost_at = clock_monotonic_ms();
+		if (clock_monotonic_ms() - lost_at >= CTL_RECONNECT_MS)
 			return rc;
 		rc = ctl_pause(c, CTL_RETRY_PAUSE_MS, &inv->err);
 		if (rc < 0)
@@ -159,7 +160,8 @@ int cmd_events(struct invocation *inv)
 	if (rc == 0 && last)
 		rc = units_parse_number("--lines", last, 1, 1000000, &w.last, &inv->err);
 	if (rc == 0)
-		rc = cmd_watch_events(inv, false, ctl_now_ms() + CTL_ANSWER_TIMEOUT_MS, &after_id, keep_each, &w);
+		rc = cmd_watch_events(inv, false, clock_monotonic_ms() + CTL_ANSWER_TIMEOUT_MS, &after_id, keep_each,
+				      &w);
 	if (rc == 0 && w.n_kept == 0 && inv->n_args > 0 && !go_on)
 		fprintf(stderr, "clusterctl: no events%s about %s%s\n", since ? " since then" : "", inv->args[0],
 			inv->n_args > 1 ? " or the others" : "");

@@ -13,6 +13,7 @@
 #include "clusterctl/ctl_client.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/write_all.h"
 
@@ -120,7 +121,9 @@ static int relay(struct console *con, uint64_t id, struct err *err)
 	for (;;) {
 		Gantry__CtlMessage *message = NULL;
 		uint64_t silence = con->open ? SILENCE_MS : OPEN_MS;
-		uint64_t deadline = con->settling ? ctl_now_ms() + SETTLE_MS : con->tty ? 0 : ctl_now_ms() + silence;
+		uint64_t deadline = con->settling ? clock_monotonic_ms() + SETTLE_MS
+				    : con->tty	  ? 0
+						  : clock_monotonic_ms() + silence;
 		int rc = ctl_receive(con->client, id, deadline, &message, err);
 
 		if (con->settling && (rc == 0 || rc == -ETIMEDOUT)) {

@@ -10,6 +10,7 @@
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/write_all.h"
 
 #define GUEST_COMMAND(x) GANTRY__DOMAIN_GUEST_COMMAND__GUEST_COMMAND_##x
@@ -46,7 +47,7 @@ static int ask_more(struct ctl_client *c, struct err *err)
 /* Handles one answer; *ended is set by the last one. */
 static int take_answer(struct invocation *inv, uint64_t id, struct taken *taken, bool *ended)
 {
-	uint64_t deadline = inv->timeout_s ? ctl_now_ms() + inv->timeout_s * 1000ull : 0;
+	uint64_t deadline = inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0;
 	Gantry__CtlMessage *answer = NULL;
 	int rc = ctl_receive(inv->client, id, deadline, &answer, &inv->err);
 

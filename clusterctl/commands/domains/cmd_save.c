@@ -10,6 +10,7 @@
 #include "clusterctl/task_wait.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 #include "lib/pb/secrets.h"
@@ -103,7 +104,7 @@ static int read_image(struct invocation *inv, const char *place, bool whole, Gan
 	if (rc == 0)
 		rc = ctl_send(c, &request, &id, &inv->err);
 	while (rc == 0) {
-		rc = ctl_receive(c, id, inv->timeout_s ? ctl_now_ms() + inv->timeout_s * 1000ull : 0, &answer,
+		rc = ctl_receive(c, id, inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0, &answer,
 				 &inv->err);
 		if (rc < 0)
 			break;

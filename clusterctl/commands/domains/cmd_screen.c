@@ -10,6 +10,7 @@
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/vnc/rfb_relay.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/write_all.h"
 
 #define READ_BYTES (64u << 10)
@@ -159,16 +160,16 @@ static bool show(struct screen *s, const char *password)
 
 static void follow(struct screen *s)
 {
-	uint64_t since = ctl_now_ms();
+	uint64_t since = clock_monotonic_ms();
 	struct err ignored;
 
-	for (int tries = 0; !s->left && ctl_now_ms() - since < SCREEN_GONE_MS; tries++) {
+	for (int tries = 0; !s->left && clock_monotonic_ms() - since < SCREEN_GONE_MS; tries++) {
 		char *password = find_domain(s);
 
 		if (!password)
 			return;
 		if (show(s, password)) {
-			since = ctl_now_ms();
+			since = clock_monotonic_ms();
 			tries = 0;
 		}
 		explicit_bzero(password, strlen(password));

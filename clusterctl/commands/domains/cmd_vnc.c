@@ -12,6 +12,7 @@
 #include "clusterctl/ctl_client.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/clock.h"
 #include "lib/base/spawn.h"
 
 #define VIEWERS_WAITING 8
@@ -47,8 +48,8 @@ static int ask_screen(struct invocation *inv, Gantry__CtlModel **ret)
 		const Gantry__Domain *d = rc == 0 ? view_domain(*ret, inv->args[0]) : NULL;
 		if (!d || !screen_comes(*ret, d))
 			return rc;
-		deadline = deadline ? deadline : ctl_now_ms() + SCREEN_COMES_MS;
-		if (ctl_now_ms() >= deadline)
+		deadline = deadline ? deadline : clock_monotonic_ms() + SCREEN_COMES_MS;
+		if (clock_monotonic_ms() >= deadline)
 			return 0;
 		gantry__ctl_model__free_unpacked(*ret, NULL);
 		*ret = NULL;

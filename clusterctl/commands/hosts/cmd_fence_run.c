@@ -10,6 +10,7 @@
 #include "clusterctl/task_wait.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/pb/pbjson.h"
 
 /* ---- test */
@@ -28,7 +29,7 @@ static void print_step(const struct invocation *inv, const Gantry__CtlFenceTeste
 
 static int run_test(struct invocation *inv, struct ctl_client *c, Gantry__CtlMessage *request, bool *ret_ok)
 {
-	uint64_t id, deadline = inv->timeout_s ? ctl_now_ms() + inv->timeout_s * 1000ull : 0;
+	uint64_t id, deadline = inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0;
 	bool ended = false;
 	int rc = ctl_connect(c, &inv->err);
 
@@ -113,8 +114,8 @@ static int wait_for_death(struct invocation *inv, uint64_t after_id)
 {
 	_cleanup_free_ char *subject = str_printf("host %s", inv->args[0]);
 	struct death d = {.subject = subject};
-	int rc = cmd_watch_events(inv, true, inv->timeout_s ? ctl_now_ms() + inv->timeout_s * 1000ull : 0, &after_id,
-				  on_death_event, &d);
+	int rc = cmd_watch_events(inv, true, inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0,
+				  &after_id, on_death_event, &d);
 	_cleanup_free_ char *text = d.text;
 
 	if (rc == -EINTR || rc == -ETIMEDOUT) {
@@ -222,7 +223,7 @@ static bool is_dead(const struct awaited *a, const Gantry__Host *h)
 
 static bool is_back(const struct awaited *a)
 {
-	return !a->may_stay && a->back_ms != 0 && ctl_now_ms() - a->back_ms >= BACK_FOR_MS;
+	return !a->may_stay && a->back_ms != 0 && clock_monotonic_ms() - a->back_ms >= BACK_FOR_MS;
 }
 
 static char *dying(const void *data, const Gantry__CtlModel *m)
@@ -235,7 +236,7 @@ static char *dying(const void *data, const Gantry__CtlModel *m)
 	if (!h || h->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE)
 		a->back_ms = 0;
 	else if (a->back_ms == 0)
-		a->back_ms = ctl_now_ms();
+		a->back_ms = clock_monotonic_ms();
 	if (is_dead(a, h) || is_back(a))
 		return NULL;
 	return str_printf("host %s is not confirmed off yet: %s", h->name,
@@ -302,7 +303,8 @@ static bool on_history_event(void *data, const Gantry__Event *e)
 int cmd_fence_history(struct invocation *inv)
 {
 	uint64_t after_id = 0;
-	int rc = cmd_watch_events(inv, false, ctl_now_ms() + CTL_ANSWER_TIMEOUT_MS, &after_id, on_history_event, inv);
+	int rc = cmd_watch_events(inv, false, clock_monotonic_ms() + CTL_ANSWER_TIMEOUT_MS, &after_id, on_history_event,
+				  inv);
 
 	return rc == -EINTR ? 130 : rc;
 }

@@ -8,6 +8,7 @@
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
@@ -93,7 +94,7 @@ static int check(struct invocation *inv, const Gantry__ClusterModel *s, const Ga
 		ask(inv, body, &asked[n++]);
 	}
 	for (size_t i = 0; i < n; i++)
-		hear(ctl_now_ms() + ANSWER_MS, &asked[i], &said[i]);
+		hear(clock_monotonic_ms() + ANSWER_MS, &asked[i], &said[i]);
 	network_compare(s, network, said, n, found);
 	for (size_t i = 0; i < n; i++) {
 		if (asked[i].answer)

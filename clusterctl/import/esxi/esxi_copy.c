@@ -15,6 +15,7 @@
 #include "clusterctl/import/esxi/esxi_libs.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/clock.h"
 #include "lib/base/write_all.h"
 #include "lib/pb/pb.h"
 
@@ -351,13 +352,13 @@ static int save_progress(struct transfer *t)
 	if (libnbd.flush(t->target, 0) < 0)
 		return fail_nbd(t->job, "write to the copy");
 	t->copy->offset = t->offset;
-	t->saved_ms = ctl_now_ms();
+	t->saved_ms = clock_monotonic_ms();
 	return esxi__state_save(t->job);
 }
 
 static void show_progress(struct transfer *t, uint64_t before)
 {
-	uint64_t rate = (t->offset - t->first_offset) * 1000 / (ctl_now_ms() - t->began_ms + 1) + 1;
+	uint64_t rate = (t->offset - t->first_offset) * 1000 / (clock_monotonic_ms() - t->began_ms + 1) + 1;
 	_cleanup_free_ char *done = units_format_bytes(t->offset), *all = units_format_bytes(t->size),
 			    *speed = units_format_bytes(rate),
 			    *left = units_format_ms((t->size - t->offset) * 1000 / rate),
@@ -378,9 +379,9 @@ static int fetch(struct transfer *t)
 
 	t->offset = t->first_offset = t->copy->offset;
 	t->size = 0;
-	t->began_ms = t->saved_ms = ctl_now_ms();
+	t->began_ms = t->saved_ms = clock_monotonic_ms();
 	while (rc == 0 && (t->size == 0 || t->offset < t->size)) {
-		rc = ctl_now_ms() - t->saved_ms >= SAVE_MS ? save_progress(t) : esxi__poll(t->job);
+		rc = clock_monotonic_ms() - t->saved_ms >= SAVE_MS ? save_progress(t) : esxi__poll(t->job);
 		rc = rc ?: read_part(t, &part);
 		rc = rc ?: t->delta < 0 ? write_base(t, &part) : write_delta(t, &part);
 		if (rc == 0) {

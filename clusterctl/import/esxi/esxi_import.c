@@ -15,6 +15,7 @@
 #include "clusterctl/task_wait.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/clock.h"
 #include "lib/formats/foreign_text.h"
 
 #define ROUNDS_MAX 4 /* of copying a source that changes meanwhile */
@@ -172,7 +173,7 @@ static int is_off(struct esxi_job *job, bool *ret)
 /* Never switches the machine off: it might lose what it has not written yet. */
 static int shut_down(struct esxi_job *job)
 {
-	uint64_t began = ctl_now_ms(), reminded = began;
+	uint64_t began = clock_monotonic_ms(), reminded = began;
 	struct err *err = &job->inv->err;
 	bool off = false;
 	int rc = esxi__pause(job, 0, err);
@@ -189,12 +190,12 @@ static int shut_down(struct esxi_job *job)
 		rc = 0;
 	}
 	while (rc == 0 && (rc = is_off(job, &off)) == 0 && !off) {
-		if (job->inv->timeout_s > 0 && ctl_now_ms() - began > job->inv->timeout_s * 1000ull)
+		if (job->inv->timeout_s > 0 && clock_monotonic_ms() - began > job->inv->timeout_s * 1000ull)
 			return err_set_status(err, ETIMEDOUT, STATUS(TIMEOUT), "%s has not shut down within %u s",
 					      job->name, job->inv->timeout_s);
-		if (ctl_now_ms() - reminded > REMIND_MS) {
+		if (clock_monotonic_ms() - reminded > REMIND_MS) {
 			esxi__say(job, "%s is still running: look at its console on ESXi", job->name);
-			reminded = ctl_now_ms();
+			reminded = clock_monotonic_ms();
 		}
 		rc = esxi__pause(job, POWER_POLL_MS, err);
 	}
@@ -309,7 +310,7 @@ static int take_over(struct esxi_job *job)
 	rc = rc ?: domain_file_propose(job->inv, job->plan.spec, &way);
 	if (rc != 0)
 		return rc;
-	_cleanup_free_ char *down = units_format_ms(ctl_now_ms() - job->down_ms);
+	_cleanup_free_ char *down = units_format_ms(clock_monotonic_ms() - job->down_ms);
 	if (job->down_ms)
 		esxi__say(job, "%s have passed since the shutdown began", down);
 	esxi__say(job, "do not start %s on ESXi while it runs here", job->name);

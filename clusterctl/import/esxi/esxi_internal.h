@@ -48,8 +48,9 @@ struct esxi_job {
 	char *id, *name; /* on ESXi; of the domain, even if this is a trial */
 	bool dry, warm, trial, copy_only, convert;
 	struct progress_line progress;
-	bool begun;		     /* the first check has passed */
-	uint64_t polled_ms, down_ms; /* of ctl_now_ms(); down_ms: when the shutdown was asked for; 0: it was not */
+	bool begun; /* the first check has passed */
+	uint64_t polled_ms,
+		down_ms; /* of clock_monotonic_ms(); down_ms: when the shutdown was asked for; 0: it was not */
 
 	/* What esxi__examine() has found. The arrays have an element for each disk of the source. */
 	struct vsphere_machine source;

@@ -13,6 +13,7 @@
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/clock.h"
 
 #define POLL_MS 200
 #define LOCK_TRIES 25 /* the children of a killed import need a moment to end */
@@ -50,9 +51,9 @@ int esxi__pause(void *data, uint32_t ms, struct err *err)
 
 int esxi__poll(struct esxi_job *job)
 {
-	if (ctl_now_ms() - job->polled_ms < POLL_MS)
+	if (clock_monotonic_ms() - job->polled_ms < POLL_MS)
 		return 0;
-	job->polled_ms = ctl_now_ms();
+	job->polled_ms = clock_monotonic_ms();
 	return esxi__pause(job, 0, &job->inv->err);
 }
 

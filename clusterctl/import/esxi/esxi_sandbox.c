@@ -15,6 +15,7 @@
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/clock.h"
 #include "lib/base/paths.h"
 #include "lib/base/spawn.h"
 
@@ -104,11 +105,11 @@ static void set_environment(struct sandbox *s)
 /* Keeps the end of the output, without what a guest could use to control the terminal. */
 static int collect(struct esxi_job *job, const char *program, int fd, struct buf *out)
 {
-	uint64_t began = ctl_now_ms();
+	uint64_t began = clock_monotonic_ms();
 	int rc = 0;
 
 	while ((rc = esxi__poll(job)) == 0) {
-		_cleanup_free_ char *time = units_format_ms(ctl_now_ms() - began),
+		_cleanup_free_ char *time = units_format_ms(clock_monotonic_ms() - began),
 				    *text = str_printf("%s has run for %s", program, time);
 		progress_line_live(&job->progress, text);
 		if (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, POLL_MS) <= 0)

@@ -11,6 +11,7 @@
 #include "clusterctl/import/takeover/takeover_report.h"
 #include "clusterctl/import/takeover/takeover_steps.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/fault.h"
 #include "lib/pb/pb.h"
 
@@ -271,7 +272,7 @@ static int run_each(struct run *r, const struct action *action)
 	bool failed = false;
 
 	for (struct takeover_result *result = r->results; result < r->results + r->n_results; result++) {
-		uint64_t began_ms = ctl_now_ms();
+		uint64_t began_ms = clock_monotonic_ms();
 		if (result->refused && !failed && r->acts)
 			status = STATUS(CONSTRAINT);
 		if (result->word)
@@ -283,7 +284,7 @@ static int run_each(struct run *r, const struct action *action)
 			continue;
 		r->t.down_ms = 0;
 		int rc = action->run(&r->t, result->machine);
-		result->ms = ctl_now_ms() - began_ms;
+		result->ms = clock_monotonic_ms() - began_ms;
 		result->down_ms = r->t.down_ms;
 		failed = result->refused = rc != 0;
 		if (failed)

@@ -13,6 +13,7 @@
 #include "clusterctl/import/takeover/takeover_record.h"
 #include "clusterctl/task_wait.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/fault.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/domain_finish.h"
@@ -357,14 +358,14 @@ static int expect_stage(struct takeover *t, const struct machine *m, enum takeov
 static int shut_down_there(struct takeover *t, struct machine *m, uint64_t *ret_asked_ms)
 {
 	struct source *s = &t->source;
-	uint64_t deadline = ctl_now_ms() + t->shutdown_s * 1000ull;
+	uint64_t deadline = clock_monotonic_ms() + t->shutdown_s * 1000ull;
 	bool running;
 	int rc = s->kind->is_running(s, m, &running);
 
 	if (rc < 0 || !running)
 		return rc;
 	say(t, m, "shutting down at the source");
-	*ret_asked_ms = ctl_now_ms();
+	*ret_asked_ms = clock_monotonic_ms();
 	rc = s->kind->shut_down(s, m, t->shutdown_s);
 	/* The request fails if the machine has just ended, or is paused. */
 	struct err refusal = rc == -EIO ? *s->err : (struct err){0};
@@ -372,7 +373,7 @@ static int shut_down_there(struct takeover *t, struct machine *m, uint64_t *ret_
 		rc = s->kind->is_running(s, m, &running);
 		if (rc < 0 || !running)
 			break;
-		if (refusal.text[0] != '\0' || ctl_now_ms() > deadline)
+		if (refusal.text[0] != '\0' || clock_monotonic_ms() > deadline)
 			return err_set_status(
 				s->err, ETIMEDOUT, STATUS(TIMEOUT),
 				"the guest did not shut down within %u s: shut it down yourself, or raise "
@@ -432,7 +433,7 @@ int takeover_take(struct takeover *t, struct machine *m)
 	if (rc == 0 && m->running) {
 		say(t, m, "starting");
 		rc = start_here(t, m->spec->uuid);
-		t->down_ms = rc == 0 && asked_ms != 0 ? ctl_now_ms() - asked_ms : 0;
+		t->down_ms = rc == 0 && asked_ms != 0 ? clock_monotonic_ms() - asked_ms : 0;
 	}
 	if (rc == 0)
 		rc = expect_stage(t, m, STAGE_STARTING);
@@ -536,7 +537,7 @@ static int return_there(struct takeover *t, struct machine *m, const Gantry__Dom
 
 int takeover_hand_back(struct takeover *t, struct machine *m)
 {
-	uint64_t began_ms = ctl_now_ms();
+	uint64_t began_ms = clock_monotonic_ms();
 	bool start = false;
 	int rc = takeover_refresh(t);
 
@@ -556,7 +557,7 @@ int takeover_hand_back(struct takeover *t, struct machine *m)
 	}
 	if (rc == 0)
 		rc = return_there(t, m, now, start);
-	t->down_ms = rc == 0 && ran && start ? ctl_now_ms() - began_ms : 0;
+	t->down_ms = rc == 0 && ran && start ? clock_monotonic_ms() - began_ms : 0;
 	if (rc == 0)
 		rc = firmware_carry_drop(&t->source, m, m->spec->uuid);
 	if (rc == 0)

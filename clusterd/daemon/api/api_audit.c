@@ -6,6 +6,7 @@
 #include "clusterd/daemon/audit/audit_entry.h"
 #include "clusterd/daemon/audit/audit_log.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/pb/pb.h"
 
 #define WAY(x) GANTRY__WAY__WAY_##x
@@ -88,7 +89,7 @@ static void record(struct api *api, Gantry__AuditEntry *e, Gantry__Status status
 void api__audit_later(struct api *api, const Gantry__Actor *by, const Gantry__CtlMessage *m, Gantry__Status status,
 		      const char *why)
 {
-	Gantry__AuditEntry *e = audit_entry_of_request(api__model(api), by, m, audit_log_now());
+	Gantry__AuditEntry *e = audit_entry_of_request(api__model(api), by, m, clock_wall_ms());
 
 	/* Strangers do not get to write texts into the log. */
 	if (!*by->user) {
@@ -109,7 +110,7 @@ void api__audit(struct api_client *client, Gantry__Status status, const char *wh
 void api__audit_as(struct api_client *client, const char *action, const char *object, Gantry__Status status,
 		   const char *why)
 {
-	Gantry__AuditEntry *e = audit_entry_new(NULL, action, audit_log_now());
+	Gantry__AuditEntry *e = audit_entry_new(NULL, action, clock_wall_ms());
 
 	e->by = api__actor(client);
 	pb_set_string(&e->object, object);
@@ -138,7 +139,7 @@ void api__audit_unlogged(struct api_request *r, const Gantry__CommandResult *res
 	command = gantry__command__unpack(NULL, r->command.len, r->command.data);
 	if (!command)
 		return;
-	command->time_ms = audit_log_now();
+	command->time_ms = clock_wall_ms();
 	e = audit_entry_of_command(command);
 	audit_entry_describe(e, command);
 	record(r->api, e, result->status, result->text);
@@ -147,7 +148,7 @@ void api__audit_unlogged(struct api_request *r, const Gantry__CommandResult *res
 
 void api__audit_login(struct api *api, const Gantry__Actor *from, const char *user, const char *why)
 {
-	Gantry__AuditEntry *e = audit_entry_new(from, "login", audit_log_now());
+	Gantry__AuditEntry *e = audit_entry_new(from, "login", clock_wall_ms());
 	bool unknown = user && !access_user(api__model(api), user);
 
 	if (user)

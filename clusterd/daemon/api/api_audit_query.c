@@ -3,6 +3,7 @@
 
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/audit/audit_peers.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
@@ -29,16 +30,16 @@ static int run(struct audit_db *db, void *data, struct err *err)
 	if (q->asked->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_QUERY)
 		return audit_db_query(db, q->asked->audit_query, q->answer->audit_page, err);
 	if (q->asked->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY)
-		return audit_db_verify(db, q->asked->audit_verify, audit_log_now(), q->answer->audit_verified, err);
+		return audit_db_verify(db, q->asked->audit_verify, clock_wall_ms(), q->answer->audit_verified, err);
 	rc = q->asked->audit_fetch->own_only
-		     ? audit_db_check_own(db, q->request->by->address, q->asked->audit_fetch, audit_log_now(), err)
+		     ? audit_db_check_own(db, q->request->by->address, q->asked->audit_fetch, clock_wall_ms(), err)
 		     : 0;
 	rc = rc ?: audit_db_give(db, q->asked->audit_fetch, given, err);
 	if (rc < 0 || !q->asked->audit_fetch->verify)
 		return rc;
 	file_only.since_ms = UINT64_MAX;
 	found = PB_NEW(Gantry__AuditVerified, gantry__audit_verified__init);
-	rc = audit_db_verify(db, &file_only, audit_log_now(), found, err);
+	rc = audit_db_verify(db, &file_only, clock_wall_ms(), found, err);
 	pb_strings_set(&given->faults, &given->n_faults, found->faults, found->n_faults);
 	gantry__audit_verified__free_unpacked(found, NULL);
 	return rc;

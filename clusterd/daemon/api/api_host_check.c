@@ -2,9 +2,9 @@
  * pass between the two hosts. */
 #include <errno.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "clusterd/daemon/api/api_internal.h"
+#include "lib/base/clock.h"
 #include "lib/base/path_probe.h"
 #include "lib/base/paths.h"
 
@@ -24,12 +24,10 @@ static void answer(struct api_client *client, uint64_t id, const struct api_host
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlHostChecked body = GANTRY__CTL_HOST_CHECKED__INIT;
-	struct timespec now;
 
-	clock_gettime(CLOCK_REALTIME, &now);
 	body.host = (char *)client->api->config.host;
 	body.release = (char *)GANTRY_VERSION;
-	body.time_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+	body.time_ms = clock_wall_ms();
 	body.refusal = (char *)c->refusal.text;
 	body.waited_for = c->waited_for;
 	if (r) {

@@ -3,11 +3,11 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
-#include <time.h>
 
 #include "clusterd/daemon/audit/audit_entry.h"
 #include "clusterd/daemon/audit/audit_syslog.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
@@ -69,14 +69,6 @@ struct audit_log {
 	void (*on_closed)(void *data); /* not NULL: it is being closed */
 	void *closed_data;
 };
-
-uint64_t audit_log_now(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_REALTIME, &now);
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
 
 /* ---- the worker */
 
@@ -184,7 +176,7 @@ static void begin_turn(struct audit_log *log)
 	log->queue = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
 	log->jobs = log->jobs ? log->jobs->next : NULL;
 	if (log->lost) {
-		Gantry__AuditEntry *note = audit_entry_new(NULL, "audit_gap", audit_log_now());
+		Gantry__AuditEntry *note = audit_entry_new(NULL, "audit_gap", clock_wall_ms());
 		_cleanup_free_ char *text = lost_text(log);
 
 		audit_entry_end(note, STATUS(FAILED), text);
@@ -296,7 +288,7 @@ void audit_log_applied(struct audit_log *log, uint64_t index, const uint8_t *com
 
 	/* A restart applies commands again whose entries may have expired. */
 	if (c && c->by && (!own_only || strcmp(c->by->host, log->options.host) == 0) &&
-	    c->time_ms + LIMIT_AUDIT_LOG_DAYS * 86400000ull > audit_log_now()) {
+	    c->time_ms + LIMIT_AUDIT_LOG_DAYS * 86400000ull > clock_wall_ms()) {
 		Gantry__AuditEntry *e = audit_entry_of_command(c);
 
 		audit_entry_end(e, result->status, result->text);
@@ -339,7 +331,7 @@ void audit_log_missing(const struct audit_log *log, char ***list, size_t *n)
 
 static int expire(struct audit_db *db, void *data, struct err *err)
 {
-	return audit_db_expire(db, audit_log_now(), err);
+	return audit_db_expire(db, clock_wall_ms(), err);
 }
 
 static void on_expired(void *data, int rc, const struct err *err)

@@ -39,5 +39,3 @@ struct audit_log_state {
 const struct audit_log_state *audit_log_state(const struct audit_log *log);
 /* Appends texts about what this host has not recorded so far. */
 void audit_log_missing(const struct audit_log *log, char ***list, size_t *n);
-/* Returns this host's wall clock, in ms. */
-uint64_t audit_log_now(void);

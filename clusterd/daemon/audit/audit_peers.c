@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/paths.h"
 #include "lib/base/utc.h"
@@ -195,7 +196,7 @@ static int take(struct audit_db *db, void *data, struct err *err)
 {
 	struct fetch *f = data;
 
-	return audit_db_take(db, f->host, f->given->audit_fetched, audit_log_now(), err);
+	return audit_db_take(db, f->host, f->given->audit_fetched, clock_wall_ms(), err);
 }
 
 static void on_taken(void *data, int rc, const struct err *err)

@@ -7,6 +7,7 @@
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/daemon/jobs/keeper.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 
@@ -120,7 +121,7 @@ static void choose(struct upkeep *u)
 	backup_plan_keeps(plan ? plan->keep : NULL, u->times_ms, u->n, cluster_node_zone_s(), keeps);
 	u->counted->good_ms = u->n ? u->times_ms[0] : 0;
 	for (size_t i = 0; i < u->n; i++) {
-		if (keeps[i] || u->times_ms[i] + lock_ms > cluster_node_wall_ms() ||
+		if (keeps[i] || u->times_ms[i] + lock_ms > clock_wall_ms() ||
 		    model_backup_is_read(model_of(u), u->repository, u->counted->uuid, u->times_ms[i]))
 			u->counted->kept++;
 		else
@@ -239,7 +240,7 @@ static void on_timer(uv_timer_t *timer)
 		r = next_to_count(u, &uuid);
 		if (r)
 			count(u, r, uuid);
-		else if (s->repositories[i]->last_gc_ms + GC_INTERVAL_MS <= cluster_node_wall_ms())
+		else if (s->repositories[i]->last_gc_ms + GC_INTERVAL_MS <= clock_wall_ms())
 			run_gc(u);
 	}
 }

@@ -10,6 +10,7 @@
 #include "clusterd/core/manager/notices.h"
 #include "clusterd/daemon/jobs/keeper.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/rpc/notify_program.h"
@@ -284,7 +285,7 @@ static void watch_quorum(struct notify_keeper *k)
 		return;
 	node_state_text(core, &state);
 	k->alone = notice_text_alone(cluster_node_host(k->keeper.node), buf_str(&state));
-	k->alone->time_ms = cluster_node_wall_ms();
+	k->alone->time_ms = clock_wall_ms();
 	buf_free(&state);
 	for (size_t i = 0; i < LIMIT_NOTIFY_TARGETS; i++)
 		k->couriers[i].delivered_alone = false;

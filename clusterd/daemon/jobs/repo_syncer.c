@@ -7,6 +7,7 @@
 #include "clusterd/core/model/backups/backups_internal.h"
 #include "clusterd/daemon/jobs/keeper.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 
@@ -128,7 +129,7 @@ static void start(struct repo_syncer *k, const char *name, const char *into, uin
 			       .next = k->syncs,
 			       .name = str_dup(name),
 			       .into = str_dup(into),
-			       .begun_ms = cluster_node_wall_ms(),
+			       .begun_ms = clock_wall_ms(),
 			       .started_ms = uv_now(k->keeper.loop),
 			       .progress = GANTRY__MIGRATION_PROGRESS__INIT};
 	c->progress.task_id = task_id;
@@ -171,7 +172,7 @@ static bool is_wanted(const struct model *m, const struct sync_job *c)
 
 static bool is_due(const Gantry__RepositorySync *sync)
 {
-	uint64_t now = cluster_node_wall_ms();
+	uint64_t now = clock_wall_ms();
 
 	return sync->good_ms + sync->every_s * 1000ull <= now && sync->tried_ms + RETRY_MS <= now;
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
@@ -282,7 +283,7 @@ static void ask_next(struct usage_sync *sync)
 {
 	struct pull *p = &sync->pull;
 	const struct usage_tier *tier = &usage_tiers[p->tier];
-	uint64_t now_s = cluster_node_wall_ms() / 1000, back_s = tier->kept_s + tier->step_s;
+	uint64_t now_s = clock_wall_ms() / 1000, back_s = tier->kept_s + tier->step_s;
 
 	drop_messages(p);
 	p->request = PB_NEW(Gantry__CtlUsagePull, gantry__ctl_usage_pull__init);

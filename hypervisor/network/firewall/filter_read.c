@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "hypervisor/network/firewall/filter_internal.h"
 #include "lib/pb/pb.h"
 
@@ -75,10 +76,7 @@ void port_filter_collect(struct port_filter *f, struct flow_log *log, uint64_t n
 /* The clock of the program. */
 static uint32_t now_s(void)
 {
-	struct timespec now;
-
-	clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
-	return (uint32_t)now.tv_sec;
+	return (uint32_t)(clock_ns(CLOCK_MONOTONIC_COARSE) / 1000000000);
 }
 
 static uint32_t *ifindexes_of(char *const *taps, size_t n)

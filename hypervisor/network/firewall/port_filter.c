@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "hypervisor/network/firewall/filter_internal.h"
 
 /* filter.bpf.c, compiled. */
@@ -144,15 +144,13 @@ static int find_tables(struct port_filter *f)
 							 [FILTER_MEMBERS] = "members"};
 	void *state = mmap(NULL, sizeof(*f->state), PROT_READ | PROT_WRITE, MAP_SHARED,
 			   bpf_object__find_map_fd_by_name(f->object, "state"), 0);
-	struct timespec now;
 
 	if (state == MAP_FAILED)
 		return -errno;
 	f->state = state;
 	/* Connections that were taken over should not find their generation again: it begins with the microseconds
 	 * since the boot. */
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	*f->state = ((uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000) * 2 * FILTER_STEP;
+	*f->state = clock_monotonic_us() * 2 * FILTER_STEP;
 	for (size_t i = 0; i < FILTER_TABLES; i++)
 		f->tables[i] = bpf_object__find_map_fd_by_name(f->object, names[i]);
 	f->connections = bpf_object__find_map_fd_by_name(f->object, TEXT_OF(FILTER_CONNECTIONS));

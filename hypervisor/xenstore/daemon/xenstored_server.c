@@ -10,6 +10,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "lib/base/clock.h"
+
 enum {
 	PAUSE_MS = 20,	    /* of a guest that is too fast for the host, or sent garbage */
 	RETRY_MAX_MS = 500, /* between two attempts to reach a guest's port */
@@ -68,7 +70,7 @@ static void wake_after(struct server *server, struct link *link, unsigned ms)
 {
 	if (link->waiting)
 		return;
-	link->due_ms = ms ? service_now_ms() + ms : 0;
+	link->due_ms = ms ? clock_monotonic_ms() + ms : 0;
 	link->waiting = true;
 	link->next_waiting = server->waiting;
 	server->waiting = link;
@@ -235,7 +237,7 @@ static void wake(struct server *server, struct link *link)
 static int wake_due(struct server *server)
 {
 	struct link *round = server->waiting;
-	uint64_t now = round ? service_now_ms() : 0, first = UINT64_MAX;
+	uint64_t now = round ? clock_monotonic_ms() : 0, first = UINT64_MAX;
 
 	server->waiting = NULL;
 	while (round) {
@@ -277,18 +279,18 @@ static void free_gone(struct server *server)
  * clients ask at that pace. Polling in vain may have kept the client from this processor, so a pause follows. */
 static int wait_for_events(struct server *server, struct epoll_event *events, int timeout_ms)
 {
-	uint64_t now_us = service_now_us(), until_us = now_us + POLL_US;
+	uint64_t now_us = clock_monotonic_us(), until_us = now_us + POLL_US;
 	int n = 0;
 
 	if (server->in_demand && timeout_ms && now_us >= server->poll_from_us) {
-		while (!n && service_now_us() < until_us)
+		while (!n && clock_monotonic_us() < until_us)
 			n = epoll_wait(server->epoll, events, EVENTS_AT_ONCE, 0);
 		if (!n)
 			server->poll_from_us = until_us + POLL_PAUSE_US;
 	}
 	if (!n)
 		n = epoll_wait(server->epoll, events, EVENTS_AT_ONCE, timeout_ms);
-	server->in_demand = n > 0 && !((struct link *)events[0].data.ptr)->domid && service_now_us() < until_us;
+	server->in_demand = n > 0 && !((struct link *)events[0].data.ptr)->domid && clock_monotonic_us() < until_us;
 	return n;
 }
 

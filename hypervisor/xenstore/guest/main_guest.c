@@ -16,6 +16,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "lib/base/clock.h"
+
 #define PORTS "/sys/class/virtio-ports/"
 
 enum { REST_STEP_MS = 10, REST_MAX_MS = 500, READ_BYTES = 16384, CLIENTS_MAX = 1000 };
@@ -80,7 +82,7 @@ static int open_port(const char *path)
 static void rest(struct guest *guest)
 {
 	guest->rest_ms += guest->rest_ms < REST_MAX_MS ? REST_STEP_MS : 0;
-	guest->rests_until_ms = service_now_ms() + guest->rest_ms;
+	guest->rests_until_ms = clock_monotonic_ms() + guest->rest_ms;
 }
 
 static void find_port(struct guest *guest)
@@ -172,7 +174,7 @@ static void handle_polls(struct guest *guest, const struct pollfd *polls)
 /* Returns how long to wait for the descriptors. */
 static int work(struct guest *guest)
 {
-	uint64_t now_ms = service_now_ms();
+	uint64_t now_ms = clock_monotonic_ms();
 	int wait_ms;
 
 	if (guest->port < 0 && now_ms >= guest->rests_until_ms)

@@ -8,6 +8,7 @@
 
 #include "storage/backup/processors.h"
 #include "storage/backup/program/job.h"
+#include "lib/base/clock.h"
 
 #define SECOND_NS 1000000000ull
 #define SHARE_S 5
@@ -48,7 +49,7 @@ int crew_new(struct repo *repo, struct repo *other, uint64_t bandwidth, struct c
 	crew->repo = repo;
 	crew->other = other;
 	crew->bandwidth = bandwidth;
-	crew->renewed_ns = job_now_ns();
+	crew->renewed_ns = clock_monotonic_ns();
 	pthread_mutex_init(&crew->lock, NULL);
 	pthread_condattr_init(&clock);
 	pthread_condattr_setclock(&clock, CLOCK_MONOTONIC);
@@ -116,7 +117,7 @@ static void *hand_main(void *data)
 void crew_share_processors(struct crew *crew)
 {
 	processors_share();
-	crew->shared_ns = job_now_ns();
+	crew->shared_ns = clock_monotonic_ns();
 }
 
 /* Each second. */
@@ -129,14 +130,14 @@ static void tick(struct crew *crew)
 	step.done_bytes = atomic_load(&crew->done);
 	step.total_bytes = atomic_load(&crew->total);
 	job_report(&step);
-	if (crew->shared_ns && job_now_ns() - crew->shared_ns >= SHARE_S * SECOND_NS)
+	if (crew->shared_ns && clock_monotonic_ns() - crew->shared_ns >= SHARE_S * SECOND_NS)
 		crew_share_processors(crew);
-	if (job_now_ns() - crew->renewed_ns < JOB_TICK_MS * (SECOND_NS / 1000))
+	if (clock_monotonic_ns() - crew->renewed_ns < JOB_TICK_MS * (SECOND_NS / 1000))
 		return;
 	rc = repo_run_renew(crew->repo, &err);
 	if (!rc && crew->other)
 		rc = repo_run_renew(crew->other, &err);
-	crew->renewed_ns = job_now_ns();
+	crew->renewed_ns = clock_monotonic_ns();
 	if (rc)
 		fail(crew, rc, &err);
 }
@@ -145,7 +146,7 @@ static void wait_for_hands(struct crew *crew)
 {
 	pthread_mutex_lock(&crew->lock);
 	while (crew->busy) {
-		uint64_t until = job_now_ns() + SECOND_NS;
+		uint64_t until = clock_monotonic_ns() + SECOND_NS;
 		struct timespec t = {(time_t)(until / SECOND_NS), (long)(until % SECOND_NS)};
 
 		while (crew->busy && pthread_cond_timedwait(&crew->idle, &crew->lock, &t) == 0)
@@ -184,7 +185,7 @@ int crew_run(struct crew *crew, uint64_t n, crew_work work, void *data, struct e
 /* Returns when the bandwidth limit allows len more bytes. */
 static uint64_t reserve(struct crew *crew, uint64_t len)
 {
-	uint64_t now = job_now_ns(), start;
+	uint64_t now = clock_monotonic_ns(), start;
 
 	pthread_mutex_lock(&crew->lock);
 	start = crew->free_ns > now ? crew->free_ns : now;
@@ -198,7 +199,7 @@ void crew_pace(struct crew *crew, uint64_t len)
 	uint64_t start = crew->bandwidth ? reserve(crew, len) : 0;
 
 	while (!job_cancelled() && !atomic_load(&crew->stop)) {
-		uint64_t now = job_now_ns(), rest = job_rests_until_ns(), until = rest > start ? rest : start;
+		uint64_t now = clock_monotonic_ns(), rest = job_rests_until_ns(), until = rest > start ? rest : start;
 
 		if (until <= now)
 			return;

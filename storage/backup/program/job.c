@@ -8,11 +8,11 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/un.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/cleanup_fd.h"
+#include "lib/base/clock.h"
 #include "lib/base/limits.h"
 #include "lib/base/uuid.h"
 #include "lib/base/write_all.h"
@@ -180,14 +180,6 @@ void job_report(const Gantry__BackupStep *step)
 	pthread_mutex_unlock(&one);
 }
 
-uint64_t job_now_ns(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return (uint64_t)t.tv_sec * 1000000000 + (uint64_t)t.tv_nsec;
-}
-
 uint64_t job_rests_until_ns(void)
 {
 	return atomic_load(&rest_until_ns);
@@ -207,7 +199,7 @@ static void *watch(void *unused)
 			continue;
 		if (read(STDIN_FILENO, &units, 1) <= 0)
 			break;
-		atomic_store(&rest_until_ns, job_now_ns() + units * (BACKUP_REST_UNIT_MS * 1000000ull));
+		atomic_store(&rest_until_ns, clock_monotonic_ns() + units * (BACKUP_REST_UNIT_MS * 1000000ull));
 	}
 	alarm(JOB_END_S);
 	atomic_store(&cancelled, true);

@@ -19,9 +19,8 @@ void job_report(const Gantry__BackupStep *step);
  * ended JOB_END_S later, because a repository does not answer, is ended. */
 void job_watch(void (*tick)(void), void (*ended)(void));
 bool job_cancelled(void);
-/* Returns the end of the last rest that the agent has asked for (backup_program_rest()), by job_now_ns(). */
+/* Returns the end of the last rest that the agent has asked for (backup_program_rest()), by clock_monotonic_ns(). */
 uint64_t job_rests_until_ns(void);
-uint64_t job_now_ns(void); /* the monotonic clock */
 
 #define JOB_TICK_MS 300000 /* interval in which a run is renewed */
 #define JOB_END_S 10

@@ -12,9 +12,11 @@ static uint64_t now_ms;
 static bool has_key;
 static char ran[16]; /* the last action */
 
-uint64_t goals_record_boot_ms(void)
+int __wrap_clock_gettime(clockid_t clock, struct timespec *ret)
 {
-	return now_ms;
+	assert_int_equal(clock, CLOCK_BOOTTIME);
+	*ret = (struct timespec){.tv_sec = now_ms / 1000, .tv_nsec = now_ms % 1000 * 1000000};
+	return 0;
 }
 
 const Gantry__MigrationGoal *host_migration_goal(const struct host *h, const char *uuid)

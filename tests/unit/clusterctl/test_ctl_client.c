@@ -20,6 +20,7 @@
 #include "clusterctl/ctl_client.h"
 #include "clusterctl/task_wait.h"
 #include "lib/base/cleanup.h"
+#include "lib/base/clock.h"
 #include "lib/rpc/frame.h"
 #include "lib/pb/pb.h"
 
@@ -450,13 +451,13 @@ static void test_missing_socket_reports_clusterd_not_running(void **state)
 {
 	struct fake f = {.path = "no-such.sock"};
 	struct err err = {0};
-	uint64_t began = ctl_now_ms();
+	uint64_t began = clock_monotonic_ms();
 
 	assert_int_equal(propose(&f, 5000, &err), -ECONNREFUSED);
 	assert_int_equal(err.status, GANTRY__STATUS__STATUS_UNAVAILABLE);
 	assert_string_equal(err.text,
 			    "clusterd is not running on this host (no no-such.sock): systemctl start clusterd");
-	assert_true(ctl_now_ms() - began < 1000);
+	assert_true(clock_monotonic_ms() - began < 1000);
 }
 
 static void *listen_soon(void *data)
@@ -483,10 +484,10 @@ static void test_restarting_daemon_is_waited_for(void **state)
 	snprintf(address.sun_path, sizeof(address.sun_path), "%.107s", f.path);
 	f.listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	assert_int_equal(bind(f.listener, (struct sockaddr *)&address, sizeof(address)), 0);
-	uint64_t began = ctl_now_ms();
+	uint64_t began = clock_monotonic_ms();
 	assert_int_equal(propose(&f, 5000, &err), -ECONNREFUSED);
 	assert_int_equal(err.status, GANTRY__STATUS__STATUS_UNAVAILABLE);
-	assert_true(ctl_now_ms() - began >= CTL_RESTART_MS);
+	assert_true(clock_monotonic_ms() - began >= CTL_RESTART_MS);
 	assert_int_equal(pthread_create(&thread, NULL, listen_soon, &f), 0);
 	assert_int_equal(propose(&f, 5000, &err), 0);
 	pthread_join(thread, NULL);

@@ -3,6 +3,7 @@
 #include "tests/unit/clusterd_audit_fixture.h"
 
 #include "clusterd/daemon/auth/oidc_client.h"
+#include "lib/base/clock.h"
 
 #define ADDRESS "192.0.2.7"
 #define ALLOWED GANTRY__AUDIT_OUTCOME__AUDIT_OUTCOME_OK
@@ -48,7 +49,7 @@ static void commit(void)
 	UNTIL(w.n_held == 1);
 	held = w.held[--w.n_held];
 	command = gantry__command__unpack(NULL, held.packed.len, held.packed.data);
-	command->time_ms = audit_log_now();
+	command->time_ms = clock_wall_ms();
 	pb_pack(command, &packed);
 	assert_int_equal(model_apply(&w.model, index, 1, packed.data, packed.len, &result, NULL), 0);
 	audit_log_applied(audit, index, packed.data, packed.len, result, false);
