@@ -56,9 +56,11 @@ clusterd_core_sources = files(
   'manager/planner.c', 'manager/planner_constraints.c', 'manager/planner_devices.c',
   'manager/planner_moves.c', 'manager/whatif.c',
   # member
-  'member/node.c', 'member/node_agent.c', 'member/node_audit.c', 'member/node_choose.c', 'member/node_lead.c',
+  'member/node.c', 'member/node_state.c', 'member/node_agent.c', 'member/node_audit.c', 'member/node_choose.c',
+  'member/node_lead.c',
   'member/node_level.c', 'member/node_place.c', 'member/node_propose.c', 'member/node_recover.c', 'member/node_ring.c',
-  'member/node_roster.c', 'member/node_serve.c', 'member/node_snapshot.c', 'member/node_text.c', 'member/node_tie.c',
+  'member/node_roster.c', 'member/node_serve.c', 'member/node_send.c', 'member/node_snapshot.c', 'member/node_text.c',
+  'member/node_tie.c',
   'member/node_worker.c', 'member/proposals.c',
 )
 lib_clusterd_core = static_library('clusterd_core', clusterd_core_sources,

@@ -1,98 +1,13 @@
-#include "clusterd/core/member/node_internal.h"
-
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/deadlines.h"
-
-/* ---- messages and notes --------------------------------------------------------- */
-
-void node__act(struct node *n, const struct node_action *action)
-{
-	n->act(n->act_data, action);
-}
-
-void node__note(struct node *n, enum node_level level, const char *fmt, ...)
-{
-	char text[ERR_TEXT_MAX + 200];
-	struct node_action a = {.type = NODE_ACTION_NOTE};
-	va_list args;
-
-	va_start(args, fmt);
-	vsnprintf(text, sizeof(text), fmt, args);
-	va_end(args);
-	a.u.note.level = level;
-	a.u.note.text = text;
-	node__act(n, &a);
-}
-
-void node_stop(struct node *n, const char *why)
-{
-	struct node_action a = {.type = NODE_ACTION_STOPPED};
-
-	if (n->stopped)
-		return;
-	n->stopped = str_dup(why);
-	n->membership_changed = true;
-	node__note(n, NODE_ERROR, "this host steps out of the cluster: %s", why);
-	a.u.stopped.why = n->stopped;
-	node__act(n, &a);
-}
-
-void node_leave(struct node *n, const char *why)
-{
-	n->out = n->out || !n->stopped;
-	node_stop(n, why);
-}
+#include "clusterd/core/member/node_internal.h"
 
 /* ---- the queue ----------------------------------------------------------------- */
-
-static void keep_bytes(struct node_queued *q, const uint8_t **data, size_t len)
-{
-	buf_append(&q->bytes, *data, len);
-	*data = q->bytes.data;
-}
-
-static void enqueue(struct node *n, const struct clog_event *event)
-{
-	struct node_queued *q = mem_alloc(sizeof(*q));
-
-	q->event = *event;
-	switch (event->type) {
-	case CLOG_EVENT_VIEW:
-		if (event->u.view.n_members)
-			q->ids = mem_dup(event->u.view.members, event->u.view.n_members * sizeof(uint32_t));
-		q->event.u.view.members = q->ids;
-		break;
-	case CLOG_EVENT_FENCED:
-		if (event->u.fenced.n)
-			q->ids = mem_dup(event->u.fenced.nodes, event->u.fenced.n * sizeof(uint32_t));
-		q->event.u.fenced.nodes = q->ids;
-		break;
-	case CLOG_EVENT_MESSAGE:
-		keep_bytes(q, &q->event.u.message.data, event->u.message.len);
-		q->event.u.message.read = NULL;
-		break;
-	case CLOG_EVENT_PROPOSE:
-		keep_bytes(q, &q->event.u.propose.command, event->u.propose.len);
-		break;
-	case CLOG_EVENT_SNAPSHOT:
-		keep_bytes(q, &q->event.u.snapshot.data, event->u.snapshot.len);
-		break;
-	case CLOG_EVENT_SOFT:
-		keep_bytes(q, &q->event.u.soft.data, event->u.soft.len);
-		break;
-	default:
-		break;
-	}
-	*n->tail = q;
-	n->tail = &q->next;
-}
 
 static struct node_queued *dequeue(struct node *n)
 {
@@ -307,12 +222,13 @@ static void pump(struct node *n)
 	n->pumping = false;
 }
 
-void node__clog(struct node *n, struct clog_event *event)
+/* Passes an event to the log at once, without copying it, unless other events come first. */
+static void deliver(struct node *n, struct clog_event *event)
 {
 	if (!n->clog)
 		return;
 	if (n->pumping || n->head) {
-		enqueue(n, event);
+		node__log_enqueue(n, event);
 		return;
 	}
 	n->pumping = true;
@@ -343,14 +259,14 @@ static void on_disconnected(struct node *n, const char *text, bool ended)
 
 	/* Before the log forgets the other members. */
 	if (ended && !n->stopped)
-		node__clog(n, &notice);
+		deliver(n, &notice);
 	free(n->disconnected_why);
 	n->disconnected_why = str_dup(text);
 	n->connected = false;
 	n->n_heard = n->n_ring = n->n_returning = 0;
 	node__tie_ring(n);
 	n->membership_changed = true;
-	node__clog(n, &(struct clog_event){.type = CLOG_EVENT_DISCONNECTED});
+	deliver(n, &(struct clog_event){.type = CLOG_EVENT_DISCONNECTED});
 }
 
 static void on_disk_done(struct node *n, const struct node_event *e)
@@ -367,13 +283,26 @@ static void on_disk_done(struct node *n, const struct node_event *e)
 	}
 	event.u.disk_done.serial = e->u.disk_done.serial;
 	event.u.disk_done.rc = e->u.disk_done.rc;
-	node__clog(n, &event);
+	deliver(n, &event);
+}
+
+static void send_roster(struct node *n)
+{
+	struct clog_status st;
+	bool echoes;
+
+	node_log_status(n, &st);
+	/* The leader's echo says that its manager knows of these workers. The log must get the manager's proposals
+	 * first, because the roster has its last index. */
+	echoes = st.leader != n->node_id || node__lead_workers(n);
+	pump(n);
+	node__roster_send(n, echoes);
 }
 
 static void on_tick(struct node *n)
 {
 	n->review_wanted = n->review_wanted || node__proposals_wait(n);
-	node__clog(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
+	deliver(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
 	if (node_is_current(n))
 		n->current_wall_ms = n->wall_ms;
 	node__snapshot_tick(n);
@@ -383,8 +312,11 @@ static void on_tick(struct node *n)
 	} else {
 		node__recover_tick(n);
 		node__tie_tick(n);
+		pump(n);
 		node__lead_tick(n);
-		node__roster_tick(n);
+		pump(n);
+		if (node__roster_is_due(n))
+			send_roster(n);
 		node__serve_tick(n);
 	}
 	node__agent_tick(n);
@@ -400,13 +332,13 @@ static void on_group(struct node *n, const struct node_event *e)
 		event.u.view.id = e->u.view.id;
 		event.u.view.members = e->u.view.members;
 		event.u.view.n_members = e->u.view.n_members;
-		node__clog(n, &event);
+		deliver(n, &event);
 		break;
 	case NODE_EVENT_LINK:
 		event.type = CLOG_EVENT_LINK;
 		event.u.link.node = e->u.link.node_id;
 		event.u.link.up = e->u.link.up;
-		node__clog(n, &event);
+		deliver(n, &event);
 		break;
 	case NODE_EVENT_MESSAGE:
 		if (!e->u.message.direct)
@@ -417,7 +349,7 @@ static void on_group(struct node *n, const struct node_event *e)
 		event.u.message.len = e->u.message.len;
 		event.u.message.read = e->u.message.read;
 		event.u.message.direct = e->u.message.direct;
-		node__clog(n, &event);
+		deliver(n, &event);
 		break;
 	case NODE_EVENT_RING:
 		node__ring(n, e);
@@ -445,7 +377,7 @@ static void on_soft(struct node *n, const struct node_event *e)
 	else if (e->u.soft.to)
 		node__serve_gossip(n, e->u.soft.to, e->u.soft.sender, e->u.soft.kind, e->u.soft.data, e->u.soft.len);
 	else
-		node__clog(n, &event);
+		deliver(n, &event);
 }
 
 static void on_worker_message(struct node *n, const struct node_event *e)
@@ -573,7 +505,7 @@ void node_begin(struct node *n, uint32_t node_id, struct clog_disk_state *disk, 
 	node__look_at_state(n);
 	node__place_begin(n);
 	/* Applies what is known to be committed, so that queries work without a quorum. */
-	node__clog(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
+	deliver(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
 }
 
 void node_free(struct node *n)
@@ -595,77 +527,4 @@ void node_free(struct node *n)
 	free(n->faults);
 	free(n->host);
 	free(n);
-}
-
-/* ---- queries -------------------------------------------------------------------------------------- */
-
-const struct model *node_model(const struct node *n)
-{
-	return &n->model;
-}
-
-const char *node_host(const struct node *n)
-{
-	return n->host;
-}
-
-uint32_t node_id(const struct node *n)
-{
-	return n->node_id;
-}
-
-const char *node_faults(const struct node *n)
-{
-	return n->faults ? n->faults : "";
-}
-
-bool node_is_stopped(const struct node *n)
-{
-	return n->stopped != NULL;
-}
-
-bool node_is_out(const struct node *n)
-{
-	return n->out;
-}
-
-bool node_has_log(const struct node *n)
-{
-	return n->clog != NULL;
-}
-
-void node_log_status(const struct node *n, struct clog_status *ret)
-{
-	*ret = (struct clog_status){.text = "waits for corosync"};
-	if (n->clog)
-		clog_get_status(n->clog, ret);
-	else if (n->worker)
-		node__worker_status(n, ret);
-}
-
-bool node_is_current(const struct node *n)
-{
-	uint64_t epoch = n->stopped || !n->clog ? 0 : clog_normal_epoch(n->clog);
-
-	if (n->worker)
-		return node__worker_has_lease(n);
-	return epoch && n->model.state->applied_epoch == epoch;
-}
-
-bool node_is_quorate(const struct node *n)
-{
-	struct clog_status st;
-	size_t votes = 0;
-
-	if (!node_is_current(n) || n->worker)
-		return node_is_current(n);
-	clog_get_status(n->clog, &st);
-	for (size_t i = 0; i < st.n_voters; i++) {
-		bool fresh = st.voters[i] == n->node_id;
-
-		for (size_t k = 0; k < n->n_heard && !fresh; k++)
-			fresh = n->heard[k].node_id == st.voters[i] && n->now_ms - n->heard[k].ms < DEADLINE_HEARD_MS;
-		votes += fresh;
-	}
-	return votes >= st.quorum;
 }

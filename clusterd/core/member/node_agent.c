@@ -12,16 +12,6 @@
 #define AGENT_REFUSED_MS 2000
 #define AGENT_GONE_MS 3000 /* agents restart faster; shorter absences are not reported to the cluster */
 
-bool node_agent_reports(const struct node *n)
-{
-	return n->agent.connected && n->agent.report;
-}
-
-const Gantry__AgentReport *node_agent_report(const struct node *n)
-{
-	return n->agent.report;
-}
-
 /* ---- commands that a report requires ------------------------------------------- */
 
 static void request_free(struct node_agent_request *r)
@@ -120,7 +110,8 @@ static void propose_agent_gone(struct node *n)
 	propose_once(n, &command);
 }
 
-/* Applying a proposal calls this function again: the inner call only requests another pass of the outer one. */
+/* An action may step the node, and so call this function again: the inner call only requests another pass of the outer
+ * one. */
 static void evaluate(struct node *n)
 {
 	struct node_agent *a = &n->agent;

@@ -237,7 +237,7 @@ void node__audit_applied(struct node *n, bool epoch_start)
 	event.u.soft.kind = NODE_SOFT_KIND_AUDIT;
 	event.u.soft.data = message;
 	event.u.soft.len = sizeof(message);
-	node__clog(n, &event);
+	node__log_enqueue(n, &event);
 	for (size_t i = 0; i < ARRAY_SIZE(a->claims); i++)
 		if (a->claims[i].index == index)
 			compare(n, &a->claims[i]);

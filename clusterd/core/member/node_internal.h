@@ -1,5 +1,7 @@
 /* Shared by the node*.c files:
- *   node.c          events in, the queue, the log's actions
+ *   node.c          events in, the log's actions. Only this file steps the log; the others queue their events
+ *   node_state.c    what all others need: actions, that queue, queries
+ *   node_send.c     messages between members and workers
  *   node_snapshot.c applies entries and snapshots to the model, and takes snapshots
  *   node_propose.c  commands of this node and their answers
  *   node_choose.c   questions to the planner before a command is proposed
@@ -25,7 +27,7 @@
 #include "lib/pb/pb.h"
 #include "proto/worker.pb-c.h"
 
-/* A copy of a log event that arrived while another one was processed. */
+/* A copy of a log event that waits for its turn. */
 struct node_queued {
 	struct node_queued *next;
 	struct clog_event event;
@@ -220,7 +222,32 @@ struct node_ids {
 	size_t n;
 };
 
-struct node_worker;
+struct node_member_link {
+	Gantry__Host *host; /* node id, name and address */
+	enum { UNLINKED, CONNECTING, LINKED } link;
+	uint64_t tried_ms, answered_ms;
+	uint64_t pong_ms; /* on its clock */
+};
+
+/* A lease whose entries are on their way, as in the pong. */
+struct node_lease_offer {
+	uint64_t lease_ms, lease_index, epoch;
+};
+
+struct node_worker {
+	struct node_member_link members[LIMIT_MEMBERS];
+	size_t n_members;
+	uint64_t layout; /* model_layout() when they were taken from the model */
+	uint32_t followed;
+	Gantry__WorkerPong *pong; /* the newest one of the member that it follows or followed; NULL: none */
+	bool serves;
+	bool state_is_wrong;
+	struct buf snapshot; /* in progress */
+	struct node_lease_offer offer;
+	uint64_t lease_until_ms;
+	bool had_lease;
+	uint64_t ping_due_ms, connected_ms, listens_until_ms;
+};
 
 struct node {
 	node_act_fn act;
@@ -266,12 +293,6 @@ struct node {
 	bool pumping, model_changed, membership_changed, review_wanted;
 };
 
-/* ---- node.c */
-/* Passes an event to the log. If the log is processing another one, the event is copied and queued. */
-void node__clog(struct node *n, struct clog_event *event);
-void node__note(struct node *n, enum node_level level, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
-void node__act(struct node *n, const struct node_action *action);
-
 /* ---- node_snapshot.c */
 /* Returns the result, which the caller owns, or NULL if this node has stepped out. */
 Gantry__CommandResult *node__apply(struct node *n, uint64_t index, uint64_t epoch, const uint8_t *command, size_t len);
@@ -286,14 +307,12 @@ void node__snapshot_done(struct node *n, uint64_t index, int rc);
 void node__worker_tick(struct node *n);
 void node__worker_link(struct node *n, uint32_t member, bool up);
 void node__worker_message(struct node *n, uint32_t member, const Gantry__WorkerMessage *m);
-bool node__worker_has_lease(const struct node *n);
 bool node__worker_can_propose(const struct node *n);
 void node__worker_propose(struct node *n, const struct proposal *p);
 void node__worker_gossip(struct node *n, uint32_t kind, const uint8_t *data, size_t len);
 void node__worker_listen(struct node *n);
 /* A former member has named these. */
 void node__worker_told(struct node *n, Gantry__Host *const *members, size_t count);
-void node__worker_status(const struct node *n, struct clog_status *ret);
 void node__worker_text(const struct node *n, struct buf *out);
 void node__worker_free(struct node *n);
 
@@ -308,12 +327,6 @@ bool node__serve_answer(struct node *n, uint64_t cookie, const Gantry__CommandRe
 enum node_knows { NODE_KNOWS_UNHEARD, NODE_KNOWS_MORE, NODE_KNOWS_NO_MORE };
 /* Returns whether a worker knows of commands that this member's log lacks. */
 enum node_knows node__serve_knows(const struct node *n, uint32_t worker);
-/* to 0: to all workers that listen. */
-void node__serve_gossip(struct node *n, uint32_t to, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len);
-/* Passes gossip on to the daemon, and to the workers that listen. */
-void node__gossip_heard(struct node *n, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len);
-/* Sends a message between a worker and a member. */
-void node__send_to(struct node *n, uint32_t node_id, const Gantry__WorkerMessage *m, bool may_wait);
 void node__serve_free(struct node *n);
 
 /* ---- node_roster.c */
@@ -321,7 +334,9 @@ void node__serve_free(struct node *n);
 void *node__find(const void *items, size_t n, size_t size, uint32_t node_id);
 /* Returns a new item, zero except for its id. The array must have room for it. */
 void *node__insert(void *items, size_t n, size_t size, uint32_t node_id);
-void node__roster_tick(struct node *n);
+bool node__roster_is_due(struct node *n);
+/* echoes: whether it acknowledges the rosters of the other members. */
+void node__roster_send(struct node *n, bool echoes);
 void node__roster_heard(struct node *n, uint32_t sender, const uint8_t *data, size_t len);
 /* Adds to the next roster. */
 void node__roster_gossip(struct node *n, uint32_t worker, const Gantry__WorkerGossip *gossip);
@@ -355,8 +370,6 @@ bool node__choose(struct node *n, struct proposal *p);
 /* Proposes a command of this node. by: the proposer (enum command_proposer). free_data: frees data after cb. */
 void node__propose(struct node *n, unsigned by, Gantry__Command *command, bool patient, proposal_cb cb, void *data,
 		   bool free_data);
-void node__committed(struct node *n, uint64_t cookie, const Gantry__CommandResult *result);
-void node__dropped(struct node *n, uint64_t cookie, int rc);
 /* Sends or refuses waiting proposals after the membership has changed. */
 void node__proposals_review(struct node *n);
 bool node__proposals_wait(const struct node *n);
@@ -422,4 +435,25 @@ void node__recover_tick(struct node *n);
 /* ---- node_text.c */
 /* Returns whether the members of the view include a quorum of the voters. */
 bool node__view_has_quorum(const struct node *n, const struct clog_status *st);
+
+/* ---- node_state.c */
+void node__note(struct node *n, enum node_level level, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+void node__act(struct node *n, const struct node_action *action);
+/* Queues a copy of an event for the log, which gets it before node_step() returns. Does nothing without a log. */
+void node__log_enqueue(struct node *n, const struct clog_event *event);
+bool node__worker_has_lease(const struct node *n);
+void node__worker_status(const struct node *n, struct clog_status *ret);
+struct node_member_link *node__member_link(const struct node_worker *w, uint32_t node_id);
+bool node__member_responds(const struct node *n, const struct node_member_link *m);
 bool node__listed(const uint32_t *list, size_t n, uint32_t node_id);
+void node__committed(struct node *n, uint64_t cookie, const Gantry__CommandResult *result);
+void node__dropped(struct node *n, uint64_t cookie, int rc);
+
+/* ---- node_send.c */
+/* to 0: to all workers that listen. */
+void node__serve_gossip(struct node *n, uint32_t to, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len);
+/* Passes gossip on to the daemon, and to the workers that listen. */
+void node__gossip_heard(struct node *n, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len);
+/* Sends a message between a worker and a member. */
+void node__send_to(struct node *n, uint32_t node_id, const Gantry__WorkerMessage *m, bool may_wait);
+void node__send_packed(struct node *n, uint32_t to, const struct buf *packed, bool may_wait);

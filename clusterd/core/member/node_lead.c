@@ -102,7 +102,7 @@ static void give(struct node *n, struct manager_event *event)
 		commands[n_commands] = pb_clone(actions[i].command);
 		give_token(n, commands[n_commands++]);
 	}
-	/* Copies them: proposing may step the manager again, which invalidates its actions. */
+	/* Copies them: an action may step the node and so the manager, which invalidates the manager's actions. */
 	for (size_t i = 0; i < n_commands; i++) {
 		propose(n, commands[i], false);
 		gantry__command__free_unpacked(commands[i], NULL);

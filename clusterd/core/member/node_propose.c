@@ -1,7 +1,5 @@
 #include "clusterd/core/member/node_internal.h"
 
-#include <errno.h>
-
 static void send_proposal(struct node *n, struct proposal *p)
 {
 	struct clog_event event = {.type = CLOG_EVENT_PROPOSE};
@@ -19,7 +17,7 @@ static void send_proposal(struct node *n, struct proposal *p)
 	event.u.propose.command = p->packed.data;
 	event.u.propose.len = p->packed.len;
 	event.u.propose.cookie = p->cookie;
-	node__clog(n, &event);
+	node__log_enqueue(n, &event);
 }
 
 static void refuse_with_state(struct node *n, struct proposal *p, Gantry__Status status, const char *remedy)
@@ -155,37 +153,4 @@ void node__propose(struct node *n, unsigned by, Gantry__Command *command, bool p
 		refuse_level(n, p, command->version);
 	else
 		review(n, p);
-}
-
-void node__committed(struct node *n, uint64_t cookie, const Gantry__CommandResult *result)
-{
-	struct proposal *p = proposals_find(&n->proposals, cookie);
-
-	if (p)
-		proposals_answer(&n->proposals, p, result);
-}
-
-void node__dropped(struct node *n, uint64_t cookie, int rc)
-{
-	struct proposal *p = proposals_find(&n->proposals, cookie);
-	bool unsent = rc == -ENOTCONN;
-
-	if (!p)
-		return;
-	if (rc == -E2BIG) {
-		proposals_refuse(&n->proposals, p, STATUS(BAD_DATA), "the command is too large for the log");
-	} else if (rc == -EBUSY) {
-		proposals_refuse(&n->proposals, p, STATUS(RETRY),
-				 "too many commands are under way on this host; try again");
-	} else if (p->patient && (unsent || p->repeatable)) {
-		/* The model applies a request id only once, however often it is sent. */
-		p->sent = false;
-		p->deadline_ms = n->now_ms + NODE_HOLD_MS;
-		n->review_wanted = true;
-	} else {
-		proposals_refuse(&n->proposals, p, STATUS(RETRY),
-				 unsent ? "the cluster's membership changed; try again"
-					: "the cluster's membership changed while the command was under way: it may "
-					  "have been done; look, then try again");
-	}
 }

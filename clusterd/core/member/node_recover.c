@@ -148,7 +148,7 @@ static void give(struct node *n)
 	event.u.fenced.nodes = r->hosts;
 	event.u.fenced.n = r->n_hosts;
 	event.u.fenced.recovery_ms = r->time_ms;
-	node__clog(n, &event);
+	node__log_enqueue(n, &event);
 }
 
 void node__recover(struct node *n, char *const *hosts, size_t n_hosts, proposal_cb cb, void *data)

@@ -300,7 +300,7 @@ static void multicast(struct node *n, const Gantry__Roster *roster)
 	pb_pack(roster, &packed);
 	event.u.soft.data = packed.data;
 	event.u.soft.len = packed.len;
-	node__clog(n, &event);
+	node__log_enqueue(n, &event);
 	buf_free(&packed);
 }
 
@@ -369,19 +369,20 @@ static void add_echoes(const struct node_roster *r, Gantry__Roster *roster)
 	}
 }
 
-void node__roster_tick(struct node *n)
+bool node__roster_is_due(struct node *n)
+{
+	const struct node_roster *r = &n->roster;
+
+	return (n->serve.n || r->next || n->now_ms < r->needed_until_ms) && follow_epoch(n) && n->now_ms >= r->due_ms;
+}
+
+void node__roster_send(struct node *n, bool echoes)
 {
 	struct node_roster *r = &n->roster;
 	Gantry__Roster *roster;
 	struct clog_status st;
-	bool echoes;
 
-	if ((!n->serve.n && !r->next && n->now_ms >= r->needed_until_ms) || !follow_epoch(n) || n->now_ms < r->due_ms)
-		return;
 	r->due_ms = n->now_ms + DEADLINE_PING_MS - NODE_TICK_MS / 2;
-	node_log_status(n, &st);
-	/* The leader's echo says that its manager knows of these workers. */
-	echoes = st.leader != n->node_id || node__lead_workers(n);
 	node_log_status(n, &st);
 	roster = next_roster(n);
 	r->next = NULL;

@@ -16,7 +16,6 @@
 #define SNAPSHOT_PART_BYTES (256u << 10)
 #define SNAPSHOTS_AT_ONCE 8
 #define SNAPSHOT_KEPT_MS 10000
-
 /* The cookie of a worker's command in the log: this bit, the number of the connection, and the worker's cookie. */
 #define COOKIE_WORKER (UINT64_C(1) << 63)
 #define COOKIE_BITS 40
@@ -26,26 +25,6 @@
 static struct node_served *find(const struct node *n, uint32_t node_id)
 {
 	return node__find(n->serve.workers, n->serve.n, sizeof(*n->serve.workers), node_id);
-}
-
-static void send_packed(struct node *n, uint32_t to, const struct buf *packed, bool may_wait)
-{
-	struct node_action a = {.type = NODE_ACTION_WORKER_SEND};
-
-	a.u.send.to = to;
-	a.u.send.data = packed->data;
-	a.u.send.len = packed->len;
-	a.u.send.may_wait = may_wait;
-	node__act(n, &a);
-}
-
-void node__send_to(struct node *n, uint32_t node_id, const Gantry__WorkerMessage *m, bool may_wait)
-{
-	struct buf packed = {0};
-
-	pb_pack(m, &packed);
-	send_packed(n, node_id, &packed, may_wait);
-	buf_free(&packed);
 }
 
 /* ---- snapshots and entries ---------------------------------------------------------------- */
@@ -119,7 +98,7 @@ static void send_entry(struct node *n, struct node_served *w, const struct buf *
 {
 	w->next++;
 	w->bytes += packed->len;
-	send_packed(n, w->node_id, packed, true);
+	node__send_packed(n, w->node_id, packed, true);
 }
 
 static void send_entries(struct node *n, struct node_served *w, size_t window)
@@ -317,7 +296,7 @@ static void on_propose(struct node *n, struct node_served *w, const Gantry__Work
 	else if (refuses(n, w, p))
 		answer(n, w, p->cookie, &refusal, 0);
 	else
-		node__clog(n, &event);
+		node__log_enqueue(n, &event);
 }
 
 void node__serve_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m)
@@ -332,33 +311,6 @@ void node__serve_message(struct node *n, uint32_t worker, const Gantry__WorkerMe
 		on_propose(n, w, m->propose);
 	else if (m->body_case == GANTRY__WORKER_MESSAGE__BODY_GOSSIP && w->next)
 		node__roster_gossip(n, worker, m->gossip);
-}
-
-/* ---- gossip --------------------------------------------------------------------------------- */
-
-void node__serve_gossip(struct node *n, uint32_t to, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len)
-{
-	Gantry__WorkerMessage m = GANTRY__WORKER_MESSAGE__INIT;
-	Gantry__WorkerGossip body = GANTRY__WORKER_GOSSIP__INIT;
-
-	body.sender = sender;
-	body.kind = kind;
-	body.data = (ProtobufCBinaryData){.data = (uint8_t *)data, .len = len};
-	m.body_case = GANTRY__WORKER_MESSAGE__BODY_GOSSIP;
-	m.gossip = &body;
-	for (size_t i = 0; i < n->serve.n; i++) {
-		const struct node_served *w = &n->serve.workers[i];
-
-		if (w->listens && w->node_id != sender && (!to || w->node_id == to))
-			node__send_to(n, w->node_id, &m, !to);
-	}
-}
-
-void node__gossip_heard(struct node *n, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len)
-{
-	node__serve_gossip(n, 0, sender, kind, data, len);
-	node__act(n, &(struct node_action){.type = NODE_ACTION_SOFT,
-					   .u.soft = {.sender = sender, .kind = kind, .data = data, .len = len}});
 }
 
 /* ---- connections ---------------------------------------------------------------------------- */

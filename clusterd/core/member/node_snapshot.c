@@ -73,7 +73,7 @@ void node__give_snapshot(struct node *n)
 	event.u.snapshot.epoch = s->applied_epoch;
 	event.u.snapshot.data = data.data;
 	event.u.snapshot.len = data.len;
-	node__clog(n, &event);
+	node__log_enqueue(n, &event);
 	buf_free(&data);
 }
 
@@ -141,7 +141,7 @@ void node__snapshot_done(struct node *n, uint64_t index, int rc)
 
 	n->snapshot_running = false;
 	if (rc == 0)
-		node__clog(n, &event);
+		node__log_enqueue(n, &event);
 	else
 		node__note(n, NODE_WARNING, "the snapshot at %" PRIu64 " was not stored: %s", index, strerror(-rc));
 }

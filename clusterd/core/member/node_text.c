@@ -2,14 +2,6 @@
 
 #include <inttypes.h>
 
-bool node__listed(const uint32_t *list, size_t n, uint32_t node_id)
-{
-	for (size_t i = 0; i < n; i++)
-		if (list[i] == node_id)
-			return true;
-	return false;
-}
-
 static size_t voters_here(const struct clog_status *st)
 {
 	size_t here = 0;

@@ -182,7 +182,7 @@ static void give(struct node *n, const struct clog_status *st)
 	node__note(n, NODE_WARNING, "all other voters are confirmed dead: this half continues alone");
 	event.u.fenced.nodes = t->fenced;
 	event.u.fenced.n = t->n_fenced;
-	node__clog(n, &event);
+	node__log_enqueue(n, &event);
 }
 
 void node__tie_membership(struct node *n)

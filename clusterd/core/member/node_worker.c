@@ -19,49 +19,7 @@
 #define CONNECT_AGAIN_MS 1000	   /* to the same member */
 #define CONNECTION_USELESS_MS 2000 /* without an answer; a new one may get through */
 
-struct member {
-	Gantry__Host *host; /* node id, name and address */
-	enum { UNLINKED, CONNECTING, LINKED } link;
-	uint64_t tried_ms, answered_ms;
-	uint64_t pong_ms; /* on its clock */
-};
-
-/* A lease whose entries are on their way, as in the pong. */
-struct offer {
-	uint64_t lease_ms, lease_index, epoch;
-};
-
-struct node_worker {
-	struct member members[LIMIT_MEMBERS];
-	size_t n_members;
-	uint64_t layout; /* model_layout() when they were taken from the model */
-	uint32_t followed;
-	Gantry__WorkerPong *pong; /* the newest one of the member that it follows or followed; NULL: none */
-	bool serves;
-	bool state_is_wrong;
-	struct buf snapshot; /* in progress */
-	struct offer offer;
-	uint64_t lease_until_ms;
-	bool had_lease;
-	uint64_t ping_due_ms, connected_ms, listens_until_ms;
-};
-
-static struct member *find(const struct node_worker *w, uint32_t node_id)
-{
-	for (size_t i = 0; i < w->n_members; i++)
-		if (w->members[i].host->node_id == node_id)
-			return (struct member *)&w->members[i];
-	return NULL;
-}
-
 /* ---- the lease -------------------------------------------------------------------------- */
-
-bool node__worker_has_lease(const struct node *n)
-{
-	if (MUTANT(lease_endless))
-		return !n->stopped && n->worker->lease_until_ms;
-	return !n->stopped && n->now_ms < n->worker->lease_until_ms;
-}
 
 static void review_lease(struct node *n)
 {
@@ -82,7 +40,7 @@ static void review_lease(struct node *n)
 
 static void take_offer(struct node *n, const Gantry__WorkerPong *pong)
 {
-	struct offer *offer = &n->worker->offer;
+	struct node_lease_offer *offer = &n->worker->offer;
 	/* If each offer replaced the previous one, a worker that lags under load would never reach any. */
 	bool waits = offer->lease_ms && offer->epoch == pong->epoch && n->now_ms - offer->lease_ms < DEADLINE_LEASE_MS;
 
@@ -106,7 +64,7 @@ static uint64_t obeyed_index(const struct node *n)
 	return !report || (report->has_qemus && !report->goals_index) ? UINT64_MAX : report->goals_index;
 }
 
-static void ping(struct node *n, const struct member *m)
+static void ping(struct node *n, const struct node_member_link *m)
 {
 	const struct node_worker *w = n->worker;
 	Gantry__WorkerMessage message = GANTRY__WORKER_MESSAGE__INIT;
@@ -143,7 +101,7 @@ static void stop_following(struct node *n)
 	}
 }
 
-static void unlinked(struct node *n, struct member *m)
+static void unlinked(struct node *n, struct node_member_link *m)
 {
 	m->link = UNLINKED;
 	m->pong_ms = 0;
@@ -151,7 +109,7 @@ static void unlinked(struct node *n, struct member *m)
 		stop_following(n);
 }
 
-static void disconnect(struct node *n, struct member *m)
+static void disconnect(struct node *n, struct node_member_link *m)
 {
 	if (m->link == UNLINKED)
 		return;
@@ -159,28 +117,23 @@ static void disconnect(struct node *n, struct member *m)
 	unlinked(n, m);
 }
 
-static void keep_only(struct node *n, const struct member *kept)
+static void keep_only(struct node *n, const struct node_member_link *kept)
 {
 	for (size_t i = 0; i < n->worker->n_members; i++)
 		if (&n->worker->members[i] != kept)
 			disconnect(n, &n->worker->members[i]);
 }
 
-static bool answers(const struct node *n, const struct member *m)
-{
-	return m && n->now_ms - m->answered_ms < DEADLINE_MEMBER_SILENT_MS;
-}
-
 static bool is_served(const struct node *n)
 {
-	const struct member *m = find(n->worker, n->worker->followed);
+	const struct node_member_link *m = node__member_link(n->worker, n->worker->followed);
 
-	return m && ((n->worker->serves && answers(n, m)) || MUTANT(worker_stays));
+	return m && ((n->worker->serves && node__member_responds(n, m)) || MUTANT(worker_stays));
 }
 
 /* Each worker has its own order of the members (rendezvous hashing). With one order for all, the workers of a member
  * would all go to the next one, and a rolling maintenance would gather them on the last. */
-static uint64_t rank(const struct node *n, const struct member *m)
+static uint64_t rank(const struct node *n, const struct node_member_link *m)
 {
 	uint64_t h = ((uint64_t)n->node_id << 32 | m->host->node_id) * UINT64_C(0x9e3779b97f4a7c15);
 
@@ -191,13 +144,14 @@ static uint64_t rank(const struct node *n, const struct member *m)
 static void look_for_member(struct node *n)
 {
 	struct node_worker *w = n->worker;
-	uint64_t pause = answers(n, find(w, w->followed)) ? CONNECT_NEXT_SLOW_MS : CONNECT_NEXT_MS;
-	struct member *next = NULL;
+	uint64_t pause =
+		node__member_responds(n, node__member_link(w, w->followed)) ? CONNECT_NEXT_SLOW_MS : CONNECT_NEXT_MS;
+	struct node_member_link *next = NULL;
 
 	if (w->connected_ms && n->now_ms - w->connected_ms < pause)
 		return;
 	for (size_t i = 0; i < w->n_members; i++) {
-		struct member *m = &w->members[i];
+		struct node_member_link *m = &w->members[i];
 
 		if (m->link != UNLINKED && n->now_ms - m->answered_ms > CONNECTION_USELESS_MS)
 			disconnect(n, m);
@@ -214,7 +168,7 @@ static void look_for_member(struct node *n)
 	node__act(n, &(struct node_action){.type = NODE_ACTION_WORKER_CONNECT, .u.connect = next->host});
 }
 
-static void follow(struct node *n, struct member *m)
+static void follow(struct node *n, struct node_member_link *m)
 {
 	struct node_worker *w = n->worker;
 
@@ -229,7 +183,7 @@ static void follow(struct node *n, struct member *m)
 
 void node__worker_link(struct node *n, uint32_t member, bool up)
 {
-	struct member *m = find(n->worker, member);
+	struct node_member_link *m = node__member_link(n->worker, member);
 
 	if (!m)
 		return;
@@ -248,13 +202,14 @@ static void add_member(struct node *n, const Gantry__Host *h)
 	struct node_worker *w = n->worker;
 	Gantry__Host *copy;
 
-	if (!derived_is_member(h) || h->node_id == n->node_id || w->n_members == LIMIT_MEMBERS || find(w, h->node_id))
+	if (!derived_is_member(h) || h->node_id == n->node_id || w->n_members == LIMIT_MEMBERS ||
+	    node__member_link(w, h->node_id))
 		return;
 	copy = PB_NEW(Gantry__Host, gantry__host__init);
 	copy->node_id = h->node_id;
 	pb_set_string(&copy->name, h->name);
 	pb_set_string(&copy->address, h->address);
-	w->members[w->n_members++] = (struct member){.host = copy};
+	w->members[w->n_members++] = (struct node_member_link){.host = copy};
 }
 
 void node__worker_told(struct node *n, Gantry__Host *const *members, size_t count)
@@ -297,7 +252,7 @@ void node__worker_tick(struct node *n)
 	review_lease(n);
 	take_members(n);
 	if (is_served(n))
-		keep_only(n, find(w, w->followed));
+		keep_only(n, node__member_link(w, w->followed));
 	else
 		look_for_member(n);
 	if (n->now_ms < w->ping_due_ms)
@@ -315,7 +270,7 @@ static bool same_members(const Gantry__WorkerPong *a, const Gantry__WorkerPong *
 	return a && a->epoch == b->epoch && a->serves == b->serves && a->n_synced == b->n_synced;
 }
 
-static void on_pong(struct node *n, struct member *m, const Gantry__WorkerPong *pong)
+static void on_pong(struct node *n, struct node_member_link *m, const Gantry__WorkerPong *pong)
 {
 	struct node_worker *w = n->worker;
 
@@ -343,7 +298,7 @@ static void on_pong(struct node *n, struct member *m, const Gantry__WorkerPong *
 	disconnect(n, m);
 }
 
-static void on_entry(struct node *n, struct member *m, const Gantry__LogEntry *e)
+static void on_entry(struct node *n, struct node_member_link *m, const Gantry__LogEntry *e)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 
@@ -357,7 +312,7 @@ static void on_entry(struct node *n, struct member *m, const Gantry__LogEntry *e
 					      NULL);
 }
 
-static void on_snapshot(struct node *n, struct member *m, const Gantry__WorkerSnapshot *part)
+static void on_snapshot(struct node *n, struct node_member_link *m, const Gantry__WorkerSnapshot *part)
 {
 	struct node_worker *w = n->worker;
 
@@ -392,7 +347,7 @@ static void on_answer(struct node *n, const Gantry__WorkerAnswer *answer)
 
 void node__worker_message(struct node *n, uint32_t member, const Gantry__WorkerMessage *message)
 {
-	struct member *m = find(n->worker, member);
+	struct node_member_link *m = node__member_link(n->worker, member);
 
 	if (!m || m->link != LINKED || n->stopped)
 		return;
@@ -432,7 +387,7 @@ void node__worker_propose(struct node *n, const struct proposal *p)
 	}
 	body.cookie = p->cookie;
 	body.command = (ProtobufCBinaryData){.data = p->packed.data, .len = p->packed.len};
-	body.pong_ms = find(n->worker, n->worker->followed)->pong_ms;
+	body.pong_ms = node__member_link(n->worker, n->worker->followed)->pong_ms;
 	message.body_case = GANTRY__WORKER_MESSAGE__BODY_PROPOSE;
 	message.propose = &body;
 	node__send_to(n, n->worker->followed, &message, false);
@@ -459,7 +414,7 @@ void node__worker_listen(struct node *n)
 
 	w->listens_until_ms = n->now_ms + NODE_LISTEN_MS;
 	if (!listened && w->followed)
-		ping(n, find(w, w->followed));
+		ping(n, node__member_link(w, w->followed));
 }
 
 /* ---- beginning, end and queries --------------------------------------------------------------- */
@@ -503,39 +458,14 @@ const Gantry__Host *node_known_member(const struct node *n, size_t i)
 	return n->worker && i < n->worker->n_members ? n->worker->members[i].host : NULL;
 }
 
-void node__worker_status(const struct node *n, struct clog_status *ret)
-{
-	const Gantry__ClusterModel *s = n->model.state;
-	const Gantry__WorkerPong *pong = n->worker->pong;
-
-	*ret = (struct clog_status){.phase = node_is_current(n) ? CLOG_NORMAL : CLOG_IDLE,
-				    .quorate = node_is_current(n),
-				    .epoch = s->applied_epoch,
-				    .last_index = s->applied_index,
-				    .last_epoch = s->applied_epoch,
-				    .commit_index = s->applied_index,
-				    .voters = s->voters,
-				    .n_voters = s->n_voters,
-				    .quorum = s->n_voters / 2 + 1,
-				    .text = "worker"};
-	if (!pong || (!ret->quorate && !answers(n, find(n->worker, n->worker->followed))))
-		return;
-	/* It may have been the leader until its demotion. */
-	ret->leader = pong->leader == n->node_id ? 0 : pong->leader;
-	ret->members = pong->members;
-	ret->n_members = pong->n_members;
-	ret->synced = pong->synced;
-	ret->n_synced = pong->n_synced;
-}
-
 void node__worker_text(const struct node *n, struct buf *out)
 {
 	const struct node_worker *w = n->worker;
-	const struct member *m = find(w, w->followed);
+	const struct node_member_link *m = node__member_link(w, w->followed);
 	bool any = false;
 
 	for (size_t i = 0; i < w->n_members; i++)
-		any = any || (w->members[i].pong_ms && answers(n, &w->members[i]));
+		any = any || (w->members[i].pong_ms && node__member_responds(n, &w->members[i]));
 	if (node_is_current(n)) {
 		buf_printf(out, "normal");
 	} else if (is_served(n)) {
