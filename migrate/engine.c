@@ -604,7 +604,7 @@ void engine_qemu_died(struct engine *en, const char *log_tail)
 		lose(en, "QEMU on host '%s' ended before all memory was copied", en->host);
 		return;
 	}
-	/* A destination whose QEMU has died has no complete copy any more, whatever was reported. */
+	/* A destination whose QEMU has died is not complete any more, whatever was reported. */
 	if (engine__is_incoming(en) && en->state == ENGINE_COMPLETE) {
 		engine__move(en, ENGINE_FAILED);
 		en->report->ready_to_commit = false;
@@ -921,7 +921,7 @@ void engine_channels__use(struct engine *en)
  *
  * The source's QEMU gets a copy of each of our ends, so that it never sees the end of its stream, whatever happens to
  * this agent: a dead agent stalls the stream, and QEMU does not resume the guest by itself
- * (docs/internals/decisions/migration-keep-socket.md). The destination's QEMU gets none: a copy that will never be
+ * (docs/internals/decisions/migration-keep-socket.md). The destination's QEMU gets none: a guest that will never be
  * complete should end with its agent. */
 
 static bool is_disks(const struct engine *en, const struct data_channel *data_channel)

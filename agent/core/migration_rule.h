@@ -26,7 +26,7 @@ enum migration_decision {
 };
 enum migration_decision migration_rule_decision(const struct migration_facts *f);
 
-/* For a destination at stage `own` whose task is further: the destination QEMU was received before this host or its
+/* For a destination at stage `own` whose task is further: the guest was received before this host or its
  * agent restarted, and is lost. The source may be complete and wait for a decision; without this rule nobody would ever
  * fail the task. */
 bool migration_rule_destination_is_lost(const Gantry__Task *task, Gantry__MigrationStage own);

@@ -204,7 +204,7 @@ A time is a number with s, m, h or d (_90s_), or a number of seconds. _true_ and
 	*lock-days*: a number, for s3
 		For how many days nobody can delete a backup. The default is 0: backups can be deleted.
 	*sync-to*: the name of another repository, and *sync-every*: a time from 10m to 31d
-		The cluster copies the backups there. Without these keys it does not.
+		The cluster syncs the backups there. Without these keys it does not.
 	*domains*: a list of domains and @LABELS, or "@all"
 		Required.
 	*at*: times of the day such as 02:00 or [02:00, 14:00]
@@ -250,14 +250,15 @@ The keys of a target, as in *clusterctl notify create*. Secrets are given as _ke
 		Parameters of the agent. The file contains no passwords: _kept_ keeps the current one, _ask_ asks at
 		the terminal, _file:/PATH_ reads it from a file.
 	*replication*: the asynchronous replica, for domains
-		As in *clusterctl replication set*, with the next three keys. If it is empty, the copy ends and is
-		deleted.
+		As in *clusterctl replication set*, with the next three keys. If it is empty, replication ends and the
+		replica is deleted.
 	*to*: a host
-		The host of the copy. Required. If a failover has moved the disks there, the copy stays where it is.
+		The host of the replica. Required. If a failover has moved the disks there, the replica stays where it
+		is.
 	*every*: a time
 		The time between two rounds. Required.
 	*rpo*: a time
-		What a failover may lose. Default: 0, so the domain waits for its host.
+		The recovery point objective: what a failover may lose. Default: 0, so the domain waits for its host.
 	*ha*: the HA policy, for domains
 		As in *clusterctl ha set*:
 

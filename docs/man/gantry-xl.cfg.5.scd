@@ -106,8 +106,8 @@ apply, unless the file has *type*, which only *xl* knows.
 	Exclude the memory from kernel samepage merging (KSM).
 
 *gantry_io_threads*=1
-	Give each virtio disk a thread of its own in QEMU. While the domain runs, it cannot be backed up or copied, and
-	its volumes cannot move.
+	Give each virtio disk a thread of its own in QEMU. While the domain runs, it cannot be backed up or replicated,
+	and its volumes cannot move.
 
 *share*=["tag=_NAME_,path=_FOLDER_[,access=ro]", ...]
 	Folders of the host that the guest mounts with virtiofs. They must be below _share_folders_ of the host

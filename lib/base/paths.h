@@ -20,7 +20,7 @@
 #define PATH_MAINTENANCE_STATE "/var/lib/gantry/maintenance" /* output of the last maintenance run */
 #define PATH_POOLS "/var/lib/gantry/pools"		     /* POOL/: small files of pools whose volumes are devices */
 #define PATH_UEFI "/var/lib/gantry/uefi"	       /* UUID.uefi: UEFI variable stores of domains without a volume */
-#define PATH_REPLICAS_STATE "/var/lib/gantry/replicas" /* POOL/VOLUME: where both copies may differ */
+#define PATH_REPLICAS_STATE "/var/lib/gantry/replicas" /* POOL/VOLUME: where both replicas may differ */
 #define PATH_ASYNC_REPLICA                                                                                             \
 	"/var/lib/gantry/async-replicas" /* UUID.ID/: the journal of an asynchronous replica, and its last round */
 #define PATH_SCRATCH "/var/lib/gantry/scratch"	   /* what guests overwrite during a backup: files without a name */

@@ -9,10 +9,10 @@
 #include "lib/base/err.h"
 #include "proto/model.pb-c.h"
 
-/* Both times of a recovery objective. */
+/* The range of RPO and RTO. */
 #define OBJECTIVE_S_MIN 60
 #define OBJECTIVE_S_MAX (366 * 86400)
-/* A restore test that takes longer than promised is given up after this time, or twice the promised one. */
+/* A restore test is aborted after twice the RTO, but not before this time. */
 #define OBJECTIVE_RESTORE_TEST_MS_MIN 600000
 
 /* The strictest of the objectives for a domain. */
@@ -31,7 +31,7 @@ struct objective_breach {
 
 /* Returns whether the recovery objective is for this domain: by name, label or "@all". */
 bool objective_has(const Gantry__Objective *p, const Gantry__Domain *d);
-/* Returns false if nothing is promised for the domain, or if it writes to no disk. */
+/* Returns false if the domain has no objective, or if it writes to no disk. */
 bool objective_terms(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct objective_terms *ret);
 /* Returns the last moment at or before now_ms at which its restores begin. */
 uint64_t objective_moment(const Gantry__Objective *p, uint64_t now_ms, int32_t zone_s);

@@ -283,7 +283,9 @@ def main():
         help="migration: of guests whose memory is mostly zeros: as booted, in the balloon, paused",
     )
     parser.add_argument(
-        "--peers", action="store_true", help="migration: measure libvirt too (tools/setup bench-libvirt); replication: DRBD"
+        "--peers",
+        action="store_true",
+        help="migration: measure libvirt too (tools/setup bench-libvirt); replication: DRBD",
     )
     parser.add_argument(
         "--linux",

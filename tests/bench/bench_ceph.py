@@ -1,4 +1,4 @@
-"""Part of tools/bench replication: a guest's writes to a volume in Ceph, beside the same guest in a QEMU started by hand.
+"""Part of tools/bench replication: a guest's writes to a volume in Ceph, beside those in a QEMU started by hand.
 
 Both run on one host and take turns. Ceph has one OSD, in memory: the faster it is, the more anything else would show.
 """

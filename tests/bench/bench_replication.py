@@ -59,7 +59,7 @@ def volume(cluster, name="bench"):
 
 
 def wait_current(cluster, name="bench"):
-    wait_until("both replicas are current", lambda: volume(cluster, name).get("replica", {}).get("state") == "current", 300)
+    wait_until("both are current", lambda: volume(cluster, name).get("replica", {}).get("state") == "current", 300)
 
 
 def add_volume(cluster, mib):
@@ -228,5 +228,5 @@ def bench_replication(build, runs, peers):
     for name, (way, limit) in WANTED.items():
         if name in result:
             reached = result[name] <= limit if way == "at most" else result[name] >= limit
-            print(f"replicas.{name}: {result[name]} ({way} {limit}: {'reached' if reached else 'NOT reached'})")
+            print(f"replication.{name}: {result[name]} ({way} {limit}: {'reached' if reached else 'NOT reached'})")
     return result

@@ -302,7 +302,7 @@ struct sim_qemu {
 	char uuid[37];
 	char name[32];
 	uint64_t generation; /* that it was started for */
-	uint64_t task_id;    /* of an incoming copy */
+	uint64_t task_id;    /* of an incoming migration */
 	enum qemu_phase phase;
 	bool hung; /* answers no QMP */
 	uint64_t started_us;

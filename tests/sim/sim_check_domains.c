@@ -1,5 +1,5 @@
 /* The checkers of domains and power: exact, at the very moment at which a guest begins to run, a volume is opened, a
- * lease is taken, a process is started, a destination QEMU is given up or a host is turned off. They know only what
+ * lease is taken, a process is started, a QEMU is given up or a host is turned off. They know only what
  * they are told here. */
 #include <stdio.h>
 #include <stdlib.h>

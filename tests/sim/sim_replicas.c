@@ -4,7 +4,7 @@
  * code. Checked are the one rule and what it is for:
  *
  *   old-replica     no guest runs with a replica that lacks an acknowledged write
- *   replicas       an acknowledged write is on every replica that the log calls current */
+ *   replicas        an acknowledged write is on every replica that the log calls current */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

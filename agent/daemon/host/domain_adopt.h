@@ -1,5 +1,5 @@
 /* Finds the domains of this host after a restart of the agent: every folder of PATH_DOMAINS has a record. Before the
- * first goals arrive only QEMUs that never ran a guest are killed (an interrupted start or copy). */
+ * first goals arrive only QEMUs that never ran a guest are killed (an interrupted start or incoming migration). */
 #pragma once
 
 #include "agent/daemon/host/agent_state.h"

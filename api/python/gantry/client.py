@@ -109,7 +109,7 @@ class Cluster:
         return self._change("POST", _target(path, dry_run="true" if dry_run else None), body, wait)
 
     def put(self, path: str, body: Mapping[str, Any], *, wait: bool = True, dry_run: bool = False) -> dict[str, Any]:
-        """Sets an object or a part of one, such as "rule-sets/db" or "domains/db1/replication". Otherwise like post()."""
+        """Sets an object or a part of one, such as "rule-sets/db" or "domains/db1/replication". See post()."""
         return self._change("PUT", _target(path, dry_run="true" if dry_run else None), body, wait)
 
     def patch(self, path: str, changes: Mapping[str, Any], *, seen: Object | None = None) -> dict[str, Any]:

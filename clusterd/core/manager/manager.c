@@ -23,15 +23,15 @@ static void step_clear(struct manager *mgr)
 		gantry__command__free_unpacked(mgr->commands[i], NULL);
 	for (size_t i = 0; i < mgr->n_texts; i++)
 		free(mgr->texts[i]);
-	mgr->n_actions = mgr->n_commands = mgr->n_texts = mgr->n_givers = mgr->n_awaited = 0;
-	free(mgr->givers);
-	free(mgr->first_giver);
+	mgr->n_actions = mgr->n_commands = mgr->n_texts = mgr->n_preemptibles = mgr->n_awaited = 0;
+	free(mgr->preemptibles);
+	free(mgr->first_preemptible);
 	free(mgr->first);
 	mgr->planner_is_current = false;
 	mgr->plain_planner = planner_free(mgr->plain_planner);
 	mgr->storm = STORM_UNKNOWN;
-	mgr->givers = NULL;
-	mgr->first_giver = NULL;
+	mgr->preemptibles = NULL;
+	mgr->first_preemptible = NULL;
 	mgr->first = NULL;
 }
 

@@ -244,8 +244,8 @@ static bool way_on(struct manager *mgr, const struct model *m, const Gantry__Dom
 
 	planner_room(manager__planner(mgr, m), h, d->spec->huge_pages, &memory, &vcpus);
 	*ret = (struct way){.host = h};
-	for (size_t i = mgr->first_giver[host]; i; i = mgr->givers[i - 1].next) {
-		const Gantry__Domain *e = mgr->givers[i - 1].domain;
+	for (size_t i = mgr->first_preemptible[host]; i; i = mgr->preemptibles[i - 1].next) {
+		const Gantry__Domain *e = mgr->preemptibles[i - 1].domain;
 
 		if (!model_empty(e->evicted)) {
 			memory += freed_for(d, e);
@@ -271,33 +271,35 @@ static bool way_on(struct manager *mgr, const struct model *m, const Gantry__Dom
 }
 
 /* Finds the domains that may make room and those that are doing so, once per step. */
-static void find_givers(struct manager *mgr, const struct model *m)
+static void find_preemptibles(struct manager *mgr, const struct model *m)
 {
-	if (mgr->givers)
+	if (mgr->preemptibles)
 		return;
-	mgr->givers = mem_alloc(sizeof(*mgr->givers));
+	mgr->preemptibles = mem_alloc(sizeof(*mgr->preemptibles));
 	MODEL_EACH (i, m, MODEL_SET_YIELDS) {
 		const Gantry__Domain *d = m->state->domains[i];
 
 		if (!*d->host)
 			continue;
-		mgr->givers = mem_realloc(mgr->givers, mem_room(mgr->n_givers + 1) * sizeof(*mgr->givers));
-		mgr->givers[mgr->n_givers++] = (struct giver){.domain = d};
+		mgr->preemptibles =
+			mem_realloc(mgr->preemptibles, mem_room(mgr->n_preemptibles + 1) * sizeof(*mgr->preemptibles));
+		mgr->preemptibles[mgr->n_preemptibles++] = (struct preemptible){.domain = d};
 	}
-	mgr->first_giver = mem_alloc((m->state->n_hosts + 1) * sizeof(*mgr->first_giver));
-	for (size_t i = mgr->n_givers; i > 0; i--) {
-		size_t *first = &mgr->first_giver[model_host_position(m, mgr->givers[i - 1].domain->host)];
+	mgr->first_preemptible = mem_alloc((m->state->n_hosts + 1) * sizeof(*mgr->first_preemptible));
+	for (size_t i = mgr->n_preemptibles; i > 0; i--) {
+		size_t *first = &mgr->first_preemptible[model_host_position(m, mgr->preemptibles[i - 1].domain->host)];
 
-		mgr->givers[i - 1].next = *first;
+		mgr->preemptibles[i - 1].next = *first;
 		*first = i;
 	}
 }
 
-static bool has_givers(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static bool has_preemptibles(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
-	find_givers(mgr, m);
-	for (size_t i = 0; i < mgr->n_givers; i++)
-		if (!model_empty(mgr->givers[i].domain->evicted) || may_preempt(m, mgr->givers[i].domain, d))
+	find_preemptibles(mgr, m);
+	for (size_t i = 0; i < mgr->n_preemptibles; i++)
+		if (!model_empty(mgr->preemptibles[i].domain->evicted) ||
+		    may_preempt(m, mgr->preemptibles[i].domain, d))
 			return true;
 	return false;
 }
@@ -317,7 +319,7 @@ static bool make_way(struct manager *mgr, const struct model *m, const Gantry__D
 	struct way best = {0}, way;
 	char reason[2 * LIMIT_NAME_CHARS + 64];
 
-	if (!d->ha || manager__is_off(m) || !has_givers(mgr, m, d))
+	if (!d->ha || manager__is_off(m) || !has_preemptibles(mgr, m, d))
 		return false;
 	for (size_t i = 0; i < m->state->n_hosts; i++)
 		if (way_on(mgr, m, d, request, i, &way) && (!best.host || better_way(&way, &best)))

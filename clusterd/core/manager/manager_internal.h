@@ -7,7 +7,7 @@
  *   planner.c          the best host for a domain, by the planner (sched)
  *   manager_domains.c  which domains to start, in which order, and which ones must make room or leave a host
  *   manager_backups.c  runs of backup plans
- *   manager_objectives.c what is promised for a loss, and the restore tests that confirm it
+ *   manager_objectives.c recovery objectives and their restore tests
  *   manager_balance.c  moves by the cluster's policy
  *   manager_drain.c    draining hosts, and bringing their domains back
  *   manager_pace.c     how many concurrent migrations drain a host fastest
@@ -75,12 +75,12 @@ struct manager {
 	bool planner_is_current;
 	struct planner *plain_planner; /* of the model alone, without allocations; NULL: not needed yet */
 	enum { STORM_UNKNOWN, STORM_NO, STORM_YES } storm;
-	struct giver {
+	struct preemptible {
 		const Gantry__Domain *domain;
-		size_t next; /* on the same host: a position + 1; 0: none */
-	} * givers;	     /* NULL: not determined yet */
-	size_t *first_giver; /* by host, like `next` */
-	size_t n_givers;
+		size_t next;	   /* on the same host: a position + 1; 0: none */
+	} * preemptibles;	   /* NULL: not determined yet */
+	size_t *first_preemptible; /* by host, like `next` */
+	size_t n_preemptibles;
 	uint8_t *first; /* by position: 1 no domain waits for it, 2 some do; 0 and NULL: not determined yet */
 	struct {
 		uint32_t order;

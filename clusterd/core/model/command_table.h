@@ -102,14 +102,14 @@
 	ROW(VOLUME_EXPORT,    volume_export,    BY_USER,             LEVEL_0_2,  ANY,  "exporting a volume") \
 	ROW(VOLUME_REPORT,    volume_report,    BY_HOST,             LEVEL_0_2,  ANY, \
 	    "reporting on a volume") \
-	ROW(SECONDARY_STATE,       secondary_state,       BY_HOST,             LEVEL_0_2,  ANY, \
+	ROW(SECONDARY_STATE,  secondary_state,  BY_HOST,             LEVEL_0_2,  ANY, \
 	    "reporting on the other replica of a volume") \
-	ROW(SECONDARY_PLACE,       secondary_place,       BY_LEADER,           LEVEL_0_2,  ANY, \
+	ROW(SECONDARY_PLACE,  secondary_place,  BY_LEADER,           LEVEL_0_2,  ANY, \
 	    "choosing a host for the replica of a volume") \
 	ROW(REPLICATION_SET,  replication_set,  BY_USER,             LEVEL_0_2,  ANY, \
 	    "replicating a domain to another host") \
-	ROW(REPLICATION_DELETE,  replication_delete,  BY_USER,             LEVEL_0_2,  ANY,  "ending a domain's replica") \
-	ROW(REPLICATION_PROMOTE,  replication_promote,  BY_USER,             LEVEL_0_2,  ANY,  "using a domain's replica") \
+	ROW(REPLICATION_DELETE, replication_delete, BY_USER,         LEVEL_0_2,  ANY,  "deleting a domain's replica") \
+	ROW(REPLICATION_PROMOTE, replication_promote, BY_USER,       LEVEL_0_2,  ANY,  "promoting a replica") \
 	ROW(REPLICATION_REPORT, replication_report, BY_HOST,         LEVEL_0_2,  ANY, \
 	    "reporting on a domain's replica") \
 	/* domains */ \
@@ -194,18 +194,19 @@
 	ROW(BACKUP_REPORT,    backup_report,    BY_HOST,             LEVEL_0_2,  ANY,  "reporting on a backup") \
 	ROW(BACKUP_DELETED,   backup_deleted,   BY_HOST,             LEVEL_0_2,  NONE, "deleting a backup") \
 	ROW(BACKUP_COUNTED,   backup_counted,   BY_HOST,             LEVEL_0_2,  NONE, "counting backups") \
-	ROW(REPOSITORY_GC_STARTED, repository_gc_started, BY_HOST,             LEVEL_0_2,  ANY,  "collecting a repository's garbage") \
+	ROW(REPOSITORY_GC_STARTED, repository_gc_started, BY_HOST,   LEVEL_0_2,  ANY,  "collecting garbage") \
 	ROW(REPOSITORY_SYNC_SET, repository_sync_set, BY_USER,       LEVEL_0_2,  ANY,  "syncing a repository") \
 	ROW(REPOSITORY_SYNC,  repository_sync,  BY_USER,             LEVEL_0_2,  NONE, "syncing a repository now") \
 	ROW(REPOSITORY_SYNCED, repository_synced, BY_HOST,           LEVEL_0_2,  ANY,  "reporting on a sync") \
 	ROW(BACKUP_PLAN_SET,  backup_plan_set,  BY_USER,             LEVEL_0_2,  NONE, "setting a plan of backups") \
 	ROW(BACKUP_PLAN_DELETE, backup_plan_delete, BY_USER,         LEVEL_0_2,  NONE, "deleting a plan of backups") \
-	ROW(OBJECTIVE_SET,      objective_set,      BY_USER,             LEVEL_0_2,  NONE, "setting a recovery objective") \
-	ROW(OBJECTIVE_DELETE,   objective_delete,   BY_USER,             LEVEL_0_2,  NONE, "deleting a recovery objective") \
-	ROW(OBJECTIVE_NOTE,     objective_note,     BY_LEADER,           LEVEL_0_2,  NONE, \
+	ROW(OBJECTIVE_SET,    objective_set,    BY_USER,             LEVEL_0_2,  NONE, "setting a recovery objective") \
+	ROW(OBJECTIVE_DELETE, objective_delete, BY_USER,             LEVEL_0_2,  NONE, \
+	    "deleting a recovery objective") \
+	ROW(OBJECTIVE_NOTE,   objective_note,   BY_LEADER,           LEVEL_0_2,  NONE, \
 	    "noting whether a recovery objective is met") \
-	ROW(RESTORE_TEST_BEGIN,      restore_test_begin,      BY_LEADER,           LEVEL_0_2,  NONE, "starting a restore test") \
-	ROW(RESTORE_TEST_END,        restore_test_end,        BY_HOST | BY_LEADER, LEVEL_0_2,  NONE, "ending a restore test") \
-	ROW(RESTORE_TEST_DROP,       restore_test_drop,       BY_LEADER,           LEVEL_0_2,  ANY, \
-	    "deleting a domain that tried a backup")
+	ROW(RESTORE_TEST_BEGIN, restore_test_begin, BY_LEADER,       LEVEL_0_2,  NONE, "starting a restore test") \
+	ROW(RESTORE_TEST_END, restore_test_end, BY_HOST | BY_LEADER, LEVEL_0_2,  NONE, "ending a restore test") \
+	ROW(RESTORE_TEST_DROP, restore_test_drop, BY_LEADER,         LEVEL_0_2,  ANY, \
+	    "deleting the domain of a restore test")
 /* clang-format on */

@@ -14,5 +14,5 @@ struct repo_syncer *repo_syncer_new(uv_loop_t *loop, struct cluster_node *node);
 void repo_syncer_close(struct repo_syncer *k, void (*on_closed)(void *data), void *data);
 void repo_syncer_free(struct repo_syncer *k);
 
-/* Adds the progress of tasks to what the host tells the others. It stays the keeper's. */
+/* Adds the progress of tasks to what the host tells the others. It stays the syncer's. */
 void repo_syncer_progress(const struct repo_syncer *k, Gantry__HostSoft *soft);

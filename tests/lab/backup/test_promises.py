@@ -1,4 +1,4 @@
-"""Objectives: a real backup is restored to try it, in a closed network, and nothing of it stays. What a loss would violate
+"""Restore tests: a real backup is restored in a closed network, and nothing of it stays. A violated objective
 is alarmed."""
 
 import json

@@ -113,7 +113,7 @@ def test_migrated_guest_stays_ready_and_monitored():
         b.wait_migration(7, lambda m: m["ready_to_commit"] or m["failed"], "ready")
         b.push(
             domains=[
-                goal(s, 2, lease_from="hostA", lease_from_generation=1, lease_confirmation="migrated by task 7", **policy)
+                goal(s, 2, lease_from="hostA", lease_from_generation=1, lease_confirmation="migrated", **policy)
             ],
             migrations=[pair.migration(s, pair.a, 7, 2, True, committed=True)],
         )

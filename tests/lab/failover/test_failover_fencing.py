@@ -34,7 +34,7 @@ def not_started(cluster, watch, deadline):
         domain = look(cluster, "web2", "hostA")
         if time.monotonic() >= deadline:
             return
-        assert domain["starts"] == watch.before["web2"]["starts"] and domain["host"] == LOST, "started without a fence confirmation"
+        assert domain["starts"] == watch.before["web2"]["starts"] and domain["host"] == LOST, "started unfenced"
         time.sleep(0.5)
 
 

@@ -51,7 +51,7 @@ def test_isolated_host_self_fences_when_fence_device_fails(cluster):
     wait_until("hostA has ended its domain", lambda: not qemus(cluster, "web1"), SELF_FENCE_S + 10, interval=0.5)
     print(f"hostA has ended its domain after {time.monotonic() - began:.1f} s")
     assert time.monotonic() - began > SELF_FENCE_S - 6, "its clusterd was still heard"
-    assert cluster.domain("web1", "hostB")["starts"] == watch.before["web1"]["starts"], "started without a fence confirmation"
+    assert cluster.domain("web1", "hostB")["starts"] == watch.before["web1"]["starts"], "started unfenced"
     wait_until("it does not call it running", lambda: cluster.domain("web1", "hostA")["state"] == "stopped", 20)
     assert "were stopped" in cluster.ctl("cluster", "status", host="hostA").stdout
     cluster.lab.heal()

@@ -19,7 +19,9 @@ def push(pair, s, **task):
         poke = pair.pokes[box.name]
         if task.get("committed"):
             poke.goals["domains"] = (
-                [goal(s, 2, lease_from="hostA", lease_from_generation=1, lease_confirmation="migrated")] if incoming else []
+                [goal(s, 2, lease_from="hostA", lease_from_generation=1, lease_confirmation="migrated")]
+                if incoming
+                else []
             )
         side = pair.migration(s, pair.a, TASK, 2, incoming, options=SLOW, **task)
         poke.push(migrations=[{**side, "bandwidth_bytes_per_s": SLOW["bandwidth_bytes_per_s"]}])

@@ -1,4 +1,4 @@
-"""A domain on a host's own disks has an asynchronous replica on another host, and starts from it only as far as allowed."""
+"""A domain on local disks has an asynchronous replica on another host, and starts from it only as far as allowed."""
 
 import subprocess
 import time

@@ -30,7 +30,7 @@ def test_volume_lease_blocks_other_host_until_released(pair, dom):
 
 def test_fence_confirmation_breaks_lease_and_old_holder_stops(pair, dom):
     b = pair.pokes["hostB"]
-    b.push(domains=[goal(dom, 2, lease_from="hostA", lease_from_generation=1, lease_confirmation="test: off confirmed")])
+    b.push(domains=[goal(dom, 2, lease_from="hostA", lease_from_generation=1, lease_confirmation="test: off")])
     # hostA still believes in generation 1; its next renewal tells it better. Until then the image lock of its QEMU,
     # which
     # counts here because both hosts have one kernel, lets hostB's start wait.

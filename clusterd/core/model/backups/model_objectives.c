@@ -1,4 +1,4 @@
-/* Recovery objectives of what a loss may cost (lib/cluster/objective.h). model_restore_tests.c has the restore tests
+/* Recovery objectives (lib/cluster/objective.h). model_restore_tests.c has the restore tests
  * that verify them.
  */
 #include "lib/cluster/objective.h"

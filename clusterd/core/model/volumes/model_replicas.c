@@ -387,7 +387,7 @@ static Gantry__Volume *replicated_disk(const struct model *m, const Gantry__Disk
 		       : NULL;
 }
 
-/* The primary replica becomes the second one. */
+/* The primary replica becomes the secondary. */
 static void change_sides(struct model_apply *a, Gantry__Volume *v)
 {
 	const Gantry__Host *was = model_host(a->m, v->host);

@@ -1,4 +1,4 @@
-// Recovery objectives: what a loss may cost, and whether that is true.
+// Recovery objectives: the RPO and RTO of domains, and whether they are met.
 import { useState } from "preact/hooks";
 import { command } from "../domains/actions";
 import { pageOf, pathOf, post } from "../../api/api";
@@ -32,7 +32,8 @@ function ObjectiveDialog({ objective, onClose }: { objective?: RecoveryObjective
 
   async function submit(event: Event) {
     event.preventDefault();
-    if (await act(`Objective for ${wish.who}`, line, () => post("objectives", { objective: objectiveOf(wish) }))) onClose();
+    if (await act(`Objective for ${wish.who}`, line, () => post("objectives", { objective: objectiveOf(wish) })))
+      onClose();
   }
 
   return (
@@ -47,11 +48,11 @@ function ObjectiveDialog({ objective, onClose }: { objective?: RecoveryObjective
           {text("at", { pattern: MOMENTS_PATTERN, title: "03:00" })}
         </label>
         <label>
-          A loss costs at most the work of
+          RPO: maximum age of the last backup
           {text("rpo", TIME)}
         </label>
         <label>
-          A restored domain is ready after at most
+          RTO: maximum duration of a restore
           {text("rto", TIME)}
         </label>
         <Command text={line} />
@@ -149,10 +150,12 @@ export function Objectives({ list }: { list: RecoveryObjective[] }) {
       </table>
       {list.length === 0 && (
         <p class="muted">
-          No objectives: say how much work a loss may cost, and the cluster tests each night whether that is true.
+          No recovery objectives. Set an RPO and an RTO, and the cluster runs a restore test each night.
         </p>
       )}
-      {edited && <ObjectiveDialog objective={edited === "new" ? undefined : edited} onClose={() => setEdited(undefined)} />}
+      {edited && (
+        <ObjectiveDialog objective={edited === "new" ? undefined : edited} onClose={() => setEdited(undefined)} />
+      )}
     </section>
   );
 }

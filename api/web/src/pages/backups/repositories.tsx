@@ -142,7 +142,8 @@ function SyncDialog({
   }
 
   async function set(every_s: number, line: string) {
-    if (await act(`Regular sync of ${repository.name} to ${into}`, line, () => post(path, { into, every_s }))) onClose();
+    if (await act(`Regular sync of ${repository.name} to ${into}`, line, () => post(path, { into, every_s })))
+      onClose();
   }
 
   if (task)
