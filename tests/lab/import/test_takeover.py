@@ -19,6 +19,7 @@ from labkit.foreign_host import DISK_BYTES, HOME, KEY, PORT, STORAGE, ForeignHos
 from lab.guests.test_windows import KEYS, VARS_BYTES, identity, identity_in, key_of, newest, store
 
 DATA = Path(__file__).with_name("takeover")
+LVM_STAND_IN = Path(__file__).parents[1] / "support/lvm_stand_in.py"
 
 
 class Machine:
@@ -535,7 +536,7 @@ def test_takeover_adopts_xen_logical_volumes(source, tmp_path):
         pytest.fail("this machine has no loop devices")
     group, cluster = f"takeover{os.getpid()}", source.cluster
     (tmp_path / "mib").write_text("64")
-    lvm = source.write(f"{HOME}/bin/lvm", f'#!/bin/sh\nexec "{DATA.with_name("lvm_stand_in.py")}" {tmp_path} "$@"\n')
+    lvm = source.write(f"{HOME}/bin/lvm", f'#!/bin/sh\nexec "{LVM_STAND_IN}" {tmp_path} "$@"\n')
     lvm.chmod(0o755)
     shutil.copy(lvm, tmp_path / "lvm")
     for host in cluster.hosts:
