@@ -95,7 +95,7 @@
 	X(publish_unchecked, "a run does not notice that others have ended it")                                        \
 	X(unsure_run_ends, "a run ends although its backup may still appear")
 
-/* The same for tests/unit/storage/replica/test_core.c. */
+/* The same for tests/unit/storage/replica/test_replica_core.c. */
 #define REPLICA_MUTANT_LIST(X)                                                                                         \
 	X(mark_not_awaited, "a write begins before its part is in the map")                                            \
 	X(alone_without_permission, "a primary completes writes alone as soon as the other side is lost")              \

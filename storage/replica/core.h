@@ -1,5 +1,5 @@
 /* The rules by which a volume is kept on two hosts: which request may run when, and when it is complete. Pure: no I/O
- * and no clock, so that tests/unit/storage/replica/test_core.c can try all orders of events.
+ * and no clock, so that tests/unit/storage/replica/test_replica_core.c can try all orders of events.
  *
  * Both sides use the same code. The primary has the requests of QEMU: it carries them out here ("local") and sends them
  * to the other side ("remote"), where they are requests of the peer. Requests that write the same bytes run one after

@@ -35,15 +35,15 @@ programs += executable('bareguest',
     '-Wl,-T,' + meson.current_source_dir() / 'support/bareguest/bareguest.ld'],
   override_options : ['b_sanitize=none', 'b_pie=false', 'b_coverage=false'])
 
-# Plays clusterd towards one agent: tests/lab/domains/test_agent_alone.py.
+# Plays clusterd towards one agent: tests/lab/domains/test_agent_standalone.py.
 lab_tools += executable('agent_poke', 'support/agent_poke.c', include_directories : root_inc,
   dependencies : [dep_rpc, dep_uv, dep_jansson])
 
-# A local user of a host who talks to its clusterd: tests/lab/api/test_thief.py.
+# A local user of a host who talks to its clusterd: tests/lab/api/test_privilege_escalation.py.
 lab_tools += executable('ctl_poke', 'support/ctl_poke.c', include_directories : root_inc, dependencies : [dep_rpc,
   dep_jansson])
 
-# A process in corosync's group, by clusterd's link to it: tests/lab/cluster/test_conformance.py.
+# A process in corosync's group, by clusterd's link to it: tests/lab/cluster/test_corosync_conformance.py.
 lab_tools += executable('cpg_probe', 'support/cpg_probe.c', include_directories : root_inc,
   dependencies : [dep_clusterd_daemon])
 

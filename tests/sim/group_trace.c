@@ -1,6 +1,6 @@
 /* gantry-group-trace: the simulated corosync by itself, driven through the scenarios that
- * tests/lab/cluster/test_conformance.py drives three real ones through. Prints what each process of the group is told,
- * in the lines of tests/lab/support/cpg_probe.c; group_rules.py judges both.
+ * tests/lab/cluster/test_corosync_conformance.py drives three real ones through. Prints what each process of the group
+ * is told, in the lines of tests/lab/support/cpg_probe.c; group_rules.py judges both.
  *
  * Usage: gantry-group-trace SEEDS. A line "# SCENARIO SEED" begins a trace. */
 #include <inttypes.h>

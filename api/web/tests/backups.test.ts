@@ -32,13 +32,13 @@ const plan: BackupPlan = {
 const domain = { name: "db1", labels: ["tier=db"], backups: [] } as unknown as Domain;
 const backup = (time: string) => ({ time_ms: new Date(time).getTime() }) as Backup;
 
-test("a plan comes back from its form", () => {
+test("backup plan round-trips through its form", () => {
   assert.deepEqual(planOf(wishOfPlan(plan)), plan);
   const { keep, ...rest } = plan;
   assert.deepEqual(planOf({ ...wishOfPlan(plan), at: "14:30,02:00 02:00", keep: { daily: "0" } }), rest);
 });
 
-test("the command does the same", () => {
+test("backup plan form shows the equivalent clusterctl command", () => {
   assert.equal(when(plan), "02:00, 14:30 on sun, sat");
   assert.equal(
     planCommand(plan),
@@ -48,13 +48,13 @@ test("the command does the same", () => {
   assert.equal(backupName("web1", backup("2026-12-22T02:00:05.123Z")), "web1@2026-12-22T02:00:05Z");
 });
 
-test("a plan names domains, labels or all", () => {
+test("backup plan selects domains by name, by label or all", () => {
   const named = (...who: string[]) => covers({ ...plan, who }, domain);
   assert.ok(named("@tier=db") && named("@tier") && named("db1") && named("@all"));
   assert.ok(!named("@tier=d") && !named("@ti") && !named("db") && !named("tier=db"));
 });
 
-test("a month has whole weeks from Monday on", () => {
+test("calendar shows whole weeks from Monday", () => {
   const weeks = month([backup("2026-12-31T23:59:59"), backup("2026-12-01T00:00:00")], new Date(2026, 11, 15).getTime());
   assert.equal(weeks.length, 5);
   assert.equal(new Date(weeks[0]![0]!.start).toDateString(), "Mon Nov 30 2026");
@@ -63,7 +63,7 @@ test("a month has whole weeks from Monday on", () => {
   assert.equal(weeks.flat().filter((day) => day.backups.length).length, 2);
 });
 
-test("the newest attempt counts, not the newest success", () => {
+test("backup status reflects the last attempt, not the last success", () => {
   const record = (tried_ms: number, reason: string) => ({
     repository: "nas",
     plan: "",
@@ -79,7 +79,7 @@ test("the newest attempt counts, not the newest success", () => {
   assert.equal(health({ ...domain, backups: [record(8, "")] }, []).state, "warning");
 });
 
-test("times are read and written as on the command line", () => {
+test("durations use the command line's syntax", () => {
   for (const [text, seconds] of Object.entries({ "90s": 90, "15m": 900, "24h": 86400, "36h": 129600, "7d": 604800 })) {
     assert.equal(secondsOf(text), seconds);
     assert.equal(timeText(seconds), text);
@@ -87,13 +87,13 @@ test("times are read and written as on the command line", () => {
   }
 });
 
-test("a recovery objective has seconds and minutes of the day", () => {
+test("recovery objective form converts durations and times of day", () => {
   const wish = { who: "@tier=db", rpo: "24h", rto: "15m", at: "16:00, 04:00" };
   assert.deepEqual(objectiveOf(wish), { who: "@tier=db", rpo_s: 86400, rto_s: 900, at_minutes: [240, 960] });
   assert.equal(objectiveCommand(wish), "clusterctl objective set @tier=db --rpo 24h --rto 15m --at 16:00,04:00");
 });
 
-test("only repositories in S3 have an account", () => {
+test("only S3 repositories have credentials", () => {
   const key = newKey();
   assert.match(key, /^[0-9a-f]{64}$/);
   assert.notEqual(key, newKey());

@@ -15,13 +15,13 @@ const like: Spec = {
   cloud_init: { hostname: "debian", ssh_keys: ["old"], address: "10.0.0.1/24" },
 };
 
-test("a range in a name is as many names", () => {
+test("clone name ranges are expanded", () => {
   assert.deepEqual(namesOf("web[9-11]b"), ["web9b", "web10b", "web11b"]);
   assert.deepEqual(namesOf("web[08-10]"), ["web08", "web09", "web10"]);
   assert.deepEqual(namesOf("web1"), ["web1"]);
 });
 
-test("a clone is another machine", () => {
+test("clone gets a new identity", () => {
   const one = cloneSpec(like, "web1", {});
   const two = cloneSpec(like, "web2", {});
   assert.notEqual(one.uuid, two.uuid);
@@ -34,7 +34,7 @@ test("a clone is another machine", () => {
   assert.deepEqual(one.cloud_init!.ssh_keys, ["old"]);
 });
 
-test("what was wished for differs, and the rest does not", () => {
+test("clone differs only in the requested settings", () => {
   const spec = cloneSpec(like, "web1", { memory_mib: 512, vcpus: 8, ssh_keys: ["new"] });
   assert.deepEqual([spec.memory_bytes, spec.max_memory_bytes], [2 ** 29, 2 ** 29]);
   assert.deepEqual([spec.vcpus, spec.max_vcpus], [8, 8]);

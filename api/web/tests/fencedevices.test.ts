@@ -4,7 +4,7 @@ import { devicesOf, fenceCommand } from "../src/pages/hosts/fencedevices";
 
 const wish = { agent: "fence_apc_snmp", params: " ip=192.0.2.9  Community=a=b password_script=/x", password: "p w" };
 
-test("the password is a parameter, and the watchdog is the second level", () => {
+test("fence form sends the password as a parameter and the watchdog as level 2", () => {
   assert.deepEqual(devicesOf({ ...wish, watchdog: "on" }), [
     {
       agent: "fence_apc_snmp",
@@ -20,14 +20,14 @@ test("the password is a parameter, and the watchdog is the second level", () => 
   ]);
 });
 
-test("the command shows no secret", () => {
+test("fence command preview hides secrets", () => {
   assert.equal(
     fenceCommand("hostB", wish),
     "clusterctl fence set hostB fence_apc_snmp ip=... Community=... password_script=... password=...",
   );
 });
 
-test("a word without a key is refused, and not shown: it can be the rest of a secret", () => {
+test("fence parameter without a key is rejected and not echoed", () => {
   const split = { agent: "fence_ipmilan", params: "passwd=two words" };
   assert.throws(() => devicesOf(split), /Parameter 2 has no key/);
   assert.doesNotMatch(fenceCommand("hostB", split), /two|words/);

@@ -8,14 +8,14 @@ const ports = (text: string, protocol = "tcp") => {
   return [rule.port_first, rule.port_last];
 };
 
-test("only an empty field means all ports", () => {
+test("firewall rule matches all ports only if the port field is empty", () => {
   assert.deepEqual(ports(""), [0, 0]);
   assert.deepEqual(ports(" 443"), [443, 443]);
   assert.deepEqual(ports("80-90"), [80, 90]);
   for (const text of ["0", "https", "80,443", "80-"]) assert.throws(() => ports(text), /one port/);
 });
 
-test("hidden fields are left out", () => {
+test("firewall rule omits hidden form fields", () => {
   assert.deepEqual(ports("443", "icmp"), [0, 0]);
   assert.equal(ruleOf({ ...wish, protocol: "none" }).peer, "");
   assert.deepEqual(wordsOfRule({ ...wish, direction: "out", protocol: "none", ports: "1" }), ["out", "none"]);

@@ -24,7 +24,7 @@ const failover = [
   event(109, "domain db1", "domain-started"),
 ];
 
-test("an incident goes from a host's loss to its last domain that runs again", () => {
+test("incident lasts from host failure to the last domain restart", () => {
   const [only, ...others] = incidents(failover);
   assert.equal(others.length, 0);
   assert.deepEqual(only?.hosts, ["hostB"]);
@@ -47,7 +47,7 @@ test("a domain that is not restarted stays lost, also if somebody starts it late
   assert.deepEqual([only?.lost, only?.restarted], [["test1"], []]);
 });
 
-test("two hosts are one incident unless the first one is over", () => {
+test("overlapping host failures form one incident", () => {
   const hostsOf = (events: ClusterEvent[]) => incidents(events).map((incident) => incident.hosts.join());
   assert.deepEqual(hostsOf([event(0, "host hostA", "host-lost"), event(5, "host hostB", "host-lost")]), [
     "hostA,hostB",

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { configOf, freeVdev } from "../src/pages/domains/newdomain";
 
-test("a new disk gets a letter that no disk or drive has", () => {
+test("new disk gets an unused device name", () => {
   assert.equal(freeVdev([]), "xvda");
   assert.equal(freeVdev([{ vdev: "xvda1" }, { vdev: "sdb" }, { vdev: "hdc" }]), "xvdd");
 });
 
-test("the form's values become an xl.cfg, and a name cannot add a line", () => {
+test("domain form generates xl.cfg without line injection", () => {
   const wish = { name: "a", disc: "", os: "", memory: "512", vcpus: "2", pool: "vms", network: "-" };
   const lines = (more: object) => configOf({ ...wish, ...more }, "raw").split("\n");
   assert.ok(lines({}).includes('disk = ["vms/a-xvda,raw,xvda,rw",",,hdc,cdrom"]'));

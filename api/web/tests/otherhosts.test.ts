@@ -9,7 +9,7 @@ const hosts = [
   { name: "hostC", address: "2001:db8::3", state: "online" },
 ] as Host[];
 
-test("another host is reached as this one was, on the same page", () => {
+test("links to other hosts keep the address style and the page", () => {
   assert.deepEqual(otherConsoles("https://192.0.2.1:8443/#/timeline", "hostA", hosts), [
     { host: "hostC", url: "https://[2001:db8::3]:8443/#/timeline", alike: true },
   ]);
@@ -18,6 +18,6 @@ test("another host is reached as this one was, on the same page", () => {
   ]);
 });
 
-test("behind a proxy nobody knows whether the browser reaches the other hosts", () => {
+test("reachability of other hosts is unknown behind a proxy", () => {
   assert.equal(otherConsoles("https://gantry.example.com/", "hostA", hosts)[0]?.alike, false);
 });

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { kinds, poolOf } from "../src/pages/storage/poolkinds";
 
-test("the console sends the same target as clusterctl does for the command that the dialog shows", () => {
+test("pool form sends the same target as clusterctl", () => {
   const table = readFileSync("../cluster/pool_kind.c", "utf8");
   for (const { type, example } of kinds) {
     const row = new RegExp(`\\{TYPE\\(${type.toUpperCase()}\\), "([^"]+)", "([^"]+)"`).exec(table);

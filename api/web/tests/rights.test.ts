@@ -15,14 +15,14 @@ function logIn(rights: string[], ...more: Me["more"]) {
   };
 }
 
-test("a right on the cluster holds on everything, a right on an object only there", () => {
+test("cluster permissions apply everywhere, object permissions only to the object", () => {
   logIn(["view"], { kind: "domain", rights: ["operate"], names: ["web1", "vms"] });
   assert.ok(may("view") && may("view", { pool: "vms" }) && may("operate", { domain: "web1" }));
   assert.ok(!may("operate") && !may("operate", { domain: "db1" }) && !may("operate", { pool: "vms" }));
   assert.deepEqual(grantedOn("operate", "domain"), ["web1", "vms"]);
 });
 
-test("the rights for a new domain must meet in one pool", () => {
+test("creating a domain needs all its permissions on one pool", () => {
   const create = { kind: "pool", rights: ["create"], names: ["vms"] };
   logIn([], create, { kind: "pool", rights: ["storage"], names: ["fast"] });
   assert.ok(mayInAPool("create") && !mayInAPool("create", "storage"));
@@ -41,7 +41,7 @@ test("saving a domain needs another right than stopping it", () => {
   assert.ok(offered().length === 0 && !hasRole.value);
 });
 
-test("the form for a role has all rights of the cluster", () => {
+test("role form lists all permissions", () => {
   const table = readFileSync("../clusterd/core/model/access/access.c", "utf8");
   const rights = [...table.matchAll(/\[RIGHT_\w+\] = "(\w+)"/g)].map(([, name]) => name);
   assert.deepEqual(Object.keys(RIGHTS).sort(), rights.sort());

@@ -20,7 +20,7 @@ function found(line: string): string {
     .join(" ");
 }
 
-test("a search finds what all of its words say", () => {
+test("search matches all terms", () => {
   assert.equal(found(""), "web1 web2 db1 oldweb");
   assert.equal(found("web"), "web1 web2 oldweb");
   assert.equal(found("web*"), "web1 web2");
@@ -33,24 +33,24 @@ test("labels are found by key, and by value", () => {
   assert.equal(found("label:env"), "web1");
 });
 
-test("NOT and a minus turn one word round", () => {
+test("NOT and minus negate a search term", () => {
   assert.equal(found("web NOT @tier=web"), "oldweb");
   assert.equal(found("-web"), "db1");
   assert.equal(found("NOT -db1"), "db1");
   assert.equal(found("NOT state:running web"), "web2");
 });
 
-test("numbers are compared, with units", () => {
+test("search compares numbers with units", () => {
   assert.equal(found("memory>4G"), "db1");
   assert.equal(found("vcpus<2 memory=1G"), "web1 web2 oldweb");
 });
 
-test("a field that does not exist finds nothing, and signs are only signs", () => {
+test("search matches no unknown field and takes special characters literally", () => {
   assert.equal(found("colour:red"), "");
   assert.equal(found("web.*"), "");
 });
 
-test("a plain word also finds a whole state, host or label, and a wrong field is named", () => {
+test("plain search term matches state, host or label; unknown fields are reported", () => {
   assert.equal(found("paused"), "web2");
   assert.equal(found("hostB"), "web2");
   assert.equal(found("env=prod"), "web1");

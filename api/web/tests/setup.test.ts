@@ -11,7 +11,7 @@ const was = wishOf({
   labels: ["os=a", "tier=db"],
 });
 
-test("what was not touched is not sent", () => {
+test("domain edit sends only changed fields", () => {
   assert.deepEqual(patchOf(was, { ...was }), {});
   assert.deepEqual(patchOf(was, { ...was, memory: "2048", order: "1" }), {
     spec: { memory_bytes: 2 ** 31 },
@@ -20,7 +20,7 @@ test("what was not touched is not sent", () => {
   assert.deepEqual(patchOf(was, { ...was, labels: "" }), { labels: [] });
 });
 
-test("the commands do the same", () => {
+test("domain edit shows the equivalent clusterctl commands", () => {
   assert.equal(commandsOf("web1", was, { ...was }), "");
   assert.equal(
     commandsOf("web1", was, { ...was, vcpus: "4", boot: "dc", priority: "7", labels: "tier=web, new=1" }),

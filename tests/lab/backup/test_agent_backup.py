@@ -1,5 +1,5 @@
 """Tests the agent's part of backups without a cluster and without a repository: QEMU's disks at one moment, read by a
-program that only copies them (gantry_backup_copies.py)."""
+program that only copies them (fake_gantry_backup.py)."""
 import glob
 import json
 import os
@@ -27,7 +27,7 @@ COUNT = (
 
 @pytest.fixture
 def programs(tmp_path):
-    (tmp_path / "gantry-backup").symlink_to(HERE / "gantry_backup_copies.py")
+    (tmp_path / "gantry-backup").symlink_to(HERE / "fake_gantry_backup.py")
     return tmp_path
 
 

@@ -152,8 +152,8 @@ static int node_of_memory(void)
 	return node;
 }
 
-/* The kernel's own word, of the last node that this machine has (tests/lab/domains/test_own_kernel.py has one with
- * two). */
+/* The kernel's own word, of the last node that this machine has (tests/lab/domains/test_cgroups_and_numa.py has one
+ * with two). */
 static void test_memory_is_allocated_from_preferred_numa_node(void **state)
 {
 	struct host_node *nodes = mem_alloc(HOST_NODES_MAX * sizeof(*nodes));

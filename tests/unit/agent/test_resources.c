@@ -124,8 +124,8 @@ static void test_domain_cgroup_is_created_and_updated(void **state)
 	temp_folder_remove(tmp);
 }
 
-/* ---- the kernel's own groups, where this machine lends them (tests/lab/domains/test_own_kernel.py has a kernel that
- * does) */
+/* ---- the kernel's own groups, where this machine lends them (tests/lab/domains/test_cgroups_and_numa.py has a kernel
+ * that does) */
 
 static bool kernel_offers(const char *controller)
 {

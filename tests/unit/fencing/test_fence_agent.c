@@ -1,5 +1,5 @@
 /* What counts as confirmation that a host is off, and the input of fence agents. */
-#include "tests/unit/fence_bench.h"
+#include "tests/unit/fence_fixture.h"
 
 #define BY(x) GANTRY__FENCE_METHOD__FENCE_METHOD_##x
 

@@ -1,5 +1,5 @@
 /* The migration engine on both sides with real QEMUs: complete migrations, refusals, damaged data. After ABORT the
- * source's guest always continues. test_engine_breaks.c has the failures. */
+ * source's guest always continues. test_engine_faults.c has the failures. */
 #include "migrate/pci_bars.h"
 #include "tests/unit/migrate_fixture.h"
 

@@ -117,8 +117,8 @@ static void test_membership_view_id_is_same_on_all_members(void **state)
 	cpg_view_free(v);
 }
 
-/* Found on real corosyncs (tests/lab/cluster/test_conformance.py): a clusterd comes and goes, and the others would be
- * in the view that they were in before. */
+/* Found on real corosyncs (tests/lab/cluster/test_corosync_conformance.py): a clusterd comes and goes, and the others
+ * would be in the view that they were in before. */
 static void test_membership_view_id_is_never_reused(void **state)
 {
 	struct cpg_view *b = fresh(), *c = fresh();

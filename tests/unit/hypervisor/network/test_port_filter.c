@@ -2,7 +2,7 @@
 #include <signal.h>
 #include <sys/wait.h>
 
-#include "tests/unit/hypervisor/network/filter_stage.h"
+#include "tests/unit/hypervisor/network/filter_fixture.h"
 
 #define TCP IPPROTO_TCP
 #define UDP IPPROTO_UDP

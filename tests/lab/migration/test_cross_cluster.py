@@ -13,7 +13,7 @@ from labkit.cluster import STORE, Cluster, wait_until
 from labkit.codes import Reason, Status, assert_refused, reason_codes
 from labkit.layout import host_address
 from lab.api.test_api import Api
-from lab.storage.test_growing_volumes import pool_of_loop_devices
+from lab.storage.test_thin_volumes import pool_of_loop_devices
 from lab.guests.test_windows import KEYS, VARS_BYTES, identity, key_of, newest
 
 FAULT, CONTINUE = "/run/gantry/fault", "/run/gantry/fault-continue"

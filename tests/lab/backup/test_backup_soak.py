@@ -1,7 +1,7 @@
 """Two clusters share a repository. Backups, deletions, restores, copies and failures are drawn from a seed; after each
 round every backup that is listed has exactly what its disk had at one moment.
 
-    /usr/bin/python3 -B -m pytest -s tests/lab/backup/test_backups_at_random.py [--soak-seed N] [--soak-minutes 60]
+    /usr/bin/python3 -B -m pytest -s tests/lab/backup/test_backup_soak.py [--soak-seed N] [--soak-minutes 60]
     [--soak-first N] [--soak-logs DIR]
 
 The seed is printed.

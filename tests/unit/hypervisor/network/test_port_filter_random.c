@@ -1,6 +1,6 @@
 /* Random rule sets and random frames: the kernel's verdicts against a plain model, which is firewall_decide() and a
  * list of connections for each guest. The seed is 1 unless GANTRY_TEST_SEED has another. */
-#include "tests/unit/hypervisor/network/filter_stage.h"
+#include "tests/unit/hypervisor/network/filter_fixture.h"
 
 #define VERSIONS 300
 #define FRAMES 200 /* for each version of the rules */
