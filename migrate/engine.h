@@ -56,7 +56,7 @@ struct engine_options {
 	 * memory follows. */
 	bool follow;
 	bool full;	 /* source: the guest has touched nearly all of its memory */
-	bool slow_start; /* QEMU takes long before it sends the first page: qemu_args_scans_slowly() */
+	bool slow_start; /* QEMU takes long before it sends the first page: tcg_needs_unaligned_ram() */
 	const Gantry__MigrationPrediction *prediction; /* source: added to the final figures; copied; NULL: none */
 };
 int engine_source_start(uv_loop_t *loop, const struct engine_options *o, struct qemu_process *qemu,

@@ -18,6 +18,7 @@
 #include "lib/cluster/firmware_store.h"
 #include "lib/cluster/guest_defaults.h"
 #include "lib/cluster/huge_pages.h"
+#include "lib/cluster/tcg_quirks.h"
 #include "lib/spec/cpu_topology.h"
 #include "lib/spec/spec.h"
 #include "lib/spec/vdev.h"
@@ -25,10 +26,8 @@
 
 #define KIB UINT64_C(1024)
 #define PLUG_BUS "plug"
-#define RAM_ALIGN (8 * KIB)	     /* QEMU rounds RAM up to this */
-#define TCG_UNSAFE_ALIGN (256 * KIB) /* 64 guest pages: one word of QEMU's dirty bitmap */
-#define QEMU_9_0 0x090000u
-#define QEMU_9_1 0x090100u /* has -run-with user=; 10.0 no longer has -runas */
+#define RAM_ALIGN (8 * KIB) /* QEMU rounds RAM up to this */
+#define QEMU_9_1 0x090100u  /* has -run-with user=; 10.0 no longer has -runas */
 #define SANDBOX "on,obsolete=deny,elevateprivileges=%s,spawn=deny,resourcecontrol=deny"
 /* The enlightenments that Windows needs for good performance and that every current KVM has. */
 #define VIRIDIAN ",hv-relaxed,hv-vapic,hv-spinlocks=0x1fff,hv-vpindex,hv-synic,hv-stimer,hv-time,hv-frequencies"
@@ -157,21 +156,14 @@ static int qemu_args_bootindex(const Gantry__DomainSpec *spec, char kind, size_t
 	return at && i < BOOT_KIND_STRIDE ? (int)(at - spec->boot_order) * BOOT_KIND_STRIDE + (int)i + 1 : -1;
 }
 
-bool qemu_args_scans_slowly(const char *accel, uint32_t qemu_version)
-{
-	return !strcmp(accel, "tcg") && qemu_version < QEMU_9_0;
-}
-
 uint64_t qemu_args_ram_bytes(const Gantry__DomainSpec *spec, const char *accel, uint32_t qemu_version)
 {
 	/* The balloon holds what exceeds memory_bytes. */
 	uint64_t most = spec->max_memory_bytes > spec->memory_bytes ? spec->max_memory_bytes : spec->memory_bytes;
 	uint64_t bytes = (most + RAM_ALIGN - 1) / RAM_ALIGN * RAM_ALIGN;
 
-	/* QEMU before 9.0 loses writes of a migrating TCG guest where its dirty bitmap is read a whole word at a time
-	 * (fixed by "physmem: Fix migration dirty bitmap coherency with TCG memory access"). Other sizes take the slow
-	 * path, which is correct. */
-	if (qemu_args_scans_slowly(accel, qemu_version) && bytes % TCG_UNSAFE_ALIGN == 0 && bytes > RAM_ALIGN)
+	if (tcg_needs_unaligned_ram(accel, QEMU_MAJOR(qemu_version)) && bytes % TCG_UNSAFE_RAM_ALIGN == 0 &&
+	    bytes > RAM_ALIGN)
 		bytes -= RAM_ALIGN;
 	return bytes;
 }
@@ -202,7 +194,8 @@ static int add_memory_backend(struct qemu_args *a)
 	if (!spec->huge_pages && !spec->n_shares)
 		return 0;
 	if (spec->huge_pages &&
-	    (page == 0 || qemu_args_scans_slowly(a->host->accel, a->host->qemu_version) || bytes % page != 0))
+	    (page == 0 || tcg_needs_unaligned_ram(a->host->accel, QEMU_MAJOR(a->host->qemu_version)) ||
+	     bytes % page != 0))
 		return err_set_status(
 			a->err, EINVAL, GANTRY__STATUS__STATUS_CONSTRAINT,
 			"domain '%s': huge pages need KVM or QEMU 9 here, and memory that is a multiple of their size",
@@ -217,21 +210,13 @@ static int add_memory_backend(struct qemu_args *a)
 	return 0;
 }
 
-/* With a maximum of one vCPU, QEMU's emulator drops barriers and locked instructions. The guest's driver and the device
- * then sometimes miss each other's notifications, and a network card or disk hangs
- * (findings/qemu-one-vcpu-no-barriers.sh). */
-static bool has_spare_vcpu(const struct qemu_args *a)
-{
-	return a->spec->max_vcpus == 1 && !strcmp(a->host->accel, "tcg") && a->spec->spare_vcpu;
-}
-
 static int add_vcpus(struct qemu_args *a)
 {
 	struct cpu_topology t;
 
 	if (cpu_topology_of(a->spec, &t, a->err) < 0)
 		return err_prefix(a->err, -EINVAL, "domain '%s'", a->spec->name);
-	if (has_spare_vcpu(a))
+	if (tcg_needs_spare_vcpu(a->host->accel, a->spec))
 		t.sockets = 2;
 	add(a, "-smp", "cpus=%u,maxcpus=%u,sockets=%u,cores=%u,threads=%u", a->spec->vcpus,
 	    t.sockets * t.cores * t.threads, t.sockets, t.cores, t.threads);
@@ -453,9 +438,9 @@ int qemu_args__blockdevs(struct qemu_args *a, size_t i)
 	if (!below)
 		return disk_fail(a, disk, "its target is neither an absolute path nor nfs://ADDRESS/PATH");
 	json_object_set_new(below, "node-name", json_sprintf("disk-%s-file", disk->vdev));
-	/* aio=native needs no thread for each request. It is not for files with holes: the whole guest would block
+	/* aio=native needs no thread for each request. It is not for files: the whole guest would block
 	 * while the kernel allocates space. */
-	if (from->linux_aio || !strcmp(json_string_value(json_object_get(below, "driver")), "host_device"))
+	if (!strcmp(json_string_value(json_object_get(below, "driver")), "host_device"))
 		json_object_set_new(below, "aio", json_string("native"));
 	else if (from->io_uring && json_object_get(below, "filename"))
 		json_object_set_new(below, "aio", json_string("io_uring"));
@@ -536,9 +521,6 @@ static void add_queues(struct qemu_args *a, size_t i, json_t *device)
 	if (a->host->disks[i].thread) {
 		add_json(a, "-object", json_pack("{s:s, s:s}", "qom-type", "iothread", "id", id));
 		json_object_set_new(device, "iothread", json_string(id));
-	} else if (a->host->disks[i].emulated) {
-		/* An ioeventfd saves KVM an exit to QEMU. An emulated vCPU is in QEMU, and can submit by itself. */
-		json_object_set_new(device, "ioeventfd", json_false());
 	}
 }
 
@@ -633,8 +615,6 @@ static int add_disks(struct qemu_args *a)
 
 /* ---- Network cards and the screen. */
 
-#define SEND_BATCH_NS 300000 /* how long an emulated card collects frames */
-
 struct word_pair {
 	const char *word, *device;
 };
@@ -719,9 +699,6 @@ static json_t *tap_of(const struct qemu_args *a, size_t i, const char *id, json_
 	json_object_set_new(device, "queue_reset", json_false());
 	if (a->host->nics[i].vhost)
 		json_object_set_new(tap, "vhost", json_true());
-	else if (a->host->nics[i].emulated) /* emulated interrupts are expensive; the vCPU starts the timer itself */
-		json_object_update_new(device, json_pack("{s:s, s:i, s:b}", "tx", "timer", "x-txtimer", SEND_BATCH_NS,
-							 "ioeventfd", 0));
 	if (queues > 1) {
 		/* An interrupt for each direction of each queue, for the control queue, and for the configuration. */
 		json_object_update_new(device, json_pack("{s:b, s:i}", "mq", 1, "vectors", 2 * queues + 2));

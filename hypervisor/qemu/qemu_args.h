@@ -37,6 +37,7 @@
 /* Begins the uri of a disk that a server on this host has: an absolute path follows. */
 #define QEMU_SOCKET_URI "nbd+unix://"
 
+#define QEMU_MAJOR(version) ((version) >> 16)
 #define QEMU_RAM_ID "pc.ram" /* the object that is the guest's memory */
 #define QEMU_VHOST_NET "/dev/vhost-net"
 
@@ -45,13 +46,10 @@ struct qemu_args_disk {
 	const char *filled; /* it is filled from this socket (qemu_fill.h); NULL: it is complete */
 	bool thread;	    /* a virtio disk gets an I/O thread; see "I/O threads" in docs/internals/agent.md */
 	bool io_uring;	    /* if it is a file */
-	bool linux_aio;	    /* it is a file that gets Linux AIO instead, as block devices always do */
-	bool emulated;	    /* QEMU runs without KVM */
 };
 struct qemu_args_nic {
 	const char *ifname; /* an existing tap; NULL if the domain is isolated */
 	bool vhost;	    /* the host has vhost-net, if the card can use it */
-	bool emulated;	    /* QEMU runs without KVM */
 };
 
 struct qemu_args_host {
@@ -80,9 +78,6 @@ unsigned qemu_args_nic_queues(const Gantry__DomainSpec *spec, size_t i);
 /* Returns the path of a file that belongs to share i. A virtiofsd listens at the one that ends in ".sock". Owner:
  * caller. */
 char *qemu_args_share_path(const char *run_dir, size_t i, const char *ending);
-/* Whether QEMU has to examine each page by itself in a migration, which takes a quarter of a second per GiB at first.
- */
-bool qemu_args_scans_slowly(const char *accel, uint32_t qemu_version);
 /* Returns the RAM size that QEMU gets for this spec on this host. Both sides of a migration have to agree. */
 uint64_t qemu_args_ram_bytes(const Gantry__DomainSpec *spec, const char *accel, uint32_t qemu_version);
 /* Returns the name by which qemu-img and qemu-io open the firmware store at uri while a QEMU has it open; NULL: the uri

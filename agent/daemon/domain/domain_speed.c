@@ -6,7 +6,6 @@
 #include <linux/magic.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -41,14 +40,6 @@ static bool is_local_file(const struct domain *d, const Gantry__Disk *disk, cons
 	       (fs.f_type == EXT4_SUPER_MAGIC || fs.f_type == XFS_SUPER_MAGIC);
 }
 
-static bool is_allocated(const Gantry__Disk *disk, const char *path)
-{
-	struct stat st;
-
-	return disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && stat(path, &st) == 0 &&
-	       st.st_blocks * S_BLKSIZE >= st.st_size;
-}
-
 static bool is_emulated(const struct domain *d)
 {
 	const char *accel = "";
@@ -66,9 +57,6 @@ void domain_speed_disk(const struct domain *d, const Gantry__Disk *disk, struct 
 	choice->thread = d->spec->io_threads && strcmp(conf->io_threads, "off") != 0 && !choice->filled;
 	choice->io_uring = strcmp(conf->io_uring, "off") != 0 && !disk->cdrom && is_local_file(d, disk, choice->uri) &&
 			   io_uring_works();
-	choice->emulated = is_emulated(d);
-	/* A ring completes a request in the thread that has submitted it, which interrupts an emulated vCPU. */
-	choice->linux_aio = choice->io_uring && choice->emulated && !choice->thread && is_allocated(disk, choice->uri);
 }
 
 static bool has_vhost(const struct domain *d)
@@ -87,5 +75,5 @@ static bool has_vhost(const struct domain *d)
 
 struct qemu_args_nic domain_speed_nic(const struct domain *d)
 {
-	return (struct qemu_args_nic){.vhost = has_vhost(d), .emulated = is_emulated(d)};
+	return (struct qemu_args_nic){.vhost = has_vhost(d)};
 }

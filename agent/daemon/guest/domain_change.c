@@ -23,6 +23,7 @@
 #include "hypervisor/network/bridge.h"
 #include "hypervisor/qemu/qemu_args.h"
 #include "hypervisor/qemu/qemu_plug.h"
+#include "lib/cluster/tcg_quirks.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
@@ -265,16 +266,8 @@ static int change_check_vcpus(const struct domain *d, struct err *err)
 	const char *accel = "tcg";
 
 	(void)host_accel_for(d->host, d->spec, &accel, NULL);
-	/* QEMU 7.2 with TCG does not tell its memory code that a vCPU has gone, and crashes at the next device that is
-	 * added or removed. */
-	if (d->change->want->vcpus < d->spec->vcpus && strcmp(accel, "tcg") == 0)
-		return err_set(err, ENOTSUP,
-			       "without KVM a vCPU cannot be removed from a running guest; stop the domain first");
-	/* The firmware takes part in this, in system management mode, and with TCG the guest then hangs. */
-	if (d->change->want->vcpus > d->spec->vcpus && d->spec->secure_boot && strcmp(accel, "tcg") == 0)
-		return err_set(err, ENOTSUP,
-			       "without KVM a vCPU cannot be added to a guest with Secure Boot; stop the domain first");
-	return 0;
+	const char *blocker = tcg_vcpu_hotplug_blocker(accel, d->spec, d->change->want->vcpus);
+	return blocker ? err_set(err, ENOTSUP, "%s; stop the domain first", blocker) : 0;
 }
 
 static bool change_vcpus(struct domain *d)

@@ -11,6 +11,7 @@
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/migration/guest_measure.h"
+#include "lib/cluster/tcg_quirks.h"
 #include "lib/base/buf.h"
 #include "lib/base/log.h"
 #include "migrate/engine.h"
@@ -167,7 +168,7 @@ static struct engine_options migration_host_options(const struct migration *m)
 
 	host_accel_for(m->host, m->goal->spec, &accel, NULL);
 	return (struct engine_options){
-		.slow_start = qemu_args_scans_slowly(accel, m->host->accel.qemu_version),
+		.slow_start = tcg_needs_unaligned_ram(accel, QEMU_MAJOR(m->host->accel.qemu_version)),
 		.goal = m->goal,
 		.cluster_uuid = m->host->goals->cluster_uuid,
 		.host = m->host->conf.name,

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/cluster/tcg_quirks.h"
 #include "lib/cluster/settings.h"
 #include "clusterd/core/model/domains/device_choice.h"
 #include "clusterd/core/model/migrations/migration_check.h"
@@ -14,8 +15,6 @@
 #include "lib/base/hash_table.h"
 
 #define WHY_MAX MIGRATION_FINDING_CHARS
-/* placement_other_memory() only applies to multiples of this. */
-#define MEMORY_STEP (256u << 10)
 #define ANY_HOST UINT32_MAX
 
 enum verdict { UNKNOWN, FREE, NOT_LIVE, NEVER };
@@ -66,7 +65,7 @@ static uint64_t mark_of(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec;
 	uint64_t h = 0xcbf29ce484222325u ^ spec->huge_pages << 2 ^ (uint64_t)(spec->nomigrate || spec->n_shares) << 1 ^
-		     (spec->memory_bytes % MEMORY_STEP == 0);
+		     (spec->memory_bytes % TCG_UNSAFE_RAM_ALIGN == 0);
 
 	h = mix(mix(mix(h, spec->accel), spec->cpu_model), spec->machine);
 	if ((!*d->host && model_image_saved(m, d)) || devices_needed(m, spec))

@@ -133,7 +133,7 @@ def test_iops_burst_expires_and_edited_limit_applies_live(cluster):
     remove(cluster, "bursts")
 
 
-def test_only_a_raw_file_without_holes_gets_linux_aio(cluster, tmp_path):
+def test_local_raw_files_use_io_uring(cluster, tmp_path):
     tmp_path.chmod(0o755)
     cluster.ctl("pool", "create", "aio", f"dir:{tmp_path}", host="hostA")
     for name in ("thick", "thin"):
@@ -146,7 +146,7 @@ def test_only_a_raw_file_without_holes_gets_linux_aio(cluster, tmp_path):
     remove(cluster, "aio")
     if not engines:
         pytest.fail("this machine has no io_uring for its temporary folder, so QEMU uses threads for all files")
-    assert engines == {"xvda": "native", "xvdb": "io_uring"}
+    assert engines == {"xvda": "io_uring", "xvdb": "io_uring"}
 
 
 @pytest.mark.parametrize("volume_format", ["raw", "qcow2"])

@@ -10,14 +10,10 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
+#include "lib/cluster/tcg_quirks.h"
 #include "clusterd/core/model/domains/placement.h"
 
 #define MIB(bytes) ((bytes) >> 20)
-/* Older QEMUs need memory of an unusual size for the workaround in hypervisor/qemu/qemu_args.c. */
-#define QEMU_EMULATES_HUGE 9
-#define QEMU_RIGHT_TCG 900
-#define TCG_RAM_STEP                                                                                                   \
-	(256u << 10) /* multiples of this are a little more memory before QEMU 9.0 (hypervisor/qemu/qemu_args.c) */
 
 uint64_t placement_size(const Gantry__Host *h, Gantry__HugePages pages)
 {
@@ -60,9 +56,14 @@ const char *placement_lost_network(const Gantry__Host *h, const Gantry__DomainSp
 	return NULL;
 }
 
-static bool is_emulated(const Gantry__Host *h, const Gantry__DomainSpec *spec)
+static bool needs_unaligned_ram(const char *accel, const char *qemu_version)
 {
-	return model_is(spec->accel, "tcg") || model_is(h->accel, "tcg");
+	return tcg_needs_unaligned_ram(accel, (unsigned)strtoul(qemu_version, NULL, 10));
+}
+
+static const char *accel_on(const Gantry__Host *h, const Gantry__DomainSpec *spec)
+{
+	return model_is(spec->accel, "tcg") ? "tcg" : h->accel;
 }
 
 const Gantry__Host *placement_awake(const Gantry__Host *h, Gantry__Host *room)
@@ -104,11 +105,11 @@ static const char *hindrance_of(const struct model *m, const Gantry__Host *h, co
 		return buf;
 	if (model_is(spec->accel, "kvm") && !model_is(h->accel, "kvm"))
 		snprintf(buf, size, "the domain wants KVM, which does not work there");
-	else if (spec->huge_pages && is_emulated(h, spec) && strtoul(h->qemu_version, NULL, 10) < QEMU_EMULATES_HUGE)
+	else if (spec->huge_pages && needs_unaligned_ram(accel_on(h, spec), h->qemu_version))
 		snprintf(buf, size,
 			 "huge pages need KVM, or QEMU %d there instead of %s (or set the domain's gantry_hugepages to "
 			 "0)",
-			 QEMU_EMULATES_HUGE, h->qemu_version);
+			 TCG_DIRTY_BITMAP_FIXED, h->qemu_version);
 	else if (cpu_baseline_obstacle(h, spec, buf, size))
 		return buf;
 	else if (grows)
@@ -230,14 +231,14 @@ bool placement_other_memory(const Gantry__DomainSpec *spec, const char *accel, c
 {
 	unsigned a = placement_qemu_release(from), b = placement_qemu_release(to);
 
-	return a && b && (a < QEMU_RIGHT_TCG) != (b < QEMU_RIGHT_TCG) && model_is(accel, "tcg") &&
-	       spec->memory_bytes % TCG_RAM_STEP == 0;
+	return a && b && needs_unaligned_ram(accel, from) != needs_unaligned_ram(accel, to) &&
+	       spec->memory_bytes % TCG_UNSAFE_RAM_ALIGN == 0;
 }
 
 const char *placement_image_obstacle(const struct model *m, const Gantry__SavedImage *image,
 				     const Gantry__DomainSpec *spec, const Gantry__Host *h, char *buf, size_t size)
 {
-	const char *accel = model_is(spec->accel, "tcg") ? "tcg" : h->accel;
+	const char *accel = accel_on(h, spec);
 
 	if (!model__image_is_shared(m, image) && !model_is(image->host, h->name)) {
 		snprintf(buf, size, "the image %s is only on %s", image->place, image->host);

@@ -107,19 +107,17 @@ static void test_io_tuning_options_map_to_qemu_args(void **state)
 	}
 }
 
-static void test_ioeventfd_setting_matches_accelerator(void **state)
+static void test_tcg_uses_the_same_virtio_notifications_as_kvm(void **state)
 {
 	static const struct {
-		bool emulated, thread_and_vhost;
+		const char *accel;
+		bool thread_and_vhost;
 		const char *words[4];
 	} cases[] = {
-		{false, false, {"'id':'serial','ioeventfd':false", "!'num-queues':1,'ioeventfd'", "!'tx'"}},
-		{true,
-		 false,
-		 {"'id':'serial','ioeventfd':false", "'num-queues':1,'ioeventfd':false",
-		  "'tx':'timer','x-txtimer':300000,'ioeventfd':false"}},
+		{"kvm", false, {"'id':'serial','ioeventfd':false", "!'num-queues':1,'ioeventfd'", "!'tx'"}},
+		{"tcg", false, {"'id':'serial','ioeventfd':false", "!'num-queues':1,'ioeventfd'", "!'tx'"}},
 		/* QEMU refuses an I/O thread without ioeventfd. */
-		{true, true, {"'num-queues':1,'iothread':'io-xvda','serial'", "!'tx'"}},
+		{"tcg", true, {"'num-queues':1,'iothread':'io-xvda','serial'", "!'tx'"}},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
@@ -128,7 +126,7 @@ static void test_ioeventfd_setting_matches_accelerator(void **state)
 		struct qemu_args_nic nic = {.ifname = "vif0", .vhost = cases[i].thread_and_vhost};
 		struct qemu_args_host host = fast_host;
 
-		disk.emulated = nic.emulated = cases[i].emulated;
+		host.accel = cases[i].accel;
 		host.disks = &disk;
 		host.nics = &nic;
 		spec->nic_queues = 1;
@@ -217,7 +215,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_io_tuning_options_map_to_qemu_args),
-		cmocka_unit_test(test_ioeventfd_setting_matches_accelerator),
+		cmocka_unit_test(test_tcg_uses_the_same_virtio_notifications_as_kvm),
 		cmocka_unit_test(test_hotplugged_devices_get_queues_and_io_limits),
 		cmocka_unit_test(test_io_tuning_options_round_trip_through_xl_config),
 		cmocka_unit_test(test_invalid_io_tuning_options_are_rejected),
