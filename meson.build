@@ -12,6 +12,9 @@ add_project_arguments('-D_GNU_SOURCE', '-DGANTRY_VERSION="' + meson.project_vers
 if get_option('b_sanitize') != 'none' or get_option('buildtype') == 'debug'
   add_project_arguments('-DGANTRY_CHECK_STATE', language : 'c')
 endif
+if not get_option('tests')
+  add_project_arguments('-DGANTRY_NO_FAULT_POINTS', language : 'c') # lib/base/fault.h
+endif
 root_inc = include_directories('.')
 
 dep_uv = dependency('libuv')

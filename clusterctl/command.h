@@ -83,7 +83,7 @@ struct invocation {
 	const char *values[COMMAND_OPTIONS_MAX]; /* values of command->options; "" for a flag that is given */
 	enum output_format format;
 	bool format_given;
-	bool whole; /* GANTRY_TEST_WHOLE_JSON: print objects as in the model, with unstable names */
+	bool whole; /* --all-fields: print objects as in the model, with unstable names */
 	enum progress_form progress;
 	const char *socket, *host;
 	uint32_t timeout_s; /* 0: not given */

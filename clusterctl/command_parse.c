@@ -173,6 +173,8 @@ static int set_global(struct invocation *inv, const struct command_option *optio
 		inv->timeout_s = rc == 0 ? (uint32_t)number : 0;
 	} else if (strcmp(option->name, "progress") == 0) {
 		rc = parse_progress(value, &inv->progress, err);
+	} else if (strcmp(option->name, "all-fields") == 0) {
+		inv->whole = true;
 	} else if (strcmp(option->name, "no-wait") == 0) {
 		inv->no_wait = true;
 	} else if (strcmp(option->name, "committed") == 0) {
@@ -698,6 +700,7 @@ static const struct command commands_builtin[] = {
 
 const struct command_option command_globals[] = {
 	{"output", 'o', "FORMAT", "table, json, yaml or name", ARG_FORMAT},
+	{"all-fields", 0, NULL, "with json or yaml: print the internal objects, whose fields may change", ARG_NONE},
 	{"timeout", 0, "S", "timeout in seconds; default: 30 for answers, none for tasks", ARG_TEXT},
 	{"progress", 0, "FORM", "progress of a task: text, all (every report), json (one line each, on stdout) or none",
 	 ARG_PROGRESS},

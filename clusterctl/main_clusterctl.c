@@ -56,7 +56,7 @@ static int print_help(const struct invocation *inv)
 
 int main(int argc, char **argv)
 {
-	struct invocation inv = {.whole = getenv("GANTRY_TEST_WHOLE_JSON") != NULL};
+	struct invocation inv = {0};
 	int status;
 
 	signal(SIGPIPE, SIG_IGN); /* a closed connection is an error, not the end of the program */

@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "lib/base/limits.h"
 
@@ -20,13 +19,11 @@ struct store {
 	bool busy, closing, failed;
 	int rc;
 	struct err err;
-	unsigned delay_ms;
 };
 
 struct store *store_new(uv_loop_t *loop, struct store_db *db, const struct store_callbacks *callbacks, void *data)
 {
 	struct store *store = mem_alloc(sizeof(*store));
-	const char *delay = getenv("GANTRY_TEST_FSYNC_DELAY_MS");
 
 	store->loop = loop;
 	store->db = db;
@@ -35,7 +32,6 @@ struct store *store_new(uv_loop_t *loop, struct store_db *db, const struct store
 	store->tail = &store->head;
 	uv_prepare_init(loop, &store->turn_end);
 	store->turn_end.data = store;
-	store->delay_ms = delay ? (unsigned)strtoul(delay, NULL, 10) : 0;
 	return store;
 }
 
@@ -43,11 +39,8 @@ static void work_write(uv_work_t *work)
 {
 	struct store *store = work->data;
 
-	if (store->running && !store->failed) {
+	if (store->running && !store->failed)
 		store->rc = store_db_write(store->db, store->running, &store->err);
-		if (store->delay_ms)
-			usleep(store->delay_ms * 1000);
-	}
 	if (!store->running && store->closing) {
 		store_db_close(store->db);
 		store->db = NULL;

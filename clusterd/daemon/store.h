@@ -1,8 +1,7 @@
 /* Writes the log to disk without blocking the loop. Batches are written in order in libuv's thread pool, by one
  * worker at a time. Those of one loop iteration, and those that wait for the worker, are one transaction (group
  * commit). Each is answered once, in order. After the first failure nothing is written any more, because the result
- * of a failed fsync is unknown, and all batches get this error. The caller closes the store with store_close(). Test
- * hook: GANTRY_TEST_FSYNC_DELAY_MS in the environment delays every transaction by this time. */
+ * of a failed fsync is unknown, and all batches get this error. The caller closes the store with store_close(). */
 #pragma once
 
 #include <stdint.h>

@@ -30,6 +30,10 @@ If an answer is lost, *clusterctl* repeats the request for 10 seconds. The clust
 *-o*, *--output* _FORMAT_
 	_table_ (the default), _json_, _yaml_, or _name_ (only names, one a line).
 
+*--all-fields*
+	With _json_ or _yaml_: print objects as the cluster stores them, for debugging. Their fields may change in any
+	release.
+
 *--timeout* _S_
 	Timeout in seconds. The default is 30 for answers, and none for tasks.
 

@@ -29,12 +29,13 @@ static bool fault_parse(const char *text)
 	return fault_pauses || strncmp(equals + 1, "exit", 4) == 0;
 }
 
-void fault_init(void)
+bool fault_init(void)
 {
 	const char *text = getenv("GANTRY_FAULT");
 
 	fault_file = getenv("GANTRY_FAULT_FILE");
 	fault_armed = (text && fault_parse(text)) || fault_file;
+	return fault_armed;
 }
 
 static void fault_read_file(void)

@@ -2,15 +2,27 @@
  * the point of this name ("migrate.source.pre-copy"). Otherwise a point costs one branch. With GANTRY_FAULT_FILE=PATH
  * each point looks for the text in that file, so that tests can inject a fault into a running daemon; the file is
  * removed when its point is reached, so that a restarted daemon does not exit again. exit: _exit(1), as if killed.
- * pause: the whole process waits until the file PATH_RUN/fault-continue exists. */
+ * pause: the whole process waits until the file PATH_RUN/fault-continue exists.
+ *
+ * A build with -Dtests=false, such as that of the packages, contains none of this. */
 #pragma once
 
 #include <stdbool.h>
 
+#ifdef GANTRY_NO_FAULT_POINTS
+static inline bool fault_init(void)
+{
+	return false;
+}
+
+static inline void fault_point(const char *name)
+{
+}
+#else
 extern bool fault_armed;
 
-/* Reads the environment once; call it at the beginning of main(). */
-void fault_init(void);
+/* Reads the environment once; call it at the beginning of main(). Returns whether fault injection is enabled. */
+bool fault_init(void);
 void fault__hit(const char *name);
 
 static inline void fault_point(const char *name)
@@ -18,3 +30,4 @@ static inline void fault_point(const char *name)
 	if (__builtin_expect(fault_armed, 0))
 		fault__hit(name);
 }
+#endif

@@ -7,7 +7,8 @@ dep_base = declare_dependency(link_with : lib_base, include_directories : root_i
 lib_system = static_library('system', ['spawn.c', 'write_all.c'], dependencies : dep_base)
 dep_system = declare_dependency(link_with : lib_system, dependencies : dep_base)
 
-lib_daemon = static_library('daemon', ['log.c', 'subprocess.c', 'hostconf.c', 'atomic_file.c', 'fault.c',
+lib_daemon = static_library('daemon', ['log.c', 'subprocess.c', 'hostconf.c', 'atomic_file.c',
   'cpu_load.c', 'path_probe.c', 'proc_stat.c', 'sys_usage.c', 'unix_clients.c'],
+  get_option('tests') ? ['fault.c'] : [],
   include_directories : root_inc, dependencies : [dep_system, dep_qb, dep_uv, dep_cyaml, dep_systemd])
 dep_daemon = declare_dependency(link_with : lib_daemon, dependencies : [dep_system, dep_qb, dep_uv, dep_cyaml])

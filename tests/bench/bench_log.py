@@ -303,19 +303,17 @@ def measure_beside(lab, rounds, seconds):
 
 
 def measure_slow(build, rounds, seconds):
-    """A lab whose disks need SLOW_MS longer for each transaction of the log."""
-    os.environ["GANTRY_TEST_FSYNC_DELAY_MS"] = str(SLOW_MS)
-    try:
-        with Lab(f"bench-slow-{os.getpid()}", hosts=3, build=build, with_parent=os.getpid()) as lab:
-            ours = Ours(lab, lambda text: None)
-            schedule(lab, realtime=False)
-            runs = []
-            for _ in range(rounds):
-                runs.append(ours.run(64, seconds))
-                say_run(f"{SLOW_MS} ms slower fsync", runs[-1])
-            return runs
-    finally:
-        del os.environ["GANTRY_TEST_FSYNC_DELAY_MS"]
+    """A lab whose disks need SLOW_MS longer for each sync."""
+    with Lab(f"bench-slow-{os.getpid()}", hosts=3, build=build, with_parent=os.getpid()) as lab:
+        for host in lab.hosts:
+            lab.setenv(host, LD_PRELOAD=str(lab.build / "tests/bench/slow_sync.so"), SLOW_SYNC_MS=str(SLOW_MS))
+        ours = Ours(lab, lambda text: None)
+        schedule(lab, realtime=False)
+        runs = []
+        for _ in range(rounds):
+            runs.append(ours.run(64, seconds))
+            say_run(f"{SLOW_MS} ms slower fsync", runs[-1])
+        return runs
 
 
 def measure_disturbed(build):

@@ -67,7 +67,7 @@ class Cluster:
         return json.loads(self.whole_json(*arguments, host=host))
 
     def whole_json(self, *arguments, host=None):
-        command = ["env", "GANTRY_TEST_WHOLE_JSON=1", "clusterctl", *map(str, arguments), "-o", "json"]
+        command = ["clusterctl", "--all-fields", *map(str, arguments), "-o", "json"]
         return self.lab.exec(host or self.any_host(), command, timeout=90).stdout
 
     def start_ctl(self, *arguments, host=None):

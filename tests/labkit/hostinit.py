@@ -268,6 +268,9 @@ class Init:
         action = request["action"]
         if action == "status":
             return {"ok": True, "services": [service.describe() for service in self.services.values()]}
+        if action == "setenv":
+            self.environment = {**self.environment, **request["variables"]}
+            return {"ok": True}
         if action == "clock":
             return self.set_clock(request["seconds"])
         name = {"agent": "gantry-agent"}.get(request["service"], request["service"])

@@ -302,6 +302,11 @@ class Lab:
         self._require_host(host)
         self._ask(self.host_state(host) / "init.sock", {"action": "clock", "seconds": seconds}, host)
 
+    def setenv(self, host, **variables):
+        """Add to the environment of the daemons that the host starts from now on, until it boots again."""
+        self._require_host(host)
+        self._ask(self.host_state(host) / "init.sock", {"action": "setenv", "variables": variables}, host)
+
     def services(self, host):
         return {service["name"]: service for service in self.service(host, "status")["services"]}
 

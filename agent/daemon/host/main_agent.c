@@ -213,12 +213,13 @@ int main(int argc, char **argv)
 		return maintenance_run(options.maintenance);
 	if (options.thaw)
 		return guest_thaw_run(options.thaw);
-	fault_init();
 	/* If a peer closes its socket, only that write fails, and not the agent. */
 	signal(SIGPIPE, SIG_IGN);
 	/* libuv reads this once, at its first use: each stalled pool blocks one thread, and there may be many pools. */
 	setenv("UV_THREADPOOL_SIZE", "16", 0);
 	log_open("gantry-agent", options.debug, BLACKBOX);
+	if (fault_init())
+		log_notice("fault injection is enabled by the environment");
 	a.host.loop = uv_default_loop();
 	rc = main_prepare(&a, options.config, &err);
 	if (rc == 0 && main_signals(&a, signals) < 0)

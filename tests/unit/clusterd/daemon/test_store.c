@@ -564,15 +564,13 @@ static void test_log_store_batches_queued_writes_in_order(void **state)
 {
 	struct watcher w = {0};
 	struct err err = {0};
-	uint64_t begin;
 	uv_loop_t loop;
 	struct store *store;
 
 	uv_loop_init(&loop);
-	setenv("GANTRY_TEST_FSYNC_DELAY_MS", "50", 1);
+	faulty_vfs_install(0);
 	store = store_new(&loop, open_db(), &callbacks, &w);
-	unsetenv("GANTRY_TEST_FSYNC_DELAY_MS");
-	begin = uv_hrtime();
+	faulty.n_syncs = 0;
 	for (uint64_t i = 1; i <= 100; i++)
 		write_batch(store, i, i, 10);
 	store_snapshot(store, 60, 1, "state", 5, (uint32_t[]){1}, 1);
@@ -581,7 +579,7 @@ static void test_log_store_batches_queued_writes_in_order(void **state)
 	assert_int_equal(w.n_ok, 100);
 	assert_int_equal(w.snapshot, 60);
 	/* One transaction for the first, one for all that waited meanwhile: not a hundred. */
-	assert_true((uv_hrtime() - begin) / 1000000 < 1000);
+	assert_in_range(faulty.n_syncs, 1, 5);
 	store_close(store);
 	while (!w.closed)
 		uv_run(&loop, UV_RUN_ONCE);
