@@ -1,42 +1,132 @@
 #include "migrate/cipher.h"
 
 #include <errno.h>
-#include <intel-ipsec-mb.h>
+#include <limits.h>
 #include <openssl/core_names.h>
 #include <openssl/crypto.h>
+#include <openssl/evp.h>
 #include <openssl/kdf.h>
 #include <openssl/params.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#ifdef HAVE_IPSEC_MB
+#include <intel-ipsec-mb.h>
+#endif
 
 #include "lib/base/buf.h"
 
 #define KEY_BYTES 16
 #define NONCE_BYTES 12
 
+struct record {
+	uint8_t *bytes;
+	size_t len;
+	const void *aad;
+	size_t aad_len;
+	uint8_t nonce[NONCE_BYTES];
+};
+
+/* An implementation of AES-128-GCM that works in place. decrypt() returns whether the tag is right. */
+struct backend {
+	void (*set_key)(struct cipher *s, const uint8_t *key);
+	void (*encrypt)(struct cipher *s, const struct record *r, uint8_t *ret_tag);
+	bool (*decrypt)(struct cipher *s, const struct record *r, const uint8_t *tag);
+};
+
 struct cipher {
+#ifdef HAVE_IPSEC_MB
 	struct gcm_key_data key; /* first member: it needs an alignment of 64 bytes */
+#endif
+	EVP_CIPHER_CTX *openssl;
+	const struct backend *backend;
 	uint8_t start[NONCE_BYTES];
 	uint8_t secret[CIPHER_SECRET_BYTES]; /* from which the next key is derived */
 	uint64_t records, bytes;	     /* encrypted with this key */
 	bool reply;
 };
 
+static void openssl_set_key(struct cipher *s, const uint8_t *key)
+{
+	if (!s->openssl)
+		s->openssl = EVP_CIPHER_CTX_new();
+	if (!s->openssl || EVP_EncryptInit_ex(s->openssl, EVP_aes_128_gcm(), NULL, key, NULL) != 1)
+		abort();
+}
+
+static void openssl_update(struct cipher *s, const struct record *r, bool encrypt)
+{
+	int n;
+
+	if (r->len > INT_MAX || r->aad_len > INT_MAX ||
+	    EVP_CipherInit_ex(s->openssl, NULL, NULL, NULL, r->nonce, encrypt) != 1 ||
+	    EVP_CipherUpdate(s->openssl, NULL, &n, r->aad, (int)r->aad_len) != 1 ||
+	    EVP_CipherUpdate(s->openssl, r->bytes, &n, r->bytes, (int)r->len) != 1)
+		abort();
+}
+
+static void openssl_encrypt(struct cipher *s, const struct record *r, uint8_t *ret_tag)
+{
+	int n;
+
+	openssl_update(s, r, true);
+	if (EVP_EncryptFinal_ex(s->openssl, r->bytes + r->len, &n) != 1 ||
+	    EVP_CIPHER_CTX_ctrl(s->openssl, EVP_CTRL_GCM_GET_TAG, CIPHER_TAG_BYTES, ret_tag) != 1)
+		abort();
+}
+
+static bool openssl_decrypt(struct cipher *s, const struct record *r, const uint8_t *tag)
+{
+	int n;
+
+	openssl_update(s, r, false);
+	return EVP_CIPHER_CTX_ctrl(s->openssl, EVP_CTRL_GCM_SET_TAG, CIPHER_TAG_BYTES, (void *)tag) == 1 &&
+	       EVP_DecryptFinal_ex(s->openssl, r->bytes + r->len, &n) == 1;
+}
+
+static const struct backend openssl_backend = {openssl_set_key, openssl_encrypt, openssl_decrypt};
+static const struct backend *fastest_backend = &openssl_backend;
+
+#ifdef HAVE_IPSEC_MB
 /* The library's table of functions for this processor; it is never written to after its initialization. */
 static IMB_MGR *functions;
 
-static void functions_find(void)
+static void ipsec_set_key(struct cipher *s, const uint8_t *key)
 {
-	IMB_ARCH arch;
+	IMB_AES128_GCM_PRE(functions, key, &s->key);
+}
+
+static void ipsec_encrypt(struct cipher *s, const struct record *r, uint8_t *ret_tag)
+{
+	struct gcm_context_data context;
+
+	IMB_AES128_GCM_ENC(functions, &s->key, &context, r->bytes, r->bytes, r->len, r->nonce, r->aad, r->aad_len,
+			   ret_tag, CIPHER_TAG_BYTES);
+}
+
+static bool ipsec_decrypt(struct cipher *s, const struct record *r, const uint8_t *tag)
+{
+	struct gcm_context_data context;
+	uint8_t found[CIPHER_TAG_BYTES];
+
+	IMB_AES128_GCM_DEC(functions, &s->key, &context, r->bytes, r->bytes, r->len, r->nonce, r->aad, r->aad_len,
+			   found, CIPHER_TAG_BYTES);
+	return CRYPTO_memcmp(found, tag, CIPHER_TAG_BYTES) == 0;
+}
+
+/* Leaves OpenSSL selected on a processor without AES instructions. */
+static void ipsec_probe(void)
+{
+	static const struct backend backend = {ipsec_set_key, ipsec_encrypt, ipsec_decrypt};
+	IMB_ARCH arch = IMB_ARCH_NONE;
 
 	functions = alloc_mb_mgr(0);
-	if (!functions)
-		abort();
-	init_mb_mgr_auto(functions, &arch);
-	if (imb_get_errno(functions))
-		abort(); /* no AES instructions: current guests would not run on such a processor either */
+	if (functions)
+		init_mb_mgr_auto(functions, &arch);
+	if (arch >= IMB_ARCH_SSE && imb_get_errno(functions) == 0)
+		fastest_backend = &backend;
 }
+#endif
 
 /* HKDF-Expand (RFC 5869 section 2.3). */
 static void expand(const uint8_t secret[CIPHER_SECRET_BYTES], const char *info, uint8_t *out, size_t len)
@@ -65,30 +155,46 @@ static void next_key(struct cipher *s)
 	expand(s->secret, s->reply ? "gantry migration reply" : "gantry migration forward", block, sizeof(block));
 	memcpy(s->secret, block, CIPHER_SECRET_BYTES);
 	memcpy(s->start, block + CIPHER_SECRET_BYTES + KEY_BYTES, NONCE_BYTES);
-	IMB_AES128_GCM_PRE(functions, block + CIPHER_SECRET_BYTES, &s->key);
+	s->backend->set_key(s, block + CIPHER_SECRET_BYTES);
 	OPENSSL_cleanse(block, sizeof(block));
 	s->records = s->bytes = 0;
 }
 
-struct cipher *cipher_new(const uint8_t secret[CIPHER_SECRET_BYTES], bool reply)
+static struct cipher *create(const struct backend *backend, const uint8_t secret[CIPHER_SECRET_BYTES], bool reply)
 {
-	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	struct cipher *s = aligned_alloc(64, (sizeof(*s) + 63) & ~(size_t)63);
 
 	if (!s)
 		abort();
-	pthread_once(&once, functions_find);
 	memset(s, 0, sizeof(*s));
 	memcpy(s->secret, secret, CIPHER_SECRET_BYTES);
+	s->backend = backend;
 	s->reply = reply;
 	next_key(s);
 	return s;
 }
 
+struct cipher *cipher_new(const uint8_t secret[CIPHER_SECRET_BYTES], bool reply)
+{
+#ifdef HAVE_IPSEC_MB
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+	pthread_once(&once, ipsec_probe);
+#endif
+	return create(fastest_backend, secret, reply);
+}
+
+struct cipher *cipher_new_openssl(const uint8_t secret[CIPHER_SECRET_BYTES], bool reply)
+{
+	return create(&openssl_backend, secret, reply);
+}
+
 struct cipher *cipher_free(struct cipher *s)
 {
-	if (s)
-		OPENSSL_cleanse(s, sizeof(*s));
+	if (!s)
+		return NULL;
+	EVP_CIPHER_CTX_free(s->openssl);
+	OPENSSL_cleanse(s, sizeof(*s));
 	free(s);
 	return NULL;
 }
@@ -108,22 +214,17 @@ static void next_nonce(struct cipher *s, size_t len, uint8_t nonce[NONCE_BYTES])
 void cipher_close(struct cipher *s, uint8_t *bytes, size_t len, const void *aad, size_t aad_len,
 		  uint8_t ret_tag[CIPHER_TAG_BYTES])
 {
-	struct gcm_context_data context;
-	uint8_t nonce[NONCE_BYTES];
+	struct record r = {bytes, len, aad, aad_len};
 
-	next_nonce(s, len, nonce);
-	IMB_AES128_GCM_ENC(functions, &s->key, &context, bytes, bytes, len, nonce, aad, aad_len, ret_tag,
-			   CIPHER_TAG_BYTES);
+	next_nonce(s, len, r.nonce);
+	s->backend->encrypt(s, &r, ret_tag);
 }
 
 int cipher_open(struct cipher *s, uint8_t *bytes, size_t len, const void *aad, size_t aad_len,
 		const uint8_t tag[CIPHER_TAG_BYTES])
 {
-	struct gcm_context_data context;
-	uint8_t nonce[NONCE_BYTES], found[CIPHER_TAG_BYTES];
+	struct record r = {bytes, len, aad, aad_len};
 
-	next_nonce(s, len, nonce);
-	IMB_AES128_GCM_DEC(functions, &s->key, &context, bytes, bytes, len, nonce, aad, aad_len, found,
-			   CIPHER_TAG_BYTES);
-	return CRYPTO_memcmp(found, tag, CIPHER_TAG_BYTES) ? -EBADMSG : 0;
+	next_nonce(s, len, r.nonce);
+	return s->backend->decrypt(s, &r, tag) ? 0 : -EBADMSG;
 }

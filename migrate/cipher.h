@@ -17,6 +17,9 @@
 struct cipher;
 /* secret: from the TLS exporter, the same on both sides. reply: the direction destination to source. */
 struct cipher *cipher_new(const uint8_t secret[CIPHER_SECRET_BYTES], bool reply);
+/* As cipher_new(), which prefers ipsec-mb if the build and the processor support it, but always with OpenSSL. Both
+ * produce the same records. */
+struct cipher *cipher_new_openssl(const uint8_t secret[CIPHER_SECRET_BYTES], bool reply);
 struct cipher *cipher_free(struct cipher *s); /* NULL is allowed; wipes the keys */
 /* Encrypts in place. aad: sent in the clear before the record, and authenticated with it. */
 void cipher_close(struct cipher *s, uint8_t *bytes, size_t len, const void *aad, size_t aad_len,

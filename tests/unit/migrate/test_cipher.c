@@ -127,6 +127,31 @@ static void test_cipher_matches_standard_aes_gcm(void **state)
 	cipher_free(a);
 }
 
+static void test_openssl_fallback_interoperates_with_ipsec_mb(void **state)
+{
+	static const size_t sizes[] = {0, 1, 15, 16, 17, 4096, 70001};
+	static uint8_t plain[70001], bytes[sizeof(plain)];
+	struct cipher *ends[] = {cipher_new(secret, false), cipher_new_openssl(secret, false)};
+	uint8_t tag[CIPHER_TAG_BYTES];
+
+	for (size_t i = 0; i < sizeof(plain); i++)
+		plain[i] = (uint8_t)(i % 251);
+	for (size_t i = 0; i < 2 * sizeof(sizes) / sizeof(*sizes); i++) {
+		struct cipher *from = ends[i % 2], *to = ends[1 - i % 2];
+		size_t len = sizes[i / 2], aad_len = i % 5;
+
+		memcpy(bytes, plain, len);
+		cipher_close(from, bytes, len, "clear", aad_len, tag);
+		assert_int_equal(cipher_open(to, bytes, len, "clear", aad_len, tag), 0);
+		assert_memory_equal(bytes, plain, len);
+		cipher_close(from, bytes, len, "clear", aad_len, tag);
+		tag[CIPHER_TAG_BYTES - 1] ^= 1;
+		assert_int_equal(cipher_open(to, bytes, len, "clear", aad_len, tag), -EBADMSG);
+	}
+	cipher_free(ends[0]);
+	cipher_free(ends[1]);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -134,6 +159,7 @@ int main(void)
 		cmocka_unit_test(test_wrong_key_fails_decryption),
 		cmocka_unit_test(test_cipher_detects_every_bit_flip),
 		cmocka_unit_test(test_cipher_matches_standard_aes_gcm),
+		cmocka_unit_test(test_openssl_fallback_interoperates_with_ipsec_mb),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
