@@ -7,7 +7,7 @@ lib_rfb = static_library('rfb', ['vnc/rfb_password.c', 'vnc/rfb_relay.c'], inclu
 dep_rfb = declare_dependency(link_with : [lib_rfb, lib_rfb_words], dependencies : [dep_base, dep_openssl])
 xm_program = custom_target('xm_program', input : 'import/xm_program.py', output : 'xm_program.c',
   command : [find_program('../tools/embed-text'), '@INPUT@', '@OUTPUT@'])
-clusterctl_deps = [dep_cluster_view, dep_finish, dep_password, dep_openssl, dep_rfb, dep_spec, dep_xxhash,
+clusterctl_deps = [dep_cluster_view, dep_finish, dep_password, dep_openssl, dep_rfb, dep_spec, dep_xxhash, dep_archive,
   dep_libvirt_xml, dep_qemu_args, dep_rpc, dep_pbjson, dep_daemon, dep_smartcols, dep_yaml, dep_jansson, dep_store_db,
   dep_firmware, dep_curl.partial_dependency(compile_args : true)] # esxi/esxi_libs.h loads it
 lib_clusterctl = static_library('clusterctl', [xm_program,

@@ -1,5 +1,7 @@
 #include "clusterctl/import/ova_package.h"
 
+#include <archive.h>
+#include <archive_entry.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -15,44 +17,35 @@
 
 #define BLOCK 512u
 #define PARTS_MAX (1u << 22)	  /* XenServer splits disks into pieces */
-#define TEXT_MAX_BYTES (1u << 20) /* of an envelope, a manifest or a long name */
+#define TEXT_MAX_BYTES (1u << 20) /* of an envelope or a manifest */
 #define STEP_BYTES (1u << 20)
+#define USTAR_MAX_BYTES ((UINT64_C(1) << 33) - 1)
 #define BAD(...) err_set_status(err, EINVAL, STATUS(BAD_DATA), __VA_ARGS__)
 
-/* ---- tar: ustar, sizes in base 256, GNU's long names, and the pax records "path" and "size" ---- */
+/* ---- tar ---- */
 
-static bool take_octal(const uint8_t *field, size_t len, uint64_t *ret)
+static struct archive *tar_reader_new(void)
 {
-	uint64_t value = 0;
-	size_t i = 0;
+	struct archive *tar = archive_read_new();
 
-	if (field[0] & 0x80) {
-		value = field[0] & 0x7f;
-		for (i = 1; i < len; i++) {
-			if (value >> 55)
-				return false;
-			value = value << 8 | field[i];
-		}
-		*ret = value;
-		return true;
-	}
-	while (i < len && field[i] == ' ')
-		i++;
-	for (; i < len && field[i] >= '0' && field[i] <= '7'; i++)
-		value = value << 3 | (uint64_t)(field[i] - '0');
-	*ret = value;
-	return i == len || field[i] == '\0' || field[i] == ' ';
+	if (!tar || archive_read_support_format_tar(tar) != ARCHIVE_OK)
+		abort();
+	return tar;
+}
+
+static const char *tar_error(struct archive *tar)
+{
+	return archive_error_string(tar) ?: "invalid header";
 }
 
 bool ova_is_tar(const uint8_t *block, size_t len)
 {
-	uint64_t want, sum = 0;
+	struct archive *tar = tar_reader_new();
+	/* Zeros would count as an empty archive. */
+	bool is_tar = len >= BLOCK && block[0] != '\0' && archive_read_open_memory(tar, block, BLOCK) == ARCHIVE_OK;
 
-	if (len < BLOCK || block[0] == '\0' || !take_octal(block + 148, 8, &want))
-		return false;
-	for (size_t i = 0; i < BLOCK; i++)
-		sum += i >= 148 && i < 156 ? ' ' : block[i];
-	return sum == want;
+	archive_read_free(tar);
+	return is_tar;
 }
 
 static int read_at(const char *path, int fd, void *data, size_t len, uint64_t offset, struct err *err)
@@ -69,102 +62,50 @@ static int read_at(const char *path, int fd, void *data, size_t len, uint64_t of
 	return 0;
 }
 
-/* Parses records of a pax header such as "27 path=a name\n", and skips unknown ones. */
-static void take_pax(const char *text, char **name, uint64_t *size)
-{
-	while (*text != '\0') {
-		const char *p = text;
-		uint64_t len, value;
-		if (!str_take_number(&p, &len) || *p != ' ' || len > strlen(text) || len < (uint64_t)(p - text) + 2)
-			return;
-		bool is_path = strncmp(p, " path=", 6) == 0, is_size = strncmp(p, " size=", 6) == 0;
-		text += len;
-		if (!is_path && !is_size)
-			continue;
-		p += 6;
-		if (is_path && p < text) {
-			free(*name);
-			*name = str_printf("%.*s", (int)(text - p - 1), p);
-		} else if (is_size && str_take_number(&p, &value)) {
-			*size = value;
-		}
-	}
-}
-
 static void add_part(struct ova_package *p, const char *name, int fd, uint64_t offset, uint64_t size)
 {
 	p->parts = mem_realloc(p->parts, mem_room(p->n_parts + 1) * sizeof(*p->parts));
 	p->parts[p->n_parts++] = (struct ova_part){.name = str_dup(name), .fd = fd, .offset = offset, .size = size};
 }
 
-/* Properties of the next file, from the headers before it. */
-struct next_file {
-	char *name;
-	uint64_t size; /* UINT64_MAX: not set */
-};
-
-static int take_header(struct ova_package *p, const uint8_t *block, uint64_t offset, uint64_t end,
-		       struct next_file *next, uint64_t *ret_size, struct err *err)
+/* Records where the data of the member lie whose header has just been read. end: the size of the archive. */
+static int add_member(struct ova_package *p, struct archive *tar, struct archive_entry *entry, uint64_t end,
+		      struct err *err)
 {
-	char type = (char)block[156];
-	uint64_t size;
+	uint64_t offset = (uint64_t)archive_filter_bytes(tar, 0), size = (uint64_t)archive_entry_size(entry);
+	const char *name = archive_entry_pathname(entry);
 
-	if (!ova_is_tar(block, BLOCK) || !take_octal(block + 124, 12, &size))
-		return BAD("%s is damaged at byte %llu: copy it again", p->path, (unsigned long long)(offset - BLOCK));
-	if ((type == '0' || type == '\0') && next->size != UINT64_MAX)
-		size = next->size;
-	if (size > end - offset)
-		return BAD("%s is incomplete: it ends in the middle of %.100s; copy it again", p->path,
-			   next->name ? next->name : (const char *)block);
-	*ret_size = size;
-	if (type == 'x' || type == 'L') {
-		if (size > TEXT_MAX_BYTES)
-			return BAD("%s is damaged at byte %llu: a name has %llu bytes", p->path,
-				   (unsigned long long)offset, (unsigned long long)size);
-		_cleanup_free_ char *text = mem_alloc((size_t)size + 1);
-		int rc = read_at(p->path, p->fd, text, (size_t)size, offset, err);
-		if (type == 'x') {
-			take_pax(text, &next->name, &next->size);
-		} else {
-			free(next->name);
-			next->name = TAKE_PTR(text);
-		}
-		return rc;
-	}
-	if (type == '0' || type == '\0') {
-		_cleanup_free_ char *name =
-			next->name ? TAKE_PTR(next->name) : str_printf("%.100s", (const char *)block);
-		if (p->n_parts == PARTS_MAX)
-			return BAD("%s has more than %u files, so it is not a virtual machine", p->path, PARTS_MAX);
-		add_part(p, strncmp(name, "./", 2) == 0 ? name + 2 : name, p->fd, offset, size);
-	}
-	/* Such headers apply only to the next file; 'g' applies to all. */
-	if (type != 'g') {
-		free(next->name);
-		*next = (struct next_file){.size = UINT64_MAX};
-	}
+	if (!name || archive_entry_filetype(entry) != AE_IFREG || archive_entry_hardlink(entry))
+		return 0;
+	if (archive_entry_sparse_count(entry) > 0)
+		return BAD("%s: %.100s is stored as a sparse file: pack it again without --sparse", p->path, name);
+	if (offset > end || size > end - offset)
+		return BAD("%s is incomplete: it ends in the middle of %.100s; copy it again", p->path, name);
+	if (p->n_parts == PARTS_MAX)
+		return BAD("%s has more than %u files, so it is not a virtual machine", p->path, PARTS_MAX);
+	add_part(p, strncmp(name, "./", 2) == 0 ? name + 2 : name, p->fd, offset, size);
 	return 0;
 }
 
 static int read_archive(struct ova_package *p, uint64_t end, struct err *err)
 {
-	static const uint8_t zeros[BLOCK];
-	struct next_file next = {.size = UINT64_MAX};
-	uint8_t block[BLOCK];
-	uint64_t at = 0;
-	int rc = 0;
+	struct archive *tar = tar_reader_new();
+	struct archive_entry *entry;
+	int status, rc = 0;
 
-	while (rc == 0 && at < end) {
-		uint64_t size = 0;
-		rc = read_at(p->path, p->fd, block, BLOCK, at, err);
-		if (rc == 0 && memcmp(block, zeros, BLOCK) == 0)
-			break;
-		at += BLOCK;
-		if (rc == 0)
-			rc = take_header(p, block, at, end, &next, &size, err);
-		at += (size + BLOCK - 1) / BLOCK * BLOCK;
+	if (archive_read_open_fd(tar, p->fd, BLOCK) != ARCHIVE_OK)
+		rc = err_set(err, EIO, "cannot read %s: %s", p->path, tar_error(tar));
+	while (rc == 0 && (status = archive_read_next_header(tar, &entry)) != ARCHIVE_EOF) {
+		/* A name that is not ASCII causes a warning in the C locale, and keeps its bytes. */
+		if (status == ARCHIVE_OK || status == ARCHIVE_WARN)
+			rc = add_member(p, tar, entry, end, err);
+		else
+			rc = BAD("%s is damaged at byte %lld (%s): copy it again", p->path,
+				 (long long)(status == ARCHIVE_FATAL ? archive_filter_bytes(tar, 0)
+								     : archive_read_header_position(tar)),
+				 tar_error(tar));
 	}
-	free(next.name);
+	archive_read_free(tar);
 	return rc;
 }
 
@@ -388,49 +329,53 @@ int ova_sum(const char *name, int fd, uint64_t size, char *ret, struct err *err)
 	return ova_digest(name, &(struct ova_part){.fd = fd, .size = size}, EVP_sha256(), ret, err);
 }
 
-/* Writes a ustar header. Sizes with more than eleven octal digits are in base 256, as in GNU tar. */
-static void make_header(const char *name, uint64_t size, uint8_t *block)
+static int write_error(struct archive *tar, struct err *err)
 {
-	unsigned sum = 0;
+	int code = archive_errno(tar);
 
-	memset(block, 0, BLOCK);
-	snprintf((char *)block, 100, "%s", name);
-	memcpy(block + 100, "0000644", 8);
-	memcpy(block + 108, "0000000", 8);
-	memcpy(block + 116, "0000000", 8);
-	if (size >> 33 == 0) {
-		snprintf((char *)block + 124, 12, "%011llo", (unsigned long long)size);
-	} else {
-		block[124] = 0x80;
-		for (int i = 0; i < 8; i++)
-			block[135 - i] = (uint8_t)(size >> 8 * i);
+	return err_set(err, code > 0 ? code : EIO, "cannot write: %s%s", code > 0 ? strerror(code) : tar_error(tar),
+		       code == ENOSPC ? "; TMPDIR can name a directory with more space" : "");
+}
+
+static int write_member(struct archive *tar, const struct ova_part *part, struct err *err)
+{
+	_cleanup_free_ uint8_t *data = mem_alloc(STEP_BYTES);
+	struct archive_entry *entry = archive_entry_new();
+
+	if (!entry)
+		abort();
+	archive_entry_set_pathname(entry, part->name);
+	archive_entry_set_mode(entry, AE_IFREG | 0644);
+	archive_entry_set_size(entry, (la_int64_t)part->size);
+	int rc = archive_write_header(tar, entry) == ARCHIVE_OK ? 0 : write_error(tar, err);
+	archive_entry_free(entry);
+	for (uint64_t at = 0, step; rc == 0 && at < part->size; at += step) {
+		step = part->size - at < STEP_BYTES ? part->size - at : STEP_BYTES;
+		rc = read_at(part->name, part->fd, data, (size_t)step, part->offset + at, err);
+		if (rc == 0 && archive_write_data(tar, data, (size_t)step) != (la_ssize_t)step)
+			rc = write_error(tar, err);
 	}
-	memcpy(block + 136, "00000000000", 12);
-	memcpy(block + 148, "        ", 8);
-	block[156] = '0';
-	memcpy(block + 257, "ustar\00000", 8);
-	for (size_t i = 0; i < BLOCK; i++)
-		sum += block[i];
-	snprintf((char *)block + 148, 7, "%06o", sum);
+	return rc < 0 ? err_prefix(err, rc, "%s", part->name) : 0;
 }
 
-int ova_add(int out, const char *name, int fd, const char *text, uint64_t size, struct err *err)
+int ova_write(int out, const struct ova_part *parts, size_t n, struct err *err)
 {
-	static const uint8_t zeros[BLOCK];
-	uint8_t block[BLOCK];
+	struct archive *tar = archive_write_new();
+	int format = ARCHIVE_FORMAT_TAR_USTAR, rc = 0;
 
-	make_header(name, size, block);
-	int rc = write_all(out, block, BLOCK, err);
-	if (rc == 0 && fd < 0)
-		rc = write_all(out, text, (size_t)size, err);
-	else if (rc == 0)
-		rc = ova_copy(&(struct ova_part){.name = (char *)name, .fd = fd, .size = size}, out, err);
-	return rc == 0 ? write_all(out, zeros, (size_t)(-size % BLOCK), err) : rc;
-}
-
-int ova_end(int out, struct err *err)
-{
-	static const uint8_t zeros[2 * BLOCK];
-
-	return write_all(out, zeros, sizeof(zeros), err);
+	if (!tar)
+		abort();
+	/* OVF prescribes ustar. For larger members GNU's format is closest to it: it needs no further header. */
+	for (size_t i = 0; i < n; i++)
+		if (parts[i].size > USTAR_MAX_BYTES)
+			format = ARCHIVE_FORMAT_TAR_GNUTAR;
+	if (archive_write_set_format(tar, format) != ARCHIVE_OK ||
+	    archive_write_set_bytes_per_block(tar, 0) != ARCHIVE_OK || archive_write_open_fd(tar, out) != ARCHIVE_OK)
+		rc = write_error(tar, err);
+	for (size_t i = 0; rc == 0 && i < n; i++)
+		rc = write_member(tar, &parts[i], err);
+	if (archive_write_close(tar) != ARCHIVE_OK && rc == 0)
+		rc = write_error(tar, err);
+	archive_write_free(tar);
+	return rc;
 }

@@ -48,8 +48,6 @@ uint64_t ova_disk_bytes(const struct ova_part *part);
 
 /* Calculates the SHA-256 of a file as hexadecimal digits. ret: 65 bytes. */
 int ova_sum(const char *name, int fd, uint64_t size, char *ret, struct err *err);
-/* Appends a file to the archive `out`, with all contents of fd, or with the text if fd is -1. name: less than 100
- * bytes. */
-int ova_add(int out, const char *name, int fd, const char *text, uint64_t size, struct err *err);
-/* Ends the archive. */
-int ova_end(int out, struct err *err);
+/* Writes a complete archive of the parts to `out`; all descriptors stay open. Names have less than 100 bytes. -EINVAL:
+ * a part's file is too short; otherwise the errno of reading or writing, such as -ENOSPC or -EIO. */
+int ova_write(int out, const struct ova_part *parts, size_t n, struct err *err);

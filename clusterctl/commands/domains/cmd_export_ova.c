@@ -92,15 +92,19 @@ static int write_archive(struct invocation *inv, const Gantry__DomainSpec *spec,
 		rc = file_target_fail(inv, "write", name);
 	if (rc == 0)
 		rc = ova_sum(name, text, strlen(envelope), sum, &inv->err);
-	if (rc == 0) {
-		note_sum(p, name, sum);
-		rc = ova_add(out, name, text, NULL, strlen(envelope), &inv->err);
-	}
-	if (rc == 0)
-		rc = ova_add(out, manifest, -1, buf_str(&p->manifest), p->manifest.len, &inv->err);
-	for (size_t i = 0; i < p->n && rc == 0; i++)
-		rc = ova_add(out, p->disks[i].name, p->fds[i], NULL, p->disks[i].file_bytes, &inv->err);
-	return rc == 0 ? ova_end(out, &inv->err) : rc;
+	if (rc != 0)
+		return rc;
+	note_sum(p, name, sum);
+	if (write(text, p->manifest.data, p->manifest.len) != (ssize_t)p->manifest.len)
+		return file_target_fail(inv, "write", manifest);
+	struct ova_part parts[2 + OVF_DISKS_MAX] = {
+		{.name = name, .fd = text, .size = strlen(envelope)},
+		{.name = manifest, .fd = text, .offset = strlen(envelope), .size = p->manifest.len},
+	};
+	for (size_t i = 0; i < p->n; i++)
+		parts[2 + i] =
+			(struct ova_part){.name = p->disks[i].name, .fd = p->fds[i], .size = p->disks[i].file_bytes};
+	return ova_write(out, parts, 2 + p->n, &inv->err);
 }
 
 static void clear(struct package *p)

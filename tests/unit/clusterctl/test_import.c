@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
+#include <fcntl.h>
 #include <cmocka.h>
 
 #include "clusterctl/import/import_machine.h"
@@ -322,7 +324,7 @@ static void test_corrupt_ova_and_xva_archives_are_rejected(void **state)
 	check_damage("plain.ova", 0, 512, "the checksum of a.ovf is wrong");
 	check_damage("plain.ova", 0, 1024, "is damaged at byte 1024");
 	check_damage("plain.ova", 514, 0, "ends in the middle of a.ovf");
-	check_damage("plain.ova", 1100, 0, "in the middle of a file");
+	check_damage("plain.ova", 1100, 0, "is damaged at byte 1024 (Truncated");
 	check_damage("pieces.xva", 0, 1540, "the checksum of Ref:4/00000000 is wrong");
 	check_damage("pieces.xva", 0, 3600, "the checksum of Ref:4/00000002 is wrong");
 }
@@ -370,6 +372,78 @@ static void test_ovf_disk_symlink_is_rejected(void **state)
 	assert_true(ova_find(&p, "m.vmdk", &part, &err) < 0);
 	assert_non_null(strstr(err.text, "which is not a regular file"));
 	ova_close(&p);
+}
+
+static void test_sparse_tar_member_is_rejected(void **state)
+{
+	static const char *const commands[] = {
+		"truncate -s 1M s.raw && tar --sparse --format=gnu -cf s.ova s.raw",
+		"tar --sparse --format=pax -cf s.ova s.raw",
+		"echo x >> s.raw && tar --sparse --format=gnu -cf s.ova s.raw",
+		"tar --sparse --format=pax -cf s.ova s.raw",
+	};
+	_cleanup_free_ char *path = str_printf("%s/s.ova", folder);
+
+	for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
+		struct ova_package p;
+		struct err err = {0};
+
+		run_in_folder(commands[i]);
+		assert_int_equal(ova_open(path, &p, &err), -EINVAL);
+		assert_non_null(strstr(err.text, "s.raw is stored as a sparse file"));
+		ova_close(&p);
+	}
+}
+
+static void test_tar_reader_keeps_utf8_names_and_skips_links(void **state)
+{
+	_cleanup_free_ char *path = str_printf("%s/u.ova", folder);
+	struct ova_package p;
+	struct err err = {0};
+
+	run_in_folder(
+		"echo x > b\u00fcro && ln b*ro hard && ln -s hard soft && tar --format=pax -cf u.ova b*ro hard soft");
+	assert_int_equal(ova_open(path, &p, &err), 0);
+	assert_int_equal(p.n_parts, 1);
+	assert_string_equal(p.parts[0].name, "b\u00fcro");
+	ova_close(&p);
+}
+
+static void test_exported_ova_is_readable_by_gnu_tar(void **state)
+{
+	_cleanup_free_ char *path = str_printf("%s/w.ova", folder);
+	FILE *in = tmpfile(), *out = fopen(path, "w");
+	const struct ova_part parts[] = {{"a.ovf", fileno(in), 0, 3}, {"a.mf", fileno(in), 3, 5}};
+	struct err err = {0};
+
+	dprintf(fileno(in), "onethree");
+	assert_int_equal(ova_write(fileno(out), parts, ARRAY_SIZE(parts), &err), 0);
+	run_in_folder("test $(tar -xOf w.ova a.ovf),$(tar -xOf w.ova a.mf) = one,three");
+	fclose(in);
+	fclose(out);
+}
+
+/* The pipe takes the header and is then full, so that the test need not write 8 GiB. */
+static void test_ova_export_supports_disks_of_8_gib(void **state)
+{
+	const struct ova_part disk = {"a.vmdk", open("/dev/zero", O_RDONLY), 0, UINT64_C(8) << 30};
+	_cleanup_free_ char *path = str_printf("%s/large.ova", folder);
+	int pipe_fds[2], fd = creat(path, 0600);
+	struct ova_package p;
+	struct err err = {0};
+
+	assert_int_equal(pipe2(pipe_fds, O_NONBLOCK), 0);
+	assert_int_equal(ova_write(pipe_fds[1], &disk, 1, &err), -EAGAIN);
+	assert_int_equal(splice(pipe_fds[0], NULL, fd, NULL, 512, 0), 512);
+	assert_int_equal(ftruncate(fd, (off_t)disk.size + 3 * 512), 0);
+	assert_int_equal(ova_open(path, &p, &err), 0);
+	assert_int_equal(p.parts[0].offset, 512);
+	assert_int_equal(p.parts[0].size, disk.size);
+	ova_close(&p);
+	close(pipe_fds[0]);
+	close(pipe_fds[1]);
+	close(disk.fd);
+	close(fd);
 }
 
 /* ---- all disks, in their order ---- */
@@ -626,6 +700,10 @@ int main(void)
 		cmocka_unit_test(test_disks_of_libvirt_keep_their_order),
 		cmocka_unit_test(test_imported_vms_get_unique_mac_addresses),
 		cmocka_unit_test(test_import_override_cannot_drop_disks),
+		cmocka_unit_test(test_sparse_tar_member_is_rejected),
+		cmocka_unit_test(test_tar_reader_keeps_utf8_names_and_skips_links),
+		cmocka_unit_test(test_exported_ova_is_readable_by_gnu_tar),
+		cmocka_unit_test(test_ova_export_supports_disks_of_8_gib),
 	};
 
 	temp_folder_make(folder, sizeof(folder));
