@@ -22,6 +22,7 @@ fuzz_targets = {
   'qga' : [dep_hypervisor],
   'qm_config' : [dep_libvirt_xml],
   'qmp' : [dep_hypervisor],
+  'replica_nbd' : [dep_replica_io],
   'rfb' : [dep_rfb],
   'rpc_tls' : [dep_rpc],
   'takeover' : [dep_clusterctl],
