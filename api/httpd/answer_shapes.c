@@ -13,7 +13,7 @@ static const struct shape {
 	{"Problem", "title:string status:integer detail:string"},
 	{"Result", "task:integer uuid:string text:string warnings:[string]"},
 	{"ClusterStatus", "settings:{string}", "CtlStatus"},
-	{"Finding", "severity:string kind:string subject:string text:string remedy:string"},
+	{"Finding", "severity:info|warning|error kind:string subject:string text:string remedy:string"},
 	{"Findings", "findings:[Finding]"},
 	{"SnapshotView", "name:string state:string reason:string created_ms:integer memory:boolean"},
 	{"DomainInFull", "snapshots:[SnapshotView] spec:DomainSpec policy:HaPolicy? pending:DomainSpec", "DomainView"},
@@ -32,6 +32,16 @@ static const struct shape {
 	{"RepositoryBackups", "repository:string error:string backups:[BackupView]"},
 };
 
+static json_t *enum_schema(const char *text, size_t len)
+{
+	_cleanup_free_ char *values = str_printf("%.*s", (int)len, text);
+	json_t *list = json_array();
+
+	for (char *rest = values; rest;)
+		json_array_append_new(list, json_string(strsep(&rest, "|")));
+	return json_pack("{s:s, s:o}", "type", "string", "enum", list);
+}
+
 /* len: of the type in `text`, which goes on after it. */
 static json_t *type_schema(const char *text, size_t len)
 {
@@ -42,6 +52,8 @@ static json_t *type_schema(const char *text, size_t len)
 	if (*text == '{')
 		return json_pack("{s:s, s:o}", "type", "object", "additionalProperties",
 				 type_schema(text + 1, len - 2));
+	if (memchr(text, '|', len))
+		return enum_schema(text, len);
 	if (islower((unsigned char)*text))
 		return json_pack("{s:s%}", "type", text, len);
 	return json_pack("{s:o}", "$ref", json_sprintf("#/components/schemas/%.*s", (int)len, text));

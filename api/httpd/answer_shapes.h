@@ -4,7 +4,8 @@
 #include <jansson.h>
 
 /* Returns the JSON Schema of a type, as a new reference. A type is "string", "integer", "number", "boolean" or the name
- * of a schema; "[T]" is a list of T, "{T}" an object whose values are T, and "T?" is T or null. */
+ * of a schema; "[T]" is a list of T, "{T}" an object whose values are T, "a|b" one of these strings, and "T?" is T or
+ * null. */
 json_t *answer_shape(const char *type);
 /* Adds the schemas of the named shapes. `schemas` already has those that they extend. */
 void answer_shapes_add(json_t *schemas);

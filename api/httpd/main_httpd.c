@@ -8,6 +8,7 @@
 #include <uv.h>
 
 #include "api/httpd/server.h"
+#include "api/httpd/openapi.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
 
@@ -21,20 +22,35 @@ static const char usage[] = "Usage: gantry-httpd [OPTION]...\n"
 			    "  -w, --web FOLDER   the web console's files (default " PATH_WEB ")\n"
 			    "  -s, --socket PATH  clusterd's socket\n"
 			    "  -d, --debug        log more\n"
+			    "      --openapi      print the OpenAPI description of the API\n"
 			    "  -h, --help         show this and end\n"
 			    "  -V, --version      show the version and end\n"
 			    "\n"
 			    "It may be ended at any time. See gantry-httpd(8).\n";
 
+static int print_openapi(void)
+{
+	json_t *document = openapi_document();
+	bool failed = json_dumpf(document, stdout, JSON_INDENT(2)) < 0 || puts("") < 0 || fflush(stdout) != 0;
+
+	json_decref(document);
+	return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+}
+
 /* -1: go on; else the exit status. */
 static int read_options(int argc, char **argv, struct server_config *config, bool *debug)
 {
-	static const struct option options[] = {
-		{"address", required_argument, NULL, 'a'}, {"port", required_argument, NULL, 'p'},
-		{"cert", required_argument, NULL, 'c'},	   {"key", required_argument, NULL, 'k'},
-		{"web", required_argument, NULL, 'w'},	   {"socket", required_argument, NULL, 's'},
-		{"debug", no_argument, NULL, 'd'},	   {"help", no_argument, NULL, 'h'},
-		{"version", no_argument, NULL, 'V'},	   {0}};
+	static const struct option options[] = {{"address", required_argument, NULL, 'a'},
+						{"port", required_argument, NULL, 'p'},
+						{"cert", required_argument, NULL, 'c'},
+						{"key", required_argument, NULL, 'k'},
+						{"web", required_argument, NULL, 'w'},
+						{"socket", required_argument, NULL, 's'},
+						{"debug", no_argument, NULL, 'd'},
+						{"help", no_argument, NULL, 'h'},
+						{"openapi", no_argument, NULL, 'o'},
+						{"version", no_argument, NULL, 'V'},
+						{0}};
 	int c;
 
 	while ((c = getopt_long(argc, argv, "a:p:w:s:dhV", options, NULL)) != -1) {
@@ -63,6 +79,8 @@ static int read_options(int argc, char **argv, struct server_config *config, boo
 		case 'h':
 			fputs(usage, stdout);
 			return 0;
+		case 'o':
+			return print_openapi();
 		case 'V':
 			puts("gantry-httpd " GANTRY_VERSION);
 			return 0;

@@ -115,32 +115,32 @@ static const struct {
 	[STABLE_NETWORK_MEMBER] = {"NetworkMemberView", &gantry__nic__descriptor},
 };
 
-/* The keys that lib/view/view_json.c computes, and their types; "[]": a list of the key's objects, or of texts. */
+/* The keys that lib/view/view_json.c computes, and their types for answer_shape(). */
 static const struct {
 	enum stable_kind kind;
 	const char *key, *type;
 } computed[] = {
 	{STABLE_DOMAIN, "name", "string"},
 	{STABLE_DOMAIN, "state", "string"},
-	{STABLE_DOMAIN, "cpu_time_ns", "integer"},
-	{STABLE_DOMAIN, "vnc", "string"},
-	{STABLE_DOMAIN, "guest_addresses", "[]"},
+	{STABLE_DOMAIN, "cpu_time_ns", "integer?"},
+	{STABLE_DOMAIN, "vnc", "string?"},
+	{STABLE_DOMAIN, "guest_addresses", "[string]?"},
 	{STABLE_DOMAIN, "data", "{string}"},
 	{STABLE_DOMAIN, "data_cut", "boolean"},
-	{STABLE_HOST, "role", "string"},
+	{STABLE_HOST, "role", "member|worker|promoting|demoting"},
 	{STABLE_HOST, "leader", "boolean"},
-	{STABLE_HOST, "memory_free_bytes", "integer"},
-	{STABLE_HOST, "cpus_busy", "number"},
+	{STABLE_HOST, "memory_free_bytes", "integer?"},
+	{STABLE_HOST, "cpus_busy", "number?"},
 	{STABLE_HOST, "domains", "integer"},
-	{STABLE_TASK, "stage", "string"},
-	{STABLE_TASK, "progress", "object"},
-	{STABLE_VOLUME, "used_by", "[]"},
+	{STABLE_TASK, "stage", "string?"},
+	{STABLE_TASK, "progress", "ProgressView?"},
+	{STABLE_VOLUME, "used_by", "[string]"},
 	{STABLE_POOL, "provisioned_bytes", "integer"},
-	{STABLE_POOL, "hosts", "[]"},
+	{STABLE_POOL, "hosts", "[PoolHostView]"},
 	{STABLE_POOL_HOST, "host", "string"},
 	{STABLE_NETWORK, "kind", "string"},
-	{STABLE_NETWORK, "hosts", "[]"},
-	{STABLE_NETWORK, "members", "[]"},
+	{STABLE_NETWORK, "hosts", "[NetworkHostView]"},
+	{STABLE_NETWORK, "members", "[NetworkMemberView]"},
 	{STABLE_NETWORK_HOST, "host", "string"},
 	{STABLE_NETWORK_MEMBER, "domain", "string"},
 };
@@ -165,19 +165,28 @@ static const ProtobufCFieldDescriptor *field_at(const ProtobufCMessageDescriptor
 
 static json_t *view_schema(json_t *schemas, enum stable_kind kind);
 
+/* Whether the value is a message, or lies in one, that may be unset. Every domain has a spec. */
+static bool is_nullable(const char *path, const ProtobufCFieldDescriptor *f)
+{
+	return (strchr(path, '.') && strncmp(path, "spec.", strlen("spec.")) != 0) ||
+	       (f->type == PROTOBUF_C_TYPE_MESSAGE && f->label != PROTOBUF_C_LABEL_REPEATED);
+}
+
 /* Returns NULL if neither table has the key. */
 static json_t *key_schema(json_t *schemas, enum stable_kind kind, const struct stable_key *k)
 {
-	const char *type = computed_type(kind, k->key);
-	const ProtobufCFieldDescriptor *f = type ? NULL : field_at(views[kind].message, k->from ? k->from : k->key);
-	bool list = f ? f->label == PROTOBUF_C_LABEL_REPEATED : type && strcmp(type, "[]") == 0;
-	json_t *value = k->inner != STABLE_DOMAIN ? view_schema(schemas, k->inner)
-			: f			  ? value_schema(schemas, f)
-						  : answer_shape(list ? "string" : type);
+	const char *type = computed_type(kind, k->key), *path = k->from ? k->from : k->key;
+	const ProtobufCFieldDescriptor *f = type ? NULL : field_at(views[kind].message, path);
+	json_t *value = k->inner != STABLE_DOMAIN ? view_schema(schemas, k->inner) : NULL;
 
-	if (list)
+	if (!f) {
+		json_decref(value);
+		return type ? answer_shape(type) : NULL;
+	}
+	value = value ?: value_schema(schemas, f);
+	if (f->label == PROTOBUF_C_LABEL_REPEATED)
 		value = json_pack("{s:s, s:o}", "type", "array", "items", value);
-	return or_null(value);
+	return is_nullable(path, f) ? or_null(value) : value;
 }
 
 static json_t *view_schema(json_t *schemas, enum stable_kind kind)

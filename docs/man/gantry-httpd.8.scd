@@ -33,6 +33,9 @@ user to report the client addresses of logins.
 *-w*, *--web* _FOLDER_
 	The files of the web console; default _/usr/share/gantry/web_.
 
+*--openapi*
+	Print the OpenAPI description of the API and exit. This needs no cluster.
+
 *-s*, *--socket* _PATH_
 	The socket of *clusterd*.
 
