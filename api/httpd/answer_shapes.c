@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 
 static const struct shape {
@@ -15,6 +16,7 @@ static const struct shape {
 	{"ClusterStatus", "settings:{string}", "CtlStatus"},
 	{"Finding", "severity:info|warning|error kind:string subject:string text:string remedy:string"},
 	{"Findings", "findings:[Finding]"},
+	{"RuleView", "kind:apart|together|hosts|not-hosts", "PlacementRule"},
 	{"SnapshotView", "name:string state:string reason:string created_ms:integer memory:boolean"},
 	{"DomainInFull", "snapshots:[SnapshotView] spec:DomainSpec policy:HaPolicy? pending:DomainSpec", "DomainView"},
 	{"TemplateView",

@@ -34,7 +34,7 @@ const struct collection collections[] = {
 	 .answer_in_full = "TemplateInFull"},
 	{"tasks", KIND(TASK), list_tasks, {"id"}, STABLE_TASK},
 	{"events", KIND(EVENT), list_events, {"id"}, STABLE_EVENT},
-	{"rules", KIND(SETTINGS), list_rules, {"name"}, STABLE_KINDS, &gantry__placement_rule__descriptor},
+	{"rules", KIND(SETTINGS), list_rules, {"name"}, STABLE_KINDS, .answer = "RuleView"},
 	{"rule-sets", KIND(SETTINGS), list_rule_sets, {"name"}, STABLE_KINDS, &gantry__firewall_set__descriptor},
 	{"repositories", KIND(SETTINGS), list_repositories, {"name"}, STABLE_KINDS, &gantry__repository__descriptor},
 	{"backup-plans", KIND(SETTINGS), list_backup_plans, {"name"}, STABLE_KINDS, &gantry__backup_plan__descriptor},
