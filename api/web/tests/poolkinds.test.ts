@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { kinds, poolOf } from "../src/pages/storage/poolkinds";
 
 test("pool form sends the same target as clusterctl", () => {
-  const table = readFileSync("../cluster/pool_kind.c", "utf8");
+  const table = readFileSync("../../lib/cluster/pool_kind.c", "utf8");
   for (const { type, example } of kinds) {
     const row = new RegExp(`\\{TYPE\\(${type.toUpperCase()}\\), "([^"]+)", "([^"]+)"`).exec(table);
     assert.ok(row, `pool_kind.c has no row for ${type}`);

@@ -42,7 +42,7 @@ test("saving a domain needs another right than stopping it", () => {
 });
 
 test("role form lists all permissions", () => {
-  const table = readFileSync("../clusterd/core/model/access/access.c", "utf8");
+  const table = readFileSync("../../clusterd/core/model/access/access.c", "utf8");
   const rights = [...table.matchAll(/\[RIGHT_\w+\] = "(\w+)"/g)].map(([, name]) => name);
   assert.deepEqual(Object.keys(RIGHTS).sort(), rights.sort());
 });
