@@ -32,7 +32,7 @@
     tools/bench backup    [--json FILE] [--runs N] [--size GIB]   backups of a Debian beside restic, borg and cp
     (bench_backup.py)
     tools/bench xenstore  [--json FILE] [--runs N]   gantry-xenstored beside Xen's xenstored (bench_xenstore.py)
-    tools/bench replication    [--json FILE] [--runs N]   a volume on two hosts beside a local disk, the network and NFS
+    tools/bench replication [--json FILE] [--runs N]   a volume on two hosts beside a local disk, the network and NFS
                           [--peers]              and beside DRBD, in virtual machines (bench_replication.py)
     and a volume in Ceph beside QEMU by hand (bench_ceph.py)
     tools/bench io        [--json FILE] [--runs N] [--seconds S] [--folder DIR]   a guest's disks and network card

@@ -1,5 +1,5 @@
 """Restore tests: a real backup is restored in a closed network, and nothing of it stays. A violated objective
-is alarmed."""
+raises an alarm."""
 
 import json
 
