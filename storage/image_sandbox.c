@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/ceph_location.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 

@@ -8,7 +8,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/qemu_error.h"
 #include "lib/base/subprocess.h"
-#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/ceph_location.h"
 #include "lib/pb/pb.h"
 #include "storage/storage_internal.h"
 #include "storage/volume.h"

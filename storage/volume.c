@@ -14,7 +14,7 @@
 #include "lib/base/paths.h"
 #include "lib/base/qemu_error.h"
 #include "lib/base/subprocess.h"
-#include "lib/cluster/image_place.h"
+#include "lib/cluster/image_location.h"
 #include "lib/pb/pb.h"
 #include "storage/driver.h"
 #include "storage/image_file.h"

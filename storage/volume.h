@@ -88,7 +88,7 @@ volume_verb volume_delete;
  */
 void volume_give_up(const Gantry__Volume *volume);
 
-/* ---- volume_name.c */
+/* ---- volume_file_name.c */
 /* NAME.qcow2 or NAME.raw. Owner: caller (free). */
 char *volume_file_name(const Gantry__Volume *volume);
 /* Whether the file of a volume has this format ("raw"), by its name, which may end with VOLUME_HALF (driver.h). */

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "lib/cluster/image_place.h"
+#include "lib/cluster/image_location.h"
 #include "lib/cluster/settings.h"
 #include "lib/view/usage_view.h"
 #include "api/httpd/answer_shapes.h"

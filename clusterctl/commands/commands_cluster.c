@@ -2,7 +2,7 @@
  * together. */
 #include <limits.h>
 
-#include "lib/cluster/image_place.h"
+#include "lib/cluster/image_location.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/commands/migration/migrate_options.h"
 

@@ -1,7 +1,7 @@
 /* The commands about volumes and pools. */
 #include <limits.h>
 
-#include "lib/cluster/image_place.h"
+#include "lib/cluster/image_location.h"
 #include "lib/cluster/pool_kind.h"
 #include "clusterctl/cmd.h"
 

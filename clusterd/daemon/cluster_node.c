@@ -15,7 +15,7 @@
 #include "clusterd/daemon/jobs/fence_runner.h"
 #include "clusterd/daemon/log_file.h"
 #include "clusterd/daemon/member_links.h"
-#include "clusterd/daemon/place_asks.h"
+#include "clusterd/daemon/membership_client.h"
 #include "clusterd/daemon/store.h"
 #include "clusterd/daemon/worker_file.h"
 #include "lib/base/cleanup.h"
@@ -33,7 +33,7 @@ struct cluster_node {
 	struct cpg_link *link; /* NULL on a worker */
 	struct member_links *links, *workers;
 	struct fence_runner *fences;
-	struct place_asks *asks;
+	struct membership_client *asks;
 	struct audit_log *audit;
 	struct corosync_config *corosync;
 	struct soft_state soft;
@@ -195,13 +195,13 @@ static void start_fencing(struct cluster_node *node, const struct node_action *a
 	gantry__host__free_unpacked(h, NULL);
 }
 
-static void ask_place(struct cluster_node *node, const struct node_action *a)
+static void check_membership(struct cluster_node *node, const struct node_action *a)
 {
 	Gantry__CtlMessage question = GANTRY__CTL_MESSAGE__INIT;
 
-	question.body_case = GANTRY__CTL_MESSAGE__BODY_PLACE_ASK;
-	question.place_ask = (Gantry__CtlPlaceAsk *)a->u.ask.question;
-	place_asks_start(node->asks, a->u.ask.host, &question);
+	question.body_case = GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK;
+	question.membership_check = (Gantry__CtlMembershipCheck *)a->u.ask.question;
+	membership_client_start(node->asks, a->u.ask.host, &question);
 }
 
 static void act_for_workers(struct cluster_node *node, const struct node_action *a)
@@ -248,7 +248,7 @@ static void act(void *data, const struct node_action *a)
 		fence_runner_cancel_all(node->fences);
 		break;
 	case NODE_ACTION_ASK:
-		ask_place(node, a);
+		check_membership(node, a);
 		break;
 	case NODE_ACTION_OUT:
 		if (node->store)
@@ -453,16 +453,16 @@ static void on_fenced(void *data, const char *host, int rc, Gantry__FenceMethod 
 
 /* ---- questions to other hosts */
 
-static void on_place(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *answer, const char *text)
+static void on_membership(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *answer, const char *text)
 {
 	struct node_event event = {.type = NODE_EVENT_ANSWER, .u.answer = {.node_id = node_id, .rc = rc, .text = text}};
 
-	if (answer && answer->body_case == GANTRY__CTL_MESSAGE__BODY_PLACE) {
-		event.u.answer.out = answer->place->out;
-		event.u.answer.worker = answer->place->worker;
-		event.u.answer.members = answer->place->members;
-		event.u.answer.n_members = answer->place->n_members;
-		event.u.answer.text = answer->place->text;
+	if (answer && answer->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP) {
+		event.u.answer.out = answer->membership->out;
+		event.u.answer.worker = answer->membership->worker;
+		event.u.answer.members = answer->membership->members;
+		event.u.answer.n_members = answer->membership->n_members;
+		event.u.answer.text = answer->membership->text;
 	}
 	give(data, &event);
 }
@@ -579,7 +579,7 @@ int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options
 	node->link = worker ? NULL : cpg_link_new(loop, &callbacks, node);
 	node->links = member_links_new(loop, &links, node);
 	node->workers = member_links_new(loop, &workers, node);
-	node->asks = place_asks_new(loop, on_place, node);
+	node->asks = membership_client_new(loop, on_membership, node);
 	if (worker)
 		node_begin_worker(node->core, worker->node_id, worker->members, worker->n_members, uv_now(loop));
 	else if (node_is_stopped(node->core))
@@ -684,7 +684,7 @@ void cluster_node_close(struct cluster_node *node, void (*on_closed)(void *data)
 	node->on_closed = on_closed;
 	node->closed_data = data;
 	node->open_parts = 4;
-	place_asks_close(node->asks, part_closed, node);
+	membership_client_close(node->asks, part_closed, node);
 	member_links_close(node->links, part_closed, node);
 	member_links_close(node->workers, part_closed, node);
 	if (node->link) {

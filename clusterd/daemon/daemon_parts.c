@@ -90,12 +90,12 @@ static void ops_propose(void *data, Gantry__Command *command, proposal_cb cb, vo
 	cluster_node_propose(((struct daemon_parts *)data)->node, command, cb, cb_data);
 }
 
-static bool ops_place_of(void *data, const Gantry__CtlPlaceAsk *ask, struct buf *why)
+static bool ops_place_of(void *data, const Gantry__CtlMembershipCheck *ask, struct buf *why)
 {
-	return node_place_of(cluster_node_core(((struct daemon_parts *)data)->node), ask, why);
+	return node_membership_of(cluster_node_core(((struct daemon_parts *)data)->node), ask, why);
 }
 
-static bool ops_demoted(void *data, const Gantry__CtlPlaceAsk *ask)
+static bool ops_demoted(void *data, const Gantry__CtlMembershipCheck *ask)
 {
 	return node_demoted(cluster_node_core(((struct daemon_parts *)data)->node), ask);
 }

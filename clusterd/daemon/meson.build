@@ -6,7 +6,7 @@ clusterd_daemon_sources = [
   'goals_sender.c',
   'log_file.c',
   'member_links.c',
-  'place_asks.c',
+  'membership_client.c',
   'soft_pace.c',
   'soft_state.c',
   'store.c',

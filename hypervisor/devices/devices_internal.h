@@ -22,7 +22,7 @@ struct names {
 void names_free(struct names *names);
 #define _cleanup_names_ __attribute__((cleanup(names_free)))
 
-/* ---- device_tree.c */
+/* ---- device_sysfs.c */
 /* Owner: caller. */
 char *tree__path(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
 bool tree__has(const struct device_tree *t, const char *fmt, ...) PRINTF(2);

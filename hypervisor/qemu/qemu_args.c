@@ -13,7 +13,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
-#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/ceph_location.h"
 #include "lib/cluster/device_kind.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/cluster/guest_defaults.h"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/ceph_location.h"
 #include "lib/cluster/device_kind.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"

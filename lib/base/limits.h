@@ -151,7 +151,7 @@
 #define LIMIT_STORE_MERGE 256	   /* log batches in one disk transaction */
 #define LIMIT_STORE_MERGE_BYTES (8u << 20)
 #define LIMIT_STORE_SNAPSHOT_EVERY 5000	  /* applied entries between two snapshots of the model */
-#define LIMIT_AUDIT_EVERY 1000		  /* applied entries between two comparisons of the hosts' states */
+#define LIMIT_CHECKSUM_EVERY 1000	  /* applied entries between two comparisons of the hosts' states */
 #define LIMIT_CPG_DISPATCH 64		  /* corosync messages per turn of the loop */
 #define LIMIT_CPG_HELD_BYTES (32u << 20)  /* messages that wait for the ring ID of a new membership */
 #define LIMIT_CPG_QUEUE_BYTES (32u << 20) /* messages that corosync does not accept yet; then the link closes */

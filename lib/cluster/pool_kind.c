@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/ceph_location.h"
 #include "lib/cluster/iscsi_lun.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -48,7 +48,7 @@ static const struct pool_kind kinds[] = {
 	{TYPE(LVM), "lvm:", "/dev/", "lvm:VG", group_ok, POOL_OF_ONE_HOST, POOL_OF_DEVICES, LEVEL_0_2},
 	{TYPE(LVM_SHARED), "lvm-shared:", "/dev/", "lvm-shared:VG", group_ok, POOL_IS_SHARED, POOL_OF_DEVICES_OR_SAN,
 	 LEVEL_0_2},
-	{TYPE(CEPH), CEPH_SCHEME, CEPH_SCHEME, CEPH_SCHEME "POOL@MONITOR[,MONITOR]", ceph_place_ok, POOL_IS_SHARED,
+	{TYPE(CEPH), CEPH_SCHEME, CEPH_SCHEME, CEPH_SCHEME "POOL@MONITOR[,MONITOR]", ceph_location_ok, POOL_IS_SHARED,
 	 POOL_OF_FILES, LEVEL_0_2, true},
 };
 

@@ -13,7 +13,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/fault.h"
 #include "lib/base/paths.h"
-#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/ceph_location.h"
 #include "lib/cluster/pool_kind.h"
 #include "lib/pb/pb.h"
 #include "storage/drivers/ceph.h"
@@ -591,10 +591,10 @@ static int image_deactivate(struct pool_fs *fs, const char *name, struct err *er
 static char *image_address(const Gantry__Pool *pool, const char *name)
 {
 	_cleanup_free_ char *conf = conf_of(pool);
-	struct ceph_place place;
+	struct ceph_location place;
 
 	/* The model has checked the target. */
-	return ceph_place_parse(pool->target + strlen(CEPH_SCHEME), &place)
+	return ceph_location_parse(pool->target + strlen(CEPH_SCHEME), &place)
 		       ? ceph_address_text(place.pool, name, pool->ceph_user, conf)
 		       : str_dup("");
 }
@@ -699,13 +699,13 @@ static int connect_to(struct ceph *c, const Gantry__Pool *pool, struct err *err)
 int ceph__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 {
 	const struct ceph_lib *lib = ceph__lib(err);
-	struct ceph_place place;
+	struct ceph_location place;
 	struct ceph *c;
 	int rc;
 
 	if (!lib)
 		return -ENOTSUP;
-	if (!ceph_place_parse(pool->target + strlen(CEPH_SCHEME), &place) || !pool_kind_account_ok(pool))
+	if (!ceph_location_parse(pool->target + strlen(CEPH_SCHEME), &place) || !pool_kind_account_ok(pool))
 		return err_set(err, EINVAL, "its target or account is invalid");
 	rc = write_files(pool, place.monitors, err);
 	if (rc < 0)

@@ -20,7 +20,7 @@
 #define AGENT_RETRY_US 500000 /* clusterd looks for its agent so often */
 #define OPERATOR_US 20000000  /* a clusterd that stepped out is started again by somebody, about so much later */
 #define SNAPSHOT_EVERY 600
-#define AUDIT_EVERY 100
+#define CHECKSUM_EVERY 100
 
 struct sim_member {
 	struct node *node; /* NULL: the process does not run */
@@ -105,23 +105,24 @@ static bool check_fence_wanted(struct sim *s, struct sim_host *by, const Gantry_
 	return target->fence_asked || target->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP;
 }
 
-struct place_ask {
+struct membership_check {
 	struct sim_host *to;
-	Gantry__CtlPlaceAsk *question;
+	Gantry__CtlMembershipCheck *question;
 };
 
 static void drop_ask(void *p)
 {
-	struct place_ask *ask = p;
+	struct membership_check *ask = p;
 
-	gantry__ctl_place_ask__free_unpacked(ask->question, NULL);
+	gantry__ctl_membership_check__free_unpacked(ask->question, NULL);
 	free(ask);
 }
 
-/* place_asks.c: a connection beside corosync. A machine with power that lets nobody in answers too, in its way. */
+/* membership_client.c: a connection beside corosync. A machine with power that lets nobody in answers too, in its way.
+ */
 static void place_answered(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
-	struct place_ask *ask = p;
+	struct membership_check *ask = p;
 	struct node_event e = {.type = NODE_EVENT_ANSWER,
 			       .u.answer = {.node_id = ask->to->id, .rc = -ETIMEDOUT, .text = "no answer"}};
 	Gantry__Host *members[SIM_HOSTS_MAX];
@@ -130,7 +131,8 @@ static void place_answered(struct sim *s, struct sim_host *h, uint64_t arg, void
 	e.u.answer.members = members;
 	if (net_reaches(s, h, ask->to) && net_reaches(s, ask->to, h) && !ask->to->member->hung) {
 		e.u.answer.rc = 0;
-		e.u.answer.out = ask->to->member->node && node_place_of(ask->to->member->node, ask->question, &why);
+		e.u.answer.out =
+			ask->to->member->node && node_membership_of(ask->to->member->node, ask->question, &why);
 		e.u.answer.worker = ask->to->member->node && node_demoted(ask->to->member->node, ask->question);
 		e.u.answer.text = buf_str(&why);
 		for (size_t i = 0; ask->to->member->node && node_known_member(ask->to->member->node, i); i++)
@@ -141,12 +143,12 @@ static void place_answered(struct sim *s, struct sim_host *h, uint64_t arg, void
 	drop_ask(ask);
 }
 
-static void ask_place(struct sim *s, struct sim_host *h, uint32_t node_id, const Gantry__CtlPlaceAsk *question)
+static void ask_place(struct sim *s, struct sim_host *h, uint32_t node_id, const Gantry__CtlMembershipCheck *question)
 {
-	struct place_ask *ask = mem_alloc(sizeof(*ask));
+	struct membership_check *ask = mem_alloc(sizeof(*ask));
 	bool reached;
 
-	*ask = (struct place_ask){&s->host[node_id], pb_clone(question)};
+	*ask = (struct membership_check){&s->host[node_id], pb_clone(question)};
 	reached = net_reaches(s, h, ask->to) && net_reaches(s, ask->to, h) && !ask->to->member->hung;
 	sim_after(s, reached ? 1000 + sim_random(rng(s, h), 20000) : 1900000 + sim_random(rng(s, h), 200000), h,
 		  LIFE_CLUSTERD, place_answered, 0, ask, drop_ask);
@@ -474,7 +476,7 @@ void host_clusterd_start(struct sim *s, struct sim_host *h)
 				 .act = act,
 				 .data = h,
 				 .snapshot_every = SNAPSHOT_EVERY + (gives_snapshot ? 0 : 6 * s->o.domains),
-				 .audit_every = AUDIT_EVERY + 4 * s->o.domains,
+				 .checksum_every = CHECKSUM_EVERY + 4 * s->o.domains,
 				 .speaks = h->speaks};
 
 	/* While it boots an upgrade or the end of a fault begins nothing: corosync comes first. */

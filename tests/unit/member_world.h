@@ -79,16 +79,16 @@ static inline void answer(struct world *w, const struct queued *q)
 {
 	struct node_event e = {.type = NODE_EVENT_ANSWER,
 			       .u.answer = {.node_id = (uint32_t)q->serial, .rc = -ECONNREFUSED, .text = "nobody"}};
-	Gantry__CtlPlaceAsk *ask = gantry__ctl_place_ask__unpack(NULL, q->data.len, q->data.data);
+	Gantry__CtlMembershipCheck *ask = gantry__ctl_membership_check__unpack(NULL, q->data.len, q->data.data);
 	struct buf why = {0};
 
 	if (w->node[q->serial] && !w->no_tls) {
 		e.u.answer.rc = 0;
-		e.u.answer.out = node_place_of(w->node[q->serial], ask, &why);
+		e.u.answer.out = node_membership_of(w->node[q->serial], ask, &why);
 		e.u.answer.text = buf_str(&why);
 	}
 	step(w, q->from, &e);
-	gantry__ctl_place_ask__free_unpacked(ask, NULL);
+	gantry__ctl_membership_check__free_unpacked(ask, NULL);
 	buf_free(&why);
 }
 

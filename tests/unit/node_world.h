@@ -270,7 +270,7 @@ static inline void pass_time(uint64_t ms)
 
 static inline void begin_with(struct member *m, struct clog_disk_state *disk, bool forgetful)
 {
-	struct node_options o = {.host = m->host, .act = act, .data = m, .audit_every = 10, .speaks = m->speaks};
+	struct node_options o = {.host = m->host, .act = act, .data = m, .checksum_every = 10, .speaks = m->speaks};
 
 	m->node = node_new(&o);
 	m->stopped = false;
@@ -411,7 +411,7 @@ static inline struct member *add_worker(void)
 	if (!model_host(node_model(w.m[1].node), m->host))
 		admit_worker(m->id);
 	fence_set(m->id);
-	m->node = node_new(&(struct node_options){.host = m->host, .act = act, .data = m, .audit_every = 10});
+	m->node = node_new(&(struct node_options){.host = m->host, .act = act, .data = m, .checksum_every = 10});
 	node_begin_worker(m->node, m->id, s->hosts, s->n_hosts, w.now_ms);
 	pass_time(3000);
 	return m;

@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/cluster/image_place.h"
+#include "lib/cluster/image_location.h"
 #include "lib/cluster/units.h"
 #include "lib/cluster/volume_name.h"
 #include "clusterctl/cmd.h"

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/cluster/image_place.h"
+#include "lib/cluster/image_location.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/import/file_target.h"
 #include "clusterctl/task_wait.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "lib/cluster/firmware_store.h"
-#include "clusterctl/import/takeover/disk_place.h"
+#include "clusterctl/import/takeover/disk_location.h"
 #include "hypervisor/firmware/swtpm_file.h"
 #include "hypervisor/firmware/tpm_slots.h"
 #include "hypervisor/firmware/uefi_keys.h"
@@ -55,7 +55,7 @@ static int fetch(struct source *s, const struct machine *m, const char *part, st
 {
 	const json_t *image = json_object_get(m->facts, part);
 	struct buf file = {0};
-	int rc = image ? disk_place_read(s, image, &file) : 0;
+	int rc = image ? disk_location_read(s, image, &file) : 0;
 
 	if (rc == 0 && image)
 		rc = strcmp(part, MACHINE_TPM) == 0 ? put_tpm(store, &file, s->err)
@@ -69,12 +69,12 @@ static json_t *place_of(const struct machine *m, const char *uuid)
 {
 	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, uuid);
 
-	return disk_place_beside(json_array_get(m->disks, 0), name);
+	return disk_location_beside(json_array_get(m->disks, 0), name);
 }
 
 static int plan_part(struct source *s, struct machine *m, const char *part, struct store *store)
 {
-	bool has_place = json_array_size(m->disks) > 0 && disk_place_takes_files(json_array_get(m->disks, 0));
+	bool has_place = json_array_size(m->disks) > 0 && disk_location_takes_files(json_array_get(m->disks, 0));
 
 	if (!json_object_get(m->facts, part))
 		return 0;
@@ -140,7 +140,7 @@ int firmware_carry(struct source *s, const struct machine *m, const char *uuid)
 		return rc;
 	json_auto_t *place = place_of(m, uuid);
 	rc = store_begin(&store, s->err) ?: fetch(s, m, MACHINE_UEFI_VARS, &store) ?: fetch(s, m, MACHINE_TPM, &store);
-	rc = rc ?: disk_place_write(s, place, store.content, store.len);
+	rc = rc ?: disk_location_write(s, place, store.content, store.len);
 	free(store.content);
 	return rc;
 }
@@ -150,5 +150,5 @@ int firmware_carry_drop(struct source *s, const struct machine *m, const char *u
 	if (!firmware_has_store(m->spec) || json_array_size(m->disks) == 0)
 		return 0;
 	json_auto_t *place = place_of(m, uuid);
-	return disk_place_drop_copy(s, place);
+	return disk_location_drop_copy(s, place);
 }

@@ -20,10 +20,10 @@ struct machine {
 	bool running;  /* with a record: before the takeover */
 	bool held;     /* the source cannot start it */
 	json_t *facts; /* what only its kind of source understands: HA, links for autostart */
-	/* NULL: the configuration is not readable. The path of a disk is its address at the source (disk_place.h),
+	/* NULL: the configuration is not readable. The path of a disk is its address at the source (disk_location.h),
 	 * until the plan has replaced it with a volume. */
 	Gantry__DomainSpec *spec;
-	json_t *disks;			 /* the objects of disk_place.h */
+	json_t *disks;			 /* the objects of disk_location.h */
 	json_t *networks;		 /* our name -> the source's */
 	struct xlcfg_warnings losses;	 /* what does not come along */
 	struct xlcfg_warnings obstacles; /* why it cannot be taken over */
@@ -101,7 +101,7 @@ void machine_lose(struct machine *m, const char *fmt, ...) __attribute__((format
 /* Removes the losses that contain this text. */
 void machine_keep(struct machine *m, const char *text);
 
-/* The parts of its firmware: keys of its facts, whose values are images for disk_place_read(). */
+/* The parts of its firmware: keys of its facts, whose values are images for disk_location_read(). */
 #define MACHINE_UEFI_VARS "uefi-vars"
 #define MACHINE_TPM "tpm-state"
 /* Notes where the source has a part. The options of rbd are those that the facts have for the address. */

@@ -6,7 +6,7 @@
 #include "lib/cluster/firmware_store.h"
 #include "lib/view/view_find.h"
 #include "lib/cluster/volume_name.h"
-#include "clusterctl/import/takeover/disk_place.h"
+#include "clusterctl/import/takeover/disk_location.h"
 #include "clusterctl/import/takeover/firmware_carry.h"
 #include "clusterctl/import/takeover/takeover_record.h"
 #include "lib/base/cleanup.h"
@@ -180,13 +180,13 @@ static int plan_disk(struct source *s, struct machine *m, Gantry__Disk *disk, co
 		machine_block(m, "disk %s comes from a script or a driver domain", disk->vdev);
 		return 0;
 	}
-	int rc = disk_place_plan(s, m, disk, volume, model, c->pools, c->n_pools, &planned);
+	int rc = disk_location_plan(s, m, disk, volume, model, c->pools, c->n_pools, &planned);
 	if (rc < 0)
 		return machine_block_if(s, m, rc);
 	json_array_append_new(m->disks, planned);
 	pb_set_string(&disk->pool, source_text(planned, "pool"));
 	pb_set_string(&disk->volume, source_text(planned, "volume"));
-	rc = disk_place_exists(s, planned, "to", &taken);
+	rc = disk_location_exists(s, planned, "to", &taken);
 	if (taken)
 		machine_block(m, "%s exists: choose another name with --name", source_text(planned, "to"));
 	return machine_block_if(s, m, rc);

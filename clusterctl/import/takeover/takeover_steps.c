@@ -7,7 +7,7 @@
 #include "lib/cluster/next_spec.h"
 #include "clusterctl/cmd.h"
 #include "clusterctl/ctl_client.h"
-#include "clusterctl/import/takeover/disk_place.h"
+#include "clusterctl/import/takeover/disk_location.h"
 #include "clusterctl/import/takeover/firmware_carry.h"
 #include "clusterctl/import/takeover/takeover_plan.h"
 #include "clusterctl/import/takeover/takeover_record.h"
@@ -242,7 +242,7 @@ int takeover_end_rehearsal(struct takeover *t, struct machine *m)
 	for (size_t i = 0; rc == 0 && i < json_array_size(copies); i++) {
 		bool adopted = takeover_volume(t->model, json_array_get(copies, i)) != NULL;
 		rc = adopted ? drop_volume(t, json_array_get(copies, i), false)
-			     : disk_place_drop_copy(&t->source, json_array_get(copies, i));
+			     : disk_location_drop_copy(&t->source, json_array_get(copies, i));
 	}
 	if (rc == 0)
 		rc = firmware_carry_drop(&t->source, m, spec->uuid);
@@ -284,7 +284,7 @@ int takeover_rehearse(struct takeover *t, struct machine *m)
 		rc = drop_old_attempt(t, m);
 	for (size_t i = 0; rc == 0 && i < json_array_size(copies); i++) {
 		const json_t *copy = json_array_get(copies, i);
-		rc = disk_place_exists(&t->source, copy, "to", &exists);
+		rc = disk_location_exists(&t->source, copy, "to", &exists);
 		if (rc == 0 && (exists || takeover_volume(t->model, copy)))
 			return err_set(&t->inv->err, EEXIST, "%s exists: delete or rename it", source_text(copy, "to"));
 	}
@@ -294,7 +294,7 @@ int takeover_rehearse(struct takeover *t, struct machine *m)
 		rc = create_placeholder(t, spec);
 	for (size_t i = 0; rc == 0 && i < json_array_size(copies); i++) {
 		say(t, m, "copying a disk");
-		rc = disk_place_copy(&t->source, json_array_get(copies, i));
+		rc = disk_location_copy(&t->source, json_array_get(copies, i));
 		if (rc == 0)
 			rc = adopt(t, json_array_get(copies, i));
 	}
@@ -405,7 +405,7 @@ static int arrive(struct takeover *t, struct machine *m, uint64_t *ret_asked_ms)
 	for (size_t i = 0; rc == 0 && i < json_array_size(m->disks); i++) {
 		rc = expect_stage(t, m, STAGE_ARRIVING);
 		if (rc == 0)
-			rc = disk_place_move(&t->source, json_array_get(m->disks, i), false);
+			rc = disk_location_move(&t->source, json_array_get(m->disks, i), false);
 		if (rc == 0)
 			rc = adopt(t, json_array_get(m->disks, i));
 	}
@@ -486,9 +486,9 @@ int takeover_check_back(struct takeover *t, struct machine *m)
 	for (size_t i = 0; rc == 0 && i < json_array_size(m->disks); i++) {
 		const json_t *disk = json_array_get(m->disks, i);
 		bool here = false, there = false;
-		rc = disk_place_exists(&t->source, disk, "to", &here);
+		rc = disk_location_exists(&t->source, disk, "to", &here);
 		if (rc == 0)
-			rc = disk_place_exists(&t->source, disk, "from", &there);
+			rc = disk_location_exists(&t->source, disk, "from", &there);
 		if (rc == 0 && here && there)
 			machine_block(m, "the source has a new %s: rename that", source_text(disk, "from"));
 		else if (rc == 0 && !here && !there)
@@ -553,7 +553,7 @@ int takeover_hand_back(struct takeover *t, struct machine *m)
 	for (size_t i = 0; rc == 0 && i < json_array_size(m->disks); i++) {
 		rc = drop_volume(t, json_array_get(m->disks, i), true);
 		if (rc == 0)
-			rc = disk_place_move(&t->source, json_array_get(m->disks, i), true);
+			rc = disk_location_move(&t->source, json_array_get(m->disks, i), true);
 	}
 	if (rc == 0)
 		rc = return_there(t, m, now, start);

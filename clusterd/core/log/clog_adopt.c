@@ -43,7 +43,7 @@ static void ask(struct clog *c, uint32_t whom)
 }
 
 /* Commits what the winner had committed. The commit index becomes durable with the log; otherwise a host that loses
- * power before the next command would not know which hosts to ask (node_place.c). */
+ * power before the next command would not know which hosts to ask (node_membership.c). */
 static void take_commit(struct clog *c)
 {
 	uint64_t commit = clog__peer(c, c->winner)->sync->commit_index;

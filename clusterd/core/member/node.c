@@ -58,8 +58,8 @@ static void act_send(struct node *n, const struct clog_action *a)
 
 static void act_soft(struct node *n, const struct clog_action *a)
 {
-	if (a->u.soft.kind == NODE_SOFT_KIND_AUDIT)
-		node__audit_heard(n, a->u.soft.sender, a->u.soft.data, a->u.soft.len);
+	if (a->u.soft.kind == NODE_SOFT_KIND_CHECKSUM)
+		node__checksum_heard(n, a->u.soft.sender, a->u.soft.data, a->u.soft.len);
 	else if (a->u.soft.kind == NODE_SOFT_KIND_COROSYNC_ENDED)
 		node__corosync_ended(n, a->u.soft.sender);
 	else if (a->u.soft.kind == NODE_SOFT_KIND_ROSTER)
@@ -306,7 +306,7 @@ static void on_tick(struct node *n)
 	if (node_is_current(n))
 		n->current_wall_ms = n->wall_ms;
 	node__snapshot_tick(n);
-	node__place_tick(n);
+	node__membership_tick(n);
 	if (n->worker) {
 		node__worker_tick(n);
 	} else {
@@ -438,7 +438,7 @@ void node_step(struct node *n, const struct node_event *e)
 		break;
 	case NODE_EVENT_ANSWER:
 		node__recover_answered(n, e->u.answer.node_id, e->u.answer.rc);
-		node__place_answered(n, e);
+		node__membership_answered(n, e);
 		break;
 	case NODE_EVENT_RECOVER:
 		node__recover(n, e->u.recover.hosts, e->u.recover.n, e->u.recover.cb, e->u.recover.data);
@@ -476,7 +476,7 @@ struct node *node_new(const struct node_options *options)
 	n->act = options->act;
 	n->act_data = options->data;
 	n->snapshot_every = options->snapshot_every ? options->snapshot_every : LIMIT_STORE_SNAPSHOT_EVERY;
-	n->audit_every = options->audit_every ? options->audit_every : LIMIT_AUDIT_EVERY;
+	n->checksum_every = options->checksum_every ? options->checksum_every : LIMIT_CHECKSUM_EVERY;
 	n->host = str_dup(options->host);
 	n->tail = &n->head;
 	n->lead.cold = true;
@@ -502,8 +502,8 @@ void node_begin(struct node *n, uint32_t node_id, struct clog_disk_state *disk, 
 	n->agent.gone_since_ms = now_ms;
 	n->clog = clog_new(node_id, disk, model_voters_of);
 	clog_set_level(n->clog, model_speaks(&n->model));
-	node__look_at_state(n);
-	node__place_begin(n);
+	node__check_state(n);
+	node__membership_begin(n);
 	/* Applies what is known to be committed, so that queries work without a quorum. */
 	deliver(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
 }

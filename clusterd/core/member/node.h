@@ -30,7 +30,7 @@
 	"to let it in again: 'clusterctl cluster join ADDRESS --replace --token ...' here, with ADDRESS and the "      \
 	"token of 'clusterctl cluster token' on a host of the cluster"
 /* Kinds of ClogSoft that the node handles itself; all others are NODE_ACTION_SOFT. */
-#define NODE_SOFT_KIND_AUDIT 2
+#define NODE_SOFT_KIND_CHECKSUM 2
 #define NODE_SOFT_KIND_COROSYNC_ENDED 3 /* about the sender; only over direct connections */
 #define NODE_SOFT_KIND_ROSTER 16
 /* A NODE_ACTION_SOFT without data, on a member: this worker has begun to listen, and needs the gossip that it missed.
@@ -169,7 +169,7 @@ enum node_action_type {
 	NODE_ACTION_FENCE,    /* run the host's fence devices, or only query them (look); at most one run per host */
 	NODE_ACTION_FENCE_CANCEL, /* cancel all runs: this node is no longer the leader */
 	NODE_ACTION_ASK,	  /* ask another host's clusterd over TLS whether this host is still in the cluster
-				     (node_place_of() there) */
+				     (node_membership_of() there) */
 	NODE_ACTION_OUT,     /* this host is out: record it on the disk, so that the next start calls node_stop() */
 	NODE_ACTION_RANDOM,  /* fill these bytes with random ones immediately */
 	NODE_ACTION_GOALS,   /* to the agent */
@@ -215,7 +215,7 @@ struct node_action {
 		} fence;
 		struct {
 			const Gantry__Host *host;
-			const Gantry__CtlPlaceAsk *question;
+			const Gantry__CtlMembershipCheck *question;
 		} ask;
 		struct {
 			uint8_t *data;
@@ -263,7 +263,7 @@ struct node_options {
 	node_act_fn act;
 	void *data;
 	uint64_t snapshot_every; /* applied commands between two snapshots; 0: LIMIT_STORE_SNAPSHOT_EVERY */
-	uint64_t audit_every;	 /* applied commands between two comparisons of the state; 0: LIMIT_AUDIT_EVERY */
+	uint64_t checksum_every; /* applied commands between two comparisons of the state; 0: LIMIT_CHECKSUM_EVERY */
 	uint32_t speaks;	 /* the newest feature level of this program; 0: level_supported() */
 };
 
@@ -313,9 +313,9 @@ bool node_is_current(const struct node *n);
  * hanging corosync delivers nothing, and own messages alone do not count. */
 bool node_is_quorate(const struct node *n);
 /* Returns true if this host knows that the asking host is out of the cluster, and appends the reason to why. */
-bool node_place_of(const struct node *n, const Gantry__CtlPlaceAsk *ask, struct buf *why);
+bool node_membership_of(const struct node *n, const Gantry__CtlMembershipCheck *ask, struct buf *why);
 /* Returns true if this host knows that the asking host is a worker. */
-bool node_demoted(const struct node *n, const Gantry__CtlPlaceAsk *ask);
+bool node_demoted(const struct node *n, const Gantry__CtlMembershipCheck *ask);
 /* Returns the time up to which this host knows the cluster's state (wall clock, ms). */
 uint64_t node_current_until(const struct node *n);
 bool node_agent_reports(const struct node *n);

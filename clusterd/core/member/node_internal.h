@@ -1,21 +1,21 @@
 /* Shared by the node*.c files:
- *   node.c          events in, the log's actions. Only this file steps the log; the others queue their events
- *   node_state.c    what all others need: actions, that queue, queries
- *   node_send.c     messages between members and workers
- *   node_snapshot.c applies entries and snapshots to the model, and takes snapshots
- *   node_propose.c  commands of this node and their answers
- *   node_choose.c   questions to the planner before a command is proposed
- *   node_lead.c     the leader's tasks: the manager, new voters
- *   node_agent.c    goals and heartbeats for this host's agent, commands that its reports require
- *   node_audit.c    compares the members' states
- *   node_tie.c      exactly half of the voters are present
- *   node_level.c    the feature level that all hosts support
- *   node_place.c    whether this host is still in the cluster
- *   node_recover.c  most hosts are permanently lost
- *   node_worker.c   this node is a worker: its member and its lease
- *   node_serve.c    the workers that follow this member
- *   node_roster.c   what the members tell each other of their workers
- *   node_text.c     the state for users */
+ *   node.c             events in, the log's actions. Only this file steps the log
+ *   node_state.c       what all others need: actions, that queue, queries
+ *   node_send.c        messages between members and workers
+ *   node_snapshot.c    applies entries and snapshots to the model, and takes snapshots
+ *   node_propose.c     commands of this node and their answers
+ *   node_schedule.c    questions to the planner before a command is proposed
+ *   node_lead.c        the leader's tasks: the manager, new voters
+ *   node_agent.c       goals and heartbeats for this host's agent, commands that its reports require
+ *   node_checksum.c    compares the members' states
+ *   node_tie.c         exactly half of the voters are present
+ *   node_level.c       the feature level that all hosts support
+ *   node_membership.c  whether this host is still in the cluster
+ *   node_recover.c     most hosts are permanently lost
+ *   node_worker.c      this node is a worker: its member and its lease
+ *   node_serve.c       the workers that follow this member
+ *   node_roster.c      what the members tell each other of their workers
+ *   node_status_text.c the state for users */
 #pragma once
 
 #include "clusterd/core/manager/manager.h"
@@ -84,19 +84,19 @@ struct node_agent {
 	uint64_t due_ms;
 };
 
-#define NODE_AUDITS_KEPT 16
+#define NODE_CHECKSUMS_KEPT 16
 
-struct node_audit_claim {
+struct node_checksum_claim {
 	uint32_t node_id;
 	uint64_t index, hash;
 };
 
-struct node_audit {
+struct node_checksum {
 	struct {
 		uint64_t index, hash;
-	} own[NODE_AUDITS_KEPT];
+	} own[NODE_CHECKSUMS_KEPT];
 	size_t next_own;
-	struct node_audit_claim claims[LIMIT_MEMBERS * 4]; /* of the other members, a ring buffer */
+	struct node_checksum_claim claims[LIMIT_MEMBERS * 4]; /* of the other members, a ring buffer */
 	size_t next_claim;
 	uint64_t last_index;
 	size_t packed_len;
@@ -136,7 +136,7 @@ struct node_tie {
 	} corosync;
 };
 
-struct node_place {
+struct node_membership {
 	bool silent;		       /* this process has just started and sends nothing to the group yet */
 	uint32_t asked[LIMIT_MEMBERS]; /* have not answered yet */
 	size_t n_asked;
@@ -252,7 +252,7 @@ struct node_worker {
 struct node {
 	node_act_fn act;
 	void *act_data;
-	uint64_t snapshot_every, audit_every;
+	uint64_t snapshot_every, checksum_every;
 	uint64_t now_ms, wall_ms;
 	int32_t zone_s; /* as in the event */
 
@@ -279,9 +279,9 @@ struct node {
 	struct proposals proposals;
 	struct node_lead lead;
 	struct node_agent agent;
-	struct node_audit audit;
+	struct node_checksum checksum;
 	struct node_tie tie;
-	struct node_place place;
+	struct node_membership membership;
 	struct node_recover recover;
 	struct node_worker *worker; /* NULL: this node is a member */
 	struct node_serve serve;
@@ -361,10 +361,10 @@ void node__ring(struct node *n, const struct node_event *e);
 /* The corosync of this node has ended; its host still runs. */
 void node__corosync_ended(struct node *n, uint32_t node_id);
 
-/* ---- node_choose.c */
+/* ---- node_schedule.c */
 bool node__asks_planner(const Gantry__Command *c, unsigned by);
 /* Fills in what the command leaves open. Returns false if that fails; the proposal has then been answered. */
-bool node__choose(struct node *n, struct proposal *p);
+bool node__schedule(struct node *n, struct proposal *p);
 
 /* ---- node_propose.c */
 /* Proposes a command of this node. by: the proposer (enum command_proposer). free_data: frees data after cb. */
@@ -392,16 +392,16 @@ void node__agent_connected(struct node *n, bool connected);
 void node__agent_report(struct node *n, Gantry__AgentReport *report);
 void node__agent_free(struct node *n);
 
-/* ---- node_audit.c */
+/* ---- node_checksum.c */
 /* Called after each applied command. */
-void node__audit_applied(struct node *n, bool epoch_start);
+void node__checksum_applied(struct node *n, bool epoch_start);
 /* Reports faults of the state and keeps them for node_faults(). */
-void node__look_at_state(struct node *n);
+void node__check_state(struct node *n);
 /* Returns this node's newest hash, and its index in ret_index; 0: none. */
-uint64_t node__audit_newest(const struct node *n, uint64_t *ret_index);
+uint64_t node__checksum_newest(const struct node *n, uint64_t *ret_index);
 /* Returns whether this node has another hash for that entry. */
-bool node__audit_differs(const struct node *n, uint64_t index, uint64_t hash);
-void node__audit_heard(struct node *n, uint32_t sender, const uint8_t *data, size_t len);
+bool node__checksum_differs(const struct node *n, uint64_t index, uint64_t hash);
+void node__checksum_heard(struct node *n, uint32_t sender, const uint8_t *data, size_t len);
 
 /* ---- node_level.c */
 /* Returns the level that every host of the cluster supports, including those that are off, if it is higher than the
@@ -418,12 +418,12 @@ bool node__tie_fenced(struct node *n, const char *host, int rc, const char *text
 /* An administrator confirms that a host is off, while no quorum can record it in the log. */
 void node__tie_confirm(struct node *n, const char *host);
 
-/* ---- node_place.c */
-void node__place_begin(struct node *n);
+/* ---- node_membership.c */
+void node__membership_begin(struct node *n);
 void node__remember(struct node *n);
-void node__place_ring(struct node *n);
-void node__place_tick(struct node *n);
-void node__place_answered(struct node *n, const struct node_event *e);
+void node__membership_ring(struct node *n);
+void node__membership_tick(struct node *n);
+void node__membership_answered(struct node *n, const struct node_event *e);
 void node__change_role(struct node *n);
 void node__ask(struct node *n, const Gantry__Host *host);
 
@@ -432,7 +432,7 @@ void node__recover(struct node *n, char *const *hosts, size_t n_hosts, proposal_
 void node__recover_answered(struct node *n, uint32_t node_id, int rc);
 void node__recover_tick(struct node *n);
 
-/* ---- node_text.c */
+/* ---- node_status_text.c */
 /* Returns whether the members of the view include a quorum of the voters. */
 bool node__view_has_quorum(const struct node *n, const struct clog_status *st);
 

@@ -4,7 +4,7 @@ static void send_proposal(struct node *n, struct proposal *p)
 {
 	struct clog_event event = {.type = CLOG_EVENT_PROPOSE};
 
-	if (!p->sent && !node__choose(n, p))
+	if (!p->sent && !node__schedule(n, p))
 		return;
 	/* A user creates the cluster on this host, so there is no lost log. */
 	if (p->first && n->forgetful)

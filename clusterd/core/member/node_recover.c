@@ -2,7 +2,7 @@
  * lost hosts acknowledged since the last contact are lost, so the administrator must name each host to give up. None of
  * them may be alive: their corosyncs are not in the ring, and no clusterd answers at their addresses. The rest works as
  * with half of the voters (node_tie.c): the present hosts decide the log and become its voters. Hosts that were given
- * up cannot return with their old log (node_place.c) and have to join again. */
+ * up cannot return with their old log (node_membership.c) and have to join again. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>

@@ -35,6 +35,6 @@ void node__ring(struct node *n, const struct node_event *e)
 		node__corosync_ended(n, e->u.ring.ended[i]);
 	n->lead.ring_seen = false;
 	node__tie_ring(n);
-	node__place_ring(n);
+	node__membership_ring(n);
 	n->membership_changed = true;
 }

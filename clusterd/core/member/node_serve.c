@@ -195,7 +195,7 @@ static void pong(struct node *n, const struct node_served *w, bool serves, struc
 	body.n_members = st.n_members;
 	body.synced = (uint32_t *)st.synced;
 	body.n_synced = st.n_synced;
-	body.hash = node__audit_newest(n, &body.hash_index);
+	body.hash = node__checksum_newest(n, &body.hash_index);
 	m.body_case = GANTRY__WORKER_MESSAGE__BODY_PONG;
 	m.pong = &body;
 	node__send_to(n, w->node_id, &m, false);

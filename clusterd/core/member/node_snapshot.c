@@ -31,7 +31,7 @@ Gantry__CommandResult *node__apply(struct node *n, uint64_t index, uint64_t epoc
 	n->model_changed = true;
 	a.u.applied.result = result;
 	node__act(n, &a);
-	node__audit_applied(n, epoch_start);
+	node__checksum_applied(n, epoch_start);
 	return result;
 }
 
@@ -55,7 +55,7 @@ void node__install(struct node *n, const uint8_t *data, size_t len)
 	a.u.applied.index = n->snapshot_index = n->model.state->applied_index;
 	a.u.applied.epoch = n->model.state->applied_epoch;
 	node__note(n, NODE_NOTICE, "the cluster's state as of command %" PRIu64 " was taken over", n->snapshot_index);
-	node__look_at_state(n);
+	node__check_state(n);
 	n->model_changed = true;
 	node__act(n, &a);
 }
@@ -107,7 +107,7 @@ static void take_snapshot(struct node *n)
 	struct node_action a = {.type = NODE_ACTION_SNAPSHOT};
 	struct buf data = {0};
 
-	node__look_at_state(n);
+	node__check_state(n);
 	model_snapshot(&n->model, &data);
 	n->snapshot_running = true;
 	n->snapshot_index = s->applied_index;

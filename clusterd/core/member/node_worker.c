@@ -287,12 +287,12 @@ static void on_pong(struct node *n, struct node_member_link *m, const Gantry__Wo
 	w->pong = pb_clone(pong);
 	take_offer(n, pong);
 	if (!w->serves || pong->epoch != n->model.state->applied_epoch ||
-	    !node__audit_differs(n, pong->hash_index, pong->hash))
+	    !node__checksum_differs(n, pong->hash_index, pong->hash))
 		return;
 	node__note(n, NODE_ERROR,
 		   "the state of host %s differs from ours as of command %" PRIu64 ": it is fetched again",
 		   m->host->name, pong->hash_index);
-	n->audit = (struct node_audit){0};
+	n->checksum = (struct node_checksum){0};
 	w->state_is_wrong = true;
 	w->lease_until_ms = 0;
 	disconnect(n, m);
@@ -325,7 +325,7 @@ static void on_snapshot(struct node *n, struct node_member_link *m, const Gantry
 	}
 	buf_append(&w->snapshot, part->data.data, part->data.len);
 	if (w->snapshot.len == part->total_bytes) {
-		n->audit = (struct node_audit){0};
+		n->checksum = (struct node_checksum){0};
 		node__install(n, w->snapshot.data, w->snapshot.len);
 		buf_free(&w->snapshot);
 		w->state_is_wrong = false;
@@ -423,7 +423,7 @@ void node_begin_worker(struct node *n, uint32_t node_id, Gantry__Host *const *me
 		       uint64_t now_ms)
 {
 	assert(!n->clog && !n->worker);
-	n->now_ms = n->agent.gone_since_ms = n->place.asked_ms = now_ms;
+	n->now_ms = n->agent.gone_since_ms = n->membership.asked_ms = now_ms;
 	n->node_id = node_id;
 	n->worker = mem_alloc(sizeof(*n->worker));
 	for (size_t i = 0; i < n_members; i++)

@@ -60,9 +60,9 @@ bool model_voters_of(const uint8_t *command, size_t len, const uint32_t *old, si
  * that recovery); 0: never. */
 uint64_t model_last_recovery(const struct model *m);
 /* Returns whether the asking host, which takes itself for a member, is a worker. */
-bool model_is_demoted(const struct model *m, const Gantry__CtlPlaceAsk *ask);
+bool model_is_demoted(const struct model *m, const Gantry__CtlMembershipCheck *ask);
 /* Returns whether the asking host is no longer in the cluster, and appends the reason to why. */
-bool model_is_out(const struct model *m, const Gantry__CtlPlaceAsk *ask, struct buf *why);
+bool model_is_out(const struct model *m, const Gantry__CtlMembershipCheck *ask, struct buf *why);
 
 /* Returns an id for a new host. Ids are never reused, not even those of removed hosts. */
 uint32_t model_free_node_id(const struct model *m);

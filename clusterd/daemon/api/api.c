@@ -68,7 +68,7 @@ static const char *refusal(struct api_client *client, const Gantry__CtlMessage *
 		return NULL;
 	peer = rpc_conn_peer(client->conn);
 	/* Removed hosts send this to find out that they were removed. */
-	if (peer && m->body_case == GANTRY__CTL_MESSAGE__BODY_PLACE_ASK)
+	if (peer && m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK)
 		return NULL;
 	if (!peer)
 		return m->body_case == GANTRY__CTL_MESSAGE__BODY_JOIN ||
@@ -133,8 +133,8 @@ static void on_newcomer(struct api_client *client, Gantry__CtlMessage *m)
 /* Handles requests for disaster recovery. */
 static void on_loss(struct api_client *client, Gantry__CtlMessage *m)
 {
-	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PLACE_ASK)
-		api__on_place_ask(client, m->id, m->place_ask);
+	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK)
+		api__on_membership_check(client, m->id, m->membership_check);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_RECOVER)
 		api__on_recover(client, m->id, m->recover);
 	else
@@ -234,7 +234,7 @@ static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 	case GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT_MORE:
 		on_domain_act(client, m);
 		break;
-	case GANTRY__CTL_MESSAGE__BODY_PLACE_ASK:
+	case GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK:
 	case GANTRY__CTL_MESSAGE__BODY_RECOVER:
 	case GANTRY__CTL_MESSAGE__BODY_BACKUP:
 		on_loss(client, m);

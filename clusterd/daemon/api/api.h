@@ -33,10 +33,10 @@ struct api_ops {
 	Gantry__CtlStatus *(*status)(void *data);
 	/* See cluster_node_propose(). */
 	void (*propose)(void *data, Gantry__Command *command, proposal_cb cb, void *cb_data);
-	/* node_place_of() */
-	bool (*place_of)(void *data, const Gantry__CtlPlaceAsk *ask, struct buf *why);
+	/* node_membership_of() */
+	bool (*place_of)(void *data, const Gantry__CtlMembershipCheck *ask, struct buf *why);
 	/* node_demoted() */
-	bool (*demoted)(void *data, const Gantry__CtlPlaceAsk *ask);
+	bool (*demoted)(void *data, const Gantry__CtlMembershipCheck *ask);
 	/* node_known_member() */
 	const Gantry__Host *(*known_member)(void *data, size_t i);
 	/* See cluster_node_recover(). */

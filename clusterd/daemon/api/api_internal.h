@@ -295,7 +295,7 @@ const Gantry__Host *api__link_host(struct api_client *client, uint64_t id, const
 void api__on_ca_key(struct api_client *client, uint64_t id);
 /* Requests the CA's key from other members until this host has it. */
 void api__seek_ca_key(struct api *api);
-void api__on_place_ask(struct api_client *client, uint64_t id, const Gantry__CtlPlaceAsk *ask);
+void api__on_membership_check(struct api_client *client, uint64_t id, const Gantry__CtlMembershipCheck *ask);
 void api__on_recover(struct api_client *client, uint64_t id, const Gantry__CtlRecover *request);
 void api__on_backup(struct api_client *client, uint64_t id, const Gantry__CtlBackup *request);
 void api__backup_drop(struct api_client *client);

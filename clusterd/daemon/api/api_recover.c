@@ -5,10 +5,10 @@
 #include "clusterd/daemon/api/api_internal.h"
 #include "lib/pb/pb.h"
 
-void api__on_place_ask(struct api_client *client, uint64_t id, const Gantry__CtlPlaceAsk *ask)
+void api__on_membership_check(struct api_client *client, uint64_t id, const Gantry__CtlMembershipCheck *ask)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
-	Gantry__CtlPlace body = GANTRY__CTL_PLACE__INIT;
+	Gantry__CtlMembership body = GANTRY__CTL_MEMBERSHIP__INIT;
 	struct buf why = {0};
 
 	body.out = client->api->ops.place_of(client->api->data, ask, &why);
@@ -16,8 +16,8 @@ void api__on_place_ask(struct api_client *client, uint64_t id, const Gantry__Ctl
 	for (const Gantry__Host *h; (h = client->api->ops.known_member(client->api->data, body.n_members));)
 		PB_APPEND(&body, members, (Gantry__Host *)h);
 	body.text = (char *)buf_str(&why);
-	message.body_case = GANTRY__CTL_MESSAGE__BODY_PLACE;
-	message.place = &body;
+	message.body_case = GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP;
+	message.membership = &body;
 	api__send(client, id, &message);
 	free(body.members);
 	buf_free(&why);

@@ -12,7 +12,7 @@
 #include <sys/random.h>
 
 #include "lib/cluster/derived.h"
-#include "lib/cluster/image_place.h"
+#include "lib/cluster/image_location.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/api/spool.h"
 #include "clusterd/daemon/api/upload_check.h"

@@ -12,7 +12,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "lib/cluster/image_place.h"
+#include "lib/cluster/image_location.h"
 #include "lib/base/limits.h"
 #include "lib/base/uuid.h"
 #include "lib/base/credential.h"

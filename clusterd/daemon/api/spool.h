@@ -21,7 +21,7 @@ struct spool_result {
 	int rc;
 	struct err err;
 	uint64_t bytes;			     /* that the file has now */
-	char path[96];			     /* create: at which the agent can open it (lib/cluster/image_place.h) */
+	char path[96];			     /* create: at which the agent can open it (lib/cluster/image_location.h) */
 	char sha256[SPOOL_SHA256_CHARS + 1]; /* write: of the file, if this has completed it; else "" */
 	bool is_disc;			     /* with sha256: it is an ISO image */
 	struct buf data;		     /* read */

@@ -8,7 +8,7 @@
 
 #include "lib/cluster/derived.h"
 #include "clusterd/daemon/jobs/keeper.h"
-#include "clusterd/daemon/place_asks.h"
+#include "clusterd/daemon/membership_client.h"
 #include "clusterd/daemon/corosync/quorum_link.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
@@ -36,7 +36,7 @@ struct role_keeper {
 	uint64_t due_ms, ring_until_ms;
 	struct quorum_link *corosync; /* while step is not STEP_NONE */
 	struct subprocess *command;
-	struct place_asks *asks;
+	struct membership_client *asks;
 	bool asking, changed;
 	uint64_t written_index; /* of the model that the worker's file is from */
 	struct buf written;
@@ -232,7 +232,7 @@ static void ask_for_files(struct role_keeper *k)
 	question.body_case = GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES;
 	question.member_files = &body;
 	k->asking = true;
-	place_asks_start(k->asks, member, &question);
+	membership_client_start(k->asks, member, &question);
 }
 
 static int promote(struct role_keeper *k, struct err *err)
@@ -318,7 +318,7 @@ struct role_keeper *role_keeper_new(uv_loop_t *loop, struct cluster_node *node, 
 	keeper_start(&k->keeper, loop, node, LOOK_MS, look);
 	k->on_changed = on_changed;
 	k->data = data;
-	k->asks = place_asks_new(loop, on_files, k);
+	k->asks = membership_client_new(loop, on_files, k);
 	k->keeper.jobs++; /* until the questions are closed */
 	gantry__host_trouble__init(&k->trouble);
 	k->trouble.kind = (char *)"role";
@@ -339,7 +339,7 @@ void role_keeper_close(struct role_keeper *k, void (*on_closed)(void *data), voi
 {
 	set_step(k, STEP_NONE);
 	keeper_close(&k->keeper, on_closed, data);
-	place_asks_close(k->asks, on_asks_closed, k);
+	membership_client_close(k->asks, on_asks_closed, k);
 	if (k->command)
 		subprocess_cancel(k->command);
 }

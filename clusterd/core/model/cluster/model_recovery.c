@@ -90,14 +90,14 @@ uint64_t model_last_recovery(const struct model *m)
 	return m->state->n_recoveries_ms ? m->state->recoveries_ms[m->state->n_recoveries_ms - 1] : 0;
 }
 
-bool model_is_demoted(const struct model *m, const Gantry__CtlPlaceAsk *ask)
+bool model_is_demoted(const struct model *m, const Gantry__CtlMembershipCheck *ask)
 {
 	const Gantry__Host *h = model_host_by_node(m, ask->node_id);
 
 	return h && h->worker && model_is(h->name, ask->name) && m->state->applied_index >= ask->commit_index;
 }
 
-bool model_is_out(const struct model *m, const Gantry__CtlPlaceAsk *ask, struct buf *why)
+bool model_is_out(const struct model *m, const Gantry__CtlMembershipCheck *ask, struct buf *why)
 {
 	const Gantry__Host *h = model_host_by_node(m, ask->node_id);
 	bool old = ask->recovery_ms != model_last_recovery(m);

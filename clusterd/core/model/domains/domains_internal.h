@@ -65,7 +65,7 @@ void model__change_ended(struct model_apply *a, Gantry__Task *task, Gantry__Doma
 /* Applies changes that waited for the domain's next start. */
 void model__change_boot(struct model_apply *a, Gantry__Domain *d);
 
-/* ---- model_data.c */
+/* ---- model_xenstore.c */
 /* Return whether what an agent has reported has to be proposed. */
 bool model__data_report_is_due(const struct model *m, const Gantry__CmdDataReport *c);
 bool model__data_request_is_due(const struct model *m, const Gantry__CmdDataRequest *c);

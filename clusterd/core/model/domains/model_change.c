@@ -28,7 +28,7 @@ struct wanted {
 	const struct why *what;
 };
 
-static size_t disk_place(const Gantry__DomainSpec *spec, const char *vdev)
+static size_t disk_location(const Gantry__DomainSpec *spec, const char *vdev)
 {
 	size_t i = 0;
 
@@ -123,7 +123,7 @@ static int want_disk(struct model_apply *a, struct wanted *w, const Gantry__Disk
 			"domain '%s': a CD-ROM drive comes with the domain's file; an ISO image goes into it "
 			"by 'clusterctl cd-insert'",
 			w->spec->name);
-	if (disk_place(w->spec, disk->vdev) < w->spec->n_disks)
+	if (disk_location(w->spec, disk->vdev) < w->spec->n_disks)
 		return model__refuse(a, STATUS(EXISTS), "domain '%s' has a disk %s already: take another name",
 				     w->spec->name, disk->vdev);
 	if (w->spec->n_disks >= LIMIT_DOMAIN_DISKS)
@@ -150,7 +150,7 @@ static int refuse_no_disk(struct model_apply *a, const struct wanted *w, const c
 
 static int want_no_disk(struct model_apply *a, struct wanted *w, const char *vdev)
 {
-	size_t i = disk_place(w->spec, vdev);
+	size_t i = disk_location(w->spec, vdev);
 
 	if (i == w->spec->n_disks)
 		return refuse_no_disk(a, w, vdev);
@@ -171,7 +171,7 @@ static int want_no_disk(struct model_apply *a, struct wanted *w, const char *vde
 
 static int want_limits(struct model_apply *a, struct wanted *w, const Gantry__Disk *asked)
 {
-	size_t i = disk_place(w->spec, asked->vdev);
+	size_t i = disk_location(w->spec, asked->vdev);
 	_cleanup_free_ char *text = disk_limits_text(asked->limits);
 
 	if (i == w->spec->n_disks)
@@ -185,7 +185,7 @@ static int want_limits(struct model_apply *a, struct wanted *w, const Gantry__Di
 
 static int want_medium(struct model_apply *a, struct wanted *w, const Gantry__Disk *medium)
 {
-	size_t i = disk_place(w->spec, medium->vdev);
+	size_t i = disk_location(w->spec, medium->vdev);
 	Gantry__Disk *disk;
 
 	if (i == w->spec->n_disks || !w->spec->disks[i]->cdrom)
@@ -210,7 +210,7 @@ static int want_medium(struct model_apply *a, struct wanted *w, const Gantry__Di
 
 bool model__has_disc(const Gantry__Domain *d, const char *vdev)
 {
-	size_t i = disk_place(d->spec, vdev);
+	size_t i = disk_location(d->spec, vdev);
 
 	return i < d->spec->n_disks && d->spec->disks[i]->cdrom && !d->spec->disks[i]->empty;
 }
@@ -221,7 +221,7 @@ void model__disc_lost(struct model_apply *a, Gantry__Domain *d, const char *vdev
 
 	if (!model__has_disc(d, vdev) || d->change)
 		return;
-	disk = d->spec->disks[disk_place(d->spec, vdev)];
+	disk = d->spec->disks[disk_location(d->spec, vdev)];
 	model__event(a, WARNING, "domain", d->spec->name, "disc-lost",
 		     "%s does not have %s%s%s: the drive %s of %s is empty now ('clusterctl cd-insert')", d->host,
 		     *disk->pool ? disk->pool : disk->path, *disk->pool ? "/" : "", disk->volume, disk->vdev,
@@ -242,8 +242,8 @@ void model__discs_away(struct model_apply *a, Gantry__Domain *d, char *const *vd
 			model__event(a, WARNING, "domain", name, "disc-away",
 				     "%s cannot reach pool %s: the drive %s of %s is empty until it can ('clusterctl "
 				     "cd-eject %s %s' forgets the disc)",
-				     d->host, d->spec->disks[disk_place(d->spec, vdevs[i])]->pool, vdevs[i], name, name,
-				     vdevs[i]);
+				     d->host, d->spec->disks[disk_location(d->spec, vdevs[i])]->pool, vdevs[i], name,
+				     name, vdevs[i]);
 	for (size_t i = 0; i < d->n_away_discs; i++)
 		if (!pb_string_among(vdevs, n, d->away_discs[i]) && model__has_disc(d, d->away_discs[i]))
 			model__event(a, INFO, "domain", name, "disc-back", "the drive %s of %s has its disc again",

@@ -11,7 +11,7 @@
 #include "lib/cluster/derived.h"
 #include "lib/cluster/firewall.h"
 #include "lib/cluster/firmware_store.h"
-#include "lib/cluster/image_place.h"
+#include "lib/cluster/image_location.h"
 #include "lib/cluster/network_kind.h"
 #include "lib/cluster/reason.h"
 #include "clusterd/core/model/access/access_internal.h"

@@ -9,9 +9,9 @@
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/uuid.h"
-#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/ceph_location.h"
 #include "lib/cluster/derived.h"
-#include "lib/cluster/image_place.h"
+#include "lib/cluster/image_location.h"
 #include "lib/cluster/iscsi_lun.h"
 #include "lib/cluster/pool_kind.h"
 #include "lib/cluster/volume_name.h"
@@ -1026,7 +1026,7 @@ static int pool_check_others(struct model_apply *a, const Gantry__Pool *p)
 		if ((!model_empty(p->wwid) && model_is(other->wwid, p->wwid)) || iscsi_lun_same(other->lun, p->lun))
 			return model__refuse(a, STATUS(EXISTS), "pool '%s': pool '%s' is on that disk already", p->name,
 					     other->name);
-		if (p->type == GANTRY__POOL_TYPE__POOL_TYPE_CEPH && ceph_place_same_pool(p->target, other->target))
+		if (p->type == GANTRY__POOL_TYPE__POOL_TYPE_CEPH && ceph_location_same_pool(p->target, other->target))
 			return model__refuse(a, STATUS(EXISTS), "pool '%s': pool '%s' is that pool of Ceph already",
 					     p->name, other->name);
 		if (of_group && model_is(other->target, p->target))

@@ -266,7 +266,7 @@ static const struct row rows[] = {
 	{"network_check",    "{'network': '@'}",                         NETWORK, "", ROOT},
 	{"recover",          "{}",                                       NOTHING, "", ROOT},
 	{"usage_pull",       "{}",                                       NOTHING, "", ROOT},
-	{"place_ask",        "{}",                                       NOTHING, "", ROOT},
+	{"membership_check", "{}",                                       NOTHING, "", ROOT},
 	{"link",             "{}",                                       NOTHING, "", ROOT},
 	{NULL},
 };
@@ -296,7 +296,7 @@ static const char *const answers[] = {
 	"firewall_tested",
 	"peer_said",
 	"planned",
-	"place",
+	"membership",
 	"backup_part",
 	"host_checked",
 	"logged_in",

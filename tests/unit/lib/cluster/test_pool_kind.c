@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/ceph_location.h"
 #include "lib/cluster/iscsi_lun.h"
 #include "lib/cluster/pool_kind.h"
 #include "lib/base/cleanup.h"
@@ -134,11 +134,11 @@ static void test_ceph_target_rejects_special_characters(void **state)
 		"1.1.1.10"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
-		assert_false(ceph_place_ok(texts[i]));
-	assert_true(ceph_place_same_pool("vms@10.0.0.9", "vms@10.0.0.8,10.0.0.9"));
-	assert_true(ceph_place_same_pool("vms@10.0.0.7,10.0.0.9:6789", "vms@10.0.0.9"));
-	assert_false(ceph_place_same_pool("vms@10.0.0.9", "vms@10.0.0.99,10.0.0.9:6790"));
-	assert_false(ceph_place_same_pool("vms@10.0.0.9", "vm@10.0.0.9"));
+		assert_false(ceph_location_ok(texts[i]));
+	assert_true(ceph_location_same_pool("vms@10.0.0.9", "vms@10.0.0.8,10.0.0.9"));
+	assert_true(ceph_location_same_pool("vms@10.0.0.7,10.0.0.9:6789", "vms@10.0.0.9"));
+	assert_false(ceph_location_same_pool("vms@10.0.0.9", "vms@10.0.0.99,10.0.0.9:6790"));
+	assert_false(ceph_location_same_pool("vms@10.0.0.9", "vm@10.0.0.9"));
 }
 
 static void test_ceph_user_and_key_are_validated(void **state)

@@ -1,4 +1,4 @@
-#include "lib/cluster/ceph_place.h"
+#include "lib/cluster/ceph_location.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -19,7 +19,7 @@ static bool name_ok(const char *text, size_t len, size_t max)
 	return len > 0 && len <= max && *text != '.' && *text != '-' && strspn(text, LETTERS "._-") >= len;
 }
 
-bool ceph_place_parse(const char *text, struct ceph_place *ret)
+bool ceph_location_parse(const char *text, struct ceph_location *ret)
 {
 	const char *at = strchr(text, '@');
 	size_t len = at ? (size_t)(at - text) : 0, n = 0;
@@ -38,11 +38,11 @@ bool ceph_place_parse(const char *text, struct ceph_place *ret)
 	return true;
 }
 
-bool ceph_place_ok(const char *text)
+bool ceph_location_ok(const char *text)
 {
-	struct ceph_place place;
+	struct ceph_location place;
 
-	return ceph_place_parse(text, &place);
+	return ceph_location_parse(text, &place);
 }
 
 bool ceph_account_ok(const char *user, const char *key)
@@ -66,7 +66,7 @@ static bool same_monitor(const char *a, const char *b)
 	return monitor_chars(a) == monitor_chars(b) && strncmp(a, b, monitor_chars(a)) == 0;
 }
 
-bool ceph_place_same_pool(const char *a, const char *b)
+bool ceph_location_same_pool(const char *a, const char *b)
 {
 	size_t len = strcspn(a, "@");
 

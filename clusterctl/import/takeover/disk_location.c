@@ -1,4 +1,4 @@
-#include "clusterctl/import/takeover/disk_place.h"
+#include "clusterctl/import/takeover/disk_location.h"
 
 #include <errno.h>
 #include <openssl/evp.h>
@@ -90,7 +90,7 @@ static int lvs(struct source *s, const char *field, const char *what, json_t **r
 	return rc;
 }
 
-int disk_place_exists(struct source *s, const json_t *disk, const char *key, bool *ret)
+int disk_location_exists(struct source *s, const json_t *disk, const char *key, bool *ret)
 {
 	const char *address = source_text(disk, key);
 	_cleanup_free_ char *folder = folder_of(short_name(address)), *images = NULL;
@@ -139,15 +139,15 @@ static int let_go(struct source *s, const char *address)
 	return rc == -EIO ? 0 : rc;
 }
 
-int disk_place_move(struct source *s, const json_t *disk, bool back)
+int disk_location_move(struct source *s, const json_t *disk, bool back)
 {
 	const char *from_key = back ? "to" : "from", *to_key = back ? "from" : "to";
 	const char *from = source_text(disk, from_key), *to = source_text(disk, to_key);
 	bool has_from = false, has_to = false;
-	int rc = disk_place_exists(s, disk, from_key, &has_from);
+	int rc = disk_location_exists(s, disk, from_key, &has_from);
 
 	if (rc == 0)
-		rc = disk_place_exists(s, disk, to_key, &has_to);
+		rc = disk_location_exists(s, disk, to_key, &has_to);
 	if (rc == 0 && has_from && has_to)
 		return err_set(s->err, EEXIST, "the source has both %s and %s: rename the one that is not the disk",
 			       from, to);
@@ -181,7 +181,7 @@ static int copy_logical_volume(struct source *s, const char *from, const char *t
 	return rc == 0 ? source_run(s, WORDS("lvm", "lvchange", "-an", short_name(to)), NULL) : rc;
 }
 
-int disk_place_copy(struct source *s, const json_t *disk)
+int disk_location_copy(struct source *s, const json_t *disk)
 {
 	const char *from = source_text(disk, "from"), *to = source_text(disk, "to");
 
@@ -192,11 +192,11 @@ int disk_place_copy(struct source *s, const json_t *disk)
 	return source_run_long(s, WORDS("cp", "--reflink=auto", "--sparse=always", "-T", "--", from, to), 0);
 }
 
-int disk_place_drop_copy(struct source *s, const json_t *disk)
+int disk_location_drop_copy(struct source *s, const json_t *disk)
 {
 	const char *to = source_text(disk, "to");
 	bool exists;
-	int rc = disk_place_exists(s, disk, "to", &exists);
+	int rc = disk_location_exists(s, disk, "to", &exists);
 
 	if (rc < 0 || !exists)
 		return rc;
@@ -230,7 +230,7 @@ static int decode(const char *text, struct buf *ret, struct err *err)
 	return 0;
 }
 
-int disk_place_read(struct source *s, const json_t *image, struct buf *ret)
+int disk_location_read(struct source *s, const json_t *image, struct buf *ret)
 {
 	const char *from = source_text(image, "from");
 	_cleanup_free_ char *text = NULL;
@@ -254,19 +254,19 @@ int disk_place_read(struct source *s, const json_t *image, struct buf *ret)
 	return rc == 0 ? decode(text, ret, s->err) : rc;
 }
 
-json_t *disk_place_beside(const json_t *disk, const char *name)
+json_t *disk_location_beside(const json_t *disk, const char *name)
 {
 	_cleanup_free_ char *folder = folder_of(source_text(disk, "to")), *to = str_printf("%s/%s", folder, name);
 
 	return json_pack("{s:s, s:O*}", "to", to, "options", json_object_get(disk, "options"));
 }
 
-bool disk_place_takes_files(const json_t *disk)
+bool disk_location_takes_files(const json_t *disk)
 {
 	return place_of(source_text(disk, "to")) != PLACE_LVM;
 }
 
-int disk_place_write(struct source *s, const json_t *disk, const void *data, size_t len)
+int disk_location_write(struct source *s, const json_t *disk, const void *data, size_t len)
 {
 	const char *to = source_text(disk, "to"), *argv[RBD_WORDS_MAX + 1];
 	_cleanup_free_ char *text = mem_alloc(len / 3 * 4 + 5), *out = str_printf("of=%s", to);
@@ -441,8 +441,8 @@ static int find_pool(struct search *f, const char *format)
 				 f->address);
 }
 
-int disk_place_plan(struct source *s, const struct machine *m, const Gantry__Disk *disk, const char *volume,
-		    const Gantry__CtlModel *model, char *const *pools, size_t n, json_t **ret)
+int disk_location_plan(struct source *s, const struct machine *m, const Gantry__Disk *disk, const char *volume,
+		       const Gantry__CtlModel *model, char *const *pools, size_t n, json_t **ret)
 {
 	struct search f = {.s = s, .model = model, .address = disk->path};
 	bool qcow2 = disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, exists = false;
@@ -467,7 +467,7 @@ int disk_place_plan(struct source *s, const struct machine *m, const Gantry__Dis
 	json_auto_t *planned =
 		json_pack("{s:s, s:s, s:s, s:s, s:O*}", "from", disk->path, "to", to, "pool", f.pool->name, "volume",
 			  name, "options", json_object_get(m->facts, disk->path));
-	rc = disk_place_exists(s, planned, "from", &exists);
+	rc = disk_location_exists(s, planned, "from", &exists);
 	if (rc == 0 && !exists)
 		return err_set(s->err, ENOENT, "%s does not exist", disk->path);
 	*ret = rc == 0 ? json_incref(planned) : NULL;

@@ -1,4 +1,4 @@
-#include "clusterd/daemon/place_asks.h"
+#include "clusterd/daemon/membership_client.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -9,14 +9,14 @@
 
 struct ask {
 	struct ask *next;
-	struct place_asks *asks;
+	struct membership_client *asks;
 	uint32_t node_id;
 	struct rpc_call *call;
 };
 
-struct place_asks {
+struct membership_client {
 	uv_loop_t *loop;
-	place_asks_cb cb;
+	membership_client_cb cb;
 	void *data;
 	struct ask *list;
 	bool closing;
@@ -27,7 +27,7 @@ struct place_asks {
 
 static void on_closer_closed(uv_handle_t *handle)
 {
-	struct place_asks *asks = handle->data;
+	struct membership_client *asks = handle->data;
 	void (*on_closed)(void *) = asks->on_closed;
 	void *data = asks->closed_data;
 
@@ -35,7 +35,7 @@ static void on_closer_closed(uv_handle_t *handle)
 	on_closed(data);
 }
 
-static void maybe_closed(struct place_asks *asks)
+static void maybe_closed(struct membership_client *asks)
 {
 	if (asks->closing && !asks->list && !uv_is_closing((uv_handle_t *)&asks->closer))
 		uv_close((uv_handle_t *)&asks->closer, on_closer_closed);
@@ -44,7 +44,7 @@ static void maybe_closed(struct place_asks *asks)
 static void on_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct err *err)
 {
 	struct ask *a = data, **at = &a->asks->list;
-	struct place_asks *asks = a->asks;
+	struct membership_client *asks = a->asks;
 	/* Only a running machine can refuse a connection. */
 	bool running = rc == 0 || rc == -EBADMSG || rc == -ECONNREFUSED || rc == -ECONNRESET;
 
@@ -57,24 +57,25 @@ static void on_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct
 	maybe_closed(asks);
 }
 
-struct place_asks *place_asks_new(uv_loop_t *loop, place_asks_cb cb, void *data)
+struct membership_client *membership_client_new(uv_loop_t *loop, membership_client_cb cb, void *data)
 {
-	struct place_asks *asks = mem_alloc(sizeof(*asks));
+	struct membership_client *asks = mem_alloc(sizeof(*asks));
 
-	*asks = (struct place_asks){.loop = loop, .cb = cb, .data = data};
+	*asks = (struct membership_client){.loop = loop, .cb = cb, .data = data};
 	uv_idle_init(loop, &asks->closer);
 	asks->closer.data = asks;
 	return asks;
 }
 
-void place_asks_start(struct place_asks *asks, const Gantry__Host *host, const Gantry__CtlMessage *question)
+void membership_client_start(struct membership_client *asks, const Gantry__Host *host,
+			     const Gantry__CtlMessage *question)
 {
 	/* No TLS context is kept, because its files are created when the host joins, and may change. */
 	const struct rpc_call_options options = {.address = host->address,
 						 .port = PORT_CTL,
 						 .host = host->name,
-						 .connect_ms = PLACE_ASK_MS,
-						 .timeout_ms = PLACE_ASK_MS};
+						 .connect_ms = MEMBERSHIP_CHECK_MS,
+						 .timeout_ms = MEMBERSHIP_CHECK_MS};
 	struct ask *a = mem_alloc(sizeof(*a));
 
 	*a = (struct ask){.next = asks->list, .asks = asks, .node_id = host->node_id};
@@ -82,7 +83,7 @@ void place_asks_start(struct place_asks *asks, const Gantry__Host *host, const G
 	a->call = rpc_call(asks->loop, &options, question, on_reply, a);
 }
 
-void place_asks_close(struct place_asks *asks, void (*on_closed)(void *data), void *data)
+void membership_client_close(struct membership_client *asks, void (*on_closed)(void *data), void *data)
 {
 	asks->closing = true;
 	asks->on_closed = on_closed;

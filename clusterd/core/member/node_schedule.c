@@ -200,7 +200,7 @@ static bool ask(const struct node *n, struct proposal *p, Gantry__Command *c, st
 	return !d || choose(n, p, c, d, ret_refusal);
 }
 
-bool node__choose(struct node *n, struct proposal *p)
+bool node__schedule(struct node *n, struct proposal *p)
 {
 	struct buf refusal = {0};
 	Gantry__Command *c;

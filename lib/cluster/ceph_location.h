@@ -8,19 +8,19 @@
 #define CEPH_SCHEME "rbd:"
 #define CEPH_POOL_CHARS_MAX 80
 
-struct ceph_place {
+struct ceph_location {
 	char pool[CEPH_POOL_CHARS_MAX + 1];
 	const char *monitors; /* in the parsed text: "192.0.2.1,[fd00::1]:3300" */
 };
 
 /* False if the text is invalid. Monitors are IP addresses: the storage must not depend on DNS. */
-bool ceph_place_parse(const char *text, struct ceph_place *ret);
-bool ceph_place_ok(const char *text);
+bool ceph_location_parse(const char *text, struct ceph_location *ret);
+bool ceph_location_ok(const char *text);
 /* Whether this is a user's name, without "client.", and its key as Ceph prints it. They are written into files for
  * librados. */
 bool ceph_account_ok(const char *user, const char *key);
 /* Whether both texts mean the same pool: it has the same name, and they have a monitor in common. */
-bool ceph_place_same_pool(const char *a, const char *b);
+bool ceph_location_same_pool(const char *a, const char *b);
 
 /* The address of an image, as qemu-img reads it: "rbd:POOL/IMAGE:id=USER:conf=PATH". Owner: caller. */
 char *ceph_address_text(const char *pool, const char *image, const char *user, const char *conf);

@@ -17,27 +17,27 @@
 
 static void take_part(struct node *n)
 {
-	n->place.silent = false;
+	n->membership.silent = false;
 	clog_mute(n->clog, n->forgetful);
 }
 
 static void maybe_speak(struct node *n)
 {
-	if (n->place.silent && n->n_ring && !n->place.n_asked)
+	if (n->membership.silent && n->n_ring && !n->membership.n_asked)
 		take_part(n);
 }
 
 /* The log was copied from the others, or created. */
 void node__remember(struct node *n)
 {
-	n->forgetful = n->place.silent = false;
+	n->forgetful = n->membership.silent = false;
 	clog_mute(n->clog, false);
 }
 
 void node__ask(struct node *n, const Gantry__Host *host)
 {
 	struct node_action a = {.type = NODE_ACTION_ASK};
-	Gantry__CtlPlaceAsk ask = GANTRY__CTL_PLACE_ASK__INIT;
+	Gantry__CtlMembershipCheck ask = GANTRY__CTL_MEMBERSHIP_CHECK__INIT;
 
 	ask.node_id = n->node_id;
 	ask.name = n->host;
@@ -50,7 +50,7 @@ void node__ask(struct node *n, const Gantry__Host *host)
 
 static void ask_once(struct node *n, const Gantry__Host *h)
 {
-	struct node_place *p = &n->place;
+	struct node_membership *p = &n->membership;
 
 	if (h->node_id == n->node_id || !derived_is_member(h) || node__listed(n->ring, n->n_ring, h->node_id) ||
 	    node__listed(p->asked, p->n_asked, h->node_id) || p->n_asked == LIMIT_MEMBERS)
@@ -63,7 +63,7 @@ static void ask_missing(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 
-	n->place.asked_ms = n->now_ms;
+	n->membership.asked_ms = n->now_ms;
 	for (size_t i = 0; node_known_member(n, i); i++)
 		ask_once(n, node_known_member(n, i));
 	for (size_t i = 0; !n->worker && i < s->n_hosts; i++)
@@ -73,14 +73,14 @@ static void ask_missing(struct node *n)
 static bool is_question_due(const struct node *n)
 {
 	const Gantry__Host *own = model_host(&n->model, n->host);
-	uint64_t passed = n->now_ms - n->place.asked_ms;
+	uint64_t passed = n->now_ms - n->membership.asked_ms;
 
 	if (n->worker)
 		return !node_member(n) && passed >= PLACE_WORKER_MS;
 	/* The others drop a demoted host from corosync.conf at once, and await it only for some seconds. */
 	if (own && (own->demoting || own->worker))
 		return passed >= PLACE_DEMOTED_MS;
-	return n->n_ring && (!n->place.asked_ms || passed >= PLACE_AGAIN_MS);
+	return n->n_ring && (!n->membership.asked_ms || passed >= PLACE_AGAIN_MS);
 }
 
 void node__change_role(struct node *n)
@@ -92,28 +92,28 @@ void node__change_role(struct node *n)
 	node__act(n, &(struct node_action){.type = NODE_ACTION_ROLE, .u.role.worker = !n->worker});
 }
 
-void node__place_begin(struct node *n)
+void node__membership_begin(struct node *n)
 {
 	struct clog_status st;
 
 	/* The model cannot tell: without a snapshot it is built from the log's entries and still empty. */
 	clog_get_status(n->clog, &st);
-	n->place.silent = st.last_index && !MUTANT(given_up_speaks);
-	n->place.began_ms = n->now_ms;
-	clog_mute(n->clog, n->forgetful || n->place.silent);
+	n->membership.silent = st.last_index && !MUTANT(given_up_speaks);
+	n->membership.began_ms = n->now_ms;
+	clog_mute(n->clog, n->forgetful || n->membership.silent);
 }
 
-void node__place_ring(struct node *n)
+void node__membership_ring(struct node *n)
 {
-	if (!n->place.silent || n->stopped)
+	if (!n->membership.silent || n->stopped)
 		return;
 	ask_missing(n);
 	maybe_speak(n);
 }
 
-void node__place_tick(struct node *n)
+void node__membership_tick(struct node *n)
 {
-	struct node_place *p = &n->place;
+	struct node_membership *p = &n->membership;
 
 	if (n->stopped || (!n->clog && !n->worker))
 		return;
@@ -123,9 +123,9 @@ void node__place_tick(struct node *n)
 		ask_missing(n);
 }
 
-void node__place_answered(struct node *n, const struct node_event *e)
+void node__membership_answered(struct node *n, const struct node_event *e)
 {
-	struct node_place *p = &n->place;
+	struct node_membership *p = &n->membership;
 
 	for (size_t i = 0; i < p->n_asked; i++)
 		if (p->asked[i] == e->u.answer.node_id)
@@ -150,12 +150,12 @@ void node__place_answered(struct node *n, const struct node_event *e)
 	maybe_speak(n);
 }
 
-bool node_place_of(const struct node *n, const Gantry__CtlPlaceAsk *ask, struct buf *why)
+bool node_membership_of(const struct node *n, const Gantry__CtlMembershipCheck *ask, struct buf *why)
 {
 	return node_is_quorate(n) && model_is_out(&n->model, ask, why);
 }
 
-bool node_demoted(const struct node *n, const Gantry__CtlPlaceAsk *ask)
+bool node_demoted(const struct node *n, const Gantry__CtlMembershipCheck *ask)
 {
 	return node_is_quorate(n) && model_is_demoted(&n->model, ask);
 }

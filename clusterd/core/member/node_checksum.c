@@ -1,8 +1,9 @@
-/* Compares the states of all members. At each EpochStart and every audit_every commands each member sends a hash of its
- * state as of that entry: of the whole state every audit_every commands, at an EpochStart only of the owners, so that a
- * new leader need not wait for it. A member whose hash differs from that of a quorum has a fault (a bug, bad memory)
- * and steps out before it decides anything else. If no hash has a quorum, nobody knows which one is right, and all step
- * out. A worker compares its hash with its member's, and fetches the state again if they differ (node_worker.c). */
+/* Compares the states of all members. At each EpochStart and every checksum_every commands each member sends a hash of
+ * its state as of that entry: of the whole state every checksum_every commands, at an EpochStart only of the owners, so
+ * that a new leader need not wait for it. A member whose hash differs from that of a quorum has a fault (a bug, bad
+ * memory) and steps out before it decides anything else. If no hash has a quorum, nobody knows which one is right, and
+ * all step out. A worker compares its hash with its member's, and fetches the state again if they differ
+ * (node_worker.c). */
 #include "clusterd/core/member/node_internal.h"
 
 #include <inttypes.h>
@@ -13,7 +14,7 @@
 #include "lib/base/cleanup.h"
 
 /* index and hash, in little endian on all hosts. */
-#define AUDIT_BYTES 16
+#define CHECKSUM_BYTES 16
 
 static uint64_t mix(uint64_t h, uint64_t v)
 {
@@ -136,9 +137,9 @@ static uint64_t get64(const uint8_t *from)
 	return value;
 }
 
-static const uint64_t *own_hash(const struct node_audit *a, uint64_t index)
+static const uint64_t *own_hash(const struct node_checksum *a, uint64_t index)
 {
-	for (size_t i = 0; i < NODE_AUDITS_KEPT; i++)
+	for (size_t i = 0; i < NODE_CHECKSUMS_KEPT; i++)
 		if (index && a->own[i].index == index)
 			return &a->own[i].hash;
 	return NULL;
@@ -153,8 +154,8 @@ static size_t count_claims(const struct node *n, uint64_t index, const uint64_t 
 	for (size_t i = 0; i < s->n_voters; i++) {
 		bool says = s->voters[i] == n->node_id && (!hash || own == *hash);
 
-		for (size_t k = 0; k < ARRAY_SIZE(n->audit.claims) && !says; k++) {
-			const struct node_audit_claim *c = &n->audit.claims[k];
+		for (size_t k = 0; k < ARRAY_SIZE(n->checksum.claims) && !says; k++) {
+			const struct node_checksum_claim *c = &n->checksum.claims[k];
 
 			says = c->index == index && c->node_id == s->voters[i] && (!hash || c->hash == *hash);
 		}
@@ -163,9 +164,9 @@ static size_t count_claims(const struct node *n, uint64_t index, const uint64_t 
 	return votes;
 }
 
-static void compare(struct node *n, const struct node_audit_claim *claim)
+static void compare(struct node *n, const struct node_checksum_claim *claim)
 {
-	const uint64_t *own = own_hash(&n->audit, claim->index);
+	const uint64_t *own = own_hash(&n->checksum, claim->index);
 	const Gantry__Host *h = model_host_by_node(&n->model, claim->node_id);
 	size_t quorum = n->model.state->n_voters / 2 + 1, ours, theirs;
 	char why[400];
@@ -191,50 +192,50 @@ static void compare(struct node *n, const struct node_audit_claim *claim)
 	node_stop(n, why);
 }
 
-uint64_t node__audit_newest(const struct node *n, uint64_t *ret_index)
+uint64_t node__checksum_newest(const struct node *n, uint64_t *ret_index)
 {
-	size_t i = (n->audit.next_own + NODE_AUDITS_KEPT - 1) % NODE_AUDITS_KEPT;
+	size_t i = (n->checksum.next_own + NODE_CHECKSUMS_KEPT - 1) % NODE_CHECKSUMS_KEPT;
 
-	*ret_index = n->audit.own[i].index;
-	return n->audit.own[i].hash;
+	*ret_index = n->checksum.own[i].index;
+	return n->checksum.own[i].hash;
 }
 
-bool node__audit_differs(const struct node *n, uint64_t index, uint64_t hash)
+bool node__checksum_differs(const struct node *n, uint64_t index, uint64_t hash)
 {
-	const uint64_t *own = own_hash(&n->audit, index);
+	const uint64_t *own = own_hash(&n->checksum, index);
 
 	return own && *own != hash;
 }
 
-void node__audit_heard(struct node *n, uint32_t sender, const uint8_t *data, size_t len)
+void node__checksum_heard(struct node *n, uint32_t sender, const uint8_t *data, size_t len)
 {
-	struct node_audit *a = &n->audit;
-	struct node_audit_claim *claim = &a->claims[a->next_claim];
+	struct node_checksum *a = &n->checksum;
+	struct node_checksum_claim *claim = &a->claims[a->next_claim];
 
-	if (len != AUDIT_BYTES || sender == n->node_id)
+	if (len != CHECKSUM_BYTES || sender == n->node_id)
 		return;
 	a->next_claim = (a->next_claim + 1) % ARRAY_SIZE(a->claims);
-	*claim = (struct node_audit_claim){.node_id = sender, .index = get64(data), .hash = get64(data + 8)};
+	*claim = (struct node_checksum_claim){.node_id = sender, .index = get64(data), .hash = get64(data + 8)};
 	compare(n, claim);
 }
 
-void node__audit_applied(struct node *n, bool epoch_start)
+void node__checksum_applied(struct node *n, bool epoch_start)
 {
 	struct clog_event event = {.type = CLOG_EVENT_SOFT};
-	struct node_audit *a = &n->audit;
+	struct node_checksum *a = &n->checksum;
 	uint64_t index = n->model.state->applied_index;
-	bool whole = index % n->audit_every == 0;
-	uint8_t message[AUDIT_BYTES];
+	bool whole = index % n->checksum_every == 0;
+	uint8_t message[CHECKSUM_BYTES];
 
 	/* While the log is replayed after a start there is no hash to compare with. */
-	if (!(n->worker ? node_is_current(n) : n->connected) || (!epoch_start && index % n->audit_every))
+	if (!(n->worker ? node_is_current(n) : n->connected) || (!epoch_start && index % n->checksum_every))
 		return;
 	a->own[a->next_own].index = index;
 	a->own[a->next_own].hash = state_hash(&n->model, whole, &a->packed_len);
 	put64(message, index);
 	put64(message + 8, a->own[a->next_own].hash);
-	a->next_own = (a->next_own + 1) % NODE_AUDITS_KEPT;
-	event.u.soft.kind = NODE_SOFT_KIND_AUDIT;
+	a->next_own = (a->next_own + 1) % NODE_CHECKSUMS_KEPT;
+	event.u.soft.kind = NODE_SOFT_KIND_CHECKSUM;
 	event.u.soft.data = message;
 	event.u.soft.len = sizeof(message);
 	node__log_enqueue(n, &event);
@@ -244,7 +245,7 @@ void node__audit_applied(struct node *n, bool epoch_start)
 }
 
 /* Reports faults of the state. They are bugs that all members share, so none steps out. */
-void node__look_at_state(struct node *n)
+void node__check_state(struct node *n)
 {
 	struct buf faults = {0};
 
