@@ -4,7 +4,7 @@ secret_fields = custom_target('secret_fields', output : 'secret_fields.c',
 
 # Messages and their frames: pure. pbjson needs jansson, so it is a library of its own.
 lib_words = static_library('words',
-  ['pb.c', 'pb_pack.c', '../rpc/frame.c', 'secrets.c', 'goals_parts.c'],
+  ['pb.c', '../rpc/frame.c', 'secrets.c', 'goals_parts.c'],
   secret_fields, proto_sources, proto_headers,
   include_directories : root_inc, dependencies : [dep_base, dep_pbc])
 dep_words = declare_dependency(link_with : lib_words, sources : proto_headers,

@@ -213,6 +213,48 @@ void *pb_clone(const void *message)
 	return to;
 }
 
+/* Returns how many values the field has in the message at `base`. *ret: the first of them. */
+static size_t pb_values(const ProtobufCFieldDescriptor *f, const uint8_t *base, const uint8_t **ret)
+{
+	*ret = base + f->offset;
+	if (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF)
+		return *(const uint32_t *)(base + f->quantifier_offset) == f->id;
+	if (f->label != PROTOBUF_C_LABEL_REPEATED)
+		return 1;
+	memcpy(ret, base + f->offset, sizeof(*ret));
+	return *(const size_t *)(base + f->quantifier_offset);
+}
+
+static bool pb_has_unknown_fields(const ProtobufCMessage *m)
+{
+	const uint8_t *base = (const uint8_t *)m;
+
+	for (unsigned i = 0; i < m->descriptor->n_fields; i++) {
+		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
+		const uint8_t *at = NULL;
+		size_t n = f->type == PROTOBUF_C_TYPE_MESSAGE ? pb_values(f, base, &at) : 0;
+
+		for (size_t k = 0; k < n; k++) {
+			const ProtobufCMessage *inner;
+
+			memcpy(&inner, at + k * sizeof(inner), sizeof(inner));
+			if (inner && pb_has_unknown_fields(inner))
+				return true;
+		}
+	}
+	return m->n_unknown_fields > 0;
+}
+
+void pb_pack(const void *message, struct buf *out)
+{
+	ProtobufCMessage *known = pb_has_unknown_fields(message) ? pb_clone(message) : NULL;
+	const ProtobufCMessage *m = known ? known : message;
+	uint8_t *to = buf_reserve(out, protobuf_c_message_get_packed_size(m));
+
+	out->len += protobuf_c_message_pack(m, to);
+	protobuf_c_message_free_unpacked(known, NULL);
+}
+
 bool pb_equal(const void *a, const void *b)
 {
 	const ProtobufCMessage *x = a, *y = b;
@@ -321,19 +363,11 @@ bool pb_texts_are_utf8(const void *message)
 
 	for (unsigned i = 0; i < m->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
-		const uint8_t *at = from + f->offset;
-		size_t n = 1;
+		const uint8_t *at;
 
 		if (f->type != PROTOBUF_C_TYPE_STRING && f->type != PROTOBUF_C_TYPE_MESSAGE)
 			continue;
-		if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) &&
-		    *(const uint32_t *)(from + f->quantifier_offset) != f->id)
-			continue;
-		if (f->label == PROTOBUF_C_LABEL_REPEATED) {
-			n = *(const size_t *)(from + f->quantifier_offset);
-			memcpy(&at, at, sizeof(at));
-		}
-		for (size_t k = 0; k < n; k++)
+		for (size_t k = 0, n = pb_values(f, from, &at); k < n; k++)
 			if (!pb_value_is_utf8(f, at + k * sizeof(void *)))
 				return false;
 	}

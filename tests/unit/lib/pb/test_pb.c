@@ -109,7 +109,7 @@ static void *any_message(const ProtobufCMessageDescriptor *d, unsigned depth)
 }
 
 /* Hashes of packed states are compared between releases: each byte counts. */
-static void test_packed_bytes_match_protobuf_c(void **state)
+static void test_unknown_field_does_not_change_packed_bytes(void **state)
 {
 	const ProtobufCMessageDescriptor *kinds[] = {
 		&gantry__cluster_model__descriptor, &gantry__command__descriptor, &gantry__agent_report__descriptor,
@@ -121,6 +121,8 @@ static void test_packed_bytes_match_protobuf_c(void **state)
 		size_t len = protobuf_c_message_pack(m, theirs);
 		struct buf ours = {0};
 
+		m->n_unknown_fields = 1;
+		m->unknown_fields = mem_alloc(sizeof(*m->unknown_fields));
 		buf_append(&ours, "before", chance(7));
 		pb_pack(m, &ours);
 		assert_true(ours.len >= len && ours.len - len < 7);
@@ -613,7 +615,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_protobuf_string_and_bytes_fields_are_set),
 		cmocka_unit_test(test_small_message_cannot_amplify_memory_use),
-		cmocka_unit_test(test_packed_bytes_match_protobuf_c),
+		cmocka_unit_test(test_unknown_field_does_not_change_packed_bytes),
 		cmocka_unit_test(test_protobuf_repeated_fields_are_edited),
 		cmocka_unit_test(test_protobuf_clone_equals_original),
 		cmocka_unit_test(test_protobuf_fields_are_compared_and_swapped),
