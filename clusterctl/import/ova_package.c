@@ -13,6 +13,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/limits.h"
+#include "lib/base/write_all.h"
 #include "proto/model.pb-c.h"
 
 #define BLOCK 512u
@@ -275,16 +276,10 @@ int ova_check(struct ova_package *p, void (*before)(void *data, const char *name
 	return rc;
 }
 
-static int write_all(int fd, const void *data, size_t len, struct err *err)
+static int write_failed(int code, struct err *err)
 {
-	for (size_t done = 0; done < len;) {
-		ssize_t n = write(fd, (const uint8_t *)data + done, len - done);
-		if (n < 0)
-			return err_set(err, errno, "cannot write: %s%s", strerror(errno),
-				       errno == ENOSPC ? "; TMPDIR can name a directory with more space" : "");
-		done += (size_t)n;
-	}
-	return 0;
+	return err_set(err, code, "cannot write: %s%s", strerror(code),
+		       code == ENOSPC ? "; TMPDIR can name a directory with more space" : "");
 }
 
 int ova_copy(const struct ova_part *part, int fd, struct err *err)
@@ -295,8 +290,8 @@ int ova_copy(const struct ova_part *part, int fd, struct err *err)
 	for (uint64_t at = 0, step; rc == 0 && at < part->size; at += step) {
 		step = part->size - at < STEP_BYTES ? part->size - at : STEP_BYTES;
 		rc = read_at(part->name, part->fd, data, (size_t)step, part->offset + at, err);
-		if (rc == 0)
-			rc = write_all(fd, data, (size_t)step, err);
+		if (rc == 0 && write_all(fd, data, (size_t)step) < 0)
+			rc = write_failed(errno, err);
 	}
 	return rc < 0 ? err_prefix(err, rc, "%s", part->name) : 0;
 }
@@ -329,12 +324,11 @@ int ova_sum(const char *name, int fd, uint64_t size, char *ret, struct err *err)
 	return ova_digest(name, &(struct ova_part){.fd = fd, .size = size}, EVP_sha256(), ret, err);
 }
 
-static int write_error(struct archive *tar, struct err *err)
+static int tar_write_failed(struct archive *tar, struct err *err)
 {
 	int code = archive_errno(tar);
 
-	return err_set(err, code > 0 ? code : EIO, "cannot write: %s%s", code > 0 ? strerror(code) : tar_error(tar),
-		       code == ENOSPC ? "; TMPDIR can name a directory with more space" : "");
+	return code > 0 ? write_failed(code, err) : err_set(err, EIO, "cannot write: %s", tar_error(tar));
 }
 
 static int write_member(struct archive *tar, const struct ova_part *part, struct err *err)
@@ -347,13 +341,13 @@ static int write_member(struct archive *tar, const struct ova_part *part, struct
 	archive_entry_set_pathname(entry, part->name);
 	archive_entry_set_mode(entry, AE_IFREG | 0644);
 	archive_entry_set_size(entry, (la_int64_t)part->size);
-	int rc = archive_write_header(tar, entry) == ARCHIVE_OK ? 0 : write_error(tar, err);
+	int rc = archive_write_header(tar, entry) == ARCHIVE_OK ? 0 : tar_write_failed(tar, err);
 	archive_entry_free(entry);
 	for (uint64_t at = 0, step; rc == 0 && at < part->size; at += step) {
 		step = part->size - at < STEP_BYTES ? part->size - at : STEP_BYTES;
 		rc = read_at(part->name, part->fd, data, (size_t)step, part->offset + at, err);
 		if (rc == 0 && archive_write_data(tar, data, (size_t)step) != (la_ssize_t)step)
-			rc = write_error(tar, err);
+			rc = tar_write_failed(tar, err);
 	}
 	return rc < 0 ? err_prefix(err, rc, "%s", part->name) : 0;
 }
@@ -371,11 +365,11 @@ int ova_write(int out, const struct ova_part *parts, size_t n, struct err *err)
 			format = ARCHIVE_FORMAT_TAR_GNUTAR;
 	if (archive_write_set_format(tar, format) != ARCHIVE_OK ||
 	    archive_write_set_bytes_per_block(tar, 0) != ARCHIVE_OK || archive_write_open_fd(tar, out) != ARCHIVE_OK)
-		rc = write_error(tar, err);
+		rc = tar_write_failed(tar, err);
 	for (size_t i = 0; rc == 0 && i < n; i++)
 		rc = write_member(tar, &parts[i], err);
 	if (archive_write_close(tar) != ARCHIVE_OK && rc == 0)
-		rc = write_error(tar, err);
+		rc = tar_write_failed(tar, err);
 	archive_write_free(tar);
 	return rc;
 }
