@@ -55,6 +55,7 @@ def cluster():
             "device create gpu pci:10de:2204",
             "repo create nas dir:/run/backup --key-file /etc/gantry/nas.key",
             "backup create web1",
+            "rule create away not-hosts hostA --for web1 --soft",
             "objective set web1 --rpo 1d --rto 1h",
         ):
             cluster.ctl(*command.split())

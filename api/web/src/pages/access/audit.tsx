@@ -6,33 +6,7 @@ import { get } from "../../api/api";
 import { clock, count } from "../../components/format";
 import { useFields, type Field, type Values } from "../../components/form";
 import { Button, Command, Table } from "../../components/parts";
-import type { Actor } from "../../api/types";
-
-interface Entry {
-  time_ms: number;
-  by: Actor | null;
-  action: string;
-  object: string;
-  details: string;
-  outcome: string;
-  reason: string;
-  task: number;
-  omitted: number;
-  chain: number;
-  number: number;
-}
-
-interface EntryPage {
-  entries: Entry[];
-  next: string;
-  missing: string[];
-}
-
-interface Verified {
-  entries: number;
-  faults: string[];
-  missing: string[];
-}
+import type { AuditEntry, AuditPage, AuditVerified } from "../../api/types";
 
 const DAY_MS = 86_400_000;
 const TYPING_MS = 300;
@@ -53,7 +27,7 @@ const fields: Field[] = [
   { name: "refused", type: "checkbox", label: "Only refusals" },
 ];
 
-function read({ user, object, days, refused }: Values, after: string): Promise<EntryPage> {
+function read({ user, object, days, refused }: Values, after: string): Promise<AuditPage> {
   const since_ms = String(Date.now() - Number(days) * DAY_MS);
   const all = { user, object, since_ms, outcome: refused ? "refused" : "", after };
   const given = Object.entries(all).filter(([, value]) => value);
@@ -65,7 +39,7 @@ function commandOf({ user, object, days, refused }: Values): string {
   return command("audit", ...options.flatMap((words) => words || []), "--since", `${days}d`);
 }
 
-function EntryRow({ entry }: { entry: Entry }) {
+function EntryRow({ entry }: { entry: AuditEntry }) {
   return (
     <tr data-action={entry.action}>
       <td>{clock(entry.time_ms)}</td>
@@ -113,15 +87,15 @@ function Warnings({ texts }: { texts: string[] }) {
 
 export function AuditPage() {
   const [wish, form] = useFields(fields);
-  const [shown, setShown] = useState<EntryPage>();
+  const [shown, setShown] = useState<AuditPage>();
   const [after, setAfter] = useState({ wish: "", next: "" });
   const [problem, setProblem] = useState("");
-  const [verified, setVerified] = useState<Verified>();
+  const [verified, setVerified] = useState<AuditVerified>();
   const key = JSON.stringify(wish);
   const next = after.wish === key ? after.next : "";
   useEffect(() => {
     let stale = false;
-    const show = (page: EntryPage) => {
+    const show = (page: AuditPage) => {
       setProblem("");
       setShown((old) => (next && old ? { ...page, entries: [...old.entries, ...page.entries] } : page));
     };
@@ -134,7 +108,7 @@ export function AuditPage() {
     if (!next) setAfter({ wish: "", next: "" });
     return () => ((stale = true), clearTimeout(timer));
   }, [key, next]);
-  const verify = () => get<Verified>("audit/verify").then(setVerified, (error) => setProblem(error.message));
+  const verify = () => get<AuditVerified>("audit/verify").then(setVerified, (error) => setProblem(error.message));
   return (
     <>
       <header class="title">

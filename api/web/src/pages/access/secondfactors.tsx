@@ -7,19 +7,7 @@ import { clock } from "../../components/format";
 import { Button, Dialog, Refusal, Table } from "../../components/parts";
 import { createKey, type Factor } from "./securitykey";
 import { events, useAnswer } from "../../api/store";
-
-interface Mine {
-  user: string;
-  factors: Factor[];
-  oidc: boolean;
-}
-
-interface Offer {
-  totp_secret: string;
-  qr: string;
-  challenge: string;
-  rp_id: string;
-}
+import type { CtlFactorOffer, CtlFactorsAre } from "../../api/types";
 
 const QR_MARGIN = 4;
 
@@ -39,7 +27,7 @@ function QrCode({ text }: { text: string }) {
 }
 
 function AddCodes({ user, onClose }: { user: string; onClose: () => void }) {
-  const answer = useAnswer(() => post<Offer>("me/factors/offer"), []);
+  const answer = useAnswer(() => post<CtlFactorOffer>("me/factors/offer"), []);
   const offer = answer instanceof Error ? undefined : answer;
   const { busy, refusal, perform } = useAction(onClose);
   const [{ name, code }, inputs] = useFields([
@@ -77,12 +65,12 @@ function AddCodes({ user, onClose }: { user: string; onClose: () => void }) {
   );
 }
 
-async function addKey(name: string, mine: Mine) {
-  const offer = await post<Offer>("me/factors/offer", { origin: location.origin });
+async function addKey(name: string, mine: CtlFactorsAre) {
+  const offer = await post<CtlFactorOffer>("me/factors/offer", { origin: location.origin });
   await post("me/factors", { name, key: await createKey(offer, mine.user, mine.factors) });
 }
 
-function FactorRow({ factor, mine, reload }: { factor: Factor; mine: Mine; reload: () => void }) {
+function FactorRow({ factor, mine, reload }: { factor: Factor; mine: CtlFactorsAre; reload: () => void }) {
   return (
     <tr data-factor={factor.name}>
       <th scope="row">{factor.name}</th>
@@ -106,10 +94,10 @@ function FactorRow({ factor, mine, reload }: { factor: Factor; mine: Mine; reloa
 }
 
 export function SecondFactors() {
-  const [mine, setMine] = useState<Mine>();
+  const [mine, setMine] = useState<CtlFactorsAre>();
   const [adding, setAdding] = useState(false);
   // If the host does not answer, the frame says so.
-  const reload = () => void get<Mine>("me/factors").then(setMine, () => {});
+  const reload = () => void get<CtlFactorsAre>("me/factors").then(setMine, () => {});
   useEffect(reload, [events.value, adding]);
   if (!mine) return null;
   return (

@@ -1,13 +1,7 @@
 // Security keys (WebAuthn). The browser talks to the key; clusterd makes the challenges and checks the responses.
+import type { FactorShown } from "../../api/types";
 
-export interface Factor {
-  name: string;
-  kind: "totp" | "webauthn";
-  created_ms: number;
-  origin: string;
-  rp_id: string;
-  key_id: string;
-}
+export type Factor = FactorShown;
 
 /** ES256, EdDSA and RS256, as COSE numbers them. */
 const ALGORITHMS = [-7, -8, -257];

@@ -5,12 +5,7 @@ import { pathOf, post } from "../../api/api";
 import { Ask, type Field, type Values } from "../../components/form";
 import { Button, Command, Dialog, Table } from "../../components/parts";
 import { me } from "../../api/rights";
-import type { Token } from "../../api/types";
-
-interface Made {
-  name: string;
-  token: string;
-}
+import type { CtlTokenMade, Token } from "../../api/types";
 
 const day = (ms: number) => new Date(ms).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
 
@@ -22,7 +17,7 @@ interface NewTokenProps {
 }
 
 export function NewToken({ path, fields, command }: NewTokenProps) {
-  const [made, setMade] = useState<Made>();
+  const [made, setMade] = useState<CtlTokenMade>();
   return (
     <>
       <Ask
@@ -36,7 +31,7 @@ export function NewToken({ path, fields, command }: NewTokenProps) {
           ...fields,
         ]}
         command={command}
-        run={async (wish) => setMade(await post<Made>(path, { ...wish, days: Number(wish.days) }))}
+        run={async (wish) => setMade(await post<CtlTokenMade>(path, { ...wish, days: Number(wish.days) }))}
       />
       {made && (
         <Dialog wide title={`Token ${made.name}`} onClose={() => setMade(undefined)}>

@@ -8,13 +8,13 @@ export const KEEPS = ["last", "hourly", "daily", "weekly", "monthly", "yearly"] 
 const two = (n: number) => String(n).padStart(2, "0");
 
 /** "02:00, 14:30 on sat, sun" */
-export function when(plan: BackupPlan): string {
+export function when(plan: PlanRequest): string {
   const times = plan.at_minutes.map((at) => `${two(Math.floor(at / 60))}:${two(at % 60)}`).join(", ");
   return plan.weekdays.length > 0 ? `${times} on ${plan.weekdays.map((day) => DAYS[day]).join(", ")}` : times;
 }
 
 /** "daily=14,weekly=8", or "" if all backups are kept. */
-export function keepText(plan: BackupPlan): string {
+export function keepText(plan: PlanRequest): string {
   return KEEPS.filter((rule) => plan.keep?.[rule])
     .map((rule) => `${rule}=${plan.keep![rule]}`)
     .join(",");
@@ -75,9 +75,11 @@ function minutesOf(at: string): number[] {
   return [...new Set(minutes)].sort((a, b) => a - b);
 }
 
-export function planOf(wish: PlanWish): BackupPlan {
+type PlanRequest = Omit<BackupPlan, "created_ms" | "keep"> & { keep?: Partial<BackupPlan["keep"]> };
+
+export function planOf(wish: PlanWish): PlanRequest {
   const rules = KEEPS.filter((rule) => Number(wish.keep[rule]) > 0);
-  const plan: BackupPlan = {
+  const plan: PlanRequest = {
     name: wish.name,
     who: words(wish.who),
     at_minutes: minutesOf(wish.at),
@@ -88,7 +90,7 @@ export function planOf(wish: PlanWish): BackupPlan {
   return plan;
 }
 
-export function planCommand(plan: BackupPlan): string {
+export function planCommand(plan: PlanRequest): string {
   const at = when({ ...plan, weekdays: [] }).replaceAll(" ", "");
   const on = plan.weekdays.map((day) => DAYS[day]).join(",");
   const keep = keepText(plan);

@@ -40,7 +40,7 @@ function Summary() {
   const online = hosts.value.filter((host) => host.state === "online");
   const up = domains.value.filter((domain) => domain.state === "running").length;
   const memory = sum(online.map((host) => host.memory_bytes));
-  const used = memory - sum(online.map((host) => host.memory_free_bytes));
+  const used = memory - sum(online.map((host) => host.memory_free_bytes ?? 0));
   const wrong = findings.value.filter((finding) => finding.severity !== "info").length;
   const missing = hosts.value.filter((host) => host.state !== "online" && host.state !== "joining");
   const headline = !connected.value
@@ -159,7 +159,7 @@ function hostWord(host: Host): string {
 function HostColumn({ host, list }: { host: Host; list: Domain[] }) {
   const held = dragged.value;
   const over = held?.over === host.name;
-  const used = host.memory_bytes - host.memory_free_bytes;
+  const used = host.memory_bytes - (host.memory_free_bytes ?? 0);
   return (
     <section class={`host ${over ? "over" : ""}`} data-host={host.name} aria-label={`Host ${host.name}`}>
       <header>
@@ -172,7 +172,7 @@ function HostColumn({ host, list }: { host: Host; list: Domain[] }) {
             <dt>Memory</dt>
             <dd>
               <Bar share={used / host.memory_bytes} label={`${bytes(used)} of ${bytes(host.memory_bytes)} in use`} />
-              {bytes(host.memory_free_bytes)} free
+              {bytes(host.memory_free_bytes ?? 0)} free
             </dd>
             <dt>CPU</dt>
             <dd>

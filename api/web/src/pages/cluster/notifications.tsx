@@ -7,14 +7,7 @@ import { clock, count } from "../../components/format";
 import { act, Button, Command, State, Table } from "../../components/parts";
 import { may } from "../../api/rights";
 import { useList } from "../../api/store";
-
-interface Target {
-  name: string;
-  to: string[];
-  server: string;
-  errors_only: boolean;
-  progress: { waiting: number; sent_ms: number; failing_ms: number; reason: string; dropped: number };
-}
+import type { NotifyTarget } from "../../api/types";
 
 const isMail = ({ kind }: Values) => kind === "mail";
 const isWebhook = (wish: Values) => !isMail(wish);
@@ -81,7 +74,7 @@ function commandOf(wish: Values): string {
   return command("notify", "create", wish.name || "NAME", ...where, ...more);
 }
 
-function TargetRow({ target: { name, to, server, errors_only, progress } }: { target: Target }) {
+function TargetRow({ target: { name, to, server, errors_only, progress } }: { target: NotifyTarget }) {
   const [tested, setTested] = useState("");
   const line = command("notify", "test", name);
 
@@ -97,18 +90,18 @@ function TargetRow({ target: { name, to, server, errors_only, progress } }: { ta
       <td>{to.length > 0 ? `${to.join(", ")} by ${server}` : `Webhook at ${server}`}</td>
       <td>{errors_only ? "Errors" : "Errors and warnings"}</td>
       <td>
-        {progress.failing_ms > 0 ? (
+        {progress?.failing_ms ? (
           <p class="state bad">
             failing since {clock(progress.failing_ms)}, {count(progress.waiting, "message")} waiting: {progress.reason}
           </p>
-        ) : progress.sent_ms > 0 ? (
+        ) : progress?.sent_ms ? (
           <>
             <State state="ok" /> <span class="muted">last message {clock(progress.sent_ms)}</span>
           </>
         ) : (
           <span class="muted">not used yet</span>
         )}
-        {progress.dropped > 0 && <p class="muted">{count(progress.dropped, "message")} dropped</p>}
+        {!!progress?.dropped && <p class="muted">{count(progress.dropped, "message")} dropped</p>}
         <p role="status">{tested}</p>
       </td>
       <td class="actions">
@@ -131,7 +124,7 @@ function TargetRow({ target: { name, to, server, errors_only, progress } }: { ta
 }
 
 export function NotificationsPage() {
-  const targets = useList<Target>("notifications");
+  const targets = useList<NotifyTarget>("notifications");
   return (
     <>
       <header class="title">

@@ -6,12 +6,7 @@ import { Ask, type Field, type Values } from "../../components/form";
 import { Command, DomainLinks, State, Table } from "../../components/parts";
 import { may } from "../../api/rights";
 import { domains, hosts, useList } from "../../api/store";
-import type { Rule } from "../../api/types";
-
-interface Breach {
-  rule: string;
-  why: string;
-}
+import type { PlanBreach, Rule } from "../../api/types";
 
 const KINDS: Record<string, string> = {
   apart: "On different hosts",
@@ -39,7 +34,7 @@ const fields: Field[] = [
 
 const ruleOf = (wish: Values): Rule => ({
   name: wish.name!,
-  kind: wish.kind!,
+  kind: wish.kind as Rule["kind"],
   soft: !!wish.soft,
   who: wordsOf(wish.who!),
   hosts: namesHosts(wish) ? wordsOf(wish.hosts!) : [],
@@ -53,11 +48,11 @@ function commandOf({ name, kind, soft, who, hosts, across }: Rule): string {
 }
 
 /** Returns the rules that are broken now; undefined while that is not known. */
-function useBreaches(rules: Rule[]): Breach[] | undefined {
-  const [known, setKnown] = useState<{ rules: Rule[]; breaches: Breach[] }>();
+function useBreaches(rules: Rule[]): PlanBreach[] | undefined {
+  const [known, setKnown] = useState<{ rules: Rule[]; breaches: PlanBreach[] }>();
   useEffect(() => {
     let stale = false;
-    post<{ breaches: Breach[] }>("cluster/plan", { question: "rules" }).then(
+    post<{ breaches: PlanBreach[] }>("cluster/plan", { question: "rules" }).then(
       ({ breaches }) => stale || setKnown({ rules, breaches }),
       () => stale || setKnown(undefined),
     );
@@ -66,7 +61,7 @@ function useBreaches(rules: Rule[]): Breach[] | undefined {
   return known?.rules === rules ? known.breaches : undefined;
 }
 
-function RuleRow({ rule, breaches }: { rule: Rule; breaches?: Breach[] }) {
+function RuleRow({ rule, breaches }: { rule: Rule; breaches?: PlanBreach[] }) {
   const breach = breaches?.find((one) => one.rule === rule.name);
   return (
     <tr data-rule={rule.name}>

@@ -5,22 +5,9 @@ import { post, Problem } from "../../api/api";
 import { count } from "../../components/format";
 import { Command, State } from "../../components/parts";
 import { domainByName, hosts, useAnswer } from "../../api/store";
+import type { CtlPlan, PlanMove } from "../../api/types";
 
-interface Move {
-  domain: string;
-  from: string;
-  to: string;
-  reason: string;
-}
-
-interface Plan {
-  moves: Move[];
-  quorate: boolean;
-  quorum_text: string;
-  notes: string[];
-}
-
-function Group({ title, moves }: { title: string; moves: Move[] }) {
+function Group({ title, moves }: { title: string; moves: PlanMove[] }) {
   if (moves.length === 0) return null;
   return (
     <section class="host" aria-label={title}>
@@ -43,7 +30,7 @@ function Group({ title, moves }: { title: string; moves: Move[] }) {
   );
 }
 
-function Outcome({ plan }: { plan: Plan }) {
+function Outcome({ plan }: { plan: CtlPlan }) {
   const starts = plan.moves.filter((move) => move.to);
   const left = plan.moves.filter((move) => !move.to && domainByName.value.get(move.domain)?.ha);
   const targets = [...new Set(starts.map((move) => move.to))].sort();
@@ -71,7 +58,7 @@ function Outcome({ plan }: { plan: Plan }) {
 
 export function WhatIfPage() {
   const [failed, setFailed] = useState<string[]>([]);
-  const plan = useAnswer(() => (failed.length > 0 ? post<Plan>("cluster/whatif", { failed }) : undefined), [failed]);
+  const plan = useAnswer(() => (failed.length > 0 ? post<CtlPlan>("cluster/whatif", { failed }) : undefined), [failed]);
   const flip = (name: string) =>
     setFailed(failed.includes(name) ? failed.filter((other) => other !== name) : [...failed, name]);
   return (

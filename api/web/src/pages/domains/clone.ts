@@ -25,11 +25,13 @@ export function newMac(): string {
   return ["00", "16", "3e", ...[a! & 0x7f, b!, c!].map((byte) => byte.toString(16).padStart(2, "0"))].join(":");
 }
 
-export function cloneSpec(like: Spec, name: string, wish: Wish): Spec {
+type SpecRequest = Omit<Spec, "cloud_init"> & { cloud_init?: Partial<Spec["cloud_init"]> };
+
+export function cloneSpec(like: Spec, name: string, wish: Wish): SpecRequest {
   const uuid = crypto.randomUUID();
   const memory = wish.memory_mib ? wish.memory_mib * MIB : like.memory_bytes;
   const vcpus = wish.vcpus ?? like.vcpus;
-  const spec: Spec = {
+  const spec: SpecRequest = {
     ...like,
     name,
     uuid,

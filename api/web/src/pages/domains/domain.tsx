@@ -144,7 +144,7 @@ export function DomainPage({ name, tab: wanted = "" }: { name: string; tab?: str
     spec: whole?.spec,
     snapshots: whole?.snapshots,
     pending: whole?.pending,
-    guest_addresses: whole?.guest_addresses,
+    guest_addresses: whole?.guest_addresses ?? null,
   };
   const offered = tabs.filter(({ right }) => !right || may(right, { domain: name }));
   const tab = offered.some(({ path }) => path === wanted) ? wanted : "";

@@ -171,7 +171,7 @@ function Destinations({ from, host }: { from: string; host: string }) {
           <label key={other.name}>
             <input type="radio" name="host" checked={other.name === host} onChange={() => choose(other.name)} />
             {other.name}
-            <span class="muted">{bytes(other.memory_free_bytes)} free</span>
+            <span class="muted">{bytes(other.memory_free_bytes ?? 0)} free</span>
           </label>
         ))}
     </fieldset>

@@ -6,15 +6,10 @@ import { count } from "../../components/format";
 import { Button, Command, Dialog, State } from "../../components/parts";
 import { may } from "../../api/rights";
 import { hosts, useAnswer } from "../../api/store";
-
-interface JoinToken {
-  token: string;
-  address: string;
-  valid_s: number;
-}
+import type { CtlTokenIs } from "../../api/types";
 
 function JoinDialog({ onClose }: { onClose: () => void }) {
-  const made = useAnswer(() => post<JoinToken>("cluster/join-token"), []);
+  const made = useAnswer(() => post<CtlTokenIs>("cluster/join-token"), []);
   const [before] = useState(() => new Set(hosts.value.map((host) => host.name)));
   return (
     <Dialog wide title="Add a host" onClose={onClose}>

@@ -33,7 +33,7 @@ function ChangeRole({ host }: { host: Host }) {
 /** alone: on the page of this host. */
 function HostRow({ host, alone }: { host: Host; alone: boolean }) {
   const online = host.state === "online";
-  const used = host.memory_bytes - host.memory_free_bytes;
+  const used = host.memory_bytes - (host.memory_free_bytes ?? 0);
   const problems = findings.value.filter((finding) => finding.subject === `host ${host.name}`);
   return (
     <tr data-host={host.name}>

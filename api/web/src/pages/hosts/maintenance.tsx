@@ -6,16 +6,11 @@ import { count } from "../../components/format";
 import { act, Button, Command, Dialog, State } from "../../components/parts";
 import { may } from "../../api/rights";
 import { hosts, useAnswer } from "../../api/store";
-import type { Host } from "../../api/types";
-
-interface Drain {
-  steps: { action: string; domain: string; to: string; reason: string }[];
-  blocked: { domain: string; why: string }[];
-}
+import type { CtlPlanned, Host } from "../../api/types";
 
 const setMode = (host: string, mode: string, more = {}) => post(pathOf("hosts", host, "mode"), { mode, ...more });
 
-function Prediction({ plan }: { plan: Drain }) {
+function Prediction({ plan }: { plan: CtlPlanned }) {
   const moves = plan.steps.filter((step) => step.action === "migrate");
   const ended = plan.steps.filter((step) => step.action !== "migrate");
   return (
@@ -49,7 +44,7 @@ function Prediction({ plan }: { plan: Drain }) {
 }
 
 function DrainDialog({ host, onClose }: { host: string; onClose: () => void }) {
-  const plan = useAnswer(() => post<Drain>("cluster/plan", { question: "drain", name: host }), [host]);
+  const plan = useAnswer(() => post<CtlPlanned>("cluster/plan", { question: "drain", name: host }), [host]);
   const line = command("host", "drain", host);
   return (
     <Dialog wide title={`Maintenance of ${host}`} onClose={onClose}>

@@ -9,49 +9,14 @@ import { clock, count } from "../../components/format";
 import { Command, DomainLinks, Table } from "../../components/parts";
 import { may } from "../../api/rights";
 import { events } from "../../api/store";
-
-interface RuleSet {
-  name: string;
-  who: string[];
-  rules: { id: number; text: string; comment: string; connections: number }[];
-  domain_count: number;
-  domains: string[];
-  refused_in: number;
-  refused_out: number;
-}
-
-interface Flow {
-  domain: string;
-  direction: string;
-  service: string;
-  peer_ip: string;
-  peer_mac: string;
-  peer_domain: string;
-  refused: boolean;
-  spoofed: boolean;
-  count: number;
-  last_ms: number;
-}
-
-interface Flows {
-  flows: Flow[];
-  judged: number;
-  since_ms: number;
-  notes: string[];
-}
-
-interface Tested {
-  allowed: boolean;
-  verdicts: { domain: string; direction: string; allowed: boolean; why: string }[];
-  notes: string[];
-}
+import type { CtlFirewallFlows, CtlFirewallTested, FirewallDomainFlow, FirewallSetStatus } from "../../api/types";
 
 const AGAIN_MS = 10_000;
 const TYPING_MS = 300;
 const FLOWS_SHOWN = 100;
 
 /** The last dry run, until the next change. */
-const tried = signal<{ line: string; found: Flows } | undefined>(undefined);
+const tried = signal<{ line: string; found: CtlFirewallFlows } | undefined>(undefined);
 
 /**
  * Asks after each change of a rule set, and now and then: counters and labels change without events. question: what
@@ -112,7 +77,7 @@ function Change({ text, fields = [], words, request, ...rest }: ChangeProps) {
 
   async function run(wish: Values) {
     const [method, path, body] = request(wish);
-    const found = await post<Flows>(wish.dry ? `${path}?dry_run=true` : path, body, method);
+    const found = await post<CtlFirewallFlows>(wish.dry ? `${path}?dry_run=true` : path, body, method);
     tried.value = wish.dry ? { line: line(wish), found } : undefined;
     if (wish.dry) scrollTo(0, 0);
   }
@@ -175,7 +140,7 @@ function AddRule({ set }: { set?: string }) {
   );
 }
 
-function SetActions({ set: { name, who } }: { set: RuleSet }) {
+function SetActions({ set: { name, who } }: { set: FirewallSetStatus }) {
   const use = (verb: string) => ({
     words: (wish: Values) => [verb, name, "--for", wordsOf(wish.who!).join(",") || "WHO"],
     request: (wish: Values): [string, string, unknown] => [
@@ -218,7 +183,7 @@ function SetActions({ set: { name, who } }: { set: RuleSet }) {
 
 // ---- the parts of the page
 
-function SetPanel({ set }: { set: RuleSet }) {
+function SetPanel({ set }: { set: FirewallSetStatus }) {
   const { name, who, rules } = set;
   const lastOut = (text: string) => text.startsWith("out") && rules.filter((r) => r.text.startsWith("out")).length < 2;
   return (
@@ -266,7 +231,7 @@ function SetPanel({ set }: { set: RuleSet }) {
   );
 }
 
-function FlowTable({ flows, dry }: { flows: Flow[]; dry?: boolean }) {
+function FlowTable({ flows, dry }: { flows: FirewallDomainFlow[]; dry?: boolean }) {
   if (flows.length === 0) return null;
   return (
     <>
@@ -299,7 +264,7 @@ function FlowTable({ flows, dry }: { flows: Flow[]; dry?: boolean }) {
   );
 }
 
-function DryRun({ line, found }: { line: string; found: Flows }) {
+function DryRun({ line, found }: { line: string; found: CtlFirewallFlows }) {
   return (
     <section class="panel" aria-label="Dry run">
       <h2>Dry run</h2>
@@ -325,7 +290,7 @@ const testFields: Field[] = [
 function TestPanel() {
   const [{ source, target, service }, inputs] = useFields(testFields);
   const question = source && target && service ? { from: source, to: target, service } : null;
-  const { value, problem } = useAnswer<Tested>("firewall/test", question);
+  const { value, problem } = useAnswer<CtlFirewallTested>("firewall/test", question);
   return (
     <section class="panel audit" aria-label="Test a connection">
       <h2>Test a connection</h2>
@@ -346,7 +311,7 @@ function TestPanel() {
 }
 
 function LogPanel() {
-  const { value, problem } = useAnswer<Flows>("firewall/log");
+  const { value, problem } = useAnswer<CtlFirewallFlows>("firewall/log");
   return (
     <section class="panel" aria-label="Refusals">
       <h2>Refused in the last hour</h2>
@@ -359,7 +324,7 @@ function LogPanel() {
 }
 
 export function FirewallPage() {
-  const { value, problem } = useAnswer<{ sets: RuleSet[]; unprotected: number; notes: string[] }>("firewall");
+  const { value, problem } = useAnswer<{ sets: FirewallSetStatus[]; unprotected: number; notes: string[] }>("firewall");
   useEffect(() => () => void (tried.value = undefined), []);
   return (
     <>
