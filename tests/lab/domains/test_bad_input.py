@@ -120,7 +120,8 @@ def test_existing_image_in_pool_is_adopted_as_volume(cluster):
 
 def test_pool_add_rejects_unusable_target(cluster):
     refused(
-        cluster, Status.CONSTRAINT, ["nosuch", "the pool is not added"], "pool", "create", "wrong", f"nfs://{STORE}/nosuch"
+        cluster, Status.CONSTRAINT, ["nosuch", "the pool is not added"],
+        "pool", "create", "wrong", f"nfs://{STORE}/nosuch"
     )
     refused(cluster, Status.CONSTRAINT, ["/nosuch", "the pool is not added"], "pool", "create", "wrong", "dir:/nosuch")
     assert "wrong" not in cluster.ctl("pool", "list").stdout
