@@ -88,7 +88,7 @@ static const char *more_urgent(const struct manager *mgr, const struct model *m,
 
 static char *words_of(const char *text, const Gantry__Reason *why)
 {
-	return why ? reason_words(why, false) : str_dup(text);
+	return why ? reason_words(why) : str_dup(text);
 }
 
 /* Returns the restore task of this test, or NULL. */

@@ -153,7 +153,7 @@ static bool write_host(struct draft *d, const struct model *m, const Gantry__Inc
 static void write_down(struct draft *d, const struct model *m, const Gantry__IncidentDomain *lost)
 {
 	const Gantry__Domain *now = model_domain_by_uuid(m, lost->uuid);
-	_cleanup_free_ char *why = !now ? NULL : now->why ? reason_words(now->why, false) : str_dup(now->reason);
+	_cleanup_free_ char *why = !now ? NULL : now->why ? reason_words(now->why) : str_dup(now->reason);
 
 	if (now)
 		item(d, "%s is %s%s%s", lost->name, model__domain_state_string(now->state), *why ? ": " : "", why);
