@@ -4,6 +4,7 @@
  * (-S) and waits for `cont`. Needs QEMU 7.2. */
 #pragma once
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
