@@ -268,4 +268,5 @@ pure_libraries = [lib_base, lib_words, lib_cluster, lib_agent_core, lib_migrate_
 test('apparmor', find_program('sh'), suite : 'tree', args : ['-c', '''PATH=$PATH:/usr/sbin:/sbin
 exec apparmor_parser --skip-kernel-load --skip-cache "$0"''', files('../../hypervisor/qemu/gantry-qemu')])
 test('pure', find_program('../../tools/check-pure'), args : pure_libraries, suite : 'tree')
-test('circles', find_program('../../tools/check-circles'), args : [lib_clusterd_core, 'model_'], suite : 'tree')
+test('cycles', find_program('../../tools/check-cycles'), args : [meson.project_build_root()], suite : 'tree',
+  timeout : 120)
