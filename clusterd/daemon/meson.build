@@ -56,7 +56,6 @@ clusterd_daemon_sources = [
   'api/spool.c',
   'api/upload_check.c',
   'audit/audit_db.c',
-  'audit/audit_db_read.c',
   'audit/audit_entry.c',
   'audit/audit_log.c',
   'audit/audit_peers.c',

@@ -1,6 +1,7 @@
 #include "lib/base/hash_table.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/buf.h"
 
@@ -76,4 +77,23 @@ void hash_table_free(struct hash_table *t)
 {
 	free(t->slots);
 	*t = (struct hash_table){0};
+}
+
+uint32_t hash_string(const char *key)
+{
+	uint64_t hash = 0xcbf29ce484222325u, word;
+	size_t left = strlen(key);
+
+	for (; left; key += word, left -= word) {
+		uint64_t part = 0;
+
+		word = left < sizeof(part) ? left : sizeof(part);
+		if (word == sizeof(part))
+			memcpy(&part, key, sizeof(part));
+		for (size_t i = 0; word < sizeof(part) && i < word; i++)
+			part = part << 8 | (uint8_t)key[i];
+		hash = (hash ^ part) * 0x9e3779b97f4a7c15u;
+		hash ^= hash >> 32;
+	}
+	return (uint32_t)hash;
 }

@@ -67,3 +67,6 @@ static inline struct hash_entry *hash_table_match(const struct hash_table *t, ui
 #define HASH_TABLE_EACH(e, t) for (struct hash_entry *e = hash_table_next(t, NULL); e; e = hash_table_next(t, e))
 #define HASH_TABLE_EACH_MATCH(e, t, key_hash)                                                                          \
 	for (struct hash_entry *e = hash_table_match(t, key_hash, NULL); e; e = hash_table_match(t, e->hash, e))
+
+/* Hashes eight bytes at a time. The result differs between machines. */
+uint32_t hash_string(const char *key);

@@ -551,7 +551,7 @@ static void check_share(const struct verify_input *in, struct findings *f)
 		    share, online - 1);
 }
 
-/* ---- The part of `cluster verify` about backups: domains that no plan has, plans that do not do their work, old
+/* ---- backups: domains that no plan has, plans that do not do their work, old
  * repository syncs, replicas of domains, and recovery objectives that would not be met. */
 
 #define NAMED 10 /* domains in one finding */
@@ -700,7 +700,7 @@ void verify_backups(const struct verify_input *in, struct findings *out)
 			check_async_replica(s->domains[i], now, out);
 }
 
-/* ---- The part of `cluster verify` about the firewall: ways around its rules. */
+/* ---- the firewall: ways around its rules. */
 
 static void verify_cards(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct findings *out)
 {
@@ -773,7 +773,7 @@ void verify_firewall(const struct verify_input *in, struct findings *out)
 	verify_addresses(s, out);
 }
 
-/* ---- The part of `cluster verify` about notifications: targets that get no messages. */
+/* ---- notifications: targets that get no messages. */
 
 static void verify_notify(const struct verify_input *in, struct findings *out)
 {

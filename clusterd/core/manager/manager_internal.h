@@ -219,8 +219,6 @@ Gantry__CmdMigrateStart *manager__move(struct manager *mgr, const struct model *
 struct planner *manager__planner(struct manager *mgr, const struct model *m);
 struct planner *manager__new_planner(const struct manager *mgr, const struct model *m);
 void manager__update_planner(struct manager *mgr, const struct model *m);
-/* Tells the new planner of a step which starts have been proposed but not applied yet. */
-void manager__allocate_places(struct manager *mgr, const struct model *m);
 /* Returns the host of a proposed start that is not applied yet, or NULL. */
 const Gantry__Host *manager__place_proposed(struct manager *mgr, const struct model *m, const Gantry__Domain *d);
 /* Reserves the room for it. */

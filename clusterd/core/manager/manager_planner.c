@@ -19,13 +19,15 @@ void manager__update_planner(struct manager *mgr, const struct model *m)
 	model_forget_changes(m, MODEL_SET_NEW_TO_PLANNER);
 }
 
+static void allocate_places(struct manager *mgr, const struct model *m);
+
 struct planner *manager__planner(struct manager *mgr, const struct model *m)
 {
 	if (mgr->planner_is_current)
 		return mgr->planner;
 	manager__update_planner(mgr, m);
 	mgr->planner_is_current = true;
-	manager__allocate_places(mgr, m);
+	allocate_places(mgr, m);
 	return mgr->planner;
 }
 
@@ -62,7 +64,8 @@ void manager__allocate_place(struct manager *mgr, const struct model *m, const G
 		planner_allocate(manager__planner(mgr, m), d, h);
 }
 
-void manager__allocate_places(struct manager *mgr, const struct model *m)
+/* Tells the new planner of a step which starts have been proposed but not applied yet. */
+static void allocate_places(struct manager *mgr, const struct model *m)
 {
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];

@@ -30,7 +30,7 @@ struct manager_action *manager__action(struct manager *mgr, enum manager_action_
 struct pending *manager__pending(struct manager *mgr, const char *kind, const char *name)
 {
 	/* Called for each waiting domain after each command. Two letters tell most kinds apart. */
-	uint32_t hash = model_hash(name) + 31u * (uint8_t)kind[0] + (uint8_t)kind[1];
+	uint32_t hash = hash_string(name) + 31u * (uint8_t)kind[0] + (uint8_t)kind[1];
 	struct pending *p;
 
 	HASH_TABLE_EACH_MATCH (e, &mgr->pending, hash) {

@@ -56,12 +56,12 @@ struct planner {
 };
 
 /* Unknown page sizes of a newer release count as ordinary pages. */
-static inline enum sched_pages planner__pages(Gantry__HugePages pages)
+static inline enum sched_pages planner_pages(Gantry__HugePages pages)
 {
 	return (unsigned)pages < SCHED_PAGES_KINDS ? (enum sched_pages)pages : SCHED_PAGES_NORMAL;
 }
 
-static inline int planner__position(const struct model *m, const char *host)
+static inline int planner_position(const struct model *m, const char *host)
 {
 	size_t i = model_empty(host) ? m->state->n_hosts : model_host_position(m, host);
 
@@ -160,7 +160,7 @@ static int ask(struct planner *p, const Gantry__Domain *d, const struct planner_
 {
 	size_t i = model_domain_position(p->m, d->id);
 	const struct sched_domain before = question_open(p, d, request);
-	int named = planner__position(p->m, model_empty(request->host) ? request->prefer : request->host),
+	int named = planner_position(p->m, model_empty(request->host) ? request->prefer : request->host),
 	    best = results ? sched_place(p->sched, i, results) : SCHED_NOWHERE;
 
 	if (named >= 0 && !sched_obstacle(p->sched, i, named))
@@ -202,7 +202,7 @@ static bool lacks_room(const struct planner *p)
 static void add_reasons(const struct planner *p, const Gantry__Domain *d, const struct planner_request *request,
 			struct buf *ret)
 {
-	int wanted = planner__position(p->m, request->host);
+	int wanted = planner_position(p->m, request->host);
 
 	if (model_empty(request->host) && p->cluster.n_hosts > PLANNER_REASONS_MAX && lacks_room(p)) {
 		buf_printf(ret,
@@ -270,7 +270,7 @@ const Gantry__Host *planner_choose(struct planner *p, const Gantry__Domain *d, c
 	struct buf why = {0};
 
 	if (request->keeps_reserve && ret_reason && model_empty(request->host) &&
-	    best != planner__position(p->m, request->prefer))
+	    best != planner_position(p->m, request->prefer))
 		best = best_for_reserve(p, d, *request, best);
 	h = best < 0 ? NULL : p->m->state->hosts[best];
 	if (!ret_reason)
@@ -283,7 +283,7 @@ const Gantry__Host *planner_choose(struct planner *p, const Gantry__Domain *d, c
 		buf_free(&why);
 	} else if (!model_empty(request->host)) {
 		buf_printf(ret_reason, "%s was asked for", h->name);
-	} else if (best == planner__position(p->m, request->prefer)) {
+	} else if (best == planner_position(p->m, request->prefer)) {
 		buf_printf(ret_reason, "%s", request->prefer_why);
 	} else {
 		describe_best(p, d, h, request, ret_reason);
@@ -348,7 +348,7 @@ bool planner_breaks_reserve(struct planner *p, const Gantry__Domain *d, const ch
 {
 	size_t n = p->m->state->n_domains, i = p->cluster.n_domains > n ? n : model_domain_position(p->m, d->id);
 	struct sched *s = planner_sched(p);
-	int wanted = planner__position(p->m, host), best;
+	int wanted = planner_position(p->m, host), best;
 	bool breaks = false;
 
 	if (!p->cluster.reserve_hosts)
@@ -377,8 +377,6 @@ _Static_assert((int)GANTRY__HUGE_PAGES__HUGE_PAGES_2M == SCHED_PAGES_2M &&
 		       (int)GANTRY__HUGE_PAGES__HUGE_PAGES_1G == SCHED_PAGES_1G,
 	       "kinds of pages have the same numbers");
 
-/* ---- the snapshot --------------------------------------------------------------- */
-
 /* Returns the hosts from which a drain is moving domains. */
 static struct sched_hosts being_emptied(const struct model *m)
 {
@@ -386,7 +384,7 @@ static struct sched_hosts being_emptied(const struct model *m)
 
 	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
 		int source =
-			m->state->tasks[i]->drain ? planner__position(m, m->state->tasks[i]->source) : SCHED_NOWHERE;
+			m->state->tasks[i]->drain ? planner_position(m, m->state->tasks[i]->source) : SCHED_NOWHERE;
 
 		if (source >= 0)
 			sched_hosts_put(&hosts, source, true);
@@ -439,9 +437,9 @@ static void add_host(struct planner *p, size_t i)
 static void set_hosts(const struct model *m, const Gantry__Domain *d, struct sched_domain *s)
 {
 	const Gantry__Task *task = model_domain_migration(m, d);
-	int also = task ? planner__position(m, model_migration_room(task)) : SCHED_NOWHERE;
+	int also = task ? planner_position(m, model_migration_room(task)) : SCHED_NOWHERE;
 
-	s->host = planner__position(m, d->host);
+	s->host = planner_position(m, d->host);
 	s->moving_to = also;
 	if (also >= 0 && task->committed) {
 		s->moving_to = s->host;
@@ -460,7 +458,7 @@ static struct sched_domain domain_of(const struct planner *p, const Gantry__Doma
 		/* Memory to be added counts immediately; memory to be removed only when it has been removed. */
 		.memory_bytes = next->memory_bytes > spec->memory_bytes ? next->memory_bytes : spec->memory_bytes,
 		.vcpus = next->vcpus > spec->vcpus ? next->vcpus : spec->vcpus,
-		.pages = planner__pages(spec->huge_pages),
+		.pages = planner_pages(spec->huge_pages),
 		.host = SCHED_NOWHERE,
 		.moving_to = SCHED_NOWHERE,
 		.rested_s = SCHED_NEVER,
@@ -492,7 +490,7 @@ static struct sched_rule rule_of(const struct model *m, const Gantry__PlacementR
 	};
 
 	for (size_t i = 0; i < r->n_hosts; i++) {
-		int h = planner__position(m, r->hosts[i]);
+		int h = planner_position(m, r->hosts[i]);
 
 		if (h >= 0)
 			sched_hosts_put(&s.hosts, h, true);
@@ -813,7 +811,7 @@ bool planner_equals(const struct planner *a, const struct planner *b)
 
 bool planner_rule_against(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h, struct buf *ret_why)
 {
-	int i = planner__position(p->m, h->name);
+	int i = planner_position(p->m, h->name);
 	char why[SCHED_TEXT_MAX];
 
 	if (!p->cluster.n_rules || !sched_forbids(p->sched, model_domain_position(p->m, d->id), i, why, sizeof(why)))
@@ -862,7 +860,7 @@ struct sched *planner_sched(struct planner *p)
 void planner_allocate(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h)
 {
 	size_t i = model_domain_position(p->m, d->id);
-	int to = planner__position(p->m, h->name);
+	int to = planner_position(p->m, h->name);
 	struct sched_domain *s = &p->domains[i];
 
 	p->allocations = mem_realloc(p->allocations, mem_room(p->n_allocations + 1) * sizeof(*p->allocations));
@@ -879,8 +877,8 @@ void planner_allocate(struct planner *p, const Gantry__Domain *d, const Gantry__
 void planner_room(const struct planner *p, const Gantry__Host *h, Gantry__HugePages pages, uint64_t *ret_memory,
 		  uint32_t *ret_vcpus)
 {
-	int i = planner__position(p->m, h->name);
-	uint64_t memory = p->more[i].memory[planner__pages(pages)];
+	int i = planner_position(p->m, h->name);
+	uint64_t memory = p->more[i].memory[planner_pages(pages)];
 	uint32_t vcpus = p->more[i].vcpus;
 
 	placement_room(p->m, h, pages, ret_memory, ret_vcpus);

@@ -442,7 +442,6 @@ void node__act(struct node *n, const struct node_action *action);
 /* Queues a copy of an event for the log, which gets it before node_step() returns. Does nothing without a log. */
 void node__log_enqueue(struct node *n, const struct clog_event *event);
 bool node__worker_has_lease(const struct node *n);
-void node__worker_status(const struct node *n, struct clog_status *ret);
 struct node_member_link *node__member_link(const struct node_worker *w, uint32_t node_id);
 bool node__member_responds(const struct node *n, const struct node_member_link *m);
 bool node__listed(const uint32_t *list, size_t n, uint32_t node_id);

@@ -124,13 +124,15 @@ bool node_has_log(const struct node *n)
 	return n->clog != NULL;
 }
 
+static void worker_status(const struct node *n, struct clog_status *ret);
+
 void node_log_status(const struct node *n, struct clog_status *ret)
 {
 	*ret = (struct clog_status){.text = "waits for corosync"};
 	if (n->clog)
 		clog_get_status(n->clog, ret);
 	else if (n->worker)
-		node__worker_status(n, ret);
+		worker_status(n, ret);
 }
 
 bool node_is_current(const struct node *n)
@@ -180,7 +182,7 @@ bool node__member_responds(const struct node *n, const struct node_member_link *
 	return m && n->now_ms - m->answered_ms < DEADLINE_MEMBER_SILENT_MS;
 }
 
-void node__worker_status(const struct node *n, struct clog_status *ret)
+static void worker_status(const struct node *n, struct clog_status *ret)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	const Gantry__WorkerPong *pong = n->worker->pong;

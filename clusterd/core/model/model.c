@@ -349,25 +349,6 @@ void model__index_forget(const struct model *m)
 		m->index->s = NULL;
 }
 
-uint32_t model_hash(const char *key)
-{
-	uint64_t hash = 0xcbf29ce484222325u, word;
-	size_t left = strlen(key);
-
-	for (; left; key += word, left -= word) {
-		uint64_t part = 0;
-
-		word = left < sizeof(part) ? left : sizeof(part);
-		if (word == sizeof(part))
-			memcpy(&part, key, sizeof(part));
-		for (size_t i = 0; word < sizeof(part) && i < word; i++)
-			part = part << 8 | (uint8_t)key[i];
-		hash = (hash ^ part) * 0x9e3779b97f4a7c15u;
-		hash ^= hash >> 32;
-	}
-	return (uint32_t)hash;
-}
-
 static const char *key_of(const Gantry__ClusterModel *s, enum by by, size_t at)
 {
 	if (by == BY_HOST)
@@ -377,7 +358,7 @@ static const char *key_of(const Gantry__ClusterModel *s, enum by by, size_t at)
 
 static void add(struct model_index *x, enum by by, size_t at)
 {
-	hash_table_add(&x->positions[by], model_hash(key_of(x->s, by, at)))->position = at;
+	hash_table_add(&x->positions[by], hash_string(key_of(x->s, by, at)))->position = at;
 }
 
 static bool is_of_domains(enum model_set set)
@@ -466,7 +447,7 @@ static size_t find(const struct model *m, enum by by, const char *key, size_t n)
 			i++;
 		return i;
 	}
-	HASH_TABLE_EACH_MATCH (e, &x->positions[by], model_hash(key))
+	HASH_TABLE_EACH_MATCH (e, &x->positions[by], hash_string(key))
 		if (model_is(key_of(x->s, by, e->position), key)) {
 			if (x->watch && by != BY_HOST)
 				looked_up(x, e->position);
@@ -725,7 +706,7 @@ size_t model_next_on(const struct model *m, const char *host, size_t from)
 /* Returns three of 64 bits. */
 static uint64_t bits_of(const char *volume)
 {
-	uint32_t hash = model_hash(volume);
+	uint32_t hash = hash_string(volume);
 
 	return UINT64_C(1) << hash % 64 | UINT64_C(1) << hash / 64 % 64 | UINT64_C(1) << hash / 4096 % 64;
 }

@@ -125,8 +125,6 @@ static inline void model__touch(struct model_apply *a)
 	a->m->touched = a->m->touched_more = true;
 }
 struct model_index *model__index_new(void);
-/* Hashes eight bytes at a time. The result differs between machines. */
-uint32_t model_hash(const char *key);
 /* Objects that somebody has to examine repeatedly; the others are skipped. docs/internals/model.md */
 enum model_set {
 	MODEL_SET_AGENT,      /* domains on this host, or being migrated */

@@ -27,7 +27,7 @@ struct model_requests {
 
 static uint32_t request_hash(const char *client, uint64_t seq)
 {
-	return model_hash(client) + (uint32_t)(seq ^ seq >> 32);
+	return hash_string(client) + (uint32_t)(seq ^ seq >> 32);
 }
 
 static struct request_node *find(const struct model_requests *index, const char *client, uint64_t seq)
@@ -43,7 +43,7 @@ static struct request_node *find(const struct model_requests *index, const char 
 
 static struct request_client *find_client(const struct model_requests *index, const char *client)
 {
-	HASH_TABLE_EACH_MATCH (e, &index->clients, model_hash(client)) {
+	HASH_TABLE_EACH_MATCH (e, &index->clients, hash_string(client)) {
 		struct request_client *c = e->item;
 
 		if (model_is(c->newest->record->client, client))
@@ -60,7 +60,7 @@ static struct request_client *index_add(struct model_requests *index, Gantry__Re
 	if (!client) {
 		client = mem_alloc(sizeof(*client));
 		client->oldest = node;
-		hash_table_add(&index->clients, model_hash(record->client))->item = client;
+		hash_table_add(&index->clients, hash_string(record->client))->item = client;
 	} else {
 		client->newest->newer = node;
 	}
@@ -81,7 +81,7 @@ static void index_remove(struct model_requests *index, struct request_node *node
 	client->oldest = node->newer;
 	client->n--;
 	if (!client->oldest) {
-		hash_table_remove(&index->clients, model_hash(node->record->client), client);
+		hash_table_remove(&index->clients, hash_string(node->record->client), client);
 		free(client);
 	}
 	free(node);

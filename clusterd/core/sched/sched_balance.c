@@ -27,12 +27,12 @@ struct balance {
 enum balance_why { BALANCE_MEND = 1, BALANCE_EVEN, BALANCE_CLEAR };
 
 /* Returns whether the shifted domains leave the reserve as it was. */
-static inline bool balance__keeps_reserve(struct balance *b)
+static inline bool keeps_reserve(struct balance *b)
 {
 	return !b->s->c->reserve_hosts || sched__shortage(b->s) <= b->run.shortage;
 }
 
-static inline bool balance__is_partial(const struct balance *b)
+static inline bool is_partial(const struct balance *b)
 {
 	return b->s->c->n_hosts > SCHED_COMPLETE_HOSTS;
 }
@@ -142,7 +142,7 @@ static void mend_rules(struct balance *b)
 			return;
 		n = sched__gather(s, best.domain);
 		shift_group(s, n, best.to);
-		if (balance__keeps_reserve(b)) {
+		if (keeps_reserve(b)) {
 			for (size_t i = 0; i < n; i++)
 				balance_list(b, s->group[i], BALANCE_MEND);
 			continue;
@@ -273,7 +273,7 @@ static bool move_one(struct even *e)
 		int from = best->at;
 
 		put(e, best, best_to);
-		if (!balance__keeps_reserve(e->b)) {
+		if (!keeps_reserve(e->b)) {
 			put(e, best, from);
 			sched_hosts_put(&e->b->refused[best->domain], best_to, true);
 		}
@@ -300,7 +300,7 @@ static bool swap(struct even *e, struct even_domain *a, struct even_domain *b)
 			sched__shift(e->b->s, a->domain, a_at);
 			put(e, a, b_at);
 			put(e, b, a_at);
-			if (balance__keeps_reserve(e->b))
+			if (keeps_reserve(e->b))
 				return true;
 			put(e, a, a_at);
 			put(e, b, b_at);
@@ -338,7 +338,7 @@ static bool send_another(struct even *e, struct even_domain *a)
 		int from = best->at;
 
 		put(e, best, there);
-		if (balance__keeps_reserve(e->b))
+		if (keeps_reserve(e->b))
 			return true;
 		put(e, best, from);
 	}
@@ -524,7 +524,7 @@ static int balance_even(struct balance *b)
 		return -ENOMEM;
 	measure_hosts(&e);
 	find_movable(&e);
-	if (balance__is_partial(b))
+	if (is_partial(b))
 		narrow(&e);
 	do {
 		while (move_one(&e))
@@ -607,7 +607,7 @@ static int balance_pack(struct balance *b, int most)
 	while (cleared < most && (host = emptiest(s, &tried)) >= 0) {
 		bool has_domains = s->use[host].vcpus;
 
-		if (balance__is_partial(b) && (tries == PARTIAL_TRIED || successes == PARTIAL_CLEARED))
+		if (is_partial(b) && (tries == PARTIAL_TRIED || successes == PARTIAL_CLEARED))
 			break;
 		tries += has_domains;
 		sched_hosts_put(&tried, host, true);
@@ -744,7 +744,7 @@ static void plan_all(struct balance *b)
 			give_up(b, n, &most);
 			continue;
 		}
-		if (balance__is_partial(b) || (b->run.plan->n_steps == n && (again || !n)))
+		if (is_partial(b) || (b->run.plan->n_steps == n && (again || !n)))
 			return;
 		again = b->run.plan->n_steps == n;
 		set_free(b, again);

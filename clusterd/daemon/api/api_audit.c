@@ -1,4 +1,4 @@
-/* Says who has sent a request, records requests in the audit log, and answers queries of it. */
+/* Determines who has sent a request, and records it in the audit log. */
 #include <arpa/inet.h>
 #include <string.h>
 

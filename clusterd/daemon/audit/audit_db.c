@@ -1,5 +1,3 @@
-#include "clusterd/daemon/audit/audit_db_internal.h"
-
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -10,7 +8,9 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "clusterd/daemon/audit/audit_db_internal.h"
 #include "clusterd/daemon/audit/audit_entry.h"
+#include "lib/base/utc.h"
 #include "lib/pb/pb.h"
 
 #define PAGE_BYTES 4096
@@ -37,7 +37,8 @@ static void check(struct audit_db *db, int sql_rc)
 				 sqlite3_errmsg(db->sql));
 }
 
-int audit_db__result(struct audit_db *db, struct err *err)
+/* Returns the first error since the last call. */
+static int audit_db_result(struct audit_db *db, struct err *err)
 {
 	int rc = db->rc;
 
@@ -71,7 +72,8 @@ sqlite3_stmt *audit_db__prepare(struct audit_db *db, const char *sql, const uint
 	return s;
 }
 
-bool audit_db__row(struct audit_db *db, sqlite3_stmt *s)
+/* Returns whether there is another row. s may be NULL. */
+static bool audit_db_row(struct audit_db *db, sqlite3_stmt *s)
 {
 	int rc = s && !db->rc ? sqlite3_step(s) : SQLITE_DONE;
 
@@ -81,7 +83,7 @@ bool audit_db__row(struct audit_db *db, sqlite3_stmt *s)
 
 uint64_t audit_db__run(struct audit_db *db, sqlite3_stmt *s)
 {
-	uint64_t value = audit_db__row(db, s) ? (uint64_t)sqlite3_column_int64(s, 0) : 0;
+	uint64_t value = audit_db_row(db, s) ? (uint64_t)sqlite3_column_int64(s, 0) : 0;
 
 	sqlite3_reset(s);
 	return value;
@@ -127,7 +129,8 @@ static void *unpack_column(const ProtobufCMessageDescriptor *d, sqlite3_stmt *s,
 	return bytes ? pb_unpack(d, (size_t)sqlite3_column_bytes(s, column), bytes) : NULL;
 }
 
-Gantry__AuditEntry *audit_db__entry(sqlite3_stmt *s, int column, char ret_hash[HASH_CHARS])
+/* Returns the entry in this column, and its hash unless ret_hash is NULL. NULL: it cannot be read. Owner: caller. */
+static Gantry__AuditEntry *audit_db_entry(sqlite3_stmt *s, int column, char ret_hash[HASH_CHARS])
 {
 	const void *bytes = sqlite3_column_blob(s, column);
 
@@ -136,7 +139,8 @@ Gantry__AuditEntry *audit_db__entry(sqlite3_stmt *s, int column, char ret_hash[H
 	return unpack_column(&gantry__audit_entry__descriptor, s, column);
 }
 
-void audit_db__note(char ***list, size_t *n, const char *fmt, ...)
+/* Appends a text to a list, unless that has LIMIT_AUDIT_LOG_FAULTS. */
+__attribute__((format(printf, 3, 4))) static void audit_db_note(char ***list, size_t *n, const char *fmt, ...)
 {
 	char text[2 * ERR_TEXT_MAX];
 	va_list args;
@@ -190,7 +194,7 @@ static int commit(struct audit_db *db, struct err *err)
 		db->appended(db->data, db->fresh->entries[i], hash);
 	}
 	gantry__audit_page__free_unpacked(TAKE_PTR(db->fresh), NULL);
-	return audit_db__result(db, err);
+	return audit_db_result(db, err);
 }
 
 int audit_db_open(const char *path, const char *host, audit_db_appended_cb appended, void *data, struct audit_db **ret,
@@ -209,7 +213,7 @@ int audit_db_open(const char *path, const char *host, audit_db_appended_cb appen
 		check(db, sqlite3_exec(db->sql, schema, NULL, NULL, NULL));
 	if (!db->rc)
 		check(db, sqlite3_exec(db->sql, most, NULL, NULL, NULL));
-	rc = audit_db__result(db, err);
+	rc = audit_db_result(db, err);
 	if (rc < 0)
 		audit_db_close(db);
 	else
@@ -235,7 +239,7 @@ void audit_db_close(struct audit_db *db)
 /* Returns the head that the statement selects; one with number 0 if there is none. Owner: caller. */
 static Gantry__AuditHead *head_from(struct audit_db *db, sqlite3_stmt *s)
 {
-	Gantry__AuditHead *head = audit_db__row(db, s) ? unpack_column(&gantry__audit_head__descriptor, s, 0) : NULL;
+	Gantry__AuditHead *head = audit_db_row(db, s) ? unpack_column(&gantry__audit_head__descriptor, s, 0) : NULL;
 
 	sqlite3_reset(s);
 	return head ? head : PB_NEW(Gantry__AuditHead, gantry__audit_head__init);
@@ -256,11 +260,11 @@ static Gantry__AuditHead *own_head(struct audit_db *db)
 	return head_from(db, PREPARE(db, "SELECT head FROM heads WHERE own = ?", 1));
 }
 
-void audit_db__heads(struct audit_db *db, Gantry__AuditHead ***ret, size_t *ret_n)
+static void read_heads(struct audit_db *db, Gantry__AuditHead ***ret, size_t *ret_n)
 {
 	sqlite3_stmt *s = audit_db__prepare(db, "SELECT head FROM heads ORDER BY chain", NULL, 0);
 
-	while (audit_db__row(db, s)) {
+	while (audit_db_row(db, s)) {
 		Gantry__AuditHead *head = unpack_column(&gantry__audit_head__descriptor, s, 0);
 
 		if (head)
@@ -271,9 +275,9 @@ void audit_db__heads(struct audit_db *db, Gantry__AuditHead ***ret, size_t *ret_
 
 int audit_db_heads(struct audit_db *db, Gantry__AuditFetch *ret, uint64_t *ret_waiting, struct err *err)
 {
-	audit_db__heads(db, &ret->heads, &ret->n_heads);
+	read_heads(db, &ret->heads, &ret->n_heads);
 	*ret_waiting = audit_db__run(db, audit_db__prepare(db, "SELECT min(log_index) FROM waiting", NULL, 0));
-	return audit_db__result(db, err);
+	return audit_db_result(db, err);
 }
 
 /* Stores a packed entry as the head of its chain. */
@@ -367,8 +371,8 @@ int audit_db_adopt(struct audit_db *db, uint64_t overdue, char *const *answered,
 
 	begin(db);
 	s = PREPARE(db, "SELECT entry FROM waiting ORDER BY log_index LIMIT ?", LIMIT_AUDIT_LOG_QUEUE);
-	while (audit_db__row(db, s)) {
-		Gantry__AuditEntry *e = audit_db__entry(s, 0, NULL);
+	while (audit_db_row(db, s)) {
+		Gantry__AuditEntry *e = audit_db_entry(s, 0, NULL);
 
 		if (e && e->by && (e->log_index <= overdue || !pb_string_among(answered, n, e->by->host)))
 			PB_APPEND(waiting, entries, e);
@@ -391,7 +395,7 @@ int audit_db_expire(struct audit_db *db, uint64_t now_ms, struct err *err)
 	uint64_t keep_ms = LIMIT_AUDIT_LOG_DAYS * DAY_MS;
 
 	begin(db);
-	audit_db__heads(db, &all->heads, &all->n_heads);
+	read_heads(db, &all->heads, &all->n_heads);
 	for (size_t i = 0; now_ms > keep_ms && i < all->n_heads; i++) {
 		const Gantry__AuditHead *h = all->heads[i];
 		uint64_t young = audit_db__run(
@@ -413,10 +417,10 @@ static bool differs(struct audit_db *db, const Gantry__AuditHead *head)
 	sqlite3_stmt *s =
 		PREPARE(db, "SELECT entry FROM entries WHERE chain = ? AND number = ?", head->chain, head->number);
 	char hash[HASH_CHARS];
-	bool found = audit_db__row(db, s);
+	bool found = audit_db_row(db, s);
 
 	if (found)
-		gantry__audit_entry__free_unpacked(audit_db__entry(s, 0, hash), NULL);
+		gantry__audit_entry__free_unpacked(audit_db_entry(s, 0, hash), NULL);
 	sqlite3_reset(s);
 	return found && strcmp(hash, head->hash) != 0;
 }
@@ -438,8 +442,8 @@ static void give_chain(struct audit_db *db, const Gantry__AuditHead *head, uint6
 	struct buf held = {0};
 	bool linked = true;
 
-	while (linked && !ret->more && audit_db__row(db, s)) {
-		Gantry__AuditEntry *e = audit_db__entry(s, 0, hash);
+	while (linked && !ret->more && audit_db_row(db, s)) {
+		Gantry__AuditEntry *e = audit_db_entry(s, 0, hash);
 
 		linked = e && (!held.len || strcmp(e->previous, held_hash) == 0);
 		gantry__audit_entry__free_unpacked(e, NULL);
@@ -464,7 +468,7 @@ int audit_db_give(struct audit_db *db, const Gantry__AuditFetch *asked, Gantry__
 {
 	size_t bytes = 0;
 
-	audit_db__heads(db, &ret->heads, &ret->n_heads);
+	read_heads(db, &ret->heads, &ret->n_heads);
 	for (size_t i = ret->n_heads; asked->own_only && i > 0; i--)
 		if (strcmp(ret->heads[i - 1]->writer, db->host) != 0)
 			PB_REMOVE(ret, heads, i - 1);
@@ -477,7 +481,7 @@ int audit_db_give(struct audit_db *db, const Gantry__AuditFetch *asked, Gantry__
 		if (!theirs || (theirs->number < ret->heads[i]->number && !differs(db, theirs)))
 			give_chain(db, ret->heads[i], theirs ? theirs->number : 0, &bytes, ret);
 	}
-	return audit_db__result(db, err);
+	return audit_db_result(db, err);
 }
 
 /* Another host cannot know more of this host's chain than this host, unless a file was changed or replaced. Appending
@@ -555,11 +559,206 @@ int audit_db_take(struct audit_db *db, const char *from, Gantry__AuditFetched *g
 		Gantry__AuditHead *ours = head_of(db, theirs->chain);
 
 		if (ours->number < theirs->number || differs(db, theirs))
-			audit_db__note(&given->faults, &given->n_faults,
-				       "%s and %s do not have the same entries of %.64s (chain %" PRIu64
-				       "): one of the two files was changed",
-				       db->host, from, theirs->writer, theirs->chain);
+			audit_db_note(&given->faults, &given->n_faults,
+				      "%s and %s do not have the same entries of %.64s (chain %" PRIu64
+				      "): one of the two files was changed",
+				      db->host, from, theirs->writer, theirs->chain);
 		gantry__audit_head__free_unpacked(ours, NULL);
 	}
 	return commit(db, err);
+}
+
+/* ---- Queries of the audit log, and the check of its chains. */
+
+#define DEFAULT_LIMIT 100
+#define KEY_PARTS 4 /* time_ms, log_index, chain, number */
+
+/* ---- queries */
+
+static bool parse_key(const char *text, uint64_t ret[KEY_PARTS])
+{
+	for (size_t i = 0; i < KEY_PARTS; i++)
+		if (!str_take_number(&text, &ret[i]) || ret[i] > INT64_MAX ||
+		    *text++ != (i < KEY_PARTS - 1 ? '-' : '\0'))
+			return false;
+	return true;
+}
+
+static bool is_wanted(const Gantry__AuditQuery *q, const Gantry__AuditEntry *e)
+{
+	return (!*q->user || (e->by && strcmp(e->by->user, q->user) == 0)) &&
+	       (!*q->object || strcmp(e->object, q->object) == 0) &&
+	       strncmp(e->action, q->action, strlen(q->action)) == 0 && (!q->outcome || e->outcome == q->outcome);
+}
+
+/* Several hosts may have recorded a command. It is shown once, unless they disagree about it. */
+static bool is_same_command(const Gantry__AuditEntry *a, const Gantry__AuditEntry *b)
+{
+	return a->log_index && a->log_index == b->log_index && a->time_ms == b->time_ms && a->by && b->by &&
+	       pb_equal(a->by, b->by) && strcmp(a->action, b->action) == 0 && strcmp(a->object, b->object) == 0 &&
+	       strcmp(a->details, b->details) == 0 && a->outcome == b->outcome;
+}
+
+/* Adds a note that the audit log has made about itself to a list. */
+static void add_note(char ***list, size_t *n, const Gantry__AuditEntry *e)
+{
+	_cleanup_free_ char *time = utc_text(e->time_ms);
+
+	audit_db_note(list, n, "%s noted at %s: %s", e->writer, time, e->reason);
+}
+
+/* The key limits the beginning of the range, and only one time its end, so that SQLite seeks to the key. */
+static sqlite3_stmt *select_range(struct audit_db *db, const Gantry__AuditQuery *q, const uint64_t *after)
+{
+	uint64_t since = q->since_ms < INT64_MAX ? q->since_ms : INT64_MAX;
+	uint64_t until = q->until_ms && q->until_ms < INT64_MAX ? q->until_ms : INT64_MAX;
+	bool up = q->order == GANTRY__AUDIT_ORDER__AUDIT_ORDER_ASC;
+	const uint64_t first[KEY_PARTS] = {up ? since : until};
+	const uint64_t *key = after && (up ? after[0] >= since : after[0] < until) ? after : first;
+
+	return PREPARE(db,
+		       up ? "SELECT time_ms, log_index, chain, number, entry FROM entries WHERE "
+			    "(time_ms, log_index, chain, number) > (?, ?, ?, ?) AND time_ms < ? ORDER BY 1, 2, 3, 4"
+			  : "SELECT time_ms, log_index, chain, number, entry FROM entries WHERE "
+			    "(time_ms, log_index, chain, number) < (?, ?, ?, ?) AND time_ms >= ? "
+			    "ORDER BY 1 DESC, 2 DESC, 3 DESC, 4 DESC",
+		       key[0], key[1], key[2], key[3], up ? until : since);
+}
+
+int audit_db_query(struct audit_db *db, const Gantry__AuditQuery *q, Gantry__AuditPage *ret, struct err *err)
+{
+	size_t limit = q->limit ? q->limit : DEFAULT_LIMIT, seen = 0, bytes = 0;
+	Gantry__AuditEntry *before = NULL;
+	uint64_t key[KEY_PARTS] = {0};
+	sqlite3_stmt *s;
+
+	if (q->limit > LIMIT_AUDIT_LOG_PAGE)
+		return err_set_status(err, EINVAL, STATUS(USAGE), "'limit' must be at most %d", LIMIT_AUDIT_LOG_PAGE);
+	if (*q->after && !parse_key(q->after, key))
+		return err_set_status(err, EINVAL, STATUS(USAGE), "'after' must be the 'next' of the page before");
+	s = select_range(db, q, *q->after ? key : NULL);
+	while (audit_db_row(db, s)) {
+		Gantry__AuditEntry *e = audit_db_entry(s, KEY_PARTS, NULL);
+		bool again = e && before && is_same_command(e, before);
+
+		gantry__audit_entry__free_unpacked(before, NULL);
+		before = e;
+		if (!again &&
+		    (ret->n_entries == limit || bytes >= LIMIT_API_PAGE_BYTES || seen >= LIMIT_AUDIT_LOG_SCAN)) {
+			ret->next = str_printf("%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64, key[0], key[1], key[2],
+					       key[3]);
+			break;
+		}
+		seen++;
+		for (int i = 0; i < KEY_PARTS; i++)
+			key[i] = (uint64_t)sqlite3_column_int64(s, i);
+		if (!e)
+			audit_db_note(&ret->missing, &ret->n_missing,
+				      "%s has entries that cannot be read; see 'clusterctl audit verify'", db->host);
+		else if (!e->by)
+			add_note(&ret->missing, &ret->n_missing, e);
+		if (e && !again && is_wanted(q, e)) {
+			bytes += (size_t)sqlite3_column_bytes(s, KEY_PARTS);
+			PB_APPEND(ret, entries, pb_clone(e));
+		}
+	}
+	gantry__audit_entry__free_unpacked(before, NULL);
+	sqlite3_reset(s);
+	return audit_db_result(db, err);
+}
+
+/* ---- verifying */
+
+struct check {
+	struct audit_db *db;
+	const Gantry__AuditVerify *asked;
+	uint64_t now_ms;
+	Gantry__AuditVerified *ret;
+	bool has_hash;
+};
+
+static void fault(struct check *c, const Gantry__AuditHead *head, uint64_t from, uint64_t to, const char *what)
+{
+	_cleanup_free_ char *which = from == to ? str_printf("entry %" PRIu64, from)
+						: str_printf("entries %" PRIu64 " to %" PRIu64, from, to);
+
+	audit_db_note(&c->ret->faults, &c->ret->n_faults, "on %s: %s of %.64s (chain %" PRIu64 ") %s %s", c->db->host,
+		      which, head->writer, head->chain, from == to ? "was" : "were", what);
+}
+
+/* Queries rely on the columns, which no hash covers. */
+static bool fits_row(const Gantry__AuditEntry *e, const Gantry__AuditHead *head, sqlite3_stmt *s)
+{
+	return e && e->chain == head->chain && e->number == (uint64_t)sqlite3_column_int64(s, 0) &&
+	       e->time_ms == (uint64_t)sqlite3_column_int64(s, 1) &&
+	       e->log_index == (uint64_t)sqlite3_column_int64(s, 2);
+}
+
+static void check_chain(struct check *c, const Gantry__AuditHead *head)
+{
+	sqlite3_stmt *s = PREPARE(
+		c->db, "SELECT number, time_ms, log_index, entry FROM entries WHERE chain = ? ORDER BY 1", head->chain);
+	char last_hash[HASH_CHARS] = "", hash[HASH_CHARS];
+	uint64_t last = 0;
+
+	while (audit_db_row(c->db, s)) {
+		Gantry__AuditEntry *e = audit_db_entry(s, 3, hash);
+		uint64_t number = (uint64_t)sqlite3_column_int64(s, 0);
+
+		if (!fits_row(e, head, s))
+			fault(c, head, number, number, "changed");
+		else if (number > last + 1 && (last || !audit_db__may_be_first(e, c->now_ms)))
+			fault(c, head, last + 1, number - 1, "removed");
+		else if (last && strcmp(e->previous, last_hash) != 0)
+			fault(c, head, last, last, "changed");
+		if (e && !e->by && e->time_ms >= c->asked->since_ms)
+			add_note(&c->ret->faults, &c->ret->n_faults, e);
+		c->has_hash |= strcmp(hash, c->asked->hash) == 0;
+		c->ret->entries++;
+		last = number;
+		memcpy(last_hash, hash, sizeof(hash));
+		gantry__audit_entry__free_unpacked(e, NULL);
+	}
+	sqlite3_reset(s);
+	if (last < head->number)
+		fault(c, head, last + 1, head->number, "removed");
+	else if (last > head->number)
+		fault(c, head, head->number + 1, last, "added");
+	else if (strcmp(last_hash, head->hash) != 0)
+		fault(c, head, last, last, "changed");
+}
+
+/* A damaged index could hide entries from queries. */
+static void check_file(struct check *c)
+{
+	struct audit_db *db = c->db;
+	sqlite3_stmt *s = audit_db__prepare(db, "PRAGMA integrity_check(1)", NULL, 0);
+	const char *text = audit_db_row(db, s) ? (const char *)sqlite3_column_text(s, 0) : NULL;
+	int moved = 0;
+
+	if (text && strcmp(text, "ok") != 0)
+		audit_db_note(&c->ret->faults, &c->ret->n_faults, "on %s: %s is corrupt", db->host, db->path);
+	sqlite3_reset(s);
+	if (sqlite3_file_control(db->sql, "main", SQLITE_FCNTL_HAS_MOVED, &moved) == SQLITE_OK && moved)
+		audit_db_note(&c->ret->faults, &c->ret->n_faults, "on %s: %s was deleted or replaced while in use",
+			      db->host, db->path);
+}
+
+int audit_db_verify(struct audit_db *db, const Gantry__AuditVerify *asked, uint64_t now_ms, Gantry__AuditVerified *ret,
+		    struct err *err)
+{
+	struct check c = {.db = db, .asked = asked, .now_ms = now_ms, .ret = ret};
+
+	sqlite3_db_release_memory(db->sql); /* read the file, not the cache */
+	check_file(&c);
+	read_heads(db, &ret->chains, &ret->n_chains);
+	for (size_t i = 0; i < ret->n_chains && !db->rc; i++)
+		check_chain(&c, ret->chains[i]);
+	if (audit_db__run(db, audit_db__prepare(db, "SELECT count(*) FROM entries", NULL, 0)) > ret->entries)
+		audit_db_note(&ret->faults, &ret->n_faults, "on %s: some entries belong to no chain", db->host);
+	if (*asked->hash && !c.has_hash)
+		audit_db_note(&ret->faults, &ret->n_faults,
+			      "no entry has this hash: it was changed or removed, or it is older than %d days",
+			      LIMIT_AUDIT_LOG_DAYS);
+	return audit_db_result(db, err);
 }

@@ -1,4 +1,4 @@
-/* Shared by audit_db.c (writing, copying between hosts) and audit_db_read.c (queries, verifying). */
+/* Shared by audit_db.c and its unit test, which inspects the file. */
 #pragma once
 
 #include <sqlite3.h>
@@ -34,17 +34,8 @@ sqlite3_stmt *audit_db__prepare(struct audit_db *db, const char *sql, const uint
 #define PREPARE(db, sql, ...)                                                                                          \
 	audit_db__prepare(db, sql, (const uint64_t[]){__VA_ARGS__},                                                    \
 			  sizeof((const uint64_t[]){__VA_ARGS__}) / sizeof(uint64_t))
-/* Returns whether there is another row. s may be NULL. */
-bool audit_db__row(struct audit_db *db, sqlite3_stmt *s);
 /* Executes and resets the statement. Returns the first value of its result, or 0. */
 uint64_t audit_db__run(struct audit_db *db, sqlite3_stmt *s);
-/* Returns the entry in this column, and its hash unless ret_hash is NULL. NULL: it cannot be read. Owner: caller. */
-Gantry__AuditEntry *audit_db__entry(sqlite3_stmt *s, int column, char ret_hash[HASH_CHARS]);
-void audit_db__heads(struct audit_db *db, Gantry__AuditHead ***ret, size_t *ret_n);
-/* Returns the first error since the last call. */
-int audit_db__result(struct audit_db *db, struct err *err);
-/* Appends a text to a list, unless that has LIMIT_AUDIT_LOG_FAULTS. */
-void audit_db__note(char ***list, size_t *n, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 
 /* Returns whether the entries before this one may have been deleted. The clocks of the hosts may differ by a day. */
 static inline bool audit_db__may_be_first(const Gantry__AuditEntry *e, uint64_t now_ms)

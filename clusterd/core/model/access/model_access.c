@@ -1,4 +1,4 @@
-/* The commands for users, roles and tokens. */
+/* The commands for users, roles, tokens, second factors and the OpenID provider. */
 #include <stdlib.h>
 #include <string.h>
 

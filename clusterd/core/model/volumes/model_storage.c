@@ -1,3 +1,4 @@
+/* The commands for pools and volumes. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -760,7 +761,7 @@ bool model_volume_waits_for_host(const struct model *m, const Gantry__Volume *v)
 	       (v->state == VOL(RESIZING) || (v->state == VOL(DELETING) && !model_empty(v->dead_holder)));
 }
 
-/* ---- Further commands for pools and volumes: marks of directories (storage/pool_mark.h), void leases, and storage
+/* ---- Marks of directories (storage/pool_mark.h), void leases, and storage
  * that is permanently lost. */
 
 #define USERS_SAID 5
