@@ -21,7 +21,7 @@ from labkit.cluster import Cluster, wait_until
 from labkit.layout import PYTHON
 
 from .bench_log import STATE_DIR, middle
-from .bench_sim import build_old
+from .bench_sim import BaselineCluster, build_old
 
 DOMAINS, MANY_DOMAINS = 1000, 10000
 BEFORE = "6f45fef3a4c555036499d1c4dc53062d4a4e3e23"
@@ -46,10 +46,10 @@ def run_script(cluster, name, *arguments):
 
 
 @contextlib.contextmanager
-def one_host(name, build):
+def one_host(name, build, kind=Cluster):
     """Yields a cluster with DOMAINS domains, and the token of an administrator."""
     with Lab(f"bench-{name}-{os.getpid()}", hosts=1, build=build, with_parent=os.getpid()) as lab:
-        cluster = Cluster(lab, print)
+        cluster = kind(lab, print)
         cluster.create_all(pool=False, fence=False)
         cluster.ctl("user", "add", "bench", "--no-password")  # the baseline has no "create"
         cluster.ctl("grant", "bench", "admin")
@@ -61,7 +61,7 @@ def one_host(name, build):
 
 def rates(cluster, token, runs):
     """Returns the requests per second of this build and of the baseline, measured in turn."""
-    with one_host("before", build_old(cluster.lab.build, BEFORE, *TARGETS)) as before:
+    with one_host("before", build_old(cluster.lab.build, BEFORE, *TARGETS), BaselineCluster) as before:
         pairs = [[run_script(c, "api_load.py", "rate", t) for c, t in ((cluster, token), before)] for _ in range(runs)]
     return {"rate": [now for now, _ in pairs], "rate_before": [before for _, before in pairs]}
 

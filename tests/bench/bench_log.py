@@ -122,9 +122,9 @@ def schedule(lab, realtime):
 class Ours:
     """Gantry's own log in a lab."""
 
-    def __init__(self, lab, say):
+    def __init__(self, lab, say, kind=Cluster):
         self.lab = lab
-        self.cluster = Cluster(lab, say)
+        self.cluster = kind(lab, say)
         self.cluster.create_all(pool=False, fence=False)
         self.cluster.wait_quorate()
         self.count = 0

@@ -12,7 +12,7 @@ from pathlib import Path
 from labkit import Lab
 
 from .bench_log import STATE_DIR, Ours, schedule
-from .bench_sim import build_old
+from .bench_sim import BaselineCluster, build_old
 from .bench_strangers import httpd_mib_200_strangers, memory_mib_250_strangers
 
 DOMAINS, ROLES, CHECKS = 1000, 100, 200_000
@@ -35,7 +35,7 @@ def commands_to_before(build):
         Lab(f"{name}-old", hosts=3, build=build_old(build, BEFORE), with_parent=os.getpid()) as old,
         Lab(f"{name}-new", hosts=3, build=build, with_parent=os.getpid()) as new,
     ):
-        clusters = [Ours(lab, lambda text: None) for lab in (old, new)]
+        clusters = [Ours(old, lambda text: None, BaselineCluster), Ours(new, lambda text: None)]
         for lab in (old, new):
             schedule(lab, realtime=False)
         rates = [[cluster.run(CLIENTS, SECONDS)["per_s"] for cluster in clusters] for _ in range(ROUNDS)]

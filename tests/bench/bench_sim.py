@@ -14,6 +14,7 @@ import statistics
 import subprocess
 from pathlib import Path
 
+from labkit.cluster import Cluster
 from labkit.layout import PROGRAMS, TREE, LabError
 
 OLD = "ba0cbc7"  # before members had an index (clusterd/core/model/model.c)
@@ -37,6 +38,14 @@ def add_load(source):
             "executable('apply_load', 'apply_load.c', include_directories : root_inc,\n"
             "  dependencies : [dep_scenarios, dep_cmocka])\n"
         )
+
+
+class BaselineCluster(Cluster):
+    """A cluster with the programs of a baseline, whose clusterctl has a variable instead of --all-fields."""
+
+    def whole_json(self, *arguments, host=None):
+        command = ["env", "GANTRY_TEST_WHOLE_JSON=1", "clusterctl", *map(str, arguments), "-o", "json"]
+        return self.lab.exec(host or self.any_host(), command, timeout=90).stdout
 
 
 def link_programs(build):
