@@ -1,5 +1,4 @@
-/* The commands, and what they share. The command table calls each with its invocation. It returns 0, a negative errno
- * with inv->err, or the exit status. */
+/* The commands, and what they share. The command table calls each with its invocation. */
 #pragma once
 
 #include "lib/view/view_find.h"
@@ -22,29 +21,31 @@ struct model_needs {
 	bool access;		/* include users, roles and tokens */
 };
 
-/* Reads the cluster's state; `needs` selects the parts. A large state
- * arrives in several answers, each from its own moment (ModelKind in proto/ctl.proto). Owner of *ret: caller
+/* Reads the cluster's state; `needs` selects the parts. A large state arrives in several answers, each from its own
+ * moment (ModelKind in proto/ctl.proto). Fails like ctl_call(). Owner of *ret: caller
  * (gantry__ctl_model__free_unpacked). */
 int cmd_model_needed(struct invocation *inv, const struct model_needs *needs, Gantry__CtlModel **ret);
-/* Reads the hosts, the domain of this name (NULL: all domains), and its saved image. */
+/* Reads the hosts, the domain of this name (NULL: all domains), and its saved image. Fails like ctl_call(). Owner of
+ * *ret: caller. */
 int cmd_model_of_domain(struct invocation *inv, const char *domain, Gantry__CtlModel **ret);
-/* Like cmd_model_of(), with the domain's passwords, to export it or to connect to its screen. */
+/* Like cmd_model_of_domain(), with the domain's passwords, to export it or to connect to its screen. Fails like
+ * ctl_call(). Owner of *ret: caller. */
 int cmd_model_with_secrets(struct invocation *inv, const char *domain, Gantry__CtlModel **ret);
-/* Reads only these complete lists. */
+/* Reads only these complete lists. Fails like ctl_call(). Owner of *ret: caller. */
 int cmd_model_lists(struct invocation *inv, unsigned kinds, Gantry__CtlModel **ret);
-/* Reads everything except events. */
+/* Reads everything except events. Fails like ctl_call(). Owner of *ret: caller. */
 int cmd_model(struct invocation *inv, Gantry__CtlModel **ret);
 /* Queries the state once; -ECONNREFUSED and similar errors while clusterd is not running. Owner of *ret: caller. */
 int cmd_ask_status(struct ctl_client *c, Gantry__CtlStatus **ret, struct err *err);
 /* Predicts for each online host what would happen if it failed now: ret[i] belongs to m->model->hosts[i], NULL for
- * offline hosts. */
+ * offline hosts. Fails like ctl_call(). Owner of *ret: caller, cmd_plans_free(). */
 int cmd_plans(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan ***ret);
 void cmd_plans_free(Gantry__CtlPlan **plans, size_t n);
 /* Returns "HA is DISARMED until ...", or NULL if it is armed. Owner: caller. */
 char *cmd_ha_disarmed(const Gantry__ClusterModel *m);
 /* Calls each() for the events after *after_id, which it updates, and with go_on also for new ones. Ends when each()
  * returns false, at the last event, at deadline_ms (of clock_monotonic_ms(); 0: none; -ETIMEDOUT), or with -EINTR.
- * Reconnects if clusterd restarts. */
+ * Reconnects if clusterd restarts. -EPIPE: stdout cannot be written. Also fails like ctl_connect() or ctl_receive(). */
 int cmd_watch_events(struct invocation *inv, bool go_on, uint64_t deadline_ms, uint64_t *after_id,
 		     bool (*each)(void *data, const Gantry__Event *e), void *data);
 void cmd_print_event(const struct invocation *inv, const Gantry__Event *e);
@@ -56,16 +57,19 @@ char *cmd_state_letters(const Gantry__CtlModel *m, const Gantry__Domain *d);
 char *cmd_why_not_running(const Gantry__CtlModel *m, const Gantry__Domain *d);
 /* Finds the domain named by the first argument; -ENOENT with a message. */
 int cmd_domain_named(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain **ret);
-/* Reads the domain named by the first argument, with its secrets, as it will be at its next start. Owner of *ret:
- * caller. */
+/* Reads the domain named by the first argument, with its secrets, as it will be at its next start. -ENOENT: there is no
+ * such domain. Also fails like ctl_call(). Owner of *ret: caller. */
 int cmd_next_spec(struct invocation *inv, Gantry__DomainSpec **ret);
 /* Changes the domain from `seen` to `wanted`; properties that a file cannot express stay unchanged. Takes fields out of
- * `wanted`. *ret_text: the changes as text, or NULL if there are none; owner: caller. */
+ * `wanted`. *ret_text: the changes as text, or NULL if there are none; owner: caller. Fails like xlcfg_read_back() or
+ * ctl_propose(). */
 int cmd_edit_by_spec(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec *wanted,
 		     char **ret_text);
-/* Applies n "k=v" settings of xl.cfg to spec; everything else stays unchanged. */
+/* Applies n "k=v" settings of xl.cfg to spec; everything else stays unchanged. -EINVAL: a setting is invalid; -EIO:
+ * there are no random numbers for MAC addresses. */
 int cmd_spec_change(struct invocation *inv, Gantry__DomainSpec *spec, const char *const *settings, size_t n);
-/* Connects the VNC viewer on this socket to the domain's screen until the viewer disconnects or the domain ends. */
+/* Connects the VNC viewer on this socket to the domain's screen until the viewer disconnects or the domain ends.
+ * -ENOENT: the domain is not running; -EPROTO: the VNC session has failed; -EIO: there are no random numbers. */
 int cmd_screen_serve(struct invocation *inv, int viewer);
 /* Returns the first disk name (xvdb) that the domain does not use, or NULL. Owner: caller. */
 char *cmd_free_vdev(const Gantry__DomainSpec *spec);
@@ -82,53 +86,80 @@ int cmd_host_named(struct invocation *inv, const Gantry__CtlModel *m, const Gant
 char *cmd_time(uint64_t ms);
 /* Splits key=value; -EINVAL. Owner of both: caller. */
 int cmd_split_pair(struct invocation *inv, const char *text, char **ret_key, char **ret_value);
-/* Fills *ret for a new volume named by the first argument, of this format (NULL: qcow2). Owner of pool and name, which
- * *ret uses as well: caller. */
+/* Fills *ret for a new volume named by the first argument, of this format (NULL: qcow2). -EINVAL: the name or the
+ * format is invalid. Owner of pool and name, which *ret uses as well: caller. */
 int cmd_volume_new(struct invocation *inv, const char *format, char **ret_pool, char **ret_name, Gantry__Volume *ret);
-/* Opens a disk image, a block device or "-" (stdin) for reading. Owner of *ret: caller. */
+/* Opens a disk image, a block device or "-" (stdin) for reading. -EINVAL: it is a terminal or another kind of file;
+ * otherwise the errno of open(2) or the errors of file_target_copy(). Owner of *ret: caller. */
 int cmd_open_image(struct invocation *inv, const char *path, int *ret);
 /* Creates the volume (pool, name and format are set) from the image in fd and waits until it is done. format: the
- * image's format as qemu-img names it; NULL: detect it. */
+ * image's format as qemu-img names it; NULL: detect it. -EINVAL: the format is invalid, or --host or --no-wait is
+ * given. Also fails like task_run(). */
 int cmd_volume_of_file(struct invocation *inv, Gantry__Volume *volume, int fd, const char *format);
-/* Copies a volume to the empty file at path, in the directory of the target; file: its format. */
 struct file_target;
+/* Copies a volume to the empty file at path, in the directory of the target; file: its format. Fails like
+ * task_run(). */
 int cmd_volume_to_file(struct invocation *inv, const char *pool, const char *name, const struct file_target *t,
 		       const char *path, Gantry__ImageFile *file);
 /* Deletes a volume that was created for something that failed. Prints a message if the volume remains. */
 void cmd_volume_drop(struct invocation *inv, const char *pool, const char *name);
-/* Parses a size such as "20G" for the volume named by the first argument. */
+/* Parses a size such as "20G" for the volume named by the first argument. -EINVAL: it is malformed, or too small for a
+ * disk. */
 int cmd_volume_size(struct invocation *inv, const char *text, uint64_t *ret);
-/* Checks whether the host that answers can use this pool, so that a wrong address is reported immediately. */
+/* Checks whether the host that answers can use this pool, so that a wrong address is reported immediately.
+ * -EHOSTUNREACH: it cannot; -EEXIST: another cluster uses the pool. Also fails like ctl_call(). */
 int cmd_try_pool(struct invocation *inv, Gantry__PoolCheck *check);
 /* Lets the host that answers open a repository of backups, or create it if the place is empty, and takes over its id.
- */
+ * Fails like repository_ask(). */
 int cmd_try_repository(struct invocation *inv, Gantry__Repository *r);
-/* how: "ask" on the terminal, with `what` in the prompt, or "file:/PATH". Owner of *ret: caller. data: unused. */
+/* Reads a password. how: "ask" on the terminal, with `what` in the prompt, or "file:/PATH". Owner of *ret: caller.
+ * data: unused. -ENOTTY: there is no terminal; -ECANCELED: the password is empty. Also fails like cmd_read_file(). */
 int cmd_get_password(void *data, const char *what, const char *how, char **ret, struct err *err);
-/* Prints each finding with its remedy, or that there are none. */
 struct findings;
+/* Prints each finding with its remedy, or that there are none. Fails like output_object(). */
 int cmd_print_findings(struct invocation *inv, const struct findings *found);
 void cmd_write_findings(FILE *out, const struct findings *found);
-/* Prints to stderr what would prevent this host from joining the host at inv->args[0] with this token (NULL: from
- * creating a cluster). Returns an error if there is more than warnings, unless forced. */
 struct host_setup;
+/* Prints to stderr what would prevent this host from joining the host at inv->args[0] with this token (NULL: from
+ * creating a cluster). Returns -EINVAL with STATUS_NEEDS_FORCE if there is more than warnings, unless forced. Also
+ * fails like host_peer_ask(). */
 int cmd_check_setup(struct invocation *inv, const struct host_setup *s, const char *token);
-/* Like invocation_client(), with a longer timeout for queries that access storage. */
+/* Like invocation_client(), with a longer timeout for queries that access storage. Fails like ctl_client_new(). */
 int cmd_pool_client(struct invocation *inv, struct ctl_client **ret);
 /* Returns whether a name is a file: "-", or a name with '/' or '.' of an existing file. Other names are domains. */
 bool cmd_is_file(const char *name);
-/* Reads a file of at most max bytes; "-" is stdin. */
+/* Reads a file of at most max bytes; "-" is stdin. -EFBIG: it is larger; otherwise the errno of open(2) or read(2). */
 int cmd_read_file(const char *path, size_t max, struct buf *out, struct err *err);
 
 /* Carries out `migrate --dry-run`: prints obstacles and the predicted duration. Returns 113 if the migration would be
- * refused or aborted. */
+ * refused or aborted. Fails like ctl_call() or output_object(). */
 int migrate_check_run(struct invocation *inv, const char *domain, const char *host,
 		      const Gantry__MigrationOptions *options);
 /* Gets the result of the check as a CtlMigrateChecked; predict: also predict duration and downtime, which takes a few
- * seconds. options may be NULL. Owner of *ret: caller. */
+ * seconds. options may be NULL. Fails like ctl_call(). Owner of *ret: caller. */
 int migrate_check_ask(struct invocation *inv, const char *domain, const char *host,
 		      const Gantry__MigrationOptions *options, bool predict, Gantry__CtlMessage **ret);
 
+/* Carries out `export --format ova` for a stopped domain. -EINVAL: --to is missing, or an OVA cannot have its disks;
+ * -EBUSY: it runs. Also fails like file_target_open(), cmd_volume_to_file() or ova_write(). */
+int cmd_export_ova(struct invocation *inv, const Gantry__Domain *d);
+/* Runs `console` with its default options, for another command. Fails like cmd_console(). */
+int cmd_console_attach(struct invocation *inv);
+/* Carries out `migrate --cold`: a stopped domain starts on this host next time (host "": on any host). Ignores the
+ * options. Fails like task_run(). */
+int migrate_cold_run(struct invocation *inv, const char *domain, const char *host,
+		     const Gantry__MigrationOptions *options);
+/* Sends a query to the cluster's planner. Fails like ctl_call(). Owner of *ret: caller. */
+int cmd_ask_planner(struct invocation *inv, Gantry__CtlPlanAsk *ask, Gantry__CtlPlanned **ret);
+/* Carries out `restore --backup`. -EIO: the repository does not return the backup. Also fails like backup_find_one(),
+ * backup_restore_plan() or task_run(). */
+int restore_backup_run(struct invocation *inv, const char *what);
+
+/* The commands. Each returns 0, a positive exit status after it has printed its result (a check that has found
+ * problems, a task that continues), or a negative errno with inv->err. Only the exit status that err_status() derives
+ * matters to the caller. The common errors are -EINVAL: an invalid argument; -ENOENT: no such object; -EEXIST: the name
+ * is in use; -EPERM: a confirmation or root is required; and the errors of ctl_call(), task_run() and output_object().
+ * */
 int cmd_cluster_check_host(struct invocation *inv);
 int cmd_cluster_make_bridge(struct invocation *inv);
 int cmd_cluster_init(struct invocation *inv);
@@ -153,8 +184,6 @@ int cmd_host_delete(struct invocation *inv);
 int cmd_create(struct invocation *inv);
 int cmd_import(struct invocation *inv);
 int cmd_export(struct invocation *inv);
-/* Carries out `export --format ova` for a stopped domain. */
-int cmd_export_ova(struct invocation *inv, const Gantry__Domain *d);
 int cmd_showcmd(struct invocation *inv);
 int cmd_start(struct invocation *inv);
 int cmd_undefine(struct invocation *inv);
@@ -163,8 +192,6 @@ int cmd_domid(struct invocation *inv);
 int cmd_domname(struct invocation *inv);
 int cmd_show(struct invocation *inv);
 int cmd_console(struct invocation *inv);
-/* Runs `console` with its default options, for another command. Errors: as cmd_console(). */
-int cmd_console_attach(struct invocation *inv);
 int cmd_shutdown(struct invocation *inv);
 int cmd_destroy(struct invocation *inv);
 int cmd_pause(struct invocation *inv);
@@ -177,10 +204,6 @@ int cmd_image_create(struct invocation *inv);
 int cmd_image_check(struct invocation *inv);
 int cmd_image_list(struct invocation *inv);
 int cmd_image_delete(struct invocation *inv);
-/* Carries out `migrate --cold`: a stopped domain starts on this host next time (host "": on any host). Ignores the
- * options. */
-int migrate_cold_run(struct invocation *inv, const char *domain, const char *host,
-		     const Gantry__MigrationOptions *options);
 int cmd_vcpu_list(struct invocation *inv);
 int cmd_vcpu_pin(struct invocation *inv);
 int cmd_sched(struct invocation *inv);
@@ -238,7 +261,6 @@ int cmd_audit(struct invocation *inv);
 int cmd_task_list(struct invocation *inv);
 int cmd_task_watch(struct invocation *inv);
 int cmd_task_cancel(struct invocation *inv);
-/* cmd_edit.c, cmd_guest_command.c, cmd_top.c, cmd_vnc.c */
 int cmd_rename(struct invocation *inv);
 int cmd_edit(struct invocation *inv);
 int cmd_set_data(struct invocation *inv);
@@ -248,7 +270,7 @@ int cmd_notes(struct invocation *inv);
 int cmd_enroll_keys(struct invocation *inv);
 int cmd_uptime(struct invocation *inv);
 int cmd_top(struct invocation *inv);
-int cmd_top_since(struct invocation *inv); /* cmd_usage.c */
+int cmd_top_since(struct invocation *inv);
 int cmd_reboot(struct invocation *inv);
 int cmd_trigger(struct invocation *inv);
 int cmd_sysrq(struct invocation *inv);
@@ -266,12 +288,9 @@ int cmd_rule_check(struct invocation *inv);
 int cmd_plan_start(struct invocation *inv);
 int cmd_plan_drain(struct invocation *inv);
 int cmd_plan_balance(struct invocation *inv);
-/* Owner of *ret: caller. */
-int cmd_ask_planner(struct invocation *inv, Gantry__CtlPlanAsk *ask, Gantry__CtlPlanned **ret);
 int cmd_rule_delete(struct invocation *inv);
 int cmd_label(struct invocation *inv);
 int cmd_host_label(struct invocation *inv);
-/* cmd_access.c */
 int cmd_user_create(struct invocation *inv);
 int cmd_user_passwd(struct invocation *inv);
 int cmd_user_list(struct invocation *inv);
@@ -294,12 +313,10 @@ int cmd_host_promote(struct invocation *inv);
 int cmd_host_demote(struct invocation *inv);
 int cmd_host_cordon(struct invocation *inv);
 int cmd_host_uncordon(struct invocation *inv);
-/* cmd_save.c, cmd_snapshot.c */
 int cmd_snapshot_create(struct invocation *inv);
 int cmd_snapshot_list(struct invocation *inv);
 int cmd_snapshot_revert(struct invocation *inv);
 int cmd_snapshot_delete(struct invocation *inv);
-/* cmd_repository.c, cmd_domain_backup.c */
 int cmd_repo_create(struct invocation *inv);
 int cmd_repo_list(struct invocation *inv);
 int cmd_repo_show(struct invocation *inv);
@@ -310,21 +327,16 @@ int cmd_backup_list(struct invocation *inv);
 int cmd_backup_show(struct invocation *inv);
 int cmd_backup_verify(struct invocation *inv);
 int cmd_backup_delete(struct invocation *inv);
-int cmd_backup_files(struct invocation *inv); /* cmd_backup_files.c */
+int cmd_backup_files(struct invocation *inv);
 int cmd_repo_gc(struct invocation *inv);
 int cmd_repo_recover(struct invocation *inv);
-/* Carries out `restore --backup`. */
-int restore_backup_run(struct invocation *inv, const char *what);
-/* cmd_backup_plan.c */
 int cmd_backup_plan_set(struct invocation *inv);
 int cmd_backup_plan_delete(struct invocation *inv);
 int cmd_backup_plan_list(struct invocation *inv);
-/* cmd_replication.c */
 int cmd_replication_set(struct invocation *inv);
 int cmd_replication_list(struct invocation *inv);
 int cmd_replication_delete(struct invocation *inv);
 int cmd_replication_promote(struct invocation *inv);
-/* cmd_objective.c */
 int cmd_objective_set(struct invocation *inv);
 int cmd_objective_list(struct invocation *inv);
 int cmd_objective_delete(struct invocation *inv);

@@ -107,7 +107,8 @@ extern const struct command_option command_globals[]; /* ends with an option wit
  * inv->command may stay NULL with --help or --version. Free inv with invocation_clear(). */
 int command_parse(int argc, char *const *argv, struct invocation *inv, struct err *err);
 void invocation_clear(struct invocation *inv);
-/* Finds a command by its words, which may be abbreviated if unique. *ret_used: number of words used */
+/* Finds a command by its words, which may be abbreviated if unique. *ret_used: number of words used. -EINVAL: it is
+ * unknown or ambiguous. */
 int command_find(const char *const *words, size_t n, const struct command **ret, size_t *ret_used, struct err *err);
 /* Returns an option's value, "" for a flag, or NULL if it is not given. The name has to be in the table. */
 const char *invocation_option(const struct invocation *inv, const char *name);
@@ -120,5 +121,5 @@ void command_help_print(struct buf *text);
 void completion_bash(struct buf *out);
 
 /* ---- for the commands */
-/* Returns the connection to clusterd, which the first call creates. */
+/* Returns the connection to clusterd, which the first call creates. It belongs to inv. Fails like ctl_client_new(). */
 int invocation_client(struct invocation *inv, struct ctl_client **ret);

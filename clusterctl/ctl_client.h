@@ -29,7 +29,8 @@ struct ctl_options {
 
 struct ctl_client;
 
-/* Creates a client without connecting. The options' strings are borrowed. */
+/* Creates a client without connecting. The options' strings are borrowed. Fails with the errno of getrandom(2) or the
+ * errors of uv_loop_init(). Owner of *ret: caller, ctl_client_free(). */
 int ctl_client_new(const struct ctl_options *options, struct ctl_client **ret, struct err *err);
 void ctl_client_free(struct ctl_client *c);
 uv_loop_t *ctl_client_loop(struct ctl_client *c);
@@ -39,21 +40,27 @@ void ctl_client_set_timeout(struct ctl_client *c, uint32_t timeout_ms);
 void ctl_client_interrupt(struct ctl_client *c);
 
 /* Connects; returns 0 immediately if already connected. -ECONNREFUSED and similar errors with status 69 if nobody
- * answers. */
+ * answers. -EACCES: no permission for the socket, or a certificate is refused; -ETIMEDOUT; -EINTR. Also fails like
+ * tls_context_load(). */
 int ctl_connect(struct ctl_client *c, struct err *err);
 void ctl_disconnect(struct ctl_client *c);
-/* Sends a message over the existing connection; the answers have the ID *ret_id. */
+/* Sends a message over the existing connection; the answers have the ID *ret_id. -ENOTCONN: it is lost. Also fails like
+ * rpc_send(). */
 int ctl_send(struct ctl_client *c, Gantry__CtlMessage *message, uint64_t *ret_id, struct err *err);
 /* Receives the next message with this ID, or any with ID 0. deadline_ms: of clock_monotonic_ms(), 0: none. -ETIMEDOUT;
- * -EINTR; -EAGAIN or -EREMOTEIO for an error from the server, with its text and status; other errors mean that the
- * connection is lost. Owner of *ret: caller. */
+ * -EINTR; -EAGAIN or -EREMOTEIO for an error from the server, with its text and status; other errors, such as
+ * -ENOTCONN, mean that the connection is lost. Owner of *ret: caller. */
 int ctl_receive(struct ctl_client *c, uint64_t id, uint64_t deadline_ms, Gantry__CtlMessage **ret, struct err *err);
 
-/* Sends a request and receives its answer, which has to be of kind `want`. */
+/* Sends a request and receives its answer, which has to be of kind `want`. -EREMOTEIO: clusterd refuses it, with its
+ * text and status, or sends another kind; -EAGAIN: the refusal was temporary, but lasted until the deadline;
+ * -ETIMEDOUT: no reply, and a command may still be applied; -ENOTCONN: the connection stays lost; -EINTR: Ctrl-C. Also
+ * fails like ctl_connect(). Owner of *ret: caller. */
 int ctl_call(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessage__BodyCase want,
 	     Gantry__CtlMessage **ret, struct err *err);
 /* Proposes a command, which the cluster applies once. body: one of the bodies of Command (proto/command.proto),
- * borrowed; each has its own type. ret may be NULL. -EREMOTEIO with text and status if the cluster refuses it. */
+ * borrowed; each has its own type. ret may be NULL. -EREMOTEIO with text and status if the cluster refuses it. Also
+ * fails like ctl_call(). Owner of *ret: caller. */
 int ctl_propose(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandResult **ret, struct err *err);
 /* Returns which change of the last refused command was at fault, from 1 on, or 0. */
 uint32_t ctl_refused_change(const struct ctl_client *c);

@@ -16,5 +16,6 @@ struct model_watch {
 		*left; /* printed if the user interrupts the display: what continues, and how to follow or cancel it */
 };
 
-/* Returns the result of `over`, 130 for Ctrl-C, or 124 for --timeout. */
+/* Polls the cluster's state until `over` ends the wait. Returns the result of `over`, 130 for Ctrl-C, or 124 for
+ * --timeout. Fails like ctl_call(). */
 int model_watch(struct invocation *inv, const struct model_watch *w);

@@ -7,13 +7,15 @@
 #include "clusterctl/command.h"
 #include "proto/ctl.pb-c.h"
 
-/* Waits until the task has ended. Returns 0 if it succeeded; *ret is the finished task (owner: caller). Otherwise
- * inv->err has the reason, or the result is the exit status: 130 for Ctrl-C, 124 for --timeout; the task then
- * continues, and stderr says so. */
+/* Waits until the task has ended. Returns 0 if it succeeded; *ret is the finished task (owner: caller). -EREMOTEIO: it
+ * has failed or was cancelled, or clusterd does not know it; otherwise the errors of ctl_connect(). A positive result
+ * is the exit status: 130 for Ctrl-C, 124 for --timeout; the task then continues, and stderr says so. */
 int task_wait(struct invocation *inv, uint64_t task_id, Gantry__CtlTask **ret);
-/* Prints the result: `done` as text ("web1 is started"; NULL: derived from the task), or the task for programs. */
+/* Prints the result: `done` as text ("web1 is started"; NULL: derived from the task), or the task for programs. Fails
+ * like output_object(). */
 int task_print_end(struct invocation *inv, const Gantry__CtlTask *end, const char *done);
-/* Prints the result of a command without waiting: the number of its task, or `done`. */
+/* Prints the result of a command without waiting: the number of its task, or `done`. Fails like output_object(). */
 int task_print_result(struct invocation *inv, const Gantry__CommandResult *result, const char *done);
-/* Proposes a command (ctl_propose()), waits for its task unless --no-wait is given, and prints the result. */
+/* Proposes a command (ctl_propose()), waits for its task unless --no-wait is given, and prints the result. Fails like
+ * ctl_propose() or output_object(), or like task_wait(), so also with a positive exit status. */
 int task_run(struct invocation *inv, ProtobufCMessage *body, const char *done);

@@ -34,16 +34,19 @@ struct fence_run;
 typedef void (*fence_cb)(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,
 			 const struct err *err);
 /* Tries the devices by level: all of a level must agree; after a failure the next level follows. Secrets never reach a
- * log or an error text. -ENODEV if there is no device. */
+ * log or an error text. Fails at once with -ENODEV if there is no device. cb gets -EHOSTUNREACH if no level has
+ * succeeded, and -ECANCELED if it is cancelled. */
 int fence_off(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
 	      struct err *err);
-/* Confirms like fence_off() that a host is off already, without switching anything; fails if a device reports "on". */
+/* Confirms like fence_off() that a host is off already, without switching anything; fails if a device reports "on".
+ * Fails like fence_off(). */
 int fence_look(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
 	       struct err *err);
-/* Switches the host on, in the same way. */
+/* Switches the host on, in the same way. Fails like fence_off(). */
 int fence_on(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
 	     struct err *err);
-/* Only asks for the status; the first device that answers counts: confirmation is "on" or "off". */
+/* Only asks for the status; the first device that answers counts: confirmation is "on" or "off". Fails like
+ * fence_off(). */
 int fence_status(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
 		 struct err *err);
 void fence_cancel(struct fence_run *run); /* cb is called with -ECANCELED, from within this call if no agent runs */

@@ -13,7 +13,9 @@
 #define BANDWIDTH_PROBE_MS 200
 
 typedef void (*bandwidth_probe_cb)(void *data, int rc, uint64_t bytes_per_s, const struct err *err);
-/* Fails at once without a callback, or calls back once, within some seconds. port: of the other host's agent. */
+/* Measures the bandwidth to another host. Either fails like rpc_connect_tls(), or calls back once, within some seconds.
+ * cb gets -ETIMEDOUT: no reply; -EPROTO: an unexpected one; or the connection's error, such as -ECONNRESET. port: of
+ * the other host's agent. */
 int bandwidth_probe_start(uv_loop_t *loop, struct tls_context *tls, const char *host, const char *address, int port,
 			  bandwidth_probe_cb cb, void *data, struct err *err);
 /* The receiving side, for a connection whose first message was a MigrationProbe: answers it by itself. Owns conn from

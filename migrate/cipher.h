@@ -15,7 +15,8 @@
 #define CIPHER_KEY_BYTES (UINT64_C(1) << 36)
 
 struct cipher;
-/* secret: from the TLS exporter, the same on both sides. reply: the direction destination to source. */
+/* Creates the cipher for one direction of a channel. secret: from the TLS exporter, the same on both sides. reply: the
+ * direction destination to source. */
 struct cipher *cipher_new(const uint8_t secret[CIPHER_SECRET_BYTES], bool reply);
 /* As cipher_new(), which prefers ipsec-mb if the build and the processor support it, but always with OpenSSL. Both
  * produce the same records. */

@@ -36,7 +36,9 @@ struct data_channel_options {
 	const char *peer;		 /* for errors */
 	uint64_t test_damage_chunk; /* tests only: damages the chunk of this number after its checksum was computed */
 };
-/* Starts the threads at once. */
+/* Opens a channel and starts its threads. Fails with the errno of eventfd(2) or pthread_create(3). The callbacks report
+ * later failures: -ECONNRESET: the connection has ended; -EPROTO: an invalid chunk; -EBADMSG: modified or damaged data;
+ * or the errno of send(2) or recv(2). */
 int data_channel_open(uv_loop_t *loop, const struct data_channel_options *o, const struct data_channel_callbacks *cb,
 		      void *data, struct data_channel **ret, struct err *err);
 /* Bytes of the guest (source to destination) that have passed so far; how many of them were compressed, and their size

@@ -59,14 +59,19 @@ struct engine_options {
 	bool slow_start; /* QEMU takes long before it sends the first page: tcg_needs_unaligned_ram() */
 	const Gantry__MigrationPrediction *prediction; /* source: added to the final figures; copied; NULL: none */
 };
+/* Starts the source's side of a migration. -ENOTCONN: QEMU has no QMP session. Also fails like rpc_connect_tls(). The
+ * callbacks report later failures. Owner of *ret: caller. */
 int engine_source_start(uv_loop_t *loop, const struct engine_options *o, struct qemu_process *qemu,
 			const struct engine_callbacks *cb, void *data, struct engine **ret, struct err *err);
-/* qemu: only with o->follow, else NULL; engine_reserved() provides it. */
+/* Creates the destination's side of a migration. qemu: only with o->follow, else NULL; engine_reserved() provides it.
+ * -EINVAL: the task has no token. Owner of *ret: caller. */
 int engine_destination_new(uv_loop_t *loop, const struct engine_options *o, struct qemu_process *qemu,
 			   const struct engine_callbacks *cb, void *data, struct engine **ret, struct err *err);
 /* The agent's listener passes each new migration connection on with its hello; the engine checks token, task,
  * generation, hosts and the certificate's name. On 0 it owns conn from now on; otherwise the caller refuses the
- * connection with err->text. */
+ * connection with err->text. -EACCES: a wrong token, host or cluster; -ESTALE: another task, domain or generation;
+ * -EPROTO: an unknown channel; -EALREADY: the channel is not expected any more; -EAGAIN: post-copy cannot be resumed
+ * yet. Also fails like rpc_conn_detach(). */
 int engine_destination_accept(struct engine *en, struct rpc_conn *conn, const Gantry__MigrationHello *hello,
 			      struct err *err);
 /* rc 0 and the started QEMU, or a failure with err. */
@@ -93,6 +98,7 @@ void engine_free(struct engine *en);
 /* After a restart of the agent: returns a source QEMU, whose engine ended with the old agent, to normal operation
  * (abort): cancels or yanks the stalled migration, then resumes the guest if it is paused. Call it only after ABORT is
  * decided. qemu need not be ready: if its QMP is blocked by the stalled stream, that is cut at its socket. qemu must
- * live until cb, which is called once, from the loop, within 30 s. */
+ * live until cb, which is called once, from the loop, within 30 s. -ESRCH: QEMU has ended. cb gets the errors of
+ * rescue_start(). */
 int engine_rescue_source(uv_loop_t *loop, struct qemu_process *qemu,
 			 void (*cb)(void *data, int rc, const struct err *err), void *data, struct err *err);

@@ -168,6 +168,7 @@ void engine__close_peer(struct engine *en);
 bool engine__is_incoming(const struct engine *en);
 /* The first frame of a channel: 0, or the number of a data channel. */
 void engine__send_hello(struct engine *en, struct rpc_conn *conn, uint32_t channel);
+/* Opens the control channel. Fails like rpc_connect_tls(). */
 int engine__connect(struct engine *en, struct err *err);
 /* A channel or the connection to the peer is lost: new ones are opened. */
 void engine__unlink(struct engine *en, const char *why);
@@ -176,11 +177,12 @@ void engine__decided(struct engine *en, bool commit);
 extern const struct rpc_callbacks engine__rpc_callbacks;
 
 /* ---- engine.c: the data channels ---- */
-/* Source: opens the connections; they are complete when the destination says RESERVED. */
+/* Source: opens the connections; they are complete when the destination says RESERVED. Fails like rpc_connect_tls(). */
 int engine_channels__connect(struct engine *en, struct err *err);
 /* Source, until RESERVED: opens those again that the destination has closed, or fails the migration. */
 void engine_channels__tick(struct engine *en);
-/* Destination: adds a connection whose hello was checked. Taken over on 0. */
+/* Destination: adds a connection whose hello was checked. Taken over on 0. -EALREADY: the channel is not expected any
+ * more. Also fails like rpc_conn_detach(). */
 int engine_channels__take(struct engine *en, struct rpc_conn *conn, uint32_t number, struct err *err);
 bool engine_channels__are_open(const struct engine *en);
 bool engine_channels__has(const struct engine *en, uint32_t number);
@@ -210,7 +212,7 @@ void engine_channels__close(struct engine *en);
 void engine_disks__init(struct engine *en);
 /* Destination: QEMU exports them, so that they can be written. fn gets the last answer. */
 void engine_disks__export(struct engine *en, engine_answer fn);
-/* Destination, after the exports are open. */
+/* Destination: connects the disks' channels to QEMU, after the exports are open. Fails like engine_plug__connect(). */
 int engine_disks__connect(struct engine *en, struct err *err);
 /* Destination: the source has copied the disks, so the channels of the memory are connected to QEMU. */
 void engine_disks__on_copied(struct engine *en);
@@ -224,17 +226,21 @@ void engine_disks__tick(struct engine *en);
 bool engine_disks__on_event(struct engine *en, const char *event, json_t *event_data);
 
 /* ---- engine.c: QEMU's ends of the data channels ---- */
-/* Returns the path of the socket between QEMU and the agent: name and the task's number. */
+/* Returns the path of the socket between QEMU and the agent: name and the task's number. -ENAMETOOLONG: it is too long
+ * for a socket. */
 int engine_plug__address(const struct engine *en, const char *name, struct sockaddr_un *ret, struct err *err);
-/* Source: QEMU connects there; one socket at a time. */
+/* Source: QEMU connects there; one socket at a time. Fails like engine_plug__address(), or with the errno of bind(2) or
+ * listen(2). */
 int engine_plug__listen(struct engine *en, const char *name, uv_poll_cb on_connected, struct err *err);
 /* Accepts such a connection, up to the expected number; -1: there is none, or one too many. */
 int engine_plug__accept(const struct engine *en, unsigned wanted);
+/* Starts a data channel on this socket to QEMU. Fails like data_channel_open(). */
 int engine_plug__open(struct engine_channel *c, int qemu_fd, struct err *err);
 /* Prepares QEMU's side before it is told to migrate, or to wait for a migration: fn gets the answer. */
 void engine_plug__prepare(struct engine *en, engine_answer fn);
 json_t *engine_plug__uri(const struct engine *en);
-/* Destination, when QEMU waits. */
+/* Destination: connects the data channels to the waiting QEMU. Fails like engine_plug__address() or
+ * data_channel_open(), or with the errno of connect(2). */
 int engine_plug__connect(struct engine *en, struct err *err);
 /* Limits how far the sender may be ahead of the receiver: much, except in post-copy, where the page that the guest
  * waits for would queue behind all of it. */
@@ -242,7 +248,7 @@ void engine_plug__set_ahead(struct engine *en);
 void engine_plug__close(struct engine *en);
 
 /* ---- engine_converge.c: the source's ---- */
-/* The initial migration parameters of QEMU. */
+/* The initial migration parameters of QEMU. Owner: caller. */
 json_t *engine_converge__begin(struct engine *en);
 /* Asks QEMU for its progress, and acts on it; the tick does so from time to time. */
 void engine_converge__look(struct engine *en);
@@ -277,7 +283,7 @@ void engine_post_copy__follow(struct engine *en);
 void engine_post_copy__tick(struct engine *en);
 /* Source. */
 void engine_post_copy__on_message(struct engine *en, const Gantry__MigrationMessage *m);
-/* Destination: the source has opened a new connection. */
+/* Destination: the source has opened a new connection. -EAGAIN: post-copy cannot be resumed yet. */
 int engine_post_copy__accept(struct engine *en, struct rpc_conn *conn, struct err *err);
 /* Checks whether all channels are open. */
 void engine_post_copy__on_channel(struct engine *en);

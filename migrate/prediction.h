@@ -19,5 +19,6 @@ struct prediction_input {
 	struct convergence_limits limits;
 };
 
-/* Owner: caller. NULL if no prediction is possible: no connection to the other host. */
+/* Predicts the duration and downtime of a migration. Returns NULL if the bandwidth or the size of the memory is not
+ * known. Owner: caller. */
 Gantry__MigrationPrediction *prediction_make(const struct prediction_input *in);

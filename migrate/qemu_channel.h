@@ -24,5 +24,6 @@ void qemu_channel_widen(int fd);
  * since the last call; otherwise for every byte. Call it every few ms. *received: the total at the last call. Returns
  * the bytes that have arrived since. */
 uint64_t qemu_channel_batch(int fd, bool wanted, uint64_t *received);
-/* ret_fds[0] for QEMU, ret_fds[1] for the agent. name: what follows QEMU_CHANNEL_NAME, or NULL for none. */
+/* Creates a socket pair, which the caller owns: ret_fds[0] for QEMU, ret_fds[1] for the agent. name: what follows
+ * QEMU_CHANNEL_NAME, or NULL for none. Fails with the errno of socketpair(2) or bind(2). */
 int qemu_channel_pair(const char *name, int ret_fds[2], struct err *err);

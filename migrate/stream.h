@@ -39,7 +39,7 @@ struct stream_sum {
 	void *md;
 };
 void stream_sum_init(struct stream_sum *s);
-/* -EPROTO if the chunk is not the next one. */
+/* Adds a chunk to the sum. -EPROTO if the chunk is not the next one. */
 int stream_sum_add(struct stream_sum *s, const struct stream_chunk *chunk, struct err *err);
 /* Returns the digest so far; more chunks may follow. */
 void stream_sum_digest(const struct stream_sum *s, uint8_t ret[STREAM_DIGEST_BYTES]);

@@ -161,7 +161,7 @@ struct pool_fs {
 	bool sanlock;	     /* Gantry__Pool.sanlock */
 };
 
-/* -EINVAL: the name would lead out of the pool. */
+/* Checks the name of a file. -EINVAL: the name would lead out of the pool. */
 int pool_fs__check_name(const struct pool_fs *fs, const char *name, struct err *err);
-/* Puts the names of pool and file before the reason. */
+/* Puts the names of pool and file before the reason. Returns rc, but -EIO for -ESTALE. */
 int pool_fs__name_error(const struct pool_fs *fs, const char *name, int rc, struct err *err);

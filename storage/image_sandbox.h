@@ -7,7 +7,7 @@
 /* The name of the image in the sandbox. */
 #define SANDBOX_IMAGE "/proc/self/fd/0"
 
-/* As subprocess_run(). image: a path. target: the path or address of the volume that is written, or NULL. Only an
- * address opens the host's network to the program. */
+/* Runs a program in the sandbox. Calls back and fails like subprocess_run(). image: a path. target: the path or address
+ * of the volume that is written, or NULL. Only an address opens the host's network to the program. */
 int image_sandbox_run(uv_loop_t *loop, const struct subprocess_options *options, const char *image, const char *target,
 		      subprocess_cb cb, void *data, struct subprocess **ret, struct err *err);

@@ -6,7 +6,9 @@
  * The holder renews its lease every LEASE_RENEW_MS, and so learns when it was superseded. Late effects on a server are
  * harmless: a write or removal that was abandoned and is carried out afterwards only hits a record that no longer
  * counts (docs/internals/storage.md has the argument, tests/unit/storage/test_lease_model.c checks it). All functions
- * block: call them in the thread pool. Calls for one host and volume must not overlap. */
+ * block: call them in the thread pool. Calls for one host and volume must not overlap. Errors of all functions: -EINVAL
+ * if a name, UUID or generation is invalid, -E2BIG if the volume has too many records, -EIO if our own record cannot be
+ * created or read, and those of the pool (pool_fs.h). */
 #pragma once
 
 #include <stdbool.h>
@@ -33,17 +35,18 @@ struct lease_break {
 	const char *confirmation;
 };
 
-/* -EBUSY: the text names holder, domain, generation and age. -ESTALE: a newer generation exists. Can be repeated for
- * the same id; takes back a lease that we have released or handed over with this generation (an aborted migration),
- * unless a newer generation exists. brk may be NULL. */
+/* Acquires the lease of a volume. -EBUSY: it is held, and the text names holder, domain, generation and age. -ESTALE: a
+ * newer generation exists. Can be repeated for the same id; takes back a lease that we have released or handed over
+ * with this generation (an aborted migration), unless a newer generation exists. brk may be NULL. */
 int lease_acquire(struct pool_fs *fs, const struct lease_id *id, const struct lease_break *brk, struct err *err);
-/* For the holder. -ESTALE: somebody has a newer generation, and the holder must stop writing at once. A claim of a
- * newer generation that may not break us does not count: it will be refused. */
+/* Renews the holder's lease. -ESTALE: somebody has a newer generation, and the holder must stop writing at once. A
+ * claim of a newer generation that may not break us does not count: it will be refused. */
 int lease_renew(struct pool_fs *fs, const struct lease_id *id, struct err *err);
-/* Also withdraws the claim of an acquisition that has failed. Success if there is no record of ours. */
+/* Releases the lease. Also withdraws the claim of an acquisition that has failed. Success if there is no record of
+ * ours. */
 int lease_release(struct pool_fs *fs, const struct lease_id *id, struct err *err);
 /* The source of a migration is paused: next_host may acquire the lease with next_generation. Undone by lease_acquire()
- * of the same id. */
+ * of the same id. -ESTALE: the lease is no longer ours. */
 int lease_hand_over(struct pool_fs *fs, const struct lease_id *id, const char *next_host, uint64_t next_generation,
 		    struct err *err);
 /* Appends a text for people: "held by hostB for domain web1 (generation 3), written 2 s ago" or "free". */

@@ -53,5 +53,7 @@ void lease_record_name(const struct lease_record *r, char ret[LEASE_FILE_CHARS +
 void lease_record_parse(const void *data, size_t len, struct lease_record *r);
 void lease_record_format(const struct lease_record *r, char ret[LEASE_RECORD_BYTES]);
 const char *lease_state_word(enum lease_state state);
+/* Checks that a host name can be stored in a record; -EINVAL if not. */
 int lease_record_check_host(const char *host, struct err *err);
+/* Checks the form of a domain's UUID. -EINVAL: it is malformed. */
 int lease_record_check_uuid(const char *uuid, struct err *err);

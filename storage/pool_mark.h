@@ -31,18 +31,24 @@ struct pool_mark_search {
 	char **others; /* names of other clusters that use the folder */
 	size_t n_others;
 };
-/* make: this is for `pool create`. */
+/* Prepares pool_mark_search(). make: this is for `pool create`. */
 void pool_mark_search_init(struct pool_mark_search *s, const struct pool_known *known, const Gantry__Pool *pool,
 			   bool make);
+/* Reads this cluster's mark into s->found. Writes a missing or damaged one first, if s->make is set or s->witness
+ * exists. No mark, or no permission to write it, is not an error. Also fails like pool_fs_read() or
+ * pool_fs_create(). */
 int pool_mark_search(struct pool_fs *fs, const Gantry__Pool *pool, struct pool_mark_search *s, struct err *err);
 void pool_mark_search_free(struct pool_mark_search *s);
-/* -EEXIST: another cluster uses the folder, and the user has not allowed that. */
+/* Checks for the marks of other clusters. -EEXIST: another cluster uses the folder, and the user has not allowed that.
+ * Also fails like pool_mark_others(). */
 int pool_mark_check_others(struct pool_fs *fs, const Gantry__PoolCheck *asked, struct pool_mark_search *s,
 			   struct err *err);
 
-/* -ENXIO: the folder is not this pool; the error says what to do. Succeeds if the model has no mark for the pool. */
+/* Checks the pool's mark. -ENXIO: the folder is not this pool; the error says what to do. Succeeds if the model has no
+ * mark for the pool. -EBADMSG: the mark is damaged. Also fails like pool_fs_read(). */
 int pool_mark_check(struct pool_fs *fs, const Gantry__Pool *pool, struct err *err);
-/* Returns the names of the other clusters that use the folder; `mark` is ours. Owner: caller, pool_fs_free_list(). */
+/* Returns the names of the other clusters that use the folder; `mark` is ours. Fails like pool_fs_list() or
+ * pool_fs_read(). Owner: caller, pool_fs_free_list(). */
 int pool_mark_others(struct pool_fs *fs, const char *mark, char ***ret, size_t *ret_n, struct err *err);
 /* Whether this pool has a mark. */
 bool pool_mark_is_for(const Gantry__Pool *pool);

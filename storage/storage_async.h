@@ -1,5 +1,7 @@
 /* Storage for the agent, which runs on a libuv loop: each function does its blocking part in the thread pool and calls
- * back exactly once. Operations on one pool run one after the other; a pool that hangs blocks only its own thread. */
+ * back exactly once. Operations on one pool run one after the other; a pool that hangs blocks only its own thread. A
+ * function that fails at once does not call back. Any callback can get the pool's errors (pool_fs.h), such as
+ * -ETIMEDOUT. */
 #pragma once
 
 #include <stdbool.h>
@@ -15,6 +17,7 @@
 struct storage; /* all pools that this host knows */
 typedef void (*storage_cb)(void *data, int rc, const struct err *err);
 
+/* Creates the storage of this host, without pools. Cannot fail. Owner of *ret: caller, storage_free(). */
 int storage_new(uv_loop_t *loop, const char *host, struct storage **ret);
 void storage_free(struct storage *st); /* waits for running operations */
 /* Sets the cluster that the pools belong to, its dead hosts, and the volumes that it knows (AgentGoals.known_volumes).
@@ -22,15 +25,17 @@ void storage_free(struct storage *st); /* waits for running operations */
 void storage_set_known(struct storage *st, const Gantry__AgentGoals *goals);
 /* Sets the pools of the goals; unchanged ones stay open. */
 void storage_set_pools(struct storage *st, Gantry__Pool *const *pools, size_t n);
+/* Returns the pool of this name (borrowed), or NULL. */
 const Gantry__Pool *storage_find_pool(const struct storage *st, const char *name);
 /* Whether a QEMU that is not root can connect to the pool's server, as of the last check. True for a pool without a
  * server. */
 bool storage_takes_any_port(const struct storage *st, const char *pool);
 typedef void (*storage_pool_cb)(void *data, const Gantry__PoolReport *report);
 /* Checks whether this host can use a pool that the goals do not have (yet). A disk of a SAN or a mount that this adds
- * to the host is removed again, unless the goals have the pool soon. */
+ * to the host is removed again, unless the goals have the pool soon. A failure is in the report, which cb borrows. */
 void storage_pool_try(struct storage *st, const Gantry__PoolCheck *check, storage_pool_cb cb, void *data);
-/* Reports the facts of a pool of the goals, for `pool check`. -ENOENT */
+/* Reports the facts of a pool of the goals, for `pool check`. -ENOENT: the pool is unknown; -ETIMEDOUT: too many
+ * operations wait for it. Later failures are in the report. */
 int storage_pool_look(struct storage *st, const char *name, storage_pool_cb cb, void *data, struct err *err);
 /* Returns the newest report on each pool (borrowed, valid until the next turn of the loop). Pools are checked every 10
  * s. */
@@ -46,19 +51,22 @@ struct storage_lease_request {
 	const char *break_confirmation;
 	bool moved; /* the domain was migrated to this host */
 };
-/* *ret may be used after cb was called with 0, and is renewed every LEASE_RENEW_MS until it is released. It is freed by
- * itself after a failure. */
+/* Acquires the leases. *ret may be used after cb was called with 0, and is renewed every LEASE_RENEW_MS until it is
+ * released. It is freed by itself after a failure. -ENOENT: a pool is unknown. cb gets the errors of lease_acquire(),
+ * such as -EBUSY and -ESTALE, or -ECANCELED if the set was given up meanwhile. */
 int storage_leases_acquire(struct storage *st, const struct storage_lease_request *rq, storage_cb cb, void *data,
 			   struct storage_lease_set **ret, struct err *err);
 bool storage_disk_needs_lease(const Gantry__Disk *disk);
-/* Adds or removes a disk of a running domain. A failure changes nothing. -EBUSY: try again; -ENOENT: the set does not
- * have the disk. */
+/* Adds a disk of a running domain. A failure changes nothing. -EBUSY: the leases are being renewed, so try again;
+ * -ENOENT: the pool is unknown. cb gets the errors of lease_acquire(). */
 int storage_leases_add(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data,
 		       struct err *err);
+/* Releases the lease of one disk. -ENOENT: the set does not have it. cb gets the errors of lease_release(). */
 int storage_leases_remove(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data);
-/* The same for the UEFI variables in this pool, while they move from one pool to another. */
+/* Adds the UEFI variables in this pool, while they move from one pool to another. Fails like storage_leases_add(). */
 int storage_leases_add_firmware(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data,
 				struct err *err);
+/* Releases their lease in this pool. Fails like storage_leases_remove(). */
 int storage_leases_remove_firmware(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data);
 /* cb is called with -ESTALE when a renewal finds a newer generation: kill the domain at once. And with -ETIMEDOUT, for
  * information, when renewals have failed for long. */
@@ -68,52 +76,63 @@ void storage_leases_opened(struct storage_lease_set *ls);
 /* A migration begins: lets the destination open the volumes, where locks would prevent that. The source still writes.
  * Nobody waits for this: the destination retries. */
 void storage_leases_share(struct storage_lease_set *ls);
+/* Hands the leases over to the destination of a migration. Returns 0; cb gets the errors of lease_hand_over(). */
 int storage_leases_hand_over(struct storage_lease_set *ls, const char *next_host, uint64_t next_generation,
 			     storage_cb cb, void *data);
+/* Takes them back after an aborted migration. Returns 0; cb gets the errors of lease_acquire(). */
 int storage_leases_take_back(struct storage_lease_set *ls, storage_cb cb, void *data);
-/* Writes "released" into the records, and frees the set. cb may be NULL. */
+/* Writes "released" into the records, and frees the set. cb may be NULL; it gets the errors of lease_release(). */
 void storage_leases_release(struct storage_lease_set *ls, storage_cb cb, void *data);
 /* Frees the set and leaves the records as they are: the domain belongs to another generation now, or the agent stops.
  */
 void storage_leases_drop(struct storage_lease_set *ls);
-/* Checks that this host can open every volume of the spec. The error names volume and pool. */
+/* Checks that this host can open every volume of the spec. The error names volume and pool. Fails at once with the
+ * errors of storage_disk_uri(), or with -ETIMEDOUT if too many operations wait for a pool. cb gets -ENOENT for a
+ * missing volume, and -ENOSPC if not even a lease fits into the pool. */
 int storage_check_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
 			  struct err *err);
-/* The same for the destination of a live migration, while the source still writes. */
+/* The same for the destination of a live migration, while the source still writes. Fails like
+ * storage_check_volumes(). */
 int storage_check_incoming_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
 				   struct err *err);
-/* Returns what QEMU opens for the disk. -ENOENT names the pool. Owner: caller. */
+/* Returns what QEMU opens for the disk. -ENOENT: the pool is unknown; -EINVAL: the volume's name is invalid; -ENOTSUP:
+ * its format is neither raw nor qcow2, or a script provides the disk. Owner: caller. */
 int storage_disk_uri(struct storage *st, const Gantry__Disk *disk, char **ret, struct err *err);
 /* Creates a small file beside the volumes of the pool, unless it exists: as a copy of the file `like` if that exists
- * and has `len` bytes (NULL: none), else with this content (copied). */
+ * and has `len` bytes (NULL: none), else with this content (copied). -ENOENT: the pool is unknown; -ETIMEDOUT: too many
+ * operations wait for it. */
 int storage_file_provide(struct storage *st, const char *pool, const char *name, const char *like, const void *content,
 			 size_t len, storage_cb cb, void *data, struct err *err);
-/* Creates such a file for a domain that does not run, and replaces what has its name. */
+/* Creates such a file for a domain that does not run, and replaces what has its name. Fails like
+ * storage_file_provide(). */
 int storage_file_put(struct storage *st, const char *pool, const char *name, const void *content, size_t len,
 		     storage_cb cb, void *data, struct err *err);
-/* Reads such a file of `len` bytes; a firmware store may have its shorter length. in_use: QEMU has it open on this
- * host. -ENOENT */
 typedef void (*storage_read_cb)(void *data, int rc, const struct buf *content, const struct err *err);
+/* Reads such a file of `len` bytes; a firmware store may have its shorter length. in_use: QEMU has it open on this
+ * host. Fails like storage_file_provide(). cb borrows the content, or gets -ENOENT if there is no such file, and
+ * -EBADMSG or -EFBIG if it has another length. */
 int storage_file_read(struct storage *st, const char *pool, const char *name, size_t len, bool in_use,
 		      storage_read_cb cb, void *data, struct err *err);
 struct storage_file {
 	const char *pool, *name;
 	bool in_use; /* QEMU has it open on this host without writing; of a copy: QEMU will open it */
 };
-/* Copies such a file, and replaces what has the copy's name. -ENOENT: it does not exist. */
+/* Copies such a file, and replaces what has the copy's name. Fails like storage_file_read(). */
 int storage_file_copy(struct storage *st, const struct storage_file *from, const struct storage_file *to, size_t len,
 		      storage_cb cb, void *data, struct err *err);
 /* Returns what QEMU opens for it; NULL: no such pool. Owner: caller. */
 char *storage_file_uri(const struct storage *st, const char *pool, const char *name);
-/* Calls one of the verbs of volume.h for a volume of these pools: storage_volume_do(st, volume_delete, volume, ...). */
+/* Calls one of the verbs of volume.h for a volume of these pools: storage_volume_do(st, volume_delete, volume, ...).
+ * -ENOENT: the pool is unknown; otherwise the errors of verb(). */
 int storage_volume_do(struct storage *st, volume_verb *verb, Gantry__Volume *volume, storage_cb cb, void *data,
 		      struct err *err);
 /* Returns the size of the device that a disk's qcow2 image grows on (volume.h); 0: it is not on a device. Does not
  * block: asks only the kernel of this host. */
 uint64_t storage_disk_device_bytes(const struct storage *st, const Gantry__Disk *disk);
 /* Gives the volume of a disk at least so many bytes, but never more than its image can need, before other operations on
- * its pool that can wait; does nothing for a file, which grows by itself. -ENOSPC: the pool is full. stuck: a write has
- * failed for lack of space, which proves that the image needs more. */
+ * its pool that can wait; does nothing for a file, which grows by itself. Fails like storage_disk_uri(), or with
+ * -ETIMEDOUT if too many operations wait. cb gets -ENOSPC if the pool is full, and -EBADMSG if the image's header is
+ * invalid. stuck: a write has failed for lack of space, which proves that the image needs more. */
 int storage_disk_make_room(struct storage *st, const Gantry__Disk *disk, uint64_t bytes, bool stuck, storage_cb cb,
 			   void *data, struct err *err);
 
@@ -124,7 +143,8 @@ struct storage_snapshot;
 /* Whether a disk can have snapshots: it is a writable volume, which is qcow2, or whose pool makes them itself. */
 bool storage_disk_has_snapshots(const struct storage *st, const Gantry__Disk *disk);
 /* Works on all such disks of spec; -ENODATA: there are none. *ret is valid until cb is called. cb gets -ENOENT if one
- * of the disks does not have the snapshot: then no disk was reverted. */
+ * of the disks does not have the snapshot: then no disk was reverted. Also fails like storage_disk_uri(),
+ * subprocess_run() or volume_check_image(). */
 int storage_snapshot_begin(struct storage *st, const Gantry__DomainSpec *spec, enum storage_snapshot_op op,
 			   const char *tag, storage_cb cb, void *data, struct storage_snapshot **ret, struct err *err);
 /* Aborts; cb is still called, with -ECANCELED. */

@@ -35,16 +35,18 @@ struct storage_op {
 struct storage_op *storage__op_new(storage_work work, storage_after after, void *data);
 /* Queues op behind the other operations of the pool, or by its turn, and owns it from now on, even if it fails: then op
  * is freed and never called back. Never calls back before it returns. When an operation times out, those that wait
- * behind it fail at once with the same error, as each would wait as long. */
+ * behind it fail at once with the same error, as each would wait as long. -ETIMEDOUT: too many operations wait
+ * already. */
 int storage__op_queue(struct pool_handle *pool, struct storage_op *op, struct err *err);
 
-/* The pool stays usable until storage__pool_unref(), even when the goals no longer have it. -ENOENT names the pool. */
+/* Finds a pool and takes a reference. The pool stays usable until storage__pool_unref(), even when the goals no longer
+ * have it. -ENOENT names the pool. */
 int storage__pool_ref(struct storage *st, const char *name, struct pool_handle **ret, struct err *err);
 const struct pool_known *storage__known(const struct storage *st);
 const struct pool_driver *storage__pool_driver(const struct pool_handle *pool);
 struct pool_handle *storage__pool_unref(struct pool_handle *pool); /* NULL */
 /* Makes room for a snapshot by qemu-img on a disk that is a device (storage_disk_device_bytes()), while its domain is
- * stopped. */
+ * stopped. Fails like storage_disk_make_room(). */
 int storage__disk_room_for_snapshot(struct storage *st, const Gantry__Disk *disk, storage_cb cb, void *data,
 				    struct err *err);
 uv_loop_t *storage__loop(struct storage *st);

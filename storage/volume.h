@@ -18,9 +18,9 @@ char *volume_uri(const Gantry__Pool *pool, const Gantry__Volume *volume);
 char *volume_half_path(const Gantry__Pool *pool, const Gantry__Volume *volume);
 /* Where the disk of a backup is served from which the volume is created. Owner: caller (free). */
 char *volume_restore_socket(const Gantry__Volume *volume);
+struct subprocess_result;
 /* Checks how a qemu-img has ended, as subprocess_check() does. -EAGAIN: another program has the image open. The text
  * for a timeout names the pool's server as a possible cause. */
-struct subprocess_result;
 int volume_check_image(const struct subprocess_result *result, struct err *err);
 /* The most that a qcow2 file needs beside the data of the guest. For each cluster of 64 KiB there are 8 bytes in the
  * tables and 2 in the reference counts. */
@@ -59,10 +59,12 @@ typedef int volume_verb(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry_
  * volume_restore_socket(), unless it has a volume_half_path(): then cb gets VOLUME_WAITS, and the caller writes the
  * disk there; or, with fill_task, an empty one that only qemu_fill.h can open; or, with stands_on, a qcow2 overlay of
  * that volume, which nobody may write as long as the overlay exists. -EEXIST if the pool has a file of that name,
- * unless this very task has created it before, on whichever host. */
+ * unless this very task has created it before, on whichever host. -EINVAL: the name is invalid, or the size is missing;
+ * -ENOTSUP: the format is neither raw nor qcow2; -ENOENT: the pool to copy from is unknown; -ENOSPC: the pool is full.
+ * Also fails like volume_check_image(). */
 volume_verb volume_create;
 #define VOLUME_WAITS 1
-/* What follows VOLUME_WAITS: gives the complete volume its name, or removes it. */
+/* What follows VOLUME_WAITS: gives the complete volume its name, or removes it. Fails like volume_create(). */
 volume_verb volume_publish;
 volume_verb volume_discard;
 /* CREATING: creates the volume from the image volume->file, and sets its size. EXPORTING: writes the volume to that
@@ -70,16 +72,18 @@ volume_verb volume_discard;
  * far the copy is. */
 volume_verb volume_copy_file;
 /* Makes a volume of an image that lies in the pool as NAME.qcow2 or NAME.raw, and writes nothing to it. Sets format and
- * size. Refuses an image that is in use, needs another file, or is not what its name says; the error says what to do.
- */
+ * size. Refuses an image that is missing (-ENOENT), there in both formats (-EEXIST), in use (-EBUSY), unreadable
+ * (-EBADMSG), needs another file (-ENOTSUP), or has another format than its name (-EINVAL); the error says what to
+ * do. */
 volume_verb volume_adopt;
 /* The cluster knows that the volume exists: removes the note of the task that has created it. `volume` may go at once.
- */
+ * cb gets the errors of volume_ops.forget_maker(). */
 volume_verb volume_known;
 /* Grows the volume to volume->new_size_bytes, which is set to what the guest will see. -EBUSY while a domain uses the
  * volume, -ENOSPC. Repeat it if it was interrupted. */
 volume_verb volume_resize;
-/* The same for a volume that a QEMU of this host has open: the caller sends block_resize afterwards. */
+/* The same for a volume that a QEMU of this host has open: the caller sends block_resize afterwards. Fails like
+ * volume_resize(). */
 volume_verb volume_resize_below;
 /* -EBUSY while a domain uses the volume, unless that ran on volume->dead_holder. Success if there is no such volume. */
 volume_verb volume_delete;
@@ -93,5 +97,6 @@ void volume_give_up(const Gantry__Volume *volume);
 char *volume_file_name(const Gantry__Volume *volume);
 /* Whether the file of a volume has this format ("raw"), by its name, which may end with VOLUME_HALF (driver.h). */
 bool volume_file_is(const char *file, const char *format);
+/* Checks the name of a volume. -EINVAL: it is invalid. */
 int volume_check_name(const char *name, struct err *err);
 const char *volume_format_name(Gantry__DiskFormat format);

@@ -25,7 +25,8 @@ struct domain_diff {
 	enum domain_diff_op op;
 	size_t at;
 };
-/* have: the specification of the running QEMU. */
+/* Returns the first difference between two specifications, or DIFF_NONE. have: the specification of the running
+ * QEMU. */
 struct domain_diff domain_diff(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want);
 /* Returns `have` with this one difference resolved: the specification of QEMU afterwards. */
 void domain_diff_close(Gantry__DomainSpec *have, const Gantry__DomainSpec *want, const struct domain_diff *diff);

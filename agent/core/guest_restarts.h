@@ -22,5 +22,5 @@ struct guest_restarts {
 
 /* Counts a reset of the machine, by the guest or from outside. now_ms: monotonic. */
 void guest_restarts_reset(struct guest_restarts *r, bool by_guest, uint64_t now_ms, uint64_t wall_ms);
-/* Called at every pass. */
+/* Moves the restarts that are due into the report. Called at every pass. */
 void guest_restarts_tick(struct guest_restarts *r, uint64_t now_ms, uint64_t wall_ms);

@@ -32,6 +32,7 @@ struct replica_step {
 	bool stuck; /* SecondaryReport.stuck */
 };
 
-/* v: in a replicated pool; it may have only one for now. said: the newest report of its gantry-replica. */
+/* Decides the next step for this host's replica of a volume. v: in a replicated pool; it may have only one for now.
+ * said: the newest report of its gantry-replica. */
 struct replica_step replica_rule(const Gantry__Volume *v, const char *host, const Gantry__ReplicaReport *said,
 				 uint64_t now_ms, struct replica_memory *memory);

@@ -19,8 +19,9 @@ struct item_query {
 	const char *fields, *after, *limit, *order;
 };
 
-/* names: none, one, or the two of "pool/name". Copies the texts but not keys. Returns -EINVAL for a limit, an order or
- * a place that is not understood. The caller clears f in both cases. */
+/* Sets the filter from a request's path and query. names: none, one, or the two of "pool/name". Copies the texts but
+ * not keys. Returns -EINVAL for a limit, an order or a place that is not understood. The caller clears f in both
+ * cases. */
 int item_filter_set(struct item_filter *f, const char *const *keys, char *const *names, size_t n_names,
 		    const struct item_query *query, struct err *err);
 void item_filter_clear(struct item_filter *f);

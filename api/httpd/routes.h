@@ -66,13 +66,15 @@ struct route_match {
 	bool other_method; /* the path exists, but not with this method */
 };
 
-/* Finds the route or collection. path: after the prefix, still encoded. Call route_match_clear() in any case. */
+/* Finds the route or collection. path: after the prefix, still encoded. Call route_match_clear() in any case. Returns
+ * false if there is none. */
 bool route_find(const char *method, const char *path, struct route_match *match);
 void route_match_clear(struct route_match *match);
 /* Returns whether the request or its answer has a file of any size in place of JSON. */
 bool route_has_data(const char *method, const char *path);
 /* Makes the route's message from the client's JSON (NULL: no body). Owner of *ret: caller
- * (gantry__ctl_message__free_unpacked). -EINVAL: the body does not fit the message. */
+ * (gantry__ctl_message__free_unpacked). -EINVAL: the body does not fit the message. -ERANGE: a number does not fit its
+ * field. */
 int route_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err);
 /* Returns how PATCH changes these objects, or NULL if it cannot. */
 const struct object_patch *route_patch_of(const struct collection *c);

@@ -27,5 +27,5 @@ struct server_config {
 struct server;
 
 /* Starts to listen, and gives up root: the process becomes the user gantry-httpd, or nobody. The strings of config have
- * to stay valid as long as the server. */
+ * to stay valid as long as the server. -EIO: it cannot listen on the port with this certificate. */
 int server_start(uv_loop_t *loop, const struct server_config *config, struct server **ret, struct err *err);

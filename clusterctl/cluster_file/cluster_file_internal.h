@@ -1,4 +1,5 @@
-/* Shared by the readers of the sections. */
+/* Shared by the readers of the sections. Errors of all functions: -EINVAL with status 65 if the file is invalid; the
+ * text has the line and column. */
 #pragma once
 
 #include "clusterctl/cluster_file/cluster_file.h"

@@ -4,6 +4,7 @@
 #include "lib/base/err.h"
 #include "proto/ctl.pb-c.h"
 
-/* path: a file from `cluster export --state`, or "-" for stdin. Owner of *ret: caller
- * (gantry__ctl_planned__free_unpacked). */
+/* Runs a query of the planner on an exported state. path: a file from `cluster export --state`, or "-" for stdin.
+ * -EINVAL: the file is no state of a cluster. Also fails like cmd_read_file(), model_install() or explain(). Owner of
+ * *ret: caller (gantry__ctl_planned__free_unpacked). */
 int cluster_state_ask(const char *path, const Gantry__CtlPlanAsk *ask, Gantry__CtlPlanned **ret, struct err *err);

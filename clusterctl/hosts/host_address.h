@@ -10,7 +10,8 @@
  * external interface, unlike those of docker and libvirt. -EINVAL: there are several, or none. Owner of *ret: caller.
  */
 int host_address_find(const char *peer, char **ret, struct err *err);
-/* Resolves a peer's name to an IP. */
+/* Resolves a peer's name to an IP. -EINVAL: it cannot be resolved, or is link-local; otherwise the errno of
+ * connect(2). */
 int host_address_of(const char *peer, char ret[INET6_ADDRSTRLEN], struct err *err);
 /* Returns whether this address (an IP or a name) belongs to this host, for instance because of a line in /etc/hosts. */
 bool host_address_is_self(const char *peer);

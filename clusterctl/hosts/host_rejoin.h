@@ -4,6 +4,6 @@
 #include "clusterctl/hosts/host_setup.h"
 
 /* Prepares a host whose clusterd reports that the cluster has removed it. Takes missing options from host.yaml, and
- * moves the former files aside. Refuses if a domain still runs here, unless forced, because the cluster does not know
- * it on this host and would stop it. */
+ * moves the former files aside. Fails with -EBUSY if a domain still runs here, unless forced, because the cluster does
+ * not know it on this host and would stop it. */
 int host_rejoin_prepare(struct invocation *inv, struct host_setup *s);

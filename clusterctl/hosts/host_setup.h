@@ -18,7 +18,8 @@ struct host_setup {
 
 /* Reads the options --host-name, --address, --migration-address, --bridge, --uplink, --watchdog, --accel, --token and
  * --force, and determines missing values on this host: the address is the one that reaches `peer` (NULL:
- * host_address_find()). */
+ * host_address_find()). -EINVAL: a value is invalid. Also fails like host_address_find(). The caller clears *ret with
+ * host_setup_clear(). */
 int host_setup_read(struct invocation *inv, const char *peer, struct host_setup *ret);
 void host_setup_clear(struct host_setup *s);
 /* Returns -EPERM unless root. */
@@ -27,11 +28,11 @@ int host_setup_check_user(struct err *err);
 bool host_setup_exists(void);
 /* Returns whether corosync.conf lists several hosts, so that this host joined a cluster and did not create it. */
 bool host_setup_names_others(void);
-/* Removes host.yaml and moves the log aside (--force). */
+/* Removes host.yaml and moves the log aside (--force). Fails with the errno of rename(2). */
 int host_setup_set_aside(struct err *err);
 /* Returns whether there is a corosync.conf that Gantry did not write. */
 bool host_setup_foreign_corosync(void);
-/* Moves corosync.conf aside, if there is one. */
+/* Moves corosync.conf aside, if there is one. Fails with the errno of rename(2). */
 int host_setup_take_corosync(struct err *err);
 
 struct host_identity {
@@ -41,12 +42,13 @@ struct host_identity {
 };
 void host_identity_free(struct host_identity *id);
 /* Creates the identity of a cluster's first host. uuid: the cluster's; NULL: a new one. Creates the CA with its key,
- * and corosync's key, if id has none. */
+ * and corosync's key, if id has none. -EINVAL: a name is invalid; -EIO: OpenSSL has failed, or there are no random
+ * numbers. */
 int host_identity_make(const char *cluster, const char *uuid, uint32_t node_id, const struct host_setup *s,
 		       struct host_identity *id, struct err *err);
-/* Writes all files, host.yaml last. */
+/* Writes all files, host.yaml last. Fails like path_make_dirs() or atomic_file_write(). */
 int host_setup_write(const struct host_setup *s, const struct host_identity *id, struct err *err);
 
 /* Starts corosync (not on a worker), gantry-agent and clusterd with systemd; without systemd (or with --no-start)
- * prints to stderr that they have to be started. */
+ * prints to stderr that they have to be started. -EIO: they do not start. Also fails like subprocess_run(). */
 int host_services_start(struct invocation *inv, bool no_start);

@@ -8,16 +8,18 @@
 #include "lib/spec/xlcfg.h"
 
 /* Reads path ("-": stdin) with "k=v" settings (only for xl and xm), prints warnings to stderr, and completes and checks
- * the specification. rename: its new name, or NULL. Owner of *ret: caller. */
+ * the specification. rename: its new name, or NULL. Fails like domain_file_parse() or domain_finish(). Owner of *ret:
+ * caller. */
 int domain_file_read(struct invocation *inv, const char *path, const char *const *extra, size_t n_extra,
 		     const char *rename, Gantry__DomainSpec **ret);
-/* Reads the file without calling domain_finish(). */
+/* Reads the file without calling domain_finish(). -EINVAL, -ERANGE: the file or a setting is invalid. Also fails like
+ * cmd_read_file() or xm_run(). Owner of *ret: caller. */
 int domain_file_parse(struct invocation *inv, const char *path, const char *const *extra, size_t n_extra,
 		      Gantry__DomainSpec **ret);
-/* Appends unsupported settings to warnings instead of printing them. */
+/* Appends unsupported settings to warnings instead of printing them. Fails like domain_file_parse(). */
 int domain_file_parse_noting(struct invocation *inv, const char *path, const char *const *extra, size_t n_extra,
 			     struct xlcfg_warnings *warnings, Gantry__DomainSpec **ret);
-/* Makes the disks' paths absolute, relative to the current directory. */
+/* Makes the disks' paths absolute, relative to the current directory. Fails with the errno of getcwd(3). */
 int domain_file_place_disk(struct invocation *inv, Gantry__Disk *disk);
 /* Returns the specification as JSON for programs: enums and booleans are always included, empty values are not. New
  * reference. */
@@ -27,7 +29,8 @@ struct domain_file_way {
 	const char *host; /* NULL: any host */
 	bool start, paused, no_ha, to_cordoned, break_reserve;
 };
+/* Defines the domain in the cluster, and starts it if way->start is set. Fails like task_run(). */
 int domain_file_propose(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way);
 /* Checks whether this host has the domain's kernel and disks if it will start here, or if no host is given. Only a
- * warning if the domain is just defined. */
+ * warning if the domain is just defined. -EINVAL: a file is missing. */
 int domain_file_check_host(struct invocation *inv, const Gantry__DomainSpec *spec, const struct domain_file_way *way);

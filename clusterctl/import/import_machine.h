@@ -43,18 +43,22 @@ struct import_options {
 /* Returns whether the file describes a machine and includes its disks (OVA, OVF). */
 bool import_is_package(const char *path);
 /* Reads the machine in any supported format and examines its disks; creates nothing. Clears *m first; always call
- * import_machine_clear() afterwards. */
+ * import_machine_clear() afterwards. -EINVAL: the file is invalid or damaged, or the options do not fit it; -ENOENT: a
+ * file or volume that it names is missing; otherwise the errno of open(2) or read(2). */
 int import_machine_read(struct invocation *inv, const char *path, const struct import_options *options,
 			struct import_machine *m);
 /* Applies the options to a machine that the caller has read from another host, and names its volumes. m has its file,
- * spec and notes; the paths of the disks are only names. The caller sets the sizes of m->disks. */
+ * spec and notes; the paths of the disks are only names. The caller sets the sizes of m->disks. -EINVAL: the options do
+ * not fit, or the result is no valid domain; -ENOENT: a volume that it names is missing. */
 int import_machine_plan(struct invocation *inv, const struct import_options *options, struct import_machine *m);
 /* Returns whether the cluster has a domain of this name with these disks, so that the machine was already imported. */
 bool import_machine_is_here(const struct import_options *options, const struct import_machine *m);
-/* Returns -EEXIST if a name is in use, or another error if something that the machine needs is missing. */
+/* Checks that the cluster can take the machine. -EEXIST: its name, its UUID or the name of a volume is in use; -ENOENT:
+ * there is no such pool. */
 int import_machine_check(struct invocation *inv, const struct import_options *options, const struct import_machine *m);
 /* Prints to stderr what is not imported, and creates the volumes. If one of them fails, all are deleted. If a later
- * step fails, call import_machine_drop() to delete them. */
+ * step fails, call import_machine_drop() to delete them. Fails like cmd_open_image(), ova_copy() or
+ * cmd_volume_of_file(). */
 int import_machine_volumes(struct invocation *inv, const char *pool, struct import_machine *m);
 void import_machine_drop(struct invocation *inv, const char *pool, const struct import_machine *m);
 void import_machine_clear(struct import_machine *m);

@@ -7,7 +7,8 @@
 #include "lib/base/buf.h"
 #include "lib/base/err.h"
 
-/* variables: n "name=value" from the command line. *ret: the program's variables, for xlcfg_parse_xm(). Errors name
- * file and line, with status 65, or 69 if python3 is missing. */
+/* Runs an xm configuration, which is a Python program. variables: n "name=value" from the command line. *ret: the
+ * program's variables, for xlcfg_parse_xm(). -EINVAL, status 65: it has failed, and the text names file and line;
+ * -ENOENT, status 69: python3 is missing. */
 int xm_run(const char *path, const struct buf *program, const char *const *variables, size_t n, struct buf *ret,
 	   struct err *err);

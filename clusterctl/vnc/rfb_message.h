@@ -48,9 +48,10 @@ void rfb_put32(uint8_t *p, uint32_t value);
 /* Returns the bytes per pixel of a pixel format, or 0 if RFB does not know it. */
 unsigned rfb_pixel_bytes(const uint8_t format[RFB_FORMAT_BYTES]);
 
-/* data: begins with a message. Returns 1 if it is complete, and its length in *ret_len; 0 if more data are needed;
- * -EPROTO if it is invalid. */
+/* Measures the viewer's message that data begins with. Returns 1 if it is complete, and its length in *ret_len; 0 if
+ * more data are needed; -EPROTO if it is invalid. */
 int rfb_client_message(const uint8_t *data, size_t len, size_t *ret_len, struct err *err);
+/* The same for a message of the server. -EPROTO: it is invalid or too large. */
 int rfb_server_message(struct rfb_update *u, unsigned pixel_bytes, const uint8_t *data, size_t len, size_t *ret_len,
 		       struct err *err);
 

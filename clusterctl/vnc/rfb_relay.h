@@ -47,7 +47,9 @@ void rfb_relay_free(struct rfb_relay *r);
 /* A new connection to a screen is established, or the connection is lost. */
 void rfb_relay_screen_comes(struct rfb_relay *r, const char *password);
 void rfb_relay_screen_gone(struct rfb_relay *r);
-/* -EACCES: wrong password; -EPROTO: invalid or unsupported data. Send the rest of to_viewer even then. A screen that
- * fails before SCREEN_OPEN may be tried again; other viewers of the domain are not affected. */
+/* Handles data from the viewer. -EACCES: wrong password; -EPROTO: invalid or unsupported data. Send the rest of
+ * to_viewer even then. A screen that fails before SCREEN_OPEN may be tried again; other viewers of the domain are not
+ * affected. */
 int rfb_relay_from_viewer(struct rfb_relay *r, const void *data, size_t len, struct err *err);
+/* Handles data from the domain's VNC server. Fails like rfb_relay_from_viewer(). */
 int rfb_relay_from_screen(struct rfb_relay *r, const void *data, size_t len, struct err *err);

@@ -16,7 +16,8 @@ struct role_keeper;
 struct repo_syncer;
 struct usage_sync;
 
-/* syncer: its progress belongs to the gossip. usage: gets the agent's measurements. */
+/* Creates the link to this host's agent. syncer: its progress belongs to the gossip. usage: gets the agent's
+ * measurements. */
 struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, struct cluster_node *node,
 				  const struct repo_syncer *syncer, struct usage_sync *usage, struct role_keeper *role);
 /* Stores the state of the quorum device. If the device gives this host no vote, the gossip reports this as a problem

@@ -44,15 +44,15 @@ struct cluster_node_options {
 	const struct worker_file *worker; /* NULL: this host is a member */
 };
 
-/* Opens the log and starts to join the group; a worker does neither.
- * Returns errors with a text, such as -EBADMSG for a corrupt log. */
+/* Opens the log and starts to join the group; a worker does neither. Fails like log_file_open() or model_install().
+ * Owner of *ret: caller. */
 int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options, struct cluster_node **ret,
 		     struct err *err);
 void cluster_node_listen(struct cluster_node *node, const struct cluster_node_listener *listener);
 /* Leaves the group, completes pending writes, and calls on_closed once. From now on the node ignores requests and calls
  * neither listeners nor the callbacks of proposals, but its state can still be read. */
 void cluster_node_close(struct cluster_node *node, void (*on_closed)(void *data), void *data);
-/* Only after on_closed. */
+/* Frees the node, only after on_closed. */
 void cluster_node_free(struct cluster_node *node);
 
 /* ---- state: see node.h */
@@ -67,7 +67,8 @@ int32_t cluster_node_zone_s(void);				 /* how far its local time is ahead of UTC
 
 /* ---- requests */
 /* Proposes a client's command. Calls cb exactly once, perhaps before this returns. Fills in the header (version,
- * proposer, time); the caller frees the command. */
+ * proposer, time); the caller frees the command. The result has the model's refusal, or STATUS_NO_QUORUM,
+ * STATUS_UNAVAILABLE or STATUS_RETRY if the log cannot take the command. */
 void cluster_node_propose(struct cluster_node *node, Gantry__Command *command, proposal_cb cb, void *data);
 /* Continues the cluster without these hosts (NODE_EVENT_RECOVER). Calls cb exactly once, unless the node is closed
  * before. */

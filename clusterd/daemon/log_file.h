@@ -10,7 +10,8 @@ struct log_file {
 	bool forgetful, out; /* see store_db_is_forgetful(), store_db_is_out() */
 };
 
-/* Returns the errors of store_db.h, with the remedy. Call log_file_free() in any case. */
+/* Opens and loads the log, and sets a corrupt one aside. -EBADMSG: it is corrupt, and no other host has it. Also fails
+ * like store_db_open(), with the remedy. Call log_file_free() in any case. */
 int log_file_open(const char *path, const char *corosync_path, struct log_file *f, struct err *err);
 /* Returns the node id from the log, or otherwise from corosync.conf. 0: only corosync can tell it. */
 uint32_t log_file_node_id(const struct log_file *f, const char *corosync_path, const char *host, const char *address);

@@ -9,7 +9,8 @@
  * A transaction that only appends changes one page: its last entry has the commit index in `committed`, and `meta`
  * stays as it is.
  *
- * Errors: -EBADMSG the file is corrupt or not a log (the text says what was found), -ENOSPC disk full, -EIO other
+ * Errors of all functions: -EACCES the file cannot be opened or written,
+ * -EBADMSG the file is corrupt or not a log (the text says what was found), -ENOSPC disk full, -EIO other
  * I/O, -EBUSY another process uses it, -ENOTSUP a newer format. */
 #pragma once
 
@@ -56,7 +57,7 @@ struct store_op *store_op_from_snapshot(uint64_t index, uint64_t epoch, const vo
 struct store_op *store_op_out(void);
 struct store_op *store_op_free(struct store_op *op);
 
-/* Opens or creates the file and checks all of it. */
+/* Opens or creates the file and checks all of it. Owner of *ret: caller. */
 int store_db_open(const char *path, struct store_db **ret, struct err *err);
 /* Gives the WAL its usual size, as far as the disk has room. The sync of a file that grows must also write the file
  * system's own data, which takes longer. */
@@ -76,7 +77,8 @@ int store_db_is_out(struct store_db *db, bool *ret, struct err *err);
 /* Writes all operations of the list, in order, in one transaction. */
 int store_db_write(struct store_db *db, const struct store_op *list, struct err *err);
 void store_db_close(struct store_db *db);
-/* Renames a corrupt file and those that belong to it; never deletes them. The caller owns ret_path. */
+/* Renames a corrupt file and those that belong to it; never deletes them. Fails with the errno of rename(2). The caller
+ * owns ret_path. */
 int store_db_set_aside(const char *path, int64_t unix_time, char **ret_path, struct err *err);
 /* Frees what store_db_load() returned and clog_new() has not taken. */
 void store_db_state_free(struct clog_disk_state *state);

@@ -2,7 +2,8 @@
  * are sorted by time, so that new samples touch few pages. See docs/internals/usage.md.
  *
  * All functions block, and only one thread may use the file at a time. Changes are visible at once, and written by
- * usage_db_commit(). Errors: -EBADMSG if the file is damaged, -ENOSPC, -EIO; close it after any of them. */
+ * usage_db_commit(). Errors of all functions: -EBADMSG if the file is damaged, -ENOSPC, -EIO; close it after any of
+ * them. */
 #pragma once
 
 #include "lib/cluster/usage.h"
@@ -15,7 +16,7 @@ struct usage_db;
 uint64_t usage_object_of_domain(const char *uuid, uint64_t created_ms);
 uint64_t usage_object_of_host(const char *cluster_uuid, const char *name);
 
-/* Creates the file if it does not exist. */
+/* Opens the file, and creates it if it does not exist. Owner of *ret: caller. */
 int usage_db_open(const char *path, struct usage_db **ret, struct err *err);
 /* Drops what is not committed. NULL is allowed. */
 void usage_db_close(struct usage_db *db);

@@ -23,7 +23,7 @@ void names_free(struct names *names);
 #define _cleanup_names_ __attribute__((cleanup(names_free)))
 
 /* ---- device_sysfs.c */
-/* Owner: caller. */
+/* Returns the path that fmt gives, below the tree's root. Owner: caller. */
 char *tree__path(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
 bool tree__has(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
 /* Returns the first line of a file, or "". Devices choose some of these texts: only printable ASCII is kept. */
@@ -32,6 +32,7 @@ struct word tree__read(const struct device_tree *t, const char *fmt, ...) PRINTF
 struct word tree__link(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
 /* Returns the sorted entries of a folder, without those that begin with a dot. */
 struct names tree__list(const struct device_tree *t, const char *fmt, ...) PRINTF(2);
+/* Writes text to the file whose path fmt gives. Fails with the errno of open(2) or write(2). */
 int tree__write(const struct device_tree *t, const char *text, struct err *err, const char *fmt, ...) PRINTF(4);
 
 /* ---- device_use.c */
@@ -40,7 +41,8 @@ struct host_uses {
 	struct names paths; /* below /sys/devices */
 	struct names whys;
 };
-/* exclusive: also asks the kernel whether anything claims a disk, which disturbs a mount at the same moment. */
+/* Finds the devices that the host itself uses. exclusive: also asks the kernel whether anything claims a disk, which
+ * disturbs a mount at the same moment. */
 struct host_uses host_uses__find(const struct device_tree *t, bool exclusive);
 /* Returns why the host needs the device with this link in sysfs, or NULL. */
 const char *host_uses__of(const struct device_tree *t, const struct host_uses *uses, const char *bus,

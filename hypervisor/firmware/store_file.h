@@ -17,6 +17,7 @@ struct firmware_job {
 	bool boots;   /* otherwise variables and TPM come with the guest's memory */
 	bool enroll;  /* Microsoft's keys */
 };
+/* Reads QEMU_FIRMWARE_JOB in run_dir. -EINVAL: the file is missing or invalid. */
 int firmware_job_read(const char *run_dir, struct firmware_job *ret, struct err *err);
 
 struct store_file {
@@ -25,7 +26,9 @@ struct store_file {
 	size_t len;
 	uint8_t content[FIRMWARE_STORE_BYTES]; /* zeros from len on */
 };
-/* Sets content and len. */
+/* Reads the store into f->content and f->len. -EIO: qemu-img has failed; -EBADMSG: the store is too short; -EPIPE: QEMU
+ * has ended. Also fails like spawn_start(). */
 int store_file_read(struct store_file *f, struct err *err);
-/* Writes a part of the content durably, and makes a short store longer if the part needs that. */
+/* Writes a part of the content durably, and makes a short store longer if the part needs that. -EIO: qemu-io has
+ * failed; -EPIPE: QEMU has ended. Also fails like spawn_start(). */
 int store_file_write(struct store_file *f, size_t at, size_t len, struct err *err);

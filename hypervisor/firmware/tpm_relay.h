@@ -8,5 +8,6 @@
 #include "hypervisor/firmware/store_file.h"
 
 /* Starts the relay as a process that ends with QEMU. state: what swtpm begins with; empty: a new TPM, or one that comes
- * with the guest's memory. Returns QEMU's end of the control socket, or a negative errno. */
+ * with the guest's memory. Returns QEMU's end of the control socket, which the caller owns. Fails with the errno of
+ * mkdir(2), open(2), socketpair(2) or fork(2). */
 int tpm_relay_start(const char *run_dir, const struct firmware_job *job, const struct buf *state, struct err *err);

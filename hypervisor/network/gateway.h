@@ -14,7 +14,8 @@
 char *gateway_config(const Gantry__Network *n);
 char *gateway_hosts(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases);
 char *gateway_names(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases);
-/* dnsmasq keeps an address for an hour after its NIC was removed, and assigns it to no other one. */
+/* Returns whether a lease of dnsmasq is none of these. dnsmasq keeps an address for an hour after its NIC was removed,
+ * and assigns it to no other one. */
 bool gateway_lease_is_stale(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases,
 			    const char *mac, const char *ip);
 /* Adds the rules of a network to the content of the table "ip gantry_networks", which gateway_rules_end() completes. */
@@ -22,5 +23,5 @@ struct gateway_rules {
 	struct buf nat, forward;
 };
 void gateway_rules_add(struct gateway_rules *rules, const Gantry__Network *n);
-/* NULL: no rules are needed. Owner: caller. */
+/* Returns the text of the nftables chains. NULL: no rules are needed. Owner: caller. */
 char *gateway_rules_end(struct gateway_rules *rules);

@@ -18,9 +18,13 @@ struct net_place {
 	bool gateway;	    /* whether this host has the network's address */
 };
 
-/* Creates what is missing, and keeps what exists. The text says what the host lacks. */
+/* Creates what is missing, and keeps what exists. The text says what the host lacks. -ENOTSUP: the kind of network is
+ * unknown; -ENODEV: its bridge is missing. Also fails like bridge_ensure(), vlan_link_ensure() or
+ * vxlan_link_ensure(). */
 int network_up(const Gantry__Network *network, const struct net_place *place, struct err *err);
-/* Removes what network_up() created, unless domains use it; what existed before stays. */
+/* Removes what network_up() created, unless domains use it; what existed before stays. -ENOTSUP: the kind of network is
+ * unknown. Also fails like link_delete(). */
 int network_down(const Gantry__Network *network, struct err *err);
-/* Returns the numbers of the networks for which something was created on this host. Owner: caller. */
+/* Returns the numbers of the networks for which something was created on this host. Fails with the netlink errors of
+ * link_failed(). Owner: caller. */
 int network_numbers(uint32_t **ret, size_t *ret_n, struct err *err);

@@ -24,7 +24,7 @@ int ovs_bridge_check(const char *bridge, const char *host, struct err *err);
 bool ovs_is_userspace(const char *bridge);
 
 struct ovs_ports;
-/* Lives as long as the loop. */
+/* Creates an empty set of ports, which lives as long as the loop. */
 struct ovs_ports *ovs_ports_new(uv_loop_t *loop);
 /* Makes these the only ports of domains, in the background. Call it again from time to time, in case it failed or
  * others have changed something. The taps must exist. Errors are logged. */

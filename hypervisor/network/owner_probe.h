@@ -7,9 +7,11 @@
 
 #include "lib/base/err.h"
 
-/* Opens a non-blocking socket for requests on this bridge. Owner: caller (close()). */
+/* Opens a non-blocking socket for requests on this bridge. -ENODEV: there is no such bridge; otherwise the errno of
+ * socket(2) or bind(2). Owner: caller (close()). */
 int owner_probe_open(const char *bridge, struct err *err);
-/* address: in the host's byte order. */
+/* Sends an ARP request for an address. address: in the host's byte order. Fails with the errno of getsockname(2) or
+ * sendto(2). */
 int owner_probe_ask(int fd, uint32_t address, struct err *err);
 /* Reads the next answer. false: there is none. */
 bool owner_probe_next(int fd, uint32_t *ret_address, char ret_mac[18]);

@@ -10,9 +10,11 @@
 
 #define SEGMENT_MARK_BYTES 16
 
-/* Opens a non-blocking socket for such frames on this bridge. Owner: caller (close()). */
+/* Opens a non-blocking socket for such frames on this bridge. -ENODEV: there is no such bridge; otherwise the errno of
+ * socket(2) or bind(2). Owner: caller (close()). */
 int segment_mark_open(const char *bridge, struct err *err);
-/* vlan: the frame's tag; 0: none. bytes: its payload, up to the bridge's MTU; 0: the minimum. */
+/* Sends a frame with the mark. vlan: the frame's tag; 0: none. bytes: its payload, up to the bridge's MTU; 0: the
+ * minimum. Fails with the errno of getsockname(2) or send(2). */
 int segment_mark_send(int fd, uint32_t vlan, const uint8_t mark[SEGMENT_MARK_BYTES], uint32_t bytes, struct err *err);
 /* Reads the next mark from another host; ret_bytes: its payload. false: there is none. */
 bool segment_mark_next(int fd, uint8_t ret[SEGMENT_MARK_BYTES], uint32_t *ret_bytes);

@@ -16,8 +16,9 @@ struct accel_info {
 	char why[160];
 };
 typedef void (*accel_cb)(void *data, int rc, const struct accel_info *info, const struct err *err);
-/* wanted: auto, kvm or tcg. It is an error if kvm is wanted and does not work. Either fails at once, or calls back once
- * from the loop. */
+/* Finds QEMU's version and the accelerator that works. wanted: auto, kvm or tcg. Either fails at once (-EINVAL: wanted
+ * is none of these; the errors of subprocess_run()), or calls back once from the loop. cb gets -ENODEV if kvm is wanted
+ * and does not work, -ENOEXEC if `QEMU --version` fails, and -EINVAL if that prints no version. */
 int accel_probe(uv_loop_t *loop, const char *binary, const char *wanted, accel_cb cb, void *data, struct err *err);
 /* Reads the version from the first line of `QEMU --version`. -EINVAL: there is none. text: at least 32 bytes. */
 int accel_version_parse(const char *line, uint32_t *ret, char *ret_text, size_t size);

@@ -18,7 +18,8 @@ struct domain_cgroup {
  * -EACCES, -EROFS, -EBUSY: access is denied. */
 int domain_cgroup_prepare(const char *root, struct err *err);
 /* Creates or updates the group `name` below root with this process (0: none yet) and these limits. If the kernel lacks
- * a controller, the rest is done before the error is returned. */
+ * a controller, the rest is done before the error is returned. Fails with the errno of mkdir(2), open(2) or write(2) in
+ * the cgroup file system. */
 int domain_cgroup_set(const char *root, const char *name, pid_t pid, const struct domain_cgroup *want, struct err *err);
 /* Removes the group. -EBUSY: a process is still in it. Returns 0 if the group does not exist. */
 int domain_cgroup_remove(const char *root, const char *name);

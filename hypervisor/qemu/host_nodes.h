@@ -23,6 +23,6 @@ size_t host_nodes_read(const char *sys, struct host_node *ret);
 uint64_t host_huge_bytes(const char *sys, Gantry__HugePages pages);
 /* Switches the merging of equal pages (KSM). -ENOENT: the kernel does not have it. */
 int host_ksm_set(const char *sys, bool on);
-/* Sets the preferred nodes (bit i: node i; 0: none) for the memory of processes that this thread starts. Returns 0 or a
- * negative errno. */
+/* Sets the preferred nodes (bit i: node i; 0: none) for the memory of processes that this thread starts. Fails with the
+ * errno of set_mempolicy(2). */
 int host_nodes_prefer(uint64_t nodes);

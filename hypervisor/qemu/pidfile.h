@@ -7,7 +7,10 @@
 
 #include "lib/base/err.h"
 
+/* Writes the pid and the start time of a process. -ESRCH or -ENOENT: it has ended; -EIO: its file in /proc is invalid.
+ * Also fails like atomic_file_write(). */
 int pidfile_write(const char *path, pid_t pid, struct err *err);
 /* Finds the process. -ESRCH: there is no file or process, or the pid belongs to another process (the text says which).
- * The pid stays valid as long as the caller keeps *ret_pidfd open, which was opened before the check. */
+ * The pid stays valid as long as the caller keeps *ret_pidfd open, which was opened before the check. Also fails like
+ * atomic_file_read(). */
 int pidfile_find(const char *path, pid_t *ret_pid, int *ret_pidfd, struct err *err);

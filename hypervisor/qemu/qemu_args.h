@@ -85,7 +85,7 @@ uint64_t qemu_args_ram_bytes(const Gantry__DomainSpec *spec, const char *accel, 
  * is invalid. Owner: caller. */
 char *qemu_args_store_name(const char *uri);
 
-/* Returns the node for this socket. The disk has qemu_fill_name() as its `backing`. */
+/* Returns the node for this socket. The disk has qemu_fill_name() as its `backing`. Owner: caller. */
 json_t *qemu_fill_node(const Gantry__Disk *disk, const char *socket);
 /* Name of the node and of the job. Owner: caller. */
 char *qemu_fill_name(const Gantry__Disk *disk);

@@ -1,4 +1,5 @@
-/* The parts of qemu_args_build() that hot-plugging and block jobs use as well. */
+/* The parts of qemu_args_build() that hot-plugging and block jobs use as well. Errors of all functions: -EINVAL if QEMU
+ * cannot do what the specification requires, with the text in a->err. */
 #pragma once
 
 #include <jansson.h>
@@ -54,5 +55,5 @@ bool qemu_args__nics_have_slots(const Gantry__DomainSpec *spec);
 bool qemu_args__disk_is_virtio(const Gantry__DomainSpec *spec, const Gantry__Disk *disk);
 
 int qemu_args__device(struct qemu_args *a, const Gantry__HeldDevice *held);
-/* Owner: caller. */
+/* Returns QEMU's id for a function of a host device. Owner: caller. */
 char *qemu_args__device_id(const Gantry__HeldDevice *held, size_t function);

@@ -27,8 +27,9 @@ bool qemu_backup_has(const Gantry__Disk *disk);
 
 /* All functions below return a new array of commands, {"execute": ..., "arguments": ...}, to be sent in this order. */
 
-/* Prepares disk i. The scratch file, as large as the disk, is in the file descriptor set qemu_backup_fdset(i). */
+/* Returns the number of the file descriptor set for disk i. Cannot fail. */
 int qemu_backup_fdset(size_t i);
+/* Prepares disk i. The scratch file, as large as the disk, is in the file descriptor set qemu_backup_fdset(i). */
 json_t *qemu_backup_prepare(const Gantry__DomainSpec *spec, size_t i);
 /* The moment itself, for all disks. Sent at once, so that the guest is paused for no longer than QEMU needs. runs: the
  * guest is not paused already. nodes as below, from before. */

@@ -10,7 +10,8 @@
 
 /* Takes facts over; NULL with rc < 0 and err. */
 typedef void (*qemu_facts_cb)(void *data, int rc, Gantry__HostFacts *facts, const struct err *err);
-/* Either fails at once, or calls back once: from the loop, or at once if the facts are cached. */
+/* Finds what this QEMU supports. Either fails like subprocess_run(), or calls back once: from the loop, or at once if
+ * the facts are cached. cb gets the errors of subprocess_check(), or -EPROTO if a reply of QEMU is missing. */
 int qemu_facts_probe(uv_loop_t *loop, const char *binary, const struct accel_info *accel, qemu_facts_cb cb, void *data,
 		     struct err *err);
 

@@ -22,15 +22,15 @@ struct qemu_mirror_job {
 
 /* Finds the job in an answer to query-block-jobs, which may be NULL. The error lives as long as the answer. */
 struct qemu_mirror_job qemu_mirror_job(json_t *jobs);
-/* i: index in spec, which already has the disk's new place. speed: bytes/s, 0: no limit. The last step starts the job.
- */
+/* Plans the steps that mirror a disk to its new place. i: index in spec, which already has the disk's new place. speed:
+ * bytes/s, 0: no limit. The last step starts the job. -EINVAL: the new place cannot be passed to QEMU. */
 int qemu_mirror_begin(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, uint64_t speed,
 		      struct qemu_steps *ret, struct err *err);
 /* Removes the copy's nodes, if there are any, and closes its file. */
 void qemu_mirror_close(const Gantry__Disk *disk, struct qemu_steps *ret);
 /* Switches the paused guest from the old place to the copy. detached: this was interrupted before, and the node that
  * qemu_mirror_drive() returns is not the disk. host->uefi_vars: the new place of the UEFI variables, or NULL if they do
- * not move. */
+ * not move. -EINVAL: the new place cannot be passed to QEMU. */
 int qemu_mirror_switch(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, bool detached,
 		       struct qemu_steps *ret, struct err *err);
 /* Returns the arguments of qom-get for the name of the node that the guest's device uses. */

@@ -37,32 +37,32 @@ struct qemu_steps {
 /* Returns the arguments of a step that passes no file. Owner: caller. */
 json_t *qemu_step_args(const struct qemu_step *step);
 
-/* These functions fill *ret, which has to be empty, or fail with -EINVAL and status 113. i: index in spec. The steps of
- * a card borrow the name of its tap. */
+/* Plans the steps that hot-plug disk or NIC i of spec into *ret, which has to be empty. The steps of a NIC borrow the
+ * name of its tap. -EINVAL, status 113: the device cannot be changed while the domain runs. */
 int qemu_plug_disk(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
 		   struct err *err);
 int qemu_plug_nic(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
 		  struct err *err);
 /* Gives disk i the limits that it has in spec. */
 void qemu_plug_limits(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret);
-/* Also reverts an addition that failed. */
+/* Plans the steps that unplug it, which also revert an addition that failed. Fails like qemu_plug_disk(). */
 int qemu_unplug_disk(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err);
 int qemu_unplug_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err);
 /* Closes the files that an addition has passed to QEMU before it failed. */
 void qemu_plug_forget_nic(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret);
-/* The same for a device of the host, spec->held[i]. */
+/* The same for a device of the host, spec->held[i]. -EINVAL: as in qemu_args_build(). */
 int qemu_plug_device(const Gantry__DomainSpec *spec, size_t i, struct qemu_steps *ret, struct err *err);
 void qemu_unplug_device(const Gantry__HeldDevice *held, struct qemu_steps *ret);
-/* Replaces the medium in the drive of disk i by the one in spec. */
+/* Replaces the medium in the drive of disk i by the one in spec. -EINVAL: as in qemu_args_build(). */
 int qemu_change_medium(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host,
 		       struct qemu_steps *ret, struct err *err);
 /* Closes a file that was passed to QEMU. While its guest is paused QEMU keeps the file open, even if it is unused:
  * repeat this when the guest runs (findings/qemu-fdset-while-paused.sh). */
 void qemu_plug_forget(const char *path, struct qemu_steps *ret);
-/* Adds the block nodes of disk i without a device (qemu_mirror.c). */
+/* Adds the block nodes of disk i without a device (qemu_mirror.c). -EINVAL: as in qemu_args_build(). */
 int qemu_plug_nodes(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, struct qemu_steps *ret,
 		    struct err *err);
-/* The same for the UEFI variables at host->uefi_vars. */
+/* The same for the UEFI variables at host->uefi_vars. -EINVAL: as in qemu_args_build(). */
 int qemu_plug_uefi_vars(const Gantry__DomainSpec *spec, const struct qemu_args_host *host, struct qemu_steps *ret,
 			struct err *err);
 /* Takes args over. */

@@ -24,11 +24,12 @@ struct qemu_process_callbacks {
 	 * long as it lives, and on_ready is called when they are back. */
 	void (*on_error)(void *data, struct qemu_process *qp, const struct err *err);
 };
-/* Starts argv (from qemu_args_build). run_dir has to exist (0700). Appends to log_path. Either fails at once or reports
+/* Starts argv (from qemu_args_build). run_dir has to exist (0700). Appends to log_path. Either fails at once, with the
+ * errno of open(2) for the log or of pidfd_open(2), or with the errors of spawn_start() and pidfile_write(); or reports
  * by callbacks. */
 int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, const char *log_path,
 		       const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err);
-/* Finds a running QEMU by run_dir/pid; see pidfile.h. -ESRCH: there is none. */
+/* Finds a running QEMU by run_dir/pid; see pidfile.h. -ESRCH: there is none. Also fails like pidfile_find(). */
 int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_path,
 		       const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err);
 /* Gives a QEMU that has just been started at least this long to answer. */
@@ -43,8 +44,9 @@ bool qemu_process_alive(const struct qemu_process *qp);
 /* Finds one of QEMU's sockets, such as one that it got from an earlier agent: calls is_it for a copy of each until it
  * returns true. The caller owns that copy. -ENOENT: none fits; -EPERM: no right to copy them. */
 int qemu_process_find_socket(const struct qemu_process *qp, bool (*is_it)(int fd, void *data), void *data);
-int qemu_process_kill(struct qemu_process *qp,
-		      int signal); /* by pidfd, so never to another process; -ESRCH: it has ended */
+/* Sends a signal by pidfd, so never to another process. -ESRCH: QEMU has ended; otherwise the errno of
+ * pidfd_send_signal(2). */
+int qemu_process_kill(struct qemu_process *qp, int signal);
 /* Releases our side only; a living QEMU keeps running. If it has ended, removes its pid file and sockets. NULL is
  * allowed. */
 void qemu_process_free(struct qemu_process *qp);

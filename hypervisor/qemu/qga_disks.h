@@ -12,6 +12,7 @@ enum qga_disk {
 	QGA_DISK_FREE,	  /* none of its file systems is on the disk */
 	QGA_DISK_MOUNTED,
 };
-/* line: without its end. *ret_where: for QGA_DISK_MOUNTED the mount points, "/srv, /var/lib"; owner: caller. */
+/* Parses the guest agent's list of file systems. line: without its end. *ret_where: for QGA_DISK_MOUNTED the mount
+ * points, "/srv, /var/lib"; owner: caller. */
 enum qga_disk qga_disk_read(const char *line, size_t len, const char *serial, char **ret_where);
 #define QGA_DISK_QUESTION "{\"execute\":\"guest-get-fsinfo\"}\n"

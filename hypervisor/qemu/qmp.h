@@ -24,11 +24,14 @@ struct qmp_callbacks {
 	bool (*may_connect)(void *data); /* asked before each try to connect; NULL: always */
 };
 /* Connects to a unix socket and negotiates the session. Retries until the socket exists; timeout_ms is the limit for
- * all of it. oob: negotiate out-of-band execution. on_close reports later failures (rc 0: closed by qmp_close()). */
+ * all of it. oob: negotiate out-of-band execution. -ENAMETOOLONG: the path is too long. on_close reports later
+ * failures: -ETIMEDOUT, -ECONNRESET if QEMU ends the session, -EPROTO or -EFBIG for an invalid message, or the errno of
+ * connect(2) (rc 0: closed by qmp_close()). */
 int qmp_connect(uv_loop_t *loop, const char *path, uint32_t timeout_ms, int oob, const struct qmp_callbacks *cb,
 		void *data, struct qmp **ret, struct err *err);
 /* Continues a session that another process (an earlier agent) negotiated. Takes its socket fd over; path is only for
- * errors. Drops answers to the other process's commands, and a first line that it has partly read. */
+ * errors. Drops answers to the other process's commands, and a first line that it has partly read. Fails like
+ * qmp_connect() or uv_poll_init(). */
 int qmp_attach(uv_loop_t *loop, int fd, const char *path, const struct qmp_callbacks *cb, void *data, struct qmp **ret,
 	       struct err *err);
 /* Returns the session's socket, so that another process can continue it, or -1. Borrowed. */
@@ -37,9 +40,10 @@ int qmp_socket(const struct qmp *qmp);
  * before on_ready or when closing, -ENOBUFS), or calls back exactly once, never from within this call. */
 int qmp_execute(struct qmp *qmp, const char *command, json_t *args, qmp_reply_cb cb, void *data);
 int qmp_execute_oob(struct qmp *qmp, const char *command, json_t *args, qmp_reply_cb cb, void *data);
-/* The same with a file descriptor for the command. fd is duplicated; the caller keeps it. */
+/* The same with a file descriptor for the command. fd is duplicated; the caller keeps it. Fails like qmp_execute(), or
+ * with the errno of fcntl(2). */
 int qmp_execute_with_fd(struct qmp *qmp, const char *command, json_t *args, int fd, qmp_reply_cb cb, void *data);
-/* Passes a file descriptor to QEMU (getfd). fd is duplicated; the caller keeps it. */
+/* Passes a file descriptor to QEMU (getfd). fd is duplicated; the caller keeps it. Fails like qmp_execute_with_fd(). */
 int qmp_send_fd(struct qmp *qmp, const char *fdname, int fd, qmp_reply_cb cb, void *data);
 /* Ends the session. Pending commands are called back, then on_close, both from the loop. Repeated calls are harmless.
  */

@@ -28,7 +28,7 @@ struct qmp_message {
 	uint64_t id;
 };
 
-/* max_line 0: LIMIT_QMP_LINE_BYTES. */
+/* Initializes a parser. max_line 0: LIMIT_QMP_LINE_BYTES. */
 void qmp_parser_init(struct qmp_parser *p, size_t max_line);
 void qmp_parser_free(struct qmp_parser *p);
 void qmp_parser_feed(struct qmp_parser *p, const void *data, size_t len);

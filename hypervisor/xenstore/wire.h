@@ -60,5 +60,5 @@ void xs_append_result(struct buf *out, struct xs_header request, int rc);
 int xs_strings(const struct xs_message *message, const char **ret, size_t most);
 /* Returns the protocol's name of a positive errno; "EIO" for those that clients do not know. */
 const char *xs_error_name(int error);
-/* Returns 0, or the negative errno of a message of the type XS_ERROR. */
+/* Returns 0, or the negative errno of a message of the type XS_ERROR; -EIO if it names no known error. */
 int xs_error(const struct xs_message *message);

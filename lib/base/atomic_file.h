@@ -8,12 +8,16 @@
 #include "lib/base/buf.h"
 #include "lib/base/err.h"
 
+/* Creates or replaces a file durably. Fails with the errno of open(2), write(2), fchmod(2), fsync(2) or rename(2);
+ * -EIO: a write made no progress. */
 int atomic_file_write(const char *path, const void *data, size_t len, mode_t mode, struct err *err);
-/* Deletes a file, if it exists, and syncs its directory. */
+/* Deletes a file, if it exists, and syncs its directory. Fails with the errno of unlink(2), open(2) or fsync(2). */
 int atomic_file_delete(const char *path, struct err *err);
-/* Reads a whole file of at most max bytes and appends it to ret (freed by the caller). -ENOENT, -EFBIG. */
+/* Reads a whole file of at most max bytes and appends it to ret (freed by the caller). -ENOENT: it does not exist;
+ * -EFBIG: it is larger; otherwise the errno of open(2) or read(2). */
 int atomic_file_read(const char *path, size_t max, struct buf *ret, struct err *err);
 /* Returns whether the file has exactly this text. */
 bool atomic_file_is(const char *path, const char *text);
-/* Creates a directory like mkdir -p, parents with mode 0755 and the last one with `mode`. */
+/* Creates a directory like mkdir -p, parents with mode 0755 and the last one with `mode`. -ENOTDIR: a file has that
+ * name; otherwise the errno of mkdir(2) or stat(2). */
 int path_make_dirs(const char *path, mode_t mode, struct err *err);

@@ -28,6 +28,7 @@ void *mem_realloc(void *p, size_t size);
 size_t mem_room(size_t n);
 void *mem_dup(const void *p, size_t size);
 bool mem_is_zero(const void *p, size_t size);
+/* Returns a copy, or NULL for NULL. Owner: caller. */
 char *str_dup(const char *s);
 /* Replaces an owned text by a copy of another one (NULL: none). */
 void str_set(char **field, const char *text);

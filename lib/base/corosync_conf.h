@@ -64,4 +64,5 @@ struct corosync_conf_reader {
 	size_t depth_after;
 	bool unmatched; /* a brace without a section */
 };
+/* Reads the next line into r. Returns false at the end of the text. */
 bool corosync_conf_next(struct corosync_conf_reader *r);

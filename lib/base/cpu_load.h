@@ -12,9 +12,9 @@ struct cpu_load {
 /* cpu_ns: total CPU time until now_ms, which is not 0. In the first ten minutes the averages cover the time so far. A
  * decrease means a different process, so the averages start again. */
 void cpu_load_add(struct cpu_load *l, uint64_t cpu_ns, uint64_t now_ms);
-/* Parses the CPU time of all CPUs of this host from /proc/stat. -EINVAL. */
+/* Parses the CPU time of all CPUs of this host from /proc/stat. -EINVAL: the text has another format. */
 int cpu_load_parse(const char *text, uint64_t *ret_cpu_ns);
-/* Reads the file and parses it. -ENOENT or -EINVAL. */
+/* Reads the file and parses it. -ENOENT: it cannot be read; -EINVAL: it has another format. */
 int cpu_load_read(uint64_t *ret_cpu_ns);
 /* Parses the share of the last minute in which tasks waited for a CPU from /proc/pressure/cpu; 0 if it is missing. */
 double cpu_load_parse_pressure(const char *text);

@@ -22,12 +22,12 @@ static inline bool credential_is_password(const char *password_hash)
 	return *password_hash == '$';
 }
 
-/* ret: 2 * n digits and the terminator */
+/* Writes n bytes as hexadecimal digits. ret: 2 * n digits and the terminator */
 void credential_hex(const uint8_t *bytes, size_t n, char *ret);
 /* Calculates the SHA-256 of the text. */
 void credential_hash(const char *text, char ret[CREDENTIAL_HEX + 1]);
 /* The name of the token of a login session. */
 #define CREDENTIAL_LOGIN_CHARS 32
 void credential_login_name(const char *secret, char ret[CREDENTIAL_LOGIN_CHARS]);
-/* Returns -EIO if there are no random numbers. */
+/* Generates a random credential. -EIO: there are no random numbers. */
 int credential_new(char ret[CREDENTIAL_HEX + 1], struct err *err);

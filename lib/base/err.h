@@ -15,15 +15,15 @@ struct err {
 	char text[ERR_TEXT_MAX];
 };
 
-/* Sets the text and returns -errnum. errnum is positive (EINVAL...). */
+/* Sets the text and returns -errnum. errnum is positive (EINVAL...). Cannot fail itself. */
 int err_set(struct err *err, int errnum, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
-/* Like err_set(), with an explicit exit status (Gantry__Status). */
+/* Like err_set(), with an explicit exit status (Gantry__Status). Cannot fail itself. */
 int err_set_status(struct err *err, int errnum, int status, const char *fmt, ...) __attribute__((format(printf, 4, 5)));
-/* Puts "prefix: " before the existing text. Returns rc unchanged. */
+/* Puts "prefix: " before the existing text. Returns rc unchanged. Cannot fail itself. */
 int err_prefix(struct err *err, int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 /* Repairs a text that was made with an empty reason: "web1: " becomes "web1: no reason was given", and "()" is removed.
  * size: of the array. */
 void err_text_close(char *text, size_t size);
 /* Returns the exit status for an error: err->status if set, otherwise derived from -rc (ENOENT 105, EEXIST 108, ...).
- */
+ * Cannot fail. */
 int err_status(const struct err *err, int rc);

@@ -37,7 +37,9 @@ struct hostconf {
 	char **share_folders;	     /* domains may share what is below these; none (default): nothing */
 	unsigned share_folders_count;
 };
+/* Reads the file and fills in the defaults. -EINVAL: it is empty, or has an unknown key or an invalid value. Also fails
+ * like atomic_file_read(). */
 int hostconf_read(const char *path, struct hostconf *ret, struct err *err);
-/* Writes a commented file for `cluster init`; durable (fsync, rename). */
+/* Writes a commented file for `cluster init`; durable (fsync, rename). Fails like atomic_file_write(). */
 int hostconf_write(const char *path, const struct hostconf *conf, struct err *err);
 void hostconf_free(struct hostconf *conf);

@@ -11,7 +11,8 @@ struct proc_stat {
 	unsigned cpu;	 /* CPU that it last ran on */
 };
 
-/* thread 0: the whole process. -ESRCH if it has ended or the file is invalid; ret is unchanged then. */
+/* Reads the statistics of a thread from /proc. thread 0: the whole process. -ESRCH if it has ended or the file is
+ * invalid; ret is unchanged then. */
 int proc_stat_read(pid_t pid, pid_t thread, struct proc_stat *ret);
-/* Parses the text of such a file. -EINVAL. */
+/* Parses the text of such a file. -EINVAL: the text has another format. */
 int proc_stat_parse(const char *text, struct proc_stat *ret);

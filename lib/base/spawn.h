@@ -49,7 +49,7 @@ struct spawn_options {
 int spawn_start(const struct spawn_options *options, pid_t *ret, struct err *err);
 /* Blocks until a child has ended, and reaps it. Returns its wait status (0: success; see waitpid(2)), or -ECHILD. */
 int spawn_wait(pid_t pid);
-/* Starts a program and waits for it. Returns its wait status, or an error of spawn_start() or spawn_wait(). */
+/* Starts a program and waits for it. Returns its wait status. Fails like spawn_start() or spawn_wait(). */
 int spawn_run(const struct spawn_options *options, struct err *err);
 /* Returns this process's environment, with the NULL-terminated settings (NAME=VALUE) added or replaced. The caller
  * frees the array; the strings are borrowed. */

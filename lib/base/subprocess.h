@@ -32,8 +32,8 @@ struct subprocess_options {
 	subprocess_said said;	 /* may be NULL */
 	uint32_t timeout_ms;	 /* 0: none. At the deadline its process group gets SIGTERM, and SIGKILL after 1 s. */
 };
-/* Fails immediately, with an error of spawn_start() and without a callback, or calls cb exactly once. *ret may be NULL.
- */
+/* Starts the program. Either fails at once, without a callback (the errors of spawn_start(), such as -ENOENT for a
+ * missing program), or calls cb exactly once. ret may be NULL; *ret is valid until cb returns. */
 int subprocess_run(uv_loop_t *loop, const struct subprocess_options *options, subprocess_cb cb, void *data,
 		   struct subprocess **ret, struct err *err);
 /* Describes how it ended; never empty: "did not end within 5 s", "was killed by signal 9 (Killed)", "failed with status

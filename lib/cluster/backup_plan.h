@@ -15,7 +15,7 @@ bool backup_plan_has(const Gantry__BackupPlan *plan, const Gantry__Domain *d);
 uint64_t backup_plan_moment(const Gantry__BackupPlan *plan, uint64_t now_ms, int32_t zone_s);
 /* Returns the longest time between two runs for the domain, of all plans together; 0: no plan has it. */
 uint64_t backup_plans_gap_ms(Gantry__BackupPlan *const *plans, size_t n, const Gantry__Domain *d);
-/* Checks everything but the name and the repository. */
+/* Checks everything but the name and the repository. -EINVAL: the text names what is invalid. */
 int backup_plan_check(const Gantry__BackupPlan *plan, struct err *err);
 
 /* Sets ret[i] to whether the plan keeps the i-th backup. times_ms: newest first. keep NULL: all are kept. Each rule
@@ -26,13 +26,15 @@ void backup_plan_keeps(const Gantry__BackupKeep *keep, const uint64_t *times_ms,
 /* Returns whether the plan would delete a backup of its own that is younger than so many days. */
 bool backup_plan_deletes_within(const Gantry__BackupPlan *plan, uint32_t days);
 
-/* "daily=14,weekly=8". Owner of *ret: caller. */
+/* Parses a retention policy: "daily=14,weekly=8". -EINVAL: an unknown key or an invalid number. Owner of *ret:
+ * caller. */
 int backup_keep_parse(const char *text, Gantry__BackupKeep **ret, struct err *err);
 /* "all" for NULL. Owner: caller. */
 char *backup_keep_text(const Gantry__BackupKeep *keep);
-/* "02:00" or "02:00,14:30" to minutes of the day, in order. Owner of *ret: caller. */
+/* Converts "02:00" or "02:00,14:30" to minutes of the day, in order. -EINVAL: an invalid item, or too many. Owner of
+ * *ret: caller. */
 int backup_times_parse(const char *text, uint32_t **ret, size_t *ret_n, struct err *err);
-/* "sat,sun" to days of the week, in order. Owner of *ret: caller. */
+/* Converts "sat,sun" to days of the week, in order. -EINVAL: an invalid item, or too many. Owner of *ret: caller. */
 int backup_weekdays_parse(const char *text, uint32_t **ret, size_t *ret_n, struct err *err);
 /* "02:00,14:30", and "sat,sun" or "" for every day. Owner: caller. */
 char *backup_times_text(const Gantry__BackupPlan *plan);

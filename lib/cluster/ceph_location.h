@@ -32,4 +32,5 @@ struct ceph_address {
 	const char *pool, *image, *user, *conf;
 	int pool_len, image_len, user_len;
 };
+/* Splits the address of an image; *ret points into the text. Returns false if the text has another form. */
 bool ceph_address_parse(const char *text, struct ceph_address *ret);

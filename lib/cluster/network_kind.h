@@ -42,7 +42,7 @@ struct subnet {
 		last; /* the addresses for domains, in host byte order; the gateway has the one before `first` */
 	uint8_t bits;
 };
-/* Reads "10.5.0.0/24", from /8 to /29. Bits after the prefix have to be 0. */
+/* Reads "10.5.0.0/24", from /8 to /29. Bits after the prefix have to be 0. Returns false for any other text. */
 bool subnet_parse(const char *text, struct subnet *ret);
 bool subnet_overlaps(const struct subnet *a, const struct subnet *b);
 /* Returns 0 if the text is not an IPv4 address. */

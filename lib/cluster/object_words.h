@@ -9,9 +9,11 @@
 
 /* "apart", "together", "hosts", "not-hosts". */
 const char *rule_kind_word(Gantry__RuleKind kind);
+/* Parses one of these names. -EINVAL: it is unknown. */
 int rule_kind_parse(const char *word, Gantry__RuleKind *ret, struct err *err);
-/* "secure", "direct"; "off", "zstd", "auto". *ret stays as it was on an error. */
+/* Parses "secure" or "direct". -EINVAL: any other text; the error names `what`, and *ret is unchanged. */
 int data_plane_parse(const char *what, const char *text, Gantry__DataPlane *ret, struct err *err);
+/* Parses "off", "zstd" or "auto". Fails like data_plane_parse(). */
 int compression_parse(const char *what, const char *text, Gantry__Compression *ret, struct err *err);
 /* Whether a parameter is a password, which must not appear in lists, events or logs. */
 bool fence_param_is_secret(const char *key);

@@ -37,6 +37,8 @@ bool objective_terms(const Gantry__ClusterModel *s, const Gantry__Domain *d, str
 uint64_t objective_moment(const Gantry__Objective *p, uint64_t now_ms, int32_t zone_s);
 /* Returns these moments: "03:00,15:00". Owner: caller. */
 char *objective_times_text(const Gantry__Objective *p);
+/* Checks a recovery objective. -EINVAL: its RPO or RTO is not between a minute and a year, or backup_plan_check()
+ * refuses its plan. */
 int objective_check(const Gantry__Objective *p, struct err *err);
 
 /* Returns the record with the newest backup of the domain, or NULL if it has none. */

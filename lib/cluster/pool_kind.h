@@ -29,7 +29,7 @@ struct pool_kind {
 	bool has_native_clones;
 };
 
-/* NULL: unknown. */
+/* Returns the description of a pool type, or NULL if it is unknown. */
 const struct pool_kind *pool_kind(Gantry__PoolType type);
 /* Reads what users write: "dir:/srv/vm", or iscsi://... for a volume group on that disk, which has the name of the pool
  * or that of ?vg=NAME. Sets type, target, lun (owner of both: caller) and shared. shared: the user says that all hosts
@@ -63,9 +63,11 @@ static inline bool pool_is_replicated(const Gantry__Pool *pool)
 {
 	return pool && pool->replicas > 1;
 }
-/* Reads a number of replicas that a user has written, into a pool that is complete otherwise. */
+/* Reads a number of replicas that a user has written, into a pool that is complete otherwise. -EINVAL: it is no number,
+ * or the pool cannot have so many. */
 int pool_kind_parse_replicas(const char *text, Gantry__Pool *pool, struct err *err);
-/* Checks the number of replicas: only volumes on the hosts' own disks can have two. */
+/* Checks the number of replicas: only volumes on the hosts' own disks can have two. -EINVAL: the pool cannot have so
+ * many. */
 int pool_kind_check_replicas(const Gantry__Pool *pool, struct err *err);
 /* Whether the target is valid for this kind. */
 bool pool_kind_target_ok(const struct pool_kind *kind, const char *target);

@@ -57,5 +57,5 @@ void usage_add(struct usage *total, const struct usage *more);
 /* Sums that the sample lacks are 0, and those of a newer release are ignored. */
 struct usage usage_of_sample(const Gantry__UsageSample *sample);
 void usage_sample_set(Gantry__UsageSample *sample, const struct usage *usage);
-/* Owner: caller. */
+/* Creates a sample of an object's usage. Owner: caller. */
 Gantry__UsageSample *usage_sample_new(uint64_t object, uint64_t time_s, const struct usage *usage);

@@ -3,4 +3,5 @@
 
 #include "lib/formats/xmlfile_reader.h"
 
+/* Reads the <devices> element into the specification. -EINVAL: a device is invalid. */
 int libvirt__read_devices(struct xmlfile_reader *r, const xmlNode *devices);

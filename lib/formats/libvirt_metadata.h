@@ -10,4 +10,6 @@
 
 /* Returns the differences as JSON text, or NULL if there are none. Owner: caller. */
 char *libvirt__rest(const Gantry__DomainSpec *want, const Gantry__DomainSpec *have);
+/* Applies the differences that the domain's <metadata> has to the specification. -EINVAL: they are invalid; -ERANGE: a
+ * number in them is out of range. */
 int libvirt__apply_metadata(struct xmlfile_reader *r, const xmlNode *domain);

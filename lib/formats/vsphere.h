@@ -57,14 +57,15 @@ struct vsphere_machine {
  * session has ended and -EACCES for a wrong password or a missing privilege. */
 int vsphere_check(const char *text, size_t len, struct err *err);
 /* Returns the text of the element at this path below <returnval>, such as "about/apiType"; "" for <returnval> itself.
- * Owner of *ret: caller. */
+ * Fails like vsphere_check(). Owner of *ret: caller. */
 int vsphere_result(const char *text, size_t len, const char *path, char **ret, struct err *err);
-/* Appends the machines in an answer of RetrievePropertiesEx. *ret_token: continues the list, or is "". Owner: caller.
- */
+/* Appends the machines in an answer of RetrievePropertiesEx. *ret_token: continues the list, or is "". -EINVAL: there
+ * are too many machines. Also fails like vsphere_check(). Owner: caller. */
 int vsphere_list_read(const char *text, size_t len, struct vsphere_list *list, char **ret_token, struct err *err);
 void vsphere_list_clear(struct vsphere_list *list);
 /* Returns whether the `config` of a HostAutoStartManager starts this machine with the host. */
 bool vsphere_starts_with_host(const char *text, size_t len, const char *id);
-/* Reads an answer with vsphere_machine_properties. Always call vsphere_machine_clear() afterwards. */
+/* Reads an answer with vsphere_machine_properties. Always call vsphere_machine_clear() afterwards. Fails like
+ * vsphere_check(). */
 int vsphere_machine_read(const char *text, size_t len, struct vsphere_machine *m, struct err *err);
 void vsphere_machine_clear(struct vsphere_machine *m);

@@ -8,8 +8,8 @@
 	for (const xmlNode *child = xmlfile__child(parent, element); child; child = child->next)                       \
 		if (xmlfile__is(child, element))
 
-/* Parses an answer and checks it as vsphere_check() does. *ret_value: its <returnval>, or NULL. Owner of *ret_doc:
- * caller (xmlFreeDoc). */
+/* Parses an answer and checks it as vsphere_check() does. *ret_value: its <returnval>, or NULL. Fails like
+ * vsphere_check(). Owner of *ret_doc: caller (xmlFreeDoc). */
 int vsphere__open(const char *text, size_t len, xmlDoc **ret_doc, const xmlNode **ret_value, struct err *err);
 /* Returns the first element at a path such as "backing/fileName", or NULL. */
 const xmlNode *vsphere__at(const xmlNode *node, const char *path);

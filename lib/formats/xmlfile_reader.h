@@ -11,8 +11,8 @@
 #include "lib/spec/xlcfg_warnings.h"
 
 /* Parses a document. Fetches nothing and expands no entities; refuses a DTD, more than LIMIT_XLCFG_BYTES, and text that
- * is not UTF-8. name: for messages; root: the expected element; what: how errors call it, "a libvirt domain". Owner of
- * *ret: caller (xmlFreeDoc). */
+ * is not UTF-8. name: for messages; root: the expected element; what: how errors call it, "a libvirt domain". -EINVAL:
+ * the document is refused or malformed, or has another root. Owner of *ret: caller (xmlFreeDoc). */
 int xmlfile__open(const char *name, const char *text, size_t len, const char *root, const char *what, xmlDoc **ret,
 		  struct err *err);
 
@@ -46,6 +46,7 @@ Gantry__Disk *xmlfile__next_disk(struct xmlfile_reader *r);
 bool xmlfile__add_drive(struct xmlfile_reader *r, const xmlNode *node);
 /* Sets the MAC address in lower case, or leaves it empty if the text is not one. */
 void xmlfile__set_mac(Gantry__Nic *nic, const char *text);
+/* Sets r->err to "name:line: text" with status 65; returns -EINVAL. */
 int xmlfile__fail(struct xmlfile_reader *r, const xmlNode *node, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 /* Calls guest_os_import(), and warns at this node. */

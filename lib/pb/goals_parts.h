@@ -15,8 +15,8 @@ struct goals_parts {
 	uint64_t whole_bytes;
 };
 
-/* *ret: the goals after the last part (owner: caller), otherwise NULL. If a part does not continue the previous ones,
- * it returns -EINVAL and drops all parts. */
+/* Adds a part of the goals. *ret: the goals after the last part (owner: caller), otherwise NULL. If a part does not
+ * continue the previous ones, it returns -EINVAL and drops all parts. */
 int goals_parts_add(struct goals_parts *parts, const Gantry__GoalsPart *part, Gantry__AgentGoals **ret,
 		    struct err *err);
 void goals_parts_free(struct goals_parts *parts);

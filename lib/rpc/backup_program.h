@@ -18,7 +18,9 @@ struct backup_program_callbacks {
 	void (*on_end)(void *data, int rc, const Gantry__BackupStep *last, const struct err *err);
 };
 
-/* Fails immediately (without a callback), or calls on_end() later. */
+/* Starts the program with this job. Either fails like subprocess_run(), without a callback, or calls on_end() later:
+ * with -EIO if the job or the program has failed, with -EPROTO if its output is invalid or has no result. *ret is valid
+ * until then. */
 int backup_program_start(uv_loop_t *loop, const Gantry__BackupJob *job,
 			 const struct backup_program_callbacks *callbacks, void *data, struct backup_program **ret,
 			 struct err *err);

@@ -8,9 +8,11 @@
 #include "lib/base/subprocess.h"
 #include "proto/ctl.pb-c.h"
 
-/* As subprocess_run(). Pass the result to notify_program_result(). */
+/* Starts the program that delivers a notification. Fails like subprocess_run(). Pass the result to
+ * notify_program_result(). */
 int notify_program_start(uv_loop_t *loop, const Gantry__NotifyJob *job, subprocess_cb cb, void *data,
 			 struct subprocess **ret, struct err *err);
 /* Returns 0 if the server has accepted the message. The text of `said` is the server's answer then, and otherwise why
- * it failed. */
+ * it failed. -EIO: the delivery has failed; -EPROTO: the program printed no result. Also fails like
+ * subprocess_check(). */
 int notify_program_result(const struct subprocess_result *result, struct err *said);

@@ -36,12 +36,15 @@ struct rpc_callbacks {
 	void (*on_drain)(struct rpc_conn *conn, void *data);
 };
 
-/* Connects. Fails immediately or calls back (on_open, or on_close with the error). kinds: bit set of 1u << FRAME_* */
+/* Connects. Either fails at once (-ENAMETOOLONG: the path is too long) or calls back: on_open, or on_close with the
+ * errno of connect(2). kinds: bit set of 1u << FRAME_* */
 int rpc_connect_unix(uv_loop_t *loop, const char *path, uint32_t kinds, const struct rpc_callbacks *cb, void *data,
 		     struct rpc_conn **ret, struct err *err);
-/* address: IP or name; expected_name: the host name that the peer's certificate must have (NULL: any host of the
- * cluster, as decided by tls). The TLS context must outlive the connection. timeout_ms: for connect and handshake
- * together. */
+/* Connects over TLS. address: IP or name; expected_name: the host name that the peer's certificate must have (NULL: any
+ * host of the cluster, as decided by tls). The TLS context must outlive the connection. timeout_ms: for connect and
+ * handshake together. Either fails at once (-EINVAL: an invalid port; the errno of socket(2) or connect(2)) or calls
+ * back: on_open, or on_close with the error of the name lookup, of connect(2) or of rpc_tls_handshake(), or with
+ * -ETIMEDOUT. */
 int rpc_connect_tls(uv_loop_t *loop, const char *address, int port, struct tls_context *tls, const char *expected_name,
 		    uint32_t timeout_ms, uint32_t kinds, const struct rpc_callbacks *cb, void *data,
 		    struct rpc_conn **ret, struct err *err);
@@ -50,9 +53,13 @@ int rpc_connect_tls(uv_loop_t *loop, const char *address, int port, struct tls_c
  * rpc_conn_set_callbacks(); on_open comes after the handshake. The unix socket is created with mode 0600. A stale
  * socket is replaced; a live one is -EADDRINUSE. */
 typedef void (*rpc_accept_cb)(struct rpc_conn *conn, void *data);
+/* Listens on a unix socket, and replaces a stale one. -EADDRINUSE: another process listens there; -EEXIST: the path is
+ * no socket; -ENAMETOOLONG: it is too long; otherwise the errno of bind(2) or listen(2). Owner of *ret: caller. */
 int rpc_listen_unix(uv_loop_t *loop, const char *path, uint32_t kinds, rpc_accept_cb cb, void *data,
 		    struct rpc_listener **ret, struct err *err);
-/* client_cert_required false: also accepts peers without a certificate (for join); their rpc_conn_peer() is NULL. */
+/* Listens for TLS connections. client_cert_required false: also accepts peers without a certificate (for join); their
+ * rpc_conn_peer() is NULL. -EINVAL: address is no IP address; otherwise the errno of bind(2) or listen(2). Owner of
+ * *ret: caller. */
 int rpc_listen_tls(uv_loop_t *loop, const char *address, int port, struct tls_context *tls, bool client_cert_required,
 		   uint32_t kinds, rpc_accept_cb cb, void *data, struct rpc_listener **ret, struct err *err);
 void rpc_listener_close(
@@ -63,14 +70,15 @@ typedef bool (*rpc_admit_cb)(void *data, const char *ip);
 void rpc_listener_set_admit(struct rpc_listener *l, rpc_admit_cb admit); /* data: as in on_accept */
 void rpc_conn_set_callbacks(struct rpc_conn *conn, const struct rpc_callbacks *cb, void *data);
 
-/* Returns the port that it listens on (for 0: the one that the kernel chose); 0 for unix sockets. */
+/* Returns the port that it listens on (for 0: the one that the kernel chose); 0 for unix sockets. Cannot fail. */
 int rpc_listener_port(const struct rpc_listener *l);
 
 /* Sends a frame. -ENOTCONN before on_open, -EMSGSIZE above LIMIT_FRAME_BYTES (nothing is sent), -EPIPE while closing,
  * -ENOBUFS if the queue limit is exceeded (the connection is then closed). */
 int rpc_send(struct rpc_conn *conn, enum frame_kind kind, const void *payload, size_t len);
+/* Packs a message, which stays the caller's, and sends it. Fails like rpc_send(). */
 int rpc_send_message(struct rpc_conn *conn, enum frame_kind kind, const ProtobufCMessage *message);
-/* Sends a payload in two parts without joining them first (header + raw bytes). */
+/* Sends a payload in two parts without joining them first (header + raw bytes). Fails like rpc_send(). */
 int rpc_send_parts(struct rpc_conn *conn, enum frame_kind kind, const void *head, size_t head_len, const void *body,
 		   size_t body_len);
 size_t rpc_conn_queued(const struct rpc_conn *conn); /* Returns the number of unsent bytes. */
@@ -93,8 +101,9 @@ void rpc_conn_close(struct rpc_conn *conn, const char *refusal);
 void rpc_conn_turn_away(struct rpc_conn *conn, const char *refusal);
 /* Takes the socket out of an open TLS connection for another protocol. *ret_fd: the caller's, blocking. secret:
  * receives len bytes that only the two ends of this connection know (RFC 8446 section 7.5, with this label). Both sides
- * must have agreed on this moment, and nothing may be in transit. -EBUSY: there are unsent or unread data. The
- * connection itself then ends silently (on_close, rc 0). */
+ * must have agreed on this moment, and nothing may be in transit. The connection itself then ends silently (on_close,
+ * rc 0). -EBUSY: there are unsent or unread data; -ENOTCONN: it is no open TLS connection; -EPROTO: the secret cannot
+ * be derived; otherwise the errno of fcntl(2). */
 int rpc_conn_detach(struct rpc_conn *conn, const char *label, void *secret, size_t len, int *ret_fd, struct err *err);
 /* Returns the other end for logs: "10.0.0.2:8001", "/run/gantry/ctl.sock". Never NULL. */
 const char *rpc_conn_address(const struct rpc_conn *conn);

@@ -59,7 +59,8 @@ struct rpc_conn {
 
 /* ---- rpc.c */
 struct rpc_conn *rpc__conn_new(uv_loop_t *loop, uint32_t kinds, char *label);
-/* Called when the stream is connected: unix sockets are open, TLS starts its handshake. */
+/* Called when the stream is connected: unix sockets are open, TLS starts its handshake. Fails like rpc_tls_new() or
+ * uv_read_start(). */
 int rpc__conn_start(struct rpc_conn *c, struct tls_context *tls, bool server, bool cert_required,
 		    const char *expected_name, struct err *err);
 /* Ends the connection immediately with this error; on_close comes later. The first error counts. */

@@ -13,20 +13,24 @@
 
 struct rpc_tls;
 
-/* out must outlive the session. cert_required: servers only. expected_name may be NULL. */
+/* Creates a TLS session. out must outlive the session. cert_required: servers only. expected_name may be NULL. -ENOMEM:
+ * OpenSSL cannot create it. Owner of *ret: caller. */
 int rpc_tls_new(const struct tls_context *tls, bool server, bool cert_required, const char *expected_name,
 		const char *label, struct buf *out, struct rpc_tls **ret, struct err *err);
 struct rpc_tls *rpc_tls_free(struct rpc_tls *t);
 void rpc_tls_input(struct rpc_tls *t, const void *data, size_t len);
-/* Returns 1 if the handshake is done and the peer is the expected one; 0 while waiting for the peer; negative if it
- * failed. *ret_can_refuse: the session works (a refusal can be sent), only the peer's names are wrong. */
+/* Returns 1 if the handshake is done and the peer is the expected one; 0 while waiting for the peer; -EACCES if one
+ * side does not accept the other's certificate; -EPROTO for any other failure of TLS. *ret_can_refuse: the session
+ * works (a refusal can be sent), only the peer's names are wrong. */
 int rpc_tls_handshake(struct rpc_tls *t, bool *ret_can_refuse, struct err *err);
-/* Decrypts all available data into the parser. Returns 1 if the peer has ended the session properly, 0 otherwise. */
+/* Decrypts all available data into the parser. Returns 1 if the peer has ended the session properly, 0 otherwise. Fails
+ * like rpc_tls_handshake(). */
 int rpc_tls_read(struct rpc_tls *t, struct frame_parser *parser, struct err *err);
+/* Encrypts data into the session's output. -EPIPE: the session has failed or ended. */
 int rpc_tls_write(struct rpc_tls *t, const void *data, size_t len);
 /* Ends the output, so that the peer can tell this from an interruption. */
 void rpc_tls_goodbye(struct rpc_tls *t);
-/* Exports keying material for other purposes (RFC 8446 section 7.5). */
+/* Exports keying material for other purposes (RFC 8446 section 7.5). -EPROTO: OpenSSL cannot derive it. */
 int rpc_tls_export(struct rpc_tls *t, const char *label, void *out, size_t len);
 /* Returns the peer's host name; NULL without a certificate or before the handshake. */
 const char *rpc_tls_peer(const struct rpc_tls *t);

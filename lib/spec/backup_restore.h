@@ -19,6 +19,7 @@ struct restore_wish {
 
 /* Returns the command that restores the backup: a specification with free names for its volumes, and for a new domain
  * with an own UUID and MAC addresses. m: needs the domains and volumes. random: 64 random bytes from the caller. Errors
- * have a status. Owner of *ret: caller. */
+ * have a status. -EEXIST: the domain still exists, or no name is free for a volume; -EBADMSG: the backup lacks the
+ * configuration; -EINVAL: a disk needs a pool, or the specification is invalid. Owner of *ret: caller. */
 int backup_restore_plan(const Gantry__ClusterModel *m, const Gantry__Backup *b, const struct restore_wish *wish,
 			const uint8_t random[64], Gantry__CmdBackupRestore **ret, struct err *err);

@@ -22,5 +22,5 @@ void cloud_init_keep(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was);
 void cloud_init_renew(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was);
 /* Removes the instance-id, hostname and address, for a copy of the domain. */
 void cloud_init_forget_identity(Gantry__DomainSpec *spec);
-/* Checks the data. -EINVAL: the text begins with the key of xl.cfg. */
+/* Checks the data. -EINVAL: the text begins with the key of xl.cfg. -EFBIG: the data are too large. */
 int cloud_init_check(const Gantry__DomainSpec *spec, struct err *err);

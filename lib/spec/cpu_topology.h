@@ -14,7 +14,8 @@ struct cpu_topology {
 	uint32_t sockets, cores, threads;
 };
 
-/* -EINVAL: the vCPUs do not fit; the text begins with a key of xl.cfg. */
+/* Computes the CPU topology that the guest sees. -EINVAL: the vCPUs do not fit; the text begins with a key of
+ * xl.cfg. */
 int cpu_topology_of(const Gantry__DomainSpec *spec, struct cpu_topology *ret, struct err *err);
 /* Returns the fewest vCPUs that fit, for a file that does not give their number. */
 uint32_t cpu_topology_least(const Gantry__DomainSpec *spec);

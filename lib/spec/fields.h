@@ -32,7 +32,7 @@ struct spec_field {
 /* In the order in which xlcfg_write() writes them. The last one has no key. */
 extern const struct spec_field spec_fields[];
 
-/* NULL: there is none. */
+/* Returns the field with this key of xl.cfg, or NULL. */
 const struct spec_field *spec_field_find(const char *key);
 /* The row of a field of DomainSpec, or of a text in Disk, Nic or Display; NULL: it has none. */
 const struct spec_field *spec_field_of(const ProtobufCMessageDescriptor *message, size_t offset);

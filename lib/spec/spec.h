@@ -22,8 +22,8 @@ void spec_choose_accel(Gantry__DomainSpec *spec);
  * length of each text, the total size. The model checks every specification with it. -EINVAL, status 65; the text names
  * the key. */
 int spec_check(const Gantry__DomainSpec *spec, struct err *err);
-/* The same for an existing domain, whose name is not checked again: a rename accepts more characters.
- * was NULL: a new domain. */
+/* The same for an existing domain, whose name is not checked again: a rename accepts more characters. was NULL: a new
+ * domain. Fails like spec_check(). */
 int spec_check_edited(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *was, struct err *err);
 /* Checks only the form and length of each text. The agent calls it before it passes a specification to QEMU, the kernel
  * or a tool. -EINVAL; the text begins with the key. */
@@ -33,7 +33,7 @@ struct spec_place {
 	char key[24];
 	size_t item;
 };
-/* As spec_check(), with the place of the fault. The text begins with the key, and does not name the domain. */
+/* As spec_check(), with the place of the fault. -EINVAL: the text begins with the key, and does not name the domain. */
 int spec_find_fault(const Gantry__DomainSpec *spec, struct spec_place *ret, struct err *err);
 /* Returns whether QEMU loads the specification's kernel. A pv or pvh domain with a boot loader (pygrub, pv-grub) boots
  * from its disk. */

@@ -12,9 +12,9 @@ struct vdev {
 	uint32_t partition; /* 0: the whole disk */
 };
 
-/* -EINVAL if text names no disk; *ret is then untouched. */
+/* Parses the name of a disk, such as "xvda". -EINVAL if text names no disk; *ret is then untouched. */
 int vdev_parse(const char *text, struct vdev *ret);
-/* Order in which a guest meets its disks: by disk, then partition, then family. <0, 0, >0. */
+/* Order in which a guest meets its disks: by disk, then partition, then family. <0, 0, >0. Cannot fail. */
 int vdev_compare(const struct vdev *a, const struct vdev *b);
 /* Returns the number that stands for the disk in XenStore: 51712 for xvda. */
 uint32_t vdev_number(const struct vdev *v);

@@ -1,5 +1,6 @@
 /* The state that the parts of the xl.cfg reader share: the file, the new specification, warnings. Internal to the
- * reader. Pure. Returned values are borrowed from the file. */
+ * reader. Pure. Returned values are borrowed from the file. Errors of all functions: -EINVAL if a setting is invalid or
+ * missing, with the text in r->err. */
 #pragma once
 
 #include <stdbool.h>
@@ -25,13 +26,13 @@ const struct xlcfg_setting *xlcfg__find(const struct xlcfg_reader *r, const char
 
 /* These functions leave *ret as it is if the key is not set. A list in place of a single value is an error. */
 int xlcfg__read_string(struct xlcfg_reader *r, const char *key, const char **ret);
-/* Numbers may be quoted. */
+/* Reads a number from min to max, which may be quoted. */
 int xlcfg__read_number(struct xlcfg_reader *r, const char *key, int64_t min, int64_t max, int64_t *ret);
-/* Returns 1 for any number but 0. */
+/* Reads a flag: any number but 0 is true. */
 int xlcfg__read_bool(struct xlcfg_reader *r, const char *key, int64_t *ret);
 /* Reads a list of texts; a single value is an error. */
 int xlcfg__read_list(struct xlcfg_reader *r, const char *key, const struct xlcfg_setting **ret);
-/* Returns the index of the value in words, which end with NULL; "" is not one of them. The error lists them. */
+/* Sets *ret to the index of the value in words, which end with NULL; "" is not one of them. The error lists them. */
 int xlcfg__read_word(struct xlcfg_reader *r, const char *key, const char *const *words, int64_t *ret);
 /* Returns whether the whole text is a number, as strtoll() reads it with base 0. */
 bool xlcfg__is_number(const char *text, int64_t *ret);
@@ -50,7 +51,7 @@ int xlcfg__read_boot(struct xlcfg_reader *r);
 /* viridian. */
 int xlcfg__read_parts(struct xlcfg_reader *r);
 int xlcfg__read_display(struct xlcfg_reader *r);
-/* After the display, on which it depends. */
+/* Reads `usb`. Call it after the display, on which it depends. */
 int xlcfg__read_usb(struct xlcfg_reader *r);
 int xlcfg__read_disks(struct xlcfg_reader *r);
 int xlcfg__read_shares(struct xlcfg_reader *r);
@@ -58,5 +59,5 @@ int xlcfg__read_nics(struct xlcfg_reader *r);
 int xlcfg__read_cloud_init(struct xlcfg_reader *r);
 /* pci, usbdev, usbctrl and usbdevice. */
 int xlcfg__read_devices(struct xlcfg_reader *r);
-/* After the firmware and the disks. */
+/* Applies the defaults of the guest's operating system, after the firmware and the disks. */
 int xlcfg__complete_os(struct xlcfg_reader *r);

@@ -8,8 +8,10 @@
 #include "proto/domain.pb-c.h"
 #include "lib/spec/xlcfg_disk.h"
 
-/* -EINVAL: err has the error, *ret_offset its place in the text. note: as in xlcfg_disk.h. */
+/* Parses a NIC as in xl-network-configuration(5). -EINVAL: err has the error, *ret_offset its place in the text. note:
+ * as in xlcfg_disk.h. Owner of *ret: caller. */
 int xlcfg_vif_parse(const char *text, Gantry__Nic **ret, size_t *ret_offset, xlcfg_note_fn note, void *data,
 		    struct err *err);
-/* Reads a rate as in xl-network-configuration(5): "10Mb/s", "250KB/s@20ms". */
+/* Reads a rate as in xl-network-configuration(5): "10Mb/s", "250KB/s@20ms". -EINVAL: it is malformed or out of
+ * range. */
 int xlcfg_rate_parse(const char *text, uint64_t *ret_bytes_per_interval, uint32_t *ret_interval_us, struct err *err);

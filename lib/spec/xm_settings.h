@@ -3,5 +3,6 @@
 
 #include "lib/spec/xlcfg_reader.h"
 
-/* Translates nics, restart, dhcp, disks of three to five fields, and applies xm's defaults. */
+/* Translates nics, restart, dhcp, disks of three to five fields, and applies xm's defaults. -EINVAL: a setting is
+ * invalid. */
 int xm__translate(struct xlcfg_reader *r, const char *file_name);

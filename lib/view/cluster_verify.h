@@ -28,7 +28,7 @@ struct verify_input {
 };
 
 void cluster_verify(const struct verify_input *in, struct findings *out);
-/* Called by cluster_verify(). */
+/* Adds the findings about repositories and backup plans, for cluster_verify(). */
 void verify_backups(const struct verify_input *in, struct findings *out);
 void verify_firewall(const struct verify_input *in, struct findings *out);
 /* Adds a finding; takes over subject and remedy. */

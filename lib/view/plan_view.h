@@ -14,6 +14,7 @@ struct plan_sum {
 	size_t down;	  /* not HA: not restarted automatically */
 };
 
+/* Returns the domain of a move (borrowed from m), or NULL. */
 const Gantry__Domain *plan_domain(const Gantry__CtlModel *m, const Gantry__PlanMove *move);
 /* Returns whether an HA domain runs now and would not run afterwards. */
 bool plan_finds_no_room(const Gantry__CtlModel *m, const Gantry__PlanMove *move);

@@ -40,7 +40,8 @@ struct stable_object {
 
 extern const struct stable_object stable_objects[STABLE_KINDS];
 
-/* Returns all keys of this kind, with null for missing values. Takes `whole` over; NULL and null return null. */
+/* Returns all keys of this kind, with null for missing values. Takes `whole` over; NULL and null return null. Owner:
+ * caller. */
 json_t *stable_json(enum stable_kind kind, json_t *whole);
 /* The same, but reads the values that `computed` lacks from the message. For long lists: it converts only the fields
  * that are shown. */

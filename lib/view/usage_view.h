@@ -16,8 +16,9 @@ extern const struct usage_figure usage_figures[]; /* the last one has no key */
 
 /* Reads how far back a user asks: "90m", "1d". -EINVAL: the text names `what`. */
 int usage_view_since(const char *what, const char *text, uint64_t *ret_s, struct err *err);
-/* Returns a history: step_s, note, and the lists time_ms and one for each figure, with an item for each step. What
- * was not measured is null. */
+/* Returns a history: step_s, note, and the lists time_ms and one for each figure, with an item for each step. What was
+ * not measured is null. Owner: caller. */
 json_t *usage_view_history(const Gantry__CtlUsage *usage);
-/* Returns totals: since_ms, note, and the lists hosts and domains of those that were measured, the busiest first. */
+/* Returns totals: since_ms, note, and the lists hosts and domains of those that were measured, the busiest first.
+ * Owner: caller. */
 json_t *usage_view_totals(const Gantry__CtlUsage *usage);

@@ -22,7 +22,8 @@ const char *view_state_word(const Gantry__CtlModel *m, const Gantry__Domain *d);
 const Gantry__NetworkReport *view_network_report(const Gantry__HostSoft *soft, const Gantry__Network *n);
 /* Finds a problem that the host reports about itself, by its kind. */
 const Gantry__HostTrouble *view_host_trouble(const Gantry__CtlModel *m, uint32_t node_id, const char *kind);
-/* Returns a warning if a network card names no bridge and no host's own bridge has an uplink. Owner: caller. */
+/* Returns a warning if a network card names no bridge and no host's own bridge has an uplink; otherwise NULL. Owner:
+ * caller. */
 char *view_bridge_warning(const Gantry__CtlModel *m, const Gantry__DomainSpec *spec);
 /* Returns the number of domains on this host. */
 size_t view_domains_on(const Gantry__CtlModel *m, const char *host);

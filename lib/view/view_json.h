@@ -7,7 +7,7 @@
 
 #include "proto/ctl.pb-c.h"
 
-/* m: NULL if only the domain itself is known */
+/* Returns a domain as JSON. m: NULL if only the domain itself is known */
 json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, bool whole);
 /* Returns the changes that take effect at the next start, with their new values. */
 json_t *view_pending_json(const Gantry__Domain *d);
@@ -19,6 +19,6 @@ json_t *view_template_json(const Gantry__CtlModel *m, const Gantry__Domain *d);
 json_t *view_rule_json(const Gantry__PlacementRule *r);
 /* Without the domain's configuration, which is long. damage: why it cannot be read, or NULL. */
 json_t *view_backup_json(const Gantry__Backup *b, const char *repository, const char *damage);
-/* m: NULL if the progress is not known */
+/* Returns a task as JSON. m: NULL if the progress is not known */
 json_t *view_task_json(const Gantry__CtlModel *m, const Gantry__Task *task, bool whole);
 json_t *view_event_json(const Gantry__Event *e, bool whole);

@@ -5,15 +5,17 @@
 
 struct disk_index;
 
-/* For writing: of a disk of size_bytes. */
+/* Creates an empty list for writing a disk of size_bytes. Owner: caller. */
 struct disk_index *disk_index_new(const struct repo *repo, uint64_t size_bytes);
-/* For reading; parts of the list are read when they are needed. During a backup they may be deleted together with the
- * earlier backup that has them (-ENOENT): read the whole disk then. */
+/* Opens the list of a disk's chunks for reading; parts of the list are read when they are needed. During a backup they
+ * may be deleted together with the earlier backup that has them (-ENOENT): read the whole disk then. -EBADMSG: the list
+ * does not fit the disk's size. Owner of *ret: caller. */
 int disk_index_open(struct repo *repo, const Gantry__BackupDisk *disk, struct disk_index **ret, struct err *err);
 void disk_index_free(struct disk_index *ix);
 uint64_t disk_index_chunks(const struct disk_index *ix);
+/* Finds the name of a chunk by its number. Fails like repo_get(). */
 int disk_index_get(struct disk_index *ix, struct repo *repo, uint64_t chunk, struct chunk_name *ret, struct err *err);
 void disk_index_set(struct disk_index *ix, uint64_t chunk, const struct chunk_name *name);
-/* Stores the list and sets disk->index. */
+/* Stores the list and sets disk->index. Fails like repo_put(). */
 int disk_index_store(struct disk_index *ix, struct repo *repo, Gantry__BackupDisk *disk, uint64_t *stored,
 		     struct err *err);

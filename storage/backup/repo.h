@@ -1,7 +1,8 @@
 /* A repository of backups: chunks of disks, named by a keyed hash of their content, compressed, encrypted, and stored
  * once however many backups have them. docs/internals/repository.md has the format and the rules by which hosts and
  * clusters share a repository without locks. All functions block, and a struct repo may be used by one thread at a
- * time. Errors name the repository, the reason and the remedy. */
+ * time. Errors name the repository, the reason and the remedy. Whatever reads or writes objects can also fail with the
+ * store's errors (repo_store.h). */
 #pragma once
 
 #include <stdbool.h>
@@ -16,50 +17,64 @@
 struct repo;
 
 /* Opens a repository. create: makes one if the place is empty. -ENOENT: there is none; -EKEYREJECTED: it has another
- * key; -EMEDIUMTYPE: its id is another one than r->id. */
+ * key; -EMEDIUMTYPE: its id is another one than r->id; -EBADMSG: its mark is damaged; -ENOTEMPTY: it has backups but no
+ * mark; -ENOTSUP: an unknown format, or a store that cannot lock objects; -EINVAL: an invalid address or key, or
+ * another lock period. Owner of *ret: caller. */
 int repo_open(const Gantry__Repository *r, bool create, struct repo **ret, struct err *err);
-/* Another handle for another thread, with the same keys and the run that has begun. */
+/* Opens another handle for another thread, with the same keys and the run that has begun. Fails like repo_open(). Owner
+ * of *ret: caller. */
 int repo_share(const struct repo *repo, struct repo **ret, struct err *err);
 void repo_close(struct repo *repo);
 const Gantry__RepositoryMark *repo_mark(const struct repo *repo);
 
 /* ---- A run writes or reads chunks. While it lasts, no chunk that it may use is deleted. */
+/* Begins a run. -EBADMSG: a list of chunks to avoid is damaged. */
 int repo_run_begin(struct repo *repo, const char *who, struct err *err);
-/* For a run that reads backups and stores nothing: no chunk at all is deleted while it lasts. */
+/* For a run that reads backups and stores nothing: no chunk at all is deleted while it lasts. Fails like
+ * repo_run_begin(). */
 int repo_run_begin_reading(struct repo *repo, const char *who, struct err *err);
-/* At least every hour. -ESTALE: others have declared this run dead; it must end without a result. */
+/* Renews the run; call it at least every hour. -ESTALE: others have declared this run dead; it must end without a
+ * result. */
 int repo_run_renew(struct repo *repo, struct err *err);
 /* Until when what the run stores cannot be deleted; 0: it can. Chunks of a backup with another time may not be used
  * again. */
 uint64_t repo_locked_until(const struct repo *repo);
-/* When the other handles have finished, and also after a failure: GCs wait a day for a run that does not end. Does
- * nothing if no run has begun. */
+/* Ends the run. Call it when the other handles have finished, and also after a failure: GCs wait a day for a run that
+ * does not end. Does nothing if no run has begun. Fails with the errors of store_ops.remove(). */
 int repo_run_end(struct repo *repo, struct err *err);
 
-/* ---- Chunks. Stores data, at most chunk_bytes, unless the repository has it. Adds to *stored the bytes written. */
+/* ---- Chunks. Stores data, at most chunk_bytes, unless the repository has it. Adds to *stored the bytes written.
+ * -EINVAL: no run has begun, or the chunk is too large; -ENOSPC: the store is full. */
 int repo_put(struct repo *repo, const void *data, size_t len, struct chunk_name *ret, uint64_t *stored,
 	     struct err *err);
 /* Reads and verifies a chunk of exactly len bytes. -ENOENT; -EBADMSG: it is damaged. */
 int repo_get(struct repo *repo, const struct chunk_name *name, void *into, size_t len, struct err *err);
-/* For a verification: the next backups that have the content of these damaged or missing chunks store them again. */
+/* For a verification: the next backups that have the content of these damaged or missing chunks store them again.
+ * -EBADMSG: a list of chunks to avoid is damaged; -EFBIG: there are too many names. */
 int repo_report_damage(struct repo *repo, const struct chunk_name *names, size_t n, struct err *err);
 /* Whether a chunk of an earlier backup may be used again without reading the disk. Ask for each chunk: it may be about
  * to be deleted, or damaged. */
 bool repo_may_reuse(const struct repo *repo, const struct chunk_name *name);
 
-/* ---- Backups. Makes one visible; everything that it needs is stored. -ESTALE as above. */
+/* ---- Backups. Makes one visible; everything that it needs is stored. -ESTALE: as in repo_run_renew(); -EEXIST: the
+ * domain has a backup of that time; -EINVAL: its UUID is invalid; -EFBIG: the record is too large. */
 int repo_publish(struct repo *repo, const Gantry__Backup *b, struct err *err);
+/* Reads the record of a backup. -ENOENT: there is none; -EBADMSG: it is damaged; -EINVAL: the UUID is invalid. Owner of
+ * *ret: caller. */
 int repo_backup(struct repo *repo, const char *domain_uuid, uint64_t time_ms, Gantry__Backup **ret, struct err *err);
 /* Calls add() for each backup of a domain, or of all if domain_uuid is NULL, and stops when add() returns an error. A
- * backup that cannot be read is passed as NULL, with the reason. */
+ * backup that cannot be read is passed as NULL, with the reason. -EINVAL: the UUID is invalid. */
 int repo_list(struct repo *repo, const char *domain_uuid,
 	      int (*add)(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
 			 const struct err *why),
 	      void *data, struct err *err);
-int repo_delete(struct repo *repo, const char *domain_uuid, uint64_t time_ms,
-		struct err *err); /* -ENOENT; -EPERM: it is locked */
-/* Brings back what was deleted or overwritten after since_ms, if the repository has object locks. */
+/* Deletes a backup; gc frees its chunks later. -ENOENT: there is none; -EPERM: it is locked; -EINVAL: the UUID is
+ * invalid. */
+int repo_delete(struct repo *repo, const char *domain_uuid, uint64_t time_ms, struct err *err);
+/* Brings back what was deleted or overwritten after since_ms, if the repository has object locks. -ENOTSUP: it is no S3
+ * bucket. Also fails like store_open(). */
 int repo_recover(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n, struct err *err);
-/* Frees the chunks that no backup has. *ret_freed: bytes; *ret_waiting: chunks that runs may still use, for a later
- * GC. -EBADMSG: chunks of backups are missing, which does not keep the GC from its work. */
+/* Frees the chunks that no backup has. *ret_freed: bytes; *ret_waiting: chunks that runs may still use, for a later GC.
+ * -EBADMSG: chunks of backups are missing, which does not keep the GC from its work. Also -EBADMSG, and nothing is
+ * deleted, if a backup is damaged. -ECANCELED: it took so long that others have declared it dead. */
 int repo_gc(struct repo *repo, uint64_t *ret_freed, uint64_t *ret_waiting, struct err *err);

@@ -12,7 +12,7 @@ struct repo_crypt;
 struct repo_crypt *repo_crypt_new(const uint8_t key[REPO_KEY_BYTES]);
 void repo_crypt_free(struct repo_crypt *c);
 
-/* Proves that key and mark belong together. */
+/* Computes the digest by which a repository's mark shows that it belongs to this key. */
 void repo_crypt_check(const uint8_t key[REPO_KEY_BYTES], const Gantry__RepositoryMark *mark,
 		      uint8_t ret[REPO_DIGEST_BYTES]);
 void repo_crypt_digest(const void *data, size_t len, uint8_t ret[REPO_DIGEST_BYTES]);
@@ -27,5 +27,6 @@ size_t repo_crypt_object_max(size_t len);
 /* Verifies and decrypts an object in place. *ret_size: the length of its content. -EBADMSG: it is damaged, or was not
  * stored at this path. */
 int repo_crypt_unseal(struct repo_crypt *c, const char *path, struct buf *object, uint64_t *ret_size);
-/* Writes the content of an object that was decrypted, which has this size. -EBADMSG */
+/* Writes the content of an object that was decrypted, which has this size. -EBADMSG: it does not decompress to that
+ * size. */
 int repo_crypt_unpack(struct repo_crypt *c, const struct buf *object, void *into, size_t size);

@@ -1,7 +1,10 @@
 /* Where a repository keeps its objects: a folder, an NFS server or an S3 bucket. Names are paths of letters, digits,
  * '-' and '/': backups/X/Y and chunks/X/Y have two folders, all others have one. An object is complete or does not
  * exist. All functions block; one thread at a time. Errors name the object and the reason, and the caller adds the name
- * of the repository. They are never -ESTALE, which means that a run is over. */
+ * of the repository. They are never -ESTALE, which means that a run is over. They are those of the file system or NFS
+ * server (storage/pool_fs.h). For S3: -EACCES (HTTP 403), -ENOENT (404), -ENOSPC (507), -EAGAIN (the server stays
+ * busy), -EIO (another status), -EPERM (its certificate is not trusted), -EPROTO (TLS has failed), -ETIMEDOUT and
+ * -ECONNRESET (no reply). */
 #pragma once
 
 #include <stddef.h>
@@ -36,8 +39,11 @@ struct store_ops {
 	uint32_t list_lag_s; /* a new object may be missing from list() for so long */
 };
 
-/* Opens the store of r->url. -EINVAL: there is no such kind. */
+/* Opens the store of r->url. -EINVAL: there is no such kind. Also fails like store_files_open() or store_s3_open().
+ * Owner of *ret: caller. */
 int store_open(const Gantry__Repository *r, struct store **ret, struct err *err);
-/* dir: and nfs: */
+/* Opens a store at dir: or nfs:. Fails like dir__open() or nfs__open(). Owner of *ret: caller. */
 int store_files_open(const Gantry__Repository *r, struct store **ret, struct err *err);
+/* Opens a bucket. -EINVAL: the address is invalid; -EPROTO: the server's list of objects is invalid. Owner of *ret:
+ * caller. */
 int store_s3_open(const Gantry__Repository *r, struct store **ret, struct err *err);

@@ -95,10 +95,11 @@ struct ceph {
 	uint64_t room, length;
 };
 
-/* NULL: the libraries are missing. */
+/* Loads librados and librbd. Returns NULL, with the text in err, if they are missing. */
 const struct ceph_lib *ceph__lib(struct err *err);
-/* Sets "cannot WHAT: " and the reason; rc: a negative errno, which is returned. */
+/* Sets "cannot WHAT: " and the reason; rc: a negative errno, which is returned. Cannot fail itself. */
 int ceph__error(struct err *err, int rc, const char *what);
+/* Opens an image, which the caller closes. -ENOENT: there is none. Also fails like rbd_open(). */
 int ceph__open_image(struct ceph *c, const char *name, bool writes, rbd_image_t *ret, struct err *err);
 
 /* ---- ceph_clients.c: makes Ceph refuse former writers. A lease keeps a second host from writing as long as everybody
@@ -106,22 +107,27 @@ int ceph__open_image(struct ceph *c, const char *name, bool writes, rbd_image_t 
  * So each agent notes the clients of Ceph that its QEMUs are, and who takes over a lease first has the noted ones
  * blocklisted. RBD's own lock does not replace this: librbd hands it over to whoever writes. */
 
-/* Nobody may use the image: refuses the clients of this host that have it open, which were killed; others: all. */
+/* Nobody may use the image: refuses the clients of this host that have it open, which were killed; others: all. Fails
+ * like ceph__open_image(), rbd_watchers_list() or rados_break_lock(). */
 int ceph__shut_out(struct ceph *c, const char *file, bool others, struct err *err);
 void ceph__clients_close(struct ceph *c);
 
 /* ---- records: up to some hundred bytes, with a key in a folder. An object of RADOS is the folder, its omap the
  * records: so all of them are read at once, and nothing searches the whole pool. No content is empty. */
 enum ceph_put { CEPH_PUT_NEW, CEPH_PUT_OLD, CEPH_PUT_ANY }; /* -EEXIST; -ENOENT; creates the folder as well */
+/* Writes a record. -EEXIST: CEPH_PUT_NEW finds one; -ENOENT: CEPH_PUT_OLD finds none. Also fails like
+ * rados_write_op_operate2(). */
 int ceph__record_put(struct ceph *c, const char *folder, const char *key, const void *data, size_t len,
 		     enum ceph_put how, struct err *err);
-int ceph__record_remove(struct ceph *c, const char *folder, const char *key, struct err *err); /* -ENOENT */
+/* Removes a record. -ENOENT: there is none. Also fails like rados_write_op_operate2(). */
+int ceph__record_remove(struct ceph *c, const char *folder, const char *key, struct err *err);
 /* Calls each() until it fails. -ENOENT: no such folder. */
 int ceph__record_list(struct ceph *c, const char *folder,
 		      int (*each)(void *data, const char *key, const char *value, size_t len), void *data,
 		      struct err *err);
+/* Appends at most max bytes of a record to ret. -ENOENT: there is none. Also fails like rados_read_op_operate(). */
 int ceph__record_get(struct ceph *c, const char *folder, const char *key, size_t max, struct buf *ret, struct err *err);
-/* -EEXIST */
+/* Creates a directory of records. -EEXIST: there is one. Also fails like rados_write_op_operate2(). */
 int ceph__folder_make(struct ceph *c, const char *folder, struct err *err);
-/* -ENOENT, -ENOTEMPTY */
+/* Removes it. -ENOENT: there is none; -ENOTEMPTY: it has records. Also fails like rados_write_op_operate2(). */
 int ceph__folder_remove(struct ceph *c, const char *folder, struct err *err);

@@ -5,13 +5,14 @@
 #include "storage/drivers/lvm_command.h"
 
 /* Checks that the group's lock manager (lvm_group.lock) fits the pool, and sets scope->sanlock. had_sanlock:
- * Pool.sanlock. -EINVAL, -ENOTSUP */
+ * Pool.sanlock. -EINVAL: it does not fit; -ENOTSUP: the cluster cannot use that lock manager. */
 int lvm_lockspace_check(struct lvm_scope *scope, const char *group, const char *manager, bool had_sanlock,
 			struct err *err);
 /* Joins the lock space if this host is not in it. *joined is 0 before the first call. Success sets it to another
- * number, which changes whenever the host has lost its locks. */
+ * number, which changes whenever the host has lost its locks. Fails like sanlock_join() or lvm_run(). */
 int lvm_lockspace_join(const struct lvm_scope *scope, const char *group, uint64_t *joined, struct err *err);
-/* Sets up the scope for creating a shared group. LVM gives it the lock manager that runs on this host. */
+/* Sets up the scope for creating a shared group. LVM gives it the lock manager that runs on this host. Fails like
+ * sanlock_check() if sanlock runs. */
 int lvm_lockspace_prepare(struct lvm_scope *scope, const char *group, struct err *err);
 /* Finds out what this host lacks for the locks. */
 void lvm_lockspace_facts(const struct lvm_scope *scope, const char *group, Gantry__PoolFacts *facts);

@@ -39,10 +39,10 @@ void nfs_call_take_pointer(struct nfs_call *c, void *data);
 /* One try of an operation. -EAGAIN: the connection was lost. */
 typedef int (*nfs_attempt)(struct nfs_server *n, void *args, struct err *err);
 /* Connects if necessary, and calls attempt() until it has a result. -ETIMEDOUT: the server has not answered for 10 s.
- */
+ * -ENOMEM: libnfs has no context; otherwise the errors of attempt(). */
 int nfs_server_run(struct nfs_server *n, nfs_attempt attempt, void *args, struct err *err);
 /* For an attempt: waits until the call is done. queued: the return value of its libnfs function; what: a verb, for the
- * message. After -EAGAIN the connection, the open file and all calls are gone. */
+ * message. After -EAGAIN the connection, the open file and all calls are gone. Any other error is the server's. */
 int nfs_server_wait(struct nfs_server *n, struct nfs_call *c, int queued, const char *what, struct err *err);
 /* Sets the deadline to ms from now; 0: the default. */
 void nfs_server_give_time(struct nfs_server *n, int ms);

@@ -77,7 +77,8 @@ size_t core_map_bytes(uint64_t size);
 /* Takes ownership of r (malloc). The range must be inside the volume. */
 void core_add(struct core *c, struct request *r);
 void core_local_done(struct core *c, struct request *r, int rc);
-/* rc: only reads may fail. If the other side cannot write, the link has to be closed. */
+/* Records that the other side has completed a request. rc: only reads may fail. If the other side cannot write, the
+ * link has to be closed. */
 void core_remote_done(struct core *c, struct request *r, int rc);
 void core_map_done(struct core *c, int rc);
 /* The client is gone. What has not begun never will; its next requests see all that has. */
@@ -97,7 +98,7 @@ void core_link_up(struct core *c, const struct core_hello *secondary, const uint
 void core_link_down(struct core *c); /* or could not be opened */
 void core_serve(struct core *c);     /* becomes the secondary */
 void core_lead(struct core *c);	     /* becomes a primary */
-/* Gives permission if the round is one since which both sides were not equal. */
+/* Gives permission if the round is one since which both sides were not equal. Returns whether it did. */
 bool core_permit(struct core *c, uint64_t round);
 void core_tick(struct core *c);	  /* once a second */
 void core_settle(struct core *c); /* Nothing more is written for now, so the map can be cleared soon. */
@@ -106,7 +107,7 @@ enum core_state core_state(const struct core *c);
 uint64_t core_round(const struct core *c);
 bool core_permitted(const struct core *c);
 uint64_t core_unsent_bytes(const struct core *c);
-/* Finds a request that the other side is working on. */
+/* Finds a request that the other side is working on, or returns NULL. */
 struct request *core_find_remote(const struct core *c, uint64_t id);
 /* Returns for how many seconds the other side has been working on its oldest request. */
 unsigned core_waits(const struct core *c);

@@ -8,8 +8,9 @@
 #include "storage/replica/core.h"
 
 struct disk;
-/* Locks the map, for which it waits at most wait_s seconds. A map that is missing, unusable or of another pair of
- * replicas is created with every part. */
+/* Opens the image and locks the map, for which it waits at most wait_s seconds. A map that is missing, unusable or of
+ * another pair of replicas is created with every part. -EBUSY: the map stays locked; -EINVAL: the image is empty;
+ * otherwise the errno of open(2), write(2) or fsync(2). Owner of *ret: caller. */
 int disk_open(uv_loop_t *loop, const char *image, const char *map, const char *pair, unsigned wait_s, struct disk **ret,
 	      struct err *err);
 uint64_t disk_size(const struct disk *d);

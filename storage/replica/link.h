@@ -12,10 +12,12 @@
 #define LINK_STUCK_S 20 /* the same for one that does not complete a request */
 
 struct link;
-/* pki: folder with ca.crt, host.crt and host.key. The core belongs to the caller and lives longer. */
+/* Creates the link to the other replica. pki: folder with ca.crt, host.crt and host.key. The core belongs to the caller
+ * and lives longer. */
 struct link *link_new(uv_loop_t *loop, const char *pki, const char *volume, uint64_t size, struct core *core);
 /* Become a primary, or the secondary, and end what was before. */
 void link_connect(struct link *l, const Gantry__ReplicaConnect *order);
+/* Becomes the secondary and listens for the primary. Fails like tls_context_load() or rpc_listen_tls(). */
 int link_serve(struct link *l, const Gantry__ReplicaServe *order, struct err *err);
 void link_end(struct link *l); /* is neither */
 /* Sends a request to the secondary. */
@@ -25,4 +27,5 @@ void link_answer(struct link *l, struct request *r);
 void link_tick(struct link *l); /* once a second */
 
 const char *link_reason(const struct link *l); /* why there is no other side; "" if nothing is known */
-int link_port(const struct link *l);	       /* of the secondary; 0: none */
+/* Returns the port that the secondary listens on, or 0. Cannot fail. */
+int link_port(const struct link *l);

@@ -41,7 +41,7 @@ struct replica_paths {
 char **replica_arguments(const struct replica_paths *paths);
 
 /* Connects to a running process: reports arrive by cb->on_frame, replica_report() reads them. Orders are sent with
- * rpc_send_message(conn, FRAME_REPLICA, &order->base). */
+ * rpc_send_message(conn, FRAME_REPLICA, &order->base). Fails like rpc_connect_unix(). */
 int replica_connect(uv_loop_t *loop, const char *control, const struct rpc_callbacks *cb, void *data,
 		    struct rpc_conn **ret, struct err *err);
 /* Returns the report in a frame; NULL: it cannot be read. Owner: caller (gantry__replica_report__free_unpacked). */

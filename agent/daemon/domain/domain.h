@@ -188,7 +188,9 @@ static inline void host_wake(struct host *h)
 }
 uint64_t host_now_ms(const struct host *h);
 
+/* Returns the domain with this UUID (borrowed), or NULL. */
 struct domain *host_find_domain(const struct host *h, const char *uuid);
+/* The same by name or UUID. */
 struct domain *host_find_domain_named(const struct host *h, const char *name_or_uuid);
 /* Finds the domain, or creates it (absent). -ENOSPC at LIMIT_DOMAINS. */
 int host_get_domain(struct host *h, const char *uuid, const char *name, struct domain **ret, struct err *err);
@@ -220,19 +222,21 @@ const Gantry__DomainGoal *host_goal(const struct host *h, const char *uuid);
 const Gantry__MigrationGoal *host_migration_goal(const struct host *h, const char *uuid);
 /* Whether the domain is the destination of a guest that comes from another cluster. */
 bool domain_is_from_peer(const struct domain *d);
-/* The volume of a disk that is filled from a backup while its domain runs. */
+/* Returns the volume of a disk that is filled from a backup while its domain runs, or NULL. */
 const Gantry__Volume *host_fill_goal(const struct host *h, const Gantry__Disk *disk);
 
 /* Returns the socket on which gantry-replica serves a volume that exists on two hosts to QEMU. Owner: caller. */
 char *volume_replica_socket(const char *pool, const char *volume);
-/* Returns what the domain's QEMU opens for the disk. Owner: caller. */
+/* Returns what the domain's QEMU opens for the disk. Fails like storage_disk_uri(), or with the errno of chown(2).
+ * Owner: caller. */
 int domain_disk_uri(const struct domain *d, const Gantry__Disk *disk, char **ret, struct err *err);
 
 /* Free memory for more domains, in pages of this kind, in bytes. */
 uint64_t host_memory_free(const struct host *h, Gantry__HugePages pages);
 /* Memory for domains in ordinary pages, in bytes: free and used. */
 uint64_t host_memory(const struct host *h);
-/* Chooses kvm or tcg for this domain on this host. -EAGAIN until the host knows what works; -ENOTSUP. */
+/* Chooses kvm or tcg for this domain on this host. -EAGAIN until the host knows what works; -ENOTSUP: the domain
+ * requires KVM, which does not work here. */
 int host_accel_for(const struct host *h, const Gantry__DomainSpec *spec, const char **ret, struct err *err);
 /* Paths of a domain's folder and logs. Owner: caller. */
 char *domain_run_dir(const char *uuid);

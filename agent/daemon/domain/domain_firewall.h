@@ -10,7 +10,8 @@ bool domain_firewall_protects(const struct domain *d);
 /* Whether the goals have other rules than those of the last domain_firewall_set(). */
 bool domain_firewall_is_stale(struct host *h);
 /* Sets the rules for all taps of the host. unfiltered: why a protected domain is not; NULL: all are. A failure is
- * logged and reported, and is returned unless no rule set is in use. No guest may get a new tap then. */
+ * logged and reported, and is returned unless no rule set is in use. No guest may get a new tap then. Fails like
+ * port_filter_new() or port_filter_set(). */
 int domain_firewall_set(struct host *h, const struct filter_port *ports, size_t n, const char *unfiltered,
 			struct err *err);
 /* Attaches the filter again where somebody has removed it. */

@@ -16,5 +16,5 @@ void domain_launch_remove(struct domain *d);
  * to it. */
 bool domain_launch_disk_needs_root(const struct domain *d, const Gantry__Disk *disk);
 /* Checks that a plain file or device can be used. -EEXIST if another domain of this host has it too and one of them
- * writes to it. */
+ * writes to it. Otherwise the errno of access(2). */
 int domain_launch_check_disk(const struct domain *d, const Gantry__Disk *disk, struct err *err);

@@ -38,20 +38,23 @@ const struct plug *domain_plugs_find(const struct domain *d, const char *key);
  * agent connects it. Owner: caller. */
 char *domain_plugs_tap(const struct domain *d, const Gantry__DomainSpec *spec, size_t nic);
 
-/* Each wants a plug for a device with a script, and keeps one that is the same. -ENOENT, -EPERM: this host does not
- * have the script, or may not run it. */
+/* Requests a plug for a disk with a script, and keeps one that is the same. -ENOENT, -EPERM: this host does not have
+ * the script, or may not run it. -EINVAL: the target cannot be passed to a script. */
 int domain_plugs_want_disk(struct domain *d, const Gantry__DomainSpec *spec, size_t disk, struct err *err);
+/* The same for a NIC. Fails like domain_plugs_check_script(). */
 int domain_plugs_want_nic(struct domain *d, const Gantry__DomainSpec *spec, size_t nic, const char *tap,
 			  const char *bridge, struct err *err);
 /* Wants the plug with this key no longer; NULL: none at all. */
 void domain_plugs_drop(struct domain *d, const char *key);
 /* Returns the device that the script has made for a disk; NULL: none. Owner: caller. */
 char *domain_plugs_device(const struct domain *d, const char *vdev);
-/* Checks that a script is an executable file that only root can change. */
+/* Checks that a script is an executable file that only root can change. -ENOENT: it is missing; -EPERM: it is not such
+ * a file. */
 int domain_plugs_check_script(const struct domain *d, const char *path, struct err *err);
 
 /* Frees the plug. */
 void domain_plugs_remove(struct domain *d, struct plug *p);
+/* Writes the record of the domain's plugs. -ENOMEM: it cannot be encoded. Also fails like atomic_file_write(). */
 int domain_plugs_record(const struct domain *d, struct err *err);
 /* Reads the record of an earlier agent. What that had only begun is not wanted. */
 void domain_plugs_adopt(struct domain *d);

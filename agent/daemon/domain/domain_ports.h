@@ -12,9 +12,11 @@ char **domain_port_names(const struct domain *d);
  * False: an Open vSwitch bridge, in which the host itself receives nothing from the guests' VLANs. */
 bool host_bridge_of(const struct host *h, const Gantry__Nic *nic, char ret[16]);
 /* Creates the tap, and the network if it is missing. A NIC with a script gets a plug, and its tap is in no bridge yet.
- * *ret_name: owner: caller. */
+ * *ret_name: owner: caller. -ENOTSUP: the bridge cannot enforce ip=, rate= or the firewall. Also fails like
+ * network_up(), bridge_ensure(), tap_create() or domain_plugs_want_nic(). */
 int domain_port_add(struct domain *d, const Gantry__DomainSpec *spec, size_t nic, char **ret_name, struct err *err);
-/* Updates the rules for the taps of all domains. */
+/* Updates the rules for the taps of all domains. -ENOTSUP: a bridge cannot enforce the firewall. Also fails like
+ * domain_firewall_set() or nft_table_set(). */
 int domain_ports_guard(struct host *h, struct err *err);
 /* Repeats that from time to time, in case somebody has flushed the rules, and follows changes of the firewall at once.
  */

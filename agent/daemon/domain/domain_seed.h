@@ -4,5 +4,6 @@
 
 #include "agent/daemon/domain/domain.h"
 
-/* Creates the image; cb is called later, once, and the domain must exist until then. */
+/* Creates the image; cb is called later, once, and the domain must exist until then. Fails like atomic_file_write() or
+ * subprocess_run(). cb gets the errors of subprocess_check(). */
 int domain_seed_provide(struct domain *d, storage_cb cb, void *data, struct err *err);

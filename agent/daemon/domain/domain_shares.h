@@ -4,7 +4,8 @@
 
 #include "agent/daemon/domain/domain.h"
 
-/* Starts them before QEMU; the run folder has to exist. */
+/* Starts them before QEMU; the run folder has to exist. -EINVAL: a share is invalid; -EACCES: this host does not allow
+ * its path; otherwise the errno of open(2), or the errors of spawn_start() and pidfile_write(). */
 int domain_shares_start(struct domain *d, struct err *err);
 /* Ends those that are left, because QEMU never connected to them. */
 void domain_shares_end(const struct domain *d);

@@ -7,7 +7,7 @@
 #include "hypervisor/xenstore/xs_client.h"
 
 void domain_store_init(struct host *h);
-/* Called once per pass, after the domains. */
+/* Reconciles the domains' nodes in XenStore. Called once per pass, after the domains. */
 void domain_store_update(struct host *h);
 /* Adds what the cluster has to learn: the domains' own parts, and the changes that were requested. */
 void domain_store_report(const struct host *h, Gantry__AgentReport *report);

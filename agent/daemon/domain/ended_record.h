@@ -6,7 +6,8 @@
 
 #include "agent/daemon/domain/domain.h"
 
-/* If this fails, the end must not be reported. */
+/* Records how the domain has ended. If this fails, the end must not be reported. -EINVAL: it cannot be encoded as JSON.
+ * Also fails like atomic_file_write(). */
 int ended_record_write(const struct domain *d, struct err *err);
 /* At the start, before the first report: reads all records. An unreadable one is logged and left in place. */
 void ended_record_load_all(struct host *h);

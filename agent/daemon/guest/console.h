@@ -13,7 +13,8 @@
 void console_attach(struct domain *d, bool from_log);
 /* Tells the watchers why QEMU has ended. */
 void console_detach(struct domain *d, const char *why);
-/* Sends the history first. -ENOENT: no such domain here; -EBUSY: the console has a writer already. */
+/* Attaches a client to a domain's console, and sends the history first. -ENOENT: no such domain here; -EBUSY: the
+ * console has a writer already, or the client has a console. */
 int console_open(struct client *c, const Gantry__ConsoleOpen *open, struct err *err);
 /* Sends keystrokes without becoming the writer. */
 void console_type(struct domain *d, const void *data, size_t len);

@@ -9,9 +9,11 @@
 typedef void (*core_file_cb)(void *data, int rc, const struct err *err);
 
 /* Creates a file. ret_path: the path of a file that is kept (owner: caller); NULL: the file has no name and disappears
- * when it is closed. -EFBIG, -ENOSPC. */
+ * when it is closed. -EFBIG: the guest's memory exceeds the limit for core files; -ENOSPC: the core would not fit;
+ * otherwise the errno of mkdir(2) or open(2). */
 int core_file_create(const struct domain *d, int *ret_fd, char **ret_path, struct err *err);
-/* Writes the core. fd may be closed as soon as this returns. The domain is `pending` until cb. */
+/* Writes the core. fd may be closed as soon as this returns. The domain is `pending` until cb. -EBUSY: a core is being
+ * written already; -ENOTCONN: QEMU has no QMP session. Also fails like qmp_send_fd(). */
 int core_file_write(struct domain *d, int fd, core_file_cb cb, void *data, struct err *err);
 bool core_file_is_written(const struct domain *d);
 /* QEMU has ended, or its connection is lost. */

@@ -12,7 +12,8 @@ void domain_last_ended(struct domain *d, enum guest_end end, const char *reason)
 /* Finds the same by QEMU's status, for an agent that has missed the event: shutdown, guest-panicked, watchdog; others
  * are ignored. */
 void domain_last_found(struct domain *d, const char *status);
-/* Asks the guest to shut down, and restarts it then. */
+/* Asks the guest to shut down, and restarts it then. -EAGAIN: the guest is not running; -ENOTCONN: QEMU has no QMP
+ * session. */
 int domain_last_reboot(struct domain *d, struct err *err);
 /* Whether the guest must not be resumed now. */
 bool domain_last_holds(const struct domain *d);

@@ -16,6 +16,6 @@ Gantry__RoundJob *domain_round_job(const struct host *h, const Gantry__Replicati
 Gantry__BackupJob *domain_round_begin(struct domain *d);
 /* Whether the round may go on. It is preempted by all other work on the domain, except backups. */
 bool domain_round_is_wanted(const struct domain *d, const Gantry__BackupJob *job);
-/* result: NULL if it has failed. reason: why; NULL if it was preempted. */
+/* Records the end of a replication round. result: NULL if it has failed. reason: why; NULL if it was preempted. */
 void domain_round_ended(struct domain *d, const Gantry__BackupJob *job, const Gantry__Backup *result,
 			const char *reason);

@@ -9,7 +9,7 @@
 
 /* QEMU has ended. A complete image stays valid. */
 void domain_save_qemu_died(struct domain *d);
-/* changing: includes the figures that differ each time. */
+/* Adds the saves and restores of all domains to the report. changing: includes the figures that differ each time. */
 void domain_save_report(const struct host *h, Gantry__AgentReport *report, bool changing);
 /* Whether a save or a restore is in progress: reports are sent more often. */
 bool domain_save_active(const struct host *h);

@@ -6,7 +6,8 @@
 /* Before the guest runs: passwords, which QEMU does not migrate; consoles and balloon, except for a destination QEMU,
  * whose guest waits. */
 void guest_begin_prepare(struct domain *d);
-/* After the guest has started to run, or is paused as requested. */
+/* Announces a migrated or restored guest on the network, and queries its VNC server. Call it after the guest has
+ * started to run, or is paused as requested. */
 void guest_begin_arrived(struct domain *d);
 /* Finds the address of its screen, for the reports. */
 void guest_begin_ask_vnc(struct domain *d);

@@ -5,7 +5,9 @@
 
 #include "agent/daemon/domain/client.h"
 
-/* -ENOENT: the domain does not run here; -EBUSY, -EAGAIN: not possible now. */
+/* Starts a client's command for a guest. -ENOENT: the domain does not run here; -EBUSY: the client has a command in
+ * progress; -EAGAIN: the domain's state does not allow it now; -EINVAL: the command does not apply to it. Also fails
+ * like qmp_execute(), core_file_create() or core_file_write(). */
 int guest_command_begin(struct client *c, const Gantry__DomainAct *act, struct err *err);
 /* Sends the next part of the file. */
 void guest_command_more(struct client *c);

@@ -6,9 +6,11 @@
 #include "lib/base/err.h"
 
 struct guest_thaw;
-/* socket: the guest agent's port. */
+/* Starts the process that thaws the guest's file systems. socket: the guest agent's port. Fails like
+ * subprocess_run(). */
 int guest_thaw_guard(uv_loop_t *loop, const char *socket, struct guest_thaw **ret, struct err *err);
 /* The guest has said that they are thawed. */
 void guest_thaw_dismiss(struct guest_thaw *guard);
-/* What that process does (gantry-agent --thaw SOCKET). Returns its exit status. */
+/* What that process does (gantry-agent --thaw SOCKET). Returns its exit status: EXIT_FAILURE if the guest could not be
+ * thawed. */
 int guest_thaw_run(const char *socket);

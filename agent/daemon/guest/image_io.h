@@ -17,7 +17,8 @@
 struct image_io;
 typedef void (*image_io_cb)(void *data, int rc, const struct err *err);
 
-/* pool: that of image->pool; NULL if image->path is a file of this host. Neither is kept. */
+/* Creates the reader or writer of a saved image. pool: that of image->pool; NULL if image->path is a file of this host.
+ * Neither is kept. */
 struct image_io *image_io_new(uv_loop_t *loop, const Gantry__SavedImage *image, const Gantry__Pool *pool,
 			      image_io_cb cb, void *data);
 void image_io_create(struct image_io *io, const Gantry__ImageHeader *header);
@@ -39,5 +40,5 @@ uint64_t image_io_moved(const struct image_io *io);
 uint64_t image_io_chunks(const struct image_io *io);
 /* Size of the file, once it is open or finished. */
 uint64_t image_io_file_bytes(const struct image_io *io);
-/* NULL is allowed. */
+/* Stops the work, abandons an incomplete image, and frees io, which may be NULL. */
 void image_io_free(struct image_io *io);

@@ -4,7 +4,8 @@
 
 #include "agent/daemon/domain/client.h"
 
-/* Sends the screen's bytes as ConsoleData. -ENOENT: the domain is not here, or has no VNC screen. */
+/* Sends the screen's bytes as ConsoleData. -ENOENT: the domain is not here, or has no VNC screen. -EBUSY: the client
+ * has a display already; otherwise the errno of connect(2). */
 int vnc_relay_open(struct client *c, const Gantry__ConsoleOpen *open, struct err *err);
 void vnc_relay_input(struct client *c, const uint8_t *data, size_t len);
 void vnc_relay_client_drained(struct client *c);

@@ -7,6 +7,7 @@
 #include "agent/daemon/domain/client.h"
 #include "agent/daemon/host/agent_state.h"
 
+/* Listens on the agent's unix socket. Fails like rpc_listen_unix(). */
 int agent_clients_listen(struct agent *a, struct err *err);
 /* Tries to load the certificate and to listen for other hosts; called in every pass until it works. */
 void agent_clients_listen_remote(struct agent *a);

@@ -84,7 +84,7 @@ static inline struct agent *agent_of(struct host *h)
 	return (struct agent *)((char *)h - offsetof(struct agent, host));
 }
 
-/* pass: runs in the next iteration of the loop after host_wake(). */
+/* Sets the function that runs in the next iteration of the loop after host_wake(). */
 void agent_on_wake(struct agent *a, void (*pass)(struct agent *a));
 /* Creates the domains of new goals, and links each to its goal. Must come first: the old goals are freed. */
 void agent_link_goals(struct agent *a);

@@ -8,5 +8,5 @@
 
 #include "agent/daemon/host/agent_state.h"
 
-/* Called once per pass. */
+/* Reconciles the reservation keys of the fencing disks with the goals. Called once per pass. */
 void disk_keys_update(struct agent *a);

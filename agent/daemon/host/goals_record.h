@@ -5,7 +5,8 @@
 
 #include "agent/daemon/host/agent_state.h"
 
-/* Reads the record. A missing one is no error. */
+/* Reads the record. A missing one is no error. -EINVAL: it is damaged. Also fails like path_make_dirs() or
+ * atomic_file_read(). */
 int goals_record_load(struct agent *a, struct err *err);
 /* 0: apply the goals; -ESTALE with a text: they are older than those on record. */
 int goals_record_check(const struct agent *a, const Gantry__AgentGoals *goals, struct err *err);

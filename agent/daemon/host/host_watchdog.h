@@ -8,7 +8,8 @@
 
 #include "agent/daemon/host/agent_state.h"
 
-/* Called after host.yaml was read. Never fails: without a watchdog these functions do nothing. */
+/* Sets up the watchdog's state. Called after host.yaml was read. Never fails: without a watchdog these functions do
+ * nothing. */
 void host_watchdog_init(struct agent *a);
 /* Called once per pass, after the self-fence: opens the device if needed (repeatedly, with the reason logged once), and
  * sends keepalives. */

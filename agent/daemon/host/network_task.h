@@ -5,5 +5,6 @@
 
 #include "agent/daemon/domain/client.h"
 
-/* Answers after 2 s with NetworkFacts. One check for each client: -EBUSY. */
+/* Answers after 2 s with NetworkFacts. One check for each client: -EBUSY. -EINVAL: the request has no mark; -ENOENT:
+ * the network is unknown. */
 int network_task_check(struct client *c, const Gantry__NetworkCheck *check, struct err *err);

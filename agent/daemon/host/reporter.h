@@ -6,7 +6,7 @@
 
 struct reporter;
 struct reporter *reporter_new(struct agent *a);
-/* Called at the end of every pass. */
+/* Sends a report if one is due. Called at the end of every pass. */
 void reporter_update(struct reporter *r);
 /* Makes the next update send a report even if nothing has changed. */
 void reporter_send_now(struct agent *a);

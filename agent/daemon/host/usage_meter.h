@@ -4,7 +4,7 @@
 
 #include "agent/daemon/host/agent_state.h"
 
-/* Lives as long as the agent. */
+/* Creates the meter, which lives as long as the agent. */
 struct usage_meter *usage_meter_new(void);
-/* Called in each pass. */
+/* Takes the samples when a step has begun, and sends those that wait. Called in each pass. */
 void usage_meter_update(struct agent *a);

@@ -7,8 +7,10 @@
 
 /* rc 0: the domain has a new measurement, unless it is paused. */
 typedef void (*guest_measure_cb)(void *data, int rc, const struct err *err);
-/* Fails at once without a callback, or calls back once: after some 4 s, at once if the guest is paused, later if a
- * measurement is in progress. -ERANGE for guests that are too small to be measured. */
+/* Measures the guest's dirty rate. Fails at once without a callback, or calls back once: after some 4 s, at once if the
+ * guest is paused, later if a measurement is in progress. -ERANGE for guests that are too small to be measured.
+ * -ENOTCONN: the domain does not run here. cb gets -ETIMEDOUT if QEMU does not finish, or the errors of
+ * qmp_execute(). */
 int guest_measure(struct host *h, const char *uuid, guest_measure_cb cb, void *data, struct err *err);
 /* Called in every pass: measures the next guest that is due. */
 void guest_measure_tick(struct host *h);

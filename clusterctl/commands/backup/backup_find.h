@@ -15,17 +15,18 @@ struct found_backups {
 	char *uuid; /* of the domain, if the cluster still has it */
 };
 
-/* Asks a repository. each: called for each answer, also the last one; may be NULL. Owner of *ret_last: caller; it may
- * be NULL. */
+/* Asks a repository. each: called for each answer, also the last one; may be NULL. Fails like ctl_connect() or
+ * ctl_receive(). Owner of *ret_last: caller; it may be NULL. */
 int repository_ask(struct invocation *inv, Gantry__CtlRepositoryAsk *ask,
 		   void (*each)(void *data, const Gantry__BackupStep *step), void *data, Gantry__BackupStep **ret_last);
 /* Finds the backups of "web1", or those of "web1@TIME", of which the beginning is enough, or the newest one with
  * "web1@last". Looks in all repositories, or in the one of --repo. The domain may no longer exist. -ENOENT: there are
- * none. Free *ret in any case. */
+ * none. Free *ret in any case. Also fails like repository_ask(). */
 int backups_find(struct invocation *inv, const char *what, struct found_backups *ret);
-/* The same for exactly one backup. If several repositories have it, returns one that is not damaged. */
+/* The same for exactly one backup. If several repositories have it, returns one that is not damaged. Fails like
+ * backups_find() or backup_check_one(). */
 int backup_find_one(struct invocation *inv, const char *what, struct found_backups *ret);
-/* Refuses what names several backups, or one that is in several repositories. */
+/* Returns -EINVAL if `what` names several backups, or one that is in several repositories. */
 int backup_check_one(struct invocation *inv, const char *what, const struct found_backups *found);
 void found_backups_free(struct found_backups *f);
 /* Sets the domain and the time of a question about this backup. The strings are borrowed. */

@@ -12,7 +12,7 @@ Gantry__HaPolicy *ha_policy_of(const Gantry__Domain *d);
 int ha_policy_change(const struct invocation *inv, Gantry__HaPolicy *p, bool *ret_changed, struct err *err);
 /* Returns the name of each part of a policy, as in the options; NULL after the last one. */
 const char *ha_policy_key(size_t i);
-/* what: the name for errors. -EINVAL. */
+/* Sets item i of the policy from a text. -EINVAL: it is invalid; the error names `what`. */
 int ha_policy_set(Gantry__HaPolicy *p, size_t i, const char *what, const char *text, struct err *err);
 /* Returns the value in the form that ha_policy_set() accepts. Owner: caller. */
 char *ha_policy_get(const Gantry__HaPolicy *p, size_t i);

@@ -22,7 +22,8 @@
 	{"channels", 0, "N", "parallel connections; default 1; more than one disables post-copy", ARG_TEXT}
 /* clang-format on */
 
-/* Fills *ret without allocating. -EINVAL, status 64: an invalid value, or options that exclude each other. */
+/* Reads the migration options into *ret without allocating. -EINVAL, status 64: an invalid value, or options that
+ * exclude each other. */
 int migrate_options_read_common(const struct invocation *inv, Gantry__MigrationOptions *ret, struct err *err);
-/* The same for `migrate`, which also has --cold and --live. */
+/* The same for `migrate`, which also has --cold and --live. Fails like migrate_options_read_common(). */
 int migrate_options_read(const struct invocation *inv, Gantry__MigrationOptions *ret, struct err *err);

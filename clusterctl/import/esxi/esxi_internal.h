@@ -78,16 +78,19 @@ struct esxi_job {
 void esxi__say(struct esxi_job *job, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Waits, and returns -EINTR after Ctrl-C. data: the job. */
 int esxi__pause(void *data, uint32_t ms, struct err *err);
-/* Looks for Ctrl-C, but not at each call. */
+/* Returns -EINTR after Ctrl-C, for which it does not poll at each call. */
 int esxi__poll(struct esxi_job *job);
 /* Returns the path of a file in the work folder. Owner: caller. */
 char *esxi__path(const struct esxi_job *job, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-/* Sets the error to "cannot `what` `path`: " and the text of errno. */
+/* Sets the error to "cannot `what` `path`: " and the text of errno. Returns -errno. */
 int esxi__fail(struct esxi_job *job, const char *what, const char *path);
-/* Chooses the work folder. If it exists, locks it and reads its state. */
+/* Chooses the work folder. If it exists, locks it and reads its state. -EPERM: others than root can use it; -EBUSY:
+ * another import has locked it; -EINVAL: its state is damaged; -EEXIST: it belongs to another machine; otherwise the
+ * errno of open(2). */
 int esxi__folder_find(struct esxi_job *job);
-/* Creates and locks it, unless it exists. */
+/* Creates and locks it, unless it exists. -EPERM, -EBUSY: as above; otherwise the errno of mkdir(2) or open(2). */
 int esxi__folder_make(struct esxi_job *job);
+/* Writes the state of the import into its directory. Fails like atomic_file_write(). */
 int esxi__state_save(struct esxi_job *job);
 /* Forgets all progress, and makes room for n disks. */
 void esxi__state_reset(struct esxi_job *job, size_t n);
@@ -97,38 +100,47 @@ void esxi__remove(const char *folder);
 /* ---- esxi_check.c ---- */
 
 /* Reads the source and the cluster anew, plans the domain, forgets copies that are out of date, and lists in
- * job->findings what is missing. Changes nothing on either side. -EALREADY, without a text, if the domain exists. */
+ * job->findings what is missing. Changes nothing on either side. -EALREADY, without a text, if the domain exists. Also
+ * fails like esxi_machine(), ctl_call(), import_machine_plan() or esxi__folder_find(). */
 int esxi__examine(struct esxi_job *job);
 /* Returns the volume that disk i of the source becomes, or NULL if it does not exist. */
 const Gantry__Volume *esxi__volume(const struct esxi_job *job, size_t i);
 
 /* ---- esxi_copy.c ---- */
 
-/* Reads the descriptors of disk i into job->layers[i]. */
+/* Reads the descriptors of disk i into job->layers[i]. -EINVAL: the files do not fit together. Also fails like
+ * esxi_read() or vmdk_descriptor_read(). */
 int esxi__layers_read(struct esxi_job *job, size_t i);
-/* Tries to read the data of those layers that are not copied yet; -EBUSY if ESXi locks them. */
+/* Tries to read the data of those layers that are not copied yet; -EBUSY if ESXi locks them. -EIO: VDDK cannot read
+ * them. Also fails like esxi_read(). */
 int esxi__layers_probe(struct esxi_job *job, size_t i);
 /* Forgets the copies of layers that have changed on the source. */
 void esxi__copies_review(struct esxi_job *job);
 /* Returns whether nothing more can be copied in the source's present state. */
 bool esxi__copies_complete(const struct esxi_job *job);
+/* Copies the layers of the disks that can be copied now. -EINVAL: a file has an unexpected size; -EIO: an NBD request
+ * has failed; -EINTR: Ctrl-C; otherwise the errno of write(2), or the errors of esxi_read() and esxi__run(). */
 int esxi__copy(struct esxi_job *job);
 
 /* ---- esxi_sandbox.c ---- */
 
 /* Runs a program as ESXI_UID, without a network, in ESXI_SANDBOX. No process is left when this returns. The end of its
- * output goes to "programs.log" in the work folder, and to `output` unless that is NULL. */
+ * output goes to "programs.log" in the work folder, and to `output` unless that is NULL. -EIO: it has failed; -EINTR:
+ * Ctrl-C. Also fails like spawn_start(). */
 int esxi__run(struct esxi_job *job, const char *const *argv, struct buf *output);
-/* The same with the right to write the copy of disk i, which it also syncs. */
+/* The same with the right to write the copy of disk i, which it also syncs. Fails like esxi__run(). */
 int esxi__run_on_copy(struct esxi_job *job, size_t i, const char *const *argv);
 
 /* ---- esxi_convert.c ---- */
 
-/* Checks before the downtime that libguestfs works and can read the guest. This also builds its appliance. */
+/* Checks before the downtime that libguestfs works and can read the guest. This also builds its appliance. Fails like
+ * esxi__run(). */
 int esxi__convert_prepare(struct esxi_job *job);
-/* Puts the drivers into the copies, or continues with it. Ends in the stage ESXI_READY. */
+/* Puts the drivers into the copies, or continues with it. Ends in the stage ESXI_READY. -ENOTSUP: there are no virtio
+ * drivers for the guest. Also fails like esxi__run(), esxi__open_result() or atomic_file_write(). */
 int esxi__convert(struct esxi_job *job);
-/* Writes converted disks to the files ESXI_TRIAL, and leaves the copies as they are. */
+/* Writes converted disks to the files ESXI_TRIAL, and leaves the copies as they are. Fails like esxi__convert(). */
 int esxi__convert_trial(struct esxi_job *job);
-/* Opens and syncs a file in "guest" that the sandbox has written, or could have replaced. Owner of *ret: caller. */
+/* Opens and syncs a file in "guest" that the sandbox has written, or could have replaced. -EINVAL: it is no regular
+ * file; otherwise the errno of open(2) or fsync(2). Owner of *ret: caller. */
 int esxi__open_result(struct esxi_job *job, const char *name, int *ret);

@@ -20,7 +20,8 @@ struct esxi_address {
 	char *machine; /* "": none */
 };
 
-/* -EINVAL, also for an address with a password. Always call esxi_address_clear() afterwards. */
+/* Parses an esxi:// address. -EINVAL: it is malformed, or has a password. Always call esxi_address_clear()
+ * afterwards. */
 int esxi_address_parse(const char *text, struct esxi_address *ret, struct err *err);
 void esxi_address_clear(struct esxi_address *a);
 
@@ -35,10 +36,12 @@ struct esxi_options {
 
 struct esxi;
 
-/* Connects and verifies the certificate; sends no secret yet. Call esxi_libs_load() first. Owner of *ret: caller, also
- * after an error. */
+/* Connects and verifies the certificate; sends no secret yet. Call esxi_libs_load() first. -EACCES: the certificate is
+ * not trusted; -EAGAIN: the host is unreachable or busy; -EPROTO: an unexpected HTTP status; -EMSGSIZE: the reply is
+ * too large; -EINVAL: it is no ESXi host; -ENOTSUP: libcurl lacks OpenSSL. Also fails like vsphere_check(). Owner of
+ * *ret: caller, also after an error. */
 int esxi_connect(const struct esxi_options *options, struct esxi **ret, struct err *err);
-/* Keeps a copy of the password until esxi_close(). */
+/* Logs in. Keeps a copy of the password until esxi_close(). -EACCES: it is wrong. Also fails like esxi_connect(). */
 int esxi_login(struct esxi *e, const char *password, struct err *err);
 /* Logs out. e may be NULL. */
 void esxi_close(struct esxi *e);
@@ -47,17 +50,21 @@ void esxi_close(struct esxi *e);
 const char *esxi_password(const struct esxi *e);
 const char *esxi_sha1_thumbprint(const struct esxi *e);
 
+/* Lists the machines of the host. Fails like esxi_login(). */
 int esxi_list(struct esxi *e, struct vsphere_list *ret, struct err *err);
-/* id: of the list. Always call vsphere_machine_clear() afterwards. */
+/* Reads the properties of a machine. id: of the list. Always call vsphere_machine_clear() afterwards. Fails like
+ * esxi_login(). */
 int esxi_machine(struct esxi *e, const char *id, struct vsphere_machine *ret, struct err *err);
 /* Returns false if the host does not tell. */
 bool esxi_starts_with_host(struct esxi *e, const char *id);
-/* Asks the guest to shut down, through VMware Tools, and does not wait. */
+/* Asks the guest to shut down, through VMware Tools, and does not wait. Fails like esxi_login(). */
 int esxi_shut_down(struct esxi *e, const char *id, struct err *err);
 
-/* Splits "[datastore1] web1/web1.vmdk". *ret_file points into the path. Owner of *ret_datastore: caller. */
+/* Splits "[datastore1] web1/web1.vmdk". *ret_file points into the path. -EINVAL: it has another form. Owner of
+ * *ret_datastore: caller. */
 int esxi_path_split(const char *path, char **ret_datastore, const char **ret_file, struct err *err);
 /* Replaces the contents of `out` by len bytes of a file from this offset on; by fewer only at its end. *ret_size: of
- * the file. -EBUSY if the host does not release the file, as it does with those of running machines. */
+ * the file. -EBUSY if the host does not release the file, as it does with those of running machines. -ENOENT: there is
+ * no such file; -EACCES: the user may not read it. Also fails like esxi_login(). */
 int esxi_read(struct esxi *e, const char *path, uint64_t offset, size_t len, struct buf *out, uint64_t *ret_size,
 	      struct err *err);

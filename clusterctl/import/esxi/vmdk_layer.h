@@ -19,10 +19,12 @@ struct vmdk_descriptor {
 	char extent[VMDK_NAME_CHARS + 1]; /* a file beside the descriptor */
 };
 
-/* -ENOTSUP if the data is not in a single file beside the descriptor, as on vSAN and vVols. */
+/* Parses a descriptor. -EINVAL: it is invalid. -ENOTSUP if the data is not in a single file beside the descriptor, as
+ * on vSAN and vVols. */
 int vmdk_descriptor_read(const char *text, size_t len, struct vmdk_descriptor *ret, struct err *err);
 
 /* Receives len bytes for the disk at offset; data NULL: zeros. A result other than 0 ends the walk. */
 typedef int (*vmdk_write_fn)(void *user, uint64_t offset, const void *data, size_t len);
-/* Passes everything that the delta in fd changes to write(), in ascending order and within d->size_bytes. */
+/* Passes everything that the delta in fd changes to write(), in ascending order and within d->size_bytes. -EINVAL: the
+ * delta is invalid; otherwise the errno of pread(2), or what the callback returns. */
 int vmdk_delta_walk(int fd, const struct vmdk_descriptor *d, vmdk_write_fn write, void *user, struct err *err);

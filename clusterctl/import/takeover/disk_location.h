@@ -8,25 +8,28 @@
 #include "clusterctl/import/takeover/source.h"
 #include "proto/ctl.pb-c.h"
 
-/* Finds the pool of a disk and checks the image. pools: the user's n times "PLACE=POOL". *ret: a new reference. */
+/* Finds the pool of a disk and checks the image. pools: the user's n times "PLACE=POOL". *ret: a new reference.
+ * -ENOENT: the disk does not exist, or no pool has it; -EXDEV: it is on another file system than the pool; -EINVAL: its
+ * kind or format, or --pool, does not fit. Also fails like source_run(). */
 int disk_location_plan(struct source *s, const struct machine *m, const Gantry__Disk *disk, const char *volume,
 		       const Gantry__CtlModel *model, char *const *pools, size_t n, json_t **ret);
-/* Returns whether the disk's address `key` ("from" or "to") exists. */
+/* Sets *ret to whether the disk's address `key` ("from" or "to") exists. Fails like source_run(). */
 int disk_location_exists(struct source *s, const json_t *disk, const char *key, bool *ret);
-/* Renames the disk to its volume, or back. Can be repeated, and never replaces anything. */
+/* Renames the disk to its volume, or back. Can be repeated, and never replaces anything. -EEXIST: both names exist;
+ * -EIO: neither does; -EBUSY: the disk is in use. Also fails like source_run(). */
 int disk_location_move(struct source *s, const json_t *disk, bool back);
-/* Copies the disk to its volume, for a rehearsal. */
+/* Copies the disk to its volume, for a rehearsal. Fails like source_run(). */
 int disk_location_copy(struct source *s, const json_t *disk);
-/* Deletes that copy if it exists. */
+/* Deletes that copy if it exists. Fails like source_run(). */
 int disk_location_drop_copy(struct source *s, const json_t *disk);
 
 /* Appends the first 704 KiB of an image, which a guest may have open: an object with "from", "format" and "options".
- * -ENOENT: it is a file that does not exist. */
+ * -ENOENT: it is a file that does not exist. -EPROTO: the reply is not base64. Also fails like source_run(). */
 int disk_location_read(struct source *s, const json_t *image, struct buf *ret);
 /* Returns an object whose "to" has this name in the pool of a planned disk. New reference. */
 json_t *disk_location_beside(const json_t *disk, const char *name);
 /* Returns whether disk_location_write() works in its pool. A pool of logical volumes has a format of its own for files.
  */
 bool disk_location_takes_files(const json_t *disk);
-/* Creates its "to", which must not exist. An interrupted call may leave a part. */
+/* Creates its "to", which must not exist. An interrupted call may leave a part. Fails like source_run(). */
 int disk_location_write(struct source *s, const json_t *disk, const void *data, size_t len);

@@ -7,11 +7,14 @@
 #include "clusterctl/import/takeover/source.h"
 
 /* Reads what machine_has_firmware() has noted, for a machine whose disks are planned. What cannot be carried becomes a
- * loss. Only errors of the connection are errors. */
+ * loss. Only errors of the connection (-ENOTCONN, -EINTR) are errors. */
 int firmware_carry_plan(struct source *s, struct machine *m);
 /* Returns whether the plan carries anything. */
 bool firmware_carry_any(const struct machine *m);
-/* Reads them again, and replaces the store of the domain with this UUID, which must not have its disks yet. */
+/* Reads them again, and replaces the store of the domain with this UUID, which must not have its disks yet. -ENOENT:
+ * OVMF or a file at the source is missing; -ENOTSUP, -EBADMSG, -EFBIG: the variables or the TPM's state cannot be
+ * converted. Also fails like source_run(). */
 int firmware_carry(struct source *s, const struct machine *m, const char *uuid);
-/* Deletes that store if it exists. The cluster does not, because the domain loses its disks before it is undefined. */
+/* Deletes that store if it exists. The cluster does not, because the domain loses its disks before it is undefined.
+ * Fails like source_run(). */
 int firmware_carry_drop(struct source *s, const struct machine *m, const char *uuid);

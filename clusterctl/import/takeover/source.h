@@ -77,18 +77,23 @@ struct source {
 extern const struct source_kind source_pve, source_xen, source_libvirt;
 
 #define WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})
-/* Runs a command at the source. ret: its output, which is UTF-8 (owner: caller), or NULL. */
+/* Runs a command at the source. ret: its output, which is UTF-8 (owner: caller), or NULL. -EIO: it has failed;
+ * -ENOTCONN: the connection is lost, or the source has sent too much; -EINVAL: the output is not UTF-8. Also fails like
+ * source_ssh_run(). */
 int source_run(struct source *s, const char *const *argv, char **ret);
-/* The same with a text for its stdin, and without the output. */
+/* The same with a text for its stdin, and without the output. Fails like source_run(). */
 int source_feed(struct source *s, const char *const *argv, const char *input);
-/* The same with a timeout of its own (0: none), and without the output. */
+/* The same with a timeout of its own (0: none), and without the output. Fails like source_run(). */
 int source_run_long(struct source *s, const char *const *argv, uint32_t timeout_s);
-/* The same for a command that prints JSON. *ret: a new reference. */
+/* The same for a command that prints JSON. *ret: a new reference. -EINVAL: the output is not JSON. Also fails like
+ * source_run(). */
 int source_run_json(struct source *s, const char *const *argv, json_t **ret);
-/* Replaces a machine's file in one step. An interrupted call leaves a temporary file, which the next one reuses. */
+/* Replaces a machine's file in one step. An interrupted call leaves a temporary file, which the next one reuses. Fails
+ * like source_run(). */
 int source_write(struct source *s, const struct machine *m, const char *path, const char *text);
+/* Sets *ret to whether the path exists at the source. Fails like source_run(). */
 int source_has_file(struct source *s, const char *path, bool *ret);
-/* Adds a machine. *ret is borrowed from the source. */
+/* Adds a machine. *ret is borrowed from the source. -E2BIG: there are more machines than a cluster can have. */
 int source_add(struct source *s, const char *id, const char *place, struct machine **ret);
 /* Returns the machine with this id, or NULL. */
 struct machine *source_find(const struct source *s, const char *id);
@@ -109,7 +114,8 @@ void machine_has_firmware(struct machine *m, const char *part, const char *addre
 /* Notes that a part does not come along. */
 void machine_lose_firmware(struct machine *m, const char *part, const char *why);
 
-/* Turns an error about one machine into an obstacle, and returns 0. Returns errors of the connection as they are. */
+/* Turns an error about one machine into an obstacle, and returns 0. Returns errors of the connection (-ENOTCONN,
+ * -EINTR) as they are. */
 int machine_block_if(struct source *s, struct machine *m, int rc);
 /* Returns the network card with this MAC address, or NULL. */
 const Gantry__Nic *machine_card(const Gantry__DomainSpec *spec, const char *mac);

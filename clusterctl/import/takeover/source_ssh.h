@@ -15,13 +15,15 @@ struct source_ssh_options {
 
 struct source_ssh;
 
-/* Connects. client: its loop runs while a command does, so that Ctrl-C ends the command with -EINTR. Owner of *ret:
- * caller, also after an error. */
+/* Connects. client: its loop runs while a command does, so that Ctrl-C ends the command with -EINTR. -EINVAL: the
+ * address is invalid; -ENOTCONN: the host is unreachable; -EPERM: its host key is not trusted, or it refuses the login;
+ * -EPROTO: its shell prints text at each login. Also fails like subprocess_run(). Owner of *ret: caller, also after an
+ * error. */
 int source_ssh_open(struct ctl_client *client, const struct source_ssh_options *options, struct source_ssh **ret,
 		    struct err *err);
 void source_ssh_close(struct source_ssh *ssh);
-/* Runs a command and waits for it. Each word arrives as it is. input: for its stdin, or NULL. timeout_s 0: none.
- * -EIO with the command's own words if it fails. Errors with status 69 mean that its result is unknown. Owner of *ret
- * (its stdout): caller. */
+/* Runs a command and waits for it. Each word arrives as it is. input: for its stdin, or NULL. timeout_s 0: none. -EIO
+ * with the command's own words if it fails. -ENOTCONN, status 69: the connection is lost, and its result is unknown;
+ * -EFBIG: it prints too much; -EINTR: Ctrl-C. Owner of *ret (its stdout): caller. */
 int source_ssh_run(void *ssh, const char *const *argv, const char *input, uint32_t timeout_s, char **ret,
 		   struct err *err);

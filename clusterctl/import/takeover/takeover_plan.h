@@ -10,12 +10,12 @@ struct takeover_choices {
 	size_t n_pools, n_networks;
 };
 
-/* Reads the machines and their records, and sorts them by host. */
+/* Reads the machines and their records, and sorts them by host. Fails like source_run() or takeover_records_read(). */
 int takeover_read(struct source *s, const Gantry__CtlModel *model);
 /* Returns whether a user means the machine by this name: its id or name at the source, or the name of its domain. */
 bool takeover_is_called(const Gantry__CtlModel *model, const struct machine *m, const char *name);
 /* Completes the specification of a machine without a record, and plans its disks. What keeps it from being taken over
- * becomes an obstacle; only errors of the connection are errors. */
+ * becomes an obstacle; only errors of the connection (-ENOTCONN, -EINTR) are errors. */
 int takeover_plan(struct source *s, struct machine *m, const Gantry__CtlModel *model,
 		  const struct takeover_choices *choices);
 /* Adds an obstacle for each name or address of a planned machine that the cluster already uses. */

@@ -32,8 +32,11 @@ bool takeover_is_placeholder(const Gantry__Domain *d);
 /* Returns the domain of the machine's rehearsal, or NULL. */
 const Gantry__Domain *takeover_rehearsal_of(const Gantry__CtlModel *model, const struct machine *m);
 
-/* Reads all records, and replaces what the source lists with what they say. */
+/* Reads all records, and replaces what the source lists with what they say. -EINVAL: a record is damaged or of a newer
+ * release. Also fails like source_run() or source_add(). */
 int takeover_records_read(struct source *s, const Gantry__CtlModel *model);
-/* Writes the machine's record, and sets m->record. */
+/* Writes the machine's record, and sets m->record. -EFBIG: its configuration is too large. Also fails like
+ * source_run(). */
 int takeover_record_write(struct source *s, const Gantry__CtlModel *model, struct machine *m);
+/* Deletes a machine's record, if there is one. Fails like source_run(). */
 int takeover_record_delete(struct source *s, const char *uuid);

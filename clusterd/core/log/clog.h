@@ -200,7 +200,8 @@ struct clog_status {
 	const char *text; /* static: "normal", "no quorum: 1 of 3 voters here", ... */
 };
 
-/* node: own corosync node id. Takes ownership of disk->entries and disk->voters. */
+/* Creates the log from its state on disk. node: own corosync node id. Takes ownership of disk->entries and
+ * disk->voters. */
 struct clog *clog_new(uint32_t node, struct clog_disk_state *disk, clog_voters_fn voters_of);
 void clog_free(struct clog *clog);
 /* Processes one event. The array of actions is valid until the next step. */

@@ -214,6 +214,7 @@ struct clog {
 /* ---- clog_log.c */
 uint64_t clog__last_index(const struct clog *c);
 uint64_t clog__last_epoch(const struct clog *c);
+/* Returns the entry at this index, or NULL if the log does not have it. */
 struct clog_entry *clog__entry(const struct clog *c, uint64_t index);
 /* Appends to memory and takes ownership of the entry. */
 void clog__log_append(struct clog *c, struct clog_entry entry);
@@ -276,11 +277,14 @@ void clog__send(struct clog *c, Gantry__ClogMessage *message, const char *reason
 void clog__send_direct(struct clog *c, uint32_t to, Gantry__ClogMessage *message, const char *reason);
 void clog__set_phase(struct clog *c, enum clog_phase phase, const char *reason);
 void clog__dropped(struct clog *c, uint64_t cookie, int rc, const char *reason);
+/* Returns the member with this node id, or NULL. */
 struct clog_peer *clog__peer(struct clog *c, uint32_t node);
 
 /* ---- clog_round.c */
 void clog__round(struct clog *c, uint32_t round, const char *reason);
 void clog__next_round(struct clog *c, const char *reason);
+/* Appends the first entry of a new cluster. Returns false if a member has a log already, or if the command does not
+ * make this node the only voter. */
 bool clog__bootstrap(struct clog *c, const uint8_t *command, size_t len, uint64_t cookie);
 void clog__send_sync(struct clog *c);
 void clog__adopt_reset(struct clog *c);

@@ -9,7 +9,7 @@ struct firewall_flows;
 /* Selects the refused flows. user: who gets them, and sees only the names of his own domains; NULL: root. */
 struct firewall_flows *firewall_flows_refused(const struct model *m, const Gantry__User *user);
 /* Selects the flows whose verdict the command would change. -EINVAL, with the status of the refusal: it is not a
- * command of the firewall, or the model would refuse it. command may be NULL. */
+ * command of the firewall, or the model would refuse it. command may be NULL. Owner of *ret: caller. */
 int firewall_flows_changed_by(const struct model *m, const Gantry__Command *command, struct firewall_flows **ret,
 			      struct err *err);
 /* Takes a few of the flows, starting at `from`, so that a call is short even with many rules. Returns where to

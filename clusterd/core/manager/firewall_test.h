@@ -4,6 +4,7 @@
 
 #include "clusterd/core/model/model.h"
 
-/* -ENOENT: a side is neither a domain nor an address; -EINVAL. Owner of *ret: caller. */
+/* Finds the firewall's verdict on a connection. -ENOENT: a side is neither a domain nor an address; -EINVAL: the
+ * service is invalid, or the connection does not pass the firewall. Owner of *ret: caller. */
 int firewall_test(const struct model *m, const Gantry__CtlFirewallTest *test, Gantry__CtlFirewallTested **ret,
 		  struct err *err);

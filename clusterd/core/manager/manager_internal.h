@@ -117,7 +117,7 @@ void manager__decide_hosts(struct manager *mgr, const struct model *m);
 void manager__fenced(struct manager *mgr, const struct model *m, const struct manager_event *event);
 
 /* ---- manager_power.c */
-/* loads: new loads have arrived. Hosts are switched off only then. */
+/* Decides which hosts to switch on or off. loads: new loads have arrived. Hosts are switched off only then. */
 void manager__decide_power(struct manager *mgr, const struct model *m, bool loads);
 /* Handles a host that is asleep but still online. */
 void manager__fall_asleep(struct manager *mgr, const struct model *m, const Gantry__Host *h);
@@ -188,13 +188,14 @@ void manager__evict(struct manager *mgr, const Gantry__Domain *d, const char *re
 		    bool shutdown);
 
 /* ---- manager_liveness.c */
-/* ids: sorted. */
+/* Returns whether id is among the sorted ids. */
 bool manager__contains(const uint32_t *ids, size_t n, uint32_t id);
 /* Returns whether the host's clusterd is in the group now. A host that lost its power together with the quorum is still
  * online in the model. */
 bool manager__is_member(const struct manager *mgr, const Gantry__Host *h);
 /* Returns whether the host's agent can receive work. */
 bool manager__can_work(const struct manager *mgr, const Gantry__Host *h);
+/* Compares two node ids for qsort(): -1, 0 or 1. */
 int manager__compare_ids(const void *a, const void *b);
 void manager__propose_host(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
 			   const char *confirmation);

@@ -10,7 +10,6 @@
  * -ENOENT for an unknown host. */
 int whatif_fail(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err);
 /* The same at this time of the wall clock, which decides how old asynchronous replicas are. For whatif_fail() they are
- * new.
- */
+ * new. Fails like whatif_fail(). */
 int whatif_fail_at(const struct model *m, uint64_t wall_ms, char *const *failed, size_t n, Gantry__CtlPlan **ret,
 		   struct err *err);

@@ -269,7 +269,7 @@ struct node_options {
 
 struct node *node_new(const struct node_options *options);
 void node_free(struct node *n); /* does not answer pending proposals */
-/* Loads the model as of the snapshot on the disk. Call it before node_begin(). */
+/* Loads the model as of the snapshot on the disk. Call it before node_begin(). Fails like model_install(). */
 int node_install(struct node *n, const uint8_t *snapshot, size_t len, struct err *err);
 /* Starts the log. Takes ownership of disk->entries and disk->voters. forgetful: the log was lost and must not take part
  * in decisions before it has been copied from the others. */

@@ -320,7 +320,7 @@ void node__worker_free(struct node *n);
 void node__serve_tick(struct node *n);
 void node__serve_link(struct node *n, uint32_t worker, bool up, bool closed);
 void node__serve_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m);
-/* Called after each applied command. */
+/* Sends the command that was just applied to the workers that wait for it. */
 void node__serve_applied(struct node *n);
 /* Answers a command that was committed (result) or dropped (rc). Returns false if it is not a worker's. */
 bool node__serve_answer(struct node *n, uint64_t cookie, const Gantry__CommandResult *result, int rc);
@@ -449,7 +449,7 @@ void node__committed(struct node *n, uint64_t cookie, const Gantry__CommandResul
 void node__dropped(struct node *n, uint64_t cookie, int rc);
 
 /* ---- node_send.c */
-/* to 0: to all workers that listen. */
+/* Forwards gossip to a worker. to 0: to all workers that listen. */
 void node__serve_gossip(struct node *n, uint32_t to, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len);
 /* Passes gossip on to the daemon, and to the workers that listen. */
 void node__gossip_heard(struct node *n, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len);

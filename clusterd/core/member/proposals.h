@@ -36,6 +36,7 @@ struct proposals {
 };
 
 struct proposal *proposals_add(struct proposals *ps);
+/* Returns the proposal with this cookie (borrowed), or NULL. */
 struct proposal *proposals_find(struct proposals *ps, uint64_t cookie);
 /* Returns the proposal with the next larger cookie, or NULL. */
 struct proposal *proposals_after(struct proposals *ps, uint64_t cookie);

@@ -43,10 +43,13 @@ uint32_t model_speaks(const struct model *m);
 /* Applies entry (index, epoch). A refused command (failed precondition, older epoch, unknown object, name in use...)
  * changes only applied_index; the result contains the reason. A repeated (client, seq) returns the first result again.
  * -ENOTSUP: the command needs a newer level than this program supports: nothing was changed, and the caller must leave
- * the cluster. The caller owns *ret (gantry__command_result__free_unpacked). */
+ * the cluster. -ENOTRECOVERABLE: the command has broken an invariant of the model. The caller owns *ret
+ * (gantry__command_result__free_unpacked). */
 int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *command, size_t len,
 		Gantry__CommandResult **ret, struct err *err);
 void model_snapshot(const struct model *m, struct buf *out);
+/* Replaces the state by a snapshot. -EBADMSG: it cannot be decoded; -ENOTSUP: this program does not support its feature
+ * level. */
 int model_install(struct model *m, const uint8_t *data, size_t len, struct err *err);
 /* Returns a number that stays the same as long as commands only concern the lives of domains (command_keeps_layout()):
  * the hosts, rules and settings, and the list of domains with their names and labels have not changed. 0: the model has
@@ -78,6 +81,7 @@ Gantry__Host *model_host_by_node(const struct model *m, uint32_t node_id);
 Gantry__Domain *model_domain(const struct model *m, const char *name_uuid_or_id);
 /* Returns whether the domain's host ends it after DEADLINE_KILL_MS without a quorum. */
 bool model_ends_without_quorum(const struct model *m, const Gantry__Domain *d);
+/* Returns the pool of this name, or NULL. */
 Gantry__Pool *model_pool(const struct model *m, const char *name);
 /* Checks the fields of a pool that a user wants to add, before the log or an agent gets it. p may be NULL. -EINVAL. */
 int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct err *err);
@@ -113,9 +117,9 @@ void model_checked(const struct model *m);
 /* Returns whether the host has anything that no other host has, and appends it for users: "volumes local/a, local/b;
  * saved images ...". */
 bool model_host_has_alone(const struct model *m, const char *host, struct buf *out);
-/* Returns what applying the command now would return, without applying it: 0 or the refusal's errno and status.
- * HOST_ADD and HOST_REMOVE must be checked before they are proposed, because they change the log's voters even if the
- * model refuses them. */
+/* Returns what applying the command now would return, without applying it: 0, -EINVAL with the refusal's status, or the
+ * errors of model_apply(). HOST_ADD and HOST_REMOVE must be checked before they are proposed, because they change the
+ * log's voters even if the model refuses them. */
 int model_check(const struct model *m, const Gantry__Command *command, struct err *err);
 /* The caller owns the copy (model_free()). */
 void model_copy(const struct model *m, struct model *ret);

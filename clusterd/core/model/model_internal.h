@@ -71,18 +71,21 @@ struct model_apply {
 };
 
 /* The handlers. They check everything before they change anything, so a refused command has no effect. They return 0 or
- * what model__refuse() returned. */
+ * the status of model__refuse(): STATUS_BAD_DATA for an invalid field, STATUS_NO_SUCH for an unknown object,
+ * STATUS_EXISTS for a name in use, STATUS_CONSTRAINT if the state does not allow it, STATUS_RETRY if not yet,
+ * STATUS_NEEDS_FORCE if only with --force, and STATUS_PERMISSION if the proposer may not. */
 #define HANDLER(BODY, field, ...)                                                                                      \
 	int model__##field(struct model_apply *a, const __typeof__(*((Gantry__Command *)0)->field) *c);
 COMMANDS(HANDLER)
 #undef HANDLER
 
 /* ---- model_apply.c */
-/* Applies the command as the next one, without a log. A refusal is an error. */
+/* Applies the command as the next one, without a log. A refusal is -EINVAL with its status. Also fails like
+ * model_apply(). */
 int model__do(struct model *m, const Gantry__Command *command, struct err *err);
 
 /* ---- model.c */
-/* Sets the result and returns its status. */
+/* Sets the result and returns its status. Cannot fail itself. */
 int model__refuse(struct model_apply *a, Gantry__Status status, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 void model__event(struct model_apply *a, Gantry__EventSeverity severity, const char *subject_kind,
@@ -91,7 +94,7 @@ void model__event(struct model_apply *a, Gantry__EventSeverity severity, const c
 bool model__name_ok(const char *name);
 /* Returns whether a list of words, separated by blanks, contains the word. */
 bool model__has_word(const char *words, const char *word);
-/* Refuses new names of domains that look like something else: a number is an id. */
+/* Refuses, with STATUS_BAD_DATA, new names of domains that look like something else: a number is an id. */
 int model__domain_name_check(struct model_apply *a, const char *name);
 const char *model_host_state_string(Gantry__HostState state);
 const char *model__domain_state_string(Gantry__DomainState state);
@@ -250,7 +253,9 @@ void model__task_preempt(struct model_apply *a, const Gantry__Domain *d);
 void model__tasks_host_died(struct model_apply *a, const char *host);
 /* Returns whether the task is complete when its domain is in this state. */
 bool model__task_done_in(const Gantry__Task *task, Gantry__DomainState state);
+/* Refuses an unknown task with STATUS_NO_SUCH. */
 int model__no_task(struct model_apply *a, uint64_t id);
+/* Refuses to cancel the task, with STATUS_CONSTRAINT. */
 int model__task_not_cancelled(struct model_apply *a, const Gantry__Task *task);
 /* Describes the task for refusals: "being started by task 3". The text is in buf. */
 const char *model__task_doing(const Gantry__Task *task, char *buf, size_t size);
@@ -258,12 +263,12 @@ const char *model__task_doing(const Gantry__Task *task, char *buf, size_t size);
 /* Returns, for refusals, how an administrator can proceed while the domain's host is lost and not confirmed dead, or
  * its agent is missing; otherwise "". */
 const char *model__way_on(const struct model_apply *a, const Gantry__Domain *d, char ret[MODEL_WAY_ON_MAX]);
-/* Refuses because another task works on the domain. */
+/* Refuses with STATUS_RETRY because another task works on the domain. */
 int model__in_hand(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task);
-/* Refuses to copy the disks of a domain that runs with I/O threads. d may be NULL. */
+/* Refuses, with STATUS_CONSTRAINT, to copy the disks of a domain that runs with I/O threads. d may be NULL. */
 int model__threads_keep_disks(struct model_apply *a, const Gantry__Domain *d);
 
-/* NULL: no task; all facts are 0. */
+/* Returns the facts of the task's kind. NULL: no task; all facts are 0. */
 const struct task_facts *model_task_facts(const Gantry__Task *task);
 /* Returns whether the task ends when the domain runs (or its disks are done), as a user requested. */
 static inline bool model_task_starts(const Gantry__Task *task)

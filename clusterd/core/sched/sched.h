@@ -137,12 +137,12 @@ struct sched_result {
 /* Returns the name of a part of the score, or NULL after the last one. */
 const char *sched_part_name(size_t part);
 /* Returns the best host for a domain, other than its present one, or SCHED_NOWHERE. results: one per host, or NULL.
- * Ignores the reserve. */
+ * Ignores the reserve. Cannot fail. */
 int sched_place(struct sched *s, size_t domain, struct sched_result *results);
 /* Returns the name of the filter that excludes the host for the domain, or NULL. */
 const char *sched_obstacle(const struct sched *s, size_t domain, int host);
 /* Returns the best host on which the domain can start without using the reserve. SCHED_NOWHERE with *ret_reserve false:
- * no host can run it; true: only the reserve prevents it (sched_reserve_with() has the details). */
+ * no host can run it; true: only the reserve prevents it (sched_reserve_with() has the details). Cannot fail. */
 int sched_admit(struct sched *s, size_t domain, bool *ret_reserve);
 
 /* ---- the reserve */

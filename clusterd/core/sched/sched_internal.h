@@ -103,6 +103,7 @@ const uint32_t *sched__by_size(struct sched *s);
 void sched__reset(struct sched *s);
 
 /* ---- sched_rules.c */
+/* Builds the tables of the rules. Returns 0, or -1 if memory runs out. */
 int sched__compile_rules(struct sched *s);
 /* Returns a hard rule that excludes the host for the domain, or NULL. */
 const struct sched__rule *sched__forbidden(const struct sched *s, uint32_t d, int h);
@@ -130,11 +131,11 @@ bool sched__is_tied(const struct sched *s, uint32_t d, int but);
 const char *sched__filter(const struct sched *s, uint32_t d, int h, char *why, size_t size);
 
 /* ---- sched_place.c */
-/* parts: SCHED_PARTS_MAX, or NULL. */
+/* Returns the weighted score of host h for domain d. parts: SCHED_PARTS_MAX, or NULL. */
 double sched__score(const struct sched *s, uint32_t d, int h, double *parts);
 /* Returns whether the host can run the domain and the mates that come with it. */
 bool sched__may_all(struct sched *s, uint32_t d, int h);
-/* Returns the best of these hosts or SCHED_NOWHERE. */
+/* Returns the best of these hosts or SCHED_NOWHERE. Cannot fail. */
 int sched__best(struct sched *s, uint32_t d, const struct sched_hosts *among);
 
 /* ---- sched_doubt.c */

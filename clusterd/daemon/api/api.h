@@ -70,10 +70,13 @@ struct api_config {
 
 /* The strings in config must stay valid until the API is closed. */
 struct api *api_new(uv_loop_t *loop, const struct api_config *config, const struct api_ops *ops, void *data);
+/* Listens for local clients. Fails like rpc_listen_unix(), or with the errno of chmod(2). */
 int api_listen_unix(struct api *api, const char *path, struct err *err);
-/* Takes ownership of tls, which also serves for connections to other hosts. */
+/* Listens for remote clients and hosts. On success it takes ownership of tls, which also serves for connections to
+ * other hosts. Fails like rpc_listen_tls(). */
 int api_listen_tls(struct api *api, const char *address, int port, struct tls_context *tls, struct err *err);
-int api_port(const struct api *api); /* of the TLS listener; 0: none */
+/* Returns the port of the TLS listener, or 0. Cannot fail. */
+int api_port(const struct api *api);
 /* Call these after a change, so that watches report it to their clients. */
 void api_model_changed(struct api *api);
 void api_soft_changed(struct api *api);

@@ -207,7 +207,7 @@ void api__on_peer_check(struct api_client *client, uint64_t id, const Gantry__Do
 			const Gantry__CtlMigrateCheck *asked);
 
 /* ---- api_oidc.c */
-/* origin: the client's address, for the limits. */
+/* Handles a login through the OpenID provider. origin: the client's address, for the limits. */
 void api__on_oidc_login(struct api_client *client, uint64_t id, const Gantry__OidcLogin *asked, const char *origin);
 void api__on_oidc_ask(struct api_client *client, uint64_t id, const Gantry__CtlOidcAsk *ask);
 /* Ends all requests to the provider. */
@@ -282,8 +282,9 @@ void api__on_watch_events(struct api_client *client, uint64_t id, const Gantry__
 void api__watches_review(struct api_client *client);
 void api__on_token(struct api_client *client, uint64_t id);
 void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin *join);
-/* Returns 0 if the host may join, -EACCES if its token is not valid, or another error. *ret_waited_for: the host was
- * accepted before, and has not joined yet. */
+/* Returns 0 if the host may join. -EACCES: its token is not valid; -EINVAL: its name or address is invalid; -EEXIST:
+ * one of them is in use; -ENOTSUP: its release does not fit; -EPERM: this host is a worker; -EAGAIN: this host is in no
+ * cluster yet. *ret_waited_for: the host was accepted before, and has not joined yet. */
 int api__join_refusal(struct api *api, const Gantry__CtlJoin *join, bool *ret_waited_for, struct err *err);
 void api__on_host_check(struct api_client *client, uint64_t id, const Gantry__CtlHostCheck *asked);
 void api__host_check_client_gone(struct api_client *client);
@@ -343,7 +344,8 @@ void api__question_drop(struct api_question *q);
 void api__question_end(struct api_question *q, const char *why);
 /* Returns the guest command, or NULL if the question is something else or NULL. */
 const Gantry__DomainAct *api__question_act(const struct api_question *q);
-/* Connects to a host's agent: through its socket on this host, over TLS otherwise. */
+/* Connects to a host's agent: through its socket on this host, over TLS otherwise. -ENOENT: this host has no
+ * certificate yet. Also fails like rpc_connect_unix() or rpc_connect_tls(). */
 int api__connect_agent(struct api *api, const Gantry__Host *host, const struct rpc_callbacks *callbacks, void *data,
 		       struct rpc_conn **ret, struct err *err);
 /* Call this when the client's connection has sent its queue: reads from the console again. */
@@ -365,7 +367,8 @@ bool api__want_soft(struct api *api);
 /* ---- api_request.c */
 /* Creates a request for a proposal. Returns NULL if the client has too many, after sending it an error. */
 struct api_request *api__request_new(struct api_client *client, uint64_t id);
-/* The same for a request that was received earlier. Copies `by`. */
+/* The same for a request that was received earlier. Copies `by`. Returns NULL, after replying with STATUS_RETRY, if the
+ * client has LIMIT_API_REQUESTS. */
 struct api_request *api__request_later(struct api_client *client, uint64_t id, const Gantry__Actor *by);
 /* Ends a request that was answered without a proposal. */
 void api__request_free(struct api_request *r);

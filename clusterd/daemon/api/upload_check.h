@@ -4,7 +4,7 @@
 #include "clusterd/core/model/model.h"
 #include "proto/ctl.pb-c.h"
 
-/* Returns 0 if the pool exists, the name is valid and free, and the file is described properly; otherwise an error with
- * a status. */
+/* Checks the request for an upload. Errors have a status. -ENOENT: there is no such pool; -EINVAL: the name, size or
+ * checksum is invalid; -EEXIST: the volume exists. */
 int upload_check(const struct model *m, const Gantry__CtlUploadBegin *c, struct err *err);
 bool upload_is_same_file(const Gantry__CtlUploadBegin *a, const Gantry__CtlUploadBegin *b);

@@ -1,6 +1,7 @@
 /* The file of the audit log (SQLite): the chain that this host writes, and copies of the chains of all other hosts
- * (docs/internals/audit.md). All functions block; only one thread at a time may use them. They return 0, or a negative
- * errno with a text, and then have changed nothing. now_ms: the wall clock. */
+ * (docs/internals/audit.md). All functions block; only one thread at a time may use them. Errors of all functions:
+ * -ENOSPC if the disk or the file is full, -EIO for any other error of SQLite; nothing is changed then. now_ms: the
+ * wall clock. */
 #pragma once
 
 #include <stdbool.h>
@@ -14,7 +15,7 @@ struct audit_db;
 /* Gets each entry that this host has appended to its chain, once it is on the disk. */
 typedef void (*audit_db_appended_cb)(void *data, const Gantry__AuditEntry *e, const char *hash);
 
-/* Creates the file if it is missing. Copies the texts. */
+/* Opens the file, and creates it if it is missing. Copies the texts. Owner of *ret: caller, audit_db_close(). */
 int audit_db_open(const char *path, const char *host, audit_db_appended_cb appended, void *data, struct audit_db **ret,
 		  struct err *err);
 void audit_db_close(struct audit_db *db);
@@ -39,7 +40,7 @@ int audit_db_check_own(struct audit_db *db, const char *from, const Gantry__Audi
  * one. Clears given->more if asking again would not help. */
 int audit_db_take(struct audit_db *db, const char *from, Gantry__AuditFetched *given, uint64_t now_ms, struct err *err);
 
-/* -EINVAL with a status: `after` is invalid. */
+/* Fills ret with a page of the entries that match. -EINVAL with a status: `after` or `limit` is invalid. */
 int audit_db_query(struct audit_db *db, const Gantry__AuditQuery *query, Gantry__AuditPage *ret, struct err *err);
 /* Checks all chains. What it finds goes into ret->faults, and is no error. */
 int audit_db_verify(struct audit_db *db, const Gantry__AuditVerify *asked, uint64_t now_ms, Gantry__AuditVerified *ret,

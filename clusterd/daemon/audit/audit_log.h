@@ -26,7 +26,7 @@ void audit_log_applied(struct audit_log *log, uint64_t index, const uint8_t *com
 		       const Gantry__CommandResult *result, bool own_only);
 
 /* Calls run() in the thread pool, after all earlier entries and jobs, and then done() on the loop with its result. If
- * the file cannot be opened, only done() is called. */
+ * the file cannot be opened, only done() is called, with the errors of audit_db_open(). */
 void audit_log_job(struct audit_log *log, int (*run)(struct audit_db *db, void *data, struct err *err),
 		   void (*done)(void *data, int rc, const struct err *err), void *data);
 

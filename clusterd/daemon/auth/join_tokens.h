@@ -27,12 +27,14 @@ struct join_tokens {
 	size_t n;
 };
 
-/* A missing file is not an error. Invalid lines are ignored. */
+/* Reads the tokens from their file. A missing file is not an error. Invalid lines are ignored. Also fails like
+ * atomic_file_read(). */
 int join_tokens_load(struct join_tokens *t, const char *path, struct err *err);
-/* Creates a token and stores its hash durably. */
+/* Creates a token and stores its hash durably. -EIO: there are no random numbers. Also fails like
+ * atomic_file_write(). */
 int join_tokens_make(struct join_tokens *t, int64_t now, char ret_hex[JOIN_TOKEN_HEX + 1], struct err *err);
 /* Returns 0, or -EACCES with the reason: the token is unknown, has expired, or was used by another host. */
 int join_tokens_check(struct join_tokens *t, const char *hex, const char *name, int64_t now, struct err *err);
-/* Binds the token to the host. */
+/* Binds the token to the host. -ENOENT: it no longer exists. Also fails like atomic_file_write(). */
 int join_tokens_use(struct join_tokens *t, const char *hex, const char *name, struct err *err);
 void join_tokens_free(struct join_tokens *t);

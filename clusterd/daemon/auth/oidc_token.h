@@ -1,5 +1,5 @@
 /* Checks the ID token of an OpenID provider (OpenID Connect Core 1.0, section 3.1.3.7), and reads its claims. No clock,
- * files or sockets. All errors are -EACCES with the reason. */
+ * files or sockets. Errors of all functions: -EACCES with the reason. */
 #pragma once
 
 #include <jansson.h>
@@ -15,7 +15,8 @@ int oidc_token_open(const char *token, const json_t *jwks, json_t **ret_claims, 
 /* Checks that the claims are from this provider, for this cluster and this login, and valid at now_s (wall clock). */
 int oidc_token_check(const json_t *claims, const Gantry__OidcProvider *p, const char *nonce, int64_t now_s,
 		     struct err *err);
-/* Returns a claim, or NULL. "a.b" is the claim of this name, or else the member b of the claim a. */
+/* Returns a claim, or NULL. "a.b" is the claim of this name, or else the member b of the claim a. It is borrowed from
+ * the claims. */
 json_t *oidc_token_claim(const json_t *claims, const char *name);
 /* Returns {"subject", "name", "groups"} from checked claims. The name is that of the user in the cluster. Owner of
  * *ret: caller. */

@@ -20,11 +20,12 @@ struct pam_check {
 	void *data;
 };
 
-/* Returns an error, or calls cb exactly once. c must stay valid until then. */
+/* Checks a password with PAM in another process. Either fails like subprocess_run(), or calls cb exactly once. c must
+ * stay valid until then. */
 int pam_check_start(uv_loop_t *loop, struct pam_check *c, const char *user, const char *password, pam_check_cb cb,
 		    void *data, struct err *err);
 /* The callback is still called, with a refusal. */
 void pam_check_cancel(struct pam_check *c);
-/* The main function of that process: reads the user, a line break and the password from stdin. Returns the exit
- * status: 0 if the password is right. */
+/* The main function of that process: reads the user, a line break and the password from stdin. Returns the exit status:
+ * 0 if the password is right, otherwise EXIT_FAILURE. */
 int pam_check_main(void);

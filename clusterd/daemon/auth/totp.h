@@ -7,7 +7,8 @@
 #include "lib/base/err.h"
 #include "proto/ctl.pb-c.h"
 
-/* Fills in a new secret with its URI and QR code. The app shows the names of the cluster and the user. -EIO. */
+/* Fills in a new secret with its URI and QR code. The app shows the names of the cluster and the user. -EIO: the secret
+ * or the QR code cannot be made. */
 int totp_offer(const char *cluster, const char *user, Gantry__CtlFactorOffer *offer, struct err *err);
 /* Returns whether the text is base32 of at least 128 bits, in capitals and without padding. */
 bool totp_secret_ok(const char *secret);

@@ -23,7 +23,7 @@ struct corosync_seen {
 
 #define COROSYNC_CONF_MAX (256u << 10)
 
-/* Returns -ENOENT if there is no file. */
+/* Reads corosync.conf. -ENOENT: there is no file. Also fails like atomic_file_read(). */
 int corosync_config_read(const char *path, struct corosync_seen *ret, struct err *err);
 void corosync_config_parse(const char *text, struct corosync_seen *ret);
 void corosync_seen_free(struct corosync_seen *seen);
@@ -31,7 +31,8 @@ void corosync_seen_free(struct corosync_seen *seen);
 const struct corosync_seen_node *corosync_seen_find(const struct corosync_seen *seen, const char *name,
 						    const char *address);
 
-/* Creates the file for the hosts of the model. old: its current text, or NULL if there is none. */
+/* Creates the file for the hosts of the model. old: its current text, or NULL if there is none. -EINVAL: as in
+ * corosync_conf_render() and corosync_conf_update(). */
 int corosync_config_render(const struct model *m, const char *old, struct buf *out, struct err *err);
 
 struct corosync_config;

@@ -42,7 +42,8 @@ struct cpg_link_callbacks {
 
 /* Starts to connect at once. The callbacks report the result. */
 struct cpg_link *cpg_link_new(uv_loop_t *loop, const struct cpg_link_callbacks *callbacks, void *data);
-/* Returns 0 if the message was sent or queued, -ENOTCONN or -EMSGSIZE. */
+/* Sends a message to the group, or queues it. -ENOTCONN: this host is not in the group; -EMSGSIZE: the message exceeds
+ * LIMIT_CLOG_MESSAGE_BYTES. */
 int cpg_link_send(struct cpg_link *link, const uint8_t *message, size_t len);
 /* Leaves the group permanently. cpg_link_close() is still needed. */
 void cpg_link_leave(struct cpg_link *link);

@@ -18,7 +18,7 @@ struct keeper {
 
 /* Calls look() regularly, with the keeper as the timer's data. */
 void keeper_start(struct keeper *k, uv_loop_t *loop, struct cluster_node *node, uint64_t every_ms, uv_timer_cb look);
-/* As backup_program_start(). on_end() has to call keeper_job_ended() at its end. */
+/* Starts a job and counts it. Fails like backup_program_start(). on_end() has to call keeper_job_ended() at its end. */
 int keeper_run(struct keeper *k, const Gantry__BackupJob *job, const struct backup_program_callbacks *callbacks,
 	       void *data, struct backup_program **ret, struct err *err);
 void keeper_job_ended(struct keeper *k);

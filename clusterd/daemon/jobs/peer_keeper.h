@@ -11,5 +11,5 @@ struct peer_keeper;
 struct peer_keeper *peer_keeper_new(uv_loop_t *loop, struct cluster_node *node);
 /* Ends its requests, and calls on_closed once. */
 void peer_keeper_close(struct peer_keeper *k, void (*on_closed)(void *data), void *data);
-/* Only after the node is closed. */
+/* Frees the controller, only after the node is closed. */
 void peer_keeper_free(struct peer_keeper *k);

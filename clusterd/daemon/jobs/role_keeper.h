@@ -16,9 +16,11 @@
 struct role_keeper;
 
 /* Reads this host's role before the node starts: ret->node_id is 0 on a member. On a worker it deletes the log and the
- * CA's key. Call worker_file_free() in any case. */
+ * CA's key. Call worker_file_free() in any case. -EINVAL: the worker's file is damaged. Also fails like
+ * atomic_file_read() or atomic_file_delete(). */
 int role_keeper_prepare(struct worker_file *ret, struct err *err);
-/* on_changed: called once, when the role has changed. The caller then ends all parts, and starts them anew. */
+/* Creates the controller of this host's role. on_changed: called once, when the role has changed. The caller then ends
+ * all parts, and starts them anew. */
 struct role_keeper *role_keeper_new(uv_loop_t *loop, struct cluster_node *node, void (*on_changed)(void *data),
 				    void *data);
 /* Returns why this host cannot take its new role, or NULL. Borrowed. */

@@ -83,5 +83,6 @@ void tree_remove(struct tree *tree, struct tree_path path);
 void tree_children(const struct tree *tree, const struct tree_node *node, tree_visitor *visit, void *context);
 /* Visits a node and all below it. */
 void tree_walk(const struct tree *tree, const struct tree_node *node, tree_visitor *visit, void *context);
-/* Orders texts by their bytes, as memcmp() does; a text comes before the longer ones that begin with it. */
+/* Orders texts by their bytes, as memcmp() does; a text comes before the longer ones that begin with it. Cannot
+ * fail. */
 int tree_compare(struct tree_path a, struct tree_path b);

@@ -47,7 +47,7 @@ struct store_action {
 	char path[STORE_SOCKET_PATH_SIZE];
 };
 
-/* seed: a random number that guests do not know. */
+/* Creates an empty store. seed: a random number that guests do not know. */
 struct store *xenstore_new(uint64_t seed);
 /* All clients have to be closed before. */
 void xenstore_free(struct store *store);

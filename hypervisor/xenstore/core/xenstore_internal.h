@@ -97,6 +97,9 @@ struct place {
 void store__request(struct store *store, struct store_client *client, const struct xs_message *message);
 
 /* ---- nodes.c */
+/* The handlers of requests for nodes. -ENOENT: there is no such node; -EACCES: the client lacks the permission;
+ * -EINVAL: the request is malformed; -E2BIG: the reply does not fit into a message; -ENOSPC: a guest's quota is
+ * exceeded; -EPERM: a guest tries to change the owner. */
 int store__read(struct request *request);
 int store__directory(struct request *request);
 int store__directory_part(struct request *request);
@@ -107,7 +110,10 @@ int store__rm(struct request *request);
 int store__set_perms(struct request *request);
 
 /* ---- transactions.c */
+/* Starts a transaction. -EBUSY: the request is part of one; -ENOSPC: there are too many. */
 int store__transaction_start(struct request *request);
+/* Commits or aborts it. -ENOENT: there is none; -EINVAL: the request is malformed; -EAGAIN: it conflicts with another
+ * change; -ENOSPC: the guest's quota is exceeded. */
 int store__transaction_end(struct request *request);
 struct transaction *store__transaction(const struct store_client *client, uint32_t id);
 void store__end_transactions(struct store *store, struct store_client *client);
@@ -122,7 +128,9 @@ void store__limit_snapshots(struct store *store);
 void store__reset(struct store *store, struct store_client *client);
 
 /* ---- watches.c */
+/* Adds a watch. -EINVAL: the request is malformed; -EEXIST: the client has it already; -E2BIG: a guest has too many. */
 int store__watch(struct request *request);
+/* Removes a watch. -EINVAL: the request is malformed; -ENOENT: there is no such watch. */
 int store__unwatch(struct request *request);
 void store__end_watches(struct store *store, struct store_client *client);
 /* Reports a change to the watches at and above path whose domain may read by either list of permissions. */
@@ -133,6 +141,8 @@ void store__fire_below(struct store *store, struct tree_path path);
 void store__fire_missed(struct store *store, struct store_client *client);
 
 /* ---- domains.c */
+/* The handlers of requests about domains. -EINVAL: the request is malformed; -ENOENT: it needs a domain that is not
+ * introduced. */
 int store__introduce(struct request *request);
 int store__release(struct request *request);
 int store__resume(struct request *request);
@@ -145,9 +155,11 @@ int store__control(struct request *request);
 /* Sends a message whose plain bytes the caller has appended to client->out from start on. */
 void store__send(struct store *store, struct store_client *client, size_t start);
 void store__serve_later(struct store *store, struct store_client *client);
-/* Both return ANSWERED. */
+/* Sends the reply to a request, and returns ANSWERED. Cannot fail. */
 int store__answer(struct request *request, const void *payload, size_t len);
+/* The same for a text, with its NUL. Cannot fail. */
 int store__answer_text(struct request *request, const char *text);
+/* Parses a decimal number. Returns false if it is malformed or above `most`. */
 bool store__number(const char *text, uint64_t most, uint32_t *ret);
 
 /* ---- domain_table.c */

@@ -46,7 +46,8 @@ void relay_close(struct relay *relay, struct relay_client *client);
 bool relay_wants_input(const struct relay_client *client);
 /* Begins a new session, because the port has lost its connection. The relay also finds that out by itself. */
 void relay_port_lost(struct relay *relay);
-/* Handles all that the buffers have. Returns after how many milliseconds to call it again at the latest. */
+/* Handles all that the buffers have. Returns after how many milliseconds to call it again at the latest. Cannot
+ * fail. */
 int relay_step(struct relay *relay, uint64_t now_ms);
 /* Closes all clients, too. */
 void relay_free(struct relay *relay);

@@ -21,15 +21,15 @@ typedef int (*crew_work)(void *data, struct crew_hand *hand, uint64_t chunk, str
 
 struct crew;
 
-/* Owner of repo and other: caller, with runs that have begun. other: NULL: none. bandwidth: bytes per second for
- * crew_pace(); 0: no limit */
+/* Creates the thread pool. repo and other (NULL: none) are borrowed, and their runs have begun. bandwidth: bytes per
+ * second for crew_pace(); 0: no limit. Fails like repo_share(). Owner of *ret: caller. */
 int crew_new(struct repo *repo, struct repo *other, uint64_t bandwidth, struct crew **ret, struct err *err);
 void crew_free(struct crew *crew);
-/* From now on it leaves processors to others that need them (storage/backup/processors.h), as it looks every few
- * seconds. */
+/* Makes the threads leave CPUs to other processes that need them (storage/backup/processors.h). The load is polled
+ * every few seconds. */
 void crew_share_processors(struct crew *crew);
 /* Calls work() for the chunks 0 to n - 1, about in this order, until one fails or the job is cancelled. Returns the
- * first error. */
+ * first error of work() or repo_run_renew(), or -ECANCELED. */
 int crew_run(struct crew *crew, uint64_t n, crew_work work, void *data, struct err *err);
 /* Waits as long as the bandwidth limit and the agent demand before the next len bytes are read. For work(). */
 void crew_pace(struct crew *crew, uint64_t len);

@@ -7,10 +7,12 @@
 #include "lib/base/err.h"
 #include "proto/backup.pb-c.h"
 
-/* Reads a job from fd and checks all of its fields. Owner of *ret: caller. */
+/* Reads a job from fd and checks all of its fields. -EPROTO: the job is incomplete or cannot be decoded; -EINVAL: a
+ * field is invalid; otherwise the errno of read(2). Owner of *ret: caller. */
 int job_read(int fd, Gantry__BackupJob **ret, struct err *err);
 /* Returns an unnamed file in memory with the job, for job_read() in another program. It contains the repository's keys
- * and is inherited by the programs that this one executes. */
+ * and is inherited by the programs that this one executes. Fails with the errno of memfd_create(2) or write(2). Owner:
+ * caller. */
 int job_file(const Gantry__BackupJob *job, struct err *err);
 /* Writes a step, from any thread. A lost reader is no error here: standard input has closed as well then. */
 void job_report(const Gantry__BackupStep *step);

@@ -20,9 +20,15 @@
 #define ROUND_FRAME_BYTES (8u << 20) /* more than a chunk, and than the UEFI variables */
 #define ROUND_STEP(x) GANTRY__ROUND_STEP__ROUND_STEP_##x
 
-/* The verbs. They fill in the last step; its `ended` and `error` are the caller's. */
+/* Sends a round to the other host. Like the next two it fills in the last step, whose `ended` and `error` are the
+ * caller's. -EPROTO: an unexpected reply; -EIO: a disk cannot be read. Also fails like round_tls(), round_connect() or
+ * round_read(). */
 int round_send(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err);
+/* Receives a round, and writes it to the replica's volumes. -EPROTO: an unknown step. Also fails like round_tls(),
+ * round_listen(), round_accept(), round_read() or the steps of round_store_begin(). */
 int round_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err);
+/* Applies a journal that is left, and reports the last complete round. -ENOENT: there is none. Also fails like
+ * round_store_open(). */
 int round_finish(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err);
 
 /* ---- round_link.c */
@@ -40,15 +46,22 @@ struct round_link {
 	int fd;
 	struct frame_parser parser;
 };
+/* Loads this host's certificates. Fails like tls_context_load(). Owner of *ret: caller. */
 int round_tls(const Gantry__RoundJob *job, struct tls_context **ret, struct err *err);
-/* Returns the listening socket. */
+/* Returns the listening socket. -EHOSTUNREACH: the address cannot be resolved; otherwise the errno of socket(2),
+ * bind(2) or listen(2). Owner: caller. */
 int round_listen(const Gantry__RoundJob *job, struct err *err);
-/* Both make sure that the other side is job->peer. *ret has to be closed only after a success. */
+/* Accepts the connection of job->peer. *ret has to be closed only after a success. -EACCES: the other side is not that
+ * host; otherwise the errno of accept(2) or the errors of round_write(). */
 int round_accept(const Gantry__RoundJob *job, struct tls_context *tls, int listener, struct round_link *ret,
 		 struct err *err);
+/* The same for the host that connects. -EACCES: the other side is not job->peer; -EHOSTUNREACH: its address cannot be
+ * resolved; otherwise the errno of connect(2) or the errors of round_write(). */
 int round_connect(const Gantry__RoundJob *job, struct tls_context *tls, struct round_link *ret, struct err *err);
+/* Sends a message. -ETIMEDOUT: the other host does not respond; -ECONNRESET: the connection has ended. */
 int round_write(struct round_link *l, const Gantry__RoundFrame *frame, struct err *err);
-/* Owner of *ret: caller. A message with `error` is -EREMOTEIO with that text. */
+/* Receives a message. -EREMOTEIO: it has `error`, which becomes the text; -EPROTO: it cannot be decoded. Also fails
+ * like round_write(). Owner of *ret: caller. */
 int round_read(struct round_link *l, Gantry__RoundFrame **ret, struct err *err);
 void round_close(struct round_link *l);
 

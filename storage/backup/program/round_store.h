@@ -14,19 +14,28 @@
 
 struct round_store;
 
-/* Opens the volumes, and writes a journal to them if there is one. job: borrowed. */
+/* Opens the volumes, and writes a journal to them if there is one. job: borrowed. -EBUSY: qemu-nbd cannot open a
+ * volume; -EBADMSG: the record of the last round is damaged. Also fails like round_store_settle(). Owner of *ret:
+ * caller. */
 int round_store_open(const Gantry__RoundJob *job, struct round_store **ret, struct err *err);
 /* Drops a round that is not complete. s may be NULL. */
 void round_store_close(struct round_store *s);
 /* Returns what the volumes have, or NULL: no complete round. Borrowed. */
 const Gantry__Backup *round_store_last(const struct round_store *s);
-/* The steps of a round. They check the messages, which come from the other host. */
+/* Begins a round. This and the next steps check the messages, which come from the other host. -ESTALE: the round is for
+ * another replica or other volumes; -ENOSPC: a volume is too small, or there is no space for the journal; otherwise the
+ * errno of open(2) or write(2). */
 int round_store_begin(struct round_store *s, const Gantry__RoundFrame *begin, struct err *err);
-/* Returns the length of the hashes. */
+/* Computes the hashes of a chunk, and returns their length. -EPROTO: it is outside of the disks; -EIO: the volume
+ * cannot be read. */
 int round_store_hashes(struct round_store *s, const Gantry__RoundFrame *chunk, uint8_t hashes[ROUND_HASHES_BYTES],
 		       struct err *err);
+/* Stores a block. -EPROTO: it is outside of the disks; -ENOSPC: there is no space for the journal; -EIO: the volume
+ * cannot be written; otherwise the errno of write(2). */
 int round_store_write(struct round_store *s, const Gantry__RoundFrame *block, struct err *err);
-/* Makes the round durable. round_store_settle() follows. */
+/* Makes the round durable. round_store_settle() follows. -EPROTO: no round has begun; -EIO: a volume cannot be flushed;
+ * otherwise the errno of write(2), fsync(2) or rename(2). */
 int round_store_commit(struct round_store *s, struct err *err);
-/* Writes the journal to the volumes, if there is one. */
+/* Writes the journal to the volumes, if there is one. -EBADMSG, -EPROTO: the journal is damaged. Also fails like
+ * round_store_begin() or round_store_write(). */
 int round_store_settle(struct round_store *s, struct err *err);

@@ -64,6 +64,7 @@ const char *access_built_in(size_t i);
 /* Returns the rights of a role as a set of 1u << RIGHT_*, or 0 if there is no such role. */
 unsigned access_role(const struct model *m, const char *name);
 
+/* Returns the user of this name (borrowed), or NULL. */
 const Gantry__User *access_user(const struct model *m, const char *name);
 /* Returns the OpenID provider, or NULL. */
 const Gantry__OidcProvider *access_oidc(const struct model *m);
@@ -78,16 +79,16 @@ const Gantry__Token *access_token(const struct model *m, const char *hash);
 /* Returns the user of the token with this hash, or NULL if it does not exist or has expired at now_ms (wall clock). */
 const Gantry__User *access_by_token(const struct model *m, const char *hash, uint64_t now_ms);
 
-/* Returns 0; -EACCES with the missing right and the object; or -ENOENT if the user may not see the object. Both have a
- * status. */
+/* Checks that the user has a right on an object. Returns 0; -EACCES with the missing right and the object; or -ENOENT
+ * if the user may not see the object. Both have a status. */
 int access_check(const struct model *m, const Gantry__User *user, enum right right, const struct access_object *on,
 		 struct err *err);
-/* The same for a user's command (access_commands.c has the table). */
+/* The same for a user's command (access_commands.c has the table). Fails like access_check(). */
 int access_check_command(const struct model *m, const Gantry__User *user, const Gantry__Command *command,
 			 struct err *err);
 /* Returns the right that a command needs and its object, borrowed from the command. RIGHT_NONE: not for users. */
 enum right access_of_command(const Gantry__Command *command, struct access_object *ret);
-/* The same for all queries to clusterd (access_questions.c), including commands. */
+/* The same for all queries to clusterd (access_questions.c), including commands. Fails like access_check(). */
 int access_check_question(const struct model *m, const Gantry__User *user, const Gantry__CtlMessage *question,
 			  struct err *err);
 /* Returns the right that a query needs and its object. RIGHT_NONE: any token is sufficient. */

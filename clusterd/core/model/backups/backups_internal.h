@@ -5,17 +5,21 @@
 #include "proto/backup.pb-c.h"
 
 /* ---- model_repositories.c */
+/* Returns the repository of this name, or NULL. */
 Gantry__Repository *model_repository(const struct model *m, const char *name);
-/* Finds the repository; name "": the only one. */
+/* Finds the repository; name "": the only one. STATUS_NO_SUCH: there is none; STATUS_BAD_DATA: name is "", and there
+ * are several. */
 int model__repository_find(struct model_apply *a, const char *name, const Gantry__Repository **ret);
 /* Adds the repositories that a host needs for its other goals. */
 void model__goals_of_repositories(const struct model *m, Gantry__AgentGoals *goals);
 /* Returns the running task that syncs one repository to the other, or NULL. */
 Gantry__Task *model_repository_sync_task(const struct model *m, const char *name, const char *into);
+/* Cancels the sync of a repository. Cannot fail. */
 int model__repository_sync_cancel(struct model_apply *a, Gantry__Task *task);
 void model__repository_sync_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 
 /* ---- model_backup_plans.c */
+/* Returns the backup plan of this name, or NULL. */
 Gantry__BackupPlan *model_backup_plan(const struct model *m, const char *name);
 
 /* ---- model_objectives.c */
@@ -27,13 +31,15 @@ const Gantry__Domain *model_domain_under_test(const struct model *m);
 const Gantry__Domain *model_restore_test_domain(const struct model *m);
 /* Returns the host with the most free memory that can restore and run the domain, or NULL. */
 const Gantry__Host *model_restore_test_host(const struct model *m, const Gantry__DomainSpec *spec);
-/* Checks a restore with restore_test_of. */
+/* Checks the restore of a restore test. STATUS_PERMISSION: a user has proposed it; STATUS_RETRY: it is out of date;
+ * STATUS_BAD_DATA: the domain is not isolated. */
 int model__restore_test_check(struct model_apply *a, const Gantry__CmdBackupRestore *c);
 
 /* ---- restore_test_plan.c */
 /* Writes the name of the domain that tries a backup of this one. */
 void model_restore_test_name(const Gantry__Domain *d, char ret[LIMIT_NAME_CHARS + 1]);
-/* Makes the command that tries a backup. random: 64 random bytes from the caller. Owner of *ret: caller. */
+/* Makes the command that tries a backup. random: 64 random bytes from the caller. -ENOENT: the domain was removed. Also
+ * fails like backup_restore_plan(). Owner of *ret: caller. */
 int model_restore_test_plan(const struct model *m, const Gantry__Backup *b, const char *repository,
 			    const uint8_t random[64], Gantry__CmdBackupRestore **ret, struct err *err);
 
@@ -45,6 +51,7 @@ Gantry__Task *model__backup_to_make(const struct model *m, const Gantry__Domain 
 /* Returns whether a volume is being restored from this backup, which must not be deleted until then. uuid NULL: from
  * any in the repository. */
 bool model_backup_is_read(const struct model *m, const char *repository, const char *uuid, uint64_t time_ms);
+/* Cancels a backup. Cannot fail. */
 int model__backup_cancel(struct model_apply *a, Gantry__Task *task);
 void model__backup_placed(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 void model__backup_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);

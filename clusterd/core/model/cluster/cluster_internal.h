@@ -4,7 +4,9 @@
 #include "clusterd/core/model/model_internal.h"
 
 /* ---- model_networks.c */
-/* Checks the MAC address and the address in a network of the cluster. */
+/* Checks the MAC address and the address in a network of the cluster. STATUS_BAD_DATA: the MAC address is missing or
+ * used twice; STATUS_EXISTS: another domain has one of the addresses; STATUS_CONSTRAINT: the network does not allow the
+ * address or the VLAN. */
 int model__nic_check(struct model_apply *a, const Gantry__DomainSpec *spec, size_t nic);
 /* Gives addresses to all cards without one in networks with a subnet, and sets the MTU of the network. Call it when the
  * domain gets the specification. was: the previous one, whose addresses are kept, or NULL. */
@@ -12,7 +14,8 @@ void model__addresses_give(struct model_apply *a, Gantry__DomainSpec *spec, cons
 void model__goals_of_networks(const struct model *m, Gantry__AgentGoals *goals, const char *host);
 
 /* ---- model_firewall.c */
-/* Refuses a new name that the rule sets would read as something else, if they have the domain's present one. */
+/* Refuses, with STATUS_CONSTRAINT, a new name that the rule sets would read as something else, if they have the
+ * domain's present one. */
 int model__firewall_name_check(struct model_apply *a, const Gantry__Domain *d, const char *name);
 void model__firewall_rename(struct model_apply *a, const char *old, const char *name);
 /* Removes a deleted domain from the rule sets, so that the next one with its name inherits nothing. */
@@ -30,20 +33,23 @@ void model__goals_of_firewall(const struct model *m, Gantry__AgentGoals *goals);
 void model__goals_of_firewall_free(Gantry__FirewallGoals *view);
 
 /* ---- model_devices.c */
-/* Checks what does not depend on the devices that the hosts have now. self: the domain that gets it, or NULL. */
+/* Checks what does not depend on the devices that the hosts have now. self: the domain that gets it, or NULL. Refuses
+ * with STATUS_CONSTRAINT. */
 int model__devices_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
 /* Returns the host that the addresses in the specification refer to: the one that it names, the one that `self` has or
  * runs on, `wanted`, or the one that was given the command. "": it has no addresses. */
 const char *model__device_host(const struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self,
 			       const char *wanted);
 void model__device_host_set(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__Domain *self);
-/* Completes the changed specification of a domain: if that runs, it gets free devices of its host. */
+/* Completes the changed specification of a domain: if that runs, it gets free devices of its host. STATUS_CONSTRAINT:
+ * the host cannot provide them. */
 int model__devices_change(struct model_apply *a, const Gantry__Domain *d, Gantry__DomainSpec *spec);
-/* Refuses to save the memory of a domain that has devices. */
+/* Refuses, with STATUS_CONSTRAINT, to save the memory of a domain that has devices. */
 int model__devices_keep_memory(struct model_apply *a, const Gantry__Domain *d);
 
 /* ---- model_cluster_apply.c */
-/* Called after each successful command. */
+/* Advances the revision of the cluster's configuration if the command changes it. Called after each successful
+ * command. */
 void model__note_revision(struct model_apply *a);
 
 /* ---- model_recovery.c */

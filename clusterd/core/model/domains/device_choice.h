@@ -26,5 +26,5 @@ const char *devices_assign(const struct model *m, const Gantry__Host *h, Gantry_
 size_t devices_kinds(const struct model *m, const Gantry__DomainSpec *spec, uint8_t ret[LIMIT_DOMAIN_DEVICES]);
 /* Counts the free devices of each kind on the host. */
 void devices_count_free(const struct model *m, const Gantry__Host *h, uint16_t ret[DEVICES_KINDS]);
-/* Returns the name of a kind. */
+/* Returns the name of a kind, or NULL if there is no such kind. */
 const char *devices_kind_name(const struct model *m, size_t kind);

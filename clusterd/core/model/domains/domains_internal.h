@@ -8,7 +8,7 @@
 Gantry__Task *model__domain_begin(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind, const char *wanted);
 /* The same for an existing task: the leader will choose a host. */
 void model__domain_wanted(struct model_apply *a, Gantry__Domain *d);
-/* Refuses a template: it never runs, and its disks must not change. */
+/* Refuses, with STATUS_CONSTRAINT, a template: it never runs, and its disks must not change. */
 int model__no_template(struct model_apply *a, const Gantry__Domain *d);
 /* The only function that changes a domain's state, owner and generation. Asserts that the table has the transition,
  * that the generation never falls, that a new owner has a new generation (+1), and that a domain has an owner exactly
@@ -22,24 +22,28 @@ void model__generation_lift(struct model_apply *a, Gantry__Domain *d);
  * user's command can replace it. */
 bool model__start_may_be_dropped(const Gantry__Domain *d, const Gantry__Task *task);
 void model__start_drop(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why);
-/* Refuses if an unfinished revert left the disks inconsistent: only another revert may use them. */
+/* Refuses with STATUS_CONSTRAINT if an unfinished revert left the disks inconsistent: only another revert may use
+ * them. */
 int model__half_reverted(struct model_apply *a, const Gantry__Domain *d);
 
 /* ---- model_create.c */
-/* Refuses a start that no host can carry out now, rather than let it wait unnoticed. */
+/* Refuses, with STATUS_CONSTRAINT, a start that no host can carry out now, rather than let it wait unnoticed.
+ * STATUS_NO_SUCH: the wanted host is unknown. */
 int model__start_check(struct model_apply *a, const Gantry__DomainSpec *spec, const char *wanted, bool to_cordoned);
 /* Adds a stopped domain with this specification after all checks. */
 Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpec *spec, bool ha);
 /* Removes a stopped domain without snapshots. Its volumes stay. */
 void model__domain_forget(struct model_apply *a, const Gantry__Domain *d);
-/* Checks a specification. self: the domain that is changed; NULL: a new one. */
+/* Checks a specification. self: the domain that is changed; NULL: a new one. STATUS_BAD_DATA: it is invalid;
+ * STATUS_EXISTS: its name or UUID is in use; STATUS_CONSTRAINT: it exceeds a limit, or fits no host. Also fails like
+ * model__nic_check() or model__volumes_check(). */
 int model__spec_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
 /* The part of the check that needs no other objects: spec_check(), and whether some host knows the machine type and the
- * processor. */
+ * processor. STATUS_BAD_DATA: it is invalid; STATUS_CONSTRAINT: no host supports it. */
 int model__spec_form_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
 
 /* ---- model_clone.c */
-/* Checks the specification of a new domain whose volumes do not exist yet. */
+/* Checks the specification of a new domain whose volumes do not exist yet. Fails like model__spec_check(). */
 int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spec);
 /* Adds a checked volume of a new domain to the task, which waits for it. Takes ownership of the volume. */
 void model__clone_add_volume(struct model_apply *a, const Gantry__Task *task, const Gantry__DomainSpec *spec,
@@ -49,7 +53,7 @@ void model__clone_add_volume(struct model_apply *a, const Gantry__Task *task, co
 void model__clone_add_domain(struct model_apply *a, Gantry__Task *task, const Gantry__DomainSpec *spec, bool ha);
 /* Removes a domain that nobody uses, with its volumes. */
 void model__domain_delete(struct model_apply *a, const Gantry__Domain *d);
-/* Cancels the task; complete clones stay. */
+/* Cancels the task; complete clones stay. STATUS_CONSTRAINT: a domain that it restores runs already. */
 int model__clone_cancel(struct model_apply *a, Gantry__Task *task);
 void model__clone_part_ended(struct model_apply *a, Gantry__Task *part, Gantry__Domain *d);
 /* Continues clones after a command that ended something they wait for. */
@@ -74,7 +78,7 @@ bool model__data_request_is_due(const struct model *m, const Gantry__CmdDataRequ
 /* Applies edits that waited for the domain to end, unless it still runs or its memory is saved. d->spec and its name
  * keep their addresses. */
 void model__pending_apply(struct model_apply *a, Gantry__Domain *d);
-/* Refuses to detach this disk if the domain is protected: its volume could be deleted next. */
+/* Refuses, with STATUS_CONSTRAINT, to detach this disk if the domain is protected: its volume could be deleted next. */
 int model__protected_disk(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk);
 /* Records that the guest has ended in this way and is kept; "": it is not. */
 void model__domain_kept(struct model_apply *a, Gantry__Domain *d, const char *end);
@@ -103,4 +107,5 @@ bool model__death_counted(struct model_apply *a, Gantry__Domain *d);
 void model__rules_rename(struct model_apply *a, const char *old, const char *name);
 /* Removes a deleted domain or host (the other one is NULL) from all rules. */
 void model__rules_forget(struct model_apply *a, const char *domain, const char *host);
+/* Checks the labels of a domain or host. STATUS_BAD_DATA: they are invalid. */
 int model__labels_check(struct model_apply *a, char *const *labels, size_t n);

@@ -34,6 +34,8 @@ const Gantry__Host *model__host_fenced_by(const struct model *m, const char *poo
 /* Returns whether the disks of its pools keep the host out. They would accept its writes again without the fence
  * device. */
 bool model__is_held_by_disk(const Gantry__Host *h);
+/* Checks the pools of a fence device that fences by disk. STATUS_BAD_DATA: it names none; STATUS_NO_SUCH: one is
+ * unknown; STATUS_CONSTRAINT: one is not on iSCSI. */
 int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const Gantry__FenceDevice *d);
 void model__goals_of_disk_fences(const struct model *m, Gantry__AgentGoals *goals);
 

@@ -13,8 +13,8 @@ Gantry__SavedImage *model__image_to_write(const struct model *m, const Gantry__D
 bool model__image_is_shared(const struct model *m, const Gantry__SavedImage *image);
 /* Deletes the image's file, on any host that has it, not necessarily the domain's. */
 void model__image_drop(struct model_apply *a, Gantry__SavedImage *image);
-/* Refuses if the image belongs to a snapshot, whose memory is useless without its disks, and names the alternative
- * (`verb`). */
+/* Refuses with STATUS_CONSTRAINT if the image belongs to a snapshot, whose memory is useless without its disks, and
+ * names the alternative (`verb`). */
 int model__image_is_no_snapshots(struct model_apply *a, const Gantry__SavedImage *image, const char *verb);
 bool model__image_is_removed_by(const struct model *m, const Gantry__SavedImage *image, const char *host);
 /* Returns the image with which the task's domain begins, or NULL. */
@@ -30,9 +30,12 @@ Gantry__SavedImage *model_image_to_restore(const struct model *m, const Gantry__
 
 /* ---- model_save.c */
 void model__image_task_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
+/* Cancels a save. STATUS_CONSTRAINT: the image is written already. */
 int model__save_cancel(struct model_apply *a, Gantry__Task *task);
 /* Creates an image, which is not in the model yet, for the memory of a snapshot, and the task that writes it. Owned by
- * the caller until it is inserted. */
+ * the caller until it is inserted. STATUS_CONSTRAINT: the memory cannot be saved, or there are too many images;
+ * STATUS_BAD_DATA: it has no valid name or place; STATUS_NO_SUCH: the pool is unknown; STATUS_EXISTS: the name is in
+ * use. */
 int model__image_of_snapshot(struct model_apply *a, const Gantry__Domain *d, const char *snapshot,
 			     Gantry__SavedImage **ret);
 void model__image_begin(struct model_apply *a, const Gantry__Domain *d, Gantry__Task *task, Gantry__SavedImage *image);
@@ -42,7 +45,8 @@ void model__commands_for_images(const struct model *m, const char *host, const G
 /* ---- model_restore.c */
 /* Lets the domain's task start from this image, regardless of what happened since it was written. */
 void model__image_wanted(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const char *place);
-/* Starts a saved domain from its image, or without it. */
+/* Starts a saved domain from its image, or without it. STATUS_NO_SUCH: the host is unknown; STATUS_CONSTRAINT: no host
+ * can restore it now. */
 int model__start_saved(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image, const char *host);
 void model__images_discard(struct model_apply *a, const Gantry__Domain *d);
 /* Continues a saved domain after its host has returned. */
@@ -64,13 +68,17 @@ void model__firmware_drop_snapshot(struct model_apply *a, const Gantry__Snapshot
 /* Gives a new domain the TPM key of an earlier one with its uuid, if the store or a saved image of that still exists.
  */
 void model__tpm_key_keep(const struct model *m, Gantry__DomainSpec *spec);
-/* Refuses a specification whose TPM would lose its state. self: the domain that it changes, or NULL. */
+/* Refuses, with STATUS_CONSTRAINT, a specification whose TPM would lose its state. self: the domain that it changes, or
+ * NULL. */
 int model__tpm_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
 
 /* ---- model_snapshot.c */
-/* For all tasks that work on a domain's disks. Finds a domain on which no task works. */
+/* For all tasks that work on a domain's disks. Finds a domain on which no task works. STATUS_NO_SUCH: there is no such
+ * domain; STATUS_RETRY: it is busy; STATUS_CONSTRAINT: it is a template. */
 int model__disk_work_find(struct model_apply *a, const char *key, Gantry__Domain **ret);
-/* Checks that the domain's host, or for a stopped domain some host, can work on its disks now. */
+/* Checks that the domain's host, or for a stopped domain some host, can work on its disks now. STATUS_RETRY: the
+ * domain, its host or a volume is not ready; STATUS_CONSTRAINT: no host can do it. Also fails like
+ * model__volumes_check(). */
 int model__disk_work_check(struct model_apply *a, const Gantry__Domain *d);
 /* Creates the task. It runs on the domain's host, or on one that the leader chooses for it. */
 Gantry__Task *model__disk_work_begin(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind);
@@ -83,6 +91,7 @@ size_t model__snapshots_forget(struct model_apply *a, const Gantry__Domain *d);
 void model__snapshot_placed(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 void model__snapshot_stopped(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 void model__snapshot_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
+/* Cancels the task of a snapshot. STATUS_CONSTRAINT: it cannot be cancelled, or not any more. */
 int model__snapshot_cancel(struct model_apply *a, Gantry__Task *task);
 /* The domain starts, or its disks change: the last backups no longer have all of it. */
 void model__backups_outdated(const Gantry__Domain *d);

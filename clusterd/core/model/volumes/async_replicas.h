@@ -13,18 +13,20 @@ bool model__async_replica_say_why_not(const struct model *m, const Gantry__Domai
 void model__async_replica_moves(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host);
 /* Ends the domain's replica, if it has one. Its host deletes the volumes. */
 void model__async_replica_end(struct model_apply *a, Gantry__Domain *d);
-/* Refuses to end a replica that may be the last one of the domain's disks. remedy: how to do it nevertheless. */
+/* Refuses, with STATUS_NEEDS_FORCE, to end a replica that may be the last one of the domain's disks. remedy: how to do
+ * it nevertheless. */
 int model__async_replica_check_end(struct model_apply *a, const Gantry__Domain *d, const char *remedy);
 /* The volume is deleted, so its replica is, too. */
 void model__async_replica_volume_gone(struct model_apply *a, const Gantry__Volume *v);
-/* Refuses to remove a host while a domain could still be saved by its replica. */
+/* Refuses to remove a host while a domain could still be saved by its replica. The status is STATUS_NEEDS_FORCE or
+ * STATUS_CONSTRAINT. */
 int model__async_replica_check_remove(struct model_apply *a, const char *host);
 /* The host is removed. */
 void model__async_replica_without(struct model_apply *a, const char *host);
 void model__goals_of_async_replica(const struct model *m, Gantry__AgentGoals *goals, const char *host);
 /* Returns the domain for whose replica the host creates a volume under this number, or NULL. */
 Gantry__Domain *model__async_replica_creating(const struct model *m, const char *host, uint64_t task_id);
-/* Handles the VOLUME_REPORT for it. */
+/* Handles the VOLUME_REPORT for it. Cannot fail. */
 int model__async_replica_volume_report(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdVolumeReport *c);
 /* Returns the command that the report of the domain's host asks for, or NULL. The caller owns it. */
 Gantry__CmdReplicationReport *model__async_replica_asked(const struct model *m, const Gantry__Domain *d,

@@ -13,9 +13,11 @@ void model__volume_say_where(const Gantry__Volume *v, const char *host, char *bu
 const Gantry__Volume *model__replica_being_made(const struct model *m, const Gantry__DomainSpec *spec);
 /* Returns the best host for the volume's secondary replica, or NULL. d: the domain that has the volume, or NULL. */
 const char *model_replica_host(const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d);
-/* Refuses a new volume that cannot have replicas, if its pool keeps them. */
+/* Refuses, with STATUS_CONSTRAINT, a new volume that cannot have replicas, if its pool keeps them. STATUS_RETRY: a
+ * replica of an earlier volume of this name is still being deleted. */
 int model__replica_check_new(struct model_apply *a, const Gantry__Volume *v);
-/* Refuses to move the disk of a running domain into or out of a replicated pool. to: the new pool. */
+/* Refuses, with STATUS_CONSTRAINT, to move the disk of a running domain into or out of a replicated pool. to: the new
+ * pool. */
 int model__replicas_stay(struct model_apply *a, const Gantry__Volume *v, const char *to);
 /* Lets another host create the secondary replica of a new volume. */
 void model__replica_create(struct model_apply *a, Gantry__Volume *v);
@@ -36,6 +38,7 @@ void model__goals_of_replicas(const struct model *m, Gantry__AgentGoals *goals, 
 /* Returns whether the host has to create or delete a replica as this number, and then reports it like a volume. */
 bool model__replica_is_in_work(const struct model *m, const char *pool, const char *name, const char *host,
 			       uint64_t id);
+/* Handles the VOLUME_REPORT for a replica. Cannot fail. */
 int model__replica_report(struct model_apply *a, const Gantry__CmdVolumeReport *c);
 /* Returns the command that the report asks for, or NULL. The caller owns it. */
 Gantry__CmdSecondaryState *model__replica_asked(const struct model *m, const char *host,
@@ -55,7 +58,9 @@ bool model__replicas_have_followed(struct model_apply *a, Gantry__Task *task);
 void model__replicas_awaited_no_more(struct model_apply *a, const Gantry__Task *task);
 
 /* ---- model_storage.c */
-/* Checks that a domain can use its volumes: they exist, are ready, and no other domain has them. */
+/* Checks that a domain can use its volumes: they exist, are ready, and no other domain has them. STATUS_NO_SUCH: one is
+ * unknown; STATUS_RETRY: it is busy; STATUS_BAD_DATA: two disks have it; STATUS_CONSTRAINT: another domain uses it, or
+ * it is a backing volume. */
 int model__volumes_check(struct model_apply *a, const Gantry__DomainSpec *spec);
 /* Sets the formats of disks from their volumes, because xl treats disks without a format as raw. */
 void model__volumes_take_formats(const struct model *m, Gantry__DomainSpec *spec);
@@ -66,8 +71,11 @@ const Gantry__Volume *model__volume_elsewhere(const struct model *m, const Gantr
 const Gantry__Host *model__volume_worker(const struct model *m, const Gantry__Volume *v);
 /* Sets the format of a volume that can have any, because replicated pools have only raw ones. */
 void model__volume_take_format(const struct model *m, Gantry__Volume *v);
+/* Checks a new volume. STATUS_BAD_DATA: its name, size or source is invalid; STATUS_NO_SUCH: its pool or host is
+ * unknown; STATUS_EXISTS: the name is in use; STATUS_RETRY: it cannot be created yet; STATUS_CONSTRAINT: there are too
+ * many, or the pool cannot replicate it. */
 int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v);
-/* Refuses if the volume is being copied or moved. */
+/* Refuses if the volume is being copied or moved (STATUS_RETRY), or is a backing volume (STATUS_CONSTRAINT). */
 int model__volume_is_free(struct model_apply *a, const Gantry__Volume *v);
 /* Adds a volume that is being created. Takes ownership. */
 void model__volume_insert(struct model_apply *a, Gantry__Volume *v);
@@ -75,6 +83,7 @@ void model__volume_remove(struct model_apply *a, const Gantry__Volume *v);
 /* Returns whether work on the volume waits for its dead host: it is on that host's own disks. Also true for one that is
  * growing, because its domain waits, too, and for leftovers of a move. */
 bool model_volume_waits_for_host(const struct model *m, const Gantry__Volume *v);
+/* Refuses with STATUS_RETRY, because no host can work on the volume now. */
 int model__volume_no_worker(struct model_apply *a, const Gantry__Volume *v);
 /* Creates the task that works on the volume, on the volume's host. */
 Gantry__Task *model__volume_task(struct model_apply *a, Gantry__Volume *v, Gantry__TaskKind kind);
@@ -82,8 +91,9 @@ Gantry__Task *model__volume_task(struct model_apply *a, Gantry__Volume *v, Gantr
 const char *model_volume_doing(const Gantry__Volume *v);
 /* Returns a disk that is being resized, or NULL. Its domain can neither move nor change meanwhile. */
 const Gantry__Volume *model__volume_resizing(const struct model *m, const Gantry__DomainSpec *spec);
+/* Refuses with STATUS_RETRY while a disk of the domain is being resized. */
 int model__volumes_at_rest(struct model_apply *a, const Gantry__DomainSpec *spec);
-/* Refuses if the template has volumes that are backing volumes of others. */
+/* Refuses with STATUS_CONSTRAINT if the template has volumes that are backing volumes of others. */
 int model__template_is_free(struct model_apply *a, const Gantry__Domain *d);
 /* Returns whether the pool (or NULL) is the shared group `target`, and not yet known to use sanlock. */
 bool model__is_new_sanlock(const Gantry__Pool *p, const char *target);
@@ -99,14 +109,16 @@ void model__leases_void(struct model_apply *a, const Gantry__Domain *d);
 uint64_t model__generation_of_void(const struct model *m, const Gantry__DomainSpec *spec);
 
 /* ---- model_volume_move.c */
-/* Handles VOLUME_REPORT for the new volume of a move. why: the reason in the report. */
+/* Handles VOLUME_REPORT for the new volume of a move. why: the reason in the report. Cannot fail. */
 int model__volume_move_made(struct model_apply *a, Gantry__Volume *v, Gantry__Task *task,
 			    const Gantry__CmdVolumeReport *c, const struct why *why);
 /* Returns the move of a disk that the host of a running domain should carry out now, or NULL. */
 const Gantry__Task *model__volume_moving(const struct model *m, const Gantry__Domain *d);
+/* Cancels the move of a volume. STATUS_CONSTRAINT: it is committed. */
 int model__volume_move_cancel(struct model_apply *a, Gantry__Task *task);
 void model__volume_move_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
-/* Refuses if the volume, or the only domain that uses it, prevents any move. */
+/* Refuses if the volume, or the only domain that uses it, prevents any move: with STATUS_RETRY while one of them is
+ * busy, otherwise with STATUS_CONSTRAINT. */
 int model__volume_may_leave(struct model_apply *a, const Gantry__Volume *v, const char *to);
 /* Deletes the volume after `last`, which has used it, has closed it. Creates a task. */
 void model__volume_drop(struct model_apply *a, Gantry__Volume *v, const Gantry__Host *last);
@@ -131,9 +143,10 @@ bool model__volume_fills(const Gantry__Volume *v);
 /* Returns a disk that is still being filled, or NULL. Its domain can be started and stopped, but not moved or copied.
  */
 const Gantry__Volume *model__volume_filling(const struct model *m, const Gantry__DomainSpec *spec);
-/* Refuses if the volume still lacks something; v: may be NULL. */
+/* Refuses with STATUS_RETRY if the volume still lacks something; v: may be NULL. */
 int model__volume_is_filled(struct model_apply *a, const Gantry__Volume *v);
-/* Handles VOLUME_REPORT for a volume that has everything now. */
+/* Handles VOLUME_REPORT for a volume that has everything now. STATUS_RETRY: the report is a failure, or not from the
+ * domain's host. */
 int model__volume_fill_report(struct model_apply *a, Gantry__Volume *v, const Gantry__CmdVolumeReport *c);
-/* After the goals of the domains. */
+/* Adds the volumes that are filled from a backup to the goals, which have their domains already. */
 void model__goals_of_fills(const struct model *m, Gantry__AgentGoals *goals);
