@@ -125,7 +125,7 @@ const struct route routes[] = {
 	{"POST",   "domains/{}/data",           "data_set",         {"domain"},         NULL, "set-data"},
 	{"PUT",    "domains/{}/replication",    "replication_set",  {"domain"},         NULL, "replication set"},
 	{"DELETE", "domains/{}/replication",    "replication_delete", {"domain"},        NULL, "replication delete"},
-	{"POST",   "domains/{}/replication/promote", "replication_promote", {"domain"},        NULL, "replication promote"},
+	{"POST",   "domains/{}/replication/promote", "replication_promote", {"domain"}, NULL, "replication promote"},
 	{"POST",   "domains/{}/labels",         "label_set",        {"domain"},         NULL, "rule label"},
 	{"POST",   "domains/{}/save",           "domain_save",      {"domain"},         NULL, "save"},
 	{"POST",   "domains/{}/restore",        "domain_restore",   {"image"},          NULL, "restore"},
