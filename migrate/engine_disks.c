@@ -23,6 +23,8 @@
 #include "lib/cluster/firmware_store.h"
 #include "migrate/engine_internal.h"
 #include "hypervisor/qemu/qemu_args.h"
+#include "lib/base/cleanup.h"
+#include "lib/base/buf.h"
 
 #define SOCKET_NAME "gantry-disks-"
 #define DISK "disk-" /* hypervisor/qemu/qemu_args.c */
@@ -143,7 +145,7 @@ void engine_disks__on_copied(struct engine *en)
 
 	if (!en->n_disks || en->disks_alike)
 		return;
-	en->disks_alike = en->n_disks;
+	en->disks_alike = true;
 	if (engine_plug__connect(en, &err) < 0)
 		engine__fail(en, "%s", err.text);
 }
@@ -189,7 +191,8 @@ static void begin_one(struct engine *en, const char *vdev, const char *path)
 	json_object_update_new(job, json_pack("{s:s, s:s, s:I}", "sync", "full", "copy-mode",
 					      is_variables(vdev) ? "background" : "write-blocking", "speed",
 					      speed(en, vdev)));
-	json_object_update_new(job, json_pack("{s:s, s:s}", "on-source-error", "stop", "on-target-error", "stop"));
+	json_object_update_new(job, json_pack("{s:s, s:s, s:b}", "on-source-error", "stop", "on-target-error", "stop",
+					      "auto-dismiss", 0));
 	engine__qmp(en, "blockdev-mirror", job, on_answer);
 }
 
@@ -217,13 +220,29 @@ void engine_disks__begin(struct engine *en)
 	engine__qmp(en, "query-status", NULL, begin_all);
 }
 
+static struct block_job *job_of(const struct engine *en, const char *vdev)
+{
+	_cleanup_free_ char *id = str_printf(ENGINE_DISK_JOB "%s", vdev);
+
+	return block_jobs_find(qemu_process_block_jobs(en->qemu), id);
+}
+
+static void disk_failed(struct engine *en, const char *vdev, const char *why)
+{
+	engine__fail(en, "disk %s cannot be copied to host '%s': %s", vdev, en->goal->peer_host, why);
+}
+
 void engine_disks__end(struct engine *en)
 {
 	const char *vdev;
 
 	en->disks_end = true;
-	for (size_t i = 0; (vdev = next_disk(en, &i));)
-		engine__qmp(en, "block-job-cancel", named("device", ENGINE_DISK_JOB, vdev), on_answer);
+	for (size_t i = 0; (vdev = next_disk(en, &i));) {
+		struct block_job *job = job_of(en, vdev);
+
+		if (!job || block_job_finish(qemu_process_block_jobs(en->qemu), job) < 0)
+			disk_failed(en, vdev, "its job cannot be finished");
+	}
 }
 
 void engine_disks__set_speed(struct engine *en)
@@ -238,76 +257,71 @@ void engine_disks__set_speed(struct engine *en)
 	}
 }
 
-static void on_jobs(struct engine *en, int rc, json_t *ret, const struct err *err)
+void engine_disks__tick(struct engine *en)
 {
 	uint64_t all = 0, done = 0;
-	json_t *job;
-	size_t i;
+	const char *vdev;
 
-	en->asking_progress = false;
-	if (rc < 0 || en->state != ENGINE_MIRRORING)
+	if (en->state != ENGINE_MIRRORING)
 		return;
-	json_array_foreach (ret, i, job) {
-		const char *id = json_string_value(json_object_get(job, "id"));
+	block_jobs_poll(qemu_process_block_jobs(en->qemu), uv_now(en->loop), LOOK_MS);
+	for (size_t i = 0; (vdev = next_disk(en, &i));) {
+		const struct block_job *job = job_of(en, vdev);
 
-		if (!id || strncmp(id, ENGINE_DISK_JOB, strlen(ENGINE_DISK_JOB)) != 0)
-			continue;
-		all += (uint64_t)json_integer_value(json_object_get(job, "total-progress"));
-		done += (uint64_t)json_integer_value(json_object_get(job, "current-progress"));
+		all += job ? job->total_bytes : 0;
+		done += job ? job->done_bytes : 0;
 	}
 	en->progress.total_bytes = all;
 	en->progress.remaining_bytes = all - done;
 	engine__note(en, "its disks are copied first: %" PRIu64 " of %" PRIu64 " MiB", done >> 20, all >> 20);
 }
 
-void engine_disks__tick(struct engine *en)
+/* Returns why the job cannot complete, or NULL. */
+static const char *job_error(const struct engine *en, const struct block_job *job)
 {
-	uint64_t now = uv_now(en->loop);
-
-	if (en->state != ENGINE_MIRRORING || en->asking_progress || now - en->asked_ms < LOOK_MS)
-		return;
-	en->asking_progress = true;
-	en->asked_ms = now;
-	engine__qmp(en, "query-jobs", NULL, on_jobs);
+	if (job->error && job->state < BLOCK_JOB_ENDING)
+		return job->read_failed ? "it cannot be read here"
+					: "the connection is lost, or the pool there is full or has failed";
+	return !job->error && job->state == BLOCK_JOB_CONCLUDED && !en->disks_end ? "the job was cancelled"
+										  : job->error;
 }
 
-static bool ended(struct engine *en, const char *vdev, const char *error)
+/* Returns whether all jobs are in this state. Fails the migration if one has failed. */
+static bool all_jobs_are(struct engine *en, enum block_job_state state)
 {
-	engine__qmp(en, "blockdev-del", named("node-name", ENGINE_DISK_JOB, vdev), NULL);
-	if (en->state >= ENGINE_FAILED)
-		return false;
-	if (error || !en->disks_end)
-		engine__fail(en, "disk %s cannot be copied to host '%s': %s", vdev, en->goal->peer_host,
-			     error ? error : "the job was cancelled");
-	else if (++en->disks_done == en->n_disks)
-		return true;
-	return false;
+	const char *vdev;
+	bool all = true;
+
+	for (size_t i = 0; (vdev = next_disk(en, &i));) {
+		const struct block_job *job = job_of(en, vdev);
+
+		if (job && job_error(en, job)) {
+			disk_failed(en, vdev, job_error(en, job));
+			return false;
+		}
+		all &= job && job->state == state;
+	}
+	return all;
 }
 
-bool engine_disks__on_event(struct engine *en, const char *event, json_t *event_data)
+bool engine_disks__advance(struct engine *en)
 {
-	const char *job = json_string_value(json_object_get(event_data, "device"));
+	Gantry__MigrationDisksCopied copied = GANTRY__MIGRATION_DISKS_COPIED__INIT;
+	const char *vdev;
 
-	if (!job || strncmp(job, ENGINE_DISK_JOB, strlen(ENGINE_DISK_JOB)) != 0)
+	if (!en->n_disks || en->state < ENGINE_MIRRORING || en->state > ENGINE_COPYING ||
+	    !all_jobs_are(en, en->disks_end ? BLOCK_JOB_CONCLUDED : BLOCK_JOB_READY))
 		return false;
-	if (!strcmp(event, "BLOCK_JOB_COMPLETED") || !strcmp(event, "BLOCK_JOB_CANCELLED")) {
-		return ended(en, job + strlen(ENGINE_DISK_JOB),
-			     json_string_value(json_object_get(event_data, "error")));
-	} else if (!strcmp(event, "BLOCK_JOB_ERROR")) {
-		const char *operation = json_string_value(json_object_get(event_data, "operation"));
-
-		engine__fail(en, "disk %s cannot be copied to host '%s': %s", job + strlen(ENGINE_DISK_JOB),
-			     en->goal->peer_host,
-			     operation && !strcmp(operation, "read")
-				     ? "it cannot be read here"
-				     : "the connection is lost, or the pool there is full or has failed");
-	} else if (!strcmp(event, "BLOCK_JOB_READY") && ++en->disks_alike == en->n_disks &&
-		   en->state == ENGINE_MIRRORING) {
-		Gantry__MigrationDisksCopied copied = GANTRY__MIGRATION_DISKS_COPIED__INIT;
-
+	if (en->state == ENGINE_MIRRORING) {
 		engine__send(en, GANTRY__MIGRATION_MESSAGE__BODY_DISKS_COPIED, &copied);
 		engine_plug__close(en);
 		return true;
 	}
-	return false;
+	if (!en->disks_end)
+		return false;
+	for (size_t i = 0; (vdev = next_disk(en, &i));) {
+		block_job_dismiss(qemu_process_block_jobs(en->qemu), job_of(en, vdev));
+		engine__qmp(en, "blockdev-del", named("node-name", ENGINE_DISK_JOB, vdev), NULL);
+	}
+	return en->state == ENGINE_COPYING;
 }

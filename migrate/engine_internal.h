@@ -87,8 +87,8 @@ struct engine {
 	struct engine_channel channels[LIMIT_MIGRATION_CHANNELS + LIMIT_MIGRATION_DISKS];
 	unsigned n_channels, n_ended; /* all data of the guest have passed through the ended ones */
 	unsigned n_disks;	      /* disks that migrate too, and whose channels are (to be) open */
-	unsigned disks_alike, disks_done;
-	bool disks_end; /* the guest is paused, and the copies of its disks are being completed */
+	bool disks_alike;	      /* destination: the source has copied them */
+	bool disks_end;		      /* the guest is paused, and the copies of its disks are being completed */
 	bool direct;
 	int listen_fd; /* source, several channels: QEMU connects here */
 	char *listen_path;
@@ -222,8 +222,9 @@ void engine_disks__begin(struct engine *en);
 void engine_disks__end(struct engine *en);
 void engine_disks__set_speed(struct engine *en);
 void engine_disks__tick(struct engine *en);
-/* Source. Returns true if the step that engine_disks__begin() or engine_disks__end() began is complete now. */
-bool engine_disks__on_event(struct engine *en, const char *event, json_t *event_data);
+/* Source: acts on the state of the jobs. Returns true if the step that engine_disks__begin() or engine_disks__end()
+ * began is complete now. */
+bool engine_disks__advance(struct engine *en);
 
 /* ---- engine.c: QEMU's ends of the data channels ---- */
 /* Returns the path of the socket between QEMU and the agent: name and the task's number. -ENAMETOOLONG: it is too long

@@ -216,8 +216,10 @@ static void hand_over(struct engine *en)
 	engine__report(en);
 }
 
-static void on_disks(struct engine *en)
+static void check_disks(struct engine *en)
 {
+	if (!engine_disks__advance(en))
+		return;
 	if (en->disks_end) {
 		hand_over(en);
 		return;
@@ -278,8 +280,7 @@ static void on_event(struct engine *en, const char *event, json_t *event_data)
 	const char *status = json_string_value(json_object_get(event_data, "status")) ?: "";
 	bool alive = en->state >= ENGINE_COPYING && en->state < ENGINE_COMPLETE;
 
-	if (engine_disks__on_event(en, event, event_data))
-		on_disks(en);
+	check_disks(en);
 	if (!strcmp(event, "STOP") && en->state <= ENGINE_HANDING_OVER) {
 		en->stopped_ns = uv_hrtime();
 		engine_converge__on_stop(en);
@@ -354,6 +355,7 @@ static void on_tick(struct engine *en)
 	engine_post_copy__tick(en);
 	engine_channels__tick(en);
 	engine_disks__tick(en);
+	check_disks(en);
 	engine_converge__tick(en);
 }
 

@@ -15,6 +15,7 @@
 #include "migrate/fake_destination.h"
 #include "migrate/qemu_channel.h"
 #include "hypervisor/qemu/thread_hold.h"
+#include "lib/base/cleanup.h"
 
 #define RESCUE_TICK_MS 20
 #define RESCUE_PATIENCE_MS 400 /* QMP without an answer for this long is blocked */
@@ -32,7 +33,6 @@ enum rescue_question {
 	ASK_NOTHING,
 	ASK_MIGRATION,
 	ASK_CANCEL,
-	ASK_JOBS,
 	ASK_STATUS,
 	ASK_CONT,
 	ASK_CLOSEFD,
@@ -53,10 +53,9 @@ struct rescue {
 	enum rescue_question asked;
 	uint64_t asked_ms, deadline_ms;
 	bool migration_over;
-	json_t *ended_jobs; /* their names, as keys */
-	unsigned copies;    /* number of our ends that were closed in QEMU */
-	int cuts;	    /* attempts to cut the stream: by yank, then by its socket */
-	int open;	    /* open timer and QMP command */
+	unsigned copies; /* number of our ends that were closed in QEMU */
+	int cuts;	 /* attempts to cut the stream: by yank, then by its socket */
+	int open;	 /* open timer and QMP command */
 	rescue_cb cb;
 	void *data;
 	char status[32];
@@ -69,7 +68,6 @@ static void rescue_unref(struct rescue *r)
 	if (--r->open > 0)
 		return;
 	fake_destination_free(r->fake_destination);
-	json_decref(r->ended_jobs);
 	free(r);
 }
 
@@ -285,34 +283,27 @@ static void take_migration(struct rescue *r, json_t *ret)
 		let_go(r);
 }
 
-/* Ends the jobs that copy disks, in a pause of the guest (docs/internals/agent.md, "Mirror jobs"). When they are gone,
- * removes their nodes and continues with the guest's state. */
-static void take_jobs(struct rescue *r, json_t *jobs)
+/* Ends the jobs that copy disks, and removes their nodes. Returns true if there was none left. */
+static bool end_disk_jobs(struct rescue *r)
 {
-	struct qmp *qmp = qemu_process_qmp(r->qemu);
-	bool left = false;
-	const char *name;
-	json_t *job;
-	size_t i;
+	struct block_jobs *jobs = qemu_process_block_jobs(r->qemu);
+	bool none = true;
 
-	if (!qmp)
-		return;
-	json_array_foreach (jobs, i, job) {
-		name = json_string_value(json_object_get(job, "device"));
-		if (!name || strncmp(name, ENGINE_DISK_JOB, strlen(ENGINE_DISK_JOB)) != 0)
+	if (!block_jobs_load(jobs))
+		return false;
+	for (struct block_job *job = jobs->first, *next; job; job = next) {
+		_cleanup_free_ char *node = str_dup(job->id);
+
+		next = job->next;
+		if (strncmp(job->id, ENGINE_DISK_JOB, strlen(ENGINE_DISK_JOB)) != 0)
 			continue;
-		if (!left && qmp_execute(qmp, "stop", NULL, NULL, NULL) < 0)
-			return;
-		left = true;
-		qmp_execute(qmp, "block-job-cancel", json_pack("{s:s, s:b}", "device", name, "force", 1), NULL, NULL);
-		json_object_set_new(r->ended_jobs, name, json_null());
+		none = false;
+		if (job->state != BLOCK_JOB_CONCLUDED)
+			block_job_cancel(jobs, job);
+		else if (block_job_dismiss(jobs, job) == 0)
+			qmp_execute(jobs->qmp, "blockdev-del", json_pack("{s:s}", "node-name", node), NULL, NULL);
 	}
-	if (left)
-		return;
-	json_object_foreach (r->ended_jobs, name, job)
-		qmp_execute(qmp, "blockdev-del", json_pack("{s:s}", "node-name", name), NULL, NULL);
-	json_object_clear(r->ended_jobs);
-	ask(r, ASK_STATUS, "query-status", NULL);
+	return none;
 }
 
 /* Closes one after the other; a missing one is no failure. */
@@ -358,9 +349,7 @@ static void on_answer(void *data, int rc, json_t *ret, const struct err *err)
 		close_copies(r);
 	else if (rc == 0 && question == ASK_MIGRATION)
 		take_migration(r, ret);
-	else if (rc == 0 && question == ASK_JOBS)
-		take_jobs(r, ret);
-	else if (rc == 0 && question == ASK_STATUS)
+	else if (rc == 0 && question == ASK_STATUS && end_disk_jobs(r))
 		take_status(r, ret);
 	else if (rc == 0 && question == ASK_BLOCKS)
 		give_fake_destination(r, ret);
@@ -394,7 +383,7 @@ static void on_tick(uv_timer_t *tick)
 	} else if (!r->migration_over) {
 		ask(r, ASK_MIGRATION, "query-migrate", NULL);
 	} else {
-		ask(r, ASK_JOBS, "query-block-jobs", NULL);
+		ask(r, ASK_STATUS, "query-status", NULL);
 	}
 }
 
@@ -404,7 +393,6 @@ struct rescue *rescue_start(uv_loop_t *loop, struct qemu_process *qemu, bool kee
 	struct rescue *r = mem_alloc(sizeof(*r));
 
 	r->loop = loop;
-	r->ended_jobs = json_object();
 	r->qemu = qemu;
 	r->keep_paused = keep_paused;
 	r->post_copy = post_copy;

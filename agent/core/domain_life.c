@@ -458,12 +458,14 @@ static void on_activated(struct domain_life *l, const struct life_event *e, stru
 static void on_leaves(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.task_id = e->task_id;
+	l->run.jobs.active[JOB_MIGRATION] = true;
 	record(l, RECORD_OUTGOING, todo);
 }
 
 static void on_stays(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.task_id = 0;
+	l->run.jobs.active[JOB_MIGRATION] = false;
 	record(l, RECORD_RUNNING, todo);
 }
 
@@ -514,6 +516,7 @@ static void on_undone(struct domain_life *l, const struct life_event *e, struct 
 	l->run.settling = false;
 	str_set(&l->error, NULL);
 	on_stays(l, e, todo);
+	l->run.jobs.active[JOB_CLEANUP] = true;
 	add(todo, DO_ASK_STATUS);
 }
 
@@ -845,6 +848,16 @@ struct life_todo domain_life_pass(struct domain_life *l, const struct life_host 
 	return todo;
 }
 
+bool domain_life_is_ready_for(const struct domain_life *l, enum job_kind job, bool qmp_connected, bool io_error)
+{
+	bool guest = l->goal && l->goal->generation == l->generation && qmp_connected &&
+		     (l->actual == ACTUAL_RUNNING || (l->actual == ACTUAL_PAUSED && !l->run.disks_away));
+	unsigned has = (guest ? JOB_NEEDS_GUEST : 0) | (l->pending == 0 ? JOB_NEEDS_IDLE : 0) |
+		       (l->run.leases == LEASES_HELD ? JOB_NEEDS_LEASES : 0) | (io_error ? 0 : JOB_NEEDS_STORAGE);
+
+	return (job_needs(job) & ~has) == 0;
+}
+
 /* ---- a new agent ---- */
 
 void domain_life_adopt(struct domain_life *l, enum record_stage stage, bool lives)
@@ -861,6 +874,8 @@ void domain_life_adopt(struct domain_life *l, enum record_stage stage, bool live
 	l->run.adopted = true;
 	l->run.cut_short = stage == RECORD_STARTING;
 	l->run.lives = lives;
+	l->run.jobs.active[JOB_MIGRATION] = stage == RECORD_OUTGOING;
+	l->run.jobs.active[JOB_CLEANUP] = true;
 	l->run.disks_away = true; /* perhaps */
 	l->actual = domain_outcome_adopted(stage);
 	/* Ends through the ordinary steps, as if the QEMU had just ended. */

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "agent/core/domain_outcome.h"
+#include "agent/core/domain_job.h"
 
 enum life_event_kind {
 	LIFE_NOTHING,
@@ -137,6 +138,7 @@ struct life_run {
 			     abort it */
 	bool memory_sent; /* into an image: QEMU can send the memory again only after the guest has run */
 	bool stop_asked, guest_shutdown, guest_reboot, guest_panicked;
+	struct job_slot jobs;
 	enum life_leases leases;
 	enum life_event_kind leases_for; /* the event for the leases that are being taken; LIFE_NOTHING: none */
 	enum domain_end end;
@@ -158,7 +160,7 @@ struct domain_life {
 	enum actual_state actual;
 	uint64_t generation; /* generation of the current QEMU, or of the last one */
 	struct life_run run;
-	unsigned pending; /* operations on this QEMU without an answer yet. Counted by whoever begins them */
+	unsigned pending; /* calls to QEMU or the storage that have not completed yet */
 	enum record_stage stage;
 	bool ha, left; /* the QEMU was left running: the self-fence of a host without a watchdog did not end it */
 	char *error;   /* for people: why the domain does not match its goal yet; NULL: no reason */
@@ -184,6 +186,9 @@ struct life_host {
 struct life_todo domain_life_pass(struct domain_life *l, const struct life_host *host);
 /* When a pass may have something to do even if nothing has happened; UINT64_MAX: never. */
 uint64_t domain_life_next_ms(const struct domain_life *l, uint64_t now_ms);
+
+/* Returns whether the domain has all that such a job needs (job_needs()); job_blocker() decides about the slot. */
+bool domain_life_is_ready_for(const struct domain_life *l, enum job_kind job, bool qmp_connected, bool io_error);
 
 /* Adopts what a new agent finds on record. run: filled from the record; lives: the process still exists. */
 void domain_life_adopt(struct domain_life *l, enum record_stage stage, bool lives);

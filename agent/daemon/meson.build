@@ -6,7 +6,7 @@ agent_sources = [
   'domain/domain_firewall.c', 'domain/domain_shares.c', 'domain/domain_speed.c',
   'domain/domain_store.c', 'domain/store_scan.c',
   'domain/domain_devices.c', 'domain/domain_hotplug.c', 'domain/domain_plugs.c',
-  'domain/volume_backup.c',
+  'domain/domain_call.c', 'domain/job_slot.c', 'domain/volume_backup.c',
   'guest/arrival_check.c', 'guest/console.c', 'guest/core_file.c', 'guest/domain_change.c',
   'guest/domain_image.c', 'guest/domain_io.c', 'guest/domain_last.c',
   'guest/domain_ready.c',

@@ -7,7 +7,7 @@ lib_qemu_args = static_library('qemu_args', ['cloud_init_seed.c',
 dep_qemu_args = declare_dependency(link_with : lib_qemu_args, dependencies : [dep_spec, dep_words, dep_jansson])
 
 # ---- qemu: one QEMU process: QMP, life and death, accelerator.
-lib_hypervisor = static_library('hypervisor', ['accel.c', 'domain_cgroup.c', 'pidfile.c', 'qemu_facts.c',
+lib_hypervisor = static_library('hypervisor', ['accel.c', 'block_job.c', 'domain_cgroup.c', 'pidfile.c', 'qemu_facts.c',
   'qemu_process.c', 'qemu_profile.c', 'qmp.c', 'qmp_parser.c', 'qga_parser.c', 'qga_disks.c', 'qga_addresses.c',
   'domain_scope.c', 'host_nodes.c', 'thread_hold.c'],
   include_directories : root_inc, dependencies : [dep_qemu_args, dep_words, dep_daemon, dep_uv, dep_jansson,

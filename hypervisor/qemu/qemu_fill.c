@@ -11,17 +11,6 @@ char *qemu_fill_socket(const char *run_dir, const Gantry__Disk *disk)
 	return str_printf("%s/fill-%s.sock", run_dir, disk->vdev);
 }
 
-int qemu_fill_disk(const Gantry__DomainSpec *spec, const char *job)
-{
-	for (size_t i = 0; i < spec->n_disks; i++) {
-		_cleanup_free_ char *name = qemu_fill_name(spec->disks[i]);
-
-		if (strcmp(name, job) == 0)
-			return (int)i;
-	}
-	return -1;
-}
-
 json_t *qemu_fill_stream(const Gantry__Disk *disk)
 {
 	_cleanup_free_ char *name = qemu_fill_name(disk), *node = str_printf("disk-%s", disk->vdev);

@@ -9,8 +9,6 @@
 
 /* Where the server has to listen; run_dir: as in struct qemu_args_host. Owner: caller. */
 char *qemu_fill_socket(const char *run_dir, const Gantry__Disk *disk);
-/* Returns the disk of such a job as an index in spec, or -1; job: its id. */
-int qemu_fill_disk(const Gantry__DomainSpec *spec, const char *job);
 
 /* Arguments of QMP commands. block-stream: never for a disk that is complete, because QEMU 7.2 crashes soon after it.
  */

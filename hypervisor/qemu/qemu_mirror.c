@@ -63,39 +63,6 @@ int qemu_mirror_begin(const Gantry__DomainSpec *spec, size_t i, const struct qem
 	return 0;
 }
 
-static bool has(json_t *job, const char *key, const char *value)
-{
-	const char *is = json_string_value(json_object_get(job, key));
-
-	return is && strcmp(is, value) == 0;
-}
-
-struct qemu_mirror_job qemu_mirror_job(json_t *jobs)
-{
-	struct qemu_mirror_job ret = {.state = QEMU_MIRROR_NONE};
-	json_t *job;
-	size_t i;
-
-	json_array_foreach (jobs, i, job) {
-		if (!has(job, "device", QEMU_MIRROR_JOB))
-			continue;
-		ret.error = json_string_value(json_object_get(job, "error"));
-		ret.total_bytes = (uint64_t)json_integer_value(json_object_get(job, "len"));
-		ret.done_bytes = (uint64_t)json_integer_value(json_object_get(job, "offset"));
-		if (has(job, "status", "created") || has(job, "status", "running"))
-			ret.state = QEMU_MIRROR_COPYING;
-		else if (has(job, "status", "ready"))
-			ret.state = QEMU_MIRROR_READY;
-		else if (has(job, "status", "paused") || has(job, "status", "standby"))
-			ret.state = QEMU_MIRROR_PAUSED;
-		else
-			ret.state = has(job, "status", "concluded") ? QEMU_MIRROR_CONCLUDED : QEMU_MIRROR_ENDING;
-		if (ret.state == QEMU_MIRROR_PAUSED)
-			ret.error = has(job, "io-status", "nospace") ? "No space left on device" : "Input/output error";
-	}
-	return ret;
-}
-
 static void shut(const char *prefix, const Gantry__Disk *disk, struct qemu_steps *ret)
 {
 	qemu_steps_add(ret, QEMU_STEP_SHUT, "blockdev-del", named("node-name", prefix, disk, ""));

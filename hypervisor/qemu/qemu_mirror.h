@@ -7,21 +7,6 @@
 
 #define QEMU_MIRROR_JOB "move" /* a domain has one at a time */
 
-struct qemu_mirror_job {
-	enum {
-		QEMU_MIRROR_COPYING,
-		QEMU_MIRROR_READY,  /* both volumes are equal */
-		QEMU_MIRROR_PAUSED, /* by an I/O error */
-		QEMU_MIRROR_ENDING,
-		QEMU_MIRROR_CONCLUDED,
-		QEMU_MIRROR_NONE
-	} state;
-	const char *error; /* NULL: none so far */
-	uint64_t total_bytes, done_bytes;
-};
-
-/* Finds the job in an answer to query-block-jobs, which may be NULL. The error lives as long as the answer. */
-struct qemu_mirror_job qemu_mirror_job(json_t *jobs);
 /* Plans the steps that mirror a disk to its new place. i: index in spec, which already has the disk's new place. speed:
  * bytes/s, 0: no limit. The last step starts the job. -EINVAL: the new place cannot be passed to QEMU. */
 int qemu_mirror_begin(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, uint64_t speed,

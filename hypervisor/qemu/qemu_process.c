@@ -53,6 +53,8 @@ struct qemu_process {
 	bool is_child, exited, released, told_ready, trouble_told;
 	bool oob_kept; /* QEMU holds a copy of our end of the out-of-band session */
 	struct session_slot sessions[SESSION_COUNT];
+	struct block_jobs block_jobs;
+	bool had_session; /* the main one */
 	uv_poll_t poll;
 	uv_timer_t retry;
 	int open_handles; /* poll, retry and living sessions: the last one frees */
@@ -112,8 +114,12 @@ static void on_qmp_ready(void *data, struct qmp *qmp)
 	struct qemu_process *qp = slot->owner;
 
 	slot->ready = true;
-	if (slot == &qp->sessions[SESSION_OOB])
+	if (slot == &qp->sessions[SESSION_OOB]) {
 		qp->oob_kept = false;
+	} else {
+		block_jobs_attach(&qp->block_jobs, qmp, qp->is_child && !qp->had_session);
+		qp->had_session = true;
+	}
 	if (!qp->sessions[SESSION_MAIN].ready || !qp->sessions[SESSION_OOB].ready)
 		return;
 	keep_oob(qp);
@@ -130,7 +136,10 @@ static void on_qmp_event(void *data, struct qmp *qmp, const char *event, json_t 
 	struct qemu_process *qp = slot->owner;
 
 	/* Both sessions get all events. Those of the in-band session are in order with its replies. */
-	if (slot == &qp->sessions[SESSION_MAIN] && qp->cb.on_event)
+	if (slot != &qp->sessions[SESSION_MAIN])
+		return;
+	block_jobs_on_event(&qp->block_jobs, event, event_data);
+	if (qp->cb.on_event)
 		qp->cb.on_event(qp->data, qp, event, event_data);
 }
 
@@ -141,6 +150,8 @@ static void on_qmp_closed(void *data, int rc, const struct err *err)
 
 	slot->qmp = NULL;
 	slot->ready = false;
+	if (slot == &qp->sessions[SESSION_MAIN])
+		block_jobs_detach(&qp->block_jobs);
 	if (!qp->released && !qp->exited) {
 		if (rc < 0)
 			qp->trouble = *err;
@@ -445,6 +456,11 @@ struct qmp *qemu_process_qmp(struct qemu_process *qp)
 struct qmp *qemu_process_qmp_oob(struct qemu_process *qp)
 {
 	return qp->sessions[SESSION_OOB].ready ? qp->sessions[SESSION_OOB].qmp : NULL;
+}
+
+struct block_jobs *qemu_process_block_jobs(struct qemu_process *qp)
+{
+	return &qp->block_jobs;
 }
 
 pid_t qemu_process_pid(const struct qemu_process *qp)

@@ -9,6 +9,7 @@
 
 #include "lib/base/err.h"
 #include "hypervisor/qemu/qmp.h"
+#include "hypervisor/qemu/block_job.h"
 
 /* The folder in the run folder where a QEMU that is not root can create files and sockets. */
 #define QEMU_OWN_FOLDER "own"
@@ -38,6 +39,8 @@ struct qmp *qemu_process_qmp(struct qemu_process *qp); /* NULL until ready, and 
 /* Returns the out-of-band session, or NULL until it is up. It may work while the other one is frozen. QEMU keeps a copy
  * of our end, so that a restarted agent can continue the session: a frozen QEMU does not negotiate a new one. */
 struct qmp *qemu_process_qmp_oob(struct qemu_process *qp);
+/* Returns its block jobs, borrowed. They are updated before on_event is called. */
+struct block_jobs *qemu_process_block_jobs(struct qemu_process *qp);
 pid_t qemu_process_pid(const struct qemu_process *qp);
 const char *qemu_process_run_dir(const struct qemu_process *qp); /* borrowed */
 bool qemu_process_alive(const struct qemu_process *qp);

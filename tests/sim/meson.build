@@ -57,6 +57,7 @@ foreach name : [
   'migration-abort-after-commit-is-rejected',
   'migration-ends-after-destination-reboot',
   'migration-ends-despite-agent-restart-after-commit',
+  'migration-waits-for-preempted-backup',
   'new-leader-waits-before-fencing-worker',
   'new-voter-survives-power-loss',
   'offline-backup-waits-if-last-host-is-cordoned',

@@ -170,6 +170,7 @@ struct sim_domain {
 	struct sim_leases *leases;
 	uint64_t ready_at, look_ms; /* 0 none */
 	uint64_t backup_task;	    /* of the goal; 0 none */
+	uint64_t backup_job;	    /* the task whose backup QEMU still works on; 0 none */
 	bool backup_ended;
 };
 struct sim_domain *domain_find(const struct sim_agent *a, const char *uuid, uint64_t key);
@@ -194,6 +195,8 @@ void domain_answered(struct sim *s, struct sim_domain *d, enum vm_command comman
 
 /* ---- backups (sim_backup.c); task: of the goal, or NULL */
 void backup_take_goal(struct sim *s, struct sim_domain *d, const Gantry__Task *task);
+void backup_pass(struct sim *s, struct sim_domain *d, const Gantry__MigrationGoal *migration);
+void check_no_backup(struct sim *s, const struct sim_domain *d, enum job_kind begins);
 void backup_report(const struct sim *s, const struct sim_domain *d, Gantry__DomainReport *r);
 /* Volumes that are filled from backups while their domains run. */
 void fills_take_goal(struct sim_agent *a, const Gantry__AgentGoals *goals);

@@ -133,12 +133,13 @@ static void backup_ends(struct sim *s, struct sim_host *h, uint64_t arg, void *p
 {
 	AGENT_EVENT(backup_ends);
 	for (struct sim_domain *d = h->agent->domains; d; d = d->next) {
-		if (d->backup_task != arg || d->backup_ended)
+		if (d->backup_job != arg)
 			continue;
-		d->backup_ended = true;
+		d->backup_job = 0;
+		d->life.run.jobs.active[JOB_BACKUP] = false;
+		d->backup_ended |= d->backup_task == arg;
 		sim_trace(s, "%s: the backup of %s ends", h->name, d->shape.name);
-		h->agent->report_now = true;
-		agent_wake(s, h->agent);
+		domain_changed(s, d);
 	}
 }
 
@@ -151,10 +152,43 @@ void backup_take_goal(struct sim *s, struct sim_domain *d, const Gantry__Task *t
 	d->backup_task = id;
 	/* No agent of the simulator backs up a stopped domain: it fails at once. */
 	d->backup_ended = task && task->on_disks;
-	if (id && !task->on_disks)
-		agent_after(s, d->agent,
-			    sim_between(sim_rng(s, RNG_BACKUP, d->agent->host->id), 1 * SECOND, 30 * SECOND),
-			    backup_ends, id, NULL);
+	d->dirty = true;
+	/* A cancelled backup keeps the slot until QEMU has removed its filters. */
+	if (d->backup_job)
+		agent_after(s, d->agent, sim_between(sim_rng(s, RNG_BACKUP, d->agent->host->id), 10 * MS, 2 * SECOND),
+			    backup_ends, d->backup_job, NULL);
+}
+
+static bool is_ready_for(const struct sim_domain *d, enum job_kind job)
+{
+	return domain_life_is_ready_for(&d->life, job, d->qmp_ready && domain_vm(d), false);
+}
+
+void backup_pass(struct sim *s, struct sim_domain *d, const Gantry__MigrationGoal *migration)
+{
+	struct job_slot *slot = &d->life.run.jobs;
+
+	if (slot->active[JOB_CLEANUP] && (d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED)) {
+		slot->active[JOB_CLEANUP] = false;
+		if (migration)
+			agent_wake(s, d->agent);
+	}
+	if (!d->backup_task || d->backup_ended || !is_ready_for(d, JOB_BACKUP) ||
+	    job_blocker(slot, (struct job_requests){d->life.goal, migration}, JOB_BACKUP) != JOB_NONE)
+		return;
+	check_no_backup(s, d, JOB_BACKUP);
+	slot->active[JOB_BACKUP] = true;
+	d->backup_job = d->backup_task;
+	sim_trace(s, "%s: the backup of %s begins", d->agent->host->name, d->shape.name);
+	agent_after(s, d->agent, sim_between(sim_rng(s, RNG_BACKUP, d->agent->host->id), 1 * SECOND, 30 * SECOND),
+		    backup_ends, d->backup_job, NULL);
+}
+
+void check_no_backup(struct sim *s, const struct sim_domain *d, enum job_kind begins)
+{
+	if (d->backup_job)
+		sim_violation(s, "one-job", "%s: a %s of %s begins while QEMU still has the backup of task %llu",
+			      d->agent->host->name, job_name(begins), d->shape.name, (unsigned long long)d->backup_job);
 }
 
 void backup_report(const struct sim *s, const struct sim_domain *d, Gantry__DomainReport *r)

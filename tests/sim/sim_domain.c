@@ -273,6 +273,7 @@ static void carry_out(struct sim *s, struct sim_domain *d, enum life_action acti
 		return;
 	case DO_REMOVE:
 		note_remove(d);
+		d->backup_job = 0;
 		return;
 	case DO_TELL_RESERVED:
 		migration_reserved(s, d, e->rc, e->text);
@@ -445,6 +446,7 @@ void domain_pass(struct sim *s, struct sim_domain *d)
 	    domain_vm(d) && (was == ACTUAL_OUTGOING || was == ACTUAL_OUTGOING_HELD || was == ACTUAL_SERVING))
 		check_source_given_up(s, domain_vm(d));
 	carry_out_all(s, d, &todo, &(struct life_event){0});
+	backup_pass(s, d, host.migration);
 	if (todo.n || d->life.actual != was)
 		domain_changed(s, d);
 }

@@ -319,6 +319,9 @@ static void start_source(struct sim *s, struct sim_migration *m)
 
 	if (!d || d->life.pending > 0 || d->life.actual == ACTUAL_STARTING)
 		return;
+	if ((d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED) &&
+	    job_blocker(&d->life.run.jobs, (struct job_requests){d->life.goal, &m->goal}, JOB_MIGRATION) != JOB_NONE)
+		return;
 	m->tried = true;
 	if (d->life.run.task_id == m->task.id &&
 	    (d->life.actual == ACTUAL_OUTGOING || d->life.actual == ACTUAL_OUTGOING_HELD)) {
@@ -334,6 +337,7 @@ static void start_source(struct sim *s, struct sim_migration *m)
 		failed_is(s, m, "QEMU does not answer");
 		return;
 	}
+	check_no_backup(s, d, JOB_MIGRATION);
 	domain_event(s, d, (struct life_event){.kind = LIFE_LEAVES, .task_id = m->task.id});
 	s->r->migrations++;
 	sim_trace(s, "%s: task %llu: %s goes to %s", m->agent->host->name, (unsigned long long)m->task.id,

@@ -2,7 +2,7 @@
  *
  * Everything runs on one loop. Callbacks only record what happened and call host_wake(); the pass (agent_pass.h) then
  * compares goals and reality. Ownership: `struct host` owns the list; a domain stays in it while it has a QEMU, a
- * pending operation (`life.pending`), a goal or an end to report, so that callbacks may hold a pointer to it. Limits:
+ * pending call (domain_call.h), a goal or an end to report, so that callbacks may hold a pointer to it. Limits:
  * LIMIT_DOMAINS. Only functions that say so can fail. */
 #pragma once
 
@@ -26,6 +26,7 @@ struct client;
 struct console;
 struct domain;
 struct domain_backup;
+struct domain_call;
 struct domain_change;
 struct domain_mirror;
 struct host_devices;
@@ -107,7 +108,9 @@ struct domain {
 	struct domain *next;
 	struct host *host;
 	char *uuid, *name;
-	struct domain_life life; /* changed only by domain_event() */
+	struct domain_life life;	       /* changed only by domain_event(), domain_call.h and job_slot.h */
+	struct domain_call *calls;	       /* the pending ones */
+	enum job_kind awaited_jobs[JOB_KINDS]; /* job_slot.c: what each job was last logged to wait for */
 
 	/* The current QEMU, or the one that is being started. */
 	Gantry__DomainSpec *spec; /* NULL before the first start */
@@ -125,7 +128,7 @@ struct domain {
 
 	char *vnc;
 	struct console *console;
-	/* Operations on the domain; each checks whether another one is in progress. NULL: none is. */
+	/* The data of its jobs (job_slot.h); NULL: there is no such job. */
 	struct save *save;	      /* domain_save.h */
 	struct restore *restore;      /* domain_restore.h; NULL: the domain boots, or its restore has completed */
 	struct domain_change *change; /* domain_change.h */
@@ -198,6 +201,11 @@ int host_get_domain(struct host *h, const char *uuid, const char *name, struct d
 static inline bool domain_has_qemu(const struct domain *d)
 {
 	return d && d->qemu && !d->qemu_dead;
+}
+/* Whether it has such a QEMU, and that is not being ended. */
+static inline bool domain_is_alive(const struct domain *d)
+{
+	return domain_has_qemu(d) && d->life.actual != ACTUAL_STOPPING;
 }
 /* Returns the QMP connection; NULL: there is no QEMU, or it does not answer now. */
 static inline struct qmp *domain_qmp(const struct domain *d)

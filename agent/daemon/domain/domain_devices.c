@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/resource.h>
 
+#include "agent/daemon/domain/domain_call.h"
 #include "lib/cluster/network_kind.h"
 #include "hypervisor/devices/host_devices.h"
 #include "lib/base/atomic_file.h"
@@ -33,7 +34,7 @@ struct job {
 	uv_work_t work;
 	struct host *host;
 	struct domain *domain; /* for which `take` is; NULL: none */
-	storage_cb cb;
+	struct domain_call *call;
 	struct owners take, keep;
 	bool gives_back;
 	char **cards; /* of the SR-IOV networks */
@@ -116,10 +117,8 @@ static void worked(uv_work_t *w, int status)
 	s->changed |= !s->found || !pb_equal(s->found, j->found);
 	gantry__host_facts__free_unpacked(s->found, NULL);
 	s->found = j->found;
-	if (j->domain) {
-		j->domain->life.pending--;
-		j->cb(j->domain, j->rc, &j->err);
-	}
+	if (j->domain)
+		domain_call_done(j->call, j->rc, &j->err);
 	if (j->domain || s->changed || s->waiting || !s->look_ms)
 		host_wake(j->host);
 	owners_free(&j->take);
@@ -183,17 +182,16 @@ void domain_devices_update(struct host *h)
 	begin(h, j ? j : mem_alloc(sizeof(*j)));
 }
 
-void domain_devices_take(struct domain *d, const Gantry__DomainSpec *spec, storage_cb cb)
+void domain_devices_take(struct domain *d, enum job_kind job, const Gantry__DomainSpec *spec, storage_cb cb)
 {
 	struct job *j = mem_alloc(sizeof(*j)), **end = &state_of(d->host)->waiting;
 
 	j->domain = d;
-	j->cb = cb;
+	j->call = domain_call_new(d, job, cb);
 	owners_add(&j->take, d, spec);
 	while (*end)
 		end = &(*end)->next;
 	*end = j;
-	d->life.pending++;
 	host_wake(d->host);
 }
 

@@ -4,10 +4,10 @@
 
 #include "agent/daemon/domain/domain.h"
 
-/* Takes the devices in spec->held for the domain, whose QEMU runs as d->uid. Calls cb(d, ...) once, from the loop. They
+/* Takes the devices in spec->held for the domain, whose QEMU runs as d->uid. job, cb: see domain_call_new(). They
  * stay taken as long as the domain starts or has a QEMU, and its specification or goal has them. cb gets the errors of
  * host_devices_take(). */
-void domain_devices_take(struct domain *d, const Gantry__DomainSpec *spec, storage_cb cb);
+void domain_devices_take(struct domain *d, enum job_kind job, const Gantry__DomainSpec *spec, storage_cb cb);
 /* Lets the domain's QEMU lock all of its memory, as vfio does. */
 void domain_devices_allow_locking(const struct domain *d);
 /* Returns how long QEMU may take to open a device: vfio resets it, and allocates all memory of the guest. */

@@ -5,7 +5,6 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
-#include "hypervisor/qemu/qmp.h"
 
 static int carry_out(struct domain *d, const struct life_todo *todo, const struct life_event *e, struct err *err)
 {
@@ -80,43 +79,4 @@ void domain_quit(struct domain *d, const char *reason)
 void domain_start_failed(struct domain *d, int rc, const struct err *err)
 {
 	domain_event(d, (struct life_event){.kind = LIFE_START_FAILED, .rc = rc, .text = err->text}, NULL);
-}
-
-/* ---- QMP commands ---- */
-
-int domain_ask(struct domain *d, const char *command, json_t *args, qmp_reply_cb cb)
-{
-	return domain_ask_with_fd(d, command, args, -1, cb);
-}
-
-int domain_ask_with_fd(struct domain *d, const char *command, json_t *args, int fd, qmp_reply_cb cb)
-{
-	struct qmp *qmp = domain_qmp(d);
-	int rc;
-
-	if (!qmp) {
-		json_decref(args);
-		return -ENOTCONN;
-	}
-	d->life.pending++;
-	rc = fd < 0 ? qmp_execute(qmp, command, args, cb, d) : qmp_execute_with_fd(qmp, command, args, fd, cb, d);
-	if (rc < 0)
-		d->life.pending--;
-	return rc;
-}
-
-bool domain_answered(struct domain *d)
-{
-	d->life.pending--;
-	host_wake(d->host);
-	return d->life.actual != ACTUAL_STOPPING && domain_has_qemu(d);
-}
-
-void domain_minor_done(void *data, int rc, json_t *ret, const struct err *err)
-{
-	struct domain *d = data;
-
-	d->life.pending--;
-	if (rc < 0)
-		log_warning("domain %s: %s", d->name, err->text);
 }

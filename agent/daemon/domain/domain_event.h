@@ -19,16 +19,3 @@ void domain_end_hung(struct domain *d, const char *reason);
 void domain_quit(struct domain *d, const char *reason);
 /* Undoes a start, and tries it again if the error may pass. */
 void domain_start_failed(struct domain *d, int rc, const struct err *err);
-
-/* Sends one QMP command. cb receives the answer and the domain, and has to decrease `life.pending`; no other operation
- * begins before that. args: stolen. -ENOTCONN while QEMU is missing or does not answer. Also fails like
- * qmp_execute(). */
-int domain_ask(struct domain *d, const char *command, json_t *args, qmp_reply_cb cb);
-/* Like domain_ask(), with a file descriptor of which QEMU gets a copy; fd -1: none. Fails like domain_ask() or
- * qmp_execute_with_fd(). */
-int domain_ask_with_fd(struct domain *d, const char *command, json_t *args, int fd, qmp_reply_cb cb);
-/* The first line of each answer's callback. True if the answer still matters, because the domain was not ended in the
- * meantime. */
-bool domain_answered(struct domain *d);
-/* The callback for commands on which nothing depends: it only logs a failure. */
-void domain_minor_done(void *data, int rc, json_t *ret, const struct err *err);

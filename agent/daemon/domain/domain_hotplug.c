@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/domain_plugs.h"
 #include "agent/daemon/domain/domain_store.h"
 #include "lib/base/atomic_file.h"
@@ -22,10 +23,10 @@
 #define CLOSED "6"
 
 struct work {
-	storage_cb cb;	   /* NULL: there is no work */
-	int rc;		   /* for cb */
-	struct err err;	   /* for cb */
-	uint64_t until_ms; /* it waits for XenStore until then; 0: it does not wait */
+	struct domain_call *call; /* NULL: there is no work */
+	int rc;			  /* for its callback */
+	struct err err;		  /* for its callback */
+	uint64_t until_ms;	  /* it waits for XenStore until then; 0: it does not wait */
 	/* The script at hand. */
 	struct plug *plug;
 	bool adds;
@@ -332,19 +333,17 @@ static void go_on(struct domain *d)
 		return;
 	}
 	err = w->err;
-	d->life.pending--;
-	host_wake(d->host);
-	TAKE_PTR(w->cb)(d, w->rc, &err);
+	domain_call_done(TAKE_PTR(w->call), w->rc, &err);
 }
 
-bool domain_hotplug_run(struct domain *d, storage_cb cb)
+bool domain_hotplug_run(struct domain *d, enum job_kind job, storage_cb cb)
 {
 	struct work *w = work_of(d);
 
 	if (!next_of(d))
 		return false;
-	*w = (struct work){.cb = cb, .until_ms = host_now_ms(d->host) + STORE_MS, .watch = w->watch};
-	d->life.pending++;
+	*w = (struct work){
+		.call = domain_call_new(d, job, cb), .until_ms = host_now_ms(d->host) + STORE_MS, .watch = w->watch};
 	host_wake(d->host);
 	return true;
 }

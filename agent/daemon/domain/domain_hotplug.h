@@ -4,8 +4,8 @@
 #include "agent/daemon/domain/domain.h"
 
 /* Removes the plugs that are not wanted, then adds the new ones. Returns false if there is nothing to do. Otherwise
- * life.pending counts the work, and cb is called later with d as its data.
+ * the work is a call of the domain: see domain_call_new() for job and cb.
  *
  * If a script cannot add its device, it is told to remove it, the other new plugs are dropped, and cb gets the reason:
  * an error that does not pass. A failure to remove a device is only logged. */
-bool domain_hotplug_run(struct domain *d, storage_cb cb);
+bool domain_hotplug_run(struct domain *d, enum job_kind job, storage_cb cb);

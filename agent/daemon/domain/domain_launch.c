@@ -8,6 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_discs.h"
 #include "agent/daemon/domain/domain_event.h"
@@ -294,7 +295,7 @@ static void on_plugged(void *data, int rc, const struct err *err)
 		return;
 	}
 	d->uid = uid(d);
-	domain_devices_take(d, d->spec, on_ready);
+	domain_devices_take(d, JOB_NONE, d->spec, on_ready);
 }
 
 static int want_plugs(struct domain *d, struct err *err)
@@ -321,7 +322,7 @@ static void plug(struct domain *d)
 
 	if (rc < 0)
 		answer(d, LIFE_LAUNCHED, rc, &err);
-	else if (!domain_hotplug_run(d, on_plugged))
+	else if (!domain_hotplug_run(d, JOB_NONE, on_plugged))
 		on_plugged(d, 0, NULL);
 }
 
@@ -329,7 +330,6 @@ static void on_provided(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	d->life.pending--;
 	if (rc == 0 && d->life.actual == ACTUAL_STARTING)
 		plug(d);
 	else if (d->life.actual == ACTUAL_STARTING)
@@ -341,14 +341,14 @@ static void on_provided(void *data, int rc, const struct err *err)
 static void provide(struct domain *d, int (*begin)(struct domain *d, storage_cb cb, void *data, struct err *err),
 		    storage_cb then)
 {
+	struct domain_call *call;
 	struct err err;
 	int rc;
 
-	d->life.pending++;
-	rc = begin(d, then, d, &err);
+	call = domain_call_new(d, JOB_NONE, then);
+	rc = domain_call_started(call, begin(d, domain_call_done, call, &err));
 	if (rc == 0)
 		return;
-	d->life.pending--;
 	err_prefix(&err, rc, "domain '%s'", d->name);
 	answer(d, LIFE_LAUNCHED, rc, &err);
 }
@@ -361,7 +361,6 @@ static void on_seed(void *data, int rc, const struct err *err)
 		on_provided(data, rc, err);
 		return;
 	}
-	d->life.pending--;
 	provide(d, domain_firmware_provide, on_provided);
 	host_wake(d->host);
 }
@@ -414,13 +413,13 @@ static void on_checked(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	d->life.pending--;
 	answer(d, LIFE_CHECKED, rc, err);
 }
 
 /* Files that QEMU needs. */
 static void check_disks(struct domain *d)
 {
+	struct domain_call *call;
 	Gantry__DomainSpec present = *d->spec;
 	bool incoming = d->life.run.incoming;
 	struct err err;
@@ -430,12 +429,11 @@ static void check_disks(struct domain *d)
 	if (domain_is_from_peer(d))
 		present.firmware = (char *)"";
 	if (rc == 0) {
-		d->life.pending++;
-		rc = (incoming ? storage_check_incoming_volumes : storage_check_volumes)(d->host->storage, &present,
-											 on_checked, d, &err);
+		call = domain_call_new(d, JOB_NONE, on_checked);
+		rc = domain_call_started(call, (incoming ? storage_check_incoming_volumes : storage_check_volumes)(
+						       d->host->storage, &present, domain_call_done, call, &err));
 		if (rc == 0)
 			return;
-		d->life.pending--;
 	}
 	answer(d, LIFE_CHECKED, rc, &err);
 }
@@ -446,7 +444,6 @@ static void on_disc(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	d->life.pending--;
 	if (rc < 0)
 		domain_discs_leave(d, d->spec->disks[d->discs_checked], rc == -ENOENT, err->text);
 	d->discs_checked++;
@@ -459,6 +456,7 @@ static void check_discs(struct domain *d)
 	for (; d->discs_checked < d->spec->n_disks; d->discs_checked++) {
 		Gantry__DomainSpec alone = GANTRY__DOMAIN_SPEC__INIT;
 		Gantry__Disk *disk = d->spec->disks[d->discs_checked];
+		struct domain_call *call;
 		struct err err;
 
 		if (!domain_discs_is_one(disk))
@@ -469,10 +467,10 @@ static void check_discs(struct domain *d)
 		}
 		alone.disks = &disk;
 		alone.n_disks = 1;
-		d->life.pending++;
-		if (storage_check_volumes(d->host->storage, &alone, on_disc, d, &err) == 0)
+		call = domain_call_new(d, JOB_NONE, on_disc);
+		if (domain_call_started(
+			    call, storage_check_volumes(d->host->storage, &alone, domain_call_done, call, &err)) == 0)
 			return;
-		d->life.pending--;
 		domain_discs_leave(d, disk, false, err.text);
 	}
 	check_disks(d);

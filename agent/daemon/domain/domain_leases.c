@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/log.h"
@@ -27,7 +28,6 @@ static void on_taken(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	d->life.pending--;
 	if (rc == 0)
 		d->leases = d->leases_new;
 	d->leases_new = NULL;
@@ -41,6 +41,7 @@ static void on_taken(void *data, int rc, const struct err *err)
 
 void domain_leases_take(struct domain *d)
 {
+	struct domain_call *call;
 	const Gantry__DomainGoal *goal = d->life.goal;
 	struct storage_lease_request rq = {
 		.spec = d->spec, .generation = d->life.generation, .moved = d->life.run.incoming};
@@ -52,12 +53,12 @@ void domain_leases_take(struct domain *d)
 		rq.break_generation = goal->lease_from_generation;
 		rq.break_confirmation = goal->lease_confirmation;
 	}
-	d->life.pending++;
 	d->leases_asked_ms = host_now_ms(d->host);
-	rc = storage_leases_acquire(d->host->storage, &rq, on_taken, d, &d->leases_new, &err);
+	call = domain_call_new(d, JOB_NONE, on_taken);
+	rc = domain_call_started(
+		call, storage_leases_acquire(d->host->storage, &rq, domain_call_done, call, &d->leases_new, &err));
 	if (rc == 0)
 		return;
-	d->life.pending--;
 	d->leases_new = NULL;
 	err_prefix(&err, rc, "domain '%s'", d->name);
 	leased(d, rc, &err);
@@ -67,20 +68,19 @@ static void on_back(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	d->life.pending--;
 	leased(d, rc, err);
 }
 
 void domain_leases_take_back(struct domain *d)
 {
+	struct domain_call *call;
 	struct err err;
 	int rc;
 
-	d->life.pending++;
-	rc = storage_leases_take_back(d->leases, on_back, d);
+	call = domain_call_new(d, JOB_NONE, on_back);
+	rc = domain_call_started(call, storage_leases_take_back(d->leases, domain_call_done, call));
 	if (rc == 0)
 		return;
-	d->life.pending--;
 	err_set(&err, -rc, "domain '%s': its leases cannot be taken back: %s", d->name, strerror(-rc));
 	leased(d, rc, &err);
 }
@@ -91,15 +91,14 @@ static void on_released(void *data, int rc, const struct err *err)
 
 	if (rc < 0)
 		log_warning("domain %s: its leases could not be released: %s", d->name, err ? err->text : "");
-	d->life.pending--;
 	domain_event(d, (struct life_event){.kind = LIFE_RELEASED}, NULL);
 }
 
 void domain_leases_release(struct domain *d, bool drop)
 {
 	if (d->leases && !drop) {
-		d->life.pending++;
-		storage_leases_release(TAKE_PTR(d->leases), on_released, d);
+		storage_leases_release(TAKE_PTR(d->leases), domain_call_done,
+				       domain_call_new(d, JOB_NONE, on_released));
 		return;
 	}
 	if (d->leases)

@@ -11,7 +11,7 @@
 
 #include "agent/core/numa_rule.h"
 #include "agent/core/resource_rule.h"
-#include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_call.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/cpu_mask.h"
@@ -180,7 +180,6 @@ static void domain_resources_threads_are(void *data, int rc, json_t *ret, const 
 	json_t *cpu;
 	size_t i;
 
-	d->life.pending--;
 	if (rc < 0 || d->life.actual == ACTUAL_STOPPING)
 		return;
 	r->n_threads = 0;

@@ -1,11 +1,10 @@
 #include "agent/daemon/guest/arrival_check.h"
+#include "agent/daemon/domain/domain_call.h"
 
 #include <dirent.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-
-#include "agent/daemon/domain/domain_event.h"
 
 #define ANNOUNCE_AGAIN_MS 3000
 #define ARRIVAL_STILL_MS 7000 /* even an idle system runs more often than this */

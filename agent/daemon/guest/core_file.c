@@ -11,7 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_call.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -23,6 +23,7 @@
 struct core_file {
 	core_file_cb cb; /* NULL: no core is being written */
 	void *data;
+	struct domain_call *call;
 };
 
 bool core_file_is_written(const struct domain *d)
@@ -102,8 +103,7 @@ static void core_file_end(struct domain *d, int rc, const struct err *err)
 	if (!core.cb)
 		return;
 	*now = (struct core_file){0};
-	d->life.pending--;
-	host_wake(d->host);
+	domain_call_end(core.call);
 	core.cb(core.data, rc, err);
 }
 
@@ -111,7 +111,6 @@ static void core_file_begun(void *data, int rc, json_t *ret, const struct err *e
 {
 	struct domain *d = data;
 
-	d->life.pending--;
 	if (rc < 0)
 		core_file_end(d, rc, err);
 }
@@ -121,7 +120,6 @@ static void core_file_handed(void *data, int rc, json_t *ret, const struct err *
 	struct domain *d = data;
 	struct err lost;
 
-	d->life.pending--;
 	if (rc < 0) {
 		core_file_end(d, rc, err);
 		return;
@@ -136,21 +134,17 @@ static void core_file_handed(void *data, int rc, json_t *ret, const struct err *
 
 int core_file_write(struct domain *d, int fd, core_file_cb cb, void *data, struct err *err)
 {
-	struct qmp *qmp = domain_qmp(d);
 	int rc;
 
 	if (core_file_is_written(d))
 		return err_set(err, EBUSY, "domain '%s': a core of its memory is being written already", d->name);
-	if (!qmp)
+	if (!domain_qmp(d))
 		return err_set(err, ENOTCONN, "domain '%s': its QEMU does not answer", d->name);
-	d->life.pending++;
-	rc = qmp_send_fd(qmp, CORE_FD, fd, core_file_handed, d);
-	if (rc < 0) {
-		d->life.pending--;
+	rc = domain_job_execute_fd(d, JOB_NONE, "getfd", json_pack("{s:s}", "fdname", CORE_FD), fd, core_file_handed);
+	if (rc < 0)
 		return err_set(err, -rc, "domain '%s': its QEMU takes no file: %s", d->name, strerror(-rc));
-	}
-	*(struct core_file *)d->parts[PART_core_file] = (struct core_file){.cb = cb, .data = data};
-	d->life.pending++;
+	*(struct core_file *)d->parts[PART_core_file] =
+		(struct core_file){.cb = cb, .data = data, .call = domain_call_new(d, JOB_NONE, NULL)};
 	return 0;
 }
 

@@ -27,6 +27,7 @@
 #include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/firmware_moment.h"
+#include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/domain_round.h"
 #include "agent/daemon/guest/guest_agent.h"
@@ -63,13 +64,13 @@ enum backup_phase {
 
 struct domain_backup {
 	struct domain *domain; /* NULL: it has forgotten this backup, which only waits for gantry-backup */
+	enum job_kind kind;    /* JOB_BACKUP, JOB_REPLICATION or JOB_CLEANUP */
 	enum backup_phase phase;
 	uint64_t task_id; /* 0: a round, or only removes what an earlier agent left */
 	Gantry__BackupJob *job;
 	struct qemu_backup moment;
-	json_t *nodes;	  /* of LOOK */
-	size_t at;	  /* PREPARE, EXPORT: the next disk */
-	unsigned answers; /* commands that QEMU has not answered yet */
+	json_t *nodes; /* of LOOK */
+	size_t at;     /* PREPARE, EXPORT: the next disk */
 	uint64_t began_ms, paused_ms, again_ms, look_ms, tidy_ms;
 	struct backup_program *program;
 	struct backup_pace pace;   /* READ */
@@ -166,6 +167,7 @@ static void backup_forget(struct domain *d)
 
 	if (!b)
 		return;
+	domain_job_end(d, b->kind);
 	d->backup = NULL;
 	b->domain = NULL;
 	if (b->program)
@@ -202,17 +204,6 @@ static void backup_fail(struct domain *d, const char *reason)
 
 /* ---- QMP ---- */
 
-/* Returns whether the answer still matters. */
-static bool backup_answered(struct domain *d)
-{
-	d->life.pending--;
-	host_wake(d->host);
-	if (!d->backup)
-		return false;
-	d->backup->answers--;
-	return domain_has_qemu(d);
-}
-
 /* The guest runs again. */
 static void backup_switched(struct domain *d)
 {
@@ -231,9 +222,7 @@ static void backup_on_answer(void *data, int rc, json_t *ret, const struct err *
 {
 	struct domain *d = data;
 
-	if (!backup_answered(d))
-		return;
-	if (rc == 0 && d->backup->phase == BACKUP_SWITCH && d->backup->answers == 0)
+	if (rc == 0 && d->backup->phase == BACKUP_SWITCH && !domain_job_is_busy(d, d->backup->kind))
 		backup_switched(d);
 	if (rc == 0)
 		return;
@@ -252,9 +241,8 @@ static void backup_send(struct domain *d, json_t *commands)
 
 	json_array_foreach (commands, i, one) {
 		if (rc == 0)
-			rc = domain_ask(d, json_string_value(json_object_get(one, "execute")),
-					json_incref(json_object_get(one, "arguments")), backup_on_answer);
-		d->backup->answers += rc == 0;
+			rc = domain_job_execute(d, d->backup->kind, json_string_value(json_object_get(one, "execute")),
+						json_incref(json_object_get(one, "arguments")), backup_on_answer);
 	}
 	json_decref(commands);
 	/* With many disks the end of a long list waits for the next look. */
@@ -264,9 +252,7 @@ static void backup_send(struct domain *d, json_t *commands)
 
 static void backup_send_fd(struct domain *d, const char *command, json_t *args, int fd)
 {
-	if (domain_ask_with_fd(d, command, args, fd, backup_on_answer) == 0)
-		d->backup->answers++;
-	else
+	if (domain_job_execute_fd(d, d->backup->kind, command, args, fd, backup_on_answer) < 0)
 		backup_fail(d, "QEMU does not answer");
 }
 
@@ -276,7 +262,7 @@ static void backup_on_look(void *data, int rc, json_t *ret, const struct err *er
 {
 	struct domain *d = data;
 
-	if (!backup_answered(d) || d->backup->phase != BACKUP_LOOK)
+	if (d->backup->phase != BACKUP_LOOK)
 		return;
 	if (rc < 0) {
 		backup_fail(d, err->text);
@@ -289,9 +275,7 @@ static void backup_on_look(void *data, int rc, json_t *ret, const struct err *er
 /* Neither this nor query-blockstats reads the images. */
 static void backup_ask(struct domain *d, const char *command, json_t *args, qmp_reply_cb cb)
 {
-	if (domain_ask(d, command, args, cb) == 0)
-		d->backup->answers++;
-	else
+	if (domain_job_execute(d, d->backup->kind, command, args, cb) < 0)
 		d->backup->again_ms = host_now_ms(d->host) + TIDY_AGAIN_MS;
 }
 
@@ -386,15 +370,10 @@ static void firmware_changed(struct domain *d)
 
 static void on_firmware(void *data, int rc, const struct buf *content, const struct err *err)
 {
-	struct domain *d = data;
-	struct domain_backup *b = d->backup;
+	struct domain *d = domain_call_end(data);
+	struct domain_backup *b = d ? d->backup : NULL;
 
-	d->life.pending--;
-	host_wake(d->host);
-	if (!b)
-		return;
-	b->answers--;
-	if (b->phase != BACKUP_FREEZE && b->phase != BACKUP_READ)
+	if (!b || (b->phase != BACKUP_FREEZE && b->phase != BACKUP_READ))
 		return;
 	/* A domain that has never run has no store. */
 	if (rc < 0 && rc != -ENOENT) {
@@ -416,14 +395,11 @@ static void on_firmware(void *data, int rc, const struct buf *content, const str
 
 static void read_firmware(struct domain *d)
 {
+	struct domain_call *call = domain_call_new(d, d->backup->kind, NULL);
 	struct err err;
 
-	if (domain_firmware_read(d, on_firmware, d, &err) < 0) {
+	if (domain_call_started(call, domain_firmware_read(d, on_firmware, call, &err)) < 0)
 		backup_fail(d, err.text);
-		return;
-	}
-	d->life.pending++;
-	d->backup->answers++;
 }
 
 /* Reads the firmware store just before the moment. Returns false until that is done. */
@@ -587,7 +563,7 @@ static void backup_on_requests(void *data, int rc, json_t *ret, const struct err
 	uint64_t now_ms = host_now_ms(d->host);
 	uint32_t rest_ms = 0;
 
-	if (!backup_answered(d) || b->phase != BACKUP_READ)
+	if (b->phase != BACKUP_READ)
 		return;
 	if (rc == 0 && b->program)
 		rest_ms = backup_pace_look(&b->pace, qemu_backup_requests(ret), now_ms);
@@ -652,8 +628,6 @@ static void backup_on_left(void *data, int rc, json_t *ret, const struct err *er
 {
 	struct domain *d = data;
 
-	if (!backup_answered(d))
-		return;
 	json_decref(d->backup->nodes);
 	d->backup->nodes = rc == 0 ? json_incref(ret) : NULL;
 }
@@ -665,8 +639,6 @@ static void backup_on_devices(void *data, int rc, json_t *ret, const struct err 
 	json_t *commands;
 	bool clients;
 
-	if (!backup_answered(d))
-		return;
 	b->again_ms = host_now_ms(d->host) + TIDY_AGAIN_MS;
 	if (rc < 0 || !b->nodes)
 		return;
@@ -703,7 +675,8 @@ static void backup_new(struct domain *d, uint64_t task_id, Gantry__BackupJob *jo
 
 	*b = (struct domain_backup){
 		.domain = d, .task_id = task_id, .job = job, .began_ms = host_now_ms(d->host), .phase = BACKUP_LOOK};
-	host_wake(d->host);
+	b->kind = backup_is_round(b) ? JOB_REPLICATION : JOB_BACKUP;
+	domain_job_begin(d, b->kind);
 	if (!job)
 		return;
 	b->moment.repository = job->round ? DOMAIN_ROUND_BITMAPS : job->repository->id;
@@ -743,6 +716,7 @@ static void backup_look_back(struct domain *d, const Gantry__Task *task)
 	struct domain_backup *b = d->backup = mem_alloc(sizeof(*b));
 
 	b->domain = d;
+	b->kind = JOB_CLEANUP;
 	b->task_id = task ? task->id : 0;
 	err_set(&b->err, EINTR, "the agent of host '%s' was restarted during the backup", d->host->conf.name);
 	backup_next(d, BACKUP_TIDY);
@@ -812,10 +786,9 @@ static int add_disk(const struct domain *d, size_t i, struct words *w, struct er
 
 static void on_closed(void *data, const struct subprocess_result *result)
 {
-	struct domain *d = data;
+	struct domain *d = domain_call_end(data);
 	struct err err;
 
-	d->life.pending--;
 	d->backup->server = NULL;
 	host_wake(d->host);
 	if (subprocess_check(result, "qemu-storage-daemon", &err) == 0)
@@ -827,6 +800,7 @@ static void open_disks(struct domain *d)
 {
 	static const char *const begin[] = {"setpriv", "--pdeathsig", "KILL", "--", "qemu-storage-daemon"};
 	_cleanup_free_ char *socket = disks_file(d, ".sock"), *pid = disks_file(d, ".pid");
+	struct domain_call *call = domain_call_new(d, JOB_NONE, NULL); /* the leases stay until it has ended */
 	struct words w = {0};
 	struct err err;
 	int rc = 0;
@@ -846,11 +820,9 @@ static void open_disks(struct domain *d)
 	add_word(&w, str_dup(pid));
 	if (rc == 0)
 		rc = subprocess_run(d->host->loop, &(struct subprocess_options){.argv = (const char *const *)w.v},
-				    on_closed, d, &d->backup->server, &err);
+				    on_closed, call, &d->backup->server, &err);
 	strv_free(w.v);
-	if (rc == 0)
-		d->life.pending++;
-	else
+	if (domain_call_started(call, rc) < 0)
 		backup_fail(d, err.text);
 }
 
@@ -955,14 +927,6 @@ static void backup_go_on(struct domain *d)
 	}
 }
 
-/* Whether no other operation uses the QEMU, and the domain has its disks and leases. */
-static bool backup_may_begin(const struct domain *d)
-{
-	return d->life.pending == 0 && d->leases && d->life.run.leases == LEASES_HELD && !d->save && !d->restore &&
-	       !d->change && !d->mirror && d->mirrored_task == 0 && !domain_io_error(d) &&
-	       !host_migration_goal(d->host, d->uuid);
-}
-
 static void tend(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
@@ -986,15 +950,14 @@ static void tend(struct domain *d)
 	if ((d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED) || domain_lacks_disks(d) ||
 	    !d->qmp_ready || !domain_qmp(d))
 		return;
-	if (b && b->answers == 0 && host_now_ms(d->host) >= b->again_ms)
+	if (b && !domain_job_is_busy(d, b->kind) && host_now_ms(d->host) >= b->again_ms)
 		backup_go_on(d);
-	else if (!b && d->life.run.adopted && !part_of(d)->looked)
-		backup_look_back(d, task);
-	else if (!b && part_of(d)->leaves)
-		backup_look_back(d, NULL);
-	else if (!b && wanted && backup_may_begin(d) && backup_has_bandwidth(d, task->bandwidth_bytes_per_s))
+	else if (!b && domain_job_is_active(d, JOB_CLEANUP))
+		backup_look_back(d, d->life.run.adopted && !part_of(d)->looked ? task : NULL);
+	else if (!b && wanted && domain_job_may_begin(d, JOB_BACKUP, domain_io_error(d)) &&
+		 backup_has_bandwidth(d, task->bandwidth_bytes_per_s))
 		backup_begin(d, goal);
-	else if (!b && backup_may_begin(d))
+	else if (!b && domain_job_may_begin(d, JOB_REPLICATION, domain_io_error(d)))
 		backup_begin_round(d);
 }
 

@@ -11,13 +11,13 @@
 #include "agent/daemon/domain/domain.h"
 #include "agent/daemon/domain/domain_devices.h"
 #include "agent/daemon/domain/domain_discs.h"
-#include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_hotplug.h"
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/domain_plugs.h"
 #include "agent/daemon/domain/domain_ports.h"
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/domain_speed.h"
+#include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "agent/daemon/guest/guest_agent.h"
 #include "hypervisor/network/bridge.h"
@@ -31,6 +31,7 @@
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/spec.h"
+#include "lib/base/fault.h"
 
 #define CHANGE_GUEST_MS 20000
 #define CHANGE_TRAY_MS 5000 /* for the guest to unlock a drive */
@@ -43,7 +44,6 @@ struct domain_change {
 	char word[80];	  /* the difference, for people */
 	struct qemu_steps steps, undo;
 	size_t step;
-	bool asked;	  /* a QMP command has no answer yet */
 	bool leased;	  /* the disk that is attached or detached has its lease */
 	bool failed;	  /* the change is being undone */
 	bool guest_asked; /* the guest has been asked */
@@ -124,8 +124,6 @@ static void balloon_is(void *data, int rc, json_t *ret, const struct err *err)
 	uint64_t actual = rc == 0 ? (uint64_t)json_integer_value(json_object_get(ret, "actual")) : 0;
 	bool shrinks = c->want->memory_bytes < d->spec->memory_bytes;
 
-	d->life.pending--;
-	c->asked = false;
 	c->again_ms = now + ASK_MS;
 	host_wake(d->host);
 	if (rc == 0 && (shrinks ? actual <= target + NEAR_BYTES : actual + NEAR_BYTES >= target)) {
@@ -152,7 +150,7 @@ static bool change_balloon(struct domain *d)
 	if (!c->guest_asked)
 		set_balloon(d, c->want->memory_bytes);
 	c->guest_asked = true;
-	c->asked = domain_ask(d, "query-balloon", NULL, balloon_is) == 0;
+	domain_job_execute(d, JOB_CHANGE, "query-balloon", NULL, balloon_is);
 	return false;
 }
 
@@ -203,9 +201,6 @@ static void on_cpu(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
-	d->life.pending--;
-	d->change->asked = false;
-	host_wake(d->host);
 	/* Asking again for one that is already being released is no error. */
 	if (rc < 0 && d->change->want->vcpus > d->spec->vcpus)
 		change_fail(d, err->text);
@@ -223,7 +218,7 @@ static void tell_cpu(struct domain *d, json_t *cpu, bool more)
 	} else {
 		args = json_pack("{s:O}", "id", json_object_get(cpu, "qom-path"));
 	}
-	d->change->asked = domain_ask(d, more ? "device_add" : "device_del", args, on_cpu) == 0;
+	domain_job_execute(d, JOB_CHANGE, more ? "device_add" : "device_del", args, on_cpu);
 }
 
 static void cpus_are(void *data, int rc, json_t *ret, const struct err *err)
@@ -234,9 +229,6 @@ static void cpus_are(void *data, int rc, json_t *ret, const struct err *err)
 	bool more = there < c->want->vcpus;
 	uint64_t now = host_now_ms(d->host);
 
-	d->life.pending--;
-	c->asked = false;
-	host_wake(d->host);
 	if (rc == 0 && there == c->want->vcpus) {
 		c->step = 1;
 		return;
@@ -274,7 +266,7 @@ static bool change_vcpus(struct domain *d)
 {
 	if (d->change->step == 1)
 		return true;
-	d->change->asked = domain_ask(d, "query-hotpluggable-cpus", NULL, cpus_are) == 0;
+	domain_job_execute(d, JOB_CHANGE, "query-hotpluggable-cpus", NULL, cpus_are);
 	return false;
 }
 
@@ -327,6 +319,7 @@ static void forget(struct domain *d)
 	if (d->change)
 		change_free(d->change);
 	d->change = NULL;
+	domain_job_end(d, JOB_CHANGE);
 	free(past_of(d)->reason);
 }
 
@@ -351,6 +344,7 @@ static void change_done(struct domain *d)
 {
 	struct domain_change *c = d->change;
 
+	fault_point("change.applied");
 	if (c->diff.op == DIFF_NIC_OUT)
 		drop_tap(d, c->tap);
 	if (c->diff.op == DIFF_DEVICE_OUT)
@@ -358,6 +352,7 @@ static void change_done(struct domain *d)
 	domain_diff_close(d->spec, c->want, &c->diff);
 	log_notice("domain %s: changed by '%s'", d->name, c->word);
 	d->change = NULL;
+	domain_job_end(d, JOB_CHANGE);
 	change_free(c);
 	domain_record_update(d);
 	host_wake(d->host);
@@ -378,6 +373,7 @@ static void change_given_up(struct domain *d)
 	}
 	past_of(d)->again_ms = host_now_ms(d->host) + (c->task_id ? 0 : CHANGE_RETRY_MS);
 	d->change = NULL;
+	domain_job_end(d, JOB_CHANGE);
 	change_free(c);
 	host_wake(d->host);
 }
@@ -389,9 +385,6 @@ static void lease_removed(void *data, int rc, const struct err *err)
 	struct domain *d = data;
 	struct domain_change *c = d->change;
 
-	d->life.pending--;
-	c->asked = false;
-	host_wake(d->host);
 	if (rc == 0) {
 		c->leased = false;
 		return;
@@ -413,28 +406,18 @@ static const Gantry__Disk *leased_disk(const struct domain *d)
 /* QEMU no longer uses the disk: its volume is available to others. */
 static bool release_lease(struct domain *d)
 {
+	struct domain_call *call;
 	struct domain_change *c = d->change;
 
 	if (!c->leased)
 		return true;
-	d->life.pending++;
-	if (storage_leases_remove(d->leases, leased_disk(d), lease_removed, d) < 0) {
-		d->life.pending--;
-		c->leased = false;
-		return true;
-	}
-	c->asked = true;
-	return false;
+	call = domain_call_new(d, JOB_CHANGE, lease_removed);
+	c->leased = domain_call_started(call,
+					storage_leases_remove(d->leases, leased_disk(d), domain_call_done, call)) == 0;
+	return !c->leased;
 }
 
 /* ---- scripts ---- */
-
-static void unplugged(void *data, int rc, const struct err *err)
-{
-	struct domain *d = data;
-
-	d->change->asked = false;
-}
 
 /* QEMU no longer uses the device, or has never got it. Returns true if no script has to remove it. */
 static bool unplug(struct domain *d)
@@ -446,11 +429,11 @@ static bool unplug(struct domain *d)
 		domain_plugs_drop(d, spec->disks[c->diff.at]->vdev);
 	else if (c->diff.op == (c->failed ? DIFF_NIC_IN : DIFF_NIC_OUT))
 		domain_plugs_drop(d, spec->nics[c->diff.at]->mac);
-	c->asked = domain_hotplug_run(d, unplugged);
+	if (!domain_hotplug_run(d, JOB_CHANGE, NULL))
+		return true;
 	/* QEMU's part is over. */
-	if (c->asked)
-		c->until_ms = UINT64_MAX - CHANGE_SILENT_MS;
-	return !c->asked;
+	c->until_ms = UINT64_MAX - CHANGE_SILENT_MS;
+	return false;
 }
 
 /* ---- QEMU's steps ---- */
@@ -461,7 +444,7 @@ static const char *guest_reason(enum qemu_step_kind kind)
 				      : "the guest does not release it: has it booted, and does it support hot-plug?";
 }
 
-static void step_answered(void *data, int rc, json_t *ret, const struct err *err)
+static void on_step(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_change *c = d->change;
@@ -470,9 +453,6 @@ static void step_answered(void *data, int rc, json_t *ret, const struct err *err
 	uint64_t now = host_now_ms(d->host);
 	enum qemu_step_result result = qemu_plug_result(step->kind, rc);
 
-	d->life.pending--;
-	c->asked = false;
-	host_wake(d->host);
 	if (result == QEMU_STEP_DONE) {
 		c->step++;
 	} else if (result == QEMU_STEP_AGAIN && now < c->until_ms) {
@@ -493,7 +473,7 @@ static void step_answered(void *data, int rc, json_t *ret, const struct err *err
 }
 
 /* The file is opened by the agent, with its rights. */
-static int ask_with_file(struct domain *d, const struct qemu_step *step)
+static void ask_with_file(struct domain *d, const struct qemu_step *step)
 {
 	const struct domain_change *c = d->change;
 	_cleanup_close_ int fd = step->tap ? tap_open(step->opens, qemu_args_nic_queues(c->want, c->diff.at), NULL)
@@ -501,12 +481,11 @@ static int ask_with_file(struct domain *d, const struct qemu_step *step)
 	_cleanup_free_ char *why = fd < 0 ? str_printf("%s: %s", step->opens, strerror(step->tap ? -fd : errno)) : NULL;
 
 	if (fd >= 0)
-		return domain_ask_with_fd(d, step->command, json_incref(step->args), fd, step_answered);
-	if (!d->change->failed)
+		domain_job_execute_fd(d, JOB_CHANGE, step->command, json_incref(step->args), fd, on_step);
+	else if (!d->change->failed)
 		change_fail(d, why);
 	else
 		d->change->step++; /* when undoing: the previous medium is no longer available */
-	return -EACCES;
 }
 
 /* Returns true if all steps are done. */
@@ -517,8 +496,10 @@ static bool next_step(struct domain *d, struct qemu_steps *steps)
 
 	if (c->step >= steps->n)
 		return true;
-	c->asked = (step->opens ? ask_with_file(d, step)
-				: domain_ask(d, step->command, qemu_step_args(step), step_answered)) == 0;
+	if (step->opens)
+		ask_with_file(d, step);
+	else
+		domain_job_execute(d, JOB_CHANGE, step->command, qemu_step_args(step), on_step);
 	return false;
 }
 
@@ -526,7 +507,7 @@ static void go_on(struct domain *d)
 {
 	struct domain_change *c = d->change;
 
-	if (c->asked || host_now_ms(d->host) < c->again_ms)
+	if (domain_job_is_busy(d, JOB_CHANGE) || host_now_ms(d->host) < c->again_ms)
 		return;
 	if (!c->failed && host_now_ms(d->host) >= c->until_ms + CHANGE_SILENT_MS)
 		change_fail(d, "QEMU does not answer");
@@ -594,7 +575,6 @@ static void plugged(void *data, int rc, const struct err *err)
 	struct domain_change *c = d->change;
 	struct err local;
 
-	c->asked = false;
 	c->until_ms =
 		host_now_ms(d->host) + (c->diff.op == DIFF_DEVICE_IN ? domain_devices_open_ms(d) : CHANGE_GUEST_MS);
 	if (rc == 0 && c->diff.op == DIFF_DISK_IN) {
@@ -615,8 +595,7 @@ static int plan_scripted_disk_in(struct domain *d, struct domain_change *c, stru
 		rc = domain_plugs_want_disk(d, c->want, c->diff.at, err);
 	if (rc < 0)
 		return rc;
-	c->asked = domain_hotplug_run(d, plugged);
-	if (!c->asked)
+	if (!domain_hotplug_run(d, JOB_CHANGE, plugged))
 		plugged(d, 0, NULL);
 	return 0;
 }
@@ -651,7 +630,8 @@ static int plan_nic_in(struct domain *d, struct domain_change *c, struct err *er
 	/* If the agent is killed now, the next one finds the change in the record. */
 	domain_record_update(d);
 	rc = domain_ports_guard(d->host, err);
-	c->asked = rc == 0 && domain_hotplug_run(d, plugged);
+	if (rc == 0)
+		domain_hotplug_run(d, JOB_CHANGE, plugged);
 	return rc;
 }
 
@@ -665,8 +645,6 @@ static void lease_added(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	d->life.pending--;
-	d->change->asked = false;
 	d->change->leased = rc == 0;
 	if (rc < 0) {
 		qemu_steps_clear(&d->change->undo);
@@ -677,6 +655,7 @@ static void lease_added(void *data, int rc, const struct err *err)
 
 static int plan_disk_in(struct domain *d, struct domain_change *c, struct err *err)
 {
+	struct domain_call *call;
 	const Gantry__Disk *disk = c->want->disks[c->diff.at];
 	int rc = domain_launch_check_disk(d, disk, err);
 
@@ -688,12 +667,8 @@ static int plan_disk_in(struct domain *d, struct domain_change *c, struct err *e
 		rc = qemu_unplug_disk(c->want, c->diff.at, &c->undo, err);
 	if (rc < 0 || !storage_disk_needs_lease(disk))
 		return rc;
-	d->life.pending++;
-	rc = storage_leases_add(d->leases, disk, lease_added, d, err);
-	if (rc < 0)
-		d->life.pending--;
-	c->asked = rc == 0;
-	return rc;
+	call = domain_call_new(d, JOB_CHANGE, lease_added);
+	return domain_call_started(call, storage_leases_add(d->leases, disk, domain_call_done, call, err));
 }
 
 static int plan_device_in(struct domain *d, struct domain_change *c, struct err *err)
@@ -706,9 +681,8 @@ static int plan_device_in(struct domain *d, struct domain_change *c, struct err 
 	qemu_unplug_device(c->want->held[c->diff.at], &c->undo);
 	only.held = c->want->held + c->diff.at;
 	only.n_held = 1;
-	c->asked = true;
 	domain_devices_allow_locking(d);
-	domain_devices_take(d, &only, plugged);
+	domain_devices_take(d, JOB_CHANGE, &only, plugged);
 	return 0;
 }
 
@@ -761,22 +735,13 @@ static void begin(struct domain *d, const Gantry__DomainGoal *goal, Gantry__Doma
 	c->until_ms = host_now_ms(d->host) + (diff->op == DIFF_MEDIUM ? CHANGE_TRAY_MS : CHANGE_GUEST_MS);
 	domain_diff_word(d->spec, c->want, diff, c->word, sizeof(c->word));
 	d->change = c;
+	domain_job_begin(d, JOB_CHANGE);
 	if (spec_check_texts(c->want, &err) < 0 || plan(d, c, &err) < 0) {
 		qemu_steps_clear(&c->undo);
 		change_fail(d, err.text);
 	} else if (diff->op == DIFF_DISK_OUT && c->task_id != 0 && !goal->change_force) {
 		change_ask_disk(d, d->spec->disks[diff->at]->vdev);
 	}
-}
-
-/* Whether no other operation uses the QEMU, and the domain has its disks and leases. */
-static bool may_begin(const struct domain *d, const Gantry__DomainGoal *goal)
-{
-	return goal && goal->generation == d->life.generation &&
-	       (d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED) &&
-	       d->life.run.leases == LEASES_HELD && !d->save && !d->restore && d->qmp_ready && !domain_lacks_disks(d) &&
-	       !domain_io_error(d) && !d->mirror && !d->backup && d->mirrored_task == 0 && !goal->volume_move &&
-	       !host_migration_goal(d->host, d->uuid) && host_now_ms(d->host) >= past_of(d)->again_ms;
 }
 
 /* NULL: the domain matched its goal, and nothing has changed since. */
@@ -804,7 +769,8 @@ static void tend(struct domain *d)
 	if (goal && goal->change_task != past_of(d)->task)
 		past_of(d)->task = 0;
 	/* A finished task stays until the cluster knows its result. */
-	if (!may_begin(d, goal) || past_of(d)->task != 0)
+	if (past_of(d)->task != 0 || host_now_ms(d->host) < past_of(d)->again_ms ||
+	    !domain_job_may_begin(d, JOB_CHANGE, domain_io_error(d)))
 		return;
 	want = next_want(d, goal);
 	if (want)

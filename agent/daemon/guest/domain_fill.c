@@ -15,6 +15,7 @@
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/domain_record.h"
+#include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/domain/volume_backup.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "lib/base/buf.h"
@@ -23,6 +24,7 @@
 #include "lib/base/log.h"
 #include "lib/base/utc.h"
 #include "lib/pb/pb.h"
+#include "hypervisor/qemu/qemu_args.h"
 #include "hypervisor/qemu/qemu_fill.h"
 
 #define LOOK_MS 1000
@@ -52,8 +54,6 @@ struct fill {
 struct fills {
 	struct fill *first;
 	bool launches; /* the start waits for the servers */
-	bool looked;   /* for what an earlier agent has left in this QEMU */
-	bool left;     /* QEMU may have jobs of disks that are complete */
 	uint64_t look_ms;
 };
 
@@ -234,12 +234,6 @@ static struct fill *fill_of(const struct domain *d, const char *vdev)
 	return f;
 }
 
-static void fill_tell(struct domain *d, const char *command, const char *id)
-{
-	domain_ask(d, command, json_pack("{s:s}", strcmp(command, "blockdev-del") == 0 ? "node-name" : "id", id),
-		   domain_minor_done);
-}
-
 static void fill_on_flushed(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
@@ -253,70 +247,49 @@ static void fill_on_flushed(void *data, int rc, json_t *ret, const struct err *e
 		f->flushes = false;
 	}
 	fault_point("fill.complete");
-	domain_answered(d);
 }
 
-static void fill_look_at(struct fill *f, const Gantry__Disk *disk, const json_t *job)
+static void fill_look_at(struct fill *f, const Gantry__Disk *disk, struct block_jobs *jobs, struct block_job *job)
 {
-	const char *status = json_string_value(json_object_get(job, "status"));
-	const char *id = json_string_value(json_object_get(job, "id"));
-	const char *error = json_string_value(json_object_get(job, "error"));
-	uint64_t done = (uint64_t)json_integer_value(json_object_get(job, "current-progress"));
-	bool ended = status && strcmp(status, "concluded") == 0;
+	uint64_t done = job->done_bytes;
+	bool ended = job->state == BLOCK_JOB_CONCLUDED;
 
 	/* After a damage the job may get on where the guest does not. */
 	if (done > f->done_bytes && f->serves &&
 	    (!f->damaged || host_now_ms(f->domain->host) - f->serves_ms >= MENDED_MS))
 		str_set(&f->trouble, NULL);
-	if (done > f->done_bytes || !status || strcmp(status, "running") != 0)
+	if (done > f->done_bytes || job->error || job->state != BLOCK_JOB_RUNNING)
 		f->moved_ms = host_now_ms(f->domain->host);
 	f->done_bytes = done;
-	f->total_bytes = (uint64_t)json_integer_value(json_object_get(job, "total-progress"));
-	if (ended && error) {
-		log_error("domain %s: disk %s: %s", f->domain->name, f->vdev, error);
-		fill_tell(f->domain, "job-dismiss", id);
+	f->total_bytes = job->total_bytes ?: f->total_bytes;
+	if (ended && job->error) {
+		log_error("domain %s: disk %s: %s", f->domain->name, f->vdev, job->error);
+		block_job_dismiss(jobs, job);
 	} else if (ended && !f->complete) {
 		/* One at a time, so that the answer is known to be its own. */
 		for (struct fill *other = fills_of(f->domain)->first; other; other = other->next)
 			if (other->flushes)
 				return;
-		f->flushes = domain_ask(f->domain, "blockdev-reopen", qemu_fill_flush(disk), fill_on_flushed) == 0;
-	} else if (f->serves && status && strcmp(status, "paused") == 0) {
-		fill_tell(f->domain, "job-resume", id);
+		f->flushes = domain_job_execute(f->domain, JOB_LIVE_RESTORE, "blockdev-reopen", qemu_fill_flush(disk),
+						fill_on_flushed) == 0;
+	} else if (f->serves && job->error && job->state == BLOCK_JOB_RUNNING) {
+		block_job_resume(jobs, job);
 	}
 }
 
-static void fill_on_jobs(void *data, int rc, json_t *ret, const struct err *err)
+static void fill_reconcile_disk(struct domain *d, const Gantry__Disk *disk, struct block_jobs *jobs)
 {
-	struct domain *d = data;
-	struct fills *fills = fills_of(d);
-	uint64_t seen = 0;
-	json_t *job;
-	size_t i;
+	_cleanup_free_ char *name = qemu_fill_name(disk);
+	struct block_job *job = block_jobs_find(jobs, name);
+	struct fill *f = fill_of(d, disk->vdev);
 
-	if (!domain_answered(d) || rc < 0)
-		return;
-	fills->left = false;
-	json_array_foreach (ret, i, job) {
-		const char *id = json_string_value(json_object_get(job, "id"));
-		int disk = id ? qemu_fill_disk(d->spec, id) : -1;
-		struct fill *f = disk < 0 ? NULL : fill_of(d, d->spec->disks[disk]->vdev);
-
-		if (disk < 0)
-			continue;
-		seen |= UINT64_C(1) << disk;
-		if (f) {
-			fill_look_at(f, d->spec->disks[disk], job);
-			continue;
-		}
-		/* The cluster knows that it is complete. */
-		fills->left = true;
-		fill_tell(d, "job-dismiss", id);
-		fill_tell(d, "blockdev-del", id);
-	}
-	for (i = 0; i < d->spec->n_disks; i++)
-		if (fill_of(d, d->spec->disks[i]->vdev) && !(seen & UINT64_C(1) << i))
-			domain_ask(d, "block-stream", qemu_fill_stream(d->spec->disks[i]), domain_minor_done);
+	if (f && job)
+		fill_look_at(f, disk, jobs, job);
+	else if (f)
+		domain_job_execute(d, JOB_LIVE_RESTORE, "block-stream", qemu_fill_stream(disk), domain_minor_done);
+	/* The cluster knows that it is complete. */
+	else if (job && job->state == BLOCK_JOB_CONCLUDED && block_job_dismiss(jobs, job) == 0)
+		domain_ask(d, "blockdev-del", json_pack("{s:s}", "node-name", name), domain_minor_done);
 }
 
 /* ---- once per pass ---- */
@@ -333,8 +306,10 @@ static void fill_take_goals(struct domain *d)
 			continue;
 		}
 		*p = f->next;
-		fills->left = true;
+		fills->look_ms = 0;
 		fill_drop(f);
+		if (!fills->first)
+			domain_job_end(d, JOB_LIVE_RESTORE);
 	}
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Volume *v = host_fill_goal(d->host, d->spec->disks[i]);
@@ -350,6 +325,7 @@ static void fill_take_goals(struct domain *d)
 		f->total_bytes = v->size_bytes;
 		f->next = fills->first;
 		fills->first = f;
+		domain_job_begin(d, JOB_LIVE_RESTORE);
 	}
 }
 
@@ -384,6 +360,7 @@ static void tend(struct domain *d)
 {
 	struct fills *fills = fills_of(d);
 	uint64_t now = host_now_ms(d->host);
+	struct block_jobs *jobs;
 
 	fills->launches = fills->launches && d->life.actual == ACTUAL_STARTING;
 	if (!fills->launches && !domain_has_qemu(d))
@@ -401,12 +378,16 @@ static void tend(struct domain *d)
 		return;
 	}
 	if ((d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED) || domain_lacks_disks(d) ||
-	    !domain_qmp(d) || now < fills->look_ms ||
-	    !(fills->first || fills->left || (d->life.run.adopted && !fills->looked)))
+	    domain_job_is_busy(d, JOB_LIVE_RESTORE))
 		return;
-	fills->looked = true;
+	jobs = qemu_process_block_jobs(d->qemu);
+	if (fills->first)
+		block_jobs_poll(jobs, now, LOOK_MS / 2);
+	if (!block_jobs_load(jobs) || now < fills->look_ms || (!fills->first && !jobs->first))
+		return;
 	fills->look_ms = now + LOOK_MS;
-	domain_ask(d, "query-jobs", NULL, fill_on_jobs);
+	for (size_t i = 0; i < d->spec->n_disks; i++)
+		fill_reconcile_disk(d, d->spec->disks[i], jobs);
 }
 
 /* ---- reports ---- */

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "agent/core/disk_growth.h"
-#include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -174,7 +174,6 @@ static void on_stats(void *data, int rc, json_t *ret, const struct err *err)
 	json_t *one;
 	size_t i;
 
-	d->life.pending--;
 	if (rc < 0 || !domain_has_qemu(d))
 		return;
 	json_array_foreach (ret, i, one) {

@@ -4,22 +4,21 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/domain_call.h"
 #include "migrate/qemu_channel.h"
 #include "lib/pb/pb.h"
 
-int domain_image_socket(struct domain *d, const char *name, qmp_reply_cb cb, struct err *err)
+int domain_image_socket(struct domain *d, enum job_kind job, const char *name, qmp_reply_cb cb, struct err *err)
 {
-	struct qmp *qmp = domain_qmp(d);
-	int fds[2], rc = qmp ? qemu_channel_pair(NULL, fds, err) : err_set(err, ENOTCONN, "QEMU does not answer");
+	int fds[2],
+		rc = domain_qmp(d) ? qemu_channel_pair(NULL, fds, err) : err_set(err, ENOTCONN, "QEMU does not answer");
 
 	if (rc < 0)
 		return rc;
-	d->life.pending++;
-	rc = qmp_send_fd(qmp, name, fds[0], cb, d);
+	rc = domain_job_execute_fd(d, job, "getfd", json_pack("{s:s}", "fdname", name), fds[0], cb);
 	close(fds[0]);
 	if (rc == 0)
 		return fds[1];
-	d->life.pending--;
 	close(fds[1]);
 	return err_set(err, -rc, "QEMU takes no socket: %s", strerror(-rc));
 }

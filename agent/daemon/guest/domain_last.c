@@ -7,6 +7,7 @@
 
 #include "agent/core/guest_restarts.h"
 #include "agent/core/migration_rule.h"
+#include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/guest/core_file.h"
 #include "agent/daemon/guest/domain_fill.h"

@@ -23,10 +23,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/domain/domain_record.h"
 #include "agent/daemon/domain/domain_speed.h"
+#include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/guest/domain_io.h"
 #include "hypervisor/qemu/qemu_mirror.h"
 #include "hypervisor/qemu/qemu_plug.h"
@@ -39,6 +39,8 @@
 #include "lib/cluster/pool_kind.h"
 #include "lib/pb/pb.h"
 #include "lib/spec/spec.h"
+#include "lib/base/paths.h"
+#include "lib/base/atomic_file.h"
 
 enum phase {
 	PHASE_LEASE,
@@ -69,7 +71,6 @@ struct domain_mirror {
 	enum phase phase;
 	struct qemu_steps steps;
 	size_t step;
-	bool asked;	    /* a QMP command has no answer yet */
 	bool ending;	    /* FINISH, CANCEL: QEMU was told to end the job */
 	bool firmware;	    /* the UEFI variables are beside this disk */
 	bool firmware_turn; /* LEASE, RELEASE, RETURN: the disk's lease is done, and theirs is next */
@@ -183,23 +184,7 @@ static void forget(struct domain *d)
 	gantry__disk__free_unpacked(m->to, NULL);
 	free(m);
 	d->mirror = NULL;
-}
-
-/* ---- answers --------------------------------------------------------------------------- */
-
-static bool mirror_answered(struct domain *d)
-{
-	d->life.pending--;
-	host_wake(d->host);
-	if (!d->mirror)
-		return false;
-	d->mirror->asked = false;
-	return domain_has_qemu(d);
-}
-
-static void mirror_ask(struct domain *d, const char *command, json_t *args, qmp_reply_cb cb)
-{
-	d->mirror->asked = domain_ask(d, command, args, cb) == 0;
+	domain_job_end(d, JOB_VOLUME_MOVE);
 }
 
 static void mirror_again(struct domain *d)
@@ -207,14 +192,37 @@ static void mirror_again(struct domain *d)
 	d->mirror->again_ms = host_now_ms(d->host) + AGAIN_MS;
 }
 
+/* ---- the record: it exists while QEMU may have the job, or both volumes ---- */
+
+static char *mirror_record_path(const struct domain *d)
+{
+	return str_printf(PATH_DOMAINS "/%s/move", d->uuid);
+}
+
+static int mirror_record_write(const struct domain *d, struct err *err)
+{
+	const struct domain_mirror *m = d->mirror;
+	json_t *record =
+		json_pack("{s:I, s:I, s:s, s:s, s:s}", "task", (json_int_t)m->task_id, "speed", (json_int_t)m->speed,
+			  "from", m->from->pool, "volume", m->from->volume, "to", m->to->pool);
+	_cleanup_free_ char *path = mirror_record_path(d), *text = json_dumps(record, 0);
+
+	json_decref(record);
+	return atomic_file_write(path, text, strlen(text), 0600, err);
+}
+
+static void mirror_record_remove(const struct domain *d)
+{
+	_cleanup_free_ char *path = mirror_record_path(d);
+
+	unlink(path);
+}
+
 /* ---- a list of steps --------------------------------------------------------------------- */
 
 static void mirror_on_step(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
-
-	if (!mirror_answered(d))
-		return;
 	struct domain_mirror *m = d->mirror;
 	enum qemu_step_result result = qemu_plug_result(m->steps.v[m->step].kind, rc);
 
@@ -241,13 +249,13 @@ static bool mirror_steps_done(struct domain *d)
 	if (m->step >= m->steps.n)
 		return true;
 	if (!step->opens) {
-		mirror_ask(d, step->command, qemu_step_args(step), mirror_on_step);
+		domain_job_execute(d, JOB_VOLUME_MOVE, step->command, qemu_step_args(step), mirror_on_step);
 		return false;
 	}
 	/* The file is opened with the agent's rights: QEMU has its own user. */
 	_cleanup_close_ int fd = open(step->opens, (step->writes ? O_RDWR : O_RDONLY) | O_CLOEXEC);
 	if (fd >= 0) {
-		m->asked = domain_ask_with_fd(d, step->command, json_incref(step->args), fd, mirror_on_step) == 0;
+		domain_job_execute_fd(d, JOB_VOLUME_MOVE, step->command, json_incref(step->args), fd, mirror_on_step);
 	} else {
 		_cleanup_free_ char *why = str_printf("%s: %s", step->opens, strerror(errno));
 		if (m->phase < PHASE_WHOLE)
@@ -267,6 +275,11 @@ static size_t mirror_place(const Gantry__DomainSpec *spec, const char *vdev)
 	while (i < spec->n_disks && strcmp(spec->disks[i]->vdev, vdev) != 0)
 		i++;
 	return i;
+}
+
+static bool mirror_has_task(const struct domain *d, const Gantry__DomainGoal *goal)
+{
+	return goal && goal->volume_move && goal->volume_move->id == d->mirror->task_id;
 }
 
 /* Whether the cluster has decided that the disk is in the new pool. */
@@ -300,8 +313,6 @@ static void mirror_on_lease(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	if (!mirror_answered(d))
-		return;
 	if (rc == 0 && mirror_firmware_is_next(d))
 		return;
 	if (rc == 0)
@@ -316,6 +327,7 @@ static void mirror_on_lease(void *data, int rc, const struct err *err)
 
 static void mirror_lease(struct domain *d)
 {
+	struct domain_call *call;
 	struct domain_mirror *m = d->mirror;
 	struct err err;
 	int rc;
@@ -323,13 +335,13 @@ static void mirror_lease(struct domain *d)
 	/* If the previous agent ended after the switch, the lease of the old volume is left, which this agent never
 	 * took. */
 	const Gantry__Disk *disk = mirror_has_switched(d) ? m->from : m->to;
-	d->life.pending++;
-	rc = m->firmware_turn ? storage_leases_add_firmware(d->leases, disk->pool, mirror_on_lease, d, &err)
-			      : storage_leases_add(d->leases, disk, mirror_on_lease, d, &err);
-	m->asked = rc == 0;
+	call = domain_call_new(d, JOB_VOLUME_MOVE, mirror_on_lease);
+	rc = domain_call_started(
+		call, m->firmware_turn
+			      ? storage_leases_add_firmware(d->leases, disk->pool, domain_call_done, call, &err)
+			      : storage_leases_add(d->leases, disk, domain_call_done, call, &err));
 	if (rc == 0)
 		return;
-	d->life.pending--;
 	if (rc == -EBUSY || d->mirrored_task != 0)
 		mirror_again(d);
 	else
@@ -338,16 +350,16 @@ static void mirror_lease(struct domain *d)
 
 static void mirror_released(struct domain *d)
 {
-	if (!mirror_firmware_is_next(d))
-		mirror_next(d, d->mirror->phase == PHASE_RELEASE ? PHASE_SWITCHED : PHASE_FAILED);
+	if (mirror_firmware_is_next(d))
+		return;
+	mirror_record_remove(d);
+	mirror_next(d, d->mirror->phase == PHASE_RELEASE ? PHASE_SWITCHED : PHASE_FAILED);
 }
 
 static void mirror_on_released(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	if (!mirror_answered(d))
-		return;
 	if (rc == 0) {
 		mirror_released(d);
 		return;
@@ -360,16 +372,16 @@ static void mirror_on_released(void *data, int rc, const struct err *err)
 
 static void mirror_release(struct domain *d, const Gantry__Disk *disk)
 {
+	struct domain_call *call;
 	int rc;
 
-	d->life.pending++;
-	d->mirror->asked = true;
-	rc = d->mirror->firmware_turn ? storage_leases_remove_firmware(d->leases, disk->pool, mirror_on_released, d)
-				      : storage_leases_remove(d->leases, disk, mirror_on_released, d);
+	call = domain_call_new(d, JOB_VOLUME_MOVE, mirror_on_released);
+	rc = domain_call_started(call,
+				 d->mirror->firmware_turn
+					 ? storage_leases_remove_firmware(d->leases, disk->pool, domain_call_done, call)
+					 : storage_leases_remove(d->leases, disk, domain_call_done, call));
 	if (rc == 0)
 		return;
-	d->life.pending--;
-	d->mirror->asked = false;
 	mirror_released(d);
 }
 
@@ -401,30 +413,27 @@ static int mirror_plan(struct domain *d, bool copy, bool detached, struct err *e
 }
 
 /* The copy that a previous agent has begun continues, unless it was complete: the guest may have written since. */
-static void mirror_on_look(void *data, int rc, json_t *ret, const struct err *err)
+static void mirror_start_or_adopt(struct domain *d, struct block_jobs *jobs)
 {
-	struct domain *d = data;
-	struct domain_mirror *m = d->mirror;
-	struct qemu_mirror_job job = qemu_mirror_job(rc == 0 ? ret : NULL);
+	struct block_job *job = block_jobs_find(jobs, QEMU_MIRROR_JOB);
+	struct err why;
 
-	if (!mirror_answered(d))
-		return;
-	if (rc < 0) {
-		mirror_again(d);
-	} else if (job.state == QEMU_MIRROR_NONE) {
-		struct err why;
+	if (d->spec->io_threads) {
+		mirror_fail(d, SPEC_THREADS_KEEP_DISKS);
+	} else if (!job) {
 		mirror_next(d, PHASE_OPEN);
-		if (mirror_plan(d, true, false, &why) < 0)
+		if (mirror_record_write(d, &why) < 0 || mirror_plan(d, true, false, &why) < 0)
 			mirror_fail(d, why.text);
-	} else if (job.state < QEMU_MIRROR_ENDING) {
+	} else if (job->state < BLOCK_JOB_ENDING) {
 		mirror_next(d, PHASE_COPY);
-	} else if (job.state == QEMU_MIRROR_CONCLUDED) {
-		mirror_ask(d, "job-dismiss", json_pack("{s:s}", "id", QEMU_MIRROR_JOB), domain_minor_done);
-		m->asked = false;
-		mirror_again(d);
-	} else {
-		mirror_again(d);
+	} else if (job->state == BLOCK_JOB_CONCLUDED) {
+		block_job_dismiss(jobs, job);
 	}
+}
+
+static void mirror_job_failed(struct domain *d, const struct block_job *job)
+{
+	mirror_fail(d, job && job->error ? job->error : "QEMU has cancelled the copy");
 }
 
 static void mirror_copied(struct domain *d)
@@ -434,23 +443,19 @@ static void mirror_copied(struct domain *d)
 	mirror_next(d, PHASE_STOP);
 }
 
-static void mirror_on_copy(void *data, int rc, json_t *ret, const struct err *err)
+static void mirror_watch(struct domain *d, struct block_jobs *jobs)
 {
-	struct domain *d = data;
-	struct domain_mirror *m = d->mirror;
-	struct qemu_mirror_job job = qemu_mirror_job(rc == 0 ? ret : NULL);
+	struct block_job *job = block_jobs_find(jobs, QEMU_MIRROR_JOB);
 
-	if (!mirror_answered(d))
-		return;
-	m->again_ms = host_now_ms(d->host) + LOOK_EVERY_MS;
-	if (rc < 0)
-		return;
-	m->total_bytes = job.total_bytes;
-	m->done_bytes = job.done_bytes;
-	if (job.error || job.state >= QEMU_MIRROR_ENDING)
-		mirror_fail(d, job.error ? job.error : "QEMU has cancelled the copy");
-	else if (job.state == QEMU_MIRROR_READY)
+	if (!job || job->error || job->state >= BLOCK_JOB_ENDING) {
+		mirror_job_failed(d, job);
+	} else if (job->state == BLOCK_JOB_READY) {
 		mirror_copied(d);
+	} else {
+		d->mirror->total_bytes = job->total_bytes;
+		d->mirror->done_bytes = job->done_bytes;
+		block_jobs_poll(jobs, host_now_ms(d->host), LOOK_EVERY_MS);
+	}
 }
 
 /* ---- the pause ----------------------------------------------------------------------------------- */
@@ -459,54 +464,28 @@ static void mirror_on_stop(void *data, int rc, json_t *ret, const struct err *er
 {
 	struct domain *d = data;
 
-	if (!mirror_answered(d))
-		return;
 	if (rc == 0)
 		mirror_next(d, PHASE_FINISH);
 	else
 		mirror_fail(d, err->text);
 }
 
-static void mirror_on_answer(void *data, int rc, json_t *ret, const struct err *err)
+/* Finishing a job that is ready leaves a flushed copy of this moment, or an error. */
+static void mirror_finish(struct domain *d, struct block_jobs *jobs)
 {
-	struct domain *d = data;
-
-	/* The job's status shows the result. */
-	mirror_answered(d);
-}
-
-/* Completing a job that is ready leaves a flushed copy of this moment, or an error. */
-static void mirror_on_finish(void *data, int rc, json_t *ret, const struct err *err)
-{
-	struct domain *d = data;
+	struct block_job *job = block_jobs_find(jobs, QEMU_MIRROR_JOB);
 	struct domain_mirror *m = d->mirror;
-	struct qemu_mirror_job job = qemu_mirror_job(rc == 0 ? ret : NULL);
 
-	if (!mirror_answered(d) || rc < 0)
-		return;
-	if (job.error || job.state == QEMU_MIRROR_NONE) {
-		mirror_fail(d, job.error ? job.error : "QEMU has cancelled the copy");
-	} else if (job.state == QEMU_MIRROR_CONCLUDED) {
+	if (!job || job->error) {
+		mirror_job_failed(d, job);
+	} else if (!m->ending) {
+		m->ending = block_job_finish(jobs, job) == 0;
+	} else if (job->state != BLOCK_JOB_CONCLUDED) {
+		block_jobs_poll(jobs, host_now_ms(d->host), LOOK_EVERY_MS);
+	} else if (block_job_dismiss(jobs, job) == 0) {
 		mirror_next(d, PHASE_CLOSE);
-		qemu_steps_add(&m->steps, QEMU_STEP_DO, "job-dismiss", json_pack("{s:s}", "id", QEMU_MIRROR_JOB));
 		qemu_mirror_close(m->to, &m->steps);
 	}
-}
-
-/* Requires that the guest is paused (docs/internals/agent.md, "Mirror jobs"). */
-static void mirror_end_job(struct domain *d, bool force)
-{
-	d->mirror->ending = true;
-	mirror_ask(d, "block-job-cancel", json_pack("{s:s, s:b}", "device", QEMU_MIRROR_JOB, "force", force),
-		   mirror_on_answer);
-}
-
-static void mirror_finish(struct domain *d)
-{
-	if (d->mirror->ending)
-		mirror_ask(d, "query-block-jobs", NULL, mirror_on_finish);
-	else
-		mirror_end_job(d, false);
 }
 
 static void mirror_closed(struct domain *d)
@@ -527,8 +506,6 @@ static void mirror_on_firmware(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	if (!mirror_answered(d))
-		return;
 	if (rc == 0)
 		mirror_closed(d);
 	else
@@ -537,6 +514,7 @@ static void mirror_on_firmware(void *data, int rc, const struct err *err)
 
 static void mirror_copy_firmware(struct domain *d)
 {
+	struct domain_call *call;
 	struct domain_mirror *m = d->mirror;
 	struct err err;
 
@@ -544,12 +522,10 @@ static void mirror_copy_firmware(struct domain *d)
 		mirror_closed(d);
 		return;
 	}
-	d->life.pending++;
-	m->asked = domain_firmware_copy(d, m->from->pool, m->to->pool, mirror_on_firmware, d, &err) == 0;
-	if (m->asked)
-		return;
-	d->life.pending--;
-	mirror_fail(d, err.text);
+	call = domain_call_new(d, JOB_VOLUME_MOVE, mirror_on_firmware);
+	if (domain_call_started(call,
+				domain_firmware_copy(d, m->from->pool, m->to->pool, domain_call_done, call, &err)) < 0)
+		mirror_fail(d, err.text);
 }
 
 /* ---- after the decision ---------------------------------------------------------------------------- */
@@ -558,6 +534,7 @@ static void mirror_goes_on(struct domain *d)
 {
 	d->mirrored_task = 0;
 	domain_record_update(d);
+	mirror_record_remove(d);
 	log_notice("domain %s: disk %s is in pool %s; the guest was paused for %" PRIu64 " ms", d->name,
 		   d->mirror->to->vdev, d->spec->disks[mirror_place(d->spec, d->mirror->to->vdev)]->pool,
 		   d->mirror->stopped_ms ? host_now_ms(d->host) - d->mirror->stopped_ms : 0);
@@ -568,7 +545,7 @@ static void mirror_await_decision(struct domain *d, const Gantry__DomainGoal *go
 	if (mirror_is_decided(d, goal)) {
 		fault_point("move.committed");
 		mirror_next(d, PHASE_DRIVE);
-	} else if (goal && !goal->volume_move) {
+	} else if (goal && !mirror_has_task(d, goal)) {
 		mirror_goes_on(d);
 		mirror_next(d, PHASE_RETURN);
 	}
@@ -580,8 +557,6 @@ static void mirror_on_drive(void *data, int rc, json_t *ret, const struct err *e
 	const char *node = rc == 0 ? json_string_value(ret) : NULL;
 	struct err why;
 
-	if (!mirror_answered(d))
-		return;
 	if (node)
 		mirror_next(d, PHASE_SWITCH);
 	if (node && mirror_plan(d, false, !qemu_mirror_is_disk(d->mirror->to, node), &why) == 0)
@@ -627,8 +602,6 @@ static void mirror_on_status(void *data, int rc, json_t *ret, const struct err *
 	const Gantry__DomainGoal *goal = d->life.goal;
 	bool shall_run = goal && goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING;
 
-	if (!mirror_answered(d))
-		return;
 	if (rc < 0 || (shall_run && !json_is_true(json_object_get(ret, "running")))) {
 		mirror_again(d);
 		return;
@@ -642,47 +615,41 @@ static void mirror_on_status(void *data, int rc, json_t *ret, const struct err *
 static void mirror_close_old(struct domain *d)
 {
 	if (d->mirror->steps.n == 0)
-		mirror_ask(d, "query-status", NULL, mirror_on_status);
+		domain_job_execute(d, JOB_VOLUME_MOVE, "query-status", NULL, mirror_on_status);
 	else if (mirror_steps_done(d))
 		mirror_next(d, PHASE_RELEASE);
 }
 
 /* ---- the way back ------------------------------------------------------------------------------------ */
 
-static void mirror_on_cancel(void *data, int rc, json_t *ret, const struct err *err)
+static void mirror_cancel(struct domain *d, struct block_jobs *jobs)
 {
-	struct domain *d = data;
-	struct domain_mirror *m = d->mirror;
-	struct qemu_mirror_job job = qemu_mirror_job(rc == 0 ? ret : NULL);
+	struct block_job *job = block_jobs_find(jobs, QEMU_MIRROR_JOB);
 
-	if (!mirror_answered(d) || rc < 0)
-		return;
-	if (job.state < QEMU_MIRROR_CONCLUDED) {
-		if (!m->ending && domain_ask(d, "stop", NULL, domain_minor_done) == 0)
-			mirror_end_job(d, true);
-		return;
+	if (job && job->state != BLOCK_JOB_CONCLUDED) {
+		d->mirror->ending = block_job_cancel(jobs, job) == 0;
+	} else if (!job || block_job_dismiss(jobs, job) == 0) {
+		mirror_next(d, PHASE_SHUT);
+		qemu_mirror_close(d->mirror->to, &d->mirror->steps);
 	}
-	mirror_next(d, PHASE_SHUT);
-	qemu_steps_add(&m->steps, QEMU_STEP_TRY, "job-dismiss", json_pack("{s:s}", "id", QEMU_MIRROR_JOB));
-	qemu_mirror_close(m->to, &m->steps);
 }
 
 /* ---- once per pass ------------------------------------------------------------------------------------- */
 
-static void mirror_go_on(struct domain *d, const Gantry__DomainGoal *goal)
+static void mirror_go_on(struct domain *d, const Gantry__DomainGoal *goal, struct block_jobs *jobs)
 {
 	struct domain_mirror *m = d->mirror;
-	bool cancelled = goal && (!goal->volume_move || goal->volume_move->cancel_requested);
+	bool cancelled = goal && (!mirror_has_task(d, goal) || goal->volume_move->cancel_requested);
 
 	switch (m->phase) {
 	case PHASE_LEASE:
 		mirror_lease(d);
 		break;
 	case PHASE_LOOK:
-		if (d->spec->io_threads)
-			mirror_fail(d, SPEC_THREADS_KEEP_DISKS);
+		if (cancelled)
+			mirror_fail(d, "it was cancelled");
 		else
-			mirror_ask(d, "query-block-jobs", NULL, mirror_on_look);
+			mirror_start_or_adopt(d, jobs);
 		break;
 	case PHASE_OPEN:
 		if (mirror_steps_done(d)) {
@@ -694,14 +661,14 @@ static void mirror_go_on(struct domain *d, const Gantry__DomainGoal *goal)
 		if (cancelled)
 			mirror_fail(d, "it was cancelled");
 		else
-			mirror_ask(d, "query-block-jobs", NULL, mirror_on_copy);
+			mirror_watch(d, jobs);
 		break;
 	case PHASE_STOP:
 		m->stopped_ms = host_now_ms(d->host);
-		mirror_ask(d, "stop", NULL, mirror_on_stop);
+		domain_job_execute(d, JOB_VOLUME_MOVE, "stop", NULL, mirror_on_stop);
 		break;
 	case PHASE_FINISH:
-		mirror_finish(d);
+		mirror_finish(d, jobs);
 		break;
 	case PHASE_CLOSE:
 		if (mirror_steps_done(d))
@@ -714,7 +681,7 @@ static void mirror_go_on(struct domain *d, const Gantry__DomainGoal *goal)
 		mirror_await_decision(d, goal);
 		break;
 	case PHASE_DRIVE:
-		mirror_ask(d, "qom-get", qemu_mirror_drive(m->to), mirror_on_drive);
+		domain_job_execute(d, JOB_VOLUME_MOVE, "qom-get", qemu_mirror_drive(m->to), mirror_on_drive);
 		break;
 	case PHASE_SWITCH:
 		if (mirror_steps_done(d))
@@ -727,7 +694,7 @@ static void mirror_go_on(struct domain *d, const Gantry__DomainGoal *goal)
 		mirror_release(d, m->from);
 		break;
 	case PHASE_CANCEL:
-		mirror_ask(d, "query-block-jobs", NULL, mirror_on_cancel);
+		mirror_cancel(d, jobs);
 		break;
 	case PHASE_SHUT:
 		if (mirror_steps_done(d))
@@ -737,7 +704,7 @@ static void mirror_go_on(struct domain *d, const Gantry__DomainGoal *goal)
 		mirror_release(d, m->to);
 		break;
 	default:
-		if (!goal || !goal->volume_move || goal->volume_move->id != m->task_id)
+		if (!mirror_has_task(d, goal))
 			forget(d);
 	}
 }
@@ -750,6 +717,7 @@ static bool mirror_take(struct domain *d, const char *old, const char *name, con
 
 		if (strcmp(disk->volume, name) != 0 || (strcmp(disk->pool, old) != 0 && strcmp(disk->pool, new) != 0))
 			continue;
+		domain_job_begin(d, JOB_VOLUME_MOVE);
 		d->mirror = mem_alloc(sizeof(*d->mirror));
 		d->mirror->from = pb_clone(disk);
 		d->mirror->to = pb_clone(disk);
@@ -763,62 +731,61 @@ static bool mirror_take(struct domain *d, const char *old, const char *name, con
 	return false;
 }
 
-/* The task has ended while no agent ran: finds the disk that has another pool now, if there is one. */
-static bool mirror_take_up(struct domain *d, const Gantry__DomainSpec *now)
+/* Continues the move of a previous agent, also if its task has ended meanwhile. Otherwise its job would stay in QEMU,
+ * and the next move would take it for its own. */
+static void mirror_recover(struct domain *d)
 {
-	for (size_t i = 0; i < d->spec->n_disks; i++) {
-		const Gantry__Disk *disk = d->spec->disks[i];
-		size_t k = mirror_place(now, disk->vdev);
+	_cleanup_free_ char *path = mirror_record_path(d);
+	json_t *record = json_load_file(path, 0, NULL);
+	const char *from, *volume, *to;
+	json_int_t task, speed;
 
-		if (k < now->n_disks && disk->volume[0] != '\0' && strcmp(now->disks[k]->volume, disk->volume) == 0 &&
-		    strcmp(now->disks[k]->pool, disk->pool) != 0)
-			return mirror_take(d, disk->pool, disk->volume, now->disks[k]->pool);
+	if (json_unpack(record, "{s:I, s:I, s:s, s:s, s:s}", "task", &task, "speed", &speed, "from", &from, "volume",
+			&volume, "to", &to) == 0 &&
+	    mirror_take(d, from, volume, to)) {
+		d->mirror->task_id = (uint64_t)task;
+		d->mirror->speed = (uint64_t)speed;
+		log_notice("domain %s: a previous agent began to move disk %s to pool %s", d->name, d->mirror->to->vdev,
+			   to);
 	}
-	return false;
+	json_decref(record);
 }
 
-static void mirror_begin(struct domain *d, const Gantry__DomainGoal *goal)
+static void mirror_begin(struct domain *d, const Gantry__Task *task)
 {
-	const Gantry__Task *task = goal->volume_move;
-	_cleanup_free_ char *old = str_dup(task ? task->volume : "");
+	_cleanup_free_ char *old = str_dup(task->volume);
 	char *name = strchr(old, '/');
 
 	if (name)
 		*name++ = '\0';
-	if (!(name ? mirror_take(d, old, name, task->move_to) : mirror_take_up(d, goal->spec))) {
-		d->mirrored_task = 0;
+	if (!name || !mirror_take(d, old, name, task->move_to))
 		return;
-	}
-	d->mirror->task_id = task ? task->id : d->mirrored_task;
-	d->mirror->speed = task ? task->bandwidth_bytes_per_s : 0;
-	log_notice("domain %s: task %" PRIu64 " moves disk %s to pool %s", d->name, d->mirror->task_id,
-		   d->mirror->to->vdev, d->mirror->to->pool);
-	host_wake(d->host);
+	d->mirror->task_id = task->id;
+	d->mirror->speed = task->bandwidth_bytes_per_s;
+	log_notice("domain %s: task %" PRIu64 " moves disk %s to pool %s", d->name, task->id, d->mirror->to->vdev,
+		   d->mirror->to->pool);
 }
 
 static void tend(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
-	bool runs = d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED;
-	bool wanted = d->mirrored_task != 0 || (goal && goal->volume_move);
 
+	if (domain_job_is_busy(d, JOB_VOLUME_MOVE))
+		return;
 	if (!domain_has_qemu(d)) {
 		d->mirrored_task = 0;
-		if (d->mirror && !d->mirror->asked)
-			forget(d);
+		forget(d);
 		return;
 	}
-	if (!runs || domain_lacks_disks(d) || !d->leases || d->life.run.leases != LEASES_HELD || !d->qmp_ready ||
-	    !domain_qmp(d))
-		return;
-	if (d->mirror) {
-		if (!d->mirror->asked && host_now_ms(d->host) >= d->mirror->again_ms)
-			mirror_go_on(d, goal);
-		return;
-	}
-	if (wanted && goal && goal->generation == d->life.generation && !d->change && !d->save && !d->backup &&
-	    (!domain_io_error(d) || d->mirrored_task != 0))
-		mirror_begin(d, goal);
+	if (!d->mirror && domain_job_is_active(d, JOB_CLEANUP))
+		mirror_recover(d);
+	if (!d->mirror && goal && goal->volume_move && domain_job_may_begin(d, JOB_VOLUME_MOVE, domain_io_error(d)))
+		mirror_begin(d, goal->volume_move);
+	/* An I/O error of the guest does not hold up a move that has begun. */
+	if (d->mirror && host_now_ms(d->host) >= d->mirror->again_ms &&
+	    domain_life_is_ready_for(&d->life, JOB_VOLUME_MOVE, d->qmp_ready && domain_qmp(d), false) &&
+	    block_jobs_load(qemu_process_block_jobs(d->qemu)))
+		mirror_go_on(d, goal, qemu_process_block_jobs(d->qemu));
 }
 
 bool domain_mirror_holds(const struct domain *d)

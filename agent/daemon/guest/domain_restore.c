@@ -8,6 +8,7 @@
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/domain_record.h"
+#include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/guest/domain_image.h"
 #include "agent/daemon/guest/image_io.h"
 #include "lib/cluster/next_spec.h"
@@ -45,6 +46,7 @@ static void forget(struct domain *d)
 	gantry__saved_image__free_unpacked(d->restore->image, NULL);
 	free(d->restore);
 	d->restore = NULL;
+	domain_job_end(d, JOB_RESTORE);
 }
 
 void domain_restore_plan(struct domain *d)
@@ -102,29 +104,23 @@ static int domain_restore_check(const struct domain *d, const Gantry__ImageHeade
 	return 0;
 }
 
-static bool domain_restore_answered(struct domain *d)
-{
-	d->life.pending--;
-	host_wake(d->host);
-	return d->life.actual == ACTUAL_STARTING && d->restore && domain_has_qemu(d);
-}
-
 static void domain_restore_on_answer(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
-	if (domain_restore_answered(d) && rc < 0)
+	if (rc < 0)
 		domain_restore_failed(d, rc, err);
 }
 
 static int domain_restore_feed(struct domain *d, struct err *err)
 {
-	int fd = domain_image_socket(d, RESTORE_FD, domain_restore_on_answer, err), rc;
+	int fd = domain_image_socket(d, JOB_RESTORE, RESTORE_FD, domain_restore_on_answer, err), rc;
 
 	if (fd < 0)
 		return fd;
 	/* QEMU handles one command after the other. */
-	rc = domain_ask(d, "migrate-incoming", json_pack("{s:s}", "uri", "fd:" RESTORE_FD), domain_restore_on_answer);
+	rc = domain_job_execute(d, JOB_RESTORE, "migrate-incoming", json_pack("{s:s}", "uri", "fd:" RESTORE_FD),
+				domain_restore_on_answer);
 	if (rc < 0) {
 		close(fd);
 		return err_set(err, -rc, "QEMU accepts no stream: %s", strerror(-rc));
@@ -164,6 +160,7 @@ void domain_restore_begin(struct domain *d)
 		r->image->pool[0] != '\0' ? storage_find_pool(d->host->storage, r->image->pool) : NULL;
 	struct err err;
 
+	domain_job_begin(d, JOB_RESTORE);
 	r->began_ms = r->moved_at_ms = host_now_ms(d->host);
 	if (r->image->pool[0] != '\0' && !pool) {
 		err_set(&err, ENOENT, "pool '%s' is not known on this host", r->image->pool);
@@ -183,8 +180,7 @@ static void domain_restore_on_complete(void *data, int rc, json_t *ret, const st
 	struct domain *d = data;
 	const char *status = rc == 0 ? json_string_value(json_object_get(ret, "status")) : NULL;
 
-	if (!domain_restore_answered(d) || d->restore->phase != RESTORE_ASKING || !status ||
-	    strcmp(status, "completed") != 0)
+	if (d->restore->phase != RESTORE_ASKING || !status || strcmp(status, "completed") != 0)
 		return;
 	d->restore->phase = RESTORE_LOADED;
 	fault_point("restore.loaded");
@@ -220,9 +216,10 @@ static void tend(struct domain *d)
 		domain_end(d, END_STOPPED, "its restore was cancelled");
 	} else if (r->phase != RESTORE_LOADED) {
 		domain_restore_watch(d);
-		if (r->phase == RESTORE_ASKING && d->life.pending == 0 && now - r->asked_at_ms >= ASK_EVERY_MS) {
+		if (r->phase == RESTORE_ASKING && !domain_job_is_busy(d, JOB_RESTORE) &&
+		    now - r->asked_at_ms >= ASK_EVERY_MS) {
 			r->asked_at_ms = now;
-			domain_ask(d, "query-migrate", NULL, domain_restore_on_complete);
+			domain_job_execute(d, JOB_RESTORE, "query-migrate", NULL, domain_restore_on_complete);
 		}
 	} else if (image->used_generation == d->life.generation) {
 		/* A restarted agent resumes the guest too, instead of booting it. */

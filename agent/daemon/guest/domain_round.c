@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "agent/daemon/domain/job_slot.h"
 #include "lib/cluster/derived.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/log.h"
@@ -85,8 +86,8 @@ static const Gantry__ReplicationGoal *sent_now(const struct domain *d)
 	const Gantry__DomainGoal *goal = d->life.goal;
 	const Gantry__ReplicationGoal *replica = domain_round_goal(d->host, d->uuid, SEND);
 
-	if (!replica || !goal || goal->generation != d->life.generation || goal->save || goal->snapshot_work ||
-	    goal->change_task || goal->volume_move || host_migration_goal(d->host, d->uuid))
+	if (!replica || !goal || goal->generation != d->life.generation ||
+	    job_is_preempted(domain_job_requests(d), JOB_REPLICATION))
 		return NULL;
 	return has_its_disks(d, replica) && !is_resized(d) ? replica : NULL;
 }

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/guest/domain_image.h"
 #include "agent/daemon/guest/domain_restore.h"
 #include "agent/daemon/guest/domain_snapshot.h"
@@ -20,6 +21,7 @@
 #include "lib/base/paths.h"
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qmp.h"
+#include "agent/daemon/guest/domain_io.h"
 
 #define SAVE_FD "gantry-save"
 #define ASK_EVERY_MS 50
@@ -69,14 +71,6 @@ static void domain_save_failed(struct domain *d, const struct err *err)
 	host_wake(d->host);
 }
 
-/* Returns true if the answer still matters. */
-static bool domain_save_answered(struct domain *d)
-{
-	d->life.pending--;
-	host_wake(d->host);
-	return d->life.actual == ACTUAL_SAVING && d->save && domain_has_qemu(d);
-}
-
 static bool domain_save_qemu_is_done(const char *status)
 {
 	static const char *const ended[] = {"none", "completed", "failed", "cancelled"};
@@ -87,24 +81,19 @@ static bool domain_save_qemu_is_done(const char *status)
 	return false;
 }
 
-static void domain_save_on_cancel(void *data, int rc, json_t *ret, const struct err *err)
-{
-	domain_save_answered(data);
-}
-
 /* The guest may resume only after QEMU has stopped sending it. */
 static void domain_save_on_undone(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	const char *status = rc == 0 ? json_string_value(json_object_get(ret, "status")) : NULL;
 
-	if (!domain_save_answered(d) || d->save->phase != SAVE_UNDOING || rc < 0)
+	if (d->save->phase != SAVE_UNDOING || rc < 0)
 		return;
 	if (!status || domain_save_qemu_is_done(status)) {
 		d->save->phase = SAVE_FAILED;
 		domain_event(d, (struct life_event){.kind = LIFE_SAVE_OVER}, NULL);
 	} else if (strcmp(status, "cancelling") != 0) {
-		domain_ask(d, "migrate_cancel", NULL, domain_save_on_cancel);
+		domain_job_execute(d, JOB_SAVE, "migrate_cancel", NULL, NULL);
 	}
 }
 
@@ -116,7 +105,7 @@ static void domain_save_on_complete(void *data, int rc, json_t *ret, const struc
 	const char *status = rc == 0 ? json_string_value(json_object_get(ret, "status")) : NULL, *why;
 	struct err failure;
 
-	if (!domain_save_answered(d) || d->save->phase != SAVE_ASKING || !status || !domain_save_qemu_is_done(status))
+	if (d->save->phase != SAVE_ASKING || !status || !domain_save_qemu_is_done(status))
 		return;
 	if (strcmp(status, "completed") == 0) {
 		d->save->phase = SAVE_FINISHING;
@@ -182,7 +171,7 @@ static void domain_save_on_step(void *data, int rc, json_t *ret, const struct er
 /* The socket is created last: from then on QEMU holds one end, and the thread the other. */
 static int domain_save_connect(struct domain *d, struct err *err)
 {
-	int fd = domain_image_socket(d, SAVE_FD, domain_save_on_step, err);
+	int fd = domain_image_socket(d, JOB_SAVE, SAVE_FD, domain_save_on_step, err);
 
 	if (fd < 0)
 		return fd;
@@ -200,30 +189,32 @@ static void domain_save_do_step(struct domain *d, json_t *answer)
 
 	switch (s->step) {
 	case STEP_ASK:
-		rc = domain_ask(d, "query-migrate-capabilities", NULL, domain_save_on_step);
+		rc = domain_job_execute(d, JOB_SAVE, "query-migrate-capabilities", NULL, domain_save_on_step);
 		break;
 	case STEP_CAPABILITIES:
-		rc = domain_ask(d, "migrate-set-capabilities", domain_save_plain(answer), domain_save_on_step);
+		rc = domain_job_execute(d, JOB_SAVE, "migrate-set-capabilities", domain_save_plain(answer),
+					domain_save_on_step);
 		break;
 	case STEP_PARAMETERS:
-		rc = domain_ask(d, "migrate-set-parameters",
-				json_pack("{s:I}", "max-bandwidth", (json_int_t)NO_LIMIT_BYTES_PER_S),
-				domain_save_on_step);
+		rc = domain_job_execute(d, JOB_SAVE, "migrate-set-parameters",
+					json_pack("{s:I}", "max-bandwidth", (json_int_t)NO_LIMIT_BYTES_PER_S),
+					domain_save_on_step);
 		break;
 	case STEP_STOP:
-		rc = domain_ask(d, "stop", NULL, domain_save_on_step);
+		rc = domain_job_execute(d, JOB_SAVE, "stop", NULL, domain_save_on_step);
 		break;
 	case STEP_DISKS:
 		/* Recorded now, because QEMU releases its disks at the end of its stream. Operations on them before
 		 * that have no effect. */
-		rc = domain_snapshot_take(d, s->image->tag, domain_save_on_step);
+		rc = domain_snapshot_take(d, JOB_SAVE, s->image->tag, domain_save_on_step);
 		break;
 	case STEP_FD:
 		s->phase = SAVE_COPYING;
 		rc = domain_save_connect(d, &err);
 		break;
 	case STEP_MIGRATE:
-		rc = domain_ask(d, "migrate", json_pack("{s:s}", "uri", "fd:" SAVE_FD), domain_save_on_step);
+		rc = domain_job_execute(d, JOB_SAVE, "migrate", json_pack("{s:s}", "uri", "fd:" SAVE_FD),
+					domain_save_on_step);
 		break;
 	default:
 		fault_point("save.copy");
@@ -239,7 +230,7 @@ static void domain_save_on_step(void *data, int rc, json_t *ret, const struct er
 {
 	struct domain *d = data;
 
-	if (!domain_save_answered(d) || (d->save->phase != SAVE_PREPARING && d->save->phase != SAVE_COPYING))
+	if (d->save->phase != SAVE_PREPARING && d->save->phase != SAVE_COPYING)
 		return;
 	if (rc < 0) {
 		domain_save_failed(d, err);
@@ -263,6 +254,14 @@ static void domain_save_begin_copy(struct domain *d)
 static char *domain_save_mark(const struct domain *d, uint64_t task_id)
 {
 	return str_printf(PATH_DOMAINS "/%s/save-%" PRIu64, d->uuid, task_id);
+}
+
+/* Such a save takes the slot at once: its image may still count, so the guest must not be resumed first. */
+static bool domain_save_was_begun(const struct domain *d, const Gantry__SavedImage *image)
+{
+	_cleanup_free_ char *mark = domain_save_mark(d, image->task_id);
+
+	return access(mark, F_OK) == 0;
 }
 
 static void domain_save_create(struct domain *d, const Gantry__Pool *pool)
@@ -297,10 +296,11 @@ static void domain_save_begin(struct domain *d, const Gantry__SavedImage *image)
 	struct save *s = d->save = mem_alloc(sizeof(*s));
 	struct err err;
 
+	domain_job_begin(d, JOB_SAVE);
 	s->image = pb_clone(image);
 	s->began_ms = s->moved_at_ms = host_now_ms(d->host);
 	domain_event(d, (struct life_event){.kind = LIFE_SAVES}, NULL);
-	if (access(mark, F_OK) == 0) {
+	if (domain_save_was_begun(d, image)) {
 		err_set(&s->err, EINTR, "the agent of %s was restarted during the save", d->host->conf.name);
 		s->phase = SAVE_LOST;
 	} else if (image->pool[0] != '\0' && !pool) {
@@ -343,11 +343,12 @@ static void domain_save_ask(struct domain *d)
 	uint64_t now = host_now_ms(d->host);
 	struct save *s = d->save;
 
-	if ((s->phase != SAVE_ASKING && s->phase != SAVE_UNDOING) || d->life.pending > 0 ||
+	if ((s->phase != SAVE_ASKING && s->phase != SAVE_UNDOING) || domain_job_is_busy(d, JOB_SAVE) ||
 	    d->life.actual != ACTUAL_SAVING || now - s->asked_at_ms < ASK_EVERY_MS)
 		return;
 	s->asked_at_ms = now;
-	domain_ask(d, "query-migrate", NULL, s->phase == SAVE_ASKING ? domain_save_on_complete : domain_save_on_undone);
+	domain_job_execute(d, JOB_SAVE, "query-migrate", NULL,
+			   s->phase == SAVE_ASKING ? domain_save_on_complete : domain_save_on_undone);
 }
 
 /* The cluster has decided, or no longer wants the image. */
@@ -366,6 +367,7 @@ static void domain_save_end(struct domain *d)
 	gantry__saved_image__free_unpacked(d->save->image, NULL);
 	free(d->save);
 	d->save = NULL;
+	domain_job_end(d, JOB_SAVE);
 }
 
 /* Before the domain is compared with its goal: begins, completes, or gives up a save that makes no progress. */
@@ -377,8 +379,8 @@ static void tend(struct domain *d)
 	if (d->save && (!wanted || wanted->task_id != d->save->image->task_id))
 		domain_save_end(d);
 	if (!d->save) {
-		if (wanted && (d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED) && d->qmp_ready &&
-		    d->life.pending == 0 && !d->mirror && !d->backup && !domain_lacks_disks(d))
+		if (wanted && (d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED) &&
+		    (domain_save_was_begun(d, wanted) || domain_job_may_begin(d, JOB_SAVE, domain_io_error(d))))
 			domain_save_begin(d, wanted);
 		return;
 	}

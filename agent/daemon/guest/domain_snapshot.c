@@ -9,6 +9,7 @@
 #include "agent/daemon/domain/domain_firmware.h"
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/firmware_moment.h"
+#include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/guest/domain_growth.h"
 #include "lib/cluster/firmware_store.h"
 #include "lib/base/buf.h"
@@ -17,6 +18,7 @@
 #include "lib/base/limits.h"
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
+#include "agent/daemon/guest/domain_io.h"
 
 #define WORK(x) GANTRY__SNAPSHOT_WORK__SNAPSHOT_WORK_##x
 
@@ -27,7 +29,7 @@ struct snapshot {
 	bool done;
 	char tag[LIMIT_NAME_CHARS + 32]; /* before a start */
 	struct storage_snapshot *disks;	 /* qemu-img is running */
-	unsigned answers;		 /* commands that QEMU has not answered yet */
+	struct domain_call *call;	 /* all work before a start */
 	int rc;
 	struct err err;
 };
@@ -37,6 +39,7 @@ DOMAIN_PART_DATA(struct snapshot, snapshot_of, domain_snapshot)
 static void begin(struct domain *d, const Gantry__DomainGoal *goal, bool live)
 {
 	*snapshot_of(d) = (struct snapshot){.task_id = goal->snapshot_task, .work = goal->snapshot_work, .live = live};
+	domain_job_begin(d, JOB_SNAPSHOT);
 	log_notice("domain %s: task %" PRIu64 " works on its disks (%s)", d->name, goal->snapshot_task,
 		   goal->snapshot_tag);
 }
@@ -44,6 +47,7 @@ static void begin(struct domain *d, const Gantry__DomainGoal *goal, bool live)
 static void forget(struct domain *d)
 {
 	*snapshot_of(d) = (struct snapshot){0};
+	domain_job_end(d, JOB_SNAPSHOT);
 }
 
 /* ---- with QEMU ---- */
@@ -55,15 +59,6 @@ static json_t *disk_args(const Gantry__Disk *disk, const char *tag)
 	return json_pack("{s:s, s:s}", "device", node, "name", tag);
 }
 
-static void on_dropped(void *data, int rc, json_t *ret, const struct err *err)
-{
-	struct domain *d = data;
-
-	/* There may be no such snapshot; any other error is reported by the transaction too. */
-	d->life.pending--;
-	host_wake(d->host);
-}
-
 static int take_disks(struct domain *d, const char *tag, qmp_reply_cb cb, void *data)
 {
 	json_t *actions = json_array();
@@ -73,8 +68,8 @@ static int take_disks(struct domain *d, const char *tag, qmp_reply_cb cb, void *
 	for (size_t i = 0; rc == 0 && i < d->spec->n_disks; i++) {
 		if (!storage_disk_has_snapshots(d->host->storage, d->spec->disks[i]))
 			continue;
-		rc = domain_ask(d, "blockdev-snapshot-delete-internal-sync", disk_args(d->spec->disks[i], tag),
-				on_dropped);
+		/* There may be no such snapshot; any other error is reported by the transaction too. */
+		rc = domain_ask(d, "blockdev-snapshot-delete-internal-sync", disk_args(d->spec->disks[i], tag), NULL);
 		json_array_append_new(actions, json_pack("{s:s, s:o}", "type", "blockdev-snapshot-internal-sync",
 							 "data", disk_args(d->spec->disks[i], tag)));
 	}
@@ -85,11 +80,11 @@ static int take_disks(struct domain *d, const char *tag, qmp_reply_cb cb, void *
 	return qmp_execute(domain_qmp(d), "transaction", json_pack("{s:o}", "actions", actions), cb, data);
 }
 
-/* The disks together with the firmware store (firmware_moment.h). It counts as one pending operation. */
+/* The disks together with the firmware store (firmware_moment.h). It is one call of the domain. */
 struct taking {
 	struct domain *domain;
 	char *tag;
-	qmp_reply_cb cb;
+	struct domain_call *call;
 	struct buf before;
 	int tries;
 };
@@ -98,7 +93,7 @@ static void taking_end(void *data, int rc, const struct err *err)
 {
 	struct taking *t = data;
 
-	t->cb(t->domain, rc, NULL, err);
+	domain_call_done_qmp(t->call, rc, NULL, err);
 	buf_free(&t->before);
 	free(t->tag);
 	free(t);
@@ -140,24 +135,33 @@ static void taking_on_store(void *data, int rc, const struct buf *content, const
 		taking_end(t, rc, &why);
 }
 
-int domain_snapshot_take(struct domain *d, const char *tag, qmp_reply_cb cb)
+int domain_snapshot_take(struct domain *d, enum job_kind job, const char *tag, qmp_reply_cb cb)
 {
+	struct domain_call *call = domain_call_new_qmp(d, job, cb);
 	struct taking *t;
 	int rc;
 
 	if (*firmware_store_pool(d->spec)) {
 		t = mem_alloc(sizeof(*t));
-		*t = (struct taking){.domain = d, .tag = str_dup(tag), .cb = cb};
+		*t = (struct taking){.domain = d, .tag = str_dup(tag), .call = call};
 		rc = domain_firmware_read(d, taking_on_store, t, NULL);
 		if (rc < 0) {
 			free(t->tag);
 			free(t);
 		}
 	} else {
-		rc = take_disks(d, tag, cb, d);
+		rc = take_disks(d, tag, domain_call_done_qmp, call);
 	}
-	d->life.pending += rc == 0;
-	return rc;
+	return domain_call_started(call, rc);
+}
+
+static void end_if_done(struct domain *d)
+{
+	if (domain_job_is_busy(d, JOB_SNAPSHOT))
+		return;
+	fault_point("snapshot.live");
+	snapshot_of(d)->done = true;
+	domain_job_end(d, JOB_SNAPSHOT);
 }
 
 static void on_answer(void *data, int rc, json_t *ret, const struct err *err)
@@ -165,10 +169,7 @@ static void on_answer(void *data, int rc, json_t *ret, const struct err *err)
 	struct domain *d = data;
 	struct snapshot *s = snapshot_of(d);
 
-	d->life.pending--;
 	domain_growth_look(d); /* the next writes of the guest need new space */
-	if (s->answers == 0)
-		return;
 	if (s->work == WORK(DELETE) && rc == -ENOENT)
 		rc = 0;
 	if (rc < 0 && s->rc == 0) {
@@ -176,7 +177,7 @@ static void on_answer(void *data, int rc, json_t *ret, const struct err *err)
 		s->err = *err;
 		log_error("domain %s: task %" PRIu64 ": %s", d->name, s->task_id, err->text);
 	}
-	s->done = --s->answers == 0;
+	end_if_done(d);
 }
 
 static void work_live(struct domain *d, const Gantry__DomainGoal *goal)
@@ -186,20 +187,17 @@ static void work_live(struct domain *d, const Gantry__DomainGoal *goal)
 
 	begin(d, goal, true);
 	s = snapshot_of(d);
-	if (s->work == WORK(CREATE)) {
-		rc = domain_snapshot_take(d, goal->snapshot_tag, on_answer);
-		s->answers = rc == 0;
-	}
+	if (s->work == WORK(CREATE))
+		rc = domain_snapshot_take(d, JOB_SNAPSHOT, goal->snapshot_tag, on_answer);
 	for (size_t i = 0; rc == 0 && s->work == WORK(DELETE) && i < d->spec->n_disks; i++) {
 		if (!storage_disk_has_snapshots(d->host->storage, d->spec->disks[i]))
 			continue;
-		rc = domain_ask(d, "blockdev-snapshot-delete-internal-sync",
-				disk_args(d->spec->disks[i], goal->snapshot_tag), on_answer);
-		s->answers += rc == 0;
+		rc = domain_job_execute(d, JOB_SNAPSHOT, "blockdev-snapshot-delete-internal-sync",
+					disk_args(d->spec->disks[i], goal->snapshot_tag), on_answer);
 	}
 	if (rc < 0 && s->rc == 0)
 		s->rc = err_set(&s->err, -rc, "QEMU does not answer");
-	s->done = s->answers == 0;
+	end_if_done(d);
 }
 
 /* ---- before a start ---- */
@@ -209,8 +207,7 @@ static void on_all(void *data, int rc, const struct err *err)
 	struct domain *d = data;
 	struct snapshot *s = snapshot_of(d);
 
-	d->life.pending--;
-	host_wake(d->host);
+	domain_call_end(TAKE_PTR(s->call));
 	fault_point("snapshot.disks");
 	/* One disk lacks the snapshot, and none was reverted: no other host could do better. */
 	s->rc = rc == -ENOENT && s->work == WORK(REVERT) ? rc : 0;
@@ -270,12 +267,11 @@ bool domain_snapshot_first(struct domain *d)
 	begin(d, goal, false);
 	s = snapshot_of(d);
 	snprintf(s->tag, sizeof(s->tag), "%s", goal->snapshot_tag);
-	d->life.pending++;
+	s->call = domain_call_new(d, JOB_SNAPSHOT, NULL);
 	s->rc = storage_snapshot_begin(d->host->storage, d->spec, ops[s->work], goal->snapshot_tag, on_disks, d,
 				       &s->disks, &s->err);
-	if (s->rc == 0)
+	if (domain_call_started(s->call, s->rc) == 0)
 		return true;
-	d->life.pending--;
 	/* A domain without such disks has nothing that could be inconsistent. */
 	s->done = s->rc == -ENODATA;
 	if (!s->done)
@@ -308,17 +304,15 @@ static void tend(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	struct snapshot *s = snapshot_of(d);
-	bool runs = d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED;
 
 	if (s->work != WORK(NONE) && !s->live) {
 		update_start(d, goal);
 		return;
 	}
-	if (s->answers == 0 && (!goal || goal->snapshot_task != s->task_id))
+	if (!domain_job_is_busy(d, JOB_SNAPSHOT) && (!goal || goal->snapshot_task != s->task_id))
 		forget(d);
-	if (s->work == WORK(NONE) && runs && goal && goal->generation == d->life.generation &&
-	    goal->snapshot_work != WORK(NONE) && d->qmp_ready && d->life.pending == 0 && d->leases && !d->change &&
-	    !d->save && !d->mirror && !d->backup && !domain_lacks_disks(d))
+	if (s->work == WORK(NONE) && goal && goal->snapshot_work != WORK(NONE) &&
+	    domain_job_may_begin(d, JOB_SNAPSHOT, domain_io_error(d)))
 		work_live(d, goal);
 }
 

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/guest/guest_thaw.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -241,7 +241,6 @@ static void guest_agent_chardevs_are(void *data, int rc, json_t *ret, const stru
 	json_t *chardev;
 	size_t i;
 
-	d->life.pending--;
 	if (rc < 0)
 		return;
 	json_array_foreach (ret, i, chardev) {

@@ -1,6 +1,6 @@
 #include "agent/daemon/guest/guest_begin.h"
 
-#include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/guest/arrival_check.h"
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/domain_change.h"
@@ -15,7 +15,6 @@ static void vnc_is(void *data, int rc, json_t *ret, const struct err *err)
 	const char *host = rc == 0 ? json_string_value(json_object_get(ret, "host")) : NULL;
 	const char *service = rc == 0 ? json_string_value(json_object_get(ret, "service")) : NULL;
 
-	d->life.pending--;
 	if (host && service) {
 		_cleanup_free_ char *text = str_printf("%s:%s", host, service);
 		str_set(&d->vnc, text);
@@ -35,7 +34,6 @@ static void password_set(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
-	d->life.pending--;
 	if (rc < 0)
 		log_warning("domain %s: the VNC password was not set, nobody can log in: %s", d->name, err->text);
 }

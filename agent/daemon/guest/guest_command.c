@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/guest/console.h"
 #include "agent/daemon/guest/core_file.h"
 #include "agent/daemon/guest/domain_last.h"
@@ -27,8 +28,9 @@ struct guest_command {
 	struct client *client; /* NULL: the client has disconnected */
 	struct host *host;
 	Gantry__DomainAct *asked;
-	struct domain *domain; /* valid while `calls` is not 0; otherwise the domain is looked up */
-	unsigned calls;	       /* callbacks that will still be called for this command */
+	struct domain *domain;	      /* valid while `calls` is not 0; otherwise the domain is looked up */
+	unsigned calls;		      /* callbacks that will still be called for this command */
+	struct domain_call *qmp_call; /* one at a time */
 	char *uuid;
 	uint64_t generation, until_ms;
 	unsigned resets;
@@ -113,17 +115,16 @@ static int guest_command_qmp(struct guest_command *guest_command, struct domain 
 	if (rc == 0) {
 		guest_command->domain = d;
 		guest_command->calls++;
-		d->life.pending++;
+		guest_command->qmp_call = domain_call_new(d, JOB_NONE, NULL);
 	}
 	return rc;
 }
 
 /* Returns true if the command succeeded, and the client still waits for it. */
-static bool guest_command_answered(struct guest_command *guest_command, int rc, const struct err *err)
+static bool guest_command_check_reply(struct guest_command *guest_command, int rc, const struct err *err)
 {
 	guest_command->calls--;
-	guest_command->domain->life.pending--;
-	host_wake(guest_command->host);
+	domain_call_end(TAKE_PTR(guest_command->qmp_call));
 	if (guest_command->client && rc == 0)
 		return true;
 	if (guest_command->client)
@@ -135,7 +136,7 @@ static bool guest_command_answered(struct guest_command *guest_command, int rc, 
 
 static void guest_command_done(void *data, int rc, json_t *ret, const struct err *err)
 {
-	if (guest_command_answered(data, rc, err))
+	if (guest_command_check_reply(data, rc, err))
 		guest_command_send(data, NULL, 0, true, "");
 }
 
@@ -178,7 +179,7 @@ static void guest_command_key_sent(void *data, int rc, json_t *ret, const struct
 	struct domain *d = guest_command->domain;
 	struct err lost;
 
-	if (!guest_command_answered(guest_command, rc, err))
+	if (!guest_command_check_reply(guest_command, rc, err))
 		return;
 	if (guest_command->next_key >= guest_command->asked->n_keys)
 		guest_command_send(guest_command, NULL, 0, true, "");
@@ -201,7 +202,7 @@ static void guest_command_break_sent(void *data, int rc, json_t *ret, const stru
 	struct guest_command *guest_command = data;
 	struct domain *d = guest_command->domain;
 
-	if (!guest_command_answered(guest_command, rc, err))
+	if (!guest_command_check_reply(guest_command, rc, err))
 		return;
 	console_type(d, guest_command->asked->keys[0], 1);
 	guest_command_send(guest_command, NULL, 0, true, "");
@@ -277,7 +278,7 @@ static void guest_command_pictured(void *data, int rc, json_t *ret, const struct
 	struct guest_command *guest_command = data;
 	struct err failure;
 
-	if (!guest_command_answered(guest_command, rc, err))
+	if (!guest_command_check_reply(guest_command, rc, err))
 		return;
 	guest_command->fd =
 		open(guest_command->path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK |

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 
+#include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -27,17 +28,8 @@ static void on_exported(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
-	d->life.pending--;
 	if (rc < 0)
 		note_error(d, err->text);
-}
-
-/* An agent that ended during this may have left an export. */
-static void on_none(void *data, int rc, json_t *ret, const struct err *err)
-{
-	struct domain *d = data;
-
-	d->life.pending--;
 }
 
 static void taken(struct domain *d)
@@ -51,7 +43,7 @@ static void on_closed(void *data, int rc, json_t *ret, const struct err *err)
 {
 	if (rc < 0)
 		note_error(data, err->text);
-	if (domain_answered(data))
+	if (domain_is_alive(data))
 		taken(data);
 }
 
@@ -63,11 +55,11 @@ static void on_blocks(void *data, int rc, json_t *ret, const struct err *err)
 	json_t *block;
 	size_t i;
 
-	if (!domain_answered(d))
+	if (!domain_is_alive(d))
 		return;
 	if (rc < 0)
 		note_error(d, err->text);
-	domain_ask(d, "nbd-server-stop", NULL, on_none);
+	domain_ask(d, "nbd-server-stop", NULL, NULL); /* a previous agent may have left an export */
 	domain_ask(d, "nbd-server-start",
 		   json_pack("{s:{s:s, s:{s:s++}}}", "addr", "type", "unix", "data", "path", run_dir,
 			     d->uid != 0 ? "/" QEMU_OWN_FOLDER : "", "/disks.sock"),

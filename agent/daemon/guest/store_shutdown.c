@@ -3,8 +3,8 @@
  * domain's on_poweroff or on_reboot applies. */
 #include <string.h>
 
-#include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_store.h"
+#include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/guest/domain_last.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/log.h"

@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <string.h>
 
+#include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/domain_event.h"
 #include "agent/daemon/domain/domain_hotplug.h"
 #include "agent/daemon/domain/domain_launch.h"
@@ -60,7 +61,7 @@ static void tell(struct domain *d, const char *command, enum life_event_kind kin
 
 static void on_runs(void *data, int rc, json_t *ret, const struct err *err)
 {
-	if (domain_answered(data))
+	if (domain_is_alive(data))
 		answered(data, LIFE_RUNS, rc, err);
 }
 
@@ -72,7 +73,7 @@ static void do_cont(struct domain *d)
 
 static void on_stopped(void *data, int rc, json_t *ret, const struct err *err)
 {
-	if (domain_answered(data))
+	if (domain_is_alive(data))
 		answered(data, LIFE_STOPPED, rc, err);
 }
 
@@ -125,11 +126,9 @@ static void on_status(void *data, int rc, json_t *ret, const struct err *err)
 	bool runs = status && strcmp(status, "running") == 0;
 
 	/* Usually nothing has changed, and a hundred domains ask often: that needs no pass. */
-	if (runs && d->life.actual == ACTUAL_RUNNING && !d->life.error) {
-		d->life.pending--;
+	if (runs && d->life.actual == ACTUAL_RUNNING && !d->life.error)
 		return;
-	}
-	if (!domain_answered(d) || !status || (d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED))
+	if (!domain_is_alive(d) || !status || (d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED))
 		return;
 	domain_event(d, (struct life_event){.kind = LIFE_STATUS, .runs = runs}, NULL);
 	if (runs)
@@ -148,7 +147,7 @@ static void on_found(void *data, int rc, json_t *ret, const struct err *err)
 	struct domain *d = data;
 	const char *status = rc == 0 ? json_string_value(json_object_get(ret, "status")) : NULL;
 
-	if (!domain_answered(d))
+	if (!domain_is_alive(d))
 		return;
 	log_info("domain %s: QEMU says '%s'", d->name, status ? status : err->text);
 	domain_event(d,
@@ -245,7 +244,7 @@ static void drop(void *d, int rc, const struct err *err)
 static void unplug(struct domain *d, storage_cb then)
 {
 	domain_plugs_drop(d, NULL);
-	if (!domain_hotplug_run(d, then))
+	if (!domain_hotplug_run(d, JOB_NONE, then))
 		then(d, 0, NULL);
 }
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "agent/daemon/domain/domain_event.h"
+#include "agent/daemon/domain/domain_call.h"
 #include "agent/daemon/domain/volume_backup.h"
 #include "agent/daemon/guest/domain_mirror.h"
 #include "lib/cluster/firmware_store.h"
@@ -282,13 +282,14 @@ static const Gantry__Disk *volume_task_disk(const struct volume_task *t, const G
 static void volume_task_on_size(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
-	bool there = domain_answered(d);
+	bool there = domain_is_alive(d);
 	struct volume_task *t = agent_of(d->host)->volumes;
 
 	while (t && (!t->busy || !t->domain || strcmp(t->domain, d->uuid) != 0))
 		t = t->next;
 	if (!t)
 		return;
+	host_wake(d->host);
 	fault_point("volume.resize.told");
 	/* If QEMU has ended meanwhile, nobody needs to be told. */
 	if (rc < 0 && !there)
@@ -330,7 +331,9 @@ static void volume_task_resize(struct volume_task *t)
 		const Gantry__Disk *disk = domain_has_qemu(d) ? volume_task_disk(t, d->spec) : NULL;
 		if (!disk)
 			continue;
-		awaited = !d->qmp_ready || !domain_qmp(d) || domain_lacks_disks(d) || d->backup;
+		/* A resize conflicts with the same jobs as any other change. */
+		awaited = !d->qmp_ready || !domain_qmp(d) || domain_lacks_disks(d) ||
+			  job_blocker(&d->life.run.jobs, (struct job_requests){0}, JOB_CHANGE) != JOB_NONE;
 		str_set(&t->domain, d->uuid);
 		str_set(&t->vdev, disk->vdev);
 	}

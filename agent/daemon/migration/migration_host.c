@@ -10,6 +10,7 @@
 #include "agent/daemon/domain/domain_firewall.h"
 #include "agent/daemon/domain/domain_launch.h"
 #include "agent/daemon/domain/domain_ports.h"
+#include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/migration/guest_measure.h"
 #include "lib/cluster/tcg_quirks.h"
 #include "lib/base/buf.h"
@@ -18,6 +19,7 @@
 #include "lib/pb/pb.h"
 #include "hypervisor/qemu/qemu_args.h"
 
+#define JOB_SLOT_MS 30000   /* how long to wait for another job of the domain */
 #define OLDER_QEMU_MS 30000 /* how long to wait for an older QEMU of the same domain that is ending */
 
 struct migration {
@@ -35,7 +37,7 @@ struct migration {
 	uint64_t reserve_ms;	       /* the engine has requested room for the guest */
 	bool decided, settled;	       /* engine_decide() was called; on_settled was called */
 	bool aborting;		       /* the domain waits for on_settled */
-	uint64_t waits_ms;	       /* until when to wait for a disk copy that is being cancelled */
+	uint64_t waits_ms;	       /* since when it waits for the job slot */
 	uint64_t looked_ms, silent_ms; /* the QEMU was found by this agent, and QMP has not answered yet */
 	int settle_rc;
 	struct err settle_err;
@@ -177,11 +179,34 @@ static struct engine_options migration_host_options(const struct migration *m)
 	};
 }
 
-static bool migration_host_may_wait(struct migration *m)
+/* Returns 0 if the source can begin, -EAGAIN if it has to wait, or another error with err. It does not wait for ever: a
+ * migration has a place in the cluster's queue, and reserves memory. */
+static int migration_host_admit(struct migration *m, struct domain *d, struct err *err)
 {
-	if (m->waits_ms == 0)
-		m->waits_ms = host_now_ms(m->host);
-	return host_now_ms(m->host) - m->waits_ms < OLDER_QEMU_MS;
+	enum job_kind blocker;
+
+	if (!d || d->life.actual == ACTUAL_STARTING)
+		return -EAGAIN;
+	/* An older migration was aborted, and is being undone. */
+	if (domain_job_is_active(d, JOB_MIGRATION) && d->life.run.task_id != m->task_id && domain_is_alive(d))
+		return -EAGAIN;
+	if (d->life.actual == ACTUAL_OUTGOING || d->life.actual == ACTUAL_OUTGOING_HELD)
+		return err_set(err, EINTR, "the agent of the source was restarted during the migration");
+	if ((d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED && d->life.actual != ACTUAL_SAVING) ||
+	    d->life.generation != m->goal->source_generation)
+		return err_set(err, ESRCH, "the domain is not running on the source");
+	blocker = domain_job_blocker(d, JOB_MIGRATION);
+	if (blocker != JOB_NONE) {
+		m->waits_ms = m->waits_ms ?: host_now_ms(m->host);
+		if (host_now_ms(m->host) - m->waits_ms < JOB_SLOT_MS)
+			return -EAGAIN;
+		return err_set(err, EBUSY, "an earlier %s has not ended within %d s: check the domain's storage",
+			       job_name(blocker), JOB_SLOT_MS / 1000);
+	}
+	/* Without a QMP session the engine fails at once. */
+	if (!domain_life_is_ready_for(&d->life, JOB_MIGRATION, true, false))
+		return -EAGAIN;
+	return d->life.run.memory_sent ? err_set(err, EBUSY, DOMAIN_MEMORY_SENT) : 0;
 }
 
 static void migration_host_start_source(struct migration *m)
@@ -190,42 +215,14 @@ static void migration_host_start_source(struct migration *m)
 	struct engine_options options;
 	Gantry__MigrationPrediction *prediction;
 	struct err err;
-	bool outgoing;
-	int rc;
+	int rc = migration_host_admit(m, d, &err);
 
-	if (!d || d->life.pending > 0 || d->life.actual == ACTUAL_STARTING || domain_lacks_disks(d))
-		return;
-	outgoing = d->life.actual == ACTUAL_OUTGOING || d->life.actual == ACTUAL_OUTGOING_HELD;
-	/* An older migration was aborted, and is being undone. */
-	if (outgoing && d->life.run.task_id != m->task_id)
-		return;
-	/* A disk's move, or a backup, was cancelled, and QEMU is ending it. */
-	if ((d->mirror || d->backup) && migration_host_may_wait(m))
+	if (rc == -EAGAIN)
 		return;
 	m->tried = true;
-	if (d->mirror) {
-		migration_host_fail(m, "the move of a disk was cancelled, and its copy is still open: its storage "
-				       "does not answer");
-		return;
-	}
-	if (d->backup) {
-		migration_host_fail(m, "a backup was cancelled, and QEMU has not ended it yet");
-		return;
-	}
-	if (outgoing) {
-		migration_host_fail(m, "the agent of the source was restarted during the migration");
-		return;
-	}
-	if ((d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED) ||
-	    d->life.generation != m->goal->source_generation) {
-		migration_host_fail(m, "the domain is not running on the source");
-		return;
-	}
-	if (d->life.run.memory_sent) {
-		migration_host_fail(m, DOMAIN_MEMORY_SENT);
-		return;
-	}
-	if (m->goal->task->remote && tls_context_for_peer(m->goal->peer_fingerprint, &m->peer_tls, &err) < 0) {
+	if (rc == 0 && m->goal->task->remote)
+		rc = tls_context_for_peer(m->goal->peer_fingerprint, &m->peer_tls, &err);
+	if (rc < 0) {
 		migration_host_fail(m, err.text);
 		return;
 	}
@@ -339,8 +336,6 @@ static void migration_host_handed(void *data, int rc, const struct err *err)
 	struct domain *d = data;
 	struct migration *m = migration_host_of(d);
 
-	d->life.pending--;
-	host_wake(d->host);
 	if (m && m->engine && !m->decided)
 		engine_leases_handed(m->engine, rc, err);
 }
@@ -359,6 +354,7 @@ static void migration_host_send_connections(struct migration *m, const struct do
 
 static void migration_host_hand_over(struct migration *m)
 {
+	struct domain_call *call;
 	struct domain *d = migration_host_domain(m);
 	struct err err;
 	int rc;
@@ -373,13 +369,13 @@ static void migration_host_hand_over(struct migration *m)
 		const char *next = m->goal->task->remote ? m->host->conf.name : m->goal->peer_host;
 
 		domain_event(d, (struct life_event){.kind = LIFE_HANDS_OVER}, NULL);
-		d->life.pending++;
-		rc = storage_leases_hand_over(d->leases, next, m->goal->task->generation, migration_host_handed, d);
+		call = domain_call_new(d, JOB_NONE, migration_host_handed);
+		rc = domain_call_started(call, storage_leases_hand_over(d->leases, next, m->goal->task->generation,
+									domain_call_done, call));
 		if (rc == 0) {
 			migration_host_send_connections(m, d); /* while the storage works */
 			return;
 		}
-		d->life.pending--;
 		err_set(&err, -rc, "domain '%s': its leases cannot be handed over: %s", d->name, strerror(-rc));
 	}
 	engine_leases_handed(m->engine, rc, &err);
@@ -430,12 +426,12 @@ static void migration_host_rescued(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	d->life.pending--;
 	migration_host_undone(d, rc, err);
 }
 
 void migration_host_abort_source(struct domain *d)
 {
+	struct domain_call *call;
 	struct migration *m = migration_host_of(d);
 	struct err err;
 	int rc;
@@ -445,11 +441,10 @@ void migration_host_abort_source(struct domain *d)
 		migration_host_decide(m, false);
 		return;
 	}
-	d->life.pending++;
-	rc = engine_rescue_source(d->host->loop, d->qemu, migration_host_rescued, d, &err);
+	call = domain_call_new(d, JOB_NONE, migration_host_rescued);
+	rc = domain_call_started(call, engine_rescue_source(d->host->loop, d->qemu, domain_call_done, call, &err));
 	if (rc == 0)
 		return;
-	d->life.pending--;
 	migration_host_undone(d, rc, &err);
 }
 

@@ -477,8 +477,6 @@ static void test_live_restore_disk_gets_reconnecting_nbd_backing(void **state)
 	again = json_dumps(json_array_get(json_object_get(flush, "options"), 0), JSON_COMPACT);
 	*strstr(again, "null}") = '\0';
 	HAS(text, again);
-	assert_int_equal(qemu_fill_disk(s, "fill-xvda"), 0);
-	assert_int_equal(qemu_fill_disk(s, "fill-xvdb"), -1);
 	free(again);
 	json_decref(flush);
 	free(text);

@@ -336,24 +336,6 @@ static void test_disk_mirror_keeps_node_names(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_paused_mirror_job_counts_as_failed(void **state)
-{
-	json_t *jobs =
-		json_pack("[{s:s, s:s}, {s:s, s:s, s:s, s:i, s:i}]", "device", "other", "status", "ready", "device",
-			  QEMU_MIRROR_JOB, "status", "running", "io-status", "ok", "len", 9, "offset", 4);
-	struct qemu_mirror_job job = qemu_mirror_job(jobs);
-
-	assert_true(job.state == QEMU_MIRROR_COPYING && !job.error && job.total_bytes == 9 && job.done_bytes == 4);
-	/* Resuming the guest resets io-status, but not the job. */
-	json_object_set_new(json_array_get(jobs, 1), "status", json_string("standby"));
-	assert_string_equal(qemu_mirror_job(jobs).error, "Input/output error");
-	json_object_set_new(json_array_get(jobs, 1), "io-status", json_string("nospace"));
-	assert_string_equal(qemu_mirror_job(jobs).error, "No space left on device");
-	json_array_remove(jobs, 1);
-	assert_int_equal(qemu_mirror_job(jobs).state, QEMU_MIRROR_NONE);
-	json_decref(jobs);
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -363,7 +345,6 @@ int main(void)
 		cmocka_unit_test(test_hotplug_passes_disk_to_qemu_by_descriptor),
 		cmocka_unit_test(test_hotplug_passes_ceph_key_as_qemu_secret),
 		cmocka_unit_test(test_disk_mirror_keeps_node_names),
-		cmocka_unit_test(test_paused_mirror_job_counts_as_failed),
 		cmocka_unit_test(test_non_hotpluggable_devices_are_rejected),
 		cmocka_unit_test(test_qmp_hotplug_replies_are_classified),
 	};

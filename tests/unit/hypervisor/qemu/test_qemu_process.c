@@ -391,6 +391,125 @@ static void test_qemu_version_and_accelerator_are_probed(void **state)
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
+/* ---- block jobs ---- */
+
+#define GOOD_TARGET "{\"driver\": \"null-co\", \"read-zeroes\": true, \"size\": 1048576}"
+#define FULL_TARGET                                                                                                    \
+	"{\"driver\": \"raw\", \"file\": {\"driver\": \"blkdebug\", \"image\": " GOOD_TARGET                           \
+	", \"inject-error\": [{\"event\": \"pwritev_zero\", \"iotype\": \"write-zeroes\", \"errno\": 28}]}}"
+
+static void execute(struct host *h, const char *command, json_t *args)
+{
+	int replies = 0;
+
+	assert_int_equal(qmp_execute(qemu_process_qmp(h->qp), command, args, on_answer, &replies), 0);
+	RUN_UNTIL(h, replies);
+}
+
+static void add_node(struct host *h, const char *name, const char *options)
+{
+	json_t *node = json_loads(options, 0, NULL);
+
+	json_object_set_new(node, "node-name", json_string(name));
+	execute(h, "blockdev-add", node);
+}
+
+static struct block_jobs *jobs_of(struct host *h)
+{
+	return qemu_process_block_jobs(h->qp);
+}
+
+static struct block_job *mirror_of(struct host *h)
+{
+	return block_jobs_find(jobs_of(h), "mirror");
+}
+
+static void start_mirror(struct host *h, const char *target)
+{
+	host_open(h);
+	assert_int_equal(host_start(h, NULL, NULL), 0);
+	RUN_UNTIL(h, h->readies);
+	assert_true(block_jobs_load(jobs_of(h)));
+	add_node(h, "source", GOOD_TARGET);
+	add_node(h, "target", target);
+	execute(h, "blockdev-mirror",
+		json_pack("{s:s, s:s, s:s, s:s, s:s, s:b}", "job-id", "mirror", "device", "source", "target", "target",
+			  "sync", "full", "on-target-error", "stop", "auto-dismiss", 0));
+	assert_non_null(mirror_of(h));
+}
+
+static void restart_agent(struct host *h)
+{
+	qemu_process_free(h->qp);
+	uv_run(&h->loop, UV_RUN_NOWAIT);
+	h->readies = 0;
+	assert_int_equal(qemu_process_adopt(&h->loop, h->dir, h->log, &callbacks, h, &h->qp, NULL), 0);
+	RUN_UNTIL(h, h->readies);
+	assert_false(block_jobs_load(jobs_of(h)));
+	RUN_UNTIL(h, block_jobs_load(jobs_of(h)));
+}
+
+static void dismiss_and_close(struct host *h)
+{
+	assert_int_equal(block_job_dismiss(jobs_of(h), mirror_of(h)), 0);
+	execute(h, "blockdev-del", json_pack("{s:s}", "node-name", "target"));
+	assert_null(jobs_of(h)->first);
+	qemu_process_kill(h->qp, SIGKILL);
+	RUN_UNTIL(h, h->exits);
+	waitpid(qemu_process_pid(h->qp), NULL, 0);
+	host_close(h);
+}
+
+static void test_a_block_job_and_its_result_survive_agent_restarts(void **state)
+{
+	struct host h;
+
+	start_mirror(&h, GOOD_TARGET);
+	RUN_UNTIL(&h, mirror_of(&h)->state == BLOCK_JOB_READY);
+	restart_agent(&h);
+	assert_int_equal(mirror_of(&h)->state, BLOCK_JOB_READY);
+	assert_int_equal(mirror_of(&h)->done_bytes, 1 << 20);
+	execute(&h, "stop", NULL); /* the job is on standby while QEMU drains its disk */
+	assert_null(mirror_of(&h)->error);
+	assert_int_equal(block_job_finish(jobs_of(&h), mirror_of(&h)), 0);
+	RUN_UNTIL(&h, mirror_of(&h)->state == BLOCK_JOB_CONCLUDED);
+	assert_null(mirror_of(&h)->error);
+	restart_agent(&h);
+	assert_int_equal(mirror_of(&h)->state, BLOCK_JOB_CONCLUDED);
+	assert_null(mirror_of(&h)->error);
+	dismiss_and_close(&h);
+}
+
+static void test_a_cancelled_mirror_does_not_count_as_complete(void **state)
+{
+	struct host h;
+
+	start_mirror(&h, GOOD_TARGET);
+	RUN_UNTIL(&h, mirror_of(&h)->state == BLOCK_JOB_READY);
+	assert_int_equal(block_job_cancel(jobs_of(&h), mirror_of(&h)), 0);
+	RUN_UNTIL(&h, mirror_of(&h)->state == BLOCK_JOB_CONCLUDED);
+	assert_non_null(mirror_of(&h)->error);
+	restart_agent(&h);
+	assert_non_null(mirror_of(&h)->error);
+	dismiss_and_close(&h);
+}
+
+static void test_a_mirror_with_a_full_target_stays_failed_when_the_guest_resumes(void **state)
+{
+	struct host h;
+
+	start_mirror(&h, FULL_TARGET);
+	RUN_UNTIL(&h, mirror_of(&h)->error && block_jobs_load(jobs_of(&h)));
+	assert_string_equal(mirror_of(&h)->error, "No space left on device");
+	assert_false(mirror_of(&h)->read_failed);
+	execute(&h, "cont", NULL);
+	restart_agent(&h);
+	assert_non_null(mirror_of(&h)->error);
+	assert_int_equal(block_job_cancel(jobs_of(&h), mirror_of(&h)), 0);
+	RUN_UNTIL(&h, mirror_of(&h)->state == BLOCK_JOB_CONCLUDED);
+	dismiss_and_close(&h);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -403,6 +522,9 @@ int main(void)
 		cmocka_unit_test(test_frozen_qemu_is_reported_and_reconnected),
 		cmocka_unit_test(test_qemu_thread_is_suspended_and_released),
 		cmocka_unit_test(test_qemu_version_and_accelerator_are_probed),
+		cmocka_unit_test(test_a_block_job_and_its_result_survive_agent_restarts),
+		cmocka_unit_test(test_a_cancelled_mirror_does_not_count_as_complete),
+		cmocka_unit_test(test_a_mirror_with_a_full_target_stays_failed_when_the_guest_resumes),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

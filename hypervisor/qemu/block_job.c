@@ -1,0 +1,197 @@
+#include "hypervisor/qemu/block_job.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+
+static const char *text_of(json_t *object, const char *key)
+{
+	return json_string_value(json_object_get(object, key));
+}
+
+static bool has(json_t *object, const char *key, const char *value)
+{
+	return text_of(object, key) && strcmp(text_of(object, key), value) == 0;
+}
+
+/* ---- records ---- */
+
+struct block_job *block_jobs_find(const struct block_jobs *jobs, const char *id)
+{
+	struct block_job *job = jobs->first;
+
+	while (job && strcmp(job->id, id) != 0)
+		job = job->next;
+	return job;
+}
+
+static struct block_job *find_or_add(struct block_jobs *jobs, const char *id)
+{
+	struct block_job *job = block_jobs_find(jobs, id);
+
+	if (job)
+		return job;
+	job = mem_alloc(sizeof(*job));
+	job->id = str_dup(id);
+	job->next = jobs->first;
+	return jobs->first = job;
+}
+
+static void remove_job(struct block_jobs *jobs, struct block_job *job)
+{
+	struct block_job **p = &jobs->first;
+
+	while (*p != job)
+		p = &(*p)->next;
+	*p = job->next;
+	free(job->id);
+	free(job->error);
+	free(job);
+}
+
+void block_jobs_attach(struct block_jobs *jobs, struct qmp *qmp, bool fresh)
+{
+	jobs->qmp = qmp;
+	jobs->loaded = fresh;
+}
+
+void block_jobs_detach(struct block_jobs *jobs)
+{
+	while (jobs->first)
+		remove_job(jobs, jobs->first);
+	*jobs = (struct block_jobs){0};
+}
+
+/* ---- what QEMU reports ---- */
+
+/* "paused" and "standby" alone are no errors: a job passes through them whenever QEMU drains its disk. */
+static enum block_job_state state_of(json_t *info)
+{
+	if (has(info, "status", "created") || has(info, "status", "running") || has(info, "status", "paused"))
+		return BLOCK_JOB_RUNNING;
+	if (has(info, "status", "ready") || has(info, "status", "standby"))
+		return BLOCK_JOB_READY;
+	return has(info, "status", "concluded") ? BLOCK_JOB_CONCLUDED : BLOCK_JOB_ENDING;
+}
+
+static const char *error_of(json_t *info)
+{
+	/* Resuming the guest resets io-status, but leaves the job paused. */
+	bool paused = json_is_true(json_object_get(info, "paused")) &&
+		      (has(info, "status", "paused") || has(info, "status", "standby"));
+
+	if (state_of(info) >= BLOCK_JOB_ENDING)
+		return text_of(info, "error");
+	if (has(info, "io-status", "nospace"))
+		return strerror(ENOSPC);
+	return paused || has(info, "io-status", "failed") ? strerror(EIO) : NULL;
+}
+
+static void on_jobs(void *data, int rc, json_t *list, const struct err *err)
+{
+	struct block_jobs *jobs = data;
+	json_t *info;
+	size_t i;
+
+	jobs->polling = false;
+	if (rc < 0)
+		return;
+	jobs->loaded = true;
+	json_array_foreach (list, i, info) {
+		struct block_job *job = find_or_add(jobs, text_of(info, "device") ?: "");
+
+		job->state = state_of(info);
+		job->done_bytes = (uint64_t)json_integer_value(json_object_get(info, "offset"));
+		job->total_bytes = (uint64_t)json_integer_value(json_object_get(info, "len"));
+		str_set(&job->error, error_of(info));
+	}
+}
+
+static void query(struct block_jobs *jobs)
+{
+	if (jobs->qmp && !jobs->polling)
+		jobs->polling = qmp_execute(jobs->qmp, "query-block-jobs", NULL, on_jobs, jobs) == 0;
+}
+
+/* QEMU sends the result of a job before the status "concluded". */
+void block_jobs_on_event(struct block_jobs *jobs, const char *event, json_t *data)
+{
+	struct block_job *job = block_jobs_find(jobs, text_of(data, "device") ?: "");
+
+	if (strcmp(event, "JOB_STATUS_CHANGE") == 0 && text_of(data, "id")) {
+		job = find_or_add(jobs, text_of(data, "id"));
+		job->state = state_of(data);
+		if (has(data, "status", "null"))
+			remove_job(jobs, job);
+	} else if (job && strcmp(event, "BLOCK_JOB_COMPLETED") == 0) {
+		str_set(&job->error, text_of(data, "error"));
+	} else if (job && strcmp(event, "BLOCK_JOB_CANCELLED") == 0) {
+		str_set(&job->error, strerror(ECANCELED));
+	} else if (job && strcmp(event, "BLOCK_JOB_ERROR") == 0) {
+		job->read_failed = has(data, "operation", "read");
+		if (!job->error)
+			str_set(&job->error, strerror(EIO));
+		/* The event does not name the error. */
+		jobs->loaded = false;
+		query(jobs);
+	}
+}
+
+bool block_jobs_load(struct block_jobs *jobs)
+{
+	if (!jobs->loaded)
+		query(jobs);
+	return jobs->loaded;
+}
+
+void block_jobs_poll(struct block_jobs *jobs, uint64_t now_ms, uint64_t interval_ms)
+{
+	if (now_ms - jobs->polled_ms < interval_ms)
+		return;
+	jobs->polled_ms = now_ms;
+	query(jobs);
+}
+
+/* ---- commands ---- */
+
+static int send_cancel(struct block_jobs *jobs, const struct block_job *job, bool force)
+{
+	return qmp_execute(jobs->qmp, "block-job-cancel", json_pack("{s:s, s:b}", "device", job->id, "force", force),
+			   NULL, NULL);
+}
+
+int block_job_finish(struct block_jobs *jobs, struct block_job *job)
+{
+	return send_cancel(jobs, job, false);
+}
+
+int block_job_cancel(struct block_jobs *jobs, struct block_job *job)
+{
+	int rc;
+
+	if (job->cancelled)
+		return 0;
+	rc = qmp_execute(jobs->qmp, "stop", NULL, NULL, NULL) ?: send_cancel(jobs, job, true);
+	job->cancelled = rc == 0;
+	return rc;
+}
+
+int block_job_resume(struct block_jobs *jobs, struct block_job *job)
+{
+	int rc = qmp_execute(jobs->qmp, "job-resume", json_pack("{s:s}", "id", job->id), NULL, NULL);
+
+	if (rc == 0)
+		str_set(&job->error, NULL);
+	return rc;
+}
+
+int block_job_dismiss(struct block_jobs *jobs, struct block_job *job)
+{
+	int rc = qmp_execute(jobs->qmp, "job-dismiss", json_pack("{s:s}", "id", job->id), NULL, NULL);
+
+	if (rc == 0)
+		remove_job(jobs, job);
+	return rc;
+}
