@@ -779,6 +779,13 @@ static bool of_older_task(const struct domain_life *l, const Gantry__MigrationGo
 	       (source || (l->run.incoming && l->actual != ACTUAL_ABSENT));
 }
 
+/* Another job may have paused the guest. It is resumed, instead of staying paused for the whole migration. */
+static bool waits_for_slot(const struct domain_life *l, const Gantry__MigrationGoal *migration)
+{
+	return migration && !migration->incoming && !migration->task->committed && l->actual == ACTUAL_PAUSED &&
+	       !l->run.jobs.active[JOB_MIGRATION];
+}
+
 static struct life_event killed(const struct reconcile_input *in, const char *reason, const struct life_host *host,
 				char **owned)
 {
@@ -817,7 +824,7 @@ static struct life_event wanted(struct domain_life *l, const struct life_host *h
 		     todo);
 		ended = true;
 	}
-	if (of_older_task(l, host->migration))
+	if (of_older_task(l, host->migration) || waits_for_slot(l, host->migration))
 		in.migration = NULL;
 	in.failed_this_generation = ended;
 	decision = reconcile_domain(&in);

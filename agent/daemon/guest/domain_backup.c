@@ -931,7 +931,7 @@ static void tend(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	const Gantry__Task *task = goal && goal->generation == d->life.generation ? goal->backup : NULL;
-	bool wanted = task && !task->cancel_requested;
+	bool wanted = task && !task->cancel_requested, admitted;
 	struct domain_backup *b = d->backup;
 
 	if (b && b->on_disks) {
@@ -947,6 +947,7 @@ static void tend(struct domain *d)
 	}
 	if (d->life.actual == ACTUAL_OUTGOING || d->life.actual == ACTUAL_OUTGOING_HELD)
 		part_of(d)->leaves = true;
+	admitted = !b && wanted && domain_job_may_begin(d, JOB_BACKUP, domain_io_error(d));
 	if ((d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED) || domain_lacks_disks(d) ||
 	    !d->qmp_ready || !domain_qmp(d))
 		return;
@@ -954,8 +955,7 @@ static void tend(struct domain *d)
 		backup_go_on(d);
 	else if (!b && domain_job_is_active(d, JOB_CLEANUP))
 		backup_look_back(d, d->life.run.adopted && !part_of(d)->looked ? task : NULL);
-	else if (!b && wanted && domain_job_may_begin(d, JOB_BACKUP, domain_io_error(d)) &&
-		 backup_has_bandwidth(d, task->bandwidth_bytes_per_s))
+	else if (admitted && backup_has_bandwidth(d, task->bandwidth_bytes_per_s))
 		backup_begin(d, goal);
 	else if (!b && domain_job_may_begin(d, JOB_REPLICATION, domain_io_error(d)))
 		backup_begin_round(d);
