@@ -108,7 +108,7 @@ def held(cluster, operation):
     cluster.put_file(host, FAULT, f"{HELD_AT[operation]}=pause\n")
     task = start(cluster, operation)
     try:
-        wait_until("the agent is held", lambda: cluster.lab.exec(host, ["test", "-e", FAULT], check=False).returncode, 60)
+        wait_until("it is held", lambda: cluster.lab.exec(host, ["test", "-e", FAULT], check=False).returncode, 60)
         yield task, host
     finally:
         cluster.put_file(host, CONTINUE, "")
@@ -120,7 +120,7 @@ def count_waits(cluster, host, second):
 
 
 @pytest.mark.parametrize("first, second", list(itertools.product(HELD_AT, repeat=2)))
-def test_a_second_operation_is_refused_or_preempts_as_documented(cluster, first, second):
+def test_second_operation_is_refused_or_preempts_as_documented(cluster, first, second):
     with held(cluster, first) as (task, host):
         waits = count_waits(cluster, host, second)
         result = cluster.ctl(*command(cluster, second), "--no-wait", check=False)
@@ -138,7 +138,7 @@ def test_a_second_operation_is_refused_or_preempts_as_documented(cluster, first,
 
 @pytest.mark.parametrize("second", ["migration", "save", "snapshot", "change", "backup"])
 @pytest.mark.parametrize("first", ["volume move", "backup", "save"])
-def test_a_second_operation_waits_until_a_cancelled_one_has_cleaned_up(cluster, first, second):
+def test_second_operation_waits_until_a_cancelled_one_has_cleaned_up(cluster, first, second):
     with held(cluster, first) as (task, host):
         waits = count_waits(cluster, host, second)
         cluster.ctl("task", "cancel", task, "--no-wait")
@@ -147,7 +147,7 @@ def test_a_second_operation_waits_until_a_cancelled_one_has_cleaned_up(cluster, 
     assert first == second or count_waits(cluster, host, second) > waits
 
 
-def test_a_volume_move_that_is_cancelled_while_its_agent_is_down_leaves_no_block_job(cluster):
+def test_volume_move_cancelled_while_agent_is_down_leaves_no_block_job(cluster):
     """The next move would take that job for its own, and switch to a volume that was never written."""
     with held(cluster, "volume move") as (task, host):
         cluster.ctl("task", "cancel", task, "--no-wait")
