@@ -122,7 +122,7 @@ def pytest_runtest_teardown(item):
 
 
 def make_lab(name, hosts=3, **options):
-    return Lab(f"test-{name}-{os.getpid()}", hosts=hosts, with_parent=os.getpid(), **options)
+    return Lab(f"test-{name[-19:]}-{os.getpid()}", hosts=hosts, with_parent=os.getpid(), **options)
 
 
 def keep_logs(cluster, folder):
