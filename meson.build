@@ -86,7 +86,7 @@ subdir('docs/man')
 install_data('api/monitoring/gantry-alerts.yml', 'api/monitoring/gantry-dashboard.json',
   install_dir : get_option('datadir') / 'gantry')
 if get_option('tests')
-  dep_next_release = declare_dependency(sources : files('tests/next_release.c'),
+  dep_next_release = declare_dependency(sources : files('tests/lab/support/next_release.c'),
     link_args : ['-Wl,--wrap=level_supported', '-Wl,--wrap=command_level'])
   subdir('tests/sim')
   subdir('tests/unit')

@@ -1,5 +1,5 @@
 """Upgrades a cluster host by host, under running guests, to a release with the next feature level: the daemons of this
-tree, linked with tests/next_release.c. The tests depend on each other, in order."""
+tree, linked with tests/lab/support/next_release.c. The tests depend on each other, in order."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-/* Members of this release and the next one (tests/next_release.c) in one cluster. */
+/* Members of this release and the next one (tests/lab/support/next_release.c) in one cluster. */
 #include "tests/unit/node_world.h"
 
 /* What its agent says; its clusterd is the program that runs. */
