@@ -1,6 +1,6 @@
 /* Every fourth seed is a rolling upgrade: the cluster is made by programs of this release, and its hosts get the
- * next one (tests/lab/support/next_release.c) at some time each, in any order, while everything else goes on. Some are put back for
- * a while. */
+ * next one (tests/lab/support/next_release.c) at some time each, in any order, while everything else goes on. Some are
+ * put back for a while. */
 #include "tests/sim/sim.h"
 
 #include <string.h>
